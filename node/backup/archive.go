@@ -38,7 +38,8 @@ const (
 // Invariants:
 //
 //  1. A segment has every change of its log with a time after From, and up to the run's Time.
-//  2. A segment's batches continue the hash chains of an earlier segment, unless the batches between have expired.
+//  2. A segment's batches continue the hash chains of an earlier segment, unless the batches between have expired, or a
+//     backup has started the archive again (continueLog).
 //     Runs that overlap repeat batches, so commands need no lock.
 //  3. The catalog has all columns of those changes that were not dropped by then.
 type run struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -20,6 +21,9 @@ import (
 
 // logFileBytes is the size at which a file of the archive ends. Each is held in memory.
 const logFileBytes = 4 << 20
+
+// clockPoll is the pause between two looks at a cluster's clock.
+const clockPoll = 100 * time.Millisecond
 
 // archiving adds a run to the archive.
 type archiving struct {
@@ -33,7 +37,7 @@ type archiving struct {
 
 	run      run
 	bytes    int64
-	failures []error // one for each log that is not in the run
+	failures []error // one for each log that is not in the run, or that starts again in it
 }
 
 // LogSummary describes what was added to the archive of the change logs.
@@ -138,6 +142,29 @@ func (a *archiving) fetch(ctx context.Context) (*liveLogs, error) {
 	return fetchLogs(ctx, a.node, a.tables)
 }
 
+// fetchAfterArchive is fetch, but waits if the cluster's clock is a little behind the archive, as after a node was
+// started from an older disk.
+func (a *archiving) fetchAfterArchive(ctx context.Context) (*liveLogs, error) {
+	live, err := a.fetch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	previous, _ := a.previous(ctx, live) // add reports the error
+	var latest int64
+	for _, r := range previous {
+		latest = max(latest, r.latest())
+	}
+	if latest-live.Time > schema.ClockMargin.Microseconds() {
+		return live, nil
+	}
+	for end := time.Now().Add(2 * schema.ClockMargin); err == nil && live.Time < latest && time.Now().Before(end); {
+		if err = clock.Sleep(ctx, clockPoll); err == nil {
+			live, err = a.fetch(ctx)
+		}
+	}
+	return live, err
+}
+
 // previous returns the newest run of each log that has one.
 func (a *archiving) previous(ctx context.Context, live *liveLogs) (map[string]*run, error) {
 	found, missing := map[string]*run{}, slices.Clone(live.logs)
@@ -172,7 +199,7 @@ func (a *archiving) add(ctx context.Context, live *liveLogs) error {
 	a.failures = append(a.failures, live.stuck...)
 	a.run = run{Version: archiveVersion, Time: live.Time, ClusterID: live.ClusterID, Catalog: live.Catalog}
 	for _, l := range live.logs {
-		s, err := a.copyLog(ctx, l, previous[logID(l.table)])
+		s, err := a.continueLog(ctx, l, previous[logID(l.table)])
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -183,6 +210,27 @@ func (a *archiving) add(ctx context.Context, live *liveLogs) error {
 		a.run.Segments = append(a.run.Segments, s)
 	}
 	return putChecked(ctx, a.store, runName(runID(live.Time)), &a.run)
+}
+
+// continueLog is copyLog, but a backup starts over if the cluster's log no longer continues the archive, as after a node
+// was started from an older disk. The archive then has a gap up to that backup.
+func (a *archiving) continueLog(ctx context.Context, l liveLog, previous *run) (segment, error) {
+	s, err := a.copyLog(ctx, l, previous)
+	broken, isBroken := errors.AsType[*chainBreak](err)
+	if !isBroken || previous == nil {
+		return s, err
+	}
+	if a.begun == nil || previous.latest() > a.begun.Time { // a restore from this backup would read that run
+		return s, fmt.Errorf("%w. If a node was started from an older disk, take a backup to start the archive again", err)
+	}
+	if s, err = a.copyLog(ctx, l, nil); err != nil {
+		return s, err
+	}
+	s.From = max(s.From, a.begun.Time)
+	s.Since = s.From
+	a.failures = append(a.failures, fmt.Errorf("the change log of %s does not continue its archive: %w. The archive starts again, "+
+		"so the times between %s and this backup cannot be restored", nameOf(l.table), broken, timeText(previous.Time)))
+	return s, nil
 }
 
 // copyLog stores the batches between the heads of a previous run, which may be nil, and those of now.
@@ -241,7 +289,8 @@ const noTimesNote = "The tables cannot be restored to a time from this backup: %
 
 // beginLogs waits until the snapshots will have all logged changes up to now. It returns nil if there is no log.
 func (t *taking) beginLogs(ctx context.Context) *archiving {
-	begun, err := fetchLogs(ctx, t.node, t.tables)
+	a := &archiving{node: t.node, store: t.store, tables: t.tables, meter: t.meter}
+	begun, err := a.fetchAfterArchive(ctx)
 	if err != nil && !errors.Is(err, errNoLogs) {
 		t.notes = append(t.notes, fmt.Sprintf(noTimesNote, err))
 	}
@@ -254,7 +303,8 @@ func (t *taking) beginLogs(ctx context.Context) *archiving {
 	if len(begun.logs) == 0 {
 		return nil
 	}
-	return &archiving{node: t.node, store: t.store, tables: t.tables, meter: t.meter, begun: begun}
+	a.begun = begun
+	return a
 }
 
 // finishLogs archives the logs up to a time after all snapshots, and returns the backup's place in them, or nil.
@@ -285,7 +335,7 @@ func (t *taking) finishLogs(ctx context.Context, a *archiving, snapshots []snaps
 			continue
 		}
 		span.Logs = append(span.Logs, logID(l.table))
-		if s := a.run.segment(logID(l.table)); s != nil && s.From > 0 && s.From == s.Since {
+		if s := a.run.segment(logID(l.table)); s != nil && s.From > 0 && s.From == s.Since && s.From != span.Begun {
 			t.notes = append(t.notes, fmt.Sprintf("Changes of %s up to %s left the log's retention before they were archived. "+
 				"To be able to restore to any time, run nodedb backup --log-only more often.", nameOf(l.table), timeText(s.From)))
 		}

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/s3"
@@ -30,21 +29,7 @@ const maxNamedObjects = 20
 const recordsSuffix = "-records"
 
 // snapshotRecords takes the first round of snapshots, if the backup includes a bucket.
-func (t *taking) snapshotRecords(ctx context.Context, hosts []string) ([]snapshot.Snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	stored, err := remote.Get[api.StoredCatalog](ctx, t.node, "/v1/restore/catalog")
-	if lacksRoute(err) {
-		return nil, nil // a release without buckets
-	}
-	if err != nil {
-		return nil, err
-	}
-	catalog, err := schema.DecodeCatalog(stored.Catalog)
-	if err != nil {
-		return nil, err
-	}
-	tables, _ := catalog.TablesNamed(t.tables) // the second round reports a wrong name
+func (t *taking) snapshotRecords(ctx context.Context, hosts []string, tables []*schema.Table) ([]snapshot.Snapshot, error) {
 	if t.buckets = slices.ContainsFunc(tables, objectstore.HoldsRecords); !t.buckets {
 		return nil, nil
 	}
@@ -63,7 +48,7 @@ func (m *manifest) addRecords(first []snapshot.Snapshot) error {
 		if err != nil {
 			return fmt.Errorf("the snapshot of %s: %w", s.Address, err)
 		}
-		if state.RingEpoch != m.state.RingEpoch {
+		if !m.hasReplicasOf(state, s.Tables) {
 			return errRingChanged
 		}
 		tables = slices.DeleteFunc(tables, func(t *schema.Table) bool {
@@ -108,17 +93,6 @@ func whyNotBuckets(tables []*schema.Table, unlogged []string) (reasons []string)
 func isOneBucket(tables []*schema.Table) bool {
 	return len(tables) == 2 && objectstore.HoldsRecords(tables[0]) && tables[1].Keyspace == tables[0].Keyspace &&
 		tables[1].Name == objectstore.ChunksTable(tables[0].Name)
-}
-
-// nameOf returns the name that a table gets. The chunks of a bucket follow the new name of its main table.
-func (k *keyspacePlanner) nameOf(from *schema.Table) string {
-	switch {
-	case k.table == "":
-		return from.Name
-	case isOneBucket(k.tables) && from == k.tables[1]:
-		return objectstore.ChunksTable(k.table)
-	}
-	return k.table
 }
 
 // checkBuckets reads the objects of the restored S3 buckets. A backup of a snapshot that the nodes already had was taken

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -30,14 +31,14 @@ const testObjects = 12
 func testContent(version int) string { return strings.Repeat(fmt.Sprintf("%4d", version), 64) }
 
 // createBucket creates the bucket pics, with one replica, and returns a store whose chunks are tiny.
-func (c *cluster) createBucket() *objectstore.Store {
+func (c *cluster) createBucket(options ...string) *objectstore.Store {
 	s := objectstore.New(objectstore.Options{
 		Executor: c.node.Engine().Executor(), ChunkBytes: 64, Logger: slog.New(slog.DiscardHandler), Metrics: metrics.NewRegistry(),
 		Collects: func(*schema.Table, vnodes.Token) bool { return true }, Foreground: func() int64 { return 0 },
 		NewID: func() (id [16]byte) { _, _ = rand.Read(id[:]); return id },
 	})
 	records, chunks := s.Definitions("pics")
-	c.exec(strings.Replace(oneReplica, "ks", "s3", 1), records, chunks)
+	c.exec(strings.Replace(oneReplica, "ks", "s3", 1), records+strings.Join(options, ""), chunks+strings.Join(options, ""))
 	return s
 }
 
@@ -190,5 +191,63 @@ func TestRestoreOfABucketToATime(t *testing.T) {
 	}
 	if got := c.readObject(s, "then", "0") + c.readObject(s, "then", "slow"); got != testContent(2)+testContent(7)+testContent(8) {
 		t.Errorf("the objects are %q", got)
+	}
+}
+
+func (c *cluster) undo(table, from string) string {
+	c.Helper()
+	body, err := c.remote().Open(c.Context(), http.MethodPost, "/v1/undo/"+table, fmt.Appendf(nil, `{"from": %q}`, from))
+	must(c.T, err)
+	report, err := io.ReadAll(body)
+	must(c.T, errors.Join(err, body.Close()))
+	return string(report)
+}
+
+func TestUndoLeavesObjectsWhole(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t)
+	s := c.createBucket(" AND history = '1d'")
+	wantVersion := func(version int, report, want string) {
+		t.Helper()
+		if got := c.readObject(s, "pics", "0"); got != testContent(version) || !strings.Contains(report, want) {
+			t.Fatalf("the object is %.4q, want %d, after an undo that should report %q: %s", got, version, want, report)
+		}
+	}
+	overwrite := func(version int) (from string) {
+		from = nowText()
+		must(t, putObject(t.Context(), s, "0", strings.NewReader(testContent(version))))
+		return from
+	}
+	overwrite(1)
+	wantVersion(1, c.undo("s3.pics", overwrite(2)), `"skipped":0`)
+
+	from := overwrite(3)
+	wantVersion(3, c.undo("s3.pics__chunks", from), "an object may need this chunk")
+	c.ageGarbage()
+	wantVersion(3, c.undo("s3.pics", from), "no longer kept")
+
+	c.exec("TRUNCATE s3.pics__chunks") // as a collection that has finished
+	wantVersion(4, c.undo("s3.pics", overwrite(4)), "no longer kept")
+}
+
+// The stored object has no tombstones for its nulls, as after their purge.
+func TestMergeDoesNotMixVersionsOfAnObject(t *testing.T) {
+	t.Parallel()
+	c, old, newer := startCluster(t), t.TempDir(), t.TempDir()
+	s := c.createBucket()
+	must(t, putObject(t.Context(), s, "0", strings.NewReader(testContent(1))))
+	c.mustCommand("backup", old)
+	shard := types.Int32(c.value("SELECT shard FROM s3.pics"))
+	c.exec("TRUNCATE s3.pics", fmt.Sprintf("UPDATE s3.pics SET size = 3, version = 0x01, data = 0x6e6577 "+
+		"WHERE shard = %d AND kind = 'object' AND key = '0' AND id = '' AND number = 0", shard))
+	c.mustCommand("backup", newer)
+	for _, places := range [][]string{{newer, old}, {old, newer}} {
+		c.exec("TRUNCATE s3.pics")
+		for _, place := range places {
+			c.mustCommand("restore", "--merge", place)
+		}
+		if got := c.readObject(s, "pics", "0"); got != "new" {
+			t.Errorf("the object is %q", got)
+		}
 	}
 }

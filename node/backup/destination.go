@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -36,26 +35,35 @@ type TakeOptions struct {
 	Tables   []string // KEYSPACE or KEYSPACE.TABLE; nil: all
 	Snapshot string   // a snapshot that the nodes have, which is copied whole; "": a new one
 	Without  []string // addresses of nodes that are down
-	Plain    bool     // allow an unencrypted backup of nodes that encrypt their data
-	Throttle int64    // bytes a second; 0: no limit
+	// WithoutDatacenters are down. The backup lacks the writes that have reached only them.
+	WithoutDatacenters []string
+	Plain              bool  // allow an unencrypted backup of nodes that encrypt their data
+	Throttle           int64 // bytes a second; 0: no limit
 }
 
 // Take backs up the cluster that n is a member of.
 func (d Destination) Take(ctx context.Context, n remote.Node, o TakeOptions) (Summary, error) {
 	t := taking{
 		node: n, store: d.store, meter: &meter{rate: o.Throttle},
-		tables: o.Tables, snapshot: o.Snapshot, without: o.Without, plain: o.Plain,
+		tables: o.Tables, snapshot: o.Snapshot, without: slices.Clone(o.Without), down: o.WithoutDatacenters, plain: o.Plain,
 	}
 	m, err := t.run(ctx)
 	if err != nil {
 		return Summary{}, err
 	}
 	s := m.summary()
-	s.Notes = t.notes
+	if s.Notes = t.notes; len(t.down) > 0 {
+		s.Notes = append(s.Notes, fmt.Sprintf("The backup lacks the writes that have reached only %s, even if they were acknowledged.",
+			strings.Join(t.down, ", ")))
+	}
+	if len(t.uncovered) > 0 {
+		s.Notes = append(s.Notes, fmt.Sprintf("These tables have rows that only the excluded datacenters hold, and are not backed up: %s.",
+			strings.Join(t.uncovered, ", ")))
+	}
 	return s, nil
 }
 
-// Prune deletes all but the newest keep backups. own is the ID of the backup that the caller has just taken.
+// Prune deletes all but the newest keep backups of each table. own is the ID of the backup that the caller has just taken.
 func (d Destination) Prune(ctx context.Context, keep int, own string) error {
 	return prune(ctx, d.store, keep, own)
 }
@@ -81,39 +89,33 @@ func (d Destination) List(ctx context.Context) ([]Summary, error) {
 
 // ReadOptions say which backup and which of its tables are read.
 type ReadOptions struct {
-	ID       string   // "": the newest backup
+	ID       string   // "": the newest backup of each table
 	Tables   []string // KEYSPACE or KEYSPACE.TABLE; nil: all
 	Scratch  string   // a folder with room for one node's files; "": the temporary folder
 	Throttle int64    // bytes a second; 0: no limit
 }
 
-// open finds the backup and the tables that the options name.
-func (r *reading) open(ctx context.Context, s store, o ReadOptions) (err error) {
+// open finds the backups and the tables that the options name.
+func (r *reading) open(ctx context.Context, s store, o ReadOptions) (request, error) {
 	r.store, r.scratch, r.meter = s, o.Scratch, &meter{rate: o.Throttle}
-	if r.manifest, err = choose(ctx, r.store, o.ID); err != nil {
-		return err
+	selected, err := selectBackups(ctx, s, o.ID, o.Tables)
+	if err != nil {
+		return request{}, err
 	}
-	for _, name := range o.Tables {
-		if !slices.ContainsFunc(r.Tables, func(has string) bool { return strings.HasPrefix(has+".", name+".") }) {
-			return fmt.Errorf("backup %s does not contain %s; it contains %.500s", r.ID, name, strings.Join(r.Tables, ", "))
-		}
-	}
-	r.tables, err = r.state.Catalog.TablesNamed(o.Tables)
-	r.tables = objectstore.WithChunks(r.state.Catalog, r.tables)
-	r.tables = slices.DeleteFunc(r.tables, func(t *schema.Table) bool { return !slices.Contains(r.Tables, t.Keyspace+"."+t.Name) })
-	if err == nil && len(r.tables) == 0 {
-		return errors.New("the backup contains no user tables")
-	}
-	return err
+	asked := selected.request()
+	r.manifest, r.tables, r.origins = selected.backups()[0], asked.tables, asked.origins
+	return asked, nil
 }
 
 // Verify checks all files of a backup, reads all its rows, and plans its schema. It needs no cluster.
 func (d Destination) Verify(ctx context.Context, o ReadOptions) (Summary, error) {
 	var r reading
-	if err := r.open(ctx, d.store, o); err != nil {
+	asked, err := r.open(ctx, d.store, o)
+	if err != nil {
 		return Summary{}, err
 	}
-	planned, err := planRestore(request{id: r.ID, backup: r.state.Catalog, tables: r.tables, live: schema.Empty()})
+	asked.live = schema.Empty()
+	planned, err := planRestore(asked)
 	if err != nil {
 		return Summary{}, fmt.Errorf("backup %s: %w", r.ID, err)
 	}
@@ -124,7 +126,10 @@ func (d Destination) Verify(ctx context.Context, o ReadOptions) (Summary, error)
 		return Summary{}, err
 	}
 	s := r.summary()
-	s.Rows, s.Notes = r.rows, planned.notes
+	s.Rows, s.Notes = r.rows, append(r.olderNotes(), planned.notes...)
+	if len(o.Tables) == 0 && slices.ContainsFunc(r.backups(), func(m *manifest) bool { return m.inScope(everything) }) {
+		s.Missing, _ = planned.compare(planned.withCutoffs(planned.outcome)) // a part of a cluster may rely on the rest
+	}
 	s.Times, err = r.checkArchive(ctx)
 	return s, err
 }
@@ -134,6 +139,7 @@ type RestoreOptions struct {
 	ReadOptions
 	As          string // KEYSPACE or KEYSPACE.TABLE; "": the names in the backup
 	To          string // the time to restore to: see parseTime; "": the backup as it is
+	Unlogged    bool   // with To: tables without a change log are restored as the backup has them
 	Merge       bool   // write into tables that exist
 	Roles       bool   // restore roles and permissions too; not together with As
 	FromCluster string // the cluster that the backup is expected to be of; "": the one that is written to
@@ -143,13 +149,15 @@ type RestoreOptions struct {
 }
 
 // Restore writes a backup's tables into the cluster that n is a member of. The advice says, for each table in which
-// newer writes or deletes hide rows of the backup, how to get those rows back.
+// newer writes or deletes hide rows of the backup, how to get those rows back. The restore is complete only if
+// the summary has nothing Missing.
 func (d Destination) Restore(ctx context.Context, n remote.Node, o RestoreOptions) (s Summary, advice []string, err error) {
-	r := restoring{node: n, as: o.As, merge: o.Merge, cluster: o.FromCluster, roles: o.Roles, forMount: o.forMount}
+	var asked request
+	r := restoring{node: n, cluster: o.FromCluster, roles: o.Roles, forMount: o.forMount}
 	if o.To == "" {
-		err = r.open(ctx, d.store, o.ReadOptions)
+		asked, err = r.open(ctx, d.store, o.ReadOptions)
 	} else {
-		err = r.openAt(ctx, d.store, o.ReadOptions, o.To)
+		asked, err = r.openAt(ctx, d.store, o)
 	}
 	if err != nil {
 		return Summary{}, nil, err
@@ -157,7 +165,8 @@ func (d Destination) Restore(ctx context.Context, n remote.Node, o RestoreOption
 	if o.forMount {
 		r.cluster = r.state.Name
 	}
-	if err := r.run(ctx); err != nil {
+	asked.as, asked.merge, asked.unlogged = o.As, o.Merge, o.forMount
+	if err := r.run(ctx, asked); err != nil {
 		return Summary{}, nil, err
 	}
 	s, advice = r.report(o.Command)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -25,6 +26,9 @@ func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) 
 	}
 	if change.AssignID {
 		binary.BigEndian.PutUint64(change.ID[8:], catalog.Epoch+1) // unlike any UUID that a node gives
+	}
+	if sets, _ := change.LogOptions(); sets && (change.Op == schema.CreateTable || change.Op == schema.AlterTable) {
+		change.More.Log = &schema.LogChange{Time: time.Now().UnixMicro()} // as the node does; views may read the history
 	}
 	next, _, err := catalog.Apply(&change.Change, catalog.Epoch+1)
 	return next, err

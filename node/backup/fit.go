@@ -28,14 +28,57 @@ func userTypes(t *types.Type) (list []*types.Type) {
 	return list
 }
 
-// counterpart returns the column of table to that takes the values of column c of another table, or nil.
-func counterpart(c *schema.Column, to *schema.Table) *schema.Column {
+// isSameTable reports whether to is a later version of from, so that a column's ID means the same in both. CREATE TABLE
+// … WITH ID reuses a table's ID, but numbers the columns anew.
+func isSameTable(from, to *schema.Table) bool {
+	if from.ID != to.ID || to.NextColumn < from.NextColumn {
+		return false
+	}
+	for _, c := range slices.Concat(to.Statics, to.Regulars) {
+		was, existed := from.ColumnByID(c.ID)
+		readded := slices.ContainsFunc(from.Dropped, func(d schema.DroppedColumn) bool { return d.ID == c.ID })
+		if existed && (was.Kind != c.Kind || was.Type.String() != c.Type.String()) || !existed && !readded && c.ID < from.NextColumn {
+			return false
+		}
+	}
+	return true
+}
+
+// counterpart returns the column of table to that takes the values of column c of table from, or nil. That is the same
+// column under any name, or else the one that has its name, unless that is another column of from.
+func counterpart(c *schema.Column, from, to *schema.Table) *schema.Column {
+	if now, kept := to.ColumnByID(c.ID); kept && now.Name == c.Name && now.Kind == c.Kind {
+		return now
+	}
+	same := c.Kind >= schema.Static && isSameTable(from, to)
+	if now, kept := to.ColumnByID(c.ID); kept && same {
+		return now
+	}
 	for _, other := range to.Columns {
 		if other.Kind == c.Kind && other.Position == c.Position && (c.Kind < schema.Static || other.Name == c.Name) {
+			if _, taken := from.ColumnByID(other.ID); taken && same {
+				return nil
+			}
 			return other
 		}
 	}
 	return nil
+}
+
+// exchangedColumn returns a column that has another's name, if the backup's names were only exchanged among its columns.
+// Renames cannot then be told from a table that was created again WITH ID, with its columns in another order,
+// unless the table still has the backup's storage.
+func exchangedColumn(from, to *schema.Table) (exchanged *schema.Column) {
+	for _, c := range slices.Concat(from.Statics, from.Regulars) {
+		named, ok := to.Column(c.Name)
+		if !ok || named.Kind != c.Kind || named.ID >= from.NextColumn {
+			return nil
+		}
+		if named.ID != c.ID {
+			exchanged = c
+		}
+	}
+	return exchanged
 }
 
 // lastingTypes returns the names of the user types that provably are the same in a backup's keyspace and in the cluster's.
@@ -51,7 +94,7 @@ func lastingTypes(backup, live *schema.Keyspace) map[string]bool {
 			continue
 		}
 		for _, c := range from.Columns {
-			if now := counterpart(c, to); now != nil && now.ID == c.ID && now.Type.String() == c.Type.String() {
+			if now := counterpart(c, from, to); now != nil && now.ID == c.ID && now.Type.String() == c.Type.String() {
 				for _, t := range userTypes(c.Type) {
 					lasting[t.Name] = true
 				}
@@ -92,8 +135,11 @@ func fitColumns(from, to *schema.Table) (columns []*schema.Column, err error) {
 	if err := checkOrdering(from, to); err != nil {
 		return nil, err
 	}
+	if c := exchangedColumn(from, to); c != nil && isSameTable(from, to) && from.Storage != to.Storage {
+		return nil, fmt.Errorf("column %s of %s.%s has exchanged its name with another column since the backup", c.Name, to.Keyspace, to.Name)
+	}
 	for _, c := range from.Columns {
-		other := counterpart(c, to)
+		other := counterpart(c, from, to)
 		if other == nil || other.Type.String() != c.Type.String() {
 			return nil, fmt.Errorf("%s.%s lacks the backup's column %s", to.Keyspace, to.Name, definition(c))
 		}

@@ -40,12 +40,18 @@ type manifest struct {
 	State   []byte   `json:"state"` // the newest of the snapshots'
 	Nodes   []part   `json:"nodes"`
 	Without []string `json:"without"` // addresses
+	// Scope has the keyspaces and tables that the command named, or everything. Without it, in backups of existing
+	// snapshots and of earlier releases, it is inferred from Tables.
+	Scope []string `json:"scope,omitempty"`
+	// WithoutDatacenters were down. Tables lacks the tables that had rows only there.
+	WithoutDatacenters []string `json:"without_datacenters,omitempty"`
 	// Moved says that the backup holds the ranges that its nodes did not own any more (moved.go), and no others.
 	Moved bool `json:"moved,omitempty"`
 	// Logs is set if the archived change logs can be replayed on top of the backup.
 	Logs *logSpan `json:"logs,omitempty"`
 
 	state *metalog.State
+	contents
 }
 
 // part is one node's snapshot.
@@ -134,7 +140,9 @@ func (m *manifest) decode(raw []byte) (err error) {
 			}
 		}
 	}
-	m.state, err = metalog.DecodeState(m.State)
+	if m.state, err = metalog.DecodeState(m.State); err == nil {
+		m.index()
+	}
 	return err
 }
 
@@ -173,24 +181,19 @@ func loadAll(ctx context.Context, s store) (all []*manifest, err error) {
 	return all, err
 }
 
-// choose gives a backup of which all files are there; without an id the newest.
-func choose(ctx context.Context, s store, id string) (*manifest, error) {
-	switch list, err := ids(ctx, s); {
+// idsIncluding is ids, but fails if there is no backup, or none with an ID that is not "".
+func idsIncluding(ctx context.Context, s store, id string) ([]string, error) {
+	list, err := ids(ctx, s)
+	switch {
 	case err != nil:
 		return nil, err
 	case len(list) == 0:
 		return nil, errors.New("there is no completed backup at this destination")
-	case id == "":
-		id = list[len(list)-1]
-	case !slices.Contains(list, id):
+	case id != "" && !slices.Contains(list, id):
 		return nil, fmt.Errorf("backup %q does not exist; the newest is %s, and nodedb backup list shows all backups",
 			id, list[len(list)-1])
 	}
-	m, err := load(ctx, s, id)
-	if err != nil {
-		return nil, err
-	}
-	return m, m.complete(ctx, s)
+	return list, nil
 }
 
 func (m *manifest) complete(ctx context.Context, s store) error {

@@ -37,10 +37,11 @@ func allocatedBytes() uint64 {
 func FuzzManifest(f *testing.F) {
 	const mostBytes, mostTime = 256 << 20, 20 * time.Second
 	stored := folder("../../testdata/backup/1")
-	m, err := choose(f.Context(), stored, "")
+	all, err := loadAll(f.Context(), stored)
 	if err != nil {
 		f.Fatal(err)
 	}
+	m := all[0]
 	state := m.State
 	m.State = nil
 	text, _ := json.Marshal(m)

@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -29,6 +32,30 @@ func (t *taking) run(ctx context.Context) (m *manifest, err error) {
 		}
 	}
 	return m, err
+}
+
+// hasReplicasOf reports whether some tables have the same replicas in another state as in the backup's. The spans of
+// other tables may have changed the ring. A backup of moved ranges is of one change of the ring.
+func (m *manifest) hasReplicasOf(other *metalog.State, names []string) bool {
+	if other.RingEpoch == m.state.RingEpoch {
+		return true
+	}
+	tables, err := other.Catalog.TablesNamed(names)
+	if err != nil || m.Moved {
+		return false
+	}
+	same := func(a, b vnodes.RangeReplicas) bool {
+		return a.Range.Covers(b.Range) && b.Range.Covers(a.Range) && !a.Replicas.Moving() && !b.Replicas.Moving() &&
+			slices.EqualFunc(a.Replicas.Old, b.Replicas.Old, func(a, b *vnodes.Node) bool { return a.ID == b.ID })
+	}
+	return !slices.ContainsFunc(tables, func(t *schema.Table) bool {
+		own, ok := m.state.Catalog.TableByStorage(t.Storage)
+		return !ok || !slices.EqualFunc(rangesOf(m.state, own), rangesOf(other, t), same)
+	})
+}
+
+func rangesOf(st *metalog.State, t *schema.Table) []vnodes.RangeReplicas {
+	return st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges()
 }
 
 // checkOrdering refuses a target whose keys are encoded otherwise than those of the backup.

@@ -110,6 +110,8 @@ type timeline struct {
 	*archive
 	backups []*manifest
 	schemas []schemaAt // the oldest first
+
+	acceptsUnlogged bool // see RestoreOptions.Unlogged
 }
 
 func loadTimeline(ctx context.Context, s store) (_ *timeline, err error) {
@@ -134,8 +136,6 @@ func loadTimeline(ctx context.Context, s store) (_ *timeline, err error) {
 	slices.SortStableFunc(l.schemas, func(a, b schemaAt) int { return cmp.Compare(a.time, b.time) })
 	return l, nil
 }
-
-func isNamed(t *schema.Table, name string) bool { return name == t.Keyspace || name == nameOf(t) }
 
 // parseTime reads a time in RFC 3339, a duration before now such as -90m, or "latest": the last time at which all
 // named tables were archived.
@@ -171,7 +171,7 @@ func (l *timeline) around(at int64) (before, after int) {
 }
 
 // tablesAt returns the named tables that existed at a time or may have, each as it was seen next.
-func (l *timeline) tablesAt(at int64, names []string, base *manifest) (tables []*schema.Table, left []string) {
+func (l *timeline) tablesAt(at int64, names []string, base *manifest) (tables, left []*schema.Table) {
 	before, after := l.around(at)
 	byID, wanted := map[[16]byte]*schema.Table{}, map[[16]byte]bool{}
 	for _, t := range allTables(base.state.Catalog) {
@@ -202,8 +202,11 @@ func (l *timeline) tablesAt(at int64, names []string, base *manifest) (tables []
 			if chunks := byName[objectstore.ChunksTable(name)]; chunks != nil && objectstore.HoldsRecords(t) {
 				wanted[chunks.ID] = true // its name sorts later
 			}
+			if k := base.state.Catalog.Keyspaces[t.Keyspace]; k != nil && k.RollupTable(t) != nil {
+				wanted[k.RollupTable(t).ID] = true // likewise
+			}
 		} else if len(names) == 0 {
-			left = append(left, name)
+			left = append(left, t)
 		}
 	}
 	return tables, left
@@ -258,7 +261,7 @@ func (l *timeline) possible(name string) string {
 }
 
 // whyNot says why some tables cannot be restored to a time from a backup, or returns nil.
-func (l *timeline) whyNot(at int64, tables []*schema.Table, names []string, base *manifest) error {
+func (l *timeline) whyNot(at int64, tables []*schema.Table, fromBase map[*schema.Table]bool, names []string, base *manifest) error {
 	var reasons, unlogged []string
 	before, after := l.around(at)
 	if reason := renameInDoubt(tables, names, l.schemas[before], l.schemas[after]); reason != "" {
@@ -270,6 +273,9 @@ func (l *timeline) whyNot(at int64, tables []*schema.Table, names []string, base
 		}
 	}
 	for _, t := range tables {
+		if fromBase[t] {
+			continue
+		}
 		if p, ok := l.period(base, t); t.Log == nil && strings.HasPrefix(l.possible(nameOf(t)), "no time") {
 			unlogged = append(unlogged, nameOf(t))
 		} else if !ok || !p.has(at) {
@@ -280,8 +286,7 @@ func (l *timeline) whyNot(at int64, tables []*schema.Table, names []string, base
 		reasons = append(reasons, "If the cluster still has the newer changes, archive them first with nodedb backup --log-only.")
 	}
 	if len(unlogged) > 0 {
-		reasons = append(reasons, fmt.Sprintf("These tables had no change log: %.2000s. Name the other tables, and restore these without --to.",
-			strings.Join(unlogged, ", ")))
+		reasons = append(reasons, fmt.Sprintf("These tables had no change log: %.2000s. %s", strings.Join(unlogged, ", "), l.unloggedAdvice()))
 		reasons = append(reasons, whyNotBuckets(tables, unlogged)...)
 	}
 	if len(tables) == 0 && len(reasons) == 0 {
@@ -310,48 +315,102 @@ type pastLog struct {
 }
 
 // openAt is open for a restore to a time. It reads the archive once, so that damage is found before anything is written.
-func (r *restoring) openAt(ctx context.Context, s store, o ReadOptions, to string) error {
+func (r *restoring) openAt(ctx context.Context, s store, o RestoreOptions) (request, error) {
 	r.store, r.scratch, r.meter = s, o.Scratch, &meter{rate: o.Throttle}
 	l, err := loadTimeline(ctx, s)
 	if err != nil {
-		return err
+		return request{}, err
 	}
 	bases := slices.DeleteFunc(slices.Clone(l.backups), func(m *manifest) bool { return o.ID != "" && m.ID != o.ID })
 	if len(bases) == 0 {
-		_, err := choose(ctx, s, o.ID)
-		return cmp.Or(err, errors.New("a backup was added meanwhile: try again"))
+		_, err := idsIncluding(ctx, s, o.ID)
+		return request{}, cmp.Or(err, errors.New("a backup was added meanwhile: try again"))
 	}
-	l.backups = bases
-	at, err := l.parseTime(to, o.Tables)
+	l.backups, l.acceptsUnlogged = bases, o.Unlogged
+	at, err := l.parseTime(o.To, o.Tables)
 	if err != nil {
-		return err
+		return request{}, err
 	}
-	var refusal error
-	for _, m := range slices.Backward(bases) {
-		tables, left := l.tablesAt(at, o.Tables, m)
-		if err := l.whyNot(at, tables, o.Tables, m); err != nil {
-			if refusal == nil || m.time() <= at && bases[slices.Index(bases, m)+1].time() > at {
+	from, err := l.chooseBase(at, o.Tables)
+	if err != nil {
+		return request{}, err
+	}
+	r.manifest, r.past = from.manifest, &pastState{archive: l.archive, at: at}
+	if err := r.complete(ctx, s); err != nil {
+		return request{}, err
+	}
+	if err := r.preparePast(ctx, l, from.tables, from.unlogged); err != nil {
+		return request{}, err
+	}
+	return r.pastRequest(l, o.Tables, from.left), nil
+}
+
+// baseBackup is a backup from which a restore to a time can start.
+type baseBackup struct {
+	*manifest
+	tables, left []*schema.Table // those of that time that are restored, and those that are not
+	unlogged     map[*schema.Table]bool
+}
+
+// chooseBase returns the newest backup from which all tables can be restored, or else the newest from which some can.
+// It does not get around the refusal of a table by choosing an older backup that lacks the table.
+func (l *timeline) chooseBase(at int64, names []string) (partial *baseBackup, refusal error) {
+	var refused []*manifest
+	for i, m := range slices.Backward(l.backups) {
+		b := &baseBackup{manifest: m}
+		b.tables, b.left = l.tablesAt(at, names, m)
+		b.tables, b.unlogged = l.withUnlogged(at, b.tables, m)
+		switch err := l.whyNot(at, b.tables, b.unlogged, names, m); {
+		case err != nil:
+			if refusal == nil || m.time() <= at && l.backups[i+1].time() > at {
 				refusal = err
 			}
-			continue
+			if m.time() <= at {
+				refused = append(refused, m)
+			}
+		case !slices.ContainsFunc(b.left, inAnyOf(l.backups)):
+			return b, nil
+		case partial == nil && !slices.ContainsFunc(b.left, inAnyOf(refused)):
+			partial = b
 		}
-		r.manifest, r.past = m, &pastState{archive: l.archive, at: at}
-		if len(left) > 0 {
-			r.past.note("These tables are not in the destination, and are not restored: %.2000s.", strings.Join(left, ", "))
-		}
-		if err := m.complete(ctx, s); err != nil {
-			return err
-		}
-		return r.preparePast(ctx, l, tables)
 	}
-	return refusal
+	if partial != nil {
+		return partial, nil
+	}
+	return nil, refusal
+}
+
+// pastRequest says what a restore to a time restores. left are the tables of that time that it doesn't.
+func (r *restoring) pastRequest(l *timeline, names []string, left []*schema.Table) request {
+	before, after := l.around(r.past.at)
+	asked := request{
+		id: r.ID + " as of " + timeText(r.past.at), backup: r.past.catalog, tables: r.tables, earlier: l.schemas[before].catalog,
+	}
+	for _, name := range orEverything(names) {
+		asked.whole = append(asked.whole, r.keyspacesNamed(name)...)
+	}
+	asked.whole = slices.DeleteFunc(asked.whole, func(name string) bool {
+		return asked.earlier.Keyspaces[name] == nil || l.schemas[after].catalog.Keyspaces[name] == nil
+	})
+	var nowhere []string
+	for _, t := range left {
+		if inAnyOf(l.backups)(t) {
+			asked.absent = append(asked.absent, fmt.Sprintf("table %s, which is not in backup %s: name it in another restore", nameOf(t), r.ID))
+		} else {
+			nowhere = append(nowhere, nameOf(t))
+		}
+	}
+	if len(nowhere) > 0 {
+		r.past.note("These tables are not in the destination, and are not restored: %.2000s.", strings.Join(nowhere, ", "))
+	}
+	return asked
 }
 
 func (p *pastState) note(format string, args ...any) {
 	p.notes = append(p.notes, fmt.Sprintf(format, args...))
 }
 
-func (r *restoring) preparePast(ctx context.Context, l *timeline, tables []*schema.Table) error {
+func (r *restoring) preparePast(ctx context.Context, l *timeline, tables []*schema.Table, fromBase map[*schema.Table]bool) error {
 	p := r.past
 	before, after := l.around(p.at)
 	p.logs, r.skipped = map[*schema.Table]*pastLog{}, map[*schema.Table]bool{}
@@ -359,6 +418,11 @@ func (r *restoring) preparePast(ctx context.Context, l *timeline, tables []*sche
 	maps.Copy(p.catalog.Keyspaces, l.schemas[after].catalog.Keyspaces)
 	r.meter.begin("checking the archive", 0)
 	for _, seen := range tables {
+		if fromBase[seen] {
+			r.tables = append(r.tables, seen)
+			p.note("%s had no change log, and is restored as backup %s has it.", nameOf(seen), r.ID)
+			continue
+		}
 		t := p.withDroppedColumns(seen, l.schemas[:after+1])
 		log, base := &pastLog{storage: t.Log.Base}, r.tableOfLog(logID(t))
 		if base != nil {

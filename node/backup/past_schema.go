@@ -141,7 +141,7 @@ func (p *pastState) noteChanges(seen *schema.Table, before, after schemaAt) {
 		}
 	}
 	for _, v := range first.NamedViews() {
-		if !slices.ContainsFunc(seen.Views, func(kept *schema.View) bool { return kept.Name == v.Name }) {
+		if !hasView(seen, v.Name) {
 			p.note("Materialized view %s was dropped %s, and is not restored: %s", v.Name, between, v.Of(first).Create(false))
 		}
 	}
@@ -149,6 +149,10 @@ func (p *pastState) noteChanges(seen *schema.Table, before, after schemaAt) {
 
 func hasIndex(t *schema.Table, name string) bool {
 	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Name == name })
+}
+
+func hasView(t *schema.Table, name string) bool {
+	return slices.ContainsFunc(t.Views, func(v *schema.View) bool { return v.Name == name })
 }
 
 // hasUnseenColumn reports whether a column came and went between two versions of a table. The first may be nil.

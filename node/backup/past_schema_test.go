@@ -53,7 +53,7 @@ func TestRenamedTableIsNotTakenForAnother(t *testing.T) {
 		return schemaAt{time: time, catalog: &schema.Catalog{Keyspaces: map[string]*schema.Keyspace{"ks": k}}}
 	}
 	l := &timeline{archive: &archive{}, schemas: []schemaAt{at(1, old, copied), at(3, renamed)}}
-	wantError(t, l.whyNot(2, []*schema.Table{renamed}, []string{"ks.t"}, nil), "another table had that name before")
+	wantError(t, l.whyNot(2, []*schema.Table{renamed}, nil, []string{"ks.t"}, nil), "another table had that name before")
 	l.schemas[0] = at(1, copied)
-	wantError(t, l.whyNot(2, []*schema.Table{renamed}, []string{"ks.t_new"}, nil), "Name it ks.t,")
+	wantError(t, l.whyNot(2, []*schema.Table{renamed}, nil, []string{"ks.t_new"}, nil), "Name it ks.t,")
 }

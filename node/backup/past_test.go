@@ -152,15 +152,45 @@ func TestDamagedArchiveIsRefused(t *testing.T) {
 	}
 }
 
+// The archive ends with batches that the cluster lacks, as after a node was started from an older disk.
+func TestBackupStartsAnArchiveAgainThatTheLogDoesNotContinue(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	d := Destination{folder(place)}
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)"+withLog, "INSERT INTO ks.t (k) VALUES (1)")
+	first := c.mustCommand("backup", place).ID
+	last, err := loadRun(t.Context(), d.store, runID(c.archive(d).Time.UnixMicro()))
+	must(t, err)
+	for i := range last.Segments[0].heads {
+		last.Segments[0].heads[i].Hash[0]++
+	}
+	last.Segments[0].heads[0].Last.Time = last.Time + time.Second.Microseconds() // the clock has gone back too
+	last.Segments[0].Heads = headTexts(last.Segments[0].heads)
+	must(t, putChecked(t.Context(), d.store, runName(runID(last.Time)), last))
+	_, err = d.ArchiveLogs(t.Context(), c.remote(), TakeOptions{})
+	wantError(t, err, "take a backup to start the archive again")
+
+	if notes := c.mustCommand("backup", place).Notes; len(notes) != 1 || !strings.Contains(notes[0], "The archive starts again") {
+		t.Errorf("the backup notes %q", notes)
+	}
+	c.exec("INSERT INTO ks.t (k) VALUES (2)")
+	c.archive(d)
+	c.mustCommand("restore", "--to", "latest", "--as", "again", place)
+	c.wantValues("again.t", "k=1", "k=2")
+	_, err = c.command("restore", "--to", "latest", "--id", first, "--as", "no", place)
+	wantError(t, err, "the possible times are")
+}
+
 // Releases without change logs accepted cdc = true, and stored it without a log.
 func TestIgnoredCDCOptionBeginsNoLog(t *testing.T) {
 	catalog := schema.Empty()
-	for _, statement := range []string{oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY) WITH cdc = true"} {
+	for _, statement := range []string{oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)"} {
 		var err error
 		catalog, err = dryRun(catalog, statement)
 		must(t, err)
 	}
 	tables := allTables(catalog)
+	tables[0].Options.Extra = map[string]string{schema.OptionCDC: "true"}
 	if tables[0].Log != nil || tables[0].Options.Option(schema.OptionCDC) != "true" {
 		t.Fatalf("the table is not as an earlier release made it: %+v", tables[0])
 	}

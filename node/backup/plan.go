@@ -17,14 +17,68 @@ import (
 
 // request is what a restore is asked to do, and to which cluster.
 type request struct {
-	id       string          // of the backup
-	backup   *schema.Catalog // as the backup has it
-	tables   []*schema.Table // of backup, those of a keyspace side by side
-	as       string          // KEYSPACE or KEYSPACE.TABLE; "": as they were called
+	id      string                      // of the newest backup
+	backup  *schema.Catalog             // has each keyspace as its newest backup has it
+	tables  []*schema.Table             // by keyspace and name
+	origins map[*schema.Table]*manifest // the backups of the tables; a table that it lacks is of id and backup
+	whole   []string                    // the keyspaces that are wanted with all that they had, even without a table
+	absent  []string                    // describes their tables that cannot be restored
+	// earlier is set in a restore to a time, whose backup is the schema from after it. What only one has is not certain.
+	earlier *schema.Catalog
+
+	as       string // KEYSPACE or KEYSPACE.TABLE; "": as they were called
 	merge    bool
 	unlogged bool            // new tables get no change log
 	live     *schema.Catalog // the cluster's
 	nodes    map[string]int  // how many own tokens in each datacenter; nil: replication stays as it was
+}
+
+// keyspaceOf returns a table's keyspace as the table's backup has it.
+func (r *request) keyspaceOf(t *schema.Table) *schema.Keyspace {
+	if m := r.origins[t]; m != nil {
+		return m.state.Catalog.Keyspaces[t.Keyspace]
+	}
+	return r.backup.Keyspaces[t.Keyspace]
+}
+
+func (r *request) idOf(t *schema.Table) string {
+	if m := r.origins[t]; m != nil {
+		return m.ID
+	}
+	return r.id
+}
+
+// keyspaces returns those of which something is restored.
+func (r *request) keyspaces() []string {
+	names := slices.Clone(r.whole)
+	for _, t := range r.tables {
+		names = append(names, t.Keyspace)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// keyspaceName returns the name that a keyspace gets.
+func (r *request) keyspaceName(from string) string {
+	name, _, _ := strings.Cut(r.as, ".")
+	return cmp.Or(name, from)
+}
+
+// tableName returns the name that a table gets. A companion follows the new name of its owner.
+func (r *request) tableName(from *schema.Table) string {
+	if _, name, _ := strings.Cut(r.as, "."); name != "" {
+		return name + strings.TrimPrefix(from.Name, r.tables[0].Name)
+	}
+	return from.Name
+}
+
+// hasOneOwner reports whether the tables are one table and its companion, if it has one.
+func (r *request) hasOneOwner() bool {
+	if len(r.tables) != 2 {
+		return len(r.tables) == 1
+	}
+	rollups := r.keyspaceOf(r.tables[0]).RollupTable(r.tables[0])
+	return isOneBucket(r.tables) || rollups != nil && rollups.ID == r.tables[1].ID
 }
 
 // restorePlan is all that a restore does to the schema, and where its rows go. Invariants:
@@ -32,47 +86,86 @@ type request struct {
 //  1. Every statement has succeeded on a copy of the cluster's catalog (dryRun). So a restore is refused before it writes
 //     anything, and backup verify, which plans for an empty cluster, fails where a restore would.
 //  2. The bytes of each table's rows mean in its target what they meant in the backup (fit.go).
-//  3. What is not restored, or differs from the backup afterwards, has a note. That is never a table.
+//  3. What is not restored, or differs from the backup afterwards, has a note. That is never a table. compare.go
+//     checks this at the end.
 //  4. A restore that was cut off at any statement is completed by the plan for the same request. That takes merge only
 //     if it was cut off among its last statements, when some tables were complete already.
 //
 // Until the end a new table has a comment by which the same restore knows it again, and a grace in which nothing is purged:
 // one replica's deletion has to be there when another's older row comes.
 type restorePlan struct {
-	before, after []string // the statements to run before and after the rows are written
+	asked         request
+	before, after []string        // the statements to run before and after the rows are written
+	outcome       *schema.Catalog // the cluster's, after the statements
+	violated      map[string]bool // those that have not created their unique index, because of the rows
 	targets       map[*schema.Table]*target
 	notes         []string
 }
 
 // planner makes a restorePlan. It has no I/O.
 type planner struct {
-	request
+	*request
 	restorePlan
 	catalog *schema.Catalog // live, after the statements so far
 }
 
 func planRestore(r request) (*restorePlan, error) {
-	keyspace, name, _ := strings.Cut(r.as, ".")
-	several := len(r.tables) > 1 && !isOneBucket(r.tables)
-	if name != "" && several || keyspace != "" && r.tables[0].Keyspace != r.tables[len(r.tables)-1].Keyspace {
-		return nil, errors.New("--as KEYSPACE requires tables from a single keyspace, and --as KEYSPACE.TABLE a " +
-			"single table: name the tables to restore")
+	p := &planner{catalog: r.live}
+	p.asked, p.targets, p.violated = r, map[*schema.Table]*target{}, map[string]bool{}
+	p.request = &p.asked
+	if err := p.checkNewName(); err != nil {
+		return nil, err
 	}
-	p := &planner{request: r, catalog: r.live}
-	p.targets = map[*schema.Table]*target{}
-	for rest := r.tables; len(rest) > 0; {
-		from, count := rest[0].Keyspace, 1
-		for count < len(rest) && rest[count].Keyspace == from {
-			count++
-		}
-		k := keyspacePlanner{p, r.backup.Keyspaces[from], cmp.Or(keyspace, from), name, map[string]error{}}
-		if err := k.plan(rest[:count]); err != nil {
+	for _, name := range p.keyspaces() {
+		if err := p.planKeyspace(r.backup.Keyspaces[name]); err != nil {
 			return nil, err
 		}
-		rest = rest[count:]
 	}
 	p.createSQLViews()
-	return &p.restorePlan, p.finishTables()
+	err := p.finishTables()
+	p.outcome = p.catalog
+	return &p.restorePlan, err
+}
+
+// checkNewName refuses an --as that is ambiguous, and narrows the request to what gets the name.
+func (p *planner) checkNewName() error {
+	if p.as == "" {
+		return nil
+	}
+	_, table, _ := strings.Cut(p.as, ".")
+	if len(p.tables) > 0 {
+		p.whole = slices.DeleteFunc(slices.Clone(p.whole), func(name string) bool {
+			other := name != p.tables[0].Keyspace
+			if other && table == "" {
+				p.note("Keyspace %s has no tables, and is not restored with --as.", name)
+			}
+			return other || table != ""
+		})
+	}
+	if table != "" && !p.hasOneOwner() || len(p.keyspaces()) > 1 {
+		return errors.New("--as KEYSPACE requires tables from a single keyspace, and --as KEYSPACE.TABLE a " +
+			"single table: name the tables to restore")
+	}
+	return nil
+}
+
+// planKeyspace plans a keyspace as its newest backup has it, and then the tables of older backups, whose types fit the newer.
+func (p *planner) planKeyspace(newest *schema.Keyspace) error {
+	tables := slices.DeleteFunc(slices.Clone(p.tables), func(t *schema.Table) bool { return t.Keyspace != newest.Name })
+	slices.SortStableFunc(tables, func(a, b *schema.Table) int { return strings.Compare(p.idOf(b), p.idOf(a)) })
+	for from := newest; ; from = p.keyspaceOf(tables[0]) {
+		count := 0
+		for count < len(tables) && p.keyspaceOf(tables[count]) == from {
+			count++
+		}
+		k := keyspacePlanner{p, from, p.keyspaceName(from.Name), map[string]error{}}
+		if err := k.plan(tables[:count]); err != nil {
+			return err
+		}
+		if tables = tables[count:]; len(tables) == 0 {
+			return nil
+		}
+	}
 }
 
 func (p *planner) note(format string, args ...any) {
@@ -121,7 +214,6 @@ type keyspacePlanner struct {
 	*planner
 	from    *schema.Keyspace
 	name    string           // in the cluster
-	table   string           // the name that the only table gets; "": its own
 	misfits map[string]error // by name, the user types that the cluster has in a form that doesn't fit
 }
 
@@ -157,7 +249,9 @@ func (k *keyspacePlanner) plan(tables []*schema.Table) error {
 			return err
 		}
 	}
-	k.createFunctions()
+	if k.from == k.backup.Keyspaces[k.from.Name] {
+		k.createFunctions()
+	}
 	for _, from := range tables {
 		if err := k.completeTable(from, early[from]); err != nil {
 			return k.refusal(from, err)
@@ -191,11 +285,11 @@ func (k *keyspacePlanner) createKeyspace() error {
 }
 
 func (k *keyspacePlanner) incompleteComment(from *schema.Table) string {
-	return snapshot.IncompleteComment + fmt.Sprintf("%s.%s of backup %s", from.Keyspace, from.Name, k.id)
+	return snapshot.IncompleteComment + fmt.Sprintf("%s.%s of backup %s", from.Keyspace, from.Name, k.idOf(from))
 }
 
 func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
-	to := &target{keyspace: k.name, name: k.nameOf(from)}
+	to := &target{keyspace: k.name, name: k.tableName(from)}
 	live := k.keyspace().Tables[to.name]
 	to.existed = live != nil
 	to.incomplete = live == nil || live.Options.Comment == k.incompleteComment(from)
@@ -206,6 +300,9 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 	if !to.incomplete && len(live.Uniques()) > 0 {
 		return fmt.Errorf("%s has the unique index %s, which merged rows could violate: drop the index, restore, and create it again",
 			to, live.Uniques()[0].Name)
+	}
+	if renamed := tableWithID(k.live, from.ID); renamed != nil && !to.incomplete && live.ID != from.ID && k.as == "" {
+		k.note("The backup's %s has been renamed to %s. Its rows are merged into the table that has its name now.", to, nameOf(renamed))
 	}
 	if from.Options.Memory {
 		k.note("%s is a memory table: backups do not contain its rows.", to)
@@ -232,16 +329,15 @@ func (k *keyspacePlanner) inCluster(c *schema.Column) *schema.Column {
 	return &copied
 }
 
-// createTable creates the target, unless it is there.
-func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error {
-	to := k.targets[from]
-	if k.keyspace().Tables[to.name] != nil {
-		return nil
-	}
-	t := *from
+// definition returns a table as the cluster is to have it.
+func (k *keyspacePlanner) definition(from *schema.Table) *schema.Table {
+	t, to := *from, k.targets[from]
 	t.Keyspace, t.Name = to.keyspace, to.name
-	t.Options.Comment, t.Options.GCGraceSeconds = k.incompleteComment(from), math.MaxInt32
-	k.chooseLog(&t)
+	if k.unlogged || hasIgnoredCDC(from) { // otherwise it logs its writes if the backup's table did, in a log of its own
+		t.Options.Extra = maps.Clone(t.Options.Extra)
+		delete(t.Options.Extra, schema.OptionCDC)
+		delete(t.Options.Extra, schema.OptionHistory)
+	}
 	for _, list := range []*[]*schema.Column{&t.PartitionKey, &t.Clustering, &t.Statics, &t.Regulars} {
 		*list = slices.Clone(*list)
 		for i, c := range *list {
@@ -249,32 +345,39 @@ func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error 
 			if k.keyspace().SQL {
 				c.Declaration = c.InSQLSchema()
 			}
-			if !withMasks {
-				c.Mask = nil
-			}
 			(*list)[i] = c
 		}
 	}
-	return k.add(&k.before, t.Index().CreateInOrder())
+	return t.Index()
 }
 
-// chooseLog decides whether a new table logs its writes. It does if the backup's table did, in a log of its own.
-func (k *keyspacePlanner) chooseLog(t *schema.Table) {
-	switch name := t.Keyspace + "." + t.Name; {
-	case k.unlogged:
-	case t.Log == nil && t.Options.Option(schema.OptionCDC) == "true":
-		k.note("The option cdc of %s had no effect when the backup was taken, and is left out. "+
-			"To begin a change log, run ALTER TABLE %[1]s WITH cdc = true.", name)
-	case t.Log != nil && k.nodes != nil:
-		k.note("%s has a new change log, which begins with the restored rows. "+
-			"Positions in the former log are not valid in it, and backups contain no history.", name)
-		return
-	default:
-		return
+func hasIgnoredCDC(t *schema.Table) bool {
+	return t.Log == nil && t.Options.Option(schema.OptionCDC) == "true"
+}
+
+// createTable creates the target, unless it is there.
+func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error {
+	to := k.targets[from]
+	if k.keyspace().Tables[to.name] != nil {
+		return nil
 	}
-	t.Options.Extra = maps.Clone(t.Options.Extra)
-	delete(t.Options.Extra, schema.OptionCDC)
-	delete(t.Options.Extra, schema.OptionHistory)
+	switch {
+	case k.unlogged:
+	case hasIgnoredCDC(from):
+		k.note("The option cdc of %s had no effect when the backup was taken, and is left out. "+
+			"To begin a change log, run ALTER TABLE %[1]s WITH cdc = true.", to)
+	case from.Log != nil && k.nodes != nil:
+		k.note("%s has a new change log, which begins with the restored rows. "+
+			"Positions in the former log are not valid in it, and backups contain no history.", to)
+	}
+	t := k.definition(from)
+	t.Options.Comment, t.Options.GCGraceSeconds = k.incompleteComment(from), math.MaxInt32
+	for _, c := range t.Columns {
+		if !withMasks {
+			c.Mask = nil
+		}
+	}
+	return k.add(&k.before, t.CreateInOrder())
 }
 
 // completeTable plans all of a table that needs its types whole. An early table was created before they were (cuts).
@@ -299,7 +402,7 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		}
 	}
 	for _, c := range from.Columns {
-		if live.ID == from.ID && counterpart(c, live).ID != c.ID {
+		if isSameTable(from, live) && counterpart(c, from, live).ID != c.ID {
 			k.note("Column %s of %s was dropped and added again since the backup, and gets the backup's values.", c.Name, to)
 		}
 		if early && to.incomplete && c.Mask != nil {
@@ -311,6 +414,7 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		}
 	}
 	if to.incomplete {
+		to.definition = k.definition(from)
 		k.createIndexes(from, live)
 		k.createViews(from, live)
 	}
@@ -325,13 +429,20 @@ func derivedName(name string, from, to *schema.Table) string {
 	return to.Name + "_" + strings.TrimPrefix(name, from.Name+"_")
 }
 
+// createIndex returns the statement that gives a restored table an index of the backup's.
+func createIndex(index *schema.Index, from, to *schema.Table) string {
+	x := *index
+	x.Name = derivedName(x.Name, from, to)
+	return unlessThere("INDEX", x.Create(to))
+}
+
 func (k *keyspacePlanner) createIndexes(from, to *schema.Table) {
 	for _, index := range from.Indexes {
 		x := *index
 		x.Name = derivedName(x.Name, from, to)
 		switch table, other := k.keyspace().Index(x.Name); {
 		case other == nil:
-			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, unlessThere("INDEX", x.Create(to)))
+			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, createIndex(index, from, to))
 		case other.Create(table) != x.Create(to):
 			k.note("Index %s.%s is skipped, because an index on %s has the same name. Create it under another name: %s",
 				k.name, x.Name, table.Name, x.Create(to))
@@ -344,7 +455,7 @@ func (k *keyspacePlanner) createViews(from, to *schema.Table) {
 		v := view.Of(to)
 		v.Name = derivedName(v.Name, from, to)
 		switch ks := k.keyspace(); {
-		case slices.ContainsFunc(to.Views, func(made *schema.View) bool { return made.Name == v.Name }):
+		case hasView(to, v.Name):
 			// made by the restore that was cut off
 		case ks.View(v.Name) != nil || ks.Tables[v.Name] != nil || ks.SQLViews[v.Name] != "":
 			k.note("Materialized view %s.%s is skipped, because its name is already in use. Create it under another name: %s",

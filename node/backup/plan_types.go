@@ -66,7 +66,14 @@ func firstFields(t *types.Type, n int) *types.Type {
 // createTypes creates the user types that the keyspace lacks, and finds those that it has in a form that doesn't fit. It
 // returns the statements that add the fields that were cut.
 func (k *keyspacePlanner) createTypes(cuts cuts) (additions []string, err error) {
-	lasting := lastingTypes(k.from, k.keyspace())
+	lasting, newest := lastingTypes(k.from, k.keyspace()), k.backup.Keyspaces[k.from.Name]
+	if newest != k.from { // the cluster may have got a type from a newer backup
+		for name := range lastingTypes(k.from, newest) {
+			if live := k.keyspace().Types[name]; live != nil && fieldsOf(live) == fieldsOf(newest.Types[name]) {
+				lasting[name] = true
+			}
+		}
+	}
 	for _, name := range k.from.TypesInOrder() {
 		whole, live := k.from.Types[name], k.keyspace().Types[name]
 		fields, isCut := cuts[name]

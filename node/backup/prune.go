@@ -9,9 +9,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
-// prune deletes all but the newest keep backups, and then the files that no backup needs. It spares the backup that the
-// command has just taken, own, which may be older than one that began later and finished first, and any backup whose
-// command is still running.
+// prune deletes all but the newest keep backups of each table, and then the files that no backup needs. It spares the
+// backup that the command has just taken, own, which may be older than one that began later and finished first, and any
+// backup whose command is still running.
 func prune(ctx context.Context, s store, keep int, own string) error {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
@@ -26,7 +26,7 @@ func prune(ctx context.Context, s store, keep int, own string) error {
 	var kept []*manifest
 	unused := map[string]int64{}
 	for i, m := range all {
-		if i >= len(all)-keep || m.ID == own || isRunning(running, m.ID) {
+		if !m.isOutdated(all[i+1:], keep) || m.ID == own || isRunning(running, m.ID) {
 			kept = append(kept, m)
 			continue
 		}
@@ -49,6 +49,23 @@ func prune(ctx context.Context, s store, keep int, own string) error {
 		return err
 	}
 	return pruneArchive(ctx, s, kept, running)
+}
+
+// isOutdated reports whether at least keep of the later backups replace each of the backup's tables.
+func (m *manifest) isOutdated(later []*manifest, keep int) bool {
+	tables, _ := m.tablesNamed(everything)
+	for _, t := range tables {
+		newer := 0
+		for _, l := range later {
+			if l.replaces(t) {
+				newer++
+			}
+		}
+		if newer < keep {
+			return false
+		}
+	}
+	return len(later) >= keep
 }
 
 func isRunning(claims []claim, id string) bool {

@@ -149,7 +149,8 @@ func TestKeepSparesTheBackupJustTaken(t *testing.T) {
 		must(t, fakeBackup(t.Context(), s, newID(), "a"))
 		must(t, fakeBackup(t.Context(), s, slow, "b"))
 		must(t, prune(t.Context(), s, 1, slow))
-		_, err := choose(t.Context(), s, slow)
+		m, err := load(t.Context(), s, slow)
 		must(t, err)
+		must(t, m.complete(t.Context(), s))
 	})
 }

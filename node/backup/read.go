@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type reading struct {
 	scratch string // "": the system's
 	meter   *meter
 	tables  []*schema.Table
+	origins map[*schema.Table]*manifest          // the backups of the tables; a table that it lacks is in manifest, the newest
 	each    func(from source, page []byte) error // must not keep the page
 	files   map[*schema.Table]bool
 	skipped map[*schema.Table]bool // tables of which no row is read
@@ -45,17 +47,40 @@ type source struct {
 	shared bool // the backup has other replicas of the range
 }
 
+func (r *reading) originOf(t *schema.Table) *manifest { return cmp.Or(r.origins[t], r.manifest) }
+
+// backups returns those of the tables, the newest first.
+func (r *reading) backups() (list []*manifest) {
+	for _, t := range r.tables {
+		list = append(list, r.originOf(t))
+	}
+	return newestFirst(list)
+}
+
+func (r *reading) tablesOf(m *manifest) []*schema.Table {
+	return slices.DeleteFunc(slices.Clone(r.tables), func(t *schema.Table) bool { return r.originOf(t) != m })
+}
+
 func (r *reading) run(ctx context.Context) error {
-	for i := range r.Nodes {
+	for _, m := range r.backups() {
+		if err := r.readBackup(ctx, m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *reading) readBackup(ctx context.Context, m *manifest) error {
+	for i := range m.Nodes {
 		dir, err := os.MkdirTemp(r.scratch, "nodedb-restore-")
 		if err != nil {
 			return err
 		}
-		which := fmt.Sprintf("part %d of %d", i+1, len(r.Nodes))
+		which := fmt.Sprintf("part %d of %d", i+1, len(m.Nodes))
 		r.meter.begin(which+", files", 0)
-		if err = r.unpack(ctx, &r.Nodes[i], dir); err == nil {
+		if err = r.unpack(ctx, &m.Nodes[i], dir); err == nil {
 			r.meter.begin(which+", rows", 0)
-			err = r.walk(ctx, &r.Nodes[i], dir)
+			err = r.walk(ctx, m, &m.Nodes[i], dir)
 		}
 		if err = errors.Join(err, os.RemoveAll(dir)); err != nil {
 			return err
@@ -95,23 +120,23 @@ func (r *reading) link(p *part, o *object, dir string) bool {
 }
 
 // walk reads the ranges that a node owned. What else it held is incomplete or outdated.
-func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
+func (r *reading) walk(ctx context.Context, m *manifest, p *part, dir string) (err error) {
 	e, err := storage.Open(storage.Options{Dir: dir, Still: true, CacheBytes: 8 << 20, Fatal: func(error) {}}) // reads fail with the reason
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
 	kinds := map[row.StorageID]storage.TableKind{}
-	tables := slices.DeleteFunc(slices.Clone(r.tables), func(t *schema.Table) bool { return r.skipped[t] || !r.supplies(p, t) })
+	tables := slices.DeleteFunc(r.tablesOf(m), func(t *schema.Table) bool { return r.skipped[t] || !m.supplies(p, t) })
 	for _, t := range tables {
 		kinds[t.Storage] = storage.OnDisk
 	}
-	if err := e.SetTables(kinds, r.state.Catalog.Highest); err != nil {
+	if err := e.SetTables(kinds, m.state.Catalog.Highest); err != nil {
 		return err
 	}
 	for _, t := range tables {
-		for _, span := range r.state.Ring.Place(r.state.Catalog.ReplicationOf(t, r.state.Ring)).Ranges() {
-			if parts := r.partsWith(p, span.Replicas.Old); slices.Contains(parts, p) {
+		for _, span := range rangesOf(m.state, t) {
+			if parts := m.partsWith(p, span.Replicas.Old); slices.Contains(parts, p) {
 				if err := r.scan(ctx, e, source{t, span.Range, p, len(parts) > 1}); err != nil {
 					return err
 				}
@@ -122,14 +147,14 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 }
 
 // partsWith returns the parts from which a range with some replicas is read, of those that supply the same tables as like.
-func (r *reading) partsWith(like *part, replicas []*vnodes.Node) (parts []*part) {
+func (m *manifest) partsWith(like *part, replicas []*vnodes.Node) (parts []*part) {
 	var hosts []string
 	for _, n := range replicas {
 		hosts = append(hosts, n.ID.String())
 	}
-	for i := range r.Nodes {
-		if owned := slices.Contains(hosts, r.Nodes[i].HostID); owned != r.Moved && r.Nodes[i].sameKind(like) {
-			parts = append(parts, &r.Nodes[i])
+	for i := range m.Nodes {
+		if owned := slices.Contains(hosts, m.Nodes[i].HostID); owned != m.Moved && m.Nodes[i].sameKind(like) {
+			parts = append(parts, &m.Nodes[i])
 		}
 	}
 	return parts

@@ -50,6 +50,9 @@ func (r *restoring) replay(ctx context.Context) error {
 	writers, ctx := errgroup.WithContext(ctx)
 	writers.SetLimit(pagesUnderWay)
 	for _, t := range r.tables {
+		if r.past.logs[t] == nil {
+			continue
+		}
 		if err := r.replayTable(ctx, t, writers); err != nil {
 			return cmp.Or(writers.Wait(), err)
 		}
@@ -118,7 +121,7 @@ func pageOf(mutations []*row.Mutation) ([]byte, error) {
 
 // checkArchive reads all changes that can be replayed on the backup's tables, and returns the times that they cover.
 func (r *reading) checkArchive(ctx context.Context) (map[string]Period, error) {
-	if r.Logs == nil {
+	if !slices.ContainsFunc(r.backups(), func(m *manifest) bool { return m.Logs != nil }) {
 		return nil, nil
 	}
 	a, err := loadArchive(ctx, r.store)
@@ -128,11 +131,12 @@ func (r *reading) checkArchive(ctx context.Context) (map[string]Period, error) {
 	r.meter.begin("checking the archive", 0)
 	times := map[string]Period{}
 	for _, t := range r.tables {
-		period, ok := a.period(r.manifest, t)
-		if !ok {
+		m := r.originOf(t)
+		period, ok := a.period(m, t)
+		if !ok || m.Logs == nil {
 			continue
 		}
-		from, _ := r.replayFrom(t)
+		from, _ := m.replayFrom(t)
 		past := pastState{archive: a, at: period.To.UnixMicro()}
 		if err := past.survey(ctx, t, &pastLog{from: from}, r.meter); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 	"hash/maphash"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -40,19 +41,18 @@ const olderCounters = "Some nodes run an older release. If they have incremented
 type restoring struct {
 	reading
 	node     remote.Node
-	as       string // KEYSPACE or KEYSPACE.TABLE; "": as they were called
-	merge    bool
 	roles    bool
 	cluster  string     // that the backup is expected to be of; "": this one
 	forMount bool       // see RestoreOptions
 	past     *pastState // nil unless it restores to a time
 
 	*restorePlan
-	counts map[*schema.Table]RowCounts // nil if the rows could not be counted
+	counts  map[*schema.Table]RowCounts // nil if the rows could not be counted
+	missing []string                    // see Summary
 }
 
-func (r *restoring) run(ctx context.Context) error {
-	if err := r.plan(ctx); err != nil {
+func (r *restoring) run(ctx context.Context, asked request) error {
+	if err := r.plan(ctx, asked); err != nil {
 		return err
 	}
 	counter := newRowCounter(r.scratch)
@@ -65,6 +65,9 @@ func (r *restoring) run(ctx context.Context) error {
 	if err == nil && r.past != nil {
 		err = r.replay(ctx)
 	}
+	if err == nil {
+		err = r.restoreState(ctx)
+	}
 	if err == nil && r.roles {
 		err = r.restoreRoles(ctx)
 	}
@@ -75,24 +78,41 @@ func (r *restoring) run(ctx context.Context) error {
 		return err
 	}
 	if err != nil {
-		again := "--id " + r.ID
+		again := " with --id " + r.ID
+		if len(r.olderNotes()) > 0 {
+			again = " before the next backup"
+		}
 		if r.past != nil {
 			again += " --to " + timeText(r.past.at)
 		}
 		return fmt.Errorf("%w\n"+
-			"The tables are incomplete. Fix the cause, then run the same command with %s to complete them", err, again)
+			"The tables are incomplete. Fix the cause, then run the same command%s to complete them", err, again)
 	}
 	if r.past == nil { // the counter knows only the backup's rows
 		r.count(ctx, counter)
 	}
-	if r.forMount {
-		return nil
+	if err := r.compareCatalogs(ctx); err != nil || r.forMount {
+		return err
 	}
-	return r.checkBuckets(ctx)
+	if err = r.checkBuckets(ctx); err != nil && len(r.missing) > 0 {
+		return fmt.Errorf("%w\nAlso missing: %s", err, strings.Join(r.missing, "; "))
+	}
+	return err
+}
+
+// compareCatalogs finds what the backup has, and the cluster still lacks.
+func (r *restoring) compareCatalogs(ctx context.Context) error {
+	catalog, err := liveCatalog(ctx, r.node)
+	if err != nil {
+		return fmt.Errorf("all rows were restored, but the schema could not be compared with the backup's: %w", err)
+	}
+	missing, notes := r.compare(catalog)
+	r.missing, r.notes = append(r.missing, missing...), append(r.notes, notes...)
+	return nil
 }
 
 // plan looks at the cluster and plans the restore, or refuses it. It changes nothing.
-func (r *restoring) plan(ctx context.Context) error {
+func (r *restoring) plan(ctx context.Context, asked request) error {
 	ring, err := remote.Get[api.Status](ctx, r.node, "/v1/ring")
 	if err != nil {
 		return err
@@ -101,10 +121,7 @@ func (r *restoring) plan(ctx context.Context) error {
 		return fmt.Errorf("the backup is from cluster %q, but this cluster is %q: to restore it anyway, "+
 			"pass --from-cluster %[1]q", r.state.Name, ring.Cluster)
 	}
-	asked := request{id: r.ID, backup: r.state.Catalog, tables: r.tables, as: r.as, merge: r.merge, nodes: map[string]int{}}
-	if asked.unlogged = r.forMount; r.past != nil {
-		asked.id, asked.backup = r.ID+" as of "+timeText(r.past.at), r.past.catalog
-	}
+	asked.nodes = map[string]int{}
 	for _, n := range ring.Nodes {
 		if n.State == "down" || n.State == "removing" {
 			return fmt.Errorf("a restore must write to all replicas, but %s is %s", n.Address, n.State)
@@ -177,6 +194,7 @@ func (r *restoring) execute(ctx context.Context, statements []string) error {
 	for _, cql := range statements {
 		switch err := r.node.Execute(ctx, cql); {
 		case r.past != nil && isDuplicate(err): // the definition is from after the time, and so may be the index
+			r.violated[cql] = true
 			r.past.note("A unique index is left out, because the rows at that time violate it (%v): %s", err, cql)
 		case err != nil:
 			return fmt.Errorf("%.60q: %w", cql, err)
@@ -209,6 +227,17 @@ func (r *restoring) writeAll(ctx context.Context, counter *rowCounter) error {
 		if len(written) < maxRemembered {
 			written[d] = true
 		}
+		if r.mustDeferLog(t, page) {
+			for range pagesUnderWay { // waits for those pages
+				<-bodies
+			}
+			if err := r.deferLog(ctx, r.targets[t]); err != nil {
+				return err
+			}
+			for range pagesUnderWay {
+				bodies <- nil
+			}
+		}
 		body := append(append((<-bodies)[:0], r.targets[t].layout...), page...)
 		writers.Go(func() error {
 			err := r.targets[t].post(ctx, r.node, "", body, nil)
@@ -231,6 +260,9 @@ type target struct {
 	incomplete     bool   // it is made by this restore, in this run or in one that was cut off
 	mayHide        bool   // it had rows or tombstones before this run
 	layout         []byte // the line that each page is sent behind
+
+	definition  *schema.Table // that an incomplete table has at the end
+	logDeferred bool          // see oversized.go
 }
 
 func (t *target) String() string { return t.keyspace + "." + t.name }
@@ -252,7 +284,11 @@ func (t *target) isEmpty(ctx context.Context, n remote.Node) bool {
 
 // post sends the layout and a page to a route of the table, again while the cluster is busy.
 func (t *target) post(ctx context.Context, n remote.Node, suffix string, body []byte, answer any) error {
-	return callPatiently(ctx, n, http.MethodPost, "/v1/restore/"+url.PathEscape(t.keyspace)+"/"+url.PathEscape(t.name)+suffix, body, answer)
+	return callPatiently(ctx, n, http.MethodPost, t.path()+suffix, body, answer)
+}
+
+func (t *target) path() string {
+	return "/v1/restore/" + url.PathEscape(t.keyspace) + "/" + url.PathEscape(t.name)
 }
 
 // callPatiently repeats a request while the cluster is busy.

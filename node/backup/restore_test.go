@@ -77,10 +77,11 @@ func (c *cluster) command(args ...string) (s Summary, err error) {
 	if args[0] == "verify" {
 		flags = []string{"backup", "verify", "--json"}
 	}
-	if err := RunCommand(c.Context(), &out, slices.Concat([]string{"nodedb"}, flags, args[1:])); err != nil {
+	if err = RunCommand(c.Context(), &out, slices.Concat([]string{"nodedb"}, flags, args[1:])); err != nil && out.Len() == 0 {
 		return s, err
 	}
-	return s, json.Unmarshal(out.Bytes(), &s)
+	must(c.T, json.Unmarshal(out.Bytes(), &s))
+	return s, err
 }
 
 func (c *cluster) mustCommand(args ...string) Summary {
@@ -316,7 +317,11 @@ func TestRestoreReportsWhatItLeavesOut(t *testing.T) {
 	}
 	c.exec("DROP VIEW ks.reads_x", "DROP MATERIALIZED VIEW ks.m", "DROP TABLE ks.t",
 		"CREATE TABLE ks.m (k int PRIMARY KEY, v int)", "CREATE INDEX i ON ks.m (v)")
-	s := c.mustCommand("restore", place)
+	s, err := c.command("restore", place)
+	wantError(t, err, "the restore is incomplete", "index ks.i", "materialized view ks.m")
+	if len(s.Missing) != 2 { // the SQL view did not work in the backup either
+		t.Errorf("missing: %q", s.Missing)
+	}
 	for _, statement := range []string{"CREATE INDEX i ", "CREATE MATERIALIZED VIEW ks.m ", "CREATE VIEW ks.reads_x "} {
 		if !strings.Contains(strings.Join(s.Notes, "\n"), statement) {
 			t.Errorf("%s is not in the notes %q", statement, s.Notes)
@@ -358,8 +363,8 @@ func TestRowsOfReplicasAreMergedBeforeTheyCount(t *testing.T) {
 	must(t, err)
 	want += int64(statics.RowCount)
 
-	r := reading{store: folder(place), meter: &meter{}}
-	r.manifest, err = choose(t.Context(), r.store, "")
+	var r reading
+	_, err = r.open(t.Context(), folder(place), ReadOptions{})
 	must(t, err)
 	tables := tablesOf(r.state.Catalog.Keyspaces["ks"])
 	for _, replicas := range [][]*schema.Table{tables[:1], tables[1:]} {

@@ -25,6 +25,9 @@ type Summary struct {
 	Rows     int64    `json:"rows,omitempty"` // that were read, of all replicas
 	Notes    []string `json:"notes,omitempty"`
 
+	// Missing is what the backup has, and the cluster lacks after the restore. For Verify, that is an empty cluster.
+	Missing []string `json:"missing,omitempty"`
+
 	// Times are those to which each table with a change log can be restored from this backup.
 	Times map[string]Period `json:"times,omitempty"`
 	// AsOf is the time that was restored to, and Replayed the number of logged writes that led there.
@@ -59,10 +62,25 @@ func (s Summary) String() string {
 	return text
 }
 
+// olderNotes names the tables that are not read from the newest backup.
+func (r *reading) olderNotes() (notes []string) {
+	for _, m := range r.backups() {
+		if m == r.manifest {
+			continue
+		}
+		var names []string
+		for _, t := range r.tablesOf(m) {
+			names = append(names, nameOf(t))
+		}
+		notes = append(notes, fmt.Sprintf("The newest backup of these tables is %s: %s.", m.ID, strings.Join(names, ", ")))
+	}
+	return notes
+}
+
 // report sums up a restore, and says for each table with hidden rows how to get them back with a repeated command.
 func (r *restoring) report(command string) (s Summary, advice []string) {
 	s = r.summary()
-	s.Rows, s.Notes, s.Tables = r.rows, r.notes, nil
+	s.Rows, s.Notes, s.Tables, s.Missing = r.rows, append(r.olderNotes(), r.notes...), nil, r.missing
 	if r.past != nil {
 		s.AsOf, s.Replayed = time.UnixMicro(r.past.at).UTC(), r.past.replayed
 		s.Notes = append(s.Notes, r.past.notes...)
@@ -87,7 +105,7 @@ func (r *restoring) report(command string) (s Summary, advice []string) {
 			}
 			advice = append(advice, fmt.Sprintf("Newer writes or deletes in %s hide %s of the backup's rows. To get "+
 				"them back, restore under another name, and %s:\n  %s %s.%s --id %s --as %[1]s_restored",
-				to, humanize.Comma(counts.Hidden), how, command, from.Keyspace, from.Name, r.ID))
+				to, humanize.Comma(counts.Hidden), how, command, from.Keyspace, from.Name, r.originOf(from).ID))
 		}
 	}
 	return s, advice

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (
@@ -42,10 +43,13 @@ type taking struct {
 	tables   []string // nil: all
 	snapshot string   // one that the nodes have; "": a new one
 	without  []string // addresses
+	down     []string // datacenters that are left out
 	plain    bool     // also where nodes encrypt
 	buckets  bool     // the nodes were asked for snapshots of buckets' records
 	meter    *meter
 	notes    []string
+
+	uncovered []string // tables that are left out with the datacenters
 }
 
 func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
@@ -59,16 +63,16 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &manifest{Version: Version, ID: time.Now().UTC().Format(idLayout), Without: t.without}
+	m := &manifest{Version: Version, ID: time.Now().UTC().Format(idLayout), Without: t.without, WithoutDatacenters: t.down}
 	get, logs := t.findSnapshot, (*archiving)(nil)
 	var records []snapshot.Snapshot
 	if t.snapshot == "" {
-		logs = t.beginLogs(ctx)
+		m.Scope, logs = orEverything(t.tables), t.beginLogs(ctx)
 		t.snapshot, get = "backup-"+m.ID, t.takeSnapshot
 		defer func() {
-			t.clearSnapshots(context.WithoutCancel(ctx), hosts, err == nil && len(t.tables) == 0 && !m.Moved)
+			t.clearSnapshots(context.WithoutCancel(ctx), hosts, err == nil && len(t.tables) == 0 && !m.Moved && len(t.uncovered) == 0)
 		}()
-		if records, err = t.snapshotRecords(ctx, hosts); err != nil {
+		if records, err = t.beginSnapshots(ctx, hosts); err != nil {
 			return nil, err
 		}
 	}
@@ -81,6 +85,9 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	}
 	m.noteMoved(snapshots)
 	if err := m.gather(snapshots); err != nil {
+		return nil, err
+	}
+	if t.uncovered, err = m.checkCoverage(); err != nil {
 		return nil, err
 	}
 	if err := m.addRecords(records); err != nil {
@@ -130,6 +137,12 @@ func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 			t.members[m.Address] = t.members[m.HostID]
 		}
 	}
+	if err == nil {
+		err = t.excludeDatacenters(&ring)
+	}
+	if err != nil {
+		return nil, err
+	}
 	if moved, err := t.hostsWithMoved(ctx, &ring); len(moved) > 0 || err != nil {
 		return moved, err
 	}
@@ -143,10 +156,50 @@ func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 			hosts = append(hosts, m.Address)
 		}
 	}
-	if err == nil && len(hosts) == 0 {
-		err = errors.New("no node is left to back up")
+	if len(hosts) == 0 {
+		return nil, errors.New("no node is left to back up")
 	}
-	return hosts, err
+	return hosts, nil
+}
+
+// excludeDatacenters adds the nodes of the datacenters that are left out to those that are.
+func (t *taking) excludeDatacenters(ring *api.Status) error {
+	for _, dc := range t.down {
+		found := false
+		for _, m := range ring.Nodes {
+			if found = found || m.DC == dc; m.DC == dc && !slices.Contains(t.without, m.Address) {
+				t.without = append(t.without, m.Address)
+			}
+		}
+		if !found {
+			return fmt.Errorf("the cluster has no datacenter %q: nodedb status lists its datacenters", dc)
+		}
+	}
+	return nil
+}
+
+// beginSnapshots names the companions of the named tables too, and takes the first round of snapshots (buckets.go).
+func (t *taking) beginSnapshots(ctx context.Context, hosts []string) ([]snapshot.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	stored, err := remote.Get[api.StoredCatalog](ctx, t.node, "/v1/restore/catalog")
+	if lacksRoute(err) {
+		return nil, nil // a release without companions
+	}
+	if err != nil {
+		return nil, err
+	}
+	catalog, err := schema.DecodeCatalog(stored.Catalog)
+	if err != nil {
+		return nil, err
+	}
+	tables, _ := catalog.TablesNamed(t.tables) // the second round reports a wrong name
+	for _, table := range withCompanions(catalog, tables) {
+		if !slices.ContainsFunc(orEverything(t.tables), func(name string) bool { return isNamed(table, name) }) {
+			t.tables = append(slices.Clip(t.tables), nameOf(table))
+		}
+	}
+	return t.snapshotRecords(ctx, hosts, tables)
 }
 
 // fromAll gets a snapshot from each host.
@@ -210,14 +263,15 @@ func (t *taking) clearSnapshots(ctx context.Context, hosts []string, backedUp bo
 	all.Wait()
 }
 
-// gather makes one backup of snapshots. They have to be of one ring: else a range could have left one node before its snapshot, and reached another after that one's.
+// gather makes one backup of snapshots. They have to agree on the replicas of their tables: else a range could have left
+// one node before its snapshot, and reached another after that one's.
 func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 	for _, s := range snapshots {
 		st, err := metalog.DecodeState(s.State)
 		if err != nil {
 			return fmt.Errorf("the snapshot of %s: %w", s.Address, err)
 		}
-		if m.state != nil && (m.state.RingEpoch != st.RingEpoch || !slices.Equal(m.Tables, s.Tables)) {
+		if m.state != nil && (!slices.Equal(m.Tables, s.Tables) || !m.hasReplicasOf(st, s.Tables)) {
 			return errRingChanged
 		}
 		if m.state == nil || m.state.Epoch < st.Epoch {
@@ -228,10 +282,7 @@ func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 	if len(m.Tables) == 0 {
 		return errors.New("there is no table to back up")
 	}
-	if m.Moved {
-		return nil
-	}
-	return m.covers()
+	return nil
 }
 
 func (m *manifest) addPart(s *snapshot.Snapshot, records []string) {
@@ -242,27 +293,52 @@ func (m *manifest) addPart(s *snapshot.Snapshot, records []string) {
 	m.Nodes = append(m.Nodes, p)
 }
 
-// covers refuses a backup that could lack a write that was acknowledged at QUORUM or LOCAL_QUORUM.
-func (m *manifest) covers() error {
+// checkCoverage refuses a backup that could lack a write that was acknowledged at QUORUM or LOCAL_QUORUM, except in a
+// datacenter that is left out. It removes and returns the tables that have ranges only in such datacenters.
+func (m *manifest) checkCoverage() (uncovered []string, _ error) {
+	if m.Moved {
+		return nil, nil
+	}
 	tables, err := m.state.Catalog.TablesNamed(m.Tables)
+	if err != nil {
+		return nil, err
+	}
 	there := map[string]bool{}
 	for _, p := range m.Nodes {
 		there[p.HostID] = true
 	}
+	isLeftOut := func(n *vnodes.Node) bool { return slices.Contains(m.WithoutDatacenters, n.DC) }
 	for _, t := range tables {
-		replication := m.state.Catalog.ReplicationOf(t, m.state.Ring)
-		for _, r := range m.state.Ring.Place(replication).Ranges() {
-			if lacksQuorum(r.Replicas.Old, there) {
-				return fmt.Errorf("the excluded nodes are a majority of the replicas of a range of keyspace %s: the "+
-					"backup could miss acknowledged writes", t.Keyspace)
+		covered := true
+		for _, r := range rangesOf(m.state, t) {
+			owners := slices.DeleteFunc(slices.Clone(r.Replicas.Old), isLeftOut)
+			if dc := withoutQuorum(owners, there); dc != "" {
+				return nil, m.coverageError(t, dc)
 			}
+			covered = covered && (len(owners) > 0 || len(r.Replicas.Old) == 0)
+		}
+		if !covered {
+			uncovered = append(uncovered, nameOf(t))
 		}
 	}
-	return err
+	m.Tables = slices.DeleteFunc(m.Tables, func(name string) bool { return slices.Contains(uncovered, name) })
+	if len(m.Tables) == 0 {
+		return nil, errors.New("there is no table to back up: all have rows that only the excluded datacenters hold")
+	}
+	return uncovered, nil
 }
 
-// lacksQuorum reports whether most owners in some datacenter are not there.
-func lacksQuorum(owners []*vnodes.Node, there map[string]bool) bool {
+func (m *manifest) coverageError(t *schema.Table, dc string) error {
+	advice := ""
+	if slices.ContainsFunc(m.state.Ring.Nodes(), func(n *vnodes.Node) bool { return n.DC != dc }) {
+		advice = fmt.Sprintf(". To back up the other datacenters all the same, pass --exclude-datacenter %s", dc)
+	}
+	return fmt.Errorf("the excluded nodes are a majority of the replicas of a range of keyspace %s: the "+
+		"backup could miss acknowledged writes%s", t.Keyspace, advice)
+}
+
+// withoutQuorum returns a datacenter in which most owners are not there, or "".
+func withoutQuorum(owners []*vnodes.Node, there map[string]bool) string {
 	lead := map[string]int{}
 	for _, n := range owners {
 		if there[n.ID.String()] {
@@ -271,7 +347,10 @@ func lacksQuorum(owners []*vnodes.Node, there map[string]bool) bool {
 			lead[n.DC]--
 		}
 	}
-	return slices.ContainsFunc(owners, func(n *vnodes.Node) bool { return lead[n.DC] < 0 })
+	if i := slices.IndexFunc(owners, func(n *vnodes.Node) bool { return lead[n.DC] < 0 }); i >= 0 {
+		return owners[i].DC
+	}
+	return ""
 }
 
 // reuse refers to the files that earlier backups stored, where they are still there and no prune is deleting them. Its

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
@@ -35,7 +36,7 @@ func keyFileFlag() cli.Flag {
 }
 
 func backupIDFlag() cli.Flag {
-	return &cli.StringFlag{Name: "id", Usage: "use the backup with this `ID` (default: the newest)"}
+	return &cli.StringFlag{Name: "id", Usage: "use the backup with this `ID` (default: the newest of each table)"}
 }
 
 func toTimeFlag() cli.Flag {
@@ -66,11 +67,13 @@ command copies only what those logs have gained, which is cheap enough to run ev
 			&cli.BoolFlag{Name: "no-encryption", Aliases: []string{"plain"},
 				Usage: "allow an unencrypted backup of nodes that use encryption at rest"},
 			&cli.UintFlag{Name: "keep",
-				Usage: "after the backup, delete all but the newest `N` backups", DefaultText: "keep all"},
+				Usage: "after the backup, delete all but the newest `N` backups of each table", DefaultText: "keep all"},
 			&cli.BoolFlag{Name: "log-only", Usage: "take no backup, and only archive the new entries of the change logs"},
 			&cli.StringFlag{Name: "snapshot", Usage: "copy the existing snapshot `NAME` instead of taking a new one"},
 			&cli.StringSliceFlag{Name: "exclude-node", Aliases: []string{"without"},
-				Usage: "skip the node at `ADDRESS`, which is down; can be repeated"}},
+				Usage: "skip the node at `ADDRESS`, which is down; can be repeated"},
+			&cli.StringSliceFlag{Name: "exclude-datacenter",
+				Usage: "skip the datacenter `NAME`, which is down, and the writes that only it has; can be repeated"}},
 		Subcommands: []*cli.Command{
 			p.localCommand(&cli.Command{Name: "list", Usage: "list the backups in a destination", ArgsUsage: "DESTINATION",
 				Description: destinationHelp + "Example: nodedb backup list /mnt/backups", Flags: []cli.Flag{keyFileFlag()}}, listBackups),
@@ -137,7 +140,7 @@ func takeBackup(c *cli.Context, n remote.Node) error {
 	}
 	o := backup.TakeOptions{
 		Tables: names, Snapshot: c.String("snapshot"), Without: c.StringSlice("exclude-node"),
-		Plain: c.Bool("no-encryption"), Throttle: throttle,
+		WithoutDatacenters: c.StringSlice("exclude-datacenter"), Plain: c.Bool("no-encryption"), Throttle: throttle,
 	}
 	if c.Bool("log-only") {
 		return archiveLogs(c, n, d, o)
@@ -209,9 +212,22 @@ func verifyBackup(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return printResult(c, s, func() {
-		fmt.Printf("Backup %s\nAll files are intact; %s rows were read, counting every replica. The schema can be restored.\n", s, humanize.Comma(s.Rows))
+	verdict := "The schema can be restored."
+	if len(s.Missing) > 0 {
+		verdict = "A part of the schema cannot be restored."
+	}
+	err = printResult(c, s, func() {
+		fmt.Printf("Backup %s\nAll files are intact; %s rows were read, counting every replica. %s\n", s, humanize.Comma(s.Rows), verdict)
 		printTimes(&s)
 		printLines(s.Notes)
 	})
+	return cmp.Or(err, failIfMissing(&s, "a restore of this backup would lack"))
+}
+
+// failIfMissing ends a command with the names of what the backup has, and a restore leaves out.
+func failIfMissing(s *backup.Summary, heading string) error {
+	if len(s.Missing) == 0 {
+		return nil
+	}
+	return cli.Exit(heading+":\n  "+strings.Join(s.Missing, "\n  "), exitMissing)
 }

@@ -60,6 +60,9 @@ func mountBackup(c *cli.Context) error {
 
 func printMounted(m *backup.Mounted) {
 	printLines(m.Notes)
+	for _, what := range m.Missing {
+		fmt.Println("Not in the mount:", what)
+	}
 	what := "Backup " + m.ID
 	if !m.AsOf.IsZero() {
 		what += ", replayed up to " + m.AsOf.Format(time.RFC3339Nano) + ","

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -19,7 +20,8 @@ func RestoreCommand(p Program) *cli.Command {
 	return p.nodeCommand(&cli.Command{
 		Name: "restore", Usage: "restore a backup into a cluster of any size", ArgsUsage: backupArguments + " [HOST]",
 		Description: `Creates the keyspaces, types, tables and indexes, and writes the rows with their original timestamps
-and TTLs. If a restore is interrupted, run the same command again.
+and TTLs. If a restore is interrupted, run the same command again. Each table comes from its newest backup.
+At the end, the schema is compared with the backup's. If something is missing, the exit status is 3.
 
 With --to, tables that have a change log are restored as they were at a time, with whole transactions.
 nodedb backup list shows the times that are possible.
@@ -31,6 +33,8 @@ nodedb backup list shows the times that are possible.
 		Flags: []cli.Flag{backupIDFlag(), toTimeFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
 			&cli.StringFlag{Name: "as", Usage: "restore under another `NAME`: KEYSPACE or KEYSPACE.TABLE"},
 			&cli.BoolFlag{Name: "merge", Usage: "restore into existing tables; their newer writes and deletes are kept"},
+			&cli.BoolFlag{Name: "unlogged-from-backup",
+				Usage: "with --to, restore tables without a change log as the last backup before the time has them"},
 			&cli.BoolFlag{Name: "roles", Usage: "also restore roles and permissions; an existing role keeps its password"},
 			&cli.StringFlag{Name: "from-cluster", Usage: "accept a backup of another cluster, which has this `NAME`"}},
 	}, restore)
@@ -44,6 +48,9 @@ func restore(c *cli.Context, n remote.Node) error {
 	if c.Bool("roles") && c.String("as") != "" {
 		return usageWithHelp(c, "--roles cannot be combined with --as, because permissions refer to the original table names")
 	}
+	if c.Bool("unlogged-from-backup") && c.String("to") == "" {
+		return usageWithHelp(c, "--unlogged-from-backup requires --to")
+	}
 	d, throttle, err := prepareTransfer(c)
 	if err != nil {
 		return err
@@ -52,6 +59,7 @@ func restore(c *cli.Context, n remote.Node) error {
 		ReadOptions: readOptions(c, names, throttle),
 		As:          c.String("as"),
 		To:          c.String("to"),
+		Unlogged:    c.Bool("unlogged-from-backup"),
 		Merge:       c.Bool("merge"),
 		Roles:       c.Bool("roles"),
 		FromCluster: c.String("from-cluster"),
@@ -68,7 +76,8 @@ func restore(c *cli.Context, n remote.Node) error {
 		lines = append(lines, fmt.Sprintf("Rows written: %s. Hidden by newer writes or deletes: %s.", humanize.Comma(s.Written), humanize.Comma(s.Hidden)))
 	}
 	s.Notes = append(s.Notes, advice...)
-	return printResult(c, s, func() { fmt.Println(strings.Join(append(lines, advice...), "\n")) })
+	err = printResult(c, s, func() { fmt.Println(strings.Join(append(lines, advice...), "\n")) })
+	return cmp.Or(err, failIfMissing(&s, "the restore is incomplete; the cluster lacks"))
 }
 
 // repeatedCommand is the beginning of another restore from the same destination into the same cluster, for a shell.

@@ -9,10 +9,12 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -67,6 +69,12 @@ func (f FileStore) Save(_ context.Context, position string) error {
 // PositionsTable is the table of a TableStore. It is in the keyspace of the table that is followed, so it has the same
 // replication.
 const PositionsTable = "nodedb_consumers"
+
+// HoldsPositions reports whether a table has the columns that a TableStore creates.
+func HoldsPositions(t *schema.Table) bool {
+	return slices.EqualFunc(t.Columns, []string{"table_name", "name", "resume_from", "saved_at"},
+		func(c *schema.Column, name string) bool { return c.Name == name })
+}
 
 // TableStore keeps a position in the cluster, so that the consumer can resume on another machine.
 type TableStore struct {

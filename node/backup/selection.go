@@ -1,0 +1,241 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// A destination may have backups of the whole cluster beside backups of some tables. This file decides, table by table,
+// which backup replaces which. A restore reads the backup that none replaces, and a prune counts those that do.
+
+// everything stands for all keyspaces where a keyspace or a table can be named.
+const everything = "*"
+
+func isNamed(t *schema.Table, name string) bool {
+	return name == everything || name == t.Keyspace || name == nameOf(t)
+}
+
+func orEverything(names []string) []string {
+	if len(names) == 0 {
+		return []string{everything}
+	}
+	return names
+}
+
+// withCompanions adds to some tables of a catalog those that hold a part of their data: chunks and rollups.
+func withCompanions(c *schema.Catalog, tables []*schema.Table) []*schema.Table {
+	all := slices.Clone(tables)
+	for _, t := range tables {
+		if rollups := c.Keyspaces[t.Keyspace].RollupTable(t); rollups != nil && !slices.Contains(all, rollups) {
+			all = append(all, rollups)
+		}
+	}
+	return objectstore.WithChunks(c, all)
+}
+
+// contents is what a backup has of its catalog's tables.
+type contents struct {
+	held map[[16]byte]bool // by the ID of each table of the catalog
+	// scope has the keyspaces and tables that the backup was asked for. A table in it that the catalog lacks was dropped.
+	scope []string
+}
+
+// index fills the contents of a decoded manifest.
+func (m *manifest) index() {
+	listed, partial := map[string]bool{}, map[string]bool{}
+	for _, name := range m.Tables {
+		listed[name] = true
+	}
+	m.held, m.scope = map[[16]byte]bool{}, m.Scope
+	for _, k := range m.state.Catalog.Keyspaces {
+		for _, t := range k.Tables {
+			if m.held[t.ID] = listed[nameOf(t)]; !m.held[t.ID] && k.Name != schema.AnswersKeyspace {
+				partial[k.Name] = true
+			}
+		}
+	}
+	switch {
+	case m.Moved:
+		m.scope = m.Tables
+	case m.Scope != nil:
+	case len(partial) == 0:
+		m.scope = []string{everything}
+	default:
+		for _, name := range m.Tables {
+			if keyspace, _, _ := strings.Cut(name, "."); !partial[keyspace] {
+				name = keyspace
+			}
+			m.scope = append(m.scope, name)
+		}
+		m.scope = slices.Compact(m.scope)
+	}
+}
+
+// inScope reports whether the backup was asked for all of a keyspace or a table.
+func (c *contents) inScope(name string) bool {
+	keyspace, _, _ := strings.Cut(name, ".")
+	return slices.ContainsFunc(c.scope, func(has string) bool { return has == everything || has == keyspace || has == name })
+}
+
+// replaces reports whether the backup makes an earlier backup of a table outdated: it has the table, under any name, or
+// would have it if it had not been dropped. A backup of an old snapshot knows nothing of the tables that came after it.
+func (m *manifest) replaces(t *schema.Table) bool {
+	if held, exists := m.held[t.ID]; exists {
+		return held
+	}
+	return m.inScope(nameOf(t)) && t.Storage <= m.state.Catalog.Highest
+}
+
+// tablesNamed returns the backup's tables that a name stands for, with their companions. all reports whether those are
+// all that the cluster had.
+func (m *manifest) tablesNamed(name string) (tables []*schema.Table, all bool) {
+	var names []string
+	if name != everything {
+		names = []string{name}
+	}
+	tables, _ = m.state.Catalog.TablesNamed(names) // none, if the catalog lacks the name
+	tables = withCompanions(m.state.Catalog, tables)
+	count := len(tables)
+	tables = slices.DeleteFunc(tables, func(t *schema.Table) bool { return !m.held[t.ID] })
+	return tables, len(tables) == count && m.inScope(name)
+}
+
+// keyspacesNamed returns the keyspaces that a name stands for, and that were backed up as a whole.
+func (m *manifest) keyspacesNamed(name string) (keyspaces []string) {
+	for _, keyspace := range slices.Sorted(maps.Keys(m.state.Catalog.Keyspaces)) {
+		if (name == keyspace || name == everything && keyspace != schema.AnswersKeyspace) && m.inScope(keyspace) {
+			keyspaces = append(keyspaces, keyspace)
+		}
+	}
+	return keyspaces
+}
+
+// selection is what a restore reads from the backups of a destination.
+type selection struct {
+	origins  map[*schema.Table]*manifest // the backup of each table
+	byName   map[string]*schema.Table    // the same tables
+	definers map[string]*manifest        // for each keyspace, the newest backup of which something is read
+	whole    map[string]bool             // the keyspaces that are wanted with all that they had
+}
+
+// selectBackups finds the newest backup of each named table. With an ID, it looks only at that backup.
+func selectBackups(ctx context.Context, s store, id string, names []string) (*selection, error) {
+	list, err := idsIncluding(ctx, s, id)
+	if err != nil {
+		return nil, err
+	}
+	if id != "" {
+		list = []string{id}
+	}
+	loaded := map[string]*manifest{} // only those that are needed, so a damaged older one does no harm
+	get := func(id string) (m *manifest, err error) {
+		if loaded[id] == nil {
+			loaded[id], err = load(ctx, s, id)
+		}
+		return loaded[id], err
+	}
+	c := &selection{map[*schema.Table]*manifest{}, map[string]*schema.Table{}, map[string]*manifest{}, map[string]bool{}}
+	for _, name := range orEverything(names) {
+		switch found, err := c.add(name, list, get); {
+		case err != nil:
+			return nil, err
+		case !found && name == everything:
+			return nil, errors.New("the backup contains no user tables")
+		case !found:
+			newest := loaded[list[len(list)-1]]
+			nor := ""
+			if len(list) > 1 {
+				nor = ", nor does an older one"
+			}
+			return nil, fmt.Errorf("backup %s does not contain %s%s; it contains %.500s",
+				newest.ID, name, nor, strings.Join(newest.Tables, ", "))
+		}
+	}
+	for _, m := range c.backups() {
+		if err := m.complete(ctx, s); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// add selects what a name stands for, beginning with the newest backup that has anything of it.
+func (c *selection) add(name string, ids []string, get func(id string) (*manifest, error)) (found bool, _ error) {
+	var later []*manifest
+	for _, id := range slices.Backward(ids) {
+		m, err := get(id)
+		if err != nil {
+			return false, err
+		}
+		tables, all := m.tablesNamed(name)
+		keyspaces := m.keyspacesNamed(name)
+		if later == nil && len(tables)+len(keyspaces) == 0 {
+			continue
+		}
+		for _, t := range tables {
+			if c.byName[nameOf(t)] == nil && !slices.ContainsFunc(later, func(l *manifest) bool { return l.replaces(t) }) {
+				c.origins[t], c.byName[nameOf(t)] = m, t
+				c.define(t.Keyspace, m)
+			}
+		}
+		for _, keyspace := range keyspaces {
+			if !slices.ContainsFunc(later, func(l *manifest) bool { return l.inScope(keyspace) }) {
+				c.whole[keyspace] = true
+				c.define(keyspace, m)
+			}
+		}
+		if later = append(later, m); all || m.Moved { // each backup of moved ranges has other rows
+			break
+		}
+	}
+	return later != nil, nil
+}
+
+func (c *selection) define(keyspace string, m *manifest) {
+	if other := c.definers[keyspace]; other == nil || other.ID < m.ID {
+		c.definers[keyspace] = m
+	}
+}
+
+func newestFirst(backups []*manifest) []*manifest {
+	slices.SortFunc(backups, func(a, b *manifest) int { return strings.Compare(b.ID, a.ID) })
+	return slices.Compact(backups)
+}
+
+// backups returns those of which something is read, the newest first.
+func (c *selection) backups() []*manifest {
+	return newestFirst(slices.AppendSeq(slices.Collect(maps.Values(c.origins)), maps.Values(c.definers)))
+}
+
+// request returns the part of a restore's request that says what is restored.
+func (c *selection) request() request {
+	newest := c.backups()[0]
+	r := request{
+		id: newest.ID, origins: c.origins, whole: slices.Sorted(maps.Keys(c.whole)),
+		backup: &schema.Catalog{Keyspaces: maps.Clone(newest.state.Catalog.Keyspaces)},
+	}
+	for keyspace, m := range c.definers {
+		r.backup.Keyspaces[keyspace] = m.state.Catalog.Keyspaces[keyspace]
+	}
+	r.tables = slices.SortedFunc(maps.Keys(c.origins), func(a, b *schema.Table) int {
+		return cmp.Or(strings.Compare(a.Keyspace, b.Keyspace), strings.Compare(a.Name, b.Name))
+	})
+	selected := map[[16]byte]bool{}
+	for _, t := range r.tables {
+		selected[t.ID] = true
+	}
+	for _, t := range allTables(r.backup) {
+		if c.whole[t.Keyspace] && !selected[t.ID] {
+			r.absent = append(r.absent, fmt.Sprintf("table %s, whose rows are not in backup %s", nameOf(t), c.definers[t.Keyspace].ID))
+		}
+	}
+	return r
+}

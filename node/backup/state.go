@@ -1,0 +1,84 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file restores the state of a table that is neither in its rows nor in its CREATE TABLE.
+
+// hasRollups reports whether some points of a table are left only as rollups. Queries read those before its cut-off.
+func hasRollups(t *schema.Table) bool {
+	return t.Series != nil && t.Series.KeepRollup > 0 && t.Series.Oldest != math.MinInt64
+}
+
+// takesCutoff reports whether the backup's cut-off hides no point that only the target has, or that it would accept.
+func (t *target) takesCutoff(from *schema.Table, live *schema.Catalog) bool {
+	if t.incomplete {
+		return true
+	}
+	table, _ := live.Table(t.keyspace, t.name)
+	s := table.Series
+	return !t.mayHide && s != nil && s.Window == from.Series.Window && s.Due(time.Now()) >= from.Series.Oldest
+}
+
+// restoreState follows the rows, and precedes the end of the restore, after which retention would set another cut-off.
+func (r *restoring) restoreState(ctx context.Context) error {
+	for _, from := range r.tables {
+		to := r.targets[from]
+		if hasRollups(from) && to.takesCutoff(from, r.asked.live) {
+			err := r.setState(ctx, to, api.TableState{OldestWindow: &from.Series.Oldest})
+			if err != nil && !lacksRoute(err) { // then the comparison names the cut-off
+				return fmt.Errorf("setting the retention cut-off of %s: %w", to, err)
+			}
+		}
+		numbered := from
+		if live, ok := r.asked.live.Table(to.keyspace, to.name); ok {
+			numbered = live
+		}
+		if !slices.ContainsFunc(numbered.Columns, isNumbered) {
+			continue
+		}
+		switch err := r.setState(ctx, to, api.TableState{AdvanceSequences: true}); {
+		case err == nil, lacksRoute(err) && to.incomplete: // a new table's sequences begin above its rows
+		case lacksRoute(err):
+			r.missing = append(r.missing, fmt.Sprintf("the advance of the sequences of %s past the restored rows: "+
+				"upgrade the nodes, and repeat the restore", to))
+		default:
+			r.missing = append(r.missing, fmt.Sprintf("the advance of the sequences of %s past the restored rows: %v", to, err))
+		}
+	}
+	return nil
+}
+
+// withCutoffs is the part of restoreState that changes the catalog, for a plan that is not carried out.
+func (p *restorePlan) withCutoffs(c *schema.Catalog) *schema.Catalog {
+	for _, from := range p.asked.tables {
+		to := p.targets[from]
+		if t, ok := c.Table(to.keyspace, to.name); ok && hasRollups(from) {
+			if next, _, err := c.Apply(t.Expire(from.Series.Oldest), c.Epoch+1); err == nil { // else the comparison names it
+				c = next
+			}
+		}
+	}
+	return c
+}
+
+func isNumbered(c *schema.Column) bool {
+	_, ok := plan.SequenceOf(c)
+	return ok
+}
+
+func (r *restoring) setState(ctx context.Context, to *target, state api.TableState) error {
+	body, _ := json.Marshal(state) // numbers
+	return callPatiently(ctx, r.node, http.MethodPost, to.path()+"/state", body, nil)
+}

@@ -1,0 +1,129 @@
+package backup
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// value returns the first value of a query's result.
+func (c *cluster) value(query string) []byte {
+	c.Helper()
+	result, err := c.query(query)
+	must(c.T, err)
+	d := wire.NewDecoder(result.Rows)
+	return d.Bytes()
+}
+
+func (c *cluster) number(query string) int64 {
+	c.Helper()
+	return types.Int64(c.value(query))
+}
+
+// await returns once a background job has done something.
+func (c *cluster) await(what string, done func() bool) {
+	c.Helper()
+	poll, end := time.NewTicker(10*time.Millisecond), time.After(time.Minute)
+	defer poll.Stop()
+	for !done() {
+		select {
+		case <-poll.C:
+		case <-end:
+			c.Fatal("waited in vain for ", what)
+		}
+	}
+}
+
+// The node that did not take part in the restore has a block of numbers too.
+func TestSequencesGoOnAboveMergedRows(t *testing.T) {
+	t.Parallel()
+	nodes, place := nodetest.Start(t, nodetest.Nodes(2)).Nodes, t.TempDir()
+	c, other := &cluster{t, nodes[0]}, &cluster{t, nodes[1]}
+	const insert, rows = "INSERT INTO app.t (v) VALUES ('new')", 100
+	c.exec("CREATE SCHEMA app", "CREATE TABLE app.t (id serial PRIMARY KEY, v text)",
+		fmt.Sprintf("INSERT INTO app.t (id, v) SELECT n, 'old' FROM generate_series(1, %d) n", rows))
+	c.mustCommand("backup", place)
+	c.exec("TRUNCATE app.t RESTART IDENTITY", insert)
+	other.exec(insert)
+	c.mustCommand("restore", "--merge", place, "app.t")
+	c.exec(insert)
+	other.exec(insert)
+	if got := c.number("SELECT count(*) FROM app.t"); got != rows+2 {
+		t.Errorf("the table has %d rows", got)
+	}
+}
+
+func TestRestoreKeepsRollups(t *testing.T) {
+	t.Parallel()
+	c, place := &cluster{t, nodetest.Start(t).Nodes[0]}, t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.cpu (host text, at timestamp, v int, PRIMARY KEY (host, at)) WITH series = {'rollup': '1h'}")
+	for _, days := range []int{1, 20, 40} {
+		c.exec(fmt.Sprintf("INSERT INTO ks.cpu (host, at, v) VALUES ('a', currentTimestamp() - %dd, 1)", days))
+	}
+	c.exec("ALTER TABLE ks.cpu WITH series = {'keep': '7d', 'keep_rollup': '730d'}")
+	c.await("the old points to expire", func() bool { return hasRollups(c.catalog().Keyspaces["ks"].Tables["cpu"]) })
+	wantAll := func(table string) {
+		t.Helper()
+		const byDay = "SELECT CAST(sum(n) AS bigint) FROM (SELECT time_bucket('1 day', at), count(*) AS n FROM %s GROUP BY 1) q"
+		if got := c.number(fmt.Sprintf(byDay, table)); got != 3 {
+			t.Errorf("%s has %d points with its rollups", table, got)
+		}
+	}
+	c.mustCommand("backup", place)
+	c.mustCommand("verify", place)
+	first := c.mustCommand("backup", place, "ks.cpu").ID
+	c.exec("ALTER TABLE ks.cpu WITH series = {'keep': '30d'}")
+	c.mustCommand("backup", place, "ks.cpu")
+	c.mustCommand("restore", "--as", "ks.copy", place, "ks.cpu")
+	wantAll("ks.copy")
+	c.mustCommand("restore", "--merge", "--as", "ks.copy", place, "ks.cpu")
+	wantAll("ks.copy")
+	c.exec("ALTER TABLE ks.cpu WITH series = {'keep': '7d'}", "TRUNCATE ks.cpu")
+	c.mustCommand("restore", "--merge", "--id", first, place, "ks.cpu")
+	wantAll("ks.cpu")
+}
+
+// A change that is yet to be replayed may renew an item.
+func TestItemsDoNotExpireDuringTheirRestore(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t)
+	const create = `CREATE TABLE dynamo.%s (pk text PRIMARY KEY, item json) WITH transactional_mode = 'mixed_reads' AND ` +
+		`dynamodb = '{"version": 1, "key": [{"name": "p", "type": "S"}], "ttl": "until"}'`
+	c.exec(strings.Replace(oneReplica, " ks ", " dynamo ", 1), fmt.Sprintf(create, "plain"),
+		fmt.Sprintf(create+" AND gc_grace_seconds = %d AND comment = '%s'", "incomplete", math.MaxInt32, snapshot.IncompleteComment))
+	insert := func(table string) {
+		c.exec(fmt.Sprintf(`INSERT INTO dynamo.%s (pk, item) VALUES ('tea', '{"until": %d}')`, table, time.Now().Unix()-60))
+	}
+	insert("incomplete")
+	insert("plain") // it is swept later, by its name
+	c.await("the item to expire", func() bool { return c.number("SELECT count(*) FROM dynamo.plain") == 0 })
+	if c.number("SELECT count(*) FROM dynamo.incomplete") != 1 {
+		t.Error("the item of the incomplete table has expired")
+	}
+}
+
+func TestRestoreOfAValueThatIsTooLargeForTheLog(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY, v text)", "INSERT INTO ks.t (k, v) VALUES (1, 'small')",
+		"INSERT INTO ks.t (k, v) VALUES (2, '"+strings.Repeat("x", limits.LoggedMutation)+"')",
+		"ALTER TABLE ks.t WITH cdc = {'enabled': true, 'ttl': 7200} AND history = '1d'")
+	c.mustCommand("backup", place)
+	c.mustCommand("restore", "--as", "copy", place)
+	if log := c.catalog().Keyspaces["copy"].Tables["t"].Log; log == nil || log.TTL != 7200 || log.Keep != 86400 {
+		t.Errorf("the copy has the log %+v", log)
+	}
+	if got := len(c.value("SELECT v FROM copy.t WHERE k = 2")); got != limits.LoggedMutation {
+		t.Errorf("the value has %d bytes", got)
+	}
+	_, err := c.command("restore", "--merge", place)
+	wantError(t, err, "restore under another name")
+}
