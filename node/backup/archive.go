@@ -175,7 +175,7 @@ func loadArchive(ctx context.Context, s store) (*archive, error) {
 			decoding.Lock()
 			defer decoding.Unlock()
 			if catalogs[sum] == nil {
-				catalogs[sum], err = schema.DecodeCatalog(r.Catalog)
+				catalogs[sum], err = decodeCatalog(r.Catalog)
 			}
 			r.Catalog, r.catalog, a.runs[i] = nil, catalogs[sum], r
 			return err

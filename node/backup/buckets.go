@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/s3"
@@ -44,7 +43,7 @@ func (t *taking) snapshotRecords(ctx context.Context, hosts []string, tables []*
 func (m *manifest) addRecords(first []snapshot.Snapshot) error {
 	tables := slices.DeleteFunc(allTables(m.state.Catalog), func(t *schema.Table) bool { return !objectstore.HoldsRecords(t) })
 	for _, s := range first {
-		state, err := metalog.DecodeState(s.State)
+		state, err := decodeState(s.State)
 		if err != nil {
 			return fmt.Errorf("the snapshot of %s: %w", s.Address, err)
 		}

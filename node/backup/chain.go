@@ -53,7 +53,7 @@ func fetchLogs(ctx context.Context, n remote.Node, names []string) (*liveLogs, e
 		return nil, err
 	}
 	live := &liveLogs{LogHeads: answer}
-	if live.catalog, err = schema.DecodeCatalog(answer.Catalog); err != nil {
+	if live.catalog, err = decodeCatalog(answer.Catalog); err != nil {
 		return nil, err
 	}
 	logged := map[row.StorageID]*schema.Table{}

@@ -140,7 +140,7 @@ func (m *manifest) decode(raw []byte) (err error) {
 			}
 		}
 	}
-	if m.state, err = metalog.DecodeState(m.State); err == nil {
+	if m.state, err = decodeState(m.State); err == nil {
 		m.index()
 	}
 	return err

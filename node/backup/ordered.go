@@ -49,8 +49,8 @@ func (m *manifest) hasReplicasOf(other *metalog.State, names []string) bool {
 			slices.EqualFunc(a.Replicas.Old, b.Replicas.Old, func(a, b *vnodes.Node) bool { return a.ID == b.ID })
 	}
 	return !slices.ContainsFunc(tables, func(t *schema.Table) bool {
-		own, ok := m.state.Catalog.TableByStorage(t.Storage)
-		return !ok || !slices.EqualFunc(rangesOf(m.state, own), rangesOf(other, t), same)
+		own, ok := m.state.Catalog.Table(t.Keyspace, t.Name)
+		return !ok || own.Storage != t.Storage || !slices.EqualFunc(rangesOf(m.state, own), rangesOf(other, t), same)
 	})
 }
 

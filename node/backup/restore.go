@@ -14,7 +14,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
@@ -157,7 +156,7 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 func liveCatalog(ctx context.Context, n remote.Node) (*schema.Catalog, error) {
 	stored, err := remote.Get[api.StoredCatalog](ctx, n, "/v1/restore/catalog")
 	if err == nil {
-		return schema.DecodeCatalog(stored.Catalog)
+		return decodeCatalog(stored.Catalog)
 	}
 	if !lacksRoute(err) {
 		return nil, err
@@ -171,7 +170,7 @@ func liveCatalog(ctx context.Context, n remote.Node) (*schema.Catalog, error) {
 		return nil, err
 	}
 	_ = n.Call(ctx, http.MethodDelete, path, nil, nil) // else it expires
-	state, err := metalog.DecodeState(taken.State)
+	state, err := decodeState(taken.State)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
@@ -189,7 +188,7 @@ func (t *taking) beginSnapshots(ctx context.Context, hosts []string) ([]snapshot
 	if err != nil {
 		return nil, err
 	}
-	catalog, err := schema.DecodeCatalog(stored.Catalog)
+	catalog, err := decodeCatalog(stored.Catalog)
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +266,7 @@ func (t *taking) clearSnapshots(ctx context.Context, hosts []string, backedUp bo
 // one node before its snapshot, and reached another after that one's.
 func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 	for _, s := range snapshots {
-		st, err := metalog.DecodeState(s.State)
+		st, err := decodeState(s.State)
 		if err != nil {
 			return fmt.Errorf("the snapshot of %s: %w", s.Address, err)
 		}
