@@ -130,7 +130,7 @@ func (c *Coordinator) listLogged(view *View, r *WriteRequest, group []waitingWri
 		own := *group[i].r
 		own.Writes = []Write{own.Writes[0]}
 		if m := &own.Writes[0].Mutation; m.ID.IsZero() {
-			if err := c.identify(view, m, c.Clock.Draft()); err != nil {
+			if err := c.identify(view, m, c.Clock.Tentative()); err != nil {
 				return err
 			}
 		}

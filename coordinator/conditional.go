@@ -231,7 +231,7 @@ func (p *proposer) round() (done bool, err error) {
 		return false, ErrNoKeyspace
 	}
 	p.view, p.owners, p.rep, p.quorum = view, place.Replicas(p.r.Spec.Token, p.r.Spec.Key), rep, nil
-	ballot := paxos.Ballot{Time: max(uint64(p.c.Clock.Draft()), p.highest.Time+1), Node: p.c.Self}
+	ballot := paxos.Ballot{Time: max(uint64(p.c.Clock.Tentative()), p.highest.Time+1), Node: p.c.Self}
 	promises, err := p.prepare(ballot)
 	if err != nil {
 		return false, err

@@ -26,7 +26,7 @@ func (c *Coordinator) ReadFrom(n *vnodes.Node, r *ReadRequest, done func(page []
 func (c *Coordinator) readFence(view *View, t *schema.Table) Fence {
 	f := Fence{Ring: view.Ring.Epoch(), Needs: max(view.Ring.Epoch(), t.Epoch, view.Horizons.Of(t.Storage).Needs(), view.logsEpoch)}
 	if c.Clock.Trusted() == nil {
-		f.Clock = c.Clock.Draft()
+		f.Clock = c.Clock.Tentative()
 	}
 	return f
 }

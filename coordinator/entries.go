@@ -176,7 +176,7 @@ func (c *Coordinator) openStamp() int64 {
 	if s.open == nil {
 		s.open = map[int64]int{}
 	}
-	stamp := c.Clock.Draft()
+	stamp := c.Clock.Tentative()
 	s.open[stamp]++
 	return stamp
 }

@@ -81,7 +81,7 @@ func (op *writeOp) identifyWrites() error {
 	if len(op.view.logged) == 0 || !slices.ContainsFunc(op.r.Writes, lacksID) {
 		return nil
 	}
-	r, now := *op.r, op.c.Clock.Draft()
+	r, now := *op.r, op.c.Clock.Tentative()
 	r.Writes = slices.Clone(r.Writes)
 	op.r = &r
 	for i := range r.Writes {

@@ -199,7 +199,7 @@ func gravity(err error) int {
 
 // nextBallot is above every ballot that the participants' replicas have told of.
 func (c *Coordinator) nextBallot(parts []*participant) paxos.Ballot {
-	b := paxos.Ballot{Time: uint64(c.Clock.Draft()), Node: c.Self}
+	b := paxos.Ballot{Time: uint64(c.Clock.Tentative()), Node: c.Self}
 	for _, p := range parts {
 		b.Time = max(b.Time, p.highest.Time+1)
 	}

@@ -377,7 +377,7 @@ func (t *transactor) prepare() error {
 // evaluate calls Evaluate until all partitions that it writes have promised, and its timestamp suits them.
 func (t *transactor) evaluate() (writes []Write, stamp int64, err error) {
 	for {
-		tx := &Transaction{Pages: pagesOf(t.reads[:len(t.r.Reads)]), Stamp: max(t.c.Clock.Draft(), t.lowestStamp())}
+		tx := &Transaction{Pages: pagesOf(t.reads[:len(t.r.Reads)]), Stamp: max(t.c.Clock.Tentative(), t.lowestStamp())}
 		var failed error
 		tx.Read = func(reads ...TransactionRead) (pages [][]byte, _ error) {
 			if failed == nil {

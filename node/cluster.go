@@ -263,8 +263,8 @@ func disagreement(op schema.Op, slow, down []string) string {
 // Traces are what traced requests did.
 func (c *cluster) Traces() *trace.Recorder { return c.traces }
 
-// Timestamp stamps a write, µs. The coordinator keeps the draft when it sends the write.
-func (c *cluster) Timestamp() int64 { return c.clock.Draft() }
+// Timestamp stamps a write, µs. The timestamp is tentative until the coordinator sends the write.
+func (c *cluster) Timestamp() int64 { return c.clock.Tentative() }
 
 // Seconds is now for TTLs.
 func (c *cluster) Seconds() int64 { return c.clock.Seconds() }

@@ -41,7 +41,7 @@ const (
 //  1. last only grows, and every timestamp given is a value that one caller alone moved last to (but see Accept, and
 //     Now of a clock that is not trusted).
 //  2. No timestamp is given above stored, the newest ceiling that Persist has confirmed (unless Persist fails; see Err).
-//     A draft is no timestamp until it is kept (draft.go).
+//     A tentative timestamp counts only once it is kept (tentative.go).
 //  3. The time that timestamps follow (base + monotonic time) never moves by more than MaxSkew against monotonic time
 //     because the wall clock does, unless Accept says so.
 //
@@ -72,8 +72,8 @@ type HLC struct {
 	comparing sync.Mutex // one comparison at a time
 
 	agreed    atomic.Bool  // another node's timestamps have been near this one's while it was trusted
-	draft     atomic.Int64 // newest draft, µs; 0: none
-	withdrawn atomic.Int64 // newest draft that was withdrawn, µs; 0: none
+	tentative atomic.Int64 // newest tentative timestamp, µs; 0: none
+	withdrawn atomic.Int64 // newest tentative timestamp that was withdrawn, µs; 0: none
 
 	last    atomic.Int64 // newest timestamp given or seen, µs
 	floor   atomic.Int64 // where timestamps stand since all clocks were set back, until time has caught up, µs
@@ -142,7 +142,7 @@ func (c *HLC) Now() int64 {
 		if c.distrust.Load() != nil {
 			return last
 		}
-		next := max(last+1, c.draft.Load()+1, min(c.ownTime(), limit))
+		next := max(last+1, c.tentative.Load()+1, min(c.ownTime(), limit))
 		if next >= c.extend.Load() && c.raise(next) {
 			// Time may be past the new ceiling again (a store that took longer than the lead): lag behind it,
 			// don't wait for ever.
@@ -297,7 +297,7 @@ func (c *HLC) goWithout(next int64) {
 
 // store persists a ceiling ahead of the clock and publishes it.
 func (c *HLC) store() {
-	now, last := c.ownTime(), max(c.last.Load(), c.draft.Load())
+	now, last := c.ownTime(), max(c.last.Load(), c.tentative.Load())
 	ahead := lead.Microseconds()
 	if last > now {
 		ahead = shortLead.Microseconds()

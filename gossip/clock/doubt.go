@@ -91,7 +91,7 @@ func (c *HLC) Accept(ahead time.Duration) bool {
 // this node has given. If other nodes have shared the former time, timestamps stand there, because those nodes have stamped
 // up to it. Otherwise that time was only this node's error, and TTLs go back too. REQUIRES: comparing.
 func (c *HLC) setBack(was, steady int64) {
-	c.withdrawDrafts((c.base.Load() + int64(c.mono())) / 1000)
+	c.withdrawTentative((c.base.Load() + int64(c.mono())) / 1000)
 	if c.startAnew() {
 		c.seconds.Store(0)
 		return

@@ -115,7 +115,7 @@ func (k *Keeper) sweepEntries(ctx context.Context, t *schema.Table, x *schema.In
 		for s := k.Coordinator.ScanEntries(t, x, span); !s.Done && !x.Building; {
 			begun := time.Now()
 			if begun.Sub(f.chosen) > marginsPerFloor*k.EntryMargin {
-				f = floor{stamp: k.Coordinator.Clock.Draft() - k.EntryMargin.Microseconds(), chosen: begun}
+				f = floor{stamp: k.Coordinator.Clock.Tentative() - k.EntryMargin.Microseconds(), chosen: begun}
 			}
 			n, err := s.Sweep(ctx, f.stamp, settle)
 			if removed += n; err != nil {
