@@ -182,12 +182,11 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 		return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)})
 	}
 	ch = c.withLogChange(ctx, ch)
-	if ch.More.Drop != nil {
+	if hasTimestamp(ch) {
+		if err := c.clock.Trusted(); err != nil {
+			return nil, schema.Target{}, wire.Errorf(wire.CodeOverloaded, "%v", &coordinator.ClockSkew{Why: err})
+		}
 		c.clock.Keep()
-	}
-	stamped := ch.More.Drop != nil || ch.More.Log != nil && ch.More.Log.Time != 0
-	if err := c.clock.Trusted(); err != nil && stamped {
-		return nil, schema.Target{}, wire.Errorf(wire.CodeOverloaded, "%v", &coordinator.ClockSkew{Why: err})
 	}
 	inPlace := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
 	if ch.Op != schema.AlterKeyspace {

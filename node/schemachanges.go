@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -15,6 +17,18 @@ func checkBuckets(c *schema.Catalog, ch *schema.Change) error {
 		err = objectstore.CheckChange(c, changes[i])
 	}
 	return err
+}
+
+// hasTimestamp reports whether a schema change, or one in a transaction's list of them, has a timestamp of this node.
+func hasTimestamp(ch *schema.Change) bool {
+	if ch.More.Drop != nil || ch.More.Log != nil && ch.More.Log.Time != 0 {
+		return true
+	}
+	if ch.Op != schema.ChangeDraft || ch.More.Draft.Step == schema.AddUndo {
+		return false
+	}
+	changes, err := schema.DecodeChanges(ch.More.Draft.Changes)
+	return err == nil && slices.ContainsFunc(changes, hasTimestamp) // Apply reports the error
 }
 
 // doomedBy returns the tables whose rows a schema change deletes.
