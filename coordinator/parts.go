@@ -58,7 +58,7 @@ func (c *Coordinator) SendHints(view *View, to *vnodes.Node, mutations [][]byte,
 }
 
 func (c *Coordinator) sendTogether(view *View, to *vnodes.Node, mutations [][]byte, timeout time.Duration, done func(error)) {
-	m := &WriteMessage{Fence: Fence{Ring: view.Ring.Epoch(), Needs: view.Epoch, Clock: c.Clock.Now()}, Mutations: mutations, Background: true}
+	m := &WriteMessage{Fence: Fence{Ring: view.Ring.Epoch(), Needs: view.Epoch, Clock: c.Clock.Tentative()}, Mutations: mutations, Background: true}
 	if to.ID == c.Self {
 		c.Local.Write(m, done)
 		return

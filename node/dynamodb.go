@@ -17,7 +17,7 @@ func serveDynamoDB(life context.Context, n *Node) error {
 		Logger: n.logger, Metrics: n.metrics, Restoring: snapshot.IsIncomplete,
 	})
 	if !n.Mounted {
-		n.goBackground(func() { service.Run(life) })
+		goWriters(life, n, service.Run)
 	}
 	if n.Config.DynamoDBPort == 0 {
 		return nil

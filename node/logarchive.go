@@ -12,7 +12,7 @@ func keepLogArchive(ctx context.Context, n *Node) {
 	failing := n.metrics.Gauge("nodedb_backup_log_failed", "1 if the last scheduled archiving of change logs failed, otherwise 0.")
 	done := n.metrics.Gauge("nodedb_backup_log_done_timestamp_seconds",
 		"Unix time at which the last successful scheduled archiving of change logs began, or 0 if there was none since the node started.")
-	if n.Config.BackupPlace == "" || n.ArchiveLogs == nil {
+	if n.Config.BackupPlace == "" || n.ArchiveLogs == nil || n.clock.AwaitCheck(ctx) != nil {
 		return
 	}
 	for last := time.Now(); clock.Sleep(ctx, time.Second) == nil; { // the interval may change

@@ -181,13 +181,14 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	for _, run := range []func(context.Context){
-		n.hints.Run, n.topology.Run, n.topology.Refill, n.topology.Rebuild, n.skew.Run, n.repairer.Run, n.batches.Run,
-		n.forgetRounds, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
+		n.hints.Run, n.topology.Run, n.topology.Refill, n.topology.Rebuild, n.skew.Run, n.repairer.Run,
+		n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 		func(ctx context.Context) { keepLogArchive(ctx, n) },
 	} {
 		n.goBackground(func() { run(life) })
 	}
+	goWriters(life, n, n.batches.Run, n.forgetRounds)
 	if restarted {
 		n.catchUp(ctx)
 	}
@@ -199,8 +200,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err := n.serveDoors(ctx, life); err != nil {
 		return nil, err
 	}
-	n.goBackground(func() { n.retention.Load().Run(life) }) // it runs statements
-	n.goBackground(func() { collectObjects(life, n) })
+	goWriters(life, n, n.retention.Load().Run, func(ctx context.Context) { collectObjects(ctx, n) }) // they run statements
 	n.goBackground(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.Alive, n.logger) })
 	if n.security.RequiresLogin() {
 		n.goBackground(func() { n.security.EnsureAdministrator(life) })
@@ -229,6 +229,17 @@ func (n *Node) goBackground(f func()) {
 		defer n.background.Done()
 		f()
 	}()
+}
+
+// goWriters starts background work that writes with timestamps, once the clock has been checked. If the node stops first,
+// each function is still called, with the context that has ended.
+func goWriters(life context.Context, n *Node, writers ...func(context.Context)) {
+	for _, run := range writers {
+		n.goBackground(func() {
+			_ = n.clock.AwaitCheck(life) // run sees it too
+			run(life)
+		})
+	}
 }
 
 func (n *Node) fatal(err error) {

@@ -106,7 +106,7 @@ func (p *pastRead) copyRequest() coordinator.ReadRequest {
 // merge makes the answer of what versions returned, and of the page of the copy that was read afterwards.
 func (p *pastRead) merge(recent, old []byte) ([]byte, error) {
 	if p.at < p.s.Clock.Stamp()-p.table.Log.Keep*1e6 {
-		if _, err := historyAt(p.table, p.at, p.s.Clock.Now()-agingMargin.Microseconds()/2); err != nil {
+		if _, err := historyAt(p.table, p.at, p.s.Clock.Tentative()-agingMargin.Microseconds()/2); err != nil {
 			return nil, err // the read took so long that the copy may have later changes
 		}
 	}
@@ -145,7 +145,7 @@ func (p *pastRead) open(r *coordinator.ReadRequest) error {
 	if now, ok := catalog.Table(r.Table.Keyspace, r.Table.Name); ok && now.ID == r.Table.ID {
 		p.table = now
 	}
-	h, err := historyAt(p.table, p.at, p.s.Clock.Now())
+	h, err := historyAt(p.table, p.at, p.s.Clock.Tentative())
 	if err != nil {
 		return err
 	}

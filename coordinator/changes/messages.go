@@ -71,7 +71,7 @@ func transferTime(size int) time.Duration { return time.Duration(size) * time.Se
 func roundTime(size int) time.Duration { return 4 * transferTime(size) }
 
 func (p *partition) request(s step) request {
-	return request{Step: s, Stream: p.stream, Epoch: p.view.Epoch, Ring: p.view.Ring.Epoch(), Clock: p.c.Clock.Now()}
+	return request{Step: s, Stream: p.stream, Epoch: p.view.Epoch, Ring: p.view.Ring.Epoch(), Clock: p.c.Clock.Tentative()}
 }
 
 // ask sends a request to a node, which may be this one, and waits for the reply.
@@ -82,6 +82,7 @@ func (s *Service) ask(ctx context.Context, to *vnodes.Node, r request, timeout t
 	}
 	done := make(chan outcome, 1)
 	if to.ID == s.Self {
+		r.Clock = 0 // Update would make a tentative timestamp binding
 		s.answerLater(rpc.Peer{}, time.Now().Add(timeout), &r, func(out *reply, err error) { done <- outcome{out, err} })
 	} else {
 		body, _ := msgpack.Marshal(&r) // plain values
@@ -157,16 +158,23 @@ func (s *Service) Now(ctx context.Context, log *schema.ChangeLog) int64 {
 		}
 		replies, _ := s.askAll(ctx, live, p.request(stepClock), askTimeout) // a quorum has seen each write
 		for _, a := range replies {
-			_ = s.Clock.Update(a.Clock) // a node whose clock is far ahead dates no writes
+			if a.node.ID != s.Self {
+				_ = s.Clock.Update(a.Clock) // a node whose clock is far ahead dates no writes
+			}
 		}
 	}
-	return s.Clock.Now()
+	return s.Clock.Tentative()
 }
 
 func (s *Service) handle(in *rpc.Inbound) {
 	r := new(request)
 	if err := msgpack.Unmarshal(in.Body, r); err != nil || len(r.IDs)%row.ChangeIDBytes != 0 {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "invalid request for a change log"})
+		return
+	}
+	if (r.Step == stepClose || r.Step == stepCopy) && s.Clock.Unchecked() { // these take a timestamp
+		s.Clock.Suspect()
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the node has not compared its clock yet"})
 		return
 	}
 	s.answerLater(in.From, in.Deadline, r, func(out *reply, err error) {
@@ -239,7 +247,7 @@ func (s *Service) answer(r *request) (out *reply, err error) {
 		out.Floor = max(s.Replica.RaiseFloor(r.Stream, 0), s.lagging(s.Clock.Now()))
 		out.New, err = s.Replica.ReadOutbox(r.Stream, r.Watermark, endOfLog.ID, maxBatchBytes)
 	case stepClock:
-		out.Clock = s.Clock.Now()
+		out.Clock = s.Clock.Tentative()
 	default:
 		err = fmt.Errorf("unknown step %d of a change log", r.Step)
 	}

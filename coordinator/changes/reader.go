@@ -257,7 +257,7 @@ func (r *Reader) takeUpTo(limit Position) (events []Event) {
 // wakeLagging has the watermarks of idle streams raised: past the changes that wait in other streams, to the reader's
 // end, or for a heartbeat.
 func (r *Reader) wakeLagging() {
-	now := r.s.Clock.Now()
+	now := r.s.Clock.Tentative()
 	wanted := now - heartbeat.Microseconds()
 	if wanted > r.at.Time {
 		wanted = now - lag.Microseconds()

@@ -178,6 +178,9 @@ func (s *Service) Run(ctx context.Context) {
 		s.mu.Unlock()
 		s.running.Wait()
 	}()
+	if s.Clock.AwaitCheck(ctx) != nil { // readers still have their streams published
+		return
+	}
 	s.start(s.keepHistories)
 	var seen *coordinator.View
 	var warned time.Time
@@ -240,6 +243,9 @@ func (s *Service) forgetDropped(view *coordinator.View, visits map[row.StorageID
 // visitIdleStreams runs a round on this node's streams of a table if it is time to trim them, or if the table was
 // truncated. It returns the time between two such visits.
 func (s *Service) visitIdleStreams(t *schema.Table, visits map[row.StorageID]visit) time.Duration {
+	if s.Clock.Unchecked() {
+		return time.Second
+	}
 	pause := min(maxTrimPause, time.Duration(t.Log.TTL)*time.Second/4)
 	if last := visits[t.Log.Storage]; last.storage == t.Storage && time.Since(last.at) < pause {
 		return pause
@@ -342,11 +348,15 @@ func (s *Service) runRounds(ctx context.Context, st *streamState) {
 	p := &st.publisher
 	p.head = nil
 	for failures := 0; ; {
+		now := s.Clock.Stamp()
 		s.mu.Lock()
+		if st.wanted > now+time.Minute.Microseconds() { // it was asked for before a fast clock was corrected
+			st.wanted = now
+		}
 		wanted := st.wanted
 		st.again = false
 		s.mu.Unlock()
-		early := time.Duration(wanted-s.Clock.Stamp())*time.Microsecond + lag
+		early := time.Duration(wanted-now)*time.Microsecond + lag
 		if early > 0 && p.head == nil && clock.Sleep(ctx, min(early, lag)) != nil {
 			return
 		}

@@ -96,7 +96,7 @@ type cursor struct {
 
 // Earliest returns the time at which a table's history begins now, or an error if it has none.
 func (s *Service) Earliest(t *schema.Table) (int64, error) {
-	now := s.Clock.Now()
+	now := s.Clock.Tentative()
 	if err := checkHistory(t); err != nil {
 		return 0, err
 	}
@@ -111,12 +111,12 @@ func (s *Service) OpenWalk(t *schema.Table, from, until int64) (*Walk, error) {
 	}
 	earliest, err := s.Earliest(t)
 	if err == nil {
-		_, err = historyAt(t, until, s.Clock.Now())
+		_, err = historyAt(t, until, s.Clock.Tentative())
 	}
 	if from == schema.AllVersions {
 		from = earliest
 	} else if err == nil {
-		_, err = historyAt(t, from, s.Clock.Now())
+		_, err = historyAt(t, from, s.Clock.Tentative())
 	}
 	if err != nil {
 		return nil, err
@@ -223,7 +223,7 @@ func (w *Walk) load(ctx context.Context, c *cursor, versions bool) error {
 	if err != nil {
 		return err
 	}
-	if now := w.s.Clock.Now(); w.from < now-w.table.Log.Keep*1e6-agingMargin.Microseconds()/2 {
+	if now := w.s.Clock.Tentative(); w.from < now-w.table.Log.Keep*1e6-agingMargin.Microseconds()/2 {
 		return invalid("The time %s has left the history of %s.%s while it was read", timeText(w.from), w.table.Keyspace, w.table.Name)
 	}
 	partitions, stop, err := row.PageMutations(c.table.Storage, page)

@@ -48,10 +48,9 @@ var noEntry = row.ChangeID{Time: math.MaxInt64}
 type outbox struct {
 	arrived chan struct{} // an entry or a Paxos round has come
 
-	mu         sync.Mutex
-	streams    map[Stream]*outboxStream
-	bytes      map[row.StorageID]*atomic.Int64 // by log
-	firstFloor int64                           // above every floor of an earlier process; 0 until it is needed
+	mu      sync.Mutex
+	streams map[Stream]*outboxStream
+	bytes   map[row.StorageID]*atomic.Int64 // by log
 }
 
 // outboxStream is one stream's part.

@@ -35,10 +35,7 @@ func (r *Replica) promiseLogged(view *coordinator.View, name string, m *coordina
 		return 0
 	}
 	r.outbox.with(Stream{log.Storage, log.StreamOf(m.Read.Spec.Token)}, func(part *outboxStream) {
-		if r.outbox.firstFloor == 0 {
-			r.outbox.firstFloor = r.Clock.Now()
-		}
-		floor = max(part.floor, r.outbox.firstFloor)
+		floor = max(part.floor, r.Clock.BeforeStart())
 		if int64(m.Ballot.Time) > floor || fault.Planted("replica/ballots-below-the-floor") {
 			floor = 0
 			part.noteRound(name, int64(m.Ballot.Time), m.Ballot)

@@ -59,14 +59,16 @@ type HLC struct {
 	persist func(int64) error
 	suspect func()
 	maxSkew time.Duration
-	ceiling int64 // of the last run, µs
-	first   int64 // what last began with, µs; under comparing
+	started time.Duration // mono() in New
+	ceiling int64         // of the last run, µs
+	first   int64         // what last began with, µs; under comparing
 
 	base     atomic.Int64 // time is base + mono(), ns; moved under comparing
 	next     atomic.Int64 // the wall clock is looked at again once mono() reaches this, ns
 	doubt    atomic.Pointer[doubt]
 	distrust atomic.Pointer[error]
 	heard    atomic.Int64 // mono() of the last judgement that had an answer, ns
+	alone    atomic.Bool  // the last judgement found no other member
 	proven   atomic.Bool  // see Proven
 
 	comparing sync.Mutex // one comparison at a time
@@ -123,6 +125,7 @@ func New(o Options) (*HLC, error) {
 		o.Suspect = func() {}
 	}
 	c := &HLC{wall: o.Wall, mono: o.Mono, persist: o.Persist, suspect: o.Suspect, maxSkew: o.MaxSkew, ceiling: o.Ceiling}
+	c.started = c.mono()
 	c.base.Store(c.wall().UnixNano() - int64(c.mono()))
 	c.first = max(o.Ceiling, c.ownTime()-1)
 	if fault.Planted("clock/restarts-below-ceiling") {

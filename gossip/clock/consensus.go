@@ -11,7 +11,7 @@ func (c *HLC) overrule(by []Reading) {
 	} else {
 		times := make([]int64, len(by))
 		for i, r := range by {
-			times[i] = min(r.wall, r.stamp) // timestamps may stand ahead, and a wall clock may have jumped
+			times[i] = r.time()
 		}
 		slices.Sort(times)
 		c.consensus.Store(&times[(len(times)-1)/2])

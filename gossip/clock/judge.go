@@ -23,6 +23,9 @@ type Reading struct {
 	Unproven   bool // see HLC.Proven
 }
 
+// time is the other node's time, at least: its timestamps may stand ahead, and its wall clock may have jumped.
+func (r Reading) time() int64 { return min(r.wall, r.stamp) }
+
 // Datacenter is where another node is.
 type Datacenter struct {
 	Name    string
@@ -62,6 +65,7 @@ type Verdict struct {
 // Behind counts as ahead does: a write stamped an hour in the past is acknowledged and never seen.
 func (c *HLC) Judge(others int, answers []Reading) Verdict {
 	var v Verdict
+	c.alone.Store(others == 0)
 	c.Check()
 	if d := c.doubt.Load(); d != nil && c.wallAgrees(others, answers) {
 		jump := time.Duration(d.jump) * time.Microsecond
@@ -80,8 +84,13 @@ func (c *HLC) Judge(others int, answers []Reading) Verdict {
 	}
 	var near, far []Reading
 	now := max(c.last.Load(), c.ownTime()) - c.mono().Microseconds()
+	own := c.ownTime() - c.mono().Microseconds()
 	for _, r := range answers {
 		ahead := now - r.stamp
+		// A slow clock's timestamps stand at its ceiling, which is near the others' timestamps just after a restart.
+		if behind := r.time() - own; within(ahead, c.maxSkew) && behind > c.maxSkew.Microseconds() {
+			ahead = -behind
+		}
 		if !within(ahead, c.maxSkew) {
 			far = append(far, r)
 		} else {

@@ -60,7 +60,7 @@ func logFailure(err error) error {
 func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), settleTimeout)
 	defer cancel()
-	answer.Time = a.Clock.Now()
+	answer.Time = a.Clock.Tentative()
 	if logged := a.Cluster.View().Logged(); len(logged) > 0 {
 		answer.Time = a.Changes().Now(ctx, logged[0].Log) // this node's own clock may be behind acknowledged writes
 		brief, cancel := context.WithTimeout(ctx, catchUpTimeout)

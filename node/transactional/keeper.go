@@ -129,6 +129,9 @@ func (k *Keeper) Run(ctx context.Context) {
 	defer running.Wait()
 	defer close(k.stopped)
 	running.Go(func() { k.serve(ctx, &running) })
+	if k.Coordinator.Clock.AwaitCheck(ctx) != nil {
+		return
+	}
 	running.Go(func() { k.sweep(ctx) })
 	running.Go(func() { k.sweepGlobals(ctx) })
 	for ctx.Err() == nil {

@@ -94,6 +94,21 @@ func TestWrongClockHidesNoRows(t *testing.T) {
 	})
 }
 
+// A replica's wrong clock must not push the ballots, and so the change log, of other nodes ahead.
+func TestFastReplicaOfATableWithALog(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.must(consistency.All, "CREATE TABLE check.logged (p int PRIMARY KEY, v int) WITH cdc = true")
+		s.bootWithClock(8*time.Hour, 3)
+		s.kill(2)
+		s.wantThrough(1, consistency.Quorum, "INSERT INTO check.logged (p, v) VALUES (1, 1) IF NOT EXISTS", "True")
+		s.bootWithClock(0, 2)
+		s.correctClock(3, false)
+		for i := range s.machines {
+			s.wantTimelyWrite(i + 1)
+		}
+	})
+}
+
 // A member boots first with a fast clock. Its clients' requests fail, also when one peer is back, and leave nothing behind.
 func TestMemberWithCorrectedClockWritesAgain(t *testing.T) {
 	for _, restart := range []bool{false, true} {
@@ -127,6 +142,7 @@ func TestSingleNodeWithCorrectedClock(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
 			s.must(consistency.One, insertExpiring)
+			s.must(consistency.One, "CREATE TABLE check.logged (p int PRIMARY KEY) WITH cdc = true")
 			s.bootWithClock(8*time.Hour, 1)
 			s.must(consistency.One, readExpiring)
 			s.correctClock(1, restart)
