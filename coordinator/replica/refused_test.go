@@ -61,8 +61,9 @@ func TestARefusalIsNotTheEndOfAWrite(t *testing.T) {
 				for i := range 5 {
 					writes = append(writes, coordinator.Write{Table: c.table, Mutation: mutation(fmt.Sprint("k", i), 1, "a", 10)})
 				}
-				if err := c.nodes[0].writeAll(consistency.Quorum, writes); err != nil {
-					t.Fatal(err)
+				// A coordinator that knows of the truncation tells all replicas, so its write to that table fails.
+				if err := c.nodes[0].writeAll(consistency.Quorum, writes); (err != nil) != (truncated == 0) {
+					t.Fatalf("the write gave %v", err)
 				}
 				if has, hints := len(c.nodes[truncated].store.partitions), c.nodes[0].hinted(truncated); has != 5 || hints != 0 {
 					t.Errorf("node %d has %d of 5 partitions of the table that is there, and %d hints wait for it; want all and none", truncated, has, hints)
