@@ -14,7 +14,8 @@ import (
 func (n *Node) report() peers.Report {
 	usage := n.engine.Usage()
 	r := peers.Report{Load: usage.Total, Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.topology.PendingTables(),
-		Wall: n.clock.Wall(), Stamp: n.clock.Stamp(), Open: security.IsOpen(n.Config), Login: n.security.RequiresLogin(), Size: topology.MachineSize()}
+		Open: security.IsOpen(n.Config), Login: n.security.RequiresLogin(), Size: topology.MachineSize()}
+	r.Wall, r.Stamp = n.clock.Report()
 	r.UnprovenClock = !n.clock.Proven()
 	r.Parts = &peers.LoadParts{Data: usage.Data, CommitLog: usage.CommitLog}
 	if spare, known := n.engine.Spare(); known {

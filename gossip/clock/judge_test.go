@@ -29,7 +29,8 @@ func newMachine(t *testing.T, wall int64, ceiling int64) *machine {
 func (m *machine) asks(others ...*machine) Verdict {
 	var answers []Reading
 	for i, o := range others {
-		r := m.Read(fmt.Sprint("node ", i), o.Wall(), o.Stamp(), 0)
+		wall, stamp := o.Report()
+		r := m.Read(fmt.Sprint("node ", i), wall, stamp, 0)
 		r.Unproven = !o.Proven()
 		answers = append(answers, r)
 	}

@@ -34,3 +34,14 @@ func (c *HLC) BeforeStart() int64 {
 	}
 	return max(c.ceiling, c.Time()-(c.mono()-c.started).Microseconds())
 }
+
+// Report returns the wall clock and the Stamp for another node to judge by, µs. A clock whose wall clock was corrected
+// before it wrote anything leaves out its former time. The other node would take that for timestamps that stand, and follow.
+func (c *HLC) Report() (wall, stamp int64) {
+	c.Check()
+	wall, stamp = c.Wall(), c.Stamp()
+	if !c.agreed.Load() && c.stored.Load() == 0 && c.doubt.Load() != nil {
+		stamp = min(stamp, max(wall, c.ceiling))
+	}
+	return wall, stamp
+}

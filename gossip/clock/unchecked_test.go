@@ -30,3 +30,14 @@ func TestASlowClockIsFoundAtItsCeiling(t *testing.T) {
 		t.Errorf("trust: %v, time %+d", v.Trust, m.Time()-noon)
 	}
 }
+
+// The peer asks before the corrected clock has had its jump confirmed.
+func TestNobodyFollowsAFastClockThatWasCorrected(t *testing.T) {
+	fast, peer := newMachine(t, noon+time.Hour.Microseconds(), 0), newMachine(t, noon, 0)
+	fast.wall.jump(-time.Hour)
+	peer.asks(fast)
+	fast.asks(peer)
+	if a, b := fast.Now()-noon, peer.Now()-noon; !within(a, time.Second) || !within(b, time.Second) {
+		t.Errorf("the timestamps are %+d and %+d", a, b)
+	}
+}
