@@ -3,6 +3,7 @@ package peers
 import (
 	"encoding/binary"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -20,11 +21,16 @@ const (
 	gapsVersion = 1
 	// maxGaps is how many starts a directory remembers.
 	maxGaps = 256
+	// maxSkip bounds the random part of the gap of a start.
+	maxSkip = 1 << 24
+	// acceptedSkip takes a copy that was accepted past the marks of its original, which can be ahead of time by a few skips.
+	acceptedSkip = 64 * maxSkip
 )
 
-// lineage tells which marks were written to a data directory. Marks are times in microseconds, and only rise. Each start
-// skips the marks between the one that it found and its own first one. A skipped mark that another node has seen was
-// written to another copy of the directory, however often this copy has been started since.
+// lineage tells which marks were written to a data directory. Marks only rise. Each start skips to the time in
+// microseconds, and a random number of marks further; then it counts. So two copies of a directory write different marks,
+// whatever their clocks show. A skipped mark that another node has seen was written to another copy of the directory,
+// however often this copy has been started since.
 //
 //	node/mark_gaps | version u8 = 1 | (after u64, before u64) … |      (big-endian)
 type lineage struct {
@@ -40,15 +46,15 @@ func (l lineage) lacks(mark uint64) bool {
 	return mark > l.newest || slices.ContainsFunc(l.gaps, func(g gap) bool { return g.After < mark && mark < g.Before })
 }
 
-// advanced returns the lineage with a new mark. first says that the process has written none yet.
-func (l lineage) advanced(now uint64, first bool) lineage {
-	next := lineage{newest: max(l.newest+1, now), gaps: l.gaps}
-	if first {
-		kept := l.gaps[max(0, len(l.gaps)+1-maxGaps):]
-		next.gaps = append(slices.Clone(kept), gap{l.newest, next.newest})
-	}
-	return next
+// started returns the lineage with the first mark of a process, which is above now.
+func (l lineage) started(now uint64) lineage {
+	first := max(l.newest, now) + 1 + rand.Uint64N(maxSkip)
+	kept := l.gaps[max(0, len(l.gaps)+1-maxGaps):]
+	return lineage{newest: first, gaps: append(slices.Clone(kept), gap{l.newest, first})}
 }
+
+// advanced returns the lineage with a later mark of a process. It skips none, because only starts record their gaps.
+func (l lineage) advanced() lineage { return lineage{newest: l.newest + 1, gaps: l.gaps} }
 
 // pairs returns the entries that store the lineage.
 func (l lineage) pairs() []storage.Pair {

@@ -3,14 +3,16 @@ package peers
 import "testing"
 
 func TestLineageLacksTheMarksThatItsStartsSkipped(t *testing.T) {
-	l := lineage{newest: 10}.advanced(20, true).advanced(30, false).advanced(40, true).advanced(5, true)
-	for mark, want := range map[uint64]bool{0: false, 10: false, 15: true, 20: false, 30: false, 35: true, 40: false, 41: false, 42: true} {
+	first := lineage{newest: 10}.started(20)
+	l := first.advanced().started(4 * maxSkip)
+	for mark, want := range map[uint64]bool{0: false, 10: false, 15: true, first.newest: false, first.newest + 1: false,
+		first.newest + 2: true, l.newest: false, l.newest + 1: true} {
 		if l.lacks(mark) != want {
 			t.Errorf("%+v lacks %d: %t", l, mark, !want)
 		}
 	}
 	for range 2 * maxGaps {
-		l = l.advanced(0, true)
+		l = l.started(0)
 	}
 	if len(l.gaps) != maxGaps {
 		t.Errorf("%d gaps", len(l.gaps))

@@ -130,8 +130,14 @@ func (w *Witness) Run(ctx context.Context, outdated func(error)) {
 func (w *Witness) mark() (first bool, err error) {
 	w.mu.Lock()
 	first = !w.mu.marked
-	next := w.mu.lineage.advanced(uint64(w.Clock.Time()), first)
+	last := w.mu.lineage
 	w.mu.Unlock()
+	next := last.advanced()
+	if now := uint64(w.Clock.Time()); first && w.Config.AcceptOutdatedData {
+		next = last.started(max(now, last.newest) + acceptedSkip)
+	} else if first {
+		next = last.started(now)
+	}
 	var forgiven []storage.Pair
 	if w.Config.AcceptOutdatedData {
 		next.gaps, forgiven = nil, []storage.Pair{{Key: keyOldCopy}}
@@ -293,7 +299,7 @@ func (w *Witness) weigh(peer rpc.Peer, answer []byte) error {
 	}
 	met := *w.met.Load()
 	if len(answer) == 8 && w.mu.lineage.lacks(binary.BigEndian.Uint64(answer)) {
-		why := w.describe(peer, binary.BigEndian.Uint64(answer))
+		why := w.describe(peer)
 		if !w.Config.AcceptOutdatedData {
 			w.mu.objection = why
 			w.met.Store(&map[vnodes.HostID]bool{})
@@ -313,7 +319,7 @@ func (w *Witness) weigh(peer rpc.Peer, answer []byte) error {
 	return nil
 }
 
-func (w *Witness) describe(peer rpc.Peer, mark uint64) error {
+func (w *Witness) describe(peer rpc.Peer) error {
 	ring := w.Cluster.View().Ring
 	name := func(id vnodes.HostID, otherwise string) string {
 		if m, ok := ring.Node(id); ok {
@@ -321,8 +327,7 @@ func (w *Witness) describe(peer rpc.Peer, mark uint64) error {
 		}
 		return otherwise
 	}
-	at := time.UnixMicro(int64(mark)).UTC().Format(time.RFC3339)
-	why := fmt.Errorf("%w, from before %s, when %s was in contact with this node", ErrOldCopy, at, name(peer.ID, peer.Addr))
+	why := fmt.Errorf("%w: %s has been in contact with a later state of it", ErrOldCopy, name(peer.ID, peer.Addr))
 	return OutdatedAdvice(why, name(w.Self, w.Self.String()))
 }
 

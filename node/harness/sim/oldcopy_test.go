@@ -151,3 +151,23 @@ func TestARemovedNodeIsRefused(t *testing.T) {
 		s.refused(m, "removed from the cluster")
 	})
 }
+
+// After one start with a fast clock, the marks are ahead of time. The copy must still not repeat those of its original.
+func TestAnOldCopyIsRecognizedAfterAFastBoot(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.kill(1)
+		s.kill(3)
+		s.bootWithClock(2*time.Hour, 2)
+		s.bootWithClock(0, 2, 1, 3)
+		old := s.copyDisk(2)
+		for _, m := range s.machines {
+			m.crash(disk.Cut{Keep: 100})
+		}
+		time.Sleep(noticed)
+		s.machines[1].disk.mu.mem = old
+		l := s.startDoomed(2, nil)
+		if s.startDoomed(3, nil); l.deadBy() == nil {
+			t.Error("the old copy goes on beside a witness")
+		}
+	})
+}
