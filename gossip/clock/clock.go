@@ -84,6 +84,10 @@ type HLC struct {
 	seconds atomic.Int64 // newest answer of Seconds
 	slewed  atomic.Pointer[slew]
 
+	admitted atomic.Int64  // newest timestamp that came with a request to this replica, µs
+	saving   chan struct{} // holds a token while Persist runs
+	saved    int64         // the ceiling on disk, µs; under saving
+
 	consensus atomic.Pointer[int64] // the others' time when mono() was 0, µs; nil while this clock is trusted
 
 	mu struct {
@@ -125,7 +129,7 @@ func New(o Options) (*HLC, error) {
 		o.Suspect = func() {}
 	}
 	c := &HLC{wall: o.Wall, mono: o.Mono, persist: o.Persist, suspect: o.Suspect, maxSkew: o.MaxSkew, ceiling: o.Ceiling}
-	c.started = c.mono()
+	c.started, c.saving, c.saved = c.mono(), make(chan struct{}, 1), o.Ceiling
 	c.base.Store(c.wall().UnixNano() - int64(c.mono()))
 	c.first = max(o.Ceiling, c.ownTime()-1)
 	if fault.Planted("clock/restarts-below-ceiling") {
@@ -307,7 +311,9 @@ func (c *HLC) store() {
 	}
 	// Never below the old one: a caller may have checked its timestamp against that and not yet have taken it.
 	ceiling := max(max(now, last)+ahead, c.stored.Load())
-	err := c.persist(ceiling)
+	c.saving <- struct{}{}
+	err := c.save(ceiling)
+	<-c.saving
 	c.mu.Lock()
 	c.mu.err = err
 	c.mu.Unlock()

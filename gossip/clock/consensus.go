@@ -32,10 +32,41 @@ func (c *HLC) Time() int64 {
 }
 
 // Admit is Update for a replica that is about to store another node's write. A node that knows that its clock is behind
-// accepts the timestamps of the nodes that outweigh it, without following them.
+// accepts the timestamps of the nodes that outweigh it, and follows them only if it is trusted again.
 func (c *HLC) Admit(seen int64) error {
-	if c.consensus.Load() != nil && seen-c.Time() <= c.maxSkew.Microseconds() && seen-c.Stamp() > c.maxSkew.Microseconds() {
+	limit := c.maxSkew.Microseconds()
+	if behind := c.consensus.Load() != nil && seen-c.Time() <= limit && seen-c.Stamp() > limit; !behind {
+		if err := c.Update(seen); err != nil {
+			return err
+		}
+	}
+	atLeast(&c.admitted, seen)
+	return nil
+}
+
+// SaveAdmitted raises the ceiling to the newest timestamp that Admit has accepted. So a node that has only stored other
+// nodes' writes starts above them too, and can tell that its clock is slow. It adds no lead: nodes that restart in turn
+// would push each other ahead.
+func (c *HLC) SaveAdmitted() error {
+	c.saving <- struct{}{}
+	defer func() { <-c.saving }()
+	if c.admitted.Load() <= c.saved {
 		return nil
 	}
-	return c.Update(seen)
+	return c.save(0)
+}
+
+// save persists a ceiling, or the newest admitted timestamp if that is higher. REQUIRES: saving.
+func (c *HLC) save(ceiling int64) error {
+	ceiling = max(ceiling, c.admitted.Load())
+	err := c.persist(ceiling)
+	if err == nil {
+		c.saved = ceiling
+	}
+	return err
+}
+
+// isBehind reports whether this node's time is far behind a timestamp that it has given or stored.
+func (c *HLC) isBehind() bool {
+	return max(c.last.Load(), c.admitted.Load())-c.ownTime() > c.maxSkew.Microseconds()
 }

@@ -21,6 +21,7 @@ type Reading struct {
 
 	Datacenter Datacenter
 	Unproven   bool // see HLC.Proven
+	Distrusted bool // see HLC.Trusted
 }
 
 // time is the other node's time, at least: its timestamps may stand ahead, and its wall clock may have jumped.
@@ -57,7 +58,7 @@ type Verdict struct {
 //
 //	doubt   the wall clock's jump is followed if it and the wall clocks that show the same time are a majority of all
 //	trust   the cluster is divided once what this node stamps is further than MaxSkew from that of a majority of the others, or of another datacenter.
-//	        Then one side is refused (see outweighs), until as many answers are near as far. Without
+//	        Then one side is refused (see outweighs and decide), until it is no longer outweighed. Without
 //	        answers the old verdict stands, for a minute: who could not be asked for so long goes by its own clock, unless that is in doubt
 //	lift    where all clocks were set back, timestamps stand until time has caught up. A node that comes then, or gave none before, goes to where a
 //	        majority's stand, if its wall clock shows what those of a majority do. Who stands already follows a single one (see foremost)
@@ -111,29 +112,59 @@ func (c *HLC) Judge(others int, answers []Reading) Verdict {
 // decide sets the trust by the answers whose timestamps are near this node's, and those that are far.
 func (c *HLC) decide(others int, near, far []Reading, v *Verdict) {
 	ours, theirs := c.sideOf(near, true), c.sideOf(far, false)
+	majority := 2*ours.nodes > others+1
+	backed := majority || len(trusted(near)) > 0
 	divided := 2*len(far) > others || ours.datacenters > 0 && theirs.datacenters > 0
-	outweighed := !ours.outweighs(theirs, others+1, v.Worst > 0)
 	unheard := c.doubt.Load() == nil && c.mono()-time.Duration(c.heard.Load()) > silence
 
+	// A side that has yielded makes no other side yield. If both have yielded, they are weighed again.
+	opponents := trusted(far)
+	if len(opponents) == 0 && c.Trusted() != nil {
+		opponents = far
+	}
+	outweighed := len(opponents) > 0 && !ours.outweighs(theirs, others+1, v.Worst > 0)
+
 	// A node that started before its peers doesn't wait for a majority: its own replica would store its writes meanwhile.
-	contradicted := len(far) > 0 && len(near) == 0 && !c.agreed.Load()
+	contradicted := !backed && !c.agreed.Load()
 
 	switch {
 	case outweighed && (divided || contradicted):
-		c.proven.Store(false)
-		c.overrule(far)
-		c.Distrust(fmt.Errorf("%w: its timestamps are %s from those of %s (%d of %d nodes differ by more than %v)",
-			ErrDistrust, span(v.Worst.Microseconds()), v.Peer, len(far), others, c.maxSkew))
-	case divided, len(near) > 0 && len(near) >= len(far), others == 0, unheard:
+		c.yield(opponents, len(far), others, v)
+	case c.isSlowerThan(far):
+		c.yield(trusted(far), len(far), others, v)
+	case !outweighed && (divided || backed), others == 0, unheard && !c.isBehind():
 		c.overrule(nil)
+		c.lift(c.admitted.Load())
+		c.standAt(c.admitted.Load())
 		c.Distrust(nil)
 	}
-	if len(near) > 0 && c.Trusted() == nil {
+	if len(near) > 0 && backed && c.Trusted() == nil {
 		c.agreed.Store(true)
 	}
-	if standing := c.Stamp() <= c.floor.Load(); len(far) == 0 && 2*ours.nodes > others+1 && !standing {
+	// If timestamps stand, a member that doesn't answer may have the right time, and later writes.
+	if len(far) == 0 && majority && (len(near) == others || !c.isBehind()) {
 		c.proven.Store(true)
 	}
+}
+
+// isSlowerThan reports whether this clock is behind its own data while another node has a later time. Then no votes and
+// no credit make it right: its writes would lose to those that the other node has acknowledged.
+func (c *HLC) isSlowerThan(far []Reading) bool {
+	limit := c.ownTime() - c.mono().Microseconds() + c.maxSkew.Microseconds()
+	return c.isBehind() && !c.Proven() && slices.ContainsFunc(far, func(r Reading) bool { return r.time() > limit })
+}
+
+// yield refuses writes, and takes the time of some other nodes.
+func (c *HLC) yield(to []Reading, far, others int, v *Verdict) {
+	c.proven.Store(false)
+	c.overrule(to)
+	c.Distrust(fmt.Errorf("%w: its timestamps are %s from those of %s (%d of %d nodes differ by more than %v)",
+		ErrDistrust, span(v.Worst.Microseconds()), v.Peer, far, others, c.maxSkew))
+}
+
+// trusted returns the answers of the nodes that trust their own clocks.
+func trusted(answers []Reading) []Reading {
+	return slices.DeleteFunc(slices.Clone(answers), func(r Reading) bool { return r.Distrusted })
 }
 
 // WallSkew returns the greatest difference to another node's wall clock, and that node. It is positive if this clock is

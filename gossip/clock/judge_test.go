@@ -31,7 +31,7 @@ func (m *machine) asks(others ...*machine) Verdict {
 	for i, o := range others {
 		wall, stamp := o.Report()
 		r := m.Read(fmt.Sprint("node ", i), wall, stamp, 0)
-		r.Unproven = !o.Proven()
+		r.Unproven, r.Distrusted = !o.Proven(), o.Trusted() != nil
 		answers = append(answers, r)
 	}
 	return m.Judge(len(others), answers)

@@ -11,12 +11,13 @@ type side struct {
 	credit int
 }
 
-// credit is the evidence for a clock: 1 if it is proven, and -1 if its wall clock is behind its own timestamps.
-func (c *HLC) credit(proven bool, wall, stamp int64) int {
+// credit is the evidence for a clock: 1 if it is proven, and -1 if it has yielded or its wall clock is behind its own
+// timestamps. So a tie goes to the side that has won it before, also after that side has restarted.
+func (c *HLC) credit(r Reading) int {
 	switch {
-	case proven:
+	case !r.Unproven:
 		return 1
-	case stamp-wall > c.maxSkew.Microseconds():
+	case r.Distrusted, r.stamp-r.wall > c.maxSkew.Microseconds():
 		return -1
 	}
 	return 0
@@ -27,11 +28,11 @@ func (c *HLC) sideOf(answers []Reading, own bool) side {
 	s := side{nodes: len(answers)}
 	if own {
 		s.nodes++
-		s.credit = c.credit(c.Proven(), c.Wall(), c.Stamp())
+		s.credit = c.credit(Reading{wall: c.Wall(), stamp: c.Stamp(), Unproven: !c.Proven(), Distrusted: c.Trusted() != nil})
 	}
 	agreeing := map[Datacenter]int{}
 	for _, r := range answers {
-		s.credit += c.credit(!r.Unproven, r.wall, r.stamp)
+		s.credit += c.credit(r)
 		agreeing[r.Datacenter]++
 	}
 	for dc, n := range agreeing {

@@ -54,6 +54,8 @@ type Report struct {
 
 	// UnprovenClock is the opposite of clock.HLC.Proven, so that the clock of a release without it counts as proven.
 	UnprovenClock bool `msgpack:"unproven,omitempty"`
+	// DistrustedClock says that the node refuses writes because of its clock.
+	DistrustedClock bool `msgpack:"distrusted,omitempty"`
 
 	Parts *LoadParts `msgpack:"parts,omitempty"` // nil: the release reports only Load
 

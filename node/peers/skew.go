@@ -52,6 +52,9 @@ func (w *ClockWatcher) Suspect() {
 // Run compares the clock with the other members' clocks periodically. It also does so at once when the wall clock
 // jumps, a replica refuses one of this node's timestamps, or a member comes up.
 func (w *ClockWatcher) Run(ctx context.Context) {
+	var saving sync.WaitGroup
+	defer saving.Wait()
+	saving.Go(func() { w.saveAdmitted(ctx) }) // a disk that stalls must not hold up judgements
 	tick := time.NewTicker(skewSoon)
 	defer tick.Stop()
 	var judged time.Time
@@ -74,6 +77,14 @@ func (w *ClockWatcher) Run(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
+	}
+}
+
+// saveAdmitted keeps the clock's ceiling up with the writes that this node stores, until ctx ends and once more.
+func (w *ClockWatcher) saveAdmitted(ctx context.Context) {
+	for running := true; running; {
+		running = clock.Sleep(ctx, skewSoon) == nil
+		_ = w.clock.SaveAdmitted() // storage reports its own failures, and the next turn tries again
 	}
 }
 
@@ -136,7 +147,7 @@ func (w *ClockWatcher) readClocks(ctx context.Context) (others int, answers []cl
 				return
 			}
 			reading := w.clock.Read(m.Address, r.Wall, r.Stamp, time.Since(sent)/2)
-			reading.Datacenter, reading.Unproven = datacenters[m.DC], r.UnprovenClock
+			reading.Datacenter, reading.Unproven, reading.Distrusted = datacenters[m.DC], r.UnprovenClock, r.DistrustedClock
 			read <- &reading
 		})
 	}

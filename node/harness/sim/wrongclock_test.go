@@ -143,6 +143,8 @@ func TestSingleNodeWithCorrectedClock(t *testing.T) {
 		tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
 			s.must(consistency.One, insertExpiring)
 			s.must(consistency.One, "CREATE TABLE check.logged (p int PRIMARY KEY) WITH cdc = true")
+			s.must(consistency.One, "CREATE TABLE check.kept (p int PRIMARY KEY) WITH history = '1d'")
+			time.Sleep(time.Minute)
 			s.bootWithClock(8*time.Hour, 1)
 			s.must(consistency.One, readExpiring)
 			s.correctClock(1, restart)
@@ -187,4 +189,54 @@ func TestWrongClocksOfOneDatacenter(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Restarts of either datacenter don't hand the cluster to the one that has yielded.
+func TestWrongDatacenterStaysRefusedAcrossRestarts(t *testing.T) {
+	for _, ahead := range []time.Duration{-10 * time.Minute, time.Hour} {
+		tellTopology(t, "east east west west", 0, "'east': 2, 'west': 2", func(s topologyStory) {
+			time.Sleep(5 * time.Second)
+			s.bootWithClock(ahead, 3, 4)
+			s.wantThrough(1, consistency.All, insertPlain)
+			for i, skew := range []time.Duration{0, 0, ahead, ahead} {
+				s.kill(i + 1)
+				s.wantClockRefused(4-i/3, insertPlain)
+				s.bootWithClock(skew, i+1)
+				s.wantThrough(1, consistency.LocalQuorum, insertPlain)
+				s.wantClockRefused(3, insertPlain)
+				s.wantClockRefused(4, insertPlain)
+			}
+		})
+	}
+}
+
+// The slow nodes have only stored the write, and restart while the node that coordinated it is down.
+func TestSlowMajorityLosesNoWrite(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.wantThrough(1, consistency.All, insertPlain)
+		time.Sleep(2 * time.Second)
+		s.kill(1)
+		s.bootWithClock(-time.Hour, 2, 3)
+		s.wantThrough(2, consistency.Quorum, "UPDATE check.t SET v = 2 WHERE p = 1 AND c = 0")
+		s.wantThrough(2, consistency.Quorum, "SELECT v FROM check.t WHERE p = 1", "2")
+		s.bootWithClock(0, 1)
+		s.wantClockRefused(2, insertPlain)
+		s.wantClockRefused(3, insertPlain)
+		s.bootWithClock(0, 2, 3)
+		for i := range s.machines {
+			s.wantTimelyWrite(i + 1)
+		}
+	})
+}
+
+func TestRightClockDoesNotYieldToADistrustedOne(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		time.Sleep(time.Minute)
+		s.bootWithClock(-20*time.Second, 2)
+		s.kill(3)
+		time.Sleep(time.Minute) // until the slow clock has passed its ceiling
+		s.bootWithClock(0, 1)
+		s.wantTimelyWrite(1)
+		s.wantClockRefused(2, insertPlain)
+	})
 }
