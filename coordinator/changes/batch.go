@@ -17,7 +17,7 @@ const formatVersion = 1
 type head struct {
 	Watermark Position      // no change is ever added at or before it
 	Last      Position      // of the last change; zero: there was none
-	Trimmed   Position      // changes up to here may have been deleted
+	Trimmed   Position      // of the last deleted change; earlier releases wrote a later position
 	Storage   row.StorageID // the table's newest storage among the changes
 	Hash      [sha256.Size]byte
 }
@@ -73,6 +73,8 @@ type batch struct {
 	Hash     [sha256.Size]byte
 	Epoch    uint64 // the schema of this metadata epoch has all columns of the changes
 	Changes  []Change
+
+	published int64 // the timestamp of its cell, if it was read from a stream
 }
 
 const (

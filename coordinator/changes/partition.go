@@ -155,8 +155,12 @@ func (p *logPage) addRow(clustering []byte, cells row.View) error {
 		return nil
 	}
 	b, err := decodeBatch(cell.Value)
+	if err != nil {
+		return err
+	}
+	b.published = cell.Timestamp
 	p.batches = append(p.batches, b)
-	return err
+	return nil
 }
 
 // errOvertaken says that another publisher has changed a stream's head.

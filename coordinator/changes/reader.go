@@ -31,11 +31,18 @@ const (
 	maxPageReads = 32
 )
 
-// ExpiredError says that changes after a position have left the log's retention.
-type ExpiredError struct{ Trimmed time.Time }
+// ExpiredError says that changes after a position have left the log's retention, or were lost with their replicas.
+type ExpiredError struct {
+	Trimmed time.Time
+	Lost    bool
+}
 
 func (e *ExpiredError) Error() string {
-	return fmt.Sprintf("the position has expired: the changes up to %s have been deleted", e.Trimmed.UTC().Format(time.RFC3339))
+	upTo := e.Trimmed.UTC().Format(time.RFC3339)
+	if e.Lost {
+		return fmt.Sprintf("the change log has a gap up to %s, when all replicas of a token range were removed", upTo)
+	}
+	return fmt.Sprintf("the position has expired: the changes up to %s have been deleted", upTo)
 }
 
 // ErrGap says that a batch is missing from a log. Its replicas have lost data.
@@ -76,7 +83,7 @@ func (r *streamReader) load(ctx context.Context, s *Service) error {
 		}
 		r.extra /= 2
 		if page.head.Trimmed.after(r.through) && !fault.Planted("changes/expiry-is-silent") {
-			return &ExpiredError{time.UnixMicro(page.head.Trimmed.Time)}
+			return &ExpiredError{Trimmed: time.UnixMicro(page.head.Trimmed.Time)}
 		}
 		if r.take(page) {
 			return nil
@@ -191,6 +198,10 @@ func (r *Reader) Next(ctx context.Context) (Page, error) {
 	if page.Table == nil {
 		return Page{}, ErrLogGone
 	}
+	// A lost stream looks new. Its successors answer only under a view that has the loss, so this follows the reads.
+	if lost := page.Table.Log.LostUpTo(); lost != 0 && EndOf(lost).after(r.at) {
+		return Page{}, &ExpiredError{Trimmed: time.UnixMicro(lost), Lost: true}
+	}
 	advanced := limit.after(r.at)
 	if advanced {
 		page.Events, r.at = r.takeUpTo(limit), limit
@@ -284,7 +295,7 @@ func (r *Reader) wakeLagging() {
 
 // Oldest returns the earliest position from which all streams of a log can be read.
 func (s *Service) Oldest(ctx context.Context, log *schema.ChangeLog) (Position, error) {
-	oldest := Beginning(log)
+	oldest := EndOf(max(Beginning(log).Time, log.LostUpTo()))
 	for i := range log.Streams {
 		p, err := openPartition(s.Coordinator, replica.Stream{Log: log.Storage, Index: i})
 		if err != nil {

@@ -26,6 +26,7 @@ const lag = 250 * time.Millisecond
 //	look up     entries at or before the watermark are in the log already, or late
 //	write back  what less than a quorum has is written to the other replicas
 //	append      one LWT adds the batch and raises the watermark, unless the head has changed
+//	index       the changes are added to the history, if there is one
 //	delete      the replicas delete the entries that are in the log now
 //
 // Any node may run a round at any time. Of two at once, one fails to append.
@@ -341,6 +342,7 @@ type publisher struct {
 	truncated row.Mutation // the marker of a TRUNCATE that waits for the watermark
 	slow      int          // how often askTimeout is doubled, because no quorum answered
 	largest   int          // of the entries since a round last succeeded
+	trimmer   trimmer
 }
 
 const maxSlow = 3
@@ -379,7 +381,9 @@ func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error)
 		epoch = max(epoch, a.Epoch)
 	}
 	next, b, encoded := r.head.extend(changes, r.through, epoch)
-	next.Trimmed = p.trimmed(r)
+	if next.Trimmed, err = p.trimmer.trimmed(ctx, r, p.indexed); err != nil {
+		return nil, err
+	}
 	r.backlog = r.backlog || r.through.after(next.Watermark)
 	if b != nil {
 		err = r.writeBack(ctx, b.Changes)
@@ -396,12 +400,21 @@ func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error)
 	if p.head = &next; b != nil {
 		r.noteLogged(b)
 	}
-	r.release(ctx)
 	r.busy = r.busy || next.Watermark.Complete() < wanted
-	if err = p.index(ctx, r); err == nil {
+	return r, p.finish(ctx, r)
+}
+
+// finish runs the steps index and delete. The outboxes keep a change until the history has it too, because the stream's
+// replicas may be lost. They don't wait for a damaged log, or they would fill up.
+func (p *publisher) finish(ctx context.Context, r *round) error {
+	err := p.index(ctx, r)
+	if err == nil || errors.Is(err, ErrGap) || errors.Is(err, row.ErrCorrupt) {
+		r.release(ctx)
+	}
+	if err == nil {
 		p.largest = 0
 	}
-	return r, err
+	return err
 }
 
 func (r *round) noteLogged(b *batch) {
@@ -430,22 +443,4 @@ func (p *publisher) withTruncation(r *round, changes []Change) []Change {
 	changes = append(changes, Change{Position: onTime(p.truncated.ID), Mutation: p.truncated.Append(nil)})
 	sortChanges(changes)
 	return changes
-}
-
-// trimsPerRetention is how often a stream is trimmed within its retention.
-const trimsPerRetention = 16
-
-// trimmed returns the next head's Trimmed. It never passes what the history lacks.
-func (p *publisher) trimmed(r *round) Position {
-	log := r.table.Log
-	retention := log.TTL * 1e6
-	cutoff := min(p.s.Steady(), r.head.Watermark.Complete()) - retention
-	if log.Keep > 0 {
-		cutoff = min(cutoff, max(p.indexed, log.Followed))
-	}
-	to := earlier(EndOf(cutoff), r.head.Last)
-	if !to.after(r.head.Trimmed) || !to.after(Beginning(log)) || cutoff-r.head.Trimmed.Time < retention/trimsPerRetention {
-		return r.head.Trimmed
-	}
-	return to
 }

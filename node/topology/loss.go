@@ -1,11 +1,16 @@
 package topology
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Losses returns what is lost with the members that are being removed or replaced. Lookup tables are on every node.
@@ -22,6 +27,41 @@ func Losses(st *metalog.State) []api.LostKeyspace {
 	return slices.DeleteFunc(lostKeyspaces(st, lost), func(k api.LostKeyspace) bool {
 		return !metalog.FollowsReplication(st.Catalog.Keyspaces[k.Name])
 	})
+}
+
+// recordLostChanges records a schema.Loss in the change log of each table that loses all replicas of a range, of its
+// rows or of its log. It precedes the end of the move, because from then on readers would take a lost stream for an
+// empty one. A refusal does not hold up the move, which the cause of the refusal may be waiting for.
+func (tm *Manager) recordLostChanges(ctx context.Context, st *metalog.State) error {
+	for _, lost := range Losses(st) {
+		k := st.Catalog.Keyspaces[lost.Name]
+		for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
+			t := k.Tables[name]
+			if t.Log == nil || t.Log.KnowsLoss(st.RingEpoch) || lost.Gone == 0 && !losesRows(st, t) {
+				continue
+			}
+			report := schema.More{Log: &schema.LogChange{Lost: st.RingEpoch, Time: tm.Clock.Now()}}
+			change := &schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: k.Name, Name: name, More: report}
+			if _, _, err := tm.Cluster.ProposeSchema(ctx, change); errors.Is(err, schema.ErrInvalid) {
+				tm.Logger.Warn("a change log has lost changes, and cannot tell its consumers; set cdc = false and cdc = true",
+					"keyspace", k.Name, "table", name, "why", err)
+			} else if err != nil {
+				return fmt.Errorf("recording the gap in the change log of %s.%s: %w", k.Name, name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// losesRows reports whether all replicas of a part of a table are being removed.
+func losesRows(st *metalog.State, t *schema.Table) bool {
+	survives := func(n *vnodes.Node) bool { return n.State != vnodes.StateRemoving }
+	for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges() {
+		if len(r.Replicas.Old) > 0 && !slices.ContainsFunc(r.Replicas.Old, survives) {
+			return true
+		}
+	}
+	return false
 }
 
 // warnOfLoss logs the keyspaces that lose every replica of a range.

@@ -319,6 +319,9 @@ func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
 	if err := tm.maintainVoters(ctx, st); err != nil {
 		return err
 	}
+	if err := tm.recordLostChanges(ctx, st); err != nil {
+		return err
+	}
 	_, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySettle, Ring: st.RingEpoch})
 	if errors.Is(err, metalog.ErrInvalid) && tm.Log.State().RingEpoch != st.RingEpoch {
 		return nil // another node ended the change first, or a new change began

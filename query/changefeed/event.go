@@ -132,7 +132,7 @@ func (e *encoder) mutation(m *row.Mutation) {
 		for i := range header.Ranges {
 			e.format.deletion("range", header.Ranges[i].Timestamp, &header.Ranges[i])
 		}
-		e.writes("static", &r.Static, header.Static)
+		e.writes("static", &r.Static, header.Static, header.Deletion)
 	}
 	for _, entry := range m.Rows {
 		if r.Clustering, e.arena, err = e.table.SplitClusteringInto(r.Clustering, e.arena[:0], entry.Clustering); e.fail(err) {
@@ -145,7 +145,7 @@ func (e *encoder) mutation(m *row.Mutation) {
 		if cells.Deletion() != row.NoDeletion {
 			e.format.deletion("row", cells.Deletion(), nil)
 		}
-		e.writes("row", &r.Cells, cells)
+		e.writes("row", &r.Cells, cells, header.Covering(entry.Clustering))
 	}
 }
 
@@ -273,14 +273,15 @@ func (e *encoder) split(x *row.Index) []group {
 	return groups
 }
 
-// writes emits the events of a row's cells. x is the part of the current row that gets them.
-func (e *encoder) writes(scope string, x *row.Index, cells row.View) {
+// writes emits the events of a row's cells. x is the part of the current row that gets them. Writes up to
+// the timestamp deleted never took effect, because the same mutation deletes their range or partition.
+func (e *encoder) writes(scope string, x *row.Index, cells row.View, deleted int64) {
 	x.Reset(cells)
 	groups := e.split(x)
 	for i := range groups {
 		g := &groups[i]
 		all := len(g.cells)
-		if g.cells = slices.DeleteFunc(g.cells, e.dropped); len(g.cells) == 0 {
+		if g.cells = slices.DeleteFunc(g.cells, e.dropped); len(g.cells) == 0 || g.timestamp <= deleted {
 			e.part++
 			continue
 		}

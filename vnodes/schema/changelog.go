@@ -39,6 +39,15 @@ type ChangeLog struct {
 	Keep     int64     // seconds of history; 0: none
 	Followed int64     // the history has the changes after this time; its copy has the others
 	History  []History // oldest first; TRUNCATE adds one
+
+	Loss *Loss `msgpack:",omitempty"` // the last one; from catalog version 13 on
+}
+
+// Loss records that all replicas of a part of a table or of its log were removed. The log is complete only after Time.
+// The field names are stored.
+type Loss struct {
+	Ring uint64 // the epoch of the ring in which they were being removed
+	Time int64  // in microseconds
 }
 
 // History is the past of one storage of a table. The table at a time is the merge of Copy and of Changes up to then.
@@ -63,6 +72,7 @@ type LogChange struct {
 	Filler  vnodes.HostID
 	Filled  row.StorageID // the History.Copy that is complete as of Time
 	Expired row.StorageID // the History.Copy whose History has left the retention
+	Lost    uint64        `msgpack:",omitempty"` // the Loss.Ring of a loss at Time; from change version 12 on
 }
 
 // The columns of the hidden tables.
@@ -158,7 +168,7 @@ func (e *edit) alterLog(_ *Keyspace, t *Table) error {
 }
 
 func (c *LogChange) isReport() bool {
-	return c != nil && (c.Started != 0 || c.Claimed != 0 || c.Filled != 0 || c.Expired != 0)
+	return c != nil && (c.Started != 0 || c.Claimed != 0 || c.Filled != 0 || c.Expired != 0 || c.Lost != 0)
 }
 
 // reportLog records progress. The table keeps its epoch unless it gets a new hidden table, so that
@@ -254,10 +264,24 @@ func (l *ChangeLog) reported(report *LogChange) *ChangeLog {
 	if h := next.Filling(); h != nil && h.Copy == report.Filled {
 		h.Since = report.Time
 	}
+	if report.Lost != 0 && !l.KnowsLoss(report.Lost) {
+		next.Loss = &Loss{Ring: report.Lost, Time: max(report.Time, l.LostUpTo())}
+	}
 	if len(next.History) == 0 {
 		next.History = nil
 	}
 	return &next
+}
+
+// KnowsLoss reports whether the loss of a ring, or a later one, is recorded.
+func (l *ChangeLog) KnowsLoss(ring uint64) bool { return l.Loss != nil && l.Loss.Ring >= ring }
+
+// LostUpTo returns the time up to which the log may lack changes because replicas were lost, or 0.
+func (l *ChangeLog) LostUpTo() int64 {
+	if l.Loss == nil {
+		return 0
+	}
+	return l.Loss.Time
 }
 
 // truncatedLog returns the log of t, which has just got a new storage.
@@ -299,6 +323,17 @@ func (c *Catalog) hasChangeLog() bool {
 	for _, k := range c.Keyspaces {
 		for _, t := range k.Tables {
 			if t.Log != nil || t.LogDeleted {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (c *Catalog) hasLostChanges() bool {
+	for _, k := range c.Keyspaces {
+		for _, t := range k.Tables {
+			if t.Log != nil && t.Log.Loss != nil {
 				return true
 			}
 		}
