@@ -182,6 +182,9 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 		return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)})
 	}
 	ch = c.withLogChange(ctx, ch)
+	if c.log.ClusterVersion() >= schema.CompanionsVersion {
+		ch = c.Catalog().WithCompanions(ch)
+	}
 	if hasTimestamp(ch) {
 		if err := c.clock.Trusted(); err != nil {
 			return nil, schema.Target{}, wire.Errorf(wire.CodeOverloaded, "%v", &coordinator.ClockSkew{Why: err})

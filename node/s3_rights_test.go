@@ -249,6 +249,33 @@ func TestS3StrangerCannotSupplyTheChunksOfABucket(t *testing.T) {
 	owner.want("200", "PUT /b-1", "")
 }
 
+func TestS3ChunksHaveThePermissionsOfTheirBucket(t *testing.T) {
+	s := startSecuredS3(t, "127.67.7.1")
+	s.run("CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true")
+	s.signing(s.key("owner"), 0).want("200", "PUT /b-1", "")
+	client := &s3Client{t: t, host: at(s.address, httpPort)}
+	run := func(role, outcome string, statements ...string) {
+		t.Helper()
+		for _, statement := range statements {
+			client.want(outcome, "POST /v1/query", fmt.Sprintf(`{"cql": %q}`, statement),
+				"Content-Type: application/json", "Authorization: "+basic(role, role))
+		}
+	}
+	const read = "SELECT data FROM s3.b_1__chunks"
+	all := []string{read, "TRUNCATE s3.b_1__chunks", "DELETE FROM s3.b_1__chunks WHERE part = 0x01 AND number = 0",
+		"ALTER TABLE s3.b_1__chunks WITH default_time_to_live = 1", "GRANT SELECT ON s3.b_1__chunks TO ann", "DROP TABLE s3.b_1__chunks"}
+	run("owner", "200", read)
+	s.run("REVOKE ALL ON s3.b_1 FROM owner", "GRANT SELECT ON s3.b_1 TO ann")
+	run("owner", "403", all...)
+	run("ann", "200", read)
+	s.run("ALTER TABLE s3.b_1 ALTER etag MASKED WITH DEFAULT")
+	run("ann", "403", read)
+
+	s.run("DROP TABLE s3.b_1")
+	run("owner", "403", all...)
+	run("owner", "403", "CREATE TABLE s3.b_1 (shard int, kind text, key text, id text, number int, PRIMARY KEY (shard, kind, key, id, number))")
+}
+
 // The client sends its body after 100 Continue, so the node is in its last read when the permission is revoked.
 func TestS3RevokeDuringTheLastRead(t *testing.T) {
 	s := startSecuredS3(t, "127.67.5.1")

@@ -7,14 +7,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// The names of an S3 bucket's tables, as server/s3/objectstore lays them out.
-const (
-	bucketsKeyspace = "s3"
-	chunksSuffix    = "__chunks"
-)
+// bucketsKeyspace has the tables of S3 buckets, as server/s3/objectstore lays them out.
+const bucketsKeyspace = "s3"
 
 // allowChunksName keeps a role from giving a table the name of the chunks of a bucket that it may not read and write. A
-// bucket lacks that table for a moment while it is created, and the role that made the table could read all later objects.
+// bucket lacks that table for a moment while it is created, and the role that made the table could choose its options.
 func (e *Engine) allowChunksName(role string, p *plan.Plan) error {
 	change, ok := p.Body.(*plan.Change)
 	if !ok || change.Keyspace != bucketsKeyspace {
@@ -26,7 +23,7 @@ func (e *Engine) allowChunksName(role string, p *plan.Plan) error {
 	} else if change.More.SQL != nil {
 		name = change.More.SQL.RenameTo
 	}
-	main, isChunks := strings.CutSuffix(name, chunksSuffix)
+	main, isChunks := strings.CutSuffix(name, schema.ChunksSuffix)
 	if _, exists := e.exec.Catalog().Table(bucketsKeyspace, main); !isChunks || !exists {
 		return nil
 	}

@@ -51,6 +51,7 @@ type Options struct {
 //  2. A proposal is void if the table's option has changed since (schema.Expiry).
 //  3. A new table gets no cut-off until a window expires in which it could have points. Until then, a longer 'keep'
 //     makes it accept older points.
+//  4. Nothing of a rollup table expires while its 'keep' is shorter than its owner's 'keep_rollup'.
 type Keeper struct {
 	Options
 	wake    chan struct{} // capacity 1
@@ -145,10 +146,28 @@ func (k *Keeper) pass(ctx context.Context) {
 		if first, young := earliest[t.Storage]; due <= t.Series.Oldest || young && due <= first {
 			continue
 		}
-		if err := k.expire(ctx, t, due); err != nil && ctx.Err() == nil {
+		if err := k.expire(ctx, catalog, t, due); err != nil && ctx.Err() == nil {
 			k.Logger.Warn("cannot expire the old points of a series table yet; retrying", "keyspace", t.Keyspace, "table", t.Name, "why", err)
 		}
 	}
+}
+
+// ownerThatKeepsLonger returns the table whose rollups t holds, if its 'keep_rollup' is longer than t's 'keep'. Earlier
+// releases did not pass a new 'keep_rollup' on, and a user may have altered the rollup table itself.
+func ownerThatKeepsLonger(k *schema.Keyspace, t *schema.Table) *schema.Table {
+	for _, owner := range k.Tables {
+		if k.RollupTable(owner) == t && owner.Series.KeepRollup > t.Series.Keep {
+			return owner
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) propose(ctx context.Context, ch *schema.Change) (schema.Target, error) {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	_, target, err := k.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)})
+	return target, err
 }
 
 // awaitsRestore reports whether a restore is filling a table with 'keep_rollup'. Nothing of it expires meanwhile, because
@@ -162,15 +181,18 @@ func (k *Keeper) leads(st *metalog.State) bool {
 	return first >= 0 && st.Members[first].ID == k.Self
 }
 
-func (k *Keeper) expire(ctx context.Context, t *schema.Table, due int64) error {
+// expire raises a table's cut-off. A rollup table that keeps too little gets a longer 'keep' instead.
+func (k *Keeper) expire(ctx context.Context, c *schema.Catalog, t *schema.Table, due int64) error {
+	if owner := ownerThatKeepsLonger(c.Keyspaces[t.Keyspace], t); owner != nil {
+		_, err := k.propose(ctx, owner.KeepRollups())
+		return err
+	}
 	if k.BeforeDrop != nil {
 		if err := k.BeforeDrop(ctx, t, t.Series.Oldest, due); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	_, target, err := k.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySchema, Change: t.Expire(due).Append(nil)})
+	target, err := k.propose(ctx, t.Expire(due))
 	if err == nil && target.Kind != "" {
 		k.expired()
 		k.Logger.Info("the old points of a series table have expired", "keyspace", t.Keyspace, "table", t.Name,

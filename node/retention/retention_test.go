@@ -152,3 +152,22 @@ func TestARestoredTableWithRollupsGetsItsCutoffAtOnce(t *testing.T) {
 	f.finishRestore()
 	f.expect(90, "after the restore")
 }
+
+// Earlier releases left the 'keep' of the rollup table as it was when 'keep_rollup' was lengthened.
+func TestARollupTableThatKeepsTooLittleIsCorrected(t *testing.T) {
+	f := restoring(t)
+	f.finishRestore()
+	columns := []schema.ColumnDef{
+		{Name: "host", Type: "text", Kind: schema.PartitionKey}, {Name: "at", Type: "timestamp", Kind: schema.Clustering},
+	}
+	for name, cqlType := range map[string]string{"at_count": "bigint", "at_first": "timestamp", "at_last": "timestamp"} {
+		columns = append(columns, schema.ColumnDef{Name: name, Type: cqlType, Kind: schema.Regular, Position: -1})
+	}
+	f.apply(&schema.Change{Op: schema.CreateTable, Keyspace: "ks", Name: "t_1h", ID: [16]byte{1}, Columns: columns,
+		Options: map[string]string{"series": schema.SeriesOption(map[string]string{"keep": "20h"})}})
+	f.now = f.now.Add(3 * time.Hour)
+	f.pass(t.Context())
+	if r, _ := f.state.Catalog.Table("ks", "t_1h"); r.Series.Keep != 9*24*time.Hour || r.Series.Oldest != math.MinInt64 {
+		t.Errorf("the rollup table keeps %v, from window %d", r.Series.Keep, r.Series.Oldest)
+	}
+}

@@ -40,6 +40,9 @@ func (tm *Manager) recordLostChanges(ctx context.Context, st *metalog.State) err
 			if t.Log == nil || t.Log.KnowsLoss(st.RingEpoch) || lost.Gone == 0 && !losesRows(st, t) {
 				continue
 			}
+			if err := tm.Clock.AwaitCheck(ctx); err != nil {
+				return err
+			}
 			report := schema.More{Log: &schema.LogChange{Lost: st.RingEpoch, Time: tm.Clock.Now()}}
 			change := &schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: k.Name, Name: name, More: report}
 			if _, _, err := tm.Cluster.ProposeSchema(ctx, change); errors.Is(err, schema.ErrInvalid) {

@@ -80,6 +80,27 @@ func TestRollupTableGivesNoAccess(t *testing.T) {
 	eve.refuses("SELECT * FROM a_1h", nil, "no SELECT permission")
 }
 
+func TestRollupTableHasThePermissionsAndRetentionOfItsOwner(t *testing.T) {
+	c := start(t, 1, 1, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
+	c.runAll("CREATE ROLE ann", "CREATE ROLE eve", "GRANT CREATE ON KEYSPACE ks TO eve")
+	ann, eve := c.as("ann"), c.as("eve")
+	eve.runAll("CREATE TABLE t (k int, at timestamp, v int, PRIMARY KEY (k, at))"+keepsRollups,
+		"CREATE TABLE t_1h (k int, at timestamp, at_count bigint, at_first timestamp, at_last timestamp, "+
+			"PRIMARY KEY (k, at)) WITH series = {}",
+		"ALTER TABLE t WITH series = {'keep_rollup': '400d'}", "GRANT SELECT ON t TO ann")
+	if keep := c.tableNamed("ks", "t_1h").Series.Keep; keep != 400*24*time.Hour {
+		t.Errorf("the rollup table keeps %v", keep)
+	}
+	c.must("REVOKE ALL ON t FROM eve")
+	for range 2 {
+		ann.must("SELECT * FROM t_1h")
+		for _, statement := range []string{"SELECT * FROM t_1h", "TRUNCATE t_1h", "DROP TABLE t_1h", "GRANT MODIFY ON t_1h TO ann"} {
+			eve.refuses(statement, nil, "eve has no")
+		}
+		c.must("ALTER TABLE t WITH series = {'keep_rollup': 'none'}") // now it is a table of its own
+	}
+}
+
 // as returns a client of the same node that acts as a role.
 func (c *client) as(role string) *client {
 	other := *c

@@ -84,7 +84,7 @@ func (r *Roles) all() map[string]*Role {
 
 func (c *Catalog) withRoles(byName map[string]*Role) *Catalog {
 	next := *c
-	next.Roles = newRoles(byName)
+	next.Roles = newRoles(byName, c.owners())
 	next.size = len(next.Append(make([]byte, 0, c.size+c.size/8)))
 	next.hideDrafts()
 	return &next
@@ -241,6 +241,7 @@ func (c *Catalog) follow(ch *Change) *Roles {
 		return c.Roles
 	}
 	e := rolesEdit{maps.Clone(c.Roles.byName), false}
+	e.passGrants(c, ch)
 	switch ch.Op {
 	case CreateKeyspace:
 		e.grant(ch.Owner, KeyspaceResource(ch.Keyspace)[0], KeyspaceResource(ch.Keyspace).Applicable())
@@ -266,5 +267,5 @@ func (c *Catalog) follow(ch *Change) *Roles {
 	if !e.changed {
 		return c.Roles
 	}
-	return newRoles(e.byName)
+	return newRoles(e.byName, c.Roles.owners)
 }

@@ -1,19 +1,19 @@
 package schema
 
 import (
-	"fmt"
-	"maps"
 	"slices"
 )
 
 // This file keeps a rollup table in step with the table of its points. Only their names tie the two together.
 
-// alterRollupTable drops, renames and masks in a table's rollup table what an ALTER TABLE has in the table itself.
+// alterRollupTable drops, renames and masks in a table's rollup table what an ALTER TABLE has in the table itself, and
+// passes 'keep_rollup' on.
 func (e *edit) alterRollupTable(k *Keyspace, old, t *Table) error {
 	r := k.RollupTable(old)
 	if r == nil {
 		if r = k.RollupTable(t); r != nil {
 			e.maskRollups(r, old, t)
+			return e.keepRollups(r.Name, old, t)
 		}
 		return nil
 	}
@@ -42,7 +42,24 @@ func (e *edit) alterRollupTable(k *Keyspace, old, t *Table) error {
 		return err
 	}
 	e.maskRollups(e.next.Keyspaces[k.Name].Tables[name], old, t)
-	return nil
+	return e.keepRollups(name, old, t)
+}
+
+// keepRollups makes a new 'keep_rollup' the 'keep' of the rollup table.
+func (e *edit) keepRollups(name string, old, t *Table) error {
+	if !e.ch.More.Companions || t.Series.KeepRollup == 0 || t.Series.KeepRollup == old.Series.KeepRollup {
+		return nil
+	}
+	ch := t.KeepRollups()
+	ch.Name = name
+	_, err := (&edit{next: e.next, ch: ch}).alterTable()
+	return err
+}
+
+// KeepRollups returns the change that sets the 'keep' of the table's rollup table. REQUIRES: t has 'keep_rollup'.
+func (t *Table) KeepRollups() *Change {
+	option := SeriesOption(map[string]string{"keep": formatSpan(t.Series.KeepRollup)})
+	return &Change{Op: AlterTable, Keyspace: t.Keyspace, Name: t.RollupName(), Options: map[string]string{optionSeries: option}}
 }
 
 // rollupNameAs is RollupName if the table had another name.
@@ -86,65 +103,4 @@ func (e *rolesEdit) followRollupTable(c *Catalog, ch *Change) {
 		renamed.SQL().RenameTo = t.rollupNameAs(to)
 		e.followRename(renamed)
 	}
-}
-
-// CheckRollupAccess refuses a role's change that makes one table the rollup table of another, if that would let a role
-// read or change data that it could not before.
-func (c *Catalog) CheckRollupAccess(ch *Change, role string) error {
-	before := c.Keyspaces[ch.Keyspace]
-	if before == nil || ch.Op != CreateTable && ch.Op != AlterTable || !before.hasSeries() {
-		return nil
-	}
-	next, _, refused := c.Apply(ch, c.Epoch+1)
-	if refused != nil {
-		return nil //nolint:nilerr // the metadata log reports what is wrong with the change
-	}
-	after := next.Keyspaces[ch.Keyspace]
-	for _, name := range slices.Sorted(maps.Keys(after.Tables)) {
-		t := after.Tables[name]
-		if r := after.RollupTable(t); r != nil && !before.pairs(t, r) {
-			if err := next.checkNewPair(t, r, role); err != nil {
-				return fmt.Errorf("table %s would hold the rollups of %s.%s, but %w", r.Name, t.Keyspace, t.Name, err)
-			}
-		}
-	}
-	return nil
-}
-
-func (k *Keyspace) hasSeries() bool {
-	for _, t := range k.Tables {
-		if t.Series != nil {
-			return true
-		}
-	}
-	return false
-}
-
-// pairs reports whether the keyspace has r as the rollup table of t, under any names.
-func (k *Keyspace) pairs(t, r *Table) bool {
-	for _, own := range k.Tables {
-		if own.ID == t.ID {
-			rollups := k.RollupTable(own)
-			return rollups != nil && rollups.ID == r.ID
-		}
-	}
-	return false
-}
-
-func (c *Catalog) checkNewPair(t, r *Table, role string) error {
-	points, rollups := TableResource(t.Keyspace, t.Name), TableResource(r.Keyspace, r.Name)
-	me := c.Roles.Access(role)
-	for _, on := range []Resource{points, rollups} {
-		for _, p := range []Permissions{MaySelect, MayModify, MayDrop} {
-			if me == nil || !me.May(p, on) {
-				return fmt.Errorf("role %s has no %s permission on %s", role, p.Names()[0], on)
-			}
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(c.Roles.byName)) {
-		if c.Roles.byName[name].Granted[rollups[0]] != 0 && !c.Roles.Access(name).May(MaySelect, points) {
-			return fmt.Errorf("role %s has permissions on it and may not read the points: revoke them, or drop it", name)
-		}
-	}
-	return nil
 }

@@ -27,6 +27,10 @@ type More struct {
 	Log       *LogChange    `msgpack:",omitempty"` // from version 11 on
 	Spans     *SpanChange   `msgpack:",omitempty"` // from version 11 on
 	Draft     *DraftChange  `msgpack:",omitempty"` // from version 12 on
+
+	// Companions has an AlterTable or a DropTable pass 'keep_rollup' and grants on to companions (companions.go). Without
+	// it, the change has the effect that it had in earlier releases. From version 12 on.
+	Companions bool `msgpack:",omitempty"`
 }
 
 // ColumnRules are the rules of a column by its name.

@@ -136,14 +136,16 @@ type Role struct {
 // Roles are all roles by name. Immutable.
 type Roles struct {
 	byName map[string]*Role
+	owners map[string]ownership // of the catalog's companions; derived, not stored
 	access func() map[string]*Access
 }
 
-func newRoles(byName map[string]*Role) *Roles {
-	return &Roles{byName, sync.OnceValue(func() map[string]*Access {
+func newRoles(byName map[string]*Role, owners map[string]ownership) *Roles {
+	return &Roles{byName, owners, sync.OnceValue(func() map[string]*Access {
 		all := make(map[string]*Access, len(byName))
 		for name := range byName {
 			all[name] = accessOf(byName, name)
+			all[name].owners = owners
 		}
 		return all
 	})}
@@ -180,6 +182,7 @@ type Access struct {
 	Superuser bool
 	Roles     []string // its own, and those that it has by others; by name
 	granted   map[string]Permissions
+	owners    map[string]ownership
 }
 
 func accessOf(byName map[string]*Role, name string) *Access {
@@ -203,10 +206,15 @@ func accessOf(byName map[string]*Role, name string) *Access {
 }
 
 // May says whether one permission is there for a resource. Permissions on all keyspaces don't cover the internal ones:
-// AnswersKeyspace is for superusers only, and ImportKeyspace requires a grant that names it.
+// AnswersKeyspace is for superusers only, and ImportKeyspace requires a grant that names it. A companion has the
+// permissions of its owner.
 func (a *Access) May(p Permissions, r Resource) bool {
 	if a.Superuser {
 		return true
+	}
+	r, needsUnmask := deciding(a.owners, r)
+	if needsUnmask && p&MaySelect != 0 && !a.May(MayUnmask, r) {
+		p &^= MaySelect
 	}
 	switch r.Keyspace() {
 	case AnswersKeyspace:
@@ -263,7 +271,7 @@ func (r *reader) roles() *Roles {
 			r.fail("role " + one.Name + ": member of a role that does not exist")
 		}
 	}
-	return newRoles(byName)
+	return newRoles(byName, nil)
 }
 
 func flagsOf(login, superuser bool) (flags byte) {

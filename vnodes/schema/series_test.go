@@ -162,3 +162,27 @@ func TestPointTime(t *testing.T) {
 		}
 	}
 }
+
+func rollupTable(keep string) Change {
+	ch := with(table(pk("host", "text"), timeColumn("timestamp"),
+		reg("at_count", "bigint"), reg("at_first", "timestamp"), reg("at_last", "timestamp")), "series", `{"keep":"`+keep+`"}`)
+	ch.Name, ch.ID = "t_1h", [16]byte{1, 1}
+	return ch
+}
+
+func TestKeepRollupReachesTheRollupTable(t *testing.T) {
+	c, _ := seriesAfter(t, Empty(), simple("ks"), seriesTable(`{"keep":"2d","rollup":"1h","keep_rollup":"9d"}`), rollupTable("9d"))
+	want := func(keep time.Duration, changes ...Change) {
+		t.Helper()
+		after, _ := seriesAfter(t, c, changes...)
+		if r, _ := after.Table("ks", "t_1h"); r.Series.Keep != keep {
+			t.Errorf("the rollup table keeps %v, want %v", r.Series.Keep, keep)
+		}
+	}
+	alter := func(option string) Change { return *c.WithCompanions(new(alterSeries(option))) }
+	want(90*day, alter(`{"keep_rollup":"90d"}`))
+	want(3*day, alter(`{"keep_rollup":"3d"}`))
+	want(9*day, alter(`{"keep_rollup":"none"}`))
+	want(90*day, alter(`{"keep_rollup":"none"}`), alter(`{"keep_rollup":"90d"}`))
+	want(9*day, alterSeries(`{"keep_rollup":"90d"}`)) // as earlier releases apply it
+}

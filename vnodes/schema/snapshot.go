@@ -408,6 +408,11 @@ func (c *Catalog) seal() {
 			}
 		}
 	}
+	if c.Roles != nil {
+		if owners := c.owners(); !maps.Equal(owners, c.Roles.owners) {
+			c.Roles = newRoles(c.Roles.byName, owners)
+		}
+	}
 	// A name-based UUID (version 3), as Cassandra's schema versions are.
 	b := c.appendKeyspaces(make([]byte, 0, c.size+c.size/8), c.version()) // size is still the former catalog's
 	c.size, c.Version = len(b), md5.Sum(b)

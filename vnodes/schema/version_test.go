@@ -29,6 +29,7 @@ var laterFields = map[string]*Change{
 	"Function.Combine": {Op: CreateFunction, More: More{Function: Function{Combine: "plus"}}},
 	"More.Spans":       {Op: AlterTable, More: More{Spans: &SpanChange{}}},
 	"More.Draft":       {Op: ChangeDraft, More: More{Draft: &DraftChange{}}},
+	"More.Companions":  {Op: AlterTable, More: More{Companions: true}},
 	"More.Drop":        {Op: AlterTable, More: More{Drop: &Drop{}}},
 	"More.Expiry":      {Op: AlterTable, More: More{Expiry: &Expiry{}}},
 	"More.Log":         {Op: AlterTable, More: More{Log: &LogChange{}}},

@@ -58,7 +58,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		return nil, err
 	}
 	if role := r.params.Identity; r.x.authorizes && role != "" {
-		if err := r.x.Catalog().CheckRollupAccess(&ch, role); err != nil {
+		if err := r.x.Catalog().CheckCompanionAccess(&ch, role); err != nil {
 			return nil, wire.Errorf(wire.CodeUnauthorized, "%v", err)
 		}
 	}

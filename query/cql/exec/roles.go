@@ -192,6 +192,10 @@ func (r *request) grant(me asker, st *cql.Grant, p *plan.Access) (*Result, error
 	if idle != 0 {
 		r.warnings = append(r.warnings, "Role '"+role.Name+"' was "+how+" granted "+strings.Join(idle.Names(), ", ")+" on "+p.On.String())
 	}
+	if owner := r.x.Catalog().Roles.Deciding(p.On); owner[0] != p.On[0] {
+		r.warnings = append(r.warnings, "This has no effect, because "+p.On.String()+" has the permissions of "+owner.String()+
+			". Grant or revoke them there")
+	}
 	return r.changeRoles(ch)
 }
 

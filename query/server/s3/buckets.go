@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/query/wire"
@@ -75,7 +74,7 @@ func (r *request) createBucket() error {
 	records, chunks := opts.Store.Definitions(r.bucketName)
 	_, existed := catalog.Table(objectstore.Keyspace, table)
 	if !existed {
-		if _, left := catalog.Table(objectstore.Keyspace, objectstore.ChunksTable(table)); left { // other roles may have grants on it
+		if _, left := catalog.Table(objectstore.Keyspace, objectstore.ChunksTable(table)); left { // it may have another bucket's data
 			return errorf(bucketAlreadyExists, "the table %s.%s is left from an earlier bucket; drop it first",
 				objectstore.Keyspace, objectstore.ChunksTable(table))
 		}
@@ -117,15 +116,10 @@ func (r *request) createChunks(b *objectstore.Bucket, statement string, isNew bo
 	if err == nil && b.Chunks == nil && exists {
 		return errorf(operationAborted, "%s", otherColumns(chunks))
 	}
-	if err != nil || b.Chunks == nil || !r.mayWriteTo(b.Chunks) {
+	if err != nil || b.Chunks == nil {
 		return errorf(operationAborted, "another request has changed the bucket's tables; check them, and try again")
 	}
 	return nil
-}
-
-func (r *request) mayWriteTo(t *schema.Table) bool {
-	need := plan.Need{May: mayWrite, On: schema.TableResource(t.Keyspace, t.Name)}
-	return r.server.opts.Engine.CheckPlan(r.session, &plan.Plan{Needs: []plan.Need{need}}) == nil
 }
 
 // deleteBucket drops the chunks first. The main table keeps the name taken until both are gone.

@@ -162,7 +162,7 @@ func (r *reader) eachGrant(rel *relation, f func(role string, granted []privileg
 	if rel.table == nil {
 		return
 	}
-	resource := rel.resource()
+	resource := r.Schema.Roles.Deciding(rel.resource())
 	r.x.Charge(0)
 	r.eachRole("role_permissions", func(_ int64, one *schema.Role) {
 		var has schema.Permissions

@@ -138,7 +138,7 @@ func TableName(bucket string) string { return toTable.Replace(bucket) }
 func bucketName(table string) string { return toBucket.Replace(table) }
 
 // ChunksTable returns the name of the table that has the chunks for a main table.
-func ChunksTable(table string) string { return table + "__chunks" }
+func ChunksTable(table string) string { return table + schema.ChunksSuffix }
 
 func createTable(name string, layout []column, options []string) string {
 	var definitions, partition, clustering []string
