@@ -1,0 +1,90 @@
+package schema
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes"
+)
+
+func draftStep(id string, step DraftStep, keyspace, name string, changes ...Change) Change {
+	ch := Change{Op: ChangeDraft, Keyspace: keyspace, Name: name, More: More{Draft: &DraftChange{Step: step, ID: id}}}
+	for _, pending := range changes {
+		ch.More.Draft.Changes = append(ch.More.Draft.Changes, pending.Append(nil))
+	}
+	return ch
+}
+
+func beginStep(id, keyspace string) Change {
+	ch := simple(keyspace)
+	ch.Op, ch.More.Draft = ChangeDraft, &DraftChange{Step: BeginDraft, ID: id, Owner: vnodes.HostID{1}}
+	return ch
+}
+
+// truncation returns the steps that stage a TRUNCATE of ks.t, and the change that waits for COMMIT.
+func truncation(id string) (steps []Change, publish Change) {
+	lock, stage := draftStep(id, LockTable, "ks", "t"), draftStep(id, StageEmptyCopy, "ks", "t")
+	publish = draftStep(id, PublishTables, "ks", "t")
+	lock.ID, publish.ID = table().ID, table().ID
+	stage.More.Draft.Staging, publish.More.Draft.Staging = id+"_1", id+"_1"
+	return []Change{beginStep(id, id), lock, beginStep(id, id+"_1"), stage}, publish
+}
+
+func TestDraftBytes(t *testing.T) {
+	before := apply(t, Empty(), simple("ks"), table(pk("k", "int")))
+	steps, publish := truncation("d")
+	c, all := before, []byte(nil)
+	for _, ch := range append(steps, draftStep("d", PrepareDraft, "d", "", publish), draftStep("d", CommitDraft, "d", "")) {
+		read, err := DecodeChange(ch.Append(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		next := apply(t, c, *read)
+		if c, err = DecodeCatalog(next.Append(nil)); err != nil || c.Version != next.Version {
+			t.Fatalf("the catalog after step %d: %v", ch.More.Draft.Step, err)
+		}
+		if len(c.Public().Keyspaces) != 1 {
+			t.Errorf("after step %d, clients see %d keyspaces", ch.More.Draft.Step, len(c.Public().Keyspaces))
+		}
+		all = c.Append(ch.Append(all))
+	}
+	was, now := before.Keyspaces["ks"].Tables["t"], c.Keyspaces["ks"].Tables["t"]
+	if now.ID != was.ID || now.Storage == was.Storage || c.version() != before.version() {
+		t.Errorf("COMMIT left the table %x in storage %d, and a catalog of version %d", now.ID, now.Storage, c.version())
+	}
+	if sum := fmt.Sprintf("%x", sha256.Sum256(all)); sum != "2590a8eeb0241ad0b9315b332914e88a48f714a5f035070e2c5adbcbaabd2301" {
+		t.Errorf("stored bytes have changed, to %s: that takes a new version", sum)
+	}
+}
+
+func TestDraftExcludesWhatWouldBreakIt(t *testing.T) {
+	steps, publish := truncation("d")
+	open := apply(t, apply(t, Empty(), simple("ks"), table(pk("k", "int"))), steps...)
+	storage := open.Keyspaces["ks"].Tables["t"].Storage
+	ended := apply(t, open, draftStep("d", EndDraft, "d", ""))
+	if open.LockOf(storage) != "d" || ended.LockOf(storage) != "" || len(ended.Keyspaces) != 1 {
+		t.Errorf("the lock is %q, and after the end %q", open.LockOf(storage), ended.LockOf(storage))
+	}
+	prepared := apply(t, open, draftStep("d", PrepareDraft, "d", "", publish))
+	if apply(t, prepared, draftStep("d", EndDraft, "d", "")).Draft("d") == nil {
+		t.Error("a node that saw the draft open has removed it after it was prepared")
+	}
+
+	other, _ := truncation("e")
+	drop := Change{Op: DropTable, Keyspace: "ks", Name: "t"}
+	late := draftStep("d", CommitDraft, "d", "", drop)
+	late.More.Draft.Owner = vnodes.HostID{1}
+	for name, c := range map[string]struct {
+		catalog *Catalog
+		change  Change
+	}{
+		"a second lock":                 {apply(t, open, other[0]), other[1]},
+		"DROP beside a prepared draft":  {prepared, drop},
+		"COMMIT after the lock is gone": {ended, late},
+	} {
+		if _, _, err := c.catalog.Apply(&c.change, c.catalog.Epoch+1); err == nil {
+			t.Errorf("%s was applied", name)
+		}
+	}
+}
