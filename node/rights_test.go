@@ -391,3 +391,18 @@ func TestUploadIsAuthorizedBeforeItIsRead(t *testing.T) {
 		t.Errorf("with CREATE: %d %s", status, answer)
 	}
 }
+
+func TestReaderCannotLockRows(t *testing.T) {
+	r := newRights(t, "127.46.6.1")
+	admin := r.sqlAs("admin", r.password)
+	r.must(admin.Exec(t.Context(), "CREATE SCHEMA app; CREATE TABLE app.n (id integer PRIMARY KEY, n integer); "+
+		"INSERT INTO app.n VALUES (1, 0)").Close())
+	for grant, conflicts := range map[string]bool{"SELECT": false, "SELECT, MODIFY": true} {
+		r.run(r.recreate(grant + " ON ALL KEYSPACES")...)
+		r.must(admin.Exec(t.Context(), "BEGIN; UPDATE app.n SET n = n + 1 WHERE id = 1").Close())
+		r.must(r.sqlAs("ann", "ann").Exec(t.Context(), "BEGIN; SELECT * FROM app.n WHERE id = 1 FOR UPDATE; COMMIT").Close())
+		if err := admin.Exec(t.Context(), "COMMIT").Close(); strings.Contains(fmt.Sprint(err), "40001") != conflicts {
+			t.Errorf("after FOR UPDATE with %s, the writer's COMMIT gave %v", grant, err)
+		}
+	}
+}

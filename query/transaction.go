@@ -327,6 +327,10 @@ func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Par
 	}
 	outgrown := t.buffer.Outgrown()
 	res, err := e.runBody(ctx, &s.session, s.plan, p)
+	if err == nil && t.buffer.Yielded() {
+		res.Warnings = append(res.Warnings, "the transaction has given up some row locks to make room: COMMIT checks that those "+
+			"rows are unchanged, but does not conflict with another FOR UPDATE of them")
+	}
 	switch {
 	case err != nil && strings.HasPrefix(sqlstate.Of(err), "23"): // it may stem from rows of different moments
 		if stale := t.buffer.Verify(ctx, true); stale != nil {

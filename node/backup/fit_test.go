@@ -58,3 +58,14 @@ func TestMergeFollowsColumnsThatExchangedTheirNames(t *testing.T) {
 	c.mustCommand("restore", "--merge", place)
 	c.wantValues("ks.t", "a=2", "b=1", "k=0")
 }
+
+func TestMergeRebuildsTheIndexOfANumericKey(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec("CREATE SCHEMA ks", "CREATE TABLE ks.t (k decimal PRIMARY KEY, CONSTRAINT t_pkey UNIQUE (k))", "INSERT INTO ks.t (k) VALUES (1.0)")
+	c.mustCommand("backup", place)
+	c.exec("TRUNCATE ks.t")
+	c.mustCommand("restore", "--merge", place)
+	_, err := c.query("INSERT INTO ks.t (k) VALUES (1.00)")
+	wantError(t, err, "t_pkey")
+}

@@ -297,9 +297,11 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 		return fmt.Errorf("%s already exists: restore under another name with --as, drop it first, or pass --merge, "+
 			"which keeps its newer writes and deletions", to)
 	}
-	if !to.incomplete && len(live.Uniques()) > 0 {
-		return fmt.Errorf("%s has the unique index %s, which merged rows could violate: drop the index, restore, and create it again",
-			to, live.Uniques()[0].Name)
+	if !to.incomplete {
+		if others := slices.DeleteFunc(slices.Clone(live.Uniques()), live.IsKeyIndex); len(others) > 0 {
+			return fmt.Errorf("%s has the unique index %s, which merged rows could violate: drop the index, restore, and create it again",
+				to, others[0].Name)
+		}
 	}
 	if renamed := tableWithID(k.live, from.ID); renamed != nil && !to.incomplete && live.ID != from.ID && k.as == "" {
 		k.note("The backup's %s has been renamed to %s. Its rows are merged into the table that has its name now.", to, nameOf(renamed))
@@ -417,6 +419,22 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		to.definition = k.definition(from)
 		k.createIndexes(from, live)
 		k.createViews(from, live)
+		return nil
+	}
+	return k.rebuildKeyIndex(from, live)
+}
+
+// rebuildKeyIndex plans that the index which is part of a numeric primary key gets the merged rows. If the table lacks
+// the backup's, an earlier merge may have been cut off.
+func (k *keyspacePlanner) rebuildKeyIndex(from, live *schema.Table) error {
+	if i := slices.IndexFunc(live.Indexes, live.IsKeyIndex); i >= 0 {
+		x := live.Indexes[i]
+		if err := k.add(&k.before, "DROP INDEX IF EXISTS "+types.QuoteName(live.Keyspace)+"."+types.QuoteName(x.Name)); err != nil {
+			return err
+		}
+		k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, unlessThere("INDEX", x.Create(live)))
+	} else if i := slices.IndexFunc(from.Indexes, from.IsKeyIndex); i >= 0 && live.Transactional() {
+		k.addOrLeaveOut(&k.after, "The key index of "+nameOf(live), createIndex(from.Indexes[i], from, live))
 	}
 	return nil
 }

@@ -84,6 +84,7 @@ type Buffer struct {
 	serial     bool // a statement was SERIALIZABLE
 	validates  bool // COMMIT validates even if nothing is written
 	unordered  bool // a writing statement may have missed a row, so COMMIT validates likewise: see order.go
+	yielded    bool // see Yielded
 	unbuffered bool // a statement has written past the buffer
 }
 
@@ -105,6 +106,8 @@ type partition struct {
 	locks   map[rowLock]int64     // the number of the next write when each was taken
 	// pinnedBy is the number of the next write when the partition was pinned; 0: it is not.
 	pinnedBy int64
+	// yields says that it is pinned only for the locks of rows that a scan has found.
+	yields bool
 }
 
 // fragment is a part of a write. Its timestamps are those of stampOf(number).
@@ -312,9 +315,10 @@ func (b *Buffer) touch(t *schema.Table, token vnodes.Token, key []byte) (*partit
 
 // pin makes a partition one that COMMIT must include. REQUIRES: mu is held.
 func (b *Buffer) pin(p *partition) error {
-	if p.pinnedBy != 0 {
+	if p.yields = false; p.pinnedBy != 0 {
 		return nil
 	}
+	b.makeRoom(1, len(p.key))
 	most := MaxBatchPartitions
 	if p.table.Transactional() {
 		most = MaxPartitions
@@ -382,7 +386,7 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 	if err == nil {
 		err = b.pin(p)
 	}
-	if err == nil && w.Table.Transactional() && !fitsRound(b.bytes+size, b.pinned, b.keyBytes) {
+	if b.makeRoom(0, size); err == nil && w.Table.Transactional() && !fitsRound(b.bytes+size, b.pinned, b.keyBytes) {
 		err = tooManyBytes()
 	}
 	if err == nil {

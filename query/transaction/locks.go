@@ -56,7 +56,7 @@ func (v *View) Lock(ctx context.Context, r *exec.LockRequest) (locked bool, err 
 			Storage: r.Table.Storage, Token: r.Table.Token(r.Key), Key: r.Key, Slices: union(unread), Now: v.Seconds(),
 		}
 		_, err = whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
-			return v.stored(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: r.Table, Spec: *spec}, strict)
+			return v.stored(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: r.Table, Spec: *spec}, locking)
 		})
 	}
 	if isOverflow(err) {
@@ -123,6 +123,39 @@ func (b *Buffer) addLocks(request *exec.LockRequest) error {
 		b.lockBytes += lockBytes + len(clustering)
 	}
 	return nil
+}
+
+// makeRoom gives up the locks of scanned partitions until the round has room for more partitions and bytes. The scan
+// still validates their rows. REQUIRES: mu is held.
+func (b *Buffer) makeRoom(partitions, bytes int) {
+	fits := func() bool {
+		all := b.pinned + partitions + guardsPerTable*len(b.tables)
+		return all <= MaxPartitions && fitsRound(b.bytes+b.lockBytes+bytes, all, b.keyBytes)
+	}
+	if b.lockBytes == 0 || fits() {
+		return
+	}
+	for p := range b.partitions {
+		if !p.yields {
+			continue
+		}
+		for l := range p.locks {
+			b.lockBytes -= lockBytes + len(l.clustering)
+		}
+		clear(p.reads)
+		p.locks, p.pinnedBy, p.yields, b.yielded = nil, 0, false, true
+		if b.recount(); fits() {
+			return
+		}
+	}
+}
+
+// Yielded reports whether the transaction has given up locks since the last call.
+func (b *Buffer) Yielded() (yielded bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	yielded, b.yielded = b.yielded, false
+	return yielded
 }
 
 // unlockAfter drops the locks that were taken after a savepoint. REQUIRES: mu is held.

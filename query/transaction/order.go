@@ -47,6 +47,32 @@ func (v *View) finds(t *schema.Table) bool {
 	return v.finder != nil && t.Transactional() && slices.ContainsFunc(v.s.Writes, written)
 }
 
+// maxNearbyReads is how many partitions a transaction may have pinned before findNearby gives up, since it pins more.
+const maxNearbyReads = MaxPartitions / 4
+
+// findNearby reads one row at the statement's own consistency level, which spares a trip to other datacenters. If the
+// row is there, COMMIT validates it. Otherwise the page is nil, and the read has to be ordered.
+func (v *View) findNearby(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
+	b := v.b
+	b.mu.Lock()
+	full := b.pinned >= maxNearbyReads
+	b.mu.Unlock()
+	first := v.s.Alone && v.finder.reads.Load() == 0 // see order
+	if full || first || r.Spec.Key == nil || !isOneRow(r) || b.retried || v.Direct() || v.strict() {
+		return nil, nil
+	}
+	page, err := b.fetch(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if c, err := b.partitionContents(&r.Spec, page, r.Table.NextColumn); err != nil || c.live == 0 {
+		return nil, err
+	}
+	v.finder.reads.Add(1)
+	b.setUnordered(true)
+	return page, b.noteRead(r.Table, &r.Spec, page, strictlyUsed)
+}
+
 // order sets the consistency level of a read for which finds is true.
 //
 // A statement that is the whole transaction reads its first row as it would anyway. It mostly finds the row, whose

@@ -70,6 +70,8 @@ const (
 	used
 	// strict is shown under SERIALIZABLE or FOR UPDATE. It is pinned, so it must be validated, as are those below.
 	strict
+	// locking is strict for rows that a scan has found, and that are read again only to be locked.
+	locking
 	// strictlyUsed is used under SERIALIZABLE or FOR UPDATE.
 	strictlyUsed
 	// changed is the read of the rows that a write is decided from. It conflicts with other writes and with locks.
@@ -124,7 +126,7 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 		}
 		r = &keyRead{window: w, bytes: len(page)}
 		p.reads[key] = r
-	case r.pinnedBy == 0 && (how == shown || how == strict):
+	case r.pinnedBy == 0 && (how == shown || how == strict || how == locking):
 		*r = keyRead{window: w, bytes: len(page)}
 	case r.unknown != t.NextColumn:
 		if c, err = b.partitionContents(spec, page, r.unknown); err != nil {
@@ -144,6 +146,7 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 
 // pinRead makes a read one that COMMIT must validate. REQUIRES: mu is held.
 func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
+	yields := how == locking && (p.pinnedBy == 0 || p.yields)
 	if r.pinnedBy == 0 {
 		if how == deleted && b.readBytes+r.bytes > maxDeletedBytes {
 			r.early, r.bytes = true, 0
@@ -156,7 +159,7 @@ func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
 		}
 		r.pinnedBy, b.readBytes = b.last+1, b.readBytes+r.bytes
 	}
-	if how >= changed && p.table.Transactional() {
+	if p.yields = yields; how >= changed && p.table.Transactional() {
 		r.depends = shareLocks
 	}
 	return nil

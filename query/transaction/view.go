@@ -184,16 +184,24 @@ func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest, number 
 	if v.strict() && !r.Level.IsSerial() {
 		r.Level = consistency.Quorum
 	}
-	if v.finds(t) {
-		if err := v.order(ctx, r); err != nil {
-			return nil, err
-		}
-	}
-	page, err := v.stored(ctx, r, how)
+	page, err := v.find(ctx, r, how)
 	if err != nil {
 		return nil, err
 	}
 	return v.withOwn(ctx, r, page, number, how)
+}
+
+// find is stored for the reads of a statement itself.
+func (v *View) find(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
+	if v.finds(r.Table) {
+		if page, err := v.findNearby(ctx, r); page != nil || err != nil {
+			return page, err
+		}
+		if err := v.order(ctx, r); err != nil {
+			return nil, err
+		}
+	}
+	return v.stored(ctx, r, how)
 }
 
 func (v *View) checkRead(r *coordinator.ReadRequest) error {

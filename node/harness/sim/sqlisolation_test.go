@@ -90,6 +90,10 @@ func TestWriteFindsTheRowsOfAnotherDatacenter(t *testing.T) {
 				"DELETE FROM check.accounts WHERE id = # AND n = -1 RETURNING n", "-1",
 			},
 			{
+				insert, "UPDATE check.accounts SET n = -1 WHERE id = #",
+				"DELETE FROM check.accounts WHERE id IN (2, #) AND n < 0 RETURNING n", "-1",
+			},
+			{
 				insert, "DELETE FROM check.accounts WHERE id = #",
 				insert + ", (#, 0) ON CONFLICT DO NOTHING RETURNING id", "#",
 			},

@@ -193,6 +193,14 @@ func (s *script) dropColumn(t *schema.Table, c *schema.Column, cascade bool) err
 	if err := s.addCQL("ALTER TABLE " + nameOf(t) + " DROP " + quote(c.Name)); err != nil {
 		return err
 	}
+	for _, k := range c.Checks { // a constraint with a name may have terms on other columns
+		if k.Name == "" {
+			continue
+		}
+		if _, err := s.removeCheck(s.current(t), k.Name); err != nil {
+			return err
+		}
+	}
 	return s.dropBrokenViews(before, cascade)
 }
 

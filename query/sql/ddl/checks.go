@@ -20,22 +20,26 @@ func (s *script) checkName(name string) string {
 	return " CONSTRAINT " + quote(name)
 }
 
-// dropCheck is DROP CONSTRAINT for a name that is no index. One constraint may have terms on several columns.
-func (s *script) dropCheck(t *schema.Table, a *syntax.Action) error {
-	found := false
+// removeCheck removes a CHECK constraint, which may have terms on several columns.
+func (s *script) removeCheck(t *schema.Table, name string) (found bool, err error) {
 	for _, c := range t.Columns {
-		rest := slices.DeleteFunc(slices.Clone(c.Checks), func(k schema.Check) bool { return t.ConstraintOf(c, k) == a.To })
+		rest := slices.DeleteFunc(slices.Clone(c.Checks), func(k schema.Check) bool { return t.ConstraintOf(c, k) == name })
 		if len(rest) == len(c.Checks) {
 			continue
 		}
 		found = true
 		rules := schema.ColumnRules{Column: c.Name, Type: c.Type.String(), Rules: schema.Rules{Checks: append([]schema.Check(nil), rest...)}}
 		if err := s.add(alterPlan(t, schema.Change{More: schema.More{SetChecks: true, Rules: []schema.ColumnRules{rules}}})); err != nil {
-			return err
+			return false, err
 		}
 	}
-	if found {
-		return nil
+	return found, nil
+}
+
+// dropCheck is DROP CONSTRAINT for a name that is no index.
+func (s *script) dropCheck(t *schema.Table, a *syntax.Action) error {
+	if found, err := s.removeCheck(t, a.To); found || err != nil {
+		return err
 	}
 	for _, c := range t.Declared() { // earlier releases did not keep the name that a CHECK was given
 		for _, k := range c.Checks {

@@ -1,14 +1,22 @@
 package distributed
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
+
+// parallelLocks is how many partitions are locked at a time. Each may take a read from another datacenter.
+const parallelLocks = 64
 
 // Lock implements sql.Locker.
 func (q *query) Lock(x *operators.Run, l *sql.Lock, rows *operators.Batch) {
@@ -17,20 +25,33 @@ func (q *query) Lock(x *operators.Run, l *sql.Lock, rows *operators.Batch) {
 	}
 	t := l.Table
 	all := !slices.ContainsFunc(t.Columns, func(c *schema.Column) bool { return c.Kind < schema.Static && c.Mask != nil })
-	if all {
+	if all = all && q.rights.MayModify(t); all {
 		requests := lockRequests(l, rows)
-		x.Pace.Wait(func() {
-			for _, r := range requests {
-				locked, err := q.buffer.Lock(x.Ctx, r)
-				operators.Check(err)
-				all = all && locked
-			}
-		})
+		x.Pace.Wait(func() { all = q.lockAll(x.Ctx, requests) })
 	}
 	if !all {
 		q.warnings.add([]string{fmt.Sprintf("not all selected rows of %s.%s could be locked: COMMIT checks that they are "+
 			"unchanged, but does not conflict with another FOR UPDATE of them", t.Keyspace, t.Name)})
 	}
+}
+
+// lockAll reports whether all rows could be locked.
+func (q *query) lockAll(ctx context.Context, requests []*exec.LockRequest) bool {
+	var group errgroup.Group
+	var missed atomic.Bool
+	group.SetLimit(parallelLocks)
+	for _, r := range requests {
+		group.Go(func() (err error) {
+			defer budget.Recover(&err, "locking rows")
+			locked, err := q.buffer.Lock(ctx, r)
+			if !locked {
+				missed.Store(true)
+			}
+			return err
+		})
+	}
+	operators.Check(group.Wait())
+	return !missed.Load()
 }
 
 // lockRequests returns one request for each partition of some rows.
