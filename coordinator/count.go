@@ -128,6 +128,9 @@ func (op *countOp) plan() error {
 		return err
 	}
 	if op.attempt == 1 {
+		if err := op.view.checkLock(op.w.Table); err != nil {
+			return err
+		}
 		if err := op.c.openNow(op.view, op.w.Table); err != nil {
 			return err
 		}

@@ -18,9 +18,13 @@ import (
 type SchemaChanged struct {
 	Keyspace, Table string
 	Change          string // a clause, such as "column n got a default"
+	Locked          bool   // the change is a lock, so the same write may succeed later
 }
 
 func (e *SchemaChanged) Error() string {
+	if e.Locked {
+		return fmt.Sprintf("table %s.%s is locked by a transaction that changes its schema: run the statement again", e.Keyspace, e.Table)
+	}
 	return fmt.Sprintf("table %s.%s was altered while the statement ran (%s): run the statement again",
 		e.Keyspace, e.Table, e.Change)
 }
@@ -123,11 +127,18 @@ func (v *View) tableNow(planned *schema.Table) (now *schema.Table, needs uint64)
 	return planned, v.schemaEpoch
 }
 
+func (v *View) checkLock(planned *schema.Table) error {
+	if holder := v.Catalog.LockOf(planned.Storage); holder != "" && holder != planned.Holder {
+		return &SchemaChanged{Keyspace: planned.Keyspace, Table: planned.Name, Locked: true}
+	}
+	return nil
+}
+
 // checkWrite is CheckPlanned for a write that is being admitted. plain says that the write claims no values of unique
 // indexes, because it was planned for a table that is not transactional.
 func (v *View) checkWrite(planned, now *schema.Table, m *row.Mutation, plain bool) error {
-	if holder := v.Catalog.LockOf(now.Storage); holder != "" && holder != planned.Holder {
-		return schemaChanged(now, "a transaction that changes its schema has locked it")
+	if err := v.checkLock(planned); err != nil {
+		return err
 	}
 	if planned == now && !now.ReadOnly {
 		return nil

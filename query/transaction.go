@@ -45,10 +45,12 @@ type Transaction struct {
 	unknown bool         // its rows may or may not have committed
 	// overwritten has, for each table, a savepoint after its last UPDATE or DELETE.
 	overwritten map[row.StorageID]int64
-	// widened has the tables to which it has added a column, until it locks them.
-	widened []row.StorageID
-	// tied says that its rows and its draft must commit together, although BEGIN has not run: see runTied.
+	// altered has the tables that it has altered without a draft, until it locks them.
+	altered []row.StorageID
+	// tied says that its rows and its draft must commit together, although BEGIN has not run: see runBesideDraft.
 	tied bool
+	// untied says that they could not, so it has its draft keep what its rows rely on.
+	untied bool
 	// split says that it has outgrown its limits, and has committed its earlier statements.
 	split bool
 
@@ -82,6 +84,14 @@ func (t *Transaction) RollBack() {
 // Outgrown reports whether the transaction has exceeded its limits, and so has written rows that no rollback removes.
 func (t *Transaction) Outgrown() bool { return t.split || t.buffer != nil && t.buffer.Outgrown() }
 
+// Kept says what else a rollback leaves of a transaction that has outgrown its limits, or is "".
+func (t *Transaction) Kept() string {
+	if t.draft == nil {
+		return ""
+	}
+	return t.draft.Kept()
+}
+
 // Spilled reports whether the transaction has written rows that no RollBackTo removes.
 func (t *Transaction) Spilled() bool { return t.Outgrown() || t.buffer != nil && t.buffer.Spilled() }
 
@@ -106,14 +116,18 @@ func (t *Transaction) RollBackTo(savepoint int64) error {
 	if t.buffer.RollBackTo(savepoint); t.draft != nil {
 		t.draft.RollBackTo(savepoint)
 	}
+	lost := t.buffer.Forgot(savepoint)
 	for id, last := range t.overwritten {
 		if table, ok := t.buffer.SpilledInto(id); ok && last > savepoint {
-			return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint: the transaction has outgrown its limits, and "+
-				"has since changed rows of table %s.%s at once. ROLLBACK the whole transaction",
-				table.Keyspace, table.Name).WithState(sqlstate.ProgramLimitExceeded)
+			lost = table
 		}
 	}
-	return nil
+	if lost == nil {
+		return nil
+	}
+	return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint: the transaction has outgrown its limits, and "+
+		"no longer has the rows of table %s.%s as they were then. ROLLBACK the whole transaction",
+		lost.Keyspace, lost.Name).WithState(sqlstate.ProgramLimitExceeded)
 }
 
 // Commit ends a session's transaction, also if it fails.
@@ -240,14 +254,14 @@ func (e *Engine) runInTransaction(ctx context.Context, s *Session, planned *plan
 	if isDefinition(planned) {
 		return e.define(ctx, s, planned, p)
 	}
-	if fills := t.filledBy(planned); fills != nil {
+	if t.altered != nil {
 		var err error
-		if e, planned, err = e.lockFilled(ctx, t, planned, fills); err != nil {
+		if e, planned, err = e.lockAltered(ctx, t, planned, readBy(planned)); err != nil {
 			return nil, err
 		}
 	}
-	if t.tied = t.tied || t.ties(planned); t.tied && !t.Block {
-		return e.runTied(ctx, s, planned, p)
+	if t.draft != nil && !t.Block {
+		return e.runBesideDraft(ctx, s, planned, p)
 	}
 	return e.runOnRows(ctx, s, planned, p)
 }
@@ -360,13 +374,12 @@ func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p
 	defer t.RollBack()
 	defer func() { p.Buffer = nil }()
 	err = e.persist(ctx, t, func() (err error) {
-		if res, err = e.runBuffered(ctx, t, step{session: *s, plan: planned, about: st}, p); err != nil {
-			return err
+		if res, err = e.runBuffered(ctx, t, step{session: *s, plan: planned, about: st}, p); err == nil {
+			if err = t.buffer.Commit(ctx, p.Level); err != nil {
+				e.Abandon(res.PageState)
+			}
 		}
-		if err = t.buffer.Commit(ctx, p.Level); err != nil {
-			e.Abandon(res.PageState)
-			t.final = t.final || !e.tablesUnchanged(planned)
-		}
+		t.final = t.final || err != nil && (!e.tablesUnchanged(planned) || e.drafts.Locked(e.draft, st.Writes))
 		return err
 	})
 	if err != nil {

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/draft"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/sqlstate"
@@ -74,6 +76,12 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 	if err := e.exposeRows(ctx, s, planned, p.Level); err != nil {
 		return nil, err
 	}
+	if query, _ := readsRows(planned); query && t.altered != nil {
+		var err error
+		if e, planned, err = e.lockAltered(ctx, t, planned, func(*schema.Table) bool { return true }); err != nil {
+			return nil, err
+		}
+	}
 	buffer := e.In(t).bufferOf(t)
 	if discards(planned) {
 		e.beginDraft(t)
@@ -92,11 +100,7 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 		})
 	}
 	buffer.FollowSchema(altered, fresh)
-	for _, now := range altered {
-		if was, existed := before.TableByStorage(now.Storage); existed && was.NextColumn < now.NextColumn {
-			t.widened = append(t.widened, now.Storage)
-		}
-	}
+	t.noteDefined(planned, altered)
 	buffer.ForgetDropped(before, !t.marked)
 	atOnce := t.draft == nil || planned.Kind == "ALTER TABLE" && !discards(planned)
 	if t.draft != nil && t.draft.Empty() { // such as after DROP TABLE IF EXISTS
@@ -125,27 +129,57 @@ func (e *Engine) beginDraft(t *Transaction) {
 	}
 }
 
-// filledBy returns the table that a statement updates, if the transaction has added a column to it. The statement may
-// copy the values of a column that is dropped later, so no other client may write from then on.
-func (t *Transaction) filledBy(p *plan.Plan) *schema.Table {
-	if table := writtenBySQL(p); table != nil && overwrites(p) && slices.Contains(t.widened, table.Storage) {
-		return table
+// noteDefined records the tables that a schema change has named.
+func (t *Transaction) noteDefined(p *plan.Plan, tables []*schema.Table) {
+	query, _ := readsRows(p)
+	for _, table := range tables {
+		if t.draft == nil && p.Kind == "ALTER TABLE" {
+			t.altered = append(t.altered, table.Storage)
+		} else if t.draft != nil && query {
+			t.draft.Wrote(table)
+		}
 	}
-	return nil
 }
 
-// lockFilled locks the table of filledBy. It returns the engine and the plan that hold the lock.
-func (e *Engine) lockFilled(ctx context.Context, t *Transaction, p *plan.Plan, table *schema.Table) (*Engine, *plan.Plan, error) {
-	if e.beginDraft(t); t.draft == nil {
-		return e, p, nil
+// readBy returns a test for the tables whose rows a statement reads.
+func readBy(p *plan.Plan) func(*schema.Table) bool {
+	return func(t *schema.Table) bool {
+		same := func(other *schema.Table) bool { return other.Storage == t.Storage }
+		return slices.ContainsFunc(p.Tables, same) && (overwrites(p) || !slices.ContainsFunc(writtenBy(p), same))
 	}
-	if err := t.draft.Lock(ctx, table.Keyspace, table.Name, true); err != nil {
-		return nil, nil, exec.WireError(err)
+}
+
+// lockAltered locks the tables that the transaction has altered and a statement reads, since that may copy values which
+// are dropped later. It returns the engine and the plan that hold the locks.
+func (e *Engine) lockAltered(
+	ctx context.Context, t *Transaction, p *plan.Plan, reads func(*schema.Table) bool,
+) (*Engine, *plan.Plan, error) {
+	var unread []row.StorageID
+	for _, id := range t.altered {
+		table, exists := e.exec.Catalog().TableByStorage(id)
+		if !exists || !reads(table) {
+			unread = append(unread, id)
+			continue
+		}
+		if e.beginDraft(t); t.draft == nil {
+			break
+		}
+		if err := t.draft.Lock(ctx, true, table.Keyspace, table.Name); err != nil {
+			return nil, nil, exec.WireError(err)
+		}
 	}
-	t.widened = slices.DeleteFunc(t.widened, func(id row.StorageID) bool { return id == table.Storage })
-	e = e.In(t)
+	t.altered, e = unread, e.In(t)
 	p, err := e.Renew(ctx, p)
 	return e, p, err
+}
+
+// AwaitLocks waits until no other transaction has locked a table that a statement writes, but at most for lock_timeout.
+// The plan may be outdated afterwards.
+func (e *Engine) AwaitLocks(ctx context.Context, t *Transaction, in *settings.Session, p *plan.Plan) error {
+	if !e.drafts.AnyLocks() {
+		return nil
+	}
+	return e.drafts.AwaitLocks(ctx, t.draft, writtenBy(p), cmp.Or(in.Timeout(settings.LockTimeout), draft.LockPatience))
 }
 
 // runOutside runs a statement whose reads and writes are no part of the session's transaction.
@@ -216,18 +250,18 @@ func (e *Engine) flush(ctx context.Context, s *Session, level consistency.Level)
 		return nil
 	}
 	next := Transaction{Alone: t.Alone, split: t.Outgrown() || t.buffer.Pending()}
+	t.buffer.ForgetDropped(e.exec.Catalog(), true)
 	if t.tied {
-		err := e.Commit(ctx, s, level)
-		if err == nil {
-			*t, t.split = next, true
+		if err := t.draft.Keep(ctx, t.buffer.Tables()); err != nil {
+			return err
 		}
-		return err
 	}
 	if err := e.commitRows(ctx, t, level); err != nil {
 		return err
 	}
 	t.buffer.Close()
-	next.draft, next.engine, next.widened = t.draft, t.engine, t.widened
+	next.draft, next.engine, next.altered = t.draft, t.engine, t.altered
+	next.untied = t.untied || t.tied
 	*t = next
 	e.bufferOf(t)
 	return nil
@@ -254,29 +288,39 @@ func (t *Transaction) noteOverwritten(tables []*schema.Table) {
 }
 
 // ties reports whether a statement's rows would do harm without the transaction's draft: because they replace values
-// that only a staged table may still have, or break a constraint that the draft drops.
+// that only the draft may still have, or break a constraint that it drops.
 func (t *Transaction) ties(p *plan.Plan) bool {
-	return t.draft != nil && slices.ContainsFunc(writtenBy(p), func(table *schema.Table) bool {
-		return !t.draft.Stages(table) && (t.draft.Loosens(table) || t.draft.HasTables() && overwrites(p))
+	return slices.ContainsFunc(writtenBy(p), func(table *schema.Table) bool {
+		return !t.draft.Stages(table) && (t.draft.Loosens(table) || t.draft.HoldsValues() && overwrites(p))
 	})
 }
 
-// runTied runs a statement of a transaction without BEGIN as if it had begun so, since no row may be written early. If
-// the statement can't run that way, the transaction so far commits first.
-func (e *Engine) runTied(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+// runBesideDraft runs a statement of a transaction that has a draft, but did not begin with BEGIN. Once a statement
+// ties, the rest runs as if it had, so that no row is written early. If that is not possible, the draft is kept.
+func (e *Engine) runBesideDraft(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	t := s.Transaction
-	savepoint := e.bufferOf(t).Mark()
-	res, err := e.runOnRows(ctx, s, planned, p)
-	if err == nil || p.Rows != nil || !t.buffer.Refused() && checkInBlock(planned) == nil {
-		return res, err
+	for _, table := range writtenBy(planned) {
+		t.draft.Wrote(table)
 	}
-	t.buffer.RollBackTo(savepoint)
-	if err := e.flush(ctx, s, p.Level); err != nil {
-		return nil, err
+	ties := t.ties(planned)
+	if t.tied = t.tied || ties && !t.untied; t.tied {
+		if savepoint := e.bufferOf(t).Mark(); p.Rows == nil { // COPY cannot run twice
+			res, err := e.runOnRows(ctx, s, planned, p)
+			if err == nil || !t.buffer.Refused() && checkInBlock(planned) == nil {
+				return res, err
+			}
+			t.buffer.RollBackTo(savepoint)
+		}
+		if err := e.flush(ctx, s, p.Level); err != nil {
+			return nil, err
+		}
+		p.Buffer = nil
 	}
-	e, p.Buffer = e.In(t), nil
-	if planned, err = e.Renew(ctx, planned); err != nil {
-		return nil, err
+	if ties {
+		if err := t.draft.Keep(ctx, writtenBy(planned)); err != nil {
+			return nil, err
+		}
+		t.split = true
 	}
 	return e.runOnRows(ctx, s, planned, p)
 }

@@ -181,5 +181,5 @@ func (d *Draft) Close(rowsUnknown bool) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	_ = d.keeper.finish(ctx, d.id, !rowsUnknown) // Keeper.Run tries again, and logs what fails
+	_ = d.keeper.finish(ctx, d.id, !rowsUnknown, false) // Keeper.Run tries again, and logs what fails
 }

@@ -37,6 +37,10 @@ type Draft struct {
 	undo       []*schema.Change // what removes each temporary column, index and view
 	savepoints map[int64]pending
 	added      map[storedColumn]bool // by the current statement
+	fenced     map[row.StorageID]bool
+
+	holdsValues bool // see HoldsValues
+	kept        bool // Keep has changed what a rollback does
 
 	mu      sync.Mutex
 	pending pending
@@ -158,26 +162,7 @@ func (d *Draft) stored(t *schema.Table) *schema.Table {
 // Stages reports whether only this transaction can see the rows of a table.
 func (d *Draft) Stages(t *schema.Table) bool {
 	stored := d.stored(t)
-	return stored != nil && strings.HasPrefix(stored.Keyspace, d.id)
-}
-
-// HasTables reports whether the draft may hold rows.
-func (d *Draft) HasTables() bool {
-	return slices.ContainsFunc(d.pending.all(), func(ch *schema.Change) bool {
-		return ch.Op == schema.ChangeDraft && ch.More.Draft.Step == schema.PublishTables
-	})
-}
-
-// Loosens reports whether the draft drops a constraint of a table, so that its rows may be wrong without the draft.
-func (d *Draft) Loosens(t *schema.Table) bool {
-	stored := d.stored(t)
-	if stored == nil {
-		return false
-	}
-	return len(t.Uniques()) < len(stored.Uniques()) || slices.ContainsFunc(stored.Regulars, func(c *schema.Column) bool {
-		_, kept := t.ColumnByID(c.ID)
-		return !kept && c.NotNull()
-	})
+	return stored != nil && d.isTemporary(stored.Keyspace)
 }
 
 // ChangeSchema adds a change to the draft. What replicas must know before COMMIT is staged, and the rest is pending.
@@ -248,6 +233,8 @@ func (d *Draft) temporaryName() string {
 	d.names++
 	return fmt.Sprint(d.id, "_", d.names)
 }
+
+func (d *Draft) isTemporary(name string) bool { return strings.HasPrefix(name, d.id) }
 
 func conflict(why error) error {
 	return wire.Errorf(wire.CodeInvalid, "could not serialize access: the schema has changed while the transaction ran (%v). "+

@@ -28,8 +28,9 @@ const (
 	recoverTimeout = 5 * time.Second
 	// ownerPatience is how long a node may be down before others roll its open drafts back, which frees their locks.
 	ownerPatience = 20 * time.Second
-	// batchPatience is how long a logged batch that commits a draft is given to be replayed.
-	batchPatience = 3 * time.Minute
+	// batchPatience is how long a logged batch that commits a draft is given to be replayed. The draft then ends as
+	// after Draft.Keep, so that a later replay loses nothing.
+	batchPatience = 20 * time.Second
 	// loggedRows is how many rows are added to a change log at a time.
 	loggedRows = 256
 )
@@ -56,7 +57,8 @@ func (k *Keeper) New() *Draft {
 		return nil
 	}
 	id := randomID()
-	d := &Draft{keeper: k, id: fmt.Sprintf("nodedb_draft_%x", id[:8]), savepoints: map[int64]pending{}, added: map[storedColumn]bool{}}
+	d := &Draft{keeper: k, id: fmt.Sprintf("nodedb_draft_%x", id[:8]), savepoints: map[int64]pending{}}
+	d.added, d.fenced = map[storedColumn]bool{}, map[row.StorageID]bool{}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.open[d.id] = true
@@ -87,7 +89,7 @@ func (k *Keeper) Recover(ctx context.Context, self vnodes.HostID) {
 	defer cancel()
 	for _, d := range k.cluster.Catalog().Drafts() {
 		if d.Owner == self {
-			_ = k.finish(ctx, d.ID, false) // Run tries again, and logs what fails
+			_ = k.finish(ctx, d.ID, false, false) // Run tries again, and logs what fails
 		}
 	}
 }
@@ -111,7 +113,7 @@ func (k *Keeper) Run(ctx context.Context, self vnodes.HostID, alive func(vnodes.
 			if d.Owner != self && d.Stage() != schema.DraftPrepared && waited < ownerPatience {
 				continue
 			}
-			switch err := k.finish(ctx, d.ID, waited > batchPatience); {
+			switch err := k.finish(ctx, d.ID, false, waited > batchPatience); {
 			case err == nil:
 				logger.Info("finished the schema changes of an abandoned transaction", "draft", d.ID)
 			case ctx.Err() == nil && failures[d.ID] != err.Error():
@@ -125,8 +127,9 @@ func (k *Keeper) Run(ctx context.Context, self vnodes.HostID, alive func(vnodes.
 var errBatchAwaited = errors.New("its logged batch may still be replayed")
 
 // finish commits a draft if its rows have committed, and otherwise removes it. batchEnded says that no logged batch of
-// its transaction can still be applied. Any number of nodes may call it at once.
-func (k *Keeper) finish(ctx context.Context, id string, batchEnded bool) error {
+// its transaction can still be applied, and overdue that one is not awaited any longer. Any number of nodes may call it
+// at once.
+func (k *Keeper) finish(ctx context.Context, id string, batchEnded, overdue bool) error {
 	for {
 		catalog := k.cluster.Catalog()
 		d := catalog.Draft(id)
@@ -141,7 +144,10 @@ func (k *Keeper) finish(ctx context.Context, id string, batchEnded bool) error {
 				return err
 			case committed:
 				ch = stepOf(id, schema.CommitDraft, id, "")
-			case !outcome.Transactional() && !batchEnded:
+			case outcome.Transactional() || batchEnded:
+			case overdue:
+				ch.More.Draft.Values = true
+			default:
 				return errBatchAwaited
 			}
 		}

@@ -3,10 +3,13 @@ package draft
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -14,44 +17,53 @@ import (
 // This file keeps other clients from writing to a table whose rows or columns may be gone after COMMIT.
 
 const (
-	// lockPatience is how long a statement waits for another transaction's lock.
-	lockPatience = 10 * time.Second
+	// LockPatience is how long a statement waits for another transaction's lock.
+	LockPatience = 10 * time.Second
 	// lockPoll is the pause between two looks at that lock.
 	lockPoll = 10 * time.Millisecond
 )
 
-// lockFor locks the table that a change drops, truncates or renames, or of which it drops or renames a column.
+// lockFor locks the tables that a change drops, truncates or alters, as PostgreSQL does.
 func (d *Draft) lockFor(ctx context.Context, ch *schema.Change) error {
-	renames := ch.Op == schema.AlterTable && (len(ch.Renamed) > 0 || ch.More.SQL != nil && ch.More.SQL.RenameTo != "")
-	discards := ch.Op == schema.DropTable || ch.Op == schema.TruncateTable || ch.Op == schema.AlterTable && len(ch.Dropped) > 0
-	if !renames && !discards {
-		return nil
+	k := d.Catalog().Keyspaces[ch.Keyspace]
+	switch {
+	case k == nil:
+	case ch.Op == schema.DropKeyspace:
+		return d.Lock(ctx, false, k.Name, slices.Collect(maps.Keys(k.Tables))...)
+	case ch.Op == schema.DropTable, ch.Op == schema.TruncateTable:
+		return d.Lock(ctx, false, k.Name, ch.Name)
+	case ch.Op == schema.AlterTable, ch.Op == schema.CreateIndex && ch.More.Txn != nil:
+		return d.Lock(ctx, true, k.Name, ch.Name)
+	case ch.Op == schema.DropIndex:
+		if t, x := k.Index(ch.Name); x != nil {
+			return d.Lock(ctx, true, k.Name, t.Name)
+		}
 	}
-	return d.Lock(ctx, ch.Keyspace, ch.Name, renames)
+	return nil
 }
 
-// Lock refuses other clients' writes to a table until the draft ends. With fence, the transaction's later reads see
-// all that they wrote before. A table that does not exist, or that only this transaction sees, needs no lock.
-func (d *Draft) Lock(ctx context.Context, keyspace, name string, fence bool) error {
+// Lock refuses other clients' writes to some tables until the draft ends. With fence, the transaction's later reads see
+// all that they wrote before.
+func (d *Draft) Lock(ctx context.Context, fence bool, keyspace string, names ...string) error {
 	for begun := time.Now(); ; {
-		t, exists := d.Catalog().Table(keyspace, name)
-		if exists {
-			t = d.stored(t)
-		}
-		if t == nil || d.Stages(t) || d.holds(t) {
+		tables := d.lockable(keyspace, names)
+		open := slices.DeleteFunc(slices.Clone(tables), d.holds)
+		switch {
+		case len(open) == 0 && fence:
+			return d.fence(ctx, tables)
+		case len(open) == 0:
 			return nil
-		}
-		if d.keeper.cluster.Catalog().LockOf(t.Storage) == "" {
-			switch err := d.take(ctx, t); {
-			case err == nil && fence:
-				return d.fence(ctx, t)
-			case !isRefusal(err): // otherwise another client was faster
+		case !d.keeper.Locked(d, open):
+			switch err := d.take(ctx, open); {
+			case err == nil:
+				continue
+			case !isRefusal(err) || d.keeper.cluster.Catalog().Draft(d.id) == nil: // otherwise another client was faster
 				return err
 			}
 		}
-		if time.Since(begun) > lockPatience {
-			return wire.Errorf(wire.CodeInvalid, "could not serialize access: table %s.%s is locked by another transaction that "+
-				"changes its schema. Run the transaction again", keyspace, name).WithState("40001")
+		if time.Since(begun) > LockPatience {
+			return wire.Errorf(wire.CodeInvalid, "could not serialize access: another transaction that changes the schema has "+
+				"locked %s.%s. Run the transaction again", keyspace, strings.Join(names, " or ")).WithState("40001")
 		}
 		if err := clock.Sleep(ctx, lockPoll); err != nil {
 			return err
@@ -62,28 +74,80 @@ func (d *Draft) Lock(ctx context.Context, keyspace, name string, fence bool) err
 	}
 }
 
-func (d *Draft) take(ctx context.Context, t *schema.Table) error {
-	if err := d.begin(ctx, d.keeper.cluster.Catalog().Keyspaces[t.Keyspace]); err != nil {
+// lockable returns the stored versions of the named tables that others can write to. Sequences are outside transactions.
+func (d *Draft) lockable(keyspace string, names []string) (tables []*schema.Table) {
+	catalog := d.Catalog()
+	for _, name := range names {
+		t, exists := catalog.Table(keyspace, name)
+		if !exists || name == plan.SequencesTable || d.Stages(t) {
+			continue
+		}
+		if stored := d.stored(t); stored != nil {
+			tables = append(tables, stored)
+		}
+	}
+	return tables
+}
+
+// Locked reports whether a transaction other than that of d, which may be nil, has locked one of some tables.
+func (k *Keeper) Locked(d *Draft, tables []*schema.Table) bool {
+	return slices.ContainsFunc(tables, func(t *schema.Table) bool {
+		holder := k.cluster.Catalog().LockOf(t.Storage)
+		return holder != "" && (d == nil || holder != d.id)
+	})
+}
+
+// AwaitLocks waits until Locked is false. It gives up after patience, and the write is then refused.
+func (k *Keeper) AwaitLocks(ctx context.Context, d *Draft, tables []*schema.Table, patience time.Duration) error {
+	for begun := time.Now(); k.Locked(d, tables) && time.Since(begun) < patience; {
+		if err := clock.Sleep(ctx, lockPoll); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AnyLocks reports whether AwaitLocks may have to wait. It costs no more than a look at the catalog.
+func (k *Keeper) AnyLocks() bool {
+	c := k.cluster.Catalog()
+	return c != c.Public()
+}
+
+// take locks stored tables of one keyspace.
+func (d *Draft) take(ctx context.Context, tables []*schema.Table) error {
+	keyspace := d.keeper.cluster.Catalog().Keyspaces[tables[0].Keyspace]
+	if keyspace == nil {
+		return errChanged
+	}
+	if err := d.begin(ctx, keyspace); err != nil {
 		return err
 	}
-	lock := d.step(schema.LockTable, t.Keyspace, t.Name)
-	lock.ID = t.ID
+	lock := d.step(schema.LockTables, keyspace.Name, "")
+	for _, t := range tables {
+		lock.More.Draft.Tables = append(lock.More.Draft.Tables, t.Storage)
+	}
 	if _, _, err := d.keeper.cluster.ChangeSchema(ctx, lock); err != nil {
 		return err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.locked, d.shared = append(d.locked, t.Storage), nil
+	d.locked, d.shared = append(d.locked, lock.More.Draft.Tables...), nil
 	return nil
 }
 
 // fence goes on without a quorum, because the transaction's reads then fail as well.
-func (d *Draft) fence(ctx context.Context, t *schema.Table) error {
-	err := d.keeper.x.Fence(ctx, t)
-	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeUnavailable {
-		return nil
+func (d *Draft) fence(ctx context.Context, tables []*schema.Table) error {
+	for _, t := range tables {
+		if d.fenced[t.Storage] {
+			continue
+		}
+		err := d.keeper.x.Fence(ctx, t)
+		if e, ok := errors.AsType[*wire.Error](err); err != nil && (!ok || e.Code != wire.CodeUnavailable) {
+			return err
+		}
+		d.fenced[t.Storage] = err == nil
 	}
-	return err
+	return nil
 }
 
 func (d *Draft) holds(t *schema.Table) bool {

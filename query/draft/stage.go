@@ -95,21 +95,23 @@ func (s *statement) alterTable() error {
 		return s.dropAdded(t)
 	case len(ch.Dropped)+len(ch.Renamed) > 0, ch.More.SQL != nil && ch.More.SQL.RenameTo != "":
 		return s.postpone()
-	case s.table.ReadOnly && !t.ReadOnly: // a pending change has locked it, and this one may unlock it
+	case ch.More.SQL != nil && ch.More.SQL.ReadOnly != nil && !t.ReadOnly: // the draft's lock keeps the others out
+		return s.postpone()
+	case s.dropsCheck():
 		return s.postpone()
 	case len(ch.Options) > 0 && s.after.Highest == s.before.Highest && (t.Log != nil || t.Series != nil):
 		if now, _ := s.after.Table(ch.Keyspace, ch.Name); now.Transactional() == t.Transactional() {
 			return s.postpone() // it may shorten a retention
 		}
 	}
-	if ch.More.SQL != nil && ch.More.SQL.ReadOnly != nil && *ch.More.SQL.ReadOnly {
-		undo := &schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, ID: t.ID}
-		undo.SQL().ReadOnly = new(false)
-		if err := s.addUndo(undo); err != nil {
-			return err
-		}
-	}
 	return s.alterStored(t)
+}
+
+func (s *statement) dropsCheck() bool {
+	return s.ch.More.SetChecks && slices.ContainsFunc(s.ch.More.Rules, func(r schema.ColumnRules) bool {
+		c, ok := s.table.Column(r.Column)
+		return ok && len(r.Rules.Checks) < len(c.Checks)
+	})
 }
 
 func (s *statement) addedNow(column string) bool {
@@ -147,9 +149,12 @@ func (s *statement) storedNames(t *schema.Table) columnNames {
 func (s *statement) alterStored(t *schema.Table) error {
 	ch, names := s.ch, s.storedNames(t)
 	ch.Columns = slices.DeleteFunc(slices.Clone(ch.Columns), func(c schema.ColumnDef) bool { return names[c.Name] != "" })
-	ch.IfColumn, ch.More.Log = false, nil
+	ch.IfColumn = false
 	alter, p := names.translate(ch, t), s.pending
-	if !s.agrees(alter, p, s.table) && len(ch.Columns) > 0 {
+	switch agrees := s.agrees(alter, p, s.table); {
+	case !agrees && len(ch.Columns)+len(ch.Options) == 0: // under the lock, only this transaction needs the new rules
+		return s.postpone()
+	case !agrees && len(ch.Columns) > 0:
 		rename := &schema.Change{Op: schema.AlterTable, Keyspace: ch.Keyspace, Name: ch.Name, ID: s.table.ID}
 		undo := &schema.Change{Op: schema.AlterTable, IfExists: true, IfColumn: true, Keyspace: t.Keyspace, Name: t.Name, ID: t.ID}
 		rename.SQL().RenameAny = true
@@ -286,7 +291,9 @@ func (s *statement) stage(stored *schema.Change, p pending, t *schema.Table) err
 	if !s.agrees(stored, p, t) {
 		return s.commitFirst()
 	}
-	if err := s.send(stored); err != nil {
+	sent := *stored
+	sent.More.Log = nil // the node gives a change log its time
+	if err := s.send(&sent); err != nil {
 		return err
 	}
 	return s.set(p)

@@ -78,6 +78,7 @@ type Buffer struct {
 	scans      []scan
 	scanned    int // rows of scans
 	fresh      map[row.StorageID]bool
+	forgotten  map[row.StorageID]int64 // the number of each table's first write that forgetSaved has discarded
 	spilled    bool
 	outgrown   bool // it has spilled into a table that is not staged, maybe before BEGIN
 	block      bool // BEGIN has run
@@ -130,7 +131,7 @@ func stampOf(number int64) int64 { return 2 * number }
 func New(x *exec.Executor, memory *budget.Pool) *Buffer {
 	return &Buffer{
 		x: x, memory: memory.Open(), began: x.Cluster().Seconds(), seed: maphash.MakeSeed(), gate: newGate(),
-		tables: map[row.StorageID]*table{}, fresh: map[row.StorageID]bool{},
+		tables: map[row.StorageID]*table{}, fresh: map[row.StorageID]bool{}, forgotten: map[row.StorageID]int64{},
 	}
 }
 

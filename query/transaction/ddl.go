@@ -78,6 +78,49 @@ func (b *Buffer) ForgetDropped(before *schema.Catalog, final bool) {
 	b.recount()
 }
 
+// isDropped reports whether the draft drops or truncates a table. REQUIRES: mu is held.
+func (b *Buffer) isDropped(id row.StorageID) bool {
+	_, visible := b.catalog().TableByStorage(id)
+	return b.draft != nil && !visible
+}
+
+// forgetSaved forgets the writes to dropped tables that only ROLLBACK TO could need, before a spill.
+func (b *Buffer) forgetSaved() {
+	b.mu.Lock()
+	for _, w := range slices.Backward(b.log) {
+		if id := w.mutation.Storage; b.isDropped(id) {
+			b.forgotten[id] = w.number
+		}
+	}
+	catalog := b.catalog()
+	b.mu.Unlock()
+	b.ForgetDropped(catalog, true)
+}
+
+// Forgot returns a table of the transaction's schema of which a spill has discarded a write from before a savepoint.
+func (b *Buffer) Forgot(savepoint int64) *schema.Table {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for id, first := range b.forgotten {
+		if t, visible := b.catalog().TableByStorage(id); visible && first < savepoint {
+			return t
+		}
+	}
+	return nil
+}
+
+// Tables returns the tables with buffered writes, as the transaction's schema has them.
+func (b *Buffer) Tables() (tables []*schema.Table) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for id, t := range b.tables {
+		if now, visible := b.catalog().TableByStorage(id); visible && t.target && t.writes > 0 {
+			tables = append(tables, now)
+		}
+	}
+	return tables
+}
+
 // Written returns a table with buffered writes for which matches is true, or nil.
 func (b *Buffer) Written(matches func(*schema.Table) bool) *schema.Table {
 	b.mu.Lock()

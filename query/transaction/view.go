@@ -330,7 +330,7 @@ func (v *View) maySpill() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, t := range b.tables {
-		if t.target && t.writes > 0 && !b.fresh[id] {
+		if t.target && t.writes > 0 && !b.fresh[id] && !b.isDropped(id) {
 			return false
 		}
 	}
@@ -350,6 +350,7 @@ func (v *View) spill(ctx context.Context) error {
 	if b.failedSpill != nil || v.Direct() {
 		return b.failedSpill
 	}
+	b.forgetSaved()
 	if b.failedSpill = b.Commit(ctx, v.s.Level); b.failedSpill != nil {
 		return b.failedSpill
 	}

@@ -46,6 +46,9 @@ func checkName(what, name string, most int) error {
 // itself and a zero Target, and so does a change that changes nothing. It is deterministic: the same on every node. Errors wrap the sentinels and read well to a
 // person.
 func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
+	if t, ok := c.Table(ch.Keyspace, ch.Name); ok && ch.Op == TruncateTable && c.LockOf(t.Storage) != "" {
+		return nil, Target{}, invalid("Table '%s.%s' is locked by a transaction that changes its schema: try again", t.Keyspace, t.Name)
+	}
 	next, target, err := c.applyUnsealed(ch, epoch)
 	if err != nil || next == c {
 		return next, target, err

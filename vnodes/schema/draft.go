@@ -25,6 +25,10 @@ type Draft struct {
 	Undo []EncodedChange
 	// Locked is the tables that no other transaction may write to.
 	Locked []row.StorageID
+	// KeepsValues has a rollback leave the staged tables in visible keyspaces, and skip the dropping of columns in Undo.
+	KeepsValues bool
+	// Loosened is the changes that a rollback applies, because rows were written without those constraints.
+	Loosened []EncodedChange
 	// Prepared is the changes of a transaction that is committing its rows. No other change may get in their way.
 	Prepared []EncodedChange
 	// Unlogged is the tables of a committed draft whose rows are not in their change log yet.
@@ -65,16 +69,18 @@ const (
 	BeginDraft DraftStep = iota + 1
 	// StageEmptyCopy puts an empty copy of the change's table into the keyspace Staging.
 	StageEmptyCopy
-	// LockTable adds the change's table, which must have the change's ID, to Draft.Locked.
-	LockTable
+	// LockTables adds Tables, which are of the change's keyspace, to Draft.Locked.
+	LockTables
 	// AddUndo appends Changes to Draft.Undo.
 	AddUndo
+	// KeepDraft adds Values to Draft.KeepsValues, and Changes to Draft.Loosened.
+	KeepDraft
 	// PrepareDraft stores Changes as Draft.Prepared.
 	PrepareDraft
 	// CommitDraft applies Changes, or else the prepared ones, and ends the draft. With an Owner, it requires that the
 	// draft has not ended.
 	CommitDraft
-	// EndDraft removes all that is left of a draft, if the draft is still at Stage.
+	// EndDraft removes all that is left of a draft, if the draft is still at Stage. Values is as for KeepDraft.
 	EndDraft
 	// PublishTables moves the tables of Staging to the change's keyspace. If the change has an ID, they replace the
 	// tables that they are copies of.
@@ -93,6 +99,8 @@ type DraftChange struct {
 	Staging string          `msgpack:",omitempty"`
 	Like    string          `msgpack:",omitempty"` // BeginDraft: the keyspace whose moving replicas it follows
 	Epoch   uint64          `msgpack:",omitempty"` // PublishTables: of the replaced table when it was copied; 0: any
+	Tables  []row.StorageID `msgpack:",omitempty"`
+	Values  bool            `msgpack:",omitempty"`
 	To      string          `msgpack:",omitempty"`
 }
 
@@ -153,7 +161,7 @@ func (c *Catalog) Draft(id string) *Draft {
 }
 
 // Preview returns the private catalog of a transaction: what clients would see if it committed its changes now. Each
-// table keeps the epoch under which the replicas know its storage, and a truncated one has no change log yet.
+// table keeps the epoch under which the replicas know its storage, and a truncated one the change log of the original.
 func (c *Catalog) Preview(draft string, changes []*Change) (*Catalog, error) {
 	next, err := c.applyAll(changes, c.Epoch)
 	if err != nil {
@@ -191,10 +199,19 @@ func (c *Catalog) keepEpochs(k *Keyspace, draft string) {
 		if k.Tables[name] = t.at(stored.Epoch); held {
 			k.Tables[name].Holder = draft
 		}
-		if stored.Log == nil {
-			k.Tables[name].Log = nil
+		if stored.Log == nil && t.Log != nil {
+			k.Tables[name].Log = c.logOf(t.ID)
 		}
 	}
+}
+
+func (c *Catalog) logOf(table [16]byte) *ChangeLog {
+	for _, t := range c.byStorage {
+		if t.ID == table {
+			return t.Log
+		}
+	}
+	return nil
 }
 
 // applyAll applies the changes of a draft. The result is not sealed.
@@ -298,9 +315,9 @@ func (e *edit) changeDraft() error {
 		return e.beginDraft(step)
 	case StageEmptyCopy:
 		return e.stageEmptyCopy(step)
-	case LockTable:
-		return e.lockTable(home)
-	case AddUndo, PrepareDraft:
+	case LockTables:
+		return e.lockTables(home, step.Tables)
+	case AddUndo, KeepDraft, PrepareDraft:
 		if home == nil {
 			return errDraftAborted
 		}
@@ -309,7 +326,7 @@ func (e *edit) changeDraft() error {
 		return e.commitDraft(home, step)
 	case EndDraft:
 		if home != nil && step.Stage == home.Stage() {
-			e.endDraft(home)
+			e.rollBack(*home, step.Values)
 		}
 		return nil
 	case PublishTables:
@@ -347,9 +364,18 @@ func (e *edit) beginDraft(step *DraftChange) error {
 
 func (e *edit) extendDraft(d Draft, step *DraftChange) error {
 	changes, err := DecodeChanges(step.Changes)
-	if step.Step == AddUndo {
+	switch {
+	case err != nil:
+	case step.Step == AddUndo:
 		d.Undo = slices.Concat(d.Undo, step.Changes)
-	} else if d.Prepared = step.Changes; err == nil {
+	case step.Step == KeepDraft:
+		added := slices.DeleteFunc(slices.Clone(step.Changes), func(ch EncodedChange) bool {
+			return slices.ContainsFunc(d.Loosened, func(known EncodedChange) bool { return slices.Equal(known, ch) })
+		})
+		e.changed = len(added) > 0 || step.Values && !d.KeepsValues
+		d.KeepsValues, d.Loosened = d.KeepsValues || step.Values, slices.Concat(d.Loosened, added)
+	default:
+		d.Prepared = step.Changes
 		_, err = e.next.applyAll(changes, e.next.Epoch)
 	}
 	e.own(e.next.Keyspaces[d.ID]).Draft = &d
@@ -405,6 +431,39 @@ func (c *Catalog) unlogged(before *Catalog, draft string) (list []row.StorageID)
 	}
 	slices.Sort(list)
 	return list
+}
+
+// rollBack ends a draft that has not committed.
+func (e *edit) rollBack(d Draft, keepValues bool) {
+	if keepValues || d.KeepsValues {
+		d.Undo = slices.DeleteFunc(slices.Clone(d.Undo), func(b EncodedChange) bool {
+			ch, err := DecodeChange(b)
+			return err == nil && len(ch.Dropped) > 0
+		})
+		for _, k := range maps.Clone(e.next.Keyspaces) {
+			if k.Draft != nil && k.Draft.ID == d.ID && k.Name != d.ID {
+				e.own(k).Draft = nil
+			}
+		}
+	}
+	d.Undo = slices.Concat(d.Loosened, d.Undo)
+	e.endDraft(&d)
+}
+
+// RolledBack returns the catalog as it would be if the transactions that have not begun to commit were rolled back,
+// and without the keyspaces of any draft.
+func (c *Catalog) RolledBack() *Catalog {
+	if c.Public() == c {
+		return c
+	}
+	e := newEdit(c, nil, c.Epoch)
+	for _, d := range c.Drafts() {
+		if d.Stage() == DraftOpen && !d.KeepsValues {
+			e.rollBack(*d, false)
+		}
+	}
+	e.next.seal()
+	return e.next.Public()
 }
 
 // endDraft removes all that is left of a draft.

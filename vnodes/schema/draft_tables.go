@@ -168,26 +168,30 @@ func (e *edit) renameIndex(to string) error {
 	return nil
 }
 
-// lockTable gives the table a new epoch, so that a fence can tell the writes that were checked against the lock.
-func (e *edit) lockTable(d *Draft) error {
-	k, t, err := e.table()
+// lockTables gives the tables a new epoch, so that a fence can tell the writes that were checked against the lock.
+func (e *edit) lockTables(d *Draft, tables []row.StorageID) error {
+	k, err := e.keyspace()
 	switch {
-	case t == nil:
+	case err != nil:
 		return err
 	case d == nil:
 		return errDraftAborted
-	case t.ID != e.ch.ID:
-		return alteredMeanwhile(t)
 	}
+	named := func(id row.StorageID) bool { return slices.Contains(tables, id) }
 	for _, other := range e.next.Keyspaces {
-		if other.Draft != nil && slices.Contains(other.Draft.Locked, t.Storage) {
-			return invalid("Table '%s.%s' is locked by another transaction", k.Name, t.Name)
+		if other.Draft != nil && slices.ContainsFunc(other.Draft.Locked, named) {
+			return invalid("A table of keyspace '%s' is locked by another transaction", k.Name)
 		}
 	}
 	locking := *d
-	locking.Locked = append(slices.Clip(d.Locked), t.Storage)
+	locking.Locked = slices.Concat(d.Locked, tables)
 	e.own(e.next.Keyspaces[d.ID]).Draft = &locking
-	e.own(k).Tables[t.Name] = t.at(e.next.Epoch)
+	k = e.own(k)
+	for name, t := range k.Tables {
+		if named(t.Storage) {
+			k.Tables[name] = t.at(e.next.Epoch)
+		}
+	}
 	return nil
 }
 
@@ -204,4 +208,11 @@ func (t *Table) HeldBy(draft string) *Table {
 	held := *t
 	held.Holder = draft
 	return &held
+}
+
+// ReadsLike reports whether a query that was planned for an older version of the table may go on under this one.
+func (t *Table) ReadsLike(older *Table) bool {
+	kept := func(x *Index) bool { return slices.Contains(t.Indexes, x) }
+	return t.Storage == older.Storage && t.Series == older.Series && t.Ordered == older.Ordered && t.Log == older.Log &&
+		slices.Equal(t.Columns, older.Columns) && !slices.ContainsFunc(older.Indexes, func(x *Index) bool { return !kept(x) })
 }

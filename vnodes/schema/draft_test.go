@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func draftStep(id string, step DraftStep, keyspace, name string, changes ...Change) Change {
@@ -24,9 +25,9 @@ func beginStep(id, keyspace string) Change {
 
 // truncation returns the steps that stage a TRUNCATE of ks.t, and the change that waits for COMMIT.
 func truncation(id string) (steps []Change, publish Change) {
-	lock, stage := draftStep(id, LockTable, "ks", "t"), draftStep(id, StageEmptyCopy, "ks", "t")
+	lock, stage := draftStep(id, LockTables, "ks", ""), draftStep(id, StageEmptyCopy, "ks", "t")
 	publish = draftStep(id, PublishTables, "ks", "t")
-	lock.ID, publish.ID = table().ID, table().ID
+	lock.More.Draft.Tables, publish.ID = []row.StorageID{1}, table().ID
 	stage.More.Draft.Staging, publish.More.Draft.Staging = id+"_1", id+"_1"
 	return []Change{beginStep(id, id), lock, beginStep(id, id+"_1"), stage}, publish
 }
@@ -53,7 +54,7 @@ func TestDraftBytes(t *testing.T) {
 	if now.ID != was.ID || now.Storage == was.Storage || c.version() != before.version() {
 		t.Errorf("COMMIT left the table %x in storage %d, and a catalog of version %d", now.ID, now.Storage, c.version())
 	}
-	if sum := fmt.Sprintf("%x", sha256.Sum256(all)); sum != "2590a8eeb0241ad0b9315b332914e88a48f714a5f035070e2c5adbcbaabd2301" {
+	if sum := fmt.Sprintf("%x", sha256.Sum256(all)); sum != "71caf2d639bda772c380bd2459bb650d15e4752b82f3328cc101436a138f476f" {
 		t.Errorf("stored bytes have changed, to %s: that takes a new version", sum)
 	}
 }
@@ -69,6 +70,10 @@ func TestDraftExcludesWhatWouldBreakIt(t *testing.T) {
 	prepared := apply(t, open, draftStep("d", PrepareDraft, "d", "", publish))
 	if apply(t, prepared, draftStep("d", EndDraft, "d", "")).Draft("d") == nil {
 		t.Error("a node that saw the draft open has removed it after it was prepared")
+	}
+
+	if len(open.RolledBack().Keyspaces) != 1 || !open.Keyspaces["ks"].Tables["t"].ReadsLike(ended.Keyspaces["ks"].Tables["t"]) {
+		t.Error("the draft shows after a rollback")
 	}
 
 	other, _ := truncation("e")

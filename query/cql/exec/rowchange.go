@@ -58,7 +58,7 @@ func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
 		}
 	}
 	if err != nil {
-		return false, rowsError(err)
+		return false, w.rowsError(err)
 	}
 	// The timestamp is above all that was read, and so may be ahead of the clock. The client's next plain write must win.
 	if c.stamp != 0 {

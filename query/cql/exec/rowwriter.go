@@ -65,6 +65,7 @@ type RowWriter struct {
 	changes          *semaphore.Weighted // see Change
 	partitions       coordinator.Lines   // see takeTurn
 	changed          atomic.Bool         // Change has written something, or may have
+	locked           atomic.Bool         // a write was refused because another transaction has locked its table
 	written, unknown atomic.Int64
 }
 
@@ -175,7 +176,7 @@ func (w *RowWriter) flush() error {
 	w.sending.Go(func() {
 		defer func() { <-w.slots }()
 		if err := w.send(writes, rows, bytes, statement); err != nil {
-			w.failure.CompareAndSwap(nil, new(rowsError(err)))
+			w.failure.CompareAndSwap(nil, new(w.rowsError(err)))
 		}
 	})
 	return nil
@@ -187,15 +188,16 @@ func (w *RowWriter) checkPlanned(writes []coordinator.Write) error {
 	now := w.x.current(writes[0].Table)
 	for i := range writes {
 		if err := coordinator.CheckPlanned(writes[i].Table, now, &writes[i].Mutation); err != nil {
-			return rowsError(err)
+			return w.rowsError(err)
 		}
 	}
 	return nil
 }
 
 // rowsError is wireError for a statement that may have written other rows, and so must not be repeated blindly.
-func rowsError(err error) error {
-	if errors.As(err, new(*coordinator.SchemaChanged)) {
+func (w *RowWriter) rowsError(err error) error {
+	if changed, ok := errors.AsType[*coordinator.SchemaChanged](err); ok {
+		w.locked.Store(changed.Locked)
 		return wire.Errorf(wire.CodeInvalid, "%v", err).WithState(sqlstate.NotInPrerequisiteState)
 	}
 	return wireError(err)
@@ -275,10 +277,13 @@ const notRolledBack = "rows were already written and are not rolled back"
 // Report adds to a statement's error how many rows were written, if any were or may have been. REQUIRES: Close returned.
 func (w *RowWriter) Report(err *wire.Error) *wire.Error {
 	written, unknown := w.written.Load(), w.unknown.Load()
+	e := *err
+	if written+unknown == 0 && w.locked.Load() && e.State == sqlstate.NotInPrerequisiteState {
+		return e.WithState("40001")
+	}
 	if written+unknown == 0 || w.x.buffers() {
 		return err
 	}
-	e := *err
 	e.Message += fmt.Sprintf("; %d %s", written, notRolledBack)
 	if unknown > 0 {
 		e.Message += fmt.Sprintf(", and %d more may have been written", unknown)

@@ -64,6 +64,9 @@ var errCannotRun = errorf(sqlstate.NotInPrerequisiteState, "the portal cannot be
 
 // start checks that a portal's plan may run now.
 func (c *conn) start(ctx context.Context, p *portal) error {
+	if err := c.server.Engine.AwaitLocks(ctx, &c.data, c.session.Settings, p.plan); err != nil {
+		return interrupted(ctx, err)
+	}
 	if err := c.renew(ctx, p.statement); err != nil { // masks, and so the permissions that it needs, may have changed since Bind
 		return err
 	}

@@ -127,3 +127,21 @@ func TestCatalogPrintsDefaultsInSQL(t *testing.T) {
 		}
 	}
 }
+
+func TestOthersOutlastTheLockOfAMigration(t *testing.T) {
+	c := open(t)
+	reader, writer := another(t, c), another(t, c)
+	play(t, c, "CREATE SCHEMA s; CREATE TABLE s.u (p int, k int, PRIMARY KEY (p, k))", "",
+		"INSERT INTO s.u SELECT i % 10, i FROM generate_series(1, 12000) i", "")
+	play(t, reader, "BEGIN; DECLARE rest CURSOR FOR SELECT * FROM s.u; MOVE 5 IN rest", "")
+	play(t, c, "BEGIN; TRUNCATE s.u", "")
+	play(t, reader, "MOVE ALL IN rest", "MOVE 11995")
+
+	answer := writer.PgConn().Exec(t.Context(), "INSERT INTO s.u VALUES (0, 0)")
+	play(t, reader, "SELECT count(*) FROM s.u", "12000")
+	play(t, c, "COMMIT", "")
+	if err := answer.Close(); err != nil {
+		t.Error(err)
+	}
+	play(t, c, "SELECT count(*) FROM s.u", "1")
+}

@@ -117,12 +117,19 @@ func (c *conn) returnTo(s savepoint) {
 	c.follow()
 }
 
-const outgrownNote = "the transaction has outgrown its limits, so rows that it has written are not rolled back"
+func (c *conn) outgrownNote() string {
+	note := "the transaction has outgrown its limits, or has altered a table after writing to it, so rows that it has " +
+		"written are not rolled back"
+	if kept := c.data.Kept(); kept != "" {
+		note += ", and " + kept
+	}
+	return note
+}
 
 // withOutgrown adds to an error that it does not undo the transaction, if that is so.
 func (c *conn) withOutgrown(err error) error {
 	if c.data.Outgrown() {
-		return fmt.Errorf("%w; %s", err, outgrownNote)
+		return fmt.Errorf("%w; %s", err, c.outgrownNote())
 	}
 	return err
 }
@@ -130,7 +137,7 @@ func (c *conn) withOutgrown(err error) error {
 // warnIfOutgrown is withOutgrown for ROLLBACK.
 func (c *conn) warnIfOutgrown() {
 	if c.data.Outgrown() {
-		c.warn(sqlstate.Warning, outgrownNote)
+		c.warn(sqlstate.Warning, c.outgrownNote())
 	}
 }
 
@@ -218,7 +225,7 @@ func (c *conn) leaveSavepoint(cmd *syntax.Command) error {
 			c.dropSavepoints(i)
 		default:
 			if c.data.Spilled() {
-				c.warn(sqlstate.Warning, outgrownNote)
+				c.warn(sqlstate.Warning, c.outgrownNote())
 			}
 			c.dropSavepoints(i + 1)
 			c.returnTo(s)
@@ -248,7 +255,7 @@ func (c *conn) lock(ctx context.Context, cmd *syntax.Command) error {
 		}
 	}
 	if cmd.Mode != "access share" {
-		return errorf(sqlstate.FeatureNotSupported, "nodedb has no table locks; only ACCESS SHARE MODE is accepted")
+		return errorf(sqlstate.FeatureNotSupported, "LOCK TABLE is accepted only IN ACCESS SHARE MODE")
 	}
 	for _, table := range cmd.Arguments {
 		session := c.sqlSession()

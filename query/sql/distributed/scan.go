@@ -369,10 +369,17 @@ func (s *scan) page(ctx context.Context, t *task) page {
 		}
 		p = s.pageOf(s.readPage(ctx, s.scans, s.cql, params))
 	}
-	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) {
+	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) && !s.readsLikeBefore() {
 		operators.Failf("%s was altered, truncated or dropped while it was read; run the query again", s.node.Title())
 	}
 	return p
+}
+
+// readsLikeBefore reports whether the table has changed only in ways that no query notices, such as by a lock.
+func (s *scan) readsLikeBefore() bool {
+	t := s.node.Table
+	now, ok := s.exec.Catalog().Table(t.Keyspace, t.Name)
+	return ok && now.ReadsLike(t)
 }
 
 // pageOf makes a page of rows whose columns are in the order of s.reads.
