@@ -28,7 +28,8 @@ func askAll[T any](p *proposer, verb rpc.Verb, to []*vnodes.Node, body func(*enc
 // ask is askAll that gives the answers to a channel with room for them.
 func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []*vnodes.Node, body func(*encoder), decode func([]byte) (T, error), own func(done func(T, error)),
 	ended ...func(*vnodes.Node, error)) {
-	if p.c.Clock.Trusted() == nil { // otherwise the round only reads
+	// A ballot dates a change in a log, and pushes later ballots ahead. Without logs, only a round that writes binds the clock.
+	if len(p.c.Cluster.View().logs) > 0 && p.c.Clock.Trusted() == nil {
 		p.c.Clock.Keep()
 	}
 	end := func(n *vnodes.Node, reply T, err error) {

@@ -264,7 +264,7 @@ func (p *proposer) round() (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	stamp = max(p.c.Clock.Now(), stamp+1, latest+1, view.Horizons.Of(p.r.Spec.Storage).Closed+2) // a collection's tombstone lies one below
+	stamp = max(p.c.Clock.Tentative(), stamp+1, latest+1, view.Horizons.Of(p.r.Spec.Storage).Closed+2) // a collection's tombstone lies one below
 	m, err := decide(view, p.group, page, stamp)
 	if err != nil {
 		return true, err
@@ -272,6 +272,7 @@ func (p *proposer) round() (done bool, err error) {
 	if m == nil {
 		return p.writeNothing(ballot, promises)
 	}
+	p.c.Clock.Keep()
 	if err := p.c.identify(view, m, int64(ballot.Time)); err != nil {
 		return true, err
 	}

@@ -312,6 +312,7 @@ func (t *transactor) attempt() (*Vote, error) {
 	if err := view.checkPlanned(writes); err != nil {
 		return nil, err
 	}
+	t.c.Clock.Keep()
 	v, err := t.vote(writes, stamp)
 	if err != nil {
 		return nil, err

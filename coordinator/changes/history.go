@@ -256,7 +256,7 @@ func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.His
 		if drives {
 			return s.Report(ctx, t, schema.LogChange{Expired: h.Copy})
 		}
-	case time.Since(u.aged) >= min(keep/agingsPerRetention, maxAgingPause) && !s.Clock.Unchecked():
+	case time.Since(u.aged) >= min(keep/agingsPerRetention, maxAgingPause):
 		defer func() { u.aged = time.Now() }()
 		return s.age(ctx, h, cutoff)
 	}

@@ -178,8 +178,11 @@ func (s *Service) Run(ctx context.Context) {
 		s.mu.Unlock()
 		s.running.Wait()
 	}()
-	if s.Clock.AwaitCheck(ctx) != nil { // readers still have their streams published
-		return
+	// Also in a cluster of one node. Readers still have their streams published, and that ends the wait.
+	for s.Clock.Unchecked() {
+		if clock.Sleep(ctx, watchPause) != nil {
+			return
+		}
 	}
 	s.start(s.keepHistories)
 	var seen *coordinator.View
@@ -243,9 +246,6 @@ func (s *Service) forgetDropped(view *coordinator.View, visits map[row.StorageID
 // visitIdleStreams runs a round on this node's streams of a table if it is time to trim them, or if the table was
 // truncated. It returns the time between two such visits.
 func (s *Service) visitIdleStreams(t *schema.Table, visits map[row.StorageID]visit) time.Duration {
-	if s.Clock.Unchecked() {
-		return time.Second
-	}
 	pause := min(maxTrimPause, time.Duration(t.Log.TTL)*time.Second/4)
 	if last := visits[t.Log.Storage]; last.storage == t.Storage && time.Since(last.at) < pause {
 		return pause

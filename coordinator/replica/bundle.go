@@ -42,6 +42,9 @@ func (r *Replica) Bundle(in *rpc.Inbound) {
 		in.Reply(nil, malformed(errors.New("a bundle names a partition twice")))
 		return
 	}
+	if in.From.ID.IsZero() { // this node's own: admitting a tentative timestamp would make it binding
+		fence.Clock = 0
+	}
 	answer := func(err error) { answerBundle(in, steps, err) }
 	r.admit(in.From, in.Deadline, &fence, func(err error) {
 		if err != nil {

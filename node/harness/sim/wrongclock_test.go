@@ -143,8 +143,6 @@ func TestSingleNodeWithCorrectedClock(t *testing.T) {
 		tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
 			s.must(consistency.One, insertExpiring)
 			s.must(consistency.One, "CREATE TABLE check.logged (p int PRIMARY KEY) WITH cdc = true")
-			s.must(consistency.One, "CREATE TABLE check.kept (p int PRIMARY KEY) WITH history = '1d'")
-			time.Sleep(time.Minute)
 			s.bootWithClock(8*time.Hour, 1)
 			s.must(consistency.One, readExpiring)
 			s.correctClock(1, restart)
@@ -239,4 +237,52 @@ func TestRightClockDoesNotYieldToADistrustedOne(t *testing.T) {
 		s.wantTimelyWrite(1)
 		s.wantClockRefused(2, insertPlain)
 	})
+}
+
+// Paxos rounds that only read leave a fast clock free to go back. Those that write don't.
+func TestRoundsWithAFastClock(t *testing.T) {
+	const read = "SELECT n FROM check.accounts WHERE id = 1"
+	for _, write := range []string{
+		"UPDATE check.accounts SET n = 2 WHERE id = 1 IF n = 1",
+		"BEGIN TRANSACTION UPDATE check.accounts SET n += 1 WHERE id = 1; COMMIT TRANSACTION",
+	} {
+		tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
+			s.must(consistency.One, createAccounts)
+			s.must(consistency.Quorum, "INSERT INTO check.accounts (id, n) VALUES (1, 1)")
+			s.bootWithClock(8*time.Hour, 1)
+			s.must(consistency.Serial, read)
+			s.must(consistency.Quorum, beginSQL+"SELECT n FROM check.accounts")
+			s.must(consistency.Quorum, beginSQL+"SELECT n FROM check.accounts WHERE id IN (1, 2)")
+			s.must(consistency.Quorum, "UPDATE check.accounts SET n = 9 WHERE id = 1 IF n = 9")
+			s.correctClock(1, true)
+			s.wantTimelyWrite(1)
+
+			s.bootWithClock(8*time.Hour, 1)
+			s.must(consistency.Quorum, write)
+			s.correctClock(1, true)
+			s.must(consistency.Quorum, insertPlain)
+			stamps := slices.Concat(s.must(consistency.Quorum, "SELECT writetime(n) FROM check.accounts WHERE id = 1"),
+				s.must(consistency.Quorum, "SELECT writetime(v) FROM check.t WHERE p = 1"))
+			if len(stamps) != 2 || !slices.IsSorted(stamps) {
+				t.Errorf("after %s, the timestamps are %q", write, stamps)
+			}
+		})
+	}
+}
+
+// The node stops before it has filled the history, or published the last write.
+func TestUnfinishedHistoryWaitsForAFastClock(t *testing.T) {
+	for _, pause := range []time.Duration{0, time.Minute} {
+		tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
+			s.must(consistency.One, "CREATE TABLE check.kept (p int PRIMARY KEY)")
+			s.must(consistency.One, "ALTER TABLE check.kept WITH history = '1d'")
+			time.Sleep(pause)
+			s.must(consistency.Quorum, "INSERT INTO check.kept (p) VALUES (1)")
+			s.bootWithClock(8*time.Hour, 1)
+			s.want("SELECT p FROM check.kept", "1")
+			time.Sleep(time.Minute)
+			s.correctClock(1, true)
+			s.wantTimelyWrite(1)
+		})
+	}
 }
