@@ -44,6 +44,23 @@ func TestRestartWithAClockThatIsAhead(t *testing.T) {
 	})
 }
 
+func TestTheCorrectionOfASlowClockIsFollowed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		right, slow := time.Now().UnixMicro(), time.Now().Add(-8*time.Hour).UnixMicro()
+		c := newSteadyClock(right, slow)
+		c.advance(slow)
+		restarted, late := newSteadyClock(c.latest(), right), c
+		if c.advance(right) != right || restarted.advance(right) != right {
+			t.Errorf("%+d from the right time, and %+d after a restart", c.time-right, restarted.time-right)
+		}
+		time.Sleep(believedAfter)
+		late.advance(slow + believedAfter.Microseconds())
+		if wall := time.Now().UnixMicro(); late.advance(wall) == wall {
+			t.Error("a jump was followed although the step back had lasted for a day")
+		}
+	})
+}
+
 // An older release may have closed a table a year ahead.
 func TestHorizonInTheFutureIsReopened(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

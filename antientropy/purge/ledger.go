@@ -138,7 +138,7 @@ func (p *Purger) store() error {
 		return nil
 	}
 	var list []*account
-	more := rounds{Time: p.mu.clock.time}
+	more := rounds{Time: p.mu.clock.latest()}
 	for _, id := range slices.Sorted(maps.Keys(p.mu.ledger)) {
 		a := p.mu.ledger[id]
 		list = append(list, a)
