@@ -92,6 +92,10 @@ func (d Destination) ArchiveLogs(ctx context.Context, n remote.Node, o TakeOptio
 }
 
 func gapError(t *schema.Table, since int64) error {
+	if since == t.Log.LostUpTo() {
+		return fmt.Errorf("the archive of %s has a gap: changes up to %s were lost with all their replicas. Take a backup now",
+			nameOf(t), timeText(since))
+	}
 	return fmt.Errorf("the archive of %s has a gap: changes up to %s left the log's retention of %v before they were archived. "+
 		"Take a backup now, and archive more often or raise the ttl of cdc", nameOf(t), timeText(since), time.Duration(t.Log.TTL)*time.Second)
 }
@@ -240,6 +244,9 @@ func (a *archiving) copyLog(ctx context.Context, l liveLog, previous *run) (segm
 		last := previous.segment(s.Log)
 		s.From, s.Since = previous.Time, last.Since
 		copy(starts, last.heads)
+	}
+	if lost := l.table.Log.LostUpTo(); lost > s.From { // a lost stream may look like one without changes
+		s.From, s.Since = lost, lost
 	}
 	var file []byte
 	for i, head := range l.heads {

@@ -200,3 +200,20 @@ func TestIgnoredCDCOptionBeginsNoLog(t *testing.T) {
 		t.Errorf("the restore runs %s, with the notes %q", script, p.notes)
 	}
 }
+
+func TestArchiveReportsLostReplicas(t *testing.T) {
+	t.Parallel()
+	c, d := startCluster(t), Destination{folder(t.TempDir())}
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)"+withLog)
+	_, err := d.Take(t.Context(), c.remote(), TakeOptions{})
+	must(t, err)
+	cluster := c.node.Engine().Executor().Cluster()
+	loss := schema.More{Log: &schema.LogChange{Lost: 1, Time: cluster.Timestamp()}}
+	_, _, err = cluster.ChangeSchema(t.Context(), &schema.Change{Op: schema.AlterTable, Keyspace: "ks", Name: "t", More: loss})
+	must(t, err)
+	_, err = d.ArchiveLogs(t.Context(), c.remote(), TakeOptions{})
+	wantError(t, err, "lost with all their replicas")
+	_, err = d.Take(t.Context(), c.remote(), TakeOptions{})
+	must(t, err)
+	c.archive(d)
+}
