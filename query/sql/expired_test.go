@@ -91,9 +91,10 @@ func TestRollupTableHasThePermissionsAndRetentionOfItsOwner(t *testing.T) {
 	if keep := c.tableNamed("ks", "t_1h").Series.Keep; keep != 400*24*time.Hour {
 		t.Errorf("the rollup table keeps %v", keep)
 	}
-	c.must("REVOKE ALL ON t FROM eve")
+	c.runAll("REVOKE ALL ON t FROM eve", "CREATE ROLE bob", "GRANT SELECT ON t_1h TO bob")
 	for range 2 {
 		ann.must("SELECT * FROM t_1h")
+		c.as("bob").must("SELECT * FROM t_1h")
 		for _, statement := range []string{"SELECT * FROM t_1h", "TRUNCATE t_1h", "DROP TABLE t_1h", "GRANT MODIFY ON t_1h TO ann"} {
 			eve.refuses(statement, nil, "eve has no")
 		}

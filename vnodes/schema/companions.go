@@ -10,7 +10,8 @@ import (
 // chunks of an S3 bucket. Claims, logs and histories are hidden tables, which statements reach only through their owner.
 //
 // Invariants:
-//  1. A role has on a companion exactly the permissions that it has on the owner. Grants on the companion are ignored.
+//  1. A role has on a companion the permissions that it has on the owner. Grants on chunks are ignored. Grants on
+//     rollups count too, since those are useful by themselves; a REVOKE on the owner removes them.
 //  2. A table that stops being a companion gets its owner's grants, so that ignored ones don't take effect again.
 //  3. No role gains access to a table by making it a companion (CheckCompanionAccess).
 
@@ -45,6 +46,7 @@ type ownership struct {
 	keyspace, table string
 	// needsUnmask says that the owner has masks which the companion's data evades.
 	needsUnmask bool
+	rollups     bool
 }
 
 // owners returns the owner of each companion, by the name of the companion's resource.
@@ -59,18 +61,28 @@ func (c *Catalog) owners() map[string]ownership {
 			if all == nil {
 				all = map[string]ownership{}
 			}
-			all[TableResource(k.Name, companion.Name)[0]] = ownership{k.Name, t.Name, t.Series == nil && t.Masked()}
+			all[TableResource(k.Name, companion.Name)[0]] = ownership{k.Name, t.Name, t.Series == nil && t.Masked(), t.Series != nil}
 		}
 	}
 	return all
 }
 
-// Deciding returns the resource whose grants decide on r: that of its owner if r is a companion, and else r.
+// Deciding returns the resource whose grants decide on r: that of its bucket if r is a table of chunks, and else r.
 func (r *Roles) Deciding(on Resource) Resource {
-	if r != nil {
+	if r != nil && len(on) > 0 && !r.owners[on[0]].rollups {
 		on, _ = deciding(r.owners, on)
 	}
 	return on
+}
+
+// RollupsOf returns the resources of a table's rollup table, and of that table's in turn.
+func (r *Roles) RollupsOf(on Resource) (list []string) {
+	for rollups, owner := range r.owners {
+		if owner.rollups && TableResource(owner.keyspace, owner.table)[0] == on[0] {
+			return append(r.RollupsOf(Resource{rollups}), rollups)
+		}
+	}
+	return nil
 }
 
 // deciding follows owners, because a rollup table may have rollups. An owner's name is shorter, so that ends.
@@ -120,7 +132,9 @@ func (e *rolesEdit) passGrants(c *Catalog, ch *Change) {
 	for _, companion := range k.companionsAround(ch.Name) {
 		to := TableResource(k.Name, companion.Name)
 		from, _ := deciding(owners, to)
-		e.forget(to[0])
+		if !owners[to[0]].rollups {
+			e.forget(to[0])
+		}
 		for _, role := range slices.Collect(maps.Keys(e.byName)) {
 			e.grant(role, to[0], e.byName[role].Granted[from[0]])
 		}

@@ -209,7 +209,7 @@ func accessOf(byName map[string]*Role, name string) *Access {
 // AnswersKeyspace is for superusers only, and ImportKeyspace requires a grant that names it. A companion has the
 // permissions of its owner.
 func (a *Access) May(p Permissions, r Resource) bool {
-	if a.Superuser {
+	if a.Superuser || len(a.owners) > 0 && len(r) > 0 && a.owners[r[0]].rollups && a.granted[r[0]]&p != 0 {
 		return true
 	}
 	r, needsUnmask := deciding(a.owners, r)

@@ -196,6 +196,16 @@ func (r *request) grant(me asker, st *cql.Grant, p *plan.Access) (*Result, error
 		r.warnings = append(r.warnings, "This has no effect, because "+p.On.String()+" has the permissions of "+owner.String()+
 			". Grant or revoke them there")
 	}
+	for _, rollups := range r.x.Catalog().Roles.RollupsOf(p.On) {
+		if st.Revoke && role.Granted[rollups]&p.Permissions != 0 {
+			also := *ch
+			also.Role.Resource = rollups
+			if _, err := r.changeRoles(&also); err != nil {
+				return nil, err
+			}
+			r.warnings = append(r.warnings, "The permissions are revoked on the table's rollups too")
+		}
+	}
 	return r.changeRoles(ch)
 }
 
