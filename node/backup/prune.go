@@ -51,7 +51,8 @@ func prune(ctx context.Context, s store, keep int, own string) error {
 	return pruneArchive(ctx, s, kept, running)
 }
 
-// isOutdated reports whether at least keep of the later backups replace each of the backup's tables.
+// isOutdated reports whether at least keep of the later backups replace each of the backup's tables, and each of its
+// whole keyspaces, whose views and functions no backup of single tables restores.
 func (m *manifest) isOutdated(later []*manifest, keep int) bool {
 	tables, _ := m.tablesNamed(everything)
 	for _, t := range tables {
@@ -62,6 +63,11 @@ func (m *manifest) isOutdated(later []*manifest, keep int) bool {
 			}
 		}
 		if newer < keep {
+			return false
+		}
+	}
+	for _, keyspace := range m.keyspacesNamed(everything) {
+		if len(slices.DeleteFunc(slices.Clone(later), func(l *manifest) bool { return !l.inScope(keyspace) })) < keep {
 			return false
 		}
 	}

@@ -126,3 +126,11 @@ func TestScopeOfAnEarlierReleaseIsInferred(t *testing.T) {
 		}
 	}
 }
+
+func TestKeepSparesTheOnlyBackupOfAView(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.a (k int PRIMARY KEY)", "CREATE SCHEMA reports", "CREATE VIEW reports.v AS SELECT k FROM ks.a")
+	full := c.mustCommand("backup", place).ID
+	c.wantBackups(place, full, c.mustCommand("backup", "--keep", "1", place, "ks").ID)
+}
