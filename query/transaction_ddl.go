@@ -92,7 +92,7 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 	before := e.exec.Catalog()
 	res, err := e.runOutside(ctx, s, planned, p)
 	var fresh []*schema.Table
-	altered := namedBy(planned, e.exec.Catalog())
+	altered := append(namedBy(planned, e.exec.Catalog()), indexedBy(planned, before, e.exec.Catalog())...)
 	if err == nil && (strings.HasPrefix(planned.Kind, "CREATE TABLE") || strings.HasPrefix(planned.Kind, "TRUNCATE")) {
 		fresh = slices.DeleteFunc(slices.Clone(altered), func(t *schema.Table) bool {
 			_, existed := before.TableByStorage(t.Storage)
@@ -189,13 +189,33 @@ func (e *Engine) runOutside(ctx context.Context, s *Session, planned *plan.Plan,
 	return e.In(s.Transaction).runBody(ctx, &outside, planned, p)
 }
 
+// namesIn returns the keyspaces and names of what a schema change names or reads.
+func namesIn(p *plan.Plan) []*schema.Table {
+	if change, ok := p.Body.(*plan.Change); ok {
+		return []*schema.Table{{Keyspace: change.Keyspace, Name: change.Name}}
+	}
+	return p.Tables
+}
+
+// indexedBy returns the new versions of the tables from which a DROP INDEX has dropped an index.
+func indexedBy(p *plan.Plan, before, after *schema.Catalog) (tables []*schema.Table) {
+	for _, name := range namesIn(p) {
+		k := before.Keyspaces[name.Keyspace]
+		if k == nil || p.Kind != "DROP INDEX" {
+			continue
+		}
+		if was, x := k.Index(name.Name); x != nil {
+			if now, ok := after.TableByStorage(was.Storage); ok {
+				tables = append(tables, now)
+			}
+		}
+	}
+	return tables
+}
+
 // namedBy returns the tables of a catalog that a schema change names or reads.
 func namedBy(p *plan.Plan, catalog *schema.Catalog) (tables []*schema.Table) {
-	names := p.Tables
-	if change, ok := p.Body.(*plan.Change); ok {
-		names = []*schema.Table{{Keyspace: change.Keyspace, Name: change.Name}}
-	}
-	for _, name := range names {
+	for _, name := range namesIn(p) {
 		if t, ok := catalog.Table(name.Keyspace, name.Name); ok {
 			tables = append(tables, t)
 		}
@@ -291,7 +311,8 @@ func (t *Transaction) noteOverwritten(tables []*schema.Table) {
 // that only the draft may still have, or break a constraint that it drops.
 func (t *Transaction) ties(p *plan.Plan) bool {
 	return slices.ContainsFunc(writtenBy(p), func(table *schema.Table) bool {
-		return !t.draft.Stages(table) && (t.draft.Loosens(table) || t.draft.HoldsValues() && overwrites(p))
+		upserts := table.HiddenKey() == nil && (writtenBySQL(p) == nil || !sql.RefusesDuplicates(table))
+		return !t.draft.Stages(table) && (t.draft.Loosens(table) || t.draft.HoldsValues() && (upserts || overwrites(p)))
 	})
 }
 

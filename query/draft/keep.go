@@ -39,13 +39,24 @@ func (d *Draft) loosening(t *schema.Table) (changes []*schema.Change) {
 		}
 	}
 	for _, c := range stored.Regulars {
-		if now, kept := t.ColumnByID(c.ID); c.NotNull() && (!kept || !now.NotNull()) {
-			ch := &schema.Change{Op: schema.AlterTable, Keyspace: stored.Keyspace, Name: stored.Name, ID: stored.ID}
+		ch := &schema.Change{Op: schema.AlterTable, Keyspace: stored.Keyspace, Name: stored.Name, ID: stored.ID}
+		switch now, kept := t.ColumnByID(c.ID); {
+		case !kept && c.NotNull():
 			ch.SQL().Edits = []schema.ColumnEdit{{Column: c.Name, NotNull: new(false)}}
-			changes = append(changes, ch)
+		case kept && slices.ContainsFunc(c.Checks, func(k schema.Check) bool { return !hasCheck(now, k) }):
+			rest := slices.DeleteFunc(slices.Clone(c.Checks), func(k schema.Check) bool { return !hasCheck(now, k) })
+			ch.More.SetChecks = true
+			ch.More.Rules = []schema.ColumnRules{{Column: c.Name, Type: c.Type.String(), Rules: schema.Rules{Checks: rest}}}
+		default:
+			continue
 		}
+		changes = append(changes, ch)
 	}
 	return changes
+}
+
+func hasCheck(c *schema.Column, k schema.Check) bool {
+	return slices.ContainsFunc(c.Checks, func(own schema.Check) bool { return own.Of == k.Of && own.Op == k.Op && own.Text == k.Text })
 }
 
 // Keep must be called before rows of some tables are written ahead of COMMIT. A rollback then leaves the staged tables
