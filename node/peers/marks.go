@@ -3,7 +3,6 @@ package peers
 import (
 	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -46,9 +45,9 @@ func (l lineage) lacks(mark uint64) bool {
 	return mark > l.newest || slices.ContainsFunc(l.gaps, func(g gap) bool { return g.After < mark && mark < g.Before })
 }
 
-// started returns the lineage with the first mark of a process, which is above now.
-func (l lineage) started(now uint64) lineage {
-	first := max(l.newest, now) + 1 + rand.Uint64N(maxSkip)
+// started returns the lineage with the first mark of a process, which is above now. random gives a number below n.
+func (l lineage) started(now uint64, random func(n int) int) lineage {
+	first := max(l.newest, now) + 1 + uint64(random(maxSkip))
 	kept := l.gaps[max(0, len(l.gaps)+1-maxGaps):]
 	return lineage{newest: first, gaps: append(slices.Clone(kept), gap{l.newest, first})}
 }

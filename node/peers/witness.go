@@ -48,6 +48,8 @@ type WitnessOptions struct {
 	}
 	// Met is called, and must not block, before the first request is exchanged with a node.
 	Met func()
+	// Random gives a number below n.
+	Random func(n int) int
 	// Go runs a function on a goroutine that the node waits for before it closes the store.
 	Go func(func())
 }
@@ -134,9 +136,9 @@ func (w *Witness) mark() (first bool, err error) {
 	w.mu.Unlock()
 	next := last.advanced()
 	if now := uint64(w.Clock.Time()); first && w.Config.AcceptOutdatedData {
-		next = last.started(max(now, last.newest) + acceptedSkip)
+		next = last.started(max(now, last.newest)+acceptedSkip, w.Random)
 	} else if first {
-		next = last.started(now)
+		next = last.started(now, w.Random)
 	}
 	var forgiven []storage.Pair
 	if w.Config.AcceptOutdatedData {

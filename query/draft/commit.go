@@ -97,7 +97,7 @@ func (d *Draft) Prepare(ctx context.Context, written *schema.Table) (outcome *sc
 	if stored == nil {
 		return nil, errChanged
 	}
-	create := &schema.Change{Op: schema.CreateTable, Keyspace: d.id, Name: outcomeTable, ID: randomID(), Columns: []schema.ColumnDef{
+	create := &schema.Change{Op: schema.CreateTable, Keyspace: d.id, Name: outcomeTable, ID: d.keeper.x.NewID(), Columns: []schema.ColumnDef{
 		{Name: "k", Type: "int", Kind: schema.PartitionKey}, {Name: "committed", Type: "boolean", Kind: schema.Regular, Position: -1},
 	}}
 	if written.Transactional() {

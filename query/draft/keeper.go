@@ -2,7 +2,6 @@ package draft
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -56,18 +55,13 @@ func (k *Keeper) New() *Draft {
 	if !ok || versioned.ProtocolVersion() < schema.DraftVersion {
 		return nil
 	}
-	id := randomID()
+	id := k.x.NewID()
 	d := &Draft{keeper: k, id: fmt.Sprintf("nodedb_draft_%x", id[:8]), savepoints: map[int64]pending{}}
 	d.added, d.fenced = map[storedColumn]bool{}, map[row.StorageID]bool{}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.open[d.id] = true
 	return d
-}
-
-func randomID() (id [16]byte) {
-	_, _ = rand.Read(id[:]) // it never fails
-	return id
 }
 
 func (k *Keeper) release(id string) {

@@ -34,6 +34,9 @@ func (x *Executor) changeSchema(ctx context.Context, ch *schema.Change) (schema.
 	return x.cluster.ChangeSchema(ctx, ch)
 }
 
+// NewID returns a random UUID.
+func (x *Executor) NewID() [16]byte { return x.sources.UUID() }
+
 // PlanStored plans a statement of the node's own. It names tables as they are stored, also those that a draft stages.
 func (x *Executor) PlanStored(keyspace, text string) (*plan.Plan, error) {
 	parsed, err := cql.Parse(text)
