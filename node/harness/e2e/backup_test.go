@@ -55,9 +55,7 @@ func shopRows(t *testing.T, n *cluster.Node, table string) []string {
 
 func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 	c, place := newCluster(t, 3, map[string]string{"max-hints-size-per-host": "1", "anti-entropy-grace": "1h"}), t.TempDir()
-	if err := c.Start(deadline(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	start(t, c, c.Nodes...)
 	a, one := c.Nodes[0], startCluster(t, 1).Nodes[0]
 	stockShop(t, a, 3)
 	exec1(t, dial(t, a), "CREATE MATERIALIZED VIEW shop.by_a AS SELECT a, c, p FROM shop.t WHERE a IS NOT NULL AND c >= 0 AND p >= 0 PRIMARY KEY (a, c, p)",

@@ -4,15 +4,12 @@ import (
 	"os/exec"
 	"regexp"
 	"testing"
-	"time"
 )
 
 // After the replication factor went from 2 to 1, the nodes' automatic snapshots together hold the other copy of every row.
 func TestRowsThatAMoveDeletedAreRestored(t *testing.T) {
 	c := newCluster(t, 2, map[string]string{"auto-snapshot": "true"})
-	if err := c.Start(deadline(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	start(t, c, c.Nodes...)
 	n, undo, full := c.Nodes[0], t.TempDir(), t.TempDir()
 	stockShop(t, n, 2)
 	want := shopRows(t, n, "shop.t")

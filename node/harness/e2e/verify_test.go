@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
-	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/admin/api"
@@ -46,9 +45,7 @@ func changeCell(t *testing.T, data string, table *schema.Table, key []byte, colu
 func TestVerifyNamesACellThatWasChangedOnDisk(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, map[string]string{"anti-entropy-grace": "1h"})
-	if err := c.Start(deadline(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	start(t, c, c.Nodes...)
 	a, victim := c.Nodes[0], c.Nodes[2]
 	exec1(t, dial(t, a), "CREATE KEYSPACE bank WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
 		"CREATE TABLE bank.accounts (id int PRIMARY KEY, owner text, balance int) WITH cdc = {'enabled': true, 'streams': 2}")
