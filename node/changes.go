@@ -90,11 +90,11 @@ func (c *cluster) awaitChangeLog(ctx context.Context, ch *schema.Change, after *
 		return ""
 	}
 	name := t.Keyspace + "." + t.Name
-	switch kind := t.WhyNotTransactional(); {
+	switch refused := t.Supports(schema.TraitChangeLog); {
 	case t.Log == nil && !setsCDC(ch):
 		return ""
-	case t.Log == nil && kind != "":
-		return "The option cdc has no effect on " + kind + "."
+	case t.Log == nil && refused != nil:
+		return fmt.Sprintf("%v, so the option cdc has no effect.", refused)
 	case !c.canReachQuorum(t.Keyspace) && t.Log == nil:
 		return fmt.Sprintf("The option cdc has no effect, because the keyspace has too few nodes for QUORUM. "+
 			"Add nodes or lower its replication factor, and then run ALTER TABLE %s WITH cdc = true.", name)

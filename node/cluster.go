@@ -146,7 +146,7 @@ func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, 
 // ChangeSchema has a change decided; it returns when it is applied here and the live nodes have applied it, or agreementTimeout later. The warning names
 // the nodes that have not.
 func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
-	if err := checkBuckets(c.Catalog(), ch); err != nil {
+	if err := checkCompanions(c.Catalog(), ch); err != nil {
 		return schema.Target{}, "", err
 	}
 	doomed := doomedBy(c.Catalog(), ch)
@@ -183,7 +183,7 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 	}
 	ch = c.withLogChange(ctx, ch)
 	if c.log.ClusterVersion() >= schema.CompanionsVersion {
-		ch = c.Catalog().WithCompanions(ch)
+		ch = ch.WithCompanions()
 	}
 	if hasTimestamp(ch) {
 		if err := c.clock.Trusted(); err != nil {

@@ -2,11 +2,11 @@ package node
 
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"strings"
 )
 
 // indexesOf gives the indexes and views of a table as storage keeps them.
@@ -54,7 +54,7 @@ func kindOf(t *schema.Table) storage.TableKind {
 	}
 	switch t.Options.Compressor() {
 	case "", "NoopCompressor":
-		if objectstore.HoldsChunks(t) {
+		if strings.HasSuffix(t.Name, schema.ChunksSuffix) && t.HasChunkLayout() {
 			return storage.InBlobFiles
 		}
 		return storage.Uncompressed

@@ -3,18 +3,17 @@ package node
 import (
 	"slices"
 
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// checkBuckets refuses a schema change, or a transaction's list of them, that would damage an S3 bucket.
-func checkBuckets(c *schema.Catalog, ch *schema.Change) error {
+// checkCompanions refuses a schema change, or a transaction's list of them, that would damage a bucket or rollups.
+func checkCompanions(c *schema.Catalog, ch *schema.Change) error {
 	if ch.Op != schema.ChangeDraft || ch.More.Draft.Step == schema.AddUndo {
-		return objectstore.CheckChange(c, ch)
+		return c.CheckCompanionColumns(ch)
 	}
 	changes, err := schema.DecodeChanges(ch.More.Draft.Changes)
 	for i := 0; i < len(changes) && err == nil; i++ {
-		err = objectstore.CheckChange(c, changes[i])
+		err = c.CheckCompanionColumns(changes[i])
 	}
 	return err
 }

@@ -23,9 +23,9 @@ func (u undoer) Undo(
 ) error {
 	var guard undo.Guard
 	switch t, ok := u.Executor().Catalog().Table(keyspace, table); {
-	case ok && objectstore.HoldsRecords(t):
+	case ok && t.Has(schema.TraitBucket):
 		guard = u.guardRecord
-	case ok && objectstore.HoldsChunks(t):
+	case ok && t.HasChunkLayout() && u.Executor().Catalog().Keyspaces[keyspace].Owner(t) != nil:
 		guard = guardChunk
 	}
 	return u.UndoWith(ctx, s, keyspace, table, r, guard, emit)

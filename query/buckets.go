@@ -7,14 +7,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// bucketsKeyspace has the tables of S3 buckets, as server/s3/objectstore lays them out.
-const bucketsKeyspace = "s3"
-
 // allowChunksName keeps a role from giving a table the name of the chunks of a bucket that it may not read and write. A
 // bucket lacks that table for a moment while it is created, and the role that made the table could choose its options.
 func (e *Engine) allowChunksName(role string, p *plan.Plan) error {
 	change, ok := p.Body.(*plan.Change)
-	if !ok || change.Keyspace != bucketsKeyspace {
+	if !ok || change.Keyspace != schema.BucketKeyspace {
 		return nil
 	}
 	name := ""
@@ -24,9 +21,9 @@ func (e *Engine) allowChunksName(role string, p *plan.Plan) error {
 		name = change.More.SQL.RenameTo
 	}
 	main, isChunks := strings.CutSuffix(name, schema.ChunksSuffix)
-	if _, exists := e.exec.Catalog().Table(bucketsKeyspace, main); !isChunks || !exists {
+	if _, exists := e.exec.Catalog().Table(schema.BucketKeyspace, main); !isChunks || !exists {
 		return nil
 	}
-	on := schema.TableResource(bucketsKeyspace, main)
+	on := schema.TableResource(schema.BucketKeyspace, main)
 	return e.exec.Allow(role, &plan.Plan{Needs: []plan.Need{{May: schema.MaySelect, On: on}, {May: schema.MayModify, On: on}}})
 }

@@ -28,7 +28,7 @@ func nameOf(t *schema.Table) string { return t.Keyspace + "." + t.Name }
 
 func checkHistory(t *schema.Table) error {
 	switch {
-	case t.Log == nil || t.Log.Keep == 0:
+	case !t.Has(schema.TraitHistory):
 		return invalid("Table %s keeps no history. %s", nameOf(t), t.HistoryAdvice())
 	case t.Log.Filling() != nil:
 		return invalid("The history of %s has not begun yet: its rows are being copied, which requires all nodes to be up", nameOf(t))

@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/httpapi"
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -39,7 +38,7 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 	if err != nil {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
-	for i := 0; i < len(ms) && objectstore.HoldsRecords(t) && !snapshot.IsIncomplete(t); i++ {
+	for i := 0; i < len(ms) && t.Has(schema.TraitBucket) && !snapshot.IsIncomplete(t); i++ {
 		if err := a.reconcileRecords(r.Context(), t, &ms[i]); err != nil {
 			return wellDone, restoreFailure(t, err)
 		}

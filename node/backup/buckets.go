@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/s3"
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -29,7 +28,7 @@ const recordsSuffix = "-records"
 
 // snapshotRecords takes the first round of snapshots, if the backup includes a bucket.
 func (t *taking) snapshotRecords(ctx context.Context, hosts []string, tables []*schema.Table) ([]snapshot.Snapshot, error) {
-	if t.buckets = slices.ContainsFunc(tables, objectstore.HoldsRecords); !t.buckets {
+	if t.buckets = slices.ContainsFunc(tables, func(t *schema.Table) bool { return t.Has(schema.TraitBucket) }); !t.buckets {
 		return nil, nil
 	}
 	query := url.Values{"ttl": {longest.String()}, "table": t.tables, "bucket_records": {"true"}}
@@ -41,7 +40,7 @@ func (t *taking) snapshotRecords(ctx context.Context, hosts []string, tables []*
 // addRecords adds the first round of snapshots to a backup that has the second. They supply the buckets that all of
 // them have. A bucket that is newer than one of them is read from the second round.
 func (m *manifest) addRecords(first []snapshot.Snapshot) error {
-	tables := slices.DeleteFunc(allTables(m.state.Catalog), func(t *schema.Table) bool { return !objectstore.HoldsRecords(t) })
+	tables := slices.DeleteFunc(allTables(m.state.Catalog), func(t *schema.Table) bool { return !t.Has(schema.TraitBucket) })
 	for _, s := range first {
 		state, err := decodeState(s.State)
 		if err != nil {
@@ -80,7 +79,7 @@ func (m *manifest) supplies(p *part, t *schema.Table) bool {
 // whyNotBuckets explains why buckets can't be restored to a time, if their chunks are among the tables without a log.
 func whyNotBuckets(tables []*schema.Table, unlogged []string) (reasons []string) {
 	for _, t := range tables {
-		if chunks := objectstore.ChunksTable(nameOf(t)); objectstore.HoldsRecords(t) && slices.Contains(unlogged, chunks) {
+		if chunks := t.Keyspace + "." + t.CompanionName(); t.Has(schema.TraitBucket) && slices.Contains(unlogged, chunks) {
 			reasons = append(reasons, fmt.Sprintf("%s is an S3 bucket, whose data is in %s. Restoring it to a time "+
 				"requires a change log on both tables.", nameOf(t), chunks))
 		}
@@ -88,18 +87,12 @@ func whyNotBuckets(tables []*schema.Table, unlogged []string) (reasons []string)
 	return reasons
 }
 
-// isOneBucket reports whether tables are the two tables of one S3 bucket, the main one first.
-func isOneBucket(tables []*schema.Table) bool {
-	return len(tables) == 2 && objectstore.HoldsRecords(tables[0]) && tables[1].Keyspace == tables[0].Keyspace &&
-		tables[1].Name == objectstore.ChunksTable(tables[0].Name)
-}
-
 // checkBuckets reads the objects of the restored S3 buckets. A backup of a snapshot that the nodes already had was taken
 // in one round, so it may lack chunks of an object that was finished at that moment.
 func (r *restoring) checkBuckets(ctx context.Context) error {
 	var failures []error
 	for _, from := range r.tables {
-		if !objectstore.HoldsRecords(from) {
+		if !from.Has(schema.TraitBucket) {
 			continue
 		}
 		to := r.targets[from]

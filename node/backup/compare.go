@@ -105,7 +105,7 @@ func (c *comparison) table(from *schema.Table) {
 	if !hasRollups(from) || live.Series == nil {
 		return
 	}
-	if c.asked.keyspaceOf(from).RollupTable(from) != nil && c.catalog.Keyspaces[to.keyspace].RollupTable(live) == nil {
+	if c.asked.keyspaceOf(from).Companion(from) != nil && c.catalog.Keyspaces[to.keyspace].Companion(live) == nil {
 		lacks("table of rollups for %s", to)
 	} else if live.Series.Cutoff() < from.Series.Cutoff() {
 		lacks("retention cut-off, without which queries of %s ignore rollups before %s",

@@ -30,7 +30,7 @@ func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) 
 	if sets, _ := change.LogOptions(); sets && (change.Op == schema.CreateTable || change.Op == schema.AlterTable) {
 		change.More.Log = &schema.LogChange{Time: time.Now().UnixMicro()} // as the node does; views may read the history
 	}
-	next, _, err := catalog.Apply(&change.Change, catalog.Epoch+1)
+	next, _, err := catalog.Apply(change.WithCompanions(), catalog.Epoch+1)
 	return next, err
 }
 

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -199,11 +198,8 @@ func (l *timeline) tablesAt(at int64, names []string, base *manifest) (tables, l
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		if t := byName[name]; wanted[t.ID] {
 			tables = append(tables, t)
-			if chunks := byName[objectstore.ChunksTable(name)]; chunks != nil && objectstore.HoldsRecords(t) {
-				wanted[chunks.ID] = true // its name sorts later
-			}
-			if k := base.state.Catalog.Keyspaces[t.Keyspace]; k != nil && k.RollupTable(t) != nil {
-				wanted[k.RollupTable(t).ID] = true // likewise
+			if c := byName[t.Keyspace+"."+t.CompanionName()]; c != nil && t.Owns(c) {
+				wanted[c.ID] = true // its name sorts later
 			}
 		} else if len(names) == 0 {
 			left = append(left, t)

@@ -72,13 +72,14 @@ func (r *request) tableName(from *schema.Table) string {
 	return from.Name
 }
 
-// hasOneOwner reports whether the tables are one table and its companion, if it has one.
+// hasOneOwner reports whether the tables are one table and its companions.
 func (r *request) hasOneOwner() bool {
-	if len(r.tables) != 2 {
-		return len(r.tables) == 1
+	for i := 1; i < len(r.tables); i++ {
+		if !r.tables[i-1].Owns(r.tables[i]) {
+			return false
+		}
 	}
-	rollups := r.keyspaceOf(r.tables[0]).RollupTable(r.tables[0])
-	return isOneBucket(r.tables) || rollups != nil && rollups.ID == r.tables[1].ID
+	return len(r.tables) > 0
 }
 
 // restorePlan is all that a restore does to the schema, and where its rows go. Invariants:
@@ -306,7 +307,7 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 	if renamed := tableWithID(k.live, from.ID); renamed != nil && !to.incomplete && live.ID != from.ID && k.as == "" {
 		k.note("The backup's %s has been renamed to %s. Its rows are merged into the table that has its name now.", to, nameOf(renamed))
 	}
-	if from.Options.Memory {
+	if from.Supports(schema.FeatureBackup) != nil {
 		k.note("%s is a memory table: backups do not contain its rows.", to)
 	}
 	k.targets[from] = to

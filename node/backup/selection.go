@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -28,17 +27,6 @@ func orEverything(names []string) []string {
 		return []string{everything}
 	}
 	return names
-}
-
-// withCompanions adds to some tables of a catalog those that hold a part of their data: chunks and rollups.
-func withCompanions(c *schema.Catalog, tables []*schema.Table) []*schema.Table {
-	all := slices.Clone(tables)
-	for _, t := range tables {
-		if rollups := c.Keyspaces[t.Keyspace].RollupTable(t); rollups != nil && !slices.Contains(all, rollups) {
-			all = append(all, rollups)
-		}
-	}
-	return objectstore.WithChunks(c, all)
 }
 
 // contents is what a backup has of its catalog's tables.
@@ -102,7 +90,7 @@ func (m *manifest) tablesNamed(name string) (tables []*schema.Table, all bool) {
 		names = []string{name}
 	}
 	tables, _ = m.state.Catalog.TablesNamed(names) // none, if the catalog lacks the name
-	tables = withCompanions(m.state.Catalog, tables)
+	tables = m.state.Catalog.WithCompanions(tables)
 	count := len(tables)
 	tables = slices.DeleteFunc(tables, func(t *schema.Table) bool { return !m.held[t.ID] })
 	return tables, len(tables) == count && m.inScope(name)

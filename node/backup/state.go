@@ -18,7 +18,7 @@ import (
 
 // hasRollups reports whether some points of a table are left only as rollups. Queries read those before its cut-off.
 func hasRollups(t *schema.Table) bool {
-	return t.Series != nil && t.Series.KeepRollup > 0 && t.Series.Oldest != math.MinInt64
+	return t.Has(schema.TraitRollups) && t.Series.Oldest != math.MinInt64
 }
 
 // takesCutoff reports whether the backup's cut-off hides no point that only the target has, or that it would accept.

@@ -193,7 +193,7 @@ func (t *taking) beginSnapshots(ctx context.Context, hosts []string) ([]snapshot
 		return nil, err
 	}
 	tables, _ := catalog.TablesNamed(t.tables) // the second round reports a wrong name
-	for _, table := range withCompanions(catalog, tables) {
+	for _, table := range catalog.WithCompanions(tables) {
 		if !slices.ContainsFunc(orEverything(t.tables), func(name string) bool { return isNamed(table, name) }) {
 			t.tables = append(slices.Clip(t.tables), nameOf(table))
 		}

@@ -155,10 +155,8 @@ func (k *Keeper) pass(ctx context.Context) {
 // ownerThatKeepsLonger returns the table whose rollups t holds, if its 'keep_rollup' is longer than t's 'keep'. Earlier
 // releases did not pass a new 'keep_rollup' on, and a user may have altered the rollup table itself.
 func ownerThatKeepsLonger(k *schema.Keyspace, t *schema.Table) *schema.Table {
-	for _, owner := range k.Tables {
-		if k.RollupTable(owner) == t && owner.Series.KeepRollup > t.Series.Keep {
-			return owner
-		}
+	if owner := k.Owner(t); owner != nil && owner.Series != nil && owner.Series.KeepRollup > t.Series.Keep {
+		return owner
 	}
 	return nil
 }

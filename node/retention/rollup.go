@@ -115,7 +115,7 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 	}
 	rollups, err := s.prepareTable(ctx, t)
 	if err != nil {
-		return fmt.Errorf("rollup table %s: %w", t.RollupName(), err)
+		return fmt.Errorf("rollup table %s: %w", t.CompanionName(), err)
 	}
 	oldest, _ := rollups.Series.PointRange(s.Now().Add(closedFor))
 	first, end := max(t.Series.WindowStart(from), oldest), t.Series.WindowStart(to)
@@ -203,7 +203,7 @@ func (s *Summariser) summarise(ctx context.Context, t *schema.Table, window int6
 		return errExpired
 	}
 	insert, err := s.Engine().Prepare(ctx, &query.Session{Internal: true}, fmt.Sprintf("INSERT INTO %s (%s) VALUES (?%s)",
-		nameOf(t.Keyspace, t.RollupName()), strings.Join(names, ", "), strings.Repeat(", ?", len(names)-1)), "")
+		nameOf(t.Keyspace, t.CompanionName()), strings.Join(names, ", "), strings.Repeat(", ?", len(names)-1)), "")
 	for err == nil {
 		if err = s.write(ctx, &insert.ID, valuesOf(res), written); err != nil || res.PageState == nil {
 			break
@@ -240,7 +240,7 @@ func (s *Summariser) write(ctx context.Context, insert *[16]byte, rows [][][]byt
 func (s *Summariser) prepareTable(ctx context.Context, t *schema.Table) (*schema.Table, error) {
 	find := func() (named, rollups *schema.Table) {
 		if k := s.Log.State().Catalog.Keyspaces[t.Keyspace]; k != nil {
-			return k.Tables[t.RollupName()], k.RollupTable(t)
+			return k.Tables[t.CompanionName()], k.Companion(t)
 		}
 		return nil, nil
 	}
@@ -252,12 +252,12 @@ func (s *Summariser) prepareTable(ctx context.Context, t *schema.Table) (*schema
 	if _, rollups := find(); rollups != nil {
 		return rollups, nil
 	}
-	return nil, errors.New("another table has that name: drop it, or remove 'keep_rollup'")
+	return nil, errors.New("another table has that name: rename or drop it, or remove 'keep_rollup'")
 }
 
 func changesOf(t *schema.Table, find func() (named, rollups *schema.Table)) (statements []string) {
 	named, rollups := find()
-	name, keep := nameOf(t.Keyspace, t.RollupName()), fmt.Sprintf("'keep': '%ds'", t.Series.KeepRollup/time.Second)
+	name, keep := nameOf(t.Keyspace, t.CompanionName()), fmt.Sprintf("'keep': '%ds'", t.Series.KeepRollup/time.Second)
 	var missing []string
 	for _, c := range summariesOfAll(t, summarised(t)) {
 		if rollups != nil {

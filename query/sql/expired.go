@@ -87,7 +87,7 @@ func (s *Scan) expiredMessage(why string) string {
 		bound = fmt.Sprint(t.Series.Cutoff())
 	}
 	return fmt.Sprintf("the points of %s before %s have expired, and their rollups cannot answer this query: %s; "+
-		"add the condition %s >= %s, or query table %s", s.Title(), cutoff, why, t.Clustering[0].Name, bound, t.RollupName())
+		"add the condition %s >= %s, or query table %s", s.Title(), cutoff, why, t.Clustering[0].Name, bound, t.CompanionName())
 }
 
 // expired is the rewriting of one Group.
@@ -108,7 +108,7 @@ func (b *binder) withExpired(g *operators.Group) operators.Node {
 	if !ok || !s.hasExpired() || g.Seed != nil || !operators.HasTimeBucket(s.time(), over(g.Keys...)...) {
 		return g
 	}
-	table := b.plan.Catalog.Keyspaces[s.Table.Keyspace].RollupTable(s.Table)
+	table := b.plan.Catalog.Keyspaces[s.Table.Keyspace].Companion(s.Table)
 	if table == nil { // the points expired before the table had 'keep_rollup'
 		s.lacksExpired = ""
 		return g

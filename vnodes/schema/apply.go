@@ -89,7 +89,8 @@ func (c *Catalog) applyUnsealed(ch *Change, epoch uint64) (*Catalog, Target, err
 	if target == (Target{}) {
 		return c, target, nil
 	}
-	e.next.Roles = c.follow(ch)
+	e.linkCompanions()
+	e.next.Roles = c.follow(ch, e.next)
 	return e.next, target, nil
 }
 

@@ -65,8 +65,8 @@ func (e *edit) createIndex() (Target, error) {
 
 // settle finds the column and holds it to what can be indexed. A collection's own values are what its name alone stands for.
 func (x *Index) settle(t *Table) error {
-	if t.IsCounter() {
-		return about(x.Column, invalid("Secondary indexes on counter tables aren't supported"))
+	if err := t.Supports(FeatureLocalIndex); err != nil {
+		return about(x.Column, err)
 	}
 	c, ok := t.Column(x.Column)
 	if !ok {

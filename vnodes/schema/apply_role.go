@@ -236,12 +236,12 @@ func (e *rolesEdit) member(ch *Change) error {
 }
 
 // follow gives roles what a change of keyspaces and tables means to them: who made something may do all with it, and permissions end with what they are for.
-func (c *Catalog) follow(ch *Change) *Roles {
+func (c *Catalog) follow(ch *Change, next *Catalog) *Roles {
 	if len(c.Roles.all()) == 0 {
 		return c.Roles
 	}
 	e := rolesEdit{maps.Clone(c.Roles.byName), false}
-	e.passGrants(c, ch)
+	e.separate(c, next, ch)
 	switch ch.Op {
 	case CreateKeyspace:
 		e.grant(ch.Owner, KeyspaceResource(ch.Keyspace)[0], KeyspaceResource(ch.Keyspace).Applicable())
@@ -263,7 +263,10 @@ func (c *Catalog) follow(ch *Change) *Roles {
 	case DropTable, DropView:
 		e.forget(TableResource(ch.Keyspace, ch.Name)[0])
 	}
-	e.followRollupTable(c, ch)
+	e.followCompanions(c, ch)
+	if ch.More.Companions {
+		e.forgetChunks(next.Keyspaces[ch.Keyspace])
+	}
 	if !e.changed {
 		return c.Roles
 	}

@@ -113,8 +113,6 @@ func (t *Table) checkSeries() error {
 	}
 	for _, c := range slices.Concat(t.Statics, t.Regulars) {
 		switch {
-		case isCounter(c):
-			return about(c.Name, invalid("A series table cannot have the counter column %s: write points, and add them with sum()", c.Name))
 		case c.Type.IsMultiCell():
 			return about(c.Name, invalid("A series table cannot have the non-frozen column %s: declare it as frozen<%s>", c.Name, c.Type))
 		case c.Kind == Static && t.Series.Log:
@@ -125,12 +123,8 @@ func (t *Table) checkSeries() error {
 	case t.Options.DefaultTTL != 0:
 		return about("WITH default_time_to_live", badOption("A series table cannot have a default_time_to_live: "+
 			"use WITH series = {'keep': '%ds'}", t.Options.DefaultTTL))
-	case t.Options.Memory:
-		return about("WITH memory", badOption("A series table cannot be a memory table"))
-	case t.Compact:
-		return invalid("A series table cannot have COMPACT STORAGE")
 	case t.Series.Rollup > 0 && t.Series.Log:
-		return about("WITH series", badOption("A log table cannot have rollups, because it has no series: give it a PRIMARY KEY"))
+		return t.Supports(TraitRollups)
 	}
 	if err := t.checkSeriesKey(); err != nil {
 		return err

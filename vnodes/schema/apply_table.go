@@ -42,7 +42,7 @@ func (e *edit) createTable() (Target, error) {
 	if err := e.createSeries(t); err != nil {
 		return Target{}, err
 	}
-	if err := cmp.Or(t.checkSeries(), t.checkCreated(), t.checkCompact(), t.checkHidden(), t.checkTablespace()); err != nil {
+	if err := cmp.Or(t.checkTraits(), t.checkSeries(), t.checkCreated(), t.checkCompact(), t.checkHidden(), t.checkTablespace()); err != nil {
 		return Target{}, err
 	}
 	if e.idTaken(t.ID) {
@@ -55,7 +55,7 @@ func (e *edit) createTable() (Target, error) {
 		return Target{}, err
 	}
 	t.createOrdered()
-	if err := cmp.Or(e.alterLog(k, t), e.alterItems(k, t), t.checkOrdered()); err != nil {
+	if err := cmp.Or(e.alterLog(k, t), t.checkTraits(), e.alterItems(k, t), t.checkOrdered()); err != nil {
 		return Target{}, err
 	}
 	e.own(k).Tables[name] = t
@@ -220,7 +220,7 @@ func (e *edit) table() (*Keyspace, *Table, error) {
 			return k, t, nil
 		}
 	}
-	if e.ch.IfExists {
+	if e.ch.IfExists || e.isDoneWithBucket(e.next.Keyspaces[e.ch.Keyspace]) {
 		return nil, nil, nil
 	}
 	return nil, nil, missing("Table '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name)
@@ -243,10 +243,10 @@ func (e *edit) alterTable() (Target, error) {
 		}
 		t.Index()
 	}
-	if err := cmp.Or(t.checkSeries(), t.checkTablespace(), t.checkOrdered()); err != nil {
+	if err := cmp.Or(t.checkTraits(), t.checkSeries(), t.checkTablespace(), t.checkOrdered()); err != nil {
 		return Target{}, err
 	}
-	if err := e.alterRollupTable(k, old, t); err != nil {
+	if err := e.alterCompanion(k, old, t); err != nil {
 		return Target{}, err
 	}
 	if k = e.next.Keyspaces[k.Name]; e.ch.sql().RenameTo != "" {
@@ -398,12 +398,12 @@ func (e *edit) dropTable() (Target, error) {
 	if t == nil {
 		return Target{}, err
 	}
-	if views := t.NamedViews(); len(views) > 0 {
-		return Target{}, invalid("Cannot drop a table when materialized views still depend on it (%s)", views[0].Name)
-	}
 	tables := e.own(k).Tables
-	if delete(tables, t.Name); k.RollupTable(t) != nil {
-		delete(tables, t.RollupName())
+	for _, dropped := range append([]*Table{t}, k.following(t, e.ch)...) {
+		if views := dropped.NamedViews(); len(views) > 0 {
+			return Target{}, invalid("Cannot drop a table when materialized views still depend on it (%s)", views[0].Name)
+		}
+		delete(tables, dropped.Name)
 	}
 	return Target{"DROPPED", "TABLE", k.Name, t.Name, ""}, nil
 }
@@ -416,8 +416,8 @@ func (e *edit) truncate() (Target, error) {
 		return Target{}, err
 	}
 	tables := e.own(k).Tables
-	if tables[t.Name] = e.emptied(t); k.RollupTable(t) != nil {
-		tables[t.RollupName()] = e.emptied(k.RollupTable(t))
+	for _, truncated := range append([]*Table{t}, k.following(t, e.ch)...) {
+		tables[truncated.Name] = e.emptied(truncated)
 	}
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }

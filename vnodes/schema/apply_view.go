@@ -27,16 +27,8 @@ func (e *edit) createView() (Target, error) {
 		return e.taken(k)
 	case base == nil:
 		return Target{}, missing("Base table '%s' doesn't exist", e.ch.More.Base)
-	case base.IsCounter():
-		return Target{}, invalid("Materialized views are not supported on counter tables")
-	case base.Series != nil:
-		return Target{}, invalid("Materialized views are not supported on series tables: use the series sub-option 'rollup'")
-	case base.Ordered != nil:
-		return Target{}, invalid("Materialized views are not supported on ordered tables: use an index")
-	case base.Options.Memory:
-		return Target{}, invalid("Materialized views are not supported on memory tables")
-	case base.Options.Everywhere():
-		return Target{}, invalid("Materialized views are not supported on tables that are replicated everywhere: use an index")
+	case base.Supports(FeatureView) != nil:
+		return Target{}, base.Supports(FeatureView)
 	case len(base.Views) >= MaxViews:
 		return Target{}, invalid("Table '%s.%s' has %d materialized views already, which is the limit", k.Name, base.Name, MaxViews)
 	}

@@ -152,19 +152,10 @@ func (l *ChangeLog) Filling() *History {
 func (e *edit) alterLog(_ *Keyspace, t *Table) error {
 	_, setsCDC := e.ch.Options[OptionCDC]
 	_, setsHistory := e.ch.Options[OptionHistory]
-	change := e.ch.More.Log
-	if change != nil && (setsCDC || setsHistory) {
-		if err := e.followLogOptions(t, setsCDC); err != nil {
-			return err
-		}
-	}
-	if t.Log == nil {
+	if e.ch.More.Log == nil || !setsCDC && !setsHistory {
 		return nil
 	}
-	if kind := t.WhyNotTransactional(); kind != "" {
-		return about("WITH cdc", badOption("A change log is not supported on %s", kind))
-	}
-	return nil
+	return e.followLogOptions(t, setsCDC)
 }
 
 func (c *LogChange) isReport() bool {
@@ -199,7 +190,7 @@ func (e *edit) followLogOptions(t *Table, setsCDC bool) error {
 	case keep == 0 && (!want.enabled || t.Log == nil && !setsCDC):
 		t.Log, t.LogDeleted = nil, t.LogDeleted || t.Log != nil
 		return nil
-	case keep == 0 && t.WhyNotTransactional() != "" && t.Options.Option(OptionCDC) == "true":
+	case keep == 0 && t.Supports(TraitChangeLog) != nil && t.Options.Option(OptionCDC) == "true":
 		return nil // earlier releases accepted this; the statement gets a warning
 	}
 	next := ChangeLog{Streams: defaultStreams, TTL: defaultLogTTL}

@@ -1,219 +1,209 @@
 package schema
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 )
 
-// A companion is a named table that holds a part of another table, its owner: the rollups of a series table, or the
-// chunks of an S3 bucket. Claims, logs and histories are hidden tables, which statements reach only through their owner.
+// A table owns two sorts of further tables. Claims, index entries, logs and histories are hidden: they are part of its
+// definition, and no statement can name them (hiddenTables). A companion has a name and a definition of its own: the
+// rollups of a series table, or the chunks of an S3 bucket.
 //
 // Invariants:
-//  1. A role has on a companion the permissions that it has on the owner. Grants on chunks are ignored. Grants on
-//     rollups count too, since those are useful by themselves; a REVOKE on the owner removes them.
-//  2. A table that stops being a companion gets its owner's grants, so that ignored ones don't take effect again.
-//  3. No role gains access to a table by making it a companion (CheckCompanionAccess).
+//  1. Table.PartOf of a companion is its owner's ID. A table that is part of one table never becomes part of another,
+//     unless it is renamed by itself.
+//  2. A companion has the name CompanionName, and the columns that its owner needs. A table with both and without a
+//     PartOf counts as the companion, and the next change in its keyspace records that (linkCompanions). So DESCRIBE's
+//     output and backups need only CREATE TABLE, and catalogs from before CompanionsVersion migrate.
+//  3. RENAME, TRUNCATE and DROP of an owner include its companion, in one entry of the metadata log.
 
 // CompanionsVersion is the protocol version that More.Companions requires.
 const CompanionsVersion = 16
 
-// ChunksSuffix follows the name of a bucket's main table in the name of its table of chunks.
-const ChunksSuffix = "__chunks"
-
-// keyIs reports whether the columns of a table's primary key have these names.
-func (t *Table) keyIs(names ...string) bool {
-	return len(t.PartitionKey)+len(t.Clustering) == len(names) &&
-		slices.EqualFunc(slices.Concat(t.PartitionKey, t.Clustering), names, func(c *Column, name string) bool { return c.Name == name })
-}
-
-// companionOf returns the companion of one of the keyspace's tables, or nil.
-func (k *Keyspace) companionOf(t *Table) *Table {
-	if t.Series != nil {
-		return k.RollupTable(t)
+// WithCompanions returns the change with More.Companions set, if it is a change of a table.
+func (c *Change) WithCompanions() *Change {
+	if !slices.Contains([]Op{CreateTable, AlterTable, DropTable, TruncateTable}, c.Op) {
+		return c
 	}
-	if !t.keyIs("shard", "kind", "key", "id", "number") {
-		return nil
-	}
-	if chunks := k.Tables[t.Name+ChunksSuffix]; chunks != nil && chunks.keyIs("part", "number") {
-		return chunks
-	}
-	return nil
-}
-
-// ownership is what permissions need to know of a companion's owner.
-type ownership struct {
-	keyspace, table string
-	// needsUnmask says that the owner has masks which the companion's data evades.
-	needsUnmask bool
-	rollups     bool
-}
-
-// owners returns the owner of each companion, by the name of the companion's resource.
-func (c *Catalog) owners() map[string]ownership {
-	var all map[string]ownership
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			companion := k.companionOf(t)
-			if companion == nil {
-				continue
-			}
-			if all == nil {
-				all = map[string]ownership{}
-			}
-			all[TableResource(k.Name, companion.Name)[0]] = ownership{k.Name, t.Name, t.Series == nil && t.Masked(), t.Series != nil}
-		}
-	}
-	return all
-}
-
-// Deciding returns the resource whose grants decide on r: that of its bucket if r is a table of chunks, and else r.
-func (r *Roles) Deciding(on Resource) Resource {
-	if r != nil && len(on) > 0 && !r.owners[on[0]].rollups {
-		on, _ = deciding(r.owners, on)
-	}
-	return on
-}
-
-// RollupsOf returns the resources of a table's rollup table, and of that table's in turn.
-func (r *Roles) RollupsOf(on Resource) (list []string) {
-	for rollups, owner := range r.owners {
-		if owner.rollups && TableResource(owner.keyspace, owner.table)[0] == on[0] {
-			return append(r.RollupsOf(Resource{rollups}), rollups)
-		}
-	}
-	return nil
-}
-
-// deciding follows owners, because a rollup table may have rollups. An owner's name is shorter, so that ends.
-func deciding(owners map[string]ownership, on Resource) (_ Resource, needsUnmask bool) {
-	for len(owners) > 0 && len(on) > 0 {
-		owner, ok := owners[on[0]]
-		if !ok {
-			break
-		}
-		on, needsUnmask = TableResource(owner.keyspace, owner.table), needsUnmask || owner.needsUnmask
-	}
-	return on, needsUnmask
-}
-
-// WithCompanions returns a change with More.Companions set, if it alters or drops a series table, a bucket's table or a
-// companion. REQUIRES: the cluster has CompanionsVersion.
-func (c *Catalog) WithCompanions(ch *Change) *Change {
-	k := c.Keyspaces[ch.Keyspace]
-	if k == nil || ch.Op != AlterTable && ch.Op != DropTable {
-		return ch
-	}
-	if t := k.Tables[ch.Name]; t == nil || t.Series == nil && len(k.companionsAround(t.Name)) == 0 {
-		return ch
-	}
-	own := *ch
+	own := *c
 	own.More.Companions = true
 	return &own
 }
 
-// companionsAround returns the named table's companion, and the table itself if it is one.
-func (k *Keyspace) companionsAround(name string) (list []*Table) {
-	for _, t := range k.Tables {
-		if companion := k.companionOf(t); companion != nil && (t.Name == name || companion.Name == name) {
-			list = append(list, companion)
+// CompanionName returns the name that the table's companion has or will have, or "" if its kind has none.
+func (t *Table) CompanionName() string {
+	switch {
+	case t.Has(TraitRollups):
+		return t.Name + "_" + formatSpan(t.Series.Rollup)
+	case t.Has(TraitBucket):
+		return t.Name + ChunksSuffix
+	}
+	return ""
+}
+
+// CompanionNameAs returns CompanionName as it would be if the table had another name.
+func (t *Table) CompanionNameAs(name string) string {
+	return name + strings.TrimPrefix(t.CompanionName(), t.Name)
+}
+
+// Companion returns the companion of one of the keyspace's tables. It returns nil if there is none yet.
+func (k *Keyspace) Companion(t *Table) *Table {
+	if c := k.Tables[t.CompanionName()]; c != nil && t.Owns(c) {
+		return c
+	}
+	return nil
+}
+
+// Owns reports whether another table is the table's companion.
+func (t *Table) Owns(c *Table) bool {
+	switch {
+	case c.PartOf != t.ID && c.PartOf != [16]byte{}, c.Keyspace != t.Keyspace, c.Name != t.CompanionName():
+		return false
+	case t.Series != nil:
+		return t.fitsRollups(c)
+	}
+	return c.HasChunkLayout()
+}
+
+// Owner returns the table whose companion c is, or nil.
+func (k *Keyspace) Owner(c *Table) *Table {
+	if t := k.ownerOfName(c.Name); t != nil && t.Owns(c) {
+		return t
+	}
+	return nil
+}
+
+// ownerOfName returns the table whose CompanionName is name, or nil.
+func (k *Keyspace) ownerOfName(name string) *Table {
+	for _, owner := range []string{strings.TrimSuffix(name, ChunksSuffix), name[:max(0, strings.LastIndexByte(name, '_'))]} {
+		if t := k.Tables[owner]; t != nil && t.CompanionName() == name {
+			return t
 		}
+	}
+	return nil
+}
+
+// ReservedBy returns the table whose companion has a name, or will have it. It returns nil if another table has the name.
+func (k *Keyspace) ReservedBy(name string) *Table {
+	if c := k.Tables[name]; c != nil {
+		return k.Owner(c)
+	}
+	return k.ownerOfName(name)
+}
+
+// companions returns a table's companion, and that one's in turn. Each has a longer name, so the list ends.
+func (k *Keyspace) companions(t *Table) (list []*Table) {
+	for c := k.Companion(t); c != nil; c = k.Companion(c) {
+		list = append(list, c)
 	}
 	return list
 }
 
-// passGrants gives the companions that a change may separate from their owners the grants that decide on them.
-func (e *rolesEdit) passGrants(c *Catalog, ch *Change) {
-	k := c.Keyspaces[ch.Keyspace]
-	if k == nil || !ch.More.Companions {
-		return
+// WithCompanions adds their companions to some of the catalog's tables. The result is sorted by name.
+func (c *Catalog) WithCompanions(tables []*Table) []*Table {
+	all := slices.Clone(tables)
+	for _, t := range tables {
+		all = append(all, c.Keyspaces[t.Keyspace].companions(t)...)
 	}
-	owners := c.owners()
-	for _, companion := range k.companionsAround(ch.Name) {
-		to := TableResource(k.Name, companion.Name)
-		from, _ := deciding(owners, to)
-		if !owners[to[0]].rollups {
-			e.forget(to[0])
-		}
-		for _, role := range slices.Collect(maps.Keys(e.byName)) {
-			e.grant(role, to[0], e.byName[role].Granted[from[0]])
-		}
-	}
+	slices.SortFunc(all, func(a, b *Table) int {
+		return cmp.Or(strings.Compare(a.Keyspace, b.Keyspace), strings.Compare(a.Name, b.Name))
+	})
+	return slices.Compact(all)
 }
 
-// CheckCompanionAccess refuses a role's change that makes one table the companion of another, if that would let a role
-// read or change data that it could not before.
-func (c *Catalog) CheckCompanionAccess(ch *Change, role string) error {
-	before := c.Keyspaces[ch.Keyspace]
-	if before == nil || ch.Op != CreateTable && ch.Op != AlterTable || !before.mayGetCompanions() {
+// WentWithBucket reports whether a name is that of the chunks of a bucket that is no longer there. Earlier releases
+// required a second statement to drop or rename the chunks, and that statement still succeeds.
+func (k *Keyspace) WentWithBucket(name string) bool {
+	bucket, isChunks := strings.CutSuffix(name, ChunksSuffix)
+	return isChunks && k.Tables[name] == nil && k.Tables[bucket] == nil
+}
+
+// MovedWithBucket is WentWithBucket for chunks that now have another name.
+func (k *Keyspace) MovedWithBucket(name, to string) bool {
+	return k.WentWithBucket(name) && k.Tables[to] != nil && k.Owner(k.Tables[to]) != nil
+}
+
+// holds says what a table's companion holds.
+func (t *Table) holds() string {
+	if t.Series != nil {
+		return "the rollups of " + t.Keyspace + "." + t.Name
+	}
+	return "the chunks of the S3 bucket " + t.Keyspace + "." + t.Name
+}
+
+// CheckCompanionColumns refuses a change that drops or renames a column by which an owner and its companion work. Adding
+// a dropped column again would not bring its data back. The proposer checks this, so that it holds during an upgrade.
+func (c *Catalog) CheckCompanionColumns(ch *Change) error {
+	t, exists := c.Table(ch.Keyspace, ch.Name)
+	if !exists || ch.Op != AlterTable {
 		return nil
 	}
-	next, _, refused := c.Apply(ch, c.Epoch+1)
-	if refused != nil {
-		return nil //nolint:nilerr // the metadata log reports what is wrong with the change
+	owner := c.Keyspaces[t.Keyspace].Owner(t)
+	var needed []string
+	var layout []ColumnDef
+	switch {
+	case owner != nil && owner.Series != nil:
+		needed = owner.rollupKeyColumns()
+	case t.Keyspace != BucketKeyspace: // a restored copy, which S3's API doesn't serve
+	case owner != nil:
+		layout = BucketChunks
+	case t.Has(TraitBucket):
+		layout, owner = BucketRecords, t
 	}
-	after := next.Keyspaces[ch.Keyspace]
-	separate := newRoles(next.Roles.all(), c.owners())
-	for _, name := range slices.Sorted(maps.Keys(after.Tables)) {
-		t := after.Tables[name]
-		companion := after.companionOf(t)
-		if companion == nil || before.pairs(t, companion) {
+	for _, column := range layout {
+		needed = append(needed, column.Name)
+	}
+	for _, name := range needed {
+		if !slices.Contains(ch.Dropped, name) && !slices.ContainsFunc(ch.Renamed, func(names [2]string) bool { return names[0] == name }) {
 			continue
 		}
-		if t.Series != nil {
-			if err := separate.checkNewRollups(t, companion, role); err != nil {
-				return fmt.Errorf("table %s would hold the rollups of %s.%s, but %w", companion.Name, t.Keyspace, t.Name, err)
+		if owner.Series != nil {
+			return invalid("Cannot drop or rename column %s of %s.%s, which holds %s: alter that table instead",
+				name, t.Keyspace, t.Name, owner.holds())
+		}
+		return invalid("Cannot drop or rename column %s of %s.%s, because an S3 bucket stores its objects in it. "+
+			"To delete the bucket, drop %[2]s.%[4]s", name, t.Keyspace, t.Name, owner.Name)
+	}
+	return nil
+}
+
+// CompanionWarning says how a change that led from c to next has come between an owner and its companion, or returns "".
+func (c *Catalog) CompanionWarning(ch *Change, next *Catalog) string {
+	before, after := c.Keyspaces[ch.Keyspace], next.Keyspaces[ch.Keyspace]
+	if before == nil || after == nil || !ch.WithCompanions().More.Companions {
+		return ""
+	}
+	if was := before.Tables[ch.Name]; was != nil && before.Owner(was) != nil {
+		if now := after.Tables[ch.Name]; now == nil || now.Storage != was.Storage {
+			owner := before.Owner(was)
+			return fmt.Sprintf("Table %s held %s, which now lacks them. DROP, TRUNCATE and RENAME of %s include both tables.",
+				ch.Name, owner.holds(), owner.Name)
+		}
+	}
+	name := cmp.Or(ch.sql().RenameTo, ch.Name)
+	for _, owner := range []*Table{after.Tables[name], after.ownerOfName(name)} {
+		if owner == nil || after.Tables[owner.CompanionName()] == nil || after.Companion(owner) != nil {
+			continue
+		}
+		effect := "the bucket can store only small objects"
+		if owner.Series != nil {
+			effect = "no points of " + owner.Name + " expire"
+		}
+		return fmt.Sprintf("The name %s is needed for %s, but another table has it. Until that table is renamed or dropped, %s.",
+			owner.CompanionName(), owner.holds(), effect)
+	}
+	return ""
+}
+
+func (c *Catalog) hasCompanionLinks() bool {
+	for _, k := range c.Keyspaces {
+		for _, t := range k.Tables {
+			if t.PartOf != [16]byte{} {
+				return true
 			}
-		} else if err := separate.checkControl(companion, role); err != nil {
-			return fmt.Errorf("table %s would hold the chunks of %s.%s, but %w", companion.Name, t.Keyspace, t.Name, err)
-		}
-	}
-	return nil
-}
-
-// mayGetCompanions reports whether one change can make a new pair of an owner and its companion.
-func (k *Keyspace) mayGetCompanions() bool {
-	for _, t := range k.Tables {
-		if t.Series != nil || t.keyIs("part", "number") {
-			return true
 		}
 	}
 	return false
-}
-
-// pairs reports whether the keyspace has a table as the companion of t, under any names.
-func (k *Keyspace) pairs(t, companion *Table) bool {
-	for _, own := range k.Tables {
-		if own.ID == t.ID {
-			found := k.companionOf(own)
-			return found != nil && found.ID == companion.ID
-		}
-	}
-	return false
-}
-
-// checkControl fails unless a role may read, write and drop a table.
-func (r *Roles) checkControl(t *Table, role string) error {
-	me, on := r.Access(role), TableResource(t.Keyspace, t.Name)
-	for _, p := range []Permissions{MaySelect, MayModify, MayDrop} {
-		if me == nil || !me.May(p, on) {
-			return fmt.Errorf("role %s has no %s permission on %s", role, p.Names()[0], on)
-		}
-	}
-	return nil
-}
-
-func (r *Roles) checkNewRollups(t, rollups *Table, role string) error {
-	for _, table := range []*Table{t, rollups} {
-		if err := r.checkControl(table, role); err != nil {
-			return err
-		}
-	}
-	points, on := TableResource(t.Keyspace, t.Name), TableResource(rollups.Keyspace, rollups.Name)
-	for _, name := range r.Names() {
-		if r.byName[name].Granted[on[0]] != 0 && !r.Access(name).May(MaySelect, points) {
-			return fmt.Errorf("role %s has permissions on it and may not read the points: revoke them, or drop it", name)
-		}
-	}
-	return nil
 }

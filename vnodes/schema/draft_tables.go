@@ -11,7 +11,7 @@ import (
 
 // This file moves tables into and out of the keyspaces of a draft, and locks them.
 
-// stageEmptyCopy copies a table and its rollup table. The copy has no change log, because nobody may see its rows yet.
+// stageEmptyCopy copies a table and its companions. The copy has no change log, because nobody may see its rows yet.
 func (e *edit) stageEmptyCopy(step *DraftChange) error {
 	k, t, err := e.table()
 	staging := e.next.Keyspaces[step.Staging]
@@ -22,15 +22,12 @@ func (e *edit) stageEmptyCopy(step *DraftChange) error {
 		return errDraftAborted
 	}
 	staging = e.own(staging)
-	for _, original := range []*Table{t, k.RollupTable(t)} {
-		if original == nil {
-			continue
-		}
+	for _, original := range append([]*Table{t}, k.companions(t)...) {
 		n, err := original.movedTo(staging, e.next.Epoch)
 		if err != nil {
 			return err
 		}
-		n.Log, n.LogDeleted = nil, false
+		n.Log, n.LogDeleted, n.PartOf = nil, false, [16]byte{}
 		n = e.emptied(n)
 		n.ID = n.hiddenID(n.Storage)
 		staging.Tables[n.Name] = n
@@ -97,16 +94,16 @@ func (e *edit) publishTables(step *DraftChange) error {
 		}
 		k.Tables[name] = t
 	}
-	if !replaces {
+	if e.linkCompanions(); !replaces {
 		created := &Change{Op: CreateTable, Keyspace: k.Name, Name: e.ch.Name, Owner: e.ch.Owner}
-		e.next.Roles = e.next.follow(created)
+		e.next.Roles = e.next.follow(created.WithCompanions(), e.next)
 	}
 	return nil
 }
 
 // continueTable gives the copy of a truncated table the identity and the change log of the original.
 func (e *edit) continueTable(t, old *Table) {
-	t.ID = old.ID
+	t.ID, t.PartOf = old.ID, old.PartOf
 	if old.Log != nil && t.Log == nil {
 		t.Log = old.Log
 		t.Log = e.truncatedLog(t)

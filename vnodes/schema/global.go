@@ -90,12 +90,12 @@ func (t *Table) EntryKeyOf(x *Index, key, clustering []byte, v row.View, now int
 	return t.EntryKey(x, value)
 }
 
-// checkGlobal refuses what a global index cannot be on. The kinds of table are those that cannot be transactional.
+// checkGlobal refuses what a global index cannot be on.
 func (t *Table) checkGlobal(x *Index) error {
 	c, ok := t.Column(x.Column)
-	switch kind := t.WhyNotTransactional(); {
-	case kind != "":
-		return about(x.Column, invalid("Global indexes are not supported on %s", kind))
+	switch err := t.Supports(FeatureGlobalIndex); {
+	case err != nil:
+		return about(x.Column, err)
 	case !ok:
 		return nil
 	case c.Kind == Static:
@@ -113,8 +113,8 @@ func (t *Table) checkGlobal(x *Index) error {
 func (e *edit) alterGlobal(_ *Keyspace, t *Table) error {
 	report := e.ch.txn().Advance
 	for _, x := range t.Globals() {
-		if kind := t.WhyNotTransactional(); kind != "" {
-			return invalid("Global indexes are not supported on %s: drop the index %s first", kind, x.Name)
+		if err := t.Supports(FeatureGlobalIndex); err != nil {
+			return invalid("%v: drop the index %s first", err, x.Name)
 		}
 		if report == nil || report.Claims != x.Storage || !x.Building {
 			continue

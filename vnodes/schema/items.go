@@ -265,7 +265,7 @@ func (t *Table) fitsItems(l *ItemLayout) bool {
 		}
 	}
 	checked := slices.ContainsFunc(t.Columns, func(c *Column) bool { return len(c.Checks) > 0 })
-	return !checked && !t.Compact && t.Options.DefaultTTL == 0 && t.WhyNotTransactional() == ""
+	return !checked && t.Options.DefaultTTL == 0
 }
 
 // itemView returns the view of an index: the one that the table has, if its key is the same.

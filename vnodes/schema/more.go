@@ -28,8 +28,8 @@ type More struct {
 	Spans     *SpanChange   `msgpack:",omitempty"` // from version 11 on
 	Draft     *DraftChange  `msgpack:",omitempty"` // from version 12 on
 
-	// Companions has an AlterTable or a DropTable pass 'keep_rollup' and grants on to companions (companions.go). Without
-	// it, the change has the effect that it had in earlier releases. From version 12 on.
+	// Companions has a change of a table keep the invariants of companions.go. Without it, the change has the effect that
+	// it had in earlier releases. From version 12 on.
 	Companions bool `msgpack:",omitempty"`
 }
 
@@ -55,7 +55,8 @@ type tableMore struct {
 	Log      *ChangeLog `msgpack:",omitempty"` // from version 12 on
 	Ordered  *Ordered   `msgpack:",omitempty"` // from version 12 on
 
-	LogDeleted bool `msgpack:",omitempty"` // from version 12 on
+	LogDeleted bool      `msgpack:",omitempty"` // from version 12 on
+	PartOf     *[16]byte `msgpack:",omitempty"` // from version 13 on
 }
 
 func (t *Table) more() (m tableMore, some bool) {
@@ -66,7 +67,10 @@ func (t *Table) more() (m tableMore, some bool) {
 		}
 	}
 	m.MigratingSince, m.Unique, m.Building = t.MigratingSince, t.storedUniques(), t.building()
-	if m.Ordered = t.Ordered; m.Ordered != nil {
+	if t.PartOf != [16]byte{} {
+		m.PartOf = &t.PartOf
+	}
+	if m.Ordered = t.Ordered; m.Ordered != nil || m.PartOf != nil {
 		return m, true
 	}
 	return m, m.Log != nil || m.LogDeleted || m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact ||
@@ -106,6 +110,9 @@ func (r *reader) tableMore(t *Table) {
 	t.Compact, t.Views = m.Compact, m.Views
 	t.setDropped(m.Dropped)
 	t.MigratingSince, t.LogDeleted = m.MigratingSince, m.LogDeleted
+	if m.PartOf != nil {
+		t.PartOf = *m.PartOf
+	}
 	r.uniques(t, m.Unique)
 	r.building(t, m.Building)
 	r.changeLog(t, m.Log)

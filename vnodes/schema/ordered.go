@@ -197,12 +197,6 @@ func (t *Table) checkOrdered() error {
 			"create a new table and fill it with INSERT INTO … SELECT"))
 	case shards == 0:
 		return nil
-	case !t.IsCounter() && t.WhyNotTransactional() != "", t.Options.Memory, t.Options.Everywhere():
-		return about(option, badOption("An ordered table cannot be a memory table, a series table, or replicated everywhere"))
-	case t.HasItems():
-		return about(option, badOption("An ordered table cannot have the option dynamodb"))
-	case t.Log != nil && t.Log.Keep > 0:
-		return about("WITH history", badOption("History is not supported on ordered tables; the change log (cdc) is"))
 	}
 	for _, c := range t.PartitionKey {
 		if !ordersExactly(c.Type) {

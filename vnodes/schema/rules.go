@@ -191,9 +191,9 @@ func (e *edit) alterCompact(_ *Keyspace, t *Table) error {
 	case e.ch.More.Compact:
 		t.Compact = false
 	case t.Compact && len(e.ch.Columns) > 0:
-		return invalid("Cannot add new column to a COMPACT STORAGE table")
+		return t.Supports(FeatureAddColumn)
 	case t.Compact && len(e.ch.Dropped) > 0:
-		return invalid("Cannot drop columns from a COMPACT STORAGE table")
+		return t.Supports(FeatureDropColumn)
 	}
 	return nil
 }

@@ -136,6 +136,7 @@ type Table struct {
 	Log          *ChangeLog      // nil unless its writes are logged
 	Ordered      *Ordered        // nil unless it was created WITH ordered
 	LogDeleted   bool            // it once had a log that was deleted, so the changes before that of Log have a gap
+	PartOf       [16]byte        // the ID of the table whose companion it is or was; zero: none (companions.go)
 
 	// MigratingSince is the epoch at which ALTER TABLE made the table transactional, while plain writes from before
 	// may still be missing on some replicas; else 0. Transactions refuse such a table.

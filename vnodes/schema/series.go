@@ -110,9 +110,6 @@ func (t *Table) PointTime(clustering []byte) (tick int64, ok bool) {
 	return int64(bits ^ 1<<63), marker == hasValue
 }
 
-// RollupName is the name of the table that has the rollups of expired points: cpu_1h. REQUIRES: t has rollups.
-func (t *Table) RollupName() string { return t.Name + "_" + formatSpan(t.Series.Rollup) }
-
 // IsLog reports whether the table is a log table.
 func (t *Table) IsLog() bool { return t.Series != nil && t.Series.Log }
 

@@ -45,24 +45,22 @@ func (c *Column) isNumberField() bool {
 	}, c.Type.Kind)
 }
 
-// RollupTable returns the rollup table of one of the keyspace's tables. It returns nil if there is none yet, or if the
-// table of that name is something else.
-func (k *Keyspace) RollupTable(t *Table) *Table {
-	if t.Series == nil || t.Series.KeepRollup == 0 {
-		return nil
-	}
+// fitsRollups reports whether r has the key and the columns of the table's rollup table.
+func (t *Table) fitsRollups(r *Table) bool {
 	same := func(a, b *Column) bool { return a.Name == b.Name && a.Type.Equal(b.Type) }
-	r := k.Tables[t.RollupName()]
-	if r == nil || r.Series == nil || r.Series.Unit != t.Series.Unit ||
-		!slices.EqualFunc(r.PartitionKey, t.PartitionKey, same) || !slices.EqualFunc(r.Clustering, t.Clustering[:1], same) {
-		return nil
-	}
-	for _, suffix := range []string{RollupCount, RollupFirst, RollupLast} {
-		if _, ok := r.Column(t.Clustering[0].Name + suffix); !ok {
-			return nil
+	lacks := func(name string) bool { return r.byName[name] == nil }
+	return r.Series != nil && r.Series.Unit == t.Series.Unit && slices.EqualFunc(r.PartitionKey, t.PartitionKey, same) &&
+		slices.EqualFunc(r.Clustering, t.Clustering[:1], same) && !slices.ContainsFunc(t.rollupKeyColumns(), lacks)
+}
+
+// rollupKeyColumns returns the columns that the table's partition key and time have in its rollup table.
+func (t *Table) rollupKeyColumns() (names []string) {
+	for _, c := range slices.Concat(t.PartitionKey, t.Clustering[:1]) {
+		for _, suffix := range c.rollupSuffixes() {
+			names = append(names, c.Name+suffix)
 		}
 	}
-	return r
+	return names
 }
 
 // checkKeepRollup refuses a table whose rollup table could not be made.
@@ -77,17 +75,17 @@ func (t *Table) checkKeepRollup() error {
 	case fields > MaxRolledUp:
 		return invalid("A table with 'keep_rollup' can have at most %d columns of numbers, and %s would have %d", MaxRolledUp, t.Name, fields)
 	case slices.ContainsFunc(t.PartitionKey, func(c *Column) bool { return c.Mask != nil }) || t.Clustering[0].Mask != nil:
-		return invalid("A table with 'keep_rollup' cannot mask its partition key or its time, because table %s shows them", t.RollupName())
+		return invalid("A table with 'keep_rollup' cannot mask its partition key or its time, because table %s shows them", t.CompanionName())
 	}
 	taken := map[string]bool{}
 	for _, c := range slices.Concat(t.PartitionKey, t.Clustering[:1], t.Regulars) {
 		for _, suffix := range c.rollupSuffixes() {
 			if taken[c.Name+suffix] {
 				return invalid("'keep_rollup' would give table %s two columns named %s: rename column %s",
-					t.RollupName(), c.Name+suffix, c.Name)
+					t.CompanionName(), c.Name+suffix, c.Name)
 			}
 			taken[c.Name+suffix] = true
 		}
 	}
-	return checkName("Table", t.RollupName(), MaxTableName)
+	return checkName("Table", t.CompanionName(), MaxTableName)
 }

@@ -45,7 +45,7 @@ func seriesAfter(t *testing.T, c *Catalog, changes ...Change) (*Catalog, *Table)
 func TestSeriesOption(t *testing.T) {
 	c, got := seriesAfter(t, Empty(), simple("ks"), seriesTable(`{"keep":"720H","rollup":"60m","keep_rollup":"730d"}`))
 	want := Series{Keep: 30 * day, Window: day, Rollup: time.Hour, KeepRollup: 730 * day, Unit: time.Millisecond, Oldest: math.MinInt64}
-	if *got.Series != want || got.Options.GCGraceSeconds != SeriesGCGrace || got.RollupName() != "t_1h" || c.version() != 10 {
+	if *got.Series != want || got.Options.GCGraceSeconds != SeriesGCGrace || got.CompanionName() != "t_1h" || c.version() != 10 {
 		t.Errorf("got %+v, grace %d, catalog version %d", got.Series, got.Options.GCGraceSeconds, c.version())
 	}
 	if text := got.Create(false); !strings.Contains(text, "series = {'keep': '30d', 'keep_rollup': '730d', 'rollup': '1h', 'window': '1d'}") {
@@ -69,31 +69,31 @@ func TestSeriesRefusals(t *testing.T) {
 	}
 	plain, log := seriesTable("{}"), with(table(reg("body", "text")), "series", "{}")
 	for want, changes := range map[string][]Change{
-		"sub-options [kep]":             {seriesTable(`{"kep":"1d"}`)},
-		"Invalid value '1.5d'":          {seriesTable(`{"keep":"1.5d"}`)},
-		"Invalid value '0d'":            {seriesTable(`{"keep":"0d"}`)},
-		"up to 36600d":                  {seriesTable(`{"keep":"9999999999999d"}`)},
-		"at least 1m":                   {seriesTable(`{"window":"5s"}`)},
-		"multiple of 'rollup'":          {seriesTable(`{"rollup":"7m"}`)},
-		"requires 'rollup' and 'keep'":  {seriesTable(`{"keep_rollup":"7d"}`)},
-		"longer than 'keep'":            {seriesTable(`{"keep":"7d","rollup":"1h","keep_rollup":"7d"}`)},
-		"only to a bigint":              {seriesTable(`{"unit":"ns"}`)},
-		"requires its 'unit'":           {with(table(pk("k", "int"), timeColumn("bigint")), "series", "{}")},
-		"not text":                      {with(table(pk("k", "int"), timeColumn("text")), "series", "{}")},
-		"declare no PRIMARY KEY":        {with(table(pk("k", "int")), "series", "{}")},
-		"counter column n":              {with(table(pk("k", "int"), timeColumn("timeuuid"), reg("n", "counter")), "series", "{}")},
-		"frozen<list<int>>":             {plain, add(reg("l", "list<int>"))},
-		"default_time_to_live":          {plain, with(alterSeries(""), "default_time_to_live", "5")},
-		"memory table":                  {with(plain, "series", "{}", "memory", "true")},
-		"'window' can be set only":      {plain, alterSeries(`{"window":"1h"}`)},
-		"cannot become a series table":  {table(pk("k", "int"), timeColumn("timestamp")), alterSeries("{}")},
-		"while 'keep_rollup' is set":    {seriesTable(`{"keep":"7d","rollup":"1h","keep_rollup":"9d"}`), alterSeries(`{"rollup":"2h"}`)},
-		"Cannot index column v":         {plain, index("v")},
-		"not supported on series":       {plain, {Op: CreateView, Keyspace: "ks", Name: "v", More: More{Base: "t"}}},
-		"hidden column named arrival":   {with(table(reg("arrival", "text")), "series", "{}")},
-		"log table cannot have rollups": {log, alterSeries(`{"rollup":"1h"}`)},
-		"cannot be declared or altered": {log, {Op: AlterTable, Keyspace: "ks", Name: "t", Renamed: [][2]string{{"arrival", "at"}}}},
-		"not hidden":                    {log, {Op: AlterTable, Keyspace: "ks", Name: "t", Dropped: []string{"body"}}},
+		"sub-options [kep]":                {seriesTable(`{"kep":"1d"}`)},
+		"Invalid value '1.5d'":             {seriesTable(`{"keep":"1.5d"}`)},
+		"Invalid value '0d'":               {seriesTable(`{"keep":"0d"}`)},
+		"up to 36600d":                     {seriesTable(`{"keep":"9999999999999d"}`)},
+		"at least 1m":                      {seriesTable(`{"window":"5s"}`)},
+		"multiple of 'rollup'":             {seriesTable(`{"rollup":"7m"}`)},
+		"requires 'rollup' and 'keep'":     {seriesTable(`{"keep_rollup":"7d"}`)},
+		"longer than 'keep'":               {seriesTable(`{"keep":"7d","rollup":"1h","keep_rollup":"7d"}`)},
+		"only to a bigint":                 {seriesTable(`{"unit":"ns"}`)},
+		"requires its 'unit'":              {with(table(pk("k", "int"), timeColumn("bigint")), "series", "{}")},
+		"not text":                         {with(table(pk("k", "int"), timeColumn("text")), "series", "{}")},
+		"declare no PRIMARY KEY":           {with(table(pk("k", "int")), "series", "{}")},
+		"Counters are not":                 {with(table(pk("k", "int"), timeColumn("timeuuid"), reg("n", "counter")), "series", "{}")},
+		"frozen<list<int>>":                {plain, add(reg("l", "list<int>"))},
+		"default_time_to_live":             {plain, with(alterSeries(""), "default_time_to_live", "5")},
+		"option memory is not":             {with(plain, "series", "{}", "memory", "true")},
+		"'window' can be set only":         {plain, alterSeries(`{"window":"1h"}`)},
+		"cannot become a series table":     {table(pk("k", "int"), timeColumn("timestamp")), alterSeries("{}")},
+		"while 'keep_rollup' is set":       {seriesTable(`{"keep":"7d","rollup":"1h","keep_rollup":"9d"}`), alterSeries(`{"rollup":"2h"}`)},
+		"Cannot index column v":            {plain, index("v")},
+		"not supported on series":          {plain, {Op: CreateView, Keyspace: "ks", Name: "v", More: More{Base: "t"}}},
+		"hidden column named arrival":      {with(table(reg("arrival", "text")), "series", "{}")},
+		"Rollups are not supported on log": {log, alterSeries(`{"rollup":"1h"}`)},
+		"cannot be declared or altered":    {log, {Op: AlterTable, Keyspace: "ks", Name: "t", Renamed: [][2]string{{"arrival", "at"}}}},
+		"not hidden":                       {log, {Op: AlterTable, Keyspace: "ks", Name: "t", Dropped: []string{"body"}}},
 	} {
 		last := len(changes) - 1
 		c := apply(t, apply(t, Empty(), simple("ks")), changes[:last]...)
@@ -179,7 +179,7 @@ func TestKeepRollupReachesTheRollupTable(t *testing.T) {
 			t.Errorf("the rollup table keeps %v, want %v", r.Series.Keep, keep)
 		}
 	}
-	alter := func(option string) Change { return *c.WithCompanions(new(alterSeries(option))) }
+	alter := func(option string) Change { return *new(alterSeries(option)).WithCompanions() }
 	want(90*day, alter(`{"keep_rollup":"90d"}`))
 	want(3*day, alter(`{"keep_rollup":"3d"}`))
 	want(9*day, alter(`{"keep_rollup":"none"}`))

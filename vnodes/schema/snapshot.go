@@ -22,8 +22,8 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 13 where there is a draft, a CHECK has a name or a log has a Loss: then a keyspace
-// ends with | 1 | Draft | or | 0 |.
+// The first byte is the version: 13 where there is a draft, a CHECK has a name, a log has a Loss or a table a PartOf:
+// then a keyspace ends with | 1 | Draft | or | 0 |.
 // 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
 // 11, laid out as 9, where Catalog.hasVersion14.
 // 10, laid out as 9, where an aggregate has a combine function or a table has one of optionsOfVersion13.
@@ -58,7 +58,7 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
-	if c.hasDrafts() || c.hasCheckNames() || c.hasLostChanges() {
+	if c.hasDrafts() || c.hasCheckNames() || c.hasLostChanges() || c.hasCompanionLinks() {
 		return 13
 	}
 	if c.hasChangeLog() || c.hasItems() || len(c.OrderedTables()) > 0 {

@@ -63,33 +63,11 @@ func (t *Table) SerialReads() bool {
 	return len(t.Options.Extra) > 0 && t.Options.Extra[OptionTransactionalMode] == ModeFull
 }
 
-// WhyNotTransactional names the kind of a table that cannot be transactional, or returns "".
-func (t *Table) WhyNotTransactional() string {
-	switch {
-	case t.IsCounter():
-		return "counter tables"
-	case t.Options.Memory:
-		return "memory tables"
-	case t.Options.Everywhere():
-		return "tables that are replicated everywhere"
-	case t.Options.Extra[optionSeries] != "":
-		return "series tables"
-	}
-	return ""
-}
-
 // checkTransactional is what has to hold after CREATE TABLE and after ALTER TABLE.
 func (t *Table) checkTransactional() error {
-	const option = "WITH " + OptionTransactionalMode
-	if !t.Transactional() {
-		if list := t.Uniques(); len(list) > 0 {
-			return about(option, invalid("Table '%s.%s' must stay transactional while it has the unique index %s",
-				t.Keyspace, t.Name, list[0].Name))
-		}
-		return nil
-	}
-	if kind := t.WhyNotTransactional(); kind != "" {
-		return about(option, badOption("%s is not supported on %s", OptionTransactionalMode, kind))
+	if list := t.Uniques(); len(list) > 0 && !t.Transactional() {
+		return about("WITH "+OptionTransactionalMode, invalid("Table '%s.%s' must stay transactional while it has the unique index %s",
+			t.Keyspace, t.Name, list[0].Name))
 	}
 	return nil
 }

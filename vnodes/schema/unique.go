@@ -149,8 +149,8 @@ func (e *edit) createUnique(k *Keyspace, t *Table, def UniqueDef) (Target, error
 		return Target{}, nil
 	}
 	if !t.Transactional() {
-		if kind := t.WhyNotTransactional(); kind != "" {
-			return Target{}, invalid("Unique indexes are not supported on %s", kind)
+		if err := t.Supports(FeatureUniqueIndex); err != nil {
+			return Target{}, err
 		}
 		return Target{}, invalid("A unique index requires a transactional table: run ALTER TABLE %s.%s WITH %s = '%s' first",
 			types.QuoteName(t.Keyspace), types.QuoteName(t.Name), OptionTransactionalMode, ModeMixedReads)
@@ -172,8 +172,8 @@ func (e *edit) createUnique(k *Keyspace, t *Table, def UniqueDef) (Target, error
 func (e *edit) createdTransactional(k *Keyspace, t *Table) error {
 	defs := e.ch.txn().Unique
 	if _, given := e.ch.Options[OptionTransactionalMode]; len(defs) > 0 && !given {
-		if kind := t.WhyNotTransactional(); kind != "" {
-			return invalid("UNIQUE is not supported on %s", kind)
+		if err := t.Supports(FeatureUniqueIndex); err != nil {
+			return err
 		}
 		t.Options.take(OptionTransactionalMode, ModeMixedReads)
 	}

@@ -62,8 +62,11 @@ func (t *Table) unusedName(name string) string {
 
 // HistoryAdvice is the end of a message about a table that keeps no history.
 func (t *Table) HistoryAdvice() string {
-	if t.Ordered != nil {
+	switch err := t.Supports(TraitHistory); {
+	case err != nil && t.Supports(FeatureRestoreToTime) == nil:
 		return "Ordered tables cannot keep one; with cdc = true and backups, they can be restored to a time"
+	case err != nil:
+		return err.Error()
 	}
 	return fmt.Sprintf("To keep one from now on, run ALTER TABLE %s.%s WITH history = '7d'", t.Keyspace, t.Name)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -54,13 +53,13 @@ type Keeper struct {
 
 // Take snapshots this node's data of some tables. The snapshot expires after ttl, or never if ttl is 0.
 func (k *Keeper) Take(ctx context.Context, name string, ttl time.Duration, names ...string) (*Snapshot, error) {
-	return k.take(ctx, name, ttl, names, objectstore.WithChunks)
+	return k.take(ctx, name, ttl, names, (*schema.Catalog).WithCompanions)
 }
 
 // TakeRecords is Take for the main tables of the S3 buckets among the named tables, without their chunks.
 func (k *Keeper) TakeRecords(ctx context.Context, name string, ttl time.Duration, names ...string) (*Snapshot, error) {
 	return k.take(ctx, name, ttl, names, func(_ *schema.Catalog, named []*schema.Table) []*schema.Table {
-		return slices.DeleteFunc(named, func(t *schema.Table) bool { return !objectstore.HoldsRecords(t) })
+		return slices.DeleteFunc(named, func(t *schema.Table) bool { return !t.Has(schema.TraitBucket) })
 	})
 }
 
@@ -140,7 +139,7 @@ func keepsLess(t, then *schema.Table) bool {
 }
 
 func allowsAutoSnapshot(t *schema.Table) bool {
-	return !t.Options.Memory && t.Options.Option("allow_auto_snapshot") != "false" && t.Keyspace != schema.AnswersKeyspace
+	return t.Supports(schema.FeatureSnapshot) == nil && t.Options.Option("allow_auto_snapshot") != "false" && t.Keyspace != schema.AnswersKeyspace
 }
 
 // BeforeCleanup snapshots the tables of which this node is about to delete ranges, under a name that is the same on all

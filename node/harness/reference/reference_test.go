@@ -29,6 +29,7 @@ func TestPagesAreCurrent(t *testing.T) {
 		"settings.md":      settingsPage(),
 		"functions.md":     functionsIntro + functionTables("CQL", plan.FunctionDocs()) + functionTables("SQL", sql.FunctionDocs()),
 		"system-tables.md": systemTablesPage(),
+		"table-kinds.md":   kindsPage(),
 		"metrics.md":       n.metricsPage(),
 		"http-routes.md":   n.routesPage(t),
 	} {

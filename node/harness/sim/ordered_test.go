@@ -327,7 +327,7 @@ func TestOrderedStatements(t *testing.T) {
 			CREATE MATERIALIZED VIEW check.m AS SELECT k, v FROM check.o WHERE k IS NOT NULL AND v IS NOT NULL \
 				PRIMARY KEY (v, k) !! not supported on ordered tables
 			CREATE TABLE check.bad (k decimal PRIMARY KEY) WITH ordered = true !! cannot have column k of type decimal
-			CREATE TABLE check.bad (k int PRIMARY KEY) WITH ordered = true AND memory = true !! cannot be a memory table
+			CREATE TABLE check.bad (k int PRIMARY KEY) WITH ordered = true AND memory = true !! not supported on ordered tables
 			CREATE TABLE check.bad (k int PRIMARY KEY) WITH ordered = {'shards': 257} !! shards
 			CREATE SCHEMA pg
 			CREATE TABLE pg.p (id serial PRIMARY KEY, name text NOT NULL) WITH ordered = true

@@ -63,6 +63,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		}
 	}
 	// Not checked against the catalog here: it may be behind, and the metadata log judges on the newest.
+	before := r.x.Catalog()
 	target, warning, err := r.x.changeSchema(r.ctx, &ch)
 	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
 		return nil, r.duplicate(duplicate, `could not create unique index "%s": Key %s is duplicated`)
@@ -74,8 +75,10 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if target != (schema.Target{}) && !c.Truncate {
 		res.Kind, res.Change = ResultSchemaChange, Change(target)
 	}
-	if warning != "" {
-		res.Warnings = []string{warning}
+	for _, text := range []string{warning, before.CompanionWarning(&ch, r.x.Catalog())} {
+		if text != "" {
+			res.Warnings = append(res.Warnings, text)
+		}
 	}
 	return res, nil
 }

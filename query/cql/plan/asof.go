@@ -34,7 +34,7 @@ func (c *compiler) usePast(st *cql.Select) error {
 		return nil
 	case t.View != nil || t.Virtual:
 		return at(st.Table, "Cannot read the past of %s.%s: materialized views and system tables have no history", t.Keyspace, t.Name)
-	case t.Log == nil || t.Log.Keep == 0:
+	case !t.Has(schema.TraitHistory):
 		return at(st.Table, "Table %s.%s keeps no history. %s", t.Keyspace, t.Name, t.HistoryAdvice())
 	case !st.Versions:
 		return nil

@@ -53,8 +53,8 @@ func CheckTransactional(t *schema.Table) error {
 		return refuse("Transactions cannot use %s, which is a system table or a materialized view", name)
 	case t.IsCounter():
 		return refuse("Counter columns cannot be accessed within a transaction: %s is a counter table", name)
-	case t.WhyNotTransactional() != "":
-		return refuse("Transactions are not supported on %s such as %s", t.WhyNotTransactional(), name)
+	case t.Supports(schema.TraitTransactional) != nil:
+		return refuse("%v such as %s", t.Supports(schema.TraitTransactional), name)
 	case !t.Transactional():
 		return refuse("Table %s is not transactional: run ALTER TABLE %[1]s WITH %s = '%s'", name,
 			schema.OptionTransactionalMode, schema.ModeMixedReads)

@@ -7,7 +7,6 @@ import (
 	"hash/maphash"
 	"math"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/vnodes"
@@ -135,14 +134,12 @@ func (t *Table) open() (err error) {
 
 // summarisedBy returns the table whose rollup table has a name, or will have it when its first points expire.
 func summarisedBy(c *schema.Catalog, keyspace, name string) *schema.Table {
-	points, ok := c.Table(keyspace, name[:max(0, strings.LastIndexByte(name, '_'))])
-	if !ok || points.Series == nil || points.Series.KeepRollup == 0 || points.RollupName() != name {
-		return nil
+	if k := c.Keyspaces[keyspace]; k != nil {
+		if points := k.ReservedBy(name); points != nil && points.Series != nil {
+			return points
+		}
 	}
-	if k := c.Keyspaces[keyspace]; k.Tables[name] != nil && k.RollupTable(points) == nil {
-		return nil // another table had the name first
-	}
-	return points
+	return nil
 }
 
 // Series returns the series that has some tags, in any order. It copies them.

@@ -151,7 +151,7 @@ func (s *Server) bucket(name string) (*objectstore.Bucket, error) {
 		return b, err
 	}
 	t, exists := s.opts.Engine.Executor().Catalog().Table(objectstore.Keyspace, objectstore.TableName(name))
-	if exists && !objectstore.HoldsRecords(t) {
+	if exists && !t.Has(schema.TraitBucket) {
 		return nil, fmt.Errorf("%w: %s", err, otherColumns(t.Name))
 	}
 	return nil, err

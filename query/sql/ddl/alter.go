@@ -18,7 +18,9 @@ func (s *script) alterTable() error {
 			s.notice(noOwners) // pg_dump writes ALTER TABLE for a view
 			return nil
 		}
-		t, err := s.table(keyspace, name, s.If)
+		k := s.schema.Catalog.Keyspaces[keyspace]
+		renamed := k != nil && len(s.Actions) == 1 && s.Actions[0].Verb == syntax.RenameTable && k.MovedWithBucket(name, s.Actions[0].To)
+		t, err := s.table(keyspace, name, s.If || renamed)
 		if t == nil {
 			return err
 		}

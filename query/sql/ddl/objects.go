@@ -83,7 +83,8 @@ func (s *script) dropSchema(name, _ string) error {
 }
 
 func (s *script) dropTable(keyspace, name string) error {
-	t, err := s.table(keyspace, name, s.If)
+	k := s.schema.Catalog.Keyspaces[keyspace]
+	t, err := s.table(keyspace, name, s.If || k != nil && k.WentWithBucket(name))
 	if t == nil {
 		return err
 	}

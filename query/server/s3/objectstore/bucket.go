@@ -55,7 +55,7 @@ func (b *Bucket) plan(text string) (*plan.Plan, error) {
 	if p, ok := b.plans.Load(text); ok {
 		return p.(*plan.Plan), nil
 	}
-	chunks := ChunksTable(b.Table.Name)
+	chunks := b.Table.CompanionName()
 	if b.Chunks == nil && strings.Contains(text, "{chunks}") {
 		return nil, fmt.Errorf("%w: the bucket lacks its table of chunks, %s.%s, or its columns were altered; restore "+
 			"that table, or create the bucket again to get an empty one", ErrDamaged, b.Table.Keyspace, chunks)

@@ -1,13 +1,11 @@
 package objectstore
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"net/netip"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,11 +13,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// This file is the stored layout. Released data depends on all of it, and testdata/layout.golden pins it. A table is
-// recognized as a bucket by its columns, so another layout has to differ in a column's name or type.
+// This file is the stored layout. Released data depends on all of it, and testdata/layout.golden pins it. The
+// columns are schema.BucketRecords and schema.BucketChunks.
 
 // Keyspace holds the tables of all buckets.
-const Keyspace = "s3"
+const Keyspace = schema.BucketKeyspace
 
 // shards is the number of partitions of a bucket's records.
 const shards = 16
@@ -39,83 +37,6 @@ const (
 	kindWriting = "writing"
 	kindGarbage = "garbage"
 )
-
-// column is a column's name and type, and its place in the primary key.
-type column struct {
-	name, cqlType string
-	kind          schema.ColumnKind
-}
-
-const textMap = "frozen<map<text, text>>"
-
-var recordColumns = []column{
-	{"shard", "int", schema.PartitionKey},
-	{"kind", "text", schema.Clustering},
-	{"key", "text", schema.Clustering},
-	{"id", "text", schema.Clustering},
-	{"number", "int", schema.Clustering},
-	{"closing", "blob", schema.Static}, // see Bucket.Drop
-	{"size", "bigint", schema.Regular}, // null unless the record is an object
-	{"etag", "text", schema.Regular},
-	{"modified", "timestamp", schema.Regular},
-	{"content_type", "text", schema.Regular},
-	{"metadata", textMap, schema.Regular},
-	{"headers", textMap, schema.Regular},
-	{"checksum", "text", schema.Regular},
-	{"writer", "text", schema.Regular},
-	{"upload", "text", schema.Regular},
-	{"version", "blob", schema.Regular},
-	{"parts", "blob", schema.Regular},
-	{"data", "blob", schema.Regular},
-}
-
-var chunkColumns = []column{
-	{"part", "blob", schema.PartitionKey},
-	{"number", "int", schema.PartitionKey}, // from 0
-	{"crc32c", "int", schema.Regular},
-	{"data", "blob", schema.Regular},
-}
-
-// hasColumns reports whether a table has the columns of a layout, and the same primary key. It may have more columns.
-func hasColumns(t *schema.Table, layout []column) bool {
-	key := slices.Concat(t.PartitionKey, t.Clustering)
-	for i, want := range layout {
-		c, ok := t.Column(want.name)
-		if !ok || c.Kind != want.kind || c.Desc || c.Type.String() != want.cqlType || i < len(key) && key[i] != c {
-			return false
-		}
-	}
-	return true
-}
-
-// HoldsRecords reports whether a table is the main table of a bucket.
-func HoldsRecords(t *schema.Table) bool { return hasColumns(t, recordColumns) }
-
-// HoldsChunks reports whether a table is the one with a bucket's chunks.
-func HoldsChunks(t *schema.Table) bool {
-	return strings.HasSuffix(t.Name, ChunksTable("")) && hasColumns(t, chunkColumns)
-}
-
-// CheckChange refuses a schema change that drops or renames one of a bucket's own columns. Adding a dropped column again
-// would not bring the objects back, and no collection would find their chunks.
-func CheckChange(c *schema.Catalog, change *schema.Change) error {
-	var layout []column
-	switch t, exists := c.Table(change.Keyspace, change.Name); {
-	case !exists || change.Op != schema.AlterTable || change.Keyspace != Keyspace:
-	case HoldsRecords(t):
-		layout = recordColumns
-	case HoldsChunks(t):
-		layout = chunkColumns
-	}
-	for _, own := range layout {
-		renames := func(names [2]string) bool { return names[0] == own.name }
-		if slices.Contains(change.Dropped, own.name) || slices.ContainsFunc(change.Renamed, renames) {
-			return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Cannot drop or rename column %s of %s.%s, because an S3 bucket "+
-				"stores its objects in it. To delete the bucket, drop both its tables", own.name, Keyspace, change.Name)}
-		}
-	}
-	return nil
-}
 
 var bucketPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
 
@@ -140,15 +61,15 @@ func bucketName(table string) string { return toBucket.Replace(table) }
 // ChunksTable returns the name of the table that has the chunks for a main table.
 func ChunksTable(table string) string { return table + schema.ChunksSuffix }
 
-func createTable(name string, layout []column, options []string) string {
+func createTable(name string, layout []schema.ColumnDef, options []string) string {
 	var definitions, partition, clustering []string
 	for _, c := range layout {
-		definition := c.name + " " + c.cqlType
-		switch c.kind {
+		definition := c.Name + " " + c.Type
+		switch c.Kind {
 		case schema.PartitionKey:
-			partition = append(partition, c.name)
+			partition = append(partition, c.Name)
 		case schema.Clustering:
-			clustering = append(clustering, c.name)
+			clustering = append(clustering, c.Name)
 		case schema.Static:
 			definition += " STATIC"
 		}
@@ -173,8 +94,8 @@ func definitions(bucket string, created time.Time, sqlKeyspace, uncompressed boo
 		ofChunks = append(ofChunks, "compression = {'enabled': 'false'}")
 	}
 	table := TableName(bucket)
-	return createTable(table, recordColumns, append(ofRecords, common...)),
-		createTable(ChunksTable(table), chunkColumns, append(ofChunks, common...))
+	return createTable(table, schema.BucketRecords, append(ofRecords, common...)),
+		createTable(ChunksTable(table), schema.BucketChunks, append(ofChunks, common...))
 }
 
 // Definitions returns the statements that create a bucket's tables.
@@ -262,19 +183,4 @@ func decodeParts(in []byte) (parts []Part, _ error) {
 		parts = append(parts, p)
 	}
 	return parts, nil
-}
-
-// WithChunks adds the table of chunks of every bucket whose main table is in a list, unless it is there already. Backups
-// use it, because neither table is of use alone. The result is sorted by name.
-func WithChunks(c *schema.Catalog, tables []*schema.Table) []*schema.Table {
-	all := slices.Clone(tables)
-	for _, t := range tables {
-		if chunks, ok := c.Table(t.Keyspace, ChunksTable(t.Name)); ok && HoldsRecords(t) && !slices.Contains(all, chunks) {
-			all = append(all, chunks)
-		}
-	}
-	slices.SortFunc(all, func(a, b *schema.Table) int {
-		return cmp.Or(strings.Compare(a.Keyspace, b.Keyspace), strings.Compare(a.Name, b.Name))
-	})
-	return all
 }

@@ -66,8 +66,8 @@ func Reconcile(t *schema.Table, restored, stored row.View) (row.View, error) {
 		return restored, nil
 	}
 	var b row.Builder
-	for _, own := range recordColumns {
-		if c, ok := t.Column(own.name); ok && own.kind == schema.Regular {
+	for _, own := range schema.BucketRecords {
+		if c, ok := t.Column(own.Name); ok && own.Kind == schema.Regular {
 			b.Add(row.Cell{Column: c.ID, Kind: row.Tombstone, Timestamp: max(first, second) - 1})
 		}
 	}

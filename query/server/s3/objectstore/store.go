@@ -149,13 +149,10 @@ func (s *Store) Open(keyspace, table string) (*Bucket, error) {
 	if b := s.opened[t]; b != nil {
 		return b, nil
 	}
-	if !HoldsRecords(t) {
+	if !t.Has(schema.TraitBucket) {
 		return nil, ErrNoBucket
 	}
-	b := &Bucket{Name: bucketName(table), Table: t, store: s, catalog: catalog}
-	if chunks, ok := catalog.Table(keyspace, ChunksTable(table)); ok && hasColumns(chunks, chunkColumns) {
-		b.Chunks = chunks
-	}
+	b := &Bucket{Name: bucketName(table), Table: t, Chunks: catalog.Keyspaces[keyspace].Companion(t), store: s, catalog: catalog}
 	s.opened[t] = b
 	return b, nil
 }

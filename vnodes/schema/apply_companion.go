@@ -4,14 +4,64 @@ import (
 	"slices"
 )
 
-// This file keeps a rollup table in step with the table of its points. Only their names tie the two together.
+// This file keeps a companion in step with its owner.
+
+// linkCompanions records the owners of the companions in the change's keyspace. No plan depends on that, so the tables
+// keep their epochs.
+func (e *edit) linkCompanions() {
+	k := e.next.Keyspaces[e.ch.Keyspace]
+	if !e.ch.More.Companions && e.ch.Op != ChangeDraft {
+		return
+	}
+	for _, t := range k.Tables {
+		if c := k.Companion(t); c != nil && c.PartOf != t.ID {
+			linked := *c
+			linked.PartOf = t.ID
+			e.own(e.next.Keyspaces[k.Name]).Tables[c.Name] = &linked
+		}
+	}
+}
+
+// following returns the companions that a RENAME, TRUNCATE or DROP of a table includes. Before CompanionsVersion, that
+// was only its rollup table.
+func (k *Keyspace) following(t *Table, ch *Change) []*Table {
+	all := k.companions(t)
+	switch {
+	case ch.More.Companions || len(all) == 0:
+		return all
+	case t.Series == nil:
+		return nil
+	}
+	return all[:1]
+}
+
+// isDoneWithBucket reports whether the change drops or renames chunks that have gone with their bucket already.
+func (e *edit) isDoneWithBucket(k *Keyspace) bool {
+	return k != nil && e.ch.More.Companions &&
+		(e.ch.Op == DropTable && k.WentWithBucket(e.ch.Name) || k.MovedWithBucket(e.ch.Name, e.ch.sql().RenameTo))
+}
+
+// alterCompanion passes an ALTER TABLE on to the table's companion.
+func (e *edit) alterCompanion(k *Keyspace, old, t *Table) error {
+	if t.Series != nil {
+		return e.alterRollupTable(k, old, t)
+	}
+	chunks, to := k.following(old, e.ch), e.ch.sql().RenameTo
+	if len(chunks) == 0 || to == "" {
+		return nil
+	}
+	ch := &Change{Op: AlterTable, Keyspace: k.Name, Name: chunks[0].Name}
+	ch.SQL().RenameTo = old.CompanionNameAs(to)
+	_, err := (&edit{next: e.next, ch: ch}).alterTable()
+	return err
+}
 
 // alterRollupTable drops, renames and masks in a table's rollup table what an ALTER TABLE has in the table itself, and
 // passes 'keep_rollup' on.
 func (e *edit) alterRollupTable(k *Keyspace, old, t *Table) error {
-	r := k.RollupTable(old)
+	r := k.Companion(old)
 	if r == nil {
-		if r = k.RollupTable(t); r != nil {
+		if r = k.Companion(t); r != nil {
 			e.maskRollups(r, old, t)
 			return e.keepRollups(r.Name, old, t)
 		}
@@ -35,7 +85,7 @@ func (e *edit) alterRollupTable(k *Keyspace, old, t *Table) error {
 	ch.SQL().RenameAny = true
 	name := r.Name
 	if to := e.ch.sql().RenameTo; to != "" {
-		name = old.rollupNameAs(to)
+		name = old.CompanionNameAs(to)
 		ch.SQL().RenameTo = name
 	}
 	if _, err := (&edit{next: e.next, ch: ch}).alterTable(); err != nil {
@@ -59,11 +109,8 @@ func (e *edit) keepRollups(name string, old, t *Table) error {
 // KeepRollups returns the change that sets the 'keep' of the table's rollup table. REQUIRES: t has 'keep_rollup'.
 func (t *Table) KeepRollups() *Change {
 	option := SeriesOption(map[string]string{"keep": formatSpan(t.Series.KeepRollup)})
-	return &Change{Op: AlterTable, Keyspace: t.Keyspace, Name: t.RollupName(), Options: map[string]string{optionSeries: option}}
+	return &Change{Op: AlterTable, Keyspace: t.Keyspace, Name: t.CompanionName(), Options: map[string]string{optionSeries: option}}
 }
-
-// rollupNameAs is RollupName if the table had another name.
-func (t *Table) rollupNameAs(name string) string { return name + t.RollupName()[len(t.Name):] }
 
 // maskRollups hides the summaries of the masked columns of t, and shows those whose mask has just been dropped.
 func (e *edit) maskRollups(r, old, t *Table) {
@@ -88,19 +135,4 @@ func (e *edit) maskRollups(r, old, t *Table) {
 			c.Mask = mask
 		}
 	})
-}
-
-// followRollupTable forgets or moves the permissions on a rollup table that is dropped or renamed with its points.
-func (e *rolesEdit) followRollupTable(c *Catalog, ch *Change) {
-	t, ok := c.Table(ch.Keyspace, ch.Name)
-	if !ok || c.Keyspaces[ch.Keyspace].RollupTable(t) == nil {
-		return
-	}
-	if ch.Op == DropTable {
-		e.forget(TableResource(ch.Keyspace, t.RollupName())[0])
-	} else if to := ch.sql().RenameTo; ch.Op == AlterTable && to != "" {
-		renamed := &Change{Keyspace: ch.Keyspace, Name: t.RollupName()}
-		renamed.SQL().RenameTo = t.rollupNameAs(to)
-		e.followRename(renamed)
-	}
 }

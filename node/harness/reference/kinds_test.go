@@ -1,0 +1,76 @@
+package reference
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+var kindsIntro = quoted(`# Kinds of table
+
+A table's kind is the set of its traits. A table with several traits supports what all of them support, and a table with
+none supports everything. A statement or command that a table doesn't support is refused before it changes anything.
+The exception is a memory table: snapshots and backups have its definition without its rows, and a restore says so.
+
+| Trait | How a table gets it |
+|---|---|
+| counters | columns of the type [´counter´](../developing/lwt-counters-batches.md) |
+| memory | [´WITH memory = true´](../developing/memory-and-lookup-tables.md) |
+| everywhere | [´WITH replicated = 'everywhere'´](../developing/memory-and-lookup-tables.md) |
+| series | [´WITH series = {…}´](../developing/time-series.md) |
+| keyless | a series table without a ´PRIMARY KEY´, called a log table |
+| rollups | a series table with ´'keep_rollup'´ |
+| ordered | [´WITH ordered = true´](../developing/ordered-tables.md) |
+| compact | ´WITH COMPACT STORAGE´ |
+| items | [DynamoDB's CreateTable](../developing/dynamodb.md) |
+| bucket | [S3's CreateBucket](../developing/s3.md) |
+| transactional | [´WITH transactional_mode = 'mixed_reads'´](../developing/transactions.md), or ´CREATE TABLE´ in a schema |
+| change log | [´WITH cdc = true´](../developing/changes.md) |
+| history | [´WITH history = '7d'´](../developing/history.md) |
+
+´ALTER TABLE´ can switch the last three on and off. A unique index requires a transactional table. Consumers and a restore
+to a time require a change log, and undo requires a history.
+`)
+
+var companionsSection = quoted(`
+## Companions
+
+Two kinds of table keep a part of their data in a second table, their companion:
+
+| Owner | Companion |
+|---|---|
+| the series table ´cpu´, with ´'rollup': '1h'´ and ´'keep_rollup'´ | ´cpu_1h´ has the rollups of its expired points |
+| the bucket ´s3.photos´ | ´s3.photos__chunks´ has the data of its large objects |
+
+´RENAME´, ´TRUNCATE´, ´DROP TABLE´, permissions, snapshots, backups and restores of the owner include its companion.
+A statement that renames, truncates or drops only the companion succeeds with a warning, and the owner then lacks that data.
+
+The catalog ties a companion to its owner's ID. A table becomes a companion when it has the companion's name and columns,
+so the output of ´DESCRIBE´ creates the same pair again. A table with that name but other columns stays independent. So does
+the companion of an earlier table, until you rename it and rename it back. The statement that causes such a clash gets a
+warning. Until the name is free, the series table keeps all its points, and the bucket accepts only small objects.
+`)
+
+func kindsPage() string {
+	p := newPage(kindsIntro)
+	columns := []string{""}
+	for _, trait := range schema.Traits() {
+		columns = append(columns, trait.String())
+	}
+	section := func(heading string, features []schema.Feature) {
+		p.table(heading, "", columns...)
+		for _, f := range features {
+			cells := []string{f.String()}
+			for _, trait := range schema.Traits() {
+				cells = append(cells, map[bool]string{true: "yes", false: "no"}[trait.Supports(f) == nil])
+			}
+			if at := slices.Index(schema.Traits(), f); at >= 0 {
+				cells[1+at] = ""
+			}
+			p.row(cells...)
+		}
+	}
+	section("## Traits that combine", schema.Traits())
+	section("## Operations", schema.Operations())
+	return p.String() + companionsSection
+}
