@@ -51,6 +51,7 @@ func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.
 		if sets && !newForm && !logged && c.log.ClusterVersion() < schema.ChangeLogVersion {
 			sets = setsCDC(ch) && c.log.Require(ctx, schema.ChangeLogVersion, "A change log") == nil
 		}
+		sets = sets || logged && ch.RenamesTable() && c.log.ClusterVersion() >= schema.FormerNamesVersion
 	default:
 		sets = false
 	}

@@ -174,7 +174,7 @@ func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target sch
 		return target, "", err
 	}
 	s := statement{Draft: d, ctx: ctx, ch: *ch.WithCompanions(), before: d.Catalog()}
-	if sets, _ := ch.LogOptions(); sets && ch.Op == schema.AlterTable {
+	if sets, _ := ch.LogOptions(); sets && ch.Op == schema.AlterTable || ch.RenamesTable() {
 		s.ch.More.Log = &schema.LogChange{Time: d.keeper.cluster.Timestamp()}
 	}
 	if s.after, target, err = s.before.Apply(&s.ch, s.before.Epoch+1); err != nil || s.after == s.before {

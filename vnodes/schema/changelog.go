@@ -17,6 +17,9 @@ import (
 // ChangeLogVersion is the protocol version that a change log requires.
 const ChangeLogVersion = 15
 
+// FormerNamesVersion is the protocol version from which a change log records that its table was renamed.
+const FormerNamesVersion = 16
+
 // ClockMargin is more than the clocks of two nodes that accept writes differ.
 const ClockMargin = 10 * time.Second
 
@@ -40,14 +43,21 @@ type ChangeLog struct {
 	Followed int64     // the history has the changes after this time; its copy has the others
 	History  []History // oldest first; TRUNCATE adds one
 
-	Loss *Loss `msgpack:",omitempty"` // the last one; from catalog version 13 on
+	Loss *Loss `msgpack:",omitempty"` // from catalog version 13 on
+	// FormerNames are the table's last names, oldest first; from catalog version 13 on.
+	FormerNames []FormerName `msgpack:",omitempty"`
 }
 
-// Loss records that all replicas of a part of a table or of its log were removed. The log is complete only after Time.
-// The field names are stored.
+// FormerName is a name under which consumers read a table before it was renamed. The field names are stored.
+type FormerName struct {
+	Name  string
+	Until int64 // in microseconds
+}
+
+// Loss records that a quorum of the replicas of a part of a table or of its log was removed. The field names are stored.
 type Loss struct {
-	Ring uint64 // the epoch of the ring in which they were being removed
-	Time int64  // in microseconds
+	Ring  uint64  // the epoch of the ring in which that last happened
+	Times []int64 // by stream, in microseconds: the stream is complete only after that; 0: it has lost nothing
 }
 
 // History is the past of one storage of a table. The table at a time is the merge of Copy and of Changes up to then.
@@ -73,6 +83,8 @@ type LogChange struct {
 	Filled  row.StorageID // the History.Copy that is complete as of Time
 	Expired row.StorageID // the History.Copy whose History has left the retention
 	Lost    uint64        `msgpack:",omitempty"` // the Loss.Ring of a loss at Time; from change version 12 on
+	// LostStreams are the streams that the loss concerns; none: all.
+	LostStreams []int `msgpack:",omitempty"`
 }
 
 // The columns of the hidden tables.
@@ -80,11 +92,14 @@ const (
 	LogHead    row.ColumnID = 1 // static: a stream's watermark
 	LogIndexed row.ColumnID = 2 // static: how far the history has followed the stream
 	LogValue   row.ColumnID = 3
+	LogPurged  row.ColumnID = 4 // in a history: the tombstones that the table had purged before a change
 )
 
 const (
 	// maxHistories bounds the truncations that a table's history reaches across.
 	maxHistories = 32
+	// maxFormerNames bounds ChangeLog.FormerNames.
+	maxFormerNames = 8
 	// logGCGrace is the gc_grace_seconds of the log and of the history's changes.
 	logGCGrace = 3600
 )
@@ -99,8 +114,8 @@ func (t *Table) sequenceTable(suffix string, id row.StorageID) *Table {
 		PartitionKey: []*Column{blob("key", PartitionKey, 0, 0)},
 		Clustering:   []*Column{blob("part", Clustering, 0, 0), blob("position", Clustering, 0, 1)},
 		Statics:      []*Column{blob("head", Static, LogHead, -1), blob("indexed", Static, LogIndexed, -1)},
-		Regulars:     []*Column{blob("value", Regular, LogValue, -1)},
-		NextColumn:   LogValue + 1,
+		Regulars:     []*Column{blob("value", Regular, LogValue, -1), blob("was_purged", Regular, LogPurged, -1)},
+		NextColumn:   LogPurged + 1,
 		Options:      TableOptions{GCGraceSeconds: logGCGrace},
 	}
 	return hidden.Index()
@@ -152,10 +167,33 @@ func (l *ChangeLog) Filling() *History {
 func (e *edit) alterLog(_ *Keyspace, t *Table) error {
 	_, setsCDC := e.ch.Options[OptionCDC]
 	_, setsHistory := e.ch.Options[OptionHistory]
+	if e.ch.More.Log != nil && t.Log != nil && e.ch.RenamesTable() {
+		next, kept := *t.Log, t.Log.FormerNames[max(0, len(t.Log.FormerNames)+1-maxFormerNames):]
+		next.FormerNames = append(slices.Clone(kept), FormerName{t.Name, e.ch.More.Log.Time})
+		t.Log = &next
+	}
 	if e.ch.More.Log == nil || !setsCDC && !setsHistory {
 		return nil
 	}
 	return e.followLogOptions(t, setsCDC)
+}
+
+// RenamesTable reports whether the change gives a table another name.
+func (c *Change) RenamesTable() bool { return c.sql().RenameTo != "" }
+
+// NameLeft returns the time until which another table with a change log had the name of t, or 0.
+func (k *Keyspace) NameLeft(t *Table) (until int64) {
+	for _, other := range k.Tables {
+		if other.Log == nil || other.ID == t.ID {
+			continue
+		}
+		for _, former := range other.Log.FormerNames {
+			if former.Name == t.Name {
+				until = max(until, former.Until)
+			}
+		}
+	}
+	return until
 }
 
 func (c *LogChange) isReport() bool {
@@ -256,7 +294,12 @@ func (l *ChangeLog) reported(report *LogChange) *ChangeLog {
 		h.Since = report.Time
 	}
 	if report.Lost != 0 && !l.KnowsLoss(report.Lost) {
-		next.Loss = &Loss{Ring: report.Lost, Time: max(report.Time, l.LostUpTo())}
+		next.Loss = &Loss{Ring: report.Lost, Times: make([]int64, l.Streams)}
+		for i := range next.Loss.Times {
+			if next.Loss.Times[i] = l.LostUpTo(i); len(report.LostStreams) == 0 || slices.Contains(report.LostStreams, i) {
+				next.Loss.Times[i] = max(report.Time, l.LostUpTo(i))
+			}
+		}
 	}
 	if len(next.History) == 0 {
 		next.History = nil
@@ -267,12 +310,19 @@ func (l *ChangeLog) reported(report *LogChange) *ChangeLog {
 // KnowsLoss reports whether the loss of a ring, or a later one, is recorded.
 func (l *ChangeLog) KnowsLoss(ring uint64) bool { return l.Loss != nil && l.Loss.Ring >= ring }
 
-// LostUpTo returns the time up to which the log may lack changes because replicas were lost, or 0.
-func (l *ChangeLog) LostUpTo() int64 {
+// LostUpTo returns the time up to which some streams may lack changes because replicas were lost, or 0. Without
+// arguments it covers all streams.
+func (l *ChangeLog) LostUpTo(streams ...int) (time int64) {
 	if l.Loss == nil {
 		return 0
 	}
-	return l.Loss.Time
+	if len(streams) == 0 {
+		return slices.Max(l.Loss.Times)
+	}
+	for _, i := range streams {
+		time = max(time, l.Loss.Times[i])
+	}
+	return time
 }
 
 // truncatedLog returns the log of t, which has just got a new storage.
@@ -304,7 +354,11 @@ func (e *edit) truncatedLog(t *Table) *ChangeLog {
 }
 
 func (r *reader) changeLog(t *Table, l *ChangeLog) {
-	if t.Log = l; l != nil && (l.Streams < 1 || l.Streams > maxStreams || (l.Keep > 0) != (len(l.History) > 0)) {
+	if t.Log = l; l == nil {
+		return
+	}
+	if l.Streams < 1 || l.Streams > maxStreams || (l.Keep > 0) != (len(l.History) > 0) ||
+		l.Loss != nil && len(l.Loss.Times) != l.Streams {
 		r.fail("change log of " + t.Name)
 	}
 }
@@ -321,10 +375,11 @@ func (c *Catalog) hasChangeLog() bool {
 	return false
 }
 
-func (c *Catalog) hasLostChanges() bool {
+// hasLogEvents reports whether a change log records a loss or a former name.
+func (c *Catalog) hasLogEvents() bool {
 	for _, k := range c.Keyspaces {
 		for _, t := range k.Tables {
-			if t.Log != nil && t.Log.Loss != nil {
+			if t.Log != nil && (t.Log.Loss != nil || len(t.Log.FormerNames) > 0) {
 				return true
 			}
 		}
@@ -336,6 +391,11 @@ func (c *Catalog) hasLostChanges() bool {
 func (l *ChangeLog) StreamOf(token vnodes.Token) int {
 	stream, _ := bits.Mul64(uint64(token)^1<<63, uint64(l.Streams))
 	return int(stream)
+}
+
+// StreamKey returns the partition key of a stream in the log's hidden table.
+func (l *ChangeLog) StreamKey(stream int) []byte {
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint32(nil, uint32(l.Storage)), uint16(stream))
 }
 
 // Tokens returns the range of a stream's tokens.

@@ -58,7 +58,7 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
-	if c.hasDrafts() || c.hasCheckNames() || c.hasLostChanges() || c.hasCompanionLinks() {
+	if c.hasDrafts() || c.hasCheckNames() || c.hasLogEvents() || c.hasCompanionLinks() {
 		return 13
 	}
 	if c.hasChangeLog() || c.hasItems() || len(c.OrderedTables()) > 0 {
