@@ -1,10 +1,38 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"slices"
+	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
+
+const (
+	// commitPatience is how long a schema change waits for a transaction that is committing its own. It outlasts the
+	// time that the other nodes take to finish a transaction whose node has died.
+	commitPatience = 45 * time.Second
+	commitPoll     = 50 * time.Millisecond
+)
+
+// ChangeSchema is changeSchema, which it repeats when a transaction that was in its way has ended. The steps of a draft
+// don't wait, because two transactions could wait for each other.
+func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (schema.Target, string, error) {
+	for deadline := time.Now().Add(commitPatience); ; {
+		tried := c.Catalog()
+		target, warning, err := c.changeSchema(ctx, ch)
+		if !errors.Is(err, schema.ErrCommitting) || ch.Op == schema.ChangeDraft || time.Now().After(deadline) {
+			return target, warning, err
+		}
+		for c.Catalog() == tried {
+			if time.Now().After(deadline) || clock.Sleep(ctx, commitPoll) != nil {
+				return target, warning, err
+			}
+		}
+	}
+}
 
 // checkCompanions refuses a schema change, or a transaction's list of them, that would damage a bucket or rollups.
 func checkCompanions(c *schema.Catalog, ch *schema.Change) error {

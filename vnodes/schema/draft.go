@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -276,7 +277,7 @@ func (c *Catalog) checkPrepared(before *Catalog) error {
 			err = c.keepsReplaced(before, d)
 		}
 		if err != nil {
-			return invalid("The change conflicts with a transaction that is committing (%v): try again", err)
+			return &Error{Kind: ErrCommitting, Msg: fmt.Sprintf("The change conflicts with a transaction that is committing (%v): try again", err)}
 		}
 	}
 	return nil

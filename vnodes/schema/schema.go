@@ -23,11 +23,14 @@ var (
 	ErrConfig   = errors.New("invalid schema option")
 	ErrSyntax   = errors.New("malformed schema option")
 	ErrFormat   = errors.New("schema: the data is corrupt or was written by a newer nodedb")
+
+	// ErrCommitting comes together with ErrInvalid. The change may succeed once another transaction has committed.
+	ErrCommitting = errors.New("a transaction is committing its schema changes")
 )
 
 // Error is a refused change or key: one of the sentinels and a sentence for people.
 type Error struct {
-	Kind error // ErrExists, ErrNotFound, ErrInvalid, ErrConfig or ErrSyntax
+	Kind error // ErrExists, ErrNotFound, ErrInvalid, ErrConfig, ErrSyntax or ErrCommitting
 	Msg  string
 	// Keyspace and Table name what exists already; Table is empty for a keyspace. Both are empty for other errors.
 	Keyspace, Table string
@@ -41,7 +44,7 @@ func (e *Error) Error() string { return e.Msg }
 
 // Unwrap gives the sentinels.
 func (e *Error) Unwrap() []error {
-	if e.Kind == ErrConfig || e.Kind == ErrSyntax {
+	if e.Kind == ErrConfig || e.Kind == ErrSyntax || e.Kind == ErrCommitting {
 		return []error{e.Kind, ErrInvalid}
 	}
 	return []error{e.Kind}

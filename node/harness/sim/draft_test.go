@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // TestMigrationIsAtomicUnderKills kills a transaction's node at moments all through a migration whose rows and schema
@@ -59,6 +60,30 @@ func TestMigrationIsAtomicUnderKills(t *testing.T) {
 		}
 		if outcomes[before+"false"] == 0 || outcomes[after+"false"] == 0 {
 			t.Errorf("the kills must both undo and finish a migration: %v", outcomes)
+		}
+	})
+}
+
+// TestSchemaChangeWaitsForACommit drops a schema while a transaction whose node has died is committing in it.
+func TestSchemaChangeWaitsForACommit(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`CREATE SCHEMA pg
+			CREATE TABLE pg.a (k int PRIMARY KEY)
+			CREATE TABLE pg.b (k int PRIMARY KEY)`)
+		done := make(chan error, 1)
+		go func() { done <- s.via(0, beginSQL+"DROP TABLE pg.a; INSERT INTO pg.b VALUES (1)").Err }()
+		for prepared := false; !prepared; time.Sleep(100 * time.Microsecond) { // of virtual time
+			if len(done) > 0 {
+				t.Fatalf("the transaction ended before it was seen committing: %v", <-done)
+			}
+			for _, d := range s.machines[1].alive().running().MetadataState().Catalog.Drafts() {
+				prepared = d.Stage() == schema.DraftPrepared
+			}
+		}
+		s.machines[0].crash(disk.Cut{})
+		<-done
+		if err := s.via(1, "DROP KEYSPACE pg").Err; err != nil {
+			t.Fatal(err)
 		}
 	})
 }
