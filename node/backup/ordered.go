@@ -71,13 +71,13 @@ func checkOrdering(from, to *schema.Table) error {
 // splitAhead gives each new ordered table the spans that it had, so that its rows are spread as they arrive.
 func (r *restoring) splitAhead(ctx context.Context) {
 	for _, from := range r.tables {
-		to := r.targets[from]
-		if from.Ordered == nil || to.existed || len(from.Ordered.Spans) <= from.Ordered.Shards {
+		to, splits := r.targets[from], from.State().Splits
+		if to.existed || splits == nil {
 			continue
 		}
 		var ask api.SplitRequest
-		for _, span := range from.Ordered.Spans.Settled() {
-			ask.At = append(ask.At, span.Upper().String())
+		for _, at := range splits {
+			ask.At = append(ask.At, at.String())
 		}
 		path := "/v1/spans/" + url.PathEscape(to.keyspace) + "/" + url.PathEscape(to.name) + "/split"
 		body, _ := json.Marshal(ask) // strings

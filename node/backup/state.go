@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"math"
 	"net/http"
 	"slices"
 	"time"
@@ -17,9 +16,7 @@ import (
 // This file restores the state of a table that is neither in its rows nor in its CREATE TABLE.
 
 // hasRollups reports whether some points of a table are left only as rollups. Queries read those before its cut-off.
-func hasRollups(t *schema.Table) bool {
-	return t.Has(schema.TraitRollups) && t.Series.Oldest != math.MinInt64
-}
+func hasRollups(t *schema.Table) bool { return t.State().OldestWindow != nil }
 
 // takesCutoff reports whether the backup's cut-off hides no point that only the target has, or that it would accept.
 func (t *target) takesCutoff(from *schema.Table, live *schema.Catalog) bool {
@@ -36,7 +33,7 @@ func (r *restoring) restoreState(ctx context.Context) error {
 	for _, from := range r.tables {
 		to := r.targets[from]
 		if hasRollups(from) && to.takesCutoff(from, r.asked.live) {
-			err := r.setState(ctx, to, api.TableState{OldestWindow: &from.Series.Oldest})
+			err := r.setState(ctx, to, api.TableState{OldestWindow: from.State().OldestWindow})
 			if err != nil && !lacksRoute(err) { // then the comparison names the cut-off
 				return fmt.Errorf("setting the retention cut-off of %s: %w", to, err)
 			}

@@ -119,7 +119,7 @@ var productActions = []*productAction{
 	{"transactions", groupSchema, 1, argNode + " mode=mixed_reads|full then=nothing|restart|restore", "", (*productRun).transactions},
 	{"prometheus", groupSchema, 1, argNode + " then=nothing|restart|restore", "", (*productRun).prometheus},
 	{"line-protocol", groupSchema, 1, argNode + " then=nothing|restart", "", (*productRun).lineProtocol},
-	{"objects", groupSchema, 1, argNode + " then=nothing|restart|restore|rename", "", (*productRun).objects},
+	{"objects", groupSchema, 1, argNode + " then=nothing|restart|restore|rename|alter", "", (*productRun).objects},
 	{"dynamodb", groupSchema, 1, argNode + " then=nothing|restart|restore|truncate", "", (*productRun).dynamoDB},
 	{"role", groupSchema, 1, "", "", (*productRun).toggleRole},
 

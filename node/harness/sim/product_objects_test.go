@@ -25,8 +25,8 @@ func (r *productRun) insistOnS3(via int, route, body string) (answer s3Answer) {
 	return answer
 }
 
-// objects fills a bucket in the cluster as the script has left it, and reads it back through other nodes, after a restart
-// or a restore. A backup or restore that names the bucket's main table has to bring the chunks along.
+// objects fills a bucket in the cluster as the script has left it, and reads it back through other nodes, after a restart,
+// a restore or a RENAME. Whatever names the bucket's main table has to include the chunks.
 func (r *productRun) objects(s productStep) stepOutcome {
 	r.withdrawWish()
 	r.settle()
@@ -47,6 +47,9 @@ func (r *productRun) objects(s productStep) stepOutcome {
 		r.reboot(via)
 	case "restore", "rename":
 		bucket = r.restoreBucket(via, then == "rename")
+	case "alter":
+		r.ddl(model.Accept, chooseSQL+"ALTER TABLE s3.b_1 RENAME TO b_2")
+		bucket = "b-2"
 	}
 	r.awaitContact()
 	for _, key := range []string{"small", "large", "parts"} {
@@ -70,7 +73,6 @@ func (r *productRun) restoreBucket(via int, rename bool) string {
 	_, err := r.command("backup", "--plain", "--host", ip(via), destination, "s3.b_1")
 	r.judge(model.Accept, "the backup of a bucket", err)
 	r.ddl(model.Accept, "DROP TABLE s3.b_1")
-	r.ddl(model.Accept, "DROP TABLE s3.b_1__chunks")
 	args, bucket := []string{"--scratch", r.folder, "--host", ip(via)}, "b-1"
 	if rename {
 		args, bucket = append(args, "--as", "s3.b_2"), "b-2"
