@@ -90,7 +90,11 @@ func (s *Service) readAsOf(ctx context.Context, r *coordinator.ReadRequest) (_ [
 	if err != nil {
 		return nil, err
 	}
-	return past.merge(recent, old)
+	page, err := past.merge(recent, old)
+	if err != nil || len(past.reordered) == 0 {
+		return page, err
+	}
+	return past.replayInOrder(ctx, page)
 }
 
 func (p *pastRead) versionRequest(spec storage.ReadSpec) coordinator.ReadRequest {
@@ -136,6 +140,9 @@ type pastRead struct {
 	at               int64
 	spec             storage.ReadSpec // without what the two tables cannot do, and a merge cannot keep
 	trace            [16]byte
+
+	history   schema.History
+	reordered map[string][][]byte // by partition key: the rows that have lost tombstones (purged.go)
 }
 
 // open finds the tables of the history.
@@ -149,6 +156,7 @@ func (p *pastRead) open(r *coordinator.ReadRequest) error {
 	if err != nil {
 		return err
 	}
+	p.history = h
 	p.changes, _ = catalog.TableByStorage(h.Changes)
 	if p.delayed, _ = catalog.TableByStorage(h.Copy); p.delayed == nil {
 		return invalid("Table %s.%s was dropped", r.Table.Keyspace, r.Table.Name)
@@ -300,7 +308,7 @@ func (p *pastRead) header(ctx context.Context, partition *row.Mutation) error {
 		if deleted || v.Time > p.at {
 			return nil
 		}
-		return v.mergeInto(partition)
+		return p.mergeVersion(&v, partition)
 	}, func(*row.Position) bool { return true })
 }
 
@@ -355,7 +363,7 @@ func (b *pastPage) add(partition *row.Mutation, v version, deleted bool) error {
 	if v.Time > b.at && !fault.Planted("changes/later-versions-are-read") {
 		return nil
 	}
-	return v.mergeInto(&b.partitions[len(b.partitions)-1])
+	return b.mergeVersion(&v, &b.partitions[len(b.partitions)-1])
 }
 
 func (b *pastPage) endPage(stop *row.Position) (more bool) {

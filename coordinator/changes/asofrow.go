@@ -76,7 +76,8 @@ func (r *startedRead) takeVersions(page []byte, err error) {
 	}
 }
 
-// fold returns the page that the versions up to the time come to, or nil if more versions follow.
+// fold returns the page that the versions up to the time come to, or nil if more versions follow or
+// their order matters.
 func (r *startedRead) fold(page []byte) (_ []byte, err error) {
 	defer budget.Recover(&err, "reading a table's history")
 	var room [versionsPerRow][]byte
@@ -98,6 +99,8 @@ func (r *startedRead) fold(page []byte) (_ []byte, err error) {
 		case err != nil:
 			return nil, err
 		case !ok || v.Time > r.at && !fault.Planted("changes/later-versions-are-read"):
+		case v.purged != nil:
+			return nil, nil
 		case v.header:
 			headers = append(headers, v.fragment)
 		default:

@@ -29,6 +29,8 @@ import (
 //	clustering key  | kindHeader | Position |                        the value is the header's fragment
 //	                | kindRow, the row's clustering key | Position |  the value is the row's fragment
 //
+// A header's version may also list tombstones that the table had purged (purged.go).
+//
 // Versions that have left the retention are merged into the other table, the delayed copy, and then deleted. The
 // timestamp of a stream's schema.LogIndexed says up to which time its changes have their versions.
 const (
@@ -54,6 +56,7 @@ type version struct {
 	header     bool
 	clustering []byte
 	fragment   []byte
+	purged     []byte // see purged.go; nil in nearly all versions
 }
 
 func rowPrefix(clustering []byte) []byte {
@@ -67,15 +70,21 @@ func decodeVersion(key []byte, cells row.View) (v version, ok bool, err error) {
 
 // decodeVersionInto is decodeVersion with memory for the key, in which the version's clustering may lie.
 func decodeVersionInto(room, key []byte, cells row.View) (v version, ok bool, err error) {
-	cell, ok := cells.Find(schema.LogValue)
-	if !ok || cell.Kind != row.Live {
+	x := cells.Index()
+	cell, ok := x.Find(schema.LogValue)
+	purged, _ := x.Find(schema.LogPurged)
+	if (!ok || cell.Kind != row.Live) && len(purged.Value) == 0 {
 		return v, false, nil
 	}
 	part, at, err := splitKey(room, key)
 	if err != nil {
 		return v, false, err
 	}
-	return version{Position: at, header: part[0] == kindHeader, clustering: part[1:], fragment: cell.Value}, true, nil
+	v = version{Position: at, header: part[0] == kindHeader, clustering: part[1:], fragment: cell.Value}
+	if len(purged.Value) > 0 {
+		v.purged = purged.Value
+	}
+	return v, true, nil
 }
 
 func appendBlob(dst, value []byte) []byte {
@@ -150,12 +159,8 @@ func (p *publisher) index(ctx context.Context, r *round) error {
 	for reader := (streamReader{stream: p.stream, through: EndOf(from), extra: r.extra}); ; reader.changes = nil {
 		done := !p.head.Last.after(reader.through)
 		if !done {
-			before := reader.through
-			if err := reader.load(ctx, p.s); err != nil {
+			if err := p.loadUnindexed(ctx, &reader, log); err != nil {
 				return err
-			}
-			if reader.through == before {
-				return ErrGap
 			}
 			if err := p.addVersions(ctx, &reader); err != nil {
 				return err
@@ -176,6 +181,21 @@ func (p *publisher) index(ctx context.Context, r *round) error {
 	}
 }
 
+// loadUnindexed reads the next page of a stream that has more changes. It steps over a gap from before a recorded loss,
+// which would stop the history for good.
+func (p *publisher) loadUnindexed(ctx context.Context, reader *streamReader, log *schema.ChangeLog) error {
+	before := reader.through
+	err := reader.load(ctx, p.s)
+	if err == nil && reader.through == before {
+		err = ErrGap
+	}
+	lost := earlier(EndOf(log.LostUpTo(p.stream.Index)), p.head.Watermark)
+	if errors.Is(err, ErrGap) && lost.after(before) {
+		reader.through, err = lost, nil
+	}
+	return err
+}
+
 func (p *publisher) addVersions(ctx context.Context, reader *streamReader) error {
 	if err := p.s.await(ctx, rpc.Peer{}, reader.epoch); err != nil {
 		return err
@@ -185,6 +205,7 @@ func (p *publisher) addVersions(ctx context.Context, reader *streamReader) error
 		return ErrLogGone
 	}
 	var writes []row.Mutation
+	var backdated backfills
 	for _, c := range reader.changes {
 		m, _, err := row.DecodeMutation(c.Mutation)
 		if err != nil {
@@ -196,8 +217,14 @@ func (p *publisher) addVersions(ctx context.Context, reader *streamReader) error
 		if i := slices.IndexFunc(t.Log.History, func(h schema.History) bool { return h.Base == m.Storage }); i >= 0 {
 			writes = append(writes, versionsOf(&m, c.Position, t.Log.History[i].Changes))
 		}
+		if m.Admitted != 0 && m.Storage == t.Storage {
+			backdated.add(c.Position, m)
+		}
 	}
-	return p.s.write(ctx, writes)
+	if err := p.s.write(ctx, writes); err != nil {
+		return err
+	}
+	return backdated.recordPurges(ctx, p.s, t)
 }
 
 // upkeep is how far this node has come with a history's background work.
@@ -258,7 +285,7 @@ func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.His
 		}
 	case time.Since(u.aged) >= min(keep/agingsPerRetention, maxAgingPause):
 		defer func() { u.aged = time.Now() }()
-		return s.age(ctx, h, cutoff)
+		return s.age(ctx, t, h, cutoff)
 	}
 	return nil
 }
@@ -311,7 +338,7 @@ func (s *Service) fill(ctx context.Context, t *schema.Table, h schema.History, u
 }
 
 // age moves the versions up to a time into the copy, in the ranges whose first live replica this node is.
-func (s *Service) age(ctx context.Context, h schema.History, cutoff int64) error {
+func (s *Service) age(ctx context.Context, t *schema.Table, h schema.History, cutoff int64) error {
 	view := s.Cluster.View()
 	versions, ok := view.Catalog.TableByStorage(h.Changes)
 	if !ok {
@@ -324,10 +351,10 @@ func (s *Service) age(ctx context.Context, h schema.History, cutoff int64) error
 			continue
 		}
 		var after *row.Position
-		begun := time.Now()
+		begun, limit := time.Now(), agingLimit{s: s, table: t, history: h, cutoff: cutoff}
 		err := s.scan(ctx, versions, r.Range, &after, func(partitions []row.Mutation) error {
 			defer func() { begun = time.Now() }()
-			return cmp.Or(s.ageVersions(ctx, h, partitions, cutoff), clock.Sleep(ctx, restPerPage*time.Since(begun)))
+			return cmp.Or(s.ageVersions(ctx, h, partitions, &limit), clock.Sleep(ctx, restPerPage*time.Since(begun)))
 		})
 		if err != nil {
 			return err
@@ -336,7 +363,7 @@ func (s *Service) age(ctx context.Context, h schema.History, cutoff int64) error
 	return nil
 }
 
-func (s *Service) ageVersions(ctx context.Context, h schema.History, partitions []row.Mutation, cutoff int64) error {
+func (s *Service) ageVersions(ctx context.Context, h schema.History, partitions []row.Mutation, limit *agingLimit) error {
 	var tombstone row.Builder
 	tombstone.Delete(s.Clock.Now())
 	deleted := tombstone.Append(nil)
@@ -346,7 +373,10 @@ func (s *Service) ageVersions(ctx context.Context, h schema.History, partitions 
 		deletion := row.Mutation{Storage: h.Changes, Token: p.Token, Key: p.Key}
 		for _, e := range p.Rows {
 			v, ok, err := decodeVersion(e.Clustering, e.Fragment)
-			if err == nil && ok && v.Time <= cutoff {
+			if err == nil && ok {
+				ok, err = limit.admits(ctx, &p, &v)
+			}
+			if err == nil && ok {
 				err = v.mergeInto(&merged)
 				deletion.Rows = append(deletion.Rows, row.Entry{Clustering: e.Clustering, Fragment: deleted})
 			}

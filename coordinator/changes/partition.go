@@ -2,7 +2,6 @@ package changes
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"time"
 
@@ -62,7 +61,7 @@ func openPartition(c *coordinator.Coordinator, s replica.Stream) (*partition, er
 		return nil, ErrLogGone
 	}
 	p.hidden, _ = p.view.Catalog.TableByStorage(s.Log)
-	p.key = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint32(nil, uint32(s.Log)), uint16(s.Index))
+	p.key = p.table.Log.StreamKey(s.Index)
 	p.token = vnodes.PartitionToken(p.key)
 	return p, nil
 }

@@ -92,8 +92,12 @@ type Cursor struct {
 	Part uint32
 }
 
-// WholeChange is the Part of a cursor behind all events of a change.
-const WholeChange = math.MaxUint32
+// The Parts of a cursor behind all events of a change.
+const (
+	WholeChange = math.MaxUint32
+	// WholeTruncation says that the only event was that of a TRUNCATE, which otherwise is part 0.
+	WholeTruncation = WholeChange - 1
+)
 
 // A cursor's text is base32 with an alphabet that keeps the order, so consumers can compare texts:
 //
@@ -109,7 +113,7 @@ var cursorText = base32.NewEncoding("0123456789abcdefghijklmnopqrstuv").WithPadd
 var (
 	ErrNoPosition = errors.New("the position is damaged, or was not made by nodedb")
 	ErrOtherLog   = errors.New("the position belongs to another change log: that of another table or cluster, " +
-		"or one that was deleted by DROP TABLE or cdc = false")
+		"that of a table that was renamed, or one that was deleted by DROP TABLE or cdc = false")
 )
 
 // Identity tells a table's log from all others, also from those of a restored table.
@@ -131,20 +135,26 @@ func (c Cursor) AppendText(dst []byte, log Identity) []byte {
 
 // ParseCursor reads what AppendText wrote for the same log.
 func ParseCursor(text string, log Identity) (Cursor, error) {
+	c, found, err := SplitCursor(text)
+	if err == nil && found != log {
+		return Cursor{}, ErrOtherLog
+	}
+	return c, err
+}
+
+// SplitCursor reads what AppendText wrote for any log.
+func SplitCursor(text string) (Cursor, Identity, error) {
 	const summed = cursorBytes - 4
 	b, err := cursorText.DecodeString(text)
 	if err != nil || len(b) != cursorBytes || b[0] != cursorVersion {
-		return Cursor{}, ErrNoPosition
+		return Cursor{}, 0, ErrNoPosition
 	}
 	if crc32.ChecksumIEEE(b[:summed]) != binary.BigEndian.Uint32(b[summed:]) {
-		return Cursor{}, ErrNoPosition
+		return Cursor{}, 0, ErrNoPosition
 	}
 	c := Cursor{readPosition(b[9:]), binary.BigEndian.Uint32(b[9+positionBytes:])}
-	switch {
-	case Identity(binary.BigEndian.Uint64(b[1:])) != log:
-		return Cursor{}, ErrOtherLog
-	case c.ID.Time <= 0 || c.ID.Time > c.Time:
-		return Cursor{}, ErrNoPosition
+	if c.ID.Time <= 0 || c.ID.Time > c.Time {
+		return Cursor{}, 0, ErrNoPosition
 	}
-	return c, nil
+	return c, Identity(binary.BigEndian.Uint64(b[1:])), nil
 }

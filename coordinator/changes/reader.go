@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -40,7 +41,7 @@ type ExpiredError struct {
 func (e *ExpiredError) Error() string {
 	upTo := e.Trimmed.UTC().Format(time.RFC3339)
 	if e.Lost {
-		return fmt.Sprintf("the change log has a gap up to %s, when all replicas of a token range were removed", upTo)
+		return fmt.Sprintf("the change log has a gap up to %s, when most or all replicas of a token range were removed", upTo)
 	}
 	return fmt.Sprintf("the position has expired: the changes up to %s have been deleted", upTo)
 }
@@ -134,6 +135,7 @@ func (r *streamReader) take(page *logPage) bool {
 type Reader struct {
 	s       *Service
 	log     row.StorageID
+	indexes []int // of the streams; nil: all
 	streams []*streamReader
 	at      Position
 	until   Position
@@ -143,7 +145,7 @@ type Reader struct {
 // Read returns a reader of the changes after from and up to the end of a time, or without end if that is 0. streams
 // lists the streams to read; nil: all.
 func (s *Service) Read(log *schema.ChangeLog, streams []int, from Position, until int64) *Reader {
-	r := &Reader{s: s, log: log.Storage, at: from, until: endOfLog}
+	r := &Reader{s: s, log: log.Storage, indexes: streams, at: from, until: endOfLog}
 	if until != 0 {
 		r.until = EndOf(until)
 	}
@@ -159,7 +161,7 @@ func (s *Service) Read(log *schema.ChangeLog, streams []int, from Position, unti
 
 // Before returns the position from which a reader's first change is the one at c, if any of its events follow c.
 func (c Cursor) Before() Position {
-	if c.Part == WholeChange {
+	if c.Part >= WholeTruncation {
 		return c.Position
 	}
 	return c.previous()
@@ -199,7 +201,7 @@ func (r *Reader) Next(ctx context.Context) (Page, error) {
 		return Page{}, ErrLogGone
 	}
 	// A lost stream looks new. Its successors answer only under a view that has the loss, so this follows the reads.
-	if lost := page.Table.Log.LostUpTo(); lost != 0 && EndOf(lost).after(r.at) {
+	if lost := page.Table.Log.LostUpTo(r.indexes...); lost != 0 && EndOf(lost).after(r.at) {
 		return Page{}, &ExpiredError{Trimmed: time.UnixMicro(lost), Lost: true}
 	}
 	advanced := limit.after(r.at)
@@ -293,10 +295,13 @@ func (r *Reader) wakeLagging() {
 	}
 }
 
-// Oldest returns the earliest position from which all streams of a log can be read.
-func (s *Service) Oldest(ctx context.Context, log *schema.ChangeLog) (Position, error) {
-	oldest := EndOf(max(Beginning(log).Time, log.LostUpTo()))
+// Oldest returns the earliest position from which some streams of a log can be read; nil: all.
+func (s *Service) Oldest(ctx context.Context, log *schema.ChangeLog, streams []int) (Position, error) {
+	oldest := EndOf(max(Beginning(log).Time, log.LostUpTo(streams...)))
 	for i := range log.Streams {
+		if streams != nil && !slices.Contains(streams, i) {
+			continue
+		}
 		p, err := openPartition(s.Coordinator, replica.Stream{Log: log.Storage, Index: i})
 		if err != nil {
 			return oldest, err

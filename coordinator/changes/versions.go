@@ -134,7 +134,11 @@ func (p *versionPage) wants(partition, key []byte) bool {
 			return false
 		}
 	}
-	list := p.spec.Slices
+	return inSlices(p.spec.Slices, key)
+}
+
+// inSlices reports whether the slices of a read select a clustering key.
+func inSlices(list []storage.Slice, key []byte) bool {
 	i, exact := slices.BinarySearchFunc(list, key, func(s storage.Slice, key []byte) int { return bytes.Compare(s.Start, key) })
 	return len(list) == 0 || exact || i > 0 && (list[i-1].End == nil || bytes.Compare(key, list[i-1].End) < 0)
 }
@@ -183,8 +187,8 @@ func (r *replay) take(step *Step) (err error) {
 		r.cells, r.statics = nil, nil
 		return nil
 	}
-	if r.cells, err = row.Merge(nil, r.cells, step.Cells); err == nil {
-		r.statics, err = row.Merge(nil, r.statics, step.Statics)
+	if r.cells, err = mergeStep(r.cells, step.PurgedCells, step.Cells); err == nil {
+		r.statics, err = mergeStep(r.statics, step.PurgedStatics, step.Statics)
 	}
 	return err
 }

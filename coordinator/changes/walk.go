@@ -31,6 +31,16 @@ type Step struct {
 	Wide     bool     // it is a range or partition deletion, or a write to static columns
 	// Truncates says that the table was truncated. The step's ID has the time of that, and no node.
 	Truncates bool
+	// The tombstones that the table had purged before the step. Apply them before merging the step.
+	PurgedCells, PurgedStatics Purged
+}
+
+// Part returns what the step does to a row, or to the static row.
+func (s *Step) Part(static bool) (purged Purged, written row.View) {
+	if static {
+		return s.PurgedStatics, s.Statics
+	}
+	return s.PurgedCells, s.Cells
 }
 
 // Walk reads a table's history. It is not safe for concurrent use.
@@ -52,12 +62,15 @@ type source struct {
 	since            int64 // versions up to here are not told apart
 	versions, copied cursor
 	headers          []headerStep // of the current partition
+	// ordered is the partition's first version with purged tombstones. From there on, no versions are merged in advance.
+	ordered Position
 }
 
 type headerStep struct {
 	Position
 	row.Header
 	statics row.View
+	purged  purgeList
 }
 
 // place is a row, or a partition's header, which comes first and has a nil clustering key.
@@ -84,6 +97,7 @@ type historyEntry struct {
 	place
 	at       Position
 	fragment []byte
+	purged   []byte
 }
 
 // cursor reads a hidden table page by page.
@@ -149,6 +163,21 @@ func (w *Walk) Rows(ctx context.Context, spec *storage.ReadSpec, visit func(*Row
 	if err := w.s.awaitIndexed(ctx, w.table.Log, first, last, w.until); err != nil {
 		return err
 	}
+	return w.rows(ctx, spec, visit)
+}
+
+// walkOf returns a walk that tells all versions of one history apart, also those that have left the retention.
+func (s *Service) walkOf(t *schema.Table, h schema.History) (*Walk, error) {
+	catalog, src := s.Cluster.View().Catalog, &source{}
+	src.versions.table, _ = catalog.TableByStorage(h.Changes)
+	if src.copied.table, _ = catalog.TableByStorage(h.Copy); src.copied.table == nil {
+		return nil, invalid("The history of %s was deleted", nameOf(t))
+	}
+	return &Walk{s: s, table: t, from: row.Never, until: s.Clock.Stamp(), sources: []*source{src}}, nil
+}
+
+// rows is Rows, without waiting for versions.
+func (w *Walk) rows(ctx context.Context, spec *storage.ReadSpec, visit func(*RowHistory) (more bool, err error)) error {
 	w.at = place{}
 	for _, src := range w.sources {
 		read := storage.ReadSpec{Token: spec.Token, Key: spec.Key, Range: spec.Range, After: spec.After, ByteLimit: pageBytes}
@@ -248,7 +277,7 @@ func (w *Walk) load(ctx context.Context, c *cursor, versions bool) error {
 				v.clustering = []byte{}
 			}
 			if live {
-				c.entries = append(c.entries, historyEntry{place{p.Token, p.Key, v.clustering}, v.Position, v.fragment})
+				c.entries = append(c.entries, historyEntry{place{p.Token, p.Key, v.clustering}, v.Position, v.fragment, v.purged})
 			}
 		}
 	}
@@ -257,8 +286,9 @@ func (w *Walk) load(ctx context.Context, c *cursor, versions bool) error {
 
 type merger func(dst []byte, fragments ...[]byte) ([]byte, error)
 
-// each calls f with the state of the current place at a source's beginning, and then with its later versions.
-func (w *Walk) each(ctx context.Context, src *source, merge merger, f func(at Position, fragment []byte) error) error {
+// each calls f with the state of the current place at a source's beginning, which has the zero position, and then with
+// its later versions.
+func (w *Walk) each(ctx context.Context, src *source, merge merger, f func(historyEntry) error) error {
 	var base []byte
 	for _, c := range []*cursor{&src.versions, &src.copied} {
 		for {
@@ -269,6 +299,12 @@ func (w *Walk) each(ctx context.Context, src *source, merge merger, f func(at Po
 			if e == nil || e.compare(&w.at) != 0 || e.at.Time > src.since {
 				break
 			}
+			if e.purged != nil {
+				src.ordered = earlier(src.ordered, e.at)
+			}
+			if !src.ordered.after(e.at) {
+				break
+			}
 			if base, err = merge(nil, base, e.fragment); err != nil {
 				return err
 			}
@@ -277,7 +313,7 @@ func (w *Walk) each(ctx context.Context, src *source, merge merger, f func(at Po
 			}
 		}
 	}
-	if err := f(Position{Time: src.since}, base); err != nil {
+	if err := f(historyEntry{fragment: base}); err != nil {
 		return err
 	}
 	for {
@@ -286,7 +322,7 @@ func (w *Walk) each(ctx context.Context, src *source, merge merger, f func(at Po
 			return err
 		}
 		src.versions.entries = src.versions.entries[1:]
-		if err := f(e.at, e.fragment); err != nil {
+		if err := f(*e); err != nil {
 			return err
 		}
 	}
@@ -296,19 +332,22 @@ func (w *Walk) each(ctx context.Context, src *source, merge merger, f func(at Po
 func (w *Walk) enter(ctx context.Context, partition *place) error {
 	w.at, w.headerBytes = place{token: partition.token, key: partition.key}, 0
 	for _, src := range w.sources {
-		src.headers = nil
-		err := w.each(ctx, src, row.MergeHeaders, func(at Position, fragment []byte) error {
+		src.headers, src.ordered = nil, endOfLog
+		err := w.each(ctx, src, row.MergeHeaders, func(e historyEntry) error {
 			const overhead = 128
-			if w.headerBytes += len(fragment) + overhead; w.headerBytes > maxHeaderBytes {
+			if w.headerBytes += len(e.fragment) + len(e.purged) + overhead; w.headerBytes > maxHeaderBytes {
 				return invalid("The history of a partition of %s.%s has more than %d MiB of range deletions and static values; "+
 					"read it with AS OF SYSTEM TIME", w.table.Keyspace, w.table.Name, maxHeaderBytes>>20)
 			}
-			header, err := row.DecodeHeader(slices.Clone(fragment))
+			header, err := row.DecodeHeader(slices.Clone(e.fragment))
 			if err != nil {
 				return err
 			}
-			statics, err := row.Merge(nil, header.Static, tombstone(header.Deletion))
-			src.headers = append(src.headers, headerStep{at, header, statics})
+			step := headerStep{Position: e.at, Header: header}
+			if step.statics, err = staticRow(&header); err == nil && e.purged != nil {
+				step.purged, err = decodePurgeList(slices.Clone(e.purged))
+			}
+			src.headers = append(src.headers, step)
 			return err
 		})
 		if err != nil {
@@ -316,6 +355,11 @@ func (w *Walk) enter(ctx context.Context, partition *place) error {
 		}
 	}
 	return nil
+}
+
+// staticRow returns a header's static columns, with the partition's deletion as a row tombstone.
+func staticRow(h *row.Header) (row.View, error) {
+	return row.Merge(nil, h.Static, tombstone(h.Deletion))
 }
 
 // tombstone returns the fragment that deletes a row, or nil for row.NoDeletion.
@@ -354,8 +398,11 @@ func (r *RowHistory) Steps(ctx context.Context, f func(*Step) error) error {
 
 func (r *RowHistory) stepsIn(ctx context.Context, src *source, f func(*Step) error) error {
 	give := func(step Step) error {
-		if len(step.Cells)+len(step.Statics) == 0 {
+		if len(step.Cells)+len(step.Statics)+len(step.PurgedCells.gone)+len(step.PurgedStatics.gone) == 0 {
 			return nil
+		}
+		if step.Time <= src.since {
+			step.Position = Position{Time: src.since}
 		}
 		if src.Until != 0 { // it was written while TRUNCATE was being decided
 			step.Time = min(step.Time, src.Until)
@@ -366,8 +413,9 @@ func (r *RowHistory) stepsIn(ctx context.Context, src *source, f func(*Step) err
 	giveHeaders := func(upTo Position) error {
 		for ; len(headers) > 0 && !headers[0].after(upTo); headers = headers[1:] {
 			step := Step{Position: headers[0].Position, Statics: headers[0].statics, Wide: true}
-			if r.Clustering != nil {
+			if step.PurgedStatics = headers[0].purged.of(nil); r.Clustering != nil {
 				step.Cells = tombstone(headers[0].Covering(r.Clustering))
+				step.PurgedCells = headers[0].purged.of(r.Clustering)
 			}
 			if err := give(step); err != nil {
 				return err
@@ -376,11 +424,11 @@ func (r *RowHistory) stepsIn(ctx context.Context, src *source, f func(*Step) err
 		return nil
 	}
 	if r.Clustering != nil {
-		err := r.w.each(ctx, src, row.Merge, func(at Position, fragment []byte) error {
-			if err := giveHeaders(at); err != nil {
+		err := r.w.each(ctx, src, row.Merge, func(e historyEntry) error {
+			if err := giveHeaders(e.at); err != nil {
 				return err
 			}
-			return give(Step{Position: at, Cells: fragment})
+			return give(Step{Position: e.at, Cells: e.fragment})
 		})
 		if err != nil {
 			return err

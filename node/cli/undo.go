@@ -84,6 +84,7 @@ func undoAction(c *cli.Context) error {
 		case request.From != "": // the period that was shown
 			request.From, request.To = s.From.Format(time.RFC3339Nano), s.To.Format(time.RFC3339Nano)
 		}
+		request.TableID = s.TableID
 	}
 	s, err := runUndo(c, &request, c.App.Writer, c.Bool("json"))
 	if err != nil {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
@@ -29,42 +29,74 @@ func Losses(st *metalog.State) []api.LostKeyspace {
 	})
 }
 
-// recordLostChanges records a schema.Loss in the change log of each table that loses all replicas of a range, of its
-// rows or of its log. It precedes the end of the move, because from then on readers would take a lost stream for an
-// empty one. A refusal does not hold up the move, which the cause of the refusal may be waiting for.
+// recordLostChanges records a schema.Loss in each change log that may lose changes with the removed members. It precedes
+// the end of the move, because from then on readers would take a lost stream for an empty one. A refusal does not hold
+// up the move, which the cause of the refusal may be waiting for.
 func (tm *Manager) recordLostChanges(ctx context.Context, st *metalog.State) error {
-	for _, lost := range Losses(st) {
-		k := st.Catalog.Keyspaces[lost.Name]
-		for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
-			t := k.Tables[name]
-			if t.Log == nil || t.Log.KnowsLoss(st.RingEpoch) || lost.Gone == 0 && !losesRows(st, t) {
-				continue
-			}
-			if err := tm.Clock.AwaitCheck(ctx); err != nil {
-				return err
-			}
-			report := schema.More{Log: &schema.LogChange{Lost: st.RingEpoch, Time: tm.Clock.Now()}}
-			change := &schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: k.Name, Name: name, More: report}
-			if _, _, err := tm.Cluster.ProposeSchema(ctx, change); errors.Is(err, schema.ErrInvalid) {
-				tm.Logger.Warn("a change log has lost changes, and cannot tell its consumers; set cdc = false and cdc = true",
-					"keyspace", k.Name, "table", name, "why", err)
-			} else if err != nil {
-				return fmt.Errorf("recording the gap in the change log of %s.%s: %w", k.Name, name, err)
-			}
+	if !slices.ContainsFunc(st.Members, func(m metalog.Member) bool { return m.State == vnodes.StateRemoving }) {
+		return nil
+	}
+	for _, t := range st.Catalog.Stored() {
+		if t.Log == nil || t.Log.KnowsLoss(st.RingEpoch) {
+			continue
+		}
+		streams := lostStreams(st, t)
+		if len(streams) == 0 {
+			continue
+		}
+		if err := tm.Clock.AwaitCheck(ctx); err != nil {
+			return err
+		}
+		report := schema.More{Log: &schema.LogChange{Lost: st.RingEpoch, LostStreams: streams, Time: tm.Clock.Now()}}
+		change := &schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: report}
+		_, target, err := tm.Cluster.ProposeSchema(ctx, change)
+		if err == nil && target == (schema.Target{}) {
+			err = errors.New("the table was renamed or dropped meanwhile")
+		}
+		if errors.Is(err, schema.ErrInvalid) {
+			tm.Logger.Warn("a change log has lost changes, and cannot tell its consumers; set cdc = false and cdc = true",
+				"keyspace", t.Keyspace, "table", t.Name, "why", err)
+		} else if err != nil {
+			return fmt.Errorf("recording the gap in the change log of %s.%s: %w", t.Keyspace, t.Name, err)
 		}
 	}
 	return nil
 }
 
-// losesRows reports whether all replicas of a part of a table are being removed.
-func losesRows(st *metalog.State, t *schema.Table) bool {
-	survives := func(n *vnodes.Node) bool { return n.State != vnodes.StateRemoving }
-	for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges() {
-		if len(r.Replicas.Old) > 0 && !slices.ContainsFunc(r.Replicas.Old, survives) {
-			return true
+// lostStreams returns the streams of a table's log whose rows, or whose own partition, lose a quorum of replicas.
+func lostStreams(st *metalog.State, t *schema.Table) (streams []int) {
+	log, _ := st.Catalog.TableByStorage(t.Log.Storage)
+	lostRows, lostPartitions := lostRanges(st, t), lostRanges(st, log)
+	for i := range t.Log.Streams {
+		key := t.Log.StreamKey(i)
+		hasRows := func(r vnodes.Range) bool {
+			_, overlap := r.Overlap(t.Log.Tokens(i))
+			return overlap
+		}
+		hasPartition := func(r vnodes.Range) bool { return r.Holds(vnodes.PartitionToken(key), key) }
+		if slices.ContainsFunc(lostRows, hasRows) || slices.ContainsFunc(lostPartitions, hasPartition) {
+			streams = append(streams, i)
 		}
 	}
-	return false
+	return streams
+}
+
+// lostRanges returns the ranges of a table in which only removed members may have a write that was acknowledged at QUORUM.
+func lostRanges(st *metalog.State, t *schema.Table) (ranges []vnodes.Range) {
+	replication := st.Catalog.ReplicationOf(t, st.Ring)
+	survives := func(n *vnodes.Node) bool { return n.State != vnodes.StateRemoving }
+	for _, r := range st.Ring.Place(replication).Ranges() {
+		old := r.Replicas.Old
+		removed := slices.DeleteFunc(slices.Clone(old), survives)
+		if len(removed) == 0 {
+			continue
+		}
+		quorum, err := consistency.NewWrite(consistency.Quorum, &vnodes.Replicas{Old: old, New: old}, replication.Former(), "")
+		if len(removed) == len(old) || err != nil || quorum.Enough(removed) {
+			ranges = append(ranges, r.Range)
+		}
+	}
+	return ranges
 }
 
 // warnOfLoss logs the keyspaces that lose every replica of a range.

@@ -29,10 +29,8 @@ func ReadCDC(ctx context.Context, service *changes.Service, read *exec.CDCRead) 
 	if read.Until == math.MaxInt64 {
 		read.Until = now
 	}
-	// A window may begin before a table's first log, because the libraries start some time before now.
-	if len(read.Windows) > 0 && read.Base.LogDeleted && read.Since != math.MinInt64 && read.Since < log.Began {
-		began := time.UnixMicro(log.Began).UTC().Format(time.RFC3339Nano)
-		return cdcError(read, &GoneError{fmt.Errorf("the change log was deleted, and began again at %s", began)})
+	if err := checkSameLog(service.Cluster.View().Catalog, read); err != nil {
+		return cdcError(read, err)
 	}
 	beginning := changes.Beginning(log).Time
 	if len(read.Windows) == 0 || read.Until <= beginning {
@@ -41,20 +39,36 @@ func ReadCDC(ctx context.Context, service *changes.Service, read *exec.CDCRead) 
 	if err := awaitWindow(ctx, service, read, now); err != nil {
 		return cdcError(read, err)
 	}
-	var oldest changes.Position
 	for _, w := range read.Windows {
 		from := max(w.From, beginning+1) - 1
 		if w.From == math.MinInt64 {
-			if oldest.Time == 0 {
-				var err error
-				if oldest, err = service.Oldest(ctx, log); err != nil {
-					return cdcError(read, err)
-				}
+			oldest, err := service.Oldest(ctx, log, streamsUnder(nil, log, w.Stream))
+			if err != nil {
+				return cdcError(read, err)
 			}
 			from = oldest.Time
 		}
 		if more, err := readWindow(ctx, service, read, w.Stream, from); err != nil || !more {
 			return cdcError(read, err)
+		}
+	}
+	return nil
+}
+
+// checkSameLog fails a read that begins while the CDC table showed another log. A window may begin before a table's
+// first log, because the libraries start some time before now.
+func checkSameLog(catalog *schema.Catalog, read *exec.CDCRead) error {
+	t := read.Base
+	text := func(at int64) string { return time.UnixMicro(at).UTC().Format(time.RFC3339Nano) }
+	if len(read.Windows) == 0 || read.Since == math.MinInt64 {
+		return nil
+	}
+	if t.LogDeleted && read.Since < t.Log.Began {
+		return &GoneError{fmt.Errorf("the change log was deleted, and began again at %s", text(t.Log.Began))}
+	}
+	if k, ok := catalog.Keyspace(t.Keyspace); ok {
+		if left := k.NameLeft(t); left != 0 && read.Since < left {
+			return &GoneError{fmt.Errorf("%s.%s was the name of another table, which was renamed at %s", t.Keyspace, t.Name, text(left))}
 		}
 	}
 	return nil

@@ -89,6 +89,8 @@ type encoder struct {
 	snapshot bool
 	part     uint32
 	skip     uint32 // events up to this part were delivered before
+	held     []byte // the last event, without its position; it waits until it is known whether it ends the change
+	heldPart uint32
 	err      error
 }
 
@@ -398,7 +400,7 @@ func (e *encoder) element(t *types.Type, c *row.Cell) {
 	}
 }
 
-// finish ends the event in buf, and emits it unless the consumer has had it.
+// finish ends the event in buf, and passes it on unless the consumer has had it.
 func (e *encoder) finish() {
 	c, part := &e.change, e.part
 	if e.part++; part < e.skip || e.err != nil {
@@ -419,14 +421,36 @@ func (e *encoder) finish() {
 		e.buf = append(e.buf, `,"maybe_repeated":true`...)
 	}
 	e.number(`},"ts_ms":`, c.Time/1000)
-	var from, to int
-	if !e.snapshot {
-		e.buf = append(e.buf, `,"position":"`...)
-		from = len(e.buf)
-		e.buf = changes.Cursor{Position: c.Position, Part: part}.AppendText(e.buf, e.log)
-		to = len(e.buf)
-		e.buf = append(e.buf, '"')
+	if e.snapshot {
+		e.buf = append(e.buf, '}')
+		e.fail(e.emit(Line{Kind: KindChange, JSON: e.buf}))
+		return
 	}
-	e.buf = append(e.buf, '}')
-	e.fail(e.emit(Line{Kind: KindChange, Position: e.buf[from:to], JSON: e.buf}))
+	e.release(e.heldPart)
+	e.held, e.heldPart, e.buf = e.buf, part, e.held
+}
+
+// endChange emits the last event of a change. Its position is behind the whole change, so a consumer can resume there
+// when the change has left the retention.
+func (e *encoder) endChange() {
+	if e.heldPart == 0 {
+		e.release(changes.WholeTruncation)
+	} else {
+		e.release(changes.WholeChange)
+	}
+}
+
+// release emits the held event, if there is one, with a part in its position.
+func (e *encoder) release(part uint32) {
+	if len(e.held) == 0 || e.err != nil {
+		return
+	}
+	line := e.held
+	line = append(line, `,"position":"`...)
+	from := len(line)
+	line = changes.Cursor{Position: e.change.Position, Part: part}.AppendText(line, e.log)
+	to := len(line)
+	line = append(line, `"}`...)
+	e.held = line[:0]
+	e.fail(e.emit(Line{Kind: KindChange, Position: line[from:to], JSON: line}))
 }

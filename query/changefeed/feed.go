@@ -173,7 +173,7 @@ func (f *Feed) parseFrom(ctx context.Context, text string, now int64) (err error
 	switch at, notTime := parseTime(text, now); {
 	case text == "":
 	case text == "earliest":
-		f.from.Position, err = f.service.Oldest(ctx, t.Log)
+		f.from.Position, err = f.service.Oldest(ctx, t.Log, f.streams)
 	case text == "snapshot" && t.Log.Starting:
 		err = wire.Errorf(wire.CodeOverloaded, "The change log of %s.%s has no snapshots yet: it waits until all nodes are up, "+
 			"their hints are delivered and the table is repaired", t.Keyspace, t.Name)
@@ -321,6 +321,7 @@ func (f *Feed) sendPage(ctx context.Context, page *changes.Page, sink Sink) erro
 			e.part = 1
 			e.mutation(&m)
 		}
+		e.endChange()
 	}
 	return e.err
 }

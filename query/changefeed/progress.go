@@ -72,6 +72,18 @@ func (f *Feed) parsePosition(text string) (err error) {
 	return err
 }
 
+// SameLog reports whether two positions, each of the log or within a snapshot, are of one change log.
+func SameLog(a, b string) bool {
+	logOf := func(position string) (changes.Identity, error) {
+		cursor, _, _ := strings.Cut(strings.TrimPrefix(position, snapshotPrefix), "-")
+		_, log, err := changes.SplitCursor(cursor)
+		return log, err
+	}
+	first, errFirst := logOf(a)
+	second, errSecond := logOf(b)
+	return errFirst == nil && errSecond == nil && first == second
+}
+
 // sendProgress sends a Progress line, if the consumer has asked for them.
 func (f *Feed) sendProgress(sink Sink) error {
 	if !f.progress {

@@ -78,7 +78,7 @@ func (t *Table) list(ctx context.Context, fromText, toText string, most int) (*R
 	if err != nil {
 		return nil, err
 	}
-	oldest, err := t.Changes.Oldest(ctx, access.Table.Log)
+	oldest, err := t.Changes.Oldest(ctx, access.Table.Log, nil)
 	if err != nil {
 		return nil, err
 	}

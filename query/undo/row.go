@@ -23,10 +23,7 @@ type undoneRow struct {
 	touched       bool     // a step was selected
 	truncated     bool     // the table was truncated after that
 	refilled      bool     // a selected step was a TRUNCATE
-	// doubted has the cells that the table may have shown although the history hides them (noteDoubts), each with the
-	// timestamp of the deletion that hides it.
-	doubted map[cellID]int64
-	guarded string // why Table.Guard has the row skipped
+	guarded       string   // why Table.Guard has the row skipped
 
 	// What decide has decided.
 	fragment row.View // to write; nil: nothing
@@ -44,18 +41,15 @@ const (
 	ActionSkip    = "skip"
 )
 
-const (
-	writtenSince = "written or deleted since"
-	inDoubt      = "it was written with a timestamp below a deletion that may have been purged, so its earlier values are unknown"
-)
+const writtenSince = "written or deleted since"
 
-func (u *undoneRow) take(t *schema.Table, step *changes.Step, s *selection) (err error) {
-	fragment := step.Cells
-	if u.clustering == nil {
-		fragment = step.Statics
+func (u *undoneRow) take(step *changes.Step, s *selection) (err error) {
+	purged, fragment := step.Part(u.clustering == nil)
+	if u.current, err = purged.Apply(u.current); err == nil {
+		u.without, err = purged.Apply(u.without)
 	}
-	if len(fragment) == 0 && !step.Truncates {
-		return nil
+	if err != nil || len(fragment) == 0 && !step.Truncates {
+		return err
 	}
 	previous := u.current
 	if u.current, err = row.Merge(nil, previous, fragment); step.Truncates {
@@ -71,37 +65,9 @@ func (u *undoneRow) take(t *schema.Table, step *changes.Step, s *selection) (err
 	case s.sql && !inserted(previous) && inserted(u.current): // it is another row, and has nothing of a deleted one
 		u.without = u.current
 	default:
-		u.noteDoubts(t, fragment, step.Time)
 		u.without, err = row.Merge(nil, u.without, fragment)
 	}
 	return err
-}
-
-// noteDoubts finds the cells of a write that an earlier deletion hides, if that was old enough to be purged by then. The
-// history keeps tombstones longer than the table, so it cannot tell whether the table has shown such a cell.
-func (u *undoneRow) noteDoubts(t *schema.Table, fragment row.View, at int64) {
-	if len(u.without) == 0 {
-		return
-	}
-	purgeable := at - int64(t.Options.GCGraceSeconds)*1e6
-	var earlier *cells
-	x := fragment.Index()
-	for i := range x.Len() {
-		c := x.At(i)
-		if c.Kind != row.Live || c.Timestamp > purgeable {
-			continue
-		}
-		if earlier == nil {
-			earlier = new(cellsOf(t, u.without, at/1e6))
-		}
-		id := cellID{c.Column, string(c.Path)}
-		if deleted := earlier.lastWrite(id); earlier.live[id] == nil && c.Timestamp <= deleted && deleted <= purgeable {
-			if u.doubted == nil {
-				u.doubted = map[cellID]int64{}
-			}
-			u.doubted[id] = deleted
-		}
-	}
 }
 
 // size is the bytes of the row's key and versions.
@@ -174,14 +140,6 @@ func (u *undoneRow) decide(access *Access, stamp, now int64) error {
 	before, after, current := cellsOf(t, u.before, now), cellsOf(t, u.after, now), cellsOf(t, u.current, now)
 	u.fragment, u.action, u.reason = nil, ActionSkip, ""
 	u.changed, u.skipped = map[row.ColumnID]bool{}, map[row.ColumnID]bool{}
-	for id, deleted := range u.doubted {
-		if before.live[id] == nil && before.lastWrite(id) == deleted { // nothing has replaced the cell since
-			u.skipped[id.column], u.reason = true, inDoubt
-		}
-	}
-	if u.reason != "" {
-		return nil
-	}
 	var b row.Builder
 	ids, result, newest := maps.Clone(before.live), maps.Clone(current.live), stamp
 	maps.Copy(ids, after.live)

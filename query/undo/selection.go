@@ -134,7 +134,7 @@ func parsePosition(t *schema.Table, text string) (row.ChangeID, error) {
 		return row.ChangeID{}, invalid("%.100q is neither the name of a change, such as 1769853600000000-5e0f3a71, nor a position", text)
 	case err != nil:
 		return row.ChangeID{}, invalid("Cannot undo %s: %v", text, err)
-	case cursor.Part != 0:
+	case cursor.Part != 0 && cursor.Part != changes.WholeTruncation:
 		return row.ChangeID{Time: cursor.ID.Time, Node: cursor.ID.Node}, nil
 	}
 	for _, id := range slices.Backward(truncations(t)) { // the event of a TRUNCATE has the position of the change after it

@@ -10,6 +10,7 @@ package undo
 
 import (
 	"context"
+	"encoding/hex"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
@@ -26,6 +27,7 @@ type UndoRequest struct {
 	To        string   `json:"to,omitempty" doc:"and up to this time; by default now"`
 	Deletions bool     `json:"deletions,omitempty" doc:"only deletions of rows, ranges and partitions, and TRUNCATE"`
 	DryRun    bool     `json:"dry_run,omitempty" doc:"report the rows, and write nothing"`
+	TableID   string   `json:"table_id,omitempty" doc:"that of a dry run's summary; the undo is refused if another table has the name now"`
 }
 
 // UndoLine is a line of an undo's report. It has one member.
@@ -38,6 +40,7 @@ type UndoLine struct {
 // UndoSummary counts rows. One that was undone in part counts twice.
 type UndoSummary struct {
 	DryRun   bool      `json:"dry_run"`
+	TableID  string    `json:"table_id"`
 	From     time.Time `json:"from"`
 	To       time.Time `json:"to"`
 	Restored int       `json:"restored"`
@@ -99,6 +102,11 @@ func (t *Table) Undo(ctx context.Context, request *UndoRequest, emit func(*UndoL
 	if r.access, err = t.Allow(); err != nil {
 		return err
 	}
+	r.summary.TableID = hex.EncodeToString(r.access.Table.ID[:])
+	if request.TableID != "" && request.TableID != r.summary.TableID {
+		return invalid("%s.%s is the name of another table now, after a RENAME or DROP; nothing was changed",
+			r.access.Table.Keyspace, r.access.Table.Name)
+	}
 	if r.summary.DryRun = request.DryRun; r.access.Table.Log == nil || r.access.Table.Log.Keep == 0 {
 		return invalid("Table %s.%s keeps no history, so its changes cannot be undone: restore the rows from a backup. %s",
 			r.access.Table.Keyspace, r.access.Table.Name, r.access.Table.HistoryAdvice())
@@ -139,7 +147,7 @@ func (r *run) all(ctx context.Context) error {
 
 func (r *run) visit(ctx context.Context, h *changes.RowHistory) error {
 	u := &undoneRow{token: h.Token, key: h.Key, clustering: h.Clustering}
-	err := h.Steps(ctx, func(step *changes.Step) error { return u.take(r.access.Table, step, r.selected) })
+	err := h.Steps(ctx, func(step *changes.Step) error { return u.take(step, r.selected) })
 	if err == nil && u.touched {
 		r.refills = r.refills || u.refilled
 		if err = r.decide(ctx, u); err == nil && (u.fragment != nil || u.reason != "") {

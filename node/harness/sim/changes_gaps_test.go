@@ -1,11 +1,14 @@
 package sim
 
 import (
+	"encoding/hex"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/undo"
 )
 
 // followBriefly gives check.t a log with a retention of a minute, and returns a consumer that has caught up.
@@ -79,6 +82,90 @@ func TestLostReplicasAreAGap(t *testing.T) {
 			c.wantPast(time.Now())
 		})
 	}
+}
+
+func TestTheLastEventOfAnExpiredChangeIsNoGap(t *testing.T) {
+	tell(t, 3, noHints, func(s story) {
+		c := s.followBriefly()
+		s.play("DELETE FROM check.t WHERE p = 1 AND c IN (0, 1)")
+		time.Sleep(time.Second)
+		c.mustCatchUp(1)
+		c.wantEvents(2, 0)
+		time.Sleep(3 * time.Minute)
+		s.wantFeedStatus("check.t?to=now&from="+c.events[0].Position, 410, "has expired")
+		s.wantFeedStatus("check.t?to=now&from="+c.events[1].Position, 200, `"end":true`)
+	})
+}
+
+// Two of five nodes are a quorum of some ranges, and leave the other ranges and their streams complete.
+func TestALostQuorumIsAGapInItsStreamsOnly(t *testing.T) {
+	tellTopology(t, "dc1 dc1 dc1 dc1 dc1", 0, "'dc1': 3", func(s topologyStory) {
+		const streams = 64
+		s.play(fmt.Sprintf("ALTER TABLE check.t WITH cdc = {'enabled': true, 'streams': %d}", streams))
+		c := &consumer{s: s.story, table: "check.t", position: "earliest"}
+		c.mustCatchUp(1)
+		start := c.position
+		s.fill(consistency.All, 50)
+		time.Sleep(2 * time.Second)
+		c.mustCatchUp(1)
+		feed := func(stream int) (status, events int) {
+			status, body := s.get(ip(1), fmt.Sprintf("/v1/changes/check.t?to=now&stream=%d&from=%s", stream, start))
+			return status, strings.Count(body, `"op":`)
+		}
+		var before [streams]int
+		for i := range streams {
+			_, before[i] = feed(i)
+		}
+		fourth, _ := memberAt(s.node(1), ip(4))
+		fifth, _ := memberAt(s.node(1), ip(5))
+		s.kill(4)
+		s.kill(5)
+		time.Sleep(aMove)
+		s.ok(s.node(1).Remove(s.t.Context(), fourth))
+		s.ok(s.node(1).Remove(s.t.Context(), fifth))
+		time.Sleep(2 * aMove)
+		s.wantFeedStatus("check.t?to=now&from="+start, 410, "has a gap")
+		complete := 0
+		for i := range streams {
+			switch status, events := feed(i); {
+			case status == 200 && events == before[i]:
+				complete++
+			case status != 410:
+				t.Errorf("stream %d has status %d, and %d of its %d events", i, status, events, before[i])
+			}
+		}
+		if complete == 0 {
+			t.Error("all streams report a gap")
+		}
+		s.wantFeedStatus("check.t?to=now&from=earliest", 200, `"end":true`)
+	})
+}
+
+func TestANameThatAnotherTableHasTakenIsAnError(t *testing.T) {
+	tell(t, 3, noHints, func(s story) {
+		s.play(`
+			CREATE TABLE check.a (p int PRIMARY KEY) WITH history = '1h'
+			CREATE TABLE check.b (p int PRIMARY KEY) WITH history = '1h'`)
+		table, _ := s.machines[0].alive().running().MetadataState().Catalog.Table("check", "a")
+		begun := time.Now()
+		time.Sleep(time.Second)
+		s.play(`
+			INSERT INTO check.a (p) VALUES (1)
+			INSERT INTO check.b (p) VALUES (2)
+			SQL: ALTER TABLE "check".a RENAME TO old
+			SQL: ALTER TABLE "check".b RENAME TO a`)
+		time.Sleep(time.Second)
+		renamed := time.Now()
+		time.Sleep(time.Second)
+		s.play("INSERT INTO check.a (p) VALUES (3)")
+		time.Sleep(time.Second)
+		s.play("SELECT p FROM check.a_scylla_cdc_log WHERE " + cdcWindow(begun, time.Now()) + " !! was the name of another table")
+		s.play("SELECT p FROM check.a_scylla_cdc_log WHERE " + cdcWindow(renamed, time.Now()) + " => 3")
+		s.play("SELECT p FROM check.old_scylla_cdc_log WHERE " + cdcWindow(begun, time.Now()) + " => 1")
+		request := undo.UndoRequest{From: begun.Add(time.Millisecond).Format(time.RFC3339Nano), TableID: hex.EncodeToString(table.ID[:])}
+		s.wantUndoError("check.a", request, "the name of another table now")
+		s.wantUndo("check.old", request, "delete {p:1} {}")
+	})
 }
 
 func TestAWriteThatItsBatchDeletesHasNoEvent(t *testing.T) {

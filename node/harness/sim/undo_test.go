@@ -270,24 +270,6 @@ func TestUndoOfATruncateAdvancesTheSequences(t *testing.T) {
 	})
 }
 
-// The history keeps the tombstone, which the table may have purged before the old timestamp arrived.
-func TestUndoSkipsARowThatWasBackfilledAfterAPurge(t *testing.T) {
-	tell(t, 3, 1<<20, func(s story) {
-		s.play(`
-			SQL: CREATE SCHEMA app
-			CREATE TABLE app.b (k int PRIMARY KEY, v text) WITH history = '1h' AND gc_grace_seconds = 1
-			DELETE FROM app.b WHERE k = 1`)
-		time.Sleep(5 * time.Second)
-		s.play("INSERT INTO app.b (k, v) VALUES (1, 'backfill') USING TIMESTAMP 1000")
-		request := s.mistake("app.b", "UPDATE app.b SET v = 'mistake' WHERE k = 1")
-		if rows := s.undo("app.b", request); len(rows) != 1 || !strings.HasPrefix(rows[0], "skip {k:1} v it was written with a timestamp below") {
-			t.Errorf("the undo reports %q", rows)
-		}
-		s.play("DELETE FROM app.b WHERE k = 1")
-		s.wantUndo("app.b", s.mistake("app.b", "INSERT INTO app.b (k, v) VALUES (1, 'again')"), "delete {k:1} {v:again}")
-	})
-}
-
 // A statement of many rows is written in parts, and is listed and undone as one.
 func TestUndoOfALargeStatement(t *testing.T) {
 	tell(t, 3, 1<<20, func(s story) {

@@ -206,7 +206,7 @@ func (b *recordBatch) read(c *call) error {
 		return changes.ErrLogGone
 	}
 	if b.from.compare(behind(b.start)) <= 0 {
-		oldest, err := cluster.Changes().Oldest(c.ctx, b.t.Log)
+		oldest, err := cluster.Changes().Oldest(c.ctx, b.t.Log, []int{b.shard})
 		if err != nil {
 			return err
 		}
