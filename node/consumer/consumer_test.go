@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 )
 
 // scene is a table with cdc, a webhook, and a consumer between them.
@@ -255,5 +256,28 @@ func TestKafkaRecordsOfAPartitionStayTogether(t *testing.T) {
 	}
 	if _, err := k.records([]Event{{Key: []byte("{}"), JSON: make([]byte, 900)}}, 7); !isPermanent(err) {
 		t.Errorf("a large record gives the error %v", err)
+	}
+}
+
+func TestAConsumerFollowsARenamedTable(t *testing.T) {
+	s := newScene(t)
+	s.db.Exec("INSERT INTO k.t (p) VALUES (1);")
+	s.want("c1", nil)
+	s.db.Exec("INSERT INTO k.t (p) VALUES (2); CREATE TABLE k.other (p int PRIMARY KEY) WITH cdc = true; INSERT INTO k.other (p) VALUES (3);")
+	store := s.o.Store.(*TableStore)
+	rename := httpapi.QueryRequest{CQL: "ALTER TABLE k.t RENAME TO u", Language: "sql"}
+	body, _ := json.Marshal(rename)
+	if err := nodeAt(s.db.URL()).Call(t.Context(), http.MethodPost, "/v1/query", body, new(struct{})); err != nil {
+		t.Fatal(err)
+	}
+	s.o.Table, store.Table = "other", "other"
+	s.want("c3", nil)
+	s.o.Table, store.Table, s.o.From = "u", "u", "now"
+	s.want("c2", nil)
+
+	s.o.Table = "t"
+	running := newSource(&s.o, "now")
+	if _, err := running.take(remote.Node{}, []byte(`{"schema":{"table":"u"}}`)); err != nil || !strings.Contains(running.path(), "/k.u?") {
+		t.Errorf("after a rename, a running consumer connects to %s; error %v", running.path(), err)
 	}
 }

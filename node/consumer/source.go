@@ -28,7 +28,8 @@ const (
 // source reads the stream from one node after another. Each continues where the last one has stopped.
 type source struct {
 	*Options
-	from string
+	from  string
+	table string // its name when a node last reported it
 	// pending has the events that were read and not passed on yet. Its mark is where the source is.
 	pending      batch
 	partitionKey int  // the number of its columns
@@ -37,7 +38,9 @@ type source struct {
 	answered     bool // some node has answered
 }
 
-func newSource(o *Options, from string) *source { return &source{Options: o, from: from} }
+func newSource(o *Options, from string) *source {
+	return &source{Options: o, from: from, table: o.Table}
+}
 
 // follow reads until the stream ends, or cannot continue.
 func (s *source) follow(ctx context.Context, out chan<- batch) error {
@@ -91,7 +94,11 @@ func (s *source) path() string {
 	if s.Streams != "" {
 		query.Set("stream", s.Streams)
 	}
-	return "/v1/changes/" + url.PathEscape(s.Keyspace+"."+s.Table) + "?" + query.Encode()
+	return feedPath(s.Keyspace, s.table, query)
+}
+
+func feedPath(keyspace, table string, query url.Values) string {
+	return "/v1/changes/" + url.PathEscape(keyspace+"."+table) + "?" + query.Encode()
 }
 
 // read follows one node. It returns nil at the end of the stream.
@@ -169,8 +176,11 @@ type line struct {
 		Snapshot bool
 		Done     float64
 	}
-	Schema *struct{ Columns []changefeed.Column }
-	Error  *struct {
+	Schema *struct {
+		Table   string
+		Columns []changefeed.Column
+	}
+	Error *struct {
 		Status int
 		Detail string
 	}
@@ -188,6 +198,7 @@ func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
 		return false, &remote.Refusal{Host: node.Host, Detail: l.Error.Detail, Status: l.Error.Status}
 	case l.Schema != nil:
 		s.noteKey(l.Schema.Columns)
+		s.noteName(l.Schema.Table)
 	case l.Progress != nil:
 		if b.scanned = l.Progress.Done; !l.Progress.Snapshot && b.complete.IsZero() {
 			b.complete = time.Now()
@@ -211,6 +222,14 @@ func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
 		b.position = l.Position
 	}
 	return l.End, nil
+}
+
+// noteName follows a rename. The position proves at the next connection that the name is still that of this table.
+func (s *source) noteName(table string) {
+	if table != "" && table != s.table {
+		s.Say("%s.%s was renamed to %s; following it under that name", s.Keyspace, s.table, table)
+		s.table = table
+	}
 }
 
 func (s *source) noteKey(columns []changefeed.Column) {

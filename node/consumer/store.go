@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/query/changefeed"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -97,10 +99,42 @@ func (t *TableStore) Load(ctx context.Context) (string, error) {
 			rows, err = t.query(ctx, read, t.Table, t.Name)
 		}
 	}
-	if err != nil || len(rows) == 0 {
+	switch {
+	case err != nil:
 		return "", withAdvice(err)
+	case len(rows) == 0:
+		return t.loadRenamed(ctx)
 	}
 	return rows[0].ResumeFrom, nil
+}
+
+// loadRenamed returns the latest position that the consumer has saved under a former name of the table, or "".
+func (t *TableStore) loadRenamed(ctx context.Context) (latest string, _ error) {
+	rows, err := t.query(ctx, "SELECT name, resume_from FROM "+t.table())
+	rows = slices.DeleteFunc(rows, func(r savedRow) bool { return r.Name != t.Name })
+	if err != nil || len(rows) == 0 {
+		return "", err
+	}
+	now, err := t.positionNow(ctx)
+	for _, r := range rows {
+		if changefeed.SameLog(r.ResumeFrom, now) {
+			latest = max(latest, r.ResumeFrom)
+		}
+	}
+	return latest, err
+}
+
+// positionNow returns a position of the table's log. It is the first line of a feed.
+func (t *TableStore) positionNow(ctx context.Context) (string, error) {
+	var first changefeed.Progress
+	err := t.Nodes.ask(ctx, func(ctx context.Context, n remote.Node) error {
+		body, err := n.Open(ctx, http.MethodGet, feedPath(t.Keyspace, t.Table, url.Values{"progress": {"true"}}), nil)
+		if err != nil {
+			return err
+		}
+		return errors.Join(json.NewDecoder(body).Decode(&first), body.Close())
+	})
+	return first.Position, err
 }
 
 // Save implements Store.
@@ -123,11 +157,12 @@ func withAdvice(err error) error {
 }
 
 type savedRow struct {
+	Name       string `json:"name"`
 	ResumeFrom string `json:"resume_from"`
 }
 
 func (t *TableStore) query(ctx context.Context, cql string, values ...string) ([]savedRow, error) {
-	request := httpapi.QueryRequest{CQL: cql, Consistency: "QUORUM"}
+	request := httpapi.QueryRequest{CQL: cql, Consistency: "QUORUM", Unpaged: true}
 	if len(values) > 0 {
 		request.Params, _ = json.Marshal(values) // strings
 	}
