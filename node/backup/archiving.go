@@ -93,7 +93,7 @@ func (d Destination) ArchiveLogs(ctx context.Context, n remote.Node, o TakeOptio
 
 func gapError(t *schema.Table, since int64) error {
 	if since == t.Log.LostUpTo() {
-		return fmt.Errorf("the archive of %s has a gap: changes up to %s were lost with all their replicas. Take a backup now",
+		return fmt.Errorf("the archive of %s has a gap: changes up to %s were lost with their replicas. Take a backup now",
 			nameOf(t), timeText(since))
 	}
 	return fmt.Errorf("the archive of %s has a gap: changes up to %s left the log's retention of %v before they were archived. "+

@@ -212,7 +212,7 @@ func TestArchiveReportsLostReplicas(t *testing.T) {
 	_, _, err = cluster.ChangeSchema(t.Context(), &schema.Change{Op: schema.AlterTable, Keyspace: "ks", Name: "t", More: loss})
 	must(t, err)
 	_, err = d.ArchiveLogs(t.Context(), c.remote(), TakeOptions{})
-	wantError(t, err, "lost with all their replicas")
+	wantError(t, err, "lost with their replicas")
 	_, err = d.Take(t.Context(), c.remote(), TakeOptions{})
 	must(t, err)
 	c.archive(d)

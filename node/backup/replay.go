@@ -66,7 +66,7 @@ func (r *restoring) replay(ctx context.Context) error {
 func (r *restoring) replayTable(ctx context.Context, t *schema.Table, writers *errgroup.Group) error {
 	log, to := r.past.logs[t], r.targets[t]
 	var waiting []*row.Mutation
-	size := 0
+	size, backdated := 0, 0
 	send := func() error {
 		page, err := pageOf(waiting)
 		if err == nil && len(waiting) > 0 {
@@ -79,7 +79,9 @@ func (r *restoring) replayTable(ctx context.Context, t *schema.Table, writers *e
 		if m.Storage != log.storage || len(m.Header)+len(m.Rows) == 0 {
 			return nil
 		}
-		r.past.replayed++
+		if r.past.replayed++; m.Admitted != 0 {
+			backdated++
+		}
 		if waiting, size = append(waiting, m), size+m.Size(); size >= pageBytes {
 			return send()
 		}
@@ -87,6 +89,11 @@ func (r *restoring) replayTable(ctx context.Context, t *schema.Table, writers *e
 	})
 	if err != nil {
 		return err
+	}
+	if backdated > 0 {
+		r.past.note("%s had writes with timestamps below its purge horizon (%d in all). A deletion that it had purged before may "+
+			"hide them in the restored table. Check those rows, or restore a backup that was taken after they were written.",
+			nameOf(t), backdated)
 	}
 	return send()
 }
