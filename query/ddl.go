@@ -20,6 +20,9 @@ import (
 //   - In a keyspace made by CREATE SCHEMA, PostgreSQL's reading comes first, over every protocol.
 //   - Elsewhere, and for roles, what CQL accepts has CQL's meaning. What it refuses is read as PostgreSQL's DDL if the
 //     client speaks SQL: on the PostgreSQL port, or with the language sql.
+//   - Which table options a statement has does not matter, but their spelling does. With CQL's, CQL's reading comes
+//     first, so that DESCRIBE's output makes the same table everywhere. With PostgreSQL's, that reading comes first
+//     wherever it is allowed.
 func (e *Engine) planDDL(m *budget.Meter, in *settings.Session, speaksSQL bool, text, keyspace string,
 	asCQL func() (*plan.Plan, error)) (*plan.Plan, error) {
 	if e.sql == nil || !syntax.IsDDL(text) {
@@ -34,11 +37,16 @@ func (e *Engine) planDDL(m *budget.Meter, in *settings.Session, speaksSQL bool, 
 		return ddl.Prepare(text, parsed, s, keyspace)
 	}
 	inSchema := ddl.InSQLSchema(parsed, s, keyspace)
-	sqlFirst := inSchema || speaksSQL && ddl.IsFurtherOnPath(parsed, s, keyspace)
-	if sqlFirst && bad == nil && parsed.Refusal == nil && parsed.Roles == nil && !optionsMeanCQL(parsed.Table, speaksSQL) {
+	spelling := ddl.SpellingOf(parsed, speaksSQL)
+	sqlFirst := inSchema && spelling != ddl.CQLOptions ||
+		speaksSQL && (spelling == ddl.PostgreSQLOptions || ddl.IsFurtherOnPath(parsed, s, keyspace))
+	if sqlFirst && bad == nil && parsed.Refusal == nil && parsed.Roles == nil {
 		return asSQL()
 	}
 	p, err := asCQL()
+	if err == nil && inSchema && speaksSQL {
+		ddl.NoteCQLMeaning(p, s.Catalog)
+	}
 	switch {
 	case !inSchema && !speaksSQL, m.Err() != nil, err == nil && !hasUnknownType(p, s.Catalog):
 		return p, err
@@ -48,12 +56,6 @@ func (e *Engine) planDDL(m *budget.Meter, in *settings.Session, speaksSQL bool, 
 		return nil, wire.From(wire.CodeSyntax, bad)
 	}
 	return p, err
-}
-
-// optionsMeanCQL reports whether the table options of a CREATE TABLE put CQL's reading first. The option ordered does
-// not for a client that speaks SQL, because the table would then not be transactional. DESCRIBE's output is always CQL.
-func optionsMeanCQL(t *syntax.TableDefinition, speaksSQL bool) bool {
-	return t != nil && t.Series != "" && (!speaksSQL || !t.Ordered || t.Described)
 }
 
 // ddlBytes is what the tree of a statement is charged for each token that its text may have.

@@ -65,6 +65,9 @@ func KnownOption(name string) bool {
 	return ok || name == "id"
 }
 
+// OptionNames returns the names of the table options, sorted. The option id is not among them.
+func OptionNames() []string { return slices.Sorted(maps.Keys(options)) }
+
 // IsMap reports whether an option's value is a map.
 func IsMap(name string) bool { return options[name].isMap }
 

@@ -2,7 +2,6 @@ package plan
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
 	"strconv"
@@ -204,38 +203,6 @@ func (c *compiler) keyspaceOptions(ch *Change, list []cql.Property) error {
 
 // defaultFactor is how many replicas a new keyspace gets that doesn't say it, as in Cassandra (default_keyspace_rf).
 const defaultFactor = "1"
-
-func (c *compiler) tableOptions(ch *Change, list []cql.Property) error {
-	for _, p := range list {
-		ch.note("WITH "+p.Name, p.Pos)
-		if !schema.KnownOption(p.Name) {
-			return syntax(p, "Unknown property '%s'", p.Name)
-		}
-		switch {
-		case schema.IsMap(p.Name) && !p.IsMap:
-			return syntax(p, "Invalid value for property '%s'. It should be a map.", p.Name)
-		case p.IsMap && !schema.IsMap(p.Name) && p.Name != schema.OptionCDC && p.Name != schema.OptionOrdered:
-			return syntax(p, "Invalid value for property '%s'. It should be a string.", p.Name)
-		}
-		if ch.Options == nil {
-			ch.Options = map[string]string{}
-		}
-		if !p.IsMap {
-			ch.Options[p.Name] = p.Text
-			continue
-		}
-		m := map[string]string{}
-		for _, pair := range p.Map {
-			m[pair.Key] = pair.Value
-		}
-		text, err := json.Marshal(m)
-		if err != nil {
-			return at(p, "%v", err)
-		}
-		ch.Options[p.Name] = string(text)
-	}
-	return nil
-}
 
 func (c *compiler) columns(ch *Change, list []cql.ColumnDef) error {
 	for _, d := range list {

@@ -240,6 +240,8 @@ type Property struct {
 	Text   string // a scalar
 	IsMap  bool
 	Map    []Pair // in the order written; keys are distinct
+
+	Spelling Spelling
 }
 
 // Pair is one entry of a property's map; texts without quotes.

@@ -52,7 +52,7 @@ func (p *parser) createTable(at Pos) Statement {
 		p.next()
 		st.Like = new(p.qualified("a table"))
 		if p.accept("WITH") {
-			st.Options = p.properties()
+			st.Options = p.tableOptions()
 		}
 		return st
 	}
@@ -165,7 +165,7 @@ func (p *parser) tableProperty(st *CreateTable) {
 		p.list(func() { st.Order = append(st.Order, p.ordering(false)) })
 		p.expect(")")
 	default:
-		st.Options = append(st.Options, p.property(st.Options))
+		st.Options = p.tableOption(st.Options)
 	}
 }
 
@@ -178,29 +178,39 @@ func (p *parser) properties() []Property {
 	return props
 }
 
-// maxOptions bounds the options of one statement. There are fewer than 30 kinds, and none may be given twice.
-const maxOptions = 256
+// MaxOptions bounds the options of one statement. There are fewer than 30 kinds, and none may be given twice.
+const MaxOptions = 256
 
 // property reads name = constant, word or map; seen are those read before.
 func (p *parser) property(seen []Property) Property {
+	name := p.optionName(seen)
+	p.expect("=")
+	pr := Property{Pos: name.Pos, Name: name.Name}
+	p.propertyValue(&pr)
+	return pr
+}
+
+// optionName reads the name of an option that is not among those read before.
+func (p *parser) optionName(seen []Property) Ident {
 	name := p.name("an option")
-	if len(seen) == maxOptions {
-		p.failAt(name.Pos, name.Name, "more options than the limit of "+strconv.Itoa(maxOptions), "")
+	if len(seen) == MaxOptions {
+		p.failAt(name.Pos, name.Name, "more options than the limit of "+strconv.Itoa(MaxOptions), "")
 	}
 	for _, s := range seen {
 		if s.Name == name.Name {
 			p.failAt(name.Pos, name.Name, "Multiple definitions for property '"+name.Name+"'", "")
 		}
 	}
-	p.expect("=")
-	pr := Property{Pos: name.Pos, Name: name.Name}
+	return name
+}
+
+func (p *parser) propertyValue(pr *Property) {
 	if p.at("{") {
 		pr.IsMap, pr.Map = true, p.propertyMap()
-		return pr
+		return
 	}
 	pr.Quoted = p.tok.kind == tokenString
 	pr.Text = p.propertyText()
-	return pr
 }
 
 // propertyText reads a constant, or a bare word such as NONE.
@@ -296,7 +306,7 @@ func (p *parser) alter(at Pos) Statement {
 		p.expect("VIEW")
 		st := &AlterView{Pos: at, IfExists: p.ifExists(), View: p.qualified("a view")}
 		p.expect("WITH")
-		st.Options = p.properties()
+		st.Options = p.tableOptions()
 		return st
 	}
 	p.fail()
@@ -340,7 +350,12 @@ func (p *parser) alterTable(st *AlterTable) {
 			st.SplitAt = append(st.SplitAt, key)
 		})
 	case p.accept("WITH"):
-		st.Options = p.properties()
+		st.Options = p.tableOptions()
+	case p.is("SET") && p.peek().sym == "(":
+		p.next()
+		st.Options = p.parameters(nil, AsParameter)
+	case p.peek().sym == "(" && p.acceptWord("RESET"):
+		st.Options = p.parameters(nil, AsReset)
 	default:
 		p.fail()
 	}

@@ -282,7 +282,9 @@ func (w *printer) properties(words string, ps []Property) {
 			words = " AND "
 		}
 		w.words(words)
+		w.when(ps[i].Spelling == AsParameter, "(")
 		w.property(&ps[i])
+		w.when(ps[i].Spelling == AsParameter, ")")
 	}
 }
 

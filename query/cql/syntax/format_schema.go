@@ -158,7 +158,7 @@ func (w *printer) alterTable(st *AlterTable) {
 		w.when(st.DropChecks, " DROP CHECK")
 		w.checks(st.Alter)
 	default:
-		w.properties(" WITH ", st.Options)
+		w.alteredOptions(st.Options)
 	}
 }
 

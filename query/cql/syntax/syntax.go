@@ -49,9 +49,11 @@ type Error struct {
 }
 
 // Error is the whole line.
-func (e *Error) Error() string {
+func (e *Error) Error() string { return fmt.Sprintf("line %d:%d %s", e.Line, e.Column, e.Reason()) }
+
+// Reason is the line without its place.
+func (e *Error) Reason() string {
 	var s strings.Builder
-	fmt.Fprintf(&s, "line %d:%d ", e.Line, e.Column)
 	switch {
 	case e.Msg != "" && e.Near != "":
 		fmt.Fprintf(&s, `%s, at "%s"`, printable(e.Msg), oneLine(e.Near))
@@ -97,6 +99,11 @@ func Parse(text string) (*Parsed, error) { return ParseLimited(text, DefaultLimi
 
 // ParseLimited is Parse under other limits; a zero limit is the default one. Errors are *Error.
 func ParseLimited(text string, l Limits) (p *Parsed, err error) {
+	return parseAll(text, l, (*parser).parseStatement)
+}
+
+// parseAll reads a whole text with one production.
+func parseAll(text string, l Limits, production func(*parser) Statement) (p *Parsed, err error) {
 	l = l.withDefaults()
 	if len(text) > l.Bytes {
 		msg := fmt.Sprintf("statement of %d bytes is longer than the limit of %d; split it, or bind large values", len(text), l.Bytes)
@@ -114,7 +121,7 @@ func ParseLimited(text string, l Limits) (p *Parsed, err error) {
 	}()
 	ps := parser{lex: newLexer(text), limits: l}
 	ps.next()
-	st := ps.parseStatement()
+	st := production(&ps)
 	semicolon := false
 	for ps.accept(";") {
 		semicolon = true

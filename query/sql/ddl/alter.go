@@ -52,10 +52,7 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 	case syntax.ResetReadOnly:
 		return s.add(sqlPlan(t, schema.SQLChange{ReadOnly: new(false)}))
 	case syntax.SetOptions:
-		if len(a.Table.Options) == 0 {
-			return nil
-		}
-		return s.addCQL("ALTER TABLE " + nameOf(t) + withOptions("", a.Table.Options))
+		return s.setOptions(t, a.Table.With)
 	case syntax.SetTablespace:
 		return s.setTablespace(t, a.To)
 	case syntax.SetOwner:

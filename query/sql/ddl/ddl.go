@@ -55,6 +55,9 @@ func Prepare(text string, d *syntax.DDL, s *plan.Schema, keyspace string) (*plan
 	if d.Refusal != nil {
 		return nil, wire.Errorf(wire.CodeInvalid, "%v", d.Refusal).WithState(sqlstate.FeatureNotSupported)
 	}
+	if err := checkOptionNames(d, text); err != nil {
+		return nil, err
+	}
 	st := &Statement{DDL: d, source: text, keyspace: keyspace}
 	p := &plan.Plan{Body: st, Kind: d.Kind, Catalog: s.Catalog, Session: keyspace, Settings: s.Settings, Text: text}
 	for _, name := range d.Names {

@@ -2,36 +2,15 @@ package ddl
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// This file has what makes a table behave as PostgreSQL's: transactions by default, and serial and identity columns.
-
-// tableOptions returns the WITH clause of a new table.
-func (s *script) tableOptions(k *schema.Keyspace, columns []*schema.Column) string {
-	word := "WITH"
-	if s.Table != nil && s.Table.Ordered { // it has its own WITH
-		word = "AND"
-	}
-	switch {
-	case s.Table != nil && s.Table.Series != "" && !s.Table.Ordered: // it cannot be transactional, or names its own mode
-		return ""
-	case !k.SQL || slices.ContainsFunc(columns, func(c *schema.Column) bool { return c.Type.Kind == types.Counter }):
-		return ""
-	case !s.engine.HasTransactions():
-		s.notice("the table is not transactional, because a node of the cluster runs an older release. After the upgrade, "+
-			"use ALTER TABLE … WITH %s = '%s'", schema.OptionTransactionalMode, schema.ModeMixedReads)
-		return ""
-	}
-	return fmt.Sprintf(" %s %s = '%s'", word, schema.OptionTransactionalMode, schema.ModeMixedReads)
-}
+// This file has serial and identity columns.
 
 // identityTerm returns the default of a serial or identity column.
 func (s *script) identityTerm(c *schema.Column, id *syntax.Identity) (string, error) {

@@ -108,11 +108,7 @@ func (s *script) add(p *plan.Plan) error {
 		return err
 	}
 	if planned, ok := p.Body.(*plan.Change); ok {
-		change, catalog := planned.Change, s.schema.Catalog
-		if planned.AssignID {
-			binary.BigEndian.PutUint64(change.ID[8:], catalog.Epoch+1) // unlike any UUID that a node gives
-		}
-		next, _, err := catalog.Apply(&change, catalog.Epoch+1)
+		next, err := applied(s.schema.Catalog, planned)
 		if err != nil {
 			return s.placed(err)
 		}
@@ -122,6 +118,16 @@ func (s *script) add(p *plan.Plan) error {
 	}
 	s.steps = append(s.steps, step{plan: p})
 	return nil
+}
+
+// applied returns a copy of a catalog with a planned change.
+func applied(catalog *schema.Catalog, planned *plan.Change) (*schema.Catalog, error) {
+	change := planned.Change
+	if planned.AssignID {
+		binary.BigEndian.PutUint64(change.ID[8:], catalog.Epoch+1) // unlike any UUID that a node gives
+	}
+	next, _, err := catalog.Apply(&change, catalog.Epoch+1)
+	return next, err
 }
 
 func (s *script) addCQL(text string) error {

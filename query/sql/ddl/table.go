@@ -3,7 +3,6 @@ package ddl
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -107,19 +106,31 @@ func definition(c *schema.Column, checks []string) string {
 
 // addCreate adds the CREATE TABLE of some columns. Without a key, the table gets a hidden one.
 func (s *script) addCreate(k *schema.Keyspace, name string, columns []*schema.Column, definitions []string, key [][]string) error {
-	options := s.tableOptions(k, columns)
-	if options != "" { // the table is transactional
-		definitions = withKeyIndex(definitions, k, s.Names[0].Name, columns, key)
+	with, err := s.placement()
+	if err != nil {
+		return err
 	}
 	text, err := s.createText(name, columns, definitions, key)
 	if err != nil {
 		return err
 	}
-	if s.Table != nil { // CQL's own options are at the end of the text, and have begun the clause
-		options = withOptions(s.Table.Series+options, s.Table.Options)
-		options = strings.TrimPrefix(withOptions(options, s.placement()), s.Table.Series)
+	t, err := s.preview(text + with.String())
+	if err != nil {
+		return err
 	}
-	return s.addCQL(text + options)
+	if s.takesDefaultTablespace(t, with) {
+		with = with.Plus(schema.OptionTablespace, s.defaultTablespace())
+	}
+	byDefault := s.transactionalByDefault(k, t, with)
+	if byDefault {
+		with = with.Plus(schema.OptionTransactionalMode, schema.ModeMixedReads)
+	}
+	if byDefault || t.Transactional() {
+		if text, err = s.createText(name, columns, withKeyIndex(definitions, k, t.Name, columns, key), key); err != nil {
+			return err
+		}
+	}
+	return s.addCQL(text + with.String())
 }
 
 // withKeyIndex adds a key index to the definitions of a transactional table, if its key needs one.
@@ -137,22 +148,6 @@ func withKeyIndex(definitions []string, k *schema.Keyspace, table string, column
 	}
 }
 
-// withOptions adds table options to CQL's WITH clause, which may be empty.
-func withOptions(clause string, options map[string]string) string {
-	for _, name := range slices.Sorted(maps.Keys(options)) {
-		value := options[name]
-		if spelled := map[string]string{"on": "true", "off": "false"}[value]; spelled != "" && name == schema.OptionCDC {
-			value = spelled
-		}
-		keyword := " AND "
-		if clause == "" {
-			keyword = " WITH "
-		}
-		clause += keyword + name + " = " + literal(value)
-	}
-	return clause
-}
-
 func (s *script) createText(name string, columns []*schema.Column, definitions []string, key [][]string) (string, error) {
 	declared := map[string]bool{}
 	for _, c := range columns {
@@ -166,12 +161,8 @@ func (s *script) createText(name string, columns []*schema.Column, definitions [
 			return "", s.errorf(sqlstate.UndefinedColumn, "column %s of the primary key does not exist", column)
 		}
 	}
-	options := ""
-	if s.Table != nil {
-		options = s.Table.Series
-	}
-	if options != "" && key == nil {
-		return fmt.Sprintf("CREATE TABLE %s (%s) %s", name, strings.Join(definitions, ", "), options), nil
+	if key == nil && s.Table.With.Has("series") { // a log table has a hidden key of its own
+		return fmt.Sprintf("CREATE TABLE %s (%s)", name, strings.Join(definitions, ", ")), nil
 	}
 	last := HiddenKey + " uuid HIDDEN DEFAULT uuid() PRIMARY KEY"
 	if key != nil {
@@ -181,7 +172,7 @@ func (s *script) createText(name string, columns []*schema.Column, definitions [
 		}
 		last = "PRIMARY KEY (" + strings.Join(parts, ", ") + ")"
 	}
-	return strings.TrimSpace(fmt.Sprintf("CREATE TABLE %s (%s, %s) %s", name, strings.Join(definitions, ", "), last, options)), nil
+	return fmt.Sprintf("CREATE TABLE %s (%s, %s)", name, strings.Join(definitions, ", "), last), nil
 }
 
 func (s *script) createTableAs(k *schema.Keyspace, name string) error {

@@ -1,7 +1,9 @@
 package ddl
 
 import (
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -10,17 +12,32 @@ func isDataDirectory(name string) bool {
 	return name == "" || name == "pg_default" || name == schema.DefaultTablespace
 }
 
-// placement returns the option that puts a new table in its tablespace. The data directory requires none, so a cluster
+// placement returns a new table's options with its TABLESPACE. The data directory requires no option, so a cluster
 // with older nodes accepts TABLESPACE pg_default, which some tools always write.
-func (s *script) placement() map[string]string {
-	name := s.Table.Tablespace
-	if name == "" && s.Table.Series == "" { // CQL's options may name a tablespace themselves
-		name, _ = s.schema.Settings.Get(settings.DefaultTablespace)
+func (s *script) placement() (cql.With, error) {
+	with := s.Table.With
+	switch name := s.Table.Tablespace; {
+	case isDataDirectory(name):
+		return with, nil
+	case with.Has(schema.OptionTablespace):
+		return with, s.errorf(sqlstate.SyntaxError, "the tablespace is specified twice: remove TABLESPACE, or the option")
+	default:
+		return with.Plus(schema.OptionTablespace, name), nil
 	}
-	if isDataDirectory(name) {
-		return nil
+}
+
+// defaultTablespace returns the session's tablespace for new tables, or "" for the data directory.
+func (s *script) defaultTablespace() string {
+	if name, _ := s.schema.Settings.Get(settings.DefaultTablespace); !isDataDirectory(name) {
+		return name
 	}
-	return map[string]string{schema.OptionTablespace: name}
+	return ""
+}
+
+// takesDefaultTablespace reports whether a new table goes to the session's tablespace. A memory table has no files.
+func (s *script) takesDefaultTablespace(t *schema.Table, with cql.With) bool {
+	named := s.Table.Tablespace != "" || with.Has(schema.OptionTablespace)
+	return s.defaultTablespace() != "" && !named && !t.Has(schema.TraitMemory)
 }
 
 func (s *script) setTablespace(t *schema.Table, name string) error {
@@ -30,5 +47,5 @@ func (s *script) setTablespace(t *schema.Table, name string) error {
 		}
 		name = schema.DefaultTablespace
 	}
-	return s.addCQL("ALTER TABLE " + nameOf(t) + withOptions("", map[string]string{schema.OptionTablespace: name}))
+	return s.setOptions(t, cql.With{}.Plus(schema.OptionTablespace, name))
 }

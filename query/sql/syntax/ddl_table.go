@@ -1,17 +1,14 @@
 package syntax
 
+import cql "github.com/nodedb/nodedb/query/cql/syntax"
+
 // TableDefinition is what CREATE TABLE says beside the name.
 type TableDefinition struct {
 	Columns []*ColumnDefinition
 	Key     [][]string // the partition key, then each clustering column; nil: none was declared
 	Checks  []Check
 	Unique  []IndexDefinition
-	Series  string // the text of CQL's WITH …, if that has the series or the ordered option
-	// Ordered says that those options have ordered, and neither series nor transactional_mode.
-	Ordered bool
-	// Described says that they have additional_write_policy, which DESCRIBE always prints and nodedb ignores.
-	Described bool
-	Options   map[string]string // history and cdc
+	With    cql.With // the options, in either spelling
 	// Tablespace is the name after TABLESPACE; "": there is none.
 	Tablespace string
 
@@ -98,13 +95,7 @@ func (p *parser) createTable(d *DDL) {
 			p.tableElement(t)
 			return true
 		})
-		if p.is("with", "(") {
-			p.next()
-			t.Options = p.logParameters(false)
-		}
-		p.refuseAny(lackingTableClauses)
-		t.Tablespace = p.tablespace()
-		p.seriesOptions(t)
+		p.tableClauses(t)
 		return
 	}
 	if p.is("(") {
@@ -113,6 +104,7 @@ func (p *parser) createTable(d *DDL) {
 	if p.accept("primary", "key") {
 		p.setKey(t, p.keyColumns())
 	}
+	p.storageParameters(t)
 	t.Tablespace = p.tablespace()
 	p.expect("as")
 	at := p.token.at
@@ -130,23 +122,6 @@ func (p *parser) tablespace() string {
 		return ""
 	}
 	return p.name()
-}
-
-// seriesOptions reads the rest of the statement if that is CQL's table options, and series or ordered is one of
-// them.
-func (p *parser) seriesOptions(t *TableDefinition) {
-	before, at := *p, p.token.at
-	var found, ordered, hasMode, described bool
-	for before.is("with") && p.token.kind != end && !p.is(";") {
-		found, described = found || p.is("series", "="), described || p.is("additional_write_policy", "=")
-		ordered, hasMode = ordered || p.is("ordered", "="), hasMode || p.is("transactional_mode", "=")
-		p.next()
-	}
-	if !found && !ordered {
-		*p = before
-		return
-	}
-	t.Series, t.Ordered, t.Described = p.source[at:p.last], !found && !hasMode, described
 }
 
 func (p *parser) isTableConstraint() bool {
@@ -271,6 +246,12 @@ func (p *parser) alterTable(d *DDL) {
 	switch {
 	case p.accept("rename", "to"):
 		a.Verb, a.To = RenameTable, p.name()
+	case p.accept("with"):
+		a.Verb = SetOptions
+		if p.cqlOptions(&a.Table); a.Table.With.Order != nil || a.Table.With.CompactStorage {
+			p.token.at = a.At
+			p.failf("CLUSTERING ORDER and COMPACT STORAGE can be set only in CREATE TABLE")
+		}
 	case p.is("rename", "constraint"):
 		p.refuse("a constraint cannot be renamed: drop it and add it again")
 	case p.accept("rename"):
@@ -303,8 +284,10 @@ func (p *parser) action() Action {
 		a.Verb, a.To = SetOwner, p.name()
 	case p.accept("reset", "(", "read_only", ")"):
 		a.Verb = ResetReadOnly
-	case p.is("set", "("), p.is("reset", "("):
-		a.Verb, a.Table.Options = SetOptions, p.logParameters(p.next() == "reset")
+	case p.is("set", "(") && p.accept("set"):
+		a.Verb, a.Table.With.Options = SetOptions, p.parameters(cql.AsParameter)
+	case p.is("reset", "(") && p.accept("reset"):
+		a.Verb, a.Table.With.Options = SetOptions, p.parameters(cql.AsReset)
 	case p.accept("set", "tablespace"):
 		a.Verb, a.To = SetTablespace, p.name()
 	case p.is("set", "schema"):

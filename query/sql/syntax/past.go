@@ -68,30 +68,3 @@ func (p *parser) forSystemTime(f *From) {
 		p.expected("AS OF, BETWEEN or ALL")
 	}
 }
-
-// logParameters reads the parentheses of WITH, SET or RESET, and returns the options of the change log in them.
-func (p *parser) logParameters(reset bool) map[string]string {
-	options := map[string]string{}
-	enclosed(p, func() bool {
-		off, known := map[string]string{"history": "off", "cdc": "false"}[p.token.text]
-		switch {
-		case !reset && p.accept("fillfactor", "="): // it only tunes PostgreSQL's storage, and pgbench sends it
-			p.integer()
-			return true
-		case !known:
-			p.refuse("storage parameters are not supported, except for history and cdc")
-		}
-		switch name := p.next(); {
-		case reset:
-			options[name] = off
-		case !p.accept("="):
-			options[name] = "true"
-		case p.token.kind == text || p.token.kind == word || p.token.kind == number:
-			options[name] = p.next()
-		default:
-			p.expected("a value such as '7d' or true")
-		}
-		return true
-	})
-	return options
-}

@@ -1,0 +1,134 @@
+package ddl
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file has a table's options, and the defaults that a schema and a session add to them. The options are passed on
+// as they were parsed: CQL's planner gives them their meaning.
+
+// Spelling is the language in which a statement's table options are written.
+type Spelling uint8
+
+// The spellings.
+const (
+	NoOptions Spelling = iota
+	PostgreSQLOptions
+	CQLOptions
+)
+
+// SpellingOf returns the spelling of a statement's table options. One storage parameter makes it PostgreSQL's.
+func SpellingOf(d *syntax.DDL, speaksSQL bool) Spelling {
+	with := d.With()
+	switch {
+	case slices.ContainsFunc(with.Options, func(p cql.Property) bool { return p.Spelling != cql.AsProperty }):
+		return PostgreSQLOptions
+	case len(with.Options)+len(with.Order) == 0 && !with.CompactStorage:
+		return NoOptions
+	case speaksSQL && d.Table != nil && isOrderedOfSQL(with):
+		return NoOptions
+	}
+	return CQLOptions
+}
+
+// isOrderedOfSQL recognises WITH ordered = …, which applications write in SQL sessions and expect a transactional
+// table of. DESCRIBE's output, which always has additional_write_policy, is never that.
+func isOrderedOfSQL(with cql.With) bool {
+	others := []string{"additional_write_policy", "series", schema.OptionTransactionalMode}
+	return with.Has(schema.OptionOrdered) && !slices.ContainsFunc(others, with.Has)
+}
+
+// checkOptionNames refuses an unknown option, as the language of its spelling does.
+func checkOptionNames(d *syntax.DDL, text string) error {
+	for _, p := range d.With().Options {
+		if plan.KnownOption(p) {
+			continue
+		}
+		bad := &syntax.Error{Source: text, At: p.Offset}
+		if p.Spelling == cql.AsProperty {
+			bad.Message = "Unknown property '" + p.Name + "'"
+			return wire.From(wire.CodeSyntax, bad)
+		}
+		bad.Message = "storage parameter " + p.Name + " is not supported: remove it. DESCRIBE TABLE lists the options of a table"
+		return wire.Errorf(wire.CodeInvalid, "%v", bad).WithState(sqlstate.FeatureNotSupported)
+	}
+	return nil
+}
+
+// setOptions adds the ALTER TABLE that sets or resets options.
+func (s *script) setOptions(t *schema.Table, with cql.With) error {
+	name := cql.Name{Keyspace: t.Keyspace, Name: t.Name}
+	p, err := planCQL(cql.Format(&cql.AlterTable{Table: name, Options: with.Options}), s.schema)
+	if err != nil {
+		return s.placed(err)
+	}
+	if len(p.Body.(*plan.Change).Options) == 0 { // they are all ignored
+		return nil
+	}
+	return s.add(p)
+}
+
+// preview returns the table that a CREATE TABLE would make.
+func (s *script) preview(text string) (*schema.Table, error) {
+	p, err := planCQL(text, s.schema)
+	if err != nil {
+		return nil, s.placed(err)
+	}
+	if err := s.engine.Allow(p); err != nil {
+		return nil, err
+	}
+	change := p.Body.(*plan.Change)
+	next, err := applied(s.schema.Catalog, change)
+	if err != nil {
+		return nil, s.placed(err)
+	}
+	t, _ := next.Table(change.Keyspace, change.Name)
+	return t, nil
+}
+
+const overwrites = "an INSERT of an existing key overwrites the row"
+
+// transactionalByDefault reports whether a new table becomes transactional because it is in a schema. t is the table
+// as its own options make it. If those rule it out, a notice says so.
+func (s *script) transactionalByDefault(k *schema.Keyspace, t *schema.Table, with cql.With) bool {
+	switch refusal := t.Supports(schema.TraitTransactional); {
+	case !k.SQL || with.Has(schema.OptionTransactionalMode):
+	case refusal != nil && (t.IsCounter() || t.HiddenKey() != nil): // no INSERT names a key
+	case refusal != nil:
+		s.notice("table %s is not transactional, so "+overwrites+". %v", t.Name, refusal)
+	case !s.engine.HasTransactions():
+		s.notice("the table is not transactional, because a node of the cluster runs an older release. After the upgrade, "+
+			"use ALTER TABLE … WITH %s = '%s'", schema.OptionTransactionalMode, schema.ModeMixedReads)
+	default:
+		return true
+	}
+	return false
+}
+
+// NoteCQLMeaning adds a notice to CQL's plan of a CREATE TABLE in a schema, if only that reading keeps the table from
+// being transactional.
+func NoteCQLMeaning(p *plan.Plan, catalog *schema.Catalog) {
+	change, ok := p.Body.(*plan.Change)
+	if !ok || change.Op != schema.CreateTable || change.Options[schema.OptionTransactionalMode] != "" {
+		return
+	}
+	if _, exists := catalog.Table(change.Keyspace, change.Name); exists {
+		return
+	}
+	next, err := applied(catalog, change)
+	if err != nil { // running the plan reports it
+		return
+	}
+	t, ok := next.Table(change.Keyspace, change.Name)
+	if ok && !t.Transactional() && t.Supports(schema.TraitTransactional) == nil {
+		p.Warnings = append(p.Warnings, "table "+t.Name+" is not transactional, because its statement has CQL's own syntax: "+
+			overwrites+". To change that, use ALTER TABLE … SET ("+schema.OptionTransactionalMode+" = '"+schema.ModeMixedReads+"')")
+	}
+}
