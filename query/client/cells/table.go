@@ -58,6 +58,7 @@ type Table struct {
 
 	partition, clustering int // how many columns
 	statics               bool
+	series                string // nodedb's option series, in JSON
 }
 
 // String is the name as statements have it.
@@ -153,7 +154,7 @@ func Tables(ctx context.Context, s *session.Session, keyspace, only string) ([]*
 	byName := map[string]*Table{}
 	flat := map[string]bool{}
 	for _, r := range rows {
-		t := &Table{Keyspace: keyspace, Name: string(r[0]), ID: r[1], Ordered: extension(r[3], "ordered")}
+		t := &Table{Keyspace: keyspace, Name: string(r[0]), ID: r[1], Ordered: extension(r[3], "ordered"), series: extension(r[3], "series")}
 		flat[t.Name] = !strings.Contains(string(r[2]), "compound") && !strings.Contains(string(r[2]), "dense")
 		byName[t.Name], all = t, append(all, t)
 	}

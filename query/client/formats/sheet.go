@@ -36,8 +36,8 @@ func (f *File) openSheet() error {
 		rows.Close()
 		return nil
 	})
-	f.sheet = &sheetReader{rows: rows}
 	f.unloaded = in.book.Comment == xlsx.Signature
+	f.sheet = &sheetReader{rows: rows, noGaps: f.unloaded}
 	in.r = f.sheet
 	f.o.Quote = '"'
 	f.o.Sheet, f.o.Delimiter, f.o.Escape, f.o.Encoding = sheet.Name, ',', EscapeNone, "utf-8"
@@ -128,6 +128,8 @@ type sheetReader struct {
 	width int // fields of the widest row so far: a sheet leaves out empty cells at the ends of rows
 	last  int // the number of the last row
 
+	noGaps bool // a row without values is data
+
 	uncomputed      int64 // formulas without a result
 	firstUncomputed int   // the row of the first
 }
@@ -143,7 +145,7 @@ func (s *sheetReader) Read(b []byte) (int, error) {
 		for s.last++; s.last < number; s.last++ {
 			s.buf = append(s.buf, '\n')
 		}
-		if slices.ContainsFunc(cells, hasValue) {
+		if s.noGaps || slices.ContainsFunc(cells, hasValue) {
 			s.appendRow(cells)
 		}
 		s.buf = append(s.buf, '\n')

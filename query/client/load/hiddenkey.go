@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -17,8 +18,10 @@ import (
 
 // declaredColumns puts the columns of a table that SQL's SELECT * shows in their declared order into that order, which
 // a file without a header is expected to have. A hidden key is last, and the name of its last column is returned.
-func declaredColumns(ctx context.Context, conn Conn, keyspace, table string, all []column) (hiddenKey string, err error) {
-	res, err := conn.Query(ctx, "SELECT column_name, position, hidden, sql_schema FROM system_views.declared_columns "+
+// It also notes the serial and identity columns.
+func (l *loader) declaredColumns(ctx context.Context, conn Conn, all []column) (hiddenKey string, err error) {
+	keyspace, table := l.keyspace, l.table
+	res, err := conn.Query(ctx, "SELECT column_name, position, hidden, sql_schema, default_value FROM system_views.declared_columns "+
 		"WHERE keyspace_name = ? AND table_name = ?", &wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
 	if err != nil && !session.Passing(err) {
 		return "", nil // the server is not nodedb, or an older release
@@ -26,8 +29,11 @@ func declaredColumns(ctx context.Context, conn Conn, keyspace, table string, all
 	order, declared := map[string]int32{}, false
 	for err == nil && res.Next() {
 		row := res.Row()
-		if len(row) != 4 {
+		if len(row) != 5 {
 			continue
+		}
+		if cells.IsSequence(string(row[4])) {
+			l.generated = append(l.generated, string(row[0]))
 		}
 		order[string(row[0])] = types.Int32(row[1])
 		if string(row[2]) == "\x01" && order[string(row[0])] >= order[hiddenKey] {

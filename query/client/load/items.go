@@ -22,13 +22,22 @@ type itemSource struct {
 	layout schema.ItemLayout
 }
 
-// useItems makes the source that of the format dynamodb, if that is the load's.
-func (l *loader) useItems(ctx context.Context, conn Conn) error {
-	if l.o.Format != formats.DynamoDB {
+// useItems makes the source that of the format dynamodb, if that is the load's. It notes what another format cannot
+// give an item table.
+func (l *loader) useItems(ctx context.Context, conn Conn, all []column) error {
+	wanted := l.o.Format == formats.DynamoDB
+	if !wanted && !slices.ContainsFunc(all, func(c column) bool { return c.name == schema.ItemColumn }) {
 		return nil
 	}
 	layout, err := cells.ItemLayout(conn.Query(ctx, cells.DescribeTable(l.keyspace, l.table), &wire.Params{Consistency: 1}))
-	if err != nil {
+	switch {
+	case !wanted && err == nil:
+		l.result.Notes = append(l.result.Notes, "the items get the file's arrays as lists and its texts as strings. "+
+			"To keep sets and binary values, unload and load with --format dynamodb")
+		return nil
+	case !wanted: // it is no item table, or the server is not nodedb
+		return nil
+	case err != nil:
 		return fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
 	}
 	l.source = &itemSource{jsonSource{o: &l.o, file: l.file}, layout}

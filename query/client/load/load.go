@@ -170,6 +170,7 @@ func Run(ctx context.Context, o Options) (_ Summary, err error) {
 	}
 	defer l.in.Close()
 	err = l.run(ctx)
+	l.advanceSequences(ctx)
 	l.report()
 	return l.summary(), err
 }

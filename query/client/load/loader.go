@@ -48,6 +48,8 @@ type loader struct {
 	numbered bool    // the key is the row's number, which never repeats
 	log      *logKey // nil unless the loader draws the key of a log table
 	drawsKey bool    // the key is hidden: see hiddenkey.go
+
+	generated []string // the serial and identity columns: see sequences.go
 }
 
 func (l *loader) run(ctx context.Context) error {
@@ -230,7 +232,7 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	if l.series = l.series && l.o.BatchRows > 1; l.series {
 		l.o.InFlight = min(l.o.InFlight, seriesInFlight)
 	}
-	hiddenKey, err = declaredColumns(ctx, conn, l.keyspace, l.table, all)
+	hiddenKey, err = l.declaredColumns(ctx, conn, all)
 	return all, hiddenKey, err
 }
 
@@ -273,7 +275,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 		}
 	}
 	l.file, l.source = file, newSource(&l.o, file)
-	if err := l.useItems(ctx, conn); err != nil {
+	if err := l.useItems(ctx, conn, all); err != nil {
 		return nil, nil, err
 	}
 	var made *design

@@ -83,8 +83,8 @@ func (m *migration) readFiles(ctx context.Context, s *snapshot) error {
 	if err := w.writeAll(ctx, files); err != nil {
 		return fmt.Errorf("%s: %w", t, err)
 	}
-	if !m.marksFiles {
-		return nil
+	if err := m.advanceSequences(ctx, t.Table); err != nil || !m.marksFiles {
+		return err
 	}
 	return m.markFilesOf(ctx, t)
 }

@@ -260,11 +260,19 @@ func (m *migration) pass(ctx context.Context) error {
 			todo, tables = append(todo, all...), append(tables, one)
 		}
 	}
+	m.count()
+	written := m.summary.Written
 	m.meter.begin(todo)
 	if err := m.parallel(ctx, todo); err != nil || m.o.Verify {
 		return err
 	}
+	m.count()
 	for _, t := range tables {
+		if m.passes == 0 || m.summary.Written > written { // an earlier run may have been stopped before this step
+			if err := m.advanceSequences(ctx, t.Table); err != nil {
+				return err
+			}
+		}
 		if err := m.endTable(ctx, t); err != nil {
 			return err
 		}

@@ -98,16 +98,9 @@ func (m *migration) selected(ctx context.Context) error {
 		if err := cells.ReadDeclarations(ctx, m.from, tables); err != nil {
 			return err
 		}
+		k.tables = m.chooseTables(tables)
 		for _, t := range tables {
-			cdc := slices.ContainsFunc(t.Columns, func(c cells.Column) bool { return c.Name == "cdc$stream_id" })
-			switch {
-			case !m.o.wants(name, t.Name):
-			case scyllaInternal(t.Name, cdc):
-				m.note(scyllaInternalNote, name, t.Name)
-			default:
-				k.tables = append(k.tables, t)
-				found[name+"."+t.Name] = true
-			}
+			found[name+"."+t.Name] = t.HoldsSequences() || slices.Contains(k.tables, t)
 		}
 		m.keyspaces = append(m.keyspaces, k)
 	}
@@ -161,6 +154,7 @@ func (m *migration) makeSchema(ctx context.Context) error {
 				err = m.fit(ctx, t, there[i], intoSQL)
 			} else {
 				err = m.makeTable(ctx, t, intoSQL)
+				m.noteRollups(k, t)
 			}
 			if err == nil {
 				err = m.fitItems(ctx, t)
@@ -317,7 +311,7 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool)
 	if !isLog {
 		columns = append(columns, "PRIMARY KEY "+key)
 	}
-	rows, err := m.from.Rows(ctx, "SELECT comment, default_time_to_live, gc_grace_seconds, extensions FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
+	rows, err := m.from.Rows(ctx, "SELECT comment, default_time_to_live, gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
 		[]byte(t.Keyspace), []byte(t.Name))
 	if err != nil || len(rows) == 0 {
 		return fmt.Errorf("%s: reading its options: %w", t, err)
@@ -328,16 +322,11 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool)
 			with = append(with, fmt.Sprintf("%s = %d", name, types.Int32(v)))
 		}
 	}
-	var series map[string]string
-	if json.Unmarshal([]byte(readMap(rows[0][3])["series"]), &series) == nil {
-		with = append(with, "series = "+literal(series))
+	own, err := m.ownOptions(ctx, t)
+	if err != nil {
+		return fmt.Errorf("%s: reading its options: %w", t, err)
 	}
-	if mode := readMap(rows[0][3])["transactional_mode"]; mode != "" {
-		with = append(with, "transactional_mode = "+types.QuoteString(mode))
-	}
-	if t.Ordered != "" {
-		with = append(with, orderedOption(t))
-	}
+	with = append(with, own...)
 	if len(order) > 0 && !isLog {
 		with = append(with, "CLUSTERING ORDER BY ("+strings.Join(order, ", ")+")")
 	}

@@ -12,6 +12,22 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
+const plainItems = "The file has the items' sets as arrays and their binary values as text. " +
+	"To keep those types, use --format dynamodb with --table"
+
+// noteItemsOfQuery notes what the file loses if a query selects the items of an item table.
+func (u *unload) noteItemsOfQuery(ctx context.Context) {
+	for _, c := range u.columns {
+		if c.Name != schema.ItemColumn || c.Table == "" {
+			continue
+		}
+		if _, err := cells.ItemOption(u.s.Exec(ctx, cells.DescribeTable(c.Keyspace, c.Table))); err == nil {
+			u.notes = append(u.notes, plainItems)
+			return
+		}
+	}
+}
+
 // itemColumns returns what to select for the format dynamodb, and nil for any other. It notes what another format loses
 // of an item table.
 func (u *unload) itemColumns(ctx context.Context, t *cells.Table) (names []string, err error) {
@@ -26,7 +42,7 @@ func (u *unload) itemColumns(ctx context.Context, t *cells.Table) (names []strin
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", t, err)
 	case !wanted:
-		u.note = "The file has the items' sets as arrays and their binary values as text. To keep those types, use --format dynamodb"
+		u.notes = append(u.notes, plainItems)
 		return nil, nil
 	}
 	u.itemKey = layout.Key

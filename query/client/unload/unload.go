@@ -68,7 +68,7 @@ type unload struct {
 	itemKey   []schema.KeyAttribute // of the table, in the format dynamodb
 
 	o       *Options
-	note    string
+	notes   []string
 	s       *session.Session
 	cql     string
 	columns []wire.Column    // of the answer
@@ -104,7 +104,7 @@ func Run(ctx context.Context, o Options, out io.Writer) (Summary, error) {
 	if err == nil {
 		err = u.writer.Close()
 	}
-	return Summary{u.rows, time.Since(began).Seconds(), u.note}, err
+	return Summary{u.rows, time.Since(began).Seconds(), strings.Join(u.notes, "\n")}, err
 }
 
 // begin learns what the answer has, and begins the file.
@@ -133,7 +133,9 @@ func (u *unload) begin(ctx context.Context) error {
 	if len(p.Columns) == 0 {
 		return fmt.Errorf("%w: the statement does not return rows", ErrOptions)
 	}
-	u.columns = p.Columns
+	if u.columns = p.Columns; u.o.Query != "" {
+		u.noteItemsOfQuery(ctx)
+	}
 	for i, c := range p.Columns {
 		column := formats.Column{Name: c.Name, Type: c.Type}
 		if u.documents[c.Name] {
@@ -184,8 +186,11 @@ func (u *unload) table(ctx context.Context) error {
 		return fmt.Errorf("%w: counters have no write times or TTLs", ErrOptions)
 	}
 	if u.o.Times && u.keys == len(t.Columns) {
-		u.note = t.String() + " has only primary key columns, whose write times CQL doesn't reveal. " +
-			"nodedb load writes these rows with the current time, and so brings back those deleted in between"
+		u.notes = append(u.notes, t.String()+" has only primary key columns, whose write times CQL doesn't reveal. "+
+			"nodedb load writes these rows with the current time, and so brings back those deleted in between")
+	}
+	if err := u.noteCompanion(ctx, t); err != nil {
+		return err
 	}
 	if items, err := u.itemColumns(ctx, t); err != nil {
 		return err
@@ -198,6 +203,23 @@ func (u *unload) table(ctx context.Context) error {
 	}
 	token := "token(" + strings.Join(key, ", ") + ")"
 	u.cql = "SELECT " + strings.Join(names, ", ") + " FROM " + t.String() + " WHERE " + token + " > ? AND " + token + " <= ?"
+	return nil
+}
+
+// noteCompanion notes the part of a table that is in another, and so not in the file.
+func (u *unload) noteCompanion(ctx context.Context, t *cells.Table) error {
+	c, ok := t.Companion()
+	if !ok {
+		return nil
+	}
+	found, err := cells.Tables(ctx, u.s, t.Keyspace, c.Name)
+	if errors.Is(err, cells.ErrTable) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	u.notes = append(u.notes, fmt.Sprintf("The file of %s lacks %s: unload and load %s too, or use nodedb backup",
+		t, c.Holds(), found[0]))
 	return nil
 }
 

@@ -322,6 +322,9 @@ func (r *request) run() (*Result, error) {
 	case *plan.Transaction:
 		return r.transaction(body)
 	case *plan.Change:
+		if body.AdvanceSequences {
+			return r.advanceSequences(body)
+		}
 		return r.change(body)
 	case *plan.Use:
 		return &Result{Kind: ResultSetKeyspace, Keyspace: body.Keyspace}, nil

@@ -268,6 +268,18 @@ func (x *Executor) AdvanceSequences(ctx context.Context, t *schema.Table) error 
 	return nil
 }
 
+// advanceSequences runs ALTER TABLE … ADVANCE SEQUENCES.
+func (r *request) advanceSequences(c *plan.Change) (*Result, error) {
+	t, ok := r.x.Catalog().Table(c.Keyspace, c.Name)
+	switch {
+	case ok:
+		return &Result{Kind: ResultVoid}, r.x.AdvanceSequences(r.ctx, t)
+	case c.IfExists:
+		return &Result{Kind: ResultVoid}, nil
+	}
+	return nil, invalid("%s", c.At("", fmt.Sprintf("Table '%s.%s' doesn't exist", c.Keyspace, c.Name)))
+}
+
 // advance raises a sequence above its column's largest value. It reports false if the sequence has not begun.
 func (s *sequences) advance(ctx context.Context, t *schema.Table, c *schema.Column) (begun bool, _ error) {
 	id, column := t.ID[:], []byte(columnKey(c))

@@ -63,7 +63,7 @@ func (c *compiler) needs(st cql.Statement) []Need {
 	case *cql.CreateTable:
 		return one(schema.MayCreate, tables(st.Table))
 	case *cql.AlterTable:
-		return one(schema.MayAlter, table(st.Table))
+		return one(mayAlter(st), table(st.Table))
 	case *cql.DropTable:
 		return one(schema.MayDrop, table(st.Table))
 	case *cql.CreateType:
@@ -90,6 +90,14 @@ func (c *compiler) needs(st cql.Statement) []Need {
 		return nil
 	}
 	panic(fmt.Sprintf("plan: no permission rule is defined for %s", st.Kind())) // TestNeeds has all statements
+}
+
+// mayAlter returns the permission that an ALTER TABLE requires. Advancing sequences completes a load.
+func mayAlter(st *cql.AlterTable) schema.Permissions {
+	if st.AdvanceSequences {
+		return schema.MayModify
+	}
+	return schema.MayAlter
 }
 
 // in is the keyspace that a name is in.

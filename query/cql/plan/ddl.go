@@ -24,6 +24,8 @@ type Change struct {
 	AssignID bool
 	// Ignored says that the change is checked and answered with a warning, but not made.
 	Ignored bool
+	// AdvanceSequences says that the table's sequences are advanced, and that its schema stays as it is.
+	AdvanceSequences bool
 
 	at     cql.Pos            // of the name of what is changed
 	places map[string]cql.Pos // of what it names, by what schema.Error.About calls it
@@ -351,6 +353,8 @@ func (c *compiler) alterTable(ch *Change, st *cql.AlterTable) error {
 		return c.alterRules(ch, st)
 	case st.Alter != nil:
 		return at(st.Alter.Name, "Altering column types is no longer supported")
+	case st.AdvanceSequences:
+		ch.AdvanceSequences = true
 	case st.DropCompact:
 		ch.More.Compact = true
 	}

@@ -351,6 +351,10 @@ func (p *parser) alterTable(st *AlterTable) {
 		})
 	case p.accept("WITH"):
 		st.Options = p.tableOptions()
+	case p.acceptWord("ADVANCE"):
+		if st.AdvanceSequences = p.acceptWord("SEQUENCES"); !st.AdvanceSequences {
+			p.failWant("SEQUENCES")
+		}
 	case p.is("SET") && p.peek().sym == "(":
 		p.next()
 		st.Options = p.parameters(nil, AsParameter)

@@ -140,6 +140,8 @@ func (w *printer) alterTable(st *AlterTable) {
 			w.exprs(open, key, ")")
 			open = ", ("
 		}
+	case st.AdvanceSequences:
+		w.words(" ADVANCE SEQUENCES")
 	case st.DropCompact:
 		w.words(" DROP COMPACT STORAGE")
 	case st.Drop != nil:

@@ -52,6 +52,13 @@ func (c With) String() string {
 	return w.String()
 }
 
+// CQL prints the option as name = value.
+func (p Property) CQL() string {
+	var w printer
+	w.property(&p)
+	return w.String()
+}
+
 // tableOptions reads options of a table that are joined by AND.
 func (p *parser) tableOptions() (options []Property) {
 	for more := true; more; more = p.accept("AND") {

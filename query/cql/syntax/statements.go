@@ -73,6 +73,8 @@ type AlterTable struct {
 	DropCompact    bool       // DROP COMPACT STORAGE
 	SplitAt        [][]Expr   // SPLIT AT VALUES: partition keys
 	Options        []Property // WITH
+
+	AdvanceSequences bool
 }
 
 // Rename is one renaming.
