@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/server/dynamodb"
 	"github.com/nodedb/nodedb/query/server/httpapi"
@@ -14,7 +13,7 @@ import (
 func serveDynamoDB(life context.Context, n *Node) error {
 	service := dynamodb.New(dynamodb.Options{
 		Engine: n.doors.engine, Signatures: n.security.Signatures("dynamodb"), AllowsHost: httpapi.HostFilter(n.webNames()),
-		Logger: n.logger, Metrics: n.metrics, Restoring: snapshot.IsIncomplete,
+		Logger: n.logger, Metrics: n.metrics,
 	})
 	if !n.Mounted {
 		goWriters(life, n, service.Run)

@@ -154,6 +154,22 @@ func TestEachStageWaitsForEachMember(t *testing.T) {
 	})
 }
 
+func TestNothingIsPurgedDuringARestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t)
+		comment := func(text string) {
+			alter := schema.Change{Op: schema.AlterTable, Keyspace: "k", Name: "t", Options: map[string]string{"comment": text}}
+			if _, _, err := c.Propose(t.Context(), &metalog.Entry{Kind: metalog.EntrySchema, Change: alter.Append(nil)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		comment(schema.RestoringComment + "k.t" + schema.MergingComment)
+		c.after(t, 260, 0, func() {})
+		comment("")
+		c.after(t, 10, 3, func() {})
+	})
+}
+
 // 100 GB in few rows are not read every half hour.
 func TestLargeRowsAreCountedSeldom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

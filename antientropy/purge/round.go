@@ -104,6 +104,9 @@ func (p *Purger) ready(ctx context.Context, st *metalog.State, q question) ([]me
 
 // next says to which timestamp a round would take a table's horizon, or what it waits for.
 func (p *Purger) next(t *schema.Table, h row.Horizon, reports []report) (to int64, why string) {
+	if t.Restoring() { // one replica's tombstone has to be there when another's older row comes
+		return 0, "the end of a restore"
+	}
 	to, due, step := row.Never, row.Never, p.grace(t)/marksPerGrace
 	newest, newestDue, watched, marked := row.NoDeletion, row.NoDeletion, false, false
 	for i := range reports {

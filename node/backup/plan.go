@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -93,7 +92,8 @@ func (r *request) hasOneOwner() bool {
 //     if it was cut off among its last statements, when some tables were complete already.
 //
 // Until the end a new table has a comment by which the same restore knows it again, and a grace in which nothing is purged:
-// one replica's deletion has to be there when another's older row comes.
+// one replica's deletion has to be there when another's older row comes. A table that existed has such a comment too
+// (merging.go), so both are schema.Table.Restoring.
 type restorePlan struct {
 	asked         request
 	before, after []string        // the statements to run before and after the rows are written
@@ -191,15 +191,16 @@ func (p *planner) addOrLeaveOut(list *[]string, what, statement string) {
 	}
 }
 
-// finishTables gives the new tables their own comment and grace, as the last statements.
+// finishTables gives the tables their own comment, and the new ones their grace, as the last statements.
 func (p *planner) finishTables() error {
 	for _, from := range p.tables {
-		if to := p.targets[from]; to.incomplete {
-			statement := fmt.Sprintf("ALTER TABLE %s WITH comment = %s AND gc_grace_seconds = %d",
-				to.quoted(), types.QuoteString(from.Options.Comment), from.Options.GCGraceSeconds)
-			if err := p.add(&p.after, statement); err != nil {
-				return err
-			}
+		to := p.targets[from]
+		statement := to.setComment(to.comment)
+		if to.incomplete {
+			statement += fmt.Sprintf(" AND gc_grace_seconds = %d", from.Options.GCGraceSeconds)
+		}
+		if err := p.add(&p.after, statement); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -286,7 +287,7 @@ func (k *keyspacePlanner) createKeyspace() error {
 }
 
 func (k *keyspacePlanner) incompleteComment(from *schema.Table) string {
-	return snapshot.IncompleteComment + fmt.Sprintf("%s.%s of backup %s", from.Keyspace, from.Name, k.idOf(from))
+	return schema.RestoringComment + fmt.Sprintf("%s.%s of backup %s", from.Keyspace, from.Name, k.idOf(from))
 }
 
 func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
@@ -294,6 +295,10 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 	live := k.keyspace().Tables[to.name]
 	to.existed = live != nil
 	to.incomplete = live == nil || live.Options.Comment == k.incompleteComment(from)
+	if !to.incomplete && live.Restoring() && !live.Merging() && live.Options.Comment != from.Options.Comment {
+		return fmt.Errorf("%s is %s, but this restore is of backup %s: complete it with that --id and --to, or drop the table",
+			to, live.Options.Comment, k.idOf(from))
+	}
 	if !to.incomplete && !k.merge {
 		return fmt.Errorf("%s already exists: restore under another name with --as, drop it first, or pass --merge, "+
 			"which keeps its newer writes and deletions", to)
@@ -306,6 +311,9 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 	}
 	if renamed := tableWithID(k.live, from.ID); renamed != nil && !to.incomplete && live.ID != from.ID && k.as == "" {
 		k.note("The backup's %s has been renamed to %s. Its rows are merged into the table that has its name now.", to, nameOf(renamed))
+	}
+	if from.Restoring() {
+		k.note("%s may lack rows, because a restore had not completed it when backup %s was taken.", to, k.idOf(from))
 	}
 	if from.Supports(schema.FeatureBackup) != nil {
 		k.note("%s is a memory table: backups do not contain its rows.", to)
@@ -417,27 +425,13 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		}
 	}
 	if to.incomplete {
-		to.definition = k.definition(from)
+		to.definition, to.comment = k.definition(from), from.OwnComment()
+		to.definition.Options.Comment = to.comment
 		k.createIndexes(from, live)
 		k.createViews(from, live)
 		return nil
 	}
-	return k.rebuildKeyIndex(from, live)
-}
-
-// rebuildKeyIndex plans that the index which is part of a numeric primary key gets the merged rows. If the table lacks
-// the backup's, an earlier merge may have been cut off.
-func (k *keyspacePlanner) rebuildKeyIndex(from, live *schema.Table) error {
-	if i := slices.IndexFunc(live.Indexes, live.IsKeyIndex); i >= 0 {
-		x := live.Indexes[i]
-		if err := k.add(&k.before, "DROP INDEX IF EXISTS "+types.QuoteName(live.Keyspace)+"."+types.QuoteName(x.Name)); err != nil {
-			return err
-		}
-		k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, unlessThere("INDEX", x.Create(live)))
-	} else if i := slices.IndexFunc(from.Indexes, from.IsKeyIndex); i >= 0 && live.Transactional() {
-		k.addOrLeaveOut(&k.after, "The key index of "+nameOf(live), createIndex(from.Indexes[i], from, live))
-	}
-	return nil
+	return k.planMerge(from, live)
 }
 
 // derivedName is the name that an index or a view gets. It follows its table's, since it has to be unique in the keyspace.

@@ -48,6 +48,7 @@ type restoring struct {
 	*restorePlan
 	counts  map[*schema.Table]RowCounts // nil if the rows could not be counted
 	missing []string                    // see Summary
+	gaveUp  bool                        // see giveUp
 }
 
 func (r *restoring) run(ctx context.Context, asked request) error {
@@ -59,7 +60,9 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 	err := r.execute(ctx, r.before)
 	if err == nil {
 		r.splitAhead(ctx)
-		err = r.writeAll(ctx, counter)
+		if err = r.writeAll(ctx, counter); isFinal(err) && r.past == nil { // in a restore to a time, changes are still to come
+			r.giveUp(ctx)
+		}
 	}
 	if err == nil && r.past != nil {
 		err = r.replay(ctx)
@@ -85,7 +88,7 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 			again += " --to " + timeText(r.past.at)
 		}
 		return fmt.Errorf("%w\n"+
-			"The tables are incomplete. Fix the cause, then run the same command%s to complete them", err, again)
+			"The tables are incomplete. Fix the cause, then run the same command%s to complete them%s", err, again, r.mergeAdvice())
 	}
 	if r.past == nil { // the counter knows only the backup's rows
 		r.count(ctx, counter)
@@ -261,7 +264,9 @@ type target struct {
 	layout         []byte // the line that each page is sent behind
 
 	definition  *schema.Table // that an incomplete table has at the end
+	comment     string        // that it has at the end
 	logDeferred bool          // see oversized.go
+	keyIndex    string        // the statement that creates its key index again after a merge; "": it has none
 }
 
 func (t *target) String() string { return t.keyspace + "." + t.name }

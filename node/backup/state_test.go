@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -98,7 +98,7 @@ func TestItemsDoNotExpireDuringTheirRestore(t *testing.T) {
 	const create = `CREATE TABLE dynamo.%s (pk text PRIMARY KEY, item json) WITH transactional_mode = 'mixed_reads' AND ` +
 		`dynamodb = '{"version": 1, "key": [{"name": "p", "type": "S"}], "ttl": "until"}'`
 	c.exec(strings.Replace(oneReplica, " ks ", " dynamo ", 1), fmt.Sprintf(create, "plain"),
-		fmt.Sprintf(create+" AND gc_grace_seconds = %d AND comment = '%s'", "incomplete", math.MaxInt32, snapshot.IncompleteComment))
+		fmt.Sprintf(create+" AND gc_grace_seconds = %d AND comment = '%s'", "incomplete", math.MaxInt32, schema.RestoringComment))
 	insert := func(table string) {
 		c.exec(fmt.Sprintf(`INSERT INTO dynamo.%s (pk, item) VALUES ('tea', '{"until": %d}')`, table, time.Now().Unix()-60))
 	}
@@ -126,4 +126,7 @@ func TestRestoreOfAValueThatIsTooLargeForTheLog(t *testing.T) {
 	}
 	_, err := c.command("restore", "--merge", place)
 	wantError(t, err, "restore under another name")
+	if c.table("ks.t").Restoring() {
+		t.Error("the merge that was refused has left its mark")
+	}
 }

@@ -101,6 +101,7 @@ func Diagnose(c *Cluster) Diagnosis {
 	}
 	d.hotPartitions(c)
 	d.tablespaces(c)
+	d.restores(c.Catalog)
 	slices.SortStableFunc(d.Findings, func(a, b Finding) int { return strings.Compare(a.Severity, b.Severity) })
 	return d
 }

@@ -20,6 +20,7 @@ type patient struct {
 	*Member
 	nodes       []vnodes.Node
 	replication vnodes.Replication
+	comment     string
 }
 
 // diagnose has something befall three healthy nodes.
@@ -37,7 +38,7 @@ func diagnose(befall func(*patient)) Diagnosis {
 	p.Catalog = schema.Empty()
 	for i, change := range []*schema.Change{
 		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "1"}},
-		{Op: schema.CreateTable, Keyspace: "k", Name: "t", ID: [16]byte{1}, Options: map[string]string{"tablespace": "cold"},
+		{Op: schema.CreateTable, Keyspace: "k", Name: "t", ID: [16]byte{1}, Options: map[string]string{"tablespace": "cold", "comment": p.comment},
 			Columns: []schema.ColumnDef{{Name: "k", Type: "int", Kind: schema.PartitionKey}}},
 	} {
 		var err error
@@ -93,6 +94,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"tablespace-full":    func(p *patient) { p.Vitals.Tablespaces[0].Full = true },
 		"tablespace-disk":    func(p *patient) { p.Vitals.Tablespaces[0].Total = 100 },
 		"tablespace-move":    func(p *patient) { p.Vitals.Tablespaces[0].Error = "permission denied" },
+		"restore":            func(p *patient) { p.comment = schema.RestoringComment + "k.t" },
 		"too-few-nodes":      func(p *patient) { p.replication.Factor = 5 },
 		"one-copy":           func(p *patient) { p.replication.Factor = 1 },
 		"racks":              func(p *patient) { p.nodes[0].Rack = "other" },

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -90,7 +89,8 @@ func (k *Keeper) Observe(c *schema.Catalog) {
 		if t.Storage > before.Highest {
 			first, young = math.MaxInt64, true
 		}
-		if young && !awaitsRestore(t) && untrusted == nil && t.Series.Oldest == math.MinInt64 {
+		// A restored table does not count as new: queries find its rollups only once it has a cut-off.
+		if young && !t.Restoring() && untrusted == nil && t.Series.Oldest == math.MinInt64 {
 			earliest[t.Storage] = min(first, t.Series.Due(now))
 		}
 	}
@@ -133,7 +133,7 @@ func (k *Keeper) pass(ctx context.Context) {
 			k.Logger.Debug("the retention of series tables waits for a trusted clock", "why", err)
 			return
 		}
-		if awaitsRestore(t) {
+		if t.Restoring() { // its rollups would lack the points that are still to come
 			continue
 		}
 		if t.Series.KeepRollup > 0 {
@@ -167,11 +167,6 @@ func (k *Keeper) propose(ctx context.Context, ch *schema.Change) (schema.Target,
 	_, target, err := k.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)})
 	return target, err
 }
-
-// awaitsRestore reports whether a restore is filling a table with 'keep_rollup'. Nothing of it expires meanwhile, because
-// its rollups would lack the points that are still to come. Afterwards it does not count as new: queries find the
-// restored rollups only once it has a cut-off.
-func awaitsRestore(t *schema.Table) bool { return t.Series.KeepRollup > 0 && snapshot.IsIncomplete(t) }
 
 // leads reports whether this node is the first member that is up.
 func (k *Keeper) leads(st *metalog.State) bool {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -128,7 +127,7 @@ func restoring(t *testing.T) *fixture {
 		{Name: "host", Type: "text", Kind: schema.PartitionKey}, {Name: "at", Type: "timestamp", Kind: schema.Clustering},
 	}, Options: map[string]string{
 		"series":  schema.SeriesOption(map[string]string{"keep": "10h", "rollup": "1h", "keep_rollup": "9d"}),
-		"comment": snapshot.IncompleteComment + "ks.t of backup 1", "gc_grace_seconds": "2147483647",
+		"comment": schema.RestoringComment + "ks.t of backup 1", "gc_grace_seconds": "2147483647",
 	}})
 	return f
 }

@@ -50,6 +50,7 @@ type survey struct {
 	points   []point
 	counts   [2]bool // the measures of which the table has enough to be balanced
 	filling  bool    // it has grown by much since it was last measured
+	awaits   bool    // a restore has yet to fill its spans
 	spanSize float64
 	spare    map[vnodes.HostID]float64 // free disk space, where it is known
 }
@@ -85,7 +86,7 @@ func plan(s survey) (moves []schema.SpanMove) {
 			}
 		}
 		if !found {
-			if m, found = p.merge(); !found {
+			if m, found = p.merge(); !found || s.awaits {
 				break
 			}
 		}

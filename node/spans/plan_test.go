@@ -107,7 +107,11 @@ func TestLargeSpansSplitAndSmallOnesMerge(t *testing.T) {
 	if moves := plan(s); moves != nil {
 		t.Errorf("the spans of a table that is being filled move: %v", moves)
 	}
-	s.filling = false
+	s.filling, s.awaits = false, true
+	if moves := plan(s); moves != nil {
+		t.Errorf("the spans of a table that is being restored merge: %v", moves)
+	}
+	s.awaits = false
 	if s.settle(t); len(s.ordered.Spans) != 1 {
 		t.Errorf("the spans of a small table are %v", s.ordered.Spans)
 	}

@@ -68,6 +68,9 @@ func (k *Keeper) AwaitGlobal(ctx context.Context, t *schema.Table, x *schema.Ind
 func (k *Keeper) sweepGlobals(ctx context.Context) {
 	for sleep(ctx, k.SweepInterval) == nil {
 		for _, t := range k.Node.View().Catalog.Stored() {
+			if t.Restoring() {
+				continue
+			}
 			for _, x := range t.Globals() {
 				if _, err := k.sweepEntries(ctx, t, x, k.ownRanges(t), restPerPage); err != nil && ctx.Err() == nil {
 					k.Logger.Info("the sweep of a global index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)

@@ -44,7 +44,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 
 func (k *Keeper) sweepIndex(ctx context.Context, t *schema.Table, x *schema.Index) (err error) {
 	defer budget.Recover(&err, "sweeping claims")
-	if x.Unique.Stage != schema.UniqueReady {
+	if x.Unique.Stage != schema.UniqueReady || t.Restoring() {
 		return nil
 	}
 	for _, r := range k.ownRanges(t) {

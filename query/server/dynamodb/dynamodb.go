@@ -33,8 +33,6 @@ type Options struct {
 	AllowsHost func(host string) bool
 	Logger     *slog.Logger
 	Metrics    *metrics.Registry
-	// Restoring reports whether a table still awaits rows, which may renew its items. Run leaves it alone. nil: none does.
-	Restoring func(*schema.Table) bool
 }
 
 // Service answers requests (NewServer), and deletes expired items and streams (Run). It is safe for concurrent use.

@@ -55,7 +55,7 @@ func (s *Service) ownTables() (own []*table) {
 	var self vnodes.HostID
 	var live []vnodes.HostID
 	for _, t := range s.allTables() {
-		if t.settings.TTL == "" && len(t.settings.Streams) == 0 || s.Restoring != nil && s.Restoring(t.Table) {
+		if t.settings.TTL == "" && len(t.settings.Streams) == 0 || t.Restoring() { // a restore may yet renew an item
 			continue
 		}
 		if live == nil {
