@@ -24,24 +24,31 @@ func (u undoer) Undo(
 	var guard undo.Guard
 	switch t, ok := u.Executor().Catalog().Table(keyspace, table); {
 	case ok && t.Has(schema.TraitBucket):
-		guard = u.guardRecord
+		guard = func(ctx context.Context, _ string, undone *plan.Row) (string, error) {
+			return u.guardRecord(ctx, undone, r.DryRun)
+		}
 	case ok && t.HasChunkLayout() && u.Executor().Catalog().Keyspaces[keyspace].Owner(t) != nil:
 		guard = guardChunk
 	}
 	return u.UndoWith(ctx, s, keyspace, table, r, guard, emit)
 }
 
-// guardRecord skips a manifest whose chunks are collected: it would replace a whole object by a damaged one.
-func (u undoer) guardRecord(ctx context.Context, _ string, undone *plan.Row) (string, error) {
+// guardRecord skips a manifest whose chunks are collected: it would replace a whole object by a damaged one. Otherwise
+// the chunks that the undo leaves without a record become garbage.
+func (u undoer) guardRecord(ctx context.Context, undone *plan.Row, dryRun bool) (string, error) {
 	t := undone.Table
 	b, err := u.objects.Open(t.Keyspace, t.Name)
 	if err != nil || undone.Clustering == nil {
 		return "", err
 	}
-	whole, err := b.CanRevive(ctx, func(name string) []byte {
+	column := func(name string) []byte {
 		at := slices.IndexFunc(t.Columns, func(c *schema.Column) bool { return c.Name == name })
 		return undone.Value(at, t.Columns[at])
-	})
+	}
+	whole, err := b.CanRevive(ctx, column)
+	if whole && !dryRun {
+		err = b.Supersede(ctx, column)
+	}
 	if whole || err != nil {
 		return "", err
 	}

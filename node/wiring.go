@@ -25,6 +25,7 @@ import (
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/node/topology"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -200,6 +201,7 @@ func (n *Node) serveTransport() error {
 		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
 		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly,
 		Executor: func() *exec.Executor { return n.Engine().Executor() },
+		Objects:  func() *objectstore.Store { return n.doors.objects },
 	}
 	n.admin.Register()
 	n.replica.Register(n.transport)

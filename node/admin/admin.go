@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -85,6 +86,8 @@ type API struct {
 	Changes func() *changes.Service
 	// Executor returns the executor of statements.
 	Executor func() *exec.Executor
+	// Objects returns the store of S3's buckets.
+	Objects func() *objectstore.Store
 	// Ready reports whether the node answers requests.
 	Ready func() bool
 	// Tune puts changed settings in force.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -15,8 +14,13 @@ import (
 const recordsPerRead = 128
 
 // reconcileRecords changes the restored records of a bucket so that none mixes with another version of its object. A
-// write that follows the read has all its tombstones, so it needs no such help.
+// write that follows the read has all its tombstones, so it needs no such help. The chunks of the version that loses
+// become garbage.
 func (a *API) reconcileRecords(ctx context.Context, t *schema.Table, m *row.Mutation) error {
+	bucket, err := a.Objects().Open(t.Keyspace, t.Name)
+	if err != nil {
+		return err
+	}
 	byClustering := func(e row.Entry, key []byte) int { return bytes.Compare(e.Clustering, key) }
 	for restored := range slices.Chunk(m.Rows, recordsPerRead) {
 		spec := storage.ReadSpec{Storage: t.Storage, Token: m.Token, Key: m.Key, Now: a.Clock.Seconds()}
@@ -30,7 +34,7 @@ func (a *API) reconcileRecords(ctx context.Context, t *schema.Table, m *row.Muta
 			}
 			for _, stored := range placeRows(partitions) {
 				if at, ok := slices.BinarySearchFunc(restored, stored.clustering, byClustering); ok {
-					if restored[at].Fragment, err = objectstore.Reconcile(t, restored[at].Fragment, stored.cells); err != nil {
+					if restored[at].Fragment, err = bucket.Merge(ctx, restored[at], stored.cells); err != nil {
 						return err
 					}
 				}

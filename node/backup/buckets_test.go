@@ -251,3 +251,60 @@ func TestMergeDoesNotMixVersionsOfAnObject(t *testing.T) {
 		}
 	}
 }
+
+// wantOnlyTheObjectsChunks collects all garbage of the bucket, whose one object is 0.
+func (c *cluster) wantOnlyTheObjectsChunks(s *objectstore.Store, version int) {
+	c.Helper()
+	c.ageGarbage()
+	ctx, stop := context.WithCancel(c.Context())
+	var collector sync.WaitGroup
+	defer collector.Wait()
+	defer stop()
+	collector.Go(func() { s.Run(ctx, 10*time.Millisecond) })
+	c.await("the collection", func() bool {
+		return c.number("SELECT count(*) FROM s3.pics WHERE kind = 'garbage' ALLOW FILTERING") == 0
+	})
+	c.wantRows("s3.pics__chunks", int64(len(testContent(version))/64))
+	if got := c.readObject(s, "pics", "0"); got != testContent(version) {
+		c.Errorf("the object is %.4q, want %d", got, version)
+	}
+}
+
+func TestMergeLeavesNoChunkWithoutARecord(t *testing.T) {
+	t.Parallel()
+	c, old, newer := startCluster(t), t.TempDir(), t.TempDir()
+	s := c.createBucket()
+	truncate := func() { c.exec("TRUNCATE s3.pics", "TRUNCATE s3.pics__chunks") }
+	for _, key := range []string{"0", "deleted"} {
+		must(t, putObject(t.Context(), s, key, strings.NewReader(testContent(1))))
+	}
+	c.mustCommand("backup", old)
+	truncate()
+	for _, key := range []string{"0", "deleted"} {
+		must(t, putObject(t.Context(), s, key, strings.NewReader(testContent(2))))
+	}
+	b, err := s.Bucket("pics")
+	must(t, err)
+	must(t, b.Delete(t.Context(), "deleted", nil))
+	c.mustCommand("backup", newer)
+	for _, places := range [][]string{{newer, old}, {old, newer}} {
+		truncate()
+		for _, place := range places {
+			c.mustCommand("restore", "--merge", place)
+		}
+		c.wantOnlyTheObjectsChunks(s, 2)
+	}
+}
+
+func TestUndoLeavesNoChunkWithoutARecord(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t)
+	s := c.createBucket(" AND history = '1d'")
+	must(t, putObject(t.Context(), s, "0", strings.NewReader(testContent(1))))
+	from := nowText()
+	for version, key := range []string{"0", "0", "new"} {
+		must(t, putObject(t.Context(), s, key, strings.NewReader(testContent(2+version))))
+	}
+	c.undo("s3.pics", from)
+	c.wantOnlyTheObjectsChunks(s, 1)
+}

@@ -1,6 +1,7 @@
 package objectstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -87,4 +88,61 @@ func savedAt(t *schema.Table, v row.View) int64 {
 		stamps = append(stamps, cell.Timestamp)
 	}
 	return slices.Min(stamps)
+}
+
+// Supersede is called before a version of a record replaces the stored one, which may be a deletion. It hands the parts
+// that only the stored record refers to to the collector. column returns the new version's values.
+func (b *Bucket) Supersede(ctx context.Context, column func(name string) []byte) error {
+	at := &Record{kind: string(column("kind")), Key: string(column("key")), ID: string(column("id"))}
+	if at.kind != kindObject && at.kind != kindGarbage {
+		return nil
+	}
+	stored, err := b.read(ctx, at)
+	if err != nil && !errors.Is(err, ErrDamaged) {
+		return err
+	}
+	if stored == nil || bytes.Equal(stored.parts, column("parts")) {
+		return nil
+	}
+	return b.release(ctx, at.Key, stored.parts)
+}
+
+// Merge is Reconcile, and hands the parts of the version that loses to the collector: a restore writes the chunks of both.
+func (b *Bucket) Merge(ctx context.Context, restored row.Entry, stored row.View) (row.View, error) {
+	written, err := Reconcile(b.Table, restored.Fragment, stored)
+	if err != nil {
+		return nil, err
+	}
+	key, err := b.Table.SplitClustering(nil, restored.Clustering)
+	if err != nil || string(key[0]) != kindObject {
+		return written, err
+	}
+	winner, err := row.Merge(nil, written, stored)
+	for _, version := range []row.View{restored.Fragment, stored} {
+		if parts := b.partsOf(version); err == nil && !bytes.Equal(parts, b.partsOf(winner)) {
+			err = b.release(ctx, string(key[1]), parts)
+		}
+	}
+	return written, err
+}
+
+func (b *Bucket) partsOf(v row.View) []byte {
+	c, _ := b.Table.Column("parts")
+	if cell, ok := v.Find(c.ID); ok && cell.Kind == row.Live && cell.Timestamp > v.Deletion() {
+		return cell.Value
+	}
+	return nil
+}
+
+// release makes garbage of the encoded parts of an object. That is harmless if the object keeps them: see erase.
+func (b *Bucket) release(ctx context.Context, key string, encoded []byte) error {
+	parts, _ := decodeParts(encoded) // a damaged record names no chunks
+	if len(parts) == 0 {
+		return nil
+	}
+	garbage := b.discard(key, parts)[0].when("version = null") // that fails only if an earlier attempt was applied
+	return b.retry(ctx, func() error {
+		_, err := b.apply(ctx, garbage)
+		return err
+	})
 }
