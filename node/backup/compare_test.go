@@ -38,13 +38,30 @@ func TestRestoreBringsBackAllOfTheSchema(t *testing.T) {
 	c.mustCommand("restore", place, "reports")
 	c.exec("SELECT n FROM reports.total")
 
-	// A copy gets the views that read the copy, and none that would read the original.
-	s, err := c.command("restore", "--as", "copy", place, "app")
-	if err == nil || !slices.Equal(s.Missing, []string{"view copy.versions"}) {
-		t.Errorf("the copy lacks %q: %v", s.Missing, err)
-	}
-	c.exec("SELECT id FROM copy.near")
+	c.mustCommand("restore", "--as", "copy", place, "app")
+	c.exec("SELECT id FROM copy.near", "SELECT id FROM copy.versions")
 	c.mustCommand("restore", "--as", "app.u", place, "app.t")
+}
+
+func TestViewsOfACopyReadTheCopy(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec("CREATE SCHEMA app", "CREATE SCHEMA other", strings.Replace(twice, "util", "app", 1),
+		"CREATE TABLE app.t (id int PRIMARY KEY)", "CREATE TABLE other.t (id int PRIMARY KEY)", "INSERT INTO other.t (id) VALUES (1)",
+		"INSERT INTO app.t (id) VALUES (1)",
+		`CREATE VIEW app.b AS SELECT app.t.id, 'app.t' AS label FROM "app" . t WHERE id IN (SELECT id FROM other.t)`,
+		"CREATE VIEW app.a AS SELECT app.twice(t.id) AS n, app.label FROM APP.b app JOIN t ON t.id = app.id")
+	c.mustCommand("backup", place, "app")
+	for _, name := range []string{"copy", "window"} {
+		c.mustCommand("restore", "--as", name, place)
+	}
+	if notes := c.mustCommand("restore", "--as", "copy", "--merge", place).Notes; notes != nil {
+		t.Errorf("the notes are %q", notes)
+	}
+	c.exec("DROP SCHEMA app CASCADE")
+	for _, name := range []string{"copy", `"window"`} {
+		c.wantRows(name+".a WHERE n = 2 AND label = 'app.t'", 1)
+	}
 }
 
 // Whichever statement of a restore has no effect, the comparison names what is missing.

@@ -5,17 +5,19 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-var errOriginalNames = errors.New("its query uses the original names, which --as changes")
+var errOriginalNames = errors.New("with --as, views are restored only together with their whole keyspace")
 
 // createSQLViews plans the views of SQL in the restored keyspaces, in as many passes as they read each other. Those that
 // can't be made are told of.
 func (p *planner) createSQLViews() {
 	left := map[string]error{} // by statement
 	for _, from := range p.keyspaces() {
-		ks := *p.backup.Keyspaces[from]
-		ks.Name = p.keyspaceName(from)
+		ks := renamedKeyspace(p.backup.Keyspaces[from], p.keyspaceName(from))
 		for _, name := range slices.Sorted(maps.Keys(ks.SQLViews)) {
 			switch live := p.live.SQLView(ks.Name, name); {
 			case live == "":
@@ -39,6 +41,24 @@ func (p *planner) createSQLViews() {
 	}
 }
 
+// renamedKeyspace returns a keyspace under a name, with views that use this name for its tables, views, functions and
+// types. If an alias is taken for the keyspace, the query no longer works, and createSQLView refuses it.
+func renamedKeyspace(from *schema.Keyspace, name string) *schema.Keyspace {
+	if name == from.Name {
+		return from
+	}
+	has := func(member string) bool {
+		return from.Tables[member] != nil || from.View(member) != nil || from.SQLViews[member] != "" || from.Types[member] != nil ||
+			slices.ContainsFunc(from.Functions, func(f *schema.Function) bool { return f.Name == member })
+	}
+	ks := *from
+	ks.Name, ks.SQLViews = name, map[string]string{}
+	for view, definition := range from.SQLViews {
+		ks.SQLViews[view] = syntax.ReplaceQualifier(definition, from.Name, name, has)
+	}
+	return &ks
+}
+
 // createSQLView plans a view, unless it would be in a copy of a keyspace and read the original.
 func (p *planner) createSQLView(cql string) error {
 	if original := p.keyspaces()[0]; p.keyspaceName(original) != original {
@@ -46,7 +66,7 @@ func (p *planner) createSQLView(cql string) error {
 		without.Keyspaces = maps.Clone(without.Keyspaces)
 		delete(without.Keyspaces, original)
 		if _, err := prepare(&without, cql); err != nil {
-			return fmt.Errorf("--as does not change the names in its query: %w", err)
+			return fmt.Errorf("its query would not read the copy: %w", err)
 		}
 	}
 	return errors.Unwrap(p.add(&p.after, unlessThere("VIEW", cql)))
