@@ -143,8 +143,8 @@ func selectBackups(ctx context.Context, s store, id string, names []string) (*se
 			if len(list) > 1 {
 				nor = ", nor does an older one"
 			}
-			return nil, fmt.Errorf("backup %s does not contain %s%s; it contains %.500s",
-				newest.ID, name, nor, strings.Join(newest.Tables, ", "))
+			return nil, fmt.Errorf("backup %s does not contain %s%s; it contains %.500s%s",
+				newest.ID, name, nor, strings.Join(newest.Tables, ", "), formerName(name, newest, loaded))
 		}
 	}
 	for _, m := range c.backups() {
@@ -169,7 +169,10 @@ func (c *selection) add(name string, ids []string, get func(id string) (*manifes
 			continue
 		}
 		for _, t := range tables {
-			if c.byName[nameOf(t)] == nil && !slices.ContainsFunc(later, func(l *manifest) bool { return l.replaces(t) }) {
+			if slices.ContainsFunc(later, func(l *manifest) bool { return l.replaces(t) }) {
+				continue
+			}
+			if t = c.underFreeName(t, m); c.byName[nameOf(t)] == nil {
 				c.origins[t], c.byName[nameOf(t)] = m, t
 				c.define(t.Keyspace, m)
 			}
@@ -185,6 +188,38 @@ func (c *selection) add(name string, ids []string, get func(id string) (*manifes
 		}
 	}
 	return later != nil, nil
+}
+
+// underFreeName returns a table of a backup. If a table of a newer backup has taken its name or its owner's, it gets the
+// name that it had been given by then.
+func (c *selection) underFreeName(t *schema.Table, m *manifest) *schema.Table {
+	for _, named := range []*schema.Table{m.state.Catalog.Keyspaces[t.Keyspace].Owner(t), t} {
+		if named == nil {
+			continue
+		}
+		other := c.byName[nameOf(named)]
+		if other == nil || other.ID == named.ID {
+			continue
+		}
+		if now := tableWithID(c.origins[other].state.Catalog, t.ID); now != nil {
+			renamed := *t
+			renamed.Name = now.Name
+			return &renamed
+		}
+	}
+	return t
+}
+
+// formerName returns advice if a table of the newest backup's catalog is in an older backup under another name.
+func formerName(name string, newest *manifest, loaded map[string]*manifest) string {
+	tables, _ := newest.state.Catalog.TablesNamed([]string{name}) // none, if the catalog lacks the name
+	for _, m := range newestFirst(slices.Collect(maps.Values(loaded))) {
+		if len(tables) == 1 && m.held[tables[0].ID] {
+			return fmt.Sprintf(". Backup %s has it under its former name: restore %s --id %[1]s --as %[3]s",
+				m.ID, nameOf(tableWithID(m.state.Catalog, tables[0].ID)), nameOf(tables[0]))
+		}
+	}
+	return ""
 }
 
 func (c *selection) define(keyspace string, m *manifest) {

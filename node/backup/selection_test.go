@@ -113,6 +113,24 @@ func TestRestoreTakesEachTableFromItsNewestBackup(t *testing.T) {
 	wantError(t, err, "the restore is incomplete", "table ks.newer")
 }
 
+// The only backup of the renamed table has it under the name that another table has now.
+func TestRestoreOfATableWhoseNameWasReused(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)", "INSERT INTO ks.t (k) VALUES (1)")
+	full := c.mustCommand("backup", place).ID
+	c.alter("ks.t", "RENAME TO old")
+	c.exec("CREATE TABLE ks.t (n int PRIMARY KEY)", "INSERT INTO ks.t (n) VALUES (2)")
+	c.mustCommand("backup", "--keep", "1", place, "ks.t")
+	c.mustCommand("verify", place)
+	_, err := c.command("restore", place, "ks.old")
+	wantError(t, err, "restore ks.t --id "+full+" --as ks.old")
+	c.exec("DROP KEYSPACE ks")
+	c.mustCommand("restore", place)
+	c.wantValues("ks.old", "k=1")
+	c.wantValues("ks.t", "n=2")
+}
+
 func TestScopeOfAnEarlierReleaseIsInferred(t *testing.T) {
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()

@@ -103,9 +103,10 @@ func (r *restoring) report(command string) (s Summary, advice []string) {
 			if slices.ContainsFunc(from.Columns, func(c *schema.Column) bool { return c.Type.Kind == types.Counter }) {
 				how = "add the values that you want with UPDATE"
 			}
+			m := r.originOf(from)
 			advice = append(advice, fmt.Sprintf("Newer writes or deletes in %s hide %s of the backup's rows. To get "+
 				"them back, restore under another name, and %s:\n  %s %s.%s --id %s --as %[1]s_restored",
-				to, humanize.Comma(counts.Hidden), how, command, from.Keyspace, from.Name, r.originOf(from).ID))
+				to, humanize.Comma(counts.Hidden), how, command, from.Keyspace, tableWithID(m.state.Catalog, from.ID).Name, m.ID))
 		}
 	}
 	return s, advice
