@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -61,6 +64,50 @@ func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.
 	own := *ch
 	own.More.Log = &schema.LogChange{Time: c.clock.Now()}
 	return &own
+}
+
+const (
+	// publishTimeout is how long a statement that deletes change logs waits for their last changes.
+	publishTimeout = 3 * time.Second
+	// maxPublishing bounds the logs that it awaits at a time.
+	maxPublishing = 16
+)
+
+// publishDoomedLogs waits until the logs that a change deletes have all acknowledged writes, so that the nodes' snapshots
+// of them do too. It returns a warning if that fails.
+func (c *cluster) publishDoomedLogs(ctx context.Context, ch *schema.Change) string {
+	view := c.View()
+	sets, _ := ch.LogOptions()
+	if len(view.Logged()) == 0 || !sets && ch.Op != schema.DropTable && ch.Op != schema.DropKeyspace && ch.Op != schema.ChangeDraft {
+		return ""
+	}
+	trial := *ch
+	if sets {
+		trial.More.Log = &schema.LogChange{} // as withLogChange does
+	}
+	next, _, err := view.Catalog.Apply(&trial, view.Catalog.Epoch+1)
+	if err != nil {
+		return "" // the metadata log reports what is wrong with the change
+	}
+	tables := snapshot.LosingLogs(view.Catalog, next)
+	if len(tables) == 0 {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	defer cancel()
+	now := c.Changes().Now(ctx, tables[0].Log)
+	var all errgroup.Group
+	all.SetLimit(maxPublishing)
+	for _, t := range tables {
+		all.Go(func() error {
+			_, err := c.Changes().Heads(ctx, t.Log, now)
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil {
+		return fmt.Sprintf("The deleted change log may lack the last writes, so a restore to a time may not reach them (%v).", err)
+	}
+	return ""
 }
 
 // canReachQuorum reports whether a keyspace has enough nodes for QUORUM, which publishing a log requires.

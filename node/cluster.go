@@ -151,6 +151,7 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 	}
 	doomed := doomedBy(c.Catalog(), ch)
 	unfinished := c.finishTransactions(ctx, doomed)
+	unpublished := c.publishDoomedLogs(ctx, ch)
 	if ch, err = c.beforeUniqueIndex(ch); err != nil {
 		return schema.Target{}, "", err
 	}
@@ -166,6 +167,7 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 		warning = strings.TrimSpace(fmt.Sprintf("%s Transactions that were in progress may still commit on other tables (%v).",
 			warning, unfinished))
 	}
+	warning = strings.TrimSpace(warning + " " + unpublished)
 	waiting, err := c.awaitTransactional(ctx, ch, st.Catalog)
 	waiting = strings.TrimSpace(waiting + " " + c.awaitChangeLog(ctx, ch, st.Catalog))
 	waiting = strings.TrimSpace(waiting + " " + c.tablespaceWarning(ch, st))

@@ -7,7 +7,8 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 )
 
-// keepLogArchive calls Options.ArchiveLogs every backup_log_interval, while any table has a change log.
+// keepLogArchive calls Options.ArchiveLogs every backup_log_interval, while any table has a change log, or a snapshot
+// keeps a deleted one.
 func keepLogArchive(ctx context.Context, n *Node) {
 	failing := n.metrics.Gauge("nodedb_backup_log_failed", "1 if the last scheduled archiving of change logs failed, otherwise 0.")
 	done := n.metrics.Gauge("nodedb_backup_log_done_timestamp_seconds",
@@ -17,14 +18,17 @@ func keepLogArchive(ctx context.Context, n *Node) {
 	}
 	for last := time.Now(); clock.Sleep(ctx, time.Second) == nil; { // the interval may change
 		interval := time.Duration(n.cluster.Config().BackupLogInterval)
-		if interval <= 0 || len(n.cluster.View().Logged()) == 0 {
+		if interval <= 0 {
 			failing.Set(0)
 			continue
 		}
 		if time.Since(last) < interval {
 			continue
 		}
-		last = time.Now()
+		if last = time.Now(); len(n.cluster.View().Logged()) == 0 && !n.snapshots.Shelf.HasLogs() {
+			failing.Set(0)
+			continue
+		}
 		summary, err := n.ArchiveLogs(ctx, n.cluster.Config())
 		if err == nil {
 			failing.Set(0)

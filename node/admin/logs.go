@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/server/httpapi"
@@ -39,9 +40,10 @@ func (a *API) logRoutes() []httpapi.Extra {
 	return []httpapi.Extra{
 		jsonRoute(http.MethodGet, "/v1/logs", "logHeads", "Get the heads of the change logs' hash chains",
 			"Used by nodedb backup, nodedb changes digest and nodedb verify. The repeatable query parameter "+
-				"table=KEYSPACE[.TABLE] selects tables (default: all).", a.logHeads),
+				"table=KEYSPACE[.TABLE] selects tables (default: all). With snapshot=NAME, it gets this node's heads of the "+
+				"deleted logs in that snapshot.", a.logHeads),
 		jsonRoute(http.MethodGet, "/v1/logs/{log}/{stream}", "logBatches", "Get batches of a change log as they are stored",
-			"Used by nodedb backup and nodedb verify.", a.logBatches),
+			"Used by nodedb backup and nodedb verify. With snapshot=NAME, it reads this node's snapshot of a deleted log.", a.logBatches),
 		jsonRoute(http.MethodGet, "/v1/replica/{keyspace}/{table}/ranges", "replicaRanges",
 			"List the token ranges of this node's replica of a table", "Used by nodedb verify.", a.replicaRanges),
 		jsonRoute(http.MethodPost, "/v1/replica/{keyspace}/{table}/rows", "replicaRows",
@@ -58,6 +60,9 @@ func logFailure(err error) error {
 }
 
 func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
+	if name := r.URL.Query().Get("snapshot"); name != "" {
+		return a.deletedHeads(r.Context(), name)
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), settleTimeout)
 	defer cancel()
 	answer.Time = a.Clock.Tentative()
@@ -82,12 +87,16 @@ func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
 		})
 	}
 	_ = all.Wait() // each log has its own error
+	a.describeLogs(&answer, a.Log.State())
+	return answer, nil
+}
+
+// describeLogs fills in the cluster and the schema that some heads belong to.
+func (a *API) describeLogs(answer *api.LogHeads, st *metalog.State) {
 	answer.Encrypted = a.Config.EncryptionKeyFile != "" || a.Config.EncryptionKeyCommand != ""
-	st := a.Log.State()
 	catalog := *st.Catalog
 	catalog.Roles = nil
 	answer.Cluster, answer.ClusterID, answer.Catalog = st.Name, hex.EncodeToString(st.ClusterID[:]), catalog.Append(nil)
-	return answer, nil
 }
 
 func (a *API) logHead(ctx context.Context, t *schema.Table, at int64) api.LogHead {
@@ -111,9 +120,15 @@ func (a *API) logBatches(r *http.Request) (answer api.LogBatches, err error) {
 	if err := errors.Join(badLog, badIndex, badAfter); err != nil {
 		return answer, wire.Errorf(wire.CodeInvalid, "expected a log, a stream and a head as GET /v1/logs lists them: %v", err)
 	}
-	page, err := a.Changes().Stored(r.Context(), replica.Stream{Log: row.StorageID(log), Index: index}, after.Last)
+	var page changes.StoredPage
+	stream := replica.Stream{Log: row.StorageID(log), Index: index}
+	if name := r.URL.Query().Get("snapshot"); name != "" {
+		page, err = a.deletedBatches(r.Context(), name, stream, after.Last)
+	} else if page, err = a.Changes().Stored(r.Context(), stream, after.Last); err != nil {
+		err = logFailure(err)
+	}
 	if err != nil {
-		return answer, logFailure(err)
+		return answer, err
 	}
 	answer = api.LogBatches{Batches: []api.LogBatch{}, Trimmed: page.Trimmed.Time}
 	for i, b := range page.Batches {

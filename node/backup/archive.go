@@ -59,6 +59,8 @@ type segment struct {
 	Since int64     `json:"since"` // From of the earliest segment that leads here without a gap
 	Heads []string  `json:"heads"`
 	Files []logFile `json:"files,omitempty"`
+	// Deleted is a time by which the log was deleted. It is set only in the log's last segment, if all nodes were read.
+	Deleted int64 `json:"deleted,omitempty"`
 
 	heads []changes.Link
 }

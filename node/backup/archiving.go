@@ -30,6 +30,7 @@ type archiving struct {
 	node   remote.Node
 	store  store
 	tables []string // nil: all
+	plain  bool     // also where nodes encrypt
 	meter  *meter
 
 	earlier []string  // the runs that were there before the heads were fetched, so none of them is ahead of those
@@ -37,6 +38,7 @@ type archiving struct {
 
 	run      run
 	bytes    int64
+	notes    []string
 	failures []error // one for each log that is not in the run, or that starts again in it
 }
 
@@ -56,16 +58,23 @@ func (s LogSummary) String() string {
 // ArchiveLogs copies what the change logs have gained since they were last archived. If some of that has expired or is
 // damaged, it archives the rest and returns an error.
 func (d Destination) ArchiveLogs(ctx context.Context, n remote.Node, o TakeOptions) (LogSummary, error) {
-	a := &archiving{node: n, store: d.store, tables: o.Tables, meter: &meter{rate: o.Throttle}}
+	a := &archiving{node: n, store: d.store, tables: o.Tables, plain: o.Plain, meter: &meter{rate: o.Throttle}}
+	deleted, unarchived := a.addDeleted(ctx)
 	live, err := a.fetch(ctx)
+	if isFinal(err) && len(deleted) > 0 { // a table that is named may have been dropped
+		live, err = a.fetchWithout(ctx, deleted, err)
+	}
 	if err != nil {
 		return LogSummary{}, err
+	}
+	if len(live.logs)+len(live.stuck) == 0 && (unarchived != nil || slices.ContainsFunc(deleted, a.covers)) {
+		return LogSummary{Time: time.UnixMicro(live.Time).UTC(), Tables: []string{}, Bytes: a.bytes, Notes: a.notes}, unarchived
 	}
 	if len(live.logs)+len(live.stuck) == 0 {
 		return LogSummary{}, errors.New("no table has a change log. To begin one, run ALTER TABLE … WITH cdc = true, and take a backup")
 	}
-	if _, isSealed := d.store.(sealed); live.Encrypted && !isSealed && !o.Plain {
-		return LogSummary{}, errNeedsKey
+	if err := a.checkKey(live); err != nil {
+		return LogSummary{}, err
 	}
 	bases, err := newestBases(ctx, d.store, live)
 	if err == nil {
@@ -74,7 +83,7 @@ func (d Destination) ArchiveLogs(ctx context.Context, n remote.Node, o TakeOptio
 	if err != nil {
 		return LogSummary{}, err
 	}
-	summary := LogSummary{Time: time.UnixMicro(live.Time).UTC(), Bytes: a.bytes}
+	summary := LogSummary{Time: time.UnixMicro(live.Time).UTC(), Bytes: a.bytes, Notes: a.notes}
 	for _, l := range live.logs {
 		s, base := a.run.segment(logID(l.table)), bases[logID(l.table)]
 		if s == nil {
@@ -88,7 +97,31 @@ func (d Destination) ArchiveLogs(ctx context.Context, n remote.Node, o TakeOptio
 			a.failures = append(a.failures, gapError(l.table, s.Since))
 		}
 	}
-	return summary, errors.Join(a.failures...)
+	return summary, errors.Join(append(a.failures, unarchived)...)
+}
+
+// fetchWithout is fetch for the names that are not those of dropped tables or keyspaces. It returns refusal if another
+// name is unknown.
+func (a *archiving) fetchWithout(ctx context.Context, dropped []*schema.Table, refusal error) (*liveLogs, error) {
+	live, err := fetchLogs(ctx, a.node, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range a.tables {
+		_, unknown := live.catalog.TablesNamed([]string{name})
+		if unknown != nil && !slices.ContainsFunc(dropped, func(t *schema.Table) bool { return isNamed(t, name) }) {
+			return nil, refusal
+		}
+	}
+	live.logs = slices.DeleteFunc(live.logs, func(l liveLog) bool { return !a.covers(l.table) })
+	return live, nil
+}
+
+func (a *archiving) checkKey(logs *liveLogs) error {
+	if _, isSealed := a.store.(sealed); logs.Encrypted && !isSealed && !a.plain {
+		return errNeedsKey
+	}
+	return nil
 }
 
 func gapError(t *schema.Table, since int64) error {
@@ -239,7 +272,7 @@ func (a *archiving) continueLog(ctx context.Context, l liveLog, previous *run) (
 
 // copyLog stores the batches between the heads of a previous run, which may be nil, and those of now.
 func (a *archiving) copyLog(ctx context.Context, l liveLog, previous *run) (segment, error) {
-	s, starts := segment{Log: logID(l.table), Heads: headTexts(l.heads)}, make([]changes.Link, len(l.heads))
+	s, starts := segment{Log: logID(l.table), Heads: headTexts(l.heads), Deleted: l.deleted}, make([]changes.Link, len(l.heads))
 	if previous != nil {
 		last := previous.segment(s.Log)
 		s.From, s.Since = previous.Time, last.Since
@@ -251,7 +284,7 @@ func (a *archiving) copyLog(ctx context.Context, l liveLog, previous *run) (segm
 	var file []byte
 	for i, head := range l.heads {
 		c := chain{stream: i, end: starts[i], before: starts[i].Last}
-		err := c.follow(ctx, a.node, l.table.Log, head, chainVisitor{
+		err := c.follow(ctx, l.batches, head, chainVisitor{
 			batch: func(stored []byte, _ *changes.Block) (err error) {
 				if file = appendBatch(file, i, stored); len(file) >= logFileBytes {
 					file, err = file[:0], a.putFile(ctx, &s, file)
@@ -296,7 +329,11 @@ const noTimesNote = "The tables cannot be restored to a time from this backup: %
 
 // beginLogs waits until the snapshots will have all logged changes up to now. It returns nil if there is no log.
 func (t *taking) beginLogs(ctx context.Context) *archiving {
-	a := &archiving{node: t.node, store: t.store, tables: t.tables, meter: t.meter}
+	a := &archiving{node: t.node, store: t.store, tables: t.tables, plain: t.plain, meter: t.meter}
+	if _, err := a.addDeleted(ctx); err != nil {
+		a.notes = append(a.notes, fmt.Sprintf("Warning: %v.", err))
+	}
+	t.notes = append(t.notes, a.notes...)
 	begun, err := a.fetchAfterArchive(ctx)
 	if err != nil && !errors.Is(err, errNoLogs) {
 		t.notes = append(t.notes, fmt.Sprintf(noTimesNote, err))

@@ -178,7 +178,7 @@ func (a *auditing) catchUp(ctx context.Context, watch func(*row.Mutation) error)
 		if head == s.end {
 			continue
 		}
-		err := s.follow(ctx, a.node, a.table.Log, head, chainVisitor{
+		err := s.follow(ctx, l.batches, head, chainVisitor{
 			broken: func(b *chainBreak) error { return a.noteBreak(s, b) },
 			batch: func(stored []byte, b *changes.Block) error {
 				if len(b.Changes) == 0 {

@@ -39,13 +39,38 @@ type liveLogs struct {
 type liveLog struct {
 	table *schema.Table
 	heads []changes.Link
+
+	batches batchSource
+
+	// Of a deleted log.
+	watermarks []int64
+	deleted    int64 // see segment.Deleted
+}
+
+// batchSource returns the next batches of a log's stream.
+type batchSource func(ctx context.Context, stream int, after changes.Link) (api.LogBatches, error)
+
+// batchesOf reads a log through a node, or from that node's snapshot if it has a name.
+func batchesOf(n remote.Node, log *schema.ChangeLog, snapshot string) batchSource {
+	return func(ctx context.Context, stream int, after changes.Link) (page api.LogBatches, err error) {
+		path := fmt.Sprintf("/v1/logs/%d/%d?after=%s", log.Storage, stream, after)
+		if snapshot != "" {
+			path += "&snapshot=" + url.QueryEscape(snapshot)
+		}
+		err = callPatiently(ctx, n, http.MethodGet, path, nil, &page)
+		return page, err
+	}
 }
 
 var errNoLogs = errors.New("the node runs a release without change logs")
 
 // fetchLogs returns the logs of some tables, once they have all changes up to now.
 func fetchLogs(ctx context.Context, n remote.Node, names []string) (*liveLogs, error) {
-	answer, err := remote.Get[api.LogHeads](ctx, n, "/v1/logs?"+url.Values{"table": names}.Encode())
+	return askLogs(ctx, n, url.Values{"table": names})
+}
+
+func askLogs(ctx context.Context, n remote.Node, query url.Values) (*liveLogs, error) {
+	answer, err := remote.Get[api.LogHeads](ctx, n, "/v1/logs?"+query.Encode())
 	if lacksRoute(err) {
 		return nil, errNoLogs
 	}
@@ -75,7 +100,10 @@ func fetchLogs(ctx context.Context, n remote.Node, names []string) (*liveLogs, e
 		if err != nil {
 			return nil, err
 		}
-		live.logs = append(live.logs, liveLog{t, heads})
+		if query.Has("snapshot") && len(l.Watermarks) != len(heads) {
+			return nil, fmt.Errorf("there are %d watermarks for a log of %d streams", len(l.Watermarks), len(heads))
+		}
+		live.logs = append(live.logs, liveLog{table: t, heads: heads, batches: batchesOf(n, t.Log, ""), watermarks: l.Watermarks})
 	}
 	return live, nil
 }
@@ -199,7 +227,7 @@ func (v chainVisitor) check(broken *chainBreak) error {
 }
 
 // follow reads the cluster's stream from the chain's end up to a head.
-func (c *chain) follow(ctx context.Context, n remote.Node, log *schema.ChangeLog, head changes.Link, v chainVisitor) error {
+func (c *chain) follow(ctx context.Context, batches batchSource, head changes.Link, v chainVisitor) error {
 	if head.Last.Compare(c.end.Last) < 0 {
 		broken := c.broken(logRemoved, head.Last, c.end.Last)
 		c.end = head
@@ -207,9 +235,8 @@ func (c *chain) follow(ctx context.Context, n remote.Node, log *schema.ChangeLog
 	}
 	trimmed := int64(0)
 	for more := true; more && c.end.Last.Compare(head.Last) < 0; {
-		var page api.LogBatches
-		path := fmt.Sprintf("/v1/logs/%d/%d?after=%s", log.Storage, c.stream, c.end)
-		if err := callPatiently(ctx, n, http.MethodGet, path, nil, &page); err != nil {
+		page, err := batches(ctx, c.stream, c.end)
+		if err != nil {
 			return err
 		}
 		trimmed, more = page.Trimmed, len(page.Batches) > 0

@@ -130,7 +130,10 @@ func loadTimeline(ctx context.Context, s store) (_ *timeline, err error) {
 		l.schemas = append(l.schemas, schemaAt{at, m.state.Catalog, holds})
 	}
 	for _, r := range l.runs {
-		l.schemas = append(l.schemas, schemaAt{r.Time, r.catalog, func(t *schema.Table) bool { return r.segment(logID(t)) != nil }})
+		holds := func(t *schema.Table) bool { // the run of a deleted log has the schema of other tables too
+			return r.segment(logID(t)) != nil || createdWithLog(t) && l.reach(logID(t), 0) >= r.Time
+		}
+		l.schemas = append(l.schemas, schemaAt{r.Time, r.catalog, holds})
 	}
 	slices.SortStableFunc(l.schemas, func(a, b schemaAt) int { return cmp.Compare(a.time, b.time) })
 	return l, nil
@@ -178,7 +181,7 @@ func (l *timeline) tablesAt(at int64, names []string, base *manifest) (tables, l
 	}
 	for _, s := range []schemaAt{l.schemas[before], l.schemas[after]} {
 		for _, t := range allTables(s.catalog) {
-			if t.Log != nil && t.Log.Created && t.Log.Began > at {
+			if t.Log != nil && t.Log.Created && t.Log.Began > at || l.deletedBy(t, at) {
 				continue
 			}
 			if earlier := byID[t.ID]; earlier == nil || earlier.Log == nil || logID(earlier) == logID(t) {
@@ -274,6 +277,8 @@ func (l *timeline) whyNot(at int64, tables []*schema.Table, fromBase map[*schema
 		}
 		if p, ok := l.period(base, t); t.Log == nil && strings.HasPrefix(l.possible(nameOf(t)), "no time") {
 			unlogged = append(unlogged, nameOf(t))
+		} else if t.Log == nil {
+			reasons = append(reasons, fmt.Sprintf("%s had no change log then; for that name, %s.", nameOf(t), l.possible(nameOf(t))))
 		} else if !ok || !p.has(at) {
 			reasons = append(reasons, fmt.Sprintf("%s: %s.", nameOf(t), l.possible(nameOf(t))))
 		}

@@ -75,7 +75,7 @@ func TestRestoreToEachMoment(t *testing.T) {
 		c.exec(step...)
 		times, states = append(times, nowText()), append(states, c.values("ks.t"))
 	}
-	last := c.archive(d)
+	c.archive(d)
 	c.exec("DROP TABLE ks.t")
 	c.archive(d)
 
@@ -99,7 +99,7 @@ func TestRestoreToEachMoment(t *testing.T) {
 		t.Errorf("a table that was created after the backup is listed with the times %v", p)
 	}
 
-	end := " to " + last.Time.Format(time.RFC3339Nano)
+	end := " to " + listed[0].Times["ks.t"].To.Format(time.RFC3339Nano)
 	_, err = c.restoreTo(d, early, "no", "ks.t")
 	wantError(t, err, "Nothing was written", "the possible times are", end)
 	_, err = c.restoreTo(d, nowText(), "no", "ks.t")

@@ -24,6 +24,8 @@ type LogHead struct {
 	Storage uint32   `json:"storage" doc:"identifies the log in the cluster"`
 	Heads   []string `json:"heads"`
 	Error   string   `json:"error,omitempty" doc:"why the log has no heads"`
+
+	Watermarks []int64 `json:"watermarks,omitempty" doc:"of a snapshot: µs since 1970; each head has all changes of its stream up to then"`
 }
 
 // LogBatches are batches of one stream of a change log, as they are stored.

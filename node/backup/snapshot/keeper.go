@@ -103,9 +103,12 @@ func (k *Keeper) shelve(st *metalog.State, s *Snapshot, ttl time.Duration, table
 
 // BeforeDrop snapshots the tables that the next state drops or truncates, under a name that is the same on all nodes.
 // The change is already committed, so it proceeds even if the snapshot fails. st is the state applied last, or nil; the
-// caller is about to apply next.
+// caller is about to apply next. Deleted change logs are kept even without auto_snapshot.
 func (k *Keeper) BeforeDrop(st, next *metalog.State) {
-	if !k.Cluster.Config().AutoSnapshot || st == nil || st.Catalog == next.Catalog {
+	if st == nil || st.Catalog == next.Catalog {
+		return
+	}
+	if k.keepLogs(st, next); !k.Cluster.Config().AutoSnapshot {
 		return
 	}
 	gone, _ := st.Catalog.TablesNamed(nil)

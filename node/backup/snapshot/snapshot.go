@@ -47,6 +47,7 @@ type Snapshot struct {
 	Tables    []string  `json:"tables" doc:"KEYSPACE.TABLE"`
 	Encrypted bool      `json:"encrypted" doc:"the snapshot is encrypted on the node's disk; its files are served decrypted"`
 	Moved     bool      `json:"moved,omitempty" doc:"the snapshot keeps ranges that moved to other nodes; a backup of it has only those"`
+	Logs      []uint32  `json:"logs,omitempty" doc:"the deleted change logs that the snapshot keeps for the next archive run"`
 	Files     []File    `json:"files"`
 	State     []byte    `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
 }
