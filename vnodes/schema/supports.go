@@ -21,6 +21,7 @@ type refusal struct {
 var refusals = []refusal{
 	{trait: TraitCounters, features: []Feature{TraitTransactional, TraitChangeLog, FeatureGlobalIndex, FeatureView}},
 	{trait: TraitCounters, features: []Feature{FeatureLocalIndex}, message: "Secondary indexes on counter tables aren't supported"},
+	{trait: TraitCounters, features: []Feature{FeatureUnloadAndLoad}, advice: ": use nodedb import or a backup"},
 
 	{trait: TraitMemory, features: []Feature{TraitTransactional, TraitChangeLog, FeatureGlobalIndex, FeatureView}},
 	{trait: TraitMemory, features: []Feature{FeatureSnapshot, FeatureBackup, FeatureMerge, FeatureMount}},
@@ -43,7 +44,8 @@ var refusals = []refusal{
 	{trait: TraitCompact, features: []Feature{FeatureDropColumn}, message: "Cannot drop columns from a COMPACT STORAGE table"},
 
 	{trait: TraitItems, features: []Feature{TraitCounters, TraitMemory, TraitEverywhere, TraitSeries, TraitCompact}, kind: ErrInvalid},
-	{trait: TraitItems, features: []Feature{FeatureAddColumn, FeatureDropColumn}, advice: ": an item's attributes need no columns"},
+	{trait: TraitItems, features: []Feature{FeatureAddColumn, FeatureDropColumn, FeatureRenameColumn},
+		advice: ": an item's attributes need no columns"},
 
 	{trait: TraitBucket, features: []Feature{TraitCounters, TraitSeries, TraitCompact, TraitItems}, kind: ErrInvalid},
 }
