@@ -72,11 +72,12 @@ func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
 		_ = a.Log.CatchUp(brief) // without a majority of the voters, the schema does not change either
 		cancel()
 	}
-	tables, err := a.Cluster.Catalog().TablesNamed(r.URL.Query()["table"])
+	current := a.Cluster.Catalog()
+	tables, err := current.TablesNamed(r.URL.Query()["table"])
 	if err != nil {
 		return answer, err
 	}
-	tables = slices.DeleteFunc(tables, func(t *schema.Table) bool { return t.Log == nil })
+	tables = slices.DeleteFunc(current.WithCompanions(tables), func(t *schema.Table) bool { return t.Log == nil })
 	answer.Logs = make([]api.LogHead, len(tables))
 	var all errgroup.Group
 	all.SetLimit(maxSettling)

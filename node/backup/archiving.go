@@ -113,7 +113,7 @@ func (a *archiving) fetchWithout(ctx context.Context, dropped []*schema.Table, r
 			return nil, refusal
 		}
 	}
-	live.logs = slices.DeleteFunc(live.logs, func(l liveLog) bool { return !a.covers(l.table) })
+	live.logs = slices.DeleteFunc(live.logs, func(l liveLog) bool { return !a.coversIn(live.catalog, l.table) })
 	return live, nil
 }
 

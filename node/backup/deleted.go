@@ -133,7 +133,7 @@ func (a *archiving) unfinished(ctx context.Context, own keptLogs, previous map[s
 	follows := len(backups) > 0 && (&manifest{ID: backups[0]}).time() < own.taken
 	for _, l := range own.logs {
 		t, r := l.table, previous[logID(l.table)]
-		if r != nil && r.segment(logID(t)).Deleted == 0 || r == nil && follows && createdWithLog(t) && a.covers(t) {
+		if r != nil && r.segment(logID(t)).Deleted == 0 || r == nil && follows && createdWithLog(t) && a.coversIn(own.catalog, t) {
 			wanted = append(wanted, uint32(t.Log.Storage))
 		}
 	}
@@ -145,6 +145,12 @@ func (a *archiving) unfinished(ctx context.Context, own keptLogs, previous map[s
 
 func (a *archiving) covers(t *schema.Table) bool {
 	return slices.ContainsFunc(orEverything(a.tables), func(name string) bool { return isNamed(t, name) })
+}
+
+// coversIn is covers, but also for the companion of a table that is named.
+func (a *archiving) coversIn(c *schema.Catalog, t *schema.Table) bool {
+	owner := c.Keyspaces[t.Keyspace].Owner(t)
+	return a.covers(t) || owner != nil && a.covers(owner)
 }
 
 // fromAllNodes returns the snapshots that have some logs, and why there may be more.
