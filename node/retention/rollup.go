@@ -99,8 +99,7 @@ func summariesOfAll(t *schema.Table, columns []*schema.Column) (list []summary) 
 
 // summarised returns the time and the fields of a table.
 func summarised(t *schema.Table) []*schema.Column {
-	fields := slices.DeleteFunc(slices.Clone(t.Regulars), func(c *schema.Column) bool { return !c.IsRolledUp() })
-	return slices.Concat(t.Clustering[:1], fields)
+	return slices.Concat(t.Clustering[:1], t.RolledUp())
 }
 
 func (s *Summariser) run(ctx context.Context, text string, p query.Params) (*query.Result, error) {
@@ -255,18 +254,34 @@ func (s *Summariser) prepareTable(ctx context.Context, t *schema.Table) (*schema
 	return nil, errors.New("another table has that name: rename or drop it, or remove 'keep_rollup'")
 }
 
+const summaryMask = " MASKED WITH mask_null()"
+
+// lackingColumns returns the definitions of the columns that a rollup table lacks, and the names of its columns that
+// lack the mask of their source. rollups is nil if there is no such table yet.
+func lackingColumns(t, rollups *schema.Table) (missing, unmasked []string) {
+	for _, source := range summarised(t) {
+		for _, c := range summariesOf(t, source) {
+			var existing *schema.Column
+			if rollups != nil {
+				existing, _ = rollups.Column(c.name)
+			}
+			switch {
+			case existing == nil && source.Mask != nil:
+				missing = append(missing, quote(c.name)+" "+c.cqlType+summaryMask)
+			case existing == nil:
+				missing = append(missing, quote(c.name)+" "+c.cqlType)
+			case existing.Mask == nil && source.Mask != nil:
+				unmasked = append(unmasked, quote(c.name))
+			}
+		}
+	}
+	return missing, unmasked
+}
+
 func changesOf(t *schema.Table, find func() (named, rollups *schema.Table)) (statements []string) {
 	named, rollups := find()
 	name, keep := nameOf(t.Keyspace, t.CompanionName()), fmt.Sprintf("'keep': '%ds'", t.Series.KeepRollup/time.Second)
-	var missing []string
-	for _, c := range summariesOfAll(t, summarised(t)) {
-		if rollups != nil {
-			if _, has := rollups.Column(c.name); has {
-				continue
-			}
-		}
-		missing = append(missing, quote(c.name)+" "+c.cqlType)
-	}
+	missing, unmasked := lackingColumns(t, rollups)
 	if named == nil {
 		var key, columns []string
 		for _, c := range slices.Concat(t.PartitionKey, t.Clustering[:1]) {
@@ -282,6 +297,9 @@ func changesOf(t *schema.Table, find func() (named, rollups *schema.Table)) (sta
 	}
 	if rollups != nil && missing != nil {
 		statements = append(statements, fmt.Sprintf("ALTER TABLE %s ADD IF NOT EXISTS (%s)", name, strings.Join(missing, ", ")))
+	}
+	for _, column := range unmasked {
+		statements = append(statements, fmt.Sprintf("ALTER TABLE %s ALTER %s%s", name, column, summaryMask))
 	}
 	if rollups != nil && rollups.Series.Keep != t.Series.KeepRollup {
 		statements = append(statements, fmt.Sprintf("ALTER TABLE %s WITH series = {%s}", name, keep))

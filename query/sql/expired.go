@@ -94,7 +94,8 @@ func (s *Scan) expiredMessage(why string) string {
 type expired struct {
 	*binder
 	points, rollups *Scan
-	why             string // the rollups can't answer
+	why             string   // the rollups can't answer
+	masked          []string // the masked columns whose summaries the query reads
 }
 
 // withExpired returns a Group, or operators that give the same with the expired points. Its conditions were pushed.
@@ -177,6 +178,7 @@ func (e *expired) group(like *operators.Group) operators.Node {
 		g.Calls = append(g.Calls, merge)
 		give(merge.As, c.As.Index)
 	}
+	g.Keys[0] = e.requireSummaries(g.Keys[0])
 	out.Hides = g.Shape().Makes
 	return out
 }
@@ -229,10 +231,25 @@ func (e *expired) fieldOf(x *operators.Expr) string {
 		operators.ClassOf(x.Args[0].Type) == operators.Ints {
 		x = x.Args[0].Relabelled()
 	}
-	if c, ok := e.points.Table.Column(x.Name); ok && c.IsRolledUp() && x == e.points.selectorOf(x.Name) {
-		return c.Name
+	c, ok := e.points.Table.Column(x.Name)
+	if !ok || x != e.points.selectorOf(x.Name) || !slices.Contains(e.points.Table.RolledUp(), c) {
+		return ""
 	}
-	return ""
+	if c.Mask != nil && !slices.Contains(e.masked, c.Name) {
+		e.masked = append(e.masked, c.Name)
+	}
+	return c.Name
+}
+
+// requireSummaries makes a query fail on a step that shows no summary of a masked column which the query reads. The role
+// then lacks UNMASK, or an earlier release, which left masked columns out, has summarised the step.
+func (e *expired) requireSummaries(step *operators.Expr) *operators.Expr {
+	for _, name := range e.masked {
+		summarised := operators.Not(operators.IsNull(e.stored(name+schema.RollupCount, operators.Integer(0))))
+		step = operators.Required(step, summarised, sqlstate.FeatureNotSupported,
+			e.points.expiredMessage("they show nothing of the masked column "+name))
+	}
+	return step
 }
 
 // merge returns the aggregate of the rollup table that gives a partial aggregate of the points, or nil.

@@ -59,6 +59,21 @@ func TestRollupTableFollowsAlterTable(t *testing.T) {
 	c.gives(sums, "1 1 2 0")
 }
 
+func TestMaskedColumnsHaveMaskedRollups(t *testing.T) {
+	c := start(t, 1, 1, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
+	c.runAll("CREATE ROLE ann", "GRANT SELECT ON KEYSPACE ks TO ann")
+	c.must("CREATE TABLE t (k int, at timestamp, v int MASKED WITH DEFAULT, PRIMARY KEY (k, at))" + keepsRollups)
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -8)
+	c.must("INSERT INTO t (k, at, v) VALUES (1, %d, 2)", day.UnixMilli())
+	c.expireBefore(day)
+	const sum = "SELECT sum(v) FROM t GROUP BY time_bucket('1h', at)"
+	c.gives(sum, "2")
+	c.as("ann").gives("SELECT concat_ws(' ', at_count, v_sum, v_max) FROM t_1h", "1")
+	c.as("ann").refuses(sum, nil, "their rollups cannot answer")
+	c.must("DELETE v_count, v_sum FROM t_1h WHERE k = 1 AND at = %d", day.UnixMilli()) // as an earlier release left the step
+	c.refuses(sum, nil, "nothing of the masked column v")
+}
+
 func TestRollupTableGivesNoAccess(t *testing.T) {
 	c := start(t, 1, 1, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
 	c.runAll("CREATE ROLE boss WITH SUPERUSER = true", "CREATE ROLE eve", "GRANT CREATE ON KEYSPACE ks TO eve")

@@ -23,8 +23,15 @@ const (
 	MaxRolledUp = 500
 )
 
-// IsRolledUp reports whether a rollup table has summaries of a column. A masked column's would reveal its values.
-func (c *Column) IsRolledUp() bool { return c.Mask == nil && c.isNumberField() }
+// RolledUp returns the columns of which the table's rollup table has summaries. Those of a masked column are masked too.
+// Masked columns don't count towards MaxRolledUp, and are left out where they would exceed it.
+func (t *Table) RolledUp() []*Column {
+	fields := slices.DeleteFunc(slices.Clone(t.Regulars), func(c *Column) bool { return !c.isNumberField() })
+	if len(fields) > MaxRolledUp {
+		return slices.DeleteFunc(fields, func(c *Column) bool { return c.Mask != nil })
+	}
+	return fields
+}
 
 // rollupSuffixes returns what follows a column's name in the names of its columns in a rollup table.
 func (c *Column) rollupSuffixes() []string {
@@ -68,7 +75,7 @@ func (t *Table) checkKeepRollup() error {
 	if t.Series.KeepRollup == 0 {
 		return nil
 	}
-	fields := len(slices.DeleteFunc(slices.Clone(t.Regulars), func(c *Column) bool { return !c.IsRolledUp() }))
+	fields := len(t.RolledUp())
 	switch {
 	case t.Clustering[0].Type.Kind == types.Timeuuid:
 		return about("WITH series", badOption("The series sub-option 'keep_rollup' requires a timestamp or a bigint as the time"))
