@@ -38,8 +38,10 @@ type Options struct {
 	// BeforeDrop, if not nil, is called before the windows [from, to) of a table expire, and they expire only if it
 	// returns nil. It may be called again for the same windows, also on another node.
 	BeforeDrop func(ctx context.Context, t *schema.Table, from, to int64) error
-	Logger     *slog.Logger
-	Metrics    *metrics.Registry
+	// HasRows, if not nil, reports whether a rollup table has any row.
+	HasRows func(ctx context.Context, rollups *schema.Table) (bool, error)
+	Logger  *slog.Logger
+	Metrics *metrics.Registry
 }
 
 // Keeper is one node's part. The first live member proposes the cut-offs, so a node that is down delays nothing as
@@ -48,8 +50,8 @@ type Options struct {
 // Invariants:
 //  1. A cut-off only rises, and only to a window that is wholly older than 'keep' by a trusted clock.
 //  2. A proposal is void if the table's option has changed since (schema.Expiry).
-//  3. A new table gets no cut-off until a window expires in which it could have points. Until then, a longer 'keep'
-//     makes it accept older points.
+//  3. A new table gets no cut-off until a window expires in which it could have points, or until it has rollups.
+//     Until then, a longer 'keep' makes it accept older points.
 //  4. Nothing of a rollup table expires while its 'keep' is shorter than its owner's 'keep_rollup'.
 type Keeper struct {
 	Options
@@ -143,7 +145,7 @@ func (k *Keeper) pass(ctx context.Context) {
 		if fault.Planted("retention/drops-a-window-early") && t.Series.Keep > 0 {
 			due = t.Series.WindowOf(t.Series.TickOf(now.Add(-t.Series.Keep))) + 1
 		}
-		if first, young := earliest[t.Storage]; due <= t.Series.Oldest || young && due <= first {
+		if first, young := earliest[t.Storage]; due <= t.Series.Oldest || young && due <= first && !k.hasRollups(ctx, catalog, t) {
 			continue
 		}
 		if err := k.expire(ctx, catalog, t, due); err != nil && ctx.Err() == nil {
@@ -166,6 +168,20 @@ func (k *Keeper) propose(ctx context.Context, ch *schema.Change) (schema.Target,
 	defer cancel()
 	_, target, err := k.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)})
 	return target, err
+}
+
+// hasRollups reports whether a table's rollup table has rows. Those of a new table were imported or loaded, and queries
+// find them only once the table has a cut-off.
+func (k *Keeper) hasRollups(ctx context.Context, c *schema.Catalog, t *schema.Table) bool {
+	rollups := c.Keyspaces[t.Keyspace].Companion(t)
+	if rollups == nil || k.HasRows == nil {
+		return false
+	}
+	found, err := k.HasRows(ctx, rollups)
+	if err != nil {
+		k.Logger.Debug("cannot read the rollups of a new series table yet", "keyspace", t.Keyspace, "table", t.Name, "why", err)
+	}
+	return found
 }
 
 // leads reports whether this node is the first member that is up.

@@ -146,6 +146,13 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 	return nil
 }
 
+// HasRows is for Options.
+func (s *Summariser) HasRows(ctx context.Context, rollups *schema.Table) (bool, error) {
+	text := fmt.Sprintf("SELECT %s FROM %s LIMIT 1", quote(rollups.Clustering[0].Name), nameOf(rollups.Keyspace, rollups.Name))
+	res, err := s.run(ctx, text, query.Params{Level: consistency.Quorum})
+	return err == nil && res.RowCount > 0, err
+}
+
 // read returns the first page of a query of some ticks. It reads all replicas if it can, since a point that was
 // written at ONE may not have been repaired yet, and else a quorum.
 func (s *Summariser) read(ctx context.Context, text string, first, end int64) (res *query.Result, p query.Params, err error) {

@@ -14,6 +14,12 @@ const keepsRollups = " WITH series = {'keep': '30d', 'rollup': '1h', 'keep_rollu
 func (c *client) expireBefore(point time.Time) {
 	c.t.Helper()
 	c.must("ALTER TABLE t WITH series = {'keep': '2d'}")
+	c.awaitCutoff(point)
+}
+
+// awaitCutoff waits until the cut-off of table t is after a point.
+func (c *client) awaitCutoff(point time.Time) {
+	c.t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for tick := time.Tick(5 * time.Millisecond); c.tableNamed("ks", "t").Series.Cutoff() <= point.UnixMilli(); {
 		if (<-tick).After(deadline) {
@@ -72,6 +78,17 @@ func TestMaskedColumnsHaveMaskedRollups(t *testing.T) {
 	c.as("ann").refuses(sum, nil, "their rollups cannot answer")
 	c.must("DELETE v_count, v_sum FROM t_1h WHERE k = 1 AND at = %d", day.UnixMilli()) // as an earlier release left the step
 	c.refuses(sum, nil, "nothing of the masked column v")
+}
+
+func TestRollupsThatWereCopiedIntoANewTableAreRead(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.runAll("CREATE TABLE t (k int, at timestamp, v int, PRIMARY KEY (k, at))"+keepsRollups,
+		"CREATE TABLE t_1h (k int, at timestamp, at_count bigint, at_first timestamp, at_last timestamp, PRIMARY KEY (k, at)) WITH series = {}")
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -40)
+	c.must("INSERT INTO t_1h (k, at, at_count, at_first, at_last) VALUES (1, %d, 5, %[1]d, %[1]d)", day.UnixMilli())
+	c.must("ALTER TABLE t WITH comment = 'any change starts a pass'")
+	c.awaitCutoff(day)
+	c.gives("SELECT count(*) FROM t GROUP BY time_bucket('1h', at)", "5")
 }
 
 func TestRollupTableGivesNoAccess(t *testing.T) {

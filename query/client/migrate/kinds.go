@@ -81,8 +81,8 @@ func (m *migration) chooseTables(all []*cells.Table) (chosen []*cells.Table) {
 func (m *migration) noteRollups(k *keyspace, t *cells.Table) {
 	c, ok := t.Companion()
 	if ok && c.Rollups && slices.ContainsFunc(k.tables, func(o *cells.Table) bool { return o.Name == c.Name }) {
-		m.note("%s: queries use %s only for the time that 'keep' no longer covers, and only after the next window has "+
-			"expired in this cluster. Until then, read them from the table %s", t, c.Holds(), c.Name)
+		m.note("%s: queries use %s only for the time that 'keep' no longer covers, and only after the next check of "+
+			"retention (purge_interval). Until then, read them from the table %s", t, c.Holds(), c.Name)
 	}
 }
 
