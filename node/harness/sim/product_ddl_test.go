@@ -48,6 +48,6 @@ func (r *productRun) sqlSchema(s productStep) stepOutcome {
 		r.failf("wrong rows", "a SQL transaction saw %q, and left %q rows", got, stored)
 	}
 	r.ddl(model.Refuse, "DROP SCHEMA pg")
-	run("DROP INDEX pg.by_z RESTRICT", "TRUNCATE pg.u RESTART IDENTITY", "DROP SCHEMA pg CASCADE")
+	run("DROP INDEX pg.by_z RESTRICT", "ALTER TABLE pg.s ADVANCE SEQUENCES", "TRUNCATE pg.u RESTART IDENTITY", "DROP SCHEMA pg CASCADE")
 	return stepRan
 }
