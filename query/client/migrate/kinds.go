@@ -38,6 +38,9 @@ func (m *migration) ownOptions(ctx context.Context, t *cells.Table) (list []stri
 		m.note("%s: skipped any special options, because the source describes the table in a syntax of its own", t)
 		return nil, nil
 	}
+	if described.CompactStorage {
+		m.note("%s: skipped COMPACT STORAGE, so a row that an INSERT writes stays when all its values are deleted", t)
+	}
 	shared, err := m.to.Prepare(ctx, "SELECT * FROM system_schema.tables")
 	if err != nil {
 		return nil, err
