@@ -313,6 +313,8 @@ type pastState struct {
 type pastLog struct {
 	from    int64
 	storage row.StorageID // the table's at the time; changes of earlier ones were truncated
+
+	backdated *backdatedCheck
 }
 
 // openAt is open for a restore to a time. It reads the archive once, so that damage is found before anything is written.
@@ -405,6 +407,16 @@ func (r *restoring) pastRequest(l *timeline, names []string, left []*schema.Tabl
 		r.past.note("These tables are not in the destination, and are not restored: %.2000s.", strings.Join(nowhere, ", "))
 	}
 	return asked
+}
+
+// close deletes temporary files. p may be nil.
+func (p *pastState) close() {
+	if p == nil {
+		return
+	}
+	for _, log := range p.logs {
+		log.backdated.close()
+	}
 }
 
 func (p *pastState) note(format string, args ...any) {

@@ -16,7 +16,7 @@ import (
 
 // each calls visit with a table's changes between its backup and the time. Their order does not matter, because they
 // keep their timestamps. All parts of a transaction have one time, so it is replayed whole or not at all.
-func (p *pastState) each(ctx context.Context, t *schema.Table, log *pastLog, m *meter, visit func(*row.Mutation) error) error {
+func (p *pastState) each(ctx context.Context, t *schema.Table, log *pastLog, m *meter, visit func(at int64, m *row.Mutation) error) error {
 	_, err := p.read(ctx, t, log.from, p.at, m, func(_ int, b *changes.Block) error {
 		for i := range b.Changes {
 			c := &b.Changes[i]
@@ -27,7 +27,7 @@ func (p *pastState) each(ctx context.Context, t *schema.Table, log *pastLog, m *
 			if err != nil {
 				return fmt.Errorf("the archived change of %s at %s cannot be read: %w", nameOf(t), timeText(c.Time), err)
 			}
-			if err := visit(&mutation); err != nil {
+			if err := visit(c.Time, &mutation); err != nil {
 				return err
 			}
 		}
@@ -36,10 +36,10 @@ func (p *pastState) each(ctx context.Context, t *schema.Table, log *pastLog, m *
 	return err
 }
 
-// survey checks a table's changes, and finds the last TRUNCATE among them.
+// survey checks a table's changes, and finds the last TRUNCATE and the backdated writes among them.
 func (p *pastState) survey(ctx context.Context, t *schema.Table, log *pastLog, m *meter) error {
-	return p.each(ctx, t, log, m, func(mutation *row.Mutation) error {
-		log.storage = max(log.storage, mutation.Storage)
+	return p.each(ctx, t, log, m, func(_ int64, mutation *row.Mutation) error {
+		log.storage, log.backdated = max(log.storage, mutation.Storage), log.backdated.note(mutation)
 		return nil
 	})
 }
@@ -66,7 +66,7 @@ func (r *restoring) replay(ctx context.Context) error {
 func (r *restoring) replayTable(ctx context.Context, t *schema.Table, writers *errgroup.Group) error {
 	log, to := r.past.logs[t], r.targets[t]
 	var waiting []*row.Mutation
-	size, backdated := 0, 0
+	size := 0
 	send := func() error {
 		page, err := pageOf(waiting)
 		if err == nil && len(waiting) > 0 {
@@ -75,27 +75,26 @@ func (r *restoring) replayTable(ctx context.Context, t *schema.Table, writers *e
 		waiting, size = nil, 0
 		return err
 	}
-	err := r.past.each(ctx, t, log, r.meter, func(m *row.Mutation) error {
+	err := r.past.each(ctx, t, log, r.meter, func(_ int64, m *row.Mutation) error {
 		if m.Storage != log.storage || len(m.Header)+len(m.Rows) == 0 {
 			return nil
 		}
-		if r.past.replayed++; m.Admitted != 0 {
-			backdated++
+		r.past.replayed++
+		if err := log.backdated.add(r.scratch, m); err != nil {
+			return err
 		}
 		if waiting, size = append(waiting, m), size+m.Size(); size >= pageBytes {
 			return send()
 		}
 		return nil
 	})
+	if err == nil {
+		err = send()
+	}
 	if err != nil {
 		return err
 	}
-	if backdated > 0 {
-		r.past.note("%s had writes with timestamps below its purge horizon (%d in all). A deletion that it had purged before may "+
-			"hide them in the restored table. Check those rows, or restore a backup that was taken after they were written.",
-			nameOf(t), backdated)
-	}
-	return send()
+	return r.checkBackdated(ctx, t, log)
 }
 
 // pageOf merges mutations of one table into a page. It sorts them.

@@ -57,6 +57,7 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 	}
 	counter := newRowCounter(r.scratch)
 	defer counter.close()
+	defer r.past.close()
 	err := r.execute(ctx, r.before)
 	if err == nil {
 		r.splitAhead(ctx)
@@ -228,6 +229,11 @@ func (r *restoring) writeAll(ctx context.Context, counter *rowCounter) error {
 		}
 		if len(written) < maxRemembered {
 			written[d] = true
+		}
+		if r.past != nil && r.past.logs[t] != nil {
+			if err := r.past.logs[t].backdated.addPage(r.scratch, page); err != nil {
+				return err
+			}
 		}
 		if r.mustDeferLog(t, page) {
 			for range pagesUnderWay { // waits for those pages
