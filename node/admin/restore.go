@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,13 +26,16 @@ const maxRestoreBody = 512 << 20
 // restoredWrite bytes go as one write: requests wait behind it.
 const restoredWrite = 256 << 10
 
-// restore writes rows with the timestamps that they have. The body:
+// restore writes rows with the timestamps that they have, unless the table has another ID than table_id. The body:
 //
 //	| snapshot.Layout, a line of JSON | page (vnodes/row); nothing: only see that the layout fits |
 func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 	t, ok := a.Cluster.Catalog().Table(r.PathValue("keyspace"), r.PathValue("table"))
 	if !ok {
 		return wellDone, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
+	}
+	if id := r.URL.Query().Get("table_id"); id != "" && id != hex.EncodeToString(t.ID[:]) {
+		return wellDone, wire.Errorf(wire.CodeInvalid, "%s.%s is the name of another table now, after a RENAME or DROP", t.Keyspace, t.Name)
 	}
 	room := restoreBuffers.Get().(*[]byte)
 	ms, err := restoredRows(t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room)

@@ -293,7 +293,9 @@ func (k *keyspacePlanner) incompleteComment(from *schema.Table) string {
 func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 	to := &target{keyspace: k.name, name: k.tableName(from)}
 	live := k.keyspace().Tables[to.name]
-	to.existed = live != nil
+	if to.existed = live != nil; to.existed {
+		to.id = live.ID
+	}
 	to.incomplete = live == nil || live.Options.Comment == k.incompleteComment(from)
 	if !to.incomplete && live.Restoring() && !live.Merging() && live.Options.Comment != from.Options.Comment {
 		return fmt.Errorf("%s is %s, but this restore is of backup %s: complete it with that --id and --to, or drop the table",

@@ -60,13 +60,10 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 	defer r.past.close()
 	err := r.execute(ctx, r.before)
 	if err == nil {
-		r.splitAhead(ctx)
-		if err = r.writeAll(ctx, counter); isFinal(err) && r.past == nil { // in a restore to a time, changes are still to come
-			r.giveUp(ctx)
-		}
+		err = r.identify(ctx)
 	}
-	if err == nil && r.past != nil {
-		err = r.replay(ctx)
+	if err == nil {
+		err = r.fill(ctx, counter)
 	}
 	if err == nil {
 		err = r.restoreState(ctx)
@@ -99,6 +96,25 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 	}
 	if err = r.checkBuckets(ctx); err != nil && len(r.missing) > 0 {
 		return fmt.Errorf("%w\nAlso missing: %s", err, strings.Join(r.missing, "; "))
+	}
+	return err
+}
+
+// fill writes the backup's rows, and the changes up to the time.
+func (r *restoring) fill(ctx context.Context, counter *rowCounter) error {
+	r.splitAhead(ctx)
+	err := r.writeAll(ctx, counter)
+	if err == nil && r.past != nil {
+		err = r.replay(ctx)
+	}
+	if err != nil && !isFinal(err) && !lacksRoute(err) { // not a refusal that a DROP or RENAME may have caused
+		return err
+	}
+	if failed := r.checkIdentities(ctx); failed != nil {
+		return failed
+	}
+	if isFinal(err) && r.past == nil { // in a restore to a time, changes are still to come
+		r.giveUp(ctx)
 	}
 	return err
 }
@@ -269,6 +285,7 @@ type target struct {
 	mayHide        bool   // it had rows or tombstones before this run
 	layout         []byte // the line that each page is sent behind
 
+	id          [16]byte      // see identity.go
 	definition  *schema.Table // that an incomplete table has at the end
 	comment     string        // that it has at the end
 	logDeferred bool          // see oversized.go
@@ -294,7 +311,7 @@ func (t *target) isEmpty(ctx context.Context, n remote.Node) bool {
 
 // post sends the layout and a page to a route of the table, again while the cluster is busy.
 func (t *target) post(ctx context.Context, n remote.Node, suffix string, body []byte, answer any) error {
-	return callPatiently(ctx, n, http.MethodPost, t.path()+suffix, body, answer)
+	return callPatiently(ctx, n, http.MethodPost, fmt.Sprintf("%s%s?table_id=%x", t.path(), suffix, t.id), body, answer)
 }
 
 func (t *target) path() string {
