@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -28,7 +29,13 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 			grants = append(grants, "GRANT "+types.QuoteString(other)+" TO "+who)
 		}
 		for _, resource := range slices.Sorted(maps.Keys(role.Granted)) {
-			grants = append(grants, "GRANT "+strings.Join(role.Granted[resource].Names(), ", ")+" ON "+spell(resource)+" TO "+who)
+			now, ok := r.restoredResource(resource)
+			grant := "GRANT " + strings.Join(role.Granted[resource].Names(), ", ") + " ON " + spell(now) + " TO " + who
+			if ok {
+				grants = append(grants, grant)
+			} else {
+				r.notes = append(r.notes, fmt.Sprintf("Skipped: %s: it was granted on another table of that name", grant))
+			}
 		}
 	}
 	if err := r.execute(ctx, creates); err != nil {
@@ -43,6 +50,21 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// restoredResource follows a table of the backup to the name that it had at the restored time. It reports false if the
+// table is not restored, and another one is under its name. A copy that is made with --as gets no grants.
+func (r *restoring) restoredResource(resource string) (_ string, ok bool) {
+	rest, isData := strings.CutPrefix(resource, "data/")
+	keyspace, name, _ := strings.Cut(rest, "/")
+	granted, isTable := r.state.Catalog.Table(keyspace, name)
+	if !isData || !isTable || r.asked.as != "" {
+		return resource, true
+	}
+	if i := slices.IndexFunc(r.tables, func(t *schema.Table) bool { return t.ID == granted.ID }); i >= 0 {
+		return schema.TableResource(keyspace, r.tables[i].Name)[0], true
+	}
+	return resource, !slices.ContainsFunc(r.tables, func(t *schema.Table) bool { return nameOf(t) == nameOf(granted) })
 }
 
 // spell gives the name of a resource as GRANT wants it.
