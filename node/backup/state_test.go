@@ -130,3 +130,14 @@ func TestRestoreOfAValueThatIsTooLargeForTheLog(t *testing.T) {
 		t.Error("the merge that was refused has left its mark")
 	}
 }
+
+func TestMergeDoesNotAdviseTurningSequencesBack(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec("CREATE SCHEMA app", "CREATE TABLE app.t (id serial PRIMARY KEY, v int)", "INSERT INTO app.t (v) VALUES (1)")
+	c.mustCommand("backup", place)
+	s, advice, err := Destination{folder(place)}.Restore(t.Context(), c.remote(), RestoreOptions{Merge: true})
+	if must(t, err); s.Hidden != 0 || len(advice) > 0 {
+		t.Errorf("%d rows are hidden: %q", s.Hidden, advice)
+	}
+}
