@@ -139,3 +139,18 @@ func TestAnotherBackupDoesNotCompleteARestore(t *testing.T) {
 		t.Errorf("the table is %s", table.Create(false))
 	}
 }
+
+func TestCreateTableLikeLeavesOutTheMarkOfARestore(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY) WITH comment = 'own'", "INSERT INTO ks.t (k) VALUES (1)")
+	c.mustCommand("backup", place)
+	wantError(t, c.cutOff(Destination{folder(place)}, RestoreOptions{As: "copy"}, "copy.t"), "cut off")
+	wantError(t, c.cutOff(Destination{folder(place)}, RestoreOptions{Merge: true}, "ks.t"), "cut off")
+	c.exec("CREATE TABLE ks.of_new LIKE copy.t", "CREATE TABLE ks.of_merged LIKE ks.t")
+	for name, comment := range map[string]string{"ks.of_new": "", "ks.of_merged": "own"} {
+		if o := c.table(name).Options; o.Comment != comment || o.GCGraceSeconds != c.table("ks.t").Options.GCGraceSeconds {
+			t.Errorf("%s has the comment %q and a grace of %d s", name, o.Comment, o.GCGraceSeconds)
+		}
+	}
+}

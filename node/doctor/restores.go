@@ -9,7 +9,8 @@ func (d *Diagnosis) restores(c *schema.Catalog) {
 		if t.Restoring() {
 			d.check("restore", true, Warning, t.Keyspace+"."+t.Name,
 				"keeps its expired data and tombstones, because it is "+t.Options.Comment,
-				"If no restore is running, repeat it with the same options and --id.")
+				"If no restore is running, repeat it with the same options and --id. "+
+					"If the comment was copied from another table, set the comment and gc_grace_seconds again.")
 		}
 	}
 }

@@ -286,6 +286,12 @@ func (c *compiler) copyTable(ch *Change, from cql.Name) error {
 		}
 	}
 	options := t.Options.Given()
+	if t.Merging() { // a restore's mark would keep background jobs away from the copy for good
+		options["comment"] = t.OwnComment()
+	} else if t.Restoring() {
+		delete(options, "comment")
+		delete(options, "gc_grace_seconds")
+	}
 	maps.Copy(options, ch.Options)
 	ch.Options, ch.More.Compact = options, t.Compact
 	c.plan.Needs = []Need{{schema.MaySelect, c.guarded(from)}}
