@@ -55,19 +55,41 @@ func (s *statement) createTable() error {
 	return s.set(s.pending.with(publish))
 }
 
-// truncate stages an empty copy of the stored table. The copy replaces the table before the other pending changes
-// apply, so these apply to the copy.
+// truncate empties a table and the companions that it has in the transaction. They are copied together, so that a later
+// ALTER TABLE reaches all copies, unless the transaction has made them differ from the stored table's companions.
 func (s *statement) truncate() error {
-	t := s.stored(s.table)
-	if t == nil {
+	var tables []*schema.Table
+	for _, t := range s.before.WithCompanions([]*schema.Table{s.table}) { // the owner's name comes first
+		if t = s.stored(t); t == nil {
+			return errChanged
+		}
+		tables = append(tables, t)
+	}
+	sameStorage := func(a, b *schema.Table) bool { return a.Storage == b.Storage }
+	shared := s.keeper.cluster.Catalog()
+	if shared.Keyspaces[tables[0].Keyspace] == nil {
 		return errChanged
 	}
+	if slices.EqualFunc(tables, shared.WithCompanions(tables[:1]), sameStorage) {
+		return s.stageEmpty(tables[0], false)
+	}
+	for _, t := range tables {
+		if err := s.stageEmpty(t, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stageEmpty stages an empty copy of a stored table. The copy replaces the table before the other pending changes
+// apply, so these apply to the copy.
+func (s *statement) stageEmpty(t *schema.Table, alone bool) error {
 	staging, err := s.staging(s.keeper.cluster.Catalog().Keyspaces[t.Keyspace])
 	if err != nil {
 		return err
 	}
 	stage := s.step(schema.StageEmptyCopy, t.Keyspace, t.Name)
-	stage.More.Draft.Staging = staging
+	stage.More.Draft.Staging, stage.More.Draft.Alone = staging, alone
 	if err := s.send(stage); err != nil {
 		return err
 	}

@@ -68,7 +68,8 @@ const (
 	// BeginDraft creates a keyspace of the draft, with the change's name, replication and SQLChange.Schema, and
 	// applies Changes, which create its user types.
 	BeginDraft DraftStep = iota + 1
-	// StageEmptyCopy puts an empty copy of the change's table into the keyspace Staging.
+	// StageEmptyCopy puts an empty copy of the change's table into the keyspace Staging, and unless Alone is set,
+	// copies of its companions.
 	StageEmptyCopy
 	// LockTables adds Tables, which are of the change's keyspace, to Draft.Locked.
 	LockTables
@@ -103,6 +104,7 @@ type DraftChange struct {
 	Tables  []row.StorageID `msgpack:",omitempty"`
 	Values  bool            `msgpack:",omitempty"`
 	To      string          `msgpack:",omitempty"`
+	Alone   bool            `msgpack:",omitempty"`
 }
 
 // Public returns the catalog as clients see it: without the keyspaces of drafts. TableByStorage still finds their tables.

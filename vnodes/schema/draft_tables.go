@@ -22,7 +22,11 @@ func (e *edit) stageEmptyCopy(step *DraftChange) error {
 		return errDraftAborted
 	}
 	staging = e.own(staging)
-	for _, original := range append([]*Table{t}, k.companions(t)...) {
+	originals := []*Table{t}
+	if !step.Alone {
+		originals = append(originals, k.companions(t)...)
+	}
+	for _, original := range originals {
 		n, err := original.movedTo(staging, e.next.Epoch)
 		if err != nil {
 			return err
