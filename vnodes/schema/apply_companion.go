@@ -130,9 +130,14 @@ func (e *edit) maskRollups(r, old, t *Table) {
 	if len(masks) == 0 {
 		return
 	}
-	e.own(e.next.Keyspaces[r.Keyspace]).Tables[r.Name] = r.rebuilt(e.next.Epoch, func(c *Column) {
+	k := e.own(e.next.Keyspaces[r.Keyspace])
+	masked := r.rebuilt(e.next.Epoch, func(c *Column) {
 		if mask, changes := masks[c.Name]; changes {
 			c.Mask = mask
 		}
 	})
+	k.Tables[r.Name] = masked
+	if coarser := k.Companion(masked); coarser != nil && e.ch.More.Companions {
+		e.maskRollups(coarser, r, masked)
+	}
 }

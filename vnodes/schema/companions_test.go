@@ -165,3 +165,18 @@ func TestRollupTableKeepsItsKeyColumns(t *testing.T) {
 		t.Error("the rollups would be hidden from queries")
 	}
 }
+
+func TestMaskReachesRollupsOfRollups(t *testing.T) {
+	hours, days := with(rollupTable("9d"), "series", `{"keep":"9d","rollup":"1d","keep_rollup":"90d"}`), rollupTable("90d")
+	hours.Columns = append(hours.Columns, reg("v_max", "double"))
+	days.Name, days.ID, days.Columns = "t_1h_1d", [16]byte{1, 2}, append(days.Columns, reg("v_max_max", "double"))
+	c := current(t, Empty(), simple("ks"), seriesTable(keptRollups), hours, days)
+	for _, mask := range []*Mask{{Function: "mask_default"}, nil} {
+		alter := on(AlterTable, "t")
+		alter.More = More{SetMask: true, Rules: []ColumnRules{{Column: "v", Type: "double", Rules: Rules{Mask: mask}}}}
+		c = current(t, c, alter)
+		if summary, _ := c.Keyspaces["ks"].Tables[days.Name].Column("v_max_max"); (summary.Mask == nil) != (mask == nil) {
+			t.Errorf("with the mask %v on the points, the rollups of rollups have %v", mask, summary.Mask)
+		}
+	}
+}
