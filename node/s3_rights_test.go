@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 var s3Port = cqlPort + 9
@@ -271,9 +272,38 @@ func TestS3ChunksHaveThePermissionsOfTheirBucket(t *testing.T) {
 	s.run("ALTER TABLE s3.b_1 ALTER etag MASKED WITH DEFAULT")
 	run("ann", "403", read)
 
+	// Chunks that have left their bucket stay closed to its creator, who cannot get them with a new bucket either.
+	rename := func(from, to string) {
+		t.Helper()
+		client.want("200", "POST /v1/query", fmt.Sprintf(`{"cql": "ALTER TABLE s3.%s RENAME TO %s", "language": "sql"}`, from, to),
+			"Content-Type: application/json", "Authorization: "+basic("ann", "ann"))
+	}
+	s.run("GRANT ALL ON KEYSPACE s3 TO ann")
+	rename("b_1__chunks", "away")
 	s.run("DROP TABLE s3.b_1")
+	rename("away", "b_1__chunks")
 	run("owner", "403", all...)
-	run("owner", "403", "CREATE TABLE s3.b_1 (shard int, kind text, key text, id text, number int, PRIMARY KEY (shard, kind, key, id, number))")
+	s.signing(s.key("owner"), 0).want("409 BucketAlreadyExists", "PUT /b-1", "")
+	create := "CREATE TABLE s3.b_1 ("
+	for _, c := range schema.BucketRecords {
+		create += c.Name + " " + c.Type + map[schema.ColumnKind]string{schema.Static: " STATIC"}[c.Kind] + ", "
+	}
+	run("owner", "403", create+"PRIMARY KEY (shard, kind, key, id, number))")
+}
+
+// Earlier releases required a bucket's creator to drop both its tables.
+func TestS3CreatorDropsBothTables(t *testing.T) {
+	s := startSecuredS3(t, "127.67.8.1")
+	s.run("CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true", "GRANT CREATE ON KEYSPACE s3 TO ann")
+	ann, client := s.signing(s.key("ann"), 0), &s3Client{t: t, host: at(s.address, httpPort)}
+	for _, script := range [][]string{{"DROP TABLE s3.b_1", "DROP TABLE s3.b_1__chunks"}, {"DROP TABLE s3.b_1, s3.b_1__chunks"}} {
+		ann.want("200", "PUT /b-1", "")
+		for _, statement := range script {
+			client.want("200", "POST /v1/query", fmt.Sprintf(`{"cql": %q, "language": "sql"}`, statement),
+				"Content-Type: application/json", "Authorization: "+basic("ann", "ann"))
+		}
+		ann.want("404", "HEAD /b-1", "")
+	}
 }
 
 // The client sends its body after 100 Continue, so the node is in its last read when the permission is revoked.

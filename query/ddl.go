@@ -111,6 +111,8 @@ func (d ddlEngine) HasTransactions() bool { return d.engine.exec.HasTransactions
 
 func (d ddlEngine) HasCheckNames() bool { return d.engine.exec.HasCheckNames() }
 
+func (d ddlEngine) HasCompanions() bool { return d.engine.exec.HasCompanions() }
+
 func (d ddlEngine) RestartSequences(ctx context.Context, t *schema.Table) error {
 	return d.engine.exec.RestartSequences(ctx, t)
 }

@@ -102,6 +102,9 @@ func ignoredChange(c *plan.Change, ch schema.Change) (*Result, error) {
 	return &Result{Kind: ResultSchemaChange, Change: Change(target), Warnings: []string{warning}}, nil
 }
 
+// HasCompanions reports whether all nodes make a table's companions follow it.
+func (x *Executor) HasCompanions() bool { return (&request{x: x}).clusterHas(schema.CompanionsVersion) }
+
 // placed points a judgement on a change at what it is about in the text.
 func placed(c *plan.Change, err error) error {
 	se := (*schema.Error)(nil)

@@ -65,7 +65,7 @@ func (c *compiler) needs(st cql.Statement) []Need {
 	case *cql.AlterTable:
 		return one(mayAlter(st), table(st.Table))
 	case *cql.DropTable:
-		return one(schema.MayDrop, table(st.Table))
+		return c.needsToDrop(table(st.Table))
 	case *cql.CreateType:
 		return one(schema.MayCreate, tables(st.Type))
 	case *cql.AlterType:
@@ -90,6 +90,14 @@ func (c *compiler) needs(st cql.Statement) []Need {
 		return nil
 	}
 	panic(fmt.Sprintf("plan: no permission rule is defined for %s", st.Kind())) // TestNeeds has all statements
+}
+
+// needsToDrop returns what a DROP TABLE requires. One that has nothing to do requires nothing.
+func (c *compiler) needsToDrop(table schema.Resource) []Need {
+	if _, gone := c.plan.Body.(*Nothing); gone {
+		return nil
+	}
+	return []Need{{schema.MayDrop, table}}
 }
 
 // mayAlter returns the permission that an ALTER TABLE requires. Advancing sequences completes a load.

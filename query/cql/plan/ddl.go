@@ -117,6 +117,18 @@ func (c *compiler) change(st cql.Statement) (*Change, error) {
 	return ch, nil
 }
 
+// dropTable plans nothing for chunks that went with their bucket, since the permissions on them went too.
+func (c *compiler) dropTable(st *cql.DropTable) (any, error) {
+	ch, err := c.change(st)
+	if err != nil {
+		return nil, err
+	}
+	if k := c.schema.Catalog.Keyspaces[ch.Keyspace]; k != nil && k.WentWithBucket(ch.Name) {
+		return &Nothing{}, nil
+	}
+	return ch, nil
+}
+
 // longestList returns the length of the longest list of names in a schema statement. It is checked first, because
 // planning and applying the change compare the names with each other.
 func longestList(st cql.Statement) int {

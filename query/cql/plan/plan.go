@@ -172,6 +172,8 @@ func (c *compiler) statement(st cql.Statement) (err error) {
 		}
 	case *cql.DropFunction:
 		p.Body, err = c.dropFunction(st)
+	case *cql.DropTable:
+		p.Body, err = c.dropTable(st)
 	case *cql.Insert:
 		p.Body, err = c.insert(st)
 	case *cql.Update:

@@ -40,6 +40,8 @@ type Engine interface {
 	HasTransactions() bool
 	// HasCheckNames reports whether all nodes know the names of CHECK constraints.
 	HasCheckNames() bool
+	// HasCompanions reports whether all nodes make a table's companions follow it.
+	HasCompanions() bool
 	// RestartSequences has a table's sequences begin anew once it is truncated.
 	RestartSequences(ctx context.Context, t *schema.Table) error
 }

@@ -108,7 +108,11 @@ func (s *script) add(p *plan.Plan) error {
 		return err
 	}
 	if planned, ok := p.Body.(*plan.Change); ok {
-		next, err := applied(s.schema.Catalog, planned)
+		proposed := *planned
+		if s.engine.HasCompanions() {
+			proposed.Change = *planned.WithCompanions()
+		}
+		next, err := applied(s.schema.Catalog, &proposed)
 		if err != nil {
 			return s.placed(err)
 		}
