@@ -4,6 +4,7 @@ package retention
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math"
 	"slices"
@@ -138,6 +139,9 @@ func (k *Keeper) pass(ctx context.Context) {
 		if t.Restoring() { // its rollups would lack the points that are still to come
 			continue
 		}
+		if k.Log.State().Catalog.LockOf(t.Storage) != "" { // a new cut-off would abort the transaction that has the lock
+			continue
+		}
 		if t.Series.KeepRollup > 0 {
 			now = now.Add(-closedFor)
 		}
@@ -148,7 +152,7 @@ func (k *Keeper) pass(ctx context.Context) {
 		if first, young := earliest[t.Storage]; due <= t.Series.Oldest || young && due <= first && !k.hasRollups(ctx, catalog, t) {
 			continue
 		}
-		if err := k.expire(ctx, catalog, t, due); err != nil && ctx.Err() == nil {
+		if err := k.expire(ctx, catalog, t, due); err != nil && ctx.Err() == nil && !errors.Is(err, errAltered) {
 			k.Logger.Warn("cannot expire the old points of a series table yet; retrying", "keyspace", t.Keyspace, "table", t.Name, "why", err)
 		}
 	}

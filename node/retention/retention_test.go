@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -117,6 +118,35 @@ func TestExpiryWaits(t *testing.T) {
 	f.expect(math.MinInt64, "while BeforeDrop fails")
 	failure = nil
 	f.expect(91, "with the first member down")
+}
+
+func TestNothingExpiresUnderATransactionsLock(t *testing.T) {
+	f := newFixture(t)
+	table, _ := f.state.Catalog.Table("ks", "t")
+	step := func(keyspace string, d schema.DraftChange) {
+		d.ID = "d"
+		f.apply(&schema.Change{Op: schema.ChangeDraft, Keyspace: keyspace, More: schema.More{Draft: &d},
+			Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "1"}})
+	}
+	step("d", schema.DraftChange{Step: schema.BeginDraft, Owner: vnodes.HostID{1}})
+	step("ks", schema.DraftChange{Step: schema.LockTables, Tables: []row.StorageID{table.Storage}})
+	f.now = f.now.Add(time.Hour)
+	f.expect(math.MinInt64, "under the lock")
+	step("d", schema.DraftChange{Step: schema.EndDraft})
+	f.expect(91, "after the transaction")
+}
+
+func (f *fixture) CatchUp(context.Context) error { return nil }
+
+// A pass works on the catalog that it began with.
+func TestADroppedTableGetsNoRollupTable(t *testing.T) {
+	f := restoring(t)
+	dropped, _ := f.state.Catalog.Table("ks", "t")
+	f.apply(&schema.Change{Op: schema.DropTable, Keyspace: "ks", Name: "t"})
+	s := &Summariser{Log: f} // without an engine, it can run no statement
+	if err := s.BeforeDrop(t.Context(), dropped, 0, 1); !errors.Is(err, errAltered) {
+		t.Errorf("got %v, want %v", err, errAltered)
+	}
 }
 
 // restoring has a table with 'keep_rollup' as a restore creates it.

@@ -242,8 +242,13 @@ func (s *Summariser) write(ctx context.Context, insert *[16]byte, rows [][][]byt
 	return nil
 }
 
+var errAltered = errors.New("the table was altered, truncated or dropped meanwhile")
+
 // prepareTable creates a table's rollup table, or gives it the columns and the retention that it lacks.
 func (s *Summariser) prepareTable(ctx context.Context, t *schema.Table) (*schema.Table, error) {
+	if now, ok := s.Log.State().Catalog.TableByStorage(t.Storage); !ok || now.Epoch != t.Epoch {
+		return nil, errAltered // its rollup table may have gone with it, or have other masks
+	}
 	find := func() (named, rollups *schema.Table) {
 		if k := s.Log.State().Catalog.Keyspaces[t.Keyspace]; k != nil {
 			return k.Tables[t.CompanionName()], k.Companion(t)
