@@ -52,9 +52,17 @@ func (e *edit) alterCompanion(k *Keyspace, old, t *Table) error {
 	}
 	ch := &Change{Op: AlterTable, Keyspace: k.Name, Name: chunks[0].Name}
 	ch.SQL().RenameTo = old.CompanionNameAs(to)
-	_, err := (&edit{next: e.next, ch: ch}).alterTable()
-	return err
+	if _, err := (&edit{next: e.next, ch: ch}).alterTable(); err != nil {
+		return err
+	}
+	e.next.Keyspaces[k.Name].Tables[ch.SQL().RenameTo].CameWithOwner = true // it is this edit's own copy
+	return nil
 }
+
+// outlivesDrop reports whether a DROP TABLE that names only c leaves it alone. Scripts for earlier releases replace a
+// bucket in this order: drop it, rename the new one, drop the old chunks, rename the new chunks. By the third step, the
+// name is that of the new chunks.
+func (k *Keyspace) outlivesDrop(c *Table) bool { return c.CameWithOwner && k.Owner(c) != nil }
 
 // alterRollupTable drops, renames and masks in a table's rollup table what an ALTER TABLE has in the table itself, and
 // passes 'keep_rollup' on.

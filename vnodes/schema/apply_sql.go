@@ -180,7 +180,7 @@ func (e *edit) renameTable(k *Keyspace, t *Table) (Target, error) {
 	}
 	tables := e.own(k).Tables
 	delete(tables, t.Name)
-	t.Name, t.PartOf = name, [16]byte{} // a companion that follows its owner is linked again
+	t.Name, t.PartOf, t.CameWithOwner = name, [16]byte{}, false // a companion that follows its owner is linked again
 	tables[name] = t
 	return Target{"CREATED", "TABLE", k.Name, name, ""}, nil
 }

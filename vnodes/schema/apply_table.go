@@ -395,7 +395,7 @@ func (e *edit) alterOptions(_ *Keyspace, t *Table) error {
 
 func (e *edit) dropTable() (Target, error) {
 	k, t, err := e.table()
-	if t == nil {
+	if t == nil || k.outlivesDrop(t) {
 		return Target{}, err
 	}
 	tables := e.own(k).Tables

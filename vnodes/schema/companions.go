@@ -176,8 +176,12 @@ func (c *Catalog) CompanionWarning(ch *Change, next *Catalog) string {
 		return ""
 	}
 	if was := before.Tables[ch.Name]; was != nil && before.Owner(was) != nil {
+		owner := before.Owner(was)
+		if ch.Op == DropTable && before.outlivesDrop(was) {
+			return fmt.Sprintf("Table %s was not dropped: it came with the RENAME of %s, and is dropped together with that bucket.",
+				ch.Name, owner.Name)
+		}
 		if now := after.Tables[ch.Name]; now == nil || now.Storage != was.Storage {
-			owner := before.Owner(was)
 			return fmt.Sprintf("Table %s held %s, which now lacks them. DROP, TRUNCATE and RENAME of %s include both tables.",
 				ch.Name, owner.holds(), owner.Name)
 		}

@@ -180,3 +180,14 @@ func TestMaskReachesRollupsOfRollups(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacingABucketAsInEarlierReleases(t *testing.T) {
+	c := current(t, apply(t, Empty(), simple("ks")), slices.Concat(pairs[ChunksSuffix],
+		[]Change{tableWithLayout("new", 3, BucketRecords), tableWithLayout("new__chunks", 4, BucketChunks)})...)
+	c = current(t, c, on(DropTable, "t"), renaming("new", "t"))
+	c = current(t, c, on(DropTable, "t__chunks"), renaming("new__chunks", "t__chunks"))
+	if k := c.Keyspaces["ks"]; k.Companion(k.Tables["t"]) == nil || k.Companion(k.Tables["t"]).ID != [16]byte{4} {
+		t.Fatal("the new bucket has lost its chunks")
+	}
+	wantTables(t, current(t, c, on(DropTable, "t__chunks"), on(DropTable, "t")))
+}

@@ -31,7 +31,7 @@ func (e *edit) stageEmptyCopy(step *DraftChange) error {
 		if err != nil {
 			return err
 		}
-		n.Log, n.LogDeleted, n.PartOf = nil, false, [16]byte{}
+		n.Log, n.LogDeleted, n.PartOf, n.CameWithOwner = nil, false, [16]byte{}, false
 		n = e.emptied(n)
 		n.ID = n.hiddenID(n.Storage)
 		staging.Tables[n.Name] = n
@@ -107,7 +107,7 @@ func (e *edit) publishTables(step *DraftChange) error {
 
 // continueTable gives the copy of a truncated table the identity and the change log of the original.
 func (e *edit) continueTable(t, old *Table) {
-	t.ID, t.PartOf = old.ID, old.PartOf
+	t.ID, t.PartOf, t.CameWithOwner = old.ID, old.PartOf, old.CameWithOwner
 	if old.Log != nil && t.Log == nil {
 		t.Log = old.Log
 		t.Log = e.truncatedLog(t)

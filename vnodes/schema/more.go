@@ -57,6 +57,8 @@ type tableMore struct {
 
 	LogDeleted bool      `msgpack:",omitempty"` // from version 12 on
 	PartOf     *[16]byte `msgpack:",omitempty"` // from version 13 on
+
+	CameWithOwner bool `msgpack:",omitempty"` // only with PartOf
 }
 
 func (t *Table) more() (m tableMore, some bool) {
@@ -68,7 +70,7 @@ func (t *Table) more() (m tableMore, some bool) {
 	}
 	m.MigratingSince, m.Unique, m.Building = t.MigratingSince, t.storedUniques(), t.building()
 	if t.PartOf != [16]byte{} {
-		m.PartOf = &t.PartOf
+		m.PartOf, m.CameWithOwner = &t.PartOf, t.CameWithOwner
 	}
 	if m.Ordered = t.Ordered; m.Ordered != nil || m.PartOf != nil {
 		return m, true
@@ -111,7 +113,7 @@ func (r *reader) tableMore(t *Table) {
 	t.setDropped(m.Dropped)
 	t.MigratingSince, t.LogDeleted = m.MigratingSince, m.LogDeleted
 	if m.PartOf != nil {
-		t.PartOf = *m.PartOf
+		t.PartOf, t.CameWithOwner = *m.PartOf, m.CameWithOwner
 	}
 	r.uniques(t, m.Unique)
 	r.building(t, m.Building)

@@ -121,25 +121,26 @@ type Table struct {
 	Storage  row.StorageID // new after TRUNCATE
 	Epoch    uint64        // of the metadata entry that last changed this table
 
-	Columns      []*Column // order of SELECT *: partition key, clustering, then statics and regulars by name
-	PartitionKey []*Column
-	Clustering   []*Column
-	Statics      []*Column // by name
-	Regulars     []*Column // by name
-	Options      TableOptions
-	Indexes      []*Index // by name
-	Virtual      bool     // system tables computed on the fly
-	NextColumn   row.ColumnID
-	Compact      bool            // WITH COMPACT STORAGE: a row is there as long as one of its values is
-	Views        []*View         // by name
-	Dropped      []DroppedColumn // by name
-	SQL          bool            // its keyspace's
-	ReadOnly     bool            // while its rows are copied to a table with another key
-	Series       *Series         // nil unless it was created WITH series
-	Log          *ChangeLog      // nil unless its writes are logged
-	Ordered      *Ordered        // nil unless it was created WITH ordered
-	LogDeleted   bool            // it once had a log that was deleted, so the changes before that of Log have a gap
-	PartOf       [16]byte        // the ID of the table whose companion it is or was; zero: none (companions.go)
+	Columns       []*Column // order of SELECT *: partition key, clustering, then statics and regulars by name
+	PartitionKey  []*Column
+	Clustering    []*Column
+	Statics       []*Column // by name
+	Regulars      []*Column // by name
+	Options       TableOptions
+	Indexes       []*Index // by name
+	Virtual       bool     // system tables computed on the fly
+	NextColumn    row.ColumnID
+	Compact       bool            // WITH COMPACT STORAGE: a row is there as long as one of its values is
+	Views         []*View         // by name
+	Dropped       []DroppedColumn // by name
+	SQL           bool            // its keyspace's
+	ReadOnly      bool            // while its rows are copied to a table with another key
+	Series        *Series         // nil unless it was created WITH series
+	Log           *ChangeLog      // nil unless its writes are logged
+	Ordered       *Ordered        // nil unless it was created WITH ordered
+	LogDeleted    bool            // it once had a log that was deleted, so the changes before that of Log have a gap
+	PartOf        [16]byte        // the ID of the table whose companion it is or was; zero: none (companions.go)
+	CameWithOwner bool            // it has chunks, and got its name by a RENAME of their bucket
 
 	// MigratingSince is the epoch at which ALTER TABLE made the table transactional, while plain writes from before
 	// may still be missing on some replicas; else 0. Transactions refuse such a table.

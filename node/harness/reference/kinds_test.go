@@ -44,6 +44,7 @@ Two kinds of table keep a part of their data in a second table, their companion:
 
 ´RENAME´, ´TRUNCATE´, ´DROP TABLE´, permissions, snapshots, backups and restores of the owner include its companion.
 A statement that renames, truncates or drops only the companion succeeds with a warning, and the owner then lacks that data.
+Chunks that were renamed with their bucket are dropped only with it, so that a script which swaps buckets table by table loses nothing.
 
 The catalog ties a companion to its owner's ID. A table becomes a companion when it has the companion's name and columns,
 so the output of ´DESCRIBE´ creates the same pair again. A table with that name but other columns stays independent. So does
