@@ -22,7 +22,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/demo"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/loopback"
@@ -56,7 +56,7 @@ func ask(t *testing.T, addr, cql string) []string {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	rows, err := cluster.Ask(t.Context(), c, consistency.Quorum, cql)
+	rows, err := localcluster.Ask(t.Context(), c, consistency.Quorum, cql)
 	if err != nil {
 		t.Fatalf("%s: %v", cql, err)
 	}

@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // server can be started, measured and thrown away.
@@ -45,7 +45,7 @@ type ownSystem struct {
 	flags          map[string]string // more flags of start
 	parent         string            // where dir is made; "": the system's folder for temporary files
 	dir            string
-	cluster        *cluster.Cluster
+	cluster        *localcluster.Cluster
 }
 
 func (s *ownSystem) name() string { return "nodedb" }
@@ -56,7 +56,7 @@ func (s *ownSystem) start(ctx context.Context, n int) (hosts []string, pids []in
 	}
 	flags := map[string]string{"commitlog-sync": s.sync}
 	maps.Copy(flags, s.flags)
-	s.cluster = cluster.New(cluster.Options{Binary: s.binary, Dir: s.dir, Prefix: s.prefix, Flags: flags}, n)
+	s.cluster = localcluster.New(localcluster.Options{Binary: s.binary, Dir: s.dir, Prefix: s.prefix, Flags: flags}, n)
 	if err := s.cluster.CheckFree(); err != nil {
 		return nil, nil, err
 	}

@@ -4,13 +4,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/node/nodetest"
 )
 
 func TestBanner(t *testing.T) {
 	d := &demo{Options: Options{Nodes: 3}}
-	d.cluster = cluster.New(cluster.Options{Dir: t.TempDir(), Prefix: "127.45.9"}, d.Nodes) // never started
+	d.cluster = localcluster.New(localcluster.Options{Dir: t.TempDir(), Prefix: "127.45.9"}, d.Nodes) // never started
 	banner := d.banner()
 	for _, want := range []string{d.cluster.Nodes[0].URL("/"), sampleLookup, sampleJoin} {
 		if !strings.Contains(banner, want) {

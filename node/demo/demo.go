@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -38,7 +38,7 @@ var settings = map[string]string{"max-hints-size-per-host": "3MiB", "anti-entrop
 // demo is a running demo.
 type demo struct {
 	Options
-	cluster *cluster.Cluster
+	cluster *localcluster.Cluster
 	facts   *facts
 	begun   time.Time
 
@@ -72,7 +72,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		}
 		defer os.RemoveAll(d.Dir)
 	}
-	d.cluster = cluster.New(cluster.Options{Binary: o.Binary, Dir: d.Dir, Prefix: o.Prefix, Flags: settings}, o.Nodes)
+	d.cluster = localcluster.New(localcluster.Options{Binary: o.Binary, Dir: d.Dir, Prefix: o.Prefix, Flags: settings}, o.Nodes)
 	d.openPostgresPort()
 	if err := d.cluster.CheckFree(); err != nil {
 		return err

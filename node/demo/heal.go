@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 var errNothingRepaired = errors.New("anti-entropy had nothing to repair")
 
 // outlastHints keeps a node down until the hints for it are full and so many writes that came after are dropped.
-func (d *demo) outlastHints(ctx context.Context, w *cluster.Workload, enough int64) error {
+func (d *demo) outlastHints(ctx context.Context, w *localcluster.Workload, enough int64) error {
 	if err := d.cluster.Nodes[victim-1].Kill(); err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var play = flag.Bool("play", false, "play the demo's chapter on real processes (half a minute)")
@@ -36,7 +36,7 @@ func small(ctx context.Context, t *testing.T) *demo {
 	flags["max-hints-size-per-host"] = "64KiB"
 	var said strings.Builder
 	d := &demo{Options: Options{Binary: binary, Nodes: 3, Dir: dir, Stdout: &said}, begun: time.Now()}
-	d.cluster = cluster.New(cluster.Options{Binary: binary, Dir: dir, Prefix: fmt.Sprintf("127.%d.1", 20+os.Getpid()%70), Flags: flags}, d.Nodes)
+	d.cluster = localcluster.New(localcluster.Options{Binary: binary, Dir: dir, Prefix: fmt.Sprintf("127.%d.1", 20+os.Getpid()%70), Flags: flags}, d.Nodes)
 	t.Cleanup(func() {
 		if err := d.cluster.Stop(); err != nil {
 			t.Error(err)
@@ -86,7 +86,7 @@ func TestLongerThanHintsReach(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	w := &cluster.Workload{Table: Keyspace + ".story", Writers: 2, Window: 16}
+	w := &localcluster.Workload{Table: Keyspace + ".story", Writers: 2, Window: 16}
 	if err := w.Setup(ctx, c); err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
@@ -14,7 +14,7 @@ func TestPostgresPortGivesWayToAnotherServer(t *testing.T) {
 		t.Skip("needs more loopback addresses than 127.0.0.1")
 	}
 	d := &demo{Options: Options{Nodes: 2}}
-	d.cluster = cluster.New(cluster.Options{Dir: t.TempDir(), Prefix: "127.68.9"}, d.Nodes) // never started
+	d.cluster = localcluster.New(localcluster.Options{Dir: t.TempDir(), Prefix: "127.68.9"}, d.Nodes) // never started
 	other, err := net.Listen("tcp", "127.68.9.2:5432")
 	if err != nil {
 		t.Skip(err)

@@ -12,7 +12,7 @@ import (
 	"github.com/mattn/go-isatty"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/client/shell"
 )
 
@@ -146,7 +146,7 @@ func (d *demo) addCommand(ctx context.Context, out io.Writer, args []string) err
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	begun := time.Now()
-	var added []*cluster.Node
+	var added []*localcluster.Node
 	for range more {
 		n := d.cluster.Plan()
 		if err := n.Launch(); err != nil {
@@ -208,7 +208,7 @@ func (d *demo) replaceCommand(ctx context.Context, out io.Writer, args []string)
 }
 
 // replace starts a new node in the place of one that is gone.
-func (d *demo) replace(ctx context.Context, old *cluster.Node) (*cluster.Node, error) {
+func (d *demo) replace(ctx context.Context, old *localcluster.Node) (*localcluster.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	n := d.cluster.Plan()

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 
 // story plays all steps; the first that doesn't hold ends it.
 func (d *demo) story(ctx context.Context) error {
-	w := &cluster.Workload{Table: Keyspace + ".story", Writers: 4, Window: 64}
+	w := &localcluster.Workload{Table: Keyspace + ".story", Writers: 4, Window: 64}
 	steps := []struct {
 		name string
 		play func(context.Context) error
@@ -78,18 +78,18 @@ func (d *demo) askAll(ctx context.Context) error {
 	return nil
 }
 
-func ask(ctx context.Context, n *cluster.Node, questions []question) error {
+func ask(ctx context.Context, n *localcluster.Node, questions []question) error {
 	c, err := n.Dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	for _, q := range questions {
-		got, err := cluster.Ask(ctx, c, consistency.Quorum, q.cql)
+		got, err := localcluster.Ask(ctx, c, consistency.Quorum, q.cql)
 		if err != nil {
 			return fmt.Errorf("node %d: %s: %s: %w", n.Index, q.about, q.cql, err)
 		}
-		if diff := cluster.Difference(got, q.answer, q.order); diff != "" {
+		if diff := localcluster.Difference(got, q.answer, q.order); diff != "" {
 			return fmt.Errorf("node %d: %s: %s: %s", n.Index, q.about, q.cql, diff)
 		}
 	}
@@ -97,8 +97,8 @@ func ask(ctx context.Context, n *cluster.Node, questions []question) error {
 }
 
 // others are the nodes but the victim.
-func (d *demo) others() []*cluster.Node {
-	var out []*cluster.Node
+func (d *demo) others() []*localcluster.Node {
+	var out []*localcluster.Node
 	for _, n := range d.cluster.Nodes {
 		if n.Index != victim {
 			out = append(out, n)
@@ -107,7 +107,7 @@ func (d *demo) others() []*cluster.Node {
 	return out
 }
 
-func (d *demo) killUnderLoad(ctx context.Context, w *cluster.Workload) error {
+func (d *demo) killUnderLoad(ctx context.Context, w *localcluster.Workload) error {
 	c, err := d.dial(ctx, 1)
 	if err != nil {
 		return err
@@ -130,7 +130,7 @@ func (d *demo) killUnderLoad(ctx context.Context, w *cluster.Workload) error {
 	return w.AwaitAcked(ctx, storyWrites)
 }
 
-func (d *demo) withNodeDown(ctx context.Context, w *cluster.Workload) error {
+func (d *demo) withNodeDown(ctx context.Context, w *localcluster.Workload) error {
 	acked, unknown := w.Counts()
 	if err := d.askAll(ctx); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (d *demo) withNodeDown(ctx context.Context, w *cluster.Workload) error {
 	return d.verify(ctx, w)
 }
 
-func (d *demo) verify(ctx context.Context, w *cluster.Workload) error {
+func (d *demo) verify(ctx context.Context, w *localcluster.Workload) error {
 	for _, n := range d.cluster.Nodes {
 		if !n.Running() {
 			continue
@@ -229,7 +229,7 @@ func (d *demo) compareReplicas(ctx context.Context) error {
 }
 
 // replaceUnderLoad kills the victim, whose data nobody will see again, and has a new node take its place and number.
-func (d *demo) replaceUnderLoad(ctx context.Context, w *cluster.Workload) error {
+func (d *demo) replaceUnderLoad(ctx context.Context, w *localcluster.Workload) error {
 	old := d.cluster.Nodes[victim-1]
 	w.Nodes = d.others()
 	w.Start(ctx)
@@ -255,7 +255,7 @@ func (d *demo) replaceUnderLoad(ctx context.Context, w *cluster.Workload) error 
 	return nil
 }
 
-func (d *demo) killAll(ctx context.Context, w *cluster.Workload) error {
+func (d *demo) killAll(ctx context.Context, w *localcluster.Workload) error {
 	w.Nodes = d.cluster.Nodes
 	w.Start(ctx)
 	if err := w.AwaitAcked(ctx, storyWrites); err != nil {
@@ -279,7 +279,7 @@ func (d *demo) killAll(ctx context.Context, w *cluster.Workload) error {
 	return d.drained(ctx)
 }
 
-func (d *demo) everything(ctx context.Context, w *cluster.Workload) error {
+func (d *demo) everything(ctx context.Context, w *localcluster.Workload) error {
 	if err := d.verify(ctx, w); err != nil {
 		return err
 	}

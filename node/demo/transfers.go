@@ -10,7 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 const (
@@ -74,7 +74,7 @@ func (d *demo) openAccounts(ctx context.Context) error {
 			accountsTable, id, openingBalance))
 	}
 	for _, s := range statements {
-		if _, err := cluster.Ask(ctx, c, consistency.Quorum, s); err != nil {
+		if _, err := localcluster.Ask(ctx, c, consistency.Quorum, s); err != nil {
 			return fmt.Errorf("%s: %w", s, err)
 		}
 	}
@@ -82,7 +82,7 @@ func (d *demo) openAccounts(ctx context.Context) error {
 }
 
 // transferThrough sends transfers to a node until the bank closes or the node is gone.
-func (b *bank) transferThrough(ctx context.Context, n *cluster.Node, closed *atomic.Bool) {
+func (b *bank) transferThrough(ctx context.Context, n *localcluster.Node, closed *atomic.Bool) {
 	c, err := n.Dial(ctx)
 	if err != nil {
 		return
@@ -92,7 +92,7 @@ func (b *bank) transferThrough(ctx context.Context, n *cluster.Node, closed *ato
 		transfer := fmt.Sprintf("BEGIN TRANSACTION UPDATE %[1]s SET balance -= %[2]d, payments += 1 WHERE id = %[3]d; "+
 			"UPDATE %[1]s SET balance += %[2]d WHERE id = %[4]d; COMMIT TRANSACTION",
 			accountsTable, 1+rand.IntN(100), rand.IntN(accounts), rand.IntN(accounts))
-		if _, err := cluster.Ask(ctx, c, consistency.Quorum, transfer); err == nil {
+		if _, err := localcluster.Ask(ctx, c, consistency.Quorum, transfer); err == nil {
 			b.acked.Add(1)
 			continue
 		}
@@ -121,7 +121,7 @@ func (d *demo) auditAccounts(ctx context.Context, b *bank) error {
 	for id := 1; id < accounts; id++ {
 		ids += fmt.Sprint(", ", id)
 	}
-	rows, err := cluster.Ask(ctx, c, consistency.Quorum,
+	rows, err := localcluster.Ask(ctx, c, consistency.Quorum,
 		"BEGIN TRANSACTION SELECT balance, payments FROM "+accountsTable+" WHERE id IN ("+ids+"); COMMIT TRANSACTION")
 	var total, made int64
 	for i := 0; i < len(rows) && err == nil; i++ {

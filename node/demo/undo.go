@@ -11,7 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/undo"
 )
 
@@ -27,7 +27,7 @@ func (d *demo) askFirst(ctx context.Context, cql string) ([]string, error) {
 		return nil, err
 	}
 	defer func() { _ = c.Close() }()
-	rows, err := cluster.Ask(ctx, c, consistency.Quorum, cql)
+	rows, err := localcluster.Ask(ctx, c, consistency.Quorum, cql)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cql, err)
 	}
@@ -58,7 +58,7 @@ func (d *demo) deleteAndUndo(ctx context.Context) error {
 	}
 	expect := func(cql string, want []string) error {
 		got, err := d.askFirst(ctx, cql)
-		if diff := cluster.Difference(got, want, true); err == nil && diff != "" {
+		if diff := localcluster.Difference(got, want, true); err == nil && diff != "" {
 			return fmt.Errorf("%s: %s", cql, diff)
 		}
 		return err

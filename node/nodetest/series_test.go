@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/client/load"
@@ -28,7 +28,7 @@ CREATE TABLE k.log (level text, n int) WITH series = {'keep': '7d'};`
 // answer returns a statement's rows, or its error.
 func answer(t *testing.T, c *wire.Client, statement string) string {
 	t.Helper()
-	rows, err := cluster.Ask(t.Context(), c, consistency.Quorum, statement)
+	rows, err := localcluster.Ask(t.Context(), c, consistency.Quorum, statement)
 	if err != nil {
 		return "error: " + err.Error()
 	}

@@ -21,7 +21,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -42,7 +42,7 @@ func bulkRow(i int) [][]byte {
 }
 
 // atQuorum prepares a statement.
-func atQuorum(t *testing.T, n *cluster.Node, cql string) func(values ...[]byte) (*wire.Result, error) {
+func atQuorum(t *testing.T, n *localcluster.Node, cql string) func(values ...[]byte) (*wire.Result, error) {
 	c := dial(t, n)
 	st, err := c.Prepare(t.Context(), cql)
 	if err != nil {
@@ -65,7 +65,7 @@ func forBulkRows(t *testing.T, rows int, do func(row [][]byte) error) {
 }
 
 // p99Beside sends 500 reads and writes a second, answered or not, while something is done. None may fail.
-func p99Beside(t *testing.T, n *cluster.Node, rows int, do func()) time.Duration {
+func p99Beside(t *testing.T, n *localcluster.Node, rows int, do func()) time.Duration {
 	return p99Of(t, rows, do, atQuorum(t, n, "SELECT v FROM big.t WHERE k = ?"), atQuorum(t, n, "INSERT INTO big.beside (k) VALUES (?)"))
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -33,10 +33,10 @@ func operate(t *testing.T, status int, says string, args ...string) string {
 	return string(out[found[0]:found[1]])
 }
 
-func hostFlag(n *cluster.Node) string { return "--host=" + httpHost(n) }
+func hostFlag(n *localcluster.Node) string { return "--host=" + httpHost(n) }
 
 // stockShop writes all kinds of cells, under column ids that a new table would not have.
-func stockShop(t *testing.T, n *cluster.Node, copies int) {
+func stockShop(t *testing.T, n *localcluster.Node, copies int) {
 	c := dial(t, n)
 	exec1(t, c, fmt.Sprintf("CREATE KEYSPACE shop WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': %d}", copies),
 		"CREATE TYPE shop.place (x int, y text)",
@@ -49,7 +49,7 @@ func stockShop(t *testing.T, n *cluster.Node, copies int) {
 	exec1(t, c, "ALTER TABLE shop.t DROP gone", "DELETE FROM shop.t WHERE p = 1", "DELETE FROM shop.t WHERE p = 2 AND c > 6")
 }
 
-func shopRows(t *testing.T, n *cluster.Node, table string) []string {
+func shopRows(t *testing.T, n *localcluster.Node, table string) []string {
 	return ask(t, n, consistency.Quorum, "SELECT p, c, s, m, u, a, writetime(a) FROM "+table)
 }
 
@@ -169,7 +169,7 @@ func TestBackupOfASecuredNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	secured := func() *cluster.Node {
+	secured := func() *localcluster.Node {
 		c := newCluster(t, 1, map[string]string{"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer", "encryption-key-file": key})
 		if err := c.Nodes[0].Start(deadline(t, time.Minute)); err != nil {
 			t.Fatal(err)

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // perBatchKill is how many statements are done between two kills.
@@ -23,7 +23,7 @@ func TestRow29LoggedBatches(t *testing.T) {
 	var replayed float64
 	for round := range rounds {
 		awaitStatements(t, s, perBatchKill)
-		victims := []*cluster.Node{c.Nodes[rand.IntN(len(c.Nodes))]}
+		victims := []*localcluster.Node{c.Nodes[rand.IntN(len(c.Nodes))]}
 		if round%10 == 9 {
 			victims = c.Nodes
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var batchCost = flag.Int("batchcost", 0, "batches of each kind that TestBatchCost measures; 0: none")
@@ -43,7 +43,7 @@ func TestBatchCost(t *testing.T) {
 }
 
 // sendBatches sends n batches at QUORUM, over two partitions in two tables, and gives how long each took.
-func sendBatches(t *testing.T, c *cluster.Cluster, kind string, clients, n int) (took []time.Duration) {
+func sendBatches(t *testing.T, c *localcluster.Cluster, kind string, clients, n int) (took []time.Duration) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for i := range clients {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // says runs a command, which has to end with a status and to print a text.
@@ -23,7 +23,7 @@ func says(t *testing.T, status int, text string, args ...string) {
 }
 
 // damageRows loads 3,000 rows into k.t, stops a node, and flips a bit in the middle of its largest file.
-func damageRows(t *testing.T, n *cluster.Node, copies int) (data string) {
+func damageRows(t *testing.T, n *localcluster.Node, copies int) (data string) {
 	t.Helper()
 	exec1(t, dial(t, n), "CREATE KEYSPACE k"+strings.Replace(simpleRF3, "3", itoa(copies), 1), "CREATE TABLE k.t (k int PRIMARY KEY, v text)")
 	csv := []byte("k,v\n")

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -48,7 +48,7 @@ type insertRun struct {
 	CPU        float64 `json:"server_cpu_us_per_op"`
 }
 
-func benchInserts(t *testing.T, c *cluster.Cluster, workload string) insertRun {
+func benchInserts(t *testing.T, c *localcluster.Cluster, workload string) insertRun {
 	args := []string{"bench", "--json", "--quiet", "--only", workload, "--warmup", "0", "--seconds", fmt.Sprint(*changeCost)}
 	for _, n := range c.Nodes {
 		args = append(args, n.CQL())
@@ -85,7 +85,7 @@ func followFeed(ctx context.Context, url string, f func(line []byte) bool) error
 }
 
 // measureCatchUp reads the whole log twice. The first time includes the wait for what was not published yet.
-func measureCatchUp(t *testing.T, c *cluster.Cluster, written int) {
+func measureCatchUp(t *testing.T, c *localcluster.Cluster, written int) {
 	for _, what := range []string{"right after the load", "again"} {
 		begun, count := time.Now(), 0
 		url := c.Nodes[0].URL("/v1/changes/nodedb_bench.logged_rows?from=earliest&to=now")
@@ -101,7 +101,7 @@ func measureCatchUp(t *testing.T, c *cluster.Cluster, written int) {
 
 // measureDelay writes 500 rows a second, and measures the time from sending each to its arrival at a consumer.
 // disturb runs after a quarter of the time.
-func measureDelay(t *testing.T, c *cluster.Cluster, table string, long time.Duration, disturb func()) {
+func measureDelay(t *testing.T, c *localcluster.Cluster, table string, long time.Duration, disturb func()) {
 	const interval = 2 * time.Millisecond
 	client, total := dial(t, c.Nodes[0]), int(long/interval)
 	exec1(t, client, "CREATE TABLE cost."+table+" (k int PRIMARY KEY, sent bigint) WITH cdc = true")
@@ -148,7 +148,7 @@ func measureDelay(t *testing.T, c *cluster.Cluster, table string, long time.Dura
 }
 
 // measureReadsOfThePast compares reads of rows with ten versions, as of a time, with reads at QUORUM.
-func measureReadsOfThePast(t *testing.T, c *cluster.Cluster, long time.Duration) {
+func measureReadsOfThePast(t *testing.T, c *localcluster.Cluster, long time.Duration) {
 	const rows, versions = 1000, 10
 	client, quorum := dial(t, c.Nodes[0]), uint16(consistency.Quorum)
 	exec1(t, client, "CREATE TABLE cost.past (k text PRIMARY KEY, v text) WITH history = '1d'")

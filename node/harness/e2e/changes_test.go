@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var consumerKills = flag.Int("consumer-kills", 0, "how often TestConsumerBuildsAnExactCopy kills nodedb changes; 0 skips it")
@@ -159,8 +159,8 @@ func (b *background) await(t *testing.T, condition func() string) {
 }
 
 // writeChanges writes to k.t until stop is called. Each update has a new value; stop returns the acknowledged ones.
-func writeChanges(c *cluster.Cluster) (stop func() []int) {
-	clients, closeAll := c.ThroughAll()
+func writeChanges(c *localcluster.Cluster) (stop func() []int) {
+	clients, closeAll := historyClients(c)
 	ctx, cancel := context.WithCancel(context.Background())
 	var writers sync.WaitGroup
 	var next atomic.Int64
@@ -215,7 +215,7 @@ func TestConsumerBuildsAnExactCopy(t *testing.T) {
 	defer stop()
 
 	const killsInSnapshot = 5 // at most; the others wait for new entries of the log
-	var down *cluster.Node
+	var down *localcluster.Node
 	for round := range *consumerKills {
 		goal := copied.count() + 1 + rand.IntN(500)
 		switch {
@@ -243,7 +243,7 @@ func TestConsumerBuildsAnExactCopy(t *testing.T) {
 	acked := stop()
 	exec1(t, dial(t, c.Nodes[0]), "UPDATE k.t SET v = -2 WHERE p = 0 AND c = 0")
 	consumer.await(t, func() string {
-		return cluster.Difference(copied.live(), ask(t, c.Nodes[0], consistency.All, "SELECT p, c, v FROM k.t"), false)
+		return localcluster.Difference(copied.live(), ask(t, c.Nodes[0], consistency.All, "SELECT p, c, v FROM k.t"), false)
 	})
 	consumer.kill()
 	hook.Close()

@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // suite is package history's suite at work on a cluster, in the background.
 type suite struct {
 	t       *testing.T
-	c       *cluster.Cluster
+	c       *localcluster.Cluster
 	check   *history.Suite
 	clients []history.Client
 	stop    context.CancelFunc
@@ -25,7 +25,7 @@ type suite struct {
 const requestTime = 8 * time.Second
 
 // startSuite sets the suite up and lets its sessions work until finish.
-func startSuite(t *testing.T, c *cluster.Cluster, o history.Options) *suite {
+func startSuite(t *testing.T, c *localcluster.Cluster, o history.Options) *suite {
 	t.Helper()
 	if o.Seed == 0 {
 		o.Seed = uint64(time.Now().UnixNano())
@@ -37,7 +37,7 @@ func startSuite(t *testing.T, c *cluster.Cluster, o history.Options) *suite {
 	t.Logf("suite's seed: %d", o.Seed)
 	s := &suite{t: t, c: c, check: history.New(o), done: make(chan struct{})}
 	var closeAll func()
-	s.clients, closeAll = c.ThroughAll()
+	s.clients, closeAll = historyClients(c)
 	t.Cleanup(closeAll)
 	if err := s.check.Setup(deadline(t, time.Minute), s.clients[0]); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var (
@@ -180,7 +180,7 @@ func TestClients(t *testing.T) {
 
 // clientRun is one program at work.
 type clientRun struct {
-	cluster *cluster.Cluster
+	cluster *localcluster.Cluster
 	lines   chan string
 	answers io.Writer
 	log     []string

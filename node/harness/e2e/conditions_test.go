@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // perHistory is how many statements FAULTS.md's histories of conditional writes have.
@@ -39,7 +39,7 @@ func TestRow19Conditions(t *testing.T) {
 }
 
 // disturb kills a node, or has it stand still for one to three seconds, and returns once it is back and some statements are done.
-func disturb(t *testing.T, s *suite, n *cluster.Node, turn int) {
+func disturb(t *testing.T, s *suite, n *localcluster.Node, turn int) {
 	t.Helper()
 	if turn%2 == 0 {
 		awaitStatements(t, s, 500)

@@ -15,14 +15,14 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // flightColumns are those of the CSV of the flights.
 const flightColumns = "year,month,day,dep_time,sched_dep_time,dep_delay,arr_time,sched_arr_time,arr_delay,carrier,flight,tailnum,origin,dest,air_time,distance,hour,minute,time_hour"
 
 // createFlights makes a table of the flights, of a row each.
-func createFlights(t *testing.T, c *cluster.Cluster, table string) {
+func createFlights(t *testing.T, c *localcluster.Cluster, table string) {
 	t.Helper()
 	kinds := map[string]string{"carrier": "text", "tailnum": "text", "origin": "text", "dest": "text", "time_hour": "timestamp"}
 	def := "CREATE TABLE " + table + " ("
@@ -68,7 +68,7 @@ func TestShellCopy(t *testing.T) {
 // copyTimeout of one COPY.
 const copyTimeout = 5 * time.Minute
 
-func copyByShell(t *testing.T, c *cluster.Cluster, statement string) {
+func copyByShell(t *testing.T, c *localcluster.Cluster, statement string) {
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, copyTimeout), binary, "shell", cqlHost(c.Nodes[0]), "-e", "CONSISTENCY QUORUM; "+statement)
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 type arrow struct{ from, to int }
 
 // cut drops all packets that go along the arrows, and only those.
-func cut(t *testing.T, c *cluster.Cluster, arrows ...arrow) {
+func cut(t *testing.T, c *localcluster.Cluster, arrows ...arrow) {
 	t.Helper()
 	nft(t, "add table ip cut", "add chain ip cut in { type filter hook input priority 0; policy accept; }", "flush chain ip cut in")
 	for _, a := range arrows {
@@ -43,7 +43,7 @@ func between(nodes int, group ...int) (out []arrow) {
 }
 
 // heal lets everything through again, and waits until all nodes see each other; it gives how long that took.
-func heal(t *testing.T, c *cluster.Cluster) time.Duration {
+func heal(t *testing.T, c *localcluster.Cluster) time.Duration {
 	t.Helper()
 	cut(t, c)
 	began := time.Now()

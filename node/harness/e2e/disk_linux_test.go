@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // reserve is what vnodes/storage keeps free, in bytes: writes are refused below it, and taken again a quarter above it.
@@ -23,7 +23,7 @@ type disk struct {
 }
 
 // newDisk mounts a file system as a node's data directory, 1 GiB at first.
-func newDisk(t *testing.T, n *cluster.Node) *disk {
+func newDisk(t *testing.T, n *localcluster.Node) *disk {
 	t.Helper()
 	d := &disk{t, filepath.Join(n.Dir, "data")}
 	if err := os.MkdirAll(d.dir, 0o755); err != nil {
@@ -118,7 +118,7 @@ func TestRow7WhatAFullDiskMissed(t *testing.T) {
 	d.leave(reserve / 2)
 	awaitLog(t, deadline(t, wait), full, "free disk space crossed the reserve threshold")
 	for i := range 100 {
-		if _, err := cluster.Ask(deadline(t, wait), client, consistency.Quorum, fmt.Sprintf("INSERT INTO f.t (k, v) VALUES (%d, 'missed')", i)); err != nil {
+		if _, err := localcluster.Ask(deadline(t, wait), client, consistency.Quorum, fmt.Sprintf("INSERT INTO f.t (k, v) VALUES (%d, 'missed')", i)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -11,15 +11,15 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // elastic is a cluster under a steady load whose machines come and go.
 type elastic struct {
-	c      *cluster.Cluster
-	in     []*cluster.Node // members
-	load   *cluster.Workload
+	c      *localcluster.Cluster
+	in     []*localcluster.Node // members
+	load   *localcluster.Workload
 	rows   int      // that nobody changes any more
 	probes []*probe // through the first node, which is never killed
 	said   []string
@@ -36,7 +36,7 @@ func TestElastic(t *testing.T) {
 	e.probes = newProbes(t, e.c, 0, 0)
 	e.phase(t, "before", func() { awaitStatements(t, mixed, count(100, 2000)) })
 	e.phase(t, "3 to 6, one that is copied from killed", func() {
-		more := []*cluster.Node{e.c.Plan(), e.c.Plan(), e.c.Plan()}
+		more := []*localcluster.Node{e.c.Plan(), e.c.Plan(), e.c.Plan()}
 		launch(t, more...)
 		e.awaitOwner(t, more[0])
 		e.again(t, e.in[1])
@@ -100,7 +100,7 @@ func TestTwoKilledInOneMove(t *testing.T) {
 }
 
 // leave has all but so many leave at once, and kills some meanwhile.
-func (e *elastic) leave(t *testing.T, stay int, victims ...*cluster.Node) {
+func (e *elastic) leave(t *testing.T, stay int, victims ...*localcluster.Node) {
 	leaving := e.in[stay:]
 	e.in = e.in[:stay]
 	for _, n := range leaving {
@@ -127,7 +127,7 @@ func (e *elastic) leave(t *testing.T, stay int, victims ...*cluster.Node) {
 }
 
 // awaitOwner returns once ranges move to a new node, or have.
-func (e *elastic) awaitOwner(t *testing.T, n *cluster.Node) {
+func (e *elastic) awaitOwner(t *testing.T, n *localcluster.Node) {
 	e.await(t, e.in[0], func(s *node.Status) bool {
 		return slices.ContainsFunc(s.Nodes, func(r node.RingNode) bool { return r.Address == n.Address && r.Tokens > 0 })
 	})
@@ -146,7 +146,7 @@ func newElastic(t *testing.T, coordinators int) *elastic {
 		csv = fmt.Appendf(csv, "%d,row %d\n", i, i)
 	}
 	loadRows(t, e.in[0], "chaos.still", string(csv))
-	e.load = &cluster.Workload{Table: "chaos.written", Nodes: e.in[:coordinators], Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
+	e.load = &localcluster.Workload{Table: "chaos.written", Nodes: e.in[:coordinators], Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
 	if err := e.load.Setup(deadline(t, time.Minute), client); err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +156,7 @@ func newElastic(t *testing.T, coordinators int) *elastic {
 }
 
 // again kills a node and starts it again.
-func (e *elastic) again(t *testing.T, n *cluster.Node) {
+func (e *elastic) again(t *testing.T, n *localcluster.Node) {
 	t.Helper()
 	if n.Running() {
 		kill(t, n)
@@ -182,7 +182,7 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 	stop()
 	probing.Wait()
 	for _, n := range e.in {
-		rows, err := cluster.Ask(deadline(t, time.Minute), dial(t, n), consistency.Quorum, "SELECT k, v FROM chaos.still")
+		rows, err := localcluster.Ask(deadline(t, time.Minute), dial(t, n), consistency.Quorum, "SELECT k, v FROM chaos.still")
 		found := map[string]bool{}
 		for _, r := range rows {
 			found[r] = true
@@ -204,7 +204,7 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 	e.said = append(e.said, fmt.Sprintf("%s: %.1f s, %d acks, %d errors, p99 %.0f ms", what, took.Seconds(), acked-ackedBefore, failed, ms(percentile(e.probes, 0.99))))
 }
 
-func (e *elastic) await(t *testing.T, n *cluster.Node, ok func(*node.Status) bool) {
+func (e *elastic) await(t *testing.T, n *localcluster.Node, ok func(*node.Status) bool) {
 	t.Helper()
 	if err := n.Await(deadline(t, 3*time.Minute), func(s node.Status) bool { return ok(&s) }); err != nil {
 		t.Fatal(err)

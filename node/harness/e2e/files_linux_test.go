@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // limited gives a program that starts nodedb under a soft and a hard limit of open files.
@@ -68,7 +68,7 @@ func TestConnectionsLeaveFilesForTheData(t *testing.T) {
 }
 
 // openFiles is how many files a node has open.
-func openFiles(t *testing.T, n *cluster.Node) int {
+func openFiles(t *testing.T, n *localcluster.Node) int {
 	t.Helper()
 	files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.Pid()))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // damage is one change of one file of a stopped node.
@@ -116,7 +116,7 @@ func flipRow(i, writes int) string {
 }
 
 // writeFlipRows writes every so manieth row once more.
-func writeFlipRows(t *testing.T, n *cluster.Node, writes []int, every int) {
+func writeFlipRows(t *testing.T, n *localcluster.Node, writes []int, every int) {
 	t.Helper()
 	var csv strings.Builder
 	csv.WriteString("p,c,v\n")
@@ -131,7 +131,7 @@ func writeFlipRows(t *testing.T, n *cluster.Node, writes []int, every int) {
 
 // flipStore is a stopped node with one replica of everything: rows in three generations of sstables, and some in the log, followed by others that are not
 // looked at. (Of the last group commit in a log nothing can tell that it was synced: vnodes/storage/logtail.go.)
-func flipStore(t *testing.T) (c *cluster.Cluster, want []string) {
+func flipStore(t *testing.T) (c *localcluster.Cluster, want []string) {
 	t.Helper()
 	c = startCluster(t, 1)
 	n := c.Nodes[0]
@@ -196,7 +196,7 @@ const (
 )
 
 // outcome starts a damaged node and asks it for everything.
-func outcome(t *testing.T, n *cluster.Node, d damage, want []string) (verdict, string) {
+func outcome(t *testing.T, n *localcluster.Node, d damage, want []string) (verdict, string) {
 	t.Helper()
 	before := len(readLog(t, n))
 	startErr := n.Start(deadline(t, wait))
@@ -210,9 +210,9 @@ func outcome(t *testing.T, n *cluster.Node, d damage, want []string) (verdict, s
 			case slices.Equal(got, want):
 				return right, ""
 			case d.size >= 0 && kindOfFile(d.path) == "log" && older(got, want):
-				return shorter, cluster.Difference(got, want, true)
+				return shorter, localcluster.Difference(got, want, true)
 			}
-			return wrong, cluster.Difference(got, want, true)
+			return wrong, localcluster.Difference(got, want, true)
 		}
 	}
 	ended := false

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -54,7 +54,7 @@ func TestPastRoundsAreForgotten(t *testing.T) {
 }
 
 // kept counts the partitions named lease-… whose rounds a node that doesn't run has on disk.
-func kept(t *testing.T, n *cluster.Node) int {
+func kept(t *testing.T, n *localcluster.Node) int {
 	t.Helper()
 	store, err := storage.Open(storage.Options{Dir: filepath.Join(n.Dir, "data", "store"), Fatal: func(err error) { t.Error(err) }})
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/cql/conformance"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
@@ -107,7 +107,7 @@ func (f *fuzzer) needsMore() bool {
 }
 
 // run stops early once the node has failed, so that the inputs which did that are still in recent.
-func (f *fuzzer) run(ctx context.Context, n *cluster.Node) {
+func (f *fuzzer) run(ctx context.Context, n *localcluster.Node) {
 	for (f.needsMore() || ctx.Err() == nil) && residentPeak(n) < fuzzMostResident {
 		conn, err := net.Dial("tcp", net.JoinHostPort(n.Address, f.port))
 		if err != nil {
@@ -153,7 +153,7 @@ func readCQL(conn net.Conn) (opcodes []byte, err error) {
 var highWaterMark = regexp.MustCompile(`VmHWM:\s*(\d+)`)
 
 // residentPeak is the most memory that the node has held, in bytes; 0 if it has ended.
-func residentPeak(n *cluster.Node) (peak int) {
+func residentPeak(n *localcluster.Node) (peak int) {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
 	if found := highWaterMark.FindSubmatch(status); found != nil {
 		_, _ = fmt.Sscan(string(found[1]), &peak)
@@ -164,7 +164,7 @@ func residentPeak(n *cluster.Node) (peak int) {
 var panicLine = regexp.MustCompile(`(?m)^.*(level=ERROR.*panic|^panic: |^fatal error: ).*$`)
 
 // checkFuzzedNode ends the test if the node has failed.
-func checkFuzzedNode(t *testing.T, n *cluster.Node) {
+func checkFuzzedNode(t *testing.T, n *localcluster.Node) {
 	t.Helper()
 	log, peak := readLog(t, n), residentPeak(n)
 	panicked := panicLine.FindString(log)
@@ -175,7 +175,7 @@ func checkFuzzedNode(t *testing.T, n *cluster.Node) {
 }
 
 // saveEvidence saves the last inputs, and the node's log with the stacks of its goroutines.
-func saveEvidence(t *testing.T, n *cluster.Node, fuzzers []*fuzzer) {
+func saveEvidence(t *testing.T, n *localcluster.Node, fuzzers []*fuzzer) {
 	t.Helper()
 	if n.Running() && syscall.Kill(n.Pid(), syscall.SIGQUIT) == nil {
 		<-n.Exited()
@@ -200,7 +200,7 @@ func saveEvidence(t *testing.T, n *cluster.Node, fuzzers []*fuzzer) {
 
 // evictWaitingResults ends the SQL results whose first page a CQL client has taken. They rightly outlive its connection,
 // because a driver may ask for the next page on another. Results that hold next to no memory take all their places.
-func evictWaitingResults(t *testing.T, n *cluster.Node) {
+func evictWaitingResults(t *testing.T, n *localcluster.Node) {
 	t.Helper()
 	c := dial(t, n)
 	defer func() { _ = c.Close() }()
@@ -213,7 +213,7 @@ func evictWaitingResults(t *testing.T, n *cluster.Node) {
 }
 
 // awaitNoRequestMemory waits until the node has dropped the work of the clients that hung up, and released its memory.
-func awaitNoRequestMemory(t *testing.T, n *cluster.Node) {
+func awaitNoRequestMemory(t *testing.T, n *localcluster.Node) {
 	t.Helper()
 	eventually(t, func() string {
 		if _, text := httpDo(t, n, "GET", "/metrics", ""); !strings.Contains(text, "\nnodedb_request_memory_bytes 0\n") {
@@ -223,7 +223,7 @@ func awaitNoRequestMemory(t *testing.T, n *cluster.Node) {
 	})
 }
 
-func resetFuzzKeyspace(t *testing.T, n *cluster.Node) {
+func resetFuzzKeyspace(t *testing.T, n *localcluster.Node) {
 	t.Helper()
 	c := dial(t, n)
 	exec1(t, c, "DROP KEYSPACE IF EXISTS fuzz", "CREATE KEYSPACE fuzz WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
@@ -237,7 +237,7 @@ func resetFuzzKeyspace(t *testing.T, n *cluster.Node) {
 }
 
 // fuzzFiles returns the table in each file format.
-func fuzzFiles(t *testing.T, n *cluster.Node) map[string][]byte {
+func fuzzFiles(t *testing.T, n *localcluster.Node) map[string][]byte {
 	files := map[string][]byte{}
 	for _, ending := range []string{"csv", "tsv", "json", "parquet", "xlsx"} {
 		path := filepath.Join(t.TempDir(), "t."+ending)

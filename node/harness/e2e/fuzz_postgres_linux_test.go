@@ -9,13 +9,13 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // This file has the inputs of the PostgreSQL port.
 
 // createFuzzSQLTable creates a table with the types and options that only this port can declare.
-func createFuzzSQLTable(t *testing.T, n *cluster.Node) {
+func createFuzzSQLTable(t *testing.T, n *localcluster.Node) {
 	t.Helper()
 	c, err := pgconn.Connect(t.Context(), "user=fuzz sslmode=disable port=5432 host="+n.Address)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // quiet keeps the driver's log out of the test's.
@@ -18,7 +18,7 @@ func (quiet) Info(string, ...gocql.LogField)    {}
 func (quiet) Debug(string, ...gocql.LogField)   {}
 
 // gocqlSession connects Apache's Go driver to one node, with its own defaults; it finds the others by itself.
-func gocqlSession(t *testing.T, n *cluster.Node, keyspace string, set ...func(*gocql.ClusterConfig)) *gocql.Session {
+func gocqlSession(t *testing.T, n *localcluster.Node, keyspace string, set ...func(*gocql.ClusterConfig)) *gocql.Session {
 	t.Helper()
 	cfg := gocql.NewCluster(n.Address)
 	cfg.Logger, cfg.Keyspace = quiet{}, keyspace

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // TestGrowFromOne is the most usual way to grow: one node with a keyspace that asks for three replicas, then two more nodes.
@@ -37,7 +37,7 @@ func TestGrowFromOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	allUp(t, ctx, c.Nodes[1], 2)
-	rows, err := cluster.Ask(ctx, dial(t, c.Nodes[2]), consistency.Quorum, "SELECT count(*) FROM ks.t")
+	rows, err := localcluster.Ask(ctx, dial(t, c.Nodes[2]), consistency.Quorum, "SELECT count(*) FROM ks.t")
 	if err != nil || len(rows) != 1 || rows[0] != "200" {
 		t.Errorf("without the first node: %v, %v; want 200 rows", rows, err)
 	}
@@ -133,7 +133,7 @@ func TestReplicationFollowsAlter(t *testing.T) {
 	for _, copies := range []int{3, 2} {
 		exec1(t, client, fmt.Sprintf("ALTER KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}", copies))
 		for _, n := range c.Nodes {
-			if got, err := cluster.Ask(deadline(t, time.Minute), dial(t, n), consistency.All, "SELECT k FROM ks.t"); err != nil || len(got) != rows {
+			if got, err := localcluster.Ask(deadline(t, time.Minute), dial(t, n), consistency.All, "SELECT k FROM ks.t"); err != nil || len(got) != rows {
 				t.Errorf("%d copies, node %d, while they move: %d rows, %v", copies, n.Index, len(got), err)
 			}
 		}
@@ -169,7 +169,7 @@ func TestAJoinKeepsWhatOneReplicaHolds(t *testing.T) {
 	allUp(t, ctx, c.Nodes[0], 1)
 	const rows = 200
 	for i := range rows {
-		if _, err := cluster.Ask(ctx, client, consistency.One, fmt.Sprintf("INSERT INTO ks.t (k) VALUES (%d)", i)); err != nil {
+		if _, err := localcluster.Ask(ctx, client, consistency.One, fmt.Sprintf("INSERT INTO ks.t (k) VALUES (%d)", i)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -180,7 +180,7 @@ func TestAJoinKeepsWhatOneReplicaHolds(t *testing.T) {
 	for _, n := range c.Nodes {
 		allUp(t, ctx, n, 4)
 	}
-	if got, err := cluster.Ask(ctx, client, consistency.All, "SELECT k FROM ks.t"); err != nil || len(got) != rows {
+	if got, err := localcluster.Ask(ctx, client, consistency.All, "SELECT k FROM ks.t"); err != nil || len(got) != rows {
 		t.Errorf("%d of %d acknowledged rows are found at ALL: %v", len(got), rows, err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -49,15 +49,15 @@ func TestMain(m *testing.M) {
 func newPrefix() string { return fmt.Sprintf("127.%d.%d", 100+os.Getpid()%100, network.Add(1)) }
 
 // newCluster plans n nodes on addresses of their own; they are killed when the test ends.
-func newCluster(t *testing.T, n int, flags map[string]string) *cluster.Cluster {
+func newCluster(t *testing.T, n int, flags map[string]string) *localcluster.Cluster {
 	t.Helper()
 	return newClusterAt(t, newPrefix(), n, flags)
 }
 
 // newClusterAt is newCluster on addresses that begin with prefix.
-func newClusterAt(t *testing.T, prefix string, n int, flags map[string]string) *cluster.Cluster {
+func newClusterAt(t *testing.T, prefix string, n int, flags map[string]string) *localcluster.Cluster {
 	t.Helper()
-	c := cluster.New(cluster.Options{
+	c := localcluster.New(localcluster.Options{
 		Binary: binary, Dir: t.TempDir(), Prefix: prefix, Flags: flags, Ports: ownPorts(t),
 	}, n)
 	t.Cleanup(func() {
@@ -78,7 +78,7 @@ func newClusterAt(t *testing.T, prefix string, n int, flags map[string]string) *
 }
 
 // startCluster starts n founders and waits until each sees all.
-func startCluster(t *testing.T, n int) *cluster.Cluster {
+func startCluster(t *testing.T, n int) *localcluster.Cluster {
 	t.Helper()
 	c := newCluster(t, n, nil)
 	start(t, c, c.Nodes...)
@@ -93,7 +93,7 @@ func deadline(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-func dial(t *testing.T, n *cluster.Node) *wire.Client {
+func dial(t *testing.T, n *localcluster.Node) *wire.Client {
 	t.Helper()
 	c, err := n.Dial(deadline(t, 30*time.Second))
 	if err != nil {
@@ -113,7 +113,7 @@ func exec1(t *testing.T, c *wire.Client, statements ...string) {
 }
 
 // ask runs a statement through a node and gives its rows as text.
-func ask(t *testing.T, n *cluster.Node, level consistency.Level, cql string) []string {
+func ask(t *testing.T, n *localcluster.Node, level consistency.Level, cql string) []string {
 	t.Helper()
 	rows, err := tryAsk(t, n, level, cql)
 	if err != nil {
@@ -123,7 +123,7 @@ func ask(t *testing.T, n *cluster.Node, level consistency.Level, cql string) []s
 }
 
 // tryAsk is ask for statements that may fail. Its connection is closed at once.
-func tryAsk(t *testing.T, n *cluster.Node, level consistency.Level, cql string) ([]string, error) {
+func tryAsk(t *testing.T, n *localcluster.Node, level consistency.Level, cql string) ([]string, error) {
 	t.Helper()
 	ctx := deadline(t, wait)
 	c, err := n.Dial(ctx)
@@ -131,7 +131,7 @@ func tryAsk(t *testing.T, n *cluster.Node, level consistency.Level, cql string) 
 		return nil, err
 	}
 	defer c.Close()
-	return cluster.Ask(ctx, c, level, cql)
+	return localcluster.Ask(ctx, c, level, cql)
 }
 
 // execIn is exec1 for other goroutines than the test's own.
@@ -153,7 +153,7 @@ func not(holds bool, what string) string {
 // wantRows compares an answer with what was expected, in any order.
 func wantRows(t *testing.T, got, want []string) {
 	t.Helper()
-	if d := cluster.Difference(got, want, false); d != "" {
+	if d := localcluster.Difference(got, want, false); d != "" {
 		t.Error(d)
 	}
 }
@@ -178,7 +178,7 @@ func eventually(t *testing.T, condition func() string) {
 }
 
 // replica is what one node itself holds of a table.
-func replica(t *testing.T, n *cluster.Node, keyspace, table string) node.Checksum {
+func replica(t *testing.T, n *localcluster.Node, keyspace, table string) node.Checksum {
 	t.Helper()
 	var sum node.Checksum
 	if err := n.GetJSON(deadline(t, 30*time.Second), "/v1/replica/"+keyspace+"/"+table, &sum); err != nil {
@@ -188,7 +188,7 @@ func replica(t *testing.T, n *cluster.Node, keyspace, table string) node.Checksu
 }
 
 // readLog is all that a node has written.
-func readLog(t *testing.T, n *cluster.Node) string {
+func readLog(t *testing.T, n *localcluster.Node) string {
 	t.Helper()
 	raw, err := os.ReadFile(n.LogFile())
 	if err != nil {
@@ -197,7 +197,7 @@ func readLog(t *testing.T, n *cluster.Node) string {
 	return string(raw)
 }
 
-func kill(t *testing.T, nodes ...*cluster.Node) {
+func kill(t *testing.T, nodes ...*localcluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		if err := n.Kill(); err != nil {
@@ -207,7 +207,7 @@ func kill(t *testing.T, nodes ...*cluster.Node) {
 }
 
 // start starts nodes at once and waits until they see each other and all others that run.
-func start(t *testing.T, c *cluster.Cluster, nodes ...*cluster.Node) {
+func start(t *testing.T, c *localcluster.Cluster, nodes ...*localcluster.Node) {
 	t.Helper()
 	ctx := deadline(t, time.Minute)
 	failed := make(chan error, len(nodes))
@@ -233,7 +233,7 @@ func start(t *testing.T, c *cluster.Cluster, nodes ...*cluster.Node) {
 }
 
 // loadRows brings CSV into a table by `nodedb load`, through one node.
-func loadRows(t *testing.T, n *cluster.Node, table, csv string) {
+func loadRows(t *testing.T, n *localcluster.Node, table, csv string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "in.csv")
 	if err := os.WriteFile(file, []byte(csv), 0o600); err != nil {

@@ -13,11 +13,11 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // hintStore is three stopped nodes: the first two hold rows, and the first hints of them for the third, which missed them.
-func hintStore(t *testing.T) (c *cluster.Cluster, want []string) {
+func hintStore(t *testing.T) (c *localcluster.Cluster, want []string) {
 	t.Helper()
 	c = startCluster(t, 3)
 	client := dial(t, c.Nodes[0])
@@ -27,7 +27,7 @@ func hintStore(t *testing.T) (c *cluster.Cluster, want []string) {
 		row := fmt.Sprintf("%d|value %d", i, i)
 		want = append(want, row)
 		st := fmt.Sprintf("INSERT INTO h.t (k, v) VALUES (%d, 'value %d')", i, i)
-		if _, err := cluster.Ask(deadline(t, wait), client, consistency.Quorum, st); err != nil {
+		if _, err := localcluster.Ask(deadline(t, wait), client, consistency.Quorum, st); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -46,7 +46,7 @@ func TestRow8Hints(t *testing.T) {
 	began, rounds := begins(), count(1, 100)
 	c, want := hintStore(t)
 	whole := t.TempDir()
-	data := func(n *cluster.Node) string { return filepath.Join(n.Dir, "data") }
+	data := func(n *localcluster.Node) string { return filepath.Join(n.Dir, "data") }
 	for _, n := range c.Nodes {
 		copyDir(t, data(n), filepath.Join(whole, itoa(n.Index)))
 	}
@@ -67,7 +67,7 @@ func TestRow8Hints(t *testing.T) {
 		said := readLog(t, c.Nodes[0])[before:]
 		switch missing := len(want) - len(got); {
 		case !subset(got, want):
-			t.Errorf("%s: %s", d, cluster.Difference(got, want, false))
+			t.Errorf("%s: %s", d, localcluster.Difference(got, want, false))
 		case missing == 0:
 			complete++
 		case strings.Contains(said, filepath.Base(d.path)) || lostHints(t, c.Nodes[0]) > 0:
@@ -114,7 +114,7 @@ func subset(got, want []string) bool {
 }
 
 // lostHints is how many hints the nodes say that they lost.
-func lostHints(t *testing.T, n *cluster.Node) (count int64) {
+func lostHints(t *testing.T, n *localcluster.Node) (count int64) {
 	t.Helper()
 	err := n.Await(deadline(t, wait), func(s node.Status) bool {
 		count = 0

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var (
@@ -80,11 +80,11 @@ func TestRow25MillionHints(t *testing.T) {
 type foreground struct {
 	*steadyLoad
 	t *testing.T
-	c *cluster.Cluster
+	c *localcluster.Cluster
 }
 
 // newForeground makes its table and fills it, and lets the nodes warm up.
-func newForeground(t *testing.T, c *cluster.Cluster) *foreground {
+func newForeground(t *testing.T, c *localcluster.Cluster) *foreground {
 	t.Helper()
 	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE fg"+simpleRF3, "CREATE TABLE fg.t (k bigint PRIMARY KEY, v text)")
 	var csv strings.Builder
@@ -139,7 +139,7 @@ func machineTicks() (busy, all float64) {
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // pendingHints is how many hints wait on all nodes together.
-func pendingHints(t *testing.T, n *cluster.Node) (count int64) {
+func pendingHints(t *testing.T, n *localcluster.Node) (count int64) {
 	t.Helper()
 	s, err := n.Status(deadline(t, wait))
 	if err != nil {

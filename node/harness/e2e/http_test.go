@@ -11,11 +11,11 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // httpDo sends a request to a node's HTTP API and gives the answer with its whole body.
-func httpDo(t *testing.T, n *cluster.Node, method, path, body string, header ...string) (*http.Response, string) {
+func httpDo(t *testing.T, n *localcluster.Node, method, path, body string, header ...string) (*http.Response, string) {
 	t.Helper()
 	resp := httpSend(t, n, method, path, body, header...)
 	raw, err := io.ReadAll(resp.Body)
@@ -26,7 +26,7 @@ func httpDo(t *testing.T, n *cluster.Node, method, path, body string, header ...
 }
 
 // httpSend is httpDo without reading the body.
-func httpSend(t *testing.T, n *cluster.Node, method, path, body string, header ...string) *http.Response {
+func httpSend(t *testing.T, n *localcluster.Node, method, path, body string, header ...string) *http.Response {
 	t.Helper()
 	req, err := http.NewRequestWithContext(deadline(t, wait), method, n.URL(path), strings.NewReader(body))
 	if err != nil {
@@ -46,7 +46,7 @@ func httpSend(t *testing.T, n *cluster.Node, method, path, body string, header .
 }
 
 // httpQuery posts a query that has to succeed and gives the answer's bytes.
-func httpQuery(t *testing.T, n *cluster.Node, body string) string {
+func httpQuery(t *testing.T, n *localcluster.Node, body string) string {
 	t.Helper()
 	resp, raw := httpDo(t, n, "POST", "/v1/query", body)
 	if resp.StatusCode != 200 || resp.Header.Get("Content-Type") != "application/json" {
@@ -68,7 +68,7 @@ func TestHTTP(t *testing.T) {
 	t.Run("no quorum", func(t *testing.T) { httpUnavailable(t, c) }) // last: it kills two nodes
 }
 
-func httpParameters(t *testing.T, c *cluster.Cluster) {
+func httpParameters(t *testing.T, c *localcluster.Cluster) {
 	t.Helper()
 	const columns = `"columns":[{"name":"id","type":"bigint"},{"name":"name","type":"text"},{"name":"v","type":"double"},{"name":"n","type":"varint"}]`
 	const none = `{"columns":[],"rows":[],"page_state":null,"warnings":[],"engine":"cql"}` + "\n"
@@ -96,7 +96,7 @@ func httpParameters(t *testing.T, c *cluster.Cluster) {
 }
 
 // wantProblem sends what has to be refused as RFC 9457 has it.
-func wantProblem(t *testing.T, n *cluster.Node, method, path, body string, status int, kind, detail string, header ...string) {
+func wantProblem(t *testing.T, n *localcluster.Node, method, path, body string, status int, kind, detail string, header ...string) {
 	t.Helper()
 	resp, raw := httpDo(t, n, method, path, body, header...)
 	var p struct {
@@ -113,7 +113,7 @@ func wantProblem(t *testing.T, n *cluster.Node, method, path, body string, statu
 	}
 }
 
-func httpProblems(t *testing.T, c *cluster.Cluster) {
+func httpProblems(t *testing.T, c *localcluster.Cluster) {
 	t.Helper()
 	wantProblem(t, c.Nodes[0], "GET", "/v1/schema", "", 403, "unauthorized", "http_allowed_hosts", "Host", "page.example.com")
 	n := c.Nodes[2]
@@ -154,7 +154,7 @@ func httpProblems(t *testing.T, c *cluster.Cluster) {
 const manyRows = 50_000
 
 // httpManyRows streams 50,000 rows through another node than they were written by, and carries page states from node to node.
-func httpManyRows(t *testing.T, c *cluster.Cluster) {
+func httpManyRows(t *testing.T, c *localcluster.Cluster) {
 	t.Helper()
 	var csv bytes.Buffer
 	csv.WriteString("p,c,v\n")
@@ -220,7 +220,7 @@ func httpManyRows(t *testing.T, c *cluster.Cluster) {
 	all("pages")
 }
 
-func httpRoutes(t *testing.T, c *cluster.Cluster) {
+func httpRoutes(t *testing.T, c *localcluster.Cluster) {
 	t.Helper()
 	n := c.Nodes[1]
 	var doc struct {
@@ -267,7 +267,7 @@ func httpRoutes(t *testing.T, c *cluster.Cluster) {
 }
 
 // httpUnavailable: without a quorum the node says so, and how many it needs; at ONE it goes on.
-func httpUnavailable(t *testing.T, c *cluster.Cluster) {
+func httpUnavailable(t *testing.T, c *localcluster.Cluster) {
 	t.Helper()
 	n := c.Nodes[0]
 	kill(t, c.Nodes[1], c.Nodes[2])

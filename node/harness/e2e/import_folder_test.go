@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 const tableID = "-0123456789abcdef0123456789abcdef"
@@ -18,7 +18,7 @@ const tableID = "-0123456789abcdef0123456789abcdef"
 type folderCase struct {
 	*testing.T
 	dir  string
-	node *cluster.Node
+	node *localcluster.Node
 }
 
 func (c folderCase) imports(status int, output string, flags ...string) {

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
@@ -182,8 +182,8 @@ func TestImport(t *testing.T) {
 	here, all := dial(t, target), slices.Sorted(maps.Keys(importValues))
 	for _, cql := range []string{"SELECT * FROM shop.every", "SELECT " + strings.Join(all, ", ") + ", writetime(s2), writetime(text1), writetime(list1), writetime(map1), writetime(place1) FROM shop.every",
 		"SELECT k, v, w, writetime(v) FROM shop.short", "SELECT * FROM shop.keys", "SELECT * FROM shop.hits", "SELECT * FROM shop.by_c"} {
-		want, err := cluster.Ask(t.Context(), client, consistency.Quorum, cql)
-		got, err2 := cluster.Ask(t.Context(), here, consistency.Quorum, cql)
+		want, err := localcluster.Ask(t.Context(), client, consistency.Quorum, cql)
+		got, err2 := localcluster.Ask(t.Context(), here, consistency.Quorum, cql)
 		if err != nil || err2 != nil || len(want) == 0 {
 			t.Fatal(cql, len(want), err, err2)
 		}
@@ -241,7 +241,7 @@ func importFrom(t *testing.T) (string, *wire.Client) {
 }
 
 // awaitRows returns when a cluster has so many rows of what is imported.
-func awaitRows(t *testing.T, n *cluster.Node, count int64) {
+func awaitRows(t *testing.T, n *localcluster.Node, count int64) {
 	ctx := t.Context()
 	client, err := n.Dial(ctx)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 const (
@@ -26,9 +26,9 @@ const (
 
 // joining is a cluster that grows while its nodes are killed, with a workload for each level.
 type joining struct {
-	c     *cluster.Cluster
+	c     *localcluster.Cluster
 	up    int // nodes that have joined: the first so many of c.Nodes
-	loads []*cluster.Workload
+	loads []*localcluster.Workload
 	// kills are all; joiners those of a node that had not joined yet, sources those of a member meanwhile.
 	kills, joiners, sources int
 }
@@ -71,7 +71,7 @@ func newJoining(t *testing.T, sync string) *joining {
 	for _, l := range []struct{ writes, reads consistency.Level }{
 		{consistency.One, consistency.All}, {consistency.Quorum, consistency.Quorum}, {consistency.All, consistency.One},
 	} {
-		w := &cluster.Workload{
+		w := &localcluster.Workload{
 			Table: "chaos.at_" + strings.ToLower(l.writes.String()), Nodes: j.c.Nodes, Writers: 2, Window: 16, Pause: 2 * time.Millisecond, Bucket: 50,
 			Level: l.writes, Reads: l.reads,
 		}
@@ -127,7 +127,7 @@ func (j *joining) join(t *testing.T) {
 // killSome kills so many random nodes and starts them again. With two down, a write at ONE may be on one replica alone.
 func (j *joining) killSome(t *testing.T, many int) {
 	t.Helper()
-	var victims []*cluster.Node
+	var victims []*localcluster.Node
 	for _, i := range rand.Perm(j.up)[:many] {
 		victims = append(victims, j.c.Nodes[i])
 	}
@@ -181,7 +181,7 @@ func (j *joining) finish(t *testing.T) string {
 	return figures
 }
 
-func launch(t *testing.T, nodes ...*cluster.Node) {
+func launch(t *testing.T, nodes ...*localcluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		if err := n.Launch(); err != nil {

@@ -7,19 +7,19 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // perKill is how many writes are acknowledged between two kills: a million over FAULTS.md's 300.
 const perKill = 3400
 
 // newWorkload makes a table with three replicas and a workload on it.
-func newWorkload(t *testing.T, c *cluster.Cluster) *cluster.Workload {
+func newWorkload(t *testing.T, c *localcluster.Cluster) *localcluster.Workload {
 	t.Helper()
 	client := dial(t, c.Nodes[0])
 	exec1(t, client, "CREATE KEYSPACE chaos WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
-	w := &cluster.Workload{Table: "chaos.writes", Nodes: c.Nodes, Writers: 3, Window: 64}
+	w := &localcluster.Workload{Table: "chaos.writes", Nodes: c.Nodes, Writers: 3, Window: 64}
 	if err := w.Setup(deadline(t, time.Minute), client); err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func newWorkload(t *testing.T, c *cluster.Cluster) *cluster.Workload {
 }
 
 // verify reads everything through every node and gives how many acknowledged writes are lost.
-func verify(t *testing.T, c *cluster.Cluster, w *cluster.Workload) (lost int) {
+func verify(t *testing.T, c *localcluster.Cluster, w *localcluster.Workload) (lost int) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		missing, examples, err := w.Verify(deadline(t, 10*time.Minute), n)
@@ -43,7 +43,7 @@ func verify(t *testing.T, c *cluster.Cluster, w *cluster.Workload) (lost int) {
 }
 
 // allUp waits until a node sees every node up.
-func allUp(t *testing.T, ctx context.Context, n *cluster.Node, count int) {
+func allUp(t *testing.T, ctx context.Context, n *localcluster.Node, count int) {
 	t.Helper()
 	err := n.Await(ctx, func(s node.Status) bool {
 		up := 0

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/limits"
 )
@@ -41,7 +41,7 @@ func TestARowGrowsToItsLimit(t *testing.T) {
 		allUp(t, ctx, n, 2)
 	}
 	for _, n := range c.Nodes {
-		rows, err := cluster.Ask(ctx, dial(t, n), consistency.All, "SELECT k FROM ks.t WHERE k = 1")
+		rows, err := localcluster.Ask(ctx, dial(t, n), consistency.All, "SELECT k FROM ks.t WHERE k = 1")
 		if err != nil || len(rows) != 1 {
 			t.Errorf("through %s: %v, %v", n.Address, rows, err)
 		}

@@ -15,13 +15,13 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 const loadTable = "(k int PRIMARY KEY, day date, v double, note text)"
 
 // newLoadTable makes an empty table and gives its name.
-func newLoadTable(t *testing.T, n *cluster.Node, name string) string {
+func newLoadTable(t *testing.T, n *localcluster.Node, name string) string {
 	t.Helper()
 	exec1(t, dial(t, n), "CREATE TABLE l."+name+" "+loadTable)
 	return "l." + name
@@ -108,7 +108,7 @@ func TestLoad(t *testing.T) {
 }
 
 // runLoad runs `nodedb load`; its current folder is one of its own.
-func runLoad(t *testing.T, n *cluster.Node, table, file string, content []byte, args []string) (output string, status int) {
+func runLoad(t *testing.T, n *localcluster.Node, table, file string, content []byte, args []string) (output string, status int) {
 	t.Helper()
 	path := "-"
 	cmd := exec.CommandContext(deadline(t, wait), binary)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // TestMemoryTableIsRefilled: a node that was killed gets a memory table's rows back from the other replicas; killed on all nodes the table is
@@ -62,7 +62,7 @@ func TestMemoryTableIsRefilled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range []*cluster.Node{one, three} { // what node 2 answers now is its own
+	for _, n := range []*localcluster.Node{one, three} { // what node 2 answers now is its own
 		if err := n.Drain(); err != nil { // not killed: hints that were delivered a moment ago would be delivered again
 			t.Fatal(err)
 		}

@@ -18,12 +18,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var p99Seconds = flag.Int("p99-seconds", 0, "TestP99MatchesBench: seconds of load; 0 skips it. It needs the right to run chrt")
 
-func metricsPage(t *testing.T, n *cluster.Node) string {
+func metricsPage(t *testing.T, n *localcluster.Node) string {
 	t.Helper()
 	response, err := http.Get(n.URL("/metrics"))
 	if err != nil {

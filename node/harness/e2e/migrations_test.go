@@ -14,7 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var (
@@ -43,7 +43,7 @@ func TestGeneratedMigrations(t *testing.T) {
 
 type migrationRun struct {
 	t        *testing.T
-	cluster  *cluster.Cluster
+	cluster  *localcluster.Cluster
 	outcomes map[string]int
 }
 

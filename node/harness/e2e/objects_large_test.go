@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var (
@@ -85,7 +85,7 @@ func TestLargeObject(t *testing.T) {
 	t.Run("p99", func(t *testing.T) { writesBesideTransfer(t, min(int64(size), maxBesideBytes)) })
 }
 
-func startWithBucket(t *testing.T) (c *cluster.Cluster, object string) {
+func startWithBucket(t *testing.T) (c *localcluster.Cluster, object string) {
 	c = newCluster(t, 3, map[string]string{"s3-port": clientsS3Port, "cache-size": "64MiB"})
 	start(t, c, c.Nodes...)
 	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)")
@@ -110,7 +110,7 @@ func peerRates(t *testing.T, size int64) (up, down float64) {
 
 // fillMemtables writes ordinary rows, and waits for their compactions. Memtables and the garbage collector's headroom are
 // a node's own memory, which any sustained writes use. A transfer's memory is what it needs beyond that.
-func fillMemtables(t *testing.T, c *cluster.Cluster) {
+func fillMemtables(t *testing.T, c *localcluster.Cluster) {
 	insert := atQuorum(t, c.Nodes[0], "INSERT INTO big.t (k, v) VALUES (?, ?)")
 	forBulkRows(t, fillBytes/bulkRowBytes, func(row [][]byte) error {
 		_, err := insert(row...)
@@ -200,7 +200,7 @@ func writesBesideTransfer(t *testing.T, size int64) {
 }
 
 // compactBucket keeps the flush and the compactions that follow an upload out of the next baseline.
-func compactBucket(t *testing.T, c *cluster.Cluster) {
+func compactBucket(t *testing.T, c *localcluster.Cluster) {
 	for _, n := range c.Nodes {
 		operate(t, 0, "", "compact", hostFlag(n), "s3")
 	}

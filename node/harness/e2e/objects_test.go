@@ -15,7 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/certs"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // clientsS3Port is the port that clients/s3 connects to.
@@ -28,7 +28,7 @@ func s3Clients() client {
 	return c
 }
 
-func s3URL(n *cluster.Node) string { return "http://" + n.IP + ":" + clientsS3Port }
+func s3URL(n *localcluster.Node) string { return "http://" + n.IP + ":" + clientsS3Port }
 
 // sendS3 sends a request without a signature, and copies the response's body.
 func sendS3(t *testing.T, method, url string, body io.Reader, size int64, into io.Writer) {
@@ -106,7 +106,7 @@ func TestBackupIntoNodedb(t *testing.T) {
 }
 
 // makeBucket creates the bucket backups over TLS, and checks that the port refuses plain HTTP.
-func makeBucket(t *testing.T, n *cluster.Node, id, secret string) {
+func makeBucket(t *testing.T, n *localcluster.Node, id, secret string) {
 	for _, secure := range []bool{false, true} {
 		c, err := minio.New(fmt.Sprint(n.IP, ":", clientsS3Port), &minio.Options{
 			Creds: credentials.NewStaticV4(id, secret, ""), Secure: secure, Region: "us-east-1", MaxRetries: 1,

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
@@ -42,12 +42,12 @@ func ownPorts(t *testing.T) map[string]int {
 }
 
 // cqlHost returns the HOST of a command that speaks CQL.
-func cqlHost(n *cluster.Node) string { return hostOf(n, "native_transport_port") }
+func cqlHost(n *localcluster.Node) string { return hostOf(n, "native_transport_port") }
 
 // httpHost returns the HOST of a command that uses the HTTP API.
-func httpHost(n *cluster.Node) string { return hostOf(n, "http_port") }
+func httpHost(n *localcluster.Node) string { return hostOf(n, "http_port") }
 
-func hostOf(n *cluster.Node, port string) string {
+func hostOf(n *localcluster.Node, port string) string {
 	if n.Address == n.IP {
 		return n.IP
 	}

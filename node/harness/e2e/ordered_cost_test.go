@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -38,7 +38,7 @@ func TestOrderedCost(t *testing.T) {
 // costRunner sends statements that have a key as their first value. A second value is the end of a scan from that key.
 type costRunner struct {
 	t       *testing.T
-	c       *cluster.Cluster
+	c       *localcluster.Cluster
 	clients []*wire.Client
 }
 
@@ -92,7 +92,7 @@ func (r *costRunner) compare(name, ordered, other string, count, wantRows int) {
 		ratios[0], ratios[len(ratios)-1], took[ordered], took[other])
 }
 
-func measureOrdered(t *testing.T, c *cluster.Cluster) {
+func measureOrdered(t *testing.T, c *localcluster.Cluster) {
 	r := &costRunner{t: t, c: c}
 	for _, n := range c.Nodes {
 		r.clients = append(r.clients, dial(t, n))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/vnodes"
@@ -21,7 +21,7 @@ import (
 
 // splitURLs gives three nodes a span each of the only ordered table, whose key is a text. The spans end at the keys
 // https://example.org/033 and https://example.org/066, which have the same token.
-func splitURLs(t *testing.T, c *cluster.Cluster, table string) error {
+func splitURLs(t *testing.T, c *localcluster.Cluster, table string) error {
 	t.Helper()
 	after := vnodes.FirstBoundary
 	for i, n := range c.Nodes[:3] {

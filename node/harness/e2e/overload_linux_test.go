@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -84,7 +84,7 @@ func flood(t *testing.T, clients []*wire.Client, st *wire.Prepared, rate int, mo
 	return f
 }
 
-func peakMiB(t *testing.T, n *cluster.Node) (size int) {
+func peakMiB(t *testing.T, n *localcluster.Node) (size int) {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
 	_, rest, _ := strings.Cut(string(status), "VmHWM:")
 	if _, err := fmt.Sscan(rest, &size); err != nil {
@@ -98,7 +98,7 @@ func TestRow31Overload(t *testing.T) {
 	campaignOnly(t, 2*time.Minute)
 	t.Setenv("GOMEMLIMIT", "512MiB")
 	began := begins()
-	overload := func(n *cluster.Node, cql string, saturating int, more ...[]byte) string {
+	overload := func(n *localcluster.Node, cql string, saturating int, more ...[]byte) string {
 		clients := toFlood(t, func() *wire.Client { return dial(t, n) })
 		figures, held := tenfold(t, func() []*wire.Client { return clients }, cql, saturating, more...)
 		if !held {
@@ -116,7 +116,7 @@ func TestRow31Overload(t *testing.T) {
 
 // startOnSlowDisk starts a node whose syncs take longer. A strace that attaches later, as in slowSyncs, stops it at each call of any kind, and under a flood the log's
 // writes then queue for the tracer behind those of the sockets. One that starts the node has the kernel pick the syncs.
-func startOnSlowDisk(t *testing.T, by time.Duration) *cluster.Node {
+func startOnSlowDisk(t *testing.T, by time.Duration) *localcluster.Node {
 	needStrace(t)
 	c := newCluster(t, 1, nil)
 	c.Binary = filepath.Join(t.TempDir(), "slow")

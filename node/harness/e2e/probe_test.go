@@ -10,12 +10,12 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // drained waits until no node holds hints for another.
-func drained(t *testing.T, ctx context.Context, c *cluster.Cluster) {
+func drained(t *testing.T, ctx context.Context, c *localcluster.Cluster) {
 	t.Helper()
 	err := c.Nodes[0].Await(ctx, func(s node.Status) bool {
 		for i := range s.Nodes {
@@ -86,12 +86,12 @@ func quorumMix(table string, keys int) func(i int) *history.Statement {
 }
 
 // newProbes makes a table and a probe through each of the nodes.
-func newProbes(t *testing.T, c *cluster.Cluster, nodes ...int) []*probe {
+func newProbes(t *testing.T, c *localcluster.Cluster, nodes ...int) []*probe {
 	t.Helper()
 	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE IF NOT EXISTS probe"+simpleRF3, "CREATE TABLE IF NOT EXISTS probe.t (k int PRIMARY KEY, v text)")
 	var out []*probe
 	for _, i := range nodes {
-		through := c.Nodes[i].Through()
+		through := &historyClient{node: c.Nodes[i]}
 		t.Cleanup(through.Close)
 		out = append(out, &probe{client: through, statement: quorumMix("probe.t", 500)})
 	}

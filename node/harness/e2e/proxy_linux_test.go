@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // proxy carries the connections from one node to another's storage port, and can make them slow. The firewall sends them to it unasked; it goes on from an
@@ -33,7 +33,7 @@ const (
 )
 
 // newProxy starts a proxy for the connections that one node dials to another.
-func newProxy(t *testing.T, c *cluster.Cluster, from, to int, delay time.Duration) *proxy {
+func newProxy(t *testing.T, c *localcluster.Cluster, from, to int, delay time.Duration) *proxy {
 	t.Helper()
 	own := fmt.Sprintf("%s.%d", c.Prefix, 200+from*10+to)
 	l, err := net.Listen("tcp", own+":0")

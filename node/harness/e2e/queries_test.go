@@ -9,12 +9,12 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-func answerAt[T any](t *testing.T, n *cluster.Node, path string) (answer T) {
+func answerAt[T any](t *testing.T, n *localcluster.Node, path string) (answer T) {
 	t.Helper()
 	if err := n.GetJSON(deadline(t, wait), path, &answer); err != nil {
 		t.Fatal(err)
@@ -23,7 +23,7 @@ func answerAt[T any](t *testing.T, n *cluster.Node, path string) (answer T) {
 }
 
 // execPrepared prepares a statement, and runs it so many times at ALL.
-func execPrepared(t *testing.T, n *cluster.Node, times int, cql string, values ...[]byte) {
+func execPrepared(t *testing.T, n *localcluster.Node, times int, cql string, values ...[]byte) {
 	t.Helper()
 	c := dial(t, n)
 	st, err := c.Prepare(t.Context(), cql)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // TestRecover: with two of three nodes gone for good the third reads and writes, refuses DDL, and goes on alone once it is told to. Who comes back later is refused.
@@ -39,7 +39,7 @@ func TestRecover(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, level := range []consistency.Level{consistency.Quorum, consistency.All} {
-		if got, err := cluster.Ask(ctx, client, level, "SELECT k FROM ks.t"); err != nil || len(got) != rows {
+		if got, err := localcluster.Ask(ctx, client, level, "SELECT k FROM ks.t"); err != nil || len(got) != rows {
 			t.Errorf("at %s after the recovery: %d rows, %v", level, len(got), err)
 		}
 	}

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var repairRows = flag.Int("rows", 0, "TestRepairLarge: rows of the table, of which one in a hundred is made different (0: not run)")
 
 // cpuTicks is the processor time that a process has used, in ticks of 10 ms.
-func cpuTicks(t *testing.T, n *cluster.Node) (ticks int64) {
+func cpuTicks(t *testing.T, n *localcluster.Node) (ticks int64) {
 	t.Helper()
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.Pid()))
 	if err != nil {
@@ -30,7 +30,7 @@ func cpuTicks(t *testing.T, n *cluster.Node) (ticks int64) {
 	return user + system
 }
 
-func cpuOf(t *testing.T, c *cluster.Cluster) (total time.Duration) {
+func cpuOf(t *testing.T, c *localcluster.Cluster) (total time.Duration) {
 	for _, n := range c.Nodes {
 		total += time.Duration(cpuTicks(t, n)) * 10 * time.Millisecond
 	}
@@ -87,7 +87,7 @@ func TestRepairLarge(t *testing.T) {
 	t.Logf("and verified %s after the repair began", time.Since(begun).Round(time.Millisecond))
 }
 
-func runRepair(t *testing.T, c *cluster.Cluster, how string) string {
+func runRepair(t *testing.T, c *localcluster.Cluster, how string) string {
 	t.Helper()
 	out, errs, status := repairRun(t, "big.t", how, c.Nodes[0].Address)
 	if status != 0 {

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -131,7 +131,7 @@ func (h *half) at(share float64) time.Duration {
 func (h *half) p99() time.Duration { return h.at(0.99) }
 
 // measureHalf starts the nodes anew with a setting and measures requests.
-func measureHalf(t *testing.T, c *cluster.Cluster, setting map[string]string) (h half) {
+func measureHalf(t *testing.T, c *localcluster.Cluster, setting map[string]string) (h half) {
 	t.Helper()
 	if err := c.Stop(); err != nil {
 		t.Fatal(err)
@@ -180,7 +180,7 @@ func stolenTicks(t *testing.T) (stolen, all int64) {
 }
 
 // counter sums a metric without labels over all nodes.
-func counter(t *testing.T, c *cluster.Cluster, name string) (sum float64) {
+func counter(t *testing.T, c *localcluster.Cluster, name string) (sum float64) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		sum += counterOf(t, n, name)
@@ -189,7 +189,7 @@ func counter(t *testing.T, c *cluster.Cluster, name string) (sum float64) {
 }
 
 // counterOf is a node's metric without labels.
-func counterOf(t *testing.T, n *cluster.Node, name string) float64 {
+func counterOf(t *testing.T, n *localcluster.Node, name string) float64 {
 	t.Helper()
 	r, err := http.Get(n.URL("/metrics"))
 	if err != nil {
@@ -217,7 +217,7 @@ type steadyLoad struct {
 }
 
 // newSteadyLoad is for a table (k bigint PRIMARY KEY, v text) of so many rows.
-func newSteadyLoad(t *testing.T, nodes []*cluster.Node, table string, rows, rate int) *steadyLoad {
+func newSteadyLoad(t *testing.T, nodes []*localcluster.Node, table string, rows, rate int) *steadyLoad {
 	t.Helper()
 	l := &steadyLoad{rows: rows, rate: rate}
 	prepare := func(client *wire.Client, text string) []byte {

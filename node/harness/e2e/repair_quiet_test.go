@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var (
@@ -47,7 +47,7 @@ func TestRepairQuiet(t *testing.T) {
 }
 
 // measureQuiet starts the nodes anew with a setting and, once they have compared everything as nodes do that come up, measures them.
-func measureQuiet(t *testing.T, c *cluster.Cluster, name string, flags map[string]string) {
+func measureQuiet(t *testing.T, c *localcluster.Cluster, name string, flags map[string]string) {
 	t.Helper()
 	if err := c.Stop(); err != nil {
 		t.Fatal(err)

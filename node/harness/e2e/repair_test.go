@@ -11,7 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // repairRun runs `nodedb repair` without a terminal.
@@ -29,7 +29,7 @@ func repairRun(t *testing.T, args ...string) (stdout, stderr string, status int)
 }
 
 // missed starts three nodes that keep no hints, and has the third miss rows of every kind.
-func missed(t *testing.T, flags map[string]string) *cluster.Cluster {
+func missed(t *testing.T, flags map[string]string) *localcluster.Cluster {
 	t.Helper()
 	flags["max-hints-size-per-host"] = "1B"
 	c := newCluster(t, 3, flags)

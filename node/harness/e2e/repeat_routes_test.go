@@ -11,11 +11,11 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // sendKeyed sends any request with an Idempotency-Key.
-func sendKeyed(t *testing.T, n *cluster.Node, method, path, key, body string) (status int, answer string) {
+func sendKeyed(t *testing.T, n *localcluster.Node, method, path, key, body string) (status int, answer string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, n.URL(path), strings.NewReader(body))
 	if err != nil {

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // keyed sends a request with an Idempotency-Key.
-func keyed(t *testing.T, ctx context.Context, n *cluster.Node, key, body string) (status int, replayed bool, answer string) {
+func keyed(t *testing.T, ctx context.Context, n *localcluster.Node, key, body string) (status int, replayed bool, answer string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.URL("/v1/query"), strings.NewReader(body))
 	if err != nil {
@@ -63,7 +63,7 @@ func TestRequestsWithAKeyAreDoneOnce(t *testing.T) {
 		if status, _, again := keyed(t, ctx, c.Nodes[1], r.key, body); status != r.unknown {
 			t.Errorf("%s, when nobody knows how the first ended: %d: %s", r.key, status, again)
 		}
-		if rows, err := cluster.Ask(ctx, client, consistency.All, r.look); err != nil || len(rows) != 1 || rows[0] != r.want {
+		if rows, err := localcluster.Ask(ctx, client, consistency.All, r.look); err != nil || len(rows) != 1 || rows[0] != r.want {
 			t.Errorf("%s: %v, %v; want %s", r.key, rows, err, r.want)
 		}
 	}

@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // sameSchema fails unless all nodes have one schema: in their own words, in their peers' words, and in the ids of a keyspace's tables, which it
 // gives as name|id.
-func sameSchema(t *testing.T, nodes []*cluster.Node, keyspace string) []string {
+func sameSchema(t *testing.T, nodes []*localcluster.Node, keyspace string) []string {
 	t.Helper()
 	versions, tables := map[string]bool{}, map[string]bool{}
 	var first []string

@@ -18,12 +18,12 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/certs"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
 // certificates makes those of a cluster's nodes.
-func certificates(t *testing.T, c *cluster.Cluster) (dir string) {
+func certificates(t *testing.T, c *localcluster.Cluster) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	if err := certs.Found(dir); err != nil {
@@ -93,7 +93,7 @@ func TestSecuringAnOpenCluster(t *testing.T) {
 }
 
 // strangers: who has no name, a wrong password or another cluster's certificate hears why he isn't let in.
-func strangers(t *testing.T, c *cluster.Cluster, dir string) {
+func strangers(t *testing.T, c *localcluster.Cluster, dir string) {
 	t.Helper()
 	as := c.Connect
 	defer func() { c.Connect = as }()
@@ -140,7 +140,7 @@ type app struct {
 	all          sync.WaitGroup
 }
 
-func startApp(t *testing.T, c *cluster.Cluster) *app {
+func startApp(t *testing.T, c *localcluster.Cluster) *app {
 	t.Helper()
 	var hosts []string
 	for _, n := range c.Nodes {
@@ -148,7 +148,7 @@ func startApp(t *testing.T, c *cluster.Cluster) *app {
 	}
 	cluster := gocql.NewCluster(hosts...)
 	cluster.Authenticator = gocql.PasswordAuthenticator{Username: "app", Password: "app"}
-	cluster.Consistency, cluster.Timeout = gocql.Quorum, 10*time.Second
+	cluster.Consistency, localcluster.Timeout = gocql.Quorum, 10*time.Second
 	cluster.RetryPolicy = &gocql.ExponentialBackoffRetryPolicy{NumRetries: 6, Min: 50 * time.Millisecond, Max: time.Second}
 	cluster.ReconnectInterval = time.Second
 	session, err := cluster.CreateSession()

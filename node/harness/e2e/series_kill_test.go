@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // TestKillLosesNoPoint kills the only replica of a series table under writes, so that no other copy can hide a loss.
@@ -14,7 +14,7 @@ func TestKillLosesNoPoint(t *testing.T) {
 	c := startCluster(t, 1)
 	client := dial(t, c.Nodes[0])
 	exec1(t, client, "CREATE KEYSPACE chaos WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
-	w := &cluster.Workload{Table: "chaos.points", Series: true, Nodes: c.Nodes, Writers: 3, Window: 64, Level: consistency.One}
+	w := &localcluster.Workload{Table: "chaos.points", Series: true, Nodes: c.Nodes, Writers: 3, Window: 64, Level: consistency.One}
 	if err := w.Setup(deadline(t, time.Minute), client); err != nil {
 		t.Fatal(err)
 	}

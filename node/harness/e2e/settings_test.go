@@ -8,10 +8,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
-func setLive(t *testing.T, n *cluster.Node, settings ...string) {
+func setLive(t *testing.T, n *localcluster.Node, settings ...string) {
 	t.Helper()
 	for _, s := range settings {
 		operate(t, 0, "until the node restarts", "settings", s, httpHost(n))

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // shellRun runs `nodedb shell` without a terminal.
-func shellRun(t *testing.T, n *cluster.Node, stdin string, args ...string) (stdout, stderr string, status int) {
+func shellRun(t *testing.T, n *localcluster.Node, stdin string, args ...string) (stdout, stderr string, status int) {
 	t.Helper()
 	return shellAt(t, cqlHost(n), stdin, args...)
 }

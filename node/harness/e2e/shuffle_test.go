@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var shuffleKills = flag.Int("shuffle-kills", 2, "TestNodeKilledInShuffle: queries whose shuffle a kill has to interrupt")
@@ -28,7 +28,7 @@ var shufflingQueries = []string{
 }
 
 // metricOf returns a metric that has no labels.
-func metricOf(t *testing.T, n *cluster.Node, name string) float64 {
+func metricOf(t *testing.T, n *localcluster.Node, name string) float64 {
 	t.Helper()
 	match := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindStringSubmatch(metricsPage(t, n))
 	if match == nil {
@@ -73,7 +73,7 @@ func TestNodeKilledInShuffle(t *testing.T) {
 		done, failed := metricOf(t, asked, "nodedb_sql_shuffles_total"), metricOf(t, asked, "nodedb_sql_shuffle_failures_total")
 		got := killDuring(t, asked, victim, sign, level, shufflingQueries[n])
 		if slices.Sort(got); !slices.Equal(got, answers[n]) {
-			t.Fatalf("%s at %v: %s", shufflingQueries[n], level, cluster.Difference(got, answers[n], true))
+			t.Fatalf("%s at %v: %s", shufflingQueries[n], level, localcluster.Difference(got, answers[n], true))
 		}
 		if more := metricOf(t, asked, "nodedb_sql_shuffles_total") - done; more != 1 {
 			t.Fatalf("%s at %v was answered by %v shuffles", shufflingQueries[n], level, more)
@@ -87,7 +87,7 @@ func TestNodeKilledInShuffle(t *testing.T) {
 }
 
 // killDuring runs a query, and kills the victim as soon as one of its metrics has risen.
-func killDuring(t *testing.T, asked, victim *cluster.Node, sign string, level consistency.Level, text string) (rows []string) {
+func killDuring(t *testing.T, asked, victim *localcluster.Node, sign string, level consistency.Level, text string) (rows []string) {
 	t.Helper()
 	eventually(t, func() string {
 		return not(metricOf(t, victim, "nodedb_sql_shuffles_active") == 0, "the last shuffle is freed")
@@ -111,7 +111,7 @@ func killDuring(t *testing.T, asked, victim *cluster.Node, sign string, level co
 }
 
 // checkAllNodesWork compares the nodes' CPU time for a join whose work is nearly all in comparing pairs of rows.
-func checkAllNodesWork(t *testing.T, c *cluster.Cluster) {
+func checkAllNodesWork(t *testing.T, c *localcluster.Cluster) {
 	const pairs = "SELECT count(*) FROM ks.t a JOIN ks.t b ON a.x % 200 = b.y % 200 AND a.id < b.x"
 	used, all := make([]float64, len(c.Nodes)), 0.0
 	for i, n := range c.Nodes {

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // noise is what a p99 may be whatever it was before: less says nothing on a machine with other work.
@@ -14,7 +14,7 @@ const noise = 20 * time.Millisecond
 
 // slowSyncs lets every sync of a node take so much longer, from now on until the function that it gives is called. That strace stops the node at each
 // system call makes it a slow node altogether.
-func slowSyncs(t *testing.T, n *cluster.Node, by time.Duration) (end func()) {
+func slowSyncs(t *testing.T, n *localcluster.Node, by time.Duration) (end func()) {
 	t.Helper()
 	x := inject(t, n, "fsync,fdatasync", fmt.Sprintf("delay_enter=%d", by.Microseconds()))
 	return func() {

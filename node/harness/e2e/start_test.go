@@ -14,7 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
@@ -137,7 +137,7 @@ func TestAMinorityOfFoundersWaits(t *testing.T) {
 }
 
 // awaitLog returns once a node's log holds a text.
-func awaitLog(t *testing.T, ctx context.Context, n *cluster.Node, text string) {
+func awaitLog(t *testing.T, ctx context.Context, n *localcluster.Node, text string) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -159,7 +159,7 @@ func TestAJoiningNodeReceivesItsRanges(t *testing.T) {
 	c := startCluster(t, 3)
 	client := dial(t, c.Nodes[0])
 	exec1(t, client, "CREATE KEYSPACE chaos WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}")
-	w := &cluster.Workload{Table: "chaos.writes", Nodes: c.Nodes, Writers: 2, Window: 32}
+	w := &localcluster.Workload{Table: "chaos.writes", Nodes: c.Nodes, Writers: 2, Window: 32}
 	ctx := deadline(t, 2*time.Minute)
 	if err := w.Setup(ctx, client); err != nil {
 		t.Fatal(err)
@@ -184,7 +184,7 @@ func TestAJoiningNodeReceivesItsRanges(t *testing.T) {
 	}
 	w.Stop()
 	verify(t, c, w)
-	rows, err := cluster.Ask(ctx, dial(t, added), consistency.Quorum, "SELECT count(*) FROM chaos.still")
+	rows, err := localcluster.Ask(ctx, dial(t, added), consistency.Quorum, "SELECT count(*) FROM chaos.still")
 	if err != nil || len(rows) != 1 || rows[0] != "300" {
 		t.Errorf("count through the newcomer: %v, %v", rows, err)
 	}
@@ -209,7 +209,7 @@ func TestSIGTERMDrains(t *testing.T) {
 	if err := c.Start(deadline(t, time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	rows, err := cluster.Ask(deadline(t, time.Minute), dial(t, c.Nodes[0]), consistency.One, "SELECT v FROM ks.t WHERE k = 1")
+	rows, err := localcluster.Ask(deadline(t, time.Minute), dial(t, c.Nodes[0]), consistency.One, "SELECT v FROM ks.t WHERE k = 1")
 	if err != nil || len(rows) != 1 || rows[0] != "kept" {
 		t.Errorf("after a restart: %v, %v", rows, err)
 	}

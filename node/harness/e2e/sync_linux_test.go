@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // stopsWithin is how soon a node whose disk refused a sync has to be gone.
@@ -30,7 +30,7 @@ type tracer struct {
 }
 
 // inject attaches to a node: from now on every call of these names is tampered with. It returns once all threads are attached to.
-func inject(t *testing.T, n *cluster.Node, calls, how string) *tracer {
+func inject(t *testing.T, n *localcluster.Node, calls, how string) *tracer {
 	t.Helper()
 	needStrace(t)
 	x := &tracer{output: filepath.Join(t.TempDir(), "strace")}
@@ -105,8 +105,8 @@ type ack struct {
 
 // writeAtAll writes through a node at ALL until stop is closed, from several goroutines, and gives what was acknowledged. Every acknowledgement takes
 // every node's.
-func writeAtAll(n *cluster.Node, stop <-chan struct{}) (acks []ack) {
-	through := n.Through()
+func writeAtAll(n *localcluster.Node, stop <-chan struct{}) (acks []ack) {
+	through := &historyClient{node: n}
 	defer through.Close()
 	var mu sync.Mutex
 	var all sync.WaitGroup

@@ -10,7 +10,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -130,7 +130,7 @@ func askedReplicas(t *testing.T, events []traceEvent) (asked []string) {
 }
 
 // awaitDown waits until a node sees only so many up.
-func awaitDown(t *testing.T, n *cluster.Node, up int) {
+func awaitDown(t *testing.T, n *localcluster.Node, up int) {
 	t.Helper()
 	allUp(t, deadline(t, wait), n, up)
 }

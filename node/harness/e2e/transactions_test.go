@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var faultEvery = flag.Int("fault-every", 20_000, "transactions of TestRow35Transactions for each kill or pause")
@@ -63,7 +63,7 @@ func TestVotesOfADeadCoordinator(t *testing.T) {
 				"UPDATE ks.t SET v = 1 WHERE k = %d; COMMIT TRANSACTION", 2*i, 2*i+1)
 			running.Go(func() {
 				for err := error(nil); err == nil; {
-					_, err = cluster.Ask(ctx, client, consistency.Quorum, transfer)
+					_, err = localcluster.Ask(ctx, client, consistency.Quorum, transfer)
 				}
 			})
 		}

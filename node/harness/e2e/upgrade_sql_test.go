@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // During a rolling upgrade, every node answers queries, and with the meaning that its own release gives a function.
@@ -26,7 +26,7 @@ func TestQueriesDuringUpgrade(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ask := func(n *cluster.Node, query string) (got string) {
+	ask := func(n *localcluster.Node, query string) (got string) {
 		t.Helper()
 		conn, err := pgx.Connect(ctx, "user=u port=15432 dbname=ks sslmode=disable host="+n.IP)
 		must(err)

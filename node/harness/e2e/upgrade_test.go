@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 var upgradeFrom = flag.String("upgrade-from", "", "`BINARY` of an earlier release, for TestRollingUpgrade")
 
 // changeSchemaDuringUpgrade makes one change of each version through an upgraded node. While older nodes remain, a
 // change may be refused with their names. Any change that stops an older node fails the wait that follows.
-func changeSchemaDuringUpgrade(t *testing.T, through *cluster.Node, keyspace string, finished bool) {
+func changeSchemaDuringUpgrade(t *testing.T, through *localcluster.Node, keyspace string, finished bool) {
 	t.Helper()
 	client := dial(t, through)
 	exec1(t, client, "CREATE KEYSPACE "+keyspace+simpleRF3, "USE "+keyspace, "CREATE TABLE t (k int PRIMARY KEY, v int)")
@@ -43,7 +43,7 @@ func changeSchemaDuringUpgrade(t *testing.T, through *cluster.Node, keyspace str
 
 // mergeCountersDuringUpgrade expects a warning if, and only if, the older nodes record no cluster version. Those
 // releases may hide part of a restored counter.
-func mergeCountersDuringUpgrade(t *testing.T, through *cluster.Node) {
+func mergeCountersDuringUpgrade(t *testing.T, through *localcluster.Node) {
 	t.Helper()
 	destination := t.TempDir()
 	exec1(t, dial(t, through), "CREATE TABLE chaos.hits (k int PRIMARY KEY, n counter)", "UPDATE chaos.hits SET n = n + 1 WHERE k = 1")
@@ -75,9 +75,9 @@ func TestRollingUpgrade(t *testing.T) {
 	c.Binary = *upgradeFrom
 	start(t, c, c.Nodes...)
 	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE chaos"+simpleRF3)
-	var loads []*cluster.Workload
-	during := func(through *cluster.Node, do func()) {
-		w := &cluster.Workload{Table: "chaos.t" + itoa(len(loads)), Nodes: []*cluster.Node{through}, Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
+	var loads []*localcluster.Workload
+	during := func(through *localcluster.Node, do func()) {
+		w := &localcluster.Workload{Table: "chaos.t" + itoa(len(loads)), Nodes: []*localcluster.Node{through}, Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
 		must(w.Setup(ctx, dial(t, through)))
 		w.Start(ctx)
 		defer w.Stop()
@@ -111,7 +111,7 @@ func TestRollingUpgrade(t *testing.T) {
 	during(c.Nodes[0], func() { operate(t, 0, "4 nodes", "backup", place, hostFlag(c.Nodes[0])) })
 	other := startCluster(t, 2).Nodes[0]
 	operate(t, 0, "Restored", "restore", place, hostFlag(other))
-	for n, all := range map[*cluster.Node][]*cluster.Workload{c.Nodes[3]: loads, other: loads[:len(loads)-1]} {
+	for n, all := range map[*localcluster.Node][]*localcluster.Workload{c.Nodes[3]: loads, other: loads[:len(loads)-1]} {
 		for _, w := range all {
 			if lost, examples, err := w.Verify(ctx, n); lost > 0 || err != nil {
 				t.Errorf("%s on %s: %d lost: %v %v", w.Table, n.Address, lost, examples, err)

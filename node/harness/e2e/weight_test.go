@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
@@ -70,7 +70,7 @@ func TestWeightsThatCannotBe(t *testing.T) {
 	eventually(t, func() string {
 		return not(strings.Contains(readLog(t, n), "fewer nodes than the replication factor"), "the reason in the log")
 	})
-	alone := cluster.New(cluster.Options{Binary: binary, Dir: t.TempDir(), Prefix: newPrefix()}, 1).Nodes[0]
+	alone := localcluster.New(localcluster.Options{Binary: binary, Dir: t.TempDir(), Prefix: newPrefix()}, 1).Nodes[0]
 	for weight, want := range map[string]string{"0": "cannot bootstrap a cluster", "1e9": "1 is normal"} {
 		if out, status := run(t, nil, "start", "--listen", alone.Address, "--data", t.TempDir(), "--weight", weight); status == 0 || !strings.Contains(out, want) {
 			t.Errorf("weight %s: status %d: %s", weight, status, fmt.Sprint(out))

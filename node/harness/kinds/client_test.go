@@ -19,7 +19,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/query/wire"
 )
@@ -110,7 +110,7 @@ func (d *database) login(t *testing.T, role string, node int) *client {
 
 // cqlRows runs a statement on the CQL port at QUORUM. It returns each row's values, joined by |.
 func (c *client) cqlRows(statement string) ([]string, error) {
-	rows, err := cluster.Ask(c.ctx, c.native, consistency.Quorum, statement)
+	rows, err := localcluster.Ask(c.ctx, c.native, consistency.Quorum, statement)
 	if e := (*wire.Error)(nil); errors.As(err, &e) {
 		return nil, classify(statement, err,
 			e.Code == wire.CodeInvalid || e.Code == wire.CodeConfig, e.Code == wire.CodeUnauthorized)

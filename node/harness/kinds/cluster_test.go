@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -66,7 +66,7 @@ func createRole(role string) string {
 
 // database is a running cluster that requires logins, and has all its ports open.
 type database struct {
-	*cluster.Cluster
+	*localcluster.Cluster
 	// admin is the superuser's client of the first node.
 	admin *client
 }
@@ -87,7 +87,7 @@ func startDatabase(t *testing.T, nodes int) *database {
 	scripts := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(scripts, "roles.cql"), []byte(createRole(superuser)+";"), 0o600))
 	first := firstPort()
-	d := &database{Cluster: cluster.New(cluster.Options{
+	d := &database{Cluster: localcluster.New(localcluster.Options{
 		Binary: *binary, Dir: t.TempDir(), Prefix: *prefix,
 		Connect: wire.ClientOptions{User: superuser, Password: passwordOf(superuser)},
 		Flags: map[string]string{

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -187,7 +187,7 @@ func checkMounted(t *testing.T, r *round, tb *table) {
 		must(t, err)
 		got, err := read(tb.mounted)
 		must(t, err)
-		if difference := cluster.Difference(got, want, false); difference != "" {
+		if difference := localcluster.Difference(got, want, false); difference != "" {
 			t.Errorf("%.500s", difference)
 		}
 	}
@@ -292,7 +292,7 @@ func checkNewHistory(t *testing.T, r *round, tb *table) {
 	checkKept(t, r, tb)
 	got, err := r.admin.cqlRows(tb.format("SELECT * FROM {table} AS OF SYSTEM TIME '%s'", then))
 	must(t, err)
-	if difference := cluster.Difference(got, want, false); difference != "" {
+	if difference := localcluster.Difference(got, want, false); difference != "" {
 		t.Errorf("the past: %.500s", difference)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -191,7 +191,7 @@ func (tb *table) compare(c *client) error {
 		return err
 	}
 	want := slices.Concat(slices.Collect(maps.Values(tb.records))...)
-	if difference := cluster.Difference(got, want, false); difference != "" {
+	if difference := localcluster.Difference(got, want, false); difference != "" {
 		return fmt.Errorf("%s: %s", tb, difference)
 	}
 	return nil

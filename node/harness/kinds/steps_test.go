@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -261,7 +261,7 @@ func checkLookups(in string) func(*testing.T, *round, *table) {
 			must(t, err)
 			found = append(found, more...)
 		}
-		if difference := cluster.Difference(found, values, false); difference != "" || len(values) == 0 {
+		if difference := localcluster.Difference(found, values, false); difference != "" || len(values) == 0 {
 			t.Errorf("lookups of %q: %s", values, difference)
 		}
 	}

@@ -13,7 +13,7 @@ var groups = map[string][]string{
 	"query": {"query/server", "query/client", "query", "query/changefeed", "query/undo", "query/sql", "query/transaction", "query/draft", "query/cql",
 		"query/auth", "query/activity", "query/wire", "query/settings", "query/datetime", "query/sqlstate", "query/attribute"},
 	"node": {
-		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/backup", "node/consumer", "node", "node/admin/remote", "node/admin",
+		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/localcluster", "node/backup", "node/consumer", "node", "node/admin/remote", "node/admin",
 		"node/initscripts", "node/topology", "node/handoff", "node/retention", "node/spans", "node/transactional", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",
 		"node/timeline", "node/doctor", "node/resources", "node/telemetry", "node/console", "node/network", "node/config",
 	},
@@ -81,5 +81,17 @@ func TestNodeOnlyWiresItsParts(t *testing.T) {
 	}
 	if t.Logf("Node has %d methods", methods); methods == 0 || methods > maxNodeMethods {
 		t.Errorf("Node has %d methods, at most %d are allowed: give the new part a type of its own", methods, maxNodeMethods)
+	}
+}
+
+// The harness brings checkers and their libraries, which nobody who builds nodedb should have to compile.
+func TestOnlyTestsImportTheHarness(t *testing.T) {
+	all, _ := load(t)
+	for _, s := range all {
+		for _, to := range s.own() {
+			if !s.test && !isIn(s.pkg, "node/harness") && isIn(to, "node/harness") {
+				t.Errorf("%s may not import %s, which is only for tests", s.path, to)
+			}
+		}
 	}
 }

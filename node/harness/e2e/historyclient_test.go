@@ -1,4 +1,4 @@
-package cluster
+package e2e
 
 import (
 	"context"
@@ -6,13 +6,15 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// Through is a node as a client of package history: one connection, made when it is first needed, and again after it broke. To every other node it prepares
-// statements and executes them, as drivers do; to the rest it sends their text. Safe for concurrent use.
-type Through struct {
-	node *Node
+// historyClient is a history.Client of one node. It connects when it is first needed, and again after a failure. It
+// prepares its statements on every second node, as drivers do, and sends their text to the others. It is safe for
+// concurrent use.
+type historyClient struct {
+	node *localcluster.Node
 	mu   struct {
 		sync.Mutex
 		client *wire.Client
@@ -22,14 +24,11 @@ type Through struct {
 
 var errClosed = errors.New("closed")
 
-// Through gives a client of the node, which needn't run yet. Close it.
-func (m *Node) Through() *Through { return &Through{node: m} }
-
-// ThroughAll gives a client of each node, and what closes them.
-func (c *Cluster) ThroughAll() (clients []history.Client, closeAll func()) {
-	var all []*Through
+// historyClients returns a client of each node, and a function that closes them.
+func historyClients(c *localcluster.Cluster) (clients []history.Client, closeAll func()) {
+	var all []*historyClient
 	for _, m := range c.Nodes {
-		t := m.Through()
+		t := &historyClient{node: m}
 		all, clients = append(all, t), append(clients, t)
 	}
 	return clients, func() {
@@ -40,7 +39,7 @@ func (c *Cluster) ThroughAll() (clients []history.Client, closeAll func()) {
 }
 
 // Close ends the connection; requests under way are Unknown.
-func (t *Through) Close() {
+func (t *historyClient) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.closed = true
@@ -50,7 +49,7 @@ func (t *Through) Close() {
 }
 
 // connection gives a live connection. Others wait while one dials: they need the same.
-func (t *Through) connection(ctx context.Context) (*wire.Client, error) {
+func (t *historyClient) connection(ctx context.Context) (*wire.Client, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -70,7 +69,7 @@ func (t *Through) connection(ctx context.Context) (*wire.Client, error) {
 }
 
 // Run is history.Client's. Without a connection nothing was sent: Refused.
-func (t *Through) Run(ctx context.Context, s *history.Statement) history.Result {
+func (t *historyClient) Run(ctx context.Context, s *history.Statement) history.Result {
 	c, err := t.connection(ctx)
 	if err != nil {
 		return history.Result{Outcome: history.Refused, Err: err}
@@ -82,7 +81,7 @@ func (t *Through) Run(ctx context.Context, s *history.Statement) history.Result 
 	}
 	out := history.Result{PageState: append([]byte(nil), res.PageState...)}
 	for res.Next() {
-		out.Rows = append(out.Rows, text(res.Columns, res.Row()))
+		out.Rows = append(out.Rows, localcluster.RowText(res.Columns, res.Row()))
 	}
 	if err := res.Err(); err != nil {
 		return history.Failed(err)
@@ -90,7 +89,7 @@ func (t *Through) Run(ctx context.Context, s *history.Statement) history.Result 
 	return out
 }
 
-func (t *Through) ask(ctx context.Context, c *wire.Client, cql string, p *wire.Params) (*wire.Result, error) {
+func (t *historyClient) ask(ctx context.Context, c *wire.Client, cql string, p *wire.Params) (*wire.Result, error) {
 	if t.node.Index%2 == 1 {
 		return c.Query(ctx, cql, p)
 	}

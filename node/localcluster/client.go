@@ -1,4 +1,4 @@
-package cluster
+package localcluster
 
 import (
 	"context"
@@ -28,13 +28,14 @@ func Ask(ctx context.Context, c *wire.Client, level consistency.Level, cql strin
 	pages := c.Pages(&wire.Query{CQL: cql, Params: wire.Params{Consistency: uint16(level), PageSize: pageSize}})
 	var out []string
 	for pages.Next(ctx) {
-		out = append(out, text(pages.Page().Columns, pages.Row()))
+		out = append(out, RowText(pages.Page().Columns, pages.Row()))
 	}
 	return out, pages.Err()
 }
 
 // text is a row's values as cqlsh prints them, joined by |.
-func text(columns []wire.Column, values [][]byte) string {
+// RowText returns the values of a row as text, with | between them.
+func RowText(columns []wire.Column, values [][]byte) string {
 	var line []byte
 	for i, v := range values {
 		if i > 0 {

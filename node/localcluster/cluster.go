@@ -1,7 +1,6 @@
-// Package cluster runs a cluster of real nodedb processes on loopback addresses, for the demo, the end-to-end tests and
-// benchmarks. It starts, kills and monitors the processes. It may import node, node/harness/history and lower layers.
-// Start reading at Cluster.
-package cluster
+// Package localcluster runs a cluster of real nodedb processes on loopback addresses, for the demo, the end-to-end tests and
+// benchmarks. It starts, kills and monitors the processes. Start reading at Cluster.
+package localcluster
 
 import (
 	"context"
