@@ -148,7 +148,7 @@ func startApp(t *testing.T, c *localcluster.Cluster) *app {
 	}
 	cluster := gocql.NewCluster(hosts...)
 	cluster.Authenticator = gocql.PasswordAuthenticator{Username: "app", Password: "app"}
-	cluster.Consistency, localcluster.Timeout = gocql.Quorum, 10*time.Second
+	cluster.Consistency, cluster.Timeout = gocql.Quorum, 10*time.Second
 	cluster.RetryPolicy = &gocql.ExponentialBackoffRetryPolicy{NumRetries: 6, Min: 50 * time.Millisecond, Max: time.Second}
 	cluster.ReconnectInterval = time.Second
 	session, err := cluster.CreateSession()
