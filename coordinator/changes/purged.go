@@ -512,7 +512,7 @@ func (l *agingLimit) firstNeeded(ctx context.Context, partition *row.Mutation) (
 
 func (l *agingLimit) reopenCopy(ctx context.Context) error {
 	done := make(chan error, 1)
-	l.s.Coordinator.Reopen(l.history.Copy, func(err error) { done <- err })
+	l.s.Reopen(l.history.Copy, func(err error) { done <- err })
 	select {
 	case err := <-done:
 		return err

@@ -124,8 +124,13 @@ func (tb *table) String() string { return tb.keyspaceName + "." + tb.tableName }
 
 // format is fmt.Sprintf, which also fills in the names of the table and its columns.
 func (tb *table) format(statement string, args ...any) string {
+	return tb.named(fmt.Sprintf(statement, args...))
+}
+
+// named fills in the names of the table and its columns.
+func (tb *table) named(statement string) string {
 	return strings.NewReplacer("{table}", tb.String(), "{keyspace}", tb.keyspaceName, "{name}", tb.tableName, "{first}", tb.firstName,
-		"{value}", tb.value, "{text}", tb.text).Replace(fmt.Sprintf(statement, args...))
+		"{value}", tb.value, "{text}", tb.text).Replace(statement)
 }
 
 // clone returns a table whose records can change independently.

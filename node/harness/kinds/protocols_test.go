@@ -26,10 +26,10 @@ func (r rows) create(c *client, tb *table) error {
 	if r.with != "" {
 		statement += " WITH " + r.with
 	}
-	if err := c.cql(tb.format(statement)); err != nil || r.then == "" {
+	if err := c.cql(tb.named(statement)); err != nil || r.then == "" {
 		return err
 	}
-	if err := c.cql(tb.format(r.then)); err != nil {
+	if err := c.cql(tb.named(r.then)); err != nil {
 		return err
 	}
 	return poll(func() error { return tb.compare(c) }) // a view can't be read until it is built
@@ -54,7 +54,7 @@ func (r rows) read(c *client, tb *table) ([]string, error) {
 	if err != nil || r.byTag == "" {
 		return lines, err
 	}
-	found, err := c.cqlRows(tb.format("SELECT id, {value} FROM " + r.byTag + " WHERE tag = 'all'"))
+	found, err := c.cqlRows(tb.named("SELECT id, {value} FROM " + r.byTag + " WHERE tag = 'all'"))
 	return append(lines, prefixed("by tag: ", found)...), err
 }
 

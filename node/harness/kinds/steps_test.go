@@ -54,11 +54,11 @@ var steps = []step{
 }
 
 func inCQL(statement string) func(*round, *table) error {
-	return func(r *round, tb *table) error { return r.admin.cql(tb.format(statement)) }
+	return func(r *round, tb *table) error { return r.admin.cql(tb.named(statement)) }
 }
 
 func inSQL(statement string) func(*round, *table) error {
-	return func(r *round, tb *table) error { return r.admin.sql(tb.format(statement)) }
+	return func(r *round, tb *table) error { return r.admin.sql(tb.named(statement)) }
 }
 
 func checkKept(t *testing.T, r *round, tb *table) {

@@ -81,7 +81,9 @@ func TestSchemaChangeWaitsForACommit(t *testing.T) {
 			}
 		}
 		s.machines[0].crash(disk.Cut{})
-		<-done
+		if err := <-done; err == nil {
+			t.Fatal("the transaction has committed before its node died")
+		}
 		if err := s.via(1, "DROP KEYSPACE pg").Err; err != nil {
 			t.Fatal(err)
 		}
