@@ -1,11 +1,11 @@
 package coordinator
 
 import (
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 )
@@ -18,7 +18,7 @@ type roundAnswer[T any] struct {
 }
 
 // askAll sends a message to replicas, oneself last, and gives their answers as they come. ended, if it is there, hears of each outcome, also when nobody waits any more.
-func askAll[T any](p *proposer, verb rpc.Verb, to []*vnodes.Node, body func(*encoder), decode func([]byte) (T, error), own func(done func(T, error)),
+func askAll[T any](p *proposer, verb rpc.Verb, to []*vnodes.Node, body func(use func([]byte)), decode func([]byte) (T, error), own func(done func(T, error)),
 	ended ...func(*vnodes.Node, error)) <-chan roundAnswer[T] {
 	answers := make(chan roundAnswer[T], len(to))
 	ask(p, answers, verb, to, body, decode, own, ended...)
@@ -26,10 +26,10 @@ func askAll[T any](p *proposer, verb rpc.Verb, to []*vnodes.Node, body func(*enc
 }
 
 // ask is askAll that gives the answers to a channel with room for them.
-func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []*vnodes.Node, body func(*encoder), decode func([]byte) (T, error), own func(done func(T, error)),
+func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []*vnodes.Node, body func(use func([]byte)), decode func([]byte) (T, error), own func(done func(T, error)),
 	ended ...func(*vnodes.Node, error)) {
 	// A ballot dates a change in a log, and pushes later ballots ahead. Without logs, only a round that writes binds the clock.
-	if len(p.c.Cluster.View().logs) > 0 && p.c.Clock.Trusted() == nil {
+	if len(p.c.Cluster.View().Logged()) > 0 && p.c.Clock.Trusted() == nil {
 		p.c.Clock.Keep()
 	}
 	end := func(n *vnodes.Node, reply T, err error) {
@@ -46,11 +46,11 @@ func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []
 		end(n, reply, err)
 	}
 	if p.bundler != nil {
-		encode(body, func(raw []byte) { p.bundle(verb, to, raw, answered) })
+		body(func(raw []byte) { p.bundle(verb, to, raw, answered) })
 		return
 	}
 	deadline, _ := p.ctx.Deadline()
-	encode(body, func(raw []byte) {
+	body(func(raw []byte) {
 		for _, n := range to {
 			if n.ID == p.c.Self {
 				continue
@@ -67,7 +67,7 @@ func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []
 }
 
 // askQuorum asks as many replicas as the round's level needs, and the others where one fails, refuses or is slow: each of them would sync what the level doesn't need.
-func askQuorum[T any](p *proposer, verb rpc.Verb, body func(*encoder), decode func([]byte) (T, error), own func(done func(T, error)), granted func(T) bool) error {
+func askQuorum[T any](p *proposer, verb rpc.Verb, body func(use func([]byte)), decode func([]byte) (T, error), own func(done func(T, error)), granted func(T) bool) error {
 	t, to, err := p.electorate()
 	if err != nil {
 		return err
@@ -97,18 +97,6 @@ func askQuorum[T any](p *proposer, verb rpc.Verb, body func(*encoder), decode fu
 	})
 }
 
-// droppedAt is the epoch of a replica that knows the table to be dropped or truncated, and 0 for other errors.
-func droppedAt(err error) uint64 {
-	if err == nil {
-		return 0
-	}
-	var re *rpc.RemoteError
-	if errors.As(err, &re) && re.Code == rpc.CodeDropped {
-		return re.Epoch
-	}
-	return 0
-}
-
 // spares are replicas that aren't asked yet.
 type spares struct {
 	after time.Duration
@@ -136,17 +124,17 @@ func collect[T any](p *proposer, t *consistency.Tracker, answers <-chan roundAns
 			switch {
 			case refused:
 				return errContended
-			case p.reason == nil || isTimeout(p.reason) || isOverload(p.reason):
+			case p.reason == nil || message.IsTimeout(p.reason) || message.IsOverload(p.reason):
 				return p.timeout(received, required)
 			}
 			return &Failure{Write: true, Kind: WriteCAS, Level: p.r.Serial, Received: received, BlockFor: required, Failed: failed, Reason: p.reason.Error()}
 		}
 		select {
 		case a := <-answers:
-			if epoch, ok := moved(a.err); ok {
+			if epoch, ok := message.Moved(a.err); ok {
 				return &ringMoved{a.from, epoch}
 			}
-			if epoch := droppedAt(a.err); epoch > p.view.Epoch && p.group == nil { // transactions go by which tables exist
+			if epoch := message.DroppedAt(a.err); epoch > p.view.Epoch && p.group == nil { // transactions go by which tables exist
 				return &ringMoved{a.from, epoch}
 			}
 			switch {

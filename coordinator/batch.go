@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -25,8 +26,8 @@ const (
 
 // BatchLog is this node's own batch log, for when no other node can keep a batch.
 type BatchLog interface {
-	Put(m *BatchMessage, done func(error))
-	Remove(ids []BatchID)
+	Put(m *message.BatchMessage, done func(error))
+	Remove(ids []message.BatchID)
 }
 
 // logged reports whether a request goes by the batch log: one mutation is atomic by itself.
@@ -44,7 +45,7 @@ func (r *WriteRequest) logged() bool { return r.Kind == WriteBatch && len(r.Writ
 type batchOp struct {
 	c    *Coordinator
 	op   *writeOp
-	msg  BatchMessage
+	msg  message.BatchMessage
 	done func(error)
 
 	mu struct {
@@ -95,14 +96,14 @@ func (c *Coordinator) startBatch(ctx context.Context, r *WriteRequest, until tim
 		mutations[i] = op.encoded(i)
 		size += len(mutations[i])
 	}
-	if len(mutations) > maxBatchMutations || size > MaxBatchBytes {
+	if len(mutations) > message.MaxBatchMutations || size > message.MaxBatchBytes {
 		op.admitted.Leave() // each holder would refuse it
 		done(fmt.Errorf("%w: the logged batch has %d partitions and %d bytes, but at most %d and %d are allowed; split it, "+
 			"or use an UNLOGGED batch",
-			row.ErrTooLarge, len(mutations), size, maxBatchMutations, MaxBatchBytes))
+			row.ErrTooLarge, len(mutations), size, message.MaxBatchMutations, message.MaxBatchBytes))
 		return
 	}
-	b.msg = BatchMessage{Clock: c.Clock.Now(), ID: c.NewID(), Entry: appendBatchEntry(make([]byte, 0, size), mutations)}
+	b.msg = message.BatchMessage{Clock: c.Clock.Now(), ID: c.NewID(), Entry: message.AppendBatchEntry(make([]byte, 0, size), mutations)}
 	c.stats.Batches.Add(1)
 	b.mu.Lock()
 	b.mu.walk = c.holders(op.view).walk(c.Cluster.Alive, c.Random, r.Level == consistency.Any)
@@ -183,7 +184,7 @@ func (b *batchOp) ask(n *vnodes.Node) {
 		answer(rpc.ErrTimeout)
 		return
 	}
-	encode(b.msg.encodeTo, func(body []byte) {
+	b.msg.Encode(func(body []byte) {
 		b.c.Transport.Send(&rpc.Call{To: b.c.Cluster.Peer(n), Verb: rpc.VerbBatchLog, Body: body, Timeout: left, Trace: b.op.r.Trace,
 			Done: func(_ []byte, err error) { answer(err) }})
 	})
@@ -193,7 +194,7 @@ func (b *batchOp) ask(n *vnodes.Node) {
 func (b *batchOp) answer(n *vnodes.Node, err error) {
 	state := holderKeeps
 	switch {
-	case isClockRefusal(err):
+	case message.IsClockRefusal(err):
 		b.c.Clock.Suspect()
 		state = holderRefusesClock
 	case err != nil:
@@ -205,7 +206,7 @@ func (b *batchOp) answer(n *vnodes.Node, err error) {
 			h.state = state
 		}
 	}
-	b.mu.unknown = b.mu.unknown || isTimeout(err)
+	b.mu.unknown = b.mu.unknown || message.IsTimeout(err)
 	if b.mu.reason == nil {
 		b.mu.reason = err
 	}
@@ -267,7 +268,7 @@ func (b *batchOp) refusal() error {
 		return &Unavailable{Level: consistency.One, Required: 1, BatchLog: true}
 	case b.mu.unknown || b.count(holderKeeps) > 0:
 		return b.timeoutLocked()
-	case isOverload(b.mu.reason):
+	case message.IsOverload(b.mu.reason):
 		return &Overloaded{What: b.mu.reason.Error()}
 	}
 	return &Failure{Write: true, Kind: WriteBatchLog, Level: consistency.One, BlockFor: 1, Failed: len(b.mu.asked), Reason: b.mu.reason.Error(), Nodes: b.addresses()}
@@ -301,14 +302,14 @@ func (b *batchOp) forget() {
 	b.mu.Lock()
 	asked := b.mu.asked
 	b.mu.Unlock()
-	ids := []BatchID{b.msg.ID}
+	ids := []message.BatchID{b.msg.ID}
 	for i := range asked {
 		n := asked[i].node
 		if n.ID == b.c.Self {
 			b.c.BatchLog.Remove(ids)
 			continue
 		}
-		encode(func(e *encoder) { encodeBatchDone(e, ids) }, func(body []byte) {
+		message.EncodeBatchDone(ids, func(body []byte) {
 			b.c.Transport.Send(&rpc.Call{To: b.c.Cluster.Peer(n), Verb: rpc.VerbBatchDone, Body: body, Timeout: batchDoneTimeout, Done: func([]byte, error) {}})
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -18,9 +19,6 @@ const maxBundle = 32 << 10
 
 // bundler gathers the first message of each participant in a step. Those for one node travel as one VerbBundle, and
 // the replica syncs once for all. Sent apart, the second would miss the sync that the first has started, and wait twice.
-//
-//	request  [version, verb, [body, …]]
-//	reply    [version, [body, …]], or one error for all
 type bundler struct {
 	mu      sync.Mutex
 	missing int // participants that may still add a message
@@ -88,8 +86,7 @@ func sendBundle(calls []bundledCall) {
 	answer := func(body []byte, err error) {
 		var replies [][]byte
 		if err == nil {
-			d := newDecoder(body)
-			replies, err = d.bodies()
+			replies, err = message.DecodeBundleReply(body)
 		}
 		if err == nil && len(replies) != len(calls) {
 			err = fmt.Errorf("%d responses for a bundle of %d: %w", len(replies), len(calls), row.ErrCorrupt)
@@ -103,14 +100,7 @@ func sendBundle(calls []bundledCall) {
 		}
 	}
 	deadline, _ := p.ctx.Deadline()
-	encode(func(e *encoder) {
-		e.uint(messageVersion)
-		e.uint(uint64(calls[0].verb))
-		e.array(len(calls))
-		for _, call := range calls {
-			e.bytes(call.body)
-		}
-	}, func(body []byte) {
+	message.EncodeBundle(calls[0].verb, len(calls), func(i int) []byte { return calls[i].body }, func(body []byte) {
 		if to.ID == p.c.Self {
 			p.c.Local.Bundle(&rpc.Inbound{Verb: rpc.VerbBundle, Body: bytes.Clone(body), Deadline: deadline, Reply: answer})
 			return
@@ -118,34 +108,4 @@ func sendBundle(calls []bundledCall) {
 		p.c.Transport.Send(&rpc.Call{To: p.c.Cluster.Peer(to), Verb: rpc.VerbBundle, Body: body, Timeout: time.Until(deadline),
 			Trace: p.r.Trace, Done: answer})
 	})
-}
-
-// bodies reads an array of byte strings in place, and releases the decoder.
-func (d *decoder) bodies() (list [][]byte, err error) {
-	defer d.release()
-	for n := d.array(); n > 0 && d.err == nil; n-- {
-		list = append(list, d.bytes())
-	}
-	return list, d.err
-}
-
-// DecodeBundle reads VerbBundle's body in place.
-func DecodeBundle(body []byte) (verb rpc.Verb, bodies [][]byte, err error) {
-	d := newDecoder(body)
-	verb = rpc.Verb(d.uint())
-	if bodies, err = d.bodies(); err == nil && (len(bodies) == 0 || len(bodies) > MaxParticipants) {
-		err = fmt.Errorf("a bundle of %d messages: %w", len(bodies), row.ErrCorrupt)
-	}
-	return verb, bodies, err
-}
-
-// EncodeBundleReply gives VerbBundle's answer to use, which must copy it.
-func EncodeBundleReply(replies [][]byte, use func(body []byte)) {
-	encode(func(e *encoder) {
-		e.uint(messageVersion)
-		e.array(len(replies))
-		for _, body := range replies {
-			e.bytes(body)
-		}
-	}, use)
 }

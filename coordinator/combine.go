@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -125,7 +126,7 @@ func (c *Coordinator) combine(group []waitingWrite) (*WriteRequest, error) {
 
 // listLogged adds the writes of a table with a change log to one request, unmerged: each is a change of its own. They
 // get their ids here, so that a write that is sent again alone is still the same change.
-func (c *Coordinator) listLogged(view *View, r *WriteRequest, group []waitingWrite) error {
+func (c *Coordinator) listLogged(view *view.View, r *WriteRequest, group []waitingWrite) error {
 	for i := range group {
 		own := *group[i].r
 		own.Writes = []Write{own.Writes[0]}

@@ -3,15 +3,16 @@ package coordinator
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -72,20 +73,20 @@ type proposer struct {
 	proposed bool
 
 	// For transactions (transactor.go, recovery.go).
-	since   time.Time      // when the request began, by which it stands in line; zero: when it gets there
-	waited  bool           // for its last turn
-	needs   uint64         // an epoch that replicas must have applied
-	asks    paxos.Ballot   // the transaction whose marker the replicas are asked for
-	marker  MarkerState    // what they said
-	watch   *watchedCommit // follows the next commit
-	bundler *bundler       // takes the next message
-	met     struct {       // the open vote that was found last, and when it was first
+	since   time.Time           // when the request began, by which it stands in line; zero: when it gets there
+	waited  bool                // for its last turn
+	needs   uint64              // an epoch that replicas must have applied
+	asks    paxos.Ballot        // the transaction whose marker the replicas are asked for
+	marker  message.MarkerState // what they said
+	watch   *watchedCommit      // follows the next commit
+	bundler *bundler            // takes the next message
+	met     struct {            // the open vote that was found last, and when it was first
 		id paxos.Ballot
 		at time.Time
 	}
 
 	// Of the round under way.
-	view   *View
+	view   *view.View
 	owners *vnodes.Replicas
 	rep    vnodes.Replication
 	quorum []*vnodes.Node // who promised: they are asked first for what follows
@@ -121,7 +122,7 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 	more := allowance{client: ctx, timeout: c.timeouts.Load().Write}
 	ctx, cancel := context.WithDeadline(ctx, endOf(ctx, time.Now(), more.timeout+r.Extra))
 	defer cancel()
-	p := &proposer{c: c, r: r, span: c.Traces.Span(r.Trace, "coordinator"), name: partitionName(r.Spec.Storage, r.Spec.Key)}
+	p := &proposer{c: c, r: r, span: c.Traces.Span(r.Trace, "coordinator"), name: message.PartitionName(r.Spec.Storage, r.Spec.Key)}
 	group, err := c.groups.join(ctx, p.name, r)
 	switch {
 	case ctx.Err() != nil && group == nil && errors.Is(err, ctx.Err()):
@@ -146,10 +147,6 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 		return group[0].err
 	}
 	return err
-}
-
-func partitionName(id row.StorageID, key []byte) string {
-	return string(binary.LittleEndian.AppendUint32(nil, uint32(id))) + string(key)
 }
 
 // run plays rounds until one ends the request.
@@ -244,7 +241,7 @@ func (p *proposer) round() (done bool, err error) {
 		return false, err
 	}
 	if open := promises.open(newest); open != nil {
-		p.ctx = p.allowance.raise(p.ctx, weigh(1, len(open.Value)))
+		p.ctx = p.allowance.raise(p.ctx, message.Weigh(1, len(open.Value)))
 		return p.finish(ballot, open.Value)
 	}
 	if !timely {
@@ -285,8 +282,8 @@ func (p *proposer) round() (done bool, err error) {
 	}
 	m.Admitted, _ = view.Horizons.Of(m.Storage).Admit(m.MinTimestamp()) // the stamp is above Closed
 	stamp += 2 * int64(len(p.group))
-	value := (&Proposal{Origin: ballot, Stamp: stamp, Mutation: m.Append(nil)}).Append(nil)
-	p.ctx = p.allowance.raise(p.ctx, weigh(1, len(value)))
+	value := (&message.Proposal{Origin: ballot, Stamp: stamp, Mutation: m.Append(nil)}).Append(nil)
+	p.ctx = p.allowance.raise(p.ctx, message.Weigh(1, len(value)))
 	p.mine, p.proposed = ballot, true // from here on somebody else may finish it
 	if err := p.accept(ballot, value); err != nil {
 		return false, err
@@ -295,27 +292,27 @@ func (p *proposer) round() (done bool, err error) {
 }
 
 // promises are the answers of a quorum that promised a ballot.
-type promises []*PrepareReply
+type promises []*message.PrepareReply
 
 func (p *proposer) prepare(ballot paxos.Ballot) (promises, error) {
-	m := &PrepareMessage{Ballot: ballot, Whole: p.whole, Read: ReadMessage{Fence: p.fence(), Spec: specOf(p.group)}}
+	m := &message.PrepareMessage{Ballot: ballot, Whole: p.whole, Read: message.ReadMessage{Fence: p.fence(), Spec: specOf(p.group)}}
 	if p.proposed {
 		m.Lost = p.mine
 	}
 	return p.promise(m)
 }
 
-func (p *proposer) fence() Fence {
+func (p *proposer) fence() message.Fence {
 	f := p.c.readFence(p.view, p.r.Table)
-	_, table := p.view.tableNow(p.r.Table)
+	_, table := p.view.TableNow(p.r.Table)
 	f.Needs = max(f.Needs, p.needs, table)
 	return f
 }
 
-func (p *proposer) promise(m *PrepareMessage) (list promises, err error) {
+func (p *proposer) promise(m *message.PrepareMessage) (list promises, err error) {
 	p.span.Addf("Preparing a Paxos round at %s and reading the partition", p.r.Serial)
-	own := func(done func(*PrepareReply, error)) { p.c.Local.Prepare(m, done) }
-	err = askQuorum(p, rpc.VerbPaxosPrepare, m.encodeTo, decodePrepareReply, own, func(r *PrepareReply) bool {
+	own := func(done func(*message.PrepareReply, error)) { p.c.Local.Prepare(m, done) }
+	err = askQuorum(p, rpc.VerbPaxosPrepare, m.Encode, message.DecodePrepareReply, own, func(r *message.PrepareReply) bool {
 		p.note(r.Promised)
 		p.marker = max(p.marker, r.Marker)
 		if r.OK {
@@ -372,7 +369,7 @@ func (list promises) newest() (b paxos.Ballot, stamp int64) {
 
 // allHave reports whether each replica had accepted or committed a ballot when it was read.
 func (list promises) allHave(b paxos.Ballot) bool {
-	return !slices.ContainsFunc(list, func(r *PrepareReply) bool { return r.Accepted != b && r.Committed != b })
+	return !slices.ContainsFunc(list, func(r *message.PrepareReply) bool { return r.Accepted != b && r.Committed != b })
 }
 
 // value is what was accepted under a ballot, if a replica told it.
@@ -386,7 +383,7 @@ func (list promises) value(b paxos.Ballot) []byte {
 }
 
 // open is what was accepted last, unless it is committed.
-func (list promises) open(committed paxos.Ballot) (last *PrepareReply) {
+func (list promises) open(committed paxos.Ballot) (last *message.PrepareReply) {
 	for _, r := range list {
 		if committed.Less(r.Accepted) && (last == nil || last.Accepted.Less(r.Accepted)) {
 			last = r
@@ -420,7 +417,7 @@ func (p *proposer) catchUp(list promises, newest paxos.Ballot) (ok bool, err err
 
 // finish has another's value, which may be decided already, accepted under this round's ballot and committed. done: it is this request's own.
 func (p *proposer) finish(ballot paxos.Ballot, value []byte) (done bool, err error) {
-	was, _, err := DecodeProposal(value)
+	was, _, err := message.DecodeProposal(value)
 	if err != nil {
 		return false, err
 	}
@@ -449,7 +446,7 @@ func (p *proposer) settle(list promises) (done bool, err error) {
 		if slices.Contains(r.Recent, p.mine) {
 			return true, nil
 		}
-		forgotten = forgotten || len(r.Recent) == RecentCommits && p.mine.Less(r.Recent[RecentCommits-1])
+		forgotten = forgotten || len(r.Recent) == message.RecentCommits && p.mine.Less(r.Recent[message.RecentCommits-1])
 	}
 	if forgotten {
 		return false, p.timeout(0, 0) // others went on since: nobody can tell
@@ -461,9 +458,9 @@ func (p *proposer) settle(list promises) (done bool, err error) {
 // accept has a value accepted by a quorum: then it is decided.
 func (p *proposer) accept(ballot paxos.Ballot, value []byte) error {
 	p.span.Add("Proposing")
-	m := &ProposalMessage{Fence: p.fence(), Ballot: ballot, Value: value, Asks: p.asks}
-	own := func(done func(*AcceptReply, error)) { p.c.Local.Accept(m, done) }
-	return askQuorum(p, rpc.VerbPaxosAccept, m.encodeTo, decodeAcceptReply, own, func(r *AcceptReply) bool {
+	m := &message.ProposalMessage{Fence: p.fence(), Ballot: ballot, Value: value, Asks: p.asks}
+	own := func(done func(*message.AcceptReply, error)) { p.c.Local.Accept(m, done) }
+	return askQuorum(p, rpc.VerbPaxosAccept, m.Encode, message.DecodeAcceptReply, own, func(r *message.AcceptReply) bool {
 		p.note(r.Promised)
 		p.marker = max(p.marker, r.Marker)
 		return r.OK
@@ -482,17 +479,17 @@ func (p *proposer) commit(ballot paxos.Ballot, value []byte, level consistency.L
 	} else if err := t.StartWrite(level, p.owners, p.rep, p.c.DC); err != nil {
 		return err
 	}
-	was, mutation, err := DecodeProposal(value)
+	was, mutation, err := message.DecodeProposal(value)
 	if err != nil {
 		return err
 	}
 	hint := func(n *vnodes.Node) {
-		if WritesSomething(&mutation) {
+		if message.WritesSomething(&mutation) {
 			p.c.stats.Hinted.Add(1)
 			p.c.Hints.Add(n.ID, was.Mutation, func(error) {})
 		}
 	}
-	m := &ProposalMessage{Fence: p.fence(), Ballot: ballot, Value: value}
+	m := &message.ProposalMessage{Fence: p.fence(), Ballot: ballot, Value: value}
 	var to []*vnodes.Node
 	for _, n := range p.owners.All() {
 		if p.c.Cluster.Alive(n.ID) {
@@ -506,10 +503,10 @@ func (p *proposer) commit(ballot paxos.Ballot, value []byte, level consistency.L
 	if p.watch = nil; watch != nil {
 		watch.sent(len(to))
 	}
-	answers := askAll(p, rpc.VerbPaxosCommit, to, m.encodeTo, func([]byte) (struct{}, error) { return struct{}{}, nil }, func(done func(struct{}, error)) {
+	answers := askAll(p, rpc.VerbPaxosCommit, to, m.Encode, func([]byte) (struct{}, error) { return struct{}{}, nil }, func(done func(struct{}, error)) {
 		p.c.Local.Commit(m, func(err error) { done(struct{}{}, err) })
 	}, func(n *vnodes.Node, err error) {
-		if err != nil && wantsHint(err) {
+		if err != nil && message.WantsHint(err) {
 			hint(n)
 		}
 		if watch != nil {
@@ -528,7 +525,7 @@ func (p *proposer) commit(ballot paxos.Ballot, value []byte, level consistency.L
 
 // agree reports whether the replicas hold the same.
 func (list promises) agree() bool {
-	return !slices.ContainsFunc(list, func(r *PrepareReply) bool { return !bytes.Equal(r.Page, list[0].Page) })
+	return !slices.ContainsFunc(list, func(r *message.PrepareReply) bool { return !bytes.Equal(r.Page, list[0].Page) })
 }
 
 // page is what the replicas hold together.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -231,7 +232,7 @@ func (v *convoy) evaluate(tx *Transaction) (all []Write, _ error) {
 			return nil, err
 		}
 		for i := range writes {
-			m, name := &writes[i].Mutation, partitionName(writes[i].Table.Storage, writes[i].Mutation.Key)
+			m, name := &writes[i].Mutation, message.PartitionName(writes[i].Table.Storage, writes[i].Mutation.Key)
 			if before := v.written[name]; before != nil {
 				if m, err = row.MergeMutations([]*row.Mutation{before, m}); err != nil {
 					return nil, err
@@ -276,7 +277,7 @@ func (v *convoy) evaluateOne(tx *Transaction, r *rider, stamp int64) (writes []W
 func (v *convoy) overlay(reads []TransactionRead, pages [][]byte) error {
 	for i := range reads {
 		spec := &reads[i].Spec
-		m := v.written[partitionName(reads[i].Table.Storage, spec.Key)]
+		m := v.written[message.PartitionName(reads[i].Table.Storage, spec.Key)]
 		if m == nil {
 			continue
 		}

@@ -11,8 +11,11 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/turnqueue"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -89,99 +92,30 @@ type ReadRequest struct {
 	spareRows int    // how many of Spec.Nearest.Rows are beyond those needed (nearest.go)
 }
 
-// View is the ring and schema at one metadata epoch. Immutable.
-type View struct {
-	Epoch    uint64
-	Ring     *vnodes.Ring
-	Catalog  *schema.Catalog
-	Horizons row.Horizons
-	places   map[string]*vnodes.Placement   // by keyspace
-	ordered  map[[16]byte]*vnodes.Placement // by table id
-
-	everywhere vnodes.Replication
-
-	schemaEpoch uint64 // see planned.go
-
-	indexed map[row.StorageID]*schema.Table // those with global indexes
-
-	// See logged.go.
-	logged    map[row.StorageID]*schema.Table
-	logs      []*schema.Table // the same, in the order of their logs' storage ids
-	logsEpoch uint64          // replicas know all these logs from this epoch on
-}
-
-// NewView computes the placements of all keyspaces.
-func NewView(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
-	v := &View{Epoch: epoch, Ring: ring, Catalog: catalog, everywhere: ring.Everywhere(), places: make(map[string]*vnodes.Placement, len(catalog.Keyspaces))}
-	for name, ks := range catalog.Keyspaces {
-		v.places[name] = ring.Place(ks.Replication)
-	}
-	v.noteOrdered()
-	v.schemaEpoch = catalog.Epoch
-	v.noteGlobalIndexes()
-	v.noteChangeLogs()
-	return v
-}
-
-// admits is the epoch by which Admission counts: of the ring, or of the horizons where they changed later.
-func (v *View) admits() uint64 { return max(v.Ring.Epoch(), v.Horizons.Epoch, v.schemaEpoch) }
-
-// PlacementOf gives where a table's replicas are; false: its keyspace is gone.
-func (v *View) PlacementOf(t *schema.Table) (*vnodes.Placement, vnodes.Replication, bool) {
-	if t.Ordered != nil {
-		return v.placementOfOrdered(t)
-	}
-	if t.Options.Everywhere() && v.places[t.Keyspace] != nil {
-		return v.Ring.Place(v.everywhere), v.everywhere, true
-	}
-	return v.Placement(t.Keyspace)
-}
-
-// Placement gives where a keyspace's replicas are, but for those of lookup tables.
-func (v *View) Placement(keyspace string) (*vnodes.Placement, vnodes.Replication, bool) {
-	p, ok := v.places[keyspace]
-	if !ok {
-		return nil, vnodes.Replication{}, false
-	}
-	return p, v.Catalog.Keyspaces[keyspace].Replication, true
-}
-
-// Cluster is what the coordinator knows of the others.
-type Cluster interface {
-	// View is the newest view applied here. Lock-free.
-	View() *View
-	// Alive reports whether a node is believed up. Lock-free.
-	Alive(vnodes.HostID) bool
-	// Peer gives a node's RPC address.
-	Peer(*vnodes.Node) rpc.Peer
-	// Await calls done once epoch is applied here, pulling it from a peer if need be, or with ctx's error. It does not block.
-	Await(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
-}
-
 // Local is this node's own replica: the same verbs without the network.
 type Local interface {
-	Write(m *WriteMessage, done func(error))
-	Read(ctx context.Context, m *ReadMessage, done func(*ReadReply, error))
+	Write(m *message.WriteMessage, done func(error))
+	Read(ctx context.Context, m *message.ReadMessage, done func(*message.ReadReply, error))
 	// ReadNow gives the page that a Read under a ring would, appended to buf[:0], where that takes no waiting; false: ask Read.
 	ReadNow(ring uint64, spec *storage.ReadSpec, buf []byte) (page []byte, ok bool)
 	// Prepare, Accept and Commit are the steps of a partition's Paxos rounds.
-	Prepare(m *PrepareMessage, done func(*PrepareReply, error))
-	Accept(m *ProposalMessage, done func(*AcceptReply, error))
-	Commit(m *ProposalMessage, done func(error))
+	Prepare(m *message.PrepareMessage, done func(*message.PrepareReply, error))
+	Accept(m *message.ProposalMessage, done func(*message.AcceptReply, error))
+	Commit(m *message.ProposalMessage, done func(error))
 	// PastRounds says what became of rounds on this replica, and forgets those that ended, if it is told to.
-	PastRounds(m *PastMessage, done func([]RoundState, error))
+	PastRounds(m *message.PastMessage, done func([]message.RoundState, error))
 	// Bundle handles a VerbBundle.
 	Bundle(in *rpc.Inbound)
 	// DropMarkers deletes commit markers of transactions. It doesn't block.
-	DropMarkers(markers []Marker, done func(error))
+	DropMarkers(markers []message.Marker, done func(error))
 	// FinishVotes refuses new transactions on tables for a while, and reports whether older ones have open votes.
 	FinishVotes(tables []row.StorageID) (open bool)
 	// OpenVotesOf returns the ids of the writes to transactional tables that are accepted here and not committed.
 	OpenVotesOf(tables []row.StorageID) []paxos.Ballot
-	// Lines are those of partitions for which this replica says whose turn it is.
-	Lines() *Lines
+	// Turns returns the queues of the partitions at which this replica assigns the turns.
+	Turns() *turnqueue.Queues
 	// Count gives what increments came to on this replica, once that is durable.
-	Count(m *CountMessage, done func(*row.Mutation, error))
+	Count(m *message.CountMessage, done func(*row.Mutation, error))
 }
 
 // Hints keeps mutations for replicas that missed them.
@@ -194,14 +128,14 @@ type Hints interface {
 type Options struct {
 	Self         vnodes.HostID
 	DC           string
-	Cluster      Cluster
+	Cluster      view.Cluster
 	Transport    rpc.Transport
 	Local        Local
 	Hints        Hints
 	BatchLog     BatchLog
 	Clock        *clock.HLC
 	Traces       *trace.Recorder // nil: traced requests leave none
-	Admission    *Admission      // shared with this node's replica
+	Admission    *view.Admission // shared with this node's replica
 	Memory       *budget.Pool    // of requests; nil: they have no limit
 	WriteTimeout time.Duration   // write_request_timeout, 2 s
 	ReadTimeout  time.Duration   // read_request_timeout, 5 s
@@ -278,7 +212,7 @@ type Coordinator struct {
 	steps        latencies // of conditional writes' rounds
 	drops        drops
 	convoys      convoys
-	recoveries   Lines // of large transactions
+	recoveries   turnqueue.Queues // of large transactions
 	conflicts    conflicts
 	load         load // of ordered tables
 }

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -77,7 +79,7 @@ type hotCopy struct {
 // leasedPage is an answer of the replicas. Immutable.
 type leasedPage struct {
 	asked time.Time // before the first message left
-	epoch uint64    // View.admits
+	epoch uint64    // View.AdmissionEpoch
 	bytes []byte
 
 	// The parts of a whole partition.
@@ -135,8 +137,8 @@ func (c *Coordinator) readCopy(r *ReadRequest, now time.Time) (page []byte, ok b
 		spec.Now = 0 // only limits depend on the time
 	}
 	spec.Columns = nil // as in a shared read
-	name, m := "", ReadMessage{Spec: spec}
-	encode(m.encodeTo, func(body []byte) { name = string(body) })
+	name, m := "", message.ReadMessage{Spec: spec}
+	m.Encode(func(body []byte) { name = string(body) })
 	if len(name) > maxCopiedSpec {
 		return nil, false
 	}
@@ -147,7 +149,7 @@ func (c *Coordinator) readCopy(r *ReadRequest, now time.Time) (page []byte, ok b
 }
 
 // copyable reports whether a read may use a copy, and would otherwise send a message.
-func (c *Coordinator) copyable(view *View, r *ReadRequest) bool {
+func (c *Coordinator) copyable(view *view.View, r *ReadRequest) bool {
 	if r.Level.IsSerial() || !r.shareable() || r.Table.Options.Memory || r.Table.Series != nil || len(r.Spec.Key) > maxCopiedSpec {
 		return false
 	}
@@ -156,7 +158,7 @@ func (c *Coordinator) copyable(view *View, r *ReadRequest) bool {
 }
 
 // findCopy returns the valid page of a name, or nil, and begins a fetch if one is due. large: there will be no page.
-func (c *Coordinator) findCopy(view *View, r *ReadRequest, spec *storage.ReadSpec, name string, now time.Time) (
+func (c *Coordinator) findCopy(view *view.View, r *ReadRequest, spec *storage.ReadSpec, name string, now time.Time) (
 	page *leasedPage, large bool) {
 	c.copies.mu.Lock()
 	h := c.copyOf(spec, copyName{r.Level, name})
@@ -164,7 +166,7 @@ func (c *Coordinator) findCopy(view *View, r *ReadRequest, spec *storage.ReadSpe
 		c.copies.mu.Unlock()
 		return nil, false
 	}
-	page = h.read(view.admits(), now)
+	page = h.read(view.AdmissionEpoch(), now)
 	large, due := h.large, h.beginFetch(page, now)
 	if due {
 		c.noteHits(spec.Storage, spec.Key, h)
@@ -182,9 +184,9 @@ func (c *Coordinator) findCopy(view *View, r *ReadRequest, spec *storage.ReadSpe
 
 // ownSpec copies a read that has no search. A client's request is reused once it is answered.
 func ownSpec(s *storage.ReadSpec) (own storage.ReadSpec) {
-	m := ReadMessage{Spec: *s}
-	encode(m.encodeTo, func(body []byte) {
-		decoded, _ := DecodeRead(bytes.Clone(body)) // it was just encoded
+	m := message.ReadMessage{Spec: *s}
+	m.Encode(func(body []byte) {
+		decoded, _ := message.DecodeRead(bytes.Clone(body)) // it was just encoded
 		own = decoded.Spec
 	})
 	return own
@@ -242,9 +244,9 @@ func (c *Coordinator) noteHits(table row.StorageID, key []byte, h *hotCopy) {
 }
 
 // fetchCopy reads a page under leases, and keeps it.
-func (c *Coordinator) fetchCopy(view *View, r *ReadRequest, whole bool, h *hotCopy) {
+func (c *Coordinator) fetchCopy(view *view.View, r *ReadRequest, whole bool, h *hotCopy) {
 	c.stats.CopyFetches.Add(1)
-	p := &leasedPage{asked: time.Now(), epoch: view.admits()}
+	p := &leasedPage{asked: time.Now(), epoch: view.AdmissionEpoch()}
 	c.readLeased(view, r, func(page []byte, err error) {
 		var stop *row.Position
 		if p.bytes = page; err == nil && whole {

@@ -1,21 +1,24 @@
 package coordinator
 
 import (
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // ReadFrom gives a page of what one other node holds, whatever the rest of the owners do: for who copies it. The request's level doesn't matter.
 func (c *Coordinator) ReadFrom(n *vnodes.Node, r *ReadRequest, done func(page []byte, err error)) {
 	view, admitted := c.Admission.Enter(c.Cluster)
-	m := ReadMessage{Fence: c.readFence(view, r.Table), Spec: r.Spec}
-	encode(m.encodeTo, func(body []byte) {
+	m := message.ReadMessage{Fence: c.readFence(view, r.Table), Spec: r.Spec}
+	m.Encode(func(body []byte) {
 		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbRead, Body: body, Timeout: c.timeouts.Load().Range, Done: func(body []byte, err error) {
 			admitted.Leave()
-			var reply ReadReply
+			var reply message.ReadReply
 			if err == nil {
-				err = reply.decode(body)
+				err = reply.Decode(body)
 			}
 			done(append([]byte(nil), reply.Page...), err)
 		}})
@@ -23,10 +26,42 @@ func (c *Coordinator) ReadFrom(n *vnodes.Node, r *ReadRequest, done func(page []
 }
 
 // readFence gives the epochs that a read and its repairs run under. They carry no timestamp of this node: a clock that isn't trusted doesn't stop them.
-func (c *Coordinator) readFence(view *View, t *schema.Table) Fence {
-	f := Fence{Ring: view.Ring.Epoch(), Needs: max(view.Ring.Epoch(), t.Epoch, view.Horizons.Of(t.Storage).Needs(), view.logsEpoch)}
+func (c *Coordinator) readFence(view *view.View, t *schema.Table) message.Fence {
+	f := message.Fence{Ring: view.Ring.Epoch(), Needs: max(view.Ring.Epoch(), t.Epoch, view.Horizons.Of(t.Storage).Needs(), view.LogsEpoch())}
 	if c.Clock.Trusted() == nil {
 		f.Clock = c.Clock.Tentative()
 	}
 	return f
+}
+
+// RoundsFrom gives all that another node knows of the rounds of a range's partitions.
+func (c *Coordinator) RoundsFrom(n *vnodes.Node, t *schema.Table, r vnodes.Range) (all []storage.Pair, err error) {
+	for after := ""; ; {
+		view, admitted := c.Admission.Enter(c.Cluster)
+		m := message.RoundsMessage{Fence: c.readFence(view, t), Storage: t.Storage, Range: r, After: after}
+		type answer struct {
+			reply *message.RoundsReply
+			err   error
+		}
+		ch := make(chan answer, 1)
+		m.Encode(func(body []byte) {
+			c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbRounds, Body: body, Timeout: c.timeouts.Load().Range, Done: func(body []byte, err error) {
+				admitted.Leave()
+				var a answer
+				if a.err = err; err == nil {
+					a.reply, a.err = message.DecodeRoundsReply(body)
+				}
+				ch <- a
+			}})
+		})
+		a := <-ch
+		if a.err != nil {
+			return nil, a.err
+		}
+		all = append(all, a.reply.Entries...)
+		if !a.reply.More || len(a.reply.Entries) == 0 {
+			return all, nil
+		}
+		after = a.reply.Entries[len(a.reply.Entries)-1].Key
+	}
 }

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -32,8 +34,8 @@ type countOp struct {
 	w        *Write        // its part of it
 	until    time.Time
 	attempt  int
-	view     *View
-	admitted Admitted
+	view     *view.View
+	admitted view.Admitted
 	span     *trace.Span
 	deadline deadline // in c.writing
 	required int      // answers that the level waits for, for errors
@@ -118,7 +120,7 @@ func (b *countBatch) ended(err error) {
 // isUndone reports whether an error says that nothing was written.
 func isUndone(err error) bool {
 	return errors.As(err, new(*Unavailable)) || errors.As(err, new(*Overloaded)) || errors.As(err, new(*ClockSkew)) ||
-		errors.As(err, new(*SchemaChanged))
+		errors.As(err, new(*view.SchemaChanged))
 }
 
 // plan finds who may lead, and refuses a level that the live owners can't meet. Until it ends the op is in flight under its ring.
@@ -128,7 +130,7 @@ func (op *countOp) plan() error {
 		return err
 	}
 	if op.attempt == 1 {
-		if err := op.view.checkLock(op.w.Table); err != nil {
+		if err := op.view.CheckLock(op.w.Table); err != nil {
 			return err
 		}
 		if err := op.c.openNow(op.view, op.w.Table); err != nil {
@@ -184,7 +186,7 @@ func (op *countOp) start() {
 // lead asks the next leader.
 func (op *countOp) lead() {
 	n := op.leaders[op.next]
-	m := &CountMessage{Fence: op.fence(), Sender: op.c.Incarnation, Number: op.c.counted.Add(1), Until: op.until}
+	m := &message.CountMessage{Fence: op.fence(), Sender: op.c.Incarnation, Number: op.c.counted.Add(1), Until: op.until}
 	if n.ID == op.c.Self {
 		if op.attempt == 1 {
 			op.c.stats.Owned.Add(1 + op.r.others)
@@ -206,14 +208,14 @@ func (op *countOp) lead() {
 		op.span.Addf("Sending COUNT to /%s", n.Address)
 	}
 	m.Clock, m.Mutation, m.Life = op.c.Clock.Now(), op.body, op.c.lives.of(n.ID)
-	encode(m.encodeTo, func(body []byte) {
+	m.Encode(func(body []byte) {
 		op.c.Transport.Send(&rpc.Call{To: op.c.Cluster.Peer(n), Verb: rpc.VerbCount, Body: body, Timeout: left, Trace: op.r.Trace, Done: op.remoteLed(n)})
 	})
 }
 
-func (op *countOp) fence() Fence {
+func (op *countOp) fence() message.Fence {
 	ring := op.view.Ring.Epoch()
-	return Fence{Ring: ring, Needs: max(ring, op.w.Table.Epoch, op.view.Horizons.Of(op.w.Table.Storage).Changed)}
+	return message.Fence{Ring: ring, Needs: max(ring, op.w.Table.Epoch, op.view.Horizons.Of(op.w.Table.Storage).Changed)}
 }
 
 // remoteLed gives what takes another node's answer.
@@ -223,7 +225,7 @@ func (op *countOp) remoteLed(n *vnodes.Node) func([]byte, error) {
 			op.led(nil, err)
 			return
 		}
-		reply, err := decodeCountReply(body)
+		reply, err := message.DecodeCountReply(body)
 		if err != nil {
 			op.led(nil, err)
 			return
@@ -246,7 +248,7 @@ func (op *countOp) led(m *row.Mutation, err error) {
 // refused goes on to the next leader where this one did nothing.
 func (op *countOp) refused(err error) {
 	var re *rpc.RemoteError
-	epoch, stale := moved(err)
+	epoch, stale := message.Moved(err)
 	switch {
 	case op.answered.Load():
 	case stale:
@@ -279,11 +281,11 @@ func isUnrun(err error) bool {
 // outcome is what the client hears when nobody led.
 func (op *countOp) outcome(err error) error {
 	switch {
-	case isClockRefusal(err):
+	case message.IsClockRefusal(err):
 		op.c.Clock.Suspect()
-	case isOverload(err):
+	case message.IsOverload(err):
 		return &Overloaded{What: err.Error()}
-	case isTimeout(err) || errors.Is(err, rpc.ErrOverloaded):
+	case message.IsTimeout(err) || errors.Is(err, rpc.ErrOverloaded):
 		return &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: op.required}
 	}
 	return &Failure{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: op.required, Failed: 1, Reason: err.Error(),

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -44,13 +45,7 @@ func (c *Coordinator) finishVotes(ctx context.Context, n *vnodes.Node, tables []
 	}
 	deadline, _ := ctx.Deadline()
 	answered := make(chan struct{})
-	encode(func(e *encoder) {
-		e.uint(messageVersion)
-		e.array(len(tables))
-		for _, id := range tables {
-			e.uint(uint64(id))
-		}
-	}, func(body []byte) {
+	message.EncodeTables(tables, func(body []byte) {
 		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbFinishVotes, Body: body, Timeout: time.Until(deadline),
 			Done: func(reply []byte, why error) {
 				open, err = len(reply) > 0, why
@@ -59,14 +54,4 @@ func (c *Coordinator) finishVotes(ctx context.Context, n *vnodes.Node, tables []
 	})
 	<-answered
 	return open, err
-}
-
-// DecodeFinishVotes reads VerbFinishVotes' body.
-func DecodeFinishVotes(body []byte) (tables []row.StorageID, err error) {
-	d := newDecoder(body)
-	defer d.release()
-	for n := d.array(); n > 0 && d.err == nil; n-- {
-		tables = append(tables, row.StorageID(d.uint()))
-	}
-	return tables, d.err
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -38,25 +40,8 @@ type GlobalIndexStats struct {
 	Stale, Swept atomic.Int64
 }
 
-func (v *View) noteGlobalIndexes() {
-	for _, k := range v.Catalog.Keyspaces {
-		for _, t := range k.Tables {
-			if !slices.ContainsFunc(t.Indexes, (*schema.Index).IsGlobal) {
-				continue
-			}
-			if v.indexed == nil {
-				v.indexed = map[row.StorageID]*schema.Table{}
-			}
-			v.indexed[t.Storage] = t
-		}
-	}
-}
-
-// HasGlobalIndex reports whether a table's writes require entries.
-func (v *View) HasGlobalIndex(id row.StorageID) bool { return v.indexed[id] != nil }
-
-func (v *View) needsEntries(writes []Write) bool {
-	return len(v.indexed) > 0 && slices.ContainsFunc(writes, func(w Write) bool { return v.HasGlobalIndex(w.Mutation.Storage) })
+func needsEntries(v *view.View, writes []Write) bool {
+	return v.HasGlobalIndexes() && slices.ContainsFunc(writes, func(w Write) bool { return v.HasGlobalIndex(w.Mutation.Storage) })
 }
 
 // appendEntry appends the clustering key of the entry for a row. Entries have the order of their rows.
@@ -107,7 +92,7 @@ func (b *entryBatch) add(entries *schema.Table, key []byte, at *row.Position) er
 	if len(entry) > row.MaxClusteringBytes {
 		return ErrKeyTooLong
 	}
-	name := partitionName(entries.Storage, key)
+	name := message.PartitionName(entries.Storage, key)
 	i, ok := b.byName[name]
 	if !ok {
 		if b.byName == nil {
@@ -123,10 +108,10 @@ func (b *entryBatch) add(entries *schema.Table, key []byte, at *row.Position) er
 }
 
 // addRows adds the entries that writes require under a view.
-func (b *entryBatch) addRows(view *View, writes []Write) error {
+func (b *entryBatch) addRows(view *view.View, writes []Write) error {
 	for i := range writes {
 		m := &writes[i].Mutation
-		t := view.indexed[m.Storage]
+		t := view.Indexed(m.Storage)
 		if t == nil {
 			continue
 		}
@@ -224,7 +209,7 @@ func (c *Coordinator) awaitEntries(ctx context.Context, r WriteRequest, b *entry
 var errEntriesFirst = errors.New("the entries of global indexes have not been written")
 
 func (op *writeOp) checkEntries() error {
-	if op.view.needsEntries(op.r.Writes) && op.r.entered != op.view.schemaEpoch {
+	if needsEntries(op.view, op.r.Writes) && op.r.entered != op.view.SchemaEpoch() {
 		return errEntriesFirst
 	}
 	return nil
@@ -244,7 +229,7 @@ func (op *writeOp) afterEntries(done func(error), retry func(*WriteRequest, func
 			fail(err)
 			return
 		}
-		r.entered = op.view.schemaEpoch
+		r.entered = op.view.SchemaEpoch()
 		c.stats.GlobalIndexes.Written.Add(int64(b.count))
 		retry(&r, func(err error) {
 			c.closeStamp(stamp)
@@ -260,7 +245,7 @@ func (op *writeOp) afterEntries(done func(error), retry func(*WriteRequest, func
 
 // lostIndex reports whether a replica refused an entry because its index was dropped, which fails no write.
 func (op *writeOp) lostIndex(n *nodeWrite, err error) bool {
-	return op.r.entries && len(n.targets) == 1 && isDropped(err)
+	return op.r.entries && len(n.targets) == 1 && message.IsDropped(err)
 }
 
 // restartEntered reports whether an attempt that could not be planned waits for its entries. If so, it begins again
@@ -282,8 +267,8 @@ func (op *writeOp) restartEntered(err error, before *writeOp, done func(error)) 
 
 // enterRound writes the entries of a Paxos round's writes. A quorum gets them, because a later round may finish this
 // one, and so does the level of the commit. The caller calls end once its accepts are answered, also after an error.
-func (c *Coordinator) enterRound(ctx context.Context, view *View, r *ConditionalRequest, writes []Write) (end func(), err error) {
-	if !view.needsEntries(writes) || fault.Planted("coordinator/rounds-write-no-entries") {
+func (c *Coordinator) enterRound(ctx context.Context, view *view.View, r *ConditionalRequest, writes []Write) (end func(), err error) {
+	if !needsEntries(view, writes) || fault.Planted("coordinator/rounds-write-no-entries") {
 		return func() {}, nil
 	}
 	stamp := c.openStamp()

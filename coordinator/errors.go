@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/gossip/rpc"
 )
 
 // ErrNoKeyspace says that a request's keyspace is gone.
@@ -104,61 +103,3 @@ func (e *ClockSkew) Error() string {
 }
 
 func (e *ClockSkew) Unwrap() error { return e.Why }
-
-// moved reports whether a replica refused because the ring (or schema) went on, and the epoch to catch up with.
-func moved(err error) (epoch uint64, ok bool) {
-	var re *rpc.RemoteError
-	if errors.As(err, &re) && re.Code == rpc.CodeNotOwner {
-		return re.Epoch, true
-	}
-	return 0, false
-}
-
-// isTimeout reports whether a replica's outcome is unknown rather than refused.
-func isTimeout(err error) bool {
-	var re *rpc.RemoteError
-	if errors.As(err, &re) {
-		return re.Code == rpc.CodeExpired
-	}
-	return errors.Is(err, rpc.ErrTimeout) || errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, rpc.ErrClosed)
-}
-
-// wantsHint reports whether a replica that failed so should get the mutation later. One that it can never take is found out when the hint is delivered, and its ranges
-// are compared then.
-func wantsHint(err error) bool { return !isDropped(err) }
-
-// isDropped reports whether a replica knows that the mutation's table was dropped or truncated.
-func isDropped(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeDropped
-}
-
-// isClockRefusal reports whether a replica found the coordinator's clock too far ahead of its own.
-func isClockRefusal(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeClock
-}
-
-// isFull reports whether a replica's row is as large as it may become. Another replica may not have found that out yet.
-func isFull(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeFull
-}
-
-// isUnfinished reports whether a replica has accepted what a conditional statement wants to write, and not committed it.
-func isUnfinished(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeUnfinished
-}
-
-// isOverload reports whether a replica shed a request unexecuted.
-func isOverload(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeOverloaded
-}
-
-// isRefusal reports whether a replica refuses a write for what it is: it would do so again.
-func isRefusal(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeInvalid
-}

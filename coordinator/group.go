@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -127,7 +128,7 @@ func specOf(group []*member) storage.ReadSpec {
 
 // decide asks one member after the other, each with what those before it leave, and gives what they write together; nil: nothing. A member that fails by itself keeps
 // its error, and writes nothing.
-func decide(view *View, group []*member, page []byte, stamp int64) (*row.Mutation, error) {
+func decide(view *view.View, group []*member, page []byte, stamp int64) (*row.Mutation, error) {
 	var all []*row.Mutation
 	size := 0
 	for i, m := range group {
@@ -136,8 +137,8 @@ func decide(view *View, group []*member, page []byte, stamp int64) (*row.Mutatio
 		if m.err != nil || mutation == nil {
 			continue
 		}
-		now, _ := view.tableNow(m.r.Table)
-		if m.err = cmp.Or(view.checkWrite(m.r.Table, now, mutation, m.r.Plain), mutation.CheckSize()); m.err != nil {
+		now, _ := view.TableNow(m.r.Table)
+		if m.err = cmp.Or(view.CheckWrite(m.r.Table, now, mutation, m.r.Plain), mutation.CheckSize()); m.err != nil {
 			continue
 		}
 		if size += mutation.Size(); size > maxGroupBytes && len(all) > 0 {

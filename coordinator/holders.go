@@ -3,6 +3,7 @@ package coordinator
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -11,14 +12,14 @@ import (
 //
 // They are the normal members beside oneself: a node that joins may be gone with its log tomorrow, and one that leaves is about to.
 type batchHolders struct {
-	view *View
+	view *view.View
 	// tiers: of the own datacenter those in other racks and those in one's own, then those of other datacenters. Within a tier neighbours in the list stand in
 	// different racks, as far as racks go.
 	tiers [3][]*vnodes.Node
 	self  *vnodes.Node // nil: not a member yet
 }
 
-func newBatchHolders(view *View, self vnodes.HostID, dc string) *batchHolders {
+func newBatchHolders(view *view.View, self vnodes.HostID, dc string) *batchHolders {
 	h := &batchHolders{view: view}
 	rack := ""
 	if n, ok := view.Ring.Node(self); ok {
@@ -99,7 +100,7 @@ func (w *holderWalk) next() *vnodes.Node {
 }
 
 // holders gives the batch holders of a view, made once.
-func (c *Coordinator) holders(view *View) *batchHolders {
+func (c *Coordinator) holders(view *view.View) *batchHolders {
 	if h := c.batchHolders.Load(); h != nil && h.view == view {
 		return h
 	}

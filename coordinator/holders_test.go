@@ -5,12 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // ringOf makes a view of nodes given as dc/rack, of which the first is oneself; a trailing ! says that it is down, a ? that it is joining.
-func ringOf(places string) (view *View, alive func(vnodes.HostID) bool) {
+func ringOf(places string) (_ *view.View, alive func(vnodes.HostID) bool) {
 	var nodes []vnodes.Node
 	up := map[vnodes.HostID]bool{}
 	for i, p := range strings.Fields(places) {
@@ -22,7 +23,7 @@ func ringOf(places string) (view *View, alive func(vnodes.HostID) bool) {
 		n.DC, n.Rack, _ = strings.Cut(strings.TrimRight(p, "!?"), "/")
 		nodes = append(nodes, n)
 	}
-	return NewView(1, vnodes.NewRing(1, nodes), schema.Empty()), func(id vnodes.HostID) bool { return up[id] }
+	return view.New(1, vnodes.NewRing(1, nodes), schema.Empty()), func(id vnodes.HostID) bool { return up[id] }
 }
 
 func TestHolders(t *testing.T) {
@@ -73,28 +74,4 @@ func TestHoldersTakeTurns(t *testing.T) {
 			t.Errorf("node %s keeps %d of 400 batches, want 200: %v", n, times[n], times)
 		}
 	}
-}
-
-func FuzzDecodeBatch(f *testing.F) {
-	encode((&BatchMessage{Clock: 7, ID: BatchID{1}, Entry: []byte{batchEntryVersion, 1, 2, 3}}).encodeTo, func(b []byte) { f.Add(append([]byte(nil), b...)) })
-	encode(func(e *encoder) { encodeBatchDone(e, []BatchID{{1}, {2}}) }, func(b []byte) { f.Add(append([]byte(nil), b...)) })
-	f.Fuzz(func(t *testing.T, body []byte) {
-		if m, err := DecodeBatch(body); err == nil {
-			encode(m.encodeTo, func(again []byte) {
-				if n, err := DecodeBatch(again); err != nil || n.ID != m.ID || n.Clock != m.Clock || string(n.Entry) != string(m.Entry) {
-					t.Errorf("%+v reads back as %+v, %v", m, n, err)
-				}
-			})
-			if list, err := DecodeBatchEntry(m.Entry); err == nil && string(appendBatchEntry(nil, list)) != string(m.Entry) {
-				t.Errorf("entry %x is not its mutations", m.Entry)
-			}
-		}
-		if ids, err := DecodeBatchDone(body); err == nil {
-			encode(func(e *encoder) { encodeBatchDone(e, ids) }, func(again []byte) {
-				if more, err := DecodeBatchDone(again); err != nil || len(more) != len(ids) {
-					t.Errorf("%v reads back as %v, %v", ids, more, err)
-				}
-			})
-		}
-	})
 }

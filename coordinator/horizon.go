@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -62,7 +63,7 @@ func (e *closedError) refusal(why error) error {
 }
 
 // admitTimestamp returns the row.Mutation.Admitted of a client's write, or a *closedError.
-func admitTimestamp(view *View, t *schema.Table, oldest int64) (uint64, error) {
+func admitTimestamp(view *view.View, t *schema.Table, oldest int64) (uint64, error) {
 	h, ok := view.Horizons.Tables[t.Storage]
 	if !ok {
 		return 0, nil
@@ -199,7 +200,7 @@ func (c *Coordinator) retryReopened(err error, until time.Time, retry func(), do
 
 // openNow returns a *closedError if a table is closed to the timestamps of this node's clock, as it is after the clocks were set back.
 // Counters and lightweight transactions get such timestamps.
-func (c *Coordinator) openNow(view *View, t *schema.Table) error {
+func (c *Coordinator) openNow(view *view.View, t *schema.Table) error {
 	if _, ok := view.Horizons.Tables[t.Storage]; !ok {
 		return nil
 	}

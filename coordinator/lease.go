@@ -4,27 +4,20 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"time"
 
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
-	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// This file has the holder's messages about read leases. copies.go keeps the answers, and replica/leases.go grants them.
-//
-//	VerbLease   a ReadMessage; answered by a ReadReply if the lease is granted
-//	VerbRevoke  [version, storage, partition key]; answered with an empty body once the holder has dropped its copies
+// This file has the holder's side of read leases. copies.go keeps the answers, and replica/leases.go grants the leases.
 
-const (
-	// LeaseTerm is how long a replica keeps a lease, from the moment at which it grants it.
-	LeaseTerm = 250 * time.Millisecond
-	// copyTerm is how long the holder uses a copy, from before it asked. The difference allows for the clocks' rates.
-	copyTerm = LeaseTerm * 4 / 5
-)
+// copyTerm is how long the holder uses a copy, from before it asked. The difference allows for the clocks' rates.
+const copyTerm = message.LeaseTerm * 4 / 5
 
 var (
 	errNotLeasable = errors.New("the replicas are moving, or in another datacenter")
@@ -46,7 +39,7 @@ type leasedRead struct {
 }
 
 // readLeased calls done with a page that all replicas that were asked have, and have promised not to change.
-func (c *Coordinator) readLeased(view *View, r *ReadRequest, done func(page []byte, err error)) {
+func (c *Coordinator) readLeased(view *view.View, r *ReadRequest, done func(page []byte, err error)) {
 	m, replicas, err := c.planLeased(view, r)
 	if err != nil {
 		done(nil, err)
@@ -57,13 +50,13 @@ func (c *Coordinator) readLeased(view *View, r *ReadRequest, done func(page []by
 	for i, n := range replicas {
 		own := m
 		own.Digest = i > 0
-		c.askLease(n, &own, func(reply *ReadReply, err error) { read.answered(own.Digest, reply, err) })
+		c.askLease(n, &own, func(reply *message.ReadReply, err error) { read.answered(own.Digest, reply, err) })
 	}
 }
 
 // planLeased chooses the replicas that an ordinary read would ask first. They must be in this datacenter: otherwise
 // their local writes would wait for a revocation to cross the WAN.
-func (c *Coordinator) planLeased(view *View, r *ReadRequest) (m ReadMessage, replicas []*vnodes.Node, err error) {
+func (c *Coordinator) planLeased(view *view.View, r *ReadRequest) (m message.ReadMessage, replicas []*vnodes.Node, err error) {
 	op := &readOp{c: c, r: r, spec: r.Spec, view: view}
 	if err := op.plan(); err != nil {
 		return m, nil, err
@@ -82,23 +75,23 @@ func (c *Coordinator) planLeased(view *View, r *ReadRequest) (m ReadMessage, rep
 	if fault.Planted("coordinator/one-lease-for-a-quorum") {
 		replicas = near[:1]
 	}
-	m = ReadMessage{Fence: op.fence(), Spec: r.Spec}
+	m = message.ReadMessage{Fence: op.fence(), Spec: r.Spec}
 	m.Spec.Count = r.Spec.Count && op.single
 	return m, replicas, nil
 }
 
-func (c *Coordinator) askLease(n *vnodes.Node, m *ReadMessage, done func(*ReadReply, error)) {
+func (c *Coordinator) askLease(n *vnodes.Node, m *message.ReadMessage, done func(*message.ReadReply, error)) {
 	if n.ID == c.Self {
 		m.Holder = &rpc.Peer{ID: c.Self}
 		c.Local.Read(context.Background(), m, done)
 		return
 	}
-	encode(m.encodeTo, func(body []byte) {
+	m.Encode(func(body []byte) {
 		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbLease, Body: body, Timeout: copyTerm,
 			Done: func(body []byte, err error) {
-				var reply ReadReply
+				var reply message.ReadReply
 				if err == nil {
-					err = reply.decode(body)
+					err = reply.Decode(body)
 				}
 				reply.Page = append([]byte(nil), reply.Page...)
 				done(&reply, err)
@@ -106,7 +99,7 @@ func (c *Coordinator) askLease(n *vnodes.Node, m *ReadMessage, done func(*ReadRe
 	})
 }
 
-func (r *leasedRead) answered(digest bool, reply *ReadReply, err error) {
+func (r *leasedRead) answered(digest bool, reply *message.ReadReply, err error) {
 	r.mu.Lock()
 	switch {
 	case err != nil:
@@ -137,25 +130,19 @@ func (c *Coordinator) Revoke(holder rpc.Peer, p pressure.Partition, done func(er
 		done(nil)
 		return
 	}
-	encode(func(e *encoder) {
-		e.uint(messageVersion)
-		e.uint(uint64(p.Table))
-		e.bytes([]byte(p.Key))
-	}, func(body []byte) {
-		c.Transport.Send(&rpc.Call{To: holder, Verb: rpc.VerbRevoke, Body: body, Timeout: LeaseTerm,
+	message.EncodeRevoke(p.Table, p.Key, func(body []byte) {
+		c.Transport.Send(&rpc.Call{To: holder, Verb: rpc.VerbRevoke, Body: body, Timeout: message.LeaseTerm,
 			Done: func(_ []byte, err error) { done(err) }})
 	})
 }
 
 // HandleRevoke answers VerbRevoke.
 func (c *Coordinator) HandleRevoke(in *rpc.Inbound) {
-	d := newDecoder(in.Body)
-	defer d.release()
-	p := pressure.Partition{Table: row.StorageID(d.uint()), Key: string(d.bytes())}
-	if d.err != nil {
-		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "revoke: " + d.err.Error()})
+	table, key, err := message.DecodeRevoke(in.Body)
+	if err != nil {
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "revoke: " + err.Error()})
 		return
 	}
-	c.copies.drop(p)
+	c.copies.drop(pressure.Partition{Table: table, Key: key})
 	in.Reply(nil, nil)
 }

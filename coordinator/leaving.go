@@ -2,15 +2,8 @@ package coordinator
 
 import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
-
-// IsLeaving reports whether a node is being decommissioned.
-func (v *View) IsLeaving(id vnodes.HostID) bool {
-	n, ok := v.Ring.Node(id)
-	return ok && (n.State == vnodes.StateLeaving || n.State == vnodes.StateLeavingRead)
-}
 
 // level is the consistency level that the write has to meet. A leaving node may be gone before it delivers a new hint,
 // so there ANY requires a replica, as ONE does.

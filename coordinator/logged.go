@@ -9,6 +9,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/limits"
@@ -20,50 +22,14 @@ import (
 // A write to a table with a change log gets an id where it enters the cluster: in planWrite, or in the proposal of an
 // LWT or of a transaction. Package changes describes what becomes of it.
 
-func (v *View) noteChangeLogs() {
-	for _, k := range v.Catalog.Keyspaces {
-		for _, t := range k.Tables {
-			if t.Log == nil {
-				continue
-			}
-			if v.logged == nil {
-				v.logged = map[row.StorageID]*schema.Table{}
-			}
-			v.logged[t.Storage], v.logsEpoch = t, max(v.logsEpoch, t.Log.Epoch)
-			v.logs = append(v.logs, t)
-		}
-	}
-	slices.SortFunc(v.logs, func(a, b *schema.Table) int { return int(a.Log.Storage) - int(b.Log.Storage) })
-}
-
-// LogOf returns the change log of the table with a storage id, or nil.
-func (v *View) LogOf(id row.StorageID) *schema.ChangeLog {
-	if t := v.logged[id]; t != nil {
-		return t.Log
-	}
-	return nil
-}
-
-// Logged returns the tables that have a change log. The caller must not change the list.
-func (v *View) Logged() []*schema.Table { return v.logs }
-
-// TableOfLog returns the table whose change log has a storage id, or nil.
-func (v *View) TableOfLog(log row.StorageID) *schema.Table {
-	i, ok := slices.BinarySearchFunc(v.logs, log, func(t *schema.Table, id row.StorageID) int { return int(t.Log.Storage) - int(id) })
-	if !ok {
-		return nil
-	}
-	return v.logs[i]
-}
-
 // NewChangeID returns an id that this node has not given before.
 func (c *Coordinator) NewChangeID(time int64) row.ChangeID {
 	return row.ChangeID{Time: time, Node: uint32(xxhash.Sum64(c.Self[:])), Seq: c.changes.Add(1)}
 }
 
 // identify gives a mutation an id if its table has a change log.
-func (c *Coordinator) identify(view *View, m *row.Mutation, time int64) error {
-	if view.logged[m.Storage] == nil || !WritesSomething(m) {
+func (c *Coordinator) identify(view *view.View, m *row.Mutation, time int64) error {
+	if view.LogOf(m.Storage) == nil || !message.WritesSomething(m) {
 		return nil
 	}
 	m.ID = c.NewChangeID(time)
@@ -77,8 +43,8 @@ func (c *Coordinator) identify(view *View, m *row.Mutation, time int64) error {
 
 // identifyWrites replaces the request by a copy whose mutations have ids, if any needs one. Later attempts keep them.
 func (op *writeOp) identifyWrites() error {
-	lacksID := func(w Write) bool { return op.view.logged[w.Mutation.Storage] != nil && w.Mutation.ID.IsZero() }
-	if len(op.view.logged) == 0 || !slices.ContainsFunc(op.r.Writes, lacksID) {
+	lacksID := func(w Write) bool { return op.view.LogOf(w.Mutation.Storage) != nil && w.Mutation.ID.IsZero() }
+	if len(op.view.Logged()) == 0 || !slices.ContainsFunc(op.r.Writes, lacksID) {
 		return nil
 	}
 	r, now := *op.r, op.c.Clock.Tentative()

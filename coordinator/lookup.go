@@ -137,7 +137,7 @@ type lookup struct {
 // newLookup returns nil if a request has to scan instead: its index was dropped, or cannot serve it.
 func (c *Coordinator) newLookup(ctx context.Context, r *ReadRequest, until time.Time) *lookup {
 	view := c.Cluster.View()
-	t := view.indexed[r.Spec.Storage]
+	t := view.Indexed(r.Spec.Storage)
 	if t == nil || r.Spec.Key != nil || r.Spec.Reverse {
 		return nil
 	}
@@ -164,7 +164,7 @@ func (c *Coordinator) readByGlobalIndex(ctx context.Context, r *ReadRequest, unt
 	c.stats.GlobalIndexes.Lookups.Add(1)
 	go func() {
 		page, err := l.run()
-		if err != nil && !c.Cluster.View().has(l.entries.Storage) {
+		if err != nil && !c.Cluster.View().Has(l.entries.Storage) {
 			c.startRead(ctx, &scan, until, 1, done)
 			return
 		}

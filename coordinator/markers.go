@@ -7,41 +7,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
-	"github.com/nodedb/nodedb/vnodes/row"
 )
-
-// Marker names the commit marker of a transaction on one partition. A replica writes it with the vote's mutation. It
-// tells recovery that the vote was chosen, after later rounds have replaced it.
-type Marker struct {
-	Participant
-	ID paxos.Ballot
-}
-
-// encodeMarkers writes VerbMarkers' body: [version, [storage, token, key, id, …]].
-func encodeMarkers(e *encoder, markers []Marker) {
-	e.uint(messageVersion)
-	e.array(4 * len(markers))
-	for _, m := range markers {
-		e.uint(uint64(m.Storage))
-		e.int(int64(m.Token))
-		e.bytes(m.Key)
-		e.ballot(m.ID)
-	}
-}
-
-// DecodeMarkers reads VerbMarkers' body in place.
-func DecodeMarkers(body []byte) (markers []Marker, err error) {
-	d := newDecoder(body)
-	defer d.release()
-	for n := d.array(); n > 0 && d.err == nil; n -= 4 {
-		markers = append(markers, Marker{Participant{row.StorageID(d.uint()), vnodes.Token(d.int()), d.bytes()}, d.ballot()})
-	}
-	return markers, d.err
-}
 
 // commitWatch follows the commits of a transaction, also after its client has an answer. Once all replicas have
 // answered or failed, and each partition's commit is on a quorum, it has the markers dropped.
@@ -56,7 +27,7 @@ type commitWatch struct {
 
 type watchedCommit struct {
 	of     *commitWatch
-	at     Participant
+	at     message.Participant
 	owners []*vnodes.Node
 	quorum *consistency.Tracker
 }
@@ -66,7 +37,7 @@ func (c *Coordinator) watchCommits(id paxos.Ballot, parts []*participant) *commi
 	w := &commitWatch{c: c, id: id, pending: 1, parts: make([]watchedCommit, len(parts))}
 	for i, p := range parts {
 		quorum, _ := consistency.NewSerial(consistency.Serial, p.owners, p.rep, c.DC) // only other levels are refused
-		w.parts[i] = watchedCommit{w, Participant{p.r.Spec.Storage, p.r.Spec.Token, p.r.Spec.Key}, p.owners.All(), quorum}
+		w.parts[i] = watchedCommit{w, message.Participant{p.r.Spec.Storage, p.r.Spec.Token, p.r.Spec.Key}, p.owners.All(), quorum}
 		p.watch = &w.parts[i]
 	}
 	return w
@@ -99,7 +70,7 @@ func (w *commitWatch) release() {
 		}
 	}
 	for _, p := range w.parts {
-		w.c.dropLater(p.owners, Marker{p.at, w.id})
+		w.c.dropLater(p.owners, message.Marker{p.at, w.id})
 	}
 }
 
@@ -118,10 +89,10 @@ type drops struct {
 
 type dropBatch struct {
 	to      *vnodes.Node
-	markers []Marker
+	markers []message.Marker
 }
 
-func (c *Coordinator) dropLater(owners []*vnodes.Node, m Marker) {
+func (c *Coordinator) dropLater(owners []*vnodes.Node, m message.Marker) {
 	d := &c.drops
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -149,7 +120,7 @@ func (c *Coordinator) sendDrops() {
 		if b.to.ID == c.Self {
 			c.Local.DropMarkers(b.markers, func(error) {})
 		} else if c.Cluster.Alive(b.to.ID) {
-			encode(func(e *encoder) { encodeMarkers(e, b.markers) }, func(body []byte) {
+			message.EncodeMarkers(b.markers, func(body []byte) {
 				c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(b.to), Verb: rpc.VerbMarkers, Body: body,
 					Timeout: c.timeouts.Load().Write, Done: func([]byte, error) {}})
 			})
@@ -159,19 +130,19 @@ func (c *Coordinator) sendDrops() {
 
 // ForgetMarker drops an old marker of the local replica that its coordinator left behind. It first runs a round on each
 // participant, after which the transaction's commit is on a quorum of all of them.
-func (c *Coordinator) ForgetMarker(ctx context.Context, m Marker, v *Vote) error {
+func (c *Coordinator) ForgetMarker(ctx context.Context, m message.Marker, v *message.Vote) error {
 	view := c.Cluster.View()
 	if view.Epoch < v.Epoch {
 		return fmt.Errorf("the transaction is of metadata epoch %d, and this node is at %d", v.Epoch, view.Epoch)
 	}
 	for _, at := range v.Participants {
 		if t, ok := view.Catalog.TableByStorage(at.Storage); ok {
-			if err := c.finishRound(ctx, t, &PastRound{Token: at.Token, Key: at.Key}); err != nil {
+			if err := c.finishRound(ctx, t, &message.PastRound{Token: at.Token, Key: at.Key}); err != nil {
 				return err
 			}
 		}
 	}
 	dropped := make(chan error, 1)
-	c.Local.DropMarkers([]Marker{m}, func(err error) { dropped <- err })
+	c.Local.DropMarkers([]message.Marker{m}, func(err error) { dropped <- err })
 	return <-dropped
 }

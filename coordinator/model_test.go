@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes"
 )
@@ -220,7 +221,7 @@ func (m *model) readPromises(t *modelTask) (catchUp modelTask, open bool) {
 	var list promises
 	for at := range modelReplicas {
 		if r := t.promises[at%guardReplica]; t.acks&(1<<at) != 0 {
-			list = append(list, &PrepareReply{Committed: modelBallot(r.committed), Accepted: modelBallot(r.accepted),
+			list = append(list, &message.PrepareReply{Committed: modelBallot(r.committed), Accepted: modelBallot(r.accepted),
 				Value: modelValues[r.vote]})
 		}
 	}

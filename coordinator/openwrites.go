@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -73,13 +74,7 @@ func (c *Coordinator) openWrites(n *vnodes.Node, tables []row.StorageID) (open [
 			open = append(open, id)
 		}
 	}
-	encode(func(e *encoder) {
-		e.uint(messageVersion)
-		e.array(len(tables))
-		for _, id := range tables {
-			e.uint(uint64(id))
-		}
-	}, func(body []byte) {
+	message.EncodeTables(tables, func(body []byte) {
 		c.Transport.Send(&rpc.Call{
 			To: c.Cluster.Peer(n), Verb: rpc.VerbOpenWrites, Body: body, Timeout: openCallTimeout, Done: done,
 		})
@@ -87,6 +82,3 @@ func (c *Coordinator) openWrites(n *vnodes.Node, tables []row.StorageID) (open [
 	<-answered
 	return open, err
 }
-
-// DecodeOpenWrites reads VerbOpenWrites' body, which is like that of VerbFinishVotes.
-func DecodeOpenWrites(body []byte) ([]row.StorageID, error) { return DecodeFinishVotes(body) }

@@ -6,34 +6,13 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/vmihailenco/msgpack/v5/msgpcode"
-
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// This file has what ordered tables need of a coordinator: their placement, descending scans, and a sample of the load.
-
-// noteOrdered computes the placements of the ordered tables.
-func (v *View) noteOrdered() {
-	for _, t := range v.Catalog.OrderedTables() {
-		if v.ordered == nil {
-			v.ordered = map[[16]byte]*vnodes.Placement{}
-		}
-		v.ordered[t.ID] = v.Ring.Place(v.Catalog.ReplicationOf(t, v.Ring))
-	}
-}
-
-// placementOfOrdered uses the view's spans, because those of a request's table may be older.
-func (v *View) placementOfOrdered(t *schema.Table) (*vnodes.Placement, vnodes.Replication, bool) {
-	place, replication, ok := v.Placement(t.Keyspace)
-	if own := v.ordered[t.ID]; own != nil { // else it was dropped
-		place = own
-	}
-	return place, replication, ok
-}
+// This file has what ordered tables need of a coordinator: descending scans, and a sample of the load.
 
 // spanRange is firstRange for an ordered table, in either direction. If more is asked for than these replicas have, it
 // also returns the position from which the read goes on.
@@ -91,48 +70,6 @@ func unread(place *vnodes.Placement, spec *storage.ReadSpec) (lower, upper vnode
 		lower = vnodes.Later(lower, place.SpanOf(at.Token, at.Key).Lower())
 	}
 	return lower, upper
-}
-
-// tokenRange writes a range. Only that of an ordered table has keys, which then come first.
-func (e *encoder) tokenRange(r vnodes.Range) {
-	if r.HasKeys() {
-		e.array(2)
-		e.bytes([]byte(r.After))
-		e.bytes([]byte(r.Through))
-	}
-	e.int(int64(r.Start))
-	e.int(int64(r.End))
-}
-
-func (d *decoder) tokenRange() (r vnodes.Range) {
-	if code, err := d.dec.PeekCode(); d.err == nil && err == nil && msgpcode.IsFixedArray(code) {
-		d.array()
-		r.After, r.Through = string(d.bytes()), string(d.bytes())
-	}
-	r.Start, r.End = vnodes.Token(d.int()), vnodes.Token(d.int())
-	return r
-}
-
-// within ends a read of an ordered table, behind empty fields of the other searches.
-func (e *encoder) within(w *storage.Within) {
-	e.keys(nil)
-	e.bool(w.Descending)
-	for _, b := range []*storage.Bound{w.Low, w.High} {
-		if e.bool(b != nil); b != nil {
-			e.int(int64(b.Token))
-			e.bytes(b.Key)
-		}
-	}
-}
-
-func (d *decoder) within() *storage.Within {
-	bound := func() *storage.Bound {
-		if !d.bool() {
-			return nil
-		}
-		return &storage.Bound{Token: vnodes.Token(d.int()), Key: d.bytes()}
-	}
-	return &storage.Within{Descending: d.bool(), Low: bound(), High: bound()}
 }
 
 // maxLoadSamples bounds a sample of the requests to ordered tables.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -16,13 +17,10 @@ import (
 // A round needs a quorum of promises before it proposes. So one that may still come shows at one replica of any quorum: it promised a ballot above the last one that ended there.
 // Where none did, the answer stands as it is. Else a mutation without content is decided, after which nothing older can be.
 
-// WritesSomething reports whether a proposal's mutation has content.
-func WritesSomething(m *row.Mutation) bool { return m.Header != nil || len(m.Rows) > 0 }
-
 // writeNothing ends a round of which nothing is to be written.
 func (p *proposer) writeNothing(ballot paxos.Ballot, list promises) (done bool, err error) {
 	_, stamp := list.newest()
-	if p.r.reads || !list.agree() || slices.ContainsFunc(list, func(r *PrepareReply) bool { return r.Unsettled }) {
+	if p.r.reads || !list.agree() || slices.ContainsFunc(list, func(r *message.PrepareReply) bool { return r.Unsettled }) {
 		return true, p.decideNothing(ballot, stamp)
 	}
 	return true, p.commit(ballot, p.nothing(paxos.Ballot{}, stamp), consistency.Any) // it is only said that this round, too, has ended
@@ -40,7 +38,7 @@ func (p *proposer) decideNothing(ballot paxos.Ballot, stamp int64) error {
 
 func (p *proposer) nothing(origin paxos.Ballot, stamp int64) []byte {
 	m := row.Mutation{Storage: p.r.Spec.Storage, Token: p.r.Spec.Token, Key: p.r.Spec.Key}
-	return (&Proposal{Origin: origin, Stamp: stamp, Mutation: m.Append(nil)}).Append(nil)
+	return (&message.Proposal{Origin: origin, Stamp: stamp, Mutation: m.Append(nil)}).Append(nil)
 }
 
 // endRounds sees to it that what a partition's replicas hold is all that its rounds so far come to.

@@ -7,7 +7,9 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -32,7 +34,7 @@ func (c *Coordinator) newParticipant(base *proposer, at Partition, trace [16]byt
 	p := &participant{proposer: *base}
 	p.request = ConditionalRequest{Serial: consistency.Serial, Level: consistency.Quorum, Table: at.Table, Trace: trace,
 		Spec: storage.ReadSpec{Storage: at.Table.Storage, Token: at.Token, Key: at.Key, Slices: noRows}}
-	p.c, p.r, p.name = c, &p.request, partitionName(at.Table.Storage, at.Key)
+	p.c, p.r, p.name = c, &p.request, message.PartitionName(at.Table.Storage, at.Key)
 	return p
 }
 
@@ -40,19 +42,14 @@ func (c *Coordinator) newParticipant(base *proposer, at Partition, trace [16]byt
 var noRows = []storage.Slice{{End: []byte{0}}}
 
 // enter starts a round under a view.
-func (p *participant) enter(view *View) error {
+func (p *participant) enter(view *view.View) error {
 	place, rep, ok := view.PlacementOf(p.r.Table)
-	if !ok || !view.has(p.r.Spec.Storage) {
+	if !ok || !view.Has(p.r.Spec.Storage) {
 		return ErrTableGone
 	}
 	p.view, p.owners, p.rep, p.quorum = view, place.Replicas(p.r.Spec.Token, p.r.Spec.Key), rep, nil
 	p.prepared = false
 	return nil
-}
-
-func (v *View) has(id row.StorageID) bool {
-	_, ok := v.Catalog.TableByStorage(id)
-	return ok
 }
 
 // errAgain says that a round has made progress, and that the next one can follow at once.
@@ -61,7 +58,7 @@ var errAgain = errors.New("the transaction has to be evaluated again")
 // begin gets a quorum's promises, and brings the newest committed value to a quorum. timely is proposer's invariant 4.
 func (p *participant) begin(ballot paxos.Ballot) (list promises, timely bool, err error) {
 	p.prepared = true
-	m := &PrepareMessage{Ballot: ballot, Whole: p.whole, Read: ReadMessage{Fence: p.fence(), Spec: p.r.Spec}, Asks: p.asks}
+	m := &message.PrepareMessage{Ballot: ballot, Whole: p.whole, Read: message.ReadMessage{Fence: p.fence(), Spec: p.r.Spec}, Asks: p.asks}
 	for i, r := range p.reads {
 		if i == 0 {
 			m.Read.Spec = r.spec
@@ -150,10 +147,10 @@ func (r *sliceRead) take(page []byte) error {
 		r.page = page
 		return nil
 	}
-	if len(page) >= MaxTransactionBytes {
+	if len(page) >= message.MaxTransactionBytes {
 		return errReadsTooLarge
 	}
-	r.spec.ByteLimit = min(max(r.spec.ByteLimit, 8*len(page)), MaxTransactionBytes)
+	r.spec.ByteLimit = min(max(r.spec.ByteLimit, 8*len(page)), message.MaxTransactionBytes)
 	r.spec.WorkLimit = min(8*max(r.spec.WorkLimit, firstWorkLimit), 1<<30)
 	if r.rows > 0 { // one replica's live rows are deleted on another
 		r.spec.RowLimit = min(2*r.spec.RowLimit+8, 1<<30)
@@ -161,7 +158,7 @@ func (r *sliceRead) take(page []byte) error {
 	return errAgain
 }
 
-var errReadsTooLarge = &TooLarge{What: "bytes read", Limit: MaxTransactionBytes}
+var errReadsTooLarge = &TooLarge{What: "bytes read", Limit: message.MaxTransactionBytes}
 
 // eachAtOnce calls step for all items, waits for them, and returns the error that matters most.
 func eachAtOnce[T any](items []T, step func(T) error) error {

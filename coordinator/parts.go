@@ -4,6 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -36,7 +38,7 @@ func (op *writeOp) sendParts(n *nodeWrite) {
 			continue
 		}
 		fence.Clock = op.c.Clock.Now()
-		encode(op.message(part, &fence).encodeTo, func(body []byte) {
+		op.message(part, &fence).Encode(func(body []byte) {
 			op.call(part, body, func(events []byte, err error) { op.remoteEnded(part, events, err) })
 		})
 	}
@@ -44,7 +46,7 @@ func (op *writeOp) sendParts(n *nodeWrite) {
 
 // SendHints delivers mutations' bytes to a replica that missed them and owns them under view: as one message, unless it refuses that. done is called for each, by
 // its index, with its own outcome.
-func (c *Coordinator) SendHints(view *View, to *vnodes.Node, mutations [][]byte, timeout time.Duration, done func(i int, err error)) {
+func (c *Coordinator) SendHints(view *view.View, to *vnodes.Node, mutations [][]byte, timeout time.Duration, done func(i int, err error)) {
 	c.sendTogether(view, to, mutations, timeout, func(err error) {
 		if half := len(mutations) / 2; half > 0 && inParts(err) {
 			c.SendHints(view, to, mutations[:half], timeout, done)
@@ -57,13 +59,13 @@ func (c *Coordinator) SendHints(view *View, to *vnodes.Node, mutations [][]byte,
 	})
 }
 
-func (c *Coordinator) sendTogether(view *View, to *vnodes.Node, mutations [][]byte, timeout time.Duration, done func(error)) {
-	m := &WriteMessage{Fence: Fence{Ring: view.Ring.Epoch(), Needs: view.Epoch, Clock: c.Clock.Tentative()}, Mutations: mutations, Background: true}
+func (c *Coordinator) sendTogether(view *view.View, to *vnodes.Node, mutations [][]byte, timeout time.Duration, done func(error)) {
+	m := &message.WriteMessage{Fence: message.Fence{Ring: view.Ring.Epoch(), Needs: view.Epoch, Clock: c.Clock.Tentative()}, Mutations: mutations, Background: true}
 	if to.ID == c.Self {
 		c.Local.Write(m, done)
 		return
 	}
-	encode(m.encodeTo, func(body []byte) {
+	m.Encode(func(body []byte) {
 		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(to), Verb: rpc.VerbWrite, Body: body, Timeout: timeout,
 			Done: func(_ []byte, err error) { done(err) }})
 	})

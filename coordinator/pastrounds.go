@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -14,65 +14,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// PastRound is what a replica has of a partition whose rounds have rested for long.
-type PastRound struct {
-	Token     vnodes.Token
-	Key       []byte
-	Committed paxos.Ballot
-	// What follows stays on the node.
-	Value []byte // what was committed, if it is here
-	Open  bool   // something was accepted that isn't committed here
-}
-
-// RoundState is what a replica says of a past round that another tells it of.
-type RoundState byte
-
-const (
-	RoundGoesOn RoundState = iota // newer here, not finished, or not at rest for long
-	RoundLacks                    // not committed here
-	RoundEnded
-)
-
-// PastMessage is VerbPastRounds' body: [version, needs, ring, clock, storage, forget?, [token, key, ballot committed, …]]. It is answered by a RoundState each.
-type PastMessage struct {
-	Fence
-	Storage row.StorageID
-	Forget  bool // those that have ended
-	Rounds  []PastRound
-}
-
-func (m *PastMessage) encodeTo(e *encoder) {
-	e.uint(messageVersion)
-	e.fence(&m.Fence)
-	e.uint(uint64(m.Storage))
-	e.bool(m.Forget)
-	e.array(3 * len(m.Rounds))
-	for i := range m.Rounds {
-		r := &m.Rounds[i]
-		e.int(int64(r.Token))
-		e.bytes(r.Key)
-		e.ballot(r.Committed)
-	}
-}
-
-// DecodePast reads a PastMessage in place.
-func DecodePast(body []byte) (*PastMessage, error) {
-	d := newDecoder(body)
-	defer d.release()
-	m := &PastMessage{}
-	d.fence(&m.Fence)
-	m.Storage, m.Forget = row.StorageID(d.uint()), d.bool()
-	for n := d.array(); n > 0 && d.err == nil; n -= 3 {
-		m.Rounds = append(m.Rounds, PastRound{Token: vnodes.Token(d.int()), Key: d.bytes(), Committed: d.ballot()})
-	}
-	return m, d.err
-}
-
 // ForgetRounds ends what a replica keeps of a table's past rounds, where every owner agrees: all have what was committed last, and nobody has anything open. Who lacks
 // it is brought it. A round that somebody left open is finished, and forgotten another time. It gives how many were forgotten.
 //
 // Why all owners, not a quorum: one that has an old proposal open would have it finished by the next round, if nobody remembered what came after it.
-func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []PastRound) (forgotten int) {
+func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []message.PastRound) (forgotten int) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeouts.Load().Range)
 	defer cancel()
 	view, admitted := c.Admission.Enter(c.Cluster)
@@ -81,7 +27,7 @@ func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []
 		admitted.Leave()
 		return 0
 	}
-	ended := map[*vnodes.Replicas][]PastRound{}
+	ended := map[*vnodes.Replicas][]message.PastRound{}
 	for i := range past {
 		if owners := place.Replicas(past[i].Token, past[i].Key); !past[i].Open && !owners.Moving() && c.allAlive(owners) {
 			ended[owners] = append(ended[owners], past[i])
@@ -113,23 +59,23 @@ func (c *Coordinator) allAlive(owners *vnodes.Replicas) bool {
 }
 
 // finishRound plays a round that writes nothing itself.
-func (c *Coordinator) finishRound(ctx context.Context, t *schema.Table, r *PastRound) error {
+func (c *Coordinator) finishRound(ctx context.Context, t *schema.Table, r *message.PastRound) error {
 	return c.endRounds(ctx, &ConditionalRequest{Serial: consistency.Serial, Table: t,
 		Spec: storage.ReadSpec{Storage: t.Storage, Token: r.Token, Key: r.Key, RowLimit: 1, Now: c.Clock.Seconds()}})
 }
 
 // forget asks all owners, and then has them forget what all of them agree on.
-func (p *proposer) forget(rounds []PastRound) (forgotten int, err error) {
-	m := &PastMessage{Fence: p.c.readFence(p.view, p.r.Table), Storage: p.r.Table.Storage, Rounds: rounds}
+func (p *proposer) forget(rounds []message.PastRound) (forgotten int, err error) {
+	m := &message.PastMessage{Fence: p.c.readFence(p.view, p.r.Table), Storage: p.r.Table.Storage, Rounds: rounds}
 	states, err := p.states(m)
 	if err != nil {
 		return 0, err
 	}
-	var agreed []PastRound
+	var agreed []message.PastRound
 	for i := range rounds {
 		switch worst := states[i]; {
-		case worst == RoundEnded || worst == RoundLacks && fault.Planted("coordinator/forgets-what-one-owner-lacks"):
-		case worst == RoundLacks && len(rounds[i].Value) > 0:
+		case worst == message.RoundEnded || worst == message.RoundLacks && fault.Planted("coordinator/forgets-what-one-owner-lacks"):
+		case worst == message.RoundLacks && len(rounds[i].Value) > 0:
 			if p.commit(rounds[i].Committed, rounds[i].Value, consistency.All) != nil {
 				continue
 			}
@@ -146,7 +92,7 @@ func (p *proposer) forget(rounds []PastRound) (forgotten int, err error) {
 		return 0, err
 	}
 	for _, s := range states {
-		if s == RoundEnded {
+		if s == message.RoundEnded {
 			forgotten++
 		}
 	}
@@ -155,18 +101,18 @@ func (p *proposer) forget(rounds []PastRound) (forgotten int, err error) {
 }
 
 // states gives the lowest state of each round that an owner has.
-func (p *proposer) states(m *PastMessage) ([]RoundState, error) {
+func (p *proposer) states(m *message.PastMessage) ([]message.RoundState, error) {
 	to := p.owners.All()
-	answers := askAll(p, rpc.VerbPastRounds, to, m.encodeTo, func(body []byte) ([]RoundState, error) {
-		out := make([]RoundState, len(body))
+	answers := askAll(p, rpc.VerbPastRounds, to, m.Encode, func(body []byte) ([]message.RoundState, error) {
+		out := make([]message.RoundState, len(body))
 		for i := range body {
-			out[i] = RoundState(body[i])
+			out[i] = message.RoundState(body[i])
 		}
 		return out, nil
-	}, func(done func([]RoundState, error)) { p.c.Local.PastRounds(m, done) })
-	lowest := make([]RoundState, len(m.Rounds))
+	}, func(done func([]message.RoundState, error)) { p.c.Local.PastRounds(m, done) })
+	lowest := make([]message.RoundState, len(m.Rounds))
 	for i := range lowest {
-		lowest[i] = RoundEnded
+		lowest[i] = message.RoundEnded
 	}
 	for range to {
 		select {

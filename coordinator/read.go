@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -34,13 +36,13 @@ type readOp struct {
 	ctx      context.Context
 	r        *ReadRequest
 	spec     storage.ReadSpec
-	view     *View
+	view     *view.View
 	owners   *vnodes.Replicas
 	rest     *row.Position // where a scan of an ordered table goes on with other replicas; nil: nowhere
 	rep      vnodes.Replication
 	attempt  int
 	until    time.Time
-	admitted Admitted
+	admitted view.Admitted
 	span     *trace.Span    // nil: not traced
 	deadline deadline       // in deadlines()
 	patience deadline       // in c.sparing
@@ -329,7 +331,7 @@ func (op *readOp) send(n *vnodes.Node, digest bool) {
 		op.mu.pagesComing++
 		op.mu.Unlock()
 	}
-	op.request(n, &op.spec, digest, func(reply *ReadReply, err error) {
+	op.request(n, &op.spec, digest, func(reply *message.ReadReply, err error) {
 		if !digest {
 			op.mu.Lock()
 			op.mu.pagesComing--
@@ -340,7 +342,7 @@ func (op *readOp) send(n *vnodes.Node, digest bool) {
 }
 
 // request reads from one replica, local or remote, and keeps its latency. The reply is the caller's to keep.
-func (op *readOp) request(n *vnodes.Node, spec *storage.ReadSpec, digest bool, done func(*ReadReply, error)) {
+func (op *readOp) request(n *vnodes.Node, spec *storage.ReadSpec, digest bool, done func(*message.ReadReply, error)) {
 	r := &replicaRead{op: op, node: n, digest: digest, done: done}
 	if n.ID == op.c.Self {
 		r.own(spec)
@@ -355,8 +357,8 @@ type replicaRead struct {
 	node   *vnodes.Node
 	digest bool
 	begun  time.Time
-	done   func(*ReadReply, error)
-	reply  ReadReply
+	done   func(*message.ReadReply, error)
+	reply  message.ReadReply
 	call   rpc.Call // remote
 }
 
@@ -373,12 +375,11 @@ func (r *replicaRead) remote(spec *storage.ReadSpec) {
 		return
 	}
 	r.call = rpc.Call{To: op.c.Cluster.Peer(r.node), Verb: rpc.VerbRead, Timeout: left, Trace: op.r.Trace, Done: r.answered}
-	m := ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial()}
-	e := newEncoder()
-	m.encodeTo(e)
-	r.call.Body = e.buf.Bytes()
-	op.c.Transport.Send(&r.call) // which copies the body
-	e.release()
+	m := message.ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial()}
+	m.Encode(func(body []byte) {
+		r.call.Body = body
+		op.c.Transport.Send(&r.call) // which copies the body
+	})
 }
 
 // answered takes a remote answer, whose bytes are the transport's again when it returns.
@@ -387,7 +388,7 @@ func (r *replicaRead) answered(body []byte, err error) {
 		r.finish(nil, err)
 		return
 	}
-	err = r.reply.decode(body)
+	err = r.reply.Decode(body)
 	if err == nil {
 		r.reply.Page = append(r.room()[:0], r.reply.Page...)
 		r.op.span.Merge(r.node.Address, r.reply.Events)
@@ -401,7 +402,7 @@ func (r *replicaRead) own(spec *storage.ReadSpec) {
 	if op.span == nil && !op.serial() {
 		if page, ok := op.c.Local.ReadNow(op.view.Ring.Epoch(), spec, nil); ok {
 			if r.reply.Page = page; r.digest {
-				r.reply = ReadReply{Digest: readrepair.Digest(page)}
+				r.reply = message.ReadReply{Digest: readrepair.Digest(page)}
 			}
 			r.done(&r.reply, nil)
 			return
@@ -410,7 +411,7 @@ func (r *replicaRead) own(spec *storage.ReadSpec) {
 		op.span.Addf("Sending READ of %s to /%s", readKind(r.digest), r.node.Address)
 	}
 	r.begun = time.Now()
-	m := &ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Trace: op.span.On("replica")}
+	m := &message.ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Trace: op.span.On("replica")}
 	m.Until, m.Room = op.until, r.room()
 	op.c.Local.Read(op.ctx, m, r.finish)
 }
@@ -425,7 +426,7 @@ func (r *replicaRead) room() []byte {
 	return op.room
 }
 
-func (r *replicaRead) finish(reply *ReadReply, err error) {
+func (r *replicaRead) finish(reply *message.ReadReply, err error) {
 	traceAnswer(r.op.span, r.node, readKind(r.digest), r.begun, err)
 	if err == nil {
 		r.op.c.latency.observe(r.node.ID, time.Since(r.begun))
@@ -444,10 +445,10 @@ func (op *readOp) hold(page []byte) {
 	}
 }
 
-func (op *readOp) fence() Fence { return op.c.readFence(op.view, op.r.Table) }
+func (op *readOp) fence() message.Fence { return op.c.readFence(op.view, op.r.Table) }
 
 // answer takes one replica's data or digest.
-func (op *readOp) answer(n *vnodes.Node, digest bool, reply *ReadReply, err error) {
+func (op *readOp) answer(n *vnodes.Node, digest bool, reply *message.ReadReply, err error) {
 	if err != nil {
 		op.refused(n, err)
 		return
@@ -486,11 +487,11 @@ func (op *readOp) answer(n *vnodes.Node, digest bool, reply *ReadReply, err erro
 
 // refused takes one replica's failure: another is asked, or the level can't be met.
 func (op *readOp) refused(n *vnodes.Node, err error) {
-	if epoch, ok := moved(err); ok {
+	if epoch, ok := message.Moved(err); ok {
 		op.again(n, epoch)
 		return
 	}
-	if isUnfinished(err) {
+	if message.IsUnfinished(err) {
 		op.handOver("Finishing an incomplete lightweight transaction", op.readAfterRounds)
 		return
 	}
@@ -529,8 +530,8 @@ func (op *readOp) note(n *vnodes.Node, err error) {
 	if op.mu.reason == nil {
 		op.mu.reason = err
 	}
-	op.mu.timedOut = op.mu.timedOut || isTimeout(err)
-	if isOverload(err) {
+	op.mu.timedOut = op.mu.timedOut || message.IsTimeout(err)
+	if message.IsOverload(err) {
 		op.mu.overloads++
 	}
 }

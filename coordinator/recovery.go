@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
@@ -36,13 +38,13 @@ const (
 type recovery struct {
 	c     *Coordinator
 	ctx   context.Context
-	vote  *Vote
+	vote  *message.Vote
 	span  *trace.Span
 	parts []*participant
 }
 
 // Recover commits or aborts a transaction of which the local replica has an open vote.
-func (c *Coordinator) Recover(ctx context.Context, v *Vote, weight int) error {
+func (c *Coordinator) Recover(ctx context.Context, v *message.Vote, weight int) error {
 	// A heavy transaction gets more time, or its recovery might never end. It has more steps than the transaction had.
 	ctx, cancel := context.WithTimeout(ctx, c.timeouts.Load().Write*time.Duration(1+2*weight))
 	defer cancel()
@@ -51,7 +53,7 @@ func (c *Coordinator) Recover(ctx context.Context, v *Vote, weight int) error {
 }
 
 // recoverUntil runs rounds of recovery until one succeeds, fails for good, or ctx ends.
-func (c *Coordinator) recoverUntil(ctx context.Context, v *Vote, span *trace.Span) (fate, error) {
+func (c *Coordinator) recoverUntil(ctx context.Context, v *message.Vote, span *trace.Span) (fate, error) {
 	r := &recovery{c: c, ctx: ctx, vote: v, span: span}
 	for lost := 0; ; {
 		result, err := r.roundInTurn(lost)
@@ -68,21 +70,16 @@ func (c *Coordinator) recoverUntil(ctx context.Context, v *Vote, span *trace.Spa
 }
 
 const (
-	// largeVote is the number of participants above which a transaction is large. Each vote lists all of them, so the
-	// work of a round grows with their square.
-	largeVote = 48
 	// After a slow round was lost, a recovery pauses for up to yieldFactor times its duration, and at most maxYield.
 	yieldFactor = 8
 	maxYield    = 8 * time.Second
 )
 
-func (v *Vote) large() bool { return len(v.Participants) > largeVote }
-
 // roundInTurn runs a round after some lost ones. Every replica of every participant may be recovering the transaction,
 // and pause is too short for one of them to finish if rounds are slow. So the loser of a slow round pauses for longer,
 // and a node runs the rounds of large transactions, and those pauses, one at a time.
 func (r *recovery) roundInTurn(lost int) (fate, error) {
-	if r.vote.large() {
+	if r.vote.Large() {
 		leave, _, err := r.c.recoveries.Enter(r.ctx, "", 0)
 		if err != nil {
 			return undecided, err
@@ -91,7 +88,7 @@ func (r *recovery) roundInTurn(lost int) (fate, error) {
 	}
 	begun := time.Now()
 	result, err := r.round()
-	if took := time.Since(begun); errors.Is(err, errContended) && took > maxRest && (lost > 0 || r.vote.large()) {
+	if took := time.Since(begun); errors.Is(err, errContended) && took > maxRest && (lost > 0 || r.vote.Large()) {
 		most := min(yieldFactor*took, maxYield)
 		(&proposer{ctx: r.ctx}).sleep(time.Duration(r.c.Random(int(most.Milliseconds()))) * time.Millisecond)
 	}
@@ -120,14 +117,14 @@ func (r *recovery) round() (fate, error) {
 	if err != nil {
 		return undecided, err
 	}
-	commit := len(lack) == 0 || r.marker() == MarkerPresent
+	commit := len(lack) == 0 || r.marker() == message.MarkerPresent
 	if commit || fault.Planted("coordinator/recovery-does-not-fence") {
 		lack = nil
 	} else {
 		if err := together(lack, func(p *participant) error { return p.fenceOff(ballot) }); err != nil {
 			return undecided, err
 		}
-		commit = r.marker() == MarkerPresent && !fault.Planted("coordinator/fence-ignores-markers")
+		commit = r.marker() == message.MarkerPresent && !fault.Planted("coordinator/fence-ignores-markers")
 	}
 	if err := r.decide(ballot, commit, have, lack); err != nil {
 		return undecided, err
@@ -149,7 +146,7 @@ func (r *recovery) awaitSchema() error {
 }
 
 // enter starts a round on the participants whose tables exist.
-func (r *recovery) enter(view *View) {
+func (r *recovery) enter(view *view.View) {
 	if r.parts == nil {
 		base := &proposer{ctx: r.ctx, span: r.span, asks: r.vote.ID}
 		for _, at := range r.vote.Participants {
@@ -169,9 +166,9 @@ func (r *recovery) enter(view *View) {
 // sort separates the participants whose open value is the transaction's vote from the others.
 func (r *recovery) sort() (have, lack []*participant, err error) {
 	for _, p := range r.parts {
-		var was Proposal
+		var was message.Proposal
 		if p.open != nil {
-			if was, _, err = DecodeProposal(p.open); err != nil {
+			if was, _, err = message.DecodeProposal(p.open); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -188,7 +185,7 @@ func (r *recovery) sort() (have, lack []*participant, err error) {
 	return have, lack, nil
 }
 
-func (r *recovery) marker() (state MarkerState) {
+func (r *recovery) marker() (state message.MarkerState) {
 	for _, p := range r.parts {
 		state = max(state, p.marker)
 	}
@@ -240,7 +237,7 @@ func (r *recovery) report(commit bool) fate {
 	}
 	r.c.stats.Transactions.RecoveredAborts.Add(1)
 	r.span.Add("Recovery aborted the transaction")
-	if r.marker() == MarkerExpired {
+	if r.marker() == message.MarkerExpired {
 		return undecided
 	}
 	return aborted
@@ -254,7 +251,7 @@ const (
 )
 
 // meetVote is what a round does about an open vote. With nil, the vote has ended and the next round can follow.
-func (p *proposer) meetVote(v *Vote, weight int) error {
+func (p *proposer) meetVote(v *message.Vote, weight int) error {
 	if p.met.id != v.ID {
 		p.met.id, p.met.at = v.ID, time.Now()
 	}

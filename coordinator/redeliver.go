@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -24,7 +26,7 @@ var errNoOwner = errors.New("no replica has accepted one of the batch's mutation
 // twice. What is for a table that is gone needs nothing more.
 type redelivery struct {
 	c    *Coordinator
-	view *View
+	view *view.View
 	done func(error)
 
 	nodes []nodeDelivery
@@ -53,7 +55,7 @@ type missedMutation struct {
 // Redeliver writes a batch log entry again, timestamps and all. done gets nil once each owner of each mutation has applied it, or a hint of it for that owner is
 // durable here; what it is for tables that are gone is left out. With an error, try again later.
 func (c *Coordinator) Redeliver(entry []byte, done func(error)) {
-	mutations, err := DecodeBatchEntry(entry)
+	mutations, err := message.DecodeBatchEntry(entry)
 	if err != nil {
 		done(err)
 		return
@@ -129,10 +131,10 @@ func (d *redelivery) send(n *nodeDelivery) {
 func (d *redelivery) answer(n *nodeDelivery, i int, err error) {
 	d.mu.Lock()
 	switch {
-	case err == nil || isDropped(err):
+	case err == nil || message.IsDropped(err):
 		d.hold(n.mutations[i])
 	case n.node.ID != d.c.Self && leavesHint(err):
-		if isRefusal(err) { // it would be refused again, however long somebody waits
+		if message.IsRefusal(err) { // it would be refused again, however long somebody waits
 			d.hold(n.mutations[i])
 		}
 		d.mu.missed = append(d.mu.missed, missedMutation{n.node.ID, n.mutations[i]})

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -37,15 +38,15 @@ func (op *readOp) resolve() {
 	for _, remote := range []bool{true, false} {
 		for _, n := range candidates {
 			if (n.ID != op.c.Self) == remote {
-				op.request(n, &full, false, func(reply *ReadReply, err error) { op.resolved(n, reply, err) })
+				op.request(n, &full, false, func(reply *message.ReadReply, err error) { op.resolved(n, reply, err) })
 			}
 		}
 	}
 }
 
 // resolved takes one replica's full page; once the level is met, what is there is merged.
-func (op *readOp) resolved(n *vnodes.Node, reply *ReadReply, err error) {
-	if epoch, ok := moved(err); ok {
+func (op *readOp) resolved(n *vnodes.Node, reply *message.ReadReply, err error) {
+	if epoch, ok := message.Moved(err); ok {
 		op.again(n, epoch)
 		return
 	}
@@ -136,7 +137,7 @@ func (op *readOp) sendRepair(n *vnodes.Node, ms []row.Mutation) {
 
 // sendPart writes mutations to a replica as one message.
 func (op *readOp) sendPart(n *vnodes.Node, ms []row.Mutation, done func(error)) {
-	m := &WriteMessage{Fence: op.fence(), Repair: true, Mutations: make([][]byte, len(ms))}
+	m := &message.WriteMessage{Fence: op.fence(), Repair: true, Mutations: make([][]byte, len(ms))}
 	for i := range ms {
 		m.Mutations[i] = ms[i].Append(nil)
 	}
@@ -153,7 +154,7 @@ func (op *readOp) sendPart(n *vnodes.Node, ms []row.Mutation, done func(error)) 
 		op.c.Local.Write(m, answered)
 		return
 	}
-	encode(m.encodeTo, func(body []byte) {
+	m.Encode(func(body []byte) {
 		op.c.Transport.Send(&rpc.Call{
 			To: op.c.Cluster.Peer(n), Verb: rpc.VerbWrite, Body: body, Timeout: time.Until(op.until), Trace: op.r.Trace,
 			Done: func(events []byte, err error) {
@@ -166,7 +167,7 @@ func (op *readOp) sendPart(n *vnodes.Node, ms []row.Mutation, done func(error)) 
 
 // repaired counts a replica that holds the merge. One that will never take it, whatever is tried, doesn't fail the read: the level was met by what was read.
 func (op *readOp) repaired(n *vnodes.Node, err error) {
-	if epoch, ok := moved(err); ok {
+	if epoch, ok := message.Moved(err); ok {
 		op.again(n, epoch)
 		return
 	}
@@ -175,7 +176,7 @@ func (op *readOp) repaired(n *vnodes.Node, err error) {
 		op.mu.Unlock()
 		return
 	}
-	if err != nil && !isRefusal(err) {
+	if err != nil && !message.IsRefusal(err) {
 		op.note(n, err)
 	} else {
 		op.mu.tracker.Ack(n.ID)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
@@ -46,14 +47,14 @@ func rowsSpec(s *storage.ReadSpec, rows []storage.Slice) storage.ReadSpec {
 // shareRead puts a read into its line.
 func (c *Coordinator) shareRead(w waitingRead) {
 	line := readLine{table: w.r.Table, level: w.r.Level, rows: w.r.Spec.OneRow()}
-	m := ReadMessage{Spec: w.r.Spec}
+	m := message.ReadMessage{Spec: w.r.Spec}
 	if line.rows {
 		m.Spec = rowsSpec(&w.r.Spec, nil)
 	}
 	if fault.Planted("coordinator/reads-of-all-levels-share") {
 		line.level = consistency.One
 	}
-	encode(m.encodeTo, func(body []byte) { line.spec = string(body) })
+	m.Encode(func(body []byte) { line.spec = string(body) })
 	c.crowded.reads.Join(line, w)
 }
 

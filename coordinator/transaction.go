@@ -13,15 +13,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// Limits of one transaction.
-const (
-	// MaxParticipants is the number of partitions that it may read or write.
-	MaxParticipants = 256
-	// MaxTransactionBytes bounds what it writes, and separately what it reads.
-	MaxTransactionBytes = limits.Mutation
-	// MaxTransactionReads is the number of its TransactionReads.
-	MaxTransactionReads = limits.Items
-)
+// MaxTransactionReads is the most reads that one transaction may have. Package message has its other limits.
+const MaxTransactionReads = limits.Items
 
 // TransactionRead is a read of one partition. Spec has no index, token range, Count or Columns.
 type TransactionRead struct {

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -52,7 +54,7 @@ type transactor struct {
 	verdict  error // of the last Evaluate
 
 	// Of the attempt under way.
-	view   *View // nil while it reads without rounds
+	view   *view.View // nil while it reads without rounds
 	ballot paxos.Ballot
 }
 
@@ -74,11 +76,11 @@ func (t *transactor) enlist() error {
 }
 
 func (t *transactor) participant(at Partition) (*participant, error) {
-	if p := t.byName[partitionName(at.Table.Storage, at.Key)]; p != nil {
+	if p := t.byName[message.PartitionName(at.Table.Storage, at.Key)]; p != nil {
 		return p, nil
 	}
-	if len(t.parts) == MaxParticipants {
-		return nil, &TooLarge{What: "partitions", Limit: MaxParticipants}
+	if len(t.parts) == message.MaxParticipants {
+		return nil, &TooLarge{What: "partitions", Limit: message.MaxParticipants}
 	}
 	if err := checkTransactional(at.Table); err != nil {
 		return nil, err
@@ -104,7 +106,7 @@ func (t *transactor) addRead(read *TransactionRead, count int) (*sliceRead, erro
 	}
 	r := &sliceRead{of: p, rows: lowestLimit(s.RowLimit, s.PartitionRows)}
 	r.spec = storage.ReadSpec{Storage: p.r.Spec.Storage, Token: s.Token, Key: p.r.Spec.Key, Slices: s.Slices, NoRows: s.NoRows,
-		Reverse: s.Reverse, After: s.After, Now: s.Now, RowLimit: r.rows, ByteLimit: MaxTransactionBytes / max(count, 16)}
+		Reverse: s.Reverse, After: s.After, Now: s.Now, RowLimit: r.rows, ByteLimit: message.MaxTransactionBytes / max(count, 16)}
 	p.reads, t.reads = append(p.reads, r), append(t.reads, r)
 	t.slices += len(s.Slices)
 	return r, nil
@@ -115,9 +117,9 @@ func lowestLimit(a, b int) int { return cmp.Or(min(a, b), max(a, b)) }
 
 // specName is equal for reads that ask for the same rows.
 func specName(id row.StorageID, s *storage.ReadSpec, rows int) (name string) {
-	m := ReadMessage{Spec: storage.ReadSpec{Storage: id, Key: s.Key, Slices: s.Slices, NoRows: s.NoRows, Reverse: s.Reverse,
+	m := message.ReadMessage{Spec: storage.ReadSpec{Storage: id, Key: s.Key, Slices: s.Slices, NoRows: s.NoRows, Reverse: s.Reverse,
 		After: s.After, RowLimit: rows}}
-	encode(m.encodeTo, func(body []byte) { name = string(body) })
+	m.Encode(func(body []byte) { name = string(body) })
 	return name
 }
 
@@ -177,7 +179,7 @@ func (t *transactor) fetch() error {
 		}
 		size += len(r.page)
 	}
-	if size > MaxTransactionBytes {
+	if size > message.MaxTransactionBytes {
 		return errReadsTooLarge
 	}
 	if err := t.memory.Charge(max(0, int64(size)-t.memory.Held())); err != nil {
@@ -270,7 +272,7 @@ func (t *transactor) nothingWritten(err error) error {
 		return nil
 	}
 	view := t.c.Cluster.View()
-	if slices.ContainsFunc(t.parts, func(p *participant) bool { return !view.has(p.r.Spec.Storage) }) {
+	if slices.ContainsFunc(t.parts, func(p *participant) bool { return !view.Has(p.r.Spec.Storage) }) {
 		return ErrTableGone
 	}
 	timeout, failure := &Timeout{Level: consistency.Serial, BlockFor: 1}, (*Failure)(nil)
@@ -288,7 +290,7 @@ func (t *transactor) nothingWritten(err error) error {
 
 // attempt runs one round up to its accepts. It returns the vote if any was sent; then a nil error means that all
 // were chosen.
-func (t *transactor) attempt() (*Vote, error) {
+func (t *transactor) attempt() (*message.Vote, error) {
 	view, admitted := t.c.Admission.Enter(t.c.Cluster)
 	defer admitted.Leave()
 	t.view, t.ballot = view, t.c.nextBallot(t.parts)
@@ -309,7 +311,7 @@ func (t *transactor) attempt() (*Vote, error) {
 	if len(writes) == 0 {
 		return nil, t.validate()
 	}
-	if err := view.checkPlanned(writes); err != nil {
+	if err := checkPlanned(view, writes); err != nil {
 		return nil, err
 	}
 	t.c.Clock.Keep()
@@ -362,7 +364,7 @@ func (t *transactor) prepare() error {
 		if p.open == nil {
 			continue
 		}
-		was, _, failed := DecodeProposal(p.open)
+		was, _, failed := message.DecodeProposal(p.open)
 		if failed == nil && !recovered[was.Origin] {
 			recovered[was.Origin] = true
 			_, failed = p.finish(t.ballot, p.open)
@@ -438,21 +440,21 @@ func (t *transactor) validate() error {
 }
 
 // vote gives each participant its value.
-func (t *transactor) vote(writes []Write, stamp int64) (*Vote, error) {
+func (t *transactor) vote(writes []Write, stamp int64) (*message.Vote, error) {
 	written := make(map[string][]*row.Mutation, len(writes))
 	for i := range writes {
-		name := partitionName(writes[i].Table.Storage, writes[i].Mutation.Key)
+		name := message.PartitionName(writes[i].Table.Storage, writes[i].Mutation.Key)
 		written[name] = append(written[name], &writes[i].Mutation)
 	}
-	v := &Vote{ID: t.ballot, Epoch: t.view.Epoch}
+	v := &message.Vote{ID: t.ballot, Epoch: t.view.Epoch}
 	for _, p := range t.parts {
 		if p.value = nil; written[p.name] != nil || !fault.Planted("coordinator/readers-do-not-vote") {
-			v.Participants = append(v.Participants, Participant{p.r.Spec.Storage, p.r.Spec.Token, p.r.Spec.Key})
+			v.Participants = append(v.Participants, message.Participant{p.r.Spec.Storage, p.r.Spec.Token, p.r.Spec.Key})
 		}
 	}
 	size := 0
 	for _, at := range v.Participants {
-		p := t.byName[partitionName(at.Storage, at.Key)]
+		p := t.byName[message.PartitionName(at.Storage, at.Key)]
 		m, err := p.mutation(written[p.name], t.r.Level)
 		if err == nil {
 			err = t.c.identify(t.view, m, int64(t.ballot.Time))
@@ -460,11 +462,11 @@ func (t *transactor) vote(writes []Write, stamp int64) (*Vote, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.value = (&Proposal{Origin: t.ballot, Stamp: stamp + t.r.Span + 2, Mutation: m.Append(nil), Vote: v}).Append(nil)
+		p.value = (&message.Proposal{Origin: t.ballot, Stamp: stamp + t.r.Span + 2, Mutation: m.Append(nil), Vote: v}).Append(nil)
 		if !m.ID.IsZero() {
 			size += m.Size() // for the outbox
 		}
-		if size += len(p.value); size > MaxTransactionBytes {
+		if size += len(p.value); size > message.MaxTransactionBytes {
 			return nil, errWritesTooLarge
 		}
 	}
@@ -472,7 +474,7 @@ func (t *transactor) vote(writes []Write, stamp int64) (*Vote, error) {
 	return v, nil
 }
 
-var errWritesTooLarge = &TooLarge{What: "bytes written", Limit: MaxTransactionBytes}
+var errWritesTooLarge = &TooLarge{What: "bytes written", Limit: message.MaxTransactionBytes}
 
 // mutation merges what a transaction writes to the partition, and checks that it can be committed at a level.
 func (p *participant) mutation(list []*row.Mutation, level consistency.Level) (*row.Mutation, error) {
@@ -490,7 +492,7 @@ func (p *participant) mutation(list []*row.Mutation, level consistency.Level) (*
 	if err != nil {
 		return nil, err
 	}
-	if m.Size() > MaxTransactionBytes {
+	if m.Size() > message.MaxTransactionBytes {
 		return nil, errWritesTooLarge
 	}
 	m.Admitted, _ = p.view.Horizons.Of(m.Storage).Admit(m.MinTimestamp()) // the stamp is above Closed
@@ -503,7 +505,7 @@ func (t *transactor) voters() []*participant {
 
 // conclude finds out what became of votes whose accepts ended with err, and commits them if all were chosen. unknown
 // is the client's error if that took too long.
-func (t *transactor) conclude(v *Vote, err error) (committed bool, unknown error) {
+func (t *transactor) conclude(v *message.Vote, err error) (committed bool, unknown error) {
 	if err != nil && fault.Planted("coordinator/failed-accept-is-an-abort") {
 		return false, nil
 	}
@@ -531,7 +533,7 @@ func (t *transactor) conclude(v *Vote, err error) (committed bool, unknown error
 }
 
 // commit writes the chosen votes to the present replicas, and waits for the request's level.
-func (t *transactor) commit(v *Vote) error {
+func (t *transactor) commit(v *message.Vote) error {
 	view, admitted := t.c.Admission.Enter(t.c.Cluster)
 	defer admitted.Leave()
 	parts := slices.DeleteFunc(t.voters(), func(p *participant) bool { return p.enter(view) != nil })

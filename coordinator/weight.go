@@ -3,33 +3,12 @@ package coordinator
 import (
 	"context"
 	"time"
+
+	"github.com/nodedb/nodedb/coordinator/message"
 )
 
-// The weight of a round says how much longer it may take than an ordinary one, which has weight 0. Its timeout grows
-// with it, and so does the time for which others leave it alone. They would otherwise preempt every attempt.
-const (
-	bytesPerWeight        = 2 << 20
-	participantsPerWeight = 32
-	bytesPerSlice         = 64 // reading a slice takes about as long as proposing so many bytes
-	maxWeight             = MaxTransactionBytes/bytesPerWeight + MaxParticipants/participantsPerWeight
-
-	// GracePerWeight is added to a turn at a partition, and to the age at which a replica recovers a vote.
-	GracePerWeight = 500 * time.Millisecond
-)
-
-// weigh returns the weight of a round that proposes so many bytes in all.
-func weigh(participants, bytes int) int {
-	weight := min(bytes, MaxTransactionBytes) / bytesPerWeight
-	if participants > largeVote {
-		weight += participants / participantsPerWeight
-	}
-	return weight
-}
-
-// Weight estimates the weight of the vote's transaction from the size of one of its proposals.
-func (v *Vote) Weight(proposal int) int {
-	return weigh(len(v.Participants), len(v.Participants)*proposal)
-}
+// bytesPerSlice counts reads in a round's weight: reading a slice takes about as long as proposing so many bytes.
+const bytesPerSlice = 64
 
 // allowance moves a request's deadline as its weight becomes known: by one timeout for each unit, but never beyond the
 // client's own deadline.
@@ -61,7 +40,7 @@ func (a *allowance) release() {
 
 // allow gives the transaction the time for its participants and reads, and for proposals of so many bytes.
 func (t *transactor) allow(bytes int) {
-	t.ctx = t.allowance.raise(t.ctx, weigh(len(t.parts), bytes+t.slices*bytesPerSlice))
+	t.ctx = t.allowance.raise(t.ctx, message.Weigh(len(t.parts), bytes+t.slices*bytesPerSlice))
 	for _, p := range t.parts {
 		p.ctx, p.allowance.weight = t.ctx, t.allowance.weight
 	}

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/buffers"
@@ -39,11 +41,11 @@ type writeOp struct {
 	c        *Coordinator
 	ctx      context.Context
 	r        *WriteRequest
-	view     *View
+	view     *view.View
 	attempt  int
 	begun    time.Time // when the request came that ends with this op; zero: whoever gave done sees to its end
 	until    time.Time
-	admitted Admitted
+	admitted view.Admitted
 	needs    uint64      // the epoch of its tables in view
 	span     *trace.Span // nil: not traced
 	sent     time.Time   // of a traced write
@@ -51,8 +53,8 @@ type writeOp struct {
 
 	targets []writeTarget
 	nodes   []nodeWrite
-	self    int          // in nodes
-	own     WriteMessage // to the own replica
+	self    int                  // in nodes
+	own     message.WriteMessage // to the own replica
 
 	open atomic.Int32 // answers awaited, and one for send
 	kept atomic.Bool  // somebody may come back after the last answer: a hint, another attempt, a deadline, a batch
@@ -61,7 +63,7 @@ type writeOp struct {
 	oneTarget   [1]writeTarget
 	fewNodes    [3]nodeWrite
 	oneMutation [1]row.Mutation
-	others      WriteMessage
+	others      message.WriteMessage
 	oneBytes    [1][]byte
 	bytes       []byte
 
@@ -370,8 +372,8 @@ func (op *writeOp) assign(n *vnodes.Node, target int) {
 }
 
 // fence gives the epochs the attempt runs under. The clock is for other nodes.
-func (op *writeOp) fence() Fence {
-	f := Fence{Ring: op.view.Ring.Epoch(), Needs: max(op.view.Ring.Epoch(), op.view.logsEpoch, op.needs)}
+func (op *writeOp) fence() message.Fence {
+	f := message.Fence{Ring: op.view.Ring.Epoch(), Needs: max(op.view.Ring.Epoch(), op.view.LogsEpoch(), op.needs)}
 	for i := range op.r.Writes {
 		f.Needs = max(f.Needs, op.r.Writes[i].Table.Epoch, op.mutation(i).Admitted)
 	}
@@ -417,15 +419,15 @@ func (op *writeOp) send() {
 }
 
 // writeOwn writes to the own replica. What it gets are the mutations themselves: encoding and decoding them would only cost.
-func (op *writeOp) writeOwn(self int, f *Fence) {
+func (op *writeOp) writeOwn(self int, f *message.Fence) {
 	op.self = self
 	op.own = op.ownMessage(&op.nodes[self], f, op.oneMutation[:0])
 	op.c.Local.Write(&op.own, op.onOwn)
 }
 
 // ownMessage gives the own replica's message; its mutations go into room.
-func (op *writeOp) ownMessage(n *nodeWrite, f *Fence, room []row.Mutation) WriteMessage {
-	m := WriteMessage{Fence: *f, Decoded: room, Trace: op.span.On("replica")}
+func (op *writeOp) ownMessage(n *nodeWrite, f *message.Fence, room []row.Mutation) message.WriteMessage {
+	m := message.WriteMessage{Fence: *f, Decoded: room, Trace: op.span.On("replica")}
 	for _, t := range n.targets {
 		if points := op.targets[t].points; points != nil {
 			m.Points = append(m.Points, *points)
@@ -446,12 +448,12 @@ func (op *writeOp) encoded(target int) []byte {
 }
 
 // sendRemotes sends to all live nodes but oneself. A write of one partition is the same for all.
-func (op *writeOp) sendRemotes(f Fence) {
+func (op *writeOp) sendRemotes(f message.Fence) {
 	f.Clock = op.c.Clock.Now()
 	if len(op.targets) == 1 {
 		op.oneBytes[0] = op.targets[0].bytes
-		op.others = WriteMessage{Fence: f, Mutations: op.oneBytes[:]}
-		encode(op.others.encodeTo, func(body []byte) {
+		op.others = message.WriteMessage{Fence: f, Mutations: op.oneBytes[:]}
+		op.others.Encode(func(body []byte) {
 			for i := range op.nodes {
 				op.sendRemote(i, body)
 			}
@@ -460,13 +462,13 @@ func (op *writeOp) sendRemotes(f Fence) {
 	}
 	for i := range op.nodes {
 		if n := &op.nodes[i]; op.takesCall(n) {
-			encode(op.message(n, &f).encodeTo, func(body []byte) { op.sendRemote(i, body) })
+			op.message(n, &f).Encode(func(body []byte) { op.sendRemote(i, body) })
 		}
 	}
 }
 
-func (op *writeOp) message(n *nodeWrite, f *Fence) *WriteMessage {
-	m := &WriteMessage{Fence: *f, Mutations: make([][]byte, len(n.targets))}
+func (op *writeOp) message(n *nodeWrite, f *message.Fence) *message.WriteMessage {
+	m := &message.WriteMessage{Fence: *f, Mutations: make([][]byte, len(n.targets))}
 	for i, t := range n.targets {
 		m.Mutations[i] = op.targets[t].bytes
 	}
@@ -527,7 +529,7 @@ func (op *writeOp) answer(n *nodeWrite, err error) {
 		op.acked(n)
 		return
 	}
-	if epoch, ok := moved(err); ok {
+	if epoch, ok := message.Moved(err); ok {
 		op.again(n, epoch)
 		return
 	}
@@ -535,15 +537,15 @@ func (op *writeOp) answer(n *nodeWrite, err error) {
 		op.sendParts(n)
 		return
 	}
-	if isClockRefusal(err) {
+	if message.IsClockRefusal(err) {
 		op.c.Clock.Suspect()
 		op.hintOnceMet(n)
-	} else if isFull(err) {
+	} else if message.IsFull(err) {
 		op.hintOnceMet(n)
-	} else if wantsHint(err) && !fault.Planted("coordinator/timed-out-not-hinted") {
+	} else if message.WantsHint(err) && !fault.Planted("coordinator/timed-out-not-hinted") {
 		op.hint(n, false)
 	}
-	op.failed(n, err, isTimeout(err))
+	op.failed(n, err, message.IsTimeout(err))
 }
 
 // hintOnceMet keeps a hint for a node that refused what the others may take, but only once the level is met and another node took the write. If none does, a clock that was refused
@@ -626,7 +628,7 @@ func (op *writeOp) outcome() error {
 	}
 	reason := cmp.Or(op.mu.noRoom, op.mu.reason)
 	// A replica that shed the write gets it by a hint: it may take effect, so OVERLOADED, "nothing happened", would be a lie.
-	if op.mu.timedOut && op.mu.noRoom == nil || reason == nil || errors.Is(reason, rpc.ErrUnreachable) || isOverload(reason) {
+	if op.mu.timedOut && op.mu.noRoom == nil || reason == nil || errors.Is(reason, rpc.ErrUnreachable) || message.IsOverload(reason) {
 		return &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, Received: received, BlockFor: required}
 	}
 	return &Failure{Write: true, Kind: op.r.Kind, Level: op.r.Level, Received: received, BlockFor: required, Failed: failed,

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
@@ -41,7 +42,7 @@ type cluster struct {
 	name          string
 	release       string
 	book          *address.Book
-	view          atomic.Pointer[coordinator.View]
+	view          atomic.Pointer[view.View]
 	members       atomic.Pointer[Membership] // nil until gossip runs
 	log           *metalog.Log
 	transport     rpc.Transport
@@ -51,7 +52,7 @@ type cluster struct {
 	repairer      *antientropy.Repairer
 	store         *storage.Engine
 	estimating    sync.Mutex
-	admission     coordinator.Admission
+	admission     view.Admission
 	traces        *trace.Recorder
 	settings      atomic.Pointer[config.Config]
 	fits          func(*schema.Change) error           // a keyspace's new replication, on the disks
@@ -76,7 +77,7 @@ func (c *cluster) Pin() (st *metalog.State, release func()) {
 func (c *cluster) Config() *config.Config { return c.settings.Load() }
 
 // View is the newest view applied here.
-func (c *cluster) View() *coordinator.View { return c.view.Load() }
+func (c *cluster) View() *view.View { return c.view.Load() }
 
 // Catalog is the newest schema applied here.
 func (c *cluster) Catalog() *schema.Catalog { return c.view.Load().Catalog }

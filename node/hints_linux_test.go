@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
@@ -170,11 +170,11 @@ func TestARefusedHintInABatch(t *testing.T) {
 	gone := row.Mutation{Storage: dropped.Storage, Key: []byte("k")}
 	batch[0] = gone.Append(nil)
 	// Dropped while the batch is on its way: the sender still finds the table.
-	view := p.nodes[0].cluster.View()
+	before := p.nodes[0].cluster.View()
 	if _, _, err := p.nodes[0].cluster.ChangeSchema(t.Context(), &schema.Change{Op: schema.DropTable, Keyspace: "k", Name: "dropped"}); err != nil {
 		t.Fatal(err)
 	}
-	p.nodes[0].cluster.view.Store(coordinator.NewView(view.Epoch, view.Ring, view.Catalog))
+	p.nodes[0].cluster.view.Store(view.New(before.Epoch, before.Ring, before.Catalog))
 	outcome := make([]error, len(batch))
 	var answers sync.WaitGroup
 	answers.Add(len(batch))

@@ -3,7 +3,7 @@ package node
 import (
 	"strings"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/timeline"
 	"github.com/nodedb/nodedb/vnodes"
@@ -75,7 +75,7 @@ func livenessEvent(m *metalog.Member, up bool) timeline.Event {
 
 // metadataEvents lists what a new state of the metadata log has changed. Changes of roles are left out: every login may
 // read the events.
-func metadataEvents(before *coordinator.View, st *metalog.State, target schema.Target) (events []timeline.Event) {
+func metadataEvents(before *view.View, st *metalog.State, target schema.Target) (events []timeline.Event) {
 	note := func(kind, subject, detail string) {
 		events = append(events, timeline.Event{Kind: kind, Subject: subject, Detail: detail, Epoch: st.Epoch})
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/security"
@@ -32,7 +32,7 @@ func TestJoinsAndLeavesAreEvents(t *testing.T) {
 		return vnodes.NewRing(1, nodes)
 	}
 	const normal, leaving = vnodes.StateNormal, vnodes.StateLeaving
-	before := coordinator.NewView(1, ring(normal, vnodes.StateJoiningRead, leaving, leaving), schema.Empty())
+	before := view.New(1, ring(normal, vnodes.StateJoiningRead, leaving, leaving), schema.Empty())
 	after := &metalog.State{Epoch: 2, Ring: ring(normal, normal, normal), Catalog: before.Catalog} // n2 stays after all
 	var got []string
 	for _, e := range metadataEvents(before, after, schema.Target{}) {

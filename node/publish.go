@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/query"
@@ -43,7 +43,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	}
 	n.engine.Place(placementsOf(st.Catalog, n.clock))
 	n.followHorizons(st)
-	before, view := n.cluster.View(), coordinator.NewView(st.Epoch, st.Ring, st.Catalog)
+	before, view := n.cluster.View(), view.New(st.Epoch, st.Ring, st.Catalog)
 	view.Horizons = st.Horizons
 	if before.Catalog != nil && before.Catalog.Roles != st.Catalog.Roles {
 		n.cluster.traces.Disown(func(role string) bool { return !st.Catalog.Roles.Continues(before.Catalog.Roles, role) })
@@ -93,7 +93,7 @@ func (n *Node) followHorizons(st *metalog.State) {
 }
 
 // notify tells drivers what changed between two views.
-func (n *Node) notify(before *coordinator.View, st *metalog.State, target schema.Target) {
+func (n *Node) notify(before *view.View, st *metalog.State, target schema.Target) {
 	if !n.ready.Load() {
 		return
 	}

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -33,16 +33,16 @@ func TestACommitOutlivesTheLossOfItsRow(t *testing.T) {
 		run(fmt.Sprintf("CREATE TABLE ks.%s (k blob PRIMARY KEY) WITH memory = %t", name, memory))
 		table, _ := n.cluster.View().Catalog.Table("ks", name)
 		now, done := n.clock.Now(), make(chan error, 1)
-		proposal := func(key string, stamp int64) *coordinator.ProposalMessage {
+		proposal := func(key string, stamp int64) *message.ProposalMessage {
 			var b row.Builder
 			b.Add(row.Cell{Column: row.Marker, Timestamp: stamp})
 			m := row.Mutation{Storage: table.Storage, Token: vnodes.PartitionToken([]byte(key)), Key: []byte(key), Rows: []row.Entry{{Clustering: []byte{}, Fragment: b.Append(nil)}}}
-			p := coordinator.Proposal{Origin: paxos.Ballot{Time: uint64(now)}, Stamp: now, Mutation: m.Append(nil)}
-			return &coordinator.ProposalMessage{Fence: coordinator.Fence{Ring: n.cluster.View().Ring.Epoch()}, Ballot: p.Origin, Value: p.Append(nil)}
+			p := message.Proposal{Origin: paxos.Ballot{Time: uint64(now)}, Stamp: now, Mutation: m.Append(nil)}
+			return &message.ProposalMessage{Fence: message.Fence{Ring: n.cluster.View().Ring.Epoch()}, Ballot: p.Origin, Value: p.Append(nil)}
 		}
 		for key, at := range map[string][]*Node{"committed": nodes[1:], "open": nodes[:2]} {
 			for _, m := range at {
-				m.replica.Accept(proposal(key, now), func(_ *coordinator.AcceptReply, err error) { done <- err })
+				m.replica.Accept(proposal(key, now), func(_ *message.AcceptReply, err error) { done <- err })
 				must(<-done)
 			}
 		}

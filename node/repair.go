@@ -5,7 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy"
 	"github.com/nodedb/nodedb/antientropy/stream"
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes"
 )
@@ -26,7 +26,7 @@ func (n *Node) openRepair(life uint64) (err error) {
 			return stream.View{Epoch: v.Epoch, Ring: v.Ring, Catalog: v.Catalog, Horizons: v.Horizons}
 		},
 		Apply: func(needs, ring uint64, mutations [][]byte, done func(error)) {
-			n.replica.Write(&coordinator.WriteMessage{Fence: coordinator.Fence{Needs: needs, Ring: ring}, Repair: true, Mutations: mutations}, done)
+			n.replica.Write(&message.WriteMessage{Fence: message.Fence{Needs: needs, Ring: ring}, Repair: true, Mutations: mutations}, done)
 		},
 		Now:    func() time.Time { return time.UnixMicro(n.clock.Steady()) }, // a wall clock that jumps must not make agreements old or new
 		Target: time.Duration(n.Config.AntiEntropyTarget), Grace: time.Duration(n.Config.AntiEntropyGrace), Throttle: int64(n.Config.AntiEntropyThrottle),

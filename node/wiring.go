@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -90,7 +91,7 @@ func (n *Node) openTransport() error {
 	n.cluster.transport = n.transport
 	n.cluster.settings.Store(n.Config)
 	n.cluster.traces = trace.New(vnodes.ParseAddress(book.Own().Peer), n.Host.Wall, n.cluster.shareTrace)
-	n.cluster.view.Store(coordinator.NewView(0, vnodes.NewRing(0, nil), schema.Empty()))
+	n.cluster.view.Store(view.New(0, vnodes.NewRing(0, nil), schema.Empty()))
 	return nil
 }
 

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -58,7 +58,7 @@ const (
 // keyPrefix and 16 bytes in hexadecimal are an entry's key. Permanent: it is on disk.
 const keyPrefix = "batch/"
 
-func keyOf(id coordinator.BatchID) string { return keyPrefix + hex.EncodeToString(id[:]) }
+func keyOf(id message.BatchID) string { return keyPrefix + hex.EncodeToString(id[:]) }
 
 // Log keeps the entries of one node.
 //
@@ -78,7 +78,7 @@ type Log struct {
 	mu struct {
 		sync.Mutex
 		closed  bool
-		entries map[coordinator.BatchID]*entry
+		entries map[message.BatchID]*entry
 		due     []*entry // in the order in which they become due; ended ones are passed over
 		bytes   int64    // of entries
 		gone    []string // keys of ended entries, to be deleted
@@ -89,7 +89,7 @@ type Log struct {
 
 // entry is what memory holds of one.
 type entry struct {
-	id    coordinator.BatchID
+	id    message.BatchID
 	size  int64
 	due   time.Time
 	tries int
@@ -117,7 +117,7 @@ func Open(o Options) (*Log, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	l := &Log{Options: o, queue: make(chan put, maxQueued), wake: make(chan struct{}, 1)}
-	l.mu.entries = map[coordinator.BatchID]*entry{}
+	l.mu.entries = map[message.BatchID]*entry{}
 	l.SetThrottle(o.BytesPerSecond)
 	l.measure()
 	var bad error
@@ -135,12 +135,12 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-func idOf(key string) (id coordinator.BatchID, err error) {
+func idOf(key string) (id message.BatchID, err error) {
 	raw, err := hex.DecodeString(strings.TrimPrefix(key, keyPrefix))
 	if err != nil || len(raw) != len(id) {
 		return id, fmt.Errorf("%w: %q is not a batch log key", storage.ErrCorrupt, key)
 	}
-	return coordinator.BatchID(raw), nil
+	return message.BatchID(raw), nil
 }
 
 func (l *Log) measure() {
@@ -159,7 +159,7 @@ func (l *Log) Register(t rpc.Transport) {
 }
 
 func (l *Log) handlePut(in *rpc.Inbound) {
-	m, err := coordinator.DecodeBatch(in.Body)
+	m, err := message.DecodeBatch(in.Body)
 	if err != nil {
 		in.Reply(nil, invalid(err))
 		return
@@ -168,7 +168,7 @@ func (l *Log) handlePut(in *rpc.Inbound) {
 }
 
 func (l *Log) handleRemove(in *rpc.Inbound) {
-	ids, err := coordinator.DecodeBatchDone(in.Body)
+	ids, err := message.DecodeBatchDone(in.Body)
 	if err != nil {
 		in.Reply(nil, invalid(err))
 		return
@@ -183,12 +183,12 @@ func invalid(err error) error {
 
 // Put keeps an entry; m's bytes have to stay until done. A coordinator whose clock is far ahead is refused: written again, its batch would win over what
 // others write until then.
-func (l *Log) Put(m *coordinator.BatchMessage, done func(error)) {
+func (l *Log) Put(m *message.BatchMessage, done func(error)) {
 	if err := l.Clock.Admit(m.Clock); err != nil {
 		done(&rpc.RemoteError{Code: rpc.CodeClock, Message: err.Error()})
 		return
 	}
-	if _, err := coordinator.DecodeBatchEntry(m.Entry); err != nil {
+	if _, err := message.DecodeBatchEntry(m.Entry); err != nil {
 		done(invalid(err))
 		return
 	}
@@ -199,7 +199,7 @@ func (l *Log) Put(m *coordinator.BatchMessage, done func(error)) {
 }
 
 // enqueue hands an entry to the writer.
-func (l *Log) enqueue(m *coordinator.BatchMessage, done func(error)) error {
+func (l *Log) enqueue(m *message.BatchMessage, done func(error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	size := int64(len(m.Entry))
@@ -214,14 +214,14 @@ func (l *Log) enqueue(m *coordinator.BatchMessage, done func(error)) error {
 	return nil
 }
 
-func (l *Log) admit(id coordinator.BatchID, size int64) *entry {
+func (l *Log) admit(id message.BatchID, size int64) *entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.admitLocked(id, size)
 }
 
 // admitLocked notes an entry. One that came twice is one. REQUIRES: mu.
-func (l *Log) admitLocked(id coordinator.BatchID, size int64) *entry {
+func (l *Log) admitLocked(id message.BatchID, size int64) *entry {
 	if e := l.mu.entries[id]; e != nil {
 		return e
 	}
@@ -233,7 +233,7 @@ func (l *Log) admitLocked(id coordinator.BatchID, size int64) *entry {
 }
 
 // Remove ends entries: they were written, or nothing of them was. Those that are not here are ignored.
-func (l *Log) Remove(ids []coordinator.BatchID) {
+func (l *Log) Remove(ids []message.BatchID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range ids {

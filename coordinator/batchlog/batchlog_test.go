@@ -18,7 +18,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -143,15 +143,15 @@ func nameOf(t *testing.T, entry []byte) string {
 	return string(m.Key)
 }
 
-func message(key string) *coordinator.BatchMessage {
-	m := &coordinator.BatchMessage{Entry: entryOf(key)}
+func batchMessage(key string) *message.BatchMessage {
+	m := &message.BatchMessage{Entry: entryOf(key)}
 	copy(m.ID[:], key)
 	return m
 }
 
 func (k *kit) put(key string) error {
 	done := make(chan error, 1)
-	k.log.Put(message(key), func(err error) { done <- err })
+	k.log.Put(batchMessage(key), func(err error) { done <- err })
 	return <-done
 }
 
@@ -178,7 +178,7 @@ func TestWhatIsEndedIsNotWrittenAgain(t *testing.T) {
 		k := newKit(t)
 		defer k.log.Close()
 		k.mustPut("a", "b", "c")
-		k.log.Remove([]coordinator.BatchID{message("b").ID, message("nobody's").ID})
+		k.log.Remove([]message.BatchID{batchMessage("b").ID, batchMessage("nobody's").ID})
 		k.run(3900 * time.Millisecond)
 		k.tried()
 		k.run(2 * time.Second)
@@ -215,10 +215,10 @@ func TestEndedBeforeItIsWritten(t *testing.T) {
 		k.wait = make(chan struct{})
 		answers := make(chan error, 3)
 		for _, key := range []string{"a", "b", "c"} {
-			k.log.Put(message(key), func(err error) { answers <- err })
+			k.log.Put(batchMessage(key), func(err error) { answers <- err })
 			synctest.Wait() // the first is stuck in the store, the others wait behind it
 		}
-		k.log.Remove([]coordinator.BatchID{message("a").ID, message("b").ID})
+		k.log.Remove([]message.BatchID{batchMessage("a").ID, batchMessage("b").ID})
 		close(k.wait)
 		for range 3 {
 			if err := <-answers; err != nil {
@@ -226,7 +226,7 @@ func TestEndedBeforeItIsWritten(t *testing.T) {
 			}
 		}
 		k.log.Close()
-		if k.keys() != 1 || k.held[keyOf(message("c").ID)] == nil {
+		if k.keys() != 1 || k.held[keyOf(batchMessage("c").ID)] == nil {
 			t.Errorf("the store keeps %d entries, want c alone", k.keys())
 		}
 	})
@@ -238,7 +238,7 @@ func TestAMessageThatComesTwice(t *testing.T) {
 		k := newKit(t)
 		defer k.log.Close()
 		k.mustPut("a")
-		k.log.Remove([]coordinator.BatchID{message("a").ID})
+		k.log.Remove([]message.BatchID{batchMessage("a").ID})
 		k.mustPut("a")
 		k.run(20 * time.Second)
 		k.tried()
@@ -271,7 +271,7 @@ func TestDueBeforeItIsWritten(t *testing.T) {
 		defer k.log.Close()
 		k.wait = make(chan struct{})
 		answer := make(chan error, 1)
-		k.log.Put(message("a"), func(err error) { answer <- err })
+		k.log.Put(batchMessage("a"), func(err error) { answer <- err })
 		k.run(10 * time.Second)
 		close(k.wait)
 		if err := <-answer; err != nil {
@@ -296,7 +296,7 @@ func TestRefusals(t *testing.T) {
 		if err := k.put("c"); code(err) != rpc.CodeOverloaded {
 			t.Errorf("beyond the bound: %v", err)
 		}
-		k.log.Remove([]coordinator.BatchID{message("a").ID})
+		k.log.Remove([]message.BatchID{batchMessage("a").ID})
 		k.fail = storage.ErrDiskFull
 		if err := k.put("c"); code(err) != rpc.CodeDiskFull {
 			t.Errorf("on a full disk: %v", err)
@@ -307,14 +307,14 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%d keys are left: the end of an entry was lost with the burst that the disk refused", k.keys())
 		}
 		k.mustPut("c")
-		bad := message("d")
+		bad := batchMessage("d")
 		bad.Entry = bad.Entry[:len(bad.Entry)-1]
 		done := make(chan error, 1)
 		k.log.Put(bad, func(err error) { done <- err })
 		if err := <-done; code(err) != rpc.CodeInvalid {
 			t.Errorf("an entry cut short: %v", err)
 		}
-		late := message("e")
+		late := batchMessage("e")
 		late.Clock = time.Now().Add(time.Hour).UnixMicro()
 		k.log.Put(late, func(err error) { done <- err })
 		if err := <-done; code(err) != rpc.CodeClock {
@@ -366,9 +366,9 @@ func TestEndedEntriesTakeNoRoom(t *testing.T) {
 		k := newKit(t)
 		defer k.log.Close()
 		for i := range 5 * compactSlack {
-			m := message(fmt.Sprint("k", i))
+			m := batchMessage(fmt.Sprint("k", i))
 			k.mustPut(fmt.Sprint("k", i))
-			k.log.Remove([]coordinator.BatchID{m.ID})
+			k.log.Remove([]message.BatchID{m.ID})
 		}
 		if n := len(k.log.mu.due); n > compactSlack {
 			t.Errorf("%d ended entries are remembered", n)
@@ -393,7 +393,7 @@ func TestPowerLossKeepsAcknowledgedBatches(t *testing.T) {
 	}
 	e, k := open(fs)
 	k.mustPut("a", "b", "c")
-	k.log.Remove([]coordinator.BatchID{message("b").ID})
+	k.log.Remove([]message.BatchID{batchMessage("b").ID})
 	k.mustPut("d")
 	lost := fs.CrashClone(vfs.CrashCloneCfg{})
 	k.log.Close()
@@ -422,7 +422,7 @@ func TestPowerLossKeepsAcknowledgedBatches(t *testing.T) {
 // The bytes of an entry as they are on disks out there.
 func TestGolden(t *testing.T) {
 	path := filepath.Join("..", "testdata", "batchlog", "entry.hex")
-	got := []byte(keyOf(coordinator.BatchID{1, 2, 0xfe}) + "\n" + hex.Dump(append(entryOf("first"), entryOf("second")[1:]...)))
+	got := []byte(keyOf(message.BatchID{1, 2, 0xfe}) + "\n" + hex.Dump(append(entryOf("first"), entryOf("second")[1:]...)))
 	if *update {
 		if err := os.WriteFile(path, got, 0o644); err != nil {
 			t.Fatal(err)

@@ -3,7 +3,7 @@ package batchlog
 import (
 	"errors"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -20,7 +20,7 @@ func (l *Log) AwaitedKeys(id row.StorageID, h row.Horizon) (keys map[string]bool
 	err = l.Store.ScanSystem(keyPrefix, func(key string, entry []byte) bool {
 		awaited := false
 		var mutations [][]byte
-		mutations, bad = coordinator.DecodeBatchEntry(entry)
+		mutations, bad = message.DecodeBatchEntry(entry)
 		for _, raw := range mutations {
 			if m, _, err := row.DecodeMutation(raw); err == nil && m.Storage == id { // what can't be read is never written
 				awaited = awaited || h.Awaits(m.MinTimestamp(), m.Admitted)

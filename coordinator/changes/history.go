@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -124,7 +125,7 @@ const maxWrites = 1024
 func (s *Service) write(ctx context.Context, mutations []row.Mutation) error {
 	var parts []row.Mutation
 	for i := range mutations {
-		if coordinator.WritesSomething(&mutations[i]) {
+		if message.WritesSomething(&mutations[i]) {
 			parts = mutations[i].Split(parts)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -46,7 +47,7 @@ var ErrLogGone = errors.New("the change log was deleted, by DROP or by cdc = fal
 // partition is one stream under one view.
 type partition struct {
 	c      *coordinator.Coordinator
-	view   *coordinator.View
+	view   *view.View
 	table  *schema.Table // whose changes are logged
 	hidden *schema.Table
 	stream replica.Stream

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -185,7 +186,7 @@ func (s *Service) Run(ctx context.Context) {
 		}
 	}
 	s.start(s.keepHistories)
-	var seen *coordinator.View
+	var seen *view.View
 	var warned time.Time
 	visits := map[row.StorageID]visit{}
 	for ctx.Err() == nil {
@@ -229,7 +230,7 @@ type visit struct {
 	storage row.StorageID
 }
 
-func (s *Service) forgetDropped(view *coordinator.View, visits map[row.StorageID]visit) {
+func (s *Service) forgetDropped(view *view.View, visits map[row.StorageID]visit) {
 	if err := s.Replica.DropOutboxes(view); err != nil {
 		s.Logger.Warn("cannot delete the unpublished writes of a dropped change log", "why", err)
 	}

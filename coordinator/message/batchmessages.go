@@ -1,4 +1,4 @@
-package coordinator
+package message
 
 import (
 	"fmt"
@@ -20,16 +20,16 @@ type BatchMessage struct {
 // batchEntryVersion begins an entry of the batch log.
 const batchEntryVersion = 1
 
-// MaxBatchBytes bounds an entry, and maxBatchMutations its mutations.
+// MaxBatchBytes bounds an entry, and MaxBatchMutations its mutations.
 const (
 	MaxBatchBytes     = limits.BatchEntry
-	maxBatchMutations = maxItems
+	MaxBatchMutations = maxItems
 )
 
-// appendBatchEntry appends an entry's bytes, the same on disk and wire:
+// AppendBatchEntry appends an entry's bytes, the same on disk and wire:
 //
 //	| version u8 = 1 | mutation | mutation | … |        at least one; each ends by itself (vnodes/row, mutation.go)
-func appendBatchEntry(dst []byte, mutations [][]byte) []byte {
+func AppendBatchEntry(dst []byte, mutations [][]byte) []byte {
 	dst = append(dst, batchEntryVersion)
 	for _, m := range mutations {
 		dst = append(dst, m...)
@@ -51,8 +51,8 @@ func DecodeBatchEntry(b []byte) (mutations [][]byte, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("mutation %d of a batch log entry: %w", len(mutations)+1, err)
 		}
-		if len(mutations) == maxBatchMutations {
-			return nil, fmt.Errorf("batch log entry of more than %d mutations", maxBatchMutations)
+		if len(mutations) == MaxBatchMutations {
+			return nil, fmt.Errorf("batch log entry of more than %d mutations", MaxBatchMutations)
 		}
 		end := len(rest) - len(next)
 		mutations = append(mutations, rest[:end:end])
@@ -60,6 +60,9 @@ func DecodeBatchEntry(b []byte) (mutations [][]byte, err error) {
 	}
 	return mutations, nil
 }
+
+// Encode passes the message's bytes to use.
+func (m *BatchMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *BatchMessage) encodeTo(e *encoder) {
 	e.uint(messageVersion)
@@ -77,13 +80,15 @@ func DecodeBatch(body []byte) (*BatchMessage, error) {
 	return m, d.err
 }
 
-// encodeBatchDone writes VerbBatchDone's body: [version, [id…]].
-func encodeBatchDone(e *encoder, ids []BatchID) {
-	e.uint(messageVersion)
-	e.array(len(ids))
-	for i := range ids {
-		e.bytes(ids[i][:])
-	}
+// EncodeBatchDone writes VerbBatchDone's body: [version, [id…]].
+func EncodeBatchDone(ids []BatchID, use func(body []byte)) {
+	encode(func(e *encoder) {
+		e.uint(messageVersion)
+		e.array(len(ids))
+		for i := range ids {
+			e.bytes(ids[i][:])
+		}
+	}, use)
 }
 
 // DecodeBatchDone reads VerbBatchDone's body.

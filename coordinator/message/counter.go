@@ -1,4 +1,4 @@
-package coordinator
+package message
 
 import (
 	"fmt"
@@ -21,6 +21,9 @@ type CountMessage struct {
 	Until   time.Time // nobody waits for the answer any more
 	Trace   *trace.Span
 }
+
+// Encode passes the message's bytes to use.
+func (m *CountMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *CountMessage) encodeTo(e *encoder) {
 	e.uint(messageVersion)
@@ -59,8 +62,8 @@ func EncodeCountReply(r *CountReply, use func(body []byte)) {
 	}, use)
 }
 
-// decodeCountReply reads a CountReply. Its mutation is the caller's to keep; events alias body.
-func decodeCountReply(body []byte) (*CountReply, error) {
+// DecodeCountReply reads a CountReply. Its mutation is the caller's to keep; events alias body.
+func DecodeCountReply(body []byte) (*CountReply, error) {
 	d := newDecoder(body)
 	defer d.release()
 	r := &CountReply{Clock: d.int(), Mutation: new(row.Mutation)}

@@ -1,4 +1,8 @@
-package coordinator
+// Package message has the requests that coordinators send to replicas, their replies, and the codecs of both. It also
+// classifies a replica's errors. An envelope is positional MessagePack, whose fields only grow at the end.
+//
+// Every encoder passes the bytes to a callback, which must copy what it keeps: the buffer returns to a pool.
+package message
 
 import (
 	"bytes"
@@ -59,7 +63,7 @@ type ReadMessage struct {
 	Room []byte
 	// Until is when the coordinator stops waiting for a read of this node's own; zero: never. It does not travel.
 	Until time.Time
-	// Holder is the node that asks for a lease with this read (lease.go); nil: none does. It travels as the verb.
+	// Holder is the node that asks for a lease with this read; nil: none does. It travels as the verb.
 	Holder *rpc.Peer
 }
 
@@ -119,6 +123,9 @@ func (e *encoder) fence(f *Fence) {
 	e.int(f.Clock)
 }
 
+// Encode passes the message's bytes to use.
+func (m *WriteMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
+
 // encodeTo writes the message's envelope.
 func (m *WriteMessage) encodeTo(e *encoder) {
 	e.uint(messageVersion)
@@ -130,6 +137,9 @@ func (m *WriteMessage) encodeTo(e *encoder) {
 	}
 	e.bool(m.Background)
 }
+
+// Encode passes the message's bytes to use.
+func (m *ReadMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *ReadMessage) encodeTo(e *encoder) {
 	s := &m.Spec
@@ -434,11 +444,12 @@ func DecodeRead(body []byte) (*ReadMessage, error) {
 // DecodeReadReply reads a ReadReply in place: it aliases body.
 func DecodeReadReply(body []byte) (*ReadReply, error) {
 	r := &ReadReply{}
-	err := r.decode(body)
+	err := r.Decode(body)
 	return r, err
 }
 
-func (r *ReadReply) decode(body []byte) error {
+// Decode is DecodeReadReply into r.
+func (r *ReadReply) Decode(body []byte) error {
 	d := newDecoder(body)
 	defer d.release()
 	copy(r.Digest[:], d.bytes())

@@ -1,4 +1,4 @@
-package coordinator
+package message
 
 import (
 	"reflect"

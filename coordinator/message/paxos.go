@@ -1,4 +1,4 @@
-package coordinator
+package message
 
 import (
 	"encoding/binary"
@@ -105,6 +105,9 @@ func (d *decoder) ballot() (b paxos.Ballot) {
 	return b
 }
 
+// Encode passes the message's bytes to use.
+func (m *PrepareMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
+
 func (m *PrepareMessage) encodeTo(e *encoder) {
 	inner := newEncoder()
 	m.Read.encodeTo(inner)
@@ -182,8 +185,8 @@ func EncodePrepareReply(r *PrepareReply, use func(body []byte)) {
 	}, use)
 }
 
-// decodePrepareReply reads a PrepareReply, which keeps nothing of body.
-func decodePrepareReply(body []byte) (*PrepareReply, error) {
+// DecodePrepareReply reads a PrepareReply, which keeps nothing of body.
+func DecodePrepareReply(body []byte) (*PrepareReply, error) {
 	d := newDecoder(append([]byte(nil), body...))
 	defer d.release()
 	r := &PrepareReply{OK: d.bool(), Promised: d.ballot(), Committed: d.ballot(), Stamp: d.int()}
@@ -202,6 +205,9 @@ func decodePrepareReply(body []byte) (*PrepareReply, error) {
 	}
 	return r, d.err
 }
+
+// Encode passes the message's bytes to use.
+func (m *ProposalMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *ProposalMessage) encodeTo(e *encoder) {
 	e.uint(messageVersion)
@@ -238,7 +244,8 @@ func EncodeAcceptReply(r *AcceptReply, use func(body []byte)) {
 	}, use)
 }
 
-func decodeAcceptReply(body []byte) (*AcceptReply, error) {
+// DecodeAcceptReply reads an AcceptReply.
+func DecodeAcceptReply(body []byte) (*AcceptReply, error) {
 	d := newDecoder(body)
 	defer d.release()
 	r := &AcceptReply{OK: d.bool(), Promised: d.ballot()}
@@ -247,3 +254,6 @@ func decodeAcceptReply(body []byte) (*AcceptReply, error) {
 	}
 	return r, d.err
 }
+
+// WritesSomething reports whether a proposal's mutation has content.
+func WritesSomething(m *row.Mutation) bool { return m.Header != nil || len(m.Rows) > 0 }

@@ -1,10 +1,9 @@
-package coordinator
+package message
 
 import (
-	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -22,6 +21,9 @@ type RoundsReply struct {
 	More    bool
 	Entries []storage.Pair
 }
+
+// Encode passes the message's bytes to use.
+func (m *RoundsMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *RoundsMessage) encodeTo(e *encoder) {
 	e.uint(messageVersion)
@@ -56,7 +58,8 @@ func EncodeRoundsReply(r *RoundsReply, use func(body []byte)) {
 	}, use)
 }
 
-func decodeRoundsReply(body []byte) (*RoundsReply, error) {
+// DecodeRoundsReply reads a RoundsReply, which keeps nothing of body.
+func DecodeRoundsReply(body []byte) (*RoundsReply, error) {
 	d := newDecoder(append([]byte(nil), body...))
 	defer d.release()
 	r := &RoundsReply{More: d.bool()}
@@ -66,34 +69,59 @@ func decodeRoundsReply(body []byte) (*RoundsReply, error) {
 	return r, d.err
 }
 
-// RoundsFrom gives all that another node knows of the rounds of a range's partitions.
-func (c *Coordinator) RoundsFrom(n *vnodes.Node, t *schema.Table, r vnodes.Range) (all []storage.Pair, err error) {
-	for after := ""; ; {
-		view, admitted := c.Admission.Enter(c.Cluster)
-		m := RoundsMessage{Fence: c.readFence(view, t), Storage: t.Storage, Range: r, After: after}
-		type answer struct {
-			reply *RoundsReply
-			err   error
-		}
-		ch := make(chan answer, 1)
-		encode(m.encodeTo, func(body []byte) {
-			c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbRounds, Body: body, Timeout: c.timeouts.Load().Range, Done: func(body []byte, err error) {
-				admitted.Leave()
-				var a answer
-				if a.err = err; err == nil {
-					a.reply, a.err = decodeRoundsReply(body)
-				}
-				ch <- a
-			}})
-		})
-		a := <-ch
-		if a.err != nil {
-			return nil, a.err
-		}
-		all = append(all, a.reply.Entries...)
-		if !a.reply.More || len(a.reply.Entries) == 0 {
-			return all, nil
-		}
-		after = a.reply.Entries[len(a.reply.Entries)-1].Key
+// PastRound is what a replica has of a partition whose rounds have rested for long.
+type PastRound struct {
+	Token     vnodes.Token
+	Key       []byte
+	Committed paxos.Ballot
+	// What follows stays on the node.
+	Value []byte // what was committed, if it is here
+	Open  bool   // something was accepted that isn't committed here
+}
+
+// RoundState is what a replica says of a past round that another tells it of.
+type RoundState byte
+
+const (
+	RoundGoesOn RoundState = iota // newer here, not finished, or not at rest for long
+	RoundLacks                    // not committed here
+	RoundEnded
+)
+
+// PastMessage is VerbPastRounds' body: [version, needs, ring, clock, storage, forget?, [token, key, ballot committed, …]]. It is answered by a RoundState each.
+type PastMessage struct {
+	Fence
+	Storage row.StorageID
+	Forget  bool // those that have ended
+	Rounds  []PastRound
+}
+
+// Encode passes the message's bytes to use.
+func (m *PastMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
+
+func (m *PastMessage) encodeTo(e *encoder) {
+	e.uint(messageVersion)
+	e.fence(&m.Fence)
+	e.uint(uint64(m.Storage))
+	e.bool(m.Forget)
+	e.array(3 * len(m.Rounds))
+	for i := range m.Rounds {
+		r := &m.Rounds[i]
+		e.int(int64(r.Token))
+		e.bytes(r.Key)
+		e.ballot(r.Committed)
 	}
+}
+
+// DecodePast reads a PastMessage in place.
+func DecodePast(body []byte) (*PastMessage, error) {
+	d := newDecoder(body)
+	defer d.release()
+	m := &PastMessage{}
+	d.fence(&m.Fence)
+	m.Storage, m.Forget = row.StorageID(d.uint()), d.bool()
+	for n := d.array(); n > 0 && d.err == nil; n -= 3 {
+		m.Rounds = append(m.Rounds, PastRound{Token: vnodes.Token(d.int()), Key: d.bytes(), Committed: d.ballot()})
+	}
+	return m, d.err
 }

@@ -1,4 +1,4 @@
-package coordinator
+package message
 
 import (
 	"encoding/binary"
@@ -94,3 +94,55 @@ const (
 	// MarkerPresent proves that the transaction is committed.
 	MarkerPresent
 )
+
+// Marker names the commit marker of a transaction on one partition. A replica writes it with the vote's mutation. It
+// tells recovery that the vote was chosen, after later rounds have replaced it.
+type Marker struct {
+	Participant
+	ID paxos.Ballot
+}
+
+// EncodeMarkers writes VerbMarkers' body: [version, [storage, token, key, id, …]].
+func EncodeMarkers(markers []Marker, use func(body []byte)) {
+	encode(func(e *encoder) {
+		e.uint(messageVersion)
+		e.array(4 * len(markers))
+		for _, m := range markers {
+			e.uint(uint64(m.Storage))
+			e.int(int64(m.Token))
+			e.bytes(m.Key)
+			e.ballot(m.ID)
+		}
+	}, use)
+}
+
+// DecodeMarkers reads VerbMarkers' body in place.
+func DecodeMarkers(body []byte) (markers []Marker, err error) {
+	d := newDecoder(body)
+	defer d.release()
+	for n := d.array(); n > 0 && d.err == nil; n -= 4 {
+		markers = append(markers, Marker{Participant{row.StorageID(d.uint()), vnodes.Token(d.int()), d.bytes()}, d.ballot()})
+	}
+	return markers, d.err
+}
+
+// EncodeTables writes the body of VerbFinishVotes and of VerbOpenWrites: [version, [storage, …]].
+func EncodeTables(tables []row.StorageID, use func(body []byte)) {
+	encode(func(e *encoder) {
+		e.uint(messageVersion)
+		e.array(len(tables))
+		for _, id := range tables {
+			e.uint(uint64(id))
+		}
+	}, use)
+}
+
+// DecodeTables reads what EncodeTables wrote.
+func DecodeTables(body []byte) (tables []row.StorageID, err error) {
+	d := newDecoder(body)
+	defer d.release()
+	for n := d.array(); n > 0 && d.err == nil; n-- {
+		tables = append(tables, row.StorageID(d.uint()))
+	}
+	return tables, d.err
+}

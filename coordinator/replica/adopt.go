@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -23,7 +23,7 @@ func tokenName(id row.StorageID, t vnodes.Token) string {
 
 // handleRounds gives what this replica knows of a range's rounds.
 func (r *Replica) handleRounds(in *rpc.Inbound) {
-	m, err := coordinator.DecodeRounds(in.Body)
+	m, err := message.DecodeRounds(in.Body)
 	if err != nil {
 		in.Reply(nil, malformed(err))
 		return
@@ -36,7 +36,7 @@ func (r *Replica) handleRounds(in *rpc.Inbound) {
 					in.Reply(nil, asRemote(err))
 					return
 				}
-				coordinator.EncodeRoundsReply(reply, func(body []byte) { in.Reply(body, nil) })
+				message.EncodeRoundsReply(reply, func(body []byte) { in.Reply(body, nil) })
 			}})
 		}
 		if err != nil {
@@ -45,15 +45,15 @@ func (r *Replica) handleRounds(in *rpc.Inbound) {
 	})
 }
 
-func (r *Replica) rounds(m *coordinator.RoundsMessage) (*coordinator.RoundsReply, error) {
+func (r *Replica) rounds(m *message.RoundsMessage) (*message.RoundsReply, error) {
 	if err := r.owns(r.Cluster.View(), &m.Fence, m.Storage); err != nil {
 		return nil, err
 	}
 	return r.roundsOf(m)
 }
 
-func (r *Replica) roundsOf(m *coordinator.RoundsMessage) (*coordinator.RoundsReply, error) {
-	reply, size := &coordinator.RoundsReply{}, 0
+func (r *Replica) roundsOf(m *message.RoundsMessage) (*message.RoundsReply, error) {
+	reply, size := &message.RoundsReply{}, 0
 	after, last := m.After, tokenName(m.Storage, m.Range.End)
 	if after == "" {
 		after = tokenName(m.Storage, m.Range.Start+1) + m.Range.After
@@ -98,7 +98,7 @@ func byPartition(entries []storage.Pair) map[string][2][]byte {
 
 // HasRounds reports whether anything is known of a range's rounds.
 func (r *Replica) HasRounds(id row.StorageID, span vnodes.Range) (bool, error) {
-	page, err := r.roundsOf(&coordinator.RoundsMessage{Storage: id, Range: span})
+	page, err := r.roundsOf(&message.RoundsMessage{Storage: id, Range: span})
 	return len(page.Entries) > 0, err
 }
 
@@ -117,8 +117,8 @@ func (r *Replica) Redo(entries []storage.Pair) error {
 }
 
 func (r *Replica) redo(name string, value []byte) error {
-	p, mutation, err := coordinator.DecodeProposal(value)
-	if err != nil || !coordinator.WritesSomething(&mutation) {
+	p, mutation, err := message.DecodeProposal(value)
+	if err != nil || !message.WritesSomething(&mutation) {
 		return err
 	}
 	own, err := r.loadRound(name)
@@ -195,7 +195,7 @@ func (r *Replica) adopt(name string, both [2][]byte) error {
 // DropRounds deletes a page of what is known of a range's rounds, from behind a name on, and gives where the next begins; "" at the end.
 // REQUIRES: the range is no more this replica's, and nothing that was asked of it is under way.
 func (r *Replica) DropRounds(id row.StorageID, span vnodes.Range, after string) (next string, err error) {
-	page, err := r.roundsOf(&coordinator.RoundsMessage{Storage: id, Range: span, After: after})
+	page, err := r.roundsOf(&message.RoundsMessage{Storage: id, Range: span, After: after})
 	if err != nil || len(page.Entries) == 0 {
 		return "", err
 	}

@@ -7,7 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -16,9 +17,9 @@ import (
 // bundled is one message of a bundle, and what becomes of it.
 type bundled struct {
 	name     string
-	prepare  *coordinator.PrepareMessage
-	message  *coordinator.ProposalMessage // of an accept or a commit, with its proposal and mutation
-	proposal coordinator.Proposal
+	prepare  *message.PrepareMessage
+	message  *message.ProposalMessage // of an accept or a commit, with its proposal and mutation
+	proposal message.Proposal
 	mutation row.Mutation
 
 	changed *round // the partition's new state; nil if it keeps the old one
@@ -70,8 +71,8 @@ func (r *Replica) Bundle(in *rpc.Inbound) {
 }
 
 // decodeBundle also returns a fence that covers the epochs and clocks of all messages.
-func decodeBundle(body []byte) (verb rpc.Verb, steps []bundled, all coordinator.Fence, err error) {
-	verb, bodies, err := coordinator.DecodeBundle(body)
+func decodeBundle(body []byte) (verb rpc.Verb, steps []bundled, all message.Fence, err error) {
+	verb, bodies, err := message.DecodeBundle(body)
 	if err != nil {
 		return 0, nil, all, err
 	}
@@ -86,20 +87,20 @@ func decodeBundle(body []byte) (verb rpc.Verb, steps []bundled, all coordinator.
 	return verb, steps, all, nil
 }
 
-func (b *bundled) decode(verb rpc.Verb, body []byte) (_ *coordinator.Fence, err error) {
+func (b *bundled) decode(verb rpc.Verb, body []byte) (_ *message.Fence, err error) {
 	switch verb {
 	case rpc.VerbPaxosPrepare:
-		if b.prepare, err = coordinator.DecodePrepare(body); err != nil {
+		if b.prepare, err = message.DecodePrepare(body); err != nil {
 			return nil, err
 		}
 		spec := &b.prepare.Read.Spec
 		b.name = roundName(spec.Storage, int64(spec.Token), spec.Key)
 		return &b.prepare.Read.Fence, nil
 	case rpc.VerbPaxosAccept, rpc.VerbPaxosCommit:
-		if b.message, err = coordinator.DecodeProposalMessage(body); err != nil {
+		if b.message, err = message.DecodeProposalMessage(body); err != nil {
 			return nil, err
 		}
-		b.proposal, b.mutation, err = coordinator.DecodeProposal(b.message.Value)
+		b.proposal, b.mutation, err = message.DecodeProposal(b.message.Value)
 		b.name = roundName(b.mutation.Storage, int64(b.mutation.Token), b.mutation.Key)
 		return &b.message.Fence, err
 	}
@@ -119,7 +120,7 @@ func answerBundle(in *rpc.Inbound, steps []bundled, err error) {
 	for i := range steps {
 		replies[i] = steps[i].reply
 	}
-	coordinator.EncodeBundleReply(replies, func(body []byte) { in.Reply(body, nil) })
+	message.EncodeBundleReply(replies, func(body []byte) { in.Reply(body, nil) })
 }
 
 // largestRead is the read by which the readers reserve memory for a bundle, if it may meet large rows.
@@ -174,8 +175,8 @@ func (r *Replica) keepAll(steps []bundled, pairs []storage.Pair) error {
 	return err
 }
 
-func (r *Replica) prepareAll(view *coordinator.View, steps []bundled) (err error) {
-	replies, pairs := make([]*coordinator.PrepareReply, len(steps)), make([]storage.Pair, 0, len(steps))
+func (r *Replica) prepareAll(view *view.View, steps []bundled) (err error) {
+	replies, pairs := make([]*message.PrepareReply, len(steps)), make([]storage.Pair, 0, len(steps))
 	for i := range steps {
 		b := &steps[i]
 		if replies[i], b.changed, err = r.promise(view, b.name, b.prepare); err != nil {
@@ -193,12 +194,12 @@ func (r *Replica) prepareAll(view *coordinator.View, steps []bundled) (err error
 		if err := r.readPromised(view, b.name, b.prepare, replies[i]); err != nil {
 			return err
 		}
-		coordinator.EncodePrepareReply(replies[i], func(body []byte) { b.reply = bytes.Clone(body) })
+		message.EncodePrepareReply(replies[i], func(body []byte) { b.reply = bytes.Clone(body) })
 	}
 	return nil
 }
 
-func (r *Replica) acceptAll(view *coordinator.View, admitted *coordinator.Admitted, steps []bundled) error {
+func (r *Replica) acceptAll(view *view.View, admitted *view.Admitted, steps []bundled) error {
 	var pairs []storage.Pair
 	for i := range steps {
 		b := &steps[i]
@@ -207,15 +208,15 @@ func (r *Replica) acceptAll(view *coordinator.View, admitted *coordinator.Admitt
 			return err
 		}
 		b.changed, pairs = s, append(pairs, more...)
-		coordinator.EncodeAcceptReply(reply, func(body []byte) { b.reply = bytes.Clone(body) })
+		message.EncodeAcceptReply(reply, func(body []byte) { b.reply = bytes.Clone(body) })
 	}
 	return r.keepAll(steps, pairs)
 }
 
-func (r *Replica) commitAll(view *coordinator.View, steps []bundled, done func(error)) {
+func (r *Replica) commitAll(view *view.View, steps []bundled, done func(error)) {
 	var wrote []row.Mutation
 	var pairs []storage.Pair
-	var vote *coordinator.Vote
+	var vote *message.Vote
 	for i := range steps {
 		b := &steps[i]
 		w, err := r.commitOf(view, b.name, b.message, &b.proposal, &b.mutation)

@@ -17,7 +17,9 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/batchlog"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -48,7 +50,7 @@ type testNode struct {
 	index       int
 	id          vnodes.HostID
 	c           *testCluster
-	view        *coordinator.View
+	view        *view.View
 	store       *memStore
 	replica     *Replica
 	coordinator *coordinator.Coordinator
@@ -56,7 +58,7 @@ type testNode struct {
 	handlers    map[rpc.Verb]rpc.Handler
 	hints       map[vnodes.HostID][][]byte
 	clock       *clock.HLC
-	admission   coordinator.Admission
+	admission   view.Admission
 	traces      *trace.Recorder
 }
 
@@ -105,7 +107,7 @@ func newTestCluster(t *testing.T, n, factor int) *testCluster {
 	c.mu.dead, c.mu.sent = map[vnodes.HostID]bool{}, map[string]int{}
 	catalog := catalogOf(t, factor)
 	c.table, _ = catalog.Table("ks", "t")
-	view := coordinator.NewView(3, vnodes.NewRing(3, members(n)), catalog)
+	view := view.New(3, vnodes.NewRing(3, members(n)), catalog)
 	for i := range n {
 		c.addNode(i, view)
 	}
@@ -120,7 +122,7 @@ func newTestCluster(t *testing.T, n, factor int) *testCluster {
 	return c
 }
 
-func (c *testCluster) addNode(i int, view *coordinator.View) *testNode {
+func (c *testCluster) addNode(i int, view *view.View) *testNode {
 	m := &testNode{index: i, id: nodeID(i), c: c, view: view, store: &memStore{}, handlers: map[rpc.Verb]rpc.Handler{}, hints: map[vnodes.HostID][][]byte{}}
 	var err error
 	if m.clock, err = clock.New(clock.Options{}); err != nil {
@@ -144,13 +146,13 @@ func (c *testCluster) addNode(i int, view *coordinator.View) *testNode {
 }
 
 // View, Alive, Peer and Await make a testNode the coordinator's Cluster.
-func (m *testNode) View() *coordinator.View {
+func (m *testNode) View() *view.View {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
 	return m.view
 }
 
-func (m *testNode) setView(v *coordinator.View) {
+func (m *testNode) setView(v *view.View) {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
 	m.view = v
@@ -198,7 +200,7 @@ func (m *testNode) Send(call *rpc.Call) {
 	to := slices.IndexFunc(c.nodes, func(o *testNode) bool { return o.id == call.To.ID })
 	verb := call.Verb
 	if verb == rpc.VerbBundle { // it fares like the messages in it
-		verb, _, _ = coordinator.DecodeBundle(call.Body)
+		verb, _, _ = message.DecodeBundle(call.Body)
 	}
 	c.mu.Lock()
 	c.mu.sent[fmt.Sprintf("%d>%d", call.Verb, to)]++

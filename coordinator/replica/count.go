@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -34,7 +34,7 @@ const (
 
 // counted is a request to count.
 type counted struct {
-	m     *coordinator.CountMessage
+	m     *message.CountMessage
 	in    *row.Mutation // increments and deletions
 	alone bool          // it deletes more than rows that it names
 	out   row.Mutation  // what they came to
@@ -50,7 +50,7 @@ type countLane struct {
 
 // handleCount answers another node's coordinator. Each message counts once: a copy of it is refused, in words that the coordinator can't take for "nothing was done".
 func (r *Replica) handleCount(in *rpc.Inbound) {
-	m, err := coordinator.DecodeCount(in.Body)
+	m, err := message.DecodeCount(in.Body)
 	mutation := new(row.Mutation)
 	if err == nil {
 		_, err = mutation.Decode(m.Mutation)
@@ -79,14 +79,14 @@ func (r *Replica) handleCount(in *rpc.Inbound) {
 				in.Reply(nil, err)
 				return
 			}
-			coordinator.EncodeCountReply(&coordinator.CountReply{Clock: r.Clock.Now(), Mutation: out, Events: m.Trace.Bytes()},
+			message.EncodeCountReply(&message.CountReply{Clock: r.Clock.Now(), Mutation: out, Events: m.Trace.Bytes()},
 				func(body []byte) { in.Reply(body, nil) })
 		})
 	})
 }
 
 // Count adds a message's increments to this replica's shards and gives the cells that came out, once they are durable.
-func (r *Replica) Count(m *coordinator.CountMessage, done func(*row.Mutation, error)) {
+func (r *Replica) Count(m *message.CountMessage, done func(*row.Mutation, error)) {
 	if err := r.Clock.Trusted(); err != nil {
 		done(nil, &rpc.RemoteError{Code: rpc.CodeClock, Message: err.Error()})
 		return
@@ -197,7 +197,7 @@ func (l *countLane) round() {
 		l.next()
 		return
 	}
-	r.writer.add(queued{ms: []row.Mutation{c.written(ok)}, admitted: admitted, m: &coordinator.WriteMessage{}, done: func(err error) {
+	r.writer.add(queued{ms: []row.Mutation{c.written(ok)}, admitted: admitted, m: &message.WriteMessage{}, done: func(err error) {
 		l.next()
 		for _, one := range ok {
 			if err != nil {

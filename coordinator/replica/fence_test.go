@@ -7,15 +7,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-func viewOf(t *testing.T, epoch uint64, factor int, nodes ...vnodes.Node) *coordinator.View {
-	return coordinator.NewView(epoch, vnodes.NewRing(epoch, nodes), catalogOf(t, factor))
+func viewOf(t *testing.T, epoch uint64, factor int, nodes ...vnodes.Node) *view.View {
+	return view.New(epoch, vnodes.NewRing(epoch, nodes), catalogOf(t, factor))
 }
 
 // A stale coordinator with one stale former owner: acked by {0 current, 2 former}.
@@ -25,7 +25,7 @@ func TestStaleCoordinatorWrite(t *testing.T) {
 		old := viewOf(t, 3, 3, ms[0], ms[1], ms[2])
 		now := viewOf(t, 9, 3, ms[0], ms[1], ms[3]) // 2 has left, every step long applied by 0, 1, 3
 		for i, m := range c.nodes {
-			m.setView(map[bool]*coordinator.View{true: old, false: now}[i == 2])
+			m.setView(map[bool]*view.View{true: old, false: now}[i == 2])
 		}
 		// 2 was partitioned while it was moved out; its link to 0 heals first.
 		c.lose(func(from, to, _ int) bool { return (from == 2) != (to == 2) && from != 0 && to != 0 })
@@ -49,7 +49,7 @@ func TestFormerOwnersAlone(t *testing.T) {
 		v1 := viewOf(t, 3, 3, ms[0], ms[1], ms[2])
 		v2 := viewOf(t, 7, 3, ms[0], ms[1], ms[3])
 		v3 := viewOf(t, 11, 3, ms[0], ms[3], ms[4])
-		for i, v := range []*coordinator.View{v3, v2, v1, v3, v3} {
+		for i, v := range []*view.View{v3, v2, v1, v3, v3} {
 			c.nodes[i].setView(v)
 		}
 		c.lose(func(from, to, _ int) bool { return from == 2 && to == 0 })
@@ -73,7 +73,7 @@ func TestStaleRead(t *testing.T) {
 		old := viewOf(t, 3, 3, ms[0], ms[1], ms[2])
 		now := viewOf(t, 9, 3, ms[0], ms[1], ms[3])
 		for i, m := range c.nodes {
-			m.setView(map[bool]*coordinator.View{true: old, false: now}[i == 2])
+			m.setView(map[bool]*view.View{true: old, false: now}[i == 2])
 		}
 		c.lose(func(from, to, _ int) bool { return from == 1 && to == 0 }) // the new write reaches 1 and 3
 		if err := c.nodes[1].write(consistency.Quorum, mutation("k", 1, "a", 10)); err != nil {
@@ -317,7 +317,7 @@ func TestEachQuorumDigestsOnly(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		v := coordinator.NewView(4, vnodes.NewRing(4, ms), cat)
+		v := view.New(4, vnodes.NewRing(4, ms), cat)
 		for _, m := range c.nodes {
 			m.setView(v)
 		}

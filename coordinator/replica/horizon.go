@@ -5,7 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -15,7 +16,7 @@ import (
 
 // above gives mutations without what is at or below a floor of their tables' horizons. That is on all replicas already, or was never acknowledged: so who sends it
 // is told that it is written.
-func above(view *coordinator.View, ms []row.Mutation, floor func(h row.Horizon, admitted uint64) int64) []row.Mutation {
+func above(view *view.View, ms []row.Mutation, floor func(h row.Horizon, admitted uint64) int64) []row.Mutation {
 	copied := false
 	for i := range ms {
 		h, ok := view.Horizons.Tables[ms[i].Storage]
@@ -33,7 +34,7 @@ func above(view *coordinator.View, ms []row.Mutation, floor func(h row.Horizon, 
 }
 
 // floorOf says what a message comes too late with. A repair has what another replica holds: if that was read after the agreement, no purged deletion covers it.
-func floorOf(m *coordinator.WriteMessage, h row.Horizon, admitted uint64) int64 {
+func floorOf(m *message.WriteMessage, h row.Horizon, admitted uint64) int64 {
 	switch {
 	case !m.Repair && !fault.Planted("replica/late-hint-is-written"):
 		return max(h.Sealed, stale(h, admitted))
@@ -59,7 +60,7 @@ func stale(h row.Horizon, admitted uint64) int64 {
 }
 
 // checkReopened refuses a mutation that this replica can neither write nor ignore. Its sender tries again.
-func (r *Replica) checkReopened(view *coordinator.View, m *coordinator.WriteMessage, mutation *row.Mutation) error {
+func (r *Replica) checkReopened(view *view.View, m *message.WriteMessage, mutation *row.Mutation) error {
 	if mutation.Admitted > view.Epoch { // a logged batch, from a node that doesn't know of the reopening either
 		return &rpc.RemoteError{Code: rpc.CodeStale, Epoch: view.Epoch, Message: "the replica has not yet learned that the " +
 			"table was reopened for old timestamps"}
@@ -89,7 +90,7 @@ func (r *Replica) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes.
 			return bad == nil
 		}
 		var m row.Mutation
-		if _, m, bad = coordinator.DecodeProposal(s.acceptor.Accepted.Value); bad == nil && h.Awaits(m.MinTimestamp(), m.Admitted) {
+		if _, m, bad = message.DecodeProposal(s.acceptor.Accepted.Value); bad == nil && h.Awaits(m.MinTimestamp(), m.Admitted) {
 			open = append(open, storage.ReadSpec{Storage: id, Token: m.Token, Key: m.Key, RowLimit: 1})
 		}
 		return bad == nil && len(open) < pastPage

@@ -4,16 +4,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-func proposalOf(m *testNode, mut row.Mutation) *coordinator.ProposalMessage {
+func proposalOf(m *testNode, mut row.Mutation) *message.ProposalMessage {
 	ballot := paxos.Ballot{Time: uint64(time.Now().UnixMicro())}
-	return &coordinator.ProposalMessage{Fence: coordinator.Fence{Ring: m.View().Ring.Epoch()}, Ballot: ballot, Value: (&coordinator.Proposal{Origin: ballot, Mutation: mut.Append(nil)}).Append(nil)}
+	return &message.ProposalMessage{Fence: message.Fence{Ring: m.View().Ring.Epoch()}, Ballot: ballot, Value: (&message.Proposal{Origin: ballot, Mutation: mut.Append(nil)}).Append(nil)}
 }
 
 func TestWhatComesAfterAPurge(t *testing.T) {
@@ -23,13 +23,13 @@ func TestWhatComesAfterAPurge(t *testing.T) {
 		view.Horizons.Tables = map[row.StorageID]row.Horizon{testStorage: {Closed: 30, Sealed: 20, Agreed: 10, Epoch: view.Epoch}}
 		m.setView(&view)
 		for name, x := range map[string]struct {
-			message *coordinator.WriteMessage // nil: a commit
-			want    int                       // of rows written at 10, 20 and 21
+			message *message.WriteMessage // nil: a commit
+			want    int                   // of rows written at 10, 20 and 21
 		}{
-			"a hint":               {&coordinator.WriteMessage{Background: true}, 1},
-			"a write":              {&coordinator.WriteMessage{}, 1},
-			"a repair read before": {&coordinator.WriteMessage{Repair: true}, 2},
-			"a repair read after":  {&coordinator.WriteMessage{Repair: true, Fence: coordinator.Fence{Needs: view.Epoch}}, 3},
+			"a hint":               {&message.WriteMessage{Background: true}, 1},
+			"a write":              {&message.WriteMessage{}, 1},
+			"a repair read before": {&message.WriteMessage{Repair: true}, 2},
+			"a repair read after":  {&message.WriteMessage{Repair: true, Fence: message.Fence{Needs: view.Epoch}}, 3},
 			"a commit":             {nil, 2},
 		} {
 			mut, done := mutation(name, 1, "v", 10), make(chan error, 1)
@@ -59,7 +59,7 @@ func TestOpenRounds(t *testing.T) {
 			}
 		}
 		p := proposalOf(m, mutation("k", 1, "v", 10))
-		m.replica.Accept(p, func(*coordinator.AcceptReply, error) {})
+		m.replica.Accept(p, func(*message.AcceptReply, error) {})
 		want(9, 0)
 		want(10, 1)
 		m.replica.Commit(p, func(error) {})
@@ -77,16 +77,16 @@ func TestWhatComesAfterAReopening(t *testing.T) {
 		m.setView(&view)
 		const refused = -1
 		for name, x := range map[string]struct {
-			message  *coordinator.WriteMessage // nil: a commit
+			message  *message.WriteMessage // nil: a commit
 			admitted uint64
 			want     int // of rows written at 20 and 21
 		}{
-			"a stale hint":                       {&coordinator.WriteMessage{Background: true}, 0, 1},
-			"a hint of an earlier reopening":     {&coordinator.WriteMessage{Background: true}, 30, 1},
-			"a hint of this reopening":           {&coordinator.WriteMessage{Background: true}, 50, 2},
-			"a batch of a reopening yet unknown": {&coordinator.WriteMessage{Background: true}, 60, refused},
-			"a repair read before the purge":     {&coordinator.WriteMessage{Repair: true}, 0, refused},
-			"a repair read after it":             {&coordinator.WriteMessage{Repair: true, Fence: coordinator.Fence{Needs: 42}}, 0, 2},
+			"a stale hint":                       {&message.WriteMessage{Background: true}, 0, 1},
+			"a hint of an earlier reopening":     {&message.WriteMessage{Background: true}, 30, 1},
+			"a hint of this reopening":           {&message.WriteMessage{Background: true}, 50, 2},
+			"a batch of a reopening yet unknown": {&message.WriteMessage{Background: true}, 60, refused},
+			"a repair read before the purge":     {&message.WriteMessage{Repair: true}, 0, refused},
+			"a repair read after it":             {&message.WriteMessage{Repair: true, Fence: message.Fence{Needs: 42}}, 0, 2},
 			"a stale commit":                     {nil, 0, 1},
 			"a commit of this reopening":         {nil, 50, 2},
 		} {

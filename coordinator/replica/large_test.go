@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -100,7 +100,7 @@ func TestAFullRowIsRefused(t *testing.T) {
 		}
 		m := mutation("k", 1, "c", 12)
 		done := make(chan error, 1)
-		c.nodes[2].replica.Write(&coordinator.WriteMessage{Fence: coordinator.Fence{Ring: 3}, Background: true, Mutations: [][]byte{m.Append(nil)}}, func(err error) { done <- err })
+		c.nodes[2].replica.Write(&message.WriteMessage{Fence: message.Fence{Ring: 3}, Background: true, Mutations: [][]byte{m.Append(nil)}}, func(err error) { done <- err })
 		if err := <-done; err != nil {
 			t.Errorf("a hint for a full row: %v", err)
 		}

@@ -7,8 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -49,7 +50,7 @@ var errNoLease = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica 
 //
 // Invariants:
 //  1. A lease is recorded before its read, and only kept if no write of the partition is in progress.
-//  2. A lease ends when its holder has acknowledged its revocation, or coordinator.LeaseTerm after its last renewal.
+//  2. A lease ends when its holder has acknowledged its revocation, or message.LeaseTerm after its last renewal.
 //  3. A lease is in flight under the view that it was granted in, so a ring change waits for it.
 //  4. The store consults the leases exactly while there are watched partitions.
 type leases struct {
@@ -90,7 +91,7 @@ type leasedPartition struct {
 type lease struct {
 	holder   rpc.Peer
 	epoch    uint64 // of the view
-	admitted coordinator.Admitted
+	admitted view.Admitted
 	until    time.Time
 	timer    *time.Timer
 	revoked  bool
@@ -107,7 +108,7 @@ func (r *Replica) OutwaitLeases() error {
 	if err != nil || entry == nil || fault.Planted("replica/leases-forgotten-by-a-restart") {
 		return err
 	}
-	time.Sleep(coordinator.LeaseTerm)
+	time.Sleep(message.LeaseTerm)
 	return r.Store.PutSystem(storage.Pair{Key: leasesEntry})
 }
 
@@ -124,7 +125,7 @@ func (s *leases) record() bool {
 }
 
 // grant gives or renews the lease that a read asks for. It may wait for the disk.
-func (s *leases) grant(m *coordinator.ReadMessage) error {
+func (s *leases) grant(m *message.ReadMessage) error {
 	if s.r.Leasing == nil || m.Spec.Key == nil || s.mayMeetLargeRow(&m.Spec) || !s.record() {
 		return errNoLease
 	}
@@ -144,7 +145,7 @@ func (s *leases) mayMeetLargeRow(spec *storage.ReadSpec) bool {
 }
 
 // add records a lease. It returns the admission, unless a new lease has taken it over.
-func (s *leases) add(m *coordinator.ReadMessage, epoch uint64, admitted coordinator.Admitted) (coordinator.Admitted, error) {
+func (s *leases) add(m *message.ReadMessage, epoch uint64, admitted view.Admitted) (view.Admitted, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -162,13 +163,13 @@ func (s *leases) add(m *coordinator.ReadMessage, epoch uint64, admitted coordina
 	}
 	s.stats.Granted.Add(1)
 	if i >= 0 {
-		p.leases[i].holder, p.leases[i].until = *m.Holder, now.Add(coordinator.LeaseTerm)
+		p.leases[i].holder, p.leases[i].until = *m.Holder, now.Add(message.LeaseTerm)
 		return admitted, nil
 	}
-	l := &lease{holder: *m.Holder, epoch: epoch, admitted: admitted, until: now.Add(coordinator.LeaseTerm), ended: make(chan struct{})}
-	l.timer = time.AfterFunc(coordinator.LeaseTerm, func() { s.end(p, l, false) })
+	l := &lease{holder: *m.Holder, epoch: epoch, admitted: admitted, until: now.Add(message.LeaseTerm), ended: make(chan struct{})}
+	l.timer = time.AfterFunc(message.LeaseTerm, func() { s.end(p, l, false) })
 	p.leases = append(p.leases, l)
-	return coordinator.Admitted{}, nil
+	return view.Admitted{}, nil
 }
 
 // watch returns a partition's state, or nil if there is no room for it. REQUIRES: s.mu.

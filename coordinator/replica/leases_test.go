@@ -5,7 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -28,8 +29,8 @@ func leasingNode(t *testing.T) (m *testNode, store *leasingStore, ask func() err
 	m, store = newTestCluster(t, 1, 1).nodes[0], &leasingStore{consulted: make(chan bool, 2)}
 	m.replica.Leasing = store
 	return m, store, func() error {
-		return m.replica.leases.grant(&coordinator.ReadMessage{
-			Fence: coordinator.Fence{Ring: 3}, Holder: &rpc.Peer{ID: nodeID(1)},
+		return m.replica.leases.grant(&message.ReadMessage{
+			Fence: message.Fence{Ring: 3}, Holder: &rpc.Peer{ID: nodeID(1)},
 			Spec: storage.ReadSpec{Storage: testStorage, Key: []byte("k")},
 		})
 	}
@@ -53,18 +54,18 @@ func TestARingChangeWaitsForLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, _, ask := leasingNode(t)
 		for range 2 { // the second one renews
-			time.Sleep(coordinator.LeaseTerm / 2)
+			time.Sleep(message.LeaseTerm / 2)
 			if err := ask(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		renewed, drained := time.Now(), make(chan time.Time, 1)
-		m.setView(coordinator.NewView(4, vnodes.NewRing(4, members(1)), m.View().Catalog))
+		m.setView(view.New(4, vnodes.NewRing(4, members(1)), m.View().Catalog))
 		m.admission.WhenDrained(4, func() { drained <- time.Now() })
 		if ask() == nil {
 			t.Error("a lease of the old ring is renewed")
 		}
-		if waited := (<-drained).Sub(renewed); waited != coordinator.LeaseTerm {
+		if waited := (<-drained).Sub(renewed); waited != message.LeaseTerm {
 			t.Errorf("the ring change waited for %v", waited)
 		}
 	})

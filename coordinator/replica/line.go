@@ -5,7 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/turnqueue"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 )
@@ -15,7 +16,7 @@ const maxTurn = 250 * time.Millisecond
 
 // line is where coordinators wait for their turn at a partition, when too many conditional statements come to it.
 type line struct {
-	coordinator.Lines
+	turnqueue.Queues
 	waiting sync.WaitGroup
 
 	mu struct {
@@ -33,11 +34,11 @@ type turnID struct {
 	id   uint64
 }
 
-// Lines are those of this replica.
-func (r *Replica) Lines() *coordinator.Lines { return &r.line.Lines }
+// Turns returns the queues of the partitions at which this replica assigns the turns.
+func (r *Replica) Turns() *turnqueue.Queues { return &r.line.Queues }
 
 func (r *Replica) handleLine(in *rpc.Inbound) {
-	m, err := coordinator.DecodeLine(in.Body)
+	m, err := message.DecodeLine(in.Body)
 	if err != nil {
 		in.Reply(nil, malformed(err))
 		return
@@ -80,7 +81,7 @@ func (l *line) begin(id turnID, leave func(), weight int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	earlier := l.mu.in[id]
-	timer := time.AfterFunc(maxTurn+time.Duration(weight)*coordinator.GracePerWeight, func() { l.end(id) })
+	timer := time.AfterFunc(maxTurn+time.Duration(weight)*message.GracePerWeight, func() { l.end(id) })
 	l.mu.in[id] = func() {
 		timer.Stop()
 		if leave(); earlier != nil {

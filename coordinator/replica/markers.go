@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -15,7 +15,7 @@ import (
 // A commit marker is a system entry beside its partition's Paxos state:
 //
 //	name                                                      value
-//	| token 8, sign flipped | key | transaction id 24 | 2 |   coordinator.Vote's bytes
+//	| token 8, sign flipped | key | transaction id 24 | 2 |   message.Vote's bytes
 //
 // It sorts after the entry with the committed ballot. A node that copies the state page by page therefore gets the
 // marker of every commit that it learns of.
@@ -31,31 +31,31 @@ func markerName(round string, id paxos.Ballot) string {
 func isMarker(name string) bool { return strings.HasSuffix(name, markerEntry) }
 
 // markerOf is the entry to write with a commit, if any. A commit that comes again must not bring back a dropped marker.
-func markerOf(name string, s *round, ballot paxos.Ballot, v *coordinator.Vote, m *row.Mutation) []storage.Pair {
-	if v == nil || s.committed == ballot || !coordinator.WritesSomething(m) && fault.Planted("replica/empty-vote-leaves-no-marker") {
+func markerOf(name string, s *round, ballot paxos.Ballot, v *message.Vote, m *row.Mutation) []storage.Pair {
+	if v == nil || s.committed == ballot || !message.WritesSomething(m) && fault.Planted("replica/empty-vote-leaves-no-marker") {
 		return nil
 	}
 	return []storage.Pair{{Key: markerName(name, v.ID), Value: v.Append(nil)}}
 }
 
 // marker answers recovery's question about a transaction. A zero id asks nothing.
-func (r *Replica) marker(name string, id paxos.Ballot) (coordinator.MarkerState, error) {
+func (r *Replica) marker(name string, id paxos.Ballot) (message.MarkerState, error) {
 	if id == (paxos.Ballot{}) {
-		return coordinator.MarkerAbsent, nil
+		return message.MarkerAbsent, nil
 	}
 	value, err := r.Store.GetSystem(markerName(name, id))
 	switch {
 	case value != nil:
-		return coordinator.MarkerPresent, nil
+		return message.MarkerPresent, nil
 	case int64(id.Time) < r.since(r.RoundsKept/2) && !fault.Planted("replica/swept-marker-is-absent"):
-		return coordinator.MarkerExpired, asRemote(err)
+		return message.MarkerExpired, asRemote(err)
 	}
-	return coordinator.MarkerAbsent, asRemote(err)
+	return message.MarkerAbsent, asRemote(err)
 }
 
 // durably wraps the callback of a vote's commit. With commitlog_sync: periodic, a power loss could otherwise undo a
 // commit after the markers of the other participants are gone.
-func (r *Replica) durably(v *coordinator.Vote, done func(error)) func(error) {
+func (r *Replica) durably(v *message.Vote, done func(error)) func(error) {
 	if v == nil || r.Sync == nil {
 		return done
 	}
@@ -69,7 +69,7 @@ func (r *Replica) durably(v *coordinator.Vote, done func(error)) func(error) {
 }
 
 // DropMarkers deletes commit markers. It doesn't block.
-func (r *Replica) DropMarkers(markers []coordinator.Marker, done func(error)) {
+func (r *Replica) DropMarkers(markers []message.Marker, done func(error)) {
 	gone := make([]storage.Pair, len(markers))
 	for i, m := range markers {
 		gone[i].Key = markerName(roundName(m.Storage, int64(m.Token), m.Key), m.ID)
@@ -80,7 +80,7 @@ func (r *Replica) DropMarkers(markers []coordinator.Marker, done func(error)) {
 }
 
 func (r *Replica) handleMarkers(in *rpc.Inbound) {
-	markers, err := coordinator.DecodeMarkers(in.Body)
+	markers, err := message.DecodeMarkers(in.Body)
 	if err != nil {
 		in.Reply(nil, malformed(err))
 		return
@@ -90,8 +90,8 @@ func (r *Replica) handleMarkers(in *rpc.Inbound) {
 
 // OldMarker is a marker that has outlived RoundsKept.
 type OldMarker struct {
-	coordinator.Marker
-	Vote *coordinator.Vote
+	message.Marker
+	Vote *message.Vote
 }
 
 // OldMarkers returns a page of a table's old markers, after a name. next starts the following page, and is "" at the end.
@@ -101,10 +101,10 @@ func (r *Replica) OldMarkers(id row.StorageID, after string) (old []OldMarker, n
 		if !isMarker(name) {
 			return true
 		}
-		if v, err := coordinator.DecodeVote(bytes.Clone(value)); err == nil && int64(v.ID.Time) < since {
-			at := coordinator.Participant{Storage: id, Token: tokenOf(name[len(prefix):]),
+		if v, err := message.DecodeVote(bytes.Clone(value)); err == nil && int64(v.ID.Time) < since {
+			at := message.Participant{Storage: id, Token: tokenOf(name[len(prefix):]),
 				Key: []byte(name[len(prefix)+8 : len(name)-markerSuffix])}
-			old, next = append(old, OldMarker{coordinator.Marker{Participant: at, ID: v.ID}, v}), name
+			old, next = append(old, OldMarker{message.Marker{Participant: at, ID: v.ID}, v}), name
 		}
 		return len(old) < pastPage
 	})

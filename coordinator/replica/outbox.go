@@ -6,7 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -126,10 +127,10 @@ func (r *Replica) OutboxBytes() (size int64) {
 }
 
 // appendOutbox appends the entries for those mutations that are logged.
-func appendOutbox(pairs []storage.Pair, view *coordinator.View, ms []row.Mutation) []storage.Pair {
+func appendOutbox(pairs []storage.Pair, view *view.View, ms []row.Mutation) []storage.Pair {
 	for i := range ms {
 		m := &ms[i]
-		if m.ID.IsZero() || !coordinator.WritesSomething(m) {
+		if m.ID.IsZero() || !message.WritesSomething(m) {
 			continue
 		}
 		if log := view.LogOf(m.Storage); log != nil {
@@ -316,7 +317,7 @@ func (r *Replica) AdoptOutbox(s Stream, mutations [][]byte) error {
 const dropPage = 4096
 
 // DropOutboxes deletes the entries of the logs that are gone in a view.
-func (r *Replica) DropOutboxes(view *coordinator.View) error {
+func (r *Replica) DropOutboxes(view *view.View) error {
 	gone := func(log row.StorageID) bool { return log <= view.Catalog.Highest && view.TableOfLog(log) == nil }
 	r.outbox.mu.Lock()
 	for s := range r.outbox.streams {

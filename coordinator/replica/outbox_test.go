@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -23,7 +24,7 @@ func TestAFullOutboxIsTheReasonThatTheClientGets(t *testing.T) {
 		}
 		c.table, _ = catalog.Table("ks", "t")
 		node := c.nodes[0]
-		node.setView(coordinator.NewView(3, vnodes.NewRing(3, members(3)), catalog))
+		node.setView(view.New(3, vnodes.NewRing(3, members(3)), catalog))
 		c.kill(1, 2)
 		add := func(bytes int64) {
 			node.replica.outbox.with(Stream{Log: c.table.Log.Storage}, func(part *outboxStream) { part.count(bytes) })

@@ -7,7 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -29,7 +30,7 @@ type loggedRound struct {
 }
 
 // promiseLogged notes a promise that is about to be given. It returns the floor if the ballot is not above it, else 0.
-func (r *Replica) promiseLogged(view *coordinator.View, name string, m *coordinator.PrepareMessage) (floor int64) {
+func (r *Replica) promiseLogged(view *view.View, name string, m *message.PrepareMessage) (floor int64) {
 	log := view.LogOf(m.Read.Spec.Storage)
 	if log == nil {
 		return 0

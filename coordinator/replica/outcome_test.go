@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -116,9 +117,9 @@ func TestALateCommitIsWritten(t *testing.T) {
 		m := c.nodes[0]
 		commit := func(at uint64, mut row.Mutation) {
 			ballot := paxos.Ballot{Time: at, Node: m.id}
-			p := &coordinator.Proposal{Origin: ballot, Stamp: int64(at), Mutation: mut.Append(nil)}
+			p := &message.Proposal{Origin: ballot, Stamp: int64(at), Mutation: mut.Append(nil)}
 			done := make(chan error, 1)
-			m.replica.Commit(&coordinator.ProposalMessage{Fence: coordinator.Fence{Ring: m.View().Ring.Epoch()}, Ballot: ballot, Value: p.Append(nil)}, func(err error) { done <- err })
+			m.replica.Commit(&message.ProposalMessage{Fence: message.Fence{Ring: m.View().Ring.Epoch()}, Ballot: ballot, Value: p.Append(nil)}, func(err error) { done <- err })
 			if err := <-done; err != nil {
 				t.Fatal(err)
 			}

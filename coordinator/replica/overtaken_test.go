@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -37,16 +38,16 @@ func (m *testNode) ahead(verb rpc.Verb, times int, happen func()) {
 // promises asks a replica for a promise on the ledger, as another coordinator would.
 func (m *testNode) promises(at uint64) bool {
 	granted := make(chan bool, 1)
-	read := coordinator.ReadMessage{Fence: coordinator.Fence{Ring: m.View().Ring.Epoch()}, Spec: ledgerSpec}
-	m.replica.Prepare(&coordinator.PrepareMessage{Ballot: paxos.Ballot{Time: at}, Read: read}, func(r *coordinator.PrepareReply, err error) { granted <- err == nil && r.OK })
+	read := message.ReadMessage{Fence: message.Fence{Ring: m.View().Ring.Epoch()}, Spec: ledgerSpec}
+	m.replica.Prepare(&message.PrepareMessage{Ballot: paxos.Ballot{Time: at}, Read: read}, func(r *message.PrepareReply, err error) { granted <- err == nil && r.OK })
 	return <-granted
 }
 
 // decided has some replicas accept a row of the ledger, and some commit it.
 func (c *testCluster) decided(at uint64, place byte, accept, commit []int) {
 	ballot, next := paxos.Ballot{Time: at}, mutation("k", place, "other", int64(at))
-	p := &coordinator.Proposal{Origin: ballot, Stamp: int64(at), Mutation: next.Append(nil)}
-	m := &coordinator.ProposalMessage{Fence: coordinator.Fence{Ring: c.nodes[0].View().Ring.Epoch()}, Ballot: ballot, Value: p.Append(nil)}
+	p := &message.Proposal{Origin: ballot, Stamp: int64(at), Mutation: next.Append(nil)}
+	m := &message.ProposalMessage{Fence: message.Fence{Ring: c.nodes[0].View().Ring.Epoch()}, Ballot: ballot, Value: p.Append(nil)}
 	c.send(m, accept, commit)
 }
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
@@ -12,7 +12,7 @@ func TestAPanicFailsOnlyItsRead(t *testing.T) {
 	before := budget.Panics()
 	var got error
 	withoutStore := &Replica{}
-	withoutStore.run(&readJob{ctx: t.Context(), m: &coordinator.ReadMessage{}, done: func(_ *coordinator.ReadReply, err error) { got = err }})
+	withoutStore.run(&readJob{ctx: t.Context(), m: &message.ReadMessage{}, done: func(_ *message.ReadReply, err error) { got = err }})
 	if !errors.Is(got, budget.ErrPanic) || budget.Panics() == before {
 		t.Errorf("got %v, and %d more panics", got, budget.Panics()-before)
 	}

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -43,7 +43,7 @@ func (s *round) rests(since int64) bool {
 }
 
 // RestingRounds gives a page of the partitions of a table whose rounds rest, behind a name; next is where the following page begins, "" at the end.
-func (r *Replica) RestingRounds(id row.StorageID, after string) (past []coordinator.PastRound, next string, err error) {
+func (r *Replica) RestingRounds(id row.StorageID, after string) (past []message.PastRound, next string, err error) {
 	since, prefix := r.since(r.RoundsKept), storage.TableEntry(id, "")
 	var names []string
 	err = r.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
@@ -64,7 +64,7 @@ func (r *Replica) RestingRounds(id row.StorageID, after string) (past []coordina
 		if err != nil {
 			return past, next, err
 		}
-		p := coordinator.PastRound{Token: tokenOf(name[len(prefix):]), Key: []byte(name[len(prefix)+8:]), Committed: s.committed, Open: s.open()}
+		p := message.PastRound{Token: tokenOf(name[len(prefix):]), Key: []byte(name[len(prefix)+8:]), Committed: s.committed, Open: s.open()}
 		if a := s.acceptor.Accepted; a != nil && a.Ballot == s.committed {
 			p.Value = a.Value
 		}
@@ -74,14 +74,14 @@ func (r *Replica) RestingRounds(id row.StorageID, after string) (past []coordina
 }
 
 // PastRounds says what became of rounds here, and forgets those that ended, if it is told to.
-func (r *Replica) PastRounds(m *coordinator.PastMessage, done func([]coordinator.RoundState, error)) {
+func (r *Replica) PastRounds(m *message.PastMessage, done func([]message.RoundState, error)) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	if err := r.owns(view, &m.Fence, m.Storage); err != nil || len(m.Rounds) == 0 {
 		admitted.Leave()
 		done(nil, err)
 		return
 	}
-	states, since := make([]coordinator.RoundState, len(m.Rounds)), r.since(r.RoundsKept)
+	states, since := make([]message.RoundState, len(m.Rounds)), r.since(r.RoundsKept)
 	var failed atomic.Pointer[error]
 	var left atomic.Int64
 	left.Store(int64(len(m.Rounds)))
@@ -107,7 +107,7 @@ func (r *Replica) PastRounds(m *coordinator.PastMessage, done func([]coordinator
 			if err == nil {
 				states[i] = s.against(m.Rounds[i].Committed, since)
 			}
-			if err != nil || !m.Forget || states[i] != coordinator.RoundEnded {
+			if err != nil || !m.Forget || states[i] != message.RoundEnded {
 				answer(err)
 				return
 			}
@@ -120,20 +120,20 @@ func (r *Replica) PastRounds(m *coordinator.PastMessage, done func([]coordinator
 }
 
 // against holds a round against what another replica has committed.
-func (s *round) against(committed paxos.Ballot, since int64) coordinator.RoundState {
+func (s *round) against(committed paxos.Ballot, since int64) message.RoundState {
 	switch {
 	case !s.rests(since) || committed.Less(s.committed):
-		return coordinator.RoundGoesOn
+		return message.RoundGoesOn
 	case s.committed.Less(committed):
-		return coordinator.RoundLacks
+		return message.RoundLacks
 	case s.open():
-		return coordinator.RoundGoesOn
+		return message.RoundGoesOn
 	}
-	return coordinator.RoundEnded
+	return message.RoundEnded
 }
 
 func (r *Replica) handlePastRounds(in *rpc.Inbound) {
-	m, err := coordinator.DecodePast(in.Body)
+	m, err := message.DecodePast(in.Body)
 	if err != nil {
 		in.Reply(nil, malformed(err))
 		return
@@ -143,7 +143,7 @@ func (r *Replica) handlePastRounds(in *rpc.Inbound) {
 			in.Reply(nil, err)
 			return
 		}
-		r.PastRounds(m, func(states []coordinator.RoundState, err error) {
+		r.PastRounds(m, func(states []message.RoundState, err error) {
 			body := make([]byte, len(states))
 			for i, s := range states {
 				body[i] = byte(s)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -147,10 +148,10 @@ func TestAnOldProposalIsRefusedWhereRoundsWereForgotten(t *testing.T) {
 			t.Fatalf("%d were forgotten", n)
 		}
 		m := mutation("k", 2, "late", int64(old.Time))
-		value := (&coordinator.Proposal{Origin: old, Stamp: int64(old.Time), Mutation: m.Append(nil)}).Append(nil)
+		value := (&message.Proposal{Origin: old, Stamp: int64(old.Time), Mutation: m.Append(nil)}).Append(nil)
 		for _, n := range c.nodes {
 			ch := make(chan bool, 1)
-			n.replica.Accept(&coordinator.ProposalMessage{Fence: coordinator.Fence{Ring: 3}, Ballot: old, Value: value}, func(r *coordinator.AcceptReply, err error) {
+			n.replica.Accept(&message.ProposalMessage{Fence: message.Fence{Ring: 3}, Ballot: old, Value: value}, func(r *message.AcceptReply, err error) {
 				ch <- err == nil && !r.OK
 			})
 			if !<-ch {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -26,7 +26,7 @@ func TestAPendingReplicaAnswersNoReads(t *testing.T) {
 		pending := true
 		c.nodes[1].replica.Pending = func(id row.StorageID) bool { return pending && id == testStorage }
 		spec := storage.ReadSpec{Storage: testStorage, Key: []byte("k"), Token: vnodes.PartitionToken([]byte("k")), Now: 1}
-		_, err := c.nodes[1].replica.read(context.Background(), &coordinator.ReadMessage{Spec: spec, Fence: coordinator.Fence{Ring: 3}}, nil)
+		_, err := c.nodes[1].replica.read(context.Background(), &message.ReadMessage{Spec: spec, Fence: message.Fence{Ring: 3}}, nil)
 		if re := (*rpc.RemoteError)(nil); !errors.As(err, &re) || re.Code != rpc.CodeNotReady {
 			t.Errorf("a pending replica answered a read with %v", err)
 		}

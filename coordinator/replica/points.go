@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -12,7 +12,7 @@ import (
 
 // handlePoints takes a WriteMessage whose Mutations are the bytes of batches of points.
 func (r *Replica) handlePoints(in *rpc.Inbound) {
-	m, err := coordinator.DecodeWrite(in.Body)
+	m, err := message.DecodeWrite(in.Body)
 	if err != nil {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "points: " + err.Error()})
 		return
@@ -42,7 +42,7 @@ func decodePoints(encoded [][]byte) ([]series.Batch, error) {
 }
 
 // applyPoints is apply for a message of points.
-func (r *Replica) applyPoints(m *coordinator.WriteMessage, done func(error)) {
+func (r *Replica) applyPoints(m *message.WriteMessage, done func(error)) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	for i := range m.Points {
 		if err := r.takes(view, &m.Fence, m.Points[i].Storage, &admitted); err != nil {

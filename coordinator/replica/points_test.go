@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -59,12 +60,12 @@ func (m *testNode) writePoints(level consistency.Level, keys []string) error {
 }
 
 // keysWhere returns the seriesKeys whose replicas pass a test.
-func keysWhere(view *coordinator.View, test func(*vnodes.Replicas) bool) []string {
+func keysWhere(view *view.View, test func(*vnodes.Replicas) bool) []string {
 	place, _, _ := view.Placement("ks")
 	return slices.DeleteFunc(seriesKeys(), func(k string) bool { return !test(place.Replicas(vnodes.PartitionToken([]byte(k)), nil)) })
 }
 
-func ownedKeys(view *coordinator.View, node int) []string {
+func ownedKeys(view *view.View, node int) []string {
 	return keysWhere(view, func(r *vnodes.Replicas) bool { return r.Contains(nodeID(node)) })
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/workers"
@@ -12,10 +12,10 @@ import (
 
 // readJob is a read that waits for a reader: a remote one, or one of this node's own coordinator; or a turn of a partition's rounds.
 type readJob struct {
-	m    *coordinator.ReadMessage
+	m    *message.ReadMessage
 	in   *rpc.Inbound // remote
 	ctx  context.Context
-	done func(*coordinator.ReadReply, error) // own
+	done func(*message.ReadReply, error) // own
 	turn func()
 
 	spec  *storage.ReadSpec // what it reads; nil: no rows

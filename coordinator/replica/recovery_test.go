@@ -13,6 +13,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -30,29 +32,29 @@ func ballotAgo(ago time.Duration) paxos.Ballot {
 }
 
 // orphan is such a coordinator's transaction on the partitions a and b.
-func orphan() *coordinator.Vote {
-	v := &coordinator.Vote{ID: ballotAgo(2 * time.Second), Epoch: 3}
+func orphan() *message.Vote {
+	v := &message.Vote{ID: ballotAgo(2 * time.Second), Epoch: 3}
 	for _, k := range []string{"a", "b"} {
-		v.Participants = append(v.Participants, coordinator.Participant{Storage: testStorage, Token: specOfKey(k).Token, Key: []byte(k)})
+		v.Participants = append(v.Participants, message.Participant{Storage: testStorage, Token: specOfKey(k).Token, Key: []byte(k)})
 	}
 	return v
 }
 
 // proposal sets a partition to a value, or with 0 writes nothing.
-func (c *testCluster) proposal(ballot paxos.Ballot, v *coordinator.Vote, k string, value int) *coordinator.ProposalMessage {
+func (c *testCluster) proposal(ballot paxos.Ballot, v *message.Vote, k string, value int) *message.ProposalMessage {
 	m := mutation(k, 1, strconv.Itoa(value), int64(ballot.Time))
 	if value == 0 {
 		m.Rows = nil
 	}
-	p := &coordinator.Proposal{Origin: ballot, Stamp: int64(ballot.Time), Mutation: m.Append(nil), Vote: v}
-	return &coordinator.ProposalMessage{Fence: coordinator.Fence{Ring: 3}, Ballot: ballot, Value: p.Append(nil)}
+	p := &message.Proposal{Origin: ballot, Stamp: int64(ballot.Time), Mutation: m.Append(nil), Vote: v}
+	return &message.ProposalMessage{Fence: message.Fence{Ring: 3}, Ballot: ballot, Value: p.Append(nil)}
 }
 
 // send has some replicas accept a proposal, and some commit it.
-func (c *testCluster) send(m *coordinator.ProposalMessage, accept, commit []int) {
+func (c *testCluster) send(m *message.ProposalMessage, accept, commit []int) {
 	done := make(chan bool, 1)
 	for _, i := range accept {
-		c.nodes[i].replica.Accept(m, func(r *coordinator.AcceptReply, err error) { done <- err == nil && r.OK })
+		c.nodes[i].replica.Accept(m, func(r *message.AcceptReply, err error) { done <- err == nil && r.OK })
 		if !<-done {
 			c.t.Errorf("node %d doesn't accept", i)
 		}
@@ -92,32 +94,32 @@ func (c *testCluster) watchVotes() (stop func()) {
 // orphanStates are what a dead coordinator may leave behind, and the values of a and b that must come of it.
 var orphanStates = []struct {
 	name  string
-	leave func(c *testCluster, v *coordinator.Vote)
+	leave func(c *testCluster, v *message.Vote)
 	a, b  int
 }{
-	{"all votes chosen", func(c *testCluster, v *coordinator.Vote) {
+	{"all votes chosen", func(c *testCluster, v *message.Vote) {
 		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
 		c.send(c.proposal(v.ID, v, "b", 6), []int{1, 2}, nil)
 	}, 5, 6},
-	{"one vote missing", func(c *testCluster, v *coordinator.Vote) {
+	{"one vote missing", func(c *testCluster, v *message.Vote) {
 		c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
 	}, 0, 0},
-	{"one vote lost to a write", func(c *testCluster, v *coordinator.Vote) {
+	{"one vote lost to a write", func(c *testCluster, v *message.Vote) {
 		c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
 		c.send(c.proposal(v.ID, v, "b", 6), []int{0}, nil)
 		c.send(c.proposal(ballotAgo(time.Second), nil, "b", 7), []int{1, 2}, nil)
 	}, 0, 7},
-	{"one commit, overwritten since", func(c *testCluster, v *coordinator.Vote) {
+	{"one commit, overwritten since", func(c *testCluster, v *message.Vote) {
 		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
 		c.send(c.proposal(v.ID, v, "b", 6), []int{1, 2}, []int{1, 2})
 		c.send(c.proposal(ballotAgo(time.Second), nil, "b", 7), everyNode, everyNode)
 	}, 5, 7},
-	{"the commit of a partition that it only read", func(c *testCluster, v *coordinator.Vote) {
+	{"the commit of a partition that it only read", func(c *testCluster, v *message.Vote) {
 		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
 		c.send(c.proposal(v.ID, v, "b", 0), everyNode, everyNode)
 	}, 5, 0},
-	{"a third participant whose table is gone", func(c *testCluster, v *coordinator.Vote) {
-		v.Participants = append(v.Participants, coordinator.Participant{Storage: 99, Key: []byte("c")})
+	{"a third participant whose table is gone", func(c *testCluster, v *message.Vote) {
+		v.Participants = append(v.Participants, message.Participant{Storage: 99, Key: []byte("c")})
 		c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
 		c.send(c.proposal(v.ID, v, "b", 6), everyNode, nil)
 	}, 5, 6},
@@ -222,9 +224,9 @@ func TestAnAbortedTransactionNeverCommits(t *testing.T) {
 			for _, m := range c.nodes[:2] {
 				for _, k := range []string{"a", "b"} {
 					promised := make(chan error)
-					read := coordinator.ReadMessage{Fence: coordinator.Fence{Ring: 3}, Spec: specOfKey(k)}
-					m.replica.Prepare(&coordinator.PrepareMessage{Ballot: ballotAgo(-time.Millisecond), Read: read},
-						func(_ *coordinator.PrepareReply, err error) { promised <- err })
+					read := message.ReadMessage{Fence: message.Fence{Ring: 3}, Spec: specOfKey(k)}
+					m.replica.Prepare(&message.PrepareMessage{Ballot: ballotAgo(-time.Millisecond), Read: read},
+						func(_ *message.PrepareReply, err error) { promised <- err })
 					c.must(<-promised)
 				}
 			}
@@ -245,7 +247,7 @@ func (c *testCluster) intercept(verb rpc.Verb, f func(in *rpc.Inbound, first boo
 			m.handlers[outer] = func(in *rpc.Inbound) {
 				inner, bodies := verb, [][]byte{in.Body}
 				if outer == rpc.VerbBundle {
-					inner, bodies, _ = coordinator.DecodeBundle(in.Body)
+					inner, bodies, _ = message.DecodeBundle(in.Body)
 				}
 				var b bundled
 				if _, err := b.decode(inner, bodies[0]); err != nil || inner != verb ||
@@ -362,7 +364,7 @@ func TestMarkersMoveWithTheirRange(t *testing.T) {
 		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
 		c.send(c.proposal(v.ID, v, "b", 6), []int{0, 2}, []int{0, 2})
 		c.send(c.proposal(ballotAgo(time.Second), nil, "b", 7), everyNode, everyNode)
-		state, err := m.replica.roundsOf(&coordinator.RoundsMessage{Storage: testStorage, Range: wholeRing})
+		state, err := m.replica.roundsOf(&message.RoundsMessage{Storage: testStorage, Range: wholeRing})
 		c.must(err)
 		_, err = m.replica.DropRounds(testStorage, wholeRing, "")
 		if c.must(err); len(m.store.system) != 0 {
@@ -397,7 +399,7 @@ func TestRecoveryUsesTheNewestSchema(t *testing.T) {
 			v, old := orphan(), c.nodes[0].View()
 			v.Epoch, v.ID.Node = voteEpoch, nodeID(1)
 			c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
-			c.nodes[1].setView(coordinator.NewView(4, old.Ring, old.Catalog))
+			c.nodes[1].setView(view.New(4, old.Ring, old.Catalog))
 			c.kill(map[uint64]int{4: 1, 3: 2}[voteEpoch])
 			if c.must(c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0))); c.nodes[0].View().Epoch != 4 {
 				t.Errorf("it recovered without the schema %s", name)
@@ -428,24 +430,24 @@ func TestTransactionsAreFinishedBeforeADrop(t *testing.T) {
 func TestVoteEncoding(t *testing.T) {
 	v := orphan()
 	raw := v.Append(nil)
-	if got, err := coordinator.DecodeVote(raw); err != nil || !slices.Equal(got.Append(nil), raw) || got.ID != v.ID {
+	if got, err := message.DecodeVote(raw); err != nil || !slices.Equal(got.Append(nil), raw) || got.ID != v.ID {
 		t.Errorf("decoded %+v, %v", got, err)
 	}
 	for n := range raw {
-		if _, err := coordinator.DecodeVote(raw[:n]); !errors.Is(err, row.ErrCorrupt) {
+		if _, err := message.DecodeVote(raw[:n]); !errors.Is(err, row.ErrCorrupt) {
 			t.Errorf("the first %d bytes: %v", n, err)
 		}
 	}
 }
 
 // largeOrphan leaves the votes of a transaction on 60 partitions of its own. It lacks the vote on a partition "common".
-func (c *testCluster) largeOrphan(name string) *coordinator.Vote {
-	v, keys := &coordinator.Vote{ID: ballotAgo(time.Second), Epoch: 3}, []string{"common"}
+func (c *testCluster) largeOrphan(name string) *message.Vote {
+	v, keys := &message.Vote{ID: ballotAgo(time.Second), Epoch: 3}, []string{"common"}
 	for i := range 60 {
 		keys = append(keys, name+strconv.Itoa(i))
 	}
 	for _, k := range keys {
-		v.Participants = append(v.Participants, coordinator.Participant{Storage: testStorage, Token: specOfKey(k).Token, Key: []byte(k)})
+		v.Participants = append(v.Participants, message.Participant{Storage: testStorage, Token: specOfKey(k).Token, Key: []byte(k)})
 	}
 	for _, k := range keys[1:] {
 		c.send(c.proposal(v.ID, v, k, 5), everyNode, nil)
@@ -465,7 +467,7 @@ func TestLargeRecoveryMayTakeLongerThanAWrite(t *testing.T) {
 // The four steps of each take 400 ms.
 func TestLargeRecoveriesOfOneNodeDoNotPreemptEachOther(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
-		votes := []*coordinator.Vote{c.largeOrphan("a"), c.largeOrphan("b"), c.largeOrphan("c")}
+		votes := []*message.Vote{c.largeOrphan("a"), c.largeOrphan("b"), c.largeOrphan("c")}
 		c.mu.wait = func(int) time.Duration { return 100 * time.Millisecond }
 		var running sync.WaitGroup
 		begun := time.Now()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -38,9 +39,9 @@ func (c *testCluster) otherTable(truncated ...int) *schema.Table {
 		{Name: "k", Type: "int", Kind: schema.PartitionKey}, {Name: "c", Type: "int", Kind: schema.Clustering}, {Name: "v", Type: "text", Kind: schema.Regular, Position: -1},
 	}}, 4)
 	u, _ := catalog.Table("ks", "u")
-	before := coordinator.NewView(4, ring, catalog)
+	before := view.New(4, ring, catalog)
 	apply(&schema.Change{Op: schema.TruncateTable, Keyspace: "ks", Name: "u"}, 5)
-	after := coordinator.NewView(5, ring, catalog)
+	after := view.New(5, ring, catalog)
 	for i, m := range c.nodes {
 		if m.setView(before); slices.Contains(truncated, i) {
 			m.setView(after)

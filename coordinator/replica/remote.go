@@ -3,7 +3,7 @@ package replica
 import (
 	"sync"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -12,7 +12,7 @@ import (
 type remoteWrite struct {
 	r  *Replica
 	in *rpc.Inbound
-	m  coordinator.WriteMessage
+	m  message.WriteMessage
 	ms []row.Mutation // m's mutations
 
 	onAdmitted, onDone func(error) // admitted and end, made once
@@ -59,6 +59,6 @@ func (w *remoteWrite) end(err error) {
 	if cap(ms) > maxKeptMutations {
 		mutations, ms = nil, nil
 	}
-	*w = remoteWrite{m: coordinator.WriteMessage{Mutations: mutations[:0]}, ms: ms[:0], onAdmitted: w.onAdmitted, onDone: w.onDone}
+	*w = remoteWrite{m: message.WriteMessage{Mutations: mutations[:0]}, ms: ms[:0], onAdmitted: w.onAdmitted, onDone: w.onDone}
 	remoteWrites.Put(w)
 }

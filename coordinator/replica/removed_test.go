@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 )
@@ -22,7 +22,7 @@ func TestABatchLeavesNoHintsForWhoIsBeingRemoved(t *testing.T) {
 		ring := members(4)
 		ring[0].State = vnodes.StateRemoving
 		for _, n := range c.nodes[1:] {
-			n.setView(coordinator.NewView(4, vnodes.NewRing(4, ring), n.View().Catalog))
+			n.setView(view.New(4, vnodes.NewRing(4, ring), n.View().Catalog))
 		}
 		c.replay(20*time.Second, 0)
 		if hints := c.nodes[1].hinted(0) + c.nodes[2].hinted(0) + c.nodes[3].hinted(0); hints > 0 || c.open() > 0 {

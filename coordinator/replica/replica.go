@@ -13,9 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
@@ -47,10 +48,10 @@ type Store interface {
 type Options struct {
 	Self    vnodes.HostID
 	Store   Store
-	Cluster coordinator.Cluster
+	Cluster view.Cluster
 	Clock   *clock.HLC
 	// Admission counts this replica's writes in flight; it is shared with the node's coordinator.
-	Admission *coordinator.Admission
+	Admission *view.Admission
 	// Pending reports whether a memory table's rows are not back yet after a restart: its reads are refused. nil: never.
 	Pending func(row.StorageID) bool
 	// Lost reports whether a read asks for damaged rows that are not rebuilt yet: it is refused by ErrLost. nil: never.
@@ -159,7 +160,7 @@ func (r *Replica) handleWrite(in *rpc.Inbound) {
 }
 
 func (r *Replica) handleRead(in *rpc.Inbound) {
-	m, err := coordinator.DecodeRead(in.Body)
+	m, err := message.DecodeRead(in.Body)
 	if err != nil {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "read: " + err.Error()})
 		return
@@ -181,7 +182,7 @@ func (r *Replica) handleRead(in *rpc.Inbound) {
 }
 
 // answerNow answers for another node what takes no waiting.
-func (r *Replica) answerNow(in *rpc.Inbound, m *coordinator.ReadMessage) bool {
+func (r *Replica) answerNow(in *rpc.Inbound, m *message.ReadMessage) bool {
 	buf := buffers.Get().(*[]byte)
 	defer buffers.Put(buf)
 	page, ok := r.ReadNow(m.Ring, &m.Spec, *buf)
@@ -189,11 +190,11 @@ func (r *Replica) answerNow(in *rpc.Inbound, m *coordinator.ReadMessage) bool {
 		return false
 	}
 	*buf = page[:0]
-	reply := coordinator.ReadReply{Page: page}
+	reply := message.ReadReply{Page: page}
 	if m.Digest {
-		reply = coordinator.ReadReply{Digest: readrepair.Digest(page)}
+		reply = message.ReadReply{Digest: readrepair.Digest(page)}
 	}
-	coordinator.EncodeReadReply(&reply, func(body []byte) { in.Reply(body, nil) })
+	message.EncodeReadReply(&reply, func(body []byte) { in.Reply(body, nil) })
 	return true
 }
 
@@ -226,7 +227,7 @@ func (r *Replica) run(j *readJob) {
 }
 
 // enqueue hands a remote read to a reader, or sheds it.
-func (r *Replica) enqueue(in *rpc.Inbound, m *coordinator.ReadMessage) {
+func (r *Replica) enqueue(in *rpc.Inbound, m *message.ReadMessage) {
 	if err := r.push(readJob{m: m, spec: &m.Spec, in: in}); err != nil {
 		in.Reply(nil, err)
 	}
@@ -235,7 +236,7 @@ func (r *Replica) enqueue(in *rpc.Inbound, m *coordinator.ReadMessage) {
 var errReadExpired = &rpc.RemoteError{Code: rpc.CodeExpired, Message: "the read timed out in the queue"}
 
 // answer reads for another node.
-func (r *Replica) answer(in *rpc.Inbound, m *coordinator.ReadMessage) {
+func (r *Replica) answer(in *rpc.Inbound, m *message.ReadMessage) {
 	ctx, cancel := context.WithDeadline(context.Background(), in.Deadline)
 	defer cancel()
 	if ctx.Err() != nil {
@@ -248,7 +249,7 @@ func (r *Replica) answer(in *rpc.Inbound, m *coordinator.ReadMessage) {
 		in.Reply(nil, err)
 	} else {
 		reply.Events = m.Trace.Bytes()
-		coordinator.EncodeReadReply(reply, func(body []byte) { in.Reply(body, nil) })
+		message.EncodeReadReply(reply, func(body []byte) { in.Reply(body, nil) })
 		keepGrown(buf, reply.Page)
 	}
 	buffers.Put(buf)
@@ -267,7 +268,7 @@ func keepGrown(buf *[]byte, page []byte) {
 }
 
 // admit makes sure that what the request depends on is applied here, and takes the sender's clock into account.
-func (r *Replica) admit(from rpc.Peer, until time.Time, f *coordinator.Fence, next func(error)) {
+func (r *Replica) admit(from rpc.Peer, until time.Time, f *message.Fence, next func(error)) {
 	if f.Clock != 0 {
 		if err := r.Clock.Admit(f.Clock); err != nil {
 			next(&rpc.RemoteError{Code: rpc.CodeClock, Message: err.Error()})
@@ -289,7 +290,7 @@ func (r *Replica) admit(from rpc.Peer, until time.Time, f *coordinator.Fence, ne
 }
 
 // Write applies a message of this node's own coordinator.
-func (r *Replica) Write(m *coordinator.WriteMessage, done func(error)) {
+func (r *Replica) Write(m *message.WriteMessage, done func(error)) {
 	if len(m.Points) > 0 {
 		r.applyPoints(m, done)
 		return
@@ -305,7 +306,7 @@ func (r *Replica) Write(m *coordinator.WriteMessage, done func(error)) {
 }
 
 // apply checks the ring, and queues a message's mutations as one batch. Until it is durable it counts as in flight under the ring it was admitted under.
-func (r *Replica) apply(m *coordinator.WriteMessage, ms []row.Mutation, done func(error)) {
+func (r *Replica) apply(m *message.WriteMessage, ms []row.Mutation, done func(error)) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	for i := range ms {
 		var err error
@@ -354,7 +355,7 @@ const hintsLast = 10 * time.Second
 func (r *Replica) Hinted() bool { return time.Now().UnixNano()-r.hinted.Load() < int64(hintsLast) }
 
 // decode decodes a message's mutations, in place, into dst[:0] and the room of its rows.
-func decode(dst []row.Mutation, m *coordinator.WriteMessage) ([]row.Mutation, error) {
+func decode(dst []row.Mutation, m *message.WriteMessage) ([]row.Mutation, error) {
 	dst = slices.Grow(dst[:0], len(m.Mutations))[:len(m.Mutations)]
 	for i, b := range m.Mutations {
 		if rest, err := dst[i].Decode(b); err != nil || len(rest) != 0 {
@@ -366,19 +367,19 @@ func decode(dst []row.Mutation, m *coordinator.WriteMessage) ([]row.Mutation, er
 
 // owns checks that a write was sent under a ring as new as this node's. A request of an older ring counts its answers among owners that may not be the
 // present ones: even a replica that still is an owner refuses it, or former owners could make up a level.
-func (r *Replica) owns(view *coordinator.View, f *coordinator.Fence, id row.StorageID) error {
+func (r *Replica) owns(view *view.View, f *message.Fence, id row.StorageID) error {
 	if view.Ring.Epoch() > f.Ring && !fault.Planted("replica/stale-ring-may-write") {
 		return r.notOwner(view)
 	}
 	return r.exists(view, id)
 }
 
-func (r *Replica) notOwner(view *coordinator.View) error {
+func (r *Replica) notOwner(view *view.View) error {
 	return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: view.Epoch,
 		Message: fmt.Sprintf("not a replica of this range in the ring of epoch %d", view.Ring.Epoch())}
 }
 
-func (r *Replica) exists(view *coordinator.View, id row.StorageID) error {
+func (r *Replica) exists(view *view.View, id row.StorageID) error {
 	if _, ok := view.Catalog.TableByStorage(id); !ok {
 		return dropped(id, view.Epoch)
 	}
@@ -394,7 +395,7 @@ func (r *Replica) Requested() bool { return r.writer.touched(time.Now()) }
 
 // Read answers a message of this node's own coordinator, on a reader: a disk that stalls must hold up neither the coordinator's caller nor the connection
 // on whose reader an answer came. The page is the caller's to keep.
-func (r *Replica) Read(ctx context.Context, m *coordinator.ReadMessage, done func(*coordinator.ReadReply, error)) {
+func (r *Replica) Read(ctx context.Context, m *message.ReadMessage, done func(*message.ReadReply, error)) {
 	if err := r.push(readJob{m: m, spec: &m.Spec, ctx: ctx, done: done}); err != nil {
 		done(nil, err)
 	}
@@ -420,7 +421,7 @@ func (r *Replica) push(j readJob) error {
 	return r.readers.push(j)
 }
 
-func (r *Replica) read(ctx context.Context, m *coordinator.ReadMessage, buf []byte) (_ *coordinator.ReadReply, failed error) {
+func (r *Replica) read(ctx context.Context, m *message.ReadMessage, buf []byte) (_ *message.ReadReply, failed error) {
 	defer budget.Recover(&failed, "reading from a replica")
 	if err := r.answersReads(m.Ring, &m.Spec); err != nil {
 		return nil, err
@@ -441,9 +442,9 @@ func (r *Replica) read(ctx context.Context, m *coordinator.ReadMessage, buf []by
 	}
 	traceRead(m, page)
 	if m.Digest {
-		return &coordinator.ReadReply{Digest: readrepair.Digest(page)}, nil
+		return &message.ReadReply{Digest: readrepair.Digest(page)}, nil
 	}
-	return &coordinator.ReadReply{Page: page}, nil
+	return &message.ReadReply{Page: page}, nil
 }
 
 // ErrLost refuses a read: see Options.Lost.

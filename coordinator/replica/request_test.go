@@ -11,6 +11,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -252,7 +254,7 @@ func TestAReplicaWithANewerRingSendsTheCoordinatorThere(t *testing.T) {
 		// Node 3 leaves the ring; the coordinator does not know yet.
 		old := c.nodes[0].View()
 		nodes := members(4)[:3]
-		next := coordinator.NewView(9, vnodes.NewRing(9, nodes), old.Catalog)
+		next := view.New(9, vnodes.NewRing(9, nodes), old.Catalog)
 		for _, m := range c.nodes[1:] {
 			m.setView(next)
 		}
@@ -278,7 +280,7 @@ func TestAReplicaWithANewerRingSendsTheCoordinatorThere(t *testing.T) {
 func TestAReplicaThatLagsAsksTheSender(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		v := c.nodes[0].View()
-		c.nodes[0].setView(coordinator.NewView(8, vnodes.NewRing(8, members(3)), v.Catalog))
+		c.nodes[0].setView(view.New(8, vnodes.NewRing(8, members(3)), v.Catalog))
 		if err := c.nodes[0].write(consistency.All, mutation("k", 1, "a", 10)); err != nil {
 			t.Fatal(err)
 		}
@@ -375,12 +377,12 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 func FuzzDecodeMessages(f *testing.F) {
 	f.Add([]byte{1, 2, 3, 0xc0, 0x90})
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if m, err := coordinator.DecodeWrite(body); err == nil {
+		if m, err := message.DecodeWrite(body); err == nil {
 			for _, b := range m.Mutations {
 				_, _, _ = row.DecodeMutation(b)
 			}
 		}
-		_, _ = coordinator.DecodeRead(body)
-		_, _ = coordinator.DecodeReadReply(body)
+		_, _ = message.DecodeRead(body)
+		_, _ = message.DecodeReadReply(body)
 	})
 }

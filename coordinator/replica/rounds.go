@@ -8,7 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -21,7 +22,7 @@ import (
 //
 //	name                                       value
 //	| token 8, sign flipped | key | 0 |        | version 1 | ballot promised 24 | ballot committed 24 | timestamp of its cells 8 | recent origins, 24 each |
-//	| token 8, sign flipped | key | 1 |        | version 1 | ballot accepted 24 | coordinator.Proposal's bytes |
+//	| token 8, sign flipped | key | 1 |        | version 1 | ballot accepted 24 | message.Proposal's bytes |
 //
 // Invariant: the mutation of the committed ballot is in the store: both are written as one.
 const roundVersion = 1
@@ -32,7 +33,7 @@ type round struct {
 	committed paxos.Ballot
 	stamp     int64
 	recent    []paxos.Ballot // the origins of those committed last, newest and highest first, zero where there was none before; the store has the first RecentCommits
-	unsettled bool           // coordinator.PrepareReply's
+	unsettled bool           // message.PrepareReply's
 }
 
 // open reports whether something was accepted that may be decided and isn't committed here.
@@ -70,7 +71,7 @@ func (r *Replica) loadRound(name string) (*round, error) {
 		}
 	}
 	s, err := decodeRound(promised, accepted)
-	if err == nil && len(s.recent) < coordinator.RecentCommits {
+	if err == nil && len(s.recent) < message.RecentCommits {
 		s.recent = append(s.recent, paxos.Ballot{})
 	}
 	return s, err
@@ -113,7 +114,7 @@ func roundBallot(raw []byte) (b paxos.Ballot, rest []byte, err error) {
 func (s *round) promised(name string) storage.Pair {
 	raw := s.committed.Append(s.acceptor.Promised.Append([]byte{roundVersion}))
 	raw = binary.BigEndian.AppendUint64(raw, uint64(s.stamp))
-	for _, b := range s.recent[:min(len(s.recent), coordinator.RecentCommits)] {
+	for _, b := range s.recent[:min(len(s.recent), message.RecentCommits)] {
 		if b != (paxos.Ballot{}) {
 			raw = b.Append(raw)
 		}
@@ -142,7 +143,7 @@ func (s *round) commits(lost paxos.Ballot) []paxos.Ballot {
 			}
 		}
 	}
-	return s.recent[:min(len(s.recent), coordinator.RecentCommits)]
+	return s.recent[:min(len(s.recent), message.RecentCommits)]
 }
 
 // turns let what is asked of one partition's rounds run one after the other, each on a reader.
@@ -207,7 +208,7 @@ func (r *Replica) next(name string) {
 }
 
 // Prepare promises a ballot and gives what the partition holds from then on, or refuses.
-func (r *Replica) Prepare(m *coordinator.PrepareMessage, done func(*coordinator.PrepareReply, error)) {
+func (r *Replica) Prepare(m *message.PrepareMessage, done func(*message.PrepareReply, error)) {
 	spec := &m.Read.Spec
 	name := roundName(spec.Storage, int64(spec.Token), spec.Key)
 	r.take(name, turn{reads: spec, refuse: func(err error) { done(nil, err) }, run: func(end func()) {
@@ -217,7 +218,7 @@ func (r *Replica) Prepare(m *coordinator.PrepareMessage, done func(*coordinator.
 	}})
 }
 
-func (r *Replica) prepare(name string, m *coordinator.PrepareMessage) (*coordinator.PrepareReply, error) {
+func (r *Replica) prepare(name string, m *message.PrepareMessage) (*message.PrepareReply, error) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	defer admitted.Leave()
 	reply, s, err := r.promise(view, name, m)
@@ -234,7 +235,7 @@ func (r *Replica) prepare(name string, m *coordinator.PrepareMessage) (*coordina
 }
 
 // promise decides on a prepare. The state that it returns, if any, must be stored before the reply leaves.
-func (r *Replica) promise(view *coordinator.View, name string, m *coordinator.PrepareMessage) (*coordinator.PrepareReply, *round, error) {
+func (r *Replica) promise(view *view.View, name string, m *message.PrepareMessage) (*message.PrepareReply, *round, error) {
 	if err := r.takes(view, &m.Read.Fence, m.Read.Spec.Storage, nil); err != nil {
 		return nil, nil, err
 	}
@@ -248,7 +249,7 @@ func (r *Replica) promise(view *coordinator.View, name string, m *coordinator.Pr
 		}
 	}
 	promise, changed := s.acceptor.Prepare(m.Ballot)
-	reply := &coordinator.PrepareReply{OK: promise.OK, Promised: promise.Promised, Committed: s.committed, Stamp: s.stamp, Recent: s.commits(m.Lost), Unsettled: s.unsettled}
+	reply := &message.PrepareReply{OK: promise.OK, Promised: promise.Promised, Committed: s.committed, Stamp: s.stamp, Recent: s.commits(m.Lost), Unsettled: s.unsettled}
 	if a := s.acceptor.Accepted; a != nil {
 		reply.Accepted = a.Ballot
 		if s.open() || m.Whole {
@@ -262,7 +263,7 @@ func (r *Replica) promise(view *coordinator.View, name string, m *coordinator.Pr
 }
 
 // readPromised adds what the partition holds to a reply that promises.
-func (r *Replica) readPromised(view *coordinator.View, name string, m *coordinator.PrepareMessage, reply *coordinator.PrepareReply) error {
+func (r *Replica) readPromised(view *view.View, name string, m *message.PrepareMessage, reply *message.PrepareReply) error {
 	if !reply.OK {
 		return nil
 	}
@@ -281,14 +282,14 @@ func (r *Replica) readPromised(view *coordinator.View, name string, m *coordinat
 }
 
 // readMore adds the pages of a transaction's further reads. Once they exceed its limit, the others are nil.
-func (r *Replica) readMore(m *coordinator.PrepareMessage, reply *coordinator.PrepareReply) error {
+func (r *Replica) readMore(m *message.PrepareMessage, reply *message.PrepareReply) error {
 	size := len(reply.Page)
 	for _, spec := range m.More {
-		if size > coordinator.MaxTransactionBytes {
+		if size > message.MaxTransactionBytes {
 			reply.More = append(reply.More, nil)
 			continue
 		}
-		read, err := r.read(context.Background(), &coordinator.ReadMessage{Fence: m.Read.Fence, Spec: spec}, nil)
+		read, err := r.read(context.Background(), &message.ReadMessage{Fence: m.Read.Fence, Spec: spec}, nil)
 		if err != nil {
 			return err
 		}
@@ -298,8 +299,8 @@ func (r *Replica) readMore(m *coordinator.PrepareMessage, reply *coordinator.Pre
 }
 
 // Accept takes a proposal unless a higher ballot was promised.
-func (r *Replica) Accept(m *coordinator.ProposalMessage, done func(*coordinator.AcceptReply, error)) {
-	p, mutation, err := coordinator.DecodeProposal(m.Value)
+func (r *Replica) Accept(m *message.ProposalMessage, done func(*message.AcceptReply, error)) {
+	p, mutation, err := message.DecodeProposal(m.Value)
 	if err != nil {
 		done(nil, malformed(err))
 		return
@@ -312,7 +313,7 @@ func (r *Replica) Accept(m *coordinator.ProposalMessage, done func(*coordinator.
 	}})
 }
 
-func (r *Replica) accept(name string, m *coordinator.ProposalMessage, id row.StorageID, v *coordinator.Vote) (*coordinator.AcceptReply, error) {
+func (r *Replica) accept(name string, m *message.ProposalMessage, id row.StorageID, v *message.Vote) (*message.AcceptReply, error) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	defer func() { admitted.Leave() }()
 	reply, s, pairs, err := r.consider(view, &admitted, name, m, id, v)
@@ -326,8 +327,8 @@ func (r *Replica) accept(name string, m *coordinator.ProposalMessage, id row.Sto
 }
 
 // consider decides on a proposal. The state that it returns, if any, must be stored as pairs before the reply leaves.
-func (r *Replica) consider(view *coordinator.View, admitted *coordinator.Admitted, name string, m *coordinator.ProposalMessage,
-	id row.StorageID, v *coordinator.Vote) (reply *coordinator.AcceptReply, s *round, pairs []storage.Pair, err error) {
+func (r *Replica) consider(view *view.View, admitted *view.Admitted, name string, m *message.ProposalMessage,
+	id row.StorageID, v *message.Vote) (reply *message.AcceptReply, s *round, pairs []storage.Pair, err error) {
 	if err := r.takes(view, &m.Fence, id, admitted); err != nil {
 		return nil, nil, nil, err
 	}
@@ -336,14 +337,14 @@ func (r *Replica) consider(view *coordinator.View, admitted *coordinator.Admitte
 	}
 	before := s.acceptor.Promised
 	ok, promised, changed := s.acceptor.Accept(m.Ballot, bytes.Clone(m.Value))
-	reply = &coordinator.AcceptReply{OK: ok, Promised: promised}
+	reply = &message.AcceptReply{OK: ok, Promised: promised}
 	if reply.Marker, err = r.marker(name, m.Asks); err != nil || !changed {
 		return reply, nil, nil, err
 	}
 	if v == nil {
 		r.watchIfLone(view, name, id, s)
 	} else if !r.watchVote(name, v, len(m.Value), v.ID == m.Ballot) {
-		return &coordinator.AcceptReply{Promised: before}, nil, nil, nil
+		return &message.AcceptReply{Promised: before}, nil, nil, nil
 	}
 	if pairs = []storage.Pair{s.accepted(name)}; promised != before {
 		pairs = append(pairs, s.promised(name))
@@ -352,8 +353,8 @@ func (r *Replica) consider(view *coordinator.View, admitted *coordinator.Admitte
 }
 
 // Commit writes a decided proposal's mutation, unless as new a ballot is committed here.
-func (r *Replica) Commit(m *coordinator.ProposalMessage, done func(error)) {
-	p, mutation, err := coordinator.DecodeProposal(m.Value)
+func (r *Replica) Commit(m *message.ProposalMessage, done func(error)) {
+	p, mutation, err := message.DecodeProposal(m.Value)
 	if err != nil {
 		done(malformed(err))
 		return
@@ -392,7 +393,7 @@ type commitWrite struct {
 	changed *round // the partition's new state, if it has one
 }
 
-func (r *Replica) commitOf(view *coordinator.View, name string, m *coordinator.ProposalMessage, p *coordinator.Proposal,
+func (r *Replica) commitOf(view *view.View, name string, m *message.ProposalMessage, p *message.Proposal,
 	mutation *row.Mutation) (w commitWrite, _ error) {
 	if err := r.owns(view, &m.Fence, mutation.Storage); err != nil {
 		return w, err
@@ -401,7 +402,7 @@ func (r *Replica) commitOf(view *coordinator.View, name string, m *coordinator.P
 	if err != nil {
 		return w, err
 	}
-	if coordinator.WritesSomething(mutation) {
+	if message.WritesSomething(mutation) {
 		w.rows = above(view, []row.Mutation{*mutation}, commitFloor)
 	}
 	w.pairs = appendOutbox(markerOf(name, s, m.Ballot, p.Vote, mutation), view, w.rows)
@@ -458,7 +459,7 @@ func (r *Replica) unfinished(spec *storage.ReadSpec) error {
 func malformed(err error) error { return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()} }
 
 func (r *Replica) handlePrepare(in *rpc.Inbound) {
-	m, err := coordinator.DecodePrepare(in.Body)
+	m, err := message.DecodePrepare(in.Body)
 	if err != nil {
 		in.Reply(nil, malformed(err))
 		return
@@ -468,34 +469,34 @@ func (r *Replica) handlePrepare(in *rpc.Inbound) {
 			in.Reply(nil, err)
 			return
 		}
-		r.Prepare(m, func(reply *coordinator.PrepareReply, err error) {
+		r.Prepare(m, func(reply *message.PrepareReply, err error) {
 			if err != nil {
 				in.Reply(nil, err)
 				return
 			}
-			coordinator.EncodePrepareReply(reply, func(body []byte) { in.Reply(body, nil) })
+			message.EncodePrepareReply(reply, func(body []byte) { in.Reply(body, nil) })
 		})
 	})
 }
 
 func (r *Replica) handleAccept(in *rpc.Inbound) {
-	r.handleProposal(in, func(m *coordinator.ProposalMessage) {
-		r.Accept(m, func(reply *coordinator.AcceptReply, err error) {
+	r.handleProposal(in, func(m *message.ProposalMessage) {
+		r.Accept(m, func(reply *message.AcceptReply, err error) {
 			if err != nil {
 				in.Reply(nil, err)
 				return
 			}
-			coordinator.EncodeAcceptReply(reply, func(body []byte) { in.Reply(body, nil) })
+			message.EncodeAcceptReply(reply, func(body []byte) { in.Reply(body, nil) })
 		})
 	})
 }
 
 func (r *Replica) handleCommit(in *rpc.Inbound) {
-	r.handleProposal(in, func(m *coordinator.ProposalMessage) { r.Commit(m, func(err error) { in.Reply(nil, err) }) })
+	r.handleProposal(in, func(m *message.ProposalMessage) { r.Commit(m, func(err error) { in.Reply(nil, err) }) })
 }
 
-func (r *Replica) handleProposal(in *rpc.Inbound, run func(*coordinator.ProposalMessage)) {
-	m, err := coordinator.DecodeProposalMessage(in.Body)
+func (r *Replica) handleProposal(in *rpc.Inbound, run func(*message.ProposalMessage)) {
+	m, err := message.DecodeProposalMessage(in.Body)
 	if err != nil {
 		in.Reply(nil, malformed(err))
 		return

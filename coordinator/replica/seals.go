@@ -3,7 +3,8 @@ package replica
 import (
 	"sync"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -34,7 +35,7 @@ func (s *seals) of(id row.StorageID) uint64 {
 // takes is owns for a coordinator's new write or round, which has to pass the table's seal too. If the coordinator
 // knows an older version of the table, admitted (unless nil) moves to that epoch before the seal is read: a fence
 // seals and then drains, so it either refuses the write or waits for it.
-func (r *Replica) takes(view *coordinator.View, f *coordinator.Fence, id row.StorageID, admitted *coordinator.Admitted) error {
+func (r *Replica) takes(view *view.View, f *message.Fence, id row.StorageID, admitted *view.Admitted) error {
 	if t, ok := view.Catalog.TableByStorage(id); ok && t.Epoch <= f.Needs && view.Ring.Epoch() <= f.Ring {
 		return nil
 	}

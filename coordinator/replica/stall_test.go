@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -65,7 +66,7 @@ func TestLocalOverloadNoHint(t *testing.T) {
 // A write after Close panics.
 func TestWriteAfterClose(t *testing.T) {
 	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
-		r := New(Options{Self: nodeID(0), Store: &memStore{}, Cluster: c.nodes[0], Clock: c.nodes[0].clock, Admission: &coordinator.Admission{}})
+		r := New(Options{Self: nodeID(0), Store: &memStore{}, Cluster: c.nodes[0], Clock: c.nodes[0].clock, Admission: &view.Admission{}})
 		r.Close()
 		defer func() {
 			if p := recover(); p != nil {
@@ -106,7 +107,7 @@ func TestEachQuorumDigestsLater(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		v := coordinator.NewView(4, vnodes.NewRing(4, ms), cat)
+		v := view.New(4, vnodes.NewRing(4, ms), cat)
 		for _, m := range c.nodes {
 			m.setView(v)
 		}

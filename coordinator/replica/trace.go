@@ -3,7 +3,7 @@ package replica
 import (
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -26,7 +26,7 @@ func (r *Replica) nameOf(p rpc.Peer) string {
 	return p.ID.String()
 }
 
-func traceWrite(m *coordinator.WriteMessage, err error) {
+func traceWrite(m *message.WriteMessage, err error) {
 	if m == nil || m.Trace == nil {
 		return
 	}
@@ -44,7 +44,7 @@ func traceWrite(m *coordinator.WriteMessage, err error) {
 	m.Trace.Addf("Applied %d mutation(s), %d bytes, synced according to commitlog_sync", n, size)
 }
 
-func traceRead(m *coordinator.ReadMessage, page []byte) {
+func traceRead(m *message.ReadMessage, page []byte) {
 	if m.Trace == nil {
 		return
 	}

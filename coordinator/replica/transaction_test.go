@@ -15,6 +15,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -143,7 +145,7 @@ func TestTransactionWaitsForTheOtherDatacenterTwice(t *testing.T) {
 		nodes := members(6)
 		nodes[3].DC, nodes[4].DC, nodes[5].DC = "dc2", "dc2", "dc2"
 		for _, m := range c.nodes {
-			m.setView(coordinator.NewView(3, vnodes.NewRing(3, nodes), catalog))
+			m.setView(view.New(3, vnodes.NewRing(3, nodes), catalog))
 		}
 		const far = 40 * time.Millisecond
 		c.mu.wait = func(to int) time.Duration { return max(time.Millisecond, far*time.Duration(to/3)) }
@@ -243,16 +245,16 @@ func TestTransactionLimits(t *testing.T) {
 					return list, nil
 				}})
 		}
-		c.must(writing(coordinator.MaxParticipants, 1))
+		c.must(writing(message.MaxParticipants, 1))
 		for what, err := range map[string]error{
-			"partitions": writing(coordinator.MaxParticipants+1, 2), "bytes written": writing(2, coordinator.MaxTransactionBytes/2),
+			"partitions": writing(message.MaxParticipants+1, 2), "bytes written": writing(2, message.MaxTransactionBytes/2),
 		} {
 			var large *coordinator.TooLarge
 			if !errors.As(err, &large) || large.What != what {
 				t.Errorf("too many %s: %v", what, err)
 			}
 		}
-		if n := len(c.nodes[0].store.partitions); n != coordinator.MaxParticipants {
+		if n := len(c.nodes[0].store.partitions); n != message.MaxParticipants {
 			t.Errorf("%d partitions were written", n)
 		}
 	})
@@ -274,7 +276,7 @@ func TestTransactionErrorsSayThatNothingWasWritten(t *testing.T) {
 		c.nodes[0].want(0, 0)
 		truncated, _, err := c.nodes[0].View().Catalog.Apply(&schema.Change{Op: schema.TruncateTable, Keyspace: "ks", Name: "t"}, 4)
 		c.must(err)
-		c.nodes[1].setView(coordinator.NewView(4, c.nodes[1].View().Ring, truncated))
+		c.nodes[1].setView(view.New(4, c.nodes[1].View().Ring, truncated))
 		if err := c.nodes[0].transact(c.transfer("a", "b")); !errors.Is(err, coordinator.ErrTableGone) {
 			t.Errorf("after a TRUNCATE that the coordinator has not heard of: %v", err)
 		}
@@ -344,7 +346,7 @@ func TestTransactionsInAConvoyStayApart(t *testing.T) {
 				case i%5 == 3:
 					return writes, refused
 				case i == 59:
-					more = c.reads(strings.Fields(fmt.Sprint(rand.Perm(coordinator.MaxParticipants)))...)
+					more = c.reads(strings.Fields(fmt.Sprint(rand.Perm(message.MaxParticipants)))...)
 				case i%5 == 4:
 					return nil, want
 				}

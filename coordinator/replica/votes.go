@@ -12,7 +12,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -35,7 +36,7 @@ const (
 )
 
 // openVotes are the votes that this replica has accepted and not seen committed or replaced. A write to one partition
-// of a transactional table counts as a vote too (coordinator.Vote.Lone).
+// of a transactional table counts as a vote too (message.Vote.Lone).
 type openVotes struct {
 	count atomic.Int64  // of byName, which lightweight transactions check without the lock
 	wake  chan struct{} // count is no longer 0
@@ -47,7 +48,7 @@ type openVotes struct {
 }
 
 type openVote struct {
-	vote   *coordinator.Vote
+	vote   *message.Vote
 	weight int
 	due    time.Time
 }
@@ -61,14 +62,14 @@ func (o *openVotes) init() {
 func (r *Replica) OpenVotes() int64 { return r.open.count.Load() }
 
 func (r *Replica) voteDue(id paxos.Ballot, weight int) time.Time {
-	age := voteAge + time.Duration(weight)*coordinator.GracePerWeight
+	age := voteAge + time.Duration(weight)*message.GracePerWeight
 	return time.Now().Add(age + time.Duration(xxhash.Sum64(id.Append(r.Self[:]))%uint64(voteSpread)))
 }
 
 // watchVote starts watching the vote in a proposal of some size. It refuses a first proposal that names a closed table.
-func (r *Replica) watchVote(name string, v *coordinator.Vote, size int, first bool) bool {
+func (r *Replica) watchVote(name string, v *message.Vote, size int, first bool) bool {
 	if !v.Lone {
-		v, _ = coordinator.DecodeVote(v.Append(nil)) // a copy that doesn't keep the mutation in memory
+		v, _ = message.DecodeVote(v.Append(nil)) // a copy that doesn't keep the mutation in memory
 	}
 	o := &r.open
 	o.mu.Lock()
@@ -76,7 +77,7 @@ func (r *Replica) watchVote(name string, v *coordinator.Vote, size int, first bo
 	if first && len(o.closed) > 0 {
 		now := time.Now()
 		maps.DeleteFunc(o.closed, func(_ row.StorageID, until time.Time) bool { return now.After(until) })
-		if slices.ContainsFunc(v.Participants, func(p coordinator.Participant) bool { return !o.closed[p.Storage].IsZero() }) {
+		if slices.ContainsFunc(v.Participants, func(p message.Participant) bool { return !o.closed[p.Storage].IsZero() }) {
 			return false
 		}
 	}
@@ -105,7 +106,7 @@ func (o *openVotes) forget(name string) {
 // watchIfVote watches a partition whose state came from the disk or from another node. REQUIRES: its turn.
 func (r *Replica) watchIfVote(name string, s *round) {
 	if s.open() {
-		switch p, m, err := coordinator.DecodeProposal(s.acceptor.Accepted.Value); {
+		switch p, m, err := message.DecodeProposal(s.acceptor.Accepted.Value); {
 		case err != nil:
 		case p.Vote != nil:
 			r.watchVote(name, p.Vote, len(s.acceptor.Accepted.Value), false)
@@ -120,12 +121,12 @@ func (r *Replica) watchIfVote(name string, s *round) {
 
 // watchIfLone watches a proposal without a vote if it writes a transactional table. After a timeout, such a write would
 // otherwise stay invisible until the partition's next round, and take effect then. REQUIRES: its turn.
-func (r *Replica) watchIfLone(view *coordinator.View, name string, id row.StorageID, s *round) {
+func (r *Replica) watchIfLone(view *view.View, name string, id row.StorageID, s *round) {
 	if t, ok := view.Catalog.TableByStorage(id); ok && t.Transactional() && s.open() {
 		value := s.acceptor.Accepted.Value
-		if p, m, err := coordinator.DecodeProposal(value); err == nil && coordinator.WritesSomething(&m) {
-			at := coordinator.Participant{Storage: id, Token: m.Token, Key: slices.Clone(m.Key)}
-			v := &coordinator.Vote{ID: p.Origin, Epoch: view.Epoch, Participants: []coordinator.Participant{at}, Lone: true}
+		if p, m, err := message.DecodeProposal(value); err == nil && message.WritesSomething(&m) {
+			at := message.Participant{Storage: id, Token: m.Token, Key: slices.Clone(m.Key)}
+			v := &message.Vote{ID: p.Origin, Epoch: view.Epoch, Participants: []message.Participant{at}, Lone: true}
 			r.watchVote(name, v, len(value), false)
 			return
 		}
@@ -151,7 +152,7 @@ func (r *Replica) OpenVotesOf(tables []row.StorageID) (open []paxos.Ballot) {
 }
 
 func (r *Replica) handleOpenWrites(in *rpc.Inbound) {
-	tables, err := coordinator.DecodeOpenWrites(in.Body)
+	tables, err := message.DecodeTables(in.Body)
 	if err != nil {
 		in.Reply(nil, malformed(err))
 		return
@@ -200,7 +201,7 @@ func (r *Replica) FindVotes(ctx context.Context, id row.StorageID) error {
 }
 
 // WatchVotes calls finish for each transaction whose vote stays open here, until ctx ends. It tries again after errors.
-func (r *Replica) WatchVotes(ctx context.Context, finish func(_ context.Context, _ *coordinator.Vote, weight int) error) {
+func (r *Replica) WatchVotes(ctx context.Context, finish func(_ context.Context, _ *message.Vote, weight int) error) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	for !fault.Planted("replica/open-votes-not-watched") {
@@ -269,7 +270,7 @@ func (r *Replica) FinishVotes(tables []row.StorageID) (open bool) {
 	for _, id := range tables {
 		o.closed[id] = now.Add(closedFor)
 	}
-	doomed := func(p coordinator.Participant) bool { return slices.Contains(tables, p.Storage) }
+	doomed := func(p message.Participant) bool { return slices.Contains(tables, p.Storage) }
 	for name, v := range o.byName {
 		if !v.vote.Lone && slices.ContainsFunc(v.vote.Participants, doomed) {
 			o.byName[name], open = openVote{v.vote, v.weight, now}, true
@@ -279,7 +280,7 @@ func (r *Replica) FinishVotes(tables []row.StorageID) (open bool) {
 }
 
 func (r *Replica) handleFinishVotes(in *rpc.Inbound) {
-	tables, err := coordinator.DecodeFinishVotes(in.Body)
+	tables, err := message.DecodeTables(in.Body)
 	switch {
 	case err != nil:
 		in.Reply(nil, malformed(err))

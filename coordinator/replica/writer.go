@@ -6,7 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -69,8 +70,8 @@ type queued struct {
 	points   []series.Batch // instead of ms
 	outbox   []storage.Pair // the entries of those in ms that are logged
 	size     int
-	admitted coordinator.Admitted      // ends with it
-	m        *coordinator.WriteMessage // for its trace
+	admitted view.Admitted         // ends with it
+	m        *message.WriteMessage // for its trace
 	done     func(error)
 }
 

@@ -1,4 +1,4 @@
-package coordinator
+package view
 
 import (
 	"slices"
@@ -73,10 +73,10 @@ func (in *Admitted) Backdate(ring uint64) {
 func (a *Admission) Enter(c Cluster) (*View, Admitted) {
 	for {
 		v := c.View()
-		ring := v.admits()
+		ring := v.AdmissionEpoch()
 		in := Admitted{a, a.count(ring)}
 		in.in.n.Add(1)
-		if c.View().admits() == ring {
+		if c.View().AdmissionEpoch() == ring {
 			return v, in
 		}
 		in.Leave()

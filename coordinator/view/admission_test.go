@@ -1,4 +1,4 @@
-package coordinator
+package view
 
 import (
 	"sync"
@@ -18,7 +18,7 @@ type viewCluster struct {
 func (c *viewCluster) View() *View { return c.view.Load() }
 
 func (c *viewCluster) move(ring uint64) {
-	c.view.Store(NewView(ring, vnodes.NewRing(ring, nil), &schema.Catalog{}))
+	c.view.Store(New(ring, vnodes.NewRing(ring, nil), &schema.Catalog{}))
 }
 
 func TestAdmissionDrains(t *testing.T) {

@@ -1,4 +1,4 @@
-package coordinator
+package view
 
 import (
 	"fmt"
@@ -118,26 +118,27 @@ func (r *columnRules) allowCells(cells row.View, required bool) bool {
 	})
 }
 
-// tableNow returns the view's version of a table, and the epoch that replicas must know to take a write to it. A table
+// TableNow returns the view's version of a table, and the epoch that replicas must know to take a write to it. A table
 // that is gone is returned as it is: replicas that know the view's schema refuse the write.
-func (v *View) tableNow(planned *schema.Table) (now *schema.Table, needs uint64) {
+func (v *View) TableNow(planned *schema.Table) (now *schema.Table, needs uint64) {
 	if now, ok := v.Catalog.TableByStorage(planned.Storage); ok {
 		return now, now.Epoch
 	}
 	return planned, v.schemaEpoch
 }
 
-func (v *View) checkLock(planned *schema.Table) error {
+// CheckLock returns a *SchemaChanged if another transaction has locked the table.
+func (v *View) CheckLock(planned *schema.Table) error {
 	if holder := v.Catalog.LockOf(planned.Storage); holder != "" && holder != planned.Holder {
 		return &SchemaChanged{Keyspace: planned.Keyspace, Table: planned.Name, Locked: true}
 	}
 	return nil
 }
 
-// checkWrite is CheckPlanned for a write that is being admitted. plain says that the write claims no values of unique
+// CheckWrite is CheckPlanned for a write that is being admitted. plain says that the write claims no values of unique
 // indexes, because it was planned for a table that is not transactional.
-func (v *View) checkWrite(planned, now *schema.Table, m *row.Mutation, plain bool) error {
-	if err := v.checkLock(planned); err != nil {
+func (v *View) CheckWrite(planned, now *schema.Table, m *row.Mutation, plain bool) error {
+	if err := v.CheckLock(planned); err != nil {
 		return err
 	}
 	if planned == now && !now.ReadOnly {
@@ -147,54 +148,4 @@ func (v *View) checkWrite(planned, now *schema.Table, m *row.Mutation, plain boo
 		return schemaChanged(now, "it became transactional")
 	}
 	return CheckPlanned(planned, now, m)
-}
-
-// checkPlanned checks the writes of an attempt under its view.
-func (op *writeOp) checkPlanned() error {
-	for i := range op.r.Writes {
-		w := &op.r.Writes[i]
-		now, needs := op.view.tableNow(w.Table)
-		op.needs = max(op.needs, needs)
-		m := &w.Mutation
-		if len(op.r.Points) > 0 {
-			m = nil
-		}
-		switch err := op.view.checkWrite(w.Table, now, m, true); {
-		case err == nil, op.r.Kind == WriteCounter: // its leader has counted it already
-		case op.attempt > 1: // an earlier attempt may have written
-			return &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: 1}
-		default:
-			return err
-		}
-	}
-	return nil
-}
-
-// checkPlanned checks the writes of a transaction under the view of its round.
-func (v *View) checkPlanned(writes []Write) error {
-	for i := range writes {
-		w := &writes[i]
-		now, _ := v.tableNow(w.Table)
-		if err := v.checkWrite(w.Table, now, &w.Mutation, false); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// missedFence reports whether a proposal for a table may be one that a fence has not seen. It is asked after a replica
-// has told this node of newer metadata. Another round may still finish such a proposal, but it is not acknowledged.
-func (c *Coordinator) missedFence(planned *schema.Table) bool {
-	view := c.Cluster.View()
-	now, _ := view.tableNow(planned)
-	return view.checkWrite(planned, now, nil, false) != nil
-}
-
-func (t *transactor) missedFence() bool {
-	return slices.ContainsFunc(t.parts, func(p *participant) bool { return t.c.missedFence(p.r.Table) })
-}
-
-// WhenSchemaDrained calls done once every write and round that began under an older schema than this node's has ended.
-func (c *Coordinator) WhenSchemaDrained(done func()) {
-	c.Admission.WhenDrained(c.Cluster.View().admits(), done)
 }

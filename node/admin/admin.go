@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -43,7 +44,7 @@ var ErrDrained = errors.New("this node was asked to drain and stop")
 
 // Cluster is what the routes need of the node's view of the cluster.
 type Cluster interface {
-	coordinator.Cluster
+	view.Cluster
 	Catalog() *schema.Catalog
 	// Config returns the settings in force.
 	Config() *config.Config

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/vnodes"
 )
@@ -54,7 +54,7 @@ func isSafe(r *vnodes.Replicas, applied []*vnodes.Node) bool {
 }
 
 // forwardHints sends hints to the live replicas of their partitions, in one message to each node.
-func (d *Deliverer) forwardHints(view *coordinator.View, all []*forwarding, done func(i int, err error)) {
+func (d *Deliverer) forwardHints(view *view.View, all []*forwarding, done func(i int, err error)) {
 	var targets []*vnodes.Node
 	byTarget := map[vnodes.HostID][]*forwarding{}
 	for _, f := range all {
@@ -88,7 +88,7 @@ func (d *Deliverer) forwardHints(view *coordinator.View, all []*forwarding, done
 
 // endForwarding judges a hint that all live replicas have answered. The new replicas that missed it get hints of their
 // own, unless this node is leaving: then they are left to repair.
-func (d *Deliverer) endForwarding(view *coordinator.View, f *forwarding, done func(error)) {
+func (d *Deliverer) endForwarding(view *view.View, f *forwarding, done func(error)) {
 	if !isSafe(f.replicas, f.applied) {
 		if f.err == nil {
 			f.err = errNoReplicaUp

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/hints"
@@ -78,7 +79,7 @@ func (d *Deliverer) Deliver(to vnodes.HostID, mutations [][]byte, done func(i in
 }
 
 // keepsHint reports whether it is enough to deliver a hint to its target.
-func (d *Deliverer) keepsHint(view *coordinator.View, to vnodes.HostID, replicas *vnodes.Replicas) bool {
+func (d *Deliverer) keepsHint(view *view.View, to vnodes.HostID, replicas *vnodes.Replicas) bool {
 	switch {
 	case fault.Planted("handoff/hint-sent-to-former-owner"):
 		return true
@@ -90,7 +91,7 @@ func (d *Deliverer) keepsHint(view *coordinator.View, to vnodes.HostID, replicas
 	return vnodes.Includes(replicas.New, to)
 }
 
-func (d *Deliverer) sendHints(view *coordinator.View, to *vnodes.Node, batch []hint, done func(i int, err error)) {
+func (d *Deliverer) sendHints(view *view.View, to *vnodes.Node, batch []hint, done func(i int, err error)) {
 	mutations := make([][]byte, len(batch))
 	for i := range batch {
 		mutations[i] = batch[i].mutation

@@ -11,7 +11,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/doctor"
@@ -30,7 +30,7 @@ const withVitals = "vitals"
 
 // Cluster is what this node knows of the cluster.
 type Cluster interface {
-	View() *coordinator.View
+	View() *view.View
 	Alive(id vnodes.HostID) bool
 	Peer(n *vnodes.Node) rpc.Peer
 }

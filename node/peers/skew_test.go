@@ -9,7 +9,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -23,7 +23,7 @@ type onePeer struct {
 	ahead time.Duration // its clock
 }
 
-func (p onePeer) View() *coordinator.View  { return &coordinator.View{Ring: p.ring} }
+func (p onePeer) View() *view.View         { return &view.View{Ring: p.ring} }
 func (onePeer) Peer(*vnodes.Node) rpc.Peer { return rpc.Peer{} }
 
 func (p onePeer) Send(c *rpc.Call) {

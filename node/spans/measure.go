@@ -8,6 +8,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -67,7 +68,7 @@ func (b *Balancer) measure(ctx context.Context) (*report, error) {
 	return r, nil
 }
 
-func (b *Balancer) measureTable(ctx context.Context, view *coordinator.View, t *schema.Table) (pieces []piece, err error) {
+func (b *Balancer) measureTable(ctx context.Context, view *view.View, t *schema.Table) (pieces []piece, err error) {
 	place, _, _ := view.PlacementOf(t)
 	m := &ruler{
 		sizeOf: func(r vnodes.Range) (uint64, error) { return b.Size(t.Storage, r) },

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -32,7 +33,7 @@ type Log interface {
 
 // Node is what a Keeper needs of the rest of its node.
 type Node interface {
-	View() *coordinator.View
+	View() *view.View
 	Alive(vnodes.HostID) bool
 	Peer(*vnodes.Node) rpc.Peer
 	// DrainSchema returns once an epoch is applied here, and the writes that began under older schemas have ended.

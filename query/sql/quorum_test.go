@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
@@ -65,8 +65,8 @@ func (c *client) stored(table string, k int) (all []row.Mutation) {
 	key := types.AppendInt32(nil, int32(k))
 	spec := storage.ReadSpec{Storage: from.Storage, Token: vnodes.PartitionToken(key), Key: key, ByteLimit: 1 << 24}
 	done := make(chan error)
-	m := &coordinator.ReadMessage{Fence: coordinator.Fence{Ring: view.Ring.Epoch()}, Spec: spec}
-	go r.ReadOwn(c.t.Context(), m, func(reply *coordinator.ReadReply, err error) {
+	m := &message.ReadMessage{Fence: message.Fence{Ring: view.Ring.Epoch()}, Spec: spec}
+	go r.ReadOwn(c.t.Context(), m, func(reply *message.ReadReply, err error) {
 		if err == nil {
 			all, _, err = row.PageMutations(to.Storage, reply.Page)
 		}
@@ -92,7 +92,7 @@ func (nodes replicas) write(statement string, k int, to ...int) {
 		sender := nodes[(i+1)%len(nodes)].Engine().SQL()
 		view := sender.Cluster.View()
 		target, _ := view.Ring.Node(nodes[i].Engine().SQL().Self)
-		// A coordinator.WriteMessage: version, needs, ring, clock, repair, mutations.
+		// A message.WriteMessage: version, needs, ring, clock, repair, mutations.
 		body := slices.Concat(packed(1), packed(view.Epoch), packed(view.Ring.Epoch()), packed(0), packed(true),
 			packed(mutations))
 		done := make(chan error, 1)

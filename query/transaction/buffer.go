@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/draft"
@@ -30,11 +32,11 @@ import (
 // Limits of a transaction.
 const (
 	// MaxPartitions bounds the partitions of transactional tables that it writes or has to validate.
-	MaxPartitions = coordinator.MaxParticipants
+	MaxPartitions = message.MaxParticipants
 	// MaxBatchPartitions bounds the partitions that it writes in other tables.
 	MaxBatchPartitions = limits.Items
 	// MaxBytes bounds its writes, and also the rows that it has to validate.
-	MaxBytes = coordinator.MaxTransactionBytes
+	MaxBytes = message.MaxTransactionBytes
 	// MaxScannedRows bounds the rows that COMMIT has to scan again.
 	MaxScannedRows = 10_000
 )
@@ -429,7 +431,7 @@ func (b *Buffer) checkSchema() error {
 	for i := range b.log {
 		w := &b.log[i]
 		now, exists := b.current(w.mutation.Storage)
-		if exists && coordinator.CheckPlanned(w.planned, now, &w.mutation) != nil {
+		if exists && view.CheckPlanned(w.planned, now, &w.mutation) != nil {
 			return conflict("table %s was altered", w.partition.table.title())
 		}
 	}

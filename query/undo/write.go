@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sqlstate"
@@ -45,7 +46,7 @@ func (r *run) add(ctx context.Context, u *undoneRow) error {
 // mostRows is how many rows are written at a time.
 func (r *run) mostRows() int {
 	if t := r.access.Table; t.Transactional() { // a row may bring a claim and its holder, for each unique index
-		return max(1, (coordinator.MaxParticipants-1)/(1+2*len(t.Uniques())))
+		return max(1, (message.MaxParticipants-1)/(1+2*len(t.Uniques())))
 	}
 	return batchRows
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
@@ -29,7 +29,7 @@ const (
 
 // Cluster is what a Keeper needs of the node's view of the cluster.
 type Cluster interface {
-	View() *coordinator.View
+	View() *view.View
 	// Config returns the settings in force.
 	Config() *config.Config
 	// Pin returns the newest applied state, and keeps newer states from being applied until release is called.

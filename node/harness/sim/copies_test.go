@@ -13,8 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/harness/history"
@@ -106,7 +107,7 @@ func tellCopies(t *testing.T, events func(copyStory)) {
 		s := copyStory{story: t.story}
 		st := s.machines[0].alive().running().MetadataState()
 		table, _ := st.Catalog.Table("check", "t")
-		place, _, _ := coordinator.NewView(st.Epoch, st.Ring, st.Catalog).PlacementOf(table)
+		place, _, _ := view.New(st.Epoch, st.Ring, st.Catalog).PlacementOf(table)
 		var addresses []string
 		for _, n := range place.Replicas(table.Token(make([]byte, 4)), nil).All() {
 			addresses = append(addresses, n.Address)
@@ -185,7 +186,7 @@ func TestEveryChangeRevokesCopies(t *testing.T) {
 			{"SELECT n FROM check.n WHERE p = 0", "UPDATE check.n SET n = n + 5 WHERE p = 0", "5"},
 		} {
 			s.warm(step.read)
-			if took := s.write(step.change); took > coordinator.LeaseTerm/2 && strings.HasPrefix(step.change, "UPDATE") {
+			if took := s.write(step.change); took > message.LeaseTerm/2 && strings.HasPrefix(step.change, "UPDATE") {
 				t.Errorf("%s took %v, although the holder answers", step.change, took)
 			}
 			s.wantAtHolder(step.read, step.want)
@@ -238,13 +239,13 @@ func TestASilentHolderDelaysOneWriteByOneLease(t *testing.T) {
 		for p := range 30 { // they meet the delayed write in the replicas' batches
 			others.Go(func() {
 				took := s.write(fmt.Sprintf("UPDATE check.t SET v = 1 WHERE p = %d AND c = 0", p))
-				if (took > coordinator.LeaseTerm/2) != (p == 0) || took > coordinator.LeaseTerm+50*time.Millisecond {
+				if (took > message.LeaseTerm/2) != (p == 0) || took > message.LeaseTerm+50*time.Millisecond {
 					t.Errorf("the write of partition %d took %v", p, took)
 				}
 			})
 		}
 		others.Wait()
-		if took := s.write("UPDATE check.t SET v = 2 WHERE p = 0 AND c = 0"); took > coordinator.LeaseTerm/2 {
+		if took := s.write("UPDATE check.t SET v = 2 WHERE p = 0 AND c = 0"); took > message.LeaseTerm/2 {
 			t.Errorf("the next write took %v", took)
 		}
 		s.wantNoStaleCopy()
@@ -264,7 +265,7 @@ func TestAHolderThatMissesATruncateServesNoOldRows(t *testing.T) {
 			if r := s.run(s.replicas[0], consistency.Quorum, readCopied); r.Err == nil && len(r.Rows) == 0 {
 				break
 			}
-			if time.Since(begun) > coordinator.LeaseTerm/2 {
+			if time.Since(begun) > message.LeaseTerm/2 {
 				t.Fatal("the table is not empty yet, although the holder answers revocations")
 			}
 		}
@@ -291,7 +292,7 @@ func TestARestartedReplicaOutwaitsItsLeases(t *testing.T) {
 		for s.run(m.i, consistency.One, "UPDATE check.t SET v = 1 WHERE p = 0 AND c = 0").Err != nil && time.Since(begun) < startBound {
 			time.Sleep(time.Millisecond)
 		}
-		if took := time.Since(begun); took < coordinator.LeaseTerm || took >= startBound {
+		if took := time.Since(begun); took < message.LeaseTerm || took >= startBound {
 			t.Errorf("the replica accepts a write %v after it granted a lease", took)
 		}
 	})

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/harness/history"
@@ -287,7 +287,7 @@ func (l *latecomers) deliver(c tappedCall) (what string) {
 	if c.Verb != rpc.VerbWrite {
 		return map[rpc.Verb]string{rpc.VerbBatchLog: "batch", rpc.VerbPaxosCommit: "commit"}[c.Verb]
 	}
-	switch m, err := coordinator.DecodeWrite(c.Body); {
+	switch m, err := message.DecodeWrite(c.Body); {
 	case err == nil && m.Background:
 		return "hint"
 	case err == nil && m.Repair:

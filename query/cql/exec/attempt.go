@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -32,7 +33,7 @@ func (e *Effects) Note(err error) {
 		return
 	}
 	refused := errors.As(err, new(*coordinator.Unavailable)) || errors.As(err, new(*coordinator.Overloaded)) ||
-		errors.As(err, new(*coordinator.ClockSkew)) || errors.As(err, new(*coordinator.SchemaChanged))
+		errors.As(err, new(*coordinator.ClockSkew)) || errors.As(err, new(*view.SchemaChanged))
 	if !refused {
 		e.some.Store(true)
 	}

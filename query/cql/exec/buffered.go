@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -90,7 +91,7 @@ func (w *RowWriter) insertNew(writes []coordinator.Write) error {
 	// A row may bring a claim and its former holder into the transaction, for each unique index.
 	most := requestRows
 	if uniques := len(w.x.current(writes[0].Table).Uniques()); uniques > 0 {
-		most = max(1, (coordinator.MaxParticipants-1)/(2*uniques))
+		most = max(1, (message.MaxParticipants-1)/(2*uniques))
 	}
 	_, err := inParallel(len(partitions), maxRounds, func(i int) error {
 		for rows := range slices.Chunk(partitions[i], most) {

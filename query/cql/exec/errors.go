@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -39,7 +40,7 @@ func wireError(err error) error {
 		return failureError(failure, err)
 	case errors.As(err, &overloaded), errors.As(err, &skew): // drivers go on to another node
 		return wire.Errorf(wire.CodeOverloaded, "%v", err)
-	case errors.As(err, new(*coordinator.SchemaChanged)): // nothing was written, and a retry gets a new plan
+	case errors.As(err, new(*view.SchemaChanged)): // nothing was written, and a retry gets a new plan
 		return wire.Errorf(wire.CodeOverloaded, "%v", err).WithState("40001")
 	case errors.Is(err, coordinator.ErrNoKeyspace), errors.Is(err, storage.ErrDropped):
 		return wire.Errorf(wire.CodeInvalid, "%v", err)

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/turnqueue"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
@@ -163,7 +163,7 @@ type Executor struct {
 	started starts
 	bulk    chan struct{} // has a value for each round of a bulk write
 
-	bulkLines *coordinator.Lines // of bulk writes to one partition
+	bulkLines *turnqueue.Queues // of bulk writes to one partition
 	memory    *budget.Pool
 	guards    atomic.Pointer[guards]
 
@@ -205,7 +205,7 @@ func New(c Cluster, o Options) *Executor {
 		authorizes: o.Authorizes, passwords: o.Passwords, readCDC: o.ReadCDC,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},
 	}
-	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(coordinator.Lines)
+	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(turnqueue.Queues)
 	x.SetGuardrails(o.Guardrails)
 	x.now, _ = c.(nowReader)
 	if t, ok := c.(systables.Tracer); ok {

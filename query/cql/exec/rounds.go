@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -421,7 +422,7 @@ func inParallel(n, most int, job func(i int) error) (int, error) {
 
 // sendInRounds writes a RowWriter's request to a transactional table: a round for each partition.
 func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows int64) error {
-	most := coordinator.MaxParticipants - 1
+	most := message.MaxParticipants - 1
 	if uniques := len(w.x.current(writes[0].Table).Uniques()); uniques > 0 {
 		most = max(1, bulkClaims/uniques)
 	}

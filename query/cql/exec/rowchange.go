@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -118,7 +119,7 @@ func (w *RowWriter) changeOnce(change RowChange) (*rowChange, error) {
 		g.row = g.rows[0].Start
 	}
 	err := c.play(c.decideRow)
-	refused := errors.As(err, new(*coordinator.SchemaChanged))
+	refused := errors.As(err, new(*view.SchemaChanged))
 	if refused || err != nil && c.table.Transactional() && !mayHaveWritten(err) { // such as a duplicate in a unique index
 		c.stamp = 0
 	}

@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/turnqueue"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -63,7 +65,7 @@ type RowWriter struct {
 	failure atomic.Pointer[error] // the first of any request
 
 	changes          *semaphore.Weighted // see Change
-	partitions       coordinator.Lines   // see takeTurn
+	partitions       turnqueue.Queues    // see takeTurn
 	changed          atomic.Bool         // Change has written something, or may have
 	locked           atomic.Bool         // a write was refused because another transaction has locked its table
 	written, unknown atomic.Int64
@@ -187,7 +189,7 @@ func (w *RowWriter) flush() error {
 func (w *RowWriter) checkPlanned(writes []coordinator.Write) error {
 	now := w.x.current(writes[0].Table)
 	for i := range writes {
-		if err := coordinator.CheckPlanned(writes[i].Table, now, &writes[i].Mutation); err != nil {
+		if err := view.CheckPlanned(writes[i].Table, now, &writes[i].Mutation); err != nil {
 			return w.rowsError(err)
 		}
 	}
@@ -196,7 +198,7 @@ func (w *RowWriter) checkPlanned(writes []coordinator.Write) error {
 
 // rowsError is wireError for a statement that may have written other rows, and so must not be repeated blindly.
 func (w *RowWriter) rowsError(err error) error {
-	if changed, ok := errors.AsType[*coordinator.SchemaChanged](err); ok {
+	if changed, ok := errors.AsType[*view.SchemaChanged](err); ok {
 		w.locked.Store(changed.Locked)
 		return wire.Errorf(wire.CodeInvalid, "%v", err).WithState(sqlstate.NotInPrerequisiteState)
 	}
@@ -227,7 +229,7 @@ func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, stat
 		}
 		return r.send(req)
 	})
-	if errors.As(err, new(*coordinator.SchemaChanged)) && w.x.current(writes[0].Table).Transactional() {
+	if errors.As(err, new(*view.SchemaChanged)) && w.x.current(writes[0].Table).Transactional() {
 		return w.sendInRounds(&r, writes, rows)
 	}
 	w.count(rows, err)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -67,7 +67,7 @@ func (r *Runner) Stats() *Stats { return &r.stats }
 
 // quorum is the replicas of one task's range.
 type quorum struct {
-	view    *coordinator.View
+	view    *view.View
 	tracker *consistency.Tracker // has this node's answer
 	self    *vnodes.Node
 	others  []*vnodes.Node // that are alive and count for the consistency level, the best first

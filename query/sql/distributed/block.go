@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -72,7 +74,7 @@ func (b *block) pack(page *operators.Batch) {
 	}
 }
 
-func placement(v *coordinator.View, node *sql.Scan) (*vnodes.Placement, vnodes.Replication) {
+func placement(v *view.View, node *sql.Scan) (*vnodes.Placement, vnodes.Replication) {
 	place, replication, ok := v.PlacementOf(node.Table)
 	if !ok {
 		operators.Failf("keyspace %s was dropped", node.Table.Keyspace)
@@ -244,15 +246,15 @@ type ownReplica struct {
 
 // ownRead is a read for a block.
 type ownRead struct {
-	view *coordinator.View
+	view *view.View
 	of   *block
 }
 
 // Read implements exec.Cluster.
 func (o ownReplica) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
 	read := ctx.Value(ownRead{}).(ownRead)
-	m := &coordinator.ReadMessage{Fence: coordinator.Fence{Ring: read.view.Ring.Epoch()}, Spec: r.Spec, Room: r.Room}
-	o.r.ReadOwn(ctx, m, func(reply *coordinator.ReadReply, err error) {
+	m := &message.ReadMessage{Fence: message.Fence{Ring: read.view.Ring.Epoch()}, Spec: r.Spec, Room: r.Room}
+	o.r.ReadOwn(ctx, m, func(reply *message.ReadReply, err error) {
 		if err != nil {
 			done(nil, err)
 			return

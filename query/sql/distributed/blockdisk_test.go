@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -80,11 +80,11 @@ type tended struct {
 }
 
 type fixedCluster struct {
-	coordinator.Cluster
-	view *coordinator.View
+	view.Cluster
+	view *view.View
 }
 
-func (c fixedCluster) View() *coordinator.View { return c.view }
+func (c fixedCluster) View() *view.View { return c.view }
 
 func startTended(t *testing.T, files int64) *tended {
 	catalog := schema.Empty()
@@ -102,7 +102,7 @@ func startTended(t *testing.T, files int64) *tended {
 	c.spare.Store(1 << 40)
 	c.changed.Store(-1)
 	c.cut.Store(-1)
-	o := Options{Cluster: fixedCluster{view: &coordinator.View{Catalog: catalog}}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)}
+	o := Options{Cluster: fixedCluster{view: &view.View{Catalog: catalog}}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)}
 	o.Changed = func(_ row.StorageID, _ uint64, in vnodes.Range) (tokens []vnodes.Token, _ uint64, known bool) {
 		if int64(in.Start) == c.changed.Load() {
 			tokens = append(tokens, in.End)

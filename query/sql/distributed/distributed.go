@@ -13,7 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
@@ -33,7 +34,7 @@ type Options struct {
 	Self       vnodes.HostID
 	DC         string
 	Release    string // tasks go only between nodes of one release: each plans the statement itself
-	Cluster    coordinator.Cluster
+	Cluster    view.Cluster
 	Transport  rpc.Transport
 	Logger     *slog.Logger
 	Now        func() time.Time
@@ -52,7 +53,7 @@ type Options struct {
 	Crowded func()
 
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
-	ReadOwn func(context.Context, *coordinator.ReadMessage, func(*coordinator.ReadReply, error))
+	ReadOwn func(context.Context, *message.ReadMessage, func(*message.ReadReply, error))
 	Changed func(table row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
 	// OpenSeries scans a series table of this node's replica. SeriesPageRows is the size of its pages; 0: the default.
 	OpenSeries     func(context.Context, *storage.SeriesSpec) (*storage.SeriesScan, error)

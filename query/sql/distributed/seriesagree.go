@@ -29,7 +29,7 @@ const (
 type pointsRequest struct {
 	Key         []byte // of the only series, or nil
 	End         *row.Position
-	Ring, Needs uint64 // as in coordinator.Fence
+	Ring, Needs uint64 // as in message.Fence
 	Total       uint64 // the sender's sum
 }
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -237,7 +237,7 @@ type sumsRequest struct {
 	Format      int
 	Storage     row.StorageID
 	Tokens      vnodes.Range
-	Ring, Needs uint64 // as in coordinator.Fence
+	Ring, Needs uint64 // as in message.Fence
 	Run         int64  // when the query began, in milliseconds; it decides only what is worth reading
 	Total       total  // the sender's
 }
@@ -283,13 +283,13 @@ func sumsKey(horizon uint64) string {
 
 // ownPage reads a page of this node's replica, with its tombstones.
 func (r *Runner) ownPage(ctx context.Context, req *sumsRequest, tokens vnodes.Range, after *row.Position) []byte {
-	m := &coordinator.ReadMessage{
-		Fence: coordinator.Fence{Ring: req.Ring},
+	m := &message.ReadMessage{
+		Fence: message.Fence{Ring: req.Ring},
 		Spec:  storage.ReadSpec{Storage: req.Storage, Range: tokens, After: after, ByteLimit: sumsPageBytes},
 	}
 	var page []byte
 	done := make(chan error, 1)
-	r.ReadOwn(ctx, m, func(reply *coordinator.ReadReply, err error) {
+	r.ReadOwn(ctx, m, func(reply *message.ReadReply, err error) {
 		if err == nil {
 			page = reply.Page
 		}

@@ -1,0 +1,77 @@
+package message
+
+import (
+	"errors"
+
+	"github.com/nodedb/nodedb/gossip/rpc"
+)
+
+// Moved reports whether a replica refused because the ring (or schema) went on, and the epoch to catch up with.
+func Moved(err error) (epoch uint64, ok bool) {
+	var re *rpc.RemoteError
+	if errors.As(err, &re) && re.Code == rpc.CodeNotOwner {
+		return re.Epoch, true
+	}
+	return 0, false
+}
+
+// IsTimeout reports whether a replica's outcome is unknown rather than refused.
+func IsTimeout(err error) bool {
+	var re *rpc.RemoteError
+	if errors.As(err, &re) {
+		return re.Code == rpc.CodeExpired
+	}
+	return errors.Is(err, rpc.ErrTimeout) || errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, rpc.ErrClosed)
+}
+
+// WantsHint reports whether a replica that failed so should get the mutation later. One that it can never take is found out when the hint is delivered, and its ranges
+// are compared then.
+func WantsHint(err error) bool { return !IsDropped(err) }
+
+// IsDropped reports whether a replica knows that the mutation's table was dropped or truncated.
+func IsDropped(err error) bool {
+	var re *rpc.RemoteError
+	return errors.As(err, &re) && re.Code == rpc.CodeDropped
+}
+
+// IsClockRefusal reports whether a replica found the coordinator's clock too far ahead of its own.
+func IsClockRefusal(err error) bool {
+	var re *rpc.RemoteError
+	return errors.As(err, &re) && re.Code == rpc.CodeClock
+}
+
+// IsFull reports whether a replica's row is as large as it may become. Another replica may not have found that out yet.
+func IsFull(err error) bool {
+	var re *rpc.RemoteError
+	return errors.As(err, &re) && re.Code == rpc.CodeFull
+}
+
+// IsUnfinished reports whether a replica has accepted what a conditional statement wants to write, and not committed it.
+func IsUnfinished(err error) bool {
+	var re *rpc.RemoteError
+	return errors.As(err, &re) && re.Code == rpc.CodeUnfinished
+}
+
+// IsOverload reports whether a replica shed a request unexecuted.
+func IsOverload(err error) bool {
+	var re *rpc.RemoteError
+	return errors.As(err, &re) && re.Code == rpc.CodeOverloaded
+}
+
+// IsRefusal reports whether a replica refuses a write for what it is: it would do so again.
+func IsRefusal(err error) bool {
+	var re *rpc.RemoteError
+	return errors.As(err, &re) && re.Code == rpc.CodeInvalid
+}
+
+// DroppedAt is the epoch of a replica that knows the table to be dropped or truncated, and 0 for other errors.
+func DroppedAt(err error) uint64 {
+	if err == nil {
+		return 0
+	}
+	var re *rpc.RemoteError
+	if errors.As(err, &re) && re.Code == rpc.CodeDropped {
+		return re.Epoch
+	}
+	return 0
+}

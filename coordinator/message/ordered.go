@@ -1,0 +1,50 @@
+package message
+
+import (
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// tokenRange writes a range. Only that of an ordered table has keys, which then come first.
+func (e *encoder) tokenRange(r vnodes.Range) {
+	if r.HasKeys() {
+		e.array(2)
+		e.bytes([]byte(r.After))
+		e.bytes([]byte(r.Through))
+	}
+	e.int(int64(r.Start))
+	e.int(int64(r.End))
+}
+
+func (d *decoder) tokenRange() (r vnodes.Range) {
+	if code, err := d.dec.PeekCode(); d.err == nil && err == nil && msgpcode.IsFixedArray(code) {
+		d.array()
+		r.After, r.Through = string(d.bytes()), string(d.bytes())
+	}
+	r.Start, r.End = vnodes.Token(d.int()), vnodes.Token(d.int())
+	return r
+}
+
+// within ends a read of an ordered table, behind empty fields of the other searches.
+func (e *encoder) within(w *storage.Within) {
+	e.keys(nil)
+	e.bool(w.Descending)
+	for _, b := range []*storage.Bound{w.Low, w.High} {
+		if e.bool(b != nil); b != nil {
+			e.int(int64(b.Token))
+			e.bytes(b.Key)
+		}
+	}
+}
+
+func (d *decoder) within() *storage.Within {
+	bound := func() *storage.Bound {
+		if !d.bool() {
+			return nil
+		}
+		return &storage.Bound{Token: vnodes.Token(d.int()), Key: d.bytes()}
+	}
+	return &storage.Within{Descending: d.bool(), Low: bound(), High: bound()}
+}

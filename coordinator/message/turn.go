@@ -1,0 +1,58 @@
+package message
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// LineMessage is VerbLine's body: [version, leave?, id, storage, partition key, age in µs, weight]. It is answered when the sender's turn has come, or has ended:
+// by one byte if it had to wait.
+type LineMessage struct {
+	Leave   bool
+	ID      uint64 // of the turn, the sender's own
+	Storage row.StorageID
+	Key     []byte
+	Age     time.Duration // of the request
+	Weight  int           // of its round; older releases ignore it
+}
+
+// Encode passes the message's bytes to use.
+func (m *LineMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
+
+func (m *LineMessage) encodeTo(e *encoder) {
+	e.uint(messageVersion)
+	e.bool(m.Leave)
+	e.uint(m.ID)
+	e.uint(uint64(m.Storage))
+	e.bytes(m.Key)
+	if m.Age > 0 || m.Weight > 0 {
+		e.int(m.Age.Microseconds())
+	}
+	if m.Weight > 0 {
+		e.uint(uint64(m.Weight))
+	}
+}
+
+// DecodeLine reads a LineMessage in place.
+func DecodeLine(body []byte) (*LineMessage, error) {
+	d := newDecoder(body)
+	defer d.release()
+	m := &LineMessage{Leave: d.bool(), ID: d.uint(), Storage: row.StorageID(d.uint()), Key: d.bytes()}
+	if d.err == nil && d.r.Len() > 0 {
+		m.Age = time.Duration(d.int()) * time.Microsecond
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		m.Weight = int(min(d.uint(), maxWeight))
+	}
+	return m, d.err
+}
+
+// Name returns the PartitionName of the message's partition.
+func (m *LineMessage) Name() string { return PartitionName(m.Storage, m.Key) }
+
+// PartitionName returns a map key for a partition of a table.
+func PartitionName(id row.StorageID, key []byte) string {
+	return string(binary.LittleEndian.AppendUint32(nil, uint32(id))) + string(key)
+}

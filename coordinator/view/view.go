@@ -1,0 +1,115 @@
+// Package view has a node's immutable view of the ring and the schema, and counts the requests that are in flight under
+// each view. Coordinators and replicas share both.
+package view
+
+import (
+	"context"
+
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// View is the ring and schema at one metadata epoch. Immutable.
+type View struct {
+	Epoch    uint64
+	Ring     *vnodes.Ring
+	Catalog  *schema.Catalog
+	Horizons row.Horizons
+	places   map[string]*vnodes.Placement   // by keyspace
+	ordered  map[[16]byte]*vnodes.Placement // by table id
+
+	everywhere vnodes.Replication
+
+	schemaEpoch uint64 // see planned.go
+
+	indexed map[row.StorageID]*schema.Table // those with global indexes
+
+	// See tables.go.
+	logged    map[row.StorageID]*schema.Table
+	logs      []*schema.Table // the same, in the order of their logs' storage ids
+	logsEpoch uint64          // replicas know all these logs from this epoch on
+}
+
+// New computes the placements of all keyspaces.
+func New(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
+	v := &View{Epoch: epoch, Ring: ring, Catalog: catalog, everywhere: ring.Everywhere(), places: make(map[string]*vnodes.Placement, len(catalog.Keyspaces))}
+	for name, ks := range catalog.Keyspaces {
+		v.places[name] = ring.Place(ks.Replication)
+	}
+	v.noteOrdered()
+	v.schemaEpoch = catalog.Epoch
+	v.noteGlobalIndexes()
+	v.noteChangeLogs()
+	return v
+}
+
+// AdmissionEpoch is the epoch by which Admission counts: of the ring, or of the horizons where they changed later.
+func (v *View) AdmissionEpoch() uint64 { return max(v.Ring.Epoch(), v.Horizons.Epoch, v.schemaEpoch) }
+
+// PlacementOf gives where a table's replicas are; false: its keyspace is gone.
+func (v *View) PlacementOf(t *schema.Table) (*vnodes.Placement, vnodes.Replication, bool) {
+	if t.Ordered != nil {
+		return v.placementOfOrdered(t)
+	}
+	if t.Options.Everywhere() && v.places[t.Keyspace] != nil {
+		return v.Ring.Place(v.everywhere), v.everywhere, true
+	}
+	return v.Placement(t.Keyspace)
+}
+
+// Placement gives where a keyspace's replicas are, but for those of lookup tables.
+func (v *View) Placement(keyspace string) (*vnodes.Placement, vnodes.Replication, bool) {
+	p, ok := v.places[keyspace]
+	if !ok {
+		return nil, vnodes.Replication{}, false
+	}
+	return p, v.Catalog.Keyspaces[keyspace].Replication, true
+}
+
+// Cluster is what the coordinator knows of the others.
+type Cluster interface {
+	// View is the newest view applied here. Lock-free.
+	View() *View
+	// Alive reports whether a node is believed up. Lock-free.
+	Alive(vnodes.HostID) bool
+	// Peer gives a node's RPC address.
+	Peer(*vnodes.Node) rpc.Peer
+	// Await calls done once epoch is applied here, pulling it from a peer if need be, or with ctx's error. It does not block.
+	Await(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
+}
+
+// SchemaEpoch returns the epoch of the latest schema change.
+func (v *View) SchemaEpoch() uint64 { return v.schemaEpoch }
+
+// Has reports whether a table with the storage id exists.
+func (v *View) Has(id row.StorageID) bool {
+	_, ok := v.Catalog.TableByStorage(id)
+	return ok
+}
+
+// IsLeaving reports whether a node is being decommissioned.
+func (v *View) IsLeaving(id vnodes.HostID) bool {
+	n, ok := v.Ring.Node(id)
+	return ok && (n.State == vnodes.StateLeaving || n.State == vnodes.StateLeavingRead)
+}
+
+// noteOrdered computes the placements of the ordered tables.
+func (v *View) noteOrdered() {
+	for _, t := range v.Catalog.OrderedTables() {
+		if v.ordered == nil {
+			v.ordered = map[[16]byte]*vnodes.Placement{}
+		}
+		v.ordered[t.ID] = v.Ring.Place(v.Catalog.ReplicationOf(t, v.Ring))
+	}
+}
+
+// placementOfOrdered uses the view's spans, because those of a request's table may be older.
+func (v *View) placementOfOrdered(t *schema.Table) (*vnodes.Placement, vnodes.Replication, bool) {
+	place, replication, ok := v.Placement(t.Keyspace)
+	if own := v.ordered[t.ID]; own != nil { // else it was dropped
+		place = own
+	}
+	return place, replication, ok
+}
