@@ -255,7 +255,7 @@ func (b *batchOp) written(err error) {
 func (b *batchOp) giveUp(err error) {
 	b.op.admitted.Leave()
 	b.forget()
-	traceEnd(b.op.span, "write", err)
+	b.op.span.End("write", err)
 	b.done(err)
 }
 

@@ -131,7 +131,7 @@ func (c *Coordinator) listLogged(view *view.View, r *WriteRequest, group []waiti
 		own := *group[i].r
 		own.Writes = []Write{own.Writes[0]}
 		if m := &own.Writes[0].Mutation; m.ID.IsZero() {
-			if err := c.identify(view, m, c.Clock.Tentative()); err != nil {
+			if err := c.Identify(view, m, c.Clock.Tentative()); err != nil {
 				return err
 			}
 		}

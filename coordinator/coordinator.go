@@ -11,13 +11,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/latency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/trace"
-	"github.com/nodedb/nodedb/coordinator/turnqueue"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -98,22 +97,6 @@ type Local interface {
 	Read(ctx context.Context, m *message.ReadMessage, done func(*message.ReadReply, error))
 	// ReadNow gives the page that a Read under a ring would, appended to buf[:0], where that takes no waiting; false: ask Read.
 	ReadNow(ring uint64, spec *storage.ReadSpec, buf []byte) (page []byte, ok bool)
-	// Prepare, Accept and Commit are the steps of a partition's Paxos rounds.
-	Prepare(m *message.PrepareMessage, done func(*message.PrepareReply, error))
-	Accept(m *message.ProposalMessage, done func(*message.AcceptReply, error))
-	Commit(m *message.ProposalMessage, done func(error))
-	// PastRounds says what became of rounds on this replica, and forgets those that ended, if it is told to.
-	PastRounds(m *message.PastMessage, done func([]message.RoundState, error))
-	// Bundle handles a VerbBundle.
-	Bundle(in *rpc.Inbound)
-	// DropMarkers deletes commit markers of transactions. It doesn't block.
-	DropMarkers(markers []message.Marker, done func(error))
-	// FinishVotes refuses new transactions on tables for a while, and reports whether older ones have open votes.
-	FinishVotes(tables []row.StorageID) (open bool)
-	// OpenVotesOf returns the ids of the writes to transactional tables that are accepted here and not committed.
-	OpenVotesOf(tables []row.StorageID) []paxos.Ballot
-	// Turns returns the queues of the partitions at which this replica assigns the turns.
-	Turns() *turnqueue.Queues
 	// Count gives what increments came to on this replica, once that is durable.
 	Count(m *message.CountMessage, done func(*row.Mutation, error))
 }
@@ -186,6 +169,9 @@ func (o *Options) setDefaults() {
 // Every request is a small state machine driven by callbacks (write.go, read.go): no goroutine waits for a replica.
 type Coordinator struct {
 	Options
+	// The node sets these before the first request.
+	Serial SerialReader
+
 	timeouts     atomic.Pointer[Timeouts]
 	times        atomic.Pointer[map[row.StorageID]*TableTimes]
 	backdated    backdated
@@ -200,20 +186,12 @@ type Coordinator struct {
 	scanning     deadlines // of reads of a range
 	sparing      deadlines // when a read asks one more replica
 	writeOps     sync.Pool // of *writeOp
-	latency      latencies
-	groups       groups        // conditional requests, by partition
-	busy         busy          // partitions at which other coordinators' get in the way
+	latency      latency.Averages
 	counted      atomic.Uint64 // numbers of CountMessages
-	turns        atomic.Uint64 // numbers of LineMessages
 	changes      atomic.Uint32 // numbers of ChangeIDs
 	lives        lives
 	batchHolders atomic.Pointer[batchHolders] // of the newest view that a batch came under
 	stats        Stats
-	steps        latencies // of conditional writes' rounds
-	drops        drops
-	convoys      convoys
-	recoveries   turnqueue.Queues // of large transactions
-	conflicts    conflicts
 	load         load // of ordered tables
 }
 
@@ -226,12 +204,8 @@ type Stats struct {
 	SharedReads, CombinedWrites atomic.Int64
 	// CopiedReads counts the reads that a copy answered, and CopyFetches the attempts to get or renew a copy.
 	CopiedReads, CopyFetches atomic.Int64
-	// Conditional counts requests with conditions, and serial reads that had to finish a round; Contended the rounds that were lost to others, Forgotten the partitions
-	// whose past rounds all owners have forgotten.
-	Conditional, Contended, Forgotten atomic.Int64
 	// Answered counts writes, and reads of one partition, that were answered; AnsweredUs is how long they took together, µs.
 	Answered, AnsweredUs atomic.Int64
-	Transactions         TransactionStats
 	GlobalIndexes        GlobalIndexStats
 }
 
@@ -248,14 +222,20 @@ func New(o Options) *Coordinator {
 // Stats gives the counters.
 func (c *Coordinator) Stats() *Stats { return &c.stats }
 
-// admit takes a place for a request, or sheds it.
-func (c *Coordinator) admit(ctx context.Context, t *schema.Table, token vnodes.Token) (*pressure.Place, error) {
+// Admit takes a place for a request, or sheds it.
+func (c *Coordinator) Admit(ctx context.Context, t *schema.Table, token vnodes.Token) (*pressure.Place, error) {
 	place, refused := c.gate.Enter(ctx, t.Keyspace, token)
 	if refused != "" {
 		c.stats.Shed.Add(1)
 		return nil, &Overloaded{What: refused}
 	}
 	return place, nil
+}
+
+// Release ends a request that Admit has admitted.
+func (c *Coordinator) Release(place *pressure.Place) {
+	c.gate.Free(place)
+	c.release()
 }
 
 func (c *Coordinator) release() { c.gate.Leave() }
@@ -271,8 +251,8 @@ func (c *Coordinator) answered(h *metrics.Latency, t *schema.Table, statement st
 	}
 }
 
-// endOf is ctx's deadline, or begun + timeout if that is sooner.
-func endOf(ctx context.Context, begun time.Time, timeout time.Duration) time.Time {
+// EndOf is ctx's deadline, or begun + timeout if that is sooner.
+func EndOf(ctx context.Context, begun time.Time, timeout time.Duration) time.Time {
 	at := begun.Add(timeout)
 	if d, ok := ctx.Deadline(); ok && d.Before(at) {
 		return d

@@ -12,7 +12,7 @@ import (
 // ReadFrom gives a page of what one other node holds, whatever the rest of the owners do: for who copies it. The request's level doesn't matter.
 func (c *Coordinator) ReadFrom(n *vnodes.Node, r *ReadRequest, done func(page []byte, err error)) {
 	view, admitted := c.Admission.Enter(c.Cluster)
-	m := message.ReadMessage{Fence: c.readFence(view, r.Table), Spec: r.Spec}
+	m := message.ReadMessage{Fence: c.ReadFence(view, r.Table), Spec: r.Spec}
 	m.Encode(func(body []byte) {
 		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbRead, Body: body, Timeout: c.timeouts.Load().Range, Done: func(body []byte, err error) {
 			admitted.Leave()
@@ -25,8 +25,8 @@ func (c *Coordinator) ReadFrom(n *vnodes.Node, r *ReadRequest, done func(page []
 	})
 }
 
-// readFence gives the epochs that a read and its repairs run under. They carry no timestamp of this node: a clock that isn't trusted doesn't stop them.
-func (c *Coordinator) readFence(view *view.View, t *schema.Table) message.Fence {
+// ReadFence gives the epochs that a read and its repairs run under. They carry no timestamp of this node: a clock that isn't trusted doesn't stop them.
+func (c *Coordinator) ReadFence(view *view.View, t *schema.Table) message.Fence {
 	f := message.Fence{Ring: view.Ring.Epoch(), Needs: max(view.Ring.Epoch(), t.Epoch, view.Horizons.Of(t.Storage).Needs(), view.LogsEpoch())}
 	if c.Clock.Trusted() == nil {
 		f.Clock = c.Clock.Tentative()
@@ -38,7 +38,7 @@ func (c *Coordinator) readFence(view *view.View, t *schema.Table) message.Fence 
 func (c *Coordinator) RoundsFrom(n *vnodes.Node, t *schema.Table, r vnodes.Range) (all []storage.Pair, err error) {
 	for after := ""; ; {
 		view, admitted := c.Admission.Enter(c.Cluster)
-		m := message.RoundsMessage{Fence: c.readFence(view, t), Storage: t.Storage, Range: r, After: after}
+		m := message.RoundsMessage{Fence: c.ReadFence(view, t), Storage: t.Storage, Range: r, After: after}
 		type answer struct {
 			reply *message.RoundsReply
 			err   error

@@ -163,7 +163,7 @@ func (op *countOp) plan() error {
 // order puts the best leader first: while the range moves one that owns it before and after, whose copy counts twice; then oneself, the own datacenter, the nearest.
 func (op *countOp) order(owners *vnodes.Replicas) {
 	rank := func(n *vnodes.Node) int64 {
-		us := op.c.latency.of(n.ID).Load() + 1
+		us := op.c.latency.Micros(n.ID) + 1
 		if n.ID == op.c.Self {
 			us = 0
 		}

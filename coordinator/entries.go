@@ -201,7 +201,7 @@ func (c *Coordinator) writeEntries(ctx context.Context, r WriteRequest, b *entry
 
 func (c *Coordinator) awaitEntries(ctx context.Context, r WriteRequest, b *entryBatch) error {
 	done := make(chan error, 1)
-	c.writeEntries(ctx, r, b, endOf(ctx, time.Now(), c.timeouts.Load().Write), func(err error) { done <- err })
+	c.writeEntries(ctx, r, b, EndOf(ctx, time.Now(), c.timeouts.Load().Write), func(err error) { done <- err })
 	return <-done
 }
 
@@ -265,20 +265,21 @@ func (op *writeOp) restartEntered(err error, before *writeOp, done func(error)) 
 	return true
 }
 
-// enterRound writes the entries of a Paxos round's writes. A quorum gets them, because a later round may finish this
+// EnterRound writes the entries of a Paxos round's writes. A quorum gets them, because a later round may finish this
 // one, and so does the level of the commit. The caller calls end once its accepts are answered, also after an error.
-func (c *Coordinator) enterRound(ctx context.Context, view *view.View, r *ConditionalRequest, writes []Write) (end func(), err error) {
-	if !needsEntries(view, writes) || fault.Planted("coordinator/rounds-write-no-entries") {
+func (c *Coordinator) EnterRound(ctx context.Context, view *view.View, serial consistency.Level, r WriteRequest) (
+	end func(), err error) {
+	if !needsEntries(view, r.Writes) || fault.Planted("coordinator/rounds-write-no-entries") {
 		return func() {}, nil
 	}
 	stamp := c.openStamp()
 	end = func() { c.closeStamp(stamp) }
 	b := liveEntries(stamp)
-	if err := b.addRows(view, writes); err != nil {
+	if err := b.addRows(view, r.Writes); err != nil {
 		return end, err
 	}
 	levels := []consistency.Level{consistency.Quorum}
-	if r.Serial == consistency.LocalSerial {
+	if serial == consistency.LocalSerial {
 		levels[0] = consistency.LocalQuorum
 	}
 	if r.Level != levels[0] && r.Level != consistency.Any && r.Level != consistency.One {

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -208,16 +209,32 @@ func (c *Coordinator) openNow(view *view.View, t *schema.Table) error {
 	return err
 }
 
-// openNow reopens the table of a lightweight transaction if its ballots and timestamps would be at or below the horizon.
-func (p *proposer) openNow() error {
-	err := p.c.openNow(p.c.Cluster.View(), p.r.Table)
+// AwaitOpen reopens a table if ballots and timestamps from this node's clock would be at or below its horizon.
+func (c *Coordinator) AwaitOpen(ctx context.Context, t *schema.Table) error {
+	err := c.openNow(c.Cluster.View(), t)
 	if err == nil {
 		return nil
 	}
-	until, _ := p.ctx.Deadline()
+	until, _ := ctx.Deadline()
 	reopened := make(chan error, 1)
-	if !p.c.reopenFor(err, until, func(err error) { reopened <- err }) {
+	if !c.reopenFor(err, until, func(err error) { reopened <- err }) {
 		return err
 	}
+	return <-reopened
+}
+
+// AdmitPast lets a round write cells with a client's own timestamp: it reopens the table if its tombstones were purged
+// past that. With wait false it never blocks, and fails instead.
+func (c *Coordinator) AdmitPast(t *schema.Table, oldest int64, wait bool) error {
+	c.backdated.note(t.Storage, oldest)
+	_, err := admitTimestamp(c.Cluster.View(), t, oldest)
+	if err == nil {
+		return nil
+	}
+	if !wait {
+		return &Overloaded{What: err.Error() + "; nothing was written"}
+	}
+	reopened := make(chan error, 1)
+	c.reopenFor(err, time.Now().Add(c.timeouts.Load().Write), func(err error) { reopened <- err })
 	return <-reopened
 }

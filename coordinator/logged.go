@@ -1,22 +1,17 @@
 package coordinator
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // A write to a table with a change log gets an id where it enters the cluster: in planWrite, or in the proposal of an
@@ -27,8 +22,8 @@ func (c *Coordinator) NewChangeID(time int64) row.ChangeID {
 	return row.ChangeID{Time: time, Node: uint32(xxhash.Sum64(c.Self[:])), Seq: c.changes.Add(1)}
 }
 
-// identify gives a mutation an id if its table has a change log.
-func (c *Coordinator) identify(view *view.View, m *row.Mutation, time int64) error {
+// Identify gives a mutation an id if its table has a change log.
+func (c *Coordinator) Identify(view *view.View, m *row.Mutation, time int64) error {
 	if view.LogOf(m.Storage) == nil || !message.WritesSomething(m) {
 		return nil
 	}
@@ -52,7 +47,7 @@ func (op *writeOp) identifyWrites() error {
 	op.r = &r
 	for i := range r.Writes {
 		if m := &r.Writes[i].Mutation; m.ID.IsZero() {
-			if err := op.c.identify(op.view, m, now); err != nil {
+			if err := op.c.Identify(op.view, m, now); err != nil {
 				return err
 			}
 		}
@@ -66,11 +61,4 @@ func (op *writeOp) leavesNoRoom(n *nodeWrite, err error) bool {
 	refusal, ok := errors.AsType[*rpc.RemoteError](err)
 	logged := func(target int) bool { return !op.r.Writes[target].Mutation.ID.IsZero() }
 	return ok && refusal.Code == rpc.CodeDiskFull && len(op.r.Points) == 0 && slices.ContainsFunc(n.targets, logged)
-}
-
-// EndRounds has an empty value decided on a partition. Every Paxos round that began earlier has then ended, on all
-// replicas that are reachable.
-func (c *Coordinator) EndRounds(ctx context.Context, t *schema.Table, token vnodes.Token, key []byte) error {
-	return c.endRounds(ctx, &ConditionalRequest{Serial: consistency.Serial, Table: t, reads: true,
-		Spec: storage.ReadSpec{Storage: t.Storage, Token: token, Key: key, NoRows: true, Now: c.Clock.Seconds()}})
 }

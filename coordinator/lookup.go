@@ -56,7 +56,7 @@ type indexRead struct {
 func (r *indexRead) read(t *schema.Table, level consistency.Level, spec storage.ReadSpec) (page []byte, err error) {
 	until := r.until
 	if until.IsZero() {
-		until = endOf(r.ctx, time.Now(), r.c.timeouts.Load().Range)
+		until = EndOf(r.ctx, time.Now(), r.c.timeouts.Load().Range)
 	}
 	spec.Storage, spec.Now = t.Storage, r.now
 	done := make(chan struct{})

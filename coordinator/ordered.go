@@ -88,7 +88,8 @@ type load struct {
 	samples  []LoadSample
 }
 
-func (c *Coordinator) noteLoad(t *schema.Table, token vnodes.Token, key []byte) {
+// NoteLoad counts a request for TakeLoad, if its table is ordered.
+func (c *Coordinator) NoteLoad(t *schema.Table, token vnodes.Token, key []byte) {
 	if t.Ordered != nil {
 		c.sampleLoad(t.Storage, token, key)
 	}
@@ -99,18 +100,18 @@ func (c *Coordinator) noteReadLoad(r *ReadRequest) {
 	switch s := &r.Spec; {
 	case r.Table.Ordered == nil:
 	case s.Key != nil:
-		c.noteLoad(r.Table, s.Token, s.Key)
+		c.NoteLoad(r.Table, s.Token, s.Key)
 	case s.Within == nil: // scans of all of a table would pile up at the first token of each span
 	case s.After != nil:
-		c.noteLoad(r.Table, s.After.Token, s.After.Key)
+		c.NoteLoad(r.Table, s.After.Token, s.After.Key)
 	case s.Descending() && s.Within.High != nil:
-		c.noteLoad(r.Table, s.Within.High.Token, s.Within.High.Key)
+		c.NoteLoad(r.Table, s.Within.High.Token, s.Within.High.Key)
 	case s.Descending():
-		c.noteLoad(r.Table, s.Range.End, nil)
+		c.NoteLoad(r.Table, s.Range.End, nil)
 	case s.Within.Low != nil:
-		c.noteLoad(r.Table, s.Within.Low.Token, s.Within.Low.Key)
+		c.NoteLoad(r.Table, s.Within.Low.Token, s.Within.Low.Key)
 	default:
-		c.noteLoad(r.Table, s.Range.Start+1, nil)
+		c.NoteLoad(r.Table, s.Range.Start+1, nil)
 	}
 }
 

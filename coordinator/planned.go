@@ -1,12 +1,5 @@
 package coordinator
 
-import (
-	"slices"
-
-	"github.com/nodedb/nodedb/coordinator/view"
-	"github.com/nodedb/nodedb/vnodes/schema"
-)
-
 // A write is checked against the schema of the view that admits it. view/planned.go has the rules.
 
 // checkPlanned checks the writes of an attempt under its view.
@@ -28,30 +21,6 @@ func (op *writeOp) checkPlanned() error {
 		}
 	}
 	return nil
-}
-
-// checkPlanned checks the writes of a transaction under the view of its round.
-func checkPlanned(v *view.View, writes []Write) error {
-	for i := range writes {
-		w := &writes[i]
-		now, _ := v.TableNow(w.Table)
-		if err := v.CheckWrite(w.Table, now, &w.Mutation, false); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// missedFence reports whether a proposal for a table may be one that a fence has not seen. It is asked after a replica
-// has told this node of newer metadata. Another round may still finish such a proposal, but it is not acknowledged.
-func (c *Coordinator) missedFence(planned *schema.Table) bool {
-	view := c.Cluster.View()
-	now, _ := view.TableNow(planned)
-	return view.CheckWrite(planned, now, nil, false) != nil
-}
-
-func (t *transactor) missedFence() bool {
-	return slices.ContainsFunc(t.parts, func(p *participant) bool { return t.c.missedFence(p.r.Table) })
 }
 
 // WhenSchemaDrained calls done once every write and round that began under an older schema than this node's has ended.

@@ -97,7 +97,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Reads: 1})
 		r.Level = r.serialLevel()
 	}
-	place, err := c.admit(ctx, r.Table, r.Spec.Token)
+	place, err := c.Admit(ctx, r.Table, r.Spec.Token)
 	if err != nil {
 		done(nil, err)
 		return
@@ -114,7 +114,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 	timeout += r.Extra
 	begun := time.Now()
 	if r.Table.View != nil {
-		v := &viewRead{c: c, ctx: ctx, r: *r, until: endOf(ctx, begun, c.timeouts.Load().Range)}
+		v := &viewRead{c: c, ctx: ctx, r: *r, until: EndOf(ctx, begun, c.timeouts.Load().Range)}
 		go v.answer(done)
 		return
 	}
@@ -122,15 +122,14 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 	inFlight := crowd.Add(1)
 	answer := func(page []byte, err error) {
 		crowd.Add(-1)
-		c.gate.Free(place)
-		c.release()
+		c.Release(place)
 		if r.Spec.Key != nil {
 			c.answered(&c.TimesOf(r.Table.Storage).Reads, r.Table, r.Statement, begun)
 		}
 		done(page, err)
 	}
 	if r.Spec.Match != nil && r.Spec.Match.Global != nil {
-		c.readByGlobalIndex(ctx, r, endOf(ctx, begun, timeout), answer)
+		c.readByGlobalIndex(ctx, r, EndOf(ctx, begun, timeout), answer)
 		return
 	}
 	if r.Spec.Key != nil {
@@ -143,7 +142,12 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		c.shareRead(waitingRead{ctx, r, begun.Add(timeout), answer})
 		return
 	}
-	c.startRead(ctx, r, endOf(ctx, begun, timeout), 1, answer)
+	c.startRead(ctx, r, EndOf(ctx, begun, timeout), 1, answer)
+}
+
+// SendRead reads one page from the replicas. Unlike Read, it takes no place at the gate and is not counted as a request.
+func (c *Coordinator) SendRead(ctx context.Context, r *ReadRequest, until time.Time, done func(page []byte, err error)) {
+	c.startRead(ctx, r, until, 1, done)
 }
 
 func (c *Coordinator) startRead(ctx context.Context, r *ReadRequest, until time.Time, attempt int, done func([]byte, error)) {
@@ -203,7 +207,7 @@ func (op *readOp) plan() error {
 			op.mu.candidates = append(op.mu.candidates, n)
 		}
 	}
-	op.c.latency.order(op.mu.candidates, op.c.Self, op.c.Random)
+	op.c.latency.Order(op.mu.candidates, op.c.Self, op.c.Random)
 	if op.owners.Moving() {
 		op.bothSidesFirst()
 	}
@@ -429,7 +433,7 @@ func (r *replicaRead) room() []byte {
 func (r *replicaRead) finish(reply *message.ReadReply, err error) {
 	traceAnswer(r.op.span, r.node, readKind(r.digest), r.begun, err)
 	if err == nil {
-		r.op.c.latency.observe(r.node.ID, time.Since(r.begun))
+		r.op.c.latency.Observe(r.node.ID, time.Since(r.begun))
 		r.op.hold(reply.Page)
 	}
 	r.done(reply, err)
@@ -445,7 +449,7 @@ func (op *readOp) hold(page []byte) {
 	}
 }
 
-func (op *readOp) fence() message.Fence { return op.c.readFence(op.view, op.r.Table) }
+func (op *readOp) fence() message.Fence { return op.c.ReadFence(op.view, op.r.Table) }
 
 // answer takes one replica's data or digest.
 func (op *readOp) answer(n *vnodes.Node, digest bool, reply *message.ReadReply, err error) {
@@ -495,7 +499,7 @@ func (op *readOp) refused(n *vnodes.Node, err error) {
 		op.handOver("Finishing an incomplete lightweight transaction", op.readAfterRounds)
 		return
 	}
-	op.c.latency.observe(n.ID, op.c.timeouts.Load().Read/4)
+	op.c.latency.Observe(n.ID, op.c.timeouts.Load().Read/4)
 	op.mu.Lock()
 	op.note(n, err)
 	op.mu.Unlock()
@@ -561,7 +565,7 @@ func (op *readOp) finish(page []byte, err error) {
 	if err == nil {
 		page, err = op.endOfRange(page)
 	}
-	traceEnd(op.span, "read", err)
+	op.span.End("read", err)
 	done(page, err)
 }
 
@@ -609,7 +613,7 @@ func (op *readOp) again(n *vnodes.Node, epoch uint64) {
 	})
 }
 
-// handOver ends this attempt, and leaves the answer to one that plays rounds (outcome.go).
+// handOver ends this attempt, and leaves the answer to one that plays rounds (serial.go).
 func (op *readOp) handOver(why string, next func(done func([]byte, error))) {
 	op.mu.Lock()
 	if op.mu.phase == answeredPhase {
@@ -653,4 +657,12 @@ func (op *readOp) endOfRange(page []byte) ([]byte, error) {
 		return page, nil
 	}
 	return row.WithStop(page, &row.Position{Token: op.spec.Range.End, Done: true})
+}
+
+// patience is how long to wait for the chosen replicas before a spare is asked.
+func (c *Coordinator) patience(chosen []*vnodes.Node, fixed time.Duration) time.Duration {
+	if fixed > 0 {
+		return fixed
+	}
+	return c.latency.Patience(chosen)
 }

@@ -22,7 +22,7 @@ func (c *Coordinator) ReadNow(r *ReadRequest, buf []byte) (page []byte, ok bool)
 	}
 	if page, ok = c.Local.ReadNow(view.Ring.Epoch(), &r.Spec, buf); ok {
 		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Reads: 1})
-		c.noteLoad(r.Table, r.Spec.Token, r.Spec.Key)
+		c.NoteLoad(r.Table, r.Spec.Token, r.Spec.Key)
 		c.stats.Reads.Add(1)
 		c.stats.Owned.Add(1)
 		c.stats.Answered.Add(1)

@@ -18,17 +18,6 @@ func traceAnswer(s *trace.Span, n *vnodes.Node, what string, sent time.Time, err
 	}
 }
 
-// traceEnd tells a trace how a request ended.
-func traceEnd(s *trace.Span, what string, err error) {
-	switch {
-	case s == nil:
-	case err != nil:
-		s.Addf("The %s failed: %v", what, err)
-	default:
-		s.Addf("The %s is complete", what)
-	}
-}
-
 // traceReplicas tells a trace which replicas a request is for.
 func traceReplicas(s *trace.Span, what string, nodes []*vnodes.Node) {
 	if s == nil {

@@ -121,13 +121,13 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 	for i := range r.Writes {
 		c.Hot.NoteWrite(&r.Writes[i].Mutation)
 		c.noteEnd(&r.Writes[i])
-		c.noteLoad(r.Writes[i].Table, r.Writes[i].Mutation.Token, r.Writes[i].Mutation.Key)
+		c.NoteLoad(r.Writes[i].Table, r.Writes[i].Mutation.Token, r.Writes[i].Mutation.Key)
 	}
 	if len(r.Points) > 0 {
 		c.noteHot(r.Points)
 		r = r.withTables()
 	}
-	place, err := c.admit(ctx, r.Writes[0].Table, r.Writes[0].Mutation.Token)
+	place, err := c.Admit(ctx, r.Writes[0].Table, r.Writes[0].Mutation.Token)
 	if err != nil {
 		done(err)
 		return
@@ -146,7 +146,7 @@ func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done f
 	c.stats.Writes.Add(1)
 	begun := time.Now()
 	timeout := c.timeouts.Load().Write + r.Extra
-	until := endOf(ctx, begun, timeout)
+	until := EndOf(ctx, begun, timeout)
 	first := &r.Writes[0].Mutation
 	inFlight := c.crowded.inFlight.Of(first.Storage, first.Key).Add(1)
 	if c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.combinable() && !c.reopens(&r.Writes[0]) {
@@ -661,7 +661,7 @@ func (op *writeOp) finish(err error) {
 	if beforeAnswer.Hit() != nil {
 		err = &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: 1}
 	}
-	traceEnd(op.span, "write", err)
+	op.span.End("write", err)
 	op.answerClient(done, err)
 }
 

@@ -38,10 +38,10 @@ func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 		if err != nil {
 			return err
 		}
-		n.coordinator.ForgetRounds(ctx, t, past)
+		n.txn.ForgetRounds(ctx, t, past)
 		after = next
 	}
-	return forgetMarkers(ctx, n.replica, n.coordinator, t.Storage)
+	return forgetMarkers(ctx, n.replica, n.txn, t.Storage)
 }
 
 // keepBackups calls Options.Backup at the times in backup_at. It skips a time that passes while the node is down or

@@ -19,7 +19,8 @@ import (
 func openChanges(n *Node) {
 	c := n.cluster
 	c.changes.Store(changes.New(changes.Options{
-		Coordinator: n.coordinator, Replica: n.replica, Steady: n.purger.Load().SteadyTime, Report: c.reportLog,
+		Coordinator: n.coordinator, Rounds: n.txn, Replica: n.replica,
+		Steady: n.purger.Load().SteadyTime, Report: c.reportLog,
 		Logger: n.logger, Metrics: n.metrics,
 	}))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -49,6 +50,7 @@ type cluster struct {
 	peers         *peers.Client
 	clock         *clock.HLC
 	coordinator   *coordinator.Coordinator
+	txn           *txn.Coordinator
 	repairer      *antientropy.Repairer
 	store         *storage.Engine
 	estimating    sync.Mutex
@@ -132,8 +134,8 @@ func (c *cluster) Read(ctx context.Context, r *coordinator.ReadRequest, done fun
 }
 
 // Conditional runs what depends on what a partition holds.
-func (c *cluster) Conditional(ctx context.Context, r *coordinator.ConditionalRequest) error {
-	return c.coordinator.Conditional(ctx, r)
+func (c *cluster) Conditional(ctx context.Context, r *txn.ConditionalRequest) error {
+	return c.txn.Conditional(ctx, r)
 }
 
 // ReadNow gives a page that is at hand.

@@ -13,6 +13,7 @@ const cassandraRelease = "5.0.0"
 // measure registers this node's counters.
 func (n *Node) measure() {
 	s, leases := n.coordinator.Stats(), n.replica.LeaseStats()
+	rounds := n.txn.Stats()
 	for _, c := range []struct {
 		name, help string
 		value      *atomic.Int64
@@ -30,9 +31,9 @@ func (n *Node) measure() {
 		{"nodedb_read_leases_outwaited_total", "Revoked read leases whose holder did not answer, so that a write waited.",
 			&leases.Outwaited},
 		{"nodedb_coordinator_combined_writes_total", "Writes to hot partitions that were sent in another write's message.", &s.CombinedWrites},
-		{"nodedb_coordinator_conditional_total", "Lightweight transactions that this node coordinated, and serial reads that had to finish a Paxos round.", &s.Conditional},
-		{"nodedb_coordinator_contended_total", "Paxos rounds of lightweight transactions that were lost to another coordinator.", &s.Contended},
-		{"nodedb_coordinator_rounds_forgotten_total", "Partitions whose old Paxos state this node had the replicas delete.", &s.Forgotten},
+		{"nodedb_coordinator_conditional_total", "Lightweight transactions that this node coordinated, and serial reads that had to finish a Paxos round.", &rounds.Conditional},
+		{"nodedb_coordinator_contended_total", "Paxos rounds of lightweight transactions that were lost to another coordinator.", &rounds.Contended},
+		{"nodedb_coordinator_rounds_forgotten_total", "Partitions whose old Paxos state this node had the replicas delete.", &rounds.Forgotten},
 		{"nodedb_global_index_entries_written_total", "Entries of global indexes that this node wrote, for writes and builds.", &s.GlobalIndexes.Written},
 		{"nodedb_global_index_lookups_total", "Pages that this node read by a global index.", &s.GlobalIndexes.Lookups},
 		{"nodedb_global_index_stale_entries_total", "Entries of global indexes that led a lookup to a row without the value.", &s.GlobalIndexes.Stale},
@@ -50,7 +51,7 @@ func (n *Node) measure() {
 	n.metrics.GaugeFunc("nodedb_coordinator_copied_bytes", "Memory of this node's copies of hot partitions.", func() float64 {
 		return float64(n.coordinator.CopiedBytes())
 	})
-	measureTransactions(n.metrics, &s.Transactions, n.replica)
+	measureTransactions(n.metrics, rounds, n.replica)
 	measureSQLShare(n.metrics, n.cluster)
 	n.measureHealth()
 	measureSQL(n.metrics, n.cluster)

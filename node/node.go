@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/batchlog"
 	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -92,6 +93,7 @@ type Node struct {
 	hints       *hints.Store
 	replica     *replica.Replica
 	coordinator *coordinator.Coordinator
+	txn         *txn.Coordinator
 	batches     *batchlog.Log
 	repairer    *antientropy.Repairer
 	purger      atomic.Pointer[purge.Purger]

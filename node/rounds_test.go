@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -45,7 +45,7 @@ func TestAJoinerTakesRoundsOver(t *testing.T) {
 	for i := range uint32(50) {
 		key := binary.BigEndian.AppendUint32(nil, i)
 		tokens = append(tokens, vnodes.PartitionToken(key))
-		err := n.coordinator.Conditional(t.Context(), &coordinator.ConditionalRequest{
+		err := n.txn.Conditional(t.Context(), &txn.ConditionalRequest{
 			Serial: consistency.Serial, Level: consistency.Quorum, Table: table, Spec: storage.ReadSpec{Storage: table.Storage, Token: tokens[i], Key: key, Now: 1},
 			Decide: func(_ []byte, stamp int64) (*row.Mutation, error) {
 				var b row.Builder

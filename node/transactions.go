@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -13,11 +13,11 @@ import (
 )
 
 // Transact runs a transaction over several partitions. Older releases would take its votes for corrupt proposals.
-func (c *cluster) Transact(ctx context.Context, r *coordinator.TransactionRequest) error {
+func (c *cluster) Transact(ctx context.Context, r *txn.Request) error {
 	if err := c.log.Require(ctx, rpc.VerbMarkers.Since(), "A transaction"); err != nil {
 		return err
 	}
-	return c.coordinator.Transact(ctx, r)
+	return c.txn.Transact(ctx, r)
 }
 
 // AwaitOpenWrites waits for the writes to some transactional tables that are being committed. Older releases cannot
@@ -26,7 +26,7 @@ func (c *cluster) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) e
 	if c.protocolVersion() < rpc.VerbOpenWrites.Since() {
 		return nil
 	}
-	return c.coordinator.AwaitOpenWrites(ctx, tables)
+	return c.txn.AwaitOpenWrites(ctx, tables)
 }
 
 // finishTransactions ends the transactions on the tables that a schema change is about to drop or truncate.
@@ -40,12 +40,12 @@ func (c *cluster) finishTransactions(ctx context.Context, tables []*schema.Table
 	if len(doomed) == 0 {
 		return nil
 	}
-	return c.coordinator.FinishTransactions(ctx, doomed)
+	return c.txn.FinishTransactions(ctx, doomed)
 }
 
 // watchVotes recovers the transactions whose votes stay open on this node, also those from before its start.
 func watchVotes(ctx context.Context, n *Node) {
-	n.goBackground(func() { n.replica.WatchVotes(ctx, n.coordinator.Recover) })
+	n.goBackground(func() { n.replica.WatchVotes(ctx, n.txn.Recover) })
 	for _, t := range n.cluster.Catalog().Stored() {
 		if !t.Transactional() {
 			continue
@@ -59,7 +59,7 @@ func watchVotes(ctx context.Context, n *Node) {
 
 // forgetMarkers sweeps a table's commit markers that their coordinators left behind. Those that have to wait, because a
 // participant is unavailable, are found again next time.
-func forgetMarkers(ctx context.Context, r *replica.Replica, c *coordinator.Coordinator, table row.StorageID) error {
+func forgetMarkers(ctx context.Context, r *replica.Replica, c *txn.Coordinator, table row.StorageID) error {
 	for after, more := "", true; more && ctx.Err() == nil; more = after != "" {
 		old, next, err := r.OldMarkers(table, after)
 		if err != nil {
@@ -73,7 +73,7 @@ func forgetMarkers(ctx context.Context, r *replica.Replica, c *coordinator.Coord
 	return ctx.Err()
 }
 
-func measureTransactions(m *metrics.Registry, s *coordinator.TransactionStats, r *replica.Replica) {
+func measureTransactions(m *metrics.Registry, s *txn.Stats, r *replica.Replica) {
 	for _, c := range []struct {
 		name, help string
 		value      *atomic.Int64

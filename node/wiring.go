@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
@@ -179,12 +180,21 @@ func (n *Node) openCluster() (err error) {
 		WriteTimeout: time.Duration(n.Config.WriteRequestTimeout), ReadTimeout: time.Duration(n.Config.ReadRequestTimeout),
 		RangeTimeout: time.Duration(n.Config.RangeRequestTimeout), Reopen: c.reopen,
 	})
-	c.coordinator, n.replica.Revoke = n.coordinator, n.coordinator.Revoke
+	n.extendCoordinator()
 	n.handoff.Coordinator, n.handoff.Hints = n.coordinator, n.hints
 	if err := errors.Join(n.openRepair(incarnation), n.openPurge(incarnation)); err != nil {
 		return err
 	}
 	return n.serveTransport()
+}
+
+// extendCoordinator builds the parts of the request path that are not plain reads and writes.
+func (n *Node) extendCoordinator() {
+	core := n.coordinator
+	n.txn = txn.New(core, n.replica, core)
+	core.Serial = n.txn
+	n.replica.Revoke = core.Revoke
+	n.cluster.coordinator, n.cluster.txn = core, n.txn
 }
 
 // serveTransport builds the parts that use the whole request path, and registers the remaining RPC handlers. Then the
@@ -200,7 +210,8 @@ func (n *Node) serveTransport() error {
 		Repairer: n.repairer, Purger: n.purger.Load(), Peers: n.peers, Topology: n.topology, Snapshots: n.snapshots,
 		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
 		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
-		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly,
+		Transactions: n.txn,
+		Indexes:      c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly,
 		Executor: func() *exec.Executor { return n.Engine().Executor() },
 		Objects:  func() *objectstore.Store { return n.doors.objects },
 	}

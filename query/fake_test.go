@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/systables"
@@ -102,7 +103,7 @@ func (n *oneNode) Write(_ context.Context, r *coordinator.WriteRequest, done fun
 }
 
 // Conditional runs a request at once: nobody else does anything.
-func (n *oneNode) Conditional(ctx context.Context, r *coordinator.ConditionalRequest) error {
+func (n *oneNode) Conditional(ctx context.Context, r *txn.ConditionalRequest) error {
 	if err := n.asked(r.Level); err != nil {
 		return err
 	}

@@ -215,7 +215,7 @@ func (s *Service) awaitIndexed(ctx context.Context, log *schema.ChangeLog, first
 
 func (s *Service) stillBehind(ctx context.Context, streams []replica.Stream, at int64) (behind []replica.Stream, err error) {
 	for _, stream := range streams {
-		p, err := openPartition(s.Coordinator, stream)
+		p, err := s.openPartition(stream)
 		if err != nil {
 			return nil, invalid("%v", err)
 		}

@@ -77,7 +77,7 @@ func (s *Service) Heads(ctx context.Context, log *schema.ChangeLog, at int64) ([
 // works on a log whose batches are damaged.
 func (s *Service) awaitHead(ctx context.Context, stream replica.Stream, at int64) (head, error) {
 	for woken := time.Now(); ; {
-		p, err := openPartition(s.Coordinator, stream)
+		p, err := s.openPartition(stream)
 		if err != nil {
 			return head{}, err
 		}
@@ -108,7 +108,7 @@ type StoredPage struct {
 // Stored returns the first batches of a stream that end after a position. It leaves it to the caller to notice a damaged
 // or missing batch, but what looks missing has been read at SERIAL.
 func (s *Service) Stored(ctx context.Context, stream replica.Stream, after Position) (StoredPage, error) {
-	p, err := openPartition(s.Coordinator, stream)
+	p, err := s.openPartition(stream)
 	if err != nil {
 		return StoredPage{}, err
 	}

@@ -264,7 +264,7 @@ func (s *Service) keepHistories(ctx context.Context) {
 
 func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.History, u *upkeep) (err error) {
 	defer budget.Recover(&err, "keeping a table's history")
-	first, err := openPartition(s.Coordinator, replica.Stream{Log: t.Log.Storage})
+	first, err := s.openPartition(replica.Stream{Log: t.Log.Storage})
 	if err != nil {
 		return nil
 	}

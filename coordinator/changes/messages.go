@@ -149,7 +149,7 @@ func (s *Service) askAll(ctx context.Context, nodes []*vnodes.Node, r request, t
 // Now returns a time after all acknowledged writes to a table with a log. This node's clock alone may be behind those
 // that dated them, so it is raised to the clocks of the nodes that answer.
 func (s *Service) Now(ctx context.Context, log *schema.ChangeLog) int64 {
-	if p, err := openPartition(s.Coordinator, replica.Stream{Log: log.Storage}); err == nil {
+	if p, err := s.openPartition(replica.Stream{Log: log.Storage}); err == nil {
 		var live []*vnodes.Node
 		for _, n := range p.view.Ring.Nodes() {
 			if s.Cluster.Alive(n.ID) {
@@ -215,7 +215,7 @@ func (s *Service) await(ctx context.Context, from rpc.Peer, epoch uint64) error 
 
 func (s *Service) answer(r *request) (out *reply, err error) {
 	defer budget.Recover(&err, "answering the publisher of a change log")
-	p, err := openPartition(s.Coordinator, r.Stream)
+	p, err := s.openPartition(r.Stream)
 	if err != nil {
 		return nil, err
 	}
@@ -291,7 +291,7 @@ func (s *Service) CopyOutbox(ctx context.Context, from *vnodes.Node, table row.S
 }
 
 func (s *Service) copyStream(ctx context.Context, from *vnodes.Node, stream replica.Stream, span vnodes.Range) error {
-	p, err := openPartition(s.Coordinator, stream)
+	p, err := s.openPartition(stream)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -47,6 +48,7 @@ var ErrLogGone = errors.New("the change log was deleted, by DROP or by cdc = fal
 // partition is one stream under one view.
 type partition struct {
 	c      *coordinator.Coordinator
+	rounds *txn.Coordinator
 	view   *view.View
 	table  *schema.Table // whose changes are logged
 	hidden *schema.Table
@@ -56,8 +58,8 @@ type partition struct {
 	extra  time.Duration // is added to the timeout of reads
 }
 
-func openPartition(c *coordinator.Coordinator, s replica.Stream) (*partition, error) {
-	p := &partition{c: c, view: c.Cluster.View(), stream: s}
+func (o *Options) openPartition(s replica.Stream) (*partition, error) {
+	p := &partition{c: o.Coordinator, rounds: o.Rounds, view: o.Cluster.View(), stream: s}
 	if p.table = p.view.TableOfLog(s.Log); p.table == nil || s.Index < 0 || s.Index >= p.table.Log.Streams {
 		return nil, ErrLogGone
 	}
@@ -198,7 +200,7 @@ func (p *partition) swap(ctx context.Context, was, next head, b *batch, encoded 
 		m.Rows = append(m.Rows, row.Entry{Clustering: rowKey(kindBatch, next.Last), Fragment: blobCell(schema.LogValue, encoded, stamp)})
 		return m, nil
 	}
-	return p.c.Conditional(ctx, &coordinator.ConditionalRequest{
+	return p.rounds.Conditional(ctx, &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: consistency.Quorum, Table: p.hidden, Spec: spec, Decide: decide,
 		Extra: max(p.extra, roundTime(len(encoded))),
 	})

@@ -69,7 +69,7 @@ type streamReader struct {
 // load reads the next page. A read at QUORUM may merge replicas of different moments, and so miss a batch. One at
 // SERIAL cannot.
 func (r *streamReader) load(ctx context.Context, s *Service) error {
-	p, err := openPartition(s.Coordinator, r.stream)
+	p, err := s.openPartition(r.stream)
 	if err != nil {
 		return err
 	}
@@ -302,7 +302,7 @@ func (s *Service) Oldest(ctx context.Context, log *schema.ChangeLog, streams []i
 		if streams != nil && !slices.Contains(streams, i) {
 			continue
 		}
-		p, err := openPartition(s.Coordinator, replica.Stream{Log: log.Storage, Index: i})
+		p, err := s.openPartition(replica.Stream{Log: log.Storage, Index: i})
 		if err != nil {
 			return oldest, err
 		}

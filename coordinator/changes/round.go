@@ -350,7 +350,7 @@ const maxSlow = 3
 // run runs one round. It raises the watermark even without changes if that is before wanted.
 func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error) {
 	r = &round{s: p.s}
-	if r.partition, err = openPartition(p.s.Coordinator, p.stream); err != nil {
+	if r.partition, err = p.s.openPartition(p.stream); err != nil {
 		return nil, err
 	}
 	if err := p.s.Clock.Trusted(); err != nil {

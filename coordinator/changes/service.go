@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -41,6 +42,7 @@ const (
 // Options of New.
 type Options struct {
 	*coordinator.Coordinator
+	Rounds  *txn.Coordinator
 	Replica *replica.Replica
 	// Steady is the time by which data may be removed, in microseconds. It follows no large jump of the clock at once.
 	Steady func() int64
@@ -253,7 +255,7 @@ func (s *Service) visitIdleStreams(t *schema.Table, visits map[row.StorageID]vis
 	}
 	visits[t.Log.Storage] = visit{time.Now(), t.Storage}
 	for i := range t.Log.Streams {
-		p, err := openPartition(s.Coordinator, replica.Stream{Log: t.Log.Storage, Index: i})
+		p, err := s.openPartition(replica.Stream{Log: t.Log.Storage, Index: i})
 		if err != nil {
 			break
 		}
@@ -309,13 +311,13 @@ func (s *Service) endRounds(ctx context.Context, t *schema.Table, stream replica
 	var ending sync.WaitGroup
 	defer ending.Wait()
 	for _, r := range stuck {
-		ending.Go(func() { _ = s.EndRounds(ctx, t, r.Token, r.Key) }) // after a failure it is stuck again
+		ending.Go(func() { _ = s.Rounds.EndRounds(ctx, t, r.Token, r.Key) }) // after a failure it is stuck again
 	}
 }
 
 // wake asks a stream's publisher to raise the watermark to a time. It does not wait.
 func (s *Service) wake(stream replica.Stream, wanted int64) {
-	p, err := openPartition(s.Coordinator, stream)
+	p, err := s.openPartition(stream)
 	if err != nil {
 		return
 	}

@@ -1,4 +1,5 @@
-package coordinator
+// Package latency ranks replicas by how fast they have responded.
+package latency
 
 import (
 	"slices"
@@ -9,8 +10,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// latencies keeps a moving average of each replica's read latency, in µs, for choosing whom to ask first.
-type latencies struct{ byNode sync.Map } // vnodes.HostID → *atomic.Int64
+// Averages keeps a moving average of each replica's read latency, in µs, for choosing whom to ask first.
+type Averages struct{ byNode sync.Map } // vnodes.HostID → *atomic.Int64
 
 const (
 	// latencyWeight: a new sample counts 1/8.
@@ -21,7 +22,7 @@ const (
 	minPatience = 10 * time.Millisecond
 )
 
-func (l *latencies) of(id vnodes.HostID) *atomic.Int64 {
+func (l *Averages) of(id vnodes.HostID) *atomic.Int64 {
 	if v, ok := l.byNode.Load(id); ok {
 		return v.(*atomic.Int64)
 	}
@@ -29,7 +30,11 @@ func (l *latencies) of(id vnodes.HostID) *atomic.Int64 {
 	return v.(*atomic.Int64)
 }
 
-func (l *latencies) observe(id vnodes.HostID, took time.Duration) {
+// Micros returns a replica's average in µs, or 0 if it has no sample.
+func (l *Averages) Micros(id vnodes.HostID) int64 { return l.of(id).Load() }
+
+// Observe adds a sample.
+func (l *Averages) Observe(id vnodes.HostID, took time.Duration) {
 	a := l.of(id)
 	old := a.Load()
 	if old == 0 {
@@ -39,8 +44,8 @@ func (l *latencies) observe(id vnodes.HostID, took time.Duration) {
 	a.Store(old + (took.Microseconds()-old)/latencyWeight)
 }
 
-// order sorts replicas best first: oneself, unless it is much slower, then by latency. Now and then it shuffles.
-func (l *latencies) order(nodes []*vnodes.Node, self vnodes.HostID, random func(n int) int) {
+// Order sorts replicas best first: oneself, unless it is much slower, then by latency. Now and then it shuffles.
+func (l *Averages) Order(nodes []*vnodes.Node, self vnodes.HostID, random func(n int) int) {
 	if len(nodes) < 2 {
 		return
 	}
@@ -61,15 +66,8 @@ func (l *latencies) order(nodes []*vnodes.Node, self vnodes.HostID, random func(
 	slices.SortStableFunc(nodes, func(a, b *vnodes.Node) int { return int(score(a) - score(b)) })
 }
 
-// patience is how long to wait for the chosen replicas before a spare is asked.
-func (c *Coordinator) patience(chosen []*vnodes.Node, fixed time.Duration) time.Duration {
-	if fixed > 0 {
-		return fixed
-	}
-	return c.latency.patience(chosen)
-}
-
-func (l *latencies) patience(chosen []*vnodes.Node) time.Duration {
+// Patience is how long to wait for the chosen replicas before another is queried.
+func (l *Averages) Patience(chosen []*vnodes.Node) time.Duration {
 	var slowest int64
 	for _, n := range chosen {
 		slowest = max(slowest, l.of(n.ID).Load())

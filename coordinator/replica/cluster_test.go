@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -54,6 +55,7 @@ type testNode struct {
 	store       *memStore
 	replica     *Replica
 	coordinator *coordinator.Coordinator
+	txn         *txn.Coordinator
 	batches     *batchlog.Log
 	handlers    map[rpc.Verb]rpc.Handler
 	hints       map[vnodes.HostID][][]byte
@@ -141,6 +143,8 @@ func (c *testCluster) addNode(i int, view *view.View) *testNode {
 	m.coordinator = coordinator.New(coordinator.Options{Self: m.id, DC: "dc1", Cluster: m, Transport: m, Local: m.replica, Hints: m, Clock: m.clock,
 		BatchLog: m.batches, Admission: &m.admission, Traces: m.traces, Incarnation: uint64(i + 1),
 		NewID: func() [16]byte { batches++; return [16]byte{byte(i), byte(batches >> 8), byte(batches)} }})
+	m.txn = txn.New(m.coordinator, m.replica, m.coordinator)
+	m.coordinator.Serial = m.txn
 	c.nodes = append(c.nodes, m)
 	return m
 }

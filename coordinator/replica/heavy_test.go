@@ -10,13 +10,14 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // writing is a request that sets some partitions to a value.
-func (c *testCluster) writing(value string, keys ...string) *coordinator.TransactionRequest {
-	return &coordinator.TransactionRequest{Level: consistency.Quorum, Reads: c.reads(keys...),
-		Evaluate: func(tx *coordinator.Transaction) (list []coordinator.Write, _ error) {
+func (c *testCluster) writing(value string, keys ...string) *txn.Request {
+	return &txn.Request{Level: consistency.Quorum, Reads: c.reads(keys...),
+		Evaluate: func(tx *txn.Transaction) (list []coordinator.Write, _ error) {
 			for _, k := range keys {
 				list = append(list, coordinator.Write{Table: c.table, Mutation: mutation(k, 1, value, tx.Stamp)})
 			}
@@ -28,10 +29,10 @@ func (c *testCluster) writing(value string, keys ...string) *coordinator.Transac
 func TestLargeRoundsGetMoreTime(t *testing.T) {
 	writers := map[string]func(ctx context.Context, c *testCluster, value string) error{
 		"a transaction": func(ctx context.Context, c *testCluster, value string) error {
-			return c.nodes[0].coordinator.Transact(ctx, c.writing(value, "a", "b"))
+			return c.nodes[0].txn.Transact(ctx, c.writing(value, "a", "b"))
 		},
 		"a lightweight transaction": func(ctx context.Context, c *testCluster, value string) error {
-			return c.nodes[0].coordinator.Conditional(ctx, &coordinator.ConditionalRequest{
+			return c.nodes[0].txn.Conditional(ctx, &txn.ConditionalRequest{
 				Serial: consistency.Serial, Level: consistency.Quorum, Table: c.table, Spec: specOfKey("a"),
 				Decide: func(_ []byte, stamp int64) (*row.Mutation, error) { return new(mutation("a", 1, value, stamp)), nil }})
 		},
@@ -49,10 +50,10 @@ func TestLargeRoundsGetMoreTime(t *testing.T) {
 				ctx, cancel := context.WithTimeout(context.Background(), want.deadline)
 				defer cancel()
 				err := write(ctx, c, want.value)
-				if coordinator.OutcomeUnknown(err) != want.timeout || err != nil && !want.timeout {
+				if txn.OutcomeUnknown(err) != want.timeout || err != nil && !want.timeout {
 					t.Errorf("%s of %d bytes within %v: %v", name, len(want.value), want.deadline, err)
 				}
-				if n := c.nodes[0].coordinator.Stats().Transactions.RecoveredCommits.Load(); n > 0 && !want.timeout {
+				if n := c.nodes[0].txn.Stats().RecoveredCommits.Load(); n > 0 && !want.timeout {
 					t.Errorf("the coordinator's own replica interrupted %s", name)
 				}
 			})

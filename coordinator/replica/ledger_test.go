@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -21,7 +22,7 @@ var ledgers = flag.Uint64("ledgers", 300, "seeds of TestLedger")
 
 // enter adds a row with a name behind those of partition k, by a conditional write, and gives the rows that it saw. Without a name its condition doesn't hold.
 func (m *testNode) enter(name string) (saw []string, err error) {
-	err = m.coordinator.Conditional(context.Background(), &coordinator.ConditionalRequest{
+	err = m.txn.Conditional(context.Background(), &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: consistency.Quorum, Table: m.c.table,
 		Spec: ledgerSpec,
 		Decide: func(page []byte, stamp int64) (_ *row.Mutation, err error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -21,7 +22,7 @@ import (
 
 // lookAt runs a conditional write whose conditions don't hold, and gives what it read.
 func (m *testNode) lookAt(k string) (n int, err error) {
-	err = m.coordinator.Conditional(context.Background(), &coordinator.ConditionalRequest{
+	err = m.txn.Conditional(context.Background(), &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: consistency.Quorum, Table: m.c.table,
 		Spec: storage.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte(k)), Key: []byte(k), Now: 1},
 		Decide: func(page []byte, _ int64) (*row.Mutation, error) {
@@ -145,7 +146,7 @@ func TestTheNextRoundSpreadsTheLastCommit(t *testing.T) {
 		c.settle()
 		c.revive()
 		c.kill(2)
-		err := c.nodes[0].coordinator.Conditional(context.Background(), &coordinator.ConditionalRequest{
+		err := c.nodes[0].txn.Conditional(context.Background(), &txn.ConditionalRequest{
 			Serial: consistency.Serial, Level: consistency.Quorum, Table: c.table,
 			Spec: storage.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte("k")), Key: []byte("k"), Now: 1},
 			Decide: func(_ []byte, stamp int64) (*row.Mutation, error) {

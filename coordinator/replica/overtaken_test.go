@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -64,7 +65,7 @@ func TestALostProposalIsNotDoneTwice(t *testing.T) {
 		from := c.nodes[slices.IndexFunc(c.nodes, func(m *testNode) bool { return !slices.Contains(owners, m) })]
 		c.kill(owners[2].index)
 		decisions := 0
-		err := from.coordinator.Conditional(context.Background(), &coordinator.ConditionalRequest{
+		err := from.txn.Conditional(context.Background(), &txn.ConditionalRequest{
 			Serial: consistency.Serial, Level: consistency.Quorum, Table: c.table, Spec: ledgerSpec,
 			Decide: func(page []byte, stamp int64) (*row.Mutation, error) {
 				c.revive()

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// What a replica keeps of a partition's rounds is forgotten once they have rested for RoundsKept and all owners agree (coordinator.ForgetRounds). With it goes the promise to
+// What a replica keeps of a partition's rounds is forgotten once they have rested for RoundsKept and all owners agree (package txn, ForgetRounds). With it goes the promise to
 // refuse lower ballots. So a replica refuses all that are older than half of RoundsKept, whatever it remembers: a coordinator that was stopped in the middle of a round
 // doesn't go on with it then. Clocks may differ by as much, far more than they are trusted with.
 

@@ -25,7 +25,7 @@ func (m *testNode) forget() (forgotten int) {
 			m.c.t.Errorf("%v", err)
 			return forgotten
 		}
-		forgotten += m.coordinator.ForgetRounds(context.Background(), m.c.table, past)
+		forgotten += m.txn.ForgetRounds(context.Background(), m.c.table, past)
 		if next == "" {
 			return forgotten
 		}

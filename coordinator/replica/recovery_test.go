@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -75,7 +76,7 @@ func (m *testNode) restart(store *memStore) {
 	o.Store, m.store = store, store
 	m.replica = New(o)
 	m.replica.Register(m)
-	m.coordinator.Local = m.replica
+	m.coordinator.Local, m.txn.Local = m.replica, m.replica
 }
 
 // watchVotes lets all replicas recover their open votes, until stop.
@@ -83,7 +84,7 @@ func (c *testCluster) watchVotes() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	for _, m := range c.nodes {
-		running.Go(func() { m.replica.WatchVotes(ctx, m.coordinator.Recover) })
+		running.Go(func() { m.replica.WatchVotes(ctx, m.txn.Recover) })
 	}
 	return func() {
 		cancel()
@@ -137,7 +138,7 @@ func TestRecovery(t *testing.T) {
 			c.must(err)
 		},
 		"a lightweight transaction": func(c *testCluster) {
-			c.must(c.nodes[2].coordinator.Conditional(context.Background(), &coordinator.ConditionalRequest{
+			c.must(c.nodes[2].txn.Conditional(context.Background(), &txn.ConditionalRequest{
 				Serial: consistency.Serial, Level: consistency.Quorum, Table: c.table, Spec: specOfKey("a"),
 				Decide: func([]byte, int64) (*row.Mutation, error) { return nil, nil }}))
 		},
@@ -172,15 +173,15 @@ func TestRecoveryDoesNotWaitForAStoppedReplica(t *testing.T) {
 		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
 		c.send(c.proposal(ballotAgo(-time.Second), nil, "b", 7), []int{1}, nil)
 		c.lose(func(_, to, _ int) bool { return to == 2 })
-		if err := c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0)); err != nil || time.Since(begun) > 300*time.Millisecond {
+		if err := c.nodes[0].txn.Recover(context.Background(), v, v.Weight(0)); err != nil || time.Since(begun) > 300*time.Millisecond {
 			t.Errorf("%v after %v", err, time.Since(begun))
 		}
 	})
 }
 
 // reading makes a request write nothing.
-func reading(r *coordinator.TransactionRequest) *coordinator.TransactionRequest {
-	r.Evaluate = func(*coordinator.Transaction) ([]coordinator.Write, error) { return nil, nil }
+func reading(r *txn.Request) *txn.Request {
+	r.Evaluate = func(*txn.Transaction) ([]coordinator.Write, error) { return nil, nil }
 	return r
 }
 
@@ -190,7 +191,7 @@ func TestAnAbortedVoteIsNotCaughtUp(t *testing.T) {
 		v := orphan()
 		c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
 		c.lose(func(_, to, verb int) bool { return (to == 2) == (verb == int(rpc.VerbPaxosCommit)) })
-		c.must(c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0)))
+		c.must(c.nodes[0].txn.Recover(context.Background(), v, v.Weight(0)))
 		c.revive()
 		c.nodes[2].want(0, 0)
 		c.nodes[2].wantAt(consistency.All, 0, 0)
@@ -208,7 +209,7 @@ func TestTheFenceFindsAMarkerThatThePromisesMiss(t *testing.T) {
 			c.send(c.proposal(ballotAgo(time.Second), nil, "b", 0), []int{1, 2}, nil)
 		})
 		c.kill(2)
-		c.must(c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0)))
+		c.must(c.nodes[0].txn.Recover(context.Background(), v, v.Weight(0)))
 		c.nodes[0].want(5, 6)
 	})
 }
@@ -219,7 +220,7 @@ func TestAnAbortedTransactionNeverCommits(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		c.lose(func(_, to, verb int) bool { return to == 2 && verb != int(rpc.VerbPaxosAccept) })
-		err := c.nodes[0].coordinator.Transact(ctx, once(c.transfer("a", "b"), func() {
+		err := c.nodes[0].txn.Transact(ctx, once(c.transfer("a", "b"), func() {
 			cancel()
 			for _, m := range c.nodes[:2] {
 				for _, k := range []string{"a", "b"} {
@@ -291,7 +292,7 @@ func (c *testCluster) sweep() {
 	for _, m := range c.nodes {
 		old, _, err := m.replica.OldMarkers(testStorage, "")
 		for _, o := range old {
-			err = errors.Join(err, m.coordinator.ForgetMarker(context.Background(), o.Marker, o.Vote))
+			err = errors.Join(err, m.txn.ForgetMarker(context.Background(), o.Marker, o.Vote))
 		}
 		if err != nil {
 			c.t.Error(err)
@@ -307,7 +308,7 @@ func TestACoordinatorThatOutlivesTheMarkersReportsATimeout(t *testing.T) {
 		c.loseAcceptReplies(time.Second)
 		time.AfterFunc(100*time.Millisecond, func() { c.nodes[1].want(-1, 1) })
 		time.AfterFunc(700*time.Millisecond, c.sweep)
-		if err := c.nodes[0].transact(c.transfer("a", "b")); !coordinator.OutcomeUnknown(err) {
+		if err := c.nodes[0].transact(c.transfer("a", "b")); !txn.OutcomeUnknown(err) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 		c.nodes[2].want(-1, 1)
@@ -324,12 +325,12 @@ func TestMarkersStayUntilAllCommitsAreOnQuorums(t *testing.T) {
 		})
 		r := c.transfer("a", "b")
 		transfer := r.Evaluate
-		r.Evaluate = func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+		r.Evaluate = func(tx *txn.Transaction) ([]coordinator.Write, error) {
 			writes, err := transfer(tx)
 			large := mutation("a+", 1, string(make([]byte, 1<<16)), tx.Stamp) // so that a and b are in different bundles
 			return append(writes, coordinator.Write{Table: c.table, Mutation: large}), err
 		}
-		if err := c.nodes[0].transact(r); !coordinator.OutcomeUnknown(err) || !strings.Contains(err.Error(), "read at SERIAL") {
+		if err := c.nodes[0].transact(r); !txn.OutcomeUnknown(err) || !strings.Contains(err.Error(), "read at SERIAL") {
 			t.Errorf("got %v, want a timeout that warns against a blind retry", err)
 		}
 		c.markers()
@@ -401,7 +402,7 @@ func TestRecoveryUsesTheNewestSchema(t *testing.T) {
 			c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
 			c.nodes[1].setView(view.New(4, old.Ring, old.Catalog))
 			c.kill(map[uint64]int{4: 1, 3: 2}[voteEpoch])
-			if c.must(c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0))); c.nodes[0].View().Epoch != 4 {
+			if c.must(c.nodes[0].txn.Recover(context.Background(), v, v.Weight(0))); c.nodes[0].View().Epoch != 4 {
 				t.Errorf("it recovered without the schema %s", name)
 			}
 		})
@@ -413,7 +414,7 @@ func TestTransactionsAreFinishedBeforeADrop(t *testing.T) {
 		defer c.watchVotes()()
 		orphanStates[0].leave(c, orphan())
 		begun := time.Now()
-		c.must(c.nodes[0].coordinator.FinishTransactions(context.Background(), []row.StorageID{testStorage}))
+		c.must(c.nodes[0].txn.FinishTransactions(context.Background(), []row.StorageID{testStorage}))
 		if took := time.Since(begun); took >= voteAge {
 			t.Errorf("it took %v", took)
 		}
@@ -460,7 +461,7 @@ func TestLargeRecoveryMayTakeLongerThanAWrite(t *testing.T) {
 	bubble(t, 3, 3, func(_ *testing.T, c *testCluster) {
 		v := c.largeOrphan("a")
 		c.mu.wait = func(int) time.Duration { return 800 * time.Millisecond }
-		c.must(c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0)))
+		c.must(c.nodes[0].txn.Recover(context.Background(), v, v.Weight(0)))
 	})
 }
 
@@ -473,7 +474,7 @@ func TestLargeRecoveriesOfOneNodeDoNotPreemptEachOther(t *testing.T) {
 		begun := time.Now()
 		for i, v := range votes {
 			running.Go(func() {
-				err := c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0))
+				err := c.nodes[0].txn.Recover(context.Background(), v, v.Weight(0))
 				if err != nil || time.Since(begun) > time.Duration(i+1)*450*time.Millisecond {
 					t.Errorf("%v after %v", err, time.Since(begun))
 				}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -23,7 +24,7 @@ import (
 // addOne sets row 1 of a partition to one more than it has, and gives what it wrote.
 func (m *testNode) addOne(ctx context.Context, k string) (wrote int, err error) {
 	token := vnodes.PartitionToken([]byte(k))
-	err = m.coordinator.Conditional(ctx, &coordinator.ConditionalRequest{
+	err = m.txn.Conditional(ctx, &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: consistency.Quorum, Table: m.c.table,
 		Spec: storage.ReadSpec{Storage: testStorage, Token: token, Key: []byte(k), Now: 1},
 		Decide: func(page []byte, stamp int64) (*row.Mutation, error) {

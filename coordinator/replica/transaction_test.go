@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -27,9 +28,9 @@ func specOfKey(k string) storage.ReadSpec {
 	return storage.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte(k)), Key: []byte(k), Now: 1}
 }
 
-func (c *testCluster) reads(keys ...string) (list []coordinator.TransactionRead) {
+func (c *testCluster) reads(keys ...string) (list []txn.Read) {
 	for _, k := range keys {
-		list = append(list, coordinator.TransactionRead{Table: c.table, Spec: specOfKey(k)})
+		list = append(list, txn.Read{Table: c.table, Spec: specOfKey(k)})
 	}
 	return list
 }
@@ -50,26 +51,26 @@ func (c *testCluster) numbers(pages [][]byte) (list []int) {
 }
 
 // transfer moves 1 from one partition to another.
-func (c *testCluster) transfer(from, to string) *coordinator.TransactionRequest {
-	return &coordinator.TransactionRequest{Level: consistency.Quorum, Reads: c.reads(from, to),
-		Evaluate: func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+func (c *testCluster) transfer(from, to string) *txn.Request {
+	return &txn.Request{Level: consistency.Quorum, Reads: c.reads(from, to),
+		Evaluate: func(tx *txn.Transaction) ([]coordinator.Write, error) {
 			n := c.numbers(tx.Pages)
 			return []coordinator.Write{c.set(from, n[0]-1, tx.Stamp), c.set(to, n[1]+1, tx.Stamp)}, nil
 		}}
 }
 
 // once has something happen during the first evaluation of a request.
-func once(r *coordinator.TransactionRequest, happen func()) *coordinator.TransactionRequest {
+func once(r *txn.Request, happen func()) *txn.Request {
 	evaluate, first := r.Evaluate, sync.OnceFunc(happen)
-	r.Evaluate = func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+	r.Evaluate = func(tx *txn.Transaction) ([]coordinator.Write, error) {
 		first()
 		return evaluate(tx)
 	}
 	return r
 }
 
-func (m *testNode) transact(r *coordinator.TransactionRequest) error {
-	return m.coordinator.Transact(context.Background(), r)
+func (m *testNode) transact(r *txn.Request) error {
+	return m.txn.Transact(context.Background(), r)
 }
 
 func (c *testCluster) must(err error) {
@@ -131,7 +132,7 @@ func TestTransactionTakesThreeRoundTrips(t *testing.T) {
 				t.Errorf("node %d still watches a vote", m.index)
 			}
 		}
-		if n := c.nodes[0].coordinator.Stats().Transactions.Committed.Load(); n != 1 {
+		if n := c.nodes[0].txn.Stats().Committed.Load(); n != 1 {
 			t.Errorf("%d commits are counted", n)
 		}
 	})
@@ -166,8 +167,8 @@ func TestTransactionAddsParticipants(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		future := time.Now().Add(time.Minute).UnixMicro()
 		c.must(c.nodes[0].write(consistency.All, mutation("b", 1, "7", future)))
-		c.must(c.nodes[0].transact(&coordinator.TransactionRequest{Level: consistency.Quorum, Reads: c.reads("a"),
-			Evaluate: func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+		c.must(c.nodes[0].transact(&txn.Request{Level: consistency.Quorum, Reads: c.reads("a"),
+			Evaluate: func(tx *txn.Transaction) ([]coordinator.Write, error) {
 				more := c.reads("b", "a")
 				more[1].Spec.RowLimit = 1 // another read of a partition that has promised already
 				pages, err := tx.Read(more...)
@@ -186,8 +187,8 @@ func TestTransactionAddsParticipants(t *testing.T) {
 
 func TestTransactionNoticesChangesToWhatItOnlyReads(t *testing.T) {
 	bubble(t, 3, 3, func(_ *testing.T, c *testCluster) {
-		r := &coordinator.TransactionRequest{Level: consistency.Quorum, Reads: c.reads("a", "b"),
-			Evaluate: func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+		r := &txn.Request{Level: consistency.Quorum, Reads: c.reads("a", "b"),
+			Evaluate: func(tx *txn.Transaction) ([]coordinator.Write, error) {
 				return []coordinator.Write{c.set("b", 10+c.numbers(tx.Pages)[0], tx.Stamp)}, nil
 			}}
 		c.must(c.nodes[0].transact(once(r, func() {
@@ -204,8 +205,8 @@ func TestTransactionWithoutWritesSeesASnapshot(t *testing.T) {
 	for _, readOnly := range []bool{true, false} {
 		bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 			var saw []int
-			r := &coordinator.TransactionRequest{Level: consistency.Quorum, Reads: c.reads("a"), ReadOnly: readOnly,
-				Evaluate: func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+			r := &txn.Request{Level: consistency.Quorum, Reads: c.reads("a"), ReadOnly: readOnly,
+				Evaluate: func(tx *txn.Transaction) ([]coordinator.Write, error) {
 					more, err := tx.Read(c.reads("b")...)
 					if err != nil {
 						return nil, err
@@ -227,8 +228,8 @@ func TestTransactionWithoutWritesSeesASnapshot(t *testing.T) {
 
 func TestReadOnlyTransactionRunsNoRounds(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
-		c.must(c.nodes[0].transact(&coordinator.TransactionRequest{Reads: c.reads("a", "b"), ReadOnly: true,
-			Evaluate: func(*coordinator.Transaction) ([]coordinator.Write, error) { return nil, nil }}))
+		c.must(c.nodes[0].transact(&txn.Request{Reads: c.reads("a", "b"), ReadOnly: true,
+			Evaluate: func(*txn.Transaction) ([]coordinator.Write, error) { return nil, nil }}))
 		c.wantKept(0, 0, 0)
 	})
 }
@@ -236,8 +237,8 @@ func TestReadOnlyTransactionRunsNoRounds(t *testing.T) {
 func TestTransactionLimits(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		writing := func(partitions, size int) error {
-			return c.nodes[0].transact(&coordinator.TransactionRequest{Level: consistency.Quorum,
-				Evaluate: func(tx *coordinator.Transaction) (list []coordinator.Write, _ error) {
+			return c.nodes[0].transact(&txn.Request{Level: consistency.Quorum,
+				Evaluate: func(tx *txn.Transaction) (list []coordinator.Write, _ error) {
 					for i := range partitions {
 						m := mutation(fmt.Sprint(size, "/", i), 1, strings.Repeat("x", size), tx.Stamp)
 						list = append(list, coordinator.Write{Table: c.table, Mutation: m})
@@ -249,7 +250,7 @@ func TestTransactionLimits(t *testing.T) {
 		for what, err := range map[string]error{
 			"partitions": writing(message.MaxParticipants+1, 2), "bytes written": writing(2, message.MaxTransactionBytes/2),
 		} {
-			var large *coordinator.TooLarge
+			var large *txn.TooLarge
 			if !errors.As(err, &large) || large.What != what {
 				t.Errorf("too many %s: %v", what, err)
 			}
@@ -263,7 +264,7 @@ func TestTransactionLimits(t *testing.T) {
 func TestTransactionErrorsSayThatNothingWasWritten(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		c.lose(func(_, _, verb int) bool { return verb == int(rpc.VerbPaxosPrepare) })
-		if err := c.nodes[0].transact(c.transfer("a", "b")); !errors.As(err, new(*coordinator.Timeout)) || coordinator.OutcomeUnknown(err) {
+		if err := c.nodes[0].transact(c.transfer("a", "b")); !errors.As(err, new(*coordinator.Timeout)) || txn.OutcomeUnknown(err) {
 			t.Errorf("without promises: %v", err)
 		}
 		c.revive()
@@ -277,7 +278,7 @@ func TestTransactionErrorsSayThatNothingWasWritten(t *testing.T) {
 		truncated, _, err := c.nodes[0].View().Catalog.Apply(&schema.Change{Op: schema.TruncateTable, Keyspace: "ks", Name: "t"}, 4)
 		c.must(err)
 		c.nodes[1].setView(view.New(4, c.nodes[1].View().Ring, truncated))
-		if err := c.nodes[0].transact(c.transfer("a", "b")); !errors.Is(err, coordinator.ErrTableGone) {
+		if err := c.nodes[0].transact(c.transfer("a", "b")); !errors.Is(err, txn.ErrTableGone) {
 			t.Errorf("after a TRUNCATE that the coordinator has not heard of: %v", err)
 		}
 	})
@@ -320,11 +321,11 @@ func contend(t *testing.T, shareable bool) (bundles int) {
 				t.Errorf("%v, %v; want %s", rows, err, want)
 			}
 		}
-		stats := &c.nodes[0].coordinator.Stats().Transactions
+		stats := c.nodes[0].txn.Stats()
 		if retries, commits := stats.Retries.Load(), stats.Committed.Load(); retries > 2*commits {
 			t.Errorf("%d retries for %d commits", retries, commits)
 		}
-		if len(c.nodes[0].coordinator.Conflicts()) == 0 {
+		if len(c.nodes[0].txn.Conflicts()) == 0 {
 			t.Error("no partition is listed with conflicts")
 		}
 	})
@@ -338,8 +339,8 @@ func TestTransactionsInAConvoyStayApart(t *testing.T) {
 		var running sync.WaitGroup
 		for i := range 60 {
 			r := c.transfer("a", "b")
-			transfer, want := r.Evaluate, []error{nil, nil, nil, refused, &coordinator.TooLarge{}}[i%5]
-			r.Shareable, r.Evaluate = true, func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+			transfer, want := r.Evaluate, []error{nil, nil, nil, refused, &txn.TooLarge{}}[i%5]
+			r.Shareable, r.Evaluate = true, func(tx *txn.Transaction) ([]coordinator.Write, error) {
 				writes, _ := transfer(tx)
 				more := c.reads("c")
 				switch more[0].Spec.RowLimit = i % 5 / 2; {
@@ -358,7 +359,7 @@ func TestTransactionsInAConvoyStayApart(t *testing.T) {
 			}
 			running.Go(func() {
 				time.Sleep(time.Duration(i) * 200 * time.Microsecond)
-				if err := c.nodes[0].transact(r); !errors.Is(err, want) && (i != 59 || !errors.As(err, new(*coordinator.TooLarge))) {
+				if err := c.nodes[0].transact(r); !errors.Is(err, want) && (i != 59 || !errors.As(err, new(*txn.TooLarge))) {
 					t.Errorf("transaction %d: %v, want %v", i, err, want)
 				}
 			})

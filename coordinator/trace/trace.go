@@ -298,3 +298,14 @@ func (s *Span) Bytes() []byte {
 	defer s.mu.Unlock()
 	return Encode(nil, s.events)
 }
+
+// End records how a request ended. A nil span records nothing.
+func (s *Span) End(what string, err error) {
+	switch {
+	case s == nil:
+	case err != nil:
+		s.Addf("The %s failed: %v", what, err)
+	default:
+		s.Addf("The %s is complete", what)
+	}
+}

@@ -1,9 +1,10 @@
-package coordinator
+package txn
 
 import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -74,7 +75,7 @@ func askQuorum[T any](p *proposer, verb rpc.Verb, body func(use func([]byte)), d
 	}
 	c := p.c
 	if !p.owners.Moving() {
-		c.steps.order(to, c.Self, c.Random)
+		c.steps.Order(to, c.Self, c.Random)
 	}
 	slices.SortStableFunc(to, func(a, b *vnodes.Node) int { return p.promised(b) - p.promised(a) })
 	n := 1
@@ -83,12 +84,12 @@ func askQuorum[T any](p *proposer, verb rpc.Verb, body func(use func([]byte)), d
 	}
 	answers, begun := make(chan roundAnswer[T], len(to)), time.Now()
 	ask(p, answers, verb, to[:n], body, decode, own)
-	rest := spares{after: c.steps.patience(to[:n])}
+	rest := spares{after: c.steps.Patience(to[:n])}
 	if n < len(to) {
 		rest.ask = func() { ask(p, answers, verb, to[n:], body, decode, own) }
 	}
 	return collect(p, t, answers, rest, func(from *vnodes.Node, reply T) bool {
-		c.steps.observe(from.ID, time.Since(begun))
+		c.steps.Observe(from.ID, time.Since(begun))
 		if !granted(reply) {
 			return false
 		}
@@ -127,7 +128,7 @@ func collect[T any](p *proposer, t *consistency.Tracker, answers <-chan roundAns
 			case p.reason == nil || message.IsTimeout(p.reason) || message.IsOverload(p.reason):
 				return p.timeout(received, required)
 			}
-			return &Failure{Write: true, Kind: WriteCAS, Level: p.r.Serial, Received: received, BlockFor: required, Failed: failed, Reason: p.reason.Error()}
+			return &coordinator.Failure{Write: true, Kind: coordinator.WriteCAS, Level: p.r.Serial, Received: received, BlockFor: required, Failed: failed, Reason: p.reason.Error()}
 		}
 		select {
 		case a := <-answers:

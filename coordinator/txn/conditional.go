@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
@@ -107,20 +108,19 @@ func (*ringMoved) Error() string { return "the token ring has changed" }
 // Conditional runs a request. Those for one partition that come meanwhile share the next rounds (group.go).
 func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) error {
 	if err := c.Clock.Trusted(); err != nil {
-		return &ClockSkew{err}
+		return &coordinator.ClockSkew{Why: err}
 	}
-	c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Writes: 1})
-	c.noteLoad(r.Table, r.Spec.Token, r.Spec.Key)
-	place, err := c.admit(ctx, r.Table, r.Spec.Token)
+	c.heat.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Writes: 1})
+	c.core.NoteLoad(r.Table, r.Spec.Token, r.Spec.Key)
+	place, err := c.core.Admit(ctx, r.Table, r.Spec.Token)
 	if err != nil {
 		return err
 	}
-	defer c.release()
-	defer c.gate.Free(place)
+	defer c.core.Release(place)
 	c.stats.Conditional.Add(1)
-	c.TimesOf(r.Spec.Storage).MoreWrites.Add(1)
-	more := allowance{client: ctx, timeout: c.timeouts.Load().Write}
-	ctx, cancel := context.WithDeadline(ctx, endOf(ctx, time.Now(), more.timeout+r.Extra))
+	c.core.TimesOf(r.Spec.Storage).MoreWrites.Add(1)
+	more := allowance{client: ctx, timeout: c.core.Timeouts().Write}
+	ctx, cancel := context.WithDeadline(ctx, coordinator.EndOf(ctx, time.Now(), more.timeout+r.Extra))
 	defer cancel()
 	p := &proposer{c: c, r: r, span: c.Traces.Span(r.Trace, "coordinator"), name: message.PartitionName(r.Spec.Storage, r.Spec.Key)}
 	group, err := c.groups.join(ctx, p.name, r)
@@ -142,7 +142,7 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 	defer cancel()
 	err = p.run()
 	c.groups.leave(p.name, group, err)
-	traceEnd(p.span, "conditional write", err)
+	p.span.End("conditional write", err)
 	if group[0].err != nil {
 		return group[0].err
 	}
@@ -151,7 +151,7 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 
 // run plays rounds until one ends the request.
 func (p *proposer) run() error {
-	if err := p.openNow(); err != nil {
+	if err := p.c.core.AwaitOpen(p.ctx, p.r.Table); err != nil {
 		return err
 	}
 	leave := p.queue(p.replicas())
@@ -174,7 +174,7 @@ func (p *proposer) run() error {
 			} else if !p.rest(lost) {
 				return p.timeout(0, 0)
 			}
-		case p.proposed && errors.As(err, new(*Unavailable)): // which would say that nothing was written
+		case p.proposed && errors.As(err, new(*coordinator.Unavailable)): // which would say that nothing was written
 			return p.timeout(0, 0)
 		case err != nil || done:
 			return err
@@ -225,7 +225,7 @@ func (p *proposer) round() (done bool, err error) {
 	defer admitted.Leave()
 	place, rep, ok := view.PlacementOf(p.r.Table)
 	if !ok {
-		return false, ErrNoKeyspace
+		return false, coordinator.ErrNoKeyspace
 	}
 	p.view, p.owners, p.rep, p.quorum = view, place.Replicas(p.r.Spec.Token, p.r.Spec.Key), rep, nil
 	ballot := paxos.Ballot{Time: max(uint64(p.c.Clock.Tentative()), p.highest.Time+1), Node: p.c.Self}
@@ -270,11 +270,12 @@ func (p *proposer) round() (done bool, err error) {
 		return p.writeNothing(ballot, promises)
 	}
 	p.c.Clock.Keep()
-	if err := p.c.identify(view, m, int64(ballot.Time)); err != nil {
+	if err := p.c.core.Identify(view, m, int64(ballot.Time)); err != nil {
 		return true, err
 	}
 	if view.HasGlobalIndex(m.Storage) {
-		end, err := p.c.enterRound(p.ctx, view, p.r, []Write{{p.r.Table, *m}})
+		end, err := p.c.entries.EnterRound(p.ctx, view, p.r.Serial,
+			coordinator.WriteRequest{Level: p.r.Level, Trace: p.r.Trace, Writes: []coordinator.Write{{Table: p.r.Table, Mutation: *m}}})
 		defer end()
 		if err != nil {
 			return false, err
@@ -303,7 +304,7 @@ func (p *proposer) prepare(ballot paxos.Ballot) (promises, error) {
 }
 
 func (p *proposer) fence() message.Fence {
-	f := p.c.readFence(p.view, p.r.Table)
+	f := p.c.core.ReadFence(p.view, p.r.Table)
 	_, table := p.view.TableNow(p.r.Table)
 	f.Needs = max(f.Needs, p.needs, table)
 	return f
@@ -343,7 +344,7 @@ func (p *proposer) electorate() (t *consistency.Tracker, to []*vnodes.Node, err 
 		return nil, nil, err
 	}
 	if need, live, ok := t.Available(p.c.Cluster.Alive); !ok {
-		return nil, nil, &Unavailable{Level: p.r.Serial, Required: need, Alive: live, Shortage: t.Shortage()}
+		return nil, nil, &coordinator.Unavailable{Level: p.r.Serial, Required: need, Alive: live, Shortage: t.Shortage()}
 	}
 	for _, n := range p.owners.All() {
 		switch {
@@ -485,7 +486,7 @@ func (p *proposer) commit(ballot paxos.Ballot, value []byte, level consistency.L
 	}
 	hint := func(n *vnodes.Node) {
 		if message.WritesSomething(&mutation) {
-			p.c.stats.Hinted.Add(1)
+			p.c.core.Stats().Hinted.Add(1)
 			p.c.Hints.Add(n.ID, was.Mutation, func(error) {})
 		}
 	}
@@ -517,8 +518,8 @@ func (p *proposer) commit(ballot paxos.Ballot, value []byte, level consistency.L
 		return nil
 	}
 	err = collect(p, t, answers, spares{}, func(*vnodes.Node, struct{}) bool { return true })
-	if timeout := (*Timeout)(nil); errors.As(err, &timeout) {
-		timeout.Kind, timeout.Level = WriteSimple, level // it is decided: what remains is a write like any other
+	if timeout := (*coordinator.Timeout)(nil); errors.As(err, &timeout) {
+		timeout.Kind, timeout.Level = coordinator.WriteSimple, level // it is decided: what remains is a write like any other
 	}
 	return err
 }
@@ -546,5 +547,5 @@ func (list promises) page(id row.StorageID) ([]byte, error) {
 
 // timeout is the error of a request whose outcome isn't known.
 func (p *proposer) timeout(received, required int) error {
-	return &Timeout{Write: true, Kind: WriteCAS, Level: p.r.Serial, Received: received, BlockFor: max(required, received+1)}
+	return &coordinator.Timeout{Write: true, Kind: coordinator.WriteCAS, Level: p.r.Serial, Received: received, BlockFor: max(required, received+1)}
 }

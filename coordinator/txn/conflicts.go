@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"cmp"
@@ -12,9 +12,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// TransactionStats counts the transactions that a node coordinated or recovered. Each that it admitted ends in one of
+// Stats counts the transactions that a node coordinated or recovered. Each that it admitted ends in one of
 // the first four.
-type TransactionStats struct {
+type Stats struct {
 	Committed atomic.Int64
 	ReadOnly  atomic.Int64 // ended without a write, also because a condition failed
 	Failed    atomic.Int64 // with nothing written
@@ -23,6 +23,11 @@ type TransactionStats struct {
 	Conflicts atomic.Int64 // rounds lost, and turns waited for, by partition
 	// RecoveredCommits and RecoveredAborts count recoveries by their result.
 	RecoveredCommits, RecoveredAborts atomic.Int64
+
+	// Conditional counts LWTs, and SERIAL reads that had to finish a round. Contended counts their rounds that were lost.
+	Conditional, Contended atomic.Int64
+	// Forgotten counts the partitions whose past rounds all replicas have deleted.
+	Forgotten atomic.Int64
 }
 
 // PartitionConflicts is how often this node's transactions lost a round, or waited for a turn, at one partition.

@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -49,7 +50,7 @@ func (t *transactor) mayRide() bool {
 }
 
 // limited reports whether a read's page can't be brought up to date by merging earlier writes into it.
-func limited(r TransactionRead) bool {
+func limited(r Read) bool {
 	s := &r.Spec
 	return s.After != nil || len(r.Table.Clustering) > 0 && (s.RowLimit > 0 || s.PartitionRows > 0 || s.NoRows || s.Reverse)
 }
@@ -166,7 +167,7 @@ func (cs *convoys) end(riders []*rider) {
 func (c *Coordinator) lead(riders []*rider) {
 	first := riders[0].t
 	v := &convoy{riders: riders, pages: map[string]int{}}
-	r := &TransactionRequest{Level: first.r.Level, Evaluate: v.evaluate}
+	r := &Request{Level: first.r.Level, Evaluate: v.evaluate}
 	t := &transactor{c: c, r: r, client: context.Background(), ctx: first.ctx, begun: first.begun}
 	for _, rider := range riders {
 		own := rider.t.r
@@ -183,7 +184,7 @@ func (c *Coordinator) lead(riders []*rider) {
 	}
 	t.memory.Init(c.Memory)
 	defer t.memory.Close()
-	t.allowance = allowance{client: first.client, timeout: c.timeouts.Load().Write, weight: first.allowance.weight}
+	t.allowance = allowance{client: first.client, timeout: c.core.Timeouts().Write, weight: first.allowance.weight}
 	defer t.allowance.release()
 	err := t.enlist()
 	if err == nil {
@@ -204,12 +205,12 @@ func (c *Coordinator) lead(riders []*rider) {
 }
 
 // plain removes the limits of a read that is not limited by them.
-func plain(r TransactionRead) TransactionRead {
+func plain(r Read) Read {
 	r.Spec.RowLimit, r.Spec.PartitionRows, r.Spec.NoRows = 0, 0, false
 	return r
 }
 
-func convoyName(r *TransactionRead) string {
+func convoyName(r *Read) string {
 	spec := plain(*r).Spec
 	return specName(r.Table.Storage, &spec, 0)
 }
@@ -223,7 +224,7 @@ type convoy struct {
 
 var errRidesAlone = errors.New("the transaction cannot share a round")
 
-func (v *convoy) evaluate(tx *Transaction) (all []Write, _ error) {
+func (v *convoy) evaluate(tx *Transaction) (all []coordinator.Write, _ error) {
 	v.written = map[string]*row.Mutation{}
 	stamp := tx.Stamp
 	for _, r := range v.riders {
@@ -247,7 +248,7 @@ func (v *convoy) evaluate(tx *Transaction) (all []Write, _ error) {
 }
 
 // evaluateOne returns a rider's writes. Its own error goes into its verdict; the one returned ends the evaluation.
-func (v *convoy) evaluateOne(tx *Transaction, r *rider, stamp int64) (writes []Write, failed error) {
+func (v *convoy) evaluateOne(tx *Transaction, r *rider, stamp int64) (writes []coordinator.Write, failed error) {
 	defer budget.Recover(&failed, "evaluating a transaction")
 	r.alone = false
 	own := &Transaction{Stamp: stamp, Pages: make([][]byte, len(r.t.r.Reads))}
@@ -257,7 +258,7 @@ func (v *convoy) evaluateOne(tx *Transaction, r *rider, stamp int64) (writes []W
 	if err := v.overlay(r.t.r.Reads, own.Pages); err != nil {
 		return nil, err
 	}
-	own.Read = func(reads ...TransactionRead) (pages [][]byte, _ error) {
+	own.Read = func(reads ...Read) (pages [][]byte, _ error) {
 		if r.alone = r.alone || slices.ContainsFunc(reads, limited); r.alone {
 			return nil, errRidesAlone
 		}
@@ -274,7 +275,7 @@ func (v *convoy) evaluateOne(tx *Transaction, r *rider, stamp int64) (writes []W
 }
 
 // overlay replaces pages by what they would be after the writes of the riders so far.
-func (v *convoy) overlay(reads []TransactionRead, pages [][]byte) error {
+func (v *convoy) overlay(reads []Read, pages [][]byte) error {
 	for i := range reads {
 		spec := &reads[i].Spec
 		m := v.written[message.PartitionName(reads[i].Table.Storage, spec.Key)]

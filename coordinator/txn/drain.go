@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"context"
@@ -19,7 +19,7 @@ const drainPoll = 20 * time.Millisecond
 // nodes refuse new transactions on the tables for a few seconds, and recover those of which they have open votes.
 // An error means that some may be left. They stay atomic, but nobody can check their reads of these tables any more.
 func (c *Coordinator) FinishTransactions(ctx context.Context, tables []row.StorageID) error {
-	ctx, cancel := context.WithTimeout(ctx, c.timeouts.Load().Write)
+	ctx, cancel := context.WithTimeout(ctx, c.core.Timeouts().Write)
 	defer cancel()
 	return eachAtOnce(c.Cluster.View().Ring.Nodes(), func(n *vnodes.Node) error {
 		for c.Cluster.Alive(n.ID) {

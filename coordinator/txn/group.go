@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -142,7 +143,7 @@ func decide(view *view.View, group []*member, page []byte, stamp int64) (*row.Mu
 			continue
 		}
 		if size += mutation.Size(); size > maxGroupBytes && len(all) > 0 {
-			m.err = &Overloaded{What: "too many concurrent writes to one partition"}
+			m.err = &coordinator.Overloaded{What: "too many concurrent writes to one partition"}
 			continue
 		}
 		all = append(all, mutation)

@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"context"
@@ -37,7 +37,7 @@ func (c *Coordinator) watchCommits(id paxos.Ballot, parts []*participant) *commi
 	w := &commitWatch{c: c, id: id, pending: 1, parts: make([]watchedCommit, len(parts))}
 	for i, p := range parts {
 		quorum, _ := consistency.NewSerial(consistency.Serial, p.owners, p.rep, c.DC) // only other levels are refused
-		w.parts[i] = watchedCommit{w, message.Participant{p.r.Spec.Storage, p.r.Spec.Token, p.r.Spec.Key}, p.owners.All(), quorum}
+		w.parts[i] = watchedCommit{w, p.address(), p.owners.All(), quorum}
 		p.watch = &w.parts[i]
 	}
 	return w
@@ -70,7 +70,7 @@ func (w *commitWatch) release() {
 		}
 	}
 	for _, p := range w.parts {
-		w.c.dropLater(p.owners, message.Marker{p.at, w.id})
+		w.c.dropLater(p.owners, message.Marker{Participant: p.at, ID: w.id})
 	}
 }
 
@@ -122,7 +122,7 @@ func (c *Coordinator) sendDrops() {
 		} else if c.Cluster.Alive(b.to.ID) {
 			message.EncodeMarkers(b.markers, func(body []byte) {
 				c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(b.to), Verb: rpc.VerbMarkers, Body: body,
-					Timeout: c.timeouts.Load().Write, Done: func([]byte, error) {}})
+					Timeout: c.core.Timeouts().Write, Done: func([]byte, error) {}})
 			})
 		}
 	}

@@ -1,10 +1,11 @@
-package coordinator
+package txn
 
 import (
 	"context"
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -28,13 +29,13 @@ const (
 // that a quorum has them. So a later scan at QUORUM sees all of the write.
 // REQUIRES: the cluster version covers rpc.VerbOpenWrites.
 func (c *Coordinator) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error {
-	limited, cancel := context.WithTimeout(ctx, c.timeouts.Load().Range)
+	limited, cancel := context.WithTimeout(ctx, c.core.Timeouts().Range)
 	defer cancel()
 	err := eachAtOnce(c.Cluster.View().Ring.Nodes(), func(n *vnodes.Node) error {
 		return c.awaitOpenWritesOn(limited, n, tables)
 	})
 	if err != nil && ctx.Err() == nil {
-		return &Timeout{Level: consistency.Serial, BlockFor: 1}
+		return &coordinator.Timeout{Level: consistency.Serial, BlockFor: 1}
 	}
 	return err
 }

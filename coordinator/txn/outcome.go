@@ -1,13 +1,16 @@
-package coordinator
+package txn
 
 import (
 	"context"
 	"slices"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -47,46 +50,30 @@ func (c *Coordinator) endRounds(ctx context.Context, r *ConditionalRequest) erro
 	return c.Conditional(ctx, r)
 }
 
-// readAfterRounds ends the rounds for a read, which any quorum that agrees can answer then.
-func (op *readOp) readAfterRounds(done func([]byte, error)) {
-	ctx, cancel := context.WithDeadline(context.WithoutCancel(op.ctx), op.until)
-	defer cancel()
-	if op.c.endRounds(ctx, op.round()) != nil {
-		done(nil, &Timeout{Level: op.r.Level, BlockFor: 1})
-		return
-	}
-	r := *op.r
-	r.settled = true
-	op.c.startRead(op.ctx, &r, op.until, op.attempt+1, done)
+// EndRounds has an empty value decided on a partition. Every Paxos round that began earlier has then ended, on all
+// replicas that are reachable.
+func (c *Coordinator) EndRounds(ctx context.Context, t *schema.Table, token vnodes.Token, key []byte) error {
+	return c.endRounds(ctx, &ConditionalRequest{Serial: consistency.Serial, Table: t, reads: true,
+		Spec: storage.ReadSpec{Storage: t.Storage, Token: token, Key: key, NoRows: true, Now: c.Clock.Seconds()}})
 }
 
-// round asks for one on the read's partition that looks at no row.
-func (op *readOp) round() *ConditionalRequest {
-	r := op.r
-	return &ConditionalRequest{Serial: r.Level, Level: consistency.Quorum, Table: r.Table, Trace: r.Trace,
-		Spec: storage.ReadSpec{Storage: r.Spec.Storage, Token: r.Spec.Token, Key: r.Spec.Key, NoRows: true, Now: r.Spec.Now}}
+// BeforeRead ends the rounds on the partition of a SERIAL read. It implements coordinator.SerialReader.
+func (c *Coordinator) BeforeRead(ctx context.Context, r *coordinator.ReadRequest) error {
+	return c.endRounds(ctx, roundOf(r))
 }
 
-// readInRound reads from a quorum, with its repairs, between a round's promises and its accepts: earlier rounds have ended, and no later one comes between two replicas' answers.
-func (op *readOp) readInRound(done func([]byte, error)) {
-	ctx, cancel := context.WithDeadline(context.WithoutCancel(op.ctx), op.until)
-	defer cancel()
-	r := *op.r
-	r.settled, r.inRound = true, true
-	var page []byte
-	var err error
-	round := op.round()
+// InRound calls read between the promises and the accepts of a round. It implements coordinator.SerialReader.
+func (c *Coordinator) InRound(ctx context.Context, r *coordinator.ReadRequest, read func()) error {
+	round := roundOf(r)
 	round.reads, round.Decide = true, func([]byte, int64) (*row.Mutation, error) {
-		answered := make(chan struct{})
-		op.c.startRead(op.ctx, &r, op.until, op.attempt+1, func(got []byte, why error) {
-			page, err = got, why
-			close(answered)
-		})
-		<-answered
+		read()
 		return nil, nil
 	}
-	if op.c.Conditional(ctx, round) != nil {
-		page, err = nil, &Timeout{Level: r.Level, BlockFor: 1}
-	}
-	done(page, err)
+	return c.Conditional(ctx, round)
+}
+
+// roundOf returns a request for a round on a read's partition, which looks at no row.
+func roundOf(r *coordinator.ReadRequest) *ConditionalRequest {
+	return &ConditionalRequest{Serial: r.Level, Level: consistency.Quorum, Table: r.Table, Trace: r.Trace,
+		Spec: storage.ReadSpec{Storage: r.Spec.Storage, Token: r.Spec.Token, Key: r.Spec.Key, NoRows: true, Now: r.Spec.Now}}
 }

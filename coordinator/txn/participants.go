@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"cmp"
@@ -36,6 +36,11 @@ func (c *Coordinator) newParticipant(base *proposer, at Partition, trace [16]byt
 		Spec: storage.ReadSpec{Storage: at.Table.Storage, Token: at.Token, Key: at.Key, Slices: noRows}}
 	p.c, p.r, p.name = c, &p.request, message.PartitionName(at.Table.Storage, at.Key)
 	return p
+}
+
+// address returns the participant's name in votes and markers.
+func (p *participant) address() message.Participant {
+	return message.Participant{Storage: p.r.Spec.Storage, Token: p.r.Spec.Token, Key: p.r.Spec.Key}
 }
 
 // noRows selects at most the one row of a table without clustering columns. A partition's header is always read.
@@ -115,7 +120,7 @@ func (p *participant) takePages(list promises) (err error) {
 	return err
 }
 
-// sliceRead is one TransactionRead.
+// sliceRead is one Read.
 type sliceRead struct {
 	of   *participant
 	spec storage.ReadSpec // its limits grow while the page is short

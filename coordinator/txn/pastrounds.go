@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 //
 // Why all owners, not a quorum: one that has an old proposal open would have it finished by the next round, if nobody remembered what came after it.
 func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []message.PastRound) (forgotten int) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeouts.Load().Range)
+	ctx, cancel := context.WithTimeout(ctx, c.core.Timeouts().Range)
 	defer cancel()
 	view, admitted := c.Admission.Enter(c.Cluster)
 	place, rep, ok := view.PlacementOf(t)
@@ -66,7 +66,7 @@ func (c *Coordinator) finishRound(ctx context.Context, t *schema.Table, r *messa
 
 // forget asks all owners, and then has them forget what all of them agree on.
 func (p *proposer) forget(rounds []message.PastRound) (forgotten int, err error) {
-	m := &message.PastMessage{Fence: p.c.readFence(p.view, p.r.Table), Storage: p.r.Table.Storage, Rounds: rounds}
+	m := &message.PastMessage{Fence: p.c.core.ReadFence(p.view, p.r.Table), Storage: p.r.Table.Storage, Rounds: rounds}
 	states, err := p.states(m)
 	if err != nil {
 		return 0, err

@@ -1,10 +1,11 @@
-package coordinator
+package txn
 
 import (
 	"bytes"
 	"errors"
 	"slices"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
@@ -39,7 +40,7 @@ func (t *transactor) readTwice() (done bool, err error) {
 		if slices.EqualFunc(first, pagesOf(t.reads), bytes.Equal) {
 			return true, nil
 		}
-		t.c.stats.Transactions.Retries.Add(1)
+		t.c.stats.Retries.Add(1)
 		t.span.Add("The rows changed between the transaction's two reads")
 	}
 	return false, nil
@@ -66,8 +67,8 @@ func (t *transactor) readAtSerial() error {
 func (t *transactor) serialPage(r *sliceRead) (page []byte, err error) {
 	until, _ := t.ctx.Deadline()
 	answered := make(chan struct{})
-	request := &ReadRequest{Level: consistency.Serial, Table: r.of.r.Table, Spec: r.spec, Trace: t.r.Trace}
-	t.c.startRead(t.ctx, request, until, 1, func(got []byte, why error) {
+	request := &coordinator.ReadRequest{Level: consistency.Serial, Table: r.of.r.Table, Spec: r.spec, Trace: t.r.Trace}
+	t.c.core.SendRead(t.ctx, request, until, func(got []byte, why error) {
 		page, err = got, why
 		close(answered)
 	})

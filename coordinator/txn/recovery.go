@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/trace"
@@ -46,7 +47,7 @@ type recovery struct {
 // Recover commits or aborts a transaction of which the local replica has an open vote.
 func (c *Coordinator) Recover(ctx context.Context, v *message.Vote, weight int) error {
 	// A heavy transaction gets more time, or its recovery might never end. It has more steps than the transaction had.
-	ctx, cancel := context.WithTimeout(ctx, c.timeouts.Load().Write*time.Duration(1+2*weight))
+	ctx, cancel := context.WithTimeout(ctx, c.core.Timeouts().Write*time.Duration(1+2*weight))
 	defer cancel()
 	_, err := c.recoverUntil(ctx, v, nil)
 	return err
@@ -60,7 +61,7 @@ func (c *Coordinator) recoverUntil(ctx context.Context, v *message.Vote, span *t
 		if err == nil {
 			return result, nil
 		}
-		if errors.As(err, new(*Timeout)) { // a connection was lost, and there may be time left
+		if errors.As(err, new(*coordinator.Timeout)) { // a connection was lost, and there may be time left
 			err = errContended
 		}
 		if err := c.pause(ctx, err, &lost); err != nil {
@@ -231,11 +232,11 @@ func (r *recovery) report(commit bool) fate {
 		return undecided
 	}
 	if commit {
-		r.c.stats.Transactions.RecoveredCommits.Add(1)
+		r.c.stats.RecoveredCommits.Add(1)
 		r.span.Add("Recovery committed the transaction")
 		return committed
 	}
-	r.c.stats.Transactions.RecoveredAborts.Add(1)
+	r.c.stats.RecoveredAborts.Add(1)
 	r.span.Add("Recovery aborted the transaction")
 	if r.marker() == message.MarkerExpired {
 		return undecided

@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/limits"
@@ -13,11 +14,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// MaxTransactionReads is the most reads that one transaction may have. Package message has its other limits.
-const MaxTransactionReads = limits.Items
+// MaxReads is the most reads that one transaction may have. Package message has its other limits.
+const MaxReads = limits.Items
 
-// TransactionRead is a read of one partition. Spec has no index, token range, Count or Columns.
-type TransactionRead struct {
+// Read is a read of one partition. Spec has no index, token range, Count or Columns.
+type Read struct {
 	Table *schema.Table
 	Spec  storage.ReadSpec
 }
@@ -29,11 +30,11 @@ type Partition struct {
 	Key   []byte
 }
 
-// TransactionRequest reads and writes several partitions atomically. Transactions, lightweight transactions at SERIAL
+// Request reads and writes several partitions atomically. Transactions, lightweight transactions at SERIAL
 // and SERIAL reads are strictly serializable together.
-type TransactionRequest struct {
+type Request struct {
 	Level consistency.Level // of the commit; the rounds are always at SERIAL
-	Reads []TransactionRead // a partition may have several
+	Reads []Read            // a partition may have several
 	// Writes may name the partitions that are written without being read, which saves a round trip.
 	Writes   []Partition
 	ReadOnly bool // Evaluate returns no writes
@@ -46,7 +47,7 @@ type TransactionRequest struct {
 	// Evaluate returns what to write. It runs on the caller's goroutine, any number of times. Only the last call counts,
 	// and earlier ones may see an inconsistent state. If Transact returns nil or Evaluate's error, the last call saw a
 	// strictly serializable snapshot.
-	Evaluate func(tx *Transaction) ([]Write, error)
+	Evaluate func(tx *Transaction) ([]coordinator.Write, error)
 }
 
 // Transaction is what one call of Evaluate sees.
@@ -57,24 +58,24 @@ type Transaction struct {
 	Stamp int64
 	// Read adds reads to the transaction, in one round trip. Evaluate must return at once if it fails: the error may
 	// only mean that Evaluate has to run again.
-	Read func(reads ...TransactionRead) ([][]byte, error)
+	Read func(reads ...Read) ([][]byte, error)
 }
 
 // Transact runs a transaction, and retries it after conflicts. If OutcomeUnknown is true of its error, all or none of
 // the writes take effect. After any other error nothing was written.
 // REQUIRES: the cluster version covers rpc.VerbMarkers.
-func (c *Coordinator) Transact(ctx context.Context, r *TransactionRequest) error {
+func (c *Coordinator) Transact(ctx context.Context, r *Request) error {
 	if err := c.Clock.Trusted(); err != nil && !r.ReadOnly {
-		return &ClockSkew{err}
+		return &coordinator.ClockSkew{Why: err}
 	}
 	t := &transactor{c: c, r: r, client: ctx, begun: time.Now(), span: c.Traces.Span(r.Trace, "coordinator")}
-	timeout := c.timeouts.Load().Write
+	timeout := c.core.Timeouts().Write
 	if r.ReadOnly {
-		timeout = c.timeouts.Load().Read
+		timeout = c.core.Timeouts().Read
 	}
 	// Votes that were sent are seen through, even if the client has left.
 	var cancel context.CancelFunc
-	t.ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), endOf(ctx, t.begun, timeout))
+	t.ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), coordinator.EndOf(ctx, t.begun, timeout))
 	defer cancel()
 	t.memory.Init(c.Memory)
 	defer t.memory.Close()
@@ -87,16 +88,15 @@ func (c *Coordinator) Transact(ctx context.Context, r *TransactionRequest) error
 	if len(t.parts) > 0 {
 		table, token = t.parts[0].r.Table, t.parts[0].r.Spec.Token
 	}
-	place, err := c.admit(ctx, table, token)
+	place, err := c.core.Admit(ctx, table, token)
 	if err != nil {
 		return err
 	}
-	defer c.release()
-	defer c.gate.Free(place)
+	defer c.core.Release(place)
 	if err = t.run(); errors.Is(err, errRides) {
 		err = t.ride()
 	}
-	if timeout := (*Timeout)(nil); errors.As(err, &timeout) {
+	if timeout := (*coordinator.Timeout)(nil); errors.As(err, &timeout) {
 		own := *timeout // riders of a convoy share theirs
 		own.Transaction, err = true, &own
 	}
@@ -104,13 +104,13 @@ func (c *Coordinator) Transact(ctx context.Context, r *TransactionRequest) error
 	if err == nil {
 		err = t.verdict
 	}
-	traceEnd(t.span, "transaction", err)
+	t.span.End("transaction", err)
 	return err
 }
 
 // OutcomeUnknown reports whether a transaction that failed with err may still take effect, as a whole.
 func OutcomeUnknown(err error) bool {
-	var timeout *Timeout
+	var timeout *coordinator.Timeout
 	return errors.As(err, &timeout) && timeout.Write
 }
 

@@ -1,4 +1,4 @@
-package coordinator
+package txn
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
@@ -32,7 +33,7 @@ import (
 //  3. After the first accept only recovery can tell that it is aborted, and only then may it run again.
 type transactor struct {
 	c      *Coordinator
-	r      *TransactionRequest
+	r      *Request
 	client context.Context
 	ctx    context.Context
 	begun  time.Time
@@ -92,13 +93,13 @@ func (t *transactor) participant(at Partition) (*participant, error) {
 }
 
 // addRead adds one of count reads. They share the limit on bytes until one of them needs more.
-func (t *transactor) addRead(read *TransactionRead, count int) (*sliceRead, error) {
+func (t *transactor) addRead(read *Read, count int) (*sliceRead, error) {
 	s := &read.Spec
 	if s.Key == nil || s.Match != nil || s.Nearest != nil {
 		return nil, errors.New("a transaction reads only by partition key")
 	}
-	if len(t.reads) == MaxTransactionReads {
-		return nil, &TooLarge{What: "reads", Limit: MaxTransactionReads}
+	if len(t.reads) == MaxReads {
+		return nil, &TooLarge{What: "reads", Limit: MaxReads}
 	}
 	p, err := t.participant(Partition{read.Table, s.Token, s.Key})
 	if err != nil {
@@ -124,7 +125,7 @@ func specName(id row.StorageID, s *storage.ReadSpec, rows int) (name string) {
 }
 
 // readMore is Transaction.Read. The reads stay with the transaction, so a later attempt has them from the start.
-func (t *transactor) readMore(reads []TransactionRead) ([][]byte, error) {
+func (t *transactor) readMore(reads []Read) ([][]byte, error) {
 	if t.bySpec == nil {
 		t.bySpec = map[string]*sliceRead{}
 		for _, r := range t.reads {
@@ -183,7 +184,7 @@ func (t *transactor) fetch() error {
 		return errReadsTooLarge
 	}
 	if err := t.memory.Charge(max(0, int64(size)-t.memory.Held())); err != nil {
-		return &Overloaded{What: "reading the rows of a transaction: " + err.Error()}
+		return &coordinator.Overloaded{What: "reading the rows of a transaction: " + err.Error()}
 	}
 	return nil
 }
@@ -220,12 +221,12 @@ func (t *transactor) run() error {
 			}
 			committed, unknown := t.conclude(v, err)
 			if committed && errors.As(err, new(*ringMoved)) && t.missedFence() {
-				return &Timeout{Write: true, Kind: WriteCAS, Level: consistency.Serial, BlockFor: 1}
+				return &coordinator.Timeout{Write: true, Kind: coordinator.WriteCAS, Level: consistency.Serial, BlockFor: 1}
 			}
 			if committed || unknown != nil {
 				return unknown
 			}
-			if errors.As(err, new(*Timeout)) { // a connection was lost, and there may be time left
+			if errors.As(err, new(*coordinator.Timeout)) { // a connection was lost, and there may be time left
 				err = errContended
 			}
 		}
@@ -233,7 +234,7 @@ func (t *transactor) run() error {
 			return nil
 		}
 		if t.noteConflicts(); errors.Is(err, errContended) && t.mayRide() {
-			t.c.stats.Transactions.Retries.Add(1)
+			t.c.stats.Retries.Add(1)
 			return errRides
 		}
 		if errors.Is(err, errContended) && takeNewTurns() {
@@ -242,7 +243,7 @@ func (t *transactor) run() error {
 		if err = t.c.pause(t.ctx, err, &lost); err != nil || t.client.Err() != nil {
 			return t.nothingWritten(cmp.Or(err, t.client.Err()))
 		}
-		t.c.stats.Transactions.Retries.Add(1)
+		t.c.stats.Retries.Add(1)
 		t.span.Add("Retrying the transaction")
 	}
 }
@@ -275,7 +276,7 @@ func (t *transactor) nothingWritten(err error) error {
 	if slices.ContainsFunc(t.parts, func(p *participant) bool { return !view.Has(p.r.Spec.Storage) }) {
 		return ErrTableGone
 	}
-	timeout, failure := &Timeout{Level: consistency.Serial, BlockFor: 1}, (*Failure)(nil)
+	timeout, failure := &coordinator.Timeout{Level: consistency.Serial, BlockFor: 1}, (*coordinator.Failure)(nil)
 	switch {
 	case errors.As(err, &failure):
 		failure.Write = false
@@ -283,7 +284,7 @@ func (t *transactor) nothingWritten(err error) error {
 		if p := t.conflict; p != nil {
 			return &Conflict{Keyspace: p.r.Table.Keyspace, Table: p.r.Table.Name, Key: p.r.Spec.Key, Attempts: t.attempts}
 		}
-		return &Timeout{Level: consistency.Serial, Received: timeout.Received, BlockFor: timeout.BlockFor}
+		return &coordinator.Timeout{Level: consistency.Serial, Received: timeout.Received, BlockFor: timeout.BlockFor}
 	}
 	return err
 }
@@ -319,7 +320,8 @@ func (t *transactor) attempt() (*message.Vote, error) {
 	if err != nil {
 		return nil, err
 	}
-	end, err := t.c.enterRound(t.ctx, view, &ConditionalRequest{Serial: consistency.Serial, Level: t.r.Level, Trace: t.r.Trace}, writes)
+	end, err := t.c.entries.EnterRound(t.ctx, view, consistency.Serial,
+		coordinator.WriteRequest{Level: t.r.Level, Trace: t.r.Trace, Writes: writes})
 	defer end()
 	if err != nil {
 		return nil, err
@@ -378,11 +380,11 @@ func (t *transactor) prepare() error {
 }
 
 // evaluate calls Evaluate until all partitions that it writes have promised, and its timestamp suits them.
-func (t *transactor) evaluate() (writes []Write, stamp int64, err error) {
+func (t *transactor) evaluate() (writes []coordinator.Write, stamp int64, err error) {
 	for {
 		tx := &Transaction{Pages: pagesOf(t.reads[:len(t.r.Reads)]), Stamp: max(t.c.Clock.Tentative(), t.lowestStamp())}
 		var failed error
-		tx.Read = func(reads ...TransactionRead) (pages [][]byte, _ error) {
+		tx.Read = func(reads ...Read) (pages [][]byte, _ error) {
 			if failed == nil {
 				pages, failed = t.readMore(reads)
 			}
@@ -440,7 +442,7 @@ func (t *transactor) validate() error {
 }
 
 // vote gives each participant its value.
-func (t *transactor) vote(writes []Write, stamp int64) (*message.Vote, error) {
+func (t *transactor) vote(writes []coordinator.Write, stamp int64) (*message.Vote, error) {
 	written := make(map[string][]*row.Mutation, len(writes))
 	for i := range writes {
 		name := message.PartitionName(writes[i].Table.Storage, writes[i].Mutation.Key)
@@ -449,7 +451,7 @@ func (t *transactor) vote(writes []Write, stamp int64) (*message.Vote, error) {
 	v := &message.Vote{ID: t.ballot, Epoch: t.view.Epoch}
 	for _, p := range t.parts {
 		if p.value = nil; written[p.name] != nil || !fault.Planted("coordinator/readers-do-not-vote") {
-			v.Participants = append(v.Participants, message.Participant{p.r.Spec.Storage, p.r.Spec.Token, p.r.Spec.Key})
+			v.Participants = append(v.Participants, p.address())
 		}
 	}
 	size := 0
@@ -457,7 +459,7 @@ func (t *transactor) vote(writes []Write, stamp int64) (*message.Vote, error) {
 		p := t.byName[message.PartitionName(at.Storage, at.Key)]
 		m, err := p.mutation(written[p.name], t.r.Level)
 		if err == nil {
-			err = t.c.identify(t.view, m, int64(t.ballot.Time))
+			err = t.c.core.Identify(t.view, m, int64(t.ballot.Time))
 		}
 		if err != nil {
 			return nil, err
@@ -483,7 +485,7 @@ func (p *participant) mutation(list []*row.Mutation, level consistency.Level) (*
 		return nil, err
 	}
 	if need, live, ok := tracker.Available(p.c.Cluster.Alive); !ok {
-		return nil, &Unavailable{Level: level, Required: need, Alive: live, Shortage: tracker.Shortage()}
+		return nil, &coordinator.Unavailable{Level: level, Required: need, Alive: live, Shortage: tracker.Shortage()}
 	}
 	if len(list) == 0 {
 		return &row.Mutation{Storage: p.r.Spec.Storage, Token: p.r.Spec.Token, Key: p.r.Spec.Key}, nil
@@ -515,7 +517,7 @@ func (t *transactor) conclude(v *message.Vote, err error) (committed bool, unkno
 		case aborted:
 			return false, nil
 		case undecided:
-			return false, &Timeout{Write: true, Kind: WriteCAS, Level: consistency.Serial, BlockFor: 1}
+			return false, &coordinator.Timeout{Write: true, Kind: coordinator.WriteCAS, Level: consistency.Serial, BlockFor: 1}
 		}
 	}
 	t.wrote = true
@@ -525,7 +527,7 @@ func (t *transactor) conclude(v *message.Vote, err error) (committed bool, unkno
 			return true, nil
 		}
 		if t.c.pause(t.ctx, err, &lost) != nil {
-			timeout := &Timeout{Write: true, Kind: WriteSimple, Level: t.r.Level, BlockFor: 1}
+			timeout := &coordinator.Timeout{Write: true, Kind: coordinator.WriteSimple, Level: t.r.Level, BlockFor: 1}
 			errors.As(err, &timeout) // it has the counts
 			return true, timeout
 		}
@@ -584,7 +586,7 @@ func (t *transactor) noteConflicts() {
 func (t *transactor) noteConflict(p *participant) {
 	t.conflict = p
 	t.c.busy.note(p.name)
-	t.c.stats.Transactions.Conflicts.Add(1)
+	t.c.stats.Conflicts.Add(1)
 	t.c.conflicts.note(p.r.Spec.Storage, p.r.Spec.Key)
 	if t.span != nil {
 		t.span.Addf("Conflict with another transaction on the partition of %s.%s with token %d",
@@ -594,7 +596,7 @@ func (t *transactor) noteConflict(p *participant) {
 
 // count updates the statistics of a transaction that run ended with err.
 func (t *transactor) count(err error) {
-	stats := &t.c.stats.Transactions
+	stats := &t.c.stats
 	switch {
 	case t.wrote:
 		stats.Committed.Add(1)
@@ -607,10 +609,10 @@ func (t *transactor) count(err error) {
 	}
 	for _, p := range t.parts {
 		if t.wrote {
-			t.c.Hot.Note(p.r.Spec.Storage, p.r.Spec.Key, pressure.Requests{Writes: 1})
-			t.c.TimesOf(p.r.Spec.Storage).MoreWrites.Add(1)
+			t.c.heat.Note(p.r.Spec.Storage, p.r.Spec.Key, pressure.Requests{Writes: 1})
+			t.c.core.TimesOf(p.r.Spec.Storage).MoreWrites.Add(1)
 		} else {
-			t.c.Hot.Note(p.r.Spec.Storage, p.r.Spec.Key, pressure.Requests{Reads: 1})
+			t.c.heat.Note(p.r.Spec.Storage, p.r.Spec.Key, pressure.Requests{Reads: 1})
 		}
 	}
 }

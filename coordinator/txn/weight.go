@@ -1,9 +1,10 @@
-package coordinator
+package txn
 
 import (
 	"context"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/message"
 )
 
@@ -25,7 +26,7 @@ func (a *allowance) raise(ctx context.Context, weight int) context.Context {
 		return ctx
 	}
 	until, _ := ctx.Deadline()
-	until = endOf(a.client, until, time.Duration(weight-a.weight)*a.timeout)
+	until = coordinator.EndOf(a.client, until, time.Duration(weight-a.weight)*a.timeout)
 	a.release()
 	a.weight = weight
 	ctx, a.cancel = context.WithDeadline(context.WithoutCancel(ctx), until)

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
@@ -60,29 +61,30 @@ type Cluster interface {
 //  1. A route is for superusers unless it is marked Everybody; package httpapi enforces that.
 //  2. A route that changes the ring calls package topology, so the same checks apply to every caller.
 type API struct {
-	Self        vnodes.HostID
-	Config      *config.Config // the settings at the start
-	Release     string         // nodedb's version
-	Compatible  string         // the Cassandra version that drivers are told
-	Started     time.Time
-	Cluster     Cluster
-	Store       *storage.Engine
-	Clock       *clock.HLC
-	Transport   rpc.Transport
-	Log         *metalog.Log
-	Coordinator *coordinator.Coordinator
-	Repairer    *antientropy.Repairer
-	Purger      *purge.Purger
-	Indexes     *transactional.Keeper
-	Peers       *peers.Client
-	Topology    *topology.Manager
-	Snapshots   *snapshot.Keeper
-	Activity    *activity.Board
-	Logger      *slog.Logger
-	LogLevel    *slog.LevelVar // nil: log_level can't be changed
-	NewID       func() [16]byte
-	Wall        func() time.Time
-	ReadOnly    string // why the routes that change something are refused; "": they are not
+	Self         vnodes.HostID
+	Config       *config.Config // the settings at the start
+	Release      string         // nodedb's version
+	Compatible   string         // the Cassandra version that drivers are told
+	Started      time.Time
+	Cluster      Cluster
+	Store        *storage.Engine
+	Clock        *clock.HLC
+	Transport    rpc.Transport
+	Log          *metalog.Log
+	Coordinator  *coordinator.Coordinator
+	Transactions *txn.Coordinator
+	Repairer     *antientropy.Repairer
+	Purger       *purge.Purger
+	Indexes      *transactional.Keeper
+	Peers        *peers.Client
+	Topology     *topology.Manager
+	Snapshots    *snapshot.Keeper
+	Activity     *activity.Board
+	Logger       *slog.Logger
+	LogLevel     *slog.LevelVar // nil: log_level can't be changed
+	NewID        func() [16]byte
+	Wall         func() time.Time
+	ReadOnly     string // why the routes that change something are refused; "": they are not
 	// Changes returns the reader of change logs.
 	Changes func() *changes.Service
 	// Executor returns the executor of statements.

@@ -31,9 +31,9 @@ type partitionConflicts struct {
 
 // watch counts this node's requests and transactions for a duration.
 func (a *API) watch(ctx context.Context, long time.Duration) (w watched, err error) {
-	s, earlier := &a.Coordinator.Stats().Transactions, map[pressure.Partition]int64{}
+	s, earlier := a.Transactions.Stats(), map[pressure.Partition]int64{}
 	committed, failed, retries := s.Committed.Load(), s.Failed.Load()+s.Unknown.Load(), s.Retries.Load()
-	for _, c := range a.Coordinator.Conflicts() {
+	for _, c := range a.Transactions.Conflicts() {
 		earlier[c.Partition] = c.Count
 	}
 	w.Heat, err = a.Coordinator.Hot.Watch(ctx, long, maxHot)
@@ -41,7 +41,7 @@ func (a *API) watch(ctx context.Context, long time.Duration) (w watched, err err
 	w.Transactions = transactionCounts{
 		Committed: s.Committed.Load() - committed, Failed: s.Failed.Load() + s.Unknown.Load() - failed, Retries: s.Retries.Load() - retries,
 	}
-	for _, c := range a.Coordinator.Conflicts() {
+	for _, c := range a.Transactions.Conflicts() {
 		if more := c.Count - earlier[c.Partition]; more > 0 {
 			w.Transactions.Conflicts = append(w.Transactions.Conflicts, partitionConflicts{c.Partition, more})
 		}

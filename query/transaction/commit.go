@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
@@ -35,7 +36,7 @@ type outcome struct {
 	checks []check
 	early  []check // see keyRead.early
 	scans  []scan
-	guards []coordinator.TransactionRead
+	guards []txn.Read
 	writes []coordinator.Write // of each partition, and then of its locks, with the timestamps of stampOf
 }
 
@@ -120,17 +121,17 @@ func (o *outcome) check(p *partition, reads []keyRead) check {
 		rows = append(rows, reads[i].window...)
 	}
 	spec := storage.ReadSpec{Storage: p.table.Storage, Token: p.token, Key: p.key, Slices: union(rows), Now: o.now}
-	return check{coordinator.TransactionRead{Table: p.table.Table, Spec: spec}, reads}
+	return check{txn.Read{Table: p.table.Table, Spec: spec}, reads}
 }
 
 // guards returns the partitions without rows at which this transaction meets those that scan its tables, or write the
 // tables that it scans. REQUIRES: mu is held.
-func (b *Buffer) guards(writes []coordinator.Write) (list []coordinator.TransactionRead) {
+func (b *Buffer) guards(writes []coordinator.Write) (list []txn.Read) {
 	joined := map[row.StorageID]bool{}
 	join := func(t *table, number int) {
-		key := coordinator.GuardKey(number)
+		key := txn.GuardKey(number)
 		spec := storage.ReadSpec{Storage: t.Storage, Token: vnodes.PartitionToken(key), Key: key, Slices: union(nil)}
-		list, joined[t.Storage] = append(list, coordinator.TransactionRead{Table: t.Table, Spec: spec}), true
+		list, joined[t.Storage] = append(list, txn.Read{Table: t.Table, Spec: spec}), true
 	}
 	for _, s := range b.scans {
 		if t := b.tables[s.spec.Storage]; !joined[t.Storage] {
@@ -195,18 +196,18 @@ func (o *outcome) stamped(stamp int64) ([]coordinator.Write, error) {
 
 func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.Level) error {
 	// Scans are repeated inside a round, which keeps the writers at their guards out.
-	r := &coordinator.TransactionRequest{Level: level, ReadOnly: len(o.writes)+len(o.scans) == 0}
+	r := &txn.Request{Level: level, ReadOnly: len(o.writes)+len(o.scans) == 0}
 	if level.IsSerial() || o.guards != nil && level != consistency.All && level != consistency.EachQuorum {
 		r.Level = consistency.Quorum // that of rescan
 	}
 	for _, k := range o.checks {
-		r.Reads = append(r.Reads, k.TransactionRead)
+		r.Reads = append(r.Reads, k.Read)
 	}
 	r.Reads = append(r.Reads, o.guards...)
 	for _, w := range o.writes {
-		r.Writes = append(r.Writes, coordinator.Partition{Table: w.Table, Token: w.Mutation.Token, Key: w.Mutation.Key})
+		r.Writes = append(r.Writes, txn.Partition{Table: w.Table, Token: w.Mutation.Token, Key: w.Mutation.Key})
 	}
-	r.Evaluate = func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+	r.Evaluate = func(tx *txn.Transaction) ([]coordinator.Write, error) {
 		for i := range o.checks {
 			if err := b.holds(&o.checks[i], tx.Pages[i]); err != nil {
 				return nil, err
@@ -262,7 +263,7 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 }
 
 func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation, level consistency.Level) error {
-	r := &coordinator.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.Spec, Plain: true}
+	r := &txn.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.Spec, Plain: true}
 	r.Decide = func(page []byte, stamp int64) (*row.Mutation, error) {
 		c, err := b.contentsOf(page, nil, b.began, k.Table.NextColumn)
 		switch {

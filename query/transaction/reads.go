@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -286,7 +287,7 @@ func (b *Buffer) rescan(ctx context.Context, s *scan) error {
 
 // check is reads of one partition, as COMMIT validates them.
 type check struct {
-	coordinator.TransactionRead
+	txn.Read
 	reads []keyRead
 }
 

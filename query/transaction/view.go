@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -28,8 +29,8 @@ type Statement struct {
 // cluster is what a node's exec.Cluster has beside that interface.
 type cluster interface {
 	exec.Cluster
-	Conditional(ctx context.Context, r *coordinator.ConditionalRequest) error
-	Transact(ctx context.Context, r *coordinator.TransactionRequest) error
+	Conditional(ctx context.Context, r *txn.ConditionalRequest) error
+	Transact(ctx context.Context, r *txn.Request) error
 	AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error
 	ProtocolVersion() byte
 }
@@ -391,7 +392,7 @@ func (v *View) add(ctx context.Context, writes []coordinator.Write) error {
 }
 
 // Conditional reads a row, decides, and buffers the write. COMMIT validates the read.
-func (v *View) Conditional(ctx context.Context, r *coordinator.ConditionalRequest) error {
+func (v *View) Conditional(ctx context.Context, r *txn.ConditionalRequest) error {
 	return v.write(ctx, len(r.Table.Statics) > 0, func() error {
 		page, stamp, err := v.current(ctx, r.Table, r.Spec)
 		if err != nil {
@@ -406,13 +407,13 @@ func (v *View) Conditional(ctx context.Context, r *coordinator.ConditionalReques
 }
 
 // Transact is Conditional for several partitions, such as a row and the claims of its unique values.
-func (v *View) Transact(ctx context.Context, r *coordinator.TransactionRequest) error {
+func (v *View) Transact(ctx context.Context, r *txn.Request) error {
 	if v.s.Writes == nil && !v.strict() && !v.b.Pending() { // CQL's read-only transaction, which COMMIT might not validate
 		return v.cluster.Transact(ctx, r)
 	}
 	return v.write(ctx, true, func() error {
-		tx := &coordinator.Transaction{Stamp: v.Timestamp()}
-		tx.Read = func(reads ...coordinator.TransactionRead) (pages [][]byte, err error) {
+		tx := &txn.Transaction{Stamp: v.Timestamp()}
+		tx.Read = func(reads ...txn.Read) (pages [][]byte, err error) {
 			for _, read := range reads {
 				page, stamp, err := v.current(ctx, read.Table, read.Spec)
 				if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -107,7 +108,7 @@ func stateOf(t *schema.Table, pages [][]byte, mutations ...*row.Mutation) (befor
 // claimer adds the claims to one evaluation of a transaction.
 type claimer struct {
 	r          *request
-	tx         *coordinator.Transaction
+	tx         *txn.Transaction
 	now        int64
 	partitions map[partitionID]*knownPartition
 }
@@ -128,7 +129,7 @@ func (c *claimer) partition(id partitionID) *knownPartition {
 }
 
 // withClaims returns a transaction's writes together with the claims that they and the adopted rows need.
-func (r *request) withClaims(tx *coordinator.Transaction, reads []TxnRead, writes []coordinator.Write,
+func (r *request) withClaims(tx *txn.Transaction, reads []TxnRead, writes []coordinator.Write,
 	adopt []claim) ([]coordinator.Write, error) {
 	wanted := append(r.wantedClaims(writes), adopt...)
 	if len(wanted) == 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -28,11 +29,11 @@ import (
 
 // transactor is a Cluster that runs transactions.
 type transactor interface {
-	Transact(ctx context.Context, r *coordinator.TransactionRequest) error
+	Transact(ctx context.Context, r *txn.Request) error
 }
 
 // TxnRead is a read of one partition in a transaction.
-type TxnRead = coordinator.TransactionRead
+type TxnRead = txn.Read
 
 // Txn is a set of reads and writes that is committed as a whole, or not at all.
 type Txn struct {
@@ -46,7 +47,7 @@ type Txn struct {
 	// byKey says that Decide looks its rows up by their keys, so that a page may have those of other requests too.
 	byKey     bool
 	readOnly  bool
-	span      int64 // see coordinator.TransactionRequest
+	span      int64 // see txn.Request
 	shareable bool  // likewise
 	// adopt are rows that claim their values although they are not written.
 	adopt []claim
@@ -114,7 +115,7 @@ func (r *request) commit(t *Txn) error {
 	if errors.Is(err, errNeedsTransaction) {
 		err = r.transact(t, reads, decide)
 	}
-	if errors.Is(err, coordinator.ErrTableGone) && t.adopt == nil && r.x.allExist(reads) { // a unique index was dropped
+	if errors.Is(err, txn.ErrTableGone) && t.adopt == nil && r.x.allExist(reads) { // a unique index was dropped
 		err = r.transact(t, reads, decide)
 	}
 	if err == nil && !t.readOnly || mayHaveWritten(err) {
@@ -140,7 +141,7 @@ func (r *request) commitAlone(read TxnRead, decide decider) error {
 	if !ok || r.x.hasUnique(read.Table) {
 		return errNeedsTransaction
 	}
-	return cluster.Conditional(r.ctx, &coordinator.ConditionalRequest{
+	return cluster.Conditional(r.ctx, &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: r.commitLevel(), Table: read.Table, Spec: read.Spec, Trace: r.trace,
 		Decide: func(page []byte, stamp int64) (*row.Mutation, error) {
 			if r.x.hasUnique(read.Table) || read.Spec.RowLimit == 0 && stopsEarly(page) {
@@ -197,9 +198,9 @@ func (r *request) transact(t *Txn, reads []TxnRead, decide decider) error {
 	if !ok {
 		return wire.Errorf(wire.CodeServer, "this node cannot run transactions")
 	}
-	return cluster.Transact(r.ctx, &coordinator.TransactionRequest{
+	return cluster.Transact(r.ctx, &txn.Request{
 		Level: r.commitLevel(), Reads: reads, ReadOnly: t.readOnly, Span: t.span, Shareable: t.shareable, Trace: r.trace,
-		Evaluate: func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+		Evaluate: func(tx *txn.Transaction) ([]coordinator.Write, error) {
 			writes, err := decide(tx.Pages, tx.Stamp)
 			if err != nil {
 				return nil, err
@@ -235,7 +236,7 @@ func (r *request) readRows(t *schema.Table, p plan.Partition, keys ...[]byte) Tx
 // mayHaveWritten reports whether a round's error leaves its outcome open.
 func mayHaveWritten(err error) bool {
 	failure, failed := errors.AsType[*coordinator.Failure](err)
-	return coordinator.OutcomeUnknown(err) || failed && failure.Write
+	return txn.OutcomeUnknown(err) || failed && failure.Write
 }
 
 // LargeTransactionAdvice ends the error of a transaction that exceeds a limit. APIs without statements replace it.
@@ -245,13 +246,13 @@ const LargeTransactionAdvice = "split it into several transactions, or load the 
 // transactionError gives the errors that only transactions have their codes.
 func transactionError(err error) error {
 	switch {
-	case errors.As(err, new(*coordinator.Conflict)): // nothing was written, so drivers may send it again
+	case errors.As(err, new(*txn.Conflict)): // nothing was written, so drivers may send it again
 		return wire.Errorf(wire.CodeOverloaded, "%v", err).WithState("40001")
-	case errors.As(err, new(*coordinator.TooLarge)):
+	case errors.As(err, new(*txn.TooLarge)):
 		return wire.Errorf(wire.CodeInvalid, "%v: %s", err, LargeTransactionAdvice).WithState(sqlstate.ProgramLimitExceeded)
-	case errors.As(err, new(*coordinator.NotTransactional)):
+	case errors.As(err, new(*txn.NotTransactional)):
 		return wire.Errorf(wire.CodeInvalid, "%v", err)
-	case errors.Is(err, coordinator.ErrTableGone):
+	case errors.Is(err, txn.ErrTableGone):
 		return wire.Errorf(wire.CodeInvalid, "%v", err).WithState("40001")
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -19,7 +20,7 @@ import (
 
 // conditioner is a Cluster that runs what depends on what a partition holds.
 type conditioner interface {
-	Conditional(ctx context.Context, r *coordinator.ConditionalRequest) error
+	Conditional(ctx context.Context, r *txn.ConditionalRequest) error
 }
 
 // guardedWrite is one statement of a conditional request: its values, and the row that it is about.
@@ -187,7 +188,7 @@ func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation,
 	if !ok {
 		return wire.Errorf(wire.CodeServer, "this node cannot run lightweight transactions")
 	}
-	return cluster.Conditional(c.r.ctx, &coordinator.ConditionalRequest{
+	return cluster.Conditional(c.r.ctx, &txn.ConditionalRequest{
 		Serial: serial, Level: p.Level, Table: c.table, Spec: c.spec(), Trace: c.r.trace, Plain: true, Decide: decide,
 	})
 }

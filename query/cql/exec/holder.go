@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -36,7 +37,7 @@ func (w *RowWriter) Holder(insert Bound, indexes []*schema.Index) (key [][]byte,
 	if claims == nil {
 		return nil, nil
 	}
-	evaluate := func(tx *coordinator.Transaction) (_ []coordinator.Write, err error) {
+	evaluate := func(tx *txn.Transaction) (_ []coordinator.Write, err error) {
 		c := &claimer{r: r, tx: tx, now: now, partitions: map[partitionID]*knownPartition{}}
 		c.learn(reads, tx.Pages)
 		key = nil
@@ -45,7 +46,7 @@ func (w *RowWriter) Holder(insert Bound, indexes []*schema.Index) (key [][]byte,
 		}
 		return nil, err
 	}
-	err = cluster.Transact(r.ctx, &coordinator.TransactionRequest{Level: r.commitLevel(), Reads: reads, ReadOnly: true, Evaluate: evaluate})
+	err = cluster.Transact(r.ctx, &txn.Request{Level: r.commitLevel(), Reads: reads, ReadOnly: true, Evaluate: evaluate})
 	if err != nil {
 		return nil, WireError(err)
 	}
