@@ -58,20 +58,11 @@ func (c *Coordinator) combineWrite(w waitingWrite) {
 	c.crowded.writes.Join(writeLine{one.Table, w.r.Level, w.r.Kind, string(one.Mutation.Key)}, w)
 }
 
-// send begins a write or an increment whose callers are answered by done.
-func (c *Coordinator) send(ctx context.Context, r *WriteRequest, until time.Time, done func(error)) {
-	if r.Kind == WriteCounter {
-		c.startCounting(ctx, r, until, done)
-		return
-	}
-	c.startWrite(ctx, r, time.Time{}, until, nil, done)
-}
-
 // writeTogether makes one trip for a group of writes.
 func (c *Coordinator) writeTogether(group []waitingWrite, ended func()) {
 	first := group[0]
 	if len(group) == 1 {
-		c.send(first.ctx, first.r, first.until, func(err error) {
+		c.SendWrite(first.ctx, first.r, first.until, func(err error) {
 			c.answer(first.r, first.begun, first.done, err)
 			ended()
 		})
@@ -95,7 +86,7 @@ func (c *Coordinator) writeTogether(group []waitingWrite, ended func()) {
 		return
 	}
 	// The trip must outlive a client that goes away, so it has no client's context.
-	c.send(context.Background(), r, first.until, answered)
+	c.SendWrite(context.Background(), r, first.until, answered)
 }
 
 // combine returns the request that stands for a group.
@@ -151,7 +142,7 @@ func mayBeAnothersError(err error) bool {
 func (c *Coordinator) writeAgainAlone(w waitingWrite, groups error) {
 	r := *w.r
 	r.Spent = nil // the group's messages and hints may still use the mutation
-	c.send(w.ctx, &r, w.until, func(err error) {
+	c.SendWrite(w.ctx, &r, w.until, func(err error) {
 		if isUndone(err) && errors.As(groups, new(*Failure)) { // a replica may have applied the group
 			err = &Timeout{Write: true, Kind: r.Kind, Level: r.Level, BlockFor: 1}
 		}

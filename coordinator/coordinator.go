@@ -47,7 +47,7 @@ const (
 
 // WriteRequest is one statement's or batch's mutations. Several for one partition of one table are best merged into one. Those of Kind WriteBatch are applied all
 // or, whatever fails, within a minute after that (batch.go). Those of Kind WriteCounter are for tables of counters: their cells are row.Increments, and
-// deletions, whose timestamps are those of who counts them (count.go).
+// deletions, whose timestamps are those of who counts them (counter.go).
 type WriteRequest struct {
 	Level  consistency.Level
 	Kind   WriteKind
@@ -64,8 +64,8 @@ type WriteRequest struct {
 
 	others int64 // how many more clients' writes it stands for (combine.go)
 
-	// See entries.go.
-	entries bool   // it writes entries of global indexes
+	// See indexes.go.
+	Entries bool   // it writes entries of global indexes
 	entered uint64 // the schema epoch under which its own entries were written
 }
 
@@ -83,12 +83,14 @@ type ReadRequest struct {
 	Room []byte
 	// Extra is added to the timeout, for the transfer of a large page.
 	Extra time.Duration
+	// Ring, for a part of a materialized view, is the epoch of the ring in which the ranges of Spec.Among have the same
+	// replicas.
+	Ring uint64
 
-	ring      uint64 // of a part of a view: the epoch of the ring in which its ranges have the same owners
-	settled   bool   // a read at SERIAL since whose beginning all rounds have ended
-	inRound   bool   // and no other can begin unnoticed
-	others    int64  // how many more clients' reads it stands for (sharedread.go)
-	spareRows int    // how many of Spec.Nearest.Rows are beyond those needed (nearest.go)
+	settled   bool  // a read at SERIAL since whose beginning all rounds have ended
+	inRound   bool  // and no other can begin unnoticed
+	others    int64 // how many more clients' reads it stands for (sharedread.go)
+	spareRows int   // how many of Spec.Nearest.Rows are beyond those needed (nearest.go)
 }
 
 // Local is this node's own replica: the same verbs without the network.
@@ -99,6 +101,14 @@ type Local interface {
 	ReadNow(ring uint64, spec *storage.ReadSpec, buf []byte) (page []byte, ok bool)
 	// Count gives what increments came to on this replica, once that is durable.
 	Count(m *message.CountMessage, done func(*row.Mutation, error))
+}
+
+// Sender is the Coordinator as the packages that extend it see it: single trips to the replicas, for requests that
+// were admitted already.
+type Sender interface {
+	SendRead(ctx context.Context, r *ReadRequest, until time.Time, done func(page []byte, err error))
+	SendWrite(ctx context.Context, r *WriteRequest, until time.Time, done func(error))
+	Timeouts() Timeouts
 }
 
 // Hints keeps mutations for replicas that missed them.
@@ -170,13 +180,13 @@ func (o *Options) setDefaults() {
 type Coordinator struct {
 	Options
 	// The node sets these before the first request.
-	Serial SerialReader
+	Serial  SerialReader
+	Indexes Indexes
 
 	timeouts     atomic.Pointer[Timeouts]
 	times        atomic.Pointer[map[row.StorageID]*TableTimes]
 	backdated    backdated
 	reopenings   reopenings
-	stamps       openStamps
 	Hot          pressure.Watchers
 	crowded      hotPartitions
 	copies       copies
@@ -206,7 +216,6 @@ type Stats struct {
 	CopiedReads, CopyFetches atomic.Int64
 	// Answered counts writes, and reads of one partition, that were answered; AnsweredUs is how long they took together, µs.
 	Answered, AnsweredUs atomic.Int64
-	GlobalIndexes        GlobalIndexStats
 }
 
 // New makes a coordinator.

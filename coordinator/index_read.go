@@ -76,7 +76,7 @@ func (op *readOp) readOpen(agreed []byte, open []readrepair.Open, whole bool, do
 	s.mu.left, s.mu.pages = len(open), make([][]byte, len(open))
 	for i := range open {
 		r := &ReadRequest{Level: op.r.Level, Table: op.r.Table, Trace: op.r.Trace, Spec: storage.ReadSpec{
-			Storage: op.spec.Storage, Token: open[i].Token, Key: open[i].Key, Slices: rowsOf(open[i].Rows), Reverse: op.spec.Reverse, Now: op.spec.Now}}
+			Storage: op.spec.Storage, Token: open[i].Token, Key: open[i].Key, Slices: RowSlices(open[i].Rows), Reverse: op.spec.Reverse, Now: op.spec.Now}}
 		if whole {
 			r.Spec.Slices, r.Spec.RowLimit, r.Spec.ByteLimit = op.spec.Slices, op.spec.RowLimit, openPartitionBytes
 			if a := op.spec.After; a != nil && bytes.Equal(a.Key, open[i].Key) {
@@ -87,8 +87,8 @@ func (op *readOp) readOpen(agreed []byte, open []readrepair.Open, whole bool, do
 	}
 }
 
-// rowsOf gives the slices of single rows.
-func rowsOf(clusterings [][]byte) []storage.Slice {
+// RowSlices gives the slices of single rows.
+func RowSlices(clusterings [][]byte) []storage.Slice {
 	points := make([]storage.Slice, len(clusterings))
 	for i, c := range clusterings {
 		end := append(append(make([]byte, 0, len(c)+1), c...), 0)

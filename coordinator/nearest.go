@@ -8,7 +8,7 @@ import (
 )
 
 // A read by ReadSpec.Nearest is answered by each replica with its nearest rows. Replicas differ if one has missed
-// writes, but also because each has its own approximate index. As with a read by an index (found.go), a row that not all
+// writes, but also because each has its own approximate index. As with a read by an index (index_read.go), a row that not all
 // found alike is then read by its key, which merges and repairs it.
 //
 // A replica's row is lost if the merged row has another vector, or none. If no replica lost more rows than it was asked

@@ -2,11 +2,10 @@ package coordinator
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -99,7 +98,7 @@ func splitByReplicas(b *series.Batch, place *vnodes.Placement, replication vnode
 		replicas := place.Replicas(r.Token, nil)
 		i, ok := byRange[replicas]
 		if !ok {
-			name := nameOfReplicas(replicas)
+			name := view.NameOfReplicas(replicas)
 			if i, ok = byName[name]; !ok {
 				i, byName[name] = len(parts), len(parts)
 				parts = append(parts, pointsPart{series.Batch{Storage: b.Storage}, replicas, replication})
@@ -109,19 +108,6 @@ func splitByReplicas(b *series.Batch, place *vnodes.Placement, replication vnode
 		parts[i].batch.Sections = append(parts[i].batch.Sections, r.Bytes...)
 	}
 	return parts
-}
-
-// nameOfReplicas is equal for ranges that have the same old and the same new replicas, in any order.
-func nameOfReplicas(r *vnodes.Replicas) (name [2]string) {
-	for i, side := range [2][]*vnodes.Node{r.Old, r.New} {
-		ids := make([]string, len(side))
-		for j, n := range side {
-			ids[j] = string(n.ID[:])
-		}
-		slices.Sort(ids)
-		name[i] = strings.Join(ids, "")
-	}
-	return name
 }
 
 // hintPoints stores a mutation for each series of a target, so that its hints can follow their tokens to other

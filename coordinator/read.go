@@ -114,8 +114,10 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 	timeout += r.Extra
 	begun := time.Now()
 	if r.Table.View != nil {
-		v := &viewRead{c: c, ctx: ctx, r: *r, until: EndOf(ctx, begun, c.timeouts.Load().Range)}
-		go v.answer(done)
+		c.Indexes.ReadView(ctx, r, EndOf(ctx, begun, c.timeouts.Load().Range), func(page []byte, err error) {
+			c.release()
+			done(page, err)
+		})
 		return
 	}
 	crowd := c.crowded.inFlight.Of(r.Spec.Storage, r.Spec.Key)
@@ -129,7 +131,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		done(page, err)
 	}
 	if r.Spec.Match != nil && r.Spec.Match.Global != nil {
-		c.readByGlobalIndex(ctx, r, EndOf(ctx, begun, timeout), answer)
+		c.Indexes.ReadGlobal(ctx, r, EndOf(ctx, begun, timeout), answer)
 		return
 	}
 	if r.Spec.Key != nil {
@@ -180,8 +182,8 @@ func (op *readOp) plan() error {
 	}
 	op.rep = rep
 	if op.spec.Among != nil {
-		if op.r.ring != op.view.Ring.Epoch() {
-			return errOtherOwners
+		if op.r.Ring != op.view.Ring.Epoch() {
+			return ErrRingChanged
 		}
 		op.owners = place.Replicas(op.spec.Among[0].End, nil)
 	} else if op.spec.Key != nil {

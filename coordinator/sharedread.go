@@ -74,7 +74,7 @@ func (c *Coordinator) readTogether(group []waitingRead, ended func()) {
 	r.Spec.Columns = nil // the reads may select different columns, and all of them accept whole rows
 	rows := distinctRows(group)
 	if len(rows) > 1 {
-		r.Spec = rowsSpec(&r.Spec, rowsOf(rows))
+		r.Spec = rowsSpec(&r.Spec, RowSlices(rows))
 	}
 	// The trip must outlive a client that goes away, so it has no client's context.
 	c.startRead(context.Background(), r, first.until, 1, func(page []byte, err error) {

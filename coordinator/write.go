@@ -176,6 +176,16 @@ func (c *Coordinator) answer(r *WriteRequest, begun time.Time, done func(error),
 	done(err)
 }
 
+// SendWrite sends a write or an increment to the replicas. Unlike Write, it takes no place at the gate, is not counted
+// as a request, and uses no batch log.
+func (c *Coordinator) SendWrite(ctx context.Context, r *WriteRequest, until time.Time, done func(error)) {
+	if r.Kind == WriteCounter {
+		c.startCounting(ctx, r, until, done)
+		return
+	}
+	c.startWrite(ctx, r, time.Time{}, until, nil, done)
+}
+
 // startWrite begins an attempt; before is the one that it follows, nil: none.
 func (c *Coordinator) startWrite(ctx context.Context, r *WriteRequest, begun, until time.Time, before *writeOp, done func(error)) {
 	attempt := 1

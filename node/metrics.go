@@ -13,7 +13,7 @@ const cassandraRelease = "5.0.0"
 // measure registers this node's counters.
 func (n *Node) measure() {
 	s, leases := n.coordinator.Stats(), n.replica.LeaseStats()
-	rounds := n.txn.Stats()
+	rounds, entries := n.txn.Stats(), n.index.Stats()
 	for _, c := range []struct {
 		name, help string
 		value      *atomic.Int64
@@ -34,10 +34,10 @@ func (n *Node) measure() {
 		{"nodedb_coordinator_conditional_total", "Lightweight transactions that this node coordinated, and serial reads that had to finish a Paxos round.", &rounds.Conditional},
 		{"nodedb_coordinator_contended_total", "Paxos rounds of lightweight transactions that were lost to another coordinator.", &rounds.Contended},
 		{"nodedb_coordinator_rounds_forgotten_total", "Partitions whose old Paxos state this node had the replicas delete.", &rounds.Forgotten},
-		{"nodedb_global_index_entries_written_total", "Entries of global indexes that this node wrote, for writes and builds.", &s.GlobalIndexes.Written},
-		{"nodedb_global_index_lookups_total", "Pages that this node read by a global index.", &s.GlobalIndexes.Lookups},
-		{"nodedb_global_index_stale_entries_total", "Entries of global indexes that led a lookup to a row without the value.", &s.GlobalIndexes.Stale},
-		{"nodedb_global_index_entries_swept_total", "Stale entries of global indexes that this node removed.", &s.GlobalIndexes.Swept},
+		{"nodedb_global_index_entries_written_total", "Entries of global indexes that this node wrote, for writes and builds.", &entries.Written},
+		{"nodedb_global_index_lookups_total", "Pages that this node read by a global index.", &entries.Lookups},
+		{"nodedb_global_index_stale_entries_total", "Entries of global indexes that led a lookup to a row without the value.", &entries.Stale},
+		{"nodedb_global_index_entries_swept_total", "Stale entries of global indexes that this node removed.", &entries.Swept},
 		{"nodedb_coordinator_range_reads_total", "Pages of token range scans that this node coordinated.", &s.Ranges},
 		{"nodedb_coordinator_hinted_total", "Writes stored as hints for replicas that missed them.", &s.Hinted},
 		{"nodedb_coordinator_digest_mismatches_total", "Reads for which the replicas returned different data.", &s.Mismatches},

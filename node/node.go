@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/batchlog"
+	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -94,6 +95,7 @@ type Node struct {
 	replica     *replica.Replica
 	coordinator *coordinator.Coordinator
 	txn         *txn.Coordinator
+	index       *index.Coordinator
 	batches     *batchlog.Log
 	repairer    *antientropy.Repairer
 	purger      atomic.Pointer[purge.Purger]

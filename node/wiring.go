@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -191,8 +192,9 @@ func (n *Node) openCluster() (err error) {
 // extendCoordinator builds the parts of the request path that are not plain reads and writes.
 func (n *Node) extendCoordinator() {
 	core := n.coordinator
-	n.txn = txn.New(core, n.replica, core)
-	core.Serial = n.txn
+	n.index = index.New(core)
+	n.txn = txn.New(core, n.replica, n.index)
+	core.Serial, core.Indexes = n.txn, n.index
 	n.replica.Revoke = core.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn
 }
@@ -210,8 +212,8 @@ func (n *Node) serveTransport() error {
 		Repairer: n.repairer, Purger: n.purger.Load(), Peers: n.peers, Topology: n.topology, Snapshots: n.snapshots,
 		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
 		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
-		Transactions: n.txn,
-		Indexes:      c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly,
+		Transactions: n.txn, Entries: n.index,
+		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly,
 		Executor: func() *exec.Executor { return n.Engine().Executor() },
 		Objects:  func() *objectstore.Store { return n.doors.objects },
 	}

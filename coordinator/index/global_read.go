@@ -1,4 +1,4 @@
-package coordinator
+package index
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -56,17 +57,17 @@ type indexRead struct {
 func (r *indexRead) read(t *schema.Table, level consistency.Level, spec storage.ReadSpec) (page []byte, err error) {
 	until := r.until
 	if until.IsZero() {
-		until = EndOf(r.ctx, time.Now(), r.c.timeouts.Load().Range)
+		until = coordinator.EndOf(r.ctx, time.Now(), r.c.core.Timeouts().Range)
 	}
 	spec.Storage, spec.Now = t.Storage, r.now
 	done := make(chan struct{})
-	r.c.startRead(r.ctx, &ReadRequest{Level: level, Table: t, Spec: spec, Trace: r.trace}, until, 1, func(p []byte, e error) {
+	r.c.core.SendRead(r.ctx, &coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Trace: r.trace}, until, func(p []byte, e error) {
 		page, err = p, e
 		close(done)
 	})
 	<-done
 	if err := r.memory.Charge(int64(len(page))); err != nil {
-		return nil, &Overloaded{What: "reading by a global index: " + err.Error()}
+		return nil, &coordinator.Overloaded{What: "reading by a global index: " + err.Error()}
 	}
 	return page, err
 }
@@ -121,7 +122,7 @@ func specOfRows(rows []row.Position) storage.ReadSpec {
 	for i := range rows {
 		clusterings[i] = rows[i].Clustering
 	}
-	return storage.ReadSpec{Token: rows[0].Token, Key: rows[0].Key, Slices: rowsOf(clusterings)}
+	return storage.ReadSpec{Token: rows[0].Token, Key: rows[0].Key, Slices: coordinator.RowSlices(clusterings)}
 }
 
 // lookup is one page that is being read by a global index.
@@ -135,7 +136,7 @@ type lookup struct {
 }
 
 // newLookup returns nil if a request has to scan instead: its index was dropped, or cannot serve it.
-func (c *Coordinator) newLookup(ctx context.Context, r *ReadRequest, until time.Time) *lookup {
+func (c *Coordinator) newLookup(ctx context.Context, r *coordinator.ReadRequest, until time.Time) *lookup {
 	view := c.Cluster.View()
 	t := view.Indexed(r.Spec.Storage)
 	if t == nil || r.Spec.Key != nil || r.Spec.Reverse {
@@ -151,21 +152,21 @@ func (c *Coordinator) newLookup(ctx context.Context, r *ReadRequest, until time.
 	return l
 }
 
-// readByGlobalIndex is startRead for a request with Match.Global.
-func (c *Coordinator) readByGlobalIndex(ctx context.Context, r *ReadRequest, until time.Time, done func([]byte, error)) {
+// ReadGlobal reads a page for a request with Match.Global. It implements coordinator.Indexes.
+func (c *Coordinator) ReadGlobal(ctx context.Context, r *coordinator.ReadRequest, until time.Time, done func([]byte, error)) {
 	scan := *r
 	scan.Spec.Match = nil
 	l := c.newLookup(ctx, r, until)
 	if l == nil {
-		c.startRead(ctx, &scan, until, 1, done)
+		c.core.SendRead(ctx, &scan, until, done)
 		return
 	}
 	fault.Index.Take()
-	c.stats.GlobalIndexes.Lookups.Add(1)
+	c.stats.Lookups.Add(1)
 	go func() {
 		page, err := l.run()
 		if err != nil && !c.Cluster.View().Has(l.entries.Storage) {
-			c.startRead(ctx, &scan, until, 1, done)
+			c.core.SendRead(ctx, &scan, until, done)
 			return
 		}
 		done(page, err)
@@ -208,7 +209,7 @@ func (l *lookup) run() (_ []byte, failed error) {
 }
 
 // isLate reports whether the page should end, because half of its time is used.
-func (l *lookup) isLate() bool { return time.Until(l.until) < l.c.timeouts.Load().Range/2 }
+func (l *lookup) isLate() bool { return time.Until(l.until) < l.c.core.Timeouts().Range/2 }
 
 func lastRow(run []row.Position) *row.Position { return &run[len(run)-1] }
 
@@ -346,7 +347,7 @@ func (l *lookup) readWave(wave [][]row.Position) (*row.Position, error) {
 		if stop != nil && !isBehind(stop, lastRow(wave[i])) {
 			return stop, err
 		}
-		l.c.stats.GlobalIndexes.Stale.Add(int64(len(wave[i]) - (l.kept - before)))
+		l.c.stats.Stale.Add(int64(len(wave[i]) - (l.kept - before)))
 		if l.page.Len() >= mostLookupBytes {
 			return lastRow(wave[i]), err
 		}

@@ -1,10 +1,11 @@
-package coordinator
+package index
 
 import (
 	"bytes"
 	"context"
 	"slices"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -74,7 +75,7 @@ func (r *indexRead) isRequired(level consistency.Level, e *entry) (bool, error) 
 // isStored reports whether an entry exists.
 func (r *indexRead) isStored(level consistency.Level, e *entry) (bool, error) {
 	list, _, err := r.readEntries(level, storage.ReadSpec{Token: vnodes.PartitionToken(e.key), Key: e.key,
-		Slices: rowsOf([][]byte{appendEntry(nil, &e.row)})})
+		Slices: coordinator.RowSlices([][]byte{appendEntry(nil, &e.row)})})
 	return len(list) > 0, err
 }
 
@@ -97,14 +98,14 @@ func entriesWhere(list []entry, level consistency.Level, test func(consistency.L
 // writeToAll writes entries, or their deletions.
 func (r *indexRead) writeToAll(b *entryBatch, list []entry) error {
 	if err := r.c.Clock.Trusted(); err != nil {
-		return &ClockSkew{err}
+		return &coordinator.ClockSkew{Why: err}
 	}
 	for i := range list {
 		if err := b.add(r.entries, list[i].key, &list[i].row); err != nil {
 			return err
 		}
 	}
-	return r.c.awaitEntries(r.ctx, WriteRequest{Level: consistency.AllExisting, Kind: WriteUnloggedBatch}, b)
+	return r.c.awaitEntries(r.ctx, coordinator.WriteRequest{Level: consistency.AllExisting, Kind: coordinator.WriteUnloggedBatch}, b)
 }
 
 // Build writes the entries of one page of rows. It reads all replicas, because a write at ONE may be on one of them.
@@ -115,7 +116,7 @@ func (s *EntryScan) Build(ctx context.Context) error {
 		err = s.r.writeToAll(liveEntries(s.r.c.Clock.Now()), list)
 	}
 	if err == nil {
-		s.r.c.stats.GlobalIndexes.Written.Add(int64(len(list)))
+		s.r.c.stats.Written.Add(int64(len(list)))
 		s.advance(stop)
 	}
 	return err
@@ -192,7 +193,7 @@ func (s *EntryScan) Sweep(ctx context.Context, floor int64, settle func() error)
 	if err := s.r.writeToAll(&entryBatch{fragment: deletion.Append(nil)}, list); err != nil {
 		return 0, err
 	}
-	s.r.c.stats.GlobalIndexes.Swept.Add(int64(len(list)))
+	s.r.c.stats.Swept.Add(int64(len(list)))
 	s.advance(stop)
 	return len(list), nil
 }

@@ -1,16 +1,16 @@
-package coordinator
+package index
 
 import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
@@ -22,7 +22,8 @@ import (
 )
 
 // A global index has an entry for each row, in a hidden table that is partitioned by the indexed value
-// (schema.Table.EntriesOf). This file writes entries, lookup.go reads them, and entryscan.go builds, checks and sweeps.
+// (schema.Table.EntriesOf). This file writes entries, global_read.go reads them, and global_scan.go builds, checks
+// and sweeps them.
 //
 // Invariants:
 //  1. A mutation's entries have met its consistency level before it reaches a replica, a batch log or a Paxos proposal.
@@ -32,16 +33,12 @@ import (
 //  3. An entry has its coordinator's timestamp and no TTL, whatever the row has. The timestamp is open until the row's
 //     write has ended, and a sweep removes only entries below all open timestamps (EntriesSettled).
 
-// GlobalIndexStats counts a coordinator's work on global indexes.
-type GlobalIndexStats struct {
+// Stats counts a coordinator's work on global indexes.
+type Stats struct {
 	// Written counts entries, and Lookups the pages that were read by them.
 	Written, Lookups atomic.Int64
 	// Stale counts the entries that led a lookup to no row, and Swept those that were removed.
 	Stale, Swept atomic.Int64
-}
-
-func needsEntries(v *view.View, writes []Write) bool {
-	return v.HasGlobalIndexes() && slices.ContainsFunc(writes, func(w Write) bool { return v.HasGlobalIndex(w.Mutation.Storage) })
 }
 
 // appendEntry appends the clustering key of the entry for a row. Entries have the order of their rows.
@@ -76,7 +73,7 @@ var ErrKeyTooLong = fmt.Errorf("%w: the primary key is too long for a global ind
 // entryBatch gathers entries, or their deletions, by partition.
 type entryBatch struct {
 	fragment []byte // of each entry
-	writes   []Write
+	writes   []coordinator.Write
 	byName   map[string]int
 	count    int
 }
@@ -99,7 +96,8 @@ func (b *entryBatch) add(entries *schema.Table, key []byte, at *row.Position) er
 			b.byName = map[string]int{}
 		}
 		i, b.byName[name] = len(b.writes), len(b.writes)
-		b.writes = append(b.writes, Write{entries, row.Mutation{Storage: entries.Storage, Token: vnodes.PartitionToken(key), Key: key}})
+		b.writes = append(b.writes, coordinator.Write{Table: entries,
+			Mutation: row.Mutation{Storage: entries.Storage, Token: vnodes.PartitionToken(key), Key: key}})
 	}
 	m := &b.writes[i].Mutation
 	m.Rows = append(m.Rows, row.Entry{Clustering: entry, Fragment: b.fragment})
@@ -108,7 +106,7 @@ func (b *entryBatch) add(entries *schema.Table, key []byte, at *row.Position) er
 }
 
 // addRows adds the entries that writes require under a view.
-func (b *entryBatch) addRows(view *view.View, writes []Write) error {
+func (b *entryBatch) addRows(view *view.View, writes []coordinator.Write) error {
 	for i := range writes {
 		m := &writes[i].Mutation
 		t := view.Indexed(m.Storage)
@@ -135,13 +133,13 @@ func (b *entryBatch) addRows(view *view.View, writes []Write) error {
 }
 
 // finish returns the writes. Each has its rows in order, and is small enough for a replica.
-func (b *entryBatch) finish() (writes []Write) {
+func (b *entryBatch) finish() (writes []coordinator.Write) {
 	for _, w := range b.writes {
 		m := &w.Mutation
 		slices.SortFunc(m.Rows, func(a, b row.Entry) int { return bytes.Compare(a.Clustering, b.Clustering) })
 		m.Rows = slices.CompactFunc(m.Rows, func(a, b row.Entry) bool { return bytes.Equal(a.Clustering, b.Clustering) })
 		for _, part := range m.Split(nil) {
-			writes = append(writes, Write{w.Table, part})
+			writes = append(writes, coordinator.Write{Table: w.Table, Mutation: part})
 		}
 	}
 	return writes
@@ -189,87 +187,48 @@ func (c *Coordinator) EntriesSettled(floor int64) bool {
 	return c.Clock.Now() > floor
 }
 
-// writeEntries writes a batch. It takes no place of its own at the gate, and is not counted as a request.
-func (c *Coordinator) writeEntries(ctx context.Context, r WriteRequest, b *entryBatch, until time.Time, done func(error)) {
-	if r.Writes, r.entries = b.finish(), true; len(r.Writes) == 0 {
+// writeBatch writes a batch. It takes no place of its own at the gate, and is not counted as a request.
+func (c *Coordinator) writeBatch(ctx context.Context, r coordinator.WriteRequest, b *entryBatch, until time.Time, done func(error)) {
+	if r.Writes, r.Entries = b.finish(), true; len(r.Writes) == 0 {
 		done(nil)
 		return
 	}
 	c.Traces.Span(r.Trace, "coordinator").Addf("Writing %d global index entries at %s", b.count, r.Level)
-	c.startWrite(ctx, &r, time.Time{}, until, nil, done)
+	c.core.SendWrite(ctx, &r, until, done)
 }
 
-func (c *Coordinator) awaitEntries(ctx context.Context, r WriteRequest, b *entryBatch) error {
+func (c *Coordinator) awaitEntries(ctx context.Context, r coordinator.WriteRequest, b *entryBatch) error {
 	done := make(chan error, 1)
-	c.writeEntries(ctx, r, b, EndOf(ctx, time.Now(), c.timeouts.Load().Write), func(err error) { done <- err })
+	c.writeBatch(ctx, r, b, coordinator.EndOf(ctx, time.Now(), c.core.Timeouts().Write), func(err error) { done <- err })
 	return <-done
 }
 
-// errEntriesFirst says that a write has to wait for its entries. Nothing of the attempt was sent.
-var errEntriesFirst = errors.New("the entries of global indexes have not been written")
-
-func (op *writeOp) checkEntries() error {
-	if needsEntries(op.view, op.r.Writes) && op.r.entered != op.view.SchemaEpoch() {
-		return errEntriesFirst
-	}
-	return nil
-}
-
-// afterEntries writes the entries of an attempt that ended with errEntriesFirst, and then calls retry with the request
-// and the callback for the next attempt. If the entries cannot be written, it calls fail instead.
-func (op *writeOp) afterEntries(done func(error), retry func(*WriteRequest, func(error)), fail func(error)) {
-	c, r, stamp := op.c, *op.r, op.c.openStamp()
-	b, kind := liveEntries(stamp), r.Kind
-	if r.logged() {
-		kind = WriteBatchLog // a timeout of type BATCH would promise that the batch is applied
-	}
-	entered := func(err error) {
+// WriteEntries implements coordinator.Indexes.
+func (c *Coordinator) WriteEntries(ctx context.Context, v *view.View, r coordinator.WriteRequest, until time.Time,
+	done func(end func(), err error)) {
+	stamp := c.openStamp()
+	b := liveEntries(stamp)
+	written := func(err error) {
 		if err != nil {
 			c.closeStamp(stamp)
-			fail(err)
+			done(nil, err)
 			return
 		}
-		r.entered = op.view.SchemaEpoch()
-		c.stats.GlobalIndexes.Written.Add(int64(b.count))
-		retry(&r, func(err error) {
-			c.closeStamp(stamp)
-			done(err)
-		})
+		c.stats.Written.Add(int64(b.count))
+		done(func() { c.closeStamp(stamp) }, nil)
 	}
-	if err := b.addRows(op.view, r.Writes); err != nil {
-		entered(err)
+	if err := b.addRows(v, r.Writes); err != nil {
+		written(err)
 		return
 	}
-	c.writeEntries(op.ctx, WriteRequest{Level: r.Level, Kind: kind, Trace: r.Trace}, b, op.until, entered)
-}
-
-// lostIndex reports whether a replica refused an entry because its index was dropped, which fails no write.
-func (op *writeOp) lostIndex(n *nodeWrite, err error) bool {
-	return op.r.entries && len(n.targets) == 1 && message.IsDropped(err)
-}
-
-// restartEntered reports whether an attempt that could not be planned waits for its entries. If so, it begins again
-// after them.
-func (op *writeOp) restartEntered(err error, before *writeOp, done func(error)) bool {
-	if !errors.Is(err, errEntriesFirst) {
-		return false
-	}
-	retry := func(r *WriteRequest, done func(error)) { op.c.startWrite(op.ctx, r, op.begun, op.until, before, done) }
-	op.afterEntries(done, retry, func(err error) {
-		if before != nil { // a replica may have the write
-			before.hintAll()
-			err = &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: 1}
-		}
-		op.answerClient(done, err)
-	})
-	return true
+	c.writeBatch(ctx, r, b, until, written)
 }
 
 // EnterRound writes the entries of a Paxos round's writes. A quorum gets them, because a later round may finish this
 // one, and so does the level of the commit. The caller calls end once its accepts are answered, also after an error.
-func (c *Coordinator) EnterRound(ctx context.Context, view *view.View, serial consistency.Level, r WriteRequest) (
+func (c *Coordinator) EnterRound(ctx context.Context, view *view.View, serial consistency.Level, r coordinator.WriteRequest) (
 	end func(), err error) {
-	if !needsEntries(view, r.Writes) || fault.Planted("coordinator/rounds-write-no-entries") {
+	if !coordinator.NeedsEntries(view, r.Writes) || fault.Planted("coordinator/rounds-write-no-entries") {
 		return func() {}, nil
 	}
 	stamp := c.openStamp()
@@ -286,10 +245,10 @@ func (c *Coordinator) EnterRound(ctx context.Context, view *view.View, serial co
 		levels = append(levels, r.Level)
 	}
 	for _, level := range levels {
-		if err := c.awaitEntries(ctx, WriteRequest{Level: level, Kind: WriteCAS, Trace: r.Trace}, b); err != nil {
+		if err := c.awaitEntries(ctx, coordinator.WriteRequest{Level: level, Kind: coordinator.WriteCAS, Trace: r.Trace}, b); err != nil {
 			return end, err
 		}
 	}
-	c.stats.GlobalIndexes.Written.Add(int64(b.count))
+	c.stats.Written.Add(int64(b.count))
 	return end, nil
 }

@@ -1,4 +1,4 @@
-package coordinator
+package index
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -28,10 +30,9 @@ const (
 	viewRows       = 5001
 	viewBytes      = 4 << 20
 	maxViewRefills = 64
+	// maxRereads bounds the rows of a page that are read again from the table. The page ends after the last of them.
+	maxRereads = 128
 )
-
-// errOtherOwners says that the ring has changed since a read was cut into parts.
-var errOtherOwners = errors.New("the ring has changed")
 
 // viewRow is a row at its place in a view.
 type viewRow struct {
@@ -49,17 +50,20 @@ type viewPart struct {
 type viewRead struct {
 	c     *Coordinator
 	ctx   context.Context
-	r     ReadRequest
+	r     coordinator.ReadRequest
 	until time.Time
 }
 
-func (v *viewRead) answer(done func([]byte, error)) {
-	page, err := v.page()
-	for errors.Is(err, errOtherOwners) { // once for each change of the ring, and none behind the deadline
-		page, err = v.page()
-	}
-	v.c.release()
-	done(page, err)
+// ReadView implements coordinator.Indexes.
+func (c *Coordinator) ReadView(ctx context.Context, r *coordinator.ReadRequest, until time.Time, done func([]byte, error)) {
+	v := &viewRead{c: c, ctx: ctx, r: *r, until: until}
+	go func() {
+		page, err := v.page()
+		for errors.Is(err, coordinator.ErrRingChanged) { // once for each change of the ring, and not after the deadline
+			page, err = v.page()
+		}
+		done(page, err)
+	}()
 }
 
 func (v *viewRead) page() (_ []byte, failed error) {
@@ -77,7 +81,7 @@ func (v *viewRead) page() (_ []byte, failed error) {
 	err = inParallel(len(parts), read)
 	for refills := 0; err == nil; refills++ {
 		all, least := v.merge(parts)
-		if all.stop == nil || len(all.rows) >= wanted || refills == maxViewRefills || all.size() >= viewBytes || time.Until(v.until) < v.c.timeouts.Load().Range/2 {
+		if all.stop == nil || len(all.rows) >= wanted || refills == maxViewRefills || all.size() >= viewBytes || time.Until(v.until) < v.c.core.Timeouts().Range/2 {
 			all.keep(wanted)
 			return all.page(), nil
 		}
@@ -89,11 +93,11 @@ func (v *viewRead) page() (_ []byte, failed error) {
 }
 
 // cut gives the first request of each part: for twice its share of a page.
-func (v *viewRead) cut(wanted int) (requests []ReadRequest, err error) {
+func (v *viewRead) cut(wanted int) (requests []coordinator.ReadRequest, err error) {
 	view, s := v.c.Cluster.View(), &v.r.Spec
 	place, _, ok := view.PlacementOf(v.r.Table)
 	if !ok {
-		return nil, fmt.Errorf("keyspace %q: %w", v.r.Table.Keyspace, ErrNoKeyspace)
+		return nil, fmt.Errorf("keyspace %q: %w", v.r.Table.Keyspace, coordinator.ErrNoKeyspace)
 	}
 	var parts [][]vnodes.Range
 	if token, one := v.r.Table.BaseToken(s.Key); one {
@@ -102,7 +106,7 @@ func (v *viewRead) cut(wanted int) (requests []ReadRequest, err error) {
 		parts = byOwners(place)
 	}
 	for _, among := range parts {
-		requests = append(requests, ReadRequest{Level: v.r.Level, Table: v.r.Table, Trace: v.r.Trace, ring: view.Ring.Epoch(), Spec: storage.ReadSpec{
+		requests = append(requests, coordinator.ReadRequest{Level: v.r.Level, Table: v.r.Table, Trace: v.r.Trace, Ring: view.Ring.Epoch(), Spec: storage.ReadSpec{
 			Storage: s.Storage, Token: s.Token, Key: s.Key, Range: s.Range, Slices: s.Slices, Reverse: s.Reverse, After: s.After, Now: s.Now, Among: among, Base: v.r.Table.Base.Storage,
 			RowLimit: min(wanted, 2*wanted/len(parts)+2), ByteLimit: viewBytes/len(parts) + 1,
 		}})
@@ -115,7 +119,7 @@ func byOwners(place *vnodes.Placement) (parts [][]vnodes.Range) {
 	known := map[[2]string]int{}
 	for from := vnodes.MinToken; from < vnodes.MaxToken; {
 		owners, end := place.Run(from)
-		key := nameOfReplicas(owners)
+		key := view.NameOfReplicas(owners)
 		i, ok := known[key]
 		if !ok {
 			i = len(parts)
@@ -127,9 +131,9 @@ func byOwners(place *vnodes.Placement) (parts [][]vnodes.Range) {
 }
 
 // read waits for one page of one set of owners.
-func (v *viewRead) read(r ReadRequest) (page []byte, err error) {
+func (v *viewRead) read(r coordinator.ReadRequest) (page []byte, err error) {
 	done := make(chan struct{})
-	v.c.startRead(v.ctx, &r, v.until, 1, func(p []byte, e error) {
+	v.c.core.SendRead(v.ctx, &r, v.until, func(p []byte, e error) {
 		page, err = p, e
 		close(done)
 	})
@@ -174,14 +178,9 @@ func (v *viewRead) merge(parts []viewPart) (all viewPart, least int) {
 	return all, least
 }
 
-// settleView answers for a part whose replicas differ. REQUIRES: phase is repairing.
-func (op *readOp) settleView() {
-	op.deadlines().remove(&op.deadline) // the reads by key have the same, and tell who is missing
-	_, pages := op.answers()
-	v := &viewRead{c: op.c, ctx: op.ctx, r: *op.r, until: op.until}
-	page, err := v.settle(pages)
-	op.mu.Lock()
-	op.finish(page, err)
+// SettleView implements coordinator.Indexes.
+func (c *Coordinator) SettleView(ctx context.Context, r *coordinator.ReadRequest, until time.Time, pages [][]byte) ([]byte, error) {
+	return (&viewRead{c: c, ctx: ctx, r: *r, until: until}).settle(pages)
 }
 
 func (v *viewRead) settle(pages [][]byte) (_ []byte, failed error) {
@@ -194,7 +193,7 @@ func (v *viewRead) settle(pages [][]byte) (_ []byte, failed error) {
 	}
 	all, _ := v.merge(parts)
 	settled, open := viewPart{stop: all.stop}, []int(nil)
-	for rest := all.rows; len(rest) > 0 && len(open) < maxOpenPartitions; {
+	for rest := all.rows; len(rest) > 0 && len(open) < maxRereads; {
 		first, alike := rest[0], 0
 		for ; len(rest) > 0 && v.compare(&rest[0].at, &first.at) == 0; rest = rest[1:] {
 			if bytes.Equal(rest[0].cells, first.cells) {
@@ -204,7 +203,7 @@ func (v *viewRead) settle(pages [][]byte) (_ []byte, failed error) {
 		if alike < len(pages) {
 			open = append(open, len(settled.rows))
 		}
-		if settled.rows = append(settled.rows, first); len(open) == maxOpenPartitions {
+		if settled.rows = append(settled.rows, first); len(open) == maxRereads {
 			settled.stop = &first.at
 		}
 	}
@@ -222,8 +221,8 @@ func (v *viewRead) reread(r *viewRow) error {
 		return err
 	}
 	t, now := v.r.Table, v.r.Spec.Now
-	page, err := v.read(ReadRequest{Level: v.r.Level, Table: t.Base, Trace: v.r.Trace, Spec: storage.ReadSpec{
-		Storage: t.Base.Storage, Token: origin.Token, Key: origin.Key, Slices: rowsOf([][]byte{origin.Clustering}), Now: now}})
+	page, err := v.read(coordinator.ReadRequest{Level: v.r.Level, Table: t.Base, Trace: v.r.Trace, Spec: storage.ReadSpec{
+		Storage: t.Base.Storage, Token: origin.Token, Key: origin.Key, Slices: coordinator.RowSlices([][]byte{origin.Clustering}), Now: now}})
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/batchlog"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -143,8 +144,9 @@ func (c *testCluster) addNode(i int, view *view.View) *testNode {
 	m.coordinator = coordinator.New(coordinator.Options{Self: m.id, DC: "dc1", Cluster: m, Transport: m, Local: m.replica, Hints: m, Clock: m.clock,
 		BatchLog: m.batches, Admission: &m.admission, Traces: m.traces, Incarnation: uint64(i + 1),
 		NewID: func() [16]byte { batches++; return [16]byte{byte(i), byte(batches >> 8), byte(batches)} }})
-	m.txn = txn.New(m.coordinator, m.replica, m.coordinator)
-	m.coordinator.Serial = m.txn
+	indexes := index.New(m.coordinator)
+	m.txn = txn.New(m.coordinator, m.replica, indexes)
+	m.coordinator.Serial, m.coordinator.Indexes = m.txn, indexes
 	c.nodes = append(c.nodes, m)
 	return m
 }

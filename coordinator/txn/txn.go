@@ -5,7 +5,6 @@ package txn
 import (
 	"context"
 	"sync/atomic"
-	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -23,10 +22,9 @@ import (
 
 // Core is what rounds require of the coordinator of plain requests, *coordinator.Coordinator.
 type Core interface {
+	coordinator.Sender
 	Admit(context.Context, *schema.Table, vnodes.Token) (*pressure.Place, error)
 	Release(*pressure.Place)
-	Timeouts() coordinator.Timeouts
-	SendRead(ctx context.Context, r *coordinator.ReadRequest, until time.Time, done func([]byte, error))
 
 	ReadFence(*view.View, *schema.Table) message.Fence
 	AwaitOpen(context.Context, *schema.Table) error

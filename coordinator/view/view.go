@@ -4,6 +4,8 @@ package view
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -112,4 +114,17 @@ func (v *View) placementOfOrdered(t *schema.Table) (*vnodes.Placement, vnodes.Re
 		place = own
 	}
 	return place, replication, ok
+}
+
+// NameOfReplicas is equal for ranges that have the same old and the same new replicas, in any order.
+func NameOfReplicas(r *vnodes.Replicas) (name [2]string) {
+	for i, side := range [2][]*vnodes.Node{r.Old, r.New} {
+		ids := make([]string, len(side))
+		for j, n := range side {
+			ids[j] = string(n.ID[:])
+		}
+		slices.Sort(ids)
+		name[i] = strings.Join(ids, "")
+	}
+	return name
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -73,6 +74,7 @@ type API struct {
 	Log          *metalog.Log
 	Coordinator  *coordinator.Coordinator
 	Transactions *txn.Coordinator
+	Entries      *index.Coordinator // of global indexes
 	Repairer     *antientropy.Repairer
 	Purger       *purge.Purger
 	Indexes      *transactional.Keeper

@@ -59,7 +59,7 @@ func (a *API) repairGlobal(ctx context.Context, t *schema.Table, x *schema.Index
 	out.Rows, out.Partitions, out.Fetched, out.Pushed = out.Rows+p.Rows, out.Partitions+p.Partitions, out.Fetched+p.Fetched, out.Pushed+p.Pushed
 	out.Sent, out.Received, out.Problems = out.Sent+p.Sent, out.Received+p.Received, slices.Concat(out.Problems, p.Problems)
 	all, found := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, out.Entries
-	for scan := a.Coordinator.ScanEntries(t, x, all); !scan.Done; working() {
+	for scan := a.Entries.ScanEntries(t, x, all); !scan.Done; working() {
 		checked, missing, err := scan.Check(ctx, !verify)
 		if err != nil {
 			return err
@@ -77,7 +77,7 @@ func (a *API) repairGlobal(ctx context.Context, t *schema.Table, x *schema.Index
 		found.Stale += uint64(removed)
 		return err
 	}
-	for scan := a.Coordinator.ScanEntries(t, x, all); !scan.Done; working() {
+	for scan := a.Entries.ScanEntries(t, x, all); !scan.Done; working() {
 		stale, err := scan.CountStale(ctx)
 		if err != nil {
 			return err

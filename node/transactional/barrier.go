@@ -199,7 +199,7 @@ func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked)
 		}
 		return k.Node.FinishRounds(ctx, t)
 	case stepSettle:
-		if !k.Coordinator.EntriesSettled(int64(a.Ring)) {
+		if !k.Entries.EntriesSettled(int64(a.Ring)) {
 			return errors.New("writes with old entries of a global index are in progress")
 		}
 		return nil

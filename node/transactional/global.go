@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -36,12 +36,12 @@ func (k *Keeper) buildGlobal(ctx context.Context, t *schema.Table, x *schema.Ind
 		if err := k.barrier(ctx, t, stepDrain, stepDeliver); err != nil {
 			return err
 		}
-		*progress = scan{claims: x.Storage, entries: k.Coordinator.ScanEntries(t, x, wholeRing)}
+		*progress = scan{claims: x.Storage, entries: k.Entries.ScanEntries(t, x, wholeRing)}
 	}
 	stage := schema.UniqueReady
 	if !progress.entries.Done {
 		err := progress.entries.Build(ctx)
-		if !errors.Is(err, coordinator.ErrKeyTooLong) {
+		if !errors.Is(err, index.ErrKeyTooLong) {
 			return err
 		}
 		k.Logger.Warn("dropping a global index that cannot be built", "keyspace", t.Keyspace, "table", t.Name, "index", x.Name, "why", err)
@@ -115,10 +115,10 @@ func (k *Keeper) sweepEntries(ctx context.Context, t *schema.Table, x *schema.In
 	var f floor
 	settle := func() error { return k.settle(ctx, t, &f) }
 	for _, span := range spans {
-		for s := k.Coordinator.ScanEntries(t, x, span); !s.Done && !x.Building; {
+		for s := k.Entries.ScanEntries(t, x, span); !s.Done && !x.Building; {
 			begun := time.Now()
 			if begun.Sub(f.chosen) > marginsPerFloor*k.EntryMargin {
-				f = floor{stamp: k.Coordinator.Clock.Tentative() - k.EntryMargin.Microseconds(), chosen: begun}
+				f = floor{stamp: k.Entries.Clock.Tentative() - k.EntryMargin.Microseconds(), chosen: begun}
 			}
 			n, err := s.Sweep(ctx, f.stamp, settle)
 			if removed += n; err != nil {

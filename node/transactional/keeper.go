@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -50,12 +50,12 @@ type Node interface {
 
 // Options of New.
 type Options struct {
-	Self        vnodes.HostID
-	Node        Node
-	Log         Log
-	Transport   rpc.Transport
-	Executor    *exec.Executor
-	Coordinator *coordinator.Coordinator
+	Self      vnodes.HostID
+	Node      Node
+	Log       Log
+	Transport rpc.Transport
+	Executor  *exec.Executor
+	Entries   *index.Coordinator // of global indexes
 	// SweepInterval is the pause between two sweeps of this node's claims or entries.
 	SweepInterval time.Duration
 	// EntryMargin is how old a stale entry has to be for a sweep to remove it.
@@ -130,7 +130,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	defer running.Wait()
 	defer close(k.stopped)
 	running.Go(func() { k.serve(ctx, &running) })
-	if k.Coordinator.Clock.AwaitCheck(ctx) != nil {
+	if k.Entries.Clock.AwaitCheck(ctx) != nil {
 		return
 	}
 	running.Go(func() { k.sweep(ctx) })
@@ -208,7 +208,7 @@ func (k *Keeper) setDriving(id row.StorageID, driving bool) bool {
 type scan struct {
 	claims  row.StorageID // or the entries of a global index
 	after   *row.Position
-	entries *coordinator.EntryScan
+	entries *index.EntryScan
 }
 
 // drive does a table's pending work for as long as that is this node's task.

@@ -11,7 +11,7 @@ import (
 )
 
 // ClassGlobal is the class of an index whose entries are partitioned by the indexed value. It requires protocol
-// version 14. coordinator/DESIGN.md describes how such an index is written and read.
+// version 14. coordinator/index/DESIGN.md describes how such an index is written and read.
 const ClassGlobal = "global"
 
 const (
