@@ -62,7 +62,7 @@ type WriteRequest struct {
 	Spent func()
 	led   *led // who has its only mutation already
 
-	others int64 // how many more clients' writes it stands for (combine.go)
+	Others int64 // how many more clients' writes it stands for (package hot)
 
 	// See indexes.go.
 	Entries bool   // it writes entries of global indexes
@@ -86,11 +86,12 @@ type ReadRequest struct {
 	// Ring, for a part of a materialized view, is the epoch of the ring in which the ranges of Spec.Among have the same
 	// replicas.
 	Ring uint64
+	// Others is how many more clients' reads it stands for (package hot).
+	Others int64
 
-	settled   bool  // a read at SERIAL since whose beginning all rounds have ended
-	inRound   bool  // and no other can begin unnoticed
-	others    int64 // how many more clients' reads it stands for (sharedread.go)
-	spareRows int   // how many of Spec.Nearest.Rows are beyond those needed (nearest.go)
+	settled   bool // a read at SERIAL since whose beginning all rounds have ended
+	inRound   bool // and no other can begin unnoticed
+	spareRows int  // how many of Spec.Nearest.Rows are beyond those needed (nearest.go)
 }
 
 // Local is this node's own replica: the same verbs without the network.
@@ -182,6 +183,7 @@ type Coordinator struct {
 	// The node sets these before the first request.
 	Serial  SerialReader
 	Indexes Indexes
+	Relief  Relief
 
 	timeouts     atomic.Pointer[Timeouts]
 	times        atomic.Pointer[map[row.StorageID]*TableTimes]
@@ -189,7 +191,6 @@ type Coordinator struct {
 	reopenings   reopenings
 	Hot          pressure.Watchers
 	crowded      hotPartitions
-	copies       copies
 	gate         pressure.Gate
 	writing      deadlines // of writes
 	reading      deadlines // of reads of one partition
@@ -210,10 +211,6 @@ type Stats struct {
 	Writes, Batches, Reads, Ranges, Hinted, Mismatches, Repaired, Speculated, Retried, Shed atomic.Int64
 	// Owned counts the Writes and Reads that came to an owner of all they touch, as those of a token-aware client do.
 	Owned atomic.Int64
-	// SharedReads and CombinedWrites count the requests for hot partitions that made no trip of their own.
-	SharedReads, CombinedWrites atomic.Int64
-	// CopiedReads counts the reads that a copy answered, and CopyFetches the attempts to get or renew a copy.
-	CopiedReads, CopyFetches atomic.Int64
 	// Answered counts writes, and reads of one partition, that were answered; AnsweredUs is how long they took together, µs.
 	Answered, AnsweredUs atomic.Int64
 }
@@ -222,7 +219,6 @@ type Stats struct {
 func New(o Options) *Coordinator {
 	o.setDefaults()
 	c := &Coordinator{Options: o, gate: pressure.Gate{Most: o.MaxInFlight, Wait: o.WriteTimeout / 4}}
-	c.crowded.reads.Depart, c.crowded.writes.Depart = c.readTogether, c.writeTogether
 	c.times.Store(&map[row.StorageID]*TableTimes{})
 	c.SetTimeouts(Timeouts{o.WriteTimeout, o.ReadTimeout, o.RangeTimeout})
 	return c

@@ -104,23 +104,17 @@ func (b *countBatch) ended(err error) {
 	if b.mu.err == nil {
 		b.mu.err = err
 	}
-	b.mu.some = b.mu.some || !isUndone(err)
+	b.mu.some = b.mu.some || !NothingWritten(err)
 	b.mu.Unlock()
 	if b.left.Add(-1) > 0 {
 		b.startNext()
 		return
 	}
-	if err = b.mu.err; isUndone(err) && b.mu.some {
+	if err = b.mu.err; NothingWritten(err) && b.mu.some {
 		r := b.ops[0].r
 		err = &Timeout{Write: true, Kind: r.Kind, Level: r.Level, BlockFor: b.ops[0].required}
 	}
 	b.done(err)
-}
-
-// isUndone reports whether an error says that nothing was written.
-func isUndone(err error) bool {
-	return errors.As(err, new(*Unavailable)) || errors.As(err, new(*Overloaded)) || errors.As(err, new(*ClockSkew)) ||
-		errors.As(err, new(*view.SchemaChanged))
 }
 
 // plan finds who may lead, and refuses a level that the live owners can't meet. Until it ends the op is in flight under its ring.
@@ -189,7 +183,7 @@ func (op *countOp) lead() {
 	m := &message.CountMessage{Fence: op.fence(), Sender: op.c.Incarnation, Number: op.c.counted.Add(1), Until: op.until}
 	if n.ID == op.c.Self {
 		if op.attempt == 1 {
-			op.c.stats.Owned.Add(1 + op.r.others)
+			op.c.stats.Owned.Add(1 + op.r.Others)
 		}
 		op.span.Add("Applying the counter update on the local replica")
 		m.Decoded, m.Trace = &op.w.Mutation, op.span.On("replica")
@@ -319,7 +313,7 @@ func (op *countOp) spread(m *row.Mutation) {
 	r := &WriteRequest{Level: op.r.Level, Kind: op.r.Kind, Writes: []Write{{Table: op.w.Table, Mutation: *m}}, Trace: op.r.Trace,
 		led: &led{op.leaders[op.next].ID, op.view.Ring.Epoch()}}
 	op.c.startWrite(op.ctx, r, time.Time{}, op.until, nil, func(err error) {
-		if isUndone(err) { // it is done: on the leader. The others, who went down meanwhile, get hints
+		if NothingWritten(err) { // it is done: on the leader. The others, who went down meanwhile, get hints
 			err = &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, Received: 1, BlockFor: op.required}
 			hinted := *r
 			hinted.Level = consistency.One

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/view"
 )
 
 // ErrNoKeyspace says that a request's keyspace is gone.
@@ -103,3 +104,9 @@ func (e *ClockSkew) Error() string {
 }
 
 func (e *ClockSkew) Unwrap() error { return e.Why }
+
+// NothingWritten reports whether an error says that nothing was written.
+func NothingWritten(err error) bool {
+	return errors.As(err, new(*Unavailable)) || errors.As(err, new(*Overloaded)) || errors.As(err, new(*ClockSkew)) ||
+		errors.As(err, new(*view.SchemaChanged))
+}

@@ -135,13 +135,13 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		return
 	}
 	if r.Spec.Key != nil {
-		if page, ok := c.readCopy(r, begun); ok {
+		if page, ok := c.Relief.ReadCopy(r, begun); ok {
 			answer(page, nil)
 			return
 		}
 	}
-	if r.Spec.Key != nil && c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.shareable() {
-		c.shareRead(waitingRead{ctx, r, begun.Add(timeout), answer})
+	if r.Spec.Key != nil && c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.Shareable() {
+		c.Relief.ShareRead(WaitingRead{ctx, r, begun.Add(timeout), answer})
 		return
 	}
 	c.startRead(ctx, r, EndOf(ctx, begun, timeout), 1, answer)
@@ -203,7 +203,7 @@ func (op *readOp) plan() error {
 	op.mu.tracker, op.mu.candidates = tracker, op.fewCandidates[:0]
 	for _, n := range op.owners.All() {
 		if n.ID == op.c.Self && op.attempt == 1 && op.spec.Key != nil {
-			op.c.stats.Owned.Add(1 + op.r.others)
+			op.c.stats.Owned.Add(1 + op.r.Others)
 		}
 		if tracker.Eligible(n.ID) && op.c.Cluster.Alive(n.ID) {
 			op.mu.candidates = append(op.mu.candidates, n)

@@ -2,32 +2,58 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
-// hotPartitions relieves the replicas of partitions for which many requests are in flight on this coordinator. Such
-// requests wait in a line, and travel in groups: sharedread.go has the reads, and combine.go the writes.
-//
-// Invariant: a request's trip begins after the request has arrived, ends before it is answered, and has its consistency
-// level. The request could have made the same trip alone, so no guarantee changes (DESIGN.md, "Hot partitions").
+// Relief spares the replicas of hot partitions. Package hot implements it; this file decides which requests go there.
+type Relief interface {
+	// ReadCopy answers a read of one partition from a leased copy, if it has one. now is after the read's arrival.
+	ReadCopy(r *ReadRequest, now time.Time) (page []byte, ok bool)
+	// ShareRead and CombineWrite let a request travel in a group with others for its partition. They do not block.
+	ShareRead(WaitingRead)
+	CombineWrite(WaitingWrite)
+}
+
+// WaitingRead is an admitted read that may share a trip.
+type WaitingRead struct {
+	Context context.Context
+	Request *ReadRequest
+	Until   time.Time
+	Done    func([]byte, error)
+}
+
+// WaitingWrite is an admitted write that may be combined with others.
+type WaitingWrite struct {
+	Context context.Context
+	Request *WriteRequest
+	Until   time.Time
+
+	c     *Coordinator
+	begun time.Time
+	done  func(error)
+}
+
+// Done ends the write, and answers its client.
+func (w WaitingWrite) Done(err error) { w.c.answer(w.Request, w.begun, w.done, err) }
+
+// hotPartitions finds the partitions for which many requests are in flight on this coordinator.
 type hotPartitions struct {
 	threshold atomic.Int64
 	inFlight  pressure.Crowds
-	reads     pressure.Lines[readLine, waitingRead]
-	writes    pressure.Lines[writeLine, waitingWrite]
-	recent    pressure.Recent
 	ends      pressure.Ends
 }
 
 // SetHotThreshold sets how many requests for one partition may be in flight before further ones travel in groups. With
 // 0, which a new coordinator has, every request travels alone.
 func (c *Coordinator) SetHotThreshold(requests int) { c.crowded.threshold.Store(int64(requests)) }
-
-// Relieved returns the n partitions with the most requests that travelled in groups, or used a copy, in the last minute or two.
-func (c *Coordinator) Relieved(n int) []pressure.Hot { return c.crowded.recent.Top(n) }
 
 // WrittenEnds returns the n most written ordered tables without shards: see pressure.Ends.
 func (c *Coordinator) WrittenEnds(n int) []pressure.Hot { return c.crowded.ends.Top(n) }
@@ -49,3 +75,62 @@ func (h *hotPartitions) mayWait(ctx context.Context, inFlight int32, begun time.
 	until, limited := ctx.Deadline()
 	return !limited || until.Sub(begun) >= timeout
 }
+
+// Shareable reports whether a read of one partition is described completely by its message to the replicas.
+func (r *ReadRequest) Shareable() bool {
+	s := &r.Spec
+	searches := s.Match != nil || s.Also != nil || s.Nearest != nil || s.Keys != nil || s.Among != nil
+	return !searches && s.Until == nil && r.Trace == [16]byte{} && !r.settled && r.Extra == 0
+}
+
+// maxCombinedWrite is the size of the largest write that is combined with others. A group then has at most 4 MiB.
+const maxCombinedWrite = 16 << 10
+
+// combinable reports whether a write may travel with others. Series tables have batches of points instead. The leader
+// of a counter orders deletions among increments, so those travel alone.
+func (r *WriteRequest) combinable() bool {
+	w := &r.Writes[0]
+	if len(r.Writes) > 1 || len(r.Points) > 0 || r.logged() || r.Trace != [16]byte{} || w.Table.Series != nil {
+		return false
+	}
+	if w.Mutation.Size() > maxCombinedWrite {
+		return false
+	}
+	return r.Kind != WriteCounter || w.Table.Log == nil && w.Mutation.OnlyIncrements()
+}
+
+// reopens reports whether a write's timestamp is so old that it has to wait for a change of the metadata. The others of
+// a group must not depend on that.
+func (c *Coordinator) reopens(w *Write) bool {
+	_, err := admitTimestamp(c.Cluster.View(), w.Table, w.Mutation.MinTimestamp())
+	return err != nil && !fault.Planted("coordinator/old-write-holds-up-its-group")
+}
+
+// PlanLease returns the message of a leased read, and the replicas that an ordinary read would query first. They must
+// be in this datacenter: otherwise their local writes would wait for a revocation to cross the WAN.
+func (c *Coordinator) PlanLease(view *view.View, r *ReadRequest) (
+	m message.ReadMessage, replicas []*vnodes.Node, err error) {
+	op := &readOp{c: c, r: r, spec: r.Spec, view: view}
+	if err := op.plan(); err != nil {
+		return m, nil, err
+	}
+	var near []*vnodes.Node
+	for _, n := range op.mu.candidates {
+		if n.DC == c.DC {
+			near = append(near, n)
+		}
+	}
+	if op.owners.Moving() || len(near) == 0 || !op.mu.tracker.Enough(near) {
+		return m, nil, errNotLeasable
+	}
+	op.mu.candidates = near
+	replicas = near[:op.enough()]
+	if fault.Planted("coordinator/one-lease-for-a-quorum") {
+		replicas = near[:1]
+	}
+	m = message.ReadMessage{Fence: op.fence(), Spec: r.Spec}
+	m.Spec.Count = r.Spec.Count && op.single
+	return m, replicas, nil
+}
+
+var errNotLeasable = errors.New("the replicas are moving, or in another datacenter")

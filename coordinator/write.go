@@ -150,7 +150,7 @@ func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done f
 	first := &r.Writes[0].Mutation
 	inFlight := c.crowded.inFlight.Of(first.Storage, first.Key).Add(1)
 	if c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.combinable() && !c.reopens(&r.Writes[0]) {
-		c.combineWrite(waitingWrite{ctx, r, begun, until, done})
+		c.Relief.CombineWrite(WaitingWrite{ctx, r, until, c, begun, done})
 		return
 	}
 	if r.Kind == WriteCounter {
@@ -421,7 +421,7 @@ func (op *writeOp) send() {
 	}
 	if self >= 0 {
 		if op.attempt == 1 && len(op.nodes[self].targets) == len(op.targets) {
-			op.c.stats.Owned.Add(1 + op.r.others)
+			op.c.stats.Owned.Add(1 + op.r.Others)
 		}
 		op.span.Add("Writing to the local replica")
 		op.writeOwn(self, &fence)

@@ -13,7 +13,7 @@ const cassandraRelease = "5.0.0"
 // measure registers this node's counters.
 func (n *Node) measure() {
 	s, leases := n.coordinator.Stats(), n.replica.LeaseStats()
-	rounds, entries := n.txn.Stats(), n.index.Stats()
+	rounds, entries, relief := n.txn.Stats(), n.index.Stats(), n.hot.Stats()
 	for _, c := range []struct {
 		name, help string
 		value      *atomic.Int64
@@ -23,14 +23,14 @@ func (n *Node) measure() {
 		{"nodedb_coordinator_logged_batches_total", "Batches that this node coordinated through the batch log.", &s.Batches},
 		{"nodedb_coordinator_reads_total", "Single-partition reads that this node coordinated.", &s.Reads},
 		{"nodedb_coordinator_owned_total", "Writes and single-partition reads for which the coordinator was a replica. Token-aware drivers raise it.", &s.Owned},
-		{"nodedb_coordinator_shared_reads_total", "Reads of hot partitions that shared another read's trip to the replicas.", &s.SharedReads},
-		{"nodedb_coordinator_copied_reads_total", "Reads of hot partitions that this node answered from its copy.", &s.CopiedReads},
-		{"nodedb_coordinator_copy_fetches_total", "Attempts to get or renew a copy of a hot partition.", &s.CopyFetches},
+		{"nodedb_coordinator_shared_reads_total", "Reads of hot partitions that shared another read's trip to the replicas.", &relief.SharedReads},
+		{"nodedb_coordinator_copied_reads_total", "Reads of hot partitions that this node answered from its copy.", &relief.CopiedReads},
+		{"nodedb_coordinator_copy_fetches_total", "Attempts to get or renew a copy of a hot partition.", &relief.CopyFetches},
 		{"nodedb_read_leases_granted_total", "Read leases on hot partitions that this replica granted or renewed.", &leases.Granted},
 		{"nodedb_read_leases_revoked_total", "Read leases that this replica had to end before a write.", &leases.Revoked},
 		{"nodedb_read_leases_outwaited_total", "Revoked read leases whose holder did not answer, so that a write waited.",
 			&leases.Outwaited},
-		{"nodedb_coordinator_combined_writes_total", "Writes to hot partitions that were sent in another write's message.", &s.CombinedWrites},
+		{"nodedb_coordinator_combined_writes_total", "Writes to hot partitions that were sent in another write's message.", &relief.CombinedWrites},
 		{"nodedb_coordinator_conditional_total", "Lightweight transactions that this node coordinated, and serial reads that had to finish a Paxos round.", &rounds.Conditional},
 		{"nodedb_coordinator_contended_total", "Paxos rounds of lightweight transactions that were lost to another coordinator.", &rounds.Contended},
 		{"nodedb_coordinator_rounds_forgotten_total", "Partitions whose old Paxos state this node had the replicas delete.", &rounds.Forgotten},
@@ -49,7 +49,7 @@ func (n *Node) measure() {
 		n.metrics.CounterFunc(c.name, c.help, func() float64 { return float64(c.value.Load()) })
 	}
 	n.metrics.GaugeFunc("nodedb_coordinator_copied_bytes", "Memory of this node's copies of hot partitions.", func() float64 {
-		return float64(n.coordinator.CopiedBytes())
+		return float64(n.hot.CopiedBytes())
 	})
 	measureTransactions(n.metrics, rounds, n.replica)
 	measureSQLShare(n.metrics, n.cluster)

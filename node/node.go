@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/batchlog"
+	"github.com/nodedb/nodedb/coordinator/hot"
 	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -95,6 +96,7 @@ type Node struct {
 	replica     *replica.Replica
 	coordinator *coordinator.Coordinator
 	txn         *txn.Coordinator
+	hot         *hot.Coordinator
 	index       *index.Coordinator
 	batches     *batchlog.Log
 	repairer    *antientropy.Repairer

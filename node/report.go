@@ -44,7 +44,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.DiskFull, v.ClockRefused = n.engine.Room() != nil, n.clock.Trusted() != nil
 	_, v.CompactionDebt = n.engine.Backlog()
 	v.BuiltViews = n.cluster.ownBuiltViews()
-	v.Hot, v.Ends = n.coordinator.Relieved(doctor.MaxHot), n.coordinator.WrittenEnds(doctor.MaxHot)
+	v.Hot, v.Ends = n.hot.Relieved(doctor.MaxHot), n.coordinator.WrittenEnds(doctor.MaxHot)
 	v.Tablespaces = n.engine.Tablespaces()
 	v.MoveWaits = n.topology.WaitsFor()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read

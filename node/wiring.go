@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/hot"
 	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/coordinator/trace"
@@ -192,10 +193,10 @@ func (n *Node) openCluster() (err error) {
 // extendCoordinator builds the parts of the request path that are not plain reads and writes.
 func (n *Node) extendCoordinator() {
 	core := n.coordinator
-	n.index = index.New(core)
+	n.index, n.hot = index.New(core), hot.New(core)
 	n.txn = txn.New(core, n.replica, n.index)
-	core.Serial, core.Indexes = n.txn, n.index
-	n.replica.Revoke = core.Revoke
+	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
+	n.replica.Revoke = n.hot.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn
 }
 
@@ -220,7 +221,7 @@ func (n *Node) serveTransport() error {
 	n.admin.Register()
 	n.replica.Register(n.transport)
 	n.batches.Register(n.transport)
-	n.transport.Handle(rpc.VerbRevoke, n.coordinator.HandleRevoke)
+	n.transport.Handle(rpc.VerbRevoke, n.hot.HandleRevoke)
 	n.transport.Handle(rpc.VerbApplied, c.handleApplied)
 	n.transport.Handle(rpc.VerbStatus, n.peers.Handle)
 	n.transport.Handle(rpc.VerbWitness, n.witness.Handle)
@@ -244,7 +245,7 @@ func (n *Node) tune(c *config.Config) {
 		Write: time.Duration(c.WriteRequestTimeout), Read: time.Duration(c.ReadRequestTimeout), Range: time.Duration(c.RangeRequestTimeout),
 	})
 	n.coordinator.SetHotThreshold(c.HotPartitionThreshold)
-	n.coordinator.SetCopyRate(c.HotPartitionCopyRate)
+	n.hot.SetCopyRate(c.HotPartitionCopyRate)
 	n.hints.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow), BytesPerSecond: c.HintedHandoffRate})
 	n.topology.SetThrottle(c.StreamThroughput)
 	n.batches.SetThrottle(c.BatchlogReplayRate)

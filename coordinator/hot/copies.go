@@ -1,4 +1,4 @@
-package coordinator
+package hot
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
@@ -112,8 +113,8 @@ func (c *Coordinator) CopiedBytes() int {
 	return c.copies.mu.bytes
 }
 
-// readCopy answers a read of one partition from a copy. REQUIRES: now was taken after the read arrived.
-func (c *Coordinator) readCopy(r *ReadRequest, now time.Time) (page []byte, ok bool) {
+// ReadCopy answers a read of one partition from a copy. REQUIRES: now was taken after the read arrived.
+func (c *Coordinator) ReadCopy(r *coordinator.ReadRequest, now time.Time) (page []byte, ok bool) {
 	s, rate := &r.Spec, c.copies.rate.Load()
 	if rate == 0 || !c.copies.rates.Exceeds(s.Storage, s.Key, now, rate) {
 		return nil, false
@@ -149,8 +150,8 @@ func (c *Coordinator) readCopy(r *ReadRequest, now time.Time) (page []byte, ok b
 }
 
 // copyable reports whether a read may use a copy, and would otherwise send a message.
-func (c *Coordinator) copyable(view *view.View, r *ReadRequest) bool {
-	if r.Level.IsSerial() || !r.shareable() || r.Table.Options.Memory || r.Table.Series != nil || len(r.Spec.Key) > maxCopiedSpec {
+func (c *Coordinator) copyable(view *view.View, r *coordinator.ReadRequest) bool {
+	if r.Level.IsSerial() || !r.Shareable() || r.Table.Options.Memory || r.Table.Series != nil || len(r.Spec.Key) > maxCopiedSpec {
 		return false
 	}
 	place, rep, ok := view.PlacementOf(r.Table)
@@ -158,7 +159,7 @@ func (c *Coordinator) copyable(view *view.View, r *ReadRequest) bool {
 }
 
 // findCopy returns the valid page of a name, or nil, and begins a fetch if one is due. large: there will be no page.
-func (c *Coordinator) findCopy(view *view.View, r *ReadRequest, spec *storage.ReadSpec, name string, now time.Time) (
+func (c *Coordinator) findCopy(view *view.View, r *coordinator.ReadRequest, spec *storage.ReadSpec, name string, now time.Time) (
 	page *leasedPage, large bool) {
 	c.copies.mu.Lock()
 	h := c.copyOf(spec, copyName{r.Level, name})
@@ -173,11 +174,11 @@ func (c *Coordinator) findCopy(view *view.View, r *ReadRequest, spec *storage.Re
 	}
 	c.copies.mu.Unlock()
 	if due {
-		c.fetchCopy(view, &ReadRequest{Level: r.Level, Table: r.Table, Spec: ownSpec(spec)}, name == "", h)
+		c.fetchCopy(view, &coordinator.ReadRequest{Level: r.Level, Table: r.Table, Spec: ownSpec(spec)}, name == "", h)
 	}
 	if page != nil {
 		c.stats.CopiedReads.Add(1)
-		c.Hot.Note(spec.Storage, spec.Key, pressure.Requests{Copied: 1})
+		c.heat.Note(spec.Storage, spec.Key, pressure.Requests{Copied: 1})
 	}
 	return page, large
 }
@@ -238,13 +239,13 @@ func (h *hotCopy) beginFetch(valid *leasedPage, now time.Time) bool {
 // noteHits passes a copy's reads on to nodedb doctor. REQUIRES: c.copies.mu.
 func (c *Coordinator) noteHits(table row.StorageID, key []byte, h *hotCopy) {
 	if h.hits > 0 {
-		c.crowded.recent.NoteCopied(table, key, int64(h.hits))
+		c.recent.NoteCopied(table, key, int64(h.hits))
 		h.hits = 0
 	}
 }
 
 // fetchCopy reads a page under leases, and keeps it.
-func (c *Coordinator) fetchCopy(view *view.View, r *ReadRequest, whole bool, h *hotCopy) {
+func (c *Coordinator) fetchCopy(view *view.View, r *coordinator.ReadRequest, whole bool, h *hotCopy) {
 	c.stats.CopyFetches.Add(1)
 	p := &leasedPage{asked: time.Now(), epoch: view.AdmissionEpoch()}
 	c.readLeased(view, r, func(page []byte, err error) {
@@ -254,8 +255,8 @@ func (c *Coordinator) fetchCopy(view *view.View, r *ReadRequest, whole bool, h *
 		}
 		c.copies.fetched(h, p, stop != nil || len(page) > maxCopy, err)
 		if errors.Is(err, errDiffering) { // perhaps in rows that no client reads; an ordinary read repairs them
-			r.others = -1 // it stands for no client's read
-			c.startRead(context.Background(), r, time.Now().Add(c.timeouts.Load().Read), 1, func([]byte, error) {})
+			r.Others = -1 // it stands for no client's read
+			c.core.SendRead(context.Background(), r, time.Now().Add(c.core.Timeouts().Read), func([]byte, error) {})
 		}
 	})
 }

@@ -1,17 +1,17 @@
-package coordinator
+package hot
 
 import (
 	"context"
 	"errors"
 	"sync"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // This file has the holder's side of read leases. copies.go keeps the answers, and replica/leases.go grants the leases.
@@ -19,10 +19,7 @@ import (
 // copyTerm is how long the holder uses a copy, from before it asked. The difference allows for the clocks' rates.
 const copyTerm = message.LeaseTerm * 4 / 5
 
-var (
-	errNotLeasable = errors.New("the replicas are moving, or in another datacenter")
-	errDiffering   = errors.New("the replicas differ")
-)
+var errDiffering = errors.New("the replicas differ")
 
 // leasedRead reads from as many replicas as its level requires, and asks each for a lease. Unlike an ordinary read it
 // has no spare replicas and repairs nothing, because no client waits for it.
@@ -39,8 +36,8 @@ type leasedRead struct {
 }
 
 // readLeased calls done with a page that all replicas that were asked have, and have promised not to change.
-func (c *Coordinator) readLeased(view *view.View, r *ReadRequest, done func(page []byte, err error)) {
-	m, replicas, err := c.planLeased(view, r)
+func (c *Coordinator) readLeased(view *view.View, r *coordinator.ReadRequest, done func(page []byte, err error)) {
+	m, replicas, err := c.core.PlanLease(view, r)
 	if err != nil {
 		done(nil, err)
 		return
@@ -52,32 +49,6 @@ func (c *Coordinator) readLeased(view *view.View, r *ReadRequest, done func(page
 		own.Digest = i > 0
 		c.askLease(n, &own, func(reply *message.ReadReply, err error) { read.answered(own.Digest, reply, err) })
 	}
-}
-
-// planLeased chooses the replicas that an ordinary read would ask first. They must be in this datacenter: otherwise
-// their local writes would wait for a revocation to cross the WAN.
-func (c *Coordinator) planLeased(view *view.View, r *ReadRequest) (m message.ReadMessage, replicas []*vnodes.Node, err error) {
-	op := &readOp{c: c, r: r, spec: r.Spec, view: view}
-	if err := op.plan(); err != nil {
-		return m, nil, err
-	}
-	var near []*vnodes.Node
-	for _, n := range op.mu.candidates {
-		if n.DC == c.DC {
-			near = append(near, n)
-		}
-	}
-	if op.owners.Moving() || len(near) == 0 || !op.mu.tracker.Enough(near) {
-		return m, nil, errNotLeasable
-	}
-	op.mu.candidates = near
-	replicas = near[:op.enough()]
-	if fault.Planted("coordinator/one-lease-for-a-quorum") {
-		replicas = near[:1]
-	}
-	m = message.ReadMessage{Fence: op.fence(), Spec: r.Spec}
-	m.Spec.Count = r.Spec.Count && op.single
-	return m, replicas, nil
 }
 
 func (c *Coordinator) askLease(n *vnodes.Node, m *message.ReadMessage, done func(*message.ReadReply, error)) {

@@ -1,11 +1,11 @@
-package coordinator
+package hot
 
 import (
 	"bytes"
 	"context"
 	"slices"
-	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
@@ -24,60 +24,47 @@ type readLine struct {
 	spec  string // encoded; with rows, only the partition and the time
 }
 
-// waitingRead is an admitted read in a line.
-type waitingRead struct {
-	ctx   context.Context
-	r     *ReadRequest
-	until time.Time
-	done  func([]byte, error)
-}
-
-// shareable reports whether a read of one partition is described completely by its message to the replicas.
-func (r *ReadRequest) shareable() bool {
-	s := &r.Spec
-	searches := s.Match != nil || s.Also != nil || s.Nearest != nil || s.Keys != nil || s.Among != nil
-	return !searches && s.Until == nil && r.Trace == [16]byte{} && !r.settled && r.Extra == 0
-}
-
 // rowsSpec is a read of whole rows of the same partition, at the same time.
 func rowsSpec(s *storage.ReadSpec, rows []storage.Slice) storage.ReadSpec {
 	return storage.ReadSpec{Storage: s.Storage, Token: s.Token, Key: s.Key, Now: s.Now, Slices: rows}
 }
 
-// shareRead puts a read into its line.
-func (c *Coordinator) shareRead(w waitingRead) {
-	line := readLine{table: w.r.Table, level: w.r.Level, rows: w.r.Spec.OneRow()}
-	m := message.ReadMessage{Spec: w.r.Spec}
+// ShareRead puts a read into its line.
+func (c *Coordinator) ShareRead(w coordinator.WaitingRead) {
+	line := readLine{table: w.Request.Table, level: w.Request.Level, rows: w.Request.Spec.OneRow()}
+	m := message.ReadMessage{Spec: w.Request.Spec}
 	if line.rows {
-		m.Spec = rowsSpec(&w.r.Spec, nil)
+		m.Spec = rowsSpec(&w.Request.Spec, nil)
 	}
 	if fault.Planted("coordinator/reads-of-all-levels-share") {
 		line.level = consistency.One
 	}
 	m.Encode(func(body []byte) { line.spec = string(body) })
-	c.crowded.reads.Join(line, w)
+	c.reads.Join(line, w)
 }
 
-func (c *Coordinator) readAlone(w waitingRead) { c.startRead(w.ctx, w.r, w.until, 1, w.done) }
+func (c *Coordinator) readAlone(w coordinator.WaitingRead) {
+	c.core.SendRead(w.Context, w.Request, w.Until, w.Done)
+}
 
 // readTogether makes one trip for a group of reads.
-func (c *Coordinator) readTogether(group []waitingRead, ended func()) {
+func (c *Coordinator) readTogether(group []coordinator.WaitingRead, ended func()) {
 	first := group[0]
 	if len(group) == 1 {
-		c.startRead(first.ctx, first.r, first.until, 1, func(page []byte, err error) {
-			first.done(page, err)
+		c.core.SendRead(first.Context, first.Request, first.Until, func(page []byte, err error) {
+			first.Done(page, err)
 			ended()
 		})
 		return
 	}
-	r := &ReadRequest{Level: first.r.Level, Table: first.r.Table, Spec: first.r.Spec, others: int64(len(group) - 1)}
+	r := &coordinator.ReadRequest{Level: first.Request.Level, Table: first.Request.Table, Spec: first.Request.Spec, Others: int64(len(group) - 1)}
 	r.Spec.Columns = nil // the reads may select different columns, and all of them accept whole rows
 	rows := distinctRows(group)
 	if len(rows) > 1 {
-		r.Spec = rowsSpec(&r.Spec, RowSlices(rows))
+		r.Spec = rowsSpec(&r.Spec, coordinator.RowSlices(rows))
 	}
 	// The trip must outlive a client that goes away, so it has no client's context.
-	c.startRead(context.Background(), r, first.until, 1, func(page []byte, err error) {
+	c.core.SendRead(context.Background(), r, first.Until, func(page []byte, err error) {
 		defer ended()
 		// Only the replicas' readers bound how many large rows are in memory at once.
 		if len(page) > limits.LargePage && !fault.Planted("coordinator/large-page-is-shared") {
@@ -86,47 +73,47 @@ func (c *Coordinator) readTogether(group []waitingRead, ended func()) {
 			}
 			return
 		}
-		c.stats.SharedReads.Add(r.others)
-		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Shared: r.others})
-		c.crowded.recent.NoteReads(r.Spec.Storage, r.Spec.Key, int64(len(group)))
+		c.stats.SharedReads.Add(r.Others)
+		c.heat.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Shared: r.Others})
+		c.recent.NoteReads(r.Spec.Storage, r.Spec.Key, int64(len(group)))
 		if err == nil && len(rows) > 1 {
 			c.answerRows(group, page)
 			return
 		}
 		for _, w := range group {
-			w.done(bytes.Clone(page), err)
+			w.Done(bytes.Clone(page), err)
 		}
 	})
 }
 
 // distinctRows returns the clustering keys that a group of single-row reads names, in order, and nil for other reads.
-func distinctRows(group []waitingRead) [][]byte {
-	if !group[0].r.Spec.OneRow() {
+func distinctRows(group []coordinator.WaitingRead) [][]byte {
+	if !group[0].Request.Spec.OneRow() {
 		return nil
 	}
 	rows := make([][]byte, len(group))
 	for i, w := range group {
-		rows[i] = w.r.Spec.Slices[0].Start
+		rows[i] = w.Request.Spec.Slices[0].Start
 	}
 	slices.SortFunc(rows, bytes.Compare)
 	return slices.CompactFunc(rows, bytes.Equal)
 }
 
 // answerRows gives each read its row of a page. A read whose row lies beyond the end of the page makes its own trip.
-func (c *Coordinator) answerRows(group []waitingRead, page []byte) {
+func (c *Coordinator) answerRows(group []coordinator.WaitingRead, page []byte) {
 	header, rows, stop, err := splitPartition(page)
 	for _, w := range group {
-		spec := &w.r.Spec
+		spec := &w.Request.Spec
 		clustering := spec.Slices[0].Start
 		found := rows[string(clustering)]
 		beyond := found == nil && stop != nil && bytes.Compare(clustering, stop.Clustering) >= 0
 		switch {
 		case err != nil:
-			w.done(nil, err)
+			w.Done(nil, err)
 		case beyond && !fault.Planted("coordinator/shared-page-taken-for-whole"):
 			c.readAlone(w)
 		default:
-			w.done(rowPage(spec, header, found), nil)
+			w.Done(rowPage(spec, header, found), nil)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/batchlog"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/hot"
 	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/trace"
@@ -57,6 +58,7 @@ type testNode struct {
 	replica     *Replica
 	coordinator *coordinator.Coordinator
 	txn         *txn.Coordinator
+	hot         *hot.Coordinator
 	batches     *batchlog.Log
 	handlers    map[rpc.Verb]rpc.Handler
 	hints       map[vnodes.HostID][][]byte
@@ -144,9 +146,10 @@ func (c *testCluster) addNode(i int, view *view.View) *testNode {
 	m.coordinator = coordinator.New(coordinator.Options{Self: m.id, DC: "dc1", Cluster: m, Transport: m, Local: m.replica, Hints: m, Clock: m.clock,
 		BatchLog: m.batches, Admission: &m.admission, Traces: m.traces, Incarnation: uint64(i + 1),
 		NewID: func() [16]byte { batches++; return [16]byte{byte(i), byte(batches >> 8), byte(batches)} }})
+	m.hot = hot.New(m.coordinator)
 	indexes := index.New(m.coordinator)
 	m.txn = txn.New(m.coordinator, m.replica, indexes)
-	m.coordinator.Serial, m.coordinator.Indexes = m.txn, indexes
+	m.coordinator.Serial, m.coordinator.Indexes, m.coordinator.Relief = m.txn, indexes, m.hot
 	c.nodes = append(c.nodes, m)
 	return m
 }

@@ -37,7 +37,7 @@ func TestARefusedWriteFailsAloneInItsGroup(t *testing.T) {
 		}
 		all.Wait()
 		rows, err := via.read(consistency.All, "k")
-		if combined := via.coordinator.Stats().CombinedWrites.Load(); err != nil || len(rows) != writes-1 || combined != writes-3 {
+		if combined := via.hot.Stats().CombinedWrites.Load(); err != nil || len(rows) != writes-1 || combined != writes-3 {
 			t.Errorf("%d writes were combined, and the rows are %q: %v", combined, rows, err)
 		}
 	})

@@ -75,7 +75,7 @@ type Options struct {
 	RoundsKept time.Duration
 	// Sync makes all that Store has acknowledged durable; nil: it is already.
 	Sync func() error
-	// Leasing lets the replica grant read leases; nil: it grants none. Revoke is Coordinator.Revoke, and required with it.
+	// Leasing lets the replica grant read leases; nil: it grants none. Revoke is hot.Coordinator.Revoke, and required with it.
 	Leasing LeaseStore
 	Revoke  func(holder rpc.Peer, p pressure.Partition, done func(error))
 }

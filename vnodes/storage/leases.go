@@ -15,7 +15,7 @@ var ErrLeased = errors.New("storage: the write has to wait for other nodes to dr
 // maxDeferred bounds the writes that wait for leases, each on a goroutine.
 const maxDeferred = 4096
 
-// Leases are promises to other nodes that partitions will not change (coordinator/DESIGN.md, "Copies under leases").
+// Leases are promises to other nodes that partitions will not change (coordinator/hot/DESIGN.md, "Copies under leases").
 //
 // The engine keeps them for every write, ingested file and dropped table. A write counts itself in inDoubt, and then
 // looks for a lease. Whoever grants a lease records it, and then checks Unchanging. One of the two always sees the other.

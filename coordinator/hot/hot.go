@@ -1,0 +1,60 @@
+// Package hot relieves the replicas of hot partitions. Concurrent requests for a partition travel in groups, and a
+// partition that is read often is served from copies under leases.
+package hot
+
+import (
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// Core is what this package requires of the coordinator of plain requests, *coordinator.Coordinator.
+type Core interface {
+	coordinator.Sender
+	Identify(v *view.View, m *row.Mutation, time int64) error
+	PlanLease(*view.View, *coordinator.ReadRequest) (message.ReadMessage, []*vnodes.Node, error)
+}
+
+// Coordinator implements coordinator.Relief. Requests wait in a line, and travel in groups: shared_read.go has the
+// reads, and combined_write.go the writes.
+//
+// Invariant: a request's trip begins after the request has arrived, ends before it is answered, and has its consistency
+// level. The request could have made the same trip alone, so no guarantee changes.
+type Coordinator struct {
+	*coordinator.Options
+	core Core
+	heat *pressure.Watchers
+
+	reads  pressure.Lines[readLine, coordinator.WaitingRead]
+	writes pressure.Lines[writeLine, coordinator.WaitingWrite]
+	copies copies
+	recent pressure.Recent
+	stats  Stats
+}
+
+// Stats counts the requests that were relieved since the start.
+type Stats struct {
+	// SharedReads and CombinedWrites count the requests for hot partitions that made no trip of their own.
+	SharedReads, CombinedWrites atomic.Int64
+	// CopiedReads counts the reads that a copy answered, and CopyFetches the attempts to get or renew a copy.
+	CopiedReads, CopyFetches atomic.Int64
+}
+
+// New returns a Coordinator that sends through core, and shares its options. The caller sets it as core.Relief.
+func New(core *coordinator.Coordinator) *Coordinator {
+	c := &Coordinator{Options: &core.Options, core: core, heat: &core.Hot}
+	c.reads.Depart, c.writes.Depart = c.readTogether, c.writeTogether
+	return c
+}
+
+// Stats returns the counters.
+func (c *Coordinator) Stats() *Stats { return &c.stats }
+
+// Relieved returns the n partitions with the most requests that travelled in groups, or used a copy, in the
+// last minute or two.
+func (c *Coordinator) Relieved(n int) []pressure.Hot { return c.recent.Top(n) }
