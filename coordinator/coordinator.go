@@ -1,6 +1,7 @@
 // Package coordinator is the request path: it finds replicas, sends in parallel, counts answers against the consistency level, merges and
 // repairs reads, and leaves hints. Subpackage replica is the other side of its verbs. It speaks to
-// gossip, hints and storage through interfaces of its own. Start reading at Coordinator.
+// gossip, hints and storage through interfaces of its own. Subpackages txn, index and hot extend it, and it calls them
+// through SerialReader, Indexes and Relief. Start reading at Coordinator.
 package coordinator
 
 import (

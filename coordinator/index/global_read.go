@@ -25,12 +25,14 @@ import (
 //
 // All reads are at the request's consistency level.
 const (
-	// lookupEntries bounds the entries that one page follows. leastEntries are read of each value, however many there are.
+	// lookupEntries bounds the entries that one page follows. leastEntries are read of each value, however many there
+	// are.
 	lookupEntries = 1024
 	leastEntries  = 8
 	// entryPasses bounds how often one page reads entries of a value.
 	entryPasses = 8
-	// lookupBytes ends a page after a wave, and mostLookupBytes within one. wavePartitionBytes bounds the read of one partition.
+	// lookupBytes ends a page after a wave, and mostLookupBytes within one. wavePartitionBytes bounds the read of one
+	// partition.
 	lookupBytes        = 1 << 20
 	mostLookupBytes    = 4 * lookupBytes
 	wavePartitionBytes = 256 << 10

@@ -67,7 +67,8 @@ func rowOfEntry(entries *schema.Table, entry []byte) (row.Position, error) {
 	return row.Position{Token: vnodes.Token(binary.BigEndian.Uint64(values[0])), Key: values[1], Clustering: values[2]}, nil
 }
 
-// ErrKeyTooLong says that a row's primary key does not fit into an entry. Only keys of over 64 KB, mostly of zeros, do that.
+// ErrKeyTooLong says that a row's primary key does not fit into an entry. Only keys of over 64 KB, mostly of zeros, do
+// that.
 var ErrKeyTooLong = fmt.Errorf("%w: the primary key is too long for a global index", row.ErrTooLarge)
 
 // entryBatch gathers entries, or their deletions, by partition.

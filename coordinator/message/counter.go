@@ -8,7 +8,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// CountMessage is VerbCount's body: [version, needs, ring, clock, life, sender, number, mutation]. Life, sender and number see to it that a copy of a message counts nothing.
+// CountMessage is VerbCount's body: [version, needs, ring, clock, life, sender, number, mutation]. Life, sender and
+// number see to it that a copy of a message counts nothing.
 type CountMessage struct {
 	Fence
 	Life   uint64 // the incarnation of the receiver that it is for; 0: not known yet
@@ -16,7 +17,8 @@ type CountMessage struct {
 	Number uint64 // of the sender's messages, ascending
 	// Mutation has row.Increments and deletions.
 	Mutation []byte
-	// Decoded is what Mutation would be decoded to, of a message to this node's own replica, instead of it, as in WriteMessage. It, Until and Trace don't travel.
+	// Decoded is what Mutation would be decoded to, of a message to this node's own replica, instead of it, as in
+	// WriteMessage. It, Until and Trace don't travel.
 	Decoded *row.Mutation
 	Until   time.Time // nobody waits for the answer any more
 	Trace   *trace.Span

@@ -13,8 +13,8 @@ import (
 //
 //	| ballot it was first proposed under, 24 | timestamp of its cells, 8, big endian | row.Mutation's bytes | a Vote's bytes, if it is one |
 //
-// A mutation without content is proposed where earlier rounds shall end and there is nothing to write. One that was never proposed (Origin is zero) is committed to say that a round
-// has ended with nothing.
+// A mutation without content is proposed where earlier rounds shall end and there is nothing to write. One that was
+// never proposed (Origin is zero) is committed to say that a round has ended with nothing.
 type Proposal struct {
 	Origin   paxos.Ballot // whoever finishes the round keeps it, so that who began it knows the value again
 	Stamp    int64
@@ -45,7 +45,8 @@ func DecodeProposal(b []byte) (p Proposal, m row.Mutation, err error) {
 	return p, m, err
 }
 
-// PrepareMessage is VerbPaxosPrepare's body: [version, ballot, whole, a ReadMessage's bytes, lost, asks, [more ReadMessages' bytes]]. The read rides on it.
+// PrepareMessage is VerbPaxosPrepare's body: [version, ballot, whole, a ReadMessage's bytes, lost, asks, [more
+// ReadMessages' bytes]]. The read rides on it.
 type PrepareMessage struct {
 	Ballot paxos.Ballot
 	// Whole asks for the value that was accepted last also where it is committed already: another replica lacks it.
@@ -57,12 +58,13 @@ type PrepareMessage struct {
 	More []storage.ReadSpec // further reads of the partition
 }
 
-// RecentCommits is how many committed proposals a replica tells of by name: who lost a round learns from them what became of its own. Asked for one (PrepareMessage.Lost) it tells of that
-// alone, if it can remember: as the only one, or by none.
+// RecentCommits is how many committed proposals a replica tells of by name: who lost a round learns from them what
+// became of its own. Asked for one (PrepareMessage.Lost) it tells of that alone, if it can remember: as the only one,
+// or by none.
 const RecentCommits = 4
 
-// PrepareReply answers it: [version, promised?, highest ballot promised, ballot committed, its timestamp, recent ones, ballot accepted, value, page, unsettled?,
-// marker, epoch, [more pages]].
+// PrepareReply answers it: [version, promised?, highest ballot promised, ballot committed, its timestamp, recent ones,
+// ballot accepted, value, page, unsettled?, marker, epoch, [more pages]].
 type PrepareReply struct {
 	OK        bool
 	Promised  paxos.Ballot
@@ -78,7 +80,8 @@ type PrepareReply struct {
 	More      [][]byte // the pages of PrepareMessage.More
 }
 
-// ProposalMessage is the body of VerbPaxosAccept and VerbPaxosCommit: [version, needs, ring, clock, ballot, proposal, asks].
+// ProposalMessage is the body of VerbPaxosAccept and VerbPaxosCommit: [version, needs, ring, clock, ballot, proposal,
+// asks].
 type ProposalMessage struct {
 	Fence
 	Ballot paxos.Ballot

@@ -7,8 +7,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// RoundsMessage is VerbRounds' body: [version, needs, ring, clock, storage, start, end, after]. It asks for what a replica knows of the Paxos rounds of a range's
-// partitions, for who takes the range over.
+// RoundsMessage is VerbRounds' body: [version, needs, ring, clock, storage, start, end, after]. It asks for what a
+// replica knows of the Paxos rounds of a range's partitions, for who takes the range over.
 type RoundsMessage struct {
 	Fence
 	Storage row.StorageID
@@ -88,7 +88,8 @@ const (
 	RoundEnded
 )
 
-// PastMessage is VerbPastRounds' body: [version, needs, ring, clock, storage, forget?, [token, key, ballot committed, …]]. It is answered by a RoundState each.
+// PastMessage is VerbPastRounds' body: [version, needs, ring, clock, storage, forget?, [token, key, ballot committed,
+// …]]. It is answered by a RoundState each.
 type PastMessage struct {
 	Fence
 	Storage row.StorageID

@@ -7,8 +7,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// LineMessage is VerbLine's body: [version, leave?, id, storage, partition key, age in µs, weight]. It is answered when the sender's turn has come, or has ended:
-// by one byte if it had to wait.
+// LineMessage is VerbLine's body: [version, leave?, id, storage, partition key, age in µs, weight]. It is answered when
+// the sender's turn has come, or has ended: by one byte if it had to wait.
 type LineMessage struct {
 	Leave   bool
 	ID      uint64 // of the turn, the sender's own

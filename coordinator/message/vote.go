@@ -14,7 +14,8 @@ import (
 //	| version 1 | id 24 | epoch 8 | participants 2 | for each: storage 4 | token 8 | key length 2 | key |   (big-endian)
 type Vote struct {
 	ID paxos.Ballot
-	// Epoch is the coordinator's. A node at that epoch or later which lacks a participant's table knows that it is gone.
+	// Epoch is the coordinator's. A node at that epoch or later which lacks a participant's table knows that it is
+	// gone.
 	Epoch        uint64
 	Participants []Participant
 	// Lone marks a vote that a replica has made up for a write of one partition, whose round recovery then finishes.

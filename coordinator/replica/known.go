@@ -19,7 +19,7 @@ type known struct {
 type knownRound struct {
 	state round
 	here  bool // state is; else it is on disk
-	// ended is the newest ballot that ended with nothing to write. It is in no store: where it is forgotten, who comes next decides that nothing comes of it (coordinator's outcome.go).
+	// ended is the newest ballot that ended with nothing to write. It is in no store: where it is forgotten, who comes next decides that nothing comes of it (txn/outcome.go).
 	ended paxos.Ballot
 }
 

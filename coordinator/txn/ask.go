@@ -18,8 +18,10 @@ type roundAnswer[T any] struct {
 	err   error
 }
 
-// askAll sends a message to replicas, oneself last, and gives their answers as they come. ended, if it is there, hears of each outcome, also when nobody waits any more.
-func askAll[T any](p *proposer, verb rpc.Verb, to []*vnodes.Node, body func(use func([]byte)), decode func([]byte) (T, error), own func(done func(T, error)),
+// askAll sends a message to replicas, oneself last, and gives their answers as they come. ended, if it is there, hears
+// of each outcome, also when nobody waits any more.
+func askAll[T any](p *proposer, verb rpc.Verb, to []*vnodes.Node,
+	body func(use func([]byte)), decode func([]byte) (T, error), own func(done func(T, error)),
 	ended ...func(*vnodes.Node, error)) <-chan roundAnswer[T] {
 	answers := make(chan roundAnswer[T], len(to))
 	ask(p, answers, verb, to, body, decode, own, ended...)
@@ -27,9 +29,11 @@ func askAll[T any](p *proposer, verb rpc.Verb, to []*vnodes.Node, body func(use 
 }
 
 // ask is askAll that gives the answers to a channel with room for them.
-func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []*vnodes.Node, body func(use func([]byte)), decode func([]byte) (T, error), own func(done func(T, error)),
+func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []*vnodes.Node,
+	body func(use func([]byte)), decode func([]byte) (T, error), own func(done func(T, error)),
 	ended ...func(*vnodes.Node, error)) {
-	// A ballot dates a change in a log, and pushes later ballots ahead. Without logs, only a round that writes binds the clock.
+	// A ballot dates a change in a log, and pushes later ballots ahead. Without logs, only a round that writes binds
+	// the clock.
 	if len(p.c.Cluster.View().Logged()) > 0 && p.c.Clock.Trusted() == nil {
 		p.c.Clock.Keep()
 	}
@@ -67,8 +71,10 @@ func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []
 	}
 }
 
-// askQuorum asks as many replicas as the round's level needs, and the others where one fails, refuses or is slow: each of them would sync what the level doesn't need.
-func askQuorum[T any](p *proposer, verb rpc.Verb, body func(use func([]byte)), decode func([]byte) (T, error), own func(done func(T, error)), granted func(T) bool) error {
+// askQuorum asks as many replicas as the round's level needs, and the others where one fails, refuses or is slow: each
+// of them would sync what the level doesn't need.
+func askQuorum[T any](p *proposer, verb rpc.Verb, body func(use func([]byte)), decode func([]byte) (T, error),
+	own func(done func(T, error)), granted func(T) bool) error {
 	t, to, err := p.electorate()
 	if err != nil {
 		return err

@@ -18,7 +18,8 @@ import (
 const maxBundle = 32 << 10
 
 // bundler gathers the first message of each participant in a step. Those for one node travel as one VerbBundle, and
-// the replica syncs once for all. Sent apart, the second would miss the sync that the first has started, and wait twice.
+// the replica syncs once for all. Sent apart, the second would miss the sync that the first has started, and wait
+// twice.
 type bundler struct {
 	mu      sync.Mutex
 	missing int // participants that may still add a message

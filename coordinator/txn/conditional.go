@@ -34,8 +34,8 @@ type ConditionalRequest struct {
 	Extra time.Duration
 	// Plain refuses the write if Table has become transactional, and so may have unique indexes.
 	Plain bool
-	// Decide is given what is there, and a timestamp above all of it and above every conditional write before. It gives what to write; nil: nothing, and the
-	// request ends as a read. It is called again when the round was lost.
+	// Decide is given what is there, and a timestamp above all of it and above every conditional write before. It gives
+	// what to write; nil: nothing, and the request ends as a read. It is called again when the round was lost.
 	Decide func(page []byte, stamp int64) (*row.Mutation, error)
 
 	reads bool // Decide reads the partition by itself
@@ -49,10 +49,13 @@ type ConditionalRequest struct {
 //	commit    the mutation goes to every owner, hints to those that are down
 //
 // Invariants:
-//  1. A value is proposed only once the newest committed one is on a quorum: who reads from a quorum sees all that was committed.
+//  1. A value is proposed only once the newest committed one is on a quorum: who reads from a quorum sees all that was
+//     committed.
 //  2. Its cells are stamped above all that was read, and above the newest committed one's.
-//  3. Who is told that something isn't there is never contradicted by a round that began before: it has ended, or can't be decided any more (outcome.go).
-//  4. What replicas held at different moments counts only if no round came between: each is read after the newest committed value was proposed, and an accept shows that no later one was.
+//  3. Who is told that something isn't there is never contradicted by a round that began before: it has ended, or can't
+//     be decided any more (outcome.go).
+//  4. What replicas held at different moments counts only if no round came between: each is read after the newest
+//     committed value was proposed, and an accept shows that no later one was.
 //  5. Decide is asked again only when what it gave before can't be decided any more.
 //
 // It waits for answers on the caller's goroutine: what takes two or three round trips has no use for callbacks.
@@ -393,7 +396,8 @@ func (list promises) open(committed paxos.Ballot) (last *message.PrepareReply) {
 	return last
 }
 
-// catchUp sees to it that a quorum has the newest committed value (invariant 1). false: another round has to bring the value.
+// catchUp sees to it that a quorum has the newest committed value (invariant 1). false: another round has to bring the
+// value.
 func (p *proposer) catchUp(list promises, newest paxos.Ballot) (ok bool, err error) {
 	behind := 0
 	for _, r := range list {
@@ -416,7 +420,8 @@ func (p *proposer) catchUp(list promises, newest paxos.Ballot) (ok bool, err err
 	return true, p.commit(newest, value, p.r.Serial)
 }
 
-// finish has another's value, which may be decided already, accepted under this round's ballot and committed. done: it is this request's own.
+// finish has another's value, which may be decided already, accepted under this round's ballot and committed. done: it
+// is this request's own.
 func (p *proposer) finish(ballot paxos.Ballot, value []byte) (done bool, err error) {
 	was, _, err := message.DecodeProposal(value)
 	if err != nil {
@@ -437,7 +442,8 @@ func (p *proposer) finish(ballot paxos.Ballot, value []byte) (done bool, err err
 	return own, p.commit(ballot, value, level)
 }
 
-// settle finds out what became of an earlier proposal of this request, since which something was committed. done: it was decided.
+// settle finds out what became of an earlier proposal of this request, since which something was committed. done: it
+// was decided.
 func (p *proposer) settle(list promises) (done bool, err error) {
 	if !p.proposed {
 		return false, nil

@@ -24,7 +24,8 @@ type Stats struct {
 	// RecoveredCommits and RecoveredAborts count recoveries by their result.
 	RecoveredCommits, RecoveredAborts atomic.Int64
 
-	// Conditional counts LWTs, and SERIAL reads that had to finish a round. Contended counts their rounds that were lost.
+	// Conditional counts LWTs, and SERIAL reads that had to finish a round. Contended counts their rounds that were
+	// lost.
 	Conditional, Contended atomic.Int64
 	// Forgotten counts the partitions whose past rounds all replicas have deleted.
 	Forgotten atomic.Int64

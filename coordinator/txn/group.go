@@ -15,10 +15,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// groups let conditional requests for one partition share rounds: while one round is under way, the next ones gather, and are decided one after the other on what that
-// one leaves, by a single proposal. A partition that many write to costs a round for all of them.
+// groups let conditional requests for one partition share rounds: while one round is under way, the next ones gather,
+// and are decided one after the other on what that one leaves, by a single proposal. A partition that many write to
+// costs a round for all of them.
 //
-// Whoever comes first leads: it plays the rounds on its own goroutine. When it has ended, the first that waits leads those behind it.
+// Whoever comes first leads: it plays the rounds on its own goroutine. When it has ended, the first that waits leads
+// those behind it.
 type groups struct {
 	mu      sync.Mutex
 	waiting map[string][]*member // by partition; there while somebody leads
@@ -39,7 +41,8 @@ const (
 	maxGroupBytes = 1 << 20
 )
 
-// join waits until the request is to lead a group, or has been led. In the first case the caller calls leave when its group's rounds have ended.
+// join waits until the request is to lead a group, or has been led. In the first case the caller calls leave when its
+// group's rounds have ended.
 func (g *groups) join(ctx context.Context, name string, r *ConditionalRequest) (group []*member, err error) {
 	until, _ := ctx.Deadline()
 	m := &member{r: r, until: until, lead: make(chan []*member, 1), ended: make(chan error, 1)}
@@ -127,8 +130,8 @@ func specOf(group []*member) storage.ReadSpec {
 	return spec
 }
 
-// decide asks one member after the other, each with what those before it leave, and gives what they write together; nil: nothing. A member that fails by itself keeps
-// its error, and writes nothing.
+// decide asks one member after the other, each with what those before it leave, and gives what they write together;
+// nil: nothing. A member that fails by itself keeps its error, and writes nothing.
 func decide(view *view.View, group []*member, page []byte, stamp int64) (*row.Mutation, error) {
 	var all []*row.Mutation
 	size := 0

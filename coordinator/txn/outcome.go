@@ -14,11 +14,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// A conditional write whose outcome nobody was told may have been accepted by one replica alone. Who asks the others doesn't see it; a later round that meets that
-// replica would finish it. So before anybody is told what a partition holds, every round that began earlier has ended, or is made to end.
+// A conditional write whose outcome nobody was told may have been accepted by one replica alone. Who asks the others
+// doesn't see it; a later round that meets that replica would finish it. So before anybody is told what a partition
+// holds, every round that began earlier has ended, or is made to end.
 //
-// A round needs a quorum of promises before it proposes. So one that may still come shows at one replica of any quorum: it promised a ballot above the last one that ended there.
-// Where none did, the answer stands as it is. Else a mutation without content is decided, after which nothing older can be.
+// A round needs a quorum of promises before it proposes. So one that may still come shows at one replica of any quorum:
+// it promised a ballot above the last one that ended there. Where none did, the answer stands as it is. Else a mutation
+// without content is decided, after which nothing older can be.
 
 // writeNothing ends a round of which nothing is to be written.
 func (p *proposer) writeNothing(ballot paxos.Ballot, list promises) (done bool, err error) {
@@ -29,7 +31,8 @@ func (p *proposer) writeNothing(ballot paxos.Ballot, list promises) (done bool, 
 	return true, p.commit(ballot, p.nothing(paxos.Ballot{}, stamp), consistency.Any) // it is only said that this round, too, has ended
 }
 
-// decideNothing has a mutation without content decided. No earlier proposal can be from then on, and no later one was until then.
+// decideNothing has a mutation without content decided. No earlier proposal can be from then on, and no later one was
+// until then.
 func (p *proposer) decideNothing(ballot paxos.Ballot, stamp int64) error {
 	p.span.Add("An earlier Paxos round may be incomplete: finishing it")
 	value := p.nothing(ballot, stamp)

@@ -14,10 +14,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// ForgetRounds ends what a replica keeps of a table's past rounds, where every owner agrees: all have what was committed last, and nobody has anything open. Who lacks
-// it is brought it. A round that somebody left open is finished, and forgotten another time. It gives how many were forgotten.
+// ForgetRounds ends what a replica keeps of a table's past rounds, where every owner agrees: all have what was
+// committed last, and nobody has anything open. Who lacks it is brought it. A round that somebody left open is
+// finished, and forgotten another time. It gives how many were forgotten.
 //
-// Why all owners, not a quorum: one that has an old proposal open would have it finished by the next round, if nobody remembered what came after it.
+// Why all owners, not a quorum: one that has an old proposal open would have it finished by the next round, if nobody
+// remembered what came after it.
 func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []message.PastRound) (forgotten int) {
 	ctx, cancel := context.WithTimeout(ctx, c.core.Timeouts().Range)
 	defer cancel()

@@ -44,9 +44,9 @@ type Request struct {
 	// Span is the number of timestamps above Transaction.Stamp that the writes may use.
 	Span  int64
 	Trace [16]byte
-	// Evaluate returns what to write. It runs on the caller's goroutine, any number of times. Only the last call counts,
-	// and earlier ones may see an inconsistent state. If Transact returns nil or Evaluate's error, the last call saw a
-	// strictly serializable snapshot.
+	// Evaluate returns what to write. It runs on the caller's goroutine, any number of times. Only the last call
+	// counts, and earlier ones may see an inconsistent state. If Transact returns nil or Evaluate's error, the last
+	// call saw a strictly serializable snapshot.
 	Evaluate func(tx *Transaction) ([]coordinator.Write, error)
 }
 

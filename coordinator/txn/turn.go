@@ -9,8 +9,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// busyFor is how long a partition is remembered for having many conditional writes, after the last one that lost to another coordinator's. Then one replica says whose turn
-// it is, and nobody loses: a round trip more, and no round in vain. It is by preference alone: who can't ask goes on, and what is decided is for the rounds to say.
+// busyFor is how long a partition is remembered for having many conditional writes, after the last one that lost to
+// another coordinator's. Then one replica says whose turn it is, and nobody loses: a round trip more, and no round in
+// vain. It is by preference alone: who can't ask goes on, and what is decided is for the rounds to say.
 const busyFor = 5 * time.Second
 
 // busy are the partitions at which coordinators got in each other's way lately.
@@ -42,7 +43,8 @@ func (b *busy) is(name string) bool {
 	return ok
 }
 
-// queue waits for the request's turn at the first live replica that counts for it, if coordinators get in each other's way; it gives what ends the turn.
+// queue waits for the request's turn at the first live replica that counts for it, if coordinators get in each other's
+// way; it gives what ends the turn.
 func (p *proposer) queue(owners []*vnodes.Node) (leave func()) {
 	leave = func() {}
 	if !p.c.busy.is(p.name) {

@@ -47,7 +47,7 @@ func New(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
 	return v
 }
 
-// AdmissionEpoch is the epoch by which Admission counts: of the ring, or of the horizons where they changed later.
+// AdmissionEpoch is the epoch by which Admission counts: the latest of the ring's, the horizons' and the schema's.
 func (v *View) AdmissionEpoch() uint64 { return max(v.Ring.Epoch(), v.Horizons.Epoch, v.schemaEpoch) }
 
 // PlacementOf gives where a table's replicas are; false: its keyspace is gone.
