@@ -115,7 +115,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 	begun := time.Now()
 	if r.Table.View != nil {
 		c.Indexes.ReadView(ctx, r, EndOf(ctx, begun, c.timeouts.Load().Range), func(page []byte, err error) {
-			c.release()
+			c.Release(place)
 			done(page, err)
 		})
 		return
