@@ -22,7 +22,7 @@ const (
 )
 
 // sketches are copies in memory, rounded (package sketch), of the columns of vectors that are searched. Writes don't keep them: a search reads again the partitions that
-// have changed (changes.go).
+// have changed (written_tokens.go).
 type sketches struct {
 	sync.Mutex
 	most    int64 // bytes
