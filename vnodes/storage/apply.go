@@ -120,7 +120,7 @@ func (e *Engine) apply(ms []row.Mutation, points []series.Batch, pairs []Pair, p
 	if w.blobs {
 		e.awaitFlush()
 	}
-	e.prefetch(w.batch)
+	e.direct.Prefetch(w.batch)
 	e.commit(w, ms, done)
 }
 

@@ -80,8 +80,7 @@ func (e *Engine) blobPolicy() pebble.ValueSeparationPolicy {
 // it returns the end that also keeps them in one table. Until the first SetTables, every table keeps the references
 // that it has, and blobPolicy adds none.
 func (e *Engine) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePolicy, []byte) {
-	stored, _ := storageAndToken(start)
-	id := row.StorageID(stored)
+	id := tableOfBound(start)
 	if !e.blobs.enabled.Load() || s.inBlobs != nil && !s.inBlobs[id] {
 		return pebble.ValueStorageLowReadLatency, end
 	}

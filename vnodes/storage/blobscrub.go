@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
+
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // allBlobs returns the numbers of the blob files that some SSTables refer to, ascending.
@@ -65,15 +67,15 @@ func (e *Engine) checkBlobsExist(o *Options) error {
 }
 
 // scrubBlob checks a blob file, and returns its size. The damage is nil if the file is whole, and has no spans yet.
-func (e *Engine) scrubBlob(r *blobReader, number uint64) (_ *Damage, size int) {
+func (e *Engine) scrubBlob(r *direct.BlobReader, number uint64) (_ *Damage, size int) {
 	path, whole := e.blobPath(number), map[blob.BlockID]bool{}
-	why := r.open(e.fs.FS, path)
+	f, why := r.Open(e.fs.FS, path)
 	if why == nil {
-		for i := range r.blocks {
-			_, err := r.block(i)
+		for i := range r.Blocks() {
+			err := r.CheckBlock(i)
 			whole[blob.BlockID(i)], why = err == nil, cmp.Or(why, err)
 		}
-		size, _ = r.size, r.file.Close() // it was only read
+		size, _ = r.Size(), f.Close() // it was only read
 	}
 	if why == nil {
 		return nil, size

@@ -24,8 +24,8 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 	show("nodedb_storage_slowed_writes_total", "Writes that were delayed because flushes or compactions are behind.", &e.pace.slept)
 	show("nodedb_storage_hot_collapses_total", "Times that the pending updates of a frequently written row were merged into one value.", &c.collapses)
 	show("nodedb_storage_reads_total", "Pages read from the local store, excluding row cache hits.", &c.reads)
-	show("nodedb_storage_direct_reads_total", "Reads of one row that bypassed the block cache, because the store is larger.",
-		&e.direct.answers)
+	r.CounterFunc("nodedb_storage_direct_reads_total", "Reads of one row that bypassed the block cache, because the store is larger.",
+		func() float64 { return float64(e.direct.Reads()) })
 	show("nodedb_storage_blob_reads_total", "Chunks read from blob files, bypassing the block cache.", &e.blobs.reads)
 	show("nodedb_storage_blob_relocated_bytes_total", "Bytes of chunks rewritten into new blob files, so that older files can be deleted.",
 		&e.blobs.relocated)

@@ -5,6 +5,8 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // cursor walks over entries in key order, within bounds given when it was made. Rows and headers come merged. Both
@@ -29,8 +31,8 @@ type cursor interface {
 // pebbleCursor is a cursor over a table on disk.
 type pebbleCursor struct {
 	it   *pebble.Iterator
-	e    *Engine     // reads the rows in blob files; nil: Pebble does
-	blob *blobReader // nil until there is such a row
+	e    *Engine            // reads the rows in blob files; nil: Pebble does
+	blob *direct.BlobReader // nil until there is such a row
 }
 
 func (c *pebbleCursor) seekPrefixGE(key []byte) bool { return c.it.SeekPrefixGE(key) }
@@ -50,13 +52,13 @@ func (c *pebbleCursor) value() ([]byte, error) {
 		return c.it.ValueAndErr()
 	}
 	if c.blob == nil {
-		c.blob = blobReaders.Get().(*blobReader)
+		c.blob = blobReaders.Get().(*direct.BlobReader)
 	}
 	return c.e.readBlob(c.blob, v)
 }
 
 func (c *pebbleCursor) close() error {
-	if c.blob != nil && cap(c.blob.values.stored) <= maxDirectBlock {
+	if c.blob != nil && c.blob.Reusable() {
 		blobReaders.Put(c.blob)
 	}
 	c.blob = nil

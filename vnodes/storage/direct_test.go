@@ -134,18 +134,18 @@ func TestDirectReadsEqualPebbles(t *testing.T) {
 			}
 			for range rows / 4 {
 				n := r.IntN(rows + rows/10)
-				if got, want := valueOrNil(t, &e.direct, numberedKey(n)), valueOrNil(t, e.db, numberedKey(n)); !bytes.Equal(got, want) {
+				if got, want := valueOrNil(t, e.direct, numberedKey(n)), valueOrNil(t, e.db, numberedKey(n)); !bytes.Equal(got, want) {
 					t.Fatalf("kind %v, step %d, row %d: got %.200q, want %.200q", kind, step, n, got, want)
 				}
 			}
 			changeNumbered(t, e, r, rows)
 		}
-		if n := e.direct.answers.Load(); n < steps*rows/4/10 {
+		if n := e.direct.Reads(); n < steps*rows/4/10 {
 			t.Errorf("kind %v: only %d reads were direct", kind, n)
 		}
-		t.Logf("kind %v: %d of %d reads were direct", kind, e.direct.answers.Load(), steps*rows/4)
+		t.Logf("kind %v: %d of %d reads were direct", kind, e.direct.Reads(), steps*rows/4)
 		check(t, e.Close())
-		if held := e.direct.held.Load(); held != 0 {
+		if held := e.direct.IndexBytes(); held != 0 {
 			t.Errorf("%d bytes of indexes are held after the files were closed", held)
 		}
 	}
@@ -163,8 +163,8 @@ func TestDirectReadsSeeDeletedRanges(t *testing.T) {
 		e := openTest(t, disk.Crashable(), smallCache, func(o *Options) { o.Still = true })
 		fillNumbered(t, e, rand.New(rand.NewPCG(1, 1)), 2000)
 		for _, there := range []bool{true, false} {
-			for range 3 * minStaleReads {
-				if got := valueOrNil(t, &e.direct, key); got != nil != there {
+			for range 24 { // several times what it takes to list the files again
+				if got := valueOrNil(t, e.direct, key); got != nil != there {
 					t.Fatalf("%s: got %q, want a row: %v", name, got, there)
 				}
 			}
@@ -172,7 +172,7 @@ func TestDirectReadsSeeDeletedRanges(t *testing.T) {
 				check(t, remove(e.db))
 			}
 		}
-		if e.direct.answers.Load() == 0 {
+		if e.direct.Reads() == 0 {
 			t.Errorf("%s: no read was direct", name)
 		}
 		check(t, e.Close())
@@ -181,7 +181,7 @@ func TestDirectReadsSeeDeletedRanges(t *testing.T) {
 
 // Rows of 1 MiB don't displace other blocks from the cache. Larger ones are left to Pebble.
 func TestDirectReadsOfLargeRows(t *testing.T) {
-	for size, wantDirect := range map[int]bool{1 << 20: true, maxDirectBlock: false} {
+	for size, wantDirect := range map[int]bool{1 << 20: true, 2 << 20: false} {
 		e := openTest(t, disk.Crashable(), smallCache, func(o *Options) { o.Still, o.CacheBytes = true, 1<<20 })
 		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: Uncompressed}, 10))
 		for n := range 4 {
@@ -190,11 +190,11 @@ func TestDirectReadsOfLargeRows(t *testing.T) {
 		check(t, e.db.Flush())
 		for n := range 8 {
 			key := numberedKey(1000 + n%4)
-			if got := valueOrNil(t, &e.direct, key); len(got) < size || !bytes.Equal(got, valueOrNil(t, e.db, key)) {
+			if got := valueOrNil(t, e.direct, key); len(got) < size || !bytes.Equal(got, valueOrNil(t, e.db, key)) {
 				t.Fatalf("a row of %d bytes differs", size)
 			}
 		}
-		if n := e.direct.answers.Load(); n >= 4 != wantDirect {
+		if n := e.direct.Reads(); n >= 4 != wantDirect {
 			t.Errorf("%d reads of %d bytes were direct", n, size)
 		}
 		check(t, e.Close())
@@ -208,7 +208,7 @@ func TestOnlyLargeStoresAreReadDirectly(t *testing.T) {
 		for n := range 100 {
 			readAll(t, e, *numberedSpec(1000 + n))
 		}
-		if n := e.direct.answers.Load(); n > 0 != want {
+		if n := e.direct.Reads(); n > 0 != want {
 			t.Errorf("with a cache of %d bytes, %d reads were direct", cache, n)
 		}
 		check(t, e.Close())
@@ -237,7 +237,7 @@ func TestDirectReadsLeaveRoomForBlocks(t *testing.T) {
 	for n := range 100 {
 		readAll(t, e, *numberedSpec(first + n))
 	}
-	if held := e.direct.held.Load(); held < cacheBytes/8 || held > cacheBytes/4 {
+	if held := e.direct.IndexBytes(); held < cacheBytes/8 || held > cacheBytes/4 {
 		t.Errorf("indexes take %d bytes of a cache of %d", held, cacheBytes)
 	}
 	readAll(t, e, partition(smallTable, "k"))
@@ -287,7 +287,7 @@ func TestDirectReadsMissNoAcknowledgedWrite(t *testing.T) {
 		readers.Wait()
 		readSome()
 	}
-	if e.direct.answers.Load() == 0 {
+	if e.direct.Reads() == 0 {
 		t.Error("no read was direct")
 	}
 }
@@ -327,7 +327,7 @@ func TestDirectReadsReportCorruption(t *testing.T) {
 	for range 100 {
 		readAll(t, e, *numberedSpec(1000))
 	}
-	if e.direct.answers.Load() == 0 {
+	if e.direct.Reads() == 0 {
 		t.Error("no read was direct")
 	}
 	fs.rotten.Store(true)

@@ -1,4 +1,4 @@
-// Package storage keeps one node's rows: the only importer of Pebble's engine, and of btree for memory tables. It may
+// Package storage keeps one node's rows: with its package direct, the only importer of Pebble's engine, and of btree for memory tables. It may
 // import vnodes, vnodes/limits, vnodes/row, vnodes/series, vnodes/disk with tablespace, vnodes/metrics, vnodes/fault.
 // Start reading at Engine.
 package storage
@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // Sentinel errors; operations wrap them with what they did.
@@ -132,9 +133,7 @@ type Engine struct {
 	compression compression
 	placement   placement
 	cacheRoom   cacheRoom
-	state       *readState // nil: Pebble's memory may not be read
-	direct      directReads
-	advised     atomic.Uintptr // the address of the last memtable that was given huge pages (prefetch.go)
+	direct      *direct.Reader
 
 	log       atomic.Pointer[logState] // the newest log
 	witnessed atomic.Int64             // what the last witness said (logtail.go)
@@ -254,15 +253,16 @@ func (e *Engine) open(o *Options) (err error) {
 	kept := sealsWereKept(fs, o.Dir)
 	e.cache = e.cacheRoom.newCache(o.CacheBytes, o.memTable)
 	defer e.cache.Unref()
-	e.direct.start(e, o)
-	if e.db, err = pebble.Open(o.Dir, e.pebbleOptions(o, fs)); err != nil {
+	options := e.pebbleOptions(o, fs)
+	e.direct = direct.New(options, o.CacheBytes)
+	if e.db, err = pebble.Open(o.Dir, options); err != nil {
 		if f := e.failed.Load(); f != nil {
 			return fmt.Errorf("storage: open %s: %w", o.Dir, *f)
 		}
 		return e.openError(err)
 	}
 	fs.opened.Store(true)
-	e.state = findReadState(e.db)
+	e.direct.Attach(e.db)
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}

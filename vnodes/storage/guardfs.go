@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -391,3 +393,18 @@ func (blackHole) SyncTo(int64) (fullSync bool, err error) { return false, nil }
 func (blackHole) SyncData() error                         { return nil }
 func (blackHole) Prefetch(int64, int64) error             { return nil }
 func (blackHole) Fd() uintptr                             { return vfs.InvalidFd }
+
+// Open implements vfs.FS. Only Pebble's cache of open SSTables asks for random reads.
+func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	if strings.HasSuffix(name, blobSuffix) && slices.Contains(options, vfs.RandomReadsOption) {
+		return g.openBlob(name, options...)
+	}
+	f, err := g.FS.Open(name, options...)
+	digits, isTable := strings.CutSuffix(g.PathBase(name), ".sst")
+	number, notNumber := strconv.ParseUint(digits, 10, 64)
+	if err != nil || !isTable || notNumber != nil || !slices.Contains(options, vfs.RandomReadsOption) ||
+		name != g.PathJoin(g.e.dir, g.PathBase(name)) {
+		return f, err
+	}
+	return g.e.direct.Share(number, f), nil
+}

@@ -123,6 +123,13 @@ const maxStorageID = ^row.StorageID(0) - 1
 // tableOf is the storage id of a key.
 func tableOf(key []byte) row.StorageID { return row.StorageID(binary.BigEndian.Uint32(key)) }
 
+// tableOfBound is tableOf for a bound, which may be shorter than a storage id. Padding it keeps the order.
+func tableOfBound(bound []byte) row.StorageID {
+	var padded [storageBytes]byte
+	copy(padded[:], bound)
+	return tableOf(padded[:])
+}
+
 // tableSpan gives the bounds of all keys of a table.
 func tableSpan(id row.StorageID) (lower, upper []byte) {
 	return binary.BigEndian.AppendUint32(nil, uint32(id)), binary.BigEndian.AppendUint32(nil, uint32(id)+1)

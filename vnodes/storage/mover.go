@@ -10,7 +10,6 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/metrics"
-	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (
@@ -72,7 +71,7 @@ func (e *Engine) storedFiles() ([]storedFile, error) {
 			continue
 		}
 		delete(located, f.name) // of virtual SSTables that share a file, the first decides
-		id, _ := storageAndToken(files[i].Smallest.UserKey)
+		id := tableOfBound(files[i].Smallest.UserKey)
 		if f.home = f.at; l != nil {
 			f.home, f.mixed = l.homeOf(&files[i])
 		}
@@ -82,7 +81,7 @@ func (e *Engine) storedFiles() ([]storedFile, error) {
 			} else {
 				f.home = l.from(f.mixed.Start).tablespace
 			}
-		} else if stored := row.StorageID(id); tables.kinds[stored] == nil && tables.indexes[stored] == nil {
+		} else if tables.kinds[id] == nil && tables.indexes[id] == nil {
 			f.home = f.at
 		}
 		list = append(list, f)
@@ -97,7 +96,7 @@ func (e *Engine) storedBlobs(files []pebble.SSTableInfo, located map[string]stri
 	sizes := make(map[uint64]uint64, len(known))
 	defer e.blobs.sizes.Store(sizes)
 	for i := range files {
-		id, _ := storageAndToken(files[i].Smallest.UserKey)
+		id := tableOfBound(files[i].Smallest.UserKey)
 		for _, number := range blobsOf(&files[i]) {
 			f := storedFile{name: blobName(number)}
 			if f.at = located[f.name]; f.at == "" {
@@ -112,7 +111,7 @@ func (e *Engine) storedBlobs(files []pebble.SSTableInfo, located map[string]stri
 				f.bytes = uint64(info.Size())
 			}
 			sizes[number] = f.bytes
-			if l != nil && tables.kinds[row.StorageID(id)] != nil {
+			if l != nil && tables.kinds[id] != nil {
 				f.home, _ = l.homeOf(&files[i])
 			}
 			list = append(list, f)

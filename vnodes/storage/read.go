@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 const (
@@ -153,7 +154,7 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *Rea
 		r := readers.Get().(*reader)
 		r.disk.e, r.inBlobs = e, e.tables.Load().inBlobs[t.id]
 		if from == e.db {
-			r.direct = &e.direct
+			r.direct = e.direct
 		}
 		page, err = r.read(ctx, from, t, spec, buf)
 		e.counts.entries.Add(uint64(r.work))
@@ -189,8 +190,8 @@ type reader struct {
 	purge  *row.Purge // nil: nothing is
 	size   *rowSize   // of the table
 
-	direct  *directReads // nil: the source reads single rows too
-	inBlobs bool         // the table has blob files, which only disk reads past the block cache
+	direct  *direct.Reader // nil: the source reads single rows too
+	inBlobs bool           // the table has blob files, which only disk reads past the block cache
 
 	// The limits, with defaults filled in.
 	byteLimit, workLimit, partitionLimit int

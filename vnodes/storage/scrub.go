@@ -13,6 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // Damage is a file that doesn't hold what was written to it.
@@ -91,7 +93,7 @@ func (e *Engine) Scrub(ctx context.Context, step func(so *Scrubbed, bytes int, t
 		so.Done, so.Bytes = so.Done+1, so.Bytes+f.Size
 		err = errors.Join(ctx.Err(), step(&so, int(f.Size), time.Since(begun)))
 	}
-	var r blobReader
+	var r direct.BlobReader
 	var damaged []Damage
 	for i := 0; err == nil && i < len(blobs); i++ {
 		begun := time.Now()

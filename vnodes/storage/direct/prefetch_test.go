@@ -1,6 +1,6 @@
 //go:build !cgo && !race
 
-package storage
+package direct
 
 import (
 	"encoding/binary"
@@ -11,35 +11,30 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // TestPrefetchFollowsPebblesSkipList fails if a new Pebble keeps its memtable elsewhere, or lays out its nodes
 // differently. Prefetching would then be harmless, but useless.
 func TestPrefetchFollowsPebblesSkipList(t *testing.T) {
-	e := openTest(t, disk.Crashable())
-	defer func() { check(t, e.Close()) }()
+	d := openTest(t)
 	r := rand.New(rand.NewPCG(1, 2))
-	var ms []row.Mutation
 	var tokens []uint64
-	for i := range 500 {
-		m := insert(testTable, uint32Key(i), "", 1, "v")
-		m.Token = vnodes.Token(r.Uint64())
-		ms, tokens = append(ms, m), append(tokens, uint64(m.Token)^signBit)
+	for range 500 {
+		token := r.Uint64()
+		check(t, d.db.Set(testKey(token), []byte("v"), pebble.NoSync))
+		tokens = append(tokens, token)
 	}
-	apply(t, e, ms...)
 	slices.Sort(tokens)
 
-	a := e.state.newest()
+	a := d.state.newest()
 	if len(a.bytes) == 0 {
 		t.Fatal("the memtable was not found")
 	}
 	var searches []descent
 	for _, token := range tokens {
 		s := a.start()
-		s.storage, s.token = uint32(testTable), token+1
+		s.storage, s.token = testTable, token+1
 		searches = append(searches, s)
 	}
 	a.walk(searches)
@@ -67,7 +62,7 @@ func TestPrefetchSurvivesAnyMemory(t *testing.T) {
 }
 
 func TestPrefetchIsOnlyForTheCheckedPebble(t *testing.T) {
-	mod, err := os.ReadFile("../../go.mod")
+	mod, err := os.ReadFile("../../../go.mod")
 	check(t, err)
 	if !strings.Contains(string(mod), pebbleModule+" "+checkedPebble+"\n") {
 		t.Error("go.mod has another Pebble: check it as the comment of checkedPebble says")

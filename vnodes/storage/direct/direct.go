@@ -1,4 +1,7 @@
-package storage
+// Package direct speeds up reads and writes by going around Pebble's API: it reads memtables in Pebble's private
+// memory, and decodes the blocks of SSTables and blob files itself. No other package depends on those internals, so
+// an upgrade of Pebble is checked here. It imports nothing of nodedb. Start reading at Reader.
+package direct
 
 import (
 	"bytes"
@@ -9,11 +12,12 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
 const (
 	// indexShare is the part of the block cache that block indexes and filters may take: a quarter. Memtables take up to
-	// half (cacheroom.go), and all other reads need the rest.
+	// half (storage's cacheroom.go), and all other reads need the rest.
 	indexShare = 4
 	// maxDirectStore is the largest store that is read directly, as a multiple of the block cache. Block indexes and
 	// the filters above the last level take about a 200th of a store.
@@ -24,7 +28,7 @@ const (
 	filesPerStaleRead = 4
 )
 
-// directReads reads single rows. In a store that is larger than the block cache, it searches the SSTables itself: it
+// Reader reads single rows. In a store that is larger than the block cache, it searches the SSTables itself: it
 // opens no iterators, and reads the row's block into a buffer that it reuses. Safe for concurrent use.
 //
 // It follows Pebble's Get, and leaves all that is unusual to it, errors included:
@@ -32,11 +36,21 @@ const (
 //   - the files have changed since they were listed;
 //   - a file that may have the key is virtual, has a range deletion near the key, or is not open.
 //
-// Unlike Get, it may see a write that is flushed but not yet published. That write is in doubt, so the read waits for it.
-type directReads struct {
-	e          *Engine
-	cacheBytes int64
-	mostFiles  int // that Pebble keeps open
+// Unlike Get, it may see a write that is flushed but not yet published. The engine has that write in doubt, so the read
+// waits for it.
+type Reader struct {
+	db    *pebble.DB
+	state *readState // nil: Pebble's memory may not be read
+
+	format        sstable.ReaderOptions
+	filter        pebble.FilterPolicy
+	cache         *pebble.Cache
+	cacheBytes    int64
+	memTableBytes int
+	blockBytes    int
+	mostFiles     int // that Pebble keeps open
+
+	advised atomic.Uintptr // the address of the last memtable that was given huge pages
 
 	list    atomic.Pointer[fileList]
 	stale   atomic.Int64 // reads that found list out of date
@@ -62,22 +76,38 @@ type listedFile struct {
 	number     uint64
 	virtual    bool
 	bottom     bool                      // on the last level
-	open       atomic.Pointer[openTable] // what directReads.open had for it last
+	open       atomic.Pointer[openTable] // what Reader.open had for it last
 }
 
-func (d *directReads) start(e *Engine, o *Options) {
-	d.e, d.cacheBytes, d.mostFiles = e, o.CacheBytes, o.OpenTables
+// New returns a Reader for a store that is about to be opened with the given options, whose defaults are filled in.
+// The store must order keys as bytes, and have the same filter policy on all levels. cacheBytes is the configured size
+// of the block cache.
+func New(o *pebble.Options, cacheBytes int64) *Reader {
+	d := &Reader{
+		format: o.MakeReaderOptions(), filter: o.Levels[0].FilterPolicy, cache: o.Cache, cacheBytes: cacheBytes,
+		memTableBytes: int(o.MemTableSize), blockBytes: o.Levels[0].BlockSize, mostFiles: o.MaxOpenFiles,
+	}
 	d.list.Store(&fileList{})
-	d.lookups.New = func() any { return newLookup(&e.reading) }
+	d.lookups.New = func() any { return newLookup(&d.format) }
+	return d
 }
 
-// Get implements getter, for the key of a row.
-func (d *directReads) Get(key []byte) ([]byte, io.Closer, error) {
+// Attach gives the Reader its store, just after the store was opened. Call it before Get and Prefetch.
+func (d *Reader) Attach(db *pebble.DB) { d.db, d.state = db, findReadState(db) }
+
+// Reads returns the number of reads that were answered without Pebble.
+func (d *Reader) Reads() uint64 { return d.answers.Load() }
+
+// IndexBytes returns how much of the block cache the block indexes and filters take.
+func (d *Reader) IndexBytes() int64 { return d.held.Load() }
+
+// Get returns the value of a key, as Pebble's Get does.
+func (d *Reader) Get(key []byte) ([]byte, io.Closer, error) {
 	list := d.listFor(key)
 	if list == nil {
-		value, closer, err := d.e.db.Get(key)
-		if len(value) >= blockBytes { // it has cost the block cache as much as that many small rows
-			d.stale.Add(int64(len(value) / blockBytes))
+		value, closer, err := d.db.Get(key)
+		if len(value) >= d.blockBytes { // it has cost the block cache as much as that many small rows
+			d.stale.Add(int64(len(value) / d.blockBytes))
 		}
 		return value, closer, err
 	}
@@ -87,7 +117,7 @@ func (d *directReads) Get(key []byte) ([]byte, io.Closer, error) {
 	l.merged, l.complete = nil, false
 	d.lookups.Put(l)
 	if !ok {
-		return d.e.db.Get(key)
+		return d.db.Get(key)
 	}
 	d.answers.Add(1)
 	if merged == nil {
@@ -97,8 +127,8 @@ func (d *directReads) Get(key []byte) ([]byte, io.Closer, error) {
 }
 
 // listFor returns files that have all that is stored under a key, or nil if Pebble has to read it.
-func (d *directReads) listFor(key []byte) *fileList {
-	state, list := d.e.state, d.list.Load()
+func (d *Reader) listFor(key []byte) *fileList {
+	state, list := d.state, d.list.Load()
 	switch {
 	case state == nil:
 	case len(list.runs) > 0 && state.onlyInFiles(list.version, key):
@@ -113,10 +143,10 @@ func (d *directReads) listFor(key []byte) *fileList {
 }
 
 // listFiles replaces the list, unless the files change meanwhile.
-func (d *directReads) listFiles() {
-	list := &fileList{version: d.e.state.currentVersion()}
-	levels, err := d.e.db.SSTables()
-	if err != nil || d.e.state.currentVersion() != list.version {
+func (d *Reader) listFiles() {
+	list := &fileList{version: d.state.currentVersion()}
+	levels, err := d.db.SSTables()
+	if err != nil || d.state.currentVersion() != list.version {
 		return // Pebble goes on reading, and reports what is wrong
 	}
 	var size int64
@@ -174,7 +204,7 @@ func (l *fileList) addRun(files []pebble.SSTableInfo, bottom bool) {
 }
 
 // search collects a key's entries, newest first. It reports false if Pebble has to read the key.
-func (d *directReads) search(list *fileList, key []byte, l *lookup) bool {
+func (d *Reader) search(list *fileList, key []byte, l *lookup) bool {
 	for _, run := range list.runs {
 		i := sort.Search(len(run), func(i int) bool { return bytes.Compare(key, run[i].end) < 0 })
 		if i == len(run) || bytes.Compare(key, run[i].first) < 0 {
@@ -191,7 +221,7 @@ func (d *directReads) search(list *fileList, key []byte, l *lookup) bool {
 }
 
 // opened returns a file as Pebble has it open, or nil.
-func (d *directReads) opened(f *listedFile) *openTable {
+func (d *Reader) opened(f *listedFile) *openTable {
 	if t := f.open.Load(); t != nil && t.users.Load() > 0 {
 		return t
 	}

@@ -1,6 +1,6 @@
 //go:build !cgo && !race
 
-package storage
+package direct
 
 import (
 	"reflect"

@@ -1,4 +1,4 @@
-package storage
+package direct
 
 import (
 	"bytes"
@@ -6,15 +6,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"sort"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
@@ -30,6 +26,15 @@ const (
 	// maxTokenBlocks is how many blocks are searched for a key. The index knows only tokens, so rows of larger
 	// partitions are left to Pebble.
 	maxTokenBlocks = 2
+	// minBufferBytes is the smallest buffer for blocks: twice the size at which the engine ends a block.
+	minBufferBytes = 16 << 10
+)
+
+// Searches compare only the first fixedBytes of a key, as two integers. In the engine's keys these are the storage id
+// and the token. With other keys the results are still right, because the integers have the order of the bytes.
+const (
+	storageBytes = 4
+	fixedBytes   = storageBytes + 8
 )
 
 var errNotDirect = errors.New("only Pebble can read this")
@@ -38,7 +43,7 @@ var errNotDirect = errors.New("only Pebble can read this")
 // what they know of it is dropped when Pebble closes it.
 type openTable struct {
 	vfs.File
-	d      *directReads
+	d      *Reader
 	number uint64
 	users  atomic.Int32 // Pebble, and the reads under way; the last one closes the file
 	tried  atomic.Bool  // to load the index
@@ -71,22 +76,13 @@ func storageAndToken(key []byte) (storage uint32, token uint64) {
 	return binary.BigEndian.Uint32(padded[:]), binary.BigEndian.Uint64(padded[storageBytes:])
 }
 
-// Open implements vfs.FS. Only Pebble's cache of open SSTables asks for random reads.
-func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
-	if strings.HasSuffix(name, blobSuffix) && slices.Contains(options, vfs.RandomReadsOption) {
-		return g.openBlob(name, options...)
-	}
-	f, err := g.FS.Open(name, options...)
-	digits, isTable := strings.CutSuffix(g.PathBase(name), ".sst")
-	number, notNumber := strconv.ParseUint(digits, 10, 64)
-	if err != nil || !isTable || notNumber != nil || !slices.Contains(options, vfs.RandomReadsOption) ||
-		name != g.PathJoin(g.e.dir, g.PathBase(name)) {
-		return f, err
-	}
-	t := &openTable{File: f, d: &g.e.direct, number: number}
+// Share returns the file that Pebble's cache of open SSTables is to use in place of f, the SSTable with that number.
+// Direct reads use the file until Pebble closes it.
+func (d *Reader) Share(number uint64, f vfs.File) vfs.File {
+	t := &openTable{File: f, d: d, number: number}
 	t.users.Store(1)
-	t.d.open.LoadOrStore(number, t)
-	return t, nil
+	d.open.LoadOrStore(number, t)
+	return t
 }
 
 // Close implements vfs.File.
@@ -125,7 +121,8 @@ func (t *openTable) search(key []byte, bottom bool, l *lookup) bool {
 	if index == nil || bytes.Compare(key, index.end) < 0 && bytes.Compare(key, index.first) >= 0 {
 		return false
 	}
-	if index.filter != nil && !bloom.FilterPolicy(bloomBits).MayContain(pebble.TableFilter, index.filter, key[:splitKey(key)]) {
+	if index.filter != nil &&
+		!t.d.filter.MayContain(pebble.TableFilter, index.filter, t.d.format.Comparer.Split.Prefix(key)) {
 		return true
 	}
 	blocks := index.blocksFor(key)
@@ -164,7 +161,7 @@ func (t *openTable) loadIndex(bottom bool) *blockIndex {
 	if t.tried.Load() || t.d.held.Load()+t.needs.Load() > t.d.cacheBytes/indexShare || t.tried.Swap(true) {
 		return nil
 	}
-	index, err := readIndex(t.File, &t.d.e.reading, bottom)
+	index, err := t.d.readIndex(t.File, bottom)
 	if err != nil {
 		return nil // Pebble reads the file, and reports what is wrong with it
 	}
@@ -175,7 +172,7 @@ func (t *openTable) loadIndex(bottom bool) *blockIndex {
 		t.tried.Store(false) // again when other files have made room
 		return nil
 	}
-	index.giveToCache = t.d.e.cache.Reserve(int(index.size))
+	index.giveToCache = t.d.cache.Reserve(int(index.size))
 	t.index.Store(index)
 	return index
 }
@@ -185,12 +182,12 @@ type borrowedFile struct{ vfs.File }
 
 func (borrowedFile) Close() error { return nil }
 
-func readIndex(f vfs.File, o *sstable.ReaderOptions, bottom bool) (_ *blockIndex, err error) {
+func (d *Reader) readIndex(f vfs.File, bottom bool) (_ *blockIndex, err error) {
 	readable, err := sstable.NewSimpleReadable(borrowedFile{f})
 	if err != nil {
 		return nil, err
 	}
-	r, err := sstable.NewReader(context.Background(), readable, *o)
+	r, err := sstable.NewReader(context.Background(), readable, d.format)
 	if err != nil {
 		return nil, err
 	}
@@ -207,13 +204,13 @@ func readIndex(f vfs.File, o *sstable.ReaderOptions, bottom bool) (_ *blockIndex
 	for _, handle := range layout.Index {
 		data, err := buffers.readBlock(f, handle, x.checksum, maxMetaBlock)
 		if err == nil {
-			err = x.addBlocks(data)
+			err = x.addBlocks(d.format.Comparer, data)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	if handle, ok := layout.FilterByName("fullfilter." + bloom.FilterPolicy(bloomBits).Name()); ok && !bottom {
+	if handle, ok := layout.FilterByName("fullfilter." + d.filter.Name()); ok && !bottom {
 		data, err := buffers.readBlock(f, handle, x.checksum, maxMetaBlock)
 		if err != nil {
 			return nil, err
@@ -224,7 +221,7 @@ func readIndex(f vfs.File, o *sstable.ReaderOptions, bottom bool) (_ *blockIndex
 }
 
 // addBlocks adds the entries of one block of Pebble's index.
-func (x *blockIndex) addBlocks(data []byte) error {
+func (x *blockIndex) addBlocks(comparer *pebble.Comparer, data []byte) error {
 	var it colblk.IndexIter
 	if err := it.Init(comparer, data, block.NoTransforms); err != nil {
 		return err
@@ -309,7 +306,7 @@ func (b *blockBuffers) readBlock(f vfs.File, h block.Handle, checksum block.Chec
 // alignedBytes returns n bytes, in buf if they fit. Pebble's decoders need the alignment of Go's larger allocations.
 func alignedBytes(buf []byte, n int) []byte {
 	if n > cap(buf) {
-		return make([]byte, n, max(n+n/8, 2*blockBytes))
+		return make([]byte, n, max(n+n/8, minBufferBytes))
 	}
 	return buf[:n]
 }
@@ -317,6 +314,7 @@ func alignedBytes(buf []byte, n int) []byte {
 // lookup is the state of one direct read, and is reused.
 type lookup struct {
 	blockBuffers
+	merger  *pebble.Merger
 	schema  *colblk.KeySchema
 	decoder colblk.DataBlockDecoder
 	it      colblk.DataBlockIter
@@ -326,9 +324,9 @@ type lookup struct {
 }
 
 func newLookup(o *sstable.ReaderOptions) *lookup {
-	l := new(lookup)
+	l := &lookup{merger: o.Merger}
 	for _, l.schema = range o.KeySchemas { // there is one, and Pebble opens no file that has another
-		l.it.InitOnce(l.schema, comparer, nil)
+		l.it.InitOnce(l.schema, o.Comparer, nil)
 	}
 	return l
 }
@@ -359,6 +357,6 @@ func (l *lookup) add(key, value []byte) (err error) {
 	if l.merged != nil {
 		return l.merged.MergeOlder(value)
 	}
-	l.merged, err = merger.Merge(key, value)
+	l.merged, err = l.merger.Merge(key, value)
 	return err
 }

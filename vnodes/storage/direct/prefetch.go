@@ -1,4 +1,4 @@
-package storage
+package direct
 
 import (
 	"encoding/binary"
@@ -9,7 +9,7 @@ import (
 
 // An insert into a memtable follows a skip list through memory that is far larger than the CPU's caches, and waits for
 // each cache miss before it knows the next address. The searches for the keys of one batch are independent, so
-// prefetch takes them a step at a time, side by side, and their misses overlap. Pebble's own inserts then find the
+// Prefetch takes them a step at a time, side by side, and their misses overlap. Pebble's own inserts then find the
 // nodes in the cache.
 //
 // Prefetching only reads, checks every offset, and has no result. A node that another writer is changing, or another
@@ -122,17 +122,17 @@ func (a *arena) walk(searches []descent) (sum byte) {
 	return sum
 }
 
-// prefetch loads the memtable's nodes that the inserts of a batch will visit.
-func (e *Engine) prefetch(b *pebble.Batch) {
+// Prefetch loads the memtable's nodes that the inserts of a batch will visit.
+func (d *Reader) Prefetch(b *pebble.Batch) {
 	if b == nil || b.Count() < minPrefetch || b.Count() > maxPrefetch {
 		return
 	}
-	a := e.state.newest()
+	a := d.state.newest()
 	if len(a.bytes) < minPrefetchArena {
 		return
 	}
 	// Pebble reuses memtables of full size, so the advice rarely outlives its memtable and bloats the heap.
-	if at := uintptr(unsafe.Pointer(&a.bytes[0])); int64(len(a.bytes)) == e.memTable && e.advised.Swap(at) != at {
+	if at := uintptr(unsafe.Pointer(&a.bytes[0])); len(a.bytes) == d.memTableBytes && d.advised.Swap(at) != at {
 		useHugePages(a.bytes)
 	}
 	var room [prefetchWidth]descent

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package storage
+package direct
 
 // useHugePages does nothing: only Linux takes that advice.
 func useHugePages([]byte) {}

@@ -1,0 +1,107 @@
+//go:build !cgo && !race
+
+package direct
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+const (
+	testTable      = 7
+	testCacheBytes = 32 << 10
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func testKey(token uint64) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, testTable), token)
+}
+
+// sharingFS shares the SSTables that Pebble opens with a Reader.
+type sharingFS struct {
+	vfs.FS
+	d *Reader
+}
+
+func (fs *sharingFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	f, err := fs.FS.Open(name, options...)
+	var number uint64
+	_, notTable := fmt.Sscanf(fs.PathBase(name), "%d.sst", &number)
+	if err != nil || notTable != nil || !slices.Contains(options, vfs.RandomReadsOption) {
+		return f, err
+	}
+	return fs.d.Share(number, f), nil
+}
+
+// openTest opens a store with Pebble's own comparer and merger. That merger concatenates, so a wrong order shows.
+func openTest(t *testing.T) *Reader {
+	t.Helper()
+	fs, cache := &sharingFS{FS: vfs.NewMem()}, pebble.NewCache(testCacheBytes)
+	defer cache.Unref()
+	o := &pebble.Options{
+		FS: fs, Cache: cache, FormatMajorVersion: pebble.FormatColumnarBlocks, DisableAutomaticCompactions: true,
+	}
+	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
+	o.EnsureDefaults()
+	fs.d = New(o, testCacheBytes)
+	db, err := pebble.Open("data", o)
+	check(t, err)
+	t.Cleanup(func() { check(t, db.Close()) })
+	fs.d.Attach(db)
+	return fs.d
+}
+
+// TestGetFollowsWrites compares Get with a map, while a key's entries lie in several files and in the memtable.
+func TestGetFollowsWrites(t *testing.T) {
+	const keys = 1000
+	d, r, want := openTest(t), rand.New(rand.NewPCG(1, 2)), map[uint64][]byte{}
+	for round := range 4 {
+		for range keys {
+			n, value := r.Uint64N(keys), fmt.Appendf(nil, "%x%x%x", r.Uint64(), r.Uint64(), r.Uint64())
+			switch r.IntN(4) {
+			case 0:
+				check(t, d.db.Delete(testKey(n), pebble.NoSync))
+				delete(want, n)
+			case 1:
+				check(t, d.db.Set(testKey(n), value, pebble.NoSync))
+				want[n] = value
+			default:
+				check(t, d.db.Merge(testKey(n), value, pebble.NoSync))
+				want[n] = append(want[n], value...)
+			}
+		}
+		if round < 3 {
+			check(t, d.db.Flush())
+		}
+		for n := range uint64(keys) {
+			got, closer, err := d.Get(testKey(n))
+			if !errors.Is(err, pebble.ErrNotFound) {
+				check(t, err)
+			}
+			if !bytes.Equal(got, want[n]) {
+				t.Fatalf("round %d, key %d: got %q, want %q", round, n, got, want[n])
+			}
+			if closer != nil {
+				check(t, closer.Close())
+			}
+		}
+	}
+	if d.Reads() < keys {
+		t.Errorf("only %d reads were direct", d.Reads())
+	}
+}
