@@ -118,7 +118,7 @@ func (e *Engine) apply(ms []row.Mutation, points []series.Batch, pairs []Pair, p
 	}
 	e.pace.await(w.size())
 	if w.blobs {
-		e.awaitFlush()
+		e.blobs.awaitFlush()
 	}
 	e.direct.Prefetch(w.batch)
 	e.commit(w, ms, done)
@@ -176,7 +176,7 @@ func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (f
 	if w.indexed {
 		w.addEntries(w.tables, ms)
 	}
-	if err := e.prepareHeads(w, points); err != nil {
+	if err := e.series.prepareHeads(w, points); err != nil {
 		return err
 	}
 	e.space.wrote(w.size())
@@ -245,17 +245,17 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	}
 	e.hot.lock(&w.stripes, w.blobs)
 	if err == nil && w.blobs {
-		err = e.setNewRows(w)
+		err = e.blobs.setNewRows(w)
 	}
 	e.order.RLock()
 	if err == nil {
 		err = e.admitAgain(w, ms)
 	}
 	if err == nil {
-		err = e.unseal(w.tables, ms)
+		err = e.seals.unseal(w.tables, ms)
 	}
 	if err == nil && len(w.heads.list) > 0 {
-		err = e.applyWithHeads(w)
+		err = e.series.applyWithHeads(w)
 	} else if err == nil && w.batch != nil {
 		err = e.applyBatch(w)
 	}
@@ -300,9 +300,9 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 // afterVisible does what may wait until the write is visible, and gives the keys to collapse once it is queued.
 func (e *Engine) afterVisible(w *write) (hot []hotKey) {
 	e.counts.writes.Add(1)
-	e.followVectors(&w.vectors)
+	e.vectors.follow(&w.vectors)
 	for _, id := range w.overwritten {
-		e.leftGarbage(id)
+		e.blobs.leftGarbage(id)
 	}
 	if w.batch != nil {
 		e.unsynced.Store(true)
@@ -351,7 +351,7 @@ func (e *Engine) admitAgain(w *write, ms []row.Mutation) error {
 }
 
 // applyBatch makes a batch visible. Its sync is under way then: in SyncPeriodic that hands it to the operating system (guardfs.go).
-func (e *Engine) applyBatch(w *write) error {
+func (e *engineCore) applyBatch(w *write) error {
 	if w.system {
 		e.doubt.system.Add(1)
 		defer e.doubt.system.Add(doubtAge - 1)
@@ -363,7 +363,7 @@ func (e *Engine) applyBatch(w *write) error {
 }
 
 // verdict is what done is told about a write that Pebble answered with err.
-func (e *Engine) verdict(err error) error {
+func (e *engineCore) verdict(err error) error {
 	if f := e.failed.Load(); f != nil {
 		return *f
 	}

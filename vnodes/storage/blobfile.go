@@ -25,8 +25,6 @@ func isDataFile(name string) bool {
 
 func blobName(number uint64) string { return fmt.Sprintf("%06d%s", number, blobSuffix) }
 
-func (e *Engine) blobPath(number uint64) string { return e.fs.PathJoin(e.dir, blobName(number)) }
-
 // blobsOf returns the numbers of the blob files that an SSTable refers to, in the order of its references.
 func blobsOf(f *pebble.SSTableInfo) (numbers []uint64) {
 	for _, id := range f.GetBlobReferenceFiles() {
@@ -35,32 +33,32 @@ func blobsOf(f *pebble.SSTableInfo) (numbers []uint64) {
 	return numbers
 }
 
-// readBlob returns a value that is in a blob file. It is valid until r is used again.
+// read returns a value that is in a blob file. It is valid until r is used again.
 // REQUIRES: the value's iterator is open, which keeps the file from being deleted.
-func (e *Engine) readBlob(r *direct.BlobReader, v pebble.LazyValue) ([]byte, error) {
-	path := e.blobPath(uint64(v.Fetcher.BlobFileID))
-	f, err := r.Open(e.fs.FS, path)
+func (bs *blobs) read(r *direct.BlobReader, v pebble.LazyValue) ([]byte, error) {
+	path := bs.blobPath(uint64(v.Fetcher.BlobFileID))
+	f, err := r.Open(bs.fs.FS, path)
 	if err != nil {
-		return nil, e.blobError(path, err)
+		return nil, bs.blobError(path, err)
 	}
 	defer func() { _ = f.Close() }() // it was only read
 	value, err := r.Value(v)
 	if err != nil {
-		return nil, e.blobError(path, err)
+		return nil, bs.blobError(path, err)
 	}
-	e.blobs.reads.Add(1)
+	bs.reads.Add(1)
 	return value, nil
 }
 
 // blobError stops the engine if an error says that a blob file is damaged or missing. The result doesn't wrap such an
 // error, because Pebble 2.1.7 panics when it meets one while it opens a blob file.
-func (e *Engine) blobError(path string, err error) error {
+func (bs *blobs) blobError(path string, err error) error {
 	if !isCorruption(err) && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, io.EOF) &&
 		!errors.Is(err, direct.ErrWrongBlob) {
 		return err
 	}
-	err = fmt.Errorf("%w: %s: %s", ErrCorrupt, e.placement.realPath(path), err.Error())
-	e.fail(err)
+	err = fmt.Errorf("%w: %s: %s", ErrCorrupt, bs.placement.realPath(path), err.Error())
+	bs.fail(err)
 	return err
 }
 
@@ -69,7 +67,7 @@ func (g *guardFS) openBlob(path string, options ...vfs.OpenOption) (vfs.File, er
 	var r direct.BlobReader
 	f, err := r.Open(g.FS, path, options...)
 	if err != nil {
-		return nil, g.e.blobError(path, err)
+		return nil, g.e.blobs.blobError(path, err)
 	}
 	return f, nil
 }

@@ -44,17 +44,17 @@ func (f *blobFlush) hurry() (done func()) {
 }
 
 // logged returns the size of the newest log, which began with the running flush.
-func (e *Engine) logged() int64 { return e.log.Load().log.written.Load() }
+func (bs *blobs) logged() int64 { return bs.log.Load().log.written.Load() }
 
 // awaitFlush delays a write to a table with blob files while the flush is behind. The new memtable then fills to five
 // sixths at most before the flush of a full one ends.
-func (e *Engine) awaitFlush() {
-	flush := &e.blobs.flush
-	behind := func() bool { return flush.running.Load() && e.logged() > e.memTable/3+flush.written.Load()/2 }
+func (bs *blobs) awaitFlush() {
+	flush := &bs.flush
+	behind := func() bool { return flush.running.Load() && bs.logged() > bs.memTable/3+flush.written.Load()/2 }
 	if !behind() {
 		return
 	}
-	e.pace.slept.Add(1)
+	bs.pace.slept.Add(1)
 	for begun := time.Now(); behind() && time.Since(begun) < maxFlushWait; {
 		time.Sleep(time.Millisecond)
 	}
@@ -63,8 +63,8 @@ func (e *Engine) awaitFlush() {
 // flushedBlob is a blob file that a flush writes.
 type flushedBlob struct {
 	vfs.File
-	e    *Engine
-	size int64
+	owner *blobs
+	size  int64
 }
 
 // Write implements vfs.File.
@@ -82,9 +82,9 @@ func (f *flushedBlob) Write(p []byte) (n int, err error) {
 
 // pace follows a piece. Unless somebody waits for the flush or soon will, it hands that piece to the disk by itself.
 func (f *flushedBlob) pace() error {
-	e, flush := f.e, &f.e.blobs.flush
-	written, logged := flush.written.Add(blobPieceBytes), e.logged()
-	if flush.awaited.Load() > 0 || e.closing.Load() || e.pace.rate.Load() != 0 || logged-written > e.memTable/16 {
+	bs, flush := f.owner, &f.owner.flush
+	written, logged := flush.written.Add(blobPieceBytes), bs.logged()
+	if flush.awaited.Load() > 0 || bs.closing.Load() || bs.pace.rate.Load() != 0 || logged-written > bs.memTable/16 {
 		return nil
 	}
 	_, err := f.SyncTo(f.size)
@@ -94,14 +94,14 @@ func (f *flushedBlob) pace() error {
 	return err
 }
 
-// compactBlobTable compacts a table with blob files. That may begin with a flush, so it first lets a running one end:
+// compact compacts a table with blob files. That may begin with a flush, so it first lets a running one end:
 // the second flush would take a third memtable.
-func (e *Engine) compactBlobTable(ctx context.Context, id row.StorageID) error {
-	for begun := time.Now(); e.blobs.flush.running.Load() && time.Since(begun) < maxCompactionWait; {
+func (bs *blobs) compact(ctx context.Context, id row.StorageID) error {
+	for begun := time.Now(); bs.flush.running.Load() && time.Since(begun) < maxCompactionWait; {
 		if err := sleep(ctx, flushRest); err != nil {
 			return err
 		}
 	}
 	lower, upper := tableSpan(id)
-	return e.db.Compact(ctx, lower, upper, false)
+	return bs.db.Compact(ctx, lower, upper, false)
 }

@@ -34,12 +34,12 @@ const (
 )
 
 // leftGarbage notes that rows of a table were overwritten or deleted. REQUIRES: that change is visible.
-func (e *Engine) leftGarbage(id row.StorageID) {
-	tables := e.tables.Load()
+func (bs *blobs) leftGarbage(id row.StorageID) {
+	tables := bs.tables.Load()
 	if t := tables.kinds[id]; t != nil && tables.inBlobs[id] {
 		t.reclaimed.Store(false)
 		select {
-		case e.blobs.look <- struct{}{}:
+		case bs.look <- struct{}{}:
 		default: // reclaimBlobs has yet to look
 		}
 	}
@@ -47,27 +47,27 @@ func (e *Engine) leftGarbage(id row.StorageID) {
 
 // reclaimBlobs frees the space of deleted rows in blob files, until the engine stops. Pebble would not: it compacts a
 // level by its size, and the tombstone of a large row is small.
-func (e *Engine) reclaimBlobs() {
-	ctx, cancel := e.untilStop()
+func (bs *blobs) reclaimBlobs() {
+	ctx, cancel := bs.untilStop()
 	defer cancel()
 	for pause := reclaimPause; ; {
 		select {
-		case <-e.stop:
+		case <-bs.stop:
 			return
-		case <-e.blobs.look:
+		case <-bs.look:
 		}
 		if sleep(ctx, pause) != nil {
 			return
 		}
-		begun, tables := time.Now(), e.tables.Load()
+		begun, tables := time.Now(), bs.tables.Load()
 		for _, id := range slices.Sorted(maps.Keys(tables.inBlobs)) {
 			t := tables.kinds[id]
 			if t == nil || t.reclaimed.Swap(true) {
 				continue
 			}
-			if err := e.reclaim(ctx, t, toleratedGarbage); err != nil && !e.closing.Load() && e.failed.Load() == nil {
-				e.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", id, "err", err)
-				e.leftGarbage(id)
+			if err := bs.reclaim(ctx, t, toleratedGarbage); err != nil && !bs.closing.Load() && bs.failed.Load() == nil {
+				bs.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", id, "err", err)
+				bs.leftGarbage(id)
 			}
 		}
 		pause = min(max(reclaimPause, reclaimRest*time.Since(begun)), maxReclaimPause)
@@ -76,30 +76,30 @@ func (e *Engine) reclaimBlobs() {
 
 // reclaim compacts a table, which copies only keys, and deletes the blob files that have no live row. It then empties
 // those that have more garbage than the tolerated share.
-func (e *Engine) reclaim(ctx context.Context, t *table, tolerated float64) error {
+func (bs *blobs) reclaim(ctx context.Context, t *table, tolerated float64) error {
 	if !t.separated.Load() { // rows that an older release stored would otherwise all be copied at once
-		_, err := e.relocate(ctx, t.id, nil)
+		_, err := bs.relocate(ctx, t.id, nil)
 		if err == nil {
 			t.separated.Store(true)
-		} else if !errors.Is(err, ErrDiskFull) || !e.compactsInReserve(t.id) {
+		} else if !errors.Is(err, ErrDiskFull) || !bs.compactsInReserve(t.id) {
 			return err
 		}
 	}
-	if err := e.compactBlobTable(ctx, t.id); err != nil {
+	if err := bs.compact(ctx, t.id); err != nil {
 		return err
 	}
-	sparse, err := e.sparseBlobs(ctx, t.id, tolerated)
+	sparse, err := bs.sparseBlobs(ctx, t.id, tolerated)
 	if err != nil {
 		return err
 	}
 	for {
-		some := takeBlobs(sparse, e.relocationRoom(t.id))
+		some := takeBlobs(sparse, bs.relocationRoom(t.id))
 		if len(some) == 0 && len(sparse) > 0 {
 			return fmt.Errorf("%w: no room to rewrite %d blob files; free some space", ErrDiskFull, len(sparse))
 		}
-		moved, err := e.relocate(ctx, t.id, some)
+		moved, err := bs.relocate(ctx, t.id, some)
 		if err == nil && moved {
-			err = e.compactBlobTable(ctx, t.id)
+			err = bs.compact(ctx, t.id)
 		}
 		if err != nil || len(sparse) == 0 {
 			return err
@@ -108,21 +108,21 @@ func (e *Engine) reclaim(ctx context.Context, t *table, tolerated float64) error
 }
 
 // compactsInReserve reports whether a table's SSTables are small enough to be compacted on a full disk.
-func (e *Engine) compactsInReserve(id row.StorageID) bool {
-	files, err := e.files()
-	return err == nil && bytesOf(id, files) <= e.FreeBytes()/2
+func (bs *blobs) compactsInReserve(id row.StorageID) bool {
+	files, err := bs.files()
+	return err == nil && bytesOf(id, files) <= bs.space.free.Load()/2
 }
 
 // relocationRoom returns how many bytes of a table may be relocated before a compaction frees their old files: half of
 // what its disks take until they refuse writes.
-func (e *Engine) relocationRoom(id row.StorageID) int64 {
-	guards := []*spaceGuard{&e.space}
-	if l := e.placement.layout.Load(); l != nil && l.guards[id] != nil {
+func (bs *blobs) relocationRoom(id row.StorageID) int64 {
+	guards := []*spaceGuard{&bs.space}
+	if l := bs.placement.layout.Load(); l != nil && l.guards[id] != nil {
 		guards = append(guards, l.guards[id])
 	}
 	room := int64(math.MaxInt64)
 	for _, g := range guards {
-		if usage, err := e.fs.GetDiskUsage(g.dir); err == nil {
+		if usage, err := bs.fs.GetDiskUsage(g.dir); err == nil {
 			room = min(room, (int64(usage.AvailBytes)-int64(g.floor))/2)
 		}
 	}
@@ -143,9 +143,9 @@ func takeBlobs(sparse map[uint64]int64, room int64) map[uint64]bool {
 }
 
 // sparseBlobs returns the live bytes of each blob file of a table that has more garbage than the tolerated share.
-func (e *Engine) sparseBlobs(ctx context.Context, id row.StorageID, tolerated float64) (map[uint64]int64, error) {
+func (bs *blobs) sparseBlobs(ctx context.Context, id row.StorageID, tolerated float64) (map[uint64]int64, error) {
 	live := map[uint64]int64{}
-	err := e.eachFlushedRow(ctx, id, func(r flushedRow) error {
+	err := bs.eachFlushedRow(ctx, id, func(r flushedRow) error {
 		if r.blob != 0 {
 			live[r.blob] += int64(r.bytes + blobRowOverhead)
 		}
@@ -156,7 +156,7 @@ func (e *Engine) sparseBlobs(ctx context.Context, id row.StorageID, tolerated fl
 	}
 	sparse := map[uint64]int64{}
 	for number, used := range live {
-		info, err := e.fs.Stat(e.blobPath(number))
+		info, err := bs.fs.Stat(bs.blobPath(number))
 		if err == nil && float64(info.Size()-used) > tolerated*float64(info.Size()) {
 			sparse[number] = used
 		} else if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -168,35 +168,35 @@ func (e *Engine) sparseBlobs(ctx context.Context, id row.StorageID, tolerated fl
 
 // relocate writes rows again as they are, so that a flush puts them in new blob files: the rows of some blob files, and
 // those that SSTables hold themselves. It reports whether there were any.
-func (e *Engine) relocate(ctx context.Context, id row.StorageID, from map[uint64]bool) (moved bool, err error) {
-	err = e.eachFlushedRow(ctx, id, func(r flushedRow) error {
+func (bs *blobs) relocate(ctx context.Context, id row.StorageID, from map[uint64]bool) (moved bool, err error) {
+	err = bs.eachFlushedRow(ctx, id, func(r flushedRow) error {
 		if r.bytes < minBlobBytes || r.blob != 0 && !from[r.blob] {
 			return nil
 		}
-		if err := errors.Join(e.space.admit(), e.placement.admit(id)); err != nil {
+		if err := errors.Join(bs.space.admit(), bs.placement.admit(id)); err != nil {
 			return err
 		}
-		e.pace.await(r.bytes)
-		if err := e.writeAgain(r.key); err != nil {
+		bs.pace.await(r.bytes)
+		if err := bs.writeAgain(r.key); err != nil {
 			return err
 		}
 		moved = true
-		e.space.wrote(r.bytes)
-		e.blobs.relocated.Add(uint64(r.bytes))
+		bs.space.wrote(r.bytes)
+		bs.relocated.Add(uint64(r.bytes))
 		return sleep(ctx, time.Duration(r.bytes)*time.Second/relocationRate)
 	})
 	return moved, err
 }
 
 // writeAgain collapses a key of an ordinary table.
-func (e *Engine) writeAgain(key []byte) error {
-	if err := e.enter(); err != nil {
+func (bs *blobs) writeAgain(key []byte) error {
+	if err := bs.enter(); err != nil {
 		return err
 	}
-	defer e.leave()
+	defer bs.leave()
 	token, _, _ := parseKey(nil, key)
-	e.collapse(&hotKey{hash: xxhash.Sum64(key), slot: doubtSlot(tableOf(key), token), key: key})
-	return e.verdict(nil)
+	bs.collapse(&hotKey{hash: xxhash.Sum64(key), slot: doubtSlot(tableOf(key), token), key: key})
+	return bs.verdict(nil)
 }
 
 // flushedRow says where a row is stored.
@@ -208,9 +208,9 @@ type flushedRow struct {
 
 // eachFlushedRow calls do for the rows in a table's files, for as long as the table has blob files. No iterator is open
 // meanwhile, so do may wait.
-func (e *Engine) eachFlushedRow(ctx context.Context, id row.StorageID, do func(flushedRow) error) error {
-	for from, upper := tableSpan(id); from != nil && ctx.Err() == nil && e.tables.Load().inBlobs[id]; {
-		it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper, OnlyReadGuaranteedDurable: true})
+func (bs *blobs) eachFlushedRow(ctx context.Context, id row.StorageID, do func(flushedRow) error) error {
+	for from, upper := tableSpan(id); from != nil && ctx.Err() == nil && bs.tables.Load().inBlobs[id]; {
+		it, err := bs.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper, OnlyReadGuaranteedDurable: true})
 		if err != nil {
 			return err
 		}
@@ -229,7 +229,7 @@ func (e *Engine) eachFlushedRow(ctx context.Context, id row.StorageID, do func(f
 			from = bytes.Clone(it.Key())
 		}
 		if err := it.Close(); err != nil {
-			return e.readError("list the rows of a table", err)
+			return bs.readError("list the rows of a table", err)
 		}
 		for _, r := range rows {
 			if err := do(r); err != nil {

@@ -15,8 +15,8 @@ import (
 // minBlobBytes is the smallest row that goes to a blob file. Tombstones are smaller.
 const minBlobBytes = 256
 
-// blobs is the engine's state for tables of the kind InBlobFiles (DESIGN.md, "Blob files"). A flush writes their rows to
-// blob files, and compactions copy only keys and references.
+// blobs is the part of the engine for tables of the kind InBlobFiles (DESIGN.md, "Blob files"). A flush writes their
+// rows to blob files, and compactions copy only keys and references.
 //
 // Invariants:
 //  1. Such a table answers as any other. A write becomes a Set only where its key holds nothing (setNewRows).
@@ -24,19 +24,25 @@ const minBlobBytes = 256
 //     reference is the number in the file's name.
 //  3. The format file says blobFormat before Pebble's format is raised.
 type blobs struct {
-	enabled atomic.Bool   // the store has blobFormat
-	look    chan struct{} // wakes reclaimBlobs, capacity 1
-	flush   blobFlush
+	part
+	look  chan struct{} // wakes reclaimBlobs, capacity 1
+	flush blobFlush
 
 	failures blobFailures
-	sizes    atomic.Value // map[uint64]uint64: the bytes of each file, as the mover last listed them
 
 	reads, relocated atomic.Uint64 // rows; bytes
 }
 
-// setBlobTables notes which tables have blob files, and raises the store's format for the first of them. A dropped table
-// stays noted, or a compaction before its deletion would copy all its rows into SSTables. REQUIRES: e.mu is held.
-func (e *Engine) setBlobTables(old, next *tableSet, kinds map[row.StorageID]TableKind) error {
+func (bs *blobs) init(core *engineCore) { bs.engineCore, bs.look = core, make(chan struct{}, 1) }
+
+func (bs *blobs) start() { bs.running.Go(bs.reclaimBlobs) }
+
+// enabled reports whether the store's format allows blob files.
+func (bs *blobs) enabled() bool { return bs.format.Load() >= blobFormat }
+
+// setTables notes which tables have blob files, and raises the store's format for the first of them. A dropped table
+// stays noted, or a compaction before its deletion would copy all its rows into SSTables. REQUIRES: Engine.mu is held.
+func (bs *blobs) setTables(old, next *tableSet, kinds map[row.StorageID]TableKind) error {
 	next.inBlobs = map[row.StorageID]bool{}
 	for id := range old.inBlobs {
 		if _, exists := kinds[id]; !exists {
@@ -48,29 +54,27 @@ func (e *Engine) setBlobTables(old, next *tableSet, kinds map[row.StorageID]Tabl
 			next.inBlobs[id] = true
 		}
 	}
-	if len(next.inBlobs) == 0 || e.db.FormatMajorVersion() >= pebble.FormatValueSeparation {
+	if len(next.inBlobs) == 0 || bs.db.FormatMajorVersion() >= pebble.FormatValueSeparation {
 		return nil
 	}
-	if err := writeFormat(e.fs, e.dir, blobFormat); err != nil {
+	if err := bs.raiseFormat(blobFormat); err != nil {
 		return err
 	}
-	e.series.marked.Store(true)
-	e.blobs.enabled.Store(true)
-	if err := e.db.RatchetFormatMajorVersion(pebble.FormatValueSeparation); err != nil {
-		return fmt.Errorf("storage: enable blob files in %s: %w", e.dir, err)
+	if err := bs.db.RatchetFormatMajorVersion(pebble.FormatValueSeparation); err != nil {
+		return fmt.Errorf("storage: enable blob files in %s: %w", bs.dir, err)
 	}
 	return nil
 }
 
 // blobPolicy is Pebble's policy for the spans that blobSpan allows blob files.
-func (e *Engine) blobPolicy() pebble.ValueSeparationPolicy {
+func (bs *blobs) blobPolicy() pebble.ValueSeparationPolicy {
 	policy := pebble.ValueSeparationPolicy{
-		Enabled:               e.blobs.enabled.Load(),
+		Enabled:               bs.enabled(),
 		MinimumSize:           minBlobBytes,
 		MaxBlobReferenceDepth: math.MaxInt32, // a row is one read wherever it is, so locality is worth no rewrite
 		TargetGarbageRatio:    1,             // invariant 2
 	}
-	if e.tables.Load().inBlobs == nil {
+	if bs.tables.Load().inBlobs == nil {
 		policy.MinimumSize = math.MaxInt
 	}
 	return policy
@@ -79,9 +83,9 @@ func (e *Engine) blobPolicy() pebble.ValueSeparationPolicy {
 // blobSpan says whether the files that begin at a key may refer to blob files. They have to end by end (nil: nowhere), and
 // it returns the end that also keeps them in one table. Until the first SetTables, every table keeps the references
 // that it has, and blobPolicy adds none.
-func (e *Engine) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePolicy, []byte) {
+func (bs *blobs) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePolicy, []byte) {
 	id := tableOfBound(start)
-	if !e.blobs.enabled.Load() || s.inBlobs != nil && !s.inBlobs[id] {
+	if !bs.enabled() || s.inBlobs != nil && !s.inBlobs[id] {
 		return pebble.ValueStorageLowReadLatency, end
 	}
 	if _, upper := tableSpan(id); end == nil || bytes.Compare(upper, end) < 0 {
@@ -94,8 +98,8 @@ func (e *Engine) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePo
 // moves only Sets to blob files. A Set on top of anything would erase it, so those operands stay what they are.
 //
 // REQUIRES: the batch's stripes are held exclusively.
-func (e *Engine) setNewRows(w *write) error {
-	it, err := e.db.NewIter(nil)
+func (bs *blobs) setNewRows(w *write) error {
+	it, err := bs.db.NewIter(nil)
 	if err != nil {
 		return err
 	}
@@ -117,7 +121,7 @@ func (e *Engine) setNewRows(w *write) error {
 		seen[string(key)] = true
 	}
 	if err := it.Close(); err != nil {
-		return e.readError("look for a row before it is written", err)
+		return bs.readError("look for a row before it is written", err)
 	}
 	return nil
 }

@@ -32,44 +32,44 @@ type damagedBlob struct {
 }
 
 // referrers returns the damaged blob files by their numbers, and the SSTables that refer to any of them.
-func (e *Engine) referrers(damage []Damage) (map[uint64]*Damage, []pebble.SSTableInfo, error) {
+func (bs *blobs) referrers(damage []Damage) (map[uint64]*Damage, []pebble.SSTableInfo, error) {
 	damaged := map[uint64]*Damage{}
 	for i, d := range damage {
 		if d.blob != nil {
 			damaged[d.blob.number] = &damage[i]
 		}
 	}
-	files, err := e.files()
+	files, err := bs.files()
 	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool {
 		return !slices.ContainsFunc(blobsOf(&f), func(number uint64) bool { return damaged[number] != nil })
 	})
 	return damaged, files, err
 }
 
-// checkBlobsExist refuses a store that lacks a blob file, as Pebble does for SSTables.
+// checkExist refuses a store that lacks a blob file, as Pebble does for SSTables.
 // REQUIRES: SetTables was not called yet, so no blob file is being made.
-func (e *Engine) checkBlobsExist(o *Options) error {
-	if o.scrubbing || !e.blobs.enabled.Load() {
+func (bs *blobs) checkExist(o *Options) error {
+	if o.scrubbing || !bs.enabled() {
 		return nil
 	}
-	names, err := e.fs.List(e.dir)
+	names, err := bs.fs.List(bs.dir)
 	if err != nil {
 		return err
 	}
 	slices.Sort(names)
-	files, err := e.files()
+	files, err := bs.files()
 	for _, number := range allBlobs(files) {
 		if _, found := slices.BinarySearch(names, blobName(number)); !found {
-			return e.openError(fmt.Errorf("%w: %s is missing", pebble.ErrCorruption, blobName(number)))
+			return bs.openError(fmt.Errorf("%w: %s is missing", pebble.ErrCorruption, blobName(number)))
 		}
 	}
 	return err
 }
 
-// scrubBlob checks a blob file, and returns its size. The damage is nil if the file is whole, and has no spans yet.
-func (e *Engine) scrubBlob(r *direct.BlobReader, number uint64) (_ *Damage, size int) {
-	path, whole := e.blobPath(number), map[blob.BlockID]bool{}
-	f, why := r.Open(e.fs.FS, path)
+// scrub checks a blob file, and returns its size. The damage is nil if the file is whole, and has no spans yet.
+func (bs *blobs) scrub(r *direct.BlobReader, number uint64) (_ *Damage, size int) {
+	path, whole := bs.blobPath(number), map[blob.BlockID]bool{}
+	f, why := r.Open(bs.fs.FS, path)
 	if why == nil {
 		for i := range r.Blocks() {
 			err := r.CheckBlock(i)
@@ -80,15 +80,15 @@ func (e *Engine) scrubBlob(r *direct.BlobReader, number uint64) (_ *Damage, size
 	if why == nil {
 		return nil, size
 	}
-	return &Damage{File: e.placement.realPath(path), Why: why, blob: &damagedBlob{number: number, whole: whole}}, size
+	return &Damage{File: bs.placement.realPath(path), Why: why, blob: &damagedBlob{number: number, whole: whole}}, size
 }
 
-// traceBlobs finds the rows of damaged blob files. It leaves out the files that are no longer in use.
-func (e *Engine) traceBlobs(ctx context.Context, damage []Damage) ([]Damage, error) {
-	damaged, files, err := e.referrers(damage)
+// trace finds the rows of damaged blob files. It leaves out the files that are no longer in use.
+func (bs *blobs) trace(ctx context.Context, damage []Damage, spansOf func(first, last []byte) []Span) ([]Damage, error) {
+	damaged, files, err := bs.referrers(damage)
 	for i := range files {
-		e.eachReference(ctx, &files[i], func(key []byte, number uint64, in blob.BlockID) {
-			switch d, span := damaged[number], e.spansOf(key, key)[0]; {
+		bs.eachReference(ctx, &files[i], func(key []byte, number uint64, in blob.BlockID) {
+			switch d, span := damaged[number], spansOf(key, key)[0]; {
 			case d == nil:
 			case d.blob.whole[in]:
 				d.blob.intact = append(d.blob.intact, bytes.Clone(key))
@@ -106,8 +106,10 @@ func (e *Engine) traceBlobs(ctx context.Context, damage []Damage) ([]Damage, err
 
 // eachReference calls do for the keys of an SSTable whose rows are in blob files. It skips what it can't read of the
 // SSTable, which scrubFile reports.
-func (e *Engine) eachReference(ctx context.Context, f *pebble.SSTableInfo, do func(key []byte, number uint64, in blob.BlockID)) {
-	r, err := e.openFile(ctx, e.pathOf(f))
+func (bs *blobs) eachReference(
+	ctx context.Context, f *pebble.SSTableInfo, do func(key []byte, number uint64, in blob.BlockID),
+) {
+	r, err := bs.openFile(ctx, bs.pathOf(f))
 	if err != nil {
 		return
 	}
@@ -146,21 +148,21 @@ func (r references[ID]) IDByBlobFileID(id ID) (blob.ReferenceID, bool) {
 	return blob.ReferenceID(i), i >= 0
 }
 
-// abandonBlobs saves the intact rows of damaged blob files, and compacts the SSTables that refer to them. Pebble then
+// abandon saves the intact rows of damaged blob files, and compacts the SSTables that refer to them. Pebble then
 // deletes the files. REQUIRES: the damaged rows are cut out.
-func (e *Engine) abandonBlobs(ctx context.Context, damage []Damage) error {
+func (bs *blobs) abandon(ctx context.Context, damage []Damage) error {
 	for _, d := range damage {
 		for _, key := range cmp.Or(d.blob, &damagedBlob{}).intact {
-			if err := e.writeAgain(key); err != nil {
+			if err := bs.writeAgain(key); err != nil {
 				return err
 			}
 		}
 	}
-	_, files, err := e.referrers(damage)
+	_, files, err := bs.referrers(damage)
 	for i := 0; err == nil && i < len(files); i++ {
-		err = e.renew(ctx, &files[i])
+		err = bs.renew(ctx, &files[i])
 	}
-	if _, left, _ := e.referrers(damage); err == nil && len(left) > 0 {
+	if _, left, _ := bs.referrers(damage); err == nil && len(left) > 0 {
 		err = errors.New("a damaged blob file is still in use; run the repair again")
 	}
 	return err

@@ -42,12 +42,12 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 		return err
 	}
 	if s := e.series.all()[id]; s != nil {
-		if err := errors.Join(e.pack(ctx, s, true), e.dropWindows(ctx, s)); err != nil {
+		if err := errors.Join(e.series.pack(ctx, s, true), e.series.dropWindows(ctx, s)); err != nil {
 			return err
 		}
 	}
 	if tables := e.tables.Load(); tables.inBlobs[id] && tables.kinds[id] != nil {
-		return e.reclaim(ctx, tables.kinds[id], 0)
+		return e.blobs.reclaim(ctx, tables.kinds[id], 0)
 	}
 	lower, upper := tableSpan(id)
 	return e.db.Compact(ctx, lower, upper, false)
@@ -72,7 +72,7 @@ func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 	if slices.ContainsFunc(tables, e.IsSeries) {
 		format = seriesFormat
 	}
-	if e.blobs.enabled.Load() { // Pebble's format is that of the whole store
+	if e.blobs.enabled() { // Pebble's format is that of the whole store
 		format = blobFormat
 	}
 	return errors.Join(e.verdict(nil), writeFormat(e.fs.FS, dir, format))

@@ -45,10 +45,22 @@ const recompressFiles = 8
 // first answer leaves the codec under the goroutine's name for the second, until the flush or compaction ends. Each block names its codec: if Pebble
 // ever asks otherwise, files have another size, and TestCompressionByTable fails; nothing is lost.
 type compression struct {
+	part
+	touch spanToucher
+
 	writing sync.Map      // goroutine -> *block.CompressionProfile; nil: that of the level
 	look    chan struct{} // asks recompressTables to look, capacity 1
 	altered sync.Map      // row.StorageID of tables whose files may have another codec
 }
+
+// spanToucher writes a key of a span again, so that Pebble compacts the key's file.
+type spanToucher func(pebble.KeyRange) error
+
+func (c *compression) init(core *engineCore, touch spanToucher) {
+	c.engineCore, c.touch, c.look = core, touch, make(chan struct{}, 1)
+}
+
+func (c *compression) start() { c.running.Go(c.recompressTables) }
 
 // goroutine names the caller's: its stack begins "goroutine 12 [".
 func goroutine() string {
@@ -139,19 +151,19 @@ func (c *compression) follow(old, next *tableSet) {
 }
 
 // recompressTables has the files of altered tables written anew, whenever SetTables asks.
-func (e *Engine) recompressTables() {
-	ctx, cancel := e.untilStop()
+func (c *compression) recompressTables() {
+	ctx, cancel := c.untilStop()
 	defer cancel()
 	for {
 		select {
-		case <-e.stop:
+		case <-c.stop:
 			return
-		case <-e.compression.look:
+		case <-c.look:
 		}
-		e.compression.altered.Range(func(id, _ any) bool {
-			e.compression.altered.Delete(id)
-			if err := e.recompress(ctx, id.(row.StorageID)); err != nil && !e.closing.Load() && e.failed.Load() == nil {
-				e.logger.Warn("storage: cannot recompress SSTables; they keep their compression until "+
+		c.altered.Range(func(id, _ any) bool {
+			c.altered.Delete(id)
+			if err := c.recompress(ctx, id.(row.StorageID)); err != nil && !c.closing.Load() && c.failed.Load() == nil {
+				c.logger.Warn("storage: cannot recompress SSTables; they keep their compression until "+
 					"they are compacted", "storage_id", id, "err", err)
 			}
 			return ctx.Err() == nil
@@ -160,25 +172,25 @@ func (e *Engine) recompressTables() {
 }
 
 // recompress goes through a table once. Pebble compacts no file that nothing lies above, so a key of each is written again as it is.
-func (e *Engine) recompress(ctx context.Context, id row.StorageID) error {
-	stale, err := e.staleFiles(id)
+func (c *compression) recompress(ctx context.Context, id row.StorageID) error {
+	stale, err := c.staleFiles(id)
 	if err != nil {
 		return err
 	}
 	for some := range slices.Chunk(stale, recompressFiles) {
-		if err := e.space.admit(); err != nil {
+		if err := c.space.admit(); err != nil {
 			return err
 		}
 		end := some[0].End
 		for _, span := range some {
-			if err := e.touch(span); err != nil {
+			if err := c.touch(span); err != nil {
 				return err
 			}
 			if bytes.Compare(span.End, end) > 0 {
 				end = span.End
 			}
 		}
-		if err := e.db.Compact(ctx, some[0].Start, end, false); err != nil {
+		if err := c.db.Compact(ctx, some[0].Start, end, false); err != nil {
 			return err
 		}
 	}
@@ -186,10 +198,10 @@ func (e *Engine) recompress(ctx context.Context, id row.StorageID) error {
 }
 
 // staleFiles gives the table's part of each file that has another codec than the table, by their first keys.
-func (e *Engine) staleFiles(id row.StorageID) (spans []pebble.KeyRange, err error) {
+func (c *compression) staleFiles(id row.StorageID) (spans []pebble.KeyRange, err error) {
 	lower, upper := tableSpan(id)
-	levels, err := e.db.SSTables(pebble.WithKeyRangeFilter(lower, upper), pebble.WithProperties())
-	want := e.tables.Load().codecs[id]
+	levels, err := c.db.SSTables(pebble.WithKeyRangeFilter(lower, upper), pebble.WithProperties())
+	want := c.tables.Load().codecs[id]
 	for _, f := range slices.Concat(levels...) {
 		has := block.CompressionProfileByName(f.Properties.CompressionName)
 		if has == want || want == nil && !slices.Contains(slices.Collect(maps.Values(codecs)), has) {
@@ -220,7 +232,7 @@ func (e *Engine) touch(span pebble.KeyRange) error {
 	}
 	if it.First() {
 		if t := e.tables.Load().kinds[tableOf(it.Key())]; t != nil && t.series != nil && areaOf(it.Key()) != areaHeaders {
-			return errors.Join(e.touchChunk(t.series, it.Key()), it.Close())
+			return errors.Join(e.series.touchChunk(t.series, it.Key()), it.Close())
 		} else if t != nil {
 			e.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(t.id, t.tokenIn(it.Key())), key: it.Key()})
 		}

@@ -30,9 +30,9 @@ type cursor interface {
 
 // pebbleCursor is a cursor over a table on disk.
 type pebbleCursor struct {
-	it   *pebble.Iterator
-	e    *Engine            // reads the rows in blob files; nil: Pebble does
-	blob *direct.BlobReader // nil until there is such a row
+	it    *pebble.Iterator
+	blobs *blobs             // reads the rows in blob files; nil: Pebble does
+	blob  *direct.BlobReader // nil until there is such a row
 }
 
 func (c *pebbleCursor) seekPrefixGE(key []byte) bool { return c.it.SeekPrefixGE(key) }
@@ -48,13 +48,13 @@ func (c *pebbleCursor) value() ([]byte, error) {
 	if v.Fetcher == nil {
 		return v.ValueOrHandle, nil
 	}
-	if c.e == nil || !inBlobFile(v) {
+	if c.blobs == nil || !inBlobFile(v) {
 		return c.it.ValueAndErr()
 	}
 	if c.blob == nil {
 		c.blob = blobReaders.Get().(*direct.BlobReader)
 	}
-	return c.e.readBlob(c.blob, v)
+	return c.blobs.read(c.blob, v)
 }
 
 func (c *pebbleCursor) close() error {

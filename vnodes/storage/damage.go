@@ -125,7 +125,7 @@ func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 			return fmt.Errorf("storage: remove damaged data: %w", err)
 		}
 	}
-	if err := e.cutOtherAreas(damage); err != nil {
+	if err := e.series.cutOtherAreas(damage); err != nil {
 		return e.verdict(err)
 	}
 	files, err := e.files()
@@ -135,7 +135,7 @@ func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 		}
 	}
 	if err == nil {
-		err = e.abandonBlobs(ctx, damage)
+		err = e.blobs.abandon(ctx, damage)
 	}
 	return e.verdict(err)
 }
@@ -166,7 +166,7 @@ func joined(all []pebble.KeyRange) (cuts []pebble.KeyRange) {
 }
 
 // renew has a file written anew. Pebble compacts none that nothing lies above, so its first key is written again as it is.
-func (e *Engine) renew(ctx context.Context, f *pebble.SSTableInfo) error {
+func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
 	key := f.Smallest.UserKey
 	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(bytes.Clone(key), 0)})
 	if err != nil {

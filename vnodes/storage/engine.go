@@ -1,6 +1,6 @@
-// Package storage keeps one node's rows: with its package direct, the only importer of Pebble's engine, and of btree for memory tables. It may
-// import vnodes, vnodes/limits, vnodes/row, vnodes/series, vnodes/disk with tablespace, vnodes/metrics, vnodes/fault.
-// Start reading at Engine.
+// Package storage keeps one node's rows: with its package direct, the only importer of Pebble's engine, and of btree
+// for memory tables. It may import vnodes, vnodes/limits, vnodes/row, vnodes/series, vnodes/disk with tablespace,
+// vnodes/metrics, vnodes/fault. Start reading at Engine.
 package storage
 
 import (
@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -99,57 +98,35 @@ type Options struct {
 // of Pebble's log writer batches by itself while a sync is under way), and Sets after a read (a read before each
 // write).
 type Engine struct {
-	db      *pebble.DB
-	fs      *guardFS
-	dir     string
-	logger  *slog.Logger
-	fatal   func(error)
-	mode    SyncMode
-	lock    *pebble.Lock
-	cache   *pebble.Cache
-	reading sstable.ReaderOptions // of files, for scrubs
+	engineCore
+	lock  *pebble.Lock
+	cache *pebble.Cache
 
-	failed  atomic.Pointer[error] // why nothing goes on; set once
-	closing atomic.Bool
-	active  atomic.Int64  // callers inside, plus writes not done yet, plus one for the engine itself
-	drained chan struct{} // closed when active reaches 0
+	sweeps  atomic.Int32 // under way: only then do writers look for runs (run.go)
+	slow    slowDisk
+	leasing leasing
+	rows    *rowCache // nil: none
 
-	tables   atomic.Pointer[tableSet]
-	hot      hotKeys
-	sweeps   atomic.Int32 // under way: only then do writers look for runs (run.go)
-	space    spaceGuard
-	slow     slowDisk
-	doubt    inDoubt
-	leasing  leasing
-	pace     pace
-	memTable int64     // bytes of one
-	rows     *rowCache // nil: none
-	sketches sketches
-	vectors  vectorIndexes
-	seals    seals
-	series   seriesTables
-	blobs    blobs
-
+	// The parts, each with its own state and goroutines (core.go).
+	indexes     secondaryIndexes
+	vectors     vectorIndexes
+	seals       seals
+	series      seriesTables
+	blobs       blobs
+	mover       mover
 	compression compression
-	placement   placement
-	cacheRoom   cacheRoom
-	direct      *direct.Reader
 
-	log       atomic.Pointer[logState] // the newest log
-	witnessed atomic.Int64             // what the last witness said (logtail.go)
+	cacheRoom cacheRoom
+	direct    *direct.Reader
+
+	witnessed atomic.Int64 // what the last witness said (logtail.go)
 	manifest  manifestWitness
 
-	counts   counters
-	order    sync.RWMutex     // shared from before a write is visible until it is in syncing
 	syncing  chan pendingSync // writes that are visible, in commit order
 	unsynced atomic.Bool      // SyncPeriodic: something was written since the last sync
 
-	drop       chan struct{} // asks the dropper to look, capacity 1
-	stale      chan *matcher // what reads leave to the sweeper of entries
-	build      chan struct{} // asks the builder of indexes to look, capacity 1
-	rotated    chan struct{} // there is a new memtable, capacity 1
-	stop       chan struct{} // ends the background goroutines
-	background sync.WaitGroup
+	drop    chan struct{} // asks the dropper to look, capacity 1
+	rotated chan struct{} // there is a new memtable, capacity 1
 
 	mu struct {
 		sync.Mutex
@@ -163,30 +140,31 @@ type Engine struct {
 func Open(o Options) (*Engine, error) {
 	o = o.withDefaults()
 	e := &Engine{
-		dir: o.Dir, logger: o.Logger, fatal: o.Fatal, mode: o.Sync,
-		drained: make(chan struct{}),
+		engineCore: engineCore{
+			dir: o.Dir, logger: o.Logger, fatal: o.Fatal, mode: o.Sync,
+			drained: make(chan struct{}), stop: make(chan struct{}),
+		},
 		syncing: make(chan pendingSync, maxInFlight),
 		drop:    make(chan struct{}, 1),
-		stale:   make(chan *matcher, maxStaleReads),
-		build:   make(chan struct{}, 1),
 		rotated: make(chan struct{}, 1),
-		stop:    make(chan struct{}),
 	}
 	e.active.Store(1)
 	e.slow.start(o.Logger)
 	e.memTable = o.memTable
 	e.rows = newRowCache(o.RowBytes)
-	e.sketches.most, e.sketches.columns = MemoryBytes()/8, map[sketchID]*sketchedColumn{}
-	e.vectors.lists.most, e.vectors.look = MemoryBytes()/8, make(chan struct{}, 1)
 	e.tables.Store(&tableSet{})
 	e.mu.snapshots = make(map[*Snapshot]struct{})
 	e.doubt.wake = make(chan struct{}, 1)
 	e.hot.large.queue = make(chan hotKey, maxLarge)
-	e.compression.look = make(chan struct{}, 1)
 	e.pace.look = make(chan struct{}, 1)
-	e.seals.look = make(chan struct{}, 1)
-	e.series.start(&o)
-	e.blobs.look = make(chan struct{}, 1)
+	core := &e.engineCore
+	e.indexes.init(core, e, &e.vectors)
+	e.vectors.init(core, e, e.indexes.sweepSoon)
+	e.seals.init(core)
+	e.series.init(core, &e.seals, e.freeSpan, o.HeadBytes)
+	e.blobs.init(core)
+	e.mover.init(core, e.touch)
+	e.compression.init(core, e.touch)
 	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes were stopped until a flush or compaction finished.")
 	if err := e.open(&o); err != nil {
 		return nil, err
@@ -195,23 +173,25 @@ func Open(o Options) (*Engine, error) {
 	e.showCounts(o.Metrics)
 	e.rows.show(o.Metrics)
 	e.showPebble(o.Metrics)
-	e.showVectors(o.Metrics)
+	e.vectors.show(o.Metrics)
 	e.series.show(o.Metrics)
-	e.startTablespaces(&o)
+	e.showTablespaces(o.Metrics)
+	if !o.Still && !o.scrubbing {
+		e.mover.start()
+	}
 	e.background.Go(e.waitForSyncs)
 	e.background.Go(e.settleDoubts)
 	e.background.Go(e.dropTables)
-	e.background.Go(e.recompressTables)
-	e.background.Go(e.buildIndexes)
-	e.background.Go(e.buildVectorIndexes)
-	e.background.Go(e.sweepEntries)
+	e.compression.start()
+	e.indexes.start()
+	e.vectors.start()
 	e.background.Go(e.collapseLargeKeys)
 	e.background.Go(e.flushRamp)
 	e.background.Go(e.watchPace)
-	e.background.Go(e.sealQuietTables)
+	e.seals.start()
 	if !o.Still && !o.scrubbing {
-		e.background.Go(e.packHeads)
-		e.background.Go(e.reclaimBlobs)
+		e.series.start()
+		e.blobs.start()
 	}
 	e.pace.changed() // an earlier process may have left a deep L0
 	if o.Sync == SyncPeriodic {
@@ -242,8 +222,7 @@ func (e *Engine) open(o *Options) (err error) {
 	if err = e.placement.open(o); err != nil {
 		return err
 	}
-	e.series.marked.Store(format >= seriesFormat)
-	e.blobs.enabled.Store(format >= blobFormat)
+	e.format.Store(int32(format))
 	if err = checkLogTail(fs, o.Dir); err != nil {
 		return err
 	}
@@ -266,7 +245,8 @@ func (e *Engine) open(o *Options) (err error) {
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}
-	if err = errors.Join(e.checkBlobsExist(o), e.loadHeaderFlags(), e.loadRowSizes(), e.loadSeals(o, kept), e.loadSeries(o)); err != nil {
+	err = errors.Join(e.blobs.checkExist(o), e.loadHeaderFlags(), e.loadRowSizes(), e.seals.load(o, kept), e.series.load(o))
+	if err != nil {
 		return errors.Join(err, e.db.Close())
 	}
 	return nil
@@ -281,7 +261,7 @@ func lockError(dir string, err error) error {
 }
 
 // openError says what is wrong with the directory.
-func (e *Engine) openError(err error) error {
+func (e *engineCore) openError(err error) error {
 	if pebble.IsCorruptionError(err) {
 		return fmt.Errorf("%w: open %s: %w; the files can't be trusted: run nodedb scrub --data to inspect them, "+
 			"replace this node, or restore its directory", ErrCorrupt, e.dir, err)
@@ -298,8 +278,15 @@ func (e *Engine) Close() error {
 	<-e.drained
 	close(e.syncing)
 	close(e.stop)
-	e.background.Wait()
-	e.seal(e.unsealed())
+	e.mover.wait()
+	e.compression.wait()
+	e.indexes.wait()
+	e.vectors.wait()
+	e.seals.wait()
+	e.series.wait()
+	e.blobs.wait()
+	e.background.Wait() // last: the parts add to it, through untilStop
+	e.seals.seal(e.seals.unsealed())
 	e.mu.Lock()
 	open := e.mu.snapshots
 	e.mu.snapshots = nil
@@ -357,7 +344,7 @@ func (e *Engine) flushAtClose() (all bool, err error) {
 }
 
 // enter keeps the engine open until leave. It gives why it can't.
-func (e *Engine) enter() error {
+func (e *engineCore) enter() error {
 	if f := e.failed.Load(); f != nil {
 		return *f
 	}
@@ -371,7 +358,7 @@ func (e *Engine) enter() error {
 }
 
 // hold is enter for the engine's own work, which is done while the engine closes, too; false: there is none any more.
-func (e *Engine) hold() bool {
+func (e *engineCore) hold() bool {
 	for {
 		n := e.active.Load()
 		if n == 0 {
@@ -384,14 +371,14 @@ func (e *Engine) hold() bool {
 }
 
 // leave ends what enter began.
-func (e *Engine) leave() {
+func (e *engineCore) leave() {
 	if e.active.Add(-1) == 0 {
 		close(e.drained)
 	}
 }
 
 // fail stops the engine for good; err names the file. The first caller's error counts.
-func (e *Engine) fail(err error) {
+func (e *engineCore) fail(err error) {
 	if !e.failed.CompareAndSwap(nil, &err) {
 		return
 	}
@@ -400,7 +387,7 @@ func (e *Engine) fail(err error) {
 }
 
 // readError turns an error of a read into what callers see; corruption stops the engine.
-func (e *Engine) readError(op string, err error) error {
+func (e *engineCore) readError(op string, err error) error {
 	if f := e.failed.Load(); f != nil {
 		return *f
 	}

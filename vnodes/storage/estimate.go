@@ -54,7 +54,7 @@ func (e *Engine) estimate(t *table, r vnodes.Range, ordered bool) (partitions, s
 		if err != nil {
 			return 0, 0, err
 		}
-		cur = &pebbleCursor{it: it, e: e}
+		cur = &pebbleCursor{it: it, blobs: &e.blobs}
 	}
 	s := sample{cur: cur}
 	err = s.take(lower)

@@ -141,7 +141,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 		return nil, err
 	}
 	if strings.HasSuffix(name, blobSuffix) && c == "pebble-memtable-flush" {
-		f = &flushedBlob{File: f, e: g.e}
+		f = &flushedBlob{File: f, owner: &g.e.blobs}
 	}
 	return &tableFile{File: g.e.blobs.failures.watch(name, f)}, nil
 }
@@ -334,7 +334,7 @@ func (f *guardFile) SyncData() error {
 func (f *guardFile) syncedLater() bool { return f.log && f.g.e.mode == SyncPeriodic }
 
 // syncLog makes durable what the log's file has, in SyncPeriodic; in SyncBatch it is. A failure stops the engine. Older logs were synced when they were closed.
-func (e *Engine) syncLog() {
+func (e *engineCore) syncLog() {
 	if state := e.log.Load(); state != nil && e.mode == SyncPeriodic {
 		f := state.log
 		f.closing.Lock()

@@ -181,7 +181,7 @@ func (h *hotKeys) lockAll() (unlock func()) {
 
 // collapse puts the merge of what lies under a key as one value. The content stays what it was, so a crash that loses
 // it loses nothing, and nobody waits for its sync.
-func (e *Engine) collapse(k *hotKey) {
+func (e *engineCore) collapse(k *hotKey) {
 	stripe := &e.hot.stripes[k.hash%stripeCount]
 	if !fault.Planted("storage/collapse-without-lock") {
 		stripe.Lock()
@@ -210,7 +210,7 @@ func (e *Engine) collapse(k *hotKey) {
 }
 
 // putCollapsed applies the batch of a collapse. REQUIRES: the key's stripe is held.
-func (e *Engine) putCollapsed(k *hotKey, b *pebble.Batch) error {
+func (e *engineCore) putCollapsed(k *hotKey, b *pebble.Batch) error {
 	slots := []uint16{k.slot}
 	e.doubt.begin(slots, nil)
 	err := e.db.Apply(b, pebble.NoSync)

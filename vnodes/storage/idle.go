@@ -92,7 +92,7 @@ func (e *Engine) compactRested() {
 }
 
 // untilStop gives background work a context that ends with the engine.
-func (e *Engine) untilStop() (context.Context, context.CancelFunc) {
+func (e *engineCore) untilStop() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	e.background.Go(func() {
 		select {

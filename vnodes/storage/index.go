@@ -40,6 +40,27 @@ type Index struct {
 // MaxTermBytes bounds a term: values that differ only behind it share their entries.
 const MaxTermBytes = 256
 
+// secondaryIndexes is the part of the engine that builds, probes and sweeps indexes and views. It has two goroutines:
+// the builder (indexbuild.go) and the sweeper (indexsweep.go).
+type secondaryIndexes struct {
+	part
+	rows    pageReader
+	vectors *vectorIndexes
+
+	look  chan struct{} // asks the builder to look, capacity 1
+	stale chan *matcher // what reads leave to the sweeper
+}
+
+func (si *secondaryIndexes) init(core *engineCore, rows pageReader, vectors *vectorIndexes) {
+	si.engineCore, si.rows, si.vectors = core, rows, vectors
+	si.look, si.stale = make(chan struct{}, 1), make(chan *matcher, maxStaleReads)
+}
+
+func (si *secondaryIndexes) start() {
+	si.running.Go(si.buildIndexes)
+	si.running.Go(si.sweepEntries)
+}
+
 // index is an Index that the engine keeps.
 type index struct {
 	Index
@@ -132,8 +153,9 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 	}
 }
 
-// setIndexes gives the tables their indexes. A write that was encoded before sees next when it looks again (admitAgain). REQUIRES: e.mu; next is not shown yet.
-func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) error {
+// setTables gives the tables their indexes. A write that was encoded before sees next when it looks again (admitAgain).
+// REQUIRES: Engine.mu; next is not shown yet.
+func (si *secondaryIndexes) setTables(old, next *tableSet, indexes []Index) error {
 	next.indexes = make(map[row.StorageID]*index, len(indexes))
 	lists := make(map[row.StorageID][]*index)
 	tags := make(map[row.StorageID][]*index)
@@ -149,7 +171,7 @@ func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) error {
 		if was := old.indexes[x.ID]; was != nil && was.Table == x.Table && was.Column == x.Column {
 			kept.indexState = was.indexState
 		} else if x.Vector != nil {
-			if err := e.openVectorIndex(kept); err != nil {
+			if err := si.vectors.open(kept); err != nil {
 				return err
 			}
 		}
@@ -170,7 +192,7 @@ func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) error {
 		if now := next.indexes[id]; now == nil || now.indexState != was.indexState {
 			was.gone.Store(true)
 			if was.Vector != nil {
-				e.vectors.lists.retireAll(was)
+				si.vectors.lists.retireAll(was)
 			}
 		}
 	}

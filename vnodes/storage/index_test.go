@@ -30,7 +30,7 @@ func setIndexes(e *Engine, indexes ...Index) error {
 	}
 	err := e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, memoryTable: InMemory}, highest, indexes...)
 	for _, x := range e.tables.Load().indexes {
-		(&build{e: e, x: x}).run()
+		(&build{owner: &e.indexes, x: x}).run()
 	}
 	return err
 }

@@ -25,7 +25,7 @@ type Audited struct {
 //
 // Errors: ErrBuilding, ErrDropped, ErrDiskFull, and those of Read.
 func (e *Engine) Audit(ctx context.Context, id row.StorageID, mend bool, report func(Audited)) error {
-	a := audit{build: build{e: e}, id: id, mend: mend, row: rowReader{ctx: ctx, from: e.db}}
+	a := audit{build: build{owner: &e.indexes}, id: id, mend: mend, row: rowReader{ctx: ctx, from: e.db}}
 	for _, part := range []func() (bool, error){a.someRows, a.someEntries} {
 		for done := false; !done; {
 			begun, seen := time.Now(), e.requests()
@@ -57,11 +57,11 @@ type audit struct {
 
 // step runs a part once, by the schema as it is now.
 func (a *audit) step(part func() (bool, error)) (done bool, err error) {
-	if err := a.e.enter(); err != nil {
+	if err := a.owner.enter(); err != nil {
 		return false, err
 	}
-	defer a.e.leave()
-	tables, dropped := a.e.tables.Load(), fmt.Errorf("%w: index or view %d", ErrDropped, a.id)
+	defer a.owner.leave()
+	tables, dropped := a.owner.tables.Load(), fmt.Errorf("%w: index or view %d", ErrDropped, a.id)
 	if a.x = tables.indexes[a.id]; a.x == nil {
 		return false, dropped
 	}
@@ -80,7 +80,7 @@ func (a *audit) someRows() (done bool, err error) {
 	if err := a.read(a.row.t); err != nil {
 		return false, err
 	}
-	wanted, missing := a.e.db.NewBatch(), a.e.db.NewBatch()
+	wanted, missing := a.owner.db.NewBatch(), a.owner.db.NewBatch()
 	defer func() { err = errors.Join(err, wanted.Close(), missing.Close()) }()
 	stop, err := a.add(wanted)
 	if err != nil {
@@ -98,30 +98,30 @@ func (a *audit) someRows() (done bool, err error) {
 	if done, a.after, err = parseIndexEntry(indexEntry(stop)); err != nil || !a.mend || missing.Empty() { // a copy: stop lies in the page
 		return done, err
 	}
-	if err := a.e.space.admit(); err != nil {
+	if err := a.owner.space.admit(); err != nil {
 		return false, err
 	}
-	a.e.space.wrote(missing.Len())
-	return done, a.e.applyBuilt(a.x, missing)
+	a.owner.space.wrote(missing.Len())
+	return done, a.owner.applyBuilt(a.x, missing)
 }
 
 // lookFor adds an entry to missing if it is.
 func (a *audit) lookFor(one entry, missing *pebble.Batch) error {
-	if has, err := a.e.hasEntry(one); has || err != nil {
+	if has, err := a.owner.hasEntry(one); has || err != nil {
 		return err
 	}
 	if err := a.row.locate(a.x.origin(one)); err != nil {
 		return err
 	}
 	for {
-		before := a.e.doubt.glance(&a.e.doubt.all)
+		before := a.owner.doubt.glance(&a.owner.doubt.all)
 		if lost, err := a.lost(one); !lost || err != nil {
 			return err
 		}
-		if before.sawAll(&a.e.doubt) {
+		if before.sawAll(&a.owner.doubt) {
 			break
 		}
-		if err := a.e.awaitPublished(a.row.ctx); err != nil {
+		if err := a.owner.awaitPublished(a.row.ctx); err != nil {
 			return err
 		}
 	}
@@ -133,18 +133,18 @@ func (a *audit) lookFor(one entry, missing *pebble.Batch) error {
 
 // lost looks again while nobody writes the row: it may have changed since its page was read, and the entry have been swept.
 func (a *audit) lost(one entry) (bool, error) {
-	stripe := a.e.stripeOf(a.x, &a.row)
+	stripe := a.owner.stripeOf(a.x, &a.row)
 	stripe.Lock()
 	defer stripe.Unlock()
 	if stale, err := a.x.lacks(&a.row, one.key); stale || err != nil {
 		return false, err
 	}
-	has, err := a.e.hasEntry(one)
+	has, err := a.owner.hasEntry(one)
 	return !has, err
 }
 
-func (e *Engine) hasEntry(one entry) (bool, error) {
-	value, closer, err := e.db.Get(one.key)
+func (si *secondaryIndexes) hasEntry(one entry) (bool, error) {
+	value, closer, err := si.db.Get(one.key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
 	}
@@ -157,9 +157,9 @@ func (e *Engine) hasEntry(one entry) (bool, error) {
 // someEntries looks for the rows of the next entries.
 func (a *audit) someEntries() (done bool, err error) {
 	var m *matcher
-	if m, a.next, err = a.e.entriesFrom(a.x, a.next); err != nil {
+	if m, a.next, err = a.owner.entriesFrom(a.x, a.next); err != nil {
 		return false, err
 	}
-	a.found.Stale, err = a.e.findStale(a.x, &a.row, m.stale, a.mend && a.e.space.admit() == nil)
+	a.found.Stale, err = a.owner.findStale(a.x, &a.row, m.stale, a.mend && a.owner.space.admit() == nil)
 	return len(m.stale) < walkEntries, err
 }

@@ -32,7 +32,7 @@ func TestAuditFindsAndMends(t *testing.T) {
 		}
 		apply(t, e, ms...)
 		wantAudit(t, e, x, false, [3]int{rows, 0, 1})
-		m, _, err := e.entriesFrom(e.tables.Load().indexes[x.ID], nil)
+		m, _, err := e.indexes.entriesFrom(e.tables.Load().indexes[x.ID], nil)
 		check(t, errors.Join(err, e.db.Delete(m.stale[7].key, pebble.NoSync)))
 		wantAudit(t, e, x, false, [3]int{rows, 1, 1})
 		check(t, e.db.Set(m.stale[8].key, []byte("elsewhere"), pebble.NoSync))
@@ -53,7 +53,7 @@ func TestAuditMissesNoEntryOfARowThatChanged(t *testing.T) {
 		if armed { // the audit has read its page
 			armed = false
 			apply(t, e, insert(testTable, "k", "c", 2, "b"))
-			_, err := e.walkOn(nil)
+			_, err := e.indexes.walkOn(nil)
 			check(t, err)
 		}
 		return plainView.Place(key, clustering, v, now)

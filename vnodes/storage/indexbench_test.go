@@ -44,7 +44,7 @@ func BenchmarkFind(b *testing.B) {
 	l := openIndexed(b, 1)
 	check(b, l.fill())
 	x := l.e.tables.Load().indexes[limitTable+1]
-	(&build{e: l.e, x: x}).run()
+	(&build{owner: &l.e.indexes, x: x}).run()
 	value := make([]byte, limitValue)
 	for _, ready := range []bool{true, false} {
 		b.Run(map[bool]string{true: "index", false: "scan"}[ready], func(b *testing.B) {

@@ -54,16 +54,16 @@ func indexName(id row.StorageID) string {
 }
 
 // buildIndexes is the goroutine that builds, one index after the other, whenever SetTables asks.
-func (e *Engine) buildIndexes() {
+func (si *secondaryIndexes) buildIndexes() {
 	for {
 		select {
-		case <-e.stop:
+		case <-si.stop:
 			return
-		case <-e.build:
+		case <-si.look:
 		}
 		var left []*build
-		for _, x := range e.tables.Load().indexes { // first those that an earlier process built: they needn't wait for others
-			if b := (&build{e: e, x: x}); x.Vector == nil && !x.ready.Load() && !b.built() {
+		for _, x := range si.tables.Load().indexes { // first those that an earlier process built: they needn't wait for others
+			if b := (&build{owner: si, x: x}); x.Vector == nil && !x.ready.Load() && !b.built() {
 				left = append(left, b)
 			}
 		}
@@ -76,37 +76,37 @@ func (e *Engine) buildIndexes() {
 
 // run builds an index, or goes on with it, until it is ready or gone, or the engine closes.
 func (b *build) run() {
-	e, x := b.e, b.x
-	e.order.Lock()   // writes that did not see the index are visible once this is taken
-	e.order.Unlock() //nolint:staticcheck // nothing is done under it
-	seen := e.requests()
+	si, x := b.owner, b.x
+	si.order.Lock()   // writes that did not see the index are visible once this is taken
+	si.order.Unlock() //nolint:staticcheck // nothing is done under it
+	seen := si.requests()
 	for begun := time.Now(); ; {
 		started := time.Now()
 		done, err := b.page()
-		rest, now := time.Duration(0), e.requests()
+		rest, now := time.Duration(0), si.requests()
 		switch {
 		case done:
-			e.logger.Info("storage: an index is ready", "index", x.ID, "table", x.Table, "rows", b.rows, "took", time.Since(begun))
+			si.logger.Info("storage: an index is ready", "index", x.ID, "table", x.Table, "rows", b.rows, "took", time.Since(begun))
 			return
-		case x.gone.Load() || errors.Is(err, ErrClosed) || e.failed.Load() != nil:
+		case x.gone.Load() || errors.Is(err, ErrClosed) || si.failed.Load() != nil:
 			return
 		case err != nil:
 			if rest = buildRetry; !b.waits {
-				e.logger.Warn("storage: an index build failed and will be retried", "index", x.ID, "err", err)
+				si.logger.Warn("storage: an index build failed and will be retried", "index", x.ID, "err", err)
 			}
 		case now != seen:
 			rest = min(buildRest*time.Since(started), maxBuildRest)
 		}
 		seen, b.waits = now, err != nil
-		if !e.rest(rest) {
+		if !si.rest(rest) {
 			return
 		}
 	}
 }
 
 // building is the number of indexes that aren't ready.
-func (e *Engine) building() (n int) {
-	for _, x := range e.tables.Load().indexes {
+func (si *secondaryIndexes) building() (n int) {
+	for _, x := range si.tables.Load().indexes {
 		if !x.ready.Load() {
 			n++
 		}
@@ -114,27 +114,9 @@ func (e *Engine) building() (n int) {
 	return n
 }
 
-// requests grows with what others ask of the engine. A build reads by itself what it doesn't count there.
-func (e *Engine) requests() uint64 { return e.counts.writes.Load() + e.counts.reads.Load() }
-
-// rest waits; false: the engine closes.
-func (e *Engine) rest(d time.Duration) bool {
-	if d == 0 {
-		return true
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-e.stop:
-		return false
-	case <-timer.C:
-		return true
-	}
-}
-
 // build is one index being built.
 type build struct {
-	e     *Engine
+	owner *secondaryIndexes
 	x     *index
 	begun bool          // after is known
 	after *row.Position // where the walk goes on; nil: at the beginning
@@ -146,36 +128,36 @@ type build struct {
 
 // page adds the entries of the next page of rows. done: the index is ready.
 func (b *build) page() (done bool, err error) {
-	e := b.e
-	if err := e.enter(); err != nil {
+	si := b.owner
+	if err := si.enter(); err != nil {
 		return false, err
 	}
-	defer e.leave()
+	defer si.leave()
 	if !b.begun {
 		if done, err = b.resume(); done || err != nil {
 			return done, err
 		}
 	}
-	if err = errors.Join(e.space.admit(), buildPage.Hit()); err != nil {
+	if err = errors.Join(si.space.admit(), buildPage.Hit()); err != nil {
 		return false, err
 	}
-	t, err := e.tables.Load().find(b.x.Table)
+	t, err := si.tables.Load().find(b.x.Table)
 	if err != nil {
 		return false, err
 	}
 	if err = b.read(t); err != nil {
 		return false, err
 	}
-	batch := e.db.NewBatch()
+	batch := si.db.NewBatch()
 	stop, err := b.add(batch)
 	if err != nil {
 		return false, errors.Join(err, batch.Close())
 	}
 	entry := indexEntry(stop)
 	_ = batch.Set(appendSystemKey(nil, spaceEngine, indexName(b.x.ID)), entry, nil) // fails only for indexed batches
-	e.space.wrote(batch.Len())
-	e.pace.await(batch.Len())
-	if err = errors.Join(e.applyBuilt(b.x, batch), batch.Close()); err != nil {
+	si.space.wrote(batch.Len())
+	si.pace.await(batch.Len())
+	if err = errors.Join(si.applyBuilt(b.x, batch), batch.Close()); err != nil {
 		return false, err
 	}
 	return b.reached(entry)
@@ -184,7 +166,7 @@ func (b *build) page() (done bool, err error) {
 // read reads the next page of rows.
 func (b *build) read(t *table) (err error) {
 	spec := ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes, WorkLimit: buildRows}
-	b.buf, _, err = b.e.readWhole(context.Background(), b.e.db, t, &spec, b.buf)
+	b.buf, _, err = b.owner.rows.readWhole(context.Background(), b.owner.db, t, &spec, b.buf)
 	return err
 }
 
@@ -219,12 +201,12 @@ func (b *build) built() bool {
 
 // resume finds out how far an earlier process came. done: to the end.
 func (b *build) resume() (done bool, err error) {
-	if !b.e.hold() { // or the scan could wait for what nobody does any more
+	if !b.owner.hold() { // or the scan could wait for what nobody does any more
 		return false, ErrClosed
 	}
-	defer b.e.leave()
+	defer b.owner.leave()
 	name := indexName(b.x.ID)
-	scan := b.e.scanSpace(spaceEngine, name, "", func(_ string, value []byte) bool {
+	scan := b.owner.scanSpace(spaceEngine, name, "", func(_ string, value []byte) bool {
 		done, err = b.reached(bytes.Clone(value))
 		return false
 	})
@@ -260,20 +242,6 @@ func (b *build) add(batch *pebble.Batch) (stop *row.Position, err error) {
 	}
 }
 
-// applyBuilt makes entries visible, unless the index is gone: a drop waits for this, and deletes them too.
-func (e *Engine) applyBuilt(x *index, batch *pebble.Batch) error {
-	stripe := &e.hot.stripes[0] // any: a drop takes all
-	stripe.RLock()
-	defer stripe.RUnlock()
-	if x.gone.Load() {
-		return ErrDropped
-	}
-	e.doubt.all.Add(1)
-	err := e.db.Apply(batch, pebble.NoSync)
-	e.doubt.all.Add(doubtAge - 1)
-	return e.verdict(err)
-}
-
 // indexEntry encodes how far a build has come; nil: to the end.
 func indexEntry(stop *row.Position) []byte {
 	if stop == nil {
@@ -297,24 +265,20 @@ func parseIndexEntry(b []byte) (ready bool, after *row.Position, err error) {
 	return false, &p, err
 }
 
-// dropAbsentIndexes drops the indexes that the engine knows and the schema doesn't, those without entries, too.
-func (e *Engine) dropAbsentIndexes() error {
-	tables, absent := e.tables.Load(), []row.StorageID(nil)
+// absent returns the indexes that the engine knows and the schema doesn't, those without entries, too.
+func (si *secondaryIndexes) absent() (ids []row.StorageID, err error) {
+	tables := si.tables.Load()
 	all := appendSystemKey(nil, spaceEngine, indexPrefix)
 	// Not scanSpace, which may wait for a flush to be published: nobody publishes any more while the engine closes. What a flush hides is dropped another time.
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: all, UpperBound: appendSystemKey(nil, spaceEngine+1, "")})
+	it, err := si.db.NewIter(&pebble.IterOptions{LowerBound: all, UpperBound: appendSystemKey(nil, spaceEngine+1, "")})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for ok := it.First(); ok && bytes.HasPrefix(it.Key(), all); ok = it.Next() {
 		id := row.StorageID(binary.BigEndian.Uint32(it.Key()[len(all):]))
 		if tables.indexes[id] == nil && id <= tables.highest {
-			absent = append(absent, id)
+			ids = append(ids, id)
 		}
 	}
-	err = errors.Join(it.Error(), it.Close())
-	for _, id := range absent {
-		err = errors.Join(err, e.dropStored(id))
-	}
-	return err
+	return ids, errors.Join(it.Error(), it.Close())
 }

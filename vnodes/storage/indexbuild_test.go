@@ -220,12 +220,12 @@ func TestABuiltIndexWaitsForNoOther(t *testing.T) {
 		}
 		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, 40, set...))
 		synctest.Wait()
-		if e.building() != 8 || !e.tables.Load().indexes[plainIndex.ID].ready.Load() {
-			t.Errorf("%d of 9 indexes are being built, want all but the first", e.building())
+		if e.indexes.building() != 8 || !e.tables.Load().indexes[plainIndex.ID].ready.Load() {
+			t.Errorf("%d of 9 indexes are being built, want all but the first", e.indexes.building())
 		}
 		disable()
 		time.Sleep(time.Minute)
-		if n := e.building(); n != 0 {
+		if n := e.indexes.building(); n != 0 {
 			t.Errorf("%d indexes are still being built", n)
 		}
 		check(t, e.Close())

@@ -32,7 +32,7 @@ func (e *Engine) Narrowest(leads []Lead) (best int) {
 	fewest := math.Inf(1)
 	for i := 0; i < len(leads) && fewest > 1; i++ {
 		if x := e.tables.Load().indexes[leads[i].Match.Index]; x != nil && x.ready.Load() {
-			if n := e.probe(x, leads[i], fewest); n < fewest {
+			if n := e.indexes.probe(x, leads[i], fewest); n < fewest {
 				best, fewest = i, n
 			}
 		}
@@ -41,7 +41,7 @@ func (e *Engine) Narrowest(leads []Lead) (best int) {
 }
 
 // probe estimates a lead's entries, if they are fewer than enough.
-func (e *Engine) probe(x *index, lead Lead, enough float64) (n float64) {
+func (si *secondaryIndexes) probe(x *index, lead Lead, enough float64) (n float64) {
 	m, most := matcher{index: x}, float64(probeRangeEntries)
 	if lead.Between != nil {
 		m.between(lead.Between)
@@ -52,7 +52,7 @@ func (e *Engine) probe(x *index, lead Lead, enough float64) (n float64) {
 	if !m.wants(m.term) {
 		return 0
 	}
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: m.term, UpperBound: m.end})
+	it, err := si.db.NewIter(&pebble.IterOptions{LowerBound: m.term, UpperBound: m.end})
 	if err != nil {
 		return math.MaxFloat64
 	}

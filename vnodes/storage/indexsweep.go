@@ -40,63 +40,63 @@ func (m *matcher) doubt(key, value []byte) {
 }
 
 // sweepSoon leaves what a read has doubted to the sweeper.
-func (e *Engine) sweepSoon(m *matcher) {
+func (si *secondaryIndexes) sweepSoon(m *matcher) {
 	if m != nil && len(m.stale) > 0 {
 		select {
-		case e.stale <- m:
+		case si.stale <- m:
 		default:
 		}
 	}
 }
 
 // sweepEntries is the sweeper's goroutine.
-func (e *Engine) sweepEntries() {
+func (si *secondaryIndexes) sweepEntries() {
 	timer := time.NewTimer(walkEvery)
 	defer timer.Stop()
 	var from []byte
 	for {
 		var err error
 		select {
-		case <-e.stop:
+		case <-si.stop:
 			return
-		case m := <-e.stale:
-			err = e.removeStale(m)
+		case m := <-si.stale:
+			err = si.removeStale(m)
 		case <-timer.C:
 			begun, rest := time.Now(), walkEvery
-			if from, err = e.walkOn(from); from != nil {
+			if from, err = si.walkOn(from); from != nil {
 				rest = buildRest * time.Since(begun)
 			}
 			timer.Reset(rest)
 		}
-		if err != nil && !errors.Is(err, ErrClosed) && e.failed.Load() == nil {
-			e.logger.Warn("storage: cannot remove stale index entries", "err", err)
+		if err != nil && !errors.Is(err, ErrClosed) && si.failed.Load() == nil {
+			si.logger.Warn("storage: cannot remove stale index entries", "err", err)
 		}
 	}
 }
 
 // walkOn sweeps some entries from a key on, and gives where to go on; nil: all were seen.
-func (e *Engine) walkOn(from []byte) (next []byte, err error) {
-	indexes := e.tables.Load().indexes
+func (si *secondaryIndexes) walkOn(from []byte) (next []byte, err error) {
+	indexes := si.tables.Load().indexes
 	for _, id := range slices.Sorted(maps.Keys(indexes)) {
 		if _, upper := tableSpan(id); bytes.Compare(from, upper) >= 0 {
 			continue
 		}
-		m, next, err := e.entriesFrom(indexes[id], from)
+		m, next, err := si.entriesFrom(indexes[id], from)
 		if err != nil {
 			return nil, err
 		}
-		return next, e.removeStale(m)
+		return next, si.removeStale(m)
 	}
 	return nil, nil
 }
 
 // entriesFrom doubts up to walkEntries of an index from a key on, and gives where to go on.
-func (e *Engine) entriesFrom(x *index, from []byte) (m *matcher, next []byte, err error) {
+func (si *secondaryIndexes) entriesFrom(x *index, from []byte) (m *matcher, next []byte, err error) {
 	lower, upper := tableSpan(x.ID)
 	if bytes.Compare(from, lower) > 0 {
 		lower = from
 	}
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := si.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -111,23 +111,23 @@ func (e *Engine) entriesFrom(x *index, from []byte) (m *matcher, next []byte, er
 }
 
 // removeStale removes those of some entries that are stale.
-func (e *Engine) removeStale(m *matcher) error {
-	if err := e.enter(); err != nil {
+func (si *secondaryIndexes) removeStale(m *matcher) error {
+	if err := si.enter(); err != nil {
 		return err
 	}
-	defer e.leave()
-	tables := e.tables.Load()
+	defer si.leave()
+	tables := si.tables.Load()
 	x := tables.indexes[m.index.ID]
-	if x == nil || e.space.admit() != nil {
+	if x == nil || si.space.admit() != nil {
 		return nil
 	}
-	r := &rowReader{ctx: context.Background(), from: e.db, t: tables.kinds[x.Table]}
-	_, err := e.findStale(x, r, m.stale, true)
+	r := &rowReader{ctx: context.Background(), from: si.db, t: tables.kinds[x.Table]}
+	_, err := si.findStale(x, r, m.stale, true)
 	return err
 }
 
 // findStale counts those of some entries that are stale, and may remove them.
-func (e *Engine) findStale(x *index, r *rowReader, entries []entry, remove bool) (n int, err error) {
+func (si *secondaryIndexes) findStale(x *index, r *rowReader, entries []entry, remove bool) (n int, err error) {
 	for _, one := range entries {
 		if x.Vector != nil && isModelKey(one.key) {
 			continue
@@ -138,7 +138,7 @@ func (e *Engine) findStale(x *index, r *rowReader, entries []entry, remove bool)
 		stale, err := x.lacks(r, one.key)
 		if stale {
 			if n++; remove && entryLooked.Hit() == nil {
-				err = e.removeEntry(x, r, one.key)
+				err = si.removeEntry(x, r, one.key)
 			}
 		}
 		if err != nil {
@@ -160,12 +160,12 @@ func (x *index) origin(one entry) []byte {
 }
 
 // stripeOf is the lock that writers of what r has located share.
-func (e *Engine) stripeOf(x *index, r *rowReader) *sync.RWMutex {
+func (si *secondaryIndexes) stripeOf(x *index, r *rowReader) *sync.RWMutex {
 	marker := byte(markerRow)
 	if x.Static {
 		marker = markerHeader
 	}
-	return &e.hot.stripes[xxhash.Sum64(slices.Concat(r.prefix, []byte{marker}, r.at.Clustering))%stripeCount]
+	return &si.hot.stripes[xxhash.Sum64(slices.Concat(r.prefix, []byte{marker}, r.at.Clustering))%stripeCount]
 }
 
 // lacks reports whether the row that r has located has no such entry.
@@ -180,17 +180,17 @@ func (x *index) lacks(r *rowReader, key []byte) (bool, error) {
 }
 
 // removeEntry deletes an entry unless its row has it again. It stays, too, while a write to the partition may yet be lost: no read may show that write by the entry's absence.
-func (e *Engine) removeEntry(x *index, r *rowReader, key []byte) error {
-	stripe := e.stripeOf(x, r)
-	word := &e.doubt.slots[doubtSlot(x.Table, r.at.Token)].word
+func (si *secondaryIndexes) removeEntry(x *index, r *rowReader, key []byte) error {
+	stripe := si.stripeOf(x, r)
+	word := &si.doubt.slots[doubtSlot(x.Table, r.at.Token)].word
 	stripe.Lock()
 	defer stripe.Unlock()
-	before := e.doubt.glance(word)
-	if stale, err := x.lacks(r, key); !stale || !before.sawAll(&e.doubt) || word.Load()&doubtMask != 0 {
+	before := si.doubt.glance(word)
+	if stale, err := x.lacks(r, key); !stale || !before.sawAll(&si.doubt) || word.Load()&doubtMask != 0 {
 		return err
 	}
 	if x.Vector != nil {
-		e.noteVectorChange(x)
+		si.vectors.noteChange(x)
 	}
-	return e.verdict(e.db.Delete(key, pebble.NoSync))
+	return si.verdict(si.db.Delete(key, pebble.NoSync))
 }

@@ -218,7 +218,7 @@ func (e *Engine) awaitEnds() {
 
 // durable returns once what a page shows survives a power loss, or in SyncPeriodic the end of the process. Memory tables and a snapshot's older state promise nothing less: their
 // reads wait only for what is in doubt now.
-func (e *Engine) durable(ctx context.Context, spec *ReadSpec, t *table, found *matcher) error {
+func (e *engineCore) durable(ctx context.Context, spec *ReadSpec, t *table, found *matcher) error {
 	if t.memory != nil || !e.doubt.holds(spec) || !found.inDoubt(&e.doubt) {
 		return nil
 	}

@@ -207,7 +207,7 @@ func (in *Ingest) Commit() error {
 		return err
 	}
 	if t, err := e.tables.Load().find(in.id); err == nil {
-		defer e.beginReplacing(t, in.tokens)()
+		defer e.seals.beginReplacing(t, in.tokens)()
 	}
 	err := e.ingest(in.id, in.staged)
 	if errors.Is(err, errIndexed) {

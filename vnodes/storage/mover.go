@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -30,6 +32,28 @@ type TablespaceUsage struct {
 	Error       string // why files can't move to it
 }
 
+// mover is the part of the engine that moves files to their tablespaces, and watches the free space there.
+type mover struct {
+	part
+	touch spanToucher
+
+	failure   atomic.Pointer[moveFailure]
+	moved     atomic.Int64 // bytes
+	tried     sync.Map     // mixedFile -> nil: a rewrite has left the file as it was
+	blobSizes atomic.Value // map[uint64]uint64: the bytes of each blob file, as they were last listed
+}
+
+func (m *mover) init(core *engineCore, touch spanToucher) {
+	m.engineCore, m.touch = core, touch
+}
+
+func (m *mover) start() {
+	if m.placement.fs != nil {
+		m.running.Go(m.moveFiles)
+		m.running.Go(m.watchTablespaces)
+	}
+}
+
 // moveFailure is the first error of the mover's last pass.
 type moveFailure struct {
 	tablespace string
@@ -52,19 +76,19 @@ func (f *storedFile) attempt() mixedFile {
 }
 
 // storedFiles returns the store's SSTables. Until the first Place, and for a dropped table, they belong where they are.
-func (e *Engine) storedFiles() ([]storedFile, error) {
-	p := &e.placement
+func (m *mover) storedFiles() ([]storedFile, error) {
+	p := &m.placement
 	l := p.layout.Load()
-	files, err := e.files()
+	files, err := m.files()
 	if err != nil {
 		return nil, err
 	}
-	located, err := p.fs.Locate(e.dir)
+	located, err := p.fs.Locate(m.dir)
 	if err != nil {
 		return nil, err
 	}
 	var list []storedFile
-	tables := e.tables.Load()
+	tables := m.tables.Load()
 	for i := range files {
 		f := storedFile{name: files[i].BackingSSTNum.String() + ".sst", bytes: files[i].Size}
 		if f.at = located[f.name]; f.at == "" {
@@ -76,7 +100,7 @@ func (e *Engine) storedFiles() ([]storedFile, error) {
 			f.home, f.mixed = l.homeOf(&files[i])
 		}
 		if f.mixed != nil {
-			if _, tried := p.tried.Load(f.attempt()); tried {
+			if _, tried := m.tried.Load(f.attempt()); tried {
 				f.mixed = nil
 			} else {
 				f.home = l.from(f.mixed.Start).tablespace
@@ -86,15 +110,15 @@ func (e *Engine) storedFiles() ([]storedFile, error) {
 		}
 		list = append(list, f)
 	}
-	return append(list, e.storedBlobs(files, located)...), nil
+	return append(list, m.storedBlobs(files, located)...), nil
 }
 
 // storedBlobs returns the blob files that SSTables refer to. They belong where those do.
-func (e *Engine) storedBlobs(files []pebble.SSTableInfo, located map[string]string) (list []storedFile) {
-	l, tables := e.placement.layout.Load(), e.tables.Load()
-	known, _ := e.blobs.sizes.Load().(map[uint64]uint64)
+func (m *mover) storedBlobs(files []pebble.SSTableInfo, located map[string]string) (list []storedFile) {
+	l, tables := m.placement.layout.Load(), m.tables.Load()
+	known, _ := m.blobSizes.Load().(map[uint64]uint64)
 	sizes := make(map[uint64]uint64, len(known))
-	defer e.blobs.sizes.Store(sizes)
+	defer m.blobSizes.Store(sizes)
 	for i := range files {
 		id := tableOfBound(files[i].Smallest.UserKey)
 		for _, number := range blobsOf(&files[i]) {
@@ -104,7 +128,7 @@ func (e *Engine) storedBlobs(files []pebble.SSTableInfo, located map[string]stri
 			}
 			delete(located, f.name)
 			if f.bytes, f.home = known[number], f.at; f.bytes == 0 {
-				info, err := e.fs.Stat(e.blobPath(number))
+				info, err := m.fs.Stat(m.blobPath(number))
 				if err != nil {
 					continue // it was deleted meanwhile
 				}
@@ -120,59 +144,51 @@ func (e *Engine) storedBlobs(files []pebble.SSTableInfo, located map[string]stri
 	return list
 }
 
-func (e *Engine) startTablespaces(o *Options) {
-	e.showTablespaces(o.Metrics)
-	if e.placement.fs != nil && !o.Still && !o.scrubbing {
-		e.background.Go(e.moveFiles)
-		e.background.Go(e.watchTablespaces)
-	}
-}
-
 // moveFiles moves SSTables to where they belong, until the engine stops.
-func (e *Engine) moveFiles() {
-	ctx, cancel := e.untilStop()
+func (m *mover) moveFiles() {
+	ctx, cancel := m.untilStop()
 	defer cancel()
-	p, ticker := &e.placement, time.NewTicker(movePeriod)
+	p, ticker := &m.placement, time.NewTicker(movePeriod)
 	defer ticker.Stop()
 	for {
 		select {
-		case <-e.stop:
+		case <-m.stop:
 			return
 		case <-ticker.C:
-			e.ageLayout()
+			m.ageLayout()
 		case <-p.look:
 		}
-		failure := e.movePass(ctx)
-		if e.closing.Load() || e.failed.Load() != nil {
+		failure := m.movePass(ctx)
+		if m.closing.Load() || m.failed.Load() != nil {
 			return
 		}
-		if before := p.failure.Swap(failure); failure != nil && before == nil {
-			e.logger.Error("storage: cannot move SSTables to their tablespace; they stay where they are, and the node keeps trying",
+		if before := m.failure.Swap(failure); failure != nil && before == nil {
+			m.logger.Error("storage: cannot move SSTables to their tablespace; they stay where they are, and the node keeps trying",
 				"tablespace", failure.tablespace, "err", failure.err)
 		}
 	}
 }
 
 // movePass splits the files that cross a bound, and moves the others. It ends early when there is a new placement.
-func (e *Engine) movePass(ctx context.Context) (failure *moveFailure) {
-	p := &e.placement
-	files, err := e.storedFiles()
+func (m *mover) movePass(ctx context.Context) (failure *moveFailure) {
+	p := &m.placement
+	files, err := m.storedFiles()
 	if err != nil {
 		return &moveFailure{tablespace.Default, err}
 	}
 	failed := map[string]bool{}
-	for len(p.look) == 0 && ctx.Err() == nil && e.failed.Load() == nil {
+	for len(p.look) == 0 && ctx.Err() == nil && m.failed.Load() == nil {
 		files = slices.DeleteFunc(files, func(f storedFile) bool { return f.mixed == nil && f.at == f.home || failed[f.home] })
 		if len(files) == 0 {
 			break
 		}
 		i := max(0, slices.IndexFunc(files, func(f storedFile) bool { return f.mixed != nil }))
 		f := files[i]
-		if err = e.roomFor(&f); err == nil && f.mixed == nil {
-			err = p.fs.Move(e.fs.PathJoin(e.dir, f.name), f.home, func(bytes int) error { return e.paceMove(ctx, bytes) })
+		if err = m.roomFor(&f); err == nil && f.mixed == nil {
+			err = p.fs.Move(m.fs.PathJoin(m.dir, f.name), f.home, func(bytes int) error { return m.paceMove(ctx, bytes) })
 			files = slices.Delete(files, i, i+1)
 		} else if err == nil {
-			files, err = e.split(ctx, &f)
+			files, err = m.split(ctx, &f)
 		}
 		if failed[f.home] = err != nil; err != nil && failure == nil {
 			failure = &moveFailure{f.home, err}
@@ -183,18 +199,18 @@ func (e *Engine) movePass(ctx context.Context) (failure *moveFailure) {
 
 // split has a file that crosses a bound compacted, and returns the files that the store has then. A file without live
 // keys in its placed part may stay as it is.
-func (e *Engine) split(ctx context.Context, f *storedFile) ([]storedFile, error) {
-	if err := e.touch(*f.mixed); err != nil {
+func (m *mover) split(ctx context.Context, f *storedFile) ([]storedFile, error) {
+	if err := m.touch(*f.mixed); err != nil {
 		return nil, err
 	}
-	if err := e.db.Compact(ctx, f.mixed.Start, f.mixed.End, false); err != nil {
+	if err := m.db.Compact(ctx, f.mixed.Start, f.mixed.End, false); err != nil {
 		return nil, err
 	}
-	e.placement.tried.Store(f.attempt(), nil)
-	files, err := e.storedFiles()
-	e.placement.tried.Range(func(attempt, _ any) bool {
+	m.tried.Store(f.attempt(), nil)
+	files, err := m.storedFiles()
+	m.tried.Range(func(attempt, _ any) bool {
 		if !slices.ContainsFunc(files, func(f storedFile) bool { return f.name == attempt.(mixedFile).name }) {
-			e.placement.tried.Delete(attempt)
+			m.tried.Delete(attempt)
 		}
 		return true
 	})
@@ -202,40 +218,40 @@ func (e *Engine) split(ctx context.Context, f *storedFile) ([]storedFile, error)
 }
 
 // roomFor refuses a move to a full disk. A move never makes the data directory full, which would stop all writes.
-func (e *Engine) roomFor(f *storedFile) error {
+func (m *mover) roomFor(f *storedFile) error {
 	if f.mixed != nil {
-		if err := e.space.admit(); err != nil {
+		if err := m.space.admit(); err != nil {
 			return err
 		}
 	}
-	if g := e.placement.guards[f.home]; g != nil {
+	if g := m.placement.guards[f.home]; g != nil {
 		g.check()
 		return g.admit()
 	}
-	if usage, err := e.fs.GetDiskUsage(e.dir); err == nil && usage.AvailBytes < 2*e.space.floor+f.bytes {
-		return fmt.Errorf("only %d MiB are free under %s: free some space", usage.AvailBytes>>20, e.dir)
+	if usage, err := m.fs.GetDiskUsage(m.dir); err == nil && usage.AvailBytes < 2*m.space.floor+f.bytes {
+		return fmt.Errorf("only %d MiB are free under %s: free some space", usage.AvailBytes>>20, m.dir)
 	}
 	return nil
 }
 
-func (e *Engine) paceMove(ctx context.Context, bytes int) error {
-	e.placement.moved.Add(int64(bytes))
+func (m *mover) paceMove(ctx context.Context, bytes int) error {
+	m.moved.Add(int64(bytes))
 	return sleep(ctx, time.Duration(bytes)*time.Second/moveRate)
 }
 
 // watchTablespaces follows their free space. It is apart from the data directory's, which a hung disk must not hide.
-func (e *Engine) watchTablespaces() {
+func (m *mover) watchTablespaces() {
 	ticker := time.NewTicker(spacePeriod)
 	defer ticker.Stop()
 	for {
 		select {
-		case <-e.stop:
+		case <-m.stop:
 			return
 		case <-ticker.C:
 		}
-		for _, t := range e.placement.fs.Tablespaces() {
-			if g := e.placement.guards[t.Name]; g.full.Load() != g.check() {
-				e.logger.Warn("storage: the free space of a tablespace crossed the reserve threshold", "tablespace", t.Name,
+		for _, t := range m.placement.fs.Tablespaces() {
+			if g := m.placement.guards[t.Name]; g.full.Load() != g.check() {
+				m.logger.Warn("storage: the free space of a tablespace crossed the reserve threshold", "tablespace", t.Name,
 					"writes_refused", g.full.Load(), "free_bytes", g.free.Load(), "floor_bytes", g.floor, "dir", t.Dir)
 			}
 		}
@@ -264,8 +280,8 @@ func (e *Engine) Tablespaces() []TablespaceUsage {
 		list[0].Bytes = e.FileBytes()
 		return list
 	}
-	files, err := e.storedFiles()
-	failure := e.placement.failure.Load()
+	files, err := e.mover.storedFiles()
+	failure := e.mover.failure.Load()
 	if err != nil {
 		failure = &moveFailure{tablespace.Default, err}
 	}
@@ -306,5 +322,5 @@ func (e *Engine) showTablespaces(m *metrics.Registry) {
 	gauge("nodedb_tablespace_spare_bytes", "Disk space left until the node refuses writes to the tables of a tablespace.",
 		e.TablespaceRoom, func(u TablespaceUsage) uint64 { return u.Spare })
 	m.CounterFunc("nodedb_tablespace_moved_bytes_total", "Bytes that the node has copied between tablespaces.",
-		func() float64 { return float64(e.placement.moved.Load()) })
+		func() float64 { return float64(e.mover.moved.Load()) })
 }

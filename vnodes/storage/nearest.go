@@ -41,7 +41,7 @@ var (
 
 // search is one attempt at a read by Nearest.
 type search struct {
-	e      *Engine
+	owner  *vectorIndexes
 	spec   *ReadSpec
 	query  *sketch.Query
 	column *sketchedColumn
@@ -59,31 +59,31 @@ type candidate struct {
 	most float64
 }
 
-func (e *Engine) readNearest(ctx context.Context, spec *ReadSpec, buf []byte) (page []byte, err error) {
+func (vi *vectorIndexes) readNearest(ctx context.Context, spec *ReadSpec, buf []byte) (page []byte, err error) {
 	n, begun := spec.Nearest, time.Now()
 	if spec.Key != nil || spec.After != nil || spec.Range.Start >= spec.Range.End || len(n.Vector) < 4 || n.Rows < 1 || n.Rows > maxCandidates {
-		return e.read(ctx, e.db, spec, buf)
+		return vi.rows.read(ctx, vi.db, spec, buf)
 	}
-	x := e.vectorIndexFor(spec)
+	x := vi.indexFor(spec)
 	if x != nil {
-		if page, err := e.searchIndex(ctx, x, spec, buf); !errors.Is(err, errScan) {
+		if page, err := vi.searchIndex(ctx, x, spec, buf); !errors.Is(err, errScan) {
 			return page, err
 		}
 	}
 	for try := 0; try < searchTries && len(spec.Slices) == 0 && !errors.Is(err, errScan); try++ {
-		f := search{e: e, spec: spec, query: sketch.NewQuery(n.Measure, n.Vector), begun: begun}
-		f.column, f.most = e.sketches.use(sketchID{spec.Storage, n.Column, n.Measure, len(n.Vector)})
+		f := search{owner: vi, spec: spec, query: sketch.NewQuery(n.Measure, n.Vector), begun: begun}
+		f.column, f.most = vi.sketches.use(sketchID{spec.Storage, n.Column, n.Measure, len(n.Vector)})
 		if page, err = f.run(ctx); !errors.Is(err, errScan) && !errors.Is(err, errOvertaken) {
-			e.vectors.exact.Add(1)
+			vi.exact.Add(1)
 			return append(buf[:0], page...), err
 		}
 	}
 	if x != nil && errors.Is(err, errCrowded) {
 		x.vectors.crowded.Store(true)
-		e.vectors.wake()
+		vi.wake()
 	}
-	e.vectors.scans.Add(1)
-	return e.read(ctx, e.db, spec, buf)
+	vi.scans.Add(1)
+	return vi.rows.read(ctx, vi.db, spec, buf)
 }
 
 func (f *search) run(ctx context.Context) ([]byte, error) {
@@ -167,7 +167,7 @@ func (f *search) readCandidates(ctx context.Context) ([]byte, error) {
 			end := append([]byte(rest[0].clustering), 0)
 			spec.Slices = append(spec.Slices, Slice{end[:len(end)-1], end})
 		}
-		page, err := f.e.Read(ctx, &spec, nil)
+		page, err := f.owner.rows.Read(ctx, &spec, nil)
 		if room -= len(page); err != nil || room <= 0 {
 			return nil, cmp.Or(err, errScan)
 		}

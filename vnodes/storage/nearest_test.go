@@ -37,9 +37,9 @@ func TestNearest(t *testing.T) {
 	for i := range tokens {
 		put(i, i, 1)
 	}
-	e.sketches.most = 1
+	e.vectors.sketches.most = 1
 	want("no memory", 1, "abcd")
-	e.sketches.most = 1 << 20
+	e.vectors.sketches.most = 1 << 20
 	for i, key := range []string{"a", "b", "c", "d", ""} {
 		want("expiry", int64(99+i), key)
 	}

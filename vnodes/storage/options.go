@@ -119,10 +119,10 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 	// Rows of one partition share their prefix, yet are no versions of one another: values stay beside their keys.
 	p.Experimental.SpanPolicyFunc = func(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
 		tables := e.tables.Load()
-		values, end := e.blobSpan(tables, start, e.placement.span(start, e.compression.span(tables, start)))
+		values, end := e.blobs.blobSpan(tables, start, e.placement.span(start, e.compression.span(tables, start)))
 		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: values}, end, nil
 	}
-	p.Experimental.ValueSeparationPolicy = e.blobPolicy
+	p.Experimental.ValueSeparationPolicy = e.blobs.blobPolicy
 	p.TargetFileSizes[0], p.TargetFileSizes[1], p.FlushSplitBytes = flushFileBytes, baseFileBytes, baseFileBytes
 	p.Experimental.L0CompactionConcurrency = 4
 	if o.scrubbing || o.Still {

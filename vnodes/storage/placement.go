@@ -35,9 +35,6 @@ type placement struct {
 	layout  atomic.Pointer[layout]
 	writing sync.Map     // goroutine -> the tablespace of the span that it writes; see compression
 	ranOut  atomic.Int64 // when a flush or compaction last met a full disk, in ns
-	failure atomic.Pointer[moveFailure]
-	moved   atomic.Int64 // bytes
-	tried   sync.Map     // mixedFile -> nil: a rewrite has left the file as it was
 }
 
 // layout is the placement at one time. Immutable.
@@ -80,7 +77,7 @@ func (e *Engine) Place(tables map[row.StorageID]Placement) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.layout.Store(e.layOut(tables))
+	p.layout.Store(e.mover.layOut(tables))
 	select {
 	case p.look <- struct{}{}:
 	default: // the mover has yet to look
@@ -88,24 +85,24 @@ func (e *Engine) Place(tables map[row.StorageID]Placement) {
 }
 
 // ageLayout moves the bounds of series tables to the present.
-func (e *Engine) ageLayout() {
-	p := &e.placement
+func (m *mover) ageLayout() {
+	p := &m.placement
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l := p.layout.Load(); l != nil {
-		p.layout.Store(e.layOut(l.wanted))
+		p.layout.Store(m.layOut(l.wanted))
 	}
 }
 
-func (e *Engine) layOut(wanted map[row.StorageID]Placement) *layout {
+func (m *mover) layOut(wanted map[row.StorageID]Placement) *layout {
 	l := &layout{wanted: wanted, guards: map[row.StorageID]*spaceGuard{}}
 	whole := func(id row.StorageID, name string) {
 		lower, upper := tableSpan(id)
 		l.spans = append(l.spans, placedSpan{lower, upper, name})
 	}
-	tables := e.tables.Load()
+	tables := m.tables.Load()
 	for id, w := range wanted {
-		t, guard := tables.kinds[id], e.placement.guards[w.Tablespace]
+		t, guard := tables.kinds[id], m.placement.guards[w.Tablespace]
 		switch {
 		case t == nil || guard == nil:
 		case w.Before == nil:

@@ -115,7 +115,7 @@ func TestTableMovesThereAndBack(t *testing.T) {
 		if u := e.Tablespaces()[1]; u.Bytes == 0 || u.Bytes != uint64(bytesIn(fs, "/cold/store")) || u.Waiting != 0 {
 			t.Errorf("the usage is %+v", u)
 		}
-		if moved := e.placement.moved.Load(); moved != 0 {
+		if moved := e.mover.moved.Load(); moved != 0 {
 			t.Errorf("%d bytes were copied, although a compaction wrote them", moved)
 		}
 

@@ -50,7 +50,7 @@ func (g *glance) sawAll(d *inDoubt) bool {
 }
 
 // awaitPublished returns once all flushes that have begun are published.
-func (e *Engine) awaitPublished(ctx context.Context) error {
+func (e *engineCore) awaitPublished(ctx context.Context) error {
 	err := e.doubt.await(ctx)
 	if f := e.failed.Load(); f != nil {
 		return *f

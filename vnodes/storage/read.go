@@ -91,10 +91,10 @@ type ReadSpec struct {
 // Errors: ErrClosed, ErrFailStop, ErrDropped, ErrCorrupt (the engine has stopped), ctx.Err().
 func (e *Engine) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
 	if spec.Among != nil {
-		return e.readView(ctx, spec, buf)
+		return e.indexes.readView(ctx, spec, buf)
 	}
 	if spec.Nearest != nil {
-		return e.readNearest(ctx, spec, buf)
+		return e.vectors.readNearest(ctx, spec, buf)
 	}
 	look, ok := e.look(spec)
 	if !ok || !look.atRest() {
@@ -136,7 +136,7 @@ func (e *Engine) read(ctx context.Context, from source, spec *ReadSpec, buf []by
 		if found != nil || !e.doubt.spares(spec, page) {
 			err = e.durable(ctx, spec, t, found)
 		}
-		e.sweepSoon(found)
+		e.indexes.sweepSoon(found)
 	}
 	if f := e.failed.Load(); f != nil {
 		return nil, *f // what was read may be from files that never were
@@ -152,7 +152,7 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *Rea
 	for {
 		before := e.doubt.glance(e.doubt.wordOf(spec))
 		r := readers.Get().(*reader)
-		r.disk.e, r.inBlobs = e, e.tables.Load().inBlobs[t.id]
+		r.disk.blobs, r.inBlobs = &e.blobs, e.tables.Load().inBlobs[t.id]
 		if from == e.db {
 			r.direct = e.direct
 		}

@@ -97,7 +97,7 @@ func (e *Engine) Scrub(ctx context.Context, step func(so *Scrubbed, bytes int, t
 	var damaged []Damage
 	for i := 0; err == nil && i < len(blobs); i++ {
 		begun := time.Now()
-		d, size := e.scrubBlob(&r, blobs[i])
+		d, size := e.blobs.scrub(&r, blobs[i])
 		if d.inaccessible() {
 			return so, d.accessError()
 		} else if d != nil {
@@ -106,12 +106,12 @@ func (e *Engine) Scrub(ctx context.Context, step func(so *Scrubbed, bytes int, t
 		so.Done, so.Bytes = so.Done+1, so.Bytes+uint64(size)
 		err = errors.Join(ctx.Err(), step(&so, size, time.Since(begun)))
 	}
-	damaged, failed := e.traceBlobs(ctx, damaged)
+	damaged, failed := e.blobs.trace(ctx, damaged, e.spansOf)
 	so.Damage = append(so.Damage, damaged...)
 	return so, cmp.Or(err, failed)
 }
 
-func (e *Engine) files() ([]pebble.SSTableInfo, error) {
+func (e *engineCore) files() ([]pebble.SSTableInfo, error) {
 	if err := e.enter(); err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (e *Engine) files() ([]pebble.SSTableInfo, error) {
 	return slices.Concat(levels...), err
 }
 
-func (e *Engine) pathOf(f *pebble.SSTableInfo) string {
+func (e *engineCore) pathOf(f *pebble.SSTableInfo) string {
 	return e.fs.PathJoin(e.dir, f.BackingSSTNum.String()+".sst")
 }
 
@@ -137,18 +137,18 @@ func (e *Engine) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
 		defer func() { _ = r.Close() }() // it was only read
 		if d.Why = r.ValidateBlockChecksums(); d.Why != nil {
 			first, last = unreadable(ctx, r, first, last)
-		} else if first, last, d.Why = e.unsoundChunks(ctx, r, f); d.Why == nil {
+		} else if first, last, d.Why = e.series.unsoundChunks(ctx, r, f); d.Why == nil {
 			return nil
 		}
 	}
 	if d.File = e.placement.realPath(d.File); first != nil {
 		d.Spans, d.System = e.spansOf(first, last), tableOf(first) == 0
-		e.narrowToSeries(d, first, last)
+		e.series.narrowToSeries(d, first, last)
 	}
 	return d
 }
 
-func (e *Engine) openFile(ctx context.Context, path string) (*sstable.Reader, error) {
+func (e *engineCore) openFile(ctx context.Context, path string) (*sstable.Reader, error) {
 	f, err := e.fs.Open(path)
 	if err != nil {
 		return nil, err

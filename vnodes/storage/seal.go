@@ -46,6 +46,7 @@ const (
 
 // seals are the sealed tables. The lock is taken after Engine.order and Engine.mu, and is held while a seal is broken.
 type seals struct {
+	part
 	count atomic.Int32 // of logs
 	look  chan struct{}
 
@@ -55,6 +56,10 @@ type seals struct {
 	keeper   string // what sealKeeperFile has to say
 	recorded bool   // it does
 }
+
+func (s *seals) init(core *engineCore) { s.engineCore, s.look = core, make(chan struct{}, 1) }
+
+func (s *seals) start() { s.running.Go(s.sealQuietTables) }
 
 func (s *seals) wake() {
 	select {
@@ -80,55 +85,55 @@ func sealKey(id row.StorageID) []byte {
 	return binary.BigEndian.AppendUint32(appendSystemKey(nil, spaceEngine, sealPrefix), uint32(id))
 }
 
-// unseal precedes a write. REQUIRES: e.order is held shared until the write is noted.
-func (e *Engine) unseal(tables *tableSet, ms []row.Mutation) error {
-	if e.seals.count.Load() == 0 || fault.Planted("storage/seal-outlives-a-write") {
+// unseal precedes a write. REQUIRES: Engine.order is held shared until the write is noted.
+func (s *seals) unseal(tables *tableSet, ms []row.Mutation) error {
+	if s.count.Load() == 0 || fault.Planted("storage/seal-outlives-a-write") {
 		return nil
 	}
 	for i := range ms {
 		if c := tables.kinds[ms[i].Storage].changes.Load(); c != nil && c.sealed.Load() {
-			e.seals.Lock()
-			e.breakSeal(ms[i].Storage)
-			e.seals.Unlock()
+			s.Lock()
+			s.breakSeal(ms[i].Storage)
+			s.Unlock()
 		}
 	}
-	return e.verdict(nil)
+	return s.verdict(nil)
 }
 
-// breakSeal deletes a table's seal, if it has one, and syncs. A failure stops the engine. REQUIRES: e.seals is locked.
-func (e *Engine) breakSeal(id row.StorageID) {
-	c := e.seals.logs[id]
+// breakSeal deletes a table's seal, if it has one, and syncs. A failure stops the engine. REQUIRES: s is locked.
+func (s *seals) breakSeal(id row.StorageID) {
+	c := s.logs[id]
 	if c == nil {
 		return
 	}
-	if err := e.db.Delete(sealKey(id), pebble.Sync); err != nil {
-		e.fail(syncFailed(e.dir, err))
+	if err := s.db.Delete(sealKey(id), pebble.Sync); err != nil {
+		s.fail(syncFailed(s.dir, err))
 	}
-	e.syncLog()
-	delete(e.seals.logs, id)
+	s.syncLog()
+	delete(s.logs, id)
 	c.sealed.Store(false)
-	e.seals.count.Add(-1)
-	e.seals.wake()
+	s.count.Add(-1)
+	s.wake()
 }
 
-// breakDroppedSeals deletes the seals of dropped tables.
-func (e *Engine) breakDroppedSeals() {
-	e.seals.Lock()
-	defer e.seals.Unlock()
-	tables := e.tables.Load()
-	for id := range e.seals.logs {
+// breakDropped deletes the seals of dropped tables.
+func (s *seals) breakDropped() {
+	s.Lock()
+	defer s.Unlock()
+	tables := s.tables.Load()
+	for id := range s.logs {
 		if id <= tables.highest && tables.kinds[id] == nil {
-			e.breakSeal(id)
+			s.breakSeal(id)
 		}
 	}
 }
 
 // unsealed returns the tables on disk that have a change log and no seal.
-func (e *Engine) unsealed() (tables []*table) {
-	if e.seals.off || e.failed.Load() != nil {
+func (s *seals) unsealed() (tables []*table) {
+	if s.off || s.failed.Load() != nil {
 		return nil
 	}
-	for _, t := range e.tables.Load().kinds {
+	for _, t := range s.tables.Load().kinds {
 		if c := t.changes.Load(); c != nil && !c.sealed.Load() && t.memory == nil {
 			tables = append(tables, t)
 		}
@@ -137,36 +142,36 @@ func (e *Engine) unsealed() (tables []*table) {
 }
 
 // seal saves the change logs of unsealed tables. If it cannot, the copies of their rows are rebuilt after a restart.
-func (e *Engine) seal(tables []*table) {
-	if len(tables) == 0 || e.space.full.Load() || !e.recordKeeper() {
+func (s *seals) seal(tables []*table) {
+	if len(tables) == 0 || s.space.full.Load() || !s.recordKeeper() {
 		return
 	}
-	b := e.db.NewBatch()
-	e.order.Lock()
-	e.seals.Lock()
+	b := s.db.NewBatch()
+	s.order.Lock()
+	s.Lock()
 	for _, t := range tables {
 		if c := t.changes.Load(); len(t.beingReplaced()) == 0 {
 			_ = b.Set(sealKey(t.id), c.encode(), nil) // batches that are not indexed take anything
-			e.seals.add(t.id, c)
+			s.add(t.id, c)
 		}
 	}
 	var err error
 	written := !b.Empty()
 	if written {
-		err = e.db.ApplyNoSyncWait(b, pebble.Sync)
+		err = s.db.ApplyNoSyncWait(b, pebble.Sync)
 	}
-	e.seals.Unlock()
-	e.order.Unlock()
+	s.Unlock()
+	s.order.Unlock()
 	if written && err == nil {
 		err = b.SyncWait()
 	}
 	if err = errors.Join(err, b.Close()); err != nil {
-		e.fail(syncFailed(e.dir, err))
+		s.fail(syncFailed(s.dir, err))
 	}
 }
 
 // sealQuietTables runs until the engine closes. It has no timer while all tables are sealed.
-func (e *Engine) sealQuietTables() {
+func (s *seals) sealQuietTables() {
 	type sighting struct {
 		end   uint64
 		since time.Time
@@ -175,15 +180,15 @@ func (e *Engine) sealQuietTables() {
 	var again <-chan time.Time
 	for {
 		select {
-		case <-e.stop:
+		case <-s.stop:
 			return
-		case <-e.seals.look:
+		case <-s.look:
 		case <-again:
 		}
 		var quiet []*table
 		before := seen
 		seen, again = map[*table]sighting{}, nil
-		for _, t := range e.unsealed() {
+		for _, t := range s.unsealed() {
 			c := t.changes.Load()
 			c.Lock()
 			now, wait := sighting{c.end(), time.Now()}, sealAfter+time.Duration(len(c.tokens))*sealAfterToken
@@ -196,7 +201,7 @@ func (e *Engine) sealQuietTables() {
 				delete(seen, t)
 			}
 		}
-		if e.seal(quiet); len(e.unsealed()) > 0 {
+		if s.seal(quiet); len(s.unsealed()) > 0 {
 			again = time.After(sealLook)
 		}
 	}
@@ -223,47 +228,47 @@ func sealsWereKept(fs vfs.FS, dir string) bool {
 }
 
 // recordKeeper writes sealKeeperFile once, and reports whether that is done. A torn file names no opening.
-func (e *Engine) recordKeeper() bool {
-	if e.seals.recorded {
+func (s *seals) recordKeeper() bool {
+	if s.recorded {
 		return true
 	}
-	f, err := e.fs.FS.Create(e.fs.PathJoin(e.dir, sealKeeperFile), vfs.WriteCategoryUnspecified)
+	f, err := s.fs.FS.Create(s.fs.PathJoin(s.dir, sealKeeperFile), vfs.WriteCategoryUnspecified)
 	if err == nil {
-		_, err = f.Write([]byte(e.seals.keeper))
-		err = errors.Join(err, f.Sync(), f.Close(), disk.SyncDir(e.fs.FS, e.dir))
+		_, err = f.Write([]byte(s.keeper))
+		err = errors.Join(err, f.Sync(), f.Close(), disk.SyncDir(s.fs.FS, s.dir))
 	}
-	if e.seals.recorded = err == nil; err != nil {
-		e.logger.Warn("storage: cannot write a file; the columnar cache will be rebuilt after a restart",
-			"file", sealKeeperFile, "dir", e.dir, "err", err)
+	if s.recorded = err == nil; err != nil {
+		s.logger.Warn("storage: cannot write a file; the columnar cache will be rebuilt after a restart",
+			"file", sealKeeperFile, "dir", s.dir, "err", err)
 	}
-	return e.seals.recorded
+	return s.recorded
 }
 
-// loadSeals reads the seals when the store opens, or deletes them if they were not kept.
-func (e *Engine) loadSeals(o *Options, kept bool) (err error) {
-	e.seals.logs, e.seals.off = map[row.StorageID]*changes{}, o.scrubbing || o.Still
-	if e.seals.off {
+// load reads the seals when the store opens, or deletes them if they were not kept.
+func (s *seals) load(o *Options, kept bool) (err error) {
+	s.logs, s.off = map[row.StorageID]*changes{}, o.scrubbing || o.Still
+	if s.off {
 		return nil
 	}
-	if e.seals.keeper, err = keeperNow(e.fs.FS, e.dir); err != nil {
+	if s.keeper, err = keeperNow(s.fs.FS, s.dir); err != nil {
 		return err
 	}
-	void := e.db.NewBatch()
-	err = e.scanSpace(spaceEngine, sealPrefix, "", func(name string, value []byte) bool {
+	void := s.db.NewBatch()
+	err = s.scanSpace(spaceEngine, sealPrefix, "", func(name string, value []byte) bool {
 		if c, id := decodeSeal(value), name[len(sealPrefix):]; kept && c != nil && len(id) == storageBytes {
-			e.seals.add(row.StorageID(binary.BigEndian.Uint32([]byte(id))), c)
+			s.add(row.StorageID(binary.BigEndian.Uint32([]byte(id))), c)
 		} else {
 			_ = void.Delete(appendSystemKey(nil, spaceEngine, name), nil) // batches that are not indexed take anything
 		}
 		return true
 	})
 	if err == nil && !void.Empty() {
-		err = e.db.Apply(void, pebble.Sync)
-		e.syncLog()
-		err = e.verdict(err)
+		err = s.db.Apply(void, pebble.Sync)
+		s.syncLog()
+		err = s.verdict(err)
 	}
-	if err == nil && len(e.seals.logs) > 0 {
-		e.recordKeeper()
+	if err == nil && len(s.logs) > 0 {
+		s.recordKeeper()
 	}
 	return errors.Join(err, void.Close())
 }

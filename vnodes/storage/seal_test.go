@@ -116,7 +116,7 @@ func TestSealsAreVoidAfterAProcessThatIgnoresThem(t *testing.T) {
 	apply(t, e, insert(testTable, "a", "c", 1, "v"))
 	check(t, e.Close())
 	e = openTest(t, fs)
-	e.recordKeeper() // as when another table is sealed
+	e.seals.recordKeeper() // as when another table is sealed
 	check(t, e.Close())
 	if isKnown(afterPowerLoss(t, fs), version) {
 		t.Error("the seal still counts")

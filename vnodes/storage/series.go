@@ -2,6 +2,7 @@ package storage
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -61,10 +62,13 @@ type seriesStore struct {
 	widest    int          // the most series that a head had since then
 }
 
-// seriesTables is what an engine's series tables share.
+// seriesTables is the part of the engine that keeps series tables. Its goroutine is the packer (seriespacker.go).
 type seriesTables struct {
+	part
+	seals    *seals
+	freeSpan spanFreer
+
 	stores    atomic.Pointer[map[row.StorageID]*seriesStore] // replaced under Engine.mu, never changed
-	marked    atomic.Bool                                    // the format file says that there may be series tables
 	headBytes atomic.Int64                                   // of all heads, frozen ones too
 	headLimit int64                                          // writers wait from here on
 	look      chan struct{}                                  // wakes the packer, capacity 1
@@ -73,34 +77,43 @@ type seriesTables struct {
 	points, packs, small, full, chunkBytes, waits, drops atomic.Uint64
 }
 
-func (s *seriesTables) all() map[row.StorageID]*seriesStore { return *s.stores.Load() }
+// spanFreer frees the disk space of deleted keys.
+type spanFreer func(ctx context.Context, lower, upper []byte) error
 
-func (s *seriesTables) wake() {
+func (st *seriesTables) all() map[row.StorageID]*seriesStore { return *st.stores.Load() }
+
+// has reports whether a storage id is a series table.
+func (st *seriesTables) has(id row.StorageID) bool { return st.all()[id] != nil }
+
+func (st *seriesTables) wake() {
 	select {
-	case s.look <- struct{}{}:
+	case st.look <- struct{}{}:
 	default: // a look is due already
 	}
 }
 
-func (s *seriesTables) start(o *Options) {
-	s.stores.Store(&map[row.StorageID]*seriesStore{})
-	s.headLimit, s.look = o.HeadBytes, make(chan struct{}, 1)
-	s.round.Store(&packRound{done: make(chan struct{})})
+func (st *seriesTables) init(core *engineCore, seals *seals, freeSpan spanFreer, headLimit int64) {
+	st.engineCore, st.seals, st.freeSpan = core, seals, freeSpan
+	st.stores.Store(&map[row.StorageID]*seriesStore{})
+	st.headLimit, st.look = headLimit, make(chan struct{}, 1)
+	st.round.Store(&packRound{done: make(chan struct{})})
 }
 
-func (s *seriesTables) show(r *metrics.Registry) {
+func (st *seriesTables) start() { st.running.Go(st.packHeads) }
+
+func (st *seriesTables) show(r *metrics.Registry) {
 	count := func(name, help string, v *atomic.Uint64) {
 		r.CounterFunc(name, help, func() float64 { return float64(v.Load()) })
 	}
 	r.GaugeFunc("nodedb_series_head_bytes", "Memory used by the rows of series tables that are not packed into chunks yet.",
-		func() float64 { return float64(s.headBytes.Load()) })
-	count("nodedb_series_rows_total", "Rows written to series tables on this node.", &s.points)
-	count("nodedb_series_head_waits_total", "Writes to series tables that waited for the head to be packed.", &s.waits)
-	count("nodedb_series_packs_total", "Times that the head of a series table was packed into chunks.", &s.packs)
-	count("nodedb_series_small_chunks_total", "Small chunks written. They are merged into full chunks later.", &s.small)
-	count("nodedb_series_full_chunks_total", "Full chunks written, including rewritten ones.", &s.full)
-	count("nodedb_series_chunk_bytes_total", "Bytes of all chunks written.", &s.chunkBytes)
-	count("nodedb_series_window_drops_total", "Times that retention dropped time windows of a series table.", &s.drops)
+		func() float64 { return float64(st.headBytes.Load()) })
+	count("nodedb_series_rows_total", "Rows written to series tables on this node.", &st.points)
+	count("nodedb_series_head_waits_total", "Writes to series tables that waited for the head to be packed.", &st.waits)
+	count("nodedb_series_packs_total", "Times that the head of a series table was packed into chunks.", &st.packs)
+	count("nodedb_series_small_chunks_total", "Small chunks written. They are merged into full chunks later.", &st.small)
+	count("nodedb_series_full_chunks_total", "Full chunks written, including rewritten ones.", &st.full)
+	count("nodedb_series_chunk_bytes_total", "Bytes of all chunks written.", &st.chunkBytes)
+	count("nodedb_series_window_drops_total", "Times that retention dropped time windows of a series table.", &st.drops)
 }
 
 // The engine's own entry of a series table holds what is needed to read it without a schema (little-endian):
@@ -147,11 +160,11 @@ func newSeriesStore(id row.StorageID, d *series.Definition) *seriesStore {
 	return s
 }
 
-// loadSeries finds the series tables, and reads their logs into their heads. A scrub leaves the logs alone: they may be
+// load finds the series tables, and reads their logs into their heads. A scrub leaves the logs alone: they may be
 // what is damaged.
-func (e *Engine) loadSeries(o *Options) (err error) {
-	stores := e.series.all()
-	scan := e.scanSpace(spaceEngine, seriesPrefix, "", func(name string, value []byte) bool {
+func (st *seriesTables) load(o *Options) (err error) {
+	stores := st.all()
+	scan := st.scanSpace(spaceEngine, seriesPrefix, "", func(name string, value []byte) bool {
 		var d *series.Definition
 		if d, err = parseSeriesEntry(value); err == nil {
 			id := tableOf([]byte(name[len(seriesPrefix):]))
@@ -163,15 +176,15 @@ func (e *Engine) loadSeries(o *Options) (err error) {
 		return err
 	}
 	for _, s := range stores {
-		if err := e.replay(s); err != nil {
-			return e.readError(fmt.Sprintf("read the head of storage id %d", s.id), err)
+		if err := st.replay(s); err != nil {
+			return st.readError(fmt.Sprintf("read the head of storage id %d", s.id), err)
 		}
 	}
 	return nil
 }
 
-func (e *Engine) replay(s *seriesStore) error {
-	it, err := e.db.NewIter(&pebble.IterOptions{
+func (st *seriesTables) replay(s *seriesStore) error {
+	it, err := st.db.NewIter(&pebble.IterOptions{
 		LowerBound: appendArea(nil, s.id, areaLog), UpperBound: appendArea(nil, s.id, areaLog+1),
 	})
 	if err != nil {
@@ -181,7 +194,7 @@ func (e *Engine) replay(s *seriesStore) error {
 		var b series.Batch
 		if b, err = series.DecodeEntry(s.id, it.Value()); err == nil {
 			s.sequence = binary.BigEndian.Uint64(it.Key()[len(it.Key())-8:])
-			e.addToHead(s, &b)
+			st.addToHead(s, &b)
 		}
 	}
 	s.written = time.Now()
@@ -202,32 +215,31 @@ func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) error 
 	defer e.leave()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if !e.series.marked.Load() {
-		if err := writeFormat(e.fs, e.dir, seriesFormat); err != nil {
+	if e.format.Load() < seriesFormat {
+		if err := e.raiseFormat(seriesFormat); err != nil {
 			return err
 		}
-		e.series.marked.Store(true)
 	}
 	defer e.series.wake()
 	for _, id := range slices.Sorted(maps.Keys(tables)) {
-		if err := e.defineSeries(id, tables[id]); err != nil {
+		if err := e.series.define(id, tables[id]); err != nil {
 			return fmt.Errorf("storage: define the series table with storage id %d: %w", id, err)
 		}
 	}
 	return nil
 }
 
-// defineSeries is called with e.mu held.
-func (e *Engine) defineSeries(id row.StorageID, d series.Definition) error {
-	s, t := e.series.all()[id], e.tables.Load().kinds[id]
+// define is called with Engine.mu held.
+func (st *seriesTables) define(id row.StorageID, d series.Definition) error {
+	s, t := st.all()[id], st.tables.Load().kinds[id]
 	if s == nil {
 		if t != nil || d.Window <= 0 {
 			return errors.New("it is an ordinary table, or has no window")
 		}
-		stores := maps.Clone(e.series.all())
+		stores := maps.Clone(st.all())
 		stores[id] = newSeriesStore(id, &d)
-		e.series.stores.Store(&stores)
-		return e.verdict(e.db.Set(seriesKey(id), seriesEntry(&d), pebble.NoSync)) // its rows come later in the log
+		st.stores.Store(&stores)
+		return st.verdict(st.db.Set(seriesKey(id), seriesEntry(&d), pebble.NoSync)) // its rows come later in the log
 	}
 	was := s.def.Load()
 	if d.Window != was.Window || d.Desc != was.Desc || (d.Time == types.Timeuuid) != (was.Time == types.Timeuuid) {
@@ -241,20 +253,20 @@ func (e *Engine) defineSeries(id row.StorageID, d series.Definition) error {
 	if t == nil {
 		t = &table{id: id} // at a start: only its seal has to go
 	}
-	defer e.beginReplacing(t, allTokens)()
+	defer st.seals.beginReplacing(t, allTokens)()
 	s.def.Store(&d)
-	return e.verdict(e.db.Set(seriesKey(id), seriesEntry(&d), pebble.NoSync))
+	return st.verdict(st.db.Set(seriesKey(id), seriesEntry(&d), pebble.NoSync))
 }
 
 var allTokens = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 
 // IsSeries reports whether a storage id is stored as a series table.
-func (e *Engine) IsSeries(id row.StorageID) bool { return e.series.all()[id] != nil }
+func (e *Engine) IsSeries(id row.StorageID) bool { return e.series.has(id) }
 
-// absentSeries returns the series tables that were dropped and are not forgotten yet.
-func (e *Engine) absentSeries() (ids []row.StorageID) {
-	tables := e.tables.Load()
-	for id := range e.series.all() {
+// absent returns the series tables that were dropped and are not forgotten yet.
+func (st *seriesTables) absent() (ids []row.StorageID) {
+	tables := st.tables.Load()
+	for id := range st.all() {
 		if tables.kinds[id] == nil && id <= tables.highest {
 			ids = append(ids, id)
 		}
@@ -263,26 +275,26 @@ func (e *Engine) absentSeries() (ids []row.StorageID) {
 	return ids
 }
 
-// forgetSeries frees the heads of a table whose data was deleted. REQUIRES: e.mu.
-func (e *Engine) forgetSeries(id row.StorageID) {
-	s := e.series.all()[id]
+// forget frees the heads of a table whose data was deleted. REQUIRES: Engine.mu.
+func (st *seriesTables) forget(id row.StorageID) {
+	s := st.all()[id]
 	if s == nil {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e.releaseHead(&s.head)
-	e.releaseHead(&s.frozen)
-	stores := maps.Clone(e.series.all())
+	st.releaseHead(&s.head)
+	st.releaseHead(&s.frozen)
+	stores := maps.Clone(st.all())
 	delete(stores, id)
-	e.series.stores.Store(&stores)
-	e.series.wake() // writers may wait for this memory
+	st.stores.Store(&stores)
+	st.wake() // writers may wait for this memory
 }
 
 // releaseHead requires the mu of the head's table.
-func (e *Engine) releaseHead(h **series.Head) {
+func (st *seriesTables) releaseHead(h **series.Head) {
 	if *h != nil {
-		e.series.headBytes.Add(-int64((*h).Bytes()))
+		st.headBytes.Add(-int64((*h).Bytes()))
 		*h = nil
 	}
 }
@@ -294,8 +306,8 @@ type heads [2]series.HeadView
 func (s *seriesStore) heads() heads { return heads{s.frozen.View(), s.head.View()} }
 
 // sortedStores returns the series tables in the order of their locks.
-func (e *Engine) sortedStores() []*seriesStore {
-	return slices.SortedFunc(maps.Values(e.series.all()), func(a, b *seriesStore) int { return cmp.Compare(a.id, b.id) })
+func (st *seriesTables) sortedStores() []*seriesStore {
+	return slices.SortedFunc(maps.Values(st.all()), func(a, b *seriesStore) int { return cmp.Compare(a.id, b.id) })
 }
 
 // pinned is a snapshot of Pebble with the heads of the same moment.
@@ -304,14 +316,14 @@ type pinned struct {
 	heads map[row.StorageID]heads
 }
 
-func (e *Engine) pin() *pinned {
+func (st *seriesTables) pin() *pinned {
 	p := &pinned{heads: map[row.StorageID]heads{}}
-	for _, s := range e.sortedStores() {
+	for _, s := range st.sortedStores() {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		p.heads[s.id] = s.heads()
 	}
-	p.Snapshot = e.db.NewSnapshot()
+	p.Snapshot = st.db.NewSnapshot()
 	return p
 }
 

@@ -62,12 +62,12 @@ func TestSeriesGoldens(t *testing.T) {
 		}
 	}
 	write(-1, 10_000)
-	check(t, e.pack(context.Background(), e.series.all()[seriesTable], true))
+	check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], true))
 	for _, rows := range []int64{1, 40} {
 		for time := range rows {
 			write(time + 1)
 		}
-		check(t, e.pack(context.Background(), e.series.all()[seriesTable], false))
+		check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], false))
 	}
 	write(2)
 	apply(t, e, headerMutation(seriesTable, "k\x00", row.Header{Deletion: 1}))
@@ -326,7 +326,7 @@ func TestSmallChunksAreMergedInTiers(t *testing.T) {
 	rewritten, seen := 0, map[string]bool{}
 	for time := range int64(packs) {
 		check(t, applySeries(e, points(time, time+1, "a")))
-		check(t, e.pack(context.Background(), e.series.all()[seriesTable], false))
+		check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], false))
 		chunks := 0
 		eachSeriesEntry(t, e, func(key, value []byte) {
 			if chunks++; !seen[string(key)] {
@@ -359,7 +359,7 @@ func TestRetentionFreesTheFilesOfOldWindows(t *testing.T) {
 	if _, _, known := e.Changed(seriesTable, version, everything); known || countPoints(t, e) != 50 {
 		t.Errorf("%d points are shown; copies of the table stay valid: %v", countPoints(t, e), known)
 	}
-	check(t, e.dropWindows(ctx, e.series.all()[seriesTable]))
+	check(t, e.series.dropWindows(ctx, e.series.all()[seriesTable]))
 	check(t, e.freeSpan(ctx, appendArea(nil, seriesTable, firstWindow), appendArea(nil, seriesTable, 3)))
 	if after := e.FileBytes(); after > before/2 {
 		t.Errorf("%d bytes are left of %d", after, before)

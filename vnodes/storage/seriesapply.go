@@ -106,13 +106,13 @@ func (w *write) addHeadRows(t *table, m *row.Mutation) error {
 }
 
 // addPoints takes a batch of a series table.
-func (e *Engine) addPoints(w *write, b *series.Batch) error {
+func (st *seriesTables) addPoints(w *write, b *series.Batch) error {
 	t, err := w.tables.find(b.Storage)
 	if err != nil || len(b.Sections) == 0 {
 		return err
 	}
 	if w.batch == nil {
-		w.batch = e.db.NewBatch()
+		w.batch = st.db.NewBatch()
 	}
 	def := t.series.def.Load()
 	for r := b.Read(); r.Next(); {
@@ -132,12 +132,12 @@ func (e *Engine) addPoints(w *write, b *series.Batch) error {
 }
 
 // prepareHeads completes the part of a write that is for series tables, and waits until the heads have room.
-func (e *Engine) prepareHeads(w *write, points []series.Batch) error {
+func (st *seriesTables) prepareHeads(w *write, points []series.Batch) error {
 	for i := range points {
-		if err := e.placement.admit(points[i].Storage); err != nil {
+		if err := st.placement.admit(points[i].Storage); err != nil {
 			return err
 		}
-		if err := e.addPoints(w, &points[i]); err != nil {
+		if err := st.addPoints(w, &points[i]); err != nil {
 			return err
 		}
 	}
@@ -153,18 +153,17 @@ func (e *Engine) prepareHeads(w *write, points []series.Batch) error {
 		h := &w.heads.list[i]
 		h.entry = h.batch().AppendEntry(h.entry[:0])
 	}
-	return e.awaitHeadRoom()
+	return st.awaitHeadRoom()
 }
 
 // awaitHeadRoom is the back-pressure of series tables. It fails if the packer does.
-func (e *Engine) awaitHeadRoom() error {
-	s := &e.series
-	for waited := false; s.headBytes.Load() >= s.headLimit; waited = true {
+func (st *seriesTables) awaitHeadRoom() error {
+	for waited := false; st.headBytes.Load() >= st.headLimit; waited = true {
 		if !waited {
-			s.waits.Add(1)
+			st.waits.Add(1)
 		}
-		round := s.round.Load()
-		s.wake()
+		round := st.round.Load()
+		st.wake()
 		if <-round.done; round.err != nil {
 			return round.err
 		}
@@ -173,13 +172,13 @@ func (e *Engine) awaitHeadRoom() error {
 }
 
 // admitHeads is admitAgain and unseal for the tables of batches, which have no mutations.
-func (e *Engine) admitHeads(w *write) error {
+func (st *seriesTables) admitHeads(w *write) error {
 	for i := range w.heads.list {
 		one := [1]row.Mutation{{Storage: w.heads.list[i].t.id}}
 		if err := w.tables.admit(one[:]); err != nil {
 			return err
 		}
-		if err := e.unseal(w.tables, one[:]); err != nil {
+		if err := st.seals.unseal(w.tables, one[:]); err != nil {
 			return err
 		}
 	}
@@ -187,8 +186,8 @@ func (e *Engine) admitHeads(w *write) error {
 }
 
 // applyWithHeads is applyBatch for a write with rows of series tables: they become visible with the rest of it.
-func (e *Engine) applyWithHeads(w *write) error {
-	if err := e.admitHeads(w); err != nil {
+func (st *seriesTables) applyWithHeads(w *write) error {
+	if err := st.admitHeads(w); err != nil {
 		return err
 	}
 	list, sequence := w.heads.list, uint64(0)
@@ -202,17 +201,17 @@ func (e *Engine) applyWithHeads(w *write) error {
 		_ = w.batch.Set(w.prefix, list[i].entry, nil) // fails only for indexed batches
 		sequence++
 	}
-	if err := e.applyBatch(w); err != nil {
+	if err := st.applyBatch(w); err != nil {
 		return err
 	}
 	for i := range list {
-		e.series.points.Add(uint64(e.addToHead(list[i].t.series, list[i].batch())))
+		st.points.Add(uint64(st.addToHead(list[i].t.series, list[i].batch())))
 	}
 	return nil
 }
 
 // addToHead adds the rows of the log's next entry, and counts them. REQUIRES: s.mu.
-func (e *Engine) addToHead(s *seriesStore, b *series.Batch) (rows int) {
+func (st *seriesTables) addToHead(s *seriesStore, b *series.Batch) (rows int) {
 	if s.head == nil {
 		s.head = new(series.Head)
 	}
@@ -220,12 +219,12 @@ func (e *Engine) addToHead(s *seriesStore, b *series.Batch) (rows int) {
 	s.head.Add(s.def.Load(), b)
 	rows = s.head.Rows() - before
 	s.sequence, s.fresh, s.widest, s.written = s.sequence+1, s.fresh+rows, max(s.widest, s.head.Series()), time.Now()
-	total := e.series.headBytes.Add(int64(s.head.Bytes() - bytes))
+	total := st.headBytes.Add(int64(s.head.Bytes() - bytes))
 	if s.unsettled.IsZero() {
 		s.unsettled = s.written
-		e.series.wake() // it sets its timer
-	} else if total >= e.series.headLimit/2 || isRipe(s.head) {
-		e.series.wake()
+		st.wake() // it sets its timer
+	} else if total >= st.headLimit/2 || isRipe(s.head) {
+		st.wake()
 	}
 	return rows
 }

@@ -35,7 +35,7 @@ func TestReadsByTagsEqualFilteredReads(t *testing.T) {
 			from := mix.Int64N(5 * d.Window)
 			switch key := hostKey(mix.IntN(60)); mix.IntN(12) {
 			case 0, 1, 2:
-				check(t, e.pack(context.Background(), e.series.all()[seriesTable], mix.IntN(2) == 0))
+				check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], mix.IntN(2) == 0))
 			case 3:
 				apply(t, e, headerMutation(seriesTable, key, row.Header{Deletion: 1 + mix.Int64N(1000)}))
 			case 4:
@@ -88,7 +88,7 @@ func TestNoSeriesIsMissedWhileTheListIsMade(t *testing.T) {
 		store.list.Store(nil)
 		var packing sync.WaitGroup
 		packing.Go(func() {
-			if err := e.pack(context.Background(), store, n%3 == 0); err != nil {
+			if err := e.series.pack(context.Background(), store, n%3 == 0); err != nil {
 				t.Error(err)
 			}
 		})

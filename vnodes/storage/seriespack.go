@@ -40,7 +40,7 @@ const (
 // are merged, so a row is rewritten a logarithmic number of times. When it has enough rows for a full chunk, all are
 // merged into its full chunks. That rewrites the chunks that they overlap, and a short chunk next to them.
 type packer struct {
-	e     *Engine
+	owner *seriesTables
 	ctx   context.Context
 	s     *seriesStore
 	def   *series.Definition
@@ -134,13 +134,13 @@ func (p *packer) packFrozen(settle bool) (err error) {
 	if some {
 		_ = p.batch.DeleteRange(appendLogKey(nil, s.id, 0), appendLogKey(nil, s.id, end), nil)
 	}
-	if t := p.e.tables.Load().kinds[s.id]; t != nil {
+	if t := p.owner.tables.Load().kinds[s.id]; t != nil {
 		defer t.counted.Store(nil) // other chunks have other write times to lose
 	}
 	return p.commit(func() {
 		if some {
-			p.e.releaseHead(&s.frozen)
-			p.e.series.packs.Add(1)
+			p.owner.releaseHead(&s.frozen)
+			p.owner.packs.Add(1)
 		}
 	})
 }
@@ -148,7 +148,7 @@ func (p *packer) packFrozen(settle bool) (err error) {
 // pass goes through the series of a head and, to settle, those with small chunks.
 func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 	id := p.s.id
-	p.smalls, err = p.e.db.NewIter(&pebble.IterOptions{
+	p.smalls, err = p.owner.db.NewIter(&pebble.IterOptions{
 		LowerBound: appendArea(nil, id, areaSmall), UpperBound: appendArea(nil, id, areaSmall+1),
 	})
 	if err != nil {
@@ -189,7 +189,7 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 
 func (p *packer) openFulls() (err error) {
 	if id := p.s.id; p.fulls == nil {
-		p.fulls, err = p.e.db.NewIter(&pebble.IterOptions{
+		p.fulls, err = p.owner.db.NewIter(&pebble.IterOptions{
 			LowerBound: appendArea(nil, id, firstWindow), UpperBound: appendArea(nil, id, lastWindow+1),
 		})
 	}
@@ -205,24 +205,24 @@ func (p *packer) closeFulls() (err error) {
 
 // commit makes the batch visible, and calls then while no reader can look.
 func (p *packer) commit(then func()) error {
-	e := p.e
-	if e.closing.Load() {
+	st := p.owner
+	if st.closing.Load() {
 		return ErrClosed
 	}
 	if err := errors.Join(p.ctx.Err(), packCommit.Hit()); err != nil {
 		return err
 	}
-	e.space.wrote(p.batch.Len())
-	e.pace.await(p.batch.Len())
-	stripe := &e.hot.stripes[0] // any: a drop takes all
+	st.space.wrote(p.batch.Len())
+	st.pace.await(p.batch.Len())
+	stripe := &st.hot.stripes[0] // any: a drop takes all
 	stripe.RLock()
 	defer stripe.RUnlock()
-	if tables := e.tables.Load(); tables.kinds[p.s.id] == nil && p.s.id <= tables.highest {
+	if tables := st.tables.Load(); tables.kinds[p.s.id] == nil && p.s.id <= tables.highest {
 		return ErrDropped
 	}
 	p.s.mu.Lock()
 	defer p.s.mu.Unlock()
-	if err := e.verdict(e.db.Apply(p.batch, pebble.NoSync)); err != nil {
+	if err := st.verdict(st.db.Apply(p.batch, pebble.NoSync)); err != nil {
 		return err
 	}
 	if p.batch.Reset(); then != nil {
@@ -308,8 +308,8 @@ func (p *packer) putSmall(number uint64) (err error) {
 	if p.value, err = p.encoder.AppendSmall(p.value[:0], &p.def.Layout, p.rows); err != nil {
 		return err
 	}
-	p.e.series.small.Add(1)
-	p.e.series.chunkBytes.Add(uint64(len(p.value)))
+	p.owner.small.Add(1)
+	p.owner.chunkBytes.Add(uint64(len(p.value)))
 	return p.batch.Set(p.smallKey(number), p.value, nil)
 }
 
@@ -443,8 +443,8 @@ func (p *packer) putFulls(rows []row.Entry, shortFirst bool) (err error) {
 		}
 		p.key = append(append(p.key[:0], p.prefix...), rows[n-1].Clustering...)
 		_ = p.batch.Set(p.key, p.value, nil) // fails only for indexed batches
-		p.e.series.full.Add(1)
-		p.e.series.chunkBytes.Add(uint64(len(p.value)))
+		p.owner.full.Add(1)
+		p.owner.chunkBytes.Add(uint64(len(p.value)))
 		rows = rows[n:]
 	}
 	return nil

@@ -40,24 +40,24 @@ type packRound struct {
 }
 
 // packHeads is the packer's goroutine.
-func (e *Engine) packHeads() {
-	ctx, cancel := e.untilStop()
+func (st *seriesTables) packHeads() {
+	ctx, cancel := st.untilStop()
 	defer cancel()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for failing := false; ; {
 		select {
-		case <-e.stop:
+		case <-st.stop:
 			return
-		case <-e.series.look:
+		case <-st.look:
 		case <-timer.C:
 		}
-		round := e.series.round.Swap(&packRound{done: make(chan struct{})})
+		round := st.round.Swap(&packRound{done: make(chan struct{})})
 		var wait time.Duration
-		wait, round.err = e.packDue(ctx)
+		wait, round.err = st.packDue(ctx)
 		close(round.done)
-		if err := round.err; err != nil && !failing && !e.closing.Load() && e.failed.Load() == nil {
-			e.logger.Warn("storage: cannot pack the rows of a series table; retrying", "err", err)
+		if err := round.err; err != nil && !failing && !st.closing.Load() && st.failed.Load() == nil {
+			st.logger.Warn("storage: cannot pack the rows of a series table; retrying", "err", err)
 		}
 		if failing = round.err != nil; failing {
 			wait = packRetry
@@ -69,30 +69,30 @@ func (e *Engine) packHeads() {
 }
 
 // packDue does what is due, and returns when to look again; 0: when something is written.
-func (e *Engine) packDue(ctx context.Context) (wait time.Duration, err error) {
-	if err := e.enter(); err != nil {
+func (st *seriesTables) packDue(ctx context.Context) (wait time.Duration, err error) {
+	if err := st.enter(); err != nil {
 		return 0, err
 	}
-	defer e.leave()
+	defer st.leave()
 	var largest *seriesStore
 	var errs []error
 	most := 0
-	for _, s := range e.sortedStores() {
+	for _, s := range st.sortedStores() {
 		pack, settleIn, bytes := s.due(time.Now())
 		switch {
-		case e.tables.Load().kinds[s.id] == nil && e.series.headBytes.Load() < e.series.headLimit:
+		case st.tables.Load().kinds[s.id] == nil && st.headBytes.Load() < st.headLimit:
 			continue // the kinds of its columns are not known yet
 		case pack || settleIn == 0:
-			errs = append(errs, e.packIfDue(ctx, s))
+			errs = append(errs, st.packIfDue(ctx, s))
 		case bytes > most:
 			largest, most = s, bytes
 		}
-		if errs = append(errs, e.dropWindows(ctx, s)); settleIn >= 0 {
+		if errs = append(errs, st.dropWindows(ctx, s)); settleIn >= 0 {
 			wait = shortPause
 		}
 	}
-	if largest != nil && e.series.headBytes.Load() >= e.series.headLimit/2 {
-		errs = append(errs, e.pack(ctx, largest, false))
+	if largest != nil && st.headBytes.Load() >= st.headLimit/2 {
+		errs = append(errs, st.pack(ctx, largest, false))
 	}
 	return wait, errors.Join(errs...)
 }
@@ -115,7 +115,7 @@ func (s *seriesStore) due(now time.Time) (pack bool, settleIn time.Duration, hea
 }
 
 // withTurn calls f as the only one who changes a table's chunks. A table that was dropped is no error.
-func (e *Engine) withTurn(ctx context.Context, s *seriesStore, f func(p *packer) error) (err error) {
+func (st *seriesTables) withTurn(ctx context.Context, s *seriesStore, f func(p *packer) error) (err error) {
 	select {
 	case s.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -123,7 +123,7 @@ func (e *Engine) withTurn(ctx context.Context, s *seriesStore, f func(p *packer)
 	}
 	defer func() { <-s.turn }()
 	p := packers.Get().(*packer)
-	p.e, p.ctx, p.s, p.def, p.batch = e, ctx, s, s.def.Load(), e.db.NewBatch()
+	p.owner, p.ctx, p.s, p.def, p.batch = st, ctx, s, s.def.Load(), st.db.NewBatch()
 	defer p.release()
 	defer budget.Recover(&err, "packing a series table")
 	switch err = f(p); {
@@ -132,24 +132,24 @@ func (e *Engine) withTurn(ctx context.Context, s *seriesStore, f func(p *packer)
 	case errors.Is(err, ErrClosed) || errors.Is(err, ErrDiskFull) || errors.Is(err, ctx.Err()):
 		return err
 	}
-	return e.readError(fmt.Sprintf("pack storage id %d", s.id), err)
+	return st.readError(fmt.Sprintf("pack storage id %d", s.id), err)
 }
 
 // pack writes all rows of a table's head as chunks. With settle, no small chunk is left either, but for what is written
 // meanwhile.
-func (e *Engine) pack(ctx context.Context, s *seriesStore, settle bool) error {
-	if err := e.space.admit(); err != nil {
+func (st *seriesTables) pack(ctx context.Context, s *seriesStore, settle bool) error {
+	if err := st.space.admit(); err != nil {
 		return err
 	}
-	return e.withTurn(ctx, s, func(p *packer) error { return p.packAll(settle) })
+	return st.withTurn(ctx, s, func(p *packer) error { return p.packAll(settle) })
 }
 
 // packIfDue looks again once it has the turn: whoever held it may have done the work.
-func (e *Engine) packIfDue(ctx context.Context, s *seriesStore) error {
-	if err := e.space.admit(); err != nil {
+func (st *seriesTables) packIfDue(ctx context.Context, s *seriesStore) error {
+	if err := st.space.admit(); err != nil {
 		return err
 	}
-	return e.withTurn(ctx, s, func(p *packer) error {
+	return st.withTurn(ctx, s, func(p *packer) error {
 		if pack, settleIn, _ := s.due(time.Now()); pack || settleIn == 0 {
 			return p.packAll(settleIn == 0)
 		}
@@ -158,13 +158,13 @@ func (e *Engine) packIfDue(ctx context.Context, s *seriesStore) error {
 }
 
 // dropWindows deletes the windows before a table's cut-off. Pebble then removes their files without reading them.
-func (e *Engine) dropWindows(ctx context.Context, s *seriesStore) error {
+func (st *seriesTables) dropWindows(ctx context.Context, s *seriesStore) error {
 	if s.def.Load().Cutoff == s.dropped.Load() {
 		return nil
 	}
-	return e.withTurn(ctx, s, func(p *packer) error {
+	return st.withTurn(ctx, s, func(p *packer) error {
 		lower, upper := windowsBefore(s.id, p.def, p.def.Cutoff)
-		it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+		it, err := st.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 		if err != nil {
 			return err
 		}
@@ -172,8 +172,8 @@ func (e *Engine) dropWindows(ctx context.Context, s *seriesStore) error {
 		if err = it.Close(); err == nil && some {
 			_ = p.batch.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
 			if err = p.commit(nil); err == nil {
-				e.series.drops.Add(1)
-				e.background.Go(func() { _ = e.freeSpan(ctx, lower, upper) }) // a courtesy: compactions free it too
+				st.drops.Add(1)
+				st.running.Go(func() { _ = st.freeSpan(ctx, lower, upper) }) // a courtesy: compactions free it too
 			}
 		}
 		if err == nil {
@@ -183,10 +183,10 @@ func (e *Engine) dropWindows(ctx context.Context, s *seriesStore) error {
 	})
 }
 
-// seriesBounds returns the bounds of a token range, which doesn't wrap, in each area of a series table that has keys.
-func (e *Engine) seriesBounds(id row.StorageID, r vnodes.Range) (spans []pebble.KeyRange, err error) {
+// bounds returns the bounds of a token range, which doesn't wrap, in each area of a series table that has keys.
+func (st *seriesTables) bounds(id row.StorageID, r vnodes.Range) (spans []pebble.KeyRange, err error) {
 	_, upper := tableSpan(id)
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: appendArea(nil, id, areaHeaders), UpperBound: upper})
+	it, err := st.db.NewIter(&pebble.IterOptions{LowerBound: appendArea(nil, id, areaHeaders), UpperBound: upper})
 	if err != nil {
 		return nil, err
 	}
@@ -202,15 +202,15 @@ func (e *Engine) seriesBounds(id row.StorageID, r vnodes.Range) (spans []pebble.
 	return spans, it.Close()
 }
 
-// deleteSeriesRange is DeleteRange of a series table. The head is packed first: its entries are not in token order.
-func (e *Engine) deleteSeriesRange(s *seriesStore, r vnodes.Range) error {
-	return e.withTurn(context.Background(), s, func(p *packer) error {
+// deleteRange is DeleteRange of a series table. The head is packed first: its entries are not in token order.
+func (st *seriesTables) deleteRange(s *seriesStore, r vnodes.Range) error {
+	return st.withTurn(context.Background(), s, func(p *packer) error {
 		if err := p.packAll(false); err != nil {
 			return err
 		}
-		b := e.db.NewBatch()
+		b := st.db.NewBatch()
 		for _, part := range unwrap(r) {
-			spans, err := e.seriesBounds(s.id, part)
+			spans, err := st.bounds(s.id, part)
 			if err != nil {
 				return errors.Join(err, b.Close())
 			}
@@ -218,29 +218,29 @@ func (e *Engine) deleteSeriesRange(s *seriesStore, r vnodes.Range) error {
 				_ = b.DeleteRange(span.Start, span.End, nil)
 			}
 		}
-		return e.rewrite(b)
+		return st.rewrite(b)
 	})
 }
 
-// seriesSize is Size of a series table, for a range that doesn't wrap. The head is not counted.
-func (e *Engine) seriesSize(id row.StorageID, r vnodes.Range) (total uint64, err error) {
-	spans, err := e.seriesBounds(id, r)
+// size is Size of a series table, for a range that doesn't wrap. The head is not counted.
+func (st *seriesTables) size(id row.StorageID, r vnodes.Range) (total uint64, err error) {
+	spans, err := st.bounds(id, r)
 	if r == allTokens { // one look at each file
 		_, upper := tableSpan(id)
 		spans = []pebble.KeyRange{{Start: appendArea(nil, id, areaHeaders), End: upper}}
 	}
 	for i := 0; i < len(spans) && err == nil; i++ {
 		var n uint64
-		n, err = e.db.EstimateDiskUsage(spans[i].Start, spans[i].End)
+		n, err = st.db.EstimateDiskUsage(spans[i].Start, spans[i].End)
 		total += n
 	}
 	return total, err
 }
 
 // touchChunk writes a chunk or a head entry again as it is, if it is still there.
-func (e *Engine) touchChunk(s *seriesStore, key []byte) error {
-	return e.withTurn(context.Background(), s, func(p *packer) error {
-		value, closer, err := e.db.Get(key)
+func (st *seriesTables) touchChunk(s *seriesStore, key []byte) error {
+	return st.withTurn(context.Background(), s, func(p *packer) error {
+		value, closer, err := st.db.Get(key)
 		if errors.Is(err, pebble.ErrNotFound) {
 			return nil
 		}

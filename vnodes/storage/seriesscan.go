@@ -39,7 +39,7 @@ type SeriesScan struct {
 	Piece series.Piece
 	Floor int64
 
-	e      *Engine
+	core   *engineCore
 	ctx    context.Context
 	spec   SeriesSpec
 	w      *seriesWalk
@@ -60,7 +60,7 @@ func (e *Engine) OpenSeries(ctx context.Context, spec *SeriesSpec) (*SeriesScan,
 	if err := e.enter(); err != nil {
 		return nil, err
 	}
-	s := &SeriesScan{e: e, ctx: ctx, spec: *spec, Floor: row.NoDeletion}
+	s := &SeriesScan{core: &e.engineCore, ctx: ctx, spec: *spec, Floor: row.NoDeletion}
 	if err := s.open(); err != nil {
 		e.leave()
 		return nil, err
@@ -70,7 +70,7 @@ func (e *Engine) OpenSeries(ctx context.Context, spec *SeriesSpec) (*SeriesScan,
 }
 
 func (s *SeriesScan) open() error {
-	e, asRead := s.e, &ReadSpec{Storage: s.spec.Storage, Token: s.spec.Token, Key: s.spec.Key}
+	e, asRead := s.core, &ReadSpec{Storage: s.spec.Storage, Token: s.spec.Token, Key: s.spec.Key}
 	t, err := e.tables.Load().find(s.spec.Storage)
 	if err != nil {
 		return fmt.Errorf("storage: scan: %w", err)
@@ -103,13 +103,13 @@ func (s *SeriesScan) open() error {
 
 // failed is what the caller is told of an error; nil if there was none and the engine works.
 func (s *SeriesScan) failed(err error) error {
-	if f := s.e.failed.Load(); f != nil {
+	if f := s.core.failed.Load(); f != nil {
 		return *f
 	}
 	if err == nil || s.ctx.Err() != nil && errors.Is(err, s.ctx.Err()) {
 		return err
 	}
-	return s.e.readError(fmt.Sprintf("scan storage id %d", s.spec.Storage), err)
+	return s.core.readError(fmt.Sprintf("scan storage id %d", s.spec.Storage), err)
 }
 
 // Close ends the scan, and returns the error that made NextSeries or NextPiece report false early.
@@ -117,7 +117,7 @@ func (s *SeriesScan) Close() error {
 	if s.w == nil {
 		return nil
 	}
-	defer s.e.leave()
+	defer s.core.leave()
 	w := s.w
 	s.w = nil
 	return s.failed(w.close())

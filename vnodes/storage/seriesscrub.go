@@ -16,9 +16,11 @@ import (
 // unsoundChunks decodes a file's chunks and head entries, and computes their sums and rollups again. Checksums cannot
 // show that those were wrong when they were written, and repair and queries trust them. It returns the first and the
 // last key that fails, and why the first does.
-func (e *Engine) unsoundChunks(ctx context.Context, r *sstable.Reader, f *pebble.SSTableInfo) (first, last []byte, why error) {
+func (st *seriesTables) unsoundChunks(
+	ctx context.Context, r *sstable.Reader, f *pebble.SSTableInfo,
+) (first, last []byte, why error) {
 	lowest, highest := tableOf(f.Smallest.UserKey), tableOf(f.Largest.UserKey)
-	if !slices.ContainsFunc(e.sortedStores(), func(s *seriesStore) bool { return lowest <= s.id && s.id <= highest }) {
+	if !slices.ContainsFunc(st.sortedStores(), func(s *seriesStore) bool { return lowest <= s.id && s.id <= highest }) {
 		return nil, nil, nil
 	}
 	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
@@ -30,7 +32,7 @@ func (e *Engine) unsoundChunks(ctx context.Context, r *sstable.Reader, f *pebble
 		if bytes.Compare(key, f.Largest.UserKey) > 0 {
 			break
 		}
-		if kind := kv.Kind(); kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindSetWithDelete || !e.IsSeries(tableOf(key)) {
+		if kind := kv.Kind(); kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindSetWithDelete || !st.has(tableOf(key)) {
 			continue
 		}
 		value, _, err := kv.Value(nil)
@@ -52,11 +54,11 @@ func (e *Engine) unsoundChunks(ctx context.Context, r *sstable.Reader, f *pebble
 
 // narrowToSeries limits damage that lies within one area of a series table to the tokens between its keys. Elsewhere it
 // costs the whole table, because the areas follow each other, and the log is not ordered by token.
-func (e *Engine) narrowToSeries(d *Damage, first, last []byte) {
+func (st *seriesTables) narrowToSeries(d *Damage, first, last []byte) {
 	id := tableOf(first)
 	from, _, okFirst := parseName(nil, first)
 	to, _, okLast := parseName(nil, last)
-	if !e.IsSeries(id) || tableOf(last) != id || !okFirst || !okLast || areaOf(first) != areaOf(last) || from.Token == vnodes.MinToken {
+	if !st.has(id) || tableOf(last) != id || !okFirst || !okLast || areaOf(first) != areaOf(last) || from.Token == vnodes.MinToken {
 		return
 	}
 	d.Spans, d.inArea = []Span{{id, from.Token, to.Token}}, new(pebble.KeyRange)
@@ -65,14 +67,14 @@ func (e *Engine) narrowToSeries(d *Damage, first, last []byte) {
 
 // cutOtherAreas removes the lost tokens from all areas of their series tables: the damage may have held a deletion of
 // what they have there. REQUIRES: the damage itself was cut out, so that the areas can be listed.
-func (e *Engine) cutOtherAreas(damage []Damage) error {
-	b := e.db.NewBatch()
+func (st *seriesTables) cutOtherAreas(damage []Damage) error {
+	b := st.db.NewBatch()
 	for _, d := range damage {
 		if d.inArea == nil {
 			continue
 		}
 		s := d.Spans[0]
-		cuts, err := e.seriesBounds(s.Storage, vnodes.Range{Start: s.First - 1, End: s.Last})
+		cuts, err := st.bounds(s.Storage, vnodes.Range{Start: s.First - 1, End: s.Last})
 		if err != nil {
 			return errors.Join(err, b.Close())
 		}
@@ -83,5 +85,5 @@ func (e *Engine) cutOtherAreas(damage []Damage) error {
 	if b.Empty() {
 		return b.Close()
 	}
-	return e.rewrite(b)
+	return st.rewrite(b)
 }

@@ -108,14 +108,14 @@ func (s *sweep) countChunk(c *series.Chunk, size int) (dirty bool) {
 // rewriteSeries settles the table, and takes from its full chunks what they have to lose.
 func (s *sweep) rewriteSeries(ctx context.Context, pace pacer) error {
 	store := s.t.series
-	if err := s.e.pack(ctx, store, true); err != nil {
+	if err := s.e.series.pack(ctx, store, true); err != nil {
 		return err
 	}
 	for from := appendArea(nil, store.id, firstWindow); from != nil; {
 		begun, read := time.Now(), 0
 		err := errors.Join(s.e.space.admit(), sweepLooked.Hit())
 		if err == nil {
-			err = s.e.withTurn(ctx, store, func(p *packer) (err error) {
+			err = s.e.series.withTurn(ctx, store, func(p *packer) (err error) {
 				from, read, err = s.rewriteChunks(p, from)
 				return err
 			})

@@ -220,7 +220,7 @@ func (h *history) pack() {
 	if h.IntN(5) == 0 && h.headBytes > 1<<20 { // with a small head, the packer's own failure would refuse the next write
 		defer must(fault.Enable("storage/pack-commit", func() error { return errPackStopped }))()
 	}
-	if err := h.e.pack(context.Background(), h.e.series.all()[seriesTable], h.IntN(6) == 0); !errors.Is(err, errPackStopped) {
+	if err := h.e.series.pack(context.Background(), h.e.series.all()[seriesTable], h.IntN(6) == 0); !errors.Is(err, errPackStopped) {
 		check(h.t, err)
 	}
 }

@@ -116,7 +116,7 @@ func (s *sketches) bytes() (total int64) {
 // refresh makes a sector show all writes that were acknowledged before. REQUIRES: its turn.
 func (f *search) refresh(ctx context.Context, i int) (err error) {
 	s, width := &f.column.sectors[i], sketch.Width(f.column.bytes)
-	tokens, now, known := f.e.Changed(f.column.table, s.version, sectorRange(i))
+	tokens, now, known := f.owner.rows.Changed(f.column.table, s.version, sectorRange(i))
 	if known && len(tokens) == 0 {
 		s.version = now
 		return nil
@@ -163,7 +163,7 @@ func (f *search) fill(ctx context.Context, s *sector, span vnodes.Range) (err er
 		if time.Since(f.begun) > maxSketchTime {
 			return errScan
 		}
-		if f.page, err = f.e.read(ctx, f.e.db, &spec, f.page); err != nil {
+		if f.page, err = f.owner.rows.read(ctx, f.owner.db, &spec, f.page); err != nil {
 			return err
 		}
 		from := len(s.rows)

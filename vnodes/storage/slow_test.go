@@ -17,7 +17,7 @@ import (
 func TestSlowDiskIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		e := &Engine{logger: slog.New(slog.NewTextHandler(&log, nil))}
+		e := &Engine{engineCore: engineCore{logger: slog.New(slog.NewTextHandler(&log, nil))}}
 		e.slow.start(e.logger)
 		stall := time.Duration(0)
 		fs := &guardFS{e: e, FS: disk.Watch(disk.Crashable(), func(op disk.Op) error {

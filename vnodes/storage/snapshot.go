@@ -18,7 +18,7 @@ func (e *Engine) NewSnapshot() *Snapshot {
 	defer e.leave()
 	for {
 		before := e.doubt.glance(&e.doubt.all)
-		s.snap = e.pin()
+		s.snap = e.series.pin()
 		if before.sawAll(&e.doubt) || e.awaitPublished(context.Background()) != nil {
 			break // of an engine that has failed nothing can be read
 		}

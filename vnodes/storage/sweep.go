@@ -150,7 +150,7 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	if s.census.Freed == 0 {
 		t.counted.Store(&lastCensus{s.census, version, p, s.ends, limit})
 	} else {
-		e.leftGarbage(id)
+		e.blobs.leftGarbage(id)
 	}
 	if s.t.memory == nil && s.census.Freed >= max(worthCompacting, s.census.Bytes/restWorth) {
 		return s.census, e.db.Compact(ctx, lower, upper, false)
@@ -195,7 +195,7 @@ func (s *sweep) open(from, upper []byte) (cursor, error) {
 	}
 	defer s.e.hot.lockAll()()
 	it, err := s.e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper})
-	return &pebbleCursor{it: it, e: s.e}, err
+	return &pebbleCursor{it: it, blobs: &s.e.blobs}, err
 }
 
 // look is the first half of a step.

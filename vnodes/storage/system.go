@@ -147,7 +147,7 @@ func (e *Engine) ScanSystem(prefix string, f func(key string, value []byte) bool
 }
 
 // scanSpace walks over one space of the system key space, from behind a name on.
-func (e *Engine) scanSpace(space byte, prefix, after string, f func(name string, value []byte) bool) error {
+func (e *engineCore) scanSpace(space byte, prefix, after string, f func(name string, value []byte) bool) error {
 	all := appendSystemKey(nil, space, prefix)
 	lower := all
 	if after != "" {
@@ -166,7 +166,7 @@ func (e *Engine) ScanSystemRange(start, end string, f func(key string, value []b
 	return e.scanBetween(nil, appendSystemKey(nil, spaceSystem, start), appendSystemKey(nil, spaceSystem, end), f)
 }
 
-func (e *Engine) scanBetween(all, lower, upper []byte, f func(name string, value []byte) bool) error {
+func (e *engineCore) scanBetween(all, lower, upper []byte, f func(name string, value []byte) bool) error {
 	it, err := e.systemIterator(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return e.readError("scan system entries", err)
@@ -187,7 +187,7 @@ func (e *Engine) scanBetween(all, lower, upper []byte, f func(name string, value
 }
 
 // systemIterator stands for what was visible when it was made.
-func (e *Engine) systemIterator(o *pebble.IterOptions) (*pebble.Iterator, error) {
+func (e *engineCore) systemIterator(o *pebble.IterOptions) (*pebble.Iterator, error) {
 	for {
 		before := e.doubt.glance(&e.doubt.system)
 		it, err := e.db.NewIter(o)

@@ -125,23 +125,23 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 		}
 		next.kinds[id] = t
 	}
-	if err := e.setBlobTables(old, next, tables); err != nil {
+	if err := e.blobs.setTables(old, next, tables); err != nil {
 		return err
 	}
-	if err := e.setIndexes(old, next, indexes); err != nil {
+	if err := e.indexes.setTables(old, next, indexes); err != nil {
 		return err
 	}
 	next.setCodecs(tables)
 	e.tables.Store(next)
 	e.compression.follow(old, next)
-	e.sketches.keep(next)
+	e.vectors.sketches.keep(next)
 	for id := range next.inBlobs {
 		if !old.inBlobs[id] {
 			next.kinds[id].separated.Store(false)
-			e.leftGarbage(id)
+			e.blobs.leftGarbage(id)
 		}
 	}
-	for _, look := range []chan struct{}{e.drop, e.build, e.vectors.look, e.compression.look, e.series.look} {
+	for _, look := range []chan struct{}{e.drop, e.indexes.look, e.vectors.look, e.compression.look, e.series.look} {
 		select {
 		case look <- struct{}{}:
 		default: // who listens has yet to look, and will see this set
@@ -198,7 +198,7 @@ func (e *Engine) dropTables() {
 
 // dropAbsent deletes what is dropped, and then frees its space: so a file that many tables share is written anew once.
 func (e *Engine) dropAbsent() error {
-	e.breakDroppedSeals()
+	e.seals.breakDropped()
 	dropped, err := e.deleteAbsent()
 	if err != nil || len(dropped) == 0 {
 		return err
@@ -216,10 +216,14 @@ func (e *Engine) dropAbsent() error {
 
 // deleteAbsent walks over the storage ids that have data: one seek each.
 func (e *Engine) deleteAbsent() (dropped []row.StorageID, err error) {
-	if err := e.dropAbsentIndexes(); err != nil {
+	indexes, err := e.indexes.absent()
+	for _, id := range indexes {
+		err = errors.Join(err, e.dropStored(id))
+	}
+	if err != nil {
 		return dropped, err
 	}
-	for _, id := range e.absentSeries() { // those without data, too
+	for _, id := range e.series.absent() { // those without data, too
 		if err := e.dropStored(id); err != nil {
 			return dropped, err
 		}
@@ -291,7 +295,7 @@ func (e *Engine) dropStored(id row.StorageID) error {
 	e.mu.Lock()
 	delete(e.mu.headers, id)
 	delete(e.mu.rowSizes, id)
-	e.forgetSeries(id)
+	e.series.forget(id)
 	e.mu.Unlock()
 	e.logger.Info("storage: data of a dropped table or index deleted", "storage_id", id)
 	size, err := e.db.EstimateDiskUsage(lower, upper)
@@ -302,7 +306,7 @@ func (e *Engine) dropStored(id row.StorageID) error {
 }
 
 // rewrite commits, synced, a batch that takes content away, while no writer is between its check and its commit.
-func (e *Engine) rewrite(b *pebble.Batch) error {
+func (e *engineCore) rewrite(b *pebble.Batch) error {
 	e.doubt.beginAll()
 	unlock := e.hot.lockAll()
 	err := e.db.ApplyNoSyncWait(b, pebble.Sync)
@@ -330,9 +334,9 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 	if err != nil {
 		return fmt.Errorf("storage: delete a range: %w", err)
 	}
-	defer e.beginReplacing(t, r)()
+	defer e.seals.beginReplacing(t, r)()
 	if t.series != nil {
-		return e.deleteSeriesRange(t.series, r)
+		return e.series.deleteRange(t.series, r)
 	}
 	if t.memory != nil {
 		for _, part := range unwrap(r) {
@@ -349,7 +353,7 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 	if err := e.rewrite(b); err != nil {
 		return fmt.Errorf("storage: delete a range of storage id %d: %w", id, err)
 	}
-	e.leftGarbage(id)
+	e.blobs.leftGarbage(id)
 	return nil
 }
 
@@ -383,7 +387,7 @@ func (e *Engine) Size(id row.StorageID, r vnodes.Range) (uint64, error) {
 // diskUsage estimates the bytes in files of a range that doesn't wrap.
 func (e *Engine) diskUsage(t *table, r vnodes.Range) (uint64, error) {
 	if t.series != nil {
-		return e.seriesSize(t.id, r)
+		return e.series.size(t.id, r)
 	}
 	return e.db.EstimateDiskUsage(appendRangeBounds(nil, nil, t.id, r))
 }

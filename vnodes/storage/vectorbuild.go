@@ -75,38 +75,38 @@ func (x *index) needsGeneration(vectors int64) bool {
 }
 
 // buildVectorIndexes is the goroutine that builds, one index at a time.
-func (e *Engine) buildVectorIndexes() {
+func (vi *vectorIndexes) buildVectorIndexes() {
 	for warned := false; ; {
 		select {
-		case <-e.stop:
+		case <-vi.stop:
 			return
-		case <-e.vectors.look:
+		case <-vi.look:
 		}
 		var failed error
-		indexes := e.tables.Load().indexes
+		indexes := vi.tables.Load().indexes
 		for _, id := range slices.Sorted(maps.Keys(indexes)) {
 			if x := indexes[id]; x.Vector != nil {
-				b := vectorBuild{e: e, x: x, resumed: time.Now(), requests: e.requests()}
+				b := vectorBuild{owner: vi, x: x, resumed: time.Now(), requests: vi.requests()}
 				if err := b.run(); err != nil && !x.gone.Load() && !errors.Is(err, ErrDropped) {
 					failed = err
 				}
 			}
 		}
-		if errors.Is(failed, ErrClosed) || e.failed.Load() != nil {
+		if errors.Is(failed, ErrClosed) || vi.failed.Load() != nil {
 			return
 		}
 		if failed != nil && !warned {
-			e.logger.Warn("storage: the build of a vector index failed and will be retried", "err", failed)
+			vi.logger.Warn("storage: the build of a vector index failed and will be retried", "err", failed)
 		}
-		if warned = failed != nil; warned && e.rest(buildRetry) {
-			e.vectors.wake()
+		if warned = failed != nil; warned && vi.rest(buildRetry) {
+			vi.wake()
 		}
 	}
 }
 
 // vectorBuild is one look at one index.
 type vectorBuild struct {
-	e        *Engine
+	owner    *vectorIndexes
 	x        *index
 	resumed  time.Time // the end of the last pause
 	requests uint64    // of the engine, then
@@ -115,7 +115,7 @@ type vectorBuild struct {
 
 func (b *vectorBuild) run() (err error) {
 	defer budget.Recover(&err, "building a vector index")
-	defer b.e.vectors.progress.Store(0)
+	defer b.owner.progress.Store(0)
 	v, begun := b.x.vectors, time.Now()
 	if err := b.deleteOld(); err != nil {
 		return err
@@ -124,7 +124,7 @@ func (b *vectorBuild) run() (err error) {
 		if v.changes.Load()-v.saved < saveChangesEvery/2 {
 			return nil
 		}
-		return b.save(b.e.db.NewBatch(), *v.state.Load())
+		return b.save(b.owner.db.NewBatch(), *v.state.Load())
 	}
 	if v.state.Load().next == nil {
 		if err := b.begin(); err != nil || v.state.Load().next == nil {
@@ -139,27 +139,27 @@ func (b *vectorBuild) run() (err error) {
 		return err
 	}
 	s.current, s.next, s.walked = s.next, nil, false
-	if err := b.save(b.e.db.NewBatch(), s); err != nil {
+	if err := b.save(b.owner.db.NewBatch(), s); err != nil {
 		return err
 	}
-	b.e.vectors.builds.Add(1)
-	b.e.sketches.forget(b.x.Table, b.x.Column)
-	b.e.logger.Info("storage: a vector index is ready", "index", b.x.ID, "table", b.x.Table, "vectors", s.vectors,
+	b.owner.builds.Add(1)
+	b.owner.sketches.forget(b.x.Table, b.x.Column)
+	b.owner.logger.Info("storage: a vector index is ready", "index", b.x.ID, "table", b.x.Table, "vectors", s.vectors,
 		"lists", s.current.model.Lists(), "probes", s.probes, "took", time.Since(begun))
 	return b.deleteOld()
 }
 
 // pause reports the progress, and rests if others use the engine.
 func (b *vectorBuild) pause(progress float64) error {
-	e := b.e
-	e.vectors.progress.Store(math.Float64bits(progress))
+	vi := b.owner
+	vi.progress.Store(math.Float64bits(progress))
 	b.x.place.Store(uint64(progress*(1<<32)) << 32)
-	if e.requests() != b.requests {
-		e.rest(min(vectorBuildRest*time.Since(b.resumed), maxBuildRest))
+	if vi.requests() != b.requests {
+		vi.rest(min(vectorBuildRest*time.Since(b.resumed), maxBuildRest))
 	}
-	b.resumed, b.requests = time.Now(), e.requests()
+	b.resumed, b.requests = time.Now(), vi.requests()
 	switch {
-	case e.closing.Load():
+	case vi.closing.Load():
 		return ErrClosed
 	case b.x.gone.Load():
 		return ErrDropped
@@ -188,7 +188,7 @@ func (b *vectorBuild) begin() error {
 			return err
 		}
 	}
-	batch := b.e.db.NewBatch()
+	batch := b.owner.db.NewBatch()
 	if model == nil {
 		s.current = nil
 	} else {
@@ -224,12 +224,12 @@ func shareBefore(token vnodes.Token) float64 {
 
 // readPage shows visit the vectors of one page, and returns where the next page begins; nil: there is none.
 func (b *vectorBuild) readPage(after *row.Position, visit func(*row.PageReader, *row.Cell) error) (*row.Position, error) {
-	e := b.e
-	if err := e.enter(); err != nil {
+	vi := b.owner
+	if err := vi.enter(); err != nil {
 		return nil, err
 	}
-	defer e.leave()
-	t, err := e.tables.Load().find(b.x.Table)
+	defer vi.leave()
+	t, err := vi.tables.Load().find(b.x.Table)
 	if err != nil {
 		return nil, err
 	}
@@ -237,8 +237,8 @@ func (b *vectorBuild) readPage(after *row.Position, visit func(*row.PageReader, 
 		Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: after,
 		ByteLimit: vectorPageBytes, WorkLimit: buildRows,
 	}
-	if b.page, _, err = e.readWhole(context.Background(), e.db, t, &spec, b.page); err != nil {
-		return nil, e.readError("read the rows of a vector index", err)
+	if b.page, _, err = vi.rows.readWhole(context.Background(), vi.db, t, &spec, b.page); err != nil {
+		return nil, vi.readError("read the rows of a vector index", err)
 	}
 	longAgo := time.Now().Add(-expiredFor).Unix()
 	var r row.PageReader
@@ -263,7 +263,7 @@ func (b *vectorBuild) readPage(after *row.Position, visit func(*row.PageReader, 
 func (b *vectorBuild) walk() error {
 	var prefix []byte
 	for s := *b.x.vectors.state.Load(); !s.walked; {
-		batch := b.e.db.NewBatch()
+		batch := b.owner.db.NewBatch()
 		after, err := b.readPage(s.after, func(r *row.PageReader, cell *row.Cell) error {
 			prefix = appendPrefix(prefix[:0], b.x.Table, r.Token, r.Key)
 			s.next.addEntry(batch, prefix, r.Clustering, cell)
@@ -301,7 +301,7 @@ func (b *vectorBuild) tune(g *generation) (probes int, err error) {
 	if err != nil && !errors.Is(err, errEnoughRows) {
 		return 0, err
 	}
-	tuner, lists := g.model.NewTuner(queries), listReader{e: b.e, g: g}
+	tuner, lists := g.model.NewTuner(queries), listReader{owner: b.owner, g: g}
 	for number := range g.model.Lists() {
 		if err := b.tuneBy(tuner, &lists, number); err != nil {
 			return 0, err
@@ -314,42 +314,42 @@ func (b *vectorBuild) tune(g *generation) (probes int, err error) {
 }
 
 func (b *vectorBuild) tuneBy(tuner *ivf.Tuner, lists *listReader, number int) error {
-	if err := b.e.enter(); err != nil {
+	if err := b.owner.enter(); err != nil {
 		return err
 	}
-	defer b.e.leave()
+	defer b.owner.leave()
 	if err := lists.read(number, func(p *postings, _ listPart) { tuner.Add(number, p.vectors) }); err != nil {
-		return b.e.readError("read a vector index", err)
+		return b.owner.readError("read a vector index", err)
 	}
 	return nil
 }
 
 // save writes a batch together with a state, closes the batch, and puts the state into effect.
 func (b *vectorBuild) save(batch *pebble.Batch, s vectorState) (err error) {
-	e, v := b.e, b.x.vectors
+	vi, v := b.owner, b.x.vectors
 	defer func() { err = errors.Join(err, batch.Close()) }()
-	if err := e.enter(); err != nil {
+	if err := vi.enter(); err != nil {
 		return err
 	}
-	defer e.leave()
-	if err := e.space.admit(); err != nil {
+	defer vi.leave()
+	if err := vi.space.admit(); err != nil {
 		return err
 	}
 	changes := v.changes.Load()
 	_ = batch.Set(appendSystemKey(nil, spaceEngine, indexName(b.x.ID)), s.encode(changes), nil) // as above
-	e.space.wrote(batch.Len())
-	e.pace.await(batch.Len())
-	if err := e.applyBuilt(b.x, batch); err != nil {
+	vi.space.wrote(batch.Len())
+	vi.pace.await(batch.Len())
+	if err := vi.applyBuilt(b.x, batch); err != nil {
 		return err
 	}
 	v.saved = changes
 	old := v.state.Swap(&s)
 	b.x.ready.Store(s.isReady())
 	if old.current != s.current {
-		e.vectors.lists.retire(old.current)
+		vi.lists.retire(old.current)
 	}
 	if old.generations() != s.generations() {
-		e.awaitWriters()
+		vi.rows.awaitWriters()
 	}
 	return nil
 }
@@ -365,11 +365,11 @@ func (e *Engine) awaitWriters() {
 
 // deleteOld deletes what is left of the generations that are no longer used.
 func (b *vectorBuild) deleteOld() error {
-	e := b.e
-	if err := e.enter(); err != nil {
+	vi := b.owner
+	if err := vi.enter(); err != nil {
 		return err
 	}
-	defer e.leave()
+	defer vi.leave()
 	lower, upper := tableSpan(b.x.ID)
 	for _, g := range b.x.vectors.state.Load().generations() {
 		if g != nil {
@@ -377,7 +377,7 @@ func (b *vectorBuild) deleteOld() error {
 			break
 		}
 	}
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := vi.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return err
 	}
@@ -385,7 +385,7 @@ func (b *vectorBuild) deleteOld() error {
 	if err := errors.Join(it.Error(), it.Close()); err != nil || !found {
 		return err
 	}
-	batch := e.db.NewBatch()
+	batch := vi.db.NewBatch()
 	_ = batch.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
-	return e.rewrite(batch)
+	return vi.rewrite(batch)
 }

@@ -163,19 +163,19 @@ func (w *write) addVectors(indexes []*index, r *row.Entry) {
 	}
 }
 
-// followVectors shows a visible write to the cached lists, before the write is acknowledged.
-func (e *Engine) followVectors(w *vectorWrites) {
+// follow shows a visible write to the cached lists, before the write is acknowledged.
+func (vi *vectorIndexes) follow(w *vectorWrites) {
 	for i := range w.entries {
-		e.vectors.lists.follow(&w.entries[i])
+		vi.lists.follow(&w.entries[i])
 	}
 	for _, x := range w.changed {
-		e.noteVectorChange(x)
+		vi.noteChange(x)
 	}
 }
 
-func (e *Engine) noteVectorChange(x *index) {
+func (vi *vectorIndexes) noteChange(x *index) {
 	if x.vectors.changes.Add(1)%saveChangesEvery == 0 || x.buildIsDue() {
-		e.vectors.wake()
+		vi.wake()
 	}
 }
 
@@ -210,32 +210,32 @@ func (s *vectorState) encode(changes int64) []byte {
 	return b
 }
 
-// openVectorIndex reads what an earlier process left of an index, before any write can miss its generations. An index
+// open reads what an earlier process left of an index, before any write can miss its generations. An index
 // in an unknown format is built again.
-func (e *Engine) openVectorIndex(x *index) error {
+func (vi *vectorIndexes) open(x *index) error {
 	x.vectors = new(vectorIndex)
 	x.vectors.state.Store(&vectorState{vectors: -1})
 	key := appendSystemKey(nil, spaceEngine, indexName(x.ID))
-	err := e.decodeValue(key, func(value []byte) error { return e.decodeVectorState(x, value) })
+	err := vi.decodeValue(key, func(value []byte) error { return vi.decodeState(x, value) })
 	if errors.Is(err, ivf.ErrFormat) {
-		e.logger.Warn("storage: a vector index cannot be read and will be built again", "index", x.ID, "err", err)
-		err = e.db.Delete(key, pebble.NoSync)
+		vi.logger.Warn("storage: a vector index cannot be read and will be built again", "index", x.ID, "err", err)
+		err = vi.db.Delete(key, pebble.NoSync)
 	}
 	if err != nil && !errors.Is(err, pebble.ErrNotFound) {
-		return e.readError(fmt.Sprintf("open vector index %d", x.ID), err)
+		return vi.readError(fmt.Sprintf("open vector index %d", x.ID), err)
 	}
 	return nil
 }
 
-func (e *Engine) decodeValue(key []byte, decode func(value []byte) error) error {
-	value, closer, err := e.db.Get(key)
+func (vi *vectorIndexes) decodeValue(key []byte, decode func(value []byte) error) error {
+	value, closer, err := vi.db.Get(key)
 	if err != nil {
 		return err
 	}
 	return errors.Join(decode(value), closer.Close())
 }
 
-func (e *Engine) decodeVectorState(x *index, value []byte) error {
+func (vi *vectorIndexes) decodeState(x *index, value []byte) error {
 	var stored storedVectorState
 	n, err := binary.Decode(value, binary.BigEndian, &stored)
 	if err != nil || stored.Version != vectorStateVersion {
@@ -249,10 +249,10 @@ func (e *Engine) decodeVectorState(x *index, value []byte) error {
 		}
 		s.after = after.Clone()
 	}
-	if s.current, err = e.loadGeneration(x.ID, stored.Current); err != nil {
+	if s.current, err = vi.loadGeneration(x.ID, stored.Current); err != nil {
 		return err
 	}
-	if s.next, err = e.loadGeneration(x.ID, stored.Next); err != nil {
+	if s.next, err = vi.loadGeneration(x.ID, stored.Next); err != nil {
 		return err
 	}
 	x.vectors.state.Store(s)
@@ -265,11 +265,11 @@ func (e *Engine) decodeVectorState(x *index, value []byte) error {
 // isReady reports whether searches run as they should: by the index, or exactly because the table is small.
 func (s *vectorState) isReady() bool { return s.current != nil || s.next == nil && s.vectors >= 0 }
 
-func (e *Engine) loadGeneration(index row.StorageID, number uint32) (g *generation, err error) {
+func (vi *vectorIndexes) loadGeneration(index row.StorageID, number uint32) (g *generation, err error) {
 	if number == 0 {
 		return nil, nil
 	}
-	err = e.decodeValue(modelKey(index, number), func(value []byte) error {
+	err = vi.decodeValue(modelKey(index, number), func(value []byte) error {
 		model, err := ivf.DecodeModel(value)
 		if err == nil {
 			g = newGeneration(index, number, model)

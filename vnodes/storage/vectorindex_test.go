@@ -337,7 +337,7 @@ func TestAWriteEncodedBeforeAGeneration(t *testing.T) {
 
 func TestExactSearchWithoutMemoryGetsAnIndex(t *testing.T) {
 	withVectors(t, disk.Crashable(), 1_000_000, func(v *vectorTable) {
-		v.e.sketches.most = 1
+		v.e.vectors.sketches.most = 1
 		v.createIndex()
 		v.write(0, 500)
 		v.settle()

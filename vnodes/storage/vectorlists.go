@@ -226,15 +226,15 @@ func (c *listCache) markStale(g *generation, part listPart, i int) {
 
 // listReader reads lists of one generation, from the cache or from disk.
 type listReader struct {
-	e       *Engine
+	owner   *vectorIndexes
 	g       *generation
 	scratch postings
 }
 
 // read shows visit all entries of a list that were acknowledged before. The postings are valid during the call.
-// REQUIRES: e.enter.
+// REQUIRES: engineCore.enter.
 func (r *listReader) read(number int, visit func(*postings, listPart)) error {
-	cache := &r.e.vectors.lists
+	cache := &r.owner.lists
 	l, filled := cache.get(r.g, number)
 	if !filled {
 		whole, err := r.load(number, visit)
@@ -264,12 +264,12 @@ func (r *listReader) load(number int, visit func(*postings, listPart)) (whole bo
 	}
 	p.reset()
 	lower := r.g.appendList(nil, number)
-	it, err := r.e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: appendPrefixEnd(nil, lower)})
+	it, err := r.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: appendPrefixEnd(nil, lower)})
 	if err != nil {
 		return false, err
 	}
 	whole = true
-	size, most := 0, int(min(maxPostingsBytes, r.e.vectors.lists.most/4))
+	size, most := 0, int(min(maxPostingsBytes, r.owner.lists.most/4))
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		if size > most {
 			visit(p, listPart{number: number})

@@ -10,6 +10,7 @@ import (
 	"sort"
 	"sync/atomic"
 
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/ivf"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -25,47 +26,69 @@ const (
 
 var minusInfinity = float32(math.Inf(-1))
 
-// vectorIndexes is what all vector indexes of an engine share.
+// vectorTables is what vector search needs of the engine beyond its core.
+type vectorTables interface {
+	pageReader
+	Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error)
+	read(ctx context.Context, from source, spec *ReadSpec, buf []byte) ([]byte, error)
+	Changed(id row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
+	awaitWriters()
+}
+
+// vectorIndexes is the part of the engine that searches vectors, by an index or exactly (nearest.go). Its goroutine is
+// the builder (vectorbuild.go).
 type vectorIndexes struct {
-	lists listCache
-	look  chan struct{} // asks the builder to look, capacity 1
+	part
+	rows      vectorTables
+	sweepSoon func(*matcher) // hands stale entries to the sweeper of indexes
+
+	sketches sketches
+	lists    listCache
+	look     chan struct{} // asks the builder to look, capacity 1
 
 	approximate, exact, scans, stale, builds atomic.Uint64
 	progress                                 atomic.Uint64 // of the build that is running: a float64's bits
 }
 
-func (v *vectorIndexes) wake() {
+func (vi *vectorIndexes) init(core *engineCore, rows vectorTables, sweepSoon func(*matcher)) {
+	vi.engineCore, vi.rows, vi.sweepSoon = core, rows, sweepSoon
+	vi.sketches.most, vi.sketches.columns = MemoryBytes()/8, map[sketchID]*sketchedColumn{}
+	vi.lists.most, vi.look = MemoryBytes()/8, make(chan struct{}, 1)
+}
+
+func (vi *vectorIndexes) start() { vi.running.Go(vi.buildVectorIndexes) }
+
+func (vi *vectorIndexes) wake() {
 	select {
-	case v.look <- struct{}{}:
+	case vi.look <- struct{}{}:
 	default:
 	}
 }
 
-func (e *Engine) showVectors(r *metrics.Registry) {
-	v := &e.vectors
+func (vi *vectorIndexes) show(r *metrics.Registry) {
 	r.CounterVecFunc("nodedb_storage_vector_searches_total",
 		"Vector searches of a token range, by method: approximate (by the index), exact (in memory) or scan (of all rows).",
 		[]string{"method"}, func(emit metrics.Emit) {
-			emit(float64(v.approximate.Load()), "approximate")
-			emit(float64(v.exact.Load()), "exact")
-			emit(float64(v.scans.Load()), "scan")
+			emit(float64(vi.approximate.Load()), "approximate")
+			emit(float64(vi.exact.Load()), "exact")
+			emit(float64(vi.scans.Load()), "scan")
 		})
 	show := func(name, help string, n *atomic.Uint64) {
 		r.CounterFunc(name, help, func() float64 { return float64(n.Load()) })
 	}
-	show("nodedb_storage_vector_list_hits_total", "Lists of vector indexes that were found in memory.", &v.lists.hits)
-	show("nodedb_storage_vector_list_misses_total", "Lists of vector indexes that were read from disk.", &v.lists.misses)
-	show("nodedb_storage_vector_stale_entries_total", "Entries of deleted or replaced vectors that searches skipped.", &v.stale)
-	show("nodedb_storage_vector_builds_total", "Finished builds and rebuilds of approximate vector indexes.", &v.builds)
+	show("nodedb_storage_vector_list_hits_total", "Lists of vector indexes that were found in memory.", &vi.lists.hits)
+	show("nodedb_storage_vector_list_misses_total", "Lists of vector indexes that were read from disk.", &vi.lists.misses)
+	show("nodedb_storage_vector_stale_entries_total", "Entries of deleted or replaced vectors that searches skipped.", &vi.stale)
+	show("nodedb_storage_vector_builds_total", "Finished builds and rebuilds of approximate vector indexes.", &vi.builds)
 	r.GaugeFunc("nodedb_storage_vector_build_ratio", "Progress of the running build or rebuild of a vector index; 0 if none is running.",
-		func() float64 { return math.Float64frombits(v.progress.Load()) })
+		func() float64 { return math.Float64frombits(vi.progress.Load()) })
 	r.GaugeFunc("nodedb_storage_vector_bytes", "Memory used for vector search: cached lists, centroids, and the vectors of exact searches.",
-		func() float64 { return float64(e.vectorBytes()) })
+		func() float64 { return float64(vi.bytes()) })
 }
 
-func (e *Engine) vectorBytes() int64 {
-	total := e.vectors.lists.bytes() + e.sketches.bytes()
-	for _, x := range e.tables.Load().indexes {
+func (vi *vectorIndexes) bytes() int64 {
+	total := vi.lists.bytes() + vi.sketches.bytes()
+	for _, x := range vi.tables.Load().indexes {
 		if x.Vector == nil {
 			continue
 		}
@@ -78,9 +101,9 @@ func (e *Engine) vectorBytes() int64 {
 	return total
 }
 
-// vectorIndexFor returns the index that may answer a read by Nearest, or nil.
-func (e *Engine) vectorIndexFor(spec *ReadSpec) *index {
-	t, n := e.tables.Load().kinds[spec.Storage], spec.Nearest
+// indexFor returns the index that may answer a read by Nearest, or nil.
+func (vi *vectorIndexes) indexFor(spec *ReadSpec) *index {
+	t, n := vi.tables.Load().kinds[spec.Storage], spec.Nearest
 	if t == nil || !n.Approximate {
 		return nil
 	}
@@ -128,30 +151,30 @@ type vectorCandidate struct {
 type foundRow struct{ origin, page []byte }
 
 // searchIndex returns errScan if the index can't answer, for example because the table is small.
-func (e *Engine) searchIndex(ctx context.Context, x *index, spec *ReadSpec, buf []byte) ([]byte, error) {
-	if err := e.enter(); err != nil {
+func (vi *vectorIndexes) searchIndex(ctx context.Context, x *index, spec *ReadSpec, buf []byte) ([]byte, error) {
+	if err := vi.enter(); err != nil {
 		return nil, err
 	}
-	defer e.leave()
+	defer vi.leave()
 	for {
 		state := x.vectors.state.Load()
 		if state.current == nil || x.gone.Load() {
 			return nil, errScan
 		}
 		f := indexSearch{
-			listReader: listReader{e: e, g: state.current}, x: x, probes: state.probes * x.Vector.Effort, spec: spec,
+			listReader: listReader{owner: vi, g: state.current}, x: x, probes: state.probes * x.Vector.Effort, spec: spec,
 			checked: map[string]bool{}, copies: map[uint64]int{}, swept: matcher{index: x},
 		}
 		err := f.run(ctx)
 		if len(f.swept.stale) > 0 {
-			e.sweepSoon(new(f.swept))
+			vi.sweepSoon(new(f.swept))
 		}
 		if err != nil {
 			return nil, err
 		}
 		if !f.g.retired.Load() && !x.gone.Load() { // else entries may have been deleted under the search
 			fault.VectorIndex.Take()
-			e.vectors.approximate.Add(1)
+			vi.approximate.Add(1)
 			return f.page(buf)
 		}
 	}
@@ -202,7 +225,7 @@ func (f *indexSearch) probe(ctx context.Context, keep int) (bar float32, err err
 			return 0, err
 		}
 		if err := f.read(number, f.scan); err != nil {
-			return 0, f.e.readError("read a vector index", err)
+			return 0, f.owner.readError("read a vector index", err)
 		}
 		f.progress.Lists++
 	}
@@ -311,10 +334,11 @@ func (f *indexSearch) check(ctx context.Context, c *vectorCandidate) error {
 	key := slices.Concat(make([]byte, storageBytes), origin, []byte{0})
 	token, partition, n := parseKey(nil, key)
 	if n == 0 {
-		return f.e.readError("read a vector index", unknownMarker(key))
+		return f.owner.readError("read a vector index", unknownMarker(key))
 	}
 	one := []Slice{{key[n : len(key)-1], key[n:]}}
-	page, err := f.e.Read(ctx, &ReadSpec{Storage: f.spec.Storage, Token: token, Key: partition, Slices: one, Now: f.spec.Now}, nil)
+	spec := &ReadSpec{Storage: f.spec.Storage, Token: token, Key: partition, Slices: one, Now: f.spec.Now}
+	page, err := f.owner.rows.Read(ctx, spec, nil)
 	if err != nil {
 		return err
 	}
@@ -324,8 +348,8 @@ func (f *indexSearch) check(ctx context.Context, c *vectorCandidate) error {
 	}
 	f.checked[string(c.suffix)] = true
 	if !f.x.hasVectorOf(v, c.suffix) {
-		f.e.vectors.stale.Add(1)
-		f.e.vectors.lists.markStale(f.g, c.listPart, c.at)
+		f.owner.stale.Add(1)
+		f.owner.lists.markStale(f.g, c.listPart, c.at)
 		f.swept.doubt(append(f.g.appendList(nil, c.number), c.suffix...), nil)
 		return nil
 	}

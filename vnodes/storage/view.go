@@ -40,41 +40,41 @@ func (x *index) appendPlace(dst []byte, at *row.Position) []byte {
 }
 
 // readView is Read of a view. Of the limits it takes RowLimit, ByteLimit and WorkLimit; Reverse is for one partition.
-func (e *Engine) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
-	if err := e.enter(); err != nil {
+func (si *secondaryIndexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
+	if err := si.enter(); err != nil {
 		return nil, err
 	}
-	defer e.leave()
+	defer si.leave()
 	for {
-		tables := e.tables.Load()
+		tables := si.tables.Load()
 		x := tables.indexes[spec.Storage]
 		if x == nil || x.Place == nil || x.gone.Load() {
 			return nil, fmt.Errorf("%w: view %d", ErrDropped, spec.Storage)
 		}
 		if !x.ready.Load() {
-			if time.Since(x.since) > buildPatience || ctx.Err() != nil || !e.rest(buildLook) {
+			if time.Since(x.since) > buildPatience || ctx.Err() != nil || !si.rest(buildLook) {
 				return nil, ErrBuilding
 			}
 			continue
 		}
-		e.counts.reads.Add(1)
+		si.counts.reads.Add(1)
 		v := viewReader{spec: spec, found: &matcher{index: x, walks: true}, rows: rowReader{ctx: ctx, t: tables.kinds[x.Table]}}
-		before := e.doubt.glance(&e.doubt.all)
-		page, err := v.read(e.db, buf)
-		e.counts.entries.Add(uint64(v.work))
-		whole := before.sawAll(&e.doubt)
-		if err == nil && (!whole || v.found.inDoubt(&e.doubt)) {
-			err = e.awaitPublished(ctx) // and durable
+		before := si.doubt.glance(&si.doubt.all)
+		page, err := v.read(si.db, buf)
+		si.counts.entries.Add(uint64(v.work))
+		whole := before.sawAll(&si.doubt)
+		if err == nil && (!whole || v.found.inDoubt(&si.doubt)) {
+			err = si.awaitPublished(ctx) // and durable
 		}
-		switch f := e.failed.Load(); {
+		switch f := si.failed.Load(); {
 		case f != nil:
 			return nil, *f
 		case err != nil && errors.Is(err, ctx.Err()):
 			return nil, err
 		case err != nil:
-			return nil, e.readError(fmt.Sprintf("read view %d", x.ID), err)
+			return nil, si.readError(fmt.Sprintf("read view %d", x.ID), err)
 		case whole && !v.found.lost():
-			e.sweepSoon(v.found)
+			si.sweepSoon(v.found)
 			return page, nil
 		}
 	}

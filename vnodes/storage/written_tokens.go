@@ -152,11 +152,11 @@ func (s *tableSet) noteChanges(ms []row.Mutation) {
 
 // beginReplacing precedes whatever changes the live rows of a range otherwise than by mutations. The caller calls end
 // when the change is visible, or has failed.
-func (e *Engine) beginReplacing(t *table, r vnodes.Range) (end func()) {
-	e.seals.Lock()
+func (s *seals) beginReplacing(t *table, r vnodes.Range) (end func()) {
+	s.Lock()
 	t.replacing.Store(new(append(slices.Clone(t.beingReplaced()), r)))
-	e.breakSeal(t.id)
-	e.seals.Unlock()
+	s.breakSeal(t.id)
+	s.Unlock()
 	return func() {
 		if !fault.Planted("storage/version-misses-files") {
 			t.version.raiseAll()
@@ -168,8 +168,8 @@ func (e *Engine) beginReplacing(t *table, r vnodes.Range) (end func()) {
 			}
 			c.Unlock()
 		}
-		e.seals.Lock()
-		defer e.seals.Unlock()
+		s.Lock()
+		defer s.Unlock()
 		all := slices.Clone(t.beingReplaced())
 		i := slices.Index(all, r)
 		t.replacing.Store(new(slices.Delete(all, i, i+1)))

@@ -1,0 +1,105 @@
+package storage
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
+)
+
+// engineCore is what the engine shares with its parts: Pebble, the tables, the locks that order writes, admission, and
+// the state of closing and failure. Its methods call no part, and not the Engine. Engine lists the invariants.
+type engineCore struct {
+	db      *pebble.DB
+	fs      *guardFS
+	dir     string
+	logger  *slog.Logger
+	fatal   func(error)
+	mode    SyncMode
+	format  atomic.Int32          // what the format file says; raised under Engine.mu
+	reading sstable.ReaderOptions // of files, for scrubs
+
+	failed  atomic.Pointer[error] // why nothing goes on; set once
+	closing atomic.Bool
+	active  atomic.Int64  // callers inside, plus writes not done yet, plus one for the engine itself
+	drained chan struct{} // closed when active reaches 0
+
+	tables    atomic.Pointer[tableSet]
+	hot       hotKeys
+	space     spaceGuard
+	doubt     inDoubt
+	pace      pace
+	memTable  int64 // bytes of one
+	placement placement
+	log       atomic.Pointer[logState] // the newest log
+
+	counts counters
+	order  sync.RWMutex // shared from before a write is visible until it is in Engine.syncing
+
+	stop       chan struct{}  // ends all goroutines, those of the parts too
+	background sync.WaitGroup // the goroutines that belong to no part
+}
+
+// raiseFormat stores a new format version, which older releases refuse. REQUIRES: Engine.mu.
+func (e *engineCore) raiseFormat(version int) error {
+	if err := writeFormat(e.fs, e.dir, version); err != nil {
+		return err
+	}
+	e.format.Store(int32(version))
+	return nil
+}
+
+// requests grows with what others ask of the engine. A build reads by itself what it doesn't count there.
+func (e *engineCore) requests() uint64 { return e.counts.writes.Load() + e.counts.reads.Load() }
+
+// rest waits; false: the engine closes.
+func (e *engineCore) rest(d time.Duration) bool {
+	if d == 0 {
+		return true
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-e.stop:
+		return false
+	case <-timer.C:
+		return true
+	}
+}
+
+// applyBuilt makes entries visible, unless the index is gone: a drop waits for this, and deletes them too.
+func (e *engineCore) applyBuilt(x *index, batch *pebble.Batch) error {
+	stripe := &e.hot.stripes[0] // any: a drop takes all
+	stripe.RLock()
+	defer stripe.RUnlock()
+	if x.gone.Load() {
+		return ErrDropped
+	}
+	e.doubt.all.Add(1)
+	err := e.db.Apply(batch, pebble.NoSync)
+	e.doubt.all.Add(doubtAge - 1)
+	return e.verdict(err)
+}
+
+func (e *engineCore) blobPath(number uint64) string { return e.fs.PathJoin(e.dir, blobName(number)) }
+
+// part is embedded in each struct that implements one feature of the engine. Such a struct has no *Engine: whatever it
+// needs beyond the core is an argument of its init.
+//
+// Open calls init before Pebble opens, and start afterwards. Close closes stop, and then calls wait.
+type part struct {
+	*engineCore
+	running sync.WaitGroup // the part's goroutines
+}
+
+// wait returns when the part's goroutines have ended.
+func (p *part) wait() { p.running.Wait() }
+
+// pageReader is the engine's read path, as indexes use it.
+type pageReader interface {
+	readWhole(ctx context.Context, from source, t *table, spec *ReadSpec, buf []byte) ([]byte, *matcher, error)
+}
