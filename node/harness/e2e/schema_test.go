@@ -166,6 +166,10 @@ func TestSlowNodeIsNamed(t *testing.T) {
 	if err := syscall.Kill(three.Pid(), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
+	var stopped syscall.WaitStatus // on a busy machine, its threads run on for a while after the signal
+	if _, err := syscall.Wait4(three.Pid(), &stopped, syscall.WUNTRACED, nil); err != nil || !stopped.Stopped() {
+		t.Fatalf("node 3 has the status %v: %v", stopped, err)
+	}
 	w := warnings("TRUNCATE s.t")
 	if err := syscall.Kill(three.Pid(), syscall.SIGCONT); err != nil {
 		t.Fatal(err)
