@@ -1,5 +1,6 @@
 // Package hot relieves the replicas of hot partitions. Concurrent requests for a partition travel in groups, and a
 // partition that is read often is served from copies under leases.
+// Start reading at Coordinator.
 package hot
 
 import (

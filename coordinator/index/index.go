@@ -1,5 +1,6 @@
 // Package index writes and reads global indexes, and reads materialized views. Each of these is built from plain reads
 // and writes at the request's consistency level.
+// Start reading at global_write.go.
 package index
 
 import "github.com/nodedb/nodedb/coordinator"

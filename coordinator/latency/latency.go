@@ -1,4 +1,5 @@
 // Package latency ranks replicas by how fast they have responded.
+// Start reading at Averages.
 package latency
 
 import (

@@ -2,6 +2,7 @@
 // classifies a replica's errors. An envelope is positional MessagePack, whose fields only grow at the end.
 //
 // Every encoder passes the bytes to a callback, which must copy what it keeps: the buffer returns to a pool.
+// Start reading at WriteMessage.
 package message
 
 import (

@@ -1,4 +1,5 @@
 // Package turnqueue lets requests take turns by name, so that rounds on one partition do not preempt each other.
+// Start reading at Queues.
 package turnqueue
 
 import (

@@ -277,8 +277,7 @@ func (p *proposer) round() (done bool, err error) {
 		return true, err
 	}
 	if view.HasGlobalIndex(m.Storage) {
-		end, err := p.c.entries.EnterRound(p.ctx, view, p.r.Serial,
-			coordinator.WriteRequest{Level: p.r.Level, Trace: p.r.Trace, Writes: []coordinator.Write{{Table: p.r.Table, Mutation: *m}}})
+		end, err := p.writeEntries(m)
 		defer end()
 		if err != nil {
 			return false, err
@@ -293,6 +292,13 @@ func (p *proposer) round() (done bool, err error) {
 		return false, err
 	}
 	return true, p.commit(ballot, value, p.r.Level)
+}
+
+// writeEntries writes the entries of global indexes that a round's mutation requires: see EntryWriter.
+func (p *proposer) writeEntries(m *row.Mutation) (end func(), err error) {
+	writes := []coordinator.Write{{Table: p.r.Table, Mutation: *m}}
+	r := coordinator.WriteRequest{Level: p.r.Level, Trace: p.r.Trace, Writes: writes}
+	return p.c.entries.EnterRound(p.ctx, p.view, p.r.Serial, r)
 }
 
 // promises are the answers of a quorum that promised a ballot.

@@ -1,5 +1,6 @@
 // Package view has a node's immutable view of the ring and the schema, and counts the requests that are in flight under
 // each view. Coordinators and replicas share both.
+// Start reading at View.
 package view
 
 import (
