@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -59,7 +60,8 @@ func (e *Engine) OpenChanges(ctx context.Context, s *Session, keyspace, table st
 	t, exists := e.exec.Catalog().Table(keyspace, table)
 	cluster, ok := e.exec.Cluster().(logged)
 	if !exists || !ok {
-		return nil, wire.Errorf(wire.CodeInvalid, "Table %s.%s does not exist", types.QuoteName(keyspace), types.QuoteName(table))
+		return nil, dberr.With(dberr.UndefinedTable,
+			wire.Errorf(wire.CodeInvalid, "Table %s.%s does not exist", types.QuoteName(keyspace), types.QuoteName(table)))
 	}
 	var planned *plan.Plan
 	var catalog *schema.Catalog

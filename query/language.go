@@ -107,7 +107,8 @@ func (e *Engine) planSelect(m *budget.Meter, in *settings.Session, text, keyspac
 		return nil, refusal
 	case clause == "":
 		if w, ok := errors.AsType[*wire.Error](refusal); ok {
-			return nil, wire.Errorf(w.Code, "%s (CQL accepts this statement: set the language to auto to run it)", w.Message).WithState(w.State)
+			advised := wire.Errorf(w.Code, "%s (CQL accepts this statement: set the language to auto to run it)", w.Message)
+			return nil, w.Attach(advised.WithState(w.State))
 		}
 		return nil, refusal
 	}

@@ -26,7 +26,7 @@ func (e *Engine) plan(m *budget.Meter, in *settings.Session, text, keyspace stri
 			return p, err
 		}
 		m.ReleaseTo(mark)
-		return sql.Instead(err, text, e.schemaIn(m, in), keyspace)
+		return sql.Fallback(err, text, e.schemaIn(m, in), keyspace)
 	})
 }
 

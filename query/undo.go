@@ -6,6 +6,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/undo"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -57,7 +58,7 @@ func (e *Engine) withHistory(ctx context.Context, s *Session, keyspace, table st
 			return a, err
 		}
 		if _, exists := e.exec.Catalog().Table(keyspace, table); !exists {
-			return a, wire.Errorf(wire.CodeInvalid, "Table %s does not exist", name)
+			return a, dberr.With(dberr.UndefinedTable, wire.Errorf(wire.CodeInvalid, "Table %s does not exist", name))
 		}
 		m := e.meter(ctx)
 		defer m.Reset()

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 )
 
 // runWatched times a statement that isn't brief, and lists it meanwhile if it is a query. Conditions and changes of the schema can't be called off.
@@ -26,7 +27,7 @@ func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan,
 	begun := time.Now()
 	res, err := e.runAllowed(ctx, s, planned, p)
 	e.activity.Took(keyspaceIn(planned), planned.Text, time.Since(begun))
-	if exec.ReportsRows(err) || err == nil && res.PageState == nil && exec.AgainOf(planned) != exec.AgainReads {
+	if dberr.Of(err).RowsWritten || err == nil && res.PageState == nil && exec.AgainOf(planned) != exec.AgainReads {
 		return res, err // the client has to know what was written
 	}
 	if errors.Is(context.Cause(ctx), activity.ErrCancelled) { // also with a page in hand, or the client would ask for the next

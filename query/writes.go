@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -122,7 +123,7 @@ func (e *Engine) copyIn(ctx context.Context, s *Session, planned *plan.Plan, p *
 		if known, ok := errors.AsType[*wire.Error](err); ok {
 			refusal = *known
 		}
-		refusal.Message = sql.Unplaced(refusal.Message)
+		refusal.Message = dberr.WithoutPosition(refusal.Message)
 		return nil, w.Report(&refusal)
 	}
 	res.Columns = []ColumnSpec{{Name: "rows", Type: types.BigintType}}

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -153,7 +154,7 @@ func (k *block) selector(e *syntax.Expr) *operators.Expr {
 		near = plan.Meant(e.Text, functionNames())
 	}
 	switch {
-	case near != "" && (err == nil || strings.Contains(err.Error(), "Unknown function")):
+	case near != "" && (err == nil || dberr.Of(err).Reason == dberr.UndefinedFunction):
 		operators.FailAs(sqlstate.UndefinedFunction, "Unknown function %s%s", e.Text, near)
 	case err != nil:
 		operators.Fail(err)

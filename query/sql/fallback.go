@@ -4,25 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 )
-
-var (
-	place = regexp.MustCompile(`^line \d+:\d+ `)
-	// beyondCQL are the refusals of a SELECT that say what CQL can't do; maybeSQL those that are mostly slips, but may be an alias or a function of SQL's.
-	beyondCQL = regexp.MustCompile(`(?i)group by|order by|SELECT DISTINCT`)
-	maybeSQL  = regexp.MustCompile(`Undefined column name|Unknown function|IS NOT NULL|NOT BETWEEN|LIKE restriction is only`)
-	// otherUse is in statements that call a function of both languages as only SQL can.
-	otherUse = regexp.MustCompile(`(?is)\bcast\s*\(\s*'[^']*'\s+as\s+(date|time)|\bround\s*\(.*,\s*-?\d+\s*\)|\bfloor\s*\([^,]*[*/][^,]*\)`)
-)
-
-// Unplaced is an error of CQL without its place, for a text that no user has written.
-func Unplaced(message string) string { return place.ReplaceAllString(message, "") }
 
 func messageOf(err error) string {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
@@ -31,8 +21,9 @@ func messageOf(err error) string {
 	return err.Error()
 }
 
-// Instead plans as SQL what CQL has refused, where that is for want of SQL. Any other refusal is given back, so also that a SELECT needs ALLOW FILTERING.
-func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan.Plan, error) {
+// Fallback plans a statement as SQL if CQL has refused it for lack of a feature of SQL. It returns any other refusal
+// unchanged, including that a SELECT requires ALLOW FILTERING.
+func Fallback(refusal error, text string, s *plan.Schema, keyspace string) (*plan.Plan, error) {
 	if syntax.ValuesBytes(text) > 0 { // too long for a query, and not worth the memory of its tree
 		return nil, refusal
 	}
@@ -67,20 +58,24 @@ func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan
 	if _, err = plan.Prepare(asCQL, s, keyspace); err == nil {
 		return nil, refusal
 	}
-	beyond := beyondCQL.MatchString(err.Error())
+	reason := dberr.Of(err).Reason
+	beyond := reason == dberr.UnsupportedClause
 	if len(sel.GroupBy)+len(sel.OrderBy) > 0 && !beyond { // the select list is looked at first, and may have hidden it
 		sel.Selectors = nil
 		_, hidden := plan.Prepare(asCQL, s, keyspace)
-		beyond = hidden != nil && beyondCQL.MatchString(hidden.Error())
+		beyond = dberr.Of(hidden).Reason == dberr.UnsupportedClause
 	}
-	if !beyond && !maybeSQL.MatchString(err.Error()) && !otherUse.MatchString(text) {
+	// An unknown name is usually a mistake, but may be an alias or one of SQL's functions.
+	maybeSQL := reason == dberr.UndefinedColumn || reason == dberr.UndefinedFunction || reason == dberr.UnsupportedRestriction
+	if !beyond && !maybeSQL && !callsOverloaded(parsed.Query) {
 		return nil, refusal
 	}
 	p, err := Prepare(text, parsed, s, keyspace, nil)
-	switch {
+	switch lacks := dberr.Of(refusal); {
 	case err == nil:
 		return p, nil
-	case lacksSeriesFunction(refusal): // SQL has it, and knows what is wrong with the call
+	case lacks.Reason == dberr.UndefinedFunction && overridable[lacks.Name]:
+		// SQL has this function of time series, and knows what is wrong with the call.
 		return nil, err
 	case beyond && len(sel.GroupBy) > 0:
 		return nil, wire.Errorf(wire.CodeInvalid, "%s; as SQL: %s", messageOf(refusal), messageOf(err))
@@ -88,11 +83,39 @@ func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan
 	return nil, refusal
 }
 
-// lacksSeriesFunction reports whether CQL has refused a query for one of SQL's functions of time series.
-func lacksSeriesFunction(refusal error) bool {
-	_, rest, _ := strings.Cut(refusal.Error(), "Unknown function '")
-	name, _, _ := strings.Cut(rest, "'")
-	return overridable[name]
+// callsOverloaded reports whether a query calls a function of both languages in a form that only SQL has.
+// REQUIRES: the query is also valid in CQL's grammar, which has no subqueries or joins.
+func callsOverloaded(q *syntax.Query) bool {
+	if q == nil || q.Select == nil {
+		return false
+	}
+	all := []*syntax.Expr{q.Select.Where}
+	for _, key := range q.Select.Group {
+		if len(key.Args) != 1 || key.Args[0].Kind != syntax.Name { // Cassandra's refusal of GROUP BY floor(c) stands
+			all = append(all, key)
+		}
+	}
+	for _, item := range q.Select.Items {
+		all = append(all, item.Expr)
+	}
+	if t := q.Select.Time; t != nil {
+		all = append(all, t.From, t.To)
+	}
+	return slices.ContainsFunc(all, hasOverloadedCall)
+}
+
+func hasOverloadedCall(e *syntax.Expr) bool {
+	switch {
+	case e == nil:
+		return false
+	case e.Kind == syntax.Call && e.Text == "floor" && len(e.Args) == 1:
+		return true
+	case e.Kind == syntax.Call && e.Text == "round" && len(e.Args) == 2 && e.Args[1].Kind != syntax.Name:
+		return true // Cassandra's refusal of round(a, b) of two columns stands
+	case e.Kind == syntax.Cast && e.Args[0].Kind == syntax.String && (e.Text == "date" || strings.HasPrefix(e.Text, "time")):
+		return true
+	}
+	return slices.ContainsFunc(e.Args, hasOverloadedCall)
 }
 
 // collectionType matches where CQL refuses CAST(x AS list<int>). That is CQL's spelling, so Cassandra's refusal stands.

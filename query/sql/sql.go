@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -185,7 +186,8 @@ func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
 		p, err = plan.Prepare(parsed, s, keyspace)
 	}
 	if err != nil {
-		operators.FailAs(sqlstate.Of(err), "%s", Unplaced(messageOf(err)))
+		refusal := sqlstate.Errorf(sqlstate.Of(err), "%s", dberr.WithoutPosition(messageOf(err)))
+		operators.Fail(dberr.Of(err).Attach(refusal))
 	}
 	return p
 }

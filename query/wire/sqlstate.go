@@ -1,6 +1,9 @@
 package wire
 
-import "github.com/nodedb/nodedb/query/sqlstate"
+import (
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/dberr"
+)
 
 // WithState sets the SQLSTATE that the PostgreSQL port reports, and returns e.
 func (e *Error) WithState(state string) *Error {
@@ -8,9 +11,11 @@ func (e *Error) WithState(state string) *Error {
 	return e
 }
 
-// From makes an error of a code with the message, SQLSTATE and hint of err.
+// From makes an error of a code with the message, SQLSTATE, hint and detail of err.
 func From(code ErrorCode, err error) *Error {
-	return &Error{Code: code, Message: err.Error(), State: sqlstate.Of(err), Hint: sqlstate.HintOf(err)}
+	return &Error{
+		Code: code, Message: err.Error(), State: sqlstate.Of(err), Hint: sqlstate.HintOf(err), Detail: dberr.Of(err),
+	}
 }
 
 // SQLDetails is for package sqlstate.

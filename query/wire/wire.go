@@ -2,7 +2,11 @@
 // load and bench use. It may import vnodes/types, vnodes/limits and vnodes/metrics. Start reading at Frame.
 package wire
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/nodedb/nodedb/vnodes/dberr"
+)
 
 // ErrorCode as in the CQL binary protocol, section 9.
 type ErrorCode int32
@@ -35,7 +39,8 @@ type Error struct {
 	Code    ErrorCode
 	Message string
 
-	State, Hint string // for the PostgreSQL port: the SQLSTATE, if it is more exact than Code, and advice
+	State, Hint  string // for the PostgreSQL port: the SQLSTATE, if it is more exact than Code, and advice
+	dberr.Detail        // not sent
 
 	Consistency        uint16 // Unavailable, timeouts, failures
 	Required, Alive    int32  // Unavailable

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -260,7 +261,7 @@ func (e *edit) alterKeyspace() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, missing("Keyspace '%s' doesn't exist", name)
+		return Target{}, dberr.With(dberr.UndefinedKeyspace, missing("Keyspace '%s' doesn't exist", name))
 	}
 	class, options := old.Class, old.Options
 	if e.ch.Class != "" || len(e.ch.Replication) > 0 {
@@ -299,7 +300,7 @@ func (e *edit) dropKeyspace() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, missing("Keyspace '%s' doesn't exist", name)
+		return Target{}, dberr.With(dberr.UndefinedKeyspace, missing("Keyspace '%s' doesn't exist", name))
 	}
 	if err := e.checkEmpty(e.next.Keyspaces[name]); err != nil {
 		return Target{}, err
@@ -312,7 +313,7 @@ func (e *edit) dropKeyspace() (Target, error) {
 func (e *edit) keyspace() (*Keyspace, error) {
 	k, ok := e.next.Keyspaces[e.ch.Keyspace]
 	if !ok {
-		return nil, missing("Keyspace '%s' doesn't exist", e.ch.Keyspace)
+		return nil, dberr.With(dberr.UndefinedKeyspace, missing("Keyspace '%s' doesn't exist", e.ch.Keyspace))
 	}
 	return k, nil
 }
@@ -324,7 +325,7 @@ func (k *Keyspace) resolve(keyspace, name string) (*types.Type, error) {
 	}
 	t, ok := k.Types[name]
 	if !ok {
-		return nil, invalid("Unknown type %s.%s", k.Name, name)
+		return nil, k.unknownType(name)
 	}
 	return t, nil
 }

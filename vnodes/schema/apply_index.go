@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -22,7 +23,7 @@ func (e *edit) createIndex() (Target, error) {
 	}
 	t, ok := k.Tables[e.ch.Name]
 	if !ok {
-		return Target{}, missing("Table '%s' doesn't exist", e.ch.Name)
+		return Target{}, dberr.With(dberr.UndefinedTable, missing("Table '%s' doesn't exist", e.ch.Name))
 	}
 	if defs := e.ch.txn().Unique; len(defs) > 0 {
 		return e.createUnique(k, t, defs[0])
@@ -32,7 +33,7 @@ func (e *edit) createIndex() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, about("INDEX "+x.Name, &Error{Kind: ErrExists, Msg: "Index '" + x.Name + "' already exists"})
+		return Target{}, about("INDEX "+x.Name, indexExists(x.Name))
 	}
 	if x.Class() == ClassGlobal {
 		x.Using, x.Building = ClassGlobal, true
@@ -70,7 +71,8 @@ func (x *Index) settle(t *Table) error {
 	}
 	c, ok := t.Column(x.Column)
 	if !ok {
-		return about(x.Column, invalid("Undefined column name %s in table %s.%s; it has %s", x.Column, t.Keyspace, t.Name, t.columnNames()))
+		return about(x.Column, dberr.With(dberr.UndefinedColumn,
+			invalid("Undefined column name %s in table %s.%s; it has %s", x.Column, t.Keyspace, t.Name, t.columnNames())))
 	}
 	if err := t.checkSeriesIndex(c); err != nil {
 		return err
@@ -149,7 +151,7 @@ func (e *edit) dropIndex() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, missing("Index '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name)
+		return Target{}, dberr.With(dberr.UndefinedObject, missing("Index '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name))
 	}
 	rest := slices.DeleteFunc(slices.Clone(t.Indexes), func(o *Index) bool { return o == x })
 	e.own(k).Tables[t.Name] = t.withIndexes(e.next.Epoch, rest)

@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/dberr"
 )
 
 // MaxRoles bounds the roles of a cluster: each node has all of them in memory.
@@ -111,15 +113,15 @@ func (e *rolesEdit) apply(ch *Change) error {
 		if ch.IfExists {
 			return nil
 		}
-		return &Error{Kind: ErrExists, Msg: ch.Name + " already exists"}
+		return dberr.With(dberr.DuplicateObject, &Error{Kind: ErrExists, Msg: ch.Name + " already exists"})
 	case ch.Op != CreateRole && !exists:
 		if ch.IfExists {
 			return nil
 		}
 		if ch.Op == AlterRole || ch.Op == Grant || ch.Op == Revoke {
-			return missing("Role %s doesn't exist", ch.Name)
+			return dberr.With(dberr.UndefinedObject, missing("Role %s doesn't exist", ch.Name))
 		}
-		return missing("%s doesn't exist", ch.Name)
+		return dberr.With(dberr.UndefinedObject, missing("%s doesn't exist", ch.Name))
 	}
 	switch ch.Op {
 	case CreateRole:
@@ -212,7 +214,7 @@ func (e *rolesEdit) member(ch *Change) error {
 	role, member := ch.Name, ch.Role.Member
 	one, ok := e.byName[member]
 	if !ok {
-		return missing("%s doesn't exist", member)
+		return dberr.With(dberr.UndefinedObject, missing("%s doesn't exist", member))
 	}
 	has := slices.Contains(one.MemberOf, role)
 	if ch.Op == RevokeRole {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -78,7 +79,8 @@ func (e *edit) addColumns(k *Keyspace, t *Table) error {
 	seen := map[string]bool{}
 	for i, d := range e.ch.Columns {
 		if seen[d.Name] {
-			return about(d.Name, invalid("Duplicate column '%s' declaration for table '%s'", d.Name, t.Name))
+			return about(d.Name, dberr.With(dberr.DuplicateColumn,
+				invalid("Duplicate column '%s' declaration for table '%s'", d.Name, t.Name)))
 		}
 		seen[d.Name] = true
 		ct, err := e.columnType(k, d)
@@ -223,7 +225,7 @@ func (e *edit) table() (*Keyspace, *Table, error) {
 	if e.ch.IfExists || e.isDoneWithBucket(e.next.Keyspaces[e.ch.Keyspace]) {
 		return nil, nil, nil
 	}
-	return nil, nil, missing("Table '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name)
+	return nil, nil, dberr.With(dberr.UndefinedTable, missing("Table '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name))
 }
 
 func (e *edit) alterTable() (Target, error) {
@@ -265,7 +267,7 @@ func (e *edit) add(k *Keyspace, t *Table) error {
 			if e.ch.IfColumn {
 				continue
 			}
-			return about(d.Name, invalid("Column with name '%s' already exists", d.Name))
+			return about(d.Name, dberr.With(dberr.DuplicateColumn, invalid("Column with name '%s' already exists", d.Name)))
 		}
 		ct, err := e.columnType(k, d)
 		if err != nil {
@@ -320,7 +322,8 @@ func (e *edit) drop(_ *Keyspace, t *Table) error {
 			if e.ch.IfColumn {
 				continue
 			}
-			return about(name, invalid("Column %s was not found in table '%s.%s'; it has %s", name, t.Keyspace, t.Name, t.columnNames()))
+			return about(name, dberr.With(dberr.UndefinedColumn,
+				invalid("Column %s was not found in table '%s.%s'; it has %s", name, t.Keyspace, t.Name, t.columnNames())))
 		}
 		if c.Kind == PartitionKey || c.Kind == Clustering {
 			return about(name, invalid("Cannot drop PRIMARY KEY column %s", name))
@@ -346,7 +349,8 @@ func (e *edit) rename(_ *Keyspace, t *Table) error {
 			if e.ch.IfColumn {
 				continue
 			}
-			return about(p[0], invalid("Undefined column name %s in table %s.%s; it has %s", p[0], t.Keyspace, t.Name, t.columnNames()))
+			return about(p[0], dberr.With(dberr.UndefinedColumn,
+				invalid("Undefined column name %s in table %s.%s; it has %s", p[0], t.Keyspace, t.Name, t.columnNames())))
 		}
 		if e.ch.sql().RenameAny {
 			if err := t.prepareRename(c, p[1]); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -79,7 +80,8 @@ func (e *edit) createType() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, &Error{Kind: ErrExists, Msg: "A user type with name '" + name + "' already exists"}
+		return Target{}, dberr.With(dberr.DuplicateObject,
+			&Error{Kind: ErrExists, Msg: "A user type with name '" + name + "' already exists"})
 	}
 	if err := checkName("Type", name, MaxName); err != nil {
 		return Target{}, err
@@ -137,7 +139,7 @@ func (e *edit) alterType() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, missing("Type %s.%s doesn't exist", e.ch.Keyspace, e.ch.Name)
+		return Target{}, dberr.With(dberr.UndefinedObject, missing("Type %s.%s doesn't exist", e.ch.Keyspace, e.ch.Name))
 	}
 	t := *old
 	t.Fields, t.Elems = slices.Clone(old.Fields), slices.Clone(old.Elems)
@@ -220,7 +222,7 @@ func (e *edit) dropType() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, missing("Type '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name)
+		return Target{}, dberr.With(dberr.UndefinedObject, missing("Type '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name))
 	}
 	if f := k.functionUsing(old.Name); f != nil {
 		return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by functions %s.%s", k.Name, old.Name, k.Name, f.Name)

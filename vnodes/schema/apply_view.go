@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -104,7 +105,8 @@ func (v *View) check(base *Table) error {
 	}
 	for _, name := range slices.Concat(v.Columns, restricted) {
 		if base.byName[name] == nil {
-			return about(name, invalid("Undefined column name %s in table %s.%s", name, base.Keyspace, base.Name))
+			return about(name, dberr.With(dberr.UndefinedColumn,
+				invalid("Undefined column name %s in table %s.%s", name, base.Keyspace, base.Name)))
 		}
 	}
 	if err := v.checkKey(base); err != nil {
@@ -144,7 +146,8 @@ func (v *View) checkKey(base *Table) error {
 		case c == nil || !v.selects(name):
 			return about(name, invalid("Unknown column '%s' referenced in PRIMARY KEY for materialized view '%s'", name, v.Name))
 		case slices.Contains(key[:i], name):
-			return about(name, invalid("Duplicate column '%s' in PRIMARY KEY clause for materialized view '%s'", name, v.Name))
+			return about(name, dberr.With(dberr.DuplicateColumn,
+				invalid("Duplicate column '%s' in PRIMARY KEY clause for materialized view '%s'", name, v.Name)))
 		case c.Kind == Regular:
 			added = append(added, name)
 		}
@@ -181,7 +184,8 @@ func (e *edit) changeView() (Target, error) {
 	case t == nil && e.ch.IfExists:
 		return Target{}, nil
 	case t == nil:
-		return Target{}, missing("Materialized view '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name)
+		return Target{}, dberr.With(dberr.UndefinedTable,
+			missing("Materialized view '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name))
 	case e.ch.Op == DropView:
 		e.putView(k, t.Base, nil)
 		return e.target("DROPPED", "TABLE"), nil

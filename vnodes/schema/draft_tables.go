@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -135,7 +136,7 @@ func (k *Keyspace) checkNamesFree(t *Table) error {
 	}
 	for _, x := range t.Indexes {
 		if _, same := k.Index(x.Name); same != nil {
-			return &Error{Kind: ErrExists, Msg: "Index '" + x.Name + "' already exists"}
+			return indexExists(x.Name)
 		}
 	}
 	return nil
@@ -151,7 +152,7 @@ func (e *edit) renameIndex(to string) error {
 		renamed := *t.Indexes[i]
 		renamed.Name = to
 		if _, same := k.Index(to); same != nil {
-			return &Error{Kind: ErrExists, Msg: "Index '" + to + "' already exists"}
+			return indexExists(to)
 		}
 		n = t.withIndexes(e.next.Epoch, slices.Replace(slices.Clone(t.Indexes), i, i+1, &renamed))
 	} else if i := slices.IndexFunc(t.Views, func(v *View) bool { return v.Name == from }); i >= 0 {
@@ -163,7 +164,7 @@ func (e *edit) renameIndex(to string) error {
 		n.Views = slices.Replace(slices.Clone(t.Views), i, i+1, &renamed)
 		slices.SortFunc(n.Views, func(a, b *View) int { return strings.Compare(a.Name, b.Name) })
 	} else {
-		return missing("Index '%s.%s' doesn't exist", k.Name, from)
+		return dberr.With(dberr.UndefinedObject, missing("Index '%s.%s' doesn't exist", k.Name, from))
 	}
 	e.own(k).Tables[t.Name] = n
 	return nil

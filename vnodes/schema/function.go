@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -46,6 +47,14 @@ func (f *Function) Kind() string {
 		return "Aggregate"
 	}
 	return "Function"
+}
+
+// Undefined gives its reason to a new error that says that f does not exist. A missing aggregate has none.
+func (f *Function) Undefined(err error) error {
+	if f.Aggregate {
+		return err
+	}
+	return dberr.With(dberr.UndefinedFunction, err)
 }
 
 // StateArgs are the types that an aggregate's state function takes.
@@ -165,7 +174,8 @@ func (e *edit) dropFunction() (Target, error) {
 	case f == nil && e.ch.IfExists:
 		return Target{}, nil
 	case f == nil:
-		return Target{}, missing("%s '%s.%s' doesn't exist", named.Kind(), k.Name, named.Signature())
+		return Target{}, named.Undefined(
+			missing("%s '%s.%s' doesn't exist", named.Kind(), k.Name, named.Signature()))
 	}
 	for _, a := range k.Functions {
 		if a.Aggregate && !f.Aggregate && slices.Contains(k.Parts(a), f) {

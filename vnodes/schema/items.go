@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
@@ -232,7 +233,8 @@ func (e *edit) alterItems(k *Keyspace, t *Table) error {
 	layout, _ := parseItemLayout(t.Options.Option(OptionDynamoDB)) // checked when it was set
 	if old := k.Tables[t.Name]; old != nil && e.ch.setsItemOption() && layout.Revision != 0 {
 		if was, _ := parseItemLayout(old.Options.Option(OptionDynamoDB)); layout.Revision != was.Revision+1 {
-			return invalid("%s: its option dynamodb has the revision %d, so the next must be %d", StaleItemRevision, was.Revision, was.Revision+1)
+			return dberr.With(dberr.AlteredConcurrently, invalid("The table was altered concurrently: its option dynamodb "+
+				"has the revision %d, so the next must be %d", was.Revision, was.Revision+1))
 		}
 	}
 	if t.HasItems() && !t.fitsItems(&layout) {
@@ -250,9 +252,6 @@ func (e *edit) alterItems(k *Keyspace, t *Table) error {
 	t.Views = views
 	return nil
 }
-
-// StaleItemRevision begins the message of a change that lost against another one: see ItemLayout.Revision.
-const StaleItemRevision = "The table was altered concurrently"
 
 func (t *Table) fitsItems(l *ItemLayout) bool {
 	item, ok := t.Column(ItemColumn)

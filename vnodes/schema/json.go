@@ -36,7 +36,7 @@ func (e *edit) checkJSON(k *Keyspace, column string, t *types.Type) error {
 	case k.Types["json"] != nil:
 		return invalid("Keyspace '%s' has a user type called json, so its tables cannot have columns of the built-in type", k.Name)
 	case e.ch.More.SQL == nil:
-		return invalid("Unknown type %s.json", k.Name)
+		return k.unknownType("json")
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -28,7 +29,8 @@ func (t *Table) AppendPartitionKey(dst []byte, values [][]byte) ([]byte, error) 
 	from := len(dst)
 	for i, v := range values {
 		if v == nil {
-			return nil, invalid("Invalid null value in condition for column %s", t.PartitionKey[i].Name)
+			return nil, dberr.With(dberr.NullValue,
+				invalid("Invalid null value in condition for column %s", t.PartitionKey[i].Name))
 		}
 		if len(v) > MaxKey {
 			return nil, tooLong(len(v))
@@ -117,7 +119,7 @@ func (t *Table) AppendClustering(dst []byte, values [][]byte) ([]byte, error) {
 	for i, v := range values {
 		c := t.Clustering[i]
 		if v == nil {
-			return nil, invalid("Invalid null value in condition for column %s", c.Name)
+			return nil, dberr.With(dberr.NullValue, invalid("Invalid null value in condition for column %s", c.Name))
 		}
 		if sum += len(v); sum > MaxKey {
 			return nil, invalid("The sum of all clustering columns is too long (%d > %d)", sum, MaxKey)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -96,7 +97,7 @@ func (t *Table) appendOrderedKey(dst []byte, values [][]byte) ([]byte, error) {
 		c := t.PartitionKey[i]
 		switch {
 		case v == nil:
-			return nil, invalid("Invalid null value in condition for column %s", c.Name)
+			return nil, dberr.With(dberr.NullValue, invalid("Invalid null value in condition for column %s", c.Name))
 		case len(v) > MaxKey:
 			return nil, tooLong(len(v))
 		case len(v) == 0 && len(values) == 1:

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -32,6 +33,7 @@ var (
 type Error struct {
 	Kind error // ErrExists, ErrNotFound, ErrInvalid, ErrConfig, ErrSyntax or ErrCommitting
 	Msg  string
+	dberr.Detail
 	// Keyspace and Table name what exists already; Table is empty for a keyspace. Both are empty for other errors.
 	Keyspace, Table string
 	// About is the column or field that is wrong, "TYPE " and its name where its type is, or "WITH " and an option's name;
@@ -72,6 +74,14 @@ func about(name string, err error) error {
 
 func missing(format string, args ...any) error {
 	return &Error{Kind: ErrNotFound, Msg: fmt.Sprintf(format, args...)}
+}
+
+func indexExists(name string) error {
+	return dberr.With(dberr.DuplicateIndex, &Error{Kind: ErrExists, Msg: "Index '" + name + "' already exists"})
+}
+
+func (k *Keyspace) unknownType(name string) error {
+	return dberr.Detail{Reason: dberr.UndefinedType, Name: name}.Attach(invalid("Unknown type %s.%s", k.Name, name))
 }
 
 // ColumnKind says which part of the row a column is. Only append to this list: it is stored.

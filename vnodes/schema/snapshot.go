@@ -312,7 +312,7 @@ func resolveRaw(k *Keyspace, raw map[string]*rawType, name string) (*types.Type,
 	}
 	rt, ok := raw[name]
 	if !ok || rt.open {
-		return nil, invalid("Unknown type %s.%s", k.Name, name)
+		return nil, k.unknownType(name)
 	}
 	rt.open = true
 	t := &types.Type{Kind: types.UDT, Keyspace: k.Name, Name: name, Fields: rt.fields}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -232,7 +233,7 @@ func (k *Keyspace) uniqueName(t *Table, def UniqueDef) (string, error) {
 		return with.freeName(name[:min(len(name), MaxTableName-16)] + suffix), nil
 	}
 	if _, same := with.Index(def.Name); same != nil {
-		return "", about("INDEX "+def.Name, &Error{Kind: ErrExists, Msg: "Index '" + def.Name + "' already exists"})
+		return "", about("INDEX "+def.Name, indexExists(def.Name))
 	}
 	if !goodName.MatchString(def.Name) || len(def.Name) > MaxTableName {
 		return "", about("INDEX "+def.Name, badOption("Illegal index name %s", def.Name))
@@ -248,7 +249,8 @@ func (t *Table) checkUniqueColumns(names []string) error {
 		c, ok := t.Column(name)
 		switch {
 		case !ok:
-			return about(name, invalid("Undefined column name %s in table %s.%s; it has %s", name, t.Keyspace, t.Name, t.columnNames()))
+			return about(name, dberr.With(dberr.UndefinedColumn,
+				invalid("Undefined column name %s in table %s.%s; it has %s", name, t.Keyspace, t.Name, t.columnNames())))
 		case slices.Contains(names[:i], name):
 			return about(name, invalid("Column %s appears twice in the unique index", name))
 		case c.Kind == Static:

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -140,7 +141,7 @@ func (r *request) batchStatement(b *plan.Batch) (*Result, error) {
 			return nil, err
 		case plan.IsUnset(v):
 		case len(v) != 8:
-			return nil, b.Timestamp.Errorf("Invalid null value of timestamp")
+			return nil, dberr.With(dberr.NullValue, b.Timestamp.Errorf("Invalid null value of timestamp"))
 		default:
 			stamp, own = types.Int64(v), types.Int64(v)
 		}

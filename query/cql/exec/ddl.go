@@ -110,7 +110,7 @@ func placed(c *plan.Change, err error) error {
 	se := (*schema.Error)(nil)
 	if errors.As(err, &se) {
 		e := *se
-		e.Msg = c.At(se.About, se.Msg+unknownTypeHint(c, se.Msg))
+		e.Msg = c.At(se.About, se.Msg+unknownTypeHint(se))
 		return &e
 	}
 	if errors.Is(err, schema.ErrInvalid) || errors.Is(err, schema.ErrConfig) || errors.Is(err, schema.ErrNotFound) {

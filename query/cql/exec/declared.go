@@ -1,9 +1,8 @@
 package exec
 
 import (
-	"strings"
-
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -18,9 +17,9 @@ func (r *request) recordOrder(ch *schema.Change) {
 }
 
 // unknownTypeHint returns advice for the error of a change that names one of PostgreSQL's types, or "".
-func unknownTypeHint(c *plan.Change, message string) string {
-	if name, ok := strings.CutPrefix(message, "Unknown type "+c.Keyspace+"."); ok {
-		return plan.TypeHint(name)
+func unknownTypeHint(refusal *schema.Error) string {
+	if refusal.Reason == dberr.UndefinedType {
+		return plan.TypeHint(refusal.Name)
 	}
 	return ""
 }

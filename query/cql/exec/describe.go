@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -258,7 +259,7 @@ func (o *description) cluster(r *request) error {
 		return nil
 	}
 	if !ok {
-		return invalid("Keyspace '%s' does not exist", o.d.Keyspace)
+		return dberr.With(dberr.UndefinedKeyspace, invalid("Keyspace '%s' does not exist", o.d.Keyspace))
 	}
 	o.rows = types.AppendElement(o.rows, ownership(r.plan.Columns[3].Type, t, ks))
 	return nil

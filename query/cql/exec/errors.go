@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -111,7 +112,7 @@ func schemaError(err error) error {
 	case errors.Is(err, schema.ErrConfig):
 		return wire.Errorf(wire.CodeConfig, "%s", text)
 	case errors.Is(err, schema.ErrInvalid), errors.Is(err, schema.ErrNotFound), errors.Is(err, schema.ErrExists):
-		return wire.Errorf(wire.CodeInvalid, "%s", text)
+		return dberr.Of(err).Attach(wire.Errorf(wire.CodeInvalid, "%s", text))
 	}
 	return wire.Errorf(wire.CodeServer, "%s", text)
 }

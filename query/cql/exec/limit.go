@@ -2,6 +2,7 @@ package exec
 
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -45,7 +46,7 @@ func (r *request) limit(x *plan.Expr, name, noun string) (int, error) {
 	case plan.IsUnset(v):
 		return -1, nil
 	case len(v) != 4:
-		return 0, x.Errorf("Invalid null value of %s", noun)
+		return 0, dberr.With(dberr.NullValue, x.Errorf("Invalid null value of %s", noun))
 	}
 	n := int(types.Int32(v))
 	if n <= 0 {

@@ -4,6 +4,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -122,7 +123,7 @@ func (m *mutator) listCell(c *plan.Cell) error {
 	case plan.IsUnset(i):
 		return c.Key.Errorf("Invalid unset value for list index")
 	case len(i) != 4:
-		return c.Key.Errorf("Invalid null value for list index")
+		return dberr.With(dberr.NullValue, c.Key.Errorf("Invalid null value for list index"))
 	}
 	list, err := m.list(c.Column)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -172,7 +173,7 @@ func (r *request) grant(me asker, st *cql.Grant, p *plan.Access) (*Result, error
 	}
 	role, ok := r.x.Catalog().Roles.Role(st.Role.Name)
 	if !ok {
-		return nil, plan.At(st.Role, "Role %s doesn't exist", st.Role.Name)
+		return nil, dberr.With(dberr.UndefinedObject, plan.At(st.Role, "Role %s doesn't exist", st.Role.Name))
 	}
 	if err := r.exists(p.On, "Resource %s doesn't exist"); err != nil {
 		return nil, err

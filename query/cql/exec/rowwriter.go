@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 )
 
 // A RowWriter sends a request when it has requestRows or requestBytes, and has at most maxRequests under way.
@@ -274,8 +274,6 @@ func (w *RowWriter) Close() error {
 // Written is the number of rows that were acknowledged.
 func (w *RowWriter) Written() int64 { return w.written.Load() }
 
-const notRolledBack = "rows were already written and are not rolled back"
-
 // Report adds to a statement's error how many rows were written, if any were or may have been. REQUIRES: Close returned.
 func (w *RowWriter) Report(err *wire.Error) *wire.Error {
 	written, unknown := w.written.Load(), w.unknown.Load()
@@ -286,7 +284,8 @@ func (w *RowWriter) Report(err *wire.Error) *wire.Error {
 	if written+unknown == 0 || w.x.buffers() {
 		return err
 	}
-	e.Message += fmt.Sprintf("; %d %s", written, notRolledBack)
+	e.RowsWritten = true
+	e.Message += fmt.Sprintf("; %d rows were already written and are not rolled back", written)
 	if unknown > 0 {
 		e.Message += fmt.Sprintf(", and %d more may have been written", unknown)
 	}
@@ -295,11 +294,8 @@ func (w *RowWriter) Report(err *wire.Error) *wire.Error {
 	if repeated && w.changed.Load() {
 		return &wire.Error{
 			Code: wire.CodeWriteTimeout, Message: e.Message, Consistency: uint16(w.params.Level), BlockFor: 1,
-			WriteType: string(coordinator.WriteCAS),
+			WriteType: string(coordinator.WriteCAS), Detail: dberr.Detail{RowsWritten: true},
 		}
 	}
 	return &e
 }
-
-// ReportsRows reports whether an error has been through Report, and says that rows were written.
-func ReportsRows(err error) bool { return err != nil && strings.Contains(err.Error(), notRolledBack) }

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -112,6 +113,7 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 			if e.Code == wire.CodeWriteTimeout { // of the reservation: the row was not written
 				e = wire.Error{Code: wire.CodeOverloaded, Message: e.Message}
 			}
+			e.Detail = dberr.Detail{} // it is about the reservation, and not about the client's statement
 			e.Message = fmt.Sprintf("cannot get the next number of column %s: %s", c.Name, e.Message)
 			return 0, &e
 		}
@@ -277,7 +279,8 @@ func (r *request) advanceSequences(c *plan.Change) (*Result, error) {
 	case c.IfExists:
 		return &Result{Kind: ResultVoid}, nil
 	}
-	return nil, invalid("%s", c.At("", fmt.Sprintf("Table '%s.%s' doesn't exist", c.Keyspace, c.Name)))
+	return nil, dberr.With(dberr.UndefinedTable,
+		invalid("%s", c.At("", fmt.Sprintf("Table '%s.%s' doesn't exist", c.Keyspace, c.Name))))
 }
 
 // advance raises a sequence above its column's largest value. It reports false if the sequence has not begun.

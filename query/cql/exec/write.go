@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/buffers"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -184,7 +185,7 @@ func (m *mutator) options() error {
 			return err
 		case plan.IsUnset(v):
 		case v == nil || len(v) != 8:
-			return m.w.Timestamp.Errorf("Invalid null value of timestamp")
+			return dberr.With(dberr.NullValue, m.w.Timestamp.Errorf("Invalid null value of timestamp"))
 		default:
 			m.stamp = types.Int64(v)
 		}
@@ -420,7 +421,7 @@ func (m *mutator) cell(c *plan.Cell) error {
 // increment adds to a counter, or takes from it.
 func (m *mutator) increment(c *plan.Cell, v []byte) error {
 	if len(v) != 8 {
-		return c.Value.Errorf("Invalid null value for counter increment")
+		return dberr.With(dberr.NullValue, c.Value.Errorf("Invalid null value for counter increment"))
 	}
 	by := types.Int64(v)
 	if c.Op == plan.CellDecrement {

@@ -1,6 +1,9 @@
 package plan
 
-import cql "github.com/nodedb/nodedb/query/cql/syntax"
+import (
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/dberr"
+)
 
 // Nothing is a statement that has nothing to do.
 type Nothing struct{}
@@ -22,7 +25,7 @@ func (c *compiler) unsupported(st *cql.Unsupported) (*Nothing, error) {
 			keyspace = c.keyspace
 		}
 		if keyspace == "" {
-			return nil, at(a.Name, noKeyspace)
+			return nil, refuse(dberr.UndefinedTable, a.Name, noKeyspace)
 		}
 		name, missing = keyspace+"."+name, absentInKeyspace[st.What]
 		if a.Table != nil {

@@ -5,6 +5,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -223,12 +224,12 @@ func (c *compiler) resource(r *cql.Resource) (schema.Resource, error) {
 		if found, err := c.signed(r.Name, r.Args); err == nil && len(found) == 1 {
 			return found[0].Resource(c.in(r.Name)), nil
 		}
-		return nil, at(r, "Function %s doesn't exist", r.Name)
+		return nil, refuse(dberr.UndefinedFunction, r, "Function %s doesn't exist", r.Name)
 	case cql.ManagementBean:
 		return nil, at(r, "Permissions on MBeans are not supported: nodedb has no JMX")
 	}
 	if c.in(r.Name) == "" {
-		return nil, at(r, noKeyspace)
+		return nil, refuse(dberr.UndefinedTable, r, noKeyspace)
 	}
 	return schema.TableResource(c.in(r.Name), r.Name.Name), nil
 }

@@ -72,7 +72,7 @@ func (c *compiler) binary(e *cql.Binary, want *types.Type) (*Expr, error) {
 		if err != nil {
 			failed := wire.Errorf(wire.CodeFunctionFailure, "%sthe operation '%s %c %s' failed: %v", where(x.at), left.Type, e.Op, right.Type, err)
 			failed.Keyspace, failed.Function, failed.ArgTypes = "system", operatorNames[e.Op], []string{left.Type.String(), right.Type.String()}
-			return nil, failed
+			return nil, withMathReason(failed, err)
 		}
 		return v, nil
 	}}

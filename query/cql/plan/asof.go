@@ -6,6 +6,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -57,7 +58,8 @@ func (c *compiler) asOf(st *cql.Select, s *Select) (err error) {
 	case s.Near != nil:
 		return at(st.Table, "A vector search cannot read the past of a table")
 	case s.Reverse && st.Versions:
-		return at(st.OrderBy[0].Column, "In CQL, ORDER BY cannot reverse the versions of FOR SYSTEM_TIME")
+		return refuse(dberr.UnsupportedClause, st.OrderBy[0].Column,
+			"In CQL, ORDER BY cannot reverse the versions of FOR SYSTEM_TIME")
 	case st.AsOf == nil:
 		s.AsOf = &AsOf{all: true}
 		return nil

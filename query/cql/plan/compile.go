@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -151,17 +152,42 @@ func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Ex
 		ok = ok || k == e.Type
 	}
 	if !ok {
-		return nil, at(e, "Invalid %s constant (%s) for \"%s\" of type %s%s", constantNames[e.Type], shorten(e.Text), name, want, expected(want))
+		return nil, refuse(wrongKind(e), e, "Invalid %s constant (%s) for \"%s\" of type %s%s",
+			constantNames[e.Type], shorten(e.Text), name, want, expected(want))
 	}
 	if err := c.charge(constantBytes(want, e.Text)); err != nil {
 		return nil, err
 	}
 	v, err := want.ParseText(e.Text)
 	if err != nil {
-		return nil, at(e, "Invalid %s constant (%s) for \"%s\" of type %s: %v", constantNames[e.Type], shorten(e.Text), name, want, err)
+		return nil, refuse(wrongValue(e, want), e, "Invalid %s constant (%s) for \"%s\" of type %s: %v",
+			constantNames[e.Type], shorten(e.Text), name, want, err)
 	}
 	x.Value = notNil(v)
 	return x, nil
+}
+
+// wrongKind is the reason for refusing a constant of a kind that its type does not accept.
+func wrongKind(e *cql.Constant) dberr.Reason {
+	if e.Type == cql.String {
+		return dberr.InvalidText
+	}
+	return dberr.TypeMismatch
+}
+
+// wrongValue is the reason for refusing a constant of the right kind, which its type cannot parse.
+func wrongValue(e *cql.Constant, want *types.Type) dberr.Reason {
+	switch want.Kind {
+	case types.Tinyint, types.Smallint, types.Int, types.Bigint, types.Counter:
+		if e.Type == cql.Integer {
+			return dberr.OutOfRange
+		}
+	case types.Date, types.Time, types.Timestamp:
+		if e.Type == cql.String {
+			return dberr.InvalidDatetime
+		}
+	}
+	return wrongKind(e)
 }
 
 // constantBytes estimates the memory for parsing a constant.

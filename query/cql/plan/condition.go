@@ -5,6 +5,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -50,7 +51,7 @@ func (c *compiler) sum(a *cql.Assignment, col *schema.Column) (*Expr, error) {
 	x.Func = &Function{Name: x.Name, Nulls: true, Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
 		switch {
 		case args[1] == nil:
-			return nil, v.Errorf("Invalid null value to add to column %s", col.Name)
+			return nil, dberr.With(dberr.NullValue, v.Errorf("Invalid null value to add to column %s", col.Name))
 		case args[0] == nil:
 			return nil, nil
 		}
@@ -195,7 +196,9 @@ func (c *Conditions) Check(env *Env) error {
 		case x.Column.Type.Kind == types.List && len(key) == 4 && types.Int32(key) < 0:
 			return x.Key.Errorf("Invalid negative list index %d", types.Int32(key))
 		case key == nil || IsUnset(key):
-			return x.Key.Errorf("Invalid null value for %s element access", map[bool]string{true: "map", false: "list"}[x.Column.Type.Kind == types.Map])
+			return dberr.With(dberr.NullValue,
+				x.Key.Errorf("Invalid null value for %s element access",
+					map[bool]string{true: "map", false: "list"}[x.Column.Type.Kind == types.Map]))
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package plan
 import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -26,7 +27,7 @@ func (c *compiler) counting(st cql.Node, u cql.Using, conditions []cql.Relation,
 func (c *compiler) counterAssignment(a *cql.Assignment, cell *Cell) (err error) {
 	col := cell.Column
 	if v, ok := a.Value.(*cql.Constant); ok && v.Type == cql.Null {
-		return at(a.Value, "Invalid null value for counter increment/decrement")
+		return refuse(dberr.NullValue, a.Value, "Invalid null value for counter increment/decrement")
 	}
 	switch {
 	case a.Key != nil:

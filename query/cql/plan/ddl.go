@@ -9,6 +9,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -158,7 +159,7 @@ func (c *compiler) named(ch *Change, n cql.Name) error {
 		ch.Keyspace = c.keyspace
 	}
 	if ch.Keyspace == "" {
-		return at(n, noKeyspace)
+		return refuse(dberr.UndefinedTable, n, noKeyspace)
 	}
 	return nil
 }
@@ -322,7 +323,8 @@ func keyColumn(ch *Change, st *cql.CreateTable, id cql.Ident, kind schema.Column
 		d.Kind, d.Position = kind, position
 		return nil
 	}
-	return at(id, "Duplicate column '%s' in PRIMARY KEY clause for table '%s'", id.Name, st.Table.Name)
+	return refuse(dberr.DuplicateColumn, id,
+		"Duplicate column '%s' in PRIMARY KEY clause for table '%s'", id.Name, st.Table.Name)
 }
 
 func declared(ch *Change) (list []string) {
@@ -338,7 +340,8 @@ func clusteringOrder(ch *Change, st *cql.CreateTable) error {
 		name := o.Column.Name
 		switch {
 		case slices.Contains(seen, name):
-			return at(o.Column, "Duplicate column '%s' in CLUSTERING ORDER BY clause for table '%s'", name, st.Table.Name)
+			return refuse(dberr.DuplicateColumn, o.Column,
+				"Duplicate column '%s' in CLUSTERING ORDER BY clause for table '%s'", name, st.Table.Name)
 		case !slices.ContainsFunc(st.Clustering, func(id cql.Ident) bool { return id.Name == name }):
 			return at(o.Column, "Only clustering key columns can be defined in CLUSTERING ORDER directive: [%s] are not clustering columns", name)
 		}

@@ -1,10 +1,13 @@
 package plan
 
 import (
+	"errors"
 	"math"
 	"math/big"
 	"strconv"
 
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -87,6 +90,14 @@ type mathError string
 func (e mathError) Error() string { return string(e) }
 
 const divisionByZero = mathError("/ by zero")
+
+// withMathReason gives a function's failure the reason of its cause.
+func withMathReason(failed *wire.Error, cause error) error {
+	if errors.Is(cause, divisionByZero) || dberr.Of(cause).Reason == dberr.DivisionByZero {
+		failed.Reason = dberr.DivisionByZero
+	}
+	return failed
+}
 
 func calculate(op byte, t *types.Type, a, b number) ([]byte, error) {
 	switch t.Kind {

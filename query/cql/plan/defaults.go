@@ -3,20 +3,18 @@ package plan
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Defaults, lengths and precisions are part of the plan of a write, so they hold for every protocol and for SQL, whose
 // writes are planned as CQL. A default is for a column that an INSERT omits. A value that is bound as unset leaves the
 // column as it is, so tools can copy rows exactly.
-
-var placePrefix = regexp.MustCompile(`^line \d+:\d+ `)
 
 // builtInsOnly is where the functions of a default are looked up: a user's function could be replaced or dropped.
 var builtInsOnly = &Schema{Catalog: schema.Empty()}
@@ -40,7 +38,7 @@ func DefaultOf(col *schema.Column) (*Expr, error) {
 	c := &compiler{schema: builtInsOnly, plan: &Plan{}}
 	x, err := c.expr(insert.Values[0], col.Type, col.Name)
 	if refusal, ok := errors.AsType[*wire.Error](err); ok {
-		return nil, fmt.Errorf("invalid DEFAULT of column %s: %s", col.Name, placePrefix.ReplaceAllString(refusal.Message, ""))
+		return nil, fmt.Errorf("invalid DEFAULT of column %s: %s", col.Name, dberr.WithoutPosition(refusal.Message))
 	}
 	return x, err
 }

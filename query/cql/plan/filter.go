@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -223,7 +224,8 @@ func (r *Relation) matchToken(env *Env) (bool, error) {
 		return false, err
 	}
 	if want == nil || IsUnset(want) {
-		return false, r.Operand.Parts[0].Errorf("Invalid null value for the partition key token")
+		return false, dberr.With(dberr.NullValue,
+			r.Operand.Parts[0].Errorf("Invalid null value for the partition key token"))
 	}
 	return holds(r.Op, types.BigintType.Compare(have, want)), nil
 }

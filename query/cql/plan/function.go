@@ -8,6 +8,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -51,7 +52,7 @@ func (c *compiler) call(e *cql.Call, want *types.Type) (*Expr, error) {
 	}
 	name := e.Name.Name
 	if e.Name.Keyspace != "" && e.Name.Keyspace != "system" {
-		return nil, at(e, "Unknown function '%s'", e.Name)
+		return nil, refuse(dberr.UndefinedFunction, e, "Unknown function '%s'", e.Name)
 	}
 	switch name {
 	case "token":
@@ -73,7 +74,8 @@ func (c *compiler) call(e *cql.Call, want *types.Type) (*Expr, error) {
 	}
 	list, ok := functions[name]
 	if !ok {
-		return nil, at(e, "Unknown function '%s'%s", name, meant(name, functionNames()))
+		return nil, dberr.Detail{Reason: dberr.UndefinedFunction, Name: name}.Attach(
+			at(e, "Unknown function '%s'%s", name, meant(name, functionNames())))
 	}
 	return c.resolve(e, list, want)
 }
@@ -268,7 +270,7 @@ func (c *compiler) tokenCall(e *cql.Call) (*Expr, error) {
 	x.Func.Call = func(_ *Env, x *Expr, args [][]byte) ([]byte, error) {
 		key, err := table.AppendPartitionKey(nil, args)
 		if err != nil {
-			return nil, x.Errorf("%v", err)
+			return nil, dberr.Of(err).Attach(x.Errorf("%v", err))
 		}
 		return types.AppendInt64(nil, int64(table.Token(key))), nil
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -18,16 +19,20 @@ func (c *compiler) groupColumn(g cql.Expr, s *Select) (*schema.Column, error) {
 	case err != nil:
 		return nil, err
 	case col.Kind != schema.PartitionKey && col.Kind != schema.Clustering:
-		return nil, at(g, "Group by is currently only supported on the columns of the PRIMARY KEY, got %s; it is %s", col.Name, keyText(s.Table))
+		return nil, refuse(dberr.UnsupportedClause, g,
+			"Group by is currently only supported on the columns of the PRIMARY KEY, got %s; it is %s",
+			col.Name, keyText(s.Table))
 	case s.GroupCall != nil:
-		return nil, at(g, "Functions are only supported on the last element of the GROUP BY clause")
+		return nil, refuse(dberr.UnsupportedClause, g,
+			"Functions are only supported on the last element of the GROUP BY clause")
 	}
 	return col, nil
 }
 
 func (c *compiler) groupCall(g cql.Expr, s *Select) (*schema.Column, error) {
 	if call, ok := g.(*cql.Call); ok && isAggregate(call.Name.Name) {
-		return nil, at(g, "Aggregate functions are not supported within the GROUP BY clause, got: system.%s", call.Name.Name)
+		return nil, refuse(dberr.UnsupportedClause, g,
+			"Aggregate functions are not supported within the GROUP BY clause, got: system.%s", call.Name.Name)
 	}
 	c.inRow = true
 	x, err := c.expr(g, nil, "[selection]")
@@ -41,12 +46,16 @@ func (c *compiler) groupCall(g cql.Expr, s *Select) (*schema.Column, error) {
 	case x.Op == OpToken:
 		columns = s.Table.PartitionKey[:1]
 	case len(columns) == 0:
-		return nil, at(g, "GROUP BY functions must have one clustering column name as parameter")
+		return nil, refuse(dberr.UnsupportedClause, g,
+			"GROUP BY functions must have one clustering column name as parameter")
 	case len(columns) > 1:
-		return nil, at(g, "GROUP BY functions accept only one clustering column as parameter, got: %s", strings.ReplaceAll(names(columns), ", ", ","))
+		return nil, refuse(dberr.UnsupportedClause, g,
+			"GROUP BY functions accept only one clustering column as parameter, got: %s",
+			strings.ReplaceAll(names(columns), ", ", ","))
 	}
 	if columns[0].Kind != schema.Clustering {
-		return nil, at(g, "Group by functions are only supported on clustering columns, got %s", columns[0].Name)
+		return nil, refuse(dberr.UnsupportedClause, g,
+			"Group by functions are only supported on clustering columns, got %s", columns[0].Name)
 	}
 	s.GroupCall = x
 	return columns[0], nil
@@ -72,7 +81,8 @@ func (e *Expr) monotonic() error {
 		a.columns(&later)
 	}
 	if e.Op != OpCall || !e.Func.Monotonic || len(later) > 0 {
-		return at(e.at, "Only monotonic functions are supported in the GROUP BY clause. Got: %s", e.Name)
+		return refuse(dberr.UnsupportedClause, e.at,
+			"Only monotonic functions are supported in the GROUP BY clause. Got: %s", e.Name)
 	}
 	return e.Args[0].monotonic()
 }

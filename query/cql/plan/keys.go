@@ -6,6 +6,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -26,7 +27,7 @@ func value(env *Env, x *Expr, col *schema.Column) ([]byte, error) {
 	case IsUnset(v):
 		return nil, x.Errorf("Invalid unset value for column %s", col.Name)
 	case v == nil:
-		return nil, x.Errorf("Invalid null value in condition for column %s", col.Name)
+		return nil, dberr.With(dberr.NullValue, x.Errorf("Invalid null value in condition for column %s", col.Name))
 	}
 	return v, nil
 }
@@ -65,7 +66,8 @@ func split(x *Expr, t *types.Type, v []byte, cols []*schema.Column) ([][]byte, e
 	var out [][]byte
 	for it := t.Elements(v); it.Next(); {
 		if it.Value() == nil {
-			return nil, x.Errorf("Invalid null value in condition for column %s", cols[min(len(out), len(cols)-1)].Name)
+			return nil, dberr.With(dberr.NullValue,
+				x.Errorf("Invalid null value in condition for column %s", cols[min(len(out), len(cols)-1)].Name))
 		}
 		out = append(out, it.Value())
 	}
@@ -108,7 +110,8 @@ func (r *Relation) points(env *Env) ([][][]byte, error) {
 		v := it.Value()
 		switch {
 		case v == nil:
-			return nil, r.ListOf.Errorf("Invalid null value in condition for column %s", r.Columns[0].Name)
+			return nil, dberr.With(dberr.NullValue,
+				r.ListOf.Errorf("Invalid null value in condition for column %s", r.Columns[0].Name))
 		case len(r.Columns) == 1 && it.Type().Equal(r.Columns[0].Type):
 			out = append(out, [][]byte{v})
 		default:
@@ -261,7 +264,8 @@ func (w *Where) Range(env *Env) (r vnodes.Range, empty bool, err error) {
 		case err != nil:
 			return r, false, err
 		case v == nil || IsUnset(v) || len(v) != 8:
-			return r, false, rel.Operand.Parts[0].Errorf("Invalid null value for the partition key token")
+			return r, false, dberr.With(dberr.NullValue,
+				rel.Operand.Parts[0].Errorf("Invalid null value for the partition key token"))
 		}
 		t := vnodes.Token(types.Int64(v))
 		switch rel.Op {

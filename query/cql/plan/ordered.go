@@ -5,6 +5,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -104,8 +105,9 @@ func (c *compiler) orderByKey(st *cql.Select, s *Select) (planned bool, err erro
 		return false, nil
 	}
 	if s.Where.Keys == nil && (len(s.Where.Tokens) > 0 || len(s.Where.Filters) > 0 && !s.Filtering) {
-		return true, at(first.Column, "ORDER BY on the partition key cannot be combined with token() or an index: "+
-			"remove token(), or add ALLOW FILTERING to scan the keys without the index")
+		return true, refuse(dberr.UnsupportedClause, first.Column,
+			"ORDER BY on the partition key cannot be combined with token() or an index: "+
+				"remove token(), or add ALLOW FILTERING to scan the keys without the index")
 	}
 	s.ByKey, s.Descending, s.Reverse = true, first.Desc, first.Desc && !s.Distinct
 	key, next, inRows := slices.Concat(t.PartitionKey, t.Clustering), 0, false
@@ -118,18 +120,21 @@ func (c *compiler) orderByKey(st *cql.Select, s *Select) (planned bool, err erro
 			next++
 		}
 		if next == len(key) || key[next] != col {
-			return true, at(o.Column, "Order by currently only supports the ordering of columns following their declared "+
-				"order in the PRIMARY KEY %s", keyText(t))
+			return true, refuse(dberr.UnsupportedClause, o.Column,
+				"Order by currently only supports the ordering of columns following their declared "+
+					"order in the PRIMARY KEY %s", keyText(t))
 		}
 		next++
 		switch reverse := o.Desc != col.Desc; {
 		case col.Kind == schema.Clustering && s.Distinct:
-			return true, at(o.Column, "SELECT DISTINCT can only be ordered by the partition key, not by %s", col.Name)
+			return true, refuse(dberr.UnsupportedClause, o.Column,
+				"SELECT DISTINCT can only be ordered by the partition key, not by %s", col.Name)
 		case col.Kind == schema.Clustering && !inRows:
 			s.Reverse, inRows = reverse, true
 		case inRows && reverse != s.Reverse, !inRows && reverse != s.Descending:
-			return true, at(o.Column, "Unsupported order by relation: the columns of the partition key must all ascend or "+
-				"all descend, and the clustering columns must all follow CLUSTERING ORDER BY or all reverse it")
+			return true, refuse(dberr.UnsupportedClause, o.Column,
+				"Unsupported order by relation: the columns of the partition key must all ascend or "+
+					"all descend, and the clustering columns must all follow CLUSTERING ORDER BY or all reverse it")
 		}
 	}
 	return true, nil
@@ -172,7 +177,7 @@ func (w *Where) TokenBounds(env *Env) (within *storage.Within, err error) {
 		}
 		key, err := w.Table.AppendPartitionKey(nil, values)
 		if err != nil {
-			return nil, x.Errorf("%v", err)
+			return nil, dberr.Of(err).Attach(x.Errorf("%v", err))
 		}
 		token := w.Table.Token(key)
 		before, behind := &storage.Bound{Token: token, Key: key}, &storage.Bound{Token: token, Key: exactly(key)}

@@ -3,11 +3,11 @@ package plan
 import (
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/spelling"
 )
@@ -42,12 +42,17 @@ func where(n cql.Node) string {
 	if p.Line == 0 {
 		return ""
 	}
-	return "line " + strconv.Itoa(p.Line) + ":" + strconv.Itoa(p.Column) + " "
+	return dberr.Position{Line: p.Line, Column: p.Column}.Prefix()
 }
 
 // at is an invalid request that points at a place in the text.
 func at(n cql.Node, format string, args ...any) error {
 	return coded(wire.CodeInvalid, n, format, args...)
+}
+
+// refuse is at for an error that callers tell from others.
+func refuse(reason dberr.Reason, n cql.Node, format string, args ...any) error {
+	return dberr.With(reason, at(n, format, args...))
 }
 
 // At is an invalid request that points at a place in the text.

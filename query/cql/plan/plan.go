@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -187,7 +188,8 @@ func (c *compiler) statement(st cql.Statement) (err error) {
 	case *cql.Use:
 		p.Body = &Use{Keyspace: strings.Clone(st.Keyspace)} // the session must not keep the whole text
 		if _, ok := c.schema.Keyspace(st.Keyspace); !ok {
-			err = at(st.NameAt, "Keyspace '%s' does not exist%s", st.Keyspace, c.nearKeyspace(st.Keyspace))
+			err = refuse(dberr.UndefinedKeyspace, st.NameAt,
+				"Keyspace '%s' does not exist%s", st.Keyspace, c.nearKeyspace(st.Keyspace))
 		}
 	case *cql.Describe:
 		p.Body, err = c.describe(st)
@@ -274,21 +276,22 @@ func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 		ks = c.schema.Resolve(c.keyspace, n.Name)
 	}
 	if ks == "" {
-		return nil, at(n, noKeyspace)
+		return nil, refuse(dberr.UndefinedTable, n, noKeyspace)
 	}
 	k, ok := c.schema.Keyspace(ks)
 	if !ok {
-		return nil, at(n, "keyspace %s does not exist%s", ks, c.nearKeyspace(ks))
+		return nil, refuse(dberr.UndefinedTable, n, "keyspace %s does not exist%s", ks, c.nearKeyspace(ks))
 	}
 	t, ok := k.Tables[n.Name]
 	if !ok {
 		t = k.View(n.Name)
 	}
 	if t == nil && k.SQLViews[n.Name] != "" {
-		return nil, at(n, "%s.%s is a view: it can only be read, with a SQL SELECT", ks, n.Name)
+		return nil, refuse(dberr.IsView, n, "%s.%s is a view: it can only be read, with a SQL SELECT", ks, n.Name)
 	}
 	if t == nil {
-		return nil, at(n, "table %s.%s does not exist%s", ks, n.Name, meant(n.Name, slices.Collect(maps.Keys(k.Tables))))
+		return nil, refuse(dberr.UndefinedTable, n,
+			"table %s.%s does not exist%s", ks, n.Name, meant(n.Name, slices.Collect(maps.Keys(k.Tables))))
 	}
 	return t, nil
 }
@@ -329,7 +332,8 @@ func (c *compiler) writable(n cql.Name) error {
 func (c *compiler) column(id cql.Ident) (*schema.Column, error) {
 	col, ok := c.table.Column(id.Name)
 	if !ok {
-		return nil, at(id, "Undefined column name %s in table %s.%s%s", id.Name, c.table.Keyspace, c.table.Name, c.nearColumn(id.Name))
+		return nil, refuse(dberr.UndefinedColumn, id,
+			"Undefined column name %s in table %s.%s%s", id.Name, c.table.Keyspace, c.table.Name, c.nearColumn(id.Name))
 	}
 	return col, nil
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -95,11 +96,13 @@ func (c *compiler) columnRelation(r *cql.Relation, rel *Relation) error {
 		if r.Op == cql.Like && hasLike(c.table, col) {
 			return c.operand(r, rel, col.Type, col.Name)
 		}
-		return at(r, "LIKE restriction is only supported on properly indexed columns. %s LIKE %s is not valid.", col.Name, r.Value)
+		return refuse(dberr.UnsupportedRestriction, r,
+			"LIKE restriction is only supported on properly indexed columns. %s LIKE %s is not valid.",
+			col.Name, r.Value)
 	case cql.IsNotNull:
-		return at(r, "Unsupported restriction: %s IS NOT NULL", col.Name)
+		return refuse(dberr.UnsupportedRestriction, r, "Unsupported restriction: %s IS NOT NULL", col.Name)
 	case cql.NotBetween:
-		return at(r, "Unsupported restriction: %s NOT BETWEEN", col.Name)
+		return refuse(dberr.UnsupportedRestriction, r, "Unsupported restriction: %s NOT BETWEEN", col.Name)
 	case cql.Contains, cql.NotContains, cql.ContainsKey, cql.NotContainsKey:
 		return c.contains(r, rel, col)
 	}

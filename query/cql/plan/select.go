@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -113,7 +114,8 @@ func (c *compiler) limits(st *cql.Select, s *Select) (err error) {
 		return nil
 	}
 	if s.Distinct {
-		return at(st.PerPartitionLimit, "PER PARTITION LIMIT is not allowed with SELECT DISTINCT queries")
+		return refuse(dberr.UnsupportedClause, st.PerPartitionLimit,
+			"PER PARTITION LIMIT is not allowed with SELECT DISTINCT queries")
 	}
 	if s.Grouped && s.GroupBy == 0 {
 		return at(st.PerPartitionLimit, "PER PARTITION LIMIT is not allowed with aggregate queries.")
@@ -306,17 +308,21 @@ func (c *compiler) distinct(st *cql.Select, s *Select) error {
 		if bad.at.Line == 0 {
 			place = st // of SELECT *
 		}
-		return at(place, "SELECT DISTINCT queries must only request partition key columns and/or static columns (not %s)", bad.Column.Name)
+		return refuse(dberr.UnsupportedClause, place,
+			"SELECT DISTINCT queries must only request partition key columns and/or static columns (not %s)",
+			bad.Column.Name)
 	}
 	if s.Where.OnRows {
-		return at(st.Where[0], "SELECT DISTINCT with WHERE clause only supports restriction by partition key and/or static columns.")
+		return refuse(dberr.UnsupportedClause, st.Where[0],
+			"SELECT DISTINCT with WHERE clause only supports restriction by partition key and/or static columns.")
 	}
 	if HasAggregates(s.Aggregates) || s.Where.Keys != nil {
 		return nil
 	}
 	for _, col := range s.Table.PartitionKey {
 		if !selected[col] {
-			return at(st, "SELECT DISTINCT queries must request all the partition key columns (missing %s)", col.Name)
+			return refuse(dberr.UnsupportedClause, st,
+				"SELECT DISTINCT queries must request all the partition key columns (missing %s)", col.Name)
 		}
 	}
 	return nil
@@ -335,7 +341,9 @@ func (c *compiler) groupBy(st *cql.Select, s *Select) error {
 			next++
 		}
 		if next == len(key) || key[next] != col {
-			return at(g, "Group by currently only support groups of columns following their declared order in the PRIMARY KEY %s", keyText(s.Table))
+			return refuse(dberr.UnsupportedClause, g,
+				"Group by currently only support groups of columns following their declared order in the PRIMARY KEY %s",
+				keyText(s.Table))
 		}
 		next++
 	}
@@ -344,11 +352,13 @@ func (c *compiler) groupBy(st *cql.Select, s *Select) error {
 			next++
 		}
 		if next < len(s.Table.PartitionKey) {
-			return at(st.GroupBy[len(st.GroupBy)-1], "Group by is not supported on only a part of the partition key (%s)", names(s.Table.PartitionKey))
+			return refuse(dberr.UnsupportedClause, st.GroupBy[len(st.GroupBy)-1],
+				"Group by is not supported on only a part of the partition key (%s)", names(s.Table.PartitionKey))
 		}
 	}
 	if s.Distinct && next > len(s.Table.PartitionKey) {
-		return at(st, "Grouping on clustering columns is not allowed for SELECT DISTINCT queries")
+		return refuse(dberr.UnsupportedClause, st,
+			"Grouping on clustering columns is not allowed for SELECT DISTINCT queries")
 	}
 	if s.GroupBy = next; s.GroupCall != nil {
 		s.GroupBy-- // its own column isn't among them
@@ -391,9 +401,10 @@ func (c *compiler) orderBy(st *cql.Select, s *Select) error {
 	switch {
 	case s.Where.Keys != nil || s.Table.Virtual:
 	case s.Distinct:
-		return at(st.OrderBy[0].Column, "ORDER BY is not allowed with SELECT DISTINCT queries")
+		return refuse(dberr.UnsupportedClause, st.OrderBy[0].Column, "ORDER BY is not allowed with SELECT DISTINCT queries")
 	default:
-		return at(st.OrderBy[0].Column, "ORDER BY is only supported when the partition key is restricted by an EQ or an IN.")
+		return refuse(dberr.UnsupportedClause, st.OrderBy[0].Column,
+			"ORDER BY is only supported when the partition key is restricted by an EQ or an IN.")
 	}
 	next, first := 0, true
 	for _, o := range st.OrderBy {
@@ -402,19 +413,24 @@ func (c *compiler) orderBy(st *cql.Select, s *Select) error {
 			return err
 		}
 		if col.Kind != schema.Clustering {
-			return at(o.Column, "Order by is currently only supported on the clustered columns of the PRIMARY KEY, got %s; it is %s", col.Name, keyText(s.Table))
+			return refuse(dberr.UnsupportedClause, o.Column,
+				"Order by is currently only supported on the clustered columns of the PRIMARY KEY, got %s; it is %s",
+				col.Name, keyText(s.Table))
 		}
 		for next < col.Position && s.Where.fixed(s.Table.Clustering[next]) {
 			next++
 		}
 		if next != col.Position {
-			return at(o.Column, "Order by currently only supports the ordering of columns following their declared order in the PRIMARY KEY %s", keyText(s.Table))
+			return refuse(dberr.UnsupportedClause, o.Column,
+				"Order by currently only supports the ordering of columns following their declared order in the PRIMARY KEY %s",
+				keyText(s.Table))
 		}
 		next++
 		reverse := o.Desc != col.Desc
 		if !first && reverse != s.Reverse {
-			return at(o.Column, "Unsupported order by relation: all columns must follow the table's CLUSTERING ORDER BY, "+
-				"or all must reverse it")
+			return refuse(dberr.UnsupportedClause, o.Column,
+				"Unsupported order by relation: all columns must follow the table's CLUSTERING ORDER BY, "+
+					"or all must reverse it")
 		}
 		s.Reverse, first = reverse, false
 		s.Sort = append(s.Sort, col.Position)
@@ -422,7 +438,9 @@ func (c *compiler) orderBy(st *cql.Select, s *Select) error {
 	if s.Where.onePartition() {
 		s.Sort = nil
 	} else if s.Distinct { // the rows of several partitions are sorted by what the result doesn't have
-		return at(st.OrderBy[0].Column, "SELECT DISTINCT queries must only request partition key columns and/or static columns (not %s)", st.OrderBy[0].Column.Name)
+		return refuse(dberr.UnsupportedClause, st.OrderBy[0].Column,
+			"SELECT DISTINCT queries must only request partition key columns and/or static columns (not %s)",
+			st.OrderBy[0].Column.Name)
 	}
 	return nil
 }

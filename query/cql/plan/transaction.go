@@ -7,6 +7,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -288,7 +289,8 @@ func (c *compiler) adjusted(a *cql.Assignment, col *schema.Column) (*Expr, error
 	x.Func = &Function{Name: x.Name, Nulls: true, Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
 		switch {
 		case args[1] == nil:
-			return nil, v.Errorf("Invalid null value to add to or subtract from column %s", col.Name)
+			return nil, dberr.With(dberr.NullValue,
+				v.Errorf("Invalid null value to add to or subtract from column %s", col.Name))
 		case args[0] == nil:
 			return nil, nil
 		}

@@ -10,6 +10,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/cql/udf"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -27,7 +28,8 @@ func (c *compiler) standIn(at cql.Pos, x *Expr) cql.Expr {
 // builtIn compiles a call of a built-in function with arguments that are compiled.
 func (c *compiler) builtIn(name cql.Ident, args ...*Expr) (*Expr, error) {
 	if functions[name.Name] == nil && factories[name.Name] == nil {
-		return nil, at(name, "Function %s(%s) doesn't exist", name.Name, strings.Join(typesOf(args), ", "))
+		return nil, refuse(dberr.UndefinedFunction, name,
+			"Function %s(%s) doesn't exist", name.Name, strings.Join(typesOf(args), ", "))
 	}
 	call := &cql.Call{Pos: name.Pos, Name: cql.Name{Name: name.Name}}
 	for _, a := range args {
@@ -163,7 +165,7 @@ func callable(k *schema.Keyspace, f *schema.Function) (fn *Function, err error) 
 		if err != nil {
 			failed := wire.Errorf(wire.CodeFunctionFailure, "%sexecution of %s failed: %s", where(e.at), code.Name, shorten(err.Error()))
 			failed.Keyspace, failed.Function, failed.ArgTypes = k.Name, f.Name, f.Args
-			return nil, failed
+			return nil, withMathReason(failed, err)
 		}
 		return fn.Result.Canonical(v), nil
 	}

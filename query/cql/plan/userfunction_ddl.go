@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -13,7 +14,7 @@ import (
 func (c *compiler) typeIn(keyspace string, n *cql.TypeName) (*types.Type, error) {
 	k, ok := c.schema.Keyspace(keyspace)
 	if !ok {
-		return nil, at(n, "Keyspace '%s' doesn't exist", keyspace)
+		return nil, refuse(dberr.UndefinedKeyspace, n, "Keyspace '%s' doesn't exist", keyspace)
 	}
 	t, err := k.BoundedType(n.String())
 	if err == nil {
@@ -110,7 +111,7 @@ func (c *compiler) createAggregate(k *schema.Keyspace, f *schema.Function, st *c
 // signed finds the functions and aggregates of a name, and of some types unless these are nil.
 func (c *compiler) signed(n cql.Name, args []*cql.TypeName) ([]*schema.Function, error) {
 	if c.in(n) == "" {
-		return nil, at(n, noKeyspace)
+		return nil, refuse(dberr.UndefinedTable, n, noKeyspace)
 	}
 	k, ok := c.schema.Keyspace(c.in(n))
 	if !ok {
@@ -139,7 +140,7 @@ func (c *compiler) dropFunction(st *cql.DropFunction) (any, error) {
 		if st.Args != nil {
 			name = f.Signature()
 		}
-		return nil, at(st.Name, "%s '%s.%s' doesn't exist", f.Kind(), c.in(st.Name), name)
+		return nil, f.Undefined(at(st.Name, "%s '%s.%s' doesn't exist", f.Kind(), c.in(st.Name), name))
 	case len(found) > 1:
 		return nil, at(st.Name, "'%s %s' matches multiple function definitions; specify the argument types, as in %s", st.Kind(), f.Name, found[0].Signature())
 	}

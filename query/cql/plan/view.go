@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -107,7 +108,8 @@ func (c *compiler) viewCondition(r *cql.Relation) (out schema.Condition, err err
 		values := make([][]byte, len(parts))
 		for i, part := range parts {
 			if values[i], err = c.fixed(part, columns[i].Type, columns[i].Name); values[i] == nil {
-				return out, cmp.Or(err, at(part, "Invalid null value in condition for column %s", columns[i].Name))
+				return out, cmp.Or(err, refuse(dberr.NullValue, part,
+					"Invalid null value in condition for column %s", columns[i].Name))
 			}
 		}
 		out.Values, texts = append(out.Values, values), append(texts, side.String())

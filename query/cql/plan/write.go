@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -137,7 +138,8 @@ func (c *compiler) insert(st *cql.Insert) (*Write, error) {
 		return c.insertJSON(st, w)
 	}
 	if len(st.Columns) != len(st.Values) {
-		return nil, at(st.ValuesAt, "Unmatched column names/values: %d column(s), %d value(s)", len(st.Columns), len(st.Values))
+		return nil, refuse(dberr.ValueCount, st.ValuesAt,
+			"Unmatched column names/values: %d column(s), %d value(s)", len(st.Columns), len(st.Values))
 	}
 	seen := map[*schema.Column]bool{}
 	var keys []*Relation
@@ -147,7 +149,7 @@ func (c *compiler) insert(st *cql.Insert) (*Write, error) {
 			return nil, err
 		}
 		if seen[col] {
-			return nil, at(id, "The column names contains duplicates: %s", col.Name)
+			return nil, refuse(dberr.DuplicateColumn, id, "The column names contains duplicates: %s", col.Name)
 		}
 		seen[col] = true
 		v, err := c.expr(st.Values[i], col.Type, col.Name)
@@ -226,11 +228,15 @@ func (w *Write) checkPartition(place cql.Node) error {
 	if len(absent) == 0 {
 		return at(place, "Only EQ and IN relation are supported on the partition key (unless you use the token() function) for UPDATE and DELETE statements")
 	}
-	return at(place, "Some partition key parts are missing: %s; the PRIMARY KEY of %s.%s is %s", names(absent), w.Table.Keyspace, w.Table.Name, keyText(w.Table))
+	return refuse(dberr.NullValue, place,
+		"Some partition key parts are missing: %s; the PRIMARY KEY of %s.%s is %s",
+		names(absent), w.Table.Keyspace, w.Table.Name, keyText(w.Table))
 }
 
 func (w *Write) missingKeys(place cql.Node, absent []*schema.Column) error {
-	return at(place, "Some clustering keys are missing: %s; the PRIMARY KEY of %s.%s is %s", names(absent), w.Table.Keyspace, w.Table.Name, keyText(w.Table))
+	return refuse(dberr.NullValue, place,
+		"Some clustering keys are missing: %s; the PRIMARY KEY of %s.%s is %s",
+		names(absent), w.Table.Keyspace, w.Table.Name, keyText(w.Table))
 }
 
 func (c *compiler) insertJSON(st *cql.Insert, w *Write) (_ *Write, err error) {

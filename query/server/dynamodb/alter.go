@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -35,7 +36,7 @@ func (c *call) alter(name string, change func(t *table, s *settings) (options []
 			return err
 		}
 		err = c.runStatement(c.ctx, c.session, "ALTER TABLE "+quotedName(t.Name)+" WITH "+strings.Join(append(options, s.option()), " AND "))
-		if err == nil || !strings.Contains(err.Error(), schema.StaleItemRevision) {
+		if dberr.Of(err).Reason != dberr.AlteredConcurrently {
 			c.plan.Tables = append(c.plan.Tables, t.Table) // for unlessDropped
 			return err
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
@@ -110,8 +110,6 @@ var (
 		sigv4.Missing: missingSignature, sigv4.UnknownKey: unknownKey,
 		sigv4.Malformed: incompleteSignature, sigv4.Unsupported: incompleteSignature, sigv4.NoDate: incompleteSignature,
 	}
-	// statementPlace begins an error about a statement, which the client has not written.
-	statementPlace = regexp.MustCompile(`^line \d+:\d+ `)
 )
 
 func failureOf(err error) *failure {
@@ -122,7 +120,7 @@ func failureOf(err error) *failure {
 		return &failure{name: e.Name, message: e.Message}
 	}
 	if e, ok := errors.AsType[*wire.Error](err); ok {
-		message := statementPlace.ReplaceAllString(e.Message, "")
+		message := dberr.WithoutPosition(e.Message) // the client has written no statement
 		message = strings.Replace(message, exec.LargeTransactionAdvice, "send fewer items in one request", 1)
 		return &failure{name: cmp.Or(namesOfCodes[e.Code], internalError), message: message, cause: e}
 	}

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -21,9 +21,6 @@ import (
 
 // defaultReplicas is the replication factor of a new keyspace in each datacenter that has so many nodes.
 const defaultReplicas = 3
-
-// statementPlace begins an error about a statement. Senders would take it for a line of their own.
-var statementPlace = regexp.MustCompile(`^line \d+:\d+ `)
 
 func (s *Service) run(ctx context.Context, session *query.Session, statement string) error {
 	_, err := s.engine.Query(ctx, session, statement, &query.Params{Timestamp: query.NoTimestamp})
@@ -46,8 +43,10 @@ func (t *Table) change(format string, args ...any) error {
 }
 
 func unplaced(err error) error {
-	if e, ok := errors.AsType[*wire.Error](err); ok && statementPlace.MatchString(e.Message) {
-		return wire.Errorf(e.Code, "%s", statementPlace.ReplaceAllString(e.Message, ""))
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		if _, message, found := dberr.CutPosition(e.Message); found {
+			return wire.Errorf(e.Code, "%s", message)
+		}
 	}
 	return err
 }

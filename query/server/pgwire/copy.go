@@ -276,6 +276,6 @@ func (s *copySource) place(err error) error {
 		where += ", column " + s.column
 	}
 	placed := *e
-	placed.Message = where + ": " + e.Message
+	placed.Message, placed.Reason = where+": "+e.Message, 0 // without a SQLSTATE of its own, it has that of its code
 	return &placed
 }

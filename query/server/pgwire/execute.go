@@ -10,12 +10,12 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 )
 
 // execute runs a portal, and sends at most so many rows; 0: all.
@@ -79,7 +79,7 @@ func (c *conn) runPage(ctx context.Context, p *plan.Plan, params *query.Params) 
 	c.backend.lend(c.settings)
 	c.data.Block, c.data.Alone = c.tx.explicit, c.last && !c.tx.script
 	res, err := c.server.Engine.Run(settings.WithBackend(ctx, c.backend), &c.session, p, params)
-	if exec.ReportsRows(err) || sqlstate.Of(err) == "40003" { // also after a cancellation, the client has to know what was written
+	if dberr.Of(err).RowsWritten || sqlstate.Of(err) == "40003" { // also after a cancellation, the client has to know what was written
 		return nil, err
 	}
 	if err != nil {

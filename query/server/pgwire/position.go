@@ -1,13 +1,11 @@
 package pgwire
 
 import (
-	"errors"
-	"regexp"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 )
 
 // source is the text of a statement, and its place in the client's message.
@@ -37,35 +35,30 @@ type located struct {
 func (e located) Error() string { return e.message }
 func (e located) Unwrap() error { return e.error }
 
-// lineAndColumn begins the messages of both engines. Lines count from 1, and columns from 0.
-var lineAndColumn = regexp.MustCompile(`^line (\d+):(\d+) `)
-
 // locate gives an error about this statement its position in the client's message.
 func (s source) locate(err error) error {
 	if err == nil {
 		return nil
 	}
-	match := lineAndColumn.FindStringSubmatch(err.Error())
-	if match == nil {
-		return err
-	}
-	line, errLine := strconv.Atoi(match[1])
-	column, errColumn := strconv.Atoi(match[2])
-	if errors.Join(errLine, errColumn) != nil {
+	at, message, found := dberr.CutPosition(err.Error())
+	if !found {
 		return err
 	}
 	rest := s.text
-	for ; line > 1 && rest != ""; line-- {
+	for line := at.Line; line > 1 && rest != ""; line-- {
 		_, rest, _ = strings.Cut(rest, "\n")
 	}
-	position := utf8.RuneCountInString(s.message[:s.at+len(s.text)-len(rest)]) + min(column, utf8.RuneCountInString(rest))
-	return located{err, err.Error()[len(match[0]):], int32(position + 1)}
+	position := utf8.RuneCountInString(s.message[:s.at+len(s.text)-len(rest)]) + min(at.Column, utf8.RuneCountInString(rest))
+	return located{err, message, int32(position + 1)}
 }
 
 // unplaced removes the line and column from an error about a text that the client has not just sent.
 func unplaced(err error) error {
-	if err == nil || !lineAndColumn.MatchString(err.Error()) {
-		return err
+	if err == nil {
+		return nil
 	}
-	return located{err, lineAndColumn.ReplaceAllString(err.Error(), ""), 0}
+	if _, message, found := dberr.CutPosition(err.Error()); found {
+		return located{err, message, 0}
+	}
+	return err
 }

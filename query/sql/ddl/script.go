@@ -13,10 +13,10 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -213,8 +213,8 @@ func (s *script) placed(err error) error {
 			code = e.Code
 		}
 	}
-	e := s.errorf(sqlstate.Of(err), "%s", sql.Unplaced(message))
-	e.Code = code
+	e := s.errorf(sqlstate.Of(err), "%s", dberr.WithoutPosition(message))
+	e.Code, e.Detail = code, dberr.Of(err)
 	return e
 }
 
@@ -225,7 +225,7 @@ func unplaced(err error) error {
 		return err
 	}
 	plain := *e
-	plain.Message = sql.Unplaced(e.Message)
+	plain.Message = dberr.WithoutPosition(e.Message)
 	return &plain
 }
 

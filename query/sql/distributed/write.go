@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -106,7 +107,7 @@ func unplaced(err error) error {
 		return nil
 	}
 	e := *wireError(err)
-	e.Message = sql.Unplaced(e.Message)
+	e.Message = dberr.WithoutPosition(e.Message)
 	return &e
 }
 
