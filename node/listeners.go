@@ -13,12 +13,12 @@ import (
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/server/dynamodb"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/server/pgwire"
 	"github.com/nodedb/nodedb/query/server/s3"
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 )
 
 // doors are what clients come in by.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/server/s3"
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"

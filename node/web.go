@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/node/console"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/server/s3"

@@ -8,8 +8,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
+	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/server/s3"
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 )
 
 // CheckBucketCommand is `nodedb check-bucket`.

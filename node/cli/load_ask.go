@@ -8,8 +8,8 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/client/load"
+	"github.com/nodedb/nodedb/query/formats"
 )
 
 // loadAsking loads files. On a terminal it asks about a doubt, which comes before any write, and loads again. An answer

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/formats"
 )
 
 func TestAskChoice(t *testing.T) {

@@ -20,9 +20,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/query/client/formats"
-	"github.com/nodedb/nodedb/query/client/formats/lineproto"
 	"github.com/nodedb/nodedb/query/client/load"
+	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/query/formats/lineproto"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 )
 

@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/nodetest"
-	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/client/load"
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/client/unload"
+	"github.com/nodedb/nodedb/query/formats"
 )
 
 const declaredData = `

@@ -2,7 +2,7 @@ package schema
 
 import "slices"
 
-// This file has the columns of an S3 bucket's two tables (query/server/s3/objectstore). Released data depends on them.
+// This file has the columns of an S3 bucket's two tables (query/objectstore). Released data depends on them.
 // A table is recognised by its columns, so another layout has to differ in a column's name or type.
 
 // BucketKeyspace holds the buckets that S3's API serves.

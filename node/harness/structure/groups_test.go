@@ -10,8 +10,11 @@ import (
 // groups lists the groups inside a top-level folder, highest first. A package may import its own group and later ones.
 // It belongs to the group with the longest matching path; the folder's own name matches only the package itself.
 var groups = map[string][]string{
-	"query": {"query/server", "query/client", "query", "query/changefeed", "query/undo", "query/sql", "query/transaction", "query/draft", "query/cql",
-		"query/auth", "query/activity", "query/wire", "query/settings", "query/datetime", "query/sqlstate", "query/attribute"},
+	"query": {
+		"query/server", "query/client", "query", "query/objectstore", "query/changefeed", "query/undo",
+		"query/sql", "query/transaction", "query/draft", "query/cql", "query/auth", "query/activity", "query/wire",
+		"query/settings", "query/datetime", "query/sqlstate", "query/formats", "query/attribute",
+	},
 	"node": {
 		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/localcluster", "node/backup", "node/consumer", "node", "node/admin/remote", "node/admin",
 		"node/initscripts", "node/topology", "node/handoff", "node/retention", "node/spans", "node/transactional", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",
@@ -20,7 +23,7 @@ var groups = map[string][]string{
 }
 
 // clientMayImport is all that query/client may use of the rest of query: it reaches a node only over the network.
-var clientMayImport = []string{"query/wire", "query/cql/syntax", "query/attribute"}
+var clientMayImport = []string{"query/wire", "query/cql/syntax", "query/attribute", "query/formats", "query/formats/parquet"}
 
 const maxNodeMethods = 70
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/query/client/cells"
-	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -1,5 +1,5 @@
 // Package load brings files into a table over the CQL binary protocol, pipelined, with every row accounted for: written, or in the rejects file with
-// its reason. What the files mean is told by query/client/formats. It may import vnodes/types, query/client/cells, query/client/session, query/client/formats and query/wire. Start reading at Run.
+// its reason. What the files mean is told by query/formats. It may import vnodes/types, query/client/cells, query/client/session, query/formats and query/wire. Start reading at Run.
 package load
 
 import (
@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
 )

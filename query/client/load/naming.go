@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

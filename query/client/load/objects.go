@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -4,8 +4,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/client/formats"
-	"github.com/nodedb/nodedb/query/client/formats/parquet"
+	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/query/formats/parquet"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

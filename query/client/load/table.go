@@ -7,7 +7,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/client/formats/xlsx"
+	"github.com/nodedb/nodedb/query/formats/xlsx"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 func sample(t *testing.T, name string) []byte {
 	t.Helper()
-	file, err := os.ReadFile("../formats/testdata/" + name + ".parquet")
+	file, err := os.ReadFile("../../formats/testdata/" + name + ".parquet")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	files "github.com/nodedb/nodedb/query/client/formats"
+	files "github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/client/credentials"
-	files "github.com/nodedb/nodedb/query/client/formats"
+	files "github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 )
 

@@ -1,5 +1,5 @@
 // Package unload writes tables, and answers of SELECT, to files, in parallel. What is written is read back by package load. It may import query/client/cells, query/client/session,
-// query/client/formats, query/wire and vnodes/types. Start reading at Run.
+// query/formats, query/wire and vnodes/types. Start reading at Run.
 package unload
 
 import (
@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/query/client/cells"
-	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"

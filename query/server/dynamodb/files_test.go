@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/client/load"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/client/unload"
+	"github.com/nodedb/nodedb/query/formats"
 )
 
 func TestExportsAreLoadedAndUnloadedUnchanged(t *testing.T) {

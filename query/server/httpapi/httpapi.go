@@ -1,5 +1,5 @@
 // Package httpapi is the HTTP JSON door: queries, batches, schema, ring, health, metrics, and the OpenAPI document that
-// describes them. It may import query, query/client/load, query/client/formats, vnodes/fault, vnodes/schema, vnodes/types, query/wire and coordinator/consistency. Start reading
+// describes them. It may import query, query/client/load, query/formats, vnodes/fault, vnodes/schema, vnodes/types, query/wire and coordinator/consistency. Start reading
 // at Server.
 package httpapi
 
@@ -19,8 +19,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/server/prometheus"
 	"github.com/nodedb/nodedb/query/wire"

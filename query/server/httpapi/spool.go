@@ -1,7 +1,7 @@
 package httpapi
 
 import (
-	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 )
 

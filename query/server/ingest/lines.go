@@ -8,7 +8,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/nodedb/nodedb/query/client/formats/lineproto"
+	"github.com/nodedb/nodedb/query/formats/lineproto"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 )
 

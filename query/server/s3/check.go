@@ -9,8 +9,8 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/server/httpapi"
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/query/wire"
 )
 

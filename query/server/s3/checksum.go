@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/query/objectstore"
 )
 
 // algorithm is one of the checksums that clients may send and get back.

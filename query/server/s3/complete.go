@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/query/objectstore"
 )
 
 // conditions are the preconditions of a request, as the client wrote them. An empty one is absent.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/query/objectstore"
 )
 
 // checksumKind checks how a multipart upload's checksum is to be computed, and fills in S3's default.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 
-	"github.com/nodedb/nodedb/query/client/formats/xlsx"
+	"github.com/nodedb/nodedb/query/formats/xlsx"
 	"github.com/nodedb/nodedb/vnodes/budget"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress/zstd"
 
-	reader "github.com/nodedb/nodedb/query/client/formats/parquet"
+	reader "github.com/nodedb/nodedb/query/formats/parquet"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/client/formats/xlsx"
+	"github.com/nodedb/nodedb/query/formats/xlsx"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

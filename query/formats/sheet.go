@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/client/formats/xlsx"
+	"github.com/nodedb/nodedb/query/formats/xlsx"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

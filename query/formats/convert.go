@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/nodedb/nodedb/query/client/formats/parquet"
+	"github.com/nodedb/nodedb/query/formats/parquet"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/client/formats/parquet"
+	"github.com/nodedb/nodedb/query/formats/parquet"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -111,7 +111,7 @@ var sparkOverflow = strings.NewReplacer("-7188624036226874385000", "908938039320
 
 // Every file that pyarrow reads gives equal types and values. For the data folder of apache/parquet-testing:
 //
-//	go test ./query/client/formats -run Pyarrow -v -parquet-files FOLDER -python PYTHON
+//	go test ./query/formats -run Pyarrow -v -parquet-files FOLDER -python PYTHON
 func TestParquetEqualsPyarrow(t *testing.T) {
 	if *parquetFiles == "" {
 		t.Skip("needs -parquet-files")

@@ -1,5 +1,5 @@
 // Package objectstore keeps buckets of large objects in ordinary tables. It knows nothing of HTTP, and checks no
-// permissions. ../DESIGN.md explains the design. Start reading at layout.go for the tables, then at Bucket.Put.
+// permissions. ../server/s3/DESIGN.md explains the design. Start reading at layout.go for the tables, then at Bucket.Put.
 //
 // Invariants:
 //  1. A part is written once, by one request, under an ID that is never used again. Its chunks never change.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/query/client/formats/parquet"
+	"github.com/nodedb/nodedb/query/formats/parquet"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
