@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/server/s3"
 	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/query/upload"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -45,6 +46,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		Changes:      engine,
 		Registry:     n.metrics,
 		Undo:         undoer{engine, n.doors.objects},
+		Loader:       upload.Loader{Engine: engine},
 		Spool:        spool,
 		Ingest:       ingest.New(ingest.Options{Engine: engine, MaxSeries: n.Config.MaxActiveSeries, Now: n.Host.Wall, Metrics: n.metrics}),
 		Bearer:       n.security.Bearer(), Certified: n.security.Certified,

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
-	"github.com/nodedb/nodedb/query/server/s3"
+	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -119,11 +119,11 @@ func (r *restoring) checkBuckets(ctx context.Context) error {
 	return nil
 }
 
-func (r *restoring) checkBucket(ctx context.Context, to *target) (s3.BucketCheck, error) {
-	body, err := r.node.Open(ctx, http.MethodGet, s3.CheckPath(to.keyspace, to.name), nil)
+func (r *restoring) checkBucket(ctx context.Context, to *target) (objectstore.BucketCheck, error) {
+	body, err := r.node.Open(ctx, http.MethodGet, objectstore.CheckPath(to.keyspace, to.name), nil)
 	if err != nil {
-		return s3.BucketCheck{}, err
+		return objectstore.BucketCheck{}, err
 	}
 	defer func() { _ = body.Close() }()
-	return s3.ReadCheck(body, func(s3.BucketCheck) {})
+	return objectstore.ReadCheck(body, func(objectstore.BucketCheck) {})
 }

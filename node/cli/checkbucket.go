@@ -9,7 +9,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/query/objectstore"
-	"github.com/nodedb/nodedb/query/server/s3"
 )
 
 // CheckBucketCommand is `nodedb check-bucket`.
@@ -39,11 +38,11 @@ Examples:
 	})
 }
 
-func checkBucket(c *cli.Context) (s3.BucketCheck, error) {
-	path := s3.CheckPath(objectstore.Keyspace, objectstore.TableName(c.String("bucket")))
+func checkBucket(c *cli.Context) (objectstore.BucketCheck, error) {
+	path := objectstore.CheckPath(objectstore.Keyspace, objectstore.TableName(c.String("bucket")))
 	body, err := openNode(c.Context, c, http.MethodGet, c.Args().First(), path)
 	if err != nil {
-		return s3.BucketCheck{}, err
+		return objectstore.BucketCheck{}, err
 	}
 	defer func() { _ = body.Close() }()
 	show := func(text string) {
@@ -52,14 +51,14 @@ func checkBucket(c *cli.Context) (s3.BucketCheck, error) {
 		}
 	}
 	defer show("")
-	return s3.ReadCheck(body, func(state s3.BucketCheck) { show(bucketCheckLine(&state)) })
+	return objectstore.ReadCheck(body, func(state objectstore.BucketCheck) { show(bucketCheckLine(&state)) })
 }
 
-func bucketCheckLine(c *s3.BucketCheck) string {
+func bucketCheckLine(c *objectstore.BucketCheck) string {
 	return fmt.Sprintf("%d objects, %s: %d damaged", c.Objects, humanize.IBytes(uint64(c.Bytes)), c.Damaged)
 }
 
-func printBucketCheck(c *s3.BucketCheck) {
+func printBucketCheck(c *objectstore.BucketCheck) {
 	fmt.Println(bucketCheckLine(c))
 	for _, o := range c.Listed {
 		fmt.Printf("DAMAGED %q: %s\n", o.Key, o.Why)

@@ -11,7 +11,7 @@ import (
 // It belongs to the group with the longest matching path; the folder's own name matches only the package itself.
 var groups = map[string][]string{
 	"query": {
-		"query/server", "query/client", "query", "query/objectstore", "query/changefeed", "query/undo",
+		"query/upload", "query/server", "query/client", "query", "query/objectstore", "query/changefeed", "query/undo",
 		"query/sql", "query/transaction", "query/draft", "query/cql", "query/auth", "query/activity", "query/wire",
 		"query/settings", "query/datetime", "query/sqlstate", "query/formats", "query/attribute",
 	},
@@ -59,6 +59,28 @@ func TestGroupsImportDownward(t *testing.T) {
 				t.Errorf("%s may not import %s, which is in a higher group", s.path, to)
 			case isIn(s.pkg, "query/client") && !isIn(to, "query/client") && !slices.Contains(clientMayImport, to):
 				t.Errorf("%s may not import %s: clients reach a node only over the network", s.path, to)
+			}
+		}
+	}
+}
+
+// forbiddenImports lists imports that the order of the groups would allow.
+var forbiddenImports = []struct{ from, to, why string }{
+	{"query/server", "query/client", "servers import no client; move what both use to a lower group"},
+	{"node/backup", "query/server", "backup imports no server; move what both use to a lower group"},
+}
+
+func TestForbiddenImports(t *testing.T) {
+	all, _ := load(t)
+	for _, rule := range forbiddenImports {
+		for _, s := range all {
+			if s.test || !isIn(s.pkg, rule.from) {
+				continue
+			}
+			for _, to := range s.own() {
+				if isIn(to, rule.to) {
+					t.Errorf("%s may not import %s: %s", s.path, to, rule.why)
+				}
 			}
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/query/upload"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -85,7 +86,8 @@ func realServer(t *testing.T) *Server {
 	n := &oneReplica{store: store}
 	n.catalog.Store(schema.Empty())
 	dir := t.TempDir()
-	return New(Options{Engine: query.NewEngine(n, query.Options{ReleaseVersion: "4.0.11", Exec: exec.Options{Guardrails: &config.Default().Guardrails}}), Catalog: n.Catalog,
+	engine := query.NewEngine(n, query.Options{ReleaseVersion: "4.0.11", Exec: exec.Options{Guardrails: &config.Default().Guardrails}})
+	return New(Options{Engine: engine, Loader: upload.Loader{Engine: engine}, Catalog: n.Catalog,
 		Spool: func() (formats.SpoolFile, error) { return os.CreateTemp(dir, "") }, Logger: slog.New(slog.DiscardHandler)})
 }
 

@@ -70,6 +70,8 @@ type Options struct {
 	Certified func(net.Conn) *query.Login
 	// Administered hears of the requests that only administrators may make, also of refused ones; nil: nobody does.
 	Administered func(client, role, request string, refused error)
+	// Loader loads uploads; nil: their route is left out.
+	Loader Loader
 	// Spool creates the temporary files of uploads; nil: uploads that need one are refused.
 	Spool formats.Spool
 	// Ingest takes the points of line protocol and remote write; nil: their routes are left out.
@@ -205,7 +207,9 @@ func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/v1/query", only(s.limited(s.query), http.MethodPost))
 	mux.Handle("/v1/batch", only(s.limited(s.batch), http.MethodPost))
-	mux.Handle("/v1/load/{keyspace}/{table}", only(s.limited(s.upload), http.MethodPost))
+	if s.opts.Loader != nil {
+		mux.Handle(uploadPath, only(s.limited(s.upload), http.MethodPost))
+	}
 	if s.opts.Ingest != nil {
 		s.handleInflux(mux)
 		s.handlePrometheus(mux)

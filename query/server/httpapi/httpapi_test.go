@@ -20,6 +20,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/upload"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -29,6 +30,7 @@ import (
 func newServer(t testing.TB, f *fake, edit func(*Options)) *Server {
 	t.Helper()
 	o := Options{
+		Loader: upload.Loader{Engine: f},
 		Engine: f, Logger: slog.New(slog.DiscardHandler), Catalog: schema.Empty,
 		Ring: func(context.Context) (Ring, error) {
 			return Ring{Cluster: "demo", Epoch: 7, Nodes: []RingNode{{HostID: "6f1a", Address: "127.0.0.1", DC: "dc", Rack: "r", State: "up", Tokens: 16}}}, nil

@@ -38,11 +38,11 @@ var allRoutes = []Route{
 		QueryRequest{}, QueryAnswer{}, map[string]any{}, []int{400, 403, 406, 408, 409, 413, 415, 422, 500, 503, 504}},
 	{http.MethodPost, "/v1/batch", "batch", "Run a batch of statements", "Applies INSERT, UPDATE and DELETE statements together.",
 		BatchRequest{}, QueryAnswer{}, nil, []int{400, 403, 406, 408, 409, 413, 415, 422, 500, 503, 504}},
-	{http.MethodPost, "/v1/load/{keyspace}/{table}", "load", "Load a file into a table",
+	{http.MethodPost, uploadPath, "load", "Load a file into a table",
 		"The body is a CSV, JSON, .xlsx or Parquet file, optionally compressed. Its format is detected. " +
 			"An ambiguous file is rejected before anything is written, and the error names the parameter to " +
 			"set.",
-		nil, Upload{}, nil, []int{400, 403, 500, 503, 504}},
+		nil, nil, nil, []int{400, 403, 500, 503, 504}},
 	{http.MethodGet, "/v1/schema", "schema", "List keyspaces, tables and types", "", nil, Schema{}, nil, nil},
 	{http.MethodGet, "/v1/ring", "ring", "List the nodes of the cluster", "", nil, Ring{}, nil, []int{500, 503}},
 	{http.MethodGet, "/livez", "livez", "Liveness probe: succeeds while the process is running", "", nil, Health{}, nil, nil},
@@ -63,14 +63,16 @@ func openAPI(o *Options) *huma.OpenAPI {
 			License: &huma.License{Name: "Apache License 2.0", Identifier: "Apache-2.0"}},
 		Components: &huma.Components{Schemas: registry},
 	}
-	absent := map[string]bool{"/v1/schema": o.Catalog == nil, "/v1/ring": o.Ring == nil, "/metrics": o.Metrics == nil}
+	absent := map[string]bool{
+		"/v1/schema": o.Catalog == nil, "/v1/ring": o.Ring == nil, "/metrics": o.Metrics == nil, uploadPath: o.Loader == nil,
+	}
 	for i := range allRoutes {
-		if r := &allRoutes[i]; !absent[r.Path] {
-			op := r.operation(registry)
-			if r.ID == "load" {
-				describeUpload(op)
-			}
-			doc.AddOperation(op)
+		switch r := &allRoutes[i]; {
+		case absent[r.Path]:
+		case r.Path == uploadPath:
+			doc.AddOperation(uploadOperation(*r, o.Loader, registry))
+		default:
+			doc.AddOperation(r.operation(registry))
 		}
 	}
 	if o.Ingest != nil {

@@ -4,13 +4,15 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/query/upload"
 )
 
 func TestUpload(t *testing.T) {
 	s := realServer(t)
 	run(t, s, `{"cql":"CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"}`)
 	run(t, s, `{"cql":"CREATE TABLE ks.\"T\" (k int PRIMARY KEY, day date, v double)"}`)
-	upload := func(path, body string, code int, says string) (a Upload) {
+	post := func(path, body string, code int, says string) (a upload.Upload) {
 		t.Helper()
 		w := do(s, "POST", "/v1/load/ks/"+path, body)
 		if w.Code != code || !strings.Contains(w.Body.String(), says) {
@@ -20,20 +22,20 @@ func TestUpload(t *testing.T) {
 		return a
 	}
 	german := "K;Tag;V\n1;31.12.2013;1.250,5\n2;x;1\n3;01.01.2014;2,5\n"
-	upload("T", german, 400, `no column \"Tag\"`)
-	a := upload("T?columns=k,day,v&delimiter=;", german[len("K;Tag;V\n"):], 200, `"reason"`)
+	post("T", german, 400, `no column \"Tag\"`)
+	a := post("T?columns=k,day,v&delimiter=;", german[len("K;Tag;V\n"):], 200, `"reason"`)
 	if a.Rows != 2 || a.Rejects != 1 || len(a.Rejected) != 1 || a.Rejected[0].Raw != "2;x;1" || a.Rejected[0].Column != "day" || a.Rejected[0].Line != 2 {
 		t.Errorf("%+v", a)
 	}
 	if rows := run(t, s, `{"cql":"SELECT day, v FROM ks.\"T\" WHERE k = 1"}`); len(rows) != 1 || string(rows[0]["v"]) != "1250.5" || string(rows[0]["day"]) != `"2013-12-31"` {
 		t.Errorf("%s", rows)
 	}
-	upload("T", "k,day\n4,01/02/2013\n", 400, "--dates")
-	upload("T?dates=dmy", "k,day\n4,01/02/2013\n", 200, `"rows":1`)
-	upload("T?speed=1", "k\n5\n", 400, "speed")
-	upload("none", "k\n5\n", 400, "the table does not exist")
-	upload("made?create=true&key=id&dry-run=1", `[{"id": 1, "tags": ["a"]}]`, 200, "CREATE TABLE")
-	upload("made?create=true&key=id", `[{"id": 1, "tags": ["a"]}]`, 200, `"rows":1`)
+	post("T", "k,day\n4,01/02/2013\n", 400, "--dates")
+	post("T?dates=dmy", "k,day\n4,01/02/2013\n", 200, `"rows":1`)
+	post("T?speed=1", "k\n5\n", 400, "speed")
+	post("none", "k\n5\n", 400, "the table does not exist")
+	post("made?create=true&key=id&dry-run=1", `[{"id": 1, "tags": ["a"]}]`, 200, "CREATE TABLE")
+	post("made?create=true&key=id", `[{"id": 1, "tags": ["a"]}]`, 200, `"rows":1`)
 	if rows := run(t, s, `{"cql":"SELECT * FROM ks.made"}`); len(rows) != 1 || string(rows[0]["tags"]) != `["a"]` {
 		t.Errorf("%s", rows)
 	}

@@ -3,10 +3,7 @@ package s3
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/nodedb/nodedb/query/objectstore"
@@ -17,27 +14,6 @@ import (
 // maxReported bounds the damaged objects that a check names.
 const maxReported = 1000
 
-// BucketCheck is the progress or the result of a check of a bucket.
-type BucketCheck struct {
-	Objects int64           `json:"objects" doc:"objects that were checked"`
-	Bytes   int64           `json:"bytes" doc:"bytes that were read and verified"`
-	Damaged int64           `json:"damaged" doc:"objects that are not whole"`
-	Listed  []DamagedObject `json:"damaged_objects,omitempty" doc:"in the last line: the first 1,000 of them"`
-	Ended   bool            `json:"ended" doc:"this is the last line"`
-	Error   string          `json:"error,omitempty" doc:"why the check ended early"`
-}
-
-// DamagedObject is an object that can't be read to its end.
-type DamagedObject struct {
-	Key string `json:"key"`
-	Why string `json:"why"`
-}
-
-// CheckPath returns the path of CheckRoute for a bucket's main table.
-func CheckPath(keyspace, table string) string {
-	return "/v1/check-bucket/" + url.PathEscape(keyspace) + "/" + url.PathEscape(table)
-}
-
 // CheckRoute is the route of the HTTP port that checks a bucket. It works also while the S3 port is closed.
 func CheckRoute(store *objectstore.Store) httpapi.Extra {
 	route := httpapi.Route{
@@ -45,7 +21,7 @@ func CheckRoute(store *objectstore.Store) httpapi.Extra {
 		Summary: "Verify that every object of an S3 bucket has all its chunks",
 		Description: "The path names the bucket's main table. Streams the progress as lines of JSON; the last line has " +
 			"ended=true and lists the damaged objects. Disconnecting cancels the check.",
-		Line: BucketCheck{}, Errors: []int{400, 403},
+		Line: objectstore.BucketCheck{}, Errors: []int{400, 403},
 	}
 	return httpapi.Extra{Route: route, Handler: func(w http.ResponseWriter, r *http.Request) {
 		keyspace, table := r.PathValue("keyspace"), r.PathValue("table")
@@ -61,8 +37,8 @@ func CheckRoute(store *objectstore.Store) httpapi.Extra {
 func streamCheck(w http.ResponseWriter, r *http.Request, b *objectstore.Bucket) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	control, lines := http.NewResponseController(w), json.NewEncoder(w)
-	var state BucketCheck
-	var listed []DamagedObject
+	var state objectstore.BucketCheck
+	var listed []objectstore.DamagedObject
 	var told time.Time
 	tell := func() error {
 		if !state.Ended && time.Since(told) < time.Second {
@@ -75,7 +51,7 @@ func streamCheck(w http.ResponseWriter, r *http.Request, b *objectstore.Bucket) 
 	err := b.Check(r.Context(), func(key string, damage error) error {
 		if state.Objects++; damage != nil {
 			if state.Damaged++; len(listed) < maxReported {
-				listed = append(listed, DamagedObject{key, damage.Error()})
+				listed = append(listed, objectstore.DamagedObject{Key: key, Why: damage.Error()})
 			}
 		}
 		return tell()
@@ -87,19 +63,4 @@ func streamCheck(w http.ResponseWriter, r *http.Request, b *objectstore.Bucket) 
 		state.Error = err.Error()
 	}
 	_ = tell() // a client that has gone needs no answer
-}
-
-// ReadCheck reads the response of CheckRoute, and calls progress for each line but the last.
-func ReadCheck(response io.Reader, progress func(BucketCheck)) (c BucketCheck, _ error) {
-	for lines := json.NewDecoder(response); ; progress(c) {
-		if err := lines.Decode(&c); err != nil {
-			return c, fmt.Errorf("the node stopped responding after %d objects: %w", c.Objects, err)
-		}
-		if c.Error != "" {
-			return c, fmt.Errorf("the check failed after %d objects: %s", c.Objects, c.Error)
-		}
-		if c.Ended {
-			return c, nil
-		}
-	}
 }

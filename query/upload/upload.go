@@ -1,0 +1,78 @@
+// Package upload runs the loader of `nodedb load` inside a node, for files that arrive at the HTTP port. It connects a
+// client to the engine, so that the HTTP server imports no client. Start reading at Loader.Load.
+package upload
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/client/load"
+	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+const (
+	// maxRequests bounds the batches of rows that one upload has in flight.
+	maxRequests = 64
+	// maxRejects bounds the rejected rows, which are kept in memory until the response.
+	maxRejects = 10_000
+)
+
+// Upload is the report of a load. OpenAPI clients know it by this name.
+type Upload struct {
+	load.Summary
+	Rejected []load.Reject `json:"rejected" doc:"the rejected rows, with the reasons"`
+}
+
+// Loader implements httpapi.Loader. Its parameters are the flags of `nodedb load`.
+type Loader struct{ Engine Engine }
+
+// Describe returns the names of the parameters, and an empty report.
+func (Loader) Describe() (parameters []string, report any) {
+	return slices.Sorted(slices.Values(load.OptionNames)), Upload{}
+}
+
+// Check validates the parameters, and reports whether the load may create its table.
+func (Loader) Check(parameters url.Values) (create bool, err error) {
+	o, err := parse(parameters, load.Options{})
+	return o.Create, err
+}
+
+// Load writes the rows of a file into a table, as the session's role. It counts the written rows also after an error.
+func (l Loader) Load(ctx context.Context, s *query.Session, table string, level consistency.Level,
+	parameters url.Values, file io.Reader, spool formats.Spool,
+) (report any, rows int64, err error) {
+	u := Upload{Rejected: []load.Reject{}}
+	o, err := parse(parameters, load.Options{
+		Table: table, Single: true, Name: "the body", Consistency: uint16(level), InFlight: maxRequests,
+		Input: file, Spool: spool,
+		Rejected: func(r load.Reject) { u.Rejected = append(u.Rejected, r) },
+		Dial: func(context.Context, string, wire.ClientOptions) (load.Conn, error) {
+			session := *s // a statement such as USE changes it
+			return &engineConn{ctx: ctx, engine: l.Engine, session: &session, done: make(chan struct{})}, nil
+		},
+	})
+	if err == nil {
+		u.Summary, err = load.Run(ctx, o)
+	}
+	return u, u.Rows, err
+}
+
+// parse applies a request's parameters to the options. Of a repeated parameter, the last value counts.
+func parse(parameters url.Values, o load.Options) (load.Options, error) {
+	o.MaxRejects = load.DefaultMaxRejects
+	for name, values := range parameters {
+		if err := o.Set(name, values[len(values)-1]); err != nil {
+			return o, fmt.Errorf("parameter %s: %w", name, err)
+		}
+	}
+	if o.MaxRejects <= 0 || o.MaxRejects > maxRejects {
+		return o, fmt.Errorf("parameter max-rejects: expected 1 to %d", maxRejects)
+	}
+	return o, nil
+}
