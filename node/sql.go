@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/server/pgwire"
+	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -26,7 +27,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 	c := n.Config
 	share := storage.MemoryBytes() / 8
 	blockBytes := cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20
-	files := distributed.DiskOptions{
+	files := colcache.DiskOptions{
 		FS: n.FS, Dir: n.FS.PathJoin(c.Data, security.ColumnsFolder), Bytes: c.SQLBlockDiskSize,
 		MinRows: n.Host.MinStoredRows, Spare: n.engine.Spare, Metrics: n.metrics,
 	}

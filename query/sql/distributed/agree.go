@@ -148,7 +148,7 @@ func (s *scan) cachedPage(ctx context.Context, t *task) (p page, ok bool) {
 	if b == nil {
 		return page{}, false
 	}
-	p.outcome = outcome{next: b.next, read: b.rows, cached: kept}
+	p.outcome = outcome{next: b.Next, read: b.Rows, cached: kept}
 	p.rows = func(sieves []operators.Sieve) operators.Node { return b.rowsFor(s, sieves) }
 	if q.tracker.Met() {
 		return p, true
@@ -171,7 +171,7 @@ func (s *scan) cachedPage(ctx context.Context, t *task) (p page, ok bool) {
 	if merged == nil {
 		return page{}, false
 	}
-	p = s.pageOf(merged, b.next)
+	p = s.pageOf(merged, b.Next)
 	p.cached = kept
 	return p, true
 }
@@ -182,7 +182,7 @@ func tokensOf(t *task, b *block) vnodes.Range {
 	if low, cut := exec.TokenOf(t.After); cut && low > in.Start {
 		in.Start = low - 1
 	}
-	if high, cut := exec.TokenOf(b.next); cut {
+	if high, cut := exec.TokenOf(b.Next); cut {
 		in.End = high
 	}
 	return in
@@ -199,7 +199,7 @@ func (s *scan) compare(ctx context.Context, q *quorum, t *task, b *block) (diffe
 	}
 	own := s.sumsOf(ctx, req)
 	// The block and the sums were read at different times. They describe the same rows, except for these tokens.
-	changed, _, known := s.Changed(table.Storage, b.version, req.Tokens)
+	changed, _, known := s.Changed(table.Storage, b.Version, req.Tokens)
 	if !known {
 		return nil, false
 	}
@@ -292,7 +292,7 @@ func (r *Runner) sendSums(to *vnodes.Node, body []byte, tokens *vnodes.Range, re
 // It returns nil if a range has a partition that continues in another block, or too many rows.
 func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes.Range) *operators.Batch {
 	low, cutBelow := exec.TokenOf(t.After)
-	high, cutAbove := exec.TokenOf(b.next)
+	high, cutAbove := exec.TokenOf(b.Next)
 	if slices.ContainsFunc(differing, func(r vnodes.Range) bool {
 		return cutBelow && r.Start < low || cutAbove && r.End >= high
 	}) {
@@ -329,7 +329,7 @@ func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes
 
 // vectors returns the tokens of a block's rows, and the columns that a scan reads, in the scan's order.
 func (b *block) vectors(s *scan) (tokens []int64, rows *operators.Batch) {
-	rows = &operators.Batch{N: b.rows}
+	rows = &operators.Batch{N: b.Rows}
 	for _, c := range s.reads {
 		rows.Cols = append(rows.Cols, b.column(c.CQL).Unpack())
 	}

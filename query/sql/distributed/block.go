@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
@@ -22,21 +23,13 @@ import (
 // It is never stale. The table's log of changes is looked at before rows are read, and a write enters that log before it is acknowledged: so what a block may
 // lack is in the log behind its version, and those partitions are read again. Nothing is merged here: the read path alone knows timestamps and tombstones.
 //
-// A block comes from memory (blocks.go), else from disk (blockdisk.go), else from the table (blockbuild.go). The same
+// A block comes from memory or disk (package colcache), or else from the table (blockbuild.go). The same
 // code checks it, wherever it comes from.
 type block struct {
-	blockState
+	colcache.State
 	columns   []*operators.Packed // one for each selector
 	selectors []string            // with the token, unless stored has it
-	stored    *storedBlock        // the same rows on disk, or nil
-}
-
-// blockState says which rows a block has, and when they were the table's.
-type blockState struct {
-	rows        int
-	next        []byte
-	version     uint64
-	from, until int64 // the seconds in which none of its cells expires
+	stored    *colcache.Block     // the same rows on disk, or nil
 }
 
 const (
@@ -44,7 +37,18 @@ const (
 	rowsPerSeek = 32
 	// maxPatchedBytes bounds what patching adds to a block.
 	maxPatchedBytes = exec.MaxPage
+	// columnOverhead is the memory of a block or column apart from its values, in bytes.
+	columnOverhead = 512
 )
+
+// keepBlock puts a block into the cache in memory.
+func (r *Runner) keepBlock(key colcache.Key, b *block) {
+	bytes := columnOverhead + len(b.Next)
+	for _, column := range b.columns {
+		bytes += columnOverhead + column.Bytes()
+	}
+	r.blocks.Put(key, b, int64(bytes))
+}
 
 func (b *block) column(selector string) *operators.Packed {
 	return b.columns[slices.Index(b.selectors, selector)]
@@ -60,7 +64,7 @@ func (b *block) lacks(selectors []string) []string {
 }
 
 func (b *block) rowsFor(s *scan, sieves []operators.Sieve) operators.Node {
-	n := &operators.Block{N: b.rows, Columns: map[int]*operators.Packed{}, Where: s.node.Where, Sieves: sieves}
+	n := &operators.Block{N: b.Rows, Columns: map[int]*operators.Packed{}, Where: s.node.Where, Sieves: sieves}
 	for _, c := range s.reads {
 		n.Columns[c.Index] = b.column(c.CQL)
 	}
@@ -68,7 +72,7 @@ func (b *block) rowsFor(s *scan, sieves []operators.Sieve) operators.Node {
 }
 
 func (b *block) pack(page *operators.Batch) {
-	b.rows, b.columns = page.N, nil
+	b.Rows, b.columns = page.N, nil
 	for _, v := range page.Cols {
 		b.columns = append(b.columns, operators.Pack(v))
 	}
@@ -97,45 +101,46 @@ func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 	var unread error // by this replica: another may have them
 	defer operators.Catch(&unread)
 	operators.Check(s.Readable(view.Ring.Epoch(), &storage.ReadSpec{Storage: table.Storage, Range: t.Range}))
-	key, needed := blockKey{table.Storage, table.Epoch, t.Range, string(t.After)}, union(s.selectors(), nil)
+	key := colcache.Key{Table: table.Storage, Epoch: table.Epoch, Tokens: t.Range, After: string(t.After)}
+	needed := union(s.selectors(), nil)
 	var fresh *block
-	old := s.blocks.get(key)
+	old := s.blocks.Get(key)
 	if old != nil {
 		fresh, kept = s.refresh(ctx, t, key, *old, needed)
 		needed = union(needed, old.selectors)
 	}
 	if fresh == nil {
-		stored := s.disk.find(key)
+		stored := s.disk.Find(key)
 		if stored != nil && (old == nil || old.stored != stored) {
-			fresh, kept = s.refresh(ctx, t, key, block{blockState: stored.blockState, stored: stored}, needed)
+			fresh, kept = s.refresh(ctx, t, key, block{State: stored.State, stored: stored}, needed)
 		}
 		if fresh == nil {
 			fresh = s.build(ctx, t, key, needed)
 		}
 	}
 	if fresh.stored != nil {
-		fresh.stored.touch()
+		fresh.stored.Touch()
 	}
-	s.blocks.put(key, fresh)
+	s.keepBlock(key, fresh)
 	return fresh, kept && fault.ColumnCache.Take()
 }
 
 // changedIn is Changed for the tokens of which a block may have rows.
-func (r *Runner) changedIn(key blockKey, b *blockState) (tokens []vnodes.Token, now uint64, known bool) {
-	in := key.tokens
-	if low, cut := exec.TokenOf([]byte(key.after)); cut && low > in.Start {
+func (r *Runner) changedIn(key colcache.Key, b *colcache.State) (tokens []vnodes.Token, now uint64, known bool) {
+	in := key.Tokens
+	if low, cut := exec.TokenOf([]byte(key.After)); cut && low > in.Start {
 		in.Start = low - 1
 	}
-	if high, cut := exec.TokenOf(b.next); cut && high > in.Start {
+	if high, cut := exec.TokenOf(b.Next); cut && high > in.Start {
 		in.End = high
 	}
-	return r.Changed(key.table, b.version, in)
+	return r.Changed(key.Table, b.Version, in)
 }
 
 // refresh brings a block up to date, and gives it the needed columns. It returns nil if the block has to be built again.
 // kept is false if all its rows were read from the table, for a column that was not cached.
-func (s *scan) refresh(ctx context.Context, t *task, key blockKey, b block, needed []string) (_ *block, kept bool) {
-	changed, version, known := s.changedIn(key, &b.blockState)
+func (s *scan) refresh(ctx context.Context, t *task, key colcache.Key, b block, needed []string) (_ *block, kept bool) {
+	changed, version, known := s.changedIn(key, &b.State)
 	if b.stored != nil && len(b.columns) == 0 && fault.Planted("distributed/stored-block-trusted") {
 		changed, known = nil, true
 	}
@@ -143,10 +148,10 @@ func (s *scan) refresh(ctx context.Context, t *task, key blockKey, b block, need
 		s.noteOutdated(b.stored)
 		return nil, false
 	}
-	if now := s.terms.Seconds; now < b.from || now >= b.until {
+	if now := s.terms.Seconds; now < b.From || now >= b.Until {
 		return nil, false
 	}
-	if b.version = version; len(changed) > 0 {
+	if b.Version = version; len(changed) > 0 {
 		needed = append(slices.Clip(needed), s.node.Token())
 	}
 	if !s.load(&b, needed) {
@@ -169,20 +174,20 @@ func (s *scan) load(b *block, needed []string) bool {
 	if len(wanted) == 0 {
 		return true
 	}
-	if b.stored == nil || b.stored.fileList() == nil {
+	if b.stored == nil || b.stored.Removed() {
 		return false
 	}
-	if wanted = slices.DeleteFunc(wanted, func(c string) bool { return !b.stored.has(c) }); len(wanted) == 0 {
+	if wanted = slices.DeleteFunc(wanted, func(c string) bool { return !b.stored.Has(c) }); len(wanted) == 0 {
 		return true
 	}
-	encoded := s.disk.read(b.stored, wanted)
+	encoded := s.disk.Read(b.stored, wanted)
 	if encoded == nil {
 		return false
 	}
 	for i, c := range s.planOf(wanted, s.node.ByToken()).Columns {
-		column, err := operators.OpenPacked(s.node.TypeOf(c), b.rows, encoded[i])
+		column, err := operators.OpenPacked(s.node.TypeOf(c), b.Rows, encoded[i])
 		if err != nil {
-			s.disk.damaged(b.stored, s.disk.Dir, err)
+			s.disk.Damaged(b.stored, s.disk.Dir, err)
 			return false
 		}
 		b.add(wanted[i], column)
@@ -194,29 +199,29 @@ func (s *scan) load(b *block, needed []string) bool {
 // A file is not patched, so its changed partitions are read at every load. Those reads add up.
 func (b *block) worthPatching(t *task, changed []vnodes.Token) bool {
 	low, cutBelow := exec.TokenOf(t.After)
-	high, cutAbove := exec.TokenOf(b.next)
-	most := 1 + b.rows/rowsPerSeek
+	high, cutAbove := exec.TokenOf(b.Next)
+	most := 1 + b.Rows/rowsPerSeek
 	if len(changed) > most || cutBelow && changed[0] == low || cutAbove && changed[len(changed)-1] == high {
 		return false
 	}
-	return b.stored == nil || b.stored.reread.Add(int64(len(changed))) <= 4*int64(most)
+	return b.stored == nil || b.stored.AddRereads(len(changed)) <= 4*int64(most)
 }
 
 // patch reads the partitions of some tokens anew; false: the whole block has to be.
 func (s *scan) patch(ctx context.Context, b *block, changed []vnodes.Token) bool {
-	old := &operators.Batch{N: b.rows}
+	old := &operators.Batch{N: b.Rows}
 	for _, c := range b.columns {
 		old.Cols = append(old.Cols, c.Unpack())
 	}
 	p, tokens := s.planOf(b.selectors, s.node.ByToken()), old.Cols[slices.Index(b.selectors, s.node.Token())].I
 	ctx = s.forBlock(ctx, b)
 	var parts []*operators.Batch
-	at, rows, bytes := 0, b.rows, 0
+	at, rows, bytes := 0, b.Rows, 0
 	for _, c := range changed {
 		partition, more := s.read(ctx, s.own, p, bounds(vnodes.Range{Start: c - 1, End: c}), nil)
 		from, _ := slices.BinarySearch(tokens, int64(c))
 		parts = append(parts, old.Slice(at, from), partition)
-		for at = from; at < b.rows && tokens[at] == int64(c); {
+		for at = from; at < b.Rows && tokens[at] == int64(c); {
 			at++
 		}
 		rows, bytes = rows+partition.N-(at-from), bytes+partition.Bytes()
@@ -224,7 +229,7 @@ func (s *scan) patch(ctx context.Context, b *block, changed []vnodes.Token) bool
 			return false
 		}
 	}
-	page := operators.Splice(append(parts, old.Slice(at, b.rows)))
+	page := operators.Splice(append(parts, old.Slice(at, b.Rows)))
 	if page.Bytes() > colcodec.MaxTextBytes {
 		return false
 	}
@@ -284,9 +289,9 @@ func (b *block) heedExpiry(page []byte, now int64) error {
 			switch c := index.At(i); {
 			case c.Kind != row.Live || c.Expiry == row.NoExpiry:
 			case c.Expiry > now:
-				b.until = min(b.until, c.Expiry)
+				b.Until = min(b.Until, c.Expiry)
 			default:
-				b.from = max(b.from, c.Expiry)
+				b.From = max(b.From, c.Expiry)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -35,21 +36,21 @@ type tableHabits struct {
 	outdated atomic.Int64 // when a block was last found to be short-lived, in Unix nanoseconds
 }
 
-func (r *Runner) habitsOf(key blockKey) *tableHabits {
-	h, _ := r.habits.LoadOrStore(tableKey{key.table, key.epoch}, &tableHabits{})
+func (r *Runner) habitsOf(key colcache.Key) *tableHabits {
+	h, _ := r.habits.LoadOrStore(tableKey{key.Table, key.Epoch}, &tableHabits{})
 	return h.(*tableHabits)
 }
 
-func (r *Runner) noteOutdated(b *storedBlock) {
-	if b != nil && b.rows > 0 && r.Now().Sub(time.Unix(b.written, 0)) < shortLived {
-		r.habitsOf(b.key).outdated.Store(time.Now().UnixNano())
+func (r *Runner) noteOutdated(b *colcache.Block) {
+	if b != nil && b.Rows > 0 && r.Now().Sub(time.Unix(b.Written, 0)) < shortLived {
+		r.habitsOf(b.Key).outdated.Store(time.Now().UnixNano())
 	}
 }
 
 // spareSelectors returns the columns that are worth storing before a query needs them.
-func (s *scan) spareSelectors(key blockKey) (list []string) {
+func (s *scan) spareSelectors(key colcache.Key) (list []string) {
 	habits := s.habitsOf(key)
-	if !s.disk.accepts() || time.Since(time.Unix(0, habits.outdated.Load())) < shortLived {
+	if !s.disk.Accepts() || time.Since(time.Unix(0, habits.outdated.Load())) < shortLived {
 		return nil
 	}
 	short := []types.Kind{types.Varchar, types.Ascii, types.UUID, types.Timeuuid, types.Inet}
@@ -63,9 +64,9 @@ func (s *scan) spareSelectors(key blockKey) (list []string) {
 }
 
 // build reads a block from the table, and stores it if it can. The block holds the needed columns.
-func (s *scan) build(ctx context.Context, t *task, key blockKey, needed []string) *block {
-	b := &block{blockState: blockState{from: math.MinInt64, until: math.MaxInt64}}
-	_, b.version, _ = s.Changed(key.table, 0, t.Range)
+func (s *scan) build(ctx context.Context, t *task, key colcache.Key, needed []string) *block {
+	b := &block{State: colcache.State{From: math.MinInt64, Until: math.MaxInt64}}
+	_, b.Version, _ = s.Changed(key.Table, 0, t.Range)
 	withToken := union(needed, []string{s.node.Token()})
 	selectors, pages := withToken, 1
 	durable := !s.node.Table.Options.Memory
@@ -75,13 +76,14 @@ func (s *scan) build(ctx context.Context, t *task, key blockKey, needed []string
 		}
 	}
 	var page *operators.Batch
-	page, b.next = s.readRows(s.forBlock(ctx, b), t, selectors, pageRows, pages)
-	b.rows = page.N
-	if b.until < s.terms.Seconds+minFileLife {
+	page, b.Next = s.readRows(s.forBlock(ctx, b), t, selectors, pageRows, pages)
+	b.Rows = page.N
+	if b.Until < s.terms.Seconds+minFileLife {
 		s.habitsOf(key).outdated.Store(time.Now().UnixNano())
-	} else if durable && b.rows >= s.disk.MinRows && s.disk.accepts() {
+	} else if durable && b.Rows >= s.disk.MinRows && s.disk.Accepts() {
 		columns := s.encode(key, selectors, page, len(withToken))
-		if b.stored = s.disk.store(blockHeader{key: key, blockState: b.blockState, written: s.Now().Unix()}, columns); b.stored != nil {
+		header := colcache.Header{Key: key, State: b.State, Written: s.Now().Unix()}
+		if b.stored = s.disk.Store(header, columns); b.stored != nil {
 			b.open(page, columns[:len(needed)])
 			return b
 		}
@@ -94,17 +96,17 @@ func (s *scan) build(ctx context.Context, t *task, key blockKey, needed []string
 // extend reads more columns of a stored block from the table, and stores them beside the others. It reports whether
 // they belong to the same rows.
 func (s *scan) extend(ctx context.Context, t *task, b *block, needed []string) bool {
-	key := b.stored.key
-	selectors := union(needed, slices.DeleteFunc(s.spareSelectors(key), b.stored.has))
-	window := &block{blockState: b.blockState}
-	page, _ := s.readRows(s.forBlock(ctx, window), t, selectors, b.rows, pagesInBlock)
+	key := b.stored.Key
+	selectors := union(needed, slices.DeleteFunc(s.spareSelectors(key), b.stored.Has))
+	window := &block{State: b.State}
+	page, _ := s.readRows(s.forBlock(ctx, window), t, selectors, b.Rows, pagesInBlock)
 	// A read returns only after the writes that it saw are in the change log.
-	changed, _, known := s.changedIn(key, &b.blockState)
-	if !known || len(changed) > 0 || page.N != b.rows || window.from != b.from || window.until != b.until {
+	changed, _, known := s.changedIn(key, &b.State)
+	if !known || len(changed) > 0 || page.N != b.Rows || window.From != b.From || window.Until != b.Until {
 		return false
 	}
 	columns := s.encode(key, selectors, page, len(needed))
-	s.disk.extend(b.stored, columns)
+	s.disk.Extend(b.stored, columns)
 	b.open(page, columns[:len(needed)])
 	return true
 }
@@ -128,7 +130,7 @@ func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, 
 }
 
 // encode encodes the first needed columns of a page, and those of the others that are not wide.
-func (s *scan) encode(key blockKey, selectors []string, page *operators.Batch, needed int) (columns []encodedColumn) {
+func (s *scan) encode(key colcache.Key, selectors []string, page *operators.Batch, needed int) (columns []colcache.Column) {
 	pace := s.workers.newPace()
 	for i, v := range page.Cols {
 		size := 0
@@ -140,15 +142,15 @@ func (s *scan) encode(key blockKey, selectors []string, page *operators.Batch, n
 			continue
 		}
 		pace.Rest()
-		columns = append(columns, encodedColumn{selectors[i], operators.Encode(v, colcodec.S2)})
+		columns = append(columns, colcache.Column{Selector: selectors[i], Data: operators.Encode(v, colcodec.S2)})
 	}
 	return columns
 }
 
 // open adds the first columns of a page to a block, from their encoded form.
-func (b *block) open(page *operators.Batch, columns []encodedColumn) {
+func (b *block) open(page *operators.Batch, columns []colcache.Column) {
 	for i, c := range columns {
-		b.add(c.selector, operators.Must(operators.OpenPacked(page.Cols[i].Type, b.rows, c.data)))
+		b.add(c.Selector, operators.Must(operators.OpenPacked(page.Cols[i].Type, b.Rows, c.Data)))
 	}
 }
 

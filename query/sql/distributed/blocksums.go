@@ -3,8 +3,9 @@ package distributed
 import (
 	"bytes"
 	"math"
-	"strings"
 	"time"
+
+	"github.com/nodedb/nodedb/query/sql/colcache"
 )
 
 // Sums of row hashes are cached as blocks without rows. In memory they are the block's next, and in a file its only column.
@@ -14,39 +15,37 @@ const (
 	storeSumsEvery = time.Minute
 )
 
-func (k blockKey) isSums() bool { return strings.HasPrefix(k.after, sumsSelector) }
-
 // getSums returns nil and 0 if there are none.
-func (r *Runner) getSums(key blockKey) (data []byte, version uint64) {
-	if b := r.blocks.get(key); b != nil {
-		return b.next, b.version
+func (r *Runner) getSums(key colcache.Key) (data []byte, version uint64) {
+	if b := r.blocks.Get(key); b != nil {
+		return b.Next, b.Version
 	}
-	if stored := r.disk.find(key); stored != nil {
-		if columns := r.disk.read(stored, []string{sumsSelector}); columns != nil {
-			r.blocks.put(key, &block{blockState: blockState{next: columns[0], version: stored.version}})
-			return columns[0], stored.version
+	if stored := r.disk.Find(key); stored != nil {
+		if columns := r.disk.Read(stored, []string{sumsSelector}); columns != nil {
+			r.keepBlock(key, &block{State: colcache.State{Next: columns[0], Version: stored.Version}})
+			return columns[0], stored.Version
 		}
 	}
 	return nil, 0
 }
 
 // putSums keeps sums, which must not change afterwards.
-func (r *Runner) putSums(key blockKey, data []byte, version uint64) {
-	old := r.blocks.get(key)
-	r.blocks.put(key, &block{blockState: blockState{next: data, version: version}})
-	if table, exists := r.Cluster.View().Catalog.TableByStorage(key.table); !exists || table.Options.Memory {
+func (r *Runner) putSums(key colcache.Key, data []byte, version uint64) {
+	old := r.blocks.Get(key)
+	r.keepBlock(key, &block{State: colcache.State{Next: data, Version: version}})
+	if table, exists := r.Cluster.View().Catalog.TableByStorage(key.Table); !exists || table.Options.Memory {
 		return
 	}
 	if sums(data).total().Items < uint64(r.disk.MinRows) {
 		return
 	}
-	if stored := r.disk.find(key); stored != nil {
-		stored.touch()
-		recent := r.Now().Sub(time.Unix(stored.written, 0)) < storeSumsEvery
-		if old != nil && bytes.Equal(old.next, data) || recent && stored.version != version {
+	if stored := r.disk.Find(key); stored != nil {
+		stored.Touch()
+		recent := r.Now().Sub(time.Unix(stored.Written, 0)) < storeSumsEvery
+		if old != nil && bytes.Equal(old.Next, data) || recent && stored.Version != version {
 			return
 		}
 	}
-	h := blockHeader{key: key, blockState: blockState{version: version, until: math.MaxInt64}, written: r.Now().Unix()}
-	r.disk.store(h, []encodedColumn{{sumsSelector, data}})
+	h := colcache.Header{Key: key, State: colcache.State{Version: version, Until: math.MaxInt64}, Written: r.Now().Unix()}
+	r.disk.Store(h, []colcache.Column{{Selector: sumsSelector, Data: data}})
 }

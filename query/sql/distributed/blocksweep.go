@@ -14,7 +14,7 @@ const (
 
 // tendBlockFiles keeps the files of the columnar cache within their limits, until the runner closes.
 func (r *Runner) tendBlockFiles() {
-	r.disk.load()
+	r.disk.Load()
 	ticker := time.NewTicker(diskLook)
 	defer ticker.Stop()
 	var catalog *schema.Catalog
@@ -24,9 +24,7 @@ func (r *Runner) tendBlockFiles() {
 			catalog, swept = now, time.Now()
 			r.sweepBlockFiles()
 		}
-		if bytes := max(r.disk.shortage(), r.disk.excess(0)); bytes > 0 {
-			r.disk.evict(bytes, 0)
-		}
+		r.disk.Trim()
 		select {
 		case <-r.life.Done():
 			return
@@ -37,18 +35,18 @@ func (r *Runner) tendBlockFiles() {
 
 // sweepBlockFiles deletes the blocks that no query can use any more, and those that have held deleted data for long.
 func (r *Runner) sweepBlockFiles() {
-	blocks := r.disk.all()
+	blocks := r.disk.All()
 	catalog, now := r.Cluster.View().Catalog, r.Now().Unix() // no older than any of the blocks
 	for _, b := range blocks {
-		table, exists := catalog.TableByStorage(b.key.table)
-		if !exists || table.Epoch != b.key.epoch || b.until <= now {
-			r.disk.remove(b)
+		table, exists := catalog.TableByStorage(b.Key.Table)
+		if !exists || table.Epoch != b.Key.Epoch || b.Until <= now {
+			r.disk.Remove(b)
 			continue
 		}
-		changed, _, known := r.changedIn(b.key, &b.blockState)
-		if !known || len(changed) > 0 && now-b.written >= int64(patchedFor/time.Second) {
+		changed, _, known := r.changedIn(b.Key, &b.State)
+		if !known || len(changed) > 0 && now-b.Written >= int64(patchedFor/time.Second) {
 			r.noteOutdated(b)
-			r.disk.remove(b)
+			r.disk.Remove(b)
 		}
 	}
 	r.habits.Range(func(key, _ any) bool {

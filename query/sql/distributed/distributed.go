@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -42,7 +43,7 @@ type Options struct {
 	Timeout    time.Duration // of one page of a result
 	BlockBytes int64         // memory of column blocks; 0: none are kept
 	Moves      JoinPolicy
-	Disk       DiskOptions
+	Disk       colcache.DiskOptions
 
 	ShuffleRows int // an operator that has so many rows left to read is shuffled; 0: none is
 
@@ -74,8 +75,8 @@ type Runner struct {
 	own        *exec.Executor // and on this node's replica alone
 	workers    *workers
 	guests     chan struct{} // a place for each request of another node
-	blocks     blocks
-	disk       *blockDisk
+	blocks     colcache.Memory[block]
+	disk       *colcache.Disk
 	habits     sync.Map // *tableHabits by tableKey
 	hosted     hosted
 	leases     leases
@@ -105,9 +106,9 @@ func New(x *exec.Executor, o Options) *Runner {
 	r.stamps = newStamps()
 	r.life, r.end = context.WithCancelCause(context.Background())
 	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*guestPlan{}
-	r.blocks.most, r.disk = o.BlockBytes, newBlockDisk(o.Disk, o.Logger)
+	r.blocks.Limit, r.disk = o.BlockBytes, colcache.NewDisk(o.Disk, o.Logger)
 	o.Disk.Metrics.GaugeFunc("nodedb_sql_columnar_cache_memory_bytes", "Memory used by the columnar cache.",
-		func() float64 { return float64(r.blocks.bytes()) })
+		func() float64 { return float64(r.blocks.Bytes()) })
 	if o.Disk.Bytes > 0 {
 		r.running.Go(r.tendBlockFiles)
 	}
@@ -120,7 +121,7 @@ func (r *Runner) Close() {
 	r.end(errClosed)
 	r.mu.Unlock()
 	r.running.Wait()
-	r.blocks.clear()
+	r.blocks.Clear()
 	r.hosted.clear()
 	r.leases.clear()
 }

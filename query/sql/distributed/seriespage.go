@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -111,15 +112,17 @@ func (r *pointsRead) read(ring uint64) {
 //	| for each series: onlyEnd u8 | a section of a series.Batch |
 func (r *pointsRead) gatherEnds() {
 	table := r.node.Table
-	key := blockKey{table.Storage, table.Epoch, r.tokens, fmt.Sprint("ends", *r.End, r.Time != nil)}
+	key := colcache.Key{
+		Table: table.Storage, Epoch: table.Epoch, Tokens: r.tokens, After: fmt.Sprint("ends", *r.End, r.Time != nil),
+	}
 	version := operators.Must(r.Version(table.Storage, r.tokens))
-	if b := r.blocks.get(key); b != nil && b.version == version {
-		kept := series.Batch{Sections: b.next[b.rows:]}
-		all, pieces, rows := make([]oneSeries, b.rows), make([]piece, b.rows), make([]row.Entry, 0, b.rows)
-		r.list = make([]*oneSeries, 0, b.rows)
+	if b := r.blocks.Get(key); b != nil && b.Version == version {
+		kept := series.Batch{Sections: b.Next[b.Rows:]}
+		all, pieces, rows := make([]oneSeries, b.Rows), make([]piece, b.Rows), make([]row.Entry, 0, b.Rows)
+		r.list = make([]*oneSeries, 0, b.Rows)
 		for i, sections := 0, kept.Read(); sections.Next(); i++ {
 			o := &all[i]
-			*o = oneSeries{token: sections.Token, key: sections.Key, header: sections.Header, onlyEnd: b.next[i] != 0}
+			*o = oneSeries{token: sections.Token, key: sections.Key, header: sections.Header, onlyEnd: b.Next[i] != 0}
 			rows = rows[len(rows):]
 			for rest := series.Rows(sections.Rows); len(rest) > 0; {
 				var e row.Entry
@@ -151,7 +154,7 @@ func (r *pointsRead) gatherEnds() {
 			}
 		}
 	}
-	r.blocks.put(key, &block{blockState: blockState{rows: len(flags), next: append(flags, w.Sections...), version: version}})
+	r.keepBlock(key, &block{State: colcache.State{Rows: len(flags), Next: append(flags, w.Sections...), Version: version}})
 }
 
 // isLive reports whether a row or a static row exists: it has a live marker, or a live cell of a column that the table has.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -253,7 +254,9 @@ func (r *Runner) sumsOf(ctx context.Context, req *sumsRequest) sums {
 	operators.Check(r.Readable(req.Ring, &spec))
 	// Purging hides tombstones without a write, so sums hold for one horizon.
 	horizon := view.Horizons.Of(req.Storage).Needs()
-	key := blockKey{req.Storage, table.Epoch, req.Tokens, sumsKey(horizon)}
+	key := colcache.Key{
+		Table: req.Storage, Epoch: table.Epoch, Tokens: req.Tokens, After: sumsKey(horizon),
+	}
 	data, since := r.getSums(key)
 	changed, version, known := r.Changed(req.Storage, since, req.Tokens)
 	s := sums(data)
@@ -276,9 +279,9 @@ func (r *Runner) sumsOf(ctx context.Context, req *sumsRequest) sums {
 	return s
 }
 
-// sumsKey is the blockKey.after of sums. No page state begins like it.
+// sumsKey is the Key.After of sums.
 func sumsKey(horizon uint64) string {
-	return string(binary.AppendUvarint(append([]byte(sumsSelector), sumsFormat), horizon))
+	return string(binary.AppendUvarint(append([]byte(colcache.SumsPrefix), sumsFormat), horizon))
 }
 
 // ownPage reads a page of this node's replica, with its tombstones.

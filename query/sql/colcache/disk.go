@@ -1,4 +1,4 @@
-package distributed
+package colcache
 
 import (
 	"cmp"
@@ -36,23 +36,23 @@ type DiskOptions struct {
 	Metrics *metrics.Registry
 }
 
-// storedBlock is a block on disk. Its rows never change; columns are added in further files.
-type storedBlock struct {
-	blockHeader
+// Block is a block on disk. Its rows never change; columns are added in further files.
+type Block struct {
+	Header
 	files  atomic.Pointer[[]blockFile] // nil: the block was removed
 	used   atomic.Int64                // Unix nanoseconds; 0: not by this process
 	reread atomic.Int64                // partitions that were read to patch copies of it
 }
 
-func (b *storedBlock) fileList() []blockFile {
+func (b *Block) fileList() []blockFile {
 	if files := b.files.Load(); files != nil {
 		return *files
 	}
 	return nil
 }
 
-// has reports whether a column is in one of the files.
-func (b *storedBlock) has(selector string) bool {
+// Has reports whether a column is in one of the files.
+func (b *Block) Has(selector string) bool {
 	return slices.ContainsFunc(b.fileList(), func(f blockFile) bool { return f.find(selector) >= 0 })
 }
 
@@ -62,11 +62,18 @@ func (f *blockFile) find(selector string) int {
 
 func (f *blockFile) charge() int64 { return max(f.bytes, minFileCharge) }
 
-func (b *storedBlock) touch() { b.used.Store(time.Now().UnixNano()) }
+// Removed reports whether the block's files were deleted.
+func (b *Block) Removed() bool { return b.fileList() == nil }
 
-// blockDisk keeps blocks in the files of one directory, within a number of bytes. It does not decide whether a block is
-// current: block.go does, at every use. A file that cannot be read or written is only a miss. Safe for concurrent use.
-type blockDisk struct {
+// AddRereads counts partitions that were read to patch a copy of the block, and returns their total.
+func (b *Block) AddRereads(partitions int) int64 { return b.reread.Add(int64(partitions)) }
+
+// Touch records a use of the block, which delays its eviction.
+func (b *Block) Touch() { b.used.Store(time.Now().UnixNano()) }
+
+// Disk keeps blocks in the files of one directory, within a number of bytes. A file that cannot be read or written is
+// only a miss. Safe for concurrent use.
+type Disk struct {
 	DiskOptions
 	logger *slog.Logger
 	loaded chan struct{} // closed when the files of earlier processes are known
@@ -76,17 +83,18 @@ type blockDisk struct {
 
 	mu struct {
 		sync.Mutex
-		ranges  map[blockKey]map[string]*storedBlock // by the key without after, then by after
+		ranges  map[Key]map[string]*Block // by the key without after, then by after
 		bytes   int64
 		writing int64     // reserved for files that are being written
 		refused time.Time // when a block was last not stored
 	}
 }
 
-func newBlockDisk(o DiskOptions, logger *slog.Logger) *blockDisk {
+// NewDisk returns a cache whose Find waits until Load has run.
+func NewDisk(o DiskOptions, logger *slog.Logger) *Disk {
 	o.MinRows = cmp.Or(o.MinRows, defaultMinStoredRows)
-	d := &blockDisk{DiskOptions: o, logger: logger, loaded: make(chan struct{})}
-	d.mu.ranges = map[blockKey]map[string]*storedBlock{}
+	d := &Disk{DiskOptions: o, logger: logger, loaded: make(chan struct{})}
+	d.mu.ranges = map[Key]map[string]*Block{}
 	const prefix = "nodedb_sql_columnar_cache_"
 	d.readBytes = o.Metrics.Counter(prefix+"read_bytes_total", "Bytes read from the columnar cache's files.")
 	d.writtenBytes = o.Metrics.Counter(prefix+"written_bytes_total", "Bytes written to the columnar cache's files.")
@@ -102,8 +110,8 @@ func newBlockDisk(o DiskOptions, logger *slog.Logger) *blockDisk {
 	return d
 }
 
-// load learns the files that earlier processes have left, and deletes those that a crash has torn.
-func (d *blockDisk) load() {
+// Load learns the files that earlier processes have left, and deletes those that a crash has torn.
+func (d *Disk) Load() {
 	defer close(d.loaded)
 	names, err := d.FS.List(d.Dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -114,78 +122,78 @@ func (d *blockDisk) load() {
 	for _, name := range names {
 		number, _ := strconv.ParseUint(name, 10, 63) // 0 for another name
 		d.number.Store(max(d.number.Load(), number))
-		h, f, err := readBlockHeader(d.FS, d.FS.PathJoin(d.Dir, name))
+		h, f, err := readHeader(d.FS, d.FS.PathJoin(d.Dir, name))
 		if err != nil {
 			torn++
 			d.deleteFiles([]blockFile{{name: d.FS.PathJoin(d.Dir, name)}})
 			continue
 		}
-		d.add(&storedBlock{blockHeader: h}, f, true)
+		d.add(&Block{Header: h}, f, true)
 	}
 	if torn > 0 {
 		d.logger.Info("deleted files of the columnar cache that are incomplete or of another release", "files", torn)
 	}
 }
 
-func (d *blockDisk) failed(name string, err error) {
+func (d *Disk) failed(name string, err error) {
 	d.failures.Inc()
 	d.logger.Warn("cannot use a file of the columnar cache; queries read the table instead", "file", name, "why", err)
 }
 
-func rangeOf(key blockKey) blockKey {
-	key.after = ""
+func rangeOf(key Key) Key {
+	key.After = ""
 	return key
 }
 
-// find returns nil if there is no such block.
-func (d *blockDisk) find(key blockKey) *storedBlock {
+// Find returns nil if there is no such block.
+func (d *Disk) Find(key Key) *Block {
 	if d.Bytes == 0 {
 		return nil
 	}
 	<-d.loaded
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.mu.ranges[rangeOf(key)][key.after]
+	return d.mu.ranges[rangeOf(key)][key.After]
 }
 
-// all returns the blocks, the least recently used first.
-func (d *blockDisk) all() (blocks []*storedBlock) {
+// All returns the blocks, the least recently used first.
+func (d *Disk) All() (blocks []*Block) {
 	d.mu.Lock()
 	for _, of := range d.mu.ranges {
 		blocks = slices.AppendSeq(blocks, maps.Values(of))
 	}
 	d.mu.Unlock()
-	slices.SortFunc(blocks, func(a, b *storedBlock) int {
-		return cmp.Or(cmp.Compare(a.used.Load(), b.used.Load()), cmp.Compare(a.written, b.written))
+	slices.SortFunc(blocks, func(a, b *Block) int {
+		return cmp.Or(cmp.Compare(a.used.Load(), b.used.Load()), cmp.Compare(a.Written, b.Written))
 	})
 	return blocks
 }
 
-// read returns the bytes of some columns. If it cannot, it removes the block and returns nil.
-func (d *blockDisk) read(b *storedBlock, selectors []string) [][]byte {
+// Read returns the bytes of some columns. If it cannot, it removes the block and returns nil.
+func (d *Disk) Read(b *Block, selectors []string) [][]byte {
 	columns := make([][]byte, len(selectors))
 	for _, file := range b.fileList() {
 		if err := d.readFile(&file, selectors, columns); err != nil {
-			d.damaged(b, file.name, err)
+			d.Damaged(b, file.name, err)
 			return nil
 		}
 	}
 	if slices.ContainsFunc(columns, func(c []byte) bool { return c == nil }) {
 		return nil
 	}
-	b.touch()
+	b.Touch()
 	return columns
 }
 
-// damaged removes a block, and reports why unless it was removed while it was read.
-func (d *blockDisk) damaged(b *storedBlock, name string, err error) {
-	if d.remove(b) > 0 {
+// Damaged removes a block, and reports why unless it was removed while it was read.
+func (d *Disk) Damaged(b *Block, name string, err error) {
+	if d.Remove(b) > 0 {
 		d.failed(name, err)
 	}
 }
 
 // readFile fills those of the columns that the file has.
-func (d *blockDisk) readFile(file *blockFile, selectors []string, columns [][]byte) error {
+func (d *Disk) readFile(file *blockFile, selectors []string, columns [][]byte) error {
 	if !slices.ContainsFunc(selectors, func(s string) bool { return file.find(s) >= 0 }) {
 		return nil
 	}
@@ -203,15 +211,15 @@ func (d *blockDisk) readFile(file *blockFile, selectors []string, columns [][]by
 }
 
 // shortage is the number of bytes by which the disk's free space is below the reserve.
-func (d *blockDisk) shortage() int64 {
+func (d *Disk) shortage() int64 {
 	if spare, known := d.Spare(); known && spare < diskReserve {
 		return diskReserve - int64(spare)
 	}
 	return 0
 }
 
-// accepts reports whether a new block is likely to be stored.
-func (d *blockDisk) accepts() bool {
+// Accepts reports whether a new block is likely to be stored.
+func (d *Disk) Accepts() bool {
 	if d.Bytes == 0 || d.shortage() > 0 {
 		return false
 	}
@@ -220,33 +228,33 @@ func (d *blockDisk) accepts() bool {
 	return time.Since(d.mu.refused) >= retryStoringAfter
 }
 
-// store writes a new block, in place of any with its key. It returns nil if the block is not stored.
-func (d *blockDisk) store(h blockHeader, columns []encodedColumn) *storedBlock {
-	if old := d.find(h.key); old != nil {
-		d.remove(old)
+// Store writes a new block, in place of any with its key. It returns nil if the block is not stored.
+func (d *Disk) Store(h Header, columns []Column) *Block {
+	if old := d.Find(h.Key); old != nil {
+		d.Remove(old)
 	}
 	h.id = rand.Uint64()
-	b := &storedBlock{blockHeader: h}
-	b.touch()
+	b := &Block{Header: h}
+	b.Touch()
 	if !d.write(b, columns, true) {
 		return nil
 	}
 	return b
 }
 
-// extend adds columns to a block, if there is room.
-func (d *blockDisk) extend(b *storedBlock, columns []encodedColumn) {
-	b.touch()
+// Extend adds columns to a block, if there is room.
+func (d *Disk) Extend(b *Block, columns []Column) {
+	b.Touch()
 	d.write(b, columns, false)
 }
 
 // write makes a file and adds it to a block, if there is room.
-func (d *blockDisk) write(b *storedBlock, columns []encodedColumn, isNew bool) (ok bool) {
-	if !d.accepts() {
+func (d *Disk) write(b *Block, columns []Column, isNew bool) (ok bool) {
+	if !d.Accepts() {
 		return false
 	}
-	header := appendBlockHeader(nil, &b.blockHeader, columns)
-	_, f, err := parseBlockHeader(header[blockFilePrefix:])
+	header := appendHeader(nil, &b.Header, columns)
+	_, f, err := parseHeader(header[blockFilePrefix:])
 	if ok = err == nil && d.makeRoom(f.charge()); ok {
 		defer d.endWriting(f.charge())
 		f.name = d.FS.PathJoin(d.Dir, strconv.FormatUint(d.number.Add(1), 10))
@@ -269,7 +277,7 @@ func (d *blockDisk) write(b *storedBlock, columns []encodedColumn, isNew bool) (
 }
 
 // excess is the number of bytes by which the files, and some more, are above the limit.
-func (d *blockDisk) excess(more int64) int64 {
+func (d *Disk) excess(more int64) int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.mu.bytes + more - d.Bytes
@@ -277,7 +285,7 @@ func (d *blockDisk) excess(more int64) int64 {
 
 // makeRoom evicts only blocks that are out of use. A table that is larger than the limit therefore keeps the blocks
 // that it has, instead of replacing them all in every scan. The room is reserved until endWriting.
-func (d *blockDisk) makeRoom(bytes int64) bool {
+func (d *Disk) makeRoom(bytes int64) bool {
 	if excess := d.excess(bytes); excess > 0 && bytes <= d.Bytes {
 		d.evict(excess+d.Bytes/32, evictAfter)
 	}
@@ -290,45 +298,52 @@ func (d *blockDisk) makeRoom(bytes int64) bool {
 	return true
 }
 
-func (d *blockDisk) endWriting(bytes int64) {
+func (d *Disk) endWriting(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.writing -= bytes
 }
 
+// Trim evicts blocks, used or not, while the files exceed their limit or the disk is nearly full.
+func (d *Disk) Trim() {
+	if bytes := max(d.shortage(), d.excess(0)); bytes > 0 {
+		d.evict(bytes, 0)
+	}
+}
+
 // evict frees some bytes, if blocks that were unused for long enough have them.
-func (d *blockDisk) evict(bytes int64, unused time.Duration) {
-	for _, b := range d.all() {
+func (d *Disk) evict(bytes int64, unused time.Duration) {
+	for _, b := range d.All() {
 		if bytes <= 0 || time.Since(time.Unix(0, b.used.Load())) < unused {
 			return
 		}
-		bytes -= d.remove(b)
+		bytes -= d.Remove(b)
 		d.evictions.Inc()
 	}
 }
 
 // add makes a file known, and reports whether it is kept. If its block is not known, it becomes so only if isNew.
-func (d *blockDisk) add(b *storedBlock, f blockFile, isNew bool) bool {
+func (d *Disk) add(b *Block, f blockFile, isNew bool) bool {
 	var unused []blockFile
 	defer func() { d.deleteFiles(unused) }()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch known := d.mu.ranges[rangeOf(b.key)][b.key.after]; {
+	switch known := d.mu.ranges[rangeOf(b.Key)][b.Key.After]; {
 	case known != nil && known.id == b.id:
 		b = known
 	case !isNew:
 		unused = []blockFile{f}
 		return false
 	default:
-		for _, old := range d.mu.ranges[rangeOf(b.key)] {
+		for _, old := range d.mu.ranges[rangeOf(b.Key)] {
 			if old == known || b.covers(old) {
 				unused = append(unused, d.forget(old)...)
 			}
 		}
-		if d.mu.ranges[rangeOf(b.key)] == nil {
-			d.mu.ranges[rangeOf(b.key)] = map[string]*storedBlock{}
+		if d.mu.ranges[rangeOf(b.Key)] == nil {
+			d.mu.ranges[rangeOf(b.Key)] = map[string]*Block{}
 		}
-		d.mu.ranges[rangeOf(b.key)][b.key.after] = b
+		d.mu.ranges[rangeOf(b.Key)][b.Key.After] = b
 	}
 	b.files.Store(new(append(slices.Clone(b.fileList()), f)))
 	d.mu.bytes += f.charge()
@@ -337,25 +352,25 @@ func (d *blockDisk) add(b *storedBlock, f blockFile, isNew bool) bool {
 
 // covers reports whether another block of the range begins inside this one, so that no scan reaches it any more.
 // Sums cover those of another purge horizon.
-func (b *storedBlock) covers(other *storedBlock) bool {
-	if b.key.isSums() || other.key.isSums() {
-		return b.key.isSums() == other.key.isSums()
+func (b *Block) covers(other *Block) bool {
+	if b.Key.isSums() || other.Key.isSums() {
+		return b.Key.isSums() == other.Key.isSums()
 	}
-	start, isPage := exec.TokenOf([]byte(other.key.after))
-	low, cutBelow := exec.TokenOf([]byte(b.key.after))
-	high, cutAbove := exec.TokenOf(b.next)
-	return isPage && b.rows > 0 && (!cutBelow || low < start) && (!cutAbove || start < high)
+	start, isPage := exec.TokenOf([]byte(other.Key.After))
+	low, cutBelow := exec.TokenOf([]byte(b.Key.After))
+	high, cutAbove := exec.TokenOf(b.Next)
+	return isPage && b.Rows > 0 && (!cutBelow || low < start) && (!cutAbove || start < high)
 }
 
 // forget returns the files to delete. REQUIRES: mu is held.
-func (d *blockDisk) forget(b *storedBlock) []blockFile {
+func (d *Disk) forget(b *Block) []blockFile {
 	files := b.fileList()
 	if files == nil {
 		return nil
 	}
 	b.files.Store(nil)
-	if delete(d.mu.ranges[rangeOf(b.key)], b.key.after); len(d.mu.ranges[rangeOf(b.key)]) == 0 {
-		delete(d.mu.ranges, rangeOf(b.key))
+	if delete(d.mu.ranges[rangeOf(b.Key)], b.Key.After); len(d.mu.ranges[rangeOf(b.Key)]) == 0 {
+		delete(d.mu.ranges, rangeOf(b.Key))
 	}
 	for i := range files {
 		d.mu.bytes -= files[i].charge()
@@ -363,8 +378,8 @@ func (d *blockDisk) forget(b *storedBlock) []blockFile {
 	return files
 }
 
-// remove deletes a block, and returns the bytes that it was charged; 0 if it was removed already.
-func (d *blockDisk) remove(b *storedBlock) (bytes int64) {
+// Remove deletes a block, and returns the bytes that it was charged; 0 if it was removed already.
+func (d *Disk) Remove(b *Block) (bytes int64) {
 	d.mu.Lock()
 	files := d.forget(b)
 	d.mu.Unlock()
@@ -376,7 +391,7 @@ func (d *blockDisk) remove(b *storedBlock) (bytes int64) {
 }
 
 // deleteFiles leaves to the next start what it cannot delete.
-func (d *blockDisk) deleteFiles(files []blockFile) {
+func (d *Disk) deleteFiles(files []blockFile) {
 	for _, f := range files {
 		if err := d.FS.Remove(f.name); err != nil && !errors.Is(err, os.ErrNotExist) {
 			d.failed(f.name, err)

@@ -1,4 +1,4 @@
-package distributed
+package colcache
 
 import (
 	"encoding/binary"
@@ -35,18 +35,18 @@ var (
 	errDamagedBlock = errors.New("the file is damaged, or of another release")
 )
 
-// blockHeader is what all files of one block say.
-type blockHeader struct {
-	key blockKey
+// Header is what all files of one block say.
+type Header struct {
+	Key Key
 	id  uint64 // random: columns fit together only if their files have the same
-	blockState
-	written int64 // seconds
+	State
+	Written int64 // seconds
 }
 
-// encodedColumn is a column on its way to a file.
-type encodedColumn struct {
-	selector string
-	data     []byte
+// Column is a column on its way to a file.
+type Column struct {
+	Selector string
+	Data     []byte
 }
 
 // extent is where a column is in its file.
@@ -63,8 +63,8 @@ type blockFile struct {
 	columns []extent
 }
 
-// appendBlockHeader appends all that precedes the columns.
-func appendBlockHeader(dst []byte, h *blockHeader, columns []encodedColumn) []byte {
+// appendHeader appends all that precedes the columns.
+func appendHeader(dst []byte, h *Header, columns []Column) []byte {
 	var b []byte
 	put := func(words ...uint64) {
 		for _, w := range words {
@@ -75,20 +75,20 @@ func appendBlockHeader(dst []byte, h *blockHeader, columns []encodedColumn) []by
 		put(uint64(len(s)))
 		b = append(b, s...)
 	}
-	put(sql.Semantics, uint64(h.key.table), h.key.epoch, uint64(h.key.tokens.Start), uint64(h.key.tokens.End))
-	put(h.id, uint64(h.rows), h.version, uint64(h.from), uint64(h.until), uint64(h.written))
-	putBytes(h.key.after)
-	putBytes(string(h.next))
+	put(sql.Semantics, uint64(h.Key.Table), h.Key.Epoch, uint64(h.Key.Tokens.Start), uint64(h.Key.Tokens.End))
+	put(h.id, uint64(h.Rows), h.Version, uint64(h.From), uint64(h.Until), uint64(h.Written))
+	putBytes(h.Key.After)
+	putBytes(string(h.Next))
 	for _, c := range columns {
-		putBytes(c.selector)
-		put(uint64(len(c.data)), uint64(crc32.Checksum(c.data, castagnoli)))
+		putBytes(c.Selector)
+		put(uint64(len(c.Data)), uint64(crc32.Checksum(c.Data, castagnoli)))
 	}
 	dst = binary.LittleEndian.AppendUint32(append(dst, blockMagic...), uint32(len(b)))
 	return append(binary.LittleEndian.AppendUint32(dst, crc32.Checksum(b, castagnoli)), b...)
 }
 
-// parseBlockHeader reads a header without its prefix.
-func parseBlockHeader(b []byte) (h blockHeader, f blockFile, err error) {
+// parseHeader reads a header without its prefix.
+func parseHeader(b []byte) (h Header, f blockFile, err error) {
 	f.bytes = int64(blockFilePrefix + len(b))
 	take := func(n uint64) (taken []byte) {
 		if n > uint64(len(b)) {
@@ -102,12 +102,12 @@ func parseBlockHeader(b []byte) (h blockHeader, f blockFile, err error) {
 	if next() != sql.Semantics {
 		return h, f, errDamagedBlock
 	}
-	h.key.table, h.key.epoch = row.StorageID(next()), next()
-	h.key.tokens = vnodes.Range{Start: vnodes.Token(next()), End: vnodes.Token(next())}
-	h.id, h.rows, h.version = next(), int(next()), next()
-	h.from, h.until, h.written = int64(next()), int64(next()), int64(next())
-	h.key.after = string(take(next()))
-	h.next = append(h.next, take(next())...) // nil if it is empty
+	h.Key.Table, h.Key.Epoch = row.StorageID(next()), next()
+	h.Key.Tokens = vnodes.Range{Start: vnodes.Token(next()), End: vnodes.Token(next())}
+	h.id, h.Rows, h.Version = next(), int(next()), next()
+	h.From, h.Until, h.Written = int64(next()), int64(next()), int64(next())
+	h.Key.After = string(take(next()))
+	h.Next = append(h.Next, take(next())...) // nil if it is empty
 	for len(b) > 0 {
 		c := extent{selector: unique.Make(string(take(next()))), at: f.bytes, length: uint32(next()), checksum: uint32(next())}
 		f.columns, f.bytes = append(f.columns, c), f.bytes+int64(c.length)
@@ -115,21 +115,21 @@ func parseBlockHeader(b []byte) (h blockHeader, f blockFile, err error) {
 	return h, f, err
 }
 
-// writeBlockFile writes what appendBlockHeader returned, and the columns.
-func writeBlockFile(fs disk.FS, name string, header []byte, columns []encodedColumn) error {
+// writeBlockFile writes what appendHeader returned, and the columns.
+func writeBlockFile(fs disk.FS, name string, header []byte, columns []Column) error {
 	f, err := fs.Create(name, "columns")
 	if err != nil {
 		return err
 	}
 	for _, c := range columns {
-		header = append(header, c.data...)
+		header = append(header, c.Data...)
 	}
 	_, err = f.Write(header)
 	return errors.Join(err, f.Close())
 }
 
-// readBlockHeader fails unless the header is intact and the file is as long as the header says.
-func readBlockHeader(fs disk.FS, name string) (h blockHeader, file blockFile, err error) {
+// readHeader fails unless the header is intact and the file is as long as the header says.
+func readHeader(fs disk.FS, name string) (h Header, file blockFile, err error) {
 	f, err := fs.Open(name)
 	if err != nil {
 		return h, file, err
@@ -150,7 +150,7 @@ func readBlockHeader(fs disk.FS, name string) (h blockHeader, file blockFile, er
 	if err != nil {
 		return h, file, err
 	}
-	if h, file, err = parseBlockHeader(header); err == nil && file.bytes != info.Size() {
+	if h, file, err = parseHeader(header); err == nil && file.bytes != info.Size() {
 		err = errDamagedBlock
 	}
 	file.name = name
