@@ -3,6 +3,7 @@ package metalog
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,9 +24,9 @@ func TestFaultsAroundAVote(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				failures := 0
+				var failures atomic.Int32
 				disable, err := fault.Enable(point, func() error {
-					if failures++; failures > 3 {
+					if failures.Add(1) > 3 {
 						return nil
 					}
 					return errors.New("the disk hiccups")
