@@ -6,7 +6,6 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -23,9 +22,6 @@ func (r *Repairer) Agree(ctx context.Context, table row.StorageID, span vnodes.R
 		return err
 	}
 	var trusted stream.Stamps
-	if fault.Planted("antientropy/purge-trusts-stamps") {
-		trusted = r.trusted(t)
-	}
 	_, err := r.drive(ctx, t, nil, trusted)
 	return err
 }

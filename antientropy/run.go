@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -59,7 +58,7 @@ func (r *Repairer) Run(ctx context.Context) {
 func (r *Repairer) trusted(t *task) stream.Stamps {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.Now().Sub(t.cost.Read)/rereadTargets >= r.Target && !fault.Planted("antientropy/never-read-again") {
+	if r.Now().Sub(t.cost.Read)/rereadTargets >= r.Target {
 		return nil
 	}
 	return t.equal
@@ -68,9 +67,6 @@ func (r *Repairer) trusted(t *task) stream.Stamps {
 // stamp is this node's of a range.
 func (r *Repairer) stamp(table row.StorageID, span vnodes.Range) (stream.Stamp, error) {
 	version, err := r.Version(table, span)
-	if fault.Planted("antientropy/stamp-outlives-its-process") {
-		return stream.Stamp{Version: version}, err
-	}
 	return stream.Stamp{Life: r.Life, Version: version}, err
 }
 
@@ -215,9 +211,6 @@ func (r *Repairer) failure(out *stream.Outcome, down []*vnodes.Node) error {
 	view := r.View()
 	var parts []string
 	for _, n := range down {
-		if fault.Planted("antientropy/agreed-without-a-replica") {
-			break
-		}
 		parts = append(parts, n.Address+" is down")
 	}
 	for _, n := range view.Ring.Nodes() { // by host id, so that the text is the same each time

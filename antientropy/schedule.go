@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -178,9 +177,6 @@ func (r *Repairer) Suspect(id vnodes.HostID) {
 		return
 	}
 	r.refresh()
-	if fault.Planted("antientropy/returned-node-not-first") {
-		return
-	}
 	at := r.Now().Add(r.Grace)
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -236,9 +235,6 @@ func (b *batchOp) impatient() {
 
 // write writes the batch, as any other.
 func (b *batchOp) write() {
-	if fault.Planted("coordinator/batch-ended-before-written") {
-		b.forget()
-	}
 	b.op.begin()
 }
 

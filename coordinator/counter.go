@@ -16,7 +16,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -251,7 +250,7 @@ func (op *countOp) refused(err error) {
 		op.again++
 		op.c.lives.set(op.leaders[op.next].ID, re.Epoch)
 		op.lead()
-	case (isUnrun(err) || fault.Planted("coordinator/increment-sent-again")) && op.next+1 < len(op.leaders):
+	case isUnrun(err) && op.next+1 < len(op.leaders):
 		op.next++
 		op.lead()
 	default:

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/view"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -73,7 +72,7 @@ func admitTimestamp(view *view.View, t *schema.Table, oldest int64) (uint64, err
 	if !open && t.Series != nil {
 		return 0, belowHorizon(t, oldest, h)
 	}
-	if !open && !fault.Planted("coordinator/closed-past-takes-writes") {
+	if !open {
 		return 0, &closedError{t, oldest}
 	}
 	return admitted, nil
@@ -122,7 +121,7 @@ func (c *Coordinator) reopenFor(err error, until time.Time, done func(error)) bo
 	if !ok {
 		return false
 	}
-	if c.Reopen == nil || fault.Planted("coordinator/old-timestamps-refused") {
+	if c.Reopen == nil {
 		done(closed.refusal(errors.New("this node cannot reopen tables for writes with old timestamps")))
 		return true
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // A replica takes a message whole or not at all: one mutation of a table that was dropped meanwhile, or their number or size together, makes it refuse all of them.
@@ -16,9 +15,6 @@ import (
 
 // inParts reports whether a message of several mutations that was refused so may be taken in parts.
 func inParts(err error) bool {
-	if fault.Planted("coordinator/refused-mutation-takes-others-along") {
-		return false
-	}
 	if re := (*rpc.RemoteError)(nil); errors.As(err, &re) {
 		return re.Code == rpc.CodeDropped || re.Code == rpc.CodeInvalid || re.Code == rpc.CodeFull
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -480,7 +479,7 @@ func (op *readOp) answer(n *vnodes.Node, digest bool, reply *message.ReadReply, 
 		return
 	}
 	for _, d := range op.mu.digests {
-		if d != op.mu.digest && !fault.Planted("coordinator/digest-mismatch-ignored") {
+		if d != op.mu.digest {
 			op.mu.phase = resolving
 			op.mu.Unlock()
 			op.span.Add("Digest mismatch: requesting data from every live replica")
@@ -653,9 +652,6 @@ func (op *readOp) endOfRange(page []byte) ([]byte, error) {
 		return row.WithStop(page, op.rest)
 	}
 	if op.r.Spec.Key != nil || op.r.Table.Ordered != nil || op.spec.Range.End >= op.r.Spec.Range.End {
-		return page, nil
-	}
-	if fault.Planted("coordinator/ends-at-range-boundary") {
 		return page, nil
 	}
 	return row.WithStop(page, &row.Position{Token: op.spec.Range.End, Done: true})

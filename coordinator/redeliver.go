@@ -9,7 +9,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -60,12 +59,9 @@ func (c *Coordinator) Redeliver(entry []byte, done func(error)) {
 		done(err)
 		return
 	}
-	if fault.Planted("coordinator/replay-skips-a-partition") {
-		mutations = mutations[1:]
-	}
 	d := &redelivery{c: c, view: c.Cluster.View(), done: done}
 	for _, m := range mutations {
-		if err := d.plan(restamped(m, c.Clock)); err != nil {
+		if err := d.plan(m); err != nil {
 			done(err)
 			return
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Relief spares the replicas of hot partitions. Package hot implements it; this file decides which requests go there.
@@ -103,7 +102,7 @@ func (r *WriteRequest) combinable() bool {
 // a group must not depend on that.
 func (c *Coordinator) reopens(w *Write) bool {
 	_, err := admitTimestamp(c.Cluster.View(), w.Table, w.Mutation.MinTimestamp())
-	return err != nil && !fault.Planted("coordinator/old-write-holds-up-its-group")
+	return err != nil
 }
 
 // PlanLease returns the message of a leased read, and the replicas that an ordinary read would query first. They must
@@ -125,9 +124,6 @@ func (c *Coordinator) PlanLease(view *view.View, r *ReadRequest) (
 	}
 	op.mu.candidates = near
 	replicas = near[:op.enough()]
-	if fault.Planted("coordinator/one-lease-for-a-quorum") {
-		replicas = near[:1]
-	}
 	m = message.ReadMessage{Fence: op.fence(), Spec: r.Spec}
 	m.Spec.Count = r.Spec.Count && op.single
 	return m, replicas, nil

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -32,9 +31,7 @@ func (op *readOp) resolve() {
 	candidates := op.mu.candidates
 	op.mu.Unlock()
 	full := op.spec
-	if !fault.Planted("coordinator/limit-before-merge") {
-		full.PartitionRows, full.NoRows = 0, false
-	}
+	full.PartitionRows, full.NoRows = 0, false
 	for _, remote := range []bool{true, false} {
 		for _, n := range candidates {
 			if (n.ID != op.c.Self) == remote {
@@ -103,15 +100,12 @@ func (op *readOp) repair() {
 	op.mu.tracker, op.mu.merged = tracker, merged.Page
 	op.mu.Unlock()
 	for i, n := range nodes {
-		if len(merged.Repairs[i]) == 0 || fault.Planted("coordinator/read-repair-skipped") {
+		if len(merged.Repairs[i]) == 0 {
 			op.repaired(n, nil)
 			continue
 		}
 		op.c.stats.Repaired.Add(1)
 		op.sendRepair(n, merged.Repairs[i])
-		if fault.Planted("coordinator/answers-before-repair") {
-			op.repaired(n, nil)
-		}
 	}
 }
 

@@ -407,9 +407,7 @@ func (op *writeOp) send() {
 		case n.node.ID == op.c.Self:
 			self = i
 		case !n.alive:
-			if !fault.Planted("coordinator/dead-not-hinted") {
-				op.hint(n, op.level() == consistency.Any)
-			}
+			op.hint(n, op.level() == consistency.Any)
 			op.failed(n, rpc.ErrUnreachable, false)
 			op.leave()
 		default:
@@ -552,7 +550,7 @@ func (op *writeOp) answer(n *nodeWrite, err error) {
 		op.hintOnceMet(n)
 	} else if message.IsFull(err) {
 		op.hintOnceMet(n)
-	} else if message.WantsHint(err) && !fault.Planted("coordinator/timed-out-not-hinted") {
+	} else if message.WantsHint(err) {
 		op.hint(n, false)
 	}
 	op.failed(n, err, message.IsTimeout(err))
@@ -693,9 +691,6 @@ func (op *writeOp) hint(n *nodeWrite, countsAs bool) {
 		op.span.Addf("Storing %d hint(s) for /%s", len(n.targets), n.node.Address)
 	}
 	to := n.node.ID
-	if fault.Planted("coordinator/hint-for-another-node") {
-		to = op.nodes[0].node.ID
-	}
 	for _, t := range n.targets {
 		if op.targets[t].points != nil {
 			op.hintPoints(to, t, countsAs)
@@ -749,10 +744,6 @@ func (op *writeOp) again(n *nodeWrite, epoch uint64) {
 		if err != nil {
 			op.hintAll()
 			op.answerClient(done, &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: 1})
-			return
-		}
-		if fault.Planted("coordinator/move-ends-write") { // as if what was answered under the older ring were enough
-			op.answerClient(done, nil)
 			return
 		}
 		op.c.startWrite(op.ctx, op.r, op.begun, op.until, op, done)

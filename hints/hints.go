@@ -16,7 +16,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/buffers"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
@@ -287,9 +286,6 @@ func (s *Store) Lost() map[vnodes.HostID]int64 {
 
 // lose counts hints that a peer will not get from here. REQUIRES: mu.
 func (s *Store) lose(to vnodes.HostID, n int64) {
-	if fault.Planted("hints/loss-not-told") {
-		return
-	}
 	s.mu.lost[to] += n
 	if !slices.Contains(s.mu.untold, to) {
 		s.mu.untold = append(s.mu.untold, to)

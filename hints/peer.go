@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // file is what a segment needs of disk.FS's files.
@@ -155,9 +154,6 @@ func (p *peer) advance() (worthSaving bool) {
 
 // delivered reports whether a segment holds nothing any more that is pending.
 func (p *peer) delivered(seg *segment) bool {
-	if fault.Planted("hints/segment-removed-when-sent") {
-		return seg.size > headerBytes && !p.cursor.before(position{seg.seq, seg.size})
-	}
 	return seg.size > headerBytes && !p.acked.before(position{seg.seq, seg.size})
 }
 

@@ -10,8 +10,6 @@ import (
 	"os"
 	"slices"
 	"time"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // ready lists the peers that could be sent to, if they are alive: who has waited longest first.
@@ -240,7 +238,7 @@ func (s *Store) issue(p *peer, at *step, records []record) *batch {
 			p.cursor.offset = e.end
 			at.seg.issued++
 		}
-		if rec.createdMs <= cutoff && !fault.Planted("hints/expired-still-sent") {
+		if rec.createdMs <= cutoff {
 			p.settle(e)
 			s.stats.expired.Add(1)
 			s.lose(p.id, 1)
@@ -254,10 +252,6 @@ func (s *Store) issue(p *peer, at *step, records []record) *batch {
 		return nil
 	}
 	b.left = len(b.entries)
-	if fault.Planted("hints/progress-before-delivery") {
-		p.acked, p.saveNow = p.cursor, true
-		s.markDirty(p)
-	}
 	p.inFlight++
 	p.inBytes += b.bytes
 	return b

@@ -163,7 +163,7 @@ func (s *Store) appendSynced(p *peer, batch []queued, bytes int64) error {
 		return fmt.Errorf("hints: write to %s: %w", name, err)
 	}
 	err = syncFault.Hit()
-	if err == nil && !fault.Planted("hints/no-fsync") {
+	if err == nil {
 		err = p.file.Sync()
 	}
 	if err == nil && p.newName {

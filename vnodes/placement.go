@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"sort"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Replicas are the owners of one token. Old and New differ only while a range moves; then a consistency level has to
@@ -94,9 +92,6 @@ type Placement struct {
 // must not change it. O(log tokens), no allocation.
 func (p *Placement) Replicas(t Token, key []byte) *Replicas {
 	if p.spans != nil {
-		if fault.Planted("vnodes/span-found-by-token") {
-			key = nil
-		}
 		return &p.replicas[p.spans.Find(t, key)]
 	}
 	lo, hi := 0, len(p.ends)
@@ -110,9 +105,6 @@ func (p *Placement) Replicas(t Token, key []byte) *Replicas {
 	}
 	if lo == len(p.ends) {
 		lo = 0
-	}
-	if fault.Planted("vnodes/token-belongs-to-next-range") && len(p.ends) > 0 && p.ends[lo] == t {
-		lo = (lo + 1) % len(p.ends)
 	}
 	return &p.replicas[lo]
 }
@@ -175,7 +167,7 @@ func (p *Placement) Ranges() []RangeReplicas {
 		all = append(all, RangeReplicas{RangeBetween(start, p.upper(i)), &p.replicas[i]})
 		start = p.upper(i)
 	}
-	if start != LastBoundary && !fault.Planted("vnodes/wrapping-range-left-out") {
+	if start != LastBoundary {
 		all = append(all, RangeReplicas{RangeBetween(start, LastBoundary), &p.replicas[0]})
 	}
 	return all

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // RangeMove decides who streams a range from whom while the range changes replicas. It is pure.
@@ -69,10 +67,6 @@ func (m RangeMove) IsTarget(n *Node) bool {
 		return false
 	case !contains(m.Old, n.ID):
 		return true
-	case fault.Planted("vnodes/who-stays-copies-nothing"):
-		return false
-	case fault.Planted("vnodes/departures-counted-per-datacenter"):
-		return m.stayerStreamsInVersion9(n)
 	}
 	return slices.ContainsFunc(m.Old, func(old *Node) bool { return m.growth(old) < 0 })
 }
@@ -99,10 +93,10 @@ func (m RangeMove) Sources(target *Node, ready, lost func(*Node) bool) ([]*Node,
 	anyLost := false
 	for _, n := range m.Old {
 		switch {
-		case contains(m.New, n.ID) || fault.Planted("vnodes/joiner-copies-a-quorum"):
+		case contains(m.New, n.ID):
 		case lost(n):
 			anyLost = true
-		case !ready(n) && !fault.Planted("vnodes/joiner-copies-too-early"):
+		case !ready(n):
 			return nil, fmt.Errorf("%s has data that must still be streamed, but is not responding: start it again or, "+
 				"if it is permanently lost, remove it, which loses the data that only that node has", n.Address)
 		default:

@@ -2,8 +2,6 @@ package purge
 
 import (
 	"time"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 const (
@@ -44,7 +42,7 @@ func (c *steadyClock) advance(wall int64) int64 {
 	if c.lost <= trustedJump.Microseconds() || now.Sub(c.fell) >= believedAfter {
 		c.lost, c.fell = 0, now
 	}
-	if wall-c.latest() <= trustedJump.Microseconds() || now.Sub(c.agreed) >= believedAfter || fault.Planted("purge/follows-clock-jumps") {
+	if wall-c.latest() <= trustedJump.Microseconds() || now.Sub(c.agreed) >= believedAfter {
 		c.time, c.lost, c.agreed = wall, max(0, c.latest()-wall), now
 	}
 	return c.time

@@ -11,7 +11,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -177,7 +176,7 @@ func (p *Purger) watch(st *metalog.State) {
 		}
 		p.mu.ledger[t.Storage].setBack(now)
 		p.followReopening(t.Storage, h, now)
-		if oldest, ok := backdated[t.Storage]; ok && oldest < p.mu.looked-p.grace(t)/2 && !fault.Planted("purge/backdated-writes-unheeded") {
+		if oldest, ok := backdated[t.Storage]; ok && oldest < p.mu.looked-p.grace(t)/2 {
 			p.mu.ledger[t.Storage].note(now, p.grace(t), oldest)
 			p.mu.dirty = true
 		}
@@ -212,7 +211,7 @@ func (a *account) witnessed(h row.Horizon) bool {
 // Outdated gives ErrOutdated where a state has an agreement that this member took part in, and its directory doesn't know of it.
 func Outdated(s System, self vnodes.HostID, st *metalog.State) error {
 	m, member := st.Member(self)
-	if !member || fault.Planted("purge/old-directory-serves") {
+	if !member {
 		return nil
 	}
 	var accepted uint64
@@ -230,8 +229,5 @@ func Outdated(s System, self vnodes.HostID, st *metalog.State) error {
 
 // AcceptOutdated notes durably that the operator wants this directory although it missed agreements of a state. Outdated no longer objects to those.
 func AcceptOutdated(s System, st *metalog.State) error {
-	if fault.Planted("purge/acceptance-forgotten") {
-		return nil
-	}
 	return s.PutSystem(storage.Pair{Key: acceptedKey, Value: encode(ledgerVersion, st.Epoch)})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -134,9 +133,6 @@ func (p *Purger) Run(ctx context.Context) {
 // Of says what a table's rows lose under a state.
 func Of(st *metalog.State, t *schema.Table) row.Purge {
 	p := row.Purge{Horizon: st.Horizons.Of(t.Storage).Agreed, Loose: t.LooseKeys()}
-	if fault.Planted("purge/sealed-is-enough") {
-		p.Horizon = st.Horizons.Of(t.Storage).Sealed
-	}
 	p.Dropped, p.Hidden = t.Purgeable()
 	return p
 }

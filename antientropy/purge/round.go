@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -94,9 +93,6 @@ func (p *Purger) ready(ctx context.Context, st *metalog.State, q question) ([]me
 			if reports[i].Life != q.Lives[i] || !reports[i].byTable[raise.Table].Done {
 				return true
 			}
-			if fault.Planted("purge/first-member-is-enough") {
-				break
-			}
 		}
 		return false
 	}), err
@@ -125,9 +121,6 @@ func (p *Purger) next(t *schema.Table, h row.Horizon, reports []report) (to int6
 		return 0, "gc_grace_seconds"
 	case to <= h.Agreed+step:
 		return 0, "the next round"
-	}
-	if fault.Planted("purge/horizon-passes-what-is-due") {
-		return to, ""
 	}
 	if newest > to {
 		newest = newestDue

@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -46,7 +45,7 @@ type table struct {
 func (t *table) aim(g goal) {
 	if t.goal == nil || t.goal.Raise != g.Raise || t.goal.ring != g.ring {
 		t.compared = map[vnodes.Range][]uint64{}
-	} else if slices.Equal(t.goal.lives, g.lives) || fault.Planted("purge/restart-unnoticed") {
+	} else if slices.Equal(t.goal.lives, g.lives) {
 		return
 	}
 	t.goal, t.done = &g, false
@@ -125,12 +124,9 @@ func (p *Purger) countDue(t *table) bool {
 // reach does this node's part of a raise. Of an agreement that is to compare the ranges of which it is the first owner.
 func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, g *goal, compared map[vnodes.Range][]uint64) error {
 	if !g.agrees() {
-		if fault.Planted("purge/sealed-before-delivery") {
-			return nil
-		}
 		return p.Node.Delivered(ctx, s, g.From)
 	}
-	if !p.Node.Tidy(g.ring) && !fault.Planted("purge/former-owner-keeps-rows") {
+	if !p.Node.Tidy(g.ring) {
 		return errors.New("the node has not yet cleaned up ranges that it no longer owns")
 	}
 	lifeOf := make(map[vnodes.HostID]uint64, len(g.lives))
@@ -139,7 +135,7 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 	}
 	for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(s, st.Ring)).Ranges() {
 		owners := r.Replicas.Old
-		if len(owners) < 2 || owners[0].ID != p.Self || fault.Planted("purge/by-age-alone") {
+		if len(owners) < 2 || owners[0].ID != p.Self {
 			continue
 		}
 		lives := make([]uint64, len(owners))

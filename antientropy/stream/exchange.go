@@ -8,7 +8,6 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -179,9 +178,6 @@ func (p *pair) move(ctx context.Context, ivs []merkle.Interval, theirs [][]uint6
 	}
 	if err := p.fetch(ctx, lack, heads, places); err != nil {
 		return err
-	}
-	if fault.Planted("stream/repairs-one-way") {
-		return nil
 	}
 	out := builder{table: p.s.Table}
 	for _, i := range differ {

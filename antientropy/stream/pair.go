@@ -7,7 +7,6 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 const (
@@ -106,7 +105,7 @@ func (p *pair) again(ctx context.Context, gained []merkle.Interval) error {
 // differing appends the pieces of an interval whose sums differ.
 func differing(to []piece, iv *merkle.Interval, own, theirs []merkle.Sum, heads bool) []piece {
 	for i := range own {
-		if !own[i].Equal(theirs[i]) && !(fault.Planted("stream/last-piece-left-out") && len(own) > 1 && i == len(own)-1) {
+		if !own[i].Equal(theirs[i]) {
 			to = append(to, piece{iv: iv.Piece(i), own: own[i], theirs: theirs[i], heads: heads})
 		}
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -99,9 +98,6 @@ func (c *chunkSummer) Takes(rows int, first, last []byte) bool {
 }
 
 func (c *chunkSummer) Chunk(chunk *series.Chunk, _, last []byte, floor int64) error {
-	if fault.Planted("stream/sums-keep-dropped-write-times") {
-		floor = row.NoDeletion
-	}
 	sum, err := chunk.Sum(c.hasher.points, floor)
 	if err == nil {
 		c.give(last, uint64(chunk.Rows-1), sum)

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -111,7 +110,7 @@ func (s *Session) Run(ctx context.Context, peers []Peer) (*Outcome, error) {
 				return out, err
 			}
 		}
-		if len(p.gained) == 0 || fault.Planted("stream/earlier-peers-not-compared-again") {
+		if len(p.gained) == 0 {
 			continue
 		}
 		root = nil // it has changed

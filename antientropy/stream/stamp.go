@@ -9,7 +9,6 @@ import (
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -37,9 +36,6 @@ func (s *Session) RunUnlessSame(ctx context.Context, peers []Peer, own Stamper, 
 		return asked, now, nil
 	}
 	out, err = s.Run(ctx, answered)
-	if err == nil && fault.Planted("stream/stamped-after-reading") {
-		now, _, err = s.stamps(ctx, peers, own, asked)
-	}
 	out.Sent, out.Received = out.Sent+asked.Sent, out.Received+asked.Received
 	maps.Copy(out.Failed, asked.Failed)
 	if err != nil || !out.Agreed() || out.Differed > 0 || len(now) <= len(peers) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -42,7 +41,7 @@ func (l *Log) writeBurst(burst []put) {
 	}
 	gone := l.takeGone()
 	l.mu.Unlock()
-	if pairs = append(pairs, gone...); len(pairs) == 0 || fault.Planted("batchlog/kept-in-memory-only") {
+	if pairs = append(pairs, gone...); len(pairs) == 0 {
 		l.answer(burst, nil, nil)
 		return
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -76,11 +75,9 @@ func (s *Service) readAsOf(ctx context.Context, r *coordinator.ReadRequest) (_ [
 	if err := past.open(r); err != nil {
 		return nil, err
 	}
-	if !fault.Planted("changes/past-read-before-the-watermark") {
-		first, last := streamsOf(past.table.Log, &past.spec)
-		if err := s.awaitIndexed(ctx, past.table.Log, first, last, past.at); err != nil {
-			return nil, err
-		}
+	first, last := streamsOf(past.table.Log, &past.spec)
+	if err := s.awaitIndexed(ctx, past.table.Log, first, last, past.at); err != nil {
+		return nil, err
 	}
 	recent, err := past.versions(ctx)
 	if err != nil {
@@ -360,7 +357,7 @@ func (b *pastPage) add(partition *row.Mutation, v version, deleted bool) error {
 		}
 		b.current = &row.Position{Token: partition.Token, Key: partition.Key, Clustering: v.clustering}
 	}
-	if v.Time > b.at && !fault.Planted("changes/later-versions-are-read") {
+	if v.Time > b.at {
 		return nil
 	}
 	return b.mergeVersion(&v, &b.partitions[len(b.partitions)-1])

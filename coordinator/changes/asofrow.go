@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -98,7 +97,7 @@ func (r *startedRead) fold(page []byte) (_ []byte, err error) {
 		switch v, ok, err := decodeVersionInto(keyRoom, entries.Clustering, entries.Row); {
 		case err != nil:
 			return nil, err
-		case !ok || v.Time > r.at && !fault.Planted("changes/later-versions-are-read"):
+		case !ok || v.Time > r.at:
 		case v.purged != nil:
 			return nil, nil
 		case v.header:

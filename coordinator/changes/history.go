@@ -16,7 +16,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -212,9 +211,6 @@ func (p *publisher) addVersions(ctx context.Context, reader *streamReader) error
 		if err != nil {
 			return err
 		}
-		if fault.Planted("changes/versions-at-their-ids") {
-			c.Position = onTime(c.ID)
-		}
 		if i := slices.IndexFunc(t.Log.History, func(h schema.History) bool { return h.Base == m.Storage }); i >= 0 {
 			writes = append(writes, versionsOf(&m, c.Position, t.Log.History[i].Changes))
 		}
@@ -274,7 +270,7 @@ func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.His
 	cutoff := min(s.Steady(), s.Clock.Stamp()) - (keep + agingMargin).Microseconds()
 	switch {
 	case h.Since == 0:
-		if h.Filler == s.Self || drives && fault.Planted("changes/two-nodes-fill-a-copy") {
+		if h.Filler == s.Self {
 			return s.fill(ctx, t, h, u)
 		}
 		if _, member := first.view.Ring.Node(h.Filler); drives && !t.Log.Starting && (!member || !s.Cluster.Alive(h.Filler)) {
@@ -386,9 +382,6 @@ func (s *Service) ageVersions(ctx context.Context, h schema.History, partitions 
 			}
 		}
 		copies, deletions = append(copies, merged), append(deletions, deletion)
-	}
-	if fault.Planted("changes/old-versions-not-copied") {
-		copies = nil
 	}
 	if err := s.write(ctx, copies); err != nil {
 		return err

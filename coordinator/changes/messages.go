@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -279,7 +278,7 @@ const copyTimeout = 10 * time.Second
 // called after that replica's Paxos state was read.
 func (s *Service) CopyOutbox(ctx context.Context, from *vnodes.Node, table row.StorageID, span vnodes.Range) error {
 	log := s.Cluster.View().LogOf(table)
-	if log == nil || fault.Planted("changes/outbox-stays-behind") {
+	if log == nil {
 		return nil
 	}
 	for i := log.StreamOf(span.Start + 1); i <= log.StreamOf(span.End); i++ {

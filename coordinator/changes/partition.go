@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -177,7 +176,7 @@ func (p *partition) swap(ctx context.Context, was, next head, b *batch, encoded 
 		if err != nil {
 			return nil, err
 		}
-		if found.head != was && !fault.Planted("changes/append-has-no-condition") {
+		if found.head != was {
 			return nil, errOvertaken
 		}
 		header := row.Header{Deletion: row.NoDeletion, Static: blobCell(schema.LogHead, next.append(nil), stamp)}
@@ -193,7 +192,7 @@ func (p *partition) swap(ctx context.Context, was, next head, b *batch, encoded 
 		}
 		stub := blobCell(schema.LogValue, nil, stamp)
 		for i := range b.Changes {
-			if c := &b.Changes[i]; c.Late() && !fault.Planted("changes/late-change-leaves-no-stub") {
+			if c := &b.Changes[i]; c.Late() {
 				m.Rows = append(m.Rows, row.Entry{Clustering: rowKey(kindStub, onTime(c.ID)), Fragment: stub})
 			}
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -83,7 +82,7 @@ func (r *streamReader) load(ctx context.Context, s *Service) error {
 			return err
 		}
 		r.extra /= 2
-		if page.head.Trimmed.after(r.through) && !fault.Planted("changes/expiry-is-silent") {
+		if page.head.Trimmed.after(r.through) {
 			return &ExpiredError{Trimmed: time.UnixMicro(page.head.Trimmed.Time)}
 		}
 		if r.take(page) {
@@ -120,7 +119,7 @@ func (r *streamReader) take(page *logPage) bool {
 		}
 		r.through, r.epoch = b.last(), max(r.epoch, b.Epoch)
 	}
-	if page.head.Last.after(r.through) && !fault.Planted("changes/reader-skips-to-the-watermark") {
+	if page.head.Last.after(r.through) {
 		return r.through != from
 	}
 	if page.head.Watermark.after(r.through) {
@@ -259,7 +258,7 @@ func (r *Reader) takeUpTo(limit Position) (events []Event) {
 	sortChanges(changes)
 	events = make([]Event, 0, len(changes))
 	for i := range changes {
-		if storage := changes[i].storage(); storage >= r.storage || fault.Planted("changes/truncated-writes-delivered") {
+		if storage := changes[i].storage(); storage >= r.storage {
 			events = append(events, Event{changes[i], storage > r.storage})
 			r.storage = max(r.storage, storage)
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -74,9 +73,7 @@ func (r *round) gather(ctx context.Context, patience time.Duration) error {
 	}
 	for _, a := range closed {
 		r.busy, r.largest = r.busy || a.SeenRounds, max(r.largest, a.Largest)
-		if !fault.Planted("changes/open-rounds-not-awaited") {
-			ask.Bound = min(ask.Bound, a.Oldest-1)
-		}
+		ask.Bound = min(ask.Bound, a.Oldest-1)
 	}
 	ask.Step, ask.Bound = stepRead, max(ask.Bound, 1)
 	if r.replies, err = r.askQuorums(ctx, nodesOf(closed), ask, patience+transferTime(r.largest)); err != nil {
@@ -139,7 +136,7 @@ func (r *round) askQuorums(ctx context.Context, nodes []*vnodes.Node, ask reques
 	replies, err := r.s.askAll(ctx, nodes, ask, timeout)
 	answering := nodesOf(replies)
 	for _, set := range r.replicaSets() {
-		if !r.isQuorum(set, answering) && !fault.Planted("changes/no-quorum-required") {
+		if !r.isQuorum(set, answering) {
 			return nil, errors.Join(errNoQuorum, err)
 		}
 	}
@@ -152,7 +149,7 @@ func (r *round) merge() {
 	for i, a := range r.replies {
 		rest[i] = slices.Concat(a.Old.Mutations, a.New.Mutations)
 		most = max(most, len(rest[i]))
-		if n := len(a.New.Mutations); a.New.Cut && n > 0 && !fault.Planted("changes/watermark-passes-a-cut-page") {
+		if n := len(a.New.Mutations); a.New.Cut && n > 0 {
 			r.through = earlier(r.through, onTime(row.MutationID(a.New.Mutations[n-1])))
 		}
 		r.backlog = r.backlog || a.Old.Cut || a.New.Cut
@@ -210,7 +207,7 @@ func (r *round) unpublished(ctx context.Context) (changes []Change, err error) {
 	}
 	for i := range logged {
 		e := &r.entries[i]
-		if e.logged = logged[i] || fault.Planted("changes/late-change-is-dropped"); !e.logged {
+		if e.logged = logged[i]; !e.logged {
 			changes = append(changes, Change{Position: Position{r.head.Watermark.Time + 1, e.id}, Mutation: e.mutation,
 				MaybeRepeated: !onTime(e.id).after(r.head.Trimmed)})
 		}
@@ -241,7 +238,7 @@ func (r *round) writeBack(ctx context.Context, changes []Change) error {
 		e := r.entryOf(changes[i].ID)
 		table, token, _ := row.MutationPlace(changes[i].Mutation)
 		set := place.Replicas(token, row.MutationKey(changes[i].Mutation))
-		if e == nil || table < r.table.Storage || fault.Planted("changes/nothing-written-back") {
+		if e == nil || table < r.table.Storage {
 			continue
 		}
 		lacks := func(n *vnodes.Node) bool { return !slices.Contains(e.holders, n) }
@@ -322,7 +319,7 @@ func (r *round) release(ctx context.Context) {
 	for _, a := range r.replies {
 		ask := r.request(stepDelete)
 		for _, e := range r.entries {
-			if i := slices.Index(e.holders, a.node); i >= 0 && (e.logged || fault.Planted("changes/entries-deleted-too-early")) {
+			if i := slices.Index(e.holders, a.node); i >= 0 && e.logged {
 				ask.IDs, ask.Bytes = e.id.Append(ask.IDs), ask.Bytes+int64(e.sizes[i])
 			}
 		}
@@ -432,7 +429,7 @@ func (r *round) noteLogged(b *batch) {
 // withTruncation adds the marker of a TRUNCATE that the log lacks. The marker has the time at which the statement
 // began, so that it follows the writes that ended before. If the watermark has passed that, it comes next.
 func (p *publisher) withTruncation(r *round, changes []Change) []Change {
-	if r.table.Storage <= r.head.Storage || fault.Planted("changes/truncate-leaves-no-marker") {
+	if r.table.Storage <= r.head.Storage {
 		return changes
 	}
 	if m := &p.truncated; m.Storage != r.table.Storage || !onTime(m.ID).after(r.head.Watermark) {

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Level is a consistency level, numbered as in the CQL binary protocol.
@@ -99,9 +98,6 @@ func (l Level) required(side []*vnodes.Node, rep vnodes.Replication, dc string) 
 		return max(1, factor)
 	case AllExisting:
 		return max(1, len(side))
-	}
-	if fault.Planted("consistency/half-of-even-is-quorum") {
-		return (factor + 1) / 2
 	}
 	return factor/2 + 1
 }

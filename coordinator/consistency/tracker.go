@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Tracker counts answers of one request until its level is met, or can't be any more. Not safe for concurrent use.
@@ -73,9 +72,6 @@ func NewSerial(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC stri
 	if !l.IsSerial() {
 		return nil, fmt.Errorf("%w: a lightweight transaction requires SERIAL or LOCAL_SERIAL, not %s", ErrLevelRefused, l)
 	}
-	if fault.Planted("consistency/read-met-by-old-owners") {
-		r = &vnodes.Replicas{Old: r.Old, New: r.Old}
-	}
 	t := new(Tracker)
 	t.start(l, r, rep, localDC)
 	return t, nil
@@ -111,9 +107,7 @@ func (t *Tracker) start(l Level, r *vnodes.Replicas, rep vnodes.Replication, loc
 		return
 	}
 	t.addSide(r.Old, rep.Former(), 0)
-	if !fault.Planted("consistency/move-met-by-old-owners") {
-		t.addSide(r.New, rep, 1)
-	}
+	t.addSide(r.New, rep, 1)
 }
 
 // await begins with no answers of owners.
@@ -207,8 +201,7 @@ func (t *Tracker) Fail(id vnodes.HostID) { t.note(id, failed) }
 
 func (t *Tracker) note(id vnodes.HostID, a answer) {
 	i := t.find(id)
-	again := fault.Planted("consistency/ack-counted-twice") && a == acked
-	if i < 0 || t.state[i] >= a && !again {
+	if i < 0 || t.state[i] >= a {
 		return
 	}
 	was := t.state[i]
@@ -221,7 +214,7 @@ func (t *Tracker) note(id vnodes.HostID, a answer) {
 		if was == failed {
 			n.failed--
 		}
-		if a == acked || fault.Planted("consistency/failure-counts-as-ack") {
+		if a == acked {
 			n.received++
 		} else {
 			n.failed++

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/view"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -38,11 +37,9 @@ func (c *Coordinator) writeTogether(group []coordinator.WaitingWrite, ended func
 		return
 	}
 	answered := func(err error) {
-		for i, w := range group {
+		for _, w := range group {
 			if w.Request.Kind != coordinator.WriteCounter && mayBeAnothersError(err) {
 				c.writeAgainAlone(w, err)
-			} else if i > 0 && fault.Planted("coordinator/combined-writes-never-fail") {
-				w.Done(nil)
 			} else {
 				w.Done(err)
 			}

@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/view"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -220,7 +219,7 @@ func (h *hotCopy) read(epoch uint64, now time.Time) *leasedPage {
 	if h.page == nil || h.page.epoch != epoch {
 		return nil
 	}
-	if h.page.age(now) >= copyTerm && !fault.Planted("coordinator/copy-outlives-its-lease") {
+	if h.page.age(now) >= copyTerm {
 		return nil
 	}
 	h.hits++
@@ -266,11 +265,10 @@ func (s *copies) fetched(h *hotCopy, p *leasedPage, large bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h.fetching = false
-	revoked := h.revoked && !fault.Planted("coordinator/revoked-fetch-is-kept")
 	switch {
 	case err == nil && large:
 		h.large, h.next = true, time.Now().Add(largePause)
-	case err != nil || revoked || s.mu.bytes-h.page.size()+p.size() > maxCopiedBytes:
+	case err != nil || h.revoked || s.mu.bytes-h.page.size()+p.size() > maxCopiedBytes:
 		h.pause = min(max(2*h.pause, minFetchPause), maxFetchPause)
 		h.next = time.Now().Add(h.pause)
 	default:
@@ -290,9 +288,7 @@ func (s *copies) drop(p pressure.Partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.mu.of[p] {
-		if !fault.Planted("coordinator/revoked-copy-is-used") {
-			s.setPage(h, nil)
-		}
+		s.setPage(h, nil)
 		h.revoked = true
 		if next := time.Now().Add(minFetchPause); next.After(h.next) {
 			h.next = next

@@ -9,7 +9,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -35,9 +34,6 @@ func (c *Coordinator) ShareRead(w coordinator.WaitingRead) {
 	m := message.ReadMessage{Spec: w.Request.Spec}
 	if line.rows {
 		m.Spec = rowsSpec(&w.Request.Spec, nil)
-	}
-	if fault.Planted("coordinator/reads-of-all-levels-share") {
-		line.level = consistency.One
 	}
 	m.Encode(func(body []byte) { line.spec = string(body) })
 	c.reads.Join(line, w)
@@ -67,7 +63,7 @@ func (c *Coordinator) readTogether(group []coordinator.WaitingRead, ended func()
 	c.core.SendRead(context.Background(), r, first.Until, func(page []byte, err error) {
 		defer ended()
 		// Only the replicas' readers bound how many large rows are in memory at once.
-		if len(page) > limits.LargePage && !fault.Planted("coordinator/large-page-is-shared") {
+		if len(page) > limits.LargePage {
 			for _, w := range group {
 				c.readAlone(w)
 			}
@@ -110,7 +106,7 @@ func (c *Coordinator) answerRows(group []coordinator.WaitingRead, page []byte) {
 		switch {
 		case err != nil:
 			w.Done(nil, err)
-		case beyond && !fault.Planted("coordinator/shared-page-taken-for-whole"):
+		case beyond:
 			c.readAlone(w)
 		default:
 			w.Done(rowPage(spec, header, found), nil)

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -184,9 +183,6 @@ func (s *EntryScan) Sweep(ctx context.Context, floor int64, settle func() error)
 	}
 	if err != nil {
 		return 0, err
-	}
-	if fault.Planted("coordinator/sweep-deletes-later-entries") {
-		floor += 1e6 * expiryMargin
 	}
 	var deletion row.Builder
 	deletion.Delete(floor)

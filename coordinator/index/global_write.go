@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -115,9 +114,6 @@ func (b *entryBatch) addRows(view *view.View, writes []coordinator.Write) error 
 			continue
 		}
 		for _, x := range t.Globals() {
-			if x.Building && fault.Planted("coordinator/no-entries-during-a-build") {
-				continue
-			}
 			entries, _ := view.Catalog.TableByStorage(x.Storage)
 			for _, r := range m.Rows {
 				key := t.EntryKeyOf(x, m.Key, r.Clustering, r.Fragment, row.Ever)
@@ -229,7 +225,7 @@ func (c *Coordinator) WriteEntries(ctx context.Context, v *view.View, r coordina
 // one, and so does the level of the commit. The caller calls end once its accepts are answered, also after an error.
 func (c *Coordinator) EnterRound(ctx context.Context, view *view.View, serial consistency.Level, r coordinator.WriteRequest) (
 	end func(), err error) {
-	if !coordinator.NeedsEntries(view, r.Writes) || fault.Planted("coordinator/rounds-write-no-entries") {
+	if !coordinator.NeedsEntries(view, r.Writes) {
 		return func() {}, nil
 	}
 	stamp := c.openStamp()

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 const (
@@ -88,7 +87,7 @@ func (g *Gate) take(p *Place, others int64) (whose string) {
 	defer g.mu.Unlock()
 	free, most, whose := g.limit(others)-others, int64(0), "from all clients"
 	for i, h := range p.holders {
-		if h == (holder{}) || fault.Planted("pressure/first-come-takes-all") {
+		if h == (holder{}) {
 			continue
 		}
 		left := g.mu.held[h] / shares[i].part
@@ -97,7 +96,7 @@ func (g *Gate) take(p *Place, others int64) (whose string) {
 		}
 	}
 	client := p.holders[0]
-	isModest := modest*(g.mu.held[client]+1)*g.mu.clients < others-crowd && others < int64(g.Most) && !fault.Planted("pressure/first-come-takes-all")
+	isModest := modest*(g.mu.held[client]+1)*g.mu.clients < others-crowd && others < int64(g.Most)
 	if free <= 0 && !isModest {
 		return whose
 	}
@@ -119,7 +118,7 @@ func (g *Gate) limit(inFlight int64) int64 {
 	now, ended := time.Now(), g.calm.Load()+g.mu.taken-inFlight
 	if age := now.Sub(g.mu.since); age >= g.Wait {
 		g.mu.since, g.mu.before, g.mu.ended = now, ended, ended-g.mu.before
-		if age >= 2*g.Wait || inFlight < leastLimit/2 || fault.Planted("pressure/waiting-unheeded") {
+		if age >= 2*g.Wait || inFlight < leastLimit/2 {
 			g.mu.ended = int64(g.Most)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -63,9 +62,6 @@ func MergeInOrder(storage row.StorageID, pages [][]byte, reverse, descending boo
 
 // Digest is the hash of a page's content, its stop included.
 func Digest(page []byte) (digest [16]byte) {
-	if fault.Planted("readrepair/digest-ignores-last-column") {
-		page = page[:max(0, len(page)-4)]
-	}
 	a, b := vnodes.Hash128(page)
 	binary.LittleEndian.PutUint64(digest[:], a)
 	binary.LittleEndian.PutUint64(digest[8:], b)
@@ -112,7 +108,7 @@ func (w *walk) start(pages [][]byte) error {
 		if err != nil {
 			return err
 		}
-		if stop != nil && (w.stop == nil || (w.order.comparePositions(stop, w.stop) < 0) != fault.Planted("readrepair/stops-at-the-furthest")) {
+		if stop != nil && (w.stop == nil || w.order.comparePositions(stop, w.stop) < 0) {
 			w.stop = stop
 		}
 		size = max(size, len(p))
@@ -268,7 +264,7 @@ func (w *walk) row(clustering []byte) error {
 
 // shadow gives v without what covering deletes: v itself when that is nothing.
 func (w *walk) shadow(v row.View, covering int64) row.View {
-	if !v.CoveredBy(covering) || fault.Planted("readrepair/merged-deletion-covers-nothing") {
+	if !v.CoveredBy(covering) {
 		return v
 	}
 	start := len(w.arena)

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -157,7 +156,7 @@ func (r *Replica) Adopt(entries []storage.Pair) error {
 
 func (r *Replica) adoptMarkers(entries []storage.Pair) error {
 	markers := slices.DeleteFunc(slices.Clone(entries), func(p storage.Pair) bool {
-		return !isMarker(p.Key) || fault.Planted("replica/markers-not-adopted")
+		return !isMarker(p.Key)
 	})
 	for page := range slices.Chunk(markers, pastPage) {
 		if err := r.Store.PutSystem(page...); err != nil {

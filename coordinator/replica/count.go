@@ -7,7 +7,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -219,9 +218,6 @@ func (l *countLane) next() {
 
 // incarnation is what this process's shards are called: as itself, until it deletes some.
 func (r *Replica) incarnation() uint64 {
-	if fault.Planted("replica/counter-goes-on-after-restart") {
-		return 1
-	}
 	return r.shards.Load()
 }
 

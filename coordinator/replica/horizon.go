@@ -9,7 +9,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -36,9 +35,9 @@ func above(view *view.View, ms []row.Mutation, floor func(h row.Horizon, admitte
 // floorOf says what a message comes too late with. A repair has what another replica holds: if that was read after the agreement, no purged deletion covers it.
 func floorOf(m *message.WriteMessage, h row.Horizon, admitted uint64) int64 {
 	switch {
-	case !m.Repair && !fault.Planted("replica/late-hint-is-written"):
+	case !m.Repair:
 		return max(h.Sealed, stale(h, admitted))
-	case m.Repair && m.Needs < h.Epoch && !fault.Planted("replica/late-repair-is-written"):
+	case m.Repair && m.Needs < h.Epoch:
 		return h.Agreed
 	}
 	return row.NoDeletion
@@ -46,16 +45,10 @@ func floorOf(m *message.WriteMessage, h row.Horizon, admitted uint64) int64 {
 
 // commitFloor is floorOf for a decided value, which some replica holds once no round is open.
 func commitFloor(h row.Horizon, admitted uint64) int64 {
-	if fault.Planted("replica/late-commit-is-written") {
-		return row.NoDeletion
-	}
 	return max(h.Agreed, stale(h, admitted))
 }
 
 func stale(h row.Horizon, admitted uint64) int64 {
-	if fault.Planted("replica/reopening-lifts-the-fence") {
-		return row.NoDeletion
-	}
 	return h.Stale(admitted)
 }
 

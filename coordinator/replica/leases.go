@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -105,7 +104,7 @@ func (r *Replica) LeaseStats() *LeaseStats { return &r.leases.stats }
 // gets its first write.
 func (r *Replica) OutwaitLeases() error {
 	entry, err := r.Store.GetSystem(leasesEntry)
-	if err != nil || entry == nil || fault.Planted("replica/leases-forgotten-by-a-restart") {
+	if err != nil || entry == nil {
 		return err
 	}
 	time.Sleep(message.LeaseTerm)
@@ -154,7 +153,7 @@ func (s *leases) add(m *message.ReadMessage, epoch uint64, admitted view.Admitte
 		return admitted, errNoLease
 	}
 	// A write that begins from here on finds the lease, because Permit waits for s.mu.
-	if !s.r.Leasing.Unchanging(m.Spec.Storage, m.Spec.Token) && !fault.Planted("replica/lease-granted-during-a-write") {
+	if !s.r.Leasing.Unchanging(m.Spec.Storage, m.Spec.Token) {
 		return admitted, errNoLease
 	}
 	i := slices.IndexFunc(p.leases, func(l *lease) bool { return l.holder.ID == m.Holder.ID })
@@ -313,7 +312,7 @@ func (s *leases) revoke(partitions []*leasedPartition) (release func()) {
 func (s *leases) send(p *leasedPartition, l *lease) {
 	s.stats.Revoked.Add(1)
 	s.r.Revoke(l.holder, p.name, func(err error) {
-		if err == nil || fault.Planted("replica/silent-holder-not-outwaited") {
+		if err == nil {
 			s.end(p, l, true)
 			return
 		}

@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -31,8 +30,8 @@ func markerName(round string, id paxos.Ballot) string {
 func isMarker(name string) bool { return strings.HasSuffix(name, markerEntry) }
 
 // markerOf is the entry to write with a commit, if any. A commit that comes again must not bring back a dropped marker.
-func markerOf(name string, s *round, ballot paxos.Ballot, v *message.Vote, m *row.Mutation) []storage.Pair {
-	if v == nil || s.committed == ballot || !message.WritesSomething(m) && fault.Planted("replica/empty-vote-leaves-no-marker") {
+func markerOf(name string, s *round, ballot paxos.Ballot, v *message.Vote) []storage.Pair {
+	if v == nil || s.committed == ballot {
 		return nil
 	}
 	return []storage.Pair{{Key: markerName(name, v.ID), Value: v.Append(nil)}}
@@ -47,7 +46,7 @@ func (r *Replica) marker(name string, id paxos.Ballot) (message.MarkerState, err
 	switch {
 	case value != nil:
 		return message.MarkerPresent, nil
-	case int64(id.Time) < r.since(r.RoundsKept/2) && !fault.Planted("replica/swept-marker-is-absent"):
+	case int64(id.Time) < r.since(r.RoundsKept/2):
 		return message.MarkerExpired, asRemote(err)
 	}
 	return message.MarkerAbsent, asRemote(err)

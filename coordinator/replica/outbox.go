@@ -9,7 +9,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -189,7 +188,7 @@ func (r *Replica) findLowest(s Stream) (*outboxStream, error) {
 	var before int64
 	moved := !part.counted
 	r.outbox.with(s, func(*outboxStream) {
-		if part.added.Compare(part.low) < 0 && !fault.Planted("replica/late-entries-not-scanned") {
+		if part.added.Compare(part.low) < 0 {
 			part.low, moved = part.added, true
 		}
 		moved, before = moved || part.deleted, part.bytes

@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -37,7 +36,7 @@ func (r *Replica) promiseLogged(view *view.View, name string, m *message.Prepare
 	}
 	r.outbox.with(Stream{log.Storage, log.StreamOf(m.Read.Spec.Token)}, func(part *outboxStream) {
 		floor = max(part.floor, r.Clock.BeforeStart())
-		if int64(m.Ballot.Time) > floor || fault.Planted("replica/ballots-below-the-floor") {
+		if int64(m.Ballot.Time) > floor {
 			floor = 0
 			part.noteRound(name, int64(m.Ballot.Time), m.Ballot)
 		}
@@ -115,7 +114,7 @@ func (r *Replica) findRounds(t *schema.Table, s Stream, after int64) error {
 	part := r.outbox.with(s, func(*outboxStream) {})
 	part.scanning.Lock()
 	defer part.scanning.Unlock()
-	if part.foundRounds || fault.Planted("replica/rounds-forgotten-by-a-restart") {
+	if part.foundRounds {
 		return nil
 	}
 	tokens := t.Log.Tokens(s.Index)

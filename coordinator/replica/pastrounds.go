@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -31,7 +30,7 @@ func (r *Replica) votes(name string, h row.Horizon) (*round, error) {
 			s.acceptor.Promised = s.committed
 		}
 	}
-	if oldest := (paxos.Ballot{Time: uint64(max(0, r.since(r.RoundsKept/2), h.Closed+2))}); err == nil && s.acceptor.Promised.Less(oldest) && !fault.Planted("replica/old-ballots-taken") {
+	if oldest := (paxos.Ballot{Time: uint64(max(0, r.since(r.RoundsKept/2), h.Closed+2))}); err == nil && s.acceptor.Promised.Less(oldest) {
 		s.acceptor.Promised = oldest
 	}
 	return s, err

@@ -22,7 +22,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -275,7 +274,7 @@ func (r *Replica) admit(from rpc.Peer, until time.Time, f *message.Fence, next f
 			return
 		}
 	}
-	if r.Cluster.View().Epoch >= f.Needs || fault.Planted("replica/lacking-epoch-not-awaited") {
+	if r.Cluster.View().Epoch >= f.Needs {
 		next(nil)
 		return
 	}
@@ -333,9 +332,7 @@ func (r *Replica) apply(m *message.WriteMessage, ms []row.Mutation, done func(er
 	}
 	ms = above(view, ms, func(h row.Horizon, admitted uint64) int64 { return floorOf(m, h, admitted) })
 	q := queued{ms: ms, admitted: admitted, m: m, done: done}
-	if !m.Background || !fault.Planted("replica/hints-skip-the-outbox") {
-		q.outbox = appendOutbox(nil, view, ms)
-	}
+	q.outbox = appendOutbox(nil, view, ms)
 	if err := r.outbox.admit(q.outbox); err != nil {
 		q.end(err)
 		return
@@ -368,7 +365,7 @@ func decode(dst []row.Mutation, m *message.WriteMessage) ([]row.Mutation, error)
 // owns checks that a write was sent under a ring as new as this node's. A request of an older ring counts its answers among owners that may not be the
 // present ones: even a replica that still is an owner refuses it, or former owners could make up a level.
 func (r *Replica) owns(view *view.View, f *message.Fence, id row.StorageID) error {
-	if view.Ring.Epoch() > f.Ring && !fault.Planted("replica/stale-ring-may-write") {
+	if view.Ring.Epoch() > f.Ring {
 		return r.notOwner(view)
 	}
 	return r.exists(view, id)
@@ -452,14 +449,14 @@ var ErrLost = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica is 
 
 // answersReads checks that a read was sent under a ring as new as this node's, and that what it asks for is here.
 func (r *Replica) answersReads(ring uint64, spec *storage.ReadSpec) error {
-	if r.Pending != nil && r.Pending(spec.Storage) && !fault.Planted("replica/pending-answers-reads") {
+	if r.Pending != nil && r.Pending(spec.Storage) {
 		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and is still reloading the " +
 			"memory table's rows"}
 	}
 	if r.Lost != nil && r.Lost(spec) {
 		return ErrLost
 	}
-	if view := r.Cluster.View(); view.Ring.Epoch() > ring && !fault.Planted("replica/stale-ring-may-read") {
+	if view := r.Cluster.View(); view.Ring.Epoch() > ring {
 		return r.notOwner(view)
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -256,7 +255,7 @@ func (r *Replica) promise(view *view.View, name string, m *message.PrepareMessag
 			reply.Value = a.Value
 		}
 	}
-	if !changed || fault.Planted("replica/promise-not-synced") {
+	if !changed {
 		s = nil
 	}
 	return reply, s, nil
@@ -405,7 +404,7 @@ func (r *Replica) commitOf(view *view.View, name string, m *message.ProposalMess
 	if message.WritesSomething(mutation) {
 		w.rows = above(view, []row.Mutation{*mutation}, commitFloor)
 	}
-	w.pairs = appendOutbox(markerOf(name, s, m.Ballot, p.Vote, mutation), view, w.rows)
+	w.pairs = appendOutbox(markerOf(name, s, m.Ballot, p.Vote), view, w.rows)
 	if !s.committed.Less(m.Ballot) { // a later round ended here first; what this one wrote may be missing, for messages overtake each other
 		return w, nil
 	}
@@ -439,7 +438,7 @@ func (r *Replica) keep(name string, s *round, pairs ...storage.Pair) error {
 
 // settled reports whether nothing can come of the rounds that this replica knows of but what is committed here.
 func (r *Replica) settled(name string, s *round) bool {
-	return !s.open() && (fault.Planted("replica/earlier-rounds-may-come") || !s.committed.Less(s.acceptor.Promised) || !r.known.ended(name).Less(s.acceptor.Promised))
+	return !s.open() && (!s.committed.Less(s.acceptor.Promised) || !r.known.ended(name).Less(s.acceptor.Promised))
 }
 
 // unfinished refuses a serial read of a partition where something may come of an earlier round.
@@ -449,7 +448,7 @@ func (r *Replica) unfinished(spec *storage.ReadSpec) error {
 	if err != nil {
 		return asRemote(err)
 	}
-	if !r.settled(name, s) && !fault.Planted("replica/serial-read-skips-open-rounds") {
+	if !r.settled(name, s) {
 		return &rpc.RemoteError{Code: rpc.CodeUnfinished, Message: "a lightweight transaction on the partition is " +
 			"still in progress"}
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -204,7 +203,7 @@ func (r *Replica) FindVotes(ctx context.Context, id row.StorageID) error {
 func (r *Replica) WatchVotes(ctx context.Context, finish func(_ context.Context, _ *message.Vote, weight int) error) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	for !fault.Planted("replica/open-votes-not-watched") {
+	for {
 		if r.open.count.Load() == 0 {
 			select {
 			case <-r.open.wake:

@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -367,7 +366,7 @@ func (w *writer) write(b *batch) {
 
 // written answers a batch's messages. Their answers leave together.
 func (b *batch) written(err error) {
-	if err != nil && len(b.messages) > 1 && !fault.Planted("replica/burst-is-refused-whole") {
+	if err != nil && len(b.messages) > 1 {
 		go b.oneByOne() // not here: done must not call Apply
 		return
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -411,7 +410,7 @@ func (p *proposer) catchUp(list promises, newest paxos.Ballot) (ok bool, err err
 			behind++
 		}
 	}
-	if behind == 0 || fault.Planted("coordinator/newest-commit-on-too-few") {
+	if behind == 0 {
 		return true, nil
 	}
 	value := list.value(newest)
@@ -433,7 +432,7 @@ func (p *proposer) finish(ballot paxos.Ballot, value []byte) (done bool, err err
 	if err != nil {
 		return false, err
 	}
-	if was.Vote != nil && !fault.Planted("coordinator/vote-finished-like-a-write") {
+	if was.Vote != nil {
 		return false, p.meetVote(was.Vote, was.Vote.Weight(len(value)))
 	}
 	p.span.Add("Finishing an incomplete Paxos round")

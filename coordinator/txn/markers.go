@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // commitWatch follows the commits of a transaction, also after its client has an answer. Once all replicas have
@@ -65,7 +64,7 @@ func (w *commitWatch) release() {
 		return
 	}
 	for _, p := range w.parts {
-		if !p.quorum.Met() && !fault.Planted("coordinator/markers-dropped-early") {
+		if !p.quorum.Met() {
 			return
 		}
 	}

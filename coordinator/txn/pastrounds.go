@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -76,7 +75,7 @@ func (p *proposer) forget(rounds []message.PastRound) (forgotten int, err error)
 	var agreed []message.PastRound
 	for i := range rounds {
 		switch worst := states[i]; {
-		case worst == message.RoundEnded || worst == message.RoundLacks && fault.Planted("coordinator/forgets-what-one-owner-lacks"):
+		case worst == message.RoundEnded:
 		case worst == message.RoundLacks && len(rounds[i].Value) > 0:
 			if p.commit(rounds[i].Committed, rounds[i].Value, consistency.All) != nil {
 				continue

@@ -7,7 +7,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // maxMismatches is how often a read-only transaction finds its rows changed before it runs rounds.
@@ -27,7 +26,7 @@ func (t *transactor) readTwice() (done bool, err error) {
 		if _, _, err := t.evaluate(); err != nil {
 			return false, err
 		}
-		if len(t.reads) <= 1 || fault.Planted("coordinator/read-only-reads-once") {
+		if len(t.reads) <= 1 {
 			return true, nil
 		}
 		first := pagesOf(t.reads)

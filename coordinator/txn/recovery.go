@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // fate is what recovery found a transaction to be.
@@ -119,13 +118,13 @@ func (r *recovery) round() (fate, error) {
 		return undecided, err
 	}
 	commit := len(lack) == 0 || r.marker() == message.MarkerPresent
-	if commit || fault.Planted("coordinator/recovery-does-not-fence") {
+	if commit {
 		lack = nil
 	} else {
 		if err := together(lack, func(p *participant) error { return p.fenceOff(ballot) }); err != nil {
 			return undecided, err
 		}
-		commit = r.marker() == message.MarkerPresent && !fault.Planted("coordinator/fence-ignores-markers")
+		commit = r.marker() == message.MarkerPresent
 	}
 	if err := r.decide(ballot, commit, have, lack); err != nil {
 		return undecided, err
@@ -208,16 +207,10 @@ func (r *recovery) decide(ballot paxos.Ballot, commit bool, have, fenced []*part
 		if p.value = p.open; !commit {
 			p.value = p.nothing(ballot, p.stamp)
 		}
-		if fault.Planted("coordinator/abort-commits-the-votes-ballot") {
-			return p.accept(ballot, p.open)
-		}
 		return p.accept(ballot, p.value)
 	})
 	if err != nil {
 		return err
-	}
-	if commit && fault.Planted("coordinator/recoverer-drops-markers") {
-		defer r.c.watchCommits(r.vote.ID, have).release()
 	}
 	return guardsLast(slices.Concat(have, fenced), func(p *participant) error {
 		if p.value == nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -429,9 +428,6 @@ func (t *transactor) lowestStamp() (stamp int64) {
 // validate ends a round that writes nothing. The partitions were read at different moments. An accept on each shows
 // that no other round came in between, so there was a moment at which all pages were current.
 func (t *transactor) validate() error {
-	if fault.Planted("coordinator/failed-condition-not-validated") {
-		return nil
-	}
 	err := t.each(t.parts, func(p *participant) error { return p.accept(t.ballot, p.nothing(t.ballot, p.stamp)) })
 	if err != nil {
 		return err
@@ -450,9 +446,8 @@ func (t *transactor) vote(writes []coordinator.Write, stamp int64) (*message.Vot
 	}
 	v := &message.Vote{ID: t.ballot, Epoch: t.view.Epoch}
 	for _, p := range t.parts {
-		if p.value = nil; written[p.name] != nil || !fault.Planted("coordinator/readers-do-not-vote") {
-			v.Participants = append(v.Participants, p.address())
-		}
+		p.value = nil
+		v.Participants = append(v.Participants, p.address())
 	}
 	size := 0
 	for _, at := range v.Participants {
@@ -508,9 +503,6 @@ func (t *transactor) voters() []*participant {
 // conclude finds out what became of votes whose accepts ended with err, and commits them if all were chosen. unknown
 // is the client's error if that took too long.
 func (t *transactor) conclude(v *message.Vote, err error) (committed bool, unknown error) {
-	if err != nil && fault.Planted("coordinator/failed-accept-is-an-abort") {
-		return false, nil
-	}
 	if err != nil {
 		t.span.Addf("Not all votes were accepted (%v)", err)
 		switch result, _ := t.c.recoverUntil(t.ctx, v, t.span); result {

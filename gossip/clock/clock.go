@@ -9,8 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // ErrSkew says that a timestamp lies too far in the future.
@@ -132,9 +130,6 @@ func New(o Options) (*HLC, error) {
 	c.started, c.saving, c.saved = c.mono(), make(chan struct{}, 1), o.Ceiling
 	c.base.Store(c.wall().UnixNano() - int64(c.mono()))
 	c.first = max(o.Ceiling, c.ownTime()-1)
-	if fault.Planted("clock/restarts-below-ceiling") {
-		c.first = c.ownTime() - 1
-	}
 	c.last.Store(c.first)
 	c.standAt(c.first)
 	return c, nil

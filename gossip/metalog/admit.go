@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -48,7 +47,7 @@ func (l *Log) admit(ctx context.Context, st, next *State, e *Entry) error {
 	if st.hasNewRing() && !next.hasNewRing() { // the replacement of the only node with tokens is given up
 		return invalid("no node would own tokens any more: start another new node first")
 	}
-	if st.Version >= streamingVersion || fault.Planted("metalog/older-members-stream-wrongly") {
+	if st.Version >= streamingVersion {
 		return nil
 	}
 	before := unsafeInVersion9(st)
@@ -63,9 +62,6 @@ func (l *Log) admit(ctx context.Context, st, next *State, e *Entry) error {
 
 // keepsReplicas checks A1 and A2. It is pure.
 func keepsReplicas(st, next *State, e *Entry) error {
-	if fault.Planted("metalog/last-replica-may-leave") {
-		return nil
-	}
 	const wayOut = "Add a node there, change the replication with ALTER KEYSPACE, " +
 		"or cancel the change that is under way: alter the keyspace back, or run nodedb ring cancel for a join or decommission"
 	before := stranded(st)

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -24,7 +23,7 @@ func Apply(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		return next, target, err
 	}
 	ok, duplicate := s.seen(e.ID)
-	if !duplicate || fault.Planted("metalog/entry-applied-twice") {
+	if !duplicate {
 		next, target, err = change(s, e)
 		if next == nil && err == nil {
 			return nil, target, fmt.Errorf("%w: entry %d is of %s", ErrUnknown, s.Epoch+1, e.Kind)

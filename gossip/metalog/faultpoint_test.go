@@ -47,8 +47,8 @@ func TestFaultsAroundAVote(t *testing.T) {
 						t.Errorf("machine %d is at epoch %d, want %d with the keyspace", m.i, st.Epoch, epoch+1)
 					}
 				}
-				if failures < 4 {
-					t.Errorf("the point was hit %d times", failures)
+				if failures.Load() < 4 {
+					t.Errorf("the point was hit %d times", failures.Load())
 				}
 			})
 		})

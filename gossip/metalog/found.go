@@ -9,7 +9,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Times of founding.
@@ -263,7 +262,7 @@ func (f *founder) enough(present int) bool {
 			return false
 		}
 	}
-	if present <= len(f.set)/2 && !fault.Planted("metalog/founds-by-a-minority") {
+	if present <= len(f.set)/2 {
 		f.ready = time.Time{}
 		return false
 	}

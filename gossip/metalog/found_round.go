@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // entry founds a cluster of nodes, which are in the order of their addresses. Tokens are shared out evenly.
@@ -48,9 +47,6 @@ func (f *founder) found(ctx context.Context, present []vnodes.Node) {
 	voters := make([]vnodes.HostID, len(f.set))
 	for i, address := range f.set {
 		voters[i] = voterOf(address)
-	}
-	if fault.Planted("metalog/founds-by-a-minority") {
-		voters = []vnodes.HostID{voterOf(f.self)}
 	}
 	b := paxos.Ballot{Time: f.highest, Node: f.log.o.Self}
 	round := paxos.NewRound(b, voters, f.entry(present).Append(nil))

@@ -113,10 +113,6 @@ func (l *Log) vote(epoch uint64, change func(a *paxos.Acceptor) (changed bool)) 
 	if !change(&next) {
 		return nil
 	}
-	if fault.Planted("metalog/vote-only-in-memory") {
-		l.core.acceptors[epoch] = &next
-		return nil
-	}
 	err = beforeVote.Hit()
 	if err == nil {
 		err = l.o.Store.PutSystemMeta(map[string][]byte{keyAcceptor(epoch): next.Append(nil)})

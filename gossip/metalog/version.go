@@ -11,7 +11,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -130,9 +129,6 @@ type need struct {
 
 // gate refuses an entry that takes st to next if a member would not understand it (V1, V2).
 func (l *Log) gate(ctx context.Context, st, next *State, e *Entry) error {
-	if fault.Planted("metalog/entries-not-gated") {
-		return nil
-	}
 	if e.Kind == EntryAddMember && st.Version > 0 {
 		return l.checkJoiner(ctx, &e.Node, st.Version)
 	}
@@ -198,9 +194,6 @@ func (l *Log) askVersion(ctx context.Context, n *vnodes.Node) {
 	if n.ID == l.o.Self {
 		l.versions.set(n.ID, l.o.Version)
 		return
-	}
-	if fault.Planted("metalog/silent-member-is-old") {
-		l.versions.set(n.ID, 1)
 	}
 	var h hello
 	if l.call(ctx, l.peer(n), rpc.VerbHello, callTimeout, encode(l.hello()), &h) != nil {

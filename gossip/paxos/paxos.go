@@ -7,7 +7,6 @@ import (
 	"bytes"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Ballot orders proposals: by Time, then by proposer. The zero Ballot is smaller than all others and is never promised.
@@ -57,13 +56,13 @@ func (a *Acceptor) Prepare(b Ballot) (p Promise, changed bool) {
 		return Promise{Promised: a.Promised, Accepted: a.Accepted}, false
 	}
 	a.Promised = b
-	return Promise{OK: true, Promised: b, Accepted: a.Accepted}, !fault.Planted("paxos/promise-not-stored")
+	return Promise{OK: true, Promised: b, Accepted: a.Accepted}, true
 }
 
 // Accept takes a value under b unless a higher ballot was promised. It keeps value. The same accept again is granted
 // again.
 func (a *Acceptor) Accept(b Ballot, value []byte) (ok bool, promised Ballot, changed bool) {
-	if b.Less(a.Promised) && !fault.Planted("paxos/accepts-below-promise") || b == (Ballot{}) {
+	if b.Less(a.Promised) || b == (Ballot{}) {
 		return false, a.Promised, false
 	}
 	if a.Accepted != nil && a.Accepted.Ballot == b {

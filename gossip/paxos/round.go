@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Phase of a round.
@@ -153,7 +152,7 @@ func (r *Round) Ballot() Ballot { return r.ballot }
 
 // Value is what is proposed: to be trusted from Accepting on.
 func (r *Round) Value() []byte {
-	if r.adopted != nil && !fault.Planted("paxos/proposes-its-own") {
+	if r.adopted != nil {
 		return r.adopted.Value
 	}
 	return r.own

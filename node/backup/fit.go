@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -111,7 +110,7 @@ func fitType(backup, live *types.Type, lasting bool) error {
 	for i := 0; fits && i < len(backup.Fields); i++ {
 		fits = live.Elems[i].String() == backup.Elems[i].String() && (lasting || live.Fields[i] == backup.Fields[i])
 	}
-	if fits && !fault.Planted("backup/altered-type-refused") || fieldsOf(live) == fieldsOf(backup) {
+	if fits || fieldsOf(live) == fieldsOf(backup) {
 		return nil
 	}
 	return fmt.Errorf("type %s.%s is (%s) in the cluster and (%s) in the backup", live.Keyspace, live.Name, fieldsOf(live), fieldsOf(backup))

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // prune deletes all but the newest keep backups of each table, and then the files that no backup needs. It spares the
@@ -99,24 +97,22 @@ func deleteFiles(ctx context.Context, s store, files map[string]int64) error {
 	if len(files) == 0 {
 		return nil
 	}
-	if !fault.Planted("backup/prune-ignores-running-backups") {
-		mine := claim{Deletes: slices.Sorted(maps.Keys(files))}
-		others, release, err := mine.announce(ctx, s)
-		defer release()
-		if err != nil {
-			return err
-		}
-		for _, c := range others {
-			for _, name := range c.Reuses {
-				delete(files, name)
-			}
-		}
-		finished, err := loadAll(ctx, s)
-		if err != nil {
-			return err
-		}
-		spare(files, finished)
+	mine := claim{Deletes: slices.Sorted(maps.Keys(files))}
+	others, release, err := mine.announce(ctx, s)
+	defer release()
+	if err != nil {
+		return err
 	}
+	for _, c := range others {
+		for _, name := range c.Reuses {
+			delete(files, name)
+		}
+	}
+	finished, err := loadAll(ctx, s)
+	if err != nil {
+		return err
+	}
+	spare(files, finished)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Limits of requests to S3.
@@ -67,7 +65,7 @@ func (b *backoff) wait(ctx context.Context, via *stallGuard, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case !isTransient(err) || fault.Planted("backup/s3-error-not-retried"):
+	case !isTransient(err):
 		return err
 	case time.Since(b.since) >= retryWindow, !via.answered.Load() && b.failures >= firstContactTries:
 		return fmt.Errorf("S3 failed %d times in %v: %w", b.failures, time.Since(b.since).Round(time.Second), err)

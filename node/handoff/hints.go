@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -81,12 +80,8 @@ func (d *Deliverer) Deliver(to vnodes.HostID, mutations [][]byte, done func(i in
 // keepsHint reports whether it is enough to deliver a hint to its target.
 func (d *Deliverer) keepsHint(view *view.View, to vnodes.HostID, replicas *vnodes.Replicas) bool {
 	switch {
-	case fault.Planted("handoff/hint-sent-to-former-owner"):
-		return true
 	case view.IsLeaving(d.Self) && !d.Cluster.Alive(to):
 		return false
-	case fault.Planted("handoff/hint-sent-to-departing-replica"):
-		return replicas.Contains(to)
 	}
 	return vnodes.Includes(replicas.New, to)
 }
@@ -125,5 +120,5 @@ func (d *Deliverer) CanDeliver(id vnodes.HostID) bool {
 	if m, member := view.Ring.Node(id); !member || m.State == vnodes.StateRemoving {
 		return true
 	}
-	return d.Cluster.Alive(id) || view.IsLeaving(d.Self) && !fault.Planted("handoff/leaving-node-keeps-hints")
+	return d.Cluster.Alive(id) || view.IsLeaving(d.Self)
 }

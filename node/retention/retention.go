@@ -13,7 +13,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -146,9 +145,6 @@ func (k *Keeper) pass(ctx context.Context) {
 			now = now.Add(-closedFor)
 		}
 		due := t.Series.Due(now)
-		if fault.Planted("retention/drops-a-window-early") && t.Series.Keep > 0 {
-			due = t.Series.WindowOf(t.Series.TickOf(now.Add(-t.Series.Keep))) + 1
-		}
 		if first, young := earliest[t.Storage]; due <= t.Series.Oldest || young && due <= first && !k.hasRollups(ctx, catalog, t) {
 			continue
 		}

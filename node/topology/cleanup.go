@@ -10,7 +10,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -153,9 +152,6 @@ func (tm *Manager) dropRange(
 	}
 	tm.Logger.Info("cleanup: deleting a range that this node no longer owns", "table", t.Keyspace+"."+t.Name,
 		"range", struct{ Start, End vnodes.Token }{r.Start, r.End})
-	if fault.Planted("topology/cleanup-deletes-whole-tokens") {
-		r = r.Tokens()
-	}
 	if err := tm.Store.DeleteRange(t.Storage, r); err != nil && !errors.Is(err, storage.ErrDropped) {
 		return false, err
 	}

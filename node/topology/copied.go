@@ -6,7 +6,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -68,10 +67,6 @@ func (c *streamedRanges) follow(ring uint64, next bool, tasks func() []streamTas
 	defer c.mu.Unlock()
 	was := streamedRanges{tasks: c.tasks}
 	c.ring, c.tasks = ring, nil
-	if fault.Planted("topology/copies-of-a-called-off-move-count") {
-		c.tasks = was.tasks
-		return
-	}
 	if !next || len(was.tasks) == 0 {
 		return
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // handover is what a leaving node has to deliver before the move of one ring may end.
@@ -32,7 +31,7 @@ func (tm *Manager) handOver(st *metalog.State) error {
 	for _, id := range h.backlog.Waiting() {
 		if m, ok := st.Member(id); !ok {
 			targets = append(targets, id.String())
-		} else if tm.Cluster.Alive(id) || !fault.Planted("topology/leaving-node-drops-hints") {
+		} else {
 			targets = append(targets, m.Address)
 		}
 	}

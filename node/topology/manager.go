@@ -27,7 +27,6 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -270,8 +269,6 @@ func (tm *Manager) advance(ctx context.Context, st *metalog.State, m *metalog.Me
 	switch {
 	case tm.Log.State().RingEpoch != st.RingEpoch:
 		return retryInterval, own
-	case own != nil && fault.Planted("topology/refused-change-blocks-others") && m.State == vnodes.StateNormal:
-		return wait, own
 	case m.State == vnodes.StateWaiting && st.Moving():
 		return wait, own
 	case st.Moving():
@@ -313,7 +310,7 @@ func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
 	if time.Since(tm.seenAt) < time.Duration(tm.rank(st))*proposalStagger && !isTarget[tm.Self] {
 		return nil
 	}
-	if missing := tm.unfinishedNodes(ctx, st, isTarget); len(missing) > 0 && !fault.Planted("topology/moves-end-too-early") {
+	if missing := tm.unfinishedNodes(ctx, st, isTarget); len(missing) > 0 {
 		return fmt.Errorf("waiting for %s", api.ListNames(missing))
 	}
 	if err := tm.maintainVoters(ctx, st); err != nil {

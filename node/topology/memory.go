@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -159,9 +158,6 @@ func (tm *Manager) refillTable(ctx context.Context, t *schema.Table, so *refille
 // takes one replica's word after a lost message lacks what that one missed.
 func (tm *Manager) refillRange(ctx context.Context, t *schema.Table, rr vnodes.RangeReplicas) (lost int, err error) {
 	level := consistency.Quorum
-	if fault.Planted("topology/memory-refilled-from-one") {
-		level = consistency.One
-	}
 	for {
 		if err = tm.redoCommits(t, rr.Range, rr.Replicas.Old); err == nil {
 			err = tm.fetch(ctx, streamJob{table: t, span: rr.Range, level: level, tries: 1})

@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -18,8 +17,7 @@ import (
 
 // HasLost reports whether a read covers rows that a scrub has cut out and that are not rebuilt yet.
 func (tm *Manager) HasLost(spec *storage.ReadSpec) bool {
-	return slices.ContainsFunc(*tm.lost.Load(), func(s storage.Span) bool { return s.Meets(spec) }) &&
-		!fault.Planted("topology/lost-rows-answer")
+	return slices.ContainsFunc(*tm.lost.Load(), func(s storage.Span) bool { return s.Meets(spec) })
 }
 
 // Incomplete reports whether this node lacks rows of a table. Such a table is neither compared nor streamed.

@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 const (
@@ -198,7 +197,7 @@ func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func
 		return err
 	}
 	err = tm.Changes.CopyOutbox(ctx, job.from, job.table.Storage, job.span)
-	if err != nil || len(paxosState) == 0 || fault.Planted("topology/joiner-forgets-rounds") {
+	if err != nil || len(paxosState) == 0 {
 		return err
 	}
 	return tm.Replica.Adopt(paxosState)

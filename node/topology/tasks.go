@@ -8,7 +8,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -128,8 +127,6 @@ func isLost(
 		return true
 	case !slices.Contains(joinWithout, m.Address) && !slices.Contains(joinWithout, m.ID.String()):
 		return false
-	case fault.Planted("topology/join-without-outlasts-the-join"):
-		return true
 	}
 	me, ok := st.Member(self)
 	joining := ok && (me.State == vnodes.StateJoining || me.State == vnodes.StateJoiningRead)

@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -57,9 +56,6 @@ func (k *Keeper) barrier(ctx context.Context, t *schema.Table, steps ...barrierS
 
 // barrierAt is barrier with the floor of a stepSettle.
 func (k *Keeper) barrierAt(ctx context.Context, t *schema.Table, floor int64, steps ...barrierStep) error {
-	if fault.Planted("transactional/no-barrier") {
-		return nil
-	}
 	view := k.Node.View()
 	for _, step := range steps {
 		if err := k.Down(); err != nil {

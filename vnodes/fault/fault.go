@@ -1,8 +1,7 @@
 // Package fault owns named fault points: places in production code where a test can make an operation fail, stall or
 // crash. They are always compiled in, so that what ships is what was tested, and cost one atomic load and a predictable
 // branch while off: about 2 ns (BenchmarkHitOff less BenchmarkLoop), and a write makes at most five Hits on a node. Only tests switch them on.
-// Planted bugs (Planted), the mistakes that tests have to catch, are compiled in by a build tag alone. It imports nothing of nodedb. Start
-// reading at Point.
+// It imports nothing of nodedb. Start reading at Point.
 package fault
 
 import (

@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"slices"
 	"sort"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // RangeDeletion deletes the rows of one partition with Start <= clustering key < End (encoded bytes) at or below Timestamp.
@@ -56,9 +54,6 @@ func (h *Header) Covering(clustering []byte) int64 {
 
 // reaches reports whether the range ends beyond key.
 func (r *RangeDeletion) reaches(key []byte) bool {
-	if fault.Planted("row/range-end-included") {
-		return r.End == nil || bytes.Compare(key, r.End) <= 0
-	}
 	return r.End == nil || bytes.Compare(key, r.End) < 0
 }
 
@@ -75,7 +70,7 @@ func (h *Header) Append(dst []byte) []byte {
 	}
 	x := h.Static.Index()
 	static := h.Static
-	if x.touched(h.Deletion) && !fault.Planted("row/deletion-spares-statics") {
+	if x.touched(h.Deletion) {
 		static = Shadow(nil, static, h.Deletion)
 	}
 	return appendHeader(dst, h.Deletion, ranges, static)

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Increment is what one assignment adds to a counter, as a shard of no store, on its way to the owner that counts it (Counting). Number tells the assignments of a
@@ -66,9 +65,6 @@ func (c *Counting) own(held *Index, column ColumnID, now int64) Shard {
 		own.Host[i] = c.Host[i] ^ c.Host[half+i]
 	}
 	binary.BigEndian.PutUint64(own.Host[half:], uint64(now))
-	if fault.Planted("row/counter-shard-key-reused") {
-		own = Shard{Host: c.Host, Incarnation: c.Incarnation}
-	}
 	cell, ok := held.Find(column)
 	if !ok || cell.Kind != Counter {
 		return own

@@ -2,8 +2,6 @@ package row
 
 import (
 	"slices"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Purge says what a table's rows lose: tombstones and cells of dropped columns written at or below Horizon, and cells that were written and had expired by then. It looks at
@@ -26,8 +24,6 @@ func (p *Purge) due(c *Cell) int64 {
 		return c.Timestamp
 	case c.Expiry == NoExpiry || c.Expiry > Never/microsPerSecond:
 		return Never
-	case fault.Planted("row/purged-before-it-expires"):
-		return c.Timestamp
 	}
 	return max(c.Timestamp, c.Expiry*microsPerSecond)
 }

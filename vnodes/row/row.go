@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
@@ -75,8 +74,5 @@ type Cell struct {
 
 // LiveAt reports whether the cell holds a value at now (unix seconds).
 func (c *Cell) LiveAt(now int64) bool {
-	if fault.Planted("row/expired-a-second-late") {
-		now--
-	}
 	return (c.Kind == Live && (c.Expiry == NoExpiry || now < c.Expiry)) || c.Kind == Counter
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -20,9 +19,6 @@ var typeHint = regexp.MustCompile(`\)\s*[{\[(nN]`)
 
 // canBeOutdated reports whether a change of user types can make the text of a constant of type t wrong.
 func canBeOutdated(t *types.Type, text string) bool {
-	if fault.Planted("schema/literal-keeps-old-field-names") {
-		return false
-	}
 	return containsKind(t, types.UDT) || typeHint.MatchString(text)
 }
 

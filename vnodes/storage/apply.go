@@ -85,10 +85,6 @@ func (w *write) release() {
 // ErrCorrupt nothing was written. Apply waits while maxInFlight writes wait for their sync, and for its turn where
 // compactions are behind (pace.go).
 func (e *Engine) Apply(ms []row.Mutation, done func(error)) {
-	if len(ms) > 1 && fault.Planted("storage/batch-in-parts") {
-		e.Apply(ms[:1], func(error) {})
-		ms = ms[1:]
-	}
 	e.ApplyWith(ms, nil, done)
 }
 
@@ -337,7 +333,7 @@ func (e *Engine) collapseAll(hot []hotKey) {
 // deletes it too. An index that came since gets its entries here.
 func (e *Engine) admitAgain(w *write, ms []row.Mutation) error {
 	now := e.tables.Load()
-	if now == w.tables || fault.Planted("storage/dropped-table-takes-writes") {
+	if now == w.tables {
 		return nil
 	}
 	w.tables = now
@@ -355,9 +351,6 @@ func (e *engineCore) applyBatch(w *write) error {
 	if w.system {
 		e.doubt.system.Add(1)
 		defer e.doubt.system.Add(doubtAge - 1)
-	}
-	if fault.Planted("storage/no-fsync") {
-		return e.db.Apply(w.batch, pebble.NoSync)
 	}
 	return e.db.ApplyNoSyncWait(w.batch, pebble.Sync)
 }
@@ -380,10 +373,6 @@ func (e *Engine) waitForSyncs() {
 			p.done(nil)
 			e.leave()
 			continue
-		}
-		if fault.Planted("storage/ack-before-sync") {
-			p.done(nil)
-			p.done = func(error) {}
 		}
 		err := p.write.batch.SyncWait()
 		if f := e.failed.Load(); f != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -112,9 +111,7 @@ func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 	}
 	b := e.db.NewBatch()
 	for _, s := range spans {
-		if !fault.Planted("storage/cut-unnoted") {
-			_ = b.Set(appendSystemKey(nil, spaceSystem, s.name()), []byte{1}, nil) // batches that are not indexed take anything
-		}
+		_ = b.Set(appendSystemKey(nil, spaceSystem, s.name()), []byte{1}, nil) // batches that are not indexed take anything
 		_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(s.Storage)), nil)
 	}
 	if err := e.rewrite(b); err != nil {

@@ -303,7 +303,7 @@ func (f *guardFile) sync(full bool, do func() error) error {
 		err = do()
 		f.g.e.slow.end(call)
 	}
-	if err != nil && !fault.Planted("storage/failed-sync-ignored") {
+	if err != nil {
 		f.g.e.fail(fmt.Errorf("%w: sync %s: %w", ErrFailStop, f.name, err))
 		return nil
 	}

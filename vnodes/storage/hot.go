@@ -183,10 +183,8 @@ func (h *hotKeys) lockAll() (unlock func()) {
 // it loses nothing, and nobody waits for its sync.
 func (e *engineCore) collapse(k *hotKey) {
 	stripe := &e.hot.stripes[k.hash%stripeCount]
-	if !fault.Planted("storage/collapse-without-lock") {
-		stripe.Lock()
-		defer stripe.Unlock()
-	}
+	stripe.Lock()
+	defer stripe.Unlock()
 	value, closer, err := e.db.Get(k.key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return // its table was dropped, or its range, since

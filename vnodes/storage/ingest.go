@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -250,7 +249,7 @@ func (e *Engine) ingest(id row.StorageID, paths []string) error {
 	if !t.takesFiles() {
 		return errIndexed
 	}
-	if r := t.run.Load(); r != nil && !fault.Planted("storage/run-takes-new-files") {
+	if r := t.run.Load(); r != nil {
 		r.wrote(r.from)
 	}
 	// A compaction may merge the files before they are published, and hide what they were merged with (published.go). None merges across a snapshot.

@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // A large key takes long to read and to merge (12 MiB: some 100 ms), and the writer of its stripe is the writer of all keys. So it is collapsed by a goroutine of the engine's that
@@ -44,7 +42,7 @@ type following struct {
 
 // follow copies what a batch writes to the key. REQUIRES: the batch is visible, its stripes are held.
 func (f *following) follow(b *pebble.Batch, stripes *stripeSet) {
-	if !stripes.has(f.stripe) || fault.Planted("storage/collapse-without-lock") {
+	if !stripes.has(f.stripe) {
 		return
 	}
 	for r := b.Reader(); ; {

@@ -12,8 +12,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // A log that ends in bytes that are no record was torn by the crash, or corrupted where it had been synced: then what
@@ -121,7 +119,7 @@ func checkLogTail(fs vfs.FS, dir string) error {
 		return fmt.Errorf("storage: read %s: %w", path, err)
 	}
 	end := recordsEnd(b, uint32(newest))
-	if synced := furthestWitness(b[end:], newest); synced > int64(end) && !fault.Planted("storage/log-tail-not-checked") {
+	if synced := furthestWitness(b[end:], newest); synced > int64(end) {
 		return fmt.Errorf("%w: %s: no valid record at byte %d, yet %d bytes were synced: acknowledged writes are lost here; "+
 			"replace this node, or restore its directory", ErrCorrupt, path, end, synced)
 	}

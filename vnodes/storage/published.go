@@ -3,8 +3,6 @@ package storage
 import (
 	"context"
 	"sync/atomic"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Pebble (2.1.7) lets go of a memtable when a write is in it, and only then publishes the write, so that readers see it. A flush that comes between the two merges the
@@ -43,9 +41,6 @@ func (d *inDoubt) wordOf(spec *ReadSpec) *atomic.Uint64 {
 
 // sawAll reports whether no flush can have hidden anything from who read since the glance.
 func (g *glance) sawAll(d *inDoubt) bool {
-	if fault.Planted("storage/hidden-by-a-flush") {
-		return true
-	}
 	return d.flushes.Load() == g.published || g.was&doubtMask == 0 && g.word.Load() == g.was
 }
 

@@ -352,7 +352,7 @@ func (r *reader) resumeInside(after *row.Position) {
 		return
 	}
 	r.fromBuf = append(slices.Grow(r.fromBuf[:0], 1), after.Clustering...) // the empty key is a bound too, and nil is none
-	if (after.Inclusive == r.spec.Reverse) != fault.Planted("storage/page-repeats-a-row") {
+	if after.Inclusive == r.spec.Reverse {
 		r.fromBuf = append(r.fromBuf, 0) // the next key after Clustering
 	}
 	if r.spec.Reverse {

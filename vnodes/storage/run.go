@@ -11,7 +11,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -63,7 +62,7 @@ func (r *run) wrote(key []byte) {
 
 // follow notes what a batch writes. Keys of later tables lie behind the run's end.
 func (r *run) follow(b *pebble.Batch) {
-	for keys := b.Reader(); !fault.Planted("storage/run-takes-new-writes"); {
+	for keys := b.Reader(); ; {
 		_, key, _, ok, err := keys.Next()
 		if !ok || err != nil {
 			return
@@ -158,7 +157,7 @@ func (s *sweep) lookAtRun(r *run, upper []byte) (err error) {
 func (s *sweep) leavesNothing(key, value []byte) bool {
 	n, covered := splitKey(key), row.NoDeletion
 	if n == len(key) || key[n] != markerRow {
-		return n < len(key) && fault.Planted("storage/run-takes-headers")
+		return false
 	}
 	if s.headerKey != nil {
 		if !bytes.HasPrefix(s.headerKey, key[:n]) {

@@ -15,7 +15,6 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -87,7 +86,7 @@ func sealKey(id row.StorageID) []byte {
 
 // unseal precedes a write. REQUIRES: Engine.order is held shared until the write is noted.
 func (s *seals) unseal(tables *tableSet, ms []row.Mutation) error {
-	if s.count.Load() == 0 || fault.Planted("storage/seal-outlives-a-write") {
+	if s.count.Load() == 0 {
 		return nil
 	}
 	for i := range ms {

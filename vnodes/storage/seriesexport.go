@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -108,9 +107,6 @@ func (e *Engine) applySeriesTable(id row.StorageID, table []byte) error {
 			rows = append(rows[:0], row.Entry{Clustering: key[n+1:], Fragment: value})
 		} else if err = chunk.Open(value[1:]); err == nil {
 			rows, arena, err = chunk.AppendRows(rows[:0], arena[:0], 0, chunk.Rows, row.NoDeletion)
-			if fault.Planted("storage/streamed-chunk-loses-a-row") {
-				rows = rows[:len(rows)-1]
-			}
 		}
 		for i := 0; i < len(rows) && err == nil; i++ {
 			if len(rows[i].Fragment) > limits.Part/4 { // it may have outgrown one write

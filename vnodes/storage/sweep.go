@@ -185,7 +185,7 @@ func (s *sweep) failed(err error) error {
 // that sees false while it keeps writers out removes no such write.
 func (s *sweep) reopened() bool {
 	p := s.t.purge.Load()
-	return p != nil && p.Horizon < s.purge.Horizon && !fault.Planted("storage/sweep-outlives-reopening")
+	return p != nil && p.Horizon < s.purge.Horizon
 }
 
 // open makes a cursor while no write is under way, so that no flush hides a row from it (published.go): that row would outlive its header's deletion.
@@ -235,13 +235,10 @@ func (s *sweep) meet(key, value []byte) error {
 	if key[n] == markerHeader {
 		h, err := row.DecodeHeader(bytes.Clone(value))
 		s.headerKey, s.header = bytes.Clone(key), &h
-		if fault.Planted("storage/header-swept-first") {
-			s.doomed = append(s.doomed, doomedKey{key: s.headerKey})
-		}
 		return err
 	}
 	covered := row.NoDeletion
-	if s.headerKey != nil && !fault.Planted("storage/sweep-uncovers-rows") {
+	if s.headerKey != nil {
 		covered = s.header.Covering(key[n+1:])
 	}
 	kept := s.keptRow(value, covered)

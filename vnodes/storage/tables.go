@@ -12,7 +12,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -174,7 +173,7 @@ const headersPrefix = "headers/"
 func (e *Engine) loadHeaderFlags() error {
 	e.mu.headers = make(map[row.StorageID]bool)
 	return e.scanSpace(spaceEngine, headersPrefix, "", func(name string, _ []byte) bool {
-		if id := name[len(headersPrefix):]; len(id) == storageBytes && !fault.Planted("storage/header-flags-lost") {
+		if id := name[len(headersPrefix):]; len(id) == storageBytes {
 			e.mu.headers[row.StorageID(binary.BigEndian.Uint32([]byte(id)))] = true
 		}
 		return true

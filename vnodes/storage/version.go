@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -46,9 +45,6 @@ func (e *Engine) Version(id row.StorageID, r vnodes.Range) (uint64, error) {
 	sum := t.version.all.Load()
 	for _, span := range unwrap(r) {
 		last := partOf(span.End)
-		if fault.Planted("storage/version-misses-the-last-tokens") {
-			last = max(last, 1) - 1
-		}
 		for i := partOf(span.Start + 1); i <= last; i++ {
 			sum += t.version.parts[i].Load()
 		}

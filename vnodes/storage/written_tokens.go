@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -158,9 +157,7 @@ func (s *seals) beginReplacing(t *table, r vnodes.Range) (end func()) {
 	s.breakSeal(t.id)
 	s.Unlock()
 	return func() {
-		if !fault.Planted("storage/version-misses-files") {
-			t.version.raiseAll()
-		}
+		t.version.raiseAll()
 		if c := t.changes.Load(); c != nil {
 			c.Lock()
 			for _, part := range unwrap(r) {

@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -150,7 +149,7 @@ func allowsAutoSnapshot(t *schema.Table) bool {
 // so it must not happen if the snapshot fails.
 func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*schema.Table, holds func(*schema.Table) (bool, error)) error {
 	name := fmt.Sprint(MovedPrefix, st.RingEpoch)
-	if !k.Cluster.Config().AutoSnapshot || k.Shelf.Has(name) || fault.Planted("snapshot/ranges-deleted-without-snapshot") {
+	if !k.Cluster.Config().AutoSnapshot || k.Shelf.Has(name) {
 		return nil
 	}
 	var tables []*schema.Table

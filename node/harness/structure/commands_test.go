@@ -19,7 +19,7 @@ var (
 )
 
 // goTestFlags are the flags of go test itself that the pages use.
-var goTestFlags = []string{"v", "run", "timeout", "short", "bench", "benchtime", "benchmem", "count", "tags", "fuzz", "fuzztime", "race"}
+var goTestFlags = []string{"v", "run", "timeout", "short", "bench", "benchtime", "benchmem", "count", "tags", "overlay", "fuzz", "fuzztime", "race"}
 
 // submatches returns the first group of each match in the Go files of a folder.
 func submatches(pattern *regexp.Regexp, folder string) (found []string, err error) {

@@ -3,7 +3,6 @@ package cells
 import (
 	"slices"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -23,9 +22,6 @@ func (w *Writer) stamped(want, have *Row, known int64) *Row {
 		return want
 	}
 	stamp := known + 1
-	if fault.Planted("cells/untimed-rows-stamped-now") {
-		stamp = want.Read * 1e6
-	}
 	out := *want
 	if want.keyOnly() {
 		out.Marker = Marker{Known: true, There: true, Time: stamp}

@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -308,7 +307,7 @@ func (c *claimer) settle(wanted []claim) (writes []coordinator.Write, err error)
 		if held && holder.is(k.row) {
 			continue
 		}
-		if held && !fault.Planted("exec/claim-taken-from-its-holder") {
+		if held {
 			holders, contested = append(holders, holder), append(contested, k)
 		}
 		writes = append(writes, claimWrite(stored[i], k.row, c.tx.Stamp))

@@ -349,7 +349,7 @@ func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 	if err != nil || full {
 		return true, true, err
 	}
-	if w.after = stop; stop == nil || fault.Planted("exec/short-page-ends-the-read") {
+	if w.after = stop; stop == nil {
 		stopped, err = w.leave()
 		return true, stopped, err
 	}
@@ -578,9 +578,6 @@ func (w *walk) leave() (full bool, err error) {
 	done := place{Position: row.Position{Token: w.token, Key: w.key, Done: true}}
 	if w.sel.Distinct && (w.sawRow || w.statics) || !w.sawRow && w.statics && !w.sel.Where.OnRows {
 		if w.o.full() && !w.o.open {
-			if fault.Planted("exec/static-row-lost-at-page-edge") {
-				w.last = done
-			}
 			w.pause(w.last)
 			return true, nil
 		}
@@ -663,9 +660,6 @@ func (w *walk) endsFull() bool {
 
 // endBeforeRow ends the client's page in front of the row at hand, which is beyond it.
 func (w *walk) endBeforeRow() {
-	if fault.Planted("exec/page-state-skips-a-row") {
-		w.noteLast()
-	}
 	w.pause(w.last)
 }
 
@@ -703,7 +697,7 @@ func (w *walk) noteLast() {
 	if !w.last.sawRow || w.last.Done || w.last.Token != w.token || !sameBytes(w.last.Key, w.key) {
 		w.last = place{row.Position{Token: w.token, Key: w.key}, true, 0}
 	}
-	w.last.Clustering, w.last.Inclusive, w.last.emitted = w.reader.Clustering, fault.Planted("exec/page-state-repeats-a-row"), w.o.emitted
+	w.last.Clustering, w.last.Inclusive, w.last.emitted = w.reader.Clustering, false, w.o.emitted
 }
 
 // sameBytes reports whether two slices are the same memory.

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -133,7 +132,7 @@ func (s *startedWrite) release() {
 
 func (s *startedWrite) end(err error) {
 	s.x.started.writes.Add(-1)
-	if err != nil && !fault.Planted("exec/started-write-failure-ignored") {
+	if err != nil {
 		s.done(nil, wireError(err))
 		return
 	}
@@ -225,9 +224,6 @@ func (s *startedRead) open(sel *plan.Select) bool {
 	one, ok := s.walk.onePartition(spec)
 	spec.Token, spec.Key = one.Token, one.Key
 	s.read.Level, s.read.Table, s.read.Statement = s.params.Level, s.walk.sel.Table, s.plan.Text
-	if fault.Planted("exec/started-read-at-one") {
-		s.read.Level = consistency.One
-	}
 	return ok
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -203,7 +202,7 @@ func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row
 	}
 	told := &recorder{outcome: outcomeOf(w), header: http.Header{}}
 	run(told, this)
-	wrote := this.effects.Some() && !fault.Planted("httpapi/key-released-after-partial-write")
+	wrote := this.effects.Some()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), s.opts.WriteTimeout) // also for a client that has gone
 	defer cancel()
 	var err error

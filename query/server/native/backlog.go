@@ -2,8 +2,6 @@ package native
 
 import (
 	"time"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // leastQueued is how many requests of a connection may wait however slowly others end.
@@ -31,7 +29,7 @@ func (b *backlog) late(arrived time.Time) bool {
 		b.since, b.pace, b.begun = now, int(float64(b.begun)*float64(b.timeout/2)/float64(max(age, 1))), 0
 	}
 	if now.Sub(arrived) > b.timeout {
-		b.standing = !fault.Planted("native/standing-queue-is-filled")
+		b.standing = true
 		return true
 	}
 	b.begun++

@@ -160,7 +160,7 @@ func (s *scan) cachedPage(ctx context.Context, t *task) (p page, ok bool) {
 		s.compared.Unconfirmed.Add(1)
 		s.stats.Unconfirmed.Add(1)
 		return page{}, false
-	case len(differing) == 0 || fault.Planted("distributed/differing-block-used"):
+	case len(differing) == 0:
 		s.compared.Agreed.Add(1)
 		s.stats.Agreed.Add(1)
 		return p, fault.QuorumColumns.Take()

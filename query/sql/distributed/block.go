@@ -141,9 +141,6 @@ func (r *Runner) changedIn(key colcache.Key, b *colcache.State) (tokens []vnodes
 // kept is false if all its rows were read from the table, for a column that was not cached.
 func (s *scan) refresh(ctx context.Context, t *task, key colcache.Key, b block, needed []string) (_ *block, kept bool) {
 	changed, version, known := s.changedIn(key, &b.State)
-	if b.stored != nil && len(b.columns) == 0 && fault.Planted("distributed/stored-block-trusted") {
-		changed, known = nil, true
-	}
 	if !known || len(changed) > 0 && !b.worthPatching(t, changed) {
 		s.noteOutdated(b.stored)
 		return nil, false

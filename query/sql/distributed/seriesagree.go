@@ -176,7 +176,7 @@ func (r *pointsRead) reconcile(q *quorum, t *task) bool {
 		r.compared.Unconfirmed.Add(1)
 		r.stats.Unconfirmed.Add(1)
 		return false
-	case len(others) == 0 || fault.Planted("distributed/differing-block-used"):
+	case len(others) == 0:
 		r.compared.Agreed.Add(1)
 		r.stats.Agreed.Add(1)
 		return fault.QuorumColumns.Take()

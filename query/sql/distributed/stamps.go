@@ -6,7 +6,6 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -73,9 +72,6 @@ func (r *Runner) stampOf(req *sumsRequest) stamp {
 }
 
 func sighting(query uint64, of replicaTable, req *sumsRequest) sightingKey {
-	if fault.Planted("distributed/stamp-outlives-its-query") {
-		query = 0
-	}
 	return sightingKey{of, query, req.Ring}
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -211,7 +210,7 @@ func (m *summer) sum(r vnodes.Range, closed bool) {
 			}
 			key = append(key[:0], reader.Key...)
 			hasher.Partition(reader.Token, reader.Key)
-			if reader.HeaderBytes != nil && !fault.Planted("distributed/sums-miss-headers") {
+			if reader.HeaderBytes != nil {
 				add(hasher.Header(reader.HeaderBytes))
 			}
 		case row.PageRow:
@@ -262,9 +261,6 @@ func (r *Runner) sumsOf(ctx context.Context, req *sumsRequest) sums {
 	s := sums(data)
 	if !known || s == nil {
 		s, changed = unreadSums(req.Tokens), nil
-	}
-	if fault.Planted("distributed/sums-miss-writes") {
-		changed = nil
 	}
 	if len(changed) > 0 || s.total().Unread {
 		pace := r.workers.newPace()

@@ -1,5 +1,6 @@
-// Package planted runs the tests against bugs that were left in the product on purpose (fault.Planted), and shows which test caught each: a bug
-// that none catches is a test that is missing. It holds tests only, and imports vnodes/fault. Start reading at TestPlanted (planted_test.go):
+// Package planted runs the tests against injected bugs, and shows which test caught each. A bug that none catches is a
+// missing test. The bugs are patches in testdata/bugs, and are compiled in with an overlay. The package has only tests.
+// Start reading at patch_test.go, and then at TestPlanted:
 //
-//	go test ./node/harness/sim/planted -tags planted -run TestPlanted -timeout 0 -v
+//	go test ./node/harness/sim/planted -timeout 0 -v -run TestPlanted -bug all
 package planted

@@ -1,4 +1,4 @@
-//go:build planted
+//go:build unix
 
 package planted
 
@@ -12,12 +12,10 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 var (
-	only    = flag.String("bug", "", "the planted bug to run, or several, with commas between; list: name them all")
+	only    = flag.String("bug", "", "the injected bugs to run, with commas between them; all: every one; list: name them")
 	e2e     = flag.Bool("e2e", true, "let real processes look for what nothing else catches")
 	runners = flag.Int("runners", 2, "how many bugs are looked for at once; a suite is about one core's work")
 	record  = flag.Bool("record", false, "write what caught each bug to testdata/sightings")
@@ -27,19 +25,17 @@ var (
 // package first, then the others, the small ones before the large. Then it asks the seeds of node/harness/sim's family that caught it before. What catches a bug has to pass without
 // it. It fails if a bug is missed.
 func TestPlanted(t *testing.T) {
+	if *only == "" {
+		t.Skip("runs with -bug all")
+	}
+	bugs, overlay := writeOverlay(t, t.TempDir())
 	if *only == "list" {
-		for _, b := range fault.Bugs {
-			fmt.Printf("%-45s %s\n", b.Name, b.Mistake)
+		for _, b := range bugs {
+			fmt.Printf("%-45s %s\n", b.name, b.mistake)
 		}
 		return
 	}
-	at := planted(t)
-	var bugs []fault.Bug
-	for _, b := range fault.Bugs {
-		if *only == "" || slices.Contains(strings.Split(*only, ","), b.Name) {
-			bugs = append(bugs, b)
-		}
-	}
+	bugs = slices.DeleteFunc(bugs, func(b bug) bool { return *only != "all" && !slices.Contains(strings.Split(*only, ","), b.name) })
 	if len(bugs) == 0 {
 		t.Fatalf("no planted bug is called %q; -bug list names them", *only)
 	}
@@ -47,7 +43,7 @@ func TestPlanted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	suites, sim := list(t)
+	suites, sim := list(t, overlay)
 	if err := sim.compiled(); err != nil {
 		t.Fatal(err)
 	}
@@ -63,9 +59,9 @@ func TestPlanted(t *testing.T) {
 	for range *runners {
 		all.Go(func() {
 			for i := range next {
-				name := bugs[i].Name
+				name := bugs[i].name
 				if caught[i] = again(t, name, known[name], suites); caught[i].suite == "" {
-					caught[i] = hunt(t, name, at[name][0], suites)
+					caught[i] = hunt(t, name, bugs[i].folder, suites)
 				}
 				caught[i].simulated = free.simulate(name, known[name])
 				fmt.Print(caught[i].row(bugs[i]))
@@ -93,19 +89,19 @@ type verdict struct {
 
 const head = "| bug | the mistake | caught by | after | caught in simulation by |\n|---|---|---|---|---|\n"
 
-func (v *verdict) row(b fault.Bug) string {
+func (v *verdict) row(b bug) string {
 	by, after := fmt.Sprintf("`%s` %s%s", v.suite, v.test, v.how), fmt.Sprintf("%.1f s", v.after.Seconds())
 	if v.suite == "" {
 		by, after = "**missed**", ""
 	}
-	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", b.Name, b.Mistake, by, after, v.simulated)
+	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", b.name, b.mistake, by, after, v.simulated)
 }
 
-func report(t *testing.T, bugs []fault.Bug, caught []verdict) {
+func report(t *testing.T, bugs []bug, caught []verdict) {
 	missed, bySeeds := summary(caught)
 	for i := range bugs {
 		if caught[i].missed() {
-			t.Errorf("%s: nothing caught it", bugs[i].Name)
+			t.Errorf("%s: nothing caught it", bugs[i].name)
 		}
 	}
 	fmt.Printf("\n%d of %d planted bugs caught, %d missed; %d in simulation\n", len(bugs)-missed, len(bugs), missed, bySeeds)
@@ -126,11 +122,11 @@ func summary(caught []verdict) (missed, bySeeds int) {
 }
 
 // save writes the sightings.
-func save(t *testing.T, now map[string]sighting, bugs []fault.Bug, caught []verdict) {
+func save(t *testing.T, now map[string]sighting, bugs []bug, caught []verdict) {
 	for i := range bugs {
 		k := caught[i].simulated.sighting
 		k.suite, k.test = caught[i].suite, top(caught[i].test)
-		now[bugs[i].Name] = k
+		now[bugs[i].name] = k
 	}
 	if err := writeSightings(now); err != nil {
 		t.Error(err)

@@ -1,4 +1,4 @@
-//go:build planted
+//go:build unix
 
 package planted
 
@@ -14,16 +14,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // skipped are packages whose tests look at the source, or would run themselves.
 var skipped = map[string]bool{"github.com/nodedb/nodedb/node/harness/structure": true, "github.com/nodedb/nodedb/node/harness/sim/planted": true}
 
-// suite is one package's tests, compiled with the tag.
+// suite is one package's tests, compiled with the bugs.
 type suite struct {
 	folder, binary string
+	overlay        string
 	links          map[string]bool // the packages that are linked in
 	rapid          bool            // has pgregory.net/rapid's flags
 
@@ -35,9 +34,9 @@ type suite struct {
 }
 
 // list finds the packages that have tests; nothing is compiled yet. sim is the one that takes seeds.
-func list(t *testing.T) (suites []*suite, sim *suite) {
+func list(t *testing.T, overlay string) (suites []*suite, sim *suite) {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-tags", "planted", "-test", "-f", `{{.ImportPath}}	{{join .Deps " "}}`, "./...")
+	cmd := exec.Command("go", "list", "-test", "-f", `{{.ImportPath}}	{{join .Deps " "}}`, "./...")
 	cmd.Dir = root
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
@@ -52,7 +51,7 @@ func list(t *testing.T) (suites []*suite, sim *suite) {
 			continue
 		}
 		folder := strings.TrimPrefix(path, "github.com/nodedb/nodedb/")
-		s := &suite{folder: folder, binary: filepath.Join(dir, strings.ReplaceAll(folder, "/", "-")), links: map[string]bool{}}
+		s := &suite{folder: folder, overlay: overlay, binary: filepath.Join(dir, strings.ReplaceAll(folder, "/", "-")), links: map[string]bool{}}
 		s.compiled, s.ready = sync.OnceValue(s.build), sync.OnceValue(s.pass)
 		for _, dep := range strings.Fields(deps) {
 			s.links[dep] = true
@@ -81,7 +80,7 @@ func (s *suite) pass() error {
 }
 
 func (s *suite) build() error {
-	cmd := exec.Command("go", "test", "-c", "-tags", "planted", "-ldflags", "-s -w", "-o", s.binary, "./"+s.folder)
+	cmd := exec.Command("go", "test", "-c", "-overlay", s.overlay, "-ldflags", "-s -w", "-o", s.binary, "./"+s.folder)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", s.folder, err, out)
@@ -121,11 +120,11 @@ func (s *suite) run(bug, match string) outcome {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, s.binary, args...)
 	cmd.Dir = filepath.Join(root, s.folder)
-	cmd.Env = append(os.Environ(), fault.Environment+"="+bug)
+	cmd.Env = append(os.Environ(), bugVariable+"="+bug)
 	if s.folder == "node/harness/e2e" { // it builds nodedb itself
 		s.one.Lock()
 		defer s.one.Unlock()
-		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -tags=planted")
+		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+s.overlay)
 	}
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
