@@ -88,6 +88,9 @@ func (f *FS) Tidy(dir string) error {
 	seen := map[string]string{} // the path of each SSTable
 	for _, folder := range f.places(dir) {
 		names, err := f.FS.List(folder)
+		if errors.Is(err, os.ErrNotExist) && f.PathBase(f.PathDir(dir)) == snapshotsFolder {
+			continue // a snapshot has a folder only in the tablespaces that have its files
+		}
 		for i := 0; err == nil && i < len(names); i++ {
 			switch name, path := names[i], f.PathJoin(folder, names[i]); {
 			case strings.HasSuffix(name, copySuffix):
