@@ -1,6 +1,6 @@
 // Package antientropy makes replicas agree without an operator: it compares every range of every table with the other owners once in a target time,
 // first those of a node that was away, and keeps what came of it. Subpackage merkle is what is compared, stream how. It may import vnodes, vnodes/row,
-// gossip/rpc, vnodes/storage, vnodes/metrics, vnodes/schema and its subpackages. Start reading at Repairer.
+// gossip/rpc, vnodes/storage, vnodes/base/metrics, vnodes/schema and its subpackages. Start reading at Repairer.
 package antientropy
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )

@@ -1,5 +1,5 @@
 // Package gossip is membership over memberlist: who is alive, and the newest metadata epoch. It decides nothing.
-// Subpackage metalog holds the cluster's metadata. It may import vnodes, gossip/rpc, vnodes/metrics, vnodes/fault. Start
+// Subpackage metalog holds the cluster's metadata. It may import vnodes, gossip/rpc, vnodes/base/metrics, vnodes/base/fault. Start
 // reading at Members.
 package gossip
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 // TestDialsFromItsOwnAddress: on loopback addresses a peer, or a firewall, sees which node a connection is of.

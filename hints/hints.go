@@ -1,5 +1,5 @@
 // Package hints is hinted handoff: a checksummed, fsynced segment log a peer of the mutations it missed, replayed when it is back. It may
-// import vnodes, vnodes/row, vnodes/disk, gossip/rpc, vnodes/metrics, vnodes/fault. Start reading at Store.
+// import vnodes, vnodes/row, vnodes/disk, gossip/rpc, vnodes/base/metrics, vnodes/base/fault. Start reading at Store.
 package hints
 
 import (
@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/buffers"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // Sentinel errors; operations wrap them with what they did.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Whatever a peer will not get from here is counted, and Options.Lost is told of the peer: it is what anti-entropy goes by.

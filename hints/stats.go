@@ -3,7 +3,7 @@ package hints
 import (
 	"sync/atomic"
 
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // Stats counts since Open.

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/network"
+	"github.com/nodedb/nodedb/node/host/network"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/vnodes"

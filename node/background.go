@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/node/telemetry"
+	"github.com/nodedb/nodedb/node/monitor/telemetry"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 

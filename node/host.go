@@ -9,8 +9,8 @@ import (
 
 	"github.com/nodedb/nodedb/gossip"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/node/network"
-	"github.com/nodedb/nodedb/node/resources"
+	"github.com/nodedb/nodedb/node/host/network"
+	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/vnodes"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/nodedb/nodedb/node/resources"
+	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"

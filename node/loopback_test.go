@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 // placeAt has a node listen on ip. On a machine without that address it gives the node ports of its own on 127.0.0.1.

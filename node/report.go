@@ -3,11 +3,11 @@ package node
 import (
 	"time"
 
-	"github.com/nodedb/nodedb/node/doctor"
-	"github.com/nodedb/nodedb/node/peers"
-	"github.com/nodedb/nodedb/node/resources"
+	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/node/host/resources"
+	"github.com/nodedb/nodedb/node/maintenance/topology"
+	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/node/security"
-	"github.com/nodedb/nodedb/node/topology"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 

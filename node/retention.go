@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/nodedb/nodedb/node/retention"
+	"github.com/nodedb/nodedb/node/maintenance/retention"
 )
 
 // openRetention wires the expiry of series tables. It follows the purger's steady clock, which believes a large jump

@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/nodedb/nodedb/node/spans"
+	"github.com/nodedb/nodedb/node/maintenance/spans"
 )
 
 // leastSpanSize is what a smaller span_size counts as. Sizes on disk are not known more exactly.

@@ -2,7 +2,7 @@ package node
 
 import (
 	"github.com/nodedb/nodedb/query/sql/distributed"
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // requestLatency returns the latencies of the clients' reads and writes, which SQL queries must not delay.

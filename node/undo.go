@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/changes/undo"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/objectstore"
-	"github.com/nodedb/nodedb/query/undo"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 

@@ -3,7 +3,7 @@ package node
 import (
 	"sync"
 
-	"github.com/nodedb/nodedb/node/peers"
+	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/settings"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // textCopies is how often a statement's text is charged: for itself, and for the values of its literals.

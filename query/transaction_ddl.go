@@ -9,19 +9,19 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/draft"
-	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
-	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/transaction"
+	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // This file runs schema changes in a transaction. From its first statement that drops, truncates or renames something,
-// the transaction has a draft: see query/draft/DESIGN.md.
+// the transaction has a draft: see query/transaction/draft/DESIGN.md.
 
 // Drafts returns the keeper of the node's drafts, which the node must run.
 func (e *Engine) Drafts() *draft.Keeper { return e.drafts }

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 // runWatched times a statement that isn't brief, and lists it meanwhile if it is a query. Conditions and changes of the schema can't be called off.

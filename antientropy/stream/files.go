@@ -13,9 +13,9 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
-	"github.com/nodedb/nodedb/vnodes/throttle"
 )
 
 // A whole range moves as sorted files (vnodes/storage), which its taker asks for one by one by VerbStream. The giver keeps nothing between two requests.

@@ -22,7 +22,7 @@ const (
 )
 
 // EntryScan is the work on a global index that no statement asks for. Each call of one of its methods takes one
-// page, and may be repeated after an error. A scan serves one of them. Package node/transactional decides when they
+// page, and may be repeated after an error. A scan serves one of them. Package node/maintenance/transactional decides when they
 // are safe, and on which node they run.
 type EntryScan struct {
 	// Done says that the last page was taken.

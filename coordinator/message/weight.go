@@ -3,7 +3,7 @@ package message
 import (
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
 // Limits of one transaction.

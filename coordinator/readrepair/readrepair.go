@@ -1,5 +1,5 @@
 // Package readrepair merges the pages that replicas answered, and says what each of them lacks. It is pure. It may import vnodes,
-// vnodes/budget, vnodes/row and vnodes/limits. Start reading at Merge.
+// vnodes/base/budget, vnodes/row and vnodes/base/limits. Start reading at Merge.
 package readrepair
 
 import (
@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 

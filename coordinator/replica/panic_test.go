@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/message"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 func TestAPanicFailsOnlyItsRead(t *testing.T) {

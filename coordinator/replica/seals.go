@@ -9,7 +9,7 @@ import (
 )
 
 // seals keep out the writes of coordinators that a fence could not reach, and that may not know a table's new schema
-// (node/transactional/DESIGN.md). A refused coordinator catches up, checks its write again, and sends it anew.
+// (node/maintenance/transactional/DESIGN.md). A refused coordinator catches up, checks its write again, and sends it anew.
 type seals struct {
 	mu     sync.Mutex
 	epochs map[row.StorageID]uint64

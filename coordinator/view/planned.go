@@ -11,7 +11,7 @@ import (
 // A statement builds its mutations for one version of a table, and may send them long after the table was altered.
 // Every plain write, lightweight transaction and transaction is therefore checked against the schema of the view that
 // admitted it. Every schema change counts as a new ring for Admission, so a write is either checked under the new
-// schema, or is in flight under an older one, where WhenSchemaDrained waits for it. node/transactional/DESIGN.md
+// schema, or is in flight under an older one, where WhenSchemaDrained waits for it. node/maintenance/transactional/DESIGN.md
 // describes the fence that is built on this.
 
 // SchemaChanged says that a write does not suit its table as it is now. Nothing was written.

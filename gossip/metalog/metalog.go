@@ -1,6 +1,6 @@
 // Package metalog is the cluster's metadata log: membership and schema as one state machine, advanced by numbered
 // entries each decided by one Paxos instance among the voters (DESIGN.md, section 4). It may import vnodes, gossip/rpc,
-// vnodes/metrics, vnodes/fault, vnodes/limits, gossip/paxos, vnodes/schema, gossip. Start reading at Log; the state machine is
+// vnodes/base/metrics, vnodes/base/fault, vnodes/base/limits, gossip/paxos, vnodes/schema, gossip. Start reading at Log; the state machine is
 // apply.go.
 package metalog
 
@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 

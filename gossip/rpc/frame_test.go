@@ -17,7 +17,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/nodedb/nodedb/vnodes/buffers"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the goldens anew")

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/wake"
-	"github.com/nodedb/nodedb/vnodes/buffers"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
 // chunkSize is what a connection reads at most in one system call while its frames are small. Larger frames get a chunk

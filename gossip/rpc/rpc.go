@@ -1,6 +1,6 @@
 // Package rpc carries node-to-node verbs: length-prefixed frames with request ids over long-lived multiplexed TCP
 // connections. Subpackage simnet is the same Transport over a faulty network in memory. It may import vnodes,
-// vnodes/metrics, vnodes/fault, vnodes/limits, vnodes/buffers. Start reading at Transport.
+// vnodes/base/metrics, vnodes/base/fault, vnodes/base/limits, vnodes/base/buffers. Start reading at Transport.
 package rpc
 
 import (

@@ -15,8 +15,8 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/limits"
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 var quiet = slog.New(slog.DiscardHandler)

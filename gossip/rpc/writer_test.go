@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/gossip/wake"
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 // tcpPair gives both ends of a connection.

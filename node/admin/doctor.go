@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/node/doctor"
-	"github.com/nodedb/nodedb/node/peers"
+	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 )
 

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/node/peers"
-	"github.com/nodedb/nodedb/node/timeline"
+	"github.com/nodedb/nodedb/node/monitor/peers"
+	"github.com/nodedb/nodedb/node/monitor/timeline"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"

@@ -4,8 +4,8 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/node/peers"
-	"github.com/nodedb/nodedb/node/topology"
+	"github.com/nodedb/nodedb/node/maintenance/topology"
+	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/node/host/doctor"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 

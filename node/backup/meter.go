@@ -9,7 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/nodedb/nodedb/vnodes/throttle"
+	"github.com/nodedb/nodedb/vnodes/base/throttle"
 )
 
 // sayEvery is how often progress is told.

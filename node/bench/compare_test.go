@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 // buildNodedb gives the path of nodedb, built when a test first needs it, and removed by TestMain.

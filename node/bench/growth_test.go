@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 // TestGrowth: each size is measured on nodes of its own, and a ratio is to the first.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/node/host/doctor"
 )
 
 // DoctorCommand is `nodedb doctor`.

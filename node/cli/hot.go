@@ -13,7 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/node/host/doctor"
 )
 
 // keyWidth is how much of a key people are shown.

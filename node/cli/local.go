@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/network"
+	"github.com/nodedb/nodedb/node/host/network"
 	"github.com/nodedb/nodedb/vnodes"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/vnodes/spelling"
+	"github.com/nodedb/nodedb/vnodes/base/spelling"
 )
 
 // closest returns the name that word is probably a mistyped or shortened form of, or "".

@@ -1,5 +1,5 @@
 // Package config is the validated configuration of a node: one strict YAML file, flags and NODEDB_* variables, all with the same names. It
-// may import query/cql/guardrails, vnodes and vnodes/spelling. Start reading at Config.
+// may import query/cql/guardrails, vnodes and vnodes/base/spelling. Start reading at Config.
 package config
 
 import (
@@ -16,7 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/spelling"
+	"github.com/nodedb/nodedb/vnodes/base/spelling"
 )
 
 // ErrConfig says that a setting is unknown or invalid; the text names the file and line, flag or variable.

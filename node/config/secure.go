@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/nodedb/nodedb/vnodes/spelling"
+	"github.com/nodedb/nodedb/vnodes/base/spelling"
 )
 
 // securitySettings are those whose loss would leave a node less protected than its operator believes.

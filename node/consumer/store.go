@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
-	"github.com/nodedb/nodedb/query/changefeed"
+	"github.com/nodedb/nodedb/query/changes/changefeed"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/localcluster"
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 func TestPostgresPortGivesWayToAnotherServer(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/localcluster"
-	"github.com/nodedb/nodedb/query/undo"
+	"github.com/nodedb/nodedb/query/changes/undo"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/network"
+	"github.com/nodedb/nodedb/node/host/network"
 )
 
 // SecureConfig is config.Load with `secure` given as a flag. It also creates the node's certificate, if it has none.

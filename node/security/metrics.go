@@ -1,6 +1,6 @@
 package security
 
-import "github.com/nodedb/nodedb/vnodes/metrics"
+import "github.com/nodedb/nodedb/vnodes/base/metrics"
 
 // Measure registers the expiry of the node's certificates. The metric has no series on a node without a certificate.
 func (g *Guard) Measure(r *metrics.Registry) {

@@ -1,6 +1,6 @@
 // Package formats reads and writes tabular files: CSV, JSON, Parquet and spreadsheets. It detects a file's compression,
 // encoding, delimiter, quoting and header row, and the number and date format of each column. Ambiguous input is an
-// error that names the option which resolves it. The package may import vnodes/types and vnodes/budget. Start reading at Open, then
+// error that names the option which resolves it. The package may import vnodes/types and vnodes/base/budget. Start reading at Open, then
 // Decide.
 package formats
 
@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // Errors of this package; what it returns wraps one of them.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/formats/parquet"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query/formats/parquet"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/xuri/excelize/v2"
 
 	"github.com/nodedb/nodedb/query/formats/xlsx"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // testStyles are general, a date, a time of day, both, and a number with a text that has letters of a date.

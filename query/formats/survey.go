@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // Survey is what all values of a file say about a table for it.

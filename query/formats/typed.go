@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // MaxTypedMemory bounds the reader of a Parquet file or a workbook outside a node, where no request has an account.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/metrics"
-	"github.com/nodedb/nodedb/vnodes/throttle"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/throttle"
 )
 
 const (

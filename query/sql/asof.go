@@ -3,9 +3,9 @@ package sql
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // asOfJoin binds ASOF JOIN. using are the equalities of USING, of which the last one means >=.

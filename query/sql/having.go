@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // havingOfEachPage has a scan that is grouped by its partition key apply HAVING to the partitions that lie within a page.

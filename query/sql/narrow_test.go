@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query/sql/distributed"
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // without returns a query's sorted rows while some shortcuts are off.

@@ -1,8 +1,8 @@
 package sql
 
 import (
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/operators"
-	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // operands is comparable for an operator such as =. PostgreSQL reports its mismatched types as a missing operator.

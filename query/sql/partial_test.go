@@ -3,7 +3,7 @@ package sql_test
 import (
 	"testing"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // The random statements of TestShortcutsChangeNoAnswer read too few rows to reach these paths.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 func filter(n operators.Node, where ...*operators.Expr) operators.Node {

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // block is one SELECT that is being bound.

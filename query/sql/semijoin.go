@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // semiJoin returns the rows of a subquery's input that meet some conditions, one of which is [NOT] EXISTS of it, as a

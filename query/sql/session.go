@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/postgres/settings"
 )
 
 // Semantics numbers the meaning of SQL's functions, casts and operators. Nodes run parts of each other's queries only

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

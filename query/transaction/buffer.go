@@ -2,7 +2,7 @@
 // digests of what was read. Nothing of it is on any other node, so a client that idles or disconnects holds nothing.
 // Statements run on a View, which looks like the cluster with the transaction's writes applied. DESIGN.md has the rules.
 //
-// It may import query/draft, query/cql, query/wire, query/sqlstate and lower layers. Start reading at Buffer, then
+// It may import query/transaction/draft, query/cql, query/wire, query/postgres/sqlstate and lower layers. Start reading at Buffer, then
 // view.go and commit.go.
 package transaction
 
@@ -19,12 +19,12 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/draft"
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )

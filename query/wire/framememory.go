@@ -6,7 +6,7 @@ import (
 
 	"github.com/klauspost/compress/snappy"
 
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // ChargeTo has large frames charged to an account, from their first bytes until the next call of Next. A frame that

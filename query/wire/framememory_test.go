@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 func TestAFrameWithoutMemoryIsSkipped(t *testing.T) {

@@ -1,8 +1,8 @@
 package wire
 
 import (
-	"github.com/nodedb/nodedb/query/sqlstate"
-	"github.com/nodedb/nodedb/vnodes/dberr"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 // WithState sets the SQLSTATE that the PostgreSQL port reports, and returns e.

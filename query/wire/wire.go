@@ -1,11 +1,11 @@
 // Package wire is the CQL binary protocol, both directions: frames, primitive values, messages, errors; and the lean pipelined client that shell,
-// load and bench use. It may import vnodes/types, vnodes/limits and vnodes/metrics. Start reading at Frame.
+// load and bench use. It may import vnodes/types, vnodes/base/limits and vnodes/base/metrics. Start reading at Frame.
 package wire
 
 import (
 	"fmt"
 
-	"github.com/nodedb/nodedb/vnodes/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 // ErrorCode as in the CQL binary protocol, section 9.

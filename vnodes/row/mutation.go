@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
 // Entry is one row of a mutation: its encoded clustering key and a fragment.

@@ -1,5 +1,5 @@
 // Package row owns last-write-wins cells, tombstones, TTL and their merge, and the bytes of rows, partition headers,
-// mutations and pages. It knows no schema and no clock. It may import vnodes and vnodes/limits. Start reading at Merge
+// mutations and pages. It knows no schema and no clock. It may import vnodes and vnodes/base/limits. Start reading at Merge
 // (merge.go); the bytes of a row are in layout.go.
 package row
 
@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
 // StorageID names a table's storage; TRUNCATE gives a table a new one. 0 is the system's own key space.

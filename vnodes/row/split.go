@@ -1,6 +1,6 @@
 package row
 
-import "github.com/nodedb/nodedb/vnodes/limits"
+import "github.com/nodedb/nodedb/vnodes/base/limits"
 
 // What is merged may be larger than what was ever written at once: a row that grew by many writes, a header with many range deletions. So what travels is cut
 // below the row. Merging the parts gives the whole, byte for byte, whatever their order.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/vnodes/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 // MaxRoles bounds the roles of a cluster: each node has all of them in memory.

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// A draft is the schema changes of a SQL transaction that has not committed yet. query/draft/DESIGN.md has the design.
+// A draft is the schema changes of a SQL transaction that has not committed yet. query/transaction/draft/DESIGN.md has the design.
 // This file has the part that all nodes must know: the keyspaces in which a draft stages its tables, and the changes
 // that commit it in one step.
 

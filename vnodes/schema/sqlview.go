@@ -3,7 +3,7 @@ package schema
 import (
 	"maps"
 
-	"github.com/nodedb/nodedb/vnodes/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -1,6 +1,6 @@
 // Package storage keeps one node's rows: with its package direct, the only importer of Pebble's engine, and of btree
-// for memory tables. It may import vnodes, vnodes/limits, vnodes/row, vnodes/series, vnodes/disk with tablespace,
-// vnodes/metrics, vnodes/fault. Start reading at Engine.
+// for memory tables. It may import vnodes, vnodes/base/limits, vnodes/row, vnodes/series, vnodes/disk with tablespace,
+// vnodes/base/metrics, vnodes/base/fault. Start reading at Engine.
 package storage
 
 import (
@@ -14,8 +14,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )

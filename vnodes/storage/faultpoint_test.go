@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // What fails between a write's sync and its acknowledgement is unknown to the caller, and durable.

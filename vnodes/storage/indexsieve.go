@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // sieve walks the entries of ReadSpec.Also beside those that lead: both are in the table's order. To see that an entry is absent costs a fraction of reading its row.

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // TestLogAhead: a log on a disk is followed by zeros. A process that dies leaves them behind; all that was acknowledged is read back, and damage before them is

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/sketch"
+	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
 // Nearest is leave to skip the rows of a range of tokens that are surely not among those with the most similar vectors. A page that skips any is the range's only one.

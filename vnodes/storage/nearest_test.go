@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/sketch"
+	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
 func TestNearest(t *testing.T) {

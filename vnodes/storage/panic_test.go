@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 

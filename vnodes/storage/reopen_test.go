@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 )
 
 // SeriesSpec says what to scan of a series table: one series (Key set), or those of a token range.

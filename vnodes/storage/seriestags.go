@@ -8,8 +8,8 @@ import (
 	"sync"
 	"weak"
 
-	"github.com/nodedb/nodedb/vnodes/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 )
 
 // A search by tags compares two bytes for each series instead of parsing its key: a hash of the tag's value. The hashes

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/sketch"
+	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
 const (

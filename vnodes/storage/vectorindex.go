@@ -10,9 +10,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/ivf"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/sketch"
+	"github.com/nodedb/nodedb/vnodes/vector/ivf"
+	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
 // VectorOptions make an Index an approximate index of a regular column of float vectors (package ivf).

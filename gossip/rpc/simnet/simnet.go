@@ -1,5 +1,5 @@
 // Package simnet is rpc.Transport over a faulty network in memory, for simulations: in a testing/synctest bubble the
-// same seed gives the same deliveries, delays and losses. It may import vnodes, vnodes/limits and gossip/rpc. Start reading at Network.
+// same seed gives the same deliveries, delays and losses. It may import vnodes, vnodes/base/limits and gossip/rpc. Start reading at Network.
 package simnet
 
 import (

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/node/host/doctor"
 )
 
 // ringAt is a status in which the member "b" has a state; "" means that it has left.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/node/host/doctor"
 )
 
 // stallAfter is how long a move may make no progress before a command says what it is waiting for.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 // appTests are an application's own tests of its storage.

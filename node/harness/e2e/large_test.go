@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
 // TestARowGrowsToItsLimit has a map grow by elements that may each be written, beyond what one mutation and one frame between nodes may have. A node that joins then gets it, and

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/localcluster"
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 var allByPorts = flag.Bool("all-by-ports", false, "with 127.0.0.1 alone, also run the tests that are not listed in runByPorts")

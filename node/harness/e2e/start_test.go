@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/localcluster"
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 // run runs nodedb to its end and gives what it printed and its exit status.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 // typist types commands into bash, in a folder of its own. 10.0.0.N is the test's Nth address. localhost, 127.0.0.1 and

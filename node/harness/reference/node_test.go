@@ -18,9 +18,9 @@ import (
 	"github.com/nodedb/nodedb/node/cli"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/loopback"
-	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // The roles that find out who may use a route. Each one's password is its name.

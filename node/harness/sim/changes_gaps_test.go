@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/undo"
+	"github.com/nodedb/nodedb/query/changes/undo"
 )
 
 // followBriefly gives check.t a log with a retention of a minute, and returns a consumer that has caught up.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
-	"github.com/nodedb/nodedb/query/changefeed"
+	"github.com/nodedb/nodedb/query/changes/changefeed"
 )
 
 // feedLine is any line of a change feed.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/timeline"
+	"github.com/nodedb/nodedb/node/monitor/timeline"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 

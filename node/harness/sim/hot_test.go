@@ -19,7 +19,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
-	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
 var hotTable = flag.Bool("hot", false, "have TestHotPartitionIsSpread measure more loads, with and without relief")

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/harness/sim/model"
-	shortcuts "github.com/nodedb/nodedb/vnodes/fault"
+	shortcuts "github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // cachedQuorum fills the columnar caches, and has one node miss a write. SQL at QUORUM then has to return the model's

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
-	"github.com/nodedb/nodedb/query/changefeed"
+	"github.com/nodedb/nodedb/query/changes/changefeed"
 )
 
 // checkCDCTable replays the next window of a table's CDC table, if its log has an odd number of streams. That has to

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
-	"github.com/nodedb/nodedb/query/changefeed"
+	"github.com/nodedb/nodedb/query/changes/changefeed"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
-	"github.com/nodedb/nodedb/query/undo"
+	"github.com/nodedb/nodedb/query/changes/undo"
 )
 
 // undoStep deletes a partition, reads its past in SQL, and undoes the deletion. No other action uses that partition, and

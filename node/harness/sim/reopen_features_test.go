@@ -12,8 +12,8 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
+	faults "github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	faults "github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // aloneHas checks what one replica holds. It kills the other machines and starts them again.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/undo"
+	"github.com/nodedb/nodedb/query/changes/undo"
 )
 
 // undo returns the rows of an undo's report, briefly and sorted, or its error.

@@ -11,19 +11,19 @@ import (
 // It belongs to the group with the longest matching path; the folder's own name matches only the package itself.
 var groups = map[string][]string{
 	"query": {
-		"query/upload", "query/server", "query/client", "query", "query/objectstore", "query/changefeed", "query/undo",
-		"query/sql", "query/transaction", "query/draft", "query/cql", "query/auth", "query/activity", "query/wire",
-		"query/settings", "query/datetime", "query/sqlstate", "query/formats", "query/attribute",
+		"query/upload", "query/server", "query/client", "query", "query/objectstore", "query/changes", "query/sql",
+		"query/transaction", "query/cql", "query/auth", "query/activity", "query/wire", "query/postgres", "query/formats",
 	},
 	"node": {
-		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/localcluster", "node/backup", "node/consumer", "node", "node/admin/remote", "node/admin",
-		"node/initscripts", "node/topology", "node/handoff", "node/retention", "node/spans", "node/transactional", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",
-		"node/timeline", "node/doctor", "node/resources", "node/telemetry", "node/console", "node/network", "node/config",
+		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/localcluster", "node/backup",
+		"node/consumer", "node", "node/admin/remote", "node/admin", "node/maintenance", "node/monitor/peers",
+		"node/security", "node/admin/api", "node/backup/snapshot", "node/monitor", "node/host", "node/console",
+		"node/config",
 	},
 }
 
 // clientMayImport is all that query/client may use of the rest of query: it reaches a node only over the network.
-var clientMayImport = []string{"query/wire", "query/cql/syntax", "query/attribute", "query/formats", "query/formats/parquet"}
+var clientMayImport = []string{"query/wire", "query/cql/syntax", "query/formats/attribute", "query/formats", "query/formats/parquet"}
 
 const maxNodeMethods = 70
 

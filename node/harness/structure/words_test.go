@@ -46,7 +46,7 @@ var keptNames = regexp.MustCompile(strings.Join([]string{
 var inlineCode = regexp.MustCompile("`[^`\n]+`")
 
 // testOnlyFolders hold code whose strings only contributors see.
-var testOnlyFolders = []string{"node/harness", "vnodes/fault"}
+var testOnlyFolders = []string{"node/harness", "vnodes/base/fault"}
 
 // phrase matches whole words in any case, also across a line break.
 func phrase(words string) *regexp.Regexp {

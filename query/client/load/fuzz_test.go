@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // Caps on one input of a fuzz target.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // Errors of Run; what it returns wraps one of them, or the context's. Rejected rows are no error: see Summary.

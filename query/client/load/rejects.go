@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/query/formats"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // rejects writes the rows that are not loaded, as they were, and beside them why: FILE.rejects begins with the input's header, so that it can be loaded

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // job is one request on its way: rows of one partition. When the server refuses a job of several rows, they are sent one by one, so that only

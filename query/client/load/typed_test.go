@@ -10,7 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/formats/xlsx"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 func sample(t *testing.T, name string) []byte {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/throttle"
+	"github.com/nodedb/nodedb/vnodes/base/throttle"
 )
 
 // pace holds back reads of the source: to a rate, and where its answers take longer than they did.

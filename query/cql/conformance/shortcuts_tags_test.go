@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // taggedSeries compares queries that find series by their tags. A tag may be missing, empty, or look like a pattern.

@@ -15,7 +15,7 @@ import (
 )
 
 // This file has the work on claims that no statement asks for: those of rows that are older than their index, and
-// those that no row needs any more. Package node/transactional decides when, and on which node.
+// those that no row needs any more. Package node/maintenance/transactional decides when, and on which node.
 
 const (
 	scanRows      = 512 // of a page

@@ -2,7 +2,7 @@ package plan
 
 import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/vnodes/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 // Nothing is a statement that has nothing to do.

@@ -11,7 +11,7 @@ import (
 )
 
 // A table with a change log also has a CDC table: a virtual table that shows the log in ScyllaDB's format. No catalog
-// has it. Only a CQL SELECT and system_schema know it, and query/changefeed computes its rows.
+// has it. Only a CQL SELECT and system_schema know it, and query/changes/changefeed computes its rows.
 
 // The names of ScyllaDB's format.
 const (

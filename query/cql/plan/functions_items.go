@@ -1,7 +1,7 @@
 package plan
 
 import (
-	"github.com/nodedb/nodedb/query/attribute"
+	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/vnodes/types"
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )

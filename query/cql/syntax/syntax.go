@@ -1,5 +1,5 @@
 // Package syntax is the lexer, AST and recursive-descent parser of CQL 3.4.7. It checks only the grammar, and knows
-// nothing of the schema. It may import vnodes/types and vnodes/limits. Start reading at Parse, then Statement and Expr.
+// nothing of the schema. It may import vnodes/types and vnodes/base/limits. Start reading at Parse, then Statement and Expr.
 package syntax
 
 import (
@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
 // Limits of a statement. A hostile one gets an error that names the limit; it never overflows the stack or memory.

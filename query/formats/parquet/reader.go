@@ -1,5 +1,5 @@
 // Package parquet reads the rows of a Parquet file as CQL values, in bounded memory, from a file that may be damaged or
-// made to expand. It may import vnodes/types and vnodes/budget. Start reading at Reader.
+// made to expand. It may import vnodes/types and vnodes/base/budget. Start reading at Reader.
 package parquet
 
 import (
@@ -10,7 +10,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -1,5 +1,5 @@
 // Package xlsx reads and writes the stored values of Excel workbooks as streams, without temporary files. It may import
-// vnodes/budget. Start reading at Book.
+// vnodes/base/budget. Start reading at Book.
 package xlsx
 
 import (
@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // A workbook may expand to MaxExpansion times its size, or to FreeExpansion bytes. Real ones expand 5 to 30 times.

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/vnodes/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 

@@ -1,7 +1,7 @@
 package dynamodb
 
 import (
-	"github.com/nodedb/nodedb/query/attribute"
+	"github.com/nodedb/nodedb/query/formats/attribute"
 )
 
 // capacity counts the capacity units that DynamoDB would charge for a request. Nothing is limited by them. A nil capacity

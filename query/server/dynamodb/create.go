@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/attribute"
+	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

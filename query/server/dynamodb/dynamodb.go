@@ -13,11 +13,11 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/attribute"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/query/server/sigv4"
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )

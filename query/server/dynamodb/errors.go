@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/attribute"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/dberr"
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // DynamoDB's names of errors, beside those of package attribute.

@@ -14,11 +14,11 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/attribute"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/query/server/sigv4"
-	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // Limits of a request. The first two are DynamoDB's.

@@ -11,9 +11,9 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/changefeed"
+	"github.com/nodedb/nodedb/query/changes/changefeed"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // ChangeLogs opens the change logs of tables. It is *query.Engine.

@@ -1,5 +1,5 @@
 // Package httpapi is the HTTP JSON door: queries, batches, schema, ring, health, metrics, and the OpenAPI document that
-// describes them. It may import query, query/client/load, query/formats, vnodes/fault, vnodes/schema, vnodes/types, query/wire and coordinator/consistency. Start reading
+// describes them. It may import query, query/client/load, query/formats, vnodes/base/fault, vnodes/schema, vnodes/types, query/wire and coordinator/consistency. Start reading
 // at Server.
 package httpapi
 
@@ -24,8 +24,8 @@ import (
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/server/prometheus"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/undo"
+	"github.com/nodedb/nodedb/query/changes/undo"
 	"github.com/nodedb/nodedb/query/wire"
 )
 

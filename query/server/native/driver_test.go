@@ -13,7 +13,7 @@ import (
 	"github.com/apache/cassandra-gocql-driver/v2/lz4"
 	"github.com/apache/cassandra-gocql-driver/v2/snappy"
 
-	"github.com/nodedb/nodedb/vnodes/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 // driverAddress is this test's own: drivers connect to what system.local says, so it must be one that nobody else uses.

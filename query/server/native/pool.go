@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/workers"
+	"github.com/nodedb/nodedb/vnodes/base/workers"
 )
 
 // maxIdleWorkers is how many workers stay when there is nothing to do.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // socketReader reads a connection, and learns from the kernel when the bytes arrived. On a node that is short of CPU,

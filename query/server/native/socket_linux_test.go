@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // A request that waits in the socket has arrived when it was sent, not when it is read.

@@ -5,7 +5,7 @@ package native
 import (
 	"net"
 
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // socketReader reads a connection. Only Linux tells how long the bytes have waited in the socket.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/nodedb/nodedb/query/settings"
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
 // maxBackendWarnings is how many different warnings the functions of a statement may raise for one page.

@@ -3,8 +3,8 @@ package pgwire
 import (
 	"context"
 
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // runCommand runs a statement about the session that returns no rows, and returns its command tag.

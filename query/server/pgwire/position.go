@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 // source is the text of a statement, and its place in the client's message.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
 // This file has the statements PREPARE and EXECUTE. They share their names with the protocol's Parse message.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/auth"
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
 const scramMechanism = "SCRAM-SHA-256"

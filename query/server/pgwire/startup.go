@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/gossip/certs"
-	"github.com/nodedb/nodedb/query/settings"
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
 // What a connection may begin with, in the place of a protocol version.

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 // statesByCode has the SQLSTATEs of CQL's error codes. The others, of unavailable or slow replicas, are 58000.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // badData is the error of a wrong parameter.

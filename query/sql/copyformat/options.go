@@ -1,13 +1,13 @@
 // Package copyformat reads and writes the text, CSV and binary formats of PostgreSQL's COPY. It knows fields as bytes,
-// and no types. It may import query/sql/syntax and query/sqlstate. Start reading at Options, then Reader.
+// and no types. It may import query/sql/syntax and query/postgres/sqlstate. Start reading at Options, then Reader.
 package copyformat
 
 import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // Options are a format with its settings, for certain columns. Immutable.

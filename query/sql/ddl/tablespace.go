@@ -2,8 +2,8 @@ package ddl
 
 import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/query/settings"
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 

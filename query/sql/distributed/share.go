@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 const (

@@ -1,5 +1,5 @@
 // Package numformat formats and reads numbers by the templates of PostgreSQL's to_char and to_number, in the C locale.
-// Numbers are decimal texts such as -12.50. It imports only query/sqlstate. Start reading at Template.
+// Numbers are decimal texts such as -12.50. It imports only query/postgres/sqlstate. Start reading at Template.
 package numformat
 
 import (
@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
 // MaxTemplate is the length of the longest template, in bytes.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/nodedb/nodedb/query/settings"
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // Block gives those of N packed rows that meet conditions. A value is unpacked only where the conditions before have

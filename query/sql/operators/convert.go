@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // Cutoff is what the pages of one scan below ORDER BY … LIMIT tell each other: a value of the first sort key that enough

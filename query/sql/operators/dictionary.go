@@ -3,7 +3,7 @@ package operators
 import (
 	"slices"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // maxDictionary is how many distinct texts a vector may have to get codes.

@@ -3,8 +3,8 @@ package operators
 import (
 	"slices"
 
-	"github.com/nodedb/nodedb/query/sqlstate"
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // index numbers distinct keys from 0, in the order in which they came. It is the hash table of groups and subqueries.

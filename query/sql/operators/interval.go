@@ -3,7 +3,7 @@ package operators
 import (
 	"math"
 
-	"github.com/nodedb/nodedb/query/datetime"
+	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -5,7 +5,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // hashTable finds the rows of a join's smaller side by their keys. Rows are numbered from 1, and 0 is none. Immutable.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/query/datetime"
+	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -3,7 +3,7 @@ package operators
 import (
 	"slices"
 
-	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
 

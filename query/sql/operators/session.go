@@ -3,7 +3,7 @@ package operators
 import (
 	"time"
 
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
 // FailAs is Failf with a SQLSTATE.

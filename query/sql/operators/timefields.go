@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/datetime"
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/datetime"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -4,8 +4,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/datetime"
-	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/datetime"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -1,6 +1,6 @@
 // Package pgcatalog presents nodedb's schema as PostgreSQL 15's pg_catalog and information_schema: their relations,
 // the functions that go with them, and the names of regclass and its like. It may import query/sql/operators,
-// query/settings and lower layers. Start reading at Catalog, then table.go and objects.go.
+// query/postgres/settings and lower layers. Start reading at Catalog, then table.go and objects.go.
 //
 // Invariants:
 //  1. An OID is a function of the schema alone, so all nodes agree on it, and no two objects share one (objects.go).
@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"

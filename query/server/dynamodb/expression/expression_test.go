@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/attribute"
+	"github.com/nodedb/nodedb/query/formats/attribute"
 )
 
 func itemOf(t testing.TB, text string) Value {

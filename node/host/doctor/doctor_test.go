@@ -1,0 +1,127 @@
+package doctor
+
+import (
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+type patient struct {
+	Cluster
+	*Member
+	nodes       []vnodes.Node
+	replication vnodes.Replication
+	comment     string
+}
+
+// diagnose has something befall three healthy nodes.
+func diagnose(befall func(*patient)) Diagnosis {
+	p := patient{Cluster: Cluster{Self: &Vitals{}}, replication: vnodes.Replication{Factor: 2}}
+	for i := range 3 {
+		n := vnodes.Node{ID: vnodes.HostID{byte(i + 1)}, State: vnodes.StateNormal, Weight: 1, Tokens: []vnodes.Token{vnodes.Token(i-1) * 6e18}}
+		p.nodes = append(p.nodes, n)
+		p.Members = append(p.Members, Member{RingNode: httpapi.RingNode{HostID: n.ID.String(), State: "up"}, Voter: true, Vitals: &Vitals{DiskBytes: 100, DiskFree: 50}})
+		p.Members[i].Vitals.Tablespaces = []storage.TablespaceUsage{{Name: "cold"}}
+	}
+	p.Member = &p.Members[1]
+	befall(&p)
+	p.Ring = vnodes.NewRing(1, p.nodes)
+	p.Catalog = schema.Empty()
+	for i, change := range []*schema.Change{
+		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "1"}},
+		{Op: schema.CreateTable, Keyspace: "k", Name: "t", ID: [16]byte{1}, Options: map[string]string{"tablespace": "cold", "comment": p.comment},
+			Columns: []schema.ColumnDef{{Name: "k", Type: "int", Kind: schema.PartitionKey}}},
+	} {
+		var err error
+		if p.Catalog, _, err = p.Catalog.Apply(change, uint64(i+1)); err != nil {
+			panic(err)
+		}
+	}
+	p.Catalog.Keyspaces["k"].Replication = p.replication
+	return Diagnose(&p.Cluster)
+}
+
+func hot(r pressure.Requests) []pressure.Hot {
+	return []pressure.Hot{{Partition: pressure.Partition{Table: 1, Key: "k"}, Requests: r}}
+}
+
+func finds(d Diagnosis, check string) bool {
+	return slices.ContainsFunc(d.Findings, func(f Finding) bool { return f.Check == check })
+}
+
+func TestEachCheckFindsItsFault(t *testing.T) {
+	faults := map[string]func(*patient){
+		"down":          func(p *patient) { p.State = "down" },
+		"quorum":        func(p *patient) { p.State = "down" },
+		"voters":        func(p *patient) { p.State, p.Members[2].State = "down", "down" },
+		"moved":         func(p *patient) { p.State, p.Stranded = "down", true },
+		"silent":        func(p *patient) { p.Silent = true },
+		"clock":         func(p *patient) { p.Skew = time.Second },
+		"hints":         func(p *patient) { p.PendingHints = 1e6 },
+		"open":          func(p *patient) { p.Open = true },
+		"release":       func(p *patient) { p.Vitals = nil },
+		"schema":        func(p *patient) { p.Vitals.Schema[0]++ },
+		"settings":      func(p *patient) { p.Vitals.Shared = map[string]string{"purge": "off"} },
+		"clock-refused": func(p *patient) { p.Vitals.ClockRefused = true },
+		"open-files":    func(p *patient) { p.Vitals.OpenFiles = 1024 },
+		"memory":        func(p *patient) { p.Vitals.Memory = 128 << 20 },
+		"swap":          func(p *patient) { p.Vitals.Swapped = 1 << 30 },
+		"compaction":    func(p *patient) { p.Vitals.CompactionDebt = 1 << 40 },
+		"move":          func(p *patient) { p.Vitals.MoveWaits = "room" },
+		"snapshots":     func(p *patient) { p.Vitals.OldSnapshots = []string{"s"} },
+		"disk-full":     func(p *patient) { p.Vitals.DiskFull = true },
+		"disk":          func(p *patient) { p.Vitals.DiskFree = 5 },
+		"file-system": func(p *patient) {
+			p.Vitals.FileSystem = fileSystemOf("/mnt/db", "a / ext4\nb /mnt nfs\nc /mnt/d xfs\n")
+		},
+		"certificate":     func(p *patient) { p.Vitals.CertificateEnds = time.Now() },
+		"plain-passwords": func(p *patient) { p.Vitals.PlainPasswords = true },
+		"hot-partition":   func(p *patient) { p.Vitals.Hot = hot(pressure.Requests{Reads: 1e6, Shared: 9e5}) },
+		"growing-partition": func(p *patient) {
+			p.Vitals.Hot = hot(pressure.Requests{Writes: 1e6, Combined: 9e5, Appends: 8e5})
+		},
+		"ascending-keys":     func(p *patient) { p.Vitals.Ends = hot(pressure.Requests{Writes: 1e5, Appends: 9e4}) },
+		"tablespace-missing": func(p *patient) { p.Vitals.Tablespaces = nil },
+		"tablespace-full":    func(p *patient) { p.Vitals.Tablespaces[0].Full = true },
+		"tablespace-disk":    func(p *patient) { p.Vitals.Tablespaces[0].Total = 100 },
+		"tablespace-move":    func(p *patient) { p.Vitals.Tablespaces[0].Error = "permission denied" },
+		"restore":            func(p *patient) { p.comment = schema.RestoringComment + "k.t" },
+		"too-few-nodes":      func(p *patient) { p.replication.Factor = 5 },
+		"one-copy":           func(p *patient) { p.replication.Factor = 1 },
+		"racks":              func(p *patient) { p.nodes[0].Rack = "other" },
+		"balance":            func(p *patient) { p.nodes[0].Tokens[0] = 1 },
+	}
+	healthy := diagnose(func(*patient) {})
+	if len(healthy.Findings) > 0 || len(healthy.Checks) != len(faults) {
+		t.Fatalf("of a healthy cluster: %+v", healthy)
+	}
+	for check, befall := range faults {
+		if d := diagnose(befall); !finds(d, check) {
+			t.Errorf("%s: %+v", check, d.Findings)
+		}
+	}
+}
+
+func TestAPortIsTaken(t *testing.T) {
+	loopback.Require(t)
+	c := config.Default()
+	c.Listen, c.Data = "127.73.200.1", t.TempDir()+"/not/yet"
+	l, err := net.Listen("tcp", c.Listen+":7000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	taken := BeforeStart(c)
+	_ = l.Close()
+	if free := BeforeStart(c); !finds(taken, "port") || finds(free, "port") || finds(free, "data-directory") {
+		t.Errorf("taken: %+v\nfree: %+v", taken.Findings, free.Findings)
+	}
+}

@@ -1,0 +1,136 @@
+package doctor
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/host/network"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// Vitals are what a node tells of itself and its machine. Zero: not known. Fields travel by their names: only add.
+type Vitals struct {
+	Release             string
+	Schema              [16]byte
+	Shared              map[string]string // the settings that have to be equal on all nodes
+	OpenFiles           int64             // the limit
+	Memory, Swapped     int64             // bytes
+	DiskBytes, DiskFree uint64
+	DiskFull            bool
+	FileSystem          string
+	CompactionDebt      uint64
+	ClockRefused        bool
+	CertificateEnds     time.Time
+	PlainPasswords      bool
+	MoveWaits           string
+	OldSnapshots        []string
+	BuiltViews          []row.StorageID
+	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups, or used a copy
+	Ends                []pressure.Hot // ordered tables that were written lately (pressure.Ends)
+	Tablespaces         []storage.TablespaceUsage
+}
+
+// shared are settings by which a cluster misbehaves if its nodes differ.
+var shared = []string{"authenticator", "authorizer", "auto_snapshot", "purge"}
+
+// onceShared are settings that older releases still compare.
+var onceShared = []string{"http_port", "native_transport_port"}
+
+// Machine reads the vitals that need no running node.
+func Machine(c *config.Config, fs disk.FS) *Vitals {
+	v, all := &Vitals{Shared: map[string]string{}}, c.Values()
+	for _, name := range slices.Concat(shared, onceShared) {
+		v.Shared[name] = all[name]
+	}
+	v.PlainPasswords = c.Authenticator == "PasswordAuthenticator" && c.ClientEncryption == "none" && !net.ParseIP(c.Listen).IsLoopback()
+	dir := nearest(c.Data)
+	if usage, err := fs.GetDiskUsage(dir); err == nil {
+		v.DiskBytes, v.DiskFree, v.FileSystem = usage.TotalBytes, usage.AvailBytes, fileSystemOf(dir, textOf("/proc/self/mounts"))
+	}
+	_, swap, _ := strings.Cut(textOf("/proc/self/status"), "VmSwap:")
+	if _, err := fmt.Sscan(swap, &v.Swapped); err == nil {
+		v.Swapped <<= 10
+	}
+	if block, _ := pem.Decode([]byte(textOf(c.TLSCert))); block != nil {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			v.CertificateEnds = cert.NotAfter
+		}
+	}
+	return v
+}
+
+// textOf is empty where there is no such file, as /proc's are not on all systems.
+func textOf(path string) string {
+	text, _ := os.ReadFile(path)
+	return string(text)
+}
+
+// nearest gives a directory's true name, or that of the first one above it that exists.
+func nearest(dir string) string {
+	for dir, _ = filepath.Abs(dir); ; dir = filepath.Dir(dir) {
+		if found, err := filepath.EvalSymlinks(dir); err == nil || dir == filepath.Dir(dir) {
+			return found
+		}
+	}
+}
+
+func fileSystemOf(dir, mounts string) (kind string) {
+	longest := 0
+	for line := range strings.Lines(mounts) {
+		if f := strings.Fields(line); len(f) > 2 && len(f[1]) >= longest && strings.HasPrefix(dir+"/", strings.TrimSuffix(f[1], "/")+"/") {
+			longest, kind = len(f[1]), f[2]
+		}
+	}
+	return kind
+}
+
+// BeforeStart says what would keep a node with some settings from running well on this machine.
+func BeforeStart(c *config.Config) Diagnosis {
+	d := Diagnosis{Findings: []Finding{}}
+	d.machine(c.Listen, Machine(c, disk.Real()))
+	bind, err := network.Bind(context.Background(), c, network.SystemLookup)
+	if err != nil {
+		d.check("address", true, Fault, c.Listen,
+			"is not an address, interface or host name of this machine",
+			"Set listen to an address of this machine, or to 0.0.0.0.")
+		return d
+	}
+	for _, port := range []int{c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort} {
+		l, err := net.Listen("tcp", net.JoinHostPort(bind.String(), strconv.Itoa(port)))
+		if err == nil {
+			err = l.Close()
+		}
+		if errors.Is(err, syscall.EADDRNOTAVAIL) {
+			d.check("address", true, Fault, c.Listen,
+				"is not an address of this machine",
+				"Set listen to an address of this machine that the other nodes can reach.")
+			break
+		}
+		d.check("port", err != nil, Fault, c.Listen,
+			fmt.Sprintf("cannot listen on port %d: %v", port, errors.Unwrap(err)),
+			"Stop the process that uses the port (see ss -ltnp), or configure another port.")
+	}
+	f, err := os.CreateTemp(nearest(c.Data), ".doctor-")
+	if err == nil {
+		err = errors.Join(f.Sync(), f.Close(), os.Remove(f.Name()))
+	}
+	d.check("data-directory", err != nil, Fault, c.Data,
+		fmt.Sprintf("is not writable: %v", err),
+		"Make the directory writable for the user that runs the node, or set data to another directory.")
+	return d
+}

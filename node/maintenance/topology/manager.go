@@ -1,0 +1,367 @@
+// Package topology changes which ranges a node holds: bootstrap, decommission, removal and replacement, with the
+// streaming and cleanup that follow. It also fetches rows that a replica has lost. The decisions are pure functions, in
+// decide.go and tasks.go. Start reading at Manager.
+package topology
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/nodedb/nodedb/antientropy"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/batchlog"
+	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/hints"
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/monitor/peers"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+const (
+	// retryInterval is how long a node waits before it retries a step.
+	retryInterval = 500 * time.Millisecond
+	// idleInterval is how often an idle node checks the ring, because a metadata voter may have been down for too long.
+	idleInterval = 30 * time.Second
+	// proposalStagger is how long a member waits, for each member ranked before it, to propose what any member may.
+	proposalStagger = 2 * time.Second
+	// refusedRetryInterval is how long a node waits before it retries a refused change of rack or tokens, or a cleanup.
+	refusedRetryInterval = 2 * time.Second
+	// voterDownTimeout is how long a metadata voter may be down before another member replaces it.
+	voterDownTimeout = 10 * time.Minute
+)
+
+// ErrLeft reports that this node has been decommissioned, and that other nodes hold all of its data.
+var ErrLeft = errors.New("this node has left the cluster; its data directory can be deleted")
+
+// Cluster is what a Manager needs of the node's view of the cluster.
+type Cluster interface {
+	peers.Cluster
+	snapshot.Cluster
+	Catalog() *schema.Catalog
+	// Await calls done once an epoch is applied on this node.
+	Await(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
+	// AskApplied calls done once another node has applied an epoch and ended its requests of older rings.
+	AskApplied(ctx context.Context, n *vnodes.Node, epoch uint64, done func(error))
+	ProposeSchema(ctx context.Context, ch *schema.Change) (*metalog.State, schema.Target, error)
+}
+
+// Options are the parts of the node that exist before its metadata log is opened.
+type Options struct {
+	Self      vnodes.HostID
+	Config    *config.Config // the settings at the start
+	Cluster   Cluster
+	Store     *storage.Engine
+	Clock     *clock.HLC
+	Transport rpc.Transport
+	Peers     *peers.Client
+	Snapshots *snapshot.Keeper
+	Logger    *slog.Logger
+	Metrics   *metrics.Registry
+	NewID     func() [16]byte
+	// FileBytes bounds the size of a streamed SSTable; 0 means stream.FileBytes.
+	FileBytes int
+	// Outdated reports whether the data directory is so old that none of its rows may be read.
+	Outdated func() bool
+	// Fatal stops the node.
+	Fatal func(error)
+}
+
+// Parts are the parts of the node that are built after the Manager, because they query it for missing rows.
+type Parts struct {
+	Log         *metalog.Log
+	Coordinator *coordinator.Coordinator
+	Replica     *replica.Replica
+	Repairer    *antientropy.Repairer
+	Hints       *hints.Store
+	Batches     *batchlog.Log
+	Changes     *changes.Service
+}
+
+// Manager carries out this node's part in topology changes.
+//
+// A change that moves ranges takes two entries of the metadata log (vnodes/DESIGN.md). The first makes the new replicas
+// pending: they receive writes along with the old replicas. Then each target streams its ranges, and says so in its
+// report. A node that sees that all have finished proposes the second entry, which ends the change. Any number of
+// members may begin changes at any time.
+//
+// Invariants:
+//
+//  1. During a change, a node streams only from sources that have applied the new ring and ended their requests of older
+//     rings. So every write that a source acknowledges is either streamed, or was sent to the pending replica as well.
+//     vnodes.RangeMove states which writes the chosen sources cover.
+//  2. A node reports a ring as streamed only after the data is synced to its disk. A leaving node also hands over its
+//     hints and logged batches first.
+//  3. A streamed range counts under a later ring only if its old and new replicas were the same in every ring between.
+//     Otherwise it is streamed again or, if a checkpoint of the older ring remains, compared with the source.
+//  4. Cleanup deletes a range only while no change is under way in the newest ring that this node has applied, and this
+//     node is no replica of the range in that ring.
+//  5. Rows that are known to be missing (cut out by a scrub, or lost with memory) are neither read nor streamed. The
+//     Manager checks that for SSTables; the read path and repair call Unreadable, HasLost and Incomplete.
+//  6. A change that has begun resumes after a restart at any point, from the metadata log and the store. Two requests of
+//     an operator are kept in memory only: the permission to join, and the cancellation of this node's own change. After
+//     a restart the settings decide again.
+type Manager struct {
+	Options
+	Parts
+
+	source         *stream.Giver   // sends SSTables to other nodes
+	received       metrics.Counter // bytes of SSTables received
+	wakeup         chan struct{}   // wakes Run
+	mayJoin        atomic.Bool     // an operator told this node to join, despite its settings or a cancellation
+	cleanedRing    atomic.Uint64   // the newest ring under which cleanup has finished
+	progress       atomic.Pointer[Progress]
+	waitsFor       atomic.Pointer[string] // why the last step did not finish; nil if it did
+	streamedRanges streamedRanges
+	pending        pendingTables
+	lost           atomic.Pointer[[]storage.Span] // what a scrub has cut out, and Rebuild has yet to fetch
+
+	// The remaining fields belong to the goroutine of Run.
+	warnedRing    uint64 // the ring whose losses were logged
+	streamedRing  uint64 // the ring whose ranges are all streamed to this node
+	seenRing      uint64 // the newest ring that Run has seen, and when it first saw it
+	seenAt        time.Time
+	lastState     vnodes.NodeState
+	down          map[vnodes.HostID]time.Time // metadata voters that are down, and since when
+	resumed       bool                        // a change was under way at startup, so data may be here already
+	joinCancelled bool                        // an operator cancelled this node's join
+	relocating    bool                        // this process has requested the rack and tokens that its settings name
+	refused       error                       // why that request was last refused, and when
+	refusedAt     time.Time
+	handover      handover
+	loggedReason  string // the last reason for waiting that was logged, and when
+	loggedAt      time.Time
+}
+
+// Progress is how far this node has streamed.
+type Progress struct {
+	Streamed     uint64 // the ring whose ranges are all streamed, or 0
+	Ranges, Done int
+}
+
+// Open returns a Manager that knows which rows a scrub has cut out. It can follow rings and say which rows are missing;
+// everything else requires Attach.
+func Open(o Options) (*Manager, error) {
+	tm := &Manager{Options: o, wakeup: make(chan struct{}, 1)}
+	tm.progress.Store(&Progress{})
+	spans, err := o.Store.Lost()
+	tm.lost.Store(&spans)
+	return tm, err
+}
+
+// Attach completes the Manager and registers its RPC handlers. It must be called before the transport serves.
+func (tm *Manager) Attach(p Parts) error {
+	tm.Parts = p
+	tm.Transport.Handle(rpc.VerbJoin, func(in *rpc.Inbound) {
+		tm.JoinNow()
+		in.Reply(nil, nil)
+	})
+	return tm.openStreaming()
+}
+
+// Close waits for the SSTables that are being sent to other nodes.
+func (tm *Manager) Close() {
+	if tm.source != nil {
+		tm.source.Close()
+	}
+}
+
+// RingChanged must be called with each applied state that has a new ring, in order. next is false if states were skipped.
+func (tm *Manager) RingChanged(st *metalog.State, next bool) {
+	tm.follow(st, next)
+	tm.wake()
+}
+
+// Progress reports how far this node has streamed.
+func (tm *Manager) Progress() Progress { return *tm.progress.Load() }
+
+// WaitsFor says why this node's part in a change is not done, or returns "".
+func (tm *Manager) WaitsFor() string {
+	if why := tm.waitsFor.Load(); why != nil {
+		return *why
+	}
+	return ""
+}
+
+func (tm *Manager) wake() {
+	select {
+	case tm.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+// Run carries out this node's part in topology changes until ctx ends or the node is no longer a member.
+func (tm *Manager) Run(ctx context.Context) {
+	tm.down = map[vnodes.HostID]time.Time{}
+	if st := tm.Log.State(); st.Moving() {
+		m, ok := st.Member(tm.Self)
+		tm.resumed = ok && m.State != vnodes.StateWaiting
+	}
+	for ctx.Err() == nil {
+		st := tm.Log.State()
+		m, ok := st.Member(tm.Self)
+		if !ok || m.State == vnodes.StateRemoving {
+			tm.stopAsNonMember()
+			return
+		}
+		if was := tm.lastState; was != m.State && (was.Moving() || was == vnodes.StateWaiting || m.State.Moving()) {
+			tm.Logger.Info("this node's ring state changed", "from", was, "to", m.State)
+		}
+		if tm.lastState == vnodes.StateJoining && m.State == vnodes.StateWaiting {
+			tm.joinCancelled = true
+			tm.mayJoin.Store(false)
+		}
+		tm.lastState = m.State
+		if tm.seenRing != st.RingEpoch {
+			tm.seenRing, tm.seenAt = st.RingEpoch, time.Now()
+		}
+		wait, err := tm.advance(ctx, st, m)
+		tm.recordWaitReason(ctx, err)
+		select {
+		case <-ctx.Done():
+		case <-tm.wakeup:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// recordWaitReason publishes why a step has not finished, and logs the reason unless it was logged recently.
+func (tm *Manager) recordWaitReason(ctx context.Context, err error) {
+	if err == nil {
+		tm.waitsFor.Store(nil)
+	} else {
+		tm.waitsFor.Store(new(err.Error()))
+	}
+	if err == nil || ctx.Err() != nil || tm.loggedReason == err.Error() && time.Since(tm.loggedAt) < sayAgain {
+		return
+	}
+	tm.loggedReason, tm.loggedAt = err.Error(), time.Now()
+	tm.Logger.Info("topology change in progress", "why", err)
+}
+
+// stopAsNonMember stops a node that was decommissioned or removed.
+func (tm *Manager) stopAsNonMember() {
+	if tm.lastState == vnodes.StateLeaving {
+		tm.Fatal(ErrLeft)
+		return
+	}
+	tm.Fatal(errors.New("this node was removed from the cluster; delete its data directory to join as a new node"))
+}
+
+// advance does what the ring requires of this node now, and returns how long to wait before the next attempt. A node
+// whose own change is refused still does its part in the changes of other nodes.
+func (tm *Manager) advance(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
+	wait, own := tm.beginOwnChange(ctx, st, m)
+	switch {
+	case tm.Log.State().RingEpoch != st.RingEpoch:
+		return retryInterval, own
+	case m.State == vnodes.StateWaiting && st.Moving():
+		return wait, own
+	case st.Moving():
+		if err = tm.streamRanges(ctx, st); err == nil {
+			err = tm.finishChange(ctx, st)
+		}
+		return retryInterval, errors.Join(own, err)
+	}
+	if m.State != vnodes.StateWaiting {
+		if err := tm.maintainVoters(ctx, st); err != nil {
+			return wait, errors.Join(own, err)
+		}
+	}
+	tm.resumed = false
+	// A waiting node cleans up too, because it may hold ranges of a cancelled join.
+	if err := tm.cleanUp(ctx, st); err != nil {
+		return min(wait, refusedRetryInterval), errors.Join(own, err)
+	}
+	return wait, own
+}
+
+// rank returns how many live members precede this node. The first member proposes what any member may propose.
+func (tm *Manager) rank(st *metalog.State) (before int) {
+	for i := range st.Members {
+		switch m := &st.Members[i]; {
+		case m.ID == tm.Self:
+			return before
+		case m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving && tm.Cluster.Alive(m.ID):
+			before++
+		}
+	}
+	return before
+}
+
+// finishChange proposes the entry that ends all changes of a ring, once every node has finished streaming. Targets
+// check at once, and the other members wait according to their rank.
+func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
+	isTarget := targets(st)
+	if time.Since(tm.seenAt) < time.Duration(tm.rank(st))*proposalStagger && !isTarget[tm.Self] {
+		return nil
+	}
+	if missing := tm.unfinishedNodes(ctx, st, isTarget); len(missing) > 0 {
+		return fmt.Errorf("waiting for %s", api.ListNames(missing))
+	}
+	if err := tm.maintainVoters(ctx, st); err != nil {
+		return err
+	}
+	if err := tm.recordLostChanges(ctx, st); err != nil {
+		return err
+	}
+	_, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySettle, Ring: st.RingEpoch})
+	if errors.Is(err, metalog.ErrInvalid) && tm.Log.State().RingEpoch != st.RingEpoch {
+		return nil // another node ended the change first, or a new change began
+	}
+	if err == nil {
+		tm.Logger.Info("topology change complete: ranges have moved", "ring", st.RingEpoch)
+	}
+	return err
+}
+
+// unfinishedNodes queries the targets and the joining and leaving members. It returns the addresses of those that do
+// not report the ring as streamed.
+func (tm *Manager) unfinishedNodes(
+	ctx context.Context, st *metalog.State, isTarget map[vnodes.HostID]bool,
+) (missing []string) {
+	asked := make([]*vnodes.Node, 0, len(st.Members))
+	for i := range st.Members {
+		m := &st.Members[i].Node
+		changing := m.State != vnodes.StateNormal && m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving
+		if changing || isTarget[m.ID] {
+			asked = append(asked, m)
+		}
+	}
+	done := make(chan *vnodes.Node, len(asked))
+	for _, m := range asked {
+		tm.Peers.Ask(m, peers.Timeout, func(r peers.Report, err error) {
+			if err != nil || r.Taken != st.RingEpoch {
+				done <- m
+				return
+			}
+			done <- nil
+		})
+	}
+	for range asked {
+		select {
+		case m := <-done:
+			if m != nil {
+				missing = append(missing, m.Address)
+			}
+		case <-ctx.Done():
+			return append(missing, "a response")
+		}
+	}
+	slices.Sort(missing)
+	return missing
+}

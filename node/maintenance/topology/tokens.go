@@ -1,0 +1,98 @@
+package topology
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"runtime"
+	"slices"
+
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/monitor/peers"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// minTokens and maxTokens bound the number of tokens that is derived from a machine's size.
+const minTokens, maxTokens = 4, 256
+
+// MachineSize returns this machine's relative capacity: its number of cores, limited to one for each 4 GiB of memory.
+func MachineSize() float64 {
+	return min(float64(runtime.GOMAXPROCS(0)), float64(storage.MemoryBytes())/(4<<30))
+}
+
+// wantedTokens returns how many tokens this node joins with. Unless a setting gives the number, the node uses the other
+// members' median ratio of tokens to machine size, so that equal machines get equal ownership.
+func (tm *Manager) wantedTokens(ctx context.Context, st *metalog.State) int {
+	if tokens, ok := tm.Config.Tokens(); ok {
+		return tokens
+	}
+	ratios := make(chan float64, len(st.Members))
+	for i := range st.Members {
+		m := &st.Members[i].Node
+		if m.ID == tm.Self || m.State != vnodes.StateNormal || m.Weight == 0 {
+			ratios <- 0
+			continue
+		}
+		tm.Peers.Ask(m, peers.Timeout, func(r peers.Report, err error) {
+			if err != nil || r.Size <= 0 {
+				ratios <- 0
+				return
+			}
+			ratios <- float64(m.Weight) / r.Size
+		})
+	}
+	var known []float64
+	for range st.Members {
+		select {
+		case ratio := <-ratios:
+			if ratio > 0 {
+				known = append(known, ratio)
+			}
+		case <-ctx.Done():
+			return config.UsualTokens
+		}
+	}
+	if len(known) == 0 {
+		return config.UsualTokens
+	}
+	slices.Sort(known)
+	return int(math.Round(min(max(known[len(known)/2]*MachineSize(), minTokens), maxTokens)))
+}
+
+// matchesSettings reports whether this node has, or is moving to, the rack and number of tokens in its settings.
+func (tm *Manager) matchesSettings(m *metalog.Member) bool {
+	then := m.Then()
+	tokens, ok := tm.Config.Tokens()
+	return then.Rack == tm.Config.Rack && (!ok || then.Weight == tokens)
+}
+
+// relocate begins the change to the rack and number of tokens in this node's settings. Ranges are streamed as for a
+// join or a decommission. After a cancellation, relocate returns an error until the node is restarted.
+func (tm *Manager) relocate(ctx context.Context, st *metalog.State, m *metalog.Member) error {
+	if tm.relocating {
+		return fmt.Errorf("the relocation was cancelled, so this node keeps rack %s and %d tokens although its "+
+			"settings differ: restart it to apply them", m.Rack, m.Weight)
+	}
+	position := &vnodes.Place{Rack: tm.Config.Rack, Weight: m.Then().Weight}
+	if tokens, ok := tm.Config.Tokens(); ok {
+		position.Weight = tokens
+	}
+	if position.Weight == 0 && len(m.Tokens) > 0 {
+		if err := checkEnoughNodes(st, m); err != nil {
+			return err
+		}
+	}
+	step := metalog.Step{Host: m.ID, From: m.State, To: m.State, Place: position}
+	if err := tm.checkDiskSpace(st, step); err != nil {
+		return err
+	}
+	_, err := tm.proposeStep(ctx, step)
+	if err == nil {
+		tm.relocating = true
+		tm.Logger.Info("changing this node's rack or number of tokens",
+			"rack", position.Rack, "tokens", position.Weight, "was_rack", m.Rack, "was_tokens", m.Weight)
+	}
+	return err
+}

@@ -1,0 +1,144 @@
+package transactional
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/index"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+const (
+	// restPerPage is the pause after a page of a background sweep, in multiples of the time that the page took.
+	restPerPage = 4
+	// marginsPerFloor is how long a sweep keeps its floor, in multiples of Options.EntryMargin. Deletions with old
+	// timestamps would delay the purging of tombstones.
+	marginsPerFloor = 10
+)
+
+var wholeRing = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+
+// buildingGlobal returns the first global index of a table that is not ready, or nil.
+func buildingGlobal(t *schema.Table) *schema.Index {
+	if i := slices.IndexFunc(t.Indexes, func(x *schema.Index) bool { return x.Building }); i >= 0 {
+		return t.Indexes[i]
+	}
+	return nil
+}
+
+// buildGlobal takes the next step of a global index's build: the barrier, a page of rows, or the report.
+func (k *Keeper) buildGlobal(ctx context.Context, t *schema.Table, x *schema.Index, progress *scan) error {
+	if progress.claims != x.Storage {
+		if err := k.barrier(ctx, t, stepDrain, stepDeliver); err != nil {
+			return err
+		}
+		*progress = scan{claims: x.Storage, entries: k.Entries.ScanEntries(t, x, wholeRing)}
+	}
+	stage := schema.UniqueReady
+	if !progress.entries.Done {
+		err := progress.entries.Build(ctx)
+		if !errors.Is(err, index.ErrKeyTooLong) {
+			return err
+		}
+		k.Logger.Warn("dropping a global index that cannot be built", "keyspace", t.Keyspace, "table", t.Name, "index", x.Name, "why", err)
+		stage = schema.UniqueFailed
+	}
+	return k.report(ctx, t, schema.TxnChange{Advance: &schema.UniqueProgress{Claims: x.Storage, Stage: stage}})
+}
+
+// AwaitGlobal returns once a global index is ready, or gone; exists tells which.
+// REQUIRES: this node's view has x, or a later version.
+func (k *Keeper) AwaitGlobal(ctx context.Context, t *schema.Table, x *schema.Index) (exists bool, err error) {
+	err = k.await(ctx, func(c *schema.Catalog) bool {
+		var now *schema.Index
+		if ks, ok := c.Keyspace(t.Keyspace); ok {
+			_, now = ks.Index(x.Name)
+		}
+		exists = now != nil
+		return !exists || !now.Building
+	})
+	return exists, err
+}
+
+// sweepGlobals removes stale entries, from the ranges whose first replica this node is, until ctx ends.
+func (k *Keeper) sweepGlobals(ctx context.Context) {
+	for sleep(ctx, k.SweepInterval) == nil {
+		for _, t := range k.Node.View().Catalog.Stored() {
+			if t.Restoring() {
+				continue
+			}
+			for _, x := range t.Globals() {
+				if _, err := k.sweepEntries(ctx, t, x, k.ownRanges(t), restPerPage); err != nil && ctx.Err() == nil {
+					k.Logger.Info("the sweep of a global index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
+				}
+			}
+		}
+	}
+}
+
+// ownRanges returns the ranges of a table's entries and claims whose first replica this node is.
+func (k *Keeper) ownRanges(t *schema.Table) (list []vnodes.Range) {
+	place, _, ok := k.Node.View().PlacementOf(t)
+	if t.Ordered != nil { // they are hashed all the same
+		place, _, ok = k.Node.View().Placement(t.Keyspace)
+	}
+	if !ok {
+		return nil
+	}
+	for _, r := range place.Ranges() {
+		if len(r.Replicas.Old) > 0 && r.Replicas.Old[0].ID == k.Self {
+			list = append(list, r.Range)
+		}
+	}
+	return list
+}
+
+// SweepNow removes the stale entries of a whole global index without pausing, and returns their number.
+func (k *Keeper) SweepNow(ctx context.Context, t *schema.Table, x *schema.Index) (removed int, err error) {
+	return k.sweepEntries(ctx, t, x, []vnodes.Range{wholeRing}, 0)
+}
+
+// floor is the timestamp up to which a sweep removes entries.
+type floor struct {
+	stamp   int64
+	chosen  time.Time
+	settled bool // the barrier has passed
+}
+
+func (k *Keeper) sweepEntries(ctx context.Context, t *schema.Table, x *schema.Index, spans []vnodes.Range,
+	rest time.Duration) (removed int, err error) {
+	defer budget.Recover(&err, "sweeping a global index")
+	var f floor
+	settle := func() error { return k.settle(ctx, t, &f) }
+	for _, span := range spans {
+		for s := k.Entries.ScanEntries(t, x, span); !s.Done && !x.Building; {
+			begun := time.Now()
+			if begun.Sub(f.chosen) > marginsPerFloor*k.EntryMargin {
+				f = floor{stamp: k.Entries.Clock.Tentative() - k.EntryMargin.Microseconds(), chosen: begun}
+			}
+			n, err := s.Sweep(ctx, f.stamp, settle)
+			if removed += n; err != nil {
+				return removed, err
+			}
+			if err := sleep(ctx, rest*time.Since(begun)); err != nil {
+				return removed, err
+			}
+		}
+	}
+	return removed, nil
+}
+
+// settle waits, for some seconds at most, until the writes of the entries up to a floor have ended on all members.
+func (k *Keeper) settle(ctx context.Context, t *schema.Table, f *floor) error {
+	for pause := minPause; !f.settled; pause *= 2 {
+		err := k.barrierAt(ctx, t, f.stamp, stepSettle, stepDeliver)
+		if f.settled = err == nil; err != nil && (pause > 2*maxPause || sleep(ctx, pause) != nil) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,380 @@
+// Package transactional does the background work of transactional tables: it finishes the switch to a
+// transactional_mode, builds unique indexes, and sweeps their dead claims. It builds and sweeps global indexes too. The
+// catalog records what is pending and how far it has come, so any node can take over from one that died. Its barriers
+// also fence the writes before a statement that checks or rewrites rows (fence.go). Start reading at Keeper.
+package transactional
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/index"
+	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// Log is the metadata log.
+type Log interface {
+	State() *metalog.State
+	Propose(context.Context, *metalog.Entry) (*metalog.State, schema.Target, error)
+}
+
+// Node is what a Keeper needs of the rest of its node.
+type Node interface {
+	View() *view.View
+	Alive(vnodes.HostID) bool
+	Peer(*vnodes.Node) rpc.Peer
+	// DrainSchema returns once an epoch is applied here, and the writes that began under older schemas have ended.
+	DrainSchema(ctx context.Context, from rpc.Peer, epoch uint64) error
+	// FinishRounds has the Paxos rounds decided and committed that are open on this replica now.
+	FinishRounds(ctx context.Context, t *schema.Table) error
+	// Undelivered says what logged batches this node still holds, and what hints for some members; nil: none.
+	Undelivered(ctx context.Context, t *schema.Table, to func(vnodes.HostID) bool) error
+	// Seal is the replica's.
+	Seal(table row.StorageID, epoch uint64)
+	// Agree is antientropy's.
+	Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error
+}
+
+// Options of New.
+type Options struct {
+	Self      vnodes.HostID
+	Node      Node
+	Log       Log
+	Transport rpc.Transport
+	Executor  *exec.Executor
+	Entries   *index.Coordinator // of global indexes
+	// SweepInterval is the pause between two sweeps of this node's claims or entries.
+	SweepInterval time.Duration
+	// EntryMargin is how old a stale entry has to be for a sweep to remove it.
+	EntryMargin time.Duration
+	Logger      *slog.Logger
+	Metrics     *metrics.Registry
+}
+
+// Keeper is one node's part. One node at a time drives a table's pending work (driverOf), through these steps:
+//
+//	migration     barrier: drain, deliver, repair; then Table.MigratingSince is cleared
+//	change log    the same barrier; then ChangeLog.Starting is cleared
+//	unique index  barrier: drain, finish rounds; then UniqueScanning; claims for all rows; then UniqueReady
+//	global index  barrier: drain, deliver; entries for all rows; then Index.Building is cleared
+//
+// A barrier (barrier.go) requires every member, because any of them may hold the only trace of an older write. Every
+// step can be repeated, and two drivers at once do no harm.
+type Keeper struct {
+	Options
+	asked   chan asked
+	swept   func(float64)
+	stopped chan struct{} // closed when Run is told to end
+
+	mu struct {
+		sync.Mutex
+		changed  chan struct{} // closed and replaced by Wake
+		driving  map[row.StorageID]bool
+		failures map[row.StorageID]*exec.DuplicateError // by the claims of the index that failed
+		repairs  map[row.StorageID]*repair
+	}
+}
+
+// Bounds of the pause after a step that failed. The pause doubles.
+const (
+	minPause = 20 * time.Millisecond
+	maxPause = time.Second
+)
+
+// maxFailures bounds the failed builds that are remembered for their statements.
+const maxFailures = 64
+
+// New sets the verb's handler; Run starts the work.
+func New(o Options) *Keeper {
+	k := &Keeper{Options: o, asked: make(chan asked, maxAsked), stopped: make(chan struct{})}
+	k.mu.changed, k.mu.driving = make(chan struct{}), map[row.StorageID]bool{}
+	k.mu.repairs = map[row.StorageID]*repair{}
+	k.mu.failures = map[row.StorageID]*exec.DuplicateError{}
+	swept := o.Metrics.Counter("nodedb_unique_claims_swept_total", "Claims of unique indexes that were removed because no row needs them.")
+	k.swept = swept.Add
+	o.Transport.Handle(rpc.VerbBarrier, k.handle)
+	return k
+}
+
+// Wake says that the node has published a new view.
+func (k *Keeper) Wake() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	close(k.mu.changed)
+	k.mu.changed = make(chan struct{})
+}
+
+// watch returns the newest catalog, and a channel that is closed when there may be a newer one.
+func (k *Keeper) watch() (*schema.Catalog, <-chan struct{}) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.Node.View().Catalog, k.mu.changed
+}
+
+// Run works until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer close(k.stopped)
+	running.Go(func() { k.serve(ctx, &running) })
+	if k.Entries.Clock.AwaitCheck(ctx) != nil {
+		return
+	}
+	running.Go(func() { k.sweep(ctx) })
+	running.Go(func() { k.sweepGlobals(ctx) })
+	for ctx.Err() == nil {
+		catalog, changed := k.watch()
+		var again <-chan time.Time
+		for _, t := range catalog.Stored() {
+			if !pending(t) {
+				continue
+			}
+			again = time.After(maxPause) // its driver may die
+			if k.driverOf(t) == k.Self && k.setDriving(t.Storage, true) {
+				running.Go(func() { k.drive(ctx, t.Storage) })
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-again:
+		}
+	}
+}
+
+// building returns the first unique index of a table that is not ready, or nil.
+func building(t *schema.Table) *schema.Index {
+	for _, x := range t.Uniques() {
+		if x.Unique.Stage != schema.UniqueReady {
+			return x
+		}
+	}
+	return nil
+}
+
+func startingLog(t *schema.Table) bool { return t.Log != nil && t.Log.Starting }
+
+func pending(t *schema.Table) bool {
+	return t.MigratingSince != 0 || startingLog(t) || building(t) != nil || buildingGlobal(t) != nil
+}
+
+// members are the nodes that may hold or coordinate writes.
+func (k *Keeper) members() []metalog.Member {
+	return slices.DeleteFunc(slices.Clone(k.Log.State().Members), func(m metalog.Member) bool { return m.State == vnodes.StateRemoving })
+}
+
+func (k *Keeper) alive(id vnodes.HostID) bool { return id == k.Self || k.Node.Alive(id) }
+
+// driverOf is the node whose statement created the index, which has to hear of a duplicate, or else the first that is up.
+func (k *Keeper) driverOf(t *schema.Table) (first vnodes.HostID) {
+	x := building(t)
+	for _, m := range k.members() {
+		switch {
+		case !k.alive(m.ID):
+		case x != nil && m.ID == x.Unique.Builder:
+			return m.ID
+		case first.IsZero():
+			first = m.ID
+		}
+	}
+	return first
+}
+
+// setDriving reports whether it changed anything.
+func (k *Keeper) setDriving(id row.StorageID, driving bool) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	was := k.mu.driving[id]
+	if k.mu.driving[id] = true; !driving {
+		delete(k.mu.driving, id)
+	}
+	return was != driving
+}
+
+// scan is how far this node has come with the rows of one index.
+type scan struct {
+	claims  row.StorageID // or the entries of a global index
+	after   *row.Position
+	entries *index.EntryScan
+}
+
+// drive does a table's pending work for as long as that is this node's task.
+func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
+	defer k.Wake() // for work that came during the last step
+	defer k.setDriving(id, false)
+	var progress scan
+	for pause, told := minPause, ""; ctx.Err() == nil; {
+		t, ok := k.Node.View().Catalog.TableByStorage(id)
+		if !ok || !pending(t) || k.driverOf(t) != k.Self {
+			return
+		}
+		err := k.step(ctx, t, &progress)
+		if err == nil {
+			pause = minPause
+			continue
+		}
+		if pause == maxPause && err.Error() != told && ctx.Err() == nil {
+			told = err.Error()
+			message := "a transactional table is waiting"
+			if t.MigratingSince == 0 && startingLog(t) {
+				message = "the start of a change log is waiting"
+			} else if t.MigratingSince == 0 && building(t) == nil {
+				message = "the build of a global index is waiting"
+			}
+			k.Logger.Info(message, "keyspace", t.Keyspace, "table", t.Name, "why", err)
+		}
+		if sleep(ctx, pause) != nil {
+			return
+		}
+		pause = min(2*pause, maxPause)
+	}
+}
+
+func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan) (err error) {
+	defer budget.Recover(&err, "building an index")
+	if t.MigratingSince != 0 {
+		if err := k.barrier(ctx, t, stepDrain, stepDeliver, stepRepair); err != nil {
+			return err
+		}
+		return k.report(ctx, t, schema.TxnChange{Migrated: t.MigratingSince})
+	}
+	if startingLog(t) {
+		if err := k.barrier(ctx, t, stepDrain, stepDeliver, stepRepair); err != nil {
+			return err
+		}
+		return k.propose(ctx, t, schema.More{Log: &schema.LogChange{Started: t.Log.Storage}})
+	}
+	x := building(t)
+	if x == nil {
+		return k.buildGlobal(ctx, t, buildingGlobal(t), progress)
+	}
+	advance := func(stage schema.UniqueStage) error {
+		return k.report(ctx, t, schema.TxnChange{Advance: &schema.UniqueProgress{Claims: x.Unique.Claims, Stage: stage}})
+	}
+	if x.Unique.Stage == schema.UniqueDraining {
+		if err := k.barrier(ctx, t, stepDrain, stepRounds); err != nil {
+			return err
+		}
+		return advance(schema.UniqueScanning)
+	}
+	if progress.claims != x.Unique.Claims {
+		*progress = scan{claims: x.Unique.Claims}
+	}
+	next, err := k.Executor.ClaimRows(ctx, t, x, progress.after)
+	if duplicate, ok := errors.AsType[*exec.DuplicateError](err); ok {
+		k.noteFailure(x, duplicate)
+		return advance(schema.UniqueFailed)
+	}
+	if err != nil {
+		return err
+	}
+	if next == nil {
+		return advance(schema.UniqueReady)
+	}
+	progress.after = next
+	return nil
+}
+
+func (k *Keeper) noteFailure(x *schema.Index, duplicate *exec.DuplicateError) {
+	t := duplicate.Table
+	k.Logger.Warn("dropping a unique index, because the table has duplicates", "keyspace", t.Keyspace, "table", t.Name, "index", x.Name)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.mu.failures) >= maxFailures {
+		clear(k.mu.failures)
+	}
+	k.mu.failures[x.Unique.Claims] = duplicate
+}
+
+// report records progress in the catalog, and returns when this node's view has it.
+func (k *Keeper) report(ctx context.Context, t *schema.Table, progress schema.TxnChange) error {
+	return k.propose(ctx, t, schema.More{Txn: &progress})
+}
+
+func (k *Keeper) propose(ctx context.Context, t *schema.Table, progress schema.More) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	change := schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: progress}
+	st, _, err := k.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySchema, Change: change.Append(nil)})
+	if err != nil {
+		return err
+	}
+	return k.await(ctx, func(*schema.Catalog) bool { return k.Node.View().Epoch >= st.Epoch })
+}
+
+func (k *Keeper) await(ctx context.Context, done func(*schema.Catalog) bool) error {
+	for {
+		catalog, changed := k.watch()
+		if done(catalog) {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-k.stopped:
+			return errors.New("the node is stopping")
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// Down returns an error that names a member which is down, or nil.
+func (k *Keeper) Down() error {
+	for _, m := range k.members() {
+		if !k.alive(m.ID) {
+			return fmt.Errorf("node %s is down: start, replace or remove it", m.Address)
+		}
+	}
+	return nil
+}
+
+// AwaitMigration returns once transactions may use a table that was switched on, or the switch was taken back.
+// REQUIRES: this node's view has t, or a later version.
+func (k *Keeper) AwaitMigration(ctx context.Context, t *schema.Table) error {
+	return k.await(ctx, func(c *schema.Catalog) bool {
+		now, ok := c.TableByStorage(t.Storage)
+		return !ok || now.MigratingSince != t.MigratingSince
+	})
+}
+
+// ErrDropped says that a unique index was dropped before it was ready.
+var ErrDropped = errors.New("it was dropped while it was being built, by a statement or because another node found a duplicate")
+
+// AwaitIndex returns nil once a unique index is ready. If the build fails, it returns an *exec.DuplicateError or
+// ErrDropped. REQUIRES: this node's view has x, or a later version.
+func (k *Keeper) AwaitIndex(ctx context.Context, t *schema.Table, x *schema.Index) error {
+	var now *schema.Index
+	err := k.await(ctx, func(c *schema.Catalog) bool {
+		now = nil
+		if ks, ok := c.Keyspace(t.Keyspace); ok {
+			if on, found := ks.Index(x.Name); found != nil && found.Unique != nil && on.ID == t.ID {
+				now = found
+			}
+		}
+		return now == nil || now.Unique.Stage == schema.UniqueReady
+	})
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	duplicate := k.mu.failures[x.Unique.Claims]
+	delete(k.mu.failures, x.Unique.Claims)
+	switch {
+	case err != nil || now != nil:
+		return err
+	case duplicate != nil:
+		return duplicate
+	}
+	return ErrDropped
+}

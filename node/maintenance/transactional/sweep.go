@@ -1,0 +1,67 @@
+package transactional
+
+import (
+	"context"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// sweepPause is the pause before each claim, so that a sweep reads at most 200 rows a second.
+const sweepPause = 5 * time.Millisecond
+
+// sweep removes dead claims, from the ranges whose first replica this node is, until ctx ends.
+func (k *Keeper) sweep(ctx context.Context) {
+	for sleep(ctx, k.SweepInterval) == nil {
+		catalog := k.Node.View().Catalog
+		k.forgetRepairs(func(r *repair, id row.StorageID) bool {
+			t, ok := catalog.TableByStorage(id)
+			return !ok || t.MigratingSince < r.since && t.Epoch > r.since && !startingLog(t)
+		})
+		for _, t := range catalog.Stored() {
+			for _, x := range t.Uniques() {
+				if err := k.sweepIndex(ctx, t, x); err != nil && ctx.Err() == nil {
+					k.Logger.Debug("the sweep of a unique index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
+				}
+			}
+		}
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (k *Keeper) sweepIndex(ctx context.Context, t *schema.Table, x *schema.Index) (err error) {
+	defer budget.Recover(&err, "sweeping claims")
+	if x.Unique.Stage != schema.UniqueReady || t.Restoring() {
+		return nil
+	}
+	for _, r := range k.ownRanges(t) {
+		if err := k.sweepRange(ctx, t, x, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) sweepRange(ctx context.Context, t *schema.Table, x *schema.Index, span vnodes.Range) error {
+	pace := func() error { return sleep(ctx, sweepPause) }
+	for after := (*row.Position)(nil); ; {
+		next, removed, err := k.Executor.SweepClaims(ctx, t, x, span, after, pace)
+		k.swept(float64(removed))
+		if after = next; err != nil || next == nil {
+			return err
+		}
+	}
+}
