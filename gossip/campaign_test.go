@@ -15,13 +15,10 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-// A campaign takes hundreds: go test ./gossip -run Campaign -timeout 0 -v -seeds 300 -seed 1
-var (
-	seeds     = flag.Uint64("seeds", 0, "seeds of each family of simulated faults; 0: a few short ones")
-	firstSeed = flag.Uint64("seed", 1, "the first of them")
-)
+var firstSeed = flag.Uint64("seed", 1, "the first seed of each family of simulated faults")
 
 // campaign runs a family's seeds, and tells which faults they met, and the figures they gave.
 type campaign struct {
@@ -33,11 +30,8 @@ type campaign struct {
 
 // runSeeds runs one trial a seed, each in a bubble; short is how many where no campaign is wanted.
 func runSeeds(t *testing.T, short uint64, trial func(c *campaign, t *testing.T, rng *rand.Rand, seed uint64)) *campaign {
-	c := &campaign{long: *seeds > 0, met: map[string]int{}, figures: map[string][]float64{}}
-	count, began := short, time.Now()
-	if c.long {
-		count = *seeds
-	}
+	c := &campaign{long: testscale.AtLeast(testscale.Campaign), met: map[string]int{}, figures: map[string][]float64{}}
+	count, began := testscale.Count(short, short, 55), time.Now() // a seed of row 34 takes half a minute
 	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		c.now = map[string]bool{}
 		ok := t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -42,21 +42,18 @@ func aWhile(t *testing.T, seed int64) string {
 			b.start(i, func(o *Options) { o.Timing = oddTiming(o.Timing, i); o.Generation = uint64(i) })
 			time.Sleep(time.Duration(7*i) * time.Millisecond)
 		}
-		time.Sleep(*while)
+		time.Sleep(time.Hour)
 		b.end()
 	})
 	return log.String()
 }
 
-// while is how long each run of TestSameSeedSameHistory is, in virtual time. Off by default: other tests' goroutines
-// draw from the global source too, and where the machine is busy, goroutines that start together change places.
-var while = flag.Duration("while", 0, "virtual time of TestSameSeedSameHistory, e.g. 1h; run it alone")
-
 // DESIGN.md section 7: the same seed gives the same history, as long as nobody is declared dead: memberlist's suspicion
 // ends at the very instant of a probe.
 func TestSameSeedSameHistory(t *testing.T) {
-	if *while == 0 {
-		t.Skip("go test ./gossip -run SameSeed -while 1h")
+	// Other tests' goroutines draw from the global source too, and on a busy machine goroutines change places.
+	if !strings.Contains(flag.Lookup("test.run").Value.String(), "SameSeed") {
+		t.Skip("must run alone: go test ./gossip -run SameSeed")
 	}
 	first, second := aWhile(t, 1), aWhile(t, 1)
 	if first != second {

@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"flag"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -10,13 +9,12 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
-
-var scale = flag.Int("nodes", 10, "TestScale goes up to so many nodes, by powers of ten")
 
 // TestScale: what gossip costs a node at rest, and how soon all know of one that comes or dies, in virtual time.
 func TestScale(t *testing.T) {
-	for n := 10; n <= *scale; n *= 10 {
+	for n := 10; n <= testscale.Count(10, 10, 1000); n *= 10 {
 		synctest.Test(t, func(t *testing.T) {
 			var bytes atomic.Int64
 			b := newBench(t, n, simnet.Options{Observe: func(d simnet.Delivery) { bytes.Add(int64(d.Size)) }})

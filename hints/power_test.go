@@ -17,13 +17,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-var (
-	clones = flag.Int("clones", 500, "crash clones that TestPowerLoss takes and opens")
-	seed   = flag.Uint64("seed", 1, "seed of TestPowerLoss")
-)
+var seed = flag.Uint64("seed", 1, "seed of TestPowerLoss")
+
+// clones is how many crash clones TestPowerLoss takes and opens.
+func clones() int { return testscale.Count(200, 500, 10_000) }
 
 // powerLoss is one disk, the store on it, and the peers' side, up to some crashes.
 type powerLoss struct {
@@ -164,7 +165,7 @@ func TestPowerLoss(t *testing.T) {
 	rng := rand.New(rand.NewPCG(*seed, 5))
 	places := map[string]int{}
 	taken, owed := 0, 0
-	for number := 0; taken < *clones; number++ {
+	for number := 0; taken < clones(); number++ {
 		synctest.Test(t, func(t *testing.T) {
 			p := &powerLoss{mem: disk.Crashable(), rng: rng, acked: map[vnodes.HostID][]string{}, got: map[vnodes.HostID]map[string]bool{}}
 			p.round(t)

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-var update = flag.Bool("update", false, "rewrite the goldens in testdata/hints: only when a format gets a new version")
+var update = flag.Bool("rewrite", false, "rewrite the goldens in testdata/hints: only when a format gets a new version")
 
 // The bytes of the formats as they are on disks out there.
 func TestGoldens(t *testing.T) {

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -16,11 +15,10 @@ import (
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
-
-var hintCount = flag.Int("hints", 5000, "hints that TestDrainHints drains")
 
 // hintPair is two nodes of one cluster, in this process, on addresses of their own. The table k.t has a copy on each.
 type hintPair struct {
@@ -125,14 +123,15 @@ func cpu(t *testing.T) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// Hints for a node that is down: all there once it is back. With -hints 1000000 it measures what one costs, both sides together.
+// Hints for a node that is down: all there once it is back. At the full scale it measures what one costs, both sides together.
 func TestDrainHints(t *testing.T) {
+	hintCount := testscale.Count(5000, 5000, 1_000_000)
 	p := newHintPair(t)
 	id := p.nodes[1].cluster.self
 	p.stop(1)
 	store := p.nodes[0].hints
 	var kept sync.WaitGroup
-	for k := range *hintCount {
+	for k := range hintCount {
 		kept.Add(1)
 		store.Add(id, p.mutation(k), func(err error) {
 			if err != nil {
@@ -149,10 +148,10 @@ func TestDrainHints(t *testing.T) {
 	p.start(1)
 	p.drained(id)
 	took, used := time.Since(begun), cpu(t)-used
-	if got := p.rows(1); got != *hintCount {
-		t.Errorf("%d rows, want %d", got, *hintCount)
+	if got := p.rows(1); got != hintCount {
+		t.Errorf("%d rows, want %d", got, hintCount)
 	}
-	n := time.Duration(*hintCount)
+	n := time.Duration(hintCount)
 	t.Logf("%d hints drained in %v: %v and %v of CPU a hint, both sides; %+v", n, took, took/n, used/n, store.Stats())
 }
 

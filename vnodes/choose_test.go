@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-var (
-	growTo   = flag.Int("nodes", 60, "how many nodes the tests of balance grow to")
-	ringSeed = flag.Uint64("ring-seed", 0, "of the tests of balance")
-)
+var ringSeed = flag.Uint64("seed", 0, "of the tests of balance")
+
+// growTo is how many nodes the tests of balance grow to.
+func growTo() int { return testscale.Count(60, 60, 1000) }
 
 // cluster grows and shrinks as the metadata log has it.
 type cluster struct {
@@ -88,13 +90,13 @@ var (
 const mostOverMean = 1.1
 
 // TestEvenAsItGrows: at every size from three nodes on, the one that owns most has at most a tenth more than the mean, with one replica and with three, and with racks wherever these
-// are of one size. -nodes 1000 grows so far.
+// are of one size.
 func TestEvenAsItGrows(t *testing.T) {
 	for _, racks := range []int{1, 2, 3, 5} {
 		t.Run(fmt.Sprint(racks, " racks"), func(t *testing.T) {
 			var c cluster
 			worst, slowest, show := [2]float64{}, time.Duration(0), 10
-			for n := 1; n <= *growTo; n++ {
+			for n := 1; n <= growTo(); n++ {
 				begun := time.Now()
 				c.add("dc", fmt.Sprint("r", n%racks), 16)
 				slowest = max(slowest, time.Since(begun))
@@ -104,7 +106,7 @@ func TestEvenAsItGrows(t *testing.T) {
 						worst[1] = max(worst[1], r.Unevenness(three))
 					}
 				}
-				if n == show || n == *growTo {
+				if n == show || n == growTo() {
 					t.Logf("to %4d nodes: most over mean %.3f with one replica, %.3f with three; at most %v to choose tokens", n, worst[0], worst[1], slowest.Round(time.Millisecond))
 					if worst[0] > mostOverMean || worst[1] > mostOverMean {
 						t.Error("uneven")
@@ -122,7 +124,7 @@ func TestEvenAsItShrinks(t *testing.T) {
 	for _, racks := range []int{1, 3} {
 		t.Run(fmt.Sprint(racks, " racks"), func(t *testing.T) {
 			var c cluster
-			for n := range *growTo / racks * racks {
+			for n := range growTo() / racks * racks {
 				c.add("dc", fmt.Sprint("r", n%racks), 16)
 				c.settle()
 			}
@@ -158,7 +160,7 @@ func TestEvenAsItShrinks(t *testing.T) {
 			for _, n := range c.nodes {
 				tokens = max(tokens, len(n.Tokens))
 			}
-			t.Logf("%d to %d nodes: most over mean %.3f with one replica, %.3f with three; moved over least %.3f, %.3f; at most %d tokens a node, %v to choose", *growTo, len(c.nodes), worst[0], worst[1], most[0], most[1], tokens, slowest.Round(time.Millisecond))
+			t.Logf("%d to %d nodes: most over mean %.3f with one replica, %.3f with three; moved over least %.3f, %.3f; at most %d tokens a node, %v to choose", growTo(), len(c.nodes), worst[0], worst[1], most[0], most[1], tokens, slowest.Round(time.Millisecond))
 			if worst[0] > mostOverMean || worst[1] > mostOverMean || most[0] > 1.1 || most[1] > 1.1 {
 				t.Error("uneven, or too much moves")
 			}

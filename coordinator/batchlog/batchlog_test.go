@@ -26,7 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden in testdata/batchlog: only when the format gets a new version")
+var update = flag.Bool("rewrite", false, "rewrite the golden in testdata/batchlog: only when the format gets a new version")
 
 // kit is a log on a store in memory, and who writes its entries again.
 type kit struct {

@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -15,10 +14,9 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
-
-var ledgers = flag.Uint64("ledgers", 300, "seeds of TestLedger")
 
 // enter adds a row with a name behind those of partition k, by a conditional write, and gives the rows that it saw. Without a name its condition doesn't hold.
 func (m *testNode) enter(name string) (saw []string, err error) {
@@ -47,7 +45,7 @@ type entry struct {
 // Each write adds a row, so that none hides what went wrong before it, as those of one register do. Whatever is late, lost or taken for dead: all that anybody saw is a beginning of
 // the last state, no shorter than what was seen before; nothing is there twice, and nothing that was refused.
 func TestLedger(t *testing.T) {
-	for seed := range *ledgers {
+	for seed := range testscale.Count[uint64](100, 300, 30_000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, 3+int(seed%3), 3, func(t *testing.T, c *testCluster) { checkLedger(t, c, fillLedger(c, seed)) })
 		})

@@ -1,15 +1,14 @@
 package txn
 
 import (
-	"flag"
 	"fmt"
 	"hash/maphash"
 	"slices"
 	"strings"
 	"testing"
-)
 
-var wholeModel = flag.Bool("whole-model", false, "also explore the model's large scenarios, which takes half a minute")
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+)
 
 // scenario says what may happen beside the transaction.
 type scenario struct {
@@ -233,7 +232,7 @@ func (e *explorer) String() string {
 
 func TestModel(t *testing.T) {
 	for _, sc := range scenarios {
-		if sc.large && !*wholeModel {
+		if sc.large && !testscale.AtLeast(testscale.Campaign) {
 			continue
 		}
 		t.Run(sc.name, func(t *testing.T) {
@@ -268,8 +267,8 @@ func TestModelCatchesMistakes(t *testing.T) {
 	} {
 		t.Run(c.mistake, func(t *testing.T) {
 			sc := scenarios[slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == c.scenario })]
-			if sc.large && sc.move && !*wholeModel {
-				t.Skip("run it with -whole-model")
+			if sc.large && sc.move && !testscale.AtLeast(testscale.Campaign) {
+				t.Skip("runs in campaigns")
 			}
 			e := explore(c.mistake, sc)
 			if e.fault == "" {

@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-var rewriteGolden = flag.Bool("rewrite-golden", false, "write testdata/metalog anew; look at the difference")
+var rewriteGolden = flag.Bool("rewrite", false, "write testdata/metalog anew; look at the difference")
 
 // samples are entries of every kind, and the other stored formats.
 func samples() map[string][]byte {

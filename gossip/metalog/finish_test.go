@@ -71,7 +71,7 @@ func TestVoterFinishesWhatADeadProposerBegan(t *testing.T) {
 
 // All voters hold the same value at once; they don't keep each other from deciding it, on a bad network either.
 func TestVotersThatFinishDontDuel(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range seeds() {
 		simulate(t, 5, seed, lossy, func(w *world) {
 			w.foundAll(5)
 			w.agree()

@@ -139,7 +139,7 @@ func (f *founding) calm(differ bool) {
 
 // TestSimFounding: one list, and whatever is cut and crashes: never two clusters, and one in the end.
 func TestSimFounding(t *testing.T) {
-	for seed := *firstSeed; seed < *firstSeed+2**seeds; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+2*seeds(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { foundIn(t, seed, false) })
 	}
 }
@@ -147,7 +147,7 @@ func TestSimFounding(t *testing.T) {
 // TestSimFoundingWithListsThatDiffer: each half of the machines has a list without one of the other half, and they see
 // each other: at most one cluster.
 func TestSimFoundingWithListsThatDiffer(t *testing.T) {
-	for seed := *firstSeed; seed < *firstSeed+2**seeds; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+2*seeds(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { foundIn(t, seed, true) })
 	}
 }

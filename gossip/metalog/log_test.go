@@ -46,7 +46,7 @@ type acked struct {
 // All nodes propose at once, over a bad network, while machines crash inside their writes: one sequence everywhere,
 // every acknowledged proposal in it exactly once, others at most once.
 func TestConcurrentProposersAndCrashes(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range seeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, 5, seed, lossy, func(w *world) {
 				all := []int{1, 2, 3, 4, 5}

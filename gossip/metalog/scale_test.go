@@ -1,7 +1,6 @@
 package metalog
 
 import (
-	"flag"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -9,9 +8,8 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
-
-var scale = flag.Int("nodes", 10, "TestScale goes up to so many nodes, by powers of ten")
 
 // largeState has members of 16 tokens each.
 func largeState(t *testing.T, n int) *State {
@@ -33,7 +31,7 @@ func largeState(t *testing.T, n int) *State {
 
 // TestScale: what a ring costs, and the three entries of a join until all members have applied them, with messages of 1 ms.
 func TestScale(t *testing.T) {
-	for n := 10; n <= *scale; n *= 10 {
+	for n := 10; n <= testscale.Count(10, 10, 1000); n *= 10 {
 		st := largeState(t, n-1)
 		snapshot := st.Append(nil)
 		timeRing(t, st, snapshot)

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -120,12 +121,10 @@ func (s *memStore) fillAfter(writes int) {
 	s.space = writes
 }
 
-// seeds is how many seeds the randomized tests try; a campaign takes thousands: go test ./gossip/metalog -run TestSim
-// -timeout 0 -v -seeds 2000 -seed 1
-var (
-	seeds     = flag.Uint64("seeds", 6, "seeds of each randomized simulation")
-	firstSeed = flag.Uint64("seed", 0, "the first of them")
-)
+var firstSeed = flag.Uint64("seed", 0, "the first seed of each randomized simulation")
+
+// seeds is how many seeds the randomized tests try.
+func seeds() uint64 { return testscale.Count[uint64](3, 6, 750) }
 
 const testPort = 7000
 

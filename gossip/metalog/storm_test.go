@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -472,10 +473,10 @@ func (f *family) report(t *testing.T) {
 func TestSimProposals(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // what is woken together runs in one order
 	f := newFamily()
-	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+seeds(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			first := stormy(t, seed, 60, f)
-			if seed%10 == 0 && *seeds > 6 {
+			if seed%10 == 0 && testscale.AtLeast(testscale.Campaign) {
 				f.repeated++
 				if second := stormy(t, seed, 60, f); first != second {
 					t.Errorf("two histories of one seed: %s", firstDifference(first, second))
@@ -491,10 +492,10 @@ func TestSimProposals(t *testing.T) {
 // TestSim500 is FAULTS.md row 24 at its count: 500 concurrent DDLs, and changes of voters and members beside them, in campaigns.
 func TestSim500(t *testing.T) {
 	f, proposals, least := newFamily(), 100, 0
-	if *seeds > 6 {
+	if testscale.AtLeast(testscale.Campaign) {
 		proposals, least = 660, 500 // four of five are DDLs
 	}
-	for seed := *firstSeed; seed < *firstSeed+max(1, *seeds/50); seed++ {
+	for seed := *firstSeed; seed < *firstSeed+max(1, seeds()/50); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { stormy(t, seed, proposals, f) })
 	}
 	f.report(t)

@@ -1,15 +1,16 @@
 package paxos
 
 import (
-	"flag"
 	"math/bits"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-// worlds bounds each exploration: go test ./gossip/paxos -run EveryOrder -worlds 20000000 -v -timeout 0
-var worlds = flag.Int("worlds", 8_000, "most worlds that an exploration of every order visits")
+// worlds bounds each exploration.
+func worlds() int { return testscale.Count(8_000, 8_000, 20_000_000) }
 
 // world is a whole small system: everything that will ever happen follows from it. Messages that were sent stay on the
 // wire, so that each may arrive at any time, again, or never.
@@ -196,12 +197,12 @@ func TestEveryOrderOfTwoRounds(t *testing.T) {
 		{"two proposers, three acceptors", 3, []Ballot{{1, host(1)}, {2, host(2)}}, true},
 		{"a ballot used again, three acceptors", 3, []Ballot{{1, host(1)}, {1, host(1)}}, false},
 	} {
-		e := explore(c.acceptors, c.ballots, *worlds, false)
+		e := explore(c.acceptors, c.ballots, worlds(), false)
 		if e.wrong != "" {
 			t.Errorf("%s: two values: %q", c.name, e.wrong)
 		}
-		t.Logf("%s: %d worlds, all of them: %v", c.name, len(e.seen), len(e.seen) < *worlds)
-		f := explore(c.acceptors, c.ballots, *worlds, true)
+		t.Logf("%s: %d worlds, all of them: %v", c.name, len(e.seen), len(e.seen) < worlds())
+		f := explore(c.acceptors, c.ballots, worlds(), true)
 		if (f.wrong != "") != c.notices {
 			t.Errorf("%s: voters forget promises; noticed: %v, in %d worlds", c.name, f.wrong != "", len(f.seen))
 		}

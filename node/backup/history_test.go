@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -9,11 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
-
-var histories = flag.Uint64("histories", 1, "multiplies the number of random schema histories")
 
 // history draws schema changes for one keyspace. Names come from small sets, so that they collide and return; many of the
 // statements are refused, and a test ignores those.
@@ -170,7 +168,7 @@ func tablesOf(k *schema.Keyspace) (list []*schema.Table) {
 
 // Whatever a schema went through, a restore into an empty cluster makes it again, also one that is cut off and repeated.
 func TestAnySchemaIsRestored(t *testing.T) {
-	for seed := range 500 * *histories {
+	for seed := range testscale.Count[uint64](500, 500, 50_000) {
 		h, catalog := &history{Rand: rand.New(rand.NewPCG(seed, 0)), keyspace: "ks"}, schema.Empty()
 		var script []string
 		for step, statements := 0, h.begin(); step < 30; step, statements = step+1, h.next(catalog) {

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestMountAnswersQueriesAndRefusesWrites(t *testing.T) {
@@ -40,15 +40,14 @@ func TestMountAnswersQueriesAndRefusesWrites(t *testing.T) {
 	}
 }
 
-var watchMount = flag.Bool("watch-mount", false, "let the item of TestMountKeepsExpiredItems expire; it takes 15 s")
-
 // The indexes of DynamoDB's tables are views that system.built_views does not list, and their TTL must not empty a mount.
 func TestMountKeepsExpiredItems(t *testing.T) {
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
 	const sweeps = 5 * time.Second
+	watchMount := testscale.AtLeast(testscale.Campaign) // it takes 15 s to let the item expire
 	expiry := time.Now().Add(time.Hour)
-	if *watchMount {
+	if watchMount {
 		expiry = time.Now().Add(2 * sweeps)
 	}
 	c.exec(strings.Replace(oneReplica, " ks ", " dynamo ", 1),
@@ -61,7 +60,7 @@ func TestMountKeepsExpiredItems(t *testing.T) {
 	o := MountOptions{ReadOptions: ReadOptions{Scratch: t.TempDir()}, Listen: "127.0.0.1"}
 	must(t, Destination{folder(place)}.Mount(ctx, o, func(m Mounted) error {
 		defer unmount()
-		if *watchMount {
+		if watchMount {
 			<-time.After(time.Until(expiry) + sweeps) // nothing tells that no sweep will come
 		}
 		client, err := wire.Dial(ctx, m.CQL, wire.ClientOptions{})

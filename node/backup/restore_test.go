@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -172,7 +173,7 @@ func renamed(values []string, table string, script []string) (list []string) {
 // each value back under its column's and field's names, or is refused without a change. Then a new keyspace takes it.
 func TestRestoreAfterAnySchemaHistory(t *testing.T) {
 	n := startCluster(t).node
-	for seed := range 30 * *histories {
+	for seed := range testscale.Count[uint64](5, 30, 3000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c, h := &cluster{t, n}, &history{Rand: rand.New(rand.NewPCG(seed, 1)), keyspace: "ks"}
 			defer c.exec("DROP KEYSPACE IF EXISTS ks", "DROP KEYSPACE IF EXISTS other")

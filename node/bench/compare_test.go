@@ -7,25 +7,18 @@ import (
 	"math"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/executable"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 // buildNodedb gives the path of nodedb, built when a test first needs it, and removed by TestMain.
-var buildNodedb = sync.OnceValues(func() (string, error) {
-	path := filepath.Join(built, "nodedb")
-	out, err := exec.Command("go", "build", "-o", path, "../..").CombinedOutput()
-	if err != nil {
-		err = fmt.Errorf("%w: %s", err, out)
-	}
-	return path, err
-})
+var buildNodedb = sync.OnceValues(func() (string, error) { return executable.Build(built) })
 
 var built string
 

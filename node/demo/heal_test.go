@@ -3,21 +3,18 @@ package demo
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/executable"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
-
-var play = flag.Bool("play", false, "play the demo's chapter on real processes (half a minute)")
 
 // wait bounds that on a machine that others use, too.
 const wait = 5 * time.Minute
@@ -26,11 +23,9 @@ const wait = 5 * time.Minute
 func small(ctx context.Context, t *testing.T) *demo {
 	t.Helper()
 	dir := t.TempDir()
-	binary := filepath.Join(dir, "nodedb")
-	build := exec.Command("go", "build", "-o", binary, "../..")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
+	binary, err := executable.Build(dir)
+	if err != nil {
+		t.Fatal(err)
 	}
 	flags := maps.Clone(settings)
 	flags["max-hints-size-per-host"] = "64KiB"
@@ -72,12 +67,8 @@ func (d *demo) missed(ctx context.Context, t *testing.T) {
 }
 
 // TestLongerThanHintsReach plays the chapter in which anti-entropy repairs what hints have no room for. Where there is nothing to repair it doesn't hold.
-//
-//	go test ./node/demo -play -v
 func TestLongerThanHintsReach(t *testing.T) {
-	if !*play {
-		t.Skip("nothing is compared until 10 s after the last hint: run it with -play")
-	}
+	testscale.Require(t, testscale.CI)
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
 	d := small(ctx, t)

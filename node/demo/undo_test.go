@@ -3,12 +3,12 @@ package demo
 import (
 	"context"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestADeletedDayComesBack(t *testing.T) {
-	if !*play {
-		t.Skip("it runs with -play")
-	}
+	testscale.Require(t, testscale.CI)
 	ctx, cancel := context.WithTimeout(t.Context(), wait)
 	defer cancel()
 	d := small(ctx, t)

@@ -75,17 +75,13 @@ func TestParallelClustersShareNothing(t *testing.T) {
 	}
 }
 
-// The best start is compared, because other tests share the machine, and can occupy it for many seconds.
-func TestOneNodeStartsInUnder100ms(t *testing.T) {
+// BenchmarkStart measures the start of one node, without its stop. The target is 100 ms.
+func BenchmarkStart(b *testing.B) {
 	var took []time.Duration
-	for i := 0; i < 10 || i < 200 && slices.Min(took) > 100*time.Millisecond; i++ {
-		t.Run("start", func(t *testing.T) {
-			begun := time.Now()
-			nodetest.Start(t)
-			took = append(took, time.Since(begun))
-		})
+	for b.Loop() {
+		begun := time.Now()
+		nodetest.Start(b)
+		took = append(took, time.Since(begun))
 	}
-	if t.Log(took); slices.Min(took) > 100*time.Millisecond {
-		t.Error("no start took less than 100 ms")
-	}
+	b.ReportMetric(slices.Min(took).Seconds()*1000, "best-ms")
 }

@@ -2,7 +2,6 @@ package sql_test
 
 import (
 	"errors"
-	"flag"
 	"math/rand/v2"
 	"os"
 	"regexp"
@@ -12,9 +11,8 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
-
-var slips = flag.Int("slips", 3000, "how many mistyped statements TestSlips asks")
 
 // TestSlips changes words of queries: each gets an answer or a refusal, never a failure inside.
 func TestSlips(t *testing.T) {
@@ -29,7 +27,7 @@ func TestSlips(t *testing.T) {
 	functions := slices.Sorted(slices.Values(append(operators.FunctionNames(), "coalesce", "nullif", "concat_ws", "median", "ttl", "format_type")))
 	values := strings.Split("k;v;s;m;l;a.v;a.s;NULL;'';'day';0;-1;0.5;1e308;9223372036854775807;now();1mo;true;0x00;count(*);rank() OVER ();(SELECT v);(SELECT a.k);(SELECT NULL);random()", ";")
 	one := func(list []string) string { return list[r.IntN(len(list))] }
-	for range *slips {
+	for range testscale.Count(500, 3000, 300_000) {
 		words := slices.Clone(queries[r.IntN(len(queries))])
 		for range 1 + r.IntN(2) {
 			at := r.IntN(len(words))

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-var update = flag.Bool("update", false, "rewrite the goldens in testdata/row: only when a format gets a new version")
+var update = flag.Bool("rewrite", false, "rewrite the goldens in testdata/row: only when a format gets a new version")
 
 // The bytes of every format as they are on disks out there. A change here is a change of format: it needs a new version and code that still
 // reads the old one.

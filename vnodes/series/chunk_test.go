@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-var rewriteChunks = flag.Bool("rewrite-chunks", false, "write testdata/chunks.golden anew")
+var rewriteChunks = flag.Bool("rewrite", false, "write testdata/chunks.golden anew")
 
 var testKinds = map[row.ColumnID]types.Kind{
 	1: types.Bigint, 2: types.Double, 3: types.Float, 4: types.Int, 5: types.Smallint, 6: types.Boolean,

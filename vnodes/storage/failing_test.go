@@ -56,7 +56,7 @@ func (f *failing) stopped() bool {
 func TestEveryFailedChange(t *testing.T) {
 	places, stops, slowest := 0, map[string]int{}, time.Duration(0)
 	step := int64(5)
-	if *clones >= 1000 { // a campaign
+	if clones() >= 1000 { // a campaign
 		step = 1
 	}
 	for n := int64(1); ; n += step {

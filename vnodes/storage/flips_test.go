@@ -82,7 +82,7 @@ func TestFlips(t *testing.T) {
 	}
 	rng := rand.New(rand.NewPCG(*seed, 8))
 	refused, harmless, kinds := 0, 0, map[string]int{}
-	for refused+harmless < *clones {
+	for refused+harmless < clones() {
 		name := names[rng.IntN(len(names))]
 		content := readFile(t, fs, "data/"+name)
 		damaged, what := damage(content, name, newest, rng)

@@ -16,14 +16,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-var (
-	clones = flag.Int("clones", 200, "crash clones that TestPowerLoss takes, and damages that TestFlips does")
-	seed   = flag.Uint64("seed", 1, "seed of TestPowerLoss and TestFlips")
-)
+var seed = flag.Uint64("seed", 1, "seed of TestPowerLoss and TestFlips")
+
+// clones is how many crash clones TestPowerLoss takes, and how many damages TestFlips does.
+func clones() int { return testscale.Count(50, 200, 10_000) }
 
 // promises is what was acknowledged: nothing of it may be missing after a crash.
 type promises struct {
@@ -234,7 +235,7 @@ func TestPowerLoss(t *testing.T) {
 	places := map[string]int{}
 	acknowledged := 0
 	mem, promised := disk.Crashable(), &promises{map[string]bool{}, map[string]int{}, map[string]int{}, 0}
-	for taken, number := 0, 0; taken < *clones; number++ {
+	for taken, number := 0, 0; taken < clones(); number++ {
 		p := &powerLoss{t: t, mem: mem, rng: rng}
 		p.mu.promises = promised
 		p.round(number)

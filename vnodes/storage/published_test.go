@@ -2,7 +2,6 @@ package storage
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"runtime"
 	"sync"
@@ -10,10 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
-
-var flushing = flag.Duration("flushing", time.Second, "how long TestNothingVanishesBesideFlushes writes, reads and flushes")
 
 // TestReadsWaitForAFlushToBePublished: what is being written while a flush holds writes that may not be published is read again once they are. What isn't being
 // written is read at once.
@@ -71,7 +69,7 @@ func TestAFlushIsPublishedUnasked(t *testing.T) {
 }
 
 // TestNothingVanishesBesideFlushes: no reader sees less of a row than it saw before, while memtables are flushed again and again. Without published.go about one flush in
-// 400 hides something, where there are more threads than processors (GOMAXPROCS=8 on two, four processes of it at once, -flushing 40s).
+// 400 hides something, where there are more threads than processors (GOMAXPROCS=8 on two, four processes of it at once, at the full scale).
 func TestNothingVanishesBesideFlushes(t *testing.T) {
 	e := openTest(t, disk.Crashable(), func(o *Options) { o.Sync = SyncPeriodic })
 	var stop atomic.Bool
@@ -79,7 +77,7 @@ func TestNothingVanishesBesideFlushes(t *testing.T) {
 	for k := range 8 {
 		key := fmt.Sprint("k", k)
 		writers.Go(func() {
-			deadline := time.Now().Add(*flushing)
+			deadline := time.Now().Add(testscale.Count(time.Second, time.Second, 40*time.Second))
 			for i := 0; time.Now().Before(deadline); i++ {
 				if err := applyErr(e, insert(testTable, key, "a", int64(i+1), fmt.Sprintf("%09d", i))); err != nil {
 					t.Error(err)

@@ -310,7 +310,7 @@ func TestRowCacheIsBounded(t *testing.T) {
 
 // BenchmarkReadCached is a row that the cache has.
 func BenchmarkReadCached(b *testing.B) {
-	e := openTest(b, disk.Crashable())
+	e := openTest(b, disk.Crashable(), func(o *Options) { o.CacheBytes = 64 << 20 })
 	defer func() { check(b, e.Close()) }()
 	const rows = 10_000
 	specs := make([]ReadSpec, rows)
@@ -318,6 +318,8 @@ func BenchmarkReadCached(b *testing.B) {
 		key := fmt.Sprint("key ", i)
 		apply(b, e, insert(testTable, key, "", 1, strings.Repeat("v", 100)))
 		specs[i] = oneRowOf(testTable, key, "")
+	}
+	for i := range specs { // after all writes, because a write can end the entries of other keys with its token
 		_, err := e.Read(context.Background(), &specs[i], nil)
 		check(b, err)
 	}

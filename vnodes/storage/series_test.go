@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"flag"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -367,7 +366,8 @@ func TestRetentionFreesTheFilesOfOldWindows(t *testing.T) {
 	check(t, e.Close())
 }
 
-var seriesValues = flag.Int("series-values", 2_200_000, "values of each case of BenchmarkSeriesIngest")
+// seriesValues is how many values each case of BenchmarkSeriesIngest writes.
+const seriesValues = 2_200_000
 
 // BenchmarkSeriesIngest writes gauges in time order, 10,000 rows a batch, and settles them. Run it with -benchtime 1x.
 func BenchmarkSeriesIngest(b *testing.B) {
@@ -375,7 +375,7 @@ func BenchmarkSeriesIngest(b *testing.B) {
 		b.Run(fmt.Sprintf("%dx%d", c.series, c.width), func(b *testing.B) {
 			d := gauges()
 			d.Window = 86_400_000
-			batches := gaugeBatches(&d, c.series, c.width, *seriesValues/c.width)
+			batches := gaugeBatches(&d, c.series, c.width, seriesValues/c.width)
 			e := must(Open(Options{Dir: b.TempDir()}))
 			check(b, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
 			check(b, e.SetTables(map[row.StorageID]TableKind{seriesTable: OnDisk}, 10))
@@ -385,7 +385,7 @@ func BenchmarkSeriesIngest(b *testing.B) {
 			}
 			written := cpuTime()
 			check(b, e.CompactTable(context.Background(), seriesTable))
-			n := float64(*seriesValues)
+			n := float64(seriesValues)
 			b.ReportMetric(float64(written-begun)/n, "write-ns/value")
 			b.ReportMetric(float64(cpuTime()-begun)/n, "cpu-ns/value")
 			b.ReportMetric(float64(e.FileBytes())/n, "B/value")

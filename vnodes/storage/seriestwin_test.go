@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"flag"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -15,13 +14,12 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
-
-var seriesSeeds = flag.Int("series-seeds", 6, "histories of TestSeriesTableEqualsOrdinaryTable")
 
 const seriesTable = row.StorageID(5)
 
@@ -63,7 +61,7 @@ type history struct {
 // TestSeriesTableEqualsOrdinaryTable compares the two through every read path, between random writes, packs, sweeps,
 // restarts and crashes.
 func TestSeriesTableEqualsOrdinaryTable(t *testing.T) {
-	for seed := range uint64(*seriesSeeds) {
+	for seed := range testscale.Count[uint64](2, 6, 600) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			h := &history{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, fs: disk.Crashable(), clock: 100}
 			h.def = series.Definition{Window: pickOf[int64](h, 7, 500, 5000, 1<<40), Cutoff: series.NoCutoff}

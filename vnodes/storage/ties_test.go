@@ -54,7 +54,7 @@ func tiedMutations() []row.Mutation {
 // between: all stores answer with identical bytes.
 func TestEqualTimestamps(t *testing.T) {
 	ms := tiedMutations()
-	orders := max(40, *clones/20)
+	orders := max(40, clones()/20)
 	rng := rand.New(rand.NewPCG(*seed, 18))
 	var want []byte
 	collapsed := int64(0)

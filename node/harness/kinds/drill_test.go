@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -25,6 +26,7 @@ const (
 // TestDisasterDrill backs up a cluster of three nodes while a role writes to every kind of table, and destroys it.
 // It restores the backup to two nodes, and the backup with the archived logs to one node, as of a time.
 func TestDisasterDrill(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	source := startDatabase(t, 3)
 	tables := setUpDrill(t, source)

@@ -12,10 +12,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 var onlyKinds = flag.String("kinds", "", "run only these fixtures, with commas between their names")
+
+// quickKinds are the fixtures of the default tier.
+const quickKinds = "plain,bucket"
 
 // Steps and their cells run concurrently, because they spend much of their time waiting.
 const (
@@ -109,8 +113,12 @@ func TestMatrix(t *testing.T) {
 }
 
 func chosenFixtures() []fixture {
+	names := *onlyKinds
+	if names == "" && !testscale.AtLeast(testscale.CI) {
+		names = quickKinds
+	}
 	return slices.DeleteFunc(slices.Clone(fixtures), func(f fixture) bool {
-		return *onlyKinds != "" && !slices.Contains(strings.Split(*onlyKinds, ","), f.name)
+		return names != "" && !slices.Contains(strings.Split(names, ","), f.name)
 	})
 }
 

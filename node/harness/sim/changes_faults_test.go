@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -12,10 +11,9 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
-
-var changeSeeds = flag.Int("change-seeds", 2, "the number of runs of TestChangeLogUnderFaults")
 
 // loggedWriters write a value that no other statement has, and note what they are told.
 type loggedWriters struct {
@@ -123,7 +121,7 @@ func (w *loggedWriters) finish(begun time.Time, plain, rounds *consumer) {
 // Clients write while nodes lose power and messages get lost or late. A consumer resumes on one node after the other.
 func TestChangeLogUnderFaults(t *testing.T) {
 	const long = 40 * time.Second
-	for seed := range uint64(*changeSeeds) {
+	for seed := range testscale.Count[uint64](1, 2, 200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			tell(t, 3, 1<<20, func(s story) {
 				w, plain, rounds, wait := s.startLoggedWriters(seed, long)

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -11,15 +10,14 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
-
-var globalSeeds = flag.Int("global-seeds", 1, "the number of runs of TestGlobalIndexUnderFaults")
 
 // Each client gives its own row one of three values, again and again, and looks the value up after each acknowledged
 // write. Meanwhile the index is built and swept, and nodes crash and are cut off.
 func TestGlobalIndexUnderFaults(t *testing.T) {
-	for seed := range uint64(*globalSeeds) {
+	for seed := range testscale.Count[uint64](1, 1, 100) {
 		tell(t, 3, 1<<20, func(s story) {
 			var working sync.WaitGroup
 			end := time.Now().Add(60 * time.Second)

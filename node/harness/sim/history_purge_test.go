@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -10,11 +9,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
-
-var backfillSeeds = flag.Int("backfill-seeds", 2, "how many runs of writes with old timestamps compare a history with its table")
 
 // purgeAndBackfill leaves check.b with writes below each kind of purged tombstone, and below tombstones that it has.
 func (s story) purgeAndBackfill(history string) {
@@ -80,7 +78,7 @@ func TestHistoryShowsWritesBelowPurgedTombstones(t *testing.T) {
 
 // Purges come between random writes and deletions, most of which have old timestamps.
 func TestHistoryAgreesWithItsTableAcrossPurges(t *testing.T) {
-	for seed := range uint64(*backfillSeeds) {
+	for seed := range testscale.Count[uint64](1, 2, 200) {
 		tell(t, 3, 1<<20, func(s story) {
 			s.purgeAndBackfill("1h")
 			random := rand.New(rand.NewPCG(seed, 0))

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -20,9 +19,8 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
-
-var hotTable = flag.Bool("hot", false, "have TestHotPartitionIsSpread measure more loads, with and without relief")
 
 // hotShape has many sessions work on few partitions,
 // through nodes on which any second request for a partition joins a line.
@@ -338,7 +336,7 @@ func TestHotPartitionIsSpread(t *testing.T) {
 		{name: "writes", statement: hotWrite, rows: 100, hot: true, most: 2, from: 24},
 	}
 	reliefs, concurrency := []bool{true}, []int{1, 24}
-	if *hotTable {
+	if testscale.AtLeast(testscale.Campaign) {
 		reliefs, concurrency = append(reliefs, false), []int{1, 4, 8, 16, 64}
 		loads = append(loads,
 			hotLoad{name: "reads of one row", statement: hotRead, rows: 1, hot: true, most: 1.5, from: 1},
@@ -352,7 +350,7 @@ func TestHotPartitionIsSpread(t *testing.T) {
 			s.mustBurst(100, "UPDATE check.t SET v = 0 WHERE p = 0 AND c = %[1]d")
 			for _, l := range loads {
 				for _, sessions := range concurrency {
-					if !*hotTable && sessions < l.from || !relief && sessions != 64 {
+					if !testscale.AtLeast(testscale.Campaign) && sessions < l.from || !relief && sessions != 64 {
 						continue
 					}
 					time.Sleep(2 * time.Second) // the partition turns cold

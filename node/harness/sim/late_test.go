@@ -3,7 +3,6 @@ package sim
 import (
 	"bytes"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -21,10 +20,9 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
-
-var lateRuns = flag.Int("late", 2*runsPerSeed, "runs that TestLateAfterAPurge has to count, from -seed on")
 
 // runsPerSeed share a cluster, one after the other: to found it costs more than a run.
 const runsPerSeed = 10
@@ -34,7 +32,7 @@ const runsPerSeed = 10
 // if the late thing happened, and each node was seen to sweep behind a horizon above the deletion. Then the table has to be what clients made it.
 func TestLateAfterAPurge(t *testing.T) {
 	counted, total, told := map[string]int{}, 0, 0
-	for s := *seed; total < *lateRuns && !t.Failed(); s++ {
+	for s := *seed; total < testscale.Count(2*runsPerSeed, 2*runsPerSeed, 10_000) && !t.Failed(); s++ {
 		synctest.Test(t, func(t *testing.T) {
 			l := newLatecomers(t, s)
 			defer l.finish()
@@ -117,7 +115,7 @@ func (l *latecomers) finish() {
 		l.t.Error(why)
 	}
 	if l.t.Failed() {
-		l.t.Logf("repeat: go test ./node/harness/sim -run TestLateAfterAPurge -seed %d -late 1", l.seed)
+		l.t.Logf("repeat: go test ./node/harness/sim -run TestLateAfterAPurge -seed %d", l.seed)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/md5"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -18,10 +17,9 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/objectstore"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
-
-var killedUploads = flag.Int("killed-uploads", 40, "the number of uploads that TestKilledUploadsLeaveNoOrphan interrupts")
 
 const (
 	s3Port           = 9000
@@ -183,7 +181,7 @@ func (s story) awaitOnlyObjects() {
 func TestKilledUploadsLeaveNoOrphan(t *testing.T) {
 	tellObjects(t, func(s story) {
 		u, version := &uploader{s: s, acked: map[string]string{}}, 0
-		for random := rand.New(rand.NewPCG(1, 2)); u.killed < *killedUploads; {
+		for random := rand.New(rand.NewPCG(1, 2)); u.killed < testscale.Count(40, 40, 1000); {
 			s.net.SetFaults(simnet.Faults{Drop: pick(random, 0, 0.01), Duplicate: 0.02, MinDelay: time.Millisecond, MaxDelay: 5 * time.Millisecond})
 			var round sync.WaitGroup
 			for range 40 {

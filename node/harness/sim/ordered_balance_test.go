@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -13,9 +12,8 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
-
-var skewed = flag.Bool("skewed", false, "run TestSkewedTableIsBalanced")
 
 // highestToMean returns the largest of some loads, as a multiple of their mean.
 func highestToMean(loads []float64) float64 {
@@ -29,9 +27,7 @@ func highestToMean(loads []float64) float64 {
 // All keys have one long prefix. Rows crowd at the low keys, and reads around another place. No request may fail while
 // the cluster spreads both.
 func TestSkewedTableIsBalanced(t *testing.T) {
-	if !*skewed {
-		t.Skip("it takes a minute: run it with -skewed")
-	}
+	testscale.Require(t, testscale.Campaign)
 	const nodes, rows, readsPerSecond = 12, 4000, 220
 	tellTopology(t, strings.TrimSpace(strings.Repeat("dc1 ", nodes)), 0, "'dc1': 3", func(s topologyStory) {
 		for i := 1; i <= nodes; i++ {

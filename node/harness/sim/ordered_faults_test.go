@@ -2,7 +2,6 @@ package sim
 
 import (
 	"encoding/binary"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -18,10 +17,9 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
-
-var spanSeeds = flag.Int("span-seeds", 1, "the number of runs of TestSpanMovesUnderFaults")
 
 const (
 	movedKeys    = 24 // of check.o; each has one writer
@@ -209,7 +207,7 @@ func TestSpanMovesFailNoRequest(t *testing.T) {
 // and repair, nothing hides a row that a move has lost.
 func TestSpanMovesUnderFaults(t *testing.T) {
 	const long, founders = 60 * time.Second, 5
-	for seed := range uint64(*spanSeeds) {
+	for seed := range testscale.Count[uint64](1, 1, 100) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 99))
 			tellTopology(t, "dc1 dc1 dc1 dc1 dc1 dc1", 1, pick(random, "'dc1': 3", "'dc1': 3", "'dc1': 2", "'dc1': 1"), func(s topologyStory) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -28,12 +27,11 @@ import (
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
-
-var archiveSeeds = flag.Int("archive-seeds", 1, "the number of runs of TestRestoreAndVerifyUnderLoad")
 
 // operate runs a command with --json against machine 1.
 func (s story) operate(name string, args ...string) (string, error) {
@@ -102,7 +100,7 @@ func (s story) wantAudit(args []string, patterns ...string) {
 // Transfers between two tables go on during a backup, whose snapshots cut them. Every restore shows the same rows as the
 // history, and verify finds nothing although all rows change all the time.
 func TestRestoreAndVerifyUnderLoad(t *testing.T) {
-	for seed := range uint64(*archiveSeeds) {
+	for seed := range testscale.Count[uint64](1, 1, 50) {
 		tell(t, 3, 1<<20, func(s story) {
 			for _, table := range []string{"a", "b"} {
 				s.play(fmt.Sprintf(`CREATE TABLE check.%s (p int PRIMARY KEY, v int) WITH transactional_mode = 'mixed_reads' \

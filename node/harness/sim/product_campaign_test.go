@@ -44,7 +44,7 @@ func runProductCampaign() int {
 		c.quiet = true
 		c.add([]*productResult{replayInChild(script)})
 	}
-	for _, result := range c.failed[:min(len(c.failed), *shrinkLimit)] {
+	for _, result := range c.failed[:min(len(c.failed), shrinkLimit)] {
 		short := shrinkFailure(result, runtime.NumCPU(), replayInChild)
 		fmt.Printf("\nSeed %d, shrunk and saved as %s:\n# %s\n%s", short.Seed, saveScript(short, fmt.Sprint(short.Seed)), short.Failure, short.Script)
 	}
@@ -69,9 +69,8 @@ func searchBugs(bugs []string) (code int) {
 			}
 			short := c.failed[0]
 			if inject(""); replayInChild(drawScript(short.Seed)).Failure == "" {
-				if inject(bug); *shrinkLimit > 0 {
-					short = shrinkFailure(short, runtime.NumCPU(), replayInChild)
-				}
+				inject(bug)
+				short = shrinkFailure(short, runtime.NumCPU(), replayInChild)
 				file := saveScript(short, strings.ReplaceAll(bug, "/", "-"))
 				verdict = fmt.Sprintf("seed %d, %d steps in %s: %.150s", short.Seed, strings.Count(short.Script, "\n"), file, short.Failure)
 				break

@@ -7,18 +7,19 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var (
 	productSeeds = flag.Uint64("product", 0, "run so many seeds of TestWholeProduct on all processors, from -seed on")
 	scriptFile   = flag.String("script", "", "TestWholeProduct replays the script in this file; with -product 1 it is shrunk")
-	productBugs  = flag.String("bugs", "", "with -product and the tag planted: search a failing seed for each of these injected bugs, joined by commas")
+	productBugs  = flag.String("bugs", "", "with -product and the overlay of injected bugs: search a failing seed for each of these injected bugs, joined by commas")
 	withActions  = flag.String("with", "", "with -product: only the seeds whose script has these actions in this order, joined by commas")
-	shrinkLimit  = flag.Int("shrink", 3, "with -product: how many failures are shrunk")
 )
 
-// plainSeeds is how many seeds plain go test runs.
-const plainSeeds = 8
+// shrinkLimit is how many failures of a campaign are shrunk.
+const shrinkLimit = 3
 
 // TestWholeProduct runs random scripts of operator actions, schema changes, writes and faults on whole nodes, and
 // compares the database with a model. ../DESIGN.md says how to run it and how to add an action.
@@ -29,7 +30,7 @@ func TestWholeProduct(t *testing.T) {
 	}
 	count := *seeds
 	if count == 0 {
-		count = plainSeeds
+		count = testscale.Count[uint64](3, 8, 8) // a campaign follows in TestMain
 	}
 	for s := *seed; s < *seed+count; s++ {
 		result := runScript(t, drawScript(s))

@@ -2,18 +2,23 @@ package sim
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var (
@@ -58,7 +63,34 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, "sim:", err)
 			os.Exit(1)
 		}
+		if testscale.AtLeast(testscale.Campaign) && *seeds == 0 && *scriptFile == "" && *traced == "" {
+			os.Exit(scaledCampaigns())
+		}
 	}
+}
+
+// scaledCampaigns runs the campaigns of TestSeeds and TestWholeProduct, if -run selects them, at the size that the scale
+// asks for.
+func scaledCampaigns() (code int) {
+	selected := func(test string) bool {
+		pattern, _, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
+		matches, _ := regexp.MatchString(pattern, test) // the tests have run, so the pattern is valid
+		return matches
+	}
+	if selected("TestWholeProduct") {
+		*productSeeds = testscale.Count[uint64](0, 0, 10_000)
+		code = runProductCampaign()
+	}
+	if !selected("TestSeeds") {
+		return code
+	}
+	*seeds, *twice = testscale.Count[uint64](0, 0, 750), cmp.Or(*twice, 10)
+	code = max(code, campaign())
+	if testscale.AtLeast(testscale.Full) && slices.Contains(chosen(), familyOf("lossy")) { // row 13 asks for more seeds
+		*only, *seed, *seeds = "lossy", *seed+*seeds, testscale.Count[uint64](0, 0, 10_000)-*seeds
+		code = max(code, campaign())
+	}
+	return code
 }
 
 // chosen gives the families asked for.

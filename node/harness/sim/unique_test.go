@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -16,12 +15,14 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-var uniqueValues = flag.Int("unique-values", 10, "the number of values that the clients of TestUniqueRaceUnderKills race for")
+// uniqueValues is how many values the clients of TestUniqueRaceUnderKills race for.
+func uniqueValues() int { return testscale.Count(10, 10, 1000) }
 
 func TestUniqueConstraints(t *testing.T) {
 	const taken = " !! duplicate key value violates unique constraint"
@@ -113,8 +114,8 @@ func TestUniqueRaceUnderKills(t *testing.T) {
 			racing.Go(func() {
 				defer left.Add(-1)
 				random := rand.New(rand.NewPCG(uint64(client), 1))
-				for i := range *uniqueValues {
-					v := (i + client/8*5) % *uniqueValues // eight clients want each value at the same time
+				for i := range uniqueValues() {
+					v := (i + client/8*5) % uniqueValues() // eight clients want each value at the same time
 					insert := fmt.Sprintf("INSERT INTO check.u (client, n, v) VALUES (%d, %d, %[2]d)", client, v)
 					r := s.via(random.IntN(3), insert)
 					for ; r.Err != nil && !isDuplicate(r); r = s.via(random.IntN(3), insert) {
@@ -137,8 +138,8 @@ func TestUniqueRaceUnderKills(t *testing.T) {
 		racing.Wait()
 		rows := s.must(consistency.All, "SELECT v FROM check.u")
 		slices.Sort(rows)
-		if n := len(rows); n != *uniqueValues || len(slices.Compact(rows)) != n || wins.Load() != int64(n) || kills < 3 {
-			t.Errorf("%d rows and %d winners for %d values, under %d kills", n, wins.Load(), *uniqueValues, kills)
+		if n := len(rows); n != uniqueValues() || len(slices.Compact(rows)) != n || wins.Load() != int64(n) || kills < 3 {
+			t.Errorf("%d rows and %d winners for %d values, under %d kills", n, wins.Load(), uniqueValues(), kills)
 		}
 		t.Logf("%d winners under %d kills", wins.Load(), kills)
 	})

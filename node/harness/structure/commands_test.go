@@ -13,13 +13,13 @@ import (
 
 var (
 	goTestCommand = regexp.MustCompile("\\bgo test ([^`#\n]+?)(?: -->|[`#\n])")
-	testFunction  = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
+	testFunction  = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
 	testFlag      = regexp.MustCompile(`\bflag\.\w+\((?:&?[\w.]+, )?\s*"([\w-]+)"`)
 	script        = regexp.MustCompile("(?m)(?:^|`)((?:\\.ci|node/bench/peer|node/packaging)/[\\w./-]+)")
 )
 
 // goTestFlags are the flags of go test itself that the pages use.
-var goTestFlags = []string{"v", "run", "timeout", "short", "bench", "benchtime", "benchmem", "count", "tags", "overlay", "fuzz", "fuzztime", "race"}
+var goTestFlags = []string{"v", "p", "run", "timeout", "short", "bench", "benchtime", "benchmem", "count", "tags", "overlay", "fuzz", "fuzztime", "race"}
 
 // submatches returns the first group of each match in the Go files of a folder.
 func submatches(pattern *regexp.Regexp, folder string) (found []string, err error) {
@@ -40,10 +40,12 @@ func submatches(pattern *regexp.Regexp, folder string) (found []string, err erro
 }
 
 // checkGoTest checks that each package in the arguments of go test exists, defines the flags, and has a test that -run
-// selects. Without such a test, go test would print "ok".
+// or -bench selects. Without such a test, go test would print "ok".
 func checkGoTest(root string, args []string) error {
 	run := ""
 	if i := slices.Index(args, "-run"); i >= 0 && i+1 < len(args) && args[i+1] != "'^$'" {
+		run, _, _ = strings.Cut(strings.Trim(args[i+1], `'"`), "/")
+	} else if i := slices.Index(args, "-bench"); i >= 0 && i+1 < len(args) && args[i+1] != "." {
 		run, _, _ = strings.Cut(strings.Trim(args[i+1], `'"`), "/")
 	}
 	var tests []string

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite testdata/imports.golden")
@@ -231,9 +233,7 @@ func TestFormatted(t *testing.T) {
 }
 
 func TestVet(t *testing.T) {
-	if testing.Short() {
-		t.Skip("go vet runs in the long form")
-	}
+	testscale.Require(t, testscale.CI)
 	cmd := exec.Command("go", "vet", "./...")
 	cmd.Dir = "../../.."
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -12,23 +12,21 @@ import (
 
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-var (
-	roundTripTables = flag.Int("tables", 60, "random tables that TestRoundTrip tries in each format")
-	roundTripSeed   = flag.Uint64("seed", 1, "of the first of them")
-)
+var roundTripSeed = flag.Uint64("seed", 1, "the seed of TestRoundTrip's first random table")
 
 // TestRoundTrip writes random tables as unload does, and loads them: the rows are equal, and nothing is reported lost.
 func TestRoundTrip(t *testing.T) {
 	for _, format := range []formats.Format{formats.CSV, formats.TSV, formats.NDJSON, formats.Parquet, formats.Workbook} {
 		t.Run(string(format), func(t *testing.T) {
 			s := newServer(t)
-			for i := range uint64(*roundTripTables) {
+			for i := range testscale.Count[uint64](15, 60, 6000) {
 				g := generator{rand.New(rand.NewPCG(*roundTripSeed+i, 0)), format == formats.Workbook}
 				if err := roundTrip(t, s, format, g); err != nil {
-					t.Errorf("-seed %d -tables 1: %v", *roundTripSeed+i, err)
+					t.Errorf("-seed %d: %v", *roundTripSeed+i, err)
 				}
 			}
 		})

@@ -11,14 +11,17 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var (
-	differential  = flag.Int("differential", 0, "ask both nodedb and Cassandra (-peer) so many random statements")
-	randomSeed    = flag.Uint64("seed", 1, "the first seed of -differential; each table has the next")
-	disagreements = flag.Int("disagreements", 20, "after so many disagreements -differential ends")
-	shrinks       = flag.Bool("shrink", true, "show a disagreement of -differential by the statements that it takes; without, by the table and the statement")
+	differential = flag.Bool("differential", false, "ask both nodedb and Cassandra (-peer) random statements")
+	randomSeed   = flag.Uint64("seed", 1, "the first seed of -differential; each table has the next")
 )
+
+// disagreements is after how many disagreements TestDifferential ends.
+const disagreements = 20
 
 const (
 	// worldSize is the number of statements about one random table: making the table takes Cassandra as long as hundreds of them.
@@ -45,11 +48,11 @@ type duel struct {
 
 // TestDifferential asks Cassandra and nodedb the same random statements. A disagreement is shrunk to the statements it takes, and printed as a script.
 func TestDifferential(t *testing.T) {
-	if *differential == 0 {
-		t.Skip("-differential N asks a Cassandra too")
+	if !*differential {
+		t.Skip("-differential asks a Cassandra too")
 	}
 	began := time.Now()
-	d := &duel{t: t, nodedb: startNode(t, ""), seed: *randomSeed, left: *differential, reasons: map[string]int{}}
+	d := &duel{t: t, nodedb: startNode(t, ""), seed: *randomSeed, left: testscale.Count(10_000, 10_000, 25_000), reasons: map[string]int{}}
 	var all sync.WaitGroup
 	for i := range duelists {
 		all.Go(func() {
@@ -75,7 +78,7 @@ func (d *duel) String() string {
 func (d *duel) take() (seed uint64, n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.sum.mistakes >= *disagreements {
+	if d.sum.mistakes >= disagreements {
 		return 0, 0
 	}
 	seed, n = d.seed, min(worldSize, d.left)
@@ -119,7 +122,7 @@ func (d *duel) world(ctx context.Context, p *pair, seed uint64, n int) error {
 		reason := d.judge(ctx, p, &s, got)
 		d.count(&s, reason)
 		if reason == Mistake {
-			d.show(ctx, seed, played, got)
+			d.show(ctx, seed, played)
 		}
 		if reason == "" || reason == Words || strings.HasPrefix(s.Statement, "SELECT") {
 			continue
@@ -213,21 +216,16 @@ func (d *duel) count(s *Step, reason string) {
 }
 
 // show prints a disagreement, which the last of the steps is.
-func (d *duel) show(ctx context.Context, seed uint64, steps []Step, nodedb []string) {
+func (d *duel) show(ctx context.Context, seed uint64, steps []Step) {
 	d.mu.Lock()
-	enough := d.sum.mistakes > *disagreements
+	enough := d.sum.mistakes > disagreements
 	d.mu.Unlock()
 	if enough {
 		return
 	}
-	last := steps[len(steps)-1]
-	last.Reason, last.Local = Mistake, nodedb
-	script := Append(nil, []Step{steps[1], last})
-	if *shrinks {
-		d.shrinking.Lock()
-		defer d.shrinking.Unlock()
-		script = d.smallest(ctx, steps)
-	}
+	d.shrinking.Lock()
+	defer d.shrinking.Unlock()
+	script := d.smallest(ctx, steps)
 	d.t.Errorf("seed %d, statement %d:\n%s", seed, len(steps)-1, script)
 }
 

@@ -147,7 +147,7 @@ func (w *seriesWorld) query() string {
 // seriesScans compares SQL on series tables whose points are in the head, in chunks, and in both.
 func (c *comparison) seriesScans(stream uint64) {
 	c.must("CREATE ROLE packer WITH LOGIN = true AND SUPERUSER = true AND PASSWORD = 'packs the chunks'")
-	for variant := range 2 * uint64(max(1, *shortcutStatements/4000)) {
+	for variant := range 2 * uint64(max(1, shortcutStatements()/4000)) {
 		mix := rand.New(rand.NewPCG(c.seed+variant, 3+stream))
 		w := &seriesWorld{Rand: mix, bigint: (variant+stream)%4 == 2, further: variant%2 == 1}
 		c.schema = w.create((variant/2+variant+stream)%2 == 1)

@@ -3,7 +3,6 @@ package conformance
 import (
 	"context"
 	"encoding/hex"
-	"flag"
 	"fmt"
 	"log/slog"
 	"math"
@@ -24,11 +23,13 @@ import (
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-var shortcutStatements = flag.Int("shortcuts", 4000, "random statements of TestShortcutsChangeNoAnswer, from -seed on")
+// shortcutStatements is how many random statements TestShortcutsChangeNoAnswer runs, from -seed on.
+func shortcutStatements() int { return testscale.Count(1000, 4000, 200_000) }
 
 const (
 	statementsPerTable = 500
@@ -37,7 +38,7 @@ const (
 )
 
 // TestShortcutsChangeNoAnswer runs random statements, and asks each query with all shortcuts on, all off, and now and
-// then with some off. Each table has its own seed: -seed N -shortcuts 500 repeats one.
+// then with some off. Each table has its own seed: -seed N begins with that one.
 func TestShortcutsChangeNoAnswer(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // collecting was a third of the time
 	single, three := startCluster(t, 1), startCluster(t, 3)
@@ -46,7 +47,7 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 		t.Cleanup(s.Reset)
 	}
 	c := &comparison{t: t, drawn: map[string]int{}}
-	for i := range uint64(*shortcutStatements+statementsPerTable-1) / statementsPerTable {
+	for i := range uint64(shortcutStatements()+statementsPerTable-1) / statementsPerTable {
 		c.seed, c.nodes = *randomSeed+i, single
 		if c.seed%clusterEvery == 0 {
 			c.nodes = three

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"flag"
 	"fmt"
 	"runtime"
 	"strings"
@@ -12,9 +11,11 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-var preparedFlag = flag.Int("prepared", 20_000, "how many different statements TestManyPreparedStatements prepares; issue 6 asks for 1,000,000")
+// preparedCount is how many different statements TestManyPreparedStatements prepares.
+func preparedCount() int { return testscale.Count(20_000, 20_000, 1_000_000) }
 
 // hostileTable is a keyspace with one table of many types.
 func hostileTable(t *testing.T, address string) (addr string, c *wire.Client) {
@@ -236,7 +237,7 @@ func TestManyPreparedStatements(t *testing.T) {
 		return int64(m.HeapAlloc)
 	}
 	var full, most int64 // with as many as are kept; the most afterwards
-	for i := range *preparedFlag {
+	for i := range preparedCount() {
 		if _, err := c.Prepare(t.Context(), fmt.Sprintf("SELECT c AS c%d, i FROM h.t WHERE k = ? AND c > 'text %d'", i, i)); err != nil {
 			t.Fatal(err)
 		}
@@ -252,7 +253,7 @@ func TestManyPreparedStatements(t *testing.T) {
 		}
 	}
 	most = max(most, heap())
-	t.Logf("%d statements prepared; heap %d KiB when %d were kept, at most %d KiB later", *preparedFlag, full>>10, query.DefaultMaxPrepared, most>>10)
+	t.Logf("%d statements prepared; heap %d KiB when %d were kept, at most %d KiB later", preparedCount(), full>>10, query.DefaultMaxPrepared, most>>10)
 	if most > full+full/4+4<<20 {
 		t.Errorf("memory grew from %d to %d bytes", full, most)
 	}

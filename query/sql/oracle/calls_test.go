@@ -14,14 +14,16 @@ import (
 	"text/tabwriter"
 
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var (
-	calls    = flag.Int("calls", 100_000, "how many calls TestGeneratedCalls compares")
-	only     = flag.String("only", ".*", "a regular expression for the names that TestGeneratedCalls draws")
-	seed     = flag.Uint64("seed", 1, "the seed of TestGeneratedCalls")
-	examples = flag.Int("examples", 2, "how many examples of each kind of mismatch to print for a function")
+	only = flag.String("only", ".*", "a regular expression for the names that TestGeneratedCalls draws")
+	seed = flag.Uint64("seed", 1, "the seed of TestGeneratedCalls")
 )
+
+// examples is how many mismatches of each kind are printed for a function.
+const examples = 2
 
 // recordedCalls is how many calls of a function are recorded, besides one for each of its signatures.
 const recordedCalls = 10
@@ -68,7 +70,7 @@ func TestGeneratedCalls(t *testing.T) {
 	all := tally{}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		group, r := groups[name], rand.New(rand.NewPCG(*seed, uint64(crc32.ChecksumIEEE([]byte(name)))))
-		count := (*calls*(recordedCalls+len(group)) + weights - 1) / weights
+		count := (testscale.Count(100_000, 100_000, 1_000_000)*(recordedCalls+len(group)) + weights - 1) / weights
 		if *record {
 			count = recordedCalls + len(group)
 		}
@@ -116,7 +118,7 @@ func (all tally) add(label string, v verdict, e *entry, got answer) {
 	if all[label] == nil {
 		all[label] = new([verdicts]int)
 	}
-	if all[label][v]++; v > bothRefuse && all[label][v] <= *examples {
+	if all[label][v]++; v > bothRefuse && all[label][v] <= examples {
 		fmt.Printf("%s: %s: %s\n      nodedb: %.200s\n  PostgreSQL: %.200s\n", verdictNames[v], label, e.statement, got, e.want)
 	}
 }

@@ -15,11 +15,12 @@ import (
 )
 
 var (
-	only    = flag.String("bug", "", "the injected bugs to run, with commas between them; all: every one; list: name them")
-	e2e     = flag.Bool("e2e", true, "let real processes look for what nothing else catches")
-	runners = flag.Int("runners", 2, "how many bugs are looked for at once; a suite is about one core's work")
-	record  = flag.Bool("record", false, "write what caught each bug to testdata/sightings")
+	only   = flag.String("bug", "", "the injected bugs to run, with commas between them; all: every one; list: name them")
+	record = flag.Bool("record", false, "write what caught each bug to testdata/sightings")
 )
+
+// runners is how many bugs are looked for at once; a suite is about one core's work.
+const runners = 2
 
 // TestPlanted looks for each planted bug with the test that caught it before, and if that doesn't now with every suite that its code is linked into: the bug's own
 // package first, then the others, the small ones before the large. Then it asks the seeds of node/harness/sim's family that caught it before. What catches a bug has to pass without
@@ -56,7 +57,7 @@ func TestPlanted(t *testing.T) {
 	caught := make([]verdict, len(bugs))
 	next := make(chan int)
 	var all sync.WaitGroup
-	for range *runners {
+	for range runners {
 		all.Go(func() {
 			for i := range next {
 				name := bugs[i].name
@@ -183,15 +184,15 @@ func hunt(t *testing.T, bug, folder string, suites []*suite) (v verdict) {
 // inOrder gives the suites that link a folder's package: its own first, the others by how much they link, and real processes last.
 func inOrder(suites []*suite, folder string) (order []*suite) {
 	for _, s := range suites {
-		if s.links["github.com/nodedb/nodedb/"+folder] && (*e2e || s.folder != "node/harness/e2e") {
+		if s.links["github.com/nodedb/nodedb/"+folder] {
 			order = append(order, s)
 		}
 	}
 	cost := func(s *suite) int {
-		switch s.folder {
-		case folder:
+		switch {
+		case s.folder == folder:
 			return 0
-		case "node/harness/e2e":
+		case s.processes:
 			return math.MaxInt
 		}
 		return len(s.links)

@@ -19,6 +19,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var (
@@ -198,7 +200,7 @@ func runSeed(s *suite, bug string, p place) (why string, ok bool) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, s.binary, "-test.v", "-test.run", "^TestSeeds$", "-test.timeout", "0", "-family", p.family, "-seeds", "1", "-seed", strconv.Itoa(p.seed))
 	cmd.Dir = filepath.Join(root, s.folder)
-	cmd.Env = append(os.Environ(), bugVariable+"="+bug)
+	cmd.Env = append(os.Environ(), bugVariable+"="+bug, testscale.Variable+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	out, err := cmd.StdoutPipe()

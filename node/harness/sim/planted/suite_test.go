@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // skipped are packages whose tests look at the source, or would run themselves.
@@ -24,6 +26,7 @@ type suite struct {
 	folder, binary string
 	overlay        string
 	links          map[string]bool // the packages that are linked in
+	processes      bool            // builds nodedb, and runs it
 	rapid          bool            // has pgregory.net/rapid's flags
 
 	compiled func() error  // compiles it, when it is first needed
@@ -56,7 +59,8 @@ func list(t *testing.T, overlay string) (suites []*suite, sim *suite) {
 		for _, dep := range strings.Fields(deps) {
 			s.links[dep] = true
 		}
-		s.links["github.com/nodedb/nodedb/node"] = s.links["github.com/nodedb/nodedb/node"] || folder == "node/harness/e2e" // what it builds has all
+		s.processes = s.links["github.com/nodedb/nodedb/node/harness/executable"]
+		s.links["github.com/nodedb/nodedb/node"] = s.links["github.com/nodedb/nodedb/node"] || s.processes // what it builds has all
 		s.rapid = s.links["pgregory.net/rapid"]
 		if folder == "node/harness/sim" {
 			sim = s
@@ -97,7 +101,7 @@ type outcome struct {
 
 // limit is when a run counts as hung: far beyond what it takes without a bug, on a machine that others use, too.
 func (s *suite) limit(bug string) time.Duration {
-	if s.clean == 0 && (s.folder == "node/harness/e2e" || bug == "") { // it may take minutes
+	if s.clean == 0 && (s.processes || bug == "") { // it may take minutes
 		return 15 * time.Minute
 	}
 	return 10*s.clean + 2*time.Minute
@@ -120,8 +124,8 @@ func (s *suite) run(bug, match string) outcome {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, s.binary, args...)
 	cmd.Dir = filepath.Join(root, s.folder)
-	cmd.Env = append(os.Environ(), bugVariable+"="+bug)
-	if s.folder == "node/harness/e2e" { // it builds nodedb itself
+	cmd.Env = append(os.Environ(), bugVariable+"="+bug, testscale.Variable+"=1") // all but the campaigns
+	if s.processes {                                                             // it builds nodedb itself
 		s.one.Lock()
 		defer s.one.Unlock()
 		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+s.overlay)
