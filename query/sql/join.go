@@ -111,7 +111,7 @@ func (j *Join) Shape() operators.Shape {
 // Rows implements operators.Node.
 func (j *Join) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
 	var moved operators.Rows
-	x.Rows(j.finish(&offered{j.Of, func(inputs []operators.Input) bool {
+	operators.RowsOf(x, j.finish(&offered{j.Of, func(inputs []operators.Input) bool {
 		moved = x.Source.(Cluster).Move(x, j, need, inputs)
 		return moved != nil
 	}}), need)(yield)

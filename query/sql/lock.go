@@ -33,7 +33,7 @@ func (l *Lock) Explain(*operators.Run, operators.Set) string {
 
 // Rows implements operators.Node.
 func (l *Lock) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
-	x.Rows(l.Input, need.Or(l.Shape().Reads))(func(b *operators.Batch) bool {
+	operators.RowsOf(x, l.Input, need.Or(l.Shape().Reads))(func(b *operators.Batch) bool {
 		if locker, ok := x.Source.(Locker); ok {
 			locker.Lock(x, l, b)
 		}

@@ -139,14 +139,14 @@ func (p *pages) rows(x *operators.Run) operators.Rows {
 	if i := t.Join.Streams; i > 0 && i <= len(t.Join.Beside) {
 		streams = p.Scans[t.Join.Beside[i-1].Scan]
 	}
-	return x.Rows(p.node.Page(p.small, slices.Index(p.node.Scans, streams)), t.Join.Need)
+	return operators.RowsOf(x, p.node.Page(p.small, slices.Index(p.node.Scans, streams)), t.Join.Need)
 }
 
 // Scan implements sql.Source.
 func (p *pages) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield func(*operators.Batch) bool) {
 	if node.Number == p.task.Scan {
 		operators.Check(covers(p.task.Need, need))
-		x.Rows(p.leading.rows(slices.Concat(x.Sieves(node), p.task.Sieves)), need)(yield)
+		operators.RowsOf(x, p.leading.rows(slices.Concat(operators.SievesFor(x, node), p.task.Sieves)), need)(yield)
 		return
 	}
 	i := slices.IndexFunc(p.task.Join.Beside, func(other part) bool { return other.Scan == node.Number })
@@ -160,11 +160,11 @@ func (p *pages) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 	for n := 0; n != p.most; n++ {
 		got := p.get(s, t)
 		p.read += got.read
-		rows := got.rows(slices.Concat(x.Sieves(node), t.Sieves))
+		rows := got.rows(slices.Concat(operators.SievesFor(x, node), t.Sieves))
 		if k, cached := rows.(*operators.Block); cached {
 			p.narrow(k, node)
 		}
-		for b := range x.Rows(rows, need) {
+		for b := range operators.RowsOf(x, rows, need) {
 			if !yield(b) {
 				return
 			}

@@ -55,12 +55,12 @@ func (q *query) Move(x *operators.Run, node *sql.Join, need operators.Set, input
 	}
 	lead, m := node.Scans[leader], &move{query: q, title: "on the replicas of " + node.Scans[leader].Title()}
 	_, _ = rand.Read(m.id[:]) // it never fails
-	first := task{Scan: lead.Number, Need: q.reading[lead].need, Sieves: x.Sieves(lead), Join: &joinTask{ID: m.id, Number: node.Number, Need: need}}
+	first := task{Scan: lead.Number, Need: q.reading[lead].need, Sieves: operators.SievesFor(x, lead), Join: &joinTask{ID: m.id, Number: node.Number, Need: need}}
 	most := inputs[leader].Expected
 	for i, s := range node.Scans {
 		switch {
 		case inputs[i].All == nil && i != leader:
-			first.Join.Beside = append(first.Join.Beside, part{Scan: s.Number, Need: q.reading[s].need, Sieves: x.Sieves(s)})
+			first.Join.Beside = append(first.Join.Beside, part{Scan: s.Number, Need: q.reading[s].need, Sieves: operators.SievesFor(x, s)})
 			m.title += ", co-located with " + s.Title()
 			if inputs[i].Expected > most {
 				most, first.Join.Streams = inputs[i].Expected, len(first.Join.Beside)

@@ -110,7 +110,7 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 	x.Alone = q.alone()
 	x.MaxCores, x.NewPace = cap(q.workers.all), func() operators.Pace { return q.workers.newPace() }
 	rows := func() {
-		for b := range x.Rows(q.Root, need) {
+		for b := range operators.RowsOf(x, q.Root, need) {
 			var columns []*operators.Vector
 			for _, c := range q.Columns {
 				columns = append(columns, b.Cols[c.Index])
@@ -128,7 +128,7 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 		rows()
 	}
 	if q.Explain {
-		lines := x.Explain(q.Root, need)
+		lines := operators.Explain(x, q.Root, need)
 		if q.Analyze {
 			lines = append(lines, q.explainShuffles()...)
 			lines = append(lines, fmt.Sprintf("Read at %s: %d rows in %d pages; %d of them on other nodes, "+

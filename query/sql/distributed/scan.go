@@ -145,7 +145,7 @@ func (q *query) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 		q.reading[node] = progress
 		defer delete(q.reading, node)
 	}
-	ended := q.newScan(node, need, where).each(x, todo, func(t *task) { t.Scan, t.Need, t.Sieves = node.Number, need, x.Sieves(node) }, func(t *task, o *outcome) bool {
+	ended := q.newScan(node, need, where).each(x, todo, func(t *task) { t.Scan, t.Need, t.Sieves = node.Number, need, operators.SievesFor(x, node) }, func(t *task, o *outcome) bool {
 		if progress.advance(t, o); t.first > 0 && progress.given >= t.first {
 			o.next = nil
 		}
@@ -332,7 +332,7 @@ func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 		p := s.page(ctx, t)
 		x.Pace.Rest()
 		o = p.outcome
-		o.batches = x.Collect(s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
+		o.batches = operators.Collect(x, s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
 		if p.release != nil {
 			p.release()
 		}

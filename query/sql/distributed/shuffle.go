@@ -139,7 +139,7 @@ func (q *query) Substitute(n operators.Node) operators.Node {
 		var result operators.Rows
 		input := &operators.Feed{Columns: operators.Outputs(s.Inputs[0])}
 		input.Give = func(x *operators.Run, columns operators.Set, yield func(*operators.Batch) bool) {
-			next, stop := iter.Pull(x.Rows(s.Inputs[0], columns))
+			next, stop := iter.Pull(operators.RowsOf(x, s.Inputs[0], columns))
 			defer stop()
 			first, rows := q.sample(s, next)
 			if len(first) == 0 {

@@ -266,7 +266,7 @@ func (q *query) keep(of *operators.Run, t *task, o *outcome) {
 
 func (q *query) rowsFor(x *operators.Run, n operators.Node, into *target) operators.Rows {
 	operators.Check(covers(operators.Outputs(n), into.Columns))
-	return x.Rows(n, into.Columns)
+	return operators.RowsOf(x, n, into.Columns)
 }
 
 // computePart runs a part, and returns how many rows it has kept. It takes no worker's place: a part can run for

@@ -50,7 +50,7 @@ func (q *query) Default(e *plan.Expr) []byte { return operators.Must(q.writer.De
 
 // Write implements sql.Writer.
 func (q *query) Write(x *operators.Run, w *sql.Write, need operators.Set, yield func(*operators.Batch) bool) {
-	input := x.Rows(w.Input, w.Input.Columns)
+	input := operators.RowsOf(x, w.Input, w.Input.Columns)
 	if w.Blind != nil && w.Kind != "INSERT" {
 		for b := range input {
 			q.writeByKey(x, w.Blind, b)
@@ -114,7 +114,7 @@ func unplaced(err error) error {
 // checkRows counts and evaluates all rows, and fails if one of them would be refused.
 func (q *query) checkRows(x *operators.Run, w *sql.Write, input operators.Rows) (count int) {
 	if w.Repeated != nil {
-		for range x.Rows(w.Repeated, nil) {
+		for range operators.RowsOf(x, w.Repeated, nil) {
 			operators.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: the statement has two rows with one key")
 		}
 	}

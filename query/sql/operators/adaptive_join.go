@@ -33,20 +33,20 @@ type side struct {
 	tried   *hashJoin // built to choose the order, and kept while there is room
 }
 
-func (x *Run) newSide(n Node, need Set) *side {
-	s := &side{buffer: x.newBuffer(), node: n, columns: Outputs(n)}
+func newSide(x *Run, n Node, need Set) *side {
+	s := &side{buffer: newBuffer(x), node: n, columns: Outputs(n)}
 	if t, ok := n.(*table); ok {
 		s.shared, s.memory, s.n, s.ended, s.stop = t, *t.rows, t.rows.N, true, func() {}
 		return s
 	}
-	rows := x.Rows(n, need)
+	rows := RowsOf(x, n, need)
 	s.next, s.stop = iter.Pull(func(yield func(*Batch) bool) { GrowStack(); rows(yield) })
 	return s
 }
 
 func (s *side) close() {
 	s.stop()
-	s.x.handDown(s.node, nil)
+	handDown(s.x, s.node, nil)
 	s.drop()
 	s.forget()
 }
@@ -116,9 +116,9 @@ func offer(sides []*side, take func([]Input) bool) bool {
 	return take(inputs)
 }
 
-// race reads all sides but the largest, or that of streams, to their ends, and gives that; nil: the join was taken, or
+// raceSides reads all sides but the largest, or that of streams, to their ends, and gives that; nil: the join was taken, or
 // has no rows. The side that is expected to be the smallest is read first, so that it narrows the larger ones.
-func (x *Run) race(sides []*side, on []*Expr, need Set, streams Node, take func([]Input) bool) *side {
+func raceSides(x *Run, sides []*side, on []*Expr, need Set, streams Node, take func([]Input) bool) *side {
 	open := slices.DeleteFunc(slices.Clone(sides), func(s *side) bool { return s.ended })
 	size := func(s *side) int { return s.expected() + unlimited*int(truth(s.node == streams)) }
 	for !offer(sides, take) {
@@ -130,7 +130,7 @@ func (x *Run) race(sides []*side, on []*Expr, need Set, streams Node, take func(
 			continue
 		}
 		open = slices.DeleteFunc(open, func(s *side) bool { return s == least })
-		x.narrow(sides, least, on, need)
+		narrowSides(x, sides, least, on, need)
 		for _, empty := range sides {
 			if empty.ended && empty.n == 0 && !slices.ContainsFunc(sides, func(s *side) bool { return s.outer && s != empty }) {
 				return nil
@@ -140,8 +140,8 @@ func (x *Run) race(sides []*side, on []*Expr, need Set, streams Node, take func(
 	return nil
 }
 
-// narrow gives the other sides the keys of one that has ended. An ended side that they halve narrows the others in turn.
-func (x *Run) narrow(sides []*side, from *side, on []*Expr, need Set) {
+// narrowSides gives the other sides the keys of one that has ended. An ended side that they halve narrows the others in turn.
+func narrowSides(x *Run, sides []*side, from *side, on []*Expr, need Set) {
 	for _, s := range sides {
 		if s == from || s.outer || s.shared != nil || s.ended && (from.onDisk || from.n > 4*s.n) {
 			continue
@@ -154,15 +154,15 @@ func (x *Run) narrow(sides []*side, from *side, on []*Expr, need Set) {
 		if n := s.sought(m, from); n != nil {
 			s.close()
 			if x.Analyze {
-				x.stats[n] = &stat{}
-				x.stats[s.node] = x.stats[n]
+				stateOf(x).stats[n] = &stat{}
+				stateOf(x).stats[s.node] = stateOf(x).stats[n]
 			}
 			sieves := s.sieves
-			*s = *x.newSide(n, need)
+			*s = *newSide(x, n, need)
 			s.sieves = sieves
 		}
-		if s.sift(x.sievesOf(m, from.buffer)); s.ended && s.n < before && s.n <= before/2 {
-			x.narrow(sides, s, on, need)
+		if s.sift(sievesOf(x, m, from.buffer)); s.ended && s.n < before && s.n <= before/2 {
+			narrowSides(x, sides, s, on, need)
 		}
 	}
 }
@@ -182,10 +182,10 @@ func (s *side) sift(sieves []Sieve) {
 		return
 	}
 	s.sieves = append(slices.DeleteFunc(slices.Clone(s.sieves), func(old Sieve) bool {
-		return slices.ContainsFunc(sieves, func(fresh Sieve) bool { return slices.Equal(fresh.of, old.of) })
+		return slices.ContainsFunc(sieves, func(fresh Sieve) bool { return fresh.SameKeys(&old) })
 	}), sieves...)
 	if !s.ended {
-		s.x.handDown(s.node, s.sieves)
+		handDown(s.x, s.node, s.sieves)
 	}
 	all := s.memory
 	if sample := min(all.N, BatchRows); sample == 0 || all.Slice(0, sample).Sifted(sieves).N == sample {

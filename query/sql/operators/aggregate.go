@@ -276,3 +276,46 @@ func mostFrequent(out *Vector, i int, values, _ *Vector) {
 		}
 	}
 }
+
+// improve replaces a value by one that lies further in a direction, and says how many more bytes that takes.
+func improve(best *Vector, k int, v *Vector, i, direction int) (bytes int) {
+	if !best.Null[k] && compare(v, i, best, k)*direction <= 0 {
+		return 0
+	}
+	if v.Class != Strings {
+		best.set(k, v, i)
+		return 0
+	}
+	bytes = len(v.S[i]) - len(best.S[k])
+	best.S[k], best.Null[k] = strings.Clone(v.S[i]), false
+	return bytes
+}
+
+// Call is a call of an aggregate or window function.
+type Call struct {
+	Name     string
+	Args     []*Expr
+	Order    []Order
+	Filter   *Expr
+	Distinct bool
+	User     *UserFold // nil for a built-in function
+	As       *Expr
+}
+
+// inputs are the arguments, then the keys of their order.
+func (c *Call) inputs() []*Expr { return slices.Concat(c.Args, keysOf(c.Order)) }
+
+// keepsNulls reports whether the aggregate takes rows whose argument is NULL.
+func (c *Call) keepsNulls() bool { return c.Name == "array_agg" || c.User != nil }
+
+// Equal reports whether two calls give the same.
+func (c *Call) Equal(o *Call) bool {
+	return c.Name == o.Name && c.Distinct == o.Distinct && c.Filter.Equal(o.Filter) && slices.EqualFunc(c.Args, o.Args, (*Expr).Equal) &&
+		slices.EqualFunc(c.Order, o.Order, func(a, b Order) bool { return a.By.Equal(b.By) && a.Desc == b.Desc && a.NullsFirst == b.NullsFirst })
+}
+
+// NewState returns the state of a built-in aggregate before its first row.
+func (c *Call) NewState(x *Run) state { return folds[c.Name].begin(x, c) }
+
+// StateBytes is the memory that the result of NewState takes.
+func (c *Call) StateBytes() int { return folds[c.Name].bytes }

@@ -1,7 +1,5 @@
 package operators
 
-import "strings"
-
 // What Apply asks of a subquery, beside a comparison with any of its values.
 const (
 	Exists = "exists"
@@ -38,7 +36,7 @@ func (p *Apply) wanted() Set { return ColumnsOf(p.Value, p.Number) }
 func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	a := account{x: x}
 	defer a.free()
-	input := x.Rows(p.Input, below(p, need))
+	input := RowsOf(x, p.Input, below(p, need))
 	if p.Domain == nil {
 		var all *answers
 		input(func(b *Batch) bool {
@@ -52,10 +50,10 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		return
 	}
 	var keys index
-	held, domain := x.newBuffer(), x.newBuffer()
+	held, domain := newBuffer(x), newBuffer(x)
 	defer func() { held.drop(); domain.drop() }()
 	flush := func() bool {
-		x.kept[p.Domain] = domain
+		stateOf(x).kept[p.Domain] = domain
 		var all *answers
 		if domain.n > 0 {
 			all = p.ask(x, keys.len(), &a)
@@ -71,7 +69,7 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		}
 		a.free()
 		held.drop()
-		keys, held, domain = index{}, x.newBuffer(), x.newBuffer()
+		keys, held, domain = index{}, newBuffer(x), newBuffer(x)
 		return true
 	}
 	for b := range input {
@@ -118,7 +116,7 @@ func (p *Apply) ask(x *Run, n int, a *account) *answers {
 	if p.Value != nil {
 		s.least, s.most = Nulls(p.Value.Type, n), Nulls(p.Value.Type, n)
 	}
-	for b := range x.Rows(p.Sub, p.wanted()) {
+	for b := range RowsOf(x, p.Sub, p.wanted()) {
 		numbers := x.eval(p.Number, b)
 		for _, k := range numbers.I {
 			if p.Test == Single && s.any[k] {
@@ -143,20 +141,6 @@ func (p *Apply) ask(x *Run, n int, a *account) *answers {
 		}
 	}
 	return s
-}
-
-// improve replaces a value by one that lies further in a direction, and says how many more bytes that takes.
-func improve(best *Vector, k int, v *Vector, i, direction int) (bytes int) {
-	if !best.Null[k] && compare(v, i, best, k)*direction <= 0 {
-		return 0
-	}
-	if v.Class != Strings {
-		best.set(k, v, i)
-		return 0
-	}
-	bytes = len(v.S[i]) - len(best.S[k])
-	best.S[k], best.Null[k] = strings.Clone(v.S[i]), false
-	return bytes
 }
 
 // answered adds the column to a batch. answer gives its values for the rows that need one; the others get NULL.
@@ -187,7 +171,7 @@ func (p *Apply) answer(x *Run, s *answers, b *Batch, numbers []int32) *Vector {
 			v.I[i] = truth(s.any[k])
 		}
 	default:
-		left, gives := x.eval(p.Left, b), comparisons[p.Test]
+		left, comparison := x.eval(p.Left, b), ComparisonOf(p.Test)
 		found := s.values.find([]*Vector{vectorOf(numbers), left}, b.N)
 		for i, k := range numbers {
 			switch {
@@ -195,7 +179,7 @@ func (p *Apply) answer(x *Run, s *answers, b *Batch, numbers []int32) *Vector {
 			case p.Test == "=":
 				v.I[i] = truth(found[i] >= 0)
 			case !s.least.Null[k]:
-				v.I[i] = gives[outcome(compare(left, i, s.least, int(k)))] | gives[outcome(compare(left, i, s.most, int(k)))]
+				v.I[i] = comparison.Test(left, i, s.least, int(k)) | comparison.Test(left, i, s.most, int(k))
 			}
 			v.Null[i] = v.I[i] == 0 && s.any[k] && (left.Null[i] || s.null[k])
 		}

@@ -35,13 +35,13 @@ func (j *AsOfJoin) order(side int) (order []Order) {
 // Rows implements Node.
 func (j *AsOfJoin) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	order, wanted := j.order(0), need.And(Outputs(j.Right)).List()
-	right := x.collect(x.Rows(&Sort{Input: j.Right, Order: j.order(1)}, below(j, need)))
+	right := collect(x, RowsOf(x, &Sort{Input: j.Right, Order: j.order(1)}, below(j, need)))
 	defer right.drop()
 	if right.n == 0 && !j.Outer {
 		return
 	}
 	m := &merge{rows: right, order: j.order(1), takesEqual: j.Nearest.Op == ">=" || j.Nearest.Op == "<="}
-	for b := range x.Rows(&Sort{Input: j.Left, Order: order}, below(j, need)) {
+	for b := range RowsOf(x, &Sort{Input: j.Left, Order: order}, below(j, need)) {
 		keys, partners := x.evalAll(keysOf(order), b), &Batch{N: b.N}
 		for _, c := range wanted {
 			partners.Put(c, Nulls(j.Column(c).Type, b.N))

@@ -29,7 +29,7 @@ func BenchmarkFilterGroupSort(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		x := &Run{Ctx: b.Context(), Pool: &Pool{Query: 1 << 30, Total: 1 << 30}}
-		if got := x.Collect(root, SetOf(2, 3, 4)); len(got) != 1 || got[0].N != 500 {
+		if got := Collect(x, root, SetOf(2, 3, 4)); len(got) != 1 || got[0].N != 500 {
 			b.Fatalf("got %d batches, want one of 500 groups", len(got))
 		}
 		x.Close()

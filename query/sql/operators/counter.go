@@ -54,3 +54,11 @@ func (r *readings) result(out *Vector, i int) {
 		out.F[i] = increase / elapsed
 	}
 }
+
+// distance is from one time to another. Large integers are subtracted before they are rounded.
+func distance(times *Vector, from, to int) float64 {
+	if times.Class == Floats {
+		return times.F[to] - times.F[from]
+	}
+	return float64(subtractInts(times.I[to], times.I[from]))
+}

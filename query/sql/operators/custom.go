@@ -28,31 +28,5 @@ func (x *Run) Evaluate(list []*Expr, b *Batch, use func([]*Vector)) {
 	use(x.evalAll(list, b))
 }
 
-// Values are rows of expressions without columns, as INSERT … VALUES lists them.
-type Values struct {
-	List    [][]*Expr
-	Columns []*Expr
-}
-
-// Shape implements Node.
-func (v *Values) Shape() Shape { return Shape{Name: "Values", Makes: ColumnsOf(v.Columns...)} }
-
-// Rows implements Node.
-func (v *Values) Rows(x *Run, _ Set, yield func(*Batch) bool) {
-	for rest := v.List; len(rest) > 0; {
-		b := &Batch{N: min(len(rest), BatchRows)}
-		for c, column := range v.Columns {
-			values := NewVector(column.Type, b.N)
-			for i, row := range rest[:b.N] {
-				values.set(i, x.Scalar(row[c]), 0)
-			}
-			b.Put(column.Index, values)
-		}
-		if rest = rest[b.N:]; !yield(b) {
-			return
-		}
-	}
-}
-
 // Pick returns some rows of a batch.
 func (b *Batch) Pick(rows []int32) *Batch { return b.pick(rows) }

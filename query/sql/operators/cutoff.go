@@ -8,6 +8,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
+// maxCutoffText is the longest text that is kept as a cutoff, which no account pays for.
+const maxCutoffText = 1024
+
 // Cutoff is what the pages of one scan below ORDER BY … LIMIT tell each other: a value of the first sort key that enough
 // rows have reached. Later pages skip the rows beyond it before they unpack any column. Safe for concurrent use.
 type Cutoff struct{ value atomic.Pointer[Vector] }
@@ -26,7 +29,7 @@ func (c *Cutoff) Apply(n Node) Node {
 	}
 	sort, block := *s, *k
 	sort.Input, sort.cutoff = &block, c
-	if v := c.value.Load(); v != nil && (!first.NullsFirst || k.Columns[first.By.Index].nulls == nil) && fault.TopPushdown.Take() {
+	if v := c.value.Load(); v != nil && (!first.NullsFirst || !k.Columns[first.By.Index].HasNulls()) && fault.TopPushdown.Take() {
 		op := "<="
 		if first.Desc {
 			op = ">="
@@ -39,7 +42,7 @@ func (c *Cutoff) Apply(n Node) Node {
 
 // offer takes the key of the last of enough rows.
 func (c *Cutoff) offer(o *Order, v *Vector) {
-	if v.Null[0] || v.Class == Strings && len(v.S[0]) > longText {
+	if v.Null[0] || v.Class == Strings && len(v.S[0]) > maxCutoffText {
 		return
 	}
 	own := NewVector(v.Type, 1)

@@ -237,3 +237,23 @@ func (d Decimal) appendKey(dst []byte) []byte {
 	}
 	return binary.AppendVarint(append(append(dst, digits...), 'e'), int64(d.scale))
 }
+
+// roughHash is the same for equal decimals: the last bits of their digits without trailing zeros.
+func (d Decimal) roughHash() uint64 {
+	if d.large == nil {
+		for d.small != 0 && d.small%10 == 0 {
+			d.small /= 10
+		}
+		return uint64(d.small)
+	}
+	digits := d.large.String()
+	end := len(digits)
+	for end > 1 && digits[end-1] == '0' {
+		end--
+	}
+	var word uint64
+	for _, c := range []byte(digits[truth(d.large.Sign() < 0):end]) {
+		word = 10*word + uint64(c-'0')
+	}
+	return word * uint64(d.large.Sign())
+}

@@ -134,3 +134,53 @@ func (v *Vector) wholeNumbers() []int64 {
 	}
 	return whole
 }
+
+// onceForEachCode asks only for the numbers of the first row with each code.
+func onceForEachCode(codes []int32, size int, of func(rows []int32) []int32) []int32 {
+	known := make([]int32, size)
+	var firsts []int32
+	for i, c := range codes {
+		if known[c] == 0 {
+			known[c], firsts = 1, append(firsts, int32(i))
+		}
+	}
+	for j, k := range of(firsts) {
+		known[codes[firsts[j]]] = k
+	}
+	numbers := make([]int32, len(codes))
+	for i, c := range codes {
+		numbers[i] = known[c]
+	}
+	return numbers
+}
+
+var batchOfOnes = slices.Repeat([]int32{1}, BatchRows)
+
+// repeatedCoded gives value i of a vector n times. A text gets a dictionary, so that it is hashed once.
+func repeatedCoded(v *Vector, i, n int) *Vector {
+	out := v.slice(i, i+1).repeated(n)
+	if v.Class == Strings && !v.Null[i] {
+		out.codes = batchOfOnes[:n:n]
+		out.dictionary = &Vector{Type: v.Type, Null: []bool{true, false}, S: []string{"", v.S[i]}}
+	}
+	return out
+}
+
+// coded gives the texts of a vector a dictionary, so that each is hashed once however often it is picked.
+func coded(v *Vector) *Vector {
+	if v.Class != Strings {
+		return v
+	}
+	out, known := *v, make(map[string]int32, len(v.S))
+	out.codes, out.dictionary = make([]int32, len(v.S)), Nulls(v.Type, 1)
+	for i, text := range v.S {
+		if !v.Null[i] && known[text] == 0 {
+			known[text] = int32(len(out.dictionary.S))
+			out.dictionary.S, out.dictionary.Null = append(out.dictionary.S, text), append(out.dictionary.Null, false)
+		}
+		if !v.Null[i] {
+			out.codes[i] = known[text]
+		}
+	}
+	return &out
+}

@@ -102,6 +102,9 @@ func ColumnsOf(list ...*Expr) (s Set) {
 	return s
 }
 
+// Columns returns the columns that the expression reads.
+func (e *Expr) Columns() Set { return e.columns }
+
 // Fixed reports whether the value is the same for all rows of a run.
 func (e *Expr) Fixed() bool { return e.columns == nil && !e.volatile }
 
@@ -179,16 +182,6 @@ func (x *Run) eval(e *Expr, b *Batch) *Vector {
 		}
 	}
 	return x.compute(e, b)
-}
-
-var batchOfZeros [BatchRows]int32
-
-// zeros gives n zeros that nobody may change.
-func zeros(n int) []int32 {
-	if n <= BatchRows {
-		return batchOfZeros[:n]
-	}
-	return make([]int32, n)
 }
 
 func (x *Run) evalAll(list []*Expr, b *Batch) []*Vector {
@@ -412,4 +405,11 @@ func (x *Run) Where(conditions []*Expr, b *Batch, need Set) *Batch {
 		}
 	}
 	return b.only(need)
+}
+
+// MayHold reports whether a batch of one row meets conditions, or causes an error.
+func (x *Run) MayHold(conditions []*Expr, b *Batch) bool {
+	holds := true
+	fails(func() { holds = len(x.passing(conditions, b)) > 0 })
+	return holds
 }

@@ -110,3 +110,17 @@ func scaledOf(v *Vector) (scaled, bool) {
 	s.bound = float64(bits)
 	return s, s.fits()
 }
+
+// AddFixedPoint adds a batch to the accumulator of a call without making a vector of decimals, and returns how many more
+// bytes are held. It returns false and adds nothing unless the call is a sum or mean whose argument can be computed on integers.
+func (x *Run) AddFixedPoint(to accumulator, c *Call, numbers []int32, b *Batch) (bytes int, ok bool) {
+	sums, ok := to.(*exactSums)
+	if !ok || c.Distinct {
+		return 0, false
+	}
+	s, ok := x.units(c.Args[0], b)
+	if !ok || !sums.takes(s.scale) {
+		return 0, false
+	}
+	return sums.addUnits(numbers, s.values), true
+}

@@ -220,3 +220,30 @@ func Contains(op string, collection, element *Expr, part int) *Expr {
 		})
 	}, collection, element)
 }
+
+// WindowArgs are the functions that need OVER, with how many arguments they take at least and at most.
+var WindowArgs = map[string][2]int{
+	"row_number": {}, "rank": {}, "dense_rank": {}, "percent_rank": {}, "cume_dist": {}, "ntile": {1, 1},
+	"lag": {1, 3}, "lead": {1, 3}, "first_value": {1, 1}, "last_value": {1, 1}, "nth_value": {2, 2},
+}
+
+// Required is a value, and fails for a row in which a condition is not true.
+func Required(value, condition *Expr, state, message string) *Expr {
+	return call("required", value.Type, func(out *Vector, args []*Vector) {
+		if slices.Contains(args[1].I, 0) {
+			FailAs(state, "%s", message)
+		}
+		out.copyAt(0, args[0])
+	}, value, condition)
+}
+
+// Comparison is the result of an operator such as <= when its left side is less than, equal to and greater than its right.
+type Comparison [3]int64
+
+// ComparisonOf returns the comparison with a name.
+func ComparisonOf(op string) Comparison { return comparisons[op] }
+
+// Test returns 1 if the comparison holds for two values that aren't NULL, and otherwise 0.
+func (c *Comparison) Test(a *Vector, i int, b *Vector, j int) int64 {
+	return c[outcome(compare(a, i, b, j))]
+}

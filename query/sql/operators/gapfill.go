@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/postgres/datetime"
-	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -25,27 +24,6 @@ type GapFill struct {
 // Shape implements Node.
 func (g *GapFill) Shape() Shape {
 	return Shape{Name: "Fill gaps of", Inputs: []*Node{&g.Input}, Exprs: append(slices.Clip(g.Series), g.Bucket)}
-}
-
-// buckets numbers the stretches of one width.
-type buckets struct {
-	number func(time int64) int64
-	start  func(number int64) int64
-}
-
-func bucketsOf(width *Vector) buckets {
-	if width.Null[0] {
-		FailAs(sqlstate.InvalidParameterValue, "the width of time_bucket_gapfill must not be NULL")
-	}
-	if width.Class == Ints {
-		n := width.I[0]
-		return buckets{func(t int64) int64 { return integerBucket(n, t) / n }, func(i int64) int64 { return multiplyInts(i, n) }}
-	}
-	w := width.Interval(0)
-	return buckets{
-		func(t int64) int64 { number, _ := bucket(w, t); return number },
-		func(number int64) int64 { return bucketStart(w, number) },
-	}
 }
 
 // span is the first and the last bucket to give.
@@ -90,7 +68,7 @@ func (g *GapFill) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	if len(g.Series) == 0 { // the only series is there even without rows
 		f.begin([]*Vector{})
 	}
-	for b := range x.Rows(&Sort{Input: g.Input, Order: order}, need) {
+	for b := range RowsOf(x, &Sort{Input: g.Input, Order: order}, need) {
 		series := x.evalAll(g.Series, b)
 		for i := range b.N {
 			if f.series == nil || compareRows(order[:len(series)], f.series, 0, series, i) != 0 {
@@ -213,12 +191,4 @@ func (f *frames) interpolateRow(i int) {
 		}
 		f.out.F[k], f.out.Null[k] = values.F[before]+part*(values.F[i]-values.F[before]), false
 	}
-}
-
-// distance is from one time to another. Large integers are subtracted before they are rounded.
-func distance(times *Vector, from, to int) float64 {
-	if times.Class == Floats {
-		return times.F[to] - times.F[from]
-	}
-	return float64(subtractInts(times.I[to], times.I[from]))
 }

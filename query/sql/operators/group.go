@@ -16,29 +16,6 @@ type Group struct {
 	Partial bool
 }
 
-// Call is a call of an aggregate or window function.
-type Call struct {
-	Name     string
-	Args     []*Expr
-	Order    []Order
-	Filter   *Expr
-	Distinct bool
-	User     *UserFold // nil for a built-in function
-	As       *Expr
-}
-
-// inputs are the arguments, then the keys of their order.
-func (c *Call) inputs() []*Expr { return slices.Concat(c.Args, keysOf(c.Order)) }
-
-// keepsNulls reports whether the aggregate takes rows whose argument is NULL.
-func (c *Call) keepsNulls() bool { return c.Name == "array_agg" || c.User != nil }
-
-// Equal reports whether two calls give the same.
-func (c *Call) Equal(o *Call) bool {
-	return c.Name == o.Name && c.Distinct == o.Distinct && c.Filter.Equal(o.Filter) && slices.EqualFunc(c.Args, o.Args, (*Expr).Equal) &&
-		slices.EqualFunc(c.Order, o.Order, func(a, b Order) bool { return a.By.Equal(b.By) && a.Desc == b.Desc && a.NullsFirst == b.NullsFirst })
-}
-
 // Shape implements Node.
 func (g *Group) Shape() Shape {
 	s := Shape{Inputs: []*Node{&g.Input}, Exprs: g.Keys, Makes: SetOf(g.As...), Closed: true}
@@ -64,7 +41,7 @@ func (g *Group) Explain(*Run, Set) string {
 
 // Rows implements Node.
 func (g *Group) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	rows := x.Rows(g.Input, below(g, need))
+	rows := RowsOf(x, g.Input, below(g, need))
 	switch {
 	case g.Partial && len(g.Keys) > 0:
 		g.foldWhileItPays(x, rows, yield)
@@ -102,7 +79,7 @@ func (g *Group) fold(x *Run, rows Rows, level int, yield func(*Batch) bool) bool
 	t := g.newGroups(x, level)
 	defer t.free()
 	if g.Seed != nil && level == 0 {
-		for b := range x.Rows(g.Seed, ColumnsOf(g.Keys...)) {
+		for b := range RowsOf(x, g.Seed, ColumnsOf(g.Keys...)) {
 			t.enter(b)
 		}
 	}
@@ -154,7 +131,7 @@ func (g *Group) eachRowAlone(x *Run, b *Batch) *Batch {
 func (t *groups) take(b *Batch) {
 	x := t.x
 	if all := (account{x, t.held * t.shares}); t.later == nil && (t.Seed == nil || t.BeyondSeed) && all.tight() {
-		t.later = x.newPartitions()
+		t.later = newPartitions(x)
 	}
 	if t.later == nil {
 		t.add(b, t.enter(b))
@@ -204,11 +181,9 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 				b, numbers = b.only(ColumnsOf(c.inputs()...)).pick(rows), pick(numbers, rows, 0)
 			}
 		}
-		if sums, ok := t.calls[k].(*exactSums); ok && !c.Distinct {
-			if s, ok := t.x.units(c.Args[0], b); ok && sums.takes(s.scale) {
-				t.grow(sums.addUnits(numbers, s.values))
-				continue
-			}
+		if bytes, ok := t.x.AddFixedPoint(t.calls[k], c, numbers, b); ok {
+			t.grow(bytes)
+			continue
 		}
 		args := t.x.evalAll(c.inputs(), b)
 		if c.Distinct {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -23,7 +24,8 @@ func randomColumn(r *rand.Rand, t *types.Type, rows, distinct int, nulls bool) *
 		case v.Class == Floats:
 			v.F[i] = []float64{float64(n), math.Copysign(0, float64(r.IntN(2))-0.5), math.NaN(), -float64(n)}[n%4]
 		case v.Class == Decimals:
-			v.D[i] = Decimal{small: n - 3}.widen([]int32{0, 2, 2, 2, 25}[r.IntN(5)])
+			zeros := strings.Repeat("0", []int{0, 2, 2, 2, 25}[r.IntN(5)])
+			v.set(i, ValueOf(t, Must(ParseValue(t, strings.TrimSuffix(fmt.Sprint(n-3, ".", zeros), ".")))), 0)
 		case n > 0:
 			v.S[i] = fmt.Sprint("text ", n)
 		}
@@ -91,7 +93,7 @@ func foldedOneByOne(x *Run, g *Group, rows *Batch) (lines []string) {
 		if all[key] == nil {
 			all[key] = &group{first: i}
 			for _, c := range g.Calls {
-				all[key].states = append(all[key].states, folds[c.Name].begin(x, c))
+				all[key].states = append(all[key].states, c.NewState(x))
 			}
 		}
 		for k, c := range g.Calls {
@@ -139,12 +141,12 @@ func TestGroupsOnAnyCoresAndInAnyMemory(t *testing.T) {
 				pool.Create = func() (File, error) { return os.CreateTemp(t.TempDir(), "") }
 				x := &Run{Ctx: t.Context(), Pool: pool, MaxCores: cores}
 				var got []string
-				for b := range x.Rows(g, Outputs(g)) {
+				for b := range RowsOf(x, g, Outputs(g)) {
 					for i := range b.N {
 						got = append(got, rowText(b.Cols, i))
 					}
 				}
-				spilled := x.spilled+x.forksSpilled > 0
+				spilled := x.Spilled() > 0
 				x.Close()
 				if slices.Sort(got); !slices.Equal(got, want) || pool.Used() != 0 {
 					t.Errorf("%d keys, %d cores, %d bytes: %d groups differ from the %d expected, or %d bytes are left",

@@ -91,7 +91,7 @@ func (d *dividedGroups) foldRound() {
 		for ; i < len(d.round); i += len(d.forks) {
 			w.alive()
 			rows[i] = divideRows(w.evalAll(d.Keys, d.round[i]), len(d.forks))
-			w.scratch.ReleaseTo(0)
+			w.ReleaseTo(0)
 		}
 	})
 	d.x.Parallel(d.forks, func(i int, w *Run) {
@@ -148,24 +148,4 @@ func mixRoughly(hashes []uint64, v *Vector) {
 		}
 		hashes[i] = foldedProduct(hashes[i]+word, goldenRatio) * goldenRatio
 	}
-}
-
-// roughHash is the same for equal decimals: the last bits of their digits without trailing zeros.
-func (d Decimal) roughHash() uint64 {
-	if d.large == nil {
-		for d.small != 0 && d.small%10 == 0 {
-			d.small /= 10
-		}
-		return uint64(d.small)
-	}
-	digits := d.large.String()
-	end := len(digits)
-	for end > 1 && digits[end-1] == '0' {
-		end--
-	}
-	var word uint64
-	for _, c := range []byte(digits[truth(d.large.Sign() < 0):end]) {
-		word = 10*word + uint64(c-'0')
-	}
-	return word * uint64(d.large.Sign())
 }

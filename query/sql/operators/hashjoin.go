@@ -67,7 +67,7 @@ func (h *hashJoin) buildTable() {
 	case h.table.shared != nil:
 		h.hashTable = h.table.shared.hashedFor(h.x, h.matching)
 	default:
-		h.hashTable = h.x.hash(h.table.load(), h.matching, &h.account)
+		h.hashTable = hashRows(h.x, h.table.load(), h.matching, &h.account)
 	}
 	if h.allBuilt {
 		h.matched = make([]bool, h.table.n)
@@ -109,7 +109,7 @@ func (h *hashJoin) join(stream Rows, yield func(*Batch) bool) bool {
 // inPartitions spills both sides by the hash of their keys, and joins each pair of partitions with the smaller as the table.
 func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
 	x := h.x
-	built, streams := x.newPartitions(), x.newPartitions()
+	built, streams := newPartitions(x), newPartitions(x)
 	for b := range h.table.rows {
 		h.spill(built, b, h.build, h.allBuilt)
 	}
@@ -155,7 +155,7 @@ type probing struct {
 
 // pairs joins one batch.
 func (h *hashJoin) pairs(x *Run, b *Batch, yield func(*Batch) bool) bool {
-	defer x.scratch.ReleaseTo(x.scratch.Used())
+	defer x.ReleaseTo(x.Mark())
 	firsts := h.find(x.evalAll(h.probe, b), b.N)
 	p := &probing{hashJoin: h, x: x, b: b}
 	if h.allProbed {
@@ -221,9 +221,9 @@ func (p *probing) both(need Set) *Batch {
 // flush gives the pairs that meet the other conditions, and reports whether more are wanted.
 func (p *probing) flush(yield func(*Batch) bool) bool {
 	x := p.x
-	defer x.scratch.ReleaseTo(x.scratch.Used())
+	defer x.ReleaseTo(x.Mark())
 	x.alive()
-	if x.pairs += len(p.left); x.MaxPairs > 0 && x.pairs > x.MaxPairs {
+	if stateOf(x).pairs += len(p.left); x.MaxPairs > 0 && stateOf(x).pairs > x.MaxPairs {
 		Fail(ErrPairs)
 	}
 	if most := x.Pool.CrossPairs; len(p.build) == 0 && most > 0 && p.tried.Add(int64(len(p.left))) > most {

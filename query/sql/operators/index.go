@@ -146,25 +146,6 @@ func (t *index) number(columns []*Vector, n int, a *account) []int32 {
 	})
 }
 
-// onceForEachCode asks only for the numbers of the first row with each code.
-func onceForEachCode(codes []int32, size int, of func(rows []int32) []int32) []int32 {
-	known := make([]int32, size)
-	var firsts []int32
-	for i, c := range codes {
-		if known[c] == 0 {
-			known[c], firsts = 1, append(firsts, int32(i))
-		}
-	}
-	for j, k := range of(firsts) {
-		known[codes[firsts[j]]] = k
-	}
-	numbers := make([]int32, len(codes))
-	for i, c := range codes {
-		numbers[i] = known[c]
-	}
-	return numbers
-}
-
 func isWord(v *Vector) bool { return v.Class == Ints || v.Class == Floats }
 
 func (t *index) textsOf(column int) *textIndex {

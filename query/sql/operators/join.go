@@ -52,11 +52,11 @@ func (j *Join) Rows(x *Run, need Set, yield func(*Batch) bool) { j.Offer(x, need
 func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batch) bool) {
 	var sides []*side
 	for _, in := range j.Inputs {
-		s := x.newSide(in, below(j, need))
+		s := newSide(x, in, below(j, need))
 		defer s.close()
 		sides = append(sides, s)
 	}
-	largest := x.race(sides, j.On, below(j, need), j.streams, take)
+	largest := raceSides(x, sides, j.On, below(j, need), j.streams, take)
 	sides = slices.DeleteFunc(sides, func(s *side) bool { return s == largest })
 	if largest == nil || slices.ContainsFunc(sides, func(s *side) bool { return s.n == 0 }) {
 		return
@@ -77,7 +77,7 @@ func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batc
 		}
 	}
 	for len(sides) > 0 {
-		i, h := x.nextJoin(sides, on, have, sample)
+		i, h := nextJoin(x, sides, on, have, sample)
 		have = have.Or(sides[i].columns)
 		sides = slices.Delete(sides, i, i+1)
 		on = slices.DeleteFunc(slices.Clone(on), func(e *Expr) bool { return e.columns.In(have) })
@@ -101,7 +101,7 @@ func sampleOf(rows Rows) *Batch {
 }
 
 // nextJoin chooses the side that multiplies the stream least.
-func (x *Run) nextJoin(sides []*side, on []*Expr, have Set, sample *Batch) (chosen int, best *hashJoin) {
+func nextJoin(x *Run, sides []*side, on []*Expr, have Set, sample *Batch) (chosen int, best *hashJoin) {
 	least := math.Inf(1)
 	for i, s := range sides {
 		m := match(on, have, s.columns)
@@ -167,12 +167,12 @@ func (j *OuterJoin) Rows(x *Run, need Set, yield func(*Batch) bool) { j.Offer(x,
 
 // Offer implements Joiner.
 func (j *OuterJoin) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batch) bool) {
-	probe, build := x.newSide(j.Left, below(j, need)), x.newSide(j.Right, below(j, need))
+	probe, build := newSide(x, j.Left, below(j, need)), newSide(x, j.Right, below(j, need))
 	defer probe.close()
 	defer build.close()
 	probe.outer, build.outer = j.Kind != Semi, j.Full
 	swapped := false
-	switch x.race([]*side{probe, build}, j.On, below(j, need), j.streams, take) {
+	switch raceSides(x, []*side{probe, build}, j.On, below(j, need), j.streams, take) {
 	case nil:
 		return
 	case build:

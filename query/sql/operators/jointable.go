@@ -102,8 +102,8 @@ func (h *hashTable) slot(code uint64) *codeSlot {
 	}
 }
 
-func (x *Run) hash(rows *Batch, m matching, a *account) *hashTable {
-	defer x.scratch.ReleaseTo(x.scratch.Used())
+func hashRows(x *Run, rows *Batch, m matching, a *account) *hashTable {
+	defer x.ReleaseTo(x.Mark())
 	h, keys := &hashTable{by: m.build}, x.evalAll(m.build, rows)
 	if ranges, codes := rangesOf(keys, m.strict); ranges != nil && fault.IntegerKeys.Take() {
 		h.ranges = ranges

@@ -38,27 +38,27 @@ func (l *Lateral) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		join = &OuterJoin{Left: held, Right: sub, On: on, Column: l.Column}
 	}
 	var keys index
-	a, rows, domain := account{x: x}, x.newBuffer(), x.newBuffer()
+	a, rows, domain := account{x: x}, newBuffer(x), newBuffer(x)
 	reset := func() {
 		a.free()
 		rows.drop()
 		domain.drop()
-		delete(x.kept, held)
-		keys, rows, domain = index{}, x.newBuffer(), x.newBuffer()
+		delete(stateOf(x).kept, held)
+		keys, rows, domain = index{}, newBuffer(x), newBuffer(x)
 	}
 	defer reset()
 	flush := func() bool {
 		defer reset()
 		a.free()
-		keys, x.kept[held], x.kept[l.Domain] = index{}, rows, domain
-		for b := range x.Rows(join, need) {
+		keys, stateOf(x).kept[held], stateOf(x).kept[l.Domain] = index{}, rows, domain
+		for b := range RowsOf(x, join, need) {
 			if !yield(b) {
 				return false
 			}
 		}
 		return true
 	}
-	for b := range x.Rows(l.Input, below(l, need)) {
+	for b := range RowsOf(x, l.Input, below(l, need)) {
 		numbers, fresh := keys.add(byForm(x.evalAll(l.Outer, b)), b.N, &a)
 		numbered := b.only(held.Columns)
 		numbered.Put(l.InputNumber.Index, vectorOf(numbers))

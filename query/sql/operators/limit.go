@@ -29,11 +29,11 @@ func (l *Limit) IsFixed() bool { return l.Ties == nil && ColumnsOf(l.Count, l.Of
 // unlimited is more rows than there are; twice as many are an int still.
 const unlimited = math.MaxInt / 4
 
-// count evaluates a number of rows.
-func (x *Run) count(e *Expr, absent int) int { return x.countIn(&Batch{N: 1}, e, absent) }
+// countOf evaluates a number of rows.
+func countOf(x *Run, e *Expr, absent int) int { return countIn(x, &Batch{N: 1}, e, absent) }
 
 // countIn evaluates a number of rows for a batch of one row.
-func (x *Run) countIn(b *Batch, e *Expr, absent int) int {
+func countIn(x *Run, b *Batch, e *Expr, absent int) int {
 	if e == nil {
 		return absent
 	}
@@ -50,8 +50,8 @@ func (x *Run) countIn(b *Batch, e *Expr, absent int) int {
 func (l *Limit) bounds(x *Run) (from, to int) { return l.boundsIn(x, &Batch{N: 1}) }
 
 func (l *Limit) boundsIn(x *Run, row *Batch) (from, to int) {
-	from = x.countIn(row, l.Offset, 0)
-	return from, min(from+x.countIn(row, l.Count, unlimited), unlimited)
+	from = countIn(x, row, l.Offset, 0)
+	return from, min(from+countIn(x, row, l.Count, unlimited), unlimited)
 }
 
 // quota is how far the rows of one value of Per have come.
@@ -77,7 +77,7 @@ func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	var key []byte
 	a := account{x: x}
 	defer a.free()
-	x.Rows(l.Input, below(l, need))(func(b *Batch) bool {
+	RowsOf(x, l.Input, below(l, need))(func(b *Batch) bool {
 		numbers, fresh := keys.add(x.evalAll(l.Per, b), b.N, &a)
 		a.grow(quotaBytes * len(fresh))
 		for _, i := range fresh {
@@ -106,4 +106,10 @@ func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		}
 		return yield(b.pick(rows)) && (len(l.Per) > 0 || quotas[0].seen < quotas[0].to || tied)
 	})
+}
+
+// Wanted returns how many rows a limit with fixed bounds reads.
+func (l *Limit) Wanted(x *Run) int {
+	_, to := l.bounds(x)
+	return to
 }

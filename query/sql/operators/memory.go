@@ -3,6 +3,7 @@ package operators
 import (
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -130,15 +131,64 @@ func (v *Vector) needs(bytes int) {
 	}
 }
 
-// Collect returns all batches of an operator. They stay charged until the run is closed.
-func (x *Run) Collect(n Node, need Set) (all []*Batch) {
+// Retain returns all batches. They stay charged until the run is closed.
+func (x *Run) Retain(rows Rows) (all []*Batch) {
 	x.openMeters()
 	x.collected.OpenBeside(&x.held)
-	for b := range x.Rows(n, need) {
+	for b := range rows {
 		if x.scratch.Used() > 0 || x.spilled > 0 { // otherwise they are no larger than what was read or is held
 			Check(x.collected.Charge(b.Bytes()))
 		}
 		all = append(all, b)
 	}
 	return all
+}
+
+// Mark returns what is charged for the values of the current batch, for ReleaseTo.
+func (x *Run) Mark() int { return x.scratch.Used() }
+
+// ReleaseTo releases what was charged for values since a Mark.
+func (x *Run) ReleaseTo(mark int) { x.scratch.ReleaseTo(mark) }
+
+// OpenMeter opens a meter on the request's account, for memory that does not count towards spilling.
+func (x *Run) OpenMeter(m *budget.Meter) { m.OpenBeside(&x.held) }
+
+// Peak is the most memory that the query's operators have held.
+func (x *Run) Peak() int64 { return x.peak.Load() }
+
+// account is the memory that one operator holds.
+type account struct {
+	x    *Run
+	held int64
+}
+
+func (a *account) grow(bytes int) {
+	x, n := a.x, int64(bytes)
+	a.held += n
+	x.used += n
+	root := x.root()
+	used := root.all.Add(n)
+	if used > root.peak.Load() {
+		root.peak.Store(used)
+	}
+	switch all := x.Pool.used.Add(n); {
+	case n <= 0:
+	case used > x.Pool.Query:
+		Failf("%w (sql_query_memory: %d MiB); select fewer rows or columns, or raise the setting", ErrMemory, x.Pool.Query>>20)
+	case all > x.Pool.Total:
+		Failf("%w (sql_memory: %d MiB); try again later", ErrBusy, x.Pool.Total>>20)
+	}
+	if n > 0 {
+		x.chargeHeld()
+	} else {
+		x.held.ReleaseTo(int(x.used))
+	}
+}
+
+func (a *account) free() { a.grow(int(-a.held)) }
+
+// tight reports whether the operator should go on on disk: it has a quarter of the query's memory, or half is gone and it has a share worth giving up.
+func (a *account) tight() bool {
+	p := a.x.Pool
+	return p.Disk > 0 && (a.held > p.Query/4 || a.held > p.Query/32 && (a.x.inUse() > p.Query/2 || p.used.Load() > p.Total/2))
 }

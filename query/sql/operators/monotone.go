@@ -82,11 +82,11 @@ func (t *timeTerms) changes(x *Run, ticks []int64) []bool {
 	if len(t.terms) == 0 || len(changed) == 0 {
 		return changed
 	}
-	defer x.scratch.ReleaseTo(x.scratch.Used())
+	defer x.ReleaseTo(x.Mark())
 	b := &Batch{N: len(ticks)}
 	b.Put(t.column.Index, intsOf(t.column.Type, ticks))
 	var zones []*time.Location
-	if zone := (&Vector{maker: x}).Zone(); t.zoned && zone != time.UTC {
+	if zone := x.Session.Zone(); t.zoned && zone != time.UTC {
 		zones = append(zones, zone)
 	}
 	if fails(func() { // only the rows that meet the conditions may cause an error
@@ -143,14 +143,6 @@ func intsOf(t *types.Type, values []int64) *Vector {
 	return &Vector{Type: t, Class: Ints, Null: noNulls(len(values)), I: values}
 }
 
-// noNulls returns a list that nobody may change.
-func noNulls(n int) []bool {
-	if n > len(neverNull) {
-		return make([]bool, n)
-	}
-	return neverNull[:n:n]
-}
-
 // TimeTerms returns the largest monotone parts of an expression in which a time column occurs.
 func TimeTerms(column, e *Expr) []*Expr {
 	t := timeTerms{column: column}
@@ -163,14 +155,4 @@ func HasTimeBucket(column *Expr, list ...*Expr) bool {
 	t := timeTerms{column: column}
 	t.add(list...)
 	return slices.ContainsFunc(t.terms, func(e *Expr) bool { return !t.isTime(e) && e.Type.Kind != types.Boolean })
-}
-
-// Required is a value, and fails for a row in which a condition is not true.
-func Required(value, condition *Expr, state, message string) *Expr {
-	return call("required", value.Type, func(out *Vector, args []*Vector) {
-		if slices.Contains(args[1].I, 0) {
-			FailAs(state, "%s", message)
-		}
-		out.copyAt(0, args[0])
-	}, value, condition)
 }

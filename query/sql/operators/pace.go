@@ -75,3 +75,12 @@ func moved[T any](x *Run, list []T, more int) []T {
 	}
 	return out
 }
+
+// Deliver passes an operator's batch to its consumer, in short steps if others wait, and reports whether more rows are
+// wanted. It skips an empty batch. What was charged for the batch is released afterwards.
+func (x *Run) Deliver(b *Batch, yield func(*Batch) bool) bool {
+	if x.alive(); b.N > shortRows && x.step() == shortRows {
+		return x.handOn(b, func(b *Batch) bool { return x.inSteps(b, yield) })
+	}
+	return x.handOn(b, func(b *Batch) bool { return b.N == 0 || yield(b) })
+}

@@ -1,7 +1,6 @@
 package operators
 
 import (
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -14,21 +13,6 @@ type hurry struct{ rests int }
 func (h *hurry) Rest()         { h.rests++ }
 func (h *hurry) Hurried() bool { return true }
 func (h *hurry) Wait(f func()) { f() }
-
-func TestSortNumbersAsFarAsAsked(t *testing.T) {
-	r, x := rand.New(rand.NewPCG(3, 3)), &Run{Ctx: t.Context()}
-	for range 200 {
-		list, distinct := make([]int64, 1+r.IntN(5000)), 1+r.Int64N(3000)
-		for i := range list {
-			list[i] = r.Int64N(distinct)
-		}
-		want, from := slices.Sorted(slices.Values(list)), r.IntN(len(list))
-		to := from + 1 + r.IntN(len(list)-from)
-		if sortNumbers(x, list, from, to); !slices.Equal(list[from:to], want[from:to]) {
-			t.Fatalf("%d to %d of %d values differ", from, to, len(list))
-		}
-	}
-}
 
 // A join, a group and a sort give the same rows in short steps, and rest between them.
 func TestShortSteps(t *testing.T) {
@@ -45,7 +29,7 @@ func TestShortSteps(t *testing.T) {
 	group := &Group{Input: join, Keys: []*Expr{column(0)}, As: []int{0}, Calls: []*Call{{Name: "sum", Args: []*Expr{column(1)}, As: column(2)}}}
 	run := func(p Pace) (sums []int64) {
 		x := &Run{Ctx: t.Context(), Pool: &Pool{Query: 1 << 30, Total: 1 << 30}, Pace: p}
-		for b := range x.Rows(&Sort{Input: group, Order: []Order{{By: column(0)}}}, SetOf(2)) {
+		for b := range RowsOf(x, &Sort{Input: group, Order: []Order{{By: column(0)}}}, SetOf(2)) {
 			if sums = append(sums, b.Cols[2].I...); p != nil && b.N > shortRows {
 				t.Fatalf("a step of %d rows", b.N)
 			}

@@ -220,3 +220,6 @@ func (p *Packed) asInt(constant *Vector) (n int64, ok bool) {
 	d = d.widen(int32(scale))
 	return d.small, d.large == nil
 }
+
+// HasNulls reports whether any value is NULL.
+func (p *Packed) HasNulls() bool { return p.nulls != nil }

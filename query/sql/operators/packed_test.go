@@ -2,16 +2,18 @@ package operators
 
 import (
 	"math"
+	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func TestZonesRuleOutWhatNoRowMeets(t *testing.T) {
-	v, x := vectorOf([]int32{3, 0, 5, 4}), &Run{}
+	v, x := &Vector{Type: bigint, Class: Ints, Null: make([]bool, 4), I: []int64{3, 0, 5, 4}}, &Run{}
 	v.Null[1] = true
-	k, column := &Block{N: 4, Columns: map[int]*Packed{0: Pack(v)}}, &Expr{Op: OpColumn, Type: bigint, columns: SetOf(0)}
+	k, column := PackedRows{To: 4, Columns: map[int]*Packed{0: Pack(v)}}, &Expr{Op: OpColumn, Type: bigint, columns: SetOf(0)}
 	for op := range comparisons {
 		for n := range int64(8) {
 			e := Compare(op, column, Integer(n))
@@ -34,7 +36,7 @@ func TestPackedComparisonsKeepTheSameRows(t *testing.T) {
 	for _, c := range [][2]*Vector{{ints, ints}, {oneScale, mixed}, {oneScale, large}, {mixed, oneScale}, {large, mixed}} {
 		v, constants, x := c[0], c[1], &Run{}
 		v.Null[1] = true
-		k, column := &Block{N: len(v.Null), Columns: map[int]*Packed{0: Pack(v)}}, &Expr{Op: OpColumn, Type: v.Type, columns: SetOf(0)}
+		k, column := PackedRows{To: len(v.Null), Columns: map[int]*Packed{0: Pack(v)}}, &Expr{Op: OpColumn, Type: v.Type, columns: SetOf(0)}
 		for op := range comparisons {
 			for i := range constants.Null {
 				e := []*Expr{Compare(op, column, &Expr{Op: OpValue, Type: v.Type, Value: constants.slice(i, i+1)})}
@@ -45,4 +47,62 @@ func TestPackedComparisonsKeepTheSameRows(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestBlocksKeepTheSameRowsInAnyOrderOfConditions(t *testing.T) {
+	const n = 3*BatchRows + 77
+	r := rand.New(rand.NewPCG(1, 1))
+	b := &Batch{n, []*Vector{NewVector(bigint, n), NewVector(bigint, n), NewVector(bigint, n), NewVector(types.VarcharType, n)}}
+	for i := range n {
+		b.Cols[0].I[i], b.Cols[1].I[i] = r.Int64N(100), r.Int64N(100)
+		if null := r.IntN(9) == 0; null {
+			b.Cols[2].Null[i], b.Cols[3].Null[i] = true, true
+		} else {
+			b.Cols[2].I[i], b.Cols[3].S[i] = r.Int64N(100), strconv.Itoa(r.IntN(10))
+		}
+	}
+	k := PackedRows{To: n, Columns: map[int]*Packed{}}
+	for c, v := range b.Cols {
+		k.Columns[c] = Pack(v)
+	}
+	var condition func() *Expr
+	condition = func() *Expr {
+		op, column := []string{"=", "<>", "<", "<=", ">", ">="}[r.IntN(6)], Column(r.IntN(3), "", bigint)
+		switch r.IntN(6) {
+		case 0:
+			return Compare(op, column, Column(r.IntN(3), "", bigint))
+		case 1:
+			return Compare(op, Column(3, "", types.VarcharType), Constant(types.VarcharType, []byte{'0' + byte(r.IntN(10))}))
+		case 2:
+			return Form(OpOr, boolean, Not(condition()), IsNull(column))
+		}
+		return Compare(op, column, Integer(r.Int64N(110)-5))
+	}
+	for range 200 {
+		where := []*Expr{condition(), condition(), condition()}[r.IntN(3):]
+		if got, want := passingRows(t, k, where), (&Run{Ctx: t.Context()}).passing(where, b); !slices.Equal(got, want) {
+			t.Fatalf("%s: %d rows, want %d", List(where), len(got), len(want))
+		}
+	}
+}
+
+func outOfZone(k PackedRows, x *Run, e *Expr) bool {
+	return !(&packedFilter{PackedRows: k, x: x}).prepare([]*Expr{e}, nil)
+}
+
+// passingRows returns the numbers of the packed rows that meet some conditions.
+func passingRows(t *testing.T, k PackedRows, where []*Expr) (rows []int32) {
+	const number = 9
+	numbers := NewVector(bigint, k.To)
+	for i := range numbers.I {
+		numbers.I[i] = int64(i)
+	}
+	k.Columns[number] = Pack(numbers)
+	k.Scan(&Run{Ctx: t.Context()}, where, nil, SetOf(number), func(b *Batch) bool {
+		for _, r := range b.Cols[number].I {
+			rows = append(rows, int32(r))
+		}
+		return true
+	})
+	return rows
 }

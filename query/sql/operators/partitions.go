@@ -17,10 +17,10 @@ type partitions [fanOut]struct {
 	waiting  int    // how many
 }
 
-func (x *Run) newPartitions() *partitions {
+func newPartitions(x *Run) *partitions {
 	var p partitions
 	for i := range p {
-		p[i].buffer = x.newBuffer()
+		p[i].buffer = newBuffer(x)
 		p[i].onDisk = true
 	}
 	return &p

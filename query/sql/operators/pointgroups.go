@@ -110,7 +110,7 @@ func (g *pointGroups) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	o := g.points.outline(x, m, g.fields)
 	r, wanted := g.runsOf(x, m, o), true
 	if len(r.rows) > 0 {
-		x.Rows(g.merging(r, o.ofTime), need)(func(b *Batch) bool {
+		RowsOf(x, g.merging(r, o.ofTime), need)(func(b *Batch) bool {
 			wanted = yield(b)
 			return wanted
 		})
@@ -118,7 +118,7 @@ func (g *pointGroups) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	if len(r.rest) > 0 && wanted {
 		rest := *g.group
 		rest.Input = &pointsLeft{o, &m.chunk, o.partsOf(r.rest)}
-		x.Rows(&rest, need)(yield)
+		RowsOf(x, &rest, need)(yield)
 	}
 }
 
@@ -267,25 +267,6 @@ func (r *runs) summarise(c *series.Chunk, f PointField, offset int, rows []int32
 		}
 	}
 	return series.Summary{Count: unknown}
-}
-
-// coded gives the texts of a vector a dictionary, so that each is hashed once however often it is picked.
-func coded(v *Vector) *Vector {
-	if v.Class != Strings {
-		return v
-	}
-	out, known := *v, make(map[string]int32, len(v.S))
-	out.codes, out.dictionary = make([]int32, len(v.S)), Nulls(v.Type, 1)
-	for i, text := range v.S {
-		if !v.Null[i] && known[text] == 0 {
-			known[text] = int32(len(out.dictionary.S))
-			out.dictionary.S, out.dictionary.Null = append(out.dictionary.S, text), append(out.dictionary.Null, false)
-		}
-		if !v.Null[i] {
-			out.codes[i] = known[text]
-		}
-	}
-	return &out
 }
 
 // merging returns the Group of the runs that meet conditions. It takes a row for each run, whose time is the run's first.

@@ -134,18 +134,6 @@ func (p *Points) fieldAt(index int) int {
 	return slices.IndexFunc(p.Fields, func(f PointField) bool { return f.Index == index })
 }
 
-var batchOfOnes = slices.Repeat([]int32{1}, BatchRows)
-
-// repeatedCoded gives value i of a vector n times. A text gets a dictionary, so that it is hashed once.
-func repeatedCoded(v *Vector, i, n int) *Vector {
-	out := v.slice(i, i+1).repeated(n)
-	if v.Class == Strings && !v.Null[i] {
-		out.codes = batchOfOnes[:n:n]
-		out.dictionary = &Vector{Type: v.Type, Null: []bool{true, false}, S: []string{"", v.S[i]}}
-	}
-	return out
-}
-
 // isNumber reports whether a type's values are the words of its form, or their bits.
 func isNumber(t *types.Type) bool {
 	return series.FormOf(t.Kind) != series.Bytes && t.Kind != types.Boolean && t.Kind != types.Date
@@ -197,17 +185,4 @@ func vectorOfColumn(c *series.Column, t *types.Type, from, to int) *Vector {
 		}
 	}
 	return Decode(encoded, to-from, []*types.Type{t})[0]
-}
-
-// MayHold reports whether a batch of one row meets conditions, or causes an error.
-func (x *Run) MayHold(conditions []*Expr, b *Batch) bool {
-	holds := true
-	fails(func() { holds = len(x.passing(conditions, b)) > 0 })
-	return holds
-}
-
-// Wanted returns how many rows a limit with fixed bounds reads.
-func (l *Limit) Wanted(x *Run) int {
-	_, to := l.bounds(x)
-	return to
 }

@@ -3,8 +3,6 @@ package operators
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -53,12 +51,11 @@ type Run struct {
 	MaxCores int               // that its operators may use; see Cores
 	NewPace  func() Pace       // makes the pace of a fork; needed if there is a Pace and MaxCores is above 1
 
+	// Operators is what the operators of this run share. Package operators sets it, and Close releases it.
+	Operators interface{ Release() }
+
 	used      int64
-	pairs     int
-	constants sync.Map        // *Expr: what was computed once for it
-	kept      map[any]*buffer // rows that operators leave for others
-	sieves    map[Node][]Sieve
-	stats     map[Node]*stat
+	constants sync.Map // *Expr: what was computed once for it
 	file      File
 	spilled   int64
 
@@ -74,11 +71,6 @@ type Run struct {
 	floor                    int
 }
 
-type stat struct {
-	rows int
-	time time.Duration
-}
-
 // Close gives memory and disk back. REQUIRES: no operator runs any more.
 func (x *Run) Close() {
 	x.closeForks()
@@ -91,132 +83,8 @@ func (x *Run) Close() {
 	if x.file != nil {
 		_ = x.file.Close() // nothing of it is needed
 	}
-	x.used, x.spilled, x.file, x.kept = 0, 0, nil, nil
-}
-
-// Substituter is a Source that may compute an operator's rows in another way.
-type Substituter interface {
-	// Substitute returns the operator, or one whose Rows gives the same.
-	Substitute(Node) Node
-}
-
-// Rows runs an operator, and gives exactly those of the needed columns that it has.
-func (x *Run) Rows(n Node, need Set) Rows {
-	if x.kept == nil {
-		x.kept, x.stats = map[any]*buffer{}, map[Node]*stat{}
+	if x.Operators != nil {
+		x.Operators.Release()
 	}
-	need = need.And(Outputs(n))
-	return func(yield func(*Batch) bool) {
-		if x.Analyze {
-			var end func()
-			yield, end = x.measured(n, yield)
-			defer end()
-		}
-		runs := n
-		if s, ok := x.Source.(Substituter); ok {
-			runs = s.Substitute(n)
-		}
-		runs.Rows(x, need, func(b *Batch) bool {
-			if x.alive(); b.N > shortRows && x.step() == shortRows {
-				return x.handOn(b.only(need), func(b *Batch) bool { return x.inSteps(b, yield) })
-			}
-			return x.handOn(b.only(need), func(b *Batch) bool { return b.N == 0 || yield(b) })
-		})
-	}
-}
-
-// measured counts an operator's rows, and the time that isn't its consumer's.
-func (x *Run) measured(n Node, yield func(*Batch) bool) (counting func(*Batch) bool, end func()) {
-	if x.stats[n] == nil {
-		x.stats[n] = &stat{}
-	}
-	s, since := x.stats[n], time.Now()
-	end = func() { s.time += time.Since(since) }
-	return func(b *Batch) bool {
-		end()
-		s.rows += b.N
-		defer func() { since = time.Now() }()
-		return yield(b)
-	}, end
-}
-
-// Explainer is an operator that says more than its shape does.
-type Explainer interface {
-	Explain(x *Run, need Set) string
-}
-
-// Explain gives a line for each operator; after a run with Analyze, with its rows and its time, that of its inputs included.
-func (x *Run) Explain(root Node, need Set) (lines []string) {
-	seen := map[Node]bool{}
-	var walk func(n Node, need Set, depth int)
-	walk = func(n Node, need Set, depth int) {
-		s := n.Shape()
-		line := strings.TrimSpace(s.Name + " " + List(s.Exprs))
-		if e, ok := n.(Explainer); ok {
-			line = e.Explain(x, need)
-		}
-		if line != "" {
-			if st := x.stats[n]; st != nil {
-				line += fmt.Sprintf(" [%d rows, %.1f ms]", st.rows, st.time.Seconds()*1e3)
-			}
-			x.charge(2*depth + len(line))
-			lines = append(lines, strings.Repeat("  ", depth)+line)
-			depth++
-		}
-		if seen[n] {
-			return
-		}
-		seen[n], need = true, below(n, need)
-		for _, in := range s.Inputs {
-			walk(*in, need, depth)
-		}
-		if a, ok := n.(*Apply); ok {
-			need = a.wanted()
-		}
-		if s.Aside != nil {
-			walk(s.Aside, need.Or(s.Makes), depth)
-		}
-	}
-	walk(root, need, 0)
-	if x.Analyze {
-		lines = append(lines, fmt.Sprintf("Peak memory: %d KiB; spilled: %d KiB", x.peak.Load()>>10, (x.spilled+x.forksSpilled)>>10))
-	}
-	return lines
-}
-
-// account is the memory that one operator holds.
-type account struct {
-	x    *Run
-	held int64
-}
-
-func (a *account) grow(bytes int) {
-	x, n := a.x, int64(bytes)
-	a.held += n
-	x.used += n
-	root := x.root()
-	used := root.all.Add(n)
-	if used > root.peak.Load() {
-		root.peak.Store(used)
-	}
-	switch all := x.Pool.used.Add(n); {
-	case n <= 0:
-	case used > x.Pool.Query:
-		Failf("%w (sql_query_memory: %d MiB); select fewer rows or columns, or raise the setting", ErrMemory, x.Pool.Query>>20)
-	case all > x.Pool.Total:
-		Failf("%w (sql_memory: %d MiB); try again later", ErrBusy, x.Pool.Total>>20)
-	}
-	if n > 0 {
-		x.chargeHeld()
-	} else {
-		x.held.ReleaseTo(int(x.used))
-	}
-}
-
-func (a *account) free() { a.grow(int(-a.held)) }
-
-// tight reports whether the operator should go on on disk: it has a quarter of the query's memory, or half is gone and it has a share worth giving up.
-func (a *account) tight() bool {
-	p := a.x.Pool
-	return p.Disk > 0 && (a.held > p.Query/4 || a.held > p.Query/32 && (a.x.inUse() > p.Query/2 || p.used.Load() > p.Total/2))
+	x.used, x.spilled, x.file = 0, 0, nil
 }

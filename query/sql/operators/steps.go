@@ -24,7 +24,7 @@ func (f *Filter) Shape() Shape {
 
 // Rows implements Node.
 func (f *Filter) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	x.Rows(f.Input, below(f, need))(func(b *Batch) bool { return yield(x.Where(f.Where, b, need)) })
+	RowsOf(x, f.Input, below(f, need))(func(b *Batch) bool { return yield(x.Where(f.Where, b, need)) })
 }
 
 // Project adds a column for each expression.
@@ -60,7 +60,7 @@ func (p *Project) below(need Set) Set {
 
 // Rows implements Node.
 func (p *Project) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	x.Rows(p.Input, p.below(need))(func(b *Batch) bool {
+	RowsOf(x, p.Input, p.below(need))(func(b *Batch) bool {
 		out := b.only(need)
 		x.chargeSlots(len(p.Exprs), b.N)
 		for i, e := range p.Exprs {
@@ -93,7 +93,7 @@ func (u *Union) Shape() Shape {
 // Rows implements Node.
 func (u *Union) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	for _, in := range u.Inputs {
-		for b := range x.Rows(in, need) {
+		for b := range RowsOf(x, in, need) {
 			if !yield(b) {
 				return
 			}
@@ -115,10 +115,10 @@ func (s *Shared) Shape() Shape {
 
 // Rows implements Node.
 func (s *Shared) Rows(x *Run, _ Set, yield func(*Batch) bool) {
-	if x.kept[s] == nil {
-		x.kept[s] = x.collect(x.Rows(s.Input, s.Columns))
+	if stateOf(x).kept[s] == nil {
+		stateOf(x).kept[s] = collect(x, RowsOf(x, s.Input, s.Columns))
 	}
-	x.kept[s].rows(yield)
+	stateOf(x).kept[s].rows(yield)
 }
 
 // Given are rows that an operator further up provides: Apply or Recursion.
@@ -131,7 +131,7 @@ type Given struct {
 func (g *Given) Shape() Shape { return Shape{Name: g.Name, Makes: g.Columns} }
 
 // Rows implements Node.
-func (g *Given) Rows(x *Run, _ Set, yield func(*Batch) bool) { x.kept[g].rows(yield) }
+func (g *Given) Rows(x *Run, _ Set, yield func(*Batch) bool) { stateOf(x).kept[g].rows(yield) }
 
 // MaxRounds bounds the rounds of a recursion.
 const MaxRounds = 100_000
@@ -152,10 +152,10 @@ func (r *Recursion) Shape() Shape {
 // Rows implements Node.
 func (r *Recursion) Rows(x *Run, _ Set, yield func(*Batch) bool) {
 	var seen index
-	a, last, made := account{x: x}, x.newBuffer(), x.newBuffer()
+	a, last, made := account{x: x}, newBuffer(x), newBuffer(x)
 	defer func() { a.free(); last.drop(); made.drop() }()
 	for round, step := 0, r.First; round < MaxRounds; round, step = round+1, r.Next {
-		for b := range x.Rows(step, r.Last.Columns) {
+		for b := range RowsOf(x, step, r.Last.Columns) {
 			if r.Distinct {
 				_, fresh := seen.add(x.evalAll(r.Columns, b), b.N, &a)
 				b = b.pick(fresh)
@@ -168,18 +168,9 @@ func (r *Recursion) Rows(x *Run, _ Set, yield func(*Batch) bool) {
 			return
 		}
 		last.drop()
-		last, made, x.kept[r.Last] = made, x.newBuffer(), made
+		last, made, stateOf(x).kept[r.Last] = made, newBuffer(x), made
 	}
 	Failf("WITH RECURSIVE did not finish within %d iterations", MaxRounds)
-}
-
-func anyNull(columns []*Vector, i int) bool {
-	for _, v := range columns {
-		if v.Null[i] {
-			return true
-		}
-	}
-	return false
 }
 
 // Constants are rows that are at hand.
@@ -198,3 +189,29 @@ func (c *Constants) Shape() Shape {
 
 // Rows implements Node.
 func (c *Constants) Rows(_ *Run, _ Set, yield func(*Batch) bool) { c.pieces(yield) }
+
+// Values are rows of expressions without columns, as INSERT … VALUES lists them.
+type Values struct {
+	List    [][]*Expr
+	Columns []*Expr
+}
+
+// Shape implements Node.
+func (v *Values) Shape() Shape { return Shape{Name: "Values", Makes: ColumnsOf(v.Columns...)} }
+
+// Rows implements Node.
+func (v *Values) Rows(x *Run, _ Set, yield func(*Batch) bool) {
+	for rest := v.List; len(rest) > 0; {
+		b := &Batch{N: min(len(rest), BatchRows)}
+		for c, column := range v.Columns {
+			values := NewVector(column.Type, b.N)
+			for i, row := range rest[:b.N] {
+				values.set(i, x.Scalar(row[c]), 0)
+			}
+			b.Put(column.Index, values)
+		}
+		if rest = rest[b.N:]; !yield(b) {
+			return
+		}
+	}
+}

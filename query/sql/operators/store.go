@@ -208,7 +208,7 @@ func (s *Store) Read(number, partition, from, to, bytes int) (chunks []Chunk) {
 func (s *Store) Spilled() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.memory.x.spilled
+	return s.memory.x.Spilled()
 }
 
 // Feed is an operator whose rows a function gives.

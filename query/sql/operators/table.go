@@ -26,7 +26,7 @@ func (t *Tables) Add(rows *Batch, columns Set) Node {
 func (t *Tables) Read(x *Run, n Node, need Set) Node {
 	rows, a := &Batch{}, account{x: x}
 	defer a.free()
-	for b := range x.Rows(n, need) {
+	for b := range RowsOf(x, n, need) {
 		rows.keep(b, &a)
 	}
 	return t.Add(rows, Outputs(n))
@@ -60,7 +60,7 @@ func (t *table) hashedFor(x *Run, m matching) *hashTable {
 	a := &account{x: t.of.x}
 	a.x.Pace = x.Pace
 	defer a.free() // of one that has failed
-	t.hashed = append(t.hashed, x.hash(t.rows, m, a))
+	t.hashed = append(t.hashed, hashRows(x, t.rows, m, a))
 	a.held = 0
 	return t.hashed[len(t.hashed)-1]
 }

@@ -169,3 +169,24 @@ func integerBucket(width, n int64) int64 {
 	}
 	return multiplyInts(floorDiv(n, width), width)
 }
+
+// buckets numbers the stretches of one width.
+type buckets struct {
+	number func(time int64) int64
+	start  func(number int64) int64
+}
+
+func bucketsOf(width *Vector) buckets {
+	if width.Null[0] {
+		FailAs(sqlstate.InvalidParameterValue, "the width of time_bucket_gapfill must not be NULL")
+	}
+	if width.Class == Ints {
+		n := width.I[0]
+		return buckets{func(t int64) int64 { return integerBucket(n, t) / n }, func(i int64) int64 { return multiplyInts(i, n) }}
+	}
+	w := width.Interval(0)
+	return buckets{
+		func(t int64) int64 { number, _ := bucket(w, t); return number },
+		func(number int64) int64 { return bucketStart(w, number) },
+	}
+}

@@ -27,10 +27,10 @@ func (w *WholeGroups) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	a := account{x: x}
 	defer a.free()
 	var cut *hashTable
-	x.Rows(&g, g.Shape().Makes)(func(b *Batch) bool {
+	RowsOf(x, &g, g.Shape().Makes)(func(b *Batch) bool {
 		if cut == nil {
 			keys := Splice([]*Batch{{1, x.evalAll(ofRows, input.first)}, {1, x.evalAll(ofRows, input.last)}})
-			cut = x.hash(keys, matching{build: by}, &a)
+			cut = hashRows(x, keys, matching{build: by}, &a)
 		}
 		whole, kept := make([]int32, 0, b.N), []int32(nil)
 		for i, r := range cut.find(x.evalAll(ofGroups, b), b.N) {
@@ -56,7 +56,7 @@ type ends struct {
 
 // Rows implements Node.
 func (e *ends) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	x.Rows(e.Node, need)(func(b *Batch) bool {
+	RowsOf(x, e.Node, need)(func(b *Batch) bool {
 		if e.last = b.Slice(b.N-1, b.N); e.first == nil {
 			e.first = b.Slice(0, 1)
 		}

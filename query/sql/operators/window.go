@@ -5,12 +5,6 @@ import (
 	"sort"
 )
 
-// WindowArgs are the functions that need OVER, with how many arguments they take at least and at most.
-var WindowArgs = map[string][2]int{
-	"row_number": {}, "rank": {}, "dense_rank": {}, "percent_rank": {}, "cume_dist": {}, "ntile": {1, 1},
-	"lag": {1, 3}, "lead": {1, 3}, "first_value": {1, 1}, "last_value": {1, 1}, "nth_value": {2, 2},
-}
-
 // Window adds a column that a function makes of each row's neighbours. One partition at a time has to fit in memory.
 type Window struct {
 	Input      Node
@@ -54,7 +48,7 @@ func (w *Window) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		held.keep(rest, &a)
 		return more
 	}
-	for b := range x.Rows(&Sort{Input: w.Input, Order: slices.Concat(apart, w.Order)}, below(w, need)) {
+	for b := range RowsOf(x, &Sort{Input: w.Input, Order: slices.Concat(apart, w.Order)}, below(w, need)) {
 		keys := x.evalAll(w.Partition, b)
 		for i := range b.N {
 			if i > 0 && compareRows(apart, keys, i-1, keys, i) != 0 || i == 0 && held.N > 0 && compareRows(apart, last, 0, keys, 0) != 0 {
@@ -102,7 +96,7 @@ func (w *Window) compute(b *Batch, ends []int, a *account) *Vector {
 		if bound.Offset != nil && w.Unit == "range" {
 			f.reach[i] = x.eval(bound.Offset, b)
 		} else {
-			f.steps[i] = bound.Side * x.count(bound.Offset, unlimited)
+			f.steps[i] = bound.Side * countOf(x, bound.Offset, unlimited)
 		}
 	}
 	for _, end := range ends {
@@ -206,8 +200,6 @@ func (f *frames) framed(i, from, to int) {
 	}
 }
 
-func (f *frames) begin() state { return folds[f.Call.Name].begin(f.x, f.Call) }
-
 func (f *frames) add(s state, i int) int {
 	if anyNull(f.args[:len(f.Call.Args)], i) && !f.Call.keepsNulls() || f.filter != nil && f.filter.I[i] == 0 {
 		return 0
@@ -225,7 +217,7 @@ func (f *frames) aggregate(i, from, to int) {
 		f.out.set(i, f.out, i-1)
 		return
 	case f.running == nil || from != f.first || to < f.taken:
-		f.running, f.first, f.taken = f.begin(), from, from
+		f.running, f.first, f.taken = f.Call.NewState(f.x), from, from
 		if _, merges := f.running.(merger); !merges {
 			f.stateBytes.free()
 		} else if from > f.from && to-from > shortFrame {
@@ -255,10 +247,10 @@ func (f *frames) fromTree(from, to int) {
 		}
 	}
 	if f.tree == nil {
-		f.stateBytes.grow(n * folds[f.Call.Name].bytes)
+		f.stateBytes.grow(n * f.Call.StateBytes())
 		f.tree = make([]state, n)
 		for i := n - 1; i > 0; i-- {
-			f.tree[i] = f.begin()
+			f.tree[i] = f.Call.NewState(f.x)
 			take(f.tree[i], 2*i)
 			take(f.tree[i], 2*i+1)
 		}

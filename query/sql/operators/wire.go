@@ -254,24 +254,3 @@ func (r *frameReader) decimals(into []Decimal) {
 		into[i] = decimalOf(n, into[i].scale)
 	}
 }
-
-// words are the bits of a sieve. They travel as one string of bytes: a list of numbers is decoded by reflection.
-type words []uint64
-
-// MarshalBinary implements encoding.BinaryMarshaler.
-func (w words) MarshalBinary() ([]byte, error) {
-	if w == nil {
-		return nil, nil
-	}
-	return binary.Append(make([]byte, 0, 8*len(w)), binary.LittleEndian, []uint64(w))
-}
-
-// UnmarshalBinary implements encoding.BinaryUnmarshaler.
-func (w *words) UnmarshalBinary(data []byte) error {
-	if *w = nil; data == nil {
-		return nil
-	}
-	*w = make(words, (len(data)+7)/8)
-	_, err := binary.Decode(data, binary.LittleEndian, []uint64(*w))
-	return err
-}

@@ -1,0 +1,125 @@
+package operators
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// runState is what the operators of one run share.
+type runState struct {
+	kept   map[any]*buffer // rows that operators leave for others
+	sieves map[Node][]Sieve
+	stats  map[Node]*stat
+	pairs  int // of rows that joins have tried
+}
+
+// Release forgets the kept rows when the run is closed.
+func (s *runState) Release() { s.kept = nil }
+
+func stateOf(x *Run) *runState {
+	s, ok := x.Operators.(*runState)
+	if !ok {
+		s = &runState{}
+		x.Operators = s
+	}
+	return s
+}
+
+// stat is what EXPLAIN ANALYZE shows of an operator.
+type stat struct {
+	rows int
+	time time.Duration
+}
+
+// Substituter is a Source that may compute an operator's rows in another way.
+type Substituter interface {
+	// Substitute returns the operator, or one whose Rows gives the same.
+	Substitute(Node) Node
+}
+
+// RowsOf runs an operator, and gives exactly those of the needed columns that it has.
+func RowsOf(x *Run, n Node, need Set) Rows {
+	if s := stateOf(x); s.kept == nil {
+		s.kept, s.stats = map[any]*buffer{}, map[Node]*stat{}
+	}
+	need = need.And(Outputs(n))
+	return func(yield func(*Batch) bool) {
+		if x.Analyze {
+			var end func()
+			yield, end = measured(x, n, yield)
+			defer end()
+		}
+		runs := n
+		if s, ok := x.Source.(Substituter); ok {
+			runs = s.Substitute(n)
+		}
+		runs.Rows(x, need, func(b *Batch) bool {
+			return x.Deliver(b.only(need), yield)
+		})
+	}
+}
+
+// measured counts an operator's rows, and the time that isn't its consumer's.
+func measured(x *Run, n Node, yield func(*Batch) bool) (counting func(*Batch) bool, end func()) {
+	if stateOf(x).stats[n] == nil {
+		stateOf(x).stats[n] = &stat{}
+	}
+	s, since := stateOf(x).stats[n], time.Now()
+	end = func() { s.time += time.Since(since) }
+	return func(b *Batch) bool {
+		end()
+		s.rows += b.N
+		defer func() { since = time.Now() }()
+		return yield(b)
+	}, end
+}
+
+// Explainer is an operator that says more than its shape does.
+type Explainer interface {
+	Explain(x *Run, need Set) string
+}
+
+// Explain gives a line for each operator; after a run with Analyze, with its rows and its time, that of its inputs included.
+func Explain(x *Run, root Node, need Set) (lines []string) {
+	seen := map[Node]bool{}
+	var walk func(n Node, need Set, depth int)
+	walk = func(n Node, need Set, depth int) {
+		s := n.Shape()
+		line := strings.TrimSpace(s.Name + " " + List(s.Exprs))
+		if e, ok := n.(Explainer); ok {
+			line = e.Explain(x, need)
+		}
+		if line != "" {
+			if st := stateOf(x).stats[n]; st != nil {
+				line += fmt.Sprintf(" [%d rows, %.1f ms]", st.rows, st.time.Seconds()*1e3)
+			}
+			x.charge(2*depth + len(line))
+			lines = append(lines, strings.Repeat("  ", depth)+line)
+			depth++
+		}
+		if seen[n] {
+			return
+		}
+		seen[n], need = true, below(n, need)
+		for _, in := range s.Inputs {
+			walk(*in, need, depth)
+		}
+		if a, ok := n.(*Apply); ok {
+			need = a.wanted()
+		}
+		if s.Aside != nil {
+			walk(s.Aside, need.Or(s.Makes), depth)
+		}
+	}
+	walk(root, need, 0)
+	if x.Analyze {
+		lines = append(lines, fmt.Sprintf("Peak memory: %d KiB; spilled: %d KiB", x.Peak()>>10, x.Spilled()>>10))
+	}
+	return lines
+}
+
+// Collect returns all batches of an operator. They stay charged until the run is closed.
+func Collect(x *Run, n Node, need Set) []*Batch {
+	return x.Retain(RowsOf(x, n, need))
+}
