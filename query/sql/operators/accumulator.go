@@ -6,18 +6,19 @@ import (
 	"math/bits"
 )
 
-// accumulator is one aggregate of all groups. The common aggregates have arrays indexed by the group, and take a batch
+// Accumulator is one aggregate of all groups. The common aggregates have arrays indexed by the group, and take a batch
 // in one loop; the others have a state for each group.
-type accumulator interface {
-	// extend adds groups without rows, and says how many bytes they take.
-	extend(x *Run, groups int) int
-	// add takes each row into the group of its number, and says how many more bytes are held.
-	add(numbers []int32, args []*Vector) int
-	// results fills out with those of the groups that begin at from.
-	results(out *Vector, from int)
+type Accumulator interface {
+	// Extend adds groups without rows, and says how many bytes they take.
+	Extend(x *Run, groups int) int
+	// Add takes each row into the group of its number, and says how many more bytes are held.
+	Add(numbers []int32, args []*Vector) int
+	// Results fills out with those of the groups that begin at from.
+	Results(out *Vector, from int)
 }
 
-func newAccumulator(c *Call) accumulator {
+// NewAccumulator returns the fastest accumulator for a call, without any groups.
+func NewAccumulator(c *Call) Accumulator {
 	switch c.Name {
 	case "count":
 		return &counts{takesAll: len(c.Args) == 0}
@@ -28,11 +29,11 @@ func newAccumulator(c *Call) accumulator {
 		return &exactSums{mean: c.Name == "avg"}
 	case "min", "max":
 		if t := c.Args[0].Type; HasOneForm(t) && ClassOf(t) != Decimals && len(c.Order) == 0 {
-			return &extremes{best: NewVector(t, 0), direction: 1 - 2*int(truth(c.Name == "min"))}
+			return &extremes{best: NewVector(t, 0), direction: 1 - 2*int(Truth(c.Name == "min"))}
 		}
 	case "min_by", "max_by":
 		if ClassOf(c.Args[1].Type) == Ints && ClassOf(c.Args[0].Type) != Decimals && len(c.Order) == 0 {
-			return &extremesBy{values: NewVector(c.Args[0].Type, 0), flip: -truth(c.Name == "min_by")}
+			return &extremesBy{values: NewVector(c.Args[0].Type, 0), flip: -Truth(c.Name == "min_by")}
 		}
 	}
 	return &states{call: c}
@@ -40,20 +41,20 @@ func newAccumulator(c *Call) accumulator {
 
 // extended appends zero values.
 func extended[T any](x *Run, list []T, more int) []T {
-	return grown(x, list, more)[:len(list)+more]
+	return Grow(x, list, more)[:len(list)+more]
 }
 
 // withoutNulls leaves out the rows in which a vector is NULL.
 func withoutNulls(numbers []int32, v *Vector) ([]int32, *Vector) {
-	if !v.hasNulls() {
+	if !v.HasNulls() {
 		return numbers, v
 	}
 	rows, n := make([]int32, len(numbers)), 0
 	for i, null := range v.Null {
 		rows[n] = int32(i)
-		n += int(truth(!null))
+		n += int(Truth(!null))
 	}
-	return pick(numbers, rows[:n], 0), v.pick(rows[:n])
+	return PickFrom(numbers, rows[:n], 0), v.Pick(rows[:n])
 }
 
 // counts is count.
@@ -62,18 +63,18 @@ type counts struct {
 	takesAll bool
 }
 
-func (c *counts) extend(x *Run, groups int) int {
+func (c *counts) Extend(x *Run, groups int) int {
 	c.of = extended(x, c.of, groups)
 	return 8 * groups
 }
 
-func (c *counts) add(numbers []int32, args []*Vector) int {
-	if c.takesAll || !args[0].hasNulls() {
+func (c *counts) Add(numbers []int32, args []*Vector) int {
+	if c.takesAll || !args[0].HasNulls() {
 		c.addAll(numbers)
 		return 0
 	}
 	for i, null := range args[0].Null {
-		c.of[numbers[i]] += truth(!null)
+		c.of[numbers[i]] += Truth(!null)
 	}
 	return 0
 }
@@ -89,7 +90,7 @@ func (c *counts) addAll(numbers []int32) {
 	}
 }
 
-func (c *counts) results(out *Vector, from int) { copy(out.I, c.of[from:]) }
+func (c *counts) Results(out *Vector, from int) { copy(out.I, c.of[from:]) }
 
 // exactSums is sum and avg of integers and decimals. A group's sum is (high × 2^64 + low) × 10^-scale, plus its rest.
 type exactSums struct {
@@ -105,10 +106,10 @@ type exactSums struct {
 
 const restBytes = 64
 
-func (s *exactSums) extend(x *Run, groups int) int {
+func (s *exactSums) Extend(x *Run, groups int) int {
 	s.low, s.seen = extended(x, s.low, groups), extended(x, s.seen, groups)
 	if s.mean {
-		return 9*groups + s.rows.extend(x, groups)
+		return 9*groups + s.rows.Extend(x, groups)
 	}
 	return 9 * groups
 }
@@ -121,7 +122,7 @@ func (s *exactSums) takes(scale int32) bool {
 	return s.scaled && s.scale == scale
 }
 
-func (s *exactSums) add(numbers []int32, args []*Vector) (bytes int) {
+func (s *exactSums) Add(numbers []int32, args []*Vector) (bytes int) {
 	numbers, v := withoutNulls(numbers, args[0])
 	if v.Class == Ints {
 		return s.addUnits(numbers, v.I)
@@ -144,7 +145,7 @@ func (s *exactSums) add(numbers []int32, args []*Vector) (bytes int) {
 		if s.rest[g] == nil {
 			s.rest[g], bytes = &sum{}, bytes+restBytes
 		}
-		s.rest[g].add([]*Vector{v}, i)
+		s.rest[g].Add([]*Vector{v}, i)
 	}
 	return bytes
 }
@@ -187,7 +188,7 @@ func (s *exactSums) carry(group int32, by int64) (bytes int) {
 	return restBytes * (len(s.high) - before)
 }
 
-func (s *exactSums) results(out *Vector, from int) {
+func (s *exactSums) Results(out *Vector, from int) {
 	if out.Class == Ints && s.high == nil && s.rest == nil {
 		copy(out.I, s.low[from:])
 		for i, seen := range s.seen[from : from+len(out.Null)] {
@@ -197,7 +198,7 @@ func (s *exactSums) results(out *Vector, from int) {
 	}
 	for i := range out.Null {
 		g := from + i
-		whole := sum{mean: s.mean, n: truth(s.seen[g])}
+		whole := sum{mean: s.mean, n: Truth(s.seen[g])}
 		if s.seen[g] {
 			whole.exact = Decimal{small: s.low[g], scale: s.scale}
 		}
@@ -206,12 +207,12 @@ func (s *exactSums) results(out *Vector, from int) {
 			whole.exact = decimalOf(n.Add(n.Lsh(n, 64), big.NewInt(s.low[g])), s.scale)
 		}
 		if g < len(s.rest) && s.rest[g] != nil {
-			whole.merge(s.rest[g])
+			whole.Merge(s.rest[g])
 		}
 		if s.mean {
 			whole.n = s.rows.of[g]
 		}
-		whole.result(out, i)
+		whole.Result(out, i)
 	}
 }
 
@@ -222,15 +223,15 @@ type floatSums struct {
 	of   []float64
 }
 
-func (s *floatSums) extend(x *Run, groups int) int {
+func (s *floatSums) Extend(x *Run, groups int) int {
 	s.of = extended(x, s.of, groups)
 	for g := len(s.of) - groups; !s.mean && g < len(s.of); g++ {
 		s.of[g] = math.Copysign(0, -1) // 0 + -0 would lose the sign
 	}
-	return 8*groups + s.rows.extend(x, groups)
+	return 8*groups + s.rows.Extend(x, groups)
 }
 
-func (s *floatSums) add(numbers []int32, args []*Vector) int {
+func (s *floatSums) Add(numbers []int32, args []*Vector) int {
 	numbers, v := withoutNulls(numbers, args[0])
 	s.rows.addAll(numbers)
 	for i, g := range numbers {
@@ -239,10 +240,10 @@ func (s *floatSums) add(numbers []int32, args []*Vector) int {
 	return 0
 }
 
-func (s *floatSums) results(out *Vector, from int) {
+func (s *floatSums) Results(out *Vector, from int) {
 	for i := range out.Null {
 		whole := sum{mean: s.mean, n: s.rows.of[from+i], float: s.of[from+i]}
-		whole.result(out, i)
+		whole.Result(out, i)
 	}
 }
 
@@ -252,7 +253,7 @@ type extremes struct {
 	direction int
 }
 
-func (e *extremes) extend(x *Run, groups int) int {
+func (e *extremes) Extend(x *Run, groups int) int {
 	v := e.best
 	v.Null = extended(x, v.Null, groups)
 	for g := len(v.Null) - groups; g < len(v.Null); g++ {
@@ -266,11 +267,11 @@ func (e *extremes) extend(x *Run, groups int) int {
 	return 25 * groups
 }
 
-func (e *extremes) add(numbers []int32, args []*Vector) (bytes int) {
+func (e *extremes) Add(numbers []int32, args []*Vector) (bytes int) {
 	numbers, v := withoutNulls(numbers, args[0])
 	if v.Class != Ints {
 		for i, g := range numbers {
-			bytes += improve(e.best, int(g), v, i, e.direction)
+			bytes += KeepExtreme(e.best, int(g), v, i, e.direction)
 		}
 		return bytes
 	}
@@ -290,8 +291,8 @@ func (e *extremes) add(numbers []int32, args []*Vector) (bytes int) {
 	return 0
 }
 
-func (e *extremes) results(out *Vector, from int) {
-	out.copyAt(0, e.best.slice(from, from+len(out.Null)))
+func (e *extremes) Results(out *Vector, from int) {
+	out.copyAt(0, e.best.Slice(from, from+len(out.Null)))
 }
 
 // extremesBy is min_by and max_by with a key of integers, such as a time. Of equal keys, the first wins.
@@ -301,7 +302,7 @@ type extremesBy struct {
 	flip   int64 // ^n turns the order around
 }
 
-func (e *extremesBy) extend(x *Run, groups int) int {
+func (e *extremesBy) Extend(x *Run, groups int) int {
 	v := e.values
 	v.Null, e.keys = extended(x, v.Null, groups), extended(x, e.keys, groups)
 	for g := len(v.Null) - groups; g < len(v.Null); g++ {
@@ -318,53 +319,53 @@ func (e *extremesBy) extend(x *Run, groups int) int {
 	return 33 * groups
 }
 
-func (e *extremesBy) add(numbers []int32, args []*Vector) (bytes int) {
+func (e *extremesBy) Add(numbers []int32, args []*Vector) (bytes int) {
 	v, by, best := args[0], args[1], e.values
 	for i, g := range numbers {
 		if key := by.I[i] ^ e.flip; !v.Null[i] && !by.Null[i] && (best.Null[g] || key > e.keys[g]) {
 			e.keys[g], best.Null[g] = key, true
-			bytes += improve(best, int(g), v, i, 0)
+			bytes += KeepExtreme(best, int(g), v, i, 0)
 		}
 	}
 	return bytes
 }
 
-func (e *extremesBy) results(out *Vector, from int) {
-	out.copyAt(0, e.values.slice(from, from+len(out.Null)))
+func (e *extremesBy) Results(out *Vector, from int) {
+	out.copyAt(0, e.values.Slice(from, from+len(out.Null)))
 }
 
 // states is any aggregate.
 type states struct {
 	call *Call
-	of   []state
+	of   []AggregateState
 }
 
-func (s *states) extend(x *Run, groups int) int {
+func (s *states) Extend(x *Run, groups int) int {
 	f := s.call.fold()
-	s.of = grown(x, s.of, groups)
+	s.of = Grow(x, s.of, groups)
 	for range groups {
 		s.of = append(s.of, f.begin(x, s.call))
 	}
 	return f.bytes * groups
 }
 
-func (s *states) add(numbers []int32, args []*Vector) (bytes int) {
+func (s *states) Add(numbers []int32, args []*Vector) (bytes int) {
 	var required []*Vector // not to be NULL
 	for _, v := range args[:len(s.call.Args)] {
-		if !s.call.keepsNulls() && v.hasNulls() {
+		if !s.call.KeepsNulls() && v.HasNulls() {
 			required = append(required, v)
 		}
 	}
 	for i, g := range numbers {
-		if !anyNull(required, i) {
-			bytes += s.of[g].add(args, i)
+		if !AnyNull(required, i) {
+			bytes += s.of[g].Add(args, i)
 		}
 	}
 	return bytes
 }
 
-func (s *states) results(out *Vector, from int) {
+func (s *states) Results(out *Vector, from int) {
 	for i := range out.Null {
-		s.of[from+i].result(out, i)
+		s.of[from+i].Result(out, i)
 	}
 }

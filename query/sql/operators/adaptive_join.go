@@ -46,14 +46,14 @@ func newSide(x *Run, n Node, need Set) *side {
 
 func (s *side) close() {
 	s.stop()
-	handDown(s.x, s.node, nil)
+	handDown(s.Run, s.node, nil)
 	s.drop()
 	s.forget()
 }
 
 func (s *side) forget() {
 	if s.tried != nil {
-		s.tried.free()
+		s.tried.Free()
 		s.tried = nil
 	}
 }
@@ -82,7 +82,7 @@ func (s *side) expected() int {
 	if !ok || s.ended || s.seen == 0 {
 		return s.n
 	}
-	return max(s.n, int(min(seeker.Expected(s.x)*float64(s.n)/float64(s.seen), unlimited/2)))
+	return max(s.n, int(min(seeker.Expected(s.Run)*float64(s.n)/float64(s.seen), unlimited/2)))
 }
 
 // stream gives what was read, then the rest.
@@ -120,7 +120,7 @@ func offer(sides []*side, take func([]Input) bool) bool {
 // has no rows. The side that is expected to be the smallest is read first, so that it narrows the larger ones.
 func raceSides(x *Run, sides []*side, on []*Expr, need Set, streams Node, take func([]Input) bool) *side {
 	open := slices.DeleteFunc(slices.Clone(sides), func(s *side) bool { return s.ended })
-	size := func(s *side) int { return s.expected() + unlimited*int(truth(s.node == streams)) }
+	size := func(s *side) int { return s.expected() + unlimited*int(Truth(s.node == streams)) }
 	for !offer(sides, take) {
 		if len(open) == 1 {
 			return open[0]
@@ -146,7 +146,7 @@ func narrowSides(x *Run, sides []*side, from *side, on []*Expr, need Set) {
 		if s == from || s.outer || s.shared != nil || s.ended && (from.onDisk || from.n > 4*s.n) {
 			continue
 		}
-		x.alive()
+		x.Checkpoint()
 		m, before := match(on, from.columns, s.columns), s.n
 		if m.strict == 0 {
 			continue
@@ -173,7 +173,7 @@ func (s *side) sought(m matching, from *side) Node {
 	if !ok || s.ended || from.onDisk || from.n > MaxSeeks {
 		return nil
 	}
-	return seeker.Seek(s.x, m.build[:m.strict], s.x.evalAll(m.probe[:m.strict], &from.memory))
+	return seeker.Seek(s.Run, m.build[:m.strict], s.Run.EvalAll(m.probe[:m.strict], &from.memory))
 }
 
 // sift applies more sieves, to the rows that were read and to those that will be. They replace those of the same keys.
@@ -185,7 +185,7 @@ func (s *side) sift(sieves []Sieve) {
 		return slices.ContainsFunc(sieves, func(fresh Sieve) bool { return fresh.SameKeys(&old) })
 	}), sieves...)
 	if !s.ended {
-		handDown(s.x, s.node, s.sieves)
+		handDown(s.Run, s.node, s.sieves)
 	}
 	all := s.memory
 	if sample := min(all.N, BatchRows); sample == 0 || all.Slice(0, sample).Sifted(sieves).N == sample {
@@ -193,5 +193,5 @@ func (s *side) sift(sieves []Sieve) {
 	}
 	s.drop()
 	s.n, s.size = 0, 0
-	s.x.inSteps(&all, func(b *Batch) bool { s.addSifted(b); return true })
+	s.Run.DeliverInSteps(&all, func(b *Batch) bool { s.addSifted(b); return true })
 }

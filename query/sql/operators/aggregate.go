@@ -10,23 +10,23 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// state is an aggregate of the rows so far. Rows with a NULL argument reach it only if Call.keepsNulls.
-type state interface {
-	// add takes row i, and says how many more bytes the state holds.
-	add(args []*Vector, i int) int
-	// result sets value i; more rows may follow.
-	result(out *Vector, i int)
+// AggregateState is an aggregate of the rows so far. Rows with a NULL argument reach it only if Call.KeepsNulls.
+type AggregateState interface {
+	// Add takes row i, and says how many more bytes the state holds.
+	Add(args []*Vector, i int) int
+	// Result sets value i; more rows may follow.
+	Result(out *Vector, i int)
 }
 
-// merger is a state that can take the rows of another: frames of windows are put together of such.
-type merger interface{ merge(state) }
+// MergeableState is a state that can take the rows of another: frames of windows are put together of such.
+type MergeableState interface{ Merge(AggregateState) }
 
 // Fold is an aggregate function.
 type Fold struct {
 	// Overloads are the types of the result, then of the arguments. nil is any type, and as a result that of the first argument.
 	Overloads [][]*types.Type
 	bytes     int // of an empty state
-	begin     func(*Run, *Call) state
+	begin     func(*Run, *Call) AggregateState
 }
 
 // FoldOf finds an aggregate function; nil: there is none.
@@ -36,22 +36,22 @@ var folds = map[string]*Fold{}
 
 func init() {
 	type overloads = [][]*types.Type
-	newSum := func(_ *Run, c *Call) state { return &sum{mean: c.Name == "avg"} }
-	folds["count"] = &Fold{overloads{{bigint}, {bigint, nil}}, 24, func(*Run, *Call) state { return new(counter) }}
+	newSum := func(_ *Run, c *Call) AggregateState { return &sum{mean: c.Name == "avg"} }
+	folds["count"] = &Fold{overloads{{bigint}, {bigint, nil}}, 24, func(*Run, *Call) AggregateState { return new(counter) }}
 	folds["sum"] = &Fold{overloads{
 		{bigint, types.IntType}, {decimal, bigint}, {decimal, decimal}, {types.FloatType, types.FloatType}, {double, double},
 	}, 64, newSum}
 	folds["avg"] = &Fold{overloads{{decimal, bigint}, {decimal, decimal}, {double, double}}, 64, newSum}
-	folds["approx_count_distinct"] = &Fold{overloads{{bigint, nil}}, 256, func(*Run, *Call) state { return &sketch{of: hyperloglog.New14()} }}
+	folds["approx_count_distinct"] = &Fold{overloads{{bigint, nil}}, 256, func(*Run, *Call) AggregateState { return &sketch{of: hyperloglog.New14()} }}
 	for name, direction := range map[string]int{"min": -1, "max": 1, "any_value": 0, "bool_and": -1, "bool_or": 1, "min_by": -1, "max_by": 1} {
-		folds[name] = &Fold{overloads{{nil, nil}}, 208, func(*Run, *Call) state { return &extreme{direction: direction} }}
+		folds[name] = &Fold{overloads{{nil, nil}}, 208, func(*Run, *Call) AggregateState { return &extreme{direction: direction} }}
 	}
 	folds["bool_and"].Overloads, folds["bool_or"].Overloads = overloads{{boolean, boolean}}, overloads{{boolean, boolean}}
 	folds["min_by"].Overloads, folds["max_by"].Overloads = overloads{{nil, nil, nil}}, overloads{{nil, nil, nil}}
 	defineStatistics()
 	defineCounters()
 	whole := func(name string, f func(out *Vector, i int, values, option *Vector), signature ...*types.Type) {
-		folds[name] = &Fold{overloads{signature}, 512, func(x *Run, c *Call) state { return &ordered{x: x, call: c, finish: f} }}
+		folds[name] = &Fold{overloads{signature}, 512, func(x *Run, c *Call) AggregateState { return &ordered{x: x, call: c, finish: f} }}
 	}
 	whole("string_agg", joinTexts)
 	folds["string_agg"].Overloads = overloads{{text, text, text}, {types.BlobType, types.BlobType, types.BlobType}}
@@ -61,16 +61,16 @@ func init() {
 	whole("mode", mostFrequent, nil, nil)
 	whole("ts_change_count", func(out *Vector, i int, values, _ *Vector) {
 		for j := 1; j < len(values.Null); j++ {
-			out.I[i] += truth(compare(values, j-1, values, j) != 0)
+			out.I[i] += Truth(compare(values, j-1, values, j) != 0)
 		}
 	}, bigint, nil)
 }
 
 type counter int64
 
-func (c *counter) add([]*Vector, int) int    { *c++; return 0 }
-func (c *counter) merge(o state)             { *c += *o.(*counter) }
-func (c *counter) result(out *Vector, i int) { out.I[i] = int64(*c) }
+func (c *counter) Add([]*Vector, int) int    { *c++; return 0 }
+func (c *counter) Merge(o AggregateState)    { *c += *o.(*counter) }
+func (c *counter) Result(out *Vector, i int) { out.I[i] = int64(*c) }
 
 // sum is sum and avg. Integers are summed exactly, so only a result can be out of range.
 type sum struct {
@@ -81,7 +81,7 @@ type sum struct {
 	owned bool // nothing else refers to exact.large, which may then change in place
 }
 
-func (s *sum) add(args []*Vector, i int) int {
+func (s *sum) Add(args []*Vector, i int) int {
 	switch v := args[0]; {
 	case v.Class == Floats && s.n == 0 && !s.mean: // 0 + -0 would lose the sign
 		s.float = v.F[i]
@@ -101,7 +101,7 @@ func (s *sum) add(args []*Vector, i int) int {
 	return 0
 }
 
-func (s *sum) merge(other state) {
+func (s *sum) Merge(other AggregateState) {
 	if o := other.(*sum); s.n == 0 {
 		s.exact, s.float, s.n = o.exact, o.float, o.n
 	} else if o.n > 0 {
@@ -109,7 +109,7 @@ func (s *sum) merge(other state) {
 	}
 }
 
-func (s *sum) result(out *Vector, i int) {
+func (s *sum) Result(out *Vector, i int) {
 	switch {
 	case s.n == 0:
 		out.Null[i] = true
@@ -135,7 +135,7 @@ type extreme struct {
 	best      []*Vector
 }
 
-func (e *extreme) add(args []*Vector, i int) (bytes int) {
+func (e *extreme) Add(args []*Vector, i int) (bytes int) {
 	if by := len(args) - 1; e.best == nil {
 		for _, a := range args {
 			e.best = append(e.best, NewVector(a.Type, 1))
@@ -145,7 +145,7 @@ func (e *extreme) add(args []*Vector, i int) (bytes int) {
 	}
 	for k, a := range args {
 		e.best[k].Null[0] = true
-		bytes += improve(e.best[k], 0, a, i, 0)
+		bytes += KeepExtreme(e.best[k], 0, a, i, 0)
 	}
 	return bytes
 }
@@ -157,15 +157,15 @@ func (e *extreme) takesLast(args []*Vector) bool {
 	return len(args) == 1 && e.direction != 0 && (v.Class == Decimals || v.Class == Floats || v.Type.Kind == types.Duration)
 }
 
-func (e *extreme) merge(other state) {
+func (e *extreme) Merge(other AggregateState) {
 	if o := other.(*extreme); o.best != nil {
-		e.add(o.best, 0)
+		e.Add(o.best, 0)
 	}
 }
 
-func (e *extreme) result(out *Vector, i int) {
+func (e *extreme) Result(out *Vector, i int) {
 	if out.Null[i] = e.best == nil; e.best != nil {
-		out.set(i, e.best[0], 0)
+		out.Set(i, e.best[0], 0)
 	}
 }
 
@@ -176,14 +176,14 @@ type sketch struct {
 	n   int
 }
 
-func (s *sketch) add(args []*Vector, i int) int {
-	s.key = appendKey(s.key[:0], args, i)
+func (s *sketch) Add(args []*Vector, i int) int {
+	s.key = AppendKey(s.key[:0], args, i)
 	s.of.Insert(s.key)
 	s.n++
-	return 8 * int(truth(s.n <= 2048))
+	return 8 * int(Truth(s.n <= 2048))
 }
 
-func (s *sketch) result(out *Vector, i int) { out.I[i] = int64(s.of.Estimate()) }
+func (s *sketch) Result(out *Vector, i int) { out.I[i] = int64(s.of.Estimate()) }
 
 // ordered keeps all values, for a function that needs them in order. A second argument is the same for all rows.
 type ordered struct {
@@ -195,11 +195,11 @@ type ordered struct {
 	keys   []*Vector // values itself, where they are their own order
 }
 
-func (o *ordered) add(args []*Vector, i int) int {
+func (o *ordered) Add(args []*Vector, i int) int {
 	n := len(o.call.Args)
 	if o.values == nil {
 		o.values, o.option = NewVector(args[0].Type, 0), NewVector(args[n-1].Type, 0)
-		o.option.push(args[n-1], i)
+		o.option.Push(args[n-1], i)
 		for _, k := range o.call.Order {
 			if k.By.Equal(o.call.Args[0]) {
 				o.keys = append(o.keys, o.values)
@@ -209,23 +209,23 @@ func (o *ordered) add(args []*Vector, i int) int {
 		}
 	}
 	if v := o.values; v.Class == Floats { // as percentiles have them
-		v.Null, v.F = grown(o.x, v.Null, 1), grown(o.x, v.F, 1)
+		v.Null, v.F = Grow(o.x, v.Null, 1), Grow(o.x, v.F, 1)
 	}
-	bytes := o.values.push(args[0], i)
+	bytes := o.values.Push(args[0], i)
 	for k, v := range o.keys {
 		if v != o.values {
-			bytes += v.push(args[n+k], i)
+			bytes += v.Push(args[n+k], i)
 		}
 	}
 	return bytes
 }
 
-func (o *ordered) result(out *Vector, i int) {
+func (o *ordered) Result(out *Vector, i int) {
 	if o.values == nil {
 		out.Null[i] = o.call.Name != "ts_change_count"
 		return
 	}
-	if v := o.values; len(o.keys) == 1 && o.keys[0] == v && !o.call.Order[0].Desc && !o.call.keepsNulls() &&
+	if v := o.values; len(o.keys) == 1 && o.keys[0] == v && !o.call.Order[0].Desc && !o.call.KeepsNulls() &&
 		(v.Class == Ints || v.Class == Floats && !slices.ContainsFunc(v.F, math.IsNaN)) {
 		from, to := 0, len(v.Null)
 		if strings.HasPrefix(o.call.Name, "percentile_") && o.option.Class == Floats { // it looks at one value, or two that are neighbours
@@ -237,7 +237,7 @@ func (o *ordered) result(out *Vector, i int) {
 		o.finish(out, i, v, o.option)
 		return
 	}
-	o.finish(out, i, o.values.pick(o.x.sorted(o.call.Order, o.keys, len(o.values.Null))), o.option)
+	o.finish(out, i, o.values.Pick(o.x.SortedRows(o.call.Order, o.keys, len(o.values.Null))), o.option)
 }
 
 func joinTexts(out *Vector, i int, values, separator *Vector) {
@@ -272,18 +272,18 @@ func mostFrequent(out *Vector, i int, values, _ *Vector) {
 		}
 		if j-from > most {
 			most = j - from
-			out.set(i, values, j)
+			out.Set(i, values, j)
 		}
 	}
 }
 
-// improve replaces a value by one that lies further in a direction, and says how many more bytes that takes.
-func improve(best *Vector, k int, v *Vector, i, direction int) (bytes int) {
+// KeepExtreme replaces a value by one that lies further in a direction, and says how many more bytes that takes.
+func KeepExtreme(best *Vector, k int, v *Vector, i, direction int) (bytes int) {
 	if !best.Null[k] && compare(v, i, best, k)*direction <= 0 {
 		return 0
 	}
 	if v.Class != Strings {
-		best.set(k, v, i)
+		best.Set(k, v, i)
 		return 0
 	}
 	bytes = len(v.S[i]) - len(best.S[k])
@@ -302,11 +302,11 @@ type Call struct {
 	As       *Expr
 }
 
-// inputs are the arguments, then the keys of their order.
-func (c *Call) inputs() []*Expr { return slices.Concat(c.Args, keysOf(c.Order)) }
+// Inputs are the arguments, then the keys of their order.
+func (c *Call) Inputs() []*Expr { return slices.Concat(c.Args, KeysOf(c.Order)) }
 
-// keepsNulls reports whether the aggregate takes rows whose argument is NULL.
-func (c *Call) keepsNulls() bool { return c.Name == "array_agg" || c.User != nil }
+// KeepsNulls reports whether the aggregate takes rows whose argument is NULL.
+func (c *Call) KeepsNulls() bool { return c.Name == "array_agg" || c.User != nil }
 
 // Equal reports whether two calls give the same.
 func (c *Call) Equal(o *Call) bool {
@@ -315,7 +315,7 @@ func (c *Call) Equal(o *Call) bool {
 }
 
 // NewState returns the state of a built-in aggregate before its first row.
-func (c *Call) NewState(x *Run) state { return folds[c.Name].begin(x, c) }
+func (c *Call) NewState(x *Run) AggregateState { return folds[c.Name].begin(x, c) }
 
 // StateBytes is the memory that the result of NewState takes.
 func (c *Call) StateBytes() int { return folds[c.Name].bytes }

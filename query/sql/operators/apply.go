@@ -1,5 +1,7 @@
 package operators
 
+import "github.com/nodedb/nodedb/vnodes/types"
+
 // What Apply asks of a subquery, beside a comparison with any of its values.
 const (
 	Exists = "exists"
@@ -27,15 +29,15 @@ type Apply struct {
 // Shape implements Node.
 func (p *Apply) Shape() Shape {
 	return Shape{Name: "Subquery (" + p.Test + ")", Inputs: []*Node{&p.Input}, Aside: p.Sub, Exprs: append([]*Expr{p.Left}, p.Outer...),
-		Reads: ColumnsOf(p.When), Makes: p.As.columns}
+		Reads: ColumnsOf(p.When), Makes: p.As.Columns()}
 }
 
 func (p *Apply) wanted() Set { return ColumnsOf(p.Value, p.Number) }
 
 // Rows implements Node.
 func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	a := account{x: x}
-	defer a.free()
+	a := Account{Run: x}
+	defer a.Free()
 	input := RowsOf(x, p.Input, below(p, need))
 	if p.Domain == nil {
 		var all *answers
@@ -44,7 +46,7 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 				if all == nil {
 					all = p.ask(x, 1, &a)
 				}
-				return p.answer(x, all, asked, zeros(asked.N))
+				return p.answer(x, all, asked, Zeros(asked.N))
 			}))
 		})
 		return
@@ -60,31 +62,31 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		}
 		domain.drop()
 		answer := func(asked *Batch) *Vector {
-			return p.answer(x, all, asked, keys.find(byForm(x.evalAll(p.Outer, asked)), asked.N))
+			return p.answer(x, all, asked, keys.find(ByForm(x.EvalAll(p.Outer, asked)), asked.N))
 		}
 		for b := range held.rows {
 			if !yield(p.answered(x, b, need, answer)) {
 				return false
 			}
 		}
-		a.free()
+		a.Free()
 		held.drop()
 		keys, held, domain = index{}, newBuffer(x), newBuffer(x)
 		return true
 	}
 	for b := range input {
 		if held.add(b); p.When != nil {
-			if b = b.pick(x.passing([]*Expr{p.When}, b)); b.N == 0 {
+			if b = b.Pick(x.Passing([]*Expr{p.When}, b)); b.N == 0 {
 				continue
 			}
 		}
-		if numbers, fresh := keys.add(byForm(x.evalAll(p.Outer, b)), b.N, &a); len(fresh) > 0 {
-			a.grow(answerBytes * len(fresh))
-			values := b.only(p.Domain.Columns).pick(fresh)
-			values.Put(p.Number.Index, vectorOf(numbers).pick(fresh))
+		if numbers, fresh := keys.add(ByForm(x.EvalAll(p.Outer, b)), b.N, &a); len(fresh) > 0 {
+			a.Grow(answerBytes * len(fresh))
+			values := b.Only(p.Domain.Columns).Pick(fresh)
+			values.Put(p.Number.Index, vectorOf(numbers).Pick(fresh))
 			domain.add(values)
 		}
-		if a.tight() && !flush() {
+		if a.Tight() && !flush() {
 			return
 		}
 	}
@@ -94,7 +96,7 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 }
 
 func vectorOf(numbers []int32) *Vector {
-	v := NewVector(bigint, len(numbers))
+	v := NewVector(types.BigintType, len(numbers))
 	for i, n := range numbers {
 		v.I[i] = int64(n)
 	}
@@ -111,13 +113,13 @@ type answers struct {
 // answerBytes is what answers holds for a number at most, beside texts and values.
 const answerBytes = 52
 
-func (p *Apply) ask(x *Run, n int, a *account) *answers {
+func (p *Apply) ask(x *Run, n int, a *Account) *answers {
 	s := &answers{any: make([]bool, n), null: make([]bool, n)}
 	if p.Value != nil {
 		s.least, s.most = Nulls(p.Value.Type, n), Nulls(p.Value.Type, n)
 	}
 	for b := range RowsOf(x, p.Sub, p.wanted()) {
-		numbers := x.eval(p.Number, b)
+		numbers := x.Eval(p.Number, b)
 		for _, k := range numbers.I {
 			if p.Test == Single && s.any[k] {
 				FailAs("21000", "more than one row returned by a subquery used as an expression")
@@ -130,13 +132,13 @@ func (p *Apply) ask(x *Run, n int, a *account) *answers {
 			}
 			continue
 		}
-		v := x.eval(p.Value, b)
+		v := x.Eval(p.Value, b)
 		if p.Test == "=" {
 			s.values.add([]*Vector{numbers, v}, b.N, a)
 		}
 		for i, k := range numbers.I {
 			if s.null[k] = s.null[k] || v.Null[i]; !v.Null[i] && p.Test != "=" {
-				a.grow(improve(s.least, int(k), v, i, -1) + improve(s.most, int(k), v, i, 1))
+				a.Grow(KeepExtreme(s.least, int(k), v, i, -1) + KeepExtreme(s.most, int(k), v, i, 1))
 			}
 		}
 	}
@@ -145,16 +147,16 @@ func (p *Apply) ask(x *Run, n int, a *account) *answers {
 
 // answered adds the column to a batch. answer gives its values for the rows that need one; the others get NULL.
 func (p *Apply) answered(x *Run, b *Batch, need Set, answer func(*Batch) *Vector) *Batch {
-	out := b.only(need)
+	out := b.Only(need)
 	if p.When == nil {
 		out.Put(p.As.Index, answer(b))
 		return out
 	}
 	v := Nulls(p.As.Type, b.N)
-	if rows := x.passing([]*Expr{p.When}, b); len(rows) > 0 {
-		values := answer(b.pick(rows))
+	if rows := x.Passing([]*Expr{p.When}, b); len(rows) > 0 {
+		values := answer(b.Pick(rows))
 		for i, r := range rows {
-			v.set(int(r), values, i)
+			v.Set(int(r), values, i)
 		}
 	}
 	out.Put(p.As.Index, v)
@@ -162,22 +164,22 @@ func (p *Apply) answered(x *Run, b *Batch, need Set, answer func(*Batch) *Vector
 }
 
 func (p *Apply) answer(x *Run, s *answers, b *Batch, numbers []int32) *Vector {
-	v := NewVector(boolean, b.N)
+	v := NewVector(types.BooleanType, b.N)
 	switch p.Test {
 	case Single:
-		v = s.least.pick(numbers)
+		v = s.least.Pick(numbers)
 	case Exists:
 		for i, k := range numbers {
-			v.I[i] = truth(s.any[k])
+			v.I[i] = Truth(s.any[k])
 		}
 	default:
-		left, comparison := x.eval(p.Left, b), ComparisonOf(p.Test)
+		left, comparison := x.Eval(p.Left, b), ComparisonOf(p.Test)
 		found := s.values.find([]*Vector{vectorOf(numbers), left}, b.N)
 		for i, k := range numbers {
 			switch {
 			case left.Null[i]:
 			case p.Test == "=":
-				v.I[i] = truth(found[i] >= 0)
+				v.I[i] = Truth(found[i] >= 0)
 			case !s.least.Null[k]:
 				v.I[i] = comparison.Test(left, i, s.least, int(k)) | comparison.Test(left, i, s.most, int(k))
 			}

@@ -42,7 +42,7 @@ func (v *Vector) ElementsAt(i int) *Vector {
 // works is called by a kernel before it works on a value in so much memory.
 func (v *Vector) works(bytes int) {
 	if v.needs(bytes); bytes > chargeEvery && v.maker != nil {
-		v.maker.alive()
+		v.maker.Checkpoint()
 	}
 }
 
@@ -74,10 +74,10 @@ func MakeArray(element *types.Type, args ...*Expr) *Expr {
 func (x *Run) inArray(e *Expr, b *Batch) *Vector {
 	known, ok := x.constants.Load(e)
 	if !ok {
-		array, held := x.Scalar(e.Args[1]), account{x: x}
+		array, held := x.Scalar(e.Args[1]), Account{Run: x}
 		var keys map[string]bool
 		if !array.Null[0] {
-			held.grow(2 * elementsBytes(array, 0))
+			held.Grow(2 * elementsBytes(array, 0))
 			keys = keysOfValues(array.ElementsAt(0))
 		}
 		known, _ = x.constants.LoadOrStore(e, keys)
@@ -86,10 +86,10 @@ func (x *Run) inArray(e *Expr, b *Batch) *Vector {
 	if keys == nil {
 		return Nulls(boolean, b.N)
 	}
-	out, v, hasNull := NewVector(boolean, b.N), x.evalAll(e.Args[:1], b), keys["\x00"]
+	out, v, hasNull := NewVector(boolean, b.N), x.EvalAll(e.Args[:1], b), keys["\x00"]
 	var key []byte
 	for i, null := range v[0].Null {
-		if key = appendKey(key[:0], v, i); !null && keys[string(key)] {
+		if key = AppendKey(key[:0], v, i); !null && keys[string(key)] {
 			out.I[i] = 1
 		} else {
 			out.Null[i] = len(keys) > 0 && (null || hasNull)
@@ -102,7 +102,7 @@ func keysOfValues(v *Vector) map[string]bool {
 	keys, columns := map[string]bool{}, []*Vector{v}
 	var key []byte
 	for j := range v.Null {
-		key = appendKey(key[:0], columns, j)
+		key = AppendKey(key[:0], columns, j)
 		keys[string(key)] = true
 	}
 	return keys
@@ -110,7 +110,7 @@ func keysOfValues(v *Vector) map[string]bool {
 
 // Quantified is `value op ANY (array)`, or ALL. test is op over column 0, the value, and column 1, an element.
 func Quantified(op string, all bool, test, value, array *Expr) *Expr {
-	name, decides := op+" ANY OF", truth(!all)
+	name, decides := op+" ANY OF", Truth(!all)
 	if all {
 		name = op + " ALL OF"
 	}
@@ -119,17 +119,17 @@ func Quantified(op string, all bool, test, value, array *Expr) *Expr {
 		strict(out, args[1:], func(i int) {
 			mark, elements := x.scratch.Used(), out.open(args[1], i)
 			unknown, decided := false, false
-			(&Batch{len(elements.Null), []*Vector{nil, elements}}).pieces(func(b *Batch) bool {
-				x.alive()
-				b.Cols[0] = args[0].slice(i, i+1).pick(zeros(b.N))
-				v := x.eval(test, b)
+			(&Batch{len(elements.Null), []*Vector{nil, elements}}).EachPiece(func(b *Batch) bool {
+				x.Checkpoint()
+				b.Cols[0] = args[0].Slice(i, i+1).Pick(Zeros(b.N))
+				v := x.Eval(test, b)
 				for j, null := range v.Null {
 					unknown, decided = unknown || null, decided || !null && v.I[j] == decides
 				}
 				return !decided
 			})
 			out.Null[i] = unknown && !decided
-			out.I[i] = truth(!out.Null[i] && decided != all)
+			out.I[i] = Truth(!out.Null[i] && decided != all)
 			x.scratch.ReleaseTo(mark)
 		})
 	}, value, array)
@@ -138,7 +138,7 @@ func Quantified(op string, all bool, test, value, array *Expr) *Expr {
 // compareArrays orders arrays element by element. NULL is the largest element.
 func compareArrays(a, b *Vector) int {
 	for j := range min(len(a.Null), len(b.Null)) {
-		order := int(truth(a.Null[j]) - truth(b.Null[j]))
+		order := int(Truth(a.Null[j]) - Truth(b.Null[j]))
 		if !a.Null[j] && !b.Null[j] {
 			order = compare(a, j, b, j)
 		}
@@ -149,12 +149,12 @@ func compareArrays(a, b *Vector) int {
 	return len(a.Null) - len(b.Null)
 }
 
-// appendArrayKey is appendKey for an array.
+// appendArrayKey is AppendKey for an array.
 func appendArrayKey(dst []byte, elements *Vector) []byte {
 	dst = types.AppendCount(append(dst, 1), len(elements.Null))
 	columns := []*Vector{elements}
 	for j := range elements.Null {
-		dst = appendKey(dst, columns, j)
+		dst = AppendKey(dst, columns, j)
 	}
 	return dst
 }
@@ -217,7 +217,7 @@ func (v *Vector) openSequence(sequence *Vector, i int) *Vector {
 func (v *Vector) mapped(e *Expr, elements *Vector) *Vector {
 	x := v.maker
 	defer x.scratch.ReleaseTo(x.scratch.Used())
-	return x.eval(e, &Batch{len(elements.Null), []*Vector{elements}})
+	return x.Eval(e, &Batch{len(elements.Null), []*Vector{elements}})
 }
 
 // outputs converts elements to the text that stands for them in an array, in a kernel that fills v.

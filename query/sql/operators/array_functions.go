@@ -94,7 +94,7 @@ func elementAt(out *Vector, args []*Vector, i int) {
 	if out.Null[i] = at < 1 || at > arrayLength(args[0].S[i]); out.Null[i] {
 		return
 	}
-	out.set(i, out.open(args[0], i), int(at-1))
+	out.Set(i, out.open(args[0], i), int(at-1))
 	if out.Class == Strings {
 		out.S[i] = strings.Clone(out.S[i]) // so that it doesn't keep the array in memory
 	}
@@ -102,7 +102,7 @@ func elementAt(out *Vector, args []*Vector, i int) {
 
 func sliceOf(elements *Vector, first, last int64) string {
 	to := max(0, min(last, int64(len(elements.Null))))
-	return ArrayOf(elements.slice(int(min(max(first, 1)-1, to)), int(to)))
+	return ArrayOf(elements.Slice(int(min(max(first, 1)-1, to)), int(to)))
 }
 
 func trimArray(out *Vector, args []*Vector, i int) {
@@ -159,15 +159,15 @@ func firstPosition(out *Vector, args []*Vector, i int) {
 // replaceElements is array_replace, and array_remove without a third argument.
 func replaceElements(out *Vector, args []*Vector, i int) {
 	elements := out.open(args[0], i)
-	rows := upTo(len(elements.Null))
+	rows := UpTo(len(elements.Null))
 	for _, at := range positions(elements, args[1], i) {
 		if len(args) > 2 {
-			elements.set(int(at-1), args[2], i)
+			elements.Set(int(at-1), args[2], i)
 		} else {
 			rows[at-1] = -1
 		}
 	}
-	out.S[i] = ArrayOf(elements.pick(slices.DeleteFunc(rows, func(r int32) bool { return r < 0 })))
+	out.S[i] = ArrayOf(elements.Pick(slices.DeleteFunc(rows, func(r int32) bool { return r < 0 })))
 }
 
 func fillArray(out *Vector, args []*Vector, i int) {
@@ -198,10 +198,10 @@ func sharesElements(container, sought int, all bool) kernel {
 			elements, found := []*Vector{out.open(args[sought], i)}, 0
 			var key []byte
 			for j, null := range elements[0].Null {
-				key = appendKey(key[:0], elements, j)
-				found += int(truth(!null && keys[string(key)]))
+				key = AppendKey(key[:0], elements, j)
+				found += int(Truth(!null && keys[string(key)]))
 			}
-			out.I[i] = truth(all && found == len(elements[0].Null) || !all && found > 0)
+			out.I[i] = Truth(all && found == len(elements[0].Null) || !all && found > 0)
 		})
 	}
 }
@@ -243,7 +243,7 @@ func stringToArray(out *Vector, args []*Vector, i int) {
 
 // EachSubscript yields the rows of generate_subscripts(array, dimension[, reverse]).
 func EachSubscript(_ *Run, args []*Vector, i int, emit func([]*Vector, int) bool) bool {
-	row, n := []*Vector{NewVector(types.IntType, 1)}, arrayLength(args[0].S[i])*truth(args[1].I[i] == 1)
+	row, n := []*Vector{NewVector(types.IntType, 1)}, arrayLength(args[0].S[i])*Truth(args[1].I[i] == 1)
 	for at := range n {
 		if row[0].I[0] = at + 1; len(args) > 2 && args[2].I[i] != 0 {
 			row[0].I[0] = n - at

@@ -144,7 +144,7 @@ func parseArray(t *types.Type, s string, parse func(*types.Type, string) *Vector
 	elements := Nulls(t.Elems[0], len(texts.S))
 	for j, element := range texts.S {
 		if !texts.Null[j] {
-			elements.set(j, parse(t.Elems[0], element), 0)
+			elements.Set(j, parse(t.Elems[0], element), 0)
 		}
 	}
 	return &Vector{Type: t, Null: []bool{false}, S: []string{sequenceOf(t, elements)}}

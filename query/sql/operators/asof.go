@@ -42,7 +42,7 @@ func (j *AsOfJoin) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	}
 	m := &merge{rows: right, order: j.order(1), takesEqual: j.Nearest.Op == ">=" || j.Nearest.Op == "<="}
 	for b := range RowsOf(x, &Sort{Input: j.Left, Order: order}, below(j, need)) {
-		keys, partners := x.evalAll(keysOf(order), b), &Batch{N: b.N}
+		keys, partners := x.EvalAll(KeysOf(order), b), &Batch{N: b.N}
 		for _, c := range wanted {
 			partners.Put(c, Nulls(j.Column(c).Type, b.N))
 		}
@@ -51,15 +51,15 @@ func (j *AsOfJoin) Rows(x *Run, need Set, yield func(*Batch) bool) {
 			if p, ok := m.partner(keys, i); ok {
 				matched = append(matched, int32(i))
 				for _, c := range wanted {
-					partners.Cols[c].set(i, p.batch.Cols[c], p.at)
+					partners.Cols[c].Set(i, p.batch.Cols[c], p.at)
 				}
 			}
 		}
 		for _, c := range wanted {
-			partners.Cols[c].checkTexts()
+			partners.Cols[c].CheckTexts()
 		}
-		if partners.beside(b); !j.Outer {
-			partners = partners.pick(matched)
+		if partners.AddColumns(b); !j.Outer {
+			partners = partners.Pick(matched)
 		}
 		if !yield(partners) {
 			return
@@ -86,27 +86,27 @@ func (m *merge) advance() bool {
 	case m.batches < len(f.extents):
 		m.next = head{batch: f.read(f.extents[m.batches])}
 	case from < f.memory.N:
-		f.x.alive()
+		f.Run.Checkpoint()
 		m.next = head{batch: f.memory.Slice(from, min(from+BatchRows, f.memory.N))}
 	default:
 		return false
 	}
-	m.next.keys = f.x.evalAll(keysOf(m.order), m.next.batch)
+	m.next.keys = f.Run.EvalAll(KeysOf(m.order), m.next.batch)
 	m.batches++
 	return true
 }
 
 // partner finds the row for row i of the left side. REQUIRES: the calls come in the order of their keys.
 func (m *merge) partner(keys []*Vector, i int) (*head, bool) {
-	if anyNull(keys, i) {
+	if AnyNull(keys, i) {
 		return nil, false
 	}
 	for ; m.advance(); m.next.at++ {
-		if c := compareRows(m.order, m.next.keys, m.next.at, keys, i); c > 0 || c == 0 && !m.takesEqual {
+		if c := CompareRows(m.order, m.next.keys, m.next.at, keys, i); c > 0 || c == 0 && !m.takesEqual {
 			break
 		}
 		m.last = m.next
 	}
 	equal := m.order[:len(m.order)-1]
-	return &m.last, m.last.batch != nil && compareRows(equal, m.last.keys, m.last.at, keys, i) == 0
+	return &m.last, m.last.batch != nil && CompareRows(equal, m.last.keys, m.last.at, keys, i) == 0
 }

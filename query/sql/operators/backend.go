@@ -59,9 +59,9 @@ func setConfig(out *Vector, args []*Vector) {
 		if args[1].Null[i] {
 			value = nil
 		}
-		out.maker.alive()
+		out.maker.Checkpoint()
 		out.S[i] = Must(b.Set(args[0].S[i], value, !args[2].Null[i] && args[2].I[i] != 0))
-		out.maker.charge(len(out.S[i]))
+		out.maker.Reserve(len(out.S[i]))
 	}
 }
 
@@ -69,7 +69,7 @@ func cancelBackend(out *Vector, args []*Vector) {
 	b := out.maker.backend("pg_cancel_backend")
 	strict(out, args, func(i int) {
 		pid := args[0].I[i]
-		out.I[i] = truth(int64(int32(pid)) == pid && Must(b.Cancel(int32(pid))))
+		out.I[i] = Truth(int64(int32(pid)) == pid && Must(b.Cancel(int32(pid))))
 	})
 }
 

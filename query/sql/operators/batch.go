@@ -16,8 +16,8 @@ func (b *Batch) Put(column int, v *Vector) {
 	b.Cols[column] = v
 }
 
-// each makes a batch of n rows of what f gives for each column.
-func (b *Batch) each(n int, f func(*Vector) *Vector) *Batch {
+// MapColumns makes a batch of n rows of what f gives for each column.
+func (b *Batch) MapColumns(n int, f func(*Vector) *Vector) *Batch {
 	out := &Batch{n, make([]*Vector, len(b.Cols))}
 	for c, v := range b.Cols {
 		if v != nil {
@@ -27,8 +27,8 @@ func (b *Batch) each(n int, f func(*Vector) *Vector) *Batch {
 	return out
 }
 
-// only gives a new batch that shares some of the columns.
-func (b *Batch) only(need Set) *Batch {
+// Only gives a new batch that shares some of the columns.
+func (b *Batch) Only(need Set) *Batch {
 	out := &Batch{b.N, make([]*Vector, len(b.Cols))}
 	for c, v := range b.Cols {
 		if v != nil && need.Has(c) {
@@ -38,8 +38,8 @@ func (b *Batch) only(need Set) *Batch {
 	return out
 }
 
-// beside adds the columns of o to a batch that is being made.
-func (b *Batch) beside(o *Batch) *Batch {
+// AddColumns adds the columns of o to a batch that is being made.
+func (b *Batch) AddColumns(o *Batch) *Batch {
 	for c, v := range o.Cols {
 		if v != nil {
 			b.Put(c, v)
@@ -48,17 +48,18 @@ func (b *Batch) beside(o *Batch) *Batch {
 	return b
 }
 
-func (b *Batch) pick(rows []int32) *Batch {
-	return b.each(len(rows), func(v *Vector) *Vector { return v.pick(rows) })
+// Pick copies some rows. A negative row number gives NULLs.
+func (b *Batch) Pick(rows []int32) *Batch {
+	return b.MapColumns(len(rows), func(v *Vector) *Vector { return v.Pick(rows) })
 }
 
 // Slice gives some rows, without a copy.
 func (b *Batch) Slice(from, to int) *Batch {
-	return b.each(to-from, func(v *Vector) *Vector { return v.slice(from, to) })
+	return b.MapColumns(to-from, func(v *Vector) *Vector { return v.Slice(from, to) })
 }
 
-// pieces gives a long batch in ones of the usual length, and reports whether more are wanted.
-func (b *Batch) pieces(yield func(*Batch) bool) bool {
+// EachPiece gives a long batch in ones of the usual length, and reports whether more are wanted.
+func (b *Batch) EachPiece(yield func(*Batch) bool) bool {
 	for at := 0; at < b.N; at += BatchRows {
 		if !yield(b.Slice(at, min(at+BatchRows, b.N))) {
 			return false
@@ -69,18 +70,18 @@ func (b *Batch) pieces(yield func(*Batch) bool) bool {
 
 // Pieces gives a long batch in ones of the usual length.
 func (b *Batch) Pieces() []*Batch {
-	return slices.Collect(func(yield func(*Batch) bool) { b.pieces(yield) })
+	return slices.Collect(func(yield func(*Batch) bool) { b.EachPiece(yield) })
 }
 
-// keep appends the rows of o, on an account.
-func (b *Batch) keep(o *Batch, a *account) {
-	a.grow(o.Bytes())
+// Append copies the rows of o to the end of the batch, and charges an account for them.
+func (b *Batch) Append(o *Batch, a *Account) {
+	a.Grow(o.Bytes())
 	if b.Cols == nil {
-		b.Cols = o.each(0, func(v *Vector) *Vector { return NewVector(v.Type, 0) }).Cols
+		b.Cols = o.MapColumns(0, func(v *Vector) *Vector { return NewVector(v.Type, 0) }).Cols
 	}
 	for c, v := range b.Cols {
 		if v != nil {
-			v.extend(a.x, o.Cols[c])
+			v.extend(a.Run, o.Cols[c])
 		}
 	}
 	b.N += o.N
@@ -91,14 +92,14 @@ func (b *Batch) Bytes() int {
 	n := 4 * b.N
 	for _, v := range b.Cols {
 		if v != nil {
-			n += v.bytes()
+			n += v.Bytes()
 		}
 	}
 	return n
 }
 
-// upTo gives 0 to n-1.
-func upTo(n int) []int32 {
+// UpTo gives 0 to n-1.
+func UpTo(n int) []int32 {
 	rows := make([]int32, n)
 	fillAscending(rows, 0)
 	return rows
@@ -118,18 +119,18 @@ func fillAscending(rows []int32, first int) {
 	}
 }
 
-// some gives rows that are in rising order and distinct, without a copy if they are all.
-func (b *Batch) some(rows []int32) *Batch {
+// PickAscending gives rows that are in rising order and distinct, without a copy if they are all.
+func (b *Batch) PickAscending(rows []int32) *Batch {
 	if len(rows) == b.N {
 		return b
 	}
-	return b.pick(rows)
+	return b.Pick(rows)
 }
 
 var batchOfZeros [BatchRows]int32
 
-// zeros gives n zeros that nobody may change.
-func zeros(n int) []int32 {
+// Zeros gives n zeros that nobody may change.
+func Zeros(n int) []int32 {
 	if n <= BatchRows {
 		return batchOfZeros[:n]
 	}

@@ -22,7 +22,7 @@ func (k *Block) Shape() Shape { return Shape{Makes: SetOf(slices.Collect(maps.Ke
 // Narrow leaves the rows for whose value in a column place returns 0. REQUIRES: place does not fall from row to row.
 func (k *Block) Narrow(column int, place func(value *Vector) int) {
 	first := func(least int) int {
-		return sort.Search(k.N, func(r int) bool { return place(k.Columns[column].pick([]int32{int32(r)})) >= least })
+		return sort.Search(k.N, func(r int) bool { return place(k.Columns[column].Pick([]int32{int32(r)})) >= least })
 	}
 	k.from, k.N = first(0), first(1)
 }

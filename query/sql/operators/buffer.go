@@ -4,17 +4,17 @@ import "github.com/nodedb/nodedb/vnodes/types"
 
 // buffer keeps rows in their order: in memory until that is tight, then all of them in the query's file, as the CQL values that Decode reads.
 type buffer struct {
-	account
+	Account
 	memory  Batch
 	shared  *table // whose rows those in memory are; or nil
 	onDisk  bool
-	extents []extent
+	extents []Extent
 	columns []int
 	types   []*types.Type
 	n, size int // rows, and the bytes that they take in memory
 }
 
-func newBuffer(x *Run) *buffer { return &buffer{account: account{x: x}} }
+func newBuffer(x *Run) *buffer { return &buffer{Account: Account{Run: x}} }
 
 // collect keeps all rows.
 func collect(x *Run, rows Rows) *buffer {
@@ -31,8 +31,8 @@ func (f *buffer) add(b *Batch) {
 		f.write(b)
 		return
 	}
-	if f.memory.keep(b, &f.account); f.tight() {
-		f.memory.pieces(func(b *Batch) bool { f.write(b); return true })
+	if f.memory.Append(b, &f.Account); f.Tight() {
+		f.memory.EachPiece(func(b *Batch) bool { f.write(b); return true })
 		f.onDisk = true
 		f.drop()
 	}
@@ -41,7 +41,7 @@ func (f *buffer) add(b *Batch) {
 // drop forgets the rows in memory.
 func (f *buffer) drop() {
 	f.memory = Batch{}
-	f.free()
+	f.Free()
 }
 
 // noteColumns takes the columns of the file from the first batch.
@@ -58,19 +58,19 @@ func (f *buffer) noteColumns(b *Batch) {
 
 func (f *buffer) write(b *Batch) {
 	f.noteColumns(b)
-	defer f.x.ReleaseTo(f.x.Mark())
+	defer f.Run.ReleaseTo(f.Run.Mark())
 	size := b.Bytes()
-	f.x.charge(size)
-	f.extents = append(f.extents, f.x.spill(b.AppendRows(make([]byte, 0, size), f.columns), b.N))
+	f.Run.Reserve(size)
+	f.extents = append(f.extents, f.Run.Spill(b.AppendRows(make([]byte, 0, size), f.columns), b.N))
 }
 
-func (f *buffer) read(e extent) *Batch {
-	f.x.alive()
-	mark := f.x.Mark()
-	f.x.charge(2 * e.bytes)
-	defer f.x.ReleaseTo(mark)
-	b := &Batch{N: e.rows}
-	for i, v := range Decode(f.x.unspill(e), e.rows, f.types) {
+func (f *buffer) read(e Extent) *Batch {
+	f.Run.Checkpoint()
+	mark := f.Run.Mark()
+	f.Run.Reserve(2 * e.Bytes)
+	defer f.Run.ReleaseTo(mark)
+	b := &Batch{N: e.Rows}
+	for i, v := range Decode(f.Run.Unspill(e), e.Rows, f.types) {
 		b.Put(f.columns[i], v)
 	}
 	return b
@@ -79,17 +79,17 @@ func (f *buffer) read(e extent) *Batch {
 // rows gives all, as often as it is called.
 func (f *buffer) rows(yield func(*Batch) bool) {
 	for _, e := range f.extents {
-		if !f.x.handOnPart(f.read(e), yield) {
+		if !f.Run.DeliverPart(f.read(e), yield) {
 			return
 		}
 	}
-	f.x.inSteps(&f.memory, yield)
+	f.Run.DeliverInSteps(&f.memory, yield)
 }
 
 // load brings all rows into memory.
 func (f *buffer) load() *Batch {
 	for _, e := range f.extents {
-		f.memory.keep(f.read(e), &f.account)
+		f.memory.Append(f.read(e), &f.Account)
 	}
 	f.extents, f.onDisk = nil, false
 	return &f.memory

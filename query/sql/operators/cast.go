@@ -76,7 +76,7 @@ func Cast(e *Expr, to *types.Type) *Expr {
 			strict(out, args, func(i int) {
 				s := args[0].Text(i)
 				out.needs(types.ParseBytes(to, s))
-				out.set(i, Parse(to, s), 0)
+				out.Set(i, Parse(to, s), 0)
 			})
 		}
 	case (IsNumber(from) || from.Kind == types.Boolean || from.Kind == types.Timestamp) && IsNumber(to), IsNumber(from) && to.Kind == types.Timestamp:

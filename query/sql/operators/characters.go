@@ -15,7 +15,7 @@ func defineCharacters() {
 	define("translate", of3(translate), text, text, text, text)
 	define("ascii", of1(func(s string) int64 {
 		r, size := utf8.DecodeRuneInString(s)
-		return int64(r) * truth(size > 0)
+		return int64(r) * Truth(size > 0)
 	}), types.IntType, text)
 	define("chr", of1(func(n int64) string {
 		if n < 1 || n > unicode.MaxRune || !utf8.ValidRune(rune(n)) {
@@ -74,7 +74,7 @@ func substring(s string, from, n int64, offset func(string, int64) int) string {
 	if n < 0 {
 		FailAs("22011", "the length of a substring can't be negative")
 	}
-	return s[offset(s, max(from, 1)-1):offset(s, max(addInts(from, n), 1)-1)]
+	return s[offset(s, max(from, 1)-1):offset(s, max(AddInts(from, n), 1)-1)]
 }
 
 func defineOverlay(t *types.Type, offset func(string, int64) int, length func(string) int64) {
@@ -85,7 +85,7 @@ func defineOverlay(t *types.Type, offset func(string, int64) int, length func(st
 			if len(args) > 3 {
 				n = args[3].I[i]
 			}
-			out.S[i] = concatenate(substring(s, 1, addInts(from, -1), offset)+with, s[offset(s, max(addInts(from, n), 1)-1):])
+			out.S[i] = concatenate(substring(s, 1, AddInts(from, -1), offset)+with, s[offset(s, max(AddInts(from, n), 1)-1):])
 		})
 	}
 	define("overlay", k, t, t, t, bigint)

@@ -87,7 +87,7 @@ func (v *Vector) decodeNumber(i int, b []byte) {
 	case types.Float:
 		v.F[i] = float64(types.Float32(b))
 	case types.Boolean:
-		v.I[i] = truth(types.Bool(b))
+		v.I[i] = Truth(types.Bool(b))
 	case types.Date:
 		v.I[i] = int64(types.Uint32(b)) - types.DateCenter
 	case types.Decimal:
@@ -142,7 +142,8 @@ func (v *Vector) appendValue(dst []byte, i int) []byte {
 	return append(dst, v.S[i]...)
 }
 
-func truth(b bool) int64 {
+// Truth returns 1 for true and 0 for false, as a vector holds booleans.
+func Truth(b bool) int64 {
 	if b {
 		return 1
 	}

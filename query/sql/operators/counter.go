@@ -9,7 +9,7 @@ import (
 func defineCounters() {
 	overloads := [][]*types.Type{{double, double, Timestamptz}, {double, double, Timestamp}, {double, double, bigint}}
 	for _, name := range []string{"increase", "rate"} {
-		folds[name] = &Fold{overloads, 320, func(x *Run, c *Call) state { return &readings{x: x, perTime: c.Name == "rate"} }}
+		folds[name] = &Fold{overloads, 320, func(x *Run, c *Call) AggregateState { return &readings{x: x, perTime: c.Name == "rate"} }}
 	}
 }
 
@@ -20,21 +20,21 @@ type readings struct {
 	values, times *Vector
 }
 
-func (r *readings) add(args []*Vector, i int) int {
+func (r *readings) Add(args []*Vector, i int) int {
 	if math.IsNaN(args[0].F[i]) { // Prometheus ends a series with it
 		return 0
 	}
 	if r.values == nil {
 		r.values, r.times = NewVector(args[0].Type, 0), NewVector(args[1].Type, 0)
 	}
-	return r.values.push(args[0], i) + r.times.push(args[1], i)
+	return r.values.Push(args[0], i) + r.times.Push(args[1], i)
 }
 
-func (r *readings) result(out *Vector, i int) {
+func (r *readings) Result(out *Vector, i int) {
 	if out.Null[i] = r.values == nil || len(r.values.F) < 2; out.Null[i] {
 		return
 	}
-	rows := r.x.sorted(make([]Order, 2), []*Vector{r.times, r.values}, len(r.values.F))
+	rows := r.x.SortedRows(make([]Order, 2), []*Vector{r.times, r.values}, len(r.values.F))
 	values, first, last := r.values.F, rows[0], rows[len(rows)-1]
 	increase := values[last] - values[first]
 	for k := 1; k < len(rows); k++ {
@@ -46,7 +46,7 @@ func (r *readings) result(out *Vector, i int) {
 		out.F[i] = increase
 		return
 	}
-	elapsed := distance(r.times, int(first), int(last))
+	elapsed := TimeDistance(r.times, int(first), int(last))
 	if r.times.Type.Kind == types.Timestamp {
 		elapsed /= 1e6
 	}
@@ -55,8 +55,8 @@ func (r *readings) result(out *Vector, i int) {
 	}
 }
 
-// distance is from one time to another. Large integers are subtracted before they are rounded.
-func distance(times *Vector, from, to int) float64 {
+// TimeDistance is from one time to another. Large integers are subtracted before they are rounded.
+func TimeDistance(times *Vector, from, to int) float64 {
 	if times.Class == Floats {
 		return times.F[to] - times.F[from]
 	}

@@ -15,7 +15,7 @@ func Custom(name string, t *types.Type, arg *Expr, f func(x *Run, arg []byte) []
 			if len(args) > 0 {
 				value = args[0].Value(i)
 			}
-			out.set(i, ValueOf(t, f(out.maker, value)), 0)
+			out.Set(i, ValueOf(t, f(out.maker, value)), 0)
 		}
 	}, args...)
 	e.volatile = true
@@ -25,8 +25,5 @@ func Custom(name string, t *types.Type, arg *Expr, f func(x *Run, arg []byte) []
 // Evaluate calls use with the values of expressions over a batch. They are charged until use returns.
 func (x *Run) Evaluate(list []*Expr, b *Batch, use func([]*Vector)) {
 	defer x.scratch.ReleaseTo(x.scratch.Used())
-	use(x.evalAll(list, b))
+	use(x.EvalAll(list, b))
 }
-
-// Pick returns some rows of a batch.
-func (b *Batch) Pick(rows []int32) *Batch { return b.pick(rows) }

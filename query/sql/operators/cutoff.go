@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxCutoffText is the longest text that is kept as a cutoff, which no account pays for.
@@ -24,7 +25,7 @@ func (c *Cutoff) Apply(n Node) Node {
 	}
 	first := s.Order[0]
 	k, ok := s.Input.(*Block)
-	if !ok || first.By.Op != OpColumn || ClassOf(first.By.Type) != Ints && !first.By.Type.Equal(text) {
+	if !ok || first.By.Op != OpColumn || ClassOf(first.By.Type) != Ints && !first.By.Type.Equal(types.VarcharType) {
 		return n
 	}
 	sort, block := *s, *k
@@ -46,12 +47,12 @@ func (c *Cutoff) offer(o *Order, v *Vector) {
 		return
 	}
 	own := NewVector(v.Type, 1)
-	if own.set(0, v, 0); v.Class == Strings {
+	if own.Set(0, v, 0); v.Class == Strings {
 		own.S[0] = strings.Clone(own.S[0])
 	}
 	for {
 		old := c.value.Load()
-		if old != nil && o.compare(own, 0, old, 0) >= 0 || c.value.CompareAndSwap(old, own) {
+		if old != nil && o.Compare(own, 0, old, 0) >= 0 || c.value.CompareAndSwap(old, own) {
 			return
 		}
 	}

@@ -223,7 +223,7 @@ func (d Decimal) String() string {
 	return digits
 }
 
-// appendKey leaves out trailing zeros: 1.0 is 1.00.
+// AppendKey leaves out trailing zeros: 1.0 is 1.00.
 func (d Decimal) appendKey(dst []byte) []byte {
 	var room [20]byte
 	digits := strconv.AppendInt(room[:0], d.small, 10)
@@ -238,8 +238,8 @@ func (d Decimal) appendKey(dst []byte) []byte {
 	return binary.AppendVarint(append(append(dst, digits...), 'e'), int64(d.scale))
 }
 
-// roughHash is the same for equal decimals: the last bits of their digits without trailing zeros.
-func (d Decimal) roughHash() uint64 {
+// RoughHash is the same for equal decimals: the last bits of their digits without trailing zeros.
+func (d Decimal) RoughHash() uint64 {
 	if d.large == nil {
 		for d.small != 0 && d.small%10 == 0 {
 			d.small /= 10
@@ -252,7 +252,7 @@ func (d Decimal) roughHash() uint64 {
 		end--
 	}
 	var word uint64
-	for _, c := range []byte(digits[truth(d.large.Sign() < 0):end]) {
+	for _, c := range []byte(digits[Truth(d.large.Sign() < 0):end]) {
 		word = 10*word + uint64(c-'0')
 	}
 	return word * uint64(d.large.Sign())

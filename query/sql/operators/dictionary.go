@@ -15,7 +15,7 @@ func Splice(parts []*Batch) *Batch {
 	for _, p := range parts {
 		n += p.N
 	}
-	out := parts[0].each(n, func(v *Vector) *Vector { return NewVector(v.Type, n) })
+	out := parts[0].MapColumns(n, func(v *Vector) *Vector { return NewVector(v.Type, n) })
 	for _, p := range parts {
 		for c, v := range p.Cols {
 			out.Cols[c].copyAt(at, v)
@@ -26,7 +26,7 @@ func Splice(parts []*Batch) *Batch {
 }
 
 func (v *Vector) copyAt(at int, o *Vector) {
-	to := v.slice(at, at+len(o.Null))
+	to := v.Slice(at, at+len(o.Null))
 	copy(to.Null, o.Null)
 	copy(to.I, o.I)
 	copy(to.F, o.F)
@@ -48,13 +48,13 @@ func (x *Run) byDictionary(e *Expr, b *Batch) *Vector {
 	}
 	texts := &Batch{N: len(v.dictionary.S)}
 	texts.Put(e.Args[0].Index, v.dictionary)
-	return x.compute(e, texts).pick(v.codes)
+	return x.compute(e, texts).Pick(v.codes)
 }
 
 // byCodes evaluates a function of one column with a dictionary once for each text that the batch has; nil: it is
 // something else, or that saves little.
 func (x *Run) byCodes(e *Expr, b *Batch) *Vector {
-	if e.volatile || b.N < shortRows || e.columns.Len() != 1 {
+	if e.volatile || b.N < ShortRows || e.columns.Len() != 1 {
 		return nil
 	}
 	column := e.columns.List()[0]
@@ -63,23 +63,23 @@ func (x *Run) byCodes(e *Expr, b *Batch) *Vector {
 		return nil
 	}
 	var firsts []int32
-	places := onceForEachCode(v.codes, len(v.dictionary.S), func(rows []int32) []int32 {
+	places := OnceForEachCode(v.codes, len(v.dictionary.S), func(rows []int32) []int32 {
 		firsts = rows
-		return upTo(len(rows))
+		return UpTo(len(rows))
 	})
 	if 4*len(firsts) > 3*b.N || !fault.Dictionary.Take() {
 		return nil
 	}
 	texts := &Batch{N: len(firsts)}
-	texts.Put(column, v.pick(firsts))
+	texts.Put(column, v.Pick(firsts))
 	texts.Cols[column].codes, texts.Cols[column].dictionary = nil, nil
 	mark := x.scratch.Used()
-	out := x.compute(e, texts).pick(places)
+	out := x.compute(e, texts).Pick(places)
 	return x.settle(out, mark, 0) // whoever copies the values copies each row's
 }
 
-// combined gives each of n rows a number below size that stands for its values; nil: the columns have no such small numbers.
-func combined(columns []*Vector, n int) (codes []int32, size int) {
+// CombinedCodes gives each of n rows a number below size that stands for its values; nil: the columns have no such small numbers.
+func CombinedCodes(columns []*Vector, n int) (codes []int32, size int) {
 	size = 1
 	for _, v := range columns {
 		own, distinct := v.smallCodes()
@@ -135,8 +135,8 @@ func (v *Vector) wholeNumbers() []int64 {
 	return whole
 }
 
-// onceForEachCode asks only for the numbers of the first row with each code.
-func onceForEachCode(codes []int32, size int, of func(rows []int32) []int32) []int32 {
+// OnceForEachCode asks only for the numbers of the first row with each code.
+func OnceForEachCode(codes []int32, size int, of func(rows []int32) []int32) []int32 {
 	known := make([]int32, size)
 	var firsts []int32
 	for i, c := range codes {
@@ -156,9 +156,9 @@ func onceForEachCode(codes []int32, size int, of func(rows []int32) []int32) []i
 
 var batchOfOnes = slices.Repeat([]int32{1}, BatchRows)
 
-// repeatedCoded gives value i of a vector n times. A text gets a dictionary, so that it is hashed once.
-func repeatedCoded(v *Vector, i, n int) *Vector {
-	out := v.slice(i, i+1).repeated(n)
+// RepeatWithDictionary gives value i of a vector n times. A text gets a dictionary, so that it is hashed once.
+func RepeatWithDictionary(v *Vector, i, n int) *Vector {
+	out := v.Slice(i, i+1).repeated(n)
 	if v.Class == Strings && !v.Null[i] {
 		out.codes = batchOfOnes[:n:n]
 		out.dictionary = &Vector{Type: v.Type, Null: []bool{true, false}, S: []string{"", v.S[i]}}
@@ -166,8 +166,8 @@ func repeatedCoded(v *Vector, i, n int) *Vector {
 	return out
 }
 
-// coded gives the texts of a vector a dictionary, so that each is hashed once however often it is picked.
-func coded(v *Vector) *Vector {
+// WithDictionary gives the texts of a vector a dictionary, so that each is hashed once however often it is picked.
+func WithDictionary(v *Vector) *Vector {
 	if v.Class != Strings {
 		return v
 	}

@@ -11,7 +11,7 @@ import (
 // Equal values may differ in their bytes: 1.0 and 1.00, 0 and -0, 1d and 24h, and collections of such values.
 //
 // Invariants:
-//  1. appendKey gives two values the same bytes exactly if compare gives 0. Groups, joins, DISTINCT, IN, Bloom filters
+//  1. AppendKey gives two values the same bytes exactly if compare gives 0. Groups, joins, DISTINCT, IN, Bloom filters
 //     and spills all hash these bytes.
 //  2. A value stands in for an equal value only where the difference can't be seen: see HasOneForm and SameForEqual.
 
@@ -65,13 +65,13 @@ func appendNestedKey(dst []byte, t *types.Type, value []byte) []byte {
 	return append(dst[:length], end)
 }
 
-// appendBytesKey is appendKey for a value that is equal only to the same bytes.
+// appendBytesKey is AppendKey for a value that is equal only to the same bytes.
 func appendBytesKey(dst []byte, value string) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(value))+1), value...)
 }
 
-// byForm gives columns whose keys are equal only for values that no expression can tell apart.
-func byForm(columns []*Vector) []*Vector {
+// ByForm gives columns whose keys are equal only for values that no expression can tell apart.
+func ByForm(columns []*Vector) []*Vector {
 	out := slices.Clone(columns)
 	for c, v := range columns {
 		if HasOneForm(v.Type) {

@@ -51,7 +51,8 @@ func Catch(err *error) {
 // FailAs is Failf with a SQLSTATE.
 func FailAs(state, format string, args ...any) { Fail(sqlstate.Errorf(state, format, args...)) }
 
-func fails(f func()) bool {
+// Fails calls f, and reports whether f called Fail.
+func Fails(f func()) bool {
 	var err error
 	func() { defer Catch(&err); f() }()
 	return err != nil

@@ -1,6 +1,10 @@
 package operators
 
-import "iter"
+import (
+	"iter"
+
+	"github.com/nodedb/nodedb/vnodes/types"
+)
 
 // Expand repeats each row for the rows that some calls generate from it. The rows of several calls are put side by
 // side, with NULL for the calls that have ended.
@@ -38,7 +42,7 @@ type expansion struct {
 }
 
 func (e *Expand) newExpansion() *expansion {
-	made := &expansion{ordinals: NewVector(bigint, 0)}
+	made := &expansion{ordinals: NewVector(types.BigintType, 0)}
 	for _, c := range e.columns() {
 		made.values = append(made.values, NewVector(c.Type, 0))
 	}
@@ -50,12 +54,12 @@ func (e *Expand) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	RowsOf(x, e.Input, below(e, need))(func(b *Batch) bool {
 		var args [][]*Vector
 		for _, g := range e.Calls {
-			args = append(args, x.evalAll(g.Args, b))
+			args = append(args, x.EvalAll(g.Args, b))
 		}
 		made := e.newExpansion()
 		flush := func() bool {
-			x.chargeSlots(need.Len(), len(made.rows))
-			out := b.only(need).pick(made.rows)
+			x.ReserveSlots(need.Len(), len(made.rows))
+			out := b.Only(need).Pick(made.rows)
 			for i, c := range e.columns() {
 				out.Put(c.Index, made.values[i])
 			}
@@ -69,7 +73,7 @@ func (e *Expand) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		var ordinal int64
 		emit := func(columns []*Vector, j int) bool {
 			for c, v := range columns {
-				made.bytes += made.values[c].push(v, j)
+				made.bytes += made.values[c].Push(v, j)
 			}
 			if ordinal++; e.Ordinal != nil {
 				made.ordinals.I, made.ordinals.Null = append(made.ordinals.I, ordinal), append(made.ordinals.Null, false)
@@ -89,11 +93,11 @@ func (e *Expand) Rows(x *Run, need Set, yield func(*Batch) bool) {
 // generate emits the rows of all calls for one row of the input.
 func (e *Expand) generate(x *Run, args [][]*Vector, i int, emit func([]*Vector, int) bool) bool {
 	if len(e.Calls) == 1 {
-		return e.Calls[0].rows(x, args[0], i, emit)
+		return e.Calls[0].Rows(x, args[0], i, emit)
 	}
 	var nexts []func() ([]*Vector, int, bool)
 	for n, g := range e.Calls {
-		next, stop := iter.Pull2(func(yield func([]*Vector, int) bool) { g.rows(x, args[n], i, yield) })
+		next, stop := iter.Pull2(func(yield func([]*Vector, int) bool) { g.Rows(x, args[n], i, yield) })
 		defer stop()
 		nexts = append(nexts, next)
 	}
@@ -105,7 +109,7 @@ func (e *Expand) generate(x *Run, args [][]*Vector, i int, emit func([]*Vector, 
 			more = more || ok
 			for c, t := range e.Calls[n].Types {
 				if ok {
-					row = append(row, columns[c].slice(j, j+1))
+					row = append(row, columns[c].Slice(j, j+1))
 				} else {
 					row = append(row, Nulls(t, 1))
 				}

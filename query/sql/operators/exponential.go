@@ -172,7 +172,7 @@ func (d Decimal) wholePower(n int64) Decimal {
 	d = d.widen(0)
 	scale, count := chosenScale(0, d), max(n, -n)
 	if n == 0 || d.sign() == 0 {
-		return Decimal{small: truth(n == 0)}.widen(scale)
+		return Decimal{small: Truth(n == 0)}.widen(scale)
 	}
 	magnitude := float64(n) * roughLn(d.bigFloat(64)) * math.Log10E
 	switch {

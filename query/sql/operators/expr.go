@@ -163,8 +163,8 @@ func (e *Expr) replace(f func(*Expr) *Expr, done map[*Expr]*Expr) *Expr {
 // Scalar gives the one value of an expression without columns.
 func (x *Run) Scalar(e *Expr) *Vector { return x.compute(e, &Batch{N: 1}) }
 
-// eval gives a value for each row.
-func (x *Run) eval(e *Expr, b *Batch) *Vector {
+// Eval returns the value of an expression for each row of a batch.
+func (x *Run) Eval(e *Expr, b *Batch) *Vector {
 	switch {
 	case b.N == 0:
 		return NewVector(e.Type, 0)
@@ -184,11 +184,12 @@ func (x *Run) eval(e *Expr, b *Batch) *Vector {
 	return x.compute(e, b)
 }
 
-func (x *Run) evalAll(list []*Expr, b *Batch) []*Vector {
-	x.chargeSlots(len(list), b.N)
+// EvalAll evaluates several expressions over a batch.
+func (x *Run) EvalAll(list []*Expr, b *Batch) []*Vector {
+	x.ReserveSlots(len(list), b.N)
 	out := make([]*Vector, len(list))
 	for i, e := range list {
-		out[i] = x.eval(e, b)
+		out[i] = x.Eval(e, b)
 	}
 	return out
 }
@@ -196,9 +197,9 @@ func (x *Run) evalAll(list []*Expr, b *Batch) []*Vector {
 // evalRows evaluates for some rows, in rising order: the others can't make it fail.
 func (x *Run) evalRows(e *Expr, b *Batch, rows []int32) *Vector {
 	if len(rows) < b.N {
-		b = b.only(e.columns).pick(rows)
+		b = b.Only(e.columns).Pick(rows)
 	}
-	return x.eval(e, b)
+	return x.Eval(e, b)
 }
 
 func (x *Run) compute(e *Expr, b *Batch) *Vector {
@@ -206,7 +207,7 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 	case OpValue:
 		return e.Value
 	case OpParam:
-		x.charge(len(x.Params[e.Index]))
+		x.Reserve(len(x.Params[e.Index]))
 		return ValueOf(e.Type, x.Params[e.Index])
 	case OpNow:
 		return ValueOf(e.Type, types.AppendTimestamp(nil, x.Now))
@@ -230,7 +231,7 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 			return v
 		}
 	}
-	args := x.evalAll(e.Args, b)
+	args := x.EvalAll(e.Args, b)
 	if e.kernel == nil { // a cast that changes no value
 		same := *args[0]
 		same.Type = e.Type
@@ -241,7 +242,7 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 		}
 		return &same
 	}
-	x.alive()
+	x.Checkpoint()
 	out := NewVector(e.Type, b.N)
 	ofArgs := x.scratch.Used() - mark
 	out.maker = x
@@ -252,8 +253,8 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 
 // logic is AND and OR of three values. A row that is decided isn't looked at again.
 func (x *Run) logic(e *Expr, b *Batch) *Vector {
-	decides := truth(e.Op == OpOr)
-	out, open := NewVector(e.Type, b.N), upTo(b.N)
+	decides := Truth(e.Op == OpOr)
+	out, open := NewVector(e.Type, b.N), UpTo(b.N)
 	for _, a := range e.Args {
 		v, rest := x.evalRows(a, b, open), open[:0]
 		for i, r := range open {
@@ -267,14 +268,14 @@ func (x *Run) logic(e *Expr, b *Batch) *Vector {
 		open = rest
 	}
 	for _, r := range open {
-		out.I[r] = truth(!out.Null[r] && decides == 0)
+		out.I[r] = Truth(!out.Null[r] && decides == 0)
 	}
 	return out
 }
 
 // choose is CASE and COALESCE.
 func (x *Run) choose(e *Expr, b *Batch) *Vector {
-	out, open := NewVector(e.Type, b.N), upTo(b.N)
+	out, open := NewVector(e.Type, b.N), UpTo(b.N)
 	for args := e.Args; len(args) > 0 && len(open) > 0; args = args[1:] {
 		taken, rest := open, []int32(nil)
 		if e.Op == OpCase && len(args) > 1 {
@@ -290,7 +291,7 @@ func (x *Run) choose(e *Expr, b *Batch) *Vector {
 		}
 		v := x.evalRows(args[0], b, taken)
 		for i, r := range taken {
-			if out.set(int(r), v, i); e.Op == OpCoalesce && v.Null[i] {
+			if out.Set(int(r), v, i); e.Op == OpCoalesce && v.Null[i] {
 				rest = append(rest, r)
 			}
 		}
@@ -302,21 +303,21 @@ func (x *Run) choose(e *Expr, b *Batch) *Vector {
 func (x *Run) in(e *Expr, b *Batch) *Vector {
 	known, ok := x.constants.Load(e)
 	if !ok {
-		list, held := map[string]bool{}, account{x: x}
+		list, held := map[string]bool{}, Account{Run: x}
 		for _, a := range e.Args[1:] {
-			key := appendKey(nil, []*Vector{x.Scalar(a)}, 0)
+			key := AppendKey(nil, []*Vector{x.Scalar(a)}, 0)
 			if len(key) > chargeEvery/64 { // the statement's tokens bound the others
-				held.grow(len(key))
+				held.Grow(len(key))
 			}
 			list[string(key)] = true
 		}
 		known, _ = x.constants.LoadOrStore(e, list)
 	}
-	list, out, v := known.(map[string]bool), NewVector(e.Type, b.N), x.evalAll(e.Args[:1], b)
+	list, out, v := known.(map[string]bool), NewVector(e.Type, b.N), x.EvalAll(e.Args[:1], b)
 	hasNull := list["\x00"]
 	var key []byte
 	for i, null := range v[0].Null {
-		if key = appendKey(key[:0], v, i); !null && list[string(key)] {
+		if key = AppendKey(key[:0], v, i); !null && list[string(key)] {
 			out.I[i] = 1
 		} else {
 			out.Null[i] = null || hasNull
@@ -325,10 +326,10 @@ func (x *Run) in(e *Expr, b *Batch) *Vector {
 	return out
 }
 
-// passing gives the rows for which all conditions are true.
-func (x *Run) passing(conditions []*Expr, b *Batch) []int32 {
+// Passing gives the rows for which all conditions are true.
+func (x *Run) Passing(conditions []*Expr, b *Batch) []int32 {
 	defer x.scratch.ReleaseTo(x.scratch.Used())
-	rows := upTo(b.N)
+	rows := UpTo(b.N)
 	for _, c := range conditions {
 		if kept, ok := x.sift(c, b, rows); ok {
 			rows = kept
@@ -361,23 +362,23 @@ func (x *Run) sift(c *Expr, b *Batch, rows []int32) ([]int32, bool) {
 	v, with, n := b.Cols[c.Args[0].Relabelled().Index], x.Scalar(c.Args[1]), int64(0)
 	switch {
 	case with.Null[0]:
-	case v.Class == Ints && gives[0] == gives[2] && !v.hasNulls():
+	case v.Class == Ints && gives[0] == gives[2] && !v.HasNulls():
 		values, constant, unequal := v.I, with.I[0], gives[0]
 		for _, r := range rows {
 			rows[n] = r
-			n += truth(values[r] == constant) ^ unequal
+			n += Truth(values[r] == constant) ^ unequal
 		}
-	case v.Class == Ints && !v.hasNulls():
+	case v.Class == Ints && !v.HasNulls():
 		return siftOrdered(v.I, rows, with.I[0], gives), true
 	case v.Class == Ints:
 		for _, r := range rows {
 			rows[n] = r
-			n += gives[truth(v.I[r] >= with.I[0])+truth(v.I[r] > with.I[0])] &^ truth(v.Null[r])
+			n += gives[Truth(v.I[r] >= with.I[0])+Truth(v.I[r] > with.I[0])] &^ Truth(v.Null[r])
 		}
 	default:
 		for _, r := range rows {
 			rows[n] = r
-			n += gives[outcome(compare(v, int(r), with, 0))] &^ truth(v.Null[r])
+			n += gives[outcome(compare(v, int(r), with, 0))] &^ Truth(v.Null[r])
 		}
 	}
 	return rows[:n], true
@@ -392,7 +393,7 @@ func siftOrdered(values []int64, rows []int32, constant int64, gives [3]int64) [
 	n, constant := int64(0), constant^flip
 	for _, r := range rows {
 		rows[n] = r
-		n += truth(values[r]^flip > constant) ^ negate
+		n += Truth(values[r]^flip > constant) ^ negate
 	}
 	return rows[:n]
 }
@@ -400,16 +401,16 @@ func siftOrdered(values []int64, rows []int32, constant int64, gives [3]int64) [
 // Where gives the needed columns of the rows for which all conditions are true.
 func (x *Run) Where(conditions []*Expr, b *Batch, need Set) *Batch {
 	if len(conditions) > 0 {
-		if rows := x.passing(conditions, b); len(rows) < b.N {
-			return b.only(need).pick(rows)
+		if rows := x.Passing(conditions, b); len(rows) < b.N {
+			return b.Only(need).Pick(rows)
 		}
 	}
-	return b.only(need)
+	return b.Only(need)
 }
 
 // MayHold reports whether a batch of one row meets conditions, or causes an error.
 func (x *Run) MayHold(conditions []*Expr, b *Batch) bool {
 	holds := true
-	fails(func() { holds = len(x.passing(conditions, b)) > 0 })
+	Fails(func() { holds = len(x.Passing(conditions, b)) > 0 })
 	return holds
 }

@@ -47,7 +47,7 @@ func (x *Run) units(e *Expr, b *Batch) (scaled, bool) {
 	}
 	nulls := &Vector{Null: make([]bool, b.N)}
 	s, ok := x.scaled(e, b, nulls)
-	return s, ok && !nulls.hasNulls() && fault.FixedPoint.Take()
+	return s, ok && !nulls.HasNulls() && fault.FixedPoint.Take()
 }
 
 // scaled notes NULLs in out. Of a constant it gives one value.
@@ -113,7 +113,7 @@ func scaledOf(v *Vector) (scaled, bool) {
 
 // AddFixedPoint adds a batch to the accumulator of a call without making a vector of decimals, and returns how many more
 // bytes are held. It returns false and adds nothing unless the call is a sum or mean whose argument can be computed on integers.
-func (x *Run) AddFixedPoint(to accumulator, c *Call, numbers []int32, b *Batch) (bytes int, ok bool) {
+func (x *Run) AddFixedPoint(to Accumulator, c *Call, numbers []int32, b *Batch) (bytes int, ok bool) {
 	sums, ok := to.(*exactSums)
 	if !ok || c.Distinct {
 		return 0, false

@@ -54,7 +54,7 @@ func define(name string, k kernel, result *types.Type, args ...*types.Type) {
 // nullsOf makes the rows NULL in which an argument is.
 func nullsOf(out *Vector, args []*Vector) {
 	for _, a := range args {
-		if !a.hasNulls() {
+		if !a.HasNulls() {
 			continue
 		}
 		for i, null := range a.Null {
@@ -86,13 +86,13 @@ func strict(out *Vector, args []*Vector, f func(i int)) {
 			Failf("a function may produce at most %d MiB of text per %d rows", MaxBatchText>>20, len(out.Null))
 		}
 		if out.maker != nil {
-			out.maker.alive()
-			out.maker.charge(uncharged)
+			out.maker.Checkpoint()
+			out.maker.Reserve(uncharged)
 		}
 		uncharged = 0
 	}
 	if uncharged > 0 {
-		out.maker.charge(uncharged)
+		out.maker.Reserve(uncharged)
 	}
 }
 
@@ -153,7 +153,7 @@ func Same(a, b *Expr) *Expr {
 	return call(OpSame, boolean, func(out *Vector, args []*Vector) {
 		a, b := args[0], args[1]
 		for i := range out.I {
-			out.I[i] = truth(a.Null[i] == b.Null[i] && (a.Null[i] || compare(a, i, b, i) == 0))
+			out.I[i] = Truth(a.Null[i] == b.Null[i] && (a.Null[i] || compare(a, i, b, i) == 0))
 		}
 	}, a, b)
 }
@@ -162,7 +162,7 @@ func Same(a, b *Expr) *Expr {
 func IsNull(a *Expr) *Expr {
 	return call("is_null", boolean, func(out *Vector, args []*Vector) {
 		for i, null := range args[0].Null {
-			out.I[i] = truth(null)
+			out.I[i] = Truth(null)
 		}
 	}, a)
 }
@@ -172,13 +172,13 @@ func Not(a *Expr) *Expr { return call("NOT", boolean, of1(func(v int64) int64 { 
 
 // Extreme is "least" or "greatest" of values of one type; NULLs are left out.
 func Extreme(name string, args ...*Expr) *Expr {
-	direction := 1 - 2*int(truth(name == "least"))
+	direction := 1 - 2*int(Truth(name == "least"))
 	return call(name, args[0].Type, func(out *Vector, args []*Vector) {
 		for i := range out.Null {
 			out.Null[i] = true
 			for _, a := range args {
 				if !a.Null[i] && (out.Null[i] || compare(a, i, out, i)*direction > 0) {
-					out.set(i, a, i)
+					out.Set(i, a, i)
 				}
 			}
 		}
@@ -215,7 +215,7 @@ func Contains(op string, collection, element *Expr, part int) *Expr {
 				list = elementsOf(args[0], i)[part]
 			}
 			for j, null := range list.Null {
-				out.I[i] |= truth(!null && compare(list, j, args[1], i) == 0)
+				out.I[i] |= Truth(!null && compare(list, j, args[1], i) == 0)
 			}
 		})
 	}, collection, element)

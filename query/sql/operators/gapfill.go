@@ -32,11 +32,11 @@ type span struct {
 	hasFirst, hasLast bool
 }
 
-func (g *GapFill) span(x *Run, of buckets) span {
+func (g *GapFill) span(x *Run, of Buckets) span {
 	s := span{first: math.MinInt64, last: math.MaxInt64}
 	for _, limit := range g.Limits {
 		v := x.Scalar(limit.Args[1])
-		if v.Class != Ints && fails(func() { v = x.Scalar(Cast(limit.Args[1], bigint)) }) {
+		if v.Class != Ints && Fails(func() { v = x.Scalar(Cast(limit.Args[1], types.BigintType)) }) {
 			continue // it is beyond all bigints, like infinity
 		}
 		if v.Null[0] || v.Type.Kind == types.Timestamp && !datetime.IsFinite(v.I[0]) {
@@ -44,13 +44,13 @@ func (g *GapFill) span(x *Run, of buckets) span {
 		}
 		t := v.I[0]
 		if limit.Op == ">" || limit.Op == "<" { // times are whole numbers
-			t = addInts(t, 2*truth(limit.Op == ">")-1)
+			t = AddInts(t, 2*Truth(limit.Op == ">")-1)
 		}
 		if limit.Op[0] != '<' {
-			s.first, s.hasFirst = max(s.first, of.number(t)), true
+			s.first, s.hasFirst = max(s.first, of.Number(t)), true
 		}
 		if limit.Op[0] != '>' {
-			s.last, s.hasLast = min(s.last, of.number(t)), true
+			s.last, s.hasLast = min(s.last, of.Number(t)), true
 		}
 	}
 	return s
@@ -59,7 +59,7 @@ func (g *GapFill) span(x *Run, of buckets) span {
 // Rows implements Node.
 func (g *GapFill) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	need = below(g, need).And(Outputs(g))
-	f := &filler{GapFill: g, columns: need.List(), buckets: bucketsOf(x.Scalar(g.Width)), yield: yield}
+	f := &filler{GapFill: g, columns: need.List(), buckets: BucketsOf(x.Scalar(g.Width)), yield: yield}
 	f.span = g.span(x, f.buckets)
 	var order []Order
 	for _, e := range g.Shape().Exprs {
@@ -69,9 +69,9 @@ func (g *GapFill) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		f.begin([]*Vector{})
 	}
 	for b := range RowsOf(x, &Sort{Input: g.Input, Order: order}, need) {
-		series := x.evalAll(g.Series, b)
+		series := x.EvalAll(g.Series, b)
 		for i := range b.N {
-			if f.series == nil || compareRows(order[:len(series)], f.series, 0, series, i) != 0 {
+			if f.series == nil || CompareRows(order[:len(series)], f.series, 0, series, i) != 0 {
 				f.end()
 				f.begin((&Batch{b.N, series}).Slice(i, i+1).Cols)
 			}
@@ -88,7 +88,7 @@ func (g *GapFill) Rows(x *Run, need Set, yield func(*Batch) bool) {
 type filler struct {
 	*GapFill
 	columns []int
-	buckets buckets
+	buckets Buckets
 	span    span
 	yield   func(*Batch) bool
 	stopped bool
@@ -114,36 +114,36 @@ func (f *filler) take(b *Batch, i int) {
 	if bucket := b.Cols[f.Bucket.Index]; bucket.Null[i] {
 		f.end()
 	} else {
-		number := f.buckets.number(bucket.I[i])
+		number := f.buckets.Number(bucket.I[i])
 		f.fillTo(min(number-1, f.span.last))
-		f.next, f.begun = max(f.next, addInts(number, 1)), true
+		f.next, f.begun = max(f.next, AddInts(number, 1)), true
 	}
 	at := f.add()
 	for _, c := range f.columns {
-		f.out.Cols[c].set(at, b.Cols[c], i)
+		f.out.Cols[c].Set(at, b.Cols[c], i)
 	}
 }
 
 func (f *filler) fillTo(last int64) {
-	for ; f.begun && f.next <= last && !f.stopped; f.next = addInts(f.next, 1) {
+	for ; f.begun && f.next <= last && !f.stopped; f.next = AddInts(f.next, 1) {
 		at := f.add()
 		for k, column := range f.Series {
-			f.out.Cols[column.Index].set(at, f.series[k], 0)
+			f.out.Cols[column.Index].Set(at, f.series[k], 0)
 		}
 		bucket := f.out.Cols[f.Bucket.Index]
-		bucket.I[at], bucket.Null[at] = f.buckets.start(f.next), false
+		bucket.I[at], bucket.Null[at] = f.buckets.Start(f.next), false
 	}
 }
 
 // add appends a row of NULLs, and returns its place.
 func (f *filler) add() int {
-	if f.out != nil && f.out.N == shortRows {
+	if f.out != nil && f.out.N == ShortRows {
 		f.flush()
 	}
 	if f.out == nil {
 		f.out = &Batch{}
 		for _, c := range f.columns {
-			f.out.Put(c, Nulls(f.Column(c).Type, shortRows))
+			f.out.Put(c, Nulls(f.Column(c).Type, ShortRows))
 		}
 	}
 	f.out.N++
@@ -161,11 +161,11 @@ func (f *filler) flush() {
 func (f *frames) carryForward(i int) {
 	switch {
 	case !f.args[0].Null[i]:
-		f.out.set(i, f.args[0], i)
+		f.out.Set(i, f.args[0], i)
 	case i > f.from && !f.out.Null[i-1]:
-		f.out.set(i, f.out, i-1)
+		f.out.Set(i, f.out, i-1)
 	default:
-		f.out.set(i, f.args[1], i)
+		f.out.Set(i, f.args[1], i)
 	}
 }
 
@@ -173,7 +173,7 @@ func (f *frames) carryForward(i int) {
 // line from the last such row. The second argument is the time.
 func (f *frames) interpolateRow(i int) {
 	values, times := f.args[0], f.args[1]
-	if f.out.set(i, values, i); values.Null[i] || times.Null[i] {
+	if f.out.Set(i, values, i); values.Null[i] || times.Null[i] {
 		return
 	}
 	before := i - 1
@@ -183,11 +183,11 @@ func (f *frames) interpolateRow(i int) {
 	if before < f.from || times.Null[before] {
 		return
 	}
-	whole := distance(times, before, i)
+	whole := TimeDistance(times, before, i)
 	for k := before + 1; k < i; k++ {
 		part := 0.0
 		if whole != 0 {
-			part = distance(times, before, k) / whole
+			part = TimeDistance(times, before, k) / whole
 		}
 		f.out.F[k], f.out.Null[k] = values.F[before]+part*(values.F[i]-values.F[before]), false
 	}

@@ -16,8 +16,9 @@ type Generator struct {
 	As []*Expr // set by the planner
 }
 
-func (g *Generator) rows(x *Run, args []*Vector, i int, emit func([]*Vector, int) bool) bool {
-	return !g.CalledOnNull && anyNull(args, i) || g.Each(x, args, i, emit)
+// Rows is Each, but gives no rows for a NULL argument unless CalledOnNull is set.
+func (g *Generator) Rows(x *Run, args []*Vector, i int, emit func([]*Vector, int) bool) bool {
+	return !g.CalledOnNull && AnyNull(args, i) || g.Each(x, args, i, emit)
 }
 
 // Unnest generates the elements of a list or set.

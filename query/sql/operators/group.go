@@ -20,12 +20,12 @@ type Group struct {
 func (g *Group) Shape() Shape {
 	s := Shape{Inputs: []*Node{&g.Input}, Exprs: g.Keys, Makes: SetOf(g.As...), Closed: true}
 	for _, c := range g.Calls {
-		s.Reads.gather(c.Args...)
-		s.Reads.gather(c.Filter)
+		s.Reads.AddColumnsOf(c.Args...)
+		s.Reads.AddColumnsOf(c.Filter)
 		for _, o := range c.Order {
-			s.Reads.gather(o.By)
+			s.Reads.AddColumnsOf(o.By)
 		}
-		s.Makes.gather(c.As)
+		s.Makes.AddColumnsOf(c.As)
 	}
 	return s
 }
@@ -54,12 +54,12 @@ func (g *Group) Rows(x *Run, need Set, yield func(*Batch) bool) {
 
 // groups are those that are in memory, and the rows of the others.
 type groups struct {
-	account
+	Account
 	*Group
 	index index
 	like  []*Vector // of each key, without rows
 	keys  Batch     // the columns that the index cannot restore
-	calls []accumulator
+	calls []Accumulator
 	seen  []index // of each call with DISTINCT
 
 	level  int         // of spilling
@@ -68,16 +68,16 @@ type groups struct {
 }
 
 func (g *Group) newGroups(x *Run, level int) *groups {
-	t := &groups{account: account{x: x}, Group: g, seen: make([]index, len(g.Calls)), level: level, shares: 1}
+	t := &groups{Account: Account{Run: x}, Group: g, seen: make([]index, len(g.Calls)), level: level, shares: 1}
 	for _, c := range g.Calls {
-		t.calls = append(t.calls, newAccumulator(c))
+		t.calls = append(t.calls, NewAccumulator(c))
 	}
 	return t
 }
 
 func (g *Group) fold(x *Run, rows Rows, level int, yield func(*Batch) bool) bool {
 	t := g.newGroups(x, level)
-	defer t.free()
+	defer t.Free()
 	if g.Seed != nil && level == 0 {
 		for b := range RowsOf(x, g.Seed, ColumnsOf(g.Keys...)) {
 			t.enter(b)
@@ -98,7 +98,7 @@ const (
 // foldWhileItPays folds rows until that turns out to leave most of them, or memory is tight. From then on each row is a group.
 func (g *Group) foldWhileItPays(x *Run, rows Rows, yield func(*Batch) bool) {
 	t, taken := g.newGroups(x, 0), 0
-	defer t.free()
+	defer t.Free()
 	folding := true
 	for b := range rows {
 		if !folding {
@@ -110,7 +110,7 @@ func (g *Group) foldWhileItPays(x *Run, rows Rows, yield func(*Batch) bool) {
 		t.add(b, t.enter(b))
 		taken += b.N
 		useless := taken >= trialRows && 100*t.index.len() > uselessPercent*taken
-		if folding = !useless && !t.tight(); !folding && !t.results(yield) {
+		if folding = !useless && !t.Tight(); !folding && !t.results(yield) {
 			return
 		}
 	}
@@ -121,33 +121,33 @@ func (g *Group) foldWhileItPays(x *Run, rows Rows, yield func(*Batch) bool) {
 
 func (g *Group) eachRowAlone(x *Run, b *Batch) *Batch {
 	t := g.newGroups(x, 0)
-	defer t.free()
+	defer t.Free()
 	t.extend(b.N)
-	t.add(b, upTo(b.N))
-	return t.batch(x.evalAll(g.Keys, b), 0, b.N)
+	t.add(b, UpTo(b.N))
+	return t.batch(x.EvalAll(g.Keys, b), 0, b.N)
 }
 
 // take folds a batch, or as much of it as has groups in memory.
 func (t *groups) take(b *Batch) {
-	x := t.x
-	if all := (account{x, t.held * t.shares}); t.later == nil && (t.Seed == nil || t.BeyondSeed) && all.tight() {
+	x := t.Run
+	if all := (Account{x, t.Held * t.shares}); t.later == nil && (t.Seed == nil || t.BeyondSeed) && all.Tight() {
 		t.later = newPartitions(x)
 	}
 	if t.later == nil {
 		t.add(b, t.enter(b))
 		return
 	}
-	numbers := t.index.find(x.evalAll(t.Keys, b), b.N)
-	known := slices.DeleteFunc(upTo(b.N), func(i int32) bool { return numbers[i] < 0 })
-	t.add(b.pick(known), pick(numbers, known, 0))
-	b = b.pick(slices.DeleteFunc(upTo(b.N), func(i int32) bool { return numbers[i] >= 0 }))
-	t.later.add(b, x.evalAll(t.Keys, b), maxLevels+t.level)
+	numbers := t.index.find(x.EvalAll(t.Keys, b), b.N)
+	known := slices.DeleteFunc(UpTo(b.N), func(i int32) bool { return numbers[i] < 0 })
+	t.add(b.Pick(known), PickFrom(numbers, known, 0))
+	b = b.Pick(slices.DeleteFunc(UpTo(b.N), func(i int32) bool { return numbers[i] >= 0 }))
+	t.later.add(b, x.EvalAll(t.Keys, b), maxLevels+t.level)
 }
 
 // enter gives each row's group.
 func (t *groups) enter(b *Batch) []int32 {
-	keys := t.x.evalAll(t.Keys, b)
-	numbers, fresh := t.index.add(keys, b.N, &t.account)
+	keys := t.Run.EvalAll(t.Keys, b)
+	numbers, fresh := t.index.add(keys, b.N, &t.Account)
 	if len(fresh) == 0 {
 		return numbers
 	}
@@ -161,7 +161,7 @@ func (t *groups) enter(b *Batch) []int32 {
 		}
 	}
 	if others.Cols != nil {
-		t.keys.keep(others.pick(fresh), &t.account)
+		t.keys.Append(others.Pick(fresh), &t.Account)
 	}
 	t.extend(len(fresh))
 	return numbers
@@ -169,7 +169,7 @@ func (t *groups) enter(b *Batch) []int32 {
 
 func (t *groups) extend(groups int) {
 	for _, c := range t.calls {
-		t.grow(c.extend(t.x, groups))
+		t.Grow(c.Extend(t.Run, groups))
 	}
 }
 
@@ -177,21 +177,21 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 	for k, c := range t.Calls {
 		b, numbers := all, groupOf
 		if c.Filter != nil && !alwaysPresent(c.Filter, b) {
-			if rows := t.x.passing([]*Expr{c.Filter}, b); len(rows) < b.N {
-				b, numbers = b.only(ColumnsOf(c.inputs()...)).pick(rows), pick(numbers, rows, 0)
+			if rows := t.Run.Passing([]*Expr{c.Filter}, b); len(rows) < b.N {
+				b, numbers = b.Only(ColumnsOf(c.Inputs()...)).Pick(rows), PickFrom(numbers, rows, 0)
 			}
 		}
-		if bytes, ok := t.x.AddFixedPoint(t.calls[k], c, numbers, b); ok {
-			t.grow(bytes)
+		if bytes, ok := t.Run.AddFixedPoint(t.calls[k], c, numbers, b); ok {
+			t.Grow(bytes)
 			continue
 		}
-		args := t.x.evalAll(c.inputs(), b)
+		args := t.Run.EvalAll(c.Inputs(), b)
 		if c.Distinct {
-			_, rows := t.seen[k].add(append([]*Vector{vectorOf(numbers)}, args[:len(c.Args)]...), b.N, &t.account)
-			args, numbers = (&Batch{b.N, args}).pick(rows).Cols, pick(numbers, rows, 0)
+			_, rows := t.seen[k].add(append([]*Vector{vectorOf(numbers)}, args[:len(c.Args)]...), b.N, &t.Account)
+			args, numbers = (&Batch{b.N, args}).Pick(rows).Cols, PickFrom(numbers, rows, 0)
 		}
-		if bytes := t.calls[k].add(numbers, args); bytes != 0 {
-			t.grow(bytes)
+		if bytes := t.calls[k].Add(numbers, args); bytes != 0 {
+			t.Grow(bytes)
 		}
 	}
 }
@@ -202,28 +202,28 @@ func alwaysPresent(e *Expr, b *Batch) bool {
 		return false
 	}
 	column := e.Args[0].Args[0]
-	return column.Op == OpColumn && ClassOf(column.Type) != Strings && !b.Cols[column.Index].hasNulls()
+	return column.Op == OpColumn && ClassOf(column.Type) != Strings && !b.Cols[column.Index].HasNulls()
 }
 
 // results gives the groups that are in memory, and then forgets them.
 func (t *groups) results(yield func(*Batch) bool) bool {
-	for at, step := 0, t.x.step(); at < t.index.len(); at += step {
-		t.x.alive()
+	for at, step := 0, t.Run.StepRows(); at < t.index.len(); at += step {
+		t.Run.Checkpoint()
 		to := min(at+step, t.index.len())
 		keys := make([]*Vector, len(t.Keys))
 		for c, like := range t.like {
 			if restores(like) {
 				keys[c] = t.index.column(c, like, at, to)
 			} else {
-				keys[c] = t.keys.Cols[c].slice(at, to)
+				keys[c] = t.keys.Cols[c].Slice(at, to)
 			}
 		}
-		if !t.x.handOnPart(t.batch(keys, at, to), yield) {
+		if !t.Run.DeliverPart(t.batch(keys, at, to), yield) {
 			return false
 		}
 	}
 	t.index, t.keys, t.calls, t.seen = index{}, Batch{}, nil, nil
-	t.free()
+	t.Free()
 	return true
 }
 
@@ -234,7 +234,7 @@ func (t *groups) batch(keys []*Vector, from, to int) *Batch {
 	}
 	for k, c := range t.Calls {
 		v := NewVector(c.As.Type, out.N)
-		t.calls[k].results(v, from)
+		t.calls[k].Results(v, from)
 		out.Put(c.As.Index, v)
 	}
 	return out
@@ -245,7 +245,7 @@ func (t *groups) spilledResults(yield func(*Batch) bool) bool {
 		return true
 	}
 	for _, part := range t.later.finish() {
-		if part.n > 0 && !t.fold(t.x, part.rows, t.level+1, yield) {
+		if part.n > 0 && !t.fold(t.Run, part.rows, t.level+1, yield) {
 			return false
 		}
 	}

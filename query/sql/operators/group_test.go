@@ -25,7 +25,7 @@ func randomColumn(r *rand.Rand, t *types.Type, rows, distinct int, nulls bool) *
 			v.F[i] = []float64{float64(n), math.Copysign(0, float64(r.IntN(2))-0.5), math.NaN(), -float64(n)}[n%4]
 		case v.Class == Decimals:
 			zeros := strings.Repeat("0", []int{0, 2, 2, 2, 25}[r.IntN(5)])
-			v.set(i, ValueOf(t, Must(ParseValue(t, strings.TrimSuffix(fmt.Sprint(n-3, ".", zeros), ".")))), 0)
+			v.Set(i, ValueOf(t, Must(ParseValue(t, strings.TrimSuffix(fmt.Sprint(n-3, ".", zeros), ".")))), 0)
 		case n > 0:
 			v.S[i] = fmt.Sprint("text ", n)
 		}
@@ -35,7 +35,7 @@ func randomColumn(r *rand.Rand, t *types.Type, rows, distinct int, nulls bool) *
 
 func TestIndexNumbersKeysInTheirOrder(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	kinds := []*types.Type{bigint, bigint, double, decimal, text}
+	kinds := []*types.Type{types.BigintType, types.BigintType, types.DoubleType, types.DecimalType, types.VarcharType}
 	for range 200 {
 		var keys index
 		var of []*types.Type
@@ -43,21 +43,21 @@ func TestIndexNumbersKeysInTheirOrder(t *testing.T) {
 			of = append(of, kinds[r.IntN(len(kinds))])
 		}
 		want, distinct := map[string]int32{}, 1+r.IntN(1<<r.IntN(12))
-		a := &account{x: &Run{Ctx: t.Context(), Pool: &Pool{Query: 1 << 30, Total: 1 << 30}}}
+		a := &Account{Run: &Run{Ctx: t.Context(), Pool: &Pool{Query: 1 << 30, Total: 1 << 30}}}
 		for round := range 6 {
 			rows, columns := 1+r.IntN(1000/len(of)), []*Vector{}
 			for _, kind := range of { // the first NULL comes late
 				columns = append(columns, randomColumn(r, kind, rows, distinct, round > 1 && r.IntN(2) == 0))
 			}
 			for i, got := range keys.find(columns, rows) {
-				if k, ok := want[string(appendKey(nil, columns, i))]; ok && got != k || !ok && got != -1 {
+				if k, ok := want[string(AppendKey(nil, columns, i))]; ok && got != k || !ok && got != -1 {
 					t.Fatalf("keys of %v: found %d, want %d, %v", of, got, k, ok)
 				}
 			}
 			numbers, fresh := keys.add(columns, rows, a)
 			var wantFresh []int32
 			for i, got := range numbers {
-				key := string(appendKey(nil, columns, i))
+				key := string(AppendKey(nil, columns, i))
 				if _, ok := want[key]; !ok {
 					want[key], wantFresh = int32(len(want)), append(wantFresh, int32(i))
 				}
@@ -85,11 +85,11 @@ func rowText(columns []*Vector, i int) (line string) {
 func foldedOneByOne(x *Run, g *Group, rows *Batch) (lines []string) {
 	type group struct {
 		first  int
-		states []state
+		states []AggregateState
 	}
-	all, keys := map[string]*group{}, x.evalAll(g.Keys, rows)
+	all, keys := map[string]*group{}, x.EvalAll(g.Keys, rows)
 	for i := range rows.N {
-		key := string(appendKey(nil, keys, i))
+		key := string(AppendKey(nil, keys, i))
 		if all[key] == nil {
 			all[key] = &group{first: i}
 			for _, c := range g.Calls {
@@ -97,8 +97,8 @@ func foldedOneByOne(x *Run, g *Group, rows *Batch) (lines []string) {
 			}
 		}
 		for k, c := range g.Calls {
-			if args := x.evalAll(c.Args, rows); !args[0].Null[i] {
-				all[key].states[k].add(args, i)
+			if args := x.EvalAll(c.Args, rows); !args[0].Null[i] {
+				all[key].states[k].Add(args, i)
 			}
 		}
 	}
@@ -106,7 +106,7 @@ func foldedOneByOne(x *Run, g *Group, rows *Batch) (lines []string) {
 		var results []*Vector
 		for k, c := range g.Calls {
 			results = append(results, NewVector(c.As.Type, 1))
-			one.states[k].result(results[k], 0)
+			one.states[k].Result(results[k], 0)
 		}
 		lines = append(lines, rowText(keys, one.first)+rowText(results, 0))
 	}
@@ -117,7 +117,7 @@ func foldedOneByOne(x *Run, g *Group, rows *Batch) (lines []string) {
 func TestGroupsOnAnyCoresAndInAnyMemory(t *testing.T) {
 	r, rows := rand.New(rand.NewPCG(3, 4)), &Batch{N: 12_000}
 	var columns []*Expr
-	for c, kind := range []*types.Type{bigint, text, decimal, double} {
+	for c, kind := range []*types.Type{types.BigintType, types.VarcharType, types.DecimalType, types.DoubleType} {
 		rows.Put(c, randomColumn(r, kind, rows.N, 3000, true))
 		columns = append(columns, Column(c, "c", kind))
 	}
@@ -127,8 +127,8 @@ func TestGroupsOnAnyCoresAndInAnyMemory(t *testing.T) {
 		of     int
 		result *types.Type
 	}{
-		{"count", 1, bigint}, {"sum", 0, decimal}, {"avg", 0, decimal}, {"sum", 2, decimal}, {"avg", 2, decimal},
-		{"sum", 3, double}, {"min", 0, bigint}, {"max", 0, bigint}, {"max", 1, text}, {"min", 2, decimal},
+		{"count", 1, types.BigintType}, {"sum", 0, types.DecimalType}, {"avg", 0, types.DecimalType}, {"sum", 2, types.DecimalType}, {"avg", 2, types.DecimalType},
+		{"sum", 3, types.DoubleType}, {"min", 0, types.BigintType}, {"max", 0, types.BigintType}, {"max", 1, types.VarcharType}, {"min", 2, types.DecimalType},
 	} {
 		calls = append(calls, &Call{Name: c.name, Args: columns[c.of : c.of+1], As: Column(10+i, c.name, c.result)})
 	}

@@ -20,14 +20,14 @@ const (
 func (g *Group) divisible() bool {
 	exprs := slices.Clone(g.Keys)
 	for _, c := range g.Calls {
-		exprs = append(append(exprs, c.inputs()...), c.Filter)
+		exprs = append(append(exprs, c.Inputs()...), c.Filter)
 	}
-	return len(g.Keys) > 0 && g.Seed == nil && !slices.ContainsFunc(exprs, func(e *Expr) bool { return e != nil && e.volatile })
+	return len(g.Keys) > 0 && g.Seed == nil && !slices.ContainsFunc(exprs, func(e *Expr) bool { return e != nil && e.Volatile() })
 }
 
 // dividedGroups is the state of foldOnAllCores.
 type dividedGroups struct {
-	account // of round
+	Account // of round
 	*Group
 	round  []*Batch
 	rows   int // of round
@@ -36,12 +36,12 @@ type dividedGroups struct {
 }
 
 func (g *Group) foldOnAllCores(x *Run, rows Rows, yield func(*Batch) bool) {
-	d := &dividedGroups{account: account{x: x}, Group: g}
+	d := &dividedGroups{Account: Account{Run: x}, Group: g}
 	defer d.close()
 	for b := range rows {
 		d.round, d.rows = append(d.round, b), d.rows+b.N
-		if size := b.Bytes(); d.rows < roundRows && d.held+int64(size) < x.Pool.Query/roundShare {
-			d.grow(size)
+		if size := b.Bytes(); d.rows < roundRows && d.Held+int64(size) < x.Pool.Query/roundShare {
+			d.Grow(size)
 		} else {
 			d.foldRound()
 		}
@@ -49,17 +49,17 @@ func (g *Group) foldOnAllCores(x *Run, rows Rows, yield func(*Batch) bool) {
 	if d.forks == nil {
 		g.fold(x, func(take func(*Batch) bool) {
 			for _, b := range d.round {
-				x.alive()
-				x.handOnPart(b, take)
+				x.Checkpoint()
+				x.DeliverPart(b, take)
 			}
 			d.round = nil
-			d.free()
+			d.Free()
 		}, 0, yield)
 		return
 	}
 	d.foldRound()
 	for _, t := range d.tables {
-		if t.x.Pace = x.Pace; !t.results(yield) {
+		if t.Run.Pace = x.Pace; !t.results(yield) {
 			return
 		}
 	}
@@ -71,7 +71,7 @@ func (g *Group) foldOnAllCores(x *Run, rows Rows, yield func(*Batch) bool) {
 }
 
 func (d *dividedGroups) close() {
-	d.free()
+	d.Free()
 	for _, w := range d.forks {
 		w.Close()
 	}
@@ -79,30 +79,30 @@ func (d *dividedGroups) close() {
 
 func (d *dividedGroups) foldRound() {
 	if d.forks == nil {
-		cores := min(max(d.x.Cores(), 2), maxGroupCores)
+		cores := min(max(d.Run.Cores(), 2), maxGroupCores)
 		for range cores {
-			t := d.newGroups(d.x.Fork(), 0)
+			t := d.newGroups(d.Run.Fork(), 0)
 			t.shares = int64(cores)
-			d.forks, d.tables = append(d.forks, t.x), append(d.tables, t)
+			d.forks, d.tables = append(d.forks, t.Run), append(d.tables, t)
 		}
 	}
 	rows := make([][][]int32, len(d.round)) // by batch and fork
-	d.x.Parallel(d.forks, func(i int, w *Run) {
+	d.Run.Parallel(d.forks, func(i int, w *Run) {
 		for ; i < len(d.round); i += len(d.forks) {
-			w.alive()
-			rows[i] = divideRows(w.evalAll(d.Keys, d.round[i]), len(d.forks))
+			w.Checkpoint()
+			rows[i] = divideRows(w.EvalAll(d.Keys, d.round[i]), len(d.forks))
 			w.ReleaseTo(0)
 		}
 	})
-	d.x.Parallel(d.forks, func(i int, w *Run) {
+	d.Run.Parallel(d.forks, func(i int, w *Run) {
 		for j, b := range d.round {
 			if own := rows[j][i]; len(own) > 0 {
-				w.inSteps(b.pick(own), func(b *Batch) bool { d.tables[i].take(b); return true })
+				w.DeliverInSteps(b.Pick(own), func(b *Batch) bool { d.tables[i].take(b); return true })
 			}
 		}
 	})
 	d.round, d.rows = nil, 0
-	d.free()
+	d.Free()
 }
 
 // divideRows lists the rows of each of so many parts. Equal keys are in the same part.
@@ -141,9 +141,9 @@ func mixRoughly(hashes []uint64, v *Vector) {
 				word = word<<8 | uint64(c)
 			}
 		case v.Class == Decimals:
-			word = v.D[i].roughHash()
+			word = v.D[i].RoughHash()
 		default:
-			key = appendKey(key[:0], column, i)
+			key = AppendKey(key[:0], column, i)
 			word = xxhash.Sum64(key)
 		}
 		hashes[i] = foldedProduct(hashes[i]+word, goldenRatio) * goldenRatio

@@ -20,17 +20,17 @@ type matching struct {
 func match(on []*Expr, probe, build Set) (m matching) {
 	both := probe.Or(build)
 	for _, e := range on {
-		if !e.columns.In(both) {
+		if !e.Columns().In(both) {
 			continue
 		}
 		if e.Op == "=" || e.Op == OpSame {
 			a, b := e.Args[0], e.Args[1]
-			if !a.columns.In(probe) {
+			if !a.Columns().In(probe) {
 				a, b = b, a
 			}
-			if a.columns != nil && b.columns != nil && a.columns.In(probe) && b.columns.In(build) && !e.volatile && fault.HashJoin.Take() {
+			if a.Columns() != nil && b.Columns() != nil && a.Columns().In(probe) && b.Columns().In(build) && !e.Volatile() && fault.HashJoin.Take() {
 				m.probe, m.build = slices.Insert(m.probe, m.strict, a), slices.Insert(m.build, m.strict, b)
-				m.strict += int(truth(e.Op == "="))
+				m.strict += int(Truth(e.Op == "="))
 				continue
 			}
 		}
@@ -41,7 +41,7 @@ func match(on []*Expr, probe, build Set) (m matching) {
 
 // hashJoin joins a stream with a table.
 type hashJoin struct {
-	account
+	Account
 	matching
 	table *buffer
 	need  Set
@@ -57,17 +57,17 @@ const maxLevels = 4
 
 // fits reports whether the table is to be joined in memory.
 func (h *hashJoin) fits() bool {
-	x, more := h.x, int64(h.table.size)-h.table.held+int64(h.table.n)*int64(tableRowBytes+9*len(h.build))
-	return h.hashTable != nil || h.table.shared != nil || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 || more <= (x.Pool.Query-x.inUse())/4
+	x, more := h.Run, int64(h.table.size)-h.table.Held+int64(h.table.n)*int64(tableRowBytes+9*len(h.build))
+	return h.hashTable != nil || h.table.shared != nil || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 || more <= (x.Pool.Query-x.InUse())/4
 }
 
 func (h *hashJoin) buildTable() {
 	switch {
 	case h.hashTable != nil:
 	case h.table.shared != nil:
-		h.hashTable = h.table.shared.hashedFor(h.x, h.matching)
+		h.hashTable = h.table.shared.hashedFor(h.Run, h.matching)
 	default:
-		h.hashTable = hashRows(h.x, h.table.load(), h.matching, &h.account)
+		h.hashTable = hashRows(h.Run, h.table.load(), h.matching, &h.Account)
 	}
 	if h.allBuilt {
 		h.matched = make([]bool, h.table.n)
@@ -81,7 +81,7 @@ func (h *hashJoin) growth(sample *Batch) float64 {
 	}
 	h.buildTable()
 	partners := float64(h.table.n) / float64(max(1, h.distinct))
-	for _, first := range h.find(h.x.evalAll(h.probe, sample), sample.N) {
+	for _, first := range h.find(h.Run.EvalAll(h.probe, sample), sample.N) {
 		partners += float64(h.partners(first))
 	}
 	return partners / float64(sample.N+1)
@@ -90,16 +90,16 @@ func (h *hashJoin) growth(sample *Batch) float64 {
 // join reports whether more rows are wanted.
 func (h *hashJoin) join(stream Rows, yield func(*Batch) bool) bool {
 	defer h.table.drop()
-	defer h.free()
+	defer h.Free()
 	if !h.fits() {
 		return h.inPartitions(stream, yield)
 	}
 	h.buildTable()
 	if !h.allBuilt { // then probing writes to nothing that is shared
-		return h.x.Map(stream, func(w *Run, b *Batch, emit func(*Batch) bool) { h.pairs(w, b, emit) }, yield)
+		return h.Run.Map(stream, func(w *Run, b *Batch, emit func(*Batch) bool) { h.pairs(w, b, emit) }, yield)
 	}
 	for b := range stream {
-		if !h.pairs(h.x, b, yield) {
+		if !h.pairs(h.Run, b, yield) {
 			return false
 		}
 	}
@@ -108,7 +108,7 @@ func (h *hashJoin) join(stream Rows, yield func(*Batch) bool) bool {
 
 // inPartitions spills both sides by the hash of their keys, and joins each pair of partitions with the smaller as the table.
 func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
-	x := h.x
+	x := h.Run
 	built, streams := newPartitions(x), newPartitions(x)
 	for b := range h.table.rows {
 		h.spill(built, b, h.build, h.allBuilt)
@@ -119,7 +119,7 @@ func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
 		h.spill(streams, b, h.probe, h.allProbed)
 	}
 	for i, from := range streams.finish() {
-		part := &hashJoin{account: account{x: x}, matching: h.matching, table: tables[i], need: h.need, level: h.level + 1}
+		part := &hashJoin{Account: Account{Run: x}, matching: h.matching, table: tables[i], need: h.need, level: h.level + 1}
 		if from.size < part.table.size {
 			part.table, from = from, part.table
 			part.probe, part.build, part.allProbed, part.allBuilt = h.build, h.probe, h.allBuilt, h.allProbed
@@ -136,12 +136,12 @@ func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
 func (h *hashJoin) spill(to *partitions, b *Batch, by []*Expr, given bool) {
 	if h.kind != Outer && !given {
 		var seen index
-		a := account{x: h.x}
-		_, fresh := seen.add(h.x.evalAll(by, b), b.N, &a)
-		a.free()
-		b = b.pick(fresh)
+		a := Account{Run: h.Run}
+		_, fresh := seen.add(h.Run.EvalAll(by, b), b.N, &a)
+		a.Free()
+		b = b.Pick(fresh)
 	}
-	to.add(b, h.x.evalAll(by, b), h.level)
+	to.add(b, h.Run.EvalAll(by, b), h.level)
 }
 
 // probing is a batch that is being joined. left and right are pairs of its rows and the table's.
@@ -156,7 +156,7 @@ type probing struct {
 // pairs joins one batch.
 func (h *hashJoin) pairs(x *Run, b *Batch, yield func(*Batch) bool) bool {
 	defer x.ReleaseTo(x.Mark())
-	firsts := h.find(x.evalAll(h.probe, b), b.N)
+	firsts := h.find(x.EvalAll(h.probe, b), b.N)
 	p := &probing{hashJoin: h, x: x, b: b}
 	if h.allProbed {
 		p.paired = make([]bool, b.N)
@@ -168,7 +168,7 @@ func (h *hashJoin) pairs(x *Run, b *Batch, yield func(*Batch) bool) bool {
 		left, n := make([]int32, b.N), 0
 		for i, r := range firsts {
 			left[n], firsts[n] = int32(i), r-1
-			n += int(truth(r != 0))
+			n += int(Truth(r != 0))
 		}
 		if p.left, p.right = left[:n], firsts[:n]; !p.flush(yield) {
 			return false
@@ -196,7 +196,7 @@ func (p *probing) mark(firsts []int32) {
 
 // chains pairs each row with all rows of its key.
 func (p *probing) chains(firsts []int32, yield func(*Batch) bool) bool {
-	step := p.x.step()
+	step := p.x.StepRows()
 	p.left, p.right = make([]int32, 0, len(firsts)), make([]int32, 0, len(firsts))
 	for i, r := range firsts {
 		for ; r != 0; r = p.next[r] {
@@ -210,19 +210,19 @@ func (p *probing) chains(firsts []int32, yield func(*Batch) bool) bool {
 
 // both gives some columns of the pairs.
 func (p *probing) both(need Set) *Batch {
-	p.x.chargeSlots(need.Len(), len(p.left))
-	own := p.b.only(need)
+	p.x.ReserveSlots(need.Len(), len(p.left))
+	own := p.b.Only(need)
 	if p.next != nil || len(p.left) < own.N {
-		own = own.pick(p.left)
+		own = own.Pick(p.left)
 	}
-	return own.beside(p.table.memory.only(need).pick(p.right))
+	return own.AddColumns(p.table.memory.Only(need).Pick(p.right))
 }
 
 // flush gives the pairs that meet the other conditions, and reports whether more are wanted.
 func (p *probing) flush(yield func(*Batch) bool) bool {
 	x := p.x
 	defer x.ReleaseTo(x.Mark())
-	x.alive()
+	x.Checkpoint()
 	if stateOf(x).pairs += len(p.left); x.MaxPairs > 0 && stateOf(x).pairs > x.MaxPairs {
 		Fail(ErrPairs)
 	}
@@ -231,7 +231,7 @@ func (p *probing) flush(yield func(*Batch) bool) bool {
 			"or filter the tables first", most)
 	}
 	if len(p.rest) > 0 {
-		rows := x.passing(p.rest, p.both(ColumnsOf(p.rest...)))
+		rows := x.Passing(p.rest, p.both(ColumnsOf(p.rest...)))
 		for i, r := range rows {
 			p.left[i], p.right[i] = p.left[r], p.right[r]
 		}
@@ -250,9 +250,9 @@ func (p *probing) flush(yield func(*Batch) bool) bool {
 
 // alone gives rows with their own columns only: those without a partner or, in a semi join, those with one.
 func (h *hashJoin) alone(b *Batch, paired []bool, yield func(*Batch) bool) bool {
-	wanted := slices.DeleteFunc(upTo(b.N), func(i int32) bool { return paired[i] != (h.kind == Semi) })
+	wanted := slices.DeleteFunc(UpTo(b.N), func(i int32) bool { return paired[i] != (h.kind == Semi) })
 	for rows := range slices.Chunk(wanted, BatchRows) {
-		if !yield(b.only(h.need).some(rows)) {
+		if !yield(b.Only(h.need).PickAscending(rows)) {
 			return false
 		}
 	}

@@ -50,8 +50,8 @@ func (s *slots) makeRoom(x *Run) {
 	}
 	list, shift := make([]uint64, size), uint8(64-bits.Len(uint(size-1)))
 	for n, slot := range old {
-		if n%shortValues == 0 {
-			x.rest()
+		if n%ShortValues == 0 {
+			x.Rest()
 		}
 		if slot == 0 {
 			continue
@@ -94,7 +94,7 @@ func (t *index) len() int {
 }
 
 // add gives the number of each of n rows' keys, and the rows whose keys are new.
-func (t *index) add(columns []*Vector, n int, a *account) (numbers, fresh []int32) {
+func (t *index) add(columns []*Vector, n int, a *Account) (numbers, fresh []int32) {
 	if t.texts == nil {
 		t.texts, t.width = make([]*textIndex, len(columns)), len(columns)
 		if t.alone = len(columns) == 1 && !isWord(columns[0]); t.alone {
@@ -106,7 +106,7 @@ func (t *index) add(columns []*Vector, n int, a *account) (numbers, fresh []int3
 		if n > 0 && before == 0 {
 			t.n, fresh = 1, []int32{0}
 		}
-		return zeros(n), fresh
+		return Zeros(n), fresh
 	}
 	numbers = t.number(columns, n, a)
 	if more := t.len() - before; more > 0 {
@@ -132,16 +132,16 @@ func (t *index) find(columns []*Vector, n int) []int32 {
 }
 
 // number adds the keys that are missing if there is an account for them.
-func (t *index) number(columns []*Vector, n int, a *account) []int32 {
+func (t *index) number(columns []*Vector, n int, a *Account) []int32 {
 	if t.alone {
 		return t.textsOf(0).number(columns[0], a)
 	}
-	codes, size := combined(columns, n)
+	codes, size := CombinedCodes(columns, n)
 	if codes == nil || !fault.SmallCodes.Take() {
 		return t.numberWords(t.wordsOf(columns, n, a), n, a)
 	}
-	return onceForEachCode(codes, size, func(rows []int32) []int32 {
-		firsts := (&Batch{n, columns}).pick(rows)
+	return OnceForEachCode(codes, size, func(rows []int32) []int32 {
+		firsts := (&Batch{n, columns}).Pick(rows)
 		return t.numberWords(t.wordsOf(firsts.Cols, firsts.N, a), firsts.N, a)
 	})
 }
@@ -156,7 +156,7 @@ func (t *index) textsOf(column int) *textIndex {
 }
 
 // wordsOf returns the words of n keys, column by column. Those for NULLs follow if these keys or earlier ones need them.
-func (t *index) wordsOf(columns []*Vector, n int, a *account) [][]int64 {
+func (t *index) wordsOf(columns []*Vector, n int, a *Account) [][]int64 {
 	words := make([][]int64, len(columns))
 	addNullWords := func() {
 		for len(words) < len(columns)+(len(columns)+63)/64 {
@@ -167,7 +167,7 @@ func (t *index) wordsOf(columns []*Vector, n int, a *account) [][]int64 {
 		addNullWords()
 	}
 	for c, v := range columns {
-		nulls := isWord(v) && v.hasNulls()
+		nulls := isWord(v) && v.HasNulls()
 		if v.Class == Ints && !nulls {
 			words[c] = v.I
 			continue
@@ -208,12 +208,12 @@ func floatWord(f float64) int64 {
 }
 
 // widen gives the keys so far more words. They are zeros, which change no hash.
-func (t *index) widen(width int, a *account) {
-	a.grow(8 * t.n * (width - t.width))
+func (t *index) widen(width int, a *Account) {
+	a.Grow(8 * t.n * (width - t.width))
 	words := make([]int64, t.n*width)
 	for k := range t.n {
-		if k%shortValues == 0 {
-			a.x.rest()
+		if k%ShortValues == 0 {
+			a.Run.Rest()
 		}
 		copy(words[k*width:], t.words[k*t.width:(k+1)*t.width])
 	}
@@ -242,7 +242,7 @@ func hashWords(words [][]int64, n int) []uint64 {
 	return hashes
 }
 
-func (t *index) numberWords(words [][]int64, n int, a *account) []int32 {
+func (t *index) numberWords(words [][]int64, n int, a *Account) []int32 {
 	if a != nil && len(words) > t.width {
 		t.widen(len(words), a)
 	}
@@ -251,7 +251,7 @@ func (t *index) numberWords(words [][]int64, n int, a *account) []int32 {
 	}
 	hashes, numbers, before, width := hashWords(words, n), make([]int32, n), t.n, t.width
 	if t.prefetch(hashes); a != nil {
-		t.words = grown(a.x, t.words, n*width)
+		t.words = Grow(a.Run, t.words, n*width)
 	}
 	for i, hash := range hashes {
 	probe:
@@ -265,7 +265,7 @@ func (t *index) numberWords(words [][]int64, n int, a *account) []int32 {
 				for _, column := range words {
 					t.words = append(t.words, column[i])
 				}
-				numbers[i] = t.take(a.x, at, hash)
+				numbers[i] = t.take(a.Run, at, hash)
 				break probe
 			case slot>>32 != hash>>32:
 				continue
@@ -288,7 +288,7 @@ func (t *index) numberWords(words [][]int64, n int, a *account) []int32 {
 		}
 	}
 	if t.n > before {
-		a.grow((t.n - before) * (indexEntry + 8*width))
+		a.Grow((t.n - before) * (indexEntry + 8*width))
 	}
 	return numbers
 }

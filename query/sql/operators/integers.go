@@ -3,8 +3,8 @@ package operators
 // The kernels of + and - on integers compute all rows without a branch, and check once whether any overflowed.
 
 func addIntVectors(out *Vector, args []*Vector) {
-	if args[0].hasNulls() || args[1].hasNulls() {
-		of2(addInts)(out, args)
+	if args[0].HasNulls() || args[1].HasNulls() {
+		of2(AddInts)(out, args)
 		return
 	}
 	sums := out.I
@@ -17,7 +17,7 @@ func addIntVectors(out *Vector, args []*Vector) {
 }
 
 func subtractIntVectors(out *Vector, args []*Vector) {
-	if args[0].hasNulls() || args[1].hasNulls() {
+	if args[0].HasNulls() || args[1].HasNulls() {
 		of2(subtractInts)(out, args)
 		return
 	}

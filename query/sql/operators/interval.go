@@ -41,10 +41,10 @@ var IntervalFolds = map[string]string{"sum": SumOfIntervals, "avg": AvgOfInterva
 func init() {
 	for _, name := range []string{SumOfIntervals, AvgOfIntervals} {
 		folds[name] = &Fold{Overloads: [][]*types.Type{{Interval, Interval}}, bytes: 64,
-			begin: func(*Run, *Call) state { return &intervalSum{mean: name == AvgOfIntervals} }}
+			begin: func(*Run, *Call) AggregateState { return &intervalSum{mean: name == AvgOfIntervals} }}
 	}
 	folds[IntervalFolds["percentile_cont"]] = &Fold{Overloads: [][]*types.Type{{Interval, Interval, double}}, bytes: 512,
-		begin: func(x *Run, c *Call) state { return &ordered{x: x, call: c, finish: interpolateIntervals} }}
+		begin: func(x *Run, c *Call) AggregateState { return &ordered{x: x, call: c, finish: interpolateIntervals} }}
 }
 
 type intervalSum struct {
@@ -53,17 +53,17 @@ type intervalSum struct {
 	mean  bool
 }
 
-func (s *intervalSum) add(args []*Vector, i int) int {
+func (s *intervalSum) Add(args []*Vector, i int) int {
 	s.total, s.n = Must(s.total.Plus(args[0].Interval(i))), s.n+1
 	return 0
 }
 
-func (s *intervalSum) merge(other state) {
+func (s *intervalSum) Merge(other AggregateState) {
 	o := other.(*intervalSum)
 	s.total, s.n = Must(s.total.Plus(o.total)), s.n+o.n
 }
 
-func (s *intervalSum) result(out *Vector, i int) {
+func (s *intervalSum) Result(out *Vector, i int) {
 	switch {
 	case s.n == 0:
 		out.Null[i] = true

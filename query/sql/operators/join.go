@@ -80,7 +80,7 @@ func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batc
 		i, h := nextJoin(x, sides, on, have, sample)
 		have = have.Or(sides[i].columns)
 		sides = slices.Delete(sides, i, i+1)
-		on = slices.DeleteFunc(slices.Clone(on), func(e *Expr) bool { return e.columns.In(have) })
+		on = slices.DeleteFunc(slices.Clone(on), func(e *Expr) bool { return e.Columns().In(have) })
 		h.need = need.Or(ColumnsOf(on...))
 		if h.hashTable != nil && len(sides) > 1 {
 			sample = sampleOf(func(yield func(*Batch) bool) { h.pairs(x, sample, yield) })
@@ -107,7 +107,7 @@ func nextJoin(x *Run, sides []*side, on []*Expr, have Set, sample *Batch) (chose
 		m := match(on, have, s.columns)
 		if s.tried == nil || !slices.Equal(s.tried.build, m.build) {
 			s.forget()
-			s.tried = &hashJoin{account: account{x: x}, table: s.buffer}
+			s.tried = &hashJoin{Account: Account{Run: x}, table: s.buffer}
 		}
 		h := s.tried
 		h.matching = m
@@ -119,7 +119,7 @@ func nextJoin(x *Run, sides []*side, on []*Expr, have Set, sample *Batch) (chose
 			chosen, least, best = i, growth, h
 		}
 		for _, other := range sides {
-			if other.tried != best && x.inUse() > x.Pool.Query/8 {
+			if other.tried != best && x.InUse() > x.Pool.Query/8 {
 				other.forget()
 			}
 		}
@@ -178,7 +178,7 @@ func (j *OuterJoin) Offer(x *Run, need Set, take func([]Input) bool, yield func(
 	case build:
 		probe, build, swapped = build, probe, true
 	}
-	h := &hashJoin{account: account{x: x}, matching: match(j.On, probe.columns, build.columns), table: build.buffer, need: need}
+	h := &hashJoin{Account: Account{Run: x}, matching: match(j.On, probe.columns, build.columns), table: build.buffer, need: need}
 	h.allProbed, h.allBuilt, h.kind = probe.outer, build.outer, j.Kind
 	if j.Kind != Outer {
 		h.allProbed, h.allBuilt = !swapped, swapped

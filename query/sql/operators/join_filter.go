@@ -99,7 +99,7 @@ func sievesOf(x *Run, m matching, from *buffer) (list []Sieve) {
 		if from.onDisk {
 			continue
 		}
-		if s := bitmapOf(x.eval(m.probe[i], &from.memory), most); s.Bitmap != nil {
+		if s := bitmapOf(x.Eval(m.probe[i], &from.memory), most); s.Bitmap != nil {
 			s.AddColumn(e, m.probe[i])
 			list = append(list, s)
 		}
@@ -107,7 +107,7 @@ func sievesOf(x *Run, m matching, from *buffer) (list []Sieve) {
 	if words := 1 << min(bits.Len(uint(from.n/4)), bits.Len(uint(most))-1); len(list) < len(keys) && from.n <= words*maxKeysOfWord {
 		all.Words = make([]uint64, words)
 		for b := range from.rows {
-			all.Add(x.evalAll(keys, b), b.N)
+			all.Add(x.EvalAll(keys, b), b.N)
 		}
 		list = append(list, all)
 	}

@@ -95,50 +95,50 @@ func (h *hashTable) encode(codes []uint64, keys []*Vector, at int) {
 // slot finds where a code is, or belongs.
 func (h *hashTable) slot(code uint64) *codeSlot {
 	mask := uint64(len(h.slots) - 1)
-	for i := hashInt(int64(code)); ; i++ {
+	for i := HashInt(int64(code)); ; i++ {
 		if s := &h.slots[i&mask]; s.code == code || s.first == 0 {
 			return s
 		}
 	}
 }
 
-func hashRows(x *Run, rows *Batch, m matching, a *account) *hashTable {
+func hashRows(x *Run, rows *Batch, m matching, a *Account) *hashTable {
 	defer x.ReleaseTo(x.Mark())
-	h, keys := &hashTable{by: m.build}, x.evalAll(m.build, rows)
+	h, keys := &hashTable{by: m.build}, x.EvalAll(m.build, rows)
 	if ranges, codes := rangesOf(keys, m.strict); ranges != nil && fault.IntegerKeys.Take() {
 		h.ranges = ranges
 		h.addIntegers(x, &Batch{rows.N, keys}, codes, a)
 		return h
 	}
 	numbers := make([]int32, 0, rows.N)
-	x.inSteps(&Batch{rows.N, keys}, func(b *Batch) bool {
+	x.DeliverInSteps(&Batch{rows.N, keys}, func(b *Batch) bool {
 		more, _ := h.keys.add(b.Cols, b.N, a)
 		numbers = append(numbers, more...)
 		return true
 	})
-	a.grow(4 * h.keys.len())
+	a.Grow(4 * h.keys.len())
 	h.first = make([]int32, h.keys.len())
 	for r, k := range slices.Backward(numbers) {
-		if !anyNull(keys[:m.strict], r) {
+		if !AnyNull(keys[:m.strict], r) {
 			h.link(&h.first[k], r, rows.N, a)
 		}
 	}
 	return h
 }
 
-func (h *hashTable) addIntegers(x *Run, keys *Batch, codes uint64, a *account) {
+func (h *hashTable) addIntegers(x *Run, keys *Batch, codes uint64, a *Account) {
 	if n := keys.N; codes <= uint64(codesPerRow*n) {
-		a.grow(4 * int(codes))
+		a.Grow(4 * int(codes))
 		h.first = make([]int32, codes)
 	} else {
 		size := 2 << bits.Len(uint(n))
-		a.grow(16 * size)
+		a.Grow(16 * size)
 		h.slots = make([]codeSlot, size)
 	}
-	var room [shortRows]uint64
-	for end := keys.N; end > 0; end -= shortRows {
-		x.rest()
-		at := max(0, end-shortRows)
+	var room [ShortRows]uint64
+	for end := keys.N; end > 0; end -= ShortRows {
+		x.Rest()
+		at := max(0, end-ShortRows)
 		h.encode(room[:end-at], keys.Cols, at)
 		for i, code := range slices.Backward(room[:end-at]) {
 			switch {
@@ -155,12 +155,12 @@ func (h *hashTable) addIntegers(x *Run, keys *Batch, codes uint64, a *account) {
 }
 
 // link puts row r of n in front of those of its key.
-func (h *hashTable) link(first *int32, r, n int, a *account) {
+func (h *hashTable) link(first *int32, r, n int, a *Account) {
 	if *first == 0 {
 		h.distinct++
 	} else {
 		if h.next == nil {
-			a.grow(8 * n)
+			a.Grow(8 * n)
 			h.next, h.later = make([]int32, n+1), make([]int32, n+1)
 		}
 		h.next[r+1], h.later[r+1] = *first, h.later[*first]+1
@@ -179,9 +179,9 @@ func (h *hashTable) find(keys []*Vector, n int) []int32 {
 		}
 		return rows
 	}
-	var room [shortRows]uint64
-	for at := 0; at < n; at += shortRows {
-		codes := room[:min(shortRows, n-at)]
+	var room [ShortRows]uint64
+	for at := 0; at < n; at += ShortRows {
+		codes := room[:min(ShortRows, n-at)]
 		h.encode(codes, keys, at)
 		found := rows[at:][:len(codes)]
 		for i, code := range codes {
@@ -198,7 +198,7 @@ func (h *hashTable) find(keys []*Vector, n int) []int32 {
 // partners counts the rows that have the key of a first row.
 func (h *hashTable) partners(first int32) int {
 	if h.later == nil || first == 0 {
-		return int(truth(first != 0))
+		return int(Truth(first != 0))
 	}
 	return 1 + int(h.later[first])
 }

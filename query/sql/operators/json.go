@@ -120,7 +120,7 @@ func (j jsonValue) follow(x *Run, path *Vector) jsonValue {
 			return jsonValue{}
 		}
 		if len(j.content) > chargeEvery {
-			x.alive()
+			x.Checkpoint()
 		}
 		if at, ok := pathIndex(step); ok && j.kind() == jsontree.Array {
 			j = j.element(at)
@@ -272,12 +272,12 @@ func castJSON(e *Expr, to *types.Type) *Expr {
 	case from.Kind == types.JSON && to.Kind == types.Boolean:
 		return call(OpCast, to, byRow(1, func(out *Vector, args []*Vector, i int) {
 			jsonAt(args[0], i).require(jsontree.Boolean, "a cast to boolean")
-			out.I[i] = truth(treeAt(args[0], i) == jsontree.TrueNode)
+			out.I[i] = Truth(treeAt(args[0], i) == jsontree.TrueNode)
 		}), e)
 	case from.Kind == types.JSON && IsNumber(to):
 		return Cast(call(OpCast, decimal, byRow(1, func(out *Vector, args []*Vector, i int) {
 			jsonAt(args[0], i).require(jsontree.Number, "a cast to a number")
-			out.set(i, Parse(decimal, out.treeText(treeAt(args[0], i))), 0)
+			out.Set(i, Parse(decimal, out.treeText(treeAt(args[0], i))), 0)
 		}), e), to)
 	}
 	return nil

@@ -219,7 +219,7 @@ func ObjectOfTexts(args ...*Expr) *Expr {
 					odd = append(odd, j+1)
 				}
 			}
-			keys, values = keys.pick(even), values.pick(odd)
+			keys, values = keys.Pick(even), values.Pick(odd)
 		}
 		if len(keys.S) != len(values.S) {
 			FailAs("2202E", "json_object requires as many values as keys")

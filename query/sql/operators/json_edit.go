@@ -19,7 +19,7 @@ func init() {
 	both("@>", "jsonb_contains", containsJSON(0, 1), boolean, JSONB, JSONB)
 	both("<@", "jsonb_contained", containsJSON(1, 0), boolean, JSONB, JSONB)
 	both("?", "jsonb_exists", byRow(2, func(out *Vector, args []*Vector, i int) {
-		out.I[i] = truth(hasKey(treeAt(args[0], i), args[1].S[i]))
+		out.I[i] = Truth(hasKey(treeAt(args[0], i), args[1].S[i]))
 	}), boolean, JSONB, text)
 	both("?|", "jsonb_exists_any", hasKeys(false), boolean, JSONB, Texts)
 	both("?&", "jsonb_exists_all", hasKeys(true), boolean, JSONB, Texts)
@@ -91,7 +91,7 @@ func containsJSON(container, sought int) kernel {
 			b = jsontree.NewArray([]jsontree.Node{b})
 		}
 		search := containment{x: out.maker}
-		out.I[i] = truth(search.contains(a, b))
+		out.I[i] = Truth(search.contains(a, b))
 	})
 }
 
@@ -109,7 +109,7 @@ func (c *containment) contains(a, b jsontree.Node) bool {
 		found := false
 		for k, child := range a.Children() {
 			if c.steps++; c.steps%(16*BatchRows) == 0 {
-				c.x.alive()
+				c.x.Checkpoint()
 			}
 			if found = k == key && c.contains(child, wanted); found {
 				break
@@ -142,10 +142,10 @@ func hasKey(n jsontree.Node, wanted string) bool {
 func hasKeys(all bool) kernel {
 	return byRow(2, func(out *Vector, args []*Vector, i int) {
 		n, keys := treeAt(args[0], i), out.open(args[1], i)
-		out.I[i] = truth(all)
+		out.I[i] = Truth(all)
 		for j, key := range keys.S {
 			if out.works(len(n)); !keys.Null[j] && hasKey(n, key) != all {
-				out.I[i] = truth(!all)
+				out.I[i] = Truth(!all)
 				return
 			}
 		}
@@ -169,7 +169,7 @@ func concatJSON(_ *Vector, args []*Vector, i int) jsontree.Node {
 
 // deleteChildren is the operator - with a key, a subscript or an array of keys.
 func deleteChildren(out *Vector, args []*Vector, i int) jsontree.Node {
-	n, which := treeAt(args[0], i), args[1].slice(i, i+1)
+	n, which := treeAt(args[0], i), args[1].Slice(i, i+1)
 	members := membersOf(n)
 	switch {
 	case n.Kind() < jsontree.Array:
@@ -177,7 +177,7 @@ func deleteChildren(out *Vector, args []*Vector, i int) jsontree.Node {
 	case which.Class == Ints && n.Kind() == jsontree.Object:
 		FailAs(sqlstate.InvalidParameterValue, "cannot delete from object using integer index")
 	case which.Class == Ints:
-		if at := which.I[0] + truth(which.I[0] < 0)*int64(len(members)); at >= 0 && at < int64(len(members)) {
+		if at := which.I[0] + Truth(which.I[0] < 0)*int64(len(members)); at >= 0 && at < int64(len(members)) {
 			members = slices.Delete(members, int(at), int(at)+1)
 		}
 		return rebuild(n.Kind(), members)
@@ -247,7 +247,7 @@ func (e *pathEdit) apply(n jsontree.Node, level int) jsontree.Node {
 		if !ok {
 			FailAs("22P02", "path element at position %d is not an integer: %.100q", level+1, step)
 		}
-		at = int(index + truth(index < 0)*int64(len(members)))
+		at = int(index + Truth(index < 0)*int64(len(members)))
 	}
 	found, last := at >= 0 && at < len(members), level+1 == len(e.path.S)
 	switch added := (jsontree.Member{Key: step, Value: e.value}); {
@@ -264,7 +264,7 @@ func (e *pathEdit) apply(n jsontree.Node, level int) jsontree.Node {
 	case n.Kind() == jsontree.Object:
 		FailAs(sqlstate.InvalidParameterValue, "cannot replace existing key %.100q; use jsonb_set", step)
 	default:
-		members = slices.Insert(members, at+int(truth(e.after)), added)
+		members = slices.Insert(members, at+int(Truth(e.after)), added)
 	}
 	return rebuild(n.Kind(), members)
 }

@@ -29,8 +29,8 @@ func TestSiftOrdered(t *testing.T) {
 	values := []int64{math.MinInt64, -1, 0, 1, math.MaxInt64}
 	for _, op := range []string{"<", "<=", ">", ">="} {
 		for at, constant := range values {
-			want := slices.DeleteFunc(upTo(len(values)), func(r int32) bool { return comparisons[op][outcome(int(r)-at)] == 0 })
-			if got := siftOrdered(values, upTo(len(values)), constant, comparisons[op]); !slices.Equal(got, want) {
+			want := slices.DeleteFunc(UpTo(len(values)), func(r int32) bool { return comparisons[op][outcome(int(r)-at)] == 0 })
+			if got := siftOrdered(values, UpTo(len(values)), constant, comparisons[op]); !slices.Equal(got, want) {
 				t.Errorf("%s %d: got rows %v, want %v", op, constant, got, want)
 			}
 		}

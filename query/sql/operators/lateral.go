@@ -30,7 +30,7 @@ const lateralBytes = 128
 
 // Rows implements Node.
 func (l *Lateral) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	held := &Given{Columns: need.And(Outputs(l.Input)).Or(l.InputNumber.columns)}
+	held := &Given{Columns: need.And(Outputs(l.Input)).Or(l.InputNumber.Columns())}
 	sub := &Project{Input: l.Sub, Hides: ColumnsOf(l.Outer...)}
 	on := []*Expr{Compare("=", l.InputNumber, l.Number)}
 	var join Node = &Join{Inputs: []Node{held, sub}, On: on}
@@ -38,9 +38,9 @@ func (l *Lateral) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		join = &OuterJoin{Left: held, Right: sub, On: on, Column: l.Column}
 	}
 	var keys index
-	a, rows, domain := account{x: x}, newBuffer(x), newBuffer(x)
+	a, rows, domain := Account{Run: x}, newBuffer(x), newBuffer(x)
 	reset := func() {
-		a.free()
+		a.Free()
 		rows.drop()
 		domain.drop()
 		delete(stateOf(x).kept, held)
@@ -49,7 +49,7 @@ func (l *Lateral) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	defer reset()
 	flush := func() bool {
 		defer reset()
-		a.free()
+		a.Free()
 		keys, stateOf(x).kept[held], stateOf(x).kept[l.Domain] = index{}, rows, domain
 		for b := range RowsOf(x, join, need) {
 			if !yield(b) {
@@ -59,16 +59,16 @@ func (l *Lateral) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		return true
 	}
 	for b := range RowsOf(x, l.Input, below(l, need)) {
-		numbers, fresh := keys.add(byForm(x.evalAll(l.Outer, b)), b.N, &a)
-		numbered := b.only(held.Columns)
+		numbers, fresh := keys.add(ByForm(x.EvalAll(l.Outer, b)), b.N, &a)
+		numbered := b.Only(held.Columns)
 		numbered.Put(l.InputNumber.Index, vectorOf(numbers))
 		if rows.add(numbered); len(fresh) > 0 {
-			a.grow(lateralBytes * len(fresh))
-			values := b.only(l.Domain.Columns).pick(fresh)
-			values.Put(l.Number.Index, vectorOf(numbers).pick(fresh))
+			a.Grow(lateralBytes * len(fresh))
+			values := b.Only(l.Domain.Columns).Pick(fresh)
+			values.Put(l.Number.Index, vectorOf(numbers).Pick(fresh))
 			domain.add(values)
 		}
-		if a.tight() && !flush() {
+		if a.Tight() && !flush() {
 			return
 		}
 	}

@@ -37,7 +37,7 @@ func countIn(x *Run, b *Batch, e *Expr, absent int) int {
 	if e == nil {
 		return absent
 	}
-	v := x.eval(e, b)
+	v := x.Eval(e, b)
 	if v.Null[0] {
 		return absent
 	}
@@ -75,26 +75,26 @@ func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	var keys index
 	var quotas []quota
 	var key []byte
-	a := account{x: x}
-	defer a.free()
+	a := Account{Run: x}
+	defer a.Free()
 	RowsOf(x, l.Input, below(l, need))(func(b *Batch) bool {
-		numbers, fresh := keys.add(x.evalAll(l.Per, b), b.N, &a)
-		a.grow(quotaBytes * len(fresh))
+		numbers, fresh := keys.add(x.EvalAll(l.Per, b), b.N, &a)
+		a.Grow(quotaBytes * len(fresh))
 		for _, i := range fresh {
 			if quotas = append(quotas, fixed); varies {
 				q := &quotas[len(quotas)-1]
 				q.from, q.to = l.boundsIn(x, b.Slice(int(i), int(i)+1))
 			}
 		}
-		ties := x.evalAll(l.Ties, b)
+		ties := x.EvalAll(l.Ties, b)
 		var rows []int32
 		tied := false
 		for i, k := range numbers {
 			q := &quotas[k]
 			if q.seen++; l.Ties != nil && q.seen >= q.to && q.from < q.to {
-				if key = appendKey(key[:0], ties, i); q.seen == q.to {
+				if key = AppendKey(key[:0], ties, i); q.seen == q.to {
 					q.last = string(key)
-					a.grow(len(key))
+					a.Grow(len(key))
 				}
 				tied = q.last == string(key)
 			} else {
@@ -104,7 +104,7 @@ func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
 				rows = append(rows, int32(i))
 			}
 		}
-		return yield(b.pick(rows)) && (len(l.Per) > 0 || quotas[0].seen < quotas[0].to || tied)
+		return yield(b.Pick(rows)) && (len(l.Per) > 0 || quotas[0].seen < quotas[0].to || tied)
 	})
 }
 

@@ -30,18 +30,24 @@ func (x *Run) openMeters() {
 	x.scratch.OpenBeside(&x.held)
 }
 
-// charge reserves memory until the current batch is done, or fails.
-func (x *Run) charge(bytes int) {
+// Charge is Reserve for a function that may run for long: it also fails if the query was cancelled.
+func (x *Run) Charge(bytes int) {
+	x.Checkpoint()
+	x.Reserve(bytes)
+}
+
+// Reserve charges for memory until the current batch is done, or fails.
+func (x *Run) Reserve(bytes int) {
 	if x != nil {
 		x.openMeters()
 		Check(x.scratch.Charge(bytes))
 	}
 }
 
-// chargeSlots charges for so many vectors of n rows.
-func (x *Run) chargeSlots(vectors, n int) {
+// ReserveSlots charges for so many vectors of n rows.
+func (x *Run) ReserveSlots(vectors, n int) {
 	if vectors > fewVectors {
-		x.charge(vectors * n * slotBytes)
+		x.Reserve(vectors * n * slotBytes)
 	}
 }
 
@@ -61,8 +67,9 @@ func (x *Run) handOn(b *Batch, yield func(*Batch) bool) bool {
 	return more
 }
 
-// handOnPart is handOn for a part of a batch or buffer, whose own values stay charged.
-func (x *Run) handOnPart(b *Batch, yield func(*Batch) bool) bool {
+// DeliverPart passes a part of a batch or buffer to its consumer, and then releases what was made of it. The values of
+// the whole stay charged.
+func (x *Run) DeliverPart(b *Batch, yield func(*Batch) bool) bool {
 	floor := x.floor
 	x.floor = x.scratch.Used()
 	more := x.handOn(b, yield)
@@ -78,13 +85,13 @@ func (x *Run) settle(out *Vector, mark, args int) *Vector {
 	}
 	size := out.contentBytes()
 	if size < args { // a short part of a long text would keep all of it in memory
-		x.charge(size)
+		x.Reserve(size)
 		for i, s := range out.S {
 			out.S[i] = strings.Clone(s)
 		}
 	}
 	x.scratch.ReleaseTo(mark)
-	x.charge(size)
+	x.Reserve(size)
 	return out
 }
 
@@ -126,7 +133,7 @@ func (v *Vector) TextBytes(i int) int {
 func (v *Vector) needs(bytes int) {
 	if x := v.maker; x != nil && bytes > chargeEvery {
 		mark := x.scratch.Used()
-		x.charge(bytes)
+		x.Reserve(bytes)
 		x.scratch.ReleaseTo(mark)
 	}
 }
@@ -156,15 +163,16 @@ func (x *Run) OpenMeter(m *budget.Meter) { m.OpenBeside(&x.held) }
 // Peak is the most memory that the query's operators have held.
 func (x *Run) Peak() int64 { return x.peak.Load() }
 
-// account is the memory that one operator holds.
-type account struct {
-	x    *Run
-	held int64
+// Account is the memory that one operator holds.
+type Account struct {
+	Run  *Run
+	Held int64
 }
 
-func (a *account) grow(bytes int) {
-	x, n := a.x, int64(bytes)
-	a.held += n
+// Grow adds to what the operator holds, or subtracts if bytes is negative. It fails beyond the limits of the Pool.
+func (a *Account) Grow(bytes int) {
+	x, n := a.Run, int64(bytes)
+	a.Held += n
 	x.used += n
 	root := x.root()
 	used := root.all.Add(n)
@@ -185,10 +193,12 @@ func (a *account) grow(bytes int) {
 	}
 }
 
-func (a *account) free() { a.grow(int(-a.held)) }
+// Free releases all that the operator holds.
+func (a *Account) Free() { a.Grow(int(-a.Held)) }
 
-// tight reports whether the operator should go on on disk: it has a quarter of the query's memory, or half is gone and it has a share worth giving up.
-func (a *account) tight() bool {
-	p := a.x.Pool
-	return p.Disk > 0 && (a.held > p.Query/4 || a.held > p.Query/32 && (a.x.inUse() > p.Query/2 || p.used.Load() > p.Total/2))
+// Tight reports whether the operator should spill: it holds a quarter of the query's memory, or half of the memory is
+// in use and the operator holds enough to matter.
+func (a *Account) Tight() bool {
+	p := a.Run.Pool
+	return p.Disk > 0 && (a.Held > p.Query/4 || a.Held > p.Query/32 && (a.Run.InUse() > p.Query/2 || p.used.Load() > p.Total/2))
 }

@@ -20,7 +20,7 @@ type timeTerms struct {
 func (t *timeTerms) add(list ...*Expr) {
 	for _, e := range list {
 		switch {
-		case !e.columns.Has(t.column.Index):
+		case !e.Columns().Has(t.column.Index):
 		case !t.monotone(e):
 			t.add(e.Args...)
 		case !slices.ContainsFunc(t.terms, e.Equal):
@@ -31,7 +31,7 @@ func (t *timeTerms) add(list ...*Expr) {
 
 // isTime reports whether an expression has another value for each time.
 func (t *timeTerms) isTime(e *Expr) bool {
-	if e = e.Relabelled(); e.Op == OpCast && !inMillis(e.Type) && e.Type.Kind == types.Timestamp {
+	if e = e.Relabelled(); e.Op == OpCast && !InMillis(e.Type) && e.Type.Kind == types.Timestamp {
 		from := e.Args[0].Type
 		return from.Kind == types.Timestamp && IsWallClock(from) == IsWallClock(e.Type) && t.isTime(e.Args[0])
 	}
@@ -66,7 +66,7 @@ func (t *timeTerms) monotone(e *Expr) bool {
 		applies = varies == 0 && from.Kind == types.Bigint
 	case OpCast:
 		zoned = from.Equal(Timestamptz) && e.Type.Equal(Timestamp)
-		applies = zoned || from.Kind == types.Timestamp && inMillis(from) && e.Type.Kind == types.Bigint ||
+		applies = zoned || from.Kind == types.Timestamp && InMillis(from) && e.Type.Kind == types.Bigint ||
 			from.Equal(Timestamp) && e.Type.Kind == types.Date
 	}
 	if zoned {
@@ -89,12 +89,12 @@ func (t *timeTerms) changes(x *Run, ticks []int64) []bool {
 	if zone := x.Session.Zone(); t.zoned && zone != time.UTC {
 		zones = append(zones, zone)
 	}
-	if fails(func() { // only the rows that meet the conditions may cause an error
+	if Fails(func() { // only the rows that meet the conditions may cause an error
 		for _, name := range t.zones {
 			zones = append(zones, Must(datetime.TruncationZoneOf(x.Scalar(name).S[0])))
 		}
 		for _, e := range t.terms {
-			v := x.eval(e, b)
+			v := x.Eval(e, b)
 			for i := range changed {
 				changed[i] = changed[i] || v.I[i] != v.I[i+1] || v.Null[i] != v.Null[i+1]
 			}
@@ -140,7 +140,7 @@ func (t *timeTerms) runs(x *Run, ticks []int64) (ends []int) {
 
 // intsOf makes a vector without NULLs that shares a list.
 func intsOf(t *types.Type, values []int64) *Vector {
-	return &Vector{Type: t, Class: Ints, Null: noNulls(len(values)), I: values}
+	return &Vector{Type: t, Class: Ints, Null: NoNulls(len(values)), I: values}
 }
 
 // TimeTerms returns the largest monotone parts of an expression in which a time column occurs.

@@ -31,7 +31,8 @@ func divisor[T int64 | float64](v T) T {
 	return v
 }
 
-func addInts(a, b int64) int64      { inRange(sumFits(a, b)); return a + b }
+// AddInts adds two bigints, and fails on overflow.
+func AddInts(a, b int64) int64      { inRange(sumFits(a, b)); return a + b }
 func subtractInts(a, b int64) int64 { inRange((a-b < a) == (b > 0)); return a - b }
 func multiplyInts(a, b int64) int64 { inRange(productFits(a, b)); return a * b }
 func divideInts(a, b int64) int64   { inRange(a != math.MinInt64 || b != -1); return a / divisor(b) }
@@ -83,11 +84,11 @@ func slow(k kernel) kernel {
 		row := make([]*Vector, len(args))
 		for i := range out.Null {
 			for j, a := range args {
-				row[j] = a.slice(i, i+1)
+				row[j] = a.Slice(i, i+1)
 			}
-			part := out.slice(i, i+1)
+			part := out.Slice(i, i+1)
 			if part.maker = out.maker; part.maker != nil {
-				part.maker.alive()
+				part.maker.Checkpoint()
 			}
 			k(part, row)
 		}
@@ -118,7 +119,7 @@ func defineArithmetic() {
 	for _, name := range []string{"abs", "@"} {
 		defineForNumbers(name, 1, of1(absoluteInt), of1(Decimal.absolute), of1(math.Abs))
 	}
-	define("sign", of1(func(a float64) float64 { return float64(truth(a > 0) - truth(a < 0)) }), double, double)
+	define("sign", of1(func(a float64) float64 { return float64(Truth(a > 0) - Truth(a < 0)) }), double, double)
 	define("sign", of1(func(d Decimal) Decimal { return Decimal{small: d.sign()} }), decimal, decimal)
 }
 

@@ -43,7 +43,7 @@ func (v *Vector) Assign(i int, value any) {
 	case string:
 		v.S[i] = value
 	case bool:
-		v.I[i] = truth(value)
+		v.I[i] = Truth(value)
 	case int:
 		v.I[i] = int64(value)
 	case int64:
@@ -70,12 +70,3 @@ func RowFunction(name string, t *types.Type, strictArgs int, f func(x *Run, args
 		strict(out, args[:strictArgs], func(i int) { out.Assign(i, f(out.maker, args, i)) })
 	}, args...)
 }
-
-// Charge reserves memory until the current batch is done, or fails. It also fails if the query was cancelled.
-func (x *Run) Charge(bytes int) {
-	x.alive()
-	x.charge(bytes)
-}
-
-// Copy sets value i to value j of a vector of the same class.
-func (v *Vector) Copy(i int, from *Vector, j int) { v.set(i, from, j) }

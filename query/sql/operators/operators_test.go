@@ -18,13 +18,13 @@ func TestDecimalsAreExact(t *testing.T) {
 		for c := range 2 {
 			v, shift, scale := NewVector(decimal, 0), r.IntN(64), r.IntN(12)-1
 			for range b.N {
-				v.push(Parse(decimal, fmt.Sprintf("%d7e%d", int64(r.Uint64())>>shift, r.IntN(20)/19-scale)), 0)
+				v.Push(Parse(decimal, fmt.Sprintf("%d7e%d", int64(r.Uint64())>>shift, r.IntN(20)/19-scale)), 0)
 			}
 			b.Put(c, Pack(v).Unpack())
 		}
 		inner, outer := string("+-*"[r.IntN(3)]), string("+-*"[r.IntN(3)])
 		e := Overloads(outer)[ofDecimals].Call(Column(0, "a", decimal), Overloads(inner)[ofDecimals].Call(Cast(Integer(3), decimal), Column(1, "b", decimal)))
-		got := x.eval(e, b)
+		got := x.Eval(e, b)
 		for i := range b.N {
 			if want := ops[outer](new(big.Rat), rat(b.Cols[0], i), ops[inner](new(big.Rat), big.NewRat(3, 1), rat(b.Cols[1], i))); rat(got, i).Cmp(want) != 0 {
 				t.Fatalf("%s of %s and %s: %s", e, b.Cols[0].Text(i), b.Cols[1].Text(i), got.Text(i))

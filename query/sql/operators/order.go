@@ -39,57 +39,60 @@ type Order struct {
 	Desc, NullsFirst bool
 }
 
-func keysOf(order []Order) (list []*Expr) {
+// KeysOf returns the expressions of an order.
+func KeysOf(order []Order) (list []*Expr) {
 	for _, o := range order {
 		list = append(list, o.By)
 	}
 	return list
 }
 
-func (o *Order) compare(a *Vector, i int, b *Vector, j int) int {
+// Compare orders value i of a and value j of b, either of which may be NULL.
+func (o *Order) Compare(a *Vector, i int, b *Vector, j int) int {
 	switch {
 	case a.Null[i] && b.Null[j]:
 		return 0
 	case a.Null[i] || b.Null[j]:
-		return 1 - 2*int(truth(a.Null[i] == o.NullsFirst))
+		return 1 - 2*int(Truth(a.Null[i] == o.NullsFirst))
 	case o.Desc:
 		return compare(b, j, a, i)
 	}
 	return compare(a, i, b, j)
 }
 
-func compareRows(order []Order, a []*Vector, i int, b []*Vector, j int) int {
+// CompareRows orders row i of the keys a and row j of the keys b.
+func CompareRows(order []Order, a []*Vector, i int, b []*Vector, j int) int {
 	for k := range order {
-		if c := order[k].compare(a[k], i, b[k], j); c != 0 {
+		if c := order[k].Compare(a[k], i, b[k], j); c != 0 {
 			return c
 		}
 	}
 	return 0
 }
 
-// rowsBefore returns the rows that sort before the only row of limit.
-func rowsBefore(order []Order, keys, limit []*Vector) (rows []int32) {
-	open := upTo(len(keys[0].Null)) // equal so far
+// RowsBefore returns the rows that sort before the only row of limit.
+func RowsBefore(order []Order, keys, limit []*Vector) (rows []int32) {
+	open := UpTo(len(keys[0].Null)) // equal so far
 	for k := 0; k < len(order) && len(open) > 0; k++ {
 		v, with, n := keys[k], limit[k], 0
-		if v.Class == Ints && !with.Null[0] && !v.hasNulls() {
-			flip := -truth(order[k].Desc) // ^n turns the order around
+		if v.Class == Ints && !with.Null[0] && !v.HasNulls() {
+			flip := -Truth(order[k].Desc) // ^n turns the order around
 			values, bound := v.I, with.I[0]^flip
 			for _, r := range open {
 				if values[r]^flip < bound {
 					rows = append(rows, r)
 				}
 				open[n] = r
-				n += int(truth(values[r]^flip == bound))
+				n += int(Truth(values[r]^flip == bound))
 			}
 		} else {
 			for _, r := range open {
-				c := order[k].compare(v, int(r), with, 0)
+				c := order[k].Compare(v, int(r), with, 0)
 				if c < 0 {
 					rows = append(rows, r)
 				}
 				open[n] = r
-				n += int(truth(c == 0))
+				n += int(Truth(c == 0))
 			}
 		}
 		open = open[:n]
@@ -98,14 +101,14 @@ func rowsBefore(order []Order, keys, limit []*Vector) (rows []int32) {
 	return rows
 }
 
-// sorted gives n rows in the order of their keys; equal ones stay as they came.
-func (x *Run) sorted(order []Order, keys []*Vector, n int) []int32 {
-	rows, steps := upTo(n), 0
+// SortedRows gives n rows in the order of their keys; equal ones stay as they came.
+func (x *Run) SortedRows(order []Order, keys []*Vector, n int) []int32 {
+	rows, steps := UpTo(n), 0
 	slices.SortFunc(rows, func(i, j int32) int {
-		if steps++; steps%(2*shortRows) == 0 {
-			x.alive()
+		if steps++; steps%(2*ShortRows) == 0 {
+			x.Checkpoint()
 		}
-		if c := compareRows(order, keys, int(i), keys, int(j)); c != 0 {
+		if c := CompareRows(order, keys, int(i), keys, int(j)); c != 0 {
 			return c
 		}
 		return int(i - j)
@@ -116,15 +119,15 @@ func (x *Run) sorted(order []Order, keys []*Vector, n int) []int32 {
 // sortNumbers puts into list[from:to] what slices.Sort would, in short steps: it is quicksort of the parts that reach there. REQUIRES: none is NaN.
 func sortNumbers[T int64 | float64](x *Run, list []T, from, to int) {
 	for from < len(list) && to > 0 {
-		if len(list) <= shortRows {
-			x.alive()
+		if len(list) <= ShortRows {
+			x.Checkpoint()
 			slices.Sort(list)
 			return
 		}
 		pivot, below, above := list[rand.IntN(len(list))], 0, len(list)
 		for i, steps := 0, 0; i < above; steps++ {
-			if steps%shortValues == 0 {
-				x.alive()
+			if steps%ShortValues == 0 {
+				x.Checkpoint()
 			}
 			switch v := list[i]; {
 			case v < pivot:

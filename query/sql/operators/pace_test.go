@@ -30,14 +30,14 @@ func TestShortSteps(t *testing.T) {
 	run := func(p Pace) (sums []int64) {
 		x := &Run{Ctx: t.Context(), Pool: &Pool{Query: 1 << 30, Total: 1 << 30}, Pace: p}
 		for b := range RowsOf(x, &Sort{Input: group, Order: []Order{{By: column(0)}}}, SetOf(2)) {
-			if sums = append(sums, b.Cols[2].I...); p != nil && b.N > shortRows {
+			if sums = append(sums, b.Cols[2].I...); p != nil && b.N > ShortRows {
 				t.Fatalf("a step of %d rows", b.N)
 			}
 		}
 		return sums
 	}
 	h := &hurry{}
-	if want, got := run(nil), run(h); len(want) != 9000 || !slices.Equal(got, want) || h.rests < 4*rows/shortRows {
+	if want, got := run(nil), run(h); len(want) != 9000 || !slices.Equal(got, want) || h.rests < 4*rows/ShortRows {
 		t.Errorf("%d sums of %d, with %d rests", len(got), len(want), h.rests)
 	}
 }

@@ -115,13 +115,13 @@ func (p *Packed) openDictionary() int {
 	n := len(p.texts.Offsets) - 1
 	p.dictionary = NewVector(p.of, n)
 	p.dictionary.Null[0] = true
-	p.texts.Entries(p.dictionary.S, upTo(n))
+	p.texts.Entries(p.dictionary.S, UpTo(n))
 	return 17 * n
 }
 
 func (p *Packed) decodeLarge() error {
 	texts := make([]string, p.rows)
-	p.texts.Pick(texts, upTo(p.rows))
+	p.texts.Pick(texts, UpTo(p.rows))
 	p.large, p.texts = make([]Decimal, p.rows), nil
 	for i, s := range texts {
 		if b := []byte(s); len(b) > 4 {
@@ -135,19 +135,19 @@ func (p *Packed) decodeLarge() error {
 }
 
 // Unpack gives the vector.
-func (p *Packed) Unpack() *Vector { return p.pick(upTo(p.rows)) }
+func (p *Packed) Unpack() *Vector { return p.Pick(UpTo(p.rows)) }
 
 // neverNull is the Null of every picked vector whose column has no NULL. Nothing writes to it.
 var neverNull [colcodec.MaxRows]bool
 
-// pick unpacks some rows, in rising order.
-func (p *Packed) pick(rows []int32) *Vector {
+// Pick unpacks some rows, in rising order.
+func (p *Packed) Pick(rows []int32) *Vector {
 	n := len(rows)
 	v := &Vector{Type: p.of, Class: p.class, Null: neverNull[:n:n]}
 	if p.nulls != nil && n > 0 && int(rows[n-1]-rows[0]) == n-1 {
 		v.Null = cut(p.nulls, int(rows[0]), int(rows[0])+n)
 	} else if p.nulls != nil {
-		v.Null = pick(p.nulls, rows, true)
+		v.Null = PickFrom(p.nulls, rows, true)
 	}
 	switch {
 	case p.class == Ints:
@@ -157,7 +157,7 @@ func (p *Packed) pick(rows []int32) *Vector {
 		v.F = make([]float64, n)
 		p.floats.Pick(v.F, rows)
 	case p.large != nil:
-		v.D = pick(p.large, rows, Decimal{})
+		v.D = PickFrom(p.large, rows, Decimal{})
 	case p.class == Decimals && p.nulls == nil && p.hasOneScale():
 		scale, _ := p.scales.Bounds()
 		units := scaled{make([]int64, n), int32(scale), max(math.Abs(float64(p.least)), math.Abs(float64(p.most)))}
@@ -172,7 +172,7 @@ func (p *Packed) pick(rows []int32) *Vector {
 	case p.dictionary != nil:
 		v.codes, v.dictionary = make([]int32, n), p.dictionary
 		p.texts.PickCodes(v.codes, rows)
-		v.S = pick(p.dictionary.S, v.codes, "")
+		v.S = PickFrom(p.dictionary.S, v.codes, "")
 	default:
 		v.S = make([]string, n)
 		p.texts.Entries(v.S, rows)

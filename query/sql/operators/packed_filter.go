@@ -24,7 +24,7 @@ var rowLists = sync.Pool{New: func() any { return new(rowList) }}
 // conditions before have left its row. Conditions that can be decided on packed values come first, the most selective in front.
 func (k PackedRows) Scan(x *Run, where []*Expr, sieves []Sieve, need Set, yield func(*Batch) bool) {
 	if need.Empty() && len(where)+len(sieves) == 0 {
-		(&Batch{N: k.To - k.From}).pieces(yield)
+		(&Batch{N: k.To - k.From}).EachPiece(yield)
 		return
 	}
 	f := &packedFilter{PackedRows: k, x: x}
@@ -35,8 +35,8 @@ func (k PackedRows) Scan(x *Run, where []*Expr, sieves []Sieve, need Set, yield 
 	room, n := rowLists.Get().(*rowList), 0
 	defer rowLists.Put(room)
 	for at := k.From; at < k.To; {
-		x.alive()
-		step := min(x.step(), k.To-at)
+		x.Checkpoint()
+		step := min(x.StepRows(), k.To-at)
 		rows := room[n : n+step]
 		fillAscending(rows, at)
 		at += step
@@ -58,7 +58,7 @@ func (k PackedRows) Scan(x *Run, where []*Expr, sieves []Sieve, need Set, yield 
 func (k PackedRows) pick(rows []int32, columns Set) *Batch {
 	b := &Batch{N: len(rows)}
 	for _, c := range slices.Backward(columns.List()) {
-		b.Put(c, k.Columns[c].pick(rows))
+		b.Put(c, k.Columns[c].Pick(rows))
 	}
 	return b
 }
@@ -71,8 +71,8 @@ type packedFilter struct {
 	rest   []*Expr
 	sieves []*Sieve // that are no tests
 
-	left, right [shortRows]int64
-	codes       [shortRows]int32
+	left, right [ShortRows]int64
+	codes       [ShortRows]int32
 }
 
 // packedTest is a condition that cannot fail, and allocates nothing.
@@ -134,7 +134,7 @@ func (f *packedFilter) neverFails(e *Expr) bool {
 		return true
 	}
 	if e.Fixed() {
-		return !fails(func() { f.x.Scalar(e) })
+		return !Fails(func() { f.x.Scalar(e) })
 	}
 	_, compares := comparisons[e.Op]
 	return (compares || e.Op == OpAnd || e.Op == OpOr || e.Op == "NOT" || e.total()) &&
@@ -164,19 +164,19 @@ func (f *packedFilter) boundsOf(e *Expr) (r bounds, ok bool) {
 	case e.Op == "<" && n == math.MinInt64, e.Op == ">" && n == math.MaxInt64:
 		r.low, r.high = math.MaxInt64, math.MinInt64
 	case e.Op == "<", e.Op == "<=":
-		r.low, r.high = math.MinInt64, n-truth(e.Op == "<")
+		r.low, r.high = math.MinInt64, n-Truth(e.Op == "<")
 	case e.Op == ">", e.Op == ">=":
-		r.low, r.high = n+truth(e.Op == ">"), math.MaxInt64
+		r.low, r.high = n+Truth(e.Op == ">"), math.MaxInt64
 	}
 	return r, ok
 }
 
-// inParts makes a test of a function that copies the passing ones of up to shortRows rows to kept, and counts them.
+// inParts makes a test of a function that copies the passing ones of up to ShortRows rows to kept, and counts them.
 func inParts(keep func(kept, part []int32) int) func([]int32) []int32 {
 	return func(rows []int32) []int32 {
 		n := 0
-		for at := 0; at < len(rows); at += shortRows {
-			n += keep(rows[n:], rows[at:min(at+shortRows, len(rows))])
+		for at := 0; at < len(rows); at += ShortRows {
+			n += keep(rows[n:], rows[at:min(at+ShortRows, len(rows))])
 		}
 		return rows[:n]
 	}
@@ -199,14 +199,14 @@ func (f *packedFilter) byCodes(e *Expr) func(kept, part []int32) int {
 		return nil
 	}
 	p := f.Columns[columns[0]]
-	if p.dictionary == nil || len(p.dictionary.S) > min(shortRows, (f.To-f.From)/2) || !fault.Dictionary.Take() {
+	if p.dictionary == nil || len(p.dictionary.S) > min(ShortRows, (f.To-f.From)/2) || !fault.Dictionary.Take() {
 		return nil
 	}
 	texts := &Batch{N: len(p.dictionary.S)}
 	texts.Put(columns[0], p.dictionary)
 	passes := make([]uint8, texts.N)
-	if fails(func() {
-		for _, code := range f.x.passing([]*Expr{e}, texts) {
+	if Fails(func() {
+		for _, code := range f.x.Passing([]*Expr{e}, texts) {
 			passes[code] = 1
 		}
 	}) { // an invalid pattern, which is an error only if a row gets that far
@@ -239,7 +239,7 @@ func (f *packedFilter) byTwoColumns(e *Expr) func(kept, part []int32) int {
 		b.ints.Pick(right, part)
 		for i, r := range part {
 			kept[n] = r
-			n += int(gives[truth(left[i] >= right[i])+truth(left[i] > right[i])])
+			n += int(gives[Truth(left[i] >= right[i])+Truth(left[i] > right[i])])
 		}
 		return n
 	}
@@ -268,7 +268,7 @@ func (f *packedFilter) finish(rows []int32) []int32 {
 			rows = text.siftPacked(f.Columns[text.column], rows)
 			continue
 		}
-		passed := f.x.passing(f.rest[i:i+1], f.pick(rows, e.columns))
+		passed := f.x.Passing(f.rest[i:i+1], f.pick(rows, e.columns))
 		for j, r := range passed {
 			rows[j] = rows[r]
 		}

@@ -17,7 +17,7 @@ func TestZonesRuleOutWhatNoRowMeets(t *testing.T) {
 	for op := range comparisons {
 		for n := range int64(8) {
 			e := Compare(op, column, Integer(n))
-			if none := len(x.passing([]*Expr{e}, &Batch{4, []*Vector{v}})) == 0; outOfZone(k, x, e) != none {
+			if none := len(x.Passing([]*Expr{e}, &Batch{4, []*Vector{v}})) == 0; outOfZone(k, x, e) != none {
 				t.Errorf("%s %d: want %v", op, n, none)
 			}
 		}
@@ -39,8 +39,8 @@ func TestPackedComparisonsKeepTheSameRows(t *testing.T) {
 		k, column := PackedRows{To: len(v.Null), Columns: map[int]*Packed{0: Pack(v)}}, &Expr{Op: OpColumn, Type: v.Type, columns: SetOf(0)}
 		for op := range comparisons {
 			for i := range constants.Null {
-				e := []*Expr{Compare(op, column, &Expr{Op: OpValue, Type: v.Type, Value: constants.slice(i, i+1)})}
-				want := x.passing(e, &Batch{len(v.Null), []*Vector{v}})
+				e := []*Expr{Compare(op, column, &Expr{Op: OpValue, Type: v.Type, Value: constants.Slice(i, i+1)})}
+				want := x.Passing(e, &Batch{len(v.Null), []*Vector{v}})
 				if got := passingRows(t, k, e); !slices.Equal(got, want) {
 					t.Errorf("%s: rows %v, want %v", e[0], got, want)
 				}
@@ -80,7 +80,7 @@ func TestBlocksKeepTheSameRowsInAnyOrderOfConditions(t *testing.T) {
 	}
 	for range 200 {
 		where := []*Expr{condition(), condition(), condition()}[r.IntN(3):]
-		if got, want := passingRows(t, k, where), (&Run{Ctx: t.Context()}).passing(where, b); !slices.Equal(got, want) {
+		if got, want := passingRows(t, k, where), (&Run{Ctx: t.Context()}).Passing(where, b); !slices.Equal(got, want) {
 			t.Fatalf("%s: %d rows, want %d", List(where), len(got), len(want))
 		}
 	}

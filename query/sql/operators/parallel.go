@@ -45,8 +45,8 @@ func (x *Run) root() *Run {
 	return x
 }
 
-// inUse is the memory that the query's operators hold.
-func (x *Run) inUse() int64 { return x.root().all.Load() }
+// InUse is the memory that the query's operators hold.
+func (x *Run) InUse() int64 { return x.root().all.Load() }
 
 // closeForks closes the forks of x, and takes x off its parent's list.
 func (x *Run) closeForks() {
@@ -154,7 +154,7 @@ func (x *Run) Map(rows Rows, f func(w *Run, b *Batch, emit func(*Batch) bool), y
 	more, seen := true, 0
 	for b := range rows {
 		// A batch with charged values is released when this loop goes on, so it cannot be left to a fork.
-		if seen++; seen > serialBatches && b.N >= shortValues && x.Cores() > 1 && x.scratch.Used() == 0 {
+		if seen++; seen > serialBatches && b.N >= ShortValues && x.Cores() > 1 && x.scratch.Used() == 0 {
 			more = m.finish(2*x.Cores()-1, yield)
 			if more {
 				m.begin(b)
@@ -209,7 +209,7 @@ func (m *mapper) finish(left int, yield func(*Batch) bool) bool {
 		job := m.queue[0]
 		var b *Batch
 		if m.x.wait(func() { b = <-job.out }); b != nil {
-			if !m.x.handOnPart(b, yield) {
+			if !m.x.DeliverPart(b, yield) {
 				return false
 			}
 			continue

@@ -25,9 +25,9 @@ func failureOf(f func()) (err error) {
 func TestForksShareTheQuerysMemory(t *testing.T) {
 	x := forkingRun(t)
 	forks := []*Run{x.Fork(), x.Fork(), x.Fork()}
-	hold := func() { x.Parallel(forks, func(_ int, w *Run) { (&account{x: w}).grow(300) }) }
-	if err := failureOf(hold); err != nil || x.inUse() != 900 {
-		t.Fatalf("%d bytes are in use, error %v", x.inUse(), err)
+	hold := func() { x.Parallel(forks, func(_ int, w *Run) { (&Account{Run: w}).Grow(300) }) }
+	if err := failureOf(hold); err != nil || x.InUse() != 900 {
+		t.Fatalf("%d bytes are in use, error %v", x.InUse(), err)
 	}
 	if err := failureOf(hold); !errors.Is(err, ErrMemory) {
 		t.Fatalf("beyond the limit: %v", err)

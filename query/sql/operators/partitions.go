@@ -29,20 +29,20 @@ func newPartitions(x *Run) *partitions {
 // add spreads a batch. Each level of partitions within partitions hashes otherwise.
 func (p *partitions) add(b *Batch, keys []*Vector, level int) {
 	var rows [fanOut][]int32
-	for i, h := range sieveHashes(keys, b.N) {
-		to := hashInt(int64(hashInt(int64(h)+int64(level)))) % fanOut
+	for i, h := range StableHashes(keys, b.N) {
+		to := HashInt(int64(HashInt(int64(h)+int64(level)))) % fanOut
 		rows[to] = append(rows[to], int32(i))
 	}
 	for i, list := range rows {
 		if len(list) > 0 {
-			p.gather(i, b.pick(list))
+			p.gather(i, b.Pick(list))
 		}
 	}
 }
 
 func (p *partitions) gather(i int, b *Batch) {
 	part, size := &p[i], b.Bytes()
-	most := int(min(maxGatherBytes, part.x.Pool.Query/gatherShare))
+	most := int(min(maxGatherBytes, part.Run.Pool.Query/gatherShare))
 	if len(part.gathered)+size > most || part.waiting+b.N > BatchRows {
 		p.flush(i)
 	}
@@ -53,13 +53,13 @@ func (p *partitions) gather(i int, b *Batch) {
 	part.noteColumns(b)
 	had := cap(part.gathered)
 	part.gathered = b.AppendRows(part.gathered, part.columns)
-	part.grow(cap(part.gathered) - had)
+	part.Grow(cap(part.gathered) - had)
 	part.n, part.size, part.waiting = part.n+b.N, part.size+size, part.waiting+b.N
 }
 
 func (p *partitions) flush(i int) {
 	if part := &p[i]; part.waiting > 0 {
-		part.extents = append(part.extents, part.x.spill(part.gathered, part.waiting))
+		part.extents = append(part.extents, part.Run.Spill(part.gathered, part.waiting))
 		part.gathered, part.waiting = part.gathered[:0], 0
 	}
 }
@@ -68,7 +68,7 @@ func (p *partitions) flush(i int) {
 func (p *partitions) finish() (all [fanOut]*buffer) {
 	for i := range p {
 		p.flush(i)
-		p[i].free()
+		p[i].Free()
 		all[i], p[i].gathered = p[i].buffer, nil
 	}
 	return all

@@ -62,7 +62,7 @@ func (p pattern) first(x *Run, s string) string {
 // aliveIfAny is alive for a kernel, which may be called without a run.
 func (x *Run) aliveIfAny() {
 	if x != nil {
-		x.alive()
+		x.Checkpoint()
 	}
 }
 

@@ -25,12 +25,12 @@ func init() {
 			found := NewVector(values.Type, len(wanted.Null))
 			for j, null := range wanted.Null {
 				if found.Null[j] = null; !null {
-					variant.of(found, j, values, wanted.slice(j, j+1))
+					variant.of(found, j, values, wanted.Slice(j, j+1))
 				}
 			}
 			out.S[i] = ArrayOf(found)
 		}
-		folds[name+OfFractions] = &Fold{variant.overloads, 512, func(x *Run, c *Call) state {
+		folds[name+OfFractions] = &Fold{variant.overloads, 512, func(x *Run, c *Call) AggregateState {
 			return &ordered{x: x, call: c, finish: finish}
 		}}
 	}
@@ -45,5 +45,5 @@ func interpolateAny(out *Vector, i int, values, option *Vector) {
 }
 
 func discretePercentile(out *Vector, i int, values, option *Vector) {
-	out.set(i, values, max(0, int(math.Ceil(fraction(option)*float64(len(values.Null))))-1))
+	out.Set(i, values, max(0, int(math.Ceil(fraction(option)*float64(len(values.Null))))-1))
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // pointGroups is a partial Group of Points that takes runs of points instead of single ones. A run is consecutive
@@ -155,7 +156,7 @@ func (g *pointGroups) runsOf(x *Run, m *pointMemory, o *outline) *runs {
 		}
 		stored := !s.open && s.exact && !changes[2*i] && g.usable(rollups, s.rows()) && fault.Rollups.Take()
 		if open != s.part && (timed || !stored) {
-			x.alive()
+			x.Checkpoint()
 			Check(c.Open(part.Chunk))
 			open = s.part
 		}
@@ -173,7 +174,7 @@ func (g *pointGroups) runsOf(x *Run, m *pointMemory, o *outline) *runs {
 			}
 			for end := s.to; s.from < end; s.from = s.to {
 				s.to = min(end, s.from+BatchRows)
-				if rows := x.passing(o.perRow, o.view(c, part, tested, int(s.from), int(s.to), nil)); len(rows) > 0 {
+				if rows := x.Passing(o.perRow, o.view(c, part, tested, int(s.from), int(s.to), nil)); len(rows) > 0 {
 					g.addDecoded(x, c, r, terms, s, rows)
 				}
 			}
@@ -187,7 +188,7 @@ func (g *pointGroups) runsOf(x *Run, m *pointMemory, o *outline) *runs {
 // changes has two items for each span. The first says whether a term may have more than one value in it.
 func (o *outline) changes(x *Run, terms *timeTerms) []bool {
 	if len(terms.terms) == 0 {
-		return noNulls(2 * len(o.spans))
+		return NoNulls(2 * len(o.spans))
 	}
 	ends := make([]int64, 0, 2*len(o.spans))
 	for _, s := range o.spans {
@@ -223,7 +224,7 @@ func (r *runs) add(of int32, rows, first, last int64, rollups []series.Summary, 
 // meet the conditions.
 func (g *pointGroups) addDecoded(x *Run, c *series.Chunk, r *runs, terms *timeTerms, s pointSpan, rows []int32) {
 	if rows == nil {
-		rows = upTo(int(s.rows()))
+		rows = UpTo(int(s.rows()))
 	}
 	r.ticks = slices.Grow(r.ticks[:0], len(rows))[:len(rows)]
 	ends := []int{len(rows)}
@@ -272,7 +273,7 @@ func (r *runs) summarise(c *series.Chunk, f PointField, offset int, rows []int32
 // merging returns the Group of the runs that meet conditions. It takes a row for each run, whose time is the run's first.
 func (g *pointGroups) merging(r *runs, where []*Expr) Node {
 	p := g.points
-	b := p.Series.each(p.Series.N, coded).pick(r.series)
+	b := p.Series.MapColumns(p.Series.N, WithDictionary).Pick(r.series)
 	if p.Time != nil {
 		b.Put(p.Time.Index, intsOf(p.Time.Type, r.first))
 	}
@@ -316,15 +317,15 @@ func (g *pointGroups) partial(r *runs, c runCall) *Vector {
 		}
 	}
 	if c.Name == "count" {
-		return vectorOfWords(bigint, series.Int64, words, nulls)
+		return vectorOfWords(types.BigintType, series.Int64, words, nulls)
 	}
 	t, form := c.Args[0].Type, series.Int64
 	if !ofTime {
 		form = series.FormOf(g.points.Fields[g.fields[c.field]].Type.Kind)
 	}
 	if c.Name == "sum" {
-		if t, form = bigint, form.SumForm(); form.IsFloat() {
-			t = double
+		if t, form = types.BigintType, form.SumForm(); form.IsFloat() {
+			t = types.DoubleType
 		}
 	}
 	return vectorOfWords(t, form, words, nulls)

@@ -56,7 +56,7 @@ var pointMemories = sync.Pool{New: func() any { return new(pointMemory) }}
 func (p *Points) Shape() Shape {
 	makes := p.Constants.Or(p.Further).Or(ColumnsOf(p.Time))
 	for _, f := range p.Fields {
-		makes = makes.Or(f.columns)
+		makes = makes.Or(f.Columns())
 	}
 	return Shape{Makes: makes}
 }
@@ -79,8 +79,8 @@ func (p *Points) give(x *Run, c *series.Chunk, parts []Part, where []*Expr, need
 	var open []byte
 	for i := range parts {
 		part := &parts[i]
-		if x.alive(); part.Rows != nil {
-			if !part.Rows.Sifted(p.Sieves).pieces(func(b *Batch) bool { return yield(x.Where(p.Where, b, need)) }) {
+		if x.Checkpoint(); part.Rows != nil {
+			if !part.Rows.Sifted(p.Sieves).EachPiece(func(b *Batch) bool { return yield(x.Where(p.Where, b, need)) }) {
 				return
 			}
 			continue
@@ -91,7 +91,7 @@ func (p *Points) give(x *Run, c *series.Chunk, parts []Part, where []*Expr, need
 		}
 		for from := part.From; from < part.To; from += BatchRows {
 			to := min(from+BatchRows, part.To)
-			rows := x.passing(where, p.view(c, part, testedList, from, to, nil))
+			rows := x.Passing(where, p.view(c, part, testedList, from, to, nil))
 			if len(rows) > 0 && !yield(p.view(c, part, givenList, from, to, rows).Sifted(p.Sieves)) {
 				return
 			}
@@ -110,10 +110,10 @@ func (p *Points) view(c *series.Chunk, part *Part, columns []int, from, to int, 
 		var v *Vector
 		switch {
 		case p.Constants.Has(index):
-			b.Put(index, repeatedCoded(p.Series.Cols[index], int(part.Series), b.N))
+			b.Put(index, RepeatWithDictionary(p.Series.Cols[index], int(part.Series), b.N))
 			continue
 		case p.Further.Has(index):
-			b.Put(index, repeatedCoded(part.Further.Cols[index], 0, b.N))
+			b.Put(index, RepeatWithDictionary(part.Further.Cols[index], 0, b.N))
 			continue
 		case p.Time != nil && index == p.Time.Index:
 			v = intsOf(p.Time.Type, Must(c.Times())[from:to])
@@ -122,7 +122,7 @@ func (p *Points) view(c *series.Chunk, part *Part, columns []int, from, to int, 
 			v = vectorOfColumn(Must(c.Column(f.ID)), f.Type, from, to)
 		}
 		if rows != nil {
-			v = v.pick(rows)
+			v = v.Pick(rows)
 		}
 		b.Put(index, v)
 	}
@@ -160,7 +160,7 @@ func vectorOfColumn(c *series.Column, t *types.Type, from, to int) *Vector {
 	if c == nil {
 		return Nulls(t, to-from)
 	}
-	nulls := noNulls(to - from)
+	nulls := NoNulls(to - from)
 	if c.Nulls != nil {
 		nulls = c.Nulls[from:to]
 	}

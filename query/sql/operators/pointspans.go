@@ -48,7 +48,7 @@ func (p *Points) outline(x *Run, m *pointMemory, fields []int) *outline {
 	open := false
 	for _, e := range o.perRow {
 		switch field := p.boundedField(e); {
-		case e.columns.In(p.Constants.Or(ColumnsOf(p.Time))):
+		case e.Columns().In(p.Constants.Or(ColumnsOf(p.Time))):
 			o.ofTime = append(o.ofTime, e)
 		case field < 0 || !fault.ZoneMaps.Allowed():
 			open = true
@@ -65,7 +65,7 @@ func (p *Points) outline(x *Run, m *pointMemory, fields []int) *outline {
 		if part := &p.Parts[i]; part.Rows != nil {
 			o.add(pointSpan{part: int32(i), open: true})
 		} else if passes[part.Series] {
-			x.alive()
+			x.Checkpoint()
 			o.addChunk(&m.chunk, i, open)
 		}
 	}
@@ -80,15 +80,15 @@ func (p *Points) outline(x *Run, m *pointMemory, fields []int) *outline {
 func (o *outline) passingSeries(x *Run) []bool {
 	var constant []*Expr
 	for _, e := range o.Where {
-		if e.columns.In(o.Constants) && !e.volatile {
+		if e.Columns().In(o.Constants) && !e.Volatile() {
 			constant = append(constant, e)
 		} else {
 			o.perRow = append(o.perRow, e)
 		}
 	}
 	passes := make([]bool, o.Series.N)
-	if fails(func() {
-		for _, i := range x.passing(constant, o.Series) {
+	if Fails(func() {
+		for _, i := range x.Passing(constant, o.Series) {
 			passes[i] = true
 		}
 	}) { // another condition may keep the rows from getting that far
@@ -176,8 +176,8 @@ func (o *outline) decide(x *Run, e *Expr) {
 	}
 	b, passed := &Batch{N: len(words)}, make([]uint8, len(o.spans))
 	b.Put(f.Index, vectorOfWords(f.Type, series.FormOf(f.Type.Kind), words, nulls))
-	failed := fails(func() {
-		for _, r := range x.passing([]*Expr{e}, b) {
+	failed := Fails(func() {
+		for _, r := range x.Passing([]*Expr{e}, b) {
 			passed[r/2]++
 		}
 	})

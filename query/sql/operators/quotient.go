@@ -76,7 +76,7 @@ func (d Decimal) dividedAt(o Decimal, scale int32, rounds bool) Decimal {
 		by := uint64(max(o.small, -o.small))
 		if high, low := bits.Mul64(uint64(max(d.small, -d.small)), uint64(powers[shift])); high < by/4 {
 			q, r := bits.Div64(high, low, by)
-			return Decimal{small: sign * (int64(q) + truth(rounds && r >= by-r)), scale: scale}
+			return Decimal{small: sign * (int64(q) + Truth(rounds && r >= by-r)), scale: scale}
 		}
 	}
 	n, by := d.unscaled(), o.unscaled()

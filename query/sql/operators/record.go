@@ -106,7 +106,7 @@ func Field(e *Expr, n int) *Expr {
 			out.Null[i] = true
 			for at, it := 0, args[0].Type.Elements([]byte(args[0].S[i])); at <= n && it.Next(); at++ {
 				if at == n {
-					out.set(i, ValueOf(out.Type, it.Value()), 0)
+					out.Set(i, ValueOf(out.Type, it.Value()), 0)
 				}
 			}
 		})
@@ -137,7 +137,7 @@ func compareRecords(a *Vector, i int, b *Vector, j int) int {
 	var ascending Order
 	right := FieldsOf(b, j)
 	for n, left := range FieldsOf(a, i) {
-		if c := ascending.compare(left, 0, right[n], 0); c != 0 {
+		if c := ascending.Compare(left, 0, right[n], 0); c != 0 {
 			return c
 		}
 	}

@@ -185,7 +185,7 @@ func defineSearch(name string, least, flags int, f func(r *searchRow), result *t
 
 func init() {
 	defineSearch("regexp_like", 2, 2, func(r *searchRow) {
-		r.out.I[r.i] = truth(r.re.Match(r.text, r.checker(r.out.maker, r.text)))
+		r.out.I[r.i] = Truth(r.re.Match(r.text, r.checker(r.out.maker, r.text)))
 	}, boolean, text, text, text)
 	defineSearch("regexp_match", 2, 2, func(r *searchRow) {
 		r.once("regexp_match; use regexp_matches")
@@ -206,7 +206,7 @@ func init() {
 		r.out.S[r.i] = TextArray(parts)
 	}, textArray, text, text, text)
 	defineSearch("regexp_replace", 3, 3, func(r *searchRow) {
-		r.out.S[r.i] = r.replace(r.out, r.text, r.args[2].S[r.i], 1, truth(!r.global))
+		r.out.S[r.i] = r.replace(r.out, r.text, r.args[2].S[r.i], 1, Truth(!r.global))
 	}, text, text, text, text, text)
 	defineSearch("regexp_replace", 4, 5, func(r *searchRow) {
 		r.out.S[r.i] = r.replace(r.out, r.text, r.args[2].S[r.i], r.number(3, "start", 1, 1), r.number(4, "n", 1, 0))

@@ -16,8 +16,8 @@ func Sampled(percent *Expr, seedsAndKeys ...*Expr) *Expr {
 			if args[0].Null[i] || cmp.Less(p, 0) || p > 100 {
 				FailAs("2202H", "the sample percentage must be between 0 and 100")
 			}
-			key = appendKey(key[:0], args[1:], i)
-			out.I[i] = truth(math.Ldexp(float64(xxhash.Sum64(key)>>11), -53) < p/100)
+			key = AppendKey(key[:0], args[1:], i)
+			out.I[i] = Truth(math.Ldexp(float64(xxhash.Sum64(key)>>11), -53) < p/100)
 		}
 	}, append([]*Expr{percent}, seedsAndKeys...)...)
 }

@@ -106,7 +106,7 @@ func parseScalar(t *types.Type, s string) *Vector {
 	case types.Decimal:
 		v.D[0] = parseDecimal(trimmed)
 	case types.Boolean:
-		v.I[0] = truth(parseBoolean(trimmed))
+		v.I[0] = Truth(parseBoolean(trimmed))
 	case types.UUID:
 		v.S[0] = parseUUID(trimmed)
 	case types.Blob:

@@ -37,8 +37,8 @@ func (s Set) Or(o Set) Set {
 	return s
 }
 
-// gather adds the columns of some expressions, which may be nil, to a set that is not shared yet.
-func (s *Set) gather(list ...*Expr) {
+// AddColumnsOf adds the columns of some expressions, which may be nil, to a set that is not shared yet.
+func (s *Set) AddColumnsOf(list ...*Expr) {
 	for _, e := range list {
 		if e == nil {
 			continue

@@ -59,7 +59,7 @@ func (s *Sieve) SameKeys(o *Sieve) bool { return slices.Equal(s.of, o.of) }
 
 // Add enters the keys of n rows into the Bloom filter.
 func (s *Sieve) Add(keys []*Vector, n int) {
-	for _, h := range sieveHashes(keys, n) {
+	for _, h := range StableHashes(keys, n) {
 		word, mask := s.place(h)
 		*word |= mask
 	}
@@ -75,23 +75,24 @@ func (s *Sieve) place(hash uint64) (word *uint64, mask uint64) {
 	return &s.Words[hash>>18&uint64(len(s.Words)-1)], 1<<(hash&63) | 1<<(hash>>6&63) | 1<<(hash>>12&63)
 }
 
-func hashInt(v int64) uint64 {
+// HashInt is the hash that StableHashes gives a key of one integer.
+func HashInt(v int64) uint64 {
 	high, low := bits.Mul64(uint64(v)^0xD6E8FEB86659FD93, 0x9E3779B97F4A7C15)
 	return high ^ low
 }
 
-// sieveHashes are the same on every node.
-func sieveHashes(columns []*Vector, n int) []uint64 {
+// StableHashes hashes the keys of n rows. Every node computes the same hashes.
+func StableHashes(columns []*Vector, n int) []uint64 {
 	hashes := make([]uint64, n)
 	if len(columns) == 1 && columns[0].Class == Ints {
 		for i := range hashes {
-			hashes[i] = hashInt(columns[0].I[i])
+			hashes[i] = HashInt(columns[0].I[i])
 		}
 		return hashes
 	}
 	var key []byte
 	for i := range hashes {
-		key = appendKey(key[:0], columns, i)
+		key = AppendKey(key[:0], columns, i)
 		hashes[i] = xxhash.Sum64(key)
 	}
 	return hashes
@@ -109,9 +110,9 @@ func (s *Sieve) keepInts(kept, rows []int32, keys []int64) (n int) {
 		return n
 	}
 	for i, v := range keys {
-		word, mask := s.place(hashInt(v))
+		word, mask := s.place(HashInt(v))
 		kept[n] = rows[i]
-		n += int(truth(*word&mask == mask))
+		n += int(Truth(*word&mask == mask))
 	}
 	return n
 }
@@ -129,10 +130,10 @@ func (s *Sieve) keep(rows []int32, b *Batch) []int32 {
 	for _, c := range s.Columns {
 		keys = append(keys, b.Cols[c])
 	}
-	for i, h := range sieveHashes(keys, b.N) {
+	for i, h := range StableHashes(keys, b.N) {
 		word, mask := s.place(h)
 		rows[n] = rows[i]
-		n += int(truth(*word&mask == mask))
+		n += int(Truth(*word&mask == mask))
 	}
 	return rows[:n]
 }
@@ -158,9 +159,9 @@ func (b *Batch) Sifted(sieves []Sieve) *Batch {
 	if len(sieves) == 0 || b.N == 0 {
 		return b
 	}
-	rows := upTo(b.N)
+	rows := UpTo(b.N)
 	for i := range sieves {
-		rows = sieves[i].sift(rows, func(rows []int32, columns Set) *Batch { return b.only(columns).some(rows) })
+		rows = sieves[i].sift(rows, func(rows []int32, columns Set) *Batch { return b.Only(columns).PickAscending(rows) })
 	}
-	return b.some(rows)
+	return b.PickAscending(rows)
 }

@@ -20,43 +20,43 @@ const runRows = 256
 
 // Shape implements Node.
 func (s *Sort) Shape() Shape {
-	return Shape{Name: "Sort", Inputs: []*Node{&s.Input}, Exprs: keysOf(s.Order)}
+	return Shape{Name: "Sort", Inputs: []*Node{&s.Input}, Exprs: KeysOf(s.Order)}
 }
 
 // Rows implements Node.
 func (s *Sort) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	top, keys := unlimited, keysOf(s.Order)
+	top, keys := unlimited, KeysOf(s.Order)
 	if s.Top != nil && len(s.Top.Per) == 0 {
 		_, top = s.Top.bounds(x)
 	}
-	held, a := &Batch{}, account{x: x}
-	defer a.free()
+	held, a := &Batch{}, Account{Run: x}
+	defer a.Free()
 	var runs []*buffer
 	var worst []*Vector // the keys of the last of top rows
-	best := func() []int32 { return x.sorted(s.Order, x.evalAll(keys, held), held.N)[:min(top, held.N)] }
+	best := func() []int32 { return x.SortedRows(s.Order, x.EvalAll(keys, held), held.N)[:min(top, held.N)] }
 	spill := func() {
 		run := newBuffer(x)
 		for rows := range slices.Chunk(best(), runRows) {
-			run.write(held.pick(rows))
+			run.write(held.Pick(rows))
 		}
 		runs, held = append(runs, run), &Batch{}
-		a.free()
+		a.Free()
 	}
 	take := func(b *Batch) {
 		if worst != nil {
-			rows := rowsBefore(s.Order, x.evalAll(keys, b), worst)
+			rows := RowsBefore(s.Order, x.EvalAll(keys, b), worst)
 			if len(rows) == 0 {
 				return
 			}
-			b = b.pick(rows)
+			b = b.Pick(rows)
 		}
-		if held.keep(b, &a); held.N > 2*top {
-			kept := held.pick(best())
-			held, worst = &Batch{}, x.evalAll(keys, kept.Slice(top-1, top))
-			a.free()
-			held.keep(kept, &a)
+		if held.Append(b, &a); held.N > 2*top {
+			kept := held.Pick(best())
+			held, worst = &Batch{}, x.EvalAll(keys, kept.Slice(top-1, top))
+			a.Free()
+			held.Append(kept, &a)
 		}
-		if a.tight() {
+		if a.Tight() {
 			spill()
 		}
 	}
@@ -76,10 +76,10 @@ func (s *Sort) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	}
 	all := best()
 	if s.cutoff != nil && top > 0 && len(all) == top {
-		s.cutoff.offer(&s.Order[0], x.eval(keys[0], held).pick(all[top-1:]))
+		s.cutoff.offer(&s.Order[0], x.Eval(keys[0], held).Pick(all[top-1:]))
 	}
 	for rows := range slices.Chunk(all, BatchRows) {
-		if !yield(held.only(need).pick(rows)) {
+		if !yield(held.Only(need).Pick(rows)) {
 			return
 		}
 	}
@@ -103,15 +103,15 @@ func (s *Sort) merge(x *Run, runs []*buffer, yield func(*Batch) bool) {
 			if len(run.extents) == 0 {
 				return
 			}
-			if more := run.extents[0].bytes - h.bytes; more > 0 {
+			if more := run.extents[0].Bytes - h.bytes; more > 0 {
 				h.bytes += more
 				Check(memory.Charge(more))
 			}
 			h.batch, h.at, run.extents = run.read(run.extents[0]), 0, run.extents[1:]
-			h.keys = x.evalAll(keysOf(s.Order), h.batch)
+			h.keys = x.EvalAll(KeysOf(s.Order), h.batch)
 		}
 		i, _ := slices.BinarySearchFunc(heads, h, func(a, b *head) int {
-			if c := compareRows(s.Order, b.keys, b.at, a.keys, a.at); c != 0 {
+			if c := CompareRows(s.Order, b.keys, b.at, a.keys, a.at); c != 0 {
 				return c
 			}
 			return b.run - a.run
@@ -122,12 +122,12 @@ func (s *Sort) merge(x *Run, runs []*buffer, yield func(*Batch) bool) {
 		enter(&head{run: i, batch: &Batch{}})
 	}
 	for len(heads) > 0 {
-		out := heads[0].batch.each(0, func(v *Vector) *Vector { return NewVector(v.Type, runRows) })
+		out := heads[0].batch.MapColumns(0, func(v *Vector) *Vector { return NewVector(v.Type, runRows) })
 		for ; out.N < runRows && len(heads) > 0; out.N++ {
 			h := heads[len(heads)-1]
 			heads = heads[:len(heads)-1]
 			for _, c := range runs[0].columns {
-				out.Cols[c].set(out.N, h.batch.Cols[c], h.at)
+				out.Cols[c].Set(out.N, h.batch.Cols[c], h.at)
 			}
 			h.at++
 			enter(h)

@@ -13,17 +13,17 @@ type File interface {
 	io.Closer
 }
 
-// extent is a batch in the file.
-type extent struct {
+// Extent is a batch in the file.
+type Extent struct {
 	at          int64
-	bytes, rows int
+	Bytes, Rows int
 	sum         uint64
 }
 
-// spill appends encoded rows to the run's file.
-func (x *Run) spill(data []byte, rows int) extent {
-	x.alive()
-	e := extent{x.spilled, len(data), rows, xxhash.Sum64(data)}
+// Spill appends encoded rows to the run's file.
+func (x *Run) Spill(data []byte, rows int) Extent {
+	x.Checkpoint()
+	e := Extent{x.spilled, len(data), rows, xxhash.Sum64(data)}
 	x.spilled += int64(len(data))
 	if x.Pool.spilled.Add(int64(len(data))) > x.Pool.Disk {
 		Failf("%w: the queries on this node may spill at most %d MiB in total (sql_spill_size)", ErrSpill, x.Pool.Disk>>20)
@@ -41,9 +41,9 @@ func (x *Run) spill(data []byte, rows int) extent {
 	return e
 }
 
-// unspill reads what spill has written.
-func (x *Run) unspill(e extent) []byte {
-	data := make([]byte, e.bytes)
+// Unspill reads what spill has written.
+func (x *Run) Unspill(e Extent) []byte {
+	data := make([]byte, e.Bytes)
 	if n, err := x.file.ReadAt(data, e.at); n < len(data) {
 		Failf("%w: %w", ErrSpill, err)
 	}

@@ -9,7 +9,7 @@ import (
 
 func defineStatistics() {
 	for _, name := range []string{"var_samp", "var_pop", "stddev_samp", "stddev_pop"} {
-		folds[name] = &Fold{[][]*types.Type{{decimal, decimal}, {double, double}}, 160, func(_ *Run, c *Call) state {
+		folds[name] = &Fold{[][]*types.Type{{decimal, decimal}, {double, double}}, 160, func(_ *Run, c *Call) AggregateState {
 			if ClassOf(c.Args[0].Type) == Decimals {
 				return &exactMoments{name: name}
 			}
@@ -18,15 +18,15 @@ func defineStatistics() {
 	}
 	for _, name := range strings.Fields("covar_samp covar_pop corr regr_avgx regr_avgy regr_sxx regr_syy " +
 		"regr_sxy regr_slope regr_intercept regr_r2") {
-		folds[name] = &Fold{[][]*types.Type{{double, double, double}}, 80, func(*Run, *Call) state { return &moments{name: name} }}
+		folds[name] = &Fold{[][]*types.Type{{double, double, double}}, 80, func(*Run, *Call) AggregateState { return &moments{name: name} }}
 	}
-	folds["regr_count"] = &Fold{[][]*types.Type{{bigint, double, double}}, 24, func(*Run, *Call) state { return new(counter) }}
+	folds["regr_count"] = &Fold{[][]*types.Type{{bigint, double, double}}, 24, func(*Run, *Call) AggregateState { return new(counter) }}
 	for name, combine := range map[string]func(a, b int64) int64{
 		"bit_and": func(a, b int64) int64 { return a & b },
 		"bit_or":  func(a, b int64) int64 { return a | b },
 		"bit_xor": func(a, b int64) int64 { return a ^ b },
 	} {
-		folds[name] = &Fold{nil, 40, func(*Run, *Call) state { return &bitwise{combine: combine} }}
+		folds[name] = &Fold{nil, 40, func(*Run, *Call) AggregateState { return &bitwise{combine: combine} }}
 		for _, t := range integerTypes {
 			folds[name].Overloads = append(folds[name].Overloads, []*types.Type{t, t})
 		}
@@ -40,7 +40,7 @@ type moments struct {
 	n, x, y, xx, yy, xy float64
 }
 
-func (m *moments) add(args []*Vector, i int) int {
+func (m *moments) Add(args []*Vector, i int) int {
 	y, x := args[0].F[i], args[0].F[i]
 	isPair := !strings.HasPrefix(m.name, "var_") && !strings.HasPrefix(m.name, "stddev_")
 	if isPair {
@@ -71,7 +71,7 @@ func deviations(sum, a, b float64) float64 {
 	return sum
 }
 
-func (m *moments) merge(other state) {
+func (m *moments) Merge(other AggregateState) {
 	o := other.(*moments)
 	if m.n > 0 && o.n > 0 {
 		dx, dy, weight := m.x/m.n-o.x/o.n, m.y/m.n-o.y/o.n, m.n*o.n/(m.n+o.n)
@@ -80,8 +80,8 @@ func (m *moments) merge(other state) {
 	m.n, m.x, m.y, m.xx, m.yy, m.xy = m.n+o.n, m.x+o.x, m.y+o.y, m.xx+o.xx, m.yy+o.yy, m.xy+o.xy
 }
 
-func (m *moments) result(out *Vector, i int) {
-	rows := m.n - float64(truth(strings.HasSuffix(m.name, "_samp")))
+func (m *moments) Result(out *Vector, i int) {
+	rows := m.n - float64(Truth(strings.HasSuffix(m.name, "_samp")))
 	if value, defined := m.statistic(rows); rows > 0 && defined {
 		out.F[i] = value
 	} else {
@@ -127,19 +127,19 @@ type exactMoments struct {
 	sum, squares Decimal
 }
 
-func (m *exactMoments) add(args []*Vector, i int) int {
+func (m *exactMoments) Add(args []*Vector, i int) int {
 	d, before := args[0].D[i], m.squares.largeBytes()
 	m.n, m.sum, m.squares = m.n+1, m.sum.add(d), m.squares.add(d.times(d))
 	return 2 * max(0, m.squares.largeBytes()-before)
 }
 
-func (m *exactMoments) merge(other state) {
+func (m *exactMoments) Merge(other AggregateState) {
 	o := other.(*exactMoments)
 	m.n, m.sum, m.squares = m.n+o.n, m.sum.add(o.sum), m.squares.add(o.squares)
 }
 
-func (m *exactMoments) result(out *Vector, i int) {
-	n, rows := Decimal{small: m.n}, Decimal{small: m.n - truth(strings.HasSuffix(m.name, "_samp"))}
+func (m *exactMoments) Result(out *Vector, i int) {
+	n, rows := Decimal{small: m.n}, Decimal{small: m.n - Truth(strings.HasSuffix(m.name, "_samp"))}
 	spread := n.times(m.squares).minus(m.sum.times(m.sum))
 	if out.Null[i] = rows.small <= 0; out.Null[i] || spread.sign() == 0 {
 		return
@@ -156,12 +156,12 @@ type bitwise struct {
 	started bool
 }
 
-func (b *bitwise) add(args []*Vector, i int) int {
-	b.merge(&bitwise{bits: args[0].I[i], started: true})
+func (b *bitwise) Add(args []*Vector, i int) int {
+	b.Merge(&bitwise{bits: args[0].I[i], started: true})
 	return 0
 }
 
-func (b *bitwise) merge(other state) {
+func (b *bitwise) Merge(other AggregateState) {
 	if o := other.(*bitwise); o.started && b.started {
 		b.bits = b.combine(b.bits, o.bits)
 	} else if o.started {
@@ -169,4 +169,4 @@ func (b *bitwise) merge(other state) {
 	}
 }
 
-func (b *bitwise) result(out *Vector, i int) { out.I[i], out.Null[i] = b.bits, !b.started }
+func (b *bitwise) Result(out *Vector, i int) { out.I[i], out.Null[i] = b.bits, !b.started }

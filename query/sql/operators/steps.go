@@ -52,7 +52,7 @@ func (p *Project) below(need Set) Set {
 	out := need
 	for i, e := range p.Exprs {
 		if need.Has(p.As[i]) {
-			out = out.Or(e.columns)
+			out = out.Or(e.Columns())
 		}
 	}
 	return out
@@ -61,11 +61,11 @@ func (p *Project) below(need Set) Set {
 // Rows implements Node.
 func (p *Project) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	RowsOf(x, p.Input, p.below(need))(func(b *Batch) bool {
-		out := b.only(need)
-		x.chargeSlots(len(p.Exprs), b.N)
+		out := b.Only(need)
+		x.ReserveSlots(len(p.Exprs), b.N)
 		for i, e := range p.Exprs {
 			if need.Has(p.As[i]) {
-				out.Put(p.As[i], x.eval(e, b))
+				out.Put(p.As[i], x.Eval(e, b))
 			}
 		}
 		return yield(out)
@@ -152,13 +152,13 @@ func (r *Recursion) Shape() Shape {
 // Rows implements Node.
 func (r *Recursion) Rows(x *Run, _ Set, yield func(*Batch) bool) {
 	var seen index
-	a, last, made := account{x: x}, newBuffer(x), newBuffer(x)
-	defer func() { a.free(); last.drop(); made.drop() }()
+	a, last, made := Account{Run: x}, newBuffer(x), newBuffer(x)
+	defer func() { a.Free(); last.drop(); made.drop() }()
 	for round, step := 0, r.First; round < MaxRounds; round, step = round+1, r.Next {
 		for b := range RowsOf(x, step, r.Last.Columns) {
 			if r.Distinct {
-				_, fresh := seen.add(x.evalAll(r.Columns, b), b.N, &a)
-				b = b.pick(fresh)
+				_, fresh := seen.add(x.EvalAll(r.Columns, b), b.N, &a)
+				b = b.Pick(fresh)
 			}
 			if made.add(b); !yield(b) {
 				return
@@ -188,7 +188,7 @@ func (c *Constants) Shape() Shape {
 }
 
 // Rows implements Node.
-func (c *Constants) Rows(_ *Run, _ Set, yield func(*Batch) bool) { c.pieces(yield) }
+func (c *Constants) Rows(_ *Run, _ Set, yield func(*Batch) bool) { c.EachPiece(yield) }
 
 // Values are rows of expressions without columns, as INSERT … VALUES lists them.
 type Values struct {
@@ -206,7 +206,7 @@ func (v *Values) Rows(x *Run, _ Set, yield func(*Batch) bool) {
 		for c, column := range v.Columns {
 			values := NewVector(column.Type, b.N)
 			for i, row := range rest[:b.N] {
-				values.set(i, x.Scalar(row[c]), 0)
+				values.Set(i, x.Scalar(row[c]), 0)
 			}
 			b.Put(column.Index, values)
 		}

@@ -23,7 +23,7 @@ var (
 // A store may take as much memory as one query, and spills long before that. Safe for concurrent use.
 type Store struct {
 	mu      sync.Mutex
-	memory  account
+	memory  Account
 	streams map[int]*stream // nil after Close
 }
 
@@ -38,7 +38,7 @@ type partition struct {
 	open      Batch // rows that are in no chunk yet
 	openBytes int
 	chunks    []Chunk
-	extents   []extent // of the first chunks, which are on disk
+	extents   []Extent // of the first chunks, which are on disk
 }
 
 // Chunk is some encoded rows.
@@ -52,7 +52,7 @@ type Size struct{ Rows, Bytes, Chunks int }
 
 // NewStore makes an empty store. It charges the context's account, if there is one.
 func NewStore(ctx context.Context, p *Pool) *Store {
-	return &Store{memory: account{x: &Run{Ctx: ctx, Pool: p}}, streams: map[int]*stream{}}
+	return &Store{memory: Account{Run: &Run{Ctx: ctx, Pool: p}}, streams: map[int]*stream{}}
 }
 
 // Close gives memory and disk back. Later calls of the other methods fail.
@@ -60,7 +60,7 @@ func (s *Store) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.streams = nil
-	s.memory.x.Close()
+	s.memory.Run.Close()
 }
 
 // stream finds or makes a stream. REQUIRES: mu is held.
@@ -79,12 +79,12 @@ func (s *Store) stream(number, partitions int) *stream {
 
 // Add splits some columns of a batch among the partitions of a stream. Equal keys get the same partition on every node.
 func (s *Store) Add(x *Run, number, partitions int, b *Batch, columns Set, keys []*Expr) {
-	pieces, kept := make([]*Batch, partitions), b.only(columns)
+	pieces, kept := make([]*Batch, partitions), b.Only(columns)
 	if pieces[0] = kept; partitions > 1 {
 		rows := make([][]int32, partitions)
 		x.Evaluate(keys, b, func(values []*Vector) {
-			for i, h := range sieveHashes(values, b.N) {
-				p := hashInt(int64(h)) >> 32 * uint64(partitions) >> 32 // other bits than those of a sieve or a table
+			for i, h := range StableHashes(values, b.N) {
+				p := HashInt(int64(h)) >> 32 * uint64(partitions) >> 32 // other bits than those of a sieve or a table
 				if rows[p] == nil {
 					rows[p] = make([]int32, 0, 8+b.N/partitions*5/4)
 				}
@@ -92,7 +92,7 @@ func (s *Store) Add(x *Run, number, partitions int, b *Batch, columns Set, keys 
 			}
 		})
 		for p, list := range rows {
-			pieces[p] = kept.pick(list)
+			pieces[p] = kept.Pick(list)
 		}
 	}
 	s.mu.Lock()
@@ -114,9 +114,9 @@ func (s *Store) Add(x *Run, number, partitions int, b *Batch, columns Set, keys 
 		if p.open.N+piece.N > BatchRows || p.openBytes > chunkBytes {
 			s.endChunk(t, p)
 		}
-		before := s.memory.held
-		p.open.keep(piece, &s.memory)
-		p.openBytes += int(s.memory.held - before)
+		before := s.memory.Held
+		p.open.Append(piece, &s.memory)
+		p.openBytes += int(s.memory.Held - before)
 	}
 	s.spillIfTight()
 }
@@ -136,7 +136,7 @@ func (s *Store) AddChunks(number int, chunks []Chunk) {
 const chunkOverhead = 64
 
 func (s *Store) addChunk(p *partition, c Chunk) {
-	s.memory.grow(cap(c.Data) + chunkOverhead)
+	s.memory.Grow(cap(c.Data) + chunkOverhead)
 	p.chunks = append(p.chunks, c)
 	p.Size = Size{p.Rows + c.Rows, p.Bytes + len(c.Data), p.Chunks + 1}
 }
@@ -146,13 +146,13 @@ func (s *Store) endChunk(t *stream, p *partition) {
 		return
 	}
 	c := Chunk{p.open.N, p.open.AppendColumns(nil, t.columns)}
-	s.memory.grow(-p.openBytes)
+	s.memory.Grow(-p.openBytes)
 	p.open, p.openBytes = Batch{}, 0
 	s.addChunk(p, c)
 }
 
 func (s *Store) spillIfTight() {
-	if !s.memory.tight() {
+	if !s.memory.Tight() {
 		return
 	}
 	for _, t := range s.streams {
@@ -161,8 +161,8 @@ func (s *Store) spillIfTight() {
 			s.endChunk(t, p)
 			for n := len(p.extents); n < len(p.chunks); n++ {
 				c := &p.chunks[n]
-				p.extents = append(p.extents, s.memory.x.spill(c.Data, c.Rows))
-				s.memory.grow(-cap(c.Data))
+				p.extents = append(p.extents, s.memory.Run.Spill(c.Data, c.Rows))
+				s.memory.Grow(-cap(c.Data))
 				c.Data = nil
 			}
 		}
@@ -197,7 +197,7 @@ func (s *Store) Read(number, partition, from, to, bytes int) (chunks []Chunk) {
 	for ; from < to && bytes > 0; from++ {
 		c := p.chunks[from]
 		if from < len(p.extents) {
-			c.Data = s.memory.x.unspill(p.extents[from])
+			c.Data = s.memory.Run.Unspill(p.extents[from])
 		}
 		chunks, bytes = append(chunks, c), bytes-len(c.Data)-chunkOverhead
 	}
@@ -208,7 +208,7 @@ func (s *Store) Read(number, partition, from, to, bytes int) (chunks []Chunk) {
 func (s *Store) Spilled() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.memory.x.Spilled()
+	return s.memory.Run.Spilled()
 }
 
 // Feed is an operator whose rows a function gives.

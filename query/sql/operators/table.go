@@ -18,16 +18,16 @@ func NewTables(p *Pool) *Tables { return &Tables{x: &Run{Pool: p}} }
 func (t *Tables) Add(rows *Batch, columns Set) Node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	(&account{x: t.x}).grow(rows.Bytes())
+	(&Account{Run: t.x}).Grow(rows.Bytes())
 	return &table{of: t, rows: rows, columns: columns}
 }
 
 // Read is Add of an operator's rows.
 func (t *Tables) Read(x *Run, n Node, need Set) Node {
-	rows, a := &Batch{}, account{x: x}
-	defer a.free()
+	rows, a := &Batch{}, Account{Run: x}
+	defer a.Free()
 	for b := range RowsOf(x, n, need) {
-		rows.keep(b, &a)
+		rows.Append(b, &a)
 	}
 	return t.Add(rows, Outputs(n))
 }
@@ -47,7 +47,7 @@ type table struct {
 func (t *table) Shape() Shape { return Shape{Name: "Table", Makes: t.columns} }
 
 // Rows implements Node.
-func (t *table) Rows(_ *Run, _ Set, yield func(*Batch) bool) { t.rows.pieces(yield) }
+func (t *table) Rows(_ *Run, _ Set, yield func(*Batch) bool) { t.rows.EachPiece(yield) }
 
 func (t *table) hashedFor(x *Run, m matching) *hashTable {
 	t.of.mu.Lock()
@@ -57,10 +57,10 @@ func (t *table) hashedFor(x *Run, m matching) *hashTable {
 			return h
 		}
 	}
-	a := &account{x: t.of.x}
-	a.x.Pace = x.Pace
-	defer a.free() // of one that has failed
+	a := &Account{Run: t.of.x}
+	a.Run.Pace = x.Pace
+	defer a.Free() // of one that has failed
 	t.hashed = append(t.hashed, hashRows(x, t.rows, m, a))
-	a.held = 0
+	a.Held = 0
 	return t.hashed[len(t.hashed)-1]
 }

@@ -60,7 +60,7 @@ func defineText() {
 		define(name, of2(func(s, set string) string { patternFits(set); return f(s, set) }), text, text, text)
 	}
 	for name, f := range map[string]func(s, part string) bool{"starts_with": strings.HasPrefix, "ends_with": strings.HasSuffix, "contains": strings.Contains} {
-		define(name, of2(func(s, part string) int64 { return truth(f(s, part)) }), boolean, text, text)
+		define(name, of2(func(s, part string) int64 { return Truth(f(s, part)) }), boolean, text, text)
 	}
 	for _, name := range []string{"lpad", "rpad"} {
 		define(name, of2(func(s string, n int64) string { return pad(s, n, " ", name == "lpad") }), text, text, bigint)
@@ -68,11 +68,11 @@ func defineText() {
 	}
 	define("substr", of2(func(s string, from int64) string { return s[offset(s, max(from, 1)-1):] }), text, text, bigint)
 	define("substr", of3(func(s string, from, n int64) string { return substring(s, from, n, offset) }), text, text, bigint, bigint)
-	define("left", of2(func(s string, n int64) string { return s[:offset(s, n+truth(n < 0)*characters(s))] }), text, text, bigint)
-	define("right", of2(func(s string, n int64) string { return s[offset(s, truth(n >= 0)*characters(s)-n):] }), text, text, bigint)
+	define("left", of2(func(s string, n int64) string { return s[:offset(s, n+Truth(n < 0)*characters(s))] }), text, text, bigint)
+	define("right", of2(func(s string, n int64) string { return s[offset(s, Truth(n >= 0)*characters(s)-n):] }), text, text, bigint)
 	define("strpos", of2(func(s, part string) int64 {
 		before, _, found := strings.Cut(s, part)
-		return truth(found) * (characters(before) + 1)
+		return Truth(found) * (characters(before) + 1)
 	}), types.IntType, text, text)
 	define("replace", of3(func(s, old, with string) string {
 		if old == "" {
@@ -139,7 +139,7 @@ func patterned[P any](option int, compile func(pattern, option string) P, f func
 				compiled, last, known = compile(now[0], now[1]), now, true
 			}
 			if out.maker != nil && len(args[0].S[i])+len(now[0]) > 1024 {
-				out.maker.alive()
+				out.maker.Checkpoint()
 			}
 			f(compiled, out, args, i)
 		})
@@ -152,7 +152,7 @@ func definePatterns() {
 	for name, flags := range likeFlags {
 		define(name, patterned(2, func(pattern, escape string) matcher { return like(pattern, escape, flags) },
 			func(matches matcher, out *Vector, args []*Vector, i int) {
-				out.I[i] = truth(matches(out.maker, args[0].S[i]))
+				out.I[i] = Truth(matches(out.maker, args[0].S[i]))
 			}), boolean, text, text, text)
 	}
 	define("regexp_extract", patterned(2, regular, func(re pattern, out *Vector, args []*Vector, i int) {

@@ -77,7 +77,7 @@ func (x *Run) matching(op, pattern, escape string) func(string) bool {
 			matches = like(pattern, escape, likeFlags[op])
 		}
 		if len(s) > longText {
-			x.alive()
+			x.Checkpoint()
 		}
 		return matches(x, s)
 	}
@@ -88,7 +88,7 @@ func (f *textFilter) sift(v *Vector, rows []int32) []int32 {
 	n := 0
 	for _, r := range rows {
 		rows[n] = r
-		n += int(truth(!v.Null[r] && f.passes(v.S[r])))
+		n += int(Truth(!v.Null[r] && f.passes(v.S[r])))
 	}
 	return rows[:n]
 }
@@ -100,7 +100,7 @@ func (f *textFilter) siftPacked(p *Packed, rows []int32) []int32 {
 		all, offsets := p.texts.All, p.texts.Offsets
 		for _, r := range rows {
 			rows[n] = r
-			n += int(truth((p.nulls == nil || !p.nulls[r]) && f.passes(all[offsets[r]:offsets[r+1]])))
+			n += int(Truth((p.nulls == nil || !p.nulls[r]) && f.passes(all[offsets[r]:offsets[r+1]])))
 		}
 		return rows[:n]
 	}
@@ -116,7 +116,7 @@ func (f *textFilter) siftPacked(p *Packed, rows []int32) []int32 {
 		for i, r := range part {
 			code := codes[i]
 			if verdicts[code] == 0 {
-				verdicts[code] = 1 + int8(truth(f.passes(p.dictionary.S[code])))
+				verdicts[code] = 1 + int8(Truth(f.passes(p.dictionary.S[code])))
 			}
 			rows[n] = r
 			n += int(verdicts[code]) - 1

@@ -44,14 +44,14 @@ func (t *textIndex) at(number int32) (text string, null bool) {
 }
 
 // number returns the number of each value. One that is missing is added if there is an account, and else has -1.
-func (t *textIndex) number(v *Vector, a *account) []int32 {
-	if codes, size := combined([]*Vector{v}, len(v.Null)); codes != nil && fault.SmallCodes.Take() {
-		return onceForEachCode(codes, size, func(rows []int32) []int32 { return t.numberEach(v.pick(rows), a) })
+func (t *textIndex) number(v *Vector, a *Account) []int32 {
+	if codes, size := CombinedCodes([]*Vector{v}, len(v.Null)); codes != nil && fault.SmallCodes.Take() {
+		return OnceForEachCode(codes, size, func(rows []int32) []int32 { return t.numberEach(v.Pick(rows), a) })
 	}
 	return t.numberEach(v, a)
 }
 
-func (t *textIndex) numberEach(v *Vector, a *account) []int32 {
+func (t *textIndex) numberEach(v *Vector, a *Account) []int32 {
 	if t.list == nil {
 		t.begin()
 	}
@@ -65,7 +65,7 @@ func (t *textIndex) numberEach(v *Vector, a *account) []int32 {
 		t.prefetch(hashes)
 	}
 	if a != nil {
-		t.places = grown(a.x, t.places, len(numbers))
+		t.places = Grow(a.Run, t.places, len(numbers))
 	}
 	var key []byte
 	column := []*Vector{v}
@@ -81,7 +81,7 @@ func (t *textIndex) numberEach(v *Vector, a *account) []int32 {
 		case hashes != nil:
 			numbers[i], size = t.numberOf(v.S[i], hashes[i], a), len(v.S[i])
 		default:
-			key = appendKey(key[:0], column, i)
+			key = AppendKey(key[:0], column, i)
 			numbers[i], size = t.numberOf(string(key), maphash.Bytes(textSeed, key), a), len(key)
 		}
 		if t.n > before {
@@ -89,19 +89,19 @@ func (t *textIndex) numberEach(v *Vector, a *account) []int32 {
 		}
 	}
 	if bytes > 0 {
-		a.grow(bytes)
+		a.Grow(bytes)
 	}
 	return numbers
 }
 
-func (t *textIndex) numberOf(s string, hash uint64, a *account) int32 {
+func (t *textIndex) numberOf(s string, hash uint64, a *Account) int32 {
 	for at := int(hash >> (t.shift & 63)); ; at = (at + 1) & (len(t.list) - 1) {
 		switch slot := t.list[at]; {
 		case slot == 0 && a == nil:
 			return -1
 		case slot == 0:
 			t.keep(s)
-			return t.take(a.x, at, hash)
+			return t.take(a.Run, at, hash)
 		case slot>>32 == hash>>32:
 			if p := t.places[uint32(slot)-1]; t.chunks[p.chunk][p.from:p.to] == s {
 				return int32(slot) - 1

@@ -106,8 +106,8 @@ func defineTimestampArithmetic() {
 		return of2(func(a, b int64) string { return intervalValue(Must(datetime.Age(a, b, zone))) })
 	}, Interval, nil, nil)
 
-	define("isfinite", of1(func(day int64) int64 { return truth(datetime.IsFiniteDate(day)) }), boolean, date)
-	isFinite := of1(func(t int64) int64 { return truth(datetime.IsFinite(t)) })
+	define("isfinite", of1(func(day int64) int64 { return Truth(datetime.IsFiniteDate(day)) }), boolean, date)
+	isFinite := of1(func(t int64) int64 { return Truth(datetime.IsFinite(t)) })
 	define("isfinite", isFinite, boolean, Timestamp)
 	define("isfinite", isFinite, boolean, Timestamptz)
 	define("isfinite", of1(func(string) int64 { return 1 }), boolean, Interval)
@@ -242,7 +242,7 @@ func Overlaps(args ...*Expr) *Expr {
 			case first.open || second.open:
 				out.Null[i] = true
 			default:
-				out.I[i] = truth(first.start == second.start)
+				out.I[i] = Truth(first.start == second.start)
 			}
 		}
 	}, args...)

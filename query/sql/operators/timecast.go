@@ -112,7 +112,7 @@ func castTime(e *Expr, to *types.Type) (cast *Expr, handled bool) {
 
 func parseTimes(out *Vector, args []*Vector) {
 	zone := out.Zone()
-	strict(out, args, func(i int) { out.set(i, ParseTime(out.Type, args[0].S[i], zone, out.maker.Now), 0) })
+	strict(out, args, func(i int) { out.Set(i, ParseTime(out.Type, args[0].S[i], zone, out.maker.Now), 0) })
 }
 
 func showTimes(out *Vector, args []*Vector) {
@@ -142,7 +142,7 @@ func (v *Vector) AppendTime(dst []byte, i int, zone *time.Location) []byte {
 		return bytes.TrimRight(t.AppendText(dst, v.Value(i)), "0")
 	case t.Kind == types.Time:
 		return datetime.AppendClock(dst, v.I[i]/1000)
-	case inMillis(t) && datetime.IsFinite(v.I[i]) && !fitsMicros(v.I[i]):
+	case InMillis(t) && datetime.IsFinite(v.I[i]) && !fitsMicros(v.I[i]):
 		return time.UnixMilli(v.I[i]).UTC().AppendFormat(dst, "2006-01-02 15:04:05.999-07")
 	case IsWallClock(t):
 		return datetime.AppendTimestamp(dst, v.Micros(i))
@@ -172,7 +172,7 @@ func ParseTime(t *types.Type, s string, zone *time.Location, now time.Time) *Vec
 		v.I[0], err = datetime.ParseDate(s, in)
 	case t.Kind == types.Time:
 		v.I[0], err = datetime.ParseClock(s, in)
-		v.I[0] = clockValue(v.I[0] * truth(err == nil))
+		v.I[0] = clockValue(v.I[0] * Truth(err == nil))
 	case t.Kind == types.Duration:
 		var length datetime.Interval
 		if length, err = datetime.ParseInterval(s, datetime.Fields{}); t.Equal(duration) {
@@ -185,7 +185,7 @@ func ParseTime(t *types.Type, s string, zone *time.Location, now time.Time) *Vec
 	default:
 		v.I[0], err = datetime.ParseInstant(s, in)
 	}
-	if t.Kind == types.Timestamp && inMillis(t) {
+	if t.Kind == types.Timestamp && InMillis(t) {
 		v.I[0] = floorMillis(v.I[0])
 	}
 	if err == nil {
@@ -244,7 +244,7 @@ func Bracket(e *Expr, coarse *types.Type) (floor, ceiling *Expr) {
 	}
 	floor = Cast(e, coarse)
 	ceiling = call("ceil", coarse, of2(func(t, below int64) int64 {
-		return below + truth(datetime.IsFinite(t) && t%step != 0)
+		return below + Truth(datetime.IsFinite(t) && t%step != 0)
 	}), e, floor)
 	return floor, ceiling
 }

@@ -36,7 +36,7 @@ func extractFields(out *Vector, args []*Vector) {
 			continue
 		}
 		if i > 0 && v.Class == Ints && v.I[i] == v.I[i-1] && !out.Null[i-1] && names[i] == names[i-1] {
-			out.set(i, out, i-1)
+			out.Set(i, out, i-1)
 			continue
 		}
 		switch f := Must(fieldOf(v, i, unit(names[i]), zone)); {
@@ -77,7 +77,7 @@ func defineTimeFields() {
 		define("date_part", extractFields, double, text, t)
 		for name := range strings.FieldsSeq("year quarter month week day hour minute second") {
 			define(name, func(out *Vector, args []*Vector) {
-				extractFields(out, []*Vector{ValueOf(text, []byte(name)).pick(zeros(len(out.Null))), args[0]})
+				extractFields(out, []*Vector{ValueOf(text, []byte(name)).Pick(Zeros(len(out.Null))), args[0]})
 			}, bigint, t)
 		}
 	}
@@ -141,7 +141,7 @@ func bucket(width datetime.Interval, t int64) (number, start int64) {
 	if !datetime.IsFinite(t) {
 		FailAs(sqlstate.DatetimeFieldOverflow, "an infinite timestamp is in no bucket")
 	}
-	micros := addInts(multiplyInts(width.Days, datetime.Day), width.Micros)
+	micros := AddInts(multiplyInts(width.Days, datetime.Day), width.Micros)
 	if width.Months > 0 && micros == 0 {
 		c := datetime.CivilOf(t)
 		number = floorDiv(c.Year*12+c.Month-1, width.Months)
@@ -170,22 +170,23 @@ func integerBucket(width, n int64) int64 {
 	return multiplyInts(floorDiv(n, width), width)
 }
 
-// buckets numbers the stretches of one width.
-type buckets struct {
-	number func(time int64) int64
-	start  func(number int64) int64
+// Buckets numbers the stretches of one width.
+type Buckets struct {
+	Number func(time int64) int64
+	Start  func(number int64) int64
 }
 
-func bucketsOf(width *Vector) buckets {
+// BucketsOf returns the buckets of time_bucket_gapfill for a width, which is an interval or an integer.
+func BucketsOf(width *Vector) Buckets {
 	if width.Null[0] {
 		FailAs(sqlstate.InvalidParameterValue, "the width of time_bucket_gapfill must not be NULL")
 	}
 	if width.Class == Ints {
 		n := width.I[0]
-		return buckets{func(t int64) int64 { return integerBucket(n, t) / n }, func(i int64) int64 { return multiplyInts(i, n) }}
+		return Buckets{func(t int64) int64 { return integerBucket(n, t) / n }, func(i int64) int64 { return multiplyInts(i, n) }}
 	}
 	w := width.Interval(0)
-	return buckets{
+	return Buckets{
 		func(t int64) int64 { number, _ := bucket(w, t); return number },
 		func(number int64) int64 { return bucketStart(w, number) },
 	}

@@ -49,10 +49,10 @@ func hasIntervals(t *types.Type) bool {
 	return t.Equal(Interval) || slices.ContainsFunc(t.Elems, hasIntervals)
 }
 
-func floorDiv(a, b int64) int64 { return a/b - truth(a%b < 0) }
+func floorDiv(a, b int64) int64 { return a/b - Truth(a%b < 0) }
 
-// inMillis reports whether a type of timestamp is a column's.
-func inMillis(t *types.Type) bool { return t.Name == "" || t.Name == WallColumn.Name }
+// InMillis reports whether a type of timestamp is a column's.
+func InMillis(t *types.Type) bool { return t.Name == "" || t.Name == WallColumn.Name }
 
 // IsWallClock reports whether t is a timestamp without time zone.
 func IsWallClock(t *types.Type) bool { return t.Equal(Timestamp) || t.Equal(WallColumn) }
@@ -134,7 +134,7 @@ func lengthOf(t *types.Type, value string) (days, rest int64) {
 
 // Micros returns a timestamp of any type in microseconds.
 func (v *Vector) Micros(i int) int64 {
-	if inMillis(v.Type) {
+	if InMillis(v.Type) {
 		return microsOf(v.I[i])
 	}
 	return v.I[i]

@@ -55,7 +55,7 @@ func RowsOf(x *Run, n Node, need Set) Rows {
 			runs = s.Substitute(n)
 		}
 		runs.Rows(x, need, func(b *Batch) bool {
-			return x.Deliver(b.only(need), yield)
+			return x.Deliver(b.Only(need), yield)
 		})
 	}
 }
@@ -94,7 +94,7 @@ func Explain(x *Run, root Node, need Set) (lines []string) {
 			if st := stateOf(x).stats[n]; st != nil {
 				line += fmt.Sprintf(" [%d rows, %.1f ms]", st.rows, st.time.Seconds()*1e3)
 			}
-			x.charge(2*depth + len(line))
+			x.Reserve(2*depth + len(line))
 			lines = append(lines, strings.Repeat("  ", depth)+line)
 			depth++
 		}

@@ -22,7 +22,7 @@ func (c *Call) fold() *Fold {
 	if c.User == nil {
 		return folds[c.Name]
 	}
-	return &Fold{bytes: 64, begin: func(x *Run, _ *Call) state {
+	return &Fold{bytes: 64, begin: func(x *Run, _ *Call) AggregateState {
 		return &userState{ctx: x.Ctx, fold: c.User, state: c.User.Initial()}
 	}}
 }
@@ -34,7 +34,7 @@ type userState struct {
 	begun bool
 }
 
-func (s *userState) add(args []*Vector, i int) int {
+func (s *userState) Add(args []*Vector, i int) int {
 	before := len(s.state)
 	switch {
 	case !s.fold.TakesStates:
@@ -54,10 +54,10 @@ func (s *userState) add(args []*Vector, i int) int {
 	return len(s.state) - before
 }
 
-func (s *userState) result(out *Vector, i int) {
+func (s *userState) Result(out *Vector, i int) {
 	value := s.state
 	if !s.fold.GivesState {
 		value = Must(s.fold.Final(s.ctx, value))
 	}
-	out.set(i, ValueOf(out.Type, value), 0)
+	out.Set(i, ValueOf(out.Type, value), 0)
 }

@@ -82,8 +82,8 @@ func Nulls(t *types.Type, n int) *Vector {
 	return v
 }
 
-// hasNulls takes a small fraction of the time of a loop over the values.
-func (v *Vector) hasNulls() bool {
+// HasNulls reports whether any value is NULL. It is much faster than a loop over the values.
+func (v *Vector) HasNulls() bool {
 	return bytes.IndexByte(unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(v.Null))), len(v.Null)), 1) >= 0
 }
 
@@ -107,7 +107,8 @@ func valuesOf[T value](v *Vector) (list []T) {
 	return list
 }
 
-func pick[T any](from []T, rows []int32, absent T) []T {
+// PickFrom copies some items of a list. A negative row number gives absent.
+func PickFrom[T any](from []T, rows []int32, absent T) []T {
 	if from == nil {
 		return nil
 	}
@@ -122,17 +123,17 @@ func pick[T any](from []T, rows []int32, absent T) []T {
 	return out
 }
 
-// pick gives the values of some rows; a negative one is NULL.
-func (v *Vector) pick(rows []int32) *Vector {
-	out := &Vector{v.Type, v.Class, v.pickNulls(rows), pick(v.I, rows, 0), pick(v.F, rows, 0), pick(v.S, rows, ""), pick(v.D, rows, Decimal{}),
-		pick(v.codes, rows, 0), v.dictionary, nil, nil}
-	out.checkTexts()
+// Pick gives the values of some rows; a negative one is NULL.
+func (v *Vector) Pick(rows []int32) *Vector {
+	out := &Vector{v.Type, v.Class, v.pickNulls(rows), PickFrom(v.I, rows, 0), PickFrom(v.F, rows, 0), PickFrom(v.S, rows, ""), PickFrom(v.D, rows, Decimal{}),
+		PickFrom(v.codes, rows, 0), v.dictionary, nil, nil}
+	out.CheckTexts()
 	return out
 }
 
 func (v *Vector) pickNulls(rows []int32) []bool {
-	if len(v.Null) > 16*len(rows) || v.hasNulls() {
-		return pick(v.Null, rows, true)
+	if len(v.Null) > 16*len(rows) || v.HasNulls() {
+		return PickFrom(v.Null, rows, true)
 	}
 	nulls := make([]bool, len(rows))
 	for i, r := range rows {
@@ -147,7 +148,7 @@ func (v *Vector) pickNulls(rows []int32) []bool {
 func (v *Vector) repeated(n int) *Vector {
 	out := &Vector{Type: v.Type, Class: v.Class}
 	out.Null, out.I, out.F, out.S, out.D = times(v.Null, n), times(v.I, n), times(v.F, n), times(v.S, n), times(v.D, n)
-	out.checkTexts()
+	out.CheckTexts()
 	return out
 }
 
@@ -158,8 +159,9 @@ func times[T any](list []T, n int) []T {
 	return slices.Repeat(list[:1], n)
 }
 
-// checkTexts follows whatever repeats values: that costs nothing until somebody copies them.
-func (v *Vector) checkTexts() {
+// CheckTexts fails if the texts are too large for a batch. Call it after repeating values, which costs nothing until
+// they are copied.
+func (v *Vector) CheckTexts() {
 	size := 0
 	for _, s := range v.S {
 		size += len(s)
@@ -176,12 +178,13 @@ func cut[T any](list []T, from, to int) []T {
 	return list[from:to:to]
 }
 
-func (v *Vector) slice(from, to int) *Vector {
+// Slice returns the values [from, to), without a copy.
+func (v *Vector) Slice(from, to int) *Vector {
 	return &Vector{v.Type, v.Class, cut(v.Null, from, to), cut(v.I, from, to), cut(v.F, from, to), cut(v.S, from, to), cut(v.D, from, to), cut(v.codes, from, to), v.dictionary, nil, nil}
 }
 
-// set copies value j of o.
-func (v *Vector) set(i int, o *Vector, j int) {
+// Set copies value j of o, a vector of the same class, to value i.
+func (v *Vector) Set(i int, o *Vector, j int) {
 	v.Null[i] = o.Null[j]
 	switch v.Class {
 	case Ints:
@@ -195,8 +198,8 @@ func (v *Vector) set(i int, o *Vector, j int) {
 	}
 }
 
-// push appends a copy of value j of o, and says how many bytes that takes.
-func (v *Vector) push(o *Vector, j int) int {
+// Push appends a copy of value j of o, and says how many bytes that takes.
+func (v *Vector) Push(o *Vector, j int) int {
 	v.Null = append(v.Null, o.Null[j])
 	switch v.Class {
 	case Ints:
@@ -215,8 +218,8 @@ func (v *Vector) push(o *Vector, j int) int {
 
 // extend appends all of o. Texts are copied, so that a few that are kept don't hold on to the pages that they came in.
 func (v *Vector) extend(x *Run, o *Vector) {
-	v.Null, v.I, v.F = grown(x, v.Null, len(o.Null)), grown(x, v.I, len(o.I)), grown(x, v.F, len(o.F))
-	v.D, v.S = grown(x, v.D, len(o.D)), grown(x, v.S, len(o.S))
+	v.Null, v.I, v.F = Grow(x, v.Null, len(o.Null)), Grow(x, v.I, len(o.I)), Grow(x, v.F, len(o.F))
+	v.D, v.S = Grow(x, v.D, len(o.D)), Grow(x, v.S, len(o.S))
 	v.Null, v.I, v.F, v.D = append(v.Null, o.Null...), append(v.I, o.I...), append(v.F, o.F...), append(v.D, o.D...)
 	all := strings.Join(o.S, "")
 	if len(o.S) == 1 {
@@ -227,7 +230,8 @@ func (v *Vector) extend(x *Run, o *Vector) {
 	}
 }
 
-func (v *Vector) bytes() int {
+// Bytes is the memory that the values take.
+func (v *Vector) Bytes() int {
 	n := len(v.Null) + 8*len(v.I) + 8*len(v.F) + 16*len(v.S) + 4*len(v.codes)
 	for _, s := range v.S {
 		n += len(s)
@@ -274,8 +278,8 @@ func compare(a *Vector, i int, b *Vector, j int) int {
 	return a.Type.Compare([]byte(a.S[i]), []byte(b.S[j]))
 }
 
-// appendKey appends bytes that are equal for equal rows, NULL being equal to NULL.
-func appendKey(dst []byte, columns []*Vector, i int) []byte {
+// AppendKey appends bytes that are equal for equal rows, NULL being equal to NULL.
+func AppendKey(dst []byte, columns []*Vector, i int) []byte {
 	for _, v := range columns {
 		switch {
 		case v.Null[i]:
@@ -320,7 +324,8 @@ func (v *Vector) Zone() *time.Location {
 	return v.maker.Session.Zone()
 }
 
-func anyNull(columns []*Vector, i int) bool {
+// AnyNull reports whether row i is NULL in any of the columns.
+func AnyNull(columns []*Vector, i int) bool {
 	for _, v := range columns {
 		if v.Null[i] {
 			return true
@@ -329,8 +334,8 @@ func anyNull(columns []*Vector, i int) bool {
 	return false
 }
 
-// noNulls returns a list that nobody may change.
-func noNulls(n int) []bool {
+// NoNulls returns a list that nobody may change.
+func NoNulls(n int) []bool {
 	if n > len(neverNull) {
 		return make([]bool, n)
 	}

@@ -20,9 +20,9 @@ func (e *Expr) hideVariable() {
 }
 
 func (x *Run) let(e *Expr, b *Batch) *Vector {
-	with := b.only(e.columns)
-	with.Put(e.Args[0].Index, x.eval(e.Args[1], b))
-	return x.eval(e.Args[2], with)
+	with := b.Only(e.columns)
+	with.Put(e.Args[0].Index, x.Eval(e.Args[1], b))
+	return x.Eval(e.Args[2], with)
 }
 
 // WrittenAs is like Equal, but also holds for two calls of the same volatile function.

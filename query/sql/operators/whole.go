@@ -24,27 +24,27 @@ func (w *WholeGroups) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	}
 	g, input := w.Group, &ends{Node: w.Group.Input}
 	g.Input, g.Partial = input, false
-	a := account{x: x}
-	defer a.free()
+	a := Account{Run: x}
+	defer a.Free()
 	var cut *hashTable
 	RowsOf(x, &g, g.Shape().Makes)(func(b *Batch) bool {
 		if cut == nil {
-			keys := Splice([]*Batch{{1, x.evalAll(ofRows, input.first)}, {1, x.evalAll(ofRows, input.last)}})
+			keys := Splice([]*Batch{{1, x.EvalAll(ofRows, input.first)}, {1, x.EvalAll(ofRows, input.last)}})
 			cut = hashRows(x, keys, matching{build: by}, &a)
 		}
 		whole, kept := make([]int32, 0, b.N), []int32(nil)
-		for i, r := range cut.find(x.evalAll(ofGroups, b), b.N) {
+		for i, r := range cut.find(x.EvalAll(ofGroups, b), b.N) {
 			if r == 0 {
 				whole = append(whole, int32(i))
 			} else {
 				kept = append(kept, int32(i))
 			}
 		}
-		for _, i := range x.passing(w.Having, b.only(ColumnsOf(w.Having...)).some(whole)) {
+		for _, i := range x.Passing(w.Having, b.Only(ColumnsOf(w.Having...)).PickAscending(whole)) {
 			kept = append(kept, whole[i])
 		}
 		slices.Sort(kept)
-		return yield(b.only(need).some(kept))
+		return yield(b.Only(need).PickAscending(kept))
 	})
 }
 

@@ -24,8 +24,8 @@ type Bound struct {
 
 // Shape implements Node.
 func (w *Window) Shape() Shape {
-	return Shape{Name: "Window " + w.Call.As.Name + " over", Inputs: []*Node{&w.Input}, Exprs: slices.Concat(w.Partition, keysOf(w.Order)),
-		Reads: ColumnsOf(append(w.Call.inputs(), w.Call.Filter, w.Start.Offset, w.End.Offset)...), Makes: w.Call.As.columns}
+	return Shape{Name: "Window " + w.Call.As.Name + " over", Inputs: []*Node{&w.Input}, Exprs: slices.Concat(w.Partition, KeysOf(w.Order)),
+		Reads: ColumnsOf(append(w.Call.Inputs(), w.Call.Filter, w.Start.Offset, w.End.Offset)...), Makes: w.Call.As.Columns()}
 }
 
 // Rows implements Node.
@@ -34,29 +34,29 @@ func (w *Window) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	for _, e := range w.Partition {
 		apart = append(apart, Order{By: e})
 	}
-	held, a := &Batch{}, account{x: x}
-	defer a.free()
+	held, a := &Batch{}, Account{Run: x}
+	defer a.Free()
 	var ends []int // of the whole partitions in held
 	var last []*Vector
 	flush := func() bool {
 		end := ends[len(ends)-1]
 		whole, rest := held.Slice(0, end), held.Slice(end, held.N)
 		whole.Put(w.Call.As.Index, w.compute(whole, ends, &a))
-		more := whole.pieces(yield)
-		a.free()
+		more := whole.EachPiece(yield)
+		a.Free()
 		held, ends = &Batch{}, nil
-		held.keep(rest, &a)
+		held.Append(rest, &a)
 		return more
 	}
 	for b := range RowsOf(x, &Sort{Input: w.Input, Order: slices.Concat(apart, w.Order)}, below(w, need)) {
-		keys := x.evalAll(w.Partition, b)
+		keys := x.EvalAll(w.Partition, b)
 		for i := range b.N {
-			if i > 0 && compareRows(apart, keys, i-1, keys, i) != 0 || i == 0 && held.N > 0 && compareRows(apart, last, 0, keys, 0) != 0 {
+			if i > 0 && CompareRows(apart, keys, i-1, keys, i) != 0 || i == 0 && held.N > 0 && CompareRows(apart, last, 0, keys, 0) != 0 {
 				ends = append(ends, held.N+i)
 			}
 		}
 		last = (&Batch{b.N, keys}).Slice(b.N-1, b.N).Cols
-		if held.keep(b, &a); len(ends) > 0 && !flush() {
+		if held.Append(b, &a); len(ends) > 0 && !flush() {
 			return
 		}
 	}
@@ -68,7 +68,7 @@ func (w *Window) Rows(x *Run, need Set, yield func(*Batch) bool) {
 // frames computes a window function over whole partitions.
 type frames struct {
 	*Window
-	*account
+	*Account
 	args, keys []*Vector
 	filter     *Vector
 	reach      [2]*Vector // of a range's bounds
@@ -78,23 +78,23 @@ type frames struct {
 	from, to int   // the partition
 	peers    []int // where each group of equal keys begins, and to
 
-	running    state // of the rows from first to taken
+	running    AggregateState // of the rows from first to taken
 	first      int
 	taken      int
-	tree       []state // node i holds 2i and 2i+1; the leaves are the rows, and aren't kept
-	stateBytes account
+	tree       []AggregateState // node i holds 2i and 2i+1; the leaves are the rows, and aren't kept
+	stateBytes Account
 }
 
-func (w *Window) compute(b *Batch, ends []int, a *account) *Vector {
-	x := a.x
-	f := &frames{Window: w, account: a, args: x.evalAll(w.Call.inputs(), b), keys: x.evalAll(keysOf(w.Order), b), out: NewVector(w.Call.As.Type, b.N), stateBytes: account{x: x}}
-	a.grow(f.out.bytes() + 8*b.N)
+func (w *Window) compute(b *Batch, ends []int, a *Account) *Vector {
+	x := a.Run
+	f := &frames{Window: w, Account: a, args: x.EvalAll(w.Call.Inputs(), b), keys: x.EvalAll(KeysOf(w.Order), b), out: NewVector(w.Call.As.Type, b.N), stateBytes: Account{Run: x}}
+	a.Grow(f.out.Bytes() + 8*b.N)
 	if w.Call.Filter != nil {
-		f.filter = x.eval(w.Call.Filter, b)
+		f.filter = x.Eval(w.Call.Filter, b)
 	}
 	for i, bound := range []Bound{w.Start, w.End} {
 		if bound.Offset != nil && w.Unit == "range" {
-			f.reach[i] = x.eval(bound.Offset, b)
+			f.reach[i] = x.Eval(bound.Offset, b)
 		} else {
 			f.steps[i] = bound.Side * countOf(x, bound.Offset, unlimited)
 		}
@@ -102,7 +102,7 @@ func (w *Window) compute(b *Batch, ends []int, a *account) *Vector {
 	for _, end := range ends {
 		f.from, f.to, f.peers, f.running, f.tree = f.to, end, f.peers[:0], nil, nil
 		for i := f.from; i <= f.to; i++ {
-			if i == f.from || i == f.to || compareRows(w.Order, f.keys, i-1, f.keys, i) != 0 {
+			if i == f.from || i == f.to || CompareRows(w.Order, f.keys, i-1, f.keys, i) != 0 {
 				f.peers = append(f.peers, i)
 			}
 		}
@@ -111,9 +111,9 @@ func (w *Window) compute(b *Batch, ends []int, a *account) *Vector {
 				f.row(i, g)
 			}
 		}
-		f.stateBytes.free()
+		f.stateBytes.Free()
 	}
-	f.out.checkTexts()
+	f.out.CheckTexts()
 	return f.out
 }
 
@@ -121,10 +121,10 @@ func (w *Window) compute(b *Batch, ends []int, a *account) *Vector {
 func (f *frames) bound(end, i, g int) int {
 	switch {
 	case f.reach[end] != nil:
-		if f.Order[0].compare(f.reach[end], i, f.keys[0], i)*[2]int{f.Start.Side, f.End.Side}[end] < 0 {
+		if f.Order[0].Compare(f.reach[end], i, f.keys[0], i)*[2]int{f.Start.Side, f.End.Side}[end] < 0 {
 			Failf("a window frame offset must not be negative")
 		}
-		return f.from + sort.Search(f.to-f.from, func(j int) bool { return f.Order[0].compare(f.keys[0], f.from+j, f.reach[end], i) >= end })
+		return f.from + sort.Search(f.to-f.from, func(j int) bool { return f.Order[0].Compare(f.keys[0], f.from+j, f.reach[end], i) >= end })
 	case f.Unit == "rows":
 		return max(f.from, min(i+f.steps[end]+end, f.to))
 	}
@@ -163,9 +163,9 @@ func (f *frames) row(i, g int) {
 		case f.args[1].Null[i]:
 			out.Null[i] = true
 		case i+by >= f.from && i+by < f.to:
-			out.set(i, f.args[0], i+by)
+			out.Set(i, f.args[0], i+by)
 		default:
-			out.set(i, f.args[2], i)
+			out.Set(i, f.args[2], i)
 		}
 	default:
 		f.framed(i, f.bound(0, i, g), f.bound(1, i, g))
@@ -196,15 +196,15 @@ func (f *frames) framed(i, from, to int) {
 		return
 	}
 	if f.out.Null[i] = at < from || at >= to; !f.out.Null[i] {
-		f.out.set(i, f.args[0], at)
+		f.out.Set(i, f.args[0], at)
 	}
 }
 
-func (f *frames) add(s state, i int) int {
-	if anyNull(f.args[:len(f.Call.Args)], i) && !f.Call.keepsNulls() || f.filter != nil && f.filter.I[i] == 0 {
+func (f *frames) add(s AggregateState, i int) int {
+	if AnyNull(f.args[:len(f.Call.Args)], i) && !f.Call.KeepsNulls() || f.filter != nil && f.filter.I[i] == 0 {
 		return 0
 	}
-	return s.add(f.args, i)
+	return s.Add(f.args, i)
 }
 
 // shortFrame is how many rows are folded anew rather than found in a tree.
@@ -214,43 +214,43 @@ const shortFrame = 32
 func (f *frames) aggregate(i, from, to int) {
 	switch {
 	case f.running != nil && from == f.first && to == f.taken:
-		f.out.set(i, f.out, i-1)
+		f.out.Set(i, f.out, i-1)
 		return
 	case f.running == nil || from != f.first || to < f.taken:
-		f.running, f.first, f.taken = f.Call.NewState(f.x), from, from
-		if _, merges := f.running.(merger); !merges {
-			f.stateBytes.free()
+		f.running, f.first, f.taken = f.Call.NewState(f.Run), from, from
+		if _, merges := f.running.(MergeableState); !merges {
+			f.stateBytes.Free()
 		} else if from > f.from && to-from > shortFrame {
 			f.fromTree(from-f.from, to-f.from)
 			f.taken = to
 		}
 	}
-	f.x.alive()
+	f.Run.Checkpoint()
 	bytes := 0
 	for ; f.taken < to; f.taken++ {
 		bytes += f.add(f.running, f.taken)
 	}
-	f.stateBytes.grow(bytes)
-	if f.running.result(f.out, i); f.out.Class == Strings {
-		f.grow(len(f.out.S[i]))
+	f.stateBytes.Grow(bytes)
+	if f.running.Result(f.out, i); f.out.Class == Strings {
+		f.Grow(len(f.out.S[i]))
 	}
 }
 
 // fromTree folds a frame of any length in logarithmic time, by a segment tree.
 func (f *frames) fromTree(from, to int) {
 	n := f.to - f.from
-	take := func(s state, node int) {
+	take := func(s AggregateState, node int) {
 		if node >= n {
 			f.add(s, f.from+node-n)
 		} else {
-			s.(merger).merge(f.tree[node])
+			s.(MergeableState).Merge(f.tree[node])
 		}
 	}
 	if f.tree == nil {
-		f.stateBytes.grow(n * f.Call.StateBytes())
-		f.tree = make([]state, n)
+		f.stateBytes.Grow(n * f.Call.StateBytes())
+		f.tree = make([]AggregateState, n)
 		for i := n - 1; i > 0; i-- {
-			f.tree[i] = f.Call.NewState(f.x)
+			f.tree[i] = f.Call.NewState(f.Run)
 			take(f.tree[i], 2*i)
 			take(f.tree[i], 2*i+1)
 		}

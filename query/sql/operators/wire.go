@@ -112,7 +112,7 @@ func appendDecimalColumn(dst []byte, list []Decimal, scratch []int64) []byte {
 		texts := make([]string, len(list))
 		for i, d := range list {
 			n := d.unscaled()
-			texts[i] = string(append([]byte{byte(truth(n.Sign() < 0))}, n.Bytes()...))
+			texts[i] = string(append([]byte{byte(Truth(n.Sign() < 0))}, n.Bytes()...))
 		}
 		return appendStringColumn(append(dst, 1), texts, scratch)
 	}

@@ -159,7 +159,7 @@ func (s *Scan) Rows(x *operators.Run, need operators.Set, yield func(*operators.
 			if c, v := &s.Table.Columns[i], batch.Cols[s.As[i]]; c.position >= 0 {
 				v.Assign(n, values[c.position])
 			} else {
-				v.Copy(n, c.fixed, 0)
+				v.Set(n, c.fixed, 0)
 			}
 		}
 		if n++; n == size {
