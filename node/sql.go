@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/pgwire"
 	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/distributed"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -44,7 +44,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 	total := cmp.Or(c.SQLMemory, max(share, c.SQLQueryMemory))
 	return &distributed.Options{
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
-		Pool:    &operators.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
+		Pool:    &eval.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: blockBytes, Disk: files, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
 		Readable: n.replica.Readable, Version: n.engine.Version, OpenSeries: n.engine.OpenSeries, ShuffleRows: c.SQLShuffleRows,
 		Latency: func() distributed.Latencies { return requestLatency(n.metrics) },

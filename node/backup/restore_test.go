@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -113,7 +113,7 @@ func (c *cluster) values(table string) (list []string) {
 			list = append(list, fmt.Sprintf("%s =%q", path, fmt.Sprint(value)))
 		}
 	}
-	texts := operators.Decode(result.Rows, result.RowCount, []*types.Type{types.VarcharType})[0]
+	texts := eval.Decode(result.Rows, result.RowCount, []*types.Type{types.VarcharType})[0]
 	for i := range result.RowCount {
 		var value any
 		must(c.T, json.Unmarshal([]byte(texts.Text(i)), &value))

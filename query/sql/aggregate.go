@@ -6,27 +6,28 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-func (k *block) aggregate(name string, e *syntax.Expr) *operators.Expr {
+func (k *block) aggregate(name string, e *syntax.Expr) *eval.Expr {
 	if outer := k.owner(e); outer != k {
 		return outer.aggregate(name, e)
 	}
 	if k.clause == overRows {
-		operators.FailAs(sqlstate.GroupingError,
+		eval.FailAs(sqlstate.GroupingError,
 			"aggregate function %s is not allowed in WHERE, ON, GROUP BY or another aggregate", e.Text)
 	}
 	defer k.enter(k.enter(overRows))
 	c := k.fold(name, e)
-	of := operators.ColumnsOf(c.Args...).Or(operators.ColumnsOf(c.Filter))
+	of := eval.ColumnsOf(c.Args...).Or(eval.ColumnsOf(c.Filter))
 	for _, o := range c.Order {
-		of = of.Or(operators.ColumnsOf(o.By))
+		of = of.Or(eval.ColumnsOf(o.By))
 	}
 	if !of.Empty() && of.And(operators.Outputs(k.node)).Empty() {
-		operators.FailAs(sqlstate.FeatureNotSupported, "an aggregate in a subquery must reference a column of that subquery")
+		eval.FailAs(sqlstate.FeatureNotSupported, "an aggregate in a subquery must reference a column of that subquery")
 	}
 	if i := slices.IndexFunc(k.group.Calls, c.Equal); i >= 0 {
 		c.As = k.group.Calls[i].As
@@ -36,19 +37,19 @@ func (k *block) aggregate(name string, e *syntax.Expr) *operators.Expr {
 	return k.resultOf(c)
 }
 
-func (k *block) orders(list []syntax.Order) (out []operators.Order) {
+func (k *block) orders(list []syntax.Order) (out []eval.Order) {
 	for _, o := range list {
-		out = append(out, operators.Order{By: k.settle(k.expr(o.Expr)), Desc: o.Desc, NullsFirst: o.NullsFirst})
+		out = append(out, eval.Order{By: k.settle(k.expr(o.Expr)), Desc: o.Desc, NullsFirst: o.NullsFirst})
 	}
 	return out
 }
 
 // fold binds the call of an aggregate function.
-func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
+func (k *block) fold(name string, e *syntax.Expr) *eval.Call {
 	if keyspace, found := k.userAggregates(e); found != nil {
 		return k.userFold(e, keyspace, found)
 	}
-	c := &operators.Call{Name: name, Args: k.exprs(e.Args), Order: k.orders(e.Order), Distinct: e.Distinct}
+	c := &eval.Call{Name: name, Args: k.exprs(e.Args), Order: k.orders(e.Order), Distinct: e.Distinct}
 	if e.Filter != nil {
 		c.Filter = k.as(e.Filter, boolean)
 	}
@@ -62,31 +63,31 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 		k.joined(c)
 	case name == "ts_change_count" && c.Order == nil:
 		if len(c.Args) != 2 {
-			operators.Failf("ts_change_count requires two arguments: a value and its time")
+			eval.Failf("ts_change_count requires two arguments: a value and its time")
 		}
-		c.Args, c.Order = c.Args[:1], []operators.Order{{By: k.settle(c.Args[1])}}
+		c.Args, c.Order = c.Args[:1], []eval.Order{{By: k.settle(c.Args[1])}}
 	case name == "any_value" && c.Order != nil:
-		operators.FailAs(sqlstate.FeatureNotSupported, "any_value does not accept ORDER BY; use min_by or max_by")
+		eval.FailAs(sqlstate.FeatureNotSupported, "any_value does not accept ORDER BY; use min_by or max_by")
 	}
 	name = foldFor(k.ofFractions(name, c.Args), c.Args)
 	c.Name = name
 	given := slices.Clone(c.Args)
 	k.widened(name, c.Args)
 	var signatures [][]*types.Type
-	for _, o := range operators.FoldOf(name).Overloads {
+	for _, o := range eval.FoldOf(name).Overloads {
 		signatures = append(signatures, o[1:])
 	}
-	t := operators.FoldOf(name).Overloads[k.overload(e.Text, signatures, c.Args)][0]
+	t := eval.FoldOf(name).Overloads[k.overload(e.Text, signatures, c.Args)][0]
 	if (ranks || name == "string_agg") && len(c.Args) > 1 && !c.Args[1].Fixed() {
-		operators.FailAs(sqlstate.FeatureNotSupported,
+		eval.FailAs(sqlstate.FeatureNotSupported,
 			"%s requires a constant or a bind parameter instead of %s", e.Text, c.Args[1])
 	}
 	if ranks {
-		c.Order = []operators.Order{{By: c.Args[0], Desc: c.Order != nil && c.Order[0].Desc}}
+		c.Order = []eval.Order{{By: c.Args[0], Desc: c.Order != nil && c.Order[0].Desc}}
 	}
 	if name == "array_agg" {
 		t = k.arrayAggregate(c)
-	} else if name == "percentile_disc"+operators.OfFractions {
+	} else if name == "percentile_disc"+eval.OfFractions {
 		t = types.NewArray(c.Args[0].Type.Freeze())
 	} else if t == nil {
 		t = c.Args[0].Type
@@ -98,7 +99,7 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 }
 
 // joined converts the arguments of string_agg. CQL and HTTP join the texts of blobs, unless the separator is a blob too.
-func (b *binder) joined(c *operators.Call) {
+func (b *binder) joined(c *eval.Call) {
 	if len(c.Args) == 1 {
 		c.Args = append(c.Args, constant(text, ","))
 	}
@@ -108,20 +109,20 @@ func (b *binder) joined(c *operators.Call) {
 	}
 	c.Args[0] = b.convert(c.Args[0], t)
 	if b.fits(c.Args[1], t) { // a NULL separator is an empty one
-		c.Args[1] = b.function("coalesce", b.convert(c.Args[1], t), operators.Constant(t, []byte{}))
+		c.Args[1] = b.function("coalesce", b.convert(c.Args[1], t), eval.Constant(t, []byte{}))
 	}
 	if c.Distinct && c.Order == nil { // PostgreSQL sorts to find the distinct values
-		c.Order = []operators.Order{{By: c.Args[0]}}
+		c.Order = []eval.Order{{By: c.Args[0]}}
 	}
 }
 
-func (k *block) window(name string, e *syntax.Expr) *operators.Expr {
+func (k *block) window(name string, e *syntax.Expr) *eval.Expr {
 	if k.countPart(); k.clause != overWindows {
-		operators.FailAs(sqlstate.WindowingError, "window functions are allowed only in the select list and ORDER BY, "+
+		eval.FailAs(sqlstate.WindowingError, "window functions are allowed only in the select list and ORDER BY, "+
 			"and not inside another window function or aggregate")
 	}
 	if e.Distinct {
-		operators.FailAs(sqlstate.FeatureNotSupported, "DISTINCT isn't supported with OVER")
+		eval.FailAs(sqlstate.FeatureNotSupported, "DISTINCT isn't supported with OVER")
 	}
 	defer k.enter(k.enter(overGroups))
 	over := k.based(*e.Over)
@@ -133,7 +134,7 @@ func (k *block) window(name string, e *syntax.Expr) *operators.Expr {
 		w.Start = k.bound(w, over.Start)
 		w.End = k.bound(w, over.End)
 	}
-	if operators.FoldOf(name) != nil {
+	if eval.FoldOf(name) != nil {
 		w.Call = k.fold(name, e)
 	} else {
 		w.Call = k.positional(name, e)
@@ -147,7 +148,7 @@ func (k *block) based(w syntax.Window) syntax.Window {
 	for steps := 0; w.Base != ""; steps++ {
 		base := k.windows[w.Base]
 		if base == nil || steps > len(k.windows) {
-			operators.FailAs(sqlstate.UndefinedObject, "window %s is not defined in the WINDOW clause", w.Base)
+			eval.FailAs(sqlstate.UndefinedObject, "window %s is not defined in the WINDOW clause", w.Base)
 			break
 		}
 		w.Base, w.Partition, w.Order = base.Base, slices.Concat(base.Partition, w.Partition), slices.Concat(base.Order, w.Order)
@@ -163,7 +164,7 @@ func (k *block) bound(w *operators.Window, b syntax.Bound) operators.Bound {
 		return operators.Bound{Side: b.Side, Offset: k.rowCount(b.Offset)}
 	}
 	if len(w.Order) != 1 {
-		operators.FailAs(sqlstate.WindowingError, "RANGE with an offset requires exactly one ORDER BY column")
+		eval.FailAs(sqlstate.WindowingError, "RANGE with an offset requires exactly one ORDER BY column")
 	}
 	key := &w.Order[0]
 	if key.By.Type.Kind == types.Time { // a frame does not wrap around midnight
@@ -180,11 +181,11 @@ func (k *block) bound(w *operators.Window, b syntax.Bound) operators.Bound {
 }
 
 // positional binds a window function that is no aggregate.
-func (k *block) positional(name string, e *syntax.Expr) *operators.Call {
+func (k *block) positional(name string, e *syntax.Expr) *eval.Call {
 	args, t := k.exprs(e.Args), bigint
-	counts, ok := operators.WindowArgs[name]
+	counts, ok := eval.WindowArgs[name]
 	if k.at = e.At; !ok || e.Filter != nil || e.Order != nil {
-		operators.FailAs(sqlstate.WrongObjectType,
+		eval.FailAs(sqlstate.WrongObjectType,
 			"OVER requires an aggregate, or a window function without FILTER or ORDER BY; "+
 				"this call of %s is neither", name)
 	}
@@ -196,7 +197,7 @@ func (k *block) positional(name string, e *syntax.Expr) *operators.Call {
 			t = types.IntType
 		}
 	case "lag", "lead":
-		args = append(args, []*operators.Expr{nil, operators.Integer(1), operators.Constant(args[0].Type, nil)}[len(args):]...)
+		args = append(args, []*eval.Expr{nil, eval.Integer(1), eval.Constant(args[0].Type, nil)}[len(args):]...)
 		t = k.common(args[0], args[2])
 		k.overload(name, [][]*types.Type{{t, bigint, t}}, args)
 	case "first_value", "last_value", "nth_value":
@@ -205,5 +206,5 @@ func (k *block) positional(name string, e *syntax.Expr) *operators.Call {
 	}
 	as := k.column(name, t)
 	as.Reported = k.typeToReport(name, t, args)
-	return &operators.Call{Name: name, Args: args, As: as}
+	return &eval.Call{Name: name, Args: args, As: as}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -18,24 +18,24 @@ import (
 func init() {
 	constructs["[]"], constructs["ANY"], constructs["ALL"] = (*block).subscript, (*block).quantified, (*block).quantified
 	define(0, many, (*binder).makeArray, "ARRAY")
-	define(1, 3, (*binder).arrayFunction, slices.Collect(maps.Keys(operators.ArrayFunctions))...)
-	defineSet("unnest", func(b *binder, args []*operators.Expr) *operators.Generator {
+	define(1, 3, (*binder).arrayFunction, slices.Collect(maps.Keys(eval.ArrayFunctions))...)
+	defineSet("unnest", func(b *binder, args []*eval.Expr) *eval.Generator {
 		if len(args) != 1 || !b.loose[args[0]] && args[0].Type.Kind != types.Vector {
 			return nil
 		}
-		return operators.Unnest(b.asArray(args[0]))
+		return eval.Unnest(b.asArray(args[0]))
 	})
-	defineSet("generate_subscripts", func(b *binder, args []*operators.Expr) *operators.Generator {
+	defineSet("generate_subscripts", func(b *binder, args []*eval.Expr) *eval.Generator {
 		if len(args) < 2 {
 			return nil
 		}
-		each := operators.EachSubscript
-		if operators.IsZeroBased(args[0].Type) {
+		each := eval.EachSubscript
+		if eval.IsZeroBased(args[0].Type) {
 			each = subscriptsFromZero
 		}
 		args[0] = b.asArray(args[0])
 		b.overload("generate_subscripts", [][]*types.Type{{nil, bigint}, {nil, bigint, boolean}}, args)
-		return &operators.Generator{Args: args, Types: []*types.Type{types.IntType}, Each: each}
+		return &eval.Generator{Args: args, Types: []*types.Type{types.IntType}, Each: each}
 	})
 }
 
@@ -44,7 +44,7 @@ func nestedTypeNamed(name string) *types.Type {
 	if element, isArray := strings.CutSuffix(name, "[]"); isArray {
 		return types.NewArray(typeNamed(element))
 	}
-	return map[string]*types.Type{"json": operators.JSONText, "jsonb": operators.JSONB}[name]
+	return map[string]*types.Type{"json": eval.JSONText, "jsonb": eval.JSONB}[name]
 }
 
 // isSequence reports whether values of a type can be used as arrays.
@@ -53,9 +53,9 @@ func isSequence(t *types.Type) bool {
 }
 
 // asArray converts a list, set or vector to an array. An untyped literal is an array of texts.
-func (b *binder) asArray(e *operators.Expr) *operators.Expr {
+func (b *binder) asArray(e *eval.Expr) *eval.Expr {
 	if b.loose[e] {
-		return b.convert(e, operators.Texts)
+		return b.convert(e, eval.Texts)
 	}
 	return b.convert(e, types.NewArray(elementType(e)))
 }
@@ -87,71 +87,71 @@ func (b *binder) withArrays(r relation, t *schema.Table) relation {
 	return r
 }
 
-func elementType(array *operators.Expr) *types.Type {
+func elementType(array *eval.Expr) *types.Type {
 	if !isSequence(array.Type) {
-		operators.FailAs(sqlstate.UndefinedFunction, "%s is of type %s, but an array is required", array, operators.TypeName(array.Type))
+		eval.FailAs(sqlstate.UndefinedFunction, "%s is of type %s, but an array is required", array, eval.TypeName(array.Type))
 	}
 	return array.Type.Elems[0]
 }
 
 // commonElement is the type that some values, and the elements of some arrays, can all stand for.
-func (b *binder) commonElement(values, arrays []*operators.Expr) *types.Type {
+func (b *binder) commonElement(values, arrays []*eval.Expr) *types.Type {
 	for _, a := range arrays {
 		switch {
 		case b.loose[a]:
 		case a.Fixed():
-			values = append(values, operators.Constant(elementType(a), nil))
+			values = append(values, eval.Constant(elementType(a), nil))
 		default:
-			values = append(values, operators.Column(0, "element", elementType(a)))
+			values = append(values, eval.Column(0, "element", elementType(a)))
 		}
 	}
 	t := b.common(values...)
 	if t.IsArray() {
-		operators.FailDimensions()
+		eval.FailDimensions()
 	}
 	return t
 }
 
-func (b *binder) makeArray(_ string, args []*operators.Expr) *operators.Expr {
+func (b *binder) makeArray(_ string, args []*eval.Expr) *eval.Expr {
 	if len(args) == 0 { // ARRAY[] takes the type that its place requires
 		empty := constant(text, "{}")
 		b.loose[empty] = true
 		return empty
 	}
 	t := b.commonElement(args, nil)
-	return operators.MakeArray(t, b.alike(args...)...)
+	return eval.MakeArray(t, b.alike(args...)...)
 }
 
-// arrayFunction applies one of operators.ArrayFunctions.
-func (b *binder) arrayFunction(name string, args []*operators.Expr) *operators.Expr {
+// arrayFunction applies one of eval.ArrayFunctions.
+func (b *binder) arrayFunction(name string, args []*eval.Expr) *eval.Expr {
 	if x := b.fromZero(name, args); x != nil {
 		return x
 	}
-	overloads := operators.ArrayFunctions[name]
+	overloads := eval.ArrayFunctions[name]
 	takes(name, len(args), len(overloads[0].Args), len(overloads[len(overloads)-1].Args))
 	f := overloads[len(args)-len(overloads[0].Args)]
-	var values, arrays []*operators.Expr
+	var values, arrays []*eval.Expr
 	for i, t := range f.Args {
 		switch t {
-		case operators.AnyElement:
+		case eval.AnyElement:
 			values = append(values, args[i])
-		case operators.AnyArray:
+		case eval.AnyArray:
 			arrays = append(arrays, args[i])
 		}
 	}
 	element := b.commonElement(values, arrays)
 	actual := func(t *types.Type) *types.Type {
 		switch t {
-		case operators.AnyElement:
+		case eval.AnyElement:
 			return element
-		case operators.AnyArray:
+		case eval.AnyArray:
 			return types.NewArray(element)
 		}
 		return t
 	}
 	var signature []*types.Type
 	for i, t := range f.Args {
-		if signature = append(signature, actual(t)); t == operators.AnyArray {
+		if signature = append(signature, actual(t)); t == eval.AnyArray {
 			args[i] = b.convert(args[i], signature[i])
 		}
 	}
@@ -160,7 +160,7 @@ func (b *binder) arrayFunction(name string, args []*operators.Expr) *operators.E
 }
 
 // concatArrays binds || if it joins arrays, and otherwise returns nil. A stored list beside a text is joined as text.
-func (b *binder) concatArrays(args []*operators.Expr) *operators.Expr {
+func (b *binder) concatArrays(args []*eval.Expr) *eval.Expr {
 	left, right := args[0].Type, args[1].Type
 	switch {
 	case !left.IsArray() && !right.IsArray() && (!isSequence(left) || !isSequence(right)):
@@ -174,15 +174,15 @@ func (b *binder) concatArrays(args []*operators.Expr) *operators.Expr {
 }
 
 // subscript binds x[i] for arrays, lists and jsonb. Maps and sets keep the meaning that CQL gives it.
-func (k *block) subscript(e *syntax.Expr) *operators.Expr {
+func (k *block) subscript(e *syntax.Expr) *eval.Expr {
 	if e.Args[0].Text == "current_schemas" && e.Args[1].Text == "1" { // as JDBC asks
 		return k.function("current_schema")
 	}
 	x := k.expr(e.Args[0])
 	switch {
-	case x.Type.Kind == types.List || x.Type.Kind == types.Vector || x.Type == operators.Name:
+	case x.Type.Kind == types.List || x.Type.Kind == types.Vector || x.Type == eval.Name:
 		at := k.expr(e.Args[1])
-		if k.at = e.At; operators.IsNumber(at.Type) {
+		if k.at = e.At; eval.IsNumber(at.Type) {
 			at = k.convert(at, bigint)
 		}
 		return k.function("[]", x, at)
@@ -193,7 +193,7 @@ func (k *block) subscript(e *syntax.Expr) *operators.Expr {
 }
 
 // quantified binds `value op ANY (array)` and ALL.
-func (k *block) quantified(e *syntax.Expr) *operators.Expr {
+func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 	value, array, all := k.expr(e.Args[0]), k.expr(e.Args[1]), e.Text == "ALL"
 	k.at = e.At
 	array = k.fineArray(value, array)
@@ -204,10 +204,10 @@ func (k *block) quantified(e *syntax.Expr) *operators.Expr {
 	case array.Type.Kind == types.Map && e.Operator == "=" && !all:
 		return k.function("CONTAINS", array, value)
 	case !isSequence(array.Type) && !k.loose[array]:
-		operators.FailAs(sqlstate.WrongObjectType, "%s requires an array or a subquery, but %s is of type %s", e.Text, array,
-			operators.TypeName(array.Type))
+		eval.FailAs(sqlstate.WrongObjectType, "%s requires an array or a subquery, but %s is of type %s", e.Text, array,
+			eval.TypeName(array.Type))
 	case k.loose[value] || k.loose[array] || strings.Trim(e.Operator, "<=>") == "":
-		t := k.commonElement([]*operators.Expr{value}, []*operators.Expr{array})
+		t := k.commonElement([]*eval.Expr{value}, []*eval.Expr{array})
 		if t.Kind == types.Float && k.onPostgresPort() && !k.loose[value] && !k.loose[array] && !value.Type.Equal(elementType(array)) {
 			t = double // as in comparable
 		}
@@ -216,29 +216,29 @@ func (k *block) quantified(e *syntax.Expr) *operators.Expr {
 	array = k.asArray(array)
 	switch {
 	case array.Fixed() && e.Operator == "=" && !all:
-		return operators.Form(operators.OpInArray, boolean, value, array)
+		return eval.Form(eval.OpInArray, boolean, value, array)
 	case array.Fixed() && e.Operator == "<>" && all:
-		return operators.Not(operators.Form(operators.OpInArray, boolean, value, array))
+		return eval.Not(eval.Form(eval.OpInArray, boolean, value, array))
 	}
 	defer func(s *scope) { k.scope = s }(k.scope)
 	k.scope = k.scope.inner([]field{
-		{Expr: operators.Column(0, "value", value.Type), name: "value"},
-		{Expr: operators.Column(1, "element", array.Type.Elems[0]), name: "element"},
+		{Expr: eval.Column(0, "value", value.Type), name: "value"},
+		{Expr: eval.Column(1, "element", array.Type.Elems[0]), name: "element"},
 	})
 	name := func(name string) *syntax.Expr {
 		return &syntax.Expr{Kind: syntax.Name, At: e.At, End: e.End, Path: []string{name}}
 	}
 	test := k.as(syntax.Binary(e.Operator, name("value"), name("element")), boolean)
-	return operators.Quantified(e.Operator, all, test, value, array)
+	return eval.Quantified(e.Operator, all, test, value, array)
 }
 
 // arrayAggregate completes a call of array_agg, and returns its type.
-func (b *binder) arrayAggregate(c *operators.Call) *types.Type {
+func (b *binder) arrayAggregate(c *eval.Call) *types.Type {
 	if !b.onPostgresPort() {
-		c.Args[0] = operators.Cast(c.Args[0], reportedType(c.Args[0]))
+		c.Args[0] = eval.Cast(c.Args[0], reportedType(c.Args[0]))
 	}
 	if c.Distinct && c.Order == nil { // PostgreSQL sorts to find the distinct values
-		c.Order = []operators.Order{{By: c.Args[0]}}
+		c.Order = []eval.Order{{By: c.Args[0]}}
 	}
 	return types.NewArray(c.Args[0].Type)
 }
@@ -265,7 +265,7 @@ func ElementOID(array uint32) uint32 {
 
 // postgresArrayOf is PostgresTypeOf for an array of scalars, and nil for other types.
 func postgresArrayOf(t *types.Type) *PostgresType {
-	if !t.IsArray() || len(t.Elems[0].Elems) > 0 && !operators.IsRecord(t.Elems[0]) {
+	if !t.IsArray() || len(t.Elems[0].Elems) > 0 && !eval.IsRecord(t.Elems[0]) {
 		return nil
 	}
 	element := PostgresTypeOf(t.Elems[0])

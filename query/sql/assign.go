@@ -5,14 +5,14 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // assigned binds a value of VALUES or SET, with PostgreSQL's assignment casts.
-func (k *block) assigned(e *syntax.Expr, c *schema.Column) *operators.Expr {
+func (k *block) assigned(e *syntax.Expr, c *schema.Column) *eval.Expr {
 	if k.at = e.At; syntax.IsDefault(k.source, e) {
 		return k.defaultOf(c)
 	}
@@ -28,16 +28,16 @@ func (k *block) assigned(e *syntax.Expr, c *schema.Column) *operators.Expr {
 			return fitted(cqlTerm(term.Default, x, ColumnType(c)), c)
 		}
 	}
-	operators.Fail(err)
+	eval.Fail(err)
 	return nil
 }
 
-func (k *block) tryAssigned(e *syntax.Expr, c *schema.Column) (value *operators.Expr, err error) {
-	defer operators.Catch(&err)
+func (k *block) tryAssigned(e *syntax.Expr, c *schema.Column) (value *eval.Expr, err error) {
+	defer eval.Catch(&err)
 	x := k.expr(e)
-	if k.at = e.At; !k.loose[x] && x.Op != operators.OpParam && !assignable(x.Type, c.Type) {
-		operators.FailAs("42804", "column %s is of type %s, but the expression is of type %s; cast it",
-			c.Name, operators.TypeName(c.Type), operators.TypeName(x.Type))
+	if k.at = e.At; !k.loose[x] && x.Op != eval.OpParam && !assignable(x.Type, c.Type) {
+		eval.FailAs("42804", "column %s is of type %s, but the expression is of type %s; cast it",
+			c.Name, eval.TypeName(c.Type), eval.TypeName(x.Type))
 	}
 	return k.toColumn(x, c), nil
 }
@@ -45,52 +45,52 @@ func (k *block) tryAssigned(e *syntax.Expr, c *schema.Column) (value *operators.
 // assignable is false for the casts that PostgreSQL makes only where they are written.
 func assignable(from, to *types.Type) bool {
 	switch {
-	case operators.IsNumber(to):
-		return operators.IsNumber(from)
+	case eval.IsNumber(to):
+		return eval.IsNumber(from)
 	case to.Kind == types.Boolean:
 		return from.Kind == types.Boolean
 	case to.Kind == types.Date, to.Kind == types.Time, to.Kind == types.Timestamp:
-		return !from.IsText() && !operators.IsNumber(from)
+		return !from.IsText() && !eval.IsNumber(from)
 	}
 	return true
 }
 
 // toColumn converts a value to what a column stores.
-func (b *binder) toColumn(e *operators.Expr, c *schema.Column) *operators.Expr {
+func (b *binder) toColumn(e *eval.Expr, c *schema.Column) *eval.Expr {
 	e = fitted(b.convert(e, ColumnType(c)), c)
 	if !needsOneFloat(b.written, c) {
 		return e
 	}
-	return operators.Custom("key", e.Type, e, func(_ *operators.Run, v []byte) []byte { return oneFloat(c.Type, v) })
+	return eval.Custom("key", e.Type, e, func(_ *eval.Run, v []byte) []byte { return oneFloat(c.Type, v) })
 }
 
 // fitted applies a column's length or scale. The CQL write would do so too, but RETURNING and keys need the result.
-func fitted(e *operators.Expr, c *schema.Column) *operators.Expr {
+func fitted(e *eval.Expr, c *schema.Column) *eval.Expr {
 	if !c.HasLimit() {
 		return e
 	}
 	fit := c.Fitter()
-	return operators.Custom(c.SQLType, ColumnType(c), e, func(_ *operators.Run, v []byte) []byte {
+	return eval.Custom(c.SQLType, ColumnType(c), e, func(_ *eval.Run, v []byte) []byte {
 		if v == nil {
 			return nil
 		}
 		v, err := fit(v)
-		operators.Check(plan.FitError(err))
+		eval.Check(plan.FitError(err))
 		return v
 	})
 }
 
-func (b *binder) defaultOf(c *schema.Column) *operators.Expr {
-	x := operators.Must(plan.DefaultIn(b.written, c))
+func (b *binder) defaultOf(c *schema.Column) *eval.Expr {
+	x := eval.Must(plan.DefaultIn(b.written, c))
 	if x == nil {
-		return operators.Constant(ColumnType(c), nil)
+		return eval.Constant(ColumnType(c), nil)
 	}
 	b.charge(exprBytes + len(c.Default))
 	return fitted(cqlTerm("default", x, ColumnType(c)), c)
 }
 
-func cqlTerm(name string, x *plan.Expr, t *types.Type) *operators.Expr {
-	return operators.Custom(name, t, nil, func(run *operators.Run, _ []byte) []byte { return run.Source.(Writer).Default(x) })
+func cqlTerm(name string, x *plan.Expr, t *types.Type) *eval.Expr {
+	return eval.Custom(name, t, nil, func(run *eval.Run, _ []byte) []byte { return run.Source.(Writer).Default(x) })
 }
 
 func (b *binder) planInsert(t *schema.Table, columns []*schema.Column) *plan.Plan {
@@ -98,14 +98,14 @@ func (b *binder) planInsert(t *schema.Table, columns []*schema.Column) *plan.Pla
 }
 
 // assign binds SET for the rows that keys name.
-func (b *writeBinder) assign(k *block, keys []*operators.Expr) {
+func (b *writeBinder) assign(k *block, keys []*eval.Expr) {
 	var set RowStatement
 	var named []*schema.Column
 	for _, a := range b.st.Set {
 		b.at = a.At
 		c := b.columnOf(b.t, a.Column)
 		if slices.Contains(named, c) {
-			operators.FailAs("42601", "multiple assignments to the same column %s", c.Name)
+			eval.FailAs("42601", "multiple assignments to the same column %s", c.Name)
 		}
 		named = append(named, c)
 		if value := k.assigned(a.Value, c); c.Kind < schema.Static {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -71,17 +72,17 @@ type keyedValue struct {
 
 // keyValue converts what a key column is compared with. A bound that is finer than the column is rounded to one that
 // selects the same rows.
-func (b *writeBinder) keyValue(x *operators.Expr, op string, c *schema.Column) *operators.Expr {
+func (b *writeBinder) keyValue(x *eval.Expr, op string, c *schema.Column) *eval.Expr {
 	t := ColumnType(c)
 	switch {
 	case isCharacter(c):
 		return b.convert(b.unpadded(x), t)
-	case operators.ClassOf(t) == operators.Floats && isRange(op):
+	case eval.ClassOf(t) == eval.Floats && isRange(op):
 		return floatBound(b.convert(x, t), op)
 	case t.Kind != types.Timestamp:
 		return b.convert(x, t)
 	}
-	floor, ceiling := operators.Bracket(b.convert(x, fineTypeOf(t)), t)
+	floor, ceiling := eval.Bracket(b.convert(x, fineTypeOf(t)), t)
 	if op == "<" || op == ">=" {
 		return ceiling
 	}
@@ -90,15 +91,15 @@ func (b *writeBinder) keyValue(x *operators.Expr, op string, c *schema.Column) *
 
 // mayMissKey reports an equality with a time that may be finer than the key, and then matches no row. In the tables of
 // CQL a time that is not a literal names the row that an INSERT of it would write.
-func (b *writeBinder) mayMissKey(x *operators.Expr, v keyedValue) bool {
+func (b *writeBinder) mayMissKey(x *eval.Expr, v keyedValue) bool {
 	t := ColumnType(v.column)
 	if t.Kind != types.Timestamp || v.op != "=" && v.op != "IN" {
 		return false
 	}
-	if x.Op == operators.OpValue {
+	if x.Op == eval.OpValue {
 		x = b.convert(x, fineTypeOf(t))
 	}
-	if x.Op == operators.OpValue {
+	if x.Op == eval.OpValue {
 		return x.Value.I[0]%1000 != 0
 	}
 	return b.t.SQL
@@ -108,17 +109,17 @@ func isRange(op string) bool { return op != "=" && op != "IN" && op != "CONTAINS
 
 // namesSameRows reports whether a condition of a DELETE on a key column selects in storage what it selects in SQL. As
 // in mayMissKey, a bind parameter names the row that an INSERT of it would write to a table of CQL.
-func (b *writeBinder) namesSameRows(x *operators.Expr, v keyedValue) bool {
+func (b *writeBinder) namesSameRows(x *eval.Expr, v keyedValue) bool {
 	t := v.column.Type
-	isFloat := operators.ClassOf(t) == operators.Floats
+	isFloat := eval.ClassOf(t) == eval.Floats
 	switch {
 	case b.st.Kind != "DELETE":
 		return true
 	case isRange(v.op) && isFloat: // see floatBound; a real is compared with other numbers as a double
 		return t.Kind == types.Double || b.loose[x] || x.Type.Kind == types.Float || b.t.IsCounter()
 	case isRange(v.op):
-		return operators.HasStoredOrder(t)
-	case b.t.IsCounter(), !b.t.SQL && x.Op == operators.OpParam:
+		return eval.HasStoredOrder(t)
+	case b.t.IsCounter(), !b.t.SQL && x.Op == eval.OpParam:
 		return true
 	case isFloat:
 		n, err := strconv.ParseFloat(b.textOf(v.Expr), 64)
@@ -134,7 +135,7 @@ func hasKind(t *types.Type, kinds ...types.Kind) bool {
 
 // DeletesReorderedRange reports whether a write has a range of keys that are not stored in SQL's order.
 func DeletesReorderedRange(st *syntax.Write, t *schema.Table) bool {
-	return anyKeyCondition(st, t, func(c *schema.Column, op string) bool { return isRange(op) && !operators.HasStoredOrder(c.Type) })
+	return anyKeyCondition(st, t, func(c *schema.Column, op string) bool { return isRange(op) && !eval.HasStoredOrder(c.Type) })
 }
 
 // anyKeyCondition reports whether a test holds for a key column that a write's WHERE compares, alone or in a row.
@@ -171,15 +172,15 @@ func comparesOtherwise(st *syntax.Write, t *schema.Table) bool {
 func (b *writeBinder) plansAsCQL(text string) bool {
 	var err error
 	func() {
-		defer operators.Catch(&err)
+		defer eval.Catch(&err)
 		PlanCQL(text, b.schema, b.plan.Session)
 	}()
 	return err == nil
 }
 
 // comparesAsStored reports whether converting a value to a key column's type keeps the meaning of a comparison.
-func (b *writeBinder) comparesAsStored(x *operators.Expr, e *syntax.Expr, c *schema.Column) bool {
-	integer := func(t *types.Type) bool { return operators.IsNumber(t) && operators.ClassOf(t) == operators.Ints }
+func (b *writeBinder) comparesAsStored(x *eval.Expr, e *syntax.Expr, c *schema.Column) bool {
+	integer := func(t *types.Type) bool { return eval.IsNumber(t) && eval.ClassOf(t) == eval.Ints }
 	return !x.Volatile() && e.Kind != syntax.Null && (b.fits(x, c.Type) || x.Type.Kind == c.Type.Kind || integer(x.Type) && integer(c.Type))
 }
 
@@ -254,7 +255,7 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	}
 	plain := func(name string, e *syntax.Expr) bool {
 		c, ok := w.Table.Column(name)
-		return ok && isPlain(e, c) && (!w.Table.SQL || e.Kind != syntax.Number || !operators.IsTime(c.Type))
+		return ok && isPlain(e, c) && (!w.Table.SQL || e.Kind != syntax.Number || !eval.IsTime(c.Type))
 	}
 	for i, name := range st.Table.Columns {
 		if len(st.Values) != 1 || i >= len(st.Values[0]) || !plain(name, st.Values[0][i]) {

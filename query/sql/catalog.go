@@ -3,7 +3,7 @@ package sql
 import (
 	"slices"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -17,20 +17,20 @@ type PostgresType struct {
 // PostgresTypes begin with those for all other scalars, and for what has elements.
 var PostgresTypes = []PostgresType{
 	{25, "text", "text", nil},
-	{114, "json", "json", []*types.Type{operators.JSONText}},
-	{3802, "jsonb", "jsonb", []*types.Type{operators.JSONB}},
+	{114, "json", "json", []*types.Type{eval.JSONText}},
+	{3802, "jsonb", "jsonb", []*types.Type{eval.JSONB}},
 	{16, "bool", "boolean", []*types.Type{boolean}},
 	{17, "bytea", "bytea", []*types.Type{types.BlobType}},
 	{20, "int8", "bigint", []*types.Type{bigint, types.CounterType}},
 	{21, "int2", "smallint", []*types.Type{types.SmallintType, types.TinyintType}},
 	{23, "int4", "integer", []*types.Type{types.IntType}},
-	{26, "oid", "oid", []*types.Type{operators.OID}},
+	{26, "oid", "oid", []*types.Type{eval.OID}},
 	{700, "float4", "real", []*types.Type{types.FloatType}},
 	{701, "float8", "double precision", []*types.Type{double}},
-	{1042, "bpchar", "character", []*types.Type{operators.Bpchar}},
+	{1042, "bpchar", "character", []*types.Type{eval.Bpchar}},
 	{1082, "date", "date", []*types.Type{types.DateType}},
 	{1083, "time", "time without time zone", []*types.Type{types.TimeType}},
-	{1114, "timestamp", "timestamp without time zone", []*types.Type{wallClock, operators.WallColumn}},
+	{1114, "timestamp", "timestamp without time zone", []*types.Type{wallClock, eval.WallColumn}},
 	{1184, "timestamptz", "timestamp with time zone", []*types.Type{instant, timestamp}},
 	{1186, "interval", "interval", []*types.Type{interval, types.DurationType}},
 	{1700, "numeric", "numeric", []*types.Type{decimal, types.VarintType}},
@@ -39,7 +39,7 @@ var PostgresTypes = []PostgresType{
 
 // PostgresTypeOf finds a type's.
 func PostgresTypeOf(t *types.Type) *PostgresType {
-	if operators.IsRecord(t) {
+	if eval.IsRecord(t) {
 		return &PostgresType{OID: 2249, Name: "record", Long: "record", Of: []*types.Type{t}}
 	}
 	if array := postgresArrayOf(t); array != nil {
@@ -50,7 +50,7 @@ func PostgresTypeOf(t *types.Type) *PostgresType {
 			return &PostgresTypes[i]
 		}
 	}
-	if stored := operators.Stored(t); stored != t {
+	if stored := eval.Stored(t); stored != t {
 		return PostgresTypeOf(stored)
 	}
 	return &PostgresTypes[min(len(t.Elems), 1)]

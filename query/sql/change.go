@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -20,7 +21,7 @@ func (b *writeBinder) change() {
 	b.target.fields = r.fields // RETURNING sees the other tables too
 	k := b.newBlock(r, b.with)
 	b.conditions(k)
-	var keys []*operators.Expr
+	var keys []*eval.Expr
 	for _, c := range b.keys() {
 		keys = append(keys, b.current(c))
 	}
@@ -37,7 +38,7 @@ func (b *writeBinder) change() {
 	if b.w.Distinct > 0 {
 		sorted := &operators.Sort{Input: b.input}
 		for _, key := range keys[:b.w.Distinct] {
-			sorted.Order = append(sorted.Order, operators.Order{By: key})
+			sorted.Order = append(sorted.Order, eval.Order{By: key})
 		}
 		b.input = sorted
 	}
@@ -59,10 +60,10 @@ func conjunctsOf(e *syntax.Expr) (all []*syntax.Expr) {
 
 // conditions binds WHERE, and notes the conditions that a concurrent write to the row could make false.
 func (b *writeBinder) conditions(k *block) {
-	var mutable operators.Set
+	var mutable eval.Set
 	for i, c := range b.t.Columns {
 		if c.Kind >= schema.Static {
-			mutable = mutable.Or(operators.ColumnsOf(b.w.Current[i]))
+			mutable = mutable.Or(eval.ColumnsOf(b.w.Current[i]))
 		}
 	}
 	for _, e := range conjunctsOf(b.st.Where) {
@@ -70,7 +71,7 @@ func (b *writeBinder) conditions(k *block) {
 		f, ok := k.node.(*operators.Filter)
 		for i := 0; ok && i < len(f.Where); i++ {
 			b.check()
-			if c := f.Where[i]; !c.Volatile() && !operators.ColumnsOf(c).And(mutable).Empty() && !slices.Contains(b.w.Where, c) {
+			if c := f.Where[i]; !c.Volatile() && !eval.ColumnsOf(c).And(mutable).Empty() && !slices.Contains(b.w.Where, c) {
 				b.w.Where = append(b.w.Where, c)
 			}
 		}
@@ -79,7 +80,7 @@ func (b *writeBinder) conditions(k *block) {
 
 // derived returns the places in Current of the columns that the input passes to a subquery or a CQL selector.
 func (b *writeBinder) derived() (places []int) {
-	var columns operators.Set
+	var columns eval.Set
 	var walk func(operators.Node)
 	walk = func(n operators.Node) {
 		switch n.(type) {
@@ -102,13 +103,13 @@ func (b *writeBinder) derived() (places []int) {
 }
 
 // reads reports whether the statement, without RETURNING, reads a column.
-func (b *writeBinder) reads(c *schema.Column, exprs operators.Set) bool {
+func (b *writeBinder) reads(c *schema.Column, exprs eval.Set) bool {
 	i := slices.Index(b.t.Columns, c)
 	return exprs.Or(usedIn(b.input)).Has(b.w.Current[i].Index) || slices.Contains(b.derived(), i)
 }
 
 // statics adapts an UPDATE or DELETE to static columns, which all rows of a partition share.
-func (b *writeBinder) statics(keys []*operators.Expr) {
+func (b *writeBinder) statics(keys []*eval.Expr) {
 	b.w.Partition = b.keyed("DELETE FROM "+b.name(), RowStatement{}, b.t.PartitionKey, keys)
 	if b.st.Kind == "DELETE" {
 		b.w.Statics = b.keyed("DELETE "+columnList(b.t.Statics, "%s", ", ")+" FROM "+b.name(), RowStatement{}, b.t.PartitionKey, keys)
@@ -121,8 +122,8 @@ func (b *writeBinder) statics(keys []*operators.Expr) {
 		return
 	}
 	for _, c := range b.t.Statics {
-		if slices.Contains(set.Columns, c) && b.reads(c, operators.ColumnsOf(set.Values...)) {
-			operators.FailAs("0A000", "an UPDATE that reads and sets static column %s cannot also set regular columns; "+
+		if slices.Contains(set.Columns, c) && b.reads(c, eval.ColumnsOf(set.Values...)) {
+			eval.FailAs("0A000", "an UPDATE that reads and sets static column %s cannot also set regular columns; "+
 				"use two statements", c.Name)
 		}
 	}

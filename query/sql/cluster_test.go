@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -97,10 +97,10 @@ func (c *client) page(text string, state []byte) (*query.Result, error) {
 func cells(res *query.Result) [][]string {
 	var of []*types.Type
 	for _, c := range res.Columns {
-		of = append(of, operators.Stored(c.Type))
+		of = append(of, eval.Stored(c.Type))
 	}
 	rows := make([][]string, res.RowCount)
-	for _, v := range operators.Decode(res.Rows, res.RowCount, of) {
+	for _, v := range eval.Decode(res.Rows, res.RowCount, of) {
 		for i, null := range v.Null {
 			if null {
 				rows[i] = append(rows[i], "null")

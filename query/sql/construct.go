@@ -4,13 +4,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
 // constructs bind the calls that need their arguments as syntax. One that returns nil leaves the call to the functions
 // of its name. The map is filled by init functions only.
-var constructs = map[string]func(k *block, e *syntax.Expr) *operators.Expr{}
+var constructs = map[string]func(k *block, e *syntax.Expr) *eval.Expr{}
 
 // bareFunctions are called without parentheses, unless a column has the same name.
 var bareFunctions = strings.Fields("current_date current_time current_timestamp localtime localtimestamp " +
@@ -26,17 +26,17 @@ type parameter struct {
 var parameters = map[string][]parameter{}
 
 func init() {
-	constructs["COLLATE"] = func(k *block, e *syntax.Expr) *operators.Expr {
+	constructs["COLLATE"] = func(k *block, e *syntax.Expr) *eval.Expr {
 		x := k.expr(e.Args[0])
 		if name := e.Args[1].Text; !slices.Contains([]string{"default", "C", "POSIX", "ucs_basic", "C.utf8"}, name) {
-			operators.FailAs("42704", `collation %q does not exist; text is always ordered by code point, as in "C"`, name)
+			eval.FailAs("42704", `collation %q does not exist; text is always ordered by code point, as in "C"`, name)
 		}
 		if !k.loose[x] && !x.Type.IsText() && len(x.Type.Elems) == 0 {
-			operators.FailAs("42804", "collations are not supported by type %s", x.Type)
+			eval.FailAs("42804", "collations are not supported by type %s", x.Type)
 		}
 		return x
 	}
-	define(3, 3, func(b *binder, _ string, a []*operators.Expr) *operators.Expr {
+	define(3, 3, func(b *binder, _ string, a []*eval.Expr) *eval.Expr {
 		return b.function("OR", b.function("BETWEEN", a...), b.function("BETWEEN", a[0], a[2], a[1]))
 	}, "BETWEEN SYMMETRIC")
 }
@@ -53,10 +53,10 @@ func positional(e *syntax.Expr) *syntax.Expr {
 	for n, name := range e.Names {
 		i := slices.IndexFunc(list, func(p parameter) bool { return p.name == name })
 		if i < 0 {
-			operators.FailAs("42883", "function %s has no parameter named %s", e.Text, name)
+			eval.FailAs("42883", "function %s has no parameter named %s", e.Text, name)
 		}
 		if out.Args[i] != nil {
-			operators.FailAs("42601", "the parameter %s of function %s is given more than once", name, e.Text)
+			eval.FailAs("42601", "the parameter %s of function %s is given more than once", name, e.Text)
 		}
 		out.Args[i] = e.Args[unnamed+n]
 	}
@@ -64,7 +64,7 @@ func positional(e *syntax.Expr) *syntax.Expr {
 		switch {
 		case out.Args[i] != nil:
 		case p.otherwise == "":
-			operators.FailAs("42883", "function %s requires the argument %s", e.Text, p.name)
+			eval.FailAs("42883", "function %s requires the argument %s", e.Text, p.name)
 		default:
 			out.Args[i] = &syntax.Expr{Kind: syntax.String, At: e.At, End: e.End, Text: p.otherwise}
 		}
@@ -73,7 +73,7 @@ func positional(e *syntax.Expr) *syntax.Expr {
 }
 
 // construct binds what is not the plain call of a function, or returns nil.
-func (k *block) construct(e *syntax.Expr) *operators.Expr {
+func (k *block) construct(e *syntax.Expr) *eval.Expr {
 	if bind := constructs[e.Text]; bind != nil && len(e.Path) == 0 {
 		if x := bind(k, e); x != nil {
 			return x
@@ -91,11 +91,11 @@ func (k *block) construct(e *syntax.Expr) *operators.Expr {
 		return k.nullTest(e)
 	case isSetFunction(e):
 		return k.setCall(e)
-	case isForm || operators.Overloads(e.Text) != nil:
+	case isForm || eval.Overloads(e.Text) != nil:
 	case syntax.IsOperator(e.Text):
-		operators.FailAs("42883", "operator %s does not exist", e.Text)
+		eval.FailAs("42883", "operator %s does not exist", e.Text)
 	case e.Text == strings.ToUpper(e.Text) && !strings.HasPrefix(e.Text, "_"):
-		operators.FailAs("0A000", "%s is not supported here", strings.TrimSpace(e.Operator+" "+e.Text))
+		eval.FailAs("0A000", "%s is not supported here", strings.TrimSpace(e.Operator+" "+e.Text))
 	}
 	return nil
 }

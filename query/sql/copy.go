@@ -4,6 +4,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/copyformat"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -43,11 +44,11 @@ func CopyOf(p *plan.Plan) *Copy {
 func (b *binder) copy(st *syntax.Statement) relation {
 	c := st.Copy
 	if c.File {
-		operators.Fail(sqlstate.WithHint(sqlstate.Errorf("0A000", "COPY cannot use a file or program on the server"),
+		eval.Fail(sqlstate.WithHint(sqlstate.Errorf("0A000", "COPY cannot use a file or program on the server"),
 			`Use psql's \copy, COPY … FROM STDIN or TO STDOUT, or the commands nodedb load and nodedb unload.`))
 	}
 	if len(st.Markers) > 0 {
-		operators.FailAs("42P02", "bind parameters are not allowed in COPY")
+		eval.FailAs("42P02", "bind parameters are not allowed in COPY")
 	}
 	b.Copy, b.plan.Kind = &Copy{}, "COPY"
 	r, names := relation{node: &operators.One{}}, []string(nil)
@@ -71,7 +72,7 @@ func (b *binder) copy(st *syntax.Statement) relation {
 		names = append(names, f.name)
 	}
 	b.at = 0
-	b.Copy.Format = operators.Must(copyformat.NewOptions(c.Options, names, c.In))
+	b.Copy.Format = eval.Must(copyformat.NewOptions(c.Options, names, c.In))
 	return r
 }
 
@@ -81,7 +82,7 @@ func (b *binder) copiedQuery(f *syntax.From) *syntax.Query {
 	if names == nil {
 		var noTable error // a view has its own order, and the query reports any other cause
 		func() {
-			defer operators.Catch(&noTable)
+			defer eval.Catch(&noTable)
 			for _, c := range b.writtenTable(f).Declared() {
 				names = append(names, c.Name)
 			}

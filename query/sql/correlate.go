@@ -3,13 +3,14 @@ package sql
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
 // free gives the columns that a tree looks at and doesn't have: those of queries around it.
-func free(n operators.Node) operators.Set {
+func free(n operators.Node) eval.Set {
 	s := n.Shape()
-	own, inner := s.Uses(), operators.Set(nil)
+	own, inner := s.Uses(), eval.Set(nil)
 	for _, in := range s.Inputs {
 		own, inner = own.Without(operators.Outputs(*in)), inner.Or(free(*in))
 	}
@@ -19,9 +20,9 @@ func free(n operators.Node) operators.Set {
 // apply makes a correlated subquery one that runs once for all outer values.
 func (b *binder) apply(a *operators.Apply) *operators.Apply {
 	outer := free(a.Sub)
-	if a.Number = operators.Integer(0); !outer.Empty() {
+	if a.Number = eval.Integer(0); !outer.Empty() {
 		a.Outer, a.Number = b.columnsOf(outer), b.column("outer row", bigint)
-		a.Domain = &operators.Given{Name: "Outer values", Columns: outer.Or(operators.ColumnsOf(a.Number))}
+		a.Domain = &operators.Given{Name: "Outer values", Columns: outer.Or(eval.ColumnsOf(a.Number))}
 		a.Sub = b.forEach(a, a.Sub)
 	}
 	return a
@@ -46,7 +47,7 @@ func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 		n.Equal = append(n.Equal, b.bothSides(a, &n.Left, &n.Right)...)
 		return n
 	case *operators.GapFill:
-		operators.FailAs("0A000", "%s cannot be part of a query that references columns of an outer query", gapfillName)
+		eval.FailAs("0A000", "%s cannot be part of a query that references columns of an outer query", gapfillName)
 	case *operators.Group:
 		n.Keys, n.As = slices.Concat(n.Keys, b.columnsOf(a.Domain.Columns)), slices.Concat(n.As, a.Domain.Columns.List())
 		if n.Seed != nil {
@@ -75,11 +76,11 @@ func (b *binder) fullJoinForEach(a *operators.Apply, n *operators.OuterJoin) ope
 	for _, c := range b.columnsOf(a.Domain.Columns) {
 		theirs, merged := b.column(c.Name, c.Type), b.column(c.Name, c.Type)
 		right.Exprs, right.As = append(right.Exprs, c), append(right.As, theirs.Index)
-		either.Exprs = append(either.Exprs, operators.Form(operators.OpCoalesce, c.Type, c, theirs))
+		either.Exprs = append(either.Exprs, eval.Form(eval.OpCoalesce, c.Type, c, theirs))
 		either.As = append(either.As, merged.Index)
 		out.Exprs, out.As = append(out.Exprs, merged), append(out.As, c.Index)
 		if c.Index == a.Number.Index {
-			n.On = append(n.On, operators.Compare("=", c, theirs))
+			n.On = append(n.On, eval.Compare("=", c, theirs))
 		}
 	}
 	n.Left, n.Right = b.forEach(a, n.Left), right
@@ -104,7 +105,7 @@ func (b *binder) recursionForEach(a *operators.Apply, n *operators.Recursion) op
 	n.First, n.Last.Columns = b.forEach(a, n.First), n.Last.Columns.Or(a.Domain.Columns)
 	n.Columns = append(n.Columns, a.Number)
 	if !carries(n.Next, n.Last) || !free(n.Next).Empty() {
-		operators.FailAs("0A000", "this recursive term cannot be part of a query that references columns of an outer query")
+		eval.FailAs("0A000", "this recursive term cannot be part of a query that references columns of an outer query")
 	}
 	return n
 }
@@ -125,11 +126,11 @@ func carries(n operators.Node, last *operators.Given) bool {
 }
 
 // bothSides gives the domain to the left side of a join, and a copy to the right where that needs one; then the copies have to be equal.
-func (b *binder) bothSides(a *operators.Apply, left, right *operators.Node) (on []*operators.Expr) {
+func (b *binder) bothSides(a *operators.Apply, left, right *operators.Node) (on []*eval.Expr) {
 	if *left = b.forEach(a, *left); free(*right).Empty() {
 		return nil
 	}
 	number := b.column(a.Number.Name, bigint)
-	*right = &operators.Project{Input: b.forEach(a, *right), Exprs: []*operators.Expr{a.Number}, As: []int{number.Index}, Hides: a.Domain.Columns}
-	return []*operators.Expr{operators.Compare("=", a.Number, number)}
+	*right = &operators.Project{Input: b.forEach(a, *right), Exprs: []*eval.Expr{a.Number}, As: []int{number.Index}, Hides: a.Domain.Columns}
+	return []*eval.Expr{eval.Compare("=", a.Number, number)}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -23,23 +24,23 @@ func (s *Scan) hasExpired() bool {
 }
 
 // selectorOf returns the scan's column for a column of its table, or nil.
-func (s *Scan) selectorOf(name string) *operators.Expr {
+func (s *Scan) selectorOf(name string) *eval.Expr {
 	if i := slices.IndexFunc(s.Selectors, func(c Selector) bool { return !c.Computed && c.Name == name }); i >= 0 {
 		return s.Selectors[i].Expr
 	}
 	return nil
 }
 
-func (s *Scan) time() *operators.Expr { return s.selectorOf(s.Table.Clustering[0].Name) }
+func (s *Scan) time() *eval.Expr { return s.selectorOf(s.Table.Clustering[0].Name) }
 
 // noteBuckets marks the scans whose time buckets are among the keys of a GROUP BY.
-func (b *binder) noteBuckets(keys []*operators.Expr) {
+func (b *binder) noteBuckets(keys []*eval.Expr) {
 	for _, s := range b.Scans {
 		s.noteBuckets(keys)
 	}
 }
 
-func (s *Scan) noteBuckets(keys []*operators.Expr) {
+func (s *Scan) noteBuckets(keys []*eval.Expr) {
 	if s.hasExpired() && s.time() != nil && operators.HasTimeBucket(s.time(), keys...) {
 		s.lacksExpired = "they are used only by a plain GROUP BY of the table itself, without joins, grouping sets, " +
 			"unions or a WITH query that is read twice"
@@ -47,7 +48,7 @@ func (s *Scan) noteBuckets(keys []*operators.Expr) {
 }
 
 // noteBucketsBelow is noteBuckets for the scans whose time has another column above a UNION ALL or a shared WITH query.
-func (b *binder) noteBucketsBelow(n operators.Node, keys []*operators.Expr) {
+func (b *binder) noteBucketsBelow(n operators.Node, keys []*eval.Expr) {
 	b.check()
 	n, over := below(n)
 	keys = over(keys...)
@@ -65,7 +66,7 @@ func (b *binder) noteBucketsBelow(n operators.Node, keys []*operators.Expr) {
 }
 
 // CheckExpired fails if a query needs the expired points of the scan's table, and their rollups can't stand for them.
-func (s *Scan) CheckExpired(x *operators.Run) {
+func (s *Scan) CheckExpired(x *eval.Run) {
 	if s.lacksExpired == "" {
 		return
 	}
@@ -75,7 +76,7 @@ func (s *Scan) CheckExpired(x *operators.Run) {
 		r.narrow(x, e)
 	}
 	if r.First < s.Table.Series.Cutoff() && r.First <= r.Last {
-		operators.FailAs(sqlstate.FeatureNotSupported, "%s", s.expiredMessage(s.lacksExpired))
+		eval.FailAs(sqlstate.FeatureNotSupported, "%s", s.expiredMessage(s.lacksExpired))
 	}
 }
 
@@ -114,7 +115,7 @@ func (b *binder) withExpired(g *operators.Group) operators.Node {
 		s.lacksExpired = ""
 		return g
 	}
-	if i := slices.IndexFunc(g.Calls, func(c *operators.Call) bool { return unmergeable(c) || c.User != nil }); i >= 0 {
+	if i := slices.IndexFunc(g.Calls, func(c *eval.Call) bool { return unmergeable(c) || c.User != nil }); i >= 0 {
 		s.lacksExpired = "they have nothing for " + g.Calls[i].As.Name
 		return g
 	}
@@ -142,10 +143,10 @@ func (e *expired) group(like *operators.Group) operators.Node {
 	name := e.points.Table.Clustering[0].Name
 	start, last := e.stored(name, e.points.time()), e.stored(name+schema.RollupLast, e.points.time())
 	at := e.rollups.time()
-	cutoff := operators.Constant(at.Type, types.AppendInt64(nil, e.points.Table.Series.Cutoff()))
-	where := []*operators.Expr{operators.Compare("<", at, cutoff)}
+	cutoff := eval.Constant(at.Type, types.AppendInt64(nil, e.points.Table.Series.Cutoff()))
+	where := []*eval.Expr{eval.Compare("<", at, cutoff)}
 	for _, c := range e.points.Where { // a step counts if all of it meets the conditions
-		if where = append(where, e.at(c, start)); !operators.ColumnsOf(c).Has(e.points.time().Index) {
+		if where = append(where, e.at(c, start)); !eval.ColumnsOf(c).Has(e.points.time().Index) {
 			continue
 		}
 		if terms := operators.TimeTerms(e.points.time(), c); len(terms) != 1 || terms[0] != c {
@@ -156,13 +157,13 @@ func (e *expired) group(like *operators.Group) operators.Node {
 	e.rollups.Where = where
 	g := &operators.Group{Input: e.rollups}
 	out := &operators.Project{Input: g}
-	give := func(value *operators.Expr, as int) {
-		out.Exprs, out.As = append(out.Exprs, operators.Cast(value, e.columns[as].Type)), append(out.As, as)
+	give := func(value *eval.Expr, as int) {
+		out.Exprs, out.As = append(out.Exprs, eval.Cast(value, e.columns[as].Type)), append(out.As, as)
 	}
 	for i, key := range like.Keys {
 		value := e.at(key, start)
 		for _, term := range operators.TimeTerms(e.points.time(), key) {
-			value = operators.Required(value, operators.Same(e.at(term, start), e.at(term, last)), sqlstate.FeatureNotSupported,
+			value = eval.Required(value, eval.Same(e.at(term, start), e.at(term, last)), sqlstate.FeatureNotSupported,
 				e.points.expiredMessage("its buckets do not consist of whole steps of the rollups"))
 		}
 		column := e.column(e.columns[like.As[i]].Name, key.Type)
@@ -185,23 +186,23 @@ func (e *expired) group(like *operators.Group) operators.Node {
 
 // stored returns a column of the rollup table with the type of one of the points. It is NULL if there is none: the
 // column was added after the last window expired.
-func (e *expired) stored(name string, like *operators.Expr) *operators.Expr {
+func (e *expired) stored(name string, like *eval.Expr) *eval.Expr {
 	c := e.rollups.selectorOf(name)
 	switch {
 	case c == nil:
-		return operators.Constant(like.Type, nil)
+		return eval.Constant(like.Type, nil)
 	case c.Type.Kind == types.Timestamp && !c.Type.Equal(like.Type): // the same milliseconds, as a wall clock
-		return operators.Form(operators.OpCast, like.Type, c)
+		return eval.Form(eval.OpCast, like.Type, c)
 	}
 	return c
 }
 
 // at says an expression of the points' partition key and time in terms of the rollup table, for one time of a step.
-func (e *expired) at(x, time *operators.Expr) *operators.Expr {
+func (e *expired) at(x, time *eval.Expr) *eval.Expr {
 	if x.Volatile() {
 		e.why = "they cannot decide " + x.String()
 	}
-	return x.Replace(func(c *operators.Expr) *operators.Expr {
+	return x.Replace(func(c *eval.Expr) *eval.Expr {
 		i := slices.IndexFunc(e.points.Selectors, func(s Selector) bool { return s.Expr == c })
 		if i < 0 {
 			return nil
@@ -226,9 +227,9 @@ func (e *expired) at(x, time *operators.Expr) *operators.Expr {
 }
 
 // fieldOf returns the name of the column with rollups that an expression is, or is a wider number of; or "".
-func (e *expired) fieldOf(x *operators.Expr) string {
-	if x = x.Relabelled(); x.Op == operators.OpCast && operators.ClassOf(x.Type) == operators.Decimals &&
-		operators.ClassOf(x.Args[0].Type) == operators.Ints {
+func (e *expired) fieldOf(x *eval.Expr) string {
+	if x = x.Relabelled(); x.Op == eval.OpCast && eval.ClassOf(x.Type) == eval.Decimals &&
+		eval.ClassOf(x.Args[0].Type) == eval.Ints {
 		x = x.Args[0].Relabelled()
 	}
 	c, ok := e.points.Table.Column(x.Name)
@@ -243,24 +244,24 @@ func (e *expired) fieldOf(x *operators.Expr) string {
 
 // requireSummaries makes a query fail on a step that shows no summary of a masked column which the query reads. The role
 // then lacks UNMASK, or an earlier release, which left masked columns out, has summarised the step.
-func (e *expired) requireSummaries(step *operators.Expr) *operators.Expr {
+func (e *expired) requireSummaries(step *eval.Expr) *eval.Expr {
 	for _, name := range e.masked {
-		summarised := operators.Not(operators.IsNull(e.stored(name+schema.RollupCount, operators.Integer(0))))
-		step = operators.Required(step, summarised, sqlstate.FeatureNotSupported,
+		summarised := eval.Not(eval.IsNull(e.stored(name+schema.RollupCount, eval.Integer(0))))
+		step = eval.Required(step, summarised, sqlstate.FeatureNotSupported,
 			e.points.expiredMessage("they show nothing of the masked column "+name))
 	}
 	return step
 }
 
 // merge returns the aggregate of the rollup table that gives a partial aggregate of the points, or nil.
-func (e *expired) merge(c *operators.Call) *operators.Call {
+func (e *expired) merge(c *eval.Call) *eval.Call {
 	time, timeName := e.points.time(), e.points.Table.Clustering[0].Name
-	call := func(name string, args ...*operators.Expr) *operators.Call {
+	call := func(name string, args ...*eval.Expr) *eval.Call {
 		t := args[0].Type
-		if name == "sum" && operators.ClassOf(t) != operators.Floats {
+		if name == "sum" && eval.ClassOf(t) != eval.Floats {
 			t = decimal
 		}
-		return &operators.Call{Name: name, Args: args, As: e.column(c.As.Name, t)}
+		return &eval.Call{Name: name, Args: args, As: e.column(c.As.Name, t)}
 	}
 	isTime := func(i int) bool { return c.Args[i].Relabelled() == time }
 	end := map[string][3]string{ // of the values, of the first or last point, and of its time
@@ -282,7 +283,7 @@ func (e *expired) merge(c *operators.Call) *operators.Call {
 	switch field := e.fieldOf(c.Args[0]); {
 	case field == "":
 	case c.Name == "count":
-		return call("sum", operators.Form(operators.OpCoalesce, bigint, e.stored(field+schema.RollupCount, c.As), operators.Integer(0)))
+		return call("sum", eval.Form(eval.OpCoalesce, bigint, e.stored(field+schema.RollupCount, c.As), eval.Integer(0)))
 	case c.Name == "sum":
 		return call("sum", e.stored(field+schema.RollupSum, c.As))
 	case extreme:

@@ -7,13 +7,13 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-func (k *block) exprs(list []*syntax.Expr) (out []*operators.Expr) {
+func (k *block) exprs(list []*syntax.Expr) (out []*eval.Expr) {
 	for _, e := range list {
 		out = append(out, k.expr(e))
 	}
@@ -21,15 +21,15 @@ func (k *block) exprs(list []*syntax.Expr) (out []*operators.Expr) {
 }
 
 // as binds an expression that has to be of a type.
-func (k *block) as(e *syntax.Expr, t *types.Type) *operators.Expr {
+func (k *block) as(e *syntax.Expr, t *types.Type) *eval.Expr {
 	x := k.expr(e)
 	if k.at = e.At; !k.fits(x, t) {
-		operators.FailAs(sqlstate.DatatypeMismatch, "%s is of type %s, but %s is required", x, x.Type, t)
+		eval.FailAs(sqlstate.DatatypeMismatch, "%s is of type %s, but %s is required", x, x.Type, t)
 	}
 	return k.convert(x, t)
 }
 
-func (k *block) expr(e *syntax.Expr) *operators.Expr {
+func (k *block) expr(e *syntax.Expr) *eval.Expr {
 	k.charge(exprBytes + len(k.columns)/8)
 	if len(k.groupedParts) > 0 && (e.Kind == syntax.Subquery || isSetFunction(e)) && k.groupedParts[k.textOf(e)] != nil {
 		return k.groupedParts[k.textOf(e)]
@@ -55,7 +55,7 @@ func (k *block) expr(e *syntax.Expr) *operators.Expr {
 	return k.call(e)
 }
 
-func (k *block) name(e *syntax.Expr) *operators.Expr {
+func (k *block) name(e *syntax.Expr) *eval.Expr {
 	if f, members := k.find(e); len(members) > 0 && f.scan != nil {
 		return k.selector(e)
 	} else if f != nil {
@@ -89,7 +89,7 @@ func (k *block) name(e *syntax.Expr) *operators.Expr {
 	return k.call(&syntax.Expr{Kind: syntax.Call, At: e.At, End: e.End, Text: name})
 }
 
-func (k *block) cast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
+func (k *block) cast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	k.at = e.At
 	if x := k.timeCast(e, args); x != nil {
 		return x
@@ -100,7 +100,7 @@ func (k *block) cast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
 	return k.convert(args[0], typeNamed(e.Text))
 }
 
-func (k *block) call(e *syntax.Expr) *operators.Expr {
+func (k *block) call(e *syntax.Expr) *eval.Expr {
 	e = positional(e)
 	if x := k.overridden(e); x != nil {
 		return x
@@ -110,20 +110,20 @@ func (k *block) call(e *syntax.Expr) *operators.Expr {
 	}
 	name := cmp.Or(synonyms[e.Text], e.Text)
 	_, isForm := forms[name]
-	_, isWindow := operators.WindowArgs[name]
+	_, isWindow := eval.WindowArgs[name]
 	switch {
 	case k.isUserAggregate(e): // with its keyspace, it may have the name of a built-in function
 		return k.userAggregate(e)
 	case e.Over != nil:
 		return k.window(name, e)
 	case isWindow:
-		operators.FailAs(sqlstate.WrongObjectType, "window function %s requires an OVER clause", name)
-	case operators.FoldOf(name) != nil && len(e.Path) == 0:
+		eval.FailAs(sqlstate.WrongObjectType, "window function %s requires an OVER clause", name)
+	case eval.FoldOf(name) != nil && len(e.Path) == 0:
 		return k.aggregate(name, e)
 	case e.Distinct || e.Order != nil || e.Filter != nil:
-		operators.FailAs(sqlstate.WrongObjectType,
+		eval.FailAs(sqlstate.WrongObjectType,
 			"%s is not an aggregate function, so DISTINCT, ORDER BY and FILTER are not allowed", name)
-	case len(e.Path) > 0 || !isForm && operators.Overloads(name) == nil:
+	case len(e.Path) > 0 || !isForm && eval.Overloads(name) == nil:
 		return k.selector(e)
 	}
 	args := k.exprs(e.Args)
@@ -132,7 +132,7 @@ func (k *block) call(e *syntax.Expr) *operators.Expr {
 }
 
 // selector has a scan compute what only CQL can: writetime(c), m['key'], a member of a user type, any function of CQL's.
-func (k *block) selector(e *syntax.Expr) *operators.Expr {
+func (k *block) selector(e *syntax.Expr) *eval.Expr {
 	var scan *Scan
 	written, ok := k.asCQL(e, &scan)
 	for i := 0; scan == nil && i < len(k.scope.fields); i++ { // such as uuid()
@@ -145,7 +145,7 @@ func (k *block) selector(e *syntax.Expr) *operators.Expr {
 			return scan.Selectors[i].Expr
 		}
 		func() {
-			defer operators.Catch(&err)
+			defer eval.Catch(&err)
 			p = k.use("SELECT %s FROM %s", written, scan.name())
 		}()
 	}
@@ -155,11 +155,11 @@ func (k *block) selector(e *syntax.Expr) *operators.Expr {
 	}
 	switch {
 	case near != "" && (err == nil || dberr.Of(err).Reason == dberr.UndefinedFunction):
-		operators.FailAs(sqlstate.UndefinedFunction, "Unknown function %s%s", e.Text, near)
+		eval.FailAs(sqlstate.UndefinedFunction, "Unknown function %s%s", e.Text, near)
 	case err != nil:
-		operators.Fail(err)
+		eval.Fail(err)
 	case p == nil || p.Body.(*plan.Select).Grouped:
-		operators.FailAs(sqlstate.UndefinedFunction,
+		eval.FailAs(sqlstate.UndefinedFunction,
 			"%s is not supported in SQL; CQL functions can be used only as scalar functions of constants and "+
 				"the columns of one table", k.title(e))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
@@ -44,13 +45,13 @@ func (b *binder) from(f *syntax.From, s *scope) relation {
 	}
 	if r, ok := b.view(f); ok {
 		if f.Time != nil && f.Time.Versions {
-			operators.FailAs("42809", "%s is a view, but only the rows of a table have versions", f.Name)
+			eval.FailAs("42809", "%s is a view, but only the rows of a table have versions", f.Name)
 		}
 		return r.named(f)
 	}
 	if r, ok := b.catalog(f); ok {
 		if b.past != nil {
-			operators.FailAs(sqlstate.FeatureNotSupported, "cannot read the past of %s: system tables have no history", f.Name)
+			eval.FailAs(sqlstate.FeatureNotSupported, "cannot read the past of %s: system tables have no history", f.Name)
 		}
 		return r.named(f)
 	}
@@ -94,7 +95,7 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 	right := b.from(f.Right, &after)
 	isLateral := dependsOn(right.node, left.node)
 	if b.at = f.At; isLateral && (f.Join == "right" || f.Join == "full") {
-		operators.FailAs("42P10", "a LATERAL reference requires an inner join or a LEFT JOIN")
+		eval.FailAs("42P10", "a LATERAL reference requires an inner join or a LEFT JOIN")
 	}
 	fields, on := b.using(f, slices.Clone(left.fields), slices.Clone(right.fields))
 	if f.AsOf {
@@ -116,7 +117,7 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 		k.where(f.On)
 		a := b.apply(&operators.Apply{Input: left.node, Sub: filter(k.node, on...), Test: operators.Exists, As: b.column("matched", boolean)})
 		if f.Join == "anti" {
-			return relation{filter(a, operators.Not(a.As)), left.fields}
+			return relation{filter(a, eval.Not(a.As)), left.fields}
 		}
 		return relation{filter(a, a.As), left.fields}
 	}
@@ -129,7 +130,7 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 		return relation{j, fields}
 	}
 	if dependsOn(k.node, left.node) {
-		operators.FailAs("0A000", "a subquery in the ON clause of a FULL JOIN can reference only the right side")
+		eval.FailAs("0A000", "a subquery in the ON clause of a FULL JOIN can reference only the right side")
 	}
 	j := &operators.OuterJoin{Left: left.node, Right: k.node, On: on, Full: f.Join == "full"}
 	j.Column = b.columnAt
@@ -143,27 +144,27 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 func (b *binder) sample(r relation, f *syntax.From, s *scope) relation {
 	k := b.newBlock(relation{node: &operators.One{}}, s)
 	percent := k.as(f.Sample, double)
-	keys := []*operators.Expr{operators.Form(operators.OpNow, timestamp), constant(text, strconv.Itoa(f.At))}
+	keys := []*eval.Expr{eval.Form(eval.OpNow, timestamp), constant(text, strconv.Itoa(f.At))}
 	if f.Seed != nil {
-		keys = []*operators.Expr{k.as(f.Seed, double)}
+		keys = []*eval.Expr{k.as(f.Seed, double)}
 	}
 	scan, ok := r.node.(*Scan)
 	if b.at = f.At; !ok {
-		operators.FailAs("42809", "TABLESAMPLE can be applied only to a table")
+		eval.FailAs("42809", "TABLESAMPLE can be applied only to a table")
 	}
 	if !percent.Fixed() || !keys[0].Fixed() {
-		operators.FailAs("0A000", "the arguments of TABLESAMPLE must be constants or bind parameters")
+		eval.FailAs("0A000", "the arguments of TABLESAMPLE must be constants or bind parameters")
 	}
 	key := scan.primaryKey()
 	if key == nil {
 		key = r.exprs()
 	}
-	r.node = filter(scan, operators.Sampled(percent, append(keys, key...)...))
+	r.node = filter(scan, eval.Sampled(percent, append(keys, key...)...))
 	return r
 }
 
 // using gives the fields of a join, and the conditions of its USING.
-func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on []*operators.Expr) {
+func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on []*eval.Expr) {
 	names := f.Using
 	for _, l := range left {
 		if f.Natural && !l.hidden && !l.generated && lookup(right, l.name) != nil {
@@ -176,7 +177,7 @@ func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on 
 	for _, name := range names {
 		l, r := lookup(left, name), lookup(right, name)
 		if l == nil || r == nil {
-			operators.FailAs(sqlstate.UndefinedColumn,
+			eval.FailAs(sqlstate.UndefinedColumn,
 				"column %s in the USING clause must exist on both sides of the join", name)
 		}
 		both := field{Expr: l.Expr, name: name}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -20,7 +20,7 @@ var synonyms = map[string]string{
 // form is a function or operator that takes values of any type.
 type form struct {
 	least, most int // arguments
-	bind        func(b *binder, name string, args []*operators.Expr) *operators.Expr
+	bind        func(b *binder, name string, args []*eval.Expr) *eval.Expr
 }
 
 // forms is filled by init functions only.
@@ -28,7 +28,7 @@ var forms = map[string]form{}
 
 const many = math.MaxInt
 
-func define(least, most int, bind func(*binder, string, []*operators.Expr) *operators.Expr, names ...string) {
+func define(least, most int, bind func(*binder, string, []*eval.Expr) *eval.Expr, names ...string) {
 	for _, name := range names {
 		forms[name] = form{least, most, bind}
 	}
@@ -42,37 +42,37 @@ func init() {
 	define(2, 2, (*binder).contains, "CONTAINS", "CONTAINS KEY")
 	define(2, many, (*binder).concat, "||")
 	define(1, many, (*binder).concat, "concat", "concat_ws")
-	define(3, 3, func(b *binder, _ string, a []*operators.Expr) *operators.Expr {
+	define(3, 3, func(b *binder, _ string, a []*eval.Expr) *eval.Expr {
 		return b.function("AND", b.function(">=", a[0], a[1]), b.function("<=", a[0], a[2]))
 	}, "BETWEEN")
-	define(2, 2, func(b *binder, _ string, a []*operators.Expr) *operators.Expr {
+	define(2, 2, func(b *binder, _ string, a []*eval.Expr) *eval.Expr {
 		first := b.alike(a...)[0]
-		if b.onPostgresPort() && operators.Widens(first.Type, bigint) && !b.loose[a[0]] { // integers are compared as they are
+		if b.onPostgresPort() && eval.Widens(first.Type, bigint) && !b.loose[a[0]] { // integers are compared as they are
 			first = a[0]
 		}
-		return b.function("CASE", b.function("=", a...), operators.Constant(first.Type, nil), first)
+		return b.function("CASE", b.function("=", a...), eval.Constant(first.Type, nil), first)
 	}, "nullif")
 }
 
 func functionNames() []string {
-	names := slices.AppendSeq(slices.AppendSeq(operators.FunctionNames(), maps.Keys(forms)), maps.Keys(synonyms))
+	names := slices.AppendSeq(slices.AppendSeq(eval.FunctionNames(), maps.Keys(forms)), maps.Keys(synonyms))
 	return append(slices.AppendSeq(names, maps.Keys(setFunctions)), "grouping", gapfillName, "locf", "interpolate")
 }
 
 // function applies a scalar function or an operator.
-func (b *binder) function(name string, args ...*operators.Expr) *operators.Expr {
+func (b *binder) function(name string, args ...*eval.Expr) *eval.Expr {
 	for _, a := range args {
 		b.charge(termBytes * a.Terms())
 	}
 	if (name == "CASE OF" || name == "nullif") && len(args) > 0 && args[0].Volatile() { // they use it more than once
 		value := b.columnFor("value", args[0].Type, args[0])
-		return operators.Let(value, args[0], b.reported(name, slices.Concat([]*operators.Expr{value}, args[1:])))
+		return eval.Let(value, args[0], b.reported(name, slices.Concat([]*eval.Expr{value}, args[1:])))
 	}
 	return b.reported(name, args)
 }
 
 // resolve chooses the form or overload of a name. It changes args.
-func (b *binder) resolve(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) resolve(name string, args []*eval.Expr) *eval.Expr {
 	if x := b.overNested(name, args); x != nil {
 		return x
 	}
@@ -84,57 +84,57 @@ func (b *binder) resolve(name string, args []*operators.Expr) *operators.Expr {
 		return f.bind(b, name, args)
 	}
 	var signatures [][]*types.Type
-	for _, f := range operators.Overloads(name) {
+	for _, f := range eval.Overloads(name) {
 		signatures = append(signatures, f.Args)
 	}
-	return operators.Overloads(name)[b.overload(name, signatures, args)].Call(args...)
+	return eval.Overloads(name)[b.overload(name, signatures, args)].Call(args...)
 }
 
 func takes(name string, n, least, most int) {
 	if n < least || n > most {
-		operators.FailAs(sqlstate.UndefinedFunction, "%s does not accept %d arguments", name, n)
+		eval.FailAs(sqlstate.UndefinedFunction, "%s does not accept %d arguments", name, n)
 	}
 }
 
-func (b *binder) logic(op string, args []*operators.Expr) *operators.Expr {
+func (b *binder) logic(op string, args []*eval.Expr) *eval.Expr {
 	if b.overload(op, [][]*types.Type{slices.Repeat([]*types.Type{boolean}, len(args))}, args); op == "NOT" {
-		return operators.Not(args[0])
+		return eval.Not(args[0])
 	}
-	return operators.Form(op, boolean, args...)
+	return eval.Form(op, boolean, args...)
 }
 
-func (b *binder) ofOneType(op string, args []*operators.Expr) *operators.Expr {
+func (b *binder) ofOneType(op string, args []*eval.Expr) *eval.Expr {
 	convert := b.operands
 	if choosing[op] || op == "IN" && len(args) > 2 && args[0].Type.Kind == types.Float { // a list takes its own common type
 		convert = b.alike
 	}
 	switch args = convert(args...); op {
 	case "SAME":
-		return operators.Same(args[0], args[1])
+		return eval.Same(args[0], args[1])
 	case "IS NULL":
-		return operators.IsNull(args[0])
+		return eval.IsNull(args[0])
 	case "coalesce":
-		return operators.Form(operators.OpCoalesce, args[0].Type, args...)
+		return eval.Form(eval.OpCoalesce, args[0].Type, args...)
 	case "least", "greatest":
-		return operators.Extreme(op, args...)
+		return eval.Extreme(op, args...)
 	case "IN":
-		if !slices.ContainsFunc(args[1:], func(e *operators.Expr) bool { return !e.Fixed() }) {
-			return operators.Form(operators.OpIn, boolean, args...)
+		if !slices.ContainsFunc(args[1:], func(e *eval.Expr) bool { return !e.Fixed() }) {
+			return eval.Form(eval.OpIn, boolean, args...)
 		}
 		for i := 1; i < len(args); i++ {
-			args[i] = operators.Compare("=", args[0], args[i])
+			args[i] = eval.Compare("=", args[0], args[i])
 		}
-		return operators.Form(operators.OpOr, boolean, args[1:]...)
+		return eval.Form(eval.OpOr, boolean, args[1:]...)
 	}
-	return operators.Compare(op, args[0], args[1])
+	return eval.Compare(op, args[0], args[1])
 }
 
-func (b *binder) cases(op string, args []*operators.Expr) *operators.Expr {
+func (b *binder) cases(op string, args []*eval.Expr) *eval.Expr {
 	subject := args[0]
 	if op == "CASE OF" {
 		args = args[1:]
 	}
-	var results []*operators.Expr
+	var results []*eval.Expr
 	for i := 0; i+1 < len(args); i += 2 {
 		if op == "CASE OF" {
 			args[i] = b.function("=", subject, args[i])
@@ -145,10 +145,10 @@ func (b *binder) cases(op string, args []*operators.Expr) *operators.Expr {
 	for i, r := range b.alike(append(results, args[len(args)-1])...) {
 		args[min(2*i+1, len(args)-1)] = r
 	}
-	return operators.Form(operators.OpCase, args[1].Type, args...)
+	return eval.Form(eval.OpCase, args[1].Type, args...)
 }
 
-func (b *binder) contains(op string, args []*operators.Expr) *operators.Expr {
+func (b *binder) contains(op string, args []*eval.Expr) *eval.Expr {
 	if b.loose[args[0]] {
 		args[0] = b.convert(args[0], types.NewList(b.settle(args[1]).Type.Freeze(), true))
 	}
@@ -158,17 +158,17 @@ func (b *binder) contains(op string, args []*operators.Expr) *operators.Expr {
 		part--
 	}
 	if !t.IsCollection() || part < 0 {
-		operators.FailAs(sqlstate.UndefinedFunction, "%s does not accept %s", op, t)
+		eval.FailAs(sqlstate.UndefinedFunction, "%s does not accept %s", op, t)
 	}
-	if operators.ClassOf(b.common(args[1], operators.Constant(t.Elems[part], nil))) != operators.ClassOf(t.Elems[part]) {
-		operators.Failf("%s cannot contain a value of type %s", t, args[1].Type)
+	if eval.ClassOf(b.common(args[1], eval.Constant(t.Elems[part], nil))) != eval.ClassOf(t.Elems[part]) {
+		eval.Failf("%s cannot contain a value of type %s", t, args[1].Type)
 	}
-	return operators.Contains(op, args[0], b.convert(args[1], t.Elems[part]), part)
+	return eval.Contains(op, args[0], b.convert(args[1], t.Elems[part]), part)
 }
 
-func (b *binder) concat(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) concat(name string, args []*eval.Expr) *eval.Expr {
 	if name == "||" && b.areBlobs(args) {
-		return operators.Overloads(name)[1].Call(b.alike(args...)...)
+		return eval.Overloads(name)[1].Call(b.alike(args...)...)
 	}
 	for i, a := range args {
 		if name != "||" {
@@ -178,9 +178,9 @@ func (b *binder) concat(name string, args []*operators.Expr) *operators.Expr {
 	}
 	switch name {
 	case "||":
-		return operators.Overloads(name)[0].Call(args...)
+		return eval.Overloads(name)[0].Call(args...)
 	case "concat":
 		args = slices.Insert(args, 0, constant(text, ""))
 	}
-	return operators.Concat(args...)
+	return eval.Concat(args...)
 }

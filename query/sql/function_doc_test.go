@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 func TestEveryFunctionIsDocumented(t *testing.T) {
@@ -36,7 +36,7 @@ func TestEveryFunctionIsDocumented(t *testing.T) {
 func checkArity(t *testing.T, name, args string) {
 	t.Helper()
 	var counts []int
-	for _, f := range operators.Overloads(name) {
+	for _, f := range eval.Overloads(name) {
 		counts = append(counts, len(f.Args))
 	}
 	word := regexp.MustCompile(`\w+`)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -13,8 +14,8 @@ const gapfillName = "time_bucket_gapfill"
 
 // gapfill is a block's call of time_bucket_gapfill.
 type gapfill struct {
-	bucket *operators.Expr   // the call of time_bucket that it stands for
-	limits []*operators.Expr // from its start and finish; see operators.GapFill
+	bucket *eval.Expr   // the call of time_bucket that it stands for
+	limits []*eval.Expr // from its start and finish; see operators.GapFill
 }
 
 func init() {
@@ -22,25 +23,25 @@ func init() {
 	constructs["locf"], constructs["interpolate"] = (*block).fill, (*block).fill
 }
 
-func (k *block) bucketWithoutGaps(e *syntax.Expr) *operators.Expr {
+func (k *block) bucketWithoutGaps(e *syntax.Expr) *eval.Expr {
 	if takes(e.Text, len(e.Args), 2, 4); e.Over != nil || e.Distinct || e.Order != nil || e.Filter != nil {
-		operators.FailAs(sqlstate.WrongObjectType, "%s does not accept OVER, DISTINCT, ORDER BY or FILTER", e.Text)
+		eval.FailAs(sqlstate.WrongObjectType, "%s does not accept OVER, DISTINCT, ORDER BY or FILTER", e.Text)
 	}
 	args := k.exprs(e.Args)
 	k.at = e.At
 	g := &gapfill{bucket: k.function("time_bucket", args[0], args[1])}
 	for i, limit := range args[2:] {
 		if !k.fits(limit, g.bucket.Type) {
-			operators.FailAs(sqlstate.DatatypeMismatch, "the start and finish of %s must be of type %s",
-				e.Text, operators.TypeName(g.bucket.Type))
+			eval.FailAs(sqlstate.DatatypeMismatch, "the start and finish of %s must be of type %s",
+				e.Text, eval.TypeName(g.bucket.Type))
 		}
-		g.limits = append(g.limits, operators.Compare([]string{">=", "<"}[i], g.bucket.Args[1], k.convert(limit, g.bucket.Type)))
+		g.limits = append(g.limits, eval.Compare([]string{">=", "<"}[i], g.bucket.Args[1], k.convert(limit, g.bucket.Type)))
 	}
-	if !g.bucket.Args[0].Fixed() || slices.ContainsFunc(g.limits, func(l *operators.Expr) bool { return !l.Args[1].Fixed() }) {
-		operators.FailAs(sqlstate.FeatureNotSupported, "the width, start and finish of %s must be the same for all rows", e.Text)
+	if !g.bucket.Args[0].Fixed() || slices.ContainsFunc(g.limits, func(l *eval.Expr) bool { return !l.Args[1].Fixed() }) {
+		eval.FailAs(sqlstate.FeatureNotSupported, "the width, start and finish of %s must be the same for all rows", e.Text)
 	}
-	if was := k.gapfill; was != nil && (!was.bucket.Equal(g.bucket) || !slices.EqualFunc(was.limits, g.limits, (*operators.Expr).Equal)) {
-		operators.FailAs(sqlstate.FeatureNotSupported, "all calls of %s in a SELECT must have the same arguments", e.Text)
+	if was := k.gapfill; was != nil && (!was.bucket.Equal(g.bucket) || !slices.EqualFunc(was.limits, g.limits, (*eval.Expr).Equal)) {
+		eval.FailAs(sqlstate.FeatureNotSupported, "all calls of %s in a SELECT must have the same arguments", e.Text)
 	}
 	k.gapfill = g
 	return g.bucket
@@ -48,23 +49,23 @@ func (k *block) bucketWithoutGaps(e *syntax.Expr) *operators.Expr {
 
 // fill binds locf and interpolate. They are window functions, whose window is the series of time_bucket_gapfill unless
 // OVER names another.
-func (k *block) fill(e *syntax.Expr) *operators.Expr {
+func (k *block) fill(e *syntax.Expr) *eval.Expr {
 	if k.countPart(); k.clause != overWindows {
-		operators.FailAs(sqlstate.WindowingError, "%s is allowed only in the select list and ORDER BY, "+
+		eval.FailAs(sqlstate.WindowingError, "%s is allowed only in the select list and ORDER BY, "+
 			"and not inside a window function or aggregate", e.Text)
 	}
 	if e.Distinct || e.Order != nil || e.Filter != nil {
-		operators.FailAs(sqlstate.WrongObjectType, "%s does not accept DISTINCT, ORDER BY or FILTER", e.Text)
+		eval.FailAs(sqlstate.WrongObjectType, "%s does not accept DISTINCT, ORDER BY or FILTER", e.Text)
 	}
 	defer k.enter(k.enter(overGroups))
 	args, w := k.exprs(e.Args), &operators.Window{Unit: "rows"}
 	if k.at = e.At; e.Text == "locf" {
 		takes(e.Text, len(args), 1, 2)
-		args = k.alike(append(args, operators.Constant(k.settle(args[0]).Type, nil))[:2]...)
+		args = k.alike(append(args, eval.Constant(k.settle(args[0]).Type, nil))[:2]...)
 	} else {
 		k.overload(e.Text, [][]*types.Type{{double}}, args)
 	}
-	w.Call = &operators.Call{Name: e.Text, Args: args, As: k.columnFor(k.title(e), args[0].Type, args...)}
+	w.Call = &eval.Call{Name: e.Text, Args: args, As: k.columnFor(k.title(e), args[0].Type, args...)}
 	k.later = append(k.later, w)
 	if e.Over == nil {
 		k.fills = append(k.fills, w)
@@ -72,7 +73,7 @@ func (k *block) fill(e *syntax.Expr) *operators.Expr {
 	}
 	over := k.based(*e.Over)
 	if k.at = e.At; over.Unit != "" || len(over.Order) == 0 {
-		operators.FailAs(sqlstate.WindowingError, "the window of %s requires an ORDER BY, and has no frame", e.Text)
+		eval.FailAs(sqlstate.WindowingError, "the window of %s requires an ORDER BY, and has no frame", e.Text)
 	}
 	for _, p := range over.Partition {
 		w.Partition = append(w.Partition, k.settle(k.expr(p)))
@@ -82,33 +83,33 @@ func (k *block) fill(e *syntax.Expr) *operators.Expr {
 }
 
 // orderFill sets the order of locf or interpolate. The second measures distances in it.
-func (b *binder) orderFill(w *operators.Window, order []operators.Order) {
+func (b *binder) orderFill(w *operators.Window, order []eval.Order) {
 	if w.Order = order; w.Call.Name != "interpolate" {
 		return
 	}
 	time := order[0].By
-	switch isNumber := operators.IsNumber(time.Type); {
-	case len(order) > 1 || !isNumber && (!operators.IsTime(time.Type) || time.Type.Kind == types.Duration):
-		operators.FailAs(sqlstate.WindowingError, "the window of interpolate must be ordered by one time or number")
-	case isNumber && operators.ClassOf(time.Type) != operators.Ints:
+	switch isNumber := eval.IsNumber(time.Type); {
+	case len(order) > 1 || !isNumber && (!eval.IsTime(time.Type) || time.Type.Kind == types.Duration):
+		eval.FailAs(sqlstate.WindowingError, "the window of interpolate must be ordered by one time or number")
+	case isNumber && eval.ClassOf(time.Type) != eval.Ints:
 		time = b.convert(time, double)
 	}
 	w.Call.Args = append(w.Call.Args, time)
 }
 
 // fillGaps adds the missing buckets above the block's groups, if it asks for that.
-func (k *block) fillGaps(keys []*operators.Expr, sets int) {
+func (k *block) fillGaps(keys []*eval.Expr, sets int) {
 	g := k.gapfill
 	if g == nil {
 		if k.fills != nil {
-			operators.FailAs(sqlstate.WindowingError, "%s requires either GROUP BY %s(…) or OVER (ORDER BY …)",
+			eval.FailAs(sqlstate.WindowingError, "%s requires either GROUP BY %s(…) or OVER (ORDER BY …)",
 				k.fills[0].Call.Name, gapfillName)
 		}
 		return
 	}
 	at := slices.IndexFunc(keys, g.bucket.Equal)
 	if at < 0 || sets > 1 {
-		operators.FailAs(sqlstate.GroupingError, "%s must be an item of GROUP BY, without grouping sets", gapfillName)
+		eval.FailAs(sqlstate.GroupingError, "%s must be an item of GROUP BY, without grouping sets", gapfillName)
 	}
 	n := &operators.GapFill{Input: k.node, Bucket: k.columns[k.group.As[at]], Width: g.bucket.Args[0], Column: k.columnAt}
 	n.Limits = append(k.limitsOf(g.bucket.Args[1]), g.limits...)
@@ -119,13 +120,13 @@ func (k *block) fillGaps(keys []*operators.Expr, sets int) {
 	}
 	for _, w := range k.fills {
 		w.Partition = slices.Clone(n.Series)
-		k.orderFill(w, []operators.Order{{By: n.Bucket}})
+		k.orderFill(w, []eval.Order{{By: n.Bucket}})
 	}
 	k.node = n
 }
 
 // limitsOf returns the conditions of WHERE that compare a bucket's time with a fixed value, in the type of that time.
-func (k *block) limitsOf(time *operators.Expr) (limits []*operators.Expr) {
+func (k *block) limitsOf(time *eval.Expr) (limits []*eval.Expr) {
 	for _, e := range k.conditions {
 		if mirrored[e.Op] == "" {
 			continue
@@ -144,21 +145,21 @@ func (k *block) limitsOf(time *operators.Expr) (limits []*operators.Expr) {
 			continue
 		}
 		if limit.Type.Kind == types.Date && op == ">" {
-			op, limit = ">=", k.function("+", limit, operators.Integer(1))
+			op, limit = ">=", k.function("+", limit, eval.Integer(1))
 		}
-		limits = append(limits, operators.Compare(op, time, k.convert(limit, time.Type)))
+		limits = append(limits, eval.Compare(op, time, k.convert(limit, time.Type)))
 	}
 	return limits
 }
 
 // isFractionOf reports whether an expression is an integer time that a comparison has cast to a type with fractions.
-func isFractionOf(e, time *operators.Expr) bool {
-	return e.Op == operators.OpCast && operators.IsNumber(e.Type) && operators.ClassOf(e.Type) != operators.Ints &&
+func isFractionOf(e, time *eval.Expr) bool {
+	return e.Op == eval.OpCast && eval.IsNumber(e.Type) && eval.ClassOf(e.Type) != eval.Ints &&
 		time.Type.Kind == types.Bigint && widenedFrom(e.Args[0]).Equal(widenedFrom(time))
 }
 
 // wholeLimits rounds a limit to the whole numbers that let the same integers pass.
-func (k *block) wholeLimits(op string, time, limit *operators.Expr) []*operators.Expr {
+func (k *block) wholeLimits(op string, time, limit *eval.Expr) []*eval.Expr {
 	if op == "=" {
 		return append(k.wholeLimits(">=", time, limit), k.wholeLimits("<=", time, limit)...)
 	}
@@ -166,14 +167,14 @@ func (k *block) wholeLimits(op string, time, limit *operators.Expr) []*operators
 	if op == ">=" || op == "<" {
 		rounding = "ceil"
 	}
-	return []*operators.Expr{operators.Compare(op, time, k.convert(k.function(rounding, limit), time.Type))}
+	return []*eval.Expr{eval.Compare(op, time, k.convert(k.function(rounding, limit), time.Type))}
 }
 
 // widenedFrom removes the casts to timestamps and bigints that a call or a comparison has put around a time.
-func widenedFrom(e *operators.Expr) *operators.Expr {
-	for e.Op == operators.OpCast && operators.ClassOf(e.Args[0].Type) == operators.Ints &&
-		(e.Type.Kind == types.Timestamp && operators.IsTime(e.Args[0].Type) ||
-			e.Type.Kind == types.Bigint && operators.IsNumber(e.Args[0].Type)) {
+func widenedFrom(e *eval.Expr) *eval.Expr {
+	for e.Op == eval.OpCast && eval.ClassOf(e.Args[0].Type) == eval.Ints &&
+		(e.Type.Kind == types.Timestamp && eval.IsTime(e.Args[0].Type) ||
+			e.Type.Kind == types.Bigint && eval.IsNumber(e.Args[0].Type)) {
 		e = e.Args[0]
 	}
 	return e

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -21,20 +22,20 @@ const (
 
 // groupingCall is grouping(args), whose column has a bit for each argument that the row's set lacks.
 type groupingCall struct {
-	args []*operators.Expr
-	as   *operators.Expr
+	args []*eval.Expr
+	as   *eval.Expr
 }
 
 func init() {
-	constructs["grouping"] = func(k *block, e *syntax.Expr) *operators.Expr {
+	constructs["grouping"] = func(k *block, e *syntax.Expr) *eval.Expr {
 		if k.clause == overRows {
-			operators.FailAs("42803", "grouping() is not allowed in WHERE, ON, GROUP BY or an aggregate")
+			eval.FailAs("42803", "grouping() is not allowed in WHERE, ON, GROUP BY or an aggregate")
 		}
 		takes(e.Text, len(e.Args), 1, maxGroupingFlags)
 		defer k.enter(k.enter(overRows))
 		args := k.exprs(e.Args)
 		for _, c := range k.groupings {
-			if slices.EqualFunc(c.args, args, (*operators.Expr).Equal) {
+			if slices.EqualFunc(c.args, args, (*eval.Expr).Equal) {
 				return c.as
 			}
 		}
@@ -83,20 +84,20 @@ func (k *block) bindParts(e *syntax.Expr) {
 }
 
 // groupingSets binds an element of GROUP BY. It returns its sets, as positions in the keys of the group.
-func (k *block) groupingSets(e *syntax.Expr, items []field) (sets []operators.Set) {
+func (k *block) groupingSets(e *syntax.Expr, items []field) (sets []eval.Set) {
 	if !isGroupingList(e) {
 		key := k.key(e, items)
 		i := slices.IndexFunc(k.group.Keys, key.Equal)
 		if i < 0 {
 			i, k.group.Keys = len(k.group.Keys), append(k.group.Keys, key)
 		}
-		return []operators.Set{operators.SetOf(i)}
+		return []eval.Set{eval.SetOf(i)}
 	}
 	if e.Text == "CUBE" && len(e.Args) > maxCubeElements {
-		operators.FailAs("54011", "CUBE may have at most %d elements", maxCubeElements)
+		eval.FailAs("54011", "CUBE may have at most %d elements", maxCubeElements)
 	}
 	if e.Text != "GROUPING SETS" {
-		sets = []operators.Set{nil}
+		sets = []eval.Set{nil}
 	}
 	for _, a := range e.Args {
 		switch part := k.groupingSets(a, items); e.Text {
@@ -116,11 +117,11 @@ func (k *block) groupingSets(e *syntax.Expr, items []field) (sets []operators.Se
 
 func checkSets(n int) {
 	if n > MaxGroupingSets {
-		operators.FailAs("54001", "GROUP BY may have at most %d grouping sets", MaxGroupingSets)
+		eval.FailAs("54001", "GROUP BY may have at most %d grouping sets", MaxGroupingSets)
 	}
 }
 
-func (b *binder) crossSets(left, right []operators.Set) (sets []operators.Set) {
+func (b *binder) crossSets(left, right []eval.Set) (sets []eval.Set) {
 	checkSets(len(left) * len(right))
 	b.check()
 	for _, l := range left {
@@ -133,8 +134,8 @@ func (b *binder) crossSets(left, right []operators.Set) (sets []operators.Set) {
 
 // groupBy binds GROUP BY into the keys of the block's group, and returns the grouping sets. later are the steps of the
 // select list that come after the groups.
-func (k *block) groupBy(sel *syntax.Select, items []field, later []operators.Node) []operators.Set {
-	g, sets := &k.group, []operators.Set{nil}
+func (k *block) groupBy(sel *syntax.Select, items []field, later []operators.Node) []eval.Set {
+	g, sets := &k.group, []eval.Set{nil}
 	for _, e := range sel.Group {
 		sets = k.crossSets(sets, k.groupingSets(e, items))
 	}
@@ -143,14 +144,14 @@ func (k *block) groupBy(sel *syntax.Select, items []field, later []operators.Nod
 		made = made.Or(n.Shape().Makes)
 	}
 	for _, c := range k.groupings {
-		made = made.Or(operators.ColumnsOf(c.as))
+		made = made.Or(eval.ColumnsOf(c.as))
 	}
 	for _, key := range g.Keys {
-		if !operators.ColumnsOf(key).And(made).Empty() {
-			operators.FailAs("42803", "GROUP BY cannot refer to an aggregate, window function or subquery in the select list")
+		if !eval.ColumnsOf(key).And(made).Empty() {
+			eval.FailAs("42803", "GROUP BY cannot refer to an aggregate, window function or subquery in the select list")
 		}
 		_, as := k.computed(nil, key)
-		if len(sets) > 1 && key.Op == operators.OpColumn && !operators.Outputs(k.node).Has(key.Index) {
+		if len(sets) > 1 && key.Op == eval.OpColumn && !operators.Outputs(k.node).Has(key.Index) {
 			as = k.column(key.Name, key.Type) // a column of an outer query keeps its value there
 		}
 		g.As, k.Groups = append(g.As, as.Index), true
@@ -158,9 +159,9 @@ func (k *block) groupBy(sel *syntax.Select, items []field, later []operators.Nod
 	if !sel.GroupDistinct {
 		return sets
 	}
-	var distinct []operators.Set
+	var distinct []eval.Set
 	for _, s := range sets {
-		if k.check(); !slices.ContainsFunc(distinct, func(o operators.Set) bool { return s.In(o) && o.In(s) }) {
+		if k.check(); !slices.ContainsFunc(distinct, func(o eval.Set) bool { return s.In(o) && o.In(s) }) {
 			distinct = append(distinct, s)
 		}
 	}
@@ -168,11 +169,11 @@ func (k *block) groupBy(sel *syntax.Select, items []field, later []operators.Nod
 }
 
 // groupingValue is the value of grouping() for the rows of a set.
-func (k *block) groupingValue(c groupingCall, keys []*operators.Expr, set operators.Set) (bits int64) {
+func (k *block) groupingValue(c groupingCall, keys []*eval.Expr, set eval.Set) (bits int64) {
 	for _, a := range c.args {
 		i := slices.IndexFunc(keys, a.Equal)
 		if i < 0 {
-			operators.FailAs("42803", "the arguments of grouping() must be expressions of GROUP BY; %s is not", a)
+			eval.FailAs("42803", "the arguments of grouping() must be expressions of GROUP BY; %s is not", a)
 		}
 		if bits <<= 1; !set.Has(i) {
 			bits |= 1
@@ -182,7 +183,7 @@ func (k *block) groupingValue(c groupingCall, keys []*operators.Expr, set operat
 }
 
 // groupOnce completes a group that has one set, and returns the top of its tree.
-func (k *block) groupOnce(set operators.Set) operators.Node {
+func (k *block) groupOnce(set eval.Set) operators.Node {
 	g := &k.group
 	if g.Keys == nil {
 		g.Seed = &operators.One{}
@@ -192,22 +193,22 @@ func (k *block) groupOnce(set operators.Set) operators.Node {
 	}
 	p := &operators.Project{Input: g}
 	for _, c := range k.groupings {
-		value := k.convert(operators.Integer(k.groupingValue(c, g.Keys, set)), c.as.Type)
+		value := k.convert(eval.Integer(k.groupingValue(c, g.Keys, set)), c.as.Type)
 		p.Exprs, p.As = append(p.Exprs, value), append(p.As, c.as.Index)
 	}
 	return p
 }
 
 // groupBySets completes a group that has several sets.
-func (k *block) groupBySets(sets []operators.Set) operators.Node {
+func (k *block) groupBySets(sets []eval.Set) operators.Node {
 	g := &k.group
 	keys := slices.Clone(g.Keys)
-	var table []*operators.Vector // a row for each set
-	var columns []*operators.Expr
-	addColumn := func(as *operators.Expr, value func(set int) int64) *operators.Expr {
+	var table []*eval.Vector // a row for each set
+	var columns []*eval.Expr
+	addColumn := func(as *eval.Expr, value func(set int) int64) *eval.Expr {
 		k.charge(9 * len(sets))
 		k.check()
-		v := operators.NewVector(as.Type, len(sets))
+		v := eval.NewVector(as.Type, len(sets))
 		for i := range sets {
 			v.I[i] = value(i)
 		}
@@ -216,19 +217,19 @@ func (k *block) groupBySets(sets []operators.Set) operators.Node {
 	}
 	masked, nulls := &operators.Project{}, &operators.Project{}
 	for i, key := range keys {
-		if g.Input, key = k.computed(g.Input, key); !slices.ContainsFunc(sets, func(s operators.Set) bool { return !s.Has(i) }) {
+		if g.Input, key = k.computed(g.Input, key); !slices.ContainsFunc(sets, func(s eval.Set) bool { return !s.Has(i) }) {
 			g.Keys[i] = key
 			continue
 		}
 		has := addColumn(k.column("grouped by "+key.Name, boolean), func(set int) int64 {
-			return int64(operators.SetOf(i).And(sets[set]).Len())
+			return int64(eval.SetOf(i).And(sets[set]).Len())
 		})
-		null := operators.Constant(key.Type, nil)
+		null := eval.Constant(key.Type, nil)
 		g.Keys[i] = k.column(key.Name, key.Type)
-		masked.Exprs = append(masked.Exprs, operators.Form(operators.OpCase, key.Type, has, key, null))
+		masked.Exprs = append(masked.Exprs, eval.Form(eval.OpCase, key.Type, has, key, null))
 		masked.As, nulls.Exprs = append(masked.As, g.Keys[i].Index), append(nulls.Exprs, null)
 	}
-	more := []*operators.Expr{addColumn(k.column("grouping set", bigint), func(set int) int64 { return int64(set) })}
+	more := []*eval.Expr{addColumn(k.column("grouping set", bigint), func(set int) int64 { return int64(set) })}
 	for _, c := range k.groupings {
 		more = append(more, addColumn(c.as, func(set int) int64 { return k.groupingValue(c, keys, sets[set]) }))
 	}
@@ -242,7 +243,7 @@ func (k *block) groupBySets(sets []operators.Set) operators.Node {
 		}
 	}
 	repeat := func(n operators.Node, rows []int) operators.Node {
-		return &operators.Expand{Input: n, Calls: []*operators.Generator{operators.Listed(table, rows, columns)}}
+		return &operators.Expand{Input: n, Calls: []*eval.Generator{eval.Listed(table, rows, columns)}}
 	}
 	masked.Input = repeat(g.Input, all)
 	if g.Input = masked; empty != nil { // an empty set has a row even if the input has none
@@ -253,7 +254,7 @@ func (k *block) groupBySets(sets []operators.Set) operators.Node {
 }
 
 // primaryKey gives the columns of the table's primary key, or nil if the statement cannot see all of them.
-func (s *Scan) primaryKey() (key []*operators.Expr) {
+func (s *Scan) primaryKey() (key []*eval.Expr) {
 	for _, c := range slices.Concat(s.Table.PartitionKey, s.Table.Clustering) {
 		i := slices.IndexFunc(s.Selectors, func(sel Selector) bool { return !sel.Computed && sel.Name == c.Name })
 		if i < 0 {
@@ -266,7 +267,7 @@ func (s *Scan) primaryKey() (key []*operators.Expr) {
 
 // dependent makes a column a key of the group if its table's primary key is in every grouping set: it then has one
 // value in each group. For a tag of a series table, the partition key suffices.
-func (l lifter) dependent(column *operators.Expr) bool {
+func (l lifter) dependent(column *eval.Expr) bool {
 	for _, scan := range l.Scans {
 		at := slices.IndexFunc(scan.Selectors, func(s Selector) bool { return s.Index == column.Index })
 		if at < 0 {
@@ -278,7 +279,7 @@ func (l lifter) dependent(column *operators.Expr) bool {
 		}
 		for _, part := range key {
 			i := slices.IndexFunc(l.keys, part.Equal)
-			if i < 0 || slices.ContainsFunc(l.sets, func(s operators.Set) bool { return !s.Has(i) }) {
+			if i < 0 || slices.ContainsFunc(l.sets, func(s eval.Set) bool { return !s.Has(i) }) {
 				return false
 			}
 		}
@@ -301,7 +302,7 @@ func (b *binder) setsInTwoSteps(g *operators.Group) operators.Node {
 	if !ok || len(repeat.Shape().Exprs) > 0 {
 		return nil
 	}
-	keys := operators.ColumnsOf(slices.Concat(masked.Exprs, g.Keys)...).And(operators.Outputs(repeat.Input))
+	keys := eval.ColumnsOf(slices.Concat(masked.Exprs, g.Keys)...).And(operators.Outputs(repeat.Input))
 	all := distinct(repeat.Input, b.columnsOf(keys)...)
 	if all.Calls = g.Calls; keys.Empty() || !all.Shape().Reads.In(operators.Outputs(repeat.Input)) {
 		return nil

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
@@ -12,7 +13,7 @@ import (
 func havingOfEachPage(f *operators.Filter) {
 	bottom, over := below(f.Input)
 	final, ok := bottom.(*operators.Group)
-	if !ok || final.Seed != nil || slices.ContainsFunc(f.Where, (*operators.Expr).Volatile) {
+	if !ok || final.Seed != nil || slices.ContainsFunc(f.Where, (*eval.Expr).Volatile) {
 		return
 	}
 	s, ok := final.Input.(*Scan)
@@ -21,21 +22,21 @@ func havingOfEachPage(f *operators.Filter) {
 	}
 	var runs, merged []int
 	for _, c := range s.Table.PartitionKey {
-		runs = append(runs, slices.IndexFunc(s.Group.Keys, func(e *operators.Expr) bool { return s.isColumn(e, c) }))
+		runs = append(runs, slices.IndexFunc(s.Group.Keys, func(e *eval.Expr) bool { return s.isColumn(e, c) }))
 	}
-	var parts []*operators.Expr
+	var parts []*eval.Expr
 	for i, c := range final.Calls { // merging one part gives that part
 		part := s.Group.Calls[i]
-		if merges[part.Name] != c.Name || c.Args[0] != part.As || operators.ClassOf(c.As.Type) == operators.Floats {
+		if merges[part.Name] != c.Name || c.Args[0] != part.As || eval.ClassOf(c.As.Type) == eval.Floats {
 			return
 		}
-		merged, parts = append(merged, c.As.Index), append(parts, operators.Cast(part.As, c.As.Type))
+		merged, parts = append(merged, c.As.Index), append(parts, eval.Cast(part.As, c.As.Type))
 	}
-	var having []*operators.Expr
+	var having []*eval.Expr
 	for _, e := range over(f.Where...) {
 		having = append(having, substitute(e, merged, parts))
 	}
-	if !slices.Contains(runs, -1) && operators.ColumnsOf(having...).In(s.Group.Shape().Makes) && fault.AggregatePushdown.Take() {
+	if !slices.Contains(runs, -1) && eval.ColumnsOf(having...).In(s.Group.Shape().Makes) && fault.AggregatePushdown.Take() {
 		s.Having, s.Runs = having, runs
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -19,7 +20,7 @@ func (b *writeBinder) insert() {
 	}
 	for _, c := range b.t.Columns {
 		if !slices.Contains(s.Columns, c) && (c.Default != "" || b.st.Table.Columns == nil && b.st.Query == nil && c.Kind < schema.Static) {
-			var value *operators.Expr
+			var value *eval.Expr
 			b.input, value = b.computed(b.input, b.defaultOf(c))
 			s.Columns, s.Values = append(s.Columns, c), append(s.Values, value)
 		}
@@ -52,7 +53,7 @@ func generatedAlways(c *schema.Column) bool {
 // checkGiven refuses an INSERT's own value for a column that is GENERATED ALWAYS.
 func (b *writeBinder) checkGiven(c *schema.Column) {
 	if !b.st.Overriding && generatedAlways(c) {
-		operators.Fail(sqlstate.WithHint(sqlstate.Errorf(GeneratedAlways, "cannot insert a non-DEFAULT value into column %s, "+
+		eval.Fail(sqlstate.WithHint(sqlstate.Errorf(GeneratedAlways, "cannot insert a non-DEFAULT value into column %s, "+
 			"which is GENERATED ALWAYS", c.Name), "Use OVERRIDING SYSTEM VALUE to override."))
 	}
 }
@@ -62,7 +63,7 @@ func (b *writeBinder) checkIdentity() {
 	for _, a := range b.st.Set {
 		if c, ok := b.t.Column(a.Column); ok && generatedAlways(c) && !syntax.IsDefault(b.source, a.Value) {
 			b.at = a.At
-			operators.FailAs(GeneratedAlways, "column %s is GENERATED ALWAYS, and can only be updated to DEFAULT", c.Name)
+			eval.FailAs(GeneratedAlways, "column %s is GENERATED ALWAYS, and can only be updated to DEFAULT", c.Name)
 		}
 	}
 }
@@ -75,7 +76,7 @@ func (b *binder) targetColumns(t *schema.Table, names []string) (columns []*sche
 	for _, name := range names {
 		c := b.columnOf(t, name)
 		if slices.Contains(columns, c) {
-			operators.FailAs("42701", "column %s is specified more than once", name)
+			eval.FailAs("42701", "column %s is specified more than once", name)
 		}
 		columns = append(columns, c)
 	}
@@ -91,7 +92,7 @@ func (b *writeBinder) columnsFor(names []string, values int) []*schema.Column {
 		if b.st.Query != nil {
 			what = "its query returns"
 		}
-		operators.FailAs("42601", "INSERT has %d target columns, but %s %d", len(columns), what, values)
+		eval.FailAs("42601", "INSERT has %d target columns, but %s %d", len(columns), what, values)
 	}
 	return columns[:values:values]
 }
@@ -102,16 +103,16 @@ func (b *writeBinder) insertValues(s *RowStatement) {
 		s.Values = append(s.Values, b.column(c.Name, ColumnType(c)))
 	}
 	columns := slices.Clone(s.Values)
-	all := &operators.Union{Columns: operators.ColumnsOf(columns...)}
+	all := &operators.Union{Columns: eval.ColumnsOf(columns...)}
 	var constants *operators.Values // the last of all.Inputs, if it is one
 	for _, row := range b.st.Values {
 		if len(row) != len(columns) {
 			b.at = row[0].At
-			operators.FailAs("42601", "VALUES lists must all be the same length")
+			eval.FailAs("42601", "VALUES lists must all be the same length")
 		}
 		one := operators.Node(&operators.One{})
 		k := b.newBlock(relation{node: one}, b.with)
-		values := make([]*operators.Expr, len(row))
+		values := make([]*eval.Expr, len(row))
 		for i, e := range row {
 			if !syntax.IsDefault(b.source, e) {
 				b.checkGiven(s.Columns[i])
@@ -145,10 +146,10 @@ func (b *writeBinder) insertQuery(s *RowStatement) {
 				b.at = b.st.Table.At
 				var err error
 				func() {
-					defer operators.Catch(&err)
+					defer eval.Catch(&err)
 					b.columnOf(b.t, f.name)
 				}()
-				operators.Fail(sqlstate.WithHint(err, "In a keyspace that CREATE SCHEMA did not make, "+
+				eval.Fail(sqlstate.WithHint(err, "In a keyspace that CREATE SCHEMA did not make, "+
 					"INSERT … SELECT matches columns by name. List the target columns to match them by position."))
 			}
 			names = append(names, f.name)
@@ -183,7 +184,7 @@ func (b *writeBinder) matchesByName() bool {
 }
 
 // inserted returns the value that an INSERT has for a column, or nil.
-func (b *writeBinder) inserted(c *schema.Column) *operators.Expr {
+func (b *writeBinder) inserted(c *schema.Column) *eval.Expr {
 	if i := slices.Index(b.w.Blind.Columns, c); i >= 0 {
 		return b.w.Blind.Values[i]
 	}
@@ -191,10 +192,10 @@ func (b *writeBinder) inserted(c *schema.Column) *operators.Expr {
 }
 
 // nameInserted has an INSERT read each row before it writes it, and returns the values of the key.
-func (b *writeBinder) nameInserted() (keys []*operators.Expr) {
+func (b *writeBinder) nameInserted() (keys []*eval.Expr) {
 	for _, c := range b.keys() {
 		if keys = append(keys, b.inserted(c)); b.inserted(c) == nil {
-			operators.FailAs("23502", "ON CONFLICT and RETURNING require a value for primary key column %s", c.Name)
+			eval.FailAs("23502", "ON CONFLICT and RETURNING require a value for primary key column %s", c.Name)
 		}
 	}
 	b.w.Key = b.keyed("DELETE FROM "+b.name(), RowStatement{}, b.keys(), keys)
@@ -202,7 +203,7 @@ func (b *writeBinder) nameInserted() (keys []*operators.Expr) {
 }
 
 // readBack has an INSERT read each row if RETURNING asks for a column that it does not write: an upsert keeps that value.
-func (b *writeBinder) readBack(returned operators.Set) {
+func (b *writeBinder) readBack(returned eval.Set) {
 	for i, c := range b.t.Columns {
 		if returned.Has(b.w.Current[i].Index) && b.inserted(c) == nil {
 			b.nameInserted()
@@ -226,11 +227,11 @@ func (b *writeBinder) conflict() {
 		}
 	}
 	var from []int
-	var to []*operators.Expr
+	var to []*eval.Expr
 	for i, c := range b.t.Columns {
 		value := b.inserted(c)
 		if value == nil {
-			value = operators.Constant(ColumnType(c), nil)
+			value = eval.Constant(ColumnType(c), nil)
 		}
 		from, to = append(from, b.w.Current[i].Index), append(to, value)
 	}
@@ -243,14 +244,14 @@ func (b *writeBinder) conflict() {
 	if b.st.Where != nil {
 		b.w.Where = append(b.w.Where, k.as(b.st.Where, boolean))
 	}
-	if b.input = k.node; !usedIn(b.input).And(operators.ColumnsOf(b.w.Current...)).Empty() {
-		operators.FailAs("0A000", "a subquery in ON CONFLICT DO UPDATE cannot refer to the existing row")
+	if b.input = k.node; !usedIn(b.input).And(eval.ColumnsOf(b.w.Current...)).Empty() {
+		eval.FailAs("0A000", "a subquery in ON CONFLICT DO UPDATE cannot refer to the existing row")
 	}
 	if len(b.st.Values) != 1 && target != nil {
-		count := &operators.Call{Name: "count", Args: []*operators.Expr{operators.Integer(1)}, As: b.column("count", bigint)}
+		count := &eval.Call{Name: "count", Args: []*eval.Expr{eval.Integer(1)}, As: b.column("count", bigint)}
 		groups := distinct(b.w.Input, target...)
-		groups.Calls = []*operators.Call{count}
-		b.w.Repeated = filter(groups, operators.Compare(">", count.As, operators.Integer(1)))
+		groups.Calls = []*eval.Call{count}
+		b.w.Repeated = filter(groups, eval.Compare(">", count.As, eval.Integer(1)))
 		for _, value := range target { // nulls never conflict
 			b.w.Repeated = filter(b.w.Repeated, b.function("NOT", b.function("IS NULL", value)))
 		}
@@ -258,7 +259,7 @@ func (b *writeBinder) conflict() {
 }
 
 // insertedInto returns the inserted values of a unique index's columns, or nil if one of them is left null.
-func (b *writeBinder) insertedInto(x *schema.Index) (values []*operators.Expr) {
+func (b *writeBinder) insertedInto(x *schema.Index) (values []*eval.Expr) {
 	for _, c := range b.targetColumns(b.t, x.Unique.Columns) {
 		if b.inserted(c) == nil {
 			return nil
@@ -296,8 +297,8 @@ func (b *writeBinder) checkConflictTarget() {
 		}
 	}
 	if c.Constraint != "" {
-		operators.FailAs("42704", "constraint %s for table %s does not exist; its primary key is %[2]s_pkey", c.Constraint, b.t.Name)
+		eval.FailAs("42704", "constraint %s for table %s does not exist; its primary key is %[2]s_pkey", c.Constraint, b.t.Name)
 	}
-	operators.FailAs("42P10", "there is no unique constraint matching the ON CONFLICT specification; the primary key is (%s)",
+	eval.FailAs("42P10", "there is no unique constraint matching the ON CONFLICT specification; the primary key is (%s)",
 		columnList(keys, "%s", ", "))
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
@@ -11,7 +12,7 @@ import (
 type Cluster interface {
 	Source
 	// Move gives all rows of a join, as the owners of its open inputs make them; nil: it had better go on here.
-	Move(x *operators.Run, j *Join, need operators.Set, inputs []operators.Input) operators.Rows
+	Move(x *eval.Run, j *Join, need eval.Set, inputs []operators.Input) eval.Rows
 	// Moved says where a join has run.
 	Moved(j *Join) string
 	// Progress estimates a scan that is under way.
@@ -30,7 +31,7 @@ type Progress struct {
 type Join struct {
 	Number int // in Statement.Joins
 	Of     operators.Joiner
-	Where  []*operators.Expr // of its rows
+	Where  []*eval.Expr // of its rows
 	Reduction
 
 	// For each input:
@@ -83,13 +84,13 @@ func (b *binder) sameReplicas(s, other *Scan) bool {
 }
 
 // sameKey reports whether some conditions hold only for rows of two tables whose partition keys are the same bytes.
-func (s *Scan) sameKey(other *Scan, on []*operators.Expr) bool {
+func (s *Scan) sameKey(other *Scan, on []*eval.Expr) bool {
 	if len(s.Table.PartitionKey) != len(other.Table.PartitionKey) {
 		return false
 	}
 	for i, own := range s.Table.PartitionKey {
 		theirs := other.Table.PartitionKey[i]
-		if !own.Type.Equal(theirs.Type) || !slices.ContainsFunc(on, func(e *operators.Expr) bool {
+		if !own.Type.Equal(theirs.Type) || !slices.ContainsFunc(on, func(e *eval.Expr) bool {
 			return e.Op == "=" && (s.isColumn(e.Args[0], own) && other.isColumn(e.Args[1], theirs) || s.isColumn(e.Args[1], own) && other.isColumn(e.Args[0], theirs))
 		}) {
 			return false
@@ -101,7 +102,7 @@ func (s *Scan) sameKey(other *Scan, on []*operators.Expr) bool {
 // Shape implements operators.Node.
 func (j *Join) Shape() operators.Shape {
 	s := j.Of.Shape()
-	if s.Reads = operators.ColumnsOf(j.Where...); j.Group != nil {
+	if s.Reads = eval.ColumnsOf(j.Where...); j.Group != nil {
 		g := j.Group.Shape()
 		s.Reads, s.Makes, s.Closed = s.Reads.Or(g.Uses()), g.Makes, true
 	}
@@ -109,8 +110,8 @@ func (j *Join) Shape() operators.Shape {
 }
 
 // Rows implements operators.Node.
-func (j *Join) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
-	var moved operators.Rows
+func (j *Join) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+	var moved eval.Rows
 	operators.RowsOf(x, j.finish(&offered{j.Of, func(inputs []operators.Input) bool {
 		moved = x.Source.(Cluster).Move(x, j, need, inputs)
 		return moved != nil
@@ -127,7 +128,7 @@ type offered struct {
 }
 
 // Rows implements operators.Node.
-func (o *offered) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
+func (o *offered) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	o.Offer(x, need, o.take, yield)
 }
 
@@ -146,11 +147,11 @@ func (j *Join) Page(small []operators.Node, streams int) operators.Node {
 func (j *Join) finish(n operators.Node) operators.Node { return j.Reduce(filter(n, j.Where...)) }
 
 // Explain implements operators.Explainer.
-func (j *Join) Explain(x *operators.Run, need operators.Set) string {
+func (j *Join) Explain(x *eval.Run, need eval.Set) string {
 	s := j.Of.Shape()
-	line := strings.TrimSpace(s.Name + " " + operators.List(s.Exprs))
+	line := strings.TrimSpace(s.Name + " " + eval.List(s.Exprs))
 	if j.Where != nil {
-		line += " where " + operators.List(j.Where)
+		line += " where " + eval.List(j.Where)
 	}
 	if x.Analyze {
 		return line + " " + x.Source.(Cluster).Moved(j) + j.explain(x, need)

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
@@ -16,46 +16,46 @@ import (
 
 func init() {
 	define(2, 2, (*binder).jsonOperator, "->", "->>", "#>", "#>>", "#-", "?", "?|", "?&")
-	defineJSONFunctions("json", operators.JSONText)
-	defineJSONFunctions("jsonb", operators.JSONB)
+	defineJSONFunctions("json", eval.JSONText)
+	defineJSONFunctions("jsonb", eval.JSONB)
 	define(1, 2, (*binder).nestedToJSON, "row_to_json", "array_to_json")
 	parameters["jsonb_set"] = []parameter{{"jsonb_in", ""}, {"path", ""}, {"replacement", ""}, {"create_if_missing", "true"}}
 }
 
 func defineJSONFunctions(prefix string, t *types.Type) {
-	builds := func(name string, least, most int, build func(b *binder, args []*operators.Expr) *operators.Expr) {
-		define(least, most, func(b *binder, _ string, args []*operators.Expr) *operators.Expr {
+	builds := func(name string, least, most int, build func(b *binder, args []*eval.Expr) *eval.Expr) {
+		define(least, most, func(b *binder, _ string, args []*eval.Expr) *eval.Expr {
 			return b.convert(build(b, args), t)
 		}, name)
 	}
-	builds("to_"+prefix, 1, 1, func(b *binder, args []*operators.Expr) *operators.Expr {
-		return operators.ToJSON(b.settleAll(args)[0])
+	builds("to_"+prefix, 1, 1, func(b *binder, args []*eval.Expr) *eval.Expr {
+		return eval.ToJSON(b.settleAll(args)[0])
 	})
-	builds(prefix+"_build_array", 0, many, func(b *binder, args []*operators.Expr) *operators.Expr {
-		return operators.BuildJSON(false, b.settleAll(args)...)
+	builds(prefix+"_build_array", 0, many, func(b *binder, args []*eval.Expr) *eval.Expr {
+		return eval.BuildJSON(false, b.settleAll(args)...)
 	})
-	builds(prefix+"_build_object", 0, many, func(b *binder, args []*operators.Expr) *operators.Expr {
+	builds(prefix+"_build_object", 0, many, func(b *binder, args []*eval.Expr) *eval.Expr {
 		if len(args)%2 == 1 {
-			operators.FailAs(sqlstate.InvalidParameterValue, "%s_build_object requires keys and values in pairs", prefix)
+			eval.FailAs(sqlstate.InvalidParameterValue, "%s_build_object requires keys and values in pairs", prefix)
 		}
 		for i := 0; i < len(args); i += 2 {
 			checkJSONKey(args[i])
 		}
-		return operators.BuildJSON(true, b.settleAll(args)...)
+		return eval.BuildJSON(true, b.settleAll(args)...)
 	})
-	builds(prefix+"_object", 1, 2, func(b *binder, args []*operators.Expr) *operators.Expr {
-		b.overload(prefix+"_object", [][]*types.Type{{operators.Texts}, {operators.Texts, operators.Texts}}, args)
-		return operators.ObjectOfTexts(args...)
+	builds(prefix+"_object", 1, 2, func(b *binder, args []*eval.Expr) *eval.Expr {
+		b.overload(prefix+"_object", [][]*types.Type{{eval.Texts}, {eval.Texts, eval.Texts}}, args)
+		return eval.ObjectOfTexts(args...)
 	})
 	for suffix, operator := range map[string]string{"": "#>", "_text": "#>>"} {
-		define(2, many, func(b *binder, name string, args []*operators.Expr) *operators.Expr {
+		define(2, many, func(b *binder, name string, args []*eval.Expr) *eval.Expr {
 			signature := append([]*types.Type{documentType(t, args[0])}, slices.Repeat([]*types.Type{text}, len(args)-1)...)
 			b.overload(name, [][]*types.Type{signature}, args)
 			return b.function(operator, args[0], b.function("ARRAY", args[1:]...))
 		}, prefix+"_extract_path"+suffix)
 	}
-	defineJSONAggregate(prefix+"_agg", t, 1, operators.AggregateJSON)
-	defineJSONAggregate(prefix+"_object_agg", t, 2, operators.AggregateJSONObject)
+	defineJSONAggregate(prefix+"_agg", t, 1, eval.AggregateJSON)
+	defineJSONAggregate(prefix+"_object_agg", t, 2, eval.AggregateJSONObject)
 	defineJSONSet(prefix+"_array_elements", t, jsontree.Array, []string{"value"}, nil)
 	defineJSONSet(prefix+"_array_elements_text", t, jsontree.Array, []string{"value"}, text)
 	defineJSONSet(prefix+"_each", t, jsontree.Object, []string{"key", "value"}, nil)
@@ -64,35 +64,35 @@ func defineJSONFunctions(prefix string, t *types.Type) {
 }
 
 // documentType is the type in which a function that is declared for t takes its document.
-func documentType(t *types.Type, document *operators.Expr) *types.Type {
+func documentType(t *types.Type, document *eval.Expr) *types.Type {
 	if document.Type.Kind == types.JSON {
-		return operators.JSONB
+		return eval.JSONB
 	}
 	return t
 }
 
-func (b *binder) settleAll(args []*operators.Expr) []*operators.Expr {
+func (b *binder) settleAll(args []*eval.Expr) []*eval.Expr {
 	for _, a := range args {
 		b.settle(a)
 	}
 	return args
 }
 
-func checkJSONKey(key *operators.Expr) {
-	if len(key.Type.Elems) > 0 || operators.IsJSON(key.Type) {
-		operators.FailAs(sqlstate.InvalidParameterValue, "the key of a JSON object must be a scalar, but %s is of type %s", key,
-			operators.TypeName(key.Type))
+func checkJSONKey(key *eval.Expr) {
+	if len(key.Type.Elems) > 0 || eval.IsJSON(key.Type) {
+		eval.FailAs(sqlstate.InvalidParameterValue, "the key of a JSON object must be a scalar, but %s is of type %s", key,
+			eval.TypeName(key.Type))
 	}
 }
 
 // defineJSONAggregate defines an aggregate as a function of the result of array_agg.
-func defineJSONAggregate(name string, t *types.Type, arguments int, finish func(*operators.Expr) *operators.Expr) {
-	define(2, 2, func(b *binder, _ string, args []*operators.Expr) *operators.Expr {
+func defineJSONAggregate(name string, t *types.Type, arguments int, finish func(*eval.Expr) *eval.Expr) {
+	define(2, 2, func(b *binder, _ string, args []*eval.Expr) *eval.Expr {
 		checkJSONKey(args[0])
-		return operators.Pair(b.settle(args[0]), b.settle(args[1]))
+		return eval.Pair(b.settle(args[0]), b.settle(args[1]))
 	}, "JSON PAIR")
 	define(arguments, arguments, nil, name) // for the list of functions: the construct comes first
-	constructs[name] = func(k *block, e *syntax.Expr) *operators.Expr {
+	constructs[name] = func(k *block, e *syntax.Expr) *eval.Expr {
 		takes(name, len(e.Args), arguments, arguments)
 		collect := *e
 		if collect.Text = "array_agg"; arguments == 2 {
@@ -105,7 +105,7 @@ func defineJSONAggregate(name string, t *types.Type, arguments int, finish func(
 // defineJSONSet defines a function over the children of an array or object. If last is nil, the last column has the
 // type of the document.
 func defineJSONSet(name string, t *types.Type, kind jsontree.Kind, names []string, last *types.Type) {
-	defineSet(name, func(b *binder, args []*operators.Expr) *operators.Generator {
+	defineSet(name, func(b *binder, args []*eval.Expr) *eval.Generator {
 		if len(args) != 1 || !b.fits(args[0], documentType(t, args[0])) {
 			return nil
 		}
@@ -114,42 +114,42 @@ func defineJSONSet(name string, t *types.Type, kind jsontree.Kind, names []strin
 		if last == nil {
 			columns[len(columns)-1] = args[0].Type
 		}
-		return &operators.Generator{Args: args, Names: names, Types: columns, Each: operators.EachChild(name, kind, columns)}
+		return &eval.Generator{Args: args, Names: names, Types: columns, Each: eval.EachChild(name, kind, columns)}
 	})
 }
 
-func (b *binder) nestedToJSON(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) nestedToJSON(name string, args []*eval.Expr) *eval.Expr {
 	if t := args[0].Type; len(t.Elems) == 0 || isSequence(t) != (name == "array_to_json") {
-		operators.FailAs(sqlstate.UndefinedFunction, "%s does not accept %s; use to_json", name, operators.TypeName(t))
+		eval.FailAs(sqlstate.UndefinedFunction, "%s does not accept %s; use to_json", name, eval.TypeName(t))
 	}
 	args = append(args, constant(boolean, "false"))[:2]
 	b.overload(name, [][]*types.Type{{nil, boolean}}, args)
-	return operators.NestedToJSON(name, args[0], args[1])
+	return eval.NestedToJSON(name, args[0], args[1])
 }
 
-// jsonOperator applies one of operators.JSONOperators.
-func (b *binder) jsonOperator(name string, args []*operators.Expr) *operators.Expr {
+// jsonOperator applies one of eval.JSONOperators.
+func (b *binder) jsonOperator(name string, args []*eval.Expr) *eval.Expr {
 	if !b.loose[args[0]] && args[0].Type.Equal(text) {
-		operators.FailAs(sqlstate.UndefinedFunction, "operator %s does not accept text; cast %s to jsonb", name, args[0])
+		eval.FailAs(sqlstate.UndefinedFunction, "operator %s does not accept text; cast %s to jsonb", name, args[0])
 	}
 	var signatures [][]*types.Type
-	for _, f := range operators.JSONOperators[name] {
+	for _, f := range eval.JSONOperators[name] {
 		signatures = append(signatures, f.Args)
 	}
-	return operators.JSONOperators[name][b.overload(name, signatures, args)].Call(args...)
+	return eval.JSONOperators[name][b.overload(name, signatures, args)].Call(args...)
 }
 
 // overNested binds a name that other types use too if its arguments are JSON or arrays, and otherwise returns nil.
-func (b *binder) overNested(name string, args []*operators.Expr) *operators.Expr {
-	isTree := func(e *operators.Expr) bool { return e.Type.Kind == types.JSON }
+func (b *binder) overNested(name string, args []*eval.Expr) *eval.Expr {
+	isTree := func(e *eval.Expr) bool { return e.Type.Kind == types.JSON }
 	switch rest, isText := strings.CutPrefix(name, "json_"); {
-	case len(args) == 1 && isText && isTree(args[0]) && operators.Overloads(name) != nil:
+	case len(args) == 1 && isText && isTree(args[0]) && eval.Overloads(name) != nil:
 		return b.function("jsonb_"+rest, args...)
 	case len(args) != 2:
 	case name == "-" && isTree(args[0]), (name == "@>" || name == "<@") && slices.ContainsFunc(args, isTree):
 		return b.jsonOperator(name, args)
 	case name != "||":
-	case slices.ContainsFunc(args, isTree) && b.fits(args[0], operators.JSONB) && b.fits(args[1], operators.JSONB):
+	case slices.ContainsFunc(args, isTree) && b.fits(args[0], eval.JSONB) && b.fits(args[1], eval.JSONB):
 		return b.jsonOperator(name, args)
 	default:
 		return b.concatArrays(args)

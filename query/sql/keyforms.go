@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -21,7 +21,7 @@ func needsOneFloat(t *schema.Table, c *schema.Column) bool {
 	if element.Kind == types.List {
 		element = element.Elems[0]
 	}
-	if operators.ClassOf(element) != operators.Floats {
+	if eval.ClassOf(element) != eval.Floats {
 		return false
 	}
 	covers := func(x *schema.Index) bool { return slices.Contains(x.Unique.Columns, c.Name) }
@@ -44,7 +44,7 @@ func oneFloat(t *types.Type, value []byte) []byte {
 	case f == 0:
 		return make([]byte, len(value))
 	case math.IsNaN(f):
-		return operators.Parse(t, "NaN").Value(0)
+		return eval.Parse(t, "NaN").Value(0)
 	}
 	return value
 }
@@ -57,8 +57,8 @@ func floatOf(value []byte) float64 {
 }
 
 // floatBound returns the bound of a range of keys. A zero gets the sign with which the range has both zeros or neither.
-func floatBound(bound *operators.Expr, op string) *operators.Expr {
-	return operators.Custom("bound", bound.Type, bound, func(_ *operators.Run, value []byte) []byte {
+func floatBound(bound *eval.Expr, op string) *eval.Expr {
+	return eval.Custom("bound", bound.Type, bound, func(_ *eval.Run, value []byte) []byte {
 		if len(value) == 0 || floatOf(value) != 0 {
 			return value
 		}
@@ -85,9 +85,9 @@ func isCharacter(c *schema.Column) bool {
 }
 
 // unpadded removes the trailing spaces of a literal or bind parameter that is compared with a char(n) column.
-func (b *binder) unpadded(e *operators.Expr) *operators.Expr {
-	if !e.Type.IsText() || !b.isLiteral(e) && e.Op != operators.OpParam {
+func (b *binder) unpadded(e *eval.Expr) *eval.Expr {
+	if !e.Type.IsText() || !b.isLiteral(e) && e.Op != eval.OpParam {
 		return e
 	}
-	return b.convert(b.convert(b.convert(e, text), operators.Bpchar), text)
+	return b.convert(b.convert(b.convert(e, text), eval.Bpchar), text)
 }

@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // byKeyRange returns the reads of a range of an ordered table's partition keys, or nil. Under ORDER BY … LIMIT on the
 // key, the range may be the whole table.
-func (s *Scan) byKeyRange(x *operators.Run) *Keys {
+func (s *Scan) byKeyRange(x *eval.Run) *Keys {
 	if s.Table.Ordered == nil || s.Table.IsLog() {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (s *Scan) byKeyRange(x *operators.Run) *Keys {
 }
 
 // addRange adds the scan's bounds on a column to the reads.
-func (s *Scan) addRange(x *operators.Run, k *Keys, c *schema.Column) {
+func (s *Scan) addRange(x *eval.Run, k *Keys, c *schema.Column) {
 	if c.Type.Kind == types.UUID {
 		s.addUUIDRange(x, k, c)
 		return
@@ -62,7 +62,7 @@ func boundsAddresses(op string, bound []byte) bool {
 
 // addUUIDRange reads a range of UUIDs. They are stored by version, so it takes a read for each version, whose bounds
 // have the bytes before the version. Version 1 is stored by time, and is read whole.
-func (s *Scan) addUUIDRange(x *operators.Run, k *Keys, c *schema.Column) {
+func (s *Scan) addUUIDRange(x *eval.Run, k *Keys, c *schema.Column) {
 	const size, versions, versionAt = 16, 16, 6
 	bound := func(ops ...string) []byte {
 		for _, op := range ops {
@@ -109,7 +109,7 @@ func (s *Scan) keyOrder(fixed int) string {
 		at := -1
 		for i, c := range key {
 			// A timeuuid may be compared as a uuid, which has another order.
-			if s.isColumn(o.By, c) && operators.HasStoredOrder(c.Type) && c.Type.Kind != types.Timeuuid {
+			if s.isColumn(o.By, c) && eval.HasStoredOrder(c.Type) && c.Type.Kind != types.Timeuuid {
 				at = i
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -31,7 +32,7 @@ type Keys struct {
 }
 
 // Seek implements operators.Seeker.
-func (s *Scan) Seek(x *operators.Run, columns []*operators.Expr, values []*operators.Vector) operators.Node {
+func (s *Scan) Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) operators.Node {
 	cluster, whole := x.Source.(Cluster)
 	if !whole {
 		return nil
@@ -40,10 +41,10 @@ func (s *Scan) Seek(x *operators.Run, columns []*operators.Expr, values []*opera
 		return nil
 	}
 	narrow := *s
-	narrow.sought = map[string]*operators.Vector{}
+	narrow.sought = map[string]*eval.Vector{}
 	maps.Copy(narrow.sought, s.sought)
 	for _, c := range s.Table.PartitionKey {
-		if i := slices.IndexFunc(columns, func(e *operators.Expr) bool { return s.isColumn(e, c) }); i >= 0 {
+		if i := slices.IndexFunc(columns, func(e *eval.Expr) bool { return s.isColumn(e, c) }); i >= 0 {
 			narrow.sought[c.Name] = values[i]
 		}
 	}
@@ -54,7 +55,7 @@ func (s *Scan) Seek(x *operators.Run, columns []*operators.Expr, values []*opera
 }
 
 // Expected implements operators.Seeker.
-func (s *Scan) Expected(x *operators.Run) float64 {
+func (s *Scan) Expected(x *eval.Run) float64 {
 	if cluster, whole := x.Source.(Cluster); whole {
 		return cluster.Progress(s).Expected
 	}
@@ -65,7 +66,7 @@ func (s *Scan) Expected(x *operators.Run) float64 {
 func (s *Scan) Sought() bool { return s.sought != nil }
 
 // Keys gives nil where the whole table has to be read.
-func (s *Scan) Keys(x *operators.Run) *Keys {
+func (s *Scan) Keys(x *eval.Run) *Keys {
 	if !fault.KeyLookup.Allowed() {
 		return nil
 	}
@@ -96,7 +97,7 @@ func (s *Scan) Keys(x *operators.Run) *Keys {
 }
 
 // addRelation adds a relation on a column to the reads, unless the scan has none or there would be more than most reads.
-func (s *Scan) addRelation(x *operators.Run, k *Keys, c *schema.Column, op string, most int) bool {
+func (s *Scan) addRelation(x *eval.Run, k *Keys, c *schema.Column, op string, most int) bool {
 	values, ok := s.valuesOf(x, c, op)
 	if !ok || len(values)*len(k.Values) > most {
 		return false
@@ -124,7 +125,7 @@ func (k *Keys) add(condition string, lists [][][]byte) {
 }
 
 // byGlobalIndex returns a read for each value of the global index that has the fewest to look up, or nil.
-func (s *Scan) byGlobalIndex(x *operators.Run) (best *Keys) {
+func (s *Scan) byGlobalIndex(x *eval.Run) (best *Keys) {
 	for _, index := range s.Table.Globals() {
 		c, _ := s.Table.Column(index.Column)
 		values, ok := s.valuesOf(x, c, "=")
@@ -147,7 +148,7 @@ func (s *Scan) isAnalysed(c *schema.Column) bool {
 
 // byIndex gives the reads by a global index, or the read of one value of a local index that compares as SQL does; nil:
 // there is none.
-func (s *Scan) byIndex(x *operators.Run) *Keys {
+func (s *Scan) byIndex(x *eval.Run) *Keys {
 	if s.Past != nil { // indexes have only the present
 		return nil
 	}
@@ -167,14 +168,14 @@ func (s *Scan) byIndex(x *operators.Run) *Keys {
 }
 
 // isColumn reports whether an expression is a column whose equal values are equal bytes, and the stored ones.
-func (s *Scan) isColumn(e *operators.Expr, c *schema.Column) bool {
-	class := operators.ClassOf(c.Type)
-	return (class == operators.Ints || class == operators.Strings) && len(c.Type.Elems) == 0 && c.Type.Kind != types.Boolean && c.Mask == nil &&
+func (s *Scan) isColumn(e *eval.Expr, c *schema.Column) bool {
+	class := eval.ClassOf(c.Type)
+	return (class == eval.Ints || class == eval.Strings) && len(c.Type.Elems) == 0 && c.Type.Kind != types.Boolean && c.Mask == nil &&
 		slices.ContainsFunc(s.Selectors, func(sel Selector) bool { return sel.Expr == e.Relabelled() && !sel.Computed && sel.Name == c.Name })
 }
 
 // KeyColumn returns the column whose values are the bytes of the whole partition key, or nil.
-func (s *Scan) KeyColumn() *operators.Expr {
+func (s *Scan) KeyColumn() *eval.Expr {
 	key := s.Table.PartitionKey
 	plain := []types.Kind{types.Int, types.Bigint, types.Varchar, types.Ascii, types.UUID, types.Timeuuid, types.Blob}
 	for _, c := range s.Selectors {
@@ -188,20 +189,20 @@ func (s *Scan) KeyColumn() *operators.Expr {
 var mirrored = map[string]string{"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 // valuesOf gives the values with one of which a column has to compare so.
-func (s *Scan) valuesOf(x *operators.Run, c *schema.Column, op string) ([][]byte, bool) {
+func (s *Scan) valuesOf(x *eval.Run, c *schema.Column, op string) ([][]byte, bool) {
 	for _, e := range s.Where {
-		var list []*operators.Vector
+		var list []*eval.Vector
 		switch {
 		case op != "=" && c.Type.Kind == types.Timeuuid && len(e.Args) > 0 && e.Args[0].Type.Kind == types.UUID: // the two have other orders
-		case op != "=" && len(e.Args) > 0 && e.Args[0].Type.Equal(operators.TimeOrderedUUID):
-		case (e.Op == op || e.Op == operators.OpIn && op == "=") && s.isColumn(e.Args[0], c) && e.Args[1].Fixed():
+		case op != "=" && len(e.Args) > 0 && e.Args[0].Type.Equal(eval.TimeOrderedUUID):
+		case (e.Op == op || e.Op == eval.OpIn && op == "=") && s.isColumn(e.Args[0], c) && e.Args[1].Fixed():
 			for _, a := range e.Args[1:] {
 				list = append(list, x.Scalar(a))
 			}
 		case e.Op == "CONTAINS" && op == "=" && e.Args[0].Fixed() && s.isColumn(e.Args[1], c): // IN ?
-			list = append(list, operators.Elements(x.Scalar(e.Args[0])))
-		case e.Op == operators.OpInArray && op == "=" && s.isColumn(e.Args[0], c):
-			list = append(list, operators.Elements(x.Scalar(e.Args[1])))
+			list = append(list, eval.Elements(x.Scalar(e.Args[0])))
+		case e.Op == eval.OpInArray && op == "=" && s.isColumn(e.Args[0], c):
+			list = append(list, eval.Elements(x.Scalar(e.Args[1])))
 		case e.Op == mirrored[op] && s.isColumn(e.Args[1], c) && e.Args[0].Fixed():
 			list = append(list, x.Scalar(e.Args[0]))
 		}
@@ -217,11 +218,11 @@ func (s *Scan) valuesOf(x *operators.Run, c *schema.Column, op string) ([][]byte
 }
 
 // keyValues gives the distinct values that aren't NULL in a column's type; an error: it can't hold one.
-func keyValues(x *operators.Run, t *types.Type, list ...*operators.Vector) (values [][]byte, err error) {
-	defer operators.Catch(&err)
+func keyValues(x *eval.Run, t *types.Type, list ...*eval.Vector) (values [][]byte, err error) {
+	defer eval.Catch(&err)
 	for _, v := range list {
 		for i := range v.Null {
-			if b := x.Scalar(operators.Cast(operators.Constant(v.Type, v.Value(i)), t)).Value(0); b != nil && len(b) < row.MaxKeyBytes/16 {
+			if b := x.Scalar(eval.Cast(eval.Constant(v.Type, v.Value(i)), t)).Value(0); b != nil && len(b) < row.MaxKeyBytes/16 {
 				values = append(values, b)
 			} else if b != nil {
 				return nil, row.ErrTooLarge

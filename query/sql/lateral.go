@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
@@ -37,14 +38,14 @@ func rowSource(n *operators.Node) *operators.Node {
 // nullableSide is an input of an outer join whose columns are NULL where it has no partner.
 type nullableSide struct {
 	node  *operators.Node
-	found *operators.Expr // a column that is true in all its rows; nil until a whole-row reference needs it
+	found *eval.Expr // a column that is true in all its rows; nil until a whole-row reference needs it
 }
 
 // markNullable notes the side in the fields that it provides.
-func markNullable(fields []field, node *operators.Node, columns operators.Set) {
+func markNullable(fields []field, node *operators.Node, columns eval.Set) {
 	side := &nullableSide{node: node}
 	for i, f := range fields {
-		if f.nullable == nil && f.Op == operators.OpColumn && columns.Has(f.Index) {
+		if f.nullable == nil && f.Op == eval.OpColumn && columns.Has(f.Index) {
 			fields[i].nullable = side
 		}
 	}

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -10,30 +11,30 @@ import (
 
 // Locker is the Source of a run whose transaction can lock rows.
 type Locker interface {
-	Lock(x *operators.Run, l *Lock, rows *operators.Batch)
+	Lock(x *eval.Run, l *Lock, rows *eval.Batch)
 }
 
 // Lock is the operator of FOR UPDATE and FOR SHARE. It passes its input on, and locks the rows of one table in it.
 type Lock struct {
 	Input  operators.Node
 	Table  *schema.Table
-	Key    []*operators.Expr // the columns of the primary key
+	Key    []*eval.Expr // the columns of the primary key
 	Shared bool
 }
 
 // Shape implements operators.Node.
 func (l *Lock) Shape() operators.Shape {
-	return operators.Shape{Inputs: []*operators.Node{&l.Input}, Reads: operators.ColumnsOf(l.Key...)}
+	return operators.Shape{Inputs: []*operators.Node{&l.Input}, Reads: eval.ColumnsOf(l.Key...)}
 }
 
 // Explain implements operators.Explainer.
-func (l *Lock) Explain(*operators.Run, operators.Set) string {
+func (l *Lock) Explain(*eval.Run, eval.Set) string {
 	return "Lock rows of " + l.Table.Keyspace + "." + l.Table.Name
 }
 
 // Rows implements operators.Node.
-func (l *Lock) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
-	operators.RowsOf(x, l.Input, need.Or(l.Shape().Reads))(func(b *operators.Batch) bool {
+func (l *Lock) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+	operators.RowsOf(x, l.Input, need.Or(l.Shape().Reads))(func(b *eval.Batch) bool {
 		if locker, ok := x.Source.(Locker); ok {
 			locker.Lock(x, l, b)
 		}
@@ -66,7 +67,7 @@ func clauseNames(clause syntax.Lock, from relation, scan *Scan) bool {
 
 // insert puts the operator above the highest one that still has the key: above LIMIT, but below GROUP BY and UNION.
 func (l *Lock) insert(at *operators.Node) (done bool) {
-	if operators.ColumnsOf(l.Key...).In(operators.Outputs(*at)) {
+	if eval.ColumnsOf(l.Key...).In(operators.Outputs(*at)) {
 		l.Input, *at = *at, l
 		return true
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -19,30 +19,30 @@ const (
 )
 
 func init() {
-	sqlTypes["float"], sqlTypes["dec"], sqlTypes["bpchar"] = double, decimal, operators.Bpchar
+	sqlTypes["float"], sqlTypes["dec"], sqlTypes["bpchar"] = double, decimal, eval.Bpchar
 	define(2, 4, (*binder).widthBucket, "width_bucket")
 }
 
-func (b *binder) widthBucket(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) widthBucket(name string, args []*eval.Expr) *eval.Expr {
 	if len(args) > 2 {
-		overloads := operators.Overloads(name)
+		overloads := eval.Overloads(name)
 		return overloads[b.overload(name, [][]*types.Type{overloads[0].Args, overloads[1].Args}, args)].Call(args...)
 	}
 	t := args[0].Type
 	if !b.loose[args[1]] {
-		t = b.common(args[0], operators.Constant(elementType(args[1]), nil))
+		t = b.common(args[0], eval.Constant(elementType(args[1]), nil))
 	}
-	return operators.BucketAmong(b.convert(args[0], t), b.convert(args[1], types.NewArray(t)))
+	return eval.BucketAmong(b.convert(args[0], t), b.convert(args[1], types.NewArray(t)))
 }
 
 // number binds a numeric literal.
-func (b *binder) number(s string) *operators.Expr {
+func (b *binder) number(s string) *eval.Expr {
 	n, err := strconv.ParseInt(s, 10, 64)
 	switch {
 	case err == nil && b.onPostgresPort() && n == int64(int32(n)):
-		return operators.Constant(types.IntType, types.AppendInt32(nil, int32(n)))
+		return eval.Constant(types.IntType, types.AppendInt32(nil, int32(n)))
 	case err == nil:
-		e := operators.Integer(n)
+		e := eval.Integer(n)
 		e.Narrow = n == int64(int32(n))
 		return e
 	}
@@ -56,40 +56,40 @@ func (b *binder) number(s string) *operators.Expr {
 
 // scalarCast binds the casts whose meaning depends on the spelling or the modifiers of the type. It returns nil for
 // others. args are the value and the modifiers.
-func (k *block) scalarCast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
+func (k *block) scalarCast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	modifier := func(i int, least, most int64) int64 {
 		n, err := strconv.ParseInt(e.Args[i].Text, 10, 32)
 		if err != nil || n < least || n > most {
-			operators.FailAs(sqlstate.InvalidParameterValue, "the modifier of type %s must be an integer between %d and %d",
+			eval.FailAs(sqlstate.InvalidParameterValue, "the modifier of type %s must be an integer between %d and %d",
 				e.Text, least, most)
 		}
 		return n
 	}
 	x, modified := args[0], len(args) > 1
 	switch name := e.Text; {
-	case name == "bytea" && x.Type.IsText() && x.Op != operators.OpParam && !k.isNull(x):
-		return operators.Bytea(k.convert(x, text))
+	case name == "bytea" && x.Type.IsText() && x.Op != eval.OpParam && !k.isNull(x):
+		return eval.Bytea(k.convert(x, text))
 	case name == "float" && modified && modifier(1, 1, doubleBits) <= realBits:
 		return k.convert(x, types.FloatType)
 	case (name == "character" || name == "char") && !modified:
-		return operators.Padded(k.convert(x, text), 1)
+		return eval.Padded(k.convert(x, text), 1)
 	case !modified:
 	case name == "character" || name == "char" || name == "bpchar":
-		return operators.Padded(k.convert(x, text), modifier(1, 1, maxCharacters))
+		return eval.Padded(k.convert(x, text), modifier(1, 1, maxCharacters))
 	case name == "varchar" || name == "text":
-		return k.function("left", k.convert(x, text), operators.Integer(modifier(1, 1, maxCharacters)))
+		return k.function("left", k.convert(x, text), eval.Integer(modifier(1, 1, maxCharacters)))
 	case name == "numeric" || name == "decimal" || name == "dec":
 		var scale int64
 		if len(args) > 2 {
-			scale = modifier(2, -operators.MaxPrecision, operators.MaxPrecision)
+			scale = modifier(2, -eval.MaxPrecision, eval.MaxPrecision)
 		}
-		return operators.Constrain(k.convert(x, decimal), modifier(1, 1, operators.MaxPrecision), scale)
+		return eval.Constrain(k.convert(x, decimal), modifier(1, 1, eval.MaxPrecision), scale)
 	}
 	return nil
 }
 
 // exactMatches counts the arguments that have a signature's types. It returns -1 if the signature doesn't take them.
-func (b *binder) exactMatches(signature []*types.Type, args []*operators.Expr) (matches int) {
+func (b *binder) exactMatches(signature []*types.Type, args []*eval.Expr) (matches int) {
 	if len(signature) != len(args) {
 		return -1
 	}
@@ -98,7 +98,7 @@ func (b *binder) exactMatches(signature []*types.Type, args []*operators.Expr) (
 		case t == nil || b.loose[e]:
 		case e.Type.Equal(t), e.Type.Kind == types.Varint && t.Equal(decimal), e.Type.Kind == types.Counter && t.Equal(bigint):
 			matches++
-		case t.Kind == types.Int && e.Op == operators.OpValue && e.Type.Equal(bigint): // a literal: see number
+		case t.Kind == types.Int && e.Op == eval.OpValue && e.Type.Equal(bigint): // a literal: see number
 		case t.Kind == types.Float || !b.fits(e, t): // a real and another number give a double
 			return -1
 		}
@@ -107,20 +107,20 @@ func (b *binder) exactMatches(signature []*types.Type, args []*operators.Expr) (
 }
 
 // comparable converts the operands of a comparison to one type.
-func (b *binder) comparable(args ...*operators.Expr) []*operators.Expr {
-	isOther := func(e *operators.Expr) bool { return !b.loose[e] && e.Type.Kind != types.Float }
-	isTimeuuid := func(e *operators.Expr) bool { return e.Type.Kind == types.Timeuuid }
+func (b *binder) comparable(args ...*eval.Expr) []*eval.Expr {
+	isOther := func(e *eval.Expr) bool { return !b.loose[e] && e.Type.Kind != types.Float }
+	isTimeuuid := func(e *eval.Expr) bool { return e.Type.Kind == types.Timeuuid }
 	b.typeParameters(args, false)
 	t := b.common(args...)
 	wide := t
-	if t.Equal(operators.Bpchar) {
+	if t.Equal(eval.Bpchar) {
 		wide = text
 	} else if t.Kind == types.Float && b.onPostgresPort() && slices.ContainsFunc(args, isOther) {
 		wide = double
 	} else if t.Kind == types.UUID && slices.ContainsFunc(args, isTimeuuid) {
-		wide = operators.TimeOrderedUUID
+		wide = eval.TimeOrderedUUID
 	}
-	ignoresPadding := slices.ContainsFunc(args, func(e *operators.Expr) bool { return e.Character })
+	ignoresPadding := slices.ContainsFunc(args, func(e *eval.Expr) bool { return e.Character })
 	out := slices.Clone(args)
 	for i, e := range out {
 		if ignoresPadding {
@@ -136,10 +136,10 @@ func (b *binder) comparable(args ...*operators.Expr) []*operators.Expr {
 
 // ofFractions returns the name of the aggregate for a call. If that is a percentile of an array of fractions, it
 // converts the array in place.
-func (b *binder) ofFractions(name string, args []*operators.Expr) string {
+func (b *binder) ofFractions(name string, args []*eval.Expr) string {
 	if !strings.HasPrefix(name, "percentile_") || len(args) != 2 || args[1].Type.Kind != types.List {
 		return name
 	}
 	args[1] = b.convert(args[1], types.NewArray(double))
-	return name + operators.OfFractions
+	return name + eval.OfFractions
 }

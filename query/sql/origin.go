@@ -3,6 +3,7 @@ package sql
 import (
 	"strings"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -51,7 +52,7 @@ func followProjections(n operators.Node, byIndex map[int]Origin, seen map[operat
 	switch n := n.(type) {
 	case *operators.Project:
 		for i, e := range n.Exprs {
-			if e.Op == operators.OpColumn && byIndex[e.Index].Column != nil {
+			if e.Op == eval.OpColumn && byIndex[e.Index].Column != nil {
 				byIndex[n.As[i]] = byIndex[e.Index]
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -12,13 +13,13 @@ import (
 // merges says which aggregate puts the results of another together.
 var merges = map[string]string{
 	"count": "sum", "sum": "sum", "avg": "sum", "min": "min", "max": "max", "bool_and": "bool_and", "bool_or": "bool_or",
-	"any_value": "any_value", operators.SumOfIntervals: operators.SumOfIntervals, operators.AvgOfIntervals: operators.SumOfIntervals,
+	"any_value": "any_value", eval.SumOfIntervals: eval.SumOfIntervals, eval.AvgOfIntervals: eval.SumOfIntervals,
 }
 
 // extremeOf says which aggregate gives the key of the row that another one picks.
 var extremeOf = map[string]string{"min_by": "min", "max_by": "max"}
 
-func unmergeable(c *operators.Call) bool {
+func unmergeable(c *eval.Call) bool {
 	return c.Distinct || merges[c.Name] == "" && extremeOf[c.Name] == "" && (c.User == nil || !c.User.Combines())
 }
 
@@ -42,7 +43,7 @@ func (b *binder) inTwoSteps(g *operators.Group) operators.Node {
 // distinctFirst computes aggregates of the DISTINCT values of one expression by grouping by that expression too. Unlike
 // a set for each group, that first step can spill, use all cores, and begin where pages are read. nil: it doesn't apply.
 func (b *binder) distinctFirst(g *operators.Group) operators.Node {
-	var value *operators.Expr
+	var value *eval.Expr
 	for _, c := range g.Calls {
 		switch {
 		case merges[c.Name] == "" || c.Order != nil:
@@ -67,7 +68,7 @@ func (b *binder) distinctFirst(g *operators.Group) operators.Node {
 	s := b.newSteps(g, first, nil)
 	for _, c := range g.Calls {
 		if c.Distinct {
-			s.final.Calls = append(s.final.Calls, &operators.Call{Name: c.Name, Args: []*operators.Expr{column}, As: c.As})
+			s.final.Calls = append(s.final.Calls, &eval.Call{Name: c.Name, Args: []*eval.Expr{column}, As: c.As})
 		}
 	}
 	distinctCalls := s.final.Calls
@@ -82,11 +83,11 @@ func (b *binder) distinctFirst(g *operators.Group) operators.Node {
 }
 
 // mergesInAnyOrder reports whether the order of a call's rows leaves no trace in its result.
-func mergesInAnyOrder(c *operators.Call) bool {
+func mergesInAnyOrder(c *eval.Call) bool {
 	if c.Name == "sum" || c.Name == "avg" {
-		return operators.ClassOf(c.Args[0].Type) != operators.Floats
+		return eval.ClassOf(c.Args[0].Type) != eval.Floats
 	}
-	return operators.HasOneForm(c.Args[0].Type)
+	return eval.HasOneForm(c.Args[0].Type)
 }
 
 // steps is a GROUP BY that is being cut in two. The first step may have more keys. Call i of the final step merges
@@ -98,91 +99,91 @@ type steps struct {
 }
 
 func (b *binder) newSteps(g, first *operators.Group, input operators.Node) *steps {
-	final := distinct(input, b.columnsOf(operators.SetOf(g.As...))...)
+	final := distinct(input, b.columnsOf(eval.SetOf(g.As...))...)
 	final.Seed, final.BeyondSeed = g.Seed, g.BeyondSeed
 	return &steps{b, first, final, &operators.Project{Input: final}}
 }
 
-func (s *steps) give(c *operators.Call, e *operators.Expr) {
+func (s *steps) give(c *eval.Call, e *eval.Expr) {
 	s.out.Exprs, s.out.As = append(s.out.Exprs, e), append(s.out.As, c.As.Index)
 }
 
 // merged returns a call's result in terms of the final step's.
-func (s *steps) merged(c *operators.Call) *operators.Expr {
+func (s *steps) merged(c *eval.Call) *eval.Expr {
 	if c.User != nil {
 		return s.splitUser(c)
 	}
 	switch c.Name {
 	case "avg":
 		sum := s.split("sum", c)
-		if operators.ClassOf(sum.Type) == operators.Ints {
-			sum = operators.Cast(sum, decimal)
+		if eval.ClassOf(sum.Type) == eval.Ints {
+			sum = eval.Cast(sum, decimal)
 		}
 		e := s.function("/", sum, s.split("count", c))
 		if e.Type.Equal(double) {
 			e = s.function("+", e, constant(double, "0")) // unlike a sum, a mean is never -0
 		}
 		return e
-	case operators.AvgOfIntervals:
-		return s.function("/", s.split(operators.SumOfIntervals, c), s.split("count", c))
+	case eval.AvgOfIntervals:
+		return s.function("/", s.split(eval.SumOfIntervals, c), s.split("count", c))
 	case "min_by", "max_by":
 		return s.splitByKey(c)
 	case "count":
-		return s.function("coalesce", s.split("count", c), operators.Integer(0))
+		return s.function("coalesce", s.split("count", c), eval.Integer(0))
 	case "sum":
 		if value, offset := withOffset(c.Args[0]); value != nil && len(s.first.Keys) == 0 {
 			bare := *c
-			bare.Args = []*operators.Expr{value}
-			offsets := s.function("*", operators.Cast(offset, decimal), operators.Cast(s.split("count", &bare), decimal))
-			sum := operators.Cast(s.split("sum", &bare), decimal)
-			return operators.Cast(s.function(c.Args[0].Relabelled().Op, sum, offsets), c.As.Type)
+			bare.Args = []*eval.Expr{value}
+			offsets := s.function("*", eval.Cast(offset, decimal), eval.Cast(s.split("count", &bare), decimal))
+			sum := eval.Cast(s.split("sum", &bare), decimal)
+			return eval.Cast(s.function(c.Args[0].Relabelled().Op, sum, offsets), c.As.Type)
 		}
 	}
-	return operators.Cast(s.split(c.Name, c), c.As.Type)
+	return eval.Cast(s.split(c.Name, c), c.As.Type)
 }
 
 // split adds an aggregate of a call's arguments to both steps, and returns the final step's column.
-func (s *steps) split(name string, c *operators.Call) *operators.Expr {
+func (s *steps) split(name string, c *eval.Call) *eval.Expr {
 	t := c.As.Type
 	switch {
 	case name == "count" || name == "sum" && integerBound(c.Args[0]) <= 1<<31:
 		t = bigint
-	case name == "sum" && operators.ClassOf(t) == operators.Floats:
+	case name == "sum" && eval.ClassOf(t) == eval.Floats:
 		t = double
-	case name == "sum" && operators.IsNumber(t):
+	case name == "sum" && eval.IsNumber(t):
 		t = decimal // only the whole sum has to fit
 	}
-	part := &operators.Call{Name: name, Args: c.Args, Filter: c.Filter}
+	part := &eval.Call{Name: name, Args: c.Args, Filter: c.Filter}
 	if i := slices.IndexFunc(s.first.Calls, part.Equal); i >= 0 {
 		return s.final.Calls[i].As
 	}
-	part.As = s.column(name+"("+operators.List(c.Args)+")", t)
-	if name == "sum" && t == bigint && operators.ClassOf(c.As.Type) == operators.Decimals && s.first.Partial {
+	part.As = s.column(name+"("+eval.List(c.Args)+")", t)
+	if name == "sum" && t == bigint && eval.ClassOf(c.As.Type) == eval.Decimals && s.first.Partial {
 		t = decimal // more than 2^32 rows may exceed a bigint
 	}
-	whole := &operators.Call{Name: merges[name], Args: []*operators.Expr{part.As}, As: s.column(part.As.Name, t)}
+	whole := &eval.Call{Name: merges[name], Args: []*eval.Expr{part.As}, As: s.column(part.As.Name, t)}
 	s.first.Calls, s.final.Calls = append(s.first.Calls, part), append(s.final.Calls, whole)
 	return whole.As
 }
 
 // splitByKey adds min_by or max_by to both steps. The first gives the key beside the value.
-func (s *steps) splitByKey(c *operators.Call) *operators.Expr {
+func (s *steps) splitByKey(c *eval.Call) *eval.Expr {
 	value, key := c.Args[0], c.Args[1]
-	counts := operators.Not(operators.IsNull(value))
+	counts := eval.Not(eval.IsNull(value))
 	if c.Filter != nil {
-		counts = operators.Form(operators.OpAnd, boolean, c.Filter, counts)
+		counts = eval.Form(eval.OpAnd, boolean, c.Filter, counts)
 	}
-	best := s.split(extremeOf[c.Name], &operators.Call{Args: []*operators.Expr{key}, Filter: counts, As: key})
-	partKey := s.first.Calls[slices.IndexFunc(s.final.Calls, func(f *operators.Call) bool { return f.As == best })].As
-	part := &operators.Call{Name: c.Name, Args: c.Args, Filter: c.Filter, As: s.column(c.As.Name, c.As.Type)}
-	whole := &operators.Call{Name: c.Name, Args: []*operators.Expr{part.As, partKey}, As: s.column(c.As.Name, c.As.Type)}
+	best := s.split(extremeOf[c.Name], &eval.Call{Args: []*eval.Expr{key}, Filter: counts, As: key})
+	partKey := s.first.Calls[slices.IndexFunc(s.final.Calls, func(f *eval.Call) bool { return f.As == best })].As
+	part := &eval.Call{Name: c.Name, Args: c.Args, Filter: c.Filter, As: s.column(c.As.Name, c.As.Type)}
+	whole := &eval.Call{Name: c.Name, Args: []*eval.Expr{part.As, partKey}, As: s.column(c.As.Name, c.As.Type)}
 	s.first.Calls, s.final.Calls = append(s.first.Calls, part), append(s.final.Calls, whole)
 	return whole.As
 }
 
 // integerBound is the largest magnitude that the type of an integer expression allows, before it was widened.
-func integerBound(e *operators.Expr) int64 {
-	if operators.ClassOf(e.Type) != operators.Ints {
+func integerBound(e *eval.Expr) int64 {
+	if eval.ClassOf(e.Type) != eval.Ints {
 		return math.MaxInt64
 	}
 	switch e.Relabelled().Type.Kind {
@@ -198,13 +199,13 @@ func integerBound(e *operators.Expr) int64 {
 
 // withOffset takes apart an integer plus or minus a constant, if no value makes that overflow. Its sum is the integer's
 // sum plus or minus the constant times the count, which sums with other constants share.
-func withOffset(e *operators.Expr) (value, offset *operators.Expr) {
+func withOffset(e *eval.Expr) (value, offset *eval.Expr) {
 	e = e.Relabelled()
-	if e.Op != "+" && e.Op != "-" || len(e.Args) != 2 || operators.ClassOf(e.Type) != operators.Ints {
+	if e.Op != "+" && e.Op != "-" || len(e.Args) != 2 || eval.ClassOf(e.Type) != eval.Ints {
 		return nil, nil
 	}
 	value, offset = e.Args[0], e.Args[1].Relabelled()
-	if offset.Op != operators.OpValue || offset.Value.Class != operators.Ints || offset.Value.Null[0] {
+	if offset.Op != eval.OpValue || offset.Value.Class != eval.Ints || offset.Value.Null[0] {
 		return nil, nil
 	}
 	if room, n := integerBound(e)-integerBound(value), offset.Value.I[0]; n <= -room || n >= room {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -23,7 +24,7 @@ type Past struct {
 
 // moment is a time: an expression, or else a duration before the statement.
 type moment struct {
-	expr *operators.Expr
+	expr *eval.Expr
 	ago  time.Duration
 }
 
@@ -58,7 +59,7 @@ func (m moment) String() string {
 }
 
 // Period evaluates the times. now is that of the statement, in microseconds.
-func (p *Past) Period(x *operators.Run, now int64) (period plan.Period) {
+func (p *Past) Period(x *eval.Run, now int64) (period plan.Period) {
 	switch period.To = p.to.eval(x, now); {
 	case p.all:
 		period.From = schema.AllVersions
@@ -68,13 +69,13 @@ func (p *Past) Period(x *operators.Run, now int64) (period plan.Period) {
 	return period
 }
 
-func (m moment) eval(x *operators.Run, now int64) int64 {
+func (m moment) eval(x *eval.Run, now int64) int64 {
 	if m.expr == nil {
 		return max(now-m.ago.Microseconds(), 1)
 	}
 	v := x.Scalar(m.expr)
 	if v.Null[0] {
-		operators.FailAs(sqlstate.InvalidParameterValue, "the time at which a table is read must not be null")
+		eval.FailAs(sqlstate.InvalidParameterValue, "the time at which a table is read must not be null")
 	}
 	return max(v.I[0], 1)
 }
@@ -104,13 +105,13 @@ func (b *binder) moment(e *syntax.Expr) moment {
 	x := b.newBlock(relation{node: &operators.One{}}, &scope{}).expr(e)
 	switch b.at = e.At; {
 	case !x.Fixed():
-		operators.FailAs(sqlstate.FeatureNotSupported, "the time at which a table is read must be the same for the whole statement: "+
+		eval.FailAs(sqlstate.FeatureNotSupported, "the time at which a table is read must be the same for the whole statement: "+
 			"it cannot have a subquery or a volatile function")
 	case relative || x.Type.Kind == types.Duration:
 		x = b.function("+", b.currentTime("current_timestamp", nil), b.convert(x, interval))
 	case !b.loose[x] && !x.Type.IsText() && x.Type.Kind != types.Timestamp && x.Type.Kind != types.Date:
-		operators.FailAs(sqlstate.DatatypeMismatch, "the time at which a table is read must be a timestamp or an interval, "+
-			"but %s is of type %s", x, operators.TypeName(x.Type))
+		eval.FailAs(sqlstate.DatatypeMismatch, "the time at which a table is read must be a timestamp or an interval, "+
+			"but %s is of type %s", x, eval.TypeName(x.Type))
 	}
 	return moment{expr: b.convert(x, instant)}
 }
@@ -118,7 +119,7 @@ func (b *binder) moment(e *syntax.Expr) moment {
 // checkDefinition refuses a table of WITH that was computed for another time than its reader's.
 func (b *binder) checkDefinition(f *syntax.From, d *definition) {
 	if b.at = f.At; b.past != d.past {
-		operators.FailAs(sqlstate.FeatureNotSupported, "%s is defined by WITH outside of the clause that reads it at another time: "+
+		eval.FailAs(sqlstate.FeatureNotSupported, "%s is defined by WITH outside of the clause that reads it at another time: "+
 			"put AS OF SYSTEM TIME into its definition, and not here", f.Name)
 	}
 }

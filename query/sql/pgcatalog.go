@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/pgcatalog"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -20,14 +20,14 @@ import (
 // This file binds the relations, functions and types of package pgcatalog.
 
 func init() {
-	sqlTypes["oid"], sqlTypes["int2vector"], sqlTypes["oidvector"] = operators.OID, operators.Int2Vector, operators.OIDVector
+	sqlTypes["oid"], sqlTypes["int2vector"], sqlTypes["oidvector"] = eval.OID, eval.Int2Vector, eval.OIDVector
 	for _, t := range pgcatalog.RegTypes {
 		sqlTypes[t.Name] = t
 	}
 	define(0, many, (*binder).catalogFunction, slices.Collect(maps.Keys(pgcatalog.Functions))...)
 	define(1, 1, (*binder).typeOf, "pg_typeof")
 	for name, set := range pgcatalog.Sets {
-		defineSet(name, func(b *binder, args []*operators.Expr) *operators.Generator {
+		defineSet(name, func(b *binder, args []*eval.Expr) *eval.Generator {
 			b.overload(name, [][]*types.Type{set.Args}, args)
 			return set.Generator(b.pgCatalog(), args)
 		})
@@ -61,7 +61,7 @@ func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
 	if t == nil {
 		_, own := b.schema.Catalog.Table(f.Keyspace, f.Name)
 		if !own && (f.Keyspace == pgcatalog.PGCatalog || f.Keyspace == pgcatalog.InformationSchema) {
-			operators.FailAs(sqlstate.UndefinedTable, `the PostgreSQL catalog table %s.%s is not supported; \dt and \dv %s.* in `+
+			eval.FailAs(sqlstate.UndefinedTable, `the PostgreSQL catalog table %s.%s is not supported; \dt and \dv %s.* in `+
 				"psql list the supported tables", f.Keyspace, f.Name, f.Keyspace)
 		}
 		return r, false
@@ -77,12 +77,12 @@ func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
 }
 
 // catalogFunction chooses an overload. A text is accepted for regclass and its like, and so is an OID.
-func (b *binder) catalogFunction(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) catalogFunction(name string, args []*eval.Expr) *eval.Expr {
 	var signatures [][]*types.Type
 	for _, f := range pgcatalog.Functions[name] {
 		signature := slices.Clone(f.Args)
 		for i := range min(len(args), len(signature)) {
-			if t := args[i].Type; operators.IsReg(signature[i]) && (t.IsText() || t.Equal(operators.OID)) {
+			if t := args[i].Type; eval.IsReg(signature[i]) && (t.IsText() || t.Equal(eval.OID)) {
 				signature[i] = nil
 			}
 		}
@@ -95,7 +95,7 @@ func (b *binder) catalogFunction(name string, args []*operators.Expr) *operators
 	return f.Call(b.pgCatalog(), args...)
 }
 
-func (b *binder) typeOf(_ string, args []*operators.Expr) *operators.Expr {
+func (b *binder) typeOf(_ string, args []*eval.Expr) *eval.Expr {
 	const unknownOID = 705
 	oid := pgcatalog.OwnTypeOID(args[0].Type)
 	switch {
@@ -104,16 +104,16 @@ func (b *binder) typeOf(_ string, args []*operators.Expr) *operators.Expr {
 	case oid == 0:
 		oid = int64(PostgresTypeOf(args[0].Type).OID)
 	}
-	return operators.Constant(operators.RegType, types.AppendInt64(nil, oid))
+	return eval.Constant(eval.RegType, types.AppendInt64(nil, oid))
 }
 
 // convertByName is the cast between text and the types that are written as names, or nil for any other cast.
-func (b *binder) convertByName(e *operators.Expr, t *types.Type) *operators.Expr {
+func (b *binder) convertByName(e *eval.Expr, t *types.Type) *eval.Expr {
 	switch {
 	case b.isNull(e):
-	case operators.IsReg(t) && e.Type.IsText():
+	case eval.IsReg(t) && e.Type.IsText():
 		return b.pgCatalog().FromName(b.settle(e), t)
-	case operators.IsZeroBased(t) && b.loose[e] && e.Op == operators.OpValue:
+	case eval.IsZeroBased(t) && b.loose[e] && e.Op == eval.OpValue:
 		return constant(t, "{"+strings.Join(strings.Fields(strings.Trim(e.Value.S[0], "{}")), ",")+"}")
 	case t.IsText() && pgcatalog.PrintsOtherwise(e.Type):
 		return b.convert(b.pgCatalog().ToText(e), t)
@@ -137,9 +137,9 @@ func (b *binder) printed(r relation) relation {
 
 // fromZero binds the array functions that notice that an int2vector or an oidvector starts at 0, and a subscript of a
 // name. It returns nil for all else.
-func (b *binder) fromZero(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) fromZero(name string, args []*eval.Expr) *eval.Expr {
 	t := args[0].Type
-	if !operators.IsZeroBased(t) && (t != operators.Name || name != "[]") {
+	if !eval.IsZeroBased(t) && (t != eval.Name || name != "[]") {
 		return nil
 	}
 	one := constant(types.IntType, "1")
@@ -148,37 +148,37 @@ func (b *binder) fromZero(name string, args []*operators.Expr) *operators.Expr {
 		for i := 1; i < len(args); i++ {
 			args[i] = b.function("+", b.convert(args[i], bigint), one)
 		}
-		if t == operators.Name {
+		if t == eval.Name {
 			return b.function("substr", args[0], args[1], one)
 		}
-		args[0] = operators.Form(operators.OpCast, types.NewArray(t.Elems[0]), args[0])
+		args[0] = eval.Form(eval.OpCast, types.NewArray(t.Elems[0]), args[0])
 		return b.function(name, args...)
 	case "array_lower", "array_upper":
-		args[0] = operators.Form(operators.OpCast, types.NewArray(t.Elems[0]), args[0])
+		args[0] = eval.Form(eval.OpCast, types.NewArray(t.Elems[0]), args[0])
 		return b.function("-", b.function(name, args...), one)
 	}
 	return nil
 }
 
 // subscriptsFromZero is generate_subscripts of an int2vector or an oidvector.
-func subscriptsFromZero(x *operators.Run, args []*operators.Vector, i int, emit func([]*operators.Vector, int) bool) bool {
-	row := []*operators.Vector{operators.NewVector(types.IntType, 1)}
-	return operators.EachSubscript(x, args, i, func(columns []*operators.Vector, j int) bool {
+func subscriptsFromZero(x *eval.Run, args []*eval.Vector, i int, emit func([]*eval.Vector, int) bool) bool {
+	row := []*eval.Vector{eval.NewVector(types.IntType, 1)}
+	return eval.EachSubscript(x, args, i, func(columns []*eval.Vector, j int) bool {
 		row[0].I[0] = columns[0].I[j] - 1
 		return emit(row, 0)
 	})
 }
 
 // expandArray is information_schema._pg_expandarray, which numbers the elements of an array from 1.
-func (b *binder) expandArray(args []*operators.Expr) *operators.Generator {
+func (b *binder) expandArray(args []*eval.Expr) *eval.Generator {
 	if len(args) != 1 {
 		return nil
 	}
 	array := b.asArray(args[0])
-	each := func(x *operators.Run, args []*operators.Vector, i int, emit func([]*operators.Vector, int) bool) bool {
+	each := func(x *eval.Run, args []*eval.Vector, i int, emit func([]*eval.Vector, int) bool) bool {
 		x.Charge(16 * len(args[0].S[i]))
 		elements := args[0].ElementsAt(i)
-		columns := []*operators.Vector{elements, operators.NewVector(types.IntType, len(elements.Null))}
+		columns := []*eval.Vector{elements, eval.NewVector(types.IntType, len(elements.Null))}
 		for j := range elements.Null {
 			if columns[1].I[j] = int64(j + 1); !emit(columns, j) {
 				return false
@@ -186,8 +186,8 @@ func (b *binder) expandArray(args []*operators.Expr) *operators.Generator {
 		}
 		return true
 	}
-	return &operators.Generator{
-		Args: []*operators.Expr{array}, Names: []string{"x", "n"}, Types: []*types.Type{array.Type.Elems[0], types.IntType}, Each: each,
+	return &eval.Generator{
+		Args: []*eval.Expr{array}, Names: []string{"x", "n"}, Types: []*types.Type{array.Type.Elems[0], types.IntType}, Each: each,
 	}
 }
 
@@ -203,12 +203,12 @@ func (c catalogBinder) ColumnType(t *schema.Table, column *schema.Column) int64 
 	return c.TypeOID(ColumnType(column))
 }
 
-func (c catalogBinder) View(x *operators.Run, k *schema.Keyspace, name string) (query string, names []string, of []*types.Type) {
+func (c catalogBinder) View(x *eval.Run, k *schema.Keyspace, name string) (query string, names []string, of []*types.Type) {
 	meter := budget.NewMeter(x.Ctx, x.Pool.Memory)
 	defer meter.Reset()
 	c.schema.Memory = meter
 	r, _ := newBinder("", &c.schema, k.Name).stored(k, name) // a view that no longer binds has no columns
-	operators.Check(meter.Check())
+	eval.Check(meter.Check())
 	for _, f := range r.fields {
 		names, of = append(names, f.name), append(of, f.Type)
 	}
@@ -220,9 +220,9 @@ func (c catalogBinder) View(x *operators.Run, k *schema.Keyspace, name string) (
 	if query = source[st.Query.At:st.End]; st.View.Columns != nil {
 		var columns []string
 		for _, column := range st.View.Columns {
-			columns = append(columns, operators.QuoteIdent(column))
+			columns = append(columns, eval.QuoteIdent(column))
 		}
-		query = "SELECT * FROM (" + query + "\n) " + operators.QuoteIdent(name) + " (" + strings.Join(columns, ", ") + ")"
+		query = "SELECT * FROM (" + query + "\n) " + eval.QuoteIdent(name) + " (" + strings.Join(columns, ", ") + ")"
 	}
 	return query, names, of
 }

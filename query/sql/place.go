@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
@@ -13,7 +14,7 @@ type Reduction struct {
 	Best  *operators.Sort  // without an input; nil: all of them
 
 	// Of a Group by partitions: see operators.WholeGroups.
-	Having []*operators.Expr
+	Having []*eval.Expr
 	Runs   []int
 }
 
@@ -36,15 +37,15 @@ func (r *Reduction) Reduce(n operators.Node) operators.Node {
 	return n
 }
 
-func (r *Reduction) explain(x *operators.Run, need operators.Set) (text string) {
+func (r *Reduction) explain(x *eval.Run, need eval.Set) (text string) {
 	if r.Group != nil {
 		text += "; per page: " + r.Group.Explain(x, need)
 	}
 	if r.Having != nil {
-		text += " having " + operators.List(r.Having)
+		text += " having " + eval.List(r.Having)
 	}
 	if r.Best != nil {
-		text += "; per page: Top-N by " + operators.List(r.Best.Shape().Exprs)
+		text += "; per page: Top-N by " + eval.List(r.Best.Shape().Exprs)
 	}
 	return text
 }
@@ -78,7 +79,7 @@ func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operat
 	case operators.Joiner:
 		return b.movable(n)
 	case *operators.Filter:
-		if j, ok := n.Input.(*Join); ok && !slices.ContainsFunc(n.Where, (*operators.Expr).Volatile) {
+		if j, ok := n.Input.(*Join); ok && !slices.ContainsFunc(n.Where, (*eval.Expr).Volatile) {
 			j.Where = slices.Concat(j.Where, n.Where)
 			return j
 		}
@@ -101,13 +102,13 @@ func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operat
 }
 
 // below finds the operator whose rows a tree only adds columns to, and what says expressions in its terms.
-func below(n operators.Node) (operators.Node, func(...*operators.Expr) []*operators.Expr) {
+func below(n operators.Node) (operators.Node, func(...*eval.Expr) []*eval.Expr) {
 	p, ok := n.(*operators.Project)
-	if !ok || slices.ContainsFunc(p.Exprs, (*operators.Expr).Volatile) {
-		return n, func(list ...*operators.Expr) []*operators.Expr { return list }
+	if !ok || slices.ContainsFunc(p.Exprs, (*eval.Expr).Volatile) {
+		return n, func(list ...*eval.Expr) []*eval.Expr { return list }
 	}
 	bottom, over := below(p.Input)
-	return bottom, func(list ...*operators.Expr) (out []*operators.Expr) {
+	return bottom, func(list ...*eval.Expr) (out []*eval.Expr) {
 		for _, e := range list {
 			out = append(out, substitute(e, p.As, p.Exprs))
 		}
@@ -135,7 +136,7 @@ const maxLateTerms = 64
 // computeLate moves the select list above ORDER BY … LIMIT, so that it is computed only for the rows that are left.
 func computeLate(s *operators.Sort) operators.Node {
 	p, ok := s.Input.(*operators.Project)
-	if !ok || s.Top == nil || s.Top.Count == nil || s.Top.Per != nil || slices.ContainsFunc(p.Exprs, (*operators.Expr).Volatile) {
+	if !ok || s.Top == nil || s.Top.Count == nil || s.Top.Per != nil || slices.ContainsFunc(p.Exprs, (*eval.Expr).Volatile) {
 		return s
 	}
 	if bottom, _ := below(p); reductionOf(bottom) != nil {

@@ -3,11 +3,12 @@ package sql
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
-func filter(n operators.Node, where ...*operators.Expr) operators.Node {
+func filter(n operators.Node, where ...*eval.Expr) operators.Node {
 	if len(where) == 0 {
 		return n
 	}
@@ -19,18 +20,18 @@ func filter(n operators.Node, where ...*operators.Expr) operators.Node {
 }
 
 // conjuncts gives conditions that are all true where e is. What all branches of an OR ask for is one of them: it may be a join's key.
-func (b *binder) conjuncts(e *operators.Expr) (list []*operators.Expr) {
+func (b *binder) conjuncts(e *eval.Expr) (list []*eval.Expr) {
 	switch e.Op {
-	case operators.OpAnd:
+	case eval.OpAnd:
 		for _, a := range e.Args {
 			list = append(list, b.conjuncts(a)...)
 		}
 		return list
-	case operators.OpOr:
+	case eval.OpOr:
 		list = b.conjuncts(e.Args[0])
 		for _, a := range e.Args[1:] {
 			branch := b.conjuncts(a)
-			list = slices.DeleteFunc(list, func(c *operators.Expr) bool {
+			list = slices.DeleteFunc(list, func(c *eval.Expr) bool {
 				b.check()
 				return !slices.ContainsFunc(branch, c.Equal)
 			})
@@ -40,9 +41,9 @@ func (b *binder) conjuncts(e *operators.Expr) (list []*operators.Expr) {
 }
 
 // within parts the conditions that some columns decide from the others.
-func within(where []*operators.Expr, columns operators.Set) (in, rest []*operators.Expr) {
+func within(where []*eval.Expr, columns eval.Set) (in, rest []*eval.Expr) {
 	for _, e := range where {
-		if operators.ColumnsOf(e).In(columns) && !e.Volatile() {
+		if eval.ColumnsOf(e).In(columns) && !e.Volatile() {
 			in = append(in, e)
 		} else {
 			rest = append(rest, e)
@@ -52,28 +53,28 @@ func within(where []*operators.Expr, columns operators.Set) (in, rest []*operato
 }
 
 // implied gives what follows for some columns from ORs of which each branch says something of them.
-func (b *binder) implied(where []*operators.Expr, columns operators.Set) (list []*operators.Expr) {
+func (b *binder) implied(where []*eval.Expr, columns eval.Set) (list []*eval.Expr) {
 	for _, e := range where {
-		if e.Op != operators.OpOr {
+		if e.Op != eval.OpOr {
 			continue
 		}
 		b.check()
-		var branches []*operators.Expr
+		var branches []*eval.Expr
 		for _, a := range e.Args {
 			if own, _ := within(b.conjuncts(a), columns); own != nil {
-				branches = append(branches, operators.Form(operators.OpAnd, boolean, own...))
+				branches = append(branches, eval.Form(eval.OpAnd, boolean, own...))
 			}
 		}
 		if len(branches) == len(e.Args) {
-			list = append(list, operators.Form(operators.OpOr, boolean, branches...))
+			list = append(list, eval.Form(eval.OpOr, boolean, branches...))
 		}
 	}
 	return list
 }
 
-func substitute(e *operators.Expr, as []int, exprs []*operators.Expr) *operators.Expr {
-	return e.Replace(func(c *operators.Expr) *operators.Expr {
-		if i := slices.Index(as, c.Index); c.Op == operators.OpColumn && i >= 0 {
+func substitute(e *eval.Expr, as []int, exprs []*eval.Expr) *eval.Expr {
+	return e.Replace(func(c *eval.Expr) *eval.Expr {
+		if i := slices.Index(as, c.Index); c.Op == eval.OpColumn && i >= 0 {
 			return exprs[i]
 		}
 		return nil
@@ -81,12 +82,12 @@ func substitute(e *operators.Expr, as []int, exprs []*operators.Expr) *operators
 }
 
 // substituted parts the conditions that can be said of an operator's input, where columns stand for expressions, from the others.
-func (b *binder) substituted(where []*operators.Expr, input operators.Node, as []int, exprs []*operators.Expr) (in, rest []*operators.Expr) {
+func (b *binder) substituted(where []*eval.Expr, input operators.Node, as []int, exprs []*eval.Expr) (in, rest []*eval.Expr) {
 	columns := operators.Outputs(input)
 	for _, e := range where {
 		b.check()
 		said := substitute(e, as, exprs)
-		if operators.ColumnsOf(said).In(columns) && !said.Volatile() {
+		if eval.ColumnsOf(said).In(columns) && !said.Volatile() {
 			in = append(in, said)
 		} else {
 			rest = append(rest, e)
@@ -97,14 +98,14 @@ func (b *binder) substituted(where []*operators.Expr, input operators.Node, as [
 
 // belowGroup parts the conditions that can be applied to a group's input from the others. A condition that tells 1.0
 // from 1.00 stays above: below, it would take some rows out of a group and leave the rest.
-func (b *binder) belowGroup(where []*operators.Expr, g *operators.Group) (in, rest []*operators.Expr) {
+func (b *binder) belowGroup(where []*eval.Expr, g *operators.Group) (in, rest []*eval.Expr) {
 	for _, e := range where {
 		b.check()
 		if !e.SameForEqual() {
 			rest = append(rest, e)
 			continue
 		}
-		down, stays := b.substituted([]*operators.Expr{e}, g.Input, g.As, g.Keys)
+		down, stays := b.substituted([]*eval.Expr{e}, g.Input, g.As, g.Keys)
 		in = append(in, down...)
 		rest = append(rest, stays...)
 	}
@@ -112,12 +113,12 @@ func (b *binder) belowGroup(where []*operators.Expr, g *operators.Group) (in, re
 }
 
 // push gives the rows of a tree that meet some conditions, with these and its own as near to the scans as they can be.
-func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node {
+func (b *binder) push(n operators.Node, where []*eval.Expr) operators.Node {
 	b.check()
 	if len(where) > 0 && !fault.FilterPushdown.Take() {
 		return filter(b.push(n, nil), where...)
 	}
-	var down []*operators.Expr
+	var down []*eval.Expr
 	switch n := n.(type) {
 	case *Scan:
 		n.Where = where
@@ -127,7 +128,7 @@ func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node 
 	case *operators.Join:
 		return b.pushJoin(n, where)
 	case *operators.OuterJoin:
-		var right []*operators.Expr
+		var right []*eval.Expr
 		if !n.Full {
 			down, where = within(where, operators.Outputs(n.Left))
 			right, n.On = within(n.On, operators.Outputs(n.Right))
@@ -171,17 +172,17 @@ func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node 
 }
 
 // pushApply has a test such as x IN (SELECT …) narrow its side of a join before that is joined.
-func (b *binder) pushApply(n *operators.Apply, where []*operators.Expr) operators.Node {
+func (b *binder) pushApply(n *operators.Apply, where []*eval.Expr) operators.Node {
 	down, where := within(where, operators.Outputs(n.Input))
 	n.Sub, n.Input = b.push(n.Sub, nil), b.push(n.Input, down)
 	if semi := semiJoin(n, where); semi != nil {
 		return semi
 	}
 	join, ok := n.Input.(*operators.Join)
-	tests, rest := within(where, operators.ColumnsOf(n.As))
-	if ok && tests != nil && n.Domain == nil && n.When == nil && n.Left != nil && n.Left.Relabelled().Op == operators.OpColumn {
+	tests, rest := within(where, eval.ColumnsOf(n.As))
+	if ok && tests != nil && n.Domain == nil && n.When == nil && n.Left != nil && n.Left.Relabelled().Op == eval.OpColumn {
 		for i, in := range join.Inputs {
-			if operators.ColumnsOf(n.Left).In(operators.Outputs(in)) {
+			if eval.ColumnsOf(n.Left).In(operators.Outputs(in)) {
 				n.Input, join.Inputs[i] = in, filter(n, tests...)
 				return filter(join, rest...)
 			}
@@ -191,7 +192,7 @@ func (b *binder) pushApply(n *operators.Apply, where []*operators.Expr) operator
 }
 
 // pushJoin makes one join of all inner joins that touch, whose order is chosen when it runs.
-func (b *binder) pushJoin(n *operators.Join, where []*operators.Expr) operators.Node {
+func (b *binder) pushJoin(n *operators.Join, where []*eval.Expr) operators.Node {
 	all := &operators.Join{}
 	var gather func(operators.Node)
 	gather = func(n operators.Node) {
@@ -203,7 +204,7 @@ func (b *binder) pushJoin(n *operators.Join, where []*operators.Expr) operators.
 			all.On = append(all.On, n.On...)
 			return
 		case *operators.Filter:
-			if !slices.ContainsFunc(n.Where, (*operators.Expr).Volatile) {
+			if !slices.ContainsFunc(n.Where, (*eval.Expr).Volatile) {
 				gather(n.Input)
 				all.On = append(all.On, n.Where...)
 				return
@@ -214,7 +215,7 @@ func (b *binder) pushJoin(n *operators.Join, where []*operators.Expr) operators.
 	gather(n)
 	all.On, where = within(append(all.On, where...), operators.Outputs(all))
 	for i, in := range all.Inputs {
-		var own []*operators.Expr
+		var own []*eval.Expr
 		own, all.On = within(all.On, operators.Outputs(in))
 		all.Inputs[i] = b.push(in, append(own, b.implied(all.On, operators.Outputs(in))...))
 	}

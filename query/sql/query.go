@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
@@ -67,7 +68,7 @@ func (b *binder) rereadable(f *syntax.From, s *scope, several bool) *definition 
 func (b *binder) share(f *syntax.From, several bool, bind func() relation) *definition {
 	d, r := &definition{From: f, past: b.past}, bind()
 	if several && free(r.node).Empty() {
-		r.node = &operators.Shared{Name: f.Alias, Input: r.node, Columns: operators.ColumnsOf(r.exprs()...)}
+		r.node = &operators.Shared{Name: f.Alias, Input: r.node, Columns: eval.ColumnsOf(r.exprs()...)}
 	} else {
 		d.again = bind
 	}
@@ -80,7 +81,7 @@ func (b *binder) recursion(f *syntax.From, s *scope) relation {
 	for _, c := range first.exprs() {
 		delete(b.loose, c) // later rounds put values there
 	}
-	last := &operators.Given{Name: "Previous iteration of " + f.Alias, Columns: operators.ColumnsOf(first.exprs()...)}
+	last := &operators.Given{Name: "Previous iteration of " + f.Alias, Columns: eval.ColumnsOf(first.exprs()...)}
 	self := &definition{From: f, past: b.past, relation: relation{last, first.fields}.named(f)}
 	next := b.query(f.Query.Right, &scope{outer: s, with: append(slices.Clip(s.with), self)})
 	if !self.read {
@@ -89,8 +90,8 @@ func (b *binder) recursion(f *syntax.From, s *scope) relation {
 	next = b.report(next)
 	sameWidth(first, next)
 	for i, c := range first.fields {
-		if t := b.common(c.Expr, next.fields[i].Expr); operators.ClassOf(t) != operators.ClassOf(c.Type) {
-			operators.FailAs(sqlstate.DatatypeMismatch,
+		if t := b.common(c.Expr, next.fields[i].Expr); eval.ClassOf(t) != eval.ClassOf(c.Type) {
+			eval.FailAs(sqlstate.DatatypeMismatch,
 				"recursive query column %s has type %s in the non-recursive term but %s in the recursive term; "+
 					"cast the non-recursive term", c.name, c.Type, t)
 		}
@@ -107,7 +108,7 @@ func (b *binder) read(d *definition) relation {
 	} else if shared, ok := d.node.(*operators.Shared); ok {
 		b.readers[shared]++
 	} else if b.defines != d.From {
-		operators.Failf("recursive reference to %s must not appear in a nested WITH clause", d.Alias)
+		eval.Failf("recursive reference to %s must not appear in a nested WITH clause", d.Alias)
 	}
 	d.read = true
 	r := b.project(d.relation)
@@ -130,7 +131,7 @@ func (b *binder) values(rows [][]*syntax.Expr, s *scope) relation {
 
 func sameWidth(a, b relation) {
 	if len(a.fields) != len(b.fields) {
-		operators.FailAs(sqlstate.SyntaxError, "both sides of UNION, INTERSECT or EXCEPT must have the same number of "+
+		eval.FailAs(sqlstate.SyntaxError, "both sides of UNION, INTERSECT or EXCEPT must have the same number of "+
 			"columns, got %d and %d", len(a.fields), len(b.fields))
 	}
 }
@@ -146,14 +147,14 @@ func (b *binder) into(to, r relation) operators.Node {
 
 func (b *binder) union(list ...relation) (out relation) {
 	for i, f := range list[0].fields {
-		var all []*operators.Expr
+		var all []*eval.Expr
 		for _, r := range list {
 			sameWidth(list[0], r)
 			all = append(all, r.fields[i].Expr)
 		}
 		out.fields = append(out.fields, field{Expr: b.columnFor(f.name, b.common(all...), all...), name: f.name, postgresName: f.postgresName})
 	}
-	u := &operators.Union{Columns: operators.ColumnsOf(out.exprs()...)}
+	u := &operators.Union{Columns: eval.ColumnsOf(out.exprs()...)}
 	for _, r := range list {
 		u.Inputs = append(u.Inputs, b.into(out, r))
 	}
@@ -162,7 +163,7 @@ func (b *binder) union(list ...relation) (out relation) {
 }
 
 // distinct groups by columns, which keep their numbers.
-func distinct(n operators.Node, columns ...*operators.Expr) *operators.Group {
+func distinct(n operators.Node, columns ...*eval.Expr) *operators.Group {
 	g := &operators.Group{Input: n, Keys: columns}
 	for _, c := range columns {
 		g.As = append(g.As, c.Index)
@@ -180,17 +181,17 @@ func (b *binder) combine(q *syntax.Query, left, right relation) relation {
 		}
 		return r
 	}
-	n, zero, one := len(left.fields), operators.Integer(0), operators.Integer(1)
+	n, zero, one := len(left.fields), eval.Integer(0), eval.Integer(1)
 	left.fields = append(left.fields, field{Expr: one, name: "left"}, field{Expr: zero, name: "right"})
 	right.fields = append(right.fields, field{Expr: zero}, field{Expr: one})
 	r := b.union(left, right)
 	g := distinct(r.node, r.exprs()[:n]...)
-	var counts []*operators.Expr
+	var counts []*eval.Expr
 	for _, side := range r.exprs()[n:] {
-		c := &operators.Call{Name: map[bool]string{true: "sum", false: "max"}[q.All], Args: []*operators.Expr{side}, As: b.column(side.Name, bigint)}
+		c := &eval.Call{Name: map[bool]string{true: "sum", false: "max"}[q.All], Args: []*eval.Expr{side}, As: b.column(side.Name, bigint)}
 		g.Calls, counts = append(g.Calls, c), append(counts, c.As)
 	}
-	times := operators.Extreme("least", counts...)
+	times := eval.Extreme("least", counts...)
 	if q.Op == "except" {
 		times = b.function("-", counts...)
 	}

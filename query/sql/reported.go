@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -21,7 +21,7 @@ import (
 
 func (b *binder) onPostgresPort() bool { return b.plan.Settings != nil && b.plan.Settings.Postgres }
 
-func reportedType(e *operators.Expr) *types.Type { return cmp.Or(e.Reported, e.Type) }
+func reportedType(e *eval.Expr) *types.Type { return cmp.Or(e.Reported, e.Type) }
 
 func wordSet(words string) map[string]bool {
 	set := map[string]bool{}
@@ -42,7 +42,7 @@ var (
 )
 
 // widened converts the narrow numbers among the arguments of arithmetic, in place.
-func (b *binder) widened(name string, args []*operators.Expr) {
+func (b *binder) widened(name string, args []*eval.Expr) {
 	if b.onPostgresPort() || !arithmetic[name] {
 		return
 	}
@@ -57,10 +57,10 @@ func (b *binder) widened(name string, args []*operators.Expr) {
 }
 
 // reported binds a function, and notes what the other ports report for it.
-func (b *binder) reported(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) reported(name string, args []*eval.Expr) *eval.Expr {
 	given := slices.Clone(args)
 	if !b.onPostgresPort() {
-		if rounding[name] && len(args) == 1 && operators.Widens(args[0].Type, bigint) {
+		if rounding[name] && len(args) == 1 && eval.Widens(args[0].Type, bigint) {
 			return b.convert(args[0], bigint)
 		}
 		if arithmetic[name] || name == "power" {
@@ -83,23 +83,23 @@ func (b *binder) reported(name string, args []*operators.Expr) *operators.Expr {
 	return e
 }
 
-func isNarrow(e *operators.Expr) bool { return e.Narrow || operators.Widens(e.Type, types.IntType) }
+func isNarrow(e *eval.Expr) bool { return e.Narrow || eval.Widens(e.Type, types.IntType) }
 
 // areNarrow reports whether some values have a common type that is a bigint only because of the port.
-func (b *binder) areNarrow(list ...*operators.Expr) bool {
-	return !b.onPostgresPort() && !slices.ContainsFunc(list, func(e *operators.Expr) bool {
-		return !isNarrow(e) && !b.loose[e] && e.Op != operators.OpParam
+func (b *binder) areNarrow(list ...*eval.Expr) bool {
+	return !b.onPostgresPort() && !slices.ContainsFunc(list, func(e *eval.Expr) bool {
+		return !isNarrow(e) && !b.loose[e] && e.Op != eval.OpParam
 	})
 }
 
 func isCase(name string) bool { return name == "CASE" || name == "CASE OF" }
 
 // resultsAmong returns the arguments of a function, without the conditions of a CASE.
-func resultsAmong(name string, args []*operators.Expr) []*operators.Expr {
+func resultsAmong(name string, args []*eval.Expr) []*eval.Expr {
 	if !isCase(name) {
 		return args
 	}
-	results := []*operators.Expr{args[len(args)-1]}
+	results := []*eval.Expr{args[len(args)-1]}
 	for i := len(args) - 2; i > 0; i -= 2 {
 		results = append(results, args[i])
 	}
@@ -107,7 +107,7 @@ func resultsAmong(name string, args []*operators.Expr) []*operators.Expr {
 }
 
 // resultOf returns the value of an aggregate or window function.
-func (b *binder) resultOf(c *operators.Call) *operators.Expr {
+func (b *binder) resultOf(c *eval.Call) *eval.Expr {
 	if c.Name == "sum" && c.Args[0].Narrow {
 		return b.convert(c.As, bigint)
 	}
@@ -116,16 +116,16 @@ func (b *binder) resultOf(c *operators.Call) *operators.Expr {
 
 // typeParameters gives the bind parameters among some operands the type that the port reports for the others. Beside
 // the decimals of an inexact operation, that is a double.
-func (b *binder) typeParameters(operands []*operators.Expr, isInexact bool) {
-	isParameter := func(e *operators.Expr) bool { return e.Op == operators.OpParam && b.loose[e] }
+func (b *binder) typeParameters(operands []*eval.Expr, isInexact bool) {
+	isParameter := func(e *eval.Expr) bool { return e.Op == eval.OpParam && b.loose[e] }
 	if b.onPostgresPort() || !slices.ContainsFunc(operands, isParameter) {
 		return
 	}
-	typed := slices.DeleteFunc(slices.Clone(operands), func(e *operators.Expr) bool { return b.loose[e] })
+	typed := slices.DeleteFunc(slices.Clone(operands), func(e *eval.Expr) bool { return b.loose[e] })
 	var t *types.Type
-	if slices.ContainsFunc(typed, func(e *operators.Expr) bool { return e.Reported != nil }) {
+	if slices.ContainsFunc(typed, func(e *eval.Expr) bool { return e.Reported != nil }) {
 		t = b.widestReported(typed...)
-	} else if isInexact && slices.ContainsFunc(typed, func(e *operators.Expr) bool { return e.Type.Equal(decimal) }) {
+	} else if isInexact && slices.ContainsFunc(typed, func(e *eval.Expr) bool { return e.Type.Equal(decimal) }) {
 		t = double
 	}
 	for _, e := range operands {
@@ -137,7 +137,7 @@ func (b *binder) typeParameters(operands []*operators.Expr, isInexact bool) {
 
 // asWholeNumbers converts the arguments that are reported as bigints, in place, and reports whether there were any.
 // It lets a function of integers take a sum, or a part of a date.
-func (b *binder) asWholeNumbers(args []*operators.Expr) (found bool) {
+func (b *binder) asWholeNumbers(args []*eval.Expr) (found bool) {
 	for i, e := range args {
 		if e.Reported == bigint && !e.Type.Equal(bigint) {
 			args[i], found = b.convert(e, bigint), true
@@ -147,13 +147,13 @@ func (b *binder) asWholeNumbers(args []*operators.Expr) (found bool) {
 }
 
 // typeToReport returns what the other ports report for a function whose result has type t. nil means t.
-func (b *binder) typeToReport(name string, t *types.Type, args []*operators.Expr) *types.Type {
+func (b *binder) typeToReport(name string, t *types.Type, args []*eval.Expr) *types.Type {
 	if !t.Equal(decimal) && !t.Equal(double) || len(args) == 0 {
 		return nil
 	}
 	first := args[0]
 	switch {
-	case name == "sign", (name == "extract" || name == "date_part") && first.Op == operators.OpValue &&
+	case name == "sign", (name == "extract" || name == "date_part") && first.Op == eval.OpValue &&
 		first.Type.IsText() && wholeFields[strings.TrimSuffix(strings.ToLower(first.Value.S[0]), "s")]:
 		return bigint
 	case inexact[name]:
@@ -171,15 +171,15 @@ func (b *binder) typeToReport(name string, t *types.Type, args []*operators.Expr
 }
 
 // widestReported returns the bigint or double that can stand for all of some numbers, or nil.
-func (b *binder) widestReported(list ...*operators.Expr) *types.Type {
+func (b *binder) widestReported(list ...*eval.Expr) *types.Type {
 	var widest *types.Type
 	exact := false
 	for _, e := range list {
 		switch t := reportedType(e); {
-		case b.isNull(e) || e.Op == operators.OpValue && e.Value.Null[0]:
+		case b.isNull(e) || e.Op == eval.OpValue && e.Value.Null[0]:
 		case t.Kind == types.Double || t.Kind == types.Float:
 			return double
-		case operators.Widens(t, bigint):
+		case eval.Widens(t, bigint):
 			widest = bigint
 		default:
 			exact = true
@@ -192,18 +192,18 @@ func (b *binder) widestReported(list ...*operators.Expr) *types.Type {
 }
 
 // columnFor makes a column that holds the values of some expressions, in type t.
-func (b *binder) columnFor(name string, t *types.Type, of ...*operators.Expr) *operators.Expr {
+func (b *binder) columnFor(name string, t *types.Type, of ...*eval.Expr) *eval.Expr {
 	c := b.column(name, t)
 	c.Narrow = t.Kind == types.Bigint && b.areNarrow(of...)
-	c.Character = len(of) > 0 && !slices.ContainsFunc(of, func(e *operators.Expr) bool { return !e.Character })
-	if slices.ContainsFunc(of, func(e *operators.Expr) bool { return e.Reported != nil }) {
+	c.Character = len(of) > 0 && !slices.ContainsFunc(of, func(e *eval.Expr) bool { return !e.Character })
+	if slices.ContainsFunc(of, func(e *eval.Expr) bool { return e.Reported != nil }) {
 		c.Reported = b.typeToReport("coalesce", t, of)
 	}
 	return c
 }
 
 // declared is the result of a CAST, which every port reports as written.
-func declared(e *operators.Expr) *operators.Expr {
+func declared(e *eval.Expr) *eval.Expr {
 	if e.Reported == nil && !e.Narrow {
 		return e
 	}

@@ -4,41 +4,42 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
 func init() {
-	constructs["ROW"] = func(k *block, e *syntax.Expr) *operators.Expr {
+	constructs["ROW"] = func(k *block, e *syntax.Expr) *eval.Expr {
 		fields := k.rowFields(e)
 		for _, f := range fields {
 			k.settle(f)
 		}
-		return operators.Record(nil, fields...)
+		return eval.Record(nil, fields...)
 	}
-	constructs["FIELD"] = func(k *block, e *syntax.Expr) *operators.Expr {
+	constructs["FIELD"] = func(k *block, e *syntax.Expr) *eval.Expr {
 		return k.member(k.expr(e.Args[0]), e.Args[1].Text)
 	}
 }
 
 // member selects a field of a record or user type.
-func (b *binder) member(of *operators.Expr, name string) *operators.Expr {
+func (b *binder) member(of *eval.Expr, name string) *eval.Expr {
 	for _, f := range b.fieldsOf(of) {
 		if f.name == name {
 			return f.Expr
 		}
 	}
-	operators.FailAs("42703", "%s has no field %s", of, name)
+	eval.FailAs("42703", "%s has no field %s", of, name)
 	return nil
 }
 
-func (b *binder) fieldsOf(e *operators.Expr) (fields []field) {
-	if !operators.HasFields(e.Type) {
-		operators.FailAs("42809", "%s is of type %s, which has no fields", e, e.Type)
+func (b *binder) fieldsOf(e *eval.Expr) (fields []field) {
+	if !eval.HasFields(e.Type) {
+		eval.FailAs("42809", "%s is of type %s, which has no fields", e, e.Type)
 	}
 	b.charge((exprBytes + termBytes*e.Terms()) * len(e.Type.Elems))
 	for i := range e.Type.Elems {
-		fields = append(fields, field{Expr: operators.Field(e, i), name: operators.FieldName(e.Type, i)})
+		fields = append(fields, field{Expr: eval.Field(e, i), name: eval.FieldName(e.Type, i)})
 	}
 	return fields
 }
@@ -50,7 +51,7 @@ func (k *block) star(e *syntax.Expr) (fields []field) {
 	}
 	if fields = k.scope.table(e.Path); fields == nil {
 		k.at = e.At
-		operators.FailAs("42P01", "no table in the FROM clause matches %s", strings.Join(append(e.Path, "*"), "."))
+		eval.FailAs("42P01", "no table in the FROM clause matches %s", strings.Join(append(e.Path, "*"), "."))
 	}
 	k.charge(exprBytes / 4 * len(fields))
 	return withoutGenerated(fields)
@@ -61,7 +62,7 @@ func withoutGenerated(fields []field) []field {
 }
 
 // wholeRow makes a record of the columns of one table. It is NULL where an outer join found no row of the table.
-func (b *binder) wholeRow(fields []field) *operators.Expr {
+func (b *binder) wholeRow(fields []field) *eval.Expr {
 	if fields = withoutGenerated(fields); len(fields) == 1 && fields[0].plain {
 		return fields[0].Expr
 	}
@@ -70,7 +71,7 @@ func (b *binder) wholeRow(fields []field) *operators.Expr {
 		names = append(names, f.name)
 	}
 	b.charge(exprBytes * len(fields))
-	row := operators.Record(names, relation{fields: fields}.exprs()...)
+	row := eval.Record(names, relation{fields: fields}.exprs()...)
 	side := fields[0].nullable
 	if side == nil {
 		return row
@@ -78,14 +79,14 @@ func (b *binder) wholeRow(fields []field) *operators.Expr {
 	if side.found == nil {
 		side.found = b.column("found", boolean)
 		*side.node = &operators.Project{
-			Input: *side.node, Exprs: []*operators.Expr{constant(boolean, "true")}, As: []int{side.found.Index},
+			Input: *side.node, Exprs: []*eval.Expr{constant(boolean, "true")}, As: []int{side.found.Index},
 		}
 	}
-	return operators.Form(operators.OpCase, row.Type, side.found, row, operators.Constant(row.Type, nil))
+	return eval.Form(eval.OpCase, row.Type, side.found, row, eval.Constant(row.Type, nil))
 }
 
 // rowFields binds the fields of a row constructor, or takes a value apart.
-func (k *block) rowFields(e *syntax.Expr) (list []*operators.Expr) {
+func (k *block) rowFields(e *syntax.Expr) (list []*eval.Expr) {
 	if e.Kind == syntax.Subquery && e.Text == operators.Single {
 		row := k.scalar(e, true)
 		return relation{fields: k.fieldsOf(row)}.exprs()
@@ -104,7 +105,7 @@ func (k *block) rowFields(e *syntax.Expr) (list []*operators.Expr) {
 }
 
 // rowComparison binds a comparison with a row constructor field by field. It returns nil for any other call.
-func (k *block) rowComparison(e *syntax.Expr) *operators.Expr {
+func (k *block) rowComparison(e *syntax.Expr) *eval.Expr {
 	if !slices.ContainsFunc(e.Args, (*syntax.Expr).IsRow) || mirrored[e.Text] == "" &&
 		!slices.Contains([]string{"<>", "SAME", "IN", "BETWEEN", "BETWEEN SYMMETRIC"}, e.Text) {
 		return nil
@@ -114,13 +115,13 @@ func (k *block) rowComparison(e *syntax.Expr) *operators.Expr {
 	}
 	left := k.rowFields(e.Args[0])
 	if e.Text == "BETWEEN SYMMETRIC" {
-		between := func(low, high []*operators.Expr) *operators.Expr {
+		between := func(low, high []*eval.Expr) *eval.Expr {
 			return k.function("AND", k.compareRows(">=", left, low), k.compareRows("<=", left, high))
 		}
 		one, other := k.rowFields(e.Args[1]), k.rowFields(e.Args[2])
 		return k.function("OR", between(one, other), between(other, one))
 	}
-	var tests []*operators.Expr
+	var tests []*eval.Expr
 	for i, a := range e.Args[1:] {
 		op := e.Text
 		switch op {
@@ -143,11 +144,11 @@ func (k *block) rowComparison(e *syntax.Expr) *operators.Expr {
 // maxOrderedFields bounds the rows that <, <=, > and >= compare: each field nests the condition deeper.
 const maxOrderedFields = 100
 
-func (b *binder) compareRows(op string, left, right []*operators.Expr) *operators.Expr {
+func (b *binder) compareRows(op string, left, right []*eval.Expr) *eval.Expr {
 	if len(left) != len(right) || len(left) == 0 {
-		operators.FailAs("42601", "cannot compare a row of %d fields with a row of %d", len(left), len(right))
+		eval.FailAs("42601", "cannot compare a row of %d fields with a row of %d", len(left), len(right))
 	}
-	var tests []*operators.Expr
+	var tests []*eval.Expr
 	switch last := len(left) - 1; op {
 	case "=", "SAME", "<>":
 		for i := range left {
@@ -155,7 +156,7 @@ func (b *binder) compareRows(op string, left, right []*operators.Expr) *operator
 		}
 	default:
 		if last >= maxOrderedFields {
-			operators.FailAs("54011", "%s can compare rows of at most %d fields", op, maxOrderedFields)
+			eval.FailAs("54011", "%s can compare rows of at most %d fields", op, maxOrderedFields)
 		}
 		// (a, b) > (x, y) is a >= x AND (a > x OR b > y), whose first part can narrow a scan.
 		rest := b.function(op, left[last], right[last])
@@ -172,14 +173,14 @@ func (b *binder) compareRows(op string, left, right []*operators.Expr) *operator
 }
 
 // nullTest is IS NULL. A record is null if all its fields are, and not null if none is.
-func (k *block) nullTest(e *syntax.Expr) *operators.Expr {
+func (k *block) nullTest(e *syntax.Expr) *eval.Expr {
 	x := k.expr(e.Args[0])
-	if !operators.IsRecord(x.Type) {
+	if !eval.IsRecord(x.Type) {
 		return k.function("IS NULL", x)
 	}
-	var tests []*operators.Expr
+	var tests []*eval.Expr
 	for _, f := range k.fieldsOf(x) {
-		tests = append(tests, operators.IsNull(f.Expr))
+		tests = append(tests, eval.IsNull(f.Expr))
 	}
 	if e.Operator == "any" {
 		return k.function("OR", tests...)
@@ -188,7 +189,7 @@ func (k *block) nullTest(e *syntax.Expr) *operators.Expr {
 }
 
 // rowSubquery binds (a, b) op ANY (query) as tests with EXISTS. With onlyTrue, the result is false in place of NULL.
-func (k *block) rowSubquery(e *syntax.Expr, onlyTrue bool) *operators.Expr {
+func (k *block) rowSubquery(e *syntax.Expr, onlyTrue bool) *eval.Expr {
 	left := k.rowFields(e.Args[0])
 	for i, x := range left {
 		if p, c := k.computed(nil, x); !x.Fixed() && c != x {
@@ -197,29 +198,29 @@ func (k *block) rowSubquery(e *syntax.Expr, onlyTrue bool) *operators.Expr {
 		}
 	}
 	query := k.rereadable(&syntax.From{Query: e.Query}, k.scope, !onlyTrue)
-	exists := func(where func(right []*operators.Expr) *operators.Expr) *operators.Expr {
+	exists := func(where func(right []*eval.Expr) *eval.Expr) *eval.Expr {
 		r := k.read(query)
 		k.at = e.At
 		return k.ask(&operators.Apply{Sub: filter(r.node, k.conjuncts(where(r.exprs()))...), Test: operators.Exists}, boolean)
 	}
-	holds := exists(func(right []*operators.Expr) *operators.Expr { return k.compareRows(e.Text, left, right) })
+	holds := exists(func(right []*eval.Expr) *eval.Expr { return k.compareRows(e.Text, left, right) })
 	if onlyTrue {
 		return holds
 	}
 	// A comparison is NULL only if one side has a NULL. Asking for each side in turn keeps the pairs to try few.
-	unknown := func(ofLeft bool) *operators.Expr {
-		return exists(func(right []*operators.Expr) *operators.Expr {
+	unknown := func(ofLeft bool) *eval.Expr {
+		return exists(func(right []*eval.Expr) *eval.Expr {
 			side := right
 			if ofLeft {
 				side = left
 			}
-			var nulls []*operators.Expr
+			var nulls []*eval.Expr
 			for _, x := range side {
-				nulls = append(nulls, operators.IsNull(x))
+				nulls = append(nulls, eval.IsNull(x))
 			}
-			return k.function("AND", k.function("OR", nulls...), operators.IsNull(k.compareRows(e.Text, left, right)))
+			return k.function("AND", k.function("OR", nulls...), eval.IsNull(k.compareRows(e.Text, left, right)))
 		})
 	}
 	return k.function("OR", holds, k.function("AND", k.function("OR", unknown(true), unknown(false)),
-		operators.Constant(boolean, nil)))
+		eval.Constant(boolean, nil)))
 }

@@ -5,13 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// Source is the Source of a operators.Run: it reads tables. Each page that it reads goes through Scan.Reduce, wherever that is.
+// Source is the Source of a eval.Run: it reads tables. Each page that it reads goes through Scan.Reduce, wherever that is.
 type Source interface {
-	Scan(x *operators.Run, s *Scan, need operators.Set, yield func(*operators.Batch) bool)
+	Scan(x *eval.Run, s *Scan, need eval.Set, yield func(*eval.Batch) bool)
 }
 
 // Scan is a table, and the work that is done page by page where it lies.
@@ -20,17 +21,17 @@ type Scan struct {
 	Table     *schema.Table
 	Past      *Past // nil: the present
 	Selectors []Selector
-	Where     []*operators.Expr
+	Where     []*eval.Expr
 	Reduction
 
-	sought       map[string]*operators.Vector // values of columns that a join has found
-	lacksExpired string                       // why the rollups of expired points cannot stand for them, if the query needs them
-	distinctOn   *distinctOn                  // nil unless it is above a series table
+	sought       map[string]*eval.Vector // values of columns that a join has found
+	lacksExpired string                  // why the rollups of expired points cannot stand for them, if the query needs them
+	distinctOn   *distinctOn             // nil unless it is above a series table
 }
 
 // Selector is a column of a scan, and how CQL asks for it.
 type Selector struct {
-	*operators.Expr
+	*eval.Expr
 	CQL      string
 	Computed bool   // it is more than a column, and may depend on the time
 	Tag      string // the name in tags['name'] of a series table, whose value is in the partition key; else ""
@@ -51,16 +52,16 @@ func (s *Scan) Shape() operators.Shape {
 	for i, c := range s.Selectors {
 		columns[i] = c.Index
 	}
-	return operators.Shape{Makes: operators.SetOf(columns...)}
+	return operators.Shape{Makes: eval.SetOf(columns...)}
 }
 
 // Rows implements operators.Node.
-func (s *Scan) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
+func (s *Scan) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	x.Source.(Source).Scan(x, s, need, yield)
 }
 
 // Explain implements operators.Explainer.
-func (s *Scan) Explain(x *operators.Run, need operators.Set) string {
+func (s *Scan) Explain(x *eval.Run, need eval.Set) string {
 	var names []string
 	for _, c := range s.Reads(need) {
 		names = append(names, c.Name)
@@ -79,17 +80,17 @@ func (s *Scan) Explain(x *operators.Run, need operators.Set) string {
 	}
 	line += s.explainSeries(x, need)
 	if s.Where != nil {
-		line += " where " + operators.List(s.Where)
+		line += " where " + eval.List(s.Where)
 	}
 	return line + s.explain(x, need)
 }
 
 // Reads gives what is read of the table.
-func (s *Scan) Reads(need operators.Set) []Selector {
+func (s *Scan) Reads(need eval.Set) []Selector {
 	if s.Group != nil {
 		need = s.Group.Shape().Uses()
 	}
-	need = need.Or(operators.ColumnsOf(s.Where...))
+	need = need.Or(eval.ColumnsOf(s.Where...))
 	return slices.DeleteFunc(slices.Clone(s.Selectors), func(c Selector) bool { return !need.Has(c.Index) })
 }
 

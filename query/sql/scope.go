@@ -7,13 +7,14 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
 // field is a value with the names that it goes by.
 type field struct {
-	*operators.Expr
+	*eval.Expr
 	table, name  string
 	scan         *Scan         // whose column it is; nil: none's
 	postgresName string        // of an expression without an alias; see namesOf
@@ -30,7 +31,7 @@ type relation struct {
 	fields []field
 }
 
-func (r relation) exprs() (list []*operators.Expr) {
+func (r relation) exprs() (list []*eval.Expr) {
 	for _, f := range r.fields {
 		list = append(list, f.Expr)
 	}
@@ -49,7 +50,7 @@ func (r relation) named(as *syntax.From) relation {
 		}
 	}
 	if len(names) > 0 {
-		operators.FailAs(sqlstate.InvalidColumnReference,
+		eval.FailAs(sqlstate.InvalidColumnReference,
 			"%s has %d columns, but %d column names were given", as.Alias, len(as.Columns)-len(names), len(as.Columns))
 	}
 	return r
@@ -110,7 +111,7 @@ func lookup(fields []field, path ...string) (found *field) {
 	for i := range fields {
 		if f := &fields[i]; f.name == path[len(path)-1] && f.is(path[:len(path)-1]) {
 			if found != nil && !found.Equal(f.Expr) {
-				operators.FailAs(sqlstate.AmbiguousColumn,
+				eval.FailAs(sqlstate.AmbiguousColumn,
 					"column %s is ambiguous: it may be %s or %s", f.name, quote(found.table, f.name), quote(f.table, f.name))
 			}
 			found = f
@@ -143,5 +144,5 @@ func (s *scope) unknown(path []string) {
 	if len(path) > 1 && !slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, path[len(path)-2]+".") }) {
 		state = sqlstate.UndefinedTable
 	}
-	operators.FailAs(state, "Undefined column name %s%s", name, plan.Meant(name, names))
+	eval.FailAs(state, "Undefined column name %s%s", name, plan.Meant(name, names))
 }

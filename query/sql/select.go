@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
@@ -27,12 +28,12 @@ type block struct {
 	inOuterJoin  bool   // the block is its ON
 	unguarded    bool   // its subqueries run for all rows, as those of a FULL JOIN must
 	groupings    []groupingCall
-	groupedParts map[string]*operators.Expr // see bindGroupedParts
-	allowsSets   bool                       // set-returning functions may be called before the groups
-	expands      []*operators.Expand        // of the select list, which come after the steps of later
-	setColumns   operators.Set              // that they make
+	groupedParts map[string]*eval.Expr // see bindGroupedParts
+	allowsSets   bool                  // set-returning functions may be called before the groups
+	expands      []*operators.Expand   // of the select list, which come after the steps of later
+	setColumns   eval.Set              // that they make
 
-	conditions []*operators.Expr   // of WHERE
+	conditions []*eval.Expr        // of WHERE
 	gapfill    *gapfill            // nil unless time_bucket_gapfill is called
 	fills      []*operators.Window // of locf and interpolate without OVER
 }
@@ -62,16 +63,16 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 	k := b.newBlock(from, s)
 	k.windows = sel.Windows
 	k.where(sel.Where)
-	k.groupedParts = map[string]*operators.Expr{}
+	k.groupedParts = map[string]*eval.Expr{}
 	k.bindGroupedParts(sel.Group, sel.Items)
 	k.enter(overWindows)
 	items := k.items(sel.Items)
 	k.aliases = sel.Items
-	var order []operators.Order
+	var order []eval.Order
 	for _, o := range q.Order {
-		order = append(order, operators.Order{By: k.key(o.Expr, items), Desc: o.Desc, NullsFirst: o.NullsFirst})
+		order = append(order, eval.Order{By: k.key(o.Expr, items), Desc: o.Desc, NullsFirst: o.NullsFirst})
 	}
-	var per []*operators.Expr
+	var per []*eval.Expr
 	for _, e := range sel.DistinctOn {
 		per = append(per, k.key(e, items))
 	}
@@ -86,7 +87,7 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 		if at := slices.IndexFunc(items, func(f field) bool { return f.Equal(o.By) }); at >= 0 {
 			order[i].By = r.fields[at].Expr
 		} else if sel.Distinct {
-			operators.FailAs(sqlstate.InvalidColumnReference,
+			eval.FailAs(sqlstate.InvalidColumnReference,
 				"for SELECT DISTINCT, ORDER BY expressions must appear in the select list; %s does not", o.By)
 		} else {
 			r.node, order[i].By = b.computed(r.node, o.By)
@@ -100,14 +101,14 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 }
 
 // ordered adds ORDER BY, DISTINCT ON (per), OFFSET and LIMIT.
-func (b *binder) ordered(n operators.Node, q *syntax.Query, order []operators.Order, per []*operators.Expr, s *scope) operators.Node {
+func (b *binder) ordered(n operators.Node, q *syntax.Query, order []eval.Order, per []*eval.Expr, s *scope) operators.Node {
 	k := b.newBlock(relation{node: n}, s)
 	limit := &operators.Limit{Count: k.limit(q.Limit), Offset: k.limit(q.Offset)}
 	if n = k.node; order != nil {
 		n = &operators.Sort{Input: n, Order: order}
 	}
 	if per != nil {
-		n = &operators.Limit{Input: n, Count: operators.Integer(1), Per: per}
+		n = &operators.Limit{Input: n, Count: eval.Integer(1), Per: per}
 	}
 	if q.Limit == nil && q.Offset == nil {
 		return n
@@ -123,33 +124,33 @@ func (b *binder) ordered(n operators.Node, q *syntax.Query, order []operators.Or
 }
 
 // limit binds LIMIT or OFFSET, which may have subqueries and columns of outer queries.
-func (k *block) limit(e *syntax.Expr) *operators.Expr {
+func (k *block) limit(e *syntax.Expr) *eval.Expr {
 	if e == nil {
 		return nil
 	}
 	n := k.as(e, bigint)
 	if n.Volatile() {
-		operators.FailAs("0A000", "LIMIT and OFFSET cannot call a function such as random()")
+		eval.FailAs("0A000", "LIMIT and OFFSET cannot call a function such as random()")
 	}
 	return n
 }
 
 // computed gives an expression a column, so that it is evaluated once for a row.
-func (b *binder) computed(n operators.Node, e *operators.Expr) (operators.Node, *operators.Expr) {
-	if e.Op == operators.OpColumn {
+func (b *binder) computed(n operators.Node, e *eval.Expr) (operators.Node, *eval.Expr) {
+	if e.Op == eval.OpColumn {
 		return n, e
 	}
 	c := b.columnFor(e.String(), e.Type, e)
-	return &operators.Project{Input: n, Exprs: []*operators.Expr{e}, As: []int{c.Index}}, c
+	return &operators.Project{Input: n, Exprs: []*eval.Expr{e}, As: []int{c.Index}}, c
 }
 
-func (k *block) rowCount(e *syntax.Expr) *operators.Expr {
+func (k *block) rowCount(e *syntax.Expr) *eval.Expr {
 	if e == nil {
 		return nil
 	}
 	n := k.as(e, bigint)
 	if !n.Fixed() {
-		operators.Failf("the offsets of a window frame must be constants or bind parameters")
+		eval.Failf("the offsets of a window frame must be constants or bind parameters")
 	}
 	return n
 }
@@ -168,7 +169,7 @@ func (k *block) where(e *syntax.Expr) {
 		holds := k.as(e, boolean)
 		if a, ok := k.node.(*operators.Apply); ok && a.As == holds && a.Test == "=" && a.Domain == nil { // as a join, IN takes part in their order, and finds rows by key
 			sub, value := k.computed(a.Sub, a.Value)
-			k.node, holds = &operators.Join{Inputs: []operators.Node{a.Input, distinct(sub, value)}}, operators.Compare("=", a.Left, value)
+			k.node, holds = &operators.Join{Inputs: []operators.Node{a.Input, distinct(sub, value)}}, eval.Compare("=", a.Left, value)
 		}
 		all := k.conjuncts(holds)
 		k.node, k.conditions = filter(k.node, all...), append(k.conditions, all...)
@@ -190,18 +191,18 @@ func (k *block) items(list []syntax.Item) (fields []field) {
 			fields = append(fields, field{Expr: f.Expr, name: f.name, postgresName: f.postgresName})
 		}
 		if len(fields) > MaxColumns {
-			operators.FailAs(sqlstate.ProgramLimitExceeded, "a select list may have at most %d columns", MaxColumns)
+			eval.FailAs(sqlstate.ProgramLimitExceeded, "a select list may have at most %d columns", MaxColumns)
 		}
 	}
 	return fields
 }
 
 // key is an item of the select list, by its number or name, or else an expression.
-func (k *block) key(e *syntax.Expr, items []field) *operators.Expr {
+func (k *block) key(e *syntax.Expr, items []field) *eval.Expr {
 	if k.at = e.At; e.Kind == syntax.Number {
 		n, err := strconv.Atoi(e.Text)
 		if err != nil || n < 1 || n > len(items) {
-			operators.FailAs(sqlstate.InvalidColumnReference, "position %s is not in the select list", e.Text)
+			eval.FailAs(sqlstate.InvalidColumnReference, "position %s is not in the select list", e.Text)
 		}
 		if k.notesNames() {
 			k.viewNames.uses[e.At] = nameUse{origin: items[n-1].name}
@@ -264,24 +265,24 @@ func (k *block) grouping(sel *syntax.Select, items []field) lifter {
 // lifter rewrites expressions over rows as ones over their groups.
 type lifter struct {
 	*block
-	rows operators.Set     // the columns before the groups; empty without groups
-	keys []*operators.Expr // as GROUP BY has them
-	sets []operators.Set   // of positions in keys
+	rows eval.Set     // the columns before the groups; empty without groups
+	keys []*eval.Expr // as GROUP BY has them
+	sets []eval.Set   // of positions in keys
 }
 
-func (l lifter) all(places ...**operators.Expr) {
+func (l lifter) all(places ...**eval.Expr) {
 	if l.rows.Empty() && l.keys == nil {
 		return
 	}
 	for _, p := range places {
-		*p = (*p).Replace(func(e *operators.Expr) *operators.Expr {
+		*p = (*p).Replace(func(e *eval.Expr) *eval.Expr {
 			l.check()
 			// A constant elsewhere stays one, even where a grouping set makes the key NULL.
 			if i := slices.IndexFunc(l.keys, e.Equal); i >= 0 && (!e.Fixed() || e == l.keys[i]) {
 				return l.columns[l.group.As[i]]
 			}
-			if e.Op == operators.OpColumn && l.rows.Has(e.Index) && !l.dependent(e) {
-				operators.FailAs("42803", "column %s must appear in GROUP BY or be used in an aggregate function, "+
+			if e.Op == eval.OpColumn && l.rows.Has(e.Index) && !l.dependent(e) {
+				eval.FailAs("42803", "column %s must appear in GROUP BY or be used in an aggregate function, "+
 					"such as any_value(%[1]s)", e.Name)
 			}
 			return nil
@@ -289,13 +290,13 @@ func (l lifter) all(places ...**operators.Expr) {
 	}
 }
 
-func (l lifter) list(list []*operators.Expr) {
+func (l lifter) list(list []*eval.Expr) {
 	for i := range list {
 		l.all(&list[i])
 	}
 }
 
-func (l lifter) order(list []operators.Order) {
+func (l lifter) order(list []eval.Order) {
 	for i := range list {
 		l.all(&list[i].By)
 	}

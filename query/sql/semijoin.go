@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
@@ -11,8 +12,8 @@ import (
 // semiJoin returns the rows of a subquery's input that meet some conditions, one of which is [NOT] EXISTS of it, as a
 // semi or anti join. It returns nil unless the subquery depends on its outer row by equalities alone.
 // REQUIRES: the conditions of the subquery and of the input were pushed.
-func semiJoin(a *operators.Apply, where []*operators.Expr) operators.Node {
-	test := slices.IndexFunc(where, func(e *operators.Expr) bool { return e == a.As || e.Op == "NOT" && e.Args[0] == a.As })
+func semiJoin(a *operators.Apply, where []*eval.Expr) operators.Node {
+	test := slices.IndexFunc(where, func(e *eval.Expr) bool { return e == a.As || e.Op == "NOT" && e.Args[0] == a.As })
 	if test < 0 || a.Test != operators.Exists || a.Domain == nil || a.When != nil {
 		return nil
 	}
@@ -22,10 +23,10 @@ func semiJoin(a *operators.Apply, where []*operators.Expr) operators.Node {
 		return nil
 	}
 	inner, outer := operators.Outputs(join.Inputs[0]), a.Domain.Columns
-	isKey := func(own, theirs *operators.Expr) bool {
-		return operators.ColumnsOf(own).In(inner) && operators.ColumnsOf(theirs).In(outer)
+	isKey := func(own, theirs *eval.Expr) bool {
+		return eval.ColumnsOf(own).In(inner) && eval.ColumnsOf(theirs).In(outer)
 	}
-	if len(join.On) == 0 || slices.ContainsFunc(join.On, func(e *operators.Expr) bool {
+	if len(join.On) == 0 || slices.ContainsFunc(join.On, func(e *eval.Expr) bool {
 		return e.Op != "=" || !isKey(e.Args[0], e.Args[1]) && !isKey(e.Args[1], e.Args[0])
 	}) || !fault.SemiJoin.Take() {
 		return nil
@@ -36,7 +37,7 @@ func semiJoin(a *operators.Apply, where []*operators.Expr) operators.Node {
 		semi.Kind = operators.Semi
 	}
 	answered := &operators.Project{
-		Input: semi, Exprs: []*operators.Expr{constant(boolean, strconv.FormatBool(exists))}, As: []int{a.As.Index},
+		Input: semi, Exprs: []*eval.Expr{constant(boolean, strconv.FormatBool(exists))}, As: []int{a.As.Index},
 	}
 	return filter(answered, slices.Delete(slices.Clone(where), test, test+1)...)
 }

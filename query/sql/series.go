@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -20,10 +21,10 @@ const maxEndRows = 1000
 type SeriesRead struct {
 	operators.Points // without the page
 
-	Columns     []*schema.Column  // for each of the scan's Reads; nil for a tag
-	OfKey       []*operators.Expr // the conditions that a series' key decides
-	First, Last int64             // no point at another tick meets the conditions
-	End         *SeriesEnd        // nil: all points between them are needed
+	Columns     []*schema.Column // for each of the scan's Reads; nil for a tag
+	OfKey       []*eval.Expr     // the conditions that a series' key decides
+	First, Last int64            // no point at another tick meets the conditions
+	End         *SeriesEnd       // nil: all points between them are needed
 }
 
 // SeriesEnd says that the result depends only on the points at one end of each series.
@@ -34,7 +35,7 @@ type SeriesEnd struct {
 }
 
 // SeriesRead returns nil if the scan has to read rows, as of an ordinary table.
-func (s *Scan) SeriesRead(x *operators.Run, need operators.Set) *SeriesRead {
+func (s *Scan) SeriesRead(x *eval.Run, need eval.Set) *SeriesRead {
 	t := s.Table
 	if t.Series == nil || t.Masked() || t.Hidden() != nil || !fault.ChunkScan.Allowed() ||
 		slices.ContainsFunc(t.Clustering, func(c *schema.Column) bool { return !isPlainKey(c.Type) }) {
@@ -42,10 +43,10 @@ func (s *Scan) SeriesRead(x *operators.Run, need operators.Set) *SeriesRead {
 	}
 	r := &SeriesRead{First: math.MinInt64, Last: math.MaxInt64}
 	r.Where = s.Where
-	var ofKey operators.Set
+	var ofKey eval.Set
 	for _, read := range s.Reads(need) {
 		c, _ := t.Column(read.Name)
-		index := operators.SetOf(read.Index)
+		index := eval.SetOf(read.Index)
 		switch {
 		case read.Tag != "":
 			c, ofKey = nil, ofKey.Or(index)
@@ -67,7 +68,7 @@ func (s *Scan) SeriesRead(x *operators.Run, need operators.Set) *SeriesRead {
 	r.Constants = r.Constants.Or(ofKey)
 	r.OfKey, _ = within(s.Where, ofKey)
 	_, perRow := within(s.Where, r.Constants)
-	if perRow = slices.DeleteFunc(perRow, func(e *operators.Expr) bool { return r.narrow(x, e) }); len(perRow) == 0 {
+	if perRow = slices.DeleteFunc(perRow, func(e *eval.Expr) bool { return r.narrow(x, e) }); len(perRow) == 0 {
 		r.End = s.endOf(x, r)
 	}
 	return r
@@ -75,7 +76,7 @@ func (s *Scan) SeriesRead(x *operators.Run, need operators.Set) *SeriesRead {
 
 // isPlainKey reports whether a clustering key's bytes give the value as it was written.
 func isPlainKey(t *types.Type) bool {
-	return operators.ClassOf(t) == operators.Ints || t.IsText() ||
+	return eval.ClassOf(t) == eval.Ints || t.IsText() ||
 		slices.Contains([]types.Kind{types.Blob, types.UUID, types.Timeuuid, types.Inet}, t.Kind)
 }
 
@@ -84,7 +85,7 @@ func hasDocuments(t *types.Type) bool {
 }
 
 // narrow reports whether a condition compares the time with a constant. First and Last then say the same.
-func (r *SeriesRead) narrow(x *operators.Run, e *operators.Expr) (done bool) {
+func (r *SeriesRead) narrow(x *eval.Run, e *eval.Expr) (done bool) {
 	if mirrored[e.Op] == "" || r.Time == nil {
 		return false
 	}
@@ -96,7 +97,7 @@ func (r *SeriesRead) narrow(x *operators.Run, e *operators.Expr) (done bool) {
 		return false
 	}
 	var failed error // only if a row gets that far
-	defer operators.Catch(&failed)
+	defer eval.Catch(&failed)
 	v := x.Scalar(value)
 	switch tick := v.I[0]; {
 	case v.Null[0], op == "<" && tick == math.MinInt64, op == ">" && tick == math.MaxInt64:
@@ -116,7 +117,7 @@ func (r *SeriesRead) narrow(x *operators.Run, e *operators.Expr) (done bool) {
 }
 
 // endOf requires that all points of a series from First to Last meet the conditions, or none.
-func (s *Scan) endOf(x *operators.Run, r *SeriesRead) *SeriesEnd {
+func (s *Scan) endOf(x *eval.Run, r *SeriesRead) *SeriesEnd {
 	switch {
 	case !fault.LastPoint.Allowed():
 		return nil
@@ -124,7 +125,7 @@ func (s *Scan) endOf(x *operators.Run, r *SeriesRead) *SeriesEnd {
 		return r.endOfGroup(s.Group)
 	case s.Best != nil:
 		return r.endOfOrder(s.Best.Order, s.Best.Top.Wanted(x))
-	case s.distinctOn != nil && operators.ColumnsOf(s.distinctOn.Per...).In(r.Constants):
+	case s.distinctOn != nil && eval.ColumnsOf(s.distinctOn.Per...).In(r.Constants):
 		return r.endOfOrder(s.distinctOn.Order, 1)
 	}
 	return nil
@@ -148,9 +149,9 @@ func (r *SeriesRead) endOfGroup(g *operators.Group) *SeriesEnd {
 	return end
 }
 
-func (r *SeriesRead) endOfOrder(order []operators.Order, rows int) *SeriesEnd {
+func (r *SeriesRead) endOfOrder(order []eval.Order, rows int) *SeriesEnd {
 	for _, o := range order {
-		if operators.ColumnsOf(o.By).In(r.Constants) && !o.By.Volatile() {
+		if eval.ColumnsOf(o.By).In(r.Constants) && !o.By.Volatile() {
 			continue
 		}
 		if o.By.Relabelled() == r.Time && rows <= maxEndRows {
@@ -163,15 +164,15 @@ func (r *SeriesRead) endOfOrder(order []operators.Order, rows int) *SeriesEnd {
 
 // distinctOn is a DISTINCT ON right above a scan: only the first row for each value of Per is used.
 type distinctOn struct {
-	Per   []*operators.Expr
-	Order []operators.Order
+	Per   []*eval.Expr
+	Order []eval.Order
 }
 
 // noteDistinctOn tells a scan that it is below DISTINCT ON.
 func noteDistinctOn(l *operators.Limit) {
 	sort, ok := l.Input.(*operators.Sort)
-	if !ok || len(l.Per) == 0 || l.Offset != nil || l.Ties != nil || !l.Count.Equal(operators.Integer(1)) ||
-		slices.ContainsFunc(l.Per, (*operators.Expr).Volatile) {
+	if !ok || len(l.Per) == 0 || l.Offset != nil || l.Ties != nil || !l.Count.Equal(eval.Integer(1)) ||
+		slices.ContainsFunc(l.Per, (*eval.Expr).Volatile) {
 		return
 	}
 	bottom, over := below(sort.Input)
@@ -185,7 +186,7 @@ func noteDistinctOn(l *operators.Limit) {
 }
 
 // explainSeries describes how a series table is read.
-func (s *Scan) explainSeries(x *operators.Run, need operators.Set) string {
+func (s *Scan) explainSeries(x *eval.Run, need eval.Set) string {
 	r := s.SeriesRead(x, need)
 	switch {
 	case r == nil:

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -14,41 +14,41 @@ import (
 const anonymous = "anonymous"
 
 func init() {
-	defineConstant := func(value func(*binder) *operators.Expr, names ...string) {
-		define(0, 0, func(b *binder, _ string, _ []*operators.Expr) *operators.Expr { return value(b) }, names...)
+	defineConstant := func(value func(*binder) *eval.Expr, names ...string) {
+		define(0, 0, func(b *binder, _ string, _ []*eval.Expr) *eval.Expr { return value(b) }, names...)
 	}
-	defineConstant(func(b *binder) *operators.Expr { return constant(text, cmp.Or(b.session().User, anonymous)) },
+	defineConstant(func(b *binder) *eval.Expr { return constant(text, cmp.Or(b.session().User, anonymous)) },
 		"current_user", "session_user", "current_role")
 	synonyms["user"] = "current_user"
-	defineConstant(func(b *binder) *operators.Expr { return constant(text, b.session().Database) },
+	defineConstant(func(b *binder) *eval.Expr { return constant(text, b.session().Database) },
 		"current_database", "current_catalog")
-	defineConstant(func(b *binder) *operators.Expr { return constant(types.IntType, strconv.Itoa(int(b.session().PID))) },
+	defineConstant(func(b *binder) *eval.Expr { return constant(types.IntType, strconv.Itoa(int(b.session().PID))) },
 		"pg_backend_pid")
-	defineConstant(func(*binder) *operators.Expr { return constant(text, "PostgreSQL "+settings.ServerVersion+" (nodedb)") },
+	defineConstant(func(*binder) *eval.Expr { return constant(text, "PostgreSQL "+settings.ServerVersion+" (nodedb)") },
 		"version")
 	// Pools call it on each connection that they take back. No function takes an advisory lock, so there are none.
-	defineConstant(func(*binder) *operators.Expr { return operators.Constant(operators.Void, []byte{}) },
+	defineConstant(func(*binder) *eval.Expr { return eval.Constant(eval.Void, []byte{}) },
 		"pg_advisory_unlock_all")
 	defineConstant((*binder).currentSchema, "current_schema")
 	define(1, 1, (*binder).currentSchemas, "current_schemas")
 	define(1, 2, (*binder).currentSetting, "current_setting")
 }
 
-func (b *binder) currentSchema() *operators.Expr {
+func (b *binder) currentSchema() *eval.Expr {
 	if path := b.searchPath(); len(path) > 0 {
 		return constant(text, path[0])
 	}
-	return operators.Constant(text, nil)
+	return eval.Constant(text, nil)
 }
 
-func (b *binder) currentSchemas(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) currentSchemas(name string, args []*eval.Expr) *eval.Expr {
 	b.overload(name, [][]*types.Type{{boolean}}, args)
-	array := func(names []string) *operators.Expr {
+	array := func(names []string) *eval.Expr {
 		value := types.AppendCount(nil, len(names))
 		for _, name := range names {
 			value = types.AppendElement(value, []byte(name))
 		}
-		return operators.Constant(types.NewArray(text), value)
+		return eval.Constant(types.NewArray(text), value)
 	}
 	path := b.searchPath()
 	implicit := path
@@ -58,9 +58,9 @@ func (b *binder) currentSchemas(name string, args []*operators.Expr) *operators.
 	return b.function("CASE", args[0], array(implicit), array(path))
 }
 
-func (b *binder) currentSetting(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) currentSetting(name string, args []*eval.Expr) *eval.Expr {
 	b.session() // so that replicas get all the settings
-	f := operators.Overloads(name)[len(args)-1]
+	f := eval.Overloads(name)[len(args)-1]
 	b.overload(name, [][]*types.Type{f.Args}, args)
 	return f.Call(args...)
 }

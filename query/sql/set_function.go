@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // setFunction binds a call of a set-returning function. It returns nil if it does not accept the arguments.
-type setFunction func(b *binder, args []*operators.Expr) *operators.Generator
+type setFunction func(b *binder, args []*eval.Expr) *eval.Generator
 
 var (
 	// setFunctions is filled by init functions only.
@@ -25,32 +26,32 @@ func isSetFunction(e *syntax.Expr) bool {
 	return e.Kind == syntax.Call && len(e.Path) == 0 && (setFunctions[e.Text] != nil || basicSetFunctions[e.Text] != nil)
 }
 
-func (b *binder) unnestCollection(args []*operators.Expr) *operators.Generator {
+func (b *binder) unnestCollection(args []*eval.Expr) *eval.Generator {
 	if len(args) != 1 || args[0].Type.Kind != types.List && args[0].Type.Kind != types.Set {
 		return nil
 	}
-	return operators.Unnest(args[0])
+	return eval.Unnest(args[0])
 }
 
-func (b *binder) series(args []*operators.Expr) *operators.Generator {
+func (b *binder) series(args []*eval.Expr) *eval.Generator {
 	if len(args) == 2 {
-		args = append(args, b.convert(operators.Integer(1), types.IntType))
+		args = append(args, b.convert(eval.Integer(1), types.IntType))
 	}
 	signatures := [][]*types.Type{{bigint, bigint, bigint}, {decimal, decimal, decimal}}
-	isWide := func(e *operators.Expr) bool { return e.Type.Kind == types.Bigint || e.Type.Kind == types.Counter }
+	isWide := func(e *eval.Expr) bool { return e.Type.Kind == types.Bigint || e.Type.Kind == types.Counter }
 	if b.onPostgresPort() && !slices.ContainsFunc(args, isWide) { // the other ports compute in 64 bits
 		signatures = slices.Insert(signatures, 0, []*types.Type{types.IntType, types.IntType, types.IntType})
 	}
 	if b.overload("generate_series", signatures, args); args[0].Type.Kind == types.Decimal {
-		return operators.DecimalSeries(args[0], args[1], args[2])
+		return eval.DecimalSeries(args[0], args[1], args[2])
 	}
-	return operators.Series(args[0], args[1], args[2])
+	return eval.Series(args[0], args[1], args[2])
 }
 
 // generator binds the call of a set-returning function, and gives it columns. A single one is called name.
-func (k *block) generator(e *syntax.Expr, name string) *operators.Generator {
+func (k *block) generator(e *syntax.Expr, name string) *eval.Generator {
 	if e.Distinct || e.Order != nil || e.Filter != nil || e.Over != nil {
-		operators.FailAs("42809", "%s is not an aggregate or window function", e.Text)
+		eval.FailAs("42809", "%s is not an aggregate or window function", e.Text)
 	}
 	args := k.exprs(positional(e).Args)
 	k.at = e.At
@@ -74,7 +75,7 @@ func (k *block) generator(e *syntax.Expr, name string) *operators.Generator {
 	for _, a := range args {
 		given = append(given, a.Type)
 	}
-	operators.FailAs("42883", "%s does not accept %s", e.Text, typeList(given))
+	eval.FailAs("42883", "%s does not accept %s", e.Text, typeList(given))
 	return nil
 }
 
@@ -88,12 +89,12 @@ func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
 		if len(calls) == 1 {
 			name = cmp.Or(f.Alias, name)
 		}
-		var g *operators.Generator
+		var g *eval.Generator
 		if isSetFunction(call) {
 			g = k.generator(call, name)
 		} else {
-			g = operators.Once(k.settle(k.expr(call)))
-			g.As = []*operators.Expr{k.column(name, g.Types[0])}
+			g = eval.Once(k.settle(k.expr(call)))
+			g.As = []*eval.Expr{k.column(name, g.Types[0])}
 		}
 		n.Calls = append(n.Calls, g)
 		for _, c := range g.As {
@@ -125,35 +126,35 @@ func splitUnnest(calls []*syntax.Expr) (out []*syntax.Expr) {
 }
 
 // repeated gives each row of n as many times as an expression says, and a column that numbers the copies from 1.
-func (b *binder) repeated(n operators.Node, times *operators.Expr) (*operators.Expand, *operators.Expr) {
-	one := operators.Integer(1)
-	g := operators.Series(one, b.convert(times, bigint), one)
-	g.As = []*operators.Expr{b.column("copy", bigint)}
-	return &operators.Expand{Input: n, Calls: []*operators.Generator{g}}, g.As[0]
+func (b *binder) repeated(n operators.Node, times *eval.Expr) (*operators.Expand, *eval.Expr) {
+	one := eval.Integer(1)
+	g := eval.Series(one, b.convert(times, bigint), one)
+	g.As = []*eval.Expr{b.column("copy", bigint)}
+	return &operators.Expand{Input: n, Calls: []*eval.Generator{g}}, g.As[0]
 }
 
 // setCall binds a set-returning function in a select list. Calls at the same depth of nesting share one Expand.
-func (k *block) setCall(e *syntax.Expr) *operators.Expr {
+func (k *block) setCall(e *syntax.Expr) *eval.Expr {
 	if k.countPart(); k.clause != overWindows && !k.allowsSets || k.guard != nil {
-		operators.FailAs("0A000", "set-returning function %s is allowed only in FROM, GROUP BY and the select list, "+
+		eval.FailAs("0A000", "set-returning function %s is allowed only in FROM, GROUP BY and the select list, "+
 			"and not inside CASE, coalesce, an aggregate or a window function", e.Text)
 	}
 	g := k.generator(e, e.Text)
 	if k.clause == overRows {
-		k.node = &operators.Expand{Input: k.node, Calls: []*operators.Generator{g}}
+		k.node = &operators.Expand{Input: k.node, Calls: []*eval.Generator{g}}
 	} else {
 		depth := len(k.expands)
-		for depth > 0 && operators.ColumnsOf(g.Args...).And(k.expands[depth-1].Shape().Makes).Empty() {
+		for depth > 0 && eval.ColumnsOf(g.Args...).And(k.expands[depth-1].Shape().Makes).Empty() {
 			depth--
 		}
 		if depth == len(k.expands) {
 			k.expands = append(k.expands, &operators.Expand{})
 		}
 		k.expands[depth].Calls = append(k.expands[depth].Calls, g)
-		k.setColumns = k.setColumns.Or(operators.ColumnsOf(g.As...))
+		k.setColumns = k.setColumns.Or(eval.ColumnsOf(g.As...))
 	}
 	if len(g.As) == 1 {
 		return g.As[0]
 	}
-	return operators.Record(g.Names, g.As...)
+	return eval.Record(g.Names, g.As...)
 }

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
@@ -13,12 +14,12 @@ type Shuffle struct {
 	Number int // in Statement.Shuffles
 	Of     operators.Node
 	Inputs []operators.Node
-	Keys   []*operators.Expr // of a join: the two sides of each equality, one after the other
+	Keys   []*eval.Expr // of a join: the two sides of each equality, one after the other
 
 	// top is Of, or the highest of the filters and the top-N above it. A partition goes through them where it is
 	// computed, so that fewer rows travel. They run again on the rows of all partitions.
 	top   operators.Node
-	reads operators.Set // by Of, and by the windows between Of and its input
+	reads eval.Set // by Of, and by the windows between Of and its input
 }
 
 // Stage is one round of a shuffle. A join of more than two large inputs has several.
@@ -73,15 +74,15 @@ func (b *binder) findShuffles(n, top operators.Node, early bool, seen map[operat
 	}
 }
 
-func volatile(list ...*operators.Expr) bool {
-	return slices.ContainsFunc(list, func(e *operators.Expr) bool { return e != nil && e.Volatile() })
+func volatile(list ...*eval.Expr) bool {
+	return slices.ContainsFunc(list, func(e *eval.Expr) bool { return e != nil && e.Volatile() })
 }
 
 // staysHere reports whether a call is volatile, or shows the order in which its rows came.
-func staysHere(c *operators.Call) bool {
+func staysHere(c *eval.Call) bool {
 	return c.User != nil && !c.User.Combines() ||
 		volatile(c.Args...) || volatile(c.Filter) || (c.Name == "array_agg" || c.Name == "string_agg") && c.Order == nil ||
-		slices.ContainsFunc(c.Order, func(o operators.Order) bool { return o.By.Volatile() })
+		slices.ContainsFunc(c.Order, func(o eval.Order) bool { return o.By.Volatile() })
 }
 
 // rowByRow reports whether an operator gives the same for a row on any node, whatever the other rows are.
@@ -115,7 +116,7 @@ func (b *binder) addWindows(first *operators.Window, top operators.Node) {
 	for w := first; w != nil; {
 		shape := w.Shape()
 		if volatile(shape.Exprs...) || volatile(w.Start.Offset, w.End.Offset) || staysHere(w.Call) ||
-			!slices.EqualFunc(w.Partition, s.Keys, (*operators.Expr).Equal) {
+			!slices.EqualFunc(w.Partition, s.Keys, (*eval.Expr).Equal) {
 			return
 		}
 		s.Inputs, s.reads = []operators.Node{w.Input}, s.reads.Or(shape.Uses())
@@ -131,7 +132,7 @@ func (b *binder) addJoin(j *Join) {
 		s.Inputs = append(s.Inputs, *in)
 	}
 	for _, e := range shape.Exprs {
-		if e.Op == "=" || e.Op == operators.OpSame {
+		if e.Op == "=" || e.Op == eval.OpSame {
 			s.Keys = append(s.Keys, e.Args...)
 		}
 	}
@@ -183,7 +184,7 @@ func replaced(n, old, fresh operators.Node) operators.Node {
 	case *operators.Window:
 		n = copyOf(of)
 	default:
-		operators.Failf("a shuffle cannot run %T", n)
+		eval.Failf("a shuffle cannot run %T", n)
 	}
 	input := n.Shape().Inputs[0]
 	*input = replaced(*input, old, fresh)
@@ -205,15 +206,15 @@ func (s *Shuffle) inner() *operators.Join {
 }
 
 // Carried returns the columns of an input that the operator needs.
-func (s *Shuffle) Carried(input int, need operators.Set) operators.Set {
+func (s *Shuffle) Carried(input int, need eval.Set) eval.Set {
 	return need.Or(s.reads).And(operators.Outputs(s.Inputs[input]))
 }
 
 // CarriedOn returns those of the columns of a stage's inputs that later stages need.
-func (s *Shuffle) CarriedOn(have, need operators.Set) operators.Set {
+func (s *Shuffle) CarriedOn(have, need eval.Set) eval.Set {
 	shape := s.Of.Shape()
 	_, undecided := within(shape.Exprs, have)
-	return need.Or(shape.Reads).Or(operators.ColumnsOf(undecided...)).And(have)
+	return need.Or(shape.Reads).Or(eval.ColumnsOf(undecided...)).And(have)
 }
 
 // Divisible reports whether the rows of one key of a stage's input may be computed in several parts, if each part has
@@ -247,9 +248,9 @@ func (s *Shuffle) Part(inputs []operators.Node, largest int, last bool) operator
 }
 
 // Accepts reports whether a stage can have inputs with these columns.
-func (s *Shuffle) Accepts(inputs []operators.Set, last bool) bool {
+func (s *Shuffle) Accepts(inputs []eval.Set, last bool) bool {
 	if inner := s.inner(); inner != nil {
-		var have operators.Set
+		var have eval.Set
 		for _, columns := range inputs {
 			have = have.Or(columns)
 		}
@@ -316,7 +317,7 @@ func (s *Shuffle) innerStages(rows []float64, small []bool) (stages []Stage) {
 
 // nextInput chooses among the inputs that have a key for some columns, or returns -1. An input that is joined by its
 // partition key comes first, as it is unlikely to multiply the rows, and then the smallest.
-func (s *Shuffle) nextInput(have operators.Set, rows []float64, allowed func(int) bool) int {
+func (s *Shuffle) nextInput(have eval.Set, rows []float64, allowed func(int) bool) int {
 	best, bestByKey := -1, false
 	for i := range s.Inputs {
 		if !allowed(i) {
@@ -348,9 +349,9 @@ func (s *Shuffle) byPartitionKey(input int, keys []int) bool {
 }
 
 // link returns the keys over some columns and the keys over an input that have to be equal, or nil.
-func (s *Shuffle) link(have operators.Set, input int) [][]int {
-	over := func(key int, columns operators.Set) bool {
-		used := operators.ColumnsOf(s.Keys[key])
+func (s *Shuffle) link(have eval.Set, input int) [][]int {
+	over := func(key int, columns eval.Set) bool {
+		used := eval.ColumnsOf(s.Keys[key])
 		return !used.Empty() && used.In(columns)
 	}
 	var ours, theirs []int

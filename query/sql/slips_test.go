@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -19,12 +19,12 @@ func TestSlips(t *testing.T) {
 	c, r := start(t, 1, 1, "sql_request_timeout=100ms")[0], rand.New(rand.NewPCG(1, 1))
 	word := regexp.MustCompile(`'[^']*'|[\w.]+|\S`)
 	var queries [][]string
-	for line := range strings.Lines(string(operators.Must(os.ReadFile("../../testdata/sql/script.txt")))) {
+	for line := range strings.Lines(string(eval.Must(os.ReadFile("../../testdata/sql/script.txt")))) {
 		if _, err := c.rest(line, nil); err == nil && !strings.Contains(line, "INSERT") && !strings.Contains(line, "CREATE") {
 			queries = append(queries, word.FindAllString(line, -1))
 		}
 	}
-	functions := slices.Sorted(slices.Values(append(operators.FunctionNames(), "coalesce", "nullif", "concat_ws", "median", "ttl", "format_type")))
+	functions := slices.Sorted(slices.Values(append(eval.FunctionNames(), "coalesce", "nullif", "concat_ws", "median", "ttl", "format_type")))
 	values := strings.Split("k;v;s;m;l;a.v;a.s;NULL;'';'day';0;-1;0.5;1e308;9223372036854775807;now();1mo;true;0x00;count(*);rank() OVER ();(SELECT v);(SELECT a.k);(SELECT NULL);random()", ";")
 	one := func(list []string) string { return list[r.IntN(len(list))] }
 	for range testscale.Count(500, 3000, 300_000) {

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -28,7 +29,7 @@ const (
 // Statement is the Body of a plan. Immutable; the same text, hints and schema give the same one on every node.
 type Statement struct {
 	Root             operators.Node
-	Columns          []*operators.Expr
+	Columns          []*eval.Expr
 	Scans            []*Scan
 	Joins            []*Join
 	Shuffles         []*Shuffle
@@ -44,17 +45,17 @@ type Statement struct {
 	Functions        []string // the definitions of the user-defined aggregates that it calls
 	Personal         bool     // it depends on more of its session than settings.Session.Shared
 
-	columns []*operators.Expr // all, by their numbers
+	columns []*eval.Expr // all, by their numbers
 }
 
 // TypesOf gives those of some columns, or fails.
-func (s *Statement) TypesOf(columns operators.Set) (list []*types.Type) {
+func (s *Statement) TypesOf(columns eval.Set) (list []*types.Type) {
 	if len(columns) > 1+MaxColumns/64 {
-		operators.Failf("the request names more columns than a statement can have")
+		eval.Failf("the request names more columns than a statement can have")
 	}
 	for _, c := range columns.List() {
 		if c >= len(s.columns) {
-			operators.Failf("the statement has no column %d", c)
+			eval.Failf("the statement has no column %d", c)
 		}
 		list = append(list, s.columns[c].Type)
 	}
@@ -73,8 +74,8 @@ type binder struct {
 	schema  *plan.Schema
 	source  string
 	at      int // what is being looked at, for errors
-	markers []*operators.Expr
-	loose   map[*operators.Expr]bool // texts, NULLs and markers, which take the type that their place asks for
+	markers []*eval.Expr
+	loose   map[*eval.Expr]bool // texts, NULLs and markers, which take the type that their place asks for
 	readers map[*operators.Shared]int
 	parts   int
 	defines *syntax.From  // the innermost definition of WITH that is being bound
@@ -86,7 +87,7 @@ type binder struct {
 }
 
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {
-	b := &binder{Statement: &Statement{}, schema: s, source: text, loose: map[*operators.Expr]bool{}, readers: map[*operators.Shared]int{}}
+	b := &binder{Statement: &Statement{}, schema: s, source: text, loose: map[*eval.Expr]bool{}, readers: map[*operators.Shared]int{}}
 	b.plan = &plan.Plan{Body: b.Statement, Kind: "SELECT", Catalog: s.Catalog, Session: keyspace, Qualified: true, Text: text}
 	b.plan.Settings = s.Settings
 	return b
@@ -111,14 +112,14 @@ func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace str
 }
 
 func (b *binder) statement(st *syntax.Statement) (err error) {
-	defer operators.Catch(&err)
+	defer eval.Catch(&err)
 	if st.View != nil {
 		b.changeView(st)
 		return nil
 	}
 	b.charge(exprBytes * len(st.Markers))
 	for i := range st.Markers {
-		m := &operators.Expr{Op: operators.OpParam, Type: text, Index: i}
+		m := &eval.Expr{Op: eval.OpParam, Type: text, Index: i}
 		if b.loose[m] = i >= len(b.Hints) || b.Hints[i] == nil; !b.loose[m] {
 			m.Type = b.Hints[i]
 		}
@@ -139,7 +140,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	case b.Write != nil && !b.Write.Returns:
 		b.plan.Columns = []plan.ColumnSpec{b.spec("rows", bigint)}
 	case st.JSON:
-		b.JSON, b.plan.Columns = true, []plan.ColumnSpec{b.spec("QUERY PLAN", operators.JSONText)}
+		b.JSON, b.plan.Columns = true, []plan.ColumnSpec{b.spec("QUERY PLAN", eval.JSONText)}
 	case st.Explain:
 		b.plan.Columns = []plan.ColumnSpec{b.spec("plan", text)}
 	default:
@@ -160,7 +161,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 // spec names no table: drivers would take the table's columns for those of the result.
 func (b *binder) spec(name string, t *types.Type) plan.ColumnSpec {
 	if len(name) > 1024 {
-		operators.FailAs(sqlstate.ProgramLimitExceeded, "a name may have at most 1024 bytes")
+		eval.FailAs(sqlstate.ProgramLimitExceeded, "a name may have at most 1024 bytes")
 	}
 	b.charge(t.Extent().Bytes())
 	return plan.ColumnSpec{Name: strings.Clone(name), Type: t} // caches of metadata must not keep the whole text
@@ -173,10 +174,10 @@ const (
 )
 
 // charge reserves memory for the plan, or fails.
-func (b *binder) charge(bytes int) { operators.Check(b.schema.Memory.Charge(bytes)) }
+func (b *binder) charge(bytes int) { eval.Check(b.schema.Memory.Charge(bytes)) }
 
 // check fails if planning has to stop. Loops that may run long without a charge call it.
-func (b *binder) check() { operators.Check(b.schema.Memory.Check()) }
+func (b *binder) check() { eval.Check(b.schema.Memory.Check()) }
 
 // PlanCQL plans a statement of CQL, or fails.
 func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
@@ -187,7 +188,7 @@ func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
 	}
 	if err != nil {
 		refusal := sqlstate.Errorf(sqlstate.Of(err), "%s", dberr.WithoutPosition(messageOf(err)))
-		operators.Fail(dberr.Of(err).Attach(refusal))
+		eval.Fail(dberr.Of(err).Attach(refusal))
 	}
 	return p
 }
@@ -214,7 +215,7 @@ func quote(path ...string) string {
 
 func (b *binder) create(st *syntax.Statement, r relation) {
 	if b.at = st.Into.At; len(b.markers) > 0 {
-		operators.Failf("bind parameters are not allowed in CREATE TABLE … AS")
+		eval.Failf("bind parameters are not allowed in CREATE TABLE … AS")
 	}
 	name := quote(st.Into.Keyspace, st.Into.Name)
 	create := "CREATE TABLE " + name + " ("
@@ -230,17 +231,17 @@ func (b *binder) create(st *syntax.Statement, r relation) {
 }
 
 // column makes a new one.
-func (b *binder) column(name string, t *types.Type) *operators.Expr {
+func (b *binder) column(name string, t *types.Type) *eval.Expr {
 	if len(b.columns) == MaxColumns {
-		operators.FailAs(sqlstate.ProgramLimitExceeded,
+		eval.FailAs(sqlstate.ProgramLimitExceeded,
 			"a statement may have at most %d columns across all its tables and select lists", MaxColumns)
 	}
 	b.charge(exprBytes + len(name) + t.Extent().Bytes())
-	b.columns = append(b.columns, operators.Column(len(b.columns), name, t))
+	b.columns = append(b.columns, eval.Column(len(b.columns), name, t))
 	return b.columns[len(b.columns)-1]
 }
 
-func (b *binder) columnsOf(s operators.Set) (list []*operators.Expr) {
+func (b *binder) columnsOf(s eval.Set) (list []*eval.Expr) {
 	for _, c := range s.List() {
 		list = append(list, b.columns[c])
 	}
@@ -249,7 +250,7 @@ func (b *binder) columnsOf(s operators.Set) (list []*operators.Expr) {
 
 func (b *binder) countPart() {
 	if b.parts++; b.parts > MaxParts {
-		operators.FailAs(sqlstate.ProgramLimitExceeded,
+		eval.FailAs(sqlstate.ProgramLimitExceeded,
 			"a statement may have at most %d tables, subqueries and windows", MaxParts)
 	}
 }

@@ -5,12 +5,13 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-func (k *block) subquery(e *syntax.Expr) *operators.Expr {
+func (k *block) subquery(e *syntax.Expr) *eval.Expr {
 	switch {
 	case e.Text == operators.Single:
 		return k.scalar(e, false)
@@ -30,20 +31,20 @@ func (k *block) subquery(e *syntax.Expr) *operators.Expr {
 }
 
 // only gives the column of a subquery that must have one.
-func (r relation) only() *operators.Expr {
+func (r relation) only() *eval.Expr {
 	if len(r.fields) != 1 {
-		operators.FailAs("42601", "the subquery must return exactly one column, but returns %d", len(r.fields))
+		eval.FailAs("42601", "the subquery must return exactly one column, but returns %d", len(r.fields))
 	}
 	return r.fields[0].Expr
 }
 
 // scalar binds a subquery that gives one value, or with asRow one record.
-func (k *block) scalar(e *syntax.Expr, asRow bool) *operators.Expr {
+func (k *block) scalar(e *syntax.Expr, asRow bool) *eval.Expr {
 	k.countPart()
 	r := k.query(e.Query, k.scope)
 	a := &operators.Apply{Sub: r.node, Test: operators.Single}
-	if k.at = e.At; asRow && (len(r.fields) > 1 || !operators.HasFields(r.only().Type)) {
-		a.Value = operators.Record(nil, r.exprs()...)
+	if k.at = e.At; asRow && (len(r.fields) > 1 || !eval.HasFields(r.only().Type)) {
+		a.Value = eval.Record(nil, r.exprs()...)
 	} else {
 		a.Value = r.only()
 	}
@@ -51,7 +52,7 @@ func (k *block) scalar(e *syntax.Expr, asRow bool) *operators.Expr {
 }
 
 // arrayOfQuery binds ARRAY(query).
-func (k *block) arrayOfQuery(e *syntax.Expr) *operators.Expr {
+func (k *block) arrayOfQuery(e *syntax.Expr) *eval.Expr {
 	k.countPart()
 	r := k.query(e.Query, k.scope)
 	k.at = e.At
@@ -60,11 +61,11 @@ func (k *block) arrayOfQuery(e *syntax.Expr) *operators.Expr {
 	all := &syntax.Expr{Kind: syntax.Call, At: e.At, End: e.End, Text: "array_agg", Args: []*syntax.Expr{element}}
 	r = k.selection(&syntax.Query{}, &syntax.Select{Items: []syntax.Item{{Expr: all, Alias: "array"}}}, r, k.scope)
 	array := k.ask(&operators.Apply{Sub: r.node, Test: operators.Single, Value: r.only()}, r.only().Type)
-	return operators.Form(operators.OpCoalesce, array.Type, array, operators.Constant(array.Type, types.AppendInt32(nil, 0)))
+	return eval.Form(eval.OpCoalesce, array.Type, array, eval.Constant(array.Type, types.AppendInt32(nil, 0)))
 }
 
 // ask adds a subquery to the block, and gives the column of its answers.
-func (k *block) ask(a *operators.Apply, t *types.Type) *operators.Expr {
+func (k *block) ask(a *operators.Apply, t *types.Type) *eval.Expr {
 	if a.As = k.column("subquery", t); a.Test == operators.Single {
 		a.As.Reported = a.Value.Reported
 	}
@@ -78,7 +79,7 @@ func (k *block) ask(a *operators.Apply, t *types.Type) *operators.Expr {
 // add puts a step on top of the rows, or of the groups, whichever the clause is about.
 func (k *block) add(n operators.Node) {
 	if !n.Shape().Uses().And(k.setColumns).Empty() {
-		operators.FailAs("0A000", "a set-returning function cannot be compared with a subquery; move it to FROM")
+		eval.FailAs("0A000", "a set-returning function cannot be compared with a subquery; move it to FROM")
 	}
 	if k.clause == overRows {
 		*n.Shape().Inputs[0], k.node = k.node, n
@@ -90,7 +91,7 @@ func (k *block) add(n operators.Node) {
 // guard says for which rows the part of a conditional expression that is being bound is evaluated. Its subqueries must
 // not run for the others, where they might fail.
 type guard struct {
-	holds  *operators.Expr // nil: for all
+	holds  *eval.Expr // nil: for all
 	clause clause
 }
 
@@ -105,19 +106,19 @@ func hasScalar(e *syntax.Expr) bool {
 
 // conditional binds CASE, coalesce, AND and OR if they have subqueries, and returns nil otherwise. In the ON of an outer
 // join, AND and OR guard nothing: that would make a subquery of one side depend on the other.
-func (k *block) conditional(e *syntax.Expr) *operators.Expr {
+func (k *block) conditional(e *syntax.Expr) *eval.Expr {
 	isLogic := (e.Text == "AND" || e.Text == "OR") && !k.inOuterJoin && hasScalar(e)
 	if !isLogic && (e.Text != "CASE" && e.Text != "CASE OF" && e.Text != "coalesce" || !hasSteps(e)) {
 		return nil
 	}
 	around := k.guard
 	defer func() { k.guard = around }()
-	var open []*operators.Expr // all are true in the rows that no branch has taken yet
+	var open []*eval.Expr // all are true in the rows that no branch has taken yet
 	if around != nil && around.clause == k.clause && around.holds != nil {
 		open = append(open, around.holds)
 	}
-	var args []*operators.Expr
-	bind := func(conditions ...*operators.Expr) *operators.Expr {
+	var args []*eval.Expr
+	bind := func(conditions ...*eval.Expr) *eval.Expr {
 		if k.guard = (&guard{clause: k.clause}); len(conditions) > 0 && hasSteps(e.Args[len(args)]) {
 			k.guard.holds = k.function("AND", conditions...)
 		}
@@ -131,18 +132,18 @@ func (k *block) conditional(e *syntax.Expr) *operators.Expr {
 		x := bind(open...)
 		switch e.Text {
 		case "coalesce":
-			open = append(open, operators.IsNull(x))
+			open = append(open, eval.IsNull(x))
 			continue
 		case "AND", "OR":
 			decided := k.function("SAME", k.function("AND", x), constant(boolean, strconv.FormatBool(e.Text == "OR")))
-			open = append(open, operators.Not(decided))
+			open = append(open, eval.Not(decided))
 			continue
 		case "CASE OF":
 			x = k.function("=", args[0], x)
 		}
 		taken := k.function("SAME", k.function("AND", x), constant(boolean, "true"))
 		bind(append(slices.Clip(open), taken)...)
-		open = append(open, operators.Not(taken))
+		open = append(open, eval.Not(taken))
 	}
 	bind(open...)
 	k.at = e.At
@@ -161,7 +162,7 @@ func (k *block) owner(e *syntax.Expr) *block {
 	}
 	reads := k.readBy(e)
 	for s := k.scope; s != nil; s = s.outer {
-		has := operators.ColumnsOf(relation{fields: s.fields}.exprs()...)
+		has := eval.ColumnsOf(relation{fields: s.fields}.exprs()...)
 		if s.block != nil {
 			has = has.Or(operators.Outputs(s.block.node))
 		}
@@ -174,7 +175,7 @@ func (k *block) owner(e *syntax.Expr) *block {
 
 // readBy returns the columns that the arguments of an aggregate read. It binds them in a copy of the block, and
 // discards the result.
-func (k *block) readBy(e *syntax.Expr) operators.Set {
+func (k *block) readBy(e *syntax.Expr) eval.Set {
 	defer func(parts, scans int) { k.parts, k.Scans = parts, k.Scans[:scans] }(k.parts, len(k.Scans))
 	trial := *k
 	trial.node, trial.clause, trial.guard = &operators.One{}, overRows, nil
@@ -185,5 +186,5 @@ func (k *block) readBy(e *syntax.Expr) operators.Set {
 	if e.Filter != nil {
 		args = append(args, trial.expr(e.Filter))
 	}
-	return operators.ColumnsOf(args...).Or(free(trial.node))
+	return eval.ColumnsOf(args...).Or(free(trial.node))
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
@@ -31,7 +31,7 @@ func (k *block) tagOf(e *syntax.Expr, scan *Scan) string {
 
 // KeyFilter returns a filter that passes all series with a row that meets the scan's conditions, or nil if all series
 // have to be read. The conditions are applied to the rows all the same.
-func (s *Scan) KeyFilter(x *operators.Run) *keyfilter.Filter {
+func (s *Scan) KeyFilter(x *eval.Run) *keyfilter.Filter {
 	if s.Table.Series == nil || !fault.TagFilter.Allowed() {
 		return nil
 	}
@@ -45,12 +45,12 @@ func (s *Scan) KeyFilter(x *operators.Run) *keyfilter.Filter {
 			terms = append(terms, term)
 		}
 	}
-	return operators.Must(keyfilter.New(terms...))
+	return eval.Must(keyfilter.New(terms...))
 }
 
 // tagCondition returns the tag that a condition compares, and the values of which it has to equal one.
-func (s *Scan) tagCondition(x *operators.Run, e *operators.Expr) (name string, list []*operators.Vector) {
-	tag := func(e *operators.Expr) bool {
+func (s *Scan) tagCondition(x *eval.Run, e *eval.Expr) (name string, list []*eval.Vector) {
+	tag := func(e *eval.Expr) bool {
 		i := slices.IndexFunc(s.Selectors, func(sel Selector) bool { return sel.Expr == e.Relabelled() })
 		if i >= 0 {
 			name = s.Selectors[i].Tag
@@ -58,20 +58,20 @@ func (s *Scan) tagCondition(x *operators.Run, e *operators.Expr) (name string, l
 		return name != ""
 	}
 	switch {
-	case (e.Op == "=" || e.Op == operators.OpIn) && e.Args[1].Fixed() && tag(e.Args[0]):
+	case (e.Op == "=" || e.Op == eval.OpIn) && e.Args[1].Fixed() && tag(e.Args[0]):
 		for _, a := range e.Args[1:] {
 			list = append(list, x.Scalar(a))
 		}
 	case e.Op == "=" && e.Args[0].Fixed() && tag(e.Args[1]):
 		list = append(list, x.Scalar(e.Args[0]))
-	case e.Op == operators.OpInArray && tag(e.Args[0]), e.Op == "CONTAINS" && e.Args[0].Fixed() && tag(e.Args[1]):
-		array := e.Args[slices.IndexFunc(e.Args, (*operators.Expr).Fixed)]
-		list = append(list, operators.Elements(x.Scalar(array)))
+	case e.Op == eval.OpInArray && tag(e.Args[0]), e.Op == "CONTAINS" && e.Args[0].Fixed() && tag(e.Args[1]):
+		array := e.Args[slices.IndexFunc(e.Args, (*eval.Expr).Fixed)]
+		list = append(list, eval.Elements(x.Scalar(array)))
 	}
 	return name, list
 }
 
-func tagTerm(name string, list []*operators.Vector) (keyfilter.Term, bool) {
+func tagTerm(name string, list []*eval.Vector) (keyfilter.Term, bool) {
 	var values []string
 	size := 0
 	for _, v := range list {

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -18,9 +18,9 @@ import (
 // This file binds dates and times: their literals and casts, and the choice between timestamps with and without a zone.
 
 var (
-	instant   = operators.Timestamptz
-	wallClock = operators.Timestamp
-	interval  = operators.Interval
+	instant   = eval.Timestamptz
+	wallClock = eval.Timestamp
+	interval  = eval.Interval
 )
 
 // currentTimes are the functions that return the time at which the statement began, with their types.
@@ -35,7 +35,7 @@ func init() {
 	for name := range currentTimes {
 		define(0, 1, (*binder).currentTime, name)
 	}
-	define(1, 1, func(b *binder, _ string, a []*operators.Expr) *operators.Expr { return b.convert(a[0], types.DateType) }, "date")
+	define(1, 1, func(b *binder, _ string, a []*eval.Expr) *eval.Expr { return b.convert(a[0], types.DateType) }, "date")
 	define(4, 4, (*binder).overlaps, "overlaps")
 	defineSet("generate_series", (*binder).timeSeries)
 	for name := range strings.FieldsSeq("years months weeks days hours mins secs") {
@@ -53,9 +53,9 @@ func ColumnType(c *schema.Column) *types.Type {
 		return c.Type
 	}
 	if isList {
-		return types.NewList(operators.WallColumn, c.Type.Frozen)
+		return types.NewList(eval.WallColumn, c.Type.Frozen)
 	}
-	return operators.WallColumn
+	return eval.WallColumn
 }
 
 // TypeOf returns the type in SQL of a column of a CQL result from the scan's table.
@@ -66,49 +66,49 @@ func (s *Scan) TypeOf(result plan.ColumnSpec) *types.Type {
 	return result.Type
 }
 
-func (b *binder) currentTime(name string, args []*operators.Expr) *operators.Expr {
-	now := operators.Cast(operators.Form(operators.OpNow, timestamp), currentTimes[name])
+func (b *binder) currentTime(name string, args []*eval.Expr) *eval.Expr {
+	now := eval.Cast(eval.Form(eval.OpNow, timestamp), currentTimes[name])
 	if len(args) == 0 {
 		return now
 	}
 	takes(name, len(args), 0, map[bool]int{true: 1}[name != "current_date"])
 	if now.Type.Kind == types.Time { // rounded as a timestamp, the last moment of a day becomes 00:00
-		return operators.Cast(b.currentTime("localtimestamp", args), now.Type)
+		return eval.Cast(b.currentTime("localtimestamp", args), now.Type)
 	}
-	return operators.Restrict(now, precisionOf(args[0]), datetime.Fields{})
+	return eval.Restrict(now, precisionOf(args[0]), datetime.Fields{})
 }
 
-func precisionOf(e *operators.Expr) int64 {
-	if e.Op != operators.OpValue || e.Value.Class != operators.Ints || e.Value.I[0] < 0 {
-		operators.FailAs(sqlstate.InvalidParameterValue, "the precision of a time must be a number of digits, not %s", e)
+func precisionOf(e *eval.Expr) int64 {
+	if e.Op != eval.OpValue || e.Value.Class != eval.Ints || e.Value.I[0] < 0 {
+		eval.FailAs(sqlstate.InvalidParameterValue, "the precision of a time must be a number of digits, not %s", e)
 	}
 	return e.Value.I[0]
 }
 
 // holdsTimes reports a type of time, or an array or list of one.
 func holdsTimes(t *types.Type) bool {
-	return operators.IsTime(t) || isSequence(t) && operators.IsTime(t.Elems[0])
+	return eval.IsTime(t) || isSequence(t) && eval.IsTime(t.Elems[0])
 }
 
 // timeLiteral reads an untyped literal in the session's zone. A time such as 'today' is read each time the plan runs.
-func (b *binder) timeLiteral(e *operators.Expr, t *types.Type) *operators.Expr {
+func (b *binder) timeLiteral(e *eval.Expr, t *types.Type) *eval.Expr {
 	s := e.Value.S[0]
 	if len(t.Elems) > 0 {
 		b.charge(types.ParseBytes(t, s))
-		if inUTC := constant(t, s); !operators.IsArrayText(t, s) { // this also reports a bad element now
+		if inUTC := constant(t, s); !eval.IsArrayText(t, s) { // this also reports a bad element now
 			return inUTC
 		}
-		return operators.Cast(constant(operators.Texts, s), t)
+		return eval.Cast(constant(eval.Texts, s), t)
 	}
-	v := operators.ParseTime(t, s, b.zone(), time.Time{})
+	v := eval.ParseTime(t, s, b.zone(), time.Time{})
 	if datetime.IsRelative(s) {
-		return operators.Cast(constant(text, s), t)
+		return eval.Cast(constant(text, s), t)
 	}
-	return &operators.Expr{Op: operators.OpValue, Type: t, Value: v}
+	return &eval.Expr{Op: eval.OpValue, Type: t, Value: v}
 }
 
 // timeCast binds a cast to a type of time that has a precision or fields. It returns nil for other casts.
-func (b *binder) timeCast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
+func (b *binder) timeCast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	t := sqlTypes[e.Text]
 	if e.Text == "time" || e.Text == "timetz" {
 		t = types.TimeType
@@ -116,7 +116,7 @@ func (b *binder) timeCast(e *syntax.Expr, args []*operators.Expr) *operators.Exp
 	if x := args[0]; e.Text == "timestamp" && !b.onPostgresPort() && (b.isLiteral(x) || !b.loose[x] && x.Type.IsText()) {
 		args[0] = b.convert(x, sqlTypes["timestamptz"]) // CQL's timestamp is an instant, so an offset in the text counts
 	}
-	if t == nil || !operators.IsTime(t) || len(args) == 1 && len(e.Path) == 0 {
+	if t == nil || !eval.IsTime(t) || len(args) == 1 && len(e.Path) == 0 {
 		return nil
 	}
 	x, digits := args[0], int64(6)
@@ -125,22 +125,22 @@ func (b *binder) timeCast(e *syntax.Expr, args []*operators.Expr) *operators.Exp
 	}
 	var fields datetime.Fields
 	if len(e.Path) > 0 {
-		fields.First, fields.Last = operators.Must(datetime.UnitOf(e.Path[0])), operators.Must(datetime.UnitOf(e.Path[len(e.Path)-1]))
+		fields.First, fields.Last = eval.Must(datetime.UnitOf(e.Path[0])), eval.Must(datetime.UnitOf(e.Path[len(e.Path)-1]))
 		if b.isLiteral(x) {
-			x = operators.Constant(t, operators.IntervalValue(operators.Must(datetime.ParseInterval(x.Value.S[0], fields))))
+			x = eval.Constant(t, eval.IntervalValue(eval.Must(datetime.ParseInterval(x.Value.S[0], fields))))
 		}
 	}
-	return operators.Restrict(b.convert(x, t), digits, fields)
+	return eval.Restrict(b.convert(x, t), digits, fields)
 }
 
 // isLiteral reports a string in quotes that has no type yet.
-func (b *binder) isLiteral(e *operators.Expr) bool {
-	return b.loose[e] && e.Op == operators.OpValue && !e.Value.Null[0]
+func (b *binder) isLiteral(e *eval.Expr) bool {
+	return b.loose[e] && e.Op == eval.OpValue && !e.Value.Null[0]
 }
 
 // timeCall prepares the call of a function or an operator on times. It may convert the arguments in place. It returns
 // nil unless it has bound the whole call.
-func (b *binder) timeCall(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) timeCall(name string, args []*eval.Expr) *eval.Expr {
 	switch name {
 	case "=", "<>", "<", "<=", ">", ">=", "IN", "SAME", "nullif":
 		return b.compareTimes(name, args)
@@ -172,8 +172,8 @@ func (b *binder) timeCall(name string, args []*operators.Expr) *operators.Expr {
 }
 
 // preferInstants makes dates and untyped values timestamps with time zone, unless they are beside one without.
-func (b *binder) preferInstants(args []*operators.Expr) {
-	if slices.ContainsFunc(args, func(e *operators.Expr) bool { return operators.IsWallClock(e.Type) }) {
+func (b *binder) preferInstants(args []*eval.Expr) {
+	if slices.ContainsFunc(args, func(e *eval.Expr) bool { return eval.IsWallClock(e.Type) }) {
 		return
 	}
 	for i, e := range args {
@@ -184,9 +184,9 @@ func (b *binder) preferInstants(args []*operators.Expr) {
 }
 
 // typeTimeOperand gives a type to an untyped value that is added to a time or subtracted from one, or the reverse.
-func (b *binder) typeTimeOperand(op string, args []*operators.Expr) {
-	open := slices.IndexFunc(args, func(e *operators.Expr) bool { return b.loose[e] })
-	if open < 0 || !operators.IsTime(args[1-open].Type) {
+func (b *binder) typeTimeOperand(op string, args []*eval.Expr) {
+	open := slices.IndexFunc(args, func(e *eval.Expr) bool { return b.loose[e] })
+	if open < 0 || !eval.IsTime(args[1-open].Type) {
 		return
 	}
 	e, other, t := args[open], args[1-open].Type, interval
@@ -203,7 +203,7 @@ func (b *binder) typeTimeOperand(op string, args []*operators.Expr) {
 		}
 	case op == "-" && other.Equal(timestamp):
 		t = instant
-	case op == "-" && operators.IsWallClock(other):
+	case op == "-" && eval.IsWallClock(other):
 		t = wallClock
 	case op == "-":
 		t = other
@@ -215,31 +215,31 @@ func (b *binder) typeTimeOperand(op string, args []*operators.Expr) {
 
 // compareTimes compares a column of timestamps or dates with values that are fixed and may be finer. It rounds those
 // values and leaves the column as it is, so that the comparison can still select a range of keys or skip blocks.
-func (b *binder) compareTimes(op string, args []*operators.Expr) *operators.Expr {
+func (b *binder) compareTimes(op string, args []*eval.Expr) *eval.Expr {
 	if len(args) == 2 && args[0].Fixed() && !args[1].Fixed() && op != "IN" && op != "nullif" {
 		if op == "<>" || op == "SAME" {
-			return b.compareTimes(op, []*operators.Expr{args[1], args[0]})
+			return b.compareTimes(op, []*eval.Expr{args[1], args[0]})
 		}
-		return b.compareTimes(mirrored[op], []*operators.Expr{args[1], args[0]})
+		return b.compareTimes(mirrored[op], []*eval.Expr{args[1], args[0]})
 	}
 	fine := b.finerType(args)
 	if fine == nil {
 		return nil
 	}
 	column, exact := args[0], true
-	floors, ceilings := []*operators.Expr{column}, []*operators.Expr{column}
+	floors, ceilings := []*eval.Expr{column}, []*eval.Expr{column}
 	for i := 1; i < len(args); i++ {
 		args[i] = b.convert(args[i], fine)
-		floor, ceiling := operators.Bracket(args[i], column.Type)
-		if e := args[i]; e.Op == operators.OpValue && column.Type.Kind == types.Timestamp && e.Value.I[0]%1000 == 0 {
-			floor = operators.Constant(column.Type, e.Value.Stored().Value(0))
+		floor, ceiling := eval.Bracket(args[i], column.Type)
+		if e := args[i]; e.Op == eval.OpValue && column.Type.Kind == types.Timestamp && e.Value.I[0]%1000 == 0 {
+			floor = eval.Constant(column.Type, e.Value.Stored().Value(0))
 			ceiling = floor
 		}
 		floors, ceilings, exact = append(floors, floor), append(ceilings, ceiling), exact && floor == ceiling
 	}
 	switch {
 	case op == "nullif":
-		return b.function("CASE", b.function("=", args...), operators.Constant(column.Type, nil), column)
+		return b.function("CASE", b.function("=", args...), eval.Constant(column.Type, nil), column)
 	case exact || op == "<=" || op == ">":
 		return b.function(op, floors...)
 	case op == "<" || op == ">=":
@@ -257,14 +257,14 @@ func fineTypeOf(column *types.Type) *types.Type {
 	switch {
 	case column.Equal(timestamp):
 		return instant
-	case column.Kind == types.Date || column.Equal(operators.WallColumn):
+	case column.Kind == types.Date || column.Equal(eval.WallColumn):
 		return wallClock
 	}
 	return nil
 }
 
 // fineArray gives an untyped array that a column of timestamps is compared with the type that keeps its microseconds.
-func (b *binder) fineArray(value, array *operators.Expr) *operators.Expr {
+func (b *binder) fineArray(value, array *eval.Expr) *eval.Expr {
 	if fine := fineTypeOf(value.Type); fine != nil && value.Type.Kind == types.Timestamp && b.loose[array] {
 		return b.convert(array, types.NewArray(fine))
 	}
@@ -273,17 +273,17 @@ func (b *binder) fineArray(value, array *operators.Expr) *operators.Expr {
 
 // inTimes is value = ANY (array) for a column of timestamps and a fixed array of finer ones, or else nil. As in
 // compareTimes, the rounded times select the keys.
-func (b *binder) inTimes(e *syntax.Expr, value, array *operators.Expr) *operators.Expr {
+func (b *binder) inTimes(e *syntax.Expr, value, array *eval.Expr) *eval.Expr {
 	fine := fineTypeOf(value.Type)
 	if e.Text != "ANY" || e.Operator != "=" || fine == nil || !array.Fixed() || !array.Type.Equal(types.NewArray(fine)) {
 		return nil
 	}
-	return b.function("AND", operators.Form(operators.OpInArray, boolean, value, b.convert(array, types.NewArray(value.Type))),
-		operators.Form(operators.OpInArray, boolean, b.convert(value, fine), array))
+	return b.function("AND", eval.Form(eval.OpInArray, boolean, value, b.convert(array, types.NewArray(value.Type))),
+		eval.Form(eval.OpInArray, boolean, b.convert(value, fine), array))
 }
 
 // finerType returns the type of the values that compareTimes has to round, or nil if the comparison is another one.
-func (b *binder) finerType(args []*operators.Expr) *types.Type {
+func (b *binder) finerType(args []*eval.Expr) *types.Type {
 	if len(args) < 2 || b.loose[args[0]] {
 		return nil
 	}
@@ -299,7 +299,7 @@ func (b *binder) finerType(args []*operators.Expr) *types.Type {
 		if b.loose[e] {
 			needed = needed || column.Kind != types.Date
 		} else {
-			needed = needed || !operators.Widens(e.Type, column)
+			needed = needed || !eval.Widens(e.Type, column)
 		}
 	}
 	if !needed {
@@ -308,14 +308,14 @@ func (b *binder) finerType(args []*operators.Expr) *types.Type {
 	return fine
 }
 
-func (b *binder) overlaps(name string, args []*operators.Expr) *operators.Expr {
+func (b *binder) overlaps(name string, args []*eval.Expr) *eval.Expr {
 	for _, end := range []int{1, 3} {
 		if args[end].Type.Kind == types.Duration {
 			b.preferInstants(args[end-1 : end])
 			args[end] = b.function("+", args[end-1], args[end])
 		}
 	}
-	if !slices.ContainsFunc(args, func(e *operators.Expr) bool { return e.Type.Kind == types.Time }) {
+	if !slices.ContainsFunc(args, func(e *eval.Expr) bool { return e.Type.Kind == types.Time }) {
 		b.preferInstants(args)
 	}
 	var signatures [][]*types.Type
@@ -323,21 +323,21 @@ func (b *binder) overlaps(name string, args []*operators.Expr) *operators.Expr {
 		signatures = append(signatures, []*types.Type{t, t, t, t})
 	}
 	b.overload(name, signatures, args)
-	return operators.Overlaps(args...)
+	return eval.Overlaps(args...)
 }
 
-func (b *binder) timeSeries(args []*operators.Expr) *operators.Generator {
-	if len(args) != 3 || !slices.ContainsFunc(args, func(e *operators.Expr) bool { return operators.IsTime(e.Type) }) {
+func (b *binder) timeSeries(args []*eval.Expr) *eval.Generator {
+	if len(args) != 3 || !slices.ContainsFunc(args, func(e *eval.Expr) bool { return eval.IsTime(e.Type) }) {
 		return nil
 	}
 	b.preferInstants(args[:2])
 	b.overload("generate_series", [][]*types.Type{{wallClock, wallClock, interval}, {instant, instant, interval}}, args)
-	return operators.TimeSeries(args[0], args[1], args[2])
+	return eval.TimeSeries(args[0], args[1], args[2])
 }
 
 // foldFor returns the aggregate that computes name for some arguments.
-func foldFor(name string, args []*operators.Expr) string {
-	if other, ok := operators.IntervalFolds[name]; ok && len(args) > 0 && operators.Widens(args[0].Type, interval) {
+func foldFor(name string, args []*eval.Expr) string {
+	if other, ok := eval.IntervalFolds[name]; ok && len(args) > 0 && eval.Widens(args[0].Type, interval) {
 		return other
 	}
 	return name

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -38,37 +38,37 @@ func typeNamed(name string) *types.Type {
 	}
 	t, err := types.Parse(cmp.Or(typeNames[name], name), func(_, _ string) (*types.Type, error) { return nil, types.ErrType })
 	if err != nil {
-		operators.FailAs(sqlstate.UndefinedObject, "cannot cast to unknown type %s", name)
+		eval.FailAs(sqlstate.UndefinedObject, "cannot cast to unknown type %s", name)
 	}
 	return t
 }
 
-func constant(t *types.Type, s string) *operators.Expr {
-	return &operators.Expr{Op: operators.OpValue, Type: t, Value: operators.Parse(t, s)}
+func constant(t *types.Type, s string) *eval.Expr {
+	return &eval.Expr{Op: eval.OpValue, Type: t, Value: eval.Parse(t, s)}
 }
 
 // isNull reports a NULL without a type, or a column of such.
-func (b *binder) isNull(e *operators.Expr) bool {
-	return b.loose[e] && (e.Op == operators.OpColumn || e.Op == operators.OpValue && e.Value.Null[0])
+func (b *binder) isNull(e *eval.Expr) bool {
+	return b.loose[e] && (e.Op == eval.OpColumn || e.Op == eval.OpValue && e.Value.Null[0])
 }
 
 // settle is for a place that asks for no type: a marker without one stays a text.
-func (b *binder) settle(e *operators.Expr) *operators.Expr {
-	if e.Op == operators.OpParam {
+func (b *binder) settle(e *eval.Expr) *eval.Expr {
+	if e.Op == eval.OpParam {
 		delete(b.loose, e)
 	}
 	return e
 }
 
 // convert is CAST.
-func (b *binder) convert(e *operators.Expr, t *types.Type) *operators.Expr {
+func (b *binder) convert(e *eval.Expr, t *types.Type) *eval.Expr {
 	if x := b.convertByName(e, t); x != nil {
 		return x
 	}
 	switch {
 	case b.isNull(e):
-		return operators.Constant(t, nil)
-	case b.loose[e] && e.Op == operators.OpParam:
+		return eval.Constant(t, nil)
+	case b.loose[e] && e.Op == eval.OpParam:
 		e.Type = t
 		return b.settle(e)
 	case b.loose[e] && holdsTimes(t):
@@ -81,42 +81,42 @@ func (b *binder) convert(e *operators.Expr, t *types.Type) *operators.Expr {
 		b.charge(size)
 		return constant(t, e.Value.S[0])
 	}
-	cast := operators.Cast(e, t)
+	cast := eval.Cast(e, t)
 	if cast == nil {
-		operators.FailAs(sqlstate.CannotCoerce,
-			"%s is of type %s and cannot be cast to %s", e, operators.TypeName(e.Type), operators.TypeName(t))
+		eval.FailAs(sqlstate.CannotCoerce,
+			"%s is of type %s and cannot be cast to %s", e, eval.TypeName(e.Type), eval.TypeName(t))
 	}
 	return cast
 }
 
-func (b *binder) fits(e *operators.Expr, t *types.Type) bool {
-	return b.loose[e] || operators.Widens(e.Type, t)
+func (b *binder) fits(e *eval.Expr, t *types.Type) bool {
+	return b.loose[e] || eval.Widens(e.Type, t)
 }
 
 // common is the type that all can stand for.
-func (b *binder) common(list ...*operators.Expr) (t *types.Type) {
+func (b *binder) common(list ...*eval.Expr) (t *types.Type) {
 	for _, e := range list {
 		switch {
 		case b.loose[e]:
-		case t == nil || operators.Widens(t, e.Type):
+		case t == nil || eval.Widens(t, e.Type):
 			t = e.Type
-		case operators.Widens(e.Type, t):
+		case eval.Widens(e.Type, t):
 		case t.Kind == types.Timestamp && e.Type.Kind == types.Timestamp:
 			t = instant
 		default:
-			operators.FailAs(sqlstate.DatatypeMismatch,
-				"types %s and %s cannot be matched; cast one of them", operators.TypeName(t), operators.TypeName(e.Type))
+			eval.FailAs(sqlstate.DatatypeMismatch,
+				"types %s and %s cannot be matched; cast one of them", eval.TypeName(t), eval.TypeName(e.Type))
 		}
 	}
 	if t != nil && t.Kind == types.Float && !b.onPostgresPort() &&
-		slices.ContainsFunc(list, func(e *operators.Expr) bool { return !e.Fixed() && e.Type.Kind != types.Float }) {
+		slices.ContainsFunc(list, func(e *eval.Expr) bool { return !e.Fixed() && e.Type.Kind != types.Float }) {
 		return double // a float has too few digits for other columns
 	}
 	return cmp.Or(t, text)
 }
 
 // alike converts all to their common type.
-func (b *binder) alike(list ...*operators.Expr) (out []*operators.Expr) {
+func (b *binder) alike(list ...*eval.Expr) (out []*eval.Expr) {
 	b.typeParameters(list, false)
 	t := b.common(list...)
 	for _, e := range list {
@@ -127,7 +127,7 @@ func (b *binder) alike(list ...*operators.Expr) (out []*operators.Expr) {
 
 // overload chooses the first of the signatures that has the most of the arguments' own types, and converts the arguments
 // in place. A nil type takes any.
-func (b *binder) overload(name string, signatures [][]*types.Type, args []*operators.Expr) int {
+func (b *binder) overload(name string, signatures [][]*types.Type, args []*eval.Expr) int {
 	best, most := 0, -1
 	for n, signature := range signatures {
 		if matches := b.exactMatches(signature, args); matches > most {
@@ -151,7 +151,7 @@ func (b *binder) overload(name string, signatures [][]*types.Type, args []*opera
 	for _, e := range args {
 		given = append(given, e.Type)
 	}
-	operators.FailAs(sqlstate.UndefinedFunction,
+	eval.FailAs(sqlstate.UndefinedFunction,
 		"%s does not accept %s; it accepts %s", name, typeList(given), strings.Join(known, ", "))
 	return 0
 }
@@ -160,7 +160,7 @@ func typeList(list []*types.Type) string {
 	names := slices.Repeat([]string{"any"}, len(list))
 	for i, t := range list {
 		if t != nil {
-			names[i] = operators.TypeName(t)
+			names[i] = eval.TypeName(t)
 		}
 	}
 	return "(" + strings.Join(names, ", ") + ")"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -25,7 +25,7 @@ func (k *block) userAggregates(e *syntax.Expr) (*schema.Keyspace, []*schema.Func
 }
 
 // overridden binds a call of a user's function that has an overridable name, or returns nil.
-func (k *block) overridden(e *syntax.Expr) *operators.Expr {
+func (k *block) overridden(e *syntax.Expr) *eval.Expr {
 	if !overridable[e.Text] {
 		return nil
 	}
@@ -44,9 +44,9 @@ func (k *block) userFunctions(e *syntax.Expr) (*schema.Keyspace, []*schema.Funct
 	keyspaces := e.Path
 	if len(keyspaces) == 0 {
 		_, isForm := forms[e.Text]
-		_, isWindow := operators.WindowArgs[e.Text]
-		if !overridable[e.Text] && (isForm || isWindow || synonyms[e.Text] != "" || operators.FoldOf(e.Text) != nil ||
-			operators.Overloads(e.Text) != nil || plan.IsFunction(e.Text)) {
+		_, isWindow := eval.WindowArgs[e.Text]
+		if !overridable[e.Text] && (isForm || isWindow || synonyms[e.Text] != "" || eval.FoldOf(e.Text) != nil ||
+			eval.Overloads(e.Text) != nil || plan.IsFunction(e.Text)) {
 			return nil, nil
 		}
 		for s := k.scope; s != nil; s = s.outer {
@@ -84,53 +84,53 @@ func (k *block) isUserAggregate(e *syntax.Expr) bool {
 }
 
 // userAggregate returns the result of a user-defined aggregate.
-func (k *block) userAggregate(e *syntax.Expr) *operators.Expr {
+func (k *block) userAggregate(e *syntax.Expr) *eval.Expr {
 	if e.Over != nil {
 		k.at = e.At
-		operators.FailAs(sqlstate.FeatureNotSupported, "the user-defined aggregate %s does not accept OVER", e.Text)
+		eval.FailAs(sqlstate.FeatureNotSupported, "the user-defined aggregate %s does not accept OVER", e.Text)
 	}
 	return k.aggregate(e.Text, e)
 }
 
 // CallsUserAggregate reports whether a user-defined aggregate runs on each page.
 func (r *Reduction) CallsUserAggregate() bool {
-	return r.Group != nil && slices.ContainsFunc(r.Group.Calls, func(c *operators.Call) bool { return c.User != nil })
+	return r.Group != nil && slices.ContainsFunc(r.Group.Calls, func(c *eval.Call) bool { return c.User != nil })
 }
 
 // userFold binds the call of a user-defined aggregate.
-func (k *block) userFold(e *syntax.Expr, keyspace *schema.Keyspace, found []*schema.Function) *operators.Call {
-	c := &operators.Call{Args: k.exprs(e.Args), Distinct: e.Distinct}
+func (k *block) userFold(e *syntax.Expr, keyspace *schema.Keyspace, found []*schema.Function) *eval.Call {
+	c := &eval.Call{Args: k.exprs(e.Args), Distinct: e.Distinct}
 	if e.Filter != nil {
 		c.Filter = k.as(e.Filter, boolean)
 	}
 	if k.at = e.At; e.Order != nil {
-		operators.FailAs(sqlstate.FeatureNotSupported, "the user-defined aggregate %s does not accept ORDER BY", e.Text)
+		eval.FailAs(sqlstate.FeatureNotSupported, "the user-defined aggregate %s does not accept ORDER BY", e.Text)
 	}
 	var signatures [][]*types.Type
 	for _, f := range found {
 		var args []*types.Type
 		for _, text := range f.Args {
-			t := operators.Must(keyspace.Type(text))
+			t := eval.Must(keyspace.Type(text))
 			k.charge(t.Extent().Bytes())
 			args = append(args, t)
 		}
 		signatures = append(signatures, args)
 	}
 	f := found[k.overload(e.Text, signatures, c.Args)]
-	u := operators.Must(plan.CompileAggregate(k.schema, keyspace, f))
+	u := eval.Must(plan.CompileAggregate(k.schema, keyspace, f))
 	k.charge(len(u.Definition))
 	k.plan.Needs, k.Functions = append(k.plan.Needs, u.Needs...), append(k.Functions, u.Definition)
-	c.Name, c.User = keyspace.Name+"."+f.Signature(), &operators.UserFold{Reducer: u}
+	c.Name, c.User = keyspace.Name+"."+f.Signature(), &eval.UserFold{Reducer: u}
 	c.As = k.column(k.title(e), u.Result)
 	return c
 }
 
 // splitUser adds a user-defined aggregate to both steps, and returns the final step's column.
-func (s *steps) splitUser(c *operators.Call) *operators.Expr {
-	part := &operators.Call{Name: c.Name, Args: c.Args, Filter: c.Filter, As: s.column("state of "+c.As.Name, types.BlobType)}
-	whole := &operators.Call{Name: c.Name, Args: []*operators.Expr{part.As}, As: s.column(c.As.Name, c.As.Type)}
-	part.User = &operators.UserFold{Reducer: c.User.Reducer, GivesState: true}
-	whole.User = &operators.UserFold{Reducer: c.User.Reducer, TakesStates: true}
+func (s *steps) splitUser(c *eval.Call) *eval.Expr {
+	part := &eval.Call{Name: c.Name, Args: c.Args, Filter: c.Filter, As: s.column("state of "+c.As.Name, types.BlobType)}
+	whole := &eval.Call{Name: c.Name, Args: []*eval.Expr{part.As}, As: s.column(c.As.Name, c.As.Type)}
+	part.User = &eval.UserFold{Reducer: c.User.Reducer, GivesState: true}
+	whole.User = &eval.UserFold{Reducer: c.User.Reducer, TakesStates: true}
 	s.first.Calls, s.final.Calls = append(s.first.Calls, part), append(s.final.Calls, whole)
 	return whole.As
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -20,7 +20,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 	b.at, b.plan.Qualified = v.At, false
 	keyspace := cmp.Or(v.Keyspace, b.plan.Session)
 	if keyspace == "" {
-		operators.FailAs(sqlstate.InvalidSchemaName,
+		eval.FailAs(sqlstate.InvalidSchemaName,
 			"No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.%s", v.Name)
 	}
 	ch := &plan.Change{Change: schema.Change{Op: schema.DropSQLView, Keyspace: keyspace, Name: v.Name, IfExists: v.If}}
@@ -32,14 +32,14 @@ func (b *binder) changeView(st *syntax.Statement) {
 		return
 	}
 	if len(st.Markers) > 0 {
-		operators.Failf("bind parameters are not allowed in CREATE VIEW")
+		eval.Failf("bind parameters are not allowed in CREATE VIEW")
 	}
 	b.plan.Kind, b.plan.Needs = "CREATE VIEW", append(b.plan.Needs, plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)})
 	ch.Op, ch.More.Replace, ch.Options = schema.CreateSQLView, v.Replace, map[string]string{schema.DefinitionOption: b.source[v.Definition:st.End]}
 	seen := map[string]bool{}
 	for _, f := range b.defined(keyspace, st).fields {
 		if seen[f.name] {
-			operators.FailAs(sqlstate.DuplicateColumn, "a view can't have two columns named %s", f.name)
+			eval.FailAs(sqlstate.DuplicateColumn, "a view can't have two columns named %s", f.name)
 		}
 		seen[f.name] = true
 	}
@@ -49,7 +49,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
 	name := quote(keyspace, st.View.Name)
 	if slices.Contains(b.within, name) {
-		operators.Failf("a view cannot reference itself")
+		eval.Failf("a view cannot reference itself")
 	}
 	defer func(session string, qualified bool, within []string) {
 		b.plan.Session, b.plan.Qualified, b.within = session, qualified, within
@@ -71,7 +71,7 @@ func (b *binder) view(f *syntax.From) (relation, bool) {
 	}
 	r, err := b.stored(b.schema.Catalog.Keyspaces[keyspace], f.Name)
 	if b.at = f.At; err != nil {
-		operators.Failf("in view %s.%s: %w", keyspace, f.Name, err)
+		eval.Failf("in view %s.%s: %w", keyspace, f.Name, err)
 	}
 	b.plan.Qualified = b.plan.Qualified && f.Keyspace != ""
 	return r, true
@@ -79,7 +79,7 @@ func (b *binder) view(f *syntax.From) (relation, bool) {
 
 // stored binds a view of the catalog.
 func (b *binder) stored(k *schema.Keyspace, name string) (r relation, err error) {
-	defer operators.Catch(&err)
+	defer eval.Catch(&err)
 	defer func(source string) { b.source = source }(b.source)
 	b.source = viewSource(name, k.SQLViews[name])
 	b.charge(len(b.source))

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -12,7 +13,7 @@ import (
 
 // Writer is the Source of a run that writes.
 type Writer interface {
-	Write(x *operators.Run, w *Write, need operators.Set, yield func(*operators.Batch) bool)
+	Write(x *eval.Run, w *Write, need eval.Set, yield func(*eval.Batch) bool)
 	// Default evaluates an expression of plan.DefaultOf, or fails.
 	Default(e *plan.Expr) []byte
 }
@@ -42,12 +43,12 @@ type Write struct {
 	Key *RowStatement
 	// Change is written to a row that exists and meets Where. nil: such a row is left as it is.
 	Change *RowStatement
-	Where  []*operators.Expr
+	Where  []*eval.Expr
 	// Current are the columns that hold the row, in the order of Table.Columns. Where and Change see the values that the
 	// transaction reads there, and those of the input in all other columns.
-	Current []*operators.Expr
+	Current []*eval.Expr
 	// Same are conditions that say that SET leaves a key column as it is. It is an error if one is false.
-	Same []*operators.Expr
+	Same []*eval.Expr
 	// Pinned are the places in Current of the columns from which the input has computed something that Where or Change
 	// uses. It is an error if one has changed since.
 	Pinned []int
@@ -66,12 +67,12 @@ type Write struct {
 type RowStatement struct {
 	Plan    *plan.Plan
 	Columns []*schema.Column
-	Values  []*operators.Expr
+	Values  []*eval.Expr
 }
 
 // Shape implements operators.Node.
 func (w *Write) Shape() operators.Shape {
-	s := operators.Shape{Name: w.Kind, Inputs: []*operators.Node{new(operators.Node(w.Input))}, Makes: operators.ColumnsOf(w.Current...)}
+	s := operators.Shape{Name: w.Kind, Inputs: []*operators.Node{new(operators.Node(w.Input))}, Makes: eval.ColumnsOf(w.Current...)}
 	if w.Repeated != nil {
 		s.Inputs = append(s.Inputs, &w.Repeated)
 	}
@@ -79,12 +80,12 @@ func (w *Write) Shape() operators.Shape {
 }
 
 // Rows implements operators.Node.
-func (w *Write) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
+func (w *Write) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	x.Source.(Writer).Write(x, w, need, yield)
 }
 
 // Explain implements operators.Explainer.
-func (w *Write) Explain(*operators.Run, operators.Set) string {
+func (w *Write) Explain(*eval.Run, eval.Set) string {
 	line := w.Kind[:1] + strings.ToLower(w.Kind[1:]) + " " + w.Table.Keyspace + "." + w.Table.Name
 	if w.Key != nil {
 		line += " by a lightweight transaction for each row"
@@ -93,11 +94,11 @@ func (w *Write) Explain(*operators.Run, operators.Set) string {
 }
 
 // uses returns the columns that the operator's own expressions read.
-func (w *Write) uses() operators.Set {
-	used := operators.ColumnsOf(slices.Concat(w.Where, w.Same)...)
+func (w *Write) uses() eval.Set {
+	used := eval.ColumnsOf(slices.Concat(w.Where, w.Same)...)
 	for _, s := range []*RowStatement{w.Blind, w.Key, w.Change} {
 		if s != nil {
-			used = used.Or(operators.ColumnsOf(s.Values...))
+			used = used.Or(eval.ColumnsOf(s.Values...))
 		}
 	}
 	return used
@@ -118,7 +119,7 @@ type writeBinder struct {
 // write binds a statement, and returns its RETURNING, or no fields.
 func (b *binder) write(st *syntax.Write) relation {
 	if b.Analyze {
-		operators.FailAs("0A000", "EXPLAIN ANALYZE of %s is not supported; use EXPLAIN", st.Kind)
+		eval.FailAs("0A000", "EXPLAIN ANALYZE of %s is not supported; use EXPLAIN", st.Kind)
 	}
 	wb := &writeBinder{binder: b, st: st, with: &scope{}}
 	for _, f := range st.With {
@@ -132,7 +133,7 @@ func (b *binder) write(st *syntax.Write) relation {
 	case st.Kind == "INSERT":
 		wb.insert()
 	case wb.t.IsLog():
-		operators.FailAs("0A000", "%s", plan.AppendOnly(wb.t, st.Kind))
+		eval.FailAs("0A000", "%s", plan.AppendOnly(wb.t, st.Kind))
 	case !wb.byKey():
 		wb.change()
 	}
@@ -142,9 +143,9 @@ func (b *binder) write(st *syntax.Write) relation {
 	}
 	wb.requireUnmask(returned)
 	wb.requireSelectMasked()
-	kept := wb.w.uses().Or(returned.Without(operators.ColumnsOf(wb.w.Current...)))
+	kept := wb.w.uses().Or(returned.Without(eval.ColumnsOf(wb.w.Current...)))
 	for _, i := range wb.w.Pinned {
-		kept = kept.Or(operators.ColumnsOf(wb.w.Current[i]))
+		kept = kept.Or(eval.ColumnsOf(wb.w.Current[i]))
 	}
 	wb.w.Input.Input, wb.w.Input.Columns = wb.input, kept.And(operators.Outputs(wb.input))
 	b.readers[wb.w.Input] = 2 // the check and the write: it stays materialized
@@ -170,10 +171,10 @@ func (b *binder) columnOf(t *schema.Table, name string) *schema.Column {
 	if !ok {
 		var err error
 		func() {
-			defer operators.Catch(&err)
+			defer eval.Catch(&err)
 			b.use("SELECT %s FROM %s", quote(name), quote(t.Keyspace, t.Name)) // its error suggests a name
 		}()
-		operators.FailAs("42703", "%v", err)
+		eval.FailAs("42703", "%v", err)
 	}
 	return c
 }
@@ -182,7 +183,7 @@ func (b *binder) columnOf(t *schema.Table, name string) *schema.Column {
 func (b *writeBinder) read() {
 	b.at = b.st.Table.At
 	if b.t.IsCounter() {
-		operators.FailAs("0A000", "counter table %s.%s supports only UPDATE … SET c = c + n and DELETE, "+
+		eval.FailAs("0A000", "counter table %s.%s supports only UPDATE … SET c = c + n and DELETE, "+
 			"by primary key and without RETURNING", b.t.Keyspace, b.t.Name)
 	}
 	as := *b.st.Table
@@ -200,7 +201,7 @@ func (b *writeBinder) read() {
 	}
 }
 
-func (b *writeBinder) current(c *schema.Column) *operators.Expr {
+func (b *writeBinder) current(c *schema.Column) *eval.Expr {
 	return b.w.Current[slices.Index(b.t.Columns, c)]
 }
 
@@ -223,7 +224,7 @@ func columnList(columns []*schema.Column, format, separator string) string {
 }
 
 // keyed plans a statement that ends with a WHERE clause for some key columns. keys has a value for each key column.
-func (b *writeBinder) keyed(head string, s RowStatement, columns []*schema.Column, keys []*operators.Expr) *RowStatement {
+func (b *writeBinder) keyed(head string, s RowStatement, columns []*schema.Column, keys []*eval.Expr) *RowStatement {
 	b.at = b.st.Table.At
 	s.Plan = b.use("%s WHERE %s", head, columnList(columns, "%s = ?", " AND "))
 	s.Columns, s.Values = slices.Concat(s.Columns, columns), slices.Concat(s.Values, keys[:len(columns)])
@@ -231,7 +232,7 @@ func (b *writeBinder) keyed(head string, s RowStatement, columns []*schema.Colum
 }
 
 // returning binds RETURNING, and also returns the columns that it reads.
-func (b *writeBinder) returning() (r relation, reads operators.Set) {
+func (b *writeBinder) returning() (r relation, reads eval.Set) {
 	if b.st.Returning == nil {
 		return relation{node: b.w}, nil
 	}
@@ -245,14 +246,14 @@ func (b *writeBinder) returning() (r relation, reads operators.Set) {
 		b.readBack(reads)
 	}
 	// All rows are written before the first is returned, so a client that stops fetching leaves nothing half done.
-	r.node = &operators.Shared{Input: r.node, Columns: operators.ColumnsOf(r.exprs()...)}
+	r.node = &operators.Shared{Input: r.node, Columns: eval.ColumnsOf(r.exprs()...)}
 	b.readers[r.node.(*operators.Shared)] = 2
 	return r, reads
 }
 
 // requireUnmask keeps a role that sees masks from reading masked columns of the table: the transaction reads clear
 // values, and a scan would have the statement write masked ones back.
-func (b *writeBinder) requireUnmask(returned operators.Set) {
+func (b *writeBinder) requireUnmask(returned eval.Set) {
 	if b.w.Current == nil || !b.t.Masked() {
 		return
 	}
@@ -294,7 +295,7 @@ func (b *writeBinder) requireSelectMasked() {
 }
 
 // usedIn returns the columns that the operators of a tree read.
-func usedIn(n operators.Node) operators.Set {
+func usedIn(n operators.Node) eval.Set {
 	s := n.Shape()
 	used := s.Uses()
 	for _, in := range s.Inputs {

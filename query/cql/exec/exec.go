@@ -87,7 +87,7 @@ type Params struct {
 	Rows func() ([][]byte, error)
 
 	FutureTimestamps bool // the client asks to write beyond MaxAhead: see keepsFuture
-	SQLValues        bool // parameters and results have SQL-only types, not their stored ones: see operators.SQLType
+	SQLValues        bool // parameters and results have SQL-only types, not their stored ones: see eval.SQLType
 }
 
 func (p *Params) valueBytes() (size int) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -22,15 +22,15 @@ const jsonbVersion = 1
 
 // elementEncoder and elementDecoder are encode and decode for the elements of an array.
 type (
-	elementEncoder func(elements *operators.Vector, j int) ([]byte, error)
+	elementEncoder func(elements *eval.Vector, j int) ([]byte, error)
 	elementDecoder func(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error)
 )
 
 // isNested reports whether values of a type travel as an array, json or jsonb.
-func isNested(t *types.Type) bool { return t.IsArray() || operators.IsJSON(t) }
+func isNested(t *types.Type) bool { return t.IsArray() || eval.IsJSON(t) }
 
 // encodeNested encodes a value for which isNested holds, and which is not NULL.
-func encodeNested(v *operators.Vector, i int, format int16, element elementEncoder) ([]byte, error) {
+func encodeNested(v *eval.Vector, i int, format int16, element elementEncoder) ([]byte, error) {
 	switch oid := oidOf(v.Type); {
 	case oid == pgtype.JSONBOID && format == pgproto3.BinaryFormat:
 		return append([]byte{jsonbVersion}, v.Text(i)...), nil
@@ -40,7 +40,7 @@ func encodeNested(v *operators.Vector, i int, format int16, element elementEncod
 		return v.Type.AppendClientJSON(nil, v.Value(i)), nil
 	}
 	elements := v.ElementsAt(i)
-	texts := operators.NewVector(types.VarcharType, len(elements.Null))
+	texts := eval.NewVector(types.VarcharType, len(elements.Null))
 	var body []byte
 	var hasNull int32
 	for j, null := range elements.Null {
@@ -58,7 +58,7 @@ func encodeNested(v *operators.Vector, i int, format int16, element elementEncod
 		}
 	}
 	if format == pgproto3.TextFormat {
-		return []byte(operators.JoinArray(texts)), nil
+		return []byte(eval.JoinArray(texts)), nil
 	}
 	n := int32(len(elements.Null))
 	var out []byte
@@ -83,13 +83,13 @@ func decodeNested(
 		value, err = element(b[1:], oid, pgproto3.TextFormat, to)
 		return value, true, err
 	case isSequence && isText && len(b) > 0 && (b[0] == '{' || to.IsArray() && b[0] != '['): // […] is JSON
-		elements, err = operators.ArrayLiteralElements(string(b))
+		elements, err = eval.ArrayLiteralElements(string(b))
 		format = pgproto3.TextFormat
 	case isSequence && !isText && sql.ElementOID(oid) != 0:
 		elements, err = splitBinaryArray(b, sql.ElementOID(oid))
 	case to.IsText() && !isText && (oid == pgtype.TextArrayOID || oid == pgtype.VarcharArrayOID):
-		if value, err = element(b, oid, format, operators.Texts); err == nil {
-			value, err = operators.ValueText(operators.Texts, value)
+		if value, err = element(b, oid, format, eval.Texts); err == nil {
+			value, err = eval.ValueText(eval.Texts, value)
 		}
 		return value, true, err
 	default:
@@ -103,7 +103,7 @@ func decodeNested(
 			return nil, true, err
 		}
 	}
-	value, err = operators.ArrayValue(to, elements)
+	value, err = eval.ArrayValue(to, elements)
 	return value, true, err
 }
 
@@ -118,7 +118,7 @@ func splitBinaryArray(b []byte, elementOID uint32) (elements [][]byte, err error
 		return nil, sqlstate.Errorf(sqlstate.InvalidBinary,
 			"the parameter is not an array of PostgreSQL type %d in binary format", elementOID)
 	case word(0) > 1:
-		return nil, operators.ErrDimensions
+		return nil, eval.ErrDimensions
 	}
 	it := types.NewArray(types.BlobType).Elements(append(types.AppendUint32(nil, word(3)), b[headBytes:]...))
 	for it.Next() {

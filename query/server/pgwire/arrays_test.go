@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // raw runs a query with one parameter, and returns the OID and the bytes of its first value, or its SQLSTATE.
@@ -72,7 +72,7 @@ func TestArrayParameters(t *testing.T) {
 	many := make([]int, 100_000) // too many for lookups, and too large to be repeated for each row
 	many[7] = 3
 	var n int
-	operators.Check(c.QueryRow(t.Context(), "SELECT count(*) FROM generate_series(1, 5000) g WHERE g = ANY($1)", many).Scan(&n))
+	eval.Check(c.QueryRow(t.Context(), "SELECT count(*) FROM generate_series(1, 5000) g WHERE g = ANY($1)", many).Scan(&n))
 	if n != 1 {
 		t.Errorf("%d rows match a large array, want 1", n)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // JDBC's ResultSetMetaData and its updatable result sets look each result column up in pg_attribute.
@@ -26,9 +26,9 @@ func TestResultColumnsLeadToTheCatalog(t *testing.T) {
 		`SELECT cluster_name FROM system.local ORDER BY length(key)`:                      `-`,
 	} {
 		var got []string
-		for _, f := range operators.Must(c.PgConn().Prepare(t.Context(), "", query, nil)).Fields {
-			rows := operators.Must(c.Query(t.Context(), lookup, f.TableOID, f.TableAttributeNumber))
-			got = append(got, operators.Must(pgx.CollectOneRow(rows, pgx.RowTo[string])))
+		for _, f := range eval.Must(c.PgConn().Prepare(t.Context(), "", query, nil)).Fields {
+			rows := eval.Must(c.Query(t.Context(), lookup, f.TableOID, f.TableAttributeNumber))
+			got = append(got, eval.Must(pgx.CollectOneRow(rows, pgx.RowTo[string])))
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: the columns are %s, want %s", query, got, want)

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/copyformat"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -57,7 +57,7 @@ func (c *conn) copyOut(ctx context.Context, p *portal, o *copyformat.Options) (r
 	format, each := copyFormat(o)
 	var pending []byte // the binary header goes with the first row, or with the trailer
 	for first := true; first || p.params.PageState != nil; first = false {
-		p.params.PageSize = operators.BatchRows
+		p.params.PageSize = eval.BatchRows
 		res, err := c.runPage(ctx, p.plan, &p.params)
 		if err != nil {
 			return 0, err

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 func copyIn(t *testing.T, c *pgx.Conn, statement string, data io.Reader) string {
@@ -115,16 +115,16 @@ func TestCopyOfManyRows(t *testing.T) {
 func TestCopyInTheExtendedProtocol(t *testing.T) {
 	conn := open(t)
 	f := conn.PgConn().Frontend()
-	operators.Check(conn.PgConn().Conn().SetDeadline(time.Now().Add(time.Minute)))
+	eval.Check(conn.PgConn().Conn().SetDeadline(time.Now().Add(time.Minute)))
 	exchange := func(want string, messages ...pgproto3.FrontendMessage) {
 		t.Helper()
 		for _, m := range messages {
 			f.Send(m)
 		}
-		operators.Check(f.Flush())
+		eval.Check(f.Flush())
 		var got []string
 		for range strings.Fields(want) {
-			m := operators.Must(f.Receive())
+			m := eval.Must(f.Receive())
 			name := strings.TrimPrefix(fmt.Sprintf("%T", m), "*pgproto3.")
 			if e, ok := m.(*pgproto3.ErrorResponse); ok {
 				name = e.Code
@@ -149,7 +149,7 @@ func TestCopyInTheExtendedProtocol(t *testing.T) {
 	exchange("22P04 ReadyForQuery", &pgproto3.CopyData{Data: []byte("1\n")}, row, &pgproto3.CopyDone{}, &pgproto3.Sync{})
 	// A cancel ends a COPY that waits for data. Without an early Sync: the cancel could overtake it.
 	exchange("ParseComplete BindComplete CopyInResponse", &pgproto3.Parse{Query: "COPY t FROM STDIN"}, &pgproto3.Bind{}, &pgproto3.Execute{})
-	operators.Check(conn.PgConn().CancelRequest(t.Context()))
+	eval.Check(conn.PgConn().CancelRequest(t.Context()))
 	exchange("57014")
 	exchange("ReadyForQuery", row, &pgproto3.CopyDone{}, &pgproto3.Sync{})
 	exchange("CopyOutResponse CopyData CopyDone CommandComplete ReadyForQuery", &pgproto3.Query{String: "COPY t TO STDOUT"})
@@ -157,14 +157,14 @@ func TestCopyInTheExtendedProtocol(t *testing.T) {
 
 func BenchmarkCopyFrom(b *testing.B) {
 	start(b, config.Default())
-	c := operators.Must(pgx.Connect(b.Context(), "port=15432 dbname=ks user=admin sslmode=disable host="+address))
-	operators.Must(c.Exec(b.Context(), "CREATE SCHEMA ks; CREATE TABLE t (k bigint PRIMARY KEY, v text, x float8, at timestamptz, n int)"))
+	c := eval.Must(pgx.Connect(b.Context(), "port=15432 dbname=ks user=admin sslmode=disable host="+address))
+	eval.Must(c.Exec(b.Context(), "CREATE SCHEMA ks; CREATE TABLE t (k bigint PRIMARY KEY, v text, x float8, at timestamptz, n int)"))
 	var data bytes.Buffer
 	for i := range b.N {
 		fmt.Fprintf(&data, "%d,name %[1]d,%v,2024-01-01 00:00:00+00,1\n", i, float64(i)/7)
 	}
 	b.ResetTimer()
-	operators.Must(c.PgConn().CopyFrom(b.Context(), &data, "COPY t FROM STDIN CSV"))
+	eval.Must(c.PgConn().CopyFrom(b.Context(), &data, "COPY t FROM STDIN CSV"))
 }
 
 // CQL's text can hold NUL, so COPY FROM has to read what COPY TO writes.

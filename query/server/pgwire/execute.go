@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
@@ -107,7 +107,7 @@ func (c *conn) runWithoutRows(ctx context.Context, p *portal) (string, error) {
 	if isCopy(p.plan) {
 		return c.copy(ctx, p)
 	}
-	p.params.PageSize = operators.BatchRows
+	p.params.PageSize = eval.BatchRows
 	res, err := c.runPage(ctx, p.plan, &p.params)
 	if err != nil {
 		return "", err
@@ -131,7 +131,7 @@ func (c *conn) advance(ctx context.Context, p *portal, most int64, to *portal) (
 		}
 	}
 	for n < most && !p.drained {
-		p.params.PageSize = int(min(most-n, operators.BatchRows))
+		p.params.PageSize = int(min(most-n, eval.BatchRows))
 		res, err := c.runPage(ctx, p.plan, &p.params)
 		if err != nil {
 			return n, err

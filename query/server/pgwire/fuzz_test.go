@@ -13,14 +13,14 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
 func encoded(messages ...pgproto3.FrontendMessage) (out []byte) {
 	for _, m := range messages {
-		out = operators.Must(m.Encode(out))
+		out = eval.Must(m.Encode(out))
 	}
 	return out
 }
@@ -64,17 +64,17 @@ func FuzzMessages(f *testing.F) {
 	}
 	c := config.Default()
 	c.RequestMemoryLimit = 32 << 20
-	operators.Check(c.Set("sql_request_timeout", "1s"))
+	eval.Check(c.Set("sql_request_timeout", "1s"))
 	start(f, c)
 	f.Fuzz(func(t *testing.T, loggedIn bool, input []byte) {
 		if loggedIn {
 			input = append(login[:len(login):len(login)], input...)
 		}
 		panics := budget.Panics()
-		socket := operators.Must(net.Dial("tcp", net.JoinHostPort(address, "15432"))).(*net.TCPConn)
+		socket := eval.Must(net.Dial("tcp", net.JoinHostPort(address, "15432"))).(*net.TCPConn)
 		defer func() { _ = socket.Close() }()
-		operators.Check(socket.SetLinger(0)) // or the ports run out
-		operators.Check(socket.SetDeadline(time.Now().Add(time.Minute)))
+		eval.Check(socket.SetLinger(0)) // or the ports run out
+		eval.Check(socket.SetDeadline(time.Now().Add(time.Minute)))
 		_, _ = socket.Write(input) // the node may have hung up
 		_ = socket.CloseWrite()
 		if _, err := io.CopyN(io.Discard, socket, 16<<20); errors.Is(err, os.ErrDeadlineExceeded) {

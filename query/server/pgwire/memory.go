@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
@@ -70,7 +70,7 @@ func (c *conn) forget(name string) {
 }
 
 // rowBytes returns an upper bound of the length of row i.
-func rowBytes(columns []*operators.Vector, i int) (size int) {
+func rowBytes(columns []*eval.Vector, i int) (size int) {
 	for _, v := range columns {
 		size += v.TextBytes(i)
 	}

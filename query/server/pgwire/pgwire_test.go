@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -32,9 +32,9 @@ func start(t testing.TB, c *config.Config) chan string {
 	c.Listen, c.Data, c.PostgresPort = address, "data", 15432
 	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 0, 0
 	password := make(chan string, 1)
-	n := operators.Must(node.Start(t.Context(), node.Options{Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},
+	n := eval.Must(node.Start(t.Context(), node.Options{Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},
 		Fatal: func(err error) { t.Error(err) }, Administrator: func(_, p string) { password <- p }}))
-	t.Cleanup(func() { operators.Check(n.Close(context.Background())) })
+	t.Cleanup(func() { eval.Check(n.Close(context.Background())) })
 	return password
 }
 
@@ -44,7 +44,7 @@ func connect(t *testing.T, more string) (*pgx.Conn, error) {
 
 func open(t *testing.T) *pgx.Conn {
 	start(t, config.Default())
-	c := operators.Must(connect(t, ""))
+	c := eval.Must(connect(t, ""))
 	says(t, c, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; CREATE TABLE t (k int PRIMARY KEY, v text)", "CREATE TABLE")
 	return c
 }
@@ -67,7 +67,7 @@ func says(t *testing.T, c *pgx.Conn, text, want string, args ...any) {
 func TestValuesComeBack(t *testing.T) {
 	c := open(t)
 	var number pgtype.Numeric
-	operators.Check(number.Scan("-123456789012345678901.05"))
+	eval.Check(number.Scan("-123456789012345678901.05"))
 	for i, v := range []struct {
 		of    string
 		value any
@@ -141,16 +141,16 @@ func TestPortalsAndCancel(t *testing.T) {
 		&pgproto3.Query{String: "SET consistency = one; SELECT count(*) FROM generate_series(1, 1000000000000)"}} {
 		f.Send(m)
 	}
-	operators.Check(f.Flush())
+	eval.Check(f.Flush())
 	for want := range strings.FieldsSeq("ParseComplete BindComplete DataRow DataRow PortalSuspended DataRow CommandComplete ErrorResponse ReadyForQuery CommandComplete") {
-		if got := fmt.Sprintf("%T", operators.Must(f.Receive())); got != "*pgproto3."+want {
+		if got := fmt.Sprintf("%T", eval.Must(f.Receive())); got != "*pgproto3."+want {
 			t.Fatalf("got %s, want %s", got, want)
 		}
 	}
-	operators.Check(c.CancelRequest(t.Context()))
-	m := operators.Must(f.Receive())
+	eval.Check(c.CancelRequest(t.Context()))
+	m := eval.Must(f.Receive())
 	if _, planned := m.(*pgproto3.RowDescription); planned { // else it was cancelled while it was planned
-		m = operators.Must(f.Receive())
+		m = eval.Must(f.Receive())
 	}
 	if e, ok := m.(*pgproto3.ErrorResponse); !ok || e.Code != "57014" {
 		t.Error(m)
@@ -166,10 +166,10 @@ func TestCancelStopsPlanning(t *testing.T) {
 	}
 	f.Send(&pgproto3.Query{String: "SET consistency = one; SELECT k FROM t WHERE (" +
 		strings.Join(terms[:6000], " AND ") + ") OR (" + strings.Join(terms[6000:], " AND ") + ")"})
-	operators.Check(f.Flush())
-	operators.Must(f.Receive()) // SET is done
-	operators.Check(c.CancelRequest(t.Context()))
-	m := operators.Must(f.Receive())
+	eval.Check(f.Flush())
+	eval.Must(f.Receive()) // SET is done
+	eval.Check(c.CancelRequest(t.Context()))
+	m := eval.Must(f.Receive())
 	if e, ok := m.(*pgproto3.ErrorResponse); !ok || e.Code != "57014" {
 		t.Errorf("got %T %v, want the cancellation before the columns", m, m)
 	}
@@ -177,7 +177,7 @@ func TestCancelStopsPlanning(t *testing.T) {
 
 func TestLoginByCertificate(t *testing.T) {
 	dir, c := t.TempDir(), config.Default()
-	operators.Check(errors.Join(certs.Found(dir), certs.IssueNode(dir, address), certs.IssueClient(dir, "admin")))
+	eval.Check(errors.Join(certs.Found(dir), certs.IssueNode(dir, address), certs.IssueClient(dir, "admin")))
 	c.Authenticator, c.ClientEncryption = "PasswordAuthenticator", "required"
 	c.RequireClientAuth, c.CertificateRoles, c.TLSCA = true, true, filepath.Join(dir, "ca.pem")
 	c.TLSCert, c.TLSKey = filepath.Join(dir, address+".pem"), filepath.Join(dir, address+".key")
@@ -192,7 +192,7 @@ func TestLoginByCertificate(t *testing.T) {
 
 func TestLoginsAndTLS(t *testing.T) {
 	dir, c := t.TempDir(), config.Default()
-	operators.Check(errors.Join(certs.Found(dir), certs.IssueNode(dir, address)))
+	eval.Check(errors.Join(certs.Found(dir), certs.IssueNode(dir, address)))
 	c.Authenticator, c.Authorizer, c.ClientEncryption = "PasswordAuthenticator", "CassandraAuthorizer", "required"
 	c.TLSCert, c.TLSKey = filepath.Join(dir, address+".pem"), filepath.Join(dir, address+".key")
 	c.AuditLog = filepath.Join(dir, "audit")
@@ -203,10 +203,10 @@ func TestLoginsAndTLS(t *testing.T) {
 		}
 	}
 	checkCancelEndsTLS(t, filepath.Join(dir, "ca.pem"))
-	admin := operators.Must(connect(t, secure+password))
+	admin := eval.Must(connect(t, secure+password))
 	says(t, admin, "CREATE ROLE guest WITH PASSWORD = 'none' AND LOGIN = true; SELECT * FROM system_auth.roles", "SELECT 2")
-	says(t, operators.Must(connect(t, secure+" user=guest")), "SELECT * FROM system_auth.roles", "42501")
-	if log := operators.Must(os.ReadFile(c.AuditLog)); !regexp.MustCompile(`"client":"[\d.]+","role":"guest","category":"AUTH"`).Match(log) {
+	says(t, eval.Must(connect(t, secure+" user=guest")), "SELECT * FROM system_auth.roles", "42501")
+	if log := eval.Must(os.ReadFile(c.AuditLog)); !regexp.MustCompile(`"client":"[\d.]+","role":"guest","category":"AUTH"`).Match(log) {
 		t.Errorf("logins are checked and kept by address, without the port:\n%s", log)
 	}
 }

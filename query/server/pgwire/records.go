@@ -3,19 +3,19 @@ package pgwire
 import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // encodeRecord writes a row value, with a function that encodes a field in the same format. The binary format is the
 // number of fields, then the OID, the length and the bytes of each.
 func encodeRecord(
-	v *operators.Vector, i int, format int16, encodeField func(*operators.Vector) ([]byte, error),
+	v *eval.Vector, i int, format int16, encodeField func(*eval.Vector) ([]byte, error),
 ) ([]byte, error) {
 	if format == pgproto3.TextFormat {
-		return operators.EncodeRecordText(v, i, encodeField)
+		return eval.EncodeRecordText(v, i, encodeField)
 	}
-	fields, err := operators.RecordFields(v, i)
+	fields, err := eval.RecordFields(v, i)
 	if err != nil {
 		return nil, err
 	}

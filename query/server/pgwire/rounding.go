@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -104,7 +104,7 @@ func isExact(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loca
 	if err != nil {
 		return false
 	}
-	back, err := operators.CastValueIn(converted, to, from, zone)
+	back, err := eval.CastValueIn(converted, to, from, zone)
 	return err == nil && from.Compare(given, back) == 0
 }
 

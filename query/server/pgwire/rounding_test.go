@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -22,7 +22,7 @@ func typedOutcome(t *testing.T, c *pgx.Conn, text string, oid uint32, format int
 			pgtype.TimestamptzOID: "timestamptz", pgtype.Float8ArrayOID: "float8[]",
 		}[oid]
 		res := c.PgConn().ExecParams(t.Context(), "SELECT '"+literal+"'::"+name, nil, nil, nil, []int16{format}).Read()
-		operators.Check(res.Err)
+		eval.Check(res.Err)
 		value = res.Rows[0][0]
 	}
 	res := c.PgConn().ExecParams(t.Context(), text, [][]byte{value}, []uint32{oid}, []int16{format}, nil).Read()
@@ -88,13 +88,13 @@ func TestAnUnroundedParameterSurvivesASchemaChange(t *testing.T) {
 	play(t, c, "CREATE TABLE u (k bigint PRIMARY KEY); INSERT INTO u VALUES (2), (4609434218613702656)", "") // 1.5's bits
 	f := c.PgConn().Frontend()
 	await := func(last pgproto3.BackendMessage) {
-		operators.Check(f.Flush())
+		eval.Check(f.Flush())
 		for {
-			switch m := operators.Must(f.Receive()).(type) {
+			switch m := eval.Must(f.Receive()).(type) {
 			case *pgproto3.ErrorResponse:
 				t.Fatal(m.Message)
 			case *pgproto3.BindComplete, *pgproto3.ReadyForQuery:
-				if string(operators.Must(m.Encode(nil))) == string(operators.Must(last.Encode(nil))) {
+				if string(eval.Must(m.Encode(nil))) == string(eval.Must(last.Encode(nil))) {
 					return
 				}
 			}
@@ -106,7 +106,7 @@ func TestAnUnroundedParameterSurvivesASchemaChange(t *testing.T) {
 	})
 	f.Send(&pgproto3.Flush{})
 	await(&pgproto3.BindComplete{})
-	play(t, operators.Must(connect(t, "")), "ALTER TABLE u ADD v int", "")
+	play(t, eval.Must(connect(t, "")), "ALTER TABLE u ADD v int", "")
 	f.Send(&pgproto3.Execute{})
 	f.Send(&pgproto3.Sync{})
 	await(&pgproto3.ReadyForQuery{TxStatus: 'I'})

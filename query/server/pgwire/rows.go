@@ -9,7 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/pgcatalog"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -73,12 +73,12 @@ func declaredType(c *schema.Column, oid uint32) (uint32, int32) {
 	return oid, int32(modifier)
 }
 
-func vectors(res *query.Result) ([]*operators.Vector, error) {
+func vectors(res *query.Result) ([]*eval.Vector, error) {
 	var of []*types.Type
 	for _, col := range res.Columns {
 		of = append(of, col.Type)
 	}
-	return operators.DecodeRows(res.Rows, res.RowCount, of)
+	return eval.DecodeRows(res.Rows, res.RowCount, of)
 }
 
 func (c *conn) sendRows(p *portal, res *query.Result) error {

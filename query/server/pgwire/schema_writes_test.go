@@ -9,13 +9,13 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // another opens a second connection like c.
 func another(t *testing.T, c *pgx.Conn) *pgx.Conn {
-	other := operators.Must(pgx.ConnectConfig(t.Context(), c.Config()))
-	t.Cleanup(func() { operators.Check(other.PgConn().Conn().Close()) })
+	other := eval.Must(pgx.ConnectConfig(t.Context(), c.Config()))
+	t.Cleanup(func() { eval.Check(other.PgConn().Conn().Close()) })
 	return other
 }
 
@@ -91,17 +91,17 @@ func TestCopyStopsAtANewDefaultOrConstraint(t *testing.T) {
 		play(t, c, "DROP TABLE IF EXISTS s.u; CREATE TABLE s.u (k int PRIMARY KEY, v int)", "")
 		frontend := c.PgConn().Frontend()
 		frontend.Send(&pgproto3.Query{String: "COPY s.u FROM STDIN"})
-		operators.Check(frontend.Flush())
-		operators.Must(frontend.Receive()) // CopyInResponse: the statement is planned
+		eval.Check(frontend.Flush())
+		eval.Must(frontend.Receive()) // CopyInResponse: the statement is planned
 		play(t, other, "ALTER TABLE s.u "+action, "")
 		frontend.Send(&pgproto3.CopyData{Data: []byte("1\t\\N\n")})
 		frontend.Send(&pgproto3.CopyDone{})
-		operators.Check(frontend.Flush())
-		refusal, stopped := operators.Must(frontend.Receive()).(*pgproto3.ErrorResponse)
+		eval.Check(frontend.Flush())
+		refusal, stopped := eval.Must(frontend.Receive()).(*pgproto3.ErrorResponse)
 		if stopped != stops || stopped && refusal.Code != "55000" {
 			t.Errorf("%s: %+v", action, refusal)
 		}
-		operators.Must(frontend.Receive()) // ReadyForQuery
+		eval.Must(frontend.Receive()) // ReadyForQuery
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/server/pgwire"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // answers checks the summary of the responses to a simple query.
@@ -36,7 +36,7 @@ func TestStartupParameters(t *testing.T) {
 		`options='-c consistency=all --default-transaction-read-only=on'`:         `"ks" "ALL" "UTC" "on" ""`,
 		`options='-csearch_path=a,\\ b -c application_name=x' application_name=y`: `"a, b" "LOCAL_QUORUM" "UTC" "off" "y"`,
 	} {
-		c := operators.Must(connect(t, given))
+		c := eval.Must(connect(t, given))
 		answers(t, c.PgConn(), "SET search_path = z; SET consistency = two; DISCARD ALL", "DISCARD ALL")
 		answers(t, c.PgConn(), "SELECT current_setting('search_path'), current_setting('consistency'), current_setting('timezone'), "+
 			"current_setting('transaction_read_only'), current_setting('application_name')", want)
@@ -50,7 +50,7 @@ func TestNoSettingPreventsALogin(t *testing.T) {
 		`geqo=off`: "geqo", `TimeZone=PST`: "PST", `client_encoding=LATIN1`: "LATIN1", `DateStyle=iso,dmy`: "dmy",
 		`options='-x -c consistency=all'`: "-x", `replication=database`: "replication", `extra_float_digits=0`: "extra_float_digits",
 	} {
-		cfg := operators.Must(pgconn.ParseConfig("port=15432 sslmode=disable application_name=x host=" + address + " " + given))
+		cfg := eval.Must(pgconn.ParseConfig("port=15432 sslmode=disable application_name=x host=" + address + " " + given))
 		var warnings []string
 		cfg.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { warnings = append(warnings, n.Severity+" "+n.Message) }
 		c, err := pgconn.ConnectConfig(t.Context(), cfg)
@@ -74,15 +74,15 @@ func TestNoSettingPreventsALogin(t *testing.T) {
 // libpq sends a CancelRequest over TLS, and reports a failure if the connection ends without TLS's closing alert.
 func checkCancelEndsTLS(t *testing.T, caFile string) {
 	t.Helper()
-	socket := operators.Must(net.Dial("tcp", net.JoinHostPort(address, "15432")))
+	socket := eval.Must(net.Dial("tcp", net.JoinHostPort(address, "15432")))
 	defer func() { _ = socket.Close() }()
-	operators.Must(socket.Write(encoded(&pgproto3.SSLRequest{})))
-	operators.Must(socket.Read(make([]byte, 1)))
+	eval.Must(socket.Write(encoded(&pgproto3.SSLRequest{})))
+	eval.Must(socket.Read(make([]byte, 1)))
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(operators.Must(os.ReadFile(caFile)))
+	roots.AppendCertsFromPEM(eval.Must(os.ReadFile(caFile)))
 	// Version 1.3 would hide the type of a record.
 	secure := tls.Client(socket, &tls.Config{RootCAs: roots, ServerName: address, MaxVersion: tls.VersionTLS12})
-	operators.Must(secure.Write(encoded(&pgproto3.CancelRequest{ProcessID: 1, SecretKey: make([]byte, 4)})))
+	eval.Must(secure.Write(encoded(&pgproto3.CancelRequest{ProcessID: 1, SecretKey: make([]byte, 4)})))
 	const alertRecord = 21
 	if rest, err := io.ReadAll(socket); err != nil || len(rest) == 0 || rest[0] != alertRecord {
 		t.Errorf("the connection ended with %x, %v; want an alert", rest, err)
@@ -91,12 +91,12 @@ func checkCancelEndsTLS(t *testing.T, caFile string) {
 
 // greet sends a startup packet of a protocol version, and returns the first response.
 func greet(t *testing.T, version uint32, parameters map[string]string) pgproto3.BackendMessage {
-	socket := operators.Must(net.Dial("tcp", net.JoinHostPort(address, "15432")))
+	socket := eval.Must(net.Dial("tcp", net.JoinHostPort(address, "15432")))
 	t.Cleanup(func() { _ = socket.Close() })
 	packet := encoded(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: parameters})
 	binary.BigEndian.PutUint32(packet[4:], version)
-	operators.Must(socket.Write(packet))
-	return operators.Must(pgproto3.NewFrontend(socket, socket).Receive())
+	eval.Must(socket.Write(packet))
+	return eval.Must(pgproto3.NewFrontend(socket, socket).Receive())
 }
 
 func TestVersionNegotiation(t *testing.T) {
@@ -121,15 +121,15 @@ func TestVersionNegotiation(t *testing.T) {
 // startSleeping returns once a long statement runs.
 func startSleeping(c *pgconn.PgConn) {
 	c.Frontend().Send(&pgproto3.Query{String: "RESET ALL; SELECT pg_sleep(600)"})
-	operators.Check(c.Frontend().Flush())
-	operators.Must(c.Frontend().Receive()) // RESET is done
+	eval.Check(c.Frontend().Flush())
+	eval.Must(c.Frontend().Receive()) // RESET is done
 }
 
 func wantError(t *testing.T, c *pgconn.PgConn, state string) {
 	t.Helper()
-	operators.Check(c.Conn().SetDeadline(time.Now().Add(20 * time.Second)))
+	eval.Check(c.Conn().SetDeadline(time.Now().Add(20 * time.Second)))
 	for {
-		if e, ok := operators.Must(c.Frontend().Receive()).(*pgproto3.ErrorResponse); ok {
+		if e, ok := eval.Must(c.Frontend().Receive()).(*pgproto3.ErrorResponse); ok {
 			if e.Code != state {
 				t.Errorf("got %v, want %s", e, state)
 			}
@@ -147,7 +147,7 @@ func TestCancelAtTheConnectionLimit(t *testing.T) {
 		t.Fatalf("got %v, want too many connections", err)
 	}
 	startSleeping(c)
-	operators.Check(c.CancelRequest(t.Context()))
+	eval.Check(c.CancelRequest(t.Context()))
 	wantError(t, c, "57014")
 }
 
@@ -156,7 +156,7 @@ func TestIdleTimeouts(t *testing.T) {
 	for statement, state := range map[string]string{
 		"SET idle_session_timeout = 1": "57P05", "BEGIN; SET idle_in_transaction_session_timeout = 1": "25P03",
 	} {
-		c := operators.Must(connect(t, "")).PgConn()
+		c := eval.Must(connect(t, "")).PgConn()
 		answers(t, c, statement, "SET")
 		wantError(t, c, state)
 	}
@@ -166,16 +166,16 @@ func TestSCRAMAndRoles(t *testing.T) {
 	c := config.Default()
 	c.Authenticator, c.Authorizer = "PasswordAuthenticator", "CassandraAuthorizer"
 	password := <-start(t, c)
-	admin := operators.Must(connect(t, "require_auth=scram-sha-256 password="+password))
+	admin := eval.Must(connect(t, "require_auth=scram-sha-256 password="+password))
 	says(t, admin, "CREATE ROLE ann WITH PASSWORD = 'pässwörd' AND LOGIN = true", "CREATE ROLE")
 	var hash string
-	operators.Check(admin.QueryRow(t.Context(), "SELECT salted_hash FROM system_auth.roles WHERE role = 'ann'").Scan(&hash))
+	eval.Check(admin.QueryRow(t.Context(), "SELECT salted_hash FROM system_auth.roles WHERE role = 'ann'").Scan(&hash))
 	if len(hash) != 60 {
 		t.Errorf("salted_hash is more than bcrypt's hash: %s", hash)
 	}
 	says(t, admin, "CREATE ROLE old WITH HASHED PASSWORD = '"+hash+"' AND LOGIN = true", "CREATE ROLE")
-	old := operators.Must(connect(t, "require_auth=password user=old password=pässwörd")).PgConn()
-	ann := operators.Must(connect(t, "require_auth=scram-sha-256 user=ann password=pässwörd")).PgConn()
+	old := eval.Must(connect(t, "require_auth=password user=old password=pässwörd")).PgConn()
+	ann := eval.Must(connect(t, "require_auth=scram-sha-256 user=ann password=pässwörd")).PgConn()
 	answers(t, ann, "SELECT current_user, current_setting('is_superuser'), current_database()", `"ann" "off" "ks"`)
 	for _, user := range []string{"ann", "old", "nobody"} {
 		if _, err := connect(t, "user="+user); stateOf(err) != "28P01" {

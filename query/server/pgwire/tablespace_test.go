@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 func TestTablespaceClauses(t *testing.T) {
@@ -31,7 +31,7 @@ func TestTablespaceClauses(t *testing.T) {
 		if _, err := c.Exec(t.Context(), step.statements); err != nil {
 			t.Fatalf("%s: %v", step.statements, err)
 		}
-		got, err := pgx.CollectOneRow(operators.Must(c.Query(t.Context(), lookup, step.table)), pgx.RowTo[string])
+		got, err := pgx.CollectOneRow(eval.Must(c.Query(t.Context(), lookup, step.table)), pgx.RowTo[string])
 		if got != step.want {
 			t.Errorf("%s: the tablespace is %q, %v; want %q", step.statements, got, err, step.want)
 		}

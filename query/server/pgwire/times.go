@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -20,8 +20,8 @@ import (
 //	interval    | microseconds i64 | days i32 | months i32 |
 const epochDays = datetime.Epoch2000 / datetime.Day
 
-// encodeTime encodes a value that is not NULL, of a type for which operators.IsTime holds.
-func encodeTime(v *operators.Vector, i int, format int16, style textStyle) ([]byte, error) {
+// encodeTime encodes a value that is not NULL, of a type for which eval.IsTime holds.
+func encodeTime(v *eval.Vector, i int, format int16, style textStyle) ([]byte, error) {
 	switch kind := v.Type.Kind; {
 	case kind == types.Time && format == pgproto3.TextFormat: // clients read at most six digits
 		return datetime.AppendClock(nil, v.I[i]/1000), nil
@@ -49,32 +49,32 @@ func encodeTime(v *operators.Vector, i int, format int16, style textStyle) ([]by
 	return types.AppendInt64(nil, t), nil
 }
 
-// decodeTime converts a parameter of the type from, for which operators.IsTime holds, to a value of the type to.
+// decodeTime converts a parameter of the type from, for which eval.IsTime holds, to a value of the type to.
 func decodeTime(b []byte, isText bool, from, to *types.Type, zone *time.Location) (value []byte, err error) {
 	if isText {
-		value, err = operators.ParseTimeValue(from, string(b), zone)
+		value, err = eval.ParseTimeValue(from, string(b), zone)
 	} else {
 		value, err = timeFromBinary(b, from)
 	}
 	if err != nil {
 		return nil, err
 	}
-	value, err = operators.CastValueIn(value, from, to, zone)
-	if errors.Is(err, operators.ErrNoCast) {
+	value, err = eval.CastValueIn(value, from, to, zone)
+	if errors.Is(err, eval.ErrNoCast) {
 		return nil, sqlstate.Errorf(sqlstate.DatatypeMismatch, "a parameter of type %s cannot be converted to %s",
-			operators.TypeName(from), operators.TypeName(to))
+			eval.TypeName(from), eval.TypeName(to))
 	}
 	return value, err
 }
 
 func timeFromBinary(b []byte, t *types.Type) ([]byte, error) {
 	outOfRange := func() ([]byte, error) {
-		return nil, sqlstate.Errorf(sqlstate.DatetimeFieldOverflow, "a parameter of type %s is out of range", operators.TypeName(t))
+		return nil, sqlstate.Errorf(sqlstate.DatetimeFieldOverflow, "a parameter of type %s is out of range", eval.TypeName(t))
 	}
 	switch {
 	case t.Kind == types.Duration && len(b) == 16:
 		v := datetime.Interval{Micros: types.Integer(b[:8]), Days: types.Integer(b[8:12]), Months: types.Integer(b[12:])}
-		return operators.IntervalValue(v), nil
+		return eval.IntervalValue(v), nil
 	case t.Kind == types.Date && len(b) == 4:
 		day, err := datetime.AddDays(types.Integer(b), epochDays)
 		return types.AppendUint32(nil, uint32(day+types.DateCenter)), err
@@ -93,5 +93,5 @@ func timeFromBinary(b []byte, t *types.Type) ([]byte, error) {
 		}
 		return outOfRange()
 	}
-	return nil, sqlstate.Errorf(sqlstate.InvalidBinary, "a binary parameter of type %s cannot have %d bytes", operators.TypeName(t), len(b))
+	return nil, sqlstate.Errorf(sqlstate.InvalidBinary, "a binary parameter of type %s cannot have %d bytes", eval.TypeName(t), len(b))
 }

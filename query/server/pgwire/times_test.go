@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 func TestTimesTravelInBothFormats(t *testing.T) {
@@ -24,7 +24,7 @@ func TestTimesTravelInBothFormats(t *testing.T) {
 		{pgtype.DateOID, "infinity", "7fffffff"},
 		{pgtype.TimeOID, "00:00:00.000016", "0000000000000010"},
 	} {
-		forms := [][]byte{[]byte(v.text), operators.Must(hex.DecodeString(v.binary))}
+		forms := [][]byte{[]byte(v.text), eval.Must(hex.DecodeString(v.binary))}
 		for in := range int16(2) {
 			out := 1 - in
 			res := c.PgConn().ExecParams(t.Context(), "SELECT $1", forms[in:in+1], []uint32{v.oid}, []int16{in}, []int16{out}).Read()
@@ -34,7 +34,7 @@ func TestTimesTravelInBothFormats(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"00", "7ffffffffffffffe"} {
-		value := operators.Must(hex.DecodeString(bad))
+		value := eval.Must(hex.DecodeString(bad))
 		res := c.PgConn().ExecParams(t.Context(), "SELECT $1", [][]byte{value}, []uint32{pgtype.TimestampOID}, []int16{1}, nil).Read()
 		if state := stateOf(res.Err); state != "22P03" && state != "22008" {
 			t.Errorf("%s: %v", bad, res.Err)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -36,9 +36,9 @@ func TestTransactionsAsPostgreSQL(t *testing.T) {
 		return
 	}
 	server := "dbname=postgres search_path=sq host=" + *record
-	exchange(operators.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable")),
+	exchange(eval.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable")),
 		"DROP SCHEMA IF EXISTS sq CASCADE; CREATE SCHEMA sq")
-	operators.Check(os.WriteFile(file, []byte(replay(t, file, server)), 0o644))
+	eval.Check(os.WriteFile(file, []byte(replay(t, file, server)), 0o644))
 }
 
 func TestConflictsAndLimits(t *testing.T) { replay(t, "testdata/conflicts.txt", openSchema(t)) }
@@ -70,10 +70,10 @@ func threeNodes(t *testing.T) (clients []*pgx.Conn) {
 		c := config.Default()
 		c.Listen, c.Join, c.Data, c.PostgresPort = host, seeds, "data", 15433+i
 		c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 27100+2*i, 27101+2*i
-		operators.Check(c.Set("write_request_timeout", "1m")) // a busy machine must not make an outcome unknown
-		operators.Check(c.Set("read_request_timeout", "1m"))
+		eval.Check(c.Set("write_request_timeout", "1m")) // a busy machine must not make an outcome unknown
+		eval.Check(c.Set("read_request_timeout", "1m"))
 		all.Go(func() {
-			nodes[i] = operators.Must(node.Start(t.Context(), node.Options{
+			nodes[i] = eval.Must(node.Start(t.Context(), node.Options{
 				Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},
 				Fatal: func(err error) { t.Error(err) },
 			}))
@@ -87,7 +87,7 @@ func threeNodes(t *testing.T) (clients []*pgx.Conn) {
 			<-tick
 		}
 		server := fmt.Sprintf("dbname=sq user=postgres sslmode=disable host=%s port=%d", hosts[at], 15433+at)
-		clients = append(clients, operators.Must(pgx.Connect(t.Context(), server)))
+		clients = append(clients, eval.Must(pgx.Connect(t.Context(), server)))
 	}
 	says(t, clients[0], "CREATE SCHEMA sq", "CREATE SCHEMA")
 	return clients
@@ -203,7 +203,7 @@ func TestConcurrentClients(t *testing.T) {
 }
 
 func TestCopyInTransactions(t *testing.T) {
-	c := operators.Must(pgx.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
+	c := eval.Must(pgx.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
 	says(t, c, "CREATE TABLE a (k int PRIMARY KEY)", "CREATE TABLE")
 	load := func(from, to int, last, want string) {
 		t.Helper()
@@ -230,7 +230,7 @@ func TestCopyInTransactions(t *testing.T) {
 
 // A transaction that has outgrown its limits cannot be undone, and must not seem to be.
 func TestOutgrownTransactionSaysSo(t *testing.T) {
-	c := operators.Must(pgconn.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
+	c := eval.Must(pgconn.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
 	const load = "CREATE TABLE a (k int PRIMARY KEY); INSERT INTO a SELECT * FROM generate_series(1, 257); "
 	_, err := c.Exec(t.Context(), load+"SELECT 1 / 0").ReadAll()
 	if stateOf(err) != "22012" || !strings.Contains(err.Error(), "not rolled back") {
@@ -246,7 +246,7 @@ func TestOutgrownTransactionSaysSo(t *testing.T) {
 
 // What fits the buffer must fit the round that commits it, or a load fails instead of going on row by row.
 func TestLoadOfLongKeys(t *testing.T) {
-	c := operators.Must(pgx.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
+	c := eval.Must(pgx.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
 	says(t, c, "CREATE TABLE pages (url text PRIMARY KEY)", "CREATE TABLE")
 	says(t, c, "INSERT INTO pages SELECT repeat('x', 1000) || i FROM generate_series(1, 200) AS i", "INSERT 0 200")
 	says(t, c, "SELECT * FROM pages", "SELECT 200")
@@ -255,7 +255,7 @@ func TestLoadOfLongKeys(t *testing.T) {
 // TestOwnWrites runs random statements in transactions on one table, and each by itself on a twin. All queries must agree.
 func TestOwnWrites(t *testing.T) {
 	server := openSchema(t) + " user=postgres sslmode=disable"
-	inside, outside := operators.Must(pgconn.Connect(t.Context(), server)), operators.Must(pgconn.Connect(t.Context(), server))
+	inside, outside := eval.Must(pgconn.Connect(t.Context(), server)), eval.Must(pgconn.Connect(t.Context(), server))
 	for seed, mode := range []string{"off", "mixed_reads", "mixed_reads"} {
 		random := rand.New(rand.NewPCG(uint64(seed), 1))
 		both := func(text string) {

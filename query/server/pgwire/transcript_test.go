@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 var record = flag.String("record", "", "record postgresql.txt and transactions.txt in testdata from the PostgreSQL 15 on this `host` (user postgres)")
@@ -42,7 +42,7 @@ func messageOf(text string) pgproto3.FrontendMessage {
 	case "C":
 		return &pgproto3.Close{ObjectType: f[1][0], Name: name(f[2])}
 	case "E":
-		return &pgproto3.Execute{Portal: name(f[1]), MaxRows: uint32(operators.Must(strconv.Atoi(f[2])))}
+		return &pgproto3.Execute{Portal: name(f[1]), MaxRows: uint32(eval.Must(strconv.Atoi(f[2])))}
 	case "S":
 		return &pgproto3.Sync{}
 	case "H":
@@ -86,11 +86,11 @@ func summaryOf(m pgproto3.BackendMessage, request string) string {
 // exchange sends a line's messages, of which only the last is answered with ReadyForQuery. After Flush, it waits
 // only for the end of one statement.
 func exchange(c *pgconn.PgConn, request string) string {
-	operators.Check(c.Conn().SetDeadline(time.Now().Add(time.Minute)))
+	eval.Check(c.Conn().SetDeadline(time.Now().Add(time.Minute)))
 	for text := range strings.SplitSeq(request, " | ") {
 		c.Frontend().Send(messageOf(text))
 	}
-	operators.Check(c.Frontend().Flush())
+	eval.Check(c.Frontend().Flush())
 	var responses []string
 	for {
 		m, err := c.Frontend().Receive()
@@ -110,7 +110,7 @@ func exchange(c *pgconn.PgConn, request string) string {
 // with its name and the number of the others.
 func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, name string, others int)) string {
 	connections := map[string]*pgconn.PgConn{}
-	lines := strings.Split(string(operators.Must(os.ReadFile(file))), "\n")
+	lines := strings.Split(string(eval.Must(os.ReadFile(file))), "\n")
 	for i, line := range lines {
 		if line == "" || line[0] == '#' {
 			clear(connections)
@@ -122,7 +122,7 @@ func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, 
 			name, messages = request[:1], request[3:]
 		}
 		if connections[name] == nil {
-			c := operators.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable"))
+			c := eval.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable"))
 			t.Cleanup(func() { _ = c.Close(context.Background()) }) // the server may have closed it
 			for _, prepare := range opened {
 				prepare(c, name, len(connections))
@@ -142,10 +142,10 @@ func TestAsPostgreSQL(t *testing.T) {
 	const file = "testdata/postgresql.txt"
 	if *record != "" {
 		server := "dbname=postgres TimeZone=UTC search_path=ks host=" + *record
-		exchange(operators.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable")),
+		exchange(eval.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable")),
 			"DROP SCHEMA IF EXISTS ks, other CASCADE; CREATE SCHEMA ks; CREATE SCHEMA other; "+
 				"CREATE TABLE t (k int PRIMARY KEY, v text)")
-		operators.Check(os.WriteFile(file, []byte(replay(t, file, server)), 0o644))
+		eval.Check(os.WriteFile(file, []byte(replay(t, file, server)), 0o644))
 		return
 	}
 	says(t, open(t), "CREATE KEYSPACE other WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE KEYSPACE")

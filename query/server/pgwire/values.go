@@ -11,7 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -41,16 +41,16 @@ func (c *conn) textStyle() textStyle {
 	return textStyle{s.Zone(), s.Values[settings.IntervalStyle] == settings.ISOIntervals}
 }
 
-func encodeIn(v *operators.Vector, i int, format int16, style textStyle) ([]byte, error) {
+func encodeIn(v *eval.Vector, i int, format int16, style textStyle) ([]byte, error) {
 	if v.Null[i] {
 		return nil, nil
 	}
 	switch oid := oidOf(v.Type); {
-	case operators.IsRecord(v.Type):
-		return encodeRecord(v, i, format, func(f *operators.Vector) ([]byte, error) { return encodeIn(f, 0, format, style) })
+	case eval.IsRecord(v.Type):
+		return encodeRecord(v, i, format, func(f *eval.Vector) ([]byte, error) { return encodeIn(f, 0, format, style) })
 	case isNested(v.Type):
-		return encodeNested(v, i, format, func(v *operators.Vector, i int) ([]byte, error) { return encodeIn(v, i, format, style) })
-	case operators.IsTime(v.Type):
+		return encodeNested(v, i, format, func(v *eval.Vector, i int) ([]byte, error) { return encodeIn(v, i, format, style) })
+	case eval.IsTime(v.Type):
 		return encodeTime(v, i, format, style)
 	case oid == pgtype.JSONOID:
 		return v.Type.AppendClientJSON(nil, v.Value(i)), nil
@@ -73,7 +73,7 @@ func encodeIn(v *operators.Vector, i int, format int16, style textStyle) ([]byte
 	return v.Value(i), nil
 }
 
-func textOf(v *operators.Vector, i int, zone *time.Location) string {
+func textOf(v *eval.Vector, i int, zone *time.Location) string {
 	switch v.Type.Kind {
 	case types.Boolean:
 		return v.Text(i)[:1]
@@ -98,12 +98,12 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 	switch isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID; {
 	case isText && len(to.Elems) > 0:
 		return to.FromJSON(b)
-	case from != nil && operators.IsTime(from) && (!isText || operators.IsTime(to)):
+	case from != nil && eval.IsTime(from) && (!isText || eval.IsTime(to)):
 		return decodeTime(b, isText, from, to, zone)
-	case isText && operators.IsTime(to):
+	case isText && eval.IsTime(to):
 		return decodeTime(b, isText, to, to, zone)
 	case isText:
-		return operators.ParseValue(to, string(b))
+		return eval.ParseValue(to, string(b))
 	case from == nil:
 		return nil, fmt.Errorf("parameters of PostgreSQL type %d aren't supported in binary format; use text format", oid)
 	}
@@ -111,8 +111,8 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 	if err != nil {
 		return nil, err
 	}
-	value, err = operators.CastValue(value, from, to)
-	if errors.Is(err, operators.ErrNoCast) {
+	value, err = eval.CastValue(value, from, to)
+	if errors.Is(err, eval.ErrNoCast) {
 		return nil, fmt.Errorf("a parameter of type %s cannot be converted to %s", from, to)
 	}
 	return value, err
@@ -129,7 +129,7 @@ func fromBinary(b []byte, t *types.Type) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return operators.ParseValue(t, text.(string))
+		return eval.ParseValue(t, text.(string))
 	}
 	if oidOf(t) == pgtype.OIDOID { // four bytes without a sign
 		b = append(make([]byte, 4), b...)

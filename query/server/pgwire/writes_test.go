@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -117,7 +117,7 @@ func TestWritesOfStaticColumns(t *testing.T) {
 
 func TestLargeWrites(t *testing.T) {
 	start(t, config.Default())
-	conn := operators.Must(connect(t, ""))
+	conn := eval.Must(connect(t, ""))
 	var rows []string
 	for i := range 12_000 { // more tokens than a query may have
 		rows = append(rows, fmt.Sprintf("(%d, %d)", i, i))
@@ -176,7 +176,7 @@ func TestWritesSpill(t *testing.T) {
 	settings := config.Default()
 	settings.SQLQueryMemory = 4 << 20
 	start(t, settings)
-	c := operators.Must(connect(t, ""))
+	c := eval.Must(connect(t, ""))
 	play(t, c, "CREATE SCHEMA ks", "")
 	for _, options := range []string{"", "WITH transactional_mode = 'off'"} {
 		play(t, c,
@@ -193,11 +193,11 @@ func TestWritesSpill(t *testing.T) {
 func TestWhoMayWriteBySQL(t *testing.T) {
 	c := config.Default()
 	c.Authenticator, c.Authorizer = "PasswordAuthenticator", "CassandraAuthorizer"
-	admin := operators.Must(connect(t, "password="+<-start(t, c)))
+	admin := eval.Must(connect(t, "password="+<-start(t, c)))
 	play(t, admin, `CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 		CREATE TABLE u (k int PRIMARY KEY, n int, secret text MASKED WITH DEFAULT);
 		CREATE ROLE guest WITH PASSWORD = 'none' AND LOGIN = true`, "")
-	guest := operators.Must(connect(t, "user=guest"))
+	guest := eval.Must(connect(t, "user=guest"))
 	grants := []string{"SELECT", "MODIFY", "UNMASK"}
 	for statement, needs := range map[string]string{
 		"INSERT INTO u (k, secret) VALUES (1, 'a'), (2, upper('b'))": "MODIFY",
@@ -245,7 +245,7 @@ func TestConcurrentWritesAllCount(t *testing.T) {
 	var all sync.WaitGroup
 	taken := make([]int64, clients)
 	for i := range clients {
-		own := operators.Must(connect(t, ""))
+		own := eval.Must(connect(t, ""))
 		all.Go(func() {
 			for range rounds {
 				says(t, own, "UPDATE u SET n = n + 1 WHERE k = 1", "UPDATE 1")
@@ -286,8 +286,8 @@ func TestIncrementsFromSeveralNodes(t *testing.T) {
 		return cluster.Nodes[via%3].Engine().Query(t.Context(), session, text, &query.Params{Level: consistency.Quorum, Timestamp: query.NoTimestamp})
 	}
 	number := func(via int, text string) int64 {
-		res := operators.Must(run(via, query.LanguageSQL, text))
-		return operators.Must(operators.DecodeRows(res.Rows, res.RowCount, []*types.Type{res.Columns[0].Type}))[0].I[0]
+		res := eval.Must(run(via, query.LanguageSQL, text))
+		return eval.Must(eval.DecodeRows(res.Rows, res.RowCount, []*types.Type{res.Columns[0].Type}))[0].I[0]
 	}
 	number(0, "INSERT INTO u VALUES (1, 0), (3, 0)")
 	var all sync.WaitGroup
@@ -312,7 +312,7 @@ func TestIncrementsFromSeveralNodes(t *testing.T) {
 		t.Errorf("the sum is %d, want %d", got, 3*clients*rounds)
 	}
 	for i := range 30 { // plain writes and transactions through different nodes keep their order
-		operators.Must(run(i, query.LanguageAuto, fmt.Sprintf("UPDATE u SET n = %d WHERE k = 1", 10*i)))
+		eval.Must(run(i, query.LanguageAuto, fmt.Sprintf("UPDATE u SET n = %d WHERE k = 1", 10*i)))
 		if got := number(i+1, "UPDATE u SET n = n + 1 WHERE k = 1 RETURNING n"); got != int64(10*i+1) {
 			t.Fatalf("got %d, want %d", got, 10*i+1)
 		}

@@ -21,7 +21,7 @@ import (
 //	header  u64s: sql.Semantics, storage id, table epoch, range start, range end, block id, rows, version, from, until,
 //	        written; then bytes: after, next; then for each column: bytes: its selector; u64s: its length, its CRC-32C
 //	bytes   | length u64 | bytes |
-//	column  what operators.Encode returns
+//	column  what eval.Encode returns
 //
 // The magic ends with the format's version. A file of another version, or of other sql.Semantics, is deleted.
 const (

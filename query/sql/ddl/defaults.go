@@ -6,7 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -64,7 +64,7 @@ func (s *script) evaluate(e *syntax.Expr, typeName string) (string, error) {
 	query := "SELECT CAST((" + s.source[e.At:e.End] + ") AS " + typeName + ")"
 	err := s.eachRow(query, s.params.Level, func(columns []plan.ColumnSpec, row [][]byte) error {
 		if row[0] != nil {
-			term = string(operators.Stored(columns[0].Type).AppendLiteral(nil, row[0]))
+			term = string(eval.Stored(columns[0].Type).AppendLiteral(nil, row[0]))
 		}
 		return nil
 	})

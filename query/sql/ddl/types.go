@@ -7,7 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -136,7 +136,7 @@ func (s *script) floatName(k *schema.Keyspace, modifiers []string) (string, erro
 
 // castName is the name by which SQL casts to a type of a query or of a column.
 func castName(t *types.Type) string {
-	switch name := operators.TypeName(t); {
+	switch name := eval.TypeName(t); {
 	case t.IsArray():
 		return castName(t.Elems[0]) + "[]"
 	case name == "float":
@@ -171,5 +171,5 @@ func (s *script) columnFor(k *schema.Keyspace, name string, t *types.Type) (*sch
 	if stored, _ := plan.StoredType(cmp.Or(longNames[base], base)); stored != "" && k.Types[base] == nil {
 		return s.typed(k, name, syntax.TypeName{Name: castName(t)})
 	}
-	return &schema.Column{Name: name, Kind: schema.Regular, Type: operators.Stored(t)}, nil
+	return &schema.Column{Name: name, Kind: schema.Regular, Type: eval.Stored(t)}, nil
 }

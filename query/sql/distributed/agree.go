@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -149,12 +150,12 @@ func (s *scan) cachedPage(ctx context.Context, t *task) (p page, ok bool) {
 		return page{}, false
 	}
 	p.outcome = outcome{next: b.Next, read: b.Rows, cached: kept}
-	p.rows = func(sieves []operators.Sieve) operators.Node { return b.rowsFor(s, sieves) }
+	p.rows = func(sieves []eval.Sieve) operators.Node { return b.rowsFor(s, sieves) }
 	if q.tracker.Met() {
 		return p, true
 	}
 	differing, confirmed := s.compare(ctx, q, t, b)
-	operators.Check(context.Cause(ctx))
+	eval.Check(context.Cause(ctx))
 	switch {
 	case !confirmed:
 		s.compared.Unconfirmed.Add(1)
@@ -191,7 +192,7 @@ func tokensOf(t *task, b *block) vnodes.Range {
 // compare returns the ranges, in any order, in which a block is not known to be what a quorum of replicas stores.
 func (s *scan) compare(ctx context.Context, q *quorum, t *task, b *block) (differing []vnodes.Range, confirmed bool) {
 	var failed error // the ordinary read then reports what is wrong, if that lasts
-	defer operators.Catch(&failed)
+	defer eval.Catch(&failed)
 	table, ring := s.node.Table, q.view.Ring.Epoch()
 	req := &sumsRequest{
 		Format: sumsFormat, Storage: table.Storage, Tokens: tokensOf(t, b), Run: s.terms.Millis,
@@ -222,7 +223,7 @@ type sumsReply struct {
 
 // ask compares this node's sums with those of other replicas, until enough for the consistency level have answered.
 func (s *scan) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums) (differing []vnodes.Range, met bool) {
-	body := operators.Must(msgpack.Marshal(&request{Sums: req}))
+	body := eval.Must(msgpack.Marshal(&request{Sums: req}))
 	met = s.poll(ctx, q, body, &req.Tokens, func(reply *sumsReply) {
 		if s.stamps.note(s.terms.ID, reply.from, req, &reply.answer); !reply.answer.Same {
 			differing = append(differing, own.differences(reply.answer.Sums, req.Tokens.Start)...)
@@ -290,7 +291,7 @@ func (r *Runner) sendSums(to *vnodes.Node, body []byte, tokens *vnodes.Range, re
 
 // merged returns the scan's columns of a block, with the rows of some ranges replaced by what an ordinary read returns.
 // It returns nil if a range has a partition that continues in another block, or too many rows.
-func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes.Range) *operators.Batch {
+func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes.Range) *eval.Batch {
 	low, cutBelow := exec.TokenOf(t.After)
 	high, cutAbove := exec.TokenOf(b.Next)
 	if slices.ContainsFunc(differing, func(r vnodes.Range) bool {
@@ -310,7 +311,7 @@ func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes
 		return n
 	}
 	slices.SortFunc(differing, func(a, b vnodes.Range) int { return cmp.Compare(a.Start, b.Start) })
-	var parts []*operators.Batch
+	var parts []*eval.Batch
 	at, rows := 0, 0
 	for len(differing) > 0 {
 		r := differing[0]
@@ -324,12 +325,12 @@ func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes
 		read.Cols = read.Cols[:len(s.reads)] // CQL returns a column even if the scan needs none
 		parts, at = append(parts, own.Slice(at, upTo(r.Start)), read), upTo(r.End)
 	}
-	return operators.Splice(append(parts, own.Slice(at, own.N)))
+	return eval.Splice(append(parts, own.Slice(at, own.N)))
 }
 
 // vectors returns the tokens of a block's rows, and the columns that a scan reads, in the scan's order.
-func (b *block) vectors(s *scan) (tokens []int64, rows *operators.Batch) {
-	rows = &operators.Batch{N: b.Rows}
+func (b *block) vectors(s *scan) (tokens []int64, rows *eval.Batch) {
+	rows = &eval.Batch{N: b.Rows}
 	for _, c := range s.reads {
 		rows.Cols = append(rows.Cols, b.column(c.CQL).Unpack())
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/colcache"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -27,9 +28,9 @@ import (
 // code checks it, wherever it comes from.
 type block struct {
 	colcache.State
-	columns   []*operators.Packed // one for each selector
-	selectors []string            // with the token, unless stored has it
-	stored    *colcache.Block     // the same rows on disk, or nil
+	columns   []*eval.Packed  // one for each selector
+	selectors []string        // with the token, unless stored has it
+	stored    *colcache.Block // the same rows on disk, or nil
 }
 
 const (
@@ -50,11 +51,11 @@ func (r *Runner) keepBlock(key colcache.Key, b *block) {
 	r.blocks.Put(key, b, int64(bytes))
 }
 
-func (b *block) column(selector string) *operators.Packed {
+func (b *block) column(selector string) *eval.Packed {
 	return b.columns[slices.Index(b.selectors, selector)]
 }
 
-func (b *block) add(selector string, column *operators.Packed) {
+func (b *block) add(selector string, column *eval.Packed) {
 	b.selectors, b.columns = append(slices.Clip(b.selectors), selector), append(slices.Clip(b.columns), column)
 }
 
@@ -63,25 +64,25 @@ func (b *block) lacks(selectors []string) []string {
 	return union(b.selectors, selectors)[len(b.selectors):]
 }
 
-func (b *block) rowsFor(s *scan, sieves []operators.Sieve) operators.Node {
-	n := &operators.Block{N: b.Rows, Columns: map[int]*operators.Packed{}, Where: s.node.Where, Sieves: sieves}
+func (b *block) rowsFor(s *scan, sieves []eval.Sieve) operators.Node {
+	n := &operators.Block{N: b.Rows, Columns: map[int]*eval.Packed{}, Where: s.node.Where, Sieves: sieves}
 	for _, c := range s.reads {
 		n.Columns[c.Index] = b.column(c.CQL)
 	}
 	return n
 }
 
-func (b *block) pack(page *operators.Batch) {
+func (b *block) pack(page *eval.Batch) {
 	b.Rows, b.columns = page.N, nil
 	for _, v := range page.Cols {
-		b.columns = append(b.columns, operators.Pack(v))
+		b.columns = append(b.columns, eval.Pack(v))
 	}
 }
 
 func placement(v *view.View, node *sql.Scan) (*vnodes.Placement, vnodes.Replication) {
 	place, replication, ok := v.PlacementOf(node.Table)
 	if !ok {
-		operators.Failf("keyspace %s was dropped", node.Table.Keyspace)
+		eval.Failf("keyspace %s was dropped", node.Table.Keyspace)
 	}
 	return place, replication
 }
@@ -99,8 +100,8 @@ func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 		return nil, false
 	}
 	var unread error // by this replica: another may have them
-	defer operators.Catch(&unread)
-	operators.Check(s.Readable(view.Ring.Epoch(), &storage.ReadSpec{Storage: table.Storage, Range: t.Range}))
+	defer eval.Catch(&unread)
+	eval.Check(s.Readable(view.Ring.Epoch(), &storage.ReadSpec{Storage: table.Storage, Range: t.Range}))
 	key := colcache.Key{Table: table.Storage, Epoch: table.Epoch, Tokens: t.Range, After: string(t.After)}
 	needed := union(s.selectors(), nil)
 	var fresh *block
@@ -182,7 +183,7 @@ func (s *scan) load(b *block, needed []string) bool {
 		return false
 	}
 	for i, c := range s.planOf(wanted, s.node.ByToken()).Columns {
-		column, err := operators.OpenPacked(s.node.TypeOf(c), b.Rows, encoded[i])
+		column, err := eval.OpenPacked(s.node.TypeOf(c), b.Rows, encoded[i])
 		if err != nil {
 			s.disk.Damaged(b.stored, s.disk.Dir, err)
 			return false
@@ -206,13 +207,13 @@ func (b *block) worthPatching(t *task, changed []vnodes.Token) bool {
 
 // patch reads the partitions of some tokens anew; false: the whole block has to be.
 func (s *scan) patch(ctx context.Context, b *block, changed []vnodes.Token) bool {
-	old := &operators.Batch{N: b.Rows}
+	old := &eval.Batch{N: b.Rows}
 	for _, c := range b.columns {
 		old.Cols = append(old.Cols, c.Unpack())
 	}
 	p, tokens := s.planOf(b.selectors, s.node.ByToken()), old.Cols[slices.Index(b.selectors, s.node.Token())].I
 	ctx = s.forBlock(ctx, b)
-	var parts []*operators.Batch
+	var parts []*eval.Batch
 	at, rows, bytes := 0, b.Rows, 0
 	for _, c := range changed {
 		partition, more := s.read(ctx, s.own, p, bounds(vnodes.Range{Start: c - 1, End: c}), nil)
@@ -226,7 +227,7 @@ func (s *scan) patch(ctx context.Context, b *block, changed []vnodes.Token) bool
 			return false
 		}
 	}
-	page := operators.Splice(append(parts, old.Slice(at, b.Rows)))
+	page := eval.Splice(append(parts, old.Slice(at, b.Rows)))
 	if page.Bytes() > colcodec.MaxTextBytes {
 		return false
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql/colcache"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -56,7 +56,7 @@ func (s *scan) spareSelectors(key colcache.Key) (list []string) {
 	short := []types.Kind{types.Varchar, types.Ascii, types.UUID, types.Timeuuid, types.Inet}
 	for _, c := range s.node.Selectors {
 		_, wide := habits.wide.Load(c.CQL)
-		if !c.Computed && !wide && (operators.ClassOf(c.Type) != operators.Strings || slices.Contains(short, c.Type.Kind)) {
+		if !c.Computed && !wide && (eval.ClassOf(c.Type) != eval.Strings || slices.Contains(short, c.Type.Kind)) {
 			list = append(list, c.CQL)
 		}
 	}
@@ -75,7 +75,7 @@ func (s *scan) build(ctx context.Context, t *task, key colcache.Key, needed []st
 			pages = pagesInBlock
 		}
 	}
-	var page *operators.Batch
+	var page *eval.Batch
 	page, b.Next = s.readRows(s.forBlock(ctx, b), t, selectors, pageRows, pages)
 	b.Rows = page.N
 	if b.Until < s.terms.Seconds+minFileLife {
@@ -89,7 +89,7 @@ func (s *scan) build(ctx context.Context, t *task, key colcache.Key, needed []st
 		}
 	}
 	b.selectors = withToken
-	b.pack(&operators.Batch{N: page.N, Cols: page.Cols[:len(withToken)]})
+	b.pack(&eval.Batch{N: page.N, Cols: page.Cols[:len(withToken)]})
 	return b
 }
 
@@ -112,11 +112,11 @@ func (s *scan) extend(ctx context.Context, t *task, b *block, needed []string) b
 }
 
 // readRows reads up to a number of rows from the beginning of a task, in up to a number of pages.
-func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, pages int) (*operators.Batch, []byte) {
+func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, pages int) (*eval.Batch, []byte) {
 	p, next := s.planOf(selectors, s.node.ByToken()), t.After
-	var parts []*operators.Batch
+	var parts []*eval.Batch
 	for {
-		var page *operators.Batch
+		var page *eval.Batch
 		page, next = s.readPage(ctx, s.own, p, &exec.Params{Values: bounds(t.Range), PageSize: rows, PageState: next})
 		parts, rows = append(parts, page), rows-page.N
 		switch {
@@ -124,13 +124,13 @@ func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, 
 		case len(parts) == 1:
 			return page, next
 		default:
-			return operators.Splice(parts), next
+			return eval.Splice(parts), next
 		}
 	}
 }
 
 // encode encodes the first needed columns of a page, and those of the others that are not wide.
-func (s *scan) encode(key colcache.Key, selectors []string, page *operators.Batch, needed int) (columns []colcache.Column) {
+func (s *scan) encode(key colcache.Key, selectors []string, page *eval.Batch, needed int) (columns []colcache.Column) {
 	pace := s.workers.newPace()
 	for i, v := range page.Cols {
 		size := 0
@@ -142,15 +142,15 @@ func (s *scan) encode(key colcache.Key, selectors []string, page *operators.Batc
 			continue
 		}
 		pace.Rest()
-		columns = append(columns, colcache.Column{Selector: selectors[i], Data: operators.Encode(v, colcodec.S2)})
+		columns = append(columns, colcache.Column{Selector: selectors[i], Data: eval.Encode(v, colcodec.S2)})
 	}
 	return columns
 }
 
 // open adds the first columns of a page to a block, from their encoded form.
-func (b *block) open(page *operators.Batch, columns []colcache.Column) {
+func (b *block) open(page *eval.Batch, columns []colcache.Column) {
 	for i, c := range columns {
-		b.add(c.Selector, operators.Must(operators.OpenPacked(page.Cols[i].Type, b.Rows, c.Data)))
+		b.add(c.Selector, eval.Must(eval.OpenPacked(page.Cols[i].Type, b.Rows, c.Data)))
 	}
 }
 

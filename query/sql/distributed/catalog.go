@@ -2,7 +2,7 @@ package distributed
 
 import (
 	"github.com/nodedb/nodedb/query/cql/systables"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/pgcatalog"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -19,10 +19,10 @@ func (q *query) Role() (name string, enforced bool) {
 func (q *query) TableBytes(t *schema.Table) int64 {
 	estimator, ok := q.Runner.exec.Cluster().(systables.Estimator)
 	if !ok {
-		operators.FailAs("0A000", "this node cannot estimate the size of a table")
+		eval.FailAs("0A000", "this node cannot estimate the size of a table")
 	}
 	partitions, mean, err := estimator.Estimate(t.Storage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken})
-	operators.Check(err)
+	eval.Check(err)
 	return partitions * mean
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -22,7 +22,7 @@ const maxTransactions = 64
 
 // change runs a transaction for each row, and returns the needed columns of those that it wrote, in their order. Rows
 // with one key are written one after the other.
-func (q *query) change(x *operators.Run, w *sql.Write, rows pickedRows, need operators.Set) *operators.Batch {
+func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set) *eval.Batch {
 	var lanes [maxTransactions][]int
 	for i, key := range rows.keys {
 		lane := xxhash.Sum64(bytes.Join(key, nil)) % maxTransactions
@@ -51,7 +51,7 @@ func (q *query) change(x *operators.Run, w *sql.Write, rows pickedRows, need ope
 					c := &rowChange{Write: w, x: own, input: rows.Slice(i, i+1), key: rows.keys[i], need: need}
 					results[i] = c.run(q.writer, rows.sweeping)
 					for _, v := range results[i] {
-						operators.Check(memory[n].Charge(2 * len(v)))
+						eval.Check(memory[n].Charge(2 * len(v)))
 					}
 				}
 			})
@@ -62,12 +62,12 @@ func (q *query) change(x *operators.Run, w *sql.Write, rows pickedRows, need ope
 	}
 	x.Pace.Wait(all.Wait)
 	if err := failure.Load(); err != nil {
-		operators.Fail(*err)
+		eval.Fail(*err)
 	}
 	return changedRows(w, rows.Batch, results, need)
 }
 
-func changedRows(w *sql.Write, input *operators.Batch, results [][][]byte, need operators.Set) *operators.Batch {
+func changedRows(w *sql.Write, input *eval.Batch, results [][][]byte, need eval.Set) *eval.Batch {
 	written := []int32{}
 	for i, values := range results {
 		if values != nil {
@@ -83,7 +83,7 @@ func changedRows(w *sql.Write, input *operators.Batch, results [][][]byte, need 
 		for _, i := range written {
 			encoded = types.AppendElement(encoded, results[i][c])
 		}
-		out.Put(column.Index, operators.Decode(encoded, out.N, []*types.Type{column.Type})[0])
+		out.Put(column.Index, eval.Decode(encoded, out.N, []*types.Type{column.Type})[0])
 	}
 	return out
 }
@@ -91,10 +91,10 @@ func changedRows(w *sql.Write, input *operators.Batch, results [][][]byte, need 
 // rowChange is the transaction of one row.
 type rowChange struct {
 	*sql.Write
-	x     *operators.Run
-	input *operators.Batch // the one row
+	x     *eval.Run
+	input *eval.Batch // the one row
 	key   [][]byte
-	need  operators.Set
+	need  eval.Set
 	held  bool // key is that of the row that has the inserted values in a unique index
 	gone  bool // that row was deleted before the last decision
 
@@ -118,7 +118,7 @@ func (c *rowChange) run(writer *exec.RowWriter, uncounted bool) [][]byte {
 			c.findHolder(writer, own)
 		case sqlstate.Of(err) == sqlstate.UniqueViolation && !c.held && c.findHolder(writer, own):
 		default:
-			operators.Check(unplaced(err))
+			eval.Check(unplaced(err))
 			return c.result
 		}
 	}
@@ -130,9 +130,9 @@ func (c *rowChange) findHolder(writer *exec.RowWriter, own [][]byte) (found bool
 		return false
 	}
 	insert := exec.Bound{Plan: c.Blind.Plan}
-	c.x.Evaluate(c.Blind.Values, c.input, func(values []*operators.Vector) { insert.Values = valuesAt(values, 0) })
+	c.x.Evaluate(c.Blind.Values, c.input, func(values []*eval.Vector) { insert.Values = valuesAt(values, 0) })
 	holder, err := writer.Holder(insert, c.Arbiters)
-	if operators.Check(unplaced(err)); holder != nil {
+	if eval.Check(unplaced(err)); holder != nil {
 		c.key, c.held = holder, true
 	}
 	return c.held
@@ -141,7 +141,7 @@ func (c *rowChange) findHolder(writer *exec.RowWriter, own [][]byte) (found bool
 // decide evaluates the statement for the row as the transaction has read it.
 func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err error) {
 	defer func() { err = unplaced(err) }()
-	defer operators.Catch(&err)
+	defer eval.Catch(&err)
 	c.result, c.gone = nil, c.held && !exists
 	s := c.Change
 	switch {
@@ -158,17 +158,17 @@ func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err er
 	case s == nil:
 		return b, nil
 	}
-	row := &operators.Batch{N: 1, Cols: slices.Clone(c.input.Cols)}
+	row := &eval.Batch{N: 1, Cols: slices.Clone(c.input.Cols)}
 	values := make([][]byte, len(c.Current))
 	for i, column := range c.Table.Columns {
 		values[i] = current.Value(i, column)
-		row.Put(c.Current[i].Index, operators.ValueOf(c.Current[i].Type, values[i]))
+		row.Put(c.Current[i].Index, eval.ValueOf(c.Current[i].Type, values[i]))
 	}
 	if exists && !c.stillMatches(row) {
 		return b, nil
 	}
 	b.Plan = s.Plan
-	c.x.Evaluate(s.Values, row, func(computed []*operators.Vector) { b.Values = valuesAt(computed, 0) })
+	c.x.Evaluate(s.Values, row, func(computed []*eval.Vector) { b.Values = valuesAt(computed, 0) })
 	for i, column := range c.Table.Columns {
 		if !c.need.Has(c.Current[i].Index) {
 			values[i] = nil
@@ -183,14 +183,14 @@ func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err er
 }
 
 // stillMatches checks a row that exists against WHERE.
-func (c *rowChange) stillMatches(row *operators.Batch) bool {
+func (c *rowChange) stillMatches(row *eval.Batch) bool {
 	if c.x.Where(c.Where, row, nil).N == 0 {
 		return false
 	}
 	for _, i := range c.Pinned {
 		then, now := c.input.Cols[c.Current[i].Index], row.Cols[c.Current[i].Index]
 		if !c.onlyStatics() && (then.Null[0] != now.Null[0] || !bytes.Equal(then.Value(0), now.Value(0))) {
-			operators.Fail(errChanged(c.Table.Columns[i]))
+			eval.Fail(errChanged(c.Table.Columns[i]))
 		}
 	}
 	checkSame(c.x, c.Write, row)

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -120,19 +120,19 @@ func (c *cursor) serve() {
 	w, page := c.await(0, nil), &exec.Result{}
 	c.chargeStatement()
 	rows := budget.NewMeter(c.ctx, nil) // twice the largest page: it is copied when it grows
-	c.run(c.ctx, func(columns ...*operators.Vector) {
+	c.run(c.ctx, func(columns ...*eval.Vector) {
 		for i := range columns[0].Null {
 			if w.rows > 0 && (page.RowCount == w.rows || len(page.Rows) >= pageBytes) {
-				page.PageState = operators.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, w.page + 1}))
+				page.PageState = eval.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, w.page + 1}))
 				c.idle.Store(time.Now().UnixNano())
 				w.answer <- page
 				w, page = c.await(w.page+1, page), &exec.Result{}
 			}
 			for _, v := range columns {
 				if page.Rows = v.AppendElement(page.Rows, i); len(page.Rows) > exec.MaxResult {
-					operators.Failf("the result is larger than %d MiB; fetch it in pages or add a LIMIT", exec.MaxResult>>20)
+					eval.Failf("the result is larger than %d MiB; fetch it in pages or add a LIMIT", exec.MaxResult>>20)
 				}
-				operators.Check(rows.Charge(max(0, 2*len(page.Rows)-rows.Used())))
+				eval.Check(rows.Charge(max(0, 2*len(page.Rows)-rows.Used())))
 			}
 			page.RowCount++
 		}
@@ -156,9 +156,9 @@ func (c *cursor) await(page uint32, before *exec.Result) wish {
 				w.answer <- nil
 			}
 		case <-expired:
-			operators.Fail(errGone)
+			eval.Fail(errGone)
 		case <-c.ctx.Done():
-			operators.Fail(context.Cause(c.ctx))
+			eval.Fail(context.Cause(c.ctx))
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/colcache"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -39,7 +39,7 @@ type Options struct {
 	Transport  rpc.Transport
 	Logger     *slog.Logger
 	Now        func() time.Time
-	Pool       *operators.Pool
+	Pool       *eval.Pool
 	Timeout    time.Duration // of one page of a result
 	BlockBytes int64         // memory of column blocks; 0: none are kept
 	Moves      JoinPolicy
@@ -181,8 +181,8 @@ func (r *Runner) guard(f func()) (err error) {
 			err = wire.Errorf(wire.CodeServer, "%v", budget.Panicked(r.Logger, p, "running a SQL query"))
 		}
 	}()
-	defer operators.Catch(&err)
-	operators.GrowStack()
+	defer eval.Catch(&err)
+	eval.GrowStack()
 	f()
 	return nil
 }
@@ -191,7 +191,7 @@ func wireError(err error) *wire.Error {
 	switch e, ok := errors.AsType[*wire.Error](err); {
 	case ok:
 		return e
-	case errors.Is(err, operators.ErrBusy):
+	case errors.Is(err, eval.ErrBusy):
 		return wire.Errorf(wire.CodeOverloaded, "%v", err)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return wire.Errorf(wire.CodeServer, "The request was cancelled or timed out before it completed: %v", err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
@@ -17,7 +18,7 @@ const (
 
 // smallInput is an input of a join as it is sent. The zero value is one that the tasks read.
 type smallInput struct {
-	Columns operators.Set
+	Columns eval.Set
 	Count   int
 	Rows    []byte // as in CQL's results
 	Own     bool   // no rows are sent: it is a lookup table
@@ -48,7 +49,7 @@ func (q *query) receive(ctx context.Context, t *joinTask, list []smallInput) (g 
 		}
 	}()
 	if len(list) != len(shape.Inputs) {
-		operators.Fail(errTask)
+		eval.Fail(errTask)
 	}
 	x := q.newRun(ctx)
 	defer x.Close()
@@ -61,9 +62,9 @@ func (q *query) receive(ctx context.Context, t *joinTask, list []smallInput) (g 
 			small[i] = tables.Read(x, input, need)
 		case in.Count == 0 && node.Scans[i] != nil:
 		case in.Count <= 0 || in.Count > MaxBroadcast/4 || bytes > 2*MaxBroadcast || !need.In(in.Columns):
-			operators.Fail(errTask)
+			eval.Fail(errTask)
 		default:
-			operators.Check(operators.CheckRows(in.Rows, in.Count, q.TypesOf(in.Columns)))
+			eval.Check(eval.CheckRows(in.Rows, in.Count, q.TypesOf(in.Columns)))
 			small[i] = tables.Add(q.decode(in.Rows, in.Count, in.Columns), operators.Outputs(input))
 		}
 	}
@@ -106,7 +107,7 @@ func (h *hosted) enter(id joinID, fresh *guest) *guest {
 		h.byID[id] = g
 	case fresh != nil:
 		if fresh.tables.Close(); g == nil {
-			operators.Fail(errors.New("the node cannot accept more distributed joins"))
+			eval.Fail(errors.New("the node cannot accept more distributed joins"))
 		}
 	}
 	g.tasks++

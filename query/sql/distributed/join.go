@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -27,7 +28,7 @@ type joinID [16]byte
 type joinTask struct {
 	ID     joinID
 	Number int // in Statement.Joins
-	Need   operators.Set
+	Need   eval.Set
 	Beside []part
 	// Streams is the place in Beside, from 1, of the table that is expected to give the most rows; 0: the leading one is.
 	Streams int
@@ -36,9 +37,9 @@ type joinTask struct {
 // part is where a scan goes on, within a task's range.
 type part struct {
 	Scan   int
-	Need   operators.Set
+	Need   eval.Set
 	After  []byte
-	Sieves []operators.Sieve
+	Sieves []eval.Sieve
 }
 
 // from gives the join of the next task.
@@ -63,12 +64,12 @@ type join struct {
 }
 
 // whole runs a task here, and gives all its rows or none.
-func (j *join) whole(x *operators.Run, t *task) outcome {
+func (j *join) whole(x *eval.Run, t *task) outcome {
 	p := &pages{join: j, task: t, most: maxBesidePages, get: func(s *scan, t *task) page { return s.page(x.Ctx, t) }}
 	x.MaxPairs = maxPairs
-	var batches []*operators.Batch
+	var batches []*eval.Batch
 	err := func() (err error) {
-		defer operators.Catch(&err)
+		defer eval.Catch(&err)
 		bytes := 0
 		for b := range p.rows(x) {
 			if batches, bytes = append(batches, b), bytes+b.Bytes(); bytes > maxJoinedBytes {
@@ -77,18 +78,18 @@ func (j *join) whole(x *operators.Run, t *task) outcome {
 		}
 		return nil
 	}()
-	for _, bound := range []error{errTooLarge, operators.ErrPairs, operators.ErrMemory, operators.ErrBusy, operators.ErrSpill} {
+	for _, bound := range []error{errTooLarge, eval.ErrPairs, eval.ErrMemory, eval.ErrBusy, eval.ErrSpill} {
 		if errors.Is(err, bound) {
 			return outcome{}
 		}
 	}
-	operators.Check(err)
+	eval.Check(err)
 	p.batches, p.joined = batches, true
 	return p.outcome
 }
 
 // streamed runs a task on the asked node, with pages as any scan gets them, and notes in o how it goes on. It reports whether more rows are wanted.
-func (j *join) streamed(of *operators.Run, t *task, o *outcome, yield func(*operators.Batch) bool) bool {
+func (j *join) streamed(of *eval.Run, t *task, o *outcome, yield func(*eval.Batch) bool) bool {
 	x := j.newRun(of.Ctx)
 	x.Pace = of.Pace
 	defer x.Close()
@@ -99,7 +100,7 @@ func (j *join) streamed(of *operators.Run, t *task, o *outcome, yield func(*oper
 		x.Pace.Wait(func() { got = s.anywhere(x.Ctx, &plain) })
 		s.known.Add(1)
 		s.count(got)
-		return page{outcome: got, rows: func([]operators.Sieve) operators.Node {
+		return page{outcome: got, rows: func([]eval.Sieve) operators.Node {
 			all := &operators.Union{Columns: t.Need}
 			for _, b := range got.batches {
 				all.Inputs = append(all.Inputs, &operators.Constants{Batch: b})
@@ -126,7 +127,7 @@ type pages struct {
 	leading page
 }
 
-func (p *pages) rows(x *operators.Run) operators.Rows {
+func (p *pages) rows(x *eval.Run) eval.Rows {
 	t, lead := p.task, p.Scans[p.task.Scan]
 	p.leading = p.get(p.newScan(lead, t.Need, lead.ByToken()), t)
 	p.outcome = outcome{next: p.leading.next, read: p.leading.read, cached: p.leading.cached}
@@ -143,18 +144,18 @@ func (p *pages) rows(x *operators.Run) operators.Rows {
 }
 
 // Scan implements sql.Source.
-func (p *pages) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield func(*operators.Batch) bool) {
+func (p *pages) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eval.Batch) bool) {
 	if node.Number == p.task.Scan {
-		operators.Check(covers(p.task.Need, need))
+		eval.Check(covers(p.task.Need, need))
 		operators.RowsOf(x, p.leading.rows(slices.Concat(operators.SievesFor(x, node), p.task.Sieves)), need)(yield)
 		return
 	}
 	i := slices.IndexFunc(p.task.Join.Beside, func(other part) bool { return other.Scan == node.Number })
 	if i < 0 {
-		operators.Fail(errTask)
+		eval.Fail(errTask)
 	}
 	other := p.task.Join.Beside[i]
-	operators.Check(covers(other.Need, need))
+	eval.Check(covers(other.Need, need))
 	s, t := p.newScan(node, other.Need, node.ByToken()), &task{Scan: other.Scan, Need: other.Need, Range: p.task.Range, After: other.After, Sieves: other.Sieves}
 	last, cut := exec.TokenOf(p.next) // the leading page's; the next begins there, maybe within a partition
 	for n := 0; n != p.most; n++ {
@@ -177,7 +178,7 @@ func (p *pages) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 			p.beside[i] = got.next
 		}
 	}
-	operators.Fail(errTooLarge)
+	eval.Fail(errTooLarge)
 }
 
 // narrow leaves of a block beside the leading page the rows with that page's tokens. The table has fewer rows for each
@@ -189,7 +190,7 @@ func (p *pages) narrow(k *operators.Block, node *sql.Scan) {
 	if key == nil || k.Columns[key.Index] == nil || !cutBelow && !cutAbove || !fault.ZoneMaps.Take() {
 		return
 	}
-	k.Narrow(key.Index, func(v *operators.Vector) int {
+	k.Narrow(key.Index, func(v *eval.Vector) int {
 		switch token := vnodes.PartitionToken(v.Value(0)); {
 		case cutBelow && token < first:
 			return -1
@@ -200,7 +201,7 @@ func (p *pages) narrow(k *operators.Block, node *sql.Scan) {
 	})
 }
 
-func covers(read, need operators.Set) error {
+func covers(read, need eval.Set) error {
 	if !need.In(read) {
 		return errTask
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -19,7 +19,7 @@ import (
 const parallelLocks = 64
 
 // Lock implements sql.Locker.
-func (q *query) Lock(x *operators.Run, l *sql.Lock, rows *operators.Batch) {
+func (q *query) Lock(x *eval.Run, l *sql.Lock, rows *eval.Batch) {
 	if q.buffer == nil {
 		return
 	}
@@ -50,29 +50,29 @@ func (q *query) lockAll(ctx context.Context, requests []*exec.LockRequest) bool 
 			return err
 		})
 	}
-	operators.Check(group.Wait())
+	eval.Check(group.Wait())
 	return !missed.Load()
 }
 
 // lockRequests returns one request for each partition of some rows.
-func lockRequests(l *sql.Lock, rows *operators.Batch) (requests []*exec.LockRequest) {
-	var columns []*operators.Vector
+func lockRequests(l *sql.Lock, rows *eval.Batch) (requests []*exec.LockRequest) {
+	var columns []*eval.Vector
 	for _, e := range l.Key {
 		columns = append(columns, rows.Cols[e.Index])
 	}
 	t, byKey := l.Table, map[string]*exec.LockRequest{}
 	for i := range rows.N {
-		if slices.ContainsFunc(columns, func(v *operators.Vector) bool { return v.Null[i] }) {
+		if slices.ContainsFunc(columns, func(v *eval.Vector) bool { return v.Null[i] }) {
 			continue // an outer join has found no row, or the partition has only static values
 		}
 		values := valuesAt(columns, i)
-		key := operators.Must(t.AppendPartitionKey(nil, values[:len(t.PartitionKey)]))
+		key := eval.Must(t.AppendPartitionKey(nil, values[:len(t.PartitionKey)]))
 		r := byKey[string(key)]
 		if r == nil {
 			r = &exec.LockRequest{Table: t, Key: key, Shared: l.Shared}
 			byKey[string(key)], requests = r, append(requests, r)
 		}
-		r.Rows = append(r.Rows, operators.Must(t.AppendClustering([]byte{}, values[len(t.PartitionKey):])))
+		r.Rows = append(r.Rows, eval.Must(t.AppendClustering([]byte{}, values[len(t.PartitionKey):])))
 	}
 	return requests
 }

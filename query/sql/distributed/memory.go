@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
@@ -25,7 +25,7 @@ func chargeOutcome(ctx context.Context, m *budget.Meter, o *outcome) {
 		size += b.Bytes()
 	}
 	m.Open(ctx, nil)
-	operators.Check(m.Charge(max(0, size-usualOutcome)))
+	eval.Check(m.Charge(max(0, size-usualOutcome)))
 }
 
 // chargeStatement charges for the plan and the values, which a cursor keeps after its request has ended, or fails.
@@ -34,7 +34,7 @@ func (c *cursor) chargeStatement() {
 	for _, v := range c.terms.Values {
 		size += len(v)
 	}
-	operators.Check(c.memory.Charge(int64(size)))
+	eval.Check(c.memory.Charge(int64(size)))
 }
 
 // Reclaim ends the query that holds the most memory while it waits for its client, if that is much.

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -48,7 +49,7 @@ type move struct {
 }
 
 // Move implements sql.Cluster. What was read of the open inputs is read again.
-func (q *query) Move(x *operators.Run, node *sql.Join, need operators.Set, inputs []operators.Input) operators.Rows {
+func (q *query) Move(x *eval.Run, node *sql.Join, need eval.Set, inputs []operators.Input) eval.Rows {
 	leader := q.leaderOf(node, inputs)
 	if leader < 0 || !fault.JoinPushdown.Take() {
 		return q.shuffleJoin(x, node, need, inputs)
@@ -72,7 +73,7 @@ func (q *query) Move(x *operators.Run, node *sql.Join, need operators.Set, input
 		}
 	}
 	m.small = sync.OnceValue(func() []smallInput { return q.encode(node, inputs) })
-	return func(yield func(*operators.Batch) bool) {
+	return func(yield func(*eval.Batch) bool) {
 		q.moved[node] = m
 		m.run(x, node, inputs, first, yield)
 	}
@@ -145,7 +146,7 @@ func (q *query) Moved(node *sql.Join) string {
 	}
 }
 
-func (m *move) run(x *operators.Run, node *sql.Join, inputs []operators.Input, first task, yield func(*operators.Batch) bool) {
+func (m *move) run(x *eval.Run, node *sql.Join, inputs []operators.Input, first task, yield func(*eval.Batch) bool) {
 	tables := operators.NewTables(m.Pool)
 	defer tables.Close()
 	defer m.forget()

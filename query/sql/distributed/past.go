@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // fixPeriods evaluates the times of the scans that read the past. They travel with the terms, so all nodes use the same.
@@ -35,7 +35,7 @@ func (s *scan) period() plan.Period {
 		return plan.Period{}
 	}
 	if s.node.Number >= len(s.terms.Periods) || s.terms.Periods[s.node.Number].To <= 0 {
-		operators.Fail(errTask)
+		eval.Fail(errTask)
 	}
 	return s.terms.Periods[s.node.Number]
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -95,23 +96,23 @@ func (q *query) within(b exec.Buffered, d exec.Draft) {
 	q.private = d != nil || b != nil && slices.ContainsFunc(q.Scans, func(s *sql.Scan) bool { return b.Private(s.Table) })
 }
 
-func (q *query) newRun(ctx context.Context) *operators.Run {
-	operators.GrowStack()
-	return &operators.Run{
+func (q *query) newRun(ctx context.Context) *eval.Run {
+	eval.GrowStack()
+	return &eval.Run{
 		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Session: q.plan.Settings,
 		Backend: q.backend, Source: q, Host: q, Analyze: q.Analyze, Pace: q.workers.newPace(),
 	}
 }
 
 // run gives the result, batch by batch, with its columns in their order.
-func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)) {
-	x, need := q.newRun(ctx), operators.ColumnsOf(q.Columns...)
+func (q *query) run(ctx context.Context, give func(columns ...*eval.Vector)) {
+	x, need := q.newRun(ctx), eval.ColumnsOf(q.Columns...)
 	defer x.Close()
 	x.Alone = q.alone()
-	x.MaxCores, x.NewPace = cap(q.workers.all), func() operators.Pace { return q.workers.newPace() }
+	x.MaxCores, x.NewPace = cap(q.workers.all), func() eval.Pace { return q.workers.newPace() }
 	rows := func() {
 		for b := range operators.RowsOf(x, q.Root, need) {
-			var columns []*operators.Vector
+			var columns []*eval.Vector
 			for _, c := range q.Columns {
 				columns = append(columns, b.Cols[c.Index])
 			}
@@ -122,7 +123,7 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 	}
 	if w := q.Statement.Write; w != nil {
 		if q.runWrite(ctx, x, rows); !w.Returns {
-			give(operators.Integer(q.affected).Value)
+			give(eval.Integer(q.affected).Value)
 		}
 	} else if !q.Explain || q.Analyze {
 		rows()
@@ -143,6 +144,6 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 		if q.JSON {
 			lines = []string{operators.ExplainJSON(lines)}
 		}
-		give(&operators.Vector{Type: types.VarcharType, Null: make([]bool, len(lines)), S: lines})
+		give(&eval.Vector{Type: types.VarcharType, Null: make([]bool, len(lines)), S: lines})
 	}
 }

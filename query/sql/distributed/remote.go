@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes"
@@ -141,7 +142,7 @@ func (q *query) newHeader() (req request, err error) {
 
 // newRequest returns a copy of the header.
 func (q *query) newRequest() *request {
-	req := operators.Must(q.header())
+	req := eval.Must(q.header())
 	return &req
 }
 
@@ -165,21 +166,21 @@ func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, err
 	if s.received.Add(int64(len(a.Rows))); t.Join != nil && (!a.Joined || len(a.Beside) != len(t.Join.Beside)) {
 		return outcome{}, nil
 	}
-	batches := operators.DecodeColumns(a.Rows, t.gives().List(), s.TypesOf(t.gives()))
+	batches := eval.DecodeColumns(a.Rows, t.gives().List(), s.TypesOf(t.gives()))
 	return outcome{batches, a.Next, a.Read, a.Cached, a.Joined, a.Beside, a.Kept}, nil
 }
 
 // gives says which columns a task's rows have.
-func (t *task) gives() operators.Set {
+func (t *task) gives() eval.Set {
 	if t.Join != nil {
 		return t.Join.Need
 	}
 	return t.Need
 }
 
-func (q *query) decode(rows []byte, n int, columns operators.Set) *operators.Batch {
-	b, list := &operators.Batch{N: n}, columns.List()
-	for i, v := range operators.Decode(rows, n, q.TypesOf(columns)) {
+func (q *query) decode(rows []byte, n int, columns eval.Set) *eval.Batch {
+	b, list := &eval.Batch{N: n}, columns.List()
+	for i, v := range eval.Decode(rows, n, q.TypesOf(columns)) {
 		b.Put(list[i], v)
 	}
 	return b
@@ -222,11 +223,11 @@ func (r *Runner) admit() bool {
 
 func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 	var req request
-	operators.Check(msgpack.Unmarshal(body, &req))
+	eval.Check(msgpack.Unmarshal(body, &req))
 	a := &answer{}
 	switch {
 	case req.Fetch != nil:
-		res := operators.Must(r.fetch(ctx, req.Fetch))
+		res := eval.Must(r.fetch(ctx, req.Fetch))
 		a = &answer{Rows: res.Rows, Count: res.RowCount, Next: res.PageState, Warnings: res.Warnings}
 	case req.Forget != nil:
 		r.hosted.forget(*req.Forget)
@@ -240,13 +241,13 @@ func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 	default:
 		a = r.queryFor(ctx, &req).answer(ctx, &req)
 	}
-	return operators.Must(msgpack.Marshal(a))
+	return eval.Must(msgpack.Marshal(a))
 }
 
 // answer runs another node's task.
 func (q *query) answer(ctx context.Context, req *request) *answer {
 	t := req.Task
-	operators.Check(q.check(t))
+	eval.Check(q.check(t))
 	node := q.Scans[t.Scan]
 	s := q.newScan(node, t.Need, node.ByToken())
 	if t.Join != nil {
@@ -267,7 +268,7 @@ func (q *query) answer(ctx context.Context, req *request) *answer {
 	a := &answer{Next: o.next, Read: o.read, Cached: o.cached, Joined: o.joined, Beside: o.beside, Kept: o.kept}
 	a.Warnings, a.Compared, a.Rolled = q.warnings.take(), q.compared.counts(), q.rolled.Load()
 	for _, b := range o.batches {
-		operators.Check(budget.From(ctx).Charge(3 * int64(b.Bytes()))) // as vectors, as frames, and in the message
+		eval.Check(budget.From(ctx).Charge(3 * int64(b.Bytes()))) // as vectors, as frames, and in the message
 		a.Rows = b.AppendColumns(a.Rows, columns)
 	}
 	return a
@@ -294,11 +295,11 @@ func (q *query) check(t *task) error {
 		if !p.Need.In(operators.Outputs(q.Scans[p.Scan])) {
 			return errTask
 		}
-		read := operators.Set(nil)
+		read := eval.Set(nil)
 		for _, c := range q.Scans[p.Scan].Reads(p.Need) {
-			read = read.Or(operators.SetOf(c.Index))
+			read = read.Or(eval.SetOf(c.Index))
 		}
-		if slices.ContainsFunc(p.Sieves, func(s operators.Sieve) bool { return !s.Fits(read) }) {
+		if slices.ContainsFunc(p.Sieves, func(s eval.Sieve) bool { return !s.Fits(read) }) {
 			return errTask
 		}
 	}
@@ -329,24 +330,24 @@ func (r *Runner) planFor(ctx context.Context, req *request) *guestPlan {
 	var hints []*types.Type
 	var session *settings.Session
 	if len(req.Hints) > 0 { // nil is decoded as no bytes
-		operators.Check(msgpack.Unmarshal(req.Hints, &hints))
+		eval.Check(msgpack.Unmarshal(req.Hints, &hints))
 	}
 	if len(req.Settings) > 0 {
-		operators.Check(msgpack.Unmarshal(req.Settings, &session))
+		eval.Check(msgpack.Unmarshal(req.Settings, &session))
 	}
 	parsed, err := syntax.Parse(req.Text)
 	if err != nil {
-		operators.Fail(err)
+		eval.Fail(err)
 	}
-	operators.Check(session.Check())
+	eval.Check(session.Check())
 	names := r.exec.Schema()
 	names.Settings = session
 	names.Memory = budget.NewMeter(ctx, nil) // released with the account
 	names.Memory.Watch(ctx)
-	operators.Check(names.Memory.Charge(len(req.Text)))
-	p = &guestPlan{Plan: operators.Must(sql.Prepare(req.Text, parsed, names, req.Keyspace, hints))}
+	eval.Check(names.Memory.Charge(len(req.Text)))
+	p = &guestPlan{Plan: eval.Must(sql.Prepare(req.Text, parsed, names, req.Keyspace, hints))}
 	if r.fingerprint(p.Plan) != req.Fingerprint {
-		operators.Failf("this node has a different schema or nodedb version")
+		eval.Failf("this node has a different schema or nodedb version")
 	}
 	if names.Memory.Used() > maxKeptCost {
 		return p

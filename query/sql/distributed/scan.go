@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -18,11 +19,11 @@ import (
 )
 
 const (
-	sliceBits   = 5                       // the ring is cut into 2^sliceBits slices, the same for all tables and queries
-	pageRows    = 4 * operators.BatchRows // of one task
-	smallRows   = operators.BatchRows     // a table that had fewer when it was last read is one slice
-	maxAhead    = 16                      // tasks of one scan that are under way, or wait to be taken
-	smallTables = 1024                    // that are remembered
+	sliceBits   = 5                  // the ring is cut into 2^sliceBits slices, the same for all tables and queries
+	pageRows    = 4 * eval.BatchRows // of one task
+	smallRows   = eval.BatchRows     // a table that had fewer when it was last read is one slice
+	maxAhead    = 16                 // tasks of one scan that are under way, or wait to be taken
+	smallTables = 1024               // that are remembered
 )
 
 // task is one page of a scan: of a range of tokens, or of a partition.
@@ -31,10 +32,10 @@ const (
 // dies, another is asked the same, and no row is lost or doubled.
 type task struct {
 	Scan   int
-	Need   operators.Set
+	Need   eval.Set
 	Range  vnodes.Range
 	After  []byte // CQL's page state
-	Sieves []operators.Sieve
+	Sieves []eval.Sieve
 	Join   *joinTask // that the page goes through; or nil
 	Into   *target   // the shuffle that keeps its rows, on a node that takes part; or nil
 
@@ -45,7 +46,7 @@ type task struct {
 
 // outcome of a task.
 type outcome struct {
-	batches []*operators.Batch
+	batches []*eval.Batch
 	next    []byte // After of the next task; nil: there is none
 	read    int    // rows
 	cached  bool
@@ -68,7 +69,7 @@ type scan struct {
 	cutoff operators.Cutoff // of the tasks that run here
 }
 
-func (q *query) newScan(node *sql.Scan, need operators.Set, where string) *scan {
+func (q *query) newScan(node *sql.Scan, need eval.Set, where string) *scan {
 	s := &scan{query: q, node: node, reads: node.Reads(need)}
 	s.cql = s.planOf(s.selectors(), where)
 	if node.Table.Series != nil {
@@ -110,7 +111,7 @@ func (s *scan) planOf(selectors []string, where string) *plan.Plan {
 
 // reading is how far a scan of all of a table is.
 type reading struct {
-	need  operators.Set
+	need  eval.Set
 	rows  int
 	share float64 // of all tokens
 
@@ -138,7 +139,7 @@ func (r *reading) advance(t *task, o *outcome) {
 func (r *reading) left() float64 { return float64(r.rows) * (1 - r.share) / max(r.share, 1e-9) }
 
 // Scan implements sql.Source.
-func (q *query) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield func(*operators.Batch) bool) {
+func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eval.Batch) bool) {
 	todo, where := q.tasks(x, node)
 	progress := &reading{need: need}
 	if where == node.ByToken() {
@@ -171,13 +172,13 @@ func (q *query) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 	}
 }
 
-func (o *outcome) give(yield func(*operators.Batch) bool) bool {
-	return !slices.ContainsFunc(o.batches, func(b *operators.Batch) bool { return !yield(b) })
+func (o *outcome) give(yield func(*eval.Batch) bool) bool {
+	return !slices.ContainsFunc(o.batches, func(b *eval.Batch) bool { return !yield(b) })
 }
 
 // each runs tasks and those that follow them, and reports whether all were taken. Outcomes are taken in the order of their tasks, and a task begins only when
 // one was taken: that is the back-pressure.
-func (s *scan) each(x *operators.Run, todo []task, complete func(*task), take func(*task, *outcome) bool) bool {
+func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*task, *outcome) bool) bool {
 	type begun struct {
 		task
 		outcome
@@ -220,7 +221,7 @@ func (s *scan) each(x *operators.Run, todo []task, complete func(*task), take fu
 		}
 		b := queue[0]
 		queue = slices.Delete(queue, 0, 1)
-		x.Pace.Wait(func() { operators.Check(<-b.done) })
+		x.Pace.Wait(func() { eval.Check(<-b.done) })
 		s.count(b.outcome)
 		more := flow.note(&b.task, &b.outcome) && take(&b.task, &b.outcome)
 		if b.memory.Reset(); !more {
@@ -243,7 +244,7 @@ func (q *query) count(o outcome) {
 }
 
 // tasks gives the first task of each part of a scan, and their WHERE clause.
-func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where string) {
+func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where string) {
 	if node.Table.Virtual {
 		return []task{{key: [][]byte{}}}, ""
 	}
@@ -251,7 +252,7 @@ func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where stri
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
 		if !node.Sought() {
 			warnings, err := q.exec.GuardPartitions(node.Table.Name, len(keys.Values))
-			operators.Check(err)
+			eval.Check(err)
 			q.warnings.add(warnings)
 		}
 		for _, key := range keys.Values {
@@ -260,7 +261,7 @@ func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where stri
 		return list, keys.Where
 	}
 	if !q.exec.Guardrails().AllowFiltering {
-		operators.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
+		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
 			"restrict the partition key", node.Table.Name)
 	}
 	if node.Table.View != nil { // each of its pages asks the whole ring
@@ -289,7 +290,7 @@ func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 			continue
 		}
 		o, err := s.there(ctx, n, t)
-		if operators.Check(context.Cause(ctx)); err == nil {
+		if eval.Check(context.Cause(ctx)); err == nil {
 			s.remote.Add(1)
 			return o
 		}
@@ -344,7 +345,7 @@ func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 // page is what a task has read.
 type page struct {
 	outcome
-	rows func([]operators.Sieve) operators.Node // gives those that meet the scan's conditions
+	rows func([]eval.Sieve) operators.Node // gives those that meet the scan's conditions
 
 	release func() // if not nil, it may be called when rows is no longer used
 }
@@ -370,7 +371,7 @@ func (s *scan) page(ctx context.Context, t *task) page {
 		p = s.pageOf(s.readPage(ctx, s.scans, s.cql, params))
 	}
 	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) && !s.readsLikeBefore() {
-		operators.Failf("%s was altered, truncated or dropped while it was read; run the query again", s.node.Title())
+		eval.Failf("%s was altered, truncated or dropped while it was read; run the query again", s.node.Title())
 	}
 	return p
 }
@@ -383,16 +384,16 @@ func (s *scan) readsLikeBefore() bool {
 }
 
 // pageOf makes a page of rows whose columns are in the order of s.reads.
-func (s *scan) pageOf(read *operators.Batch, next []byte) page {
+func (s *scan) pageOf(read *eval.Batch, next []byte) page {
 	numbered := s.numbered(read)
-	return page{outcome: outcome{next: next, read: read.N}, rows: func(sieves []operators.Sieve) operators.Node {
+	return page{outcome: outcome{next: next, read: read.N}, rows: func(sieves []eval.Sieve) operators.Node {
 		return &operators.Filter{Input: &operators.Constants{Batch: numbered.Sifted(sieves)}, Where: s.node.Where}
 	}}
 }
 
 // numbered gives the columns that are in the order of s.reads their numbers.
-func (s *scan) numbered(read *operators.Batch) *operators.Batch {
-	numbered := &operators.Batch{N: read.N}
+func (s *scan) numbered(read *eval.Batch) *eval.Batch {
+	numbered := &eval.Batch{N: read.N}
 	for i, c := range s.reads {
 		numbered.Put(c.Index, read.Cols[i])
 	}
@@ -404,15 +405,15 @@ func bounds(r vnodes.Range) [][]byte {
 }
 
 // read gives a page of a SELECT of CQL.
-func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values [][]byte, after []byte) (page *operators.Batch, next []byte) {
+func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values [][]byte, after []byte) (page *eval.Batch, next []byte) {
 	return s.readPage(ctx, x, p, &exec.Params{Values: values, PageSize: pageRows, PageState: after, Keys: s.keys})
 }
 
 // readPage is read for a page of any size. It completes params.
-func (s *scan) readPage(ctx context.Context, x *exec.Executor, p *plan.Plan, params *exec.Params) (page *operators.Batch, next []byte) {
+func (s *scan) readPage(ctx context.Context, x *exec.Executor, p *plan.Plan, params *exec.Params) (page *eval.Batch, next []byte) {
 	params.Level, params.Identity = s.terms.Level, s.terms.Identity
 	params.HasNow, params.NowSeconds, params.Period = true, s.terms.Seconds, s.period()
-	res := operators.Must(x.Run(ctx, p, params))
+	res := eval.Must(x.Run(ctx, p, params))
 	defer res.Release()
 	for i, warning := range res.Warnings { // of collection_sum; CQL's guardrails for pages don't apply to SQL
 		if strings.HasPrefix(warning, plan.WrapWarningPrefix) {
@@ -423,5 +424,5 @@ func (s *scan) readPage(ctx context.Context, x *exec.Executor, p *plan.Plan, par
 	for _, c := range res.Columns {
 		of = append(of, s.node.TypeOf(c))
 	}
-	return &operators.Batch{N: res.RowCount, Cols: operators.Decode(res.Rows, res.RowCount, of)}, res.PageState
+	return &eval.Batch{N: res.RowCount, Cols: eval.Decode(res.Rows, res.RowCount, of)}, res.PageState
 }

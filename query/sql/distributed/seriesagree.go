@@ -8,6 +8,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -55,9 +56,9 @@ func (r *pointsRead) sum(o *oneSeries, since int64) (sum uint64) {
 				sum += h.Row(e.Clustering, e.Fragment)
 			}
 		case p.len() == r.chunk.Rows:
-			sum += operators.Must(r.chunk.Sum(h, o.floor))
+			sum += eval.Must(r.chunk.Sum(h, o.floor))
 		default:
-			sum += operators.Must(r.chunk.SumOf(h, p.from, p.to, o.floor))
+			sum += eval.Must(r.chunk.SumOf(h, p.from, p.to, o.floor))
 		}
 		sum += uint64(p.len())
 	}
@@ -67,9 +68,9 @@ func (r *pointsRead) sum(o *oneSeries, since int64) (sum uint64) {
 // clipped returns the points of a piece from one tick to another. A chunk is left open.
 func (r *pointsRead) clipped(p piece, first, last int64) piece {
 	if p.chunk != nil {
-		operators.Check(r.chunk.Open(p.chunk))
+		eval.Check(r.chunk.Open(p.chunk))
 		from, to, err := r.chunk.Between(first, last)
-		operators.Check(err)
+		eval.Check(err)
 		p.from = max(p.from, from)
 		p.to = max(p.from, min(p.to, to))
 	} else if first != math.MinInt64 || last != math.MaxInt64 {
@@ -113,8 +114,8 @@ func (r *pointsRead) cutOf(o *oneSeries) int64 {
 		if p.chunk == nil {
 			cut = r.tickOf(p.rows[at].Clustering)
 		} else {
-			operators.Check(r.chunk.Open(p.chunk))
-			cut = operators.Must(r.chunk.Times())[p.from+at]
+			eval.Check(r.chunk.Open(p.chunk))
+			cut = eval.Must(r.chunk.Times())[p.from+at]
 		}
 		if left -= n; left == 0 {
 			break
@@ -125,20 +126,20 @@ func (r *pointsRead) cutOf(o *oneSeries) int64 {
 
 // answerPoints answers a pointsRequest.
 func (q *query) answerPoints(ctx context.Context, t *task, req *pointsRequest) *answer {
-	operators.Check(q.check(t))
+	eval.Check(q.check(t))
 	node := q.Scans[t.Scan]
 	r := q.newScan(node, t.Need, node.ByToken()).newPointsRead(ctx, t, req.Key)
 	if r == nil {
-		operators.Fail(errTask)
+		eval.Fail(errTask)
 	}
 	defer r.close()
 	defer r.slabs.release()
 	if q.Cluster.View().Epoch < req.Needs {
-		operators.Failf("this node has a different schema or nodedb version")
+		eval.Failf("this node has a different schema or nodedb version")
 	}
 	r.end, r.given = req.End, true
 	if r.read(req.Ring); r.overflow {
-		operators.Failf("this node has many more points in the page")
+		eval.Failf("this node has many more points in the page")
 	}
 	each, all := r.totals()
 	a := &answer{Same: all == req.Total}
@@ -165,7 +166,7 @@ func (r *pointsRead) reconcile(q *quorum, t *task) bool {
 	var others [][]seriesSums
 	confirmed := false
 	idle(r.ctx, func() {
-		confirmed = r.poll(r.ctx, q, operators.Must(msgpack.Marshal(req)), nil, func(reply *sumsReply) {
+		confirmed = r.poll(r.ctx, q, eval.Must(msgpack.Marshal(req)), nil, func(reply *sumsReply) {
 			if !reply.answer.Same {
 				others = append(others, reply.answer.Series)
 			}
@@ -254,7 +255,7 @@ func (r *pointsRead) reread(o *oneSeries, since int64) bool {
 	if within(newer, o) || within(older, o) && (since == wholly || since <= r.tickOf(older.Clustering)) {
 		return false
 	}
-	values := operators.Must(table.SplitPartitionKey(nil, o.key))
+	values := eval.Must(table.SplitPartitionKey(nil, o.key))
 	first := max(since, r.First)
 	bounded := first != math.MinInt64 || r.Last != math.MaxInt64
 	if bounded {
@@ -273,7 +274,7 @@ func (r *pointsRead) reread(o *oneSeries, since int64) bool {
 }
 
 // counted returns how many rows have the fields that SeriesRead.End asks for.
-func (r *pointsRead) counted(b *operators.Batch) (n int) {
+func (r *pointsRead) counted(b *eval.Batch) (n int) {
 	for i := range b.N {
 		if !slices.ContainsFunc(r.Fields, func(f operators.PointField) bool {
 			return slices.Contains(r.End.Fields, f.ID) && b.Cols[f.Index].Null[i]

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql/colcache"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -54,13 +55,13 @@ func (s *scan) seriesPage(ctx context.Context, t *task) (p page, ok bool) {
 		return page{}, false
 	}
 	var unread error // by this replica: another may have them
-	defer operators.Catch(&unread)
+	defer eval.Catch(&unread)
 	own, values := &task{Scan: s.node.Number, Need: t.Need, Range: t.Range, After: t.After}, t.key
 	var key []byte
 	if t.key == nil {
 		values = bounds(t.Range)
 	} else {
-		key = operators.Must(table.PartitionKeyOf(t.key[:len(table.PartitionKey)]))
+		key = eval.Must(table.PartitionKeyOf(t.key[:len(table.PartitionKey)]))
 		token := vnodes.PartitionToken(key)
 		own.Range = vnodes.Range{Start: token - 1, End: token}
 	}
@@ -85,7 +86,7 @@ func (s *scan) seriesPage(ctx context.Context, t *task) (p page, ok bool) {
 		p.next = exec.PageStateAt(s.cql, table, values, r.end, sawRow)
 	}
 	p.release = r.slabs.release
-	p.rows = func(sieves []operators.Sieve) operators.Node {
+	p.rows = func(sieves []eval.Sieve) operators.Node {
 		sifted := *points
 		sifted.Sieves = sieves
 		return &sifted
@@ -96,14 +97,14 @@ func (s *scan) seriesPage(ctx context.Context, t *task) (p page, ok bool) {
 // read gathers the page. It fails where the replica would refuse a read under a ring.
 func (r *pointsRead) read(ring uint64) {
 	spec := &storage.ReadSpec{Storage: r.node.Table.Storage, Range: r.tokens}
-	operators.Check(r.Readable(ring, spec))
+	eval.Check(r.Readable(ring, spec))
 	if r.End == nil || r.after != nil || r.end != nil || r.key != nil || len(r.OfKey) > 0 ||
 		r.First != math.MinInt64 || r.Last != math.MaxInt64 || r.BlockBytes == 0 || !fault.ColumnCache.Allowed() {
 		r.gather()
 	} else {
 		r.gatherEnds()
 	}
-	operators.Check(r.Readable(ring, spec))
+	eval.Check(r.Readable(ring, spec))
 }
 
 // gatherEnds is gather for the ends of all series of a range. It keeps them in the columnar cache's memory until the
@@ -115,7 +116,7 @@ func (r *pointsRead) gatherEnds() {
 	key := colcache.Key{
 		Table: table.Storage, Epoch: table.Epoch, Tokens: r.tokens, After: fmt.Sprint("ends", *r.End, r.Time != nil),
 	}
-	version := operators.Must(r.Version(table.Storage, r.tokens))
+	version := eval.Must(r.Version(table.Storage, r.tokens))
 	if b := r.blocks.Get(key); b != nil && b.Version == version {
 		kept := series.Batch{Sections: b.Next[b.Rows:]}
 		all, pieces, rows := make([]oneSeries, b.Rows), make([]piece, b.Rows), make([]row.Entry, 0, b.Rows)
@@ -180,7 +181,7 @@ func (r *pointsRead) valueIn(x *row.Index, id row.ColumnID) []byte {
 // encoder collects rows in CQL's form, with some of the columns that a scan reads.
 type encoder struct {
 	*pointsRead
-	columns operators.Set
+	columns eval.Set
 
 	keyValues, clustering [][]byte
 	static                row.Index
@@ -193,8 +194,8 @@ type encoder struct {
 
 // enter begins a series, and reports whether its static row is live.
 func (e *encoder) enter(o *oneSeries) bool {
-	e.of, e.keyValues = o, operators.Must(e.node.Table.SplitPartitionKey(e.keyValues[:0], o.key))
-	e.static = operators.Must(row.DecodeHeader(o.header)).Static.Index()
+	e.of, e.keyValues = o, eval.Must(e.node.Table.SplitPartitionKey(e.keyValues[:0], o.key))
+	e.static = eval.Must(row.DecodeHeader(o.header)).Static.Index()
 	return e.isLive(&e.static)
 }
 
@@ -225,27 +226,27 @@ func (e *encoder) add(clustering []byte, cells *row.Index) {
 			value = e.valueIn(cells, c.ID)
 		default:
 			if len(e.clustering) == 0 {
-				e.clustering = operators.Must(e.node.Table.SplitClustering(e.clustering, clustering))
+				e.clustering = eval.Must(e.node.Table.SplitClustering(e.clustering, clustering))
 			}
 			value = e.clustering[c.Position]
 		}
 		e.encoded = types.AppendElement(e.encoded, value)
 	}
 	if e.n++; constants > maxConstantBytes {
-		operators.Failf("the key and the static columns of a series have more than %d bytes", maxConstantBytes)
+		eval.Failf("the key and the static columns of a series have more than %d bytes", maxConstantBytes)
 	}
 }
 
 // take returns the rows that were added since the last call.
-func (e *encoder) take() *operators.Batch {
+func (e *encoder) take() *eval.Batch {
 	of, indexes := make([]*types.Type, 0, len(e.reads)), make([]int, 0, len(e.reads))
 	for _, c := range e.reads {
 		if e.columns.Has(c.Index) {
 			of, indexes = append(of, c.Type), append(indexes, c.Index)
 		}
 	}
-	b := &operators.Batch{N: e.n}
-	for i, v := range slices.Backward(operators.Decode(e.encoded, e.n, of)) {
+	b := &eval.Batch{N: e.n}
+	for i, v := range slices.Backward(eval.Decode(e.encoded, e.n, of)) {
 		b.Put(indexes[i], v)
 	}
 	e.encoded, e.n = e.encoded[:0], 0
@@ -253,7 +254,7 @@ func (e *encoder) take() *operators.Batch {
 }
 
 // constantsOf returns a row for each of some series.
-func (r *pointsRead) constantsOf(list []*oneSeries) *operators.Batch {
+func (r *pointsRead) constantsOf(list []*oneSeries) *eval.Batch {
 	e := encoder{pointsRead: r, columns: r.Constants, expected: len(list)}
 	for _, o := range list {
 		e.enter(o)
@@ -269,7 +270,7 @@ type assembler struct {
 	cells      row.Index
 	withChunks []*oneSeries
 	suffix     string // of the last chunk, and its columns:
-	further    *operators.Batch
+	further    *eval.Batch
 }
 
 // points returns the operator of the page's rows. sawRow says whether the series in which the page begins has had a
@@ -314,7 +315,7 @@ func (a *assembler) flush() {
 	}
 }
 
-func (a *assembler) addBatch(b *operators.Batch) {
+func (a *assembler) addBatch(b *eval.Batch) {
 	if b != nil && b.N > 0 {
 		a.flush()
 		a.parts = append(a.parts, operators.Part{Rows: b})
@@ -348,7 +349,7 @@ func (a *assembler) furtherOf(p piece) bool {
 	if a.Further.Empty() {
 		return true
 	}
-	operators.Check(a.chunk.Open(p.chunk))
+	eval.Check(a.chunk.Open(p.chunk))
 	suffix, same := a.chunk.Suffix()
 	if !same || a.node.Table.Clustering[0].Type.Kind == types.Timeuuid {
 		return false

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -35,7 +35,7 @@ type pointsRead struct {
 	*scan
 	*sql.SeriesRead
 	ctx    context.Context
-	x      *operators.Run
+	x      *eval.Run
 	memory budget.Meter
 	chunk  series.Chunk
 	slabs  slabs
@@ -63,8 +63,8 @@ type oneSeries struct {
 	onlyEnd     bool // its pieces are only the points that SeriesRead.End asks for
 
 	// Set if replicas differ:
-	reread   *operators.Batch // the points from some tick on, in place of the pieces'
-	replaced bool             // reread is all of the series
+	reread   *eval.Batch // the points from some tick on, in place of the pieces'
+	replaced bool        // reread is all of the series
 }
 
 // piece is rows, or else the rows [from, to) of a chunk whose rows are all plain and live.
@@ -102,19 +102,19 @@ func (r *pointsRead) fullness() int {
 
 func (r *pointsRead) charge(bytes int) {
 	r.bytes += bytes
-	operators.Check(r.memory.Charge(bytes))
+	eval.Check(r.memory.Charge(bytes))
 }
 
 // open calls f with a scan of the replica.
 func (r *pointsRead) open(spec storage.SeriesSpec, f func(*storage.SeriesScan)) {
 	spec.Storage = r.node.Table.Storage
-	scan := operators.Must(r.OpenSeries(r.ctx, &spec))
+	scan := eval.Must(r.OpenSeries(r.ctx, &spec))
 	var err error
 	func() {
 		defer func() { err = scan.Close() }()
 		f(scan)
 	}()
-	operators.Check(err)
+	eval.Check(err)
 }
 
 // gather reads the page.
@@ -180,7 +180,7 @@ func compareSeries(a vnodes.Token, aKey []byte, b vnodes.Token, bKey []byte) int
 // wants reports whether a series may have rows that meet the conditions.
 func (r *pointsRead) wants(key []byte) bool {
 	r.x.Pace.Rest()
-	operators.Check(context.Cause(r.ctx))
+	eval.Check(context.Cause(r.ctx))
 	return len(r.OfKey) == 0 || r.x.MayHold(r.OfKey, r.constantsOf([]*oneSeries{{key: key}}))
 }
 
@@ -237,9 +237,9 @@ func (r *pointsRead) takeAll(scan *storage.SeriesScan, o *oneSeries) {
 		}
 		p := piece{rows: scan.Piece.Rows, chunk: scan.Piece.Chunk}
 		if p.chunk != nil {
-			operators.Check(r.chunk.Open(p.chunk))
+			eval.Check(r.chunk.Open(p.chunk))
 			from, to, err := r.chunk.Between(first, last)
-			if operators.Check(err); from == to {
+			if eval.Check(err); from == to {
 				continue
 			}
 			p.from, p.to = from, to
@@ -278,7 +278,7 @@ func (r *pointsRead) needed(whole []byte) []byte {
 		return whole
 	}
 	part, ok, err := r.chunk.AppendOnly(r.copied[:0], r.fields)
-	if operators.Check(err); !ok {
+	if eval.Check(err); !ok {
 		return whole
 	}
 	r.copied = part
@@ -312,7 +312,7 @@ func (r *pointsRead) isPlain() bool {
 	if int(t.NextColumn)-1 == len(t.Statics)+len(t.Regulars) {
 		return true
 	}
-	marker := operators.Must(r.chunk.Column(row.Marker)) // a row may have only dropped columns
+	marker := eval.Must(r.chunk.Column(row.Marker)) // a row may have only dropped columns
 	return marker != nil && marker.Nulls == nil
 }
 
@@ -321,9 +321,9 @@ func (r *pointsRead) rowsOf(o *oneSeries, p piece) []row.Entry {
 	if p.chunk == nil {
 		return p.rows
 	}
-	operators.Check(r.chunk.Open(p.chunk))
+	eval.Check(r.chunk.Open(p.chunk))
 	rows, _, err := r.chunk.AppendRows(nil, nil, p.from, p.to, o.floor)
-	operators.Check(err)
+	eval.Check(err)
 	return rows
 }
 
@@ -356,9 +356,9 @@ pieces:
 	for scan.NextPiece() {
 		p, distinct := piece{rows: scan.Piece.Rows, chunk: scan.Piece.Chunk}, len(r.node.Table.Clustering) == 1
 		if p.chunk != nil {
-			operators.Check(r.chunk.Open(p.chunk))
+			eval.Check(r.chunk.Open(p.chunk))
 			from, to, err := r.chunk.Between(r.First, r.Last)
-			operators.Check(err)
+			eval.Check(err)
 			p.from, p.to = from, to
 		}
 		for n := range p.len() {
@@ -405,7 +405,7 @@ func (r *pointsRead) rowAt(o *oneSeries, p *piece, n int) row.Entry {
 		return row.Entry{Clustering: bytes.Clone(p.rows[n].Clustering), Fragment: bytes.Clone(p.rows[n].Fragment)}
 	}
 	rows, _, err := r.chunk.AppendRow(nil, make([]byte, 0, 2*r.chunk.RowBytes/r.chunk.Rows), p.from+n, o.floor)
-	operators.Check(err)
+	eval.Check(err)
 	return rows[0]
 }
 

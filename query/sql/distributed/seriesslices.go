@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // A task costs as much as many thousand points of a chunk. So a scan of a series table has as many slices as the last
@@ -18,7 +18,7 @@ const (
 )
 
 // sliceBitsOf says into how many slices a scan cuts the ring: 2 to the power of the result.
-func (q *query) sliceBitsOf(x *operators.Run, node *sql.Scan) int {
+func (q *query) sliceBitsOf(x *eval.Run, node *sql.Scan) int {
 	id := node.Table.Storage
 	if q.private || node.Table.Series == nil && q.small[id%smallTables].Load() == uint32(id) {
 		return 0
@@ -29,14 +29,14 @@ func (q *query) sliceBitsOf(x *operators.Run, node *sql.Scan) int {
 	return sliceBits
 }
 
-func (q *query) noteSeriesScan(x *operators.Run, node *sql.Scan, rows int) {
+func (q *query) noteSeriesScan(x *eval.Run, node *sql.Scan, rows int) {
 	if noted, aSlice := q.seriesBitsOf(x, node); noted != nil {
 		noted.Store(uint32(1 + min(sliceBits, bits.Len(uint(rows/aSlice)))))
 	}
 }
 
 // seriesBitsOf returns nil unless a scan can read chunks. Tables may share a place, which only costs time.
-func (q *query) seriesBitsOf(x *operators.Run, node *sql.Scan) (noted *atomic.Uint32, rowsASlice int) {
+func (q *query) seriesBitsOf(x *eval.Run, node *sql.Scan) (noted *atomic.Uint32, rowsASlice int) {
 	r := node.SeriesRead(x, nil)
 	if r == nil {
 		return nil, 0

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -135,17 +136,17 @@ func (q *query) Substitute(n operators.Node) operators.Node {
 	if _, isJoin := n.(*sql.Join); s == nil || isJoin { // Move is asked about joins
 		return n
 	}
-	return &operators.Feed{Give: func(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
-		var result operators.Rows
+	return &operators.Feed{Give: func(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+		var result eval.Rows
 		input := &operators.Feed{Columns: operators.Outputs(s.Inputs[0])}
-		input.Give = func(x *operators.Run, columns operators.Set, yield func(*operators.Batch) bool) {
+		input.Give = func(x *eval.Run, columns eval.Set, yield func(*eval.Batch) bool) {
 			next, stop := iter.Pull(operators.RowsOf(x, s.Inputs[0], columns))
 			defer stop()
 			first, rows := q.sample(s, next)
 			if len(first) == 0 {
 				return
 			}
-			all := func(yield func(*operators.Batch) bool) {
+			all := func(yield func(*eval.Batch) bool) {
 				for _, b := range first {
 					if !yield(b) {
 						return
@@ -167,11 +168,11 @@ func (q *query) Substitute(n operators.Node) operators.Node {
 
 // sample takes the first batch of an input. The first range may be a sliver of the ring, whose few rows tell nothing
 // about the rest, so it takes a second one then.
-func (q *query) sample(s *sql.Shuffle, next func() (*operators.Batch, bool)) (first []*operators.Batch, rows int) {
+func (q *query) sample(s *sql.Shuffle, next func() (*eval.Batch, bool)) (first []*eval.Batch, rows int) {
 	for b, ok := next(); ok; b, ok = next() {
 		first, rows = append(first, b), rows+b.N
 		f := q.flows[s.Paged(0)]
-		if len(first) == 2 || f == nil || f.share >= sliver || q.ShuffleRows == ShuffleAll || f.rows >= operators.BatchRows {
+		if len(first) == 2 || f == nil || f.share >= sliver || q.ShuffleRows == ShuffleAll || f.rows >= eval.BatchRows {
 			break
 		}
 	}
@@ -179,7 +180,7 @@ func (q *query) sample(s *sql.Shuffle, next func() (*operators.Batch, bool)) (fi
 }
 
 // shuffleJoin is shuffle for a join that does not move now.
-func (q *query) shuffleJoin(x *operators.Run, j *sql.Join, need operators.Set, inputs []operators.Input) operators.Rows {
+func (q *query) shuffleJoin(x *eval.Run, j *sql.Join, need eval.Set, inputs []operators.Input) eval.Rows {
 	s := q.shuffleOf(j)
 	if s == nil || q.ShuffleRows != ShuffleAll && q.mayMoveLater(j, inputs) {
 		return nil
@@ -230,7 +231,7 @@ func (q *query) stagesFor(s *sql.Shuffle, inputs []operators.Input) (stages []sq
 
 // shuffle returns nil if the operator had better go on here, and has then read nothing of the inputs. Otherwise it has
 // used them up, and returns the operator's rows: those of the shuffle, or of a new run if the shuffle has failed.
-func (q *query) shuffle(x *operators.Run, s *sql.Shuffle, need operators.Set, inputs []operators.Input) operators.Rows {
+func (q *query) shuffle(x *eval.Run, s *sql.Shuffle, need eval.Set, inputs []operators.Input) eval.Rows {
 	stages, rows := q.stagesFor(s, inputs)
 	if stages == nil || !fault.Shuffle.Take() {
 		return nil
@@ -245,7 +246,7 @@ func (q *query) shuffle(x *operators.Run, s *sql.Shuffle, need operators.Set, in
 		return nil
 	}
 	result, err := a.run(x, stages, rows, need, inputs)
-	if operators.Check(context.Cause(x.Ctx)); err == nil {
+	if eval.Check(context.Cause(x.Ctx)); err == nil {
 		q.ShuffleStats.Done.Add(1)
 		state.summary = a.summary()
 		return result
@@ -256,7 +257,7 @@ func (q *query) shuffle(x *operators.Run, s *sql.Shuffle, need operators.Set, in
 	state.failures, state.why = state.failures+1, err
 	state.givenUp = !lost || state.failures == maxAttempts
 	q.Logger.Debug("a shuffle failed; running its operator again", "why", err, "on_this_node", state.givenUp)
-	return func(yield func(*operators.Batch) bool) { q.Substitute(s.Of).Rows(x, need, yield) }
+	return func(yield func(*eval.Batch) bool) { q.Substitute(s.Of).Rows(x, need, yield) }
 }
 
 // explainShuffles returns a line of EXPLAIN ANALYZE for each operator that was shuffled.
@@ -266,9 +267,9 @@ func (q *query) explainShuffles() (lines []string) {
 		if state == nil || state.summary == "" && state.failures == 0 {
 			continue
 		}
-		line := "Shuffle by (" + operators.List(s.Keys) + "): " + state.summary
+		line := "Shuffle by (" + eval.List(s.Keys) + "): " + state.summary
 		if state.givenUp {
-			line = "Shuffle by (" + operators.List(s.Keys) + "): given up"
+			line = "Shuffle by (" + eval.List(s.Keys) + "): given up"
 		}
 		if state.failures > 0 {
 			line += fmt.Sprintf("; failed attempts: %d (%v)", state.failures, state.why)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 )
@@ -64,7 +65,7 @@ type written struct {
 	rows  int
 }
 
-func (q *query) newAttempt(x *operators.Run, s *sql.Shuffle) *attempt {
+func (q *query) newAttempt(x *eval.Run, s *sql.Shuffle) *attempt {
 	a := &attempt{query: q, of: s}
 	_, _ = rand.Read(a.id[:]) // it never fails
 	a.ctx, a.fail = context.WithCancelCause(x.Ctx)
@@ -125,7 +126,7 @@ func (a *attempt) must(i int, req *shuffleRequest) *shuffleAnswer {
 		err = errors.New(reply.Failure)
 	}
 	if err != nil {
-		operators.Failf("node %s: %w", a.members[i].Address, err)
+		eval.Failf("node %s: %w", a.members[i].Address, err)
 	}
 	return reply
 }
@@ -159,12 +160,12 @@ func (a *attempt) close() {
 }
 
 // run returns the operator's rows, or why the attempt has failed. An error of an input is that of the query.
-func (a *attempt) run(x *operators.Run, stages []sql.Stage, rows float64, need operators.Set, inputs []operators.Input) (operators.Rows, error) {
+func (a *attempt) run(x *eval.Run, stages []sql.Stage, rows float64, need eval.Set, inputs []operators.Input) (eval.Rows, error) {
 	a.partitions, a.stages = min(max(2*a.cores(), int(rows/partitionRows)), maxPartitions), len(stages)
 	var result *written
 	for n, stage := range stages {
 		var from []*written
-		var have operators.Set
+		var have eval.Set
 		for place, i := range stage.Inputs {
 			in := result
 			if i >= 0 {
@@ -194,7 +195,7 @@ func (a *attempt) cores() (n int) {
 }
 
 // target describes a stream that a stage reads as its input at some place.
-func (a *attempt) target(stream int, columns operators.Set, stage sql.Stage, place int) *target {
+func (a *attempt) target(stream int, columns eval.Set, stage sql.Stage, place int) *target {
 	t := &target{ID: a.id, Shuffle: a.of.Number, Stream: stream, Columns: columns, Partitions: 1}
 	if place < len(stage.Keys) {
 		t.Keys, t.Partitions = stage.Keys[place], a.partitions
@@ -203,7 +204,7 @@ func (a *attempt) target(stream int, columns operators.Set, stage sql.Stage, pla
 }
 
 // fill has the further tasks of an input keep their rows, and keeps here those that reach the coordinator.
-func (a *attempt) fill(x *operators.Run, into *target, rows operators.Rows) {
+func (a *attempt) fill(x *eval.Run, into *target, rows eval.Rows) {
 	if a.ctx.Err() != nil {
 		return
 	}
@@ -225,7 +226,7 @@ func (a *attempt) fill(x *operators.Run, into *target, rows operators.Rows) {
 }
 
 // seal ends a stream on all members (S2). The sizes are valid only if the attempt has not failed.
-func (a *attempt) seal(x *operators.Run, t *target) *written {
+func (a *attempt) seal(x *eval.Run, t *target) *written {
 	w, spilled := &written{target: t, sizes: make([][]operators.Size, len(a.members))}, atomic.Int64{}
 	if a.ctx.Err() != nil {
 		return w
@@ -234,7 +235,7 @@ func (a *attempt) seal(x *operators.Run, t *target) *written {
 		a.together(len(a.members), func(i int) {
 			reply := a.must(i, &shuffleRequest{Seal: t})
 			if len(reply.Sizes) != t.Partitions {
-				operators.Fail(errMiscounted)
+				eval.Fail(errMiscounted)
 			}
 			w.sizes[i] = reply.Sizes
 			spilled.Add(reply.Spilled)
@@ -346,7 +347,7 @@ func (a *attempt) compute(parts []*shufflePart) {
 }
 
 // collect brings the result to the coordinator, so that no failure can come between its rows (S1).
-func (a *attempt) collect(x *operators.Run, result *written) (operators.Rows, error) {
+func (a *attempt) collect(x *eval.Run, result *written) (eval.Rows, error) {
 	if a.ctx.Err() != nil {
 		return nil, context.Cause(a.ctx)
 	}
@@ -364,7 +365,7 @@ func (a *attempt) collect(x *operators.Run, result *written) (operators.Rows, er
 		store.Close()
 		return nil, context.Cause(a.ctx)
 	}
-	return func(yield func(*operators.Batch) bool) {
+	return func(yield func(*eval.Batch) bool) {
 		defer store.Close()
 		defer closed()
 		for at, end := 0, store.Seal(0, 1)[0].Chunks; at < end; at++ {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -49,7 +50,7 @@ type target struct {
 	ID         joinID
 	Shuffle    int // in Statement.Shuffles
 	Stream     int
-	Columns    operators.Set
+	Columns    eval.Set
 	Keys       []int // in Shuffle.Keys
 	Partitions int
 }
@@ -66,7 +67,7 @@ type shufflePart struct {
 // source is one input of a part.
 type source struct {
 	Stream, Partition int
-	Columns           operators.Set
+	Columns           eval.Set
 	Spans             []span
 
 	size operators.Size // known to the coordinator only
@@ -78,7 +79,7 @@ type span struct {
 	From, To int
 }
 
-func (t *target) keys(s *sql.Shuffle) (list []*operators.Expr) {
+func (t *target) keys(s *sql.Shuffle) (list []*eval.Expr) {
 	for _, k := range t.Keys {
 		list = append(list, s.Keys[k])
 	}
@@ -88,19 +89,19 @@ func (t *target) keys(s *sql.Shuffle) (list []*operators.Expr) {
 // shuffleFor returns a target's shuffle, or fails if the target names what the statement doesn't have.
 func (q *query) shuffleFor(t *target) *sql.Shuffle {
 	if t == nil || t.Shuffle < 0 || t.Shuffle >= len(q.Shuffles) {
-		operators.Fail(errTask)
+		eval.Fail(errTask)
 	}
 	s := q.Shuffles[t.Shuffle]
 	if t.check(); slices.ContainsFunc(t.Keys, func(k int) bool { return k < 0 || k >= len(s.Keys) }) ||
-		!operators.ColumnsOf(t.keys(s)...).In(t.Columns) {
-		operators.Fail(errTask)
+		!eval.ColumnsOf(t.keys(s)...).In(t.Columns) {
+		eval.Fail(errTask)
 	}
 	return s
 }
 
 func (t *target) check() {
 	if t.Stream < 0 || t.Stream >= 2*sql.MaxParts || t.Partitions < 1 || t.Partitions > maxPartitions {
-		operators.Fail(errTask)
+		eval.Fail(errTask)
 	}
 }
 
@@ -119,11 +120,11 @@ type leases struct {
 	byID map[joinID]*lease
 }
 
-func (l *leases) open(life context.Context, id joinID, pool *operators.Pool) {
+func (l *leases) open(life context.Context, id joinID, pool *eval.Pool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byID[id] != nil || len(l.byID) == maxLeases {
-		operators.Failf("the node cannot take part in more shuffles")
+		eval.Failf("the node cannot take part in more shuffles")
 	}
 	if l.byID == nil {
 		l.byID = map[joinID]*lease{}
@@ -141,7 +142,7 @@ func (l *leases) find(id joinID) *lease {
 func (l *leases) must(id joinID) *lease {
 	found := l.find(id)
 	if found == nil {
-		operators.Fail(errNoLease)
+		eval.Fail(errNoLease)
 	}
 	return found
 }
@@ -219,7 +220,7 @@ func (r *Runner) serveShuffle(ctx context.Context, req *shuffleRequest, planned 
 		a.Sizes, a.Spilled = l.store.Seal(req.Seal.Stream, req.Seal.Partitions), l.store.Spilled()
 	case req.Read != nil:
 		if len(req.Read.Spans) != 1 {
-			operators.Fail(errTask)
+			eval.Fail(errTask)
 		}
 		a.Chunks = l.store.Read(req.Read.Stream, req.Read.Partition, req.Read.Spans[0].From, req.Read.Spans[0].To, readBytes)
 	default:
@@ -233,19 +234,19 @@ func (r *Runner) serveShuffle(ctx context.Context, req *shuffleRequest, planned 
 
 // keep moves the rows of a task into the shuffle that it names, if this node takes part. A failure is that of the
 // shuffle, not of the task: the node can still run the tasks of the operator's next run.
-func (q *query) keep(of *operators.Run, t *task, o *outcome) {
+func (q *query) keep(of *eval.Run, t *task, o *outcome) {
 	if t.Into == nil || len(o.batches) == 0 {
 		return
 	}
 	s, l := q.shuffleFor(t.Into), q.leases.find(t.Into.ID)
 	if t.Into.Stream >= len(s.Inputs) || s.Paged(t.Into.Stream) == nil {
-		operators.Fail(errTask)
+		eval.Fail(errTask)
 	}
 	if l == nil {
 		return
 	}
 	batches := o.batches
-	page := &operators.Feed{Columns: t.gives(), Give: func(_ *operators.Run, _ operators.Set, yield func(*operators.Batch) bool) {
+	page := &operators.Feed{Columns: t.gives(), Give: func(_ *eval.Run, _ eval.Set, yield func(*eval.Batch) bool) {
 		(&outcome{batches: batches}).give(yield)
 	}}
 	o.batches = nil
@@ -264,8 +265,8 @@ func (q *query) keep(of *operators.Run, t *task, o *outcome) {
 	}
 }
 
-func (q *query) rowsFor(x *operators.Run, n operators.Node, into *target) operators.Rows {
-	operators.Check(covers(operators.Outputs(n), into.Columns))
+func (q *query) rowsFor(x *eval.Run, n operators.Node, into *target) eval.Rows {
+	eval.Check(covers(operators.Outputs(n), into.Columns))
 	return operators.RowsOf(x, n, into.Columns)
 }
 
@@ -274,12 +275,12 @@ func (q *query) rowsFor(x *operators.Run, n operators.Node, into *target) operat
 func (q *query) computePart(ctx context.Context, l *lease, p *shufflePart) (rows int) {
 	s := q.shuffleFor(p.Into)
 	var inputs []operators.Node
-	var columns []operators.Set
+	var columns []eval.Set
 	for _, from := range p.Sources {
 		inputs, columns = append(inputs, q.feed(p.Into.ID, from)), append(columns, from.Columns)
 	}
 	if !s.Accepts(columns, p.Last) || p.Largest < 0 || p.Largest >= len(p.Sources) {
-		operators.Fail(errTask)
+		eval.Fail(errTask)
 	}
 	account := q.Pool.Memory.Open()
 	defer account.Close()
@@ -292,7 +293,7 @@ func (q *query) computePart(ctx context.Context, l *lease, p *shufflePart) (rows
 	keys := p.Into.keys(s)
 	for b := range q.rowsFor(x, s.Part(inputs, p.Largest, p.Last), p.Into) {
 		if rows += b.N; rows > p.MaxRows {
-			operators.Fail(errGrowth)
+			eval.Fail(errGrowth)
 		}
 		l.store.Add(x, p.Into.Stream, p.Into.Partitions, b, p.Into.Columns, keys)
 	}
@@ -303,7 +304,7 @@ func (q *query) computePart(ctx context.Context, l *lease, p *shufflePart) (rows
 // feed returns an operator with the rows of a source. It asks for more only when they were taken: that is the
 // back-pressure.
 func (q *query) feed(id joinID, from source) operators.Node {
-	return &operators.Feed{Columns: from.Columns, Give: func(x *operators.Run, _ operators.Set, yield func(*operators.Batch) bool) {
+	return &operators.Feed{Columns: from.Columns, Give: func(x *eval.Run, _ eval.Set, yield func(*eval.Batch) bool) {
 		for _, s := range from.Spans {
 			for s.From < s.To {
 				var chunks []operators.Chunk
@@ -320,15 +321,15 @@ func (q *query) feed(id joinID, from source) operators.Node {
 func (q *query) readSpan(ctx context.Context, id joinID, from source, s *span) []operators.Chunk {
 	n, ok := q.Cluster.View().Ring.Node(s.Node)
 	if !ok {
-		operators.Fail(errNoLease)
+		eval.Fail(errNoLease)
 	}
 	from.Spans = []span{*s}
 	reply, err := q.askMember(ctx, n, &shuffleRequest{ID: id, Read: &from})
 	if err != nil {
-		operators.Failf("cannot read shuffled rows from %s: %w", n.Address, err)
+		eval.Failf("cannot read shuffled rows from %s: %w", n.Address, err)
 	}
 	if len(reply.Chunks) == 0 || len(reply.Chunks) > s.To-s.From {
-		operators.Fail(errMiscounted)
+		eval.Fail(errMiscounted)
 	}
 	if s.From += len(reply.Chunks); n.ID != q.Self {
 		for _, c := range reply.Chunks {
@@ -340,10 +341,10 @@ func (q *query) readSpan(ctx context.Context, id joinID, from source, s *span) [
 }
 
 // giveChunks decodes chunks, and reports whether more rows are wanted.
-func (q *query) giveChunks(chunks []operators.Chunk, columns operators.Set, yield func(*operators.Batch) bool) bool {
+func (q *query) giveChunks(chunks []operators.Chunk, columns eval.Set, yield func(*eval.Batch) bool) bool {
 	types := q.TypesOf(columns)
 	for _, c := range chunks {
-		if o := (outcome{batches: operators.DecodeColumns(c.Data, columns.List(), types)}); !o.give(yield) {
+		if o := (outcome{batches: eval.DecodeColumns(c.Data, columns.List(), types)}); !o.give(yield) {
 			return false
 		}
 	}

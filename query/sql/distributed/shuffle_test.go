@@ -5,12 +5,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
 func TestLeaseEndsWithoutItsCoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &Runner{Options: Options{Pool: &operators.Pool{Query: 1 << 20, Total: 1 << 20}}}
+		r := &Runner{Options: Options{Pool: &eval.Pool{Query: 1 << 20, Total: 1 << 20}}}
 		r.leases.open(t.Context(), joinID{1}, r.Pool)
 		l := r.leases.must(joinID{1})
 		l.store.AddChunks(0, []operators.Chunk{{Rows: 1, Data: make([]byte, 1000)}})

@@ -5,14 +5,14 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-// SpillTo gives a operators.Pool's Create, and removes what an earlier process has left in the folder. room fails when the disk is needed for the tables.
-func SpillTo(fs disk.FS, dir string, room func() error) (func() (operators.File, error), error) {
+// SpillTo gives a eval.Pool's Create, and removes what an earlier process has left in the folder. room fails when the disk is needed for the tables.
+func SpillTo(fs disk.FS, dir string, room func() error) (func() (eval.File, error), error) {
 	var files atomic.Int64
-	create := func() (operators.File, error) {
+	create := func() (eval.File, error) {
 		if err := fs.MkdirAll(dir, 0o700); err != nil {
 			return nil, err
 		}
@@ -30,7 +30,7 @@ func SpillTo(fs disk.FS, dir string, room func() error) (func() (operators.File,
 }
 
 type spillFile struct {
-	operators.File
+	eval.File
 	fs   disk.FS
 	name string
 	room func() error

@@ -5,7 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -14,14 +14,14 @@ import (
 
 // bind checks a request's parameters, and returns them as values of their markers' types, with the time in seconds.
 func (r *Runner) bind(p *plan.Plan, params *exec.Params) (values [][]byte, seconds int64, err error) {
-	if !slices.ContainsFunc(p.Markers, func(m plan.ColumnSpec) bool { return operators.IsRecoded(m.Type) }) {
+	if !slices.ContainsFunc(p.Markers, func(m plan.ColumnSpec) bool { return eval.IsRecoded(m.Type) }) {
 		return r.exec.Bind(p, params)
 	}
 	if params.SQLValues { // the server has made these values itself, and CQL's checks don't know them
 		unchecked := *p
 		unchecked.Markers = slices.Clone(p.Markers)
 		for i, m := range p.Markers {
-			if operators.IsRecoded(m.Type) {
+			if eval.IsRecoded(m.Type) {
 				unchecked.Markers[i].Type = types.BlobType
 			}
 		}
@@ -32,7 +32,7 @@ func (r *Runner) bind(p *plan.Plan, params *exec.Params) (values [][]byte, secon
 	}
 	values = slices.Clone(values)
 	for i, m := range p.Markers {
-		if values[i], err = operators.FromStored(m.Type, values[i]); err != nil {
+		if values[i], err = eval.FromStored(m.Type, values[i]); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -40,11 +40,11 @@ func (r *Runner) bind(p *plan.Plan, params *exec.Params) (values [][]byte, secon
 }
 
 // forClient returns result columns as the query's client reads them.
-func (q *query) forClient(columns []*operators.Vector) []*operators.Vector {
+func (q *query) forClient(columns []*eval.Vector) []*eval.Vector {
 	if q.sqlValues {
 		return columns
 	}
-	stored := make([]*operators.Vector, len(columns))
+	stored := make([]*eval.Vector, len(columns))
 	for i, v := range columns {
 		stored[i] = v.Stored()
 	}

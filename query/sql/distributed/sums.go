@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/query/sql/colcache"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -197,7 +197,7 @@ func (m *summer) sum(r vnodes.Range, closed bool) {
 		open.hash, open.items, ofToken, all = open.hash+hash, open.items+1, ofToken+1, all+1
 	}
 	for reader.Reset(m.read(r, nil)); ; {
-		switch operators.Must(reader.Next()) {
+		switch eval.Must(reader.Next()) {
 		case row.PagePartition:
 			if all > 0 && reader.Token == open.end && slices.Equal(reader.Key, key) {
 				continue // the previous page ended in it, and had its header
@@ -248,9 +248,9 @@ func (r *Runner) sumsOf(ctx context.Context, req *sumsRequest) sums {
 	view, spec := r.Cluster.View(), storage.ReadSpec{Storage: req.Storage, Range: req.Tokens}
 	table, exists := view.Catalog.TableByStorage(req.Storage)
 	if req.Format != sumsFormat || req.Tokens.Start >= req.Tokens.End || !exists || view.Epoch < req.Needs {
-		operators.Failf("this node has a different schema or nodedb version")
+		eval.Failf("this node has a different schema or nodedb version")
 	}
-	operators.Check(r.Readable(req.Ring, &spec))
+	eval.Check(r.Readable(req.Ring, &spec))
 	// Purging hides tombstones without a write, so sums hold for one horizon.
 	horizon := view.Horizons.Of(req.Storage).Needs()
 	key := colcache.Key{
@@ -270,7 +270,7 @@ func (r *Runner) sumsOf(ctx context.Context, req *sumsRequest) sums {
 		}}
 		s = m.refresh(s, req.Tokens, changed, req.Run)
 	}
-	operators.Check(r.Readable(req.Ring, &spec))
+	eval.Check(r.Readable(req.Ring, &spec))
 	r.putSums(key, s, version)
 	return s
 }
@@ -296,9 +296,9 @@ func (r *Runner) ownPage(ctx context.Context, req *sumsRequest, tokens vnodes.Ra
 	})
 	select {
 	case err := <-done:
-		operators.Check(err)
+		eval.Check(err)
 	case <-ctx.Done():
-		operators.Fail(context.Cause(ctx))
+		eval.Fail(context.Cause(ctx))
 	}
 	r.stats.SummedBytes.Add(int64(len(page)))
 	return page

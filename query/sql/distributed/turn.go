@@ -3,13 +3,13 @@ package distributed
 import (
 	"context"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // turn is a task's place among the node's workers. The task's context carries it.
 type turn struct {
 	workers *workers
-	pace    operators.Pace
+	pace    eval.Pace
 	leave   func() // nil while the task has no place
 }
 

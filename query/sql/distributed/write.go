@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
@@ -24,12 +25,12 @@ type writing struct {
 }
 
 // runWrite runs an INSERT, UPDATE or DELETE. Whatever it fails with says how many rows were written.
-func (q *query) runWrite(ctx context.Context, x *operators.Run, run func()) {
+func (q *query) runWrite(ctx context.Context, x *eval.Run, run func()) {
 	q.writer = q.exec.NewRowWriter(ctx, &q.params, q.warnings.add)
 	q.writer.Ordered, q.writer.Unique = q.Statement.Write.Ordered, q.Statement.Write.Unique
 	if err := q.guard(run); err != nil {
 		x.Pace.Wait(func() { _ = q.writer.Close() }) // its error is err, or came later
-		operators.Fail(q.writer.Report(wireError(err)))
+		eval.Fail(q.writer.Report(wireError(err)))
 	}
 }
 
@@ -46,10 +47,10 @@ func (c *cursor) endOfWrite(w wish) (*exec.Result, error) {
 }
 
 // Default implements sql.Writer.
-func (q *query) Default(e *plan.Expr) []byte { return operators.Must(q.writer.Default(e)) }
+func (q *query) Default(e *plan.Expr) []byte { return eval.Must(q.writer.Default(e)) }
 
 // Write implements sql.Writer.
-func (q *query) Write(x *operators.Run, w *sql.Write, need operators.Set, yield func(*operators.Batch) bool) {
+func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval.Batch) bool) {
 	input := operators.RowsOf(x, w.Input, w.Input.Columns)
 	if w.Blind != nil && w.Kind != "INSERT" {
 		for b := range input {
@@ -62,15 +63,15 @@ func (q *query) Write(x *operators.Run, w *sql.Write, need operators.Set, yield 
 	}
 	rows := &rowPicker{Write: w}
 	for b := range input {
-		operators.Check(q.exec.CheckRights(q.rights))
-		var written *operators.Batch
+		eval.Check(q.exec.CheckRights(q.rights))
+		var written *eval.Batch
 		if w.Key == nil {
 			written = q.insert(x, w, b)
 		} else {
 			written = q.change(x, w, rows.pick(b), need)
 		}
 		if q.affected += int64(written.N); w.Returns && !yield(written) {
-			operators.Failf("the statement was stopped before it had written all rows")
+			eval.Failf("the statement was stopped before it had written all rows")
 		}
 	}
 	if w.Sweep {
@@ -79,21 +80,21 @@ func (q *query) Write(x *operators.Run, w *sql.Write, need operators.Set, yield 
 			q.change(x, w, rows.pick(b), nil)
 		}
 	}
-	x.Pace.Wait(func() { operators.Check(q.writer.Close()) })
+	x.Pace.Wait(func() { eval.Check(q.writer.Close()) })
 }
 
 // writeByKey runs an UPDATE or DELETE that names its rows by key as one CQL statement.
-func (q *query) writeByKey(x *operators.Run, s *sql.RowStatement, b *operators.Batch) {
+func (q *query) writeByKey(x *eval.Run, s *sql.RowStatement, b *eval.Batch) {
 	params := q.params
-	x.Evaluate(s.Values, b, func(values []*operators.Vector) { params.Values = valuesAt(values, 0) })
+	x.Evaluate(s.Values, b, func(values []*eval.Vector) { params.Values = valuesAt(values, 0) })
 	params.CountRows = true
 	res, err := q.exec.Run(context.WithoutCancel(x.Ctx), s.Plan, &params)
-	operators.Check(unplaced(err))
+	eval.Check(unplaced(err))
 	q.warnings.add(res.Warnings)
-	q.affected = operators.Decode(res.Rows, 1, []*types.Type{types.BigintType})[0].I[0]
+	q.affected = eval.Decode(res.Rows, 1, []*types.Type{types.BigintType})[0].I[0]
 }
 
-func valuesAt(columns []*operators.Vector, i int) [][]byte {
+func valuesAt(columns []*eval.Vector, i int) [][]byte {
 	values := make([][]byte, len(columns))
 	for c, v := range columns {
 		values[c] = v.Value(i)
@@ -112,10 +113,10 @@ func unplaced(err error) error {
 }
 
 // checkRows counts and evaluates all rows, and fails if one of them would be refused.
-func (q *query) checkRows(x *operators.Run, w *sql.Write, input operators.Rows) (count int) {
+func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows) (count int) {
 	if w.Repeated != nil {
 		for range operators.RowsOf(x, w.Repeated, nil) {
-			operators.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: the statement has two rows with one key")
+			eval.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: the statement has two rows with one key")
 		}
 	}
 	rows := &rowPicker{Write: w}
@@ -126,37 +127,37 @@ func (q *query) checkRows(x *operators.Run, w *sql.Write, input operators.Rows) 
 			s, b = w.Change, rows.pick(b).Batch
 			checkSame(x, w, b)
 		}
-		x.Evaluate(s.Values, b, func(values []*operators.Vector) {
+		x.Evaluate(s.Values, b, func(values []*eval.Vector) {
 			for i := 0; i < b.N && s.Plan != nil; i++ {
 				row := valuesAt(values, i)
 				if w.Blind != nil {
-					operators.Check(sql.CheckKey(w.Table, s.Columns, row))
+					eval.Check(sql.CheckKey(w.Table, s.Columns, row))
 				} else if w.Kind == "DELETE" && w.Statics != nil && row[len(w.Table.PartitionKey)] == nil {
 					continue // static values without a row
 				}
-				operators.Check(unplaced(q.writer.Check(exec.Bound{Plan: s.Plan, Values: row})))
+				eval.Check(unplaced(q.writer.Check(exec.Bound{Plan: s.Plan, Values: row})))
 			}
 		})
 	}
 	return count
 }
 
-func checkSame(x *operators.Run, w *sql.Write, b *operators.Batch) {
-	x.Evaluate(w.Same, b, func(same []*operators.Vector) {
-		if slices.ContainsFunc(same, func(v *operators.Vector) bool { return slices.Contains(v.I, 0) }) {
-			operators.Fail(sqlstate.WithHint(sqlstate.Errorf("0A000", "UPDATE cannot change a primary key column"),
+func checkSame(x *eval.Run, w *sql.Write, b *eval.Batch) {
+	x.Evaluate(w.Same, b, func(same []*eval.Vector) {
+		if slices.ContainsFunc(same, func(v *eval.Vector) bool { return slices.Contains(v.I, 0) }) {
+			eval.Fail(sqlstate.WithHint(sqlstate.Errorf("0A000", "UPDATE cannot change a primary key column"),
 				"Insert a row with the new key, and delete the old row."))
 		}
 	})
 }
 
 // insert writes rows without reading them.
-func (q *query) insert(x *operators.Run, w *sql.Write, b *operators.Batch) *operators.Batch {
-	written := &operators.Batch{N: b.N}
-	x.Evaluate(w.Blind.Values, b, func(values []*operators.Vector) {
+func (q *query) insert(x *eval.Run, w *sql.Write, b *eval.Batch) *eval.Batch {
+	written := &eval.Batch{N: b.N}
+	x.Evaluate(w.Blind.Values, b, func(values []*eval.Vector) {
 		x.Pace.Wait(func() {
 			for i := range b.N {
-				operators.Check(unplaced(q.writer.Write(exec.Bound{Plan: w.Blind.Plan, Values: valuesAt(values, i)})))
+				eval.Check(unplaced(q.writer.Write(exec.Bound{Plan: w.Blind.Plan, Values: valuesAt(values, i)})))
 			}
 		})
 		for i := 0; i < len(values) && w.Returns; i++ {
@@ -175,13 +176,13 @@ type rowPicker struct {
 
 // pickedRows are rows with their keys. A key that is shorter than the primary key is that of static values without a row.
 type pickedRows struct {
-	*operators.Batch
+	*eval.Batch
 	keys     [][][]byte
 	sweeping bool
 }
 
-func (p *rowPicker) pick(b *operators.Batch) pickedRows {
-	var columns []*operators.Vector
+func (p *rowPicker) pick(b *eval.Batch) pickedRows {
+	var columns []*eval.Vector
 	for _, e := range p.Key.Values {
 		columns = append(columns, b.Cols[e.Index])
 	}

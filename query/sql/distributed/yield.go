@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 const (
@@ -118,12 +118,12 @@ func (w *workers) enter(ctx context.Context) (leave func()) {
 	select {
 	case w.all <- struct{}{}:
 	case <-ctx.Done():
-		operators.Fail(context.Cause(ctx))
+		eval.Fail(context.Cause(ctx))
 	}
 	return func() { <-w.all }
 }
 
-// pace is the operators.Pace of one goroutine.
+// pace is the eval.Pace of one goroutine.
 type pace struct {
 	*workers
 	since time.Duration // the stint's beginning, since workers.begun
@@ -136,10 +136,10 @@ func (w *workers) newPace() *pace {
 	return &pace{workers: w, since: now, last: w.stints.Load(), short: w.besideRequests(now)}
 }
 
-// Hurried implements operators.Pace.
+// Hurried implements eval.Pace.
 func (p *pace) Hurried() bool { return p.short }
 
-// Rest implements operators.Pace.
+// Rest implements eval.Pace.
 func (p *pace) Rest() {
 	now := time.Since(p.begun)
 	worked := now - p.since
@@ -162,7 +162,7 @@ func (p *pace) Rest() {
 	p.since, p.last = time.Since(p.begun), number
 }
 
-// Wait implements operators.Pace.
+// Wait implements eval.Pace.
 func (p *pace) Wait(f func()) {
 	begun := time.Now()
 	f()

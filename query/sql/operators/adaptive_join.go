@@ -3,6 +3,8 @@ package operators
 import (
 	"iter"
 	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // The inputs of a join are read until only the largest goes on. Each that ends narrows the others to the rows that can
@@ -11,9 +13,9 @@ import (
 // Seeker is an operator that can find rows by key, and heeds Run.Sieves.
 type Seeker interface {
 	// Seek gives an operator with at least those of its rows in which each column has one of its values; nil: that is no cheaper than all rows.
-	Seek(x *Run, columns []*Expr, values []*Vector) Node
+	Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) Node
 	// Expected estimates, from what it has read so far, how many rows it gives in all. 0: it cannot tell.
-	Expected(x *Run) float64
+	Expected(x *eval.Run) float64
 }
 
 // MaxSeeks is the most rows of one input of a join whose partners are looked up by key.
@@ -23,24 +25,24 @@ const MaxSeeks = 512
 type side struct {
 	*buffer
 	node    Node
-	columns Set
+	columns eval.Set
 	outer   bool // its rows are given without a partner too
-	next    func() (*Batch, bool)
+	next    func() (*eval.Batch, bool)
 	stop    func()
 	ended   bool
-	seen    int       // rows, with those that sieves have removed here
-	sieves  []Sieve   // that its rows have to pass
-	tried   *hashJoin // built to choose the order, and kept while there is room
+	seen    int          // rows, with those that sieves have removed here
+	sieves  []eval.Sieve // that its rows have to pass
+	tried   *hashJoin    // built to choose the order, and kept while there is room
 }
 
-func newSide(x *Run, n Node, need Set) *side {
+func newSide(x *eval.Run, n Node, need eval.Set) *side {
 	s := &side{buffer: newBuffer(x), node: n, columns: Outputs(n)}
 	if t, ok := n.(*table); ok {
 		s.shared, s.memory, s.n, s.ended, s.stop = t, *t.rows, t.rows.N, true, func() {}
 		return s
 	}
 	rows := RowsOf(x, n, need)
-	s.next, s.stop = iter.Pull(func(yield func(*Batch) bool) { GrowStack(); rows(yield) })
+	s.next, s.stop = iter.Pull(func(yield func(*eval.Batch) bool) { eval.GrowStack(); rows(yield) })
 	return s
 }
 
@@ -66,7 +68,7 @@ func (s *side) advance() {
 	}
 }
 
-func (s *side) addSifted(b *Batch) {
+func (s *side) addSifted(b *eval.Batch) {
 	if b = b.Sifted(s.sieves); b.N > 0 {
 		s.add(b)
 	}
@@ -86,7 +88,7 @@ func (s *side) expected() int {
 }
 
 // stream gives what was read, then the rest.
-func (s *side) stream(yield func(*Batch) bool) {
+func (s *side) stream(yield func(*eval.Batch) bool) {
 	for b := range s.rows {
 		if !yield(b) {
 			return
@@ -118,9 +120,9 @@ func offer(sides []*side, take func([]Input) bool) bool {
 
 // raceSides reads all sides but the largest, or that of streams, to their ends, and gives that; nil: the join was taken, or
 // has no rows. The side that is expected to be the smallest is read first, so that it narrows the larger ones.
-func raceSides(x *Run, sides []*side, on []*Expr, need Set, streams Node, take func([]Input) bool) *side {
+func raceSides(x *eval.Run, sides []*side, on []*eval.Expr, need eval.Set, streams Node, take func([]Input) bool) *side {
 	open := slices.DeleteFunc(slices.Clone(sides), func(s *side) bool { return s.ended })
-	size := func(s *side) int { return s.expected() + unlimited*int(Truth(s.node == streams)) }
+	size := func(s *side) int { return s.expected() + unlimited*int(eval.Truth(s.node == streams)) }
 	for !offer(sides, take) {
 		if len(open) == 1 {
 			return open[0]
@@ -141,7 +143,7 @@ func raceSides(x *Run, sides []*side, on []*Expr, need Set, streams Node, take f
 }
 
 // narrowSides gives the other sides the keys of one that has ended. An ended side that they halve narrows the others in turn.
-func narrowSides(x *Run, sides []*side, from *side, on []*Expr, need Set) {
+func narrowSides(x *eval.Run, sides []*side, from *side, on []*eval.Expr, need eval.Set) {
 	for _, s := range sides {
 		if s == from || s.outer || s.shared != nil || s.ended && (from.onDisk || from.n > 4*s.n) {
 			continue
@@ -177,21 +179,21 @@ func (s *side) sought(m matching, from *side) Node {
 }
 
 // sift applies more sieves, to the rows that were read and to those that will be. They replace those of the same keys.
-func (s *side) sift(sieves []Sieve) {
+func (s *side) sift(sieves []eval.Sieve) {
 	if len(sieves) == 0 {
 		return
 	}
-	s.sieves = append(slices.DeleteFunc(slices.Clone(s.sieves), func(old Sieve) bool {
-		return slices.ContainsFunc(sieves, func(fresh Sieve) bool { return fresh.SameKeys(&old) })
+	s.sieves = append(slices.DeleteFunc(slices.Clone(s.sieves), func(old eval.Sieve) bool {
+		return slices.ContainsFunc(sieves, func(fresh eval.Sieve) bool { return fresh.SameKeys(&old) })
 	}), sieves...)
 	if !s.ended {
 		handDown(s.Run, s.node, s.sieves)
 	}
 	all := s.memory
-	if sample := min(all.N, BatchRows); sample == 0 || all.Slice(0, sample).Sifted(sieves).N == sample {
+	if sample := min(all.N, eval.BatchRows); sample == 0 || all.Slice(0, sample).Sifted(sieves).N == sample {
 		return
 	}
 	s.drop()
 	s.n, s.size = 0, 0
-	s.Run.DeliverInSteps(&all, func(b *Batch) bool { s.addSifted(b); return true })
+	s.Run.DeliverInSteps(&all, func(b *eval.Batch) bool { s.addSifted(b); return true })
 }

@@ -1,6 +1,9 @@
 package operators
 
-import "github.com/nodedb/nodedb/vnodes/types"
+import (
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
 
 // What Apply asks of a subquery, beside a comparison with any of its values.
 const (
@@ -15,38 +18,38 @@ const (
 // at a time.
 type Apply struct {
 	Input, Sub Node
-	Test       string // Exists, Single, or a comparison: Left with any Value
-	Left       *Expr  // over Input
-	Value      *Expr  // over Sub
-	As         *Expr
-	When       *Expr // over Input: the subquery is not run for rows in which this is not true; nil for all rows
+	Test       string     // Exists, Single, or a comparison: Left with any Value
+	Left       *eval.Expr // over Input
+	Value      *eval.Expr // over Sub
+	As         *eval.Expr
+	When       *eval.Expr // over Input: the subquery is not run for rows in which this is not true; nil for all rows
 
-	Outer  []*Expr // the columns of Input that Sub looks at
-	Domain *Given  // their distinct values, and Number; nil without any
-	Number *Expr
+	Outer  []*eval.Expr // the columns of Input that Sub looks at
+	Domain *Given       // their distinct values, and Number; nil without any
+	Number *eval.Expr
 }
 
 // Shape implements Node.
 func (p *Apply) Shape() Shape {
-	return Shape{Name: "Subquery (" + p.Test + ")", Inputs: []*Node{&p.Input}, Aside: p.Sub, Exprs: append([]*Expr{p.Left}, p.Outer...),
-		Reads: ColumnsOf(p.When), Makes: p.As.Columns()}
+	return Shape{Name: "Subquery (" + p.Test + ")", Inputs: []*Node{&p.Input}, Aside: p.Sub, Exprs: append([]*eval.Expr{p.Left}, p.Outer...),
+		Reads: eval.ColumnsOf(p.When), Makes: p.As.Columns()}
 }
 
-func (p *Apply) wanted() Set { return ColumnsOf(p.Value, p.Number) }
+func (p *Apply) wanted() eval.Set { return eval.ColumnsOf(p.Value, p.Number) }
 
 // Rows implements Node.
-func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	a := Account{Run: x}
+func (p *Apply) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+	a := eval.Account{Run: x}
 	defer a.Free()
 	input := RowsOf(x, p.Input, below(p, need))
 	if p.Domain == nil {
 		var all *answers
-		input(func(b *Batch) bool {
-			return yield(p.answered(x, b, need, func(asked *Batch) *Vector {
+		input(func(b *eval.Batch) bool {
+			return yield(p.answered(x, b, need, func(asked *eval.Batch) *eval.Vector {
 				if all == nil {
 					all = p.ask(x, 1, &a)
 				}
-				return p.answer(x, all, asked, Zeros(asked.N))
+				return p.answer(x, all, asked, eval.Zeros(asked.N))
 			}))
 		})
 		return
@@ -61,8 +64,8 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 			all = p.ask(x, keys.len(), &a)
 		}
 		domain.drop()
-		answer := func(asked *Batch) *Vector {
-			return p.answer(x, all, asked, keys.find(ByForm(x.EvalAll(p.Outer, asked)), asked.N))
+		answer := func(asked *eval.Batch) *eval.Vector {
+			return p.answer(x, all, asked, keys.find(eval.ByForm(x.EvalAll(p.Outer, asked)), asked.N))
 		}
 		for b := range held.rows {
 			if !yield(p.answered(x, b, need, answer)) {
@@ -76,11 +79,11 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	}
 	for b := range input {
 		if held.add(b); p.When != nil {
-			if b = b.Pick(x.Passing([]*Expr{p.When}, b)); b.N == 0 {
+			if b = b.Pick(x.Passing([]*eval.Expr{p.When}, b)); b.N == 0 {
 				continue
 			}
 		}
-		if numbers, fresh := keys.add(ByForm(x.EvalAll(p.Outer, b)), b.N, &a); len(fresh) > 0 {
+		if numbers, fresh := keys.add(eval.ByForm(x.EvalAll(p.Outer, b)), b.N, &a); len(fresh) > 0 {
 			a.Grow(answerBytes * len(fresh))
 			values := b.Only(p.Domain.Columns).Pick(fresh)
 			values.Put(p.Number.Index, vectorOf(numbers).Pick(fresh))
@@ -95,8 +98,8 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	}
 }
 
-func vectorOf(numbers []int32) *Vector {
-	v := NewVector(types.BigintType, len(numbers))
+func vectorOf(numbers []int32) *eval.Vector {
+	v := eval.NewVector(types.BigintType, len(numbers))
 	for i, n := range numbers {
 		v.I[i] = int64(n)
 	}
@@ -106,23 +109,23 @@ func vectorOf(numbers []int32) *Vector {
 // answers is what has to be known of a subquery's rows, for each number.
 type answers struct {
 	any, null   []bool
-	least, most *Vector // of the values that aren't NULL
-	values      index   // of (number, value), for =
+	least, most *eval.Vector // of the values that aren't NULL
+	values      index        // of (number, value), for =
 }
 
 // answerBytes is what answers holds for a number at most, beside texts and values.
 const answerBytes = 52
 
-func (p *Apply) ask(x *Run, n int, a *Account) *answers {
+func (p *Apply) ask(x *eval.Run, n int, a *eval.Account) *answers {
 	s := &answers{any: make([]bool, n), null: make([]bool, n)}
 	if p.Value != nil {
-		s.least, s.most = Nulls(p.Value.Type, n), Nulls(p.Value.Type, n)
+		s.least, s.most = eval.Nulls(p.Value.Type, n), eval.Nulls(p.Value.Type, n)
 	}
 	for b := range RowsOf(x, p.Sub, p.wanted()) {
 		numbers := x.Eval(p.Number, b)
 		for _, k := range numbers.I {
 			if p.Test == Single && s.any[k] {
-				FailAs("21000", "more than one row returned by a subquery used as an expression")
+				eval.FailAs("21000", "more than one row returned by a subquery used as an expression")
 			}
 			s.any[k] = true
 		}
@@ -134,11 +137,11 @@ func (p *Apply) ask(x *Run, n int, a *Account) *answers {
 		}
 		v := x.Eval(p.Value, b)
 		if p.Test == "=" {
-			s.values.add([]*Vector{numbers, v}, b.N, a)
+			s.values.add([]*eval.Vector{numbers, v}, b.N, a)
 		}
 		for i, k := range numbers.I {
 			if s.null[k] = s.null[k] || v.Null[i]; !v.Null[i] && p.Test != "=" {
-				a.Grow(KeepExtreme(s.least, int(k), v, i, -1) + KeepExtreme(s.most, int(k), v, i, 1))
+				a.Grow(eval.KeepExtreme(s.least, int(k), v, i, -1) + eval.KeepExtreme(s.most, int(k), v, i, 1))
 			}
 		}
 	}
@@ -146,14 +149,14 @@ func (p *Apply) ask(x *Run, n int, a *Account) *answers {
 }
 
 // answered adds the column to a batch. answer gives its values for the rows that need one; the others get NULL.
-func (p *Apply) answered(x *Run, b *Batch, need Set, answer func(*Batch) *Vector) *Batch {
+func (p *Apply) answered(x *eval.Run, b *eval.Batch, need eval.Set, answer func(*eval.Batch) *eval.Vector) *eval.Batch {
 	out := b.Only(need)
 	if p.When == nil {
 		out.Put(p.As.Index, answer(b))
 		return out
 	}
-	v := Nulls(p.As.Type, b.N)
-	if rows := x.Passing([]*Expr{p.When}, b); len(rows) > 0 {
+	v := eval.Nulls(p.As.Type, b.N)
+	if rows := x.Passing([]*eval.Expr{p.When}, b); len(rows) > 0 {
 		values := answer(b.Pick(rows))
 		for i, r := range rows {
 			v.Set(int(r), values, i)
@@ -163,23 +166,23 @@ func (p *Apply) answered(x *Run, b *Batch, need Set, answer func(*Batch) *Vector
 	return out
 }
 
-func (p *Apply) answer(x *Run, s *answers, b *Batch, numbers []int32) *Vector {
-	v := NewVector(types.BooleanType, b.N)
+func (p *Apply) answer(x *eval.Run, s *answers, b *eval.Batch, numbers []int32) *eval.Vector {
+	v := eval.NewVector(types.BooleanType, b.N)
 	switch p.Test {
 	case Single:
 		v = s.least.Pick(numbers)
 	case Exists:
 		for i, k := range numbers {
-			v.I[i] = Truth(s.any[k])
+			v.I[i] = eval.Truth(s.any[k])
 		}
 	default:
-		left, comparison := x.Eval(p.Left, b), ComparisonOf(p.Test)
-		found := s.values.find([]*Vector{vectorOf(numbers), left}, b.N)
+		left, comparison := x.Eval(p.Left, b), eval.ComparisonOf(p.Test)
+		found := s.values.find([]*eval.Vector{vectorOf(numbers), left}, b.N)
 		for i, k := range numbers {
 			switch {
 			case left.Null[i]:
 			case p.Test == "=":
-				v.I[i] = Truth(found[i] >= 0)
+				v.I[i] = eval.Truth(found[i] >= 0)
 			case !s.least.Null[k]:
 				v.I[i] = comparison.Test(left, i, s.least, int(k)) | comparison.Test(left, i, s.most, int(k))
 			}

@@ -4,23 +4,27 @@ import (
 	"maps"
 	"slices"
 	"sort"
+
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // Block gives those of N packed rows that meet conditions.
 type Block struct {
 	N       int
-	Columns map[int]*Packed
-	Where   []*Expr
-	Sieves  []Sieve
+	Columns map[int]*eval.Packed
+	Where   []*eval.Expr
+	Sieves  []eval.Sieve
 
 	from int // rows before it are left out
 }
 
 // Shape implements Node.
-func (k *Block) Shape() Shape { return Shape{Makes: SetOf(slices.Collect(maps.Keys(k.Columns))...)} }
+func (k *Block) Shape() Shape {
+	return Shape{Makes: eval.SetOf(slices.Collect(maps.Keys(k.Columns))...)}
+}
 
 // Narrow leaves the rows for whose value in a column place returns 0. REQUIRES: place does not fall from row to row.
-func (k *Block) Narrow(column int, place func(value *Vector) int) {
+func (k *Block) Narrow(column int, place func(value *eval.Vector) int) {
 	first := func(least int) int {
 		return sort.Search(k.N, func(r int) bool { return place(k.Columns[column].Pick([]int32{int32(r)})) >= least })
 	}
@@ -28,6 +32,6 @@ func (k *Block) Narrow(column int, place func(value *Vector) int) {
 }
 
 // Rows implements Node.
-func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	PackedRows{Columns: k.Columns, From: k.from, To: k.N}.Scan(x, k.Where, k.Sieves, need, yield)
+func (k *Block) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+	eval.PackedRows{Columns: k.Columns, From: k.from, To: k.N}.Scan(x, k.Where, k.Sieves, need, yield)
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -14,7 +15,7 @@ const maxCutoffText = 1024
 
 // Cutoff is what the pages of one scan below ORDER BY … LIMIT tell each other: a value of the first sort key that enough
 // rows have reached. Later pages skip the rows beyond it before they unpack any column. Safe for concurrent use.
-type Cutoff struct{ value atomic.Pointer[Vector] }
+type Cutoff struct{ value atomic.Pointer[eval.Vector] }
 
 // Apply returns the operators of a page, with the cutoff if they pick the best rows of a Block by a column.
 // REQUIRES: the query fails, or gets the page's rows.
@@ -25,7 +26,7 @@ func (c *Cutoff) Apply(n Node) Node {
 	}
 	first := s.Order[0]
 	k, ok := s.Input.(*Block)
-	if !ok || first.By.Op != OpColumn || ClassOf(first.By.Type) != Ints && !first.By.Type.Equal(types.VarcharType) {
+	if !ok || first.By.Op != eval.OpColumn || eval.ClassOf(first.By.Type) != eval.Ints && !first.By.Type.Equal(types.VarcharType) {
 		return n
 	}
 	sort, block := *s, *k
@@ -35,19 +36,19 @@ func (c *Cutoff) Apply(n Node) Node {
 		if first.Desc {
 			op = ">="
 		}
-		reached := Compare(op, first.By, &Expr{Op: OpValue, Type: first.By.Type, Value: v})
-		block.Where = slices.Concat([]*Expr{reached}, k.Where)
+		reached := eval.Compare(op, first.By, &eval.Expr{Op: eval.OpValue, Type: first.By.Type, Value: v})
+		block.Where = slices.Concat([]*eval.Expr{reached}, k.Where)
 	}
 	return &sort
 }
 
 // offer takes the key of the last of enough rows.
-func (c *Cutoff) offer(o *Order, v *Vector) {
-	if v.Null[0] || v.Class == Strings && len(v.S[0]) > maxCutoffText {
+func (c *Cutoff) offer(o *eval.Order, v *eval.Vector) {
+	if v.Null[0] || v.Class == eval.Strings && len(v.S[0]) > maxCutoffText {
 		return
 	}
-	own := NewVector(v.Type, 1)
-	if own.Set(0, v, 0); v.Class == Strings {
+	own := eval.NewVector(v.Type, 1)
+	if own.Set(0, v, 0); v.Class == eval.Strings {
 		own.S[0] = strings.Clone(own.S[0])
 	}
 	for {

@@ -3,6 +3,7 @@ package operators
 import (
 	"iter"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -10,11 +11,11 @@ import (
 // side, with NULL for the calls that have ended.
 type Expand struct {
 	Input   Node
-	Calls   []*Generator
-	Ordinal *Expr // numbers the repetitions of a row from 1; may be nil
+	Calls   []*eval.Generator
+	Ordinal *eval.Expr // numbers the repetitions of a row from 1; may be nil
 }
 
-func (e *Expand) columns() (list []*Expr) {
+func (e *Expand) columns() (list []*eval.Expr) {
 	for _, g := range e.Calls {
 		list = append(list, g.As...)
 	}
@@ -23,7 +24,7 @@ func (e *Expand) columns() (list []*Expr) {
 
 // Shape implements Node.
 func (e *Expand) Shape() Shape {
-	s := Shape{Name: "Expand", Inputs: []*Node{&e.Input}, Makes: ColumnsOf(append(e.columns(), e.Ordinal)...)}
+	s := Shape{Name: "Expand", Inputs: []*Node{&e.Input}, Makes: eval.ColumnsOf(append(e.columns(), e.Ordinal)...)}
 	for _, g := range e.Calls {
 		s.Exprs = append(s.Exprs, g.Args...)
 	}
@@ -35,24 +36,24 @@ const expandBytes = 1 << 20
 
 // expansion is a batch of Expand that is being made.
 type expansion struct {
-	values   []*Vector
-	ordinals *Vector
+	values   []*eval.Vector
+	ordinals *eval.Vector
 	rows     []int32 // of the input
 	bytes    int
 }
 
 func (e *Expand) newExpansion() *expansion {
-	made := &expansion{ordinals: NewVector(types.BigintType, 0)}
+	made := &expansion{ordinals: eval.NewVector(types.BigintType, 0)}
 	for _, c := range e.columns() {
-		made.values = append(made.values, NewVector(c.Type, 0))
+		made.values = append(made.values, eval.NewVector(c.Type, 0))
 	}
 	return made
 }
 
 // Rows implements Node.
-func (e *Expand) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	RowsOf(x, e.Input, below(e, need))(func(b *Batch) bool {
-		var args [][]*Vector
+func (e *Expand) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+	RowsOf(x, e.Input, below(e, need))(func(b *eval.Batch) bool {
+		var args [][]*eval.Vector
 		for _, g := range e.Calls {
 			args = append(args, x.EvalAll(g.Args, b))
 		}
@@ -71,7 +72,7 @@ func (e *Expand) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		}
 		var row int32
 		var ordinal int64
-		emit := func(columns []*Vector, j int) bool {
+		emit := func(columns []*eval.Vector, j int) bool {
 			for c, v := range columns {
 				made.bytes += made.values[c].Push(v, j)
 			}
@@ -79,7 +80,7 @@ func (e *Expand) Rows(x *Run, need Set, yield func(*Batch) bool) {
 				made.ordinals.I, made.ordinals.Null = append(made.ordinals.I, ordinal), append(made.ordinals.Null, false)
 			}
 			made.rows = append(made.rows, row)
-			return len(made.rows) < BatchRows && made.bytes < expandBytes || flush()
+			return len(made.rows) < eval.BatchRows && made.bytes < expandBytes || flush()
 		}
 		for i := range b.N {
 			if row, ordinal = int32(i), 0; !e.generate(x, args, i, emit) {
@@ -91,18 +92,18 @@ func (e *Expand) Rows(x *Run, need Set, yield func(*Batch) bool) {
 }
 
 // generate emits the rows of all calls for one row of the input.
-func (e *Expand) generate(x *Run, args [][]*Vector, i int, emit func([]*Vector, int) bool) bool {
+func (e *Expand) generate(x *eval.Run, args [][]*eval.Vector, i int, emit func([]*eval.Vector, int) bool) bool {
 	if len(e.Calls) == 1 {
 		return e.Calls[0].Rows(x, args[0], i, emit)
 	}
-	var nexts []func() ([]*Vector, int, bool)
+	var nexts []func() ([]*eval.Vector, int, bool)
 	for n, g := range e.Calls {
-		next, stop := iter.Pull2(func(yield func([]*Vector, int) bool) { g.Rows(x, args[n], i, yield) })
+		next, stop := iter.Pull2(func(yield func([]*eval.Vector, int) bool) { g.Rows(x, args[n], i, yield) })
 		defer stop()
 		nexts = append(nexts, next)
 	}
 	for {
-		var row []*Vector
+		var row []*eval.Vector
 		more := false
 		for n, next := range nexts {
 			columns, j, ok := next()
@@ -111,7 +112,7 @@ func (e *Expand) generate(x *Run, args [][]*Vector, i int, emit func([]*Vector, 
 				if ok {
 					row = append(row, columns[c].Slice(j, j+1))
 				} else {
-					row = append(row, Nulls(t, 1))
+					row = append(row, eval.Nulls(t, 1))
 				}
 			}
 		}

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"regexp"
 	"strings"
+
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // planNode is an operator in EXPLAIN (FORMAT JSON). The members that PostgreSQL has too have its names.
@@ -40,5 +42,5 @@ func ExplainJSON(lines []string) string {
 		}
 		path = append(path[:depth], n)
 	}
-	return string(Must(json.MarshalIndent([]any{out}, "", "  ")))
+	return string(eval.Must(json.MarshalIndent([]any{out}, "", "  ")))
 }

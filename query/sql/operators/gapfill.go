@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/postgres/datetime"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -12,13 +13,13 @@ import (
 // row has the columns of its series, its bucket, and otherwise NULLs.
 type GapFill struct {
 	Input  Node
-	Series []*Expr // columns
-	Bucket *Expr   // a column of timestamps in microseconds, or of bigints
-	Width  *Expr   // fixed
+	Series []*eval.Expr // columns
+	Bucket *eval.Expr   // a column of timestamps in microseconds, or of bigints
+	Width  *eval.Expr   // fixed
 	// Limits are comparisons of the time with a fixed value, which is their second argument. That has the time's type,
 	// or is a whole number of another type. On a side without a limit, each series ends with its own rows.
-	Limits []*Expr
-	Column func(int) *Expr // gives a column by its number
+	Limits []*eval.Expr
+	Column func(int) *eval.Expr // gives a column by its number
 }
 
 // Shape implements Node.
@@ -32,11 +33,11 @@ type span struct {
 	hasFirst, hasLast bool
 }
 
-func (g *GapFill) span(x *Run, of Buckets) span {
+func (g *GapFill) span(x *eval.Run, of eval.Buckets) span {
 	s := span{first: math.MinInt64, last: math.MaxInt64}
 	for _, limit := range g.Limits {
 		v := x.Scalar(limit.Args[1])
-		if v.Class != Ints && Fails(func() { v = x.Scalar(Cast(limit.Args[1], types.BigintType)) }) {
+		if v.Class != eval.Ints && eval.Fails(func() { v = x.Scalar(eval.Cast(limit.Args[1], types.BigintType)) }) {
 			continue // it is beyond all bigints, like infinity
 		}
 		if v.Null[0] || v.Type.Kind == types.Timestamp && !datetime.IsFinite(v.I[0]) {
@@ -44,7 +45,7 @@ func (g *GapFill) span(x *Run, of Buckets) span {
 		}
 		t := v.I[0]
 		if limit.Op == ">" || limit.Op == "<" { // times are whole numbers
-			t = AddInts(t, 2*Truth(limit.Op == ">")-1)
+			t = eval.AddInts(t, 2*eval.Truth(limit.Op == ">")-1)
 		}
 		if limit.Op[0] != '<' {
 			s.first, s.hasFirst = max(s.first, of.Number(t)), true
@@ -57,23 +58,23 @@ func (g *GapFill) span(x *Run, of Buckets) span {
 }
 
 // Rows implements Node.
-func (g *GapFill) Rows(x *Run, need Set, yield func(*Batch) bool) {
+func (g *GapFill) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	need = below(g, need).And(Outputs(g))
-	f := &filler{GapFill: g, columns: need.List(), buckets: BucketsOf(x.Scalar(g.Width)), yield: yield}
+	f := &filler{GapFill: g, columns: need.List(), buckets: eval.BucketsOf(x.Scalar(g.Width)), yield: yield}
 	f.span = g.span(x, f.buckets)
-	var order []Order
+	var order []eval.Order
 	for _, e := range g.Shape().Exprs {
-		order = append(order, Order{By: e})
+		order = append(order, eval.Order{By: e})
 	}
 	if len(g.Series) == 0 { // the only series is there even without rows
-		f.begin([]*Vector{})
+		f.begin([]*eval.Vector{})
 	}
 	for b := range RowsOf(x, &Sort{Input: g.Input, Order: order}, need) {
 		series := x.EvalAll(g.Series, b)
 		for i := range b.N {
-			if f.series == nil || CompareRows(order[:len(series)], f.series, 0, series, i) != 0 {
+			if f.series == nil || eval.CompareRows(order[:len(series)], f.series, 0, series, i) != 0 {
 				f.end()
-				f.begin((&Batch{b.N, series}).Slice(i, i+1).Cols)
+				f.begin((&eval.Batch{N: b.N, Cols: series}).Slice(i, i+1).Cols)
 			}
 			if f.take(b, i); f.stopped {
 				return
@@ -88,18 +89,18 @@ func (g *GapFill) Rows(x *Run, need Set, yield func(*Batch) bool) {
 type filler struct {
 	*GapFill
 	columns []int
-	buckets Buckets
+	buckets eval.Buckets
 	span    span
-	yield   func(*Batch) bool
+	yield   func(*eval.Batch) bool
 	stopped bool
-	out     *Batch
+	out     *eval.Batch
 
-	series []*Vector // of one row; nil before the first series
-	next   int64     // the first bucket that the series has not been given
-	begun  bool      // next is known
+	series []*eval.Vector // of one row; nil before the first series
+	next   int64          // the first bucket that the series has not been given
+	begun  bool           // next is known
 }
 
-func (f *filler) begin(series []*Vector) {
+func (f *filler) begin(series []*eval.Vector) {
 	f.series, f.next, f.begun = series, f.span.first, f.span.hasFirst
 }
 
@@ -110,13 +111,13 @@ func (f *filler) end() {
 }
 
 // take gives a row of the input, after the gap before it. A row without a time comes last in its series.
-func (f *filler) take(b *Batch, i int) {
+func (f *filler) take(b *eval.Batch, i int) {
 	if bucket := b.Cols[f.Bucket.Index]; bucket.Null[i] {
 		f.end()
 	} else {
 		number := f.buckets.Number(bucket.I[i])
 		f.fillTo(min(number-1, f.span.last))
-		f.next, f.begun = max(f.next, AddInts(number, 1)), true
+		f.next, f.begun = max(f.next, eval.AddInts(number, 1)), true
 	}
 	at := f.add()
 	for _, c := range f.columns {
@@ -125,7 +126,7 @@ func (f *filler) take(b *Batch, i int) {
 }
 
 func (f *filler) fillTo(last int64) {
-	for ; f.begun && f.next <= last && !f.stopped; f.next = AddInts(f.next, 1) {
+	for ; f.begun && f.next <= last && !f.stopped; f.next = eval.AddInts(f.next, 1) {
 		at := f.add()
 		for k, column := range f.Series {
 			f.out.Cols[column.Index].Set(at, f.series[k], 0)
@@ -137,13 +138,13 @@ func (f *filler) fillTo(last int64) {
 
 // add appends a row of NULLs, and returns its place.
 func (f *filler) add() int {
-	if f.out != nil && f.out.N == ShortRows {
+	if f.out != nil && f.out.N == eval.ShortRows {
 		f.flush()
 	}
 	if f.out == nil {
-		f.out = &Batch{}
+		f.out = &eval.Batch{}
 		for _, c := range f.columns {
-			f.out.Put(c, Nulls(f.Column(c).Type, ShortRows))
+			f.out.Put(c, eval.Nulls(f.Column(c).Type, eval.ShortRows))
 		}
 	}
 	f.out.N++
@@ -183,11 +184,11 @@ func (f *frames) interpolateRow(i int) {
 	if before < f.from || times.Null[before] {
 		return
 	}
-	whole := TimeDistance(times, before, i)
+	whole := eval.TimeDistance(times, before, i)
 	for k := before + 1; k < i; k++ {
 		part := 0.0
 		if whole != 0 {
-			part = TimeDistance(times, before, k) / whole
+			part = eval.TimeDistance(times, before, k) / whole
 		}
 		f.out.F[k], f.out.Null[k] = values.F[before]+part*(values.F[i]-values.F[before]), false
 	}

@@ -1,13 +1,17 @@
 package operators
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/eval"
+)
 
 // Group folds the rows of equal keys. When memory is tight the groups that it has go on, and the rows of others are spilled and folded afterwards.
 type Group struct {
 	Input Node
-	Keys  []*Expr
+	Keys  []*eval.Expr
 	As    []int // the keys' columns
-	Calls []*Call
+	Calls []*eval.Call
 	// Seed, if not nil, gives keys that are groups even without rows: One, where there is no GROUP BY.
 	Seed Node
 	// BeyondSeed says that the rows may have other keys than those of Seed.
@@ -18,7 +22,7 @@ type Group struct {
 
 // Shape implements Node.
 func (g *Group) Shape() Shape {
-	s := Shape{Inputs: []*Node{&g.Input}, Exprs: g.Keys, Makes: SetOf(g.As...), Closed: true}
+	s := Shape{Inputs: []*Node{&g.Input}, Exprs: g.Keys, Makes: eval.SetOf(g.As...), Closed: true}
 	for _, c := range g.Calls {
 		s.Reads.AddColumnsOf(c.Args...)
 		s.Reads.AddColumnsOf(c.Filter)
@@ -31,8 +35,8 @@ func (g *Group) Shape() Shape {
 }
 
 // Explain implements Explainer.
-func (g *Group) Explain(*Run, Set) string {
-	line := "Group by (" + List(g.Keys) + ")"
+func (g *Group) Explain(*eval.Run, eval.Set) string {
+	line := "Group by (" + eval.List(g.Keys) + ")"
 	for _, c := range g.Calls {
 		line += ", " + c.As.Name
 	}
@@ -40,7 +44,7 @@ func (g *Group) Explain(*Run, Set) string {
 }
 
 // Rows implements Node.
-func (g *Group) Rows(x *Run, need Set, yield func(*Batch) bool) {
+func (g *Group) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	rows := RowsOf(x, g.Input, below(g, need))
 	switch {
 	case g.Partial && len(g.Keys) > 0:
@@ -54,12 +58,12 @@ func (g *Group) Rows(x *Run, need Set, yield func(*Batch) bool) {
 
 // groups are those that are in memory, and the rows of the others.
 type groups struct {
-	Account
+	eval.Account
 	*Group
 	index index
-	like  []*Vector // of each key, without rows
-	keys  Batch     // the columns that the index cannot restore
-	calls []Accumulator
+	like  []*eval.Vector // of each key, without rows
+	keys  eval.Batch     // the columns that the index cannot restore
+	calls []eval.Accumulator
 	seen  []index // of each call with DISTINCT
 
 	level  int         // of spilling
@@ -67,19 +71,19 @@ type groups struct {
 	later  *partitions // nil until memory is tight
 }
 
-func (g *Group) newGroups(x *Run, level int) *groups {
-	t := &groups{Account: Account{Run: x}, Group: g, seen: make([]index, len(g.Calls)), level: level, shares: 1}
+func (g *Group) newGroups(x *eval.Run, level int) *groups {
+	t := &groups{Account: eval.Account{Run: x}, Group: g, seen: make([]index, len(g.Calls)), level: level, shares: 1}
 	for _, c := range g.Calls {
-		t.calls = append(t.calls, NewAccumulator(c))
+		t.calls = append(t.calls, eval.NewAccumulator(c))
 	}
 	return t
 }
 
-func (g *Group) fold(x *Run, rows Rows, level int, yield func(*Batch) bool) bool {
+func (g *Group) fold(x *eval.Run, rows eval.Rows, level int, yield func(*eval.Batch) bool) bool {
 	t := g.newGroups(x, level)
 	defer t.Free()
 	if g.Seed != nil && level == 0 {
-		for b := range RowsOf(x, g.Seed, ColumnsOf(g.Keys...)) {
+		for b := range RowsOf(x, g.Seed, eval.ColumnsOf(g.Keys...)) {
 			t.enter(b)
 		}
 	}
@@ -91,12 +95,12 @@ func (g *Group) fold(x *Run, rows Rows, level int, yield func(*Batch) bool) bool
 
 // A partial Group gives up if, after trialRows, more than uselessPercent of its rows were groups of their own.
 const (
-	trialRows      = BatchRows
+	trialRows      = eval.BatchRows
 	uselessPercent = 70
 )
 
 // foldWhileItPays folds rows until that turns out to leave most of them, or memory is tight. From then on each row is a group.
-func (g *Group) foldWhileItPays(x *Run, rows Rows, yield func(*Batch) bool) {
+func (g *Group) foldWhileItPays(x *eval.Run, rows eval.Rows, yield func(*eval.Batch) bool) {
 	t, taken := g.newGroups(x, 0), 0
 	defer t.Free()
 	folding := true
@@ -119,18 +123,18 @@ func (g *Group) foldWhileItPays(x *Run, rows Rows, yield func(*Batch) bool) {
 	}
 }
 
-func (g *Group) eachRowAlone(x *Run, b *Batch) *Batch {
+func (g *Group) eachRowAlone(x *eval.Run, b *eval.Batch) *eval.Batch {
 	t := g.newGroups(x, 0)
 	defer t.Free()
 	t.extend(b.N)
-	t.add(b, UpTo(b.N))
+	t.add(b, eval.UpTo(b.N))
 	return t.batch(x.EvalAll(g.Keys, b), 0, b.N)
 }
 
 // take folds a batch, or as much of it as has groups in memory.
-func (t *groups) take(b *Batch) {
+func (t *groups) take(b *eval.Batch) {
 	x := t.Run
-	if all := (Account{x, t.Held * t.shares}); t.later == nil && (t.Seed == nil || t.BeyondSeed) && all.Tight() {
+	if all := (eval.Account{Run: x, Held: t.Held * t.shares}); t.later == nil && (t.Seed == nil || t.BeyondSeed) && all.Tight() {
 		t.later = newPartitions(x)
 	}
 	if t.later == nil {
@@ -138,23 +142,23 @@ func (t *groups) take(b *Batch) {
 		return
 	}
 	numbers := t.index.find(x.EvalAll(t.Keys, b), b.N)
-	known := slices.DeleteFunc(UpTo(b.N), func(i int32) bool { return numbers[i] < 0 })
-	t.add(b.Pick(known), PickFrom(numbers, known, 0))
-	b = b.Pick(slices.DeleteFunc(UpTo(b.N), func(i int32) bool { return numbers[i] >= 0 }))
+	known := slices.DeleteFunc(eval.UpTo(b.N), func(i int32) bool { return numbers[i] < 0 })
+	t.add(b.Pick(known), eval.PickFrom(numbers, known, 0))
+	b = b.Pick(slices.DeleteFunc(eval.UpTo(b.N), func(i int32) bool { return numbers[i] >= 0 }))
 	t.later.add(b, x.EvalAll(t.Keys, b), maxLevels+t.level)
 }
 
 // enter gives each row's group.
-func (t *groups) enter(b *Batch) []int32 {
+func (t *groups) enter(b *eval.Batch) []int32 {
 	keys := t.Run.EvalAll(t.Keys, b)
 	numbers, fresh := t.index.add(keys, b.N, &t.Account)
 	if len(fresh) == 0 {
 		return numbers
 	}
-	var others Batch
+	var others eval.Batch
 	for c, v := range keys {
 		if len(t.like) == c {
-			t.like = append(t.like, NewVector(v.Type, 0))
+			t.like = append(t.like, eval.NewVector(v.Type, 0))
 		}
 		if !restores(t.like[c]) {
 			others.Put(c, v)
@@ -173,12 +177,12 @@ func (t *groups) extend(groups int) {
 	}
 }
 
-func (t *groups) add(all *Batch, groupOf []int32) {
+func (t *groups) add(all *eval.Batch, groupOf []int32) {
 	for k, c := range t.Calls {
 		b, numbers := all, groupOf
 		if c.Filter != nil && !alwaysPresent(c.Filter, b) {
-			if rows := t.Run.Passing([]*Expr{c.Filter}, b); len(rows) < b.N {
-				b, numbers = b.Only(ColumnsOf(c.Inputs()...)).Pick(rows), PickFrom(numbers, rows, 0)
+			if rows := t.Run.Passing([]*eval.Expr{c.Filter}, b); len(rows) < b.N {
+				b, numbers = b.Only(eval.ColumnsOf(c.Inputs()...)).Pick(rows), eval.PickFrom(numbers, rows, 0)
 			}
 		}
 		if bytes, ok := t.Run.AddFixedPoint(t.calls[k], c, numbers, b); ok {
@@ -187,8 +191,8 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 		}
 		args := t.Run.EvalAll(c.Inputs(), b)
 		if c.Distinct {
-			_, rows := t.seen[k].add(append([]*Vector{vectorOf(numbers)}, args[:len(c.Args)]...), b.N, &t.Account)
-			args, numbers = (&Batch{b.N, args}).Pick(rows).Cols, PickFrom(numbers, rows, 0)
+			_, rows := t.seen[k].add(append([]*eval.Vector{vectorOf(numbers)}, args[:len(c.Args)]...), b.N, &t.Account)
+			args, numbers = (&eval.Batch{N: b.N, Cols: args}).Pick(rows).Cols, eval.PickFrom(numbers, rows, 0)
 		}
 		if bytes := t.calls[k].Add(numbers, args); bytes != 0 {
 			t.Grow(bytes)
@@ -197,20 +201,20 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 }
 
 // alwaysPresent reports whether a condition is IS NOT NULL of a column without NULLs, as in the partial step of last.
-func alwaysPresent(e *Expr, b *Batch) bool {
+func alwaysPresent(e *eval.Expr, b *eval.Batch) bool {
 	if e.Op != "NOT" || e.Args[0].Op != "is_null" {
 		return false
 	}
 	column := e.Args[0].Args[0]
-	return column.Op == OpColumn && ClassOf(column.Type) != Strings && !b.Cols[column.Index].HasNulls()
+	return column.Op == eval.OpColumn && eval.ClassOf(column.Type) != eval.Strings && !b.Cols[column.Index].HasNulls()
 }
 
 // results gives the groups that are in memory, and then forgets them.
-func (t *groups) results(yield func(*Batch) bool) bool {
+func (t *groups) results(yield func(*eval.Batch) bool) bool {
 	for at, step := 0, t.Run.StepRows(); at < t.index.len(); at += step {
 		t.Run.Checkpoint()
 		to := min(at+step, t.index.len())
-		keys := make([]*Vector, len(t.Keys))
+		keys := make([]*eval.Vector, len(t.Keys))
 		for c, like := range t.like {
 			if restores(like) {
 				keys[c] = t.index.column(c, like, at, to)
@@ -222,25 +226,25 @@ func (t *groups) results(yield func(*Batch) bool) bool {
 			return false
 		}
 	}
-	t.index, t.keys, t.calls, t.seen = index{}, Batch{}, nil, nil
+	t.index, t.keys, t.calls, t.seen = index{}, eval.Batch{}, nil, nil
 	t.Free()
 	return true
 }
 
-func (t *groups) batch(keys []*Vector, from, to int) *Batch {
-	out := &Batch{N: to - from}
+func (t *groups) batch(keys []*eval.Vector, from, to int) *eval.Batch {
+	out := &eval.Batch{N: to - from}
 	for i, c := range t.As {
 		out.Put(c, keys[i])
 	}
 	for k, c := range t.Calls {
-		v := NewVector(c.As.Type, out.N)
+		v := eval.NewVector(c.As.Type, out.N)
 		t.calls[k].Results(v, from)
 		out.Put(c.As.Index, v)
 	}
 	return out
 }
 
-func (t *groups) spilledResults(yield func(*Batch) bool) bool {
+func (t *groups) spilledResults(yield func(*eval.Batch) bool) bool {
 	if t.later == nil {
 		return true
 	}

@@ -9,23 +9,24 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // randomColumn has about so many distinct values, among them equal ones of different forms and the extremes.
-func randomColumn(r *rand.Rand, t *types.Type, rows, distinct int, nulls bool) *Vector {
-	v := NewVector(t, rows)
+func randomColumn(r *rand.Rand, t *types.Type, rows, distinct int, nulls bool) *eval.Vector {
+	v := eval.NewVector(t, rows)
 	for i := range rows {
 		switch n := int64(r.IntN(distinct)); {
 		case nulls && r.IntN(8) == 0:
 			v.Null[i] = true
-		case v.Class == Ints:
+		case v.Class == eval.Ints:
 			v.I[i] = []int64{n, -n, math.MaxInt64 - n, math.MinInt64 + n}[n%4]
-		case v.Class == Floats:
+		case v.Class == eval.Floats:
 			v.F[i] = []float64{float64(n), math.Copysign(0, float64(r.IntN(2))-0.5), math.NaN(), -float64(n)}[n%4]
-		case v.Class == Decimals:
+		case v.Class == eval.Decimals:
 			zeros := strings.Repeat("0", []int{0, 2, 2, 2, 25}[r.IntN(5)])
-			v.Set(i, ValueOf(t, Must(ParseValue(t, strings.TrimSuffix(fmt.Sprint(n-3, ".", zeros), ".")))), 0)
+			v.Set(i, eval.ValueOf(t, eval.Must(eval.ParseValue(t, strings.TrimSuffix(fmt.Sprint(n-3, ".", zeros), ".")))), 0)
 		case n > 0:
 			v.S[i] = fmt.Sprint("text ", n)
 		}
@@ -43,21 +44,21 @@ func TestIndexNumbersKeysInTheirOrder(t *testing.T) {
 			of = append(of, kinds[r.IntN(len(kinds))])
 		}
 		want, distinct := map[string]int32{}, 1+r.IntN(1<<r.IntN(12))
-		a := &Account{Run: &Run{Ctx: t.Context(), Pool: &Pool{Query: 1 << 30, Total: 1 << 30}}}
+		a := &eval.Account{Run: &eval.Run{Ctx: t.Context(), Pool: &eval.Pool{Query: 1 << 30, Total: 1 << 30}}}
 		for round := range 6 {
-			rows, columns := 1+r.IntN(1000/len(of)), []*Vector{}
+			rows, columns := 1+r.IntN(1000/len(of)), []*eval.Vector{}
 			for _, kind := range of { // the first NULL comes late
 				columns = append(columns, randomColumn(r, kind, rows, distinct, round > 1 && r.IntN(2) == 0))
 			}
 			for i, got := range keys.find(columns, rows) {
-				if k, ok := want[string(AppendKey(nil, columns, i))]; ok && got != k || !ok && got != -1 {
+				if k, ok := want[string(eval.AppendKey(nil, columns, i))]; ok && got != k || !ok && got != -1 {
 					t.Fatalf("keys of %v: found %d, want %d, %v", of, got, k, ok)
 				}
 			}
 			numbers, fresh := keys.add(columns, rows, a)
 			var wantFresh []int32
 			for i, got := range numbers {
-				key := string(AppendKey(nil, columns, i))
+				key := string(eval.AppendKey(nil, columns, i))
 				if _, ok := want[key]; !ok {
 					want[key], wantFresh = int32(len(want)), append(wantFresh, int32(i))
 				}
@@ -72,7 +73,7 @@ func TestIndexNumbersKeysInTheirOrder(t *testing.T) {
 	}
 }
 
-func rowText(columns []*Vector, i int) (line string) {
+func rowText(columns []*eval.Vector, i int) (line string) {
 	for _, v := range columns {
 		if v != nil {
 			line += fmt.Sprintf("%q %v,", v.Value(i), v.Null[i])
@@ -82,14 +83,14 @@ func rowText(columns []*Vector, i int) (line string) {
 }
 
 // foldedOneByOne is a Group of columns, computed with a map and a state for each group.
-func foldedOneByOne(x *Run, g *Group, rows *Batch) (lines []string) {
+func foldedOneByOne(x *eval.Run, g *Group, rows *eval.Batch) (lines []string) {
 	type group struct {
 		first  int
-		states []AggregateState
+		states []eval.AggregateState
 	}
 	all, keys := map[string]*group{}, x.EvalAll(g.Keys, rows)
 	for i := range rows.N {
-		key := string(AppendKey(nil, keys, i))
+		key := string(eval.AppendKey(nil, keys, i))
 		if all[key] == nil {
 			all[key] = &group{first: i}
 			for _, c := range g.Calls {
@@ -103,9 +104,9 @@ func foldedOneByOne(x *Run, g *Group, rows *Batch) (lines []string) {
 		}
 	}
 	for _, one := range all {
-		var results []*Vector
+		var results []*eval.Vector
 		for k, c := range g.Calls {
-			results = append(results, NewVector(c.As.Type, 1))
+			results = append(results, eval.NewVector(c.As.Type, 1))
 			one.states[k].Result(results[k], 0)
 		}
 		lines = append(lines, rowText(keys, one.first)+rowText(results, 0))
@@ -115,13 +116,13 @@ func foldedOneByOne(x *Run, g *Group, rows *Batch) (lines []string) {
 }
 
 func TestGroupsOnAnyCoresAndInAnyMemory(t *testing.T) {
-	r, rows := rand.New(rand.NewPCG(3, 4)), &Batch{N: 12_000}
-	var columns []*Expr
+	r, rows := rand.New(rand.NewPCG(3, 4)), &eval.Batch{N: 12_000}
+	var columns []*eval.Expr
 	for c, kind := range []*types.Type{types.BigintType, types.VarcharType, types.DecimalType, types.DoubleType} {
 		rows.Put(c, randomColumn(r, kind, rows.N, 3000, true))
-		columns = append(columns, Column(c, "c", kind))
+		columns = append(columns, eval.Column(c, "c", kind))
 	}
-	var calls []*Call
+	var calls []*eval.Call
 	for i, c := range []struct {
 		name   string
 		of     int
@@ -130,16 +131,16 @@ func TestGroupsOnAnyCoresAndInAnyMemory(t *testing.T) {
 		{"count", 1, types.BigintType}, {"sum", 0, types.DecimalType}, {"avg", 0, types.DecimalType}, {"sum", 2, types.DecimalType}, {"avg", 2, types.DecimalType},
 		{"sum", 3, types.DoubleType}, {"min", 0, types.BigintType}, {"max", 0, types.BigintType}, {"max", 1, types.VarcharType}, {"min", 2, types.DecimalType},
 	} {
-		calls = append(calls, &Call{Name: c.name, Args: columns[c.of : c.of+1], As: Column(10+i, c.name, c.result)})
+		calls = append(calls, &eval.Call{Name: c.name, Args: columns[c.of : c.of+1], As: eval.Column(10+i, c.name, c.result)})
 	}
-	for _, keys := range [][]*Expr{nil, columns[:1], columns[1:2], columns[2:3], columns} {
+	for _, keys := range [][]*eval.Expr{nil, columns[:1], columns[1:2], columns[2:3], columns} {
 		g := &Group{Input: &Constants{rows}, Keys: keys, As: []int{4, 5, 6, 7}[:len(keys)], Calls: calls}
-		want := foldedOneByOne(&Run{Ctx: t.Context()}, g, rows)
+		want := foldedOneByOne(&eval.Run{Ctx: t.Context()}, g, rows)
 		for _, cores := range []int{1, 3} {
 			for _, memory := range []int64{4 << 20, 1 << 30} {
-				pool := &Pool{Query: memory, Total: 1 << 30, Disk: 1 << 30}
-				pool.Create = func() (File, error) { return os.CreateTemp(t.TempDir(), "") }
-				x := &Run{Ctx: t.Context(), Pool: pool, MaxCores: cores}
+				pool := &eval.Pool{Query: memory, Total: 1 << 30, Disk: 1 << 30}
+				pool.Create = func() (eval.File, error) { return os.CreateTemp(t.TempDir(), "") }
+				x := &eval.Run{Ctx: t.Context(), Pool: pool, MaxCores: cores}
 				var got []string
 				for b := range RowsOf(x, g, Outputs(g)) {
 					for i := range b.N {

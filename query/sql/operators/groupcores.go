@@ -5,14 +5,16 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // A large GROUP BY uses all cores by dividing its keys among them. Each core has groups of its own, so nothing is
 // locked or merged, and the rows of a group are folded in the order in which they came.
 
 const (
-	roundRows     = 16 * BatchRows // that are divided and folded at a time; an input with fewer stays on one core
-	roundShare    = 64             // a round may take one in so many bytes of the query's memory
+	roundRows     = 16 * eval.BatchRows // that are divided and folded at a time; an input with fewer stays on one core
+	roundShare    = 64                  // a round may take one in so many bytes of the query's memory
 	maxGroupCores = 16
 )
 
@@ -22,21 +24,21 @@ func (g *Group) divisible() bool {
 	for _, c := range g.Calls {
 		exprs = append(append(exprs, c.Inputs()...), c.Filter)
 	}
-	return len(g.Keys) > 0 && g.Seed == nil && !slices.ContainsFunc(exprs, func(e *Expr) bool { return e != nil && e.Volatile() })
+	return len(g.Keys) > 0 && g.Seed == nil && !slices.ContainsFunc(exprs, func(e *eval.Expr) bool { return e != nil && e.Volatile() })
 }
 
 // dividedGroups is the state of foldOnAllCores.
 type dividedGroups struct {
-	Account // of round
+	eval.Account // of round
 	*Group
-	round  []*Batch
+	round  []*eval.Batch
 	rows   int // of round
-	forks  []*Run
+	forks  []*eval.Run
 	tables []*groups
 }
 
-func (g *Group) foldOnAllCores(x *Run, rows Rows, yield func(*Batch) bool) {
-	d := &dividedGroups{Account: Account{Run: x}, Group: g}
+func (g *Group) foldOnAllCores(x *eval.Run, rows eval.Rows, yield func(*eval.Batch) bool) {
+	d := &dividedGroups{Account: eval.Account{Run: x}, Group: g}
 	defer d.close()
 	for b := range rows {
 		d.round, d.rows = append(d.round, b), d.rows+b.N
@@ -47,7 +49,7 @@ func (g *Group) foldOnAllCores(x *Run, rows Rows, yield func(*Batch) bool) {
 		}
 	}
 	if d.forks == nil {
-		g.fold(x, func(take func(*Batch) bool) {
+		g.fold(x, func(take func(*eval.Batch) bool) {
 			for _, b := range d.round {
 				x.Checkpoint()
 				x.DeliverPart(b, take)
@@ -87,17 +89,17 @@ func (d *dividedGroups) foldRound() {
 		}
 	}
 	rows := make([][][]int32, len(d.round)) // by batch and fork
-	d.Run.Parallel(d.forks, func(i int, w *Run) {
+	d.Run.Parallel(d.forks, func(i int, w *eval.Run) {
 		for ; i < len(d.round); i += len(d.forks) {
 			w.Checkpoint()
 			rows[i] = divideRows(w.EvalAll(d.Keys, d.round[i]), len(d.forks))
 			w.ReleaseTo(0)
 		}
 	})
-	d.Run.Parallel(d.forks, func(i int, w *Run) {
+	d.Run.Parallel(d.forks, func(i int, w *eval.Run) {
 		for j, b := range d.round {
 			if own := rows[j][i]; len(own) > 0 {
-				w.DeliverInSteps(b.Pick(own), func(b *Batch) bool { d.tables[i].take(b); return true })
+				w.DeliverInSteps(b.Pick(own), func(b *eval.Batch) bool { d.tables[i].take(b); return true })
 			}
 		}
 	})
@@ -106,7 +108,7 @@ func (d *dividedGroups) foldRound() {
 }
 
 // divideRows lists the rows of each of so many parts. Equal keys are in the same part.
-func divideRows(keys []*Vector, parts int) [][]int32 {
+func divideRows(keys []*eval.Vector, parts int) [][]int32 {
 	hashes := make([]uint64, len(keys[0].Null))
 	for _, v := range keys {
 		mixRoughly(hashes, v)
@@ -123,16 +125,16 @@ func divideRows(keys []*Vector, parts int) [][]int32 {
 }
 
 // mixRoughly adds a column to hashes that only have to spread the work. Of a text it takes the length and the last bytes.
-func mixRoughly(hashes []uint64, v *Vector) {
+func mixRoughly(hashes []uint64, v *eval.Vector) {
 	var key []byte
-	plain, column := isPlain(v) && len(v.Type.Elems) == 0, []*Vector{v} // maps often end alike
+	plain, column := isPlain(v) && len(v.Type.Elems) == 0, []*eval.Vector{v} // maps often end alike
 	for i, null := range v.Null {
 		var word uint64
 		switch {
 		case null:
-		case v.Class == Ints:
+		case v.Class == eval.Ints:
 			word = uint64(v.I[i])
-		case v.Class == Floats:
+		case v.Class == eval.Floats:
 			word = uint64(floatWord(v.F[i]))
 		case plain:
 			s := v.S[i]
@@ -140,10 +142,10 @@ func mixRoughly(hashes []uint64, v *Vector) {
 			for _, c := range []byte(s[max(0, len(s)-4):]) {
 				word = word<<8 | uint64(c)
 			}
-		case v.Class == Decimals:
+		case v.Class == eval.Decimals:
 			word = v.D[i].RoughHash()
 		default:
-			key = AppendKey(key[:0], column, i)
+			key = eval.AppendKey(key[:0], column, i)
 			word = xxhash.Sum64(key)
 		}
 		hashes[i] = foldedProduct(hashes[i]+word, goldenRatio) * goldenRatio

@@ -4,33 +4,34 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // matching says which rows of two sides belong together.
 type matching struct {
-	probe, build        []*Expr  // keys that have to be equal
-	strict              int      // in so many of the first keys NULL equals nothing
-	rest                []*Expr  // other conditions
-	allProbed, allBuilt bool     // rows without a partner are given too, with their own columns only
-	kind                JoinKind // with Semi or Anti, allProbed or allBuilt says whose rows are given
+	probe, build        []*eval.Expr // keys that have to be equal
+	strict              int          // in so many of the first keys NULL equals nothing
+	rest                []*eval.Expr // other conditions
+	allProbed, allBuilt bool         // rows without a partner are given too, with their own columns only
+	kind                JoinKind     // with Semi or Anti, allProbed or allBuilt says whose rows are given
 }
 
 // match sorts the conditions that two sides can decide.
-func match(on []*Expr, probe, build Set) (m matching) {
+func match(on []*eval.Expr, probe, build eval.Set) (m matching) {
 	both := probe.Or(build)
 	for _, e := range on {
 		if !e.Columns().In(both) {
 			continue
 		}
-		if e.Op == "=" || e.Op == OpSame {
+		if e.Op == "=" || e.Op == eval.OpSame {
 			a, b := e.Args[0], e.Args[1]
 			if !a.Columns().In(probe) {
 				a, b = b, a
 			}
 			if a.Columns() != nil && b.Columns() != nil && a.Columns().In(probe) && b.Columns().In(build) && !e.Volatile() && fault.HashJoin.Take() {
 				m.probe, m.build = slices.Insert(m.probe, m.strict, a), slices.Insert(m.build, m.strict, b)
-				m.strict += int(Truth(e.Op == "="))
+				m.strict += int(eval.Truth(e.Op == "="))
 				continue
 			}
 		}
@@ -41,10 +42,10 @@ func match(on []*Expr, probe, build Set) (m matching) {
 
 // hashJoin joins a stream with a table.
 type hashJoin struct {
-	Account
+	eval.Account
 	matching
 	table *buffer
-	need  Set
+	need  eval.Set
 	level int // of partitions within partitions
 
 	*hashTable              // nil until it is built
@@ -75,7 +76,7 @@ func (h *hashJoin) buildTable() {
 }
 
 // growth estimates how many partners a row of the stream has.
-func (h *hashJoin) growth(sample *Batch) float64 {
+func (h *hashJoin) growth(sample *eval.Batch) float64 {
 	if !h.fits() {
 		return 1.5 // after the joins that add no rows
 	}
@@ -88,7 +89,7 @@ func (h *hashJoin) growth(sample *Batch) float64 {
 }
 
 // join reports whether more rows are wanted.
-func (h *hashJoin) join(stream Rows, yield func(*Batch) bool) bool {
+func (h *hashJoin) join(stream eval.Rows, yield func(*eval.Batch) bool) bool {
 	defer h.table.drop()
 	defer h.Free()
 	if !h.fits() {
@@ -96,7 +97,7 @@ func (h *hashJoin) join(stream Rows, yield func(*Batch) bool) bool {
 	}
 	h.buildTable()
 	if !h.allBuilt { // then probing writes to nothing that is shared
-		return h.Run.Map(stream, func(w *Run, b *Batch, emit func(*Batch) bool) { h.pairs(w, b, emit) }, yield)
+		return h.Run.Map(stream, func(w *eval.Run, b *eval.Batch, emit func(*eval.Batch) bool) { h.pairs(w, b, emit) }, yield)
 	}
 	for b := range stream {
 		if !h.pairs(h.Run, b, yield) {
@@ -107,7 +108,7 @@ func (h *hashJoin) join(stream Rows, yield func(*Batch) bool) bool {
 }
 
 // inPartitions spills both sides by the hash of their keys, and joins each pair of partitions with the smaller as the table.
-func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
+func (h *hashJoin) inPartitions(stream eval.Rows, yield func(*eval.Batch) bool) bool {
 	x := h.Run
 	built, streams := newPartitions(x), newPartitions(x)
 	for b := range h.table.rows {
@@ -119,7 +120,7 @@ func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
 		h.spill(streams, b, h.probe, h.allProbed)
 	}
 	for i, from := range streams.finish() {
-		part := &hashJoin{Account: Account{Run: x}, matching: h.matching, table: tables[i], need: h.need, level: h.level + 1}
+		part := &hashJoin{Account: eval.Account{Run: x}, matching: h.matching, table: tables[i], need: h.need, level: h.level + 1}
 		if from.size < part.table.size {
 			part.table, from = from, part.table
 			part.probe, part.build, part.allProbed, part.allBuilt = h.build, h.probe, h.allBuilt, h.allProbed
@@ -133,10 +134,10 @@ func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
 
 // spill adds a batch to its side's partitions. The right side of a semi or anti join needs each key only once, so that
 // one with very many rows still fits into memory.
-func (h *hashJoin) spill(to *partitions, b *Batch, by []*Expr, given bool) {
+func (h *hashJoin) spill(to *partitions, b *eval.Batch, by []*eval.Expr, given bool) {
 	if h.kind != Outer && !given {
 		var seen index
-		a := Account{Run: h.Run}
+		a := eval.Account{Run: h.Run}
 		_, fresh := seen.add(h.Run.EvalAll(by, b), b.N, &a)
 		a.Free()
 		b = b.Pick(fresh)
@@ -147,14 +148,14 @@ func (h *hashJoin) spill(to *partitions, b *Batch, by []*Expr, given bool) {
 // probing is a batch that is being joined. left and right are pairs of its rows and the table's.
 type probing struct {
 	*hashJoin
-	x           *Run
-	b           *Batch
+	x           *eval.Run
+	b           *eval.Batch
 	left, right []int32
 	paired      []bool // of each row, with allProbed
 }
 
 // pairs joins one batch.
-func (h *hashJoin) pairs(x *Run, b *Batch, yield func(*Batch) bool) bool {
+func (h *hashJoin) pairs(x *eval.Run, b *eval.Batch, yield func(*eval.Batch) bool) bool {
 	defer x.ReleaseTo(x.Mark())
 	firsts := h.find(x.EvalAll(h.probe, b), b.N)
 	p := &probing{hashJoin: h, x: x, b: b}
@@ -168,7 +169,7 @@ func (h *hashJoin) pairs(x *Run, b *Batch, yield func(*Batch) bool) bool {
 		left, n := make([]int32, b.N), 0
 		for i, r := range firsts {
 			left[n], firsts[n] = int32(i), r-1
-			n += int(Truth(r != 0))
+			n += int(eval.Truth(r != 0))
 		}
 		if p.left, p.right = left[:n], firsts[:n]; !p.flush(yield) {
 			return false
@@ -195,7 +196,7 @@ func (p *probing) mark(firsts []int32) {
 }
 
 // chains pairs each row with all rows of its key.
-func (p *probing) chains(firsts []int32, yield func(*Batch) bool) bool {
+func (p *probing) chains(firsts []int32, yield func(*eval.Batch) bool) bool {
 	step := p.x.StepRows()
 	p.left, p.right = make([]int32, 0, len(firsts)), make([]int32, 0, len(firsts))
 	for i, r := range firsts {
@@ -209,7 +210,7 @@ func (p *probing) chains(firsts []int32, yield func(*Batch) bool) bool {
 }
 
 // both gives some columns of the pairs.
-func (p *probing) both(need Set) *Batch {
+func (p *probing) both(need eval.Set) *eval.Batch {
 	p.x.ReserveSlots(need.Len(), len(p.left))
 	own := p.b.Only(need)
 	if p.next != nil || len(p.left) < own.N {
@@ -219,19 +220,19 @@ func (p *probing) both(need Set) *Batch {
 }
 
 // flush gives the pairs that meet the other conditions, and reports whether more are wanted.
-func (p *probing) flush(yield func(*Batch) bool) bool {
+func (p *probing) flush(yield func(*eval.Batch) bool) bool {
 	x := p.x
 	defer x.ReleaseTo(x.Mark())
 	x.Checkpoint()
 	if stateOf(x).pairs += len(p.left); x.MaxPairs > 0 && stateOf(x).pairs > x.MaxPairs {
-		Fail(ErrPairs)
+		eval.Fail(eval.ErrPairs)
 	}
 	if most := x.Pool.CrossPairs; len(p.build) == 0 && most > 0 && p.tried.Add(int64(len(p.left))) > most {
-		Failf("a join without an equality condition has compared more than %d pairs of rows; add one (ON a.x = b.x), "+
+		eval.Failf("a join without an equality condition has compared more than %d pairs of rows; add one (ON a.x = b.x), "+
 			"or filter the tables first", most)
 	}
 	if len(p.rest) > 0 {
-		rows := x.Passing(p.rest, p.both(ColumnsOf(p.rest...)))
+		rows := x.Passing(p.rest, p.both(eval.ColumnsOf(p.rest...)))
 		for i, r := range rows {
 			p.left[i], p.right[i] = p.left[r], p.right[r]
 		}
@@ -249,9 +250,9 @@ func (p *probing) flush(yield func(*Batch) bool) bool {
 }
 
 // alone gives rows with their own columns only: those without a partner or, in a semi join, those with one.
-func (h *hashJoin) alone(b *Batch, paired []bool, yield func(*Batch) bool) bool {
-	wanted := slices.DeleteFunc(UpTo(b.N), func(i int32) bool { return paired[i] != (h.kind == Semi) })
-	for rows := range slices.Chunk(wanted, BatchRows) {
+func (h *hashJoin) alone(b *eval.Batch, paired []bool, yield func(*eval.Batch) bool) bool {
+	wanted := slices.DeleteFunc(eval.UpTo(b.N), func(i int32) bool { return paired[i] != (h.kind == Semi) })
+	for rows := range slices.Chunk(wanted, eval.BatchRows) {
 		if !yield(b.Only(h.need).PickAscending(rows)) {
 			return false
 		}

@@ -3,6 +3,8 @@ package operators
 import (
 	"math"
 	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // Join is the inner join of any number of inputs.
@@ -11,7 +13,7 @@ import (
 // then, become hash tables. They are probed in the order that leaves the fewest rows of a sample of the stream.
 type Join struct {
 	Inputs []Node
-	On     []*Expr
+	On     []*eval.Expr
 
 	streams Node // the input that is known to; or nil
 }
@@ -20,17 +22,17 @@ type Join struct {
 type Joiner interface {
 	Node
 	// Offer is Rows. But as the sizes of the inputs come out, they are shown to take; if that says true, the join ends, and has given no row.
-	Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batch) bool)
+	Offer(x *eval.Run, need eval.Set, take func([]Input) bool, yield func(*eval.Batch) bool)
 	// Over gives the same join of other inputs, of which one streams whatever its size.
 	Over(inputs []Node, streams int) Node
 }
 
 // Input is what a join knows of one.
 type Input struct {
-	Rows     int    // so far
-	Expected int    // in the end: an estimate
-	All      *Batch // nil: more may come
-	Stream   Rows   // all its rows, once, for a caller that takes the join
+	Rows     int         // so far
+	Expected int         // in the end: an estimate
+	All      *eval.Batch // nil: more may come
+	Stream   eval.Rows   // all its rows, once, for a caller that takes the join
 }
 
 // So many rows of the stream decide the order of joins; fewer where the stream is one page of many.
@@ -46,10 +48,12 @@ func (j *Join) Shape() Shape { return Shape{Name: "Join", Inputs: places(j.Input
 func (j *Join) Over(inputs []Node, streams int) Node { return &Join{inputs, j.On, inputs[streams]} }
 
 // Rows implements Node.
-func (j *Join) Rows(x *Run, need Set, yield func(*Batch) bool) { j.Offer(x, need, nil, yield) }
+func (j *Join) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+	j.Offer(x, need, nil, yield)
+}
 
 // Offer implements Joiner.
-func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batch) bool) {
+func (j *Join) Offer(x *eval.Run, need eval.Set, take func([]Input) bool, yield func(*eval.Batch) bool) {
 	var sides []*side
 	for _, in := range j.Inputs {
 		s := newSide(x, in, below(j, need))
@@ -64,13 +68,13 @@ func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batc
 	for j.streams == nil && len(sides) > 1 && largest.n < sampleRows && !largest.ended {
 		largest.advance()
 	}
-	rows, have, on, sample := Rows(largest.stream), largest.columns, j.On, sampleOf(largest.rows)
+	rows, have, on, sample := eval.Rows(largest.stream), largest.columns, j.On, sampleOf(largest.rows)
 	if j.streams != nil { // its first batch is the sample, and isn't copied
 		first, ok := largest.next()
 		if !ok {
 			return
 		}
-		sample, rows = first.Slice(0, min(first.N, pageSampleRows)), func(yield func(*Batch) bool) {
+		sample, rows = first.Slice(0, min(first.N, pageSampleRows)), func(yield func(*eval.Batch) bool) {
 			if yield(first) {
 				largest.stream(yield)
 			}
@@ -80,34 +84,34 @@ func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batc
 		i, h := nextJoin(x, sides, on, have, sample)
 		have = have.Or(sides[i].columns)
 		sides = slices.Delete(sides, i, i+1)
-		on = slices.DeleteFunc(slices.Clone(on), func(e *Expr) bool { return e.Columns().In(have) })
-		h.need = need.Or(ColumnsOf(on...))
+		on = slices.DeleteFunc(slices.Clone(on), func(e *eval.Expr) bool { return e.Columns().In(have) })
+		h.need = need.Or(eval.ColumnsOf(on...))
 		if h.hashTable != nil && len(sides) > 1 {
-			sample = sampleOf(func(yield func(*Batch) bool) { h.pairs(x, sample, yield) })
+			sample = sampleOf(func(yield func(*eval.Batch) bool) { h.pairs(x, sample, yield) })
 		} else {
-			sample = &Batch{}
+			sample = &eval.Batch{}
 		}
 		from := rows
-		rows = func(yield func(*Batch) bool) { h.join(from, yield) }
+		rows = func(yield func(*eval.Batch) bool) { h.join(from, yield) }
 	}
 	rows(yield)
 }
 
-func sampleOf(rows Rows) *Batch {
+func sampleOf(rows eval.Rows) *eval.Batch {
 	for b := range rows {
 		return b.Slice(0, min(b.N, sampleRows))
 	}
-	return &Batch{}
+	return &eval.Batch{}
 }
 
 // nextJoin chooses the side that multiplies the stream least.
-func nextJoin(x *Run, sides []*side, on []*Expr, have Set, sample *Batch) (chosen int, best *hashJoin) {
+func nextJoin(x *eval.Run, sides []*side, on []*eval.Expr, have eval.Set, sample *eval.Batch) (chosen int, best *hashJoin) {
 	least := math.Inf(1)
 	for i, s := range sides {
 		m := match(on, have, s.columns)
 		if s.tried == nil || !slices.Equal(s.tried.build, m.build) {
 			s.forget()
-			s.tried = &hashJoin{Account: Account{Run: x}, table: s.buffer}
+			s.tried = &hashJoin{Account: eval.Account{Run: x}, table: s.buffer}
 		}
 		h := s.tried
 		h.matching = m
@@ -141,9 +145,9 @@ const (
 type OuterJoin struct {
 	Kind        JoinKind // Semi and Anti need conditions that are all equalities of the two sides
 	Left, Right Node
-	On          []*Expr
+	On          []*eval.Expr
 	Full        bool
-	Column      func(int) *Expr // gives a column by its number: an empty side's NULLs need types
+	Column      func(int) *eval.Expr // gives a column by its number: an empty side's NULLs need types
 
 	streams Node // the input that is known to; or nil
 }
@@ -163,10 +167,12 @@ func (j *OuterJoin) Over(inputs []Node, streams int) Node {
 }
 
 // Rows implements Node.
-func (j *OuterJoin) Rows(x *Run, need Set, yield func(*Batch) bool) { j.Offer(x, need, nil, yield) }
+func (j *OuterJoin) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+	j.Offer(x, need, nil, yield)
+}
 
 // Offer implements Joiner.
-func (j *OuterJoin) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batch) bool) {
+func (j *OuterJoin) Offer(x *eval.Run, need eval.Set, take func([]Input) bool, yield func(*eval.Batch) bool) {
 	probe, build := newSide(x, j.Left, below(j, need)), newSide(x, j.Right, below(j, need))
 	defer probe.close()
 	defer build.close()
@@ -178,15 +184,15 @@ func (j *OuterJoin) Offer(x *Run, need Set, take func([]Input) bool, yield func(
 	case build:
 		probe, build, swapped = build, probe, true
 	}
-	h := &hashJoin{Account: Account{Run: x}, matching: match(j.On, probe.columns, build.columns), table: build.buffer, need: need}
+	h := &hashJoin{Account: eval.Account{Run: x}, matching: match(j.On, probe.columns, build.columns), table: build.buffer, need: need}
 	h.allProbed, h.allBuilt, h.kind = probe.outer, build.outer, j.Kind
 	if j.Kind != Outer {
 		h.allProbed, h.allBuilt = !swapped, swapped
 	}
-	h.join(probe.stream, func(b *Batch) bool {
+	h.join(probe.stream, func(b *eval.Batch) bool {
 		for _, c := range need.List() {
 			if c >= len(b.Cols) || b.Cols[c] == nil {
-				b.Put(c, Nulls(j.Column(c).Type, b.N))
+				b.Put(c, eval.Nulls(j.Column(c).Type, b.N))
 			}
 		}
 		return yield(b)

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
@@ -15,7 +16,7 @@ const (
 )
 
 // SievesFor gives those for an operator's rows. More may come while it runs.
-func SievesFor(x *Run, n Node) []Sieve { return stateOf(x).sieves[n] }
+func SievesFor(x *eval.Run, n Node) []eval.Sieve { return stateOf(x).sieves[n] }
 
 // passedOn returns the input of an operator that decides on each row by itself, or nil.
 func passedOn(n Node) Node {
@@ -23,7 +24,7 @@ func passedOn(n Node) Node {
 	case *Apply:
 		return n.Input
 	case *Filter, *Project:
-		if s := n.Shape(); !slices.ContainsFunc(s.Exprs, (*Expr).Volatile) {
+		if s := n.Shape(); !slices.ContainsFunc(s.Exprs, (*eval.Expr).Volatile) {
 			return *s.Inputs[0]
 		}
 	}
@@ -31,11 +32,11 @@ func passedOn(n Node) Node {
 }
 
 // handDown sets the sieves of an operator, or of the one that its rows come from.
-func handDown(x *Run, n Node, sieves []Sieve) {
+func handDown(x *eval.Run, n Node, sieves []eval.Sieve) {
 	input := passedOn(n)
 	switch {
 	case input != nil:
-		var below []Sieve
+		var below []eval.Sieve
 		for _, s := range sieves {
 			if s.Columns = inputColumns(n, s.Columns); s.Columns != nil {
 				below = append(below, s)
@@ -45,7 +46,7 @@ func handDown(x *Run, n Node, sieves []Sieve) {
 	case sieves == nil:
 		delete(stateOf(x).sieves, n)
 	case stateOf(x).sieves == nil:
-		stateOf(x).sieves = map[Node][]Sieve{n: sieves}
+		stateOf(x).sieves = map[Node][]eval.Sieve{n: sieves}
 	default:
 		stateOf(x).sieves[n] = sieves
 	}
@@ -61,7 +62,7 @@ func inputColumns(n Node, columns []int) (list []int) {
 				return nil
 			}
 			e := hashedAs(p.Exprs[slices.Index(p.As, c)])
-			if c = e.Index; e.Op != OpColumn {
+			if c = e.Index; e.Op != eval.OpColumn {
 				return nil
 			}
 		}
@@ -71,7 +72,7 @@ func inputColumns(n Node, columns []int) (list []int) {
 }
 
 // hashedAs is Relabelled for a key of a join. An array has other hashes than the list that stores it.
-func hashedAs(e *Expr) *Expr {
+func hashedAs(e *eval.Expr) *eval.Expr {
 	if len(e.Type.Elems) > 0 {
 		return e
 	}
@@ -79,7 +80,7 @@ func hashedAs(e *Expr) *Expr {
 }
 
 // sievesOf makes sieves for the build side of m, of all rows of its probe side.
-func sievesOf(x *Run, m matching, from *buffer) (list []Sieve) {
+func sievesOf(x *eval.Run, m matching, from *buffer) (list []eval.Sieve) {
 	if !fault.BloomFilter.Allowed() {
 		return nil
 	}
@@ -88,10 +89,10 @@ func sievesOf(x *Run, m matching, from *buffer) (list []Sieve) {
 	if x.Alone {
 		most = int(min(maxLocalSieve, max(maxSentSieve, x.Pool.Query/512)))
 	}
-	var all Sieve
-	var keys []*Expr
+	var all eval.Sieve
+	var keys []*eval.Expr
 	for i, e := range m.build[:m.strict] {
-		if e = hashedAs(e); e.Op != OpColumn {
+		if e = hashedAs(e); e.Op != eval.OpColumn {
 			continue
 		}
 		all.AddColumn(e, m.probe[i])
@@ -115,15 +116,15 @@ func sievesOf(x *Run, m matching, from *buffer) (list []Sieve) {
 }
 
 // bitmapOf returns a sieve without a Bitmap unless the values are integers that fit into so many words.
-func bitmapOf(v *Vector, most int) Sieve {
-	if v.Class != Ints {
-		return Sieve{}
+func bitmapOf(v *eval.Vector, most int) eval.Sieve {
+	if v.Class != eval.Ints {
+		return eval.Sieve{}
 	}
 	r, _ := rangeOf(v)
 	if r.width/64 >= uint64(min(most, smallBitmap+16*len(v.I))) || !fault.IntegerKeys.Take() {
-		return Sieve{}
+		return eval.Sieve{}
 	}
-	s := Sieve{Bitmap: make([]uint64, r.width/64+1), Least: r.least}
+	s := eval.Sieve{Bitmap: make([]uint64, r.width/64+1), Least: r.least}
 	for i, n := range v.I {
 		if at := uint64(n - r.least); !v.Null[i] {
 			s.Bitmap[at/64] |= 1 << (at % 64)

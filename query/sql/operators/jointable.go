@@ -5,12 +5,13 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // hashTable finds the rows of a join's smaller side by their keys. Rows are numbered from 1, and 0 is none. Immutable.
 type hashTable struct {
-	by       []*Expr
+	by       []*eval.Expr
 	distinct int // keys
 
 	// Integer keys are packed into one code. Other keys are numbered by an index.
@@ -42,7 +43,7 @@ const (
 )
 
 // rangeOf returns that of the integers that are not NULL, and whether there is a NULL.
-func rangeOf(v *Vector) (r intRange, nulls bool) {
+func rangeOf(v *eval.Vector) (r intRange, nulls bool) {
 	least, most := int64(math.MaxInt64), int64(math.MinInt64)
 	for i, n := range v.I {
 		if v.Null[i] {
@@ -58,10 +59,10 @@ func rangeOf(v *Vector) (r intRange, nulls bool) {
 }
 
 // rangesOf returns those of integer keys, and how many codes they need; nil: they don't fit into one.
-func rangesOf(keys []*Vector, strict int) (ranges []intRange, codes uint64) {
+func rangesOf(keys []*eval.Vector, strict int) (ranges []intRange, codes uint64) {
 	codes = 1
 	for i, v := range keys {
-		if v.Class != Ints {
+		if v.Class != eval.Ints {
 			return nil, 0
 		}
 		r, nulls := rangeOf(v)
@@ -75,7 +76,7 @@ func rangesOf(keys []*Vector, strict int) (ranges []intRange, codes uint64) {
 }
 
 // encode fills codes with those of the rows from at on.
-func (h *hashTable) encode(codes []uint64, keys []*Vector, at int) {
+func (h *hashTable) encode(codes []uint64, keys []*eval.Vector, at int) {
 	for k, r := range h.ranges {
 		values, null := keys[k].I[at:][:len(codes)], keys[k].Null[at:][:len(codes)]
 		for i, v := range values {
@@ -95,23 +96,23 @@ func (h *hashTable) encode(codes []uint64, keys []*Vector, at int) {
 // slot finds where a code is, or belongs.
 func (h *hashTable) slot(code uint64) *codeSlot {
 	mask := uint64(len(h.slots) - 1)
-	for i := HashInt(int64(code)); ; i++ {
+	for i := eval.HashInt(int64(code)); ; i++ {
 		if s := &h.slots[i&mask]; s.code == code || s.first == 0 {
 			return s
 		}
 	}
 }
 
-func hashRows(x *Run, rows *Batch, m matching, a *Account) *hashTable {
+func hashRows(x *eval.Run, rows *eval.Batch, m matching, a *eval.Account) *hashTable {
 	defer x.ReleaseTo(x.Mark())
 	h, keys := &hashTable{by: m.build}, x.EvalAll(m.build, rows)
 	if ranges, codes := rangesOf(keys, m.strict); ranges != nil && fault.IntegerKeys.Take() {
 		h.ranges = ranges
-		h.addIntegers(x, &Batch{rows.N, keys}, codes, a)
+		h.addIntegers(x, &eval.Batch{N: rows.N, Cols: keys}, codes, a)
 		return h
 	}
 	numbers := make([]int32, 0, rows.N)
-	x.DeliverInSteps(&Batch{rows.N, keys}, func(b *Batch) bool {
+	x.DeliverInSteps(&eval.Batch{N: rows.N, Cols: keys}, func(b *eval.Batch) bool {
 		more, _ := h.keys.add(b.Cols, b.N, a)
 		numbers = append(numbers, more...)
 		return true
@@ -119,14 +120,14 @@ func hashRows(x *Run, rows *Batch, m matching, a *Account) *hashTable {
 	a.Grow(4 * h.keys.len())
 	h.first = make([]int32, h.keys.len())
 	for r, k := range slices.Backward(numbers) {
-		if !AnyNull(keys[:m.strict], r) {
+		if !eval.AnyNull(keys[:m.strict], r) {
 			h.link(&h.first[k], r, rows.N, a)
 		}
 	}
 	return h
 }
 
-func (h *hashTable) addIntegers(x *Run, keys *Batch, codes uint64, a *Account) {
+func (h *hashTable) addIntegers(x *eval.Run, keys *eval.Batch, codes uint64, a *eval.Account) {
 	if n := keys.N; codes <= uint64(codesPerRow*n) {
 		a.Grow(4 * int(codes))
 		h.first = make([]int32, codes)
@@ -135,10 +136,10 @@ func (h *hashTable) addIntegers(x *Run, keys *Batch, codes uint64, a *Account) {
 		a.Grow(16 * size)
 		h.slots = make([]codeSlot, size)
 	}
-	var room [ShortRows]uint64
-	for end := keys.N; end > 0; end -= ShortRows {
+	var room [eval.ShortRows]uint64
+	for end := keys.N; end > 0; end -= eval.ShortRows {
 		x.Rest()
-		at := max(0, end-ShortRows)
+		at := max(0, end-eval.ShortRows)
 		h.encode(room[:end-at], keys.Cols, at)
 		for i, code := range slices.Backward(room[:end-at]) {
 			switch {
@@ -155,7 +156,7 @@ func (h *hashTable) addIntegers(x *Run, keys *Batch, codes uint64, a *Account) {
 }
 
 // link puts row r of n in front of those of its key.
-func (h *hashTable) link(first *int32, r, n int, a *Account) {
+func (h *hashTable) link(first *int32, r, n int, a *eval.Account) {
 	if *first == 0 {
 		h.distinct++
 	} else {
@@ -169,7 +170,7 @@ func (h *hashTable) link(first *int32, r, n int, a *Account) {
 }
 
 // find returns the first row with each of n keys.
-func (h *hashTable) find(keys []*Vector, n int) []int32 {
+func (h *hashTable) find(keys []*eval.Vector, n int) []int32 {
 	rows := make([]int32, n)
 	if h.ranges == nil {
 		for i, k := range h.keys.find(keys, n) {
@@ -179,9 +180,9 @@ func (h *hashTable) find(keys []*Vector, n int) []int32 {
 		}
 		return rows
 	}
-	var room [ShortRows]uint64
-	for at := 0; at < n; at += ShortRows {
-		codes := room[:min(ShortRows, n-at)]
+	var room [eval.ShortRows]uint64
+	for at := 0; at < n; at += eval.ShortRows {
+		codes := room[:min(eval.ShortRows, n-at)]
 		h.encode(codes, keys, at)
 		found := rows[at:][:len(codes)]
 		for i, code := range codes {
@@ -198,7 +199,7 @@ func (h *hashTable) find(keys []*Vector, n int) []int32 {
 // partners counts the rows that have the key of a first row.
 func (h *hashTable) partners(first int32) int {
 	if h.later == nil || first == 0 {
-		return int(Truth(first != 0))
+		return int(eval.Truth(first != 0))
 	}
 	return 1 + int(h.later[first])
 }

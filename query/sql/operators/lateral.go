@@ -1,5 +1,7 @@
 package operators
 
+import "github.com/nodedb/nodedb/query/sql/eval"
+
 // Lateral joins each row of Input with the rows that Sub gives for it.
 //
 // As in Apply, Sub runs once for the distinct values of the outer columns. The input is kept meanwhile, and is then
@@ -8,11 +10,11 @@ type Lateral struct {
 	Input, Sub Node
 	Left       bool // a row for which Sub has none is given with NULLs
 
-	Outer       []*Expr // the columns of Input that Sub looks at
-	Domain      *Given  // their distinct values, and Number
-	Number      *Expr   // in the rows of Sub
-	InputNumber *Expr   // in the rows of Input
-	Column      func(int) *Expr
+	Outer       []*eval.Expr // the columns of Input that Sub looks at
+	Domain      *Given       // their distinct values, and Number
+	Number      *eval.Expr   // in the rows of Sub
+	InputNumber *eval.Expr   // in the rows of Input
+	Column      func(int) *eval.Expr
 }
 
 // Shape implements Node.
@@ -29,16 +31,16 @@ func (l *Lateral) Shape() Shape {
 const lateralBytes = 128
 
 // Rows implements Node.
-func (l *Lateral) Rows(x *Run, need Set, yield func(*Batch) bool) {
+func (l *Lateral) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	held := &Given{Columns: need.And(Outputs(l.Input)).Or(l.InputNumber.Columns())}
-	sub := &Project{Input: l.Sub, Hides: ColumnsOf(l.Outer...)}
-	on := []*Expr{Compare("=", l.InputNumber, l.Number)}
+	sub := &Project{Input: l.Sub, Hides: eval.ColumnsOf(l.Outer...)}
+	on := []*eval.Expr{eval.Compare("=", l.InputNumber, l.Number)}
 	var join Node = &Join{Inputs: []Node{held, sub}, On: on}
 	if l.Left {
 		join = &OuterJoin{Left: held, Right: sub, On: on, Column: l.Column}
 	}
 	var keys index
-	a, rows, domain := Account{Run: x}, newBuffer(x), newBuffer(x)
+	a, rows, domain := eval.Account{Run: x}, newBuffer(x), newBuffer(x)
 	reset := func() {
 		a.Free()
 		rows.drop()
@@ -59,7 +61,7 @@ func (l *Lateral) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		return true
 	}
 	for b := range RowsOf(x, l.Input, below(l, need)) {
-		numbers, fresh := keys.add(ByForm(x.EvalAll(l.Outer, b)), b.N, &a)
+		numbers, fresh := keys.add(eval.ByForm(x.EvalAll(l.Outer, b)), b.N, &a)
 		numbered := b.Only(held.Columns)
 		numbered.Put(l.InputNumber.Index, vectorOf(numbers))
 		if rows.add(numbered); len(fresh) > 0 {

@@ -3,20 +3,22 @@ package operators
 import (
 	"math"
 	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // Limit skips Offset rows and gives Count, of all or of each value of Per. Both are bigints, or nil, and are the same
 // for all rows of one value of Per.
 type Limit struct {
 	Input         Node
-	Count, Offset *Expr
-	Per           []*Expr
-	Ties          []*Expr // rows that have the same values as the last one are given too
+	Count, Offset *eval.Expr
+	Per           []*eval.Expr
+	Ties          []*eval.Expr // rows that have the same values as the last one are given too
 }
 
 // Shape implements Node.
 func (l *Limit) Shape() Shape {
-	s := Shape{Name: "Limit", Inputs: []*Node{&l.Input}, Exprs: slices.Concat([]*Expr{l.Count, l.Offset}, l.Per, l.Ties)}
+	s := Shape{Name: "Limit", Inputs: []*Node{&l.Input}, Exprs: slices.Concat([]*eval.Expr{l.Count, l.Offset}, l.Per, l.Ties)}
 	if l.Ties != nil {
 		s.Name = "Limit with ties"
 	}
@@ -24,16 +26,18 @@ func (l *Limit) Shape() Shape {
 }
 
 // IsFixed reports whether the rows to give are known by their positions before any is read.
-func (l *Limit) IsFixed() bool { return l.Ties == nil && ColumnsOf(l.Count, l.Offset).Empty() }
+func (l *Limit) IsFixed() bool { return l.Ties == nil && eval.ColumnsOf(l.Count, l.Offset).Empty() }
 
 // unlimited is more rows than there are; twice as many are an int still.
 const unlimited = math.MaxInt / 4
 
 // countOf evaluates a number of rows.
-func countOf(x *Run, e *Expr, absent int) int { return countIn(x, &Batch{N: 1}, e, absent) }
+func countOf(x *eval.Run, e *eval.Expr, absent int) int {
+	return countIn(x, &eval.Batch{N: 1}, e, absent)
+}
 
 // countIn evaluates a number of rows for a batch of one row.
-func countIn(x *Run, b *Batch, e *Expr, absent int) int {
+func countIn(x *eval.Run, b *eval.Batch, e *eval.Expr, absent int) int {
 	if e == nil {
 		return absent
 	}
@@ -42,14 +46,14 @@ func countIn(x *Run, b *Batch, e *Expr, absent int) int {
 		return absent
 	}
 	if v.I[0] < 0 {
-		FailAs("2201W", "LIMIT and OFFSET must not be negative, got %d", v.I[0])
+		eval.FailAs("2201W", "LIMIT and OFFSET must not be negative, got %d", v.I[0])
 	}
 	return int(min(v.I[0], unlimited))
 }
 
-func (l *Limit) bounds(x *Run) (from, to int) { return l.boundsIn(x, &Batch{N: 1}) }
+func (l *Limit) bounds(x *eval.Run) (from, to int) { return l.boundsIn(x, &eval.Batch{N: 1}) }
 
-func (l *Limit) boundsIn(x *Run, row *Batch) (from, to int) {
+func (l *Limit) boundsIn(x *eval.Run, row *eval.Batch) (from, to int) {
 	from = countIn(x, row, l.Offset, 0)
 	return from, min(from+countIn(x, row, l.Count, unlimited), unlimited)
 }
@@ -64,9 +68,9 @@ type quota struct {
 const quotaBytes = 40
 
 // Rows implements Node.
-func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
+func (l *Limit) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	var fixed quota
-	varies := !ColumnsOf(l.Count, l.Offset).Empty()
+	varies := !eval.ColumnsOf(l.Count, l.Offset).Empty()
 	if !varies {
 		if fixed.from, fixed.to = l.bounds(x); fixed.from == fixed.to {
 			return
@@ -75,9 +79,9 @@ func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	var keys index
 	var quotas []quota
 	var key []byte
-	a := Account{Run: x}
+	a := eval.Account{Run: x}
 	defer a.Free()
-	RowsOf(x, l.Input, below(l, need))(func(b *Batch) bool {
+	RowsOf(x, l.Input, below(l, need))(func(b *eval.Batch) bool {
 		numbers, fresh := keys.add(x.EvalAll(l.Per, b), b.N, &a)
 		a.Grow(quotaBytes * len(fresh))
 		for _, i := range fresh {
@@ -92,7 +96,7 @@ func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		for i, k := range numbers {
 			q := &quotas[k]
 			if q.seen++; l.Ties != nil && q.seen >= q.to && q.from < q.to {
-				if key = AppendKey(key[:0], ties, i); q.seen == q.to {
+				if key = eval.AppendKey(key[:0], ties, i); q.seen == q.to {
 					q.last = string(key)
 					a.Grow(len(key))
 				}
@@ -109,7 +113,7 @@ func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
 }
 
 // Wanted returns how many rows a limit with fixed bounds reads.
-func (l *Limit) Wanted(x *Run) int {
+func (l *Limit) Wanted(x *eval.Run) int {
 	_, to := l.bounds(x)
 	return to
 }

@@ -1,38 +1,39 @@
-// Package operators runs trees of relational operators over batches of column vectors. It knows nothing of names,
-// tables or the network: rows come from a Node that the caller supplies. It may import vnodes/types. Start reading at
-// Node, then Run.
+// Package operators runs trees of relational operators over the batches of package eval: joins, groups, sorts and
+// windows, which spill to disk. It knows nothing of names, tables or the network: rows come from a Node that the caller
+// supplies. Start reading at Node, then RowsOf.
 //
 // Invariants:
-//  1. A column has one number in the whole query, and that is its place in every Batch. Operators are told which columns are needed, and carry no others.
-//  2. A batch that was given out is never changed, and is never empty.
-//  3. What an operator keeps beyond one batch is counted in an account; where memory is tight it goes to disk.
-//  4. Errors unwind by Fail, and end at Catch. Only the packages in query/sql do this; others use convert.go.
+//  1. Operators are told which columns are needed, and carry no others.
+//  2. A batch that an operator gives is never empty.
+//  3. What an operator keeps beyond one batch is counted in an eval.Account. Where memory is tight, it goes to disk.
 package operators
+
+import "github.com/nodedb/nodedb/query/sql/eval"
 
 // Node is an operator. It is immutable once planned: any number of runs share it.
 type Node interface {
 	Shape() Shape
 	// Rows gives at least the needed columns, until yield says false.
-	Rows(x *Run, need Set, yield func(*Batch) bool)
+	Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 }
 
 // Shape is what planning has to know of any operator.
 type Shape struct {
 	Name   string
 	Inputs []*Node
-	Aside  Node    // runs as a part of it, but gives it no columns
-	Exprs  []*Expr // evaluated over the inputs
-	Reads  Set     // columns of the inputs that are looked at besides
-	Makes  Set
-	Hides  Set
+	Aside  Node         // runs as a part of it, but gives it no columns
+	Exprs  []*eval.Expr // evaluated over the inputs
+	Reads  eval.Set     // columns of the inputs that are looked at besides
+	Makes  eval.Set
+	Hides  eval.Set
 	Closed bool // no column of the inputs passes through
 }
 
 // Uses are the columns that an operator itself looks at.
-func (s Shape) Uses() Set { return s.Reads.Or(ColumnsOf(s.Exprs...)) }
+func (s Shape) Uses() eval.Set { return s.Reads.Or(eval.ColumnsOf(s.Exprs...)) }
 
 // Outputs are the columns that an operator can give.
-func Outputs(n Node) Set {
+func Outputs(n Node) eval.Set {
 	s := n.Shape()
 	out := s.Makes
 	if !s.Closed {
@@ -44,7 +45,7 @@ func Outputs(n Node) Set {
 }
 
 // below is what an operator needs of its inputs.
-func below(n Node, need Set) Set {
+func below(n Node, need eval.Set) eval.Set {
 	if p, ok := n.(*Project); ok {
 		return p.below(need)
 	}

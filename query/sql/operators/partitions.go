@@ -1,5 +1,7 @@
 package operators
 
+import "github.com/nodedb/nodedb/query/sql/eval"
+
 // fanOut is how many partitions rows are spilled to at a time.
 const fanOut = 16
 
@@ -17,7 +19,7 @@ type partitions [fanOut]struct {
 	waiting  int    // how many
 }
 
-func newPartitions(x *Run) *partitions {
+func newPartitions(x *eval.Run) *partitions {
 	var p partitions
 	for i := range p {
 		p[i].buffer = newBuffer(x)
@@ -27,10 +29,10 @@ func newPartitions(x *Run) *partitions {
 }
 
 // add spreads a batch. Each level of partitions within partitions hashes otherwise.
-func (p *partitions) add(b *Batch, keys []*Vector, level int) {
+func (p *partitions) add(b *eval.Batch, keys []*eval.Vector, level int) {
 	var rows [fanOut][]int32
-	for i, h := range StableHashes(keys, b.N) {
-		to := HashInt(int64(HashInt(int64(h)+int64(level)))) % fanOut
+	for i, h := range eval.StableHashes(keys, b.N) {
+		to := eval.HashInt(int64(eval.HashInt(int64(h)+int64(level)))) % fanOut
 		rows[to] = append(rows[to], int32(i))
 	}
 	for i, list := range rows {
@@ -40,10 +42,10 @@ func (p *partitions) add(b *Batch, keys []*Vector, level int) {
 	}
 }
 
-func (p *partitions) gather(i int, b *Batch) {
+func (p *partitions) gather(i int, b *eval.Batch) {
 	part, size := &p[i], b.Bytes()
 	most := int(min(maxGatherBytes, part.Run.Pool.Query/gatherShare))
-	if len(part.gathered)+size > most || part.waiting+b.N > BatchRows {
+	if len(part.gathered)+size > most || part.waiting+b.N > eval.BatchRows {
 		p.flush(i)
 	}
 	if size > most {

@@ -3,6 +3,7 @@ package operators
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -22,15 +23,15 @@ type pointGroups struct {
 
 // runCall is an aggregate that the rollups of runs can compute.
 type runCall struct {
-	*Call
+	*eval.Call
 	field int // its place in pointGroups.fields; -1: the call looks at no field
 }
 
 // Grouped returns an operator that gives the rows of a partial Group of the points, or nil if runs can't compute it.
 func (p *Points) Grouped(g *Group) Node {
-	keys := ColumnsOf(g.Keys...)
-	volatile := slices.ContainsFunc(g.Keys, (*Expr).Volatile) || slices.ContainsFunc(p.Where, (*Expr).Volatile)
-	if !g.Partial || !keys.In(p.Constants.Or(ColumnsOf(p.Time))) || volatile {
+	keys := eval.ColumnsOf(g.Keys...)
+	volatile := slices.ContainsFunc(g.Keys, (*eval.Expr).Volatile) || slices.ContainsFunc(p.Where, (*eval.Expr).Volatile)
+	if !g.Partial || !keys.In(p.Constants.Or(eval.ColumnsOf(p.Time))) || volatile {
 		return nil
 	}
 	if p.Time != nil {
@@ -58,8 +59,8 @@ func (p *Points) Grouped(g *Group) Node {
 
 // RunCall reports whether rollups can compute an aggregate. It returns the place in Fields of the field that the
 // aggregate looks at, or -1, and whether it looks for the first or the last point.
-func (p *Points) RunCall(c *Call) (field int, timed, ok bool) {
-	isTime := func(e *Expr) bool { return p.Time != nil && e.Relabelled() == p.Time }
+func (p *Points) RunCall(c *eval.Call) (field int, timed, ok bool) {
+	isTime := func(e *eval.Expr) bool { return p.Time != nil && e.Relabelled() == p.Time }
 	if c.Distinct || c.User != nil || c.Order != nil {
 		return -1, false, false
 	}
@@ -76,9 +77,9 @@ func (p *Points) RunCall(c *Call) (field int, timed, ok bool) {
 		return -1, false, true
 	case extreme && isTime(c.Args[0]):
 		return -1, true, true
-	case c.Name == "sum" && c.Args[0].Op == OpCast && ClassOf(c.Args[0].Type) == Decimals:
+	case c.Name == "sum" && c.Args[0].Op == eval.OpCast && eval.ClassOf(c.Args[0].Type) == eval.Decimals:
 		field = p.numberField(c.Args[0].Args[0])
-		return field, false, field >= 0 && IsNumber(p.Fields[field].Type) && ClassOf(p.Fields[field].Type) == Ints
+		return field, false, field >= 0 && eval.IsNumber(p.Fields[field].Type) && eval.ClassOf(p.Fields[field].Type) == eval.Ints
 	case c.Name == "count", c.Name == "sum", extreme:
 		field = p.numberField(c.Args[0])
 		return field, false, field >= 0
@@ -105,13 +106,13 @@ type runs struct {
 }
 
 // Rows implements Node.
-func (g *pointGroups) Rows(x *Run, need Set, yield func(*Batch) bool) {
+func (g *pointGroups) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	m := pointMemories.Get().(*pointMemory)
 	defer pointMemories.Put(m)
 	o := g.points.outline(x, m, g.fields)
 	r, wanted := g.runsOf(x, m, o), true
 	if len(r.rows) > 0 {
-		RowsOf(x, g.merging(r, o.ofTime), need)(func(b *Batch) bool {
+		RowsOf(x, g.merging(r, o.ofTime), need)(func(b *eval.Batch) bool {
 			wanted = yield(b)
 			return wanted
 		})
@@ -131,11 +132,11 @@ type pointsLeft struct {
 }
 
 // Rows implements Node.
-func (l *pointsLeft) Rows(x *Run, need Set, yield func(*Batch) bool) {
+func (l *pointsLeft) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	l.give(x, l.chunk, l.parts, l.perRow, need, yield)
 }
 
-func (g *pointGroups) runsOf(x *Run, m *pointMemory, o *outline) *runs {
+func (g *pointGroups) runsOf(x *eval.Run, m *pointMemory, o *outline) *runs {
 	c, n := &m.chunk, len(o.spans)
 	terms, r := &timeTerms{column: o.Time}, &runs{
 		series: make([]int32, 0, n), rows: make([]int64, 0, n), first: make([]int64, 0, n), last: make([]int64, 0, n),
@@ -146,7 +147,7 @@ func (g *pointGroups) runsOf(x *Run, m *pointMemory, o *outline) *runs {
 	}
 	r.counting = len(g.fields) == 0 && len(terms.terms) == 0
 	changes, open, rolled := o.changes(x, terms), int32(-1), int64(0)
-	timed, tested := slices.Contains(g.timed, true), ColumnsOf(o.perRow...).List()
+	timed, tested := slices.Contains(g.timed, true), eval.ColumnsOf(o.perRow...).List()
 	for i := 0; i < len(o.spans); i++ {
 		s, rollups := o.spans[i], o.rollupsOf(i)[:len(g.fields)]
 		part := &o.Parts[s.part]
@@ -157,7 +158,7 @@ func (g *pointGroups) runsOf(x *Run, m *pointMemory, o *outline) *runs {
 		stored := !s.open && s.exact && !changes[2*i] && g.usable(rollups, s.rows()) && fault.Rollups.Take()
 		if open != s.part && (timed || !stored) {
 			x.Checkpoint()
-			Check(c.Open(part.Chunk))
+			eval.Check(c.Open(part.Chunk))
 			open = s.part
 		}
 		switch _, distinctTimes := c.Suffix(); {
@@ -173,7 +174,7 @@ func (g *pointGroups) runsOf(x *Run, m *pointMemory, o *outline) *runs {
 				s.to = o.spans[i+1].to
 			}
 			for end := s.to; s.from < end; s.from = s.to {
-				s.to = min(end, s.from+BatchRows)
+				s.to = min(end, s.from+eval.BatchRows)
 				if rows := x.Passing(o.perRow, o.view(c, part, tested, int(s.from), int(s.to), nil)); len(rows) > 0 {
 					g.addDecoded(x, c, r, terms, s, rows)
 				}
@@ -186,9 +187,9 @@ func (g *pointGroups) runsOf(x *Run, m *pointMemory, o *outline) *runs {
 }
 
 // changes has two items for each span. The first says whether a term may have more than one value in it.
-func (o *outline) changes(x *Run, terms *timeTerms) []bool {
+func (o *outline) changes(x *eval.Run, terms *timeTerms) []bool {
 	if len(terms.terms) == 0 {
-		return NoNulls(2 * len(o.spans))
+		return eval.NoNulls(2 * len(o.spans))
 	}
 	ends := make([]int64, 0, 2*len(o.spans))
 	for _, s := range o.spans {
@@ -222,14 +223,14 @@ func (r *runs) add(of int32, rows, first, last int64, rollups []series.Summary, 
 
 // addDecoded divides a span of the open chunk into runs, and rolls them up. If rows is not nil, only those of the span
 // meet the conditions.
-func (g *pointGroups) addDecoded(x *Run, c *series.Chunk, r *runs, terms *timeTerms, s pointSpan, rows []int32) {
+func (g *pointGroups) addDecoded(x *eval.Run, c *series.Chunk, r *runs, terms *timeTerms, s pointSpan, rows []int32) {
 	if rows == nil {
-		rows = UpTo(int(s.rows()))
+		rows = eval.UpTo(int(s.rows()))
 	}
 	r.ticks = slices.Grow(r.ticks[:0], len(rows))[:len(rows)]
 	ends := []int{len(rows)}
 	if g.points.Time != nil {
-		all := Must(c.Times())[s.from:]
+		all := eval.Must(c.Times())[s.from:]
 		for i, row := range rows {
 			r.ticks[i] = all[row]
 		}
@@ -252,7 +253,7 @@ func (g *pointGroups) addDecoded(x *Run, c *series.Chunk, r *runs, terms *timeTe
 
 // summarise rolls up a field of some rows of the open chunk, which are counted from an offset.
 func (r *runs) summarise(c *series.Chunk, f PointField, offset int, rows []int32) series.Summary {
-	column := Must(c.Column(f.ID))
+	column := eval.Must(c.Column(f.ID))
 	if column == nil {
 		return series.Summary{}
 	}
@@ -271,21 +272,21 @@ func (r *runs) summarise(c *series.Chunk, f PointField, offset int, rows []int32
 }
 
 // merging returns the Group of the runs that meet conditions. It takes a row for each run, whose time is the run's first.
-func (g *pointGroups) merging(r *runs, where []*Expr) Node {
+func (g *pointGroups) merging(r *runs, where []*eval.Expr) Node {
 	p := g.points
-	b := p.Series.MapColumns(p.Series.N, WithDictionary).Pick(r.series)
+	b := p.Series.MapColumns(p.Series.N, eval.WithDictionary).Pick(r.series)
 	if p.Time != nil {
 		b.Put(p.Time.Index, intsOf(p.Time.Type, r.first))
 	}
 	free := slices.Max(append(p.Shape().Makes.Or(g.group.Shape().Makes).List(), 0)) + 1
-	put := func(v *Vector) *Expr {
+	put := func(v *eval.Vector) *eval.Expr {
 		b.Put(free, v)
 		free++
-		return Column(free-1, "", v.Type)
+		return eval.Column(free-1, "", v.Type)
 	}
 	merge := &Group{Keys: g.group.Keys, As: g.group.As, Partial: true}
 	for _, c := range g.calls {
-		whole := &Call{Name: c.Name, As: c.As, Args: []*Expr{put(g.partial(r, c))}}
+		whole := &eval.Call{Name: c.Name, As: c.As, Args: []*eval.Expr{put(g.partial(r, c))}}
 		switch c.Name {
 		case "count":
 			whole.Name = "sum"
@@ -301,7 +302,7 @@ func (g *pointGroups) merging(r *runs, where []*Expr) Node {
 }
 
 // partial returns a call's result for each run.
-func (g *pointGroups) partial(r *runs, c runCall) *Vector {
+func (g *pointGroups) partial(r *runs, c runCall) *eval.Vector {
 	words, nulls := make([]int64, len(r.rows)), make([]bool, len(r.rows))
 	ofTime := c.field < 0 || c.Filter != nil
 	for i := range words {

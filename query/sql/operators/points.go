@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"unsafe"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -14,32 +15,32 @@ import (
 // Points gives those rows of a page of a series table that meet conditions. It decodes of each chunk only the columns
 // that it needs, and nothing where the rollups rule the rows out. See pointspans.go and pointgroups.go.
 type Points struct {
-	Time      *Expr // nil if it isn't read, or is no number
+	Time      *eval.Expr // nil if it isn't read, or is no number
 	Fields    []PointField
-	Constants Set // the columns that have one value for each series: its key, tags and static columns
-	Further   Set // the other clustering columns
-	Where     []*Expr
+	Constants eval.Set // the columns that have one value for each series: its key, tags and static columns
+	Further   eval.Set // the other clustering columns
+	Where     []*eval.Expr
 
-	Sieves []Sieve
-	Series *Batch // the Constants
+	Sieves []eval.Sieve
+	Series *eval.Batch // the Constants
 	Parts  []Part
 	Rolled *atomic.Int64 // counts the points that were aggregated from stored rollups
 }
 
 // PointField is a regular column.
 type PointField struct {
-	*Expr
+	*eval.Expr
 	ID row.ColumnID
 }
 
 // Part is some consecutive rows of a page: either Rows, or the rows [From, To) of a chunk without irregular rows.
 type Part struct {
-	Rows *Batch // with all columns
+	Rows *eval.Batch // with all columns
 
 	Chunk    []byte
 	From, To int
-	Series   int32  // its row in Points.Series
-	Further  *Batch // one row, which is the same for all of the chunk's; nil if no such column is read
+	Series   int32       // its row in Points.Series
+	Further  *eval.Batch // one row, which is the same for all of the chunk's; nil if no such column is read
 }
 
 // pointMemory is what one page leaves to the next. No batch that outlives the page points into it.
@@ -54,7 +55,7 @@ var pointMemories = sync.Pool{New: func() any { return new(pointMemory) }}
 
 // Shape implements Node.
 func (p *Points) Shape() Shape {
-	makes := p.Constants.Or(p.Further).Or(ColumnsOf(p.Time))
+	makes := p.Constants.Or(p.Further).Or(eval.ColumnsOf(p.Time))
 	for _, f := range p.Fields {
 		makes = makes.Or(f.Columns())
 	}
@@ -62,7 +63,7 @@ func (p *Points) Shape() Shape {
 }
 
 // Rows implements Node.
-func (p *Points) Rows(x *Run, need Set, yield func(*Batch) bool) {
+func (p *Points) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	m := pointMemories.Get().(*pointMemory)
 	defer pointMemories.Put(m)
 	o := p.outline(x, m, nil)
@@ -70,27 +71,27 @@ func (p *Points) Rows(x *Run, need Set, yield func(*Batch) bool) {
 }
 
 // give yields the rows of some parts. where are the conditions that are still to be applied to the rows of chunks.
-func (p *Points) give(x *Run, c *series.Chunk, parts []Part, where []*Expr, need Set, yield func(*Batch) bool) {
-	tested, sifted := ColumnsOf(where...), need
+func (p *Points) give(x *eval.Run, c *series.Chunk, parts []Part, where []*eval.Expr, need eval.Set, yield func(*eval.Batch) bool) {
+	tested, sifted := eval.ColumnsOf(where...), need
 	for _, s := range p.Sieves {
-		sifted = sifted.Or(SetOf(s.Columns...))
+		sifted = sifted.Or(eval.SetOf(s.Columns...))
 	}
 	testedList, givenList := tested.List(), sifted.List()
 	var open []byte
 	for i := range parts {
 		part := &parts[i]
 		if x.Checkpoint(); part.Rows != nil {
-			if !part.Rows.Sifted(p.Sieves).EachPiece(func(b *Batch) bool { return yield(x.Where(p.Where, b, need)) }) {
+			if !part.Rows.Sifted(p.Sieves).EachPiece(func(b *eval.Batch) bool { return yield(x.Where(p.Where, b, need)) }) {
 				return
 			}
 			continue
 		}
 		if unsafe.SliceData(open) != unsafe.SliceData(part.Chunk) {
 			open = part.Chunk
-			Check(c.Open(open))
+			eval.Check(c.Open(open))
 		}
-		for from := part.From; from < part.To; from += BatchRows {
-			to := min(from+BatchRows, part.To)
+		for from := part.From; from < part.To; from += eval.BatchRows {
+			to := min(from+eval.BatchRows, part.To)
 			rows := x.Passing(where, p.view(c, part, testedList, from, to, nil))
 			if len(rows) > 0 && !yield(p.view(c, part, givenList, from, to, rows).Sifted(p.Sieves)) {
 				return
@@ -101,25 +102,25 @@ func (p *Points) give(x *Run, c *series.Chunk, parts []Part, where []*Expr, need
 
 // view returns some columns of the rows [from, to) of a chunk, which are valid until the next chunk is opened. Given
 // rows among those, it returns a copy of them instead.
-func (p *Points) view(c *series.Chunk, part *Part, columns []int, from, to int, rows []int32) *Batch {
-	b := &Batch{N: to - from}
+func (p *Points) view(c *series.Chunk, part *Part, columns []int, from, to int, rows []int32) *eval.Batch {
+	b := &eval.Batch{N: to - from}
 	if rows != nil {
 		b.N = len(rows)
 	}
 	for _, index := range slices.Backward(columns) {
-		var v *Vector
+		var v *eval.Vector
 		switch {
 		case p.Constants.Has(index):
-			b.Put(index, RepeatWithDictionary(p.Series.Cols[index], int(part.Series), b.N))
+			b.Put(index, eval.RepeatWithDictionary(p.Series.Cols[index], int(part.Series), b.N))
 			continue
 		case p.Further.Has(index):
-			b.Put(index, RepeatWithDictionary(part.Further.Cols[index], 0, b.N))
+			b.Put(index, eval.RepeatWithDictionary(part.Further.Cols[index], 0, b.N))
 			continue
 		case p.Time != nil && index == p.Time.Index:
-			v = intsOf(p.Time.Type, Must(c.Times())[from:to])
+			v = intsOf(p.Time.Type, eval.Must(c.Times())[from:to])
 		default:
 			f := p.Fields[p.fieldAt(index)]
-			v = vectorOfColumn(Must(c.Column(f.ID)), f.Type, from, to)
+			v = vectorOfColumn(eval.Must(c.Column(f.ID)), f.Type, from, to)
 		}
 		if rows != nil {
 			v = v.Pick(rows)
@@ -140,8 +141,8 @@ func isNumber(t *types.Type) bool {
 }
 
 // vectorOfWords shares the memory of the words where it can. REQUIRES: isNumber(t).
-func vectorOfWords(t *types.Type, form series.Form, words []int64, nulls []bool) *Vector {
-	v := &Vector{Type: t, Class: ClassOf(t), Null: nulls}
+func vectorOfWords(t *types.Type, form series.Form, words []int64, nulls []bool) *eval.Vector {
+	v := &eval.Vector{Type: t, Class: eval.ClassOf(t), Null: nulls}
 	switch form {
 	case series.Float64:
 		v.F = unsafe.Slice((*float64)(unsafe.Pointer(unsafe.SliceData(words))), len(words))
@@ -156,11 +157,11 @@ func vectorOfWords(t *types.Type, form series.Form, words []int64, nulls []bool)
 	return v
 }
 
-func vectorOfColumn(c *series.Column, t *types.Type, from, to int) *Vector {
+func vectorOfColumn(c *series.Column, t *types.Type, from, to int) *eval.Vector {
 	if c == nil {
-		return Nulls(t, to-from)
+		return eval.Nulls(t, to-from)
 	}
-	nulls := NoNulls(to - from)
+	nulls := eval.NoNulls(to - from)
 	if c.Nulls != nil {
 		nulls = c.Nulls[from:to]
 	}
@@ -168,7 +169,7 @@ func vectorOfColumn(c *series.Column, t *types.Type, from, to int) *Vector {
 	case isNumber(t) && c.Form == series.FormOf(t.Kind):
 		return vectorOfWords(t, c.Form, c.Words[from:to], nulls)
 	case c.Form == series.Bytes && (t.IsText() || t.Kind == types.Blob):
-		return &Vector{Type: t, Null: nulls, S: c.Texts[from:to]}
+		return &eval.Vector{Type: t, Null: nulls, S: c.Texts[from:to]}
 	}
 	var encoded, value []byte
 	for i := from; i < to; i++ {
@@ -184,5 +185,5 @@ func vectorOfColumn(c *series.Column, t *types.Type, from, to int) *Vector {
 			encoded = types.AppendElement(encoded, value)
 		}
 	}
-	return Decode(encoded, to-from, []*types.Type{t})[0]
+	return eval.Decode(encoded, to-from, []*types.Type{t})[0]
 }

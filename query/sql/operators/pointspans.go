@@ -3,6 +3,7 @@ package operators
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -32,8 +33,8 @@ type outline struct {
 	fields  []int            // places in Points.Fields
 	rollups []series.Summary // for each span, one for each of fields
 
-	perRow []*Expr // the conditions that the series alone doesn't decide
-	ofTime []*Expr // those among them that look at no field
+	perRow []*eval.Expr // the conditions that the series alone doesn't decide
+	ofTime []*eval.Expr // those among them that look at no field
 }
 
 func (o *outline) rollupsOf(i int) []series.Summary {
@@ -41,14 +42,14 @@ func (o *outline) rollupsOf(i int) []series.Summary {
 }
 
 // outline lists the spans, with the rollups of some fields and of those that conditions compare with constants.
-func (p *Points) outline(x *Run, m *pointMemory, fields []int) *outline {
+func (p *Points) outline(x *eval.Run, m *pointMemory, fields []int) *outline {
 	o := &outline{Points: p, fields: fields}
 	passes := o.passingSeries(x)
-	var bounded []*Expr
+	var bounded []*eval.Expr
 	open := false
 	for _, e := range o.perRow {
 		switch field := p.boundedField(e); {
-		case e.Columns().In(p.Constants.Or(ColumnsOf(p.Time))):
+		case e.Columns().In(p.Constants.Or(eval.ColumnsOf(p.Time))):
 			o.ofTime = append(o.ofTime, e)
 		case field < 0 || !fault.ZoneMaps.Allowed():
 			open = true
@@ -77,8 +78,8 @@ func (p *Points) outline(x *Run, m *pointMemory, fields []int) *outline {
 }
 
 // passingSeries applies the conditions that the series alone decides, and leaves the others in perRow.
-func (o *outline) passingSeries(x *Run) []bool {
-	var constant []*Expr
+func (o *outline) passingSeries(x *eval.Run) []bool {
+	var constant []*eval.Expr
 	for _, e := range o.Where {
 		if e.Columns().In(o.Constants) && !e.Volatile() {
 			constant = append(constant, e)
@@ -87,7 +88,7 @@ func (o *outline) passingSeries(x *Run) []bool {
 		}
 	}
 	passes := make([]bool, o.Series.N)
-	if Fails(func() {
+	if eval.Fails(func() {
 		for _, i := range x.Passing(constant, o.Series) {
 			passes[i] = true
 		}
@@ -99,12 +100,12 @@ func (o *outline) passingSeries(x *Run) []bool {
 }
 
 // boundedField returns the field whose least and greatest value may decide a condition, or -1.
-func (p *Points) boundedField(e *Expr) int {
+func (p *Points) boundedField(e *eval.Expr) int {
 	if e.Op != "<" && e.Op != "<=" && e.Op != ">" && e.Op != ">=" {
 		return -1
 	}
 	for i, a := range e.Args {
-		if a = a.Relabelled(); a.Op == OpCast && IsNumber(a.Type) && IsNumber(a.Args[0].Type) {
+		if a = a.Relabelled(); a.Op == eval.OpCast && eval.IsNumber(a.Type) && eval.IsNumber(a.Args[0].Type) {
 			a = a.Args[0]
 		}
 		if field := p.numberField(a); field >= 0 && e.Args[1-i].Fixed() {
@@ -115,8 +116,8 @@ func (p *Points) boundedField(e *Expr) int {
 }
 
 // numberField returns the place in Fields of the column of numbers that an expression is, or -1.
-func (p *Points) numberField(e *Expr) int {
-	if e = e.Relabelled(); e.Op != OpColumn || !isNumber(e.Type) {
+func (p *Points) numberField(e *eval.Expr) int {
+	if e = e.Relabelled(); e.Op != eval.OpColumn || !isNumber(e.Type) {
 		return -1
 	}
 	return p.fieldAt(e.Index)
@@ -132,9 +133,9 @@ func (o *outline) add(s pointSpan) {
 
 func (o *outline) addChunk(c *series.Chunk, number int, open bool) {
 	part := &o.Parts[number]
-	Check(c.Open(part.Chunk))
+	eval.Check(c.Open(part.Chunk))
 	s := pointSpan{part: int32(number), from: int32(part.From), to: int32(part.To), first: c.MinTime, last: c.MaxTime, open: open}
-	steps := Must(c.Steps())
+	steps := eval.Must(c.Steps())
 	if steps == nil {
 		s.exact = part.To-part.From == c.Rows
 		o.add(s)
@@ -144,7 +145,7 @@ func (o *outline) addChunk(c *series.Chunk, number int, open bool) {
 	rollups := room[:0]
 	for _, field := range o.fields {
 		f := o.Fields[field]
-		r := Must(c.Rollups(f.ID))
+		r := eval.Must(c.Rollups(f.ID))
 		if r != nil && r.Form != series.Empty && r.Form != series.FormOf(f.Type.Kind) {
 			r = nil
 		}
@@ -166,7 +167,7 @@ func (o *outline) addChunk(c *series.Chunk, number int, open bool) {
 }
 
 // decide drops the spans in which no value meets a comparison, and marks as open those in which some row may not.
-func (o *outline) decide(x *Run, e *Expr) {
+func (o *outline) decide(x *eval.Run, e *eval.Expr) {
 	field := o.boundedField(e)
 	k, f := slices.Index(o.fields, field), o.Fields[field]
 	words, nulls := make([]int64, 2*len(o.spans)), make([]bool, 2*len(o.spans))
@@ -174,10 +175,10 @@ func (o *outline) decide(x *Run, e *Expr) {
 		r := &o.rollupsOf(i)[k]
 		words[2*i], words[2*i+1], nulls[2*i], nulls[2*i+1] = r.Min, r.Max, r.Count <= 0, r.Count <= 0
 	}
-	b, passed := &Batch{N: len(words)}, make([]uint8, len(o.spans))
+	b, passed := &eval.Batch{N: len(words)}, make([]uint8, len(o.spans))
 	b.Put(f.Index, vectorOfWords(f.Type, series.FormOf(f.Type.Kind), words, nulls))
-	failed := Fails(func() {
-		for _, r := range x.Passing([]*Expr{e}, b) {
+	failed := eval.Fails(func() {
+		for _, r := range x.Passing([]*eval.Expr{e}, b) {
 			passed[r/2]++
 		}
 	})

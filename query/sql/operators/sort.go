@@ -3,13 +3,14 @@ package operators
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // Sort orders rows: in memory, or as sorted runs on disk that are merged.
 type Sort struct {
 	Input Node
-	Order []Order
+	Order []eval.Order
 	Top   *Limit // the limit right above it, or nil: rows beyond it needn't be kept
 
 	cutoff *Cutoff // that is told of the last row; or nil
@@ -20,31 +21,31 @@ const runRows = 256
 
 // Shape implements Node.
 func (s *Sort) Shape() Shape {
-	return Shape{Name: "Sort", Inputs: []*Node{&s.Input}, Exprs: KeysOf(s.Order)}
+	return Shape{Name: "Sort", Inputs: []*Node{&s.Input}, Exprs: eval.KeysOf(s.Order)}
 }
 
 // Rows implements Node.
-func (s *Sort) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	top, keys := unlimited, KeysOf(s.Order)
+func (s *Sort) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+	top, keys := unlimited, eval.KeysOf(s.Order)
 	if s.Top != nil && len(s.Top.Per) == 0 {
 		_, top = s.Top.bounds(x)
 	}
-	held, a := &Batch{}, Account{Run: x}
+	held, a := &eval.Batch{}, eval.Account{Run: x}
 	defer a.Free()
 	var runs []*buffer
-	var worst []*Vector // the keys of the last of top rows
+	var worst []*eval.Vector // the keys of the last of top rows
 	best := func() []int32 { return x.SortedRows(s.Order, x.EvalAll(keys, held), held.N)[:min(top, held.N)] }
 	spill := func() {
 		run := newBuffer(x)
 		for rows := range slices.Chunk(best(), runRows) {
 			run.write(held.Pick(rows))
 		}
-		runs, held = append(runs, run), &Batch{}
+		runs, held = append(runs, run), &eval.Batch{}
 		a.Free()
 	}
-	take := func(b *Batch) {
+	take := func(b *eval.Batch) {
 		if worst != nil {
-			rows := RowsBefore(s.Order, x.EvalAll(keys, b), worst)
+			rows := eval.RowsBefore(s.Order, x.EvalAll(keys, b), worst)
 			if len(rows) == 0 {
 				return
 			}
@@ -52,7 +53,7 @@ func (s *Sort) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		}
 		if held.Append(b, &a); held.N > 2*top {
 			kept := held.Pick(best())
-			held, worst = &Batch{}, x.EvalAll(keys, kept.Slice(top-1, top))
+			held, worst = &eval.Batch{}, x.EvalAll(keys, kept.Slice(top-1, top))
 			a.Free()
 			held.Append(kept, &a)
 		}
@@ -78,7 +79,7 @@ func (s *Sort) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	if s.cutoff != nil && top > 0 && len(all) == top {
 		s.cutoff.offer(&s.Order[0], x.Eval(keys[0], held).Pick(all[top-1:]))
 	}
-	for rows := range slices.Chunk(all, BatchRows) {
+	for rows := range slices.Chunk(all, eval.BatchRows) {
 		if !yield(held.Only(need).Pick(rows)) {
 			return
 		}
@@ -89,11 +90,11 @@ func (s *Sort) Rows(x *Run, need Set, yield func(*Batch) bool) {
 type head struct {
 	run, at int
 	bytes   int // the most that a batch of the run has taken
-	batch   *Batch
-	keys    []*Vector
+	batch   *eval.Batch
+	keys    []*eval.Vector
 }
 
-func (s *Sort) merge(x *Run, runs []*buffer, yield func(*Batch) bool) {
+func (s *Sort) merge(x *eval.Run, runs []*buffer, yield func(*eval.Batch) bool) {
 	var heads []*head       // the least last
 	var memory budget.Meter // of their batches
 	x.OpenMeter(&memory)
@@ -105,13 +106,13 @@ func (s *Sort) merge(x *Run, runs []*buffer, yield func(*Batch) bool) {
 			}
 			if more := run.extents[0].Bytes - h.bytes; more > 0 {
 				h.bytes += more
-				Check(memory.Charge(more))
+				eval.Check(memory.Charge(more))
 			}
 			h.batch, h.at, run.extents = run.read(run.extents[0]), 0, run.extents[1:]
-			h.keys = x.EvalAll(KeysOf(s.Order), h.batch)
+			h.keys = x.EvalAll(eval.KeysOf(s.Order), h.batch)
 		}
 		i, _ := slices.BinarySearchFunc(heads, h, func(a, b *head) int {
-			if c := CompareRows(s.Order, b.keys, b.at, a.keys, a.at); c != 0 {
+			if c := eval.CompareRows(s.Order, b.keys, b.at, a.keys, a.at); c != 0 {
 				return c
 			}
 			return b.run - a.run
@@ -119,10 +120,10 @@ func (s *Sort) merge(x *Run, runs []*buffer, yield func(*Batch) bool) {
 		heads = slices.Insert(heads, i, h)
 	}
 	for i := range runs {
-		enter(&head{run: i, batch: &Batch{}})
+		enter(&head{run: i, batch: &eval.Batch{}})
 	}
 	for len(heads) > 0 {
-		out := heads[0].batch.MapColumns(0, func(v *Vector) *Vector { return NewVector(v.Type, runRows) })
+		out := heads[0].batch.MapColumns(0, func(v *eval.Vector) *eval.Vector { return eval.NewVector(v.Type, runRows) })
 		for ; out.N < runRows && len(heads) > 0; out.N++ {
 			h := heads[len(heads)-1]
 			heads = heads[:len(heads)-1]

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // runState is what the operators of one run share.
 type runState struct {
 	kept   map[any]*buffer // rows that operators leave for others
-	sieves map[Node][]Sieve
+	sieves map[Node][]eval.Sieve
 	stats  map[Node]*stat
 	pairs  int // of rows that joins have tried
 }
@@ -17,7 +19,7 @@ type runState struct {
 // Release forgets the kept rows when the run is closed.
 func (s *runState) Release() { s.kept = nil }
 
-func stateOf(x *Run) *runState {
+func stateOf(x *eval.Run) *runState {
 	s, ok := x.Operators.(*runState)
 	if !ok {
 		s = &runState{}
@@ -39,12 +41,12 @@ type Substituter interface {
 }
 
 // RowsOf runs an operator, and gives exactly those of the needed columns that it has.
-func RowsOf(x *Run, n Node, need Set) Rows {
+func RowsOf(x *eval.Run, n Node, need eval.Set) eval.Rows {
 	if s := stateOf(x); s.kept == nil {
 		s.kept, s.stats = map[any]*buffer{}, map[Node]*stat{}
 	}
 	need = need.And(Outputs(n))
-	return func(yield func(*Batch) bool) {
+	return func(yield func(*eval.Batch) bool) {
 		if x.Analyze {
 			var end func()
 			yield, end = measured(x, n, yield)
@@ -54,20 +56,20 @@ func RowsOf(x *Run, n Node, need Set) Rows {
 		if s, ok := x.Source.(Substituter); ok {
 			runs = s.Substitute(n)
 		}
-		runs.Rows(x, need, func(b *Batch) bool {
+		runs.Rows(x, need, func(b *eval.Batch) bool {
 			return x.Deliver(b.Only(need), yield)
 		})
 	}
 }
 
 // measured counts an operator's rows, and the time that isn't its consumer's.
-func measured(x *Run, n Node, yield func(*Batch) bool) (counting func(*Batch) bool, end func()) {
+func measured(x *eval.Run, n Node, yield func(*eval.Batch) bool) (counting func(*eval.Batch) bool, end func()) {
 	if stateOf(x).stats[n] == nil {
 		stateOf(x).stats[n] = &stat{}
 	}
 	s, since := stateOf(x).stats[n], time.Now()
 	end = func() { s.time += time.Since(since) }
-	return func(b *Batch) bool {
+	return func(b *eval.Batch) bool {
 		end()
 		s.rows += b.N
 		defer func() { since = time.Now() }()
@@ -77,16 +79,16 @@ func measured(x *Run, n Node, yield func(*Batch) bool) (counting func(*Batch) bo
 
 // Explainer is an operator that says more than its shape does.
 type Explainer interface {
-	Explain(x *Run, need Set) string
+	Explain(x *eval.Run, need eval.Set) string
 }
 
 // Explain gives a line for each operator; after a run with Analyze, with its rows and its time, that of its inputs included.
-func Explain(x *Run, root Node, need Set) (lines []string) {
+func Explain(x *eval.Run, root Node, need eval.Set) (lines []string) {
 	seen := map[Node]bool{}
-	var walk func(n Node, need Set, depth int)
-	walk = func(n Node, need Set, depth int) {
+	var walk func(n Node, need eval.Set, depth int)
+	walk = func(n Node, need eval.Set, depth int) {
 		s := n.Shape()
-		line := strings.TrimSpace(s.Name + " " + List(s.Exprs))
+		line := strings.TrimSpace(s.Name + " " + eval.List(s.Exprs))
 		if e, ok := n.(Explainer); ok {
 			line = e.Explain(x, need)
 		}
@@ -120,6 +122,6 @@ func Explain(x *Run, root Node, need Set) (lines []string) {
 }
 
 // Collect returns all batches of an operator. They stay charged until the run is closed.
-func Collect(x *Run, n Node, need Set) []*Batch {
+func Collect(x *eval.Run, n Node, need eval.Set) []*eval.Batch {
 	return x.Retain(RowsOf(x, n, need))
 }

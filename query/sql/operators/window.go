@@ -3,14 +3,16 @@ package operators
 import (
 	"slices"
 	"sort"
+
+	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 // Window adds a column that a function makes of each row's neighbours. One partition at a time has to fit in memory.
 type Window struct {
 	Input      Node
-	Call       *Call
-	Partition  []*Expr
-	Order      []Order
+	Call       *eval.Call
+	Partition  []*eval.Expr
+	Order      []eval.Order
 	Unit       string // of the frame: "rows", "range" or "groups"
 	Start, End Bound
 }
@@ -19,43 +21,43 @@ type Window struct {
 type Bound struct {
 	Side int // -1 preceding, 0 the current row, 1 following
 	// Offset is nil for UNBOUNDED; a fixed bigint for rows and groups; for a range the value of the order's key that the frame reaches to.
-	Offset *Expr
+	Offset *eval.Expr
 }
 
 // Shape implements Node.
 func (w *Window) Shape() Shape {
-	return Shape{Name: "Window " + w.Call.As.Name + " over", Inputs: []*Node{&w.Input}, Exprs: slices.Concat(w.Partition, KeysOf(w.Order)),
-		Reads: ColumnsOf(append(w.Call.Inputs(), w.Call.Filter, w.Start.Offset, w.End.Offset)...), Makes: w.Call.As.Columns()}
+	return Shape{Name: "Window " + w.Call.As.Name + " over", Inputs: []*Node{&w.Input}, Exprs: slices.Concat(w.Partition, eval.KeysOf(w.Order)),
+		Reads: eval.ColumnsOf(append(w.Call.Inputs(), w.Call.Filter, w.Start.Offset, w.End.Offset)...), Makes: w.Call.As.Columns()}
 }
 
 // Rows implements Node.
-func (w *Window) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	var apart []Order
+func (w *Window) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+	var apart []eval.Order
 	for _, e := range w.Partition {
-		apart = append(apart, Order{By: e})
+		apart = append(apart, eval.Order{By: e})
 	}
-	held, a := &Batch{}, Account{Run: x}
+	held, a := &eval.Batch{}, eval.Account{Run: x}
 	defer a.Free()
 	var ends []int // of the whole partitions in held
-	var last []*Vector
+	var last []*eval.Vector
 	flush := func() bool {
 		end := ends[len(ends)-1]
 		whole, rest := held.Slice(0, end), held.Slice(end, held.N)
 		whole.Put(w.Call.As.Index, w.compute(whole, ends, &a))
 		more := whole.EachPiece(yield)
 		a.Free()
-		held, ends = &Batch{}, nil
+		held, ends = &eval.Batch{}, nil
 		held.Append(rest, &a)
 		return more
 	}
 	for b := range RowsOf(x, &Sort{Input: w.Input, Order: slices.Concat(apart, w.Order)}, below(w, need)) {
 		keys := x.EvalAll(w.Partition, b)
 		for i := range b.N {
-			if i > 0 && CompareRows(apart, keys, i-1, keys, i) != 0 || i == 0 && held.N > 0 && CompareRows(apart, last, 0, keys, 0) != 0 {
+			if i > 0 && eval.CompareRows(apart, keys, i-1, keys, i) != 0 || i == 0 && held.N > 0 && eval.CompareRows(apart, last, 0, keys, 0) != 0 {
 				ends = append(ends, held.N+i)
 			}
 		}
-		last = (&Batch{b.N, keys}).Slice(b.N-1, b.N).Cols
+		last = (&eval.Batch{N: b.N, Cols: keys}).Slice(b.N-1, b.N).Cols
 		if held.Append(b, &a); len(ends) > 0 && !flush() {
 			return
 		}
@@ -68,26 +70,26 @@ func (w *Window) Rows(x *Run, need Set, yield func(*Batch) bool) {
 // frames computes a window function over whole partitions.
 type frames struct {
 	*Window
-	*Account
-	args, keys []*Vector
-	filter     *Vector
-	reach      [2]*Vector // of a range's bounds
-	steps      [2]int     // of other bounds
-	out        *Vector
+	*eval.Account
+	args, keys []*eval.Vector
+	filter     *eval.Vector
+	reach      [2]*eval.Vector // of a range's bounds
+	steps      [2]int          // of other bounds
+	out        *eval.Vector
 
 	from, to int   // the partition
 	peers    []int // where each group of equal keys begins, and to
 
-	running    AggregateState // of the rows from first to taken
+	running    eval.AggregateState // of the rows from first to taken
 	first      int
 	taken      int
-	tree       []AggregateState // node i holds 2i and 2i+1; the leaves are the rows, and aren't kept
-	stateBytes Account
+	tree       []eval.AggregateState // node i holds 2i and 2i+1; the leaves are the rows, and aren't kept
+	stateBytes eval.Account
 }
 
-func (w *Window) compute(b *Batch, ends []int, a *Account) *Vector {
+func (w *Window) compute(b *eval.Batch, ends []int, a *eval.Account) *eval.Vector {
 	x := a.Run
-	f := &frames{Window: w, Account: a, args: x.EvalAll(w.Call.Inputs(), b), keys: x.EvalAll(KeysOf(w.Order), b), out: NewVector(w.Call.As.Type, b.N), stateBytes: Account{Run: x}}
+	f := &frames{Window: w, Account: a, args: x.EvalAll(w.Call.Inputs(), b), keys: x.EvalAll(eval.KeysOf(w.Order), b), out: eval.NewVector(w.Call.As.Type, b.N), stateBytes: eval.Account{Run: x}}
 	a.Grow(f.out.Bytes() + 8*b.N)
 	if w.Call.Filter != nil {
 		f.filter = x.Eval(w.Call.Filter, b)
@@ -102,7 +104,7 @@ func (w *Window) compute(b *Batch, ends []int, a *Account) *Vector {
 	for _, end := range ends {
 		f.from, f.to, f.peers, f.running, f.tree = f.to, end, f.peers[:0], nil, nil
 		for i := f.from; i <= f.to; i++ {
-			if i == f.from || i == f.to || CompareRows(w.Order, f.keys, i-1, f.keys, i) != 0 {
+			if i == f.from || i == f.to || eval.CompareRows(w.Order, f.keys, i-1, f.keys, i) != 0 {
 				f.peers = append(f.peers, i)
 			}
 		}
@@ -122,7 +124,7 @@ func (f *frames) bound(end, i, g int) int {
 	switch {
 	case f.reach[end] != nil:
 		if f.Order[0].Compare(f.reach[end], i, f.keys[0], i)*[2]int{f.Start.Side, f.End.Side}[end] < 0 {
-			Failf("a window frame offset must not be negative")
+			eval.Failf("a window frame offset must not be negative")
 		}
 		return f.from + sort.Search(f.to-f.from, func(j int) bool { return f.Order[0].Compare(f.keys[0], f.from+j, f.reach[end], i) >= end })
 	case f.Unit == "rows":
@@ -175,7 +177,7 @@ func (f *frames) row(i, g int) {
 func (f *frames) positive(arg, i int) int {
 	if f.args[arg].I[i] < 1 {
 		state := map[string]string{"ntile": "22014", "nth_value": "22016"}[f.Call.Name]
-		FailAs(state, "the argument of %s must be greater than zero", f.Call.Name)
+		eval.FailAs(state, "the argument of %s must be greater than zero", f.Call.Name)
 	}
 	return int(min(f.args[arg].I[i], unlimited))
 }
@@ -200,8 +202,8 @@ func (f *frames) framed(i, from, to int) {
 	}
 }
 
-func (f *frames) add(s AggregateState, i int) int {
-	if AnyNull(f.args[:len(f.Call.Args)], i) && !f.Call.KeepsNulls() || f.filter != nil && f.filter.I[i] == 0 {
+func (f *frames) add(s eval.AggregateState, i int) int {
+	if eval.AnyNull(f.args[:len(f.Call.Args)], i) && !f.Call.KeepsNulls() || f.filter != nil && f.filter.I[i] == 0 {
 		return 0
 	}
 	return s.Add(f.args, i)
@@ -218,7 +220,7 @@ func (f *frames) aggregate(i, from, to int) {
 		return
 	case f.running == nil || from != f.first || to < f.taken:
 		f.running, f.first, f.taken = f.Call.NewState(f.Run), from, from
-		if _, merges := f.running.(MergeableState); !merges {
+		if _, merges := f.running.(eval.MergeableState); !merges {
 			f.stateBytes.Free()
 		} else if from > f.from && to-from > shortFrame {
 			f.fromTree(from-f.from, to-f.from)
@@ -231,7 +233,7 @@ func (f *frames) aggregate(i, from, to int) {
 		bytes += f.add(f.running, f.taken)
 	}
 	f.stateBytes.Grow(bytes)
-	if f.running.Result(f.out, i); f.out.Class == Strings {
+	if f.running.Result(f.out, i); f.out.Class == eval.Strings {
 		f.Grow(len(f.out.S[i]))
 	}
 }
@@ -239,16 +241,16 @@ func (f *frames) aggregate(i, from, to int) {
 // fromTree folds a frame of any length in logarithmic time, by a segment tree.
 func (f *frames) fromTree(from, to int) {
 	n := f.to - f.from
-	take := func(s AggregateState, node int) {
+	take := func(s eval.AggregateState, node int) {
 		if node >= n {
 			f.add(s, f.from+node-n)
 		} else {
-			s.(MergeableState).Merge(f.tree[node])
+			s.(eval.MergeableState).Merge(f.tree[node])
 		}
 	}
 	if f.tree == nil {
 		f.stateBytes.Grow(n * f.Call.StateBytes())
-		f.tree = make([]AggregateState, n)
+		f.tree = make([]eval.AggregateState, n)
 		for i := n - 1; i > 0; i-- {
 			f.tree[i] = f.Call.NewState(f.Run)
 			take(f.tree[i], 2*i)

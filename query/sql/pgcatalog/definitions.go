@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -54,7 +54,7 @@ func termOf(c *schema.Column, k schema.Check) string {
 	case "JSON":
 		return name + " IS NULL OR " + name + "::json IS NOT NULL"
 	case "REGEXP":
-		return name + choose(op == "=", " ~ ", " !~ ") + operators.QuoteLiteral("^(?:"+string(k.Value)+")$")
+		return name + choose(op == "=", " ~ ", " !~ ") + eval.QuoteLiteral("^(?:"+string(k.Value)+")$")
 	}
 	return fmt.Sprintf("%s(%s) %s %s", strings.ToLower(k.Of), name, op, k.Text)
 }
@@ -133,11 +133,11 @@ func prettySize(bytes int64) string {
 // OwnTypeOID returns the OID of a type that only the catalog has, or 0.
 func OwnTypeOID(t *types.Type) int64 {
 	switch {
-	case t == operators.Name:
+	case t == eval.Name:
 		return typeNamed("name").oid
-	case operators.IsZeroBased(t):
-		return typeNamed(choose(t == operators.Int2Vector, "int2vector", "oidvector")).oid
-	case operators.IsReg(t):
+	case eval.IsZeroBased(t):
+		return typeNamed(choose(t == eval.Int2Vector, "int2vector", "oidvector")).oid
+	case eval.IsReg(t):
 		return typeNamed(t.Name).oid
 	}
 	return 0

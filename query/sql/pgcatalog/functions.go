@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -24,15 +24,15 @@ type Function struct {
 var Functions = map[string][]*Function{}
 
 // Call applies the function. REQUIRES: the arguments have its types.
-func (f *Function) Call(c *Catalog, args ...*operators.Expr) *operators.Expr {
-	return operators.RowFunction(f.Name, f.Result, f.strict, func(x *operators.Run, args []*operators.Vector, i int) any {
+func (f *Function) Call(c *Catalog, args ...*eval.Expr) *eval.Expr {
+	return eval.RowFunction(f.Name, f.Result, f.strict, func(x *eval.Run, args []*eval.Vector, i int) any {
 		return f.call(c.reader(x), arguments{args, i})
 	}, args...)
 }
 
 // arguments are those of one row.
 type arguments struct {
-	all []*operators.Vector
+	all []*eval.Vector
 	row int
 }
 
@@ -47,7 +47,7 @@ func (a arguments) number(n int) int64 {
 }
 
 var (
-	text, boolean, bigint, oid = types.VarcharType, types.BooleanType, types.BigintType, operators.OID
+	text, boolean, bigint, oid = types.VarcharType, types.BooleanType, types.BigintType, eval.OID
 	textArray                  = types.NewArray(text)
 )
 
@@ -100,7 +100,7 @@ func defineNames() {
 	define("parse_ident", 1, func(_ *reader, a arguments) any {
 		parts, rest := parseIdent(a.text(0))
 		if parts == nil || rest != "" && (len(a.all) == 1 || a.number(1) != 0) {
-			operators.FailAs("22023", "string is not a valid identifier: %.200q", a.text(0))
+			eval.FailAs("22023", "string is not a valid identifier: %.200q", a.text(0))
 		}
 		return parts
 	}, textArray, text, boolean)
@@ -138,7 +138,7 @@ func defineNames() {
 
 // RegTypes are the types whose values are OIDs that are read and printed as names.
 var RegTypes = []*types.Type{
-	operators.RegClass, operators.RegType, operators.RegProc, operators.RegProcedure, operators.RegNamespace, operators.RegRole,
+	eval.RegClass, eval.RegType, eval.RegProc, eval.RegProcedure, eval.RegNamespace, eval.RegRole,
 }
 
 func defineDefinitions() {
@@ -158,8 +158,8 @@ func defineDefinitions() {
 		return ""
 	}), text, oid, bigint, boolean)
 	view := of(func(r *reader, rel *relation, _ arguments) any { return r.viewDefinition(rel) })
-	define("pg_get_viewdef", 1, view, text, operators.RegClass, boolean)
-	define("pg_get_viewdef", 2, view, text, operators.RegClass, bigint)
+	define("pg_get_viewdef", 1, view, text, eval.RegClass, boolean)
+	define("pg_get_viewdef", 2, view, text, eval.RegClass, bigint)
 	define("pg_get_function_arguments pg_get_function_identity_arguments", 1, of(func(r *reader, f *function, _ arguments) any {
 		return r.arguments(f, true, ", ")
 	}), text, oid)
@@ -177,8 +177,8 @@ func defineSizes() {
 		}
 		return choose[any](rel.kind == "v" || rel.system != nil, 0, nil) // the size of an index is not known
 	}
-	define("pg_table_size pg_relation_size pg_total_relation_size", 1, of(size), bigint, operators.RegClass)
-	define("pg_indexes_size", 1, always(nil), bigint, operators.RegClass)
+	define("pg_table_size pg_relation_size pg_total_relation_size", 1, of(size), bigint, eval.RegClass)
+	define("pg_indexes_size", 1, always(nil), bigint, eval.RegClass)
 	for _, database := range []*types.Type{text, oid} {
 		define("pg_database_size", 1, func(r *reader, a arguments) any {
 			r.checkDatabase(a, 0)
@@ -193,13 +193,13 @@ func defineSizes() {
 	}
 	define("pg_size_pretty", 1, func(_ *reader, a arguments) any { return prettySize(a.number(0)) }, text, bigint)
 	define("pg_size_pretty", 1, func(_ *reader, a arguments) any { // for a sum of sizes
-		return prettySize(operators.Parse(bigint, a.all[0].Text(a.row)).I[0])
+		return prettySize(eval.Parse(bigint, a.all[0].Text(a.row)).I[0])
 	}, text, types.DecimalType)
 }
 
 func (r *reader) checkDatabase(a arguments, n int) {
 	if a.all[n].Type.IsText() && a.text(n) != r.Session.Database {
-		operators.FailAs("3D000", "database %.200q does not exist", a.text(n))
+		eval.FailAs("3D000", "database %.200q does not exist", a.text(n))
 	}
 }
 
@@ -245,7 +245,7 @@ func (r *reader) roleArgument(a arguments) int64 {
 	}
 	oid := r.roleOID(a.text(0))
 	if oid == 0 {
-		operators.FailAs("42704", "role %.200q does not exist", a.text(0))
+		eval.FailAs("42704", "role %.200q does not exist", a.text(0))
 	}
 	return oid
 }
@@ -259,21 +259,21 @@ func definePrivileges() {
 	on := func(kind string, who *schema.Access, resource schema.Resource, a arguments) bool {
 		return anyPrivilege(kind, a.text(1), func(p privilege) bool { return who == nil || p.needs == 0 || who.May(p.needs, resource) })
 	}
-	definePrivilege("has_table_privilege", onTable, operators.RegClass)
-	definePrivilege("has_any_column_privilege", onTable, operators.RegClass)
-	definePrivilege("has_column_privilege", onTable, operators.RegClass, text)
-	definePrivilege("has_column_privilege", onTable, operators.RegClass, bigint)
+	definePrivilege("has_table_privilege", onTable, eval.RegClass)
+	definePrivilege("has_any_column_privilege", onTable, eval.RegClass)
+	definePrivilege("has_column_privilege", onTable, eval.RegClass, text)
+	definePrivilege("has_column_privilege", onTable, eval.RegClass, bigint)
 	definePrivilege("has_function_privilege", func(r *reader, who *schema.Access, a arguments) any {
 		f, own := r.byOID[a.number(0)].(*function)
 		return !own || on("function", who, f.Resource(f.in.name), a)
-	}, operators.RegProcedure)
+	}, eval.RegProcedure)
 	for _, t := range []*types.Type{text, oid} {
 		definePrivilege("has_schema_privilege", func(r *reader, who *schema.Access, a arguments) any {
 			var number int64
 			if t == oid {
 				number = a.number(0)
 			} else if number = r.namespaceOID(a.text(0)); number == 0 {
-				operators.FailAs("3F000", "schema %.200q does not exist", a.text(0))
+				eval.FailAs("3F000", "schema %.200q does not exist", a.text(0))
 			}
 			if n, ok := r.byOID[number].(*namespace); ok {
 				return on("schema", who, schema.TablesResource(n.name), a)

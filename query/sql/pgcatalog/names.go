@@ -6,20 +6,20 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 var (
-	quote = operators.QuoteIdent
+	quote = eval.QuoteIdent
 	// identifier has a quoted or a plain name, and then a dot or nothing.
 	identifier = regexp.MustCompile(`^\s*(?:"((?:[^"]|"")+)"|([\pL_][\pL\pN_$]*))\s*(\.?)`)
 )
 
 // parseIdent splits a qualified name. rest is what follows it; parts is nil if the text starts with no valid name.
 func parseIdent(text string) (parts []string, rest string) {
-	if len(text) > operators.MaxPattern {
-		operators.FailAs("42622", "a name may have at most %d KiB", operators.MaxPattern>>10)
+	if len(text) > eval.MaxPattern {
+		eval.FailAs("42622", "a name may have at most %d KiB", eval.MaxPattern>>10)
 	}
 	for {
 		m := identifier.FindStringSubmatch(text)
@@ -80,28 +80,28 @@ func (r *reader) functionName(f *function) string {
 func (r *reader) nameOf(t *types.Type, oid int64) string {
 	switch object := r.byOID[oid].(type) {
 	case *relation:
-		if t.Equal(operators.RegClass) {
+		if t.Equal(eval.RegClass) {
 			return r.shortName(object)
 		}
 	case *namespace:
-		if t.Equal(operators.RegNamespace) {
+		if t.Equal(eval.RegNamespace) {
 			return quote(object.name)
 		}
 	case *function:
-		if t.Equal(operators.RegProc) {
+		if t.Equal(eval.RegProc) {
 			return r.functionName(object)
-		} else if t.Equal(operators.RegProcedure) {
+		} else if t.Equal(eval.RegProcedure) {
 			return r.functionName(object) + "(" + r.arguments(object, false, ",") + ")"
 		}
 	}
 	switch io := oid - firstIOFunction; {
 	case oid == 0:
 		return "-"
-	case t.Equal(operators.RegType) && typesByOID[oid] != nil:
+	case t.Equal(eval.RegType) && typesByOID[oid] != nil:
 		return typesByOID[oid].long
-	case t.Equal(operators.RegRole) && r.roleName(oid) != "":
+	case t.Equal(eval.RegRole) && r.roleName(oid) != "":
 		return quote(r.roleName(oid))
-	case t.Equal(operators.RegProc) && io >= 0 && io < int64(len(ioFunctions)):
+	case t.Equal(eval.RegProc) && io >= 0 && io < int64(len(ioFunctions)):
 		return ioFunctions[io]
 	}
 	return strconv.FormatInt(oid, 10)
@@ -109,19 +109,19 @@ func (r *reader) nameOf(t *types.Type, oid int64) string {
 
 // lookup finds the OID of a name of regclass or one of its like. It returns 0 if there is none.
 func (r *reader) lookup(t *types.Type, text string) int64 {
-	if t.Equal(operators.RegType) {
+	if t.Equal(eval.RegType) {
 		if found := typeNamed(text); found != nil {
 			return found.oid
 		}
 		return 0
 	}
-	if t.Equal(operators.RegProc) || t.Equal(operators.RegProcedure) {
+	if t.Equal(eval.RegProc) || t.Equal(eval.RegProcedure) {
 		return r.lookupFunction(text)
 	}
 	switch schemas, name := r.schemasFor(text); {
-	case t.Equal(operators.RegRole):
+	case t.Equal(eval.RegRole):
 		return r.roleOID(name)
-	case t.Equal(operators.RegNamespace):
+	case t.Equal(eval.RegNamespace):
 		return r.namespaceOID(name)
 	case r.find(schemas, name) != nil:
 		return r.find(schemas, name).oid
@@ -151,7 +151,7 @@ func (r *reader) lookupFunction(text string) (oid int64) {
 			continue
 		}
 		if !hasArguments && oid != 0 {
-			operators.FailAs("42725", "more than one function named %q", name)
+			eval.FailAs("42725", "more than one function named %q", name)
 		}
 		if !hasArguments || r.arguments(f, false, ",") == strings.Join(wanted, ",") {
 			oid = f.oid
@@ -176,36 +176,36 @@ func (r *reader) parse(t *types.Type, text string) int64 {
 	}
 	oid := r.lookup(t, text)
 	if oid == 0 {
-		operators.FailAs(missing[t.Name][0], "%s %.200q does not exist", missing[t.Name][1], text)
+		eval.FailAs(missing[t.Name][0], "%s %.200q does not exist", missing[t.Name][1], text)
 	}
 	return oid
 }
 
 // FromName is the cast from text to regclass or one of its like.
-func (c *Catalog) FromName(e *operators.Expr, t *types.Type) *operators.Expr {
-	return operators.RowFunction(t.Name, t, 1, func(x *operators.Run, args []*operators.Vector, i int) any {
+func (c *Catalog) FromName(e *eval.Expr, t *types.Type) *eval.Expr {
+	return eval.RowFunction(t.Name, t, 1, func(x *eval.Run, args []*eval.Vector, i int) any {
 		return c.reader(x).parse(t, args[0].S[i])
 	}, e)
 }
 
 // PrintsOtherwise reports whether a type's text differs from that of its stored type, so that it needs ToText.
 func PrintsOtherwise(t *types.Type) bool {
-	return operators.IsReg(t) || operators.IsZeroBased(t) || t.IsArray() && operators.IsReg(t.Elems[0])
+	return eval.IsReg(t) || eval.IsZeroBased(t) || t.IsArray() && eval.IsReg(t.Elems[0])
 }
 
 // ToText is the cast to text from a type that PrintsOtherwise. An array of names becomes text[].
-func (c *Catalog) ToText(e *operators.Expr) *operators.Expr {
+func (c *Catalog) ToText(e *eval.Expr) *eval.Expr {
 	from, to := e.Type, types.VarcharType
-	if from.IsArray() && !operators.IsZeroBased(from) {
+	if from.IsArray() && !eval.IsZeroBased(from) {
 		to = types.NewArray(to)
 	}
-	return operators.RowFunction("name_of", to, 1, func(x *operators.Run, args []*operators.Vector, i int) any {
+	return eval.RowFunction("name_of", to, 1, func(x *eval.Run, args []*eval.Vector, i int) any {
 		if !from.IsArray() {
 			return c.reader(x).nameOf(from, args[0].I[i])
 		}
 		elements := args[0].ElementsAt(i)
 		x.Charge(64 * len(elements.I))
-		names := operators.NewVector(types.VarcharType, len(elements.I))
+		names := eval.NewVector(types.VarcharType, len(elements.I))
 		for j, n := range elements.I {
 			if names.Null[j] = elements.Null[j]; to.IsArray() {
 				names.S[j] = c.reader(x).nameOf(from.Elems[0], n)
@@ -214,7 +214,7 @@ func (c *Catalog) ToText(e *operators.Expr) *operators.Expr {
 			}
 		}
 		if to.IsArray() {
-			return operators.ArrayOf(names)
+			return eval.ArrayOf(names)
 		}
 		return strings.Join(names.S, " ")
 	}, e)

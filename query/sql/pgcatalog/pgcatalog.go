@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -39,7 +39,7 @@ type Binder interface {
 	// TypeOID returns the OID of the type in which values are sent to clients.
 	TypeOID(t *types.Type) int64
 	// View returns the query of a SQL view, and its columns. A view that can't be bound has no columns.
-	View(x *operators.Run, k *schema.Keyspace, name string) (query string, names []string, of []*types.Type)
+	View(x *eval.Run, k *schema.Keyspace, name string) (query string, names []string, of []*types.Type)
 }
 
 // Host is what only the node knows. It is in Run.Host.
@@ -63,11 +63,11 @@ type Activity struct {
 type reader struct {
 	*Catalog
 	*objects
-	x    *operators.Run
+	x    *eval.Run
 	host Host
 }
 
-func (c *Catalog) reader(x *operators.Run) *reader {
+func (c *Catalog) reader(x *eval.Run) *reader {
 	r := &reader{Catalog: c, objects: objectsOf(c.Schema), x: x}
 	if x != nil {
 		r.host, _ = x.Host.(Host)

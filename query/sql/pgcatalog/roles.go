@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -206,7 +206,7 @@ func (r *reader) accessOf(oid int64) *schema.Access {
 	case r.me() == nil || name == ownerName:
 		return nil
 	case name == "" || !r.sees(name, "role_permissions"):
-		operators.FailAs("42501", "the permissions of other roles require SELECT on system_auth.role_permissions")
+		eval.FailAs("42501", "the permissions of other roles require SELECT on system_auth.role_permissions")
 	}
 	return r.Schema.Roles.Access(name)
 }
@@ -219,7 +219,7 @@ func anyPrivilege(kind, list string, has func(privilege) bool) (found bool) {
 			return p.name == name || name == "TEMP" && p.letter == "T"
 		})
 		if i < 0 {
-			operators.FailAs("22023", "unrecognized privilege type: %.40q", name)
+			eval.FailAs("22023", "unrecognized privilege type: %.40q", name)
 		}
 		found = found || has(privileges[kind][i]) && (!withGrant || has(privilege{needs: schema.MayAuthorize}))
 	}

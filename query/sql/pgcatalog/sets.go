@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -20,7 +20,7 @@ type Set struct {
 // Sets has the set-returning functions by name.
 var Sets = map[string]*Set{
 	"pg_get_keywords": {nil, []string{"word"}, []*types.Type{text}, func(_ *reader, _ arguments, emit emit) {
-		for _, word := range operators.Keywords {
+		for _, word := range eval.Keywords {
 			emit(word)
 		}
 	}},
@@ -34,7 +34,7 @@ var Sets = map[string]*Set{
 		},
 	},
 	"pg_partition_ancestors": {
-		[]*types.Type{operators.RegClass}, []string{"relid"}, []*types.Type{operators.RegClass}, func(*reader, arguments, emit) {},
+		[]*types.Type{eval.RegClass}, []string{"relid"}, []*types.Type{eval.RegClass}, func(*reader, arguments, emit) {},
 	},
 	"aclexplode": {
 		[]*types.Type{textArray}, []string{"grantor", "grantee", "privilege_type", "is_grantable"},
@@ -56,12 +56,12 @@ func (r *reader) explode(a arguments, emit emit) {
 }
 
 // Generator applies the function. REQUIRES: the arguments have its types.
-func (s *Set) Generator(c *Catalog, args []*operators.Expr) *operators.Generator {
-	g := &operators.Generator{Args: args, Names: s.Names, Types: s.Types}
-	g.Each = func(x *operators.Run, args []*operators.Vector, i int, emit func([]*operators.Vector, int) bool) bool {
-		var row []*operators.Vector
+func (s *Set) Generator(c *Catalog, args []*eval.Expr) *eval.Generator {
+	g := &eval.Generator{Args: args, Names: s.Names, Types: s.Types}
+	g.Each = func(x *eval.Run, args []*eval.Vector, i int, emit func([]*eval.Vector, int) bool) bool {
+		var row []*eval.Vector
 		for _, t := range s.Types {
-			row = append(row, operators.NewVector(t, 1))
+			row = append(row, eval.NewVector(t, 1))
 		}
 		if len(args) > 0 && args[0].Type.IsArray() {
 			x.Charge(8 * len(args[0].S[i])) // its elements

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -32,11 +33,11 @@ type Column struct {
 
 	declared string // PostgreSQL's name of the type
 	nullable bool
-	position int               // among the values that the table's rows function emits; -1: it has the value fixed
-	fixed    *operators.Vector // one value
+	position int          // among the values that the table's rows function emits; -1: it has the value fixed
+	fixed    *eval.Vector // one value
 }
 
-// emit takes the values of one row, as operators.Vector.Assign accepts them.
+// emit takes the values of one row, as eval.Vector.Assign accepts them.
 type emit func(values ...any)
 
 // content says how a table is filled. columns lists the names of the emitted values, and name=value for constants.
@@ -56,10 +57,10 @@ func fill(names, columns string, rows func(r *reader, emit emit)) {
 
 var columnTypes = map[string]*types.Type{
 	"bool": types.BooleanType, "bytea": types.BlobType, "char": types.VarcharType, "text": types.VarcharType,
-	"name": operators.Name, "int2": types.SmallintType, "int4": types.IntType, "int8": types.BigintType,
+	"name": eval.Name, "int2": types.SmallintType, "int4": types.IntType, "int8": types.BigintType,
 	"float4": types.FloatType, "inet": types.InetType, "interval": types.DurationType, "timestamptz": types.TimestampType,
-	"oid": operators.OID, "regproc": operators.RegProc, "regtype": operators.RegType,
-	"int2vector": operators.Int2Vector, "oidvector": operators.OIDVector,
+	"oid": eval.OID, "regproc": eval.RegProc, "regtype": eval.RegType,
+	"int2vector": eval.Int2Vector, "oidvector": eval.OIDVector,
 }
 
 // Tables lists the catalog's relations.
@@ -75,7 +76,7 @@ var Tables = sync.OnceValue(func() (all []*Table) {
 func parseTable(words []string) *Table {
 	t := &Table{kind: words[2]}
 	t.Schema, t.Name, _ = strings.Cut(words[0], ".")
-	t.oid = operators.Must(strconv.ParseInt(words[1], 10, 32))
+	t.oid = eval.Must(strconv.ParseInt(words[1], 10, 32))
 	for _, word := range append(words[3:], "tableoid:oid") {
 		c := Column{position: -1}
 		word, c.nullable = strings.CutSuffix(word, "?")
@@ -84,7 +85,7 @@ func parseTable(words []string) *Table {
 		if c.Type = columnTypes[element]; isArray {
 			c.Type = types.NewArray(c.Type)
 		}
-		c.fixed = operators.NewVector(c.Type, 1)
+		c.fixed = eval.NewVector(c.Type, 1)
 		if c.fixed.Null[0] = c.nullable; !c.nullable && c.Type.IsArray() {
 			c.fixed.Assign(0, []string{})
 		}
@@ -96,7 +97,7 @@ func parseTable(words []string) *Table {
 		name, value, constant := strings.Cut(word, "=")
 		c := &t.Columns[slices.IndexFunc(t.Columns, func(c Column) bool { return c.Name == name })]
 		if constant {
-			c.fixed = operators.Parse(c.Type, value)
+			c.fixed = eval.Parse(c.Type, value)
 		} else {
 			c.position = position
 			position++
@@ -124,14 +125,14 @@ type Scan struct {
 
 // Shape implements operators.Node.
 func (s *Scan) Shape() operators.Shape {
-	return operators.Shape{Name: "Catalog " + s.Table.Schema + "." + s.Table.Name, Makes: operators.SetOf(s.As...)}
+	return operators.Shape{Name: "Catalog " + s.Table.Schema + "." + s.Table.Name, Makes: eval.SetOf(s.As...)}
 }
 
 // enough unwinds a rows function whose consumer wants no more rows.
 type enough struct{}
 
 // Rows implements operators.Node.
-func (s *Scan) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
+func (s *Scan) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	if s.Table.rows == nil {
 		return
 	}
@@ -146,13 +147,13 @@ func (s *Scan) Rows(x *operators.Run, need operators.Set, yield func(*operators.
 			needed = append(needed, i)
 		}
 	}
-	var batch *operators.Batch
+	var batch *eval.Batch
 	n, size := 0, 64 // most catalogs are small
 	s.Table.rows(s.Catalog.reader(x), func(values ...any) {
 		if n == 0 {
-			batch = &operators.Batch{N: size}
+			batch = &eval.Batch{N: size}
 			for _, i := range needed {
-				batch.Put(s.As[i], operators.NewVector(s.Table.Columns[i].Type, size))
+				batch.Put(s.As[i], eval.NewVector(s.Table.Columns[i].Type, size))
 			}
 		}
 		for _, i := range needed {
@@ -166,7 +167,7 @@ func (s *Scan) Rows(x *operators.Run, need operators.Set, yield func(*operators.
 			if x.Charge(batch.Bytes()); !yield(batch) {
 				panic(enough{})
 			}
-			n, size = 0, min(4*size, operators.BatchRows)
+			n, size = 0, min(4*size, eval.BatchRows)
 		}
 	})
 	if n > 0 {

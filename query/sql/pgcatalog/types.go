@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
-	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -231,5 +231,5 @@ func (r *reader) attributeOf(t *schema.Table, c *schema.Column) attribute {
 
 // typeOfCQL returns the type of a function's argument or result.
 func (r *reader) typeOfCQL(f *function, name string) *pgType {
-	return typeOf(r.Binder.TypeOID(operators.Must(f.in.keyspace.Type(name))))
+	return typeOf(r.Binder.TypeOID(eval.Must(f.in.keyspace.Type(name))))
 }

@@ -1,0 +1,151 @@
+package eval
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Decode reads n rows of CQL [bytes] values into a vector for each type. Nothing of rows is kept.
+func Decode(rows []byte, n int, of []*types.Type) []*Vector {
+	out, text := make([]*Vector, len(of)), ""
+	for c, t := range of {
+		if out[c] = NewVector(t, n); out[c].Class == Strings && text == "" {
+			text = string(rows)
+		}
+	}
+	at := 0
+	for i := range n {
+		for _, v := range out {
+			size := int(int32(binary.BigEndian.Uint32(rows[at:])))
+			at += 4
+			switch {
+			case size < 0 || size == 0 && !v.Type.IsText() && v.Type.Kind != types.Blob:
+				v.Null[i] = true
+				continue
+			case v.Class == Strings:
+				v.S[i] = text[at : at+size]
+			default:
+				v.decodeNumber(i, rows[at:at+size])
+			}
+			at += size
+		}
+	}
+	return out
+}
+
+// CheckRows reports what keeps bytes from being n rows that Decode can read.
+func CheckRows(rows []byte, n int, of []*types.Type) error {
+	if n < 0 || len(of) > 0 && n > len(rows)/(4*len(of)) {
+		return errRows
+	}
+	for i := range n * len(of) {
+		if len(rows) < 4 {
+			return errRows
+		}
+		size := max(0, int(int32(binary.BigEndian.Uint32(rows))))
+		if rows = rows[4:]; size > len(rows) {
+			return errRows
+		}
+		if size > 0 && !hasIntervals(of[i%len(of)]) {
+			if err := of[i%len(of)].Validate(rows[:size]); err != nil {
+				return err
+			}
+		}
+		rows = rows[size:]
+	}
+	if len(rows) > 0 {
+		return errRows
+	}
+	return nil
+}
+
+var errRows = errors.New("the encoded rows do not match their row count")
+
+// AppendRows appends some columns as Decode reads them.
+func (b *Batch) AppendRows(dst []byte, columns []int) []byte {
+	for i := range b.N {
+		for _, c := range columns {
+			dst = b.Cols[c].AppendElement(dst, i)
+		}
+	}
+	return dst
+}
+
+// ValueOf makes a vector of one valid CQL value; nil is NULL.
+func ValueOf(t *types.Type, b []byte) *Vector {
+	return Decode(types.AppendElement(nil, b), 1, []*types.Type{t})[0]
+}
+
+func (v *Vector) decodeNumber(i int, b []byte) {
+	switch v.Type.Kind {
+	case types.Int:
+		v.I[i] = int64(types.Int32(b))
+	case types.Double:
+		v.F[i] = types.Float64(b)
+	case types.Float:
+		v.F[i] = float64(types.Float32(b))
+	case types.Boolean:
+		v.I[i] = Truth(types.Bool(b))
+	case types.Date:
+		v.I[i] = int64(types.Uint32(b)) - types.DateCenter
+	case types.Decimal:
+		v.D[i] = decodeDecimal(b[4:], types.Int32(b[:4]))
+	case types.Varint:
+		v.D[i] = decodeDecimal(b, 0)
+	default:
+		v.I[i] = types.Integer(b)
+	}
+}
+
+// Value gives a value's CQL bytes; nil for NULL.
+func (v *Vector) Value(i int) []byte {
+	if v.Null[i] {
+		return nil
+	}
+	return v.appendValue([]byte{}, i)
+}
+
+// AppendElement appends a value as a CQL [bytes].
+func (v *Vector) AppendElement(dst []byte, i int) []byte {
+	if v.Null[i] {
+		return types.AppendElement(dst, nil)
+	}
+	dst, mark := types.BeginElement(dst)
+	dst = v.appendValue(dst, i)
+	types.EndElement(dst, mark)
+	return dst
+}
+
+func (v *Vector) appendValue(dst []byte, i int) []byte {
+	switch v.Type.Kind {
+	case types.Boolean, types.Tinyint:
+		return append(dst, byte(v.I[i]))
+	case types.Smallint:
+		return types.AppendInt16(dst, int16(v.I[i]))
+	case types.Int:
+		return types.AppendInt32(dst, int32(v.I[i]))
+	case types.Date:
+		return types.AppendUint32(dst, uint32(v.I[i]+types.DateCenter))
+	case types.Bigint, types.Counter, types.Timestamp, types.Time:
+		return types.AppendInt64(dst, v.I[i])
+	case types.Float:
+		return types.AppendFloat(dst, float32(v.F[i]))
+	case types.Double:
+		return types.AppendDouble(dst, v.F[i])
+	case types.Decimal:
+		return types.AppendVarint(types.AppendInt32(dst, v.D[i].scale), v.D[i].unscaled())
+	case types.Varint:
+		return types.AppendVarint(dst, v.D[i].unscaled())
+	}
+	return append(dst, v.S[i]...)
+}
+
+// Truth returns 1 for true and 0 for false, as a vector holds booleans.
+func Truth(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
+}

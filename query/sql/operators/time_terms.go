@@ -1,0 +1,159 @@
+package operators
+
+import (
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/query/postgres/datetime"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// timeTerms are the largest monotone parts of some expressions in which a time column occurs. If each has the same
+// value at two times, it has that value at all times between them. So then have the expressions, for one series.
+type timeTerms struct {
+	column *eval.Expr
+	terms  []*eval.Expr
+	zoned  bool         // one is monotone only while the session's zone keeps its offset
+	zones  []*eval.Expr // the names of other zones of which that holds
+}
+
+func (t *timeTerms) add(list ...*eval.Expr) {
+	for _, e := range list {
+		switch {
+		case !e.Columns().Has(t.column.Index):
+		case !t.monotone(e):
+			t.add(e.Args...)
+		case !slices.ContainsFunc(t.terms, e.Equal):
+			t.terms = append(t.terms, e)
+		}
+	}
+}
+
+// isTime reports whether an expression has another value for each time.
+func (t *timeTerms) isTime(e *eval.Expr) bool {
+	if e = e.Relabelled(); e.Op == eval.OpCast && !eval.InMillis(e.Type) && e.Type.Kind == types.Timestamp {
+		from := e.Args[0].Type
+		return from.Kind == types.Timestamp && eval.IsWallClock(from) == eval.IsWallClock(e.Type) && t.isTime(e.Args[0])
+	}
+	return e.Op == eval.OpColumn && e.Index == t.column.Index
+}
+
+// monotone reports whether an expression never falls, or never rises, as the time goes on.
+func (t *timeTerms) monotone(e *eval.Expr) bool {
+	if e = e.Relabelled(); t.isTime(e) {
+		return true
+	}
+	varies := slices.IndexFunc(e.Args, func(a *eval.Expr) bool { return !a.Fixed() })
+	if varies < 0 || eval.ClassOf(e.Type) != eval.Ints || slices.ContainsFunc(e.Args[varies+1:], func(a *eval.Expr) bool { return !a.Fixed() }) {
+		return false
+	}
+	arg := e.Args[varies]
+	from, zoned, applies := arg.Type, false, false
+	switch e.Op {
+	case "<", "<=", ">", ">=":
+		applies = true
+	case "time_bucket", "date_bin":
+		applies = varies == 1
+	case "date_trunc":
+		if len(e.Args) == 3 {
+			if applies = varies == 1 && t.isTime(arg); applies {
+				t.zones = append(t.zones, e.Args[2])
+			}
+			return applies
+		}
+		applies, zoned = varies == 1, from.Equal(eval.Timestamptz)
+	case "/":
+		applies = varies == 0 && from.Kind == types.Bigint
+	case eval.OpCast:
+		zoned = from.Equal(eval.Timestamptz) && e.Type.Equal(eval.Timestamp)
+		applies = zoned || from.Kind == types.Timestamp && eval.InMillis(from) && e.Type.Kind == types.Bigint ||
+			from.Equal(eval.Timestamp) && e.Type.Kind == types.Date
+	}
+	if zoned {
+		applies = applies && t.isTime(arg)
+		t.zoned = t.zoned || applies
+	}
+	return applies && t.monotone(arg)
+}
+
+// changes reports for each tick but the last whether a term may have more than one value from it to the next tick.
+func (t *timeTerms) changes(x *eval.Run, ticks []int64) []bool {
+	changed := make([]bool, max(0, len(ticks)-1))
+	if len(t.terms) == 0 || len(changed) == 0 {
+		return changed
+	}
+	defer x.ReleaseTo(x.Mark())
+	b := &eval.Batch{N: len(ticks)}
+	b.Put(t.column.Index, intsOf(t.column.Type, ticks))
+	var zones []*time.Location
+	if zone := x.Session.Zone(); t.zoned && zone != time.UTC {
+		zones = append(zones, zone)
+	}
+	if eval.Fails(func() { // only the rows that meet the conditions may cause an error
+		for _, name := range t.zones {
+			zones = append(zones, eval.Must(datetime.TruncationZoneOf(x.Scalar(name).S[0])))
+		}
+		for _, e := range t.terms {
+			v := x.Eval(e, b)
+			for i := range changed {
+				changed[i] = changed[i] || v.I[i] != v.I[i+1] || v.Null[i] != v.Null[i+1]
+			}
+		}
+	}) {
+		return slices.Repeat([]bool{true}, len(changed))
+	}
+	for _, zone := range zones {
+		for i := range changed {
+			_, end := time.UnixMilli(min(ticks[i], ticks[i+1])).In(zone).ZoneBounds()
+			changed[i] = changed[i] || !end.IsZero() && end.UnixMilli() <= max(ticks[i], ticks[i+1])
+		}
+	}
+	return changed
+}
+
+// probeEvery is the distance of the rows at which runs looks first.
+const probeEvery = 32
+
+// runs divides ticks that are in order into runs in which no term changes, and returns where those end.
+func (t *timeTerms) runs(x *eval.Run, ticks []int64) (ends []int) {
+	var probes, near []int64
+	var rows []int // of near
+	for i := 0; i < len(ticks)-1+probeEvery; i += probeEvery {
+		probes = append(probes, ticks[min(i, len(ticks)-1)])
+	}
+	gaps := t.changes(x, probes)
+	if slices.Contains(gaps, true) {
+		near, rows = make([]int64, 0, len(ticks)+len(gaps)), make([]int, 0, len(ticks)+len(gaps))
+	}
+	for gap, changed := range gaps {
+		for i := gap * probeEvery; changed && i < min((gap+1)*probeEvery+1, len(ticks)); i++ {
+			near, rows = append(near, ticks[i]), append(rows, i)
+		}
+	}
+	for i, changed := range t.changes(x, near) {
+		if changed && rows[i+1] == rows[i]+1 {
+			ends = append(ends, rows[i+1])
+		}
+	}
+	return append(ends, len(ticks))
+}
+
+// intsOf makes a vector without NULLs that shares a list.
+func intsOf(t *types.Type, values []int64) *eval.Vector {
+	return &eval.Vector{Type: t, Class: eval.Ints, Null: eval.NoNulls(len(values)), I: values}
+}
+
+// TimeTerms returns the largest monotone parts of an expression in which a time column occurs.
+func TimeTerms(column, e *eval.Expr) []*eval.Expr {
+	t := timeTerms{column: column}
+	t.add(e)
+	return t.terms
+}
+
+// HasTimeBucket reports whether some expressions cut a time column into buckets.
+func HasTimeBucket(column *eval.Expr, list ...*eval.Expr) bool {
+	t := timeTerms{column: column}
+	t.add(list...)
+	return slices.ContainsFunc(t.terms, func(e *eval.Expr) bool { return !t.isTime(e) && e.Type.Kind != types.Boolean })
+}
