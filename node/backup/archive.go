@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -112,8 +113,8 @@ func runIDs(names map[string]int64) (list []string) {
 func runName(id string) string { return "logs/" + id + ".json" }
 
 // loadRun returns nil if the run was pruned since it was listed. It does not decode the catalog.
-func loadRun(ctx context.Context, s store, id string) (*run, error) {
-	raw, err := readAll(ctx, s, runName(id))
+func loadRun(ctx context.Context, s destination.Store, id string) (*run, error) {
+	raw, err := destination.ReadAll(ctx, s, runName(id))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -152,12 +153,12 @@ func (r *run) decode(raw []byte) (err error) {
 
 // archive is all runs of a destination, the oldest first.
 type archive struct {
-	store store
+	store destination.Store
 	runs  []*run
 }
 
-func loadArchive(ctx context.Context, s store) (*archive, error) {
-	names, err := s.list(ctx, "logs")
+func loadArchive(ctx context.Context, s destination.Store) (*archive, error) {
+	names, err := s.List(ctx, "logs")
 	if err != nil {
 		return nil, err
 	}
@@ -254,9 +255,9 @@ func appendBatch(file []byte, stream int, stored []byte) []byte {
 }
 
 // each reads the file, compares its checksum, and calls visit with its batches.
-func (f *logFile) each(ctx context.Context, s store, visit func(stream int, stored []byte) error) error {
+func (f *logFile) each(ctx context.Context, s destination.Store, visit func(stream int, stored []byte) error) error {
 	name := "logs/" + f.Name
-	raw, err := readAll(ctx, s, name)
+	raw, err := destination.ReadAll(ctx, s, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("the archive of the change logs is incomplete: %s is missing", name)
 	}
@@ -288,8 +289,8 @@ func earliestNeeded(id string) int64 {
 
 // pruneArchive deletes the runs from before all backups that are kept or being taken. The newest run stays, because
 // the next one continues it.
-func pruneArchive(ctx context.Context, s store, kept []*manifest, running []claim) error {
-	names, err := s.list(ctx, "logs")
+func pruneArchive(ctx context.Context, s destination.Store, kept []*manifest, running []claim) error {
+	names, err := s.List(ctx, "logs")
 	list := runIDs(names)
 	if err != nil || len(list) == 0 || len(kept) == 0 {
 		return err
@@ -315,7 +316,7 @@ func pruneArchive(ctx context.Context, s store, kept []*manifest, running []clai
 		if r != nil && r.latest() >= slices.Min(needs) {
 			break
 		}
-		if err := s.remove(ctx, runName(list[0])); err != nil {
+		if err := s.Remove(ctx, runName(list[0])); err != nil {
 			return err
 		}
 		list = list[1:]
@@ -323,7 +324,7 @@ func pruneArchive(ctx context.Context, s store, kept []*manifest, running []clai
 	first := "logs/" + min(list[0], runID(slices.Min(needs)))
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if name < first && !strings.HasSuffix(name, ".json") { // also what killed commands have left
-			if err := s.remove(ctx, name); err != nil {
+			if err := s.Remove(ctx, name); err != nil {
 				return err
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -28,7 +29,7 @@ const clockPoll = 100 * time.Millisecond
 // archiving adds a run to the archive.
 type archiving struct {
 	node   remote.Node
-	store  store
+	store  destination.Store
 	tables []string // nil: all
 	plain  bool     // also where nodes encrypt
 	meter  *meter
@@ -118,7 +119,7 @@ func (a *archiving) fetchWithout(ctx context.Context, dropped []*schema.Table, r
 }
 
 func (a *archiving) checkKey(logs *liveLogs) error {
-	if _, isSealed := a.store.(sealed); logs.Encrypted && !isSealed && !a.plain {
+	if logs.Encrypted && !destination.IsSealed(a.store) && !a.plain {
 		return errNeedsKey
 	}
 	return nil
@@ -134,7 +135,7 @@ func gapError(t *schema.Table, since int64) error {
 }
 
 // newestBases returns for each log the newest backup that has its table, or else the newest of all, or nil.
-func newestBases(ctx context.Context, s store, live *liveLogs) (map[string]*manifest, error) {
+func newestBases(ctx context.Context, s destination.Store, live *liveLogs) (map[string]*manifest, error) {
 	list, err := ids(ctx, s)
 	if err != nil {
 		return nil, err
@@ -171,7 +172,7 @@ func checkCluster(id string, live *liveLogs) error {
 
 // fetch lists the archive, and then returns the cluster's logs.
 func (a *archiving) fetch(ctx context.Context) (*liveLogs, error) {
-	names, err := a.store.list(ctx, "logs")
+	names, err := a.store.List(ctx, "logs")
 	if err != nil {
 		return nil, err
 	}
@@ -317,7 +318,7 @@ func (a *archiving) putFile(ctx context.Context, s *segment, content []byte) err
 		Name:  fmt.Sprintf("%s-%s-%d", runID(a.run.Time), s.Log, len(s.Files)),
 		Bytes: int64(len(content)), SHA256: fmt.Sprintf("%x", sha256.Sum256(content)),
 	}
-	if err := a.store.put(ctx, "logs/"+f.Name, bytes.NewReader(content), f.Bytes); err != nil {
+	if err := a.store.Put(ctx, "logs/"+f.Name, bytes.NewReader(content), f.Bytes); err != nil {
 		return err
 	}
 	s.Files, a.bytes = append(s.Files, f), a.bytes+f.Bytes

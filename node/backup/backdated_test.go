@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -12,7 +13,7 @@ import (
 func TestRestoreToATimeNamesWritesBelowPurgedDeletions(t *testing.T) {
 	t.Parallel()
 	c := &cluster{t, nodetest.Start(t, nodetest.Setting("purge_interval", "100ms")).Nodes[0]}
-	d := Destination{folder(t.TempDir())}
+	d := Destination{destination.Folder(t.TempDir())}
 	const (
 		deleteRow = "DELETE FROM %s WHERE p = 1 AND c = 1"
 		backfill  = "INSERT INTO %s (p, c, v, m) VALUES (1, 1, 1, {1: 1}) USING TIMESTAMP 100"

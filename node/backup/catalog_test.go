@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/postgres/settings"
@@ -24,7 +25,7 @@ func userKeyspaces(c *schema.Catalog) []string {
 func TestUncommittedSchemaChangesAreLeftOut(t *testing.T) {
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
-	d := Destination{folder(place)}
+	d := Destination{destination.Folder(place)}
 	c.exec("CREATE SCHEMA app", "CREATE TABLE app.t (k int PRIMARY KEY) WITH (cdc = true)", "INSERT INTO app.t (k) VALUES (1)",
 		"CREATE TABLE app.old (k int PRIMARY KEY) WITH (cdc = true)")
 	engine := c.node.Engine()

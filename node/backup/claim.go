@@ -11,6 +11,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/nodedb/nodedb/node/backup/destination"
 )
 
 // claim is what a running command announces to the others that work on the same destination, as claims/TIME_RANDOM.json.
@@ -49,17 +51,17 @@ func expired(begun string) bool {
 }
 
 // announce stores a claim and returns the other commands' claims. The caller calls release, also after an error.
-func (c *claim) announce(ctx context.Context, s store) (others []claim, release func(), err error) {
+func (c *claim) announce(ctx context.Context, s destination.Store) (others []claim, release func(), err error) {
 	name := "claims/" + time.Now().UTC().Format(idLayout) + "_" + rand.Text() + ".json"
 	release = func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), destination.CleanupTimeout)
 		defer cancel()
-		if err := s.remove(ctx, name); err != nil {
+		if err := s.Remove(ctx, name); err != nil {
 			fmt.Fprintf(os.Stderr, "%s could not be removed, and expires in %v: %v\n", name, longest, err)
 		}
 	}
 	raw, _ := json.Marshal(c) // strings only
-	if err := s.put(ctx, name, bytes.NewReader(raw), int64(len(raw))); err != nil {
+	if err := s.Put(ctx, name, bytes.NewReader(raw), int64(len(raw))); err != nil {
 		return nil, release, err
 	}
 	others, err = readClaims(ctx, s, name)
@@ -67,8 +69,8 @@ func (c *claim) announce(ctx context.Context, s store) (others []claim, release 
 }
 
 // readClaims returns the claims that hold, except one, and removes those that have expired.
-func readClaims(ctx context.Context, s store, except string) ([]claim, error) {
-	names, err := s.list(ctx, "claims")
+func readClaims(ctx context.Context, s destination.Store, except string) ([]claim, error) {
+	names, err := s.List(ctx, "claims")
 	if err != nil {
 		return nil, err
 	}
@@ -79,11 +81,11 @@ func readClaims(ctx context.Context, s store, except string) ([]claim, error) {
 			continue
 		}
 		if expired(begun) {
-			_ = s.remove(ctx, name) // it means nothing if it stays
+			_ = s.Remove(ctx, name) // it means nothing if it stays
 			continue
 		}
 		var c claim
-		raw, err := readAll(ctx, s, name)
+		raw, err := destination.ReadAll(ctx, s, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // its command has ended
 		}

@@ -67,7 +67,7 @@ func (a *archiving) addDeleted(ctx context.Context) (tables []*schema.Table, err
 }
 
 func (a *archiving) addKept(ctx context.Context, own keptLogs) error {
-	names, err := a.store.list(ctx, "logs")
+	names, err := a.store.List(ctx, "logs")
 	if err != nil {
 		return err
 	}

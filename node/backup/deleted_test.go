@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/nodetest"
 )
 
@@ -24,7 +25,7 @@ func (c *cluster) insert(table string, from, to int) {
 // Each node has only some streams. The dropped table's name is reused twice before the next archive run.
 func TestRestoreToTheMomentBeforeADrop(t *testing.T) {
 	t.Parallel()
-	c, d := &cluster{t, nodetest.Start(t, nodetest.Nodes(2)).Nodes[0]}, Destination{folder(t.TempDir())}
+	c, d := &cluster{t, nodetest.Start(t, nodetest.Nodes(2)).Nodes[0]}, Destination{destination.Folder(t.TempDir())}
 	const create = "CREATE TABLE ks.t (k int PRIMARY KEY) WITH cdc = {'enabled': true, 'streams': 8}"
 	c.exec(oneReplica, create, "CREATE TABLE ks.other (k int PRIMARY KEY)"+withLog)
 	c.insert("ks.t", 0, 10)
@@ -74,7 +75,7 @@ func TestRestoreToTheMomentBeforeAllLogsAreDeleted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c, d := startCluster(t), Destination{folder(t.TempDir())}
+			c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 			c.exec(oneReplica, "CREATE TABLE ks.a (k int PRIMARY KEY)"+withLog, "CREATE TABLE ks.b (k int PRIMARY KEY)"+withLog)
 			_, err := d.Take(t.Context(), c.remote(), TakeOptions{})
 			must(t, err)
@@ -96,7 +97,7 @@ func TestRestoreToTheMomentBeforeAllLogsAreDeleted(t *testing.T) {
 
 func TestRestoreNamesThePossibleTimesOfALogThatWasNotKept(t *testing.T) {
 	t.Parallel()
-	c, d := startCluster(t), Destination{folder(t.TempDir())}
+	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 	c.exec(oneReplica, "CREATE TABLE ks.other (k int PRIMARY KEY)"+withLog, "CREATE TABLE ks.cleared (k int PRIMARY KEY)"+withLog,
 		"CREATE TABLE ks.unkept (k int PRIMARY KEY)"+withLog+" AND allow_auto_snapshot = false")
 	_, err := d.Take(t.Context(), c.remote(), TakeOptions{})

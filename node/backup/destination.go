@@ -8,22 +8,23 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Destination is a folder or an S3 bucket that holds backups. Its methods are all that can be done with them.
-type Destination struct{ store store }
+type Destination struct{ store destination.Store }
 
 // OpenDestination opens a folder, or s3://BUCKET/PREFIX.
 func OpenDestination(location string) (Destination, error) {
-	s, err := openStore(location)
+	s, err := destination.Open(location)
 	return Destination{s}, err
 }
 
 // Encrypted returns the same destination, read and written with the key in keyFile.
 func (d Destination) Encrypted(keyFile string) (Destination, error) {
-	s, err := seal(d.store, keyFile)
+	s, err := destination.Seal(d.store, keyFile)
 	return Destination{s}, err
 }
 
@@ -96,7 +97,7 @@ type ReadOptions struct {
 }
 
 // open finds the backups and the tables that the options name.
-func (r *reading) open(ctx context.Context, s store, o ReadOptions) (request, error) {
+func (r *reading) open(ctx context.Context, s destination.Store, o ReadOptions) (request, error) {
 	r.store, r.scratch, r.meter = s, o.Scratch, &meter{rate: o.Throttle}
 	selected, err := selectBackups(ctx, s, o.ID, o.Tables)
 	if err != nil {

@@ -3,12 +3,14 @@ package backup
 import (
 	"sync"
 	"testing"
+
+	"github.com/nodedb/nodedb/node/backup/destination"
 )
 
 // restoreDuring calls a function before the first rows of a table are restored.
 func (c *cluster) restoreDuring(place string, o RestoreOptions, table string, f func()) error {
 	var once sync.Once
-	return c.restoreWatched(Destination{folder(place)}, o, table, func() error {
+	return c.restoreWatched(Destination{destination.Folder(place)}, o, table, func() error {
 		if c.table(table).Restoring() {
 			once.Do(f)
 		}

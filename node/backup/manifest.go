@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 )
 
@@ -97,22 +98,22 @@ type envelope struct {
 	Backup json.RawMessage `json:"backup"`
 }
 
-func (m *manifest) save(ctx context.Context, s store) error {
+func (m *manifest) save(ctx context.Context, s destination.Store) error {
 	return putChecked(ctx, s, manifestName(m.ID), m)
 }
 
 // putChecked stores a value as JSON in an envelope.
-func putChecked(ctx context.Context, s store, name string, value any) error {
+func putChecked(ctx context.Context, s destination.Store, name string, value any) error {
 	raw, err := json.Marshal(value)
 	if err != nil {
 		return err
 	}
 	raw = fmt.Appendf(nil, "{\"sha256\":\"%x\",\"backup\":%s}\n", sha256.Sum256(raw), raw)
-	return s.put(ctx, name, bytes.NewReader(raw), int64(len(raw)))
+	return s.Put(ctx, name, bytes.NewReader(raw), int64(len(raw)))
 }
 
-func load(ctx context.Context, s store, id string) (*manifest, error) {
-	raw, err := readAll(ctx, s, manifestName(id))
+func load(ctx context.Context, s destination.Store, id string) (*manifest, error) {
+	raw, err := destination.ReadAll(ctx, s, manifestName(id))
 	if err != nil {
 		return nil, err
 	}
@@ -155,8 +156,8 @@ func (p *part) check(o *object) error {
 }
 
 // ids lists a store's backups, the oldest first.
-func ids(ctx context.Context, s store) (list []string, err error) {
-	names, err := s.list(ctx, "backups")
+func ids(ctx context.Context, s destination.Store) (list []string, err error) {
+	names, err := s.List(ctx, "backups")
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		id := strings.TrimSuffix(strings.TrimPrefix(name, "backups/"), ".json")
 		if _, err := time.Parse(idLayout, id); err == nil {
@@ -166,7 +167,7 @@ func ids(ctx context.Context, s store) (list []string, err error) {
 	return list, err
 }
 
-func loadAll(ctx context.Context, s store) (all []*manifest, err error) {
+func loadAll(ctx context.Context, s destination.Store) (all []*manifest, err error) {
 	list, err := ids(ctx, s)
 	for _, id := range list {
 		m, err := load(ctx, s, id)
@@ -182,7 +183,7 @@ func loadAll(ctx context.Context, s store) (all []*manifest, err error) {
 }
 
 // idsIncluding is ids, but fails if there is no backup, or none with an ID that is not "".
-func idsIncluding(ctx context.Context, s store, id string) ([]string, error) {
+func idsIncluding(ctx context.Context, s destination.Store, id string) ([]string, error) {
 	list, err := ids(ctx, s)
 	switch {
 	case err != nil:
@@ -196,8 +197,8 @@ func idsIncluding(ctx context.Context, s store, id string) ([]string, error) {
 	return list, nil
 }
 
-func (m *manifest) complete(ctx context.Context, s store) error {
-	stored, err := s.list(ctx, "files")
+func (m *manifest) complete(ctx context.Context, s destination.Store) error {
+	stored, err := s.List(ctx, "files")
 	if err != nil {
 		return err
 	}
@@ -210,11 +211,11 @@ func (m *manifest) complete(ctx context.Context, s store) error {
 }
 
 // fetch copies a file out of the store, and holds it against its checksum.
-func (p *part) fetch(ctx context.Context, s store, o *object, to io.Writer) error {
+func (p *part) fetch(ctx context.Context, s destination.Store, o *object, to io.Writer) error {
 	if o.Bytes == 0 { // a marker: its name is all
 		return nil
 	}
-	r, err := s.get(ctx, p.nameOf(o))
+	r, err := s.Get(ctx, p.nameOf(o))
 	if err != nil {
 		return err
 	}

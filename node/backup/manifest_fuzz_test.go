@@ -11,19 +11,21 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/node/backup/destination"
 )
 
 // withManifest is a store whose manifests are replaced.
 type withManifest struct {
-	store
+	destination.Store
 	manifest []byte
 }
 
-func (s withManifest) get(ctx context.Context, name string) (io.ReadCloser, error) {
+func (s withManifest) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	if strings.HasPrefix(name, "backups/") {
 		return io.NopCloser(bytes.NewReader(s.manifest)), nil
 	}
-	return s.store.get(ctx, name)
+	return s.Store.Get(ctx, name)
 }
 
 func allocatedBytes() uint64 {
@@ -36,7 +38,7 @@ func allocatedBytes() uint64 {
 // it is mutated as bytes, not as their base64.
 func FuzzManifest(f *testing.F) {
 	const mostBytes, mostTime = 256 << 20, 20 * time.Second
-	stored := folder("../../testdata/backup/1")
+	stored := destination.Folder("../../testdata/backup/1")
 	all, err := loadAll(f.Context(), stored)
 	if err != nil {
 		f.Fatal(err)

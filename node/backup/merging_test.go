@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -62,7 +63,7 @@ func (c *cluster) cutOff(d Destination, o RestoreOptions, table string) error {
 // The sweeper runs between the backup's expired item and the change that renews it.
 func TestItemsDoNotExpireDuringAMerge(t *testing.T) {
 	t.Parallel()
-	c, d := startCluster(t), Destination{folder(t.TempDir())}
+	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 	const create = `CREATE TABLE dynamo.%s (pk text PRIMARY KEY, item json) WITH transactional_mode = 'mixed_reads' AND ` +
 		`comment = 'own' AND cdc = {'enabled': true, 'streams': 2} AND ` +
 		`dynamodb = '{"version": 1, "key": [{"name": "p", "type": "S"}], "ttl": "%s"}'`
@@ -104,7 +105,7 @@ func TestMergeThatIsCutOffSaysWhatTheTableLacks(t *testing.T) {
 			t.Errorf("%s has the comment %q and %d indexes", name, table.Options.Comment, len(table.Indexes))
 		}
 	}
-	err := c.cutOff(Destination{folder(place)}, RestoreOptions{Merge: true}, "app.t")
+	err := c.cutOff(Destination{destination.Folder(place)}, RestoreOptions{Merge: true}, "app.t")
 	wantError(t, err, "app.t lacks its key index")
 	if comment := c.table("app.t").Options.Comment; !strings.Contains(comment, "lacks its key index") {
 		t.Errorf("the comment is %q", comment)
@@ -117,7 +118,7 @@ func TestMergeThatIsCutOffSaysWhatTheTableLacks(t *testing.T) {
 	c.mustCommand("restore", "--merge", place)
 	wantWhole("app.t")
 
-	_, advice, _ := strings.Cut(c.cutOff(Destination{folder(place)}, RestoreOptions{Merge: true}, "app.t").Error(), "run:\n  ")
+	_, advice, _ := strings.Cut(c.cutOff(Destination{destination.Folder(place)}, RestoreOptions{Merge: true}, "app.t").Error(), "run:\n  ")
 	c.exec(strings.Split(advice, "\n  ")...)
 	wantWhole("app.t")
 }
@@ -128,7 +129,7 @@ func TestAnotherBackupDoesNotCompleteARestore(t *testing.T) {
 	c, place := startCluster(t), t.TempDir()
 	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY, v int)", "CREATE INDEX ON ks.t (v)", "INSERT INTO ks.t (k) VALUES (1)")
 	first := c.mustCommand("backup", place).ID
-	wantError(t, c.cutOff(Destination{folder(place)}, RestoreOptions{As: "copy"}, "copy.t"), "cut off")
+	wantError(t, c.cutOff(Destination{destination.Folder(place)}, RestoreOptions{As: "copy"}, "copy.t"), "cut off")
 	c.mustCommand("backup", place, "ks")
 	for _, flags := range [][]string{nil, {"--merge"}} {
 		_, err := c.command(slices.Concat([]string{"restore", "--as", "copy"}, flags, []string{place})...)
@@ -145,8 +146,8 @@ func TestCreateTableLikeLeavesOutTheMarkOfARestore(t *testing.T) {
 	c, place := startCluster(t), t.TempDir()
 	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY) WITH comment = 'own'", "INSERT INTO ks.t (k) VALUES (1)")
 	c.mustCommand("backup", place)
-	wantError(t, c.cutOff(Destination{folder(place)}, RestoreOptions{As: "copy"}, "copy.t"), "cut off")
-	wantError(t, c.cutOff(Destination{folder(place)}, RestoreOptions{Merge: true}, "ks.t"), "cut off")
+	wantError(t, c.cutOff(Destination{destination.Folder(place)}, RestoreOptions{As: "copy"}, "copy.t"), "cut off")
+	wantError(t, c.cutOff(Destination{destination.Folder(place)}, RestoreOptions{Merge: true}, "ks.t"), "cut off")
 	c.exec("CREATE TABLE ks.of_new LIKE copy.t", "CREATE TABLE ks.of_merged LIKE ks.t")
 	for name, comment := range map[string]string{"ks.of_new": "", "ks.of_merged": "own"} {
 		if o := c.table(name).Options; o.Comment != comment || o.GCGraceSeconds != c.table("ks.t").Options.GCGraceSeconds {

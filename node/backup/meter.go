@@ -61,8 +61,3 @@ func (m *meter) count(n int64) time.Duration {
 }
 
 func size(bytes int64) string { return humanize.IBytes(uint64(bytes)) }
-
-// tally is a writer that is only told how much.
-type tally func(bytes int) error
-
-func (t tally) Write(p []byte) (int, error) { return len(p), t(len(p)) }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -28,7 +29,7 @@ func TestMountAnswersQueriesAndRefusesWrites(t *testing.T) {
 	ctx, unmount := context.WithCancel(t.Context())
 	defer unmount()
 	o := MountOptions{ReadOptions: ReadOptions{Scratch: scratch}, Listen: "127.0.0.1"}
-	must(t, Destination{folder(place)}.Mount(ctx, o, func(m Mounted) error {
+	must(t, Destination{destination.Folder(place)}.Mount(ctx, o, func(m Mounted) error {
 		defer unmount()
 		useMountByCQL(t, m.CQL)
 		useMountBySQL(t, m.Postgres)
@@ -58,7 +59,7 @@ func TestMountKeepsExpiredItems(t *testing.T) {
 	ctx, unmount := context.WithTimeout(t.Context(), time.Minute)
 	defer unmount()
 	o := MountOptions{ReadOptions: ReadOptions{Scratch: t.TempDir()}, Listen: "127.0.0.1"}
-	must(t, Destination{folder(place)}.Mount(ctx, o, func(m Mounted) error {
+	must(t, Destination{destination.Folder(place)}.Mount(ctx, o, func(m Mounted) error {
 		defer unmount()
 		if watchMount {
 			<-time.After(time.Until(expiry) + sweeps) // nothing tells that no sweep will come

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -113,7 +114,7 @@ type timeline struct {
 	acceptsUnlogged bool // see RestoreOptions.Unlogged
 }
 
-func loadTimeline(ctx context.Context, s store) (_ *timeline, err error) {
+func loadTimeline(ctx context.Context, s destination.Store) (_ *timeline, err error) {
 	l := &timeline{}
 	if l.backups, err = loadAll(ctx, s); err != nil {
 		return nil, err
@@ -318,7 +319,7 @@ type pastLog struct {
 }
 
 // openAt is open for a restore to a time. It reads the archive once, so that damage is found before anything is written.
-func (r *restoring) openAt(ctx context.Context, s store, o RestoreOptions) (request, error) {
+func (r *restoring) openAt(ctx context.Context, s destination.Store, o RestoreOptions) (request, error) {
 	r.store, r.scratch, r.meter = s, o.Scratch, &meter{rate: o.Throttle}
 	l, err := loadTimeline(ctx, s)
 	if err != nil {

@@ -5,13 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // All changes of the schema are between two runs of the archive, so their order around the time is not known.
 func TestRestoreBetweenSchemaChanges(t *testing.T) {
 	t.Parallel()
-	c, d := startCluster(t), Destination{folder(t.TempDir())}
+	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 	c.exec("CREATE SCHEMA ks", "CREATE TABLE ks.users (k int PRIMARY KEY, email text)"+withLog+" AND transactional_mode = 'full'",
 		"CREATE TABLE ks.t (k int PRIMARY KEY, v text, w int)"+withLog, "CREATE INDEX by_w ON ks.t (w)",
 		"INSERT INTO ks.t (k, v) VALUES (1, 'ten')")

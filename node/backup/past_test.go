@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -53,7 +54,7 @@ func nowText() string { return time.Now().UTC().Format(time.RFC3339Nano) }
 func TestRestoreToEachMoment(t *testing.T) {
 	t.Parallel()
 	c, keyFile := startCluster(t), filepath.Join(t.TempDir(), "key")
-	must(t, os.WriteFile(keyFile, []byte(strings.Repeat("5a", keyBytes)), 0o600))
+	must(t, os.WriteFile(keyFile, []byte(strings.Repeat("5a", 32)), 0o600))
 	_, bucket := newMockS3(t)
 	d, err := Destination{bucket}.Encrypted(keyFile)
 	must(t, err)
@@ -118,7 +119,7 @@ func TestRestoreToEachMoment(t *testing.T) {
 func TestDamagedArchiveIsRefused(t *testing.T) {
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
-	d := Destination{folder(place)}
+	d := Destination{destination.Folder(place)}
 	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)"+withLog)
 	c.mustCommand("backup", place)
 	var ids []string
@@ -156,7 +157,7 @@ func TestDamagedArchiveIsRefused(t *testing.T) {
 func TestBackupStartsAnArchiveAgainThatTheLogDoesNotContinue(t *testing.T) {
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
-	d := Destination{folder(place)}
+	d := Destination{destination.Folder(place)}
 	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)"+withLog, "INSERT INTO ks.t (k) VALUES (1)")
 	first := c.mustCommand("backup", place).ID
 	last, err := loadRun(t.Context(), d.store, runID(c.archive(d).Time.UnixMicro()))
@@ -203,7 +204,7 @@ func TestIgnoredCDCOptionBeginsNoLog(t *testing.T) {
 
 func TestArchiveReportsLostReplicas(t *testing.T) {
 	t.Parallel()
-	c, d := startCluster(t), Destination{folder(t.TempDir())}
+	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)"+withLog)
 	_, err := d.Take(t.Context(), c.remote(), TakeOptions{})
 	must(t, err)

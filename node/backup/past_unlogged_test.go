@@ -4,13 +4,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/consumer"
 )
 
 func TestRestoreToATimeWithTablesWithoutALog(t *testing.T) {
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
-	d := Destination{folder(place)}
+	d := Destination{destination.Folder(place)}
 	c.exec("CREATE SCHEMA app", "CREATE TABLE app.t (id serial PRIMARY KEY, v text) WITH (cdc = true)", "INSERT INTO app.t (v) VALUES ('a')")
 	c.mustCommand("backup", place)
 	positions := consumer.TableStore{Nodes: consumer.NewNodes(c.remote()), Keyspace: "app", Table: "t", Name: "audit"}

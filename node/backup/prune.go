@@ -5,12 +5,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/nodedb/nodedb/node/backup/destination"
 )
 
 // prune deletes all but the newest keep backups of each table, and then the files that no backup needs. It spares the
 // backup that the command has just taken, own, which may be older than one that began later and finished first, and any
 // backup whose command is still running.
-func prune(ctx context.Context, s store, keep int, own string) error {
+func prune(ctx context.Context, s destination.Store, keep int, own string) error {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	all, err := loadAll(ctx, s)
@@ -28,12 +30,12 @@ func prune(ctx context.Context, s store, keep int, own string) error {
 			kept = append(kept, m)
 			continue
 		}
-		if err := s.remove(ctx, manifestName(m.ID)); err != nil {
+		if err := s.Remove(ctx, manifestName(m.ID)); err != nil {
 			return err
 		}
 		maps.Copy(unused, m.objects())
 	}
-	stored, err := s.list(ctx, "files")
+	stored, err := s.List(ctx, "files")
 	if err != nil {
 		return err
 	}
@@ -93,7 +95,7 @@ func spare(files map[string]int64, backups []*manifest) {
 }
 
 // deleteFiles deletes files, except those that an overlapping backup has come to rely on (see claim).
-func deleteFiles(ctx context.Context, s store, files map[string]int64) error {
+func deleteFiles(ctx context.Context, s destination.Store, files map[string]int64) error {
 	if len(files) == 0 {
 		return nil
 	}
@@ -117,7 +119,7 @@ func deleteFiles(ctx context.Context, s store, files map[string]int64) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if err := s.remove(ctx, name); err != nil {
+		if err := s.Remove(ctx, name); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -21,7 +22,7 @@ import (
 func newID() string { return time.Now().UTC().Format(idLayout) }
 
 // fakeBackup stores a backup of one node that has the named files.
-func fakeBackup(ctx context.Context, s store, id string, files ...string) error {
+func fakeBackup(ctx context.Context, s destination.Store, id string, files ...string) error {
 	earlier, err := loadAll(ctx, s)
 	if err != nil {
 		return err
@@ -36,7 +37,7 @@ func fakeBackup(ctx context.Context, s store, id string, files ...string) error 
 		for i := range p.Files {
 			if o := &p.Files[i]; o.SHA256 == "" {
 				o.SHA256 = "stored"
-				if err := s.put(ctx, p.nameOf(o), strings.NewReader("x"), 1); err != nil {
+				if err := s.Put(ctx, p.nameOf(o), strings.NewReader("x"), 1); err != nil {
 					return err
 				}
 			}
@@ -49,7 +50,7 @@ var errCrashed = errors.New("the command was killed")
 
 // slowStore is one command's view of a store: each operation waits for a random time first, and after some the command dies.
 type slowStore struct {
-	store
+	destination.Store
 	random *rand.Rand
 	left   int // operations
 }
@@ -62,32 +63,32 @@ func (s *slowStore) step() error {
 	return nil
 }
 
-func (s *slowStore) put(ctx context.Context, name string, from io.Reader, size int64) error {
+func (s *slowStore) Put(ctx context.Context, name string, from io.Reader, size int64) error {
 	if err := s.step(); err != nil {
 		return err
 	}
-	return s.store.put(ctx, name, from, size)
+	return s.Store.Put(ctx, name, from, size)
 }
 
-func (s *slowStore) get(ctx context.Context, name string) (io.ReadCloser, error) {
+func (s *slowStore) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	if err := s.step(); err != nil {
 		return nil, err
 	}
-	return s.store.get(ctx, name)
+	return s.Store.Get(ctx, name)
 }
 
-func (s *slowStore) list(ctx context.Context, folder string) (map[string]int64, error) {
+func (s *slowStore) List(ctx context.Context, folder string) (map[string]int64, error) {
 	if err := s.step(); err != nil {
 		return nil, err
 	}
-	return s.store.list(ctx, folder)
+	return s.Store.List(ctx, folder)
 }
 
-func (s *slowStore) remove(ctx context.Context, name string) error {
+func (s *slowStore) Remove(ctx context.Context, name string) error {
 	if err := s.step(); err != nil {
 		return err
 	}
-	return s.store.remove(ctx, name)
+	return s.Store.Remove(ctx, name)
 }
 
 // Backups with --keep 1 overlap in random ways, and some are killed. None of the others fails, every listed backup is whole
@@ -96,7 +97,7 @@ func TestOverlappingBackupsStayWhole(t *testing.T) {
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var s store = folder(t.TempDir())
+				var s destination.Store = destination.Folder(t.TempDir())
 				if seed%10 != 0 { // a folder is slow: it syncs
 					_, s = newMockS3(t)
 				}
@@ -114,7 +115,7 @@ func TestOverlappingBackupsStayWhole(t *testing.T) {
 				must(t, fakeBackup(t.Context(), s, id, "a"))
 				must(t, prune(t.Context(), s, 1, id))
 				for folder, want := range map[string]int{"backups": 1, "files": 1, "claims": 0} {
-					if left, err := s.list(t.Context(), folder); err != nil || len(left) != want {
+					if left, err := s.List(t.Context(), folder); err != nil || len(left) != want {
 						t.Errorf("left in %s: %v, %v", folder, left, err)
 					}
 				}
@@ -123,7 +124,7 @@ func TestOverlappingBackupsStayWhole(t *testing.T) {
 	}
 }
 
-func overlap(t *testing.T, s store, random *rand.Rand) {
+func overlap(t *testing.T, s destination.Store, random *rand.Rand) {
 	id, slow := newID(), &slowStore{s, random, random.IntN(100)}
 	files := slices.DeleteFunc([]string{"a", "b", "c"}, func(string) bool { return random.IntN(2) == 0 })
 	err := fakeBackup(t.Context(), slow, id, files...)
@@ -144,7 +145,7 @@ func overlap(t *testing.T, s store, random *rand.Rand) {
 
 func TestKeepSparesTheBackupJustTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, slow := folder(t.TempDir()), newID()
+		s, slow := destination.Folder(t.TempDir()), newID()
 		time.Sleep(time.Second)
 		must(t, fakeBackup(t.Context(), s, newID(), "a"))
 		must(t, fakeBackup(t.Context(), s, slow, "b"))

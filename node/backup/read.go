@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -26,7 +27,7 @@ const (
 // reading is a walk over all replicas' rows in a backup. One node's files at a time are copied or linked to a scratch folder and opened as a store.
 type reading struct {
 	*manifest
-	store   store
+	store   destination.Store
 	scratch string // "": the system's
 	meter   *meter
 	tables  []*schema.Table
@@ -90,7 +91,7 @@ func (r *reading) readBackup(ctx context.Context, m *manifest) error {
 }
 
 func (r *reading) unpack(ctx context.Context, p *part, dir string) error {
-	paced := tally(func(n int) error { return r.meter.pass(ctx, n) })
+	paced := destination.Tally(func(n int) error { return r.meter.pass(ctx, n) })
 	for _, o := range p.Files {
 		if r.link(p, &o, dir) {
 			if err := p.fetch(ctx, r.store, &o, paced); err != nil {
@@ -111,11 +112,11 @@ func (r *reading) unpack(ctx context.Context, p *part, dir string) error {
 
 // link has a sorted file read where it lies, if it can be: no store writes to one.
 func (r *reading) link(p *part, o *object, dir string) bool {
-	f, ok := r.store.(folder)
+	f, ok := r.store.(destination.Folder)
 	if !ok || filepath.Ext(o.Name) != ".sst" && filepath.Ext(o.Name) != ".blob" {
 		return false
 	}
-	path, err := filepath.Abs(f.path(p.nameOf(o)))
+	path, err := filepath.Abs(f.Path(p.nameOf(o)))
 	return err == nil && os.Symlink(path, filepath.Join(dir, o.Name)) == nil
 }
 

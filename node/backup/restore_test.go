@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -365,7 +366,7 @@ func TestRowsOfReplicasAreMergedBeforeTheyCount(t *testing.T) {
 	want += int64(statics.RowCount)
 
 	var r reading
-	_, err = r.open(t.Context(), folder(place), ReadOptions{})
+	_, err = r.open(t.Context(), destination.Folder(place), ReadOptions{})
 	must(t, err)
 	tables := tablesOf(r.state.Catalog.Keyspaces["ks"])
 	for _, replicas := range [][]*schema.Table{tables[:1], tables[1:]} {

@@ -5,11 +5,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/node/backup/destination"
 )
 
 func TestGrantsFollowTheirTablesToTheRestoredTime(t *testing.T) {
 	t.Parallel()
-	c, d := startCluster(t), Destination{folder(t.TempDir())}
+	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 	const renamed, dropped = "CREATE TABLE ks.renamed (k int PRIMARY KEY)" + withLog, "CREATE TABLE ks.dropped (k int PRIMARY KEY)" + withLog
 	c.exec(oneReplica, renamed, dropped, "CREATE ROLE few", "GRANT SELECT ON ks.renamed TO few", "GRANT SELECT ON ks.dropped TO few")
 	_, err := d.Take(t.Context(), c.remote(), TakeOptions{})

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -115,7 +116,7 @@ type selection struct {
 }
 
 // selectBackups finds the newest backup of each named table. With an ID, it looks only at that backup.
-func selectBackups(ctx context.Context, s store, id string, names []string) (*selection, error) {
+func selectBackups(ctx context.Context, s destination.Store, id string, names []string) (*selection, error) {
 	list, err := idsIncluding(ctx, s, id)
 	if err != nil {
 		return nil, err

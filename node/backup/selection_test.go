@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/query"
 )
 
@@ -23,7 +24,7 @@ func (c *cluster) wantValues(table string, want ...string) {
 
 func (c *cluster) wantBackups(place string, want ...string) {
 	c.Helper()
-	if got, err := ids(c.Context(), folder(place)); err != nil || !slices.Equal(got, want) {
+	if got, err := ids(c.Context(), destination.Folder(place)); err != nil || !slices.Equal(got, want) {
 		c.Errorf("the backups are %q, want %q: %v", got, want, err)
 	}
 }
@@ -135,7 +136,7 @@ func TestScopeOfAnEarlierReleaseIsInferred(t *testing.T) {
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
 	c.exec("CREATE SCHEMA x", "CREATE SCHEMA y", "CREATE TABLE x.a (k int)", "CREATE TABLE x.b (k int)", "CREATE TABLE y.a (k int)")
-	m, err := load(t.Context(), folder(place), c.mustCommand("backup", place).ID)
+	m, err := load(t.Context(), destination.Folder(place), c.mustCommand("backup", place).ID)
 	must(t, err)
 	for tables, want := range map[string]string{"x.a x.b y.a": everything, "x.a x.b": "x", "x.b y.a": "x.b y"} {
 		m.Scope, m.Tables = nil, strings.Fields(tables)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
@@ -136,7 +137,7 @@ func TestMergeDoesNotAdviseTurningSequencesBack(t *testing.T) {
 	c, place := startCluster(t), t.TempDir()
 	c.exec("CREATE SCHEMA app", "CREATE TABLE app.t (id serial PRIMARY KEY, v int)", "INSERT INTO app.t (v) VALUES (1)")
 	c.mustCommand("backup", place)
-	s, advice, err := Destination{folder(place)}.Restore(t.Context(), c.remote(), RestoreOptions{Merge: true})
+	s, advice, err := Destination{destination.Folder(place)}.Restore(t.Context(), c.remote(), RestoreOptions{Merge: true})
 	if must(t, err); s.Hidden != 0 || len(advice) > 0 {
 		t.Errorf("%d rows are hidden: %q", s.Hidden, advice)
 	}

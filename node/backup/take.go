@@ -17,6 +17,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -38,7 +39,7 @@ var errNeedsKey = errors.New("the nodes use encryption at rest: pass --key-file 
 type taking struct {
 	members  map[string]remote.Node // by address and by host id
 	node     remote.Node
-	store    store
+	store    destination.Store
 	tables   []string // nil: all
 	snapshot string   // one that the nodes have; "": a new one
 	without  []string // addresses
@@ -79,7 +80,8 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, isSealed := t.store.(sealed); !isSealed && !t.plain && slices.ContainsFunc(snapshots, func(s snapshot.Snapshot) bool { return s.Encrypted }) {
+	if !destination.IsSealed(t.store) && !t.plain &&
+		slices.ContainsFunc(snapshots, func(s snapshot.Snapshot) bool { return s.Encrypted }) {
 		return nil, errNeedsKey
 	}
 	m.noteMoved(snapshots)
@@ -106,9 +108,9 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 }
 
 // write stores a backup under a claim. copyNew stores the files that have no checksum yet: no earlier backup has them.
-func (m *manifest) write(ctx context.Context, s store, earlier []*manifest, copyNew func() error) error {
-	cleanup, cancel := context.WithTimeout(ctx, cleanupTimeout)
-	s.discardUnfinished(cleanup, "files", isAbandoned)
+func (m *manifest) write(ctx context.Context, s destination.Store, earlier []*manifest, copyNew func() error) error {
+	cleanup, cancel := context.WithTimeout(ctx, destination.CleanupTimeout)
+	s.DiscardUnfinished(cleanup, "files", isAbandoned)
 	cancel()
 	release, err := m.reuse(ctx, s, earlier)
 	defer release()
@@ -354,7 +356,7 @@ func withoutQuorum(owners []*vnodes.Node, there map[string]bool) string {
 
 // reuse refers to the files that earlier backups stored, where they are still there and no prune is deleting them. Its
 // claim keeps them there until the caller calls release, which it does after an error too.
-func (m *manifest) reuse(ctx context.Context, s store, earlier []*manifest) (release func(), err error) {
+func (m *manifest) reuse(ctx context.Context, s destination.Store, earlier []*manifest) (release func(), err error) {
 	copies := m.earlierCopies(earlier)
 	mine := claim{Backup: m.ID, Reuses: slices.Sorted(maps.Keys(copies))}
 	others, release, err := mine.announce(ctx, s)
@@ -373,7 +375,7 @@ func (m *manifest) reuse(ctx context.Context, s store, earlier []*manifest) (rel
 			delete(copies, name)
 		}
 	}
-	stored, err := s.list(ctx, "files")
+	stored, err := s.List(ctx, "files")
 	if err != nil {
 		return release, err
 	}
@@ -443,8 +445,8 @@ func (t *taking) copyFile(ctx context.Context, p *part, o *object) error {
 	if err != nil {
 		return err
 	}
-	sum, paced := sha256.New(), tally(func(n int) error { return t.meter.pass(ctx, n) })
-	err = t.store.put(ctx, p.nameOf(o), io.TeeReader(from, io.MultiWriter(sum, paced)), o.Bytes)
+	sum, paced := sha256.New(), destination.Tally(func(n int) error { return t.meter.pass(ctx, n) })
+	err = t.store.Put(ctx, p.nameOf(o), io.TeeReader(from, io.MultiWriter(sum, paced)), o.Bytes)
 	if err := errors.Join(err, from.Close()); err != nil {
 		return err
 	}
@@ -455,7 +457,7 @@ func (t *taking) copyFile(ctx context.Context, p *part, o *object) error {
 // openFile reads a file of a node's snapshot. Only the node's silence ends it: the store may take longer, when it retries.
 func (t *taking) openFile(ctx context.Context, p *part, o *object) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	silence := time.AfterFunc(patience, func() { cancel(stalled(patience)) })
+	silence := time.AfterFunc(patience, func() { cancel(destination.Stalled(patience)) })
 	defer silence.Stop()
 	path := t.path()
 	if len(p.Records) > 0 {
@@ -466,5 +468,5 @@ func (t *taking) openFile(ctx context.Context, p *part, o *object) (io.ReadClose
 		cancel(nil)
 		return nil, err
 	}
-	return &watchedBody{body, ctx, cancel, patience}, nil
+	return destination.WatchBody(ctx, cancel, body, patience), nil
 }

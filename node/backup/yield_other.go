@@ -2,8 +2,4 @@
 
 package backup
 
-import "os"
-
-func yield()                  {}
-func writeOut(*os.File) error { return nil }
-func uncache(*os.File)        {}
+func yield() {}

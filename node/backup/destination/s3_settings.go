@@ -1,4 +1,4 @@
-package backup
+package destination
 
 import (
 	"cmp"
@@ -28,17 +28,17 @@ const (
 	renewBefore = 5 * time.Minute
 )
 
-// s3Settings say where a bucket is and who uses it.
-type s3Settings struct {
-	endpoint    *url.URL
-	region      string
-	credentials *credentials.Credentials
+// S3Settings say where a bucket is and who uses it.
+type S3Settings struct {
+	Endpoint    *url.URL
+	Region      string
+	Credentials *credentials.Credentials
 	roots       *x509.CertPool // nil: those of the system
 }
 
 // loadS3Settings reads the variables and shared files as the AWS tools do. The one difference is that the instance
 // metadata service is never queried unless AWS_EC2_METADATA_DISABLED=false asks for it.
-func loadS3Settings(ctx context.Context, options ...func(*awsconfig.LoadOptions) error) (s3Settings, error) {
+func loadS3Settings(ctx context.Context, options ...func(*awsconfig.LoadOptions) error) (S3Settings, error) {
 	metadata := imds.ClientDisabled
 	if strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "false") {
 		metadata = imds.ClientEnabled
@@ -49,17 +49,17 @@ func loadS3Settings(ctx context.Context, options ...func(*awsconfig.LoadOptions)
 		awsconfig.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = renewBefore }))
 	cfg, err := awsconfig.LoadDefaultConfig(ctx, options...)
 	if err != nil {
-		return s3Settings{}, fmt.Errorf("reading the AWS settings: %w", err)
+		return S3Settings{}, fmt.Errorf("reading the AWS settings: %w", err)
 	}
 	custom := customEndpoint(ctx, &cfg)
-	s := s3Settings{region: cfg.Region, roots: caBundle(&cfg)}
-	s.endpoint, err = url.Parse(cmp.Or(custom, awsEndpoint(cfg.Region)))
-	if err != nil || s.endpoint.Host == "" || s.endpoint.Scheme != "http" && s.endpoint.Scheme != "https" {
+	s := S3Settings{Region: cfg.Region, roots: caBundle(&cfg)}
+	s.Endpoint, err = url.Parse(cmp.Or(custom, awsEndpoint(cfg.Region)))
+	if err != nil || s.Endpoint.Host == "" || s.Endpoint.Scheme != "http" && s.Endpoint.Scheme != "https" {
 		return s, errors.New("AWS_ENDPOINT_URL must be the object store's URL, such as https://HOST; unset it for Amazon S3")
 	}
 	if metadata == imds.ClientDisabled && aws.IsCredentialsProvider(cfg.Credentials, (*ec2rolecreds.Provider)(nil)) {
 		if custom != "" { // a store that requires no login
-			s.credentials = credentials.NewStatic("", "", "", credentials.SignatureAnonymous)
+			s.Credentials = credentials.NewStatic("", "", "", credentials.SignatureAnonymous)
 			return s, nil
 		}
 		return s, errors.New("no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE. " +
@@ -68,8 +68,8 @@ func loadS3Settings(ctx context.Context, options ...func(*awsconfig.LoadOptions)
 	if cfg, err = awsconfig.LoadDefaultConfig(ctx, append(options, stsOptions(cfg.BaseEndpoint)...)...); err != nil {
 		return s, fmt.Errorf("reading the AWS settings: %w", err)
 	}
-	s.credentials = credentials.New(awsCredentials{cfg.Credentials})
-	if _, err := s.credentials.GetWithContext(nil); err != nil {
+	s.Credentials = credentials.New(awsCredentials{cfg.Credentials})
+	if _, err := s.Credentials.GetWithContext(nil); err != nil {
 		return s, fmt.Errorf("getting AWS credentials: %w", err)
 	}
 	return s, nil

@@ -1,4 +1,4 @@
-package backup
+package destination
 
 import (
 	"context"
@@ -23,28 +23,29 @@ type bucket struct {
 	name, prefix string
 }
 
-func openBucket(place string) (store, error) {
+func openBucket(location string) (Store, error) {
 	settings, err := loadS3Settings(context.Background())
 	if err != nil {
-		return nil, fmt.Errorf("s3://%s: %w", place, err)
+		return nil, fmt.Errorf("s3://%s: %w", location, err)
 	}
-	transport, err := minio.DefaultTransport(settings.endpoint.Scheme == "https")
+	transport, err := minio.DefaultTransport(settings.Endpoint.Scheme == "https")
 	if err != nil {
 		return nil, err
 	}
 	if settings.roots != nil && transport.TLSClientConfig != nil {
 		transport.TLSClientConfig.RootCAs = settings.roots
 	}
-	return newBucket(settings, place, transport)
+	return NewBucket(settings, location, transport)
 }
 
-func newBucket(settings s3Settings, place string, transport http.RoundTripper) (*bucket, error) {
-	name, prefix, _ := strings.Cut(place, "/")
+// NewBucket opens BUCKET/PREFIX with explicit settings. Open takes them from the environment.
+func NewBucket(settings S3Settings, location string, transport http.RoundTripper) (Store, error) {
+	name, prefix, _ := strings.Cut(location, "/")
 	guard := &stallGuard{next: transport}
-	client, err := minio.New(settings.endpoint.Host, &minio.Options{
-		Creds:      settings.credentials,
-		Secure:     settings.endpoint.Scheme == "https",
-		Region:     settings.region,
+	client, err := minio.New(settings.Endpoint.Host, &minio.Options{
+		Creds:      settings.Credentials,
+		Secure:     settings.Endpoint.Scheme == "https",
+		Region:     settings.Region,
 		Transport:  guard,
 		MaxRetries: 1,
 	})
@@ -72,7 +73,7 @@ func hasCode(err error, code string) bool {
 	return ok && answer.Code == code
 }
 
-func (b *bucket) get(ctx context.Context, name string) (io.ReadCloser, error) {
+func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	d := &download{bucket: b, ctx: ctx, key: b.key(name)}
 	if err := b.retry(ctx, d.open); err != nil {
 		return nil, d.failure(err)
@@ -162,7 +163,7 @@ func (d *download) Close() error {
 	return body.Close()
 }
 
-func (b *bucket) list(ctx context.Context, under string) (map[string]int64, error) {
+func (b *bucket) List(ctx context.Context, under string) (map[string]int64, error) {
 	sizes, prefix := map[string]int64{}, b.key(under)
 	options := minio.ListObjectsOptions{Prefix: prefix + "/", Recursive: true}
 	var pace backoff
@@ -188,7 +189,7 @@ func (b *bucket) list(ctx context.Context, under string) (map[string]int64, erro
 	}
 }
 
-func (b *bucket) remove(ctx context.Context, name string) error {
+func (b *bucket) Remove(ctx context.Context, name string) error {
 	return b.retry(ctx, func() error {
 		return b.client.RemoveObject(ctx, b.name, b.key(name), minio.RemoveObjectOptions{})
 	})

@@ -1,4 +1,4 @@
-package backup
+package destination
 
 import (
 	"context"
@@ -17,11 +17,12 @@ const keyBytes = 32
 
 // sealed is a store whose objects are encrypted and authenticated (DARE 2.0), each by a key that follows from the secret and its name.
 type sealed struct {
-	store
+	Store
 	secret []byte
 }
 
-func seal(s store, keyFile string) (store, error) {
+// Seal returns the same store, read and written with the key in keyFile.
+func Seal(s Store, keyFile string) (Store, error) {
 	text, err := os.ReadFile(keyFile)
 	if err != nil {
 		return nil, err
@@ -38,7 +39,7 @@ func (s sealed) config(name string) sio.Config {
 	return sio.Config{Key: key, MinVersion: sio.Version20, MaxVersion: sio.Version20}
 }
 
-func (s sealed) put(ctx context.Context, name string, from io.Reader, size int64) error {
+func (s sealed) Put(ctx context.Context, name string, from io.Reader, size int64) error {
 	stored, err := sio.EncryptedSize(uint64(size))
 	if err == nil {
 		from, err = sio.EncryptReader(from, s.config(name))
@@ -46,11 +47,11 @@ func (s sealed) put(ctx context.Context, name string, from io.Reader, size int64
 	if err != nil {
 		return err
 	}
-	return s.store.put(ctx, name, from, int64(stored))
+	return s.Store.Put(ctx, name, from, int64(stored))
 }
 
-func (s sealed) get(ctx context.Context, name string) (io.ReadCloser, error) {
-	stored, err := s.store.get(ctx, name)
+func (s sealed) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	stored, err := s.Store.Get(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -72,11 +73,17 @@ func (u unsealed) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (s sealed) list(ctx context.Context, folder string) (map[string]int64, error) {
-	sizes, err := s.store.list(ctx, folder)
+func (s sealed) List(ctx context.Context, folder string) (map[string]int64, error) {
+	sizes, err := s.Store.List(ctx, folder)
 	for name, stored := range sizes {
 		plain, _ := sio.DecryptedSize(uint64(stored)) // 0 of one that is cut off
 		sizes[name] = int64(plain)
 	}
 	return sizes, err
+}
+
+// IsSealed reports whether Seal returned the store.
+func IsSealed(s Store) bool {
+	_, ok := s.(sealed)
+	return ok
 }

@@ -1,4 +1,4 @@
-package backup
+package destination
 
 import (
 	"cmp"
@@ -79,8 +79,8 @@ func TestS3SettingsFollowTheAWSConventions(t *testing.T) {
 			s, err := loadS3Settings(t.Context())
 			got := fmt.Sprint(err)
 			if err == nil {
-				value, _ := s.credentials.GetWithContext(nil)
-				got = s.endpoint.Host + " " + s.region + " " + cmp.Or(value.AccessKeyID, "unsigned")
+				value, _ := s.Credentials.GetWithContext(nil)
+				got = s.Endpoint.Host + " " + s.Region + " " + cmp.Or(value.AccessKeyID, "unsigned")
 			}
 			if !strings.Contains(got, want) || others.Load() > 0 {
 				t.Errorf("got %q and %d requests for metadata; want %q and none", got, others.Load(), want)

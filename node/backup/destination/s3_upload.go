@@ -1,4 +1,4 @@
-package backup
+package destination
 
 import (
 	"bytes"
@@ -18,8 +18,8 @@ const (
 	partBytes = 16 << 20
 	// maxParts is S3's limit for one upload.
 	maxParts = 10_000
-	// cleanupTimeout bounds what a command still does after it has failed or was interrupted.
-	cleanupTimeout = time.Minute
+	// CleanupTimeout bounds what a command still does after it has failed or was interrupted.
+	CleanupTimeout = time.Minute
 )
 
 func contentMD5(data []byte) string {
@@ -27,7 +27,7 @@ func contentMD5(data []byte) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-func (b *bucket) put(ctx context.Context, name string, from io.Reader, size int64) error {
+func (b *bucket) Put(ctx context.Context, name string, from io.Reader, size int64) error {
 	if size > partBytes {
 		return b.putInParts(ctx, name, from, size)
 	}
@@ -56,7 +56,7 @@ func (b *bucket) putInParts(ctx context.Context, name string, from io.Reader, si
 	}
 	if err != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), CleanupTimeout)
 		defer cancel()
 	}
 	if err != nil && id != "" {
@@ -65,7 +65,7 @@ func (b *bucket) putInParts(ctx context.Context, name string, from io.Reader, si
 		}
 	}
 	if starts > 1 || id == "" { // a request whose answer was lost may have started an upload, too
-		b.discardUnfinished(ctx, name, func(other string) bool { return other == name })
+		b.DiscardUnfinished(ctx, name, func(other string) bool { return other == name })
 	}
 	return err
 }
@@ -121,9 +121,9 @@ func (b *bucket) abort(ctx context.Context, key, id string) error {
 	return err
 }
 
-// discardUnfinished aborts multipart uploads. Credentials that may not list them are no reason to fail a backup, and an
+// DiscardUnfinished aborts multipart uploads. Credentials that may not list them are no reason to fail a backup, and an
 // upload that stays is found again by the next backup.
-func (b *bucket) discardUnfinished(ctx context.Context, prefix string, abandoned func(name string) bool) {
+func (b *bucket) DiscardUnfinished(ctx context.Context, prefix string, abandoned func(name string) bool) {
 	full := b.key(prefix)
 	page := minio.ListMultipartUploadsResult{IsTruncated: true}
 	for page.IsTruncated {

@@ -1,4 +1,4 @@
-package backup
+package destination
 
 import (
 	"context"
@@ -91,11 +91,11 @@ type stallGuard struct {
 
 func (g *stallGuard) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
-	sending := time.AfterFunc(stallTimeout, func() { cancel(stalled(stallTimeout)) })
+	sending := time.AfterFunc(stallTimeout, func() { cancel(Stalled(stallTimeout)) })
 	defer sending.Stop()
 	r = r.WithContext(ctx)
 	if r.Body != nil && r.Body != http.NoBody {
-		moved := tally(func(int) error {
+		moved := Tally(func(int) error {
 			if sending.Stop() { // not once the answer has come
 				sending.Reset(stallTimeout)
 			}
@@ -115,11 +115,15 @@ func (g *stallGuard) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	g.answered.Store(true)
-	answer.Body = &watchedBody{answer.Body, ctx, cancel, stallTimeout}
+	answer.Body = WatchBody(ctx, cancel, answer.Body, stallTimeout)
 	return answer, nil
 }
 
-// watchedBody is the body of an HTTP answer whose request is cancelled when one read waits longer than timeout.
+// WatchBody returns the body of an HTTP answer whose request is cancelled when one read waits longer than timeout.
+func WatchBody(ctx context.Context, cancel context.CancelCauseFunc, body io.ReadCloser, timeout time.Duration) io.ReadCloser {
+	return &watchedBody{body, ctx, cancel, timeout}
+}
+
 type watchedBody struct {
 	io.ReadCloser
 	ctx     context.Context // of the request
@@ -128,7 +132,7 @@ type watchedBody struct {
 }
 
 func (w *watchedBody) Read(p []byte) (int, error) {
-	timer := time.AfterFunc(w.timeout, func() { w.cancel(stalled(w.timeout)) })
+	timer := time.AfterFunc(w.timeout, func() { w.cancel(Stalled(w.timeout)) })
 	defer timer.Stop()
 	n, err := w.ReadCloser.Read(p)
 	if err != nil && err != io.EOF && w.ctx.Err() != nil {
@@ -142,6 +146,7 @@ func (w *watchedBody) Close() error {
 	return w.ReadCloser.Close()
 }
 
-func stalled(timeout time.Duration) error {
+// Stalled is the error of a transfer in which no byte moved for timeout.
+func Stalled(timeout time.Duration) error {
 	return fmt.Errorf("the transfer stalled: no byte moved for %v", timeout)
 }
