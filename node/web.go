@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/server/s3"
 	"github.com/nodedb/nodedb/query/sql/distributed"
@@ -56,7 +57,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 			return a != nil && (a.Superuser || n.Config.Authorizer == "AllowAllAuthorizer")
 		},
 		Engine: engine, Memory: engine.Memory(), Catalog: engine.Catalog, Metrics: n.metrics.Handler(), Logger: n.logger,
-		Ring: func(context.Context) (httpapi.Ring, error) { return n.Status(), nil },
+		Ring: func(context.Context) (ringstatus.Ring, error) { return n.Status(), nil },
 		Ready: func() error {
 			switch {
 			case !n.ready.Load():

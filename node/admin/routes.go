@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -19,9 +20,9 @@ func (a *API) adminRoutes() []httpapi.Extra {
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/replica/{keyspace}/{table}", ID: "replica", Summary: "Get a checksum of this node's replica of a table",
 			Answer: api.Checksum{}, Errors: []int{400, 500, 503}}, Handler: a.replicaChecksum},
 		{Route: httpapi.Route{Method: http.MethodDelete, Path: "/v1/ring/{host_id}", ID: "remove", Summary: "Remove a permanently lost node from the cluster",
-			Answer: httpapi.Ring{}, Errors: []int{400, 403, 500, 503}}, Handler: a.removeMember},
+			Answer: ringstatus.Ring{}, Errors: []int{400, 403, 500, 503}}, Handler: a.removeMember},
 		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/ring/{host_id}/decommission", ID: "decommission", Summary: "Decommission a node: stream its data to the others and remove it",
-			Answer: httpapi.Ring{}, Errors: []int{400, 403, 500, 503}}, Handler: a.decommission, Switches: map[string]string{"cancel": "Cancel the decommission"}},
+			Answer: ringstatus.Ring{}, Errors: []int{400, 403, 500, 503}}, Handler: a.decommission, Switches: map[string]string{"cancel": "Cancel the decommission"}},
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/ring-plan", ID: "ringPlan", Summary: "Show ownership and streaming, now and after the waiting nodes have joined", Answer: api.RingPlan{}}, Handler: a.ringPlan(nil), Everybody: true},
 		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/ring-plan/apply", ID: "applyPlan", Summary: "Start streaming to the nodes that wait because of --rebalance manual", Answer: api.RingPlan{}, Errors: []int{400, 403, 500, 503}},
 			Handler: a.ringPlan(a.Topology.Apply)},

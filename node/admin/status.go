@@ -6,20 +6,20 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/node/monitor/peers"
-	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 )
 
 // Status asks every live member for its load and hints, and puts the cluster together.
 func (a *API) Status() api.Status {
 	st := a.Log.State()
-	s := api.Status{Cluster: st.Name, Self: a.Self.String(), Epoch: st.Epoch, Nodes: make([]httpapi.RingNode, len(st.Members))}
+	s := api.Status{Cluster: st.Name, Self: a.Self.String(), Epoch: st.Epoch, Nodes: make([]ringstatus.RingNode, len(st.Members))}
 	pending, lost := map[string]int64{}, map[string]int64{}
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for i := range st.Members {
 		m := &st.Members[i]
 		at := a.Log.Book().Of(&m.Node)
-		s.Nodes[i] = httpapi.RingNode{
+		s.Nodes[i] = ringstatus.RingNode{
 			HostID: m.ID.String(), Address: m.Address, DC: m.DC, Rack: m.Rack, State: a.Peers.StateOf(&m.Node), Tokens: len(m.Tokens),
 			PeerAddress: at.Peer, CQLAddress: at.CQL, HTTPAddress: at.HTTP,
 		}

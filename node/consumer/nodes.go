@@ -9,7 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/admin/remote"
-	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 )
 
 // discoverEvery is how often the members of the cluster are listed, unless a node fails before.
@@ -75,7 +75,7 @@ func (n *Nodes) ask(ctx context.Context, request func(context.Context, remote.No
 func (n *Nodes) discover(ctx context.Context) error {
 	for {
 		node, _ := n.pick()
-		if ring, err := remote.Get[httpapi.Ring](ctx, node, "/v1/ring"); err == nil {
+		if ring, err := remote.Get[ringstatus.Ring](ctx, node, "/v1/ring"); err == nil {
 			all := slices.Clone(n.named)
 			for i := range ring.Nodes {
 				if member := node.Member(&ring, &ring.Nodes[i]); indexOf(all, member) < 0 {

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 )
 
 // Recovery describes the result of removing the unreachable nodes by force.
@@ -17,7 +17,7 @@ type Recovery struct {
 }
 
 // LostKeyspace is the part of a keyspace that is lost with the removed nodes.
-type LostKeyspace = httpapi.LostKeyspace
+type LostKeyspace = ringstatus.LostKeyspace
 
 // PrintRecovery writes the nodes and data that a recovery loses, or has lost.
 func PrintRecovery(w io.Writer, r *Recovery) {

@@ -14,14 +14,14 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 	"golang.org/x/term"
 
-	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 )
 
 // Status is the cluster as one node sees it: what `nodedb status --json` and /v1/ring print.
-type Status = httpapi.Ring
+type Status = ringstatus.Ring
 
 // RingNode is one member in a Status.
-type RingNode = httpapi.RingNode
+type RingNode = ringstatus.RingNode
 
 // OpenWarning is the format of the warning about nodes that require no login and can be reached from other machines.
 const OpenWarning = "Authentication is off on %s: anyone who can connect can read and change all data. " +

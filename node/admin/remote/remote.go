@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 )
 
 const (
@@ -49,7 +50,7 @@ func (n Node) At(host string) Node {
 
 // Member is the node m of the ring that n has reported. n itself stays at the address that is known to work, which
 // behind a port mapping is not the one that it advertises. Older releases advertise none, and share n's port.
-func (n Node) Member(ring *httpapi.Ring, m *httpapi.RingNode) Node {
+func (n Node) Member(ring *ringstatus.Ring, m *ringstatus.RingNode) Node {
 	if n.Host = m.Address; m.HostID != ring.Self {
 		_, port, _ := config.SplitAddress(n.addr)
 		n.addr = config.WithPort(cmp.Or(m.HTTPAddress, m.Address), port)

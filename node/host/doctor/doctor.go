@@ -13,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -55,7 +56,7 @@ type Cluster struct {
 
 // Member is one that was asked.
 type Member struct {
-	httpapi.RingNode
+	ringstatus.RingNode
 	Voter  bool
 	Silent bool          // it is believed up, and did not answer
 	Skew   time.Duration // the least by which its clock differs

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -29,7 +29,7 @@ func diagnose(befall func(*patient)) Diagnosis {
 	for i := range 3 {
 		n := vnodes.Node{ID: vnodes.HostID{byte(i + 1)}, State: vnodes.StateNormal, Weight: 1, Tokens: []vnodes.Token{vnodes.Token(i-1) * 6e18}}
 		p.nodes = append(p.nodes, n)
-		p.Members = append(p.Members, Member{RingNode: httpapi.RingNode{HostID: n.ID.String(), State: "up"}, Voter: true, Vitals: &Vitals{DiskBytes: 100, DiskFree: 50}})
+		p.Members = append(p.Members, Member{RingNode: ringstatus.RingNode{HostID: n.ID.String(), State: "up"}, Voter: true, Vitals: &Vitals{DiskBytes: 100, DiskFree: 50}})
 		p.Members[i].Vitals.Tablespaces = []storage.TablespaceUsage{{Name: "cold"}}
 	}
 	p.Member = &p.Members[1]

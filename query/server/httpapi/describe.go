@@ -7,55 +7,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
-
-// Ring is the cluster as one node sees it.
-type Ring struct {
-	Cluster string     `json:"cluster" doc:"the cluster's name"`
-	Epoch   uint64     `json:"epoch" doc:"number of the newest metadata entry that this node has applied"`
-	Nodes   []RingNode `json:"nodes" nullable:"false"`
-
-	Self string `json:"self,omitempty" doc:"host id of the node that answers"`
-
-	ClusterVersion int `json:"cluster_version,omitempty" doc:"the protocol version that all members understand; missing while any runs a release before version 10"`
-
-	Losses []LostKeyspace `json:"losses,omitempty" doc:"data lost with the nodes that are being removed or replaced"`
-}
-
-// LostKeyspace is what of a keyspace goes with the nodes that are given up.
-type LostKeyspace struct {
-	Name    string  `json:"name"`
-	Gone    float64 `json:"gone" doc:"fraction of the ring that has no replica left, 0 to 1"`
-	Reduced float64 `json:"reduced" doc:"fraction that has lost some replicas; writes that only lost nodes acknowledged are lost"`
-	Spans   string  `json:"spans,omitempty" doc:"the ordered tables with spans that have no replica left, for people"`
-}
-
-// RingNode is one member.
-type RingNode struct {
-	HostID       string `json:"host_id"`
-	Address      string `json:"address"`
-	DC           string `json:"dc"`
-	Rack         string `json:"rack"`
-	State        string `json:"state" enum:"up,down,joining,leaving,removing"`
-	Tokens       int    `json:"tokens" doc:"number of tokens"`
-	LoadBytes    uint64 `json:"load_bytes" doc:"all disk space of the store: data, commit log, and files that await deletion"`
-	PendingHints int64  `json:"pending_hints" doc:"hints for this node that are stored on the nodes that responded"`
-	LostHints    int64  `json:"lost_hints" doc:"hints for this node that were dropped since those nodes started; repair delivers that data"`
-	OpenBatches  int64  `json:"open_batches" doc:"logged batches in this node's batch log"`
-	Ranges       int    `json:"ranges_to_copy" doc:"table ranges to stream to this node for a change of topology or replication"`
-	Copied       int    `json:"ranges_copied" doc:"how many of ranges_to_copy have been streamed"`
-	Open         bool   `json:"open,omitempty" doc:"the node is reachable from other machines and requires no authentication"`
-
-	DataBytes  uint64 `json:"data_bytes" doc:"live SSTables; the newest writes are only in the commit log"`
-	LogBytes   uint64 `json:"commit_log_bytes" doc:"including files kept for reuse; 0 for a node that reports only load_bytes"`
-	HasParts   bool   `json:"has_load_parts,omitempty" doc:"the node reports data_bytes and commit_log_bytes apart; an older release does not"`
-	Unreported bool   `json:"unreported,omitempty" doc:"the node did not answer: its sizes are unknown, and the sums of hints are partial"`
-
-	PeerAddress string `json:"peer_address,omitempty" doc:"IP:PORT that it advertises to other nodes"`
-	CQLAddress  string `json:"cql_address,omitempty" doc:"IP:PORT that it advertises to drivers"`
-	HTTPAddress string `json:"http_address,omitempty" doc:"IP:PORT of its HTTP API"`
-}
 
 func (s *Server) ring(w http.ResponseWriter, r *http.Request) {
 	ring, err := s.opts.Ring(r.Context())
@@ -64,7 +18,7 @@ func (s *Server) ring(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if ring.Nodes == nil {
-		ring.Nodes = []RingNode{}
+		ring.Nodes = []ringstatus.RingNode{}
 	}
 	answerJSON(w, ring)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/server/prometheus"
 	"github.com/nodedb/nodedb/query/wire"
@@ -47,7 +48,7 @@ type Options struct {
 	// Catalog gives the newest schema, for /v1/schema.
 	Catalog func() *schema.Catalog
 	// Ring describes the cluster, for /v1/ring; what `status --json` prints.
-	Ring func(context.Context) (Ring, error)
+	Ring func(context.Context) (ringstatus.Ring, error)
 	// Ready says why the node can't answer queries yet; nil (the error or the function): it can.
 	Ready func() error
 	// Copies is how many copies of what was answered to requests with a key each datacenter keeps (repeat.go); nil: such requests are refused.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/upload"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
@@ -32,8 +33,8 @@ func newServer(t testing.TB, f *fake, edit func(*Options)) *Server {
 	o := Options{
 		Loader: upload.Loader{Engine: f},
 		Engine: f, Logger: slog.New(slog.DiscardHandler), Catalog: schema.Empty,
-		Ring: func(context.Context) (Ring, error) {
-			return Ring{Cluster: "demo", Epoch: 7, Nodes: []RingNode{{HostID: "6f1a", Address: "127.0.0.1", DC: "dc", Rack: "r", State: "up", Tokens: 16}}}, nil
+		Ring: func(context.Context) (ringstatus.Ring, error) {
+			return ringstatus.Ring{Cluster: "demo", Epoch: 7, Nodes: []ringstatus.RingNode{{HostID: "6f1a", Address: "127.0.0.1", DC: "dc", Rack: "r", State: "up", Tokens: 16}}}, nil
 		},
 		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "nodedb_up 1\n") }),
 	}

@@ -9,6 +9,8 @@ import (
 	"strconv"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 )
 
 // Route describes one operation for the OpenAPI document. Values of Body, Answer and Line say their types.
@@ -44,7 +46,7 @@ var allRoutes = []Route{
 			"set.",
 		nil, nil, nil, []int{400, 403, 500, 503, 504}},
 	{http.MethodGet, "/v1/schema", "schema", "List keyspaces, tables and types", "", nil, Schema{}, nil, nil},
-	{http.MethodGet, "/v1/ring", "ring", "List the nodes of the cluster", "", nil, Ring{}, nil, []int{500, 503}},
+	{http.MethodGet, "/v1/ring", "ring", "List the nodes of the cluster", "", nil, ringstatus.Ring{}, nil, []int{500, 503}},
 	{http.MethodGet, "/livez", "livez", "Liveness probe: succeeds while the process is running", "", nil, Health{}, nil, nil},
 	{http.MethodGet, "/readyz", "readyz", "Readiness probe: succeeds while the node serves queries", "", nil, Health{}, nil, []int{503}},
 	{http.MethodGet, "/metrics", "metrics", "Get this node's metrics in Prometheus format", "", nil, nil, nil, nil},

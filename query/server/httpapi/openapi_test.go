@@ -13,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -263,8 +264,8 @@ func TestAnswersMatchTheDocument(t *testing.T) {
 	c := catalog(t)
 	s := newServer(t, f, func(o *Options) {
 		o.Catalog = func() *schema.Catalog { return c }
-		o.Ring = func(context.Context) (Ring, error) {
-			return Ring{Cluster: "demo", Nodes: []RingNode{{HostID: vnodes.HostID{1}.String(), State: "joining"}}}, nil
+		o.Ring = func(context.Context) (ringstatus.Ring, error) {
+			return ringstatus.Ring{Cluster: "demo", Nodes: []ringstatus.RingNode{{HostID: vnodes.HostID{1}.String(), State: "joining"}}}, nil
 		}
 	})
 	registry := openAPI(&s.opts).Components.Schemas
