@@ -17,7 +17,7 @@ import (
 // maxEndRows is the number of rows up to which ORDER BY time … LIMIT reads only the end of each series.
 const maxEndRows = 1000
 
-// SeriesRead is how a scan reads the chunks of a series table. DESIGN.md describes it, under "Series tables".
+// SeriesRead is how a scan reads the chunks of a series table. distributed/DESIGN.md describes it.
 type SeriesRead struct {
 	operators.Points // without the page
 

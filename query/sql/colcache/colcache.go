@@ -1,6 +1,6 @@
 // Package colcache keeps the blocks of the columnar cache, in memory and in files, and evicts them. It does not know
 // whether a block is current: package distributed builds the blocks, and checks one at every use. Start reading at Key,
-// then at Memory and Disk. ../DESIGN.md explains the design.
+// then at Memory and Disk. DESIGN.md explains the design.
 package colcache
 
 import (

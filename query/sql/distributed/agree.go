@@ -20,8 +20,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
-// This file lets a scan use the columnar cache at consistency levels that need several replicas. DESIGN.md has the
-// argument for its correctness, under "Columns at QUORUM".
+// This file lets a scan use the columnar cache at consistency levels that need several replicas. The argument
+// for its correctness is in ../colcache/DESIGN.md, under "Columns at QUORUM".
 
 const (
 	sumsPatience = 100 * time.Millisecond // then the other replicas are asked too
