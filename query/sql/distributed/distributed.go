@@ -1,6 +1,6 @@
 // Package distributed runs SQL queries on a cluster. It splits scans and joins into tasks for the replicas that store
 // the rows, and keeps results in cursors until the client requests the next page. It may import query/sql and its
-// packages, the packages of query/cql, query/wire and lower layers. Start reading at Runner, then scan.go, move.go and
+// packages, the packages of query/cql, query/wire and lower layers. Start reading at Runner, then scan.go, broadcast_join.go and
 // shuffle.go.
 package distributed
 
