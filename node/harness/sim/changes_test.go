@@ -77,13 +77,29 @@ func number(v any) int {
 	return int(n)
 }
 
+// copiedCell is a number or null in a consumer's copy.
+type copiedCell struct {
+	timestamp, expiry int64
+	value             string
+}
+
+// wins applies the manual's rules. Two coordinators may give the same timestamp, most of all after a restart.
+func (a copiedCell) wins(b copiedCell) bool {
+	if a.timestamp != b.timestamp {
+		return a.timestamp > b.timestamp
+	}
+	if a.value == "null" || b.value == "null" {
+		return b.value != "null"
+	}
+	if a.expiry != b.expiry {
+		return a.expiry > b.expiry
+	}
+	return uint32(number(json.Number(a.value))) > uint32(number(json.Number(b.value)))
+}
+
 // rowsAt replays the events up to a time, and returns the rows as SELECT p, c, v, w shows them.
 func (c *consumer) rowsAt(at time.Time) (rows []string) {
-	type cell struct {
-		timestamp, expiry int64
-		value             string
-	}
-	cells, deletions := map[[2]int]map[string]cell{}, []changefeed.Event(nil)
+	cells, deletions := map[[2]int]map[string]copiedCell{}, []changefeed.Event(nil)
 	for _, e := range c.events {
 		switch {
 		case e.Source.TsUs > at.UnixMicro():
@@ -95,15 +111,15 @@ func (c *consumer) rowsAt(at time.Time) (rows []string) {
 		default:
 			key := [2]int{number(e.Key["p"]), number(e.Key["c"])}
 			if cells[key] == nil {
-				cells[key] = map[string]cell{}
+				cells[key] = map[string]copiedCell{}
 			}
 			written := maps.Clone(e.After)
 			if delete(written, "p"); e.Op != "c" && !e.Inserted {
 				delete(written, "c") // which stands for the row marker
 			}
 			for name, value := range written {
-				now := cell{e.Timestamp, e.ExpiresAt, strings.Replace(fmt.Sprint(value), "<nil>", "null", 1)}
-				if was, ok := cells[key][name]; !ok || was.timestamp < now.timestamp {
+				now := copiedCell{e.Timestamp, e.ExpiresAt, strings.Replace(fmt.Sprint(value), "<nil>", "null", 1)}
+				if was, ok := cells[key][name]; !ok || now.wins(was) {
 					cells[key][name] = now
 				}
 			}
@@ -211,6 +227,26 @@ func TestEventsOfEachStatement(t *testing.T) {
 				t.Errorf("after event %d come %q", i, resumed.brief(0))
 			}
 		}
+	})
+}
+
+func TestCopyOfWritesWithEqualTimestamps(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play("CREATE TABLE check.e (p int, c int, v int, w int, PRIMARY KEY (p, c)) WITH cdc = true")
+		writes, rows := []string{"SET v = 299", "SET v = 300", "SET v = -1", "SET v = null", "AND TTL 900 SET v = 1", "AND TTL 990 SET v = 0"}, 0
+		at := time.Now().UnixMicro()
+		for _, first := range writes {
+			for _, second := range writes {
+				rows++
+				for _, write := range []string{first, second} {
+					s.must(consistency.Quorum, fmt.Sprintf("UPDATE check.e USING TIMESTAMP %d %s WHERE p = 1 AND c = %d", at, write, rows))
+				}
+			}
+		}
+		time.Sleep(10 * time.Millisecond)
+		c := &consumer{s: s, table: "check.e", position: "earliest"}
+		c.mustCatchUp(1)
+		c.wantCopy()
 	})
 }
 
