@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -46,7 +47,10 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
 		Pool:    &eval.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: blockBytes, Disk: files, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
-		Readable: n.replica.Readable, Version: n.engine.Version, OpenSeries: n.engine.OpenSeries, ShuffleRows: c.SQLShuffleRows,
+		Readable: n.replica.Readable, Version: n.engine.Version, ShuffleRows: c.SQLShuffleRows,
+		OpenSeries: func(ctx context.Context, spec *storage.SeriesSpec) (storage.SeriesReader, error) {
+			return n.engine.OpenSeries(ctx, spec)
+		},
 		Latency: func() distributed.Latencies { return requestLatency(n.metrics) },
 		Yield:   n.Host.Yield, Crowded: func() { resources.AllowQueryGarbage(total) },
 	}, err

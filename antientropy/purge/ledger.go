@@ -102,7 +102,7 @@ func decode(version byte, b []byte, into any) error {
 }
 
 // load decodes a system entry, if there is one.
-func load(s System, key string, into any) error {
+func load(s storage.System, key string, into any) error {
 	raw, err := s.GetSystem(key)
 	if err != nil || raw == nil {
 		return err
@@ -111,7 +111,7 @@ func load(s System, key string, into any) error {
 }
 
 // loadLedger also returns the steady time at which the ledger was stored; 0: unknown.
-func loadLedger(s System) (ledger, int64, error) {
+func loadLedger(s storage.System) (ledger, int64, error) {
 	var list []account
 	var more rounds
 	err := errors.Join(load(s, ledgerKey, &list), load(s, roundsKey, &more))
@@ -209,7 +209,7 @@ func (a *account) witnessed(h row.Horizon) bool {
 }
 
 // Outdated gives ErrOutdated where a state has an agreement that this member took part in, and its directory doesn't know of it.
-func Outdated(s System, self vnodes.HostID, st *metalog.State) error {
+func Outdated(s storage.System, self vnodes.HostID, st *metalog.State) error {
 	m, member := st.Member(self)
 	if !member {
 		return nil
@@ -228,6 +228,6 @@ func Outdated(s System, self vnodes.HostID, st *metalog.State) error {
 }
 
 // AcceptOutdated notes durably that the operator wants this directory although it missed agreements of a state. Outdated no longer objects to those.
-func AcceptOutdated(s System, st *metalog.State) error {
+func AcceptOutdated(s storage.System, st *metalog.State) error {
 	return s.PutSystem(storage.Pair{Key: acceptedKey, Value: encode(ledgerVersion, st.Epoch)})
 }

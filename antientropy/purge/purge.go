@@ -23,12 +23,6 @@ type Log interface {
 	Propose(context.Context, *metalog.Entry) (*metalog.State, schema.Target, error)
 }
 
-// System is the store's system key space.
-type System interface {
-	PutSystem(pairs ...storage.Pair) error
-	GetSystem(key string) ([]byte, error)
-}
-
 // Node is what purging needs of the rest of its node.
 type Node interface {
 	Alive(vnodes.HostID) bool
@@ -55,7 +49,7 @@ type Options struct {
 	Life      uint64 // names this process
 	Node      Node
 	Log       Log
-	System    System
+	System    storage.System
 	Transport rpc.Transport
 	Now       func() int64 // µs
 	// Interval is how often tables are looked at, and the least grace of any.

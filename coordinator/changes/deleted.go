@@ -13,7 +13,9 @@ import (
 // other replicas. All that it has was decided, so the hash chain shows whether some replicas together have everything.
 type DeletedLog struct {
 	Table *schema.Table // as it was before the deletion
-	Store *storage.Engine
+	Store interface {
+		Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error)
+	}
 }
 
 func (l DeletedLog) spec(stream int, rows storage.Slice) *storage.ReadSpec {

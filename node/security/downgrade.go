@@ -34,7 +34,7 @@ var protections = []protection{
 
 // CheckRecord refuses settings that turn off a protection of the last start. known is false if the directory has no
 // record: it is new, or from an older release. It must be called before the node accepts any connection.
-func (g *Guard) CheckRecord(store *storage.Engine) (known bool, err error) {
+func (g *Guard) CheckRecord(store storage.System) (known bool, err error) {
 	record, err := store.GetSystem(keyProtections)
 	if err != nil {
 		return false, err
@@ -81,7 +81,7 @@ func (g *Guard) refuse(why string) error {
 }
 
 // Record stores the protections that this start has, once the checks have passed.
-func (g *Guard) Record(store *storage.Engine) error {
+func (g *Guard) Record(store storage.System) error {
 	on, values := []string{}, g.Config.Values()
 	for _, p := range protections {
 		if values[p.setting] == p.on {

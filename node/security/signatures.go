@@ -13,7 +13,7 @@ const keyNodeSecret = "security/node_secret"
 
 // LoadNodeSecret reads the secret that access keys are derived from where the cluster has none, or creates it. It is
 // stored so that keys outlive a restart. It must be called before clients are served.
-func (g *Guard) LoadNodeSecret(store *storage.Engine) error {
+func (g *Guard) LoadNodeSecret(store storage.System) error {
 	if !g.RequiresLogin() {
 		return nil
 	}

@@ -26,9 +26,16 @@ type SeriesSpec struct {
 	Reverse          bool  // a series' pieces come last first
 }
 
-// SeriesScan gives series in order, and each one's rows in pieces that don't overlap. It shows the table as it was when
-// the scan was opened, and only what is durable. For one goroutine. Close it: it keeps the engine open.
-type SeriesScan struct {
+// SeriesReader is a SeriesScan for other layers.
+type SeriesReader interface {
+	NextSeries() bool
+	NextPiece() bool
+	Current() *SeriesPiece
+	Close() error
+}
+
+// SeriesPiece is where a scan stands.
+type SeriesPiece struct {
 	// The series, valid until the next one. It may have no piece.
 	Token  vnodes.Token
 	Key    []byte
@@ -38,6 +45,12 @@ type SeriesScan struct {
 	// reach beyond the times. No deletion or purge touches it, but its write times still have to be raised to Floor.
 	Piece series.Piece
 	Floor int64
+}
+
+// SeriesScan gives series in order, and each one's rows in pieces that don't overlap. It shows the table as it was when
+// the scan was opened, and only what is durable. For one goroutine. Close it: it keeps the engine open.
+type SeriesScan struct {
+	SeriesPiece
 
 	core   *engineCore
 	ctx    context.Context
@@ -60,7 +73,7 @@ func (e *Engine) OpenSeries(ctx context.Context, spec *SeriesSpec) (*SeriesScan,
 	if err := e.enter(); err != nil {
 		return nil, err
 	}
-	s := &SeriesScan{core: &e.engineCore, ctx: ctx, spec: *spec, Floor: row.NoDeletion}
+	s := &SeriesScan{core: &e.engineCore, ctx: ctx, spec: *spec, SeriesPiece: SeriesPiece{Floor: row.NoDeletion}}
 	if err := s.open(); err != nil {
 		e.leave()
 		return nil, err
@@ -111,6 +124,9 @@ func (s *SeriesScan) failed(err error) error {
 	}
 	return s.core.readError(fmt.Sprintf("scan storage id %d", s.spec.Storage), err)
 }
+
+// Current returns the scan's series and piece, which change as the scan advances.
+func (s *SeriesScan) Current() *SeriesPiece { return &s.SeriesPiece }
 
 // Close ends the scan, and returns the error that made NextSeries or NextPiece report false early.
 func (s *SeriesScan) Close() error {

@@ -22,6 +22,13 @@ type Pair struct {
 	Value []byte // nil deletes
 }
 
+// System is the part of an Engine that keeps a node's own records. Prefer such an interface to *Engine in another
+// package's types: Go compiles Pebble's generic types again in each package that can reach Engine's fields.
+type System interface {
+	GetSystem(key string) ([]byte, error)
+	PutSystem(pairs ...Pair) error
+}
+
 // GetSystem reads an entry of the system key space (metadata log, Paxos, identity); nil, nil when absent. The result is
 // the caller's.
 func (e *Engine) GetSystem(key string) ([]byte, error) {

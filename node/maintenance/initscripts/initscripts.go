@@ -44,7 +44,7 @@ const (
 //     So a start that failed on a statement continues there once the file is corrected.
 type Scripts struct {
 	Dir    string // "": there are none
-	Store  *storage.Engine
+	Store  storage.System
 	Logger *slog.Logger
 }
 

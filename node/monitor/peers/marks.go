@@ -64,7 +64,7 @@ func (l lineage) pairs() []storage.Pair {
 	return []storage.Pair{markPair(keyMark, l.newest), {Key: keyGaps, Value: gaps}}
 }
 
-func readLineage(store *storage.Engine) (l lineage, err error) {
+func readLineage(store storage.System) (l lineage, err error) {
 	if l.newest, err = readMark(store, keyMark); err != nil {
 		return l, err
 	}
@@ -80,7 +80,7 @@ func readLineage(store *storage.Engine) (l lineage, err error) {
 }
 
 // readMark returns 0 if there is no mark.
-func readMark(store *storage.Engine, key string) (uint64, error) {
+func readMark(store storage.System, key string) (uint64, error) {
 	raw, err := store.GetSystem(key)
 	if len(raw) != 8 {
 		return 0, err

@@ -37,7 +37,7 @@ var ErrOldCopy = errors.New("the data directory is an old copy")
 type WitnessOptions struct {
 	Self    vnodes.HostID
 	Config  *config.Config
-	Store   *storage.Engine
+	Store   storage.System
 	Clock   *clock.HLC
 	Cluster Cluster
 	Logger  *slog.Logger

@@ -57,7 +57,7 @@ type Options struct {
 	ReadOwn func(context.Context, *message.ReadMessage, func(*message.ReadReply, error))
 	Changed func(table row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
 	// OpenSeries scans a series table of this node's replica. SeriesPageRows is the size of its pages; 0: the default.
-	OpenSeries     func(context.Context, *storage.SeriesSpec) (*storage.SeriesScan, error)
+	OpenSeries     func(context.Context, *storage.SeriesSpec) (storage.SeriesReader, error)
 	SeriesPageRows int
 	// Version changes with every change to a range of this node's replica (storage.Engine.Version).
 	Version func(row.StorageID, vnodes.Range) (uint64, error)

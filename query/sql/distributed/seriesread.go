@@ -106,7 +106,7 @@ func (r *pointsRead) charge(bytes int) {
 }
 
 // open calls f with a scan of the replica.
-func (r *pointsRead) open(spec storage.SeriesSpec, f func(*storage.SeriesScan)) {
+func (r *pointsRead) open(spec storage.SeriesSpec, f func(storage.SeriesReader)) {
 	spec.Storage = r.node.Table.Storage
 	scan := eval.Must(r.OpenSeries(r.ctx, &spec))
 	var err error
@@ -139,12 +139,13 @@ func (r *pointsRead) gather() {
 		fault.TagFilter.Take()
 	}
 	spec.Reverse = r.End != nil && r.End.Oldest == r.descending()
-	r.open(spec, func(scan *storage.SeriesScan) {
+	r.open(spec, func(scan storage.SeriesReader) {
 		for scan.NextSeries() {
-			if r.given && r.end != nil && compareSeries(scan.Token, scan.Key, r.end.Token, r.end.Key) > 0 {
+			at := scan.Current()
+			if r.given && r.end != nil && compareSeries(at.Token, at.Key, r.end.Token, r.end.Key) > 0 {
 				return
 			}
-			if !r.wants(scan.Key) {
+			if !r.wants(at.Key) {
 				continue
 			}
 			if !r.given && r.fullness() > 0 && len(r.list) > 0 {
@@ -184,8 +185,9 @@ func (r *pointsRead) wants(key []byte) bool {
 	return len(r.OfKey) == 0 || r.x.MayHold(r.OfKey, r.constantsOf([]*oneSeries{{key: key}}))
 }
 
-func (r *pointsRead) begin(scan *storage.SeriesScan) *oneSeries {
-	return &oneSeries{token: scan.Token, key: bytes.Clone(scan.Key), header: bytes.Clone(scan.Header), floor: scan.Floor}
+func (r *pointsRead) begin(scan storage.SeriesReader) *oneSeries {
+	at := scan.Current()
+	return &oneSeries{token: at.Token, key: bytes.Clone(at.Key), header: bytes.Clone(at.Header), floor: at.Floor}
 }
 
 func (r *pointsRead) keep(o *oneSeries) {
@@ -215,7 +217,7 @@ func (r *pointsRead) ticksOf(o *oneSeries) (first, last int64) {
 // gatherSeries reads all of one series that belongs to the page.
 func (r *pointsRead) gatherSeries(token vnodes.Token, key []byte) {
 	first, last := r.ticksOf(&oneSeries{token: token, key: key})
-	r.open(storage.SeriesSpec{Token: token, Key: key, MinTime: first, MaxTime: last}, func(scan *storage.SeriesScan) {
+	r.open(storage.SeriesSpec{Token: token, Key: key, MinTime: first, MaxTime: last}, func(scan storage.SeriesReader) {
 		if scan.NextSeries() {
 			r.takeAll(scan, r.begin(scan))
 		}
@@ -223,10 +225,10 @@ func (r *pointsRead) gatherSeries(token vnodes.Token, key []byte) {
 }
 
 // takeAll copies the pieces of a series, in their stored order, until the page ends.
-func (r *pointsRead) takeAll(scan *storage.SeriesScan, o *oneSeries) {
+func (r *pointsRead) takeAll(scan storage.SeriesReader, o *oneSeries) {
 	defer r.keep(o)
 	first, last := r.ticksOf(o)
-	for scan.NextPiece() {
+	for at := scan.Current(); scan.NextPiece(); {
 		r.x.Pace.Rest()
 		if n := len(o.pieces); r.given && r.fullness() > 4 {
 			return
@@ -235,7 +237,7 @@ func (r *pointsRead) takeAll(scan *storage.SeriesScan, o *oneSeries) {
 			r.end = &row.Position{Token: o.token, Key: o.key, Clustering: rows[len(rows)-1].Clustering}
 			return
 		}
-		p := piece{rows: scan.Piece.Rows, chunk: scan.Piece.Chunk}
+		p := piece{rows: at.Piece.Rows, chunk: at.Piece.Chunk}
 		if p.chunk != nil {
 			eval.Check(r.chunk.Open(p.chunk))
 			from, to, err := r.chunk.Between(first, last)
@@ -348,13 +350,13 @@ func (r *pointsRead) addRows(o *oneSeries, rows []row.Entry) {
 
 // takeEnd copies the points at one end of a series that SeriesRead.End asks for. It reports false if they are not
 // near the end. What it takes depends on the rows alone, and not on how they are divided into pieces.
-func (r *pointsRead) takeEnd(scan *storage.SeriesScan, o *oneSeries) bool {
+func (r *pointsRead) takeEnd(scan storage.SeriesReader, o *oneSeries) bool {
 	reverse := r.End.Oldest == r.descending()
 	var taken []row.Entry
 	counted, edge := 0, int64(0)
 pieces:
-	for scan.NextPiece() {
-		p, distinct := piece{rows: scan.Piece.Rows, chunk: scan.Piece.Chunk}, len(r.node.Table.Clustering) == 1
+	for at := scan.Current(); scan.NextPiece(); {
+		p, distinct := piece{rows: at.Piece.Rows, chunk: at.Piece.Chunk}, len(r.node.Table.Clustering) == 1
 		if p.chunk != nil {
 			eval.Check(r.chunk.Open(p.chunk))
 			from, to, err := r.chunk.Between(r.First, r.Last)
