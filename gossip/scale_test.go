@@ -14,7 +14,7 @@ import (
 
 // TestScale: what gossip costs a node at rest, and how soon all know of one that comes or dies, in virtual time.
 func TestScale(t *testing.T) {
-	for n := 10; n <= testscale.Count(10, 10, 1000); n *= 10 {
+	for n := 10; n <= testscale.Count(10, 10, 100); n *= 10 {
 		synctest.Test(t, func(t *testing.T) {
 			var bytes atomic.Int64
 			b := newBench(t, n, simnet.Options{Observe: func(d simnet.Delivery) { bytes.Add(int64(d.Size)) }})

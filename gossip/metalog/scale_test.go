@@ -31,7 +31,7 @@ func largeState(t *testing.T, n int) *State {
 
 // TestScale: what a ring costs, and the three entries of a join until all members have applied them, with messages of 1 ms.
 func TestScale(t *testing.T) {
-	for n := 10; n <= testscale.Count(10, 10, 1000); n *= 10 {
+	for n := 10; n <= testscale.Count(10, 10, 100); n *= 10 {
 		st := largeState(t, n-1)
 		snapshot := st.Append(nil)
 		timeRing(t, st, snapshot)

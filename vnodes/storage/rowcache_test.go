@@ -310,7 +310,7 @@ func TestRowCacheIsBounded(t *testing.T) {
 
 // BenchmarkReadCached is a row that the cache has.
 func BenchmarkReadCached(b *testing.B) {
-	e := openTest(b, disk.Crashable(), func(o *Options) { o.CacheBytes = 64 << 20 })
+	e := openTest(b, disk.Crashable(), func(o *Options) { o.RowBytes = 64 << 20 })
 	defer func() { check(b, e.Close()) }()
 	const rows = 10_000
 	specs := make([]ReadSpec, rows)

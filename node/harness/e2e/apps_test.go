@@ -85,7 +85,7 @@ func appServer(t *testing.T, prefix string, n int) string {
 	return c.Nodes[0].Address
 }
 
-func dialApp(t *testing.T, server string) *wire.Client {
+func dialApp(t testing.TB, server string) *wire.Client {
 	t.Helper()
 	c, err := wire.Dial(deadline(t, wait), server, wire.ClientOptions{Timeout: wait})
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -16,19 +15,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
-)
-
-var (
-	backupSize     = flag.String("backup-size", "", "`BYTES` on three replicas together, such as 5GB, for TestBackupUnderLoad; it needs four times that on disk")
-	backupThrottle = flag.String("backup-throttle", "128MiB", "its --throttle")
 )
 
 const bulkRowBytes = 4096
@@ -42,7 +36,7 @@ func bulkRow(i int) [][]byte {
 }
 
 // atQuorum prepares a statement.
-func atQuorum(t *testing.T, n *localcluster.Node, cql string) func(values ...[]byte) (*wire.Result, error) {
+func atQuorum(t testing.TB, n *localcluster.Node, cql string) func(values ...[]byte) (*wire.Result, error) {
 	c := dial(t, n)
 	st, err := c.Prepare(t.Context(), cql)
 	if err != nil {
@@ -53,7 +47,7 @@ func atQuorum(t *testing.T, n *localcluster.Node, cql string) func(values ...[]b
 	}
 }
 
-func forBulkRows(t *testing.T, rows int, do func(row [][]byte) error) {
+func forBulkRows(t testing.TB, rows int, do func(row [][]byte) error) {
 	all, ctx := errgroup.WithContext(t.Context())
 	all.SetLimit(16)
 	for i := 0; i < rows && ctx.Err() == nil; i++ {
@@ -65,12 +59,12 @@ func forBulkRows(t *testing.T, rows int, do func(row [][]byte) error) {
 }
 
 // p99Beside sends 500 reads and writes a second, answered or not, while something is done. None may fail.
-func p99Beside(t *testing.T, n *localcluster.Node, rows int, do func()) time.Duration {
+func p99Beside(t testing.TB, n *localcluster.Node, rows int, do func()) time.Duration {
 	return p99Of(t, rows, do, atQuorum(t, n, "SELECT v FROM big.t WHERE k = ?"), atQuorum(t, n, "INSERT INTO big.beside (k) VALUES (?)"))
 }
 
 // p99Of is p99Beside for any kinds of request, which take turns.
-func p99Of(t *testing.T, rows int, do func(), kinds ...func(...[]byte) (*wire.Result, error)) time.Duration {
+func p99Of(t testing.TB, rows int, do func(), kinds ...func(...[]byte) (*wire.Result, error)) time.Duration {
 	ctx, stop := context.WithCancel(t.Context())
 	go func() { defer stop(); do() }()
 	var mu sync.Mutex
@@ -94,7 +88,7 @@ func p99Of(t *testing.T, rows int, do func(), kinds ...func(...[]byte) (*wire.Re
 }
 
 // diskRate is of writing one file and syncing it, in bytes a second. With a bound, each MiB is synced: the gentlest way to write at that rate.
-func diskRate(t *testing.T, size uint64, bound float64) float64 {
+func diskRate(t testing.TB, size uint64, bound float64) float64 {
 	f, err := os.Create(filepath.Join(t.TempDir(), "probe"))
 	block, _ := io.ReadAll(io.LimitReader(rand.NewChaCha8([32]byte{}), 1<<20))
 	begun := time.Now()
@@ -113,57 +107,53 @@ func diskRate(t *testing.T, size uint64, bound float64) float64 {
 
 // Three nodes are backed up, and the table restored under another name, beside requests. No row differs. From 1 GB on, both keep the requests' p99 within 1.3 times
 // that without them, at half the disk's rate or more.
-func TestBackupUnderLoad(t *testing.T) {
-	if *backupSize == "" {
-		t.Skip("needs -backup-size")
-	}
-	size, err := humanize.ParseBytes(*backupSize)
-	if err != nil {
-		t.Fatal(err)
-	}
-	disk, c, place, rows := diskRate(t, min(size, 1<<30), 0), startCluster(t, 3), t.TempDir(), int(size/3/bulkRowBytes)+1
+func BenchmarkBackupUnderLoad(b *testing.B) {
+	size := testscale.Count[uint64](500e6, 500e6, 5e9) // on three replicas together; it needs four times that on disk
+	disk, c, place, rows := diskRate(b, min(size, 1<<30), 0), startCluster(b, 3), b.TempDir(), int(size/3/bulkRowBytes)+1
 	n := c.Nodes[0]
-	exec1(t, dial(t, n), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)", "CREATE TABLE big.beside (k bigint PRIMARY KEY)")
-	insert := atQuorum(t, n, "INSERT INTO big.t (k, v) VALUES (?, ?)")
-	forBulkRows(t, rows, func(row [][]byte) error { _, err := insert(row...); return err })
+	exec1(b, dial(b, n), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)", "CREATE TABLE big.beside (k bigint PRIMARY KEY)")
+	insert := atQuorum(b, n, "INSERT INTO big.t (k, v) VALUES (?, ?)")
+	forBulkRows(b, rows, func(row [][]byte) error { _, err := insert(row...); return err })
 	for _, m := range c.Nodes { // compactions of the load would flatter the ratio
-		operate(t, 0, "", "flush", hostFlag(m))
-		if err := m.Await(t.Context(), func(node.Status) bool { return answerAt[node.Info](t, m, "/v1/node").Compactions == 0 }); err != nil {
-			t.Fatal(err)
+		operate(b, 0, "", "flush", hostFlag(m))
+		if err := m.Await(b.Context(), func(node.Status) bool { return answerAt[node.Info](b, m, "/v1/node").Compactions == 0 }); err != nil {
+			b.Fatal(err)
 		}
 	}
-	alone := p99Beside(t, n, rows, func() { <-deadline(t, 10*time.Second).Done() })
-	t.Logf("alone: p99 %v; the disk writes %.0f MB/s", alone, disk/1e6)
+	alone := p99Beside(b, n, rows, func() { <-deadline(b, 10*time.Second).Done() })
+	b.Logf("alone: p99 %v; the disk writes %.0f MB/s", alone, disk/1e6)
 	var plainRate float64
-	plain := p99Beside(t, n, rows, func() { plainRate = diskRate(t, min(size, 2<<30), disk/2) })
-	t.Logf("beside a plain file that is written at %.0f MB/s: p99 %v, %.2f times", plainRate/1e6, plain, float64(plain)/float64(alone))
+	plain := p99Beside(b, n, rows, func() { plainRate = diskRate(b, min(size, 2<<30), disk/2) })
+	b.Logf("beside a plain file that is written at %.0f MB/s: p99 %v, %.2f times", plainRate/1e6, plain, float64(plain)/float64(alone))
 	for _, args := range [][]string{{"backup", place}, {"restore", place, "big.t", "--as", "big.again"}} {
 		var rate float64
-		p99 := p99Beside(t, n, rows, func() {
-			cmd, begun := exec.CommandContext(t.Context(), binary, append(args, n.Address, "--json", "--throttle", *backupThrottle)...), time.Now()
-			cmd.Stderr = t.Output()
+		p99 := p99Beside(b, n, rows, func() {
+			cmd, begun := exec.CommandContext(b.Context(), binary, append(args, n.Address, "--json", "--throttle", "0")...), time.Now()
+			cmd.Stderr = b.Output()
 			out, err := cmd.Output()
 			var summary struct{ Bytes float64 }
 			if err = errors.Join(err, json.Unmarshal(out, &summary)); err != nil {
-				t.Error(err)
+				b.Error(err)
 			}
 			rate = summary.Bytes / time.Since(begun).Seconds()
 		})
 		ratio := float64(p99) / float64(alone)
-		if t.Logf("%s: p99 %v, %.2f times; %.0f MB/s, %.2f of the disk's", args[0], p99, ratio, rate/1e6, rate/disk); size >= 1e9 && (ratio > 1.3 || rate < disk/2) {
-			t.Errorf("%s: want 1.3 times at most, and 0.5 of the disk's at least", args[0])
+		b.ReportMetric(ratio, args[0]+"-p99-ratio")
+		b.ReportMetric(rate/1e6, args[0]+"-MB/s")
+		if b.Logf("%s: p99 %v, %.2f times; %.0f MB/s, %.2f of the disk's", args[0], p99, ratio, rate/1e6, rate/disk); size >= 1e9 && (ratio > 1.3 || rate < disk/2) {
+			missedTarget(b, "%s: want 1.3 times at most, and 0.5 of the disk's at least", args[0])
 		}
 	}
-	read := atQuorum(t, n, "SELECT v FROM big.again WHERE k = ?")
-	forBulkRows(t, rows, func(row [][]byte) error {
+	read := atQuorum(b, n, "SELECT v FROM big.again WHERE k = ?")
+	forBulkRows(b, rows, func(row [][]byte) error {
 		res, err := read(row[0])
 		if err == nil && (!res.Next() || !bytes.Equal(res.Row()[0], row[1])) {
 			return errors.New("a row differs")
 		}
 		return err
 	})
-	if got := replica(t, n, "big", "again").Rows; got != rows {
-		t.Fatalf("%d rows were restored, want %d", got, rows)
+	if got := replica(b, n, "big", "again").Rows; got != rows {
+		b.Fatalf("%d rows were restored, want %d", got, rows)
 	}
-	t.Logf("0 of %d rows differ", rows)
+	b.Logf("0 of %d rows differ", rows)
 }

@@ -22,7 +22,7 @@ import (
 )
 
 // operate runs a command, which has to end with a status and say something. It gives what matched.
-func operate(t *testing.T, status int, says string, args ...string) string {
+func operate(t testing.TB, status int, says string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, time.Minute), binary, args...)
 	out, _ := cmd.CombinedOutput()

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"slices"
 	"sync"
@@ -11,22 +10,20 @@ import (
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
-var batchCost = flag.Int("batchcost", 0, "batches of each kind that TestBatchCost measures; 0: none")
+// batchCost is the number of batches of each kind.
+const batchCost = 6000
 
-// TestBatchCost compares logged batches over two partitions with unlogged ones: latency and the nodes' CPU, in turns, for one client and for sixteen.
-func TestBatchCost(t *testing.T) {
-	if *batchCost == 0 {
-		t.Skip("a measurement: run it with -batchcost 2000, on a machine that does nothing else")
-	}
-	c := startCluster(t, 3)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE cost"+simpleRF3, "CREATE TABLE cost.a (k int PRIMARY KEY, v text)", "CREATE TABLE cost.b (k int PRIMARY KEY, v text)")
+// BenchmarkBatchCost compares logged batches over two partitions with unlogged ones: latency and the nodes' CPU, in turns, for one client and for sixteen.
+func BenchmarkBatchCost(b *testing.B) {
+	c := startCluster(b, 3)
+	exec1(b, dial(b, c.Nodes[0]), "CREATE KEYSPACE cost"+simpleRF3, "CREATE TABLE cost.a (k int PRIMARY KEY, v text)", "CREATE TABLE cost.b (k int PRIMARY KEY, v text)")
 	for _, clients := range []int{1, 16} {
 		var took, cpu [2][]time.Duration // unlogged, logged
 		for range 6 {
 			for i, kind := range []string{"UNLOGGED ", ""} {
-				before := cpuOf(t, c)
-				took[i] = append(took[i], sendBatches(t, c, kind, clients, *batchCost/6)...)
-				cpu[i] = append(cpu[i], cpuOf(t, c)-before)
+				before := cpuOf(b, c)
+				took[i] = append(took[i], sendBatches(b, c, kind, clients, batchCost/6)...)
+				cpu[i] = append(cpu[i], cpuOf(b, c)-before)
 			}
 		}
 		var median, spent [2]time.Duration
@@ -37,13 +34,15 @@ func TestBatchCost(t *testing.T) {
 				spent[i] += d / time.Duration(len(took[i]))
 			}
 		}
-		t.Logf("%d clients: median %v unlogged, %v logged (%.2fx); CPU of all nodes %v a batch unlogged, %v logged (%.2fx)", clients, median[0], median[1],
+		b.ReportMetric(float64(median[1])/float64(median[0]), fmt.Sprintf("latency-ratio-%d-clients", clients))
+		b.ReportMetric(float64(spent[1])/float64(spent[0]), fmt.Sprintf("cpu-ratio-%d-clients", clients))
+		b.Logf("%d clients: median %v unlogged, %v logged (%.2fx); CPU of all nodes %v a batch unlogged, %v logged (%.2fx)", clients, median[0], median[1],
 			float64(median[1])/float64(median[0]), spent[0], spent[1], float64(spent[1])/float64(spent[0]))
 	}
 }
 
 // sendBatches sends n batches at QUORUM, over two partitions in two tables, and gives how long each took.
-func sendBatches(t *testing.T, c *localcluster.Cluster, kind string, clients, n int) (took []time.Duration) {
+func sendBatches(t testing.TB, c *localcluster.Cluster, kind string, clients, n int) (took []time.Duration) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for i := range clients {

@@ -1,33 +1,18 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
-	"math"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-var campaign = flag.Float64("campaign", 0, "share of FAULTS.md's counts that its rows (TestRow…) run, 0 to 1; 0: the short form of each")
-
 // count is how often a row does what it does: so often in the short form, or the campaign's share of the full count.
-func count(short, full int) int {
-	if *campaign == 0 {
-		return short
-	}
-	return max(short, int(math.Ceil(*campaign*float64(full))))
-}
-
-// campaignOnly skips a row that has no short form.
-func campaignOnly(t *testing.T, takes time.Duration) {
-	t.Helper()
-	if *campaign == 0 {
-		t.Skipf("takes %s: run it with -campaign 0.2", takes)
-	}
-}
+func count(short, full int) int { return testscale.Count(short, short, full) }
 
 // begins is when a row began, to be given to its report.
 func begins() time.Time { return time.Now() }
@@ -53,7 +38,7 @@ func isolated(t *testing.T) bool {
 		return true
 	}
 	needs(t, "nft", "nftables")
-	for line := range strings.Lines(runInNamespace(t, fmt.Sprintf("-campaign=%g", *campaign))) {
+	for line := range strings.Lines(runInNamespace(t)) {
 		if _, figures, ok := strings.Cut(line, ": row "); ok {
 			t.Logf("row %s", strings.TrimSpace(figures))
 		}

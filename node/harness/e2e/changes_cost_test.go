@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"net/http"
 	"os/exec"
@@ -19,27 +18,26 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-var changeCost = flag.Int("change-cost", 0, "seconds for each measurement of TestChangeLogCost; 0: none")
+// changeCost is the length of each measurement, in seconds.
+const changeCost = 8
 
-// TestChangeLogCost measures change logs on three nodes. It fails only for lost or repeated changes.
-func TestChangeLogCost(t *testing.T) {
-	if *changeCost == 0 {
-		t.Skip("a measurement: run it with -change-cost 8, on a machine that does nothing else")
-	}
-	long := time.Duration(*changeCost) * time.Second
-	c := startCluster(t, 3)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE cost"+simpleRF3)
-	t.Run("past", func(t *testing.T) { measureReadsOfThePast(t, c, long) })
-	t.Run("delay", func(t *testing.T) { measureDelay(t, c, "steady", long, func() {}) })
-	t.Run("inserts", func(t *testing.T) {
+// BenchmarkChangeLogCost measures change logs on three nodes. It fails only for lost or repeated changes.
+func BenchmarkChangeLogCost(b *testing.B) {
+	long := time.Duration(changeCost) * time.Second
+	c := startCluster(b, 3)
+	exec1(b, dial(b, c.Nodes[0]), "CREATE KEYSPACE cost"+simpleRF3)
+	b.Run("past", func(b *testing.B) { measureReadsOfThePast(b, c, long) })
+	b.Run("delay", func(b *testing.B) { measureDelay(b, c, "steady", long, func() {}) })
+	b.Run("inserts", func(b *testing.B) {
 		for range 3 {
-			plain, logged := benchInserts(t, c, "insert"), benchInserts(t, c, "insert-cdc")
-			t.Logf("%.0f inserts/s at %.1f µs of CPU; logged %.0f/s (%.2fx) at %.1f µs", plain.Rate, plain.CPU,
+			plain, logged := benchInserts(b, c, "insert"), benchInserts(b, c, "insert-cdc")
+			b.ReportMetric(logged.Rate/plain.Rate, "rate-ratio")
+			b.Logf("%.0f inserts/s at %.1f µs of CPU; logged %.0f/s (%.2fx) at %.1f µs", plain.Rate, plain.CPU,
 				logged.Rate, logged.Rate/plain.Rate, logged.CPU)
-			measureCatchUp(t, c, logged.Operations)
+			measureCatchUp(b, c, logged.Operations)
 		}
 	})
-	t.Run("death", func(t *testing.T) { measureDelay(t, c, "death", 4*long, func() { kill(t, c.Nodes[2]) }) })
+	b.Run("death", func(b *testing.B) { measureDelay(b, c, "death", 4*long, func() { kill(b, c.Nodes[2]) }) })
 }
 
 type insertRun struct {
@@ -48,8 +46,8 @@ type insertRun struct {
 	CPU        float64 `json:"server_cpu_us_per_op"`
 }
 
-func benchInserts(t *testing.T, c *localcluster.Cluster, workload string) insertRun {
-	args := []string{"bench", "--json", "--quiet", "--only", workload, "--warmup", "0", "--seconds", fmt.Sprint(*changeCost)}
+func benchInserts(t testing.TB, c *localcluster.Cluster, workload string) insertRun {
+	args := []string{"bench", "--json", "--quiet", "--only", workload, "--warmup", "0", "--seconds", fmt.Sprint(changeCost)}
 	for _, n := range c.Nodes {
 		args = append(args, n.CQL())
 	}
@@ -85,7 +83,7 @@ func followFeed(ctx context.Context, url string, f func(line []byte) bool) error
 }
 
 // measureCatchUp reads the whole log twice. The first time includes the wait for what was not published yet.
-func measureCatchUp(t *testing.T, c *localcluster.Cluster, written int) {
+func measureCatchUp(t testing.TB, c *localcluster.Cluster, written int) {
 	for _, what := range []string{"right after the load", "again"} {
 		begun, count := time.Now(), 0
 		url := c.Nodes[0].URL("/v1/changes/nodedb_bench.logged_rows?from=earliest&to=now")
@@ -101,15 +99,15 @@ func measureCatchUp(t *testing.T, c *localcluster.Cluster, written int) {
 
 // measureDelay writes 500 rows a second, and measures the time from sending each to its arrival at a consumer.
 // disturb runs after a quarter of the time.
-func measureDelay(t *testing.T, c *localcluster.Cluster, table string, long time.Duration, disturb func()) {
+func measureDelay(b *testing.B, c *localcluster.Cluster, table string, long time.Duration, disturb func()) {
 	const interval = 2 * time.Millisecond
-	client, total := dial(t, c.Nodes[0]), int(long/interval)
-	exec1(t, client, "CREATE TABLE cost."+table+" (k int PRIMARY KEY, sent bigint) WITH cdc = true")
+	client, total := dial(b, c.Nodes[0]), int(long/interval)
+	exec1(b, client, "CREATE TABLE cost."+table+" (k int PRIMARY KEY, sent bigint) WITH cdc = true")
 	var delays []time.Duration
 	var work sync.WaitGroup
 	work.Go(func() {
 		url, seen := c.Nodes[1].URL("/v1/changes/cost."+table+"?from=earliest"), map[int]bool{}
-		err := followFeed(deadline(t, long+wait), url, func(line []byte) bool {
+		err := followFeed(deadline(b, long+wait), url, func(line []byte) bool {
 			var event struct {
 				After struct {
 					K    int
@@ -119,13 +117,13 @@ func measureDelay(t *testing.T, c *localcluster.Cluster, table string, long time
 			err := json.Unmarshal(line, &event)
 			sent, _ := event.After.Sent.Int64() // 0 makes the delay absurd
 			if err != nil || seen[event.After.K] {
-				t.Errorf("a broken or repeated change: %s", line)
+				b.Errorf("a broken or repeated change: %s", line)
 			}
 			seen[event.After.K], delays = true, append(delays, time.Since(time.UnixMicro(sent)))
 			return len(seen) < total
 		})
 		if err != nil || len(seen) < total {
-			t.Errorf("%d of %d changes arrived: %v", len(seen), total, err)
+			b.Errorf("%d of %d changes arrived: %v", len(seen), total, err)
 		}
 	})
 	tick := time.NewTicker(interval)
@@ -136,22 +134,23 @@ func measureDelay(t *testing.T, c *localcluster.Cluster, table string, long time
 		}
 		work.Go(func() {
 			insert := fmt.Sprintf("INSERT INTO cost.%s (k, sent) VALUES (%d, %d)", table, k, time.Now().UnixMicro())
-			if _, err := client.Query(t.Context(), insert, &wire.Params{Consistency: uint16(consistency.Quorum)}); err != nil {
-				t.Error(err)
+			if _, err := client.Query(b.Context(), insert, &wire.Params{Consistency: uint16(consistency.Quorum)}); err != nil {
+				b.Error(err)
 			}
 		})
 	}
-	if work.Wait(); !t.Failed() {
+	if work.Wait(); !b.Failed() {
 		slices.Sort(delays)
-		t.Logf("from write to consumer: median %v, p99 %v, maximum %v", delays[total/2], delays[total*99/100], delays[total-1])
+		b.ReportMetric(ms(delays[total*99/100]), "p99-ms")
+		b.Logf("from write to consumer: median %v, p99 %v, maximum %v", delays[total/2], delays[total*99/100], delays[total-1])
 	}
 }
 
 // measureReadsOfThePast compares reads of rows with ten versions, as of a time, with reads at QUORUM.
-func measureReadsOfThePast(t *testing.T, c *localcluster.Cluster, long time.Duration) {
+func measureReadsOfThePast(b *testing.B, c *localcluster.Cluster, long time.Duration) {
 	const rows, versions = 1000, 10
-	client, quorum := dial(t, c.Nodes[0]), uint16(consistency.Quorum)
-	exec1(t, client, "CREATE TABLE cost.past (k text PRIMARY KEY, v text) WITH history = '1d'")
+	client, quorum := dial(b, c.Nodes[0]), uint16(consistency.Quorum)
+	exec1(b, client, "CREATE TABLE cost.past (k text PRIMARY KEY, v text) WITH history = '1d'")
 	inParallel := func(clients int, f func(client int)) {
 		var all sync.WaitGroup
 		for i := range clients {
@@ -161,7 +160,7 @@ func measureReadsOfThePast(t *testing.T, c *localcluster.Cluster, long time.Dura
 	}
 	inParallel(rows, func(k int) {
 		for v := range versions {
-			execIn(t, client, fmt.Sprintf("INSERT INTO cost.past (k, v) VALUES ('%d', '%0100d')", k, v))
+			execIn(b, client, fmt.Sprintf("INSERT INTO cost.past (k, v) VALUES ('%d', '%0100d')", k, v))
 		}
 	})
 	asOf := "AS OF SYSTEM TIME '" + time.Now().UTC().Format(time.RFC3339Nano) + "'"
@@ -169,27 +168,28 @@ func measureReadsOfThePast(t *testing.T, c *localcluster.Cluster, long time.Dura
 		var reads [2]int
 		var cpu [2]time.Duration
 		for round := range 8 {
-			statement, err := client.Prepare(t.Context(), "SELECT v FROM cost.past "+[]string{"", asOf}[round%2]+" WHERE k = ?")
+			statement, err := client.Prepare(b.Context(), "SELECT v FROM cost.past "+[]string{"", asOf}[round%2]+" WHERE k = ?")
 			if err != nil {
-				t.Fatal(err)
+				b.Fatal(err)
 			}
-			before, until, counts := cpuOf(t, c), time.Now().Add(long/8), make([]int, clients)
+			before, until, counts := cpuOf(b, c), time.Now().Add(long/8), make([]int, clients)
 			inParallel(clients, func(i int) {
-				for ; time.Now().Before(until) && !t.Failed(); counts[i]++ {
+				for ; time.Now().Before(until) && !b.Failed(); counts[i]++ {
 					key := fmt.Append(nil, (i*31+counts[i])%rows)
-					result, err := client.Execute(t.Context(), statement, &wire.Params{Consistency: quorum, Values: [][]byte{key}})
+					result, err := client.Execute(b.Context(), statement, &wire.Params{Consistency: quorum, Values: [][]byte{key}})
 					if err != nil || !result.Next() || !bytes.HasSuffix(result.Row()[0], fmt.Append(nil, versions-1)) {
-						t.Errorf("row %s lacks its last version: %v", key, err)
+						b.Errorf("row %s lacks its last version: %v", key, err)
 					}
 				}
 			})
 			for _, n := range counts {
 				reads[round%2] += n
 			}
-			cpu[round%2] += cpuOf(t, c) - before
+			cpu[round%2] += cpuOf(b, c) - before
 		}
 		now, past := cpu[0]/time.Duration(reads[0]), cpu[1]/time.Duration(reads[1])
-		t.Logf("%d in flight: AS OF takes %.2fx the time of a QUORUM read, and %v of CPU against %v (%.2fx)", clients,
+		b.ReportMetric(float64(past)/float64(now), fmt.Sprintf("cpu-ratio-%d-in-flight", clients))
+		b.Logf("%d in flight: AS OF takes %.2fx the time of a QUORUM read, and %v of CPU against %v (%.2fx)", clients,
 			float64(reads[0])/float64(reads[1]), past, now, float64(past)/float64(now))
 	}
 }

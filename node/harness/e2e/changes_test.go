@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -20,9 +19,8 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
-
-var consumerKills = flag.Int("consumer-kills", 0, "how often TestConsumerBuildsAnExactCopy kills nodedb changes; 0 skips it")
 
 // changeEvent is a change of a table (p int, c int, v int, PRIMARY KEY (p, c)).
 type changeEvent struct {
@@ -194,9 +192,7 @@ func writeChanges(c *localcluster.Cluster) (stop func() []int) {
 
 // TestConsumerBuildsAnExactCopy kills nodedb changes again and again, while nodes die, return and join.
 func TestConsumerBuildsAnExactCopy(t *testing.T) {
-	if *consumerKills == 0 {
-		t.Skip("run with -consumer-kills 50")
-	}
+	testscale.Require(t, testscale.Campaign)
 	c := startCluster(t, 3)
 	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE k"+simpleRF3, "CREATE TABLE k.t (p int, c int, v int, PRIMARY KEY (p, c)) WITH cdc = true")
 	csv := "p,c,v\n"
@@ -216,7 +212,7 @@ func TestConsumerBuildsAnExactCopy(t *testing.T) {
 
 	const killsInSnapshot = 5 // at most; the others wait for new entries of the log
 	var down *localcluster.Node
-	for round := range *consumerKills {
+	for round := range testscale.Count(10, 10, 50) {
 		goal := copied.count() + 1 + rand.IntN(500)
 		switch {
 		case round%5 == 1: // in turn, and so also the node that the consumer reads from

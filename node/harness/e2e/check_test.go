@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // suite is package history's suite at work on a cluster, in the background.
@@ -30,7 +31,7 @@ func startSuite(t *testing.T, c *localcluster.Cluster, o history.Options) *suite
 	if o.Seed == 0 {
 		o.Seed = uint64(time.Now().UnixNano())
 	}
-	if o.Workloads == nil && *campaign == 0 { // rows that expire take until they have
+	if o.Workloads == nil && !testscale.AtLeast(testscale.Campaign) { // rows that expire take until they have
 		o.Workloads = slices.DeleteFunc(history.Names(), func(name string) bool { return name == "expiry" })
 	}
 	o.Timeout = requestTime

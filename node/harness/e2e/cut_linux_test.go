@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const (
@@ -57,7 +58,7 @@ func heal(t *testing.T, c *localcluster.Cluster) time.Duration {
 // TestRow10Partition cuts one of three nodes off, again and again. Ten seconds later the majority answers 99 of 100 requests; through the minority no
 // request at QUORUM is acknowledged that was sent after the cut; nothing is lost.
 func TestRow10Partition(t *testing.T) {
-	campaignOnly(t, 40*time.Second)
+	testscale.Require(t, testscale.Campaign)
 	t.Parallel()
 	if !isolated(t) {
 		return
@@ -95,7 +96,7 @@ func TestRow10Partition(t *testing.T) {
 // TestRow11OneWay cuts single directions: one, a ring of them, and two nodes from each other while a third, the bridge, sees both. Once it is healed
 // all see each other within 30 s, and nothing is lost.
 func TestRow11OneWay(t *testing.T) {
-	campaignOnly(t, 3*time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	t.Parallel()
 	if !isolated(t) {
 		return

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -109,49 +108,47 @@ func TestItemsAreReadInADatacenterWithoutReplicas(t *testing.T) {
 	send(len(value), "Scan", `"Limit":10`)
 }
 
-var itemRequests = flag.Int("item-requests", 0, "reads in each turn of TestItemCost, and four times its writes; 0: skip it")
+// itemRequests is the number of reads in each turn, and four times that of the writes.
+const itemRequests = 20_000
 
-// TestItemCost compares a node's CPU time for GetItem and PutItem of 1 KB with that for the same read and LWT in CQL.
+// BenchmarkItemCost compares a node's CPU time for GetItem and PutItem of 1 KB with that for the same read and LWT in CQL.
 // Each connection has one request in flight, since HTTP/1.1 allows no more. The node has no logins, so it verifies no
 // signature, but the requests have an SDK's headers.
-func TestItemCost(t *testing.T) {
-	if *itemRequests == 0 {
-		t.Skip("a measurement: run it with -item-requests 20000")
-	}
+func BenchmarkItemCost(b *testing.B) {
 	const connections, keys = 16, 1000
-	c := newCluster(t, 1, map[string]string{"dynamodb-port": clientsDynamoDBPort})
-	start(t, c, c.Nodes...)
+	c := newCluster(b, 1, map[string]string{"dynamodb-port": clientsDynamoDBPort})
+	start(b, c, c.Nodes...)
 	web := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
 	defer web.CloseIdleConnections()
 	send := func(least int, operation, format string, args ...any) error {
 		return askDynamoDB(web, c.Nodes[0].IP, least, operation, `{"TableName":"items",`+fmt.Sprintf(format, args...)+"}")
 	}
 	must := func(err error) {
-		if t.Helper(); err != nil {
-			t.Fatal(err)
+		if b.Helper(); err != nil {
+			b.Fatal(err)
 		}
 	}
 	must(send(0, "CreateTable", `"BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"id","KeyType":"HASH"}],`+
 		`"AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}]`))
 	var drivers [connections]*wire.Client
 	for i := range drivers {
-		driver, err := wire.Dial(t.Context(), c.Nodes[0].Endpoint("native_transport_port"), wire.ClientOptions{})
+		driver, err := wire.Dial(b.Context(), c.Nodes[0].Endpoint("native_transport_port"), wire.ClientOptions{})
 		must(err)
 		defer func() { _ = driver.Close() }()
 		drivers[i] = driver
 	}
-	_, err := drivers[0].Query(t.Context(), "CREATE TABLE dynamo.plain (id text PRIMARY KEY, n text, body text)", nil)
+	_, err := drivers[0].Query(b.Context(), "CREATE TABLE dynamo.plain (id text PRIMARY KEY, n text, body text)", nil)
 	must(err)
 	execute := func(statement string, level uint16, values func(i int) [][]byte) func(int, int) error {
-		p, err := drivers[0].Prepare(t.Context(), statement)
+		p, err := drivers[0].Prepare(b.Context(), statement)
 		must(err)
 		return func(connection, i int) error {
-			_, err := drivers[connection].Execute(t.Context(), p, &wire.Params{Consistency: level, Values: values(i)})
+			_, err := drivers[connection].Execute(b.Context(), p, &wire.Params{Consistency: level, Values: values(i)})
 			return err
 		}
 	}
 	cost := func(count int, request func(connection, i int) error) float64 {
-		before := counter(t, c, "process_cpu_seconds_total")
+		before := counter(b, c, "process_cpu_seconds_total")
 		var all errgroup.Group
 		for connection := range connections {
 			all.Go(func() (err error) {
@@ -162,10 +159,10 @@ func TestItemCost(t *testing.T) {
 			})
 		}
 		must(all.Wait())
-		return (counter(t, c, "process_cpu_seconds_total") - before) / float64(count) * 1e6
+		return (counter(b, c, "process_cpu_seconds_total") - before) / float64(count) * 1e6
 	}
 	const quorum, localOne = 4, 10
-	reads, writes := *itemRequests, max(*itemRequests/4, 2*keys) // so each write of a key has another n than the last
+	reads, writes := itemRequests, max(itemRequests/4, 2*keys) // so each write of a key has another n than the last
 	body, id := strings.Repeat("0123456789", 100), func(i int) []byte { return fmt.Append(nil, i%keys) }
 	row := func(i int) [][]byte { return [][]byte{fmt.Append(nil, i), []byte(body), id(i)} }
 	lwt := execute("UPDATE dynamo.plain SET n = ?, body = ? WHERE id = ? IF n != ''", quorum, row)
@@ -174,27 +171,28 @@ func TestItemCost(t *testing.T) {
 	}
 	read := execute("SELECT * FROM dynamo.plain WHERE id = ?", localOne, func(i int) [][]byte { return [][]byte{id(i)} })
 	get := func(_, i int) error { return send(len(body), "GetItem", `"Key":{"id":{"S":"%s"}}`, id(i)) }
-	compareCosts(t, "PutItem", "LWT", func() float64 { return cost(writes, put) }, func() float64 { return cost(writes, lwt) })
-	filled, err := drivers[0].Query(t.Context(), "SELECT body FROM dynamo.plain WHERE body > '' ALLOW FILTERING", nil)
+	compareCosts(b, "PutItem", "LWT", func() float64 { return cost(writes, put) }, func() float64 { return cost(writes, lwt) })
+	filled, err := drivers[0].Query(b.Context(), "SELECT body FROM dynamo.plain WHERE body > '' ALLOW FILTERING", nil)
 	if must(err); filled.RowCount != keys {
-		t.Fatalf("the LWTs have written %d rows", filled.RowCount)
+		b.Fatalf("the LWTs have written %d rows", filled.RowCount)
 	}
-	compareCosts(t, "GetItem", "SELECT", func() float64 { return cost(reads, get) }, func() float64 { return cost(reads, read) })
+	compareCosts(b, "GetItem", "SELECT", func() float64 { return cost(reads, get) }, func() float64 { return cost(reads, read) })
 }
 
 // compareCosts lets two kinds of request take turns, and compares their medians. So neither pays alone for cold caches,
 // or for what earlier writes have left to do.
-func compareCosts(t *testing.T, name, otherName string, cost, otherCost func() float64) {
+func compareCosts(b *testing.B, name, otherName string, cost, otherCost func() float64) {
 	var own, other [5]float64
 	for i := range own {
 		other[i], own[i] = otherCost(), cost()
 	}
-	t.Logf("%s %.1f µs, %s %.1f µs", name, own, otherName, other)
+	b.Logf("%s %.1f µs, %s %.1f µs", name, own, otherName, other)
 	slices.Sort(own[:])
 	slices.Sort(other[:])
 	ratio := own[len(own)/2] / other[len(other)/2]
-	if t.Logf("%s: %.2f times", name, ratio); ratio > 2 {
-		t.Errorf("%s costs more than twice the CPU time of the %s", name, otherName)
+	b.ReportMetric(ratio, name+"-cpu-ratio")
+	if b.Logf("%s: %.2f times", name, ratio); ratio > 2 {
+		missedTarget(b, "%s costs more than twice the CPU time of the %s", name, otherName)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // elastic is a cluster under a steady load whose machines come and go.
@@ -198,7 +199,7 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 			t.Log(what, p.why)
 		}
 	}
-	if failed > 0 && e.probes != nil && *campaign > 0 { // beside other tests a request may time out
+	if failed > 0 && e.probes != nil && testscale.AtLeast(testscale.Campaign) { // beside other tests a request may time out
 		t.Errorf("%s: %d requests failed", what, failed)
 	}
 	e.said = append(e.said, fmt.Sprintf("%s: %.1f s, %d acks, %d errors, p99 %.0f ms", what, took.Seconds(), acked-ackedBefore, failed, ms(percentile(e.probes, 0.99))))

@@ -10,12 +10,13 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // TestPastRoundsAreForgotten: what three nodes keep of conditional writes is gone from all their disks after paxos_purge_grace_period, and conditions hold as before.
 func TestPastRoundsAreForgotten(t *testing.T) {
-	campaignOnly(t, 2*time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	t.Parallel()
 	const partitions = 300
 	c := newCluster(t, 3, map[string]string{"paxos-purge-grace-period": "1m"})

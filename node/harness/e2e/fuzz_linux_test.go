@@ -24,18 +24,18 @@ import (
 	"github.com/nodedb/nodedb/query/cql/conformance"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var (
-	fuzzTime = flag.Duration("fuzz-time", 0, "TestFuzzedNode: how long to fuzz all ports and upload formats at once; 0: a few inputs each")
-	fuzzSeed = flag.Uint64("fuzz-seed", 1, "TestFuzzedNode: seed of the inputs")
+	fuzzSeed = flag.Uint64("seed", 1, "TestFuzzedNode: seed of the inputs")
 	fuzzPort = flag.String("fuzz-port", "", "TestFuzzedNode: fuzz only this port: 9042, 5432 or 8181")
 )
 
 const (
 	fuzzMemoryLimit  = "512MiB"
 	fuzzMostResident = 1 << 30
-	// fuzzFewInputs are sent to each target without -fuzz-time.
+	// fuzzFewInputs are sent to each target outside a campaign.
 	fuzzFewInputs = 20
 	// fuzzPatience is how long a connection waits for its answer. Then it hangs up, and the node has to drop the work.
 	fuzzPatience = time.Second
@@ -70,7 +70,7 @@ func TestFuzzedNode(t *testing.T) {
 			saveEvidence(t, n, fuzzers)
 		}
 	}()
-	for end := time.Now().Add(*fuzzTime); ; resetFuzzKeyspace(t, n) {
+	for end := time.Now().Add(testscale.Count(0, 0, time.Hour)); ; resetFuzzKeyspace(t, n) {
 		ctx, cancel := context.WithTimeout(t.Context(), min(fuzzRound, time.Until(end)))
 		var all sync.WaitGroup
 		for _, f := range fuzzers {

@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestWrongPasswords: 10,000 a second, from 64 connections, leave the p99 of who has logged in within a factor of two.
 func TestWrongPasswords(t *testing.T) {
-	campaignOnly(t, time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	c := startCluster(t, 3)
 	n := c.Nodes[0]
 	exec1(t, dial(t, n), "CREATE ROLE root WITH PASSWORD = 'root' AND LOGIN = true AND SUPERUSER = true")

@@ -49,13 +49,13 @@ func TestMain(m *testing.M) {
 func newPrefix() string { return fmt.Sprintf("127.%d.%d", 100+os.Getpid()%100, network.Add(1)) }
 
 // newCluster plans n nodes on addresses of their own; they are killed when the test ends.
-func newCluster(t *testing.T, n int, flags map[string]string) *localcluster.Cluster {
+func newCluster(t testing.TB, n int, flags map[string]string) *localcluster.Cluster {
 	t.Helper()
 	return newClusterAt(t, newPrefix(), n, flags)
 }
 
 // newClusterAt is newCluster on addresses that begin with prefix.
-func newClusterAt(t *testing.T, prefix string, n int, flags map[string]string) *localcluster.Cluster {
+func newClusterAt(t testing.TB, prefix string, n int, flags map[string]string) *localcluster.Cluster {
 	t.Helper()
 	c := localcluster.New(localcluster.Options{
 		Binary: binary, Dir: t.TempDir(), Prefix: prefix, Flags: flags, Ports: ownPorts(t),
@@ -78,7 +78,7 @@ func newClusterAt(t *testing.T, prefix string, n int, flags map[string]string) *
 }
 
 // startCluster starts n founders and waits until each sees all.
-func startCluster(t *testing.T, n int) *localcluster.Cluster {
+func startCluster(t testing.TB, n int) *localcluster.Cluster {
 	t.Helper()
 	c := newCluster(t, n, nil)
 	start(t, c, c.Nodes...)
@@ -86,14 +86,14 @@ func startCluster(t *testing.T, n int) *localcluster.Cluster {
 }
 
 // deadline bounds one wait of a test.
-func deadline(t *testing.T, d time.Duration) context.Context {
+func deadline(t testing.TB, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func dial(t *testing.T, n *localcluster.Node) *wire.Client {
+func dial(t testing.TB, n *localcluster.Node) *wire.Client {
 	t.Helper()
 	c, err := n.Dial(deadline(t, 30*time.Second))
 	if err != nil {
@@ -103,7 +103,7 @@ func dial(t *testing.T, n *localcluster.Node) *wire.Client {
 	return c
 }
 
-func exec1(t *testing.T, c *wire.Client, statements ...string) {
+func exec1(t testing.TB, c *wire.Client, statements ...string) {
 	t.Helper()
 	for _, s := range statements {
 		if _, err := c.Query(deadline(t, 30*time.Second), s, nil); err != nil {
@@ -113,7 +113,7 @@ func exec1(t *testing.T, c *wire.Client, statements ...string) {
 }
 
 // ask runs a statement through a node and gives its rows as text.
-func ask(t *testing.T, n *localcluster.Node, level consistency.Level, cql string) []string {
+func ask(t testing.TB, n *localcluster.Node, level consistency.Level, cql string) []string {
 	t.Helper()
 	rows, err := tryAsk(t, n, level, cql)
 	if err != nil {
@@ -123,7 +123,7 @@ func ask(t *testing.T, n *localcluster.Node, level consistency.Level, cql string
 }
 
 // tryAsk is ask for statements that may fail. Its connection is closed at once.
-func tryAsk(t *testing.T, n *localcluster.Node, level consistency.Level, cql string) ([]string, error) {
+func tryAsk(t testing.TB, n *localcluster.Node, level consistency.Level, cql string) ([]string, error) {
 	t.Helper()
 	ctx := deadline(t, wait)
 	c, err := n.Dial(ctx)
@@ -135,7 +135,7 @@ func tryAsk(t *testing.T, n *localcluster.Node, level consistency.Level, cql str
 }
 
 // execIn is exec1 for other goroutines than the test's own.
-func execIn(t *testing.T, c *wire.Client, statement string) {
+func execIn(t testing.TB, c *wire.Client, statement string) {
 	t.Helper()
 	if _, err := c.Query(deadline(t, wait), statement, nil); err != nil {
 		t.Errorf("%s: %v", statement, err)
@@ -159,7 +159,7 @@ func wantRows(t *testing.T, got, want []string) {
 }
 
 // eventually polls a condition until it holds. The condition says what it still waits for; "" is that it holds.
-func eventually(t *testing.T, condition func() string) {
+func eventually(t testing.TB, condition func() string) {
 	t.Helper()
 	ctx := deadline(t, wait)
 	tick := time.NewTicker(20 * time.Millisecond)
@@ -178,7 +178,7 @@ func eventually(t *testing.T, condition func() string) {
 }
 
 // replica is what one node itself holds of a table.
-func replica(t *testing.T, n *localcluster.Node, keyspace, table string) node.Checksum {
+func replica(t testing.TB, n *localcluster.Node, keyspace, table string) node.Checksum {
 	t.Helper()
 	var sum node.Checksum
 	if err := n.GetJSON(deadline(t, 30*time.Second), "/v1/replica/"+keyspace+"/"+table, &sum); err != nil {
@@ -197,7 +197,7 @@ func readLog(t *testing.T, n *localcluster.Node) string {
 	return string(raw)
 }
 
-func kill(t *testing.T, nodes ...*localcluster.Node) {
+func kill(t testing.TB, nodes ...*localcluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		if err := n.Kill(); err != nil {
@@ -207,7 +207,7 @@ func kill(t *testing.T, nodes ...*localcluster.Node) {
 }
 
 // start starts nodes at once and waits until they see each other and all others that run.
-func start(t *testing.T, c *localcluster.Cluster, nodes ...*localcluster.Node) {
+func start(t testing.TB, c *localcluster.Cluster, nodes ...*localcluster.Node) {
 	t.Helper()
 	ctx := deadline(t, time.Minute)
 	failed := make(chan error, len(nodes))
@@ -233,7 +233,7 @@ func start(t *testing.T, c *localcluster.Cluster, nodes ...*localcluster.Node) {
 }
 
 // loadRows brings CSV into a table by `nodedb load`, through one node.
-func loadRows(t *testing.T, n *localcluster.Node, table, csv string) {
+func loadRows(t testing.TB, n *localcluster.Node, table, csv string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "in.csv")
 	if err := os.WriteFile(file, []byte(csv), 0o600); err != nil {

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // hintStore is three stopped nodes: the first two hold rows, and the first hints of them for the third, which missed them.
@@ -41,7 +41,7 @@ func hintStore(t *testing.T) (c *localcluster.Cluster, want []string) {
 // row that was never written; it misses some only if the holder says that it lost hints, or kept a damaged file, or if the file was cut exactly between two
 // hints, where nothing tells that more followed; and at QUORUM every row is there.
 func TestRow8Hints(t *testing.T) {
-	campaignOnly(t, time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	t.Parallel()
 	began, rounds := begins(), count(1, 100)
 	c, want := hintStore(t)

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"strconv"
@@ -11,12 +10,11 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-var (
-	hintWrites = flag.Int64("hints", 0, "writes while a node is down, for TestRow25MillionHints; 0: a share of a million, by -campaign")
-	hintRate   = flag.Int("hints-rate", 700, "requests a second while hints are replayed, for TestRow25MillionHints")
-)
+// hintRate is the number of requests a second while hints are replayed.
+const hintRate = 700
 
 const (
 	// probePace is how often a probe asks.
@@ -31,15 +29,10 @@ const (
 
 // TestRow25MillionHints: a node is down during a million writes, then back. Requests go on at a steady rate, half reads and half writes at QUORUM through the two
 // nodes that hold the hints: the p99 from the start of the node until its hints are delivered may be twice that before. A latency counts from when its
-// request was due. With the rate that is the default, the machine this was made on (2 cores for three nodes and the client) is half idle before.
-//
-//	go test ./node/harness/e2e -timeout 0 -run TestRow25 -hints 1000000 -v
+// request was due. At hintRate, the machine this was made on (2 cores for three nodes and the client) is half idle before.
 func TestRow25MillionHints(t *testing.T) {
-	began, writes := begins(), *hintWrites
-	if writes == 0 {
-		campaignOnly(t, 2*time.Minute)
-		writes = int64(count(1, 1_000_000))
-	}
+	testscale.Require(t, testscale.Campaign)
+	began, writes := begins(), int64(count(1, 1_000_000))
 	c := startCluster(t, 3)
 	w := newWorkload(t, c)
 	l := newForeground(t, c)
@@ -93,7 +86,7 @@ func newForeground(t *testing.T, c *localcluster.Cluster) *foreground {
 		fmt.Fprintf(&csv, "%d,%s\n", n, loadedValue)
 	}
 	loadRows(t, c.Nodes[0], "fg.t", csv.String())
-	l := &foreground{newSteadyLoad(t, c.Nodes[:2], "fg.t", foregroundRows, *hintRate), t, c}
+	l := &foreground{newSteadyLoad(t, c.Nodes[:2], "fg.t", foregroundRows, hintRate), t, c}
 	t.Cleanup(l.close)
 	l.run(warmUp)
 	return l

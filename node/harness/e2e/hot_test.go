@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"encoding/json"
-	"flag"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,20 +10,18 @@ import (
 	"github.com/nodedb/nodedb/node/bench"
 )
 
-var reliefPairs = flag.Int("relief-pairs", 0, "pairs of measurements in TestReliefCost; 0: skip it")
+// reliefPairs is the number of pairs of measurements.
+const reliefPairs = 7
 
-// TestReliefCost compares the CPU time of three nodes for uniform loads, with and without the relief of hot partitions.
+// BenchmarkReliefCost compares the CPU time of three nodes for uniform loads, with and without the relief of hot partitions.
 // The settings are live, so the same processes serve both halves of a pair, in alternating order.
-func TestReliefCost(t *testing.T) {
-	if *reliefPairs == 0 {
-		t.Skip("a measurement: run it with -relief-pairs 9")
-	}
-	c := newCluster(t, 3, nil)
-	start(t, c, c.Nodes...)
+func BenchmarkReliefCost(b *testing.B) {
+	c := newCluster(b, 3, nil)
+	start(b, c, c.Nodes...)
 	succeed := func(args ...string) string {
-		out, status := run(t, nil, args...)
+		out, status := run(b, nil, args...)
 		if status != 0 {
-			t.Fatalf("nodedb %s: %s", strings.Join(args, " "), out)
+			b.Fatalf("nodedb %s: %s", strings.Join(args, " "), out)
 		}
 		return out
 	}
@@ -47,22 +44,23 @@ func TestReliefCost(t *testing.T) {
 		var report struct{ Results []bench.Result }
 		out := succeed(args...)
 		if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Results) != 1 || report.Results[0].ServerCPU == 0 {
-			t.Fatalf("%v: %s", err, out)
+			b.Fatalf("%v: %s", err, out)
 		}
 		return report.Results[0].ServerCPU
 	}
 	for _, workload := range []string{"read", "insert"} {
 		cost(workload, true, false) // it creates and fills the table
 		var ratios []float64
-		for pair := range *reliefPairs {
+		for pair := range reliefPairs {
 			took := map[bool]float64{}
 			for _, relief := range []bool{pair%2 == 0, pair%2 != 0} {
 				took[relief] = cost(workload, relief, true)
 			}
 			ratios = append(ratios, took[true]/took[false])
-			t.Logf("%s: %.2f µs with relief, %.2f µs without", workload, took[true], took[false])
+			b.Logf("%s: %.2f µs with relief, %.2f µs without", workload, took[true], took[false])
 		}
 		slices.Sort(ratios)
-		t.Logf("%s: the median ratio is %.3f, from %.3f to %.3f", workload, ratios[len(ratios)/2], ratios[0], ratios[len(ratios)-1])
+		b.ReportMetric(ratios[len(ratios)/2], workload+"-cpu-ratio")
+		b.Logf("%s: the median ratio is %.3f, from %.3f to %.3f", workload, ratios[len(ratios)/2], ratios[0], ratios[len(ratios)-1])
 	}
 }

@@ -1,40 +1,35 @@
 package e2e
 
 import (
-	"flag"
 	"maps"
 	"os/exec"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/node/bench"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
-
-var idleGB = flag.Float64("idle-gb", 0, "TestIdleWithData: gigabytes of rows of 1 KB, on three replicas together (0: not run)")
 
 // What repair and purge take of nodes without requests. A day can't be waited for: so a quiet minute is measured with purge and without, and each of the two jobs
 // once, as if it came as often as it may. Figures are those of all three nodes together.
-func TestIdleWithData(t *testing.T) {
-	if *idleGB == 0 {
-		t.Skip("a measurement of about 15 minutes: -idle-gb 10")
-	}
+func BenchmarkIdleWithData(b *testing.B) {
 	const table = bench.DefaultKeyspace + ".usertable"
-	c := newCluster(t, 3, map[string]string{"commitlog-sync": "periodic", "anti-entropy-throttle": "0", "purge-interval": "5s", "purge": "off"})
+	c := newCluster(b, 3, map[string]string{"commitlog-sync": "periodic", "anti-entropy-throttle": "0", "purge-interval": "5s", "purge": "off"})
 	maps.Copy(c.Flags, notComparing)
-	start(t, c, c.Nodes...)
+	start(b, c, c.Nodes...)
 	command := func(args ...string) {
-		if out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v: %s", args, err, out)
+		if out, err := exec.CommandContext(b.Context(), binary, args...).CombinedOutput(); err != nil {
+			b.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}
 	cost := func(job func()) time.Duration {
-		before := cpuOf(t, c)
+		before := cpuOf(b, c)
 		job()
-		return cpuOf(t, c) - before
+		return cpuOf(b, c) - before
 	}
-	rows, first := int(*idleGB*1e6/3), c.Nodes[0]
+	rows, first := testscale.Count(500_000, 500_000, 10_000_000)/3, c.Nodes[0] // of 1 KB: 10 GB in all at the full scale
 	command("bench", first.Address, c.Nodes[1].Address, c.Nodes[2].Address, "--only", "insert1k", "--ops", itoa(rows), "--seconds", "3600", "--warm", "0", "--consistency", "ALL", "--quiet")
-	exec1(t, dial(t, first), "ALTER TABLE "+table+" WITH gc_grace_seconds = 0", "DELETE FROM "+table+" WHERE y_id = 'gone'")
+	exec1(b, dial(b, first), "ALTER TABLE "+table+" WITH gc_grace_seconds = 0", "DELETE FROM "+table+" WHERE y_id = 'gone'")
 	for _, n := range c.Nodes {
 		command("nodetool", "-h", n.Address, "compact")
 	}
@@ -42,15 +37,15 @@ func TestIdleWithData(t *testing.T) {
 	quietMinute := func() time.Duration { return cost(func() { pass(time.Minute) }) }
 	without := quietMinute()
 	if err := c.Stop(); err != nil {
-		t.Fatal(err)
+		b.Fatal(err)
 	}
 	c.Flags["purge"] = "on"
-	start(t, c, c.Nodes...)
+	start(b, c, c.Nodes...)
 	purge := cost(func() { // a count, and a round with its comparison and sweep
 		for _, n := range c.Nodes {
-			for until := deadline(t, 20*time.Minute); counterOf(t, n, "nodedb_purge_freed_bytes_total") == 0; pass(time.Second) {
+			for until := deadline(b, 20*time.Minute); counterOf(b, n, "nodedb_purge_freed_bytes_total") == 0; pass(time.Second) {
 				if until.Err() != nil {
-					t.Fatal("nothing is purged")
+					b.Fatal("nothing is purged")
 				}
 			}
 		}
@@ -58,9 +53,10 @@ func TestIdleWithData(t *testing.T) {
 	with := quietMinute()
 	// Rounds come eight times in the default grace of ten days. A table that nobody writes to is counted once more after each, and not between them.
 	share := max(0, with-without).Minutes() + repair.Hours()/(defaultTarget.Hours()*3/4) + purge.Hours()/30
-	t.Logf("%d rows a node; CPU: a quiet minute %v with purge and %v without, a comparison that reads all %v, a count and a round of purge %v: at most %.2f%% of a core a node, beside the %.2f%% "+
+	b.Logf("%d rows a node; CPU: a quiet minute %v with purge and %v without, a comparison that reads all %v, a count and a round of purge %v: at most %.2f%% of a core a node, beside the %.2f%% "+
 		"that it takes anyway", rows, with, without, repair, purge, 100*share/3, 100*without.Minutes()/3)
+	b.ReportMetric(100*(share+without.Minutes())/3, "%-of-a-core")
 	if (share+without.Minutes())/3 > 0.02 {
-		t.Error("more than 2% of a core, in all")
+		missedTarget(b, "more than 2%% of a core, in all")
 	}
 }

@@ -22,8 +22,10 @@ var (
 		"`FOLDER` with Cassandra's snapshots of random tables and its answers, for TestImportRandomSchemas")
 	corpusScript = flag.String("import-cassandra", "",
 		"`SCRIPT` that runs a Cassandra 5 at -import-source (start, stop, nodetool 1 …, data in $CASSANDRA_DIR/node1/data), to make a missing corpus")
-	corpusSchemas = flag.Int("import-schemas", 200, "random tables in a new corpus")
 )
+
+// corpusSchemas is the number of random tables in a new corpus.
+const corpusSchemas = 200
 
 const corpusKeyspace = "random"
 
@@ -206,7 +208,7 @@ func fillCassandra(t *testing.T) []*randomTable {
 	run(false, "DROP KEYSPACE IF EXISTS "+corpusKeyspace,
 		"CREATE KEYSPACE "+corpusKeyspace+" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
 	var tables []*randomTable
-	for seed := range uint64(*corpusSchemas) {
+	for seed := range uint64(corpusSchemas) {
 		tables = append(tables, newRandomTable(corpusKeyspace, seed, time.Now().UnixMicro()))
 		run(false, tables[seed].schema...)
 	}

@@ -1,16 +1,15 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
-)
 
-var importScale = flag.Bool("import-scale", false, "TestImportScale imports a partition of 1 GB, and 400,000 range deletions")
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+)
 
 type importCost struct {
 	wall, cpu time.Duration
@@ -32,9 +31,7 @@ func measureImport(t *testing.T, rows int, args ...string) importCost {
 
 // TestImportScale shows that memory does not grow with a partition, and time no faster than its rows and ranges.
 func TestImportScale(t *testing.T) {
-	if !*importScale {
-		t.Skip("needs -import-scale")
-	}
+	testscale.Require(t, testscale.Campaign)
 	t.Run("memory", func(t *testing.T) {
 		const rows = 1_000_000
 		dir, to := t.TempDir(), startCluster(t, 1).Nodes[0]

@@ -23,13 +23,14 @@ import (
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-var (
-	importSource = flag.String("import-source", "", "`ADDRESS` of a node of Cassandra's or ScyllaDB's that TestImport imports from; default: one of nodedb. It makes and drops the keyspace shop there")
-	importRows   = flag.Int("import-rows", 1500, "statements that write what TestImport imports")
-)
+var importSource = flag.String("import-source", "", "`ADDRESS` of a node of Cassandra's or ScyllaDB's that TestImport imports from; default: one of nodedb. It makes and drops the keyspace shop there")
+
+// importRows is how many statements write what TestImport imports.
+func importRows() int { return testscale.Count(300, 1500, 15_000) }
 
 var importSchema = []string{
 	"CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
@@ -158,7 +159,7 @@ func TestImport(t *testing.T) {
 	source, client := importFrom(t)
 	exec1(t, client, importSchema...)
 	exec1(t, client, "CREATE MATERIALIZED VIEW shop.by_c AS SELECT * FROM shop.keys WHERE k IS NOT NULL AND c > '' PRIMARY KEY (c, k) WITH CLUSTERING ORDER BY (k DESC)")
-	importChanges(t, client, 1, *importRows, 1)()
+	importChanges(t, client, 1, importRows(), 1)()
 	args := []string{source, cqlHost(target), "--only", "shop"}
 
 	stop := importChanges(t, client, 2, 100, 1)
@@ -171,11 +172,11 @@ func TestImport(t *testing.T) {
 		t.Error("the third run began anew")
 	}
 	stop()
-	importChanges(t, client, 3, *importRows/3, 1)()
+	importChanges(t, client, 3, importRows()/3, 1)()
 	if summary, status := importRun(t, nil, append(args, "--verify")...); status != 3 || summary["different"].(float64) == 0 {
 		t.Errorf("a verification of what has changed: status %d, %v", status, summary)
 	}
-	importFollow(t, func() { importChanges(t, client, 4, *importRows/3, 1)() }, append(args, "--counters", "--follow")...)
+	importFollow(t, func() { importChanges(t, client, 4, importRows()/3, 1)() }, append(args, "--counters", "--follow")...)
 	if summary, status := importRun(t, nil, append(args, "--verify")...); status != 0 || summary["rows"].(float64) < 100 {
 		t.Errorf("a verification of an import: status %d, %v", status, summary)
 	}

@@ -43,7 +43,7 @@ func verify(t *testing.T, c *localcluster.Cluster, w *localcluster.Workload) (lo
 }
 
 // allUp waits until a node sees every node up.
-func allUp(t *testing.T, ctx context.Context, n *localcluster.Node, count int) {
+func allUp(t testing.TB, ctx context.Context, n *localcluster.Node, count int) {
 	t.Helper()
 	err := n.Await(ctx, func(s node.Status) bool {
 		up := 0

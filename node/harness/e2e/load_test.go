@@ -27,7 +27,7 @@ func newLoadTable(t *testing.T, n *localcluster.Node, name string) string {
 	return "l." + name
 }
 
-func writeFile(t *testing.T, name string, content []byte) string {
+func writeFile(t testing.TB, name string, content []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(path, content, 0o600); err != nil {

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -21,9 +20,10 @@ import (
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
-var p99Seconds = flag.Int("p99-seconds", 0, "TestP99MatchesBench: seconds of load; 0 skips it. It needs the right to run chrt")
+// p99Seconds is the length of the load.
+const p99Seconds = 30
 
-func metricsPage(t *testing.T, n *localcluster.Node) string {
+func metricsPage(t testing.TB, n *localcluster.Node) string {
 	t.Helper()
 	response, err := http.Get(n.URL("/metrics"))
 	if err != nil {
@@ -144,11 +144,11 @@ func checkWithPromtool(t *testing.T, page, alerts, dashboard string) {
 }
 
 // benchP99 runs inserts against a host, and returns their number and the p99 that the client measured, in seconds.
-func benchP99(t *testing.T, host string) (count, p99 float64) {
+func benchP99(t testing.TB, host string) (count, p99 float64) {
 	t.Helper()
 	// A client on a machine of its own doesn't wait for the node's compactions. Real-time priority stands in for that.
 	out, err := exec.CommandContext(t.Context(), "chrt", "--fifo", "1",
-		binary, "bench", "--only", "insert", "--in-flight", "16", "--warm", "0", "--seconds", fmt.Sprint(*p99Seconds), "--json", "--quiet", host).Output()
+		binary, "bench", "--only", "insert", "--in-flight", "16", "--warm", "0", "--seconds", fmt.Sprint(p99Seconds), "--json", "--quiet", host).Output()
 	var report struct {
 		Results []struct {
 			Latency struct {
@@ -182,38 +182,39 @@ func writeP99(page string) (count, p99 float64) {
 	return 0, 0
 }
 
-// TestP99MatchesBench compares the p99 in /metrics with the client's for the same requests. The client also waits for
+// BenchmarkP99MatchesBench compares the p99 in /metrics with the client's for the same requests. The client also waits for
 // the network, whose share is at most the p99 of the same load on a server that does nothing.
-func TestP99MatchesBench(t *testing.T) {
-	if *p99Seconds == 0 {
-		t.Skip("needs -p99-seconds")
+func BenchmarkP99MatchesBench(b *testing.B) {
+	if out, err := exec.Command("chrt", "--fifo", "1", "true").CombinedOutput(); err != nil {
+		b.Skipf("requires chrt and the right to use it: %v: %s", err, out)
 	}
-	n := startCluster(t, 1).Nodes[0]
-	sent, client := benchP99(t, cqlHost(n))
-	counted, server := writeP99(metricsPage(t, n))
-	kill(t, n)
+	n := startCluster(b, 1).Nodes[0]
+	sent, client := benchP99(b, cqlHost(n))
+	counted, server := writeP99(metricsPage(b, n))
+	kill(b, n)
 
-	null := exec.CommandContext(t.Context(), binary, "bench", "null", "--listen", n.CQL())
+	null := exec.CommandContext(b.Context(), binary, "bench", "null", "--listen", n.CQL())
 	if err := null.Start(); err != nil {
-		t.Fatal(err)
+		b.Fatal(err)
 	}
-	t.Cleanup(func() { _ = null.Wait() }) // the test's context has ended it
-	eventually(t, func() string {
+	b.Cleanup(func() { _ = null.Wait() }) // the test's context has ended it
+	eventually(b, func() string {
 		c, err := net.Dial("tcp", n.CQL())
 		if err != nil {
 			return err.Error()
 		}
 		return not(c.Close() == nil, "a closed connection")
 	})
-	_, network := benchP99(t, n.CQL())
+	_, network := benchP99(b, n.CQL())
 
-	t.Logf("p99: %.0f µs in /metrics (%.0f writes), %.0f µs at the client (%.0f writes), %.0f µs for the network",
+	b.Logf("p99: %.0f µs in /metrics (%.0f writes), %.0f µs at the client (%.0f writes), %.0f µs for the network",
 		server*1e6, counted, client*1e6, sent, network*1e6)
+	b.ReportMetric(server/client, "p99-ratio")
 	if counted < sent || counted > 1.01*sent {
-		t.Error("the node and the client did not measure the same writes")
+		b.Error("the node and the client did not measure the same writes")
 	}
 	if server > 1.1*client || server < 0.9*(client-network) {
-		t.Error("the two differ by more than 10%")
+		missedTarget(b, "the two differ by more than 10%%")
 	}
 }
 

@@ -15,13 +15,16 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var (
-	migrationCount = flag.Int("migrations", 40, "TestGeneratedMigrations: how many")
-	migrationSeed  = flag.Uint64("migration-seed", 1, "TestGeneratedMigrations: the seed of the first")
-	migrationPeer  = flag.String("postgres", "", "TestGeneratedMigrations: how to connect to a real PostgreSQL, such as 'host=127.0.0.1 user=postgres'")
+	migrationSeed = flag.Uint64("migration-seed", 1, "TestGeneratedMigrations: the seed of the first")
+	migrationPeer = flag.String("postgres", "", "TestGeneratedMigrations: how to connect to a real PostgreSQL, such as 'host=127.0.0.1 user=postgres'")
 )
+
+// migrationCount is how many migrations TestGeneratedMigrations runs.
+func migrationCount() int { return testscale.Count(40, 40, 2000) }
 
 // TestGeneratedMigrations runs random transactions of DDL and DML that commit, fail, are rolled back, lose their client
 // or lose their node. One that has not committed must leave every table, column and row. One that has must leave what
@@ -30,13 +33,13 @@ func TestGeneratedMigrations(t *testing.T) {
 	c := newCluster(t, 1, map[string]string{"postgres-port": "5432", "auto-snapshot": "false"})
 	start(t, c, c.Nodes...)
 	r := migrationRun{t: t, cluster: c, outcomes: map[string]int{}}
-	for i := range uint64(*migrationCount) {
+	for i := range uint64(migrationCount()) {
 		r.run(*migrationSeed + i)
 	}
 	for _, outcome := range slices.Sorted(maps.Keys(r.outcomes)) {
 		t.Logf("%5d %s", r.outcomes[outcome], outcome)
 	}
-	if *migrationCount >= 40 && (r.outcomes["committed"] == 0 || r.outcomes["killed"] == 0) {
+	if r.outcomes["committed"] == 0 || r.outcomes["killed"] == 0 {
 		t.Error("no migration has committed, or none was killed")
 	}
 }

@@ -31,7 +31,7 @@ func s3Clients() client {
 func s3URL(n *localcluster.Node) string { return "http://" + n.IP + ":" + clientsS3Port }
 
 // sendS3 sends a request without a signature, and copies the response's body.
-func sendS3(t *testing.T, method, url string, body io.Reader, size int64, into io.Writer) {
+func sendS3(t testing.TB, method, url string, body io.Reader, size int64, into io.Writer) {
 	r, err := http.NewRequestWithContext(t.Context(), method, url, body)
 	if err != nil {
 		t.Error(err)

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"flag"
 	"slices"
 	"strings"
 	"testing"
@@ -9,8 +8,6 @@ import (
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
-
-var allByPorts = flag.Bool("all-by-ports", false, "with 127.0.0.1 alone, also run the tests that are not listed in runByPorts")
 
 // runByPorts lists the cluster tests that pass with all nodes on 127.0.0.1. The others take a node's Address for an IP
 // address with the default ports, or have not been tried, and are skipped on a machine with only that address.
@@ -27,11 +24,11 @@ var runByPorts = strings.Fields(`
 `)
 
 // ownPorts returns the ports of a new cluster: the defaults, unless all clusters share 127.0.0.1.
-func ownPorts(t *testing.T) map[string]int {
+func ownPorts(t testing.TB) map[string]int {
 	if !loopback.Alone() {
 		return nil
 	}
-	if test, _, _ := strings.Cut(t.Name(), "/"); !*allByPorts && !slices.Contains(runByPorts, test) {
+	if test, _, _ := strings.Cut(t.Name(), "/"); !slices.Contains(runByPorts, test) {
 		loopback.Require(t)
 	}
 	const quarter = loopback.BlockSize / 4 // the most nodes

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,7 +15,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-var orderedPairs = flag.Int("ordered-pairs", 0, "pairs of measurements in TestOrderedCost; 0: skip it")
+// orderedPairs is the number of pairs of measurements.
+const orderedPairs = 5
 
 const (
 	costRows     = 60_000
@@ -24,20 +24,17 @@ const (
 	scannedKeys  = 100
 )
 
-// TestOrderedCost compares the nodes' CPU time for an ordered table with that for a hashed one, and its scans with slices
+// BenchmarkOrderedCost compares the nodes' CPU time for an ordered table with that for a hashed one, and its scans with slices
 // of one partition. All requests are prepared, and at QUORUM.
-func TestOrderedCost(t *testing.T) {
-	if *orderedPairs == 0 {
-		t.Skip("a measurement: run it with -ordered-pairs 7")
-	}
+func BenchmarkOrderedCost(b *testing.B) {
 	for _, nodes := range []int{3, 6} {
-		t.Run(fmt.Sprint(nodes), func(t *testing.T) { measureOrdered(t, startCluster(t, nodes)) })
+		b.Run(fmt.Sprint(nodes), func(b *testing.B) { measureOrdered(b, startCluster(b, nodes)) })
 	}
 }
 
 // costRunner sends statements that have a key as their first value. A second value is the end of a scan from that key.
 type costRunner struct {
-	t       *testing.T
+	b       *testing.B
 	c       *localcluster.Cluster
 	clients []*wire.Client
 }
@@ -45,11 +42,11 @@ type costRunner struct {
 // run sends a statement for count keys all over the table, and returns the nodes' CPU time for each.
 func (r *costRunner) run(statement string, count, wantRows int) time.Duration {
 	var all errgroup.Group
-	markers, before := strings.Count(statement, "?"), cpuOf(r.t, r.c)
+	markers, before := strings.Count(statement, "?"), cpuOf(r.b, r.c)
 	for lane := range costInFlight {
 		all.Go(func() error {
 			client := r.clients[lane%len(r.clients)]
-			prepared, err := client.Prepare(r.t.Context(), statement)
+			prepared, err := client.Prepare(r.b.Context(), statement)
 			for i := lane; i < count && err == nil; i += costInFlight {
 				k := int64(i * 7919 % costRows)
 				if wantRows == scannedKeys {
@@ -58,7 +55,7 @@ func (r *costRunner) run(statement string, count, wantRows int) time.Duration {
 				values := [][]byte{types.AppendInt64(nil, k), types.AppendInt64(nil, k+scannedKeys)}
 				params := &wire.Params{Consistency: uint16(consistency.Quorum), Values: values[:markers]}
 				var result *wire.Result
-				result, err = client.Execute(r.t.Context(), prepared, params)
+				result, err = client.Execute(r.b.Context(), prepared, params)
 				rows := 0
 				for err == nil && wantRows > 0 && result.Next() {
 					rows++
@@ -71,16 +68,16 @@ func (r *costRunner) run(statement string, count, wantRows int) time.Duration {
 		})
 	}
 	if err := all.Wait(); err != nil {
-		r.t.Fatalf("%s: %v", statement, err)
+		r.b.Fatalf("%s: %v", statement, err)
 	}
-	return (cpuOf(r.t, r.c) - before) / time.Duration(count)
+	return (cpuOf(r.b, r.c) - before) / time.Duration(count)
 }
 
 // compare logs the median ratio of the CPU times of two statements, which take turns at being first.
 func (r *costRunner) compare(name, ordered, other string, count, wantRows int) {
 	var ratios []float64
 	took := map[string]time.Duration{}
-	for pair := range *orderedPairs {
+	for pair := range orderedPairs {
 		turns := []string{ordered, other}
 		for _, statement := range []string{turns[pair%2], turns[1-pair%2]} {
 			took[statement] = r.run(statement, count, wantRows)
@@ -88,20 +85,21 @@ func (r *costRunner) compare(name, ordered, other string, count, wantRows int) {
 		ratios = append(ratios, float64(took[ordered])/float64(took[other]))
 	}
 	slices.Sort(ratios)
-	r.t.Logf("%s: the median ratio is %.2f, from %.2f to %.2f; the last pair took %v and %v", name, ratios[len(ratios)/2],
+	r.b.ReportMetric(ratios[len(ratios)/2], name+"-cpu-ratio")
+	r.b.Logf("%s: the median ratio is %.2f, from %.2f to %.2f; the last pair took %v and %v", name, ratios[len(ratios)/2],
 		ratios[0], ratios[len(ratios)-1], took[ordered], took[other])
 }
 
-func measureOrdered(t *testing.T, c *localcluster.Cluster) {
-	r := &costRunner{t: t, c: c}
+func measureOrdered(b *testing.B, c *localcluster.Cluster) {
+	r := &costRunner{b: b, c: c}
 	for _, n := range c.Nodes {
-		r.clients = append(r.clients, dial(t, n))
+		r.clients = append(r.clients, dial(b, n))
 	}
 	var cuts []string
 	for k := costRows / 24; k < costRows; k += costRows / 24 {
 		cuts = append(cuts, fmt.Sprintf("(%d)", k))
 	}
-	exec1(t, r.clients[0], "CREATE KEYSPACE cost"+simpleRF3, "CREATE TABLE cost.hashed (p int, k bigint PRIMARY KEY, v text)",
+	exec1(b, r.clients[0], "CREATE KEYSPACE cost"+simpleRF3, "CREATE TABLE cost.hashed (p int, k bigint PRIMARY KEY, v text)",
 		"CREATE TABLE cost.ordered (p int, k bigint PRIMARY KEY, v text) WITH ordered = true",
 		"CREATE TABLE cost.sliced (p int, k bigint, v text, PRIMARY KEY (p, k))",
 		"ALTER TABLE cost.ordered SPLIT AT VALUES "+strings.Join(cuts, ", "))
@@ -113,8 +111,8 @@ func measureOrdered(t *testing.T, c *localcluster.Cluster) {
 	}
 	for _, n := range c.Nodes {
 		for _, verb := range []string{"flush", "compact"} {
-			if out, status := run(t, nil, "nodetool", "-h", n.Address, verb); status != 0 {
-				t.Fatal(out)
+			if out, status := run(b, nil, "nodetool", "-h", n.Address, verb); status != 0 {
+				b.Fatal(out)
 			}
 		}
 	}

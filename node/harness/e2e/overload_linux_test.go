@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // flooded is what came of requests.
@@ -47,7 +48,7 @@ const floodLasts, floodPairs = 10 * time.Second, 3
 const floodRun = 32
 
 // flood sends a statement with a random key at a rate, whatever is answered; at a rate below 0 it keeps so many in flight.
-func flood(t *testing.T, clients []*wire.Client, st *wire.Prepared, rate int, more ...[]byte) *flooded {
+func flood(t testing.TB, clients []*wire.Client, st *wire.Prepared, rate int, more ...[]byte) *flooded {
 	var all sync.WaitGroup
 	f, begun, room := &flooded{}, time.Now(), make(chan struct{}, max(0, -rate))
 	for i := 0; time.Since(begun) < floodLasts; i++ {
@@ -84,7 +85,7 @@ func flood(t *testing.T, clients []*wire.Client, st *wire.Prepared, rate int, mo
 	return f
 }
 
-func peakMiB(t *testing.T, n *localcluster.Node) (size int) {
+func peakMiB(t testing.TB, n *localcluster.Node) (size int) {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
 	_, rest, _ := strings.Cut(string(status), "VmHWM:")
 	if _, err := fmt.Sscan(rest, &size); err != nil {
@@ -95,7 +96,7 @@ func peakMiB(t *testing.T, n *localcluster.Node) (size int) {
 
 // TestRow31Overload offers a node that is told of 512 MB ten times what it takes: reads that cost it much more than the client beside it, then writes to a slow disk.
 func TestRow31Overload(t *testing.T) {
-	campaignOnly(t, 2*time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	t.Setenv("GOMEMLIMIT", "512MiB")
 	began := begins()
 	overload := func(n *localcluster.Node, cql string, saturating int, more ...[]byte) string {
@@ -129,20 +130,20 @@ func startOnSlowDisk(t *testing.T, by time.Duration) *localcluster.Node {
 	return c.Nodes[0]
 }
 
-// TestOverloadPeer prints what the same reads do to Cassandra, once it is warm. Some time after a flood it answers on a stream that was not asked on, which ends
+// BenchmarkOverloadPeer prints what the same reads do to Cassandra, once it is warm. Some time after a flood it answers on a stream that was not asked on, which ends
 // the connection: what still waits counts as failed, and each pair gets new connections.
-func TestOverloadPeer(t *testing.T) {
+func BenchmarkOverloadPeer(b *testing.B) {
 	if *peer == "" {
-		t.Skip("run it with -peer ADDRESS")
+		b.Skip("run it with -peer ADDRESS")
 	}
-	connect := func() *wire.Client { return dialApp(t, *peer) }
-	clients := toFlood(t, connect)
+	connect := func() *wire.Client { return dialApp(b, *peer) }
+	clients := toFlood(b, connect)
 	for range 3 {
-		flood(t, clients, prepare(t, clients[0], costlyRead), -64)
+		flood(b, clients, prepare(b, clients[0], costlyRead), -64)
 	}
-	reads, _ := tenfold(t, func() []*wire.Client { return floodClients(connect) }, costlyRead, 64)
-	t.Log("reads:", reads)
-	exec1(t, clients[0], "DROP KEYSPACE nodedb_flood")
+	reads, _ := tenfold(b, func() []*wire.Client { return floodClients(connect) }, costlyRead, 64)
+	b.Log("reads:", reads)
+	exec1(b, clients[0], "DROP KEYSPACE nodedb_flood")
 }
 
 const costlyRead = "SELECT c FROM nodedb_flood.t WHERE k = 0 AND v = ? ALLOW FILTERING"
@@ -156,7 +157,7 @@ func floodClients(connect func() *wire.Client) []*wire.Client {
 }
 
 // toFlood makes the connections, and the table.
-func toFlood(t *testing.T, connect func() *wire.Client) []*wire.Client {
+func toFlood(t testing.TB, connect func() *wire.Client) []*wire.Client {
 	clients := floodClients(connect)
 	exec1(t, clients[0], "CREATE KEYSPACE nodedb_flood"+strings.Replace(simpleRF3, "3", "1", 1), "CREATE TABLE nodedb_flood.t (k int, c int, v int, b blob, PRIMARY KEY (k, c))")
 	for part := range 30 {
@@ -169,7 +170,7 @@ func toFlood(t *testing.T, connect func() *wire.Client) []*wire.Client {
 	return clients
 }
 
-func prepare(t *testing.T, c *wire.Client, cql string) *wire.Prepared {
+func prepare(t testing.TB, c *wire.Client, cql string) *wire.Prepared {
 	st, err := c.Prepare(deadline(t, wait), cql)
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +180,7 @@ func prepare(t *testing.T, c *wire.Client, cql string) *wire.Prepared {
 
 // tenfold finds the peak with so many in flight, then offers ten times that; the first client asks for little meanwhile. The machine's speed changes by a fifth
 // from one flood to the next, so the goodput that counts is the median of some such pairs. All else holds for each.
-func tenfold(t *testing.T, connections func() []*wire.Client, cql string, saturating int, more ...[]byte) (figures string, held bool) {
+func tenfold(t testing.TB, connections func() []*wire.Client, cql string, saturating int, more ...[]byte) (figures string, held bool) {
 	var goodput [floodPairs]int
 	var peak, refused, failed, unsent, modestRefused int
 	var slowest time.Duration

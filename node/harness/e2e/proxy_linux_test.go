@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // proxy carries the connections from one node to another's storage port, and can make them slow. The firewall sends them to it unasked; it goes on from an
@@ -129,7 +130,7 @@ func (p *proxy) carry(from, to net.Conn) {
 // TestRow13Delay lets everything between one node and the others take 300 ms longer each way, by proxies on its connections, in both directions. Requests
 // through the others don't wait for it, and nothing is lost. (Loss, duplicates and reordering are the simulation's.)
 func TestRow13Delay(t *testing.T) {
-	campaignOnly(t, time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	t.Parallel()
 	if !isolated(t) {
 		return

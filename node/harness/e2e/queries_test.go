@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-func answerAt[T any](t *testing.T, n *localcluster.Node, path string) (answer T) {
+func answerAt[T any](t testing.TB, n *localcluster.Node, path string) (answer T) {
 	t.Helper()
 	if err := n.GetJSON(deadline(t, wait), path, &answer); err != nil {
 		t.Fatal(err)

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -22,15 +21,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-var (
-	repairLoadRows = flag.Int("repair-load", 0, "TestRepairUnderLoad: rows of the table (0: not run)")
-	repairLoadRate = flag.Int("repair-load-rate", 1000, "TestRepairUnderLoad: requests a second, on all nodes together")
-	repairLoadLong = flag.Duration("repair-load-for", 30*time.Second, "TestRepairUnderLoad: how long each half of a pair is measured")
-	repairTarget   = flag.Duration("repair-load-target", 30*time.Second, "TestRepairUnderLoad: anti_entropy_target of the halves that compare; with 24h, the default, so is the grace")
-	repairPairs    = flag.Int("repair-load-pairs", 5, "TestRepairUnderLoad: pairs, whose ratios' median counts")
-)
-
 const (
+	repairLoadRows = 300_000
+	repairLoadRate = 1000             // requests a second, on all nodes together
+	repairLoadLong = 30 * time.Second // of each half of a pair
+	repairPairs    = 5
+
 	// mostComparisonCosts is what the p99 of requests may rise to while replicas are compared.
 	mostComparisonCosts = 1.1
 	// warmUp is how long the load runs before it is measured, on nodes that were just started.
@@ -54,60 +50,61 @@ func purging(setting map[string]string, purge string) map[string]string {
 
 // comparing is what the others start theirs with. At the default target a node with a gigabyte compares half a megabyte in half a minute;
 // but each was just started, and so has all its ranges compared once, after the grace, while requests are measured. At 30 s they are compared 2,880 times as often.
-func comparing() map[string]string {
-	if *repairTarget >= defaultTarget {
-		return map[string]string{"anti-entropy-target": repairTarget.String(), "anti-entropy-grace": defaultGrace.String()}
+func comparing(target time.Duration) map[string]string {
+	if target >= defaultTarget {
+		return map[string]string{"anti-entropy-target": target.String(), "anti-entropy-grace": defaultGrace.String()}
 	}
-	return map[string]string{"anti-entropy-target": repairTarget.String(), "anti-entropy-grace": "1s"}
+	return map[string]string{"anti-entropy-target": target.String(), "anti-entropy-grace": "1s"}
 }
 
 // Three nodes, reads and writes of random rows at QUORUM and at a fixed rate: the p99 while replicas are compared and deleted rows purged against the p99 while they are not, in
 // pairs that take turns in which half comes first. A latency counts from when its request was due.
-//
-//	go test ./node/harness/e2e -timeout 0 -run TestRepairUnderLoad -repair-load 300000 -v
-//	go test ./node/harness/e2e -timeout 0 -run TestRepairUnderLoad -repair-load 300000 -repair-load-target 24h -v
-func TestRepairUnderLoad(t *testing.T) {
-	if *repairLoadRows == 0 {
-		t.Skip("a measurement of about 8 minutes: -repair-load 300000")
+func BenchmarkRepairUnderLoad(b *testing.B) {
+	for _, target := range []time.Duration{30 * time.Second, defaultTarget} {
+		b.Run(target.String(), func(b *testing.B) { repairUnderLoad(b, target) })
 	}
-	c := newCluster(t, 3, map[string]string{"commitlog-sync": "periodic"})
+}
+
+func repairUnderLoad(b *testing.B, target time.Duration) {
+	c := newCluster(b, 3, map[string]string{"commitlog-sync": "periodic"})
 	maps.Copy(c.Flags, notComparing)
-	start(t, c, c.Nodes...)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v text) WITH gc_grace_seconds = 0")
+	start(b, c, c.Nodes...)
+	exec1(b, dial(b, c.Nodes[0]), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v text) WITH gc_grace_seconds = 0")
 	var csv strings.Builder
 	csv.WriteString("k,v\n")
-	for n := range *repairLoadRows {
+	for n := range repairLoadRows {
 		fmt.Fprintf(&csv, "%d,%s\n", n, loadedValue)
 	}
-	loadRows(t, c.Nodes[0], "big.t", csv.String())
+	loadRows(b, c.Nodes[0], "big.t", csv.String())
 	var ratios []float64
 	freed := 0.0
-	for pair := range *repairPairs {
+	for pair := range repairPairs {
 		var on, off half
 		if pair%2 == 0 {
-			on, off = measureHalf(t, c, purging(comparing(), "on")), measureHalf(t, c, purging(notComparing, "off"))
+			on, off = measureHalf(b, c, purging(comparing(target), "on")), measureHalf(b, c, purging(notComparing, "off"))
 		} else {
-			off, on = measureHalf(t, c, purging(notComparing, "off")), measureHalf(t, c, purging(comparing(), "on"))
+			off, on = measureHalf(b, c, purging(notComparing, "off")), measureHalf(b, c, purging(comparing(target), "on"))
 		}
 		ratio := float64(on.p99()) / float64(off.p99())
 		ratios, freed = append(ratios, ratio), freed+on.freed
-		t.Logf("pair %d: p99 %.2f ms comparing, %.2f ms not: %.2fx; p50 %.2f and %.2f ms; CPU %.2f and %.2f cores; "+
+		b.Logf("pair %d: p99 %.2f ms comparing, %.2f ms not: %.2fx; p50 %.2f and %.2f ms; CPU %.2f and %.2f cores; "+
 			"%.1f%% and %.1f%% of the machine stolen by its host; %d requests, %d failed; %d comparisons of a range read %.1f MiB/s where they were driven",
 			pair+1, ms(on.p99()), ms(off.p99()), ratio, ms(on.at(0.5)), ms(off.at(0.5)), on.cores, off.cores, on.stolen, off.stolen,
 			len(on.latencies)+len(off.latencies), on.failed+off.failed, int(on.sessions), on.scanned/repairLoadLong.Seconds()/(1<<20))
 		if on.sessions == 0 || off.sessions != 0 {
-			t.Errorf("%d comparisons where there should be some, %d where there should be none", int(on.sessions), int(off.sessions))
+			b.Errorf("%d comparisons where there should be some, %d where there should be none", int(on.sessions), int(off.sessions))
 		}
 	}
-	if t.Logf("%.0f bytes were purged", freed); freed == 0 {
-		t.Error("no half has purged")
+	if b.Logf("%.0f bytes were purged", freed); freed == 0 {
+		b.Error("no half has purged")
 	}
 	slices.Sort(ratios)
 	median := ratios[len(ratios)/2]
-	t.Logf("median of %d pairs: %.2fx, at most %.1fx is wanted; %d rows, %d requests/s, compared every %s", len(ratios), median, mostComparisonCosts, *repairLoadRows,
-		*repairLoadRate, *repairTarget)
+	b.Logf("median of %d pairs: %.2fx, at most %.1fx is wanted; %d rows, %d requests/s, compared every %s", len(ratios), median, mostComparisonCosts, repairLoadRows,
+		repairLoadRate, target)
+	b.ReportMetric(median, "p99-ratio")
 	if median > mostComparisonCosts {
-		t.Errorf("comparing replicas costs requests too much: %.2f", ratios)
+		missedTarget(b, "comparing replicas costs requests too much: %.2f", ratios)
 	}
 }
 
@@ -131,14 +128,14 @@ func (h *half) at(share float64) time.Duration {
 func (h *half) p99() time.Duration { return h.at(0.99) }
 
 // measureHalf starts the nodes anew with a setting and measures requests.
-func measureHalf(t *testing.T, c *localcluster.Cluster, setting map[string]string) (h half) {
+func measureHalf(t testing.TB, c *localcluster.Cluster, setting map[string]string) (h half) {
 	t.Helper()
 	if err := c.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	maps.Copy(c.Flags, setting)
 	start(t, c, c.Nodes...)
-	l := newSteadyLoad(t, c.Nodes, "big.t", *repairLoadRows, *repairLoadRate)
+	l := newSteadyLoad(t, c.Nodes, "big.t", repairLoadRows, repairLoadRate)
 	defer l.close()
 	for range 1000 {
 		exec1(t, l.clients[0], fmt.Sprintf("DELETE FROM big.t WHERE k = %d", rand.IntN(l.rows)))
@@ -146,7 +143,7 @@ func measureHalf(t *testing.T, c *localcluster.Cluster, setting map[string]strin
 	l.run(warmUp)
 	cpu, sessions, scanned := cpuOf(t, c), counter(t, c, "nodedb_anti_entropy_sessions_total"), counter(t, c, "nodedb_anti_entropy_scanned_bytes_total")
 	stolen, all := stolenTicks(t)
-	h.latencies, h.failed = l.run(*repairLoadLong)
+	h.latencies, h.failed = l.run(repairLoadLong)
 	stolenNow, allNow := stolenTicks(t)
 	h.stolen = 100 * float64(stolenNow-stolen) / float64(max(1, allNow-all))
 	h.cores = (cpuOf(t, c) - cpu).Seconds() / repairLoadLong.Seconds()
@@ -160,7 +157,7 @@ func measureHalf(t *testing.T, c *localcluster.Cluster, setting map[string]strin
 }
 
 // stolenTicks is how much time the machine had since it started, and how much of it the host gave to others, in ticks.
-func stolenTicks(t *testing.T) (stolen, all int64) {
+func stolenTicks(t testing.TB) (stolen, all int64) {
 	t.Helper()
 	raw, err := os.ReadFile("/proc/stat")
 	if err != nil {
@@ -180,7 +177,7 @@ func stolenTicks(t *testing.T) (stolen, all int64) {
 }
 
 // counter sums a metric without labels over all nodes.
-func counter(t *testing.T, c *localcluster.Cluster, name string) (sum float64) {
+func counter(t testing.TB, c *localcluster.Cluster, name string) (sum float64) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		sum += counterOf(t, n, name)
@@ -189,7 +186,7 @@ func counter(t *testing.T, c *localcluster.Cluster, name string) (sum float64) {
 }
 
 // counterOf is a node's metric without labels.
-func counterOf(t *testing.T, n *localcluster.Node, name string) float64 {
+func counterOf(t testing.TB, n *localcluster.Node, name string) float64 {
 	t.Helper()
 	r, err := http.Get(n.URL("/metrics"))
 	if err != nil {
@@ -217,7 +214,7 @@ type steadyLoad struct {
 }
 
 // newSteadyLoad is for a table (k bigint PRIMARY KEY, v text) of so many rows.
-func newSteadyLoad(t *testing.T, nodes []*localcluster.Node, table string, rows, rate int) *steadyLoad {
+func newSteadyLoad(t testing.TB, nodes []*localcluster.Node, table string, rows, rate int) *steadyLoad {
 	t.Helper()
 	l := &steadyLoad{rows: rows, rate: rate}
 	prepare := func(client *wire.Client, text string) []byte {

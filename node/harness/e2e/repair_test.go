@@ -15,7 +15,7 @@ import (
 )
 
 // repairRun runs `nodedb repair` without a terminal.
-func repairRun(t *testing.T, args ...string) (stdout, stderr string, status int) {
+func repairRun(t testing.TB, args ...string) (stdout, stderr string, status int) {
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, 2*wait), binary, append([]string{"repair"}, args...)...)
 	var out, errs bytes.Buffer

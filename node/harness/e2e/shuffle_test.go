@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,9 +9,11 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-var shuffleKills = flag.Int("shuffle-kills", 2, "TestNodeKilledInShuffle: queries whose shuffle a kill has to interrupt")
+// shuffleKills is how many queries a kill has to interrupt in their shuffle.
+func shuffleKills() int { return testscale.Count(2, 2, 50) }
 
 const shuffledRows = 40_000
 
@@ -62,8 +63,8 @@ func TestNodeKilledInShuffle(t *testing.T) {
 	checkAllNodesWork(t, c)
 
 	inside, kills := 0, 0
-	for ; inside < *shuffleKills; kills++ {
-		if kills == 2**shuffleKills+10 {
+	for ; inside < shuffleKills(); kills++ {
+		if kills == 2*shuffleKills()+10 {
 			t.Fatalf("only %d of %d kills fell inside a shuffle", inside, kills)
 		}
 		n, victim := kills%len(shufflingQueries), c.Nodes[1+kills%2]

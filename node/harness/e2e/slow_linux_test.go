@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // noise is what a p99 may be whatever it was before: less says nothing on a machine with other work.
@@ -55,12 +56,12 @@ func besides(t *testing.T, row int, delay, lasts time.Duration, most float64) {
 // TestRow6DiskStalls: one node's disk syncs nothing for a minute. Ten seconds later requests through the others are as fast as before, within a factor of
 // two.
 func TestRow6DiskStalls(t *testing.T) {
-	campaignOnly(t, 2*time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	besides(t, 6, time.Minute, time.Minute+settle, 2)
 }
 
 // TestRow15SlowDisk: one node's syncs take 300 ms longer.
 func TestRow15SlowDisk(t *testing.T) {
-	campaignOnly(t, time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	besides(t, 15, 300*time.Millisecond, 2*settle, 3)
 }

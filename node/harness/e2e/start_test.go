@@ -19,7 +19,7 @@ import (
 )
 
 // run runs nodedb to its end and gives what it printed and its exit status.
-func run(t *testing.T, env []string, args ...string) (output string, status int) {
+func run(t testing.TB, env []string, args ...string) (output string, status int) {
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, time.Minute), binary, args...)
 	cmd.Env = append(os.Environ(), env...)

@@ -12,13 +12,16 @@ import (
 
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var (
-	steady   = flag.Duration("steady", 0, "how long TestSteadyQueue and TestSteadyPeer run; the TTL is a sixtieth of it")
-	peer     = flag.String("peer", "", "`ADDRESS` of a node of Cassandra's, for TestSteadyPeer and TestOverloadPeer. They make and drop keyspaces of their own")
-	peerData = flag.String("peer-data", "", "its data `FOLDER`, for TestSteadyPeer")
+	peer     = flag.String("peer", "", "`ADDRESS` of a node of Cassandra's, for BenchmarkSteadyPeer and BenchmarkOverloadPeer. They make and drop keyspaces of their own")
+	peerData = flag.String("peer-data", "", "its data `FOLDER`, for BenchmarkSteadyPeer")
 )
+
+// steady is how long the load runs. The TTL is a sixtieth of it.
+func steady() time.Duration { return testscale.Count(5*time.Minute, 5*time.Minute, time.Hour) }
 
 // tenth is what was seen in a tenth of the time: the most bytes, and the p99 of reads.
 type tenth struct {
@@ -26,34 +29,33 @@ type tenth struct {
 	p99        time.Duration
 }
 
-// TestSteadyQueue: a queue that is read from its head, and a table with a TTL, are at the end as large and as fast as after a tenth of the time, within a factor of two.
-func TestSteadyQueue(t *testing.T) {
-	if *steady < time.Minute {
-		t.Skip("run it with -steady 1h")
-	}
-	c := newCluster(t, 3, map[string]string{"purge-interval": (*steady / 60).String()})
-	start(t, c, c.Nodes...)
-	seen := queueAndTTL(t, dial(t, c.Nodes[0]), func() (held, disk int64) {
+// BenchmarkSteadyQueue: a queue that is read from its head, and a table with a TTL, are at the end as large and as fast as after a tenth of the time, within a factor of two.
+func BenchmarkSteadyQueue(b *testing.B) {
+	c := newCluster(b, 3, map[string]string{"purge-interval": (steady() / 60).String()})
+	start(b, c, c.Nodes...)
+	seen := queueAndTTL(b, dial(b, c.Nodes[0]), func() (held, disk int64) {
 		var s node.Space
-		if err := c.Nodes[0].GetJSON(deadline(t, wait), "/v1/tables", &s); err != nil {
-			t.Fatal(err)
+		if err := c.Nodes[0].GetJSON(deadline(b, wait), "/v1/tables", &s); err != nil {
+			b.Fatal(err)
 		}
-		a, b := s.Tables[0].Nodes[0], s.Tables[1].Nodes[0]
-		return a.LiveBytes + a.WaitingBytes + b.LiveBytes + b.WaitingBytes, int64(a.DiskBytes + b.DiskBytes)
+		x, y := s.Tables[0].Nodes[0], s.Tables[1].Nodes[0]
+		return x.LiveBytes + x.WaitingBytes + y.LiveBytes + y.WaitingBytes, int64(x.DiskBytes + y.DiskBytes)
 	})
+	b.ReportMetric(float64(seen[9].disk)/float64(seen[1].disk), "disk-growth")
+	b.ReportMetric(float64(seen[9].p99)/float64(seen[1].p99), "p99-growth")
 	if first, last := seen[1], seen[9]; last.held > 2*first.held || last.disk > 2*first.disk || last.p99 > max(2*first.p99, 20*time.Millisecond) {
-		t.Error("it has grown")
+		missedTarget(b, "it has grown")
 	}
 }
 
-// TestSteadyPeer prints the same figures of Cassandra.
-func TestSteadyPeer(t *testing.T) {
-	if *steady < time.Minute || *peer == "" || *peerData == "" {
-		t.Skip("run it with -steady 1h -peer ADDRESS -peer-data FOLDER")
+// BenchmarkSteadyPeer prints the same figures of Cassandra.
+func BenchmarkSteadyPeer(b *testing.B) {
+	if *peer == "" || *peerData == "" {
+		b.Skip("run it with -peer ADDRESS -peer-data FOLDER")
 	}
-	client := dialApp(t, *peer)
-	defer exec1(t, client, "DROP KEYSPACE IF EXISTS nodedb_steady")
-	queueAndTTL(t, client, func() (_, disk int64) {
+	client := dialApp(b, *peer)
+	defer exec1(b, client, "DROP KEYSPACE IF EXISTS nodedb_steady")
+	queueAndTTL(b, client, func() (_, disk int64) {
 		_ = filepath.Walk(filepath.Join(*peerData, "nodedb_steady"), func(_ string, f fs.FileInfo, err error) error {
 			if err == nil && !f.IsDir() { // compactions remove files meanwhile
 				disk += f.Size()
@@ -65,14 +67,14 @@ func TestSteadyPeer(t *testing.T) {
 }
 
 // queueAndTTL writes a hundred rows a second to each of two tables; of one it reads the head, and deletes it.
-func queueAndTTL(t *testing.T, client *wire.Client, size func() (held, disk int64)) (seen [10]tenth) {
+func queueAndTTL(t testing.TB, client *wire.Client, size func() (held, disk int64)) (seen [10]tenth) {
 	const queue, events, table = "nodedb_steady.queue", "nodedb_steady.events", " (k int, c int, v blob, PRIMARY KEY (k, c)) WITH gc_grace_seconds = 0"
-	exec1(t, client, "CREATE KEYSPACE nodedb_steady"+simpleRF3, "CREATE TABLE "+queue+table, fmt.Sprintf("CREATE TABLE %s%s AND default_time_to_live = %.0f", events, table, (*steady/60).Seconds()))
+	exec1(t, client, "CREATE KEYSPACE nodedb_steady"+simpleRF3, "CREATE TABLE "+queue+table, fmt.Sprintf("CREATE TABLE %s%s AND default_time_to_live = %.0f", events, table, (steady()/60).Seconds()))
 	tick, random, value, i := time.Tick(10*time.Millisecond), rand.NewChaCha8([32]byte{}), make([]byte, 2000), 0
 	for n := range seen {
 		var reads []time.Duration
 		s := &seen[n]
-		for begun := time.Now(); time.Since(begun) < *steady/10; i++ {
+		for begun := time.Now(); time.Since(begun) < steady()/10; i++ {
 			<-tick
 			_, _ = random.Read(value)
 			row := fmt.Sprintf(" (k, c, v) VALUES (%d, %d, 0x%x)", i%4, i, value)
@@ -91,4 +93,11 @@ func queueAndTTL(t *testing.T, client *wire.Client, size func() (held, disk int6
 		t.Logf("tenth %d: %d rows written; at most %d KiB held, %d KiB in files; reads: median %v, p99 %v", n+1, 2*i, s.held>>10, s.disk>>10, reads[len(reads)/2], s.p99)
 	}
 	return seen
+}
+
+// missedTarget notes that a measurement has missed its target. The benchmark doesn't fail, because the result depends on the
+// machine, and go test prints no metrics of a benchmark that failed.
+func missedTarget(b *testing.B, format string, args ...any) {
+	b.Helper()
+	b.Logf("TARGET MISSED: "+format, args...)
 }

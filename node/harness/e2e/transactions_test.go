@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -12,14 +11,16 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-var faultEvery = flag.Int("fault-every", 20_000, "transactions of TestRow35Transactions for each kill or pause")
+// faultEvery is the number of transactions for each kill or pause.
+const faultEvery = 20_000
 
 // TestRow35Transactions: transactions, lightweight transactions and SERIAL reads stay strictly serializable while one
-// node after another is killed or stands still. Only acknowledged transactions count: a million with -campaign 1.
+// node after another is killed or stands still. Only acknowledged transactions count: a million at the full scale.
 func TestRow35Transactions(t *testing.T) {
-	campaignOnly(t, 20*time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	began, wanted := begins(), count(3000, 1_000_000)
 	c := startCluster(t, 3)
 	// Each workload has its own sessions. Transfers share rounds well, and would otherwise wait behind the lists.
@@ -28,7 +29,7 @@ func TestRow35Transactions(t *testing.T) {
 	onLists, onBank := lists.check.History().Transactions, bank.check.History().Transactions
 	done, faults := func() int { return onLists() + onBank() }, 0
 	for ; done() < wanted; faults++ {
-		next := min(wanted, done()+min(*faultEvery, wanted/6))
+		next := min(wanted, done()+min(faultEvery, wanted/6))
 		disturb(t, lists, c.Nodes[faults%len(c.Nodes)], faults)
 		for done() < next {
 			awaitStatements(t, lists, 50)
@@ -44,7 +45,7 @@ func TestRow35Transactions(t *testing.T) {
 // TestVotesOfADeadCoordinator kills a node while it coordinates transfers. The other nodes must finish or abort them
 // within two seconds, although no client reads those partitions.
 func TestVotesOfADeadCoordinator(t *testing.T) {
-	campaignOnly(t, time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	const clients, kills = 32, 10
 	c := startCluster(t, 3)
 	dying := c.Nodes[0]
@@ -86,7 +87,7 @@ func TestVotesOfADeadCoordinator(t *testing.T) {
 
 // TestPgbench runs pgbench's default script. Each of its transactions adds one amount to four tables.
 func TestPgbench(t *testing.T) {
-	campaignOnly(t, time.Minute)
+	testscale.Require(t, testscale.Campaign)
 	if _, err := exec.LookPath("pgbench"); err != nil {
 		t.Skip("requires PostgreSQL's pgbench and psql")
 	}

@@ -17,7 +17,7 @@ func TestUnload(t *testing.T) {
 	source, target := dial(t, from), dial(t, to)
 	exec1(t, source, importSchema...)
 	exec1(t, target, importSchema...)
-	importChanges(t, source, 5, *importRows, 5000)()
+	importChanges(t, source, 5, importRows(), 5000)()
 	command := func(t *testing.T, args ...string) {
 		t.Helper()
 		if out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput(); err != nil {
