@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	appsFlag     = flag.String("apps", "", "applications that are run against a cluster, unmodified: a comma list of the names in node/harness/DESIGN.md, or all")
+	appsFlag     = flag.String("apps", "", "applications that are run against a cluster, unmodified: a comma list of the names in node/harness/e2e/DESIGN.md, or all")
 	appsSources  = flag.String("apps-sources", "", "absolute path of a folder that has each application's source as NAME/")
 	appsBinaries = flag.String("apps-binaries", "", "absolute path of a folder that has each application's compiled tests as NAME.test")
 	appsServer   = flag.String("apps-server", "", "address of a running server to use in place of nodes of the test's own, such as Cassandra's: whether a failure is nodedb's")
@@ -38,7 +38,7 @@ var jaegerSchema = ddl{
 func supplied(t *testing.T, flagName, folder, name, what string) string {
 	t.Helper()
 	if folder == "" {
-		t.Skipf("needs %s as FOLDER/%s: pass -%s FOLDER (see node/harness/DESIGN.md)", what, name, flagName)
+		t.Skipf("needs %s as FOLDER/%s: pass -%s FOLDER (see node/harness/e2e/DESIGN.md)", what, name, flagName)
 	}
 	if info, err := os.Stat(folder); err != nil || !info.IsDir() || !filepath.IsAbs(folder) {
 		t.Fatalf("-%s %s: pass the absolute path of an existing folder", flagName, folder)
@@ -46,7 +46,7 @@ func supplied(t *testing.T, flagName, folder, name, what string) string {
 	path := filepath.Join(folder, name)
 	_, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		t.Skipf("needs %s as %s (see node/harness/DESIGN.md)", what, path)
+		t.Skipf("needs %s as %s (see node/harness/e2e/DESIGN.md)", what, path)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func appAsked(name string) bool {
 func appsOnly(t *testing.T) {
 	t.Helper()
 	if *appsFlag == "" {
-		t.Skip("needs sources of applications: see node/harness/DESIGN.md")
+		t.Skip("needs sources of applications: see node/harness/e2e/DESIGN.md")
 	}
 	for _, name := range strings.Split(*appsFlag, ",") {
 		if name != "all" && !slices.ContainsFunc(appSchemas, func(a appSchema) bool { return a.name == name }) {

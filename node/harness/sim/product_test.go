@@ -22,7 +22,7 @@ var (
 const shrinkLimit = 3
 
 // TestWholeProduct runs random scripts of operator actions, schema changes, writes and faults on whole nodes, and
-// compares the database with a model. ../DESIGN.md says how to run it and how to add an action.
+// compares the database with a model. PRODUCT.md says how to run it and how to add an action.
 func TestWholeProduct(t *testing.T) {
 	if *scriptFile != "" {
 		reportScript(t, runScript(t, readScript(t, *scriptFile)))

@@ -5,7 +5,7 @@
 // and compare any number of newly generated calls:
 //
 //	go test ./query/sql/oracle -run TestCases -postgres 127.0.0.1 -record
-//	go test ./query/sql/oracle -run TestGeneratedCalls -postgres 127.0.0.1 -calls 100000 -v
+//	go test ./query/sql/oracle -run TestGeneratedCalls -postgres 127.0.0.1 -v
 //
 // That PostgreSQL must trust the user postgres and use the locale C.UTF-8. The tests replace its schemas that are named
 // oracle_*. Start reading at TestCases, then TestGeneratedCalls.
