@@ -28,8 +28,9 @@ var scenes = map[string]scene{}
 var elsewhere = regexp.MustCompile(`^(docker |kubectl |nodedb start --ephemeral|nodedb demo|nodedb backup mount|` +
 	`(NODEDB_TEST_SCALE=\d+ )?go |pip |npm |mvn |sudo |\.ci/|node/|nodedb bench (limits|growth|volume|compare))`)
 
+var fencedBlock = regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)\n *```")
+
 var (
-	fencedBlock = regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)\n *```")
 	useKeyspace = regexp.MustCompile(`(?m)^USE (\w+);`)
 	hereDoc     = regexp.MustCompile(`<<'?(\w+)'?`)
 )

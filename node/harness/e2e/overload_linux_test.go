@@ -3,6 +3,7 @@ package e2e
 import (
 	endian "encoding/binary"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -130,13 +131,15 @@ func startOnSlowDisk(t *testing.T, by time.Duration) *localcluster.Node {
 	return c.Nodes[0]
 }
 
+var overloadPeer = flag.String("peer-cassandra", "", "`ADDRESS` of a node of Cassandra's, for BenchmarkOverloadPeer. It makes and drops a keyspace there")
+
 // BenchmarkOverloadPeer prints what the same reads do to Cassandra, once it is warm. Some time after a flood it answers on a stream that was not asked on, which ends
 // the connection: what still waits counts as failed, and each pair gets new connections.
 func BenchmarkOverloadPeer(b *testing.B) {
-	if *peer == "" {
+	if *overloadPeer == "" {
 		b.Skip("run it with -peer ADDRESS")
 	}
-	connect := func() *wire.Client { return dialApp(b, *peer) }
+	connect := func() *wire.Client { return dialApp(b, *overloadPeer) }
 	clients := toFlood(b, connect)
 	for range 3 {
 		flood(b, clients, prepare(b, clients[0], costlyRead), -64)

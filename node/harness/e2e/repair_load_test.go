@@ -29,10 +29,6 @@ const (
 
 	// mostComparisonCosts is what the p99 of requests may rise to while replicas are compared.
 	mostComparisonCosts = 1.1
-	// warmUp is how long the load runs before it is measured, on nodes that were just started.
-	warmUp = 8 * time.Second
-	// sendEvery is how often the load looks what is due.
-	sendEvery = time.Millisecond
 	// defaultTarget and defaultGrace are what a node has that is told nothing else. The grace is longer than warmUp.
 	defaultTarget = 24 * time.Hour
 	defaultGrace  = 10 * time.Second
@@ -303,3 +299,9 @@ func (l *steadyLoad) runUntil(ctx context.Context) (latencies []time.Duration, f
 	slices.Sort(latencies)
 	return latencies, failed
 }
+
+// sendEvery is how often the load looks what is due.
+const sendEvery = time.Millisecond
+
+// warmUp is how long the load runs before it is measured, on nodes that were just started.
+const warmUp = 8 * time.Second

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	peer     = flag.String("peer", "", "`ADDRESS` of a node of Cassandra's, for BenchmarkSteadyPeer and BenchmarkOverloadPeer. They make and drop keyspaces of their own")
+	peer     = flag.String("peer", "", "`ADDRESS` of a node of Cassandra's, for BenchmarkSteadyPeer. It makes and drops a keyspace there")
 	peerData = flag.String("peer-data", "", "its data `FOLDER`, for BenchmarkSteadyPeer")
 )
 
