@@ -1,31 +1,28 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
-	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"sync/atomic"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/executable"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// binary is nodedb, built once for the whole package.
-var binary string
+// Binary is nodedb, built once for the whole package.
+var Binary string
 
-// network gives every test a 127.x.y.0/24 of its own.
-var network atomic.Int32
-
-func TestMain(m *testing.M) {
-	flag.Parse()
-	if binary = os.Getenv(inNamespace); binary != "" { // see isolated
+// Main is the TestMain of each subject's package.
+func Main(m *testing.M) {
+	if Binary = os.Getenv(InNamespace); Binary != "" { // see RunInNamespace
 		os.Exit(m.Run())
 	}
 	dir, err := os.MkdirTemp("", "nodedb-e2e-")
@@ -33,32 +30,27 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	binary = filepath.Join(dir, "nodedb")
-	build := exec.Command("go", "build", "-o", binary, "../../..")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
-		os.Exit(1)
+	code := 1
+	if Binary, err = executable.Build(dir); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	} else {
+		code = m.Run()
 	}
-	code := m.Run()
 	_ = os.RemoveAll(dir)
 	os.Exit(code)
 }
 
-// newPrefix is a /24 for one test; the second number keeps two runs of this package on one machine apart.
-func newPrefix() string { return fmt.Sprintf("127.%d.%d", 100+os.Getpid()%100, network.Add(1)) }
-
-// newCluster plans n nodes on addresses of their own; they are killed when the test ends.
-func newCluster(t testing.TB, n int, flags map[string]string) *localcluster.Cluster {
+// NewCluster plans n nodes on addresses of their own; they are killed when the test ends.
+func NewCluster(t testing.TB, n int, flags map[string]string) *localcluster.Cluster {
 	t.Helper()
-	return newClusterAt(t, newPrefix(), n, flags)
+	return NewClusterAt(t, NewPrefix(), n, flags)
 }
 
-// newClusterAt is newCluster on addresses that begin with prefix.
-func newClusterAt(t testing.TB, prefix string, n int, flags map[string]string) *localcluster.Cluster {
+// NewClusterAt is newCluster on addresses that begin with prefix.
+func NewClusterAt(t testing.TB, prefix string, n int, flags map[string]string) *localcluster.Cluster {
 	t.Helper()
 	c := localcluster.New(localcluster.Options{
-		Binary: binary, Dir: t.TempDir(), Prefix: prefix, Flags: flags, Ports: ownPorts(t),
+		Binary: Binary, Dir: t.TempDir(), Prefix: prefix, Flags: flags, Ports: ownPorts(t),
 	}, n)
 	t.Cleanup(func() {
 		for _, m := range c.Nodes {
@@ -77,25 +69,25 @@ func newClusterAt(t testing.TB, prefix string, n int, flags map[string]string) *
 	return c
 }
 
-// startCluster starts n founders and waits until each sees all.
-func startCluster(t testing.TB, n int) *localcluster.Cluster {
+// StartCluster starts n founders and waits until each sees all.
+func StartCluster(t testing.TB, n int) *localcluster.Cluster {
 	t.Helper()
-	c := newCluster(t, n, nil)
-	start(t, c, c.Nodes...)
+	c := NewCluster(t, n, nil)
+	Start(t, c, c.Nodes...)
 	return c
 }
 
-// deadline bounds one wait of a test.
-func deadline(t testing.TB, d time.Duration) context.Context {
+// Deadline bounds one wait of a test.
+func Deadline(t testing.TB, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func dial(t testing.TB, n *localcluster.Node) *wire.Client {
+func Dial(t testing.TB, n *localcluster.Node) *wire.Client {
 	t.Helper()
-	c, err := n.Dial(deadline(t, 30*time.Second))
+	c, err := n.Dial(Deadline(t, 30*time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,65 +95,65 @@ func dial(t testing.TB, n *localcluster.Node) *wire.Client {
 	return c
 }
 
-func exec1(t testing.TB, c *wire.Client, statements ...string) {
+func Exec(t testing.TB, c *wire.Client, statements ...string) {
 	t.Helper()
 	for _, s := range statements {
-		if _, err := c.Query(deadline(t, 30*time.Second), s, nil); err != nil {
+		if _, err := c.Query(Deadline(t, 30*time.Second), s, nil); err != nil {
 			t.Fatalf("%s: %v", s, err)
 		}
 	}
 }
 
-// ask runs a statement through a node and gives its rows as text.
-func ask(t testing.TB, n *localcluster.Node, level consistency.Level, cql string) []string {
+// Ask runs a statement through a node and gives its rows as text.
+func Ask(t testing.TB, n *localcluster.Node, level consistency.Level, cql string) []string {
 	t.Helper()
-	rows, err := tryAsk(t, n, level, cql)
+	rows, err := TryAsk(t, n, level, cql)
 	if err != nil {
 		t.Fatalf("through node %d: %s: %v", n.Index, cql, err)
 	}
 	return rows
 }
 
-// tryAsk is ask for statements that may fail. Its connection is closed at once.
-func tryAsk(t testing.TB, n *localcluster.Node, level consistency.Level, cql string) ([]string, error) {
+// TryAsk is ask for statements that may fail. Its connection is closed at once.
+func TryAsk(t testing.TB, n *localcluster.Node, level consistency.Level, cql string) ([]string, error) {
 	t.Helper()
-	ctx := deadline(t, wait)
+	ctx := Deadline(t, Wait)
 	c, err := n.Dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	return localcluster.Ask(ctx, c, level, cql)
 }
 
-// execIn is exec1 for other goroutines than the test's own.
-func execIn(t testing.TB, c *wire.Client, statement string) {
+// ExecIn is exec1 for other goroutines than the test's own.
+func ExecIn(t testing.TB, c *wire.Client, statement string) {
 	t.Helper()
-	if _, err := c.Query(deadline(t, wait), statement, nil); err != nil {
+	if _, err := c.Query(Deadline(t, Wait), statement, nil); err != nil {
 		t.Errorf("%s: %v", statement, err)
 	}
 }
 
-// not is what a condition of eventually waits for.
-func not(holds bool, what string) string {
+// Not is what a condition of eventually waits for.
+func Not(holds bool, what string) string {
 	if holds {
 		return ""
 	}
 	return what
 }
 
-// wantRows compares an answer with what was expected, in any order.
-func wantRows(t *testing.T, got, want []string) {
+// WantRows compares an answer with what was expected, in any order.
+func WantRows(t *testing.T, got, want []string) {
 	t.Helper()
 	if d := localcluster.Difference(got, want, false); d != "" {
 		t.Error(d)
 	}
 }
 
-// eventually polls a condition until it holds. The condition says what it still waits for; "" is that it holds.
-func eventually(t testing.TB, condition func() string) {
+// Eventually polls a condition until it holds. The condition says what it still waits for; "" is that it holds.
+func Eventually(t testing.TB, condition func() string) {
 	t.Helper()
-	ctx := deadline(t, wait)
+	ctx := Deadline(t, Wait)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -177,18 +169,18 @@ func eventually(t testing.TB, condition func() string) {
 	}
 }
 
-// replica is what one node itself holds of a table.
-func replica(t testing.TB, n *localcluster.Node, keyspace, table string) node.Checksum {
+// Replica is what one node itself holds of a table.
+func Replica(t testing.TB, n *localcluster.Node, keyspace, table string) node.Checksum {
 	t.Helper()
 	var sum node.Checksum
-	if err := n.GetJSON(deadline(t, 30*time.Second), "/v1/replica/"+keyspace+"/"+table, &sum); err != nil {
+	if err := n.GetJSON(Deadline(t, 30*time.Second), "/v1/replica/"+keyspace+"/"+table, &sum); err != nil {
 		t.Fatal(err)
 	}
 	return sum
 }
 
-// readLog is all that a node has written.
-func readLog(t *testing.T, n *localcluster.Node) string {
+// ReadLog is all that a node has written.
+func ReadLog(t *testing.T, n *localcluster.Node) string {
 	t.Helper()
 	raw, err := os.ReadFile(n.LogFile())
 	if err != nil {
@@ -197,7 +189,7 @@ func readLog(t *testing.T, n *localcluster.Node) string {
 	return string(raw)
 }
 
-func kill(t testing.TB, nodes ...*localcluster.Node) {
+func Kill(t testing.TB, nodes ...*localcluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		if err := n.Kill(); err != nil {
@@ -206,10 +198,10 @@ func kill(t testing.TB, nodes ...*localcluster.Node) {
 	}
 }
 
-// start starts nodes at once and waits until they see each other and all others that run.
-func start(t testing.TB, c *localcluster.Cluster, nodes ...*localcluster.Node) {
+// Start starts nodes at once and waits until they see each other and all others that run.
+func Start(t testing.TB, c *localcluster.Cluster, nodes ...*localcluster.Node) {
 	t.Helper()
-	ctx := deadline(t, time.Minute)
+	ctx := Deadline(t, time.Minute)
 	failed := make(chan error, len(nodes))
 	for _, n := range nodes {
 		go func() { failed <- n.Start(ctx) }()
@@ -227,26 +219,106 @@ func start(t testing.TB, c *localcluster.Cluster, nodes ...*localcluster.Node) {
 	}
 	for _, n := range c.Nodes {
 		if n.Running() {
-			allUp(t, ctx, n, running)
+			AllUp(t, ctx, n, running)
 		}
 	}
 }
 
-// loadRows brings CSV into a table by `nodedb load`, through one node.
-func loadRows(t testing.TB, n *localcluster.Node, table, csv string) {
+// LoadRows brings CSV into a table by `nodedb load`, through one node.
+func LoadRows(t testing.TB, n *localcluster.Node, table, csv string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "in.csv")
 	if err := os.WriteFile(file, []byte(csv), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, status := run(t, nil, "load", file, "--table", table, cqlHost(n)); status != 0 {
+	if out, status := Run(t, nil, "load", file, "--table", table, CQLHost(n)); status != 0 {
 		t.Fatalf("load: status %d: %s", status, out)
 	}
 }
 
-// wait bounds one condition.
-const wait = 30 * time.Second
+// Wait bounds one condition.
+const Wait = 30 * time.Second
 
-const simpleRF3 = " WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"
+const SimpleRF3 = " WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"
 
-func itoa(n int) string { return fmt.Sprint(n) }
+func Itoa(n int) string { return fmt.Sprint(n) }
+
+func DialApp(t testing.TB, server string) *wire.Client {
+	t.Helper()
+	c, err := wire.Dial(Deadline(t, Wait), server, wire.ClientOptions{Timeout: Wait})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// Pass lets time go by while a fault lasts: there is nothing else to wait for.
+func Pass(long time.Duration) { <-time.After(long) }
+
+func Launch(t *testing.T, nodes ...*localcluster.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		if err := n.Launch(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// AllUp waits until a node sees every node up.
+func AllUp(t testing.TB, ctx context.Context, n *localcluster.Node, count int) {
+	t.Helper()
+	err := n.Await(ctx, func(s node.Status) bool {
+		up := 0
+		for i := range s.Nodes {
+			if s.Nodes[i].State == "up" {
+				up++
+			}
+		}
+		return up == count
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func PeakMiB(t testing.TB, n *localcluster.Node) (size int) {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
+	_, rest, _ := strings.Cut(string(status), "VmHWM:")
+	if _, err := fmt.Sscan(rest, &size); err != nil {
+		t.Fatal("the node has died")
+	}
+	return size >> 10
+}
+
+// Until looks at a condition again and again.
+func Until(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	ctx, tick := Deadline(t, Wait), time.NewTicker(20*time.Millisecond)
+	defer tick.Stop()
+	for !holds() {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			t.Fatalf("waited in vain until %s", what)
+		}
+	}
+}
+
+// AwaitLog returns once a node's log holds a text.
+func AwaitLog(t *testing.T, ctx context.Context, n *localcluster.Node, text string) {
+	t.Helper()
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		raw, err := os.ReadFile(n.LogFile())
+		if err == nil && bytes.Contains(raw, []byte(text)) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			t.Fatalf("node %d never logged %q: %s", n.Index, text, raw)
+		case <-tick.C:
+		}
+	}
+}

@@ -1,4 +1,4 @@
-// Package e2e drives real nodedb processes with real clients: it builds the binary and starts, kills and asks nodes on loopback addresses. Tests
-// named TestRow… are the rows of the fault table (../DESIGN.md) on real processes, under the workloads and checkers of package history; -campaign says at which share of their full
-// counts. It has tests only and may import everything. Start reading at TestRow1KillOne.
+// Package e2e is what the tests on real nodedb processes share: it builds the binary, starts and kills nodes on loopback
+// addresses, and sends them statements and commands. The tests are in its folders, by subject; DESIGN.md lists them.
+// Start reading at Main and StartCluster.
 package e2e

@@ -10,11 +10,11 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// historyClient is a history.Client of one node. It connects when it is first needed, and again after a failure. It
+// HistoryClient is a history.Client of one node. It connects when it is first needed, and again after a failure. It
 // prepares its statements on every second node, as drivers do, and sends their text to the others. It is safe for
 // concurrent use.
-type historyClient struct {
-	node *localcluster.Node
+type HistoryClient struct {
+	Node *localcluster.Node
 	mu   struct {
 		sync.Mutex
 		client *wire.Client
@@ -24,11 +24,11 @@ type historyClient struct {
 
 var errClosed = errors.New("closed")
 
-// historyClients returns a client of each node, and a function that closes them.
-func historyClients(c *localcluster.Cluster) (clients []history.Client, closeAll func()) {
-	var all []*historyClient
+// HistoryClients returns a client of each node, and a function that closes them.
+func HistoryClients(c *localcluster.Cluster) (clients []history.Client, closeAll func()) {
+	var all []*HistoryClient
 	for _, m := range c.Nodes {
-		t := &historyClient{node: m}
+		t := &HistoryClient{Node: m}
 		all, clients = append(all, t), append(clients, t)
 	}
 	return clients, func() {
@@ -39,7 +39,7 @@ func historyClients(c *localcluster.Cluster) (clients []history.Client, closeAll
 }
 
 // Close ends the connection; requests under way are Unknown.
-func (t *historyClient) Close() {
+func (t *HistoryClient) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.closed = true
@@ -49,7 +49,7 @@ func (t *historyClient) Close() {
 }
 
 // connection gives a live connection. Others wait while one dials: they need the same.
-func (t *historyClient) connection(ctx context.Context) (*wire.Client, error) {
+func (t *HistoryClient) connection(ctx context.Context) (*wire.Client, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -61,7 +61,7 @@ func (t *historyClient) connection(ctx context.Context) (*wire.Client, error) {
 		_ = t.mu.client.Close()
 		t.mu.client = nil
 	}
-	c, err := t.node.Dial(ctx)
+	c, err := t.Node.Dial(ctx)
 	if err == nil {
 		t.mu.client = c
 	}
@@ -69,7 +69,7 @@ func (t *historyClient) connection(ctx context.Context) (*wire.Client, error) {
 }
 
 // Run is history.Client's. Without a connection nothing was sent: Refused.
-func (t *historyClient) Run(ctx context.Context, s *history.Statement) history.Result {
+func (t *HistoryClient) Run(ctx context.Context, s *history.Statement) history.Result {
 	c, err := t.connection(ctx)
 	if err != nil {
 		return history.Result{Outcome: history.Refused, Err: err}
@@ -89,8 +89,8 @@ func (t *historyClient) Run(ctx context.Context, s *history.Statement) history.R
 	return out
 }
 
-func (t *historyClient) ask(ctx context.Context, c *wire.Client, cql string, p *wire.Params) (*wire.Result, error) {
-	if t.node.Index%2 == 1 {
+func (t *HistoryClient) ask(ctx context.Context, c *wire.Client, cql string, p *wire.Params) (*wire.Result, error) {
+	if t.Node.Index%2 == 1 {
 		return c.Query(ctx, cql, p)
 	}
 	st, err := c.Prepare(ctx, cql)

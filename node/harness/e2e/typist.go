@@ -14,48 +14,48 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
-// typist types commands into bash, in a folder of its own. 10.0.0.N is the test's Nth address. localhost, 127.0.0.1 and
+// Typist types commands into bash, in a folder of its own. 10.0.0.N is the test's Nth address. localhost, 127.0.0.1 and
 // a command that names no node go to the first.
-type typist struct {
+type Typist struct {
 	*testing.T
-	dir, prefix string
-	exports     string               // the export commands so far
+	dir, Prefix string
+	Exports     string               // the export commands so far
 	nodes       map[string]*exec.Cmd // by N
 	starting    []string             // nodes that nobody has waited for yet
 }
 
-func newTypist(t *testing.T, needs ...string) *typist {
+func NewTypist(t *testing.T, needs ...string) *Typist {
 	loopback.Require(t)
 	for _, program := range append(needs, "bash", "curl") {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
 		}
 	}
-	return &typist{T: t, dir: t.TempDir(), prefix: newPrefix(), nodes: map[string]*exec.Cmd{}}
+	return &Typist{T: t, dir: t.TempDir(), Prefix: NewPrefix(), nodes: map[string]*exec.Cmd{}}
 }
 
-func (p *typist) command(line string) *exec.Cmd {
-	first := p.prefix + ".1"
-	here := strings.NewReplacer("10.0.0.", p.prefix+".", "localhost", first, "127.0.0.1", first,
+func (p *Typist) command(line string) *exec.Cmd {
+	first := p.Prefix + ".1"
+	here := strings.NewReplacer("10.0.0.", p.Prefix+".", "localhost", first, "127.0.0.1", first,
 		"curl ", "curl --noproxy '*' --fail-with-body ")
-	cmd := exec.CommandContext(deadline(p.T, 5*time.Minute), "bash", "-eo", "pipefail", "-c", here.Replace(p.exports+line))
+	cmd := exec.CommandContext(Deadline(p.T, 5*time.Minute), "bash", "-eo", "pipefail", "-c", here.Replace(p.Exports+line))
 	cmd.Dir = p.dir
-	cmd.Env = append(os.Environ(), "HOME="+p.dir, "NODEDB_LISTEN="+first, "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "HOME="+p.dir, "NODEDB_LISTEN="+first, "PATH="+filepath.Dir(Binary)+":"+os.Getenv("PATH"))
 	return cmd
 }
 
-// enter runs commands, which have to succeed, and returns what they printed.
-func (p *typist) enter(lines ...string) (printed string) {
+// Enter runs commands, which have to succeed, and returns what they printed.
+func (p *Typist) Enter(lines ...string) (printed string) {
 	p.Helper()
 	for _, line := range lines {
 		if strings.HasPrefix(line, "nodedb start") && !strings.Contains(line, "--help") {
 			p.start(line)
 			continue
 		}
-		p.awaitStarts()
+		p.AwaitStarts()
 		switch {
 		case strings.HasPrefix(line, "export "):
-			p.exports += line + "\n"
+			p.Exports += line + "\n"
 		case strings.Contains(line, "--watch"), strings.Contains(line, "--follow"):
 			p.glance(line)
 		default:
@@ -73,17 +73,17 @@ func (p *typist) enter(lines ...string) (printed string) {
 var nodeName = regexp.MustCompile(`(?:--listen 10\.0\.0\.|--data node)(\d+)`)
 
 // start leaves a node running, with its log in N.log. A node that already has that name is stopped first.
-func (p *typist) start(line string) {
+func (p *Typist) start(line string) {
 	n := "1"
 	if found := nodeName.FindStringSubmatch(line); found != nil {
 		n = found[1]
 	}
 	if running := p.nodes[n]; running != nil {
-		p.awaitStarts()
+		p.AwaitStarts()
 		_, _ = running.Process.Signal(syscall.SIGTERM), running.Wait()
 	}
 	line = strings.ReplaceAll(strings.TrimSuffix(line, "&"), "/var/lib/nodedb", n)
-	p.write(n+".log", "")
+	p.Write(n+".log", "")
 	cmd := p.command("exec " + line + " >>" + n + ".log 2>&1")
 	if err := cmd.Start(); err != nil {
 		p.Fatal(err)
@@ -92,16 +92,16 @@ func (p *typist) start(line string) {
 	p.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 }
 
-func (p *typist) awaitStarts() {
+func (p *Typist) AwaitStarts() {
 	starting := p.starting
 	p.starting = nil
 	for _, n := range starting {
-		p.until("cat " + n + ".log; grep -q 'node is up' " + n + ".log")
+		p.Until("cat " + n + ".log; grep -q 'node is up' " + n + ".log")
 	}
 }
 
 // glance runs a command that goes on until it is stopped, and stops it once it has shown something.
-func (p *typist) glance(line string) {
+func (p *Typist) glance(line string) {
 	cmd := p.command("exec " + line + " 2>&1")
 	out, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {
@@ -114,45 +114,45 @@ func (p *typist) glance(line string) {
 	}
 }
 
-func (p *typist) write(name, content string) {
+func (p *Typist) Write(name, content string) {
 	if err := os.WriteFile(filepath.Join(p.dir, name), []byte(content), 0o600); err != nil {
 		p.Fatal(err)
 	}
 }
 
-func (p *typist) kill(n string) {
-	p.awaitStarts()
+func (p *Typist) Kill(n string) {
+	p.AwaitStarts()
 	_, _ = p.nodes[n].Process.Kill(), p.nodes[n].Wait()
 }
 
-// until repeats a command until it succeeds.
-func (p *typist) until(line string) {
+// Until repeats a command until it succeeds.
+func (p *Typist) Until(line string) {
 	p.Helper()
-	eventually(p.T, func() string {
+	Eventually(p.T, func() string {
 		out, err := p.command(line).CombinedOutput()
-		return not(err == nil, line+"\n"+string(out))
+		return Not(err == nil, line+"\n"+string(out))
 	})
 }
 
-// untilRing waits until the first node sees so many members up and normal.
-func (p *typist) untilRing(up int) {
+// UntilRing waits until the first node sees so many members up and normal.
+func (p *Typist) UntilRing(up int) {
 	p.Helper()
-	p.until("nodedb nodetool status >ring; cat ring; test $(grep -c ^UN ring) = " + itoa(up))
+	p.Until("nodedb nodetool status >ring; cat ring; test $(grep -c ^UN ring) = " + Itoa(up))
 }
 
-// furnish makes the tables and files that the pages take for granted.
-func (p *typist) furnish() {
+// Furnish makes the tables and files that the pages take for granted.
+func (p *Typist) Furnish() {
 	schema := ""
 	for _, ks := range []string{"ks", "shop", "nyc"} {
 		schema += "CREATE KEYSPACE " + ks + " WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};\n"
 	}
-	p.write("schema.cql", schema+`CREATE TABLE ks.t (id int PRIMARY KEY);
+	p.Write("schema.cql", schema+`CREATE TABLE ks.t (id int PRIMARY KEY);
 		CREATE TABLE shop.people (id int PRIMARY KEY, name text, born date);
 		CREATE TABLE shop.sales (day date PRIMARY KEY, n int);
 		CREATE TABLE nyc.airlines (carrier text PRIMARY KEY, name text);
 		CREATE TABLE nyc.flights (carrier text PRIMARY KEY, origin text, dest text, dep_delay int, air_time int);
 		INSERT INTO shop.people (id, name) VALUES (1, 'ann');`)
-	p.write("people.csv", "id,name,born\n2,bo,1990-01-31\n")
-	p.enter("nodedb shell -f schema.cql", `printf 'day,n\n01/02/2020,3\n' | gzip | tee jan.csv.gz >feb.csv.gz`,
+	p.Write("people.csv", "id,name,born\n2,bo,1990-01-31\n")
+	p.Enter("nodedb shell -f schema.cql", `printf 'day,n\n01/02/2020,3\n' | gzip | tee jan.csv.gz >feb.csv.gz`,
 		"nodedb unload people.xlsx --table shop.people")
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// testdata/snapshot is of Cassandra 5.0.6: nodetool snapshot after data1.cql, data2.cql and data3.cql, with a nodetool flush behind each. node/harness/e2e.TestImportFolder
+// testdata/snapshot is of Cassandra 5.0.6: nodetool snapshot after data1.cql, data2.cql and data3.cql, with a nodetool flush behind each. node/harness/e2e/imports.TestImportFolder
 // compares it with what the same statements make of a cluster.
 func snapshotFiles(t *testing.T) (all []string) {
 	t.Helper()

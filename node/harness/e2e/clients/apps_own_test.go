@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"os"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
@@ -53,15 +54,15 @@ func (a *appTests) test(t *testing.T) {
 	loopback.Require(t)
 	source := a.dir(t, a.name)
 	program := supplied(t, "apps-binaries", *appsBinaries, a.name+".test", "the compiled tests of "+a.folder)
-	prefix := newPrefix()
-	inside := os.Getenv(inNamespace) != ""
+	prefix := e2e.NewPrefix()
+	inside := os.Getenv(e2e.InNamespace) != ""
 	if a.local {
 		prefix = "127.0.0"
 		switch {
 		case *appsServer != "" && *appsServer != "127.0.0.1":
 			t.Skip("its tests look for their server at 127.0.0.1 only")
 		case *appsServer == "" && !inside: // that address is nobody's but this test's there
-			out := runInNamespace(t, "-apps="+a.name, "-apps-sources="+*appsSources, "-apps-binaries="+*appsBinaries,
+			out := e2e.RunInNamespace(t, "-apps="+a.name, "-apps-sources="+*appsSources, "-apps-binaries="+*appsBinaries,
 				"-clients-dir="+*clientsDir)
 			for line := range strings.Lines(out) {
 				if _, figures, ok := strings.Cut(line, a.named()); ok {
@@ -84,7 +85,7 @@ func (a *appTests) named() string { return a.name + "'s own tests: " }
 // runAt runs the tests against a server.
 func (a *appTests) runAt(t *testing.T, server, dir, program string) {
 	t.Helper()
-	cmd := exec.CommandContext(deadline(t, suiteTimeout), program, "-test.v", "-test.run="+a.run)
+	cmd := exec.CommandContext(e2e.Deadline(t, suiteTimeout), program, "-test.v", "-test.run="+a.run)
 	cmd.Dir, cmd.Env = dir, os.Environ()
 	for _, e := range a.env {
 		cmd.Env = append(cmd.Env, strings.ReplaceAll(e, "{server}", server))

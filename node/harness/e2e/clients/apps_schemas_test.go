@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
@@ -136,7 +137,7 @@ var createKeyspace = regexp.MustCompile(`(?i)CREATE KEYSPACE (?:IF NOT EXISTS )?
 func TestAppSchemas(t *testing.T) {
 	loopback.Require(t)
 	appsOnly(t)
-	server := appServer(t, newPrefix(), 1)
+	server := appServer(t, e2e.NewPrefix(), 1)
 	for _, a := range appSchemas {
 		t.Run(a.name, func(t *testing.T) {
 			if !appAsked(a.name) {
@@ -153,19 +154,19 @@ func build(t *testing.T, server, name, script string) (keyspaces []string, state
 	for _, m := range createKeyspace.FindAllStringSubmatch(script, -1) {
 		keyspaces = append(keyspaces, m[1])
 	}
-	first := dialApp(t, server)
+	first := e2e.DialApp(t, server)
 	if keyspaces == nil {
 		keyspaces = []string{"app_" + name}
-		exec1(t, first, "CREATE KEYSPACE "+keyspaces[0]+" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "USE "+keyspaces[0])
+		e2e.Exec(t, first, "CREATE KEYSPACE "+keyspaces[0]+" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "USE "+keyspaces[0])
 	}
 	t.Cleanup(func() {
-		c := dialApp(t, server)
+		c := e2e.DialApp(t, server)
 		for _, k := range keyspaces {
-			exec1(t, c, "DROP KEYSPACE IF EXISTS "+k)
+			e2e.Exec(t, c, "DROP KEYSPACE IF EXISTS "+k)
 		}
 	})
 	for _, p := range cql.Split(script).Statements {
-		if _, err := first.Query(deadline(t, wait), p.Text, nil); err != nil {
+		if _, err := first.Query(e2e.Deadline(t, e2e.Wait), p.Text, nil); err != nil {
 			t.Errorf("%v\n%s", err, p.Text)
 			continue
 		}
@@ -179,8 +180,8 @@ func (a *appSchema) run(t *testing.T, server string) {
 	keyspaces, built := build(t, server, a.name, a.schema.script(t, dir))
 	var in []*wire.Client
 	for _, k := range keyspaces {
-		c := dialApp(t, server)
-		exec1(t, c, "USE "+k)
+		c := e2e.DialApp(t, server)
+		e2e.Exec(t, c, "USE "+k)
 		in = append(in, c)
 	}
 	found := read(files(t, dir, a.code, a.except)...).statements(statementStart)
@@ -203,7 +204,7 @@ func prepareIn(t *testing.T, in []*wire.Client, statement string) error {
 	t.Helper()
 	var errs []string
 	for _, c := range in {
-		_, err := c.Prepare(deadline(t, wait), statement)
+		_, err := c.Prepare(e2e.Deadline(t, e2e.Wait), statement)
 		if err == nil {
 			return nil
 		}

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 var (
@@ -77,20 +77,10 @@ func appServer(t *testing.T, prefix string, n int) string {
 	if *appsServer != "" {
 		return *appsServer
 	}
-	c := newClusterAt(t, prefix, n, nil)
+	c := e2e.NewClusterAt(t, prefix, n, nil)
 	if err := c.CheckFree(); err != nil {
 		t.Fatal(err)
 	}
-	start(t, c, c.Nodes...)
+	e2e.Start(t, c, c.Nodes...)
 	return c.Nodes[0].Address
-}
-
-func dialApp(t testing.TB, server string) *wire.Client {
-	t.Helper()
-	c, err := wire.Dial(deadline(t, wait), server, wire.ClientOptions{Timeout: wait})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	return c
 }

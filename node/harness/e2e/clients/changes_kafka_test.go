@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"crypto/x509"
@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 var kafkaFlag = flag.Bool("kafka", false, "run TestKafkaReceivesTheStream, which installs a Kafka broker with Maven")
@@ -87,7 +88,7 @@ func newKafkaBroker(t *testing.T) *kafkaBroker {
 	login := "=[name=ann,password=" + kafkaPassword + "]"
 	format := append(k.java[1:len(k.java):len(k.java)], "kafka.tools.StorageTool", "format", "-t", "bm9kZWRiLWNoYW5nZXMtMQ",
 		"-c", k.dir+"/settings", "--add-scram", "SCRAM-SHA-256"+login, "--add-scram", "SCRAM-SHA-512"+login)
-	if out, err := exec.CommandContext(deadline(t, 4*wait), "java", format...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(e2e.Deadline(t, 4*e2e.Wait), "java", format...).CombinedOutput(); err != nil {
 		t.Fatalf("formatting Kafka's storage: %v\n%s", err, out)
 	}
 	return k
@@ -106,7 +107,7 @@ func (k *kafkaBroker) copyOf(t *testing.T, topic string, changes int) (rows []st
 	}
 	defer reader.Close()
 	copies, homes := map[int32]*tableCopy{}, map[int]int32{}
-	for ctx, taken := deadline(t, 4*wait), 0; taken < changes; {
+	for ctx, taken := e2e.Deadline(t, 4*e2e.Wait), 0; taken < changes; {
 		fetched := reader.PollFetches(ctx)
 		if ctx.Err() != nil {
 			t.Fatalf("the topic %s has %d changes, want %d; the broker wrote:\n%s", topic, taken, changes, k.output())
@@ -143,35 +144,35 @@ func TestKafkaReceivesTheStream(t *testing.T) {
 	if !*kafkaFlag {
 		t.Skip("run with -kafka")
 	}
-	k, n := newKafkaBroker(t), startCluster(t, 1).Nodes[0]
-	conn := dial(t, n)
-	exec1(t, conn, "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	k, n := newKafkaBroker(t), e2e.StartCluster(t, 1).Nodes[0]
+	conn := e2e.Dial(t, n)
+	e2e.Exec(t, conn, "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE k.t (p int, c int, v int, PRIMARY KEY (p, c)) WITH cdc = true")
 	write := func(first, rows int) {
 		for i := first; i < first+rows; i++ {
-			exec1(t, conn, fmt.Sprintf("UPDATE k.t SET v = %d WHERE p = %d AND c = %d", i, i/4, i%4))
+			e2e.Exec(t, conn, fmt.Sprintf("UPDATE k.t SET v = %d WHERE p = %d AND c = %d", i, i/4, i%4))
 		}
 	}
-	table := func() []string { return ask(t, n, consistency.One, "SELECT p, c, v FROM k.t") }
+	table := func() []string { return e2e.Ask(t, n, consistency.One, "SELECT p, c, v FROM k.t") }
 	write(0, 200)
-	consumer := startBackground(t, k.dir+"/consumer", nil, binary, "changes", "k.t", httpHost(n), "--to", "kafka://"+k.plain)
+	consumer := startBackground(t, k.dir+"/consumer", nil, e2e.Binary, "changes", "k.t", e2e.HTTPHost(n), "--to", "kafka://"+k.plain)
 	failures := func() int { return strings.Count(consumer.output(), "cannot deliver to kafka://") }
-	consumer.await(t, func() string { return not(failures() > 0, "a report of the missing broker") })
+	consumer.await(t, func() string { return e2e.Not(failures() > 0, "a report of the missing broker") })
 	k.start(t)
-	wantRows(t, k.copyOf(t, "k.t", 200), table())
+	e2e.WantRows(t, k.copyOf(t, "k.t", 200), table())
 
 	k.kill()
 	before := failures()
-	exec1(t, conn, "TRUNCATE k.t")
+	e2e.Exec(t, conn, "TRUNCATE k.t")
 	write(100, 200)
-	exec1(t, conn, "DELETE FROM k.t WHERE p = 30", "DELETE FROM k.t WHERE p = 31 AND c = 1")
-	consumer.await(t, func() string { return not(failures() > before, "a report of the killed broker") })
+	e2e.Exec(t, conn, "DELETE FROM k.t WHERE p = 30", "DELETE FROM k.t WHERE p = 31 AND c = 1")
+	consumer.await(t, func() string { return e2e.Not(failures() > before, "a report of the killed broker") })
 	k.start(t)
-	wantRows(t, k.copyOf(t, "k.t", 200+kafkaPartitions+200+2), table())
+	e2e.WantRows(t, k.copyOf(t, "k.t", 200+kafkaPartitions+200+2), table())
 	t.Log(consumer.output())
 
 	deliver := func(topic, password string, flags ...string) (string, int) {
-		return run(t, []string{"NODEDB_SINK_SECRET=" + password}, append([]string{"changes", "k.t", httpHost(n), "--until", "now",
+		return e2e.Run(t, []string{"NODEDB_SINK_SECRET=" + password}, append([]string{"changes", "k.t", e2e.HTTPHost(n), "--until", "now",
 			"--to", "kafka+tls://" + k.secure + "/" + topic, "--sink-username", "ann"}, flags...)...)
 	}
 	for _, mechanism := range []string{"plain", "scram-sha-256", "scram-sha-512"} {
@@ -182,7 +183,7 @@ func TestKafkaReceivesTheStream(t *testing.T) {
 		if out, status := deliver(mechanism, kafkaPassword, flags...); status != 0 {
 			t.Fatalf("%s: status %d: %s", mechanism, status, out)
 		}
-		wantRows(t, k.copyOf(t, mechanism, len(table())+2), table())
+		e2e.WantRows(t, k.copyOf(t, mechanism, len(table())+2), table())
 	}
 	if out, status := deliver("untrusted", kafkaPassword); status != 1 || !strings.Contains(out, "--sink-tls-ca") {
 		t.Errorf("without the CA: status %d: %s", status, out)

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -143,7 +144,7 @@ func (b *background) output() string {
 // await is eventually for a condition that depends on the process, which must keep running.
 func (b *background) await(t *testing.T, condition func() string) {
 	t.Helper()
-	ctx := deadline(t, 4*wait)
+	ctx := e2e.Deadline(t, 4*e2e.Wait)
 	for why := condition(); why != ""; why = condition() {
 		select {
 		case <-time.After(20 * time.Millisecond):
@@ -158,7 +159,7 @@ func (b *background) await(t *testing.T, condition func() string) {
 
 // writeChanges writes to k.t until stop is called. Each update has a new value; stop returns the acknowledged ones.
 func writeChanges(c *localcluster.Cluster) (stop func() []int) {
-	clients, closeAll := historyClients(c)
+	clients, closeAll := e2e.HistoryClients(c)
 	ctx, cancel := context.WithCancel(context.Background())
 	var writers sync.WaitGroup
 	var next atomic.Int64
@@ -193,20 +194,20 @@ func writeChanges(c *localcluster.Cluster) (stop func() []int) {
 // TestConsumerBuildsAnExactCopy kills nodedb changes again and again, while nodes die, return and join.
 func TestConsumerBuildsAnExactCopy(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
-	c := startCluster(t, 3)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE k"+simpleRF3, "CREATE TABLE k.t (p int, c int, v int, PRIMARY KEY (p, c)) WITH cdc = true")
+	c := e2e.StartCluster(t, 3)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE k"+e2e.SimpleRF3, "CREATE TABLE k.t (p int, c int, v int, PRIMARY KEY (p, c)) WITH cdc = true")
 	csv := "p,c,v\n"
 	for i := range 3000 { // only the snapshot has these rows, and most are never written again
 		csv += fmt.Sprintf("%d,%d,-1\n", i/3, i%3)
 	}
-	loadRows(t, c.Nodes[0], "k.t", csv)
+	e2e.LoadRows(t, c.Nodes[0], "k.t", csv)
 	copied := newTableCopy()
 	hook := httptest.NewServer(copied)
 	defer hook.Close()
 	log := filepath.Join(t.TempDir(), "log")
-	args := []string{binary, "changes", "k.t", "--to", hook.URL, httpHost(c.Nodes[0]), httpHost(c.Nodes[1]), httpHost(c.Nodes[2])}
+	args := []string{e2e.Binary, "changes", "k.t", "--to", hook.URL, e2e.HTTPHost(c.Nodes[0]), e2e.HTTPHost(c.Nodes[1]), e2e.HTTPHost(c.Nodes[2])}
 	consumer := startBackground(t, log, nil, args...)
-	consumer.await(t, func() string { return not(copied.count() > 0, "the snapshot") })
+	consumer.await(t, func() string { return e2e.Not(copied.count() > 0, "the snapshot") })
 	stop := writeChanges(c)
 	defer stop()
 
@@ -216,30 +217,30 @@ func TestConsumerBuildsAnExactCopy(t *testing.T) {
 		goal := copied.count() + 1 + rand.IntN(500)
 		switch {
 		case round%5 == 1: // in turn, and so also the node that the consumer reads from
-			consumer.await(t, func() string { return not(copied.count() >= goal, "the consumer's start") })
+			consumer.await(t, func() string { return e2e.Not(copied.count() >= goal, "the consumer's start") })
 			down, goal = c.Nodes[round/5%len(c.Nodes)], copied.count()+500
-			kill(t, down)
+			e2e.Kill(t, down)
 		case round%5 == 3:
-			start(t, c, down)
+			e2e.Start(t, c, down)
 			down = nil
 		case round%25 == 9:
-			start(t, c, c.Plan())
+			e2e.Start(t, c, c.Plan())
 		}
-		consumer.await(t, func() string { return not(copied.count() >= goal, fmt.Sprint("changes in round ", round)) })
+		consumer.await(t, func() string { return e2e.Not(copied.count() >= goal, fmt.Sprint("changes in round ", round)) })
 		if round >= killsInSnapshot {
 			updates := copied.updates() + 1 + rand.IntN(200)
-			consumer.await(t, func() string { return not(copied.updates() >= updates, fmt.Sprint("updates in round ", round)) })
+			consumer.await(t, func() string { return e2e.Not(copied.updates() >= updates, fmt.Sprint("updates in round ", round)) })
 		}
 		consumer.kill()
 		consumer = startBackground(t, log, nil, args...)
 	}
 	if down != nil {
-		start(t, c, down)
+		e2e.Start(t, c, down)
 	}
 	acked := stop()
-	exec1(t, dial(t, c.Nodes[0]), "UPDATE k.t SET v = -2 WHERE p = 0 AND c = 0")
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "UPDATE k.t SET v = -2 WHERE p = 0 AND c = 0")
 	consumer.await(t, func() string {
-		return localcluster.Difference(copied.live(), ask(t, c.Nodes[0], consistency.All, "SELECT p, c, v FROM k.t"), false)
+		return localcluster.Difference(copied.live(), e2e.Ask(t, c.Nodes[0], consistency.All, "SELECT p, c, v FROM k.t"), false)
 	})
 	consumer.kill()
 	hook.Close()

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"bufio"
@@ -17,6 +17,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 // prepare installs the client's driver, unless that was done for the same pinned versions, and builds its program. Optional: where a tool isn't there, or the
@@ -70,7 +72,7 @@ func (c *client) copySource(t *testing.T, dir string) {
 	}
 }
 
-func (c *client) source() string { return filepath.Join("clients", c.folder) }
+func (c *client) source() string { return c.folder }
 
 // dir is the client's folder for the versions that are pinned now.
 func (c *client) dir(t *testing.T) string {
@@ -134,7 +136,7 @@ func (c *client) command(ctx context.Context, t *testing.T, args ...string) *exe
 // flightsFile writes n lines of the flights, 0: all, under their header.
 func flightsFile(t *testing.T, n int) string {
 	t.Helper()
-	raw, err := os.ReadFile("../../../testdata/nycflights13/flights.csv.zst")
+	raw, err := os.ReadFile("../../../../testdata/nycflights13/flights.csv.zst")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,5 +156,5 @@ func flightsFile(t *testing.T, n int) string {
 			t.Fatal(err)
 		}
 	}
-	return writeFile(t, "flights.csv", out.Bytes())
+	return e2e.WriteFile(t, "flights.csv", out.Bytes())
 }

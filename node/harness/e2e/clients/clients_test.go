@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"bufio"
@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -67,7 +68,7 @@ func postgres() client {
 // influx is the program that uses InfluxDB's clients.
 func influx() client {
 	c := python("influx", "suite.py")
-	checks, err := filepath.Abs("clients/python")
+	checks, err := filepath.Abs("python")
 	if err != nil {
 		panic(err)
 	}
@@ -78,7 +79,7 @@ func influx() client {
 // spark is a Python program as the others are, whose driver is for Java.
 func spark() client {
 	c := python("spark", "suite.py")
-	source, err := filepath.Abs("clients/python")
+	source, err := filepath.Abs("python")
 	if err != nil {
 		panic(err)
 	}
@@ -192,8 +193,8 @@ type clientRun struct {
 // runClient starts a cluster and the program, and makes a subtest of each of its checks.
 func runClient(t *testing.T, c *client, short bool) {
 	t.Helper()
-	r := &clientRun{cluster: newCluster(t, 3, c.flags), lines: make(chan string)}
-	start(t, r.cluster, r.cluster.Nodes...)
+	r := &clientRun{cluster: e2e.NewCluster(t, 3, c.flags), lines: make(chan string)}
+	e2e.Start(t, r.cluster, r.cluster.Nodes...)
 	form, timeout := "all", suiteTimeout
 	if short {
 		form, timeout = "smoke", smokeTimeout
@@ -313,10 +314,10 @@ func (r *clientRun) do(t *testing.T, command []string) (string, error) {
 	case "kill":
 		return "ok", nodes[n-1].Kill()
 	case "start":
-		start(t, r.cluster, nodes[n-1])
+		e2e.Start(t, r.cluster, nodes[n-1])
 		return "ok", nil
 	case "add":
-		_, err := r.cluster.Add(deadline(t, time.Minute))
+		_, err := r.cluster.Add(e2e.Deadline(t, time.Minute))
 		return "ok", err
 	case "count":
 		r.owned, r.all = r.counted(t)
@@ -348,6 +349,6 @@ func (r *clientRun) share(t *testing.T) (string, error) {
 // counted sums the requests of one partition over all nodes: those that came to an owner, and all.
 func (r *clientRun) counted(t *testing.T) (owned, all float64) {
 	t.Helper()
-	return counter(t, r.cluster, "nodedb_coordinator_owned_total"),
-		counter(t, r.cluster, "nodedb_coordinator_reads_total") + counter(t, r.cluster, "nodedb_coordinator_writes_total")
+	return e2e.Counter(t, r.cluster, "nodedb_coordinator_owned_total"),
+		e2e.Counter(t, r.cluster, "nodedb_coordinator_reads_total") + e2e.Counter(t, r.cluster, "nodedb_coordinator_writes_total")
 }

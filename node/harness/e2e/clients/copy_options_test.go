@@ -1,14 +1,16 @@
-package e2e
+package clients
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 func TestCopyOptionsOfCqlsh(t *testing.T) {
-	n := startCluster(t, 1).Nodes[0]
-	exec1(t, dial(t, n), "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	n := e2e.StartCluster(t, 1).Nodes[0]
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE k.t (p int PRIMARY KEY, at timestamp, v text)")
 	file := filepath.Join(t.TempDir(), "rows.csv")
 	if err := os.WriteFile(file, []byte("1,junk,02/03/2024 04.05,a\n2,junk,,b\n"), 0o600); err != nil {
@@ -32,6 +34,6 @@ func TestCopyOptionsOfCqlsh(t *testing.T) {
 		if c.fails {
 			status = 2
 		}
-		operate(t, status, c.says, "shell", cqlHost(n), "-e", c.statement)
+		e2e.Operate(t, status, c.says, "shell", e2e.CQLHost(n), "-e", c.statement)
 	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -33,7 +34,7 @@ func createFlights(t *testing.T, c *localcluster.Cluster, table string) {
 		}
 		def += name + " " + kind + ", "
 	}
-	exec1(t, dial(t, c.Nodes[0]), def+"PRIMARY KEY ((origin, month, day), sched_dep_time, carrier, flight))")
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), def+"PRIMARY KEY ((origin, month, day), sched_dep_time, carrier, flight))")
 }
 
 // TestShellCopy brings the flights into a table by the shell's COPY FROM and out by COPY TO, as TestClients does by cqlsh's: the same rows, whatever their
@@ -44,8 +45,8 @@ func TestShellCopy(t *testing.T) {
 	if run, short := clientAsked("shell"); run && !short {
 		lines = 0
 	}
-	c := startCluster(t, 3)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE sh"+simpleRF3)
+	c := e2e.StartCluster(t, 3)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE sh"+e2e.SimpleRF3)
 	createFlights(t, c, "sh.flights")
 	source, copied := flightsFile(t, lines), filepath.Join(t.TempDir(), "copy.csv")
 	want := checksumOf(t, source)
@@ -53,7 +54,7 @@ func TestShellCopy(t *testing.T) {
 	began := time.Now()
 	copyByShell(t, c, "COPY sh.flights ("+flightColumns+") FROM '"+source+"'"+options)
 	loaded := time.Now()
-	if got := ask(t, c.Nodes[1], consistency.Quorum, "SELECT count(*) FROM sh.flights"); !slices.Equal(got, []string{strconv.Itoa(want.rows)}) {
+	if got := e2e.Ask(t, c.Nodes[1], consistency.Quorum, "SELECT count(*) FROM sh.flights"); !slices.Equal(got, []string{strconv.Itoa(want.rows)}) {
 		t.Errorf("%v rows in the table, want %d", got, want.rows)
 	}
 	counted := time.Now()
@@ -70,7 +71,7 @@ const copyTimeout = 5 * time.Minute
 
 func copyByShell(t *testing.T, c *localcluster.Cluster, statement string) {
 	t.Helper()
-	cmd := exec.CommandContext(deadline(t, copyTimeout), binary, "shell", cqlHost(c.Nodes[0]), "-e", "CONSISTENCY QUORUM; "+statement)
+	cmd := exec.CommandContext(e2e.Deadline(t, copyTimeout), e2e.Binary, "shell", e2e.CQLHost(c.Nodes[0]), "-e", "CONSISTENCY QUORUM; "+statement)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", statement, err, out)
 	}
@@ -110,15 +111,15 @@ func checksumOf(t *testing.T, file string) (c contents) {
 // TestCopyBack takes a value of each type, and what could pass for something else, out by COPY TO and in again by COPY FROM and by load: the rows are equal.
 func TestCopyBack(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
 	columns := []string{"a ascii", "b blob", "c boolean", "d date", "e decimal", "f double", "g duration", "h float", "i inet", "j int", "l list<text>", "m map<text, int>",
 		"n smallint", "o set<timestamp>", "p frozen<tuple<int, text>>", "q text", "r time", "s timestamp", "t timeuuid", "u uuid", "v varint", "w vector<float, 2>", "x frozen<cb.pair>",
 		"y tinyint", "z bigint"}
-	conn := dial(t, n)
-	exec1(t, conn, "CREATE KEYSPACE cb WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TYPE cb.pair (x int, y text)")
+	conn := e2e.Dial(t, n)
+	e2e.Exec(t, conn, "CREATE KEYSPACE cb WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TYPE cb.pair (x int, y text)")
 	for _, table := range []string{"one", "two", "three"} {
-		exec1(t, conn, "CREATE TABLE cb."+table+" (k text, ck text, "+strings.Join(columns, ", ")+", PRIMARY KEY (k, ck))")
+		e2e.Exec(t, conn, "CREATE TABLE cb."+table+" (k text, ck text, "+strings.Join(columns, ", ")+", PRIMARY KEY (k, ck))")
 	}
 	for i, row := range []string{
 		`"a": "NA", "b": "0x00ff", "c": true, "d": "1850-02-28", "e": "1.250", "f": 1.5e300, "g": "1y2mo3d4h5m6s7ms8us9ns", "h": 0.1, "i": "::1", "j": -5, "l": ["a, 'b'", "\\n", ""],
@@ -127,20 +128,20 @@ func TestCopyBack(t *testing.T) {
 		`"a": "", "b": "0x", "d": "+12024-01-01", "e": "1E+5", "f": "NaN", "h": "-Infinity", "i": "10.0.0.1", "q": "", "s": "+12024-01-01", "l": [], "p": [null, null], "x": {"x": null, "y": "\\\"q\\\""}`,
 		`"q": "C:\\new \"x\""`, `"q": " two\r\nlines "`, `"q": "Total"`, `"e": "0.001"`, `"q": "-"`,
 	} {
-		exec1(t, conn, fmt.Sprintf(`INSERT INTO cb.one JSON '{"k": "%d", "ck": "%s", %s}'`, i, []string{"ck", "", "Total"}[i%3], strings.ReplaceAll(row, "'", "''")))
+		e2e.Exec(t, conn, fmt.Sprintf(`INSERT INTO cb.one JSON '{"k": "%d", "ck": "%s", %s}'`, i, []string{"ck", "", "Total"}[i%3], strings.ReplaceAll(row, "'", "''")))
 	}
-	exec1(t, conn, "INSERT INTO cb.one (k, ck) VALUES ('Total', '')", "INSERT INTO cb.one (k, ck) VALUES ('k', 'ck')")
-	want := ask(t, n, consistency.One, "SELECT * FROM cb.one")
+	e2e.Exec(t, conn, "INSERT INTO cb.one (k, ck) VALUES ('Total', '')", "INSERT INTO cb.one (k, ck) VALUES ('k', 'ck')")
+	want := e2e.Ask(t, n, consistency.One, "SELECT * FROM cb.one")
 	for _, with := range []string{"", " WITH HEADER = true", " WITH DELIMITER = ';'", " WITH HEADER = true AND DELIMITER = '\t' AND NULL = 'NULL'"} {
 		file := filepath.Join(t.TempDir(), "out.csv")
 		copyByShell(t, c, "COPY cb.one TO '"+file+"'"+with)
 		copyByShell(t, c, "TRUNCATE cb.two; COPY cb.two FROM '"+file+"'"+with)
-		wantRows(t, ask(t, n, consistency.One, "SELECT * FROM cb.two"), want)
+		e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT * FROM cb.two"), want)
 	}
 	file := filepath.Join(t.TempDir(), "out.csv")
 	copyByShell(t, c, "COPY cb.one TO '"+file+"' WITH HEADER = true")
-	if out, status := run(t, nil, "load", file, "--table", "cb.three", cqlHost(n)); status != 0 {
+	if out, status := e2e.Run(t, nil, "load", file, "--table", "cb.three", e2e.CQLHost(n)); status != 0 {
 		t.Errorf("status %d: %s", status, out)
 	}
-	wantRows(t, ask(t, n, consistency.One, "SELECT * FROM cb.three"), want)
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT * FROM cb.three"), want)
 }

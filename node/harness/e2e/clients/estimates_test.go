@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"fmt"
@@ -8,23 +8,24 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 // TestSizeEstimates: Spark and Trino cut a table into as many parts as its size asks for. They read that from one node, whose ranges stand for the others.
 func TestSizeEstimates(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE ks"+simpleRF3, "CREATE TABLE ks.t (k int PRIMARY KEY, v text)")
+	c := e2e.StartCluster(t, 3)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE ks"+e2e.SimpleRF3, "CREATE TABLE ks.t (k int PRIMARY KEY, v text)")
 	const rows, bytes = 20_000, 500
 	var csv strings.Builder
 	for i := range rows {
 		fmt.Fprintf(&csv, "%d,%0*d\n", i, bytes, i)
 	}
-	loadRows(t, c.Nodes[0], "ks.t", "k,v\n"+csv.String())
+	e2e.LoadRows(t, c.Nodes[0], "ks.t", "k,v\n"+csv.String())
 	ring := 0.0
 	for _, n := range c.Nodes {
 		var size, count, share float64
-		for _, r := range ask(t, n, consistency.One, "SELECT range_start, range_end, partitions_count, mean_partition_size FROM system.size_estimates WHERE keyspace_name = 'ks' AND table_name = 't'") {
+		for _, r := range e2e.Ask(t, n, consistency.One, "SELECT range_start, range_end, partitions_count, mean_partition_size FROM system.size_estimates WHERE keyspace_name = 'ks' AND table_name = 't'") {
 			var values [4]int64
 			for i, text := range strings.Split(r, "|") {
 				v, err := strconv.ParseInt(text, 10, 64)

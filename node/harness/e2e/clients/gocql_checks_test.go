@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"bytes"
@@ -12,6 +12,8 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 	"github.com/apache/cassandra-gocql-driver/v2/lz4"
 	"github.com/apache/cassandra-gocql-driver/v2/snappy"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 func (r *gocqlRun) nodesAreDiscovered(t *testing.T) {
@@ -20,12 +22,12 @@ func (r *gocqlRun) nodesAreDiscovered(t *testing.T) {
 		if !h.IsUp() || h.Version().String() != "v5.0.0" || len(h.Tokens()) != 16 || h.DataCenter() != "datacenter1" {
 			t.Errorf("%s, version %s, %d tokens", h, h.Version(), len(h.Tokens()))
 		}
-		eventually(t, func() string { // the pools of all nodes are filled in the background
+		e2e.Eventually(t, func() string { // the pools of all nodes are filled in the background
 			var id gocql.UUID
 			if err := r.session.Query("SELECT host_id FROM system.local").SetHostID(h.HostID()).Scan(&id); err != nil {
 				return err.Error()
 			}
-			return not(id.String() == h.HostID(), "the node that was asked answers")
+			return e2e.Not(id.String() == h.HostID(), "the node that was asked answers")
 		})
 		ids[h.HostID()] = true
 	})
@@ -175,11 +177,11 @@ func (r *gocqlRun) requestsAreTraced(t *testing.T) {
 		}
 		var coordinator string
 		var parameters map[string]string
-		eventually(t, func() string {
+		e2e.Eventually(t, func() string {
 			var duration *int
 			err := r.session.Query("SELECT coordinator, duration, parameters FROM system_traces.sessions WHERE session_id = ?", session.id).SetHostID(h.HostID()).
 				Scan(&coordinator, &duration, &parameters)
-			return not(err == nil && duration != nil && *duration > 0, fmt.Sprint("the trace ends; ", err))
+			return e2e.Not(err == nil && duration != nil && *duration > 0, fmt.Sprint("the trace ends; ", err))
 		})
 		events := r.session.Query("SELECT activity FROM system_traces.events WHERE session_id = ?", session.id).SetHostID(h.HostID()).Iter().NumRows()
 		if coordinator != h.ConnectAddress().String() || parameters["consistency_level"] != "QUORUM" || events < 2 {
@@ -193,15 +195,15 @@ func (r *gocqlRun) schemaChangesAreTold(t *testing.T) {
 	watcher := r.connect(t, "")
 	sees := func(what string, holds func(k *gocql.KeyspaceMetadata) bool) {
 		t.Helper()
-		eventually(t, func() string {
+		e2e.Eventually(t, func() string {
 			all, err := watcher.AllKeyspaceMetadata()
-			return not(err == nil && holds(all["told"]), fmt.Sprint(what, " ", err))
+			return e2e.Not(err == nil && holds(all["told"]), fmt.Sprint(what, " ", err))
 		})
 	}
 	column := func(k *gocql.KeyspaceMetadata, name string) bool {
 		return k != nil && k.Tables["t"] != nil && k.Tables["t"].Columns[name] != nil
 	}
-	driverExec(t, r.session, "CREATE KEYSPACE told"+simpleRF3)
+	driverExec(t, r.session, "CREATE KEYSPACE told"+e2e.SimpleRF3)
 	sees("the keyspace", func(k *gocql.KeyspaceMetadata) bool { return k != nil })
 	driverExec(t, r.session, "CREATE TYPE told.pair (a int, b text)")
 	driverExec(t, r.session, "CREATE TABLE told.t (k int PRIMARY KEY, v frozen<pair>)")
@@ -224,13 +226,13 @@ func (r *gocqlRun) preparedStatementsSurviveAlter(t *testing.T) {
 		everywhere := func(want map[string]any) {
 			t.Helper()
 			r.onHosts(t, r.session, func(h *gocql.HostInfo) {
-				eventually(t, func() string { // also until this session's pools are filled
+				e2e.Eventually(t, func() string { // also until this session's pools are filled
 					got := map[string]any{}
 					err := s.Query("SELECT * FROM "+table+" WHERE k = ?", 1).SetHostID(h.HostID()).MapScan(got)
 					if err == nil && !maps.Equal(got, want) {
 						t.Fatalf("v%d through %s: %v, want %v", version, h, got, want)
 					}
-					return not(err == nil, fmt.Sprint("an answer: ", err))
+					return e2e.Not(err == nil, fmt.Sprint("an answer: ", err))
 				})
 			})
 		}

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 // hosts counts which node answered.
@@ -32,7 +34,7 @@ func (r *gocqlRun) requestsReachAnOwner(t *testing.T) {
 	driverExec(t, r.session, "CREATE TABLE single.t (k text, part int, v int, PRIMARY KEY ((k, part)))")
 	seen := &hosts{count: map[string]int{}}
 	s := r.connect(t, "single", func(cfg *gocql.ClusterConfig) { cfg.QueryObserver = seen })
-	eventually(t, func() string { // the pools of all nodes are filled in the background
+	e2e.Eventually(t, func() string { // the pools of all nodes are filled in the background
 		for i := range 30 {
 			if err := s.Query("SELECT v FROM t WHERE k = ? AND part = ?", fmt.Sprint(i), i).Exec(); err != nil {
 				return err.Error()
@@ -40,7 +42,7 @@ func (r *gocqlRun) requestsReachAnOwner(t *testing.T) {
 		}
 		seen.Lock()
 		defer seen.Unlock()
-		return not(len(seen.count) == 3, fmt.Sprintf("connections to three nodes; have %v", seen.count))
+		return e2e.Not(len(seen.count) == 3, fmt.Sprintf("connections to three nodes; have %v", seen.count))
 	})
 	seen.Lock()
 	clear(seen.count)
@@ -54,7 +56,7 @@ func (r *gocqlRun) requestsReachAnOwner(t *testing.T) {
 	}
 	total := 0
 	for _, n := range r.cluster.Nodes {
-		held := replica(t, n, "single", "t").Rows
+		held := e2e.Replica(t, n, "single", "t").Rows
 		total += held
 		if seen.count[n.Address] != held {
 			t.Errorf("node %d got %d statements and holds %d rows", n.Index, seen.count[n.Address], held)
@@ -93,7 +95,7 @@ func (r *gocqlRun) aNodeMayDieUnderLoad(t *testing.T) {
 	}
 	progress := func(more int64) {
 		goal := done.Load() + more
-		eventually(t, func() string { return not(done.Load() >= goal && !t.Failed(), fmt.Sprint(more, " more rows")) })
+		e2e.Eventually(t, func() string { return e2e.Not(done.Load() >= goal && !t.Failed(), fmt.Sprint(more, " more rows")) })
 	}
 	victims := []int{3}
 	if r.long {
@@ -101,18 +103,20 @@ func (r *gocqlRun) aNodeMayDieUnderLoad(t *testing.T) {
 	}
 	for _, n := range victims {
 		progress(200)
-		kill(t, r.cluster.Nodes[n-1])
+		e2e.Kill(t, r.cluster.Nodes[n-1])
 		progress(500)
 		for _, other := range r.cluster.Nodes {
 			if other.Running() { // one that is back before the others missed it isn't announced
-				allUp(t, deadline(t, wait), other, len(r.cluster.Nodes)-1)
+				e2e.AllUp(t, e2e.Deadline(t, e2e.Wait), other, len(r.cluster.Nodes)-1)
 			}
 		}
-		eventually(t, func() string {
-			return not(!r.host(n).IsUp(), fmt.Sprint("the driver learns that node ", n, " is down"))
+		e2e.Eventually(t, func() string {
+			return e2e.Not(!r.host(n).IsUp(), fmt.Sprint("the driver learns that node ", n, " is down"))
 		})
-		start(t, r.cluster, r.cluster.Nodes[n-1])
-		eventually(t, func() string { return not(r.host(n).IsUp(), fmt.Sprint("the driver learns that node ", n, " is up")) })
+		e2e.Start(t, r.cluster, r.cluster.Nodes[n-1])
+		e2e.Eventually(t, func() string {
+			return e2e.Not(r.host(n).IsUp(), fmt.Sprint("the driver learns that node ", n, " is up"))
+		})
 		progress(200)
 	}
 	stop()
@@ -146,13 +150,13 @@ func (r *gocqlRun) aNewNodeIsTold(t *testing.T) {
 	if _, err := r.do(t, []string{"add"}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() string {
+	e2e.Eventually(t, func() string {
 		h := r.host(4)
 		if h == nil || !h.IsUp() || len(h.Tokens()) != 16 {
 			return fmt.Sprint("the fourth node is known, up and with its tokens; ", h)
 		}
 		var id gocql.UUID
 		err := r.session.Query("SELECT host_id FROM system.local").SetHostID(h.HostID()).Scan(&id)
-		return not(err == nil && id.String() == h.HostID(), fmt.Sprint("its answer: ", err))
+		return e2e.Not(err == nil && id.String() == h.HostID(), fmt.Sprint("its answer: ", err))
 	})
 }

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"testing"
@@ -6,6 +6,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -70,9 +71,9 @@ var gocqlSuite = []struct {
 func runGocql(t *testing.T, long bool) {
 	t.Helper()
 	began := time.Now()
-	r := &gocqlRun{clientRun: clientRun{cluster: startCluster(t, 3)}, long: long}
+	r := &gocqlRun{clientRun: clientRun{cluster: e2e.StartCluster(t, 3)}, long: long}
 	r.session = r.connect(t, "")
-	driverExec(t, r.session, "CREATE KEYSPACE d"+simpleRF3)
+	driverExec(t, r.session, "CREATE KEYSPACE d"+e2e.SimpleRF3)
 	driverExec(t, r.session, "CREATE KEYSPACE single WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}")
 	for _, c := range gocqlSuite {
 		t.Run(c.name, func(t *testing.T) { c.check(r, t) })

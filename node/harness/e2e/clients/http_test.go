@@ -1,54 +1,22 @@
-package e2e
+package clients
 
 import (
 	"bufio"
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
-
-// httpDo sends a request to a node's HTTP API and gives the answer with its whole body.
-func httpDo(t *testing.T, n *localcluster.Node, method, path, body string, header ...string) (*http.Response, string) {
-	t.Helper()
-	resp := httpSend(t, n, method, path, body, header...)
-	raw, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp, string(raw)
-}
-
-// httpSend is httpDo without reading the body.
-func httpSend(t *testing.T, n *localcluster.Node, method, path, body string, header ...string) *http.Response {
-	t.Helper()
-	req, err := http.NewRequestWithContext(deadline(t, wait), method, n.URL(path), strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := 0; i < len(header); i += 2 {
-		if req.Header.Set(header[i], header[i+1]); header[i] == "Host" {
-			req.Host = header[i+1]
-		}
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = resp.Body.Close() })
-	return resp
-}
 
 // httpQuery posts a query that has to succeed and gives the answer's bytes.
 func httpQuery(t *testing.T, n *localcluster.Node, body string) string {
 	t.Helper()
-	resp, raw := httpDo(t, n, "POST", "/v1/query", body)
+	resp, raw := e2e.HTTPDo(t, n, "POST", "/v1/query", body)
 	if resp.StatusCode != 200 || resp.Header.Get("Content-Type") != "application/json" {
 		t.Fatalf("%s: %s: %s", body, resp.Status, raw)
 	}
@@ -58,8 +26,8 @@ func httpQuery(t *testing.T, n *localcluster.Node, body string) string {
 // TestHTTP asks a cluster of three over HTTP: writes through one node, reads through another.
 func TestHTTP(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE h"+simpleRF3, "CREATE TABLE h.t (id bigint PRIMARY KEY, name text, v double, n varint)",
+	c := e2e.StartCluster(t, 3)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE h"+e2e.SimpleRF3, "CREATE TABLE h.t (id bigint PRIMARY KEY, name text, v double, n varint)",
 		"CREATE TABLE h.many (p int, c int, v text, PRIMARY KEY (p, c))")
 	t.Run("parameters", func(t *testing.T) { httpParameters(t, c) })
 	t.Run("problems", func(t *testing.T) { httpProblems(t, c) })
@@ -98,7 +66,7 @@ func httpParameters(t *testing.T, c *localcluster.Cluster) {
 // wantProblem sends what has to be refused as RFC 9457 has it.
 func wantProblem(t *testing.T, n *localcluster.Node, method, path, body string, status int, kind, detail string, header ...string) {
 	t.Helper()
-	resp, raw := httpDo(t, n, method, path, body, header...)
+	resp, raw := e2e.HTTPDo(t, n, method, path, body, header...)
 	var p struct {
 		Type, Title, Detail string
 		Status              int
@@ -161,7 +129,7 @@ func httpManyRows(t *testing.T, c *localcluster.Cluster) {
 	for i := range manyRows {
 		fmt.Fprintf(&csv, "%d,%d,value %d\n", i%100, i, i)
 	}
-	loadRows(t, c.Nodes[0], "h.many", csv.String())
+	e2e.LoadRows(t, c.Nodes[0], "h.many", csv.String())
 	type manyRow struct {
 		P, C int
 		V    string
@@ -181,7 +149,7 @@ func httpManyRows(t *testing.T, c *localcluster.Cluster) {
 		}
 		clear(seen)
 	}
-	resp := httpSend(t, c.Nodes[1], "POST", "/v1/query", `{"cql":"SELECT p, c, v FROM h.many","consistency":"QUORUM"}`, "Accept", "application/x-ndjson")
+	resp := e2e.HTTPSend(t, c.Nodes[1], "POST", "/v1/query", `{"cql":"SELECT p, c, v FROM h.many","consistency":"QUORUM"}`, "Accept", "application/x-ndjson")
 	if resp.StatusCode != 200 || resp.Header.Get("Content-Type") != "application/x-ndjson" {
 		t.Fatalf("%s %s", resp.Status, resp.Header.Get("Content-Type"))
 	}
@@ -227,7 +195,7 @@ func httpRoutes(t *testing.T, c *localcluster.Cluster) {
 		OpenAPI string
 		Paths   map[string]map[string]any
 	}
-	resp, raw := httpDo(t, n, "GET", "/openapi.json", "")
+	resp, raw := e2e.HTTPDo(t, n, "GET", "/openapi.json", "")
 	if err := json.Unmarshal([]byte(raw), &doc); err != nil || resp.StatusCode != 200 || !strings.HasPrefix(doc.OpenAPI, "3.") {
 		t.Errorf("openapi: %s, version %q, %v", resp.Status, doc.OpenAPI, err)
 	}
@@ -239,23 +207,23 @@ func httpRoutes(t *testing.T, c *localcluster.Cluster) {
 		}
 	}
 	for _, path := range []string{"/livez", "/readyz"} {
-		if resp, raw := httpDo(t, n, "GET", path, ""); resp.StatusCode != 200 || raw != `{"status":"ok"}` {
+		if resp, raw := e2e.HTTPDo(t, n, "GET", path, ""); resp.StatusCode != 200 || raw != `{"status":"ok"}` {
 			t.Errorf("%s: %s %s", path, resp.Status, raw)
 		}
 	}
-	resp, raw = httpDo(t, n, "GET", "/metrics", "")
+	resp, raw = e2e.HTTPDo(t, n, "GET", "/metrics", "")
 	if resp.StatusCode != 200 || !strings.Contains(raw, "\n# TYPE nodedb_") || !strings.Contains(raw, "\ngo_goroutines ") {
 		t.Errorf("metrics: %s\n%.500s", resp.Status, raw)
 	}
 	var ring node.Status
-	resp, raw = httpDo(t, n, "GET", "/v1/ring", "")
+	resp, raw = e2e.HTTPDo(t, n, "GET", "/v1/ring", "")
 	if err := json.Unmarshal([]byte(raw), &ring); err != nil || len(ring.Nodes) != 3 || ring.Nodes[0].State != "up" || ring.Nodes[0].Tokens == 0 {
 		t.Errorf("ring: %s %s, %v", resp.Status, raw, err)
 	}
-	if resp, raw = httpDo(t, n, "GET", "/v1/schema", ""); resp.StatusCode != 200 || !json.Valid([]byte(raw)) || !strings.Contains(raw, `"many"`) {
+	if resp, raw = e2e.HTTPDo(t, n, "GET", "/v1/schema", ""); resp.StatusCode != 200 || !json.Valid([]byte(raw)) || !strings.Contains(raw, `"many"`) {
 		t.Errorf("schema: %s %s", resp.Status, raw)
 	}
-	resp, raw = httpDo(t, n, "POST", "/v1/batch", `{"type":"unlogged","statements":[{"cql":"INSERT INTO t (id, name) VALUES (?, ?)","params":[100,"b"]},`+
+	resp, raw = e2e.HTTPDo(t, n, "POST", "/v1/batch", `{"type":"unlogged","statements":[{"cql":"INSERT INTO t (id, name) VALUES (?, ?)","params":[100,"b"]},`+
 		`{"cql":"INSERT INTO t (id, name) VALUES (:i, :n)","params":{"i":101,"n":"c"}}],"keyspace":"h","consistency":"QUORUM"}`)
 	if resp.StatusCode != 200 {
 		t.Errorf("batch: %s %s", resp.Status, raw)
@@ -270,12 +238,12 @@ func httpRoutes(t *testing.T, c *localcluster.Cluster) {
 func httpUnavailable(t *testing.T, c *localcluster.Cluster) {
 	t.Helper()
 	n := c.Nodes[0]
-	kill(t, c.Nodes[1], c.Nodes[2])
-	eventually(t, func() string {
-		s, err := n.Status(deadline(t, wait))
-		return not(err == nil && downCount(s) == 2, "two nodes down")
+	e2e.Kill(t, c.Nodes[1], c.Nodes[2])
+	e2e.Eventually(t, func() string {
+		s, err := n.Status(e2e.Deadline(t, e2e.Wait))
+		return e2e.Not(err == nil && downCount(s) == 2, "two nodes down")
 	})
-	resp, raw := httpDo(t, n, "POST", "/v1/query", `{"cql":"SELECT * FROM h.t WHERE id = 7","consistency":"QUORUM"}`)
+	resp, raw := e2e.HTTPDo(t, n, "POST", "/v1/query", `{"cql":"SELECT * FROM h.t WHERE id = 7","consistency":"QUORUM"}`)
 	if resp.StatusCode != 503 || resp.Header.Get("Retry-After") == "" || !strings.Contains(raw, `"required":2,"alive":1`) || !strings.Contains(raw, `"consistency":"QUORUM"`) {
 		t.Errorf("%s: %s", resp.Status, raw)
 	}

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"encoding/json"
@@ -17,6 +17,8 @@ import (
 	"testing"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 // image is the container image, as the last stage of the Dockerfile describes it.
@@ -27,7 +29,7 @@ type image struct {
 }
 
 func newImage(t *testing.T) *image {
-	raw, err := os.ReadFile("../../../Dockerfile")
+	raw, err := os.ReadFile("../../../../Dockerfile")
 	im := &image{site: newSite(t)}
 	im.oneAddress = true
 	im.ok(err)
@@ -53,7 +55,7 @@ type instance struct {
 
 func (im *image) create(number int, env ...string) *instance {
 	c := &instance{image: im, number: number, root: filepath.Join(im.dir, fmt.Sprint("root", number)), env: slices.Concat(im.env, env)}
-	if out, err := exec.Command("../../packaging/rootfs", c.root, binary).CombinedOutput(); err != nil {
+	if out, err := exec.Command("../../../packaging/rootfs", c.root, e2e.Binary).CombinedOutput(); err != nil {
 		im.Fatalf("%v: %s", err, out)
 	}
 	return c
@@ -92,9 +94,9 @@ func (c *instance) start(ip string) string {
 
 func (c *instance) awaitSuccess(command ...string) {
 	c.Helper()
-	eventually(c.T, func() string {
+	e2e.Eventually(c.T, func() string {
 		out, err := c.exec(command...).CombinedOutput()
-		return not(err == nil, fmt.Sprintf("%q in container %d: %s", command, c.number, out))
+		return e2e.Not(err == nil, fmt.Sprintf("%q in container %d: %s", command, c.number, out))
 	})
 }
 
@@ -117,7 +119,7 @@ func TestNetworksImage(t *testing.T) {
 	c.put("docker-entrypoint-initdb.d/schema.cql", fmt.Sprintf(imageScript, 1))
 	c.start("10.9.1.1")
 	c.awaitSuccess(c.healthy...)
-	operate(t, 0, "4242", "shell", c.cql(1), "-e", "SELECT k FROM ks.t")
+	e2e.Operate(t, 0, "4242", "shell", c.cql(1), "-e", "SELECT k FROM ks.t")
 	c.awaitSuccess("nodedb", "backup", "/tmp/backup")
 	c.ok(c.nodes[1].Process.Signal(syscall.SIGTERM))
 	c.ok(c.nodes[1].Wait())
@@ -144,7 +146,7 @@ func TestNetworksCompose(t *testing.T) {
 		Services map[string]struct{ Environment map[string]string }
 	}
 	im := newImage(t)
-	raw, err := os.ReadFile("../../packaging/compose.yaml")
+	raw, err := os.ReadFile("../../../packaging/compose.yaml")
 	im.ok(err)
 	im.ok(yaml.Unmarshal(raw, &file))
 	var all []*instance
@@ -165,7 +167,7 @@ func TestNetworksCompose(t *testing.T) {
 			im.nameEach(hosts)
 		}
 		im.awaitUp(ips...)
-		operate(t, 0, "4242", "shell", im.cql(2), "-e", "CONSISTENCY ALL; SELECT k FROM ks.t")
+		e2e.Operate(t, 0, "4242", "shell", im.cql(2), "-e", "CONSISTENCY ALL; SELECT k FROM ks.t")
 		im.killAll()
 	}
 }
@@ -176,7 +178,7 @@ func TestNetworksStatefulSet(t *testing.T) {
 		return
 	}
 	im := newImage(t)
-	manifest, err := os.ReadFile("../../packaging/statefulset.yaml")
+	manifest, err := os.ReadFile("../../../packaging/statefulset.yaml")
 	im.ok(err)
 	command := func(key string) []string {
 		return strings.Split(string(regexp.MustCompile(key + `: \{exec: \{command: \[(.*?)\]`).FindSubmatch(manifest)[1]), ", ")
@@ -219,11 +221,11 @@ func TestNetworksStatefulSet(t *testing.T) {
 		im.nameEach(hosts)
 	}
 	awaitMembers := func(count int) {
-		eventually(t, func() string {
+		e2e.Eventually(t, func() string {
 			out, _ := pods[0].exec("nodedb", "status", "--json").CombinedOutput()
 			states := regexp.MustCompile(`"state": ?"(\w+)"`).FindAllSubmatch(out, -1)
 			down := slices.ContainsFunc(states, func(state [][]byte) bool { return string(state[1]) != "up" })
-			return not(len(states) == count && !down, string(out))
+			return e2e.Not(len(states) == count && !down, string(out))
 		})
 	}
 	awaitMembers(4)

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"os"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -15,13 +16,13 @@ import (
 // TestJSONColumn takes a json column through CQL, HTTP, a view, a mask, unload and load.
 func TestJSONColumn(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1).Nodes[0]
-	conn, ctx := dial(t, n), deadline(t, time.Minute)
+	n := e2e.StartCluster(t, 1).Nodes[0]
+	conn, ctx := e2e.Dial(t, n), e2e.Deadline(t, time.Minute)
 	rows := func(cql string, want ...string) {
 		t.Helper()
-		wantRows(t, ask(t, n, consistency.One, cql), want)
+		e2e.WantRows(t, e2e.Ask(t, n, consistency.One, cql), want)
 	}
-	exec1(t, conn, "CREATE KEYSPACE js WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	e2e.Exec(t, conn, "CREATE KEYSPACE js WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE js.t (k int PRIMARY KEY, v int, doc json)", "CREATE TABLE js.copy LIKE js.t",
 		"CREATE MATERIALIZED VIEW js.by_v AS SELECT * FROM js.t WHERE v IS NOT NULL AND k IS NOT NULL PRIMARY KEY (v, k)",
 		`INSERT INTO js.t (k, v, doc) VALUES (1, 5, '{"b":[1.50,null], "a":"it''s"}')`,
@@ -47,7 +48,7 @@ func TestJSONColumn(t *testing.T) {
 		t.Errorf("a driver is told %+v, %v", p, err)
 	}
 	rows("SELECT type FROM system_schema.columns WHERE keyspace_name = 'js' AND table_name = 't' AND column_name = 'doc'", "text")
-	if described := ask(t, n, consistency.One, "DESCRIBE TABLE js.t"); !strings.Contains(described[0], "doc json") {
+	if described := e2e.Ask(t, n, consistency.One, "DESCRIBE TABLE js.t"); !strings.Contains(described[0], "doc json") {
 		t.Errorf("DESCRIBE gives %s", described[0])
 	}
 	rows("SELECT doc FROM js.by_v WHERE v = 5", first)
@@ -62,9 +63,9 @@ func TestJSONColumn(t *testing.T) {
 
 	for _, name := range []string{"t.ndjson", "t.csv", "t.parquet"} {
 		file := filepath.Join(t.TempDir(), name)
-		exec1(t, conn, "TRUNCATE js.copy")
+		e2e.Exec(t, conn, "TRUNCATE js.copy")
 		for _, args := range [][]string{{"unload", file, "--table", "js.t"}, {"load", file, "--table", "js.copy"}} {
-			if out, status := run(t, nil, append(args, cqlHost(n))...); status != 0 {
+			if out, status := e2e.Run(t, nil, append(args, e2e.CQLHost(n))...); status != 0 {
 				t.Fatalf("%s: status %d: %s", args, status, out)
 			}
 		}

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"bytes"
@@ -19,6 +19,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
@@ -41,22 +42,22 @@ func holding(t *testing.T, dir, text string) (files []string) {
 // TestEncryptionAtRest: a node with rows and hints gets a key, is killed, and gets another.
 func TestEncryptionAtRest(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 2, map[string]string{"anti-entropy-grace": "24h"})
-	start(t, c, c.Nodes...)
+	c := e2e.NewCluster(t, 2, map[string]string{"anti-entropy-grace": "24h"})
+	e2e.Start(t, c, c.Nodes...)
 	n, secret, first, second := c.Nodes[0], rand.Text(), rand.Text()+rand.Text(), rand.Text()+rand.Text()
 	data := filepath.Join(n.Dir, "data")
-	exec1(t, dial(t, n), "CREATE KEYSPACE k"+strings.Replace(simpleRF3, "3", "2", 1), "CREATE TABLE k.t (k int PRIMARY KEY, v text)")
-	kill(t, c.Nodes[1])
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE k"+strings.Replace(e2e.SimpleRF3, "3", "2", 1), "CREATE TABLE k.t (k int PRIMARY KEY, v text)")
+	e2e.Kill(t, c.Nodes[1])
 	for i, next := range []map[string]string{
-		{"encryption-key-file": writeFile(t, "key", []byte(first))}, {"encryption-key-command": "echo " + second + "; echo " + first}, {"encryption-key-command": "echo " + second},
+		{"encryption-key-file": e2e.WriteFile(t, "key", []byte(first))}, {"encryption-key-command": "echo " + second + "; echo " + first}, {"encryption-key-command": "echo " + second},
 	} {
-		ask(t, n, consistency.One, "INSERT INTO k.t (k, v) VALUES ("+itoa(i)+", '"+secret+"')")
-		eventually(t, func() string {
+		e2e.Ask(t, n, consistency.One, "INSERT INTO k.t (k, v) VALUES ("+e2e.Itoa(i)+", '"+secret+"')")
+		e2e.Eventually(t, func() string {
 			s, err := n.Status(t.Context())
-			return not(err == nil && s.Nodes[0].PendingHints+s.Nodes[1].PendingHints > int64(i), "the hint")
+			return e2e.Not(err == nil && s.Nodes[0].PendingHints+s.Nodes[1].PendingHints > int64(i), "the hint")
 		})
 		if i > 0 {
-			kill(t, n)
+			e2e.Kill(t, n)
 		} else if err := n.Drain(); err != nil {
 			t.Fatal(err)
 		}
@@ -64,36 +65,36 @@ func TestEncryptionAtRest(t *testing.T) {
 			t.Errorf("step %d: the value can be read in %v", i, plain)
 		}
 		n.Flags = next
-		if err := n.Start(deadline(t, wait)); err != nil {
+		if err := n.Start(e2e.Deadline(t, e2e.Wait)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if settings := ask(t, n, consistency.One, "SELECT * FROM system_views.settings"); strings.Contains(strings.Join(settings, ""), second) {
+	if settings := e2e.Ask(t, n, consistency.One, "SELECT * FROM system_views.settings"); strings.Contains(strings.Join(settings, ""), second) {
 		t.Error("the key is among the settings that clients read")
 	}
-	start(t, c, c.Nodes[1])
-	drained(t, deadline(t, wait), c)
-	wantRows(t, ask(t, n, consistency.All, "SELECT v FROM k.t"), []string{secret, secret, secret})
-	kill(t, n)
-	says(t, 1, "a key that was not provided", "start", "--listen", n.Address, "--data", data)
-	says(t, 1, "a key that was not provided", "start", "--listen", n.Address, "--data", data, "--encryption-key-command", "echo "+first)
-	says(t, 0, " 0 damaged", "scrub", "--data", data, "--encryption-key-command", "echo "+second)
+	e2e.Start(t, c, c.Nodes[1])
+	e2e.Drained(t, e2e.Deadline(t, e2e.Wait), c)
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.All, "SELECT v FROM k.t"), []string{secret, secret, secret})
+	e2e.Kill(t, n)
+	e2e.Says(t, 1, "a key that was not provided", "start", "--listen", n.Address, "--data", data)
+	e2e.Says(t, 1, "a key that was not provided", "start", "--listen", n.Address, "--data", data, "--encryption-key-command", "echo "+first)
+	e2e.Says(t, 0, " 0 damaged", "scrub", "--data", data, "--encryption-key-command", "echo "+second)
 }
 
 // startSecure runs `nodedb start --secure` until it has printed what a pattern finds, and gives that.
 func startSecure(t *testing.T, address, data, pattern string, flags ...string) (found []string) {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	cmd := exec.CommandContext(t.Context(), binary, append([]string{"start", "--secure", "--listen", address, "--data", data}, flags...)...)
+	cmd := exec.CommandContext(t.Context(), e2e.Binary, append([]string{"start", "--secure", "--listen", address, "--data", data}, flags...)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err = errors.Join(err, cmd.Start(), log.Close()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // it is killed
-	eventually(t, func() string {
+	e2e.Eventually(t, func() string {
 		text, _ := os.ReadFile(log.Name())
 		found = regexp.MustCompile(pattern).FindStringSubmatch(string(text))
-		return not(found != nil, pattern+" in "+string(text))
+		return e2e.Not(found != nil, pattern+" in "+string(text))
 	})
 	return found
 }
@@ -102,24 +103,24 @@ func startSecure(t *testing.T, address, data, pattern string, flags ...string) (
 func TestSecureFromTheStart(t *testing.T) {
 	loopback.Require(t)
 	t.Parallel()
-	prefix, data, more := newPrefix(), t.TempDir(), t.TempDir()
+	prefix, data, more := e2e.NewPrefix(), t.TempDir(), t.TempDir()
 	a, b, keys := prefix+".1", prefix+".2", filepath.Join(data, "tls")
 	password, ca := startSecure(t, a, data, `the password (\w+)\n`, "--native-transport-port-ssl", "9142")[1], filepath.Join(keys, "ca.pem")
-	says(t, 1, "wants TLS", "status", a)
-	says(t, 64, "copy ca.pem and ca.key", "start", "--secure", "--listen", b, "--data", more, "--join", a)
+	e2e.Says(t, 1, "wants TLS", "status", a)
+	e2e.Says(t, 64, "copy ca.pem and ca.key", "start", "--secure", "--listen", b, "--data", more, "--join", a)
 	if err := errors.Join(os.CopyFS(filepath.Join(more, "tls"), os.DirFS(keys)), certs.IssueClient(keys, "app"), certs.IssueClient(keys, "team")); err != nil {
 		t.Fatal(err)
 	}
-	says(t, 0, "", "shell", a+":9142", "--tls-ca", ca, "-u", "admin", "-p", password, "-e", "CREATE ROLE app WITH LOGIN = true; CREATE ROLE team")
+	e2e.Says(t, 0, "", "shell", a+":9142", "--tls-ca", ca, "-u", "admin", "-p", password, "-e", "CREATE ROLE app WITH LOGIN = true; CREATE ROLE team")
 	startSecure(t, b, more, "node is up", "--join", a, "--require-client-auth", "true", "--certificate-roles", "true")
 	as := func(name string, args ...string) []string {
 		return append(args, "--tls-ca", ca, "--tls-cert", filepath.Join(keys, name+".pem"), "--tls-key", filepath.Join(keys, name+".key"))
 	}
-	says(t, 0, "app", as("app", "shell", b, "-e", "LIST ROLES")...)
-	says(t, 0, a, as("app", "status", b)...)
-	says(t, 1, "only superusers", as("app", "hot", b)...)
-	says(t, 1, "authentication is required", as("team", "status", b)...)
-	says(t, 1, "authentication is required", as("app", "status", a)...)
+	e2e.Says(t, 0, "app", as("app", "shell", b, "-e", "LIST ROLES")...)
+	e2e.Says(t, 0, a, as("app", "status", b)...)
+	e2e.Says(t, 1, "only superusers", as("app", "hot", b)...)
+	e2e.Says(t, 1, "authentication is required", as("team", "status", b)...)
+	e2e.Says(t, 1, "authentication is required", as("app", "status", a)...)
 
 	keeper, err := certs.Open(certs.Files{CA: ca, Cert: filepath.Join(keys, "team.pem"), Key: filepath.Join(keys, "team.key")}, slog.Default())
 	if err != nil {
@@ -145,7 +146,7 @@ func TestDriversLogIn(t *testing.T) {
 	loopback.Require(t)
 	t.Parallel()
 	const name, refusal = "behind-a-password", "Provided username admin and/or password are incorrect"
-	address, data := newPrefix()+".1", t.TempDir()
+	address, data := e2e.NewPrefix()+".1", t.TempDir()
 	password, ca := startSecure(t, address, data, `the password (\w+)\n`, "--cluster-name", name)[1], filepath.Join(data, "tls", "ca.pem")
 	programs := map[string][]string{
 		"python": {"{dir}/venv/bin/python", "login.py"}, "node": {"node", "login.js"}, "java": {"java", "-cp", "classes:lib/*", "Login"},
@@ -166,7 +167,7 @@ func TestDriversLogIn(t *testing.T) {
 		for _, c := range clients {
 			if asked, _ := clientAsked(c.name); asked && programs[c.name] != nil {
 				c.prepare(t, false)
-				if out, err := c.command(deadline(t, smokeTimeout), t, append(programs[c.name], address, ca, "admin", given)...).CombinedOutput(); !bytes.Contains(out, []byte(want)) {
+				if out, err := c.command(e2e.Deadline(t, smokeTimeout), t, append(programs[c.name], address, ca, "admin", given)...).CombinedOutput(); !bytes.Contains(out, []byte(want)) {
 					t.Errorf("%s: %v, want %q: %s", c.name, err, want, out)
 				}
 			}

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"bufio"
@@ -22,6 +22,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 var networksFlag = flag.Bool("networks", false, "run the demonstrations in network namespaces (TestNetworks…); they take root and nftables")
@@ -32,12 +33,12 @@ func inOwnNetwork(t *testing.T) bool {
 	if !*networksFlag {
 		t.Skip("run it with -networks")
 	}
-	if os.Getenv(inNamespace) != "" {
+	if os.Getenv(e2e.InNamespace) != "" {
 		return true
 	}
-	needs(t, "nft", "nftables")
+	e2e.Needs(t, "nft", "nftables")
 	t.Parallel()
-	runInNamespace(t, "-networks", "-clients-dir="+*clientsDir)
+	e2e.RunInNamespace(t, "-networks", "-clients-dir="+*clientsDir)
 	return false
 }
 
@@ -148,7 +149,7 @@ func (s *site) run(i int, ip string, flags ...string) {
 	container := s.container(i, ip)
 	const enter = `mount --bind hosts /etc/hosts && mount --bind nsswitch.conf /etc/nsswitch.conf && exec "$@" >>"$0" 2>&1`
 	args := []string{"-t", container, "-n", "unshare", "-m", "sh", "-c", enter, fmt.Sprint("log", i),
-		binary, "start", "--listen", "0.0.0.0", "--data", fmt.Sprint("data", i)}
+		e2e.Binary, "start", "--listen", "0.0.0.0", "--data", fmt.Sprint("data", i)}
 	cmd := exec.Command("nsenter", append(args, flags...)...)
 	cmd.Dir, cmd.SysProcAttr = s.dir, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	s.ok(cmd.Start())
@@ -184,19 +185,19 @@ func (s *site) isReady(i int) bool {
 func (s *site) awaitUp(ips ...string) {
 	s.Helper()
 	for i := range s.nodes {
-		eventually(s.T, func() string {
+		e2e.Eventually(s.T, func() string {
 			var status api.Status
-			out, _ := exec.Command(binary, "status", "--json", mappedHTTP(i)).Output()
+			out, _ := exec.Command(e2e.Binary, "status", "--json", mappedHTTP(i)).Output()
 			other := func(n api.RingNode) bool { return n.State != "up" || !slices.Contains(ips, n.Address) }
 			up := json.Unmarshal(out, &status) == nil && len(status.Nodes) == len(ips) && !slices.ContainsFunc(status.Nodes, other)
-			return not(up && s.isReady(i), fmt.Sprintf("node %d has %s", i, out))
+			return e2e.Not(up && s.isReady(i), fmt.Sprintf("node %d has %s", i, out))
 		})
 	}
 }
 
 func (s *site) nodedb(args ...string) {
 	s.Helper()
-	if out, err := exec.Command(binary, args...).CombinedOutput(); err != nil {
+	if out, err := exec.Command(e2e.Binary, args...).CombinedOutput(); err != nil {
 		s.Fatalf("nodedb %q: %v: %s", args, err, out)
 	}
 }
@@ -218,18 +219,18 @@ func (s *site) gocql() *gocql.Session {
 // wantDriversReachAll has the Go, Python and Java drivers write, and count the nodes that have coordinated for them.
 func (s *site) wantDriversReachAll() {
 	session, coordinators := s.gocql(), map[string]bool{}
-	eventually(s.T, func() string {
+	e2e.Eventually(s.T, func() string {
 		rows := session.Query("INSERT INTO ks.t (k) VALUES (?)", 1).Iter()
 		s.ok(rows.Close())
 		coordinators[rows.Host().HostID()] = true
 		// gocql balances over IP addresses, so it uses one of the nodes that share one.
-		return not(s.oneAddress || len(coordinators) == len(s.nodes), fmt.Sprint("gocql has used ", coordinators))
+		return e2e.Not(s.oneAddress || len(coordinators) == len(s.nodes), fmt.Sprint("gocql has used ", coordinators))
 	})
 	for name, program := range map[string][]string{
 		"python": {"{dir}/venv/bin/python", "{dir}/reach.py"},
 		"java":   {"java", "-XX:TieredStopAtLevel=1", "-cp", "{dir}/classes:{dir}/lib/*", "Reach"},
 	} {
-		out, err := clientNamed(name).command(deadline(s.T, wait), s.T, append(program, gateway)...).CombinedOutput()
+		out, err := clientNamed(name).command(e2e.Deadline(s.T, e2e.Wait), s.T, append(program, gateway)...).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), fmt.Sprintf("coordinators: %d\n", len(s.nodes))) {
 			s.Errorf("%s: %v: %s", name, err, out)
 		}
@@ -242,7 +243,7 @@ func clientNamed(name string) *client {
 
 // prepareDrivers installs them while the test still has the machine's network.
 func prepareDrivers(t *testing.T) {
-	if *networksFlag && os.Getenv(inNamespace) == "" {
+	if *networksFlag && os.Getenv(e2e.InNamespace) == "" {
 		clientNamed("python").prepare(t, false)
 		clientNamed("java").prepare(t, false)
 	}
@@ -252,7 +253,7 @@ func TestNetworksDemoOnOneAddress(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return
 	}
-	demo := exec.Command("sh", "-ec", `ip addr del 127.0.0.1/8 dev lo; ip addr add 127.0.0.1/32 dev lo; exec "$0" demo --batch`, binary)
+	demo := exec.Command("sh", "-ec", `ip addr del 127.0.0.1/8 dev lo; ip addr add 127.0.0.1/32 dev lo; exec "$0" demo --batch`, e2e.Binary)
 	if out, err := demo.CombinedOutput(); err != nil || !strings.Contains(string(out), "127.0.0.1:9043") {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -329,7 +330,7 @@ func TestNetworksAllAddressesChangeUnderAClient(t *testing.T) {
 	defer finish()
 	awaitWrites := func() {
 		want := count.Load() + 200
-		eventually(t, func() string { return not(count.Load() >= want, "the client's writes fail") })
+		e2e.Eventually(t, func() string { return e2e.Not(count.Load() >= want, "the client's writes fail") })
 	}
 	awaitWrites()
 	s.killAll()

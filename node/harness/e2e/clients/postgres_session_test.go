@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"errors"
@@ -8,15 +8,17 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 // Replicas plan a query from its text and keep the plan. They must use the session of the client that asks now.
 func TestReplicasFollowTheSession(t *testing.T) {
-	c, ctx := newCluster(t, 2, nil), deadline(t, time.Minute)
+	c, ctx := e2e.NewCluster(t, 2, nil), e2e.Deadline(t, time.Minute)
 	c.Nodes[0].Flags = map[string]string{"postgres-port": "15433"}
-	start(t, c, c.Nodes...)
+	e2e.Start(t, c, c.Nodes...)
 	const replication = " WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE a"+replication, "CREATE KEYSPACE b"+replication,
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE a"+replication, "CREATE KEYSPACE b"+replication,
 		"CREATE TABLE b.t (k int PRIMARY KEY, at timestamp)",
 		"INSERT INTO b.t (k, at) SELECT n, '2024-01-01 23:00:00+00' FROM generate_series(1, 100) AS g (n)")
 	for _, user := range []string{"ann", "bob"} {
@@ -62,12 +64,12 @@ func TestReplicasFollowTheSession(t *testing.T) {
 }
 
 func TestBackupKeepsSCRAMVerifiers(t *testing.T) {
-	source, target, destination := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0], t.TempDir()
-	exec1(t, dial(t, source), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	source, target, destination := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0], t.TempDir()
+	e2e.Exec(t, e2e.Dial(t, source), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY)", "CREATE ROLE ann WITH PASSWORD = 'secret' AND LOGIN = true")
-	operate(t, 0, "", "backup", destination, hostFlag(source))
-	operate(t, 0, "Restored", "restore", destination, "--roles", hostFlag(target))
-	ctx := deadline(t, time.Minute)
+	e2e.Operate(t, 0, "", "backup", destination, e2e.HostFlag(source))
+	e2e.Operate(t, 0, "Restored", "restore", destination, "--roles", e2e.HostFlag(target))
+	ctx := e2e.Deadline(t, time.Minute)
 	target.Flags = map[string]string{"authenticator": "PasswordAuthenticator", "postgres-port": "15434"}
 	if err := errors.Join(target.Drain(), target.Start(ctx)); err != nil {
 		t.Fatal(err)

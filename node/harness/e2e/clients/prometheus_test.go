@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"encoding/json"
@@ -21,6 +21,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 var prometheusBinary = flag.String("prometheus", "", "`BINARY` of Prometheus 3, for TestPrometheus; it takes a minute")
@@ -190,7 +192,7 @@ func sameJSON(a, b any) bool {
 
 // startPrometheus runs the target and Prometheus on an address of their own, and returns Prometheus' URL.
 func startPrometheus(t *testing.T, target *shop, writeTo string) string {
-	address, dir := newPrefix()+".1", t.TempDir()
+	address, dir := e2e.NewPrefix()+".1", t.TempDir()
 	listener, err := net.Listen("tcp", address+":0")
 	if err != nil {
 		t.Fatal(err)
@@ -227,16 +229,16 @@ func TestPrometheus(t *testing.T) {
 	if *prometheusBinary == "" {
 		t.Skip("requires -prometheus BINARY")
 	}
-	nodes, target := startCluster(t, 3).Nodes, &shop{}
+	nodes, target := e2e.StartCluster(t, 3).Nodes, &shop{}
 	theirs, ours := startPrometheus(t, target, nodes[0].URL("/api/v1/write")), nodes[1].URL("")
 	var moments []time.Time
 	for n := int64(0); n <= scrapes; n += 10 {
-		until(t, "the target is scraped", func() bool { return target.scraped.Load() > n })
+		e2e.Until(t, "the target is scraped", func() bool { return target.scraped.Load() > n })
 		moments = append(moments, time.Now())
 	}
 	seconds := func(at time.Time) string { return strconv.FormatFloat(float64(at.UnixMilli())/1000, 'f', 3, 64) }
 	first, last := seconds(moments[0].Add(-time.Second)), seconds(moments[len(moments)-1])
-	until(t, "later samples have arrived", func() bool {
+	e2e.Until(t, "later samples have arrived", func() bool {
 		a, err := askPrometheus(t, ours, "query", url.Values{"query": {"timestamp(up) > 2 + " + last}})
 		return err == nil && strings.Contains(fmt.Sprint(a.Data), "shop")
 	})

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"encoding/json"
@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -36,8 +37,8 @@ func sendKeyed(t *testing.T, n *localcluster.Node, method, path, key, body strin
 // TestEveryRouteHonoursOrRefusesAKey takes the routes from the node's own OpenAPI document.
 func TestEveryRouteHonoursOrRefusesAKey(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1).Nodes[0]
-	exec1(t, dial(t, n), importSchema[0], "CREATE TABLE shop.n (k text PRIMARY KEY, n counter)")
+	n := e2e.StartCluster(t, 1).Nodes[0]
+	e2e.Exec(t, e2e.Dial(t, n), e2e.ImportSchema[0], "CREATE TABLE shop.n (k text PRIMARY KEY, n counter)")
 	honoured := map[string]string{
 		"/v1/query": `{"cql": "UPDATE shop.n SET n = n + 1 WHERE k = '/v1/query'"}`,
 		"/v1/batch": `{"type": "counter", "statements": [{"cql": "UPDATE shop.n SET n = n + 1 WHERE k = '/v1/batch'"}]}`,
@@ -57,7 +58,7 @@ func TestEveryRouteHonoursOrRefusesAKey(t *testing.T) {
 			status, answer := sendKeyed(t, n, method, at, path, honoured[path])
 			if honoured[path] != "" {
 				sendKeyed(t, n, method, at, path, honoured[path])
-				wantRows(t, ask(t, n, consistency.One, "SELECT n FROM shop.n WHERE k = '"+path+"'"), []string{"1"})
+				e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT n FROM shop.n WHERE k = '"+path+"'"), []string{"1"})
 				continue
 			}
 			refused++
@@ -74,16 +75,16 @@ func TestEveryRouteHonoursOrRefusesAKey(t *testing.T) {
 // TestAKeyedStatementIsNotRunTwice covers statements that stop halfway, and those whose success changes their plan.
 func TestAKeyedStatementIsNotRunTwice(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1).Nodes[0]
-	client := dial(t, n)
-	exec1(t, client, importSchema[0], "CREATE TABLE shop.src (k int, i int, p int, PRIMARY KEY (k, i))",
+	n := e2e.StartCluster(t, 1).Nodes[0]
+	client := e2e.Dial(t, n)
+	e2e.Exec(t, client, e2e.ImportSchema[0], "CREATE TABLE shop.src (k int, i int, p int, PRIMARY KEY (k, i))",
 		"CREATE TABLE shop.dst (p int, id uuid, PRIMARY KEY (p, id))", "CREATE TABLE shop.gone (k int PRIMARY KEY)",
 		"INSERT INTO shop.src (k, i) VALUES (0, 999)") // the last row has no p, so its copy fails
 	batch := "BEGIN UNLOGGED BATCH "
 	for i := range 500 { // more than are written at once
 		batch += fmt.Sprintf("INSERT INTO shop.src (k, i, p) VALUES (0, %d, 1); ", i)
 	}
-	exec1(t, client, batch+"APPLY BATCH")
+	e2e.Exec(t, client, batch+"APPLY BATCH")
 	for _, c := range []struct {
 		cql, between  string
 		first, second int
@@ -98,7 +99,7 @@ func TestAKeyedStatementIsNotRunTwice(t *testing.T) {
 		body := `{"cql": "` + c.cql + `"}`
 		first, why := sendKeyed(t, n, http.MethodPost, "/v1/query", c.cql, body)
 		if c.between != "" {
-			exec1(t, client, c.between)
+			e2e.Exec(t, client, c.between)
 		}
 		second, answer := sendKeyed(t, n, http.MethodPost, "/v1/query", c.cql, body)
 		if first != c.first || second != c.second {
@@ -109,8 +110,8 @@ func TestAKeyedStatementIsNotRunTwice(t *testing.T) {
 
 func TestAKeyedInsertThatFailsMidwayIsNotRunTwice(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1).Nodes[0]
-	exec1(t, dial(t, n), importSchema[0], "CREATE TABLE shop.tally (k int PRIMARY KEY, n int)",
+	n := e2e.StartCluster(t, 1).Nodes[0]
+	e2e.Exec(t, e2e.Dial(t, n), e2e.ImportSchema[0], "CREATE TABLE shop.tally (k int PRIMARY KEY, n int)",
 		"INSERT INTO shop.tally (k, n) VALUES (500, 0)")
 	// Types and keys are checked before the first write, but the division only when its row is written.
 	const body = `{"language": "sql", "cql": "INSERT INTO shop.tally (k, n) SELECT k, 1 FROM generate_series(1, 500) AS k ` +
@@ -122,5 +123,5 @@ func TestAKeyedInsertThatFailsMidwayIsNotRunTwice(t *testing.T) {
 	if status, answer = sendKeyed(t, n, http.MethodPost, "/v1/query", "midway", body); status != http.StatusConflict {
 		t.Errorf("second: %d %s", status, answer)
 	}
-	wantRows(t, ask(t, n, consistency.One, "SELECT max(n) FROM shop.tally"), []string{"1"})
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT max(n) FROM shop.tally"), []string{"1"})
 }

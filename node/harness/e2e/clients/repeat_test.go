@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -35,9 +36,9 @@ func keyed(t *testing.T, ctx context.Context, n *localcluster.Node, key, body st
 // TestRequestsWithAKeyAreDoneOnce: whatever a request does, and whichever node it is sent to again. Where nobody knows how the first one ended, what writes the same cells is done again, and
 // the rest is refused.
 func TestRequestsWithAKeyAreDoneOnce(t *testing.T) {
-	c := startCluster(t, 2)
-	ctx, client := deadline(t, time.Minute), dial(t, c.Nodes[0])
-	exec1(t, client, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}",
+	c := e2e.StartCluster(t, 2)
+	ctx, client := e2e.Deadline(t, time.Minute), e2e.Dial(t, c.Nodes[0])
+	e2e.Exec(t, client, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}",
 		"CREATE TABLE ks.t (k int, id timeuuid, l list<int>, PRIMARY KEY (k, id))", "CREATE TABLE ks.l (k int PRIMARY KEY, l list<int>)",
 		"CREATE TABLE ks.n (k int PRIMARY KEY, n counter)", "CREATE TABLE ks.u (k int PRIMARY KEY, v text)")
 	for _, r := range []struct {
@@ -59,7 +60,7 @@ func TestRequestsWithAKeyAreDoneOnce(t *testing.T) {
 				t.Errorf("%s again: %d, replayed %t: %s, first %s", r.key, status, replayed, again, first)
 			}
 		}
-		exec1(t, client, "UPDATE nodedb_http.answers SET status = null, answer = null WHERE key = '"+r.key+"' IF EXISTS")
+		e2e.Exec(t, client, "UPDATE nodedb_http.answers SET status = null, answer = null WHERE key = '"+r.key+"' IF EXISTS")
 		if status, _, again := keyed(t, ctx, c.Nodes[1], r.key, body); status != r.unknown {
 			t.Errorf("%s, when nobody knows how the first ended: %d: %s", r.key, status, again)
 		}

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"bytes"
@@ -7,18 +7,19 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 // shellRun runs `nodedb shell` without a terminal.
 func shellRun(t *testing.T, n *localcluster.Node, stdin string, args ...string) (stdout, stderr string, status int) {
 	t.Helper()
-	return shellAt(t, cqlHost(n), stdin, args...)
+	return shellAt(t, e2e.CQLHost(n), stdin, args...)
 }
 
 func shellAt(t *testing.T, host, stdin string, args ...string) (stdout, stderr string, status int) {
 	t.Helper()
-	cmd := exec.CommandContext(deadline(t, wait), binary, append([]string{"shell", host}, args...)...)
+	cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary, append([]string{"shell", host}, args...)...)
 	var out, errs bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &errs
 	err := cmd.Run()
@@ -61,9 +62,9 @@ var shellOutput = map[string]string{
 // TestShell runs scripts against a node: exact bytes in every format, and the exit codes that scripts rely on.
 func TestShell(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
-	setup := writeFile(t, "setup.cql", []byte("-- a script with comments\nCREATE KEYSPACE sh WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};\n"+
+	setup := e2e.WriteFile(t, "setup.cql", []byte("-- a script with comments\nCREATE KEYSPACE sh WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};\n"+
 		"USE sh;\nCREATE TABLE t (k int, c int, at timestamp, name text, v double, raw blob, PRIMARY KEY (k, c));\n"+
 		"/* two\n lines */ INSERT INTO t (k, c, at, name, raw)\n  VALUES (1, -1, '2013-07-04T12:00:00Z', 'a, \"b\" | c', 0xff);\nINSERT INTO t (k, c, name, v) VALUES (1, 10, '', NaN)"))
 	if out, errs, status := shellRun(t, n, "", "-f", setup); status != 0 || out != "" {
@@ -71,7 +72,7 @@ func TestShell(t *testing.T) {
 	}
 	const ask = "SELECT k, c, at, name, v, raw FROM sh.t WHERE k = 1"
 	for format, want := range shellOutput {
-		for way, args := range map[string][]string{"-e": {"-e", ask}, "-f": {"-f", writeFile(t, "q.cql", []byte(ask+";\n"))}, "pipe": nil} {
+		for way, args := range map[string][]string{"-e": {"-e", ask}, "-f": {"-f", e2e.WriteFile(t, "q.cql", []byte(ask+";\n"))}, "pipe": nil} {
 			stdin := ""
 			if args == nil {
 				stdin = ask + ";"
@@ -93,9 +94,9 @@ func TestShell(t *testing.T) {
 // TestShellExitCodes: 1 for no connection, 2 for a statement that failed (named by its line; the others are run), 64 for wrong usage.
 func TestShellExitCodes(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
-	script := writeFile(t, "script.cql", []byte("SELECT key FROM system.local;\n\nSELECT nothing\n  FROM system.local;\nSELECT\n  key FRM system.local;\nSELECT key AS again FROM system.local;\n"))
+	script := e2e.WriteFile(t, "script.cql", []byte("SELECT key FROM system.local;\n\nSELECT nothing\n  FROM system.local;\nSELECT\n  key FRM system.local;\nSELECT key AS again FROM system.local;\n"))
 	nobody := strings.TrimSuffix(n.Address, ".1") + ".9"
 	for _, tc := range []struct {
 		name   string

@@ -1,4 +1,4 @@
-package e2e
+package clients
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
@@ -17,9 +18,9 @@ import (
 // TestTrace: a trace names all replicas that were asked, and shows what each did, through the node that coordinated and through any other.
 func TestTrace(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	client := dial(t, c.Nodes[0])
-	exec1(t, client, "CREATE KEYSPACE tr"+simpleRF3, "CREATE TABLE tr.t (k int PRIMARY KEY, v text)")
+	c := e2e.StartCluster(t, 3)
+	client := e2e.Dial(t, c.Nodes[0])
+	e2e.Exec(t, client, "CREATE KEYSPACE tr"+e2e.SimpleRF3, "CREATE TABLE tr.t (k int PRIMARY KEY, v text)")
 
 	events := traced(t, client, "INSERT INTO tr.t (k, v) VALUES (1, 'x')")
 	for _, n := range c.Nodes[1:] {
@@ -45,7 +46,7 @@ func TestTrace(t *testing.T) {
 		t.Errorf("%q were asked, %q read", asked, got)
 	}
 
-	kill(t, c.Nodes[2])
+	e2e.Kill(t, c.Nodes[2])
 	awaitDown(t, c.Nodes[0], 2)
 	events = traced(t, client, "INSERT INTO tr.t (k, v) VALUES (1, 'y')")
 	wantEvent(t, events, c.Nodes[0].Address, "Storing 1 hint(s) for /"+c.Nodes[2].Address)
@@ -68,7 +69,7 @@ type traceEvent struct{ source, activity string }
 // traced runs a statement at QUORUM, and gives its trace as the node that coordinated it shows it at once.
 func traced(t *testing.T, c *wire.Client, statement string) (events []traceEvent) {
 	t.Helper()
-	ctx := deadline(t, wait)
+	ctx := e2e.Deadline(t, e2e.Wait)
 	res, err := c.Trace(ctx, statement, &wire.Params{Consistency: uint16(consistency.Quorum)})
 	if err != nil {
 		t.Fatalf("%s: %v", statement, err)
@@ -132,5 +133,5 @@ func askedReplicas(t *testing.T, events []traceEvent) (asked []string) {
 // awaitDown waits until a node sees only so many up.
 func awaitDown(t *testing.T, n *localcluster.Node, up int) {
 	t.Helper()
-	allUp(t, deadline(t, wait), n, up)
+	e2e.AllUp(t, e2e.Deadline(t, e2e.Wait), n, up)
 }

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
@@ -17,7 +18,7 @@ const perBatchKill = 150
 // all nodes. A minute after all is well each batch is there as a whole or not at all.
 func TestRow29LoggedBatches(t *testing.T) {
 	began, rounds := begins(), count(3, 100)
-	c := startCluster(t, 4)
+	c := e2e.StartCluster(t, 4)
 	s := startSuite(t, c, history.Options{Think: 2 * time.Millisecond, Sessions: 12, Workloads: []string{"logged"}})
 	kills := 0
 	var replayed float64
@@ -28,19 +29,19 @@ func TestRow29LoggedBatches(t *testing.T) {
 			victims = c.Nodes
 		}
 		for _, n := range victims {
-			replayed += counterOf(t, n, "nodedb_batchlog_replayed_total") // it counts from each start
+			replayed += e2e.CounterOf(t, n, "nodedb_batchlog_replayed_total") // it counts from each start
 		}
-		kill(t, victims...)
+		e2e.Kill(t, victims...)
 		kills += len(victims)
-		start(t, c, victims...)
+		e2e.Start(t, c, victims...)
 	}
 	suite := s.finish()
-	eventually(t, func() string {
-		open := counter(t, c, "nodedb_batchlog_entries")
-		return not(open == 0, fmt.Sprintf("%v batches to be written", open))
+	e2e.Eventually(t, func() string {
+		open := e2e.Counter(t, c, "nodedb_batchlog_entries")
+		return e2e.Not(open == 0, fmt.Sprintf("%v batches to be written", open))
 	})
-	replayed += counter(t, c, "nodedb_batchlog_replayed_total")
-	if counter(t, c, "nodedb_batchlog_kept_total") == 0 {
+	replayed += e2e.Counter(t, c, "nodedb_batchlog_replayed_total")
+	if e2e.Counter(t, c, "nodedb_batchlog_kept_total") == 0 {
 		t.Error("no node has kept a batch since its last start")
 	}
 	report(t, 29, began, "%d kills, %.0f entries written again; %s", kills, replayed, suite)

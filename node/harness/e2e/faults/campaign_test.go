@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -27,48 +28,20 @@ func report(t *testing.T, row int, began time.Time, format string, args ...any) 
 	t.Logf("row %d: e2e/%s: %s, %.1f s: %s", row, t.Name(), fmt.Sprintf(format, args...), time.Since(began).Seconds(), verdict)
 }
 
-// inNamespace is the variable that tells a test binary that it runs in a network namespace of its own, and with which nodedb.
-const inNamespace = "NODEDB_E2E_BINARY"
-
 // isolated runs the calling test in a network namespace of its own, where it may drop packets: true inside, where the test goes on; false outside, where
 // it has run when this returns.
 func isolated(t *testing.T) bool {
 	t.Helper()
-	if os.Getenv(inNamespace) != "" {
+	if os.Getenv(e2e.InNamespace) != "" {
 		return true
 	}
-	needs(t, "nft", "nftables")
-	for line := range strings.Lines(runInNamespace(t)) {
+	e2e.Needs(t, "nft", "nftables")
+	for line := range strings.Lines(e2e.RunInNamespace(t)) {
 		if _, figures, ok := strings.Cut(line, ": row "); ok {
 			t.Logf("row %s", strings.TrimSpace(figures))
 		}
 	}
 	return false
-}
-
-// runInNamespace runs the calling test once more, in a network namespace of its own and with more flags, and gives what it writes.
-func runInNamespace(t *testing.T, flags ...string) string {
-	t.Helper()
-	needs(t, "unshare", "util-linux")
-	needs(t, "ip", "iproute2")
-	if os.Getuid() != 0 {
-		t.Skip("runs in a network of its own, which takes root")
-	}
-	cmd := exec.Command("unshare", append([]string{"-n", "sh", "-c", `ip link set lo up && exec "$0" "$@"`, os.Args[0], "-test.run=^" + t.Name() + "$", "-test.v",
-		"-test.timeout=0"}, flags...)...)
-	cmd.Env = append(os.Environ(), inNamespace+"="+binary)
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Errorf("in its namespace: %v\n%s", err, out)
-	}
-	return string(out)
-}
-
-func needs(t *testing.T, tool, debian string) {
-	t.Helper()
-	if _, err := exec.LookPath(tool); err != nil {
-		t.Skipf("runs in a network of its own with %s, which isn't there: install Debian's package %s", tool, debian)
-	}
 }
 
 // nft changes what the namespace's firewall drops.
@@ -80,6 +53,3 @@ func nft(t *testing.T, commands ...string) {
 		}
 	}
 }
-
-// pass lets time go by while a fault lasts: there is nothing else to wait for.
-func pass(long time.Duration) { <-time.After(long) }

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -38,9 +39,9 @@ func startSuite(t *testing.T, c *localcluster.Cluster, o history.Options) *suite
 	t.Logf("suite's seed: %d", o.Seed)
 	s := &suite{t: t, c: c, check: history.New(o), done: make(chan struct{})}
 	var closeAll func()
-	s.clients, closeAll = historyClients(c)
+	s.clients, closeAll = e2e.HistoryClients(c)
 	t.Cleanup(closeAll)
-	if err := s.check.Setup(deadline(t, time.Minute), s.clients[0]); err != nil {
+	if err := s.check.Setup(e2e.Deadline(t, time.Minute), s.clients[0]); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -60,7 +61,7 @@ func (s *suite) finish() string {
 	<-s.done
 	wrong := 0
 	for i, c := range s.clients {
-		for _, v := range s.check.Check(deadline(s.t, 10*time.Minute), c) {
+		for _, v := range s.check.Check(e2e.Deadline(s.t, 10*time.Minute), c) {
 			wrong++
 			s.t.Errorf("through node %d: %s", i+1, v)
 		}
@@ -72,12 +73,12 @@ func (s *suite) finish() string {
 // TestSuite: the workloads of package history on a cluster of which one node is killed and started again.
 func TestSuite(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := e2e.StartCluster(t, 3)
 	s := startSuite(t, c, history.Options{Think: 2 * time.Millisecond, Workloads: append(history.Names(), "counters")})
 	awaitStatements(t, s, 1000)
-	kill(t, c.Nodes[1])
+	e2e.Kill(t, c.Nodes[1])
 	awaitStatements(t, s, 500)
-	start(t, c, c.Nodes[1])
+	e2e.Start(t, c, c.Nodes[1])
 	awaitStatements(t, s, 1000)
 	t.Log(s.finish())
 }
@@ -86,8 +87,8 @@ func TestSuite(t *testing.T) {
 func awaitStatements(t *testing.T, s *suite, more int) {
 	t.Helper()
 	before, _, _ := s.check.History().Counts()
-	eventually(t, func() string {
+	e2e.Eventually(t, func() string {
 		done, _, _ := s.check.History().Counts()
-		return not(done >= before+more, "more statements to be done")
+		return e2e.Not(done >= before+more, "more statements to be done")
 	})
 }

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"slices"
@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
@@ -23,7 +24,7 @@ func TestRow19Conditions(t *testing.T) {
 	for range histories {
 		t.Run("history", func(t *testing.T) {
 			t.Parallel() // most of its time a node stands still
-			c := startCluster(t, 3)
+			c := e2e.StartCluster(t, 3)
 			s := startSuite(t, c, history.Options{Think: time.Millisecond, Sessions: 12, Workloads: []string{"conditions", "sets", "claims"}})
 			faults := 0
 			for done := 0; done < statements; done, _, _ = s.check.History().Counts() {
@@ -33,7 +34,7 @@ func TestRow19Conditions(t *testing.T) {
 			said := s.finish()
 			t.Log(said)
 			figures.Store(said)
-			kill(t, c.Nodes...)
+			e2e.Kill(t, c.Nodes...)
 		})
 	}
 }
@@ -43,15 +44,15 @@ func disturb(t *testing.T, s *suite, n *localcluster.Node, turn int) {
 	t.Helper()
 	if turn%2 == 0 {
 		awaitStatements(t, s, 500)
-		kill(t, n)
+		e2e.Kill(t, n)
 		awaitStatements(t, s, 200)
-		start(t, s.c, n)
+		e2e.Start(t, s.c, n)
 		return
 	}
 	if err := n.Pause(); err != nil {
 		t.Fatal(err)
 	}
-	pass(time.Duration(1+turn/2%3) * time.Second)
+	e2e.Pass(time.Duration(1+turn/2%3) * time.Second)
 	if err := n.Resume(); err != nil {
 		t.Fatal(err)
 	}
@@ -62,13 +63,13 @@ func disturb(t *testing.T, s *suite, n *localcluster.Node, turn int) {
 func TestRow28Counters(t *testing.T) {
 	t.Parallel()
 	began, rounds := begins(), count(1, 100)
-	c := startCluster(t, 3)
+	c := e2e.StartCluster(t, 3)
 	s := startSuite(t, c, history.Options{Think: time.Millisecond, Sessions: 12, Workloads: []string{"counters"}})
 	for _, n := range slices.Repeat(c.Nodes, rounds) {
 		awaitStatements(t, s, 1000)
-		kill(t, n)
+		e2e.Kill(t, n)
 		awaitStatements(t, s, 300)
-		start(t, c, n)
+		e2e.Start(t, c, n)
 	}
 	awaitStatements(t, s, 1000)
 	report(t, 28, began, "%d kills; %s", rounds*len(c.Nodes), s.finish())

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -48,9 +49,9 @@ func heal(t *testing.T, c *localcluster.Cluster) time.Duration {
 	t.Helper()
 	cut(t, c)
 	began := time.Now()
-	ctx := deadline(t, rejoin)
+	ctx := e2e.Deadline(t, rejoin)
 	for _, n := range c.Nodes {
-		allUp(t, ctx, n, len(c.Nodes))
+		e2e.AllUp(t, ctx, n, len(c.Nodes))
 	}
 	return time.Since(began)
 }
@@ -64,7 +65,7 @@ func TestRow10Partition(t *testing.T) {
 		return
 	}
 	began, rounds := begins(), count(1, 10)
-	c := startCluster(t, 3)
+	c := e2e.StartCluster(t, 3)
 	s := startSuite(t, c, history.Options{Think: 20 * time.Millisecond})
 	worst, acked, slowest := 1.0, 0, time.Duration(0)
 	for round := range rounds {
@@ -88,7 +89,7 @@ func TestRow10Partition(t *testing.T) {
 		t.Errorf("%d requests were acknowledged at QUORUM through the minority", acked)
 	}
 	text := s.finish()
-	drained(t, deadline(t, time.Minute), c)
+	e2e.Drained(t, e2e.Deadline(t, time.Minute), c)
 	report(t, 10, began, "%d cuts: majority answers %.2f%%, minority acknowledges %d, all see each other %.1f s after the healing at the latest; %s", rounds,
 		100*worst, acked, slowest.Seconds(), text)
 }
@@ -112,7 +113,7 @@ func TestRow11OneWay(t *testing.T) {
 		{"deaf", []arrow{{0, 2}, {1, 2}}},
 		{"mute", []arrow{{2, 0}, {2, 1}}},
 	}
-	c := startCluster(t, 3)
+	c := e2e.StartCluster(t, 3)
 	s := startSuite(t, c, history.Options{Think: 20 * time.Millisecond})
 	slowest := time.Duration(0)
 	var names []string
@@ -126,12 +127,12 @@ func TestRow11OneWay(t *testing.T) {
 				turned[i] = arrow{(turned[i].from + round) % 3, (turned[i].to + round) % 3}
 			}
 			cut(t, c, turned...)
-			pass(settle)
+			e2e.Pass(settle)
 			slowest = max(slowest, heal(t, c))
 		}
 	}
 	text := s.finish()
-	drained(t, deadline(t, time.Minute), c)
+	e2e.Drained(t, e2e.Deadline(t, time.Minute), c)
 	report(t, 11, began, "%d times each of %s: all see each other %.1f s after the healing at the latest; %s", rounds, strings.Join(names, ", "),
 		slowest.Seconds(), text)
 }

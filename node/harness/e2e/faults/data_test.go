@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"errors"
@@ -12,39 +12,40 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 // TestCommitlogPeriodic: with commitlog_sync: periodic nodes take writes and have them all after they were drained, however long the period.
 // That a write is acknowledged before it is synced is held by vnodes/storage; here the setting, its flag and the two together.
 func TestCommitlogPeriodic(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, map[string]string{"commitlog-sync": "periodic", "commitlog-sync-period": "1h"})
-	start(t, c, c.Nodes...)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE ks"+simpleRF3, "CREATE TABLE ks.t (k int PRIMARY KEY, v text)")
+	c := e2e.NewCluster(t, 3, map[string]string{"commitlog-sync": "periodic", "commitlog-sync-period": "1h"})
+	e2e.Start(t, c, c.Nodes...)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE ks"+e2e.SimpleRF3, "CREATE TABLE ks.t (k int PRIMARY KEY, v text)")
 	var csv strings.Builder
 	var want []string
 	for i := range 2000 {
 		fmt.Fprintf(&csv, "%d,v%d\n", i, i)
 		want = append(want, fmt.Sprintf("%d|v%d", i, i))
 	}
-	loadRows(t, c.Nodes[0], "ks.t", "k,v\n"+csv.String())
-	wantRows(t, ask(t, c.Nodes[1], consistency.Quorum, "SELECT k, v FROM ks.t"), want)
+	e2e.LoadRows(t, c.Nodes[0], "ks.t", "k,v\n"+csv.String())
+	e2e.WantRows(t, e2e.Ask(t, c.Nodes[1], consistency.Quorum, "SELECT k, v FROM ks.t"), want)
 	if err := c.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	start(t, c, c.Nodes...)
+	e2e.Start(t, c, c.Nodes...)
 	for _, n := range c.Nodes {
-		wantRows(t, ask(t, n, consistency.Quorum, "SELECT k, v FROM ks.t"), want)
+		e2e.WantRows(t, e2e.Ask(t, n, consistency.Quorum, "SELECT k, v FROM ks.t"), want)
 	}
-	client := dial(t, c.Nodes[0])
+	client := e2e.Dial(t, c.Nodes[0])
 	for i := range 50 {
-		exec1(t, client, fmt.Sprintf("INSERT INTO ks.t (k, v) VALUES (%d, 'last')", -1-i))
+		e2e.Exec(t, client, fmt.Sprintf("INSERT INTO ks.t (k, v) VALUES (%d, 'last')", -1-i))
 		want = append(want, fmt.Sprintf("%d|last", -1-i))
 	}
-	kill(t, c.Nodes...) // what a killed process did not sync the operating system has
-	start(t, c, c.Nodes...)
-	wantRows(t, ask(t, c.Nodes[2], consistency.Quorum, "SELECT k, v FROM ks.t"), want)
-	if out, status := run(t, nil, "start", "--commitlog-sync", "sometimes"); status != 64 || !strings.Contains(out, "batch or periodic") {
+	e2e.Kill(t, c.Nodes...) // what a killed process did not sync the operating system has
+	e2e.Start(t, c, c.Nodes...)
+	e2e.WantRows(t, e2e.Ask(t, c.Nodes[2], consistency.Quorum, "SELECT k, v FROM ks.t"), want)
+	if out, status := e2e.Run(t, nil, "start", "--commitlog-sync", "sometimes"); status != 64 || !strings.Contains(out, "batch or periodic") {
 		t.Errorf("status %d: %s", status, out)
 	}
 }
@@ -56,9 +57,9 @@ func TestHangUp(t *testing.T) {
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	for _, nohup := range []bool{false, true} {
-		c := newCluster(t, 1, nil)
+		c := e2e.NewCluster(t, 1, nil)
 		n := c.Nodes[0]
-		args := []string{binary, "start", "--listen", n.Address, "--data", t.TempDir()}
+		args := []string{e2e.Binary, "start", "--listen", n.Address, "--data", t.TempDir()}
 		if nohup {
 			args = append([]string{"nohup"}, args...)
 		}
@@ -71,16 +72,16 @@ func TestHangUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = cmd.Process.Kill() })
-		eventually(t, func() string {
-			_, err := n.Status(deadline(t, wait))
-			return not(err == nil, "the node's answer")
+		e2e.Eventually(t, func() string {
+			_, err := n.Status(e2e.Deadline(t, e2e.Wait))
+			return e2e.Not(err == nil, "the node's answer")
 		})
-		exec1(t, dial(t, n), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+		e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
 		if err := errors.Join(log.Close(), cmd.Process.Signal(syscall.SIGHUP)); err != nil {
 			t.Fatal(err)
 		}
 		if nohup {
-			exec1(t, dial(t, n), "CREATE TABLE ks.t (k int PRIMARY KEY)")
+			e2e.Exec(t, e2e.Dial(t, n), "CREATE TABLE ks.t (k int PRIMARY KEY)")
 			if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 				t.Fatal(err)
 			}
@@ -94,9 +95,9 @@ func TestHangUp(t *testing.T) {
 // TestDataOfANewerVersionIsRefused: the directory's format file is what tells; nothing in the directory is touched.
 func TestDataOfANewerVersionIsRefused(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
-	exec1(t, dial(t, n), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY, v text)", "INSERT INTO ks.t (k, v) VALUES (1, 'kept')")
 	if err := c.Stop(); err != nil {
 		t.Fatal(err)
@@ -113,7 +114,7 @@ func TestDataOfANewerVersionIsRefused(t *testing.T) {
 		if err := os.WriteFile(file, []byte(tc.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		out, status := run(t, nil, "start", "--listen", n.Address, "--data", filepath.Join(n.Dir, "data"))
+		out, status := e2e.Run(t, nil, "start", "--listen", n.Address, "--data", filepath.Join(n.Dir, "data"))
 		if status != 1 || !strings.Contains(out, tc.want) || !strings.Contains(out, file) {
 			t.Errorf("%q: status %d: %s", tc.text, status, out)
 		}
@@ -124,8 +125,8 @@ func TestDataOfANewerVersionIsRefused(t *testing.T) {
 	if err := os.WriteFile(file, ours, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	start(t, c, n)
-	wantRows(t, ask(t, n, consistency.One, "SELECT v FROM ks.t WHERE k = 1"), []string{"kept"})
+	e2e.Start(t, c, n)
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT v FROM ks.t WHERE k = 1"), []string{"kept"})
 }
 
 // TestRow9AWipedNodeIsRefused: a machine that lost its data directory is another node. At the same address it may not take the old one's place
@@ -133,31 +134,31 @@ func TestDataOfANewerVersionIsRefused(t *testing.T) {
 func TestRow9AWipedNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	began := begins()
-	c := startCluster(t, 3)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE w"+simpleRF3, "CREATE TABLE w.t (k int PRIMARY KEY, v text)",
+	c := e2e.StartCluster(t, 3)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE w"+e2e.SimpleRF3, "CREATE TABLE w.t (k int PRIMARY KEY, v text)",
 		"INSERT INTO w.t (k, v) VALUES (1, 'one')")
 	wiped := c.Nodes[1]
-	kill(t, wiped)
+	e2e.Kill(t, wiped)
 	if err := os.RemoveAll(filepath.Join(wiped.Dir, "data")); err != nil {
 		t.Fatal(err)
 	}
 	const members = "SELECT peer, host_id FROM system.peers"
-	before := ask(t, c.Nodes[0], consistency.One, members)
+	before := e2e.Ask(t, c.Nodes[0], consistency.One, members)
 	if err := wiped.Launch(); err != nil {
 		t.Fatal(err)
 	}
-	awaitLog(t, deadline(t, wait), wiped, "the address belongs to another host id; start with --replace and this address to replace that node, or remove it first ("+wiped.Address+" is ")
+	e2e.AwaitLog(t, e2e.Deadline(t, e2e.Wait), wiped, "the address belongs to another host id; start with --replace and this address to replace that node, or remove it first ("+wiped.Address+" is ")
 	for i, n := range []int{0, 2} {
-		exec1(t, dial(t, c.Nodes[n]), fmt.Sprintf("INSERT INTO w.t (k, v) VALUES (%d, 'more')", 10+i),
+		e2e.Exec(t, e2e.Dial(t, c.Nodes[n]), fmt.Sprintf("INSERT INTO w.t (k, v) VALUES (%d, 'more')", 10+i),
 			fmt.Sprintf("CREATE TABLE w.after%d (k int PRIMARY KEY)", i))
-		if got := ask(t, c.Nodes[n], consistency.Quorum, "SELECT v FROM w.t WHERE k = 1"); len(got) != 1 || got[0] != "one" {
+		if got := e2e.Ask(t, c.Nodes[n], consistency.Quorum, "SELECT v FROM w.t WHERE k = 1"); len(got) != 1 || got[0] != "one" {
 			t.Errorf("through node %d: %v", n+1, got)
 		}
 	}
-	wantRows(t, ask(t, c.Nodes[0], consistency.One, members), before)
-	if _, err := tryAsk(t, wiped, consistency.One, "SELECT v FROM w.t"); err == nil {
+	e2e.WantRows(t, e2e.Ask(t, c.Nodes[0], consistency.One, members), before)
+	if _, err := e2e.TryAsk(t, wiped, consistency.One, "SELECT v FROM w.t"); err == nil {
 		t.Error("the wiped node answers requests")
 	}
-	kill(t, wiped) // fails if it has ended
+	e2e.Kill(t, wiped) // fails if it has ended
 	report(t, 9, began, "refused until it is replaced; the others go on")
 }

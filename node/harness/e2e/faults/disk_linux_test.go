@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -63,32 +64,32 @@ func (d *disk) leave(free uint64) {
 func TestRow7FullDisk(t *testing.T) {
 	t.Parallel()
 	began := begins()
-	c := newCluster(t, 1, nil)
+	c := e2e.NewCluster(t, 1, nil)
 	n := c.Nodes[0]
 	d := newDisk(t, n)
-	start(t, c, n)
-	client := dial(t, n)
-	exec1(t, client, "CREATE KEYSPACE f WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	e2e.Start(t, c, n)
+	client := e2e.Dial(t, n)
+	e2e.Exec(t, client, "CREATE KEYSPACE f WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE f.t (k int PRIMARY KEY, v text)", "INSERT INTO f.t (k, v) VALUES (1, 'before')")
 	pid := n.Pid()
 	d.leave(reserve / 2)
-	eventually(t, func() string {
-		_, err := client.Query(deadline(t, wait), "INSERT INTO f.t (k, v) VALUES (2, 'probe')", nil)
-		return not(err != nil, "a write that is refused")
+	e2e.Eventually(t, func() string {
+		_, err := client.Query(e2e.Deadline(t, e2e.Wait), "INSERT INTO f.t (k, v) VALUES (2, 'probe')", nil)
+		return e2e.Not(err != nil, "a write that is refused")
 	})
-	_, err := client.Query(deadline(t, wait), "INSERT INTO f.t (k, v) VALUES (3, 'refused')", nil)
+	_, err := client.Query(e2e.Deadline(t, e2e.Wait), "INSERT INTO f.t (k, v) VALUES (3, 'refused')", nil)
 	if err == nil || !strings.Contains(err.Error(), "disk full") || !strings.Contains(err.Error(), d.dir) {
 		t.Errorf("the write is answered: %v", err)
 	}
-	if got := ask(t, n, consistency.One, "SELECT v FROM f.t WHERE k = 1"); len(got) != 1 || got[0] != "before" {
+	if got := e2e.Ask(t, n, consistency.One, "SELECT v FROM f.t WHERE k = 1"); len(got) != 1 || got[0] != "before" {
 		t.Errorf("read: %v", got)
 	}
-	if got := ask(t, n, consistency.One, "SELECT v FROM f.t WHERE k = 3"); len(got) != 0 {
+	if got := e2e.Ask(t, n, consistency.One, "SELECT v FROM f.t WHERE k = 3"); len(got) != 0 {
 		t.Errorf("the refused write is there: %v", got)
 	}
 	d.leave(2 * reserve)
-	eventually(t, func() string {
-		_, err := client.Query(deadline(t, wait), "INSERT INTO f.t (k, v) VALUES (4, 'after')", nil)
+	e2e.Eventually(t, func() string {
+		_, err := client.Query(e2e.Deadline(t, e2e.Wait), "INSERT INTO f.t (k, v) VALUES (4, 'after')", nil)
 		if err != nil {
 			return err.Error()
 		}
@@ -97,9 +98,9 @@ func TestRow7FullDisk(t *testing.T) {
 	if !n.Running() || n.Pid() != pid {
 		t.Error("the node was restarted")
 	}
-	kill(t, n)
-	start(t, c, n)
-	if got := ask(t, n, consistency.One, "SELECT v FROM f.t WHERE k = 4"); len(got) != 1 || got[0] != "after" {
+	e2e.Kill(t, n)
+	e2e.Start(t, c, n)
+	if got := e2e.Ask(t, n, consistency.One, "SELECT v FROM f.t WHERE k = 4"); len(got) != 1 || got[0] != "after" {
 		t.Errorf("after a restart: %v", got)
 	}
 	report(t, 7, began, "filled by others: refused with the directory's name, reads go on, writes go on once there is space")
@@ -109,26 +110,26 @@ func TestRow7FullDisk(t *testing.T) {
 func TestRow7WhatAFullDiskMissed(t *testing.T) {
 	t.Parallel()
 	began := begins()
-	c := newCluster(t, 3, map[string]string{"anti-entropy-grace": "1s"})
+	c := e2e.NewCluster(t, 3, map[string]string{"anti-entropy-grace": "1s"})
 	full := c.Nodes[0]
 	d := newDisk(t, full)
-	start(t, c, c.Nodes...)
-	client := dial(t, full)
-	exec1(t, client, "CREATE KEYSPACE f"+simpleRF3, "CREATE TABLE f.t (k int PRIMARY KEY, v text)")
+	e2e.Start(t, c, c.Nodes...)
+	client := e2e.Dial(t, full)
+	e2e.Exec(t, client, "CREATE KEYSPACE f"+e2e.SimpleRF3, "CREATE TABLE f.t (k int PRIMARY KEY, v text)")
 	d.leave(reserve / 2)
-	awaitLog(t, deadline(t, wait), full, "free disk space crossed the reserve threshold")
+	e2e.AwaitLog(t, e2e.Deadline(t, e2e.Wait), full, "free disk space crossed the reserve threshold")
 	for i := range 100 {
-		if _, err := localcluster.Ask(deadline(t, wait), client, consistency.Quorum, fmt.Sprintf("INSERT INTO f.t (k, v) VALUES (%d, 'missed')", i)); err != nil {
+		if _, err := localcluster.Ask(e2e.Deadline(t, e2e.Wait), client, consistency.Quorum, fmt.Sprintf("INSERT INTO f.t (k, v) VALUES (%d, 'missed')", i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if rows := replica(t, full, "f", "t").Rows; rows > 0 {
+	if rows := e2e.Replica(t, full, "f", "t").Rows; rows > 0 {
 		t.Fatalf("the node with the full disk has %d rows", rows)
 	}
 	d.leave(2 * reserve)
-	eventually(t, func() string {
-		has, want := replica(t, full, "f", "t"), replica(t, c.Nodes[1], "f", "t")
-		return not(has.Digest == want.Digest && has.Rows == 100, fmt.Sprintf("it holds %d rows, another node %d", has.Rows, want.Rows))
+	e2e.Eventually(t, func() string {
+		has, want := e2e.Replica(t, full, "f", "t"), e2e.Replica(t, c.Nodes[1], "f", "t")
+		return e2e.Not(has.Digest == want.Digest && has.Rows == 100, fmt.Sprintf("it holds %d rows, another node %d", has.Rows, want.Rows))
 	})
 	report(t, 7, began, "filled by others, on the coordinator: 100 of 100 writes that it missed are there once there is space")
 }
@@ -138,26 +139,26 @@ func TestRow7WhatAFullDiskMissed(t *testing.T) {
 func TestRow7WritesFillTheDisk(t *testing.T) {
 	t.Parallel()
 	began := begins()
-	c := newCluster(t, 3, nil)
+	c := e2e.NewCluster(t, 3, nil)
 	full := c.Nodes[2]
 	d := newDisk(t, full)
-	start(t, c, c.Nodes...)
+	e2e.Start(t, c, c.Nodes...)
 	w := newWorkload(t, c)
 	d.leave(reserve + 8<<20)
 	w.Nodes = c.Nodes[:2]
 	w.Start(context.Background())
-	ctx := deadline(t, 2*wait)
-	awaitLog(t, ctx, full, "free disk space crossed the reserve threshold")
+	ctx := e2e.Deadline(t, 2*e2e.Wait)
+	e2e.AwaitLog(t, ctx, full, "free disk space crossed the reserve threshold")
 	if err := w.AwaitAcked(ctx, 3000); err != nil {
 		t.Fatal(err)
 	}
 	w.Stop()
 	if !full.Running() {
-		t.Fatalf("the node with the full disk ended: %s", readLog(t, full))
+		t.Fatalf("the node with the full disk ended: %s", e2e.ReadLog(t, full))
 	}
-	lost := verify(t, c, w) // though the full node lacks rows, and can't be repaired
+	lost := e2e.Verify(t, c, w) // though the full node lacks rows, and can't be repaired
 	d.leave(2 * reserve)
-	lost += verify(t, c, w)
+	lost += e2e.Verify(t, c, w)
 	acked, unknown := w.Counts()
 	report(t, 7, began, "filled by writes, one of three: %d acks, %d unknown, %d lost", acked, unknown, lost)
 }

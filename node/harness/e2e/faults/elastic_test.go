@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -38,14 +39,14 @@ func TestElastic(t *testing.T) {
 	e.phase(t, "before", func() { awaitStatements(t, mixed, count(100, 2000)) })
 	e.phase(t, "3 to 6, one that is copied from killed", func() {
 		more := []*localcluster.Node{e.c.Plan(), e.c.Plan(), e.c.Plan()}
-		launch(t, more...)
+		e2e.Launch(t, more...)
 		e.awaitOwner(t, more[0])
 		e.again(t, e.in[1])
 		e.in = append(e.in, more...)
 	})
 	e.phase(t, "a joining node killed", func() {
 		n := e.c.Plan()
-		launch(t, n)
+		e2e.Launch(t, n)
 		e.awaitOwner(t, n)
 		e.again(t, n)
 		e.in = append(e.in, n)
@@ -54,15 +55,15 @@ func TestElastic(t *testing.T) {
 	e.phase(t, "6 to 4, a leaving node killed", func() { e.leave(t, 4, e.in[4]) })
 	e.phase(t, "one replaced", func() {
 		dead, next := e.in[3], e.c.Plan()
-		kill(t, dead)
+		e2e.Kill(t, dead)
 		next.Flags = map[string]string{"replace": dead.Address}
-		launch(t, next)
+		e2e.Launch(t, next)
 		e.in[3] = next
 	})
 	for _, copies := range []int{2, 3} {
 		e.phase(t, fmt.Sprintf("%d copies", copies), func() {
 			for _, ks := range []string{"chaos", "check", "probe"} {
-				exec1(t, dial(t, e.in[0]), fmt.Sprintf("ALTER KEYSPACE %s WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}", ks, copies))
+				e2e.Exec(t, e2e.Dial(t, e.in[0]), fmt.Sprintf("ALTER KEYSPACE %s WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}", ks, copies))
 			}
 		})
 	}
@@ -70,7 +71,7 @@ func TestElastic(t *testing.T) {
 	e.said = append(e.said, mixed.finish())
 	members := e.c.Nodes
 	e.c.Nodes = e.in
-	lost := verify(t, e.c, e.load)
+	lost := e2e.Verify(t, e.c, e.load)
 	e.c.Nodes = members
 	acked, unknown := e.load.Counts()
 	report(t, 4, began, "%d acks, %d unknown, %d lost; %s", acked, unknown, lost, strings.Join(e.said, "; "))
@@ -81,11 +82,11 @@ func TestTwoKilledInOneMove(t *testing.T) {
 	e := newElastic(t, 2)
 	e.phase(t, "3 to 6", func() {
 		e.in = append(e.in, e.c.Plan(), e.c.Plan(), e.c.Plan())
-		launch(t, e.in[3:]...)
+		e2e.Launch(t, e.in[3:]...)
 	})
 	e.phase(t, "a joining node and one of the clients' killed", func() {
 		n := e.c.Plan()
-		launch(t, n)
+		e2e.Launch(t, n)
 		e.await(t, e.in[0], func(s *node.Status) bool { return len(s.Nodes) > len(e.in) })
 		e.again(t, n)
 		e.again(t, e.in[1])
@@ -95,7 +96,7 @@ func TestTwoKilledInOneMove(t *testing.T) {
 	e.load.Stop()
 	members := *e.c
 	members.Nodes = e.in
-	if lost := verify(t, &members, e.load); lost > 0 {
+	if lost := e2e.Verify(t, &members, e.load); lost > 0 {
 		t.Errorf("%d acknowledged writes lost", lost)
 	}
 }
@@ -105,7 +106,7 @@ func (e *elastic) leave(t *testing.T, stay int, victims ...*localcluster.Node) {
 	leaving := e.in[stay:]
 	e.in = e.in[:stay]
 	for _, n := range leaving {
-		if err := n.PostJSON(deadline(t, time.Minute), "/v1/ring/"+n.Address+"/decommission", &node.Status{}); err != nil {
+		if err := n.PostJSON(e2e.Deadline(t, time.Minute), "/v1/ring/"+n.Address+"/decommission", &node.Status{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -115,14 +116,14 @@ func (e *elastic) leave(t *testing.T, stay int, victims ...*localcluster.Node) {
 	for _, n := range leaving {
 		select {
 		case <-n.Exited():
-		case <-deadline(t, 2*time.Minute).Done():
-			t.Fatalf("node %d has not left: %s", n.Index, readLog(t, n))
+		case <-e2e.Deadline(t, 2*time.Minute).Done():
+			t.Fatalf("node %d has not left: %s", n.Index, e2e.ReadLog(t, n))
 		}
 	}
 	left := leaving[len(leaving)-1]
-	launch(t, left)
+	e2e.Launch(t, left)
 	<-left.Exited()
-	if log := readLog(t, left); !strings.Contains(log, "removed from the cluster; delete") {
+	if log := e2e.ReadLog(t, left); !strings.Contains(log, "removed from the cluster; delete") {
 		t.Errorf("a node that left was started again, and says: %s", log)
 	}
 }
@@ -137,18 +138,18 @@ func (e *elastic) awaitOwner(t *testing.T, n *localcluster.Node) {
 // newElastic has clients write through the first so many nodes.
 func newElastic(t *testing.T, coordinators int) *elastic {
 	t.Helper()
-	e := &elastic{c: newCluster(t, 3, map[string]string{"anti-entropy-target": "8760h", "anti-entropy-grace": "24h"}), rows: count(2000, 200000)}
-	start(t, e.c, e.c.Nodes...)
+	e := &elastic{c: e2e.NewCluster(t, 3, map[string]string{"anti-entropy-target": "8760h", "anti-entropy-grace": "24h"}), rows: count(2000, 200000)}
+	e2e.Start(t, e.c, e.c.Nodes...)
 	e.in = slices.Clone(e.c.Nodes)
-	client := dial(t, e.in[0])
-	exec1(t, client, "CREATE KEYSPACE chaos"+simpleRF3, "CREATE TABLE chaos.still (k int PRIMARY KEY, v text)")
+	client := e2e.Dial(t, e.in[0])
+	e2e.Exec(t, client, "CREATE KEYSPACE chaos"+e2e.SimpleRF3, "CREATE TABLE chaos.still (k int PRIMARY KEY, v text)")
 	csv := []byte("k,v\n")
 	for i := range e.rows {
 		csv = fmt.Appendf(csv, "%d,row %d\n", i, i)
 	}
-	loadRows(t, e.in[0], "chaos.still", string(csv))
+	e2e.LoadRows(t, e.in[0], "chaos.still", string(csv))
 	e.load = &localcluster.Workload{Table: "chaos.written", Nodes: e.in[:coordinators], Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
-	if err := e.load.Setup(deadline(t, time.Minute), client); err != nil {
+	if err := e.load.Setup(e2e.Deadline(t, time.Minute), client); err != nil {
 		t.Fatal(err)
 	}
 	e.load.Start(context.Background())
@@ -160,8 +161,8 @@ func newElastic(t *testing.T, coordinators int) *elastic {
 func (e *elastic) again(t *testing.T, n *localcluster.Node) {
 	t.Helper()
 	if n.Running() {
-		kill(t, n)
-		launch(t, n)
+		e2e.Kill(t, n)
+		e2e.Launch(t, n)
 	}
 }
 
@@ -183,7 +184,7 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 	stop()
 	probing.Wait()
 	for _, n := range e.in {
-		rows, err := localcluster.Ask(deadline(t, time.Minute), dial(t, n), consistency.Quorum, "SELECT k, v FROM chaos.still")
+		rows, err := localcluster.Ask(e2e.Deadline(t, time.Minute), e2e.Dial(t, n), consistency.Quorum, "SELECT k, v FROM chaos.still")
 		found := map[string]bool{}
 		for _, r := range rows {
 			found[r] = true
@@ -202,12 +203,12 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 	if failed > 0 && e.probes != nil && testscale.AtLeast(testscale.Campaign) { // beside other tests a request may time out
 		t.Errorf("%s: %d requests failed", what, failed)
 	}
-	e.said = append(e.said, fmt.Sprintf("%s: %.1f s, %d acks, %d errors, p99 %.0f ms", what, took.Seconds(), acked-ackedBefore, failed, ms(percentile(e.probes, 0.99))))
+	e.said = append(e.said, fmt.Sprintf("%s: %.1f s, %d acks, %d errors, p99 %.0f ms", what, took.Seconds(), acked-ackedBefore, failed, e2e.Millis(percentile(e.probes, 0.99))))
 }
 
 func (e *elastic) await(t *testing.T, n *localcluster.Node, ok func(*node.Status) bool) {
 	t.Helper()
-	if err := n.Await(deadline(t, 3*time.Minute), func(s node.Status) bool { return ok(&s) }); err != nil {
+	if err := n.Await(e2e.Deadline(t, 3*time.Minute), func(s node.Status) bool { return ok(&s) }); err != nil {
 		t.Fatal(err)
 	}
 }

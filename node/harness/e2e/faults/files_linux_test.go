@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -16,7 +17,7 @@ import (
 func limited(t *testing.T, soft, hard int) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "nodedb")
-	script := fmt.Sprintf("#!/bin/sh\nulimit -Sn %d && ulimit -Hn %d && exec %s \"$@\"\n", soft, hard, binary)
+	script := fmt.Sprintf("#!/bin/sh\nulimit -Sn %d && ulimit -Hn %d && exec %s \"$@\"\n", soft, hard, e2e.Binary)
 	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -26,12 +27,12 @@ func limited(t *testing.T, soft, hard int) string {
 // TestConnectionsLeaveFilesForTheData: connections beyond what may be open are refused, at every door, and the store still makes its files.
 func TestConnectionsLeaveFilesForTheData(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1, nil)
+	c := e2e.NewCluster(t, 1, nil)
 	c.Binary = limited(t, 100, 200)
 	n := c.Nodes[0]
-	start(t, c, n)
-	client := dial(t, n)
-	exec1(t, client, "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE k.t (k int PRIMARY KEY, v text)")
+	e2e.Start(t, c, n)
+	client := e2e.Dial(t, n)
+	e2e.Exec(t, client, "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE k.t (k int PRIMARY KEY, v text)")
 	var idle []net.Conn
 	defer func() {
 		for _, l := range idle {
@@ -46,10 +47,10 @@ func TestConnectionsLeaveFilesForTheData(t *testing.T) {
 		}
 		idle = append(idle, l)
 	}
-	awaitLog(t, deadline(t, wait), n, "refused connections: too many open files")
+	e2e.AwaitLog(t, e2e.Deadline(t, e2e.Wait), n, "refused connections: too many open files")
 	value := strings.Repeat("v", 64<<10)
 	for i := range 160 { // through several logs: the first are small
-		exec1(t, client, fmt.Sprintf("INSERT INTO k.t (k, v) VALUES (%d, '%s')", i, value))
+		e2e.Exec(t, client, fmt.Sprintf("INSERT INTO k.t (k, v) VALUES (%d, '%s')", i, value))
 	}
 	if files := openFiles(t, n); !n.Running() || files > 200-40 {
 		t.Errorf("the node has %d files open, of 200", files)
@@ -58,12 +59,12 @@ func TestConnectionsLeaveFilesForTheData(t *testing.T) {
 		_ = l.Close()
 	}
 	idle = nil
-	eventually(t, func() string {
-		again, err := n.Dial(deadline(t, wait))
+	e2e.Eventually(t, func() string {
+		again, err := n.Dial(e2e.Deadline(t, e2e.Wait))
 		if err != nil {
 			return err.Error()
 		}
-		return not(again.Close() == nil, "a connection")
+		return e2e.Not(again.Close() == nil, "a connection")
 	})
 }
 

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -126,35 +127,35 @@ func writeFlipRows(t *testing.T, n *localcluster.Node, writes []int, every int) 
 		c, v, _ := strings.Cut(rest, "|")
 		fmt.Fprintf(&csv, "%s,%s,%q\n", p, c, v)
 	}
-	loadRows(t, n, "f.t", csv.String())
+	e2e.LoadRows(t, n, "f.t", csv.String())
 }
 
 // flipStore is a stopped node with one replica of everything: rows in three generations of sstables, and some in the log, followed by others that are not
 // looked at. (Of the last group commit in a log nothing can tell that it was synced: vnodes/storage/logtail.go.)
 func flipStore(t *testing.T) (c *localcluster.Cluster, want []string) {
 	t.Helper()
-	c = startCluster(t, 1)
+	c = e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
-	exec1(t, dial(t, n), "CREATE KEYSPACE f WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE f WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE f.t (p int, c int, v text, PRIMARY KEY (p, c))", "CREATE TABLE f.tail (k int PRIMARY KEY, v text)")
 	writes := make([]int, flipRows)
 	for _, every := range []int{1, 5, 7, lastEvery} {
 		writeFlipRows(t, n, writes, every)
 		if every != lastEvery { // a start writes what the log holds to an sstable
-			kill(t, n)
-			start(t, c, n)
+			e2e.Kill(t, n)
+			e2e.Start(t, c, n)
 		}
 	}
-	client := dial(t, n)
+	client := e2e.Dial(t, n)
 	for i := range 50 {
-		exec1(t, client, fmt.Sprintf("INSERT INTO f.tail (k, v) VALUES (%d, 'x')", i))
+		e2e.Exec(t, client, fmt.Sprintf("INSERT INTO f.tail (k, v) VALUES (%d, 'x')", i))
 	}
 	for i, times := range writes {
 		want = append(want, flipRow(i, times))
 	}
 	slices.Sort(want)
-	wantRows(t, ask(t, n, consistency.One, "SELECT p, c, v FROM f.t"), want)
-	kill(t, n)
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT p, c, v FROM f.t"), want)
+	e2e.Kill(t, n)
 	return c, want
 }
 
@@ -198,13 +199,13 @@ const (
 // outcome starts a damaged node and asks it for everything.
 func outcome(t *testing.T, n *localcluster.Node, d damage, want []string) (verdict, string) {
 	t.Helper()
-	before := len(readLog(t, n))
-	startErr := n.Start(deadline(t, wait))
+	before := len(e2e.ReadLog(t, n))
+	startErr := n.Start(e2e.Deadline(t, e2e.Wait))
 	var got []string
 	var askErr error
 	if startErr == nil {
-		if got, askErr = tryAsk(t, n, consistency.One, "SELECT p, c, v FROM f.t"); askErr == nil {
-			kill(t, n)
+		if got, askErr = e2e.TryAsk(t, n, consistency.One, "SELECT p, c, v FROM f.t"); askErr == nil {
+			e2e.Kill(t, n)
 			slices.Sort(got)
 			switch {
 			case slices.Equal(got, want):
@@ -219,10 +220,10 @@ func outcome(t *testing.T, n *localcluster.Node, d damage, want []string) (verdi
 	select {
 	case <-n.Exited():
 		ended = true
-	case <-deadline(t, wait).Done():
-		kill(t, n)
+	case <-e2e.Deadline(t, e2e.Wait).Done():
+		e2e.Kill(t, n)
 	}
-	log := readLog(t, n)[before:]
+	log := e2e.ReadLog(t, n)[before:]
 	if ended && strings.Contains(log, filepath.Base(d.path)) {
 		return refused, ""
 	}

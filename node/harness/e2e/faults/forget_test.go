@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -19,34 +20,34 @@ func TestPastRoundsAreForgotten(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	t.Parallel()
 	const partitions = 300
-	c := newCluster(t, 3, map[string]string{"paxos-purge-grace-period": "1m"})
-	start(t, c, c.Nodes...)
-	client := dial(t, c.Nodes[0])
-	exec1(t, client, "CREATE KEYSPACE k"+simpleRF3, "CREATE TABLE k.leases (name text PRIMARY KEY, owner int)")
+	c := e2e.NewCluster(t, 3, map[string]string{"paxos-purge-grace-period": "1m"})
+	e2e.Start(t, c, c.Nodes...)
+	client := e2e.Dial(t, c.Nodes[0])
+	e2e.Exec(t, client, "CREATE KEYSPACE k"+e2e.SimpleRF3, "CREATE TABLE k.leases (name text PRIMARY KEY, owner int)")
 	for i := range partitions {
-		exec1(t, client, fmt.Sprintf("INSERT INTO k.leases (name, owner) VALUES ('lease-%d', 1) IF NOT EXISTS", i))
+		e2e.Exec(t, client, fmt.Sprintf("INSERT INTO k.leases (name, owner) VALUES ('lease-%d', 1) IF NOT EXISTS", i))
 	}
-	kill(t, c.Nodes[2])
+	e2e.Kill(t, c.Nodes[2])
 	if n := kept(t, c.Nodes[2]); n != partitions {
 		t.Errorf("node 3 keeps the rounds of %d partitions, want %d", n, partitions)
 	}
-	start(t, c, c.Nodes[2])
-	for deadline, tick := time.After(3*time.Minute), time.NewTicker(time.Second); counter(t, c, "nodedb_coordinator_rounds_forgotten_total") < partitions; {
+	e2e.Start(t, c, c.Nodes[2])
+	for deadline, tick := time.After(3*time.Minute), time.NewTicker(time.Second); e2e.Counter(t, c, "nodedb_coordinator_rounds_forgotten_total") < partitions; {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("of %d partitions only %v were forgotten", partitions, counter(t, c, "nodedb_coordinator_rounds_forgotten_total"))
+			t.Fatalf("of %d partitions only %v were forgotten", partitions, e2e.Counter(t, c, "nodedb_coordinator_rounds_forgotten_total"))
 		}
 	}
 	for cql, want := range map[string]string{
 		"INSERT INTO k.leases (name, owner) VALUES ('lease-7', 2) IF NOT EXISTS": "False|lease-7|1",
 		"UPDATE k.leases SET owner = 3 WHERE name = 'lease-8' IF owner = 1":      "True",
 	} {
-		if got := ask(t, c.Nodes[1], consistency.Quorum, cql); !slices.Equal(got, []string{want}) {
+		if got := e2e.Ask(t, c.Nodes[1], consistency.Quorum, cql); !slices.Equal(got, []string{want}) {
 			t.Errorf("%s: %q, want %q", cql, got, want)
 		}
 	}
-	kill(t, c.Nodes...)
+	e2e.Kill(t, c.Nodes...)
 	for _, n := range c.Nodes {
 		if left := kept(t, n); left > 2 {
 			t.Errorf("node %d keeps the rounds of %d partitions, and two were written to since", n.Index, left)

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"bytes"
@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/cql/conformance"
 	"github.com/nodedb/nodedb/query/sql/distributed"
@@ -50,8 +51,8 @@ const fuzzColumns = `(k int, c int, v int, s text, b blob, f double, de decimal,
 // has to stay alive, within its memory, and without a panic, even one that it recovers from.
 func TestFuzzedNode(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", fuzzMemoryLimit)
-	c := newCluster(t, 1, map[string]string{"postgres-port": "5432"})
-	start(t, c, c.Nodes...)
+	c := e2e.NewCluster(t, 1, map[string]string{"postgres-port": "5432"})
+	e2e.Start(t, c, c.Nodes...)
 	n := c.Nodes[0]
 	resetFuzzKeyspace(t, n)
 	statements := fuzzStatements(t)
@@ -90,7 +91,7 @@ func TestFuzzedNode(t *testing.T) {
 			t.Errorf("no input of %s reached beyond the decoder", f.name)
 		}
 	}
-	wantRows(t, ask(t, n, consistency.One, "SELECT key FROM system.local"), []string{"local"})
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT key FROM system.local"), []string{"local"})
 }
 
 // fuzzer feeds one target, over one connection at a time.
@@ -166,7 +167,7 @@ var panicLine = regexp.MustCompile(`(?m)^.*(level=ERROR.*panic|^panic: |^fatal e
 // checkFuzzedNode ends the test if the node has failed.
 func checkFuzzedNode(t *testing.T, n *localcluster.Node) {
 	t.Helper()
-	log, peak := readLog(t, n), residentPeak(n)
+	log, peak := e2e.ReadLog(t, n), residentPeak(n)
 	panicked := panicLine.FindString(log)
 	t.Logf("at most %d MiB resident", peak>>20)
 	if peak == 0 || peak >= fuzzMostResident || panicked != "" {
@@ -184,7 +185,7 @@ func saveEvidence(t *testing.T, n *localcluster.Node, fuzzers []*fuzzer) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	saved := map[string][]byte{"log": []byte(readLog(t, n))}
+	saved := map[string][]byte{"log": []byte(e2e.ReadLog(t, n))}
 	for _, f := range fuzzers {
 		for i, input := range f.recent {
 			saved[fmt.Sprint(strings.TrimPrefix(f.name, "upload "), "-", i)] = input
@@ -202,7 +203,7 @@ func saveEvidence(t *testing.T, n *localcluster.Node, fuzzers []*fuzzer) {
 // because a driver may ask for the next page on another. Results that hold next to no memory take all their places.
 func evictWaitingResults(t *testing.T, n *localcluster.Node) {
 	t.Helper()
-	c := dial(t, n)
+	c := e2e.Dial(t, n)
 	defer func() { _ = c.Close() }()
 	for range distributed.MaxQueries {
 		res, err := c.Query(t.Context(), "SELECT * FROM generate_series(1, 2)", &wire.Params{Consistency: 1, PageSize: 1})
@@ -215,8 +216,8 @@ func evictWaitingResults(t *testing.T, n *localcluster.Node) {
 // awaitNoRequestMemory waits until the node has dropped the work of the clients that hung up, and released its memory.
 func awaitNoRequestMemory(t *testing.T, n *localcluster.Node) {
 	t.Helper()
-	eventually(t, func() string {
-		if _, text := httpDo(t, n, "GET", "/metrics", ""); !strings.Contains(text, "\nnodedb_request_memory_bytes 0\n") {
+	e2e.Eventually(t, func() string {
+		if _, text := e2e.HTTPDo(t, n, "GET", "/metrics", ""); !strings.Contains(text, "\nnodedb_request_memory_bytes 0\n") {
 			return "all clients are gone, and nodedb_request_memory_bytes is not 0"
 		}
 		return ""
@@ -225,12 +226,12 @@ func awaitNoRequestMemory(t *testing.T, n *localcluster.Node) {
 
 func resetFuzzKeyspace(t *testing.T, n *localcluster.Node) {
 	t.Helper()
-	c := dial(t, n)
-	exec1(t, c, "DROP KEYSPACE IF EXISTS fuzz", "CREATE KEYSPACE fuzz WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	c := e2e.Dial(t, n)
+	e2e.Exec(t, c, "DROP KEYSPACE IF EXISTS fuzz", "CREATE KEYSPACE fuzz WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TYPE fuzz.u (a int, b text)", "CREATE TABLE fuzz.t "+fuzzColumns, "CREATE TABLE fuzz.uploads "+fuzzColumns, "CREATE INDEX ON fuzz.t (v)")
 	createFuzzSQLTable(t, n)
 	for i := range 20 {
-		exec1(t, c, fmt.Sprintf(`INSERT INTO fuzz.t (k, c, v, s, b, f, de, vi, ts, id, l, m, u, ve) VALUES (%d, %d, %[2]d, 'a "b", c', 0xcafe, 1.5, 1.50,
+		e2e.Exec(t, c, fmt.Sprintf(`INSERT INTO fuzz.t (k, c, v, s, b, f, de, vi, ts, id, l, m, u, ve) VALUES (%d, %d, %[2]d, 'a "b", c', 0xcafe, 1.5, 1.50,
 			12345678901234567890123, '2024-02-29', uuid(), [1, 2], {'x': 7}, {a: 1, b: 'b'}, [1, 2, 3])`, i%3, i))
 	}
 	_ = c.Close()
@@ -241,7 +242,7 @@ func fuzzFiles(t *testing.T, n *localcluster.Node) map[string][]byte {
 	files := map[string][]byte{}
 	for _, ending := range []string{"csv", "tsv", "json", "parquet", "xlsx"} {
 		path := filepath.Join(t.TempDir(), "t."+ending)
-		operate(t, 0, "", "unload", path, n.Address, "--table", "fuzz.t")
+		e2e.Operate(t, 0, "", "unload", path, n.Address, "--table", "fuzz.t")
 		content, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -260,7 +261,7 @@ var (
 // because there are fewer of them.
 func fuzzStatements(t *testing.T) (statements []string) {
 	for pattern, times := range map[string]int{"sql/*.txt": 20, "conform/*.txt": 1} {
-		files, _ := filepath.Glob("../../../testdata/" + pattern)
+		files, _ := filepath.Glob("../../../../testdata/" + pattern)
 		for _, file := range files {
 			text, err := os.ReadFile(file)
 			if err != nil {

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -16,12 +17,12 @@ import (
 // TestWrongPasswords: 10,000 a second, from 64 connections, leave the p99 of who has logged in within a factor of two.
 func TestWrongPasswords(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
-	c := startCluster(t, 3)
+	c := e2e.StartCluster(t, 3)
 	n := c.Nodes[0]
-	exec1(t, dial(t, n), "CREATE ROLE root WITH PASSWORD = 'root' AND LOGIN = true AND SUPERUSER = true")
-	kill(t, n)
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE ROLE root WITH PASSWORD = 'root' AND LOGIN = true AND SUPERUSER = true")
+	e2e.Kill(t, n)
 	n.Flags, c.Connect.User, c.Connect.Password = map[string]string{"authenticator": "PasswordAuthenticator"}, "root", "root"
-	start(t, c, n)
+	e2e.Start(t, c, n)
 	probes := newProbes(t, c, 0)
 	measure(probes, probePace, settle)
 	before := percentile(probes, 0.99)
@@ -39,7 +40,7 @@ func TestWrongPasswords(t *testing.T) {
 	stop()
 	all.Wait()
 	during, rate := percentile(probes, 0.99), float64(sent.Load())/settle.Seconds()
-	t.Logf("%.0f sent a second: p99 %.1f ms before, %.1f ms during; %d failed", rate, ms(before), ms(during), probes[0].fail)
+	t.Logf("%.0f sent a second: p99 %.1f ms before, %.1f ms during; %d failed", rate, e2e.Millis(before), e2e.Millis(during), probes[0].fail)
 	if during > 2*before || probes[0].fail > 0 || rate < 9500 {
 		t.Fail()
 	}

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -32,14 +33,14 @@ func TestHangUpEndsTheQuery(t *testing.T) {
 	cql := cqlFrame(nil, 1, &wire.Startup{Options: map[string]string{"CQL_VERSION": "3.0.0"}})
 	cql = cqlFrame(cql, 3, &wire.Query{CQL: computes, Params: wire.Params{Consistency: 1, Serial: wire.NoSerial}})
 
-	c := newCluster(t, 1, map[string]string{"postgres-port": "5432"})
-	start(t, c, c.Nodes...)
+	c := e2e.NewCluster(t, 1, map[string]string{"postgres-port": "5432"})
+	e2e.Start(t, c, c.Nodes...)
 	n := c.Nodes[0]
 	awaitQueries := func(t *testing.T, want int) {
 		t.Helper()
-		eventually(t, func() string {
-			got := ask(t, n, 1, "SELECT * FROM system_views.sql_queries")
-			return not(len(got) == want, fmt.Sprintf("want %d queries, got %q", want, got))
+		e2e.Eventually(t, func() string {
+			got := e2e.Ask(t, n, 1, "SELECT * FROM system_views.sql_queries")
+			return e2e.Not(len(got) == want, fmt.Sprintf("want %d queries, got %q", want, got))
 		})
 	}
 	for _, client := range []struct {

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	encoding "encoding/binary"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -19,21 +20,21 @@ import (
 // hintStore is three stopped nodes: the first two hold rows, and the first hints of them for the third, which missed them.
 func hintStore(t *testing.T) (c *localcluster.Cluster, want []string) {
 	t.Helper()
-	c = startCluster(t, 3)
-	client := dial(t, c.Nodes[0])
-	exec1(t, client, "CREATE KEYSPACE h"+simpleRF3, "CREATE TABLE h.t (k int PRIMARY KEY, v text)")
-	kill(t, c.Nodes[2])
+	c = e2e.StartCluster(t, 3)
+	client := e2e.Dial(t, c.Nodes[0])
+	e2e.Exec(t, client, "CREATE KEYSPACE h"+e2e.SimpleRF3, "CREATE TABLE h.t (k int PRIMARY KEY, v text)")
+	e2e.Kill(t, c.Nodes[2])
 	for i := range 300 {
 		row := fmt.Sprintf("%d|value %d", i, i)
 		want = append(want, row)
 		st := fmt.Sprintf("INSERT INTO h.t (k, v) VALUES (%d, 'value %d')", i, i)
-		if _, err := localcluster.Ask(deadline(t, wait), client, consistency.Quorum, st); err != nil {
+		if _, err := localcluster.Ask(e2e.Deadline(t, e2e.Wait), client, consistency.Quorum, st); err != nil {
 			t.Fatal(err)
 		}
 	}
 	slices.Sort(want)
-	eventually(t, func() string { return not(pendingHints(t, c.Nodes[0]) >= 300, "300 hints") })
-	kill(t, c.Nodes[:2]...)
+	e2e.Eventually(t, func() string { return e2e.Not(pendingHints(t, c.Nodes[0]) >= 300, "300 hints") })
+	e2e.Kill(t, c.Nodes[:2]...)
 	return c, want
 }
 
@@ -48,7 +49,7 @@ func TestRow8Hints(t *testing.T) {
 	whole := t.TempDir()
 	data := func(n *localcluster.Node) string { return filepath.Join(n.Dir, "data") }
 	for _, n := range c.Nodes {
-		copyDir(t, data(n), filepath.Join(whole, itoa(n.Index)))
+		copyDir(t, data(n), filepath.Join(whole, e2e.Itoa(n.Index)))
 	}
 	seed := rand.Uint64()
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -56,15 +57,15 @@ func TestRow8Hints(t *testing.T) {
 	complete, counted, silent := 0, 0, 0
 	for range rounds {
 		for _, n := range c.Nodes {
-			copyDir(t, filepath.Join(whole, itoa(n.Index)), data(n))
+			copyDir(t, filepath.Join(whole, e2e.Itoa(n.Index)), data(n))
 		}
 		d := drawDamage(t, rng, data(c.Nodes[0]), "hints")
 		d.apply(t)
-		before := len(readLog(t, c.Nodes[0]))
-		start(t, c, c.Nodes...)
-		drained(t, deadline(t, 2*wait), c)
-		got := ask(t, c.Nodes[2], consistency.One, "SELECT k, v FROM h.t")
-		said := readLog(t, c.Nodes[0])[before:]
+		before := len(e2e.ReadLog(t, c.Nodes[0]))
+		e2e.Start(t, c, c.Nodes...)
+		e2e.Drained(t, e2e.Deadline(t, 2*e2e.Wait), c)
+		got := e2e.Ask(t, c.Nodes[2], consistency.One, "SELECT k, v FROM h.t")
+		said := e2e.ReadLog(t, c.Nodes[0])[before:]
 		switch missing := len(want) - len(got); {
 		case !subset(got, want):
 			t.Errorf("%s: %s", d, localcluster.Difference(got, want, false))
@@ -78,8 +79,8 @@ func TestRow8Hints(t *testing.T) {
 		default:
 			t.Errorf("%s: %d hints are gone, and nobody says so", d, missing)
 		}
-		wantRows(t, ask(t, c.Nodes[2], consistency.Quorum, "SELECT k, v FROM h.t"), want)
-		kill(t, c.Nodes...)
+		e2e.WantRows(t, e2e.Ask(t, c.Nodes[2], consistency.Quorum, "SELECT k, v FROM h.t"), want)
+		e2e.Kill(t, c.Nodes...)
 	}
 	report(t, 8, began, "%d damages of hints: %d delivered whole, %d lost some and said so, %d were cut exactly between two hints; all right at QUORUM", rounds,
 		complete, counted, silent)
@@ -116,7 +117,7 @@ func subset(got, want []string) bool {
 // lostHints is how many hints the nodes say that they lost.
 func lostHints(t *testing.T, n *localcluster.Node) (count int64) {
 	t.Helper()
-	err := n.Await(deadline(t, wait), func(s node.Status) bool {
+	err := n.Await(e2e.Deadline(t, e2e.Wait), func(s node.Status) bool {
 		count = 0
 		for i := range s.Nodes {
 			count += s.Nodes[i].LostHints

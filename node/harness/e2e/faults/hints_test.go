@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -33,14 +34,14 @@ const (
 func TestRow25MillionHints(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	began, writes := begins(), int64(count(1, 1_000_000))
-	c := startCluster(t, 3)
+	c := e2e.StartCluster(t, 3)
 	w := newWorkload(t, c)
 	l := newForeground(t, c)
 	before := l.phase("before", steadyFor)
-	kill(t, c.Nodes[2])
+	e2e.Kill(t, c.Nodes[2])
 	w.Nodes = c.Nodes[:2]
 	w.Start(context.Background())
-	if err := w.AwaitAcked(deadline(t, time.Hour), writes); err != nil {
+	if err := w.AwaitAcked(e2e.Deadline(t, time.Hour), writes); err != nil {
 		t.Fatal(err)
 	}
 	w.Stop()
@@ -48,30 +49,30 @@ func TestRow25MillionHints(t *testing.T) {
 	pending := pendingHints(t, c.Nodes[0])
 	back := time.Now()
 	ctx, cancel := context.WithCancel(context.Background())
-	measured := make(chan half)
+	measured := make(chan e2e.Sample)
 	go func() { measured <- l.phaseUntil(ctx, "during") }()
-	start(t, c, c.Nodes[2])
-	drained(t, deadline(t, time.Hour), c)
+	e2e.Start(t, c, c.Nodes[2])
+	e2e.Drained(t, e2e.Deadline(t, time.Hour), c)
 	took := time.Since(back)
 	cancel()
 	during := <-measured
 	after := l.phase("after", steadyFor)
-	eventually(t, func() string {
-		return not(replica(t, c.Nodes[2], "chaos", "writes") == replica(t, c.Nodes[0], "chaos", "writes"), "the node that was down to hold what the others do")
+	e2e.Eventually(t, func() string {
+		return e2e.Not(e2e.Replica(t, c.Nodes[2], "chaos", "writes") == e2e.Replica(t, c.Nodes[0], "chaos", "writes"), "the node that was down to hold what the others do")
 	})
-	lost := verify(t, c, w)
-	ratio := float64(during.p99()) / float64(before.p99())
-	failed := before.failed + during.failed + after.failed
+	lost := e2e.Verify(t, c, w)
+	ratio := float64(during.P99()) / float64(before.P99())
+	failed := before.Failed + during.Failed + after.Failed
 	if ratio > mostReplayCosts || failed > 0 {
 		t.Errorf("the p99 of requests is %.2f times what it was, at most %.1f is wanted; %d requests failed", ratio, mostReplayCosts, failed)
 	}
 	report(t, 25, began, "%d writes while a node was down, %d hints, delivered in %.1f s; foreground p99 %.1f ms before, %.1f ms during (%.2fx, %d requests), "+
-		"%.1f ms after, %d failed; %d lost", writes, pending, took.Seconds(), ms(before.p99()), ms(during.p99()), ratio, len(during.latencies), ms(after.p99()), failed, lost)
+		"%.1f ms after, %d failed; %d lost", writes, pending, took.Seconds(), e2e.Millis(before.P99()), e2e.Millis(during.P99()), ratio, len(during.Latencies), e2e.Millis(after.P99()), failed, lost)
 }
 
 // foreground is the requests that hints make way for.
 type foreground struct {
-	*steadyLoad
+	*e2e.SteadyLoad
 	t *testing.T
 	c *localcluster.Cluster
 }
@@ -79,38 +80,38 @@ type foreground struct {
 // newForeground makes its table and fills it, and lets the nodes warm up.
 func newForeground(t *testing.T, c *localcluster.Cluster) *foreground {
 	t.Helper()
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE fg"+simpleRF3, "CREATE TABLE fg.t (k bigint PRIMARY KEY, v text)")
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE fg"+e2e.SimpleRF3, "CREATE TABLE fg.t (k bigint PRIMARY KEY, v text)")
 	var csv strings.Builder
 	csv.WriteString("k,v\n")
 	for n := range foregroundRows {
-		fmt.Fprintf(&csv, "%d,%s\n", n, loadedValue)
+		fmt.Fprintf(&csv, "%d,%s\n", n, e2e.LoadedValue)
 	}
-	loadRows(t, c.Nodes[0], "fg.t", csv.String())
-	l := &foreground{newSteadyLoad(t, c.Nodes[:2], "fg.t", foregroundRows, hintRate), t, c}
-	t.Cleanup(l.close)
-	l.run(warmUp)
+	e2e.LoadRows(t, c.Nodes[0], "fg.t", csv.String())
+	l := &foreground{e2e.NewSteadyLoad(t, c.Nodes[:2], "fg.t", foregroundRows, hintRate), t, c}
+	t.Cleanup(l.Close)
+	l.Run(e2e.WarmUp)
 	return l
 }
 
 // phase asks for so long.
-func (l *foreground) phase(name string, long time.Duration) half {
+func (l *foreground) phase(name string, long time.Duration) e2e.Sample {
 	ctx, cancel := context.WithTimeout(context.Background(), long)
 	defer cancel()
 	return l.phaseUntil(ctx, name)
 }
 
 // phaseUntil asks until the context ends, and prints what came of it.
-func (l *foreground) phaseUntil(ctx context.Context, name string) (p half) {
+func (l *foreground) phaseUntil(ctx context.Context, name string) (p e2e.Sample) {
 	begun := time.Now()
 	busy, all := machineTicks()
-	p.latencies, p.failed = l.runUntil(ctx)
+	p.Latencies, p.Failed = l.RunUntil(ctx)
 	busyNow, allNow := machineTicks()
-	if len(p.latencies) == 0 {
-		l.t.Errorf("%s: no request was answered, %d failed", name, p.failed)
-		p.latencies = []time.Duration{0}
+	if len(p.Latencies) == 0 {
+		l.t.Errorf("%s: no request was answered, %d failed", name, p.Failed)
+		p.Latencies = []time.Duration{0}
 	}
 	l.t.Logf("%-6s %5.1f s: %d requests, %d failed, p50 %.2f ms, p99 %.2f ms, p99.9 %.2f ms; the machine is %.0f%% busy", name, time.Since(begun).Seconds(),
-		len(p.latencies), p.failed, ms(p.at(0.5)), ms(p.p99()), ms(p.at(0.999)), 100*(busyNow-busy)/max(1, allNow-all))
+		len(p.Latencies), p.Failed, e2e.Millis(p.At(0.5)), e2e.Millis(p.P99()), e2e.Millis(p.At(0.999)), 100*(busyNow-busy)/max(1, allNow-all))
 	return p
 }
 
@@ -129,12 +130,10 @@ func machineTicks() (busy, all float64) {
 	return busy, all
 }
 
-func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-
 // pendingHints is how many hints wait on all nodes together.
 func pendingHints(t *testing.T, n *localcluster.Node) (count int64) {
 	t.Helper()
-	s, err := n.Status(deadline(t, wait))
+	s, err := n.Status(e2e.Deadline(t, e2e.Wait))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -59,12 +60,12 @@ func rounds() int { return count(2, 48) }
 
 func newJoining(t *testing.T, sync string) *joining {
 	t.Helper()
-	j := &joining{up: 3, c: newCluster(t, 3, map[string]string{
+	j := &joining{up: 3, c: e2e.NewCluster(t, 3, map[string]string{
 		"commitlog-sync": sync, "max-hints-size-per-host": "1", "anti-entropy-target": "8760h", "anti-entropy-grace": "24h",
 	})}
-	start(t, j.c, j.c.Nodes...)
-	client := dial(t, j.c.Nodes[0])
-	exec1(t, client, "CREATE KEYSPACE chaos"+simpleRF3)
+	e2e.Start(t, j.c, j.c.Nodes...)
+	client := e2e.Dial(t, j.c.Nodes[0])
+	e2e.Exec(t, client, "CREATE KEYSPACE chaos"+e2e.SimpleRF3)
 	for range (rounds() + joinEvery - 1) / joinEvery {
 		j.c.Plan()
 	}
@@ -75,7 +76,7 @@ func newJoining(t *testing.T, sync string) *joining {
 			Table: "chaos.at_" + strings.ToLower(l.writes.String()), Nodes: j.c.Nodes, Writers: 2, Window: 16, Pause: 2 * time.Millisecond, Bucket: 50,
 			Level: l.writes, Reads: l.reads,
 		}
-		if err := w.Setup(deadline(t, time.Minute), client); err != nil {
+		if err := w.Setup(e2e.Deadline(t, time.Minute), client); err != nil {
 			t.Fatal(err)
 		}
 		w.Start(context.Background())
@@ -89,7 +90,7 @@ func newJoining(t *testing.T, sync string) *joining {
 // acked waits until so many writes more of each level are acknowledged.
 func (j *joining) acked(t *testing.T, more int64) {
 	t.Helper()
-	ctx, failed := deadline(t, 2*time.Minute), make(chan error, len(j.loads))
+	ctx, failed := e2e.Deadline(t, 2*time.Minute), make(chan error, len(j.loads))
 	for _, w := range j.loads {
 		go func() { failed <- w.AwaitAcked(ctx, more) }()
 	}
@@ -104,16 +105,16 @@ func (j *joining) acked(t *testing.T, more int64) {
 func (j *joining) join(t *testing.T) {
 	t.Helper()
 	joiner := j.c.Nodes[j.up]
-	launch(t, joiner)
+	e2e.Launch(t, joiner)
 	for i := range strikes {
-		pass(rand.N(joinTakes))
+		e2e.Pass(rand.N(joinTakes))
 		victim, met := joiner, &j.joiners
 		if i%2 == 1 {
 			victim, met = j.c.Nodes[rand.IntN(j.up)], &j.sources
 		}
-		kill(t, victim)
-		joined := strings.Contains(readLog(t, joiner), "to=normal")
-		launch(t, victim)
+		e2e.Kill(t, victim)
+		joined := strings.Contains(e2e.ReadLog(t, joiner), "to=normal")
+		e2e.Launch(t, victim)
 		j.kills++
 		if joined {
 			break
@@ -131,16 +132,16 @@ func (j *joining) killSome(t *testing.T, many int) {
 	for _, i := range rand.Perm(j.up)[:many] {
 		victims = append(victims, j.c.Nodes[i])
 	}
-	kill(t, victims...)
+	e2e.Kill(t, victims...)
 	for _, w := range j.loads {
 		if w.Level != consistency.One {
 			continue
 		}
-		if err := w.AwaitAcked(deadline(t, time.Minute), perRound/5); err != nil {
+		if err := w.AwaitAcked(e2e.Deadline(t, time.Minute), perRound/5); err != nil {
 			t.Fatalf("with %d of %d nodes down: %v", many, j.up, err)
 		}
 	}
-	launch(t, victims...)
+	e2e.Launch(t, victims...)
 	j.kills += many
 	j.allUp(t)
 	j.acked(t, perRound)
@@ -150,8 +151,8 @@ func (j *joining) killSome(t *testing.T, many int) {
 func (j *joining) allUp(t *testing.T) {
 	t.Helper()
 	for _, n := range j.c.Nodes[:j.up] {
-		allUp(t, deadline(t, time.Minute), n, j.up)
-		if s, err := n.Status(deadline(t, time.Minute)); err != nil || len(s.Nodes) != j.up {
+		e2e.AllUp(t, e2e.Deadline(t, time.Minute), n, j.up)
+		if s, err := n.Status(e2e.Deadline(t, time.Minute)); err != nil || len(s.Nodes) != j.up {
 			t.Errorf("node %d knows %d members, want %d (%v)", n.Index, len(s.Nodes), j.up, err)
 		}
 	}
@@ -164,7 +165,7 @@ func (j *joining) finish(t *testing.T) string {
 		w.Stop()
 	}
 	var repairs node.RepairStatus
-	if err := j.c.Nodes[0].GetJSON(deadline(t, time.Minute), "/v1/repair", &repairs); err != nil {
+	if err := j.c.Nodes[0].GetJSON(e2e.Deadline(t, time.Minute), "/v1/repair", &repairs); err != nil {
 		t.Fatal(err)
 	}
 	for i := range repairs.Ranges {
@@ -174,18 +175,9 @@ func (j *joining) finish(t *testing.T) string {
 	}
 	figures := fmt.Sprintf("%d nodes joined, %d kills (%d of joining ones, %d of members meanwhile)", j.up-3, j.kills, j.joiners, j.sources)
 	for _, w := range j.loads {
-		lost := verify(t, j.c, w)
+		lost := e2e.Verify(t, j.c, w)
 		acked, unknown := w.Counts()
 		figures += fmt.Sprintf(", %s: %d acks, %d unknown, %d lost", w.Level, acked, unknown, lost)
 	}
 	return figures
-}
-
-func launch(t *testing.T, nodes ...*localcluster.Node) {
-	t.Helper()
-	for _, n := range nodes {
-		if err := n.Launch(); err != nil {
-			t.Fatal(err)
-		}
-	}
 }

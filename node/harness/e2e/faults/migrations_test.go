@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -30,8 +31,8 @@ func migrationCount() int { return testscale.Count(40, 40, 2000) }
 // or lose their node. One that has not committed must leave every table, column and row. One that has must leave what
 // it leaves in PostgreSQL; without -postgres, what the transaction saw last.
 func TestGeneratedMigrations(t *testing.T) {
-	c := newCluster(t, 1, map[string]string{"postgres-port": "5432", "auto-snapshot": "false"})
-	start(t, c, c.Nodes...)
+	c := e2e.NewCluster(t, 1, map[string]string{"postgres-port": "5432", "auto-snapshot": "false"})
+	e2e.Start(t, c, c.Nodes...)
 	r := migrationRun{t: t, cluster: c, outcomes: map[string]int{}}
 	for i := range uint64(migrationCount()) {
 		r.run(*migrationSeed + i)
@@ -150,7 +151,7 @@ func (r *migrationRun) migrate(c sqlClient, m migration) (outcome string, seen m
 		c.must("COMMIT")
 	case "lost its client":
 		_ = c.Conn().Close() // without a goodbye
-		until(r.t, "the node removes the draft", func() bool { return metricOf(r.t, r.cluster.Nodes[0], "nodedb_transactions_staged") == 0 })
+		e2e.Until(r.t, "the node removes the draft", func() bool { return e2e.MetricOf(r.t, r.cluster.Nodes[0], "nodedb_transactions_staged") == 0 })
 	case "killed":
 		r.restart()
 	case "killed in COMMIT":
@@ -174,7 +175,7 @@ func (r *migrationRun) restart() {
 	if err := r.cluster.Nodes[0].Kill(); err != nil {
 		r.t.Fatal(err)
 	}
-	start(r.t, r.cluster, r.cluster.Nodes...)
+	e2e.Start(r.t, r.cluster, r.cluster.Nodes...)
 }
 
 func (r *migrationRun) inPostgreSQL(m migration) map[string]string {

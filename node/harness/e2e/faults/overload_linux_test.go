@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	endian "encoding/binary"
@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -56,7 +57,7 @@ func flood(t testing.TB, clients []*wire.Client, st *wire.Prepared, rate int, mo
 		if rate < 0 {
 			room <- struct{}{}
 		} else if ahead := time.Duration(i)*time.Second/time.Duration(rate) - time.Since(begun); ahead > 0 {
-			pass(ahead)
+			e2e.Pass(ahead)
 		}
 		all.Add(1)
 		sent := time.Now()
@@ -86,32 +87,23 @@ func flood(t testing.TB, clients []*wire.Client, st *wire.Prepared, rate int, mo
 	return f
 }
 
-func peakMiB(t testing.TB, n *localcluster.Node) (size int) {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
-	_, rest, _ := strings.Cut(string(status), "VmHWM:")
-	if _, err := fmt.Sscan(rest, &size); err != nil {
-		t.Fatal("the node has died")
-	}
-	return size >> 10
-}
-
 // TestRow31Overload offers a node that is told of 512 MB ten times what it takes: reads that cost it much more than the client beside it, then writes to a slow disk.
 func TestRow31Overload(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	t.Setenv("GOMEMLIMIT", "512MiB")
 	began := begins()
 	overload := func(n *localcluster.Node, cql string, saturating int, more ...[]byte) string {
-		clients := toFlood(t, func() *wire.Client { return dial(t, n) })
+		clients := toFlood(t, func() *wire.Client { return e2e.Dial(t, n) })
 		figures, held := tenfold(t, func() []*wire.Client { return clients }, cql, saturating, more...)
 		if !held {
 			t.Error("beyond FAULTS.md's figures")
 		}
-		if peakMiB(t, n) > 512 {
+		if e2e.PeakMiB(t, n) > 512 {
 			t.Error("too much memory")
 		}
-		return fmt.Sprintf("%s; %d MiB at most", figures, peakMiB(t, n))
+		return fmt.Sprintf("%s; %d MiB at most", figures, e2e.PeakMiB(t, n))
 	}
-	reads := overload(startCluster(t, 1).Nodes[0], costlyRead, 64)
+	reads := overload(e2e.StartCluster(t, 1).Nodes[0], costlyRead, 64)
 	writes := overload(startOnSlowDisk(t, 100*time.Millisecond), "INSERT INTO nodedb_flood.t (k, c, b) VALUES (?, 0, ?)", 1024, make([]byte, 8<<10))
 	report(t, 31, began, "reads: %s; writes: %s", reads, writes)
 }
@@ -120,14 +112,14 @@ func TestRow31Overload(t *testing.T) {
 // writes then queue for the tracer behind those of the sockets. One that starts the node has the kernel pick the syncs.
 func startOnSlowDisk(t *testing.T, by time.Duration) *localcluster.Node {
 	needStrace(t)
-	c := newCluster(t, 1, nil)
+	c := e2e.NewCluster(t, 1, nil)
 	c.Binary = filepath.Join(t.TempDir(), "slow")
 	script := fmt.Sprintf("#!/bin/sh\nexec strace -D -f --seccomp-bpf -qq -o /dev/null -e signal=none -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_enter=%d '%s' \"$@\"\n",
-		by.Microseconds(), binary)
+		by.Microseconds(), e2e.Binary)
 	if err := os.WriteFile(c.Binary, []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	start(t, c, c.Nodes...)
+	e2e.Start(t, c, c.Nodes...)
 	return c.Nodes[0]
 }
 
@@ -139,14 +131,14 @@ func BenchmarkOverloadPeer(b *testing.B) {
 	if *overloadPeer == "" {
 		b.Skip("run it with -peer ADDRESS")
 	}
-	connect := func() *wire.Client { return dialApp(b, *overloadPeer) }
+	connect := func() *wire.Client { return e2e.DialApp(b, *overloadPeer) }
 	clients := toFlood(b, connect)
 	for range 3 {
 		flood(b, clients, prepare(b, clients[0], costlyRead), -64)
 	}
 	reads, _ := tenfold(b, func() []*wire.Client { return floodClients(connect) }, costlyRead, 64)
 	b.Log("reads:", reads)
-	exec1(b, clients[0], "DROP KEYSPACE nodedb_flood")
+	e2e.Exec(b, clients[0], "DROP KEYSPACE nodedb_flood")
 }
 
 const costlyRead = "SELECT c FROM nodedb_flood.t WHERE k = 0 AND v = ? ALLOW FILTERING"
@@ -162,19 +154,19 @@ func floodClients(connect func() *wire.Client) []*wire.Client {
 // toFlood makes the connections, and the table.
 func toFlood(t testing.TB, connect func() *wire.Client) []*wire.Client {
 	clients := floodClients(connect)
-	exec1(t, clients[0], "CREATE KEYSPACE nodedb_flood"+strings.Replace(simpleRF3, "3", "1", 1), "CREATE TABLE nodedb_flood.t (k int, c int, v int, b blob, PRIMARY KEY (k, c))")
+	e2e.Exec(t, clients[0], "CREATE KEYSPACE nodedb_flood"+strings.Replace(e2e.SimpleRF3, "3", "1", 1), "CREATE TABLE nodedb_flood.t (k int, c int, v int, b blob, PRIMARY KEY (k, c))")
 	for part := range 30 {
 		batch := []byte("BEGIN UNLOGGED BATCH ")
 		for i := part * 100; i < (part+1)*100; i++ {
 			batch = fmt.Appendf(batch, "INSERT INTO nodedb_flood.t (k, c, v) VALUES (0, %d, %d);", i, i)
 		}
-		exec1(t, clients[0], string(batch)+" APPLY BATCH")
+		e2e.Exec(t, clients[0], string(batch)+" APPLY BATCH")
 	}
 	return clients
 }
 
 func prepare(t testing.TB, c *wire.Client, cql string) *wire.Prepared {
-	st, err := c.Prepare(deadline(t, wait), cql)
+	st, err := c.Prepare(e2e.Deadline(t, e2e.Wait), cql)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,6 +196,6 @@ func tenfold(t testing.TB, connections func() []*wire.Client, cql string, satura
 	}
 	slices.Sort(goodput[:])
 	figures = fmt.Sprintf("goodput %v%% of %d a second; %d OVERLOADED, p99 after %.0f ms; %d failed, %d pushed back; of a modest client's %d, %d refused", goodput, peak/int(floodLasts.Seconds()),
-		refused, ms(slowest), failed, unsent, 50*floodPairs, modestRefused)
+		refused, e2e.Millis(slowest), failed, unsent, 50*floodPairs, modestRefused)
 	return figures, held && goodput[floodPairs/2] >= 80 && slowest <= time.Second
 }

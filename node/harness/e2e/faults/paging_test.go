@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -15,15 +16,15 @@ import (
 func TestPagingWhileANodeDies(t *testing.T) {
 	t.Parallel()
 	const rows, size = 20_000, 100
-	c := startCluster(t, 3)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE p"+simpleRF3, "CREATE TABLE p.t (p int, c int, PRIMARY KEY (p, c))")
+	c := e2e.StartCluster(t, 3)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE p"+e2e.SimpleRF3, "CREATE TABLE p.t (p int, c int, PRIMARY KEY (p, c))")
 	var csv bytes.Buffer
 	csv.WriteString("p,c\n")
 	for i := range rows {
 		fmt.Fprintf(&csv, "%d,%d\n", i%37, i)
 	}
-	loadRows(t, c.Nodes[0], "p.t", csv.String())
-	first, third := dial(t, c.Nodes[0]), dial(t, c.Nodes[2])
+	e2e.LoadRows(t, c.Nodes[0], "p.t", csv.String())
+	first, third := e2e.Dial(t, c.Nodes[0]), e2e.Dial(t, c.Nodes[2])
 	seen := make([]bool, rows)
 	count := 0
 	params := wire.Params{Consistency: uint16(consistency.Quorum), PageSize: size}
@@ -33,12 +34,12 @@ func TestPagingWhileANodeDies(t *testing.T) {
 		}
 		client := first
 		if page == rows/size/2 {
-			kill(t, c.Nodes[1])
+			e2e.Kill(t, c.Nodes[1])
 		}
 		if page >= rows/size/2 && page%2 == 0 {
 			client = third
 		}
-		res, err := client.Query(deadline(t, wait), "SELECT p, c FROM p.t", &params)
+		res, err := client.Query(e2e.Deadline(t, e2e.Wait), "SELECT p, c FROM p.t", &params)
 		if err != nil {
 			t.Fatalf("page %d: %v", page, err)
 		}

@@ -1,10 +1,11 @@
-package e2e
+package faults
 
 import (
 	"context"
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 )
 
@@ -16,7 +17,7 @@ var pauses = []time.Duration{time.Second, 5 * time.Second, 20 * time.Second, 60 
 func TestRow14Pause(t *testing.T) {
 	t.Parallel()
 	began, rounds := begins(), count(1, 18)
-	c := startCluster(t, 4)
+	c := e2e.StartCluster(t, 4)
 	w := newWorkload(t, c)
 	s := startSuite(t, c, history.Options{Think: 10 * time.Millisecond})
 	w.Start(context.Background())
@@ -27,17 +28,17 @@ func TestRow14Pause(t *testing.T) {
 		if err := victim.Pause(); err != nil {
 			t.Fatal(err)
 		}
-		pass(long)
+		e2e.Pass(long)
 		if err := victim.Resume(); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range c.Nodes {
-			allUp(t, deadline(t, wait), n, len(c.Nodes))
+			e2e.AllUp(t, e2e.Deadline(t, e2e.Wait), n, len(c.Nodes))
 		}
 	}
 	w.Stop()
 	suite := s.finish()
-	lost := verify(t, c, w)
+	lost := e2e.Verify(t, c, w)
 	acked, unknown := w.Counts()
 	report(t, 14, began, "%d pauses up to %s: %d acks, %d unknown, %d lost; %s", rounds, longest, acked, unknown, lost, suite)
 }

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"context"
@@ -9,26 +9,10 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
-
-// drained waits until no node holds hints for another.
-func drained(t *testing.T, ctx context.Context, c *localcluster.Cluster) {
-	t.Helper()
-	err := c.Nodes[0].Await(ctx, func(s node.Status) bool {
-		for i := range s.Nodes {
-			if s.Nodes[i].PendingHints > 0 || s.Nodes[i].State != "up" {
-				return false
-			}
-		}
-		return true
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // probe asks through one node, at a steady pace, and counts.
 type probe struct {
@@ -88,10 +72,10 @@ func quorumMix(table string, keys int) func(i int) *history.Statement {
 // newProbes makes a table and a probe through each of the nodes.
 func newProbes(t *testing.T, c *localcluster.Cluster, nodes ...int) []*probe {
 	t.Helper()
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE IF NOT EXISTS probe"+simpleRF3, "CREATE TABLE IF NOT EXISTS probe.t (k int PRIMARY KEY, v text)")
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE IF NOT EXISTS probe"+e2e.SimpleRF3, "CREATE TABLE IF NOT EXISTS probe.t (k int PRIMARY KEY, v text)")
 	var out []*probe
 	for _, i := range nodes {
-		through := &historyClient{node: c.Nodes[i]}
+		through := &e2e.HistoryClient{Node: c.Nodes[i]}
 		t.Cleanup(through.Close)
 		out = append(out, &probe{client: through, statement: quorumMix("probe.t", 500)})
 	}

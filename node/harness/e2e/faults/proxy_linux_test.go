@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -103,7 +104,7 @@ func (p *proxy) carry(from, to net.Conn) {
 	p.running.Go(func() {
 		broken := false
 		for c := range way {
-			pass(time.Until(c.due))
+			e2e.Pass(time.Until(c.due))
 			if _, err := to.Write(c.bytes); err != nil && !broken {
 				broken = true
 				_ = from.Close()
@@ -137,12 +138,12 @@ func TestRow13Delay(t *testing.T) {
 	}
 	began := begins()
 	const delay = 300 * time.Millisecond
-	c := newCluster(t, 3, nil)
+	c := e2e.NewCluster(t, 3, nil)
 	for other := range 2 {
 		newProxy(t, c, 2, other, delay)
 		newProxy(t, c, other, 2, delay)
 	}
-	start(t, c, c.Nodes...)
+	e2e.Start(t, c, c.Nodes...)
 	s := startSuite(t, c, history.Options{Think: 50 * time.Millisecond})
 	probes, far := newProbes(t, c, 0, 1), newProbes(t, c, 2)
 	measure(append(probes, far...), probePace, settle)
@@ -154,5 +155,5 @@ func TestRow13Delay(t *testing.T) {
 		t.Errorf("requests through the others take %s", near)
 	}
 	text := s.finish()
-	report(t, 13, began, "one node %s away, each way: median %.1f ms through the others, %.1f ms through it; %s", delay, ms(near), ms(slow), text)
+	report(t, 13, began, "one node %s away, each way: median %.1f ms through the others, %.1f ms through it; %s", delay, e2e.Millis(near), e2e.Millis(slow), text)
 }

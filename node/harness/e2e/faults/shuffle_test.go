@@ -1,13 +1,12 @@
-package e2e
+package faults
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -28,36 +27,22 @@ var shufflingQueries = []string{
 	"SELECT count(*), sum(a.id) FROM ks.t a JOIN ks.t b ON a.heavy = b.y",
 }
 
-// metricOf returns a metric that has no labels.
-func metricOf(t *testing.T, n *localcluster.Node, name string) float64 {
-	t.Helper()
-	match := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindStringSubmatch(metricsPage(t, n))
-	if match == nil {
-		t.Fatalf("node %d has no metric %s", n.Index, name)
-	}
-	value, err := strconv.ParseFloat(match[1], 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return value
-}
-
 // TestNodeKilledInShuffle asks node 0, which shuffles, and compares with node 1, which never does. A kill counts only
 // if an attempt has failed because of it and a second one has given the answer.
 func TestNodeKilledInShuffle(t *testing.T) {
-	c := newCluster(t, 3, nil)
+	c := e2e.NewCluster(t, 3, nil)
 	asked := c.Nodes[0]
 	asked.Flags = map[string]string{"sql-shuffle-rows": "10000"}
-	start(t, c, c.Nodes...)
-	exec1(t, dial(t, asked), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
+	e2e.Start(t, c, c.Nodes...)
+	e2e.Exec(t, e2e.Dial(t, asked), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
 		"CREATE TABLE ks.t (id int PRIMARY KEY, x int, y int, heavy int)")
-	ask(t, asked, consistency.All, fmt.Sprintf("INSERT INTO ks.t (id, x, y, heavy) "+
+	e2e.Ask(t, asked, consistency.All, fmt.Sprintf("INSERT INTO ks.t (id, x, y, heavy) "+
 		"SELECT n, n %% 30000, n + 5000, 6000 + n %% 5 / 4 * n FROM generate_series(1, %d) n", shuffledRows))
 	var answers [][]string
 	for _, text := range shufflingQueries {
-		answers = append(answers, slices.Sorted(slices.Values(ask(t, c.Nodes[1], consistency.One, text))))
+		answers = append(answers, slices.Sorted(slices.Values(e2e.Ask(t, c.Nodes[1], consistency.One, text))))
 	}
-	if n := metricOf(t, c.Nodes[1], "nodedb_sql_shuffles_total"); n != 0 {
+	if n := e2e.MetricOf(t, c.Nodes[1], "nodedb_sql_shuffles_total"); n != 0 {
 		t.Fatalf("the expected answers took %v shuffles", n)
 	}
 	checkAllNodesWork(t, c)
@@ -71,18 +56,18 @@ func TestNodeKilledInShuffle(t *testing.T) {
 		level := []consistency.Level{consistency.One, consistency.Quorum}[kills/2%2]
 		// The kill comes while the tables are read, or once the victim reads its first partition.
 		sign := []string{"nodedb_sql_shuffles_active", "nodedb_sql_shuffle_read_bytes_total"}[kills%3/2]
-		done, failed := metricOf(t, asked, "nodedb_sql_shuffles_total"), metricOf(t, asked, "nodedb_sql_shuffle_failures_total")
+		done, failed := e2e.MetricOf(t, asked, "nodedb_sql_shuffles_total"), e2e.MetricOf(t, asked, "nodedb_sql_shuffle_failures_total")
 		got := killDuring(t, asked, victim, sign, level, shufflingQueries[n])
 		if slices.Sort(got); !slices.Equal(got, answers[n]) {
 			t.Fatalf("%s at %v: %s", shufflingQueries[n], level, localcluster.Difference(got, answers[n], true))
 		}
-		if more := metricOf(t, asked, "nodedb_sql_shuffles_total") - done; more != 1 {
+		if more := e2e.MetricOf(t, asked, "nodedb_sql_shuffles_total") - done; more != 1 {
 			t.Fatalf("%s at %v was answered by %v shuffles", shufflingQueries[n], level, more)
 		}
-		if metricOf(t, asked, "nodedb_sql_shuffle_failures_total") > failed {
+		if e2e.MetricOf(t, asked, "nodedb_sql_shuffle_failures_total") > failed {
 			inside++
 		}
-		start(t, c, victim)
+		e2e.Start(t, c, victim)
 	}
 	t.Logf("%d kills, %d of them inside a shuffle, and %[1]d right answers", kills, inside)
 }
@@ -90,21 +75,21 @@ func TestNodeKilledInShuffle(t *testing.T) {
 // killDuring runs a query, and kills the victim as soon as one of its metrics has risen.
 func killDuring(t *testing.T, asked, victim *localcluster.Node, sign string, level consistency.Level, text string) (rows []string) {
 	t.Helper()
-	eventually(t, func() string {
-		return not(metricOf(t, victim, "nodedb_sql_shuffles_active") == 0, "the last shuffle is freed")
+	e2e.Eventually(t, func() string {
+		return e2e.Not(e2e.MetricOf(t, victim, "nodedb_sql_shuffles_active") == 0, "the last shuffle is freed")
 	})
-	before, ended := metricOf(t, victim, sign), make(chan error, 1)
+	before, ended := e2e.MetricOf(t, victim, sign), make(chan error, 1)
 	go func() {
 		var err error
-		rows, err = tryAsk(t, asked, level, text)
+		rows, err = e2e.TryAsk(t, asked, level, text)
 		ended <- err
 	}()
 	for len(ended) == 0 {
-		if metricOf(t, victim, sign) > before {
+		if e2e.MetricOf(t, victim, sign) > before {
 			break
 		}
 	}
-	kill(t, victim)
+	e2e.Kill(t, victim)
 	if err := <-ended; err != nil {
 		t.Fatalf("%s at %v: %v", text, level, err)
 	}
@@ -116,13 +101,13 @@ func checkAllNodesWork(t *testing.T, c *localcluster.Cluster) {
 	const pairs = "SELECT count(*) FROM ks.t a JOIN ks.t b ON a.x % 200 = b.y % 200 AND a.id < b.x"
 	used, all := make([]float64, len(c.Nodes)), 0.0
 	for i, n := range c.Nodes {
-		used[i] = -metricOf(t, n, "process_cpu_seconds_total")
+		used[i] = -e2e.MetricOf(t, n, "process_cpu_seconds_total")
 	}
 	for range 3 {
-		ask(t, c.Nodes[0], consistency.One, pairs)
+		e2e.Ask(t, c.Nodes[0], consistency.One, pairs)
 	}
 	for i, n := range c.Nodes {
-		used[i] += metricOf(t, n, "process_cpu_seconds_total")
+		used[i] += e2e.MetricOf(t, n, "process_cpu_seconds_total")
 		all += used[i]
 	}
 	if t.Logf("CPU seconds of the nodes: %.2f", used); slices.Min(used) < all/8 {

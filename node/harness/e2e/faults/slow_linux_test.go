@@ -1,10 +1,11 @@
-package e2e
+package faults
 
 import (
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -28,29 +29,29 @@ func slowSyncs(t *testing.T, n *localcluster.Node, by time.Duration) (end func()
 func besides(t *testing.T, row int, delay, lasts time.Duration, most float64) {
 	t.Helper()
 	began := begins()
-	c := startCluster(t, 3)
+	c := e2e.StartCluster(t, 3)
 	s := startSuite(t, c, history.Options{Think: 50 * time.Millisecond})
 	probes := newProbes(t, c, 0, 1)
 	measure(probes, probePace, settle)
 	before := percentile(probes, 0.99)
 	end := slowSyncs(t, c.Nodes[2], delay)
 	injected := time.Now()
-	pass(settle)
+	e2e.Pass(settle)
 	measure(probes, probePace, settle)
 	during, failed := percentile(probes, 0.99), probes[0].fail+probes[1].fail
 	requests := len(probes[0].latencies) + len(probes[1].latencies)
-	pass(time.Until(injected.Add(lasts)))
+	e2e.Pass(time.Until(injected.Add(lasts)))
 	end()
 	if float64(during) > most*float64(before) && during > noise || failed > requests/100 {
 		t.Errorf("p99 was %s before and is %s; %d of %d requests fail", before, during, failed, requests+failed)
 	}
 	for _, n := range c.Nodes {
-		allUp(t, deadline(t, wait), n, len(c.Nodes))
+		e2e.AllUp(t, e2e.Deadline(t, e2e.Wait), n, len(c.Nodes))
 	}
 	text := s.finish()
-	drained(t, deadline(t, time.Minute), c)
-	report(t, row, began, "syncs of one node take %s longer: the others' p99 %.1f ms before, %.1f ms during (%.2fx), %d of %d failed; %s", delay, ms(before),
-		ms(during), float64(during)/float64(before), failed, requests+failed, text)
+	e2e.Drained(t, e2e.Deadline(t, time.Minute), c)
+	report(t, row, began, "syncs of one node take %s longer: the others' p99 %.1f ms before, %.1f ms during (%.2fx), %d of %d failed; %s", delay, e2e.Millis(before),
+		e2e.Millis(during), float64(during)/float64(before), failed, requests+failed, text)
 }
 
 // TestRow6DiskStalls: one node's disk syncs nothing for a minute. Ten seconds later requests through the others are as fast as before, within a factor of

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"bufio"
@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
@@ -106,7 +107,7 @@ type ack struct {
 // writeAtAll writes through a node at ALL until stop is closed, from several goroutines, and gives what was acknowledged. Every acknowledgement takes
 // every node's.
 func writeAtAll(n *localcluster.Node, stop <-chan struct{}) (acks []ack) {
-	through := &historyClient{node: n}
+	through := &e2e.HistoryClient{Node: n}
 	defer through.Close()
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -139,22 +140,22 @@ func writeAtAll(n *localcluster.Node, stop <-chan struct{}) (acks []ack) {
 func TestRow5SyncFails(t *testing.T) {
 	t.Parallel()
 	began, rounds := begins(), count(1, 20)
-	c := startCluster(t, 3)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE f"+simpleRF3, "CREATE TABLE f.t (k int PRIMARY KEY, v text)")
+	c := e2e.StartCluster(t, 3)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE f"+e2e.SimpleRF3, "CREATE TABLE f.t (k int PRIMARY KEY, v text)")
 	s := startSuite(t, c, history.Options{Think: 20 * time.Millisecond})
 	var slowest time.Duration
 	before, late := 0, 0
 	for round := range rounds {
 		victim, other := c.Nodes[round%3], c.Nodes[(round+1)%3]
-		stop, acked, logged := make(chan struct{}), make(chan []ack, 1), len(readLog(t, victim))
+		stop, acked, logged := make(chan struct{}), make(chan []ack, 1), len(e2e.ReadLog(t, victim))
 		go func() { acked <- writeAtAll(other, stop) }()
 		awaitStatements(t, s, 50)
 		x := inject(t, victim, "fsync,fdatasync", "error=EIO")
 		select {
 		case <-victim.Exited():
-		case <-time.After(wait):
+		case <-time.After(e2e.Wait):
 			t.Errorf("node %d still runs", victim.Index)
-			kill(t, victim)
+			e2e.Kill(t, victim)
 		}
 		gone := time.Now()
 		awaitStatements(t, s, 20)
@@ -172,10 +173,10 @@ func TestRow5SyncFails(t *testing.T) {
 				before++
 			}
 		}
-		if log := readLog(t, victim)[logged:]; !strings.Contains(log, "the node stopped itself") || !strings.Contains(log, "input/output error") {
+		if log := e2e.ReadLog(t, victim)[logged:]; !strings.Contains(log, "the node stopped itself") || !strings.Contains(log, "input/output error") {
 			t.Errorf("the log doesn't say why: %s", log[max(0, len(log)-1000):])
 		}
-		start(t, c, victim)
+		e2e.Start(t, c, victim)
 	}
 	if late > 0 || before == 0 {
 		t.Errorf("%d writes that were sent after the failure were acknowledged, %d before it", late, before)

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -22,7 +23,7 @@ const faultEvery = 20_000
 func TestRow35Transactions(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	began, wanted := begins(), count(3000, 1_000_000)
-	c := startCluster(t, 3)
+	c := e2e.StartCluster(t, 3)
 	// Each workload has its own sessions. Transfers share rounds well, and would otherwise wait behind the lists.
 	lists := startSuite(t, c, history.Options{Sessions: 64, Workloads: []string{"lists"}})
 	bank := startSuite(t, c, history.Options{Sessions: 300, Workloads: []string{"bank"}, Keyspace: "bank"})
@@ -47,18 +48,18 @@ func TestRow35Transactions(t *testing.T) {
 func TestVotesOfADeadCoordinator(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	const clients, kills = 32, 10
-	c := startCluster(t, 3)
+	c := e2e.StartCluster(t, 3)
 	dying := c.Nodes[0]
-	exec1(t, dial(t, dying), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
+	e2e.Exec(t, e2e.Dial(t, dying), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY, v int) WITH transactional_mode = 'mixed_reads'")
 	openVotes := func() float64 {
 		const name = "nodedb_transactions_open_votes"
-		return counterOf(t, c.Nodes[1], name) + counterOf(t, c.Nodes[2], name)
+		return e2e.CounterOf(t, c.Nodes[1], name) + e2e.CounterOf(t, c.Nodes[2], name)
 	}
 	left, slowest := 0.0, time.Duration(0)
 	for range kills {
 		var running sync.WaitGroup
-		client, ctx := dial(t, dying), deadline(t, time.Minute)
+		client, ctx := e2e.Dial(t, dying), e2e.Deadline(t, time.Minute)
 		for i := range clients {
 			transfer := fmt.Sprintf("BEGIN TRANSACTION UPDATE ks.t SET v = 1 WHERE k = %d; "+
 				"UPDATE ks.t SET v = 1 WHERE k = %d; COMMIT TRANSACTION", 2*i, 2*i+1)
@@ -68,16 +69,16 @@ func TestVotesOfADeadCoordinator(t *testing.T) {
 				}
 			})
 		}
-		eventually(t, func() string {
-			return not(counterOf(t, dying, "nodedb_transactions_committed_total") > 500, "500 commits")
+		e2e.Eventually(t, func() string {
+			return e2e.Not(e2e.CounterOf(t, dying, "nodedb_transactions_committed_total") > 500, "500 commits")
 		})
 		killed := time.Now()
-		kill(t, dying)
+		e2e.Kill(t, dying)
 		left += openVotes()
-		eventually(t, func() string { return not(openVotes() == 0, "no open vote") })
+		e2e.Eventually(t, func() string { return e2e.Not(openVotes() == 0, "no open vote") })
 		slowest = max(slowest, time.Since(killed))
 		running.Wait()
-		start(t, c, dying)
+		e2e.Start(t, c, dying)
 	}
 	t.Logf("%d kills left %.0f open votes, which were resolved within %v", kills, left, slowest)
 	if left == 0 || slowest > 2*time.Second {
@@ -92,12 +93,12 @@ func TestPgbench(t *testing.T) {
 		t.Skip("requires PostgreSQL's pgbench and psql")
 	}
 	const port = "15436"
-	c := newCluster(t, 3, map[string]string{"postgres-port": port})
-	start(t, c, c.Nodes...)
+	c := e2e.NewCluster(t, 3, map[string]string{"postgres-port": port})
+	e2e.Start(t, c, c.Nodes...)
 	run := func(program string, args ...string) string {
 		t.Helper()
 		args = append([]string{"-h", c.Nodes[0].IP, "-p", port, "-U", "ann"}, args...)
-		out, err := exec.CommandContext(deadline(t, 5*time.Minute), program, args...).CombinedOutput()
+		out, err := exec.CommandContext(e2e.Deadline(t, 5*time.Minute), program, args...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s %v: %v\n%s", program, args, err, out)
 		}

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -19,7 +20,7 @@ func TestQueriesDuringUpgrade(t *testing.T) {
 	if *upgradeFrom == "" {
 		t.Skip("needs -upgrade-from")
 	}
-	c, ctx := newCluster(t, 3, map[string]string{"postgres-port": "15432"}), deadline(t, 2*time.Minute)
+	c, ctx := e2e.NewCluster(t, 3, map[string]string{"postgres-port": "15432"}), e2e.Deadline(t, 2*time.Minute)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -35,11 +36,11 @@ func TestQueriesDuringUpgrade(t *testing.T) {
 		return got
 	}
 	c.Binary = *upgradeFrom
-	start(t, c, c.Nodes...)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	e2e.Start(t, c, c.Nodes...)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY, d decimal)", "CREATE TABLE ks.u (k int PRIMARY KEY)",
 		"INSERT INTO ks.t (k, d) SELECT n, 0.3 FROM generate_series(1, 20000) AS g (n)", "INSERT INTO ks.u (k) SELECT k FROM ks.t")
-	c.Binary = binary
+	c.Binary = e2e.Binary
 	for i, upgraded := range c.Nodes {
 		must(upgraded.Drain())
 		must(upgraded.Start(ctx))
@@ -58,8 +59,8 @@ func TestQueriesDuringUpgrade(t *testing.T) {
 			}
 			t.Logf("%d upgraded, through %s: floor(0.3 / 0.1) is %s", i+1, n.Address, each)
 		}
-		role := "r" + itoa(i) // a password can be set at each step
-		exec1(t, dial(t, upgraded), "CREATE ROLE "+role+" WITH PASSWORD = 'secret' AND LOGIN = true")
+		role := "r" + e2e.Itoa(i) // a password can be set at each step
+		e2e.Exec(t, e2e.Dial(t, upgraded), "CREATE ROLE "+role+" WITH PASSWORD = 'secret' AND LOGIN = true")
 		for _, n := range c.Nodes {
 			hash := ask(n, "SELECT salted_hash FROM system_auth.roles WHERE role = '"+role+"'")
 			if !strings.HasPrefix(hash, "$2a$") || len(hash) != 60 {

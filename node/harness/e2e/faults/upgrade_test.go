@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"flag"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -18,8 +19,8 @@ var upgradeFrom = flag.String("upgrade-from", "", "`BINARY` of an earlier releas
 // change may be refused with their names. Any change that stops an older node fails the wait that follows.
 func changeSchemaDuringUpgrade(t *testing.T, through *localcluster.Node, keyspace string, finished bool) {
 	t.Helper()
-	client := dial(t, through)
-	exec1(t, client, "CREATE KEYSPACE "+keyspace+simpleRF3, "USE "+keyspace, "CREATE TABLE t (k int PRIMARY KEY, v int)")
+	client := e2e.Dial(t, through)
+	e2e.Exec(t, client, "CREATE KEYSPACE "+keyspace+e2e.SimpleRF3, "USE "+keyspace, "CREATE TABLE t (k int PRIMARY KEY, v int)")
 	for _, statement := range []string{
 		"CREATE INDEX ON t (v)",
 		"CREATE ROLE " + keyspace,
@@ -34,7 +35,7 @@ func changeSchemaDuringUpgrade(t *testing.T, through *localcluster.Node, keyspac
 		"CREATE TABLE accounts (k int PRIMARY KEY, n int) WITH transactional_mode = 'mixed_reads'",
 		"CREATE TABLE users (k int PRIMARY KEY, mail text UNIQUE)",
 	} {
-		_, err := client.Query(deadline(t, 30*time.Second), statement, nil)
+		_, err := client.Query(e2e.Deadline(t, 30*time.Second), statement, nil)
 		if err != nil && (finished || !strings.Contains(err.Error(), "Upgrade these nodes first")) {
 			t.Errorf("%s: %v", statement, err)
 		}
@@ -46,13 +47,13 @@ func changeSchemaDuringUpgrade(t *testing.T, through *localcluster.Node, keyspac
 func mergeCountersDuringUpgrade(t *testing.T, through *localcluster.Node) {
 	t.Helper()
 	destination := t.TempDir()
-	exec1(t, dial(t, through), "CREATE TABLE chaos.hits (k int PRIMARY KEY, n counter)", "UPDATE chaos.hits SET n = n + 1 WHERE k = 1")
-	operate(t, 0, "3 nodes", "backup", destination, "chaos.hits", hostFlag(through))
-	status, err := through.Status(deadline(t, time.Minute))
+	e2e.Exec(t, e2e.Dial(t, through), "CREATE TABLE chaos.hits (k int PRIMARY KEY, n counter)", "UPDATE chaos.hits SET n = n + 1 WHERE k = 1")
+	e2e.Operate(t, 0, "3 nodes", "backup", destination, "chaos.hits", e2e.HostFlag(through))
+	status, err := through.Status(e2e.Deadline(t, time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := operate(t, 0, "(?s).*Restored.*", "restore", destination, "--merge", hostFlag(through))
+	out := e2e.Operate(t, 0, "(?s).*Restored.*", "restore", destination, "--merge", e2e.HostFlag(through))
 	if warned := strings.Contains(out, "Some nodes run an older release"); warned != (status.ClusterVersion == 0) {
 		t.Fatalf("restore at cluster version %d: warning is %v:\n%s", status.ClusterVersion, warned, out)
 	}
@@ -65,7 +66,7 @@ func TestRollingUpgrade(t *testing.T) {
 	if *upgradeFrom == "" {
 		t.Skip("needs -upgrade-from")
 	}
-	c, ctx, place := newCluster(t, 3, nil), deadline(t, 2*time.Minute), t.TempDir()
+	c, ctx, place := e2e.NewCluster(t, 3, nil), e2e.Deadline(t, 2*time.Minute), t.TempDir()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -73,12 +74,12 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 	}
 	c.Binary = *upgradeFrom
-	start(t, c, c.Nodes...)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE chaos"+simpleRF3)
+	e2e.Start(t, c, c.Nodes...)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE chaos"+e2e.SimpleRF3)
 	var loads []*localcluster.Workload
 	during := func(through *localcluster.Node, do func()) {
-		w := &localcluster.Workload{Table: "chaos.t" + itoa(len(loads)), Nodes: []*localcluster.Node{through}, Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
-		must(w.Setup(ctx, dial(t, through)))
+		w := &localcluster.Workload{Table: "chaos.t" + e2e.Itoa(len(loads)), Nodes: []*localcluster.Node{through}, Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
+		must(w.Setup(ctx, e2e.Dial(t, through)))
 		w.Start(ctx)
 		defer w.Stop()
 		must(w.AwaitAcked(ctx, 500))
@@ -96,21 +97,21 @@ func TestRollingUpgrade(t *testing.T) {
 		loads = append(loads, w)
 	}
 	hasBackups := exec.CommandContext(ctx, *upgradeFrom, "help", "backup").Run() == nil // the first release has none
-	c.Binary = binary
+	c.Binary = e2e.Binary
 	for i, n := range c.Nodes {
 		during(c.Nodes[(i+1)%3], func() {
 			must(n.Drain())
 			must(n.Start(ctx))
-			changeSchemaDuringUpgrade(t, n, "step"+itoa(i), i == len(c.Nodes)-1)
+			changeSchemaDuringUpgrade(t, n, "step"+e2e.Itoa(i), i == len(c.Nodes)-1)
 		})
 		if i == 0 && hasBackups {
 			mergeCountersDuringUpgrade(t, n)
 		}
 	}
 	during(c.Nodes[0], func() { must(c.Plan().Start(ctx)) })
-	during(c.Nodes[0], func() { operate(t, 0, "4 nodes", "backup", place, hostFlag(c.Nodes[0])) })
-	other := startCluster(t, 2).Nodes[0]
-	operate(t, 0, "Restored", "restore", place, hostFlag(other))
+	during(c.Nodes[0], func() { e2e.Operate(t, 0, "4 nodes", "backup", place, e2e.HostFlag(c.Nodes[0])) })
+	other := e2e.StartCluster(t, 2).Nodes[0]
+	e2e.Operate(t, 0, "Restored", "restore", place, e2e.HostFlag(other))
 	for n, all := range map[*localcluster.Node][]*localcluster.Workload{c.Nodes[3]: loads, other: loads[:len(loads)-1]} {
 		for _, w := range all {
 			if lost, examples, err := w.Verify(ctx, n); lost > 0 || err != nil {

@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"errors"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -44,29 +45,29 @@ func changeCell(t *testing.T, data string, table *schema.Table, key []byte, colu
 
 func TestVerifyNamesACellThatWasChangedOnDisk(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, map[string]string{"anti-entropy-grace": "1h"})
-	start(t, c, c.Nodes...)
+	c := e2e.NewCluster(t, 3, map[string]string{"anti-entropy-grace": "1h"})
+	e2e.Start(t, c, c.Nodes...)
 	a, victim := c.Nodes[0], c.Nodes[2]
-	exec1(t, dial(t, a), "CREATE KEYSPACE bank WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
+	e2e.Exec(t, e2e.Dial(t, a), "CREATE KEYSPACE bank WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
 		"CREATE TABLE bank.accounts (id int PRIMARY KEY, owner text, balance int) WITH cdc = {'enabled': true, 'streams': 2}")
 	for id := range 10 {
-		ask(t, a, consistency.All, fmt.Sprintf("INSERT INTO bank.accounts (id, owner, balance) VALUES (%d, 'ann', 100)", id))
+		e2e.Ask(t, a, consistency.All, fmt.Sprintf("INSERT INTO bank.accounts (id, owner, balance) VALUES (%d, 'ann', 100)", id))
 	}
 	digest := filepath.Join(t.TempDir(), "digest.json")
-	err := os.WriteFile(digest, []byte(operate(t, 0, `(?s)\{.*\}`, "changes", "digest", hostFlag(a))), 0o600)
+	err := os.WriteFile(digest, []byte(e2e.Operate(t, 0, `(?s)\{.*\}`, "changes", "digest", e2e.HostFlag(a))), 0o600)
 	var stored api.StoredCatalog
 	errGet := a.GetJSON(t.Context(), "/v1/restore/catalog", &stored)
 	catalog, errDecode := schema.DecodeCatalog(stored.Catalog)
 	if err := errors.Join(err, errGet, errDecode); err != nil {
 		t.Fatal(err)
 	}
-	operate(t, 0, "30 rows on 3 nodes", "verify", "--digest", digest, hostFlag(a))
+	e2e.Operate(t, 0, "30 rows on 3 nodes", "verify", "--digest", digest, e2e.HostFlag(a))
 
-	kill(t, victim)
+	e2e.Kill(t, victim)
 	data := filepath.Join(victim.Dir, "data")
 	changeCell(t, data, catalog.Keyspaces["bank"].Tables["accounts"], []byte{0, 0, 0, 7}, "balance", []byte{0, 1, 0, 0})
-	operate(t, 0, ": 0 damaged", "scrub", "--data", data)
-	start(t, c, victim)
+	e2e.Operate(t, 0, ": 0 damaged", "scrub", "--data", data)
+	e2e.Start(t, c, victim)
 	named := regexp.QuoteMeta("CHANGED bank.accounts WHERE id = 7: balance on "+victim.Address) + "\n1 finding "
-	t.Log(operate(t, 3, "(?s).*"+named+".*", "verify", "--digest", digest, hostFlag(a)))
+	t.Log(e2e.Operate(t, 3, "(?s).*"+named+".*", "verify", "--digest", digest, e2e.HostFlag(a)))
 }

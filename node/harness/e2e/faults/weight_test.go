@@ -1,4 +1,4 @@
-package e2e
+package faults
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
@@ -17,7 +18,7 @@ func TestAnotherWeight(t *testing.T) {
 	e := newElastic(t, 2)
 	e.phase(t, "3 to 4", func() {
 		n := e.c.Plan()
-		launch(t, n)
+		e2e.Launch(t, n)
 		e.in = append(e.in, n)
 	})
 	changed := e.in[3]
@@ -32,12 +33,12 @@ func TestAnotherWeight(t *testing.T) {
 		{"weight", "0", func(n int) bool { return n == 0 }},
 	} {
 		e.phase(t, step.flag+" "+step.value, func() {
-			kill(t, changed)
+			e2e.Kill(t, changed)
 			if changed.Flags == nil {
 				changed.Flags = map[string]string{}
 			}
 			changed.Flags[step.flag] = step.value
-			launch(t, changed)
+			e2e.Launch(t, changed)
 			e.await(t, e.in[0], func(s *node.Status) bool {
 				return slices.ContainsFunc(s.Nodes, func(r node.RingNode) bool {
 					return r.Address == changed.Address && step.tokens(r.Tokens) && (step.flag != "rack" || r.Rack == step.value)
@@ -46,11 +47,11 @@ func TestAnotherWeight(t *testing.T) {
 		})
 	}
 	e.load.Stop()
-	if lost := verify(t, e.c, e.load); lost > 0 {
+	if lost := e2e.Verify(t, e.c, e.load); lost > 0 {
 		t.Errorf("%d acknowledged writes lost", lost)
 	}
 	for _, n := range e.in {
-		if sum := replica(t, n, "chaos", "still"); (sum.Rows == 0) != (n == changed) {
+		if sum := e2e.Replica(t, n, "chaos", "still"); (sum.Rows == 0) != (n == changed) {
 			t.Errorf("node %d holds %d rows", n.Index, sum.Rows)
 		}
 	}
@@ -61,18 +62,18 @@ func TestAnotherWeight(t *testing.T) {
 // TestWeightsThatCannotBe: a weight that leaves too few nodes for the copies is not taken, and the log says why; the first node has to own something.
 func TestWeightsThatCannotBe(t *testing.T) {
 	loopback.Require(t)
-	c := startCluster(t, 3)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE ks"+simpleRF3, "CREATE TABLE ks.t (k int PRIMARY KEY)")
+	c := e2e.StartCluster(t, 3)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE ks"+e2e.SimpleRF3, "CREATE TABLE ks.t (k int PRIMARY KEY)")
 	n := c.Nodes[2]
-	kill(t, n)
+	e2e.Kill(t, n)
 	n.Flags = map[string]string{"weight": "0"}
-	launch(t, n)
-	eventually(t, func() string {
-		return not(strings.Contains(readLog(t, n), "fewer nodes than the replication factor"), "the reason in the log")
+	e2e.Launch(t, n)
+	e2e.Eventually(t, func() string {
+		return e2e.Not(strings.Contains(e2e.ReadLog(t, n), "fewer nodes than the replication factor"), "the reason in the log")
 	})
-	alone := localcluster.New(localcluster.Options{Binary: binary, Dir: t.TempDir(), Prefix: newPrefix()}, 1).Nodes[0]
+	alone := localcluster.New(localcluster.Options{Binary: e2e.Binary, Dir: t.TempDir(), Prefix: e2e.NewPrefix()}, 1).Nodes[0]
 	for weight, want := range map[string]string{"0": "cannot bootstrap a cluster", "1e9": "1 is normal"} {
-		if out, status := run(t, nil, "start", "--listen", alone.Address, "--data", t.TempDir(), "--weight", weight); status == 0 || !strings.Contains(out, want) {
+		if out, status := e2e.Run(t, nil, "start", "--listen", alone.Address, "--data", t.TempDir(), "--weight", weight); status == 0 || !strings.Contains(out, want) {
 			t.Errorf("weight %s: status %d: %s", weight, status, fmt.Sprint(out))
 		}
 	}

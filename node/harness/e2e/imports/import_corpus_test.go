@@ -1,4 +1,4 @@
-package e2e
+package imports
 
 import (
 	"encoding/json"
@@ -13,12 +13,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
 var (
-	corpusFolder = flag.String("import-corpus", "../../../query/client/sstable/testdata/random",
+	corpusFolder = flag.String("import-corpus", "../../../../query/client/sstable/testdata/random",
 		"`FOLDER` with Cassandra's snapshots of random tables and its answers, for TestImportRandomSchemas")
 	corpusScript = flag.String("import-cassandra", "",
 		"`SCRIPT` that runs a Cassandra 5 at -import-source (start, stop, nodetool 1 …, data in $CASSANDRA_DIR/node1/data), to make a missing corpus")
@@ -52,7 +53,7 @@ func TestImportRandomSchemas(t *testing.T) {
 	}
 	for _, format := range corpusFormats {
 		t.Run(format.name, func(t *testing.T) {
-			to := startCluster(t, 1).Nodes[0]
+			to := e2e.StartCluster(t, 1).Nodes[0]
 			folder := filepath.Join(*corpusFolder, format.name)
 			var answers []corpusAnswer
 			text, err := os.ReadFile(filepath.Join(folder, "answers.json"))
@@ -62,7 +63,7 @@ func TestImportRandomSchemas(t *testing.T) {
 			s := corpusSession(t, to.CQL())
 			for _, flags := range [][]string{nil, {"--verify"}, nil} { // the second import changes nothing
 				args := append([]string{"import", folder, to.Address}, flags...)
-				if out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput(); err != nil {
+				if out, err := exec.CommandContext(t.Context(), e2e.Binary, args...).CombinedOutput(); err != nil {
 					t.Errorf("%s: %v\n%s", args, err, out)
 				}
 				if flags == nil {

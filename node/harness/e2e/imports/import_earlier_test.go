@@ -1,4 +1,4 @@
-package e2e
+package imports
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
@@ -15,12 +16,12 @@ import (
 // before it, such as those of a test or of nodetool refresh. It still leaves alone what is written after it began.
 func TestImportIgnoresEarlierWrites(t *testing.T) {
 	t.Parallel()
-	from, to := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0]
-	source, app := dial(t, from), dial(t, to)
+	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
+	source, app := e2e.Dial(t, from), e2e.Dial(t, to)
 	const table = "CREATE TABLE shop.orders (a int, b int, l list<int>, PRIMARY KEY (a, b))"
-	exec1(t, source, importSchema[0], table, "INSERT INTO shop.orders (a, b) VALUES (1, 1)",
+	e2e.Exec(t, source, e2e.ImportSchema[0], table, "INSERT INTO shop.orders (a, b) VALUES (1, 1)",
 		"INSERT INTO shop.orders (a, b, l) VALUES (2, 1, [1])")
-	exec1(t, app, importSchema[0], table, "DELETE FROM shop.orders USING TIMESTAMP 1000 WHERE a = 1",
+	e2e.Exec(t, app, e2e.ImportSchema[0], table, "DELETE FROM shop.orders USING TIMESTAMP 1000 WHERE a = 1",
 		"UPDATE shop.orders SET l = l + [7] WHERE a IN (2, 3) AND b = 1", "INSERT INTO shop.orders (a, b) VALUES (4, 1)")
 	const all = "SELECT * FROM shop.orders"
 	run := func(ignore bool) {
@@ -34,21 +35,21 @@ func TestImportIgnoresEarlierWrites(t *testing.T) {
 	run(false)
 	run(false)
 	run(true)
-	wantRows(t, ask(t, to, consistency.One, all), ask(t, from, consistency.One, all))
+	e2e.WantRows(t, e2e.Ask(t, to, consistency.One, all), e2e.Ask(t, from, consistency.One, all))
 
-	exec1(t, app, "DELETE FROM shop.orders WHERE a = 1", "INSERT INTO shop.orders (a, b) VALUES (4, 1)")
-	want := ask(t, to, consistency.One, all)
+	e2e.Exec(t, app, "DELETE FROM shop.orders WHERE a = 1", "INSERT INTO shop.orders (a, b) VALUES (4, 1)")
+	want := e2e.Ask(t, to, consistency.One, all)
 	run(false)
-	wantRows(t, ask(t, to, consistency.One, all), want)
+	e2e.WantRows(t, e2e.Ask(t, to, consistency.One, all), want)
 }
 
 // TestFollowProtectsWritesAfterItsFirstPass: an import that began with IgnoreLocalWrites is left running across the
 // switch. The application's counters and lists stay, and so do its rows after a late write to the source.
 func TestFollowProtectsWritesAfterItsFirstPass(t *testing.T) {
 	t.Parallel()
-	from, to := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0]
-	source, app := dial(t, from), dial(t, to)
-	exec1(t, source, importSchema[0], "CREATE TABLE shop.orders (a int, b int, v int, PRIMARY KEY (a, b))",
+	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
+	source, app := e2e.Dial(t, from), e2e.Dial(t, to)
+	e2e.Exec(t, source, e2e.ImportSchema[0], "CREATE TABLE shop.orders (a int, b int, v int, PRIMARY KEY (a, b))",
 		"CREATE TABLE shop.hits (a int PRIMARY KEY, n counter)", "CREATE TABLE shop.carts (a int PRIMARY KEY, l list<int>)",
 		"INSERT INTO shop.orders (a, b, v) VALUES (1, 1, 1)", "UPDATE shop.hits SET n = n + 1 WHERE a = 1",
 		"INSERT INTO shop.carts (a, l) VALUES (1, [1, 2])")
@@ -57,9 +58,9 @@ func TestFollowProtectsWritesAfterItsFirstPass(t *testing.T) {
 	passed := func(s migrate.Summary) {
 		switch s.Passes {
 		case 1:
-			exec1(t, app, "INSERT INTO shop.orders (a, b, v) VALUES (1, 2, 1)", "UPDATE shop.hits SET n = n + 1 WHERE a = 1",
+			e2e.Exec(t, app, "INSERT INTO shop.orders (a, b, v) VALUES (1, 2, 1)", "UPDATE shop.hits SET n = n + 1 WHERE a = 1",
 				"UPDATE shop.carts SET l = l - [2] WHERE a = 1")
-			exec1(t, source, "UPDATE shop.orders SET v = 2 WHERE a = 1 AND b = 1")
+			e2e.Exec(t, source, "UPDATE shop.orders SET v = 2 WHERE a = 1 AND b = 1")
 		case 3:
 			stop()
 		}
@@ -69,12 +70,12 @@ func TestFollowProtectsWritesAfterItsFirstPass(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	exec1(t, source, "INSERT INTO shop.orders (a, b, v) VALUES (1, 2, 1)", "UPDATE shop.hits SET n = n + 1 WHERE a = 1",
+	e2e.Exec(t, source, "INSERT INTO shop.orders (a, b, v) VALUES (1, 2, 1)", "UPDATE shop.hits SET n = n + 1 WHERE a = 1",
 		"UPDATE shop.carts SET l = l - [2] WHERE a = 1")
 	for _, table := range []string{"orders", "hits", "carts"} {
 		t.Run(table, func(t *testing.T) {
 			all := "SELECT * FROM shop." + table
-			wantRows(t, ask(t, to, consistency.One, all), ask(t, from, consistency.One, all))
+			e2e.WantRows(t, e2e.Ask(t, to, consistency.One, all), e2e.Ask(t, from, consistency.One, all))
 		})
 	}
 }
@@ -82,18 +83,18 @@ func TestFollowProtectsWritesAfterItsFirstPass(t *testing.T) {
 // TestImportFolderWithKeyspacePermissions: a role needs no permission on nodedb_import to import a folder.
 func TestImportFolderWithKeyspacePermissions(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
-	exec1(t, dial(t, n), "CREATE ROLE root WITH PASSWORD = 'root' AND LOGIN = true AND SUPERUSER = true")
-	kill(t, n)
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE ROLE root WITH PASSWORD = 'root' AND LOGIN = true AND SUPERUSER = true")
+	e2e.Kill(t, n)
 	n.Flags = map[string]string{"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer"}
 	c.Connect.User, c.Connect.Password = "root", "root"
-	start(t, c, n)
-	exec1(t, dial(t, n), "CREATE KEYSPACE formats WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	e2e.Start(t, c, n)
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE formats WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE ROLE app WITH PASSWORD = 'app' AND LOGIN = true", "GRANT ALL ON KEYSPACE formats TO app")
 	to := session.Options{Hosts: []string{n.Address}, Connect: wire.ClientOptions{User: "app", Password: "app"}}
 	options := migrate.Options{To: to, Only: []string{"formats.wide"}}
-	summary, err := migrate.RunFolder(t.Context(), options, "../../../query/client/sstable/testdata/da.snapshot")
+	summary, err := migrate.RunFolder(t.Context(), options, "../../../../query/client/sstable/testdata/da.snapshot")
 	if err != nil || summary.Rows == 0 || !strings.Contains(strings.Join(summary.Notes, "\n"), "nodedb_import") {
 		t.Errorf("got %+v, %v; want rows and a note on nodedb_import", summary, err)
 	}

@@ -1,4 +1,4 @@
-package e2e
+package imports
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -23,12 +24,12 @@ type folderCase struct {
 
 func (c folderCase) imports(status int, output string, flags ...string) {
 	c.Helper()
-	operate(c.T, status, "(?s)"+output, append([]string{"import", c.dir, c.node.Address}, flags...)...)
+	e2e.Operate(c.T, status, "(?s)"+output, append([]string{"import", c.dir, c.node.Address}, flags...)...)
 }
 
 func (c folderCase) has(cql string, rows ...string) {
 	c.Helper()
-	wantRows(c.T, ask(c.T, c.node, consistency.One, cql), rows)
+	e2e.WantRows(c.T, e2e.Ask(c.T, c.node, consistency.One, cql), rows)
 }
 
 func (c folderCase) remove(path string) {
@@ -40,7 +41,7 @@ func (c folderCase) remove(path string) {
 
 func TestImportFolderCases(t *testing.T) {
 	t.Parallel()
-	node := startCluster(t, 1).Nodes[0]
+	node := e2e.StartCluster(t, 1).Nodes[0]
 	for name, run := range map[string]func(folderCase){
 		"every SSTable is read or named": importEverySSTable,
 		"ScyllaDB":                       importScylla,
@@ -76,7 +77,7 @@ func importEverySSTable(c folderCase) {
 	c.imports(1, "no schema.cql says.*me-3-big-Data.db")
 	c.imports(0, "2 rows read", "--snapshot", "monday")
 	c.imports(64, "has no keyspace or table disks.other", "--snapshot", "monday", "--only", "disks.other")
-	operate(c.T, 1, "is in a subdirectory", "nodetool", "refresh", "disks", "t", c.dir+"/disk1"+table, hostFlag(c.node))
+	e2e.Operate(c.T, 1, "is in a subdirectory", "nodetool", "refresh", "disks", "t", c.dir+"/disk1"+table, e2e.HostFlag(c.node))
 }
 
 func importScylla(c folderCase) {
@@ -107,7 +108,7 @@ func importFuture(c folderCase) {
 	handmade{dir: c.dir, generation: "2"}.write(c.T, func(h *handmade) { h.deleteRange(4, 4, writtenAt+5) })
 	c.imports(2, "k = 1, c = 2: not imported.*--future-timestamps clamp.*2 written.*2 rows were rejected")
 	c.has("SELECT c FROM future.t", "1", "3")
-	operate(c.T, 1, "keep the files", "nodetool", "refresh", "future", "t", c.dir, hostFlag(c.node))
+	e2e.Operate(c.T, 1, "keep the files", "nodetool", "refresh", "future", "t", c.dir, e2e.HostFlag(c.node))
 	c.imports(3, "2 differ", "--verify")
 	c.imports(0, "were clamped", "--future-timestamps", "clamp")
 	c.has("SELECT c, writetime(v) FROM future.t WHERE k = 1 AND c IN (2, 4)", "2|1700000000000000", "4|1700000000000006")
@@ -122,16 +123,16 @@ func importFutureKept(c folderCase) {
 		h.row(3, 1<<62+1, 0, intValue(3))
 	})
 	c.imports(2, "c = 3: not imported.*2 written.*1 rows were rejected", "--future-timestamps", "keep")
-	client := dial(c.T, c.node)
-	exec1(c.T, client, "UPDATE kept.t SET v = 9 WHERE k = 1 AND c IN (1, 2)")
+	client := e2e.Dial(c.T, c.node)
+	e2e.Exec(c.T, client, "UPDATE kept.t SET v = 9 WHERE k = 1 AND c IN (1, 2)")
 	c.has("SELECT v FROM kept.t", "9", "2")
 	c.has("SELECT writetime(v) FROM kept.t WHERE k = 1 AND c = 2", "1700000000000000000")
-	exec1(c.T, client, "UPDATE kept.t SET v = 8 WHERE k = 1 AND c = 2 IF EXISTS")
+	e2e.Exec(c.T, client, "UPDATE kept.t SET v = 8 WHERE k = 1 AND c = 2 IF EXISTS")
 	c.has("SELECT v FROM kept.t", "9", "8")
 
 	// The node's clock has not followed, and other connections are still refused.
 	soon := time.Now().Add(time.Hour).UnixMicro()
-	exec1(c.T, client, "INSERT INTO kept.t (k, c, v) VALUES (2, 1, 1)",
+	e2e.Exec(c.T, client, "INSERT INTO kept.t (k, c, v) VALUES (2, 1, 1)",
 		fmt.Sprintf("DELETE FROM kept.t USING TIMESTAMP %d WHERE k = 2", soon))
 	c.has("SELECT v FROM kept.t WHERE k = 2")
 	c.imports(2, "2 rows were rejected")
@@ -157,7 +158,7 @@ func importTypesTwice(c folderCase) {
 	c.imports(0, "2 tables")
 	c.has("SELECT v FROM old.b", "{9}")
 
-	exec1(c.T, dial(c.T, c.node), "ALTER TABLE old.b DROP v")
+	e2e.Exec(c.T, e2e.Dial(c.T, c.node), "ALTER TABLE old.b DROP v")
 	c.imports(1, "has a column v")
 }
 
@@ -198,12 +199,12 @@ func importListOnly(c folderCase) {
 // A keyspace whose name only resembles a server's own is imported, and what is left out is named.
 func TestImportKeyspacesLikeSystem(t *testing.T) {
 	t.Parallel()
-	from, to := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0]
-	client := dial(t, from)
+	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
+	client := e2e.Dial(t, from)
 	for _, name := range []string{"systems", "dse_orders", "cfs"} {
-		exec1(t, client, "CREATE KEYSPACE "+name+" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		e2e.Exec(t, client, "CREATE KEYSPACE "+name+" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 			"CREATE TABLE "+name+".t (k int PRIMARY KEY)", "INSERT INTO "+name+".t (k) VALUES (1)")
 	}
-	operate(t, 0, "(?s)internal keyspaces: cfs, system.*2 tables, 2 rows", "import", from.Address, to.Address)
-	operate(t, 0, "1 tables, 1 rows", "import", from.Address, to.Address, "--only", "cfs")
+	e2e.Operate(t, 0, "(?s)internal keyspaces: cfs, system.*2 tables, 2 rows", "import", from.Address, to.Address)
+	e2e.Operate(t, 0, "1 tables, 1 rows", "import", from.Address, to.Address, "--only", "cfs")
 }

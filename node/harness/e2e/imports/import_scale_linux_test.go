@@ -1,4 +1,4 @@
-package e2e
+package imports
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -18,7 +19,7 @@ type importCost struct {
 
 func measureImport(t *testing.T, rows int, args ...string) importCost {
 	t.Helper()
-	cmd, began := exec.CommandContext(t.Context(), binary, append([]string{"import"}, args...)...), time.Now()
+	cmd, began := exec.CommandContext(t.Context(), e2e.Binary, append([]string{"import"}, args...)...), time.Now()
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), fmt.Sprintf(" %d rows ", rows)) {
 		t.Fatalf("import %s of %d rows: %v\n%s", args, rows, err, out)
@@ -34,7 +35,7 @@ func TestImportScale(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	t.Run("memory", func(t *testing.T) {
 		const rows = 1_000_000
-		dir, to := t.TempDir(), startCluster(t, 1).Nodes[0]
+		dir, to := t.TempDir(), e2e.StartCluster(t, 1).Nodes[0]
 		putSchema(t, dir, "scale.large", "v blob")
 		value := withLength(nil, strings.Repeat("0123456789", 100))
 		handmade{dir: dir, columns: []string{"v", marshalPackage + "BytesType"}}.write(t, func(h *handmade) {
@@ -50,7 +51,7 @@ func TestImportScale(t *testing.T) {
 	})
 	t.Run("time", func(t *testing.T) {
 		cost := func(rows int) importCost {
-			dir, to := t.TempDir(), startCluster(t, 1).Nodes[0]
+			dir, to := t.TempDir(), e2e.StartCluster(t, 1).Nodes[0]
 			putSchema(t, dir, "scale.ranges", "v int")
 			handmade{dir: dir}.write(t, func(h *handmade) {
 				for i := range 2 * rows {

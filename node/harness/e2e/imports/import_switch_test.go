@@ -1,4 +1,4 @@
-package e2e
+package imports
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
 )
@@ -15,9 +16,9 @@ import (
 // the application does, even if the source is still written to.
 func TestImportAroundTheSwitch(t *testing.T) {
 	t.Parallel()
-	from, to := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0]
-	source, app := dial(t, from), dial(t, to)
-	options := migrate.Options{From: session.Options{Hosts: []string{cqlHost(from)}}, To: session.Options{Hosts: []string{cqlHost(to)}}}
+	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
+	source, app := e2e.Dial(t, from), e2e.Dial(t, to)
+	options := migrate.Options{From: session.Options{Hosts: []string{e2e.CQLHost(from)}}, To: session.Options{Hosts: []string{e2e.CQLHost(to)}}}
 	// run imports. With further steps it follows the source, and runs one step between two passes.
 	run := func(o migrate.Options, steps ...func()) migrate.Summary {
 		t.Helper()
@@ -40,11 +41,11 @@ func TestImportAroundTheSwitch(t *testing.T) {
 	tables := []string{"keys", "orders", "lists", "hits"}
 	contents := func() (all []string) {
 		for _, table := range tables {
-			all = append(all, ask(t, to, consistency.One, "SELECT * FROM shop."+table)...)
+			all = append(all, e2e.Ask(t, to, consistency.One, "SELECT * FROM shop."+table)...)
 		}
 		return all
 	}
-	exec1(t, source, importSchema[0], "CREATE TABLE shop.keys (a int, b int, PRIMARY KEY (a, b))",
+	e2e.Exec(t, source, e2e.ImportSchema[0], "CREATE TABLE shop.keys (a int, b int, PRIMARY KEY (a, b))",
 		"CREATE TABLE shop.orders (a int, b int, v text, s text static, PRIMARY KEY (a, b))",
 		"CREATE TABLE shop.lists (a int PRIMARY KEY, l list<int>)", "CREATE TABLE shop.hits (a int PRIMARY KEY, n counter)")
 	const key, bare = "INSERT INTO shop.keys (a, b) VALUES (1, 1)", "INSERT INTO shop.orders (a, b) VALUES (1, 1)"
@@ -58,13 +59,13 @@ func TestImportAroundTheSwitch(t *testing.T) {
 		{noKey, noOrder},
 		{key, bare, "INSERT INTO shop.orders (a, b, v, s) VALUES (1, 2, 'old', 'old')"},
 	} {
-		exec1(t, source, step...)
+		e2e.Exec(t, source, step...)
 		if s := run(counters); s.Kept != 0 || len(s.Notes) != 0 {
 			t.Errorf("after %q the import kept %d rows, and noted %q", step, s.Kept, s.Notes)
 		}
 		for _, table := range tables {
 			cql := "SELECT * FROM shop." + table
-			wantRows(t, ask(t, to, consistency.One, cql), ask(t, from, consistency.One, cql))
+			e2e.WantRows(t, e2e.Ask(t, to, consistency.One, cql), e2e.Ask(t, from, consistency.One, cql))
 		}
 	}
 
@@ -76,7 +77,7 @@ func TestImportAroundTheSwitch(t *testing.T) {
 		}
 	}
 	summary := run(counters, func() { // the switch, with --follow --counters left running
-		exec1(t, app, noKey, noOrder, "INSERT INTO shop.keys (a, b) VALUES (1, 7)", "INSERT INTO shop.orders (a, b) VALUES (1, 7)",
+		e2e.Exec(t, app, noKey, noOrder, "INSERT INTO shop.keys (a, b) VALUES (1, 7)", "INSERT INTO shop.orders (a, b) VALUES (1, 7)",
 			"INSERT INTO shop.orders (a, b, v) VALUES (1, 8, 'new')", "DELETE s FROM shop.orders WHERE a = 1",
 			"UPDATE shop.lists SET l = l - [2] WHERE a = 1", "UPDATE shop.hits SET n = n + 1 WHERE a IN (1, 2)")
 		want = contents()
@@ -85,7 +86,7 @@ func TestImportAroundTheSwitch(t *testing.T) {
 	if summary.Kept == 0 || !strings.Contains(strings.Join(summary.Notes, "\n"), "shop.orders: this cluster has writes") {
 		t.Errorf("the import doesn't report what it kept: %+v", summary)
 	}
-	exec1(t, source, "UPDATE shop.hits SET n = n + 9 WHERE a = 1", "UPDATE shop.orders SET v = 'old' WHERE a = 1 AND b = 2")
+	e2e.Exec(t, source, "UPDATE shop.hits SET n = n + 9 WHERE a = 1", "UPDATE shop.orders SET v = 'old' WHERE a = 1 AND b = 2")
 	run(options, func() {})
 	unchanged("after late writes to the source and two more passes")
 }

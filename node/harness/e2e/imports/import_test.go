@@ -1,4 +1,4 @@
-package e2e
+package imports
 
 import (
 	"bufio"
@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
@@ -31,21 +32,6 @@ var importSource = flag.String("import-source", "", "`ADDRESS` of a node of Cass
 
 // importRows is how many statements write what TestImport imports.
 func importRows() int { return testscale.Count(300, 1500, 15_000) }
-
-var importSchema = []string{
-	"CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
-	"CREATE TYPE shop.place (street text, zip int)",
-	"CREATE TYPE shop.person (name text, home frozen<place>, tags frozen<set<int>>)",
-	`CREATE TABLE shop.every (a int, b text, c timeuuid, d decimal, s1 int static, s2 map<text, int> static, s3 list<int> static,
-		ascii1 ascii, bigint1 bigint, blob1 blob, boolean1 boolean, date1 date, decimal1 decimal, double1 double, duration1 duration, float1 float, inet1 inet, int1 int,
-		smallint1 smallint, text1 text, time1 time, timestamp1 timestamp, timeuuid1 timeuuid, tinyint1 tinyint, uuid1 uuid, varint1 varint, list1 list<int>, set1 set<text>,
-		map1 map<text, double>, place1 place, person1 frozen<person>, frozen1 frozen<map<int, frozen<list<text>>>>, tuple1 tuple<int, text>, vector1 vector<float, 3>,
-		"Quoted name" text, PRIMARY KEY ((a, b), c, d)) WITH CLUSTERING ORDER BY (c DESC, d ASC) AND comment = 'it''s everything'`,
-	"CREATE TABLE shop.short (k int PRIMARY KEY, v text, w int) WITH default_time_to_live = 86400",
-	"CREATE TABLE shop.keys (k int, c text, PRIMARY KEY (k, c))",
-	"CREATE TABLE shop.hits (k int, c int, n counter, m counter, s counter static, PRIMARY KEY (k, c))",
-	"CREATE INDEX every_text ON shop.every (text1)",
-}
 
 // importValues are literals of every type, some of them odd.
 var importValues = map[string][]string{
@@ -102,7 +88,7 @@ func importChange(random *rand.Rand, now int64, shortest int) string {
 // importRun runs `nodedb import` to its end, or until stop kills it.
 func importRun(t *testing.T, stop <-chan struct{}, args ...string) (summary map[string]any, status int) {
 	t.Helper()
-	cmd := exec.Command(binary, append([]string{"import", "--json"}, args...)...)
+	cmd := exec.Command(e2e.Binary, append([]string{"import", "--json"}, args...)...)
 	var out, notes bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &notes
 	if err := cmd.Start(); err != nil {
@@ -144,7 +130,7 @@ func importChanges(t *testing.T, client *wire.Client, seed uint64, least, shorte
 				}
 			default:
 			}
-			execIn(t, client, importChange(random, now, shortest))
+			e2e.ExecIn(t, client, importChange(random, now, shortest))
 		}
 	}()
 	stop = sync.OnceFunc(func() { close(quit); <-ended })
@@ -155,12 +141,12 @@ func importChanges(t *testing.T, client *wire.Client, seed uint64, least, shorte
 // TestImport brings a schema of every type from a cluster that is written to, killed twice on the way, follows it, and compares all cells afterwards.
 func TestImport(t *testing.T) {
 	t.Parallel()
-	target := startCluster(t, 1).Nodes[0]
+	target := e2e.StartCluster(t, 1).Nodes[0]
 	source, client := importFrom(t)
-	exec1(t, client, importSchema...)
-	exec1(t, client, "CREATE MATERIALIZED VIEW shop.by_c AS SELECT * FROM shop.keys WHERE k IS NOT NULL AND c > '' PRIMARY KEY (c, k) WITH CLUSTERING ORDER BY (k DESC)")
+	e2e.Exec(t, client, e2e.ImportSchema...)
+	e2e.Exec(t, client, "CREATE MATERIALIZED VIEW shop.by_c AS SELECT * FROM shop.keys WHERE k IS NOT NULL AND c > '' PRIMARY KEY (c, k) WITH CLUSTERING ORDER BY (k DESC)")
 	importChanges(t, client, 1, importRows(), 1)()
-	args := []string{source, cqlHost(target), "--only", "shop"}
+	args := []string{source, e2e.CQLHost(target), "--only", "shop"}
 
 	stop := importChanges(t, client, 2, 100, 1)
 	for n := range 2 { // killed while rows arrive
@@ -180,7 +166,7 @@ func TestImport(t *testing.T) {
 	if summary, status := importRun(t, nil, append(args, "--verify")...); status != 0 || summary["rows"].(float64) < 100 {
 		t.Errorf("a verification of an import: status %d, %v", status, summary)
 	}
-	here, all := dial(t, target), slices.Sorted(maps.Keys(importValues))
+	here, all := e2e.Dial(t, target), slices.Sorted(maps.Keys(importValues))
 	for _, cql := range []string{"SELECT * FROM shop.every", "SELECT " + strings.Join(all, ", ") + ", writetime(s2), writetime(text1), writetime(list1), writetime(map1), writetime(place1) FROM shop.every",
 		"SELECT k, v, w, writetime(v) FROM shop.short", "SELECT * FROM shop.keys", "SELECT * FROM shop.hits", "SELECT * FROM shop.by_c"} {
 		want, err := localcluster.Ask(t.Context(), client, consistency.Quorum, cql)
@@ -188,16 +174,16 @@ func TestImport(t *testing.T) {
 		if err != nil || err2 != nil || len(want) == 0 {
 			t.Fatal(cql, len(want), err, err2)
 		}
-		wantRows(t, got, want)
+		e2e.WantRows(t, got, want)
 	}
 }
 
 // A list's elements are taken away by their index. One that ends between the read and the write must not shift the others, or put an index out of bounds.
 func TestImportOfAListThatEndsMeanwhile(t *testing.T) {
 	t.Parallel()
-	n, ctx := startCluster(t, 1).Nodes[0], t.Context()
-	exec1(t, dial(t, n), importSchema[0], "CREATE TABLE shop.t (k int PRIMARY KEY, l list<int>)")
-	s, err := session.Open(ctx, session.Options{Hosts: []string{cqlHost(n)}, Consistency: uint16(consistency.One)})
+	n, ctx := e2e.StartCluster(t, 1).Nodes[0], t.Context()
+	e2e.Exec(t, e2e.Dial(t, n), e2e.ImportSchema[0], "CREATE TABLE shop.t (k int PRIMARY KEY, l list<int>)")
+	s, err := session.Open(ctx, session.Options{Hosts: []string{e2e.CQLHost(n)}, Consistency: uint16(consistency.One)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -222,22 +208,22 @@ func TestImportOfAListThatEndsMeanwhile(t *testing.T) {
 	if err := s.Write(ctx, &session.Write{Statements: c.Statements, Now: c.Now}); err != nil {
 		t.Fatal(err)
 	}
-	wantRows(t, ask(t, n, consistency.One, "SELECT l FROM shop.t"), []string{"[1, 4]"})
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT l FROM shop.t"), []string{"[1, 4]"})
 }
 
 // importFrom gives the cluster to import from.
 func importFrom(t *testing.T) (string, *wire.Client) {
 	t.Helper()
 	if *importSource == "" {
-		n := startCluster(t, 1).Nodes[0]
-		return cqlHost(n), dial(t, n)
+		n := e2e.StartCluster(t, 1).Nodes[0]
+		return e2e.CQLHost(n), e2e.Dial(t, n)
 	}
 	client, err := wire.Dial(t.Context(), *importSource, wire.ClientOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = client.Close() })
-	exec1(t, client, "DROP KEYSPACE IF EXISTS shop")
+	e2e.Exec(t, client, "DROP KEYSPACE IF EXISTS shop")
 	return *importSource, client
 }
 
@@ -260,7 +246,7 @@ func awaitRows(t *testing.T, n *localcluster.Node, count int64) {
 // importFollow runs `nodedb import --follow` until what was done meanwhile has been brought.
 func importFollow(t *testing.T, change func(), args ...string) {
 	t.Helper()
-	cmd := exec.Command(binary, append([]string{"import"}, args...)...)
+	cmd := exec.Command(e2e.Binary, append([]string{"import"}, args...)...)
 	told, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -289,26 +275,26 @@ func importFollow(t *testing.T, change func(), args ...string) {
 // TestImportFolder brings the files of a snapshot into a cluster that has something older already, and compares it with what the statements behind that snapshot make of another.
 func TestImportFolder(t *testing.T) {
 	t.Parallel()
-	from, to := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0]
-	const folder = "../../../query/client/sstable/testdata/"
+	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
+	const folder = "../../../../query/client/sstable/testdata/"
 	command := func(args ...string) {
 		t.Helper()
-		if out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), e2e.Binary, args...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
 	for _, file := range []string{"data1.cql", "data2.cql", "data3.cql"} {
-		command("shell", cqlHost(from), "-f", folder+file)
+		command("shell", e2e.CQLHost(from), "-f", folder+file)
 	}
-	command("shell", cqlHost(to), "-f", folder+"data1.cql")
+	command("shell", e2e.CQLHost(to), "-f", folder+"data1.cql")
 	for range 2 { // the second time changes nothing
-		command("import", folder+"snapshot", cqlHost(to))
-		if summary, status := importRun(t, nil, cqlHost(from), cqlHost(to), "--verify", "--only", "files.every,files.plain"); status != 0 || summary["rows"].(float64) < 100 {
+		command("import", folder+"snapshot", e2e.CQLHost(to))
+		if summary, status := importRun(t, nil, e2e.CQLHost(from), e2e.CQLHost(to), "--verify", "--only", "files.every,files.plain"); status != 0 || summary["rows"].(float64) < 100 {
 			t.Errorf("the files have something else than the statements say: %v", summary)
 		}
 	}
-	wantRows(t, ask(t, to, consistency.Quorum, "SELECT k, v, writetime(v) FROM files.ends"), []string{"1|long|1790000000000000"})
-	if ttl := ask(t, to, consistency.Quorum, "SELECT ttl(v) FROM files.ends"); len(ttl) != 1 || ttl[0] == "null" {
+	e2e.WantRows(t, e2e.Ask(t, to, consistency.Quorum, "SELECT k, v, writetime(v) FROM files.ends"), []string{"1|long|1790000000000000"})
+	if ttl := e2e.Ask(t, to, consistency.Quorum, "SELECT ttl(v) FROM files.ends"); len(ttl) != 1 || ttl[0] == "null" {
 		t.Errorf("its time to live is %v", ttl)
 	}
 }
@@ -316,21 +302,21 @@ func TestImportFolder(t *testing.T) {
 // TestImportFormats: snapshots after formats.cql, with a flush where it says so, of Cassandra 5.0.6 (oa, da) and 3.11.17 (me, with LZ4 for Zstd, which it lacks).
 func TestImportFormats(t *testing.T) {
 	t.Parallel()
-	const folder = "../../../query/client/sstable/testdata/"
-	from := startCluster(t, 1).Nodes[0]
-	says(t, 0, "", "shell", cqlHost(from), "-f", folder+"formats.cql")
+	const folder = "../../../../query/client/sstable/testdata/"
+	from := e2e.StartCluster(t, 1).Nodes[0]
+	e2e.Says(t, 0, "", "shell", e2e.CQLHost(from), "-f", folder+"formats.cql")
 	for _, format := range []string{"oa", "da", "me"} {
-		to := startCluster(t, 1).Nodes[0]
+		to := e2e.StartCluster(t, 1).Nodes[0]
 		for range 2 { // the second time changes nothing
-			says(t, 0, "", "import", folder+format+".snapshot", cqlHost(to))
+			e2e.Says(t, 0, "", "import", folder+format+".snapshot", e2e.CQLHost(to))
 			for _, what := range []string{"* FROM wide", "c, writetime(v) FROM wide", "* FROM snappy", "* FROM deflate", "* FROM zstd", "* FROM old", "* FROM altered", "* FROM hits"} {
 				cql := "SELECT " + strings.Replace(what, "FROM ", "FROM formats.", 1)
-				wantRows(t, ask(t, to, consistency.One, cql), ask(t, from, consistency.One, cql))
+				e2e.WantRows(t, e2e.Ask(t, to, consistency.One, cql), e2e.Ask(t, from, consistency.One, cql))
 			}
 		}
-		if ttl := ask(t, to, consistency.One, "SELECT ttl(again) FROM formats.altered WHERE k = 2"); len(ttl) != 1 || ttl[0] == "null" {
+		if ttl := e2e.Ask(t, to, consistency.One, "SELECT ttl(again) FROM formats.altered WHERE k = 2"); len(ttl) != 1 || ttl[0] == "null" {
 			t.Errorf("%s: the time to live is %v", format, ttl)
 		}
-		wantRows(t, ask(t, to, consistency.One, "SELECT view_name FROM system_schema.views"), []string{"by_c"})
+		e2e.WantRows(t, e2e.Ask(t, to, consistency.One, "SELECT view_name FROM system_schema.views"), []string{"by_c"})
 	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package imports
 
 import (
 	"errors"
@@ -8,16 +8,17 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 func TestLoadSeries(t *testing.T) {
 	t.Parallel()
 	const rows = 20_000
-	n := startCluster(t, 1).Nodes[0]
-	exec1(t, dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	n := e2e.StartCluster(t, 1).Nodes[0]
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
 
 	t.Run("CSV", func(t *testing.T) {
-		exec1(t, dial(t, n), "CREATE TABLE l.s (k int, at timestamp, v int, PRIMARY KEY (k, at)) WITH series = {}")
+		e2e.Exec(t, e2e.Dial(t, n), "CREATE TABLE l.s (k int, at timestamp, v int, PRIMARY KEY (k, at)) WITH series = {}")
 		var file strings.Builder
 		file.WriteString("k,at,v\n")
 		for i := range rows {
@@ -29,7 +30,7 @@ func TestLoadSeries(t *testing.T) {
 		if status != 2 || !strings.Contains(out, "20001 rows, 1 rejects") {
 			t.Errorf("status %d: %s", status, out)
 		}
-		wantRows(t, ask(t, n, consistency.One, "SELECT count(*), sum(v) FROM l.s"), []string{"20000|39999"})
+		e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT count(*), sum(v) FROM l.s"), []string{"20000|39999"})
 	})
 
 	t.Run("line protocol", func(t *testing.T) {
@@ -39,13 +40,13 @@ func TestLoadSeries(t *testing.T) {
 			fmt.Fprintf(&file, "m,k=%d v=2i,s=\"%0100d\n\" %d\n", i%500, i, 1_700_000_000+i)
 		}
 		file.WriteString("m v=oops\nm v=1i 1700000000")
-		path := writeFile(t, "m.lp.zst", zstded(t, file.String()))
-		out, err := exec.CommandContext(deadline(t, wait), binary, "load", path, n.Address, "--keyspace", "l", "--precision", "s").CombinedOutput()
+		path := e2e.WriteFile(t, "m.lp.zst", zstded(t, file.String()))
+		out, err := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary, "load", path, n.Address, "--keyspace", "l", "--precision", "s").CombinedOutput()
 		exit, _ := errors.AsType[*exec.ExitError](err)
 		if exit == nil || exit.ExitCode() != 2 || !strings.Contains(string(out), "l: 20001 rows, 1 rejects") ||
 			!strings.Contains(string(out), "line 40002: unable to parse 'm v=oops'") {
 			t.Errorf("%v: %s", err, out)
 		}
-		wantRows(t, ask(t, n, consistency.One, "SELECT count(*), sum(v) FROM l.m"), []string{"20001|40001"})
+		e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT count(*), sum(v) FROM l.m"), []string{"20001|40001"})
 	})
 }

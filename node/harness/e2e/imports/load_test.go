@@ -1,4 +1,4 @@
-package e2e
+package imports
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -23,17 +24,8 @@ const loadTable = "(k int PRIMARY KEY, day date, v double, note text)"
 // newLoadTable makes an empty table and gives its name.
 func newLoadTable(t *testing.T, n *localcluster.Node, name string) string {
 	t.Helper()
-	exec1(t, dial(t, n), "CREATE TABLE l."+name+" "+loadTable)
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE TABLE l."+name+" "+loadTable)
 	return "l." + name
-}
-
-func writeFile(t testing.TB, name string, content []byte) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, content, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 func gzipped(t *testing.T, text string) []byte {
@@ -61,9 +53,9 @@ func zstded(t *testing.T, text string) []byte {
 // TestLoad brings the same three rows in by every format, and by standard input; twice, which changes nothing.
 func TestLoad(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
-	exec1(t, dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
 	want := []string{"1|2013-01-01|1.5|a, \"b\"", "2|null|-0.25|x", "3|2013-12-31|null|"}
 	const (
 		asCSV    = "k,day,v,note\n1,2013-01-01,1.5,\"a, \"\"b\"\"\"\n2,NA,-0.25,x\n3,2013-12-31,NA,\n"
@@ -92,15 +84,15 @@ func TestLoad(t *testing.T) {
 		{"standard input, gzipped", "", gzipped(t, asTSV), []string{"--format", "tsv", "--null", "NA"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			table := newLoadTable(t, n, "t"+itoa(i))
+			table := newLoadTable(t, n, "t"+e2e.Itoa(i))
 			for range 2 {
 				out, status := runLoad(t, n, table, tc.file, tc.bytes, tc.args)
 				if status != 0 || !strings.Contains(out, table+": 3 rows, 0 rejects") {
 					t.Fatalf("status %d: %s", status, out)
 				}
-				wantRows(t, ask(t, n, consistency.One, "SELECT k, day, v, note FROM "+table), want)
+				e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT k, day, v, note FROM "+table), want)
 			}
-			if sum := replica(t, n, "l", "t"+itoa(i)); sum.Rows != 3 || sum.Partitions != 3 {
+			if sum := e2e.Replica(t, n, "l", "t"+e2e.Itoa(i)); sum.Rows != 3 || sum.Partitions != 3 {
 				t.Errorf("the node holds %+v", sum)
 			}
 		})
@@ -111,13 +103,13 @@ func TestLoad(t *testing.T) {
 func runLoad(t *testing.T, n *localcluster.Node, table, file string, content []byte, args []string) (output string, status int) {
 	t.Helper()
 	path := "-"
-	cmd := exec.CommandContext(deadline(t, wait), binary)
+	cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary)
 	if file == "" {
 		cmd.Stdin = bytes.NewReader(content)
 	} else {
-		path = writeFile(t, file, content)
+		path = e2e.WriteFile(t, file, content)
 	}
-	cmd.Args, cmd.Dir = append(append(cmd.Args, "load", path, cqlHost(n), "--table", table), args...), t.TempDir()
+	cmd.Args, cmd.Dir = append(append(cmd.Args, "load", path, e2e.CQLHost(n), "--table", table), args...), t.TempDir()
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
 		t.Fatal(err)
@@ -129,11 +121,11 @@ func runLoad(t *testing.T, n *localcluster.Node, table, file string, content []b
 // rejects load.
 func TestLoadRejects(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
-	exec1(t, dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
 	table := newLoadTable(t, n, "rejects")
-	file := writeFile(t, "in.csv", []byte("k,day,v,note\n"+
+	file := e2e.WriteFile(t, "in.csv", []byte("k,day,v,note\n"+
 		"1,2013-01-01,1,good\n"+
 		"x,2013-01-01,2,\"a note\nof two lines\"\n"+
 		"3,2013-02-30,3,no such day\n"+
@@ -143,11 +135,11 @@ func TestLoadRejects(t *testing.T) {
 		",2013-01-07,7,no key\n"+
 		"2147483648,2013-01-08,8,too big\n"+
 		"9,2013-01-09,9,good as well\n"))
-	out, status := run(t, nil, "load", file, "--table", table, cqlHost(n))
+	out, status := e2e.Run(t, nil, "load", file, "--table", table, e2e.CQLHost(n))
 	if status != 2 || !strings.Contains(out, table+": 2 rows, 7 rejects") || !strings.Contains(out, file+".rejects") {
 		t.Errorf("status %d: %s", status, out)
 	}
-	wantRows(t, ask(t, n, consistency.One, "SELECT k, note FROM "+table), []string{"1|good", "9|good as well"})
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT k, note FROM "+table), []string{"1|good", "9|good as well"})
 	rejects, err := os.ReadFile(file + ".rejects")
 	if err != nil {
 		t.Fatal(err)
@@ -169,8 +161,8 @@ func TestLoadRejects(t *testing.T) {
 	if out, status := runLoad(t, n, table, "fixed.csv", []byte(fixed), nil); status != 0 {
 		t.Errorf("the rejects, put right: status %d: %s", status, out)
 	}
-	got := ask(t, n, consistency.One, "SELECT k FROM "+table)
-	wantRows(t, got, strings.Fields("1 2 3 4 5 6 7 8 9"))
+	got := e2e.Ask(t, n, consistency.One, "SELECT k FROM "+table)
+	e2e.WantRows(t, got, strings.Fields("1 2 3 4 5 6 7 8 9"))
 }
 
 // wantReasons compares a file of reasons; of the last field a part is enough.
@@ -194,11 +186,11 @@ func wantReasons(t *testing.T, path string, want [][]string) {
 // TestLoadRefuses: what can't be begun says so, and writes nothing.
 func TestLoadRefuses(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
-	exec1(t, dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
 	table := newLoadTable(t, n, "t")
-	good := writeFile(t, "good.csv", []byte("k,note\n1,x\n"))
+	good := e2e.WriteFile(t, "good.csv", []byte("k,note\n1,x\n"))
 	nobody := strings.TrimSuffix(n.Address, ".1") + ".9"
 	for _, tc := range []struct {
 		name   string
@@ -208,29 +200,29 @@ func TestLoadRefuses(t *testing.T) {
 	}{
 		{"no file", []string{filepath.Join(t.TempDir(), "none.csv"), "--table", table, n.Address}, 1, "none.csv"},
 		{"no table", []string{good, "--table", "l.none", n.Address}, 1, "l.none"},
-		{"no such column", []string{writeFile(t, "bad.csv", []byte("k,color\n1,x\n")), "--table", table, n.Address}, 1, "color"},
-		{"no key", []string{writeFile(t, "bad.csv", []byte("note\nx\n")), "--table", table, n.Address}, 1, "k"},
+		{"no such column", []string{e2e.WriteFile(t, "bad.csv", []byte("k,color\n1,x\n")), "--table", table, n.Address}, 1, "color"},
+		{"no key", []string{e2e.WriteFile(t, "bad.csv", []byte("note\nx\n")), "--table", table, n.Address}, 1, "k"},
 		{"no such format", []string{good, "--format", "xml", "--table", table, n.Address}, 64, "csv"},
 		{"no --table", []string{good, n.Address}, 64, "--table"},
 		{"nobody there", []string{good, "--table", table, nobody}, 1, nobody},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			out, status := run(t, nil, append([]string{"load"}, tc.args...)...)
+			out, status := e2e.Run(t, nil, append([]string{"load"}, tc.args...)...)
 			if status != tc.status || !strings.Contains(out, tc.want) {
 				t.Errorf("status %d, want %d and %q: %s", status, tc.status, tc.want, out)
 			}
 		})
 	}
-	wantRows(t, ask(t, n, consistency.One, "SELECT k FROM "+table), nil)
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT k FROM "+table), nil)
 }
 
 // TestLoadCreates makes tables from files: with a key that is given, and with rows that are numbered. A dry run writes nothing.
 func TestLoadCreates(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
-	exec1(t, dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
-	file := writeFile(t, "in.csv", []byte("Customers;;\n\nno;Since;amount\n007;31.12.2013;1.250,50\n008;01.02.2014;12,00\n"))
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	file := e2e.WriteFile(t, "in.csv", []byte("Customers;;\n\nno;Since;amount\n007;31.12.2013;1.250,50\n008;01.02.2014;12,00\n"))
 	lines := `{"id": 1, "tags": ["a"], "any": {"b": 1}}` + "\n" + `{"id": 2, "any": 2, "late": true}` + "\n"
 	for _, tc := range []struct {
 		args       []string
@@ -244,12 +236,12 @@ func TestLoadCreates(t *testing.T) {
 		{args: []string{file, "--key", "no"}, says: "2 rows", query: `SELECT no, "Since", amount FROM l.t`, want: []string{"007|2013-12-31|1250.50", "008|2014-02-01|12.00"}},
 		{args: []string{file}, status: 1, says: "already exists", query: "SELECT no FROM l.t", want: []string{"007", "008"}},
 		{args: []string{file, "--key", "nobody"}, status: 64, says: "nobody", table: "l.u"},
-		{args: []string{writeFile(t, "twice.csv", []byte("k,v\n1,2\n1,3\n")), "--key", "k"}, status: 1, says: "(k)", table: "l.u"},
+		{args: []string{e2e.WriteFile(t, "twice.csv", []byte("k,v\n1,2\n1,3\n")), "--key", "k"}, status: 1, says: "(k)", table: "l.u"},
 		{args: []string{"-"}, std: lines, says: "numbered", table: "l.v", query: `SELECT row, id, tags, any, late FROM l.v`,
 			want: []string{`1|1|['a']|{"b": 1}|null`, "2|2|null|2|True"}},
 	} {
 		table := cmp.Or(tc.table, "l.t")
-		cmd := exec.CommandContext(deadline(t, wait), binary, append([]string{"load", "--create", "--table", table}, append(tc.args, cqlHost(n))...)...)
+		cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary, append([]string{"load", "--create", "--table", table}, append(tc.args, e2e.CQLHost(n))...)...)
 		cmd.Stdin = strings.NewReader(tc.std)
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState == nil {
@@ -259,7 +251,7 @@ func TestLoadCreates(t *testing.T) {
 			t.Errorf("%q: status %d, want %d and %q: %s", tc.args, status, tc.status, tc.says, out)
 		}
 		if tc.query != "" {
-			wantRows(t, ask(t, n, consistency.One, tc.query), tc.want)
+			e2e.WantRows(t, e2e.Ask(t, n, consistency.One, tc.query), tc.want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package imports
 
 import (
 	"os/exec"
@@ -7,20 +7,21 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 // TestUnload takes random rows of every type out by nodedb unload and brings them into another cluster by nodedb load: they are equal, and with --times each cell has the write time and
 // the end that it had.
 func TestUnload(t *testing.T) {
 	t.Parallel()
-	from, to := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0]
-	source, target := dial(t, from), dial(t, to)
-	exec1(t, source, importSchema...)
-	exec1(t, target, importSchema...)
+	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
+	source, target := e2e.Dial(t, from), e2e.Dial(t, to)
+	e2e.Exec(t, source, e2e.ImportSchema...)
+	e2e.Exec(t, target, e2e.ImportSchema...)
 	importChanges(t, source, 5, importRows(), 5000)()
 	command := func(t *testing.T, args ...string) {
 		t.Helper()
-		if out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), e2e.Binary, args...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
@@ -31,18 +32,18 @@ func TestUnload(t *testing.T) {
 	}{{"csv", nil}, {"tsv.gz", nil}, {"json", nil}, {"parquet", nil}, {"csv.zst", []string{"--times"}}, {"json", []string{"--times"}}, {"parquet", []string{"--times"}}} {
 		t.Run(strings.Join(append([]string{run.ending}, run.times...), " "), func(t *testing.T) {
 			for _, table := range tables {
-				exec1(t, target, "TRUNCATE "+table)
+				e2e.Exec(t, target, "TRUNCATE "+table)
 				file := filepath.Join(t.TempDir(), "rows."+run.ending)
-				command(t, append([]string{"unload", file, cqlHost(from), "--table", table}, run.times...)...)
-				command(t, "load", file, cqlHost(to), "--table", table, "--max-rejects", "1")
-				want, got := ask(t, from, consistency.Quorum, "SELECT * FROM "+table), ask(t, to, consistency.Quorum, "SELECT * FROM "+table)
+				command(t, append([]string{"unload", file, e2e.CQLHost(from), "--table", table}, run.times...)...)
+				command(t, "load", file, e2e.CQLHost(to), "--table", table, "--max-rejects", "1")
+				want, got := e2e.Ask(t, from, consistency.Quorum, "SELECT * FROM "+table), e2e.Ask(t, to, consistency.Quorum, "SELECT * FROM "+table)
 				if len(want) == 0 {
 					t.Fatalf("%s is empty", table)
 				}
-				wantRows(t, got, want)
+				e2e.WantRows(t, got, want)
 			}
 			if run.times != nil {
-				if summary, status := importRun(t, nil, cqlHost(from), cqlHost(to), "--verify", "--only", strings.Join(tables, ",")); status != 0 {
+				if summary, status := importRun(t, nil, e2e.CQLHost(from), e2e.CQLHost(to), "--verify", "--only", strings.Join(tables, ",")); status != 0 {
 					t.Errorf("cells differ: %v", summary)
 				}
 			}

@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"io/fs"
@@ -7,17 +7,17 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-)
 
-const repository = "../../.."
+	"github.com/nodedb/nodedb/node/harness/e2e"
+)
 
 // scene is what a page needs beyond one node at 10.0.0.1 with the tables of furnish.
 type scene struct {
-	empty   bool                       // no node runs at first: the page starts its own
-	needs   []string                   // programs without which the page is skipped
-	setup   func(p *typist)            // runs before the first command
-	replace []string                   // pairs: words of the page, and what the test types in their place
-	before  map[string]func(p *typist) // by words of a command: what has happened when that command is typed
+	empty   bool                           // no node runs at first: the page starts its own
+	needs   []string                       // programs without which the page is skipped
+	setup   func(p *e2e.Typist)            // runs before the first command
+	replace []string                       // pairs: words of the page, and what the test types in their place
+	before  map[string]func(p *e2e.Typist) // by words of a command: what has happened when that command is typed
 }
 
 // scenes are by the page's path in the repository. The files manual_*_test.go fill it.
@@ -27,8 +27,6 @@ var scenes = map[string]scene{}
 // TestNetworks, TestClients and node/packaging/check run the former, node/demo plays the demo, and node/backup mounts a backup.
 var elsewhere = regexp.MustCompile(`^(docker |kubectl |nodedb start --ephemeral|nodedb demo|nodedb backup mount|` +
 	`(NODEDB_TEST_SCALE=\d+ )?go |pip |npm |mvn |sudo |\.ci/|node/|nodedb bench (limits|growth|volume|compare))`)
-
-var fencedBlock = regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)\n *```")
 
 var (
 	useKeyspace = regexp.MustCompile(`(?m)^USE (\w+);`)
@@ -45,7 +43,7 @@ var (
 // Other blocks are syntax, settings or programs, and are not typed.
 func TestManual(t *testing.T) {
 	pages := []string{"README.md"}
-	err := fs.WalkDir(os.DirFS(repository), "docs", func(page string, _ fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS(e2e.Repository), "docs", func(page string, _ fs.DirEntry, err error) error {
 		if filepath.Ext(page) == ".md" {
 			pages = append(pages, page)
 		}
@@ -55,7 +53,7 @@ func TestManual(t *testing.T) {
 		t.Fatal(err)
 	}
 	for page := range scenes {
-		if _, err := os.Stat(filepath.Join(repository, page)); err != nil {
+		if _, err := os.Stat(filepath.Join(e2e.Repository, page)); err != nil {
 			t.Error("a scene has no page: ", err)
 		}
 	}
@@ -68,7 +66,7 @@ func TestManual(t *testing.T) {
 }
 
 func typePage(t *testing.T, page string) {
-	text, err := os.ReadFile(filepath.Join(repository, page))
+	text, err := os.ReadFile(filepath.Join(e2e.Repository, page))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +75,7 @@ func typePage(t *testing.T, page string) {
 		r.keyspace = "system"
 	}
 	printed := ""
-	for _, block := range fencedBlock.FindAllStringSubmatch(string(text), -1) {
+	for _, block := range e2e.FencedBlock.FindAllStringSubmatch(string(text), -1) {
 		language, body := block[2], strings.ReplaceAll("\n"+block[3], "\n"+block[1], "\n")[1:]
 		switch language {
 		case "":
@@ -101,7 +99,7 @@ func typePage(t *testing.T, page string) {
 		}
 	}
 	if r.typist != nil {
-		r.typist.awaitStarts()
+		r.typist.AwaitStarts()
 	}
 }
 
@@ -109,7 +107,7 @@ func typePage(t *testing.T, page string) {
 type reader struct {
 	scene
 	t        *testing.T
-	typist   *typist
+	typist   *e2e.Typist
 	keyspace string // of the last USE
 }
 
@@ -118,10 +116,10 @@ func (r *reader) enter(command string) (printed string) {
 		return ""
 	}
 	if r.typist == nil {
-		r.typist = newTypist(r.t, r.needs...)
+		r.typist = e2e.NewTypist(r.t, r.needs...)
 		if !r.empty {
-			r.typist.enter("nodedb start --listen 10.0.0.1 --data 1")
-			r.typist.furnish()
+			r.typist.Enter("nodedb start --listen 10.0.0.1 --data 1")
+			r.typist.Furnish()
 		}
 		if r.setup != nil {
 			r.setup(r.typist)
@@ -132,7 +130,7 @@ func (r *reader) enter(command string) (printed string) {
 			happen(r.typist)
 		}
 	}
-	return r.typist.enter(strings.NewReplacer(r.replace...).Replace(command))
+	return r.typist.Enter(strings.NewReplacer(r.replace...).Replace(command))
 }
 
 // splitCommands returns the commands of an sh block without comments. A command goes on after a backslash, and to the

@@ -1,4 +1,4 @@
-package e2e
+package measure
 
 import (
 	"bytes"
@@ -17,50 +17,17 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-const bulkRowBytes = 4096
-
-// bulkRow gives a row's key, and a value that follows from it and can't be compressed.
-func bulkRow(i int) [][]byte {
-	var seed [32]byte
-	key, value := types.AppendInt64(seed[:0], int64(i)), make([]byte, bulkRowBytes)
-	_, _ = rand.NewChaCha8(seed).Read(value)
-	return [][]byte{key, value}
-}
-
-// atQuorum prepares a statement.
-func atQuorum(t testing.TB, n *localcluster.Node, cql string) func(values ...[]byte) (*wire.Result, error) {
-	c := dial(t, n)
-	st, err := c.Prepare(t.Context(), cql)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return func(values ...[]byte) (*wire.Result, error) {
-		return c.Execute(t.Context(), st, &wire.Params{Consistency: uint16(consistency.Quorum), Values: values})
-	}
-}
-
-func forBulkRows(t testing.TB, rows int, do func(row [][]byte) error) {
-	all, ctx := errgroup.WithContext(t.Context())
-	all.SetLimit(16)
-	for i := 0; i < rows && ctx.Err() == nil; i++ {
-		all.Go(func() error { return do(bulkRow(i)) })
-	}
-	if err := all.Wait(); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // p99Beside sends 500 reads and writes a second, answered or not, while something is done. None may fail.
 func p99Beside(t testing.TB, n *localcluster.Node, rows int, do func()) time.Duration {
-	return p99Of(t, rows, do, atQuorum(t, n, "SELECT v FROM big.t WHERE k = ?"), atQuorum(t, n, "INSERT INTO big.beside (k) VALUES (?)"))
+	return p99Of(t, rows, do, e2e.AtQuorum(t, n, "SELECT v FROM big.t WHERE k = ?"), e2e.AtQuorum(t, n, "INSERT INTO big.beside (k) VALUES (?)"))
 }
 
 // p99Of is p99Beside for any kinds of request, which take turns.
@@ -95,7 +62,7 @@ func diskRate(t testing.TB, size uint64, bound float64) float64 {
 	for done := uint64(0); done < size && err == nil; done += 1 << 20 {
 		if _, err = f.Write(block); bound > 0 && err == nil {
 			err = f.Sync()
-			pass(time.Duration(float64(done)/bound*float64(time.Second)) - time.Since(begun))
+			e2e.Pass(time.Duration(float64(done)/bound*float64(time.Second)) - time.Since(begun))
 		}
 	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
@@ -109,18 +76,18 @@ func diskRate(t testing.TB, size uint64, bound float64) float64 {
 // that without them, at half the disk's rate or more.
 func BenchmarkBackupUnderLoad(b *testing.B) {
 	size := testscale.Count[uint64](500e6, 500e6, 5e9) // on three replicas together; it needs four times that on disk
-	disk, c, place, rows := diskRate(b, min(size, 1<<30), 0), startCluster(b, 3), b.TempDir(), int(size/3/bulkRowBytes)+1
+	disk, c, place, rows := diskRate(b, min(size, 1<<30), 0), e2e.StartCluster(b, 3), b.TempDir(), int(size/3/e2e.BulkRowBytes)+1
 	n := c.Nodes[0]
-	exec1(b, dial(b, n), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)", "CREATE TABLE big.beside (k bigint PRIMARY KEY)")
-	insert := atQuorum(b, n, "INSERT INTO big.t (k, v) VALUES (?, ?)")
-	forBulkRows(b, rows, func(row [][]byte) error { _, err := insert(row...); return err })
+	e2e.Exec(b, e2e.Dial(b, n), "CREATE KEYSPACE big"+e2e.SimpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)", "CREATE TABLE big.beside (k bigint PRIMARY KEY)")
+	insert := e2e.AtQuorum(b, n, "INSERT INTO big.t (k, v) VALUES (?, ?)")
+	e2e.ForBulkRows(b, rows, func(row [][]byte) error { _, err := insert(row...); return err })
 	for _, m := range c.Nodes { // compactions of the load would flatter the ratio
-		operate(b, 0, "", "flush", hostFlag(m))
-		if err := m.Await(b.Context(), func(node.Status) bool { return answerAt[node.Info](b, m, "/v1/node").Compactions == 0 }); err != nil {
+		e2e.Operate(b, 0, "", "flush", e2e.HostFlag(m))
+		if err := m.Await(b.Context(), func(node.Status) bool { return e2e.AnswerAt[node.Info](b, m, "/v1/node").Compactions == 0 }); err != nil {
 			b.Fatal(err)
 		}
 	}
-	alone := p99Beside(b, n, rows, func() { <-deadline(b, 10*time.Second).Done() })
+	alone := p99Beside(b, n, rows, func() { <-e2e.Deadline(b, 10*time.Second).Done() })
 	b.Logf("alone: p99 %v; the disk writes %.0f MB/s", alone, disk/1e6)
 	var plainRate float64
 	plain := p99Beside(b, n, rows, func() { plainRate = diskRate(b, min(size, 2<<30), disk/2) })
@@ -128,7 +95,7 @@ func BenchmarkBackupUnderLoad(b *testing.B) {
 	for _, args := range [][]string{{"backup", place}, {"restore", place, "big.t", "--as", "big.again"}} {
 		var rate float64
 		p99 := p99Beside(b, n, rows, func() {
-			cmd, begun := exec.CommandContext(b.Context(), binary, append(args, n.Address, "--json", "--throttle", "0")...), time.Now()
+			cmd, begun := exec.CommandContext(b.Context(), e2e.Binary, append(args, n.Address, "--json", "--throttle", "0")...), time.Now()
 			cmd.Stderr = b.Output()
 			out, err := cmd.Output()
 			var summary struct{ Bytes float64 }
@@ -144,15 +111,15 @@ func BenchmarkBackupUnderLoad(b *testing.B) {
 			missedTarget(b, "%s: want 1.3 times at most, and 0.5 of the disk's at least", args[0])
 		}
 	}
-	read := atQuorum(b, n, "SELECT v FROM big.again WHERE k = ?")
-	forBulkRows(b, rows, func(row [][]byte) error {
+	read := e2e.AtQuorum(b, n, "SELECT v FROM big.again WHERE k = ?")
+	e2e.ForBulkRows(b, rows, func(row [][]byte) error {
 		res, err := read(row[0])
 		if err == nil && (!res.Next() || !bytes.Equal(res.Row()[0], row[1])) {
 			return errors.New("a row differs")
 		}
 		return err
 	})
-	if got := replica(b, n, "big", "again").Rows; got != rows {
+	if got := e2e.Replica(b, n, "big", "again").Rows; got != rows {
 		b.Fatalf("%d rows were restored, want %d", got, rows)
 	}
 	b.Logf("0 of %d rows differ", rows)

@@ -1,4 +1,4 @@
-package e2e
+package measure
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -15,8 +16,8 @@ const batchCost = 6000
 
 // BenchmarkBatchCost compares logged batches over two partitions with unlogged ones: latency and the nodes' CPU, in turns, for one client and for sixteen.
 func BenchmarkBatchCost(b *testing.B) {
-	c := startCluster(b, 3)
-	exec1(b, dial(b, c.Nodes[0]), "CREATE KEYSPACE cost"+simpleRF3, "CREATE TABLE cost.a (k int PRIMARY KEY, v text)", "CREATE TABLE cost.b (k int PRIMARY KEY, v text)")
+	c := e2e.StartCluster(b, 3)
+	e2e.Exec(b, e2e.Dial(b, c.Nodes[0]), "CREATE KEYSPACE cost"+e2e.SimpleRF3, "CREATE TABLE cost.a (k int PRIMARY KEY, v text)", "CREATE TABLE cost.b (k int PRIMARY KEY, v text)")
 	for _, clients := range []int{1, 16} {
 		var took, cpu [2][]time.Duration // unlogged, logged
 		for range 6 {
@@ -46,11 +47,11 @@ func sendBatches(t testing.TB, c *localcluster.Cluster, kind string, clients, n 
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for i := range clients {
-		client := dial(t, c.Nodes[i%len(c.Nodes)])
+		client := e2e.Dial(t, c.Nodes[i%len(c.Nodes)])
 		all.Go(func() {
 			for k := range n / clients {
 				begun := time.Now()
-				execIn(t, client, fmt.Sprintf("BEGIN %sBATCH INSERT INTO cost.a (k, v) VALUES (%d, 'value'); INSERT INTO cost.b (k, v) VALUES (%d, 'value'); APPLY BATCH",
+				e2e.ExecIn(t, client, fmt.Sprintf("BEGIN %sBATCH INSERT INTO cost.a (k, v) VALUES (%d, 'value'); INSERT INTO cost.b (k, v) VALUES (%d, 'value'); APPLY BATCH",
 					kind, i*n+k, -i*n-k))
 				mu.Lock()
 				took = append(took, time.Since(begun))

@@ -1,4 +1,4 @@
-package e2e
+package measure
 
 import (
 	"bufio"
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
@@ -24,8 +25,8 @@ const changeCost = 8
 // BenchmarkChangeLogCost measures change logs on three nodes. It fails only for lost or repeated changes.
 func BenchmarkChangeLogCost(b *testing.B) {
 	long := time.Duration(changeCost) * time.Second
-	c := startCluster(b, 3)
-	exec1(b, dial(b, c.Nodes[0]), "CREATE KEYSPACE cost"+simpleRF3)
+	c := e2e.StartCluster(b, 3)
+	e2e.Exec(b, e2e.Dial(b, c.Nodes[0]), "CREATE KEYSPACE cost"+e2e.SimpleRF3)
 	b.Run("past", func(b *testing.B) { measureReadsOfThePast(b, c, long) })
 	b.Run("delay", func(b *testing.B) { measureDelay(b, c, "steady", long, func() {}) })
 	b.Run("inserts", func(b *testing.B) {
@@ -37,7 +38,7 @@ func BenchmarkChangeLogCost(b *testing.B) {
 			measureCatchUp(b, c, logged.Operations)
 		}
 	})
-	b.Run("death", func(b *testing.B) { measureDelay(b, c, "death", 4*long, func() { kill(b, c.Nodes[2]) }) })
+	b.Run("death", func(b *testing.B) { measureDelay(b, c, "death", 4*long, func() { e2e.Kill(b, c.Nodes[2]) }) })
 }
 
 type insertRun struct {
@@ -51,7 +52,7 @@ func benchInserts(t testing.TB, c *localcluster.Cluster, workload string) insert
 	for _, n := range c.Nodes {
 		args = append(args, n.CQL())
 	}
-	out, err := exec.CommandContext(t.Context(), binary, args...).Output()
+	out, err := exec.CommandContext(t.Context(), e2e.Binary, args...).Output()
 	var report struct{ Results []insertRun }
 	if err != nil || json.Unmarshal(out, &report) != nil || len(report.Results) != 1 {
 		t.Fatalf("bench: %v: %s", err, out)
@@ -101,13 +102,13 @@ func measureCatchUp(t testing.TB, c *localcluster.Cluster, written int) {
 // disturb runs after a quarter of the time.
 func measureDelay(b *testing.B, c *localcluster.Cluster, table string, long time.Duration, disturb func()) {
 	const interval = 2 * time.Millisecond
-	client, total := dial(b, c.Nodes[0]), int(long/interval)
-	exec1(b, client, "CREATE TABLE cost."+table+" (k int PRIMARY KEY, sent bigint) WITH cdc = true")
+	client, total := e2e.Dial(b, c.Nodes[0]), int(long/interval)
+	e2e.Exec(b, client, "CREATE TABLE cost."+table+" (k int PRIMARY KEY, sent bigint) WITH cdc = true")
 	var delays []time.Duration
 	var work sync.WaitGroup
 	work.Go(func() {
 		url, seen := c.Nodes[1].URL("/v1/changes/cost."+table+"?from=earliest"), map[int]bool{}
-		err := followFeed(deadline(b, long+wait), url, func(line []byte) bool {
+		err := followFeed(e2e.Deadline(b, long+e2e.Wait), url, func(line []byte) bool {
 			var event struct {
 				After struct {
 					K    int
@@ -141,7 +142,7 @@ func measureDelay(b *testing.B, c *localcluster.Cluster, table string, long time
 	}
 	if work.Wait(); !b.Failed() {
 		slices.Sort(delays)
-		b.ReportMetric(ms(delays[total*99/100]), "p99-ms")
+		b.ReportMetric(e2e.Millis(delays[total*99/100]), "p99-ms")
 		b.Logf("from write to consumer: median %v, p99 %v, maximum %v", delays[total/2], delays[total*99/100], delays[total-1])
 	}
 }
@@ -149,8 +150,8 @@ func measureDelay(b *testing.B, c *localcluster.Cluster, table string, long time
 // measureReadsOfThePast compares reads of rows with ten versions, as of a time, with reads at QUORUM.
 func measureReadsOfThePast(b *testing.B, c *localcluster.Cluster, long time.Duration) {
 	const rows, versions = 1000, 10
-	client, quorum := dial(b, c.Nodes[0]), uint16(consistency.Quorum)
-	exec1(b, client, "CREATE TABLE cost.past (k text PRIMARY KEY, v text) WITH history = '1d'")
+	client, quorum := e2e.Dial(b, c.Nodes[0]), uint16(consistency.Quorum)
+	e2e.Exec(b, client, "CREATE TABLE cost.past (k text PRIMARY KEY, v text) WITH history = '1d'")
 	inParallel := func(clients int, f func(client int)) {
 		var all sync.WaitGroup
 		for i := range clients {
@@ -160,7 +161,7 @@ func measureReadsOfThePast(b *testing.B, c *localcluster.Cluster, long time.Dura
 	}
 	inParallel(rows, func(k int) {
 		for v := range versions {
-			execIn(b, client, fmt.Sprintf("INSERT INTO cost.past (k, v) VALUES ('%d', '%0100d')", k, v))
+			e2e.ExecIn(b, client, fmt.Sprintf("INSERT INTO cost.past (k, v) VALUES ('%d', '%0100d')", k, v))
 		}
 	})
 	asOf := "AS OF SYSTEM TIME '" + time.Now().UTC().Format(time.RFC3339Nano) + "'"

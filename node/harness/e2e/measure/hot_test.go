@@ -1,4 +1,4 @@
-package e2e
+package measure
 
 import (
 	"encoding/json"
@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/bench"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 // reliefPairs is the number of pairs of measurements.
@@ -16,10 +17,10 @@ const reliefPairs = 7
 // BenchmarkReliefCost compares the CPU time of three nodes for uniform loads, with and without the relief of hot partitions.
 // The settings are live, so the same processes serve both halves of a pair, in alternating order.
 func BenchmarkReliefCost(b *testing.B) {
-	c := newCluster(b, 3, nil)
-	start(b, c, c.Nodes...)
+	c := e2e.NewCluster(b, 3, nil)
+	e2e.Start(b, c, c.Nodes...)
 	succeed := func(args ...string) string {
-		out, status := run(b, nil, args...)
+		out, status := e2e.Run(b, nil, args...)
 		if status != 0 {
 			b.Fatalf("nodedb %s: %s", strings.Join(args, " "), out)
 		}

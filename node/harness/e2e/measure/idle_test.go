@@ -1,4 +1,4 @@
-package e2e
+package measure
 
 import (
 	"maps"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/bench"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -14,11 +15,11 @@ import (
 // once, as if it came as often as it may. Figures are those of all three nodes together.
 func BenchmarkIdleWithData(b *testing.B) {
 	const table = bench.DefaultKeyspace + ".usertable"
-	c := newCluster(b, 3, map[string]string{"commitlog-sync": "periodic", "anti-entropy-throttle": "0", "purge-interval": "5s", "purge": "off"})
+	c := e2e.NewCluster(b, 3, map[string]string{"commitlog-sync": "periodic", "anti-entropy-throttle": "0", "purge-interval": "5s", "purge": "off"})
 	maps.Copy(c.Flags, notComparing)
-	start(b, c, c.Nodes...)
+	e2e.Start(b, c, c.Nodes...)
 	command := func(args ...string) {
-		if out, err := exec.CommandContext(b.Context(), binary, args...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(b.Context(), e2e.Binary, args...).CombinedOutput(); err != nil {
 			b.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}
@@ -28,22 +29,22 @@ func BenchmarkIdleWithData(b *testing.B) {
 		return cpuOf(b, c) - before
 	}
 	rows, first := testscale.Count(500_000, 500_000, 10_000_000)/3, c.Nodes[0] // of 1 KB: 10 GB in all at the full scale
-	command("bench", first.Address, c.Nodes[1].Address, c.Nodes[2].Address, "--only", "insert1k", "--ops", itoa(rows), "--seconds", "3600", "--warm", "0", "--consistency", "ALL", "--quiet")
-	exec1(b, dial(b, first), "ALTER TABLE "+table+" WITH gc_grace_seconds = 0", "DELETE FROM "+table+" WHERE y_id = 'gone'")
+	command("bench", first.Address, c.Nodes[1].Address, c.Nodes[2].Address, "--only", "insert1k", "--ops", e2e.Itoa(rows), "--seconds", "3600", "--warm", "0", "--consistency", "ALL", "--quiet")
+	e2e.Exec(b, e2e.Dial(b, first), "ALTER TABLE "+table+" WITH gc_grace_seconds = 0", "DELETE FROM "+table+" WHERE y_id = 'gone'")
 	for _, n := range c.Nodes {
 		command("nodetool", "-h", n.Address, "compact")
 	}
 	repair := cost(func() { command("repair", table, "--now", first.Address) })
-	quietMinute := func() time.Duration { return cost(func() { pass(time.Minute) }) }
+	quietMinute := func() time.Duration { return cost(func() { e2e.Pass(time.Minute) }) }
 	without := quietMinute()
 	if err := c.Stop(); err != nil {
 		b.Fatal(err)
 	}
 	c.Flags["purge"] = "on"
-	start(b, c, c.Nodes...)
+	e2e.Start(b, c, c.Nodes...)
 	purge := cost(func() { // a count, and a round with its comparison and sweep
 		for _, n := range c.Nodes {
-			for until := deadline(b, 20*time.Minute); counterOf(b, n, "nodedb_purge_freed_bytes_total") == 0; pass(time.Second) {
+			for until := e2e.Deadline(b, 20*time.Minute); e2e.CounterOf(b, n, "nodedb_purge_freed_bytes_total") == 0; e2e.Pass(time.Second) {
 				if until.Err() != nil {
 					b.Fatal("nothing is purged")
 				}

@@ -1,12 +1,10 @@
-package e2e
+package measure
 
 import (
 	"bytes"
 	"errors"
 	"flag"
-	"hash/crc32"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"slices"
@@ -17,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -38,42 +37,6 @@ const (
 	controlRate = 40
 )
 
-// halfway is a writer that calls a function once, when half of a size has passed.
-type halfway struct {
-	left int64
-	do   func()
-}
-
-func (h *halfway) Write(p []byte) (int, error) {
-	if h.left -= 2 * int64(len(p)); h.left <= 0 && h.do != nil {
-		h.do()
-		h.do = nil
-	}
-	return len(p), nil
-}
-
-// putRandom uploads an object that can't be compressed, and returns its checksum and the rate in MB/s. inMiddle may be nil.
-func putRandom(t testing.TB, url string, size int64, inMiddle func()) (sum uint32, rate float64) {
-	sent, content, begun := crc32.NewIEEE(), io.LimitReader(rand.NewChaCha8([32]byte{}), size), time.Now()
-	sendS3(t, http.MethodPut, url, io.TeeReader(content, io.MultiWriter(sent, &halfway{size, inMiddle})), size, io.Discard)
-	return sent.Sum32(), float64(size) / 1e6 / time.Since(begun).Seconds()
-}
-
-// getChecked downloads an object, and returns the rate in MB/s. inMiddle may be nil.
-func getChecked(t testing.TB, url string, size int64, sum uint32, inMiddle func()) float64 {
-	received, begun := crc32.NewIEEE(), time.Now()
-	sendS3(t, http.MethodGet, url, nil, 0, io.MultiWriter(received, &halfway{size, inMiddle}))
-	if received.Sum32() != sum {
-		t.Errorf("%s came back with other bytes", url)
-	}
-	return float64(size) / 1e6 / time.Since(begun).Seconds()
-}
-
-func roundTrip(t testing.TB, url string, size int64) (up, down float64) {
-	sum, up := putRandom(t, url, size, nil)
-	return up, getChecked(t, url, size, sum, nil)
-}
-
 // BenchmarkLargeObject measures large transfers on three nodes, which sync each write and keep three copies.
 func BenchmarkLargeObject(b *testing.B) {
 	size := testscale.Count[int64](500e6, 500e6, 5e9) // it needs five times that on disk
@@ -82,20 +45,20 @@ func BenchmarkLargeObject(b *testing.B) {
 }
 
 func startWithBucket(t testing.TB) (c *localcluster.Cluster, object string) {
-	c = newCluster(t, 3, map[string]string{"s3-port": clientsS3Port, "cache-size": "64MiB"})
-	start(t, c, c.Nodes...)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)")
-	sendS3(t, http.MethodPut, s3URL(c.Nodes[0])+"/large", nil, 0, io.Discard)
-	return c, s3URL(c.Nodes[0]) + "/large/object"
+	c = e2e.NewCluster(t, 3, map[string]string{"s3-port": e2e.S3Port, "cache-size": "64MiB"})
+	e2e.Start(t, c, c.Nodes...)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE big"+e2e.SimpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)")
+	e2e.SendS3(t, http.MethodPut, e2e.S3URL(c.Nodes[0])+"/large", nil, 0, io.Discard)
+	return c, e2e.S3URL(c.Nodes[0]) + "/large/object"
 }
 
 // peerRates measures the peer while no node runs, and then frees its disk space.
 func peerRates(t testing.TB, size int64) (up, down float64) {
 	bucket := *objectPeer + "/large"
-	sendS3(t, http.MethodPut, bucket, nil, 0, io.Discard)
-	up, down = roundTrip(t, bucket+"/object", size)
-	sendS3(t, http.MethodDelete, bucket+"/object", nil, 0, io.Discard)
-	sendS3(t, http.MethodDelete, bucket, nil, 0, io.Discard)
+	e2e.SendS3(t, http.MethodPut, bucket, nil, 0, io.Discard)
+	up, down = e2e.RoundTrip(t, bucket+"/object", size)
+	e2e.SendS3(t, http.MethodDelete, bucket+"/object", nil, 0, io.Discard)
+	e2e.SendS3(t, http.MethodDelete, bucket, nil, 0, io.Discard)
 	if t.Failed() {
 		t.FailNow() // the rates of failed transfers mean nothing
 	}
@@ -107,13 +70,13 @@ func peerRates(t testing.TB, size int64) (up, down float64) {
 // fillMemtables writes ordinary rows, and waits for their compactions. Memtables and the garbage collector's headroom are
 // a node's own memory, which any sustained writes use. A transfer's memory is what it needs beyond that.
 func fillMemtables(t testing.TB, c *localcluster.Cluster) {
-	insert := atQuorum(t, c.Nodes[0], "INSERT INTO big.t (k, v) VALUES (?, ?)")
-	forBulkRows(t, fillBytes/bulkRowBytes, func(row [][]byte) error {
+	insert := e2e.AtQuorum(t, c.Nodes[0], "INSERT INTO big.t (k, v) VALUES (?, ?)")
+	e2e.ForBulkRows(t, fillBytes/e2e.BulkRowBytes, func(row [][]byte) error {
 		_, err := insert(row...)
 		return err
 	})
 	for _, n := range c.Nodes {
-		if err := n.Await(t.Context(), func(node.Status) bool { return answerAt[node.Info](t, n, "/v1/node").Compactions == 0 }); err != nil {
+		if err := n.Await(t.Context(), func(node.Status) bool { return e2e.AnswerAt[node.Info](t, n, "/v1/node").Compactions == 0 }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -129,28 +92,28 @@ func transferWithKills(b *testing.B, size int64) {
 	c, object := startWithBucket(b)
 	var idle, filled, peak [3]int
 	for i, n := range c.Nodes {
-		idle[i] = peakMiB(b, n)
+		idle[i] = e2e.PeakMiB(b, n)
 	}
 	fillMemtables(b, c)
 	for i, n := range c.Nodes {
-		filled[i] = peakMiB(b, n)
+		filled[i] = e2e.PeakMiB(b, n)
 	}
 	killer := func(i int) func() {
 		return func() {
-			peak[i] = peakMiB(b, c.Nodes[i])
+			peak[i] = e2e.PeakMiB(b, c.Nodes[i])
 			if err := c.Nodes[i].Kill(); err != nil {
 				b.Error(err)
 			}
 		}
 	}
-	sum, up := putRandom(b, object, size, killer(2))
-	down := getChecked(b, object, size, sum, nil)
+	sum, up := e2e.PutRandom(b, object, size, killer(2))
+	down := e2e.GetChecked(b, object, size, sum, nil)
 	b.ReportMetric(up, "MB/s-in")
 	b.ReportMetric(down, "MB/s-out")
 	b.Logf("nodedb, while a replica is killed: %.0f MB/s in, %.0f MB/s out", up, down)
-	start(b, c, c.Nodes[2])
-	b.Logf("while it catches up and another is killed: %.0f MB/s out", getChecked(b, object, size, sum, killer(1)))
-	peak[0] = peakMiB(b, c.Nodes[0])
+	e2e.Start(b, c, c.Nodes[2])
+	b.Logf("while it catches up and another is killed: %.0f MB/s out", e2e.GetChecked(b, object, size, sum, killer(1)))
+	peak[0] = e2e.PeakMiB(b, c.Nodes[0])
 
 	if up < peerUp/2 || down < peerDown/2 {
 		missedTarget(b, "want at least half of the peer's rates")
@@ -167,21 +130,21 @@ func transferWithKills(b *testing.B, size int64) {
 // download are judged separately, in every round.
 func writesBesideTransfer(b *testing.B, size int64) {
 	c, object := startWithBucket(b)
-	insert := atQuorum(b, c.Nodes[0], "INSERT INTO big.t (k) VALUES (?)")
+	insert := e2e.AtQuorum(b, c.Nodes[0], "INSERT INTO big.t (k) VALUES (?)")
 	p99 := func(do func()) time.Duration { return p99Of(b, 1e6, do, insert) }
-	syscall.Sync()                        // or the kernel writes the binaries that were just built in the middle of a round
-	p99(func() { pass(2 * time.Second) }) // the nodes have only just started
-	before := p99(func() { pass(10 * time.Second) })
+	syscall.Sync()                            // or the kernel writes the binaries that were just built in the middle of a round
+	p99(func() { e2e.Pass(2 * time.Second) }) // the nodes have only just started
+	before := p99(func() { e2e.Pass(10 * time.Second) })
 	var ups, downs, files []float64
 	for range besideRounds {
 		var sum uint32
 		var up, down float64
-		besideUp := p99(func() { sum, up = putRandom(b, object, size, nil) })
-		besideDown := p99(func() { down = getChecked(b, object, size, sum, nil) })
-		compactBucket(b, c)
+		besideUp := p99(func() { sum, up = e2e.PutRandom(b, object, size, nil) })
+		besideDown := p99(func() { down = e2e.GetChecked(b, object, size, sum, nil) })
+		e2e.CompactBucket(b, c)
 		besideFiles := p99(func() { appendToFiles(b, b.TempDir(), controlRate) })
 		// One stall of the disk in the baseline would let any transfer pass, so the lower of two counts.
-		after := p99(func() { pass(10 * time.Second) })
+		after := p99(func() { e2e.Pass(10 * time.Second) })
 		alone := min(before, after)
 		b.Logf("p99 of small writes: %v alone, %v beside %.0f MB/s in, %v beside %.0f MB/s out", alone, besideUp, up, besideDown, down)
 		ups, downs = append(ups, float64(besideUp)/float64(alone)), append(downs, float64(besideDown)/float64(alone))
@@ -196,13 +159,6 @@ func writesBesideTransfer(b *testing.B, size int64) {
 	b.ReportMetric(slices.Max(downs), "p99-ratio-out")
 	if max(slices.Max(ups), slices.Max(downs)) > 2 {
 		missedTarget(b, "want the p99 to double at most")
-	}
-}
-
-// compactBucket keeps the flush and the compactions that follow an upload out of the next baseline.
-func compactBucket(t testing.TB, c *localcluster.Cluster) {
-	for _, n := range c.Nodes {
-		operate(t, 0, "", "compact", hostFlag(n), "s3")
 	}
 }
 

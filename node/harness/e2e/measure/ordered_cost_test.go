@@ -1,4 +1,4 @@
-package e2e
+package measure
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -28,7 +29,7 @@ const (
 // of one partition. All requests are prepared, and at QUORUM.
 func BenchmarkOrderedCost(b *testing.B) {
 	for _, nodes := range []int{3, 6} {
-		b.Run(fmt.Sprint(nodes), func(b *testing.B) { measureOrdered(b, startCluster(b, nodes)) })
+		b.Run(fmt.Sprint(nodes), func(b *testing.B) { measureOrdered(b, e2e.StartCluster(b, nodes)) })
 	}
 }
 
@@ -93,13 +94,13 @@ func (r *costRunner) compare(name, ordered, other string, count, wantRows int) {
 func measureOrdered(b *testing.B, c *localcluster.Cluster) {
 	r := &costRunner{b: b, c: c}
 	for _, n := range c.Nodes {
-		r.clients = append(r.clients, dial(b, n))
+		r.clients = append(r.clients, e2e.Dial(b, n))
 	}
 	var cuts []string
 	for k := costRows / 24; k < costRows; k += costRows / 24 {
 		cuts = append(cuts, fmt.Sprintf("(%d)", k))
 	}
-	exec1(b, r.clients[0], "CREATE KEYSPACE cost"+simpleRF3, "CREATE TABLE cost.hashed (p int, k bigint PRIMARY KEY, v text)",
+	e2e.Exec(b, r.clients[0], "CREATE KEYSPACE cost"+e2e.SimpleRF3, "CREATE TABLE cost.hashed (p int, k bigint PRIMARY KEY, v text)",
 		"CREATE TABLE cost.ordered (p int, k bigint PRIMARY KEY, v text) WITH ordered = true",
 		"CREATE TABLE cost.sliced (p int, k bigint, v text, PRIMARY KEY (p, k))",
 		"ALTER TABLE cost.ordered SPLIT AT VALUES "+strings.Join(cuts, ", "))
@@ -111,7 +112,7 @@ func measureOrdered(b *testing.B, c *localcluster.Cluster) {
 	}
 	for _, n := range c.Nodes {
 		for _, verb := range []string{"flush", "compact"} {
-			if out, status := run(b, nil, "nodetool", "-h", n.Address, verb); status != 0 {
+			if out, status := e2e.Run(b, nil, "nodetool", "-h", n.Address, verb); status != 0 {
 				b.Fatal(out)
 			}
 		}

@@ -1,4 +1,4 @@
-package e2e
+package measure
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -41,9 +42,9 @@ func cpuOf(t testing.TB, c *localcluster.Cluster) (total time.Duration) {
 // Three nodes, many rows, one in a hundred missed by the third: what a repair exchanges against what differs, how long until a verification finds nothing, and
 // what the always-on comparison costs while nothing differs.
 func BenchmarkRepairLarge(b *testing.B) {
-	c := newCluster(b, 3, map[string]string{"max-hints-size-per-host": "1B", "anti-entropy-grace": "24h", "anti-entropy-throttle": "0", "commitlog-sync": "periodic"})
-	start(b, c, c.Nodes...)
-	exec1(b, dial(b, c.Nodes[0]), "CREATE KEYSPACE big WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
+	c := e2e.NewCluster(b, 3, map[string]string{"max-hints-size-per-host": "1B", "anti-entropy-grace": "24h", "anti-entropy-throttle": "0", "commitlog-sync": "periodic"})
+	e2e.Start(b, c, c.Nodes...)
+	e2e.Exec(b, e2e.Dial(b, c.Nodes[0]), "CREATE KEYSPACE big WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
 		"CREATE TABLE big.t (k bigint PRIMARY KEY, v text)")
 	value := strings.Repeat("0123456789", 10)
 	load := func(rows, each int, version string) {
@@ -56,7 +57,7 @@ func BenchmarkRepairLarge(b *testing.B) {
 		if err := os.WriteFile(name, csv, 0o600); err != nil {
 			b.Fatal(err)
 		}
-		cmd := exec.Command(binary, "load", name, "--table", "big.t", c.Nodes[0].Address)
+		cmd := exec.Command(e2e.Binary, "load", name, "--table", "big.t", c.Nodes[0].Address)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			b.Fatalf("load: %v\n%s", err, out)
 		}
@@ -70,9 +71,9 @@ func BenchmarkRepairLarge(b *testing.B) {
 	runRepair(b, c, "--now")
 	b.Logf("a comparison of all ranges, all equal: %s of CPU on all nodes together, in %s; at one a day that is %.4f%% of a core",
 		cpuOf(b, c)-idle, time.Since(begun).Round(time.Millisecond), 100*(cpuOf(b, c)-idle).Seconds()/86400)
-	kill(b, c.Nodes[2])
+	e2e.Kill(b, c.Nodes[2])
 	load(repairRows(), 100, "b")
-	start(b, c, c.Nodes[2])
+	e2e.Start(b, c, c.Nodes[2])
 	differing := repairRows() / 100
 	begun = time.Now()
 	runRepair(b, c, "--now")
@@ -86,7 +87,7 @@ func BenchmarkRepairLarge(b *testing.B) {
 
 func runRepair(t testing.TB, c *localcluster.Cluster, how string) string {
 	t.Helper()
-	out, errs, status := repairRun(t, "big.t", how, c.Nodes[0].Address)
+	out, errs, status := e2e.RepairRun(t, "big.t", how, c.Nodes[0].Address)
 	if status != 0 {
 		t.Fatalf("%s exits %d\n%s%s", how, status, out, errs)
 	}

@@ -1,4 +1,4 @@
-package e2e
+package measure
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -19,16 +20,16 @@ const quietLong = time.Minute
 
 // Three nodes with data and without requests: the processor time of each with comparison off, at the default target and at 30 s.
 func BenchmarkRepairQuiet(b *testing.B) {
-	c := newCluster(b, 3, map[string]string{"commitlog-sync": "periodic"})
+	c := e2e.NewCluster(b, 3, map[string]string{"commitlog-sync": "periodic"})
 	maps.Copy(c.Flags, notComparing)
-	start(b, c, c.Nodes...)
-	exec1(b, dial(b, c.Nodes[0]), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v text)")
+	e2e.Start(b, c, c.Nodes...)
+	e2e.Exec(b, e2e.Dial(b, c.Nodes[0]), "CREATE KEYSPACE big"+e2e.SimpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v text)")
 	var csv strings.Builder
 	csv.WriteString("k,v\n")
 	for n := range quietRows {
-		fmt.Fprintf(&csv, "%d,%s\n", n, loadedValue)
+		fmt.Fprintf(&csv, "%d,%s\n", n, e2e.LoadedValue)
 	}
-	loadRows(b, c.Nodes[0], "big.t", csv.String())
+	e2e.LoadRows(b, c.Nodes[0], "big.t", csv.String())
 	for _, setting := range []struct {
 		name  string
 		flags map[string]string
@@ -48,17 +49,19 @@ func measureQuiet(b *testing.B, c *localcluster.Cluster, name string, flags map[
 		b.Fatal(err)
 	}
 	maps.Copy(c.Flags, flags)
-	start(b, c, c.Nodes...)
+	e2e.Start(b, c, c.Nodes...)
 	const sessions, scanned = "nodedb_anti_entropy_sessions_total", "nodedb_anti_entropy_scanned_bytes_total"
 	if name != "off" {
-		eventually(b, func() string { return not(counter(b, c, sessions) > 0, "no range is compared") })
-		ranges := len(ask(b, c.Nodes[0], consistency.One, "SELECT table_name FROM system_views.anti_entropy"))
-		eventually(b, func() string { return not(counter(b, c, sessions) >= float64(ranges), "not all ranges are compared") })
+		e2e.Eventually(b, func() string { return e2e.Not(e2e.Counter(b, c, sessions) > 0, "no range is compared") })
+		ranges := len(e2e.Ask(b, c.Nodes[0], consistency.One, "SELECT table_name FROM system_views.anti_entropy"))
+		e2e.Eventually(b, func() string {
+			return e2e.Not(e2e.Counter(b, c, sessions) >= float64(ranges), "not all ranges are compared")
+		})
 	}
-	before, done, read := cpuOf(b, c), counter(b, c, sessions), counter(b, c, scanned)
-	<-deadline(b, quietLong).Done()
+	before, done, read := cpuOf(b, c), e2e.Counter(b, c, sessions), e2e.Counter(b, c, scanned)
+	<-e2e.Deadline(b, quietLong).Done()
 	cpu := cpuOf(b, c) - before
 	b.ReportMetric(100*cpu.Seconds()/quietLong.Seconds()/float64(len(c.Nodes)), "%-of-a-core-"+name)
 	b.Logf("anti_entropy_target %s: %s of CPU in %s on three nodes together, %.2f%% of one core each; %d comparisons of a range read %.1f MiB where they were driven; %d rows",
-		name, cpu, quietLong, 100*cpu.Seconds()/quietLong.Seconds()/float64(len(c.Nodes)), int(counter(b, c, sessions)-done), (counter(b, c, scanned)-read)/(1<<20), quietRows)
+		name, cpu, quietLong, 100*cpu.Seconds()/quietLong.Seconds()/float64(len(c.Nodes)), int(e2e.Counter(b, c, sessions)-done), (e2e.Counter(b, c, scanned)-read)/(1<<20), quietRows)
 }

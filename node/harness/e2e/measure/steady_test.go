@@ -1,4 +1,4 @@
-package e2e
+package measure
 
 import (
 	"flag"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -31,11 +32,11 @@ type tenth struct {
 
 // BenchmarkSteadyQueue: a queue that is read from its head, and a table with a TTL, are at the end as large and as fast as after a tenth of the time, within a factor of two.
 func BenchmarkSteadyQueue(b *testing.B) {
-	c := newCluster(b, 3, map[string]string{"purge-interval": (steady() / 60).String()})
-	start(b, c, c.Nodes...)
-	seen := queueAndTTL(b, dial(b, c.Nodes[0]), func() (held, disk int64) {
+	c := e2e.NewCluster(b, 3, map[string]string{"purge-interval": (steady() / 60).String()})
+	e2e.Start(b, c, c.Nodes...)
+	seen := queueAndTTL(b, e2e.Dial(b, c.Nodes[0]), func() (held, disk int64) {
 		var s node.Space
-		if err := c.Nodes[0].GetJSON(deadline(b, wait), "/v1/tables", &s); err != nil {
+		if err := c.Nodes[0].GetJSON(e2e.Deadline(b, e2e.Wait), "/v1/tables", &s); err != nil {
 			b.Fatal(err)
 		}
 		x, y := s.Tables[0].Nodes[0], s.Tables[1].Nodes[0]
@@ -53,8 +54,8 @@ func BenchmarkSteadyPeer(b *testing.B) {
 	if *peer == "" || *peerData == "" {
 		b.Skip("run it with -peer ADDRESS -peer-data FOLDER")
 	}
-	client := dialApp(b, *peer)
-	defer exec1(b, client, "DROP KEYSPACE IF EXISTS nodedb_steady")
+	client := e2e.DialApp(b, *peer)
+	defer e2e.Exec(b, client, "DROP KEYSPACE IF EXISTS nodedb_steady")
 	queueAndTTL(b, client, func() (_, disk int64) {
 		_ = filepath.Walk(filepath.Join(*peerData, "nodedb_steady"), func(_ string, f fs.FileInfo, err error) error {
 			if err == nil && !f.IsDir() { // compactions remove files meanwhile
@@ -69,7 +70,7 @@ func BenchmarkSteadyPeer(b *testing.B) {
 // queueAndTTL writes a hundred rows a second to each of two tables; of one it reads the head, and deletes it.
 func queueAndTTL(t testing.TB, client *wire.Client, size func() (held, disk int64)) (seen [10]tenth) {
 	const queue, events, table = "nodedb_steady.queue", "nodedb_steady.events", " (k int, c int, v blob, PRIMARY KEY (k, c)) WITH gc_grace_seconds = 0"
-	exec1(t, client, "CREATE KEYSPACE nodedb_steady"+simpleRF3, "CREATE TABLE "+queue+table, fmt.Sprintf("CREATE TABLE %s%s AND default_time_to_live = %.0f", events, table, (steady()/60).Seconds()))
+	e2e.Exec(t, client, "CREATE KEYSPACE nodedb_steady"+e2e.SimpleRF3, "CREATE TABLE "+queue+table, fmt.Sprintf("CREATE TABLE %s%s AND default_time_to_live = %.0f", events, table, (steady()/60).Seconds()))
 	tick, random, value, i := time.Tick(10*time.Millisecond), rand.NewChaCha8([32]byte{}), make([]byte, 2000), 0
 	for n := range seen {
 		var reads []time.Duration
@@ -78,11 +79,11 @@ func queueAndTTL(t testing.TB, client *wire.Client, size func() (held, disk int6
 			<-tick
 			_, _ = random.Read(value)
 			row := fmt.Sprintf(" (k, c, v) VALUES (%d, %d, 0x%x)", i%4, i, value)
-			exec1(t, client, "INSERT INTO "+queue+row, "INSERT INTO "+events+row)
+			e2e.Exec(t, client, "INSERT INTO "+queue+row, "INSERT INTO "+events+row)
 			asked := time.Now()
-			exec1(t, client, fmt.Sprintf("SELECT c FROM %s WHERE k = %d LIMIT 1", queue, i%4))
+			e2e.Exec(t, client, fmt.Sprintf("SELECT c FROM %s WHERE k = %d LIMIT 1", queue, i%4))
 			reads = append(reads, time.Since(asked))
-			exec1(t, client, fmt.Sprintf("DELETE FROM %s WHERE k = %d AND c = %d", queue, i%4, i))
+			e2e.Exec(t, client, fmt.Sprintf("DELETE FROM %s WHERE k = %d AND c = %d", queue, i%4, i))
 			if i%100 == 0 {
 				held, disk := size()
 				s.held, s.disk = max(s.held, held), max(s.disk, disk)

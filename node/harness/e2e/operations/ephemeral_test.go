@@ -1,4 +1,4 @@
-package e2e
+package operations
 
 import (
 	"encoding/json"
@@ -7,11 +7,13 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 func TestEphemeralNodePrintsItsPortsAndLeavesNoFile(t *testing.T) {
 	dir := t.TempDir()
-	cmd := exec.CommandContext(deadline(t, wait), binary, "start", "--ephemeral")
+	cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary, "start", "--ephemeral")
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "TMPDIR="+dir)
 	out, err := cmd.StdoutPipe()
 	if err != nil || cmd.Start() != nil {
@@ -25,14 +27,14 @@ func TestEphemeralNodePrintsItsPortsAndLeavesNoFile(t *testing.T) {
 	if err := json.NewDecoder(out).Decode(&ports); err != nil {
 		t.Fatal(err)
 	}
-	operate(t, 0, "1 row", "shell", fmt.Sprintf("%s:%d", ports.Host, ports.CQL), "-e", `CREATE KEYSPACE k WITH replication =
+	e2e.Operate(t, 0, "1 row", "shell", fmt.Sprintf("%s:%d", ports.Host, ports.CQL), "-e", `CREATE KEYSPACE k WITH replication =
 		{'class': 'SimpleStrategy', 'replication_factor': 1}; CREATE TABLE k.t (k int PRIMARY KEY); INSERT INTO k.t (k) VALUES (1); SELECT * FROM k.t`)
 	t.Setenv("NODEDB_HTTP_PORT", fmt.Sprint(ports.HTTP))
-	operate(t, 0, "^ok", "health")
+	e2e.Operate(t, 0, "^ok", "health")
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil || cmd.Wait() != nil {
 		t.Fatal("it doesn't stop with status 0", err)
 	}
-	operate(t, 1, "no node answers", "health", "--live")
+	e2e.Operate(t, 1, "no node answers", "health", "--live")
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Error(left, err)
 	}

@@ -1,31 +1,33 @@
-package e2e
+package operations
 
 import (
 	"os/exec"
 	"regexp"
 	"testing"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 // After the replication factor went from 2 to 1, the nodes' automatic snapshots together hold the other copy of every row.
 func TestRowsThatAMoveDeletedAreRestored(t *testing.T) {
-	c := newCluster(t, 2, map[string]string{"auto-snapshot": "true"})
-	start(t, c, c.Nodes...)
+	c := e2e.NewCluster(t, 2, map[string]string{"auto-snapshot": "true"})
+	e2e.Start(t, c, c.Nodes...)
 	n, undo, full := c.Nodes[0], t.TempDir(), t.TempDir()
-	stockShop(t, n, 2)
+	e2e.StockShop(t, n, 2)
 	want := shopRows(t, n, "shop.t")
-	exec1(t, dial(t, n), "ALTER KEYSPACE shop WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}")
+	e2e.Exec(t, e2e.Dial(t, n), "ALTER KEYSPACE shop WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}")
 	name := ""
 	for _, each := range c.Nodes {
-		until(t, "a snapshot of moved ranges", func() bool {
-			out, _ := exec.CommandContext(t.Context(), binary, "listsnapshots", hostFlag(each)).Output()
+		e2e.Until(t, "a snapshot of moved ranges", func() bool {
+			out, _ := exec.CommandContext(t.Context(), e2e.Binary, "listsnapshots", e2e.HostFlag(each)).Output()
 			name = regexp.MustCompile(`moved-\d+`).FindString(string(out))
 			return name != ""
 		})
 	}
-	operate(t, 0, "on 2 nodes", "backup", full, hostFlag(n))
-	operate(t, 1, "separate destination", "backup", full, "--snapshot", name, hostFlag(n))
-	exec1(t, dial(t, n), "TRUNCATE shop.t")
-	operate(t, 0, "on 2 nodes", "backup", undo, "--snapshot", name, hostFlag(n))
-	operate(t, 0, "Restored", "restore", undo, "shop.t", "--as", "shop.t_moved", hostFlag(n))
-	wantRows(t, shopRows(t, n, "shop.t_moved"), want)
+	e2e.Operate(t, 0, "on 2 nodes", "backup", full, e2e.HostFlag(n))
+	e2e.Operate(t, 1, "separate destination", "backup", full, "--snapshot", name, e2e.HostFlag(n))
+	e2e.Exec(t, e2e.Dial(t, n), "TRUNCATE shop.t")
+	e2e.Operate(t, 0, "on 2 nodes", "backup", undo, "--snapshot", name, e2e.HostFlag(n))
+	e2e.Operate(t, 0, "Restored", "restore", undo, "shop.t", "--as", "shop.t_moved", e2e.HostFlag(n))
+	e2e.WantRows(t, shopRows(t, n, "shop.t_moved"), want)
 }

@@ -1,4 +1,4 @@
-package e2e
+package operations
 
 import (
 	"errors"
@@ -12,12 +12,13 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 func TestNodetool(t *testing.T) {
-	c := startCluster(t, 2)
+	c := e2e.StartCluster(t, 2)
 	a, b := c.Nodes[0], c.Nodes[1]
-	stockShop(t, a, 2)
+	e2e.StockShop(t, a, 2)
 	for _, v := range []struct {
 		line   string
 		status int
@@ -55,23 +56,23 @@ func TestNodetool(t *testing.T) {
 		{"decommission -f", 1, "shop"},
 		{"frobnicate", 64, "unknown command"},
 	} {
-		operate(t, v.status, v.says, append([]string{"nodetool", "-h", a.Address}, strings.Fields(v.line)...)...)
+		e2e.Operate(t, v.status, v.says, append([]string{"nodetool", "-h", a.Address}, strings.Fields(v.line)...)...)
 	}
-	operate(t, 0, "Checks run", "doctor", a.Address)
-	operate(t, 0, "", "drain", hostFlag(b))
+	e2e.Operate(t, 0, "Checks run", "doctor", a.Address)
+	e2e.Operate(t, 0, "", "drain", e2e.HostFlag(b))
 	<-b.Exited()
-	operate(t, 3, "fault +"+b.Address, "doctor", a.Address)
+	e2e.Operate(t, 3, "fault +"+b.Address, "doctor", a.Address)
 }
 
 func TestTableHistograms(t *testing.T) {
-	n := startCluster(t, 1).Nodes[0]
-	c := dial(t, n)
-	exec1(t, c, "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE k.t (p int, c int, v text, PRIMARY KEY (p, c))")
+	n := e2e.StartCluster(t, 1).Nodes[0]
+	c := e2e.Dial(t, n)
+	e2e.Exec(t, c, "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE k.t (p int, c int, v text, PRIMARY KEY (p, c))")
 	for i := range 9 { // one partition of several pages, and three small ones
-		exec1(t, c, fmt.Sprintf("INSERT INTO k.t (p, c, v) VALUES (%d, %d, '%s')", min(i, 3), i, strings.Repeat("x", min(i/3, 1)*500_000)))
+		e2e.Exec(t, c, fmt.Sprintf("INSERT INTO k.t (p, c, v) VALUES (%d, %d, '%s')", min(i, 3), i, strings.Repeat("x", min(i/3, 1)*500_000)))
 	}
 	execPrepared(t, n, 5, "SELECT v FROM k.t WHERE p = 0 AND c = 0")
-	h := answerAt[node.Histograms](t, n, "/v1/node/histograms?table=k.t").Tables[0]
+	h := e2e.AnswerAt[node.Histograms](t, n, "/v1/node/histograms?table=k.t").Tables[0]
 	if h.Reads.Count != 5 || h.Writes.Count != 9 || h.Writes.Min == 0 || h.Bytes.Count != 4 || h.Bytes.P75 > 100 || h.Bytes.P95/1000 != 3000 || h.Cells.Max != 6*h.Cells.Min || h.Cells.Min != 1 {
 		t.Errorf("got %+v", h)
 	}
@@ -79,30 +80,30 @@ func TestTableHistograms(t *testing.T) {
 
 // Bare SSTables give the rows that an import of their snapshot gives.
 func TestRefresh(t *testing.T) {
-	const snapshot = "../../../query/client/sstable/testdata/snapshot"
-	n := startCluster(t, 1).Nodes[0]
-	operate(t, 0, "", "import", snapshot, n.Address)
-	upload := filepath.Join(answerAt[node.Settings](t, n, "/v1/settings").Data, "upload", "files")
+	const snapshot = "../../../../query/client/sstable/testdata/snapshot"
+	n := e2e.StartCluster(t, 1).Nodes[0]
+	e2e.Operate(t, 0, "", "import", snapshot, n.Address)
+	upload := filepath.Join(e2e.AnswerAt[node.Settings](t, n, "/v1/settings").Data, "upload", "files")
 	for _, table := range []string{"every", "plain", "hits"} {
 		schemas, _ := filepath.Glob(snapshot + "/" + table + "-*/snapshots/*/schema.cql")
 		folder, all := filepath.Join(upload, table), "SELECT * FROM files."+table
 		if err := errors.Join(os.CopyFS(folder, os.DirFS(filepath.Dir(schemas[0]))), os.Remove(folder+"/schema.cql")); err != nil {
 			t.Fatal(err)
 		}
-		want := ask(t, n, consistency.One, all)
-		exec1(t, dial(t, n), "TRUNCATE files."+table)
-		operate(t, 0, "Loaded [1-9]", "nodetool", "refresh", "files", table, hostFlag(n))
-		wantRows(t, ask(t, n, consistency.One, all), want)
+		want := e2e.Ask(t, n, consistency.One, all)
+		e2e.Exec(t, e2e.Dial(t, n), "TRUNCATE files."+table)
+		e2e.Operate(t, 0, "Loaded [1-9]", "nodetool", "refresh", "files", table, e2e.HostFlag(n))
+		e2e.WantRows(t, e2e.Ask(t, n, consistency.One, all), want)
 	}
-	operate(t, 1, "already has counters", "refresh", "files", "hits", hostFlag(n))
-	operate(t, 1, "different primary key", "refresh", "files", "plain", upload+"/every", hostFlag(n))
-	operate(t, 1, "nothing", "refresh", "files", "nothing", upload+"/plain", hostFlag(n))
-	exec1(t, dial(t, n), "ALTER TABLE files.plain DROP v")
-	operate(t, 1, "has a column v", "refresh", "files", "plain", hostFlag(n))
+	e2e.Operate(t, 1, "already has counters", "refresh", "files", "hits", e2e.HostFlag(n))
+	e2e.Operate(t, 1, "different primary key", "refresh", "files", "plain", upload+"/every", e2e.HostFlag(n))
+	e2e.Operate(t, 1, "nothing", "refresh", "files", "nothing", upload+"/plain", e2e.HostFlag(n))
+	e2e.Exec(t, e2e.Dial(t, n), "ALTER TABLE files.plain DROP v")
+	e2e.Operate(t, 1, "has a column v", "refresh", "files", "plain", e2e.HostFlag(n))
 }
 
 func TestGeneratedFiles(t *testing.T) {
-	generate := func(what string) string { return operate(t, 0, "(?s).+", "generate", what) }
+	generate := func(what string) string { return e2e.Operate(t, 0, "(?s).+", "generate", what) }
 	file := filepath.Join(t.TempDir(), "nodedb.yaml")
 	for _, text := range []string{generate("config"), strings.ReplaceAll(generate("config"), "\n# ", "\n")} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -113,6 +114,6 @@ func TestGeneratedFiles(t *testing.T) {
 		}
 	}
 	for _, what := range []string{"man", "bash", "zsh", "fish"} {
-		operate(t, 0, "from-cluster", "generate", what)
+		e2e.Operate(t, 0, "from-cluster", "generate", what)
 	}
 }

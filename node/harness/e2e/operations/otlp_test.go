@@ -1,4 +1,4 @@
-package e2e
+package operations
 
 import (
 	"fmt"
@@ -12,20 +12,21 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
 func TestTraceProbability(t *testing.T) {
-	n := startCluster(t, 1).Nodes[0]
-	stockShop(t, n, 1)
-	operate(t, 1, "expected a number from 0 to 1", "nodetool", "settraceprobability", "1.5", hostFlag(n))
-	operate(t, 0, "^$", "nodetool", "settraceprobability", "0.5", hostFlag(n))
-	operate(t, 0, "probability: 0.5\n", "nodetool", "gettraceprobability", hostFlag(n))
+	n := e2e.StartCluster(t, 1).Nodes[0]
+	e2e.StockShop(t, n, 1)
+	e2e.Operate(t, 1, "expected a number from 0 to 1", "nodetool", "settraceprobability", "1.5", e2e.HostFlag(n))
+	e2e.Operate(t, 0, "^$", "nodetool", "settraceprobability", "0.5", e2e.HostFlag(n))
+	e2e.Operate(t, 0, "probability: 0.5\n", "nodetool", "gettraceprobability", e2e.HostFlag(n))
 	reads := []string{"SELECT a FROM shop.t WHERE p = 0 AND c = 0", "SELECT s FROM shop.t WHERE p = 0"} // without a worker, and with one
 	for _, cql := range reads {
 		execPrepared(t, n, 800, cql)
 	}
 	setLive(t, n, "trace_probability=0")
-	all := fmt.Sprint(ask(t, n, consistency.One, "SELECT parameters FROM system_traces.sessions"))
+	all := fmt.Sprint(e2e.Ask(t, n, consistency.One, "SELECT parameters FROM system_traces.sessions"))
 	for _, cql := range reads {
 		if got := strings.Count(all, strings.ReplaceAll(cql, "0", "?")); got < 300 || got > 500 { // 7 standard deviations
 			t.Errorf("%d of 800 were traced: %s", got, cql)
@@ -48,23 +49,23 @@ func TestTracesReachACollector(t *testing.T) {
 		_, _ = io.Copy(&got, r.Body)
 	}))
 	defer collector.Close()
-	operate(t, 64, "otlp_endpoint: expected", "start", "--data", t.TempDir(), "--listen", newPrefix()+".1", "--otlp-endpoint", collector.Listener.Addr().String())
-	c := newCluster(t, 2, map[string]string{"otlp-endpoint": collector.URL, "otlp-headers": "X-Key=hush="})
-	start(t, c, c.Nodes...)
+	e2e.Operate(t, 64, "otlp_endpoint: expected", "start", "--data", t.TempDir(), "--listen", e2e.NewPrefix()+".1", "--otlp-endpoint", collector.Listener.Addr().String())
+	c := e2e.NewCluster(t, 2, map[string]string{"otlp-endpoint": collector.URL, "otlp-headers": "X-Key=hush="})
+	e2e.Start(t, c, c.Nodes...)
 	n := c.Nodes[0]
-	stockShop(t, n, 2)
+	e2e.StockShop(t, n, 2)
 	for _, cql := range []string{"UPDATE shop.t SET s = 'hush' WHERE p = 1", "UPDATE shop.t SET a = 'hush' WHERE p = 1", "CREATE ROLE r WITH PASWORD hush"} {
-		_, _ = dial(t, n).Trace(t.Context(), cql, nil)
+		_, _ = e2e.Dial(t, n).Trace(t.Context(), cql, nil)
 	}
 	setLive(t, n, "trace_probability=1")
 	execPrepared(t, n, 1, "INSERT INTO shop.t (p, s) VALUES (1, ?)", []byte("hush"))
-	_, _ = tryAsk(t, n, consistency.Three, "SELECT * FROM shop.t WHERE p = 1")
-	_, _ = tryAsk(t, n, consistency.One, "CREATE ROLE r WITH PASSWORD = 'hush'")
+	_, _ = e2e.TryAsk(t, n, consistency.Three, "SELECT * FROM shop.t WHERE p = 1")
+	_, _ = e2e.TryAsk(t, n, consistency.One, "CREATE ROLE r WITH PASSWORD = 'hush'")
 	batch, err := http.Post(n.URL("/v1/batch"), "application/json", strings.NewReader(`{"statements": [{"cql": "DELETE FROM shop.t WHERE p = 1"}]}`))
 	if err != nil || batch.Body.Close() != nil {
 		t.Fatal(err)
 	}
-	settings := fmt.Sprint(answerAt[node.Settings](t, n, "/v1/settings"))
+	settings := fmt.Sprint(e2e.AnswerAt[node.Settings](t, n, "/v1/settings"))
 	if err := n.Drain(); err != nil { // it sends what is left
 		t.Fatal(err)
 	}

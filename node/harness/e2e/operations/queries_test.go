@@ -1,4 +1,4 @@
-package e2e
+package operations
 
 import (
 	"fmt"
@@ -9,23 +9,16 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-func answerAt[T any](t testing.TB, n *localcluster.Node, path string) (answer T) {
-	t.Helper()
-	if err := n.GetJSON(deadline(t, wait), path, &answer); err != nil {
-		t.Fatal(err)
-	}
-	return answer
-}
-
 // execPrepared prepares a statement, and runs it so many times at ALL.
 func execPrepared(t *testing.T, n *localcluster.Node, times int, cql string, values ...[]byte) {
 	t.Helper()
-	c := dial(t, n)
+	c := e2e.Dial(t, n)
 	st, err := c.Prepare(t.Context(), cql)
 	for i := 0; i < times && err == nil; i++ {
 		var res *wire.Result
@@ -39,10 +32,10 @@ func execPrepared(t *testing.T, n *localcluster.Node, times int, cql string, val
 }
 
 func TestSlowAndRunningQueries(t *testing.T) {
-	c := newCluster(t, 2, map[string]string{"slow-query-log-timeout": "1ns"})
-	start(t, c, c.Nodes...)
+	c := e2e.NewCluster(t, 2, map[string]string{"slow-query-log-timeout": "1ns"})
+	e2e.Start(t, c, c.Nodes...)
 	n := c.Nodes[0]
-	stockShop(t, n, 2)
+	e2e.StockShop(t, n, 2)
 	for cql, want := range map[string]string{
 		"UPDATE shop.t SET a = 7 WHERE p = 0 AND c = 0":           "UPDATE shop.t SET a = ? WHERE p = ? AND c = ?",
 		"UPDATE shop.t SET a = 7 WHERE p = 0 AND c = 0 IF EXISTS": "UPDATE shop.t SET a = ? WHERE p = ? AND c = ? IF EXISTS",
@@ -51,8 +44,8 @@ func TestSlowAndRunningQueries(t *testing.T) {
 		"SELECT a FROM shop.t WHERE p IN (0, 3)":                  "SELECT a FROM shop.t WHERE p IN (?, ?)",
 	} {
 		execPrepared(t, n, 2, cql)
-		ask(t, n, consistency.All, cql)
-		all := answerAt[node.SlowStatements](t, n, "/v1/slow").Statements
+		e2e.Ask(t, n, consistency.All, cql)
+		all := e2e.AnswerAt[node.SlowStatements](t, n, "/v1/slow").Statements
 		if !slices.ContainsFunc(all, func(s activity.SlowStatement) bool {
 			return s.Statement == want && s.Times == 3 && s.Keyspace == "shop"
 		}) {
@@ -60,15 +53,15 @@ func TestSlowAndRunningQueries(t *testing.T) {
 		}
 	}
 	const endless = "SELECT sum(a.c + b.c + c.c + d.c + e.c + f.c + g.c) FROM shop.t a, shop.t b, shop.t c, shop.t d, shop.t e, shop.t f, shop.t g"
-	client, ended := dial(t, n), make(chan error, 1)
+	client, ended := e2e.Dial(t, n), make(chan error, 1)
 	go func() {
-		_, err := client.Query(deadline(t, wait), endless, nil)
+		_, err := client.Query(e2e.Deadline(t, e2e.Wait), endless, nil)
 		ended <- err
 	}()
 	var running []activity.RunningQuery
-	eventually(t, func() string {
-		running = answerAt[node.RunningQueries](t, n, "/v1/queries").Queries
-		return not(len(running) == 1 && running[0].Statement == endless, "the query is listed")
+	e2e.Eventually(t, func() string {
+		running = e2e.AnswerAt[node.RunningQueries](t, n, "/v1/queries").Queries
+		return e2e.Not(len(running) == 1 && running[0].Statement == endless, "the query is listed")
 	})
 	cancel := func(want int) {
 		answer, err := http.Post(n.URL(fmt.Sprintf("/v1/queries/%d/cancel", running[0].ID)), "", nil)
@@ -81,7 +74,7 @@ func TestSlowAndRunningQueries(t *testing.T) {
 		t.Errorf("the client hears %v", err)
 	}
 	cancel(http.StatusBadRequest)
-	eventually(t, func() string {
-		return not(len(ask(t, n, consistency.One, "SELECT * FROM system_views.sql_queries")) == 0, "its work ends")
+	e2e.Eventually(t, func() string {
+		return e2e.Not(len(e2e.Ask(t, n, consistency.One, "SELECT * FROM system_views.sql_queries")) == 0, "its work ends")
 	})
 }

@@ -1,4 +1,4 @@
-package e2e
+package operations
 
 import (
 	"errors"
@@ -18,32 +18,18 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
-
-// certificates makes those of a cluster's nodes.
-func certificates(t *testing.T, c *localcluster.Cluster) (dir string) {
-	t.Helper()
-	dir = t.TempDir()
-	if err := certs.Found(dir); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range c.Nodes {
-		if err := certs.IssueNode(dir, n.Address); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
-}
 
 // TestSecuringAnOpenCluster: three nodes without passwords and TLS get both, one after the other, while a driver writes and reads; then a certificate and a password change. No request of who may ask fails,
 // and nobody else gets in.
 func TestSecuringAnOpenCluster(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	dir := certificates(t, c)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE s"+simpleRF3, "CREATE TABLE s.t (k int PRIMARY KEY, v int)",
+	c := e2e.StartCluster(t, 3)
+	dir := e2e.Certificates(t, c)
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE s"+e2e.SimpleRF3, "CREATE TABLE s.t (k int PRIMARY KEY, v int)",
 		"CREATE ROLE root WITH PASSWORD = 'root' AND LOGIN = true AND SUPERUSER = true", "CREATE ROLE app WITH PASSWORD = 'app' AND LOGIN = true",
 		"GRANT SELECT ON s.t TO app", "GRANT MODIFY ON s.t TO app")
 
@@ -60,7 +46,7 @@ func TestSecuringAnOpenCluster(t *testing.T) {
 			n.Flags = map[string]string{"tls-ca": filepath.Join(dir, certs.AuthorityCert), "tls-cert": filepath.Join(dir, n.Address+".pem"), "tls-key": filepath.Join(dir, n.Address+".key")}
 			maps.Copy(n.Flags, stage)
 			c.Connect.User, c.Connect.Password = "root", "root"
-			start(t, c, n)
+			e2e.Start(t, c, n)
 		}
 	}
 	for _, n := range c.Nodes { // new certificates, in the place of the old ones
@@ -83,7 +69,7 @@ func TestSecuringAnOpenCluster(t *testing.T) {
 			}
 		}
 	}
-	exec1(t, dial(t, c.Nodes[1]), "ALTER ROLE app WITH PASSWORD = 'new'")
+	e2e.Exec(t, e2e.Dial(t, c.Nodes[1]), "ALTER ROLE app WITH PASSWORD = 'new'")
 	load.more(t)
 	load.stop()
 	if n := load.failed.Load(); n > 0 {
@@ -125,7 +111,7 @@ func strangers(t *testing.T, c *localcluster.Cluster, dir string) {
 		log, err := os.ReadFile(c.Nodes[0].LogFile())
 		return err == nil && strings.Contains(string(log), "refused a connection on the internode port")
 	}
-	until(t, "a node without a certificate is refused", refused)
+	e2e.Until(t, "a node without a certificate is refused", refused)
 	if s, err := c.Nodes[0].Status(t.Context()); err == nil && len(s.Nodes) != 3 {
 		t.Errorf("it is a member: %+v", s.Nodes)
 	}
@@ -190,21 +176,7 @@ func (a *app) more(t *testing.T) {
 	t.Helper()
 	const some = 200
 	from := a.done.Load()
-	until(t, "requests are done", func() bool { return a.done.Load() >= from+some })
-}
-
-// until looks at a condition again and again.
-func until(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	ctx, tick := deadline(t, wait), time.NewTicker(20*time.Millisecond)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("waited in vain until %s", what)
-		}
-	}
+	e2e.Until(t, "requests are done", func() bool { return a.done.Load() >= from+some })
 }
 
 func (a *app) stop() {
@@ -219,24 +191,24 @@ func (a *app) stop() {
 
 // Founders all try to make the first administrator. One password is shown, or the others would be void.
 func TestFoundersShowOnePassword(t *testing.T) {
-	c := newCluster(t, 3, map[string]string{"authenticator": "PasswordAuthenticator"})
+	c := e2e.NewCluster(t, 3, map[string]string{"authenticator": "PasswordAuthenticator"})
 	for _, n := range c.Nodes {
 		if err := n.Launch(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	shown := func() [][]string {
-		return regexp.MustCompile(`the password (\S+)\n`).FindAllStringSubmatch(readLog(t, c.Nodes[0])+readLog(t, c.Nodes[1])+readLog(t, c.Nodes[2]), -1)
+		return regexp.MustCompile(`the password (\S+)\n`).FindAllStringSubmatch(e2e.ReadLog(t, c.Nodes[0])+e2e.ReadLog(t, c.Nodes[1])+e2e.ReadLog(t, c.Nodes[2]), -1)
 	}
-	eventually(t, func() string { return not(shown() != nil, "a password is shown") })
+	e2e.Eventually(t, func() string { return e2e.Not(shown() != nil, "a password is shown") })
 	c.Connect = wire.ClientOptions{User: "admin", Password: shown()[0][1]}
 	for _, n := range c.Nodes {
-		eventually(t, func() string {
-			_, err := tryAsk(t, n, consistency.One, "SELECT key FROM system.local")
+		e2e.Eventually(t, func() string {
+			_, err := e2e.TryAsk(t, n, consistency.One, "SELECT key FROM system.local")
 			if all := shown(); len(all) > 1 {
 				t.Fatalf("%d passwords are shown", len(all))
 			}
-			return not(err == nil, fmt.Sprint(err))
+			return e2e.Not(err == nil, fmt.Sprint(err))
 		})
 	}
 }

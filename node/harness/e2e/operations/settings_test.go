@@ -1,4 +1,4 @@
-package e2e
+package operations
 
 import (
 	"fmt"
@@ -8,18 +8,19 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
 func setLive(t *testing.T, n *localcluster.Node, settings ...string) {
 	t.Helper()
 	for _, s := range settings {
-		operate(t, 0, "until the node restarts", "settings", s, httpHost(n))
+		e2e.Operate(t, 0, "until the node restarts", "settings", s, e2e.HTTPHost(n))
 	}
 }
 
 func TestSettingsAreSpelled(t *testing.T) {
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
 	for _, v := range []struct {
 		line   string
@@ -50,20 +51,20 @@ func TestSettingsAreSpelled(t *testing.T) {
 		{"nodetool setguardrailsconfig tombstone_warn_threshold -1", 0, "^$"},
 		{"nodetool getguardrailsconfig tombstone_warn_threshold", 0, `^\w+ +-1\n$`},
 	} {
-		operate(t, v.status, v.says, append(strings.Fields(v.line), hostFlag(n))...)
+		e2e.Operate(t, v.status, v.says, append(strings.Fields(v.line), e2e.HostFlag(n))...)
 	}
 	const shown = "SELECT value FROM system_views.settings WHERE name = 'read_request_timeout'"
-	wantRows(t, ask(t, n, consistency.One, shown), []string{"7.5s"})
-	kill(t, n)
-	start(t, c, n)
-	wantRows(t, ask(t, n, consistency.One, shown), []string{"5s"})
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, shown), []string{"7.5s"})
+	e2e.Kill(t, n)
+	e2e.Start(t, c, n)
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, shown), []string{"5s"})
 }
 
 func TestSettingsTakeEffect(t *testing.T) {
-	c := newCluster(t, 2, map[string]string{"read-request-timeout": "1m", "range-request-timeout": "1m", "write-request-timeout": "1m"})
-	start(t, c, c.Nodes...)
+	c := e2e.NewCluster(t, 2, map[string]string{"read-request-timeout": "1m", "range-request-timeout": "1m", "write-request-timeout": "1m"})
+	e2e.Start(t, c, c.Nodes...)
 	n := c.Nodes[0]
-	stockShop(t, n, 2)
+	e2e.StockShop(t, n, 2)
 	const write = "UPDATE shop.t SET a = 1 WHERE p = 0 AND c = 0"
 	for _, v := range []struct{ name, strict, lax, cql, says string }{
 		{"allow_filtering_enabled", "false", "true", "SELECT * FROM shop.t WHERE c = 1 ALLOW FILTERING", "allow_filtering"},
@@ -74,30 +75,30 @@ func TestSettingsTakeEffect(t *testing.T) {
 		{"write_request_timeout", "1ns", "1m", write, "time"},
 	} {
 		setLive(t, n, v.name+"="+v.strict)
-		eventually(t, func() string { // an answer may beat the timer
-			_, err := tryAsk(t, n, consistency.All, v.cql)
-			return not(strings.Contains(fmt.Sprint(err), v.says), fmt.Sprint(v.name, " refuses; got ", err))
+		e2e.Eventually(t, func() string { // an answer may beat the timer
+			_, err := e2e.TryAsk(t, n, consistency.All, v.cql)
+			return e2e.Not(strings.Contains(fmt.Sprint(err), v.says), fmt.Sprint(v.name, " refuses; got ", err))
 		})
 		setLive(t, n, v.name+"="+v.lax)
-		ask(t, n, consistency.All, v.cql)
+		e2e.Ask(t, n, consistency.All, v.cql)
 	}
 
 	setLive(t, n, "log_level=error", "auto_snapshot=true", "log_level=info", "auto_snapshot_ttl=1h")
-	if log := readLog(t, n); strings.Contains(log, "name=auto_snapshot ") || !strings.Contains(log, "name=auto_snapshot_ttl ") {
+	if log := e2e.ReadLog(t, n); strings.Contains(log, "name=auto_snapshot ") || !strings.Contains(log, "name=auto_snapshot_ttl ") {
 		t.Error("the log doesn't go by log_level")
 	}
-	exec1(t, dial(t, n), "TRUNCATE shop.n")
-	if all := answerAt[node.Snapshots](t, n, "/v1/snapshots").Snapshots; len(all) != 1 || time.Until(all[0].Expires) > time.Hour {
+	e2e.Exec(t, e2e.Dial(t, n), "TRUNCATE shop.n")
+	if all := e2e.AnswerAt[node.Snapshots](t, n, "/v1/snapshots").Snapshots; len(all) != 1 || time.Until(all[0].Expires) > time.Hour {
 		t.Errorf("%d snapshots, want one for an hour", len(all))
 	}
 
-	kill(t, c.Nodes[1])
-	ask(t, n, consistency.One, write)
+	e2e.Kill(t, c.Nodes[1])
+	e2e.Ask(t, n, consistency.One, write)
 	hinted := func() bool {
-		ring := answerAt[node.Status](t, n, "/v1/ring").Nodes
+		ring := e2e.AnswerAt[node.Status](t, n, "/v1/ring").Nodes
 		return ring[0].PendingHints+ring[1].PendingHints > 0
 	}
-	eventually(t, func() string { return not(hinted(), "a hint waits") })
+	e2e.Eventually(t, func() string { return e2e.Not(hinted(), "a hint waits") })
 	setLive(t, n, "max_hint_window=1ms")
-	eventually(t, func() string { return not(!hinted(), "it is too old") })
+	e2e.Eventually(t, func() string { return e2e.Not(!hinted(), "it is too old") })
 }

@@ -1,12 +1,9 @@
-package e2e
+package operations
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,27 +11,13 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
-// run runs nodedb to its end and gives what it printed and its exit status.
-func run(t testing.TB, env []string, args ...string) (output string, status int) {
-	t.Helper()
-	cmd := exec.CommandContext(deadline(t, time.Minute), binary, args...)
-	cmd.Env = append(os.Environ(), env...)
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	err := cmd.Run()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		t.Fatal(err)
-	}
-	return out.String(), cmd.ProcessState.ExitCode()
-}
-
 func TestBadStartsSayWhatToDo(t *testing.T) {
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	running := c.Nodes[0]
 	spare := strings.TrimSuffix(running.Address, ".1") + ".9"
 	file := filepath.Join(t.TempDir(), "nodedb.yaml")
@@ -61,7 +44,7 @@ func TestBadStartsSayWhatToDo(t *testing.T) {
 		{"no such node", nil, []string{"status", spare}, 1, []string{"no node answers at " + spare}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			out, status := run(t, tc.env, tc.args...)
+			out, status := e2e.Run(t, tc.env, tc.args...)
 			if status != tc.status {
 				t.Errorf("exit status %d, want %d", status, tc.status)
 			}
@@ -75,14 +58,14 @@ func TestBadStartsSayWhatToDo(t *testing.T) {
 }
 
 func TestDataOfAnotherClusterIsRefused(t *testing.T) {
-	c := startCluster(t, 1)
+	c := e2e.StartCluster(t, 1)
 	if err := c.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	for flag, want := range map[string]string{
 		"--cluster-name=other": "belongs to another cluster", "--datacenter=dcX": "joined in datacenter1",
 	} {
-		out, status := run(t, nil, "start", "--listen", c.Nodes[0].Address, "--data", filepath.Join(c.Nodes[0].Dir, "data"), flag)
+		out, status := e2e.Run(t, nil, "start", "--listen", c.Nodes[0].Address, "--data", filepath.Join(c.Nodes[0].Dir, "data"), flag)
 		if status != 1 || !strings.Contains(out, want) {
 			t.Errorf("%s: status %d: %s", flag, status, out)
 		}
@@ -91,11 +74,11 @@ func TestDataOfAnotherClusterIsRefused(t *testing.T) {
 
 // TestFoundersFormOneCluster starts machines at the same moment with the same list.
 func TestFoundersFormOneCluster(t *testing.T) {
-	c := startCluster(t, 5)
+	c := e2e.StartCluster(t, 5)
 	var first node.Status
 	for i, n := range c.Nodes {
-		allUp(t, deadline(t, time.Minute), n, 5)
-		s, err := n.Status(deadline(t, time.Minute))
+		e2e.AllUp(t, e2e.Deadline(t, time.Minute), n, 5)
+		s, err := n.Status(e2e.Deadline(t, time.Minute))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -112,11 +95,11 @@ func TestFoundersFormOneCluster(t *testing.T) {
 
 // TestAMinorityOfFoundersWaits: one of three waits and names who is missing; with a second the cluster is founded.
 func TestAMinorityOfFoundersWaits(t *testing.T) {
-	c := newCluster(t, 3, nil)
+	c := e2e.NewCluster(t, 3, nil)
 	alone := make(chan error, 1)
 	go func() { alone <- c.Nodes[0].Start(context.Background()) }()
-	ctx := deadline(t, time.Minute)
-	awaitLog(t, ctx, c.Nodes[0], c.Nodes[1].Address)
+	ctx := e2e.Deadline(t, time.Minute)
+	e2e.AwaitLog(t, ctx, c.Nodes[0], c.Nodes[1].Address)
 	select {
 	case err := <-alone:
 		t.Fatalf("one of three founded a cluster (%v)", err)
@@ -132,41 +115,23 @@ func TestAMinorityOfFoundersWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range c.Nodes {
-		allUp(t, ctx, n, 3)
-	}
-}
-
-// awaitLog returns once a node's log holds a text.
-func awaitLog(t *testing.T, ctx context.Context, n *localcluster.Node, text string) {
-	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		raw, err := os.ReadFile(n.LogFile())
-		if err == nil && bytes.Contains(raw, []byte(text)) {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("node %d never logged %q: %s", n.Index, text, raw)
-		case <-tick.C:
-		}
+		e2e.AllUp(t, ctx, n, 3)
 	}
 }
 
 // TestAJoiningNodeReceivesItsRanges adds a node while writes go on; afterwards everything is there, and the newcomer holds its share.
 func TestAJoiningNodeReceivesItsRanges(t *testing.T) {
-	c := startCluster(t, 3)
-	client := dial(t, c.Nodes[0])
-	exec1(t, client, "CREATE KEYSPACE chaos WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}")
+	c := e2e.StartCluster(t, 3)
+	client := e2e.Dial(t, c.Nodes[0])
+	e2e.Exec(t, client, "CREATE KEYSPACE chaos WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}")
 	w := &localcluster.Workload{Table: "chaos.writes", Nodes: c.Nodes, Writers: 2, Window: 32}
-	ctx := deadline(t, 2*time.Minute)
+	ctx := e2e.Deadline(t, 2*time.Minute)
 	if err := w.Setup(ctx, client); err != nil {
 		t.Fatal(err)
 	}
-	exec1(t, client, "CREATE TABLE chaos.still (k int PRIMARY KEY, v text)")
+	e2e.Exec(t, client, "CREATE TABLE chaos.still (k int PRIMARY KEY, v text)")
 	for i := range 300 {
-		exec1(t, client, "INSERT INTO chaos.still (k, v) VALUES ("+itoa(i)+", 'v')")
+		e2e.Exec(t, client, "INSERT INTO chaos.still (k, v) VALUES ("+e2e.Itoa(i)+", 'v')")
 	}
 	w.Start(context.Background())
 	if err := w.AwaitAcked(ctx, 5000); err != nil {
@@ -177,14 +142,14 @@ func TestAJoiningNodeReceivesItsRanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range c.Nodes {
-		allUp(t, ctx, n, 4)
+		e2e.AllUp(t, ctx, n, 4)
 	}
 	if err := w.AwaitAcked(ctx, 1000); err != nil {
 		t.Fatal(err)
 	}
 	w.Stop()
-	verify(t, c, w)
-	rows, err := localcluster.Ask(ctx, dial(t, added), consistency.Quorum, "SELECT count(*) FROM chaos.still")
+	e2e.Verify(t, c, w)
+	rows, err := localcluster.Ask(ctx, e2e.Dial(t, added), consistency.Quorum, "SELECT count(*) FROM chaos.still")
 	if err != nil || len(rows) != 1 || rows[0] != "300" {
 		t.Errorf("count through the newcomer: %v, %v", rows, err)
 	}
@@ -199,17 +164,17 @@ func TestAJoiningNodeReceivesItsRanges(t *testing.T) {
 
 // TestSIGTERMDrains: a drained node exits 0 and has everything when it is back.
 func TestSIGTERMDrains(t *testing.T) {
-	c := startCluster(t, 1)
-	client := dial(t, c.Nodes[0])
-	exec1(t, client, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+	c := e2e.StartCluster(t, 1)
+	client := e2e.Dial(t, c.Nodes[0])
+	e2e.Exec(t, client, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY, v text)", "INSERT INTO ks.t (k, v) VALUES (1, 'kept')")
 	if err := c.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Start(deadline(t, time.Minute)); err != nil {
+	if err := c.Start(e2e.Deadline(t, time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	rows, err := localcluster.Ask(deadline(t, time.Minute), dial(t, c.Nodes[0]), consistency.One, "SELECT v FROM ks.t WHERE k = 1")
+	rows, err := localcluster.Ask(e2e.Deadline(t, time.Minute), e2e.Dial(t, c.Nodes[0]), consistency.One, "SELECT v FROM ks.t WHERE k = 1")
 	if err != nil || len(rows) != 1 || rows[0] != "kept" {
 		t.Errorf("after a restart: %v, %v", rows, err)
 	}
@@ -225,7 +190,7 @@ func TestASilentPortIsNoNode(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	out, status := run(t, nil, "status", loopback.Or("127.45.1.1"), "--http-port", itoa(port))
+	out, status := e2e.Run(t, nil, "status", loopback.Or("127.45.1.1"), "--http-port", e2e.Itoa(port))
 	if status != 1 || !strings.Contains(out, "no node answers") {
 		t.Errorf("status %d: %s", status, out)
 	}

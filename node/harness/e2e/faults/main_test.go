@@ -1,0 +1,11 @@
+// Package faults runs the fault table (../../DESIGN.md) on real processes: the tests named TestRow… are its rows, under
+// the workloads and checkers of package history. It has tests only. Start reading at TestRow1KillOne.
+package faults
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
+)
+
+func TestMain(m *testing.M) { e2e.Main(m) }

@@ -1,0 +1,11 @@
+// Package measure has the benchmarks on real processes, whose results are in docs/benchmarks.md. Each runs once, for
+// minutes, and reports its own metrics. Start reading at BenchmarkBatchCost.
+package measure
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/node/harness/e2e"
+)
+
+func TestMain(m *testing.M) { e2e.Main(m) }
