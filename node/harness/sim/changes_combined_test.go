@@ -10,11 +10,13 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // The node that should fill a history is down, and returns while another one is filling it. A second copy of the table
 // would go on after the history has begun, and bring later changes into its past.
 func TestOnlyOneNodeFillsAHistory(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		const rows = 40
 		s.play("CREATE TABLE check.f (p int PRIMARY KEY, v text) WITH cdc = {'enabled': true, 'streams': 1}")

@@ -120,6 +120,7 @@ func (w *loggedWriters) finish(begun time.Time, plain, rounds *consumer) {
 
 // Clients write while nodes lose power and messages get lost or late. A consumer resumes on one node after the other.
 func TestChangeLogUnderFaults(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const long = 40 * time.Second
 	for seed := range testscale.Count[uint64](1, 2, 200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -154,6 +155,7 @@ func TestChangeLogUnderFaults(t *testing.T) {
 
 // Unpublished changes go along with their ranges, to a node that joins and from one that leaves.
 func TestChangeLogFollowsMoves(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "dc1 dc1 dc1 dc1 dc1", 1, "'dc1': 1", func(s topologyStory) {
 		s.play("ALTER TABLE check.t ADD w int")
 		w, plain, rounds, wait := s.startLoggedWriters(1, 45*time.Second)

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -133,6 +134,7 @@ func TestALateWriteDoesNotOutliveATruncate(t *testing.T) {
 
 // More waits than fits into a batch or a page: first on time, then late while other writes are on time.
 func TestABacklogIsPublishedInBatches(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, noHints, func(s story) {
 		c := s.follow()
 		written := 0

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // feedLine is any line of a change feed.
@@ -354,6 +355,7 @@ func (s story) paged(cql string, size int) (rows []string) {
 // Each query is run at many moments, and later as of each of them, in small pages. Rows have many versions, so that pages
 // of versions end within rows, and some of them have moved into the copy.
 func TestThePastAnswersAsThePresentDid(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`CREATE TABLE check.h (p int, c int, s int STATIC, v int, l list<int>, PRIMARY KEY (p, c)) \
 			WITH history = '4m' AND cdc = {'enabled': true, 'streams': 2}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -14,6 +15,7 @@ import (
 // TestMigrationIsAtomicUnderKills kills a transaction's node at moments all through a migration whose rows and schema
 // changes would each lose data without the other. The node restarts at once, or stays down while the others decide.
 func TestMigrationIsAtomicUnderKills(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const (
 		moments   = 30
 		migration = beginSQL + "TRUNCATE pg.a; INSERT INTO pg.a SELECT * FROM pg.b; DELETE FROM pg.b; " +

@@ -17,6 +17,7 @@ import (
 // Each client gives its own row one of three values, again and again, and looks the value up after each acknowledged
 // write. Meanwhile the index is built and swept, and nodes crash and are cut off.
 func TestGlobalIndexUnderFaults(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for seed := range testscale.Count[uint64](1, 1, 100) {
 		tell(t, 3, 1<<20, func(s story) {
 			var working sync.WaitGroup

@@ -331,6 +331,7 @@ func tellTwelve(t *testing.T, relief bool, events func(story)) {
 }
 
 func TestHotPartitionIsSpread(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	loads := []hotLoad{
 		{name: "reads, a few writes", statement: hotRead, rows: 100, hot: true, most: 1.5, from: 1, writeOneIn: 1000},
 		{name: "writes", statement: hotWrite, rows: 100, hot: true, most: 2, from: 24},

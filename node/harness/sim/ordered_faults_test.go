@@ -206,6 +206,7 @@ func TestSpanMovesFailNoRequest(t *testing.T) {
 // Spans move while nodes lose power, messages get lost or late, a node joins, and tombstones are purged. Without hints
 // and repair, nothing hides a row that a move has lost.
 func TestSpanMovesUnderFaults(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const long, founders = 60 * time.Second, 5
 	for seed := range testscale.Count[uint64](1, 1, 100) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -100,6 +100,7 @@ func (s story) wantAudit(args []string, patterns ...string) {
 // Transfers between two tables go on during a backup, whose snapshots cut them. Every restore shows the same rows as the
 // history, and verify finds nothing although all rows change all the time.
 func TestRestoreAndVerifyUnderLoad(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for seed := range testscale.Count[uint64](1, 1, 50) {
 		tell(t, 3, 1<<20, func(s story) {
 			for _, table := range []string{"a", "b"} {

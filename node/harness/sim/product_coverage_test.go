@@ -16,6 +16,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // excused lists the statements and routes that no action draws, each with the reason.
@@ -93,6 +94,7 @@ func tourOf(t *testing.T, group string) productScript {
 // uses nor excuses. The lists come from the parsers' types and from a node's own OpenAPI document. What counts as used
 // is what scripts really sent, so an action that is always skipped covers nothing.
 func TestWholeProductCoverage(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	routes := productRoutes(t)
 	missing := map[string]bool{}
 	for _, name := range append(statementKinds(t), routes...) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -422,6 +423,7 @@ func (r *productRun) checkLog(x *productSeries, via int) {
 
 // TestWholeProductSeries takes series tables through missed writes, a purge, crashes, moves, expiry and a restore.
 func TestWholeProductSeries(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const steps = `
 series-write do=run
 series-write do=static

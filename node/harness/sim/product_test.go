@@ -43,6 +43,7 @@ func TestWholeProduct(t *testing.T) {
 
 // TestProductRegressions replays the scripts that once failed.
 func TestProductRegressions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	files, err := filepath.Glob("testdata/product/*.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -93,12 +93,19 @@ func scaledCampaigns() (code int) {
 	return code
 }
 
+// quickFamilies are those of the default tier.
+const quickFamilies = "crash-one,power,partition,moves,transactions"
+
 // chosen gives the families asked for.
 func chosen() (list []*family) {
-	if *only == "" {
+	names := *only
+	if names == "" && *seeds == 0 && !testscale.AtLeast(testscale.CI) {
+		names = quickFamilies
+	}
+	if names == "" {
 		return families
 	}
-	for name := range strings.SplitSeq(*only, ",") {
+	for name := range strings.SplitSeq(names, ",") {
 		f := familyOf(name)
 		if f == nil {
 			fmt.Fprintf(os.Stderr, "sim: no family is named %s\n", name)
@@ -192,6 +199,7 @@ func cpuSeconds() float64 {
 // TestRegressions runs the seeds that once failed: testdata/regressions, a line each: family, seed, "twice" if it is to be run again and has to repeat itself,
 // what it found.
 func TestRegressions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	if *worker || *seeds > 0 {
 		t.Skip("a campaign runs seeds only")
 	}

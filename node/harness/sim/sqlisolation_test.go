@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const createAccounts = "CREATE TABLE check.accounts (id int PRIMARY KEY, n int) WITH transactional_mode = 'mixed_reads'"
@@ -151,6 +152,7 @@ func TestExpiryFailsASerializableTransaction(t *testing.T) {
 }
 
 func TestLargeStatementsInOnePartition(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`CREATE SCHEMA pg
 			CREATE TABLE pg.users (tenant int, id int, email text UNIQUE, PRIMARY KEY (tenant, id))

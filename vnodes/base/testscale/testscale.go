@@ -7,6 +7,7 @@
 package testscale
 
 import (
+	"flag"
 	"fmt"
 	"math"
 	"os"
@@ -53,13 +54,16 @@ func Count[N ~int | ~int64 | ~uint64](quick, ci, full N) N {
 	}
 }
 
-// Require skips a test below the given scale. t is a testing.TB.
+// Require skips a test below the given scale. A test that requires only CI also runs if -run has selected it. t is a
+// testing.TB.
 func Require(t interface {
 	Helper()
 	Skipf(string, ...any)
 }, scale int) {
 	t.Helper()
-	if !AtLeast(scale) {
+	run := flag.Lookup("test.run")
+	selected := scale == CI && run != nil && run.Value.String() != ""
+	if !selected && !AtLeast(scale) {
 		t.Skipf("runs with %s=%d or more", Variable, scale)
 	}
 }

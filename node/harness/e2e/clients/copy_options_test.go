@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestCopyOptionsOfCqlsh(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n := e2e.StartCluster(t, 1).Nodes[0]
 	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE k.t (p int PRIMARY KEY, at timestamp, v text)")

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // flightColumns are those of the CSV of the flights.
@@ -40,6 +41,7 @@ func createFlights(t *testing.T, c *localcluster.Cluster, table string) {
 // TestShellCopy brings the flights into a table by the shell's COPY FROM and out by COPY TO, as TestClients does by cqlsh's: the same rows, whatever their
 // order. It takes a few; with -clients shell, or all, all of them.
 func TestShellCopy(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	lines := 2000
 	if run, short := clientAsked("shell"); run && !short {
@@ -110,6 +112,7 @@ func checksumOf(t *testing.T, file string) (c contents) {
 
 // TestCopyBack takes a value of each type, and what could pass for something else, out by COPY TO and in again by COPY FROM and by load: the rows are equal.
 func TestCopyBack(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]

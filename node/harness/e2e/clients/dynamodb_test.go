@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // forDynamoDB makes a client one of DynamoDB's. It gets explicit keys, and looks for none in files or at a metadata service.
@@ -47,6 +48,7 @@ func dynamoDBGo() client {
 
 // Where the replicas of an index disagree, the coordinator reads the items from the table.
 func TestAnItemIndexIsReadThroughANodeThatMissedWrites(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.NewCluster(t, 3, map[string]string{"dynamodb-port": e2e.DynamoDBPort, "max-hint-window": "1ms"})
 	e2e.Start(t, c, c.Nodes...)
@@ -78,6 +80,7 @@ func TestAnItemIndexIsReadThroughANodeThatMissedWrites(t *testing.T) {
 }
 
 func TestItemsAreReadInADatacenterWithoutReplicas(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.NewCluster(t, 2, map[string]string{"dynamodb-port": e2e.DynamoDBPort})
 	west := c.Nodes[1]

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // driverExample is a program on the page about drivers. TestClients runs it once its driver is installed.
@@ -35,6 +36,7 @@ func (e driverExample) run(t *testing.T, c *client) {
 
 // runGoExample needs no installation: the driver is in this module's go.mod.
 func runGoExample(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	runExample(t, "go", "main.go", func(path string) *exec.Cmd {
 		return exec.CommandContext(e2e.Deadline(t, 5*time.Minute), "go", "run", path)
 	})

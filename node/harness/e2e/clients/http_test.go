@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // httpQuery posts a query that has to succeed and gives the answer's bytes.
@@ -25,6 +26,7 @@ func httpQuery(t *testing.T, n *localcluster.Node, body string) string {
 
 // TestHTTP asks a cluster of three over HTTP: writes through one node, reads through another.
 func TestHTTP(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 3)
 	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE h"+e2e.SimpleRF3, "CREATE TABLE h.t (id bigint PRIMARY KEY, name text, v double, n varint)",

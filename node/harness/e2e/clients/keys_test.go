@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // holding lists the files of a folder that have a text.
@@ -41,6 +42,7 @@ func holding(t *testing.T, dir, text string) (files []string) {
 
 // TestEncryptionAtRest: a node with rows and hints gets a key, is killed, and gets another.
 func TestEncryptionAtRest(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.NewCluster(t, 2, map[string]string{"anti-entropy-grace": "24h"})
 	e2e.Start(t, c, c.Nodes...)
@@ -143,6 +145,7 @@ func TestSecureFromTheStart(t *testing.T) {
 
 // TestDriversLogIn by TLS and a password: gocql, and those that -clients names.
 func TestDriversLogIn(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	loopback.Require(t)
 	t.Parallel()
 	const name, refusal = "behind-a-password", "Provided username admin and/or password are incorrect"

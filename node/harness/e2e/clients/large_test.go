@@ -12,11 +12,13 @@ import (
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestARowGrowsToItsLimit has a map grow by elements that may each be written, beyond what one mutation and one frame between nodes may have. A node that joins then gets it, and
 // it is read through either. It doesn't grow for ever; what is deleted makes room.
 func TestARowGrowsToItsLimit(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.NewCluster(t, 1, map[string]string{"read-request-timeout": "1m", "write-request-timeout": "1m"}) // a busy disk takes seconds for so much
 	e2e.Start(t, c, c.Nodes...)
 	client := e2e.Dial(t, c.Nodes[0])

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // Garbage collections delay small requests, so a transfer must reuse its buffers. With one copy, two thirds of the chunks
 // are on another node than their coordinator.
 func TestTransfersReuseTheirBuffers(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const size = 200 << 20
 	c := e2e.NewCluster(t, 3, map[string]string{"s3-port": e2e.S3Port})
 	e2e.Start(t, c, c.Nodes...)

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // s3Clients is the program that uses boto3, the AWS CLI and, if it is installed, rclone.
@@ -96,6 +97,7 @@ func makeBucket(t *testing.T, n *localcluster.Node, id, secret string) {
 
 // TestDamagedChunkIsRebuilt flips a bit in a blob file. After a scrub and a restart, the node has the chunk again.
 func TestDamagedChunkIsRebuilt(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.NewCluster(t, 2, map[string]string{"s3-port": e2e.S3Port, "anti-entropy-grace": "24h"})
 	e2e.Start(t, c, c.Nodes...)

@@ -10,10 +10,12 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // Replicas plan a query from its text and keep the plan. They must use the session of the client that asks now.
 func TestReplicasFollowTheSession(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, ctx := e2e.NewCluster(t, 2, nil), e2e.Deadline(t, time.Minute)
 	c.Nodes[0].Flags = map[string]string{"postgres-port": "15433"}
 	e2e.Start(t, c, c.Nodes...)
@@ -64,6 +66,7 @@ func TestReplicasFollowTheSession(t *testing.T) {
 }
 
 func TestBackupKeepsSCRAMVerifiers(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	source, target, destination := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0], t.TempDir()
 	e2e.Exec(t, e2e.Dial(t, source), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY)", "CREATE ROLE ann WITH PASSWORD = 'secret' AND LOGIN = true")

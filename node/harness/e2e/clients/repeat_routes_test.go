@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // sendKeyed sends any request with an Idempotency-Key.
@@ -36,6 +37,7 @@ func sendKeyed(t *testing.T, n *localcluster.Node, method, path, key, body strin
 
 // TestEveryRouteHonoursOrRefusesAKey takes the routes from the node's own OpenAPI document.
 func TestEveryRouteHonoursOrRefusesAKey(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	n := e2e.StartCluster(t, 1).Nodes[0]
 	e2e.Exec(t, e2e.Dial(t, n), e2e.ImportSchema[0], "CREATE TABLE shop.n (k text PRIMARY KEY, n counter)")
@@ -74,6 +76,7 @@ func TestEveryRouteHonoursOrRefusesAKey(t *testing.T) {
 
 // TestAKeyedStatementIsNotRunTwice covers statements that stop halfway, and those whose success changes their plan.
 func TestAKeyedStatementIsNotRunTwice(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	n := e2e.StartCluster(t, 1).Nodes[0]
 	client := e2e.Dial(t, n)
@@ -109,6 +112,7 @@ func TestAKeyedStatementIsNotRunTwice(t *testing.T) {
 }
 
 func TestAKeyedInsertThatFailsMidwayIsNotRunTwice(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	n := e2e.StartCluster(t, 1).Nodes[0]
 	e2e.Exec(t, e2e.Dial(t, n), e2e.ImportSchema[0], "CREATE TABLE shop.tally (k int PRIMARY KEY, n int)",

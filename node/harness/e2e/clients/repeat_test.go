@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // keyed sends a request with an Idempotency-Key.
@@ -36,6 +37,7 @@ func keyed(t *testing.T, ctx context.Context, n *localcluster.Node, key, body st
 // TestRequestsWithAKeyAreDoneOnce: whatever a request does, and whichever node it is sent to again. Where nobody knows how the first one ended, what writes the same cells is done again, and
 // the rest is refused.
 func TestRequestsWithAKeyAreDoneOnce(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 2)
 	ctx, client := e2e.Deadline(t, time.Minute), e2e.Dial(t, c.Nodes[0])
 	e2e.Exec(t, client, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}",

@@ -13,10 +13,12 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestTrace: a trace names all replicas that were asked, and shows what each did, through the node that coordinated and through any other.
 func TestTrace(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 3)
 	client := e2e.Dial(t, c.Nodes[0])

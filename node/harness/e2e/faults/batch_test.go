@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // perBatchKill is how many statements are done between two kills.
@@ -17,6 +18,7 @@ const perBatchKill = 150
 // TestRow29LoggedBatches: kill -9 of coordinators, one random node again and again, now and then all at once, under logged batches over three partitions through
 // all nodes. A minute after all is well each batch is there as a whole or not at all.
 func TestRow29LoggedBatches(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	began, rounds := begins(), count(3, 100)
 	c := e2e.StartCluster(t, 4)
 	s := startSuite(t, c, history.Options{Think: 2 * time.Millisecond, Sessions: 12, Workloads: []string{"logged"}})

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // damageRows loads 3,000 rows into k.t, stops a node, and flips a bit in the middle of its largest file.
@@ -46,6 +47,7 @@ func damageRows(t *testing.T, n *localcluster.Node, copies int) (data string) {
 }
 
 func TestDamageIsRebuiltFromOtherReplicas(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.NewCluster(t, 2, map[string]string{"anti-entropy-grace": "24h"})
 	e2e.Start(t, c, c.Nodes...)
@@ -70,6 +72,7 @@ func TestDamageIsRebuiltFromOtherReplicas(t *testing.T) {
 }
 
 func TestTheOnlyCopyIsGivenUpOnlyWhenAsked(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
@@ -84,6 +87,7 @@ func TestTheOnlyCopyIsGivenUpOnlyWhenAsked(t *testing.T) {
 }
 
 func TestHotPartitionIsFoundAndItsDeletionPurged(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.NewCluster(t, 3, map[string]string{"purge-interval": "1s"})
 	e2e.Start(t, c, c.Nodes...)

@@ -72,6 +72,7 @@ func (s *suite) finish() string {
 
 // TestSuite: the workloads of package history on a cluster of which one node is killed and started again.
 func TestSuite(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 3)
 	s := startSuite(t, c, history.Options{Think: 2 * time.Millisecond, Workloads: append(history.Names(), "counters")})

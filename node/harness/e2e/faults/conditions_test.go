@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // perHistory is how many statements FAULTS.md's histories of conditional writes have.
@@ -17,6 +18,7 @@ const perHistory = 100_000
 // TestRow19Conditions: registers, sets and unique names that are changed by statements with conditions, while nodes are killed and stand still: each thing did one change at a time, and
 // who was told the outcome of a statement that had timed out is never contradicted.
 func TestRow19Conditions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began, histories, statements := begins(), count(1, 50), count(3000, perHistory)
 	var figures atomic.Value
@@ -61,6 +63,7 @@ func disturb(t *testing.T, s *suite, n *localcluster.Node, turn int) {
 
 // TestRow28Counters: each node is killed and started again while all sessions count, and every counter ends within what was acknowledged and what is unknown.
 func TestRow28Counters(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began, rounds := begins(), count(1, 100)
 	c := e2e.StartCluster(t, 3)

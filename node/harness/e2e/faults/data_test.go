@@ -13,11 +13,13 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestCommitlogPeriodic: with commitlog_sync: periodic nodes take writes and have them all after they were drained, however long the period.
 // That a write is acknowledged before it is synced is held by vnodes/storage; here the setting, its flag and the two together.
 func TestCommitlogPeriodic(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.NewCluster(t, 3, map[string]string{"commitlog-sync": "periodic", "commitlog-sync-period": "1h"})
 	e2e.Start(t, c, c.Nodes...)
@@ -52,6 +54,7 @@ func TestCommitlogPeriodic(t *testing.T) {
 
 // TestHangUp: a node whose terminal is closed drains, though nobody reads its log any more; under nohup it goes on.
 func TestHangUp(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	if signal.Ignored(syscall.SIGHUP) { // the tests run under nohup: children inherit what is ignored, and not what is caught
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)

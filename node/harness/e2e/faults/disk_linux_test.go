@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // reserve is what vnodes/storage keeps free, in bytes: writes are refused below it, and taken again a quarter above it.
@@ -62,6 +63,7 @@ func (d *disk) leave(free uint64) {
 // TestRow7FullDisk: something else fills the disk. Writes are refused with an error that names it, reads go on, the node lives; once space is free
 // writes go on by themselves.
 func TestRow7FullDisk(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began := begins()
 	c := e2e.NewCluster(t, 1, nil)
@@ -108,6 +110,7 @@ func TestRow7FullDisk(t *testing.T) {
 
 // TestRow7WhatAFullDiskMissed: a node coordinates writes that its own disk has no room for. It gets them as soon as there is room, by itself.
 func TestRow7WhatAFullDiskMissed(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began := begins()
 	c := e2e.NewCluster(t, 3, map[string]string{"anti-entropy-grace": "1s"})
@@ -137,6 +140,7 @@ func TestRow7WhatAFullDiskMissed(t *testing.T) {
 // TestRow7WritesFillTheDisk: one of three disks is filled by the writes themselves. The cluster goes on at QUORUM, the node with the full disk lives and
 // answers reads, and nothing acknowledged is lost.
 func TestRow7WritesFillTheDisk(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began := begins()
 	c := e2e.NewCluster(t, 3, nil)

@@ -30,6 +30,7 @@ type elastic struct {
 // TestElastic: three nodes become six at once, then four, one is replaced after kill -9, and the number of copies goes from three to two and back, while clients write at QUORUM
 // and a joining node, one that is copied from and a leaving one are killed. Nothing acknowledged is lost, nothing is there twice, and a node that was removed is refused.
 func TestElastic(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	began := begins()
 	e := newElastic(t, 1)
 	first := *e.c
@@ -79,6 +80,7 @@ func TestElastic(t *testing.T) {
 
 // TestTwoKilledInOneMove: requests may fail then, and nothing acknowledged is lost.
 func TestTwoKilledInOneMove(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e := newElastic(t, 2)
 	e.phase(t, "3 to 6", func() {
 		e.in = append(e.in, e.c.Plan(), e.c.Plan(), e.c.Plan())

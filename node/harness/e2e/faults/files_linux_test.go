@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // limited gives a program that starts nodedb under a soft and a hard limit of open files.
@@ -26,6 +27,7 @@ func limited(t *testing.T, soft, hard int) string {
 
 // TestConnectionsLeaveFilesForTheData: connections beyond what may be open are refused, at every door, and the store still makes its files.
 func TestConnectionsLeaveFilesForTheData(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.NewCluster(t, 1, nil)
 	c.Binary = limited(t, 100, 200)

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // damage is one change of one file of a stopped node.
@@ -234,6 +235,7 @@ func outcome(t *testing.T, n *localcluster.Node, d damage, want []string) (verdi
 // the file; or it answers right. A log that was cut is the exception: its end looks as it would after a power loss before a sync. With one replica, as here, nobody
 // can tell, and the node answers as of an earlier moment; the other replicas of a row know better (TestRow8Hints reads at QUORUM).
 func TestRow8Flips(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began, rounds := begins(), count(3, 400)
 	c, want := flipStore(t)

@@ -50,6 +50,7 @@ const fuzzColumns = `(k int, c int, v int, s text, b blob, f double, de decimal,
 // TestFuzzedNode sends mutated requests to every port, and mutated files in every upload format, all at once. The node
 // has to stay alive, within its memory, and without a panic, even one that it recovers from.
 func TestFuzzedNode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Setenv("GOMEMLIMIT", fuzzMemoryLimit)
 	c := e2e.NewCluster(t, 1, map[string]string{"postgres-port": "5432"})
 	e2e.Start(t, c, c.Nodes...)

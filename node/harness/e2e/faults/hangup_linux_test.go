@@ -10,10 +10,12 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestHangUpEndsTheQuery closes the connection while a query computes, and while it sends its first page.
 func TestHangUpEndsTheQuery(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const (
 		computes = "SELECT count(*) FROM generate_series(1, 1000000000000)"
 		sends    = "SELECT repeat('a', 12000000 + i) FROM generate_series(1, 2) i"

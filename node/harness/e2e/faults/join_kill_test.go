@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const (
@@ -38,6 +39,7 @@ type joining struct {
 // that has to see it: ONE at ALL, QUORUM at QUORUM, ALL at ONE. Nothing makes replicas equal meanwhile: no hint is kept and anti-entropy doesn't run, so a write at
 // ONE may be on one replica alone, and only what nodes have on disk and copy as they join can keep it.
 func TestRow4Joins(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	began := begins()
 	var figures []string
 	for _, sync := range []string{"batch", "periodic"} {

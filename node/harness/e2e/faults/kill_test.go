@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // perKill is how many writes are acknowledged between two kills: a million over FAULTS.md's 300.
@@ -54,6 +55,7 @@ func TestRow1KillOne(t *testing.T) {
 
 // TestRow2KillAll: kill -9 of all nodes at once, under writes.
 func TestRow2KillAll(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	began, rounds := begins(), count(2, 100)
 	c := e2e.StartCluster(t, 3)
 	w := newWorkload(t, c)

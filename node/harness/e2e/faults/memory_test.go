@@ -10,11 +10,13 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestMemoryTableIsRefilled: a node that was killed gets a memory table's rows back from the other replicas; killed on all nodes the table is
 // empty, works, and the logs say so loudly. A table on disk beside it keeps its rows throughout.
 func TestMemoryTableIsRefilled(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 3)
 	one, two, three := c.Nodes[0], c.Nodes[1], c.Nodes[2]
@@ -96,6 +98,7 @@ func TestMemoryTableIsRefilled(t *testing.T) {
 
 // TestAnOrderedStartGetsPastMemoryTables: after all were killed, the nodes are started one by one, each once the one before it is ready.
 func TestAnOrderedStartGetsPastMemoryTables(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 3)
 	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",

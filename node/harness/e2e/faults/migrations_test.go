@@ -31,6 +31,7 @@ func migrationCount() int { return testscale.Count(40, 40, 2000) }
 // or lose their node. One that has not committed must leave every table, column and row. One that has must leave what
 // it leaves in PostgreSQL; without -postgres, what the transaction saw last.
 func TestGeneratedMigrations(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.NewCluster(t, 1, map[string]string{"postgres-port": "5432", "auto-snapshot": "false"})
 	e2e.Start(t, c, c.Nodes...)
 	r := migrationRun{t: t, cluster: c, outcomes: map[string]int{}}

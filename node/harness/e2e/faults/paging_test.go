@@ -8,12 +8,14 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // TestPagingWhileANodeDies pages through a table, 100 rows at a time, on node 1; half-way node 2 is killed, and node 3 goes on with node 1's page
 // states, back and forth. No row is missing or there twice, and no page fails.
 func TestPagingWhileANodeDies(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	const rows, size = 20_000, 100
 	c := e2e.StartCluster(t, 3)

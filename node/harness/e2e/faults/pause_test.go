@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // pauses are how long nodes are stopped, in turn: FAULTS.md says 1 to 60 s.
@@ -15,6 +16,7 @@ var pauses = []time.Duration{time.Second, 5 * time.Second, 20 * time.Second, 60 
 // TestRow14Pause stops one node (SIGSTOP) for 1 to 60 seconds while writes go on: whoever was asked through it, and whatever it answers when it wakes
 // up, nothing acknowledged is lost.
 func TestRow14Pause(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began, rounds := begins(), count(1, 18)
 	c := e2e.StartCluster(t, 4)

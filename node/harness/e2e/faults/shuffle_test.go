@@ -30,6 +30,7 @@ var shufflingQueries = []string{
 // TestNodeKilledInShuffle asks node 0, which shuffles, and compares with node 1, which never does. A kill counts only
 // if an attempt has failed because of it and a second one has given the answer.
 func TestNodeKilledInShuffle(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.NewCluster(t, 3, nil)
 	asked := c.Nodes[0]
 	asked.Flags = map[string]string{"sql-shuffle-rows": "10000"}

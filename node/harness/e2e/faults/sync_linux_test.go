@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // stopsWithin is how soon a node whose disk refused a sync has to be gone.
@@ -138,6 +139,7 @@ func writeAtAll(n *localcluster.Node, stop <-chan struct{}) (acks []ack) {
 // TestRow5SyncFails: from one moment on every fsync, or fdatasync, of a node fails. It stops within a second, it acknowledges nothing that was sent later,
 // it is back after a restart, and nothing is lost.
 func TestRow5SyncFails(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began, rounds := begins(), count(1, 20)
 	c := e2e.StartCluster(t, 3)

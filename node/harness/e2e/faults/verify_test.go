@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -44,6 +45,7 @@ func changeCell(t *testing.T, data string, table *schema.Table, key []byte, colu
 }
 
 func TestVerifyNamesACellThatWasChangedOnDisk(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.NewCluster(t, 3, map[string]string{"anti-entropy-grace": "1h"})
 	e2e.Start(t, c, c.Nodes...)

@@ -10,11 +10,13 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestAnotherWeight: nodes that are started again with another weight or rack get their share while clients write at QUORUM, and nothing acknowledged is lost; one of weight 0 owns
 // nothing, and answers all the same.
 func TestAnotherWeight(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e := newElastic(t, 2)
 	e.phase(t, "3 to 4", func() {
 		n := e.c.Plan()
@@ -61,6 +63,7 @@ func TestAnotherWeight(t *testing.T) {
 
 // TestWeightsThatCannotBe: a weight that leaves too few nodes for the copies is not taken, and the log says why; the first node has to own something.
 func TestWeightsThatCannotBe(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	loopback.Require(t)
 	c := e2e.StartCluster(t, 3)
 	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE ks"+e2e.SimpleRF3, "CREATE TABLE ks.t (k int PRIMARY KEY)")

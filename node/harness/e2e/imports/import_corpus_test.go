@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var (
@@ -47,6 +48,7 @@ type corpusAnswer struct {
 // TestImportRandomSchemas imports snapshots of random tables in every format, and compares each value, write time
 // and TTL with Cassandra's own answers. It uses plain queries for that, none of the import's code.
 func TestImportRandomSchemas(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	if _, err := os.Stat(*corpusFolder); errors.Is(err, fs.ErrNotExist) && *corpusScript != "" {
 		makeCorpus(t)

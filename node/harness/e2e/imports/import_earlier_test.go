@@ -10,11 +10,13 @@ import (
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestImportIgnoresEarlierWrites: one run with IgnoreLocalWrites overrides the rows and tombstones that were here
 // before it, such as those of a test or of nodetool refresh. It still leaves alone what is written after it began.
 func TestImportIgnoresEarlierWrites(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
 	source, app := e2e.Dial(t, from), e2e.Dial(t, to)
@@ -46,6 +48,7 @@ func TestImportIgnoresEarlierWrites(t *testing.T) {
 // TestFollowProtectsWritesAfterItsFirstPass: an import that began with IgnoreLocalWrites is left running across the
 // switch. The application's counters and lists stay, and so do its rows after a late write to the source.
 func TestFollowProtectsWritesAfterItsFirstPass(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
 	source, app := e2e.Dial(t, from), e2e.Dial(t, to)
@@ -82,6 +85,7 @@ func TestFollowProtectsWritesAfterItsFirstPass(t *testing.T) {
 
 // TestImportFolderWithKeyspacePermissions: a role needs no permission on nodedb_import to import a folder.
 func TestImportFolderWithKeyspacePermissions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]

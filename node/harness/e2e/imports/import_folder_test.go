@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const tableID = "-0123456789abcdef0123456789abcdef"
@@ -40,6 +41,7 @@ func (c folderCase) remove(path string) {
 }
 
 func TestImportFolderCases(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	node := e2e.StartCluster(t, 1).Nodes[0]
 	for name, run := range map[string]func(folderCase){
@@ -198,6 +200,7 @@ func importListOnly(c folderCase) {
 
 // A keyspace whose name only resembles a server's own is imported, and what is left out is named.
 func TestImportKeyspacesLikeSystem(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
 	client := e2e.Dial(t, from)

@@ -10,11 +10,13 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestImportAroundTheSwitch: before the switch every import converges to the source. After it, no import undoes what
 // the application does, even if the source is still written to.
 func TestImportAroundTheSwitch(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
 	source, app := e2e.Dial(t, from), e2e.Dial(t, to)

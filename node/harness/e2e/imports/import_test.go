@@ -140,6 +140,7 @@ func importChanges(t *testing.T, client *wire.Client, seed uint64, least, shorte
 
 // TestImport brings a schema of every type from a cluster that is written to, killed twice on the way, follows it, and compares all cells afterwards.
 func TestImport(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	target := e2e.StartCluster(t, 1).Nodes[0]
 	source, client := importFrom(t)
@@ -180,6 +181,7 @@ func TestImport(t *testing.T) {
 
 // A list's elements are taken away by their index. One that ends between the read and the write must not shift the others, or put an index out of bounds.
 func TestImportOfAListThatEndsMeanwhile(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	n, ctx := e2e.StartCluster(t, 1).Nodes[0], t.Context()
 	e2e.Exec(t, e2e.Dial(t, n), e2e.ImportSchema[0], "CREATE TABLE shop.t (k int PRIMARY KEY, l list<int>)")
@@ -301,6 +303,7 @@ func TestImportFolder(t *testing.T) {
 
 // TestImportFormats: snapshots after formats.cql, with a flush where it says so, of Cassandra 5.0.6 (oa, da) and 3.11.17 (me, with LZ4 for Zstd, which it lacks).
 func TestImportFormats(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	const folder = "../../../../query/client/sstable/testdata/"
 	from := e2e.StartCluster(t, 1).Nodes[0]

@@ -9,9 +9,11 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestLoadSeries(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	const rows = 20_000
 	n := e2e.StartCluster(t, 1).Nodes[0]

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const loadTable = "(k int PRIMARY KEY, day date, v double, note text)"
@@ -120,6 +121,7 @@ func runLoad(t *testing.T, n *localcluster.Node, table, file string, content []b
 // TestLoadRejects: every malformed row is kept as it was and explained by row, line, column and value; the good ones are there; put right, the
 // rejects load.
 func TestLoadRejects(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
@@ -185,6 +187,7 @@ func wantReasons(t *testing.T, path string, want [][]string) {
 
 // TestLoadRefuses: what can't be begun says so, and writes nothing.
 func TestLoadRefuses(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
@@ -218,6 +221,7 @@ func TestLoadRefuses(t *testing.T) {
 
 // TestLoadCreates makes tables from files: with a key that is given, and with rows that are numbered. A dry run writes nothing.
 func TestLoadCreates(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]

@@ -9,10 +9,12 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // An import compares both tables in the order in which they are stored, so they must have the same one.
 func TestImportOfOrderedTables(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
 	source := e2e.Dial(t, from)

@@ -8,11 +8,13 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestUnload takes random rows of every type out by nodedb unload and brings them into another cluster by nodedb load: they are equal, and with --times each cell has the write time and
 // the end that it had.
 func TestUnload(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
 	source, target := e2e.Dial(t, from), e2e.Dial(t, to)

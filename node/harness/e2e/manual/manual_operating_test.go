@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -90,6 +91,7 @@ func init() {
 
 // TestManualNamesRealMetrics checks each name that begins like a metric's against the generated list.
 func TestManualNamesRealMetrics(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	reference, err := os.ReadFile(e2e.Repository + "/docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)

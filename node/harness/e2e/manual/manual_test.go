@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // scene is what a page needs beyond one node at 10.0.0.1 with the tables of furnish.
@@ -59,6 +60,9 @@ func TestManual(t *testing.T) {
 	}
 	for _, page := range pages {
 		t.Run(strings.TrimSuffix(filepath.Base(page), ".md"), func(t *testing.T) {
+			if filepath.Base(page) != "tutorial.md" {
+				testscale.Require(t, testscale.CI)
+			}
 			t.Parallel()
 			typePage(t, page)
 		})

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func shopRows(t *testing.T, n *localcluster.Node, table string) []string {
@@ -26,6 +27,7 @@ func shopRows(t *testing.T, n *localcluster.Node, table string) []string {
 }
 
 func TestBackupOfThreeRestoredOnOne(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, place := e2e.NewCluster(t, 3, map[string]string{"max-hints-size-per-host": "1", "anti-entropy-grace": "1h"}), t.TempDir()
 	e2e.Start(t, c, c.Nodes...)
 	a, one := c.Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
@@ -95,6 +97,7 @@ func TestBackupIsIncrementalAndChecked(t *testing.T) {
 }
 
 func TestBackupUndoesATruncateByS3(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, buckets := e2e.NewCluster(t, 1, map[string]string{"auto-snapshot": "true"}), s3mem.New()
 	if err := c.Start(e2e.Deadline(t, time.Minute)); err != nil || buckets.CreateBucket("safe") != nil {
 		t.Fatal(err)
@@ -134,6 +137,7 @@ func TestBackupUndoesATruncateByS3(t *testing.T) {
 
 // A node with passwords and encrypted files loses all, and gets rows and roles back.
 func TestBackupOfASecuredNode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	dir := t.TempDir()
 	key, wrong, place := filepath.Join(dir, "a"), filepath.Join(dir, "b"), filepath.Join(dir, "place")
 	for _, file := range []string{key, wrong} {

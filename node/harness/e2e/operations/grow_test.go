@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestGrowFromOne is the most usual way to grow: one node with a keyspace that asks for three replicas, then two more nodes.
@@ -46,6 +47,7 @@ func TestGrowFromOne(t *testing.T) {
 
 // TestADeadJoinerCanBeRemoved: a node that died while it joined holds the next one up until it is removed.
 func TestADeadJoinerCanBeRemoved(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 3)
 	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY, v text)")
@@ -96,6 +98,7 @@ func TestADeadJoinerCanBeRemoved(t *testing.T) {
 
 // TestRingPlan: a node that is told to wait does, until the plan is applied; and who leaves stays after all, if that is called off.
 func TestRingPlan(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 2)
 	ctx, client := e2e.Deadline(t, time.Minute), e2e.Dial(t, c.Nodes[0])
 	e2e.Exec(t, client, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE ks.t (k int PRIMARY KEY)")
@@ -124,6 +127,7 @@ func TestRingPlan(t *testing.T) {
 
 // TestReplicationFollowsAlter: the copies of a keyspace move to where its new replication puts them, be they more or fewer; what an answer says needs no waiting.
 func TestReplicationFollowsAlter(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 3)
 	client := e2e.Dial(t, c.Nodes[0])
 	e2e.Exec(t, client, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE ks.t (k int PRIMARY KEY, v text)")
@@ -158,6 +162,7 @@ func TestReplicationFollowsAlter(t *testing.T) {
 // TestAJoinKeepsWhatOneReplicaHolds: what was acknowledged at ONE while the other replicas were down, and no hint had room for, is on one node alone. Whoever joins
 // takes ranges from that one, too.
 func TestAJoinKeepsWhatOneReplicaHolds(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.NewCluster(t, 3, map[string]string{"max-hints-size-per-host": "1", "anti-entropy-grace": "24h", "num-tokens": "4"})
 	e2e.Start(t, c, c.Nodes...)
 	ctx, client := e2e.Deadline(t, time.Minute), e2e.Dial(t, c.Nodes[0])
@@ -188,6 +193,7 @@ func TestAJoinKeepsWhatOneReplicaHolds(t *testing.T) {
 
 // TestRingShow: the ring as a table, as JSON and as a picture.
 func TestRingShow(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 2)
 	file := filepath.Join(t.TempDir(), "ring.svg")
 	for _, args := range [][]string{{"--json"}, {}, {"--svg", file}} {

@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestMonitoring checks the generated alerts and dashboard against a node that has every metric.
 func TestMonitoring(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	dir := t.TempDir()
 	e2e.Operate(t, 0, "", "cert", "authority", "--dir", dir)
 	e2e.Operate(t, 0, "", "cert", "node", "--dir", dir, "127.0.0.1")
@@ -123,6 +125,7 @@ func checkWithPromtool(t *testing.T, page, alerts, dashboard string) {
 }
 
 func TestBackupAgeCountsTheBackupCommand(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const age = "nodedb_backup_age_seconds"
 	c := e2e.NewCluster(t, 1, nil)
 	e2e.Start(t, c, c.Nodes...)

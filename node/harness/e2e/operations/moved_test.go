@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // After the replication factor went from 2 to 1, the nodes' automatic snapshots together hold the other copy of every row.
 func TestRowsThatAMoveDeletedAreRestored(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.NewCluster(t, 2, map[string]string{"auto-snapshot": "true"})
 	e2e.Start(t, c, c.Nodes...)
 	n, undo, full := c.Nodes[0], t.TempDir(), t.TempDir()

@@ -13,9 +13,11 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestNodetool(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 2)
 	a, b := c.Nodes[0], c.Nodes[1]
 	e2e.StockShop(t, a, 2)
@@ -65,6 +67,7 @@ func TestNodetool(t *testing.T) {
 }
 
 func TestTableHistograms(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n := e2e.StartCluster(t, 1).Nodes[0]
 	c := e2e.Dial(t, n)
 	e2e.Exec(t, c, "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE k.t (p int, c int, v text, PRIMARY KEY (p, c))")
@@ -80,6 +83,7 @@ func TestTableHistograms(t *testing.T) {
 
 // Bare SSTables give the rows that an import of their snapshot gives.
 func TestRefresh(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const snapshot = "../../../../query/client/sstable/testdata/snapshot"
 	n := e2e.StartCluster(t, 1).Nodes[0]
 	e2e.Operate(t, 0, "", "import", snapshot, n.Address)
@@ -103,6 +107,7 @@ func TestRefresh(t *testing.T) {
 }
 
 func TestGeneratedFiles(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	generate := func(what string) string { return e2e.Operate(t, 0, "(?s).+", "generate", what) }
 	file := filepath.Join(t.TempDir(), "nodedb.yaml")
 	for _, text := range []string{generate("config"), strings.ReplaceAll(generate("config"), "\n# ", "\n")} {

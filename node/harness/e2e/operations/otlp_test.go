@@ -13,9 +13,11 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestTraceProbability(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n := e2e.StartCluster(t, 1).Nodes[0]
 	e2e.StockShop(t, n, 1)
 	e2e.Operate(t, 1, "expected a number from 0 to 1", "nodetool", "settraceprobability", "1.5", e2e.HostFlag(n))
@@ -38,6 +40,7 @@ func TestTraceProbability(t *testing.T) {
 }
 
 func TestTracesReachACollector(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	var mu sync.Mutex
 	var got strings.Builder
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

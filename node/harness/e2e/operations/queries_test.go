@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // execPrepared prepares a statement, and runs it so many times at ALL.
@@ -32,6 +33,7 @@ func execPrepared(t *testing.T, n *localcluster.Node, times int, cql string, val
 }
 
 func TestSlowAndRunningQueries(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.NewCluster(t, 2, map[string]string{"slow-query-log-timeout": "1ns"})
 	e2e.Start(t, c, c.Nodes...)
 	n := c.Nodes[0]

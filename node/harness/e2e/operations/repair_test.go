@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // missed starts three nodes that keep no hints, and has the third miss rows of every kind.
@@ -36,6 +37,7 @@ func missed(t *testing.T, flags map[string]string) *localcluster.Cluster {
 
 // A node was down longer than hints reach: --verify says what it lacks and exits 3, --now repairs it, and --verify is content.
 func TestRepairCommand(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := missed(t, map[string]string{"anti-entropy-grace": "1h"})
 	host := c.Nodes[1].Address
@@ -94,6 +96,7 @@ func TestRepairCommand(t *testing.T) {
 
 // Nobody runs anything: a node that was down longer than hints reach is repaired when it is back.
 func TestRepairByItself(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := missed(t, map[string]string{"anti-entropy-grace": "500ms", "anti-entropy-target": "1m"})
 	e2e.Eventually(t, func() string {

@@ -9,11 +9,13 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A node backs up by its settings. That is restored into a cluster with other ranges, as files, and is on all replicas after a kill.
 func TestScheduledBackupRestoredAsFiles(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	place := filepath.Join(t.TempDir(), "nightly backups")
 	from, to := e2e.NewCluster(t, 1, map[string]string{"backup-place": place, "num-tokens": "1"}), e2e.NewCluster(t, 3, map[string]string{"num-tokens": "1"})
 	e2e.Start(t, from, from.Nodes...)

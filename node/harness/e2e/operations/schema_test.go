@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // sameSchema fails unless all nodes have one schema: in their own words, in their peers' words, and in the ids of a keyspace's tables, which it
@@ -38,6 +39,7 @@ func sameSchema(t *testing.T, nodes []*localcluster.Node, keyspace string) []str
 // TestSchemaChangesFromAllNodesAtOnce: one table made by all nodes at the same moment is one table; different tables are all there; every node
 // says the same.
 func TestSchemaChangesFromAllNodesAtOnce(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	const each, races = 20, 5
 	c := e2e.StartCluster(t, 3)
@@ -78,6 +80,7 @@ func TestSchemaChangesFromAllNodesAtOnce(t *testing.T) {
 // TestSchemaChangesWhileANodeIsDown: tables dropped, made anew, truncated and altered meanwhile. When the node is back its schema is current, and
 // at ONE through it no row is seen that the others no longer have, at no moment.
 func TestSchemaChangesWhileANodeIsDown(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 3)
 	one, two, three := c.Nodes[0], c.Nodes[1], c.Nodes[2]
@@ -148,6 +151,7 @@ func TestSchemaChangesWhileANodeIsDown(t *testing.T) {
 // TestSlowNodeIsNamed: a schema change that a node doesn't apply in time is answered with a warning that names it; so is a TRUNCATE while a node is
 // down.
 func TestSlowNodeIsNamed(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 3)
 	client := e2e.Dial(t, c.Nodes[0])

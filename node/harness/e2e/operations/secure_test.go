@@ -21,11 +21,13 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestSecuringAnOpenCluster: three nodes without passwords and TLS get both, one after the other, while a driver writes and reads; then a certificate and a password change. No request of who may ask fails,
 // and nobody else gets in.
 func TestSecuringAnOpenCluster(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 3)
 	dir := e2e.Certificates(t, c)
@@ -191,6 +193,7 @@ func (a *app) stop() {
 
 // Founders all try to make the first administrator. One password is shown, or the others would be void.
 func TestFoundersShowOnePassword(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.NewCluster(t, 3, map[string]string{"authenticator": "PasswordAuthenticator"})
 	for _, n := range c.Nodes {
 		if err := n.Launch(); err != nil {

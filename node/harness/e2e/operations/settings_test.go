@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func setLive(t *testing.T, n *localcluster.Node, settings ...string) {
@@ -20,6 +21,7 @@ func setLive(t *testing.T, n *localcluster.Node, settings ...string) {
 }
 
 func TestSettingsAreSpelled(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
 	for _, v := range []struct {
@@ -61,6 +63,7 @@ func TestSettingsAreSpelled(t *testing.T) {
 }
 
 func TestSettingsTakeEffect(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.NewCluster(t, 2, map[string]string{"read-request-timeout": "1m", "range-request-timeout": "1m", "write-request-timeout": "1m"})
 	e2e.Start(t, c, c.Nodes...)
 	n := c.Nodes[0]

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestBadStartsSayWhatToDo(t *testing.T) {
@@ -95,6 +96,7 @@ func TestFoundersFormOneCluster(t *testing.T) {
 
 // TestAMinorityOfFoundersWaits: one of three waits and names who is missing; with a second the cluster is founded.
 func TestAMinorityOfFoundersWaits(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.NewCluster(t, 3, nil)
 	alone := make(chan error, 1)
 	go func() { alone <- c.Nodes[0].Start(context.Background()) }()
@@ -121,6 +123,7 @@ func TestAMinorityOfFoundersWaits(t *testing.T) {
 
 // TestAJoiningNodeReceivesItsRanges adds a node while writes go on; afterwards everything is there, and the newcomer holds its share.
 func TestAJoiningNodeReceivesItsRanges(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 3)
 	client := e2e.Dial(t, c.Nodes[0])
 	e2e.Exec(t, client, "CREATE KEYSPACE chaos WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}")
@@ -182,6 +185,7 @@ func TestSIGTERMDrains(t *testing.T) {
 
 // TestASilentPortIsNoNode: a status of something else that listens says so.
 func TestASilentPortIsNoNode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	l, err := net.Listen("tcp", loopback.Or("127.45.1.1")+":0")
 	if err != nil {
 		t.Fatal(err)

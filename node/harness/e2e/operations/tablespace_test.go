@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // otherDisk returns an empty directory, on another file system than t.TempDir if the machine has one.
@@ -42,6 +43,7 @@ func filesWith(t *testing.T, dir, text string) (all, with int) {
 // TestTablespaceThroughItsLife follows a table on a second disk through a move, a backup, encryption, a restart without
 // the disk, and the disk's loss. The second node has no such disk.
 func TestTablespaceThroughItsLife(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const secret, rows = "a-secret-in-plain-text", 50
 	c, cold := e2e.NewCluster(t, 2, nil), filepath.Join(otherDisk(t), "cold")
 	a, b := c.Nodes[0], c.Nodes[1]
