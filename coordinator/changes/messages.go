@@ -230,9 +230,9 @@ func (s *Service) answer(r *request) (out *reply, err error) {
 		s.publish(r.Stream, r.Bound)
 	case stepClose:
 		s.Clock.Now() // so that the clock stays above the floor after a restart
-		s.Replica.RaiseFloor(r.Stream, r.Bound)
-		out.Largest = s.Replica.LargestInOutbox(r.Stream)
-		out.Oldest, out.SeenRounds, err = s.Replica.OldestRound(p.table, r.Stream, r.Watermark.Time-1)
+		s.Outbox.RaiseFloor(r.Stream, r.Bound)
+		out.Largest = s.Outbox.Largest(r.Stream)
+		out.Oldest, out.SeenRounds, err = s.Outbox.OldestRound(p.table, r.Stream, r.Watermark.Time-1)
 	case stepRead:
 		err = s.readOutbox(r, out)
 	case stepDelete:
@@ -240,11 +240,11 @@ func (s *Service) answer(r *request) (out *reply, err error) {
 		for i := range ids {
 			ids[i] = row.ReadChangeID(r.IDs[i*row.ChangeIDBytes:])
 		}
-		err = s.Replica.DeleteFromOutbox(r.Stream, ids, r.Bytes)
+		err = s.Outbox.Delete(r.Stream, ids, r.Bytes)
 		s.noteProgress(r.Stream)
 	case stepCopy:
-		out.Floor = max(s.Replica.RaiseFloor(r.Stream, 0), s.lagging(s.Clock.Now()))
-		out.New, err = s.Replica.ReadOutbox(r.Stream, r.Watermark, endOfLog.ID, maxBatchBytes)
+		out.Floor = max(s.Outbox.RaiseFloor(r.Stream, 0), s.lagging(s.Clock.Now()))
+		out.New, err = s.Outbox.Read(r.Stream, r.Watermark, endOfLog.ID, maxBatchBytes)
 	case stepClock:
 		out.Clock = s.Clock.Tentative()
 	default:
@@ -256,10 +256,10 @@ func (s *Service) answer(r *request) (out *reply, err error) {
 
 func (s *Service) readOutbox(r *request, out *reply) (err error) {
 	s.noteVisit(r.Stream, r.Watermark.Time)
-	if out.Old, err = s.Replica.ReadOutbox(r.Stream, row.ChangeID{}, r.Watermark, maxBatchBytes); err != nil {
+	if out.Old, err = s.Outbox.Read(r.Stream, row.ChangeID{}, r.Watermark, maxBatchBytes); err != nil {
 		return err
 	}
-	if out.New, err = s.Replica.ReadOutbox(r.Stream, r.Watermark, EndOf(r.Bound).ID, maxBatchBytes); err != nil {
+	if out.New, err = s.Outbox.Read(r.Stream, r.Watermark, EndOf(r.Bound).ID, maxBatchBytes); err != nil {
 		return err
 	}
 	if len(out.Old.Mutations)+len(out.New.Mutations) == 0 {
@@ -268,7 +268,7 @@ func (s *Service) readOutbox(r *request, out *reply) (err error) {
 		}
 		return nil
 	}
-	return s.Replica.SyncOutbox()
+	return s.Outbox.Sync()
 }
 
 // copyTimeout bounds one page of CopyOutbox.
@@ -303,7 +303,7 @@ func (s *Service) copyStream(ctx context.Context, from *vnodes.Node, stream repl
 			return err
 		}
 		s.Clock.Now() // as for stepClose
-		s.Replica.RaiseFloor(stream, out.Floor)
+		s.Outbox.RaiseFloor(stream, out.Floor)
 		var wanted [][]byte
 		for _, m := range out.New.Mutations {
 			if _, token, _ := row.MutationPlace(m); span.Holds(token, row.MutationKey(m)) {
@@ -312,7 +312,7 @@ func (s *Service) copyStream(ctx context.Context, from *vnodes.Node, stream repl
 			r.Watermark = row.MutationID(m)
 		}
 		if len(wanted) > 0 {
-			err = s.Replica.AdoptOutbox(stream, wanted)
+			err = s.Outbox.Adopt(stream, wanted)
 		}
 		if err != nil || !out.New.Cut {
 			return err

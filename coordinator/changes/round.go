@@ -353,7 +353,7 @@ func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error)
 	if err := p.s.Clock.Trusted(); err != nil {
 		return nil, err
 	}
-	r.extra = roundTime(max(p.largest, p.s.Replica.LargestInOutbox(p.stream)))
+	r.extra = roundTime(max(p.largest, p.s.Outbox.Largest(p.stream)))
 	if p.head == nil {
 		page, err := r.read(ctx, consistency.Serial, noRows, nil)
 		if err != nil {

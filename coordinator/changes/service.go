@@ -42,8 +42,8 @@ const (
 // Options of New.
 type Options struct {
 	*coordinator.Coordinator
-	Rounds  *txn.Coordinator
-	Replica *replica.Replica
+	Rounds *txn.Coordinator
+	Outbox *replica.Outbox
 	// Steady is the time by which data may be removed, in microseconds. It follows no large jump of the clock at once.
 	Steady func() int64
 	// Report records the progress of a table's history in the catalog.
@@ -103,7 +103,7 @@ func New(o Options) *Service {
 	counter("nodedb_changes_written_back_total", "Writes that this node brought to a quorum before it published them.", &s.writtenBack)
 	counter("nodedb_changes_failed_rounds_total", "Attempts to publish a stream of a change log that failed.", &s.failedRounds)
 	o.Metrics.GaugeFunc("nodedb_changes_outbox_bytes", "Size of the writes on this replica that are not in their change log yet.",
-		func() float64 { return float64(o.Replica.OutboxBytes()) })
+		func() float64 { return float64(o.Outbox.Bytes()) })
 	o.Metrics.GaugeFunc("nodedb_changes_outbox_age_seconds", "Age of the oldest write on this replica that is not in its change log yet.",
 		s.outboxAge)
 	o.Transport.Handle(rpc.VerbChanges, s.handle)
@@ -200,7 +200,7 @@ func (s *Service) Run(ctx context.Context) {
 		waiting, pause := false, maxTrimPause
 		for _, t := range view.Logged() {
 			pause = min(pause, s.visitIdleStreams(t, visits))
-			if s.Replica.OutboxFull(t.Log.Storage) && time.Since(warned) > time.Minute {
+			if s.Outbox.Full(t.Log.Storage) && time.Since(warned) > time.Minute {
 				warned = time.Now()
 				s.Logger.Warn("refusing writes, because 1 GiB of them are waiting for the table's change log; "+
 					"restore a quorum of every range, or set cdc = false", "keyspace", t.Keyspace, "table", t.Name)
@@ -210,7 +210,7 @@ func (s *Service) Run(ctx context.Context) {
 			}
 		}
 		var due <-chan time.Time
-		arrived := s.Replica.OutboxSignal()
+		arrived := s.Outbox.Signal()
 		if waiting {
 			pause, arrived = watchPause, nil
 		}
@@ -233,7 +233,7 @@ type visit struct {
 }
 
 func (s *Service) forgetDropped(view *view.View, visits map[row.StorageID]visit) {
-	if err := s.Replica.DropOutboxes(view); err != nil {
+	if err := s.Outbox.DropStale(view); err != nil {
 		s.Logger.Warn("cannot delete the unpublished writes of a dropped change log", "why", err)
 	}
 	s.mu.Lock()
@@ -268,15 +268,15 @@ func (s *Service) visitIdleStreams(t *schema.Table, visits map[row.StorageID]vis
 
 // watch sees to it that what a stream has on this replica gets published. It reports whether there is anything.
 func (s *Service) watch(t *schema.Table, stream replica.Stream) bool {
-	oldest, some, err := s.Replica.OldestInOutbox(stream)
+	oldest, some, err := s.Outbox.Oldest(stream)
 	if err != nil {
 		return false // the store has stopped
 	}
-	stuck, rounds := s.Replica.StreamRounds(t, stream, 2*s.Timeouts().Write)
+	stuck, rounds := s.Outbox.StreamRounds(t, stream, 2*s.Timeouts().Write)
 	if !some {
 		oldest.Time = 0
 	}
-	patience := takeOverAfter + roundTime(s.Replica.LargestInOutbox(stream))
+	patience := takeOverAfter + roundTime(s.Outbox.Largest(stream))
 	var wake, takeOver, end bool
 	s.with(stream, func(st *streamState) {
 		if st.oldest = oldest.Time; !some && !rounds {

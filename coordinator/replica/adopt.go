@@ -186,8 +186,8 @@ func (r *Replica) adopt(name string, both [2][]byte) error {
 		own.acceptor.Accepted = a
 		pairs = append(pairs, own.accepted(name))
 	}
-	r.watchIfVote(name, own)
-	r.noteStored(name, own, 0)
+	r.open.watchIfVote(name, own)
+	r.Outbox.noteStored(name, own, 0)
 	return r.keep(name, own, pairs...)
 }
 

@@ -235,7 +235,7 @@ func (r *Replica) commitAll(view *view.View, steps []bundled, done func(error)) 
 	}
 	done = r.durably(vote, done)
 	r.Store.ApplyWith(wrote, pairs, func(err error) {
-		r.outbox.wrote(pairs)
+		r.Outbox.wrote(pairs)
 		for i := range steps {
 			r.committed(steps[i].name, steps[i].changed, err)
 		}

@@ -37,13 +37,13 @@ type turnID struct {
 // Turns returns the queues of the partitions at which this replica assigns the turns.
 func (r *Replica) Turns() *turnqueue.Queues { return &r.line.Queues }
 
-func (r *Replica) handleLine(in *rpc.Inbound) {
+func (l *line) handle(in *rpc.Inbound) {
 	m, err := message.DecodeLine(in.Body)
 	if err != nil {
 		in.Reply(nil, malformed(err))
 		return
 	}
-	id, l := turnID{in.From.ID, m.ID}, &r.line
+	id := turnID{in.From.ID, m.ID}
 	if m.Leave {
 		l.end(id)
 		in.Reply(nil, nil)

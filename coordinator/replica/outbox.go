@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -44,9 +45,13 @@ func parseOutboxKey(key string) (Stream, row.ChangeID) {
 // noEntry is above every id.
 var noEntry = row.ChangeID{Time: math.MaxInt64}
 
-// outbox is what a replica keeps in memory about its outbox.
-type outbox struct {
-	arrived chan struct{} // an entry or a Paxos round has come
+// Outbox holds the changes that wait for their change log, and the Paxos rounds that may still add some.
+type Outbox struct {
+	store     Store
+	cluster   view.Cluster
+	clock     *clock.HLC
+	loadRound func(name string) (*round, error)
+	arrived   chan struct{} // an entry or a Paxos round has come
 
 	mu      sync.Mutex
 	streams map[Stream]*outboxStream
@@ -65,7 +70,7 @@ type outboxStream struct {
 	counted     bool // bytes includes the entries of earlier processes
 	foundRounds bool // rounds includes those of earlier processes
 
-	// Guarded by outbox.mu.
+	// Guarded by Outbox.mu.
 	added   row.ChangeID // the lowest since the last scan began
 	deleted bool         // entries were deleted since then, so low may be below the first one
 	bytes   int64        // an entry that is written twice counts twice, until the stream is empty
@@ -75,7 +80,7 @@ type outboxStream struct {
 }
 
 // stream returns a stream's part. REQUIRES: o.mu.
-func (o *outbox) stream(s Stream) *outboxStream {
+func (o *Outbox) stream(s Stream) *outboxStream {
 	if part := o.streams[s]; part != nil {
 		return part
 	}
@@ -90,7 +95,7 @@ func (o *outbox) stream(s Stream) *outboxStream {
 }
 
 // with calls f with a stream's part, under o.mu.
-func (o *outbox) with(s Stream, f func(*outboxStream)) *outboxStream {
+func (o *Outbox) with(s Stream, f func(*outboxStream)) *outboxStream {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	part := o.stream(s)
@@ -98,28 +103,28 @@ func (o *outbox) with(s Stream, f func(*outboxStream)) *outboxStream {
 	return part
 }
 
-// count changes the stream's size. REQUIRES: outbox.mu.
+// count changes the stream's size. REQUIRES: Outbox.mu.
 func (s *outboxStream) count(delta int64) {
 	delta = max(delta, -s.bytes)
 	s.bytes += delta
 	s.logBytes.Add(delta)
 }
 
-func (o *outbox) signal() {
+func (o *Outbox) signal() {
 	select {
 	case o.arrived <- struct{}{}:
 	default:
 	}
 }
 
-// OutboxSignal receives after something has come that has to be published.
-func (r *Replica) OutboxSignal() <-chan struct{} { return r.outbox.arrived }
+// Signal receives after something has come that has to be published.
+func (o *Outbox) Signal() <-chan struct{} { return o.arrived }
 
-// OutboxBytes returns the size of all entries.
-func (r *Replica) OutboxBytes() (size int64) {
-	r.outbox.mu.Lock()
-	defer r.outbox.mu.Unlock()
-	for _, n := range r.outbox.bytes {
+// Bytes returns the size of all entries.
+func (o *Outbox) Bytes() (size int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, n := range o.bytes {
 		size += n.Load()
 	}
 	return size
@@ -146,7 +151,7 @@ var errOutboxFull = &rpc.RemoteError{Code: rpc.CodeDiskFull,
 		"start the nodes that are down, or set cdc = false"}
 
 // admit refuses entries for a log that is too far behind.
-func (o *outbox) admit(entries []storage.Pair) (err error) {
+func (o *Outbox) admit(entries []storage.Pair) (err error) {
 	for i := 0; i < len(entries) && err == nil; i++ {
 		if s, _ := parseOutboxKey(entries[i].Key); o.full(s) {
 			err = errOutboxFull
@@ -157,7 +162,7 @@ func (o *outbox) admit(entries []storage.Pair) (err error) {
 
 // wrote notes the outbox's entries among the system entries of a write. It must be called before the write is
 // acknowledged, also after an error.
-func (o *outbox) wrote(pairs []storage.Pair) {
+func (o *Outbox) wrote(pairs []storage.Pair) {
 	locked := false
 	for _, p := range pairs {
 		if len(p.Key) < len(outboxPrefix) || p.Key[:len(outboxPrefix)] != outboxPrefix {
@@ -181,13 +186,13 @@ func (o *outbox) wrote(pairs []storage.Pair) {
 }
 
 // findLowest moves a stream's low to its first entry.
-func (r *Replica) findLowest(s Stream) (*outboxStream, error) {
-	part := r.outbox.with(s, func(*outboxStream) {})
+func (o *Outbox) findLowest(s Stream) (*outboxStream, error) {
+	part := o.with(s, func(*outboxStream) {})
 	part.scanning.Lock()
 	defer part.scanning.Unlock()
 	var before int64
 	moved := !part.counted
-	r.outbox.with(s, func(*outboxStream) {
+	o.with(s, func(*outboxStream) {
 		if part.added.Compare(part.low) < 0 {
 			part.low, moved = part.added, true
 		}
@@ -198,7 +203,7 @@ func (r *Replica) findLowest(s Stream) (*outboxStream, error) {
 		return part, nil
 	}
 	first, size, largest := noEntry, int64(0), 0
-	err := r.Store.ScanSystemRange(s.key(part.low), s.key(noEntry), func(key string, value []byte) bool {
+	err := o.store.ScanSystemRange(s.key(part.low), s.key(noEntry), func(key string, value []byte) bool {
 		largest = max(largest, len(value))
 		if size += int64(len(value)); first == noEntry {
 			_, first = parseOutboxKey(key)
@@ -209,7 +214,7 @@ func (r *Replica) findLowest(s Stream) (*outboxStream, error) {
 		return nil, err
 	}
 	if first == noEntry || !part.counted {
-		r.outbox.with(s, func(*outboxStream) {
+		o.with(s, func(*outboxStream) {
 			if part.count(size - before); part.added == noEntry || largest > part.largest {
 				part.largest = largest
 			}
@@ -219,9 +224,9 @@ func (r *Replica) findLowest(s Stream) (*outboxStream, error) {
 	return part, nil
 }
 
-// OldestInOutbox returns the lowest id among a stream's entries, if it has any.
-func (r *Replica) OldestInOutbox(s Stream) (id row.ChangeID, ok bool, err error) {
-	part, err := r.findLowest(s)
+// Oldest returns the lowest id among a stream's entries, if it has any.
+func (o *Outbox) Oldest(s Stream) (id row.ChangeID, ok bool, err error) {
+	part, err := o.findLowest(s)
 	if err != nil {
 		return id, false, err
 	}
@@ -230,16 +235,16 @@ func (r *Replica) OldestInOutbox(s Stream) (id row.ChangeID, ok bool, err error)
 	return part.low, part.low != noEntry, nil
 }
 
-// LargestInOutbox returns the size of a stream's largest entry, or more.
-func (r *Replica) LargestInOutbox(s Stream) (size int) {
-	r.outbox.with(s, func(part *outboxStream) { size = part.largest })
+// Largest returns the size of a stream's largest entry, or more.
+func (o *Outbox) Largest(s Stream) (size int) {
+	o.with(s, func(part *outboxStream) { size = part.largest })
 	return size
 }
 
-// OutboxFull reports whether the replica refuses writes for a log.
-func (r *Replica) OutboxFull(log row.StorageID) bool { return r.outbox.full(Stream{Log: log}) }
+// Full reports whether the replica refuses writes for a log.
+func (o *Outbox) Full(log row.StorageID) bool { return o.full(Stream{Log: log}) }
 
-func (o *outbox) full(s Stream) bool {
+func (o *Outbox) full(s Stream) bool {
 	return o.with(s, func(*outboxStream) {}).logBytes.Load() > maxOutboxBytes
 }
 
@@ -250,10 +255,10 @@ type OutboxPage struct {
 	Later     bool // there are entries above that id
 }
 
-// ReadOutbox returns the entries whose ids are above after and at most through: about limit bytes, and at least one.
-// They may not be durable yet: see SyncOutbox.
-func (r *Replica) ReadOutbox(s Stream, after, through row.ChangeID, limit int) (page OutboxPage, err error) {
-	from, some, err := r.OldestInOutbox(s)
+// Read returns the entries whose ids are above after and at most through: about limit bytes, and at least one.
+// They may not be durable yet: see Sync.
+func (o *Outbox) Read(s Stream, after, through row.ChangeID, limit int) (page OutboxPage, err error) {
+	from, some, err := o.Oldest(s)
 	if err != nil || !some || from.Compare(through) > 0 {
 		return OutboxPage{Later: some}, err
 	}
@@ -261,7 +266,7 @@ func (r *Replica) ReadOutbox(s Stream, after, through row.ChangeID, limit int) (
 		from = after
 	}
 	var room []byte
-	err = r.Store.ScanSystemRange(s.key(from), s.key(noEntry), func(key string, mutation []byte) bool {
+	err = o.store.ScanSystemRange(s.key(from), s.key(noEntry), func(key string, mutation []byte) bool {
 		switch _, id := parseOutboxKey(key); {
 		case id == after:
 		case id.Compare(through) > 0:
@@ -283,18 +288,18 @@ func (r *Replica) ReadOutbox(s Stream, after, through row.ChangeID, limit int) (
 // outboxChunk is the size of the allocations that the small entries of a page share.
 const outboxChunk = 8 << 10
 
-// SyncOutbox makes what ReadOutbox has returned durable, together with the rows that it wrote.
-func (r *Replica) SyncOutbox() error { return r.Store.Sync() }
+// Sync makes what Read has returned durable, together with the rows that it wrote.
+func (o *Outbox) Sync() error { return o.store.Sync() }
 
-// DeleteFromOutbox deletes entries that are in the log. size is their bytes together.
-func (r *Replica) DeleteFromOutbox(s Stream, ids []row.ChangeID, size int64) error {
+// Delete deletes entries that are in the log. size is their bytes together.
+func (o *Outbox) Delete(s Stream, ids []row.ChangeID, size int64) error {
 	pairs := make([]storage.Pair, len(ids))
 	for i, id := range ids {
 		pairs[i].Key = s.key(id)
 	}
-	err := r.Store.PutSystem(pairs...)
+	err := o.store.PutSystem(pairs...)
 	if err == nil {
-		r.outbox.with(s, func(part *outboxStream) {
+		o.with(s, func(part *outboxStream) {
 			part.count(-size)
 			part.deleted = true
 		})
@@ -302,51 +307,51 @@ func (r *Replica) DeleteFromOutbox(s Stream, ids []row.ChangeID, size int64) err
 	return err
 }
 
-// AdoptOutbox stores entries of another replica, whose range is moving here.
-func (r *Replica) AdoptOutbox(s Stream, mutations [][]byte) error {
+// Adopt stores entries of another replica, whose range is moving here.
+func (o *Outbox) Adopt(s Stream, mutations [][]byte) error {
 	pairs := make([]storage.Pair, len(mutations))
 	for i, m := range mutations {
 		pairs[i] = storage.Pair{Key: s.key(row.MutationID(m)), Value: m}
 	}
-	defer r.outbox.wrote(pairs)
-	return r.Store.PutSystem(pairs...)
+	defer o.wrote(pairs)
+	return o.store.PutSystem(pairs...)
 }
 
-// dropPage bounds the entries that DropOutboxes deletes in one batch.
+// dropPage bounds the entries that DropStale deletes in one batch.
 const dropPage = 4096
 
-// DropOutboxes deletes the entries of the logs that are gone in a view.
-func (r *Replica) DropOutboxes(view *view.View) error {
+// DropStale deletes the entries of the logs that are gone in a view.
+func (o *Outbox) DropStale(view *view.View) error {
 	gone := func(log row.StorageID) bool { return log <= view.Catalog.Highest && view.TableOfLog(log) == nil }
-	r.outbox.mu.Lock()
-	for s := range r.outbox.streams {
+	o.mu.Lock()
+	for s := range o.streams {
 		if gone(s.Log) {
-			delete(r.outbox.streams, s)
-			delete(r.outbox.bytes, s.Log)
+			delete(o.streams, s)
+			delete(o.bytes, s.Log)
 		}
 	}
-	r.outbox.mu.Unlock()
+	o.mu.Unlock()
 	start := Stream{}.key(row.ChangeID{})
 	for _, t := range view.Logged() {
-		if err := r.deleteBetween(start, Stream{Log: t.Log.Storage}.key(row.ChangeID{})); err != nil {
+		if err := o.deleteBetween(start, Stream{Log: t.Log.Storage}.key(row.ChangeID{})); err != nil {
 			return err
 		}
 		start = Stream{Log: t.Log.Storage + 1}.key(row.ChangeID{})
 	}
-	return r.deleteBetween(start, Stream{Log: view.Catalog.Highest + 1}.key(row.ChangeID{}))
+	return o.deleteBetween(start, Stream{Log: view.Catalog.Highest + 1}.key(row.ChangeID{}))
 }
 
-func (r *Replica) deleteBetween(start, end string) error {
+func (o *Outbox) deleteBetween(start, end string) error {
 	for start < end {
 		var pairs []storage.Pair
-		err := r.Store.ScanSystemRange(start, end, func(key string, _ []byte) bool {
+		err := o.store.ScanSystemRange(start, end, func(key string, _ []byte) bool {
 			pairs = append(pairs, storage.Pair{Key: key})
 			return len(pairs) < dropPage
 		})
 		if err != nil || len(pairs) == 0 {
 			return err
 		}
-		if err := r.Store.PutSystem(pairs...); err != nil {
+		if err := o.store.PutSystem(pairs...); err != nil {
 			return err
 		}
 		start = pairs[len(pairs)-1].Key

@@ -27,7 +27,7 @@ func TestAFullOutboxIsTheReasonThatTheClientGets(t *testing.T) {
 		node.setView(view.New(3, vnodes.NewRing(3, members(3)), catalog))
 		c.kill(1, 2)
 		add := func(bytes int64) {
-			node.replica.outbox.with(Stream{Log: c.table.Log.Storage}, func(part *outboxStream) { part.count(bytes) })
+			node.replica.Outbox.with(Stream{Log: c.table.Log.Storage}, func(part *outboxStream) { part.count(bytes) })
 		}
 		add(maxOutboxBytes)
 		if err := node.write(consistency.One, mutation("k", 1, "a", 10)); err != nil {

@@ -28,24 +28,24 @@ type loggedRound struct {
 	since  time.Time    // when oldest last rose
 }
 
-// promiseLogged notes a promise that is about to be given. It returns the floor if the ballot is not above it, else 0.
-func (r *Replica) promiseLogged(view *view.View, name string, m *message.PrepareMessage) (floor int64) {
+// promised notes a promise that is about to be given. It returns the floor if the ballot is not above it, else 0.
+func (o *Outbox) promised(view *view.View, name string, m *message.PrepareMessage) (floor int64) {
 	log := view.LogOf(m.Read.Spec.Storage)
 	if log == nil {
 		return 0
 	}
-	r.outbox.with(Stream{log.Storage, log.StreamOf(m.Read.Spec.Token)}, func(part *outboxStream) {
-		floor = max(part.floor, r.Clock.BeforeStart())
+	o.with(Stream{log.Storage, log.StreamOf(m.Read.Spec.Token)}, func(part *outboxStream) {
+		floor = max(part.floor, o.clock.BeforeStart())
 		if int64(m.Ballot.Time) > floor {
 			floor = 0
 			part.noteRound(name, int64(m.Ballot.Time), m.Ballot)
 		}
 	})
-	r.outbox.signal()
+	o.signal()
 	return floor
 }
 
-// noteRound adds promises on a partition. REQUIRES: outbox.mu.
+// noteRound adds promises on a partition. REQUIRES: Outbox.mu.
 func (s *outboxStream) noteRound(name string, oldest int64, newest paxos.Ballot) {
 	round := s.rounds[name]
 	if round == nil {
@@ -60,10 +60,10 @@ func (s *outboxStream) noteRound(name string, oldest int64, newest paxos.Ballot)
 	}
 }
 
-// endedLogged notes a round that has ended without a proposal. Only memory knows that, and may forget it.
-func (r *Replica) endedLogged(name string, m *row.Mutation, ballot paxos.Ballot) {
-	if log := r.Cluster.View().LogOf(m.Storage); log != nil {
-		r.outbox.with(Stream{log.Storage, log.StreamOf(m.Token)}, func(part *outboxStream) {
+// ended notes a round that has ended without a proposal. Only memory knows that, and may forget it.
+func (o *Outbox) ended(name string, m *row.Mutation, ballot paxos.Ballot) {
+	if log := o.cluster.View().LogOf(m.Storage); log != nil {
+		o.with(Stream{log.Storage, log.StreamOf(m.Token)}, func(part *outboxStream) {
 			if round := part.rounds[name]; round != nil && round.ended.Less(ballot) {
 				if round.ended = ballot; !ballot.Less(round.newest) {
 					delete(part.rounds, name)
@@ -73,15 +73,15 @@ func (r *Replica) endedLogged(name string, m *row.Mutation, ballot paxos.Ballot)
 	}
 }
 
-// committedLogged forgets the rounds that a commit has ended. Its change is in the outbox by now.
-func (r *Replica) committedLogged(name string, committed paxos.Ballot) {
-	view := r.Cluster.View()
+// committed forgets the rounds that a commit has ended. Its change is in the outbox by now.
+func (o *Outbox) committed(name string, committed paxos.Ballot) {
+	view := o.cluster.View()
 	if len(view.Logged()) == 0 {
 		return
 	}
 	id, token, _ := partitionOf(name)
 	if log := view.LogOf(id); log != nil {
-		r.outbox.with(Stream{log.Storage, log.StreamOf(token)}, func(part *outboxStream) {
+		o.with(Stream{log.Storage, log.StreamOf(token)}, func(part *outboxStream) {
 			if round := part.rounds[name]; round != nil && !committed.Less(round.newest) {
 				delete(part.rounds, name)
 			}
@@ -97,21 +97,21 @@ func partitionOf(name string) (id row.StorageID, token vnodes.Token, key []byte)
 }
 
 // noteStored notes the promises in a state that came from the disk or from another node, if they are after a time.
-func (r *Replica) noteStored(name string, s *round, after int64) {
+func (o *Outbox) noteStored(name string, s *round, after int64) {
 	id, token, _ := partitionOf(name)
-	log, promised := r.Cluster.View().LogOf(id), s.acceptor.Promised
+	log, promised := o.cluster.View().LogOf(id), s.acceptor.Promised
 	if log == nil || !s.committed.Less(promised) || int64(promised.Time) <= after {
 		return
 	}
-	r.outbox.with(Stream{log.Storage, log.StreamOf(token)}, func(part *outboxStream) {
+	o.with(Stream{log.Storage, log.StreamOf(token)}, func(part *outboxStream) {
 		part.noteRound(name, int64(s.committed.Time), promised)
 	})
-	r.outbox.signal()
+	o.signal()
 }
 
 // findRounds notes the promises that earlier processes gave after a time, unless that was done.
-func (r *Replica) findRounds(t *schema.Table, s Stream, after int64) error {
-	part := r.outbox.with(s, func(*outboxStream) {})
+func (o *Outbox) findRounds(t *schema.Table, s Stream, after int64) error {
+	part := o.with(s, func(*outboxStream) {})
 	part.scanning.Lock()
 	defer part.scanning.Unlock()
 	if part.foundRounds {
@@ -122,10 +122,10 @@ func (r *Replica) findRounds(t *schema.Table, s Stream, after int64) error {
 	if tokens.End != vnodes.MaxToken {
 		end = tokenName(t.Storage, tokens.End+1)
 	}
-	err := r.Store.ScanSystemRange(tokenName(t.Storage, tokens.Start+1), end, func(name string, value []byte) bool {
+	err := o.store.ScanSystemRange(tokenName(t.Storage, tokens.Start+1), end, func(name string, value []byte) bool {
 		if partition, ok := strings.CutSuffix(name, promisedEntry); ok {
 			if state, err := decodeRound(value, nil); err == nil {
-				r.noteStored(partition, state, after)
+				o.noteStored(partition, state, after)
 			}
 		}
 		return true
@@ -136,8 +136,8 @@ func (r *Replica) findRounds(t *schema.Table, s Stream, after int64) error {
 
 // RaiseFloor makes the replica refuse ballots up to a time in a stream. It returns the floor that it has now.
 // REQUIRES: the clock has given a timestamp above floor, so that it does after a restart.
-func (r *Replica) RaiseFloor(s Stream, floor int64) int64 {
-	r.outbox.with(s, func(part *outboxStream) {
+func (o *Outbox) RaiseFloor(s Stream, floor int64) int64 {
+	o.with(s, func(part *outboxStream) {
 		part.floor = max(part.floor, floor)
 		floor = part.floor
 	})
@@ -147,20 +147,20 @@ func (r *Replica) RaiseFloor(s Stream, floor int64) int64 {
 // OldestRound returns the lowest time that a change of the stream can get from a round that this replica has promised,
 // or math.MaxInt64. Rounds up to the stream's watermark have ended elsewhere. seen reports whether there were any
 // rounds since the last call.
-func (r *Replica) OldestRound(t *schema.Table, s Stream, watermark int64) (oldest int64, seen bool, err error) {
-	if err := r.findRounds(t, s, watermark); err != nil {
+func (o *Outbox) OldestRound(t *schema.Table, s Stream, watermark int64) (oldest int64, seen bool, err error) {
+	if err := o.findRounds(t, s, watermark); err != nil {
 		return 0, false, err
 	}
 	var names []string
-	r.outbox.with(s, func(part *outboxStream) { names = slices.Collect(maps.Keys(part.rounds)) })
+	o.with(s, func(part *outboxStream) { names = slices.Collect(maps.Keys(part.rounds)) })
 	oldest = math.MaxInt64
 	for _, name := range names {
-		state, err := r.loadRound(name)
+		state, err := o.loadRound(name)
 		if err != nil {
 			return 0, false, err
 		}
 		id, _, _ := partitionOf(name)
-		r.outbox.with(s, func(part *outboxStream) {
+		o.with(s, func(part *outboxStream) {
 			round, ended := part.rounds[name], state.committed
 			if round != nil && ended.Less(round.ended) {
 				ended = round.ended
@@ -188,8 +188,8 @@ type StuckRound struct {
 
 // StreamRounds reports whether a stream has rounds that a publisher has not seen ended. It returns up to pastPage
 // partitions of the table whose rounds have not advanced for a while, and starts their wait again.
-func (r *Replica) StreamRounds(t *schema.Table, s Stream, patience time.Duration) (stuck []StuckRound, some bool) {
-	r.outbox.with(s, func(part *outboxStream) {
+func (o *Outbox) StreamRounds(t *schema.Table, s Stream, patience time.Duration) (stuck []StuckRound, some bool) {
+	o.with(s, func(part *outboxStream) {
 		some = len(part.rounds) > 0
 		var names []string
 		for name, round := range part.rounds {

@@ -88,7 +88,7 @@ type Replica struct {
 	known   known     // of these rounds
 	open    openVotes // of transactions
 	line    line      // of coordinators at partitions
-	outbox  outbox
+	Outbox  Outbox
 	leases  leases
 	seals   seals
 	hinted  atomic.Int64 // when hints last came, ns
@@ -110,9 +110,11 @@ func New(o Options) *Replica {
 	}
 	r := &Replica{Options: o, writer: newWriter(o.Store, o.Cork)}
 	r.shards.Store(o.Incarnation)
-	r.open.init()
-	r.outbox.arrived = make(chan struct{}, 1)
-	r.writer.wrote = r.outbox.wrote
+	r.open.init(o.Self, o.Cluster)
+	r.Outbox = Outbox{
+		store: o.Store, cluster: o.Cluster, clock: o.Clock, loadRound: r.loadRound, arrived: make(chan struct{}, 1),
+	}
+	r.writer.wrote = r.Outbox.wrote
 	r.leases.r, r.writer.leasing = r, o.Leasing
 	if o.QueuedBytes > 0 {
 		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)
@@ -137,7 +139,7 @@ func (r *Replica) Register(t rpc.Transport) {
 	t.Handle(rpc.VerbPaxosPrepare, r.handlePrepare)
 	t.Handle(rpc.VerbPaxosAccept, r.handleAccept)
 	t.Handle(rpc.VerbPaxosCommit, r.handleCommit)
-	t.Handle(rpc.VerbLine, r.handleLine)
+	t.Handle(rpc.VerbLine, r.line.handle)
 	t.Handle(rpc.VerbRounds, r.handleRounds)
 	t.Handle(rpc.VerbCount, r.handleCount)
 	t.Handle(rpc.VerbPastRounds, r.handlePastRounds)
@@ -333,7 +335,7 @@ func (r *Replica) apply(m *message.WriteMessage, ms []row.Mutation, done func(er
 	ms = above(view, ms, func(h row.Horizon, admitted uint64) int64 { return floorOf(m, h, admitted) })
 	q := queued{ms: ms, admitted: admitted, m: m, done: done}
 	q.outbox = appendOutbox(nil, view, ms)
-	if err := r.outbox.admit(q.outbox); err != nil {
+	if err := r.Outbox.admit(q.outbox); err != nil {
 		q.end(err)
 		return
 	}

@@ -243,7 +243,7 @@ func (r *Replica) promise(view *view.View, name string, m *message.PrepareMessag
 		return nil, nil, err
 	}
 	if s.acceptor.Promised.Less(m.Ballot) {
-		if floor := r.promiseLogged(view, name, m); floor != 0 {
+		if floor := r.Outbox.promised(view, name, m); floor != 0 {
 			s.acceptor.Promised = paxos.Ballot{Time: uint64(floor + 1)}
 		}
 	}
@@ -341,8 +341,8 @@ func (r *Replica) consider(view *view.View, admitted *view.Admitted, name string
 		return reply, nil, nil, err
 	}
 	if v == nil {
-		r.watchIfLone(view, name, id, s)
-	} else if !r.watchVote(name, v, len(m.Value), v.ID == m.Ballot) {
+		r.open.watchIfLone(view, name, id, s)
+	} else if !r.open.watch(name, v, len(m.Value), v.ID == m.Ballot) {
 		return &message.AcceptReply{Promised: before}, nil, nil, nil
 	}
 	if pairs = []storage.Pair{s.accepted(name)}; promised != before {
@@ -361,7 +361,7 @@ func (r *Replica) Commit(m *message.ProposalMessage, done func(error)) {
 	name := roundName(mutation.Storage, int64(mutation.Token), mutation.Key)
 	if p.Origin == (paxos.Ballot{}) {
 		r.known.noteEnded(name, m.Ballot)
-		r.endedLogged(name, &mutation, m.Ballot)
+		r.Outbox.ended(name, &mutation, m.Ballot)
 		done(nil)
 		return
 	}
@@ -378,7 +378,7 @@ func (r *Replica) Commit(m *message.ProposalMessage, done func(error)) {
 			return
 		}
 		r.Store.ApplyWith(w.rows, w.pairs, func(err error) {
-			r.outbox.wrote(w.pairs)
+			r.Outbox.wrote(w.pairs)
 			r.committed(name, w.changed, err)
 			answer(err)
 		})
@@ -424,7 +424,7 @@ func (r *Replica) committed(name string, s *round, err error) {
 	if r.known.wrote(name, s, err); err != nil {
 		return
 	}
-	if r.committedLogged(name, s.committed); !s.open() {
+	if r.Outbox.committed(name, s.committed); !s.open() {
 		r.open.forget(name)
 	}
 }

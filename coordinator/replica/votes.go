@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -37,6 +38,9 @@ const (
 // openVotes are the votes that this replica has accepted and not seen committed or replaced. A write to one partition
 // of a transactional table counts as a vote too (message.Vote.Lone).
 type openVotes struct {
+	self    vnodes.HostID
+	cluster view.Cluster
+
 	count atomic.Int64  // of byName, which lightweight transactions check without the lock
 	wake  chan struct{} // count is no longer 0
 
@@ -52,7 +56,8 @@ type openVote struct {
 	due    time.Time
 }
 
-func (o *openVotes) init() {
+func (o *openVotes) init(self vnodes.HostID, cluster view.Cluster) {
+	o.self, o.cluster = self, cluster
 	o.wake = make(chan struct{}, 1)
 	o.byName, o.recovering, o.closed = map[string]openVote{}, map[paxos.Ballot]bool{}, map[row.StorageID]time.Time{}
 }
@@ -60,17 +65,16 @@ func (o *openVotes) init() {
 // OpenVotes is the number of partitions at which this replica waits for a transaction to end.
 func (r *Replica) OpenVotes() int64 { return r.open.count.Load() }
 
-func (r *Replica) voteDue(id paxos.Ballot, weight int) time.Time {
+func (o *openVotes) deadline(id paxos.Ballot, weight int) time.Time {
 	age := voteAge + time.Duration(weight)*message.GracePerWeight
-	return time.Now().Add(age + time.Duration(xxhash.Sum64(id.Append(r.Self[:]))%uint64(voteSpread)))
+	return time.Now().Add(age + time.Duration(xxhash.Sum64(id.Append(o.self[:]))%uint64(voteSpread)))
 }
 
-// watchVote starts watching the vote in a proposal of some size. It refuses a first proposal that names a closed table.
-func (r *Replica) watchVote(name string, v *message.Vote, size int, first bool) bool {
+// watch starts watching the vote in a proposal of some size. It refuses a first proposal that names a closed table.
+func (o *openVotes) watch(name string, v *message.Vote, size int, first bool) bool {
 	if !v.Lone {
 		v, _ = message.DecodeVote(v.Append(nil)) // a copy that doesn't keep the mutation in memory
 	}
-	o := &r.open
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if first && len(o.closed) > 0 {
@@ -81,7 +85,7 @@ func (r *Replica) watchVote(name string, v *message.Vote, size int, first bool) 
 		}
 	}
 	weight := v.Weight(size)
-	o.byName[name] = openVote{v, weight, r.voteDue(v.ID, weight)}
+	o.byName[name] = openVote{v, weight, o.deadline(v.ID, weight)}
 	if o.count.Swap(int64(len(o.byName))) == 0 {
 		select {
 		case o.wake <- struct{}{}:
@@ -103,34 +107,34 @@ func (o *openVotes) forget(name string) {
 }
 
 // watchIfVote watches a partition whose state came from the disk or from another node. REQUIRES: its turn.
-func (r *Replica) watchIfVote(name string, s *round) {
+func (o *openVotes) watchIfVote(name string, s *round) {
 	if s.open() {
 		switch p, m, err := message.DecodeProposal(s.acceptor.Accepted.Value); {
 		case err != nil:
 		case p.Vote != nil:
-			r.watchVote(name, p.Vote, len(s.acceptor.Accepted.Value), false)
+			o.watch(name, p.Vote, len(s.acceptor.Accepted.Value), false)
 			return
 		default:
-			r.watchIfLone(r.Cluster.View(), name, m.Storage, s)
+			o.watchIfLone(o.cluster.View(), name, m.Storage, s)
 			return
 		}
 	}
-	r.open.forget(name)
+	o.forget(name)
 }
 
 // watchIfLone watches a proposal without a vote if it writes a transactional table. After a timeout, such a write would
 // otherwise stay invisible until the partition's next round, and take effect then. REQUIRES: its turn.
-func (r *Replica) watchIfLone(view *view.View, name string, id row.StorageID, s *round) {
+func (o *openVotes) watchIfLone(view *view.View, name string, id row.StorageID, s *round) {
 	if t, ok := view.Catalog.TableByStorage(id); ok && t.Transactional() && s.open() {
 		value := s.acceptor.Accepted.Value
 		if p, m, err := message.DecodeProposal(value); err == nil && message.WritesSomething(&m) {
 			at := message.Participant{Storage: id, Token: m.Token, Key: slices.Clone(m.Key)}
 			v := &message.Vote{ID: p.Origin, Epoch: view.Epoch, Participants: []message.Participant{at}, Lone: true}
-			r.watchVote(name, v, len(value), false)
+			o.watch(name, v, len(value), false)
 			return
 		}
 	}
-	r.open.forget(name)
+	o.forget(name)
 }
 
 // OpenVotesOf returns the ids of the open votes on the partitions of some tables.
@@ -189,7 +193,7 @@ func (r *Replica) FindVotes(ctx context.Context, id row.StorageID) error {
 		r.take(name, turn{refuse: func(err error) { loaded <- err }, run: func(end func()) {
 			s, err := r.loadRound(name)
 			if err == nil {
-				r.watchIfVote(name, s)
+				r.open.watchIfVote(name, s)
 			}
 			end()
 			loaded <- err
@@ -254,7 +258,7 @@ func (r *Replica) recovered(id paxos.Ballot, err error) {
 		if v.vote.ID == id && err == nil {
 			delete(o.byName, name)
 		} else if v.vote.ID == id {
-			o.byName[name] = openVote{v.vote, v.weight, r.voteDue(id, v.weight)}
+			o.byName[name] = openVote{v.vote, v.weight, r.open.deadline(id, v.weight)}
 		}
 	}
 	o.count.Store(int64(len(o.byName)))
