@@ -3,7 +3,6 @@ package storage
 import (
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
@@ -278,7 +277,7 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	w.heads.noteChanges()
 	hot := e.afterVisible(w)
 	if w.batch != nil {
-		e.syncing <- pendingSync{w, done} // w, done, and leave are the sync waiter's now
+		e.syncer.syncing <- pendingSync{w, done} // w, done, and leave are the sync waiter's now
 		e.order.RUnlock()
 		e.collapseAll(hot)
 		return
@@ -301,7 +300,7 @@ func (e *Engine) afterVisible(w *write) (hot []hotKey) {
 		e.blobs.leftGarbage(id)
 	}
 	if w.batch != nil {
-		e.unsynced.Store(true)
+		e.syncer.unsynced.Store(true)
 	}
 	// Only now: a write that relies on the flag comes later in the log, so that no crash keeps it and loses the flag.
 	for _, t := range w.headers {
@@ -323,7 +322,7 @@ func (e *Engine) collapseAll(hot []hotKey) {
 		if hot[i].step == collapseSmall {
 			e.collapse(&hot[i])
 		} else {
-			e.enqueueLarge(&hot[i])
+			e.collapser.enqueue(&hot[i])
 		}
 	}
 	e.leave()
@@ -366,55 +365,6 @@ func (e *engineCore) verdict(err error) error {
 	return nil
 }
 
-// waitForSyncs is the one sync waiter. Pebble's log writer syncs while it waits, whatever arrived meanwhile in one go.
-func (e *Engine) waitForSyncs() {
-	for p := range e.syncing {
-		if p.write == nil {
-			p.done(nil)
-			e.leave()
-			continue
-		}
-		err := p.write.batch.SyncWait()
-		if f := e.failed.Load(); f != nil {
-			err = *f // guardFS told Pebble that all is well
-		}
-		if err != nil {
-			err = e.verdict(err)
-		} else {
-			e.rows.followDurable(p.write)
-			err = p.write.batch.Close()
-			e.doubt.end(p.write.slots)
-		}
-		if err == nil {
-			err = beforeAck.Hit()
-		}
-		p.done(err)
-		p.write.release()
-		e.witnessSync()
-		e.leave()
-	}
-}
-
 func syncFailed(dir string, err error) error {
 	return fmt.Errorf("%w: sync the log in %s: %w", ErrFailStop, dir, err)
-}
-
-// syncPeriodically bounds what a power loss can take in SyncPeriodic.
-func (e *Engine) syncPeriodically(period time.Duration) {
-	ticker := time.NewTicker(period)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-e.stop:
-			return
-		case <-ticker.C:
-		}
-		if e.unsynced.Swap(false) && e.failed.Load() == nil {
-			if err := e.db.LogData(nil, pebble.Sync); err != nil {
-				e.fail(syncFailed(e.dir, err))
-			}
-			e.syncLog()
-			e.witnessSync()
-		}
-	}
 }

@@ -38,7 +38,7 @@ type engineCore struct {
 	log       atomic.Pointer[logState] // the newest log
 
 	counts counters
-	order  sync.RWMutex // shared from before a write is visible until it is in Engine.syncing
+	order  sync.RWMutex // shared from before a write is visible until it is in syncer.syncing
 
 	stop       chan struct{}  // ends all goroutines, those of the parts too
 	background sync.WaitGroup // the goroutines that belong to no part

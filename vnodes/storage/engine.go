@@ -115,25 +115,25 @@ type Engine struct {
 	blobs       blobs
 	mover       mover
 	compression compression
+	syncer      syncer
+	collapser   collapser
+	ramp        memTableRamp
+	dropper     dropper
 
 	cacheRoom cacheRoom
 	direct    *direct.Reader
 
-	witnessed atomic.Int64 // what the last witness said (logtail.go)
-	manifest  manifestWitness
+	manifest manifestWitness
 
-	syncing  chan pendingSync // writes that are visible, in commit order
-	unsynced atomic.Bool      // SyncPeriodic: something was written since the last sync
+	mu engineState
+}
 
-	drop    chan struct{} // asks the dropper to look, capacity 1
-	rotated chan struct{} // there is a new memtable, capacity 1
-
-	mu struct {
-		sync.Mutex
-		snapshots map[*Snapshot]struct{}
-		headers   map[row.StorageID]bool         // which tables have a header entry in the engine's own space
-		rowSizes  map[row.StorageID]*sizeBuckets // of the tables that had large rows when the engine opened
-	}
+// engineState is what the engine changes under Engine.mu.
+type engineState struct {
+	sync.Mutex
+	snapshots map[*Snapshot]struct{}
+	headers   map[row.StorageID]bool         // which tables have a header entry in the engine's own space
+	rowSizes  map[row.StorageID]*sizeBuckets // of the tables that had large rows when the engine opened
 }
 
 // Open opens or creates the store and locks the directory.
@@ -144,9 +144,6 @@ func Open(o Options) (*Engine, error) {
 			dir: o.Dir, logger: o.Logger, fatal: o.Fatal, mode: o.Sync,
 			drained: make(chan struct{}), stop: make(chan struct{}),
 		},
-		syncing: make(chan pendingSync, maxInFlight),
-		drop:    make(chan struct{}, 1),
-		rotated: make(chan struct{}, 1),
 	}
 	e.active.Store(1)
 	e.slow.start(o.Logger)
@@ -155,13 +152,20 @@ func Open(o Options) (*Engine, error) {
 	e.tables.Store(&tableSet{})
 	e.mu.snapshots = make(map[*Snapshot]struct{})
 	e.doubt.wake = make(chan struct{}, 1)
-	e.hot.large.queue = make(chan hotKey, maxLarge)
 	e.pace.look = make(chan struct{}, 1)
 	core := &e.engineCore
+	e.leasing.engineCore = core
+	e.syncer = syncer{part: part{engineCore: core}, rows: e.rows, syncing: make(chan pendingSync, maxInFlight)}
+	e.collapser = collapser{part: part{engineCore: core}, queue: make(chan hotKey, maxLarge)}
+	e.ramp = memTableRamp{part: part{engineCore: core}, rotated: make(chan struct{}, 1)}
+	e.dropper = dropper{
+		part: part{engineCore: core}, mu: &e.mu, seals: &e.seals, indexes: &e.indexes, series: &e.series,
+		drop: make(chan struct{}, 1),
+	}
 	e.indexes.init(core, e, &e.vectors)
 	e.vectors.init(core, e, e.indexes.sweepSoon)
 	e.seals.init(core)
-	e.series.init(core, &e.seals, e.freeSpan, o.HeadBytes)
+	e.series.init(core, &e.seals, e.dropper.freeSpan, o.HeadBytes)
 	e.blobs.init(core)
 	e.mover.init(core, e.touch)
 	e.compression.init(core, e.touch)
@@ -179,14 +183,14 @@ func Open(o Options) (*Engine, error) {
 	if !o.Still && !o.scrubbing {
 		e.mover.start()
 	}
-	e.background.Go(e.waitForSyncs)
-	e.background.Go(e.settleDoubts)
-	e.background.Go(e.dropTables)
+	e.background.Go(e.syncer.waitForSyncs)
+	e.background.Go(e.syncer.settleDoubts)
+	e.background.Go(e.dropper.dropTables)
 	e.compression.start()
 	e.indexes.start()
 	e.vectors.start()
-	e.background.Go(e.collapseLargeKeys)
-	e.background.Go(e.flushRamp)
+	e.background.Go(e.collapser.run)
+	e.background.Go(e.ramp.run)
 	e.background.Go(e.watchPace)
 	e.seals.start()
 	if !o.Still && !o.scrubbing {
@@ -195,7 +199,7 @@ func Open(o Options) (*Engine, error) {
 	}
 	e.pace.changed() // an earlier process may have left a deep L0
 	if o.Sync == SyncPeriodic {
-		e.background.Go(func() { e.syncPeriodically(o.SyncPeriod) })
+		e.background.Go(func() { e.syncer.syncPeriodically(o.SyncPeriod) })
 	}
 	return e, nil
 }
@@ -276,7 +280,7 @@ func (e *Engine) Close() error {
 	}
 	e.leave()
 	<-e.drained
-	close(e.syncing)
+	close(e.syncer.syncing)
 	close(e.stop)
 	e.mover.wait()
 	e.compression.wait()

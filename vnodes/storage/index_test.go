@@ -83,7 +83,7 @@ func (s *indexTwin) change(t *rapid.T) {
 		}
 	}
 	failRapid(t, setIndexes(s.e, s.indexes...))
-	failRapid(t, s.e.dropAbsent())
+	failRapid(t, s.e.dropper.dropAbsent())
 }
 
 func (s *indexTwin) reopen(t *rapid.T) {

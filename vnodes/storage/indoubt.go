@@ -5,8 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -170,50 +168,6 @@ func (d *inDoubt) take() (waiting []chan struct{}) {
 	defer d.mu.Unlock()
 	waiting, d.mu.waiting = d.mu.waiting, nil
 	return waiting
-}
-
-// settleDoubts syncs the log for the reads that wait, and sees to it that flushes become published. A sync that fails has stopped the engine, and they see that.
-func (e *Engine) settleDoubts() {
-	for {
-		select {
-		case <-e.stop:
-			return
-		case <-e.doubt.wake:
-		}
-		begun := e.doubt.flushes.Load() // before the entry, which is published behind all that these flushes hold
-		waiting := e.doubt.take()
-		if len(waiting) > 0 {
-			e.settle(begun, pebble.Sync)
-			e.awaitEnds()
-		} else if begun != e.doubt.published.Load() && !e.space.full.Load() {
-			e.settle(begun, pebble.NoSync)
-		}
-		for _, done := range waiting {
-			close(done)
-		}
-	}
-}
-
-// settle writes an empty entry to the log.
-func (e *Engine) settle(begun uint64, o *pebble.WriteOptions) {
-	switch err := e.db.LogData(nil, o); {
-	case err == nil:
-		e.doubt.published.Store(begun)
-	case e.failed.Load() == nil:
-		e.fail(syncFailed(e.dir, err))
-	}
-}
-
-// awaitEnds returns once all writes that are visible now have ended.
-func (e *Engine) awaitEnds() {
-	if !e.hold() {
-		return // all have, and whoever waits has left
-	}
-	passed := make(chan struct{})
-	e.order.Lock() // those that are visible are in the queue now
-	e.syncing <- pendingSync{done: func(error) { close(passed) }}
-	e.order.Unlock()
-	<-passed
 }
 
 // durable returns once what a page shows survives a power loss, or in SyncPeriodic the end of the process. Memory tables and a snapshot's older state promise nothing less: their

@@ -237,7 +237,7 @@ func (e *Engine) ingest(id row.StorageID, paths []string) error {
 	e.doubt.beginAll() // the row cache can't follow
 	defer e.doubt.endAll()
 	defer e.blobs.flush.hurry()()
-	e.revokeTable(id)
+	e.leasing.revokeTable(id)
 	defer e.hot.lockAll()() // who has read a key to put it as one value would cover the file's operand; a drop would miss it
 	e.hot.large.rewrites++
 	e.order.RLock() // the build of an index that comes from here on waits, and finds these rows

@@ -25,7 +25,6 @@ const maxLarge = 64
 
 // largeKeys is what writers and that goroutine share.
 type largeKeys struct {
-	queue     chan hotKey
 	following atomic.Pointer[following] // nil: none is under way
 	rewrites  uint64                    // ranges deleted; changed with all stripes held, read with one
 }
@@ -66,45 +65,51 @@ func (f *following) take() [][]byte {
 	return operands
 }
 
-// enqueueLarge has a key looked at. The engine stays open for it.
-func (e *Engine) enqueueLarge(k *hotKey) {
-	e.active.Add(1) // the caller is inside
+// collapser is the part that collapses large hot rows, behind the writes.
+type collapser struct {
+	part
+	queue chan hotKey
+}
+
+// enqueue has a key looked at. The engine stays open for it.
+func (c *collapser) enqueue(k *hotKey) {
+	c.active.Add(1) // the caller is inside
 	select {
-	case e.hot.large.queue <- *k:
+	case c.queue <- *k:
 	default:
-		e.leave()
+		c.leave()
 	}
 }
 
-// collapseLargeKeys is the goroutine.
-func (e *Engine) collapseLargeKeys() {
+// run is the goroutine.
+func (c *collapser) run() {
 	for {
 		select {
-		case <-e.stop:
+		case <-c.stop:
 			return
-		case k := <-e.hot.large.queue:
-			if !e.closing.Load() && e.failed.Load() == nil {
-				if err := e.lookAtLarge(&k); err != nil && e.failed.Load() == nil {
-					e.logger.Error("storage: cannot merge the pending updates of a hot key", "err", err)
+		case k := <-c.queue:
+			if !c.closing.Load() && c.failed.Load() == nil {
+				if err := c.look(&k); err != nil && c.failed.Load() == nil {
+					c.logger.Error("storage: cannot merge the pending updates of a hot key", "err", err)
 				}
 			}
-			e.leave()
+			c.leave()
 		}
 	}
 }
 
-// lookAtLarge learns a key's size, and collapses it if that is due.
-func (e *Engine) lookAtLarge(k *hotKey) error {
+// look learns a key's size, and collapses it if that is due.
+func (c *collapser) look(k *hotKey) error {
 	f := &following{key: k.key, stripe: k.hash % stripeCount}
 	if k.step == collapseLarge {
-		e.hot.large.following.Store(f)
-		defer e.hot.large.following.Store(nil)
+		c.hot.large.following.Store(f)
+		defer c.hot.large.following.Store(nil)
 	}
-	stripe := &e.hot.stripes[f.stripe]
+	stripe := &c.hot.stripes[f.stripe]
 	stripe.Lock()
-	rewrites := e.hot.large.rewrites
+	rewrites := c.hot.large.rewrites
 	stripe.Unlock()
-	b, err := e.readLarge(k)
+	b, err := c.read(k)
 	if b == nil || err != nil {
 		return err
 	}
@@ -117,7 +122,7 @@ func (e *Engine) lookAtLarge(k *hotKey) error {
 	}
 	stripe.Lock()
 	defer stripe.Unlock()
-	if e.hot.large.rewrites != rewrites {
+	if c.hot.large.rewrites != rewrites {
 		return b.Close()
 	}
 	for _, operand := range append(f.take(), early) {
@@ -125,36 +130,36 @@ func (e *Engine) lookAtLarge(k *hotKey) error {
 			_ = b.Merge(k.key, operand, nil) // fails only for indexed batches
 		}
 	}
-	return e.putCollapsed(k, b)
+	return c.putCollapsed(k, b)
 }
 
-// readLarge gives a batch that puts what lies under a key as one value; nil: nothing does any more.
-func (e *Engine) readLarge(k *hotKey) (*pebble.Batch, error) {
+// read gives a batch that puts what lies under a key as one value; nil: nothing does any more.
+func (c *collapser) read(k *hotKey) (*pebble.Batch, error) {
 	var b *pebble.Batch
 	for {
-		before := e.doubt.glance(&e.doubt.slots[k.slot].word)
-		value, closer, err := e.db.Get(k.key)
+		before := c.doubt.glance(&c.doubt.slots[k.slot].word)
+		value, closer, err := c.db.Get(k.key)
 		switch {
 		case errors.Is(err, pebble.ErrNotFound):
 			err = nil
 		case err != nil:
-			return nil, e.readError(fmt.Sprintf("read the hot key %v", keyFormatter(k.key)), err)
+			return nil, c.readError(fmt.Sprintf("read the hot key %v", keyFormatter(k.key)), err)
 		default:
-			b = e.db.NewBatch()
+			b = c.db.NewBatch()
 			if k.step == collapseLarge {
 				_ = b.Set(k.key, value, nil) // fails only for indexed batches
 			}
 			err = closer.Close()
 		}
-		if err == nil && before.sawAll(&e.doubt) {
-			e.hot.learn(k.hash, len(value))
-			e.hot.full.learn(k.hash, len(value))
+		if err == nil && before.sawAll(&c.doubt) {
+			c.hot.learn(k.hash, len(value))
+			c.hot.full.learn(k.hash, len(value))
 			return b, nil
 		}
 		if b != nil {
 			err, b = errors.Join(err, b.Close()), nil
 		}
-		if err = errors.Join(err, e.awaitPublished(context.Background())); err != nil { // a flush may have hidden what is there (published.go)
+		if err = errors.Join(err, c.awaitPublished(context.Background())); err != nil { // a flush may have hidden what is there (published.go)
 			return nil, err
 		}
 	}

@@ -28,8 +28,9 @@ type Leases interface {
 	RevokeTable(id row.StorageID) (release func())
 }
 
-// leasing is the engine's state for Leases.
+// leasing is the part that keeps Leases.
 type leasing struct {
+	part
 	leases   atomic.Pointer[Leases] // nil while there are none
 	deferred atomic.Int32
 }
@@ -77,9 +78,9 @@ func (e *Engine) commitLater(leases Leases, w *write, ms []row.Mutation, done fu
 
 // revokeDropped ends the leases on the tables that are not kept. TRUNCATE gives a table a new storage id, and a holder
 // that has not heard of it must not serve the old rows once this replica answers for the new id.
-func (e *Engine) revokeDropped(kept map[row.StorageID]TableKind) {
+func (l *leasing) revokeDropped(kept map[row.StorageID]TableKind) {
 	var dropped []row.StorageID
-	for id, t := range e.tables.Load().kinds {
+	for id, t := range l.tables.Load().kinds {
 		if _, ok := kept[id]; !ok {
 			t.dropping.Store(true) // for all tables before the first wait, so that their leases run out together
 			dropped = append(dropped, id)
@@ -87,13 +88,13 @@ func (e *Engine) revokeDropped(kept map[row.StorageID]TableKind) {
 	}
 	slices.Sort(dropped)
 	for _, id := range dropped {
-		e.revokeTable(id)
+		l.revokeTable(id)
 	}
 }
 
 // revokeTable ends the leases on a table. REQUIRES: Unchanging is false for it, so that no new ones are granted.
-func (e *Engine) revokeTable(id row.StorageID) {
-	if leases := e.leasing.leases.Load(); leases != nil {
+func (l *leasing) revokeTable(id row.StorageID) {
+	if leases := l.leases.Load(); leases != nil {
 		release := (*leases).RevokeTable(id)
 		release()
 	}

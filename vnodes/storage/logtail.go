@@ -72,18 +72,18 @@ func furthestWitness(b []byte, number uint64) (synced int64) {
 // witnessSync writes a witness if the log has been synced further since the last one. It is not synced itself. Called
 // by the sync waiter and by others that waited for a sync; one witness a sync is enough, so a lost race only costs one
 // more.
-func (e *Engine) witnessSync() {
-	state := e.log.Load()
-	if state == nil || e.failed.Load() != nil {
+func (s *syncer) witnessSync() {
+	state := s.log.Load()
+	if state == nil || s.failed.Load() != nil {
 		return
 	}
 	synced := state.synced.Load()
-	if e.witnessed.Swap(synced) == synced {
+	if s.witnessed.Swap(synced) == synced {
 		return
 	}
 	var buf [witnessBytes]byte
-	if err := e.db.LogData(appendWitness(buf[:0], state.number, synced), pebble.NoSync); err != nil {
-		e.logger.Warn("storage: cannot record the synced position in the commit log", "err", err)
+	if err := s.db.LogData(appendWitness(buf[:0], state.number, synced), pebble.NoSync); err != nil {
+		s.logger.Warn("storage: cannot record the synced position in the commit log", "err", err)
 	}
 }
 

@@ -150,7 +150,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 				e.logger.Error("storage: background work failed and will be retried", "err", err, "dir", e.dir)
 			}
 		},
-		WALCreated: func(pebble.WALCreateInfo) { e.logCreated() },
+		WALCreated: func(pebble.WALCreateInfo) { e.ramp.logCreated() },
 		FlushBegin: func(pebble.FlushInfo) {
 			e.doubt.flushBegins()
 			e.blobs.flush.begin()

@@ -3,25 +3,31 @@ package storage
 // rampMemTables is how many memtables may wait for a flush beside the one that is written to.
 const rampMemTables = 3
 
-// flushRamp flushes the small memtables that Pebble begins with. Its first has 256 KiB and each next one twice as much, and it flushes none before they have
+// memTableRamp is the part that flushes Pebble's first, small memtables early.
+type memTableRamp struct {
+	part
+	rotated chan struct{} // there is a new memtable, capacity 1
+}
+
+// run flushes the small memtables that Pebble begins with. Its first has 256 KiB and each next one twice as much, and it flushes none before they have
 // half of memTableBytes together: up to seven lie in memory then, and a row of merge operands is looked for in all of them, which costs more than anything else in
 // its read. So when a fourth is full they are flushed, and again with each next one, until memtables are large.
-func (e *Engine) flushRamp() {
+func (r *memTableRamp) run() {
 	for {
 		select {
-		case <-e.stop:
+		case <-r.stop:
 			return
-		case <-e.rotated:
+		case <-r.rotated:
 		}
-		if e.failed.Load() != nil || e.space.full.Load() || e.db.Metrics().MemTable.Count <= rampMemTables+1 {
+		if r.failed.Load() != nil || r.space.full.Load() || r.db.Metrics().MemTable.Count <= rampMemTables+1 {
 			continue
 		}
-		flushed, err := e.db.AsyncFlush()
+		flushed, err := r.db.AsyncFlush()
 		if err != nil {
 			continue // it is a courtesy
 		}
 		select {
-		case <-e.stop:
+		case <-r.stop:
 			return
 		case <-flushed:
 		}
@@ -29,10 +35,10 @@ func (e *Engine) flushRamp() {
 }
 
 // logCreated is told of each new log, so of each new memtable. It must not block.
-func (e *Engine) logCreated() {
-	e.pace.changed()
+func (r *memTableRamp) logCreated() {
+	r.pace.changed()
 	select {
-	case e.rotated <- struct{}{}:
-	default: // flushRamp has yet to look
+	case r.rotated <- struct{}{}:
+	default: // run has yet to look
 	}
 }

@@ -105,7 +105,7 @@ func (e *Engine) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, 
 	}
 	page, err := e.read(ctx, e.db, spec, buf)
 	if err == nil {
-		e.keep(&look, page)
+		e.rows.keep(&look, page)
 	}
 	return page, err
 }

@@ -180,16 +180,16 @@ func (e *Engine) cached(l *rowLook, buf []byte) (page []byte, ok bool) {
 }
 
 // keep puts what a look missed, unless its partition has been written since.
-func (e *Engine) keep(l *rowLook, page []byte) {
+func (c *rowCache) keep(l *rowLook, page []byte) {
 	if rowHead+len(l.spec.Key)+len(l.spec.Slices[0].Start)+len(page) > maxCachedRow {
 		return
 	}
-	s := e.rows.shard(l.hash)
+	s := c.shard(l.hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Looked at with the shard held: a write that begins after this finds the entry when it is followed.
 	if l.slot.word.Load() == l.word {
-		s.put(l, page, 0, e.rows.segments)
+		s.put(l, page, 0, c.segments)
 	}
 }
 

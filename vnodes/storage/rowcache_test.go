@@ -278,12 +278,12 @@ func TestRowCacheIsBounded(t *testing.T) {
 	lost := 0
 	for n := range 60_000 {
 		l := look(hot + n)
-		e.keep(&l, page(hot+n))
+		e.rows.keep(&l, page(hot+n))
 		h := rng.IntN(hot)
 		l = look(h)
 		got, ok := e.rows.get(&l, nil)
 		if !ok {
-			e.keep(&l, page(h))
+			e.rows.keep(&l, page(h))
 			lost++
 		} else if !bytes.Equal(got, page(h)) {
 			t.Fatalf("key %d: %d bytes of %d", h, len(got), got[0])
@@ -352,7 +352,7 @@ func TestRowCacheKeepsNothingBesideAWrite(t *testing.T) {
 	look, _ := e.look(&spec)
 	e.doubt.begin(write, nil)
 	e.doubt.end(write)
-	e.keep(&look, []byte("old"))
+	e.rows.keep(&look, []byte("old"))
 	if _, _, size := e.rows.figures(); size != 0 {
 		t.Error("what was read before a write was kept after it")
 	}

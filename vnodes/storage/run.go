@@ -206,17 +206,17 @@ func (s *sweep) deleteRun(r *run) error {
 
 // dropFiles has Pebble drop the files inside a range that was deleted, and with them those of earlier ones: a compaction would read them first. Pebble does that by itself once
 // the deletion is in a file, unless a snapshot is open; nothing tells when.
-func (e *Engine) dropFiles(ctx context.Context, from, to []byte) error {
+func (d *dropper) dropFiles(ctx context.Context, from, to []byte) error {
 	inside := func(f pebble.SSTableInfo) bool {
 		return bytes.Compare(f.Smallest.UserKey, from) >= 0 && bytes.Compare(f.Largest.UserKey, to) < 0
 	}
 	for wait := time.Millisecond; wait <= dropWait; wait *= 2 {
-		levels, err := e.db.SSTables(pebble.WithKeyRangeFilter(from, to))
+		levels, err := d.db.SSTables(pebble.WithKeyRangeFilter(from, to))
 		if err != nil || !slices.ContainsFunc(slices.Concat(levels[1:]...), inside) {
 			return err
 		}
 		if wait == time.Millisecond {
-			if _, err := e.db.AsyncFlush(); err != nil {
+			if _, err := d.db.AsyncFlush(); err != nil {
 				return err
 			}
 		}

@@ -166,7 +166,7 @@ func TestDroppedSeriesTableLeavesNothing(t *testing.T) {
 	if err := applySeries(e, points(0, 1, "a")); !errors.Is(err, ErrDropped) {
 		t.Errorf("a write to a dropped table: %v", err)
 	}
-	check(t, e.dropAbsent())
+	check(t, e.dropper.dropAbsent())
 	eachSeriesEntry(t, e, func(key, _ []byte) { t.Errorf("%x is left", key) })
 	if n := e.series.headBytes.Load(); n != 0 {
 		t.Errorf("the heads take %d bytes", n)
@@ -359,7 +359,7 @@ func TestRetentionFreesTheFilesOfOldWindows(t *testing.T) {
 		t.Errorf("%d points are shown; copies of the table stay valid: %v", countPoints(t, e), known)
 	}
 	check(t, e.series.dropWindows(ctx, e.series.all()[seriesTable]))
-	check(t, e.freeSpan(ctx, appendArea(nil, seriesTable, firstWindow), appendArea(nil, seriesTable, 3)))
+	check(t, e.dropper.freeSpan(ctx, appendArea(nil, seriesTable, firstWindow), appendArea(nil, seriesTable, 3)))
 	if after := e.FileBytes(); after > before/2 {
 		t.Errorf("%d bytes are left of %d", after, before)
 	}

@@ -143,7 +143,7 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 		barren = s.census.Rows == rows
 	}
 	if s.longest != nil {
-		if err := e.dropFiles(ctx, s.longest.from, s.longest.to); err != nil {
+		if err := e.dropper.dropFiles(ctx, s.longest.from, s.longest.to); err != nil {
 			return s.census, err
 		}
 	}

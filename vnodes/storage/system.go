@@ -94,7 +94,7 @@ func (e *Engine) PutSystem(pairs ...Pair) error {
 	if err = e.verdict(err); err != nil {
 		return err
 	}
-	e.witnessSync()
+	e.syncer.witnessSync()
 	return b.Close()
 }
 
@@ -235,6 +235,6 @@ func (e *Engine) Sync() error {
 	if err = e.verdict(err); err != nil {
 		return err
 	}
-	e.witnessSync()
+	e.syncer.witnessSync()
 	return nil
 }

@@ -106,7 +106,7 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 		return err
 	}
 	defer e.leave()
-	e.revokeDropped(tables)
+	e.leasing.revokeDropped(tables)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	old := e.tables.Load()
@@ -140,7 +140,7 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 			e.blobs.leftGarbage(id)
 		}
 	}
-	for _, look := range []chan struct{}{e.drop, e.indexes.look, e.vectors.look, e.compression.look, e.series.look} {
+	for _, look := range []chan struct{}{e.dropper.drop, e.indexes.look, e.vectors.look, e.compression.look, e.series.look} {
 		select {
 		case look <- struct{}{}:
 		default: // who listens has yet to look, and will see this set
@@ -180,33 +180,43 @@ func (e *Engine) loadHeaderFlags() error {
 	})
 }
 
+// dropper is the part that deletes the data of dropped tables and indexes, and frees the space of deleted keys.
+type dropper struct {
+	part
+	mu      *engineState
+	seals   *seals
+	indexes *secondaryIndexes
+	series  *seriesTables
+	drop    chan struct{} // asks for a look, capacity 1
+}
+
 // dropTables deletes the data of dropped tables, whenever SetTables asks.
-func (e *Engine) dropTables() {
+func (d *dropper) dropTables() {
 	for {
 		select {
-		case <-e.stop:
+		case <-d.stop:
 			return
-		case <-e.drop:
+		case <-d.drop:
 		}
-		if err := e.dropAbsent(); err != nil && e.failed.Load() == nil && !e.closing.Load() {
-			e.logger.Error("storage: cannot delete the data of dropped tables; "+
-				"retrying at the next schema change", "err", err, "dir", e.dir)
+		if err := d.dropAbsent(); err != nil && d.failed.Load() == nil && !d.closing.Load() {
+			d.logger.Error("storage: cannot delete the data of dropped tables; "+
+				"retrying at the next schema change", "err", err, "dir", d.dir)
 		}
 	}
 }
 
 // dropAbsent deletes what is dropped, and then frees its space: so a file that many tables share is written anew once.
-func (e *Engine) dropAbsent() error {
-	e.seals.breakDropped()
-	dropped, err := e.deleteAbsent()
+func (d *dropper) dropAbsent() error {
+	d.seals.breakDropped()
+	dropped, err := d.deleteAbsent()
 	if err != nil || len(dropped) == 0 {
 		return err
 	}
-	ctx, cancel := e.untilStop()
+	ctx, cancel := d.untilStop()
 	defer cancel()
 	for _, id := range dropped {
 		lower, upper := tableSpan(id)
-		if err := e.freeSpan(ctx, lower, upper); err != nil {
+		if err := d.freeSpan(ctx, lower, upper); err != nil {
 			return err
 		}
 	}
@@ -214,31 +224,31 @@ func (e *Engine) dropAbsent() error {
 }
 
 // deleteAbsent walks over the storage ids that have data: one seek each.
-func (e *Engine) deleteAbsent() (dropped []row.StorageID, err error) {
-	indexes, err := e.indexes.absent()
+func (d *dropper) deleteAbsent() (dropped []row.StorageID, err error) {
+	indexes, err := d.indexes.absent()
 	for _, id := range indexes {
-		err = errors.Join(err, e.dropStored(id))
+		err = errors.Join(err, d.dropStored(id))
 	}
 	if err != nil {
 		return dropped, err
 	}
-	for _, id := range e.series.absent() { // those without data, too
-		if err := e.dropStored(id); err != nil {
+	for _, id := range d.series.absent() { // those without data, too
+		if err := d.dropStored(id); err != nil {
 			return dropped, err
 		}
 		dropped = append(dropped, id)
 	}
 	for id := row.StorageID(1); ; id++ {
-		next, found, err := e.nextStored(id)
+		next, found, err := d.nextStored(id)
 		if err != nil || !found {
 			return dropped, err
 		}
-		tables := e.tables.Load()
+		tables := d.tables.Load()
 		if next > tables.highest {
 			return dropped, nil
 		}
 		if tables.kinds[next] == nil && tables.indexes[next] == nil {
-			if err := e.dropStored(next); err != nil {
+			if err := d.dropStored(next); err != nil {
 				return dropped, err
 			}
 			dropped = append(dropped, next)
@@ -250,26 +260,26 @@ func (e *Engine) deleteAbsent() (dropped []row.StorageID, err error) {
 }
 
 // freeSpan compacts the files that deleted keys share with others, if they take much of them, once their own are gone.
-func (e *Engine) freeSpan(ctx context.Context, lower, upper []byte) error {
+func (d *dropper) freeSpan(ctx context.Context, lower, upper []byte) error {
 	worth := func() bool {
-		size, err := e.db.EstimateDiskUsage(lower, upper)
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		return err == nil && size >= worthCompacting && len(e.mu.snapshots) == 0 && !e.space.full.Load()
+		size, err := d.db.EstimateDiskUsage(lower, upper)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		return err == nil && size >= worthCompacting && len(d.mu.snapshots) == 0 && !d.space.full.Load()
 	}
 	if !worth() {
 		return nil
 	}
-	if err := e.dropFiles(ctx, lower, upper); err != nil || !worth() {
+	if err := d.dropFiles(ctx, lower, upper); err != nil || !worth() {
 		return err
 	}
-	return e.db.Compact(ctx, lower, upper, false)
+	return d.db.Compact(ctx, lower, upper, false)
 }
 
 // nextStored gives the first storage id at or above id under which anything is stored.
-func (e *Engine) nextStored(id row.StorageID) (next row.StorageID, found bool, err error) {
+func (d *dropper) nextStored(id row.StorageID) (next row.StorageID, found bool, err error) {
 	lower, _ := tableSpan(id)
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower})
+	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: lower})
 	if err != nil {
 		return 0, false, err
 	}
@@ -279,27 +289,27 @@ func (e *Engine) nextStored(id row.StorageID) (next row.StorageID, found bool, e
 	return next, found, errors.Join(it.Error(), it.Close())
 }
 
-func (e *Engine) dropStored(id row.StorageID) error {
+func (d *dropper) dropStored(id row.StorageID) error {
 	lower, upper := tableSpan(id)
-	b := e.db.NewBatch()
+	b := d.db.NewBatch()
 	_ = b.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
 	_ = b.Delete(appendSystemKey(nil, spaceEngine, headersName(id)), nil)
 	_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(id)), nil)
 	_ = b.Delete(seriesKey(id), nil)
 	_ = b.DeleteRange(appendSystemKey(nil, spaceEngine, rowSizeName(id)), appendSystemKey(nil, spaceEngine, rowSizeName(id+1)), nil)
 	_ = b.DeleteRange(appendSystemKey(nil, spaceSystem, TableEntry(id, "")), appendSystemKey(nil, spaceSystem, TableEntry(id+1, "")), nil)
-	if err := e.rewrite(b); err != nil {
+	if err := d.rewrite(b); err != nil {
 		return fmt.Errorf("storage: drop the data of storage id %d: %w", id, err)
 	}
-	e.mu.Lock()
-	delete(e.mu.headers, id)
-	delete(e.mu.rowSizes, id)
-	e.series.forget(id)
-	e.mu.Unlock()
-	e.logger.Info("storage: data of a dropped table or index deleted", "storage_id", id)
-	size, err := e.db.EstimateDiskUsage(lower, upper)
+	d.mu.Lock()
+	delete(d.mu.headers, id)
+	delete(d.mu.rowSizes, id)
+	d.series.forget(id)
+	d.mu.Unlock()
+	d.logger.Info("storage: data of a dropped table or index deleted", "storage_id", id)
+	size, err := d.db.EstimateDiskUsage(lower, upper)
 	if size >= worthCompacting {
-		_, err = e.db.AsyncFlush() // Pebble deletes files once the deletion is in one
+		_, err = d.db.AsyncFlush() // Pebble deletes files once the deletion is in one
 	}
 	return err
 }
