@@ -37,7 +37,7 @@ func (e *edit) createIndex() (Target, error) {
 	}
 	if x.Class() == ClassGlobal {
 		x.Using, x.Building = ClassGlobal, true
-		if err := t.checkGlobal(x); err != nil {
+		if err := x.checkGlobal(t); err != nil {
 			return Target{}, err
 		}
 	}
@@ -49,7 +49,7 @@ func (e *edit) createIndex() (Target, error) {
 	} else if !goodName.MatchString(x.Name) || len(x.Name) > MaxTableName {
 		return Target{}, about("INDEX "+x.Name, badOption("Illegal index name %s", x.Name))
 	}
-	if same := t.sameIndex(x); same != nil {
+	if same := x.duplicateIn(t); same != nil {
 		if e.ch.IfExists && maps.Equal(same.Options, x.Options) {
 			return Target{}, nil
 		}
@@ -118,8 +118,8 @@ func (x *Index) settle(t *Table) error {
 	return nil
 }
 
-// sameIndex finds an index that answers the same queries in the same way.
-func (t *Table) sameIndex(x *Index) *Index {
+// duplicateIn finds an index that answers the same queries in the same way.
+func (x *Index) duplicateIn(t *Table) *Index {
 	i := slices.IndexFunc(t.Indexes, func(o *Index) bool {
 		return o.Unique == nil && o.Column == x.Column && o.Target == x.Target && o.Class() == x.Class() && (x.Class() == ClassSAI || maps.Equal(o.Options, x.Options))
 	})

@@ -46,7 +46,7 @@ func (t *Table) Expire(oldest int64) *Change {
 	return &Change{Op: AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: More{Expiry: expiry}}
 }
 
-func (e *edit) expire(_ *Keyspace, t *Table) error {
+func (e *edit) expire(_ *Keyspace, t tableBuilder) error {
 	x := e.ch.More.Expiry
 	if x != nil && t.Series != nil && x.Storage == t.Storage && x.Option == t.Options.Option(optionSeries) &&
 		x.Oldest > t.Series.Oldest {
@@ -56,7 +56,7 @@ func (e *edit) expire(_ *Keyspace, t *Table) error {
 }
 
 // forgetExpiry lets a table that is emptied accept points of any age again. REQUIRES: t is the edit's own copy.
-func (t *Table) forgetExpiry() {
+func (t tableBuilder) forgetExpiry() {
 	if t.Series != nil {
 		t.Options.Extra = maps.Clone(t.Options.Extra)
 		delete(t.Options.Extra, extraOldest)
@@ -71,7 +71,7 @@ func (t *Table) indexSeries() {
 }
 
 // createSeries completes a new table that has the series option: one without a key gets that of a log table.
-func (e *edit) createSeries(t *Table) error {
+func (e *edit) createSeries(t tableBuilder) error {
 	if t.Options.Extra[optionSeries] == "" {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (e *edit) createSeries(t *Table) error {
 }
 
 // alterSeries completes the series option after an ALTER TABLE has set it. before has its keys until then.
-func (t *Table) alterSeries(given, before map[string]string) error {
+func (t tableBuilder) alterSeries(given, before map[string]string) error {
 	if _, ok := given[optionSeries]; !ok {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (t *Table) alterSeries(given, before map[string]string) error {
 }
 
 // checkSeries is what has to hold of a series table after CREATE and after ALTER.
-func (t *Table) checkSeries() error {
+func (t tableBuilder) checkSeries() error {
 	if t.Series == nil {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (t *Table) checkSeries() error {
 	return t.checkKeepRollup()
 }
 
-func (t *Table) checkSeriesKey() error {
+func (t tableBuilder) checkSeriesKey() error {
 	const example = "as in PRIMARY KEY (host, at)"
 	if len(t.Clustering) == 0 {
 		return about("WITH series", invalid("A series table requires its time as the first clustering column, %s. "+
@@ -156,7 +156,7 @@ func (t *Table) checkSeriesKey() error {
 }
 
 // checkLogKey refuses changes of a log table's hidden key, which DESCRIBE could not show.
-func (t *Table) checkLogKey() error {
+func (t tableBuilder) checkLogKey() error {
 	same := func(a, b *Column) bool { return a.Name == b.Name && a.Declaration == b.Declaration && a.none() }
 	partition, clustering := logKey()
 	if !slices.EqualFunc(t.PartitionKey, partition, same) || !slices.EqualFunc(t.Clustering, clustering, same) {

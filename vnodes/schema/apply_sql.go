@@ -76,7 +76,7 @@ func (c *Column) checkDeclaration() error {
 }
 
 // checkHidden holds a table with a hidden key to what readers of Star rely on.
-func (t *Table) checkHidden() error {
+func (t tableBuilder) checkHidden() error {
 	switch {
 	case !slices.ContainsFunc(t.PartitionKey, func(c *Column) bool { return c.Hidden }):
 	case len(t.PartitionKey)+len(t.Clustering) > 1 && !t.IsLog():
@@ -88,7 +88,7 @@ func (t *Table) checkHidden() error {
 }
 
 // nextOrder is the Order of a column that is added: 0 if the table has no recorded order.
-func (t *Table) nextOrder() int {
+func (t tableBuilder) nextOrder() int {
 	last := 0
 	for _, c := range t.Columns {
 		last = max(last, c.Order)
@@ -99,7 +99,7 @@ func (t *Table) nextOrder() int {
 	return last + 1
 }
 
-func (e *edit) alterDeclared(_ *Keyspace, t *Table) error {
+func (e *edit) alterDeclared(_ *Keyspace, t tableBuilder) error {
 	change := e.ch.sql()
 	if change.ReadOnly != nil {
 		t.ReadOnly = *change.ReadOnly
@@ -144,7 +144,7 @@ func (edit *ColumnEdit) apply(c *Column) error {
 
 // prepareRename lets a column's indexes follow it to a new name. Cells are stored by column id, so none changes. The
 // records of dropped columns are kept by name, so a name whose cells may come back cannot be given or taken.
-func (t *Table) prepareRename(c *Column, to string) error {
+func (t tableBuilder) prepareRename(c *Column, to string) error {
 	if d, _ := t.droppedColumn(to); d.ID != 0 || c.HiddenUpTo != nil {
 		return about(c.Name, invalid("Cannot rename column %s to %s: one of these names was dropped USING TIMESTAMP", c.Name, to))
 	}

@@ -13,6 +13,10 @@ import (
 
 const staticNeedsClustering = "Static columns are only useful (and thus allowed) if the table has at least one clustering column"
 
+// tableBuilder is a table that a statement is creating or altering. No catalog has it yet, so it may still change. The
+// methods that change a table or validate its definition are here, out of reach of code that holds a published Table.
+type tableBuilder struct{ *Table }
+
 func (e *edit) createTable() (Target, error) {
 	k, err := e.keyspace()
 	if err != nil {
@@ -32,7 +36,10 @@ func (e *edit) createTable() (Target, error) {
 	if tables >= MaxTables {
 		return Target{}, invalid("There are %d tables already, which is the limit", MaxTables)
 	}
-	t := &Table{Keyspace: k.Name, Name: name, ID: e.ch.ID, Epoch: e.next.Epoch, Options: TableOptions{GCGraceSeconds: DefaultGCGrace}, Compact: e.ch.More.Compact}
+	t := tableBuilder{&Table{
+		Keyspace: k.Name, Name: name, ID: e.ch.ID, Epoch: e.next.Epoch,
+		Options: TableOptions{GCGraceSeconds: DefaultGCGrace}, Compact: e.ch.More.Compact,
+	}}
 	t.SQL = k.SQL
 	if err := t.Options.create(e.ch.Options, &t.ID); err != nil {
 		return Target{}, err
@@ -52,14 +59,15 @@ func (e *edit) createTable() (Target, error) {
 	e.next.Highest++
 	t.Storage = e.next.Highest
 	t.giveIDs()
-	if err := e.createdTransactional(k, t.Index()); err != nil {
+	t.Index()
+	if err := e.createdTransactional(k, t); err != nil {
 		return Target{}, err
 	}
 	t.createOrdered()
 	if err := cmp.Or(e.alterLog(k, t), t.checkTraits(), e.alterItems(k, t), t.checkOrdered()); err != nil {
 		return Target{}, err
 	}
-	e.own(k).Tables[name] = t
+	e.own(k).Tables[name] = t.Table
 	return Target{"CREATED", "TABLE", k.Name, name, ""}, nil
 }
 
@@ -75,7 +83,7 @@ func (e *edit) idTaken(id [16]byte) bool {
 }
 
 // addColumns puts a new table's columns into their lists.
-func (e *edit) addColumns(k *Keyspace, t *Table) error {
+func (e *edit) addColumns(k *Keyspace, t tableBuilder) error {
 	seen := map[string]bool{}
 	for i, d := range e.ch.Columns {
 		if seen[d.Name] {
@@ -149,7 +157,7 @@ func containsKind(t *types.Type, k types.Kind) bool {
 	return t.Kind == k || slices.ContainsFunc(t.Elems, func(e *types.Type) bool { return containsKind(e, k) })
 }
 
-func (t *Table) checkCreated() error {
+func (t tableBuilder) checkCreated() error {
 	if len(t.PartitionKey) == 0 {
 		return invalid("No PRIMARY KEY specified for table '%s' (exactly one required)", t.Name)
 	}
@@ -167,7 +175,7 @@ func (t *Table) checkCreated() error {
 }
 
 // checkColumns is what has to hold of a table's columns after CREATE and after ADD.
-func (t *Table) checkColumns() error {
+func (t tableBuilder) checkColumns() error {
 	n, counters := len(t.Statics)+len(t.Regulars), 0
 	for _, c := range slices.Concat(t.Statics, t.Regulars) {
 		if isCounter(c) {
@@ -190,7 +198,7 @@ func (t *Table) checkColumns() error {
 }
 
 // giveIDs numbers a new table's static and regular columns from 1, by name.
-func (t *Table) giveIDs() {
+func (t tableBuilder) giveIDs() {
 	list := slices.Concat(t.Statics, t.Regulars)
 	slices.SortFunc(list, func(a, b *Column) int { return strings.Compare(a.Name, b.Name) })
 	t.NextColumn = 1
@@ -236,9 +244,9 @@ func (e *edit) alterTable() (Target, error) {
 	if e.ch.More.Log.isReport() {
 		return e.reportLog(k, old), nil
 	}
-	t := old.rebuilt(e.next.Epoch, func(*Column) {})
+	t := tableBuilder{old.rebuilt(e.next.Epoch, func(*Column) {})}
 	t.Options.Extra = maps.Clone(t.Options.Extra)
-	steps := []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared, e.expire}
+	steps := []func(*Keyspace, tableBuilder) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared, e.expire}
 	for _, step := range append(steps, e.alterGlobal, e.alterTransactional, e.alterLog, e.alterItems) {
 		if err := step(k, t); err != nil {
 			return Target{}, err
@@ -248,20 +256,20 @@ func (e *edit) alterTable() (Target, error) {
 	if err := cmp.Or(t.checkTraits(), t.checkSeries(), t.checkTablespace(), t.checkOrdered()); err != nil {
 		return Target{}, err
 	}
-	if err := e.alterCompanion(k, old, t); err != nil {
+	if err := e.alterCompanion(k, old, t.Table); err != nil {
 		return Target{}, err
 	}
 	if k = e.next.Keyspaces[k.Name]; e.ch.sql().RenameTo != "" {
-		return e.renameTable(k, t)
+		return e.renameTable(k, t.Table)
 	}
 	if bytes.Equal(t.at(old.Epoch).append(nil, catalogVersion), old.append(nil, catalogVersion)) {
 		return Target{}, nil // ADD IF NOT EXISTS of what is there, an option that has this value already …
 	}
-	e.own(k).Tables[t.Name] = t
+	e.own(k).Tables[t.Name] = t.Table
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }
 
-func (e *edit) add(k *Keyspace, t *Table) error {
+func (e *edit) add(k *Keyspace, t tableBuilder) error {
 	for _, d := range e.ch.Columns {
 		if _, ok := t.Column(d.Name); ok {
 			if e.ch.IfColumn {
@@ -315,7 +323,7 @@ func (t *Table) columnNames() string {
 	return strings.Join(list, ", ")
 }
 
-func (e *edit) drop(_ *Keyspace, t *Table) error {
+func (e *edit) drop(_ *Keyspace, t tableBuilder) error {
 	for _, name := range e.ch.Dropped {
 		c, ok := t.Column(name)
 		if !ok {
@@ -342,7 +350,7 @@ func (e *edit) drop(_ *Keyspace, t *Table) error {
 	return nil
 }
 
-func (e *edit) rename(_ *Keyspace, t *Table) error {
+func (e *edit) rename(_ *Keyspace, t tableBuilder) error {
 	for _, p := range e.ch.Renamed {
 		c, ok := t.Column(p[0])
 		if !ok {
@@ -372,7 +380,7 @@ func (e *edit) rename(_ *Keyspace, t *Table) error {
 	return nil
 }
 
-func (e *edit) alterOptions(_ *Keyspace, t *Table) error {
+func (e *edit) alterOptions(_ *Keyspace, t tableBuilder) error {
 	if len(e.ch.Options) == 0 {
 		return nil
 	}
@@ -427,15 +435,15 @@ func (e *edit) truncate() (Target, error) {
 }
 
 func (e *edit) emptied(t *Table) *Table {
-	n := t.at(e.next.Epoch)
+	n := tableBuilder{t.at(e.next.Epoch)}
 	e.next.Highest++
 	n.Storage = e.next.Highest
 	n.Indexes, n.MigratingSince = e.truncated(t.Indexes), 0
 	n.forgetExpiry()
-	n.Log = e.truncatedLog(n)
+	n.Log = e.truncatedLog(n.Table)
 	n.eachView(func(v *View) {
 		e.next.Highest++
 		v.Storage = e.next.Highest
 	})
-	return n
+	return n.Table
 }

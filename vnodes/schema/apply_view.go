@@ -210,7 +210,7 @@ var notOfViews = map[Op]string{
 }
 
 // eachView replaces the views of a table that is the edit's own by copies, each passed to change.
-func (t *Table) eachView(change func(*View)) {
+func (t tableBuilder) eachView(change func(*View)) {
 	t.Views = slices.Clone(t.Views)
 	for i, v := range t.Views {
 		copied := *v

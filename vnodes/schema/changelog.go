@@ -164,7 +164,7 @@ func (l *ChangeLog) Filling() *History {
 }
 
 // alterLog is a step of CREATE TABLE and of ALTER TABLE. It makes the table's log follow its options.
-func (e *edit) alterLog(_ *Keyspace, t *Table) error {
+func (e *edit) alterLog(_ *Keyspace, t tableBuilder) error {
 	_, setsCDC := e.ch.Options[OptionCDC]
 	_, setsHistory := e.ch.Options[OptionHistory]
 	if e.ch.More.Log != nil && t.Log != nil && e.ch.RenamesTable() {
@@ -175,7 +175,7 @@ func (e *edit) alterLog(_ *Keyspace, t *Table) error {
 	if e.ch.More.Log == nil || !setsCDC && !setsHistory {
 		return nil
 	}
-	return e.followLogOptions(t, setsCDC)
+	return e.followLogOptions(t.Table, setsCDC)
 }
 
 // RenamesTable reports whether the change gives a table another name.

@@ -79,46 +79,55 @@ var printed = slices.SortedFunc(maps.Keys(options), func(a, b string) int {
 
 // Create is the CREATE TABLE statement, as DESCRIBE prints it; with internals it names the table's id too. A virtual
 // table's is a comment.
-func (t *Table) Create(internals bool) string { return t.create(internals, t.UsesSQL()) }
+func (t *Table) Create(internals bool) string {
+	return (&tableText{Table: t}).statement(internals, t.UsesSQL())
+}
 
 // CreateInOrder is Create with the columns in their declared order. Create lists those of a plain CQL table as
 // Cassandra does.
-func (t *Table) CreateInOrder() string { return t.create(false, t.hasDeclared()) }
-
-func (t *Table) create(internals, inOrder bool) string {
-	var b strings.Builder
-	if t.View != nil {
-		t.createView(&b)
-		return t.createOptions(&b, internals)
-	}
-	if internals && len(t.Dropped) > 0 {
-		return t.createWithDropped()
-	}
-	if t.Virtual {
-		b.WriteString("/*\nWarning: Table " + t.Keyspace + "." + t.Name + " is a virtual table and cannot be recreated with CQL.\nStructure, for reference:\nVIRTUAL TABLE ")
-	} else {
-		b.WriteString("CREATE TABLE ")
-	}
-	fmt.Fprintf(&b, "%s.%s (\n", types.QuoteName(t.Keyspace), types.QuoteName(t.Name))
-	t.createColumns(&b, nil, inOrder)
-	if t.Virtual {
-		fmt.Fprintf(&b, ") WITH %scomment = %s;\n*/", t.createOrder(), types.QuoteString(t.Options.Comment))
-		return b.String()
-	}
-	b.WriteString(")")
-	return t.createOptions(&b, internals)
+func (t *Table) CreateInOrder() string {
+	return (&tableText{Table: t}).statement(false, t.hasDeclared())
 }
 
-// createOptions ends the statement of a table or a view.
-func (t *Table) createOptions(b *strings.Builder, internals bool) string {
-	b.WriteString(" WITH ")
+// tableText writes the statement that creates a table or a view.
+type tableText struct {
+	*Table
+	b strings.Builder
+}
+
+func (t *tableText) statement(internals, inOrder bool) string {
+	if t.View != nil {
+		t.view()
+		return t.options(internals)
+	}
+	if internals && len(t.Dropped) > 0 {
+		return t.withDropped()
+	}
+	if t.Virtual {
+		t.b.WriteString("/*\nWarning: Table " + t.Keyspace + "." + t.Name + " is a virtual table and cannot be recreated with CQL.\nStructure, for reference:\nVIRTUAL TABLE ")
+	} else {
+		t.b.WriteString("CREATE TABLE ")
+	}
+	fmt.Fprintf(&t.b, "%s.%s (\n", types.QuoteName(t.Keyspace), types.QuoteName(t.Name))
+	t.columns(nil, inOrder)
+	if t.Virtual {
+		fmt.Fprintf(&t.b, ") WITH %scomment = %s;\n*/", t.order(), types.QuoteString(t.Options.Comment))
+		return t.b.String()
+	}
+	t.b.WriteString(")")
+	return t.options(internals)
+}
+
+// options ends the statement of a table or a view.
+func (t *tableText) options(internals bool) string {
+	t.b.WriteString(" WITH ")
 	if t.Compact {
-		b.WriteString("COMPACT STORAGE\n    AND ")
+		t.b.WriteString("COMPACT STORAGE\n    AND ")
 	}
 	if internals {
-		fmt.Fprintf(b, "ID = %x-%x-%x-%x-%x\n    AND ", t.ID[:4], t.ID[4:6], t.ID[6:8], t.ID[8:10], t.ID[10:])
+		fmt.Fprintf(&t.b, "ID = %x-%x-%x-%x-%x\n    AND ", t.ID[:4], t.ID[4:6], t.ID[6:8], t.ID[8:10], t.ID[10:])
 	}
-	b.WriteString(t.createOrder())
+	t.b.WriteString(t.order())
 	first := true
 	for _, name := range printed {
 		if name == "memory" && !t.Options.Memory || (name == optionReplicated || name == optionBlocks) && t.Options.Extra[name] == "" {
@@ -137,17 +146,17 @@ func (t *Table) createOptions(b *strings.Builder, internals bool) string {
 			continue
 		}
 		if !first {
-			b.WriteString("\n    AND ")
+			t.b.WriteString("\n    AND ")
 		}
 		first = false
-		fmt.Fprintf(b, "%s = %s", name, t.Options.literal(name))
+		fmt.Fprintf(&t.b, "%s = %s", name, t.Options.literal(name))
 	}
-	b.WriteString(";")
-	return b.String()
+	t.b.WriteString(";")
+	return t.b.String()
 }
 
-// createColumns writes the columns and the key. dropped, if any, are the definitions of the columns in t.Dropped.
-func (t *Table) createColumns(b *strings.Builder, dropped []string, inOrder bool) {
+// columns writes the columns and the key. dropped, if any, are the definitions of the columns in t.Dropped.
+func (t *tableText) columns(dropped []string, inOrder bool) {
 	// Without a clustering key and with one partition key column the key is told in its line.
 	single := len(t.PartitionKey) == 1 && len(t.Clustering) == 0
 	var list []string
@@ -163,13 +172,13 @@ func (t *Table) createColumns(b *strings.Builder, dropped []string, inOrder bool
 			list = append(list, definition)
 		}
 	}
-	b.WriteString("    " + strings.Join(append(list, dropped...), ",\n    "))
+	t.b.WriteString("    " + strings.Join(append(list, dropped...), ",\n    "))
 	if single || t.IsLog() {
-		b.WriteString("\n")
+		t.b.WriteString("\n")
 		return
 	}
-	b.WriteString(",\n")
-	t.createKey(b)
+	t.b.WriteString(",\n")
+	t.key()
 }
 
 // definition is the column as CREATE TABLE and ALTER TABLE … ADD declare it.
@@ -188,7 +197,7 @@ func (c *Column) definition(primaryKey bool) string {
 	return b.String()
 }
 
-func (t *Table) createKey(b *strings.Builder) {
+func (t *tableText) key() {
 	partition := names(t.PartitionKey)
 	if len(t.PartitionKey) > 1 {
 		partition = "(" + partition + ")"
@@ -196,7 +205,7 @@ func (t *Table) createKey(b *strings.Builder) {
 	if len(t.Clustering) > 0 {
 		partition += ", " + names(t.Clustering)
 	}
-	fmt.Fprintf(b, "    PRIMARY KEY (%s)\n", partition)
+	fmt.Fprintf(&t.b, "    PRIMARY KEY (%s)\n", partition)
 }
 
 // singleFirst puts columns of one cell before those of many (collections and user types that aren't frozen), as Cassandra keeps them.
@@ -220,7 +229,7 @@ func names(columns []*Column) string {
 	return strings.Join(list, ", ")
 }
 
-func (t *Table) createOrder() string {
+func (t *tableText) order() string {
 	if len(t.Clustering) == 0 || t.IsLog() {
 		return ""
 	}
@@ -233,6 +242,48 @@ func (t *Table) createOrder() string {
 		list = append(list, types.QuoteName(c.Name)+order)
 	}
 	return "CLUSTERING ORDER BY (" + strings.Join(list, ", ") + ")\n    AND "
+}
+
+// withDropped is Create with internals: a CREATE TABLE that has the dropped columns last, and the statements that drop
+// them and add them again.
+func (t *tableText) withDropped() string {
+	var alter strings.Builder
+	name := types.QuoteName(t.Keyspace) + "." + types.QuoteName(t.Name)
+	var last []string
+	for _, d := range t.Dropped {
+		c, exists := t.Column(d.Name)
+		if exists && c.Kind < Static {
+			continue // a key column was renamed to it
+		}
+		if exists && t.UsesSQL() && c.HiddenUpTo == nil {
+			continue // adding it again would change its place, and no cell depends on the record
+		}
+		fmt.Fprintf(&alter, "\nALTER TABLE %s DROP %s USING TIMESTAMP %d;", name, types.QuoteName(d.Name), d.Timestamp)
+		if exists {
+			last = append(last, c.definition(false))
+			fmt.Fprintf(&alter, "\nALTER TABLE %s ADD %s;", name, c.definition(false))
+			continue
+		}
+		definition := types.QuoteName(d.Name) + " " + d.Type
+		if d.Kind == Static {
+			definition += " static"
+		}
+		last = append(last, definition)
+	}
+	fmt.Fprintf(&t.b, "CREATE TABLE %s (\n", name)
+	t.columns(last, t.UsesSQL())
+	t.b.WriteString(")")
+	return t.options(true) + alter.String()
+}
+
+// view writes what stands before a view's options in DESCRIBE.
+func (t *tableText) view() {
+	selected, keyspace := "*", types.QuoteName(t.Keyspace)
+	if t.View.Columns != nil || len(t.Base.Statics) > 0 { // which came later, and * would be refused for
+		selected = names(t.Columns)
+	}
+	fmt.Fprintf(&t.b, "CREATE MATERIALIZED VIEW %s.%s AS\n    SELECT %s\n    FROM %s.%s\n    WHERE %s\n", keyspace, types.QuoteName(t.Name), selected, keyspace, types.QuoteName(t.Base.Name), t.View.WhereText(t.Base))
+	t.key()
 }
 
 // literal is an option's value as CQL.

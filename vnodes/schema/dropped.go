@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -39,7 +38,7 @@ func withoutUserTypes(t *types.Type) *types.Type {
 	return &plain
 }
 
-func (t *Table) droppedColumn(name string) (DroppedColumn, bool) {
+func (t tableBuilder) droppedColumn(name string) (DroppedColumn, bool) {
 	i := slices.IndexFunc(t.Dropped, func(d DroppedColumn) bool { return d.Name == name })
 	if i < 0 {
 		return DroppedColumn{}, false
@@ -48,7 +47,7 @@ func (t *Table) droppedColumn(name string) (DroppedColumn, bool) {
 }
 
 // recordDrop replaces the record of a column that is being dropped.
-func (t *Table) recordDrop(c *Column, drop *Drop) {
+func (t tableBuilder) recordDrop(c *Column, drop *Drop) {
 	t.Dropped = slices.DeleteFunc(slices.Clone(t.Dropped), func(d DroppedColumn) bool { return d.Name == c.Name })
 	if drop == nil {
 		return
@@ -75,7 +74,7 @@ func (d *DroppedColumn) readableAs(t *types.Type) bool {
 }
 
 // readd gives a new column the cells that were kept under its name, and reports whether there are such.
-func (t *Table) readd(c *Column) (bool, error) {
+func (t tableBuilder) readd(c *Column) (bool, error) {
 	d, _ := t.droppedColumn(c.Name)
 	switch {
 	case d.ID == 0:
@@ -150,36 +149,4 @@ func (t *Table) Purgeable() (dropped []row.ColumnID, old row.Hidden) {
 		}
 	}
 	return dropped, old
-}
-
-// createWithDropped is Create with internals: a CREATE TABLE that has the dropped columns last, and the statements that drop
-// them and add them again.
-func (t *Table) createWithDropped() string {
-	var create, alter strings.Builder
-	name := types.QuoteName(t.Keyspace) + "." + types.QuoteName(t.Name)
-	var last []string
-	for _, d := range t.Dropped {
-		c, exists := t.Column(d.Name)
-		if exists && c.Kind < Static {
-			continue // a key column was renamed to it
-		}
-		if exists && t.UsesSQL() && c.HiddenUpTo == nil {
-			continue // adding it again would change its place, and no cell depends on the record
-		}
-		fmt.Fprintf(&alter, "\nALTER TABLE %s DROP %s USING TIMESTAMP %d;", name, types.QuoteName(d.Name), d.Timestamp)
-		if exists {
-			last = append(last, c.definition(false))
-			fmt.Fprintf(&alter, "\nALTER TABLE %s ADD %s;", name, c.definition(false))
-			continue
-		}
-		definition := types.QuoteName(d.Name) + " " + d.Type
-		if d.Kind == Static {
-			definition += " static"
-		}
-		last = append(last, definition)
-	}
-	fmt.Fprintf(&create, "CREATE TABLE %s (\n", name)
-	t.createColumns(&create, last, t.UsesSQL())
-	create.WriteString(")")
-	return t.createOptions(&create, true) + alter.String()
 }

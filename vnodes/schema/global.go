@@ -91,7 +91,7 @@ func (t *Table) EntryKeyOf(x *Index, key, clustering []byte, v row.View, now int
 }
 
 // checkGlobal refuses what a global index cannot be on.
-func (t *Table) checkGlobal(x *Index) error {
+func (x *Index) checkGlobal(t *Table) error {
 	c, ok := t.Column(x.Column)
 	switch err := t.Supports(FeatureGlobalIndex); {
 	case err != nil:
@@ -110,7 +110,7 @@ func (t *Table) checkGlobal(x *Index) error {
 
 // alterGlobal is a step of ALTER TABLE. It takes the report of a finished build, and refuses an option that the table's
 // global indexes rule out.
-func (e *edit) alterGlobal(_ *Keyspace, t *Table) error {
+func (e *edit) alterGlobal(_ *Keyspace, t tableBuilder) error {
 	report := e.ch.txn().Advance
 	for _, x := range t.Globals() {
 		if err := t.Supports(FeatureGlobalIndex); err != nil {

@@ -80,7 +80,7 @@ func (k *Keyspace) Index(name string) (*Table, *Index) {
 }
 
 // indexesOn are the names of the indexes on a column.
-func (t *Table) indexesOn(column string) string {
+func (t tableBuilder) indexesOn(column string) string {
 	var list []string
 	for _, x := range t.Indexes {
 		if x.covers(column) {

@@ -226,7 +226,7 @@ func (c *Catalog) hasItems() bool {
 }
 
 // alterItems is a step of CREATE TABLE and of ALTER TABLE. It makes the table's item views follow its option.
-func (e *edit) alterItems(k *Keyspace, t *Table) error {
+func (e *edit) alterItems(k *Keyspace, t tableBuilder) error {
 	if !t.HasItems() && !e.ch.setsItemOption() {
 		return nil
 	}
@@ -246,14 +246,14 @@ func (e *edit) alterItems(k *Keyspace, t *Table) error {
 	}
 	views := t.NamedViews()
 	for _, x := range layout.Indexes {
-		views = append(views, e.itemView(t, layout.Key, x))
+		views = append(views, e.itemView(t.Table, layout.Key, x))
 	}
 	slices.SortFunc(views, func(a, b *View) int { return strings.Compare(a.Name, b.Name) })
 	t.Views = views
 	return nil
 }
 
-func (t *Table) fitsItems(l *ItemLayout) bool {
+func (t tableBuilder) fitsItems(l *ItemLayout) bool {
 	item, ok := t.Column(ItemColumn)
 	if !ok || item.Kind != Regular || item.Type.Kind != types.JSON || len(t.PartitionKey) != 1 || len(t.Columns) != len(l.Key)+1 {
 		return false

@@ -68,7 +68,10 @@ func (t *Table) more() (m tableMore, some bool) {
 			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: c.Rules})
 		}
 	}
-	m.MigratingSince, m.Unique, m.Building = t.MigratingSince, t.storedUniques(), t.building()
+	for _, x := range t.Uniques() {
+		m.Unique = append(m.Unique, storedUnique{x.Name, *x.Unique})
+	}
+	m.MigratingSince, m.Building = t.MigratingSince, t.building()
 	if t.PartOf != [16]byte{} {
 		m.PartOf, m.CameWithOwner = &t.PartOf, t.CameWithOwner
 	}

@@ -168,7 +168,7 @@ func shardsOf(o *TableOptions) int {
 
 // createOrdered gives a new ordered table a span for each shard. Their positions are spread evenly over the ring, from
 // a point that differs between tables.
-func (t *Table) createOrdered() {
+func (t tableBuilder) createOrdered() {
 	shards := shardsOf(&t.Options)
 	if shards == 0 {
 		return
@@ -186,7 +186,7 @@ func (t *Table) createOrdered() {
 }
 
 // checkOrdered is what has to hold after CREATE TABLE and after ALTER TABLE.
-func (t *Table) checkOrdered() error {
+func (t tableBuilder) checkOrdered() error {
 	const option = "WITH " + OptionOrdered
 	shards := 0
 	if t.Ordered != nil {

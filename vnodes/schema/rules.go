@@ -147,7 +147,7 @@ func (e *edit) rulesOf(column string) Rules {
 }
 
 // alterRules gives a column another mask, or other checks.
-func (e *edit) alterRules(_ *Keyspace, t *Table) error {
+func (e *edit) alterRules(_ *Keyspace, t tableBuilder) error {
 	m := &e.ch.More
 	if m.SetMask == m.SetChecks || len(m.Rules) != 1 {
 		return nil
@@ -168,7 +168,7 @@ func (e *edit) alterRules(_ *Keyspace, t *Table) error {
 }
 
 // checkCompact holds a new table to what COMPACT STORAGE allows.
-func (t *Table) checkCompact() error {
+func (t tableBuilder) checkCompact() error {
 	switch {
 	case !t.Compact:
 	case slices.ContainsFunc(t.Regulars, func(c *Column) bool { return c.Type.IsMultiCell() }):
@@ -184,7 +184,7 @@ func (t *Table) checkCompact() error {
 }
 
 // alterCompact drops COMPACT STORAGE, and until then refuses what it forbids.
-func (e *edit) alterCompact(_ *Keyspace, t *Table) error {
+func (e *edit) alterCompact(_ *Keyspace, t tableBuilder) error {
 	switch {
 	case e.ch.More.Compact && !t.Compact:
 		return invalid("Cannot DROP COMPACT STORAGE on table without COMPACT STORAGE")

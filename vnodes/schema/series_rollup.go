@@ -71,7 +71,7 @@ func (t *Table) rollupKeyColumns() (names []string) {
 }
 
 // checkKeepRollup refuses a table whose rollup table could not be made.
-func (t *Table) checkKeepRollup() error {
+func (t tableBuilder) checkKeepRollup() error {
 	if t.Series.KeepRollup == 0 {
 		return nil
 	}

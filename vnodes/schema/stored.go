@@ -53,7 +53,7 @@ func (r *storedRow) live() bool {
 			return true
 		}
 		// A kept cell brings its row back when the column is added again, and nothing writes the row's entries then.
-		if r.now == row.Ever && r.t.keepsForLater(&cell) && cell.LiveAt(r.now) {
+		if r.now == row.Ever && r.keepsForLater(&cell) && cell.LiveAt(r.now) {
 			return true
 		}
 	}
@@ -61,8 +61,8 @@ func (r *storedRow) live() bool {
 }
 
 // keepsForLater reports whether a cell has outlived a DROP … USING TIMESTAMP of its column.
-func (t *Table) keepsForLater(c *row.Cell) bool {
-	return slices.ContainsFunc(t.Dropped, func(d DroppedColumn) bool { return d.ID == c.Column && c.Timestamp > d.Timestamp })
+func (r *storedRow) keepsForLater(c *row.Cell) bool {
+	return slices.ContainsFunc(r.t.Dropped, func(d DroppedColumn) bool { return d.ID == c.Column && c.Timestamp > d.Timestamp })
 }
 
 // fails reports whether a condition keeps the row out of a view. IS NOT NULL keeps none out but by the view's key, as in Cassandra.

@@ -99,7 +99,7 @@ func (r *refusal) errorOf(f, trait Feature) error {
 }
 
 // checkTraits is what has to hold of a table's kind after CREATE TABLE and after ALTER TABLE.
-func (t *Table) checkTraits() error {
+func (t tableBuilder) checkTraits() error {
 	for i := range refusals {
 		r := &refusals[i]
 		if at := slices.IndexFunc(r.features, t.Has); at >= 0 && t.Has(r.trait) {

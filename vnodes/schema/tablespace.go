@@ -67,7 +67,7 @@ func (c *Catalog) PlacedWith(t *Table) []*Table {
 	return c.hiddenTables(t)
 }
 
-func (t *Table) checkTablespace() error {
+func (t tableBuilder) checkTablespace() error {
 	switch name, after := t.Tablespace(); {
 	case name != "" && t.Options.Memory:
 		return about("WITH "+OptionTablespace, badOption("A memory table has no files to place in a tablespace"))

@@ -1,7 +1,5 @@
 package schema
 
-import "slices"
-
 // Feature is a trait of a table, or an operation on it. A table's kind is the set of its traits. Traits follow from its
 // definition and are not stored, so the numbers may change.
 //
@@ -154,9 +152,4 @@ func (t *Table) Has(trait Feature) bool {
 		return t.Log != nil && t.Log.Keep > 0
 	}
 	return false
-}
-
-// Traits returns the traits that the table has.
-func (t *Table) Traits() []Feature {
-	return slices.DeleteFunc(Traits(), func(trait Feature) bool { return !t.Has(trait) })
 }

@@ -64,7 +64,7 @@ func (t *Table) SerialReads() bool {
 }
 
 // checkTransactional is what has to hold after CREATE TABLE and after ALTER TABLE.
-func (t *Table) checkTransactional() error {
+func (t tableBuilder) checkTransactional() error {
 	if list := t.Uniques(); len(list) > 0 && !t.Transactional() {
 		return about("WITH "+OptionTransactionalMode, invalid("Table '%s.%s' must stay transactional while it has the unique index %s",
 			t.Keyspace, t.Name, list[0].Name))
@@ -73,7 +73,7 @@ func (t *Table) checkTransactional() error {
 }
 
 // alterTransactional is the last step of ALTER TABLE. It begins or ends a migration, and takes reports of progress.
-func (e *edit) alterTransactional(k *Keyspace, t *Table) error {
+func (e *edit) alterTransactional(k *Keyspace, t tableBuilder) error {
 	change := e.ch.txn()
 	switch {
 	case !t.Transactional(), change.Migrated == t.MigratingSince && change.Migrated != 0:

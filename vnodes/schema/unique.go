@@ -170,7 +170,7 @@ func (e *edit) createUnique(k *Keyspace, t *Table, def UniqueDef) (Target, error
 }
 
 // createdTransactional finishes a CREATE TABLE. Its UNIQUE constraints need no build, and make it transactional.
-func (e *edit) createdTransactional(k *Keyspace, t *Table) error {
+func (e *edit) createdTransactional(k *Keyspace, t tableBuilder) error {
 	defs := e.ch.txn().Unique
 	if _, given := e.ch.Options[OptionTransactionalMode]; len(defs) > 0 && !given {
 		if err := t.Supports(FeatureUniqueIndex); err != nil {
@@ -179,7 +179,7 @@ func (e *edit) createdTransactional(k *Keyspace, t *Table) error {
 		t.Options.take(OptionTransactionalMode, ModeMixedReads)
 	}
 	for _, def := range defs {
-		x, err := e.newUnique(k, t, def)
+		x, err := e.newUnique(k, t.Table, def)
 		if err != nil {
 			return err
 		}
@@ -265,7 +265,7 @@ func (t *Table) checkUniqueColumns(names []string) error {
 }
 
 // advance takes a report of a build's progress.
-func (t *Table) advance(p *UniqueProgress) {
+func (t tableBuilder) advance(p *UniqueProgress) {
 	i := slices.IndexFunc(t.Indexes, func(x *Index) bool { return x.Unique != nil && x.Unique.Claims == p.Claims })
 	if i < 0 || t.Indexes[i].Unique.Stage == UniqueReady || p.Stage == UniqueDraining {
 		return
@@ -300,13 +300,6 @@ func (x *Index) covers(column string) bool {
 type storedUnique struct {
 	Index  string
 	Unique Unique
-}
-
-func (t *Table) storedUniques() (list []storedUnique) {
-	for _, x := range t.Uniques() {
-		list = append(list, storedUnique{x.Name, *x.Unique})
-	}
-	return list
 }
 
 func (r *reader) uniques(t *Table, list []storedUnique) {

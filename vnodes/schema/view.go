@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -173,14 +172,4 @@ func (t *Table) BaseToken(key []byte) (vnodes.Token, bool) {
 	}
 	key, err = t.Base.PartitionKeyOf(own)
 	return vnodes.PartitionToken(key), err == nil
-}
-
-// createView writes what stands before a view's options in DESCRIBE.
-func (t *Table) createView(b *strings.Builder) {
-	selected, keyspace := "*", types.QuoteName(t.Keyspace)
-	if t.View.Columns != nil || len(t.Base.Statics) > 0 { // which came later, and * would be refused for
-		selected = names(t.Columns)
-	}
-	fmt.Fprintf(b, "CREATE MATERIALIZED VIEW %s.%s AS\n    SELECT %s\n    FROM %s.%s\n    WHERE %s\n", keyspace, types.QuoteName(t.Name), selected, keyspace, types.QuoteName(t.Base.Name), t.View.WhereText(t.Base))
-	t.createKey(b)
 }
