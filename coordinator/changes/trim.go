@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -24,10 +25,19 @@ type trimmer struct {
 // trimmed returns the next head's Trimmed: the key of the last batch to delete. So a reader has missed a change exactly
 // if it is before that. indexed is how far the history has come, and nothing later is deleted.
 func (t *trimmer) trimmed(ctx context.Context, r *round, indexed int64) (Position, error) {
-	log, kept := r.table.Log, r.head.Trimmed
+	return t.search(r.table.Log, r.head, r.s.Steady(), indexed, func(after, through Position) (*batch, error) {
+		return t.lastBatch(ctx, *r.partition, after, through)
+	})
+}
+
+// search is trimmed for a head at a time. It reads the stream only through lastBatch.
+func (t *trimmer) search(
+	log *schema.ChangeLog, h head, now, indexed int64, lastBatch func(after, through Position) (*batch, error),
+) (Position, error) {
+	kept := h.Trimmed
 	retention := log.TTL * 1e6
-	cutoff := min(r.s.Steady(), r.head.Watermark.Complete()) - retention
-	if !r.head.Last.after(kept) || cutoff-max(t.searched, kept.Time) < retention/trimsPerRetention {
+	cutoff := min(now, h.Watermark.Complete()) - retention
+	if !h.Last.after(kept) || cutoff-max(t.searched, kept.Time) < retention/trimsPerRetention {
 		return kept, nil
 	}
 	t.searched = cutoff
@@ -37,7 +47,7 @@ func (t *trimmer) trimmed(ctx context.Context, r *round, indexed int64) (Positio
 	}
 	// Batches are published in their order. The steps back double, so that a backlog costs few reads.
 	for step := time.Second.Microseconds(); EndOf(upTo).after(kept); step *= 2 {
-		b, err := t.lastBatch(ctx, *r.partition, kept, EndOf(upTo))
+		b, err := lastBatch(kept, EndOf(upTo))
 		if err != nil || b == nil {
 			return kept, err
 		}

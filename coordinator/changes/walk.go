@@ -46,6 +46,7 @@ func (s *Step) Part(static bool) (purged Purged, written row.View) {
 // Walk reads a table's history. It is not safe for concurrent use.
 type Walk struct {
 	s       *Service
+	read    func(context.Context, coordinator.ReadRequest) ([]byte, error) // reads a page of a hidden table
 	table   *schema.Table
 	from    int64
 	until   int64
@@ -135,7 +136,7 @@ func (s *Service) OpenWalk(t *schema.Table, from, until int64) (*Walk, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Walk{s: s, table: t, from: from, until: until}
+	w := &Walk{s: s, read: s.readHidden, table: t, from: from, until: until}
 	for _, h := range t.Log.History {
 		if h.Until != 0 && h.Until <= earliest || h.Since > until {
 			continue
@@ -150,6 +151,10 @@ func (s *Service) OpenWalk(t *schema.Table, from, until int64) (*Walk, error) {
 		}
 	}
 	return w, nil
+}
+
+func (s *Service) readHidden(ctx context.Context, r coordinator.ReadRequest) ([]byte, error) {
+	return readPage(ctx, s.Coordinator, r)
 }
 
 // Table returns the version of the table whose history is read.
@@ -173,7 +178,7 @@ func (s *Service) walkOf(t *schema.Table, h schema.History) (*Walk, error) {
 	if src.copied.table, _ = catalog.TableByStorage(h.Copy); src.copied.table == nil {
 		return nil, invalid("The history of %s was deleted", nameOf(t))
 	}
-	return &Walk{s: s, table: t, from: row.Never, until: s.Clock.Stamp(), sources: []*source{src}}, nil
+	return &Walk{s: s, read: s.readHidden, table: t, from: row.Never, until: s.Clock.Stamp(), sources: []*source{src}}, nil
 }
 
 // rows is Rows, without waiting for versions.
@@ -248,7 +253,7 @@ func (w *Walk) peek(ctx context.Context, src *source, c *cursor) (*historyEntry,
 func (w *Walk) load(ctx context.Context, c *cursor, versions bool) error {
 	c.spec.Storage, c.spec.Now = c.table.Storage, w.until/1e6
 	request := coordinator.ReadRequest{Level: consistency.Quorum, Table: c.table, Spec: c.spec, Trace: w.trace}
-	page, err := readPage(ctx, w.s.Coordinator, request)
+	page, err := w.read(ctx, request)
 	if err != nil {
 		return err
 	}
