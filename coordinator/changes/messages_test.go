@@ -21,7 +21,6 @@ func roundTrip[T any](in T) bool {
 	return err == nil && msgpack.Unmarshal(body, &out) == nil && reflect.DeepEqual(in, out)
 }
 
-
 func TestMessagesAreReadBack(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 5))
 	number := func() int64 { return int64(r.Uint64()) >> r.IntN(64) } // of any width and sign
