@@ -28,7 +28,8 @@ func (b *binder) apply(a *operators.Apply) *operators.Apply {
 	return a
 }
 
-// forEach gives a tree whose rows are those of n for each row of the domain, with its columns. The join with the domain sinks until nothing below it depends on it.
+// forEach gives a tree whose rows are those of n for each row of the domain, with its columns. The join with the domain
+// sinks until nothing below it depends on it.
 func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 	if free(n).Empty() {
 		return &operators.Join{Inputs: []operators.Node{n, a.Domain}}
@@ -131,6 +132,7 @@ func (b *binder) bothSides(a *operators.Apply, left, right *operators.Node) (on 
 		return nil
 	}
 	number := b.column(a.Number.Name, bigint)
-	*right = &operators.Project{Input: b.forEach(a, *right), Exprs: []*eval.Expr{a.Number}, As: []int{number.Index}, Hides: a.Domain.Columns}
+	*right = &operators.Project{Input: b.forEach(a, *right), Exprs: []*eval.Expr{a.Number}, As: []int{number.Index},
+		Hides: a.Domain.Columns}
 	return []*eval.Expr{eval.Compare("=", a.Number, number)}
 }

@@ -265,7 +265,8 @@ func (e *expired) merge(c *eval.Call) *eval.Call {
 	}
 	isTime := func(i int) bool { return c.Args[i].Relabelled() == time }
 	end := map[string][3]string{ // of the values, of the first or last point, and of its time
-		"min": {schema.RollupMin, schema.RollupFirst, schema.RollupFirstAt}, "max": {schema.RollupMax, schema.RollupLast, schema.RollupLastAt},
+		"min": {schema.RollupMin, schema.RollupFirst, schema.RollupFirstAt},
+		"max": {schema.RollupMax, schema.RollupLast, schema.RollupLastAt},
 	}
 	suffixes, extreme := end[c.Name]
 	if f := c.Filter; f != nil {

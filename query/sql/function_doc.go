@@ -56,7 +56,8 @@ var functionDocs = []struct {
 		{"any_value(value) → same type", "Any one of the values."},
 		{"bool_and(boolean) → boolean", "True if all values are true."},
 		{"bool_or(boolean) → boolean", "True if any value is true."},
-		{"string_agg(value[, separator]) → text", "Joins the values. The default separator is a comma. Blobs with a blob separator give a blob."},
+		{"string_agg(value[, separator]) → text",
+			"Joins the values. The default separator is a comma. Blobs with a blob separator give a blob."},
 		{"array_agg(value) → array", "Collects the values in an array, NULLs too."},
 		{"approx_count_distinct(value) → bigint", "Estimated number of distinct values (HyperLogLog)."},
 		{"median(number) → double", "Middle value, interpolated."},
@@ -263,7 +264,8 @@ var functionDocs = []struct {
 	{"PostgreSQL compatibility", "psql and drivers call these functions.", [][2]string{
 		{"format_type(oid, modifier) → text", "PostgreSQL name of a type."},
 		{"pg_table_is_visible(oid) → boolean", "Whether a table is in the session's keyspace; true if none is selected."},
-		{"pg_get_userbyid(oid) → text\npg_get_expr(expression, oid) → text", "Always NULL: tables have no owners, and columns have no defaults."},
+		{"pg_get_userbyid(oid) → text\npg_get_expr(expression, oid) → text",
+			"Always NULL: tables have no owners, and columns have no defaults."},
 	}},
 	{"Subtotals", "See [ROLLUP, CUBE and GROUPING SETS](sql-queries.md#subtotals).", [][2]string{
 		{"grouping(key, …) → int", "A bit for each key that is not in the grouping set of the row. The last key is bit 0."},
@@ -329,7 +331,8 @@ var functionDocs = []struct {
 			"pg_opclass_is_visible pg_conversion_is_visible pg_statistics_obj_is_visible", "(oid) → boolean"),
 			"Whether the object is in the search path."},
 		{eachOf("has_table_privilege has_any_column_privilege has_schema_privilege has_database_privilege has_function_privilege "+
-			"pg_has_role", "([role, ]object, privileges) → boolean") + "\nhas_column_privilege([role, ]table, column, privileges) → boolean",
+			"pg_has_role", "([role, ]object, privileges) → boolean") +
+			"\nhas_column_privilege([role, ]table, column, privileges) → boolean",
 			"Whether a role has one of the privileges."},
 		{"acldefault(kind, owner) → text[]\naclexplode(acl) → rows", "An owner's access control list; the privileges in such a list."},
 		{eachOf("pg_table_size pg_relation_size pg_total_relation_size", "(table) → bigint") + "\npg_database_size(database) → bigint",
@@ -345,7 +348,8 @@ var functionDocs = []struct {
 			"pg_my_temp_schema pg_partition_ancestors", "(…)"),
 			"NULL, false, zero or nothing: nodedb has no such objects or statistics. Tools call these functions."},
 	}},
-	{"Sessions", "See [PostgreSQL sessions](postgresql-sessions.md). Outside the PostgreSQL port, all settings have their defaults.", [][2]string{
+	{"Sessions", "See [PostgreSQL sessions](postgresql-sessions.md). " +
+		"Outside the PostgreSQL port, all settings have their defaults.", [][2]string{
 		{"current_user() → text\nsession_user() → text\ncurrent_role() → text",
 			"Role of the session. Without logins, the user that the client named, or `anonymous`. The parentheses are optional."},
 		{"current_database() → text\ncurrent_catalog() → text", "Database that the client named at login, or `nodedb`."},

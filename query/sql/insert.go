@@ -283,7 +283,8 @@ func (b *writeBinder) checkConflictTarget() {
 		if c.Constraint != "" {
 			return c.Constraint == constraint
 		}
-		return len(named) == len(columns) && !slices.ContainsFunc(named, func(c *schema.Column) bool { return !slices.Contains(columns, c) })
+		return len(named) == len(columns) &&
+			!slices.ContainsFunc(named, func(c *schema.Column) bool { return !slices.Contains(columns, c) })
 	}
 	if names(b.t.Name+"_pkey", keys) {
 		b.w.Arbiters = keyIndexes(b.t, uniques)

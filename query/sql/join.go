@@ -26,8 +26,9 @@ type Progress struct {
 	Cached   bool    // all pages came from the columnar cache
 }
 
-// Join is a join that can run page by page where one of its tables lies, with the work that is done to its rows there. Whether it does is decided by true
-// sizes as it runs: it begins on the asked node, and moves before it has given a row.
+// Join is a join that can run page by page where one of its tables lies, with the work that is done to its rows there.
+// Whether it does is decided by true sizes as it runs: it begins on the asked node, and moves before it has given a
+// row.
 type Join struct {
 	Number int // in Statement.Joins
 	Of     operators.Joiner
@@ -91,7 +92,8 @@ func (s *Scan) sameKey(other *Scan, on []*eval.Expr) bool {
 	for i, own := range s.Table.PartitionKey {
 		theirs := other.Table.PartitionKey[i]
 		if !own.Type.Equal(theirs.Type) || !slices.ContainsFunc(on, func(e *eval.Expr) bool {
-			return e.Op == "=" && (s.isColumn(e.Args[0], own) && other.isColumn(e.Args[1], theirs) || s.isColumn(e.Args[1], own) && other.isColumn(e.Args[0], theirs))
+			return e.Op == "=" && (s.isColumn(e.Args[0], own) && other.isColumn(e.Args[1], theirs) ||
+				s.isColumn(e.Args[1], own) && other.isColumn(e.Args[0], theirs))
 		}) {
 			return false
 		}
@@ -132,8 +134,8 @@ func (o *offered) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 	o.Offer(x, need, o.take, yield)
 }
 
-// Page gives the work for one page of the leading input. small has an operator for each input that was read before, and nil for those that the Source gives.
-// Of those, all but the one that streams become hash tables.
+// Page gives the work for one page of the leading input. small has an operator for each input that was read before, and
+// nil for those that the Source gives. Of those, all but the one that streams become hash tables.
 func (j *Join) Page(small []operators.Node, streams int) operators.Node {
 	inputs := slices.Clone(small)
 	for i, in := range j.Of.Shape().Inputs {

@@ -96,7 +96,8 @@ func (b *binder) recursion(f *syntax.From, s *scope) relation {
 					"cast the non-recursive term", c.name, c.Type, t)
 		}
 	}
-	return relation{&operators.Recursion{First: first.node, Next: b.into(first, next), Last: last, Columns: first.exprs(), Distinct: !f.Query.All}, first.fields}
+	return relation{&operators.Recursion{First: first.node, Next: b.into(first, next), Last: last, Columns: first.exprs(),
+		Distinct: !f.Query.All}, first.fields}
 }
 
 // read gives a definition's rows in columns of this reader's own.
@@ -152,7 +153,8 @@ func (b *binder) union(list ...relation) (out relation) {
 			sameWidth(list[0], r)
 			all = append(all, r.fields[i].Expr)
 		}
-		out.fields = append(out.fields, field{Expr: b.columnFor(f.name, b.common(all...), all...), name: f.name, postgresName: f.postgresName})
+		out.fields = append(out.fields, field{Expr: b.columnFor(f.name, b.common(all...), all...), name: f.name,
+			postgresName: f.postgresName})
 	}
 	u := &operators.Union{Columns: eval.ColumnsOf(out.exprs()...)}
 	for _, r := range list {

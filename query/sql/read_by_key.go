@@ -171,7 +171,9 @@ func (s *Scan) byIndex(x *eval.Run) *Keys {
 func (s *Scan) isColumn(e *eval.Expr, c *schema.Column) bool {
 	class := eval.ClassOf(c.Type)
 	return (class == eval.Ints || class == eval.Strings) && len(c.Type.Elems) == 0 && c.Type.Kind != types.Boolean && c.Mask == nil &&
-		slices.ContainsFunc(s.Selectors, func(sel Selector) bool { return sel.Expr == e.Relabelled() && !sel.Computed && sel.Name == c.Name })
+		slices.ContainsFunc(s.Selectors, func(sel Selector) bool {
+			return sel.Expr == e.Relabelled() && !sel.Computed && sel.Name == c.Name
+		})
 }
 
 // KeyColumn returns the column whose values are the bytes of the whole partition key, or nil.
@@ -179,7 +181,8 @@ func (s *Scan) KeyColumn() *eval.Expr {
 	key := s.Table.PartitionKey
 	plain := []types.Kind{types.Int, types.Bigint, types.Varchar, types.Ascii, types.UUID, types.Timeuuid, types.Blob}
 	for _, c := range s.Selectors {
-		if len(key) == 1 && s.Table.Ordered == nil && slices.Contains(plain, c.Type.Kind) && c.Type.Equal(key[0].Type) && s.isColumn(c.Expr, key[0]) {
+		if len(key) == 1 && s.Table.Ordered == nil && slices.Contains(plain, c.Type.Kind) && c.Type.Equal(key[0].Type) &&
+			s.isColumn(c.Expr, key[0]) {
 			return c.Expr
 		}
 	}
@@ -193,7 +196,8 @@ func (s *Scan) valuesOf(x *eval.Run, c *schema.Column, op string) ([][]byte, boo
 	for _, e := range s.Where {
 		var list []*eval.Vector
 		switch {
-		case op != "=" && c.Type.Kind == types.Timeuuid && len(e.Args) > 0 && e.Args[0].Type.Kind == types.UUID: // the two have other orders
+		case op != "=" && c.Type.Kind == types.Timeuuid && len(e.Args) > 0 && e.Args[0].Type.Kind == types.UUID:
+			// The two have different orders.
 		case op != "=" && len(e.Args) > 0 && e.Args[0].Type.Equal(eval.TimeOrderedUUID):
 		case (e.Op == op || e.Op == eval.OpIn && op == "=") && s.isColumn(e.Args[0], c) && e.Args[1].Fixed():
 			for _, a := range e.Args[1:] {

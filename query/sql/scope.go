@@ -63,7 +63,8 @@ func (b *binder) project(r relation) relation {
 	for _, f := range r.fields {
 		c := b.columnFor(f.name, b.settle(f.Expr).Type, f.Expr)
 		b.loose[c] = b.isNull(f.Expr)
-		p.Exprs, p.As, out.fields = append(p.Exprs, f.Expr), append(p.As, c.Index), append(out.fields, field{Expr: c, name: f.name, postgresName: f.postgresName})
+		p.Exprs, p.As = append(p.Exprs, f.Expr), append(p.As, c.Index)
+		out.fields = append(out.fields, field{Expr: c, name: f.name, postgresName: f.postgresName})
 	}
 	return out
 }

@@ -12,8 +12,8 @@ import (
 
 // block is one SELECT that is being bound.
 //
-// All its expressions are bound over the rows of FROM, with a column for each aggregate. Only then is it known whether rows are grouped, and what comes after
-// the groups is lifted onto their keys.
+// All its expressions are bound over the rows of FROM, with a column for each aggregate. Only then is it known whether
+// rows are grouped, and what comes after the groups is lifted onto their keys.
 type block struct {
 	*binder
 	scope   *scope
@@ -167,7 +167,8 @@ func (k *block) where(e *syntax.Expr) {
 		k.node = filter(k.node, holds)
 	default:
 		holds := k.as(e, boolean)
-		if a, ok := k.node.(*operators.Apply); ok && a.As == holds && a.Test == "=" && a.Domain == nil { // as a join, IN takes part in their order, and finds rows by key
+		// As a join, IN takes part in the order of joins, and finds rows by key.
+		if a, ok := k.node.(*operators.Apply); ok && a.As == holds && a.Test == "=" && a.Domain == nil {
 			sub, value := k.computed(a.Sub, a.Value)
 			k.node, holds = &operators.Join{Inputs: []operators.Node{a.Input, distinct(sub, value)}}, eval.Compare("=", a.Left, value)
 		}

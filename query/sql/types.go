@@ -21,7 +21,8 @@ var (
 
 // typeNames are SQL's names of CQL's types.
 var typeNames = map[string]string{
-	"integer": "int", "int2": "smallint", "int4": "int", "int8": "bigint", "real": "float", "float4": "float", "float8": "double", "numeric": "decimal",
+	"integer": "int", "int2": "smallint", "int4": "int", "int8": "bigint", "real": "float", "float4": "float",
+	"float8": "double", "numeric": "decimal",
 	"bool": "boolean", "char": "text", "character": "text", "name": "text", "bytea": "blob",
 	"timetz": "time", `"char"`: "text",
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// A view is bound where it is named, as a subquery would be. So its reader needs the permissions of all that it reads, and sees their masks.
+// A view is bound where it is named, as a subquery would be. So its reader needs the permissions of all that it reads,
+// and sees their masks.
 
 // changeView makes the plan one of CREATE VIEW or DROP VIEW.
 func (b *binder) changeView(st *syntax.Statement) {
@@ -35,7 +36,8 @@ func (b *binder) changeView(st *syntax.Statement) {
 		eval.Failf("bind parameters are not allowed in CREATE VIEW")
 	}
 	b.plan.Kind, b.plan.Needs = "CREATE VIEW", append(b.plan.Needs, plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)})
-	ch.Op, ch.More.Replace, ch.Options = schema.CreateSQLView, v.Replace, map[string]string{schema.DefinitionOption: b.source[v.Definition:st.End]}
+	ch.Op, ch.More.Replace = schema.CreateSQLView, v.Replace
+	ch.Options = map[string]string{schema.DefinitionOption: b.source[v.Definition:st.End]}
 	seen := map[string]bool{}
 	for _, f := range b.defined(keyspace, st).fields {
 		if seen[f.name] {

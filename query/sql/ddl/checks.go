@@ -28,7 +28,8 @@ func (s *script) removeCheck(t *schema.Table, name string) (found bool, err erro
 			continue
 		}
 		found = true
-		rules := schema.ColumnRules{Column: c.Name, Type: c.Type.String(), Rules: schema.Rules{Checks: append([]schema.Check(nil), rest...)}}
+		rules := schema.ColumnRules{Column: c.Name, Type: c.Type.String(),
+			Rules: schema.Rules{Checks: append([]schema.Check(nil), rest...)}}
 		if err := s.add(alterPlan(t, schema.Change{More: schema.More{SetChecks: true, Rules: []schema.ColumnRules{rules}}})); err != nil {
 			return false, err
 		}

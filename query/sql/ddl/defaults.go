@@ -125,7 +125,8 @@ func functionOf(e *syntax.Expr) string {
 	switch {
 	case e.Kind == syntax.Call:
 		return e.Text
-	case e.Kind == syntax.Name && len(e.Path) == 1 && (strings.HasPrefix(e.Path[0], "current_") || strings.HasPrefix(e.Path[0], "localtime")):
+	case e.Kind == syntax.Name && len(e.Path) == 1 &&
+		(strings.HasPrefix(e.Path[0], "current_") || strings.HasPrefix(e.Path[0], "localtime")):
 		return e.Path[0]
 	}
 	return ""

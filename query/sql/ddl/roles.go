@@ -149,7 +149,8 @@ func (s *script) schemaGrants(giving bool) (list []string, err error) {
 			}
 		default:
 			return nil, s.errorf(sqlstate.FeatureNotSupported, "%s %s ON %s is not supported: name tables, "+
-				"or use CQL's permissions ON KEYSPACE and ON ALL KEYSPACES", s.Kind, strings.ToUpper(privilege), strings.ToUpper(s.Grant.On))
+				"or use CQL's permissions ON KEYSPACE and ON ALL KEYSPACES", s.Kind, strings.ToUpper(privilege),
+				strings.ToUpper(s.Grant.On))
 		}
 	}
 	return list, nil

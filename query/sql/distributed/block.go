@@ -21,8 +21,9 @@ import (
 
 // block is a task's page of this node's replica, as vectors. It is immutable once it is in the cache.
 //
-// It is never stale. The table's log of changes is looked at before rows are read, and a write enters that log before it is acknowledged: so what a block may
-// lack is in the log behind its version, and those partitions are read again. Nothing is merged here: the read path alone knows timestamps and tombstones.
+// It is never stale. The table's log of changes is looked at before rows are read, and a write enters that log before
+// it is acknowledged: so what a block may lack is in the log behind its version, and those partitions are read again.
+// Nothing is merged here: the read path alone knows timestamps and tombstones.
 //
 // A block comes from memory or disk (package colcache), or else from the table (blockbuild.go). The same
 // code checks it, wherever it comes from.
@@ -90,7 +91,8 @@ func placement(v *view.View, node *sql.Scan) (*vnodes.Placement, vnodes.Replicat
 // block gives a task's rows, and whether they were kept; nil: the coordinator has to read them.
 func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 	view, table := s.Cluster.View(), s.node.Table
-	if s.BlockBytes == 0 || !table.Options.ColumnBlocks() || t.key != nil || slices.ContainsFunc(s.reads, func(c sql.Selector) bool { return c.Computed }) {
+	if s.BlockBytes == 0 || !table.Options.ColumnBlocks() || t.key != nil ||
+		slices.ContainsFunc(s.reads, func(c sql.Selector) bool { return c.Computed }) {
 		return nil, false
 	}
 	if table.View != nil || table.Masked() { // a view's rows lie on all nodes, and a block is shown to all roles

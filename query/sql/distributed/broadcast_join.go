@@ -56,7 +56,8 @@ func (q *query) Move(x *eval.Run, node *sql.Join, need eval.Set, inputs []operat
 	}
 	lead, m := node.Scans[leader], &move{query: q, title: "on the replicas of " + node.Scans[leader].Title()}
 	_, _ = rand.Read(m.id[:]) // it never fails
-	first := task{Scan: lead.Number, Need: q.reading[lead].need, Sieves: operators.SievesFor(x, lead), Join: &joinTask{ID: m.id, Number: node.Number, Need: need}}
+	first := task{Scan: lead.Number, Need: q.reading[lead].need, Sieves: operators.SievesFor(x, lead),
+		Join: &joinTask{ID: m.id, Number: node.Number, Need: need}}
 	most := inputs[leader].Expected
 	for i, s := range node.Scans {
 		switch {
@@ -84,7 +85,8 @@ func (q *query) hasCopies(s *sql.Scan) bool {
 	return s != nil && s.Table.Options.Everywhere() && (q.terms.Level == consistency.One || q.terms.Level == consistency.LocalOne)
 }
 
-// leaderOf gives the input to whose owners a join should move now, or -1: the largest of those that are open, all of which have to lie together.
+// leaderOf gives the input to whose owners a join should move now, or -1: the largest of those that are open, all of
+// which have to lie together.
 func (q *query) leaderOf(node *sql.Join, inputs []operators.Input) int {
 	leader, open, kept, sent, sentRows := -1, []int(nil), 0, 0, 0
 	for i, in := range inputs {
@@ -110,7 +112,8 @@ func (q *query) leaderOf(node *sql.Join, inputs []operators.Input) int {
 	left := q.reading[node.Scans[leader]].left()
 	for _, i := range open {
 		// An input that is half read will soon be known whole, and one of few rows may yet find the others' by key.
-		if r := q.reading[node.Scans[i]]; r.share > 0.5 || len(open) > 1 && inputs[i].Expected <= operators.MaxSeeks || r.left() > left*maxBesidePages/2 {
+		if r := q.reading[node.Scans[i]]; r.share > 0.5 || len(open) > 1 && inputs[i].Expected <= operators.MaxSeeks ||
+			r.left() > left*maxBesidePages/2 {
 			return -1
 		}
 	}
@@ -173,7 +176,8 @@ func (m *move) run(x *eval.Run, node *sql.Join, inputs []operators.Input, first 
 	})
 }
 
-// call sends a task of the join. A node gets the small inputs with its first, for which the others wait, and again if it has let go of them.
+// call sends a task of the join. A node gets the small inputs with its first, for which the others wait, and again if
+// it has let go of them.
 func (m *move) call(ctx context.Context, to *vnodes.Node, req *request, timeout time.Duration) (a *answer, err error) {
 	withSmall := func() {
 		req.Small = m.small()
@@ -205,7 +209,8 @@ func (m *move) forget() {
 	body, _ := msgpack.Marshal(&request{Forget: &m.id}) // it is plain data
 	for id := range m.told.Range {
 		if n, ok := m.Cluster.View().Ring.Node(id.(vnodes.HostID)); ok {
-			m.Transport.Send(&rpc.Call{To: m.Cluster.Peer(n), Verb: rpc.VerbSQL, Body: slices.Clone(body), Timeout: taskTimeout, Done: func([]byte, error) {}})
+			m.Transport.Send(&rpc.Call{To: m.Cluster.Peer(n), Verb: rpc.VerbSQL, Body: slices.Clone(body),
+				Timeout: taskTimeout, Done: func([]byte, error) {}})
 		}
 	}
 }

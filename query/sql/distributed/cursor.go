@@ -272,7 +272,8 @@ func (r *Runner) Queries() (list []systables.Query) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.mu.cursors {
-		list = append(list, systables.Query{ID: int64(xxhash.Sum64(c.id[:]) >> 11), Text: c.plan.Text, Role: c.terms.Identity, Age: time.Since(c.begun), Waits: c.idle.Load() != 0,
+		list = append(list, systables.Query{ID: int64(xxhash.Sum64(c.id[:]) >> 11), Text: c.plan.Text,
+			Role: c.terms.Identity, Age: time.Since(c.begun), Waits: c.idle.Load() != 0,
 			Rows: c.rows.Load(), Pages: c.pages.Load(), KnownPages: c.known.Load()})
 	}
 	return list

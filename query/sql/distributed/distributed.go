@@ -70,19 +70,20 @@ type Runner struct {
 	Options
 	ShuffleStats ShuffleStats
 
-	exec       *exec.Executor // as clients have it
-	scans      *exec.Executor // without the guardrails of clients' pages
-	own        *exec.Executor // and on this node's replica alone
-	workers    *workers
-	guests     chan struct{} // a place for each request of another node
-	blocks     colcache.Memory[block]
-	disk       *colcache.Disk
-	habits     sync.Map // *tableHabits by tableKey
-	hosted     hosted
-	leases     leases
-	stats      Stats
-	stamps     *stamps
-	avoided    sync.Map                                // when a replica was last late with its sums, or failed: a time.Time by vnodes.HostID
+	exec    *exec.Executor // as clients have it
+	scans   *exec.Executor // without the guardrails of clients' pages
+	own     *exec.Executor // and on this node's replica alone
+	workers *workers
+	guests  chan struct{} // a place for each request of another node
+	blocks  colcache.Memory[block]
+	disk    *colcache.Disk
+	habits  sync.Map // *tableHabits by tableKey
+	hosted  hosted
+	leases  leases
+	stats   Stats
+	stamps  *stamps
+	// avoided is when a replica was last late with its sums, or failed: a time.Time by vnodes.HostID.
+	avoided    sync.Map
 	small      [smallTables]atomic.Uint32              // their storage ids
 	seriesBits [smallTables][seriesKinds]atomic.Uint32 // see sliceBitsOf
 	life       context.Context
@@ -101,7 +102,8 @@ var errClosed = wire.Errorf(wire.CodeOverloaded, "the node is shutting down")
 // New makes a runner.
 func New(x *exec.Executor, o Options) *Runner {
 	none := &guardrails.Settings{}
-	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), &o), guests: make(chan struct{}, maxGuests)}
+	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), &o),
+		guests: make(chan struct{}, maxGuests)}
 	r.own = x.With(ownReplica{x.Cluster(), r}, none)
 	r.stamps = newStamps()
 	r.life, r.end = context.WithCancelCause(context.Background())

@@ -42,7 +42,8 @@ func timeoutOf(r *sql.Reduction) time.Duration {
 	return taskTimeout
 }
 
-// request is the body of rpc.VerbSQL, as msgpack with names: Fetch, Forget, Sums, or a Task and the statement that it is of. No plan travels.
+// request is the body of rpc.VerbSQL, as msgpack with names: Fetch, Forget, Sums, or a Task and the statement that it
+// is of. No plan travels.
 type request struct {
 	Fetch   *fetch
 	Forget  *joinID // that has ended
@@ -283,7 +284,8 @@ func (q *query) check(t *task) error {
 	}
 	parts := []part{{t.Scan, t.Need, t.After, t.Sieves}}
 	if j := t.Join; j != nil {
-		if j.Number < 0 || j.Number >= len(q.Joins) || len(j.Beside) >= len(q.Joins[j.Number].Scans) || !j.Need.In(operators.Outputs(q.Joins[j.Number])) {
+		if j.Number < 0 || j.Number >= len(q.Joins) || len(j.Beside) >= len(q.Joins[j.Number].Scans) ||
+			!j.Need.In(operators.Outputs(q.Joins[j.Number])) {
 			return errTask
 		}
 		parts = append(parts, j.Beside...)

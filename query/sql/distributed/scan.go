@@ -28,8 +28,8 @@ const (
 
 // task is one page of a scan: of a range of tokens, or of a partition.
 //
-// It leaves nothing behind where it runs, and any node can run it. Its answer counts whole or not at all, and says where the next task begins. So when a node
-// dies, another is asked the same, and no row is lost or doubled.
+// It leaves nothing behind where it runs, and any node can run it. Its answer counts whole or not at all, and says
+// where the next task begins. So when a node dies, another is asked the same, and no row is lost or doubled.
 type task struct {
 	Scan   int
 	Need   eval.Set
@@ -146,7 +146,8 @@ func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eva
 		q.reading[node] = progress
 		defer delete(q.reading, node)
 	}
-	ended := q.newScan(node, need, where).each(x, todo, func(t *task) { t.Scan, t.Need, t.Sieves = node.Number, need, operators.SievesFor(x, node) }, func(t *task, o *outcome) bool {
+	describe := func(t *task) { t.Scan, t.Need, t.Sieves = node.Number, need, operators.SievesFor(x, node) }
+	ended := q.newScan(node, need, where).each(x, todo, describe, func(t *task, o *outcome) bool {
 		if progress.advance(t, o); t.first > 0 && progress.given >= t.first {
 			o.next = nil
 		}
@@ -176,8 +177,8 @@ func (o *outcome) give(yield func(*eval.Batch) bool) bool {
 	return !slices.ContainsFunc(o.batches, func(b *eval.Batch) bool { return !yield(b) })
 }
 
-// each runs tasks and those that follow them, and reports whether all were taken. Outcomes are taken in the order of their tasks, and a task begins only when
-// one was taken: that is the back-pressure.
+// each runs tasks and those that follow them, and reports whether all were taken. Outcomes are taken in the order of
+// their tasks, and a task begins only when one was taken: that is the back-pressure.
 func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*task, *outcome) bool) bool {
 	type begun struct {
 		task

@@ -130,7 +130,8 @@ func (l *leases) open(life context.Context, id joinID, pool *eval.Pool) {
 		l.byID = map[joinID]*lease{}
 	}
 	ctx, cancel := context.WithCancelCause(life)
-	l.byID[id] = &lease{store: operators.NewStore(ctx, pool), ctx: ctx, cancel: cancel, expiry: time.AfterFunc(leaseTime, func() { l.end(id) })}
+	l.byID[id] = &lease{store: operators.NewStore(ctx, pool), ctx: ctx, cancel: cancel,
+		expiry: time.AfterFunc(leaseTime, func() { l.end(id) })}
 }
 
 func (l *leases) find(id joinID) *lease {

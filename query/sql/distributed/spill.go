@@ -9,7 +9,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-// SpillTo gives a eval.Pool's Create, and removes what an earlier process has left in the folder. room fails when the disk is needed for the tables.
+// SpillTo gives a eval.Pool's Create, and removes what an earlier process has left in the folder. room fails when the
+// disk is needed for the tables.
 func SpillTo(fs disk.FS, dir string, room func() error) (func() (eval.File, error), error) {
 	var files atomic.Int64
 	create := func() (eval.File, error) {

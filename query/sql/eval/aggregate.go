@@ -42,8 +42,10 @@ func init() {
 		{bigint, types.IntType}, {decimal, bigint}, {decimal, decimal}, {types.FloatType, types.FloatType}, {double, double},
 	}, 64, newSum}
 	folds["avg"] = &Fold{overloads{{decimal, bigint}, {decimal, decimal}, {double, double}}, 64, newSum}
-	folds["approx_count_distinct"] = &Fold{overloads{{bigint, nil}}, 256, func(*Run, *Call) AggregateState { return &sketch{of: hyperloglog.New14()} }}
-	for name, direction := range map[string]int{"min": -1, "max": 1, "any_value": 0, "bool_and": -1, "bool_or": 1, "min_by": -1, "max_by": 1} {
+	folds["approx_count_distinct"] = &Fold{overloads{{bigint, nil}}, 256,
+		func(*Run, *Call) AggregateState { return &sketch{of: hyperloglog.New14()} }}
+	for name, direction := range map[string]int{"min": -1, "max": 1, "any_value": 0, "bool_and": -1, "bool_or": 1,
+		"min_by": -1, "max_by": 1} {
 		folds[name] = &Fold{overloads{{nil, nil}}, 208, func(*Run, *Call) AggregateState { return &extreme{direction: direction} }}
 	}
 	folds["bool_and"].Overloads, folds["bool_or"].Overloads = overloads{{boolean, boolean}}, overloads{{boolean, boolean}}
@@ -311,7 +313,9 @@ func (c *Call) KeepsNulls() bool { return c.Name == "array_agg" || c.User != nil
 // Equal reports whether two calls give the same.
 func (c *Call) Equal(o *Call) bool {
 	return c.Name == o.Name && c.Distinct == o.Distinct && c.Filter.Equal(o.Filter) && slices.EqualFunc(c.Args, o.Args, (*Expr).Equal) &&
-		slices.EqualFunc(c.Order, o.Order, func(a, b Order) bool { return a.By.Equal(b.By) && a.Desc == b.Desc && a.NullsFirst == b.NullsFirst })
+		slices.EqualFunc(c.Order, o.Order, func(a, b Order) bool {
+			return a.By.Equal(b.By) && a.Desc == b.Desc && a.NullsFirst == b.NullsFirst
+		})
 }
 
 // NewState returns the state of a built-in aggregate before its first row.

@@ -10,7 +10,8 @@ import (
 )
 
 // ranks orders the numbers: each can stand for those before it.
-var ranks = map[types.Kind]int{types.Tinyint: 1, types.Smallint: 2, types.Int: 3, types.Counter: 4, types.Bigint: 5, types.Varint: 6, types.Decimal: 7, types.Float: 8, types.Double: 9}
+var ranks = map[types.Kind]int{types.Tinyint: 1, types.Smallint: 2, types.Int: 3, types.Counter: 4, types.Bigint: 5,
+	types.Varint: 6, types.Decimal: 7, types.Float: 8, types.Double: 9}
 
 // IsNumber reports whether a type is one of the numbers.
 func IsNumber(t *types.Type) bool { return ranks[t.Kind] > 0 }
@@ -79,7 +80,8 @@ func Cast(e *Expr, to *types.Type) *Expr {
 				out.Set(i, Parse(to, s), 0)
 			})
 		}
-	case (IsNumber(from) || from.Kind == types.Boolean || from.Kind == types.Timestamp) && IsNumber(to), IsNumber(from) && to.Kind == types.Timestamp:
+	case (IsNumber(from) || from.Kind == types.Boolean || from.Kind == types.Timestamp) && IsNumber(to),
+		IsNumber(from) && to.Kind == types.Timestamp:
 		k = castNumber(from, to)
 	case IsNumber(from) && to.Kind == types.Boolean:
 		return Compare("<>", e, Cast(Integer(0), from))

@@ -174,14 +174,16 @@ func (d Decimal) round(places int64, mode big.RoundingMode) Decimal {
 	}
 	unit := tenTo(d.scale - scale)
 	q, r := new(big.Int).QuoRem(d.unscaled(), unit, new(big.Int))
-	if s := r.Sign(); mode == big.ToNearestAway && r.Lsh(r, 1).CmpAbs(unit) >= 0 || mode == big.ToPositiveInf && s > 0 || mode == big.ToNegativeInf && s < 0 {
+	if s := r.Sign(); mode == big.ToNearestAway && r.Lsh(r, 1).CmpAbs(unit) >= 0 || mode == big.ToPositiveInf && s > 0 ||
+		mode == big.ToNegativeInf && s < 0 {
 		q.Add(q, big.NewInt(int64(s)))
 	}
 	return decimalOf(q, scale).widen(0)
 }
 
 func (d Decimal) float() float64 {
-	if d.large == nil && d.small < 1<<53 && d.small > -1<<53 && d.scale >= 0 && d.scale <= 22 { // both are exact, so the quotient is the nearest
+	// Both are exact as floats, so their quotient is the nearest float.
+	if d.large == nil && d.small < 1<<53 && d.small > -1<<53 && d.scale >= 0 && d.scale <= 22 {
 		return float64(d.small) / math.Pow10(int(d.scale))
 	}
 	if d.large == nil && d.small != 0 && d.scale >= 0 && d.scale <= maxPowerOfFive {

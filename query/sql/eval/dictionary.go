@@ -37,7 +37,8 @@ func (v *Vector) copyAt(at int, o *Vector) {
 // total reports a test of one column with constants that no value makes fail.
 func (e *Expr) total() bool {
 	_, compares := comparisons[e.Op]
-	return (compares || e.Op == OpIn || e.Op == "like" || e.Op == "ilike") && e.Args[0].Op == OpColumn && !slices.ContainsFunc(e.Args[1:], func(a *Expr) bool { return !a.Fixed() })
+	return (compares || e.Op == OpIn || e.Op == "like" || e.Op == "ilike") && e.Args[0].Op == OpColumn &&
+		!slices.ContainsFunc(e.Args[1:], func(a *Expr) bool { return !a.Fixed() })
 }
 
 // byDictionary evaluates what is total once for each distinct text; nil: that saves nothing.

@@ -352,7 +352,8 @@ func (x *Run) Passing(conditions []*Expr, b *Batch) []int32 {
 	return rows
 }
 
-// sift keeps, in place and without a copy of any value, the rows in which a column of numbers compares so with a constant. False: it is another condition.
+// sift keeps, in place and without a copy of any value, the rows in which a column of numbers compares so with a
+// constant. False: it is another condition.
 func (x *Run) sift(c *Expr, b *Batch, rows []int32) ([]int32, bool) {
 	gives, ok := comparisons[c.Op]
 	if !ok || len(rows) == 0 || c.Args[0].Relabelled().Op != OpColumn || !c.Args[1].Fixed() || ClassOf(c.Args[1].Type) == Strings ||

@@ -116,7 +116,8 @@ func (x *Run) SortedRows(order []Order, keys []*Vector, n int) []int32 {
 	return rows
 }
 
-// sortNumbers puts into list[from:to] what slices.Sort would, in short steps: it is quicksort of the parts that reach there. REQUIRES: none is NaN.
+// sortNumbers puts into list[from:to] what slices.Sort would, in short steps: it is quicksort of the parts that reach
+// there. REQUIRES: none is NaN.
 func sortNumbers[T int64 | float64](x *Run, list []T, from, to int) {
 	for from < len(list) && to > 0 {
 		if len(list) <= ShortRows {

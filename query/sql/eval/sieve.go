@@ -10,8 +10,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
-// Sieve is a filter of the keys of a join's smaller side. Whoever reads another side may leave out the rows that don't pass it: they have no partner.
-// It is plain data, and means the same on every node.
+// Sieve is a filter of the keys of a join's smaller side. Whoever reads another side may leave out the rows that don't
+// pass it: they have no partner. It is plain data, and means the same on every node.
 type Sieve struct {
 	Columns []int
 	Words   words // a Bloom filter, with a power of two of them; a key sets three bits of one

@@ -55,11 +55,13 @@ func defineText() {
 		define("bit_length", of1(func(s string) int64 { return 8 * int64(len(s)) }), types.IntType, t)
 		define("md5", of1(func(s string) string { sum := md5.Sum([]byte(s)); return hex.EncodeToString(sum[:]) }), text, t)
 	}
-	for name, f := range map[string]func(s, set string) string{"trim": strings.Trim, "ltrim": strings.TrimLeft, "rtrim": strings.TrimRight} {
+	for name, f := range map[string]func(s, set string) string{"trim": strings.Trim, "ltrim": strings.TrimLeft,
+		"rtrim": strings.TrimRight} {
 		define(name, of1(func(s string) string { return f(s, " ") }), text, text)
 		define(name, of2(func(s, set string) string { patternFits(set); return f(s, set) }), text, text, text)
 	}
-	for name, f := range map[string]func(s, part string) bool{"starts_with": strings.HasPrefix, "ends_with": strings.HasSuffix, "contains": strings.Contains} {
+	for name, f := range map[string]func(s, part string) bool{"starts_with": strings.HasPrefix,
+		"ends_with": strings.HasSuffix, "contains": strings.Contains} {
 		define(name, of2(func(s, part string) int64 { return Truth(f(s, part)) }), boolean, text, text)
 	}
 	for _, name := range []string{"lpad", "rpad"} {
@@ -122,7 +124,8 @@ func Concat(args ...*Expr) *Expr {
 	}, args...)
 }
 
-// patterned is a kernel whose second argument is compiled, anew only where it or the option changes. The option is argument number option, where there is one.
+// patterned is a kernel whose second argument is compiled, anew only where it or the option changes. The option is
+// argument number option, where there is one.
 func patterned[P any](option int, compile func(pattern, option string) P, f func(p P, out *Vector, args []*Vector, i int)) kernel {
 	return func(out *Vector, args []*Vector) {
 		var compiled P

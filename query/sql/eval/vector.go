@@ -125,7 +125,8 @@ func PickFrom[T any](from []T, rows []int32, absent T) []T {
 
 // Pick gives the values of some rows; a negative one is NULL.
 func (v *Vector) Pick(rows []int32) *Vector {
-	out := &Vector{v.Type, v.Class, v.pickNulls(rows), PickFrom(v.I, rows, 0), PickFrom(v.F, rows, 0), PickFrom(v.S, rows, ""), PickFrom(v.D, rows, Decimal{}),
+	out := &Vector{v.Type, v.Class, v.pickNulls(rows), PickFrom(v.I, rows, 0), PickFrom(v.F, rows, 0),
+		PickFrom(v.S, rows, ""), PickFrom(v.D, rows, Decimal{}),
 		PickFrom(v.codes, rows, 0), v.dictionary, nil, nil}
 	out.CheckTexts()
 	return out
@@ -180,7 +181,8 @@ func cut[T any](list []T, from, to int) []T {
 
 // Slice returns the values [from, to), without a copy.
 func (v *Vector) Slice(from, to int) *Vector {
-	return &Vector{v.Type, v.Class, cut(v.Null, from, to), cut(v.I, from, to), cut(v.F, from, to), cut(v.S, from, to), cut(v.D, from, to), cut(v.codes, from, to), v.dictionary, nil, nil}
+	return &Vector{v.Type, v.Class, cut(v.Null, from, to), cut(v.I, from, to), cut(v.F, from, to), cut(v.S, from, to),
+		cut(v.D, from, to), cut(v.codes, from, to), v.dictionary, nil, nil}
 }
 
 // Set copies value j of o, a vector of the same class, to value i.

@@ -12,7 +12,8 @@ import (
 
 // Seeker is an operator that can find rows by key, and heeds Run.Sieves.
 type Seeker interface {
-	// Seek gives an operator with at least those of its rows in which each column has one of its values; nil: that is no cheaper than all rows.
+	// Seek gives an operator with at least those of its rows in which each column has one of its values; nil: that is
+	// no cheaper than all rows.
 	Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) Node
 	// Expected estimates, from what it has read so far, how many rows it gives in all. 0: it cannot tell.
 	Expected(x *eval.Run) float64

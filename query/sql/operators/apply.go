@@ -13,9 +13,9 @@ const (
 
 // Apply adds a column that a subquery decides.
 //
-// A correlated subquery doesn't run for each row. The distinct values of the outer columns are numbered and given to it as a table, it runs once for all of
-// them, and its rows say by that number whom they answer (Neumann and Kemper's dependent join). Where memory is tight that is done for a part of the input
-// at a time.
+// A correlated subquery doesn't run for each row. The distinct values of the outer columns are numbered and given to it
+// as a table, it runs once for all of them, and its rows say by that number whom they answer (Neumann and Kemper's
+// dependent join). Where memory is tight that is done for a part of the input at a time.
 type Apply struct {
 	Input, Sub Node
 	Test       string     // Exists, Single, or a comparison: Left with any Value
@@ -31,7 +31,8 @@ type Apply struct {
 
 // Shape implements Node.
 func (p *Apply) Shape() Shape {
-	return Shape{Name: "Subquery (" + p.Test + ")", Inputs: []*Node{&p.Input}, Aside: p.Sub, Exprs: append([]*eval.Expr{p.Left}, p.Outer...),
+	return Shape{Name: "Subquery (" + p.Test + ")", Inputs: []*Node{&p.Input}, Aside: p.Sub,
+		Exprs: append([]*eval.Expr{p.Left}, p.Outer...),
 		Reads: eval.ColumnsOf(p.When), Makes: p.As.Columns()}
 }
 

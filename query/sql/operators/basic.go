@@ -46,7 +46,8 @@ func (p *Project) Shape() Shape {
 
 // Explain leaves out what only gives a column another number.
 func (p *Project) Explain(*eval.Run, eval.Set) string {
-	if list := slices.DeleteFunc(slices.Clone(p.Exprs), func(e *eval.Expr) bool { return e.Relabelled().Op == eval.OpColumn }); len(list) > 0 {
+	if list := slices.DeleteFunc(slices.Clone(p.Exprs),
+		func(e *eval.Expr) bool { return e.Relabelled().Op == eval.OpColumn }); len(list) > 0 {
 		return "Compute " + eval.List(list)
 	}
 	return ""

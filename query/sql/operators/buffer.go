@@ -5,7 +5,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// buffer keeps rows in their order: in memory until that is tight, then all of them in the query's file, as the CQL values that Decode reads.
+// buffer keeps rows in their order: in memory until that is tight, then all of them in the query's file, as the CQL
+// values that Decode reads.
 type buffer struct {
 	eval.Account
 	memory  eval.Batch

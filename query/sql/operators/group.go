@@ -6,7 +6,8 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
-// Group folds the rows of equal keys. When memory is tight the groups that it has go on, and the rows of others are spilled and folded afterwards.
+// Group folds the rows of equal keys. When memory is tight the groups that it has go on, and the rows of others are
+// spilled and folded afterwards.
 type Group struct {
 	Input Node
 	Keys  []*eval.Expr

@@ -29,7 +29,8 @@ func match(on []*eval.Expr, probe, build eval.Set) (m matching) {
 			if !a.Columns().In(probe) {
 				a, b = b, a
 			}
-			if a.Columns() != nil && b.Columns() != nil && a.Columns().In(probe) && b.Columns().In(build) && !e.Volatile() && fault.HashJoin.Take() {
+			if a.Columns() != nil && b.Columns() != nil && a.Columns().In(probe) && b.Columns().In(build) &&
+				!e.Volatile() && fault.HashJoin.Take() {
 				m.probe, m.build = slices.Insert(m.probe, m.strict, a), slices.Insert(m.build, m.strict, b)
 				m.strict += int(eval.Truth(e.Op == "="))
 				continue
@@ -59,7 +60,8 @@ const maxLevels = 4
 // fits reports whether the table is to be joined in memory.
 func (h *hashJoin) fits() bool {
 	x, more := h.Run, int64(h.table.size)-h.table.Held+int64(h.table.n)*int64(tableRowBytes+9*len(h.build))
-	return h.hashTable != nil || h.table.shared != nil || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 || more <= (x.Pool.Query-x.InUse())/4
+	return h.hashTable != nil || h.table.shared != nil || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 ||
+		more <= (x.Pool.Query-x.InUse())/4
 }
 
 func (h *hashJoin) buildTable() {

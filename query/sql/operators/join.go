@@ -9,8 +9,9 @@ import (
 
 // Join is the inner join of any number of inputs.
 //
-// It needs no statistics. The inputs are read side by side until only the largest goes on: that one streams, and the others, whose true sizes are known by
-// then, become hash tables. They are probed in the order that leaves the fewest rows of a sample of the stream.
+// It needs no statistics. The inputs are read side by side until only the largest goes on: that one streams, and the
+// others, whose true sizes are known by then, become hash tables. They are probed in the order that leaves the fewest
+// rows of a sample of the stream.
 type Join struct {
 	Inputs []Node
 	On     []*eval.Expr
@@ -21,7 +22,8 @@ type Join struct {
 // Joiner is a Join or an OuterJoin.
 type Joiner interface {
 	Node
-	// Offer is Rows. But as the sizes of the inputs come out, they are shown to take; if that says true, the join ends, and has given no row.
+	// Offer is Rows. But as the sizes of the inputs come out, they are shown to take; if that says true, the join ends,
+	// and has given no row.
 	Offer(x *eval.Run, need eval.Set, take func([]Input) bool, yield func(*eval.Batch) bool)
 	// Over gives the same join of other inputs, of which one streams whatever its size.
 	Over(inputs []Node, streams int) Node

@@ -7,7 +7,8 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
-// Tables are small inputs of a join that many runs probe at once. Each is hashed once, by the first run that needs it. Safe for concurrent use.
+// Tables are small inputs of a join that many runs probe at once. Each is hashed once, by the first run that needs it.
+// Safe for concurrent use.
 type Tables struct {
 	mu sync.Mutex
 	x  *eval.Run // whose memory they take

@@ -45,7 +45,8 @@ func (t *timeTerms) monotone(e *eval.Expr) bool {
 		return true
 	}
 	varies := slices.IndexFunc(e.Args, func(a *eval.Expr) bool { return !a.Fixed() })
-	if varies < 0 || eval.ClassOf(e.Type) != eval.Ints || slices.ContainsFunc(e.Args[varies+1:], func(a *eval.Expr) bool { return !a.Fixed() }) {
+	if varies < 0 || eval.ClassOf(e.Type) != eval.Ints ||
+		slices.ContainsFunc(e.Args[varies+1:], func(a *eval.Expr) bool { return !a.Fixed() }) {
 		return false
 	}
 	arg := e.Args[varies]

@@ -26,7 +26,8 @@ type Bound struct {
 
 // Shape implements Node.
 func (w *Window) Shape() Shape {
-	return Shape{Name: "Window " + w.Call.As.Name + " over", Inputs: []*Node{&w.Input}, Exprs: slices.Concat(w.Partition, eval.KeysOf(w.Order)),
+	return Shape{Name: "Window " + w.Call.As.Name + " over", Inputs: []*Node{&w.Input},
+		Exprs: slices.Concat(w.Partition, eval.KeysOf(w.Order)),
 		Reads: eval.ColumnsOf(append(w.Call.Inputs(), w.Call.Filter, w.Start.Offset, w.End.Offset)...), Makes: w.Call.As.Columns()}
 }
 
@@ -53,7 +54,8 @@ func (w *Window) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) 
 	for b := range RowsOf(x, &Sort{Input: w.Input, Order: slices.Concat(apart, w.Order)}, below(w, need)) {
 		keys := x.EvalAll(w.Partition, b)
 		for i := range b.N {
-			if i > 0 && eval.CompareRows(apart, keys, i-1, keys, i) != 0 || i == 0 && held.N > 0 && eval.CompareRows(apart, last, 0, keys, 0) != 0 {
+			if i > 0 && eval.CompareRows(apart, keys, i-1, keys, i) != 0 ||
+				i == 0 && held.N > 0 && eval.CompareRows(apart, last, 0, keys, 0) != 0 {
 				ends = append(ends, held.N+i)
 			}
 		}
@@ -89,7 +91,8 @@ type frames struct {
 
 func (w *Window) compute(b *eval.Batch, ends []int, a *eval.Account) *eval.Vector {
 	x := a.Run
-	f := &frames{Window: w, Account: a, args: x.EvalAll(w.Call.Inputs(), b), keys: x.EvalAll(eval.KeysOf(w.Order), b), out: eval.NewVector(w.Call.As.Type, b.N), stateBytes: eval.Account{Run: x}}
+	f := &frames{Window: w, Account: a, args: x.EvalAll(w.Call.Inputs(), b), keys: x.EvalAll(eval.KeysOf(w.Order), b),
+		out: eval.NewVector(w.Call.As.Type, b.N), stateBytes: eval.Account{Run: x}}
 	a.Grow(f.out.Bytes() + 8*b.N)
 	if w.Call.Filter != nil {
 		f.filter = x.Eval(w.Call.Filter, b)
@@ -126,7 +129,8 @@ func (f *frames) bound(end, i, g int) int {
 		if f.Order[0].Compare(f.reach[end], i, f.keys[0], i)*[2]int{f.Start.Side, f.End.Side}[end] < 0 {
 			eval.Failf("a window frame offset must not be negative")
 		}
-		return f.from + sort.Search(f.to-f.from, func(j int) bool { return f.Order[0].Compare(f.keys[0], f.from+j, f.reach[end], i) >= end })
+		return f.from + sort.Search(f.to-f.from,
+			func(j int) bool { return f.Order[0].Compare(f.keys[0], f.from+j, f.reach[end], i) >= end })
 	case f.Unit == "rows":
 		return max(f.from, min(i+f.steps[end]+end, f.to))
 	}

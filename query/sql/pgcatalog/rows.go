@@ -57,7 +57,8 @@ func fillRelations() {
 		"indoption indisvalid indimmediate=t indisready=t indislive=t", func(r *reader, emit emit) {
 		for x := range r.ofKind("i") {
 			n, primary, zeros := len(x.key), x.index == nil, make([]int64, len(x.key))
-			valid := primary || x.index.Unique == nil && !x.index.Building || x.index.Unique != nil && x.index.Unique.Stage == schema.UniqueReady
+			valid := primary || x.index.Unique == nil && !x.index.Building ||
+				x.index.Unique != nil && x.index.Unique.Stage == schema.UniqueReady
 			emit(x.oid, x.on.oid, n, n, x.isUnique(), primary, x.on.numbers(x.key), zeros, zeros, zeros, valid)
 		}
 	})

@@ -102,5 +102,6 @@ func (p *parser) grant(d *DDL) {
 	if revoke {
 		p.cascade()
 	}
-	p.refuseAny([]lacking{{"with", "WITH GRANT OPTION and WITH ADMIN OPTION are not supported: GRANT AUTHORIZE lets a role grant what it has"}})
+	p.refuseAny([]lacking{{"with", "WITH GRANT OPTION and WITH ADMIN OPTION are not supported: " +
+		"GRANT AUTHORIZE lets a role grant what it has"}})
 }

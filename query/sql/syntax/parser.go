@@ -36,14 +36,16 @@ func (e *Error) SQLDetails() (state, hint string) {
 
 func (e *Error) Error() string {
 	before := e.Source[:e.At]
-	return fmt.Sprintf("line %d:%d %s", 1+strings.Count(before, "\n"), utf8.RuneCountInString(before[strings.LastIndex(before, "\n")+1:]), e.Message)
+	return fmt.Sprintf("line %d:%d %s", 1+strings.Count(before, "\n"),
+		utf8.RuneCountInString(before[strings.LastIndex(before, "\n")+1:]), e.Message)
 }
 
 // reserved are no names without quotes; clauses are names, but no aliases without AS; telling words are Evident.
 var (
 	reserved = strings.Fields("select from where and or not in is on order by limit null with using")
-	clauses  = strings.Fields("group having window union intersect except offset fetch join inner left right full cross natural semi anti allow per for as into")
-	telling  = strings.Fields("join over having case union intersect except explain with group interval extract offset")
+	clauses  = strings.Fields("group having window union intersect except offset fetch join inner left right full " +
+		"cross natural semi anti allow per for as into")
+	telling = strings.Fields("join over having case union intersect except explain with group interval extract offset")
 )
 
 type parser struct {

@@ -167,12 +167,14 @@ func (p *parser) selection() *Select {
 		s.From = p.fromList()
 		s.Time = p.asOfSystemTime()
 	}
-	p.evident = p.evident || s.From != nil && (s.From.Join != "" || s.From.Alias != "" && (p.is("where") || p.is("order") || p.is("limit") || p.is(";") || p.token.kind == end))
+	p.evident = p.evident || s.From != nil && (s.From.Join != "" ||
+		s.From.Alias != "" && (p.is("where") || p.is("order") || p.is("limit") || p.is(";") || p.token.kind == end))
 	if p.accept("where") {
 		s.Where = p.expr()
 	}
 	if p.accept("group", "by") {
-		if after := p.peek(); after.kind == quoted || after.text == "(" || after.kind == word && !slices.Contains(clauses, after.text) && !slices.Contains(reserved, after.text) {
+		if after := p.peek(); after.kind == quoted || after.text == "(" ||
+			after.kind == word && !slices.Contains(clauses, after.text) && !slices.Contains(reserved, after.text) {
 			s.GroupDistinct = p.oneOf("distinct", "all") == "distinct"
 		}
 		s.Group = list(p, p.groupingElement)

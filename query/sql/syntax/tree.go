@@ -1,4 +1,5 @@
-// Package syntax is the lexer, tree and parser of SQL's queries. It knows no schema and no types. It may import vnodes/base/limits, and query/cql/syntax for table options. Start reading at Parse.
+// Package syntax is the lexer, tree and parser of SQL's queries. It knows no schema and no types. It may import
+// vnodes/base/limits, and query/cql/syntax for table options. Start reading at Parse.
 package syntax
 
 // Statement is a query, and what is done with it.
