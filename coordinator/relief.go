@@ -46,7 +46,7 @@ func (w WaitingWrite) Done(err error) { w.c.answer(w.Request, w.begun, w.done, e
 // hotPartitions finds the partitions for which many requests are in flight on this coordinator.
 type hotPartitions struct {
 	threshold atomic.Int64
-	inFlight  pressure.Crowds
+	inFlight  pressure.InFlight
 	ends      pressure.Ends
 }
 
@@ -64,7 +64,7 @@ func (c *Coordinator) noteEnd(w *Write) {
 	}
 }
 
-// mayWait reports whether a request waits in a line, given the number in flight for its partition. A group has one
+// mayWait reports whether a request waits in a queue, given the number in flight for its partition. A group has one
 // deadline, so a request that ends sooner than its timeout travels alone.
 func (h *hotPartitions) mayWait(ctx context.Context, inFlight int32, begun time.Time, timeout time.Duration) bool {
 	threshold := h.threshold.Load()

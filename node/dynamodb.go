@@ -34,7 +34,7 @@ func serveDynamoDB(life context.Context, n *Node) error {
 }
 
 // stopDynamoDB waits for the requests in flight until ctx ends, and then cuts them off.
-func (d *doors) stopDynamoDB(ctx context.Context) error {
+func (d *listeners) stopDynamoDB(ctx context.Context) error {
 	if d.dynamodb == nil {
 		return nil
 	}

@@ -21,8 +21,8 @@ import (
 	"github.com/nodedb/nodedb/query/server/s3"
 )
 
-// doors are what clients come in by.
-type doors struct {
+// listeners are the servers that clients connect to.
+type listeners struct {
 	engine   *query.Engine
 	native   *native.Server
 	http     *httpapi.Server
@@ -35,8 +35,8 @@ type doors struct {
 	early map[int]net.Listener
 }
 
-// openDoors makes sure, before anything is started, that the clients' ports can be had.
-func (n *Node) openDoors() error {
+// reservePorts makes sure, before anything is started, that the clients' ports can be had.
+func (n *Node) reservePorts() error {
 	n.doors.early = map[int]net.Listener{}
 	for setting, port := range map[string]*int{
 		"native_transport_port": &n.Config.NativeTransportPort, "http_port": &n.Config.HTTPPort, "gossip_port": &n.Config.GossipPort,
@@ -65,8 +65,8 @@ func (n *Node) listen(port int) (net.Listener, error) {
 	return n.Host.Listen(net.JoinHostPort(n.Config.Listen, strconv.Itoa(port)))
 }
 
-// serveDoors opens them. ctx bounds the start, and life the work in the background.
-func (n *Node) serveDoors(ctx, life context.Context) error {
+// serveClients starts the listeners. ctx bounds the start, and life the work in the background.
+func (n *Node) serveClients(ctx, life context.Context) error {
 	n.measure()
 	o := query.Options{
 		ReleaseVersion: cassandraRelease, Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
@@ -134,15 +134,15 @@ func (n *Node) serveTLSPort() error {
 	return nil
 }
 
-// ended takes note of a door that closed by itself.
-func (n *Node) ended(door string, expected, err error) {
+// ended takes note of a listener that closed by itself.
+func (n *Node) ended(protocol string, expected, err error) {
 	if err != nil && !errors.Is(err, expected) {
-		n.fatal(fmt.Errorf("the %s listener closed unexpectedly: %w", door, err))
+		n.fatal(fmt.Errorf("the %s listener closed unexpectedly: %w", protocol, err))
 	}
 }
 
 // shutdown stops taking requests and finishes those in flight.
-func (d *doors) shutdown(ctx context.Context) error {
+func (d *listeners) shutdown(ctx context.Context) error {
 	var errs []error
 	for port, l := range d.early {
 		delete(d.early, port)

@@ -118,7 +118,7 @@ type Node struct {
 	metrics     *metrics.Registry
 	history     *timeline.Recorder
 	network     *network.Addresses
-	doors       doors
+	doors       listeners
 	cork        wake.Cork // of all that hands bursts on: doors, transport, replica
 	files       *resources.Files
 	memory      *budget.Pool // of requests
@@ -163,7 +163,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		recorded, err = n.security.CheckRecord(n.engine)
 		return err
 	}
-	for _, step := range []func() error{n.openSecurity, n.openDoors, n.openStore, checkRecord, n.openTransport, n.openTopology, n.openCluster} {
+	for _, step := range []func() error{n.openSecurity, n.reservePorts, n.openStore, checkRecord, n.openTransport, n.openTopology, n.openCluster} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -203,7 +203,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	}
 	n.goBackground(func() { n.purger.Load().Run(life) })
 	n.exportTraces(life)
-	if err := n.serveDoors(ctx, life); err != nil {
+	if err := n.serveClients(ctx, life); err != nil {
 		return nil, err
 	}
 	goWriters(life, n, n.retention.Load().Run, func(ctx context.Context) { collectObjects(ctx, n) }) // they run statements

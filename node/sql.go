@@ -73,7 +73,7 @@ func (c *cluster) Queries() []systables.Query {
 	return nil
 }
 
-// servePostgres opens PostgreSQL's door, if it has a port.
+// servePostgres opens PostgreSQL's listener, if it has a port.
 func (n *Node) servePostgres(ask security.Authenticator) error {
 	c := n.Config
 	if c.PostgresPort == 0 {

@@ -6,7 +6,7 @@ import (
 )
 
 // Resettle gives the place that a node gets with another weight or rack, and those of the others that inherit some of the tokens which it gives up. With weight 0 it gives up all.
-// What it gives up moves, and nothing else: without heirs the next on the ring would own it, which is uneven once many have left. Deterministic in the ring, the node and seed.
+// What it gives up moves, and nothing else: without successors the next on the ring would own it, which is uneven once many have left. Deterministic in the ring, the node and seed.
 //
 // In another rack it gets other tokens, unless racks don't count: its old ones lie well among those of its old rack only.
 func Resettle(r *Ring, node *Node, rack string, weight int, seed uint64) (to Place, heirs map[HostID]Place) {

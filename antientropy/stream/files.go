@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// A whole range moves as sorted files (vnodes/storage), which its taker asks for one by one by VerbStream. The giver keeps nothing between two requests.
+// A whole range moves as SSTables (vnodes/storage), which its target asks for one by one by VerbStream. The source keeps nothing between two requests.
 //
 //	request  | version u8 = 1 | ring u64 | needs u64 | storage u32 | start u64 | end u64 | bytes u32 | position, or nothing |           (big-endian)
 //	answer   | sorted file, or nothing | position, or nothing: the range is through | pause in ns u64 | length of the file u32 | crc32 u32 |
@@ -36,16 +36,16 @@ const (
 
 	// FileBytes bounds the rows of one file, before they are compressed. A file ends behind the row that fills it.
 	FileBytes = 2 << 20
-	// fileGivers is how many files a node makes at once.
-	fileGivers = 4
+	// maxExports is how many files a node makes at once.
+	maxExports = 4
 )
 
-// ErrNoFiles says that a node runs a release that gives no sorted files.
+// ErrNoFiles says that a node runs a release that gives no SSTables.
 var ErrNoFiles = errors.New("stream: the node's release cannot stream SSTables")
 
 // FileRequest asks for the next file of a range.
 type FileRequest struct {
-	Ring  uint64 // under which the giver owns the range
+	Ring  uint64 // under which the source owns the range
 	Needs uint64 // the epoch that it must have applied
 	Table row.StorageID
 	Range vnodes.Range
@@ -57,7 +57,7 @@ type FileRequest struct {
 type File struct {
 	Bytes []byte
 	Stop  *row.Position // nil: it is the last
-	// Pause is how long to wait before the next request. So the giver's throttle holds over all takers, and no request times out for it.
+	// Pause is how long to wait before the next request. So the source's throttle holds over all targets, and no request times out for it.
 	Pause time.Duration
 }
 
@@ -151,13 +151,13 @@ func (f *File) Fetch(t rpc.Transport, from rpc.Peer, r *FileRequest, timeout tim
 	return <-done
 }
 
-// Giver answers requests for files.
-type Giver struct {
+// FileSource answers requests for files.
+type FileSource struct {
 	Export   func(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error)
 	Await    func(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
 	Ring     func() uint64 // the epoch of the ring that is applied here
 	Now      func() int64  // unix seconds
-	Throttle atomic.Int64  // bytes a second to all takers together; 0: no bound
+	Throttle atomic.Int64  // bytes a second to all targets together; 0: no bound
 	Gave     func(bytes int)
 
 	turns   chan struct{}
@@ -166,8 +166,8 @@ type Giver struct {
 }
 
 // Register sets the verb's handler.
-func (g *Giver) Register(t rpc.Transport) {
-	g.turns = make(chan struct{}, fileGivers)
+func (g *FileSource) Register(t rpc.Transport) {
+	g.turns = make(chan struct{}, maxExports)
 	t.Handle(rpc.VerbStream, func(in *rpc.Inbound) {
 		g.running.Go(func() {
 			buf := fileBuffers.Get().(*[]byte)
@@ -182,9 +182,9 @@ func (g *Giver) Register(t rpc.Transport) {
 var fileBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // Close waits for the files that are being made. The transport must have stopped delivering.
-func (g *Giver) Close() { g.running.Wait() }
+func (g *FileSource) Close() { g.running.Wait() }
 
-func (g *Giver) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
+func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 	var r FileRequest
 	if err := r.decode(in.Body); err != nil {
 		return nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "stream: " + err.Error()}
@@ -217,7 +217,7 @@ func (g *Giver) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 }
 
 // pause accounts for bytes that are given now. Pauses that aren't worth a timer add up.
-func (g *Giver) pause(n int) time.Duration {
+func (g *FileSource) pause(n int) time.Duration {
 	owed := g.bucket.Charge(time.Now(), n, float64(g.Throttle.Load()))
 	return owed.Truncate(leastWait)
 }

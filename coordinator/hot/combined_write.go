@@ -12,18 +12,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// writeLine names the writes that can be combined.
-type writeLine struct {
+// writeKey names the writes that can be combined.
+type writeKey struct {
 	table *schema.Table
 	level consistency.Level
 	kind  coordinator.WriteKind
 	key   string
 }
 
-// CombineWrite puts a write into its line.
+// CombineWrite puts a write into its queue.
 func (c *Coordinator) CombineWrite(w coordinator.WaitingWrite) {
 	one := &w.Request.Writes[0]
-	c.writes.Join(writeLine{one.Table, w.Request.Level, w.Request.Kind, string(one.Mutation.Key)}, w)
+	c.writes.Join(writeKey{one.Table, w.Request.Level, w.Request.Kind, string(one.Mutation.Key)}, w)
 }
 
 // writeTogether makes one trip for a group of writes.

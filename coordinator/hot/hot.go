@@ -21,7 +21,7 @@ type Core interface {
 	PlanLease(*view.View, *coordinator.ReadRequest) (message.ReadMessage, []*vnodes.Node, error)
 }
 
-// Coordinator implements coordinator.Relief. Requests wait in a line, and travel in groups: shared_read.go has the
+// Coordinator implements coordinator.Relief. Requests wait in a queue, and travel in groups: shared_read.go has the
 // reads, and combined_write.go the writes.
 //
 // Invariant: a request's trip begins after the request has arrived, ends before it is answered, and has its consistency
@@ -31,8 +31,8 @@ type Coordinator struct {
 	core Core
 	heat *pressure.Watchers
 
-	reads  pressure.Lines[readLine, coordinator.WaitingRead]
-	writes pressure.Lines[writeLine, coordinator.WaitingWrite]
+	reads  pressure.Grouper[readKey, coordinator.WaitingRead]
+	writes pressure.Grouper[writeKey, coordinator.WaitingWrite]
 	copies copies
 	recent pressure.Recent
 	stats  Stats

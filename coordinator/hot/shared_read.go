@@ -15,8 +15,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// readLine names the reads that can share a trip: identical reads, or reads of single rows of one partition.
-type readLine struct {
+// readKey names the reads that can share a trip: identical reads, or reads of single rows of one partition.
+type readKey struct {
 	table *schema.Table
 	level consistency.Level
 	rows  bool   // each read names one row
@@ -28,15 +28,15 @@ func rowsSpec(s *storage.ReadSpec, rows []storage.Slice) storage.ReadSpec {
 	return storage.ReadSpec{Storage: s.Storage, Token: s.Token, Key: s.Key, Now: s.Now, Slices: rows}
 }
 
-// ShareRead puts a read into its line.
+// ShareRead puts a read into its queue.
 func (c *Coordinator) ShareRead(w coordinator.WaitingRead) {
-	line := readLine{table: w.Request.Table, level: w.Request.Level, rows: w.Request.Spec.OneRow()}
+	key := readKey{table: w.Request.Table, level: w.Request.Level, rows: w.Request.Spec.OneRow()}
 	m := message.ReadMessage{Spec: w.Request.Spec}
-	if line.rows {
+	if key.rows {
 		m.Spec = rowsSpec(&w.Request.Spec, nil)
 	}
-	m.Encode(func(body []byte) { line.spec = string(body) })
-	c.reads.Join(line, w)
+	m.Encode(func(body []byte) { key.spec = string(body) })
+	c.reads.Join(key, w)
 }
 
 func (c *Coordinator) readAlone(w coordinator.WaitingRead) {

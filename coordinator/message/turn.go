@@ -7,9 +7,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// LineMessage is VerbLine's body: [version, leave?, id, storage, partition key, age in µs, weight]. It is answered when
+// TurnMessage is VerbLine's body: [version, leave?, id, storage, partition key, age in µs, weight]. It is answered when
 // the sender's turn has come, or has ended: by one byte if it had to wait.
-type LineMessage struct {
+type TurnMessage struct {
 	Leave   bool
 	ID      uint64 // of the turn, the sender's own
 	Storage row.StorageID
@@ -19,9 +19,9 @@ type LineMessage struct {
 }
 
 // Encode passes the message's bytes to use.
-func (m *LineMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
+func (m *TurnMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
-func (m *LineMessage) encodeTo(e *encoder) {
+func (m *TurnMessage) encodeTo(e *encoder) {
 	e.uint(messageVersion)
 	e.bool(m.Leave)
 	e.uint(m.ID)
@@ -35,11 +35,11 @@ func (m *LineMessage) encodeTo(e *encoder) {
 	}
 }
 
-// DecodeLine reads a LineMessage in place.
-func DecodeLine(body []byte) (*LineMessage, error) {
+// DecodeTurn reads a TurnMessage in place.
+func DecodeTurn(body []byte) (*TurnMessage, error) {
 	d := newDecoder(body)
 	defer d.release()
-	m := &LineMessage{Leave: d.bool(), ID: d.uint(), Storage: row.StorageID(d.uint()), Key: d.bytes()}
+	m := &TurnMessage{Leave: d.bool(), ID: d.uint(), Storage: row.StorageID(d.uint()), Key: d.bytes()}
 	if d.err == nil && d.r.Len() > 0 {
 		m.Age = time.Duration(d.int()) * time.Microsecond
 	}
@@ -50,7 +50,7 @@ func DecodeLine(body []byte) (*LineMessage, error) {
 }
 
 // Name returns the PartitionName of the message's partition.
-func (m *LineMessage) Name() string { return PartitionName(m.Storage, m.Key) }
+func (m *TurnMessage) Name() string { return PartitionName(m.Storage, m.Key) }
 
 // PartitionName returns a map key for a partition of a table.
 func PartitionName(id row.StorageID, key []byte) string {

@@ -1,5 +1,5 @@
 // Package pressure is what a coordinator does about more requests than it can answer: it says which are taken (Gate),
-// which partitions they go to (Watchers), and which travel to the replicas together (Lines). It may
+// which partitions they go to (Watchers), and which travel to the replicas together (Grouper). It may
 // import vnodes with its subpackages. Start reading at Gate.
 package pressure
 
@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// crowd is how many requests are in flight before anybody looks whose they are: up to there they take no lock.
-	crowd = 256
+	// busyRequests is how many requests are in flight before anybody looks whose they are: up to there they take no lock.
+	busyRequests = 256
 	// leastLimit is taken however slow answers are: far datacenters and dead replicas are no overload.
 	leastLimit = 1024
 	// modest: a connection that holds less than this part of the mean is taken also while a limit that has just fallen refuses all others.
@@ -31,14 +31,14 @@ type Gate struct {
 	Wait time.Duration
 
 	inFlight atomic.Int64
-	calm     atomic.Int64 // requests that met no crowd
+	calm     atomic.Int64 // requests that came while the gate was not busy
 
 	mu struct {
 		sync.Mutex
 		held    map[holder]int64
 		clients int64     // that hold any
 		since   time.Time // the window began
-		taken   int64     // in a crowd, ever
+		taken   int64     // while the gate is busy, ever
 		before  int64     // had ended at since
 		ended   int64     // in the last window
 	}
@@ -64,13 +64,13 @@ func WithClient(ctx context.Context, client any) context.Context {
 	return context.WithValue(ctx, clientKey{}, client)
 }
 
-// Place is what a request holds in a crowd.
+// Place is what a request holds while the gate is busy.
 type Place struct{ holders [len(shares)]holder }
 
 // Enter admits a request, or says why not. token is 0 where it is not one partition's. Who was admitted calls Leave, and Free if it got a place.
 func (g *Gate) Enter(ctx context.Context, keyspace string, token vnodes.Token) (_ *Place, refused string) {
 	others := g.inFlight.Add(1) - 1
-	if others < min(crowd, int64(g.Most)) {
+	if others < min(busyRequests, int64(g.Most)) {
 		g.calm.Add(1)
 		return nil, ""
 	}
@@ -96,7 +96,7 @@ func (g *Gate) take(p *Place, others int64) (whose string) {
 		}
 	}
 	client := p.holders[0]
-	isModest := modest*(g.mu.held[client]+1)*g.mu.clients < others-crowd && others < int64(g.Most)
+	isModest := modest*(g.mu.held[client]+1)*g.mu.clients < others-busyRequests && others < int64(g.Most)
 	if free <= 0 && !isModest {
 		return whose
 	}
@@ -113,7 +113,7 @@ func (g *Gate) take(p *Place, others int64) (whose string) {
 	return ""
 }
 
-// limit is how many may be in flight now. A crowd that is new has shown nothing yet, and is taken whole. REQUIRES: mu.
+// limit is how many may be in flight now. A new burst has shown nothing yet, and is taken whole. REQUIRES: mu.
 func (g *Gate) limit(inFlight int64) int64 {
 	now, ended := time.Now(), g.calm.Load()+g.mu.taken-inFlight
 	if age := now.Sub(g.mu.since); age >= g.Wait {

@@ -8,7 +8,7 @@ import (
 
 // This file models requests that travel in groups (../DESIGN.md, "Hot partitions"), and tries every order of events.
 //
-// Three replicas hold one register. Each request arrives, waits in a line, and departs with all that wait there. A group
+// Three replicas hold one register. Each request arrives, waits in a queue, and departs with all that wait there. A group
 // may depart at any moment, which covers the end of the previous trip, MaxWait, MaxGroup, and a partition that turns hot
 // or cold. A trip reaches one replica at a time, and may stop forever, as if its coordinator had died.
 
@@ -69,7 +69,7 @@ type model struct {
 	violation string
 }
 
-func (m *model) sameLine(i, j int) bool {
+func (m *model) sameQueue(i, j int) bool {
 	a, b := m.requests[i], m.requests[j]
 	return a.write == b.write && a.node == b.node && (a.level == b.level || m.flaw == levelsShare)
 }
@@ -104,7 +104,7 @@ func (m *model) arrive(s modelState, i int) {
 		next := s
 		next.phase[i], next.rides[i] = riding, int8(j)
 		switch {
-		case !trip.begun || !m.sameLine(i, j):
+		case !trip.begun || !m.sameQueue(i, j):
 		case !trip.ended && joins:
 			m.explore(next)
 		case trip.ended && !r.write && m.flaw == pageIsKept:
@@ -116,7 +116,7 @@ func (m *model) arrive(s modelState, i int) {
 func (m *model) depart(s modelState, first int) {
 	trip := modelTrip{begun: true}
 	for i, r := range m.requests {
-		if s.phase[i] != waiting || !m.sameLine(i, first) {
+		if s.phase[i] != waiting || !m.sameQueue(i, first) {
 			continue
 		}
 		if s.phase[i], s.rides[i] = riding, int8(first); r.write {

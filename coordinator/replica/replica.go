@@ -84,10 +84,10 @@ type Replica struct {
 	Options
 	readers *readers
 	writer  *writer
-	turns   turns     // of partitions' rounds
-	known   known     // of these rounds
-	open    openVotes // of transactions
-	line    line      // of coordinators at partitions
+	turns   turns      // of partitions' rounds
+	known   known      // of these rounds
+	open    openVotes  // of transactions
+	line    turnQueues // of coordinators at partitions
 	Outbox  Outbox
 	leases  leases
 	seals   seals

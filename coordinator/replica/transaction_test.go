@@ -287,7 +287,7 @@ func TestTransactionErrorsSayThatNothingWasWritten(t *testing.T) {
 func TestContendedTransactionsTakeTurns(t *testing.T) {
 	alone, shared := contend(t, false), contend(t, true)
 	if shared > alone*2/3 {
-		t.Errorf("%d messages in convoys, and %d without", shared, alone)
+		t.Errorf("%d messages in groups, and %d without", shared, alone)
 	}
 }
 
@@ -332,8 +332,8 @@ func contend(t *testing.T, shareable bool) (bundles int) {
 	return bundles
 }
 
-// Riders of one convoy that fail, read further partitions, or can't share it don't affect each other.
-func TestTransactionsInAConvoyStayApart(t *testing.T) {
+// Members of one group that fail, read further partitions, or can't share it don't affect each other.
+func TestTransactionsInAGroupStayApart(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		refused := errors.New("refused")
 		var running sync.WaitGroup

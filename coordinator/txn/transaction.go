@@ -93,11 +93,11 @@ func (c *Coordinator) Transact(ctx context.Context, r *Request) error {
 		return err
 	}
 	defer c.core.Release(place)
-	if err = t.run(); errors.Is(err, errRides) {
-		err = t.ride()
+	if err = t.run(); errors.Is(err, errGrouped) {
+		err = t.runInGroup()
 	}
 	if timeout := (*coordinator.Timeout)(nil); errors.As(err, &timeout) {
-		own := *timeout // riders of a convoy share theirs
+		own := *timeout // members of a group share theirs
 		own.Transaction, err = true, &own
 	}
 	t.count(err)

@@ -49,7 +49,7 @@ type transactor struct {
 
 	attempts int
 	conflict *participant // where the last round was lost
-	rode     bool         // it has joined a convoy, which it does only once
+	grouped  bool         // it has joined a group, which it does only once
 	wrote    bool
 	verdict  error // of the last Evaluate
 
@@ -190,11 +190,11 @@ func (t *transactor) fetch() error {
 
 // run makes attempts until one ends the transaction. With nil, t.verdict is its result.
 func (t *transactor) run() error {
-	if err := t.ctx.Err(); err != nil { // its convoy took all the time
+	if err := t.ctx.Err(); err != nil { // its group took all the time
 		return t.nothingWritten(err)
 	}
-	if t.mayRide() {
-		return errRides
+	if t.mayGroup() {
+		return errGrouped
 	}
 	if t.r.ReadOnly {
 		if done, err := t.readTwice(); done || err != nil {
@@ -232,9 +232,9 @@ func (t *transactor) run() error {
 		if err == nil {
 			return nil
 		}
-		if t.noteConflicts(); errors.Is(err, errContended) && t.mayRide() {
+		if t.noteConflicts(); errors.Is(err, errContended) && t.mayGroup() {
 			t.c.stats.Retries.Add(1)
-			return errRides
+			return errGrouped
 		}
 		if errors.Is(err, errContended) && takeNewTurns() {
 			err = errAgain

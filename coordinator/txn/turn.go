@@ -65,7 +65,7 @@ func (p *proposer) queue(owners []*vnodes.Node) (leave func()) {
 			}
 			return in
 		}
-		m := message.LineMessage{ID: p.c.Incarnation + p.c.turns.Add(1), Storage: p.r.Spec.Storage, Key: p.r.Spec.Key, Age: age,
+		m := message.TurnMessage{ID: p.c.Incarnation + p.c.turns.Add(1), Storage: p.r.Spec.Storage, Key: p.r.Spec.Key, Age: age,
 			Weight: p.allowance.weight}
 		deadline, _ := p.ctx.Deadline()
 		answered := make(chan struct{})

@@ -72,7 +72,7 @@ type Coordinator struct {
 	heat    *pressure.Watchers
 
 	groups     groups           // LWTs that wait, by partition
-	convoys    convoys          // transactions that wait
+	txnGroups  txnGroups        // transactions that wait
 	busy       busy             // partitions at which coordinators have conflicted lately
 	turns      atomic.Uint64    // numbers of LineMessages
 	steps      latency.Averages // of the steps of rounds

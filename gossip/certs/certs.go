@@ -1,4 +1,4 @@
-// Package certs has TLS by files: certificates that are read again when they change, doors that take TLS, plain connections or both, and an authority that makes certificates for a cluster. It
+// Package certs has TLS by files: certificates that are read again when they change, listeners that take TLS, plain connections or both, and an authority that makes certificates for a cluster. It
 // imports nothing of ours. Start reading at Keeper.
 package certs
 

@@ -37,8 +37,8 @@ func open(t *testing.T, dir, name string) *Keeper {
 	return k
 }
 
-// echo serves what it hears back, behind a door, and gives its address and why connections were refused.
-func echo(t *testing.T, d *Door) (addr string, refused chan error) {
+// echo serves what it hears back, behind a listener, and gives its address and why connections were refused.
+func echo(t *testing.T, d *Listener) (addr string, refused chan error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -94,28 +94,28 @@ func say(addr string, c *tls.Config) (string, error) {
 	return string(buf[:n]), err
 }
 
-// TestDoors: who comes in by which door, and what both sides hear where somebody doesn't.
+// TestDoors: who comes in by which listener, and what both sides hear where somebody doesn't.
 func TestDoors(t *testing.T) {
 	ours, other := authority(t), authority(t)
 	node := open(t, ours, "127.0.0.1")
 	for _, c := range []struct {
-		door         Door
+		door         Listener
 		client       *tls.Config // nil: plain
 		answer       string
 		client1, own string // parts of the errors that the client and the node hear
 	}{
-		{Door{Config: node.ForClients(false)}, open(t, ours, "").To("127.0.0.1"), "hello", "", ""},
-		{Door{Config: node.ForClients(false)}, open(t, ours, "").To("localhost"), "hello", "", ""},
-		{Door{Config: node.ForClients(false)}, open(t, ours, "").To("10.0.0.9"), "", "not 10.0.0.9", "bad certificate"},
-		{Door{Config: node.ForClients(false)}, open(t, other, "").To("127.0.0.1"), "", "unknown authority", "bad certificate"},
-		{Door{Config: node.ForClients(false), Refusal: []byte("TLS!!")}, nil, "TLS!!", "", "does not use TLS"},
-		{Door{Config: node.ForClients(false), Plain: true}, nil, "hello", "", ""},
-		{Door{Config: node.ForClients(false), Plain: true}, open(t, ours, "").To("127.0.0.1"), "hello", "", ""},
-		{Door{Config: node.ForClients(true)}, open(t, ours, "ann").To("127.0.0.1"), "hello", "", ""},
-		{Door{Config: node.ForClients(true)}, open(t, ours, "").To("127.0.0.1"), "", "certificate required", "didn't provide a certificate"},
-		{Door{Config: node.ForNodes()}, open(t, ours, "127.0.0.1").To("127.0.0.1"), "hello", "", ""},
-		{Door{Config: node.ForNodes()}, open(t, ours, "ann").To("127.0.0.1"), "", "bad certificate", ErrNoNode.Error()},
-		{Door{Config: node.ForNodes()}, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{open(t, other, "127.0.0.1").now.cert}}, "", "unknown certificate authority", "unknown authority"},
+		{Listener{Config: node.ForClients(false)}, open(t, ours, "").To("127.0.0.1"), "hello", "", ""},
+		{Listener{Config: node.ForClients(false)}, open(t, ours, "").To("localhost"), "hello", "", ""},
+		{Listener{Config: node.ForClients(false)}, open(t, ours, "").To("10.0.0.9"), "", "not 10.0.0.9", "bad certificate"},
+		{Listener{Config: node.ForClients(false)}, open(t, other, "").To("127.0.0.1"), "", "unknown authority", "bad certificate"},
+		{Listener{Config: node.ForClients(false), Refusal: []byte("TLS!!")}, nil, "TLS!!", "", "does not use TLS"},
+		{Listener{Config: node.ForClients(false), Plain: true}, nil, "hello", "", ""},
+		{Listener{Config: node.ForClients(false), Plain: true}, open(t, ours, "").To("127.0.0.1"), "hello", "", ""},
+		{Listener{Config: node.ForClients(true)}, open(t, ours, "ann").To("127.0.0.1"), "hello", "", ""},
+		{Listener{Config: node.ForClients(true)}, open(t, ours, "").To("127.0.0.1"), "", "certificate required", "didn't provide a certificate"},
+		{Listener{Config: node.ForNodes()}, open(t, ours, "127.0.0.1").To("127.0.0.1"), "hello", "", ""},
+		{Listener{Config: node.ForNodes()}, open(t, ours, "ann").To("127.0.0.1"), "", "bad certificate", ErrNoNode.Error()},
+		{Listener{Config: node.ForNodes()}, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{open(t, other, "127.0.0.1").now.cert}}, "", "unknown certificate authority", "unknown authority"},
 	} {
 		addr, refused := echo(t, &c.door)
 		answer, err := say(addr, c.client)
@@ -134,7 +134,7 @@ func TestDoors(t *testing.T) {
 func TestRotation(t *testing.T) {
 	dir, next := authority(t), authority(t)
 	k := open(t, dir, "127.0.0.1")
-	addr, _ := echo(t, &Door{Config: k.ForClients(false)})
+	addr, _ := echo(t, &Listener{Config: k.ForClients(false)})
 	later := func() { // its files are looked at again
 		k.mu.Lock()
 		k.looked = time.Time{}

@@ -41,7 +41,7 @@ func (k *Keeper) Check() error {
 
 // Accepted takes a connection that another node has made.
 func (p *Peering) Accepted(c net.Conn) net.Conn {
-	return &Conn{Conn: c, door: &Door{Config: p.Keeper.ForNodes(), Plain: !p.Required, Refused: p.refused}}
+	return &Conn{Conn: c, listener: &Listener{Config: p.Keeper.ForNodes(), Plain: !p.Required, Refused: p.refused}}
 }
 
 func (p *Peering) refused(from net.Addr, err error) {
@@ -52,7 +52,7 @@ func (p *Peering) refused(from net.Addr, err error) {
 
 // Listener takes the connections of other nodes.
 func (p *Peering) Listener(l net.Listener) net.Listener {
-	return &Door{Listener: l, Config: p.Keeper.ForNodes(), Plain: !p.Required, Refused: p.refused}
+	return &Listener{Listener: l, Config: p.Keeper.ForNodes(), Plain: !p.Required, Refused: p.refused}
 }
 
 // Dial connects to another node.

@@ -150,7 +150,7 @@ func (a *API) compact(r *http.Request) (httpapi.Health, error) {
 	return wellDone, err
 }
 
-// drain is answered: the doors finish what is in flight.
+// drain is answered: the listeners finish what is in flight.
 func (a *API) drain(r *http.Request) (httpapi.Health, error) {
 	err := a.Store.Flush(r.Context())
 	if err == nil {

@@ -66,7 +66,7 @@ func (a *API) scrub(w http.ResponseWriter, r *http.Request) {
 type ScrubOptions struct {
 	Data     string
 	FS       disk.FS // disk.Real() by default
-	Mend     bool    // cut the damage out
+	Repair   bool    // cut the damage out
 	Lose     bool    // also where no other node has a copy
 	Progress func(api.Scrub)
 }
@@ -103,13 +103,13 @@ func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 	}
 	s, onlyCopy := scrubOf(&so, st)
 	switch {
-	case !o.Mend || len(so.Damage) == 0:
+	case !o.Repair || len(so.Damage) == 0:
 		return s, nil
 	case onlyCopy && !o.Lose:
 		return s, errors.New("nothing was removed, because no other node has the corrupt rows: restore a backup, or " +
 			"discard them with --accept-data-loss")
 	}
-	err = e.Mend(ctx, so.Damage)
-	s.Mended = err == nil
+	err = e.CutOutDamage(ctx, so.Damage)
+	s.Repaired = err == nil
 	return s, err
 }

@@ -21,7 +21,7 @@ import (
 // So many bytes are read, and written, at a time.
 const (
 	pageBytes = 256 << 10
-	fileBytes = 4 << 20 // of a table that takes sorted files
+	fileBytes = 4 << 20 // of a table that takes SSTables
 )
 
 // reading is a walk over all replicas' rows in a backup. One node's files at a time are copied or linked to a scratch folder and opened as a store.
@@ -110,7 +110,7 @@ func (r *reading) unpack(ctx context.Context, p *part, dir string) error {
 	return nil
 }
 
-// link has a sorted file read where it lies, if it can be: no store writes to one.
+// link has an SSTable read where it lies, if it can be: no store writes to one.
 func (r *reading) link(p *part, o *object, dir string) bool {
 	f, ok := r.store.(destination.Folder)
 	if !ok || filepath.Ext(o.Name) != ".sst" && filepath.Ext(o.Name) != ".blob" {

@@ -52,7 +52,7 @@ Examples:
 			if !s.Ended {
 				return err
 			}
-			if err = cmp.Or(err, printResult(c, s, func() { printScrub(&s, c.Bool("repair")) })); err == nil && len(s.Damaged) > 0 && !s.Mended {
+			if err = cmp.Or(err, printResult(c, s, func() { printScrub(&s, c.Bool("repair")) })); err == nil && len(s.Damaged) > 0 && !s.Repaired {
 				return cli.Exit("", exitDamaged)
 			}
 			return err
@@ -79,7 +79,7 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 		if err != nil {
 			return s, err
 		}
-		return node.ScrubData(c.Context, node.ScrubOptions{FS: fs, Data: c.String("data"), Mend: c.Bool("repair"), Lose: c.Bool("accept-data-loss"), Progress: scrubProgress})
+		return node.ScrubData(c.Context, node.ScrubOptions{FS: fs, Data: c.String("data"), Repair: c.Bool("repair"), Lose: c.Bool("accept-data-loss"), Progress: scrubProgress})
 	case c.Bool("repair"):
 		return s, usage("--repair requires --data; stop the node and pass its data directory")
 	}
@@ -123,7 +123,7 @@ func printScrub(s *api.Scrub, mending bool) {
 		}
 	}
 	switch {
-	case s.Mended:
+	case s.Repaired:
 		fmt.Println("The damaged ranges were removed. Start the node to stream them from the other replicas.")
 	case mending || len(s.Damaged) == 0:
 	case slices.ContainsFunc(s.Damaged, func(f api.DamagedFile) bool { return f.System }):

@@ -61,7 +61,7 @@ func (g *Guard) ClientTLS() *tls.Config {
 }
 
 func (g *Guard) tlsListener(l net.Listener, refusal []byte, plain bool) net.Listener {
-	return &certs.Door{Listener: l, Config: g.certificate.ForClients(g.Config.RequireClientAuth), Plain: plain, Refusal: refusal,
+	return &certs.Listener{Listener: l, Config: g.certificate.ForClients(g.Config.RequireClientAuth), Plain: plain, Refusal: refusal,
 		Refused: certs.Sometimes(func(from net.Addr, err error) {
 			g.Logger.Info("refused a client: no TLS connection was established",
 				"client", from.String(), "port", l.Addr().String(), "why", err)

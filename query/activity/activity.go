@@ -46,7 +46,7 @@ type Board struct {
 	mu struct {
 		sync.Mutex
 		lastID  uint64
-		running map[uint64]query // bounded by the doors' workers
+		running map[uint64]query // bounded by the listeners' workers
 		slow    []slowRun
 	}
 }

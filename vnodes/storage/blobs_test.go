@@ -348,7 +348,7 @@ func TestRepairOfBlobFilesLosesOnlyWhatItNames(t *testing.T) {
 		}
 		e = must(OpenToScrub(Options{FS: fs, Dir: e.dir}))
 		damage := scrubbed(t, e)
-		if err := errors.Join(e.Mend(t.Context(), damage), e.Close()); len(damage) != hit || err != nil {
+		if err := errors.Join(e.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != hit || err != nil {
 			t.Fatalf("seed %d: %d damaged files, want %d: %v", seed, len(damage), hit, err)
 		}
 		e = openBlobs(t, fs)

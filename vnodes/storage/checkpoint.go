@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// Flush returns once all that was written before is in sorted files.
+// Flush returns once all that was written before is in SSTables.
 func (e *Engine) Flush(ctx context.Context) error {
 	if err := e.enter(); err != nil {
 		return err
@@ -32,7 +32,7 @@ func (e *Engine) Flush(ctx context.Context) error {
 	}
 }
 
-// CompactTable merges all sorted files of a table. A series table is settled first, and blob files lose all deleted rows.
+// CompactTable merges all SSTables of a table. A series table is settled first, and blob files lose all deleted rows.
 func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	if err := e.enter(); err != nil {
 		return err
@@ -53,7 +53,7 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	return e.db.Compact(ctx, lower, upper, false)
 }
 
-// Checkpoint makes a new directory, outside the store's, a store that Open opens: hard links to the sorted files of some tables. It has all writes up to one moment, no
+// Checkpoint makes a new directory, outside the store's, a store that Open opens: hard links to the SSTables of some tables. It has all writes up to one moment, no
 // earlier than the last Flush, and none after it. What it holds of other tables is incomplete.
 func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 	if err := e.enter(); err != nil {

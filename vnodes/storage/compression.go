@@ -105,7 +105,7 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 	}
 	c.writing.Store(goroutine(), codecs[OnDisk])
 	if id == 0 {
-		end, _ = tableSpan(1) // system entries have files of their own: damage to rows can be mended, to votes not
+		end, _ = tableSpan(1) // system entries have files of their own: damage to rows can be repaired, to votes not
 	} else if next, _ := slices.BinarySearch(s.coded, id); next < len(s.coded) {
 		end, _ = tableSpan(s.coded[next])
 	}

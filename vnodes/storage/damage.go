@@ -84,7 +84,7 @@ const (
 
 func (s Span) name() string { return fmt.Sprintf(lostName, s.Storage, s.First, s.Last) }
 
-// Lost gives the spans that Mend cut out, and that are not Regained. Nobody may be shown what is here of them.
+// Lost gives the spans that CutOutDamage cut out, and that are not Regained. Nobody may be shown what is here of them.
 func (e *Engine) Lost() (spans []Span, err error) {
 	scan := e.ScanSystem(lostPrefix, func(name string, _ []byte) bool {
 		var s Span
@@ -98,9 +98,9 @@ func (e *Engine) Lost() (spans []Span, err error) {
 // Regained notes that a span's rows are back, and syncs them.
 func (e *Engine) Regained(s Span) error { return e.PutSystem(Pair{Key: s.name()}) }
 
-// Mend cuts out what can't be read, and writes the rest of the damaged files anew. It cuts through all files: what an unreadable deletion covers goes with it. Indexes that lose
+// CutOutDamage cuts out what can't be read, and writes the rest of the damaged files anew. It cuts through all files: what an unreadable deletion covers goes with it. Indexes that lose
 // entries are built again. If it is interrupted, the next scrub finds the same. REQUIRES: OpenToScrub.
-func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
+func (e *Engine) CutOutDamage(ctx context.Context, damage []Damage) error {
 	var spans []Span
 	var cuts []pebble.KeyRange
 	for _, d := range damage {

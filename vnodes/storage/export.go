@@ -17,18 +17,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// A sorted file is a page of a token range in the form in which another store can take it without writing its rows one by one:
+// A SSTable is a page of a token range in the form in which another store can take it without writing its rows one by one:
 //
 //	| Pebble sstable: keys as in key.go, each a merge operand | crc32c of it, u32 BE |
 //
-// It is written anew, not one of the store's own files: those hold other ranges and tables too, and Sets, which would cover what the taker was sent meanwhile.
+// It is written anew, not one of the store's own files: those hold other ranges and tables too, and Sets, which would cover what the target was sent meanwhile.
 
-// ErrBadFile says that a sorted file was damaged on its way, or holds what wasn't asked for. Nothing of it was taken.
+// ErrBadFile says that an SSTable was damaged on its way, or holds what wasn't asked for. Nothing of it was taken.
 var ErrBadFile = errors.New("storage: invalid SSTable")
 
 var exportPages = sync.Pool{New: func() any { return new([]byte) }}
 
-// Export appends the page of a range that Read gives as a sorted file; nothing, if it is empty. stop is where the next one begins; nil: the range is through.
+// Export appends the page of a range that Read gives as an SSTable; nothing, if it is empty. stop is where the next one begins; nil: the range is through.
 func (e *Engine) Export(ctx context.Context, spec *ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
 	if e.IsSeries(spec.Storage) {
 		return e.exportSeries(ctx, *spec, dst)
@@ -121,7 +121,7 @@ func (a *appender) Write(p []byte) error { *a = append(*a, p...); return nil }
 func (a *appender) Finish() error        { return nil }
 func (a *appender) Abort()               {}
 
-// sortedTable gives the sstable of a sorted file whose checksum holds.
+// sortedTable gives the sstable of an SSTable whose checksum holds.
 func sortedTable(file []byte) ([]byte, error) {
 	n := len(file) - crc32.Size
 	if n < 0 || crc32.Checksum(file[:n], castagnoli) != binary.BigEndian.Uint32(file[n:]) {

@@ -20,12 +20,12 @@ type Audited struct {
 	Stale   int            // entries that lead nowhere: they change no answer
 }
 
-// Audit holds an index or a view against its table, beside reads and writes: first each row's entries are looked for, then each entry's row. With mend, missing entries are
+// Audit holds an index or a view against its table, beside reads and writes: first each row's entries are looked for, then each entry's row. With fix, missing entries are
 // written and stale ones removed. report hears of each step.
 //
 // Errors: ErrBuilding, ErrDropped, ErrDiskFull, and those of Read.
-func (e *Engine) Audit(ctx context.Context, id row.StorageID, mend bool, report func(Audited)) error {
-	a := audit{build: build{owner: &e.indexes}, id: id, mend: mend, row: rowReader{ctx: ctx, from: e.db}}
+func (e *Engine) Audit(ctx context.Context, id row.StorageID, fix bool, report func(Audited)) error {
+	a := audit{build: build{owner: &e.indexes}, id: id, fix: fix, row: rowReader{ctx: ctx, from: e.db}}
 	for _, part := range []func() (bool, error){a.someRows, a.someEntries} {
 		for done := false; !done; {
 			begun, seen := time.Now(), e.requests()
@@ -39,7 +39,7 @@ func (e *Engine) Audit(ctx context.Context, id row.StorageID, mend bool, report 
 			}
 		}
 	}
-	if mend {
+	if fix {
 		return e.Sync()
 	}
 	return nil
@@ -49,7 +49,7 @@ func (e *Engine) Audit(ctx context.Context, id row.StorageID, mend bool, report 
 type audit struct {
 	build
 	id    row.StorageID
-	mend  bool
+	fix   bool
 	row   rowReader
 	next  []byte // the entry at which someEntries goes on
 	found Audited
@@ -95,7 +95,7 @@ func (a *audit) someRows() (done bool, err error) {
 			return false, err
 		}
 	}
-	if done, a.after, err = parseIndexEntry(indexEntry(stop)); err != nil || !a.mend || missing.Empty() { // a copy: stop lies in the page
+	if done, a.after, err = parseIndexEntry(indexEntry(stop)); err != nil || !a.fix || missing.Empty() { // a copy: stop lies in the page
 		return done, err
 	}
 	if err := a.owner.space.admit(); err != nil {
@@ -160,6 +160,6 @@ func (a *audit) someEntries() (done bool, err error) {
 	if m, a.next, err = a.owner.entriesFrom(a.x, a.next); err != nil {
 		return false, err
 	}
-	a.found.Stale, err = a.owner.findStale(a.x, &a.row, m.stale, a.mend && a.owner.space.admit() == nil)
+	a.found.Stale, err = a.owner.findStale(a.x, &a.row, m.stale, a.fix && a.owner.space.admit() == nil)
 	return len(m.stale) < walkEntries, err
 }

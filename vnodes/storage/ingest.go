@@ -15,10 +15,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// stagedPrefix begins the names of sorted files that lie in the store's directory and are not part of it yet.
+// stagedPrefix begins the names of SSTables that lie in the store's directory and are not part of it yet.
 const stagedPrefix = "staged-"
 
-// Ingest takes the sorted files (export.go) of one range of a table, in their order. Their rows are merged with what is here, and with what is written meanwhile.
+// Ingest takes the SSTables (export.go) of one range of a table, in their order. Their rows are merged with what is here, and with what is written meanwhile.
 // For one goroutine, and one at a time for a range.
 //
 // Files are checked and staged one by one, and become part of the store together: where the range is being written, that costs a flush each time. Small files, and
@@ -85,7 +85,7 @@ func (t *table) takesFiles() bool {
 	return t.memory == nil && t.series == nil && t.indexes.Load() == nil
 }
 
-// checkedFile is what was seen in a sorted file.
+// checkedFile is what was seen in an SSTable.
 type checkedFile struct {
 	table       []byte
 	first, last []byte
@@ -282,7 +282,7 @@ func (e *Engine) Spare() (uint64, bool) {
 	return max(e.space.free.Load(), e.space.floor) - e.space.floor, e.space.watched
 }
 
-// FileBytes is what the store's sorted files and blob files take, without its logs; 0 once it is closed.
+// FileBytes is what the store's SSTables and blob files take, without its logs; 0 once it is closed.
 func (e *Engine) FileBytes() uint64 {
 	if e.enter() != nil {
 		return 0

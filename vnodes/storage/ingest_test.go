@@ -62,7 +62,7 @@ func TestIngestIsAMerge(t *testing.T) {
 	})
 }
 
-// oneFile gives a sorted file with the row k/c=new, and an engine that has k/c=old.
+// oneFile gives an SSTable with the row k/c=new, and an engine that has k/c=old.
 func oneFile(t *testing.T) ([]byte, *Engine) {
 	giver, taker := openTest(t, disk.Crashable()), openTest(t, disk.Crashable(), func(o *Options) { o.RowBytes = 1 << 20 })
 	t.Cleanup(func() { check(t, errors.Join(giver.Close(), taker.Close())) })

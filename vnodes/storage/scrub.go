@@ -30,7 +30,7 @@ type Damage struct {
 	blob   *damagedBlob     // nil: the file is an SSTable
 }
 
-// inaccessible reports whether the file could not be opened for a reason that says nothing about its content. Mend would
+// inaccessible reports whether the file could not be opened for a reason that says nothing about its content. CutOutDamage would
 // cut out its intact rows. d may be nil.
 func (d *Damage) inaccessible() bool {
 	return d != nil && (isNoFile(d.Why) || errors.Is(d.Why, os.ErrPermission))

@@ -72,7 +72,7 @@ func TestMendLosesWhatItNamesAndNothingElse(t *testing.T) {
 		}
 		e = must(OpenToScrub(Options{FS: fs, Dir: e.dir}))
 		damage := scrubbed(t, e)
-		if err := errors.Join(e.Mend(t.Context(), damage), e.Close()); len(damage) != len(hit) || err != nil {
+		if err := errors.Join(e.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != len(hit) || err != nil {
 			t.Fatalf("seed %d: of %d: %v: %v", seed, len(hit), damage, err)
 		}
 		e = openTest(t, fs)
@@ -93,7 +93,7 @@ func TestVotesAreNotCutOut(t *testing.T) {
 	defer func() { check(t, e.Close()) }()
 	files := slices.DeleteFunc(must(e.files()), func(f pebble.SSTableInfo) bool { return tableOf(f.Smallest.UserKey) != 0 })
 	spoil(t, fs, e.pathOf(&files[0]), func(b []byte) []byte { b[3] ^= 1; return b })
-	if damage := scrubbed(t, e); !errors.Is(e.Mend(t.Context(), damage), ErrCorrupt) || len(damage[0].Spans) > 0 {
+	if damage := scrubbed(t, e); !errors.Is(e.CutOutDamage(t.Context(), damage), ErrCorrupt) || len(damage[0].Spans) > 0 {
 		t.Error(damage)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/series"
 )
 
-// The sorted file of a series table is that of an ordinary table (export.go), except that a chunk which nothing overlaps
+// The SSTable of a series table is that of an ordinary table (export.go), except that a chunk which nothing overlaps
 // or deletes may be one entry, under the key of its last row. Its value begins with a byte that begins no row:
 //
 //	| sortedChunk | series.Chunk |
@@ -32,7 +32,7 @@ func (e *Engine) exportSeries(ctx context.Context, spec ReadSpec, dst []byte) (f
 	return file, stop, err
 }
 
-// seriesExport adds pieces to a sorted file.
+// seriesExport adds pieces to an SSTable.
 type seriesExport struct {
 	id         row.StorageID
 	add        func(key, value []byte) error
@@ -68,7 +68,7 @@ func (x *seriesExport) Rows(rows []row.Entry) (err error) {
 	return err
 }
 
-// checkSortedPoints checks the value of a row's key in the sorted file of a series table.
+// checkSortedPoints checks the value of a row's key in the SSTable of a series table.
 func checkSortedPoints(value []byte) error {
 	if !isSortedChunk(value) {
 		return row.View(value).Check()

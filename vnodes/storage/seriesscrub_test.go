@@ -26,12 +26,12 @@ func twoWindows(t *testing.T, fs disk.FS) *Engine {
 	return e
 }
 
-// mendSeries repairs a closed store. What stays has to be right, and what goes has to be known as lost.
-func mendSeries(t *testing.T, fs disk.FS, dir string, before []readRow) (left int, why error) {
+// repairSeries repairs a closed store. What stays has to be right, and what goes has to be known as lost.
+func repairSeries(t *testing.T, fs disk.FS, dir string, before []readRow) (left int, why error) {
 	t.Helper()
 	e := must(OpenToScrub(Options{FS: fs, Dir: dir}))
 	damage := scrubbed(t, e)
-	if err := errors.Join(e.Mend(t.Context(), damage), e.Close()); len(damage) != 1 || err != nil {
+	if err := errors.Join(e.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != 1 || err != nil {
 		t.Fatalf("%v: %v", damage, err)
 	}
 	e = openSeriesTest(t, fs, gauges(), 0)
@@ -56,7 +56,7 @@ func TestADamagedBlockCostsOnlyItsSeries(t *testing.T) {
 		largest := slices.MaxFunc(must(e.files()), func(a, b pebble.SSTableInfo) int { return int(a.Size) - int(b.Size) })
 		check(t, e.Close())
 		spoil(t, fs, e.pathOf(&largest), func(b []byte) []byte { b[random.IntN(len(b)*8/10)] ^= 4; return b })
-		if left, _ := mendSeries(t, fs, e.dir, before); left > len(before)/2 {
+		if left, _ := repairSeries(t, fs, e.dir, before); left > len(before)/2 {
 			narrow++
 		}
 	}
@@ -87,7 +87,7 @@ func TestScrubComputesStoredSumsAgain(t *testing.T) {
 		chunk[i] ^= 0x10
 	}
 	check(t, errors.Join(e.db.Set(key, chunk, pebble.Sync), e.db.Flush(), e.Close()))
-	if left, why := mendSeries(t, fs, e.dir, before); !strings.Contains(why.Error(), "not sound") || left < len(before)*8/10 {
+	if left, why := repairSeries(t, fs, e.dir, before); !strings.Contains(why.Error(), "not sound") || left < len(before)*8/10 {
 		t.Errorf("%d of %d rows are left after %v", left, len(before), why)
 	}
 }

@@ -61,13 +61,13 @@ type RangeChecksum struct {
 
 // Scrub is the progress and result of a check of a node's files.
 type Scrub struct {
-	Files   int           `json:"files"`
-	Done    int           `json:"done"`
-	Bytes   uint64        `json:"bytes" doc:"size of the files checked so far"`
-	Ended   bool          `json:"ended"`
-	Damaged []DamagedFile `json:"damaged" doc:"damaged files; reported when the scrub ends"`
-	Mended  bool          `json:"mended" doc:"the damaged ranges were removed; the node streams them when it starts"`
-	Error   string        `json:"error,omitempty" doc:"why the scrub stopped before its end"`
+	Files    int           `json:"files"`
+	Done     int           `json:"done"`
+	Bytes    uint64        `json:"bytes" doc:"size of the files checked so far"`
+	Ended    bool          `json:"ended"`
+	Damaged  []DamagedFile `json:"damaged" doc:"damaged files; reported when the scrub ends"`
+	Repaired bool          `json:"mended" doc:"the damaged ranges were removed; the node streams them when it starts"`
+	Error    string        `json:"error,omitempty" doc:"why the scrub stopped before its end"`
 }
 
 // DamagedFile is a file whose content differs from what was written.

@@ -31,7 +31,7 @@ func (s story) want(cql string, rows ...string) {
 
 func TestViewOfAReplicaThatMissedWrites(t *testing.T) {
 	tell(t, 3, 1, func(s story) {
-		s.must(consistency.All, "ALTER TABLE check.t WITH gc_grace_seconds = 1000") // or purging mends it
+		s.must(consistency.All, "ALTER TABLE check.t WITH gc_grace_seconds = 1000") // or purging repairs it
 		s.fill(consistency.All, 80)                                                 // more rows differ than one page settles
 		s.kill(3)
 		s.must(consistency.Quorum, viewByV)

@@ -119,11 +119,11 @@ type Manager struct {
 	Options
 	Parts
 
-	source         *stream.Giver   // sends SSTables to other nodes
-	received       metrics.Counter // bytes of SSTables received
-	wakeup         chan struct{}   // wakes Run
-	mayJoin        atomic.Bool     // an operator told this node to join, despite its settings or a cancellation
-	cleanedRing    atomic.Uint64   // the newest ring under which cleanup has finished
+	source         *stream.FileSource // sends SSTables to other nodes
+	received       metrics.Counter    // bytes of SSTables received
+	wakeup         chan struct{}      // wakes Run
+	mayJoin        atomic.Bool        // an operator told this node to join, despite its settings or a cancellation
+	cleanedRing    atomic.Uint64      // the newest ring under which cleanup has finished
 	progress       atomic.Pointer[Progress]
 	waitsFor       atomic.Pointer[string] // why the last step did not finish; nil if it did
 	streamedRanges streamedRanges

@@ -36,7 +36,7 @@ func (tm *Manager) openStreaming() error {
 		"Bytes of SSTables streamed to other nodes.")
 	tm.received = tm.Metrics.Counter("nodedb_stream_received_bytes_total",
 		"Bytes of SSTables streamed from other nodes.")
-	tm.source = &stream.Giver{
+	tm.source = &stream.FileSource{
 		Export: tm.export, Await: tm.Cluster.Await, Now: tm.Clock.Seconds,
 		Ring: func() uint64 { return tm.Cluster.View().Ring.Epoch() },
 		Gave: func(bytes int) { sent.Add(float64(bytes)) },

@@ -72,7 +72,7 @@ type LoadParts struct {
 
 // Disk is the disk usage in a Report.
 type Disk struct {
-	Data  uint64 `msgpack:"data"`  // bytes of sorted files
+	Data  uint64 `msgpack:"data"`  // bytes of SSTables
 	Spare uint64 `msgpack:"spare"` // bytes until writes are refused
 }
 

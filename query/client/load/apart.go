@@ -65,7 +65,7 @@ func (l *loader) keyStatement(all []column) string {
 	return newStatement(l.keyspace, l.table, slices.DeleteFunc(slices.Clone(all), func(c column) bool { return !c.isKey() }), 0).cql
 }
 
-// openApart learns the table's types. Uploads through a node's own door have no session.
+// openApart learns the table's types. Uploads through a node's own listener have no session.
 func (l *loader) openApart(ctx context.Context, times bool) (*apart, error) {
 	if l.o.lent {
 		return nil, fmt.Errorf("%w: write times can be loaded only with the nodedb load command", ErrOptions)

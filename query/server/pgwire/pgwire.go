@@ -1,5 +1,5 @@
-// Package pgwire is the door for PostgreSQL's clients: version 3.0 of its protocol, whose messages pgproto3 reads and writes. It may import query and its
-// packages but other doors, and lower floors. Start reading at Server, then conn.serve.
+// Package pgwire is the listener for PostgreSQL's clients: version 3.0 of its protocol, whose messages pgproto3 reads and writes. It may import query and its
+// packages but other listeners, and lower floors. Start reading at Server, then conn.serve.
 package pgwire
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
-// Limits of the door, and of one connection.
+// Limits of the listener, and of one connection.
 const (
 	MaxConnections = settings.MaxConnections
 	MaxStatements  = 1024

@@ -58,7 +58,7 @@ func (c *conn) startup() (map[string]string, error) {
 			err = errDone
 		case code == sslRequest && !encrypted && c.server.TLS != nil:
 			_, err = c.socket.Write([]byte{'S'})
-			c.useSocket((&certs.Door{Config: c.server.TLS}).Wrap(c.socket.Conn))
+			c.useSocket((&certs.Listener{Config: c.server.TLS}).Wrap(c.socket.Conn))
 			encrypted = true
 		case code == sslRequest, code == gssRequest:
 			_, err = c.socket.Write([]byte{'N'})

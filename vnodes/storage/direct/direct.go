@@ -65,7 +65,7 @@ type Reader struct {
 type fileList struct {
 	version versionID
 	files   int
-	// runs are sorted files that don't overlap. Of two runs that have a key, the first has the newer entries. Empty if
+	// runs are SSTables that don't overlap. Of two runs that have a key, the first has the newer entries. Empty if
 	// the store is not read directly.
 	runs [][]listedFile
 }

@@ -25,7 +25,7 @@ func limited(t *testing.T, soft, hard int) string {
 	return path
 }
 
-// TestConnectionsLeaveFilesForTheData: connections beyond what may be open are refused, at every door, and the store still makes its files.
+// TestConnectionsLeaveFilesForTheData: connections beyond what may be open are refused, at every listener, and the store still makes its files.
 func TestConnectionsLeaveFilesForTheData(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()

@@ -11,8 +11,8 @@ import (
 	"github.com/nodedb/nodedb/gossip/wake"
 )
 
-// Door is a listener whose connections begin with TLS. The handshake is done by who reads first, under his deadline.
-type Door struct {
+// Listener accepts connections that begin with TLS. The first read does the handshake, under that read's deadline.
+type Listener struct {
 	net.Listener
 	Config *tls.Config
 	// Plain has connections without TLS served, too.
@@ -23,14 +23,14 @@ type Door struct {
 	Refused func(from net.Addr, err error)
 }
 
-// Errors of a Door's connections.
+// Errors of a Listener's connections.
 var (
 	ErrPlain = errors.New("the peer does not use TLS, which this port requires")
 	errEarly = errors.New("no data was received yet")
 )
 
 // Accept implements net.Listener.
-func (d *Door) Accept() (net.Conn, error) {
+func (d *Listener) Accept() (net.Conn, error) {
 	c, err := d.Listener.Accept()
 	if err != nil {
 		return nil, err
@@ -39,12 +39,12 @@ func (d *Door) Accept() (net.Conn, error) {
 }
 
 // Wrap is for a connection whose protocol has come to TLS by itself.
-func (d *Door) Wrap(c net.Conn) *Conn { return &Conn{Conn: c, door: d} }
+func (d *Listener) Wrap(c net.Conn) *Conn { return &Conn{Conn: c, listener: d} }
 
-// Conn is a connection of a Door. It is read before anything is written.
+// Conn is a connection of a Listener. It is read before anything is written.
 type Conn struct {
 	net.Conn // the socket
-	door     *Door
+	listener *Listener
 	once     sync.Once
 	in       atomic.Pointer[eagerTLS] // nil: plain, or not known yet
 	begun    atomic.Bool
@@ -63,17 +63,17 @@ func (c *Conn) begin() {
 	switch {
 	case c.first[0] == recordHandshake:
 		s := &socket{Conn: c.Conn, first: c.first}
-		t := tls.Server(s, c.door.Config)
+		t := tls.Server(s, c.listener.Config)
 		c.first = nil
 		if c.err = t.Handshake(); c.err == nil {
 			c.in.Store(afterHandshake(t, s))
 		}
-	case !c.door.Plain:
-		_, _ = c.Conn.Write(c.door.Refusal) // who went away isn't told
+	case !c.listener.Plain:
+		_, _ = c.Conn.Write(c.listener.Refusal) // who went away isn't told
 		c.err = ErrPlain
 	}
-	if c.err != nil && c.door.Refused != nil {
-		c.door.Refused(c.RemoteAddr(), c.err)
+	if c.err != nil && c.listener.Refused != nil {
+		c.listener.Refused(c.RemoteAddr(), c.err)
 	}
 	c.begun.Store(c.err == nil)
 }
@@ -139,7 +139,7 @@ func (c *Conn) CloseWrite() error {
 // Encrypted reports whether it is TLS.
 func (c *Conn) Encrypted() bool { return c.in.Load() != nil }
 
-// ClientName is the common name of the certificate that a Door has checked of a connection's client; "": it showed none, or a node's.
+// ClientName is the common name of the certificate that a Listener has checked of a connection's client; "": it showed none, or a node's.
 func ClientName(nc net.Conn) string {
 	c, ok := nc.(*Conn)
 	if !ok || !c.Encrypted() {

@@ -15,38 +15,38 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// maxRiders bounds the transactions of a convoy, and maxConvoyParts its partitions.
+// maxTxnGroup bounds the transactions of a group, and maxTxnGroupParts its partitions.
 const (
-	maxRiders      = 128
-	maxConvoyParts = 64
+	maxTxnGroup      = 128
+	maxTxnGroupParts = 64
 )
 
-// convoys let this node's transactions on contended partitions share a round, as groups do for one partition. While a
-// convoy runs, transactions that overlap it wait. They then run as one transaction, which evaluates each of them on
+// txnGroups let this node's transactions on contended partitions share a round, as LWTs do on one partition. While a
+// group runs, transactions that overlap it wait. They then run as one transaction, which evaluates each of them on
 // the result of the previous ones. The replicas and recovery see nothing special.
-type convoys struct {
+type txnGroups struct {
 	mu      sync.Mutex
-	running map[string]bool // the partitions of the convoys under way
-	waiting []*rider        // oldest first
+	running map[string]bool // the partitions of the groups under way
+	waiting []*txnMember    // oldest first
 }
 
-// rider is a transaction that waits for a convoy, or is in one.
-type rider struct {
+// txnMember is a transaction that waits for a group, or is in one.
+type txnMember struct {
 	t     *transactor
-	names []string      // its partitions when it began to wait
-	start chan []*rider // the convoy that it is to lead; nil when another rider has led its convoy
+	names []string          // its partitions when it began to wait
+	start chan []*txnMember // the group that it is to lead; nil when another member has led its group
 
 	// Of the last evaluation.
 	wrote bool
 	alone bool  // it has to run by itself
-	err   error // the convoy's timeout, if the outcome is unknown
+	err   error // the group's timeout, if the outcome is unknown
 }
 
-// mayRide reports whether the transaction is contended, and can see other riders' writes in its pages.
-func (t *transactor) mayRide() bool {
-	return t.r.Shareable && !t.rode && t.span == nil && len(t.parts) <= maxConvoyParts && t.busyParticipants() > 0 &&
+// mayGroup reports whether the transaction is contended, and can see other members' writes in its pages.
+func (t *transactor) mayGroup() bool {
+	return t.r.Shareable && !t.grouped && t.span == nil && len(t.parts) <= maxTxnGroupParts && t.busyParticipants() > 0 &&
 		!slices.ContainsFunc(t.r.Reads, limited) &&
-		!slices.ContainsFunc(t.parts, func(p *participant) bool { return p.r.Table.Log != nil }) // a convoy would be one change
+		!slices.ContainsFunc(t.parts, func(p *participant) bool { return p.r.Table.Log != nil }) // a group would be one change
 }
 
 // limited reports whether a read's page can't be brought up to date by merging earlier writes into it.
@@ -55,45 +55,45 @@ func limited(r Read) bool {
 	return s.After != nil || len(r.Table.Clustering) > 0 && (s.RowLimit > 0 || s.PartitionRows > 0 || s.NoRows || s.Reverse)
 }
 
-// errRides ends a transaction's attempts by itself, with none in doubt.
-var errRides = errors.New("the transaction continues in a convoy")
+// errGrouped ends a transaction's attempts by itself, with none in doubt.
+var errGrouped = errors.New("the transaction continues in a group")
 
-// ride is run, in a convoy if there are others.
-func (t *transactor) ride() error {
-	t.rode = true
-	me := &rider{t: t, start: make(chan []*rider, 1)}
+// runInGroup is run, in a group if there are others.
+func (t *transactor) runInGroup() error {
+	t.grouped = true
+	me := &txnMember{t: t, start: make(chan []*txnMember, 1)}
 	for _, p := range t.parts {
 		me.names = append(me.names, p.name)
 	}
-	cs := &t.c.convoys
-	if cs.change(func() { cs.waiting = append(cs.waiting, me) }); len(me.start) == 0 {
+	gs := &t.c.txnGroups
+	if gs.change(func() { gs.waiting = append(gs.waiting, me) }); len(me.start) == 0 {
 		for _, p := range t.parts {
 			if t.c.busy.is(p.name) {
 				t.noteConflict(p)
 			}
 		}
 	}
-	var riders []*rider
+	var members []*txnMember
 	select {
-	case riders = <-me.start:
+	case members = <-me.start:
 	case <-t.ctx.Done():
 		at := -1
-		cs.change(func() {
-			if at = slices.Index(cs.waiting, me); at >= 0 {
-				cs.waiting = slices.Delete(cs.waiting, at, at+1)
+		gs.change(func() {
+			if at = slices.Index(gs.waiting, me); at >= 0 {
+				gs.waiting = slices.Delete(gs.waiting, at, at+1)
 			}
 		})
 		if at >= 0 {
 			return t.nothingWritten(t.ctx.Err())
 		}
-		riders = <-me.start
+		members = <-me.start
 	}
-	if len(riders) == 1 {
-		defer cs.end(riders)
+	if len(members) == 1 {
+		defer gs.end(members)
 		return t.run()
 	}
-	if riders != nil {
-		t.c.lead(riders)
+	if members != nil {
+		t.c.lead(members)
 	}
 	if me.alone {
 		return t.run()
@@ -102,20 +102,20 @@ func (t *transactor) ride() error {
 	return me.err
 }
 
-// change changes the convoys, and starts those that can start.
-func (cs *convoys) change(f func()) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	if cs.running == nil {
-		cs.running = map[string]bool{}
+// change changes the groups, and starts those that can start.
+func (gs *txnGroups) change(f func()) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	if gs.running == nil {
+		gs.running = map[string]bool{}
 	}
 	f()
-	reserved := map[string]bool{} // by older riders that wait, so that younger ones can't starve them
-	free := func(r *rider) bool {
-		return !slices.ContainsFunc(r.names, func(name string) bool { return cs.running[name] || reserved[name] })
+	reserved := map[string]bool{} // by older members that wait, so that younger ones can't starve them
+	free := func(r *txnMember) bool {
+		return !slices.ContainsFunc(r.names, func(name string) bool { return gs.running[name] || reserved[name] })
 	}
-	for i := 0; i < len(cs.waiting); {
-		first := cs.waiting[i]
+	for i := 0; i < len(gs.waiting); {
+		first := gs.waiting[i]
 		if !free(first) {
 			for _, name := range first.names {
 				reserved[name] = true
@@ -123,63 +123,63 @@ func (cs *convoys) change(f func()) {
 			i++
 			continue
 		}
-		riders, names := gather(cs.waiting[i:], free)
-		cs.waiting = slices.DeleteFunc(cs.waiting, func(r *rider) bool { return slices.Contains(riders, r) })
+		members, names := gather(gs.waiting[i:], free)
+		gs.waiting = slices.DeleteFunc(gs.waiting, func(r *txnMember) bool { return slices.Contains(members, r) })
 		for name := range names {
-			cs.running[name] = true
+			gs.running[name] = true
 		}
-		first.start <- riders
+		first.start <- members
 	}
 }
 
-// gather returns the first rider, and the free ones that are connected to it by common partitions.
-func gather(waiting []*rider, free func(*rider) bool) (riders []*rider, names map[string]bool) {
+// gather returns the first member, and the free ones that are connected to it by common partitions.
+func gather(waiting []*txnMember, free func(*txnMember) bool) (members []*txnMember, names map[string]bool) {
 	names = map[string]bool{}
 	taken := make([]bool, len(waiting))
 	for more := true; more; {
 		more = false
 		for i, r := range waiting {
-			if taken[i] || i > 0 && (len(riders) == maxRiders || len(names)+len(r.names) > maxConvoyParts ||
+			if taken[i] || i > 0 && (len(members) == maxTxnGroup || len(names)+len(r.names) > maxTxnGroupParts ||
 				r.t.r.Level != waiting[0].t.r.Level || !free(r) || !slices.ContainsFunc(r.names, func(n string) bool { return names[n] })) {
 				continue
 			}
-			riders, taken[i], more = append(riders, r), true, true
+			members, taken[i], more = append(members, r), true, true
 			for _, name := range r.names {
 				names[name] = true
 			}
 		}
 	}
-	return riders, names
+	return members, names
 }
 
-func (cs *convoys) end(riders []*rider) {
-	cs.change(func() {
-		for _, r := range riders {
+func (gs *txnGroups) end(members []*txnMember) {
+	gs.change(func() {
+		for _, r := range members {
 			for _, name := range r.names {
-				delete(cs.running, name)
+				delete(gs.running, name)
 			}
 		}
 	})
 }
 
-// lead runs a convoy until the deadline of its youngest rider, and tells the riders what came of it. After an error
+// lead runs a group until the deadline of its youngest member, and tells the members what came of it. After an error
 // that says that nothing was written, each tries by itself: the error may be another's.
-func (c *Coordinator) lead(riders []*rider) {
-	first := riders[0].t
-	v := &convoy{riders: riders, pages: map[string]int{}}
+func (c *Coordinator) lead(members []*txnMember) {
+	first := members[0].t
+	v := &txnGroup{members: members, pages: map[string]int{}}
 	r := &Request{Level: first.r.Level, Evaluate: v.evaluate}
 	t := &transactor{c: c, r: r, client: context.Background(), ctx: first.ctx, begun: first.begun}
-	for _, rider := range riders {
-		own := rider.t.r
+	for _, txnMember := range members {
+		own := txnMember.t.r
 		r.Span, r.Writes = r.Span+own.Span+2, append(r.Writes, own.Writes...)
 		for _, read := range own.Reads {
-			if name := convoyName(&read); v.pages[name] == 0 {
+			if name := txnGroupName(&read); v.pages[name] == 0 {
 				r.Reads = append(r.Reads, plain(read))
 				v.pages[name] = len(r.Reads)
 			}
 		}
-		if rider.t.begun.After(first.begun) && !own.ReadOnly {
-			t.ctx, first = rider.t.ctx, rider.t
+		if txnMember.t.begun.After(first.begun) && !own.ReadOnly {
+			t.ctx, first = txnMember.t.ctx, txnMember.t
 		}
 	}
 	t.memory.Init(c.Memory)
@@ -190,16 +190,16 @@ func (c *Coordinator) lead(riders []*rider) {
 	if err == nil {
 		err = t.run()
 	}
-	c.convoys.end(riders)
-	for i, rider := range riders {
-		rider.t.attempts += t.attempts
-		if rider.wrote && !rider.alone && OutcomeUnknown(err) {
-			rider.err = err
+	c.txnGroups.end(members)
+	for i, txnMember := range members {
+		txnMember.t.attempts += t.attempts
+		if txnMember.wrote && !txnMember.alone && OutcomeUnknown(err) {
+			txnMember.err = err
 		} else if err != nil || t.verdict != nil {
-			rider.alone = true
+			txnMember.alone = true
 		}
 		if i > 0 {
-			rider.start <- nil
+			txnMember.start <- nil
 		}
 	}
 }
@@ -210,24 +210,24 @@ func plain(r Read) Read {
 	return r
 }
 
-func convoyName(r *Read) string {
+func txnGroupName(r *Read) string {
 	spec := plain(*r).Spec
 	return specName(r.Table.Storage, &spec, 0)
 }
 
-// convoy evaluates its riders as one transaction.
-type convoy struct {
-	riders  []*rider
-	pages   map[string]int           // by convoyName: 1 + the index of a read's page
-	written map[string]*row.Mutation // by partition: what the riders so far write
+// txnGroup evaluates its members as one transaction.
+type txnGroup struct {
+	members []*txnMember
+	pages   map[string]int           // by txnGroupName: 1 + the index of a read's page
+	written map[string]*row.Mutation // by partition: what the members so far write
 }
 
 var errRidesAlone = errors.New("the transaction cannot share a round")
 
-func (v *convoy) evaluate(tx *Transaction) (all []coordinator.Write, _ error) {
+func (v *txnGroup) evaluate(tx *Transaction) (all []coordinator.Write, _ error) {
 	v.written = map[string]*row.Mutation{}
 	stamp := tx.Stamp
-	for _, r := range v.riders {
+	for _, r := range v.members {
 		writes, err := v.evaluateOne(tx, r, stamp)
 		if err != nil {
 			return nil, err
@@ -247,13 +247,13 @@ func (v *convoy) evaluate(tx *Transaction) (all []coordinator.Write, _ error) {
 	return all, nil
 }
 
-// evaluateOne returns a rider's writes. Its own error goes into its verdict; the one returned ends the evaluation.
-func (v *convoy) evaluateOne(tx *Transaction, r *rider, stamp int64) (writes []coordinator.Write, failed error) {
+// evaluateOne returns a member's writes. Its own error goes into its verdict; the one returned ends the evaluation.
+func (v *txnGroup) evaluateOne(tx *Transaction, r *txnMember, stamp int64) (writes []coordinator.Write, failed error) {
 	defer budget.Recover(&failed, "evaluating a transaction")
 	r.alone = false
 	own := &Transaction{Stamp: stamp, Pages: make([][]byte, len(r.t.r.Reads))}
 	for i := range own.Pages {
-		own.Pages[i] = tx.Pages[v.pages[convoyName(&r.t.r.Reads[i])]-1]
+		own.Pages[i] = tx.Pages[v.pages[txnGroupName(&r.t.r.Reads[i])]-1]
 	}
 	if err := v.overlay(r.t.r.Reads, own.Pages); err != nil {
 		return nil, err
@@ -274,8 +274,8 @@ func (v *convoy) evaluateOne(tx *Transaction, r *rider, stamp int64) (writes []c
 	return writes, failed
 }
 
-// overlay replaces pages by what they would be after the writes of the riders so far.
-func (v *convoy) overlay(reads []Read, pages [][]byte) error {
+// overlay replaces pages by what they would be after the writes of the members so far.
+func (v *txnGroup) overlay(reads []Read, pages [][]byte) error {
 	for i := range reads {
 		spec := &reads[i].Spec
 		m := v.written[message.PartitionName(reads[i].Table.Storage, spec.Key)]

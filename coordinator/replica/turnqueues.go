@@ -14,8 +14,8 @@ import (
 // maxTurn is how long a coordinator's turn lasts if nothing ends it: longer than a round should take, shorter than clients wait.
 const maxTurn = 250 * time.Millisecond
 
-// line is where coordinators wait for their turn at a partition, when too many conditional statements come to it.
-type line struct {
+// turnQueues is where coordinators wait for their turn at a partition with contending Paxos rounds.
+type turnQueues struct {
 	turnqueue.Queues
 	waiting sync.WaitGroup
 
@@ -37,8 +37,8 @@ type turnID struct {
 // Turns returns the queues of the partitions at which this replica assigns the turns.
 func (r *Replica) Turns() *turnqueue.Queues { return &r.line.Queues }
 
-func (l *line) handle(in *rpc.Inbound) {
-	m, err := message.DecodeLine(in.Body)
+func (l *turnQueues) handle(in *rpc.Inbound) {
+	m, err := message.DecodeTurn(in.Body)
 	if err != nil {
 		in.Reply(nil, malformed(err))
 		return
@@ -77,7 +77,7 @@ func (l *line) handle(in *rpc.Inbound) {
 
 // begin notes a turn, which ends by itself after a while. An older release may give two turns one id, and a message
 // may arrive twice: those turns end together.
-func (l *line) begin(id turnID, leave func(), weight int) {
+func (l *turnQueues) begin(id turnID, leave func(), weight int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	earlier := l.mu.in[id]
@@ -90,7 +90,7 @@ func (l *line) begin(id turnID, leave func(), weight int) {
 	}
 }
 
-func (l *line) end(id turnID) {
+func (l *turnQueues) end(id turnID) {
 	l.mu.Lock()
 	leave := l.mu.in[id]
 	delete(l.mu.in, id)
@@ -100,7 +100,7 @@ func (l *line) end(id turnID) {
 	}
 }
 
-func (l *line) close() {
+func (l *turnQueues) close() {
 	l.mu.Lock()
 	l.mu.closed = true
 	stop := l.mu.stop

@@ -15,7 +15,7 @@ func TestLines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var groups [][]int
 		var ends []func()
-		lines := Lines[string, int]{Depart: func(group []int, ended func()) {
+		lines := Grouper[string, int]{Depart: func(group []int, ended func()) {
 			groups, ends = append(groups, group), append(ends, ended)
 		}}
 		want := func(when, text string) {
@@ -49,8 +49,8 @@ func TestLines(t *testing.T) {
 		}
 		ends[4]()
 		ends[3]()
-		if len(lines.lines) != 0 {
-			t.Errorf("%d lines are left", len(lines.lines))
+		if len(lines.queues) != 0 {
+			t.Errorf("%d lines are left", len(lines.queues))
 		}
 	})
 }
@@ -91,7 +91,7 @@ func TestGrowingPartitionsAreRecognized(t *testing.T) {
 
 // BenchmarkCrowds measures what a request for a partition that is not hot pays: it is counted in, and out.
 func BenchmarkCrowds(b *testing.B) {
-	var crowds Crowds
+	var crowds InFlight
 	b.RunParallel(func(pb *testing.PB) {
 		key := make([]byte, 16)
 		for i := rand.Uint64(); pb.Next(); i++ {

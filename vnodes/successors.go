@@ -8,61 +8,61 @@ import (
 
 // Bounds of what others inherit, and of the search for them.
 const (
-	// mostHeirs is how many tokens others get for one that is given up, on average.
-	mostHeirs = 3
+	// maxSuccessors is how many tokens others get for one that is given up, on average.
+	maxSuccessors = 3
 	// needyTried is how many of those that own least are looked at: with one replica, with three, and with both.
 	needyTried = 4
 	// mostBeside is how much may move beside what has to, as a part of it, to keep ownership even.
 	mostBeside = 0.085
 	// besideCost is the strain that has to be relieved for all of that.
 	besideCost = 6
-	// inheritPasses is how often each heir is chosen: once among those before it, then among all others.
+	// inheritPasses is how often each successor is chosen: once among those before it, then among all others.
 	inheritPasses = 3
 	// longestBequest bounds the ranges that are looked at for one token that is given up.
 	longestBequest = 4 * longestWalks
 )
 
-// estate is what a node gives up, while it is shared out.
-type estate struct {
+// handover is what a node gives up, while it is shared out.
+type handover struct {
 	*shares
-	ring   *Ring
-	giver  HostID
-	given  []Token // ascending
-	former *Placement
-	near   []int32    // the nodes of the same rack, or all where racks don't count
-	tokens []int      // how many each node has
-	most   []int      // and may have; 0 if it can't inherit now
-	spare  [2]float64 // what may still move that needn't, as a share of all copies
-	toll   [2]float64 // what each such share costs
-	heirs  []heir
+	ring       *Ring
+	source     HostID
+	given      []Token // ascending
+	former     *Placement
+	near       []int32    // the nodes of the same rack, or all where racks don't count
+	tokens     []int      // how many each node has
+	most       []int      // and may have; 0 if it can't inherit now
+	spare      [2]float64 // what may still move that needn't, as a share of all copies
+	toll       [2]float64 // what each such share costs
+	successors []successor
 }
 
-// bequest is the part of the ring whose replicas change when one token is given up.
-type bequest struct {
+// vacatedRange is the part of the ring whose replicas change when one token is given up.
+type vacatedRange struct {
 	from, token Token
 }
 
-// heir is a token that a node gets.
-type heir struct {
+// successor is a token that a node gets.
+type successor struct {
 	bid
-	of bequest
+	of vacatedRange
 }
 
 // inherit shares out what a node gives up by some of its tokens. All goes to whoever comes next on the ring, except where others need it more: these get tokens within its ranges.
 func inherit(r *Ring, from *Node, given []Token) map[HostID]Place {
-	e, bequests := newEstate(r, from, given)
+	e, vacated := newHandover(r, from, given)
 	for range inheritPasses {
-		for range len(e.heirs) {
+		for range len(e.successors) {
 			e.grant(e.revoke())
 		}
-		for _, b := range bequests {
-			for more := true; more && len(e.heirs) < mostHeirs*len(given); {
+		for _, b := range vacated {
+			for more := true; more && len(e.successors) < maxSuccessors*len(given); {
 				more = e.grant(b)
 			}
 		}
 	}
 	places := map[HostID]Place{}
-	for _, h := range e.heirs {
+	for _, h := range e.successors {
 		id := e.nodes[h.node].id
 		p, ok := places[id]
 		if !ok {
@@ -75,16 +75,16 @@ func inherit(r *Ring, from *Node, given []Token) map[HostID]Place {
 	return places
 }
 
-// newEstate counts the ring without the given tokens, and lists what they held, the largest first.
-func newEstate(r *Ring, from *Node, given []Token) (*estate, []bequest) {
+// newHandover counts the ring without the given tokens, and lists what they held, the largest first.
+func newHandover(r *Ring, from *Node, given []Token) (*handover, []vacatedRange) {
 	if len(given) == 0 {
-		return &estate{}, nil
+		return &handover{}, nil
 	}
 	with := newShares(r, from)
 	stays := *from
 	stays.Tokens = slices.DeleteFunc(slices.Clone(from.Tokens), func(t Token) bool { return slices.Contains(given, t) })
 	stays.Weight = from.Weight * len(stays.Tokens) / len(from.Tokens)
-	e := &estate{shares: newShares(r, &stays), ring: r, giver: from.ID, given: given}
+	e := &handover{shares: newShares(r, &stays), ring: r, source: from.ID, given: given}
 	if len(e.marks) == 0 {
 		return e, nil
 	}
@@ -103,17 +103,17 @@ func newEstate(r *Ring, from *Node, given []Token) (*estate, []bequest) {
 			e.near = append(e.near, int32(i))
 		}
 	}
-	bequests := make([]bequest, len(given))
+	vacated := make([]vacatedRange, len(given))
 	for k, t := range given {
 		i := with.find(t)
-		bequests[k] = bequest{from: with.before(with.back(i, min(with.behind(i), len(with.marks)-1)-1)), token: t}
+		vacated[k] = vacatedRange{from: with.before(with.back(i, min(with.behind(i), len(with.marks)-1)-1)), token: t}
 	}
-	slices.SortStableFunc(bequests, func(a, b bequest) int { return cmp.Compare(share(b.from, b.token), share(a.from, a.token)) })
-	return e, bequests
+	slices.SortStableFunc(vacated, func(a, b vacatedRange) int { return cmp.Compare(share(b.from, b.token), share(a.from, a.token)) })
+	return e, vacated
 }
 
 // ranges gives those of a bequest: the mark of each, and where it ends within the bequest.
-func (e *estate) ranges(b bequest) iter.Seq2[int, Token] {
+func (e *handover) ranges(b vacatedRange) iter.Seq2[int, Token] {
 	return func(yield func(int, Token) bool) {
 		last := e.find(b.token) % len(e.marks)
 		for by, more := 1, yield(last, b.token); more && by < min(len(e.marks), longestBequest); by++ {
@@ -125,7 +125,7 @@ func (e *estate) ranges(b bequest) iter.Seq2[int, Token] {
 }
 
 // grant gives the token within a bequest that relieves most, if one is worth it.
-func (e *estate) grant(b bequest) bool {
+func (e *handover) grant(b vacatedRange) bool {
 	best, needy := bid{}, e.needy()
 	for i, end := range e.ranges(b) {
 		tried := slices.Clip(needy)
@@ -145,24 +145,24 @@ func (e *estate) grant(b bequest) bool {
 	}
 	best.token = e.free(e.ring, best.token)
 	beside := e.try(mark{best.token, best.node})
-	e.heirs, e.tokens[best.node] = append(e.heirs, heir{best, b}), e.tokens[best.node]+1
+	e.successors, e.tokens[best.node] = append(e.successors, successor{best, b}), e.tokens[best.node]+1
 	e.spare[0], e.spare[1] = e.spare[0]-beside[0], e.spare[1]-beside[1]
 	return true
 }
 
 // revoke takes back the oldest grant, and says of which bequest it was.
-func (e *estate) revoke() bequest {
-	h := e.heirs[0]
+func (e *handover) revoke() vacatedRange {
+	h := e.successors[0]
 	e.remove(h.token)
-	beside := e.try(mark{h.token, h.node}) // not what it was when granted: later heirs may have pushed this one out
+	beside := e.try(mark{h.token, h.node}) // not what it was when granted: later successors may have pushed this one out
 	e.remove(h.token)
-	e.heirs, e.tokens[h.node] = e.heirs[1:], e.tokens[h.node]-1
+	e.successors, e.tokens[h.node] = e.successors[1:], e.tokens[h.node]-1
 	e.spare[0], e.spare[1] = e.spare[0]+beside[0], e.spare[1]+beside[1]
 	return h.of
 }
 
 // try adds a mark, and says what moves by it that needn't.
-func (e *estate) try(m mark) (beside [2]float64) {
+func (e *handover) try(m mark) (beside [2]float64) {
 	at := e.find(m.token)
 	n := e.behind(at % len(e.marks))
 	for by := range n {
@@ -175,8 +175,8 @@ func (e *estate) try(m mark) (beside [2]float64) {
 	return beside
 }
 
-// displaced adds to sum, with a sign, what others than the giver had of the range of mark i and have no more.
-func (e *estate) displaced(i int, sign float64, sum *[2]float64) {
+// displaced adds to sum, with a sign, what others than the source had of the range of mark i and have no more.
+func (e *handover) displaced(i int, sign float64, sum *[2]float64) {
 	start, end := e.before(i), e.marks[i].token
 	for more := true; more; {
 		to := end // of a piece that had the same owners
@@ -185,7 +185,7 @@ func (e *estate) displaced(i int, sign float64, sum *[2]float64) {
 		}
 		for k, was := range e.former.Replicas(to, nil).New {
 			is := func(a int32) bool {
-				return was.ID == e.giver || int(a) < len(e.marks) && e.nodes[e.at(i, a)].id == was.ID
+				return was.ID == e.source || int(a) < len(e.marks) && e.nodes[e.at(i, a)].id == was.ID
 			}
 			if k == 0 && !is(0) {
 				sum[0] += sign * share(start, to)
@@ -199,7 +199,7 @@ func (e *estate) displaced(i int, sign float64, sum *[2]float64) {
 }
 
 // bid finds a node's best token in the range of mark i, up to end. Its cost is 0 if too much would move.
-func (e *estate) bid(i int, end Token, node int32) bid {
+func (e *handover) bid(i int, end Token, node int32) bid {
 	had := func(o int32, t Token) bool { return contains(e.former.Replicas(t, nil).New, e.nodes[o].id) }
 	var fixed, rate [2]float64 // what moves and needn't: whatever the piece, and as a part of it
 	e.losses(i, node, func(o int32, j int) {
@@ -232,7 +232,7 @@ func (e *estate) bid(i int, end Token, node int32) bid {
 }
 
 // needy gives those that own least for their weight, of all that may get another token.
-func (e *estate) needy() (needy []int32) {
+func (e *handover) needy() (needy []int32) {
 	for _, count := range [...][2]float64{{1, 0}, {0, 1}, {1, 1}} {
 		type need struct {
 			node   int32
