@@ -78,8 +78,6 @@ func grow(n, tokens int, dc func(i int) string) []Node {
 	return c.nodes
 }
 
-func oneDC(int) string { return "dc" }
-
 // one and three are the replications that ownership is even for.
 var (
 	one   = Replication{Datacenters: map[string]int{"dc": 1}}

@@ -161,7 +161,6 @@ type builder struct {
 	open      row.Mutation
 	size      int // of open, about, as it is stored
 	bytes     int // of what is in mutations and open, about
-	items     int
 }
 
 // splitBytes is where a partition's items go on in another mutation.
@@ -180,7 +179,6 @@ func (b *builder) add(it *item) {
 	} else {
 		m.Rows = append(m.Rows, row.Entry{Clustering: append([]byte{}, it.clustering...), Fragment: bytes.Clone(it.bytes)})
 	}
-	b.items++
 	b.size += size
 	b.bytes += len(it.clustering) + len(it.bytes) + len(it.key) + 16
 }
@@ -199,7 +197,7 @@ func (b *builder) flush() {
 func (b *builder) take() [][]byte {
 	b.flush()
 	out := b.mutations
-	b.mutations, b.bytes, b.items = nil, 0, 0
+	b.mutations, b.bytes = nil, 0
 	return out
 }
 

@@ -424,7 +424,6 @@ type family struct {
 	fates     [3]int
 	tables    int // proposals that create one, of the storm with the fewest
 	slowest   time.Duration
-	unequal   int
 	repeated  int
 	beginning time.Time
 }

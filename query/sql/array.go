@@ -250,9 +250,6 @@ var arrayOIDs = map[uint32]uint32{
 	2205: 2210, 2206: 2211, 2249: 2287, 2950: 2951, 3802: 3807,
 }
 
-// ArrayOID returns the OID of the array of a PostgreSQL type, or 0.
-func ArrayOID(element uint32) uint32 { return arrayOIDs[element] }
-
 // ElementOID returns the OID of the elements of a PostgreSQL array type, or 0.
 func ElementOID(array uint32) uint32 {
 	for element, oid := range arrayOIDs {

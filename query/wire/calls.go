@@ -14,9 +14,6 @@ type answer struct {
 
 var answers = sync.Pool{New: func() any { return make(chan answer, 1) }}
 
-// Do sends a request and waits for its answer. An ERROR answer is a Response like any other.
-func (c *Client) Do(ctx context.Context, req Request) (Response, error) { return c.do(ctx, req, 0) }
-
 func (c *Client) do(ctx context.Context, req Request, flags Flags) (Response, error) {
 	ch := answers.Get().(chan answer)
 	if err := c.sendWait(ctx, req, flags, func(r Response, err error) { ch <- answer{r, err} }); err != nil {
@@ -78,15 +75,6 @@ func (c *Client) Execute(ctx context.Context, st *Prepared, p *Params) (*Result,
 // Batch runs a batch.
 func (c *Client) Batch(ctx context.Context, b *Batch) (*Result, error) {
 	return c.result(ctx, b, 0, nil)
-}
-
-// Supported asks what the server supports.
-func (c *Client) Supported(ctx context.Context) (map[string][]string, error) {
-	r, err := c.do(ctx, &Options{}, 0)
-	if err != nil {
-		return nil, err
-	}
-	return r.Supported()
 }
 
 // Register asks for events, which ClientOptions.OnEvent gets.

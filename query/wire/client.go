@@ -107,7 +107,6 @@ type Client struct {
 		sync.Mutex
 		slots  []slot // by stream id; grows to MaxInFlight
 		free   []int16
-		late   int // slots whose request timed out
 		tick   uint32
 		err    error // why the connection ended
 		space  chan struct{}
@@ -309,7 +308,6 @@ func (c *Client) release(stream int16) (done func(Response, error), known bool) 
 	}
 	done = c.mu.slots[stream].done
 	if done == nil {
-		c.mu.late--
 	}
 	c.mu.slots[stream] = slot{}
 	c.mu.free = append(c.mu.free, stream)
@@ -434,7 +432,6 @@ func (c *Client) expired() (late []func(Response, error)) {
 		if s.done != nil && c.mu.tick-s.tick > timeoutTicks {
 			late = append(late, s.done)
 			s.done = nil
-			c.mu.late++
 		}
 	}
 	return late

@@ -1,6 +1,10 @@
 package wire
 
-import "net/netip"
+import (
+	"net/netip"
+
+	"github.com/nodedb/nodedb/vnodes/types"
+)
 
 // FailureReason says which replica failed and why (v5 READ_FAILURE and WRITE_FAILURE).
 type FailureReason struct {
@@ -43,9 +47,9 @@ func (e *Error) Append(dst []byte, v Version) []byte {
 		}
 		return dst
 	case CodeReadTimeout:
-		return appendBool(e.appendCounts(dst), e.DataPresent)
+		return types.AppendBool(e.appendCounts(dst), e.DataPresent)
 	case CodeReadFailure:
-		return appendBool(e.appendReasons(e.appendCounts(dst), v), e.DataPresent)
+		return types.AppendBool(e.appendReasons(e.appendCounts(dst), v), e.DataPresent)
 	case CodeWriteFailure:
 		return AppendString(e.appendReasons(e.appendCounts(dst), v), e.WriteType)
 	case CodeCASUnknown:
@@ -75,13 +79,6 @@ func (e *Error) appendReasons(dst []byte, v Version) []byte {
 		dst = AppendShort(AppendInetAddr(dst, r.Address), r.Code)
 	}
 	return dst
-}
-
-func appendBool(dst []byte, b bool) []byte {
-	if b {
-		return append(dst, 1)
-	}
-	return append(dst, 0)
 }
 
 // DecodeError reads the body of an ERROR.

@@ -3,8 +3,9 @@ package wire
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"net/netip"
-	"sort"
+	"slices"
 )
 
 // The primitives of the protocol's section 3, append-style. Integers are big-endian.
@@ -67,7 +68,7 @@ func AppendStringList(dst []byte, list []string) []byte {
 // AppendStringMap appends a [string map], by key, so that equal maps have equal bytes.
 func AppendStringMap(dst []byte, m map[string]string) []byte {
 	dst = AppendShort(dst, uint16(len(m)))
-	for _, k := range sortedKeys(m) {
+	for _, k := range slices.Sorted(maps.Keys(m)) {
 		dst = AppendString(AppendString(dst, k), m[k])
 	}
 	return dst
@@ -76,7 +77,7 @@ func AppendStringMap(dst []byte, m map[string]string) []byte {
 // AppendStringMultimap appends a [string multimap], by key.
 func AppendStringMultimap(dst []byte, m map[string][]string) []byte {
 	dst = AppendShort(dst, uint16(len(m)))
-	for _, k := range sortedKeys(m) {
+	for _, k := range slices.Sorted(maps.Keys(m)) {
 		dst = AppendStringList(AppendString(dst, k), m[k])
 	}
 	return dst
@@ -85,7 +86,7 @@ func AppendStringMultimap(dst []byte, m map[string][]string) []byte {
 // AppendBytesMap appends a [bytes map], by key: a custom payload.
 func AppendBytesMap(dst []byte, m map[string][]byte) []byte {
 	dst = AppendShort(dst, uint16(len(m)))
-	for _, k := range sortedKeys(m) {
+	for _, k := range slices.Sorted(maps.Keys(m)) {
 		dst = AppendBytes(AppendString(dst, k), m[k])
 	}
 	return dst
@@ -102,15 +103,6 @@ func AppendInetAddr(dst []byte, a netip.Addr) []byte {
 	raw := a.Unmap().AsSlice()
 	dst = append(dst, byte(len(raw)))
 	return append(dst, raw...)
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
 }
 
 // Decoder reads primitives from a frame's body. The first error sticks: later reads give zero values, and Err tells. Slices it gives alias the

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // changeVersion is the newest layout of a change's bytes:
@@ -93,7 +95,7 @@ func (c *Change) Append(dst []byte) []byte {
 		dst = appendString(appendString(dst, d.Name), d.Type)
 		dst = append(dst, byte(d.Kind))
 		dst = binary.AppendUvarint(dst, uint64(d.Position+1))
-		dst = appendBool(dst, d.Desc)
+		dst = types.AppendBool(dst, d.Desc)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(c.Dropped)))
 	for _, d := range c.Dropped {
@@ -116,13 +118,6 @@ func (c *Change) Append(dst []byte) []byte {
 		return dst
 	}
 	return appendPacked(dst, &c.More)
-}
-
-func appendBool(dst []byte, v bool) []byte {
-	if v {
-		return append(dst, 1)
-	}
-	return append(dst, 0)
 }
 
 // DecodeChange reads a change's bytes. Errors wrap ErrFormat.

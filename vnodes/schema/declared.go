@@ -122,12 +122,12 @@ func (c *Catalog) hasDeclared() bool {
 }
 
 func (t *Table) appendDeclared(dst []byte) []byte {
-	dst = appendBool(dst, t.ReadOnly)
+	dst = types.AppendBool(dst, t.ReadOnly)
 	for _, c := range t.Columns {
 		some := c.Declaration != Declaration{}
-		if dst = appendBool(appendNumber(dst, c.Order), some); some {
+		if dst = types.AppendBool(appendNumber(dst, c.Order), some); some {
 			dst = appendString(appendString(appendString(dst, c.SQLType), c.Default), c.Comment)
-			dst = appendBool(dst, c.Hidden)
+			dst = types.AppendBool(dst, c.Hidden)
 		}
 	}
 	return dst

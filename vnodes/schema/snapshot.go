@@ -122,10 +122,10 @@ func (c *Catalog) version() byte {
 
 func (k *Keyspace) append(dst []byte, version byte) []byte {
 	dst = appendString(appendString(dst, k.Name), k.Class)
-	dst = appendBool(appendMap(dst, k.Options), k.DurableWrites)
+	dst = types.AppendBool(appendMap(dst, k.Options), k.DurableWrites)
 	dst = binary.AppendUvarint(dst, k.Epoch)
 	if version >= 3 {
-		if dst = appendBool(dst, k.Former != nil); k.Former != nil {
+		if dst = types.AppendBool(dst, k.Former != nil); k.Former != nil {
 			dst = appendMap(appendString(dst, k.Former.Class), k.Former.Options)
 		}
 	}
@@ -152,10 +152,10 @@ func (k *Keyspace) append(dst []byte, version byte) []byte {
 		dst = appendMap(dst, k.SQLViews)
 	}
 	if version >= 9 {
-		dst = appendBool(dst, k.SQL)
+		dst = types.AppendBool(dst, k.SQL)
 	}
 	if version >= 13 {
-		if dst = appendBool(dst, k.Draft != nil); k.Draft != nil {
+		if dst = types.AppendBool(dst, k.Draft != nil); k.Draft != nil {
 			dst = appendPacked(dst, k.Draft)
 		}
 	}
@@ -171,14 +171,14 @@ func (t *Table) append(dst []byte, version byte) []byte {
 	dst = appendString(dst, t.Options.Comment)
 	dst = binary.AppendUvarint(dst, uint64(t.Options.DefaultTTL))
 	dst = binary.AppendUvarint(dst, uint64(t.Options.GCGraceSeconds))
-	dst = appendMap(appendBool(dst, t.Options.Memory), t.Options.Extra)
+	dst = appendMap(types.AppendBool(dst, t.Options.Memory), t.Options.Extra)
 	dst = binary.AppendUvarint(dst, uint64(len(t.Columns)))
 	for _, c := range t.Columns {
 		dst = appendString(dst, c.Name)
 		dst = binary.AppendUvarint(dst, uint64(c.ID))
 		dst = append(dst, byte(c.Kind))
 		dst = binary.AppendUvarint(dst, uint64(c.Position+1))
-		dst = appendString(appendBool(dst, c.Desc), c.Type.String())
+		dst = appendString(types.AppendBool(dst, c.Desc), c.Type.String())
 	}
 	if version < 2 {
 		return dst
@@ -191,7 +191,7 @@ func (t *Table) append(dst []byte, version byte) []byte {
 	}
 	if version >= 5 {
 		m, some := t.more()
-		if dst = appendBool(dst, some); some {
+		if dst = types.AppendBool(dst, some); some {
 			dst = appendPacked(dst, &m)
 		}
 	}

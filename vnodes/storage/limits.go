@@ -31,12 +31,6 @@ type Cost struct {
 	CPU       float64 // microseconds of the process's CPU time an operation, flushes and compactions included; 0 where the system does not tell
 }
 
-// Ratio is the engine's share of raw Pebble's rate.
-func (l Limit) Ratio() float64 { return l.Engine.PerSecond / l.Raw.PerSecond }
-
-// CPURatio is raw Pebble's CPU time an operation divided by the engine's: what holds on a busy machine too.
-func (l Limit) CPURatio() float64 { return l.Raw.CPU / l.Engine.CPU }
-
 const (
 	limitTable  = row.StorageID(1)
 	limitValue  = 100     // bytes a row's value

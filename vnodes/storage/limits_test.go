@@ -21,7 +21,7 @@ func TestMeasureLimits(t *testing.T) {
 		t.Errorf("got %d limits", len(limits))
 	}
 	for _, l := range limits {
-		if l.Name == "" || l.Raw.PerSecond <= 0 || l.Engine.PerSecond <= 0 || l.Ratio() != l.Engine.PerSecond/l.Raw.PerSecond {
+		if l.Name == "" || l.Raw.PerSecond <= 0 || l.Engine.PerSecond <= 0 {
 			t.Errorf("%+v", l)
 		}
 	}

@@ -94,7 +94,6 @@ type rowShard struct {
 	segments     [][]byte
 	at           int // the segment that is being filled
 	hits, misses uint64
-	follows      uint64
 	_            [56]byte // to 128 bytes: no neighbour's lock in the same cache line
 }
 

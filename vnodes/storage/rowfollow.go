@@ -137,7 +137,6 @@ func (s *rowShard) follow(f *follower, r *rowRef, e rowEntry, ticket uint64, seg
 	if size > maxCachedRow {
 		return false
 	}
-	s.follows++
 	unread, era := e.unread()+1, e.era()
 	if !e.replace(era, ticket, f.page) {
 		e = s.add(&rowParts{r.hash, era, ticket, f.token, f.storage, f.key, f.clustering, f.page, followSpare}, segments)

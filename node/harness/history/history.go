@@ -57,7 +57,6 @@ type History struct {
 	mu    struct {
 		sync.Mutex
 		events []Event
-		count  int
 		sum    hash.Hash
 		tally  [Unknown + 1]int
 		reads  int // that were done
@@ -78,13 +77,6 @@ func (h *History) Hash() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return fmt.Sprintf("%x", h.mu.sum.Sum(nil)[:16])
-}
-
-// Events gives the events kept: the first million.
-func (h *History) Events() []Event {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.mu.events[:len(h.mu.events):len(h.mu.events)]
 }
 
 // Counts gives how many statements ended how.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
@@ -339,13 +338,4 @@ func (w *world) cutsOf(f *fault) (cuts [][2]int) {
 func lossyNet(r *rand.Rand) simnet.Faults {
 	return simnet.Faults{Drop: pick(r, 0, 0.01, 0.05, 0.15), Duplicate: pick(r, 0.01, 0.05, 0.2), MinDelay: 50 * time.Microsecond,
 		MaxDelay: pick(r, 10*time.Millisecond, 100*time.Millisecond, 700*time.Millisecond)}
-}
-
-// faultsText lists faults with their numbers, for -drop.
-func faultsText(all []*fault) string {
-	var b strings.Builder
-	for i, f := range all {
-		fmt.Fprintf(&b, "  fault %d: %v\n", i, f)
-	}
-	return b.String()
 }

@@ -212,9 +212,6 @@ func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]b
 	return out, nil
 }
 
-// SamePartition reports whether two rows lie in one partition.
-func SamePartition(a, b *Row) bool { return slices.EqualFunc(a.Key, b.Key, bytes.Equal) }
-
 // Again reads a row once more, by its key; nil: it isn't there.
 func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 	st := session.Statement{CQL: "SELECT " + r.fields + " FROM " + r.t.String() + r.t.where(!like.Statics), Values: append([][]byte(nil), like.Key...)}

@@ -56,8 +56,7 @@ type Table struct {
 	// Ordered is nodedb's option ordered: "true", or a map in JSON. It is empty if a hash orders the partitions.
 	Ordered string
 
-	partition, clustering int // how many columns
-	statics               bool
+	partition, clustering int    // how many columns
 	series                string // nodedb's option series, in JSON
 }
 
@@ -198,8 +197,6 @@ func (t *Table) arrange() {
 			t.partition++
 		case Clustering:
 			t.clustering++
-		case Static:
-			t.statics = true
 		}
 		t.Counter = t.Counter || c.Type.Kind == types.Counter
 	}

@@ -58,7 +58,7 @@ func (l *loader) run(ctx context.Context) error {
 	if err := l.prepare(ctx); err != nil || l.o.DryRun {
 		return err
 	}
-	l.sender = newSender(&l.o, l.hosts, l.stmt.columns, l.rejects, fail)
+	l.sender = newSender(&l.o, l.hosts, l.rejects, fail)
 	// Retries end with ctx; what is in flight then has a moment for its answer before the connections go.
 	stopping := context.AfterFunc(ctx, func() {
 		time.AfterFunc(stopGrace, l.hosts.stop)

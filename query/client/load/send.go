@@ -50,7 +50,6 @@ type result struct {
 type sender struct {
 	o       *Options
 	hosts   *hosts
-	columns []column
 	rejects *rejects
 	fail    func(error) // ends the load
 	slots   chan struct{}
@@ -64,8 +63,8 @@ type sender struct {
 	rows, requests, retries atomic.Int64
 }
 
-func newSender(o *Options, h *hosts, columns []column, r *rejects, fail func(error)) *sender {
-	return &sender{o: o, hosts: h, columns: columns, rejects: r, fail: fail, slots: make(chan struct{}, o.InFlight),
+func newSender(o *Options, h *hosts, r *rejects, fail func(error)) *sender {
+	return &sender{o: o, hosts: h, rejects: r, fail: fail, slots: make(chan struct{}, o.InFlight),
 		freed: make(chan struct{}, 1), results: make(chan result, o.InFlight), done: make(chan struct{})}
 }
 

@@ -2,8 +2,10 @@ package systables
 
 import (
 	"encoding/binary"
+	"maps"
 	"math"
 	"net/netip"
+	"slices"
 	"sort"
 )
 
@@ -52,7 +54,7 @@ func textSet(list []string) []byte {
 
 func textMap(m map[string]string) []byte {
 	out := integer(int32(len(m)))
-	for _, k := range sortedKeys(m) {
+	for _, k := range slices.Sorted(maps.Keys(m)) {
 		out = appendElement(appendElement(out, []byte(k)), []byte(m[k]))
 	}
 	return out
@@ -61,13 +63,4 @@ func textMap(m map[string]string) []byte {
 func appendElement(dst, b []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(b)))
 	return append(dst, b...)
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
 }

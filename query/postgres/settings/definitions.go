@@ -50,9 +50,6 @@ type Definition struct {
 	custom         bool // the application's own, with a dot in its name
 }
 
-// Settable reports whether SET can change the setting.
-func (d *Definition) Settable() bool { return d.parse != nil }
-
 const noEffect = "Accepted for PostgreSQL's clients; it has no effect."
 
 // All lists the settings.

@@ -17,7 +17,6 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -323,6 +322,3 @@ func (s *Server) health(w http.ResponseWriter, _ *http.Request) {
 	}
 	answer(w, status, jsonType, body)
 }
-
-// SessionOf returns the session of a request to one of Options.Extra's routes.
-func SessionOf(r *http.Request) *query.Session { return session(r, "") }

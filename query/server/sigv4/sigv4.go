@@ -103,11 +103,6 @@ func PayloadHash(body []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// IsSigned reports whether a request carries a signature of any version, in its URL or in a header.
-func IsSigned(r *http.Request) bool {
-	return strings.HasPrefix(r.Header.Get("Authorization"), "AWS") || isPresigned(r.URL.Query())
-}
-
 // Verify authenticates a request. It does not read the body. payloadHash is the last line of the canonical request: the
 // PayloadHash of the body, or for S3 the header x-amz-content-sha256, which the caller then has to compare with the
 // body. Errors are *Error.

@@ -82,7 +82,7 @@ func TestAcceptsWhatTheSDKSigns(t *testing.T) {
 		h := http.Header{"X-Amz-Meta-A": rapid.SliceOfN(rapid.StringMatching(`[a, é]*`), 1, 2).Draw(t, "header")}
 		r := signed(t, service, rapid.Bool().Draw(t, "presign"), path, query, h)
 		s, err := verifier(service, then).Verify(r, UnsignedPayload)
-		if err != nil || s.Login.Role != "ann" || !IsSigned(r) {
+		if err != nil || s.Login.Role != "ann" {
 			t.Fatal(s, err)
 		}
 	})

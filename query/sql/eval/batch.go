@@ -1,7 +1,5 @@
 package eval
 
-import "slices"
-
 // Batch is N rows. Cols is indexed by the columns' numbers, and nil for those that aren't there.
 type Batch struct {
 	N    int
@@ -66,11 +64,6 @@ func (b *Batch) EachPiece(yield func(*Batch) bool) bool {
 		}
 	}
 	return true
-}
-
-// Pieces gives a long batch in ones of the usual length.
-func (b *Batch) Pieces() []*Batch {
-	return slices.Collect(func(yield func(*Batch) bool) { b.EachPiece(yield) })
 }
 
 // Append copies the rows of o to the end of the batch, and charges an account for them.

@@ -18,7 +18,6 @@ import (
 // OIDs that PostgreSQL fixes.
 const (
 	pgCatalogOID, informationSchemaOID = 11, 13200
-	classOID                           = 1259 // pg_class
 	heapOID, btreeOID                  = 2, 403
 	defaultCollationOID                = 100
 	tablespaceOID                      = 1663

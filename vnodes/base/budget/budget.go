@@ -115,14 +115,6 @@ func (a *Account) Charge(bytes int64) error {
 	}
 }
 
-// ChargeEach charges for count items of a size each, without overflow.
-func (a *Account) ChargeEach(count, size int64) error {
-	if count < 0 || size < 0 || size > 0 && count > math.MaxInt64/size {
-		return a.Charge(math.MaxInt64)
-	}
-	return a.Charge(count * size)
-}
-
 // Release returns bytes that were charged and are no longer in use. Close releases whatever remains.
 func (a *Account) Release(bytes int64) {
 	for a != nil && bytes > 0 {

@@ -21,7 +21,6 @@ func TestLimits(t *testing.T) {
 	check(a.Charge(4<<20), nil, "")
 	check(a.Charge(1), ErrLimit, "one: 4 MiB")
 	check(b.Charge(-1), ErrLimit, "")
-	check(b.ChargeEach(math.MaxInt64/2+1, 4), ErrLimit, "")
 	check(b.Charge(3<<20), ErrBusy, "all: 6 MiB")
 	check(b.Charge(2<<20), nil, "")
 	check(p.Open().Charge(step-1), nil, "") // small requests run although the pool is empty
