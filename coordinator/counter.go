@@ -19,7 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// countOp is one partition's increments on their way (DESIGN.md, "Counters").
+// countOp is one partition's increments on their way (COUNTERS.md).
 //
 //	lead    one live owner adds them to its own shards, durably, and gives the cells that come out
 //	spread  these cells are written to the other owners like any others; the leader's copy counts for the level

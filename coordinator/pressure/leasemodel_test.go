@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// This file models copies under leases (../DESIGN.md, "Copies under leases"), and tries every order of events.
+// This file models copies under leases (../hot/DESIGN.md, "Copies under leases"), and tries every order of events.
 //
 // Three replicas hold one register, and one write goes to each of them at any time, or never. A holder fetches at QUORUM,
 // one fetch after the other. Messages arrive in any order, or never. Time is modelled by its one assumption: a lease runs

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// This file models requests that travel in groups (../DESIGN.md, "Hot partitions"), and tries every order of events.
+// This file models requests that travel in groups (../hot/DESIGN.md), and tries every order of events.
 //
 // Three replicas hold one register. Each request arrives, waits in a queue, and departs with all that wait there. A group
 // may depart at any moment, which covers the end of the previous trip, MaxWait, MaxGroup, and a partition that turns hot

@@ -44,7 +44,7 @@ type LeaseStore interface {
 
 var errNoLease = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica grants no read lease on the partition now"}
 
-// leases are this replica's promises not to change partitions, of which other nodes keep copies (../DESIGN.md, "Copies
+// leases are this replica's promises not to change partitions, of which other nodes keep copies (../hot/DESIGN.md, "Copies
 // under leases"). It implements storage.Leases.
 //
 // Invariants:

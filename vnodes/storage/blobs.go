@@ -15,7 +15,7 @@ import (
 // minBlobBytes is the smallest row that goes to a blob file. Tombstones are smaller.
 const minBlobBytes = 256
 
-// blobs is the part of the engine for tables of the kind InBlobFiles (DESIGN.md, "Blob files"). A flush writes their
+// blobs is the part of the engine for tables of the kind InBlobFiles (FILES.md, "Blob files"). A flush writes their
 // rows to blob files, and compactions copy only keys and references.
 //
 // Invariants:

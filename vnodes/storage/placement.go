@@ -21,7 +21,7 @@ type Placement struct {
 	Before func() int64
 }
 
-// placement decides which tablespace an SSTable belongs in (DESIGN.md, "Tablespaces").
+// placement decides which tablespace an SSTable belongs in (FILES.md, "Tablespaces").
 //
 // SSTables end at the bounds of placed keys, so that each belongs in one tablespace. Compactions write their output
 // there at once, and the mover (mover.go) moves all other files. Placement is only ever a wish: a file that is anywhere

@@ -333,7 +333,7 @@ func (e *engineCore) rewrite(b *pebble.Batch) error {
 }
 
 // DeleteRange drops a token range of a table for good (a former owner's clean-up). Not a tombstone: it is not
-// replicated. It returns when that is synced. REQUIRES: nobody goes on counting in shards that lay there (coordinator/DESIGN.md, "Counters").
+// replicated. It returns when that is synced. REQUIRES: nobody goes on counting in shards that lay there (coordinator/COUNTERS.md).
 func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 	if err := e.enter(); err != nil {
 		return err
