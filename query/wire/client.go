@@ -307,8 +307,6 @@ func (c *Client) release(stream int16) (done func(Response, error), known bool) 
 		return nil, false
 	}
 	done = c.mu.slots[stream].done
-	if done == nil {
-	}
 	c.mu.slots[stream] = slot{}
 	c.mu.free = append(c.mu.free, stream)
 	if c.mu.waiter > 0 {
