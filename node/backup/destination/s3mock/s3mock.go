@@ -1,4 +1,5 @@
 // Package s3mock is an S3 server in memory for tests, behind an HTTP transport that opens no connection.
+// Start reading at New.
 package s3mock
 
 import (

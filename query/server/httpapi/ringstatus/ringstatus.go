@@ -1,4 +1,5 @@
 // Package ringstatus has the response of /v1/ring, which the HTTP API serves and the commands print.
+// Start reading at Ring.
 package ringstatus
 
 // Ring is the cluster as one node sees it.
