@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// Audit has each node hold its entries of a view or an index against its own rows, and mend them, or only say what is wrong (verify). Entries never travel, so
+// Audit has each node hold its entries of a view or an index against its own rows, and fix them, or only say what is wrong (verify). Entries never travel, so
 // nodes have nothing to compare with each other. A Difference is a row that lacks an entry Here.
 func (r *Repairer) Audit(ctx context.Context, id [16]byte, index row.StorageID, verify bool, progress func(*Progress)) (*Progress, error) {
 	view, start := r.View(), &Progress{}

@@ -91,13 +91,13 @@ func TestGrowingPartitionsAreRecognized(t *testing.T) {
 
 // BenchmarkCrowds measures what a request for a partition that is not hot pays: it is counted in, and out.
 func BenchmarkCrowds(b *testing.B) {
-	var crowds InFlight
+	var counts InFlight
 	b.RunParallel(func(pb *testing.PB) {
 		key := make([]byte, 16)
 		for i := rand.Uint64(); pb.Next(); i++ {
 			binary.BigEndian.PutUint64(key, i)
-			crowds.Of(1, key).Add(1)
-			crowds.Of(1, key).Add(-1)
+			counts.Of(1, key).Add(1)
+			counts.Of(1, key).Add(-1)
 		}
 	})
 }

@@ -94,12 +94,12 @@ func say(addr string, c *tls.Config) (string, error) {
 	return string(buf[:n]), err
 }
 
-// TestDoors: who comes in by which listener, and what both sides hear where somebody doesn't.
-func TestDoors(t *testing.T) {
+// TestListeners tests which clients each kind of listener accepts, and what both sides report about the others.
+func TestListeners(t *testing.T) {
 	ours, other := authority(t), authority(t)
 	node := open(t, ours, "127.0.0.1")
 	for _, c := range []struct {
-		door         Listener
+		listener     Listener
 		client       *tls.Config // nil: plain
 		answer       string
 		client1, own string // parts of the errors that the client and the node hear
@@ -117,10 +117,10 @@ func TestDoors(t *testing.T) {
 		{Listener{Config: node.ForNodes()}, open(t, ours, "ann").To("127.0.0.1"), "", "bad certificate", ErrNoNode.Error()},
 		{Listener{Config: node.ForNodes()}, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{open(t, other, "127.0.0.1").now.cert}}, "", "unknown certificate authority", "unknown authority"},
 	} {
-		addr, refused := echo(t, &c.door)
+		addr, refused := echo(t, &c.listener)
 		answer, err := say(addr, c.client)
 		if answer != c.answer || (err == nil) != (c.client1 == "") || !strings.Contains(fmt.Sprint(err), c.client1) {
-			t.Errorf("%+v: got %q, %v, want %q, %s", c.door, answer, err, c.answer, c.client1)
+			t.Errorf("%+v: got %q, %v, want %q, %s", c.listener, answer, err, c.answer, c.client1)
 		}
 		if c.own != "" {
 			if err := <-refused; !strings.Contains(err.Error(), c.own) {

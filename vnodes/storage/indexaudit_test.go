@@ -12,12 +12,12 @@ import (
 )
 
 // wantAudit audits, and compares the numbers of entries: wanted, missing and stale.
-func wantAudit(t *testing.T, e *Engine, x Index, mend bool, want [3]int) {
+func wantAudit(t *testing.T, e *Engine, x Index, fix bool, want [3]int) {
 	t.Helper()
 	var got [3]int
-	check(t, e.Audit(t.Context(), x.ID, mend, func(a Audited) { got = [3]int{got[0] + a.Entries, got[1] + len(a.Missing), got[2] + a.Stale} }))
+	check(t, e.Audit(t.Context(), x.ID, fix, func(a Audited) { got = [3]int{got[0] + a.Entries, got[1] + len(a.Missing), got[2] + a.Stale} }))
 	if got != want {
-		t.Errorf("index %d, mend %t: %v entries are wanted, missing, stale; want %v", x.ID, mend, got, want)
+		t.Errorf("index %d, fix %t: %v entries are wanted, missing, stale; want %v", x.ID, fix, got, want)
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package pgwire is the listener for PostgreSQL's clients: version 3.0 of its protocol, whose messages pgproto3 reads and writes. It may import query and its
-// packages but other listeners, and lower floors. Start reading at Server, then conn.serve.
+// packages but other listeners, and lower layers. Start reading at Server, then conn.serve.
 package pgwire
 
 import (
