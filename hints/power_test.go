@@ -24,7 +24,7 @@ import (
 var seed = flag.Uint64("seed", 1, "seed of TestPowerLoss")
 
 // clones is how many crash clones TestPowerLoss takes and opens.
-func clones() int { return testscale.Count(200, 500, 10_000) }
+func clones() int { return testscale.Count(500, 500, 10_000) }
 
 // powerLoss is one disk, the store on it, and the peers' side, up to some crashes.
 type powerLoss struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -44,6 +45,7 @@ func (s *searched) rows(t *testing.T, format string, values ...any) []byte {
 
 // Under writes and deletes of every kind, a search gives what comparing all rows gives, and reads few.
 func TestNearestEqualsAScan(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n, rng := startThree(t)[0], rand.New(rand.NewPCG(1, 2))
 	vector := func() string {
 		return fmt.Sprintf("[%f, %f, %f]", rng.NormFloat64(), rng.NormFloat64(), rng.NormFloat64())

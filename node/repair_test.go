@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -33,6 +34,7 @@ func asker(t *testing.T, n *Node) func(...string) int {
 }
 
 func TestRepairMendsTheEntriesOfAnotherNode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := startThree(t)
 	ask := asker(t, nodes[0])
 	ask("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}", "CREATE TABLE k.t (p int, c int, v int, PRIMARY KEY (p, c))", "CREATE INDEX x ON k.t (v)",

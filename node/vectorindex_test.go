@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -29,6 +30,7 @@ func awaitBuilt(t *testing.T, nodes []*Node, index row.StorageID) {
 // An index reads all lists of a table this small, so its answers equal a scan's, whatever the filter and however the
 // replicas differ.
 func TestApproximateIndexInACluster(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes, rng := startThree(t), rand.New(rand.NewPCG(1, 2))
 	for keyspace, replicas := range map[string]int{"one": 1, "three": 3} {
 		search, scan := &searched{cluster: nodes[0].cluster}, &searched{cluster: nodes[0].cluster, scans: true}

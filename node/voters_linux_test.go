@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 func TestASchemaChangeWithoutAMajorityIsUnavailable(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := startThree(t)
 	for _, n := range nodes[1:] {
 		if err := n.Close(t.Context()); err != nil {

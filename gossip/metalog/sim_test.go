@@ -124,7 +124,7 @@ func (s *memStore) fillAfter(writes int) {
 var firstSeed = flag.Uint64("seed", 0, "the first seed of each randomized simulation")
 
 // seeds is how many seeds the randomized tests try.
-func seeds() uint64 { return testscale.Count[uint64](3, 6, 750) }
+func seeds() uint64 { return testscale.Count[uint64](6, 6, 750) }
 
 const testPort = 7000
 

@@ -42,7 +42,8 @@ func nodedb(t *testing.T) string {
 	return path
 }
 
-func prefix(third int) string { return fmt.Sprintf("127.%d.%d", 100+os.Getpid()%100, third) }
+// prefix keeps clear of the networks that node/harness/e2e reserves.
+func prefix(third int) string { return fmt.Sprintf("127.%d.%d", 200+os.Getpid()%50, third) }
 
 // peerScript is a peer's command as Compare wants it: nodedb itself, on one node, that writes down what it is asked.
 const peerScript = `#!/bin/sh

@@ -21,7 +21,7 @@ import (
 var answers = flag.String("answers", "../../testdata/sql/random.jsonl.gz", "what testdata/sql/oracle.py has written")
 
 // ofThree is how many of these queries three nodes are asked.
-func ofThree() int { return testscale.Count(15, 100, 1000) }
+func ofThree() int { return testscale.Count(100, 100, 1000) }
 
 // TestAnswers holds queries against DuckDB's answers: on one node with column blocks, and on three that read at QUORUM; with no join at the owners, and with all that can be.
 func TestAnswers(t *testing.T) {
@@ -30,9 +30,18 @@ func TestAnswers(t *testing.T) {
 	t.Run("shapes on three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], shapes, ofThree()/3) })
 	const series = "../../testdata/sql/series.jsonl.gz"
 	t.Run("series", func(t *testing.T) { holdAnswers(t, start(t, 1, 1)[0], series, math.MaxInt) })
-	t.Run("series on three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], series, ofThree()/3) })
-	t.Run("one", func(t *testing.T) { holdAnswers(t, start(t, 1, 1)[0], *answers, math.MaxInt) })
-	t.Run("three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], *answers, ofThree()) })
+	t.Run("series on three", func(t *testing.T) {
+		testscale.Require(t, testscale.CI)
+		holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], series, ofThree()/3)
+	})
+	t.Run("one", func(t *testing.T) {
+		testscale.Require(t, testscale.CI)
+		holdAnswers(t, start(t, 1, 1)[0], *answers, math.MaxInt)
+	})
+	t.Run("three", func(t *testing.T) {
+		testscale.Require(t, testscale.CI)
+		holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], *answers, ofThree())
+	})
 }
 
 func holdAnswers(t *testing.T, c *client, file string, most int) {

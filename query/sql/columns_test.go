@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -116,6 +117,7 @@ func TestColumnsOnDiskOutliveTheProcess(t *testing.T) {
 }
 
 func TestColumnsOnDiskFollowRandomChanges(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, rnd := startWithColumns(t, 6000), rand.New(rand.NewPCG(1, 2))
 	c.params.HasNow, c.params.NowSeconds = true, c.Host.Wall().Unix()
 	for range 60 {

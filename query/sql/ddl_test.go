@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -213,6 +214,7 @@ func TestRolesAsPostgreSQLSpellsThem(t *testing.T) {
 
 // TestAlterTableBesideWriters alters tables while another node writes to them.
 func TestAlterTableBesideWriters(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const rows = 300
 	nodes := start(t, 3, 3)
 	c, other := nodes[0], nodes[1]

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // shop has t of 12,000 rows, heads with one for most of its partitions, and two small tables that v finds.
@@ -113,6 +114,7 @@ func TestJoinsRangeByRangeOverManyPages(t *testing.T) {
 }
 
 func TestRandomJoinsAreTheSameWhereverTheyRun(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, r := shop(t, 2)[0], rand.New(rand.NewPCG(2, 2))
 	oneOf := func(list ...string) string { return list[r.IntN(len(list))] }
 	moved := 0
@@ -132,6 +134,7 @@ func TestRandomJoinsAreTheSameWhereverTheyRun(t *testing.T) {
 }
 
 func TestJoinsWhileOwnersFail(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := shop(t, 3)
 	c, want := nodes[0], sorted(nodes[0].must(byName))
 	const fanOut = "SELECT c, n, length(wide || s) FROM t JOIN (SELECT n, repeat('y', 3000) AS wide FROM generate_series(1, 12) n) w ON n > v AND wide > s"

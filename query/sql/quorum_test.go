@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -126,6 +127,7 @@ var divergences = []string{
 
 // The tables have many short partitions, or one that is longer than two blocks.
 func TestQuorumSeesWhatOneReplicaMissed(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, size := range [][3]int{{3000, 1500, 84}, {34000, 1, 7}} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			nodes, r := startReplicas(t, size[0], size[1]), rand.New(rand.NewPCG(1, 2))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -63,6 +64,7 @@ func TestPagesOfAnyNodeWhileOneGoes(t *testing.T) {
 
 // TestBlocksAreNeverStale holds SQL against CQL's scan after each change, with short partitions and with one that is longer than a block.
 func TestBlocksAreNeverStale(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, size := range [][3]int{{600, 200, 200}, {17000, 1, 12}} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			c, r := start(t, 1, 1)[0], rand.New(rand.NewPCG(1, 2))

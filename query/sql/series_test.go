@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const withHTTP = "http_port=27900"
@@ -87,6 +88,7 @@ func TestSeriesPlans(t *testing.T) {
 
 // Each write reaches two of three replicas, so a scan at QUORUM has to see it, whichever replica computes.
 func TestSeriesAtQuorumWithDifferentReplicas(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := replicas(start(t, 3, 3, withHTTP))
 	first, mix := nodes[0], rand.New(rand.NewPCG(1, 2))
 	queries := []string{

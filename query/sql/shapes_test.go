@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestShapesSpill(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := start(t, 1, 1, "sql_query_memory=4MiB")[0]
 	const with = "WITH a AS (SELECT n, n % 2 AS odd FROM generate_series(1, 60000) n) "
 	for text, want := range map[string]string{

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // withShuffles runs a statement with another sql_shuffle_rows.
@@ -58,6 +59,7 @@ const (
 )
 
 func TestShufflesChangeNoAnswer(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := orders(t, 4800, 2)
 	c := nodes[0]
 	for _, text := range []string{
@@ -138,6 +140,7 @@ func (c *client) onShuffle(member string, f func(*rpc.Call)) (happened *atomic.B
 }
 
 func TestShuffleRunsAgainWithoutLostNode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, step := range []string{"Into", "Seal", "Part", "Read"} {
 		t.Run(step, func(t *testing.T) {
 			nodes := orders(t, 1200, 2)

@@ -10,9 +10,11 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestUserAggregatesRunOnTheReplicas(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := start(t, 3, 1, "num_tokens=4", "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
 	c.params.Level = consistency.All
 	c.fill(300, 100)

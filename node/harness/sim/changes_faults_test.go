@@ -122,7 +122,7 @@ func (w *loggedWriters) finish(begun time.Time, plain, rounds *consumer) {
 func TestChangeLogUnderFaults(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	const long = 40 * time.Second
-	for seed := range testscale.Count[uint64](1, 2, 200) {
+	for seed := range testscale.Count[uint64](2, 2, 200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			tell(t, 3, 1<<20, func(s story) {
 				w, plain, rounds, wait := s.startLoggedWriters(seed, long)

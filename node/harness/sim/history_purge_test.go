@@ -78,7 +78,7 @@ func TestHistoryShowsWritesBelowPurgedTombstones(t *testing.T) {
 
 // Purges come between random writes and deletions, most of which have old timestamps.
 func TestHistoryAgreesWithItsTableAcrossPurges(t *testing.T) {
-	for seed := range testscale.Count[uint64](1, 2, 200) {
+	for seed := range testscale.Count[uint64](2, 2, 200) {
 		tell(t, 3, 1<<20, func(s story) {
 			s.purgeAndBackfill("1h")
 			random := rand.New(rand.NewPCG(seed, 0))

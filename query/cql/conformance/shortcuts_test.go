@@ -29,7 +29,7 @@ import (
 )
 
 // shortcutStatements is how many random statements TestShortcutsChangeNoAnswer runs, from -seed on.
-func shortcutStatements() int { return testscale.Count(1000, 4000, 200_000) }
+func shortcutStatements() int { return testscale.Count(4000, 4000, 200_000) }
 
 const (
 	statementsPerTable = 500
@@ -40,6 +40,7 @@ const (
 // TestShortcutsChangeNoAnswer runs random statements, and asks each query with all shortcuts on, all off, and now and
 // then with some off. Each table has its own seed: -seed N begins with that one.
 func TestShortcutsChangeNoAnswer(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // collecting was a third of the time
 	single, three := startCluster(t, 1), startCluster(t, 3)
 	for _, s := range fault.Shortcuts {

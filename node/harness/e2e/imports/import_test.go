@@ -31,7 +31,7 @@ import (
 var importSource = flag.String("import-source", "", "`ADDRESS` of a node of Cassandra's or ScyllaDB's that TestImport imports from; default: one of nodedb. It makes and drops the keyspace shop there")
 
 // importRows is how many statements write what TestImport imports.
-func importRows() int { return testscale.Count(300, 1500, 15_000) }
+func importRows() int { return testscale.Count(1500, 1500, 15_000) }
 
 // importValues are literals of every type, some of them odd.
 var importValues = map[string][]string{
