@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // rights is a secured node with the tables ks.t, of six rows, and ks.masked, of two.
@@ -200,6 +201,7 @@ func TestRightsApplyToTheNextPage(t *testing.T) {
 }
 
 func TestRevokeEndsARunningInsertSelect(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	r := newRights(t, "127.72.8.1")
 	r.run("CREATE TABLE ks.copy (k int PRIMARY KEY)")
 	ann, answer := r.ann("SELECT ON ks.t", "MODIFY ON ks.copy"), make(chan error, 1)

@@ -32,7 +32,7 @@ import (
 func startNode(t *testing.T, last int) string {
 	t.Helper()
 	c := config.Default()
-	c.Listen, c.Data = loopback.Or(fmt.Sprintf("127.%d.71.%d", 100+os.Getpid()%100, last)), "data"
+	c.Listen, c.Data = loopback.Or(fmt.Sprintf("127.%d.71.%d", 90+os.Getpid()%9, last)), "data"
 	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 0, 0
 	n, err := node.Start(t.Context(), node.Options{
 		Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Release: "test", Progress: func(string) {}, Fatal: func(err error) { t.Error(err) },

@@ -43,7 +43,7 @@ func nodedb(t *testing.T) string {
 }
 
 // prefix keeps clear of the networks that node/harness/e2e reserves.
-func prefix(third int) string { return fmt.Sprintf("127.%d.%d", 200+os.Getpid()%50, third) }
+func prefix(third int) string { return fmt.Sprintf("127.%d.%d", 90+os.Getpid()%9, third) }
 
 // peerScript is a peer's command as Compare wants it: nodedb itself, on one node, that writes down what it is asked.
 const peerScript = `#!/bin/sh

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -109,6 +110,7 @@ func TestBlobRowsAreWrittenOnceAndBypassTheCache(t *testing.T) {
 }
 
 func TestBlobRowNeverErasesItsTombstone(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e := openBlobs(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
 	apply(t, e, blobTombstone(0), blobRow(0), blobTombstone(1))
@@ -323,6 +325,7 @@ func TestStoreThatLacksABlobFileIsRefused(t *testing.T) {
 }
 
 func TestRepairOfBlobFilesLosesOnlyWhatItNames(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for seed := range 60 {
 		fs, r := disk.Crashable(), rand.New(rand.NewPCG(uint64(seed), 0))
 		e := openBlobs(t, fs, func(o *Options) { o.scrubbing = true })
@@ -380,6 +383,7 @@ func TestBlobFlushRestsUnlessItIsAwaited(t *testing.T) {
 }
 
 func TestBlobWritesWaitForASlowFlush(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	synctest.Test(t, func(t *testing.T) {
 		e := openBlobs(t, disk.Watch(disk.Memory(), func(op disk.Op) error {
 			if op.Phase == disk.Inside && strings.HasSuffix(op.Name, blobSuffix) {

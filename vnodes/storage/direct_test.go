@@ -19,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -119,6 +120,7 @@ func changeNumbered(t *testing.T, e *Engine, r *rand.Rand, rows int) {
 }
 
 func TestDirectReadsEqualPebbles(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const rows, steps = 2000, 16
 	for i, kind := range []TableKind{OnDisk, Uncompressed, Snappy, Zstd} {
 		r := rand.New(rand.NewPCG(uint64(i), 1))

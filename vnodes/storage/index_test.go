@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"pgregory.net/rapid"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -155,6 +156,7 @@ func missingEntries(e *Engine) (missing []string, err error) {
 
 // TestIndexAgainstTwin writes anything to a table whose indexes come and go, and asks by them.
 func TestIndexAgainstTwin(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	rapid.Check(t, func(t *rapid.T) {
 		fs := disk.Crashable()
 		s := &indexTwin{twinState: twinState{t: t, fs: fs, e: openRapid(t, fs), disk: twin{}, memory: twin{}}}

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -27,6 +28,7 @@ func sortedFiles(e *Engine, limit int) (files [][]byte) {
 
 // Files leave what their writes would have, whatever is written and swept between them, and after a power loss.
 func TestIngestIsAMerge(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	rapid.Check(t, func(rt *rapid.T) {
 		fs := disk.Crashable()
 		giver, taker, twin := openRapid(rt, disk.Crashable()), openRapid(rt, fs), openRapid(rt, disk.Crashable())

@@ -310,16 +310,17 @@ func TestRowCacheIsBounded(t *testing.T) {
 
 // BenchmarkReadCached is a row that the cache has.
 func BenchmarkReadCached(b *testing.B) {
-	e := openTest(b, disk.Crashable(), func(o *Options) { o.RowBytes = 64 << 20 })
+	e := openTest(b, disk.Crashable())
 	defer func() { check(b, e.Close()) }()
 	const rows = 10_000
 	specs := make([]ReadSpec, rows)
 	for i := range specs {
 		key := fmt.Sprint("key ", i)
-		apply(b, e, insert(testTable, key, "", 1, strings.Repeat("v", 100)))
+		m := insert(testTable, key, "", 1, strings.Repeat("v", 100))
 		specs[i] = oneRowOf(testTable, key, "")
-	}
-	for i := range specs { // after all writes, because a write can end the entries of other keys with its token
+		m.Token = vnodes.PartitionToken(m.Key) // the cache has one row for a token, and tokenOf has only 16
+		specs[i].Token = m.Token
+		apply(b, e, m)
 		_, err := e.Read(context.Background(), &specs[i], nil)
 		check(b, err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -65,6 +66,7 @@ func work(e *Engine) (written, read uint64) {
 }
 
 func TestExpiredFilesAreDroppedWhole(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	synctest.Test(t, func(t *testing.T) {
 		var written, read [2]uint64
 		for i, prepare := range []func(*Engine){rowByRow, func(*Engine) {}} {

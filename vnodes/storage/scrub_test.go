@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -55,6 +56,7 @@ func spoil(t *testing.T, fs disk.FS, path string, how func([]byte) []byte) {
 
 // Whatever is damaged, what stays is right, and what goes is known as lost.
 func TestMendLosesWhatItNamesAndNothingElse(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for seed := range 36 {
 		fs, r, spec := disk.Crashable(), rand.New(rand.NewPCG(uint64(seed), 0)), ReadSpec{Storage: testTable, Range: everything}
 		e := layered(t, fs)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -17,6 +18,7 @@ import (
 // writer writes batches of two rows with one value in both; a reader must never see one without the other (atomic
 // batches, also in memory tables), nor a value older than one it saw.
 func TestEverythingAtOnce(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const rounds = 150
 	e := openTest(t, disk.Crashable())
 	var stop atomic.Bool

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -318,6 +319,7 @@ func TestEngineAgainstTwin(t *testing.T) { againstTwin(t, OnDisk) }
 
 // A table that gets and loses blob files answers as any other.
 func TestBlobFilesAgainstTwin(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	againstTwin(t, InBlobFiles, InBlobFiles, InBlobFiles)
 }
 

@@ -19,6 +19,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
@@ -183,6 +184,7 @@ func (v *vectorTable) wantEntries(why string) (keys int) {
 }
 
 func TestVectorIndexFollowsChanges(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	withVectors(t, disk.Crashable(), 1000, func(v *vectorTable) {
 		const rows = 12_000
 		v.createIndex()
