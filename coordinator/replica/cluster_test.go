@@ -36,7 +36,7 @@ type testCluster struct {
 	t     *testing.T
 	nodes []*testNode
 	table *schema.Table
-	calls sync.WaitGroup // messages under way
+	calls callCount // messages under way
 
 	mu struct {
 		sync.Mutex
@@ -253,6 +253,35 @@ func (c *testCluster) sent(v rpc.Verb, to int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.sent[fmt.Sprintf("%d>%d", v, to)]
+}
+
+// callCount is like a sync.WaitGroup, except that a timer may start a call while the test waits.
+type callCount struct {
+	mu   sync.Mutex
+	n    int
+	none chan struct{} // closed when n falls to 0
+}
+
+func (c *callCount) Add(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.n == 0 {
+		c.none = make(chan struct{})
+	}
+	if c.n += n; c.n == 0 {
+		close(c.none)
+	}
+}
+
+func (c *callCount) Done() { c.Add(-1) }
+
+func (c *callCount) Wait() {
+	c.mu.Lock()
+	none := c.none
+	c.mu.Unlock()
+	if none != nil {
+		<-none
+	}
 }
 
 // settle returns when nothing is under way any more.
