@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
@@ -73,7 +74,7 @@ func (e *Engine) OpenChanges(ctx context.Context, s *Session, keyspace, table st
 				return nil, nil, changes.ErrLogGone
 			}
 			catalog = now
-			if planned, err = e.planCQL(m, nil, "SELECT * FROM "+types.QuoteName(t.Keyspace)+"."+types.QuoteName(t.Name), ""); err != nil {
+			if planned, err = build.Plan(build.Select(build.NameOf(t), nil), e.schemaIn(m, nil), ""); err != nil {
 				return nil, nil, err
 			}
 		}

@@ -4,11 +4,12 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/query/changes/undo"
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // ListChanges returns the last changes of a table that can be undone. That requires SELECT, and masks apply.
@@ -52,7 +53,7 @@ func (e *Engine) withHistory(ctx context.Context, s *Session, keyspace, table st
 	if !ok {
 		return wire.Errorf(wire.CodeServer, "this node has no change logs")
 	}
-	name := types.QuoteName(keyspace) + "." + types.QuoteName(table)
+	name := cql.Name{Keyspace: keyspace, Name: table}
 	allow := func() (a undo.Access, err error) {
 		if err := e.allow(s, p); err != nil {
 			return a, err
@@ -62,7 +63,7 @@ func (e *Engine) withHistory(ctx context.Context, s *Session, keyspace, table st
 		}
 		m := e.meter(ctx)
 		defer m.Reset()
-		all, err := e.planCQL(m, nil, "SELECT * FROM "+name, "")
+		all, err := build.Plan(build.Select(name, nil), e.schemaIn(m, nil), "")
 		if err != nil {
 			return a, err
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/client/credentials"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
@@ -38,7 +39,8 @@ func (c *cluster) createBucket(options ...string) *objectstore.Store {
 		NewID: func() (id [16]byte) { _, _ = rand.Read(id[:]); return id },
 	})
 	records, chunks := s.Definitions("pics")
-	c.exec(strings.Replace(oneReplica, "ks", "s3", 1), records+strings.Join(options, ""), chunks+strings.Join(options, ""))
+	c.exec(strings.Replace(oneReplica, "ks", "s3", 1), cql.Format(records)+strings.Join(options, ""),
+		cql.Format(chunks)+strings.Join(options, ""))
 	return s
 }
 

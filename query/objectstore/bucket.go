@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
-	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -37,41 +34,7 @@ type Bucket struct {
 
 	store   *Store
 	catalog *schema.Catalog
-	plans   sync.Map // of *plan.Plan, by statement.text
-}
-
-// statement is CQL with its values. The text calls the tables {records} and {chunks}.
-type statement struct {
-	text   string
-	values [][]byte
-}
-
-// when adds a condition.
-func (s statement) when(condition string, values ...[]byte) statement {
-	return statement{s.text + " IF " + condition, slices.Concat(s.values, values)}
-}
-
-func (b *Bucket) plan(text string) (*plan.Plan, error) {
-	if p, ok := b.plans.Load(text); ok {
-		return p.(*plan.Plan), nil
-	}
-	chunks := b.Table.CompanionName()
-	if b.Chunks == nil && strings.Contains(text, "{chunks}") {
-		return nil, fmt.Errorf("%w: the bucket lacks its table of chunks, %s.%s, or its columns were altered; restore "+
-			"that table, or create the bucket again to get an empty one", ErrDamaged, b.Table.Keyspace, chunks)
-	}
-	named := strings.NewReplacer("{records}", types.QuoteName(b.Table.Name), "{chunks}", types.QuoteName(chunks)).Replace(text)
-	parsed, err := cql.ParseLimited(named, cql.Limits{})
-	if err != nil {
-		return nil, err
-	}
-	p, err := plan.Prepare(parsed, &plan.Schema{Catalog: b.catalog, System: b.store.exec.System()}, b.Table.Keyspace)
-	if err != nil {
-		return nil, err
-	}
-	p.Text = named
-	b.plans.Store(text, p)
-	return p, nil
+	plans   sync.Map // of *plan.Plan, by form
 }
 
 // explained replaces the error of a statement whose table is gone.
@@ -93,7 +56,7 @@ func (b *Bucket) explained(err error) error {
 
 // run runs one statement. A zero params.Timestamp stands for the present.
 func (b *Bucket) run(ctx context.Context, s statement, params exec.Params) (*exec.Result, error) {
-	p, err := b.plan(s.text)
+	p, err := b.plan(s.form)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +68,7 @@ func (b *Bucket) run(ctx context.Context, s statement, params exec.Params) (*exe
 func (b *Bucket) batch(ctx context.Context, statements []statement) (*exec.Result, error) {
 	items := make([]exec.BatchItem, len(statements))
 	for i, s := range statements {
-		p, err := b.plan(s.text)
+		p, err := b.plan(s.form)
 		if err != nil {
 			return nil, err
 		}

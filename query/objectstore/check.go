@@ -10,7 +10,7 @@ import (
 // object is not whole, and progress for each chunk. An error of either ends the check.
 func (b *Bucket) Check(ctx context.Context, visit func(key string, damage error) error, progress func(bytes int) error) error {
 	for shard := range shards {
-		for c := b.scan(shard, kindObject, wholeColumns, "", ""); ; {
+		for c := b.scan(shard, kindObject, scanWhole, "", ""); ; {
 			object, err := c.next(ctx)
 			if err != nil {
 				return err

@@ -17,9 +17,6 @@ const (
 	AbandonedAfter = 24 * time.Hour
 	// deleteBatch is how many chunks one request deletes.
 	deleteBatch = 32
-	// deleteChunk deletes cells, not the partition. Their tombstones replace the data in the next compaction, whereas a
-	// partition's would wait for a purge.
-	deleteChunk = "DELETE crc32c, data FROM {chunks} WHERE part = ? AND number = ?"
 )
 
 // Run collects garbage until ctx ends, with a pause between two collections.
@@ -53,7 +50,7 @@ func (b *Bucket) collect(ctx context.Context, now time.Time) (failed error) {
 // sweep calls do for the records of a kind that were last written before a time. A damaged record doesn't stop it.
 func (b *Bucket) sweep(ctx context.Context, shard int, kind string, before time.Time, do func(context.Context, *Record) error) error {
 	var damaged error
-	for c := b.scan(shard, kind, wholeColumns, "", ""); ; {
+	for c := b.scan(shard, kind, scanWhole, "", ""); ; {
 		r, err := c.next(ctx)
 		if r == nil {
 			return cmp.Or(err, damaged)
@@ -74,7 +71,7 @@ func (b *Bucket) sweep(ctx context.Context, shard int, kind string, before time.
 
 // abandon turns an idle reservation or multipart upload into garbage, unless it has made progress since it was read.
 func (b *Bucket) abandon(ctx context.Context, idle *Record) error {
-	statements := append(b.discard(idle.Key, idle.Parts), idle.delete().when("version = ?", idle.version))
+	statements := append(b.discard(idle.Key, idle.Parts), idle.delete().when(ifVersion, idle.version))
 	if idle.kind == kindUpload {
 		parts, err := b.Parts(ctx, idle, 0, MaxParts)
 		if err != nil {
@@ -104,7 +101,7 @@ func (b *Bucket) erase(ctx context.Context, garbage *Record) error {
 		for first := 0; first < p.chunks() && !inUse[p.id]; first += deleteBatch {
 			var deletes []statement
 			for number := first; number < min(first+deleteBatch, p.chunks()); number++ {
-				deletes = append(deletes, statement{deleteChunk, [][]byte{p.id[:], integer(number)}})
+				deletes = append(deletes, deleteChunk.with(p.id[:], integer(number)))
 			}
 			if _, err := b.batch(ctx, deletes); err != nil {
 				return err
@@ -112,6 +109,6 @@ func (b *Bucket) erase(ctx context.Context, garbage *Record) error {
 			b.store.collected.Add(float64(len(deletes)))
 		}
 	}
-	_, err = b.apply(ctx, garbage.delete().when("EXISTS"))
+	_, err = b.apply(ctx, garbage.delete().when(ifExists))
 	return err
 }

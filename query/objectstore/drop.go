@@ -11,9 +11,8 @@ import (
 
 // The statement closeShard sets a fence that expires by itself, in case its node dies. closingTime is well below that TTL.
 const (
-	closeShard  = "UPDATE {records} USING TTL 120 SET closing = ? WHERE shard = ? IF closing = null"
-	reopenShard = "DELETE closing FROM {records} WHERE shard = ? IF closing = ?"
-	closingTime = time.Minute
+	fenceSeconds = 120
+	closingTime  = time.Minute
 )
 
 // Drop calls drop, which has to drop the bucket's tables, if the bucket has no objects. Meanwhile it closes every shard
@@ -28,7 +27,7 @@ func (b *Bucket) Drop(ctx context.Context, drop func(context.Context) error) err
 	defer cancel()
 	fence := b.store.newID()
 	err := eachShard(func(shard int) error {
-		_, err := b.apply(ctx, statement{closeShard, [][]byte{fence[:], integer(shard)}})
+		_, err := b.apply(ctx, closeShard.with(fence[:], integer(shard)).when(guard{null: "closing"}))
 		return err
 	})
 	if err == nil {
@@ -40,22 +39,25 @@ func (b *Bucket) Drop(ctx context.Context, drop func(context.Context) error) err
 		}
 	}
 	_ = eachShard(func(shard int) error { // where this fails, the fence expires
-		_, err := b.apply(detached, statement{reopenShard, [][]byte{integer(shard), fence[:]}})
+		_, err := b.apply(detached, reopen(shard, fence))
 		return err
 	})
 	return err
 }
 
+func reopen(shard int, fence [16]byte) statement {
+	return reopenShard.with(integer(shard)).when(guard{equal: "closing"}, fence[:])
+}
+
 // CheckOpen returns ErrClosing while Drop has closed the bucket.
 func (b *Bucket) CheckOpen(ctx context.Context) error {
-	nobodys := b.store.newID()
-	_, err := b.apply(ctx, statement{reopenShard, [][]byte{integer(0), nobodys[:]}}) // it never applies, and shows the fence
+	_, err := b.apply(ctx, reopen(0, b.store.newID())) // it never applies, and shows the fence
 	return err
 }
 
 func (b *Bucket) checkEmpty(ctx context.Context) error {
 	return eachShard(func(shard int) error {
-		c := b.scan(shard, kindObject, listedColumns, "", "")
+		c := b.scan(shard, kindObject, scanListed, "", "")
 		c.level, c.pageSize = consistency.Serial, 1
 		object, err := c.next(ctx)
 		if object != nil {

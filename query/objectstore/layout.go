@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -61,37 +63,33 @@ func bucketName(table string) string { return toBucket.Replace(table) }
 // ChunksTable returns the name of the table that has the chunks for a main table.
 func ChunksTable(table string) string { return table + schema.ChunksSuffix }
 
-func createTable(name string, layout []schema.ColumnDef, options []string) string {
-	var definitions, partition, clustering []string
+func createTable(name string, layout []schema.ColumnDef, options []cql.Property) cql.Statement {
+	columns := map[schema.ColumnKind][]cql.ColumnDef{}
 	for _, c := range layout {
-		definition := c.Name + " " + c.Type
-		switch c.Kind {
-		case schema.PartitionKey:
-			partition = append(partition, c.Name)
-		case schema.Clustering:
-			clustering = append(clustering, c.Name)
-		case schema.Static:
-			definition += " STATIC"
+		t, err := types.Parse(c.Type, nil)
+		if err != nil {
+			panic(err) // the layouts are constants
 		}
-		definitions = append(definitions, definition)
+		column := build.Define(c.Name, t)
+		column.Static = c.Kind == schema.Static
+		columns[c.Kind] = append(columns[c.Kind], column)
 	}
-	key := append([]string{"(" + strings.Join(partition, ", ") + ")"}, clustering...)
-	return fmt.Sprintf("CREATE TABLE %s.%s (%s, PRIMARY KEY (%s)) WITH %s", Keyspace, types.QuoteName(name),
-		strings.Join(definitions, ", "), strings.Join(key, ", "), strings.Join(options, " AND "))
+	return build.CreateTable(cql.Name{Keyspace: Keyspace, Name: name}, columns[schema.PartitionKey], columns[schema.Clustering],
+		append(columns[schema.Static], columns[schema.Regular]...), options...)
 }
 
 // createdComment begins the comment of a main table, which is the only record of when the bucket was created.
 const createdComment = "S3 bucket, created "
 
-func definitions(bucket string, created time.Time, sqlKeyspace, uncompressed bool) (records, chunks string) {
-	common := []string{"gc_grace_seconds = 86400"}
+func definitions(bucket string, created time.Time, sqlKeyspace, uncompressed bool) (records, chunks cql.Statement) {
+	common := []cql.Property{build.Option("gc_grace_seconds", 86400)}
 	if sqlKeyspace { // its tables are transactional by default
-		common = append(common, "transactional_mode = 'off'")
+		common = append(common, build.Option("transactional_mode", "off"))
 	}
-	ofRecords := []string{"comment = " + types.QuoteString(createdComment+created.Format(time.RFC3339))}
-	ofChunks := []string{"comment = " + types.QuoteString("chunks of the S3 bucket "+bucket), "column_blocks = false"}
+	ofRecords := []cql.Property{build.Option("comment", createdComment+created.Format(time.RFC3339))}
+	ofChunks := []cql.Property{build.Option("comment", "chunks of the S3 bucket "+bucket), build.Option("column_blocks", false)}
 	if uncompressed {
-		ofChunks = append(ofChunks, "compression = {'enabled': 'false'}")
+		ofChunks = append(ofChunks, build.MapOption("compression", cql.Pair{Key: "enabled", Value: "false"}))
 	}
 	table := TableName(bucket)
 	return createTable(table, schema.BucketRecords, append(ofRecords, common...)),
@@ -99,7 +97,7 @@ func definitions(bucket string, created time.Time, sqlKeyspace, uncompressed boo
 }
 
 // Definitions returns the statements that create a bucket's tables.
-func (s *Store) Definitions(bucket string) (records, chunks string) {
+func (s *Store) Definitions(bucket string) (records, chunks cql.Statement) {
 	k, ok := s.exec.Catalog().Keyspace(Keyspace)
 	return definitions(bucket, s.now(), ok && k.SQL, s.opts.Executor.Guardrails().UncompressedTables)
 }

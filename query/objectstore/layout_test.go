@@ -13,6 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
@@ -23,7 +24,7 @@ func TestLayoutGolden(t *testing.T) {
 		{Number: 1, Size: 5 << 20, Checksum: []byte{1, 2, 3, 4}, id: [16]byte{0: 0xaa, 15: 0xbb}, chunkBytes: ChunkBytes},
 		{Number: 300, id: [16]byte{0: 0xcc}, chunkBytes: 64},
 	})
-	got := fmt.Sprintf("%s\n%s\nparts %x\nkinds %s\nshards", records, chunks, parts,
+	got := fmt.Sprintf("%s\n%s\nparts %x\nkinds %s\nshards", cql.Format(records), cql.Format(chunks), parts,
 		[]string{kindObject, kindUpload, kindPart, kindWriting, kindGarbage})
 	for _, key := range []string{"a", "123456789", "photos/2026/é.jpg"} {
 		got += fmt.Sprintf(" %s=%d", key, shardOf(key))

@@ -36,11 +36,9 @@ type cursor struct {
 }
 
 // scan returns a cursor over the records of a kind whose keys have a prefix and are at least from.
-func (b *Bucket) scan(shard int, kind, columns, prefix, from string) *cursor {
-	return &cursor{bucket: b, kind: kind, level: consistency.Quorum, pageSize: maxPage, statement: statement{
-		"SELECT " + columns + " FROM {records} WHERE shard = ? AND kind = ? AND key >= ? AND key < ?",
-		[][]byte{integer(shard), text(kind), text(max(prefix, from)), text(prefix + beyond)},
-	}}
+func (b *Bucket) scan(shard int, kind string, v verb, prefix, from string) *cursor {
+	s := v.with(integer(shard), text(kind), text(max(prefix, from)), text(prefix+beyond))
+	return &cursor{bucket: b, kind: kind, level: consistency.Quorum, pageSize: maxPage, statement: s}
 }
 
 // fill reads until the cursor has a record or is exhausted.
@@ -125,7 +123,7 @@ func (b *Bucket) list(ctx context.Context, kind string, r ListRequest) (*Listing
 	}
 	cursors := make([]*cursor, shards)
 	for shard := range cursors {
-		cursors[shard] = b.scan(shard, kind, listedColumns, r.Prefix, from)
+		cursors[shard] = b.scan(shard, kind, scanListed, r.Prefix, from)
 		cursors[shard].pageSize = min(r.Limit*5/4/shards+minPage, maxPage)
 	}
 	for r.Limit > 0 {

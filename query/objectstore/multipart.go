@@ -23,7 +23,7 @@ func (b *Bucket) CreateUpload(ctx context.Context, upload *Record) error {
 	upload.kind = kindUpload
 	upload.ID = hex.EncodeToString(b.stamp(upload).version)
 	return b.retry(ctx, func() error {
-		_, err := b.apply(ctx, upload.save().when("version = null")) // it fails only if an earlier attempt was applied
+		_, err := b.apply(ctx, upload.save().when(ifNew)) // it fails only if an earlier attempt was applied
 		return err
 	})
 }
@@ -60,7 +60,7 @@ func (b *Bucket) PutPart(ctx context.Context, upload, part *Record, c *Content, 
 			}
 		}
 		return c.claim(ctx, append(b.discard(upload.Key, old.Parts),
-			part.save().when("version = ?", old.version), b.stamp(&renewed).touch().when("EXISTS")), first)
+			part.save().when(ifVersion, old.version), b.stamp(&renewed).touch().when(ifExists)), first)
 	})
 	c.settled = err == nil
 	return err
@@ -68,10 +68,8 @@ func (b *Bucket) PutPart(ctx context.Context, upload, part *Record, c *Content, 
 
 // Parts returns up to limit parts of an upload whose numbers are above after, in order.
 func (b *Bucket) Parts(ctx context.Context, upload *Record, after, limit int) (parts []*Record, _ error) {
-	c := &cursor{bucket: b, kind: kindPart, level: consistency.Serial, pageSize: min(limit, maxPage), statement: statement{
-		"SELECT " + wholeColumns + " FROM {records} WHERE shard = ? AND kind = ? AND key = ? AND id = ? AND number > ?",
-		(&Record{kind: kindPart, Key: upload.Key, ID: upload.ID, Number: after}).where(),
-	}}
+	s := scanParts.with((&Record{kind: kindPart, Key: upload.Key, ID: upload.ID, Number: after}).where()...)
+	c := &cursor{bucket: b, kind: kindPart, level: consistency.Serial, pageSize: min(limit, maxPage), statement: s}
 	for len(parts) < limit {
 		part, err := c.next(ctx)
 		if part == nil {
@@ -89,7 +87,7 @@ func (b *Bucket) Parts(ctx context.Context, upload *Record, after, limit int) (p
 // end returns the statements that delete an upload and its parts, and discard those parts that are not kept. The
 // parts are deleted one by one: a range tombstone would burden every read of the shard.
 func (b *Bucket) end(upload *Record, parts []*Record, kept []Part) []statement {
-	statements := []statement{upload.delete().when("version = ?", upload.version)}
+	statements := []statement{upload.delete().when(ifVersion, upload.version)}
 	var unused []Part
 	for _, part := range parts {
 		statements = append(statements, part.delete())

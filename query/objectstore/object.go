@@ -58,7 +58,7 @@ func (b *Bucket) SetAttributes(ctx context.Context, key string, prepare func(*Re
 		}
 		next = *current
 		next.Attributes = attributes
-		return []statement{b.stamp(&next).save().when("version = ?", current.version)}, nil
+		return []statement{b.stamp(&next).save().when(ifVersion, current.version)}, nil
 	})
 	return &next, err
 }
@@ -90,13 +90,14 @@ func (b *Bucket) replace(ctx context.Context, key string, next *Record, conditio
 		}
 		old = cmp.Or(current, old)
 	}
-	guard, expected := "parts = ?", old.parts
+	unchanged, expected := guard{equal: "parts"}, old.parts
 	if condition != nil {
-		guard, expected = "version = ?", old.version
+		unchanged, expected = ifVersion, old.version
 	}
-	write := old.delete().when(guard, expected)
+	write := old.delete().when(unchanged, expected)
 	if next != nil {
-		write = next.save().when(guard+" AND closing = null", expected)
+		unchanged.null = "closing"
+		write = next.save().when(unchanged, expected)
 	}
 	return append(b.discard(key, old.Parts), write), nil
 }

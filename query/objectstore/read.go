@@ -119,7 +119,7 @@ func (r *Reader) fetchNext() {
 // lacks the chunk, it asks a quorum, which has every acknowledged chunk, and then all replicas.
 func (b *Bucket) readChunk(ctx context.Context, part *Part, number int, into *fetch) error {
 	size := int(min(part.chunkBytes, part.Size-int64(number)*part.chunkBytes))
-	s := statement{"SELECT crc32c, data FROM {chunks} WHERE part = ? AND number = ?", [][]byte{part.id[:], integer(number)}}
+	s := readChunk.with(part.id[:], integer(number))
 	errMissing := fmt.Errorf("%w: chunk %d of its part %x is missing or has a wrong checksum", ErrDamaged, number, part.id)
 	read := func(level consistency.Level) error {
 		return b.store.transfer(ctx, download, size, func() error {

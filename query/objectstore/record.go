@@ -52,21 +52,6 @@ func (r *Record) Initiated() time.Time {
 	return r.Modified
 }
 
-// The columns that reads select.
-const (
-	listedColumns = "key, id, number, size, etag, modified, checksum, writer"
-	wholeColumns  = listedColumns + ", content_type, metadata, headers, upload, version, parts, data"
-)
-
-const (
-	whereRecord = " WHERE shard = ? AND kind = ? AND key = ? AND id = ? AND number = ?"
-	// A default TTL that somebody gives the table must not expire a record and leave its chunks, or the reverse.
-	saveRecord = "UPDATE {records} USING TTL 0 SET size = ?, etag = ?, modified = ?, checksum = ?, writer = ?, " +
-		"content_type = ?, metadata = ?, headers = ?, upload = ?, version = ?, parts = ?, data = ?" + whereRecord
-	touchRecord  = "UPDATE {records} USING TTL 0 SET modified = ?, version = ?" + whereRecord
-	deleteRecord = "DELETE FROM {records}" + whereRecord
-)
-
 func integer(n int) []byte { return types.AppendInt32(nil, int32(n)) }
 
 // text is never null.
@@ -97,7 +82,7 @@ func decodeMap(value []byte) map[string]string {
 	return m
 }
 
-// where returns the values of whereRecord.
+// where returns the values of the primary key.
 func (r *Record) where() [][]byte {
 	key := r.Key
 	if r.kind == kindPart { // the 10,000 parts of an upload are deleted in one transaction, so their keys are short
@@ -119,18 +104,18 @@ func (r *Record) save() statement {
 	if r.kind == kindObject {
 		size = types.AppendInt64(nil, r.Size)
 	}
-	return statement{saveRecord, append([][]byte{
+	return saveRecord.with(append([][]byte{
 		size, textOrNull(r.ETag), types.AppendTimestamp(nil, r.Modified), textOrNull(r.Checksum), textOrNull(r.Writer),
 		textOrNull(r.ContentType), encodeMap(r.Metadata), encodeMap(r.Headers), textOrNull(r.Upload), r.version,
 		appendParts(r.Parts), r.data,
-	}, r.where()...)}
+	}, r.where()...)...)
 }
 
 func (r *Record) touch() statement {
-	return statement{touchRecord, append([][]byte{types.AppendTimestamp(nil, r.Modified), r.version}, r.where()...)}
+	return touchRecord.with(append([][]byte{types.AppendTimestamp(nil, r.Modified), r.version}, r.where()...)...)
 }
 
-func (r *Record) delete() statement { return statement{deleteRecord, r.where()} }
+func (r *Record) delete() statement { return deleteRecord.with(r.where()...) }
 
 // recordsOf decodes a result of listedColumns or wholeColumns. It leaves the column parts encoded: see decode.
 func recordsOf(res *exec.Result, kind string) []*Record {
@@ -180,8 +165,7 @@ func (r *Record) decode() (err error) {
 func (b *Bucket) read(ctx context.Context, at *Record) (*Record, error) {
 	var res *exec.Result
 	err := b.retry(ctx, func() (err error) {
-		s := statement{"SELECT " + wholeColumns + " FROM {records}" + whereRecord, at.where()}
-		res, err = b.run(ctx, s, exec.Params{Level: consistency.Serial})
+		res, err = b.run(ctx, readRecord.with(at.where()...), exec.Params{Level: consistency.Serial})
 		return err
 	})
 	if err != nil || res.RowCount == 0 {

@@ -47,7 +47,7 @@ func (b *Bucket) CanRevive(ctx context.Context, column func(name string) []byte)
 func (b *Bucket) isDue(ctx context.Context, key string, parts []Part) (bool, error) {
 	due := b.store.now().Add(revivalMargin - ReaderGrace)
 	wanted := func(p Part) bool { return slices.ContainsFunc(parts, func(own Part) bool { return own.id == p.id }) }
-	for c := b.scan(shardOf(key), kindGarbage, wholeColumns, key, ""); ; {
+	for c := b.scan(shardOf(key), kindGarbage, scanWhole, key, ""); ; {
 		garbage, err := c.next(ctx)
 		if garbage == nil || garbage.Key != key {
 			return false, err
@@ -140,7 +140,7 @@ func (b *Bucket) release(ctx context.Context, key string, encoded []byte) error 
 	if len(parts) == 0 {
 		return nil
 	}
-	garbage := b.discard(key, parts)[0].when("version = null") // that fails only if an earlier attempt was applied
+	garbage := b.discard(key, parts)[0].when(ifNew) // that fails only if an earlier attempt was applied
 	return b.retry(ctx, func() error {
 		_, err := b.apply(ctx, garbage)
 		return err

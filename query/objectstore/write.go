@@ -126,9 +126,9 @@ func (c *Content) reserve(ctx context.Context, size int64) error {
 		reserved.Size = max(min(reserved.Size, size), c.part.Size)
 	}
 	c.writing = b.stamp(&Record{kind: kindWriting, Key: c.key, ID: hex.EncodeToString(c.part.id[:]), Parts: []Part{reserved}})
-	write := c.writing.save().when("EXISTS")
+	write := c.writing.save().when(ifExists)
 	if last == nil { // the condition fails only if an earlier attempt was applied
-		write = c.writing.save().when("version = null")
+		write = c.writing.save().when(ifNew)
 	}
 	return b.retry(ctx, func() error {
 		applied, err := b.apply(ctx, write)
@@ -146,10 +146,7 @@ func (c *Content) reserve(ctx context.Context, size int64) error {
 // one, and the chunks for that replica would pile up in queues, far beyond the window.
 func (b *Bucket) writeChunk(ctx context.Context, part [16]byte, number int, data []byte, stamp int64) (err error) {
 	defer budget.Recover(&err, "writing a chunk")
-	s := statement{
-		"UPDATE {chunks} USING TTL 0 SET crc32c = ?, data = ? WHERE part = ? AND number = ?",
-		[][]byte{integer(int(crc32.Checksum(data, castagnoli))), data, part[:], integer(number)},
-	}
+	s := writeChunk.with(integer(int(crc32.Checksum(data, castagnoli))), data, part[:], integer(number))
 	write := func(level consistency.Level) error {
 		return b.store.transfer(ctx, upload, len(data), func() error {
 			_, err := b.run(ctx, s, exec.Params{Level: level, Timestamp: stamp})
@@ -175,7 +172,7 @@ func (c *Content) claim(ctx context.Context, statements []statement, guess bool)
 			return nil, cmp.Or(err, ErrAbandoned)
 		}
 	}
-	return append(statements, c.writing.delete().when("EXISTS")), nil
+	return append(statements, c.writing.delete().when(ifExists)), nil
 }
 
 // Close hands content that was not installed to the collector. If that fails, the collector finds it after a day.
@@ -188,7 +185,7 @@ func (c *Content) Close(ctx context.Context) {
 	defer cancel()
 	b, written := c.bucket, c.part
 	written.Size = min(written.Size, MaxPart)
-	if _, err := b.apply(ctx, append(b.discard(c.key, []Part{written}), c.writing.delete().when("EXISTS"))...); err != nil {
+	if _, err := b.apply(ctx, append(b.discard(c.key, []Part{written}), c.writing.delete().when(ifExists))...); err != nil {
 		b.store.opts.Logger.Debug("cannot discard the chunks of a failed upload yet", "bucket", b.Name, "why", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -94,7 +95,7 @@ func cqlTerm(name string, x *plan.Expr, t *types.Type) *eval.Expr {
 }
 
 func (b *binder) planInsert(t *schema.Table, columns []*schema.Column) *plan.Plan {
-	return b.use("INSERT INTO %s (%s) VALUES (%s)", quote(t.Keyspace, t.Name), columnList(columns, "%s", ", "), columnList(columns, "?", ", "))
+	return b.use(build.Insert(build.NameOf(t), build.Names(columns)...))
 }
 
 // assign binds SET for the rows that keys name.
@@ -118,9 +119,9 @@ func (b *writeBinder) assign(k *block, keys []*eval.Expr) {
 		b.w.Change = &RowStatement{}
 		return
 	}
-	head, where := "UPDATE "+b.name()+" SET "+columnList(set.Columns, "%s = ?", ", "), b.t.PartitionKey
+	where := b.t.PartitionKey
 	if slices.ContainsFunc(set.Columns, func(c *schema.Column) bool { return c.Kind == schema.Regular }) {
 		where = b.keys()
 	}
-	b.w.Change = b.keyed(head, set, where, keys)
+	b.w.Change = b.keyed(set, where, keys)
 }

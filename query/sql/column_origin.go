@@ -1,8 +1,6 @@
 package sql
 
 import (
-	"strings"
-
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -22,8 +20,7 @@ func (s *Statement) Origins() []Origin {
 	byIndex := map[int]Origin{}
 	for _, scan := range s.Scans {
 		for _, selector := range scan.Selectors {
-			name := strings.TrimSuffix(strings.TrimPrefix(selector.CQL, `"`), `"`)
-			if c, ok := scan.Table.Column(strings.ReplaceAll(name, `""`, `"`)); ok && len(name) == len(selector.CQL)-2 {
+			if c, ok := scan.Table.Column(selector.column()); ok {
 				byIndex[selector.Index] = Origin{scan.Table, c}
 			}
 		}

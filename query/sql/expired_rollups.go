@@ -212,7 +212,7 @@ func (e *expired) at(x, time *eval.Expr) *eval.Expr {
 		case c == e.points.time():
 			return time
 		case read.Tag != "":
-			k := slices.IndexFunc(e.rollups.Selectors, func(s Selector) bool { return s.CQL == read.CQL })
+			k := slices.IndexFunc(e.rollups.Selectors, func(s Selector) bool { return s.ID == read.ID })
 			if k < 0 {
 				read.Expr, k = e.column(c.Name, c.Type), len(e.rollups.Selectors)
 				e.rollups.Selectors = append(e.rollups.Selectors, read)

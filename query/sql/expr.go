@@ -5,11 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -129,72 +127,4 @@ func (k *block) call(e *syntax.Expr) *eval.Expr {
 	args := k.exprs(e.Args)
 	k.at = e.At
 	return k.function(name, args...)
-}
-
-// selector has a scan compute what only CQL can: writetime(c), m['key'], a member of a user type, any function of CQL's.
-func (k *block) selector(e *syntax.Expr) *eval.Expr {
-	var scan *Scan
-	written, ok := k.asCQL(e, &scan)
-	for i := 0; scan == nil && i < len(k.scope.fields); i++ { // such as uuid()
-		scan = k.scope.fields[i].scan
-	}
-	var p *plan.Plan
-	var err error
-	if k.at = e.At; ok && scan != nil {
-		if i := slices.IndexFunc(scan.Selectors, func(s Selector) bool { return s.CQL == written }); i >= 0 && !strings.Contains(written, "()") {
-			return scan.Selectors[i].Expr
-		}
-		func() {
-			defer eval.Catch(&err)
-			p = k.use("SELECT %s FROM %s", written, scan.name())
-		}()
-	}
-	near := ""
-	if p == nil {
-		near = plan.Meant(e.Text, functionNames())
-	}
-	switch {
-	case near != "" && (err == nil || dberr.Of(err).Reason == dberr.UndefinedFunction):
-		eval.FailAs(sqlstate.UndefinedFunction, "Unknown function %s%s", e.Text, near)
-	case err != nil:
-		eval.Fail(err)
-	case p == nil || p.Body.(*plan.Select).Grouped:
-		eval.FailAs(sqlstate.UndefinedFunction,
-			"%s is not supported in SQL; CQL functions can be used only as scalar functions of constants and "+
-				"the columns of one table", k.title(e))
-	}
-	c := k.column(k.title(e), p.Columns[0].Type)
-	scan.Selectors = append(scan.Selectors, Selector{Expr: c, CQL: written, Computed: true, Tag: k.tagOf(e, scan)})
-	return c
-}
-
-// asCQL writes an expression over the columns of one scan.
-func (k *block) asCQL(e *syntax.Expr, scan **Scan) (string, bool) {
-	var args []string
-	for _, a := range e.Args {
-		s, ok := k.asCQL(a, scan)
-		if !ok {
-			return "", false
-		}
-		args = append(args, s)
-	}
-	switch {
-	case e.Kind == syntax.Number:
-		return e.Text, true
-	case e.Kind == syntax.String:
-		return types.QuoteString(e.Text), true
-	case e.Kind == syntax.Call && e.Text == "[]":
-		return args[0] + "[" + args[1] + "]", true
-	case e.Kind == syntax.Call && e.Text != strings.ToUpper(e.Text):
-		return strings.Join(append(slices.Clip(e.Path), e.Text), ".") + "(" + strings.Join(args, ", ") + ")", e.Over == nil
-	case e.Kind != syntax.Name:
-		return "", false
-	}
-	f, members := k.find(e)
-	if k.at = e.At; f == nil {
-		k.scope.unknown(e.Path)
-		return "", false
-	}
-	*scan = cmp.Or(*scan, f.scan)
-	return quote(append([]string{f.Name}, members...)...), f.scan != nil && f.scan == *scan
 }

@@ -5,7 +5,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -59,7 +61,7 @@ func (b *binder) from(f *syntax.From, s *scope) relation {
 }
 
 func (b *binder) table(f *syntax.From) relation {
-	all := b.use("SELECT * FROM %s%s", quote(f.Keyspace, f.Name), b.past.clause())
+	all := b.use(b.past.reading(build.Select(cql.Name{Keyspace: f.Keyspace, Name: f.Name}, nil)))
 	scan := &Scan{Number: len(b.Scans), Table: all.Body.(*plan.Select).Table, Past: b.past}
 	b.Scans = append(b.Scans, scan)
 	r := relation{node: scan}
@@ -77,7 +79,7 @@ func (b *binder) table(f *syntax.From) relation {
 		if declared, ok := scan.Table.Column(c.Name); ok {
 			e.Character = isCharacter(declared)
 		}
-		scan.Selectors, r.fields = append(scan.Selectors, Selector{Expr: e, CQL: quote(c.Name)}), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
+		scan.Selectors, r.fields = append(scan.Selectors, columnSelector(e, c.Name)), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
 		r.fields[i].generated = i >= len(all.Columns)
 	}
 	return b.withArrays(r, scan.Table)

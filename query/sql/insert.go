@@ -198,7 +198,7 @@ func (b *writeBinder) nameInserted() (keys []*eval.Expr) {
 			eval.FailAs("23502", "ON CONFLICT and RETURNING require a value for primary key column %s", c.Name)
 		}
 	}
-	b.w.Key = b.keyed("DELETE FROM "+b.name(), RowStatement{}, b.keys(), keys)
+	b.w.Key = b.keyed(RowStatement{}, b.keys(), keys)
 	return keys
 }
 
@@ -301,5 +301,5 @@ func (b *writeBinder) checkConflictTarget() {
 		eval.FailAs("42704", "constraint %s for table %s does not exist; its primary key is %[2]s_pkey", c.Constraint, b.t.Name)
 	}
 	eval.FailAs("42P10", "there is no unique constraint matching the ON CONFLICT specification; the primary key is (%s)",
-		columnList(keys, "%s", ", "))
+		quoteColumns(keys))
 }

@@ -5,8 +5,9 @@ import (
 	"math"
 	"net"
 	"slices"
-	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -30,15 +31,15 @@ func (s *Scan) byKeyRange(x *eval.Run) *Keys {
 		}
 		break
 	}
-	if k.Where != "" && fixed == len(s.Table.PartitionKey) {
+	if k.Where != nil && fixed == len(s.Table.PartitionKey) {
 		return nil // Keys has declined to read these by key
 	}
-	if order := s.keyOrder(fixed); order != "" && len(k.Values) == 1 {
+	if order := s.keyOrder(fixed); order != nil && len(k.Values) == 1 {
 		if wanted := s.Best.Top.Wanted(x); wanted < math.MaxInt32 {
-			k.Where, k.First = k.Where+order, max(wanted, 1)
+			k.Order, k.First = order, max(wanted, 1)
 		}
 	}
-	if k.Where == "" {
+	if k.Where == nil && k.Order == nil {
 		return nil
 	}
 	return k
@@ -89,20 +90,19 @@ func (s *Scan) addUUIDRange(x *eval.Run, k *Keys, c *schema.Column) {
 		}
 		ranges = append(ranges, [][]byte{first, last})
 	}
-	k.add(quote(c.Name)+" >= ? AND "+quote(c.Name)+" <= ?", ranges)
+	k.add(ranges, build.Compare(c.Name, cql.GreaterEq), build.Compare(c.Name, cql.LessEq))
 }
 
-// keyOrder returns the ORDER BY of CQL that gives the rows in the order of s.Best, or "" if there is none. The first
+// keyOrder returns the ORDER BY of CQL that gives the rows in the order of s.Best, or nil if there is none. The first
 // columns of the key have one value.
-func (s *Scan) keyOrder(fixed int) string {
+func (s *Scan) keyOrder(fixed int) (terms []cql.Ordering) {
 	if s.Best == nil || s.Group != nil || s.Best.Top.Ties != nil {
-		return ""
+		return nil
 	}
 	key := s.Table.PartitionKey
 	if len(s.Table.Statics) == 0 { // else a partition without rows has a row whose clustering columns are NULL
 		key = slices.Concat(key, s.Table.Clustering)
 	}
-	var terms []string
 	var directions [2][]bool // of the partition key, and of the clustering key
 	next := fixed
 	for _, o := range s.Best.Order {
@@ -117,20 +117,13 @@ func (s *Scan) keyOrder(fixed int) string {
 			continue
 		}
 		if at != next {
-			return ""
+			return nil
 		}
 		part := &directions[key[at].Kind]
 		if *part = append(*part, o.Desc != key[at].Desc); (*part)[0] != (*part)[len(*part)-1] {
-			return ""
+			return nil
 		}
-		term := quote(key[at].Name)
-		if o.Desc {
-			term += " DESC"
-		}
-		terms, next = append(terms, term), next+1
+		terms, next = append(terms, cql.Ordering{Column: cql.Ident{Name: key[at].Name}, Desc: o.Desc}), next+1
 	}
-	if terms == nil {
-		return ""
-	}
-	return " ORDER BY " + strings.Join(terms, ", ")
+	return terms
 }

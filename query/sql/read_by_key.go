@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -23,7 +25,7 @@ const (
 
 // Keys are reads by key or index that hold all rows of a scan, and maybe more: its conditions are applied all the same.
 type Keys struct {
-	Where  string     // the clause, with markers
+	Restriction
 	Values [][][]byte // for each read
 	Index  string     // that finds the rows; "": the primary key
 	Global bool       // says that Index is a global one
@@ -105,23 +107,19 @@ func (s *Scan) addRelation(x *eval.Run, k *Keys, c *schema.Column, op string, mo
 	if c.Type.Kind == types.Inet && op != "=" && !slices.ContainsFunc(values, func(v []byte) bool { return boundsAddresses(op, v) }) {
 		return false
 	}
-	k.add(quote(c.Name)+" "+op+" ?", slices.Collect(slices.Chunk(values, 1)))
+	k.add(slices.Collect(slices.Chunk(values, 1)), build.Compare(c.Name, cqlOperators[op]))
 	return true
 }
 
-// add repeats each read for each list of values that a condition takes.
-func (k *Keys) add(condition string, lists [][][]byte) {
+// add repeats each read for each list of values that some relations take.
+func (k *Keys) add(lists [][][]byte, relations ...cql.Relation) {
 	var product [][][]byte
 	for _, before := range k.Values {
 		for _, values := range lists {
 			product = append(product, slices.Concat(before, values))
 		}
 	}
-	word := " AND "
-	if k.Where == "" {
-		word = " WHERE "
-	}
-	k.Values, k.Where = product, k.Where+word+condition
+	k.Values, k.Where = product, append(k.Where, relations...)
 }
 
 // byGlobalIndex returns a read for each value of the global index that has the fewest to look up, or nil.
@@ -133,7 +131,7 @@ func (s *Scan) byGlobalIndex(x *eval.Run) (best *Keys) {
 			c.Kind == schema.PartitionKey && len(s.Table.Statics) > 0 {
 			continue
 		}
-		best = &Keys{Where: " WHERE " + quote(c.Name) + " = ?", Index: index.Name, Global: true}
+		best = &Keys{Restriction: Restriction{Where: build.Equal(c.Name)}, Index: index.Name, Global: true}
 		for _, v := range values {
 			best.Values = append(best.Values, [][]byte{v})
 		}
@@ -161,7 +159,7 @@ func (s *Scan) byIndex(x *eval.Run) *Keys {
 			continue
 		}
 		if values, _ := s.valuesOf(x, c, "="); len(values) == 1 && len(values[0]) > 0 {
-			return &Keys{Where: " WHERE " + quote(c.Name) + " = ?", Values: [][][]byte{values}, Index: index.Name}
+			return &Keys{Restriction: Restriction{Where: build.Equal(c.Name)}, Values: [][][]byte{values}, Index: index.Name}
 		}
 	}
 	return nil
@@ -188,6 +186,8 @@ func (s *Scan) KeyColumn() *eval.Expr {
 	}
 	return nil
 }
+
+var cqlOperators = map[string]cql.Operator{"=": cql.Eq, "<": cql.Less, "<=": cql.LessEq, ">": cql.Greater, ">=": cql.GreaterEq}
 
 var mirrored = map[string]string{"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 

@@ -3,11 +3,16 @@ package sql
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Source is the Source of a eval.Run: it reads tables. Each page that it reads goes through Scan.Reduce, wherever that is.
@@ -32,13 +37,24 @@ type Scan struct {
 // Selector is a column of a scan, and how CQL asks for it.
 type Selector struct {
 	*eval.Expr
-	CQL      string
+	CQL      cql.Expr
+	ID       string // equal for equal CQL. The columnar cache stores the IDs of columns, and TokenID, on disk
 	Computed bool   // it is more than a column, and may depend on the time
 	Tag      string // the name in tags['name'] of a series table, whose value is in the partition key; else ""
 }
 
-// name is what follows FROM in the scan's CQL.
-func (s *Scan) name() string { return quote(s.Table.Keyspace, s.Table.Name) + s.Past.clause() }
+// columnSelector returns the selector of one of the table's columns.
+func columnSelector(e *eval.Expr, name string) Selector {
+	return Selector{Expr: e, CQL: build.Column(name), ID: quote(name)}
+}
+
+// column returns the name of the column that the selector reads unchanged, or "".
+func (s Selector) column() string {
+	if c, ok := s.CQL.(*cql.Column); ok {
+		return c.Name
+	}
+	return ""
+}
 
 // Title is the table's name, for people.
 func (s *Scan) Title() string { return s.Table.Keyspace + "." + s.Table.Name }
@@ -94,22 +110,63 @@ func (s *Scan) Reads(need eval.Set) []Selector {
 	return slices.DeleteFunc(slices.Clone(s.Selectors), func(c Selector) bool { return !need.Has(c.Index) })
 }
 
-// CQL is the SELECT of some selectors, or without any of a key's column, with a WHERE clause or none.
-func (s *Scan) CQL(selectors []string, where string) string {
-	if len(selectors) == 0 {
-		selectors = []string{quote(s.Table.PartitionKey[0].Name)}
-	}
-	return "SELECT " + strings.Join(selectors, ", ") + " FROM " + s.name() + where
+// Restriction says which rows a read of a scan returns, and in which order. The values are bind parameters.
+type Restriction struct {
+	ByToken bool // a range of tokens; then the other fields are empty
+	Where   []cql.Relation
+	Order   []cql.Ordering
 }
 
-// ByToken is the WHERE clause of a range of tokens.
-func (s *Scan) ByToken() string { return " WHERE " + s.Token() + " > ? AND " + s.Token() + " <= ?" }
+// ByToken restricts a read to a range of tokens.
+var ByToken = Restriction{ByToken: true}
 
-// Token is the selector of a row's token.
-func (s *Scan) Token() string {
-	var names []string
-	for _, c := range s.Table.PartitionKey {
-		names = append(names, quote(c.Name))
+// AppendKey appends bytes that differ for different restrictions.
+func (r Restriction) AppendKey(key []byte) []byte {
+	key = types.AppendBool(key, r.ByToken)
+	for _, w := range r.Where {
+		key = append(strconv.AppendQuote(key, w.Columns[0].Name), byte(w.Op))
 	}
-	return "token(" + strings.Join(names, ", ") + ")"
+	for _, o := range r.Order {
+		key = types.AppendBool(strconv.AppendQuote(append(key, ','), o.Column.Name), o.Desc)
+	}
+	return key
 }
+
+// Plan plans a read of the selectors with some IDs, or fails. They may also be any columns of the table, which other
+// statements have put into a cached block. Without IDs, it reads a column of the key.
+func (s *Scan) Plan(ids []string, r Restriction, in *plan.Schema, keyspace string) *plan.Plan {
+	st := s.Past.reading(&cql.Select{Table: build.NameOf(s.Table), Where: r.Where, OrderBy: r.Order})
+	if r.ByToken {
+		st.Where = build.TokenRange(s.Table)
+	}
+	known := make(map[string]cql.Expr, len(s.Selectors))
+	for _, c := range s.Selectors {
+		known[c.ID] = c.CQL
+	}
+	for _, id := range ids {
+		e, ok := known[id]
+		if !ok {
+			e = s.unselected(id)
+		}
+		st.Selectors = append(st.Selectors, cql.Selector{Expr: e})
+	}
+	if len(ids) == 0 {
+		st.Selectors = []cql.Selector{{Expr: build.Column(s.Table.PartitionKey[0].Name)}}
+	}
+	return must(build.Plan(st, in, keyspace))
+}
+
+// unselected returns the token or the column that has an ID, or fails.
+func (s *Scan) unselected(id string) cql.Expr {
+	if id == s.TokenID() {
+		return build.Token(s.Table)
+	}
+	i := slices.IndexFunc(s.Table.Columns, func(c *schema.Column) bool { return quote(c.Name) == id })
+	if i < 0 {
+		eval.Failf("table %s has no column %s", s.Title(), id)
+	}
+	return build.Column(s.Table.Columns[i].Name)
+}
+
+// TokenID is the ID of the selector of a row's token.
+func (s *Scan) TokenID() string { return "token(" + quoteColumns(s.Table.PartitionKey) + ")" }

@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -201,14 +202,11 @@ func (s *Scan) explainSeries(x *eval.Run, need eval.Set) string {
 	return " from chunks"
 }
 
-// BySeries is the WHERE clause of one series, and if it is bounded, of its points from one time to another.
-func (s *Scan) BySeries(bounded bool) string {
-	var relations []string
-	for _, c := range s.Table.PartitionKey {
-		relations = append(relations, quote(c.Name)+" = ?")
+// BySeries restricts a read to one series, and if it is bounded, to its points from one time to another.
+func (s *Scan) BySeries(bounded bool) Restriction {
+	where := build.Equal(build.Names(s.Table.PartitionKey)...)
+	if time := s.Table.Clustering[0].Name; bounded {
+		where = append(where, build.Compare(time, cql.GreaterEq), build.Compare(time, cql.LessEq))
 	}
-	if time := quote(s.Table.Clustering[0].Name); bounded {
-		relations = append(relations, time+" >= ?", time+" <= ?")
-	}
-	return " WHERE " + strings.Join(relations, " AND ")
+	return Restriction{Where: where}
 }

@@ -4,10 +4,10 @@ package sql
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -179,13 +179,8 @@ func (b *binder) charge(bytes int) { eval.Check(b.schema.Memory.Charge(bytes)) }
 // check fails if planning has to stop. Loops that may run long without a charge call it.
 func (b *binder) check() { eval.Check(b.schema.Memory.Check()) }
 
-// PlanCQL plans a statement of CQL, or fails.
-func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
-	var p *plan.Plan
-	parsed, err := cql.ParseLimited(text, cql.Limits{Memory: s.Memory})
-	if err == nil {
-		p, err = plan.Prepare(parsed, s, keyspace)
-	}
+// must returns a plan of CQL, or fails with its error as one of SQL.
+func must(p *plan.Plan, err error) *plan.Plan {
 	if err != nil {
 		refusal := sqlstate.Errorf(sqlstate.Of(err), "%s", dberr.WithoutPosition(messageOf(err)))
 		eval.Fail(dberr.Of(err).Attach(refusal))
@@ -194,10 +189,12 @@ func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
 }
 
 // use plans CQL that the statement runs: who may not run that may not run this.
-func (b *binder) use(format string, args ...any) *plan.Plan {
-	statement := fmt.Sprintf(format, args...)
-	b.charge(len(statement))
-	p := PlanCQL(statement, b.schema, b.plan.Session)
+func (b *binder) use(st cql.Statement) *plan.Plan {
+	return b.requires(must(build.Plan(st, b.schema, b.plan.Session)))
+}
+
+// requires adds the permissions and tables of a plan to the statement's.
+func (b *binder) requires(p *plan.Plan) *plan.Plan {
 	b.plan.Needs, b.plan.Tables, b.plan.Qualified = append(b.plan.Needs, p.Needs...), append(b.plan.Tables, p.Tables...), b.plan.Qualified && p.Qualified
 	return p
 }
@@ -211,6 +208,14 @@ func quote(path ...string) string {
 		}
 	}
 	return strings.Join(list, ".")
+}
+
+func quoteColumns(columns []*schema.Column) string {
+	var list []string
+	for _, c := range columns {
+		list = append(list, quote(c.Name))
+	}
+	return strings.Join(list, ", ")
 }
 
 func (b *binder) create(st *syntax.Statement, r relation) {
@@ -227,7 +232,9 @@ func (b *binder) create(st *syntax.Statement, r relation) {
 		create += quote(f.name) + " " + t.String() + ", "
 	}
 	b.Steps = []string{create + st.Key + ")", "INSERT INTO " + name + " SELECT * FROM (" + b.source[st.Query.At:st.End] + ")"}
-	b.plan.Kind = b.use("%s", b.Steps[0]).Kind
+	parsed, err := cql.ParseLimited(b.Steps[0], cql.Limits{Memory: b.schema.Memory}) // its key is the client's text
+	must(nil, err)
+	b.plan.Kind = b.requires(must(plan.Prepare(parsed, b.schema, b.plan.Session))).Kind
 }
 
 // column makes a new one.

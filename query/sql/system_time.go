@@ -5,7 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -28,15 +30,14 @@ type moment struct {
 	ago  time.Duration
 }
 
-// clause is what follows the table's name in a scan's CQL. Its times are replaced: see exec.Params.Period.
-func (p *Past) clause() string {
-	switch {
-	case p == nil:
-		return ""
-	case p.versions:
-		return " FOR SYSTEM_TIME ALL"
+// reading makes a SELECT read the past, unless p is nil. Its times are replaced: see exec.Params.Period.
+func (p *Past) reading(st *cql.Select) *cql.Select {
+	if p != nil {
+		if st.Versions = p.versions; !p.versions {
+			st.AsOf = build.Text("-0s")
+		}
 	}
-	return " AS OF SYSTEM TIME '-0s'"
+	return st
 }
 
 func (p *Past) explain() string {

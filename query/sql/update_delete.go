@@ -2,8 +2,9 @@ package sql
 
 import (
 	"slices"
-	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -25,7 +26,7 @@ func (b *writeBinder) change() {
 	for _, c := range b.keys() {
 		keys = append(keys, b.current(c))
 	}
-	b.w.Key = b.keyed("DELETE FROM "+b.name(), RowStatement{}, b.keys(), keys)
+	b.w.Key = b.keyed(RowStatement{}, b.keys(), keys)
 	if b.w.Change = b.w.Key; b.st.Kind == "UPDATE" {
 		b.assign(k, keys)
 	}
@@ -94,7 +95,8 @@ func (b *writeBinder) derived() (places []int) {
 	}
 	walk(b.input)
 	for i, c := range b.t.Columns {
-		selected := func(s Selector) bool { return s.Computed && strings.Contains(s.CQL, quote(c.Name)) }
+		isColumn := func(e cql.Expr) bool { return Selector{CQL: e}.column() == c.Name }
+		selected := func(s Selector) bool { return s.Computed && hasPart(s.CQL, isColumn) }
 		if columns.Has(b.w.Current[i].Index) || slices.ContainsFunc(b.scan.Selectors, selected) {
 			places = append(places, i)
 		}
@@ -110,9 +112,9 @@ func (b *writeBinder) reads(c *schema.Column, exprs eval.Set) bool {
 
 // statics adapts an UPDATE or DELETE to static columns, which all rows of a partition share.
 func (b *writeBinder) statics(keys []*eval.Expr) {
-	b.w.Partition = b.keyed("DELETE FROM "+b.name(), RowStatement{}, b.t.PartitionKey, keys)
+	b.w.Partition = b.keyed(RowStatement{}, b.t.PartitionKey, keys)
 	if b.st.Kind == "DELETE" {
-		b.w.Statics = b.keyed("DELETE "+columnList(b.t.Statics, "%s", ", ")+" FROM "+b.name(), RowStatement{}, b.t.PartitionKey, keys)
+		b.w.Statics = b.keyed(RowStatement{}, b.t.PartitionKey, keys, build.Names(b.t.Statics)...)
 		b.w.Sweep = !slices.ContainsFunc(slices.Concat(b.t.Clustering, b.t.Regulars), func(c *schema.Column) bool { return b.reads(c, nil) })
 		return
 	}

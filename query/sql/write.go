@@ -4,7 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -159,21 +161,15 @@ func (b *binder) write(st *syntax.Write) relation {
 func (b *binder) writtenTable(f *syntax.From) *schema.Table {
 	defer func(needs []plan.Need) { b.plan.Needs = needs }(b.plan.Needs)
 	b.at = f.At
-	return b.use("SELECT * FROM %s", quote(f.Keyspace, f.Name)).Body.(*plan.Select).Table
+	return b.use(build.Select(cql.Name{Keyspace: f.Keyspace, Name: f.Name}, nil)).Body.(*plan.Select).Table
 }
-
-func (b *writeBinder) name() string { return quote(b.t.Keyspace, b.t.Name) }
 
 func (b *writeBinder) keys() []*schema.Column { return slices.Concat(b.t.PartitionKey, b.t.Clustering) }
 
 func (b *binder) columnOf(t *schema.Table, name string) *schema.Column {
 	c, ok := t.Column(name)
 	if !ok {
-		var err error
-		func() {
-			defer eval.Catch(&err)
-			b.use("SELECT %s FROM %s", quote(name), quote(t.Keyspace, t.Name)) // its error suggests a name
-		}()
+		_, err := build.Plan(build.Select(build.NameOf(t), nil, name), b.schema, "") // its error suggests a name
 		eval.FailAs("42703", "%v", err)
 	}
 	return c
@@ -192,10 +188,10 @@ func (b *writeBinder) read() {
 	scan := b.Scans[len(b.Scans)-1]
 	b.scan = scan
 	for _, c := range b.t.Columns {
-		i := slices.IndexFunc(scan.Selectors, func(s Selector) bool { return s.CQL == quote(c.Name) })
+		i := slices.IndexFunc(scan.Selectors, func(s Selector) bool { return s.column() == c.Name })
 		if i < 0 { // a hidden key
 			i = len(scan.Selectors)
-			scan.Selectors = append(scan.Selectors, Selector{Expr: b.column(c.Name, c.Type), CQL: quote(c.Name)})
+			scan.Selectors = append(scan.Selectors, columnSelector(b.column(c.Name, c.Type), c.Name))
 		}
 		b.w.Current = append(b.w.Current, scan.Selectors[i].Expr)
 	}
@@ -214,19 +210,15 @@ func unscanned(fields []field) []field {
 	return fields
 }
 
-// columnList joins a format, in which %s is a column's name, for each column.
-func columnList(columns []*schema.Column, format, separator string) string {
-	var parts []string
-	for _, c := range columns {
-		parts = append(parts, strings.Replace(format, "%s", quote(c.Name), 1))
-	}
-	return strings.Join(parts, separator)
-}
-
-// keyed plans a statement that ends with a WHERE clause for some key columns. keys has a value for each key column.
-func (b *writeBinder) keyed(head string, s RowStatement, columns []*schema.Column, keys []*eval.Expr) *RowStatement {
+// keyed plans an UPDATE of s.Columns, or a DELETE if there are none, of the rows that some key columns name. keys has a
+// value for each key column. A DELETE is of whole rows, unless deleted names columns.
+func (b *writeBinder) keyed(s RowStatement, columns []*schema.Column, keys []*eval.Expr, deleted ...string) *RowStatement {
 	b.at = b.st.Table.At
-	s.Plan = b.use("%s WHERE %s", head, columnList(columns, "%s = ?", " AND "))
+	if table, where := build.NameOf(b.t), build.Equal(build.Names(columns)...); s.Columns != nil {
+		s.Plan = b.use(build.Update(table, where, build.Names(s.Columns)...))
+	} else {
+		s.Plan = b.use(build.Delete(table, where, deleted...))
+	}
 	s.Columns, s.Values = slices.Concat(s.Columns, columns), slices.Concat(s.Values, keys[:len(columns)])
 	return &s
 }

@@ -3,9 +3,10 @@ package sql
 import (
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -22,15 +23,22 @@ func (b *writeBinder) byKey() bool {
 		return false
 	}
 	var values []keyedValue
-	head := "DELETE FROM " + b.name()
+	var set []cql.Assignment
 	if st.Kind == "UPDATE" {
-		set, ok := b.constantSet(&values)
-		if head = "UPDATE " + b.name() + " SET " + set; !ok {
+		if set = b.constantSet(&values); set == nil {
 			return false
 		}
 	}
-	where, ok := b.keyConditions(&values)
-	if !ok || b.t.SQL && !b.t.IsCounter() && !b.isPlainRange(values) || !b.plansAsCQL(head+" WHERE "+where) {
+	where := b.keyConditions(&values)
+	if where == nil || b.t.SQL && !b.t.IsCounter() && !b.isPlainRange(values) {
+		return false
+	}
+	var write cql.Statement = build.Delete(build.NameOf(b.t), where)
+	if set != nil {
+		write = &cql.Update{Table: build.NameOf(b.t), Set: set, Where: where}
+	}
+	planned, err := build.Plan(write, b.schema, b.plan.Session)
+	if err != nil {
 		return false
 	}
 	s := &RowStatement{}
@@ -44,7 +52,7 @@ func (b *writeBinder) byKey() bool {
 			return false
 		}
 	}
-	s.Plan = b.use("%s WHERE %s", head, where)
+	s.Plan = b.requires(planned)
 	b.input, b.w.Blind = k.node, s
 	return true
 }
@@ -169,15 +177,6 @@ func comparesOtherwise(st *syntax.Write, t *schema.Table) bool {
 	})
 }
 
-func (b *writeBinder) plansAsCQL(text string) bool {
-	var err error
-	func() {
-		defer eval.Catch(&err)
-		PlanCQL(text, b.schema, b.plan.Session)
-	}()
-	return err == nil
-}
-
 // comparesAsStored reports whether converting a value to a key column's type keeps the meaning of a comparison.
 func (b *writeBinder) comparesAsStored(x *eval.Expr, e *syntax.Expr, c *schema.Column) bool {
 	integer := func(t *types.Type) bool { return eval.IsNumber(t) && eval.ClassOf(t) == eval.Ints }
@@ -204,44 +203,48 @@ func (b *writeBinder) isConstant(e *syntax.Expr) bool {
 	return e.Query == nil && !slices.ContainsFunc(e.Args, func(a *syntax.Expr) bool { return !b.isConstant(a) })
 }
 
-func (b *writeBinder) constantSet(values *[]keyedValue) (cql string, ok bool) {
-	var parts []string
+var counterOps = map[string]cql.AssignOp{"+": cql.Append, "-": cql.Subtract}
+
+// constantSet returns SET with a bind parameter for each value, or nil if a value is not constant.
+func (b *writeBinder) constantSet(values *[]keyedValue) (set []cql.Assignment) {
 	for i, a := range b.st.Set {
 		b.at = a.At
-		c, e, op := b.columnOf(b.t, a.Column), a.Value, ""
+		c, e, op := b.columnOf(b.t, a.Column), a.Value, cql.Assign
 		if c.Type.Kind == types.Counter && e.Kind == syntax.Call && (e.Text == "+" || e.Text == "-") && len(e.Args) == 2 && b.named(e.Args[0]) == c {
-			e, op = e.Args[1], quote(c.Name)+" "+e.Text+" "
+			e, op = e.Args[1], counterOps[e.Text]
 		}
 		if !b.isConstant(e) || slices.ContainsFunc(b.st.Set[:i], func(o syntax.SetClause) bool { return o.Column == a.Column }) {
-			return "", false
+			return nil
 		}
-		parts, *values = append(parts, quote(c.Name)+" = "+op+"?"), append(*values, keyedValue{Expr: e, column: c})
+		set = append(set, cql.Assignment{Column: cql.Ident{Name: c.Name}, Op: op, Value: build.Param})
+		*values = append(*values, keyedValue{Expr: e, column: c})
 	}
-	return strings.Join(parts, ", "), true
+	return set
 }
 
-func (b *writeBinder) keyConditions(values *[]keyedValue) (cql string, ok bool) {
-	var parts []string
+// keyConditions returns WHERE likewise, or nil unless it only compares key columns with constants.
+func (b *writeBinder) keyConditions(values *[]keyedValue) (where []cql.Relation) {
 	for _, e := range conjunctsOf(b.st.Where) {
 		if e.Kind != syntax.Call || mirrored[e.Text] == "" && e.Text != "IN" || len(e.Args) < 2 {
-			return "", false
+			return nil
 		}
-		c, operands := b.named(e.Args[0]), "?"
+		c := b.named(e.Args[0])
 		if c == nil || c.Kind >= schema.Static {
-			return "", false
+			return nil
 		}
 		for _, a := range e.Args[1:] {
 			if !b.isConstant(a) {
-				return "", false
+				return nil
 			}
 			*values = append(*values, keyedValue{a, c, e.Text})
 		}
 		if e.Text == "IN" {
-			operands = "(?" + strings.Repeat(", ?", len(e.Args)-2) + ")"
+			where = append(where, build.In(c.Name, slices.Repeat([]cql.Expr{build.Param}, len(e.Args)-1)...))
+		} else {
+			where = append(where, build.Compare(c.Name, cqlOperators[e.Text]))
 		}
-		parts = append(parts, quote(c.Name)+" "+e.Text+" "+operands)
 	}
-	return strings.Join(parts, " AND "), true
+	return where
 }
 
 // MeansTheSame reports whether CQL's plan of a write does what SQL's would. It is the cheaper one.

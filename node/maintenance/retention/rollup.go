@@ -10,6 +10,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -28,7 +32,8 @@ const (
 )
 
 // Summariser writes the rollup tables of tables with 'keep_rollup' (schema.Keyspace.RollupTable). Its BeforeDrop is for
-// Options. It uses only statements, as a client could. Summarising a window again writes the same rows.
+// Options. Summarising a window again writes the same rows. Its queries are SQL text, because other nodes receive their
+// parts of a query in that form.
 type Summariser struct {
 	Engine func() *query.Engine
 	Log    interface {
@@ -39,7 +44,11 @@ type Summariser struct {
 }
 
 // summary is a column of a rollup table.
-type summary struct{ name, cqlType, expression string }
+type summary struct {
+	name       string
+	typ        *types.Type
+	expression string // SQL
+}
 
 // saturated replaces the sums of doubles by ones that give an infinity where sum() fails. They add values that are
 // scaled by a power of two, which changes no digit, and take for 0 the values that are too small for that.
@@ -47,7 +56,7 @@ func saturated(list []summary) []summary {
 	const scale, limit = "power(CAST(2 AS double), 64)", "power(CAST(2 AS double), 960)"
 	list = slices.Clone(list)
 	for i, c := range list {
-		if v, isSum := strings.CutPrefix(c.expression, "sum"); isSum && c.cqlType == "double" {
+		if v, isSum := strings.CutPrefix(c.expression, "sum"); isSum && c.typ.Kind == types.Double {
 			sum := fmt.Sprintf("sum(CASE WHEN abs%s < CAST('1e-280' AS double) THEN 0 ELSE %[1]s / %s END)", v, scale)
 			list[i].expression = fmt.Sprintf("%s * CASE WHEN abs(%[1]s) < %s THEN %s ELSE CAST('Infinity' AS double) END",
 				sum, limit, scale)
@@ -58,28 +67,32 @@ func saturated(list []summary) []summary {
 
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
-func nameOf(keyspace, table string) string { return quote(keyspace) + "." + quote(table) }
+func nameOf(t *schema.Table) string { return quote(t.Keyspace) + "." + quote(t.Name) }
+
+func rollupsOf(t *schema.Table) cql.Name {
+	return cql.Name{Keyspace: t.Keyspace, Name: t.CompanionName()}
+}
 
 // summariesOf returns the columns of a rollup table for the time or a field.
 func summariesOf(t *schema.Table, c *schema.Column) []summary {
-	v, own, at, atType := quote(c.Name), c.Type.String(), quote(t.Clustering[0].Name), t.Clustering[0].Type.String()
+	v, own, at, atType := quote(c.Name), c.Type, quote(t.Clustering[0].Name), t.Clustering[0].Type
 	if c.Kind == schema.Clustering {
 		return []summary{
-			{c.Name + schema.RollupCount, "bigint", "count(*)"},
+			{c.Name + schema.RollupCount, types.BigintType, "count(*)"},
 			{c.Name + schema.RollupFirst, own, "min(" + v + ")"},
 			{c.Name + schema.RollupLast, own, "max(" + v + ")"},
 		}
 	}
-	sum := summary{c.Name + schema.RollupSum, "decimal", "sum(CAST(" + v + " AS decimal))"}
+	sum := summary{c.Name + schema.RollupSum, types.DecimalType, "sum(CAST(" + v + " AS decimal))"}
 	switch c.Type.Kind {
 	case types.Float, types.Double:
-		sum.cqlType, sum.expression = "double", "sum(CAST("+v+" AS double))"
+		sum.typ, sum.expression = types.DoubleType, "sum(CAST("+v+" AS double))"
 	case types.Tinyint, types.Smallint, types.Int:
-		sum.cqlType, sum.expression = "bigint", "CAST("+sum.expression+" AS bigint)"
+		sum.typ, sum.expression = types.BigintType, "CAST("+sum.expression+" AS bigint)"
 	}
 	present := " FILTER (WHERE " + v + " IS NOT NULL)"
 	return []summary{
-		{c.Name + schema.RollupCount, "bigint", "count(" + v + ")"},
+		{c.Name + schema.RollupCount, types.BigintType, "count(" + v + ")"},
 		sum,
 		{c.Name + schema.RollupMin, own, "min(" + v + ")"},
 		{c.Name + schema.RollupMax, own, "max(" + v + ")"},
@@ -119,7 +132,7 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 	oldest, _ := rollups.Series.PointRange(s.Now().Add(closedFor))
 	first, end := max(t.Series.WindowStart(from), oldest), t.Series.WindowStart(to)
 	at := quote(t.Clustering[0].Name)
-	next := fmt.Sprintf("SELECT min(%s) FROM %s points WHERE %[1]s >= ? AND %[1]s < ?", at, nameOf(t.Keyspace, t.Name))
+	next := fmt.Sprintf("SELECT min(%s) FROM %s points WHERE %[1]s >= ? AND %[1]s < ?", at, nameOf(t))
 	for first < end {
 		res, _, err := s.read(ctx, next, first, end)
 		if err != nil {
@@ -148,8 +161,10 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 
 // HasRows is for Options.
 func (s *Summariser) HasRows(ctx context.Context, rollups *schema.Table) (bool, error) {
-	text := fmt.Sprintf("SELECT %s FROM %s LIMIT 1", quote(rollups.Clustering[0].Name), nameOf(rollups.Keyspace, rollups.Name))
-	res, err := s.run(ctx, text, query.Params{Level: consistency.Quorum})
+	first := build.Select(build.NameOf(rollups), nil, rollups.Clustering[0].Name)
+	first.Limit = build.Int(1)
+	p := &query.Params{Level: consistency.Quorum, Timestamp: query.NoTimestamp}
+	res, err := s.Engine().RunBuilt(ctx, &query.Session{Internal: true}, first, p)
 	return err == nil && res.RowCount > 0, err
 }
 
@@ -185,18 +200,18 @@ var errExpired = errors.New("another node has expired the window, or the table w
 
 // summarise writes some columns of one window's rows.
 func (s *Summariser) summarise(ctx context.Context, t *schema.Table, window int64, list []summary, written int64) error {
-	var names []string
+	var keys []string
 	for _, c := range t.PartitionKey {
-		names = append(names, quote(c.Name))
+		keys = append(keys, quote(c.Name))
 	}
 	at := quote(t.Clustering[0].Name)
-	keys := append(slices.Clone(names), fmt.Sprintf("time_bucket(%d, CAST(%s AS bigint))", t.Series.Ticks(t.Series.Rollup), at))
-	selected, names := slices.Clone(keys), append(names, at)
+	keys = append(keys, fmt.Sprintf("time_bucket(%d, CAST(%s AS bigint))", t.Series.Ticks(t.Series.Rollup), at))
+	selected, names := slices.Clone(keys), append(build.Names(t.PartitionKey), t.Clustering[0].Name)
 	for _, c := range list {
-		selected, names = append(selected, c.expression), append(names, quote(c.name))
+		selected, names = append(selected, c.expression), append(names, c.name)
 	}
 	text := fmt.Sprintf("SELECT %s FROM %s points WHERE %s >= ? AND %[3]s < ? GROUP BY %s",
-		strings.Join(selected, ", "), nameOf(t.Keyspace, t.Name), at, strings.Join(keys, ", "))
+		strings.Join(selected, ", "), nameOf(t), at, strings.Join(keys, ", "))
 	res, p, err := s.read(ctx, text, t.Series.WindowStart(window), t.Series.WindowStart(window+1))
 	if err != nil {
 		return err
@@ -208,10 +223,9 @@ func (s *Summariser) summarise(ctx context.Context, t *schema.Table, window int6
 	if now, ok := s.Log.State().Catalog.TableByStorage(t.Storage); !ok || now.Series.Oldest > window {
 		return errExpired
 	}
-	insert, err := s.Engine().Prepare(ctx, &query.Session{Internal: true}, fmt.Sprintf("INSERT INTO %s (%s) VALUES (?%s)",
-		nameOf(t.Keyspace, t.CompanionName()), strings.Join(names, ", "), strings.Repeat(", ?", len(names)-1)), "")
+	insert, err := build.Plan(build.Insert(rollupsOf(t), names...), s.Engine().Executor().Schema(), "")
 	for err == nil {
-		if err = s.write(ctx, &insert.ID, valuesOf(res), written); err != nil || res.PageState == nil {
+		if err = s.write(ctx, insert, valuesOf(res), written); err != nil || res.PageState == nil {
 			break
 		}
 		p.PageState = res.PageState
@@ -221,20 +235,20 @@ func (s *Summariser) summarise(ctx context.Context, t *schema.Table, window int6
 }
 
 // write inserts rows at QUORUM, and leaves out their NULLs.
-func (s *Summariser) write(ctx context.Context, insert *[16]byte, rows [][][]byte, written int64) error {
-	var batch []query.BatchStatement
+func (s *Summariser) write(ctx context.Context, insert *plan.Plan, rows [][][]byte, written int64) error {
+	var batch []exec.BatchItem
 	size := 0
 	for i, values := range rows {
 		unset := make([]bool, len(values))
 		for k, v := range values {
 			unset[k], size = v == nil, size+4+len(v)
 		}
-		batch = append(batch, query.BatchStatement{ID: insert, Values: values, Unset: unset})
+		batch = append(batch, exec.BatchItem{Plan: insert, Values: values, Unset: unset})
 		if size < bytesABatch && i < len(rows)-1 {
 			continue
 		}
 		p := &query.Params{Level: consistency.Quorum, Timestamp: written}
-		if _, err := s.Engine().Batch(ctx, &query.Session{Internal: true}, query.BatchUnlogged, batch, p); err != nil {
+		if _, err := s.Engine().Executor().Batch(ctx, cql.Unlogged, batch, p); err != nil {
 			return err
 		}
 		batch, size = nil, 0
@@ -255,8 +269,8 @@ func (s *Summariser) prepareTable(ctx context.Context, t *schema.Table) (*schema
 		}
 		return nil, nil
 	}
-	for _, text := range changesOf(t, find) {
-		if _, err := s.run(ctx, text, query.Params{Level: consistency.Quorum}); err != nil {
+	for _, st := range changesOf(t, find) {
+		if err := s.Engine().ChangeSchema(ctx, &query.Session{Internal: true}, st); err != nil {
 			return nil, err
 		}
 	}
@@ -266,55 +280,60 @@ func (s *Summariser) prepareTable(ctx context.Context, t *schema.Table) (*schema
 	return nil, errors.New("another table has that name: rename or drop it, or remove 'keep_rollup'")
 }
 
-const summaryMask = " MASKED WITH mask_null()"
-
-// lackingColumns returns the definitions of the columns that a rollup table lacks, and the names of its columns that
-// lack the mask of their source. rollups is nil if there is no such table yet.
-func lackingColumns(t, rollups *schema.Table) (missing, unmasked []string) {
+// lackingColumns returns the columns that a rollup table lacks, and those of its columns that lack the mask of their
+// source. rollups is nil if there is no such table yet.
+func lackingColumns(t, rollups *schema.Table) (missing, unmasked []cql.ColumnDef) {
 	for _, source := range summarised(t) {
 		for _, c := range summariesOf(t, source) {
 			var existing *schema.Column
 			if rollups != nil {
 				existing, _ = rollups.Column(c.name)
 			}
-			switch {
-			case existing == nil && source.Mask != nil:
-				missing = append(missing, quote(c.name)+" "+c.cqlType+summaryMask)
-			case existing == nil:
-				missing = append(missing, quote(c.name)+" "+c.cqlType)
-			case existing.Mask == nil && source.Mask != nil:
-				unmasked = append(unmasked, quote(c.name))
+			column := build.Define(c.name, c.typ)
+			if source.Mask != nil {
+				column.Mask = build.Call("mask_null")
+			}
+			if existing == nil {
+				missing = append(missing, column)
+			} else if existing.Mask == nil && source.Mask != nil {
+				unmasked = append(unmasked, cql.ColumnDef{Name: column.Name, Mask: column.Mask})
 			}
 		}
 	}
 	return missing, unmasked
 }
 
-func changesOf(t *schema.Table, find func() (named, rollups *schema.Table)) (statements []string) {
+func seconds(key string, d time.Duration) cql.Pair {
+	return cql.Pair{Key: key, Value: fmt.Sprintf("%ds", d/time.Second)}
+}
+
+func changesOf(t *schema.Table, find func() (named, rollups *schema.Table)) (statements []cql.Statement) {
 	named, rollups := find()
-	name, keep := nameOf(t.Keyspace, t.CompanionName()), fmt.Sprintf("'keep': '%ds'", t.Series.KeepRollup/time.Second)
+	name, series := rollupsOf(t), build.MapOption("series", seconds("keep", t.Series.KeepRollup))
 	missing, unmasked := lackingColumns(t, rollups)
 	if named == nil {
-		var key, columns []string
+		var key []cql.ColumnDef
 		for _, c := range slices.Concat(t.PartitionKey, t.Clustering[:1]) {
-			key, columns = append(key, quote(c.Name)), append(columns, quote(c.Name)+" "+c.Type.String())
+			key = append(key, build.Define(c.Name, c.Type))
+		}
+		if unit := t.Options.Map("series")["unit"]; unit != "" {
+			series.Map = append(series.Map, cql.Pair{Key: "unit", Value: unit})
 		}
 		window := max(1, t.Series.KeepRollup/rollupWindows/t.Series.Window) * t.Series.Window
-		if unit := t.Options.Map("series")["unit"]; unit != "" {
-			keep += ", 'unit': " + types.QuoteString(unit)
-		}
-		return []string{fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s (%s, PRIMARY KEY ((%s), %s)) WITH series = {%s, 'window': '%ds'} "+
-			"AND comment = %s", name, strings.Join(append(columns, missing...), ", "), strings.Join(key[:len(key)-1], ", "),
-			key[len(key)-1], keep, window/time.Second, types.QuoteString("Rollups of the expired points of "+t.Name))}
+		series.Map = append(series.Map, seconds("window", window))
+		create := build.CreateTable(name, key[:len(key)-1], key[len(key)-1:], missing,
+			series, build.Option("comment", "Rollups of the expired points of "+t.Name))
+		create.IfNotExists = true
+		return []cql.Statement{create}
 	}
 	if rollups != nil && missing != nil {
-		statements = append(statements, fmt.Sprintf("ALTER TABLE %s ADD IF NOT EXISTS (%s)", name, strings.Join(missing, ", ")))
+		statements = append(statements, build.AddColumns(name, missing))
 	}
 	for _, column := range unmasked {
-		statements = append(statements, fmt.Sprintf("ALTER TABLE %s ALTER %s%s", name, column, summaryMask))
+		statements = append(statements, &cql.AlterTable{Table: name, Alter: &column})
 	}
 	if rollups != nil && rollups.Series.Keep != t.Series.KeepRollup {
-		statements = append(statements, fmt.Sprintf("ALTER TABLE %s WITH series = {%s}", name, keep))
+		statements = append(statements, build.SetOptions(name, series))
 	}
 	return statements
 }

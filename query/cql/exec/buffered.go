@@ -62,7 +62,7 @@ func (x *Executor) HasTransactions() bool { return (&request{x: x}).clusterHas(t
 
 // WireError gives an error of the coordinator its code.
 func WireError(err error) *wire.Error {
-	e, _ := errors.AsType[*wire.Error](wireError(transactionError(err)))
+	e, _ := errors.AsType[*wire.Error](wireError(transactionError(err, splitAdvice)))
 	return e
 }
 

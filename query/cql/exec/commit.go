@@ -2,6 +2,7 @@ package exec
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,8 @@ type Txn struct {
 	// Decide, if set, receives a page for each of Reads and returns further writes, which carry stamp. An error aborts
 	// the transaction. Decide runs again after a lost round, and only its last answer counts.
 	Decide func(pages [][]byte, stamp int64) ([]coordinator.Write, error)
+	// TooLargeAdvice, if set, ends the error of a transaction that exceeds a limit. It is for APIs without statements.
+	TooLargeAdvice string
 
 	// byKey says that Decide looks its rows up by their keys, so that a page may have those of other requests too.
 	byKey     bool
@@ -121,7 +124,7 @@ func (r *request) commit(t *Txn) error {
 	if err == nil && !t.readOnly || mayHaveWritten(err) {
 		r.params.Effects.Note(nil)
 	}
-	return transactionError(err)
+	return transactionError(err, cmp.Or(t.TooLargeAdvice, splitAdvice))
 }
 
 // decider is Txn.Decide with the prebuilt writes. It returns one write for each partition.
@@ -239,17 +242,16 @@ func mayHaveWritten(err error) bool {
 	return txn.OutcomeUnknown(err) || failed && failure.Write
 }
 
-// LargeTransactionAdvice ends the error of a transaction that exceeds a limit. APIs without statements replace it.
-const LargeTransactionAdvice = "split it into several transactions, or load the rows with COPY or an UNLOGGED batch " +
+const splitAdvice = "split it into several transactions, or load the rows with COPY or an UNLOGGED batch " +
 	"outside a transaction"
 
 // transactionError gives the errors that only transactions have their codes.
-func transactionError(err error) error {
+func transactionError(err error, ifTooLarge string) error {
 	switch {
 	case errors.As(err, new(*txn.Conflict)): // nothing was written, so drivers may send it again
 		return wire.Errorf(wire.CodeOverloaded, "%v", err).WithState("40001")
 	case errors.As(err, new(*txn.TooLarge)):
-		return wire.Errorf(wire.CodeInvalid, "%v: %s", err, LargeTransactionAdvice).WithState(sqlstate.ProgramLimitExceeded)
+		return wire.Errorf(wire.CodeInvalid, "%v: %s", err, ifTooLarge).WithState(sqlstate.ProgramLimitExceeded)
 	case errors.As(err, new(*txn.NotTransactional)):
 		return wire.Errorf(wire.CodeInvalid, "%v", err)
 	case errors.Is(err, txn.ErrTableGone):

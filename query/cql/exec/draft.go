@@ -3,6 +3,7 @@ package exec
 import (
 	"context"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -38,10 +39,6 @@ func (x *Executor) changeSchema(ctx context.Context, ch *schema.Change) (schema.
 func (x *Executor) NewID() [16]byte { return x.sources.UUID() }
 
 // PlanStored plans a statement of the node's own. It names tables as they are stored, also those that a draft stages.
-func (x *Executor) PlanStored(keyspace, text string) (*plan.Plan, error) {
-	parsed, err := cql.Parse(text)
-	if err != nil {
-		return nil, err
-	}
-	return plan.Prepare(parsed, &plan.Schema{Catalog: x.cluster.Catalog(), System: x.system}, keyspace)
+func (x *Executor) PlanStored(keyspace string, st cql.Statement) (*plan.Plan, error) {
+	return build.Plan(st, &plan.Schema{Catalog: x.cluster.Catalog(), System: x.system}, keyspace)
 }

@@ -126,7 +126,8 @@ type Result struct {
 	SQL         bool // the SQL engine produced the result
 	SetLanguage bool // the statement changed the session's language
 
-	Tag string // PostgreSQL's command tag, where the plan's Kind is not it
+	Tag     string   // PostgreSQL's command tag, where the plan's Kind is not it
+	Remarks []string // those of Warnings that PostgreSQL sends as a NOTICE: what IF EXISTS skipped and CASCADE dropped
 
 	home *sync.Pool // where the memory of Rows goes
 	lent *[]byte    // where it came from; nil: nowhere

@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -135,8 +137,8 @@ func (s *sequences) sourceOf(t *schema.Table) (epoch uint64, exists bool) {
 }
 
 // run runs a statement, and returns the values of its first row. It has none if there is no row.
-func (s *sequences) run(ctx context.Context, keyspace, text string, values ...[]byte) (first [][]byte, err error) {
-	p, err := s.x.PlanStored(keyspace, text)
+func (s *sequences) run(ctx context.Context, keyspace string, st cql.Statement, values ...[]byte) (first [][]byte, err error) {
+	p, err := s.x.PlanStored(keyspace, st)
 	if err != nil {
 		return nil, err
 	}
@@ -154,19 +156,31 @@ func (s *sequences) run(ctx context.Context, keyspace, text string, values ...[]
 	return first, nil
 }
 
-const sequenceRow = " WHERE table_id = ? AND column_id = ?"
+var (
+	sequencesTable = cql.Name{Name: plan.SequencesTable}
+	sequenceRow    = build.Equal("table_id", "column_id")
+)
+
+func createSequencesTable() cql.Statement {
+	key := []cql.ColumnDef{build.Define("table_id", types.UUIDType), build.Define("column_id", types.VarcharType)}
+	others := []cql.ColumnDef{build.Define("next", types.BigintType), build.Define("restart_after", types.BigintType)}
+	st := build.CreateTable(sequencesTable, key, nil, others,
+		build.Option("comment", "The next numbers of serial and identity columns"))
+	st.IfNotExists = true
+	return st
+}
 
 // reserve returns the first of some numbers that nobody else gets.
 func (s *sequences) reserve(ctx context.Context, t *schema.Table, c *schema.Column, size int64) (int64, error) {
 	if _, ok := s.x.Catalog().Table(t.Keyspace, plan.SequencesTable); !ok {
-		if _, err := s.run(ctx, t.Keyspace, "CREATE TABLE IF NOT EXISTS "+plan.SequencesTable+" (table_id uuid, column_id text, "+
-			"next bigint, restart_after bigint, PRIMARY KEY ((table_id, column_id))) "+
-			"WITH comment = 'The next numbers of serial and identity columns'"); err != nil {
+		if _, err := s.run(ctx, t.Keyspace, createSequencesTable()); err != nil {
 			return 0, err
 		}
 	}
 	id, column := t.ID[:], []byte(columnKey(c))
-	const read = "SELECT next, restart_after FROM " + plan.SequencesTable + sequenceRow
+	read := build.Select(sequencesTable, sequenceRow, "next", "restart_after")
+	swap := build.Update(sequencesTable, sequenceRow, "next", "restart_after")
+	swap.If = build.Equal("next", "restart_after")
 	stored, err := s.run(ctx, t.Keyspace, read, id, column)
 	for err == nil {
 		stored = append(stored, nil, nil)
@@ -188,8 +202,7 @@ func (s *sequences) reserve(ctx context.Context, t *schema.Table, c *schema.Colu
 			return 0, invalid("the sequence has reached the limit of type bigint")
 		}
 		var answer [][]byte
-		answer, err = s.run(ctx, t.Keyspace, "UPDATE "+plan.SequencesTable+" SET next = ?, restart_after = ?"+sequenceRow+
-			" IF next = ? AND restart_after = ?", types.AppendInt64(nil, first+size), restart, id, column, stored[0], stored[1])
+		answer, err = s.run(ctx, t.Keyspace, swap, types.AppendInt64(nil, first+size), restart, id, column, stored[0], stored[1])
 		if err == nil && answer[0][0] == 1 {
 			return first, nil
 		} else if err == nil {
@@ -208,7 +221,8 @@ func (s *sequences) start(ctx context.Context, t *schema.Table, c *schema.Column
 	if i := slices.IndexFunc(t.Columns, func(o *schema.Column) bool { return columnKey(o) == columnKey(c) }); i >= 0 {
 		c = t.Columns[i]
 	}
-	found, err := s.run(ctx, t.Keyspace, "SELECT CAST(max("+types.QuoteName(c.Name)+") AS bigint) FROM "+types.QuoteName(t.Name))
+	largest := &cql.Cast{Value: build.Call("max", build.Column(c.Name)), Type: build.TypeName(types.BigintType)}
+	found, err := s.run(ctx, t.Keyspace, &cql.Select{Table: build.NameOf(t), Selectors: []cql.Selector{{Expr: largest}}})
 	if err != nil || len(found) == 0 || len(found[0]) != 8 {
 		return declared.Start, err
 	}
@@ -224,8 +238,9 @@ func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error 
 		if !isSequence(c) {
 			continue
 		}
-		text := "UPDATE " + plan.SequencesTable + " SET restart_after = ?" + sequenceRow + " IF EXISTS"
-		if _, err := x.sequences.run(ctx, t.Keyspace, text, storageValue(t), t.ID[:], []byte(columnKey(c))); err != nil {
+		restart := build.Update(sequencesTable, sequenceRow, "restart_after")
+		restart.IfExists = true
+		if _, err := x.sequences.run(ctx, t.Keyspace, restart, storageValue(t), t.ID[:], []byte(columnKey(c))); err != nil {
 			return err
 		}
 	}
@@ -262,7 +277,7 @@ func (x *Executor) AdvanceSequences(ctx context.Context, t *schema.Table) error 
 	const mark = " (advancing)"
 	comment := strings.TrimSuffix(all.Options.Comment, mark)
 	for _, text := range []string{comment + mark, comment} {
-		alter := "ALTER TABLE " + plan.SequencesTable + " WITH comment = " + types.QuoteString(text)
+		alter := build.SetOptions(sequencesTable, build.Option("comment", text))
 		if _, err := x.sequences.run(ctx, t.Keyspace, alter); err != nil {
 			return err
 		}
@@ -286,7 +301,7 @@ func (r *request) advanceSequences(c *plan.Change) (*Result, error) {
 // advance raises a sequence above its column's largest value. It reports false if the sequence has not begun.
 func (s *sequences) advance(ctx context.Context, t *schema.Table, c *schema.Column) (begun bool, _ error) {
 	id, column := t.ID[:], []byte(columnKey(c))
-	stored, err := s.run(ctx, t.Keyspace, "SELECT next FROM "+plan.SequencesTable+sequenceRow, id, column)
+	stored, err := s.run(ctx, t.Keyspace, build.Select(sequencesTable, sequenceRow, "next"), id, column)
 	if err != nil || stored == nil {
 		return false, err
 	}
@@ -295,7 +310,9 @@ func (s *sequences) advance(ctx context.Context, t *schema.Table, c *schema.Colu
 		return true, err
 	}
 	next := types.AppendInt64(nil, first)
-	_, err = s.run(ctx, t.Keyspace, "UPDATE "+plan.SequencesTable+" SET next = ?"+sequenceRow+" IF next < ?", next, id, column, next)
+	raise := build.Update(sequencesTable, sequenceRow, "next")
+	raise.If = []cql.Relation{build.Compare("next", cql.Less)}
+	_, err = s.run(ctx, t.Keyspace, raise, next, id, column, next)
 	return true, err
 }
 

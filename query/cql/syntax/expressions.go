@@ -1,5 +1,7 @@
 package syntax
 
+import "fmt"
+
 // scope says what names mean in an expression.
 type scope uint8
 
@@ -240,6 +242,25 @@ func (p *parser) callOrColumn(sc scope) Expr {
 
 // cellFunctions are syntax rather than functions: they stand among selectors, without a keyspace, and take one column or a part of it.
 var cellFunctions = map[string]bool{"writetime": true, "maxwritetime": true, "ttl": true}
+
+// CheckCall holds a selected call that was not parsed to the grammar of writetime, maxwritetime and ttl.
+func CheckCall(c *Call) error {
+	if cellFunctions[c.Name.Name] && (c.Name.Keyspace != "" || len(c.Args) != 1 || !isCell(c.Args[0])) {
+		return fmt.Errorf("%s has no keyspace, and requires one column or a part of it", c.Name.Name)
+	}
+	return nil
+}
+
+func isCell(e Expr) bool {
+	switch e := e.(type) {
+	case *Element:
+		return isCell(e.Of)
+	case *Field:
+		return isCell(e.Of)
+	}
+	_, ok := e.(*Column)
+	return ok
+}
 
 func (p *parser) cellCall(sc scope, c *Call) Expr {
 	if sc != inSelector || c.Name.Keyspace != "" {

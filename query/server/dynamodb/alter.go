@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -23,7 +25,7 @@ const (
 
 // alter changes a table's settings. change edits a copy of them, and may return further options of ALTER TABLE. It runs
 // again if another request has changed the table first.
-func (c *call) alter(name string, change func(t *table, s *settings) (options []string, _ error)) error {
+func (c *call) alter(name string, change func(t *table, s *settings) (options []cql.Property, _ error)) error {
 	for range maxAlterAttempts {
 		t, err := c.table(name)
 		if err != nil {
@@ -35,7 +37,7 @@ func (c *call) alter(name string, change func(t *table, s *settings) (options []
 		if err != nil {
 			return err
 		}
-		err = c.runStatement(c.ctx, c.session, "ALTER TABLE "+quotedName(t.Name)+" WITH "+strings.Join(append(options, s.option()), " AND "))
+		err = c.Engine.ChangeSchema(c.ctx, c.session, build.SetOptions(fullName(t.Name), append(options, s.option())...))
 		if dberr.Of(err).Reason != dberr.AlteredConcurrently {
 			c.plan.Tables = append(c.plan.Tables, t.Table) // for unlessDropped
 			return err
@@ -56,7 +58,7 @@ type updateRequest struct {
 }
 
 func (c *call) updateTable(r *updateRequest) (any, error) {
-	err := c.alter(r.TableName, func(t *table, s *settings) ([]string, error) {
+	err := c.alter(r.TableName, func(t *table, s *settings) ([]cql.Property, error) {
 		if err := cmp.Or(r.check(), r.apply(s)); err != nil {
 			return nil, err
 		}
@@ -159,7 +161,7 @@ func (c *call) updateTimeToLive(r *ttlRequest) (any, error) {
 		return nil, missing("Enabled")
 	}
 	name, enable := *spec.AttributeName, *spec.Enabled
-	err := c.alter(r.TableName, func(t *table, s *settings) ([]string, error) {
+	err := c.alter(r.TableName, func(t *table, s *settings) ([]cql.Property, error) {
 		switch err := checkKeyName(name); {
 		case err != nil:
 			return nil, err
@@ -249,7 +251,7 @@ func (c *call) tagResource(r *tagRequest) (any, error) {
 	if err = cmp.Or(err, checkLength("Tags", len(r.Tags), 1, maxTags)); err != nil {
 		return nil, err
 	}
-	return nil, c.alter(name, func(_ *table, s *settings) ([]string, error) { return nil, s.addTags(r.Tags) })
+	return nil, c.alter(name, func(_ *table, s *settings) ([]cql.Property, error) { return nil, s.addTags(r.Tags) })
 }
 
 func (c *call) untagResource(r *tagRequest) (any, error) {
@@ -257,7 +259,7 @@ func (c *call) untagResource(r *tagRequest) (any, error) {
 	if err = cmp.Or(err, checkLength("TagKeys", len(r.TagKeys), 1, maxTags)); err != nil {
 		return nil, err
 	}
-	return nil, c.alter(name, func(_ *table, s *settings) ([]string, error) {
+	return nil, c.alter(name, func(_ *table, s *settings) ([]cql.Property, error) {
 		for _, key := range r.TagKeys {
 			delete(s.Tags, key)
 		}

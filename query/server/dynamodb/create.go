@@ -2,13 +2,10 @@ package dynamodb
 
 import (
 	"cmp"
-	"context"
-	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
-	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -22,9 +19,6 @@ const (
 	maxLocalIndexes  = 5
 	maxIncluded      = 100 // NonKeyAttributes of an index
 )
-
-// defaultReplicas is the replication factor of the keyspace in each datacenter that has so many nodes.
-const defaultReplicas = 3
 
 // The projection types.
 const (
@@ -76,10 +70,8 @@ type createRequest struct {
 	ResourcePolicy                                *string
 }
 
-func (s *Service) runStatement(ctx context.Context, session *query.Session, statement string) error {
-	_, err := s.Engine.Query(ctx, session, statement, &query.Params{Timestamp: query.NoTimestamp})
-	return err
-}
+// transactional is the option of all tables that this API creates.
+var transactional = build.Option("transactional_mode", "mixed_reads")
 
 func (c *call) createTable(r *createRequest) (any, error) {
 	now := c.exec.Cluster().Timestamp()
@@ -91,7 +83,7 @@ func (c *call) createTable(r *createRequest) (any, error) {
 	if r.ResourcePolicy != nil {
 		return nil, invalid("ResourcePolicy is not supported: give permissions to roles with GRANT")
 	}
-	options := []string{"transactional_mode = 'mixed_reads'"}
+	options := []cql.Property{transactional}
 	if r.StreamSpecification != nil && r.StreamSpecification.StreamEnabled {
 		option, err := c.enableStream(nil, s, r.StreamSpecification)
 		if err != nil {
@@ -106,12 +98,13 @@ func (c *call) createTable(r *createRequest) (any, error) {
 	if err := c.createKeyspace(); err != nil {
 		return nil, err
 	}
-	columns, key := "pk "+s.Key[0].ColumnType().String(), "pk"
-	if len(s.Key) == 2 {
-		columns, key = columns+", sk "+s.Key[1].ColumnType().String(), "pk, sk"
+	var key []cql.ColumnDef
+	for i, k := range s.Key {
+		key = append(key, build.Define([]string{"pk", "sk"}[i], k.ColumnType()))
 	}
-	err := c.runStatement(c.ctx, c.session, fmt.Sprintf("CREATE TABLE %s (%s, %s json, PRIMARY KEY (%s)) WITH %s",
-		quotedName(name), columns, schema.ItemColumn, key, strings.Join(append(options, s.option()), " AND ")))
+	item := []cql.ColumnDef{build.Define(schema.ItemColumn, types.JSONType)}
+	create := build.CreateTable(fullName(name), key[:1], key[1:], item, append(options, s.option())...)
+	err := c.Engine.ChangeSchema(c.ctx, c.session, create)
 	if err != nil && failureOf(err).name == inUse {
 		return nil, failf(inUse, "Table already exists: %s", r.TableName)
 	}
@@ -129,11 +122,7 @@ func (c *call) createKeyspace() error {
 	if _, exists := c.exec.Catalog().Keyspace(Keyspace); exists {
 		return nil
 	}
-	nodes, replication := c.exec.NodesByDatacenter(), "'class': 'NetworkTopologyStrategy'"
-	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
-		replication += fmt.Sprintf(", %s: %d", types.QuoteString(dc), min(nodes[dc], defaultReplicas))
-	}
-	return c.runStatement(c.ctx, c.session, "CREATE KEYSPACE IF NOT EXISTS "+Keyspace+" WITH replication = {"+replication+"}")
+	return c.Engine.ChangeSchema(c.ctx, c.session, build.CreateKeyspace(Keyspace, c.exec.NodesByDatacenter()))
 }
 
 // defineKeys sets the keys of the table and of its indexes.
@@ -301,7 +290,7 @@ func (c *call) deleteTable(r *tableRequest) (any, error) {
 		return nil, invalid("Table %s is protected against deletion: disable DeletionProtectionEnabled with UpdateTable first", t.name)
 	}
 	description := t.summary("DELETING", c.estimate(t))
-	if err := c.runStatement(c.ctx, c.session, "DROP TABLE "+quotedName(t.Name)); err != nil {
+	if err := c.Engine.ChangeSchema(c.ctx, c.session, &cql.DropTable{Table: fullName(t.Name)}); err != nil {
 		c.plan.Tables = append(c.plan.Tables, t.Table) // for unlessDropped
 		return nil, err
 	}

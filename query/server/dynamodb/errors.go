@@ -6,14 +6,11 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
@@ -120,9 +117,7 @@ func failureOf(err error) *failure {
 		return &failure{name: e.Name, message: e.Message}
 	}
 	if e, ok := errors.AsType[*wire.Error](err); ok {
-		message := dberr.WithoutPosition(e.Message) // the client has written no statement
-		message = strings.Replace(message, exec.LargeTransactionAdvice, "send fewer items in one request", 1)
-		return &failure{name: cmp.Or(namesOfCodes[e.Code], internalError), message: message, cause: e}
+		return &failure{name: cmp.Or(namesOfCodes[e.Code], internalError), message: e.Message, cause: e}
 	}
 	if e, ok := errors.AsType[*sigv4.Error](err); ok {
 		return &failure{name: cmp.Or(namesOfRefusals[e.Failure], invalidSignature), message: e.Message, cause: wire.Errorf(wire.CodeCredentials, "")}

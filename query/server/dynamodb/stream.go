@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 )
 
 // A stream is a period of its table's change log, and its shards are the log's streams. So a disabled stream stays
@@ -63,7 +66,7 @@ func (c *call) streamTime(t *table) int64 {
 }
 
 // enableStream adds a stream to the settings, and returns the options that it requires. t is nil in CreateTable.
-func (c *call) enableStream(t *table, s *settings, spec *streamSpecification) (options []string, _ error) {
+func (c *call) enableStream(t *table, s *settings, spec *streamSpecification) (options []cql.Property, _ error) {
 	view, err := required("StreamViewType", spec.StreamViewType, keysOnly, newImage, oldImage, bothImages)
 	added := stream{View: view, Began: c.streamTime(t), First: t == nil || t.Log == nil}
 	switch {
@@ -76,7 +79,8 @@ func (c *call) enableStream(t *table, s *settings, spec *streamSpecification) (o
 	case added.First:
 		shards := min(max(len(c.exec.Cluster().Topology().Nodes), minShards), maxShards)
 		s.Streams, s.OwnsLog = nil, true
-		options = []string{fmt.Sprintf("cdc = {'enabled': true, 'streams': %d, 'ttl': %d}", shards, streamRetention/time.Second)}
+		options = []cql.Property{build.MapOption("cdc", cql.Pair{Key: "enabled", Value: "true"},
+			cql.Pair{Key: "streams", Value: strconv.Itoa(shards)}, cql.Pair{Key: "ttl", Value: strconv.Itoa(int(streamRetention.Seconds()))})}
 	case len(s.Streams) == maxStreams:
 		return nil, failf(limitExceeded, "Table %s has had %d streams within 24 hours, which is the limit", t.name, maxStreams)
 	case len(s.Streams) > 0:
@@ -253,12 +257,12 @@ func (c *call) dropOldStreams(t *table) error {
 	if !slices.ContainsFunc(t.settings.Streams, isOld) {
 		return nil
 	}
-	return c.alter(t.name, func(t *table, s *settings) (options []string, _ error) {
+	return c.alter(t.name, func(t *table, s *settings) (options []cql.Property, _ error) {
 		if s.Streams = slices.DeleteFunc(s.Streams, isOld); len(s.Streams) > 0 {
 			return nil, nil
 		}
 		if s.OwnsLog && t.Log != nil && t.Log.Keep == 0 {
-			options = []string{"cdc = false"}
+			options = []cql.Property{build.Option("cdc", false)}
 		}
 		s.OwnsLog = false
 		return options, nil

@@ -8,8 +8,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // settings is a table's option dynamodb. The names of its JSON members are stored.
@@ -32,9 +33,9 @@ func parseSettings(t *schema.Table) (s settings) {
 }
 
 // option returns the settings as an option of CREATE TABLE or ALTER TABLE.
-func (s *settings) option() string {
+func (s *settings) option() cql.Property {
 	text, _ := json.Marshal(s) // plain values
-	return schema.OptionDynamoDB + " = " + types.QuoteString(string(text))
+	return build.Option(schema.OptionDynamoDB, string(text))
 }
 
 func (s *settings) index(name string) *schema.ItemIndex {
@@ -182,7 +183,7 @@ func storedName(name string) string {
 	return fmt.Sprintf("%.200s_%x", underscores.Replace(name), sum[:4])
 }
 
-func quotedName(stored string) string { return Keyspace + "." + types.QuoteName(stored) }
+func fullName(stored string) cql.Name { return cql.Name{Keyspace: Keyspace, Name: stored} }
 
 // region stands in ARNs and stream records. The region and the account that a client names are ignored.
 const region = "nodedb"

@@ -7,13 +7,14 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
@@ -237,16 +238,18 @@ func (c *call) newToken(text string) (*token, error) {
 func (c *call) tokensTable() (*schema.Table, error) {
 	t, exists := c.exec.Catalog().Table(Keyspace, tokensTable)
 	if !exists {
-		statement := fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s (id blob PRIMARY KEY, request blob) WITH transactional_mode = 'mixed_reads' "+
-			"AND gc_grace_seconds = 3600 AND comment = 'Makes TransactWriteItems idempotent'", quotedName(tokensTable))
-		if err := c.runStatement(c.ctx, &query.Session{Internal: true}, statement); err != nil {
+		id, request := []cql.ColumnDef{build.Define("id", types.BlobType)}, []cql.ColumnDef{build.Define("request", types.BlobType)}
+		create := build.CreateTable(fullName(tokensTable), id, nil, request, transactional,
+			build.Option("gc_grace_seconds", 3600), build.Option("comment", "Makes TransactWriteItems idempotent"))
+		create.IfNotExists = true
+		if err := c.Engine.ChangeSchema(c.ctx, &query.Session{Internal: true}, create); err != nil {
 			return nil, err
 		}
 		t, exists = c.exec.Catalog().Table(Keyspace, tokensTable)
 	}
 	notBlob := func(c *schema.Column) bool { return c.Type.Kind != types.Blob }
 	if !exists || len(t.Columns) != 2 || len(t.Regulars) != 1 || slices.ContainsFunc(t.Columns, notBlob) || !t.Transactional() {
-		return nil, failf(internalError, "The table %s was altered: drop it, and the next transaction creates it again", quotedName(tokensTable))
+		return nil, failf(internalError, "The table %s was altered: drop it, and the next transaction creates it again", fullName(tokensTable))
 	}
 	return t, nil
 }

@@ -146,7 +146,7 @@ func (w *write) checkParameters() error {
 
 func (t *table) notTransactional(what string) error {
 	return invalid("Table %s has transactional_mode = 'off', which rules out %s. To allow them, run ALTER TABLE %s WITH "+
-		"transactional_mode = 'mixed_reads'", t.name, what, quotedName(t.Name))
+		"transactional_mode = 'mixed_reads'", t.name, what, fullName(t.Name))
 }
 
 // locate checks the write's keys, and finds its row.
@@ -219,6 +219,7 @@ func (s *Service) mutations(writes []*write, stamp int64) (list []coordinator.Wr
 }
 
 func (s *Service) commit(ctx context.Context, txn *exec.Txn) error {
+	txn.TooLargeAdvice = "send fewer items in one request"
 	return s.exec.Commit(ctx, &exec.Params{Level: consistency.Quorum, Timestamp: exec.NoTimestamp}, txn)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -24,6 +25,10 @@ type fake struct {
 	batch   func(kind query.BatchKind, sts []query.BatchStatement, p *query.Params) (*query.Result, error)
 	evicted bool // the next Execute finds its statement gone
 	prepare int  // calls
+}
+
+func (f *fake) RunBuilt(context.Context, *query.Session, cql.Statement, *query.Params) (*query.Result, error) {
+	return &query.Result{Kind: query.ResultVoid}, nil
 }
 
 func (f *fake) Query(_ context.Context, s *query.Session, cql string, p *query.Params) (*query.Result, error) {

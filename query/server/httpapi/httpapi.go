@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/server/ingest"
@@ -33,6 +34,7 @@ import (
 // Engine is what the door needs of *query.Engine. Errors are *wire.Error.
 type Engine interface {
 	Query(ctx context.Context, s *query.Session, cql string, p *query.Params) (*query.Result, error)
+	RunBuilt(ctx context.Context, s *query.Session, st cql.Statement, p *query.Params) (*query.Result, error)
 	Prepare(ctx context.Context, s *query.Session, cql, keyspace string) (*query.Prepared, error)
 	Execute(ctx context.Context, s *query.Session, id [16]byte, p *query.Params) (*query.Result, error)
 	Batch(ctx context.Context, s *query.Session, kind query.BatchKind, sts []query.BatchStatement, p *query.Params) (*query.Result, error)

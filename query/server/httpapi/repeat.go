@@ -9,13 +9,13 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -46,7 +46,7 @@ const (
 // answers is what the server knows of AnswersKeyspace.
 type answers struct {
 	mu     sync.Mutex
-	copies string // that it was made or altered with
+	copies map[string]int // that it was made or altered with
 }
 
 // kept is the row of a key.
@@ -210,7 +210,9 @@ func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row
 	case told.status == http.StatusOK:
 		err = s.keep(ctx, key, told)
 	case mine && !wrote && nothingDone(told.body.Bytes()):
-		_, err = s.own(ctx, "DELETE FROM answers WHERE key = ? IF id = ? AND status = null", []byte(key), row.attempt.ID[:])
+		release := build.Delete(answersTable, build.Equal("key"))
+		release.If = append(build.Equal("id"), build.Is("status", build.Null))
+		_, err = s.own(ctx, release, []byte(key), row.attempt.ID[:])
 	case again == exec.AgainMore:
 		err = s.keep(ctx, key, unfinished(told))
 	}
@@ -226,8 +228,9 @@ func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row
 // join marks a key's row with the status 0 before a further attempt runs. The first attempt may still be running,
 // and must not give back a key under which this one writes.
 func (s *Server) join(ctx context.Context, key string, row *kept) *Problem {
-	const mark = "UPDATE answers SET status = 0 WHERE key = ? IF id = ? AND status IN (null, 0)"
-	res, err := s.own(ctx, mark, []byte(key), row.attempt.ID[:])
+	mark := build.Update(answersTable, build.Equal("key"), "status")
+	mark.If = append(build.Equal("id"), build.In("status", build.Null, build.Int(0)))
+	res, err := s.own(ctx, mark, types.AppendInt32(nil, 0), []byte(key), row.attempt.ID[:])
 	if err != nil {
 		return problemOf(err)
 	}
@@ -250,7 +253,9 @@ func unfinished(failed *recorder) *recorder {
 }
 
 func (s *Server) keep(ctx context.Context, key string, told *recorder) error {
-	_, err := s.own(ctx, "UPDATE answers SET status = ?, answer = ? WHERE key = ? IF EXISTS", types.AppendInt32(nil, int32(told.status)), told.body.Bytes(), []byte(key))
+	keep := build.Update(answersTable, build.Equal("key"), "status", "answer")
+	keep.IfExists = true
+	_, err := s.own(ctx, keep, types.AppendInt32(nil, int32(told.status)), told.body.Bytes(), []byte(key))
 	return err
 }
 
@@ -294,7 +299,9 @@ func (s *Server) take(ctx context.Context, key string, request []byte) (row kept
 	if _, err := rand.Read(row.attempt.ID[:]); err != nil {
 		panic(err) // crypto/rand does not fail: it ends the process itself
 	}
-	res, err := s.own(ctx, "INSERT INTO answers (key, request, id, stamp) VALUES (?, ?, ?, ?) IF NOT EXISTS", []byte(key), request, row.attempt.ID[:],
+	insert := build.Insert(answersTable, "key", "request", "id", "stamp")
+	insert.IfNotExists = true
+	res, err := s.own(ctx, insert, []byte(key), request, row.attempt.ID[:],
 		types.AppendInt64(nil, row.attempt.Stamp))
 	if err != nil {
 		return row, false, err
@@ -314,36 +321,38 @@ func (s *Server) take(ctx context.Context, key string, request []byte) (row kept
 	return row, false, nil
 }
 
+var answersTable = cql.Name{Keyspace: AnswersKeyspace, Name: "answers"}
+
 // own runs a statement on the answers.
-func (s *Server) own(ctx context.Context, cql string, values ...[]byte) (*query.Result, error) {
-	return s.opts.Engine.Query(ctx, &query.Session{Keyspace: AnswersKeyspace, Internal: true}, cql,
+func (s *Server) own(ctx context.Context, st cql.Statement, values ...[]byte) (*query.Result, error) {
+	return s.opts.Engine.RunBuilt(ctx, &query.Session{Internal: true}, st,
 		&query.Params{Values: values, Level: consistency.Quorum, Timestamp: query.NoTimestamp})
 }
 
 // home makes the place for answers, and gives it more copies as the cluster grows.
 func (s *Server) home(ctx context.Context) error {
-	copies := s.opts.Copies()
-	list := make([]string, 0, len(copies))
-	for _, dc := range slices.Sorted(maps.Keys(copies)) {
-		list = append(list, fmt.Sprintf("'%s': %d", strings.ReplaceAll(dc, "'", "''"), min(copies[dc], MostCopies)))
+	copies := map[string]int{}
+	for dc, n := range s.opts.Copies() {
+		copies[dc] = min(n, MostCopies)
 	}
-	want := strings.Join(list, ", ")
 	s.answers.mu.Lock()
 	defer s.answers.mu.Unlock()
-	if s.answers.copies == want {
+	if s.answers.copies != nil && maps.Equal(s.answers.copies, copies) {
 		return nil
 	}
-	with := " WITH replication = {'class': 'NetworkTopologyStrategy', " + want + "}"
-	for _, cql := range []string{
-		"CREATE KEYSPACE IF NOT EXISTS " + AnswersKeyspace + with,
-		"CREATE TABLE IF NOT EXISTS " + AnswersKeyspace + ".answers (key text PRIMARY KEY, request blob, id uuid, stamp bigint, status int, answer blob) WITH default_time_to_live = " +
-			fmt.Sprint(answerDays*24*60*60) + " AND comment = 'what was answered to HTTP requests with an Idempotency-Key'",
-		"ALTER KEYSPACE " + AnswersKeyspace + with, // changes nothing where it has them
-	} {
-		if _, err := s.opts.Engine.Query(ctx, &query.Session{Internal: true}, cql, &query.Params{Level: consistency.Quorum, Timestamp: query.NoTimestamp}); err != nil {
+	keyspace := build.CreateKeyspace(AnswersKeyspace, copies)
+	table := build.CreateTable(answersTable, []cql.ColumnDef{build.Define("key", types.VarcharType)}, nil, []cql.ColumnDef{
+		build.Define("request", types.BlobType), build.Define("id", types.UUIDType), build.Define("stamp", types.BigintType),
+		build.Define("status", types.IntType), build.Define("answer", types.BlobType),
+	}, build.Option("default_time_to_live", answerDays*24*60*60),
+		build.Option("comment", "what was answered to HTTP requests with an Idempotency-Key"))
+	table.IfNotExists = true
+	grow := &cql.AlterKeyspace{Name: AnswersKeyspace, Options: keyspace.Options} // changes nothing where it has them
+	for _, st := range []cql.Statement{keyspace, table, grow} {
+		if _, err := s.own(ctx, st); err != nil {
 			return err
 		}
 	}
-	s.answers.copies = want
+	s.answers.copies = copies
 	return nil
 }

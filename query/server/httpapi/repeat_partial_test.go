@@ -2,13 +2,13 @@ package httpapi
 
 import (
 	"context"
-	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -23,13 +23,14 @@ func (e *partial) Again(context.Context, query.Language, string, string) (exec.A
 	return exec.AgainMore, nil
 }
 
-func (e *partial) Query(ctx context.Context, s *query.Session, cql string, p *query.Params) (*query.Result, error) {
-	if strings.HasPrefix(cql, "UPDATE answers") {
+func (e *partial) RunBuilt(ctx context.Context, s *query.Session, st cql.Statement, p *query.Params) (*query.Result, error) {
+	if st.Kind() == "UPDATE" {
 		e.kept.Add(1)
 	}
-	if s.Internal {
-		return e.keyed.Query(ctx, s, cql, p)
-	}
+	return e.keyed.RunBuilt(ctx, s, st, p)
+}
+
+func (e *partial) Query(_ context.Context, _ *query.Session, _ string, p *query.Params) (*query.Result, error) {
 	for _, err := range e.writes {
 		p.Effects.Note(err)
 	}

@@ -2,10 +2,10 @@ package httpapi
 
 import (
 	"context"
-	"strings"
 	"testing"
 
 	"github.com/nodedb/nodedb/query"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -17,17 +17,21 @@ type keyed struct {
 	deleted int
 }
 
-func (k *keyed) Query(_ context.Context, _ *query.Session, cql string, p *query.Params) (*query.Result, error) {
-	switch verb, _, _ := strings.Cut(cql, " "); {
-	case verb == "DELETE":
+func (k *keyed) Query(context.Context, *query.Session, string, *query.Params) (*query.Result, error) {
+	return nil, &wire.Error{Code: wire.CodeUnavailable, Message: "too few replicas"}
+}
+
+func (k *keyed) RunBuilt(ctx context.Context, s *query.Session, st cql.Statement, p *query.Params) (*query.Result, error) {
+	switch st.(type) {
+	case *cql.Delete:
 		k.deleted++
-	case strings.HasPrefix(cql, "INSERT INTO answers"):
+	case *cql.Insert:
 		r := result(k.t, []query.ColumnSpec{column(k.t, "[applied]", "boolean")}, []string{k.mine})
 		r.Columns = append(r.Columns, column(k.t, "request", "blob"), column(k.t, "stamp", "bigint"))
 		r.Rows = appendValue(appendValue(r.Rows, p.Values[1]), p.Values[3])
 		return r, nil
-	case verb == "UPDATE":
-		return nil, &wire.Error{Code: wire.CodeUnavailable, Message: "too few replicas"}
+	case *cql.Update:
+		return k.Query(ctx, s, "", p)
 	}
 	return &query.Result{Kind: query.ResultVoid}, nil
 }

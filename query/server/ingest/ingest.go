@@ -97,8 +97,6 @@ type Target struct {
 	Level    consistency.Level
 	// Unit is that of the times given to Add. Tables that are created for a unit below a millisecond get time_nanos.
 	Unit time.Duration
-	// Series has the options of the tables that are created, such as "'keep': '30d'".
-	Series string
 }
 
 // Writer collects the points of one request, and writes them in Commit. It is not safe for concurrent use.

@@ -51,12 +51,6 @@ func (c *conn) warn(state, message string) {
 	}
 }
 
-// isNotice tells the remarks of IF EXISTS and CASCADE from the warnings of a schema change, such as one about a node that
-// has not applied it.
-func isNotice(message string) bool {
-	return strings.HasSuffix(message, ", skipping") || strings.HasPrefix(message, "drop cascades to ")
-}
-
 // notice sends a notice, unless client_min_messages says otherwise.
 func (c *conn) notice(message string) {
 	if level := c.settings.current.Values[settings.ClientMinMessages]; level != "error" && level != "warning" {

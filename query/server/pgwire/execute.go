@@ -88,9 +88,8 @@ func (c *conn) runPage(ctx context.Context, p *plan.Plan, params *query.Params) 
 	var warnings []string
 	c.settings, warnings = c.backend.takeBack()
 	c.follow()
-	_, defines := p.Body.(plan.Definition)
 	for _, w := range append(warnings, res.Warnings...) {
-		if defines && isNotice(w) {
+		if slices.Contains(res.Remarks, w) {
 			c.notice(w)
 		} else {
 			c.warn(sqlstate.Warning, w)

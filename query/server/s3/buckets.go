@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/objectstore"
-	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Buckets are created and dropped by ordinary statements. So guardrails and the audit log apply, and the role that
@@ -23,14 +23,9 @@ import (
 // region is the one that clients assume by default. Requests may be signed for any.
 const region = "us-east-1"
 
-func (r *request) define(ctx context.Context, s *query.Session, statement string) error {
-	_, err := r.server.opts.Engine.Query(ctx, s, statement, &query.Params{Timestamp: query.NoTimestamp})
-	return err
-}
-
 // createTable succeeds also if a concurrent request has created the table.
-func (r *request) createTable(statement string) error {
-	err := r.define(context.WithoutCancel(r.ctx), r.session, statement)
+func (r *request) createTable(statement cql.Statement) error {
+	err := r.server.opts.Engine.ChangeSchema(context.WithoutCancel(r.ctx), r.session, statement)
 	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeAlreadyExists {
 		return nil
 	}
@@ -67,7 +62,8 @@ func (r *request) createBucket() error {
 	r.plan.Tables = []*schema.Table{{Keyspace: objectstore.Keyspace, Name: table}}
 	catalog := opts.Engine.Executor().Catalog()
 	if _, exists := catalog.Keyspace(objectstore.Keyspace); !exists {
-		if err := r.define(r.ctx, r.session, ingest.KeyspaceStatement(opts.Engine.Executor(), objectstore.Keyspace)); err != nil {
+		create := build.CreateKeyspace(objectstore.Keyspace, opts.Engine.Executor().NodesByDatacenter())
+		if err := opts.Engine.ChangeSchema(r.ctx, r.session, create); err != nil {
 			return err
 		}
 	}
@@ -97,7 +93,7 @@ func (r *request) createBucket() error {
 
 // createChunks gives a bucket its table of chunks, unless a deletion has just dropped that. The new table would outlive
 // the main one, and keep the name taken.
-func (r *request) createChunks(b *objectstore.Bucket, statement string, isNew bool) error {
+func (r *request) createChunks(b *objectstore.Bucket, statement cql.Statement, isNew bool) error {
 	if !isNew { // creating a bucket otherwise requires no replica
 		err := b.CheckOpen(r.ctx)
 		if errors.Is(err, objectstore.ErrNoBucket) {
@@ -124,19 +120,17 @@ func (r *request) createChunks(b *objectstore.Bucket, statement string, isNew bo
 
 // deleteBucket drops the chunks first. The main table keeps the name taken until both are gone.
 func (r *request) deleteBucket() error {
-	drop := func(t *schema.Table) string {
-		return "DROP TABLE IF EXISTS " + types.QuoteName(t.Keyspace) + "." + types.QuoteName(t.Name)
-	}
+	drop := func(t *schema.Table) cql.Statement { return &cql.DropTable{Table: build.NameOf(t), IfExists: true} }
 	if t := r.bucket.Table; len(t.Views) > 0 { // its DROP would fail, after that of the chunks
 		return errorf(invalidRequest, "the table %s.%s has materialized views; drop them first", t.Keyspace, t.Name)
 	}
 	err := r.bucket.Drop(r.ctx, func(ctx context.Context) error {
 		if r.bucket.Chunks != nil { // the permissions on the main table stand for both
-			if err := r.define(ctx, &query.Session{Internal: true}, drop(r.bucket.Chunks)); err != nil {
+			if err := r.server.opts.Engine.ChangeSchema(ctx, &query.Session{Internal: true}, drop(r.bucket.Chunks)); err != nil {
 				return err
 			}
 		}
-		return r.define(ctx, r.session, drop(r.bucket.Table))
+		return r.server.opts.Engine.ChangeSchema(ctx, r.session, drop(r.bucket.Table))
 	})
 	if err != nil {
 		return err

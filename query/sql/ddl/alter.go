@@ -92,7 +92,7 @@ const invalidDefinition = "42P16"
 // addColumn adds the column, gives it its default, fills the existing rows, and only then requires a value.
 func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 	if _, ok := t.Column(a.Column); ok && a.If {
-		s.notice("column %s of table %s already exists, skipping", a.Column, t.Name)
+		s.remark("column %s of table %s already exists, skipping", a.Column, t.Name)
 		return nil
 	} else if ok {
 		return s.errorf(sqlstate.DuplicateColumn, "column %s of table %s already exists", a.Column, t.Name)

@@ -101,7 +101,7 @@ func (s *script) dropMaterializedViews(t *schema.Table, cascade bool) error {
 		if !cascade {
 			return s.errorf(dependentObjects, "materialized view %s depends on table %s: drop it first, or use CASCADE", v.Name, t.Name)
 		}
-		s.notice("drop cascades to materialized view %s.%s", t.Keyspace, v.Name)
+		s.remark("drop cascades to materialized view %s.%s", t.Keyspace, v.Name)
 		if err := s.addCQL("DROP MATERIALIZED VIEW " + quote(t.Keyspace, v.Name)); err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func (s *script) dropBrokenViews(before *plan.Schema, cascade bool) error {
 			strings.Join(broken[0][:], "."))
 	}
 	for _, view := range broken {
-		s.notice("drop cascades to view %s.%s", view[0], view[1])
+		s.remark("drop cascades to view %s.%s", view[0], view[1])
 		if err := s.dropView(view[0], view[1]); err != nil {
 			return err
 		}

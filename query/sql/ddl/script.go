@@ -200,6 +200,12 @@ func (s *script) notice(format string, args ...any) {
 	}
 }
 
+// remark is notice for what IF EXISTS has skipped or CASCADE has dropped, which is no warning to PostgreSQL's clients.
+func (s *script) remark(format string, args ...any) {
+	s.notice(format, args...)
+	s.result.Remarks = append(s.result.Remarks, fmt.Sprintf(format, args...))
+}
+
 func (s *script) errorf(state, format string, args ...any) *wire.Error {
 	placed := &syntax.Error{Source: s.source, At: s.at, Message: fmt.Sprintf(format, args...)}
 	return wire.Errorf(wire.CodeInvalid, "%v", placed).WithState(state)
@@ -233,7 +239,7 @@ func unplaced(err error) error {
 func (s *script) exists(state, what, keyspace, name string) error {
 	shown := strings.TrimSuffix(keyspace+"."+name, ".")
 	if s.If {
-		s.notice("%s %s already exists, skipping", what, shown)
+		s.remark("%s %s already exists, skipping", what, shown)
 		return nil
 	}
 	e := s.errorf(state, "%s %s already exists", what, shown)
@@ -244,7 +250,7 @@ func (s *script) exists(state, what, keyspace, name string) error {
 // missing is the answer to changing what is not there: a notice with IF EXISTS, and otherwise an error.
 func (s *script) missing(ifExists bool, state, what string) error {
 	if ifExists {
-		s.notice("%s does not exist, skipping", what)
+		s.remark("%s does not exist, skipping", what)
 		return nil
 	}
 	return s.errorf(state, "%s does not exist", what)

@@ -68,7 +68,7 @@ func (b *block) lacks(selectors []string) []string {
 func (b *block) rowsFor(s *scan, sieves []eval.Sieve) operators.Node {
 	n := &operators.Block{N: b.Rows, Columns: map[int]*eval.Packed{}, Where: s.node.Where, Sieves: sieves}
 	for _, c := range s.reads {
-		n.Columns[c.Index] = b.column(c.CQL)
+		n.Columns[c.Index] = b.column(c.ID)
 	}
 	return n
 }
@@ -152,7 +152,7 @@ func (s *scan) refresh(ctx context.Context, t *task, key colcache.Key, b block, 
 		return nil, false
 	}
 	if b.Version = version; len(changed) > 0 {
-		needed = append(slices.Clip(needed), s.node.Token())
+		needed = append(slices.Clip(needed), s.node.TokenID())
 	}
 	if !s.load(&b, needed) {
 		return nil, false
@@ -184,7 +184,7 @@ func (s *scan) load(b *block, needed []string) bool {
 	if encoded == nil {
 		return false
 	}
-	for i, c := range s.planOf(wanted, s.node.ByToken()).Columns {
+	for i, c := range s.planOf(wanted, sql.ByToken).Columns {
 		column, err := eval.OpenPacked(s.node.TypeOf(c), b.Rows, encoded[i])
 		if err != nil {
 			s.disk.Damaged(b.stored, s.disk.Dir, err)
@@ -213,7 +213,7 @@ func (s *scan) patch(ctx context.Context, b *block, changed []vnodes.Token) bool
 	for _, c := range b.columns {
 		old.Cols = append(old.Cols, c.Unpack())
 	}
-	p, tokens := s.planOf(b.selectors, s.node.ByToken()), old.Cols[slices.Index(b.selectors, s.node.Token())].I
+	p, tokens := s.planOf(b.selectors, sql.ByToken), old.Cols[slices.Index(b.selectors, s.node.TokenID())].I
 	ctx = s.forBlock(ctx, b)
 	var parts []*eval.Batch
 	at, rows, bytes := 0, b.Rows, 0

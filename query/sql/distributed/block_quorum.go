@@ -300,7 +300,7 @@ func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes
 		return nil
 	}
 	withToken := *b
-	if token := []string{s.node.Token()}; !s.load(&withToken, token) || len(withToken.lacks(token)) > 0 {
+	if token := []string{s.node.TokenID()}; !s.load(&withToken, token) || len(withToken.lacks(token)) > 0 {
 		return nil
 	}
 	tokens, own := withToken.vectors(s)
@@ -332,7 +332,7 @@ func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes
 func (b *block) vectors(s *scan) (tokens []int64, rows *eval.Batch) {
 	rows = &eval.Batch{N: b.Rows}
 	for _, c := range s.reads {
-		rows.Cols = append(rows.Cols, b.column(c.CQL).Unpack())
+		rows.Cols = append(rows.Cols, b.column(c.ID).Unpack())
 	}
-	return b.column(s.node.Token()).Unpack().I, rows
+	return b.column(s.node.TokenID()).Unpack().I, rows
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
@@ -55,9 +56,9 @@ func (s *scan) spareSelectors(key colcache.Key) (list []string) {
 	}
 	short := []types.Kind{types.Varchar, types.Ascii, types.UUID, types.Timeuuid, types.Inet}
 	for _, c := range s.node.Selectors {
-		_, wide := habits.wide.Load(c.CQL)
+		_, wide := habits.wide.Load(c.ID)
 		if !c.Computed && !wide && (eval.ClassOf(c.Type) != eval.Strings || slices.Contains(short, c.Type.Kind)) {
-			list = append(list, c.CQL)
+			list = append(list, c.ID)
 		}
 	}
 	return list
@@ -67,7 +68,7 @@ func (s *scan) spareSelectors(key colcache.Key) (list []string) {
 func (s *scan) build(ctx context.Context, t *task, key colcache.Key, needed []string) *block {
 	b := &block{State: colcache.State{From: math.MinInt64, Until: math.MaxInt64}}
 	_, b.Version, _ = s.Changed(key.Table, 0, t.Range)
-	withToken := union(needed, []string{s.node.Token()})
+	withToken := union(needed, []string{s.node.TokenID()})
 	selectors, pages := withToken, 1
 	durable := !s.node.Table.Options.Memory
 	if durable {
@@ -113,7 +114,7 @@ func (s *scan) extend(ctx context.Context, t *task, b *block, needed []string) b
 
 // readRows reads up to a number of rows from the beginning of a task, in up to a number of pages.
 func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, pages int) (*eval.Batch, []byte) {
-	p, next := s.planOf(selectors, s.node.ByToken()), t.After
+	p, next := s.planOf(selectors, sql.ByToken), t.After
 	var parts []*eval.Batch
 	for {
 		var page *eval.Batch

@@ -129,7 +129,7 @@ type pages struct {
 
 func (p *pages) rows(x *eval.Run) eval.Rows {
 	t, lead := p.task, p.Scans[p.task.Scan]
-	p.leading = p.get(p.newScan(lead, t.Need, lead.ByToken()), t)
+	p.leading = p.get(p.newScan(lead, t.Need, sql.ByToken), t)
 	p.outcome = outcome{next: p.leading.next, read: p.leading.read, cached: p.leading.cached}
 	for _, other := range t.Join.Beside {
 		p.beside = append(p.beside, other.After)
@@ -156,7 +156,7 @@ func (p *pages) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eva
 	}
 	other := p.task.Join.Beside[i]
 	eval.Check(covers(other.Need, need))
-	s, t := p.newScan(node, other.Need, node.ByToken()), &task{Scan: other.Scan, Need: other.Need, Range: p.task.Range, After: other.After, Sieves: other.Sieves}
+	s, t := p.newScan(node, other.Need, sql.ByToken), &task{Scan: other.Scan, Need: other.Need, Range: p.task.Range, After: other.After, Sieves: other.Sieves}
 	last, cut := exec.TokenOf(p.next) // the leading page's; the next begins there, maybe within a partition
 	for n := 0; n != p.most; n++ {
 		got := p.get(s, t)

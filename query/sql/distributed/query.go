@@ -47,7 +47,7 @@ type query struct {
 	rights   exec.Rights      // zero on a node that runs a task for another
 	backend  settings.Backend // nil there too, and outside the PostgreSQL port
 	warnings warnings
-	planned  *sync.Map               // the CQL of its scans, by scanText
+	planned  *sync.Map               // the CQL of its scans, by planKey
 	header   func() (request, error) // what all its tasks have in common
 	failed   sync.Map                // of the nodes that didn't answer a task: they get no more
 

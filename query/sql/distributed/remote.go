@@ -250,7 +250,7 @@ func (q *query) answer(ctx context.Context, req *request) *answer {
 	t := req.Task
 	eval.Check(q.check(t))
 	node := q.Scans[t.Scan]
-	s := q.newScan(node, t.Need, node.ByToken())
+	s := q.newScan(node, t.Need, sql.ByToken)
 	if t.Join != nil {
 		g := q.hosted.enter(t.Join.ID, nil)
 		if g == nil && req.Small == nil {

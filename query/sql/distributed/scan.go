@@ -69,7 +69,7 @@ type scan struct {
 	cutoff operators.Cutoff // of the tasks that run here
 }
 
-func (q *query) newScan(node *sql.Scan, need eval.Set, where string) *scan {
+func (q *query) newScan(node *sql.Scan, need eval.Set, where sql.Restriction) *scan {
 	s := &scan{query: q, node: node, reads: node.Reads(need)}
 	s.cql = s.planOf(s.selectors(), where)
 	if node.Table.Series != nil {
@@ -82,30 +82,35 @@ func (q *query) newScan(node *sql.Scan, need eval.Set, where string) *scan {
 
 func (s *scan) selectors() (list []string) {
 	for _, c := range s.reads {
-		list = append(list, c.CQL)
+		list = append(list, c.ID)
 	}
 	return list
 }
 
-// scanText identifies the plan of a scan. Roles with and without UNMASK share the plans of a statement.
-type scanText struct {
-	cql    string
+// planKey identifies the plan of a scan. Roles with and without UNMASK share the plans of a statement.
+type planKey struct {
+	scan   int
+	read   string // its restriction and selectors
 	masked bool
 }
 
 // planOf plans under the statement's schema. The plans have no Hash, so a page state of one holds for other columns too.
 // A plan applies masks if the terms say so, whatever this node would decide for the role.
-func (s *scan) planOf(selectors []string, where string) *plan.Plan {
-	text := scanText{s.node.CQL(selectors, where), slices.Contains(s.terms.Masked, s.node.Number)}
-	if p, ok := s.planned.Load(text); ok {
+func (s *scan) planOf(selectors []string, where sql.Restriction) *plan.Plan {
+	read := where.AppendKey(make([]byte, 0, 256))
+	for _, id := range selectors {
+		read = append(append(read, ';'), id...)
+	}
+	key := planKey{s.node.Number, string(read), slices.Contains(s.terms.Masked, s.node.Number)}
+	if p, ok := s.planned.Load(key); ok {
 		return p.(*plan.Plan)
 	}
-	p := sql.PlanCQL(text.cql, &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
-	if text.masked {
+	p := s.node.Plan(selectors, where, &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
+	if key.masked {
 		p.Body = p.Masked.Select
 	}
 	p.Masked = nil // SELECT_MASKED is not required: a scan's WHERE clause has its own token ranges, or unmasked columns
-	s.planned.Store(text, p)
+	s.planned.Store(key, p)
 	return p
 }
 
@@ -142,7 +147,7 @@ func (r *reading) left() float64 { return float64(r.rows) * (1 - r.share) / max(
 func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eval.Batch) bool) {
 	todo, where := q.tasks(x, node)
 	progress := &reading{need: need}
-	if where == node.ByToken() {
+	if where.ByToken {
 		q.reading[node] = progress
 		defer delete(q.reading, node)
 	}
@@ -161,12 +166,12 @@ func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eva
 	}
 	rows := progress.rows
 	if node.Table.Series != nil {
-		if where == node.ByToken() {
+		if where.ByToken {
 			q.noteSeriesScan(x, node, rows)
 		}
 		return
 	}
-	if id := node.Table.Storage; where == node.ByToken() && rows < smallRows {
+	if id := node.Table.Storage; where.ByToken && rows < smallRows {
 		q.small[id%smallTables].Store(uint32(id))
 	} else if rows >= smallRows {
 		q.small[id%smallTables].CompareAndSwap(uint32(id), 0)
@@ -244,10 +249,10 @@ func (q *query) count(o outcome) {
 	}
 }
 
-// tasks gives the first task of each part of a scan, and their WHERE clause.
-func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where string) {
+// tasks gives the first task of each part of a scan, and what restricts their rows.
+func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restriction) {
 	if node.Table.Virtual {
-		return []task{{key: [][]byte{}}}, ""
+		return []task{{key: [][]byte{}}}, sql.Restriction{}
 	}
 	node.CheckExpired(x)
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
@@ -259,14 +264,14 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where string) {
 		for _, key := range keys.Values {
 			list = append(list, task{key: append([][]byte{}, key...), first: keys.First})
 		}
-		return list, keys.Where
+		return list, keys.Restriction
 	}
 	if !q.exec.Guardrails().AllowFiltering {
 		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
 			"restrict the partition key", node.Table.Name)
 	}
 	if node.Table.View != nil { // each of its pages asks the whole ring
-		return []task{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}, node.ByToken()
+		return []task{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}, sql.ByToken
 	}
 	place, _ := placement(q.Cluster.View(), node)
 	bits := q.sliceBitsOf(x, node)
@@ -278,7 +283,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where string) {
 		nearby := bits == 0 && node.Table.Series != nil
 		list, at = append(list, task{Range: vnodes.Range{Start: at, End: end}, nearby: nearby}), end
 	}
-	return list, node.ByToken()
+	return list, sql.ByToken
 }
 
 // anywhere runs a task on an owner of its range, or the next; at last here, by the coordinator, whose error is the query's.

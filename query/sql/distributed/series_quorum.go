@@ -8,6 +8,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
@@ -128,7 +129,7 @@ func (r *pointsRead) cutOf(o *oneSeries) int64 {
 func (q *query) answerPoints(ctx context.Context, t *task, req *pointsRequest) *answer {
 	eval.Check(q.check(t))
 	node := q.Scans[t.Scan]
-	r := q.newScan(node, t.Need, node.ByToken()).newPointsRead(ctx, t, req.Key)
+	r := q.newScan(node, t.Need, sql.ByToken).newPointsRead(ctx, t, req.Key)
 	if r == nil {
 		eval.Fail(errTask)
 	}

@@ -6,8 +6,11 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // outcomeTable is in the first keyspace of a prepared draft. Its one row says whether the transaction has committed.
@@ -135,21 +138,18 @@ func (d *Draft) WriteOutcome(ctx context.Context, outcome *schema.Table, b exec.
 // decide proposes an outcome, and returns the one that holds. Beside tables that are not transactional the outcome is
 // part of a logged batch, which nothing can keep from being applied.
 func decide(ctx context.Context, x *exec.Executor, outcome *schema.Table, commit bool) (committed bool, err error) {
-	text := "INSERT INTO " + outcomeTable + " (k, committed) VALUES (0, false)"
-	switch {
-	case commit:
-		text = "INSERT INTO " + outcomeTable + " (k, committed) VALUES (0, true)"
-	case !outcome.Transactional():
-		text = "SELECT committed FROM " + outcomeTable + " WHERE k = 0"
+	table := cql.Name{Name: outcomeTable}
+	insert := build.Insert(table, "k", "committed")
+	insert.IfNotExists = outcome.Transactional()
+	st, values := cql.Statement(insert), [][]byte{types.AppendInt32(nil, 0), types.AppendBool(nil, commit)}
+	if !commit && !outcome.Transactional() {
+		st, values = build.Select(table, build.Equal("k"), "committed"), values[:1]
 	}
-	if outcome.Transactional() {
-		text += " IF NOT EXISTS"
-	}
-	p, err := x.PlanStored(outcome.Keyspace, text)
+	p, err := x.PlanStored(outcome.Keyspace, st)
 	if err != nil {
 		return false, err
 	}
-	res, err := x.Run(ctx, p, &exec.Params{Level: consistency.Quorum, Timestamp: exec.NoTimestamp})
+	res, err := x.Run(ctx, p, &exec.Params{Values: values, Level: consistency.Quorum, Timestamp: exec.NoTimestamp})
 	switch {
 	case err != nil:
 		return false, err

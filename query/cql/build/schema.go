@@ -1,0 +1,77 @@
+package build
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// defaultReplicas is the replication factor of a new keyspace in each datacenter that has so many nodes.
+const defaultReplicas = 3
+
+// CreateKeyspace creates a keyspace unless it exists, for a protocol that cannot choose its replication. nodes has the
+// number of nodes in each datacenter.
+func CreateKeyspace(name string, nodes map[string]int) *cql.CreateKeyspace {
+	replication := MapOption("replication", cql.Pair{Key: "class", Value: "NetworkTopologyStrategy"})
+	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
+		replication.Map = append(replication.Map, cql.Pair{Key: dc, Value: strconv.Itoa(min(nodes[dc], defaultReplicas))})
+	}
+	return &cql.CreateKeyspace{Name: name, IfNotExists: true, Options: []cql.Property{replication}}
+}
+
+// CreateTable creates a table from the columns of its partition key, its clustering columns, and the others.
+func CreateTable(table cql.Name, partition, clustering, others []cql.ColumnDef, options ...cql.Property) *cql.CreateTable {
+	name := func(c cql.ColumnDef) cql.Ident { return c.Name }
+	return &cql.CreateTable{
+		Table: table, Columns: slices.Concat(partition, clustering, others),
+		PartitionKey: each(partition, name), Clustering: each(clustering, name), Options: options,
+	}
+}
+
+// SetOptions changes options of a table.
+func SetOptions(table cql.Name, options ...cql.Property) *cql.AlterTable {
+	return &cql.AlterTable{Table: table, Options: options}
+}
+
+// AddColumns adds those of some columns that a table lacks.
+func AddColumns(table cql.Name, columns []cql.ColumnDef) *cql.AlterTable {
+	return &cql.AlterTable{Table: table, Add: columns, AddIfNotExists: true}
+}
+
+// Option is an option of a table with one value.
+func Option[T string | int | bool](name string, value T) cql.Property {
+	_, quoted := any(value).(string)
+	return cql.Property{Name: name, Text: fmt.Sprint(value), Quoted: quoted}
+}
+
+// MapOption is an option whose value is a map.
+func MapOption(name string, entries ...cql.Pair) cql.Property {
+	return cql.Property{Name: name, IsMap: true, Map: entries}
+}
+
+// Define defines a column.
+func Define(name string, t *types.Type) cql.ColumnDef {
+	return cql.ColumnDef{Name: ident(name), Type: TypeName(t)}
+}
+
+var genericNames = map[types.Kind]string{
+	types.List: "list", types.Set: "set", types.Map: "map", types.Tuple: "tuple", types.Vector: "vector",
+}
+
+// TypeName names a type. A user type is looked up in the keyspace of the statement's table.
+func TypeName(t *types.Type) *cql.TypeName {
+	name := &cql.TypeName{Name: t.Name, Custom: t.Kind == types.Custom}
+	if generic, ok := genericNames[t.Kind]; ok {
+		name.Name, name.Args, name.Dim = generic, each(t.Elems, TypeName), t.Dim
+	} else if t.Kind != types.UDT && !name.Custom {
+		name.Name = t.String()
+	}
+	if t.Kind == types.Tuple || t.Frozen && (t.IsCollection() || t.Kind == types.UDT) {
+		return &cql.TypeName{Name: "frozen", Args: []*cql.TypeName{name}}
+	}
+	return name
+}
