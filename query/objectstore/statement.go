@@ -75,7 +75,7 @@ func (f form) tree(t cql.Name) cql.Statement {
 		conditions = append(conditions, build.Is(f.guard.null, build.Null))
 	}
 	// A default TTL that somebody gives a table must not expire a record and leave its chunks, or the reverse.
-	update := func(ttl int, where []cql.Relation, columns ...string) cql.Statement {
+	update := func(ttl int64, where []cql.Relation, columns ...string) cql.Statement {
 		st := build.Update(t, where, columns...)
 		st.Using.TTL, st.If, st.IfExists = build.Int(ttl), conditions, f.guard.exists
 		return st

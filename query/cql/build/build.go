@@ -109,6 +109,9 @@ func Names(columns []*schema.Column) []string {
 	return each(columns, func(c *schema.Column) string { return c.Name })
 }
 
+// Idents returns names as identifiers.
+func Idents(names []string) []cql.Ident { return each(names, ident) }
+
 // Column selects a column.
 func Column(name string) cql.Expr { return &cql.Column{Ident: ident(name)} }
 
@@ -121,7 +124,7 @@ func Call(name string, args ...cql.Expr) cql.Expr {
 func Token(t *schema.Table) cql.Expr { return Call("token", each(Names(t.PartitionKey), Column)...) }
 
 // Int is an integer constant.
-func Int(n int) cql.Expr { return &cql.Constant{Type: cql.Integer, Text: strconv.Itoa(n)} }
+func Int(n int64) cql.Expr { return &cql.Constant{Type: cql.Integer, Text: strconv.FormatInt(n, 10)} }
 
 // Text is a string constant.
 func Text(s string) cql.Expr { return &cql.Constant{Type: cql.String, Text: s} }
@@ -151,7 +154,7 @@ func Equal(columns ...string) []cql.Relation {
 
 // TokenRange says that a row's token is above one bind parameter, and at most a second.
 func TokenRange(t *schema.Table) []cql.Relation {
-	key := each(Names(t.PartitionKey), ident)
+	key := Idents(Names(t.PartitionKey))
 	return []cql.Relation{
 		{On: cql.OnToken, Columns: key, Op: cql.Greater, Value: Param},
 		{On: cql.OnToken, Columns: key, Op: cql.LessEq, Value: Param},
@@ -166,7 +169,7 @@ func Select(table cql.Name, where []cql.Relation, columns ...string) *cql.Select
 
 // Insert writes a bind parameter to each column.
 func Insert(table cql.Name, columns ...string) *cql.Insert {
-	return &cql.Insert{Table: table, Columns: each(columns, ident), Values: slices.Repeat([]cql.Expr{Param}, len(columns))}
+	return &cql.Insert{Table: table, Columns: Idents(columns), Values: slices.Repeat([]cql.Expr{Param}, len(columns))}
 }
 
 // Update sets each column to a bind parameter. Those parameters precede the ones of where.

@@ -10,15 +10,15 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// defaultReplicas is the replication factor of a new keyspace in each datacenter that has so many nodes.
-const defaultReplicas = 3
+// Replicas is the replication factor of a new keyspace in each datacenter that has so many nodes.
+const Replicas = 3
 
 // CreateKeyspace creates a keyspace unless it exists, for a protocol that cannot choose its replication. nodes has the
 // number of nodes in each datacenter.
 func CreateKeyspace(name string, nodes map[string]int) *cql.CreateKeyspace {
 	replication := MapOption("replication", cql.Pair{Key: "class", Value: "NetworkTopologyStrategy"})
 	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
-		replication.Map = append(replication.Map, cql.Pair{Key: dc, Value: strconv.Itoa(min(nodes[dc], defaultReplicas))})
+		replication.Map = append(replication.Map, cql.Pair{Key: dc, Value: strconv.Itoa(min(nodes[dc], Replicas))})
 	}
 	return &cql.CreateKeyspace{Name: name, IfNotExists: true, Options: []cql.Property{replication}}
 }
@@ -30,6 +30,12 @@ func CreateTable(table cql.Name, partition, clustering, others []cql.ColumnDef, 
 		Table: table, Columns: slices.Concat(partition, clustering, others),
 		PartitionKey: each(partition, name), Clustering: each(clustering, name), Options: options,
 	}
+}
+
+// CreateIndex creates an index of some columns. An empty name leaves it to the database.
+func CreateIndex(table cql.Name, name string, columns ...string) *cql.CreateIndex {
+	targets := each(columns, func(c string) cql.IndexTarget { return cql.IndexTarget{Column: ident(c)} })
+	return &cql.CreateIndex{Table: table, Index: ident(name), Targets: targets}
 }
 
 // SetOptions changes options of a table.
@@ -51,6 +57,15 @@ func Option[T string | int | bool](name string, value T) cql.Property {
 // MapOption is an option whose value is a map.
 func MapOption(name string, entries ...cql.Pair) cql.Property {
 	return cql.Property{Name: name, IsMap: true, Map: entries}
+}
+
+// IndexOptions is the WITH clause of an index, or nil if it has no options.
+func IndexOptions(options map[string]string) []cql.Property {
+	if len(options) == 0 {
+		return nil
+	}
+	entry := func(name string) cql.Pair { return cql.Pair{Key: name, Value: options[name]} }
+	return []cql.Property{MapOption("options", each(slices.Sorted(maps.Keys(options)), entry)...)}
 }
 
 // Define defines a column.

@@ -27,16 +27,12 @@ func DefaultOf(col *schema.Column) (*Expr, error) {
 	if _, ok := SequenceOf(col); ok {
 		return nextValue(nil, col)
 	}
-	parsed, err := cql.Parse("INSERT INTO t (c) VALUES (" + col.Default + ")")
+	term, err := cql.ParseTerm(col.Default)
 	if err != nil {
 		return nil, fmt.Errorf("invalid DEFAULT of column %s: %w", col.Name, err)
 	}
-	insert, ok := parsed.Statement.(*cql.Insert)
-	if !ok || len(insert.Values) != 1 || len(parsed.Markers) > 0 {
-		return nil, fmt.Errorf("the DEFAULT of column %s must be one term without bind parameters", col.Name)
-	}
 	c := &compiler{schema: builtInsOnly, plan: &Plan{}}
-	x, err := c.expr(insert.Values[0], col.Type, col.Name)
+	x, err := c.expr(term, col.Type, col.Name)
 	if refusal, ok := errors.AsType[*wire.Error](err); ok {
 		return nil, fmt.Errorf("invalid DEFAULT of column %s: %s", col.Name, dberr.WithoutPosition(refusal.Message))
 	}

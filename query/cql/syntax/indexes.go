@@ -96,7 +96,7 @@ func (w *printer) createIndex(st *CreateIndex) {
 		w.when(t.Of != "", ")")
 	})
 	w.words(")")
-	if st.UsingAt != (Pos{}) {
+	if st.Using != "" || st.UsingAt != (Pos{}) {
 		w.words(" USING ", types.QuoteString(st.Using))
 	}
 	w.properties(" WITH ", st.Options)

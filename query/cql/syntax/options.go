@@ -45,13 +45,6 @@ func (c With) Plus(name, text string) With {
 	return c
 }
 
-// String prints the clause after a space, or nothing if it is empty.
-func (c With) String() string {
-	var w printer
-	w.tableProperties(&CreateTable{Options: c.Options, Order: c.Order, CompactStorage: c.CompactStorage})
-	return w.String()
-}
-
 // CQL prints the option as name = value.
 func (p Property) CQL() string {
 	var w printer

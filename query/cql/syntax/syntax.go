@@ -102,6 +102,17 @@ func ParseLimited(text string, l Limits) (p *Parsed, err error) {
 	return parseAll(text, l, (*parser).parseStatement)
 }
 
+// ParseTerm reads a value without bind markers, as the catalog stores a column's DEFAULT and CHECK. Errors are *Error.
+func ParseTerm(text string) (term Expr, err error) {
+	_, err = parseAll(text, DefaultLimits, func(p *parser) Statement {
+		if term = p.value(); len(p.markers) > 0 {
+			p.failAt(p.markers[0].Pos, "", "bind markers are not allowed in schema statements", "")
+		}
+		return nil
+	})
+	return term, err
+}
+
 // parseAll reads a whole text with one production.
 func parseAll(text string, l Limits, production func(*parser) Statement) (p *Parsed, err error) {
 	l = l.withDefaults()

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -113,7 +115,7 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 		return err
 	}
 	before := s.engine.Timestamp()
-	if err := s.addCQL("ALTER TABLE " + nameOf(t) + " ADD " + definitions[0]); err != nil {
+	if err := s.addCQL(&cql.AlterTable{Table: build.NameOf(t), Add: definitions}); err != nil {
 		return err
 	}
 	s.undoneBy(alterPlan(t, schema.Change{Dropped: []string{c.Name}}))
@@ -189,7 +191,7 @@ func (s *script) dropColumn(t *schema.Table, c *schema.Column, cascade bool) err
 			return err
 		}
 	}
-	if err := s.addCQL("ALTER TABLE " + nameOf(t) + " DROP " + quote(c.Name)); err != nil {
+	if err := s.addCQL(&cql.AlterTable{Table: build.NameOf(t), Drop: []cql.Ident{{Name: c.Name}}}); err != nil {
 		return err
 	}
 	for _, k := range c.Checks { // a constraint with a name may have terms on other columns

@@ -8,16 +8,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// checkName returns the clause of CQL that gives the terms of a CHECK their constraint's name.
+// checkName returns the name that the terms of a CHECK keep.
 func (s *script) checkName(name string) string {
-	if name == "" {
-		return ""
-	}
-	if !s.engine.HasCheckNames() {
+	if name != "" && !s.engine.HasCheckNames() {
 		s.notice("the name of constraint %s is not kept, because a node of the cluster runs an older release", name)
 		return ""
 	}
-	return " CONSTRAINT " + quote(name)
+	return name
 }
 
 // removeCheck removes a CHECK constraint, which may have terms on several columns.

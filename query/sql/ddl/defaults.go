@@ -4,7 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -157,7 +159,7 @@ func uncast(e *syntax.Expr) *syntax.Expr {
 var comparisons = map[string]string{"=": "=", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 
 // addCheck translates a condition to CHECK terms of columns, which it appends to terms by column name.
-func (s *script) addCheck(e *syntax.Expr, columns []*schema.Column, terms map[string][]string) error {
+func (s *script) addCheck(e *syntax.Expr, columns []*schema.Column, terms map[string][]cql.Check) error {
 	s.at = e.At
 	switch op := functionOf(e); {
 	case op == "AND":
@@ -180,10 +182,10 @@ func (s *script) addCheck(e *syntax.Expr, columns []*schema.Column, terms map[st
 		"or its length(), with a number or a string, and join such comparisons with AND. Remove it, and check in the application")
 }
 
-func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*schema.Column, terms map[string][]string) bool {
+func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*schema.Column, terms map[string][]cql.Check) bool {
 	subject := ""
 	if name := functionOf(left); left.Kind == syntax.Call && len(left.Args) == 1 {
-		subject = map[string]string{"length": "LENGTH()", "char_length": "LENGTH()", "octet_length": "OCTET_LENGTH()"}[name]
+		subject = map[string]string{"length": "LENGTH", "char_length": "LENGTH", "octet_length": "OCTET_LENGTH"}[name]
 		if left = left.Args[0]; subject == "" {
 			return false
 		}
@@ -195,19 +197,22 @@ func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*
 	if i < 0 || name != left && !columns[i].Type.IsText() {
 		return false
 	}
-	c, value := columns[i], right.Text
+	c, term := columns[i], cql.Check{Of: subject, Op: op}
 	switch {
 	case right.Kind == syntax.String && subject == "" && (c.Type.IsText() || c.Type.Kind == types.Date):
+		value := right.Text
 		if declared, _, _ := c.TypeName(); declared == "character" { // it is stored without padding
 			value = strings.TrimRight(value, " ")
 		}
-		value = literal(value)
-	case right.Kind != syntax.Number:
+		term.Value = build.Text(value)
+	case right.Kind == syntax.Number:
+		var err error
+		if term.Value, err = cql.ParseTerm(right.Text); err != nil { // the catalog stores the number as it is written
+			return false
+		}
+	default:
 		return false
 	}
-	if subject == "" {
-		subject = quote(c.Name)
-	}
-	terms[c.Name] = append(terms[c.Name], subject+" "+op+" "+value)
+	terms[c.Name] = append(terms[c.Name], term)
 	return true
 }

@@ -4,7 +4,9 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -29,7 +31,7 @@ func (s *script) truncate(t *schema.Table) error {
 	if s.RestartIdentity {
 		s.addWork(func() error { return s.engine.RestartSequences(s.ctx, t) })
 	}
-	return s.addCQL("TRUNCATE TABLE " + nameOf(t))
+	return s.addCQL(&cql.Truncate{Table: build.NameOf(t)})
 }
 
 // addUpdate is addFill for what a write with an old timestamp cannot fill: a transactional table, or an identity column.

@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -66,24 +68,42 @@ func (s *script) checkRebuild(t *schema.Table) error {
 	return s.need(t, schema.MaySelect, schema.MayModify)
 }
 
+// storedChecks returns the CHECK terms that the catalog has for a column.
+func storedChecks(c *schema.Column) (checks []cql.Check, err error) {
+	for _, k := range c.Checks {
+		check := cql.Check{Of: k.Of, Op: k.Op, Name: k.Name}
+		if k.Op != "" {
+			if check.Value, err = cql.ParseTerm(k.Text); err != nil {
+				return nil, err
+			}
+		}
+		checks = append(checks, check)
+	}
+	return checks, nil
+}
+
 // copyPlan creates a table like t with another key.
 func (s *script) copyPlan(t *schema.Table, name string, key [][]string) (*plan.Plan, error) {
-	var definitions []string
+	var definitions []cql.ColumnDef
 	for _, c := range t.Declared() {
-		var checks []string
-		for _, k := range c.Checks {
-			checks = append(checks, k.Definition(c.Name))
+		checks, err := storedChecks(c)
+		if err != nil {
+			return nil, s.placed(err)
 		}
-		definitions = append(definitions, definition(c, checks))
+		d, err := definition(c, checks)
+		if err != nil {
+			return nil, s.placed(err)
+		}
+		definitions = append(definitions, d)
 	}
-	if t.Transactional() {
-		definitions = withKeyIndex(definitions, s.schema.Catalog.Keyspaces[t.Keyspace], t.Name, t.Declared(), key)
-	}
-	text, err := s.createText(quote(t.Keyspace, name), t.Declared(), definitions, key)
-	if err != nil {
+	create := &cql.CreateTable{Table: cql.Name{Keyspace: t.Keyspace, Name: name}, Columns: definitions}
+	if err := s.setKey(create, key); err != nil {
 		return nil, err
 	}
-	p, err := planCQL(text, s.schema)
+	if t.Transactional() {
+		addKeyIndex(create, s.schema.Catalog.Keyspaces[t.Keyspace], t.Name, t.Declared(), key)
+	}
+	p, err := planCQL(create, s.schema)
 	if err != nil {
 		return nil, s.placed(err)
 	}
@@ -104,7 +124,7 @@ func (s *script) copyRows(from, to *schema.Table, key []string) error {
 			return s.errorf(sqlstate.NotNullViolation, "column %s of table %s contains null values", column, from.Name)
 		}
 	}
-	columns := quoteAll(namesOf(from.Declared()))
+	columns := quoteAll(build.Names(from.Declared()))
 	insert := fmt.Sprintf("INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %[2]s FROM %s", nameOf(to), columns, nameOf(from))
 	written, err := s.count(insert, consistency.All)
 	if err != nil {

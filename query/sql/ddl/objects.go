@@ -7,18 +7,18 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file has schemas, indexes, comments, and dropping with what depends on it.
 
 const (
-	// safeFactor is the replication factor of a new schema in each datacenter that has as many nodes.
-	safeFactor = 3
-
 	dependentObjects = "2BP01"
 	noOwners         = "OWNER TO changed nothing: there are no owners. Use GRANT to give a role permissions"
 )
@@ -32,23 +32,17 @@ func (s *script) createSchema() error {
 	nodes := s.engine.NodesByDatacenter()
 	replication, advice := "{'class': 'NetworkTopologyStrategy'", ""
 	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
-		replication += fmt.Sprintf(", %s: %d", literal(dc), min(nodes[dc], safeFactor))
-		if nodes[dc] < safeFactor {
+		replication += fmt.Sprintf(", %s: %d", types.QuoteString(dc), min(nodes[dc], build.Replicas))
+		if nodes[dc] < build.Replicas {
 			advice = ". After adding nodes, raise it to 3 with ALTER KEYSPACE"
 		}
 	}
 	replication += "}"
 	s.notice("schema %s has replication = %s%s", name, replication, advice)
-	return s.addCQL(fmt.Sprintf("CREATE KEYSPACE %s%s WITH replication = %s AND %s = true",
-		s.ifNotExists(), quote(name), replication, schema.SQLSchemaOption))
-}
-
-// ifNotExists passes the clause on, for a client that races with another.
-func (s *script) ifNotExists() string {
-	if s.If {
-		return "IF NOT EXISTS "
-	}
-	return ""
+	create := build.CreateKeyspace(name, nodes)
+	create.IfNotExists = s.If // for a client that races with another
+	create.Options = append(create.Options, build.Option(schema.SQLSchemaOption, true))
+	return s.addCQL(create)
 }
 
 // dropAll drops each named object, and then deals with the views that read one of them.
@@ -64,7 +58,7 @@ func (s *script) dropSchema(name, _ string) error {
 	if _, ok := s.schema.Keyspace(name); !ok {
 		return s.missing(s.If, sqlstate.InvalidSchemaName, "schema "+name)
 	}
-	p, err := planCQL("DROP KEYSPACE "+quote(name), s.schema)
+	p, err := planCQL(&cql.DropKeyspace{Name: name}, s.schema)
 	if err != nil {
 		return s.placed(err)
 	}
@@ -102,7 +96,7 @@ func (s *script) dropMaterializedViews(t *schema.Table, cascade bool) error {
 			return s.errorf(dependentObjects, "materialized view %s depends on table %s: drop it first, or use CASCADE", v.Name, t.Name)
 		}
 		s.remark("drop cascades to materialized view %s.%s", t.Keyspace, v.Name)
-		if err := s.addCQL("DROP MATERIALIZED VIEW " + quote(t.Keyspace, v.Name)); err != nil {
+		if err := s.addCQL(&cql.DropView{View: cql.Name{Keyspace: t.Keyspace, Name: v.Name}}); err != nil {
 			return err
 		}
 	}
@@ -191,18 +185,16 @@ func (s *script) createIndex(t *schema.Table) error {
 	if len(s.Index.Columns) > 1 {
 		s.notice("an index has one column: only %s is indexed", c.Name)
 	}
-	name, target := "", quote(c.Name)
-	if s.Index.Name != "" {
-		name = quote(s.Index.Name)
-	}
+	create := build.CreateIndex(build.NameOf(t), s.Index.Name, c.Name)
+	create.IfNotExists, create.Options = s.If, duplicateOption(t, c)
 	if c.Type.IsCollection() && !c.Type.IsMultiCell() {
-		target = "FULL(" + target + ")"
+		create.Targets[0].Of = "full"
 	}
-	return s.addCQL(fmt.Sprintf("CREATE INDEX %s%s ON %s (%s)%s", s.ifNotExists(), name, nameOf(t), target, duplicateOption(t, c)))
+	return s.addCQL(create)
 }
 
 // duplicateOption returns the clause that lets a column have a further index, which stays when the others are dropped.
-func duplicateOption(t *schema.Table, c *schema.Column) string {
+func duplicateOption(t *schema.Table, c *schema.Column) []cql.Property {
 	taken := map[string]bool{}
 	for _, x := range t.Indexes {
 		if x.Column == c.Name && x.Class() == "" && x.Unique == nil {
@@ -210,13 +202,13 @@ func duplicateOption(t *schema.Table, c *schema.Column) string {
 		}
 	}
 	if !taken[""] {
-		return ""
+		return nil
 	}
 	n := 1
 	for taken[strconv.Itoa(n)] {
 		n++
 	}
-	return fmt.Sprintf(" WITH OPTIONS = {'%s': '%d'}", schema.OptionDuplicate, n)
+	return build.IndexOptions(map[string]string{schema.OptionDuplicate: strconv.Itoa(n)})
 }
 
 // addGlobal is CREATE INDEX … USING global.
@@ -227,17 +219,15 @@ func (s *script) addGlobal(t *schema.Table) error {
 	case len(s.Index.Columns) > 1:
 		return s.errorf(sqlstate.FeatureNotSupported, "a global index has one column: index the most selective one")
 	}
-	name := ""
-	if s.Index.Name != "" {
-		name = quote(s.Index.Name)
-	}
-	return s.addCQL(fmt.Sprintf("CREATE INDEX %s%s ON %s (%s) USING 'global'", s.ifNotExists(), name, nameOf(t), quote(s.Index.Columns[0])))
+	create := build.CreateIndex(build.NameOf(t), s.Index.Name, s.Index.Columns[0])
+	create.IfNotExists, create.Using = s.If, "global"
+	return s.addCQL(create)
 }
 
 func (s *script) dropIndex(keyspace, name string) error {
 	if k, ok := s.schema.Catalog.Keyspace(keyspace); ok {
 		if _, x := k.Index(name); x != nil {
-			return s.addCQL("DROP INDEX IF EXISTS " + quote(keyspace, name))
+			return s.addCQL(&cql.DropIndex{Index: cql.Name{Keyspace: keyspace, Name: name}, IfExists: true})
 		}
 	}
 	return s.missing(s.If, sqlstate.UndefinedObject, "index "+name)
@@ -245,7 +235,7 @@ func (s *script) dropIndex(keyspace, name string) error {
 
 func (s *script) comment(t *schema.Table) error {
 	if s.Column == "" {
-		return s.addCQL("ALTER TABLE " + nameOf(t) + " WITH comment = " + literal(s.Comment))
+		return s.addCQL(build.SetOptions(build.NameOf(t), build.Option("comment", s.Comment)))
 	}
 	c, err := s.column(t, s.Column, false)
 	if err != nil {

@@ -3,6 +3,7 @@ package ddl
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -64,8 +65,7 @@ func checkOptionNames(d *syntax.DDL, text string) error {
 
 // setOptions adds the ALTER TABLE that sets or resets options.
 func (s *script) setOptions(t *schema.Table, with cql.With) error {
-	name := cql.Name{Keyspace: t.Keyspace, Name: t.Name}
-	p, err := planCQL(cql.Format(&cql.AlterTable{Table: name, Options: with.Options}), s.schema)
+	p, err := planCQL(build.SetOptions(build.NameOf(t), with.Options...), s.schema)
 	if err != nil {
 		return s.placed(err)
 	}
@@ -76,8 +76,8 @@ func (s *script) setOptions(t *schema.Table, with cql.With) error {
 }
 
 // preview returns the table that a CREATE TABLE would make.
-func (s *script) preview(text string) (*schema.Table, error) {
-	p, err := planCQL(text, s.schema)
+func (s *script) preview(create *cql.CreateTable) (*schema.Table, error) {
+	p, err := planCQL(create, s.schema)
 	if err != nil {
 		return nil, s.placed(err)
 	}

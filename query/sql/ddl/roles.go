@@ -1,44 +1,36 @@
 package ddl
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 func (s *script) defineRole() error {
-	var options []string
-	if o := s.Role.Password; o != nil {
-		options = append(options, "PASSWORD = "+literal(*o))
+	role := cql.Ident{Name: s.Roles[0]}
+	options := cql.RoleOptions{Password: s.Role.Password, Login: s.Role.Login, Superuser: s.Role.Superuser}
+	var st cql.Statement = &cql.CreateRole{Role: role, Options: options}
+	if s.Kind == "ALTER ROLE" {
+		st = &cql.AlterRole{Role: role, Options: options}
 	}
-	if o := s.Role.Login; o != nil {
-		options = append(options, fmt.Sprintf("LOGIN = %t", *o))
-	}
-	if o := s.Role.Superuser; o != nil {
-		options = append(options, fmt.Sprintf("SUPERUSER = %t", *o))
-	}
-	role := literal(s.Roles[0])
-	text := s.Kind + " " + role
-	if options != nil {
-		text += " WITH " + strings.Join(options, " AND ")
-	}
-	if err := s.addCQL(text); err != nil {
+	if err := s.addCQL(st); err != nil {
 		return err
 	}
 	if s.Role.MemberOf == nil {
 		return nil
 	}
-	drop, err := planCQL("DROP ROLE "+role, s.schema)
+	drop, err := planCQL(&cql.DropRole{Role: role}, s.schema)
 	if err != nil {
 		return s.placed(err)
 	}
 	s.undoneBy(drop)
 	for _, parent := range s.Role.MemberOf {
-		if err := s.addCQL("GRANT " + literal(parent) + " TO " + role); err != nil {
+		if err := s.addCQL(&cql.GrantRole{Role: cql.Ident{Name: parent}, Member: role}); err != nil {
 			return err
 		}
 	}
@@ -46,12 +38,8 @@ func (s *script) defineRole() error {
 }
 
 func (s *script) dropRoles() error {
-	verb := "DROP ROLE "
-	if s.If {
-		verb += "IF EXISTS "
-	}
 	for _, role := range s.Roles {
-		if err := s.addCQL(verb + literal(role)); err != nil {
+		if err := s.addCQL(&cql.DropRole{Role: cql.Ident{Name: role}, IfExists: s.If}); err != nil {
 			return err
 		}
 	}
@@ -60,17 +48,24 @@ func (s *script) dropRoles() error {
 
 // grant runs GRANT and REVOKE.
 func (s *script) grant() error {
-	verb, preposition := "GRANT", "TO"
-	if strings.HasPrefix(s.Kind, "REVOKE") {
-		verb, preposition = "REVOKE", "FROM"
+	revoke := strings.HasPrefix(s.Kind, "REVOKE")
+	if s.Grant.On == "" {
+		for _, role := range build.Idents(s.Grant.Privileges) {
+			for _, member := range build.Idents(s.Roles) {
+				if err := s.addCQL(&cql.GrantRole{Role: role, Member: member, Revoke: revoke}); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
 	}
-	grants, err := s.grants(verb == "GRANT")
+	grants, err := s.grants(!revoke)
 	if err != nil {
 		return err
 	}
-	for _, what := range grants {
-		for _, role := range s.Roles {
-			if err := s.addCQL(strings.Join([]string{verb, what, preposition, literal(role)}, " ")); err != nil {
+	for _, g := range grants {
+		for _, role := range build.Idents(s.Roles) {
+			if err := s.addCQL(&cql.Grant{Permissions: g.Permissions, On: g.On, Role: role, Revoke: revoke}); err != nil {
 				return err
 			}
 		}
@@ -78,27 +73,23 @@ func (s *script) grant() error {
 	return nil
 }
 
-// grants returns what stands between GRANT and TO in each CQL statement.
-func (s *script) grants(giving bool) (list []string, err error) {
-	switch s.Grant.On {
-	case "":
-		for _, role := range s.Grant.Privileges {
-			list = append(list, literal(role))
-		}
-		return list, nil
-	case "schema", "database":
+// grants returns the permissions and the resource of each CQL statement.
+func (s *script) grants(giving bool) (list []cql.Grant, err error) {
+	if s.Grant.On == "schema" || s.Grant.On == "database" {
 		return s.schemaGrants(giving)
 	}
 	permissions, err := s.tablePermissions()
 	if err != nil {
 		return nil, err
 	}
-	on := func(t *schema.Table) error {
-		list = append(list, permissions+" ON TABLE "+nameOf(t))
-		return nil
+	on := func(t *schema.Table) {
+		list = append(list, cql.Grant{Permissions: permissions, On: cql.Resource{Kind: cql.OneTable, Name: build.NameOf(t)}})
 	}
 	if s.Grant.On == "table" {
-		err = s.eachTable(on)
+		err = s.eachTable(func(t *schema.Table) error {
+			on(t)
+			return nil
+		})
 		return list, err
 	}
 	err = s.eachName(func(keyspace, _ string) error { // as in PostgreSQL, only the tables that exist now
@@ -107,22 +98,22 @@ func (s *script) grants(giving bool) (list []string, err error) {
 			return err
 		}
 		for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
-			list = append(list, permissions+" ON TABLE "+nameOf(k.Tables[name]))
+			on(k.Tables[name])
 		}
 		return nil
 	})
 	return list, err
 }
 
-func (s *script) tablePermissions() (string, error) {
+// tablePermissions returns at least one permission. To CQL, none would mean all.
+func (s *script) tablePermissions() (permissions []string, _ error) {
 	given := map[string]bool{}
 	for _, privilege := range s.Grant.Privileges {
 		if !slices.Contains([]string{"all", "select", "insert", "update", "delete", "truncate"}, privilege) {
-			return "", s.errorf(sqlstate.FeatureNotSupported, "there is no privilege %s on a table", strings.ToUpper(privilege))
+			return nil, s.errorf(sqlstate.FeatureNotSupported, "there is no privilege %s on a table", strings.ToUpper(privilege))
 		}
 		given[privilege] = true
 	}
-	var permissions []string
 	if given["all"] || given["select"] {
 		permissions = append(permissions, "SELECT")
 	}
@@ -132,12 +123,12 @@ func (s *script) tablePermissions() (string, error) {
 			s.notice("INSERT, UPDATE and DELETE are the one permission MODIFY, which also allows TRUNCATE")
 		}
 	case given["insert"] || given["update"] || given["delete"] || given["truncate"]:
-		return "", s.errorf(sqlstate.FeatureNotSupported, "INSERT, UPDATE and DELETE are one permission: name all three, or MODIFY")
+		return nil, s.errorf(sqlstate.FeatureNotSupported, "INSERT, UPDATE and DELETE are one permission: name all three, or MODIFY")
 	}
-	return strings.Join(permissions, ", "), nil
+	return permissions, nil
 }
 
-func (s *script) schemaGrants(giving bool) (list []string, err error) {
+func (s *script) schemaGrants(giving bool) (list []cql.Grant, err error) {
 	for _, privilege := range s.Grant.Privileges {
 		implicit := privilege == "usage" && s.Grant.On == "schema" || privilege == "connect" && s.Grant.On == "database"
 		switch {
@@ -145,7 +136,8 @@ func (s *script) schemaGrants(giving bool) (list []string, err error) {
 			s.notice("%s was not recorded: every role that may log in has it", strings.ToUpper(privilege))
 		case s.Grant.On == "schema" && (privilege == "create" || privilege == "all" && giving):
 			for _, name := range s.Names {
-				list = append(list, "CREATE ON ALL TABLES IN KEYSPACE "+quote(name.Keyspace))
+				tables := cql.Resource{Kind: cql.AllTables, Name: cql.Name{Keyspace: name.Keyspace}}
+				list = append(list, cql.Grant{Permissions: []string{"CREATE"}, On: tables})
 			}
 		default:
 			return nil, s.errorf(sqlstate.FeatureNotSupported, "%s %s ON %s is not supported: name tables, "+

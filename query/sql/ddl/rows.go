@@ -2,15 +2,15 @@ package ddl
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -120,15 +120,15 @@ func (s *script) addFill(t *schema.Table, c *schema.Column, term string, timesta
 			return err
 		}
 	}
-	var where []string
-	for _, k := range key {
-		where = append(where, quote(k.Name)+" = ?")
+	value, err := cql.ParseTerm(term)
+	if err != nil {
+		return s.placed(err)
 	}
-	using := "TTL 0"
+	update := build.Update(build.NameOf(t), build.Equal(build.Names(key)...), c.Name)
+	update.Set[0].Value, update.Using.TTL = value, build.Int(0)
 	if t.Transactional() { // which ignores the timestamp of a request
-		using += fmt.Sprint(" AND TIMESTAMP ", timestamp)
+		update.Using.Timestamp = build.Int(timestamp)
 	}
-	update := fmt.Sprintf("UPDATE %s USING %s SET %s = %s WHERE %s", nameOf(t), using, quote(c.Name), term, strings.Join(where, " AND "))
 	fill := func(level consistency.Level) error {
 		write, err := planCQL(update, s.engine.Schema())
 		if err != nil {
@@ -156,12 +156,12 @@ func (s *script) addFill(t *schema.Table, c *schema.Column, term string, timesta
 // eachLastingRow visits the primary key of each row. It fails at a row that expires, which a value that is written
 // without its TTL would outlive.
 func (s *script) eachLastingRow(ctx context.Context, t *schema.Table, level consistency.Level, visit func(key [][]byte)) error {
-	key := namesOf(slices.Concat(t.PartitionKey, t.Clustering))
-	selectors := quoteAll(key)
+	key := build.Names(slices.Concat(t.PartitionKey, t.Clustering))
+	st := build.Select(build.NameOf(t), nil, key...)
 	for _, c := range t.Regulars {
-		selectors += ", ttl(" + quote(c.Name) + ")"
+		st.Selectors = append(st.Selectors, cql.Selector{Expr: build.Call("ttl", build.Column(c.Name))})
 	}
-	read, err := planCQL("SELECT "+selectors+" FROM "+nameOf(t), s.engine.Schema())
+	read, err := planCQL(st, s.engine.Schema())
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -18,7 +19,6 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (
@@ -134,8 +134,8 @@ func applied(catalog *schema.Catalog, planned *plan.Change) (*schema.Catalog, er
 	return next, err
 }
 
-func (s *script) addCQL(text string) error {
-	p, err := planCQL(text, s.schema)
+func (s *script) addCQL(st cql.Statement) error {
+	p, err := planCQL(st, s.schema)
 	if err != nil {
 		return s.placed(err)
 	}
@@ -147,14 +147,10 @@ func (s *script) addWork(work func() error) { s.steps = append(s.steps, step{wor
 // undoneBy gives the last step a plan that undoes it.
 func (s *script) undoneBy(p *plan.Plan) { s.steps[len(s.steps)-1].undo = p }
 
-func planCQL(text string, in *plan.Schema) (*plan.Plan, error) {
-	parsed, err := cql.ParseLimited(text, cql.Limits{Memory: in.Memory})
-	if err != nil {
-		return nil, err
-	}
-	p, err := plan.Prepare(parsed, in, "")
+func planCQL(st cql.Statement, in *plan.Schema) (*plan.Plan, error) {
+	p, err := build.Plan(st, in, "")
 	if err == nil {
-		p.Text = text
+		p.Text = cql.Format(st) // for warnings in the log, and to tie page states to
 		p.Hash = p.HashIn("")
 	}
 	return p, err
@@ -211,7 +207,7 @@ func (s *script) errorf(state, format string, args ...any) *wire.Error {
 	return wire.Errorf(wire.CodeInvalid, "%v", placed).WithState(state)
 }
 
-// placed points the error of a text that no user wrote at the statement.
+// placed points the error of a step that no user wrote at the statement.
 func (s *script) placed(err error) error {
 	message, code := err.Error(), wire.CodeInvalid
 	if e, ok := errors.AsType[*wire.Error](err); ok {
@@ -322,7 +318,7 @@ func (s *script) column(t *schema.Table, name string, ifExists bool) (*schema.Co
 	return nil, s.missing(ifExists, sqlstate.UndefinedColumn, "column "+name+" of table "+t.Name)
 }
 
-// quote writes a name or a path so that both CQL and SQL read it.
+// quote writes a name or a path for a SQL query, which other nodes receive as text.
 func quote(path ...string) string {
 	quoted := make([]string, len(path))
 	for i, name := range path {
@@ -340,12 +336,3 @@ func quoteAll(names []string) string {
 }
 
 func nameOf(t *schema.Table) string { return quote(t.Keyspace, t.Name) }
-
-func namesOf(columns []*schema.Column) (names []string) {
-	for _, c := range columns {
-		names = append(names, c.Name)
-	}
-	return names
-}
-
-func literal(text string) string { return types.QuoteString(text) }

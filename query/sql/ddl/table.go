@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // HiddenKey is the name of the key of a table that is declared without one.
@@ -37,8 +39,10 @@ func (s *script) createTable() error {
 			return err
 		}
 		s.at = at
-		definitions = append(definitions, uniqueDefinitions(s.Table)...)
-		return s.addCreate(k, s.ifNotExists()+quote(keyspace, name), columns, definitions, s.Table.Key)
+		return s.addCreate(k, columns, &cql.CreateTable{
+			Table: cql.Name{Keyspace: keyspace, Name: name}, Columns: definitions, Unique: uniqueDefinitions(s.Table),
+			IfNotExists: s.If, // for a client that races with another
+		})
 	})
 }
 
@@ -62,59 +66,56 @@ func (s *script) columnsOf(k *schema.Keyspace, t *syntax.TableDefinition) (colum
 }
 
 // definitions returns the columns as CQL's CREATE TABLE defines them, with their constraints.
-func (s *script) definitions(t *syntax.TableDefinition, columns []*schema.Column) (list []string, err error) {
-	checks, key := map[string][]string{}, slices.Concat(t.Key...)
+func (s *script) definitions(t *syntax.TableDefinition, columns []*schema.Column) (list []cql.ColumnDef, err error) {
+	checks, key := map[string][]cql.Check{}, slices.Concat(t.Key...)
 	for _, d := range t.Columns {
 		if d.NotNull && !slices.Contains(key, d.Name) {
-			checks[d.Name] = []string{schema.Mandatory}
+			checks[d.Name] = []cql.Check{{Of: schema.Mandatory}}
 		}
 	}
 	for _, check := range t.Checks {
-		terms := map[string][]string{}
+		terms := map[string][]cql.Check{}
 		if err := s.addCheck(check.Condition, columns, terms); err != nil {
 			return nil, err
 		}
 		name := s.checkName(check.Name)
 		for column, list := range terms {
 			for _, term := range list {
-				checks[column] = append(checks[column], term+name)
+				term.Name = name
+				checks[column] = append(checks[column], term)
 			}
 		}
 	}
 	for _, c := range columns {
-		list = append(list, definition(c, checks[c.Name]))
+		d, err := definition(c, checks[c.Name])
+		if err != nil {
+			return nil, s.placed(err)
+		}
+		list = append(list, d)
 	}
 	return list, nil
 }
 
-func definition(c *schema.Column, checks []string) string {
-	text := quote(c.Name) + " " + c.Type.String()
-	if c.SQLType != "" {
-		text += " SQL TYPE " + literal(c.SQLType)
-	}
+func definition(c *schema.Column, checks []cql.Check) (d cql.ColumnDef, err error) {
+	d = build.Define(c.Name, c.Type)
+	d.SQLType, d.Comment, d.Checks = c.SQLType, c.Comment, checks
 	if c.Default != "" {
-		text += " DEFAULT " + c.Default
+		d.Default, err = cql.ParseTerm(c.Default)
 	}
-	if c.Comment != "" {
-		text += " COMMENT " + literal(c.Comment)
-	}
-	if len(checks) > 0 {
-		text += " CHECK " + strings.Join(checks, " AND ")
-	}
-	return text
+	return d, err
 }
 
-// addCreate adds the CREATE TABLE of some columns. Without a key, the table gets a hidden one.
-func (s *script) addCreate(k *schema.Keyspace, name string, columns []*schema.Column, definitions []string, key [][]string) error {
+// addCreate gives the CREATE TABLE of some columns the statement's key and options, and adds it.
+func (s *script) addCreate(k *schema.Keyspace, columns []*schema.Column, create *cql.CreateTable) error {
 	with, err := s.placement()
 	if err != nil {
 		return err
 	}
-	text, err := s.createText(name, columns, definitions, key)
-	if err != nil {
+	if err := s.setKey(create, s.Table.Key); err != nil {
 		return err
 	}
-	t, err := s.preview(text + with.String())
+	create.Options, create.Order, create.CompactStorage = with.Options, with.Order, with.CompactStorage
+	t, err := s.preview(create)
 	if err != nil {
 		return err
 	}
@@ -126,53 +127,51 @@ func (s *script) addCreate(k *schema.Keyspace, name string, columns []*schema.Co
 		with = with.Plus(schema.OptionTransactionalMode, schema.ModeMixedReads)
 	}
 	if byDefault || t.Transactional() {
-		if text, err = s.createText(name, columns, withKeyIndex(definitions, k, t.Name, columns, key), key); err != nil {
-			return err
-		}
+		addKeyIndex(create, k, t.Name, columns, s.Table.Key)
 	}
-	return s.addCQL(text + with.String())
+	create.Options = with.Options
+	return s.addCQL(create)
 }
 
-// withKeyIndex adds a key index to the definitions of a transactional table, if its key needs one.
-func withKeyIndex(definitions []string, k *schema.Keyspace, table string, columns []*schema.Column, key [][]string) []string {
+// addKeyIndex gives a new transactional table a key index, if its key needs one.
+func addKeyIndex(create *cql.CreateTable, k *schema.Keyspace, table string, columns []*schema.Column, key [][]string) {
 	notInPartitionKey := func(c *schema.Column) bool { return key == nil || !slices.Contains(key[0], c.Name) }
 	if !k.SQL || !schema.NeedsKeyIndex(slices.DeleteFunc(slices.Clone(columns), notInPartitionKey)) {
-		return definitions
+		return
 	}
 	for n, suffix := 1, schema.KeyIndexSuffix; ; n++ { // a table that was renamed may have the name
 		name := table[:min(len(table), schema.MaxTableName-len(suffix))] + suffix
 		if _, taken := k.Index(name); taken == nil {
-			return append(definitions, "CONSTRAINT "+quote(name)+" UNIQUE ("+quoteAll(slices.Concat(key...))+")")
+			index := cql.UniqueConstraint{Name: cql.Ident{Name: name}, Columns: build.Idents(slices.Concat(key...))}
+			create.Unique = append(create.Unique, index)
+			return
 		}
 		suffix = fmt.Sprintf("_%d%s", n, schema.KeyIndexSuffix)
 	}
 }
 
-func (s *script) createText(name string, columns []*schema.Column, definitions []string, key [][]string) (string, error) {
+// setKey checks a new table's columns, and gives it a primary key. Without a key, the table gets a hidden one.
+func (s *script) setKey(create *cql.CreateTable, key [][]string) error {
 	declared := map[string]bool{}
-	for _, c := range columns {
-		if declared[c.Name] {
-			return "", s.errorf(sqlstate.DuplicateColumn, "column %s is specified more than once", c.Name)
+	for _, c := range create.Columns {
+		if declared[c.Name.Name] {
+			return s.errorf(sqlstate.DuplicateColumn, "column %s is specified more than once", c.Name.Name)
 		}
-		declared[c.Name] = true
+		declared[c.Name.Name] = true
 	}
 	for _, column := range slices.Concat(key...) {
 		if !declared[column] {
-			return "", s.errorf(sqlstate.UndefinedColumn, "column %s of the primary key does not exist", column)
+			return s.errorf(sqlstate.UndefinedColumn, "column %s of the primary key does not exist", column)
 		}
 	}
-	if key == nil && s.Table.With.Has("series") { // a log table has a hidden key of its own
-		return fmt.Sprintf("CREATE TABLE %s (%s)", name, strings.Join(definitions, ", ")), nil
-	}
-	last := HiddenKey + " uuid HIDDEN DEFAULT uuid() PRIMARY KEY"
 	if key != nil {
-		parts := []string{"(" + quoteAll(key[0]) + ")"}
-		for _, clustering := range key[1:] {
-			parts = append(parts, quoteAll(clustering))
-		}
-		last = "PRIMARY KEY (" + strings.Join(parts, ", ") + ")"
+		create.PartitionKey, create.Clustering = build.Idents(key[0]), build.Idents(slices.Concat(key[1:]...))
+	} else if !s.Table.With.Has("series") { // a log table has a hidden key of its own
+		hidden := build.Define(HiddenKey, types.UUIDType)
+		hidden.Hidden, hidden.Default = true, build.Call("uuid")
+		create.Columns, create.PartitionKey = append(create.Columns, hidden), []cql.Ident{hidden.Name}
 	}
-	return fmt.Sprintf("CREATE TABLE %s (%s, %s)", name, strings.Join(definitions, ", "), last), nil
+	return nil
 }
 
 func (s *script) createTableAs(k *schema.Keyspace, name string) error {
@@ -180,21 +179,22 @@ func (s *script) createTableAs(k *schema.Keyspace, name string) error {
 	if err != nil {
 		return err
 	}
-	var definitions []string
-	for _, c := range columns {
-		definitions = append(definitions, definition(c, nil))
+	definitions, err := s.definitions(&syntax.TableDefinition{}, columns)
+	if err != nil {
+		return err
 	}
 	if s.Table.NoData {
 		s.result.Tag = "CREATE TABLE AS"
 	}
 	// IF NOT EXISTS is not passed on: the loser of a race must not fill, or drop, the winner's table.
-	if err := s.addCreate(k, quote(k.Name, name), columns, definitions, s.Table.Key); err != nil || s.Table.NoData {
+	create := &cql.CreateTable{Table: cql.Name{Keyspace: k.Name, Name: name}, Columns: definitions}
+	if err := s.addCreate(k, columns, create); err != nil || s.Table.NoData {
 		return err
 	}
 	t, _ := s.schema.Catalog.Table(k.Name, name)
 	s.undoneBy(dropPlan(t))
 	s.addWork(func() error {
-		insert := fmt.Sprintf("INSERT INTO %s (%s) SELECT * FROM (%s) AS q", nameOf(t), quoteAll(namesOf(columns)), s.Table.Query)
+		insert := fmt.Sprintf("INSERT INTO %s (%s) SELECT * FROM (%s) AS q", nameOf(t), quoteAll(build.Names(columns)), s.Table.Query)
 		rows, err := s.count(insert, s.params.Level)
 		if s.Table.Key == nil { // with a key, the statement is nodedb's own, and its tag is CREATE TABLE
 			s.result.Tag = fmt.Sprintf("SELECT %d", rows)

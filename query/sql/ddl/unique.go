@@ -1,28 +1,26 @@
 package ddl
 
 import (
-	"fmt"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// uniqueDefinitions returns a new table's UNIQUE constraints as CQL. As in PostgreSQL, one that repeats the primary key
+// uniqueDefinitions returns a new table's UNIQUE constraints. As in PostgreSQL, one that repeats the primary key
 // or an earlier constraint is left out.
-func uniqueDefinitions(t *syntax.TableDefinition) (list []string) {
+func uniqueDefinitions(t *syntax.TableDefinition) (list []cql.UniqueConstraint) {
 	have := [][]string{slices.Concat(t.Key...)}
 	for _, u := range t.Unique {
 		if slices.ContainsFunc(have, func(columns []string) bool { return slices.Equal(columns, u.Columns) }) {
 			continue
 		}
-		text := "UNIQUE (" + quoteAll(u.Columns) + ")"
-		if u.Name != "" {
-			text = "CONSTRAINT " + quote(u.Name) + " " + text
-		}
-		have, list = append(have, u.Columns), append(list, text)
+		have = append(have, u.Columns)
+		list = append(list, cql.UniqueConstraint{Name: cql.Ident{Name: u.Name}, Columns: build.Idents(u.Columns)})
 	}
 	return list
 }
@@ -37,14 +35,17 @@ func (s *script) addUnique(t *schema.Table, u syntax.IndexDefinition, constraint
 	if _, same := s.schema.Catalog.Keyspaces[t.Keyspace].Index(u.Name); same != nil {
 		return s.errorf(sqlstate.DuplicateTable, "relation %s.%s already exists", t.Keyspace, u.Name)
 	}
-	name, options := "", ""
-	if u.Name != "" {
-		name = quote(u.Name)
-	}
+	var options map[string]string
 	if constraint {
-		options = fmt.Sprintf(" WITH OPTIONS = {'%s': 'true'}", schema.OptionConstraint)
+		options = map[string]string{schema.OptionConstraint: "true"}
 	}
-	return s.addCQL(fmt.Sprintf("CREATE UNIQUE INDEX %s ON %s (%s)%s", name, nameOf(t), quoteAll(u.Columns), options))
+	return s.addCQL(createUnique(t, u.Name, u.Columns, options))
+}
+
+func createUnique(t *schema.Table, name string, columns []string, options map[string]string) cql.Statement {
+	create := build.CreateIndex(build.NameOf(t), name, columns...)
+	create.Unique, create.Options = true, build.IndexOptions(options)
+	return create
 }
 
 // addColumnWithUnique is ADD COLUMN with its UNIQUE, unless IF NOT EXISTS finds the column.
@@ -73,7 +74,7 @@ func (s *script) withoutUniques(t *schema.Table, swap *plan.Plan) error {
 		if err := s.dropIndex(t.Keyspace, x.Name); err != nil {
 			return err
 		}
-		undo, err := planCQL(x.Create(t), s.schema)
+		undo, err := planCQL(createUnique(t, x.Name, x.Unique.Columns, x.Options), s.schema)
 		if err != nil {
 			return s.placed(err)
 		}
@@ -88,7 +89,7 @@ func (s *script) withoutUniques(t *schema.Table, swap *plan.Plan) error {
 		return nil
 	})
 	for _, x := range t.Uniques() {
-		if err := s.addCQL(x.Create(t)); err != nil {
+		if err := s.addCQL(createUnique(t, x.Name, x.Unique.Columns, x.Options)); err != nil {
 			return err
 		}
 	}
