@@ -36,14 +36,14 @@ func flag(v bool) []byte {
 }
 
 // listRoles lists who there is. Who may not see everybody sees the roles that he has.
-func (r *request) listRoles(me asker, st *cql.ListRoles) (*Result, error) {
+func (r *roleRequest) listRoles(st *cql.ListRoles) (*Result, error) {
 	roles := r.x.Catalog().Roles
-	all := me.superuser() || me.may(schema.MayDescribe, schema.RoleResource(""))
+	all := r.me.superuser() || r.me.may(schema.MayDescribe, schema.RoleResource(""))
 	names := roles.Names()
 	switch {
 	case st.Of != nil:
 		of := roles.Access(st.Of.Name)
-		if !all && !slices.Contains(me.Roles, st.Of.Name) {
+		if !all && !slices.Contains(r.me.Roles, st.Of.Name) {
 			return nil, refused("You are not authorized to view roles granted to %s ", st.Of.Name)
 		}
 		if of == nil {
@@ -54,7 +54,7 @@ func (r *request) listRoles(me asker, st *cql.ListRoles) (*Result, error) {
 			names = slices.Sorted(slices.Values(append([]string{one.Name}, one.MemberOf...)))
 		}
 	case !all:
-		names = me.Roles
+		names = r.me.Roles
 	}
 	everywhere := []byte("ALL")
 	out := newTable("roles", "role", types.VarcharType, "super", types.BooleanType, "login", types.BooleanType,
@@ -75,13 +75,13 @@ func (r *request) listRoles(me asker, st *cql.ListRoles) (*Result, error) {
 }
 
 // listPermissions lists what is granted to a role and to those that it has, or to everybody; for a resource and, unless it is alone, for what that is part of.
-func (r *request) listPermissions(me asker, st *cql.ListPermissions, p *plan.Access) (*Result, error) {
+func (r *roleRequest) listPermissions(st *cql.ListPermissions, p *plan.Access) (*Result, error) {
 	roles := r.x.Catalog().Roles
 	names, whose := roles.Names(), "everyone's"
 	if st.Of != nil {
 		whose = st.Of.Name + "'s"
 	}
-	if !me.superuser() && !me.may(schema.MayDescribe, schema.RoleResource("")) && (st.Of == nil || !slices.Contains(me.Roles, st.Of.Name)) {
+	if !r.me.superuser() && !r.me.may(schema.MayDescribe, schema.RoleResource("")) && (st.Of == nil || !slices.Contains(r.me.Roles, st.Of.Name)) {
 		return nil, refused("You are not authorized to view %s permissions", whose)
 	}
 	if p.On != nil {

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -16,41 +17,56 @@ func refused(format string, args ...any) error {
 	return wire.Errorf(wire.CodeUnauthorized, format, args...)
 }
 
+// roleRequest is one run of a statement on roles and permissions.
+type roleRequest struct {
+	x        *Executor
+	ctx      context.Context
+	me       asker
+	warnings []string
+}
+
 // access runs a statement on roles and permissions.
 func (r *request) access(p *plan.Access) (*Result, error) {
 	me, err := r.asker()
 	if err != nil {
 		return nil, err
 	}
+	roles := &roleRequest{x: r.x, ctx: r.ctx, me: me}
+	res, err := roles.run(p, r.params.Identity)
+	r.warnings = append(r.warnings, roles.warnings...)
+	return res, err
+}
+
+func (r *roleRequest) run(p *plan.Access, identity string) (_ *Result, err error) {
 	ch := &schema.Change{}
 	switch st := p.Statement.(type) {
 	case *cql.ListRoles:
-		return r.listRoles(me, st)
+		return r.listRoles(st)
 	case *cql.ListPermissions:
-		return r.listPermissions(me, st, p)
+		return r.listPermissions(st, p)
 	case *cql.CreateRole:
-		ch.Op, ch.Name, ch.IfExists, ch.Owner = schema.CreateRole, st.Role.Name, st.IfNotExists, r.params.Identity
-		if err = r.mayCreate(me, &st.Options); err == nil {
+		ch.Op, ch.Name, ch.IfExists, ch.Owner = schema.CreateRole, st.Role.Name, st.IfNotExists, identity
+		if err = r.mayCreate(&st.Options); err == nil {
 			err = r.roleOptions(ch, &st.Options, st.User)
 		}
 	case *cql.AlterRole:
 		ch.Op, ch.Name, ch.IfExists = schema.AlterRole, st.Role.Name, st.IfExists
-		if err = r.mayAlter(me, st.Role.Name, &st.Options); err == nil {
+		if err = r.mayAlter(st.Role.Name, &st.Options); err == nil {
 			err = r.roleOptions(ch, &st.Options, false)
 		}
 	case *cql.DropRole:
 		ch.Op, ch.Name, ch.IfExists = schema.DropRole, st.Role.Name, st.IfExists
-		err = r.mayDrop(me, st.Role.Name)
+		err = r.mayDrop(st.Role.Name)
 	case *cql.GrantRole:
 		ch.Op, ch.Name, ch.Role.Member = schema.GrantRole, st.Role.Name, st.Member.Name
 		if st.Revoke {
 			ch.Op = schema.RevokeRole
 		}
-		if err = me.manages(schema.MayAuthorize, st.Role.Name); err == nil {
-			err = r.above(me, st.Role.Name, "grant or revoke")
+		if err = r.me.manages(schema.MayAuthorize, st.Role.Name); err == nil {
+			err = r.above(st.Role.Name, "grant or revoke")
 		}
 	case *cql.Grant:
-		return r.grant(me, st, p)
+		return r.grant(st, p)
 	}
 	if err != nil {
 		return nil, err
@@ -58,7 +74,7 @@ func (r *request) access(p *plan.Access) (*Result, error) {
 	return r.changeRoles(ch)
 }
 
-func (r *request) changeRoles(ch *schema.Change) (*Result, error) {
+func (r *roleRequest) changeRoles(ch *schema.Change) (*Result, error) {
 	_, warning, err := r.x.changeSchema(r.ctx, ch)
 	if err != nil {
 		return nil, err
@@ -70,55 +86,55 @@ func (r *request) changeRoles(ch *schema.Change) (*Result, error) {
 	return res, nil
 }
 
-func (r *request) mayCreate(me asker, o *cql.RoleOptions) error {
-	if err := me.manages(schema.MayCreate, ""); err != nil {
+func (r *roleRequest) mayCreate(o *cql.RoleOptions) error {
+	if err := r.me.manages(schema.MayCreate, ""); err != nil {
 		return err
 	}
-	if o.Superuser != nil && *o.Superuser && !me.superuser() {
+	if o.Superuser != nil && *o.Superuser && !r.me.superuser() {
 		return refused("Only superusers can create a role with superuser status")
 	}
 	return nil
 }
 
 // above refuses who is no superuser, and would become as good as one by what is done with a role that is.
-func (r *request) above(me asker, role, do string) error {
-	if other := r.x.Catalog().Roles.Access(role); other != nil && other.Superuser && !me.superuser() {
+func (r *roleRequest) above(role, do string) error {
+	if other := r.x.Catalog().Roles.Access(role); other != nil && other.Superuser && !r.me.superuser() {
 		return refused("Only superusers can %s a role with superuser status", do)
 	}
 	return nil
 }
 
-func (r *request) mayAlter(me asker, role string, o *cql.RoleOptions) error {
+func (r *roleRequest) mayAlter(role string, o *cql.RoleOptions) error {
 	switch {
-	case o.Superuser != nil && me.Access != nil && slices.Contains(me.Roles, role):
+	case o.Superuser != nil && r.me.Access != nil && slices.Contains(r.me.Roles, role):
 		return refused("You aren't allowed to alter your own superuser status or that of a role granted to you")
-	case o.Superuser != nil && !me.superuser():
+	case o.Superuser != nil && !r.me.superuser():
 		return refused("Only superusers are allowed to alter superuser status")
-	case me.superuser():
+	case r.me.superuser():
 		return nil
-	case me.Name != role:
-		if err := me.manages(schema.MayAlter, role); err != nil {
+	case r.me.Name != role:
+		if err := r.me.manages(schema.MayAlter, role); err != nil {
 			return err
 		}
-		return r.above(me, role, "alter")
+		return r.above(role, "alter")
 	case o.Login != nil:
 		return refused("You aren't allowed to alter LOGIN")
 	}
 	return nil
 }
 
-func (r *request) mayDrop(me asker, role string) error {
-	if err := me.manages(schema.MayDrop, role); err != nil || me.Access == nil {
+func (r *roleRequest) mayDrop(role string) error {
+	if err := r.me.manages(schema.MayDrop, role); err != nil || r.me.Access == nil {
 		return err
 	}
-	if me.Name == role {
+	if r.me.Name == role {
 		return invalid("Cannot DROP primary role for current login")
 	}
-	return r.above(me, role, "drop")
+	return r.above(role, "drop")
 }
 
 // roleOptions turns what is said about a role into a change. A user that is made may log in.
-func (r *request) roleOptions(ch *schema.Change, o *cql.RoleOptions, user bool) error {
+func (r *roleRequest) roleOptions(ch *schema.Change, o *cql.RoleOptions, user bool) error {
 	d := &ch.Role
 	d.Login, d.Superuser = o.Login, o.Superuser
 	if user {
@@ -146,7 +162,7 @@ func (r *request) roleOptions(ch *schema.Change, o *cql.RoleOptions, user bool) 
 }
 
 // exists refuses a resource that isn't there.
-func (r *request) exists(on schema.Resource, text string) error {
+func (r *roleRequest) exists(on schema.Resource, text string) error {
 	root, rest, some := strings.Cut(on[0], "/")
 	ok := !some
 	if some && root == "roles" {
@@ -165,10 +181,10 @@ func (r *request) exists(on schema.Resource, text string) error {
 }
 
 // grant grants or revokes permissions. Nobody gives what he doesn't have.
-func (r *request) grant(me asker, st *cql.Grant, p *plan.Access) (*Result, error) {
+func (r *roleRequest) grant(st *cql.Grant, p *plan.Access) (*Result, error) {
 	for _, one := range append([]schema.Permissions{schema.MayAuthorize}, split(p.Permissions)...) {
-		if !me.may(one, p.On) {
-			return nil, lacks(me.Access, one, p.On)
+		if !r.me.may(one, p.On) {
+			return nil, lacks(r.me.Access, one, p.On)
 		}
 	}
 	role, ok := r.x.Catalog().Roles.Role(st.Role.Name)
