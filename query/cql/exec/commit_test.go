@@ -2,11 +2,13 @@ package exec
 
 import (
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func TestOnlyAWriteTimeoutLeavesTheOutcomeOpen(t *testing.T) {
@@ -21,6 +23,46 @@ func TestOnlyAWriteTimeoutLeavesTheOutcomeOpen(t *testing.T) {
 		got, _ := errors.AsType[*wire.Error](wireError(err))
 		if !mayHaveWritten(err) || got.Code != wire.CodeWriteTimeout || !strings.Contains(got.Message, test.want) {
 			t.Errorf("%v became %v", test.err, got)
+		}
+	}
+}
+
+// A restamped mutation replaces whatever is older, and its own deletions spare its writes.
+func TestRestamp(t *testing.T) {
+	fragment := func(deleted int64, cells ...row.Cell) []byte {
+		var b row.Builder
+		b.Delete(deleted)
+		for _, c := range cells {
+			b.Add(c)
+		}
+		return b.Append(nil)
+	}
+	value := func(at int64) row.Cell { return row.Cell{Column: 1, Kind: row.Live, Timestamp: at, Value: []byte("v")} }
+	cleared := func(at int64) row.Cell { return row.Cell{Column: 2, Kind: row.ComplexTombstone, Timestamp: at} }
+	header := func(deleted int64) []byte { return (&row.Header{Deletion: deleted}).Append(nil) }
+	rows := func(fragments ...[]byte) (list []row.Entry) {
+		for i, f := range fragments {
+			list = append(list, row.Entry{Clustering: []byte{byte(i)}, Fragment: f})
+		}
+		return list
+	}
+	const none = row.NoDeletion
+	for name, c := range map[string]struct{ given, want row.Mutation }{
+		"a replaced collection": {
+			row.Mutation{Rows: rows(fragment(none, value(5), cleared(4)))},
+			row.Mutation{Rows: rows(fragment(none, value(100), cleared(99)))},
+		},
+		"a write after its row's deletion": {
+			row.Mutation{Rows: rows(fragment(3, value(5)))},
+			row.Mutation{Rows: rows(fragment(99, value(100)))},
+		},
+		"writes after and before their partition's deletion": {
+			row.Mutation{Header: header(5), Rows: rows(fragment(none, value(6)), fragment(none, value(4)))},
+			row.Mutation{Header: header(99), Rows: rows(fragment(none, value(100)))},
+		},
+	} {
+		if got, err := Restamp(&c.given, 100); err != nil || !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: got %v, want %v: %v", name, got, c.want, err)
 		}
 	}
 }
