@@ -1,5 +1,5 @@
 // Package sql turns SQL's queries into trees of query/sql/operators: names, types, subqueries made joins, and work moved down to the scans. It knows no network: rows
-// come from a Source. It may import query/sql/syntax, query/sql/operators, query/cql/syntax, query/cql/plan, query/wire and lower floors. Start reading at Prepare.
+// come from a Source. It may import query/sql/syntax, query/sql/operators, query/cql/syntax, query/cql/plan, query/cql/build, query/wire and lower floors. Start reading at Prepare.
 package sql
 
 import (

@@ -1,5 +1,5 @@
 // Package httpapi is the HTTP JSON door: queries, batches, schema, ring, health, metrics, and the OpenAPI document that
-// describes them. It may import query, query/client/load, query/formats, vnodes/base/fault, vnodes/schema, vnodes/types, query/wire and coordinator/consistency. Start reading
+// describes them. It may import query, query/cql, query/client/load, query/formats, vnodes/base/fault, vnodes/schema, vnodes/types, query/wire and coordinator/consistency. Start reading
 // at Server.
 package httpapi
 
