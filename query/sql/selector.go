@@ -95,10 +95,9 @@ func (k *block) asCQL(e *syntax.Expr, scan **Scan) (cql.Expr, bool) {
 	return selected, f.scan != nil && f.scan == *scan
 }
 
-// callOfCQL translates a call of a function, or fails. The function's name is not case-sensitive.
+// callOfCQL translates a call of a function, or fails.
 func (k *block) callOfCQL(e *syntax.Expr, args []cql.Expr) cql.Expr {
-	name := cql.Name{Keyspace: strings.ToLower(strings.Join(e.Path, "")), Name: strings.ToLower(e.Text)}
-	call := &cql.Call{Name: name, Args: args}
+	call := &cql.Call{Name: cql.Name{Keyspace: strings.Join(e.Path, ""), Name: e.Text}, Args: args}
 	if err := cql.CheckCall(call); err != nil {
 		k.at = e.At
 		eval.FailAs(sqlstate.SyntaxError, "%v", err)

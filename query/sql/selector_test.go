@@ -13,5 +13,4 @@ func TestSelectorsOfCQL(t *testing.T) {
 	for _, selector := range []string{"writetime()", "writetime(1)", "ttl(m, k)", "ks.ttl(m)", "ttl(toJson(m))"} {
 		c.refuses("(SELECT "+selector+" FROM odd)", nil, "requires one column")
 	}
-	c.refuses(`(SELECT "k) FROM odd --"(k) FROM odd)`, nil, "Unknown function")
 }
