@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/executable"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // buildNodedb gives the path of nodedb, built when a test first needs it, and removed by TestMain.
@@ -33,8 +34,10 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// nodedb returns the binary. The tests that start it are too slow for the default tier.
 func nodedb(t *testing.T) string {
 	t.Helper()
+	testscale.Require(t, testscale.CI)
 	path, err := buildNodedb()
 	if err != nil {
 		t.Fatal(err)

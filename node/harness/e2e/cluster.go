@@ -46,7 +46,7 @@ func NewCluster(t testing.TB, n int, flags map[string]string) *localcluster.Clus
 	return NewClusterAt(t, NewPrefix(), n, flags)
 }
 
-// NewClusterAt is newCluster on addresses that begin with prefix.
+// NewClusterAt is NewCluster on addresses that begin with prefix.
 func NewClusterAt(t testing.TB, prefix string, n int, flags map[string]string) *localcluster.Cluster {
 	t.Helper()
 	c := localcluster.New(localcluster.Options{
@@ -114,7 +114,7 @@ func Ask(t testing.TB, n *localcluster.Node, level consistency.Level, cql string
 	return rows
 }
 
-// TryAsk is ask for statements that may fail. Its connection is closed at once.
+// TryAsk is Ask for statements that may fail. Its connection is closed at once.
 func TryAsk(t testing.TB, n *localcluster.Node, level consistency.Level, cql string) ([]string, error) {
 	t.Helper()
 	ctx := Deadline(t, Wait)
@@ -126,7 +126,7 @@ func TryAsk(t testing.TB, n *localcluster.Node, level consistency.Level, cql str
 	return localcluster.Ask(ctx, c, level, cql)
 }
 
-// ExecIn is exec1 for other goroutines than the test's own.
+// ExecIn is Exec for other goroutines than the test's own.
 func ExecIn(t testing.TB, c *wire.Client, statement string) {
 	t.Helper()
 	if _, err := c.Query(Deadline(t, Wait), statement, nil); err != nil {
@@ -134,7 +134,7 @@ func ExecIn(t testing.TB, c *wire.Client, statement string) {
 	}
 }
 
-// Not is what a condition of eventually waits for.
+// Not is what a condition of Eventually waits for.
 func Not(holds bool, what string) string {
 	if holds {
 		return ""

@@ -141,7 +141,7 @@ func (b *background) output() string {
 	return string(text)
 }
 
-// await is eventually for a condition that depends on the process, which must keep running.
+// await is e2e.Eventually for a condition that depends on the process, which must keep running.
 func (b *background) await(t *testing.T, condition func() string) {
 	t.Helper()
 	ctx := e2e.Deadline(t, 4*e2e.Wait)
