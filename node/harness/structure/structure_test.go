@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -42,12 +43,12 @@ type source struct {
 	file *ast.File
 }
 
-func load(t *testing.T) ([]source, *token.FileSet) {
-	t.Helper()
+var positions = token.NewFileSet()
+
+// parseTree reads the tree once for all tests, which must not change what it returns.
+var parseTree = sync.OnceValues(func() (all []source, err error) {
 	root := "../../.."
-	set := token.NewFileSet()
-	var all []source
-	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -65,7 +66,7 @@ func load(t *testing.T) ([]source, *token.FileSet) {
 		if err != nil {
 			return err
 		}
-		file, err := parser.ParseFile(set, path, raw, parser.ParseComments)
+		file, err := parser.ParseFile(positions, path, raw, parser.ParseComments)
 		if err != nil {
 			return err
 		}
@@ -76,13 +77,19 @@ func load(t *testing.T) ([]source, *token.FileSet) {
 		all = append(all, source{rel, pkg, strings.HasSuffix(path, "_test.go"), raw, file})
 		return nil
 	})
+	return all, err
+})
+
+func load(t *testing.T) ([]source, *token.FileSet) {
+	t.Helper()
+	all, err := parseTree()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(all) < 20 {
 		t.Fatalf("only %d Go files found: is the test run from its folder?", len(all))
 	}
-	return all, set
+	return all, positions
 }
 
 // own gives the nodedb packages a file imports.
