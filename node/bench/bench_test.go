@@ -25,6 +25,7 @@ import (
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -188,6 +189,7 @@ func TestFindsTheServer(t *testing.T) {
 
 // TestWrongReads: a row that is gone, another row's value, a changed value: each read of them is an error, and so is the run.
 func TestWrongReads(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	addr := startNode(t, 3)
 	run := func(workload string, keep bool) (*Report, error) { // so many reads that none of the rows is left out
 		return Run(t.Context(), Options{Hosts: []string{addr}, Workloads: []string{workload}, Ops: 5000, Rows: 100, Keep: keep})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -144,6 +145,7 @@ func (n *optionNode) made(t *testing.T, c optionClient, keyspace string, stateme
 }
 
 func TestEveryOptionInEverySpelling(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n := startOptionNode(t)
 	for _, name := range schema.OptionNames() {
 		t.Run(name, func(t *testing.T) {

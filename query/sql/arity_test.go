@@ -7,12 +7,14 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // A quoted name or a prefix operator reaches any function with any number of arguments. Planning may refuse the call,
 // but must not panic.
 func TestNoCallPanicsWhilePlanning(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	values := []string{"NULL", "'a'", "1", "true", "'a'::bytea", "ARRAY[1]", "'{}'::jsonb", "now()", "interval '1 day'", "ROW(1, 2)"}
 	names := append(functionNames(), strings.Fields("-> ->> #> #>> #- @> <@ && ?| ?& [] unnest generate_series")...)
 	slices.Sort(names)

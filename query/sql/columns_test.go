@@ -93,6 +93,7 @@ func (c *client) compare(columns string) (written float64) {
 }
 
 func TestColumnsOnDiskOutliveTheProcess(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := startWithColumns(t, 8000)
 	if c.compare("v") == 0 || c.compare("f, d, s") != 0 {
 		t.Error("the first query must store all short columns")

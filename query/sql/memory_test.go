@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -55,6 +56,7 @@ func (c *client) post(text string) string {
 }
 
 func TestShortStatementsCannotTakeMuchMemory(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const limit = "request_memory_limit"
 	c := start(t, 1, 1, limit+"=16MiB")[0]
 	var fields []string

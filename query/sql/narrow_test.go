@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // without returns a query's sorted rows while some shortcuts are off.
@@ -22,6 +23,7 @@ func (c *client) without(text string, shortcuts ...*fault.Shortcut) []string {
 }
 
 func TestExistsBecomesAJoin(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := shop(t, 2)[0]
 	for from, plan := range map[string]string{
 		"t x WHERE %s (SELECT FROM names y WHERE y.v = x.v)":                          "join .* with 8 rows broadcast",

@@ -121,6 +121,7 @@ func TestEachReadsHisWrites(t *testing.T) {
 }
 
 func TestLittleMemory(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := start(t, 1, 1, "sql_query_memory=4MiB")[0]
 	const with = "WITH a AS (SELECT n, CASE WHEN n % 2 = 0 THEN 0 ELSE n END AS skewed FROM generate_series(1, 100000) n) "
 	for text, want := range map[string]string{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/changes/undo"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // followBriefly gives check.t a log with a retention of a minute, and returns a consumer that has caught up.
@@ -99,6 +100,7 @@ func TestTheLastEventOfAnExpiredChangeIsNoGap(t *testing.T) {
 
 // Two of five nodes are a quorum of some ranges, and leave the other ranges and their streams complete.
 func TestALostQuorumIsAGapInItsStreamsOnly(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "dc1 dc1 dc1 dc1 dc1", 0, "'dc1': 3", func(s topologyStory) {
 		const streams = 64
 		s.play(fmt.Sprintf("ALTER TABLE check.t WITH cdc = {'enabled': true, 'streams': %d}", streams))

@@ -9,11 +9,13 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // The links become so slow that a change takes longer than any request's timeout from one node to the next. One of the
 // four nodes is no replica of the log, so its consumer has to fetch the change too.
 func TestALargeChangeCrossesSlowLinks(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const size, rate = 1600 << 10, 280 << 10
 	tellTopology(t, "dc1 dc1 dc1 dc1", 0, "'dc1': 3", func(s topologyStory) {
 		s.play("CREATE TABLE check.f (p int PRIMARY KEY, v text) WITH cdc = {'enabled': true, 'streams': 1} AND history = '1h'")

@@ -298,6 +298,7 @@ func TestFeedBadInput(t *testing.T) {
 }
 
 func TestReadsOfThePast(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.fill(consistency.Quorum, 3)
 		s.play(`

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -59,6 +60,7 @@ func (s story) planEarly(machine int, text string, block bool) (finish func() er
 }
 
 func TestWritesOfOlderPlansAreChecked(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const notNull, addDefault, check = "ALTER n SET NOT NULL", "ADD COLUMN d int DEFAULT 4", "ALTER n CHECK n < 5"
 	cases := []struct {
 		alter, write   string
@@ -125,6 +127,7 @@ func (s story) alterUnderLoad(level consistency.Level, action string) (acknowled
 }
 
 func TestRewritesMissNoAcknowledgedRow(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	eachTableMode(t, func(s story, create func(string)) {
 		s.net.Slow(ip(3), 40*time.Millisecond)
 		for _, c := range [][2]string{

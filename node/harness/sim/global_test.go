@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -376,6 +377,7 @@ func (s story) costOf(column string) (most lookupCost) {
 
 // The coordinator is in a datacenter without replicas, so that each read is a message.
 func TestGlobalLookupCostsTheSameOnAnyRing(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	global, local := map[int]lookupCost{}, map[int]lookupCost{}
 	for _, nodes := range []int{3, 30} {
 		tellTopology(t, "west"+strings.Repeat(" east", nodes), 0, "'east': 3", func(s topologyStory) {

@@ -78,6 +78,7 @@ func TestHistoryShowsWritesBelowPurgedTombstones(t *testing.T) {
 
 // Purges come between random writes and deletions, most of which have old timestamps.
 func TestHistoryAgreesWithItsTableAcrossPurges(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for seed := range testscale.Count[uint64](2, 2, 200) {
 		tell(t, 3, 1<<20, func(s story) {
 			s.purgeAndBackfill("1h")
@@ -110,6 +111,7 @@ func TestHistoryAgreesWithItsTableAcrossPurges(t *testing.T) {
 
 // The copy keeps a tombstone for more than an hour, and the versions above it wait for that.
 func TestBackfillOutlastsTheRetentionOfItsHistory(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.purgeAndBackfill("1m")
 		time.Sleep(3 * time.Minute)

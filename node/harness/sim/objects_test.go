@@ -179,6 +179,7 @@ func (s story) awaitOnlyObjects() {
 
 // Clients die in the middle of their uploads, and so do coordinators and replicas, while messages are lost.
 func TestKilledUploadsLeaveNoOrphan(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellObjects(t, func(s story) {
 		u, version := &uploader{s: s, acked: map[string]string{}}, 0
 		for random := rand.New(rand.NewPCG(1, 2)); u.killed < testscale.Count(40, 40, 1000); {

@@ -193,6 +193,7 @@ func (w *movedRows) finish() {
 
 // Spans move while a node joins and another leaves.
 func TestSpanMovesFailNoRequest(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "dc1 dc1 dc1 dc1 dc1 dc1", 1, "'dc1': 2", func(s topologyStory) {
 		w := s.startMovedRows(1, 40*time.Second, true)
 		time.Sleep(5 * time.Second)

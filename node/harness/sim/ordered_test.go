@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func (s story) postTo(machine int, format string, args ...any) (status int, body string) {
@@ -370,6 +371,7 @@ func TestStalledSpanMoveIsCancelled(t *testing.T) {
 
 // A table that grows, here with keys of one token, is split and spread with no operator, and its spans merge once it is empty.
 func TestSpansFollowTheSize(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const nodes, rows, spanSize = 4, 400, 1 << 20
 	tellTopology(t, "dc1 dc1 dc1 dc1", 0, "'dc1': 1", func(s topologyStory) {
 		for i := 1; i <= nodes; i++ {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // moment returns a literal of the time now, and lets some time pass around it.
@@ -146,6 +147,7 @@ func (s story) randomTable(name, options string) {
 // The versions that are current at a moment are the rows that the table had then. Some are older than the retention, and
 // a row with large values has more versions than fit a page.
 func TestVersionsAreThePastRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.randomTable("check.h", "history = '4m'")
 		s.play("ALTER TABLE check.h ADD filler text")

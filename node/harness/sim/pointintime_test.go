@@ -190,6 +190,7 @@ func TestRestoredTableHasALogOfItsOwn(t *testing.T) {
 }
 
 func TestBeyondTheRetention(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		place := t.TempDir()
 		s.play(`DROP TABLE check.t

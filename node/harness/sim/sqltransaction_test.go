@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -53,6 +54,7 @@ func askInTransaction(ctx context.Context, e *query.Engine, script string, p *qu
 // TestSerializableScansUnderKills has each transaction scan two tables, and insert their count into both. The
 // transactions share no row, so the counts differ only if scans are serializable.
 func TestSerializableScansUnderKills(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const clients, each = 6, 8
 	const count = "(SELECT count(*) FROM pg.a) + (SELECT count(*) FROM pg.b)"
 	tell(t, 3, 1<<20, func(s story) {

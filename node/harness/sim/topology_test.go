@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -231,6 +232,7 @@ func TestJoinWithoutSkipsADeadNode(t *testing.T) {
 
 // Machine 1 has the only copy of writes at ANY, as hints for machines 6 and 7. Those join last, so they are no metadata voters.
 func TestADecommissionedNodeHandsOverItsHints(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "east east east east east west west", 2, "'east': 1", func(s topologyStory) {
 		s.start(6, nil)
 		s.start(7, nil)

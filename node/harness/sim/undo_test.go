@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/changes/undo"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // undo returns the rows of an undo's report, briefly and sorted, or its error.
@@ -76,6 +77,7 @@ func (s story) mistake(table, statement string) undo.UndoRequest {
 
 // Any statement, and any period, is undone to exactly the rows that were there. So is an undo, and the log stays right.
 func TestUndoBringsBackTheRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		random := rand.New(rand.NewPCG(3, 3))
 		for _, c := range [][2]string{{"check.plain", "gc_grace_seconds = 0"}, {"check.strict", "transactional_mode = 'full'"}} {
@@ -219,6 +221,7 @@ func TestUndoKeepsConstraints(t *testing.T) {
 
 // Each row needs the value that its neighbour has, and two rows have exchanged theirs.
 func TestUndoOfShiftedUniqueValues(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`
 			SQL: CREATE SCHEMA app
@@ -272,6 +275,7 @@ func TestUndoOfATruncateAdvancesTheSequences(t *testing.T) {
 
 // A statement of many rows is written in parts, and is listed and undone as one.
 func TestUndoOfALargeStatement(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`
 			CREATE TABLE check.big (p int, c int, v text, PRIMARY KEY (p, c)) WITH history = '1h' AND cdc = {'enabled': true, 'streams': 2}

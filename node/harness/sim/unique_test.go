@@ -104,6 +104,7 @@ func isDuplicate(r history.Result) bool {
 
 // Each client tries to insert a row of its own for each value, and repeats that until it has a definite answer.
 func TestUniqueRaceUnderKills(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const clients = 64
 	tell(t, 3, 1<<20, func(s story) {
 		s.play("CREATE TABLE check.u (client int, n int, v int UNIQUE, PRIMARY KEY ((client, n)))")

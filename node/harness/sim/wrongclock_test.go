@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -161,6 +162,7 @@ func TestSingleNodeWithCorrectedClock(t *testing.T) {
 
 // The datacenter whose clocks have not changed goes on, even if it is the smaller one.
 func TestWrongClocksOfOneDatacenter(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, c := range []struct {
 		datacenters string
 		west        []int
