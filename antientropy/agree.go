@@ -38,9 +38,6 @@ func (r *Repairer) await(ctx context.Context, t *task) error {
 	return nil
 }
 
-// SetThrottle changes Options.Throttle, also for comparisons that are under way.
-func (r *Repairer) SetThrottle(bytesPerSecond int64) { r.pace.SetRate(bytesPerSecond) }
-
 // Pace has other reading in the background share the throttle of comparisons: it waits until so many bytes are due.
 func (r *Repairer) Pace(ctx context.Context, bytes int, took time.Duration) error {
 	return r.pace.Take(ctx, bytes, took)

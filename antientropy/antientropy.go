@@ -4,6 +4,7 @@
 package antientropy
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -44,16 +46,15 @@ type Options struct {
 	AuditEntries func(ctx context.Context, index row.StorageID, mend bool, report func(storage.Audited)) error
 	// Pending reports whether a memory table's rows are not back yet after a restart.
 	Pending func(row.StorageID) bool
-	// Requested reports whether this node has requests, for which comparing makes way; nil: never.
-	Requested func() bool
+	// Pacer has the throttle of all comparisons together, and the requests that they make way for; nil: neither.
+	Pacer *background.Pacer
 	// Live is stream.Pace's.
 	Live func(row.StorageID) float64
 	// Hinted reports whether hints were sent to this node a moment ago: its ranges are not compared out of turn until they have come. nil: never.
 	Hinted func() bool
 	Now    func() time.Time // dates agreements, and TTLs
 
-	Target   time.Duration // within which all ranges are compared; default 24 h
-	Throttle int64         // bytes a second read here, for all comparisons together; 0: no bound
+	Target time.Duration // within which all ranges are compared; default 24 h
 	// Settle is how long a write on its way is given before replicas count as different; default 500 ms.
 	Settle time.Duration
 	// Grace is how long after a node came up, or hints for it were lost, its ranges are compared: hints come first. Default 10 s, at most a twentieth
@@ -119,7 +120,7 @@ type stats struct {
 // New makes a repairer; Run starts it. It reads its records at once.
 func New(o Options) (*Repairer, error) {
 	o.setDefaults()
-	r := &Repairer{Options: o, pace: stream.NewPace(o.Throttle, o.Requested), wake: make(chan struct{}, 1)}
+	r := &Repairer{Options: o, pace: stream.NewPace(cmp.Or(o.Pacer, &background.Pacer{})), wake: make(chan struct{}, 1)}
 	r.pace.Live = o.Live
 	r.mu.tasks, r.mu.agenda, r.mu.dirty, r.mu.suspects = map[taskKey]*task{}, newAgenda(), map[taskKey]bool{}, map[vnodes.HostID]time.Time{}
 	r.jobs.byID = map[[16]byte]*job{}

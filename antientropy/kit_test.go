@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -152,7 +153,7 @@ func (m *testNode) start() {
 		Peer:      func(n *vnodes.Node) rpc.Peer { return rpc.Peer{ID: n.ID, Addr: n.Address + ":7000"} },
 		Await:     func(_ context.Context, _ rpc.Peer, _ uint64, done func(error)) { done(context.DeadlineExceeded) },
 		Transport: m.net, Store: m, Version: m.versionIn(engine), Life: m.lives, AuditEntries: engine.Audit, System: engine, Apply: m.apply, Pending: func(row.StorageID) bool { return m.pending.Load() },
-		Hinted: m.hinted.Load, Now: time.Now, Target: target, Throttle: 1 << 30,
+		Hinted: m.hinted.Load, Now: time.Now, Target: target, Pacer: throttled(1 << 30),
 	})
 	if err != nil {
 		c.t.Fatal(err)
@@ -271,4 +272,10 @@ func (m *testNode) ages() (oldest time.Duration, never, ranges int) {
 		oldest = max(oldest, time.Since(r.Agreed))
 	}
 	return oldest, never, ranges
+}
+
+func throttled(bytesPerSecond int64) *background.Pacer {
+	var p background.Pacer
+	p.Repair.Set(bytesPerSecond)
+	return &p
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -30,28 +31,24 @@ const rereadTargets = 7
 func (r *Repairer) Run(ctx context.Context) {
 	r.Suspect(r.Self)
 	defer r.store()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	stored := time.Now()
-	for ctx.Err() == nil {
+	step := func(ctx context.Context, run *background.Run) error {
 		if time.Since(stored) >= storeEvery {
 			r.store()
 			stored = time.Now()
 		}
 		t, wait := r.next()
-		if t != nil {
-			if !r.postponed(ctx, t) {
-				_, _ = r.drive(ctx, t, nil, r.trusted(t)) // its record says what came of it
-			}
-			continue
+		run.After(wait)
+		if t == nil || r.postponed(ctx, t) {
+			run.Skip()
+			return nil
 		}
-		timer.Reset(wait)
-		select {
-		case <-ctx.Done():
-		case <-timer.C:
-		case <-r.wake:
+		if _, err := r.drive(ctx, t, nil, r.trusted(t)); err != nil && !over(err) {
+			return fmt.Errorf("%s: %w", t.name(), err)
 		}
+		return nil
 	}
+	background.Loop(ctx, background.Job{Name: "repair", AtStart: true, Wake: r.wake, Step: step})
 }
 
 // trusted gives the stamps by which a task need not be read; nil: it has to be.

@@ -42,7 +42,7 @@ func BenchmarkAdd(b *testing.B) {
 func BenchmarkReplay(b *testing.B) {
 	const n = 10_000
 	o := testOptions(disk.Real(), newPeers())
-	o.Dir, o.BytesPerSecond = b.TempDir(), 1<<40
+	o.Dir, o.Pacer = b.TempDir(), throttled(1<<40)
 	var left atomic.Int64
 	drained := make(chan struct{}, 1)
 	o.Deliver = func(_ vnodes.HostID, mutations [][]byte, done func(int, error)) {

@@ -1,6 +1,11 @@
 package hints
 
-import "time"
+import (
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/throttle"
+)
 
 // What a governor goes by.
 const (
@@ -24,20 +29,6 @@ const (
 	maxShedPause   = 5 * time.Second
 )
 
-// load is how many requests of clients were answered since the start, and how long all took together.
-type load struct {
-	requests int64
-	took     time.Duration
-}
-
-// since gives how many requests came after an earlier look, and how long one took.
-func (l load) since(before load) (n int64, each time.Duration) {
-	if n = l.requests - before.requests; n <= 0 {
-		return 0, 0
-	}
-	return n, (l.took - before.took) / time.Duration(n)
-}
-
 // governor decides how fast one peer's hints go out, so that requests of clients don't feel it. It is pure: time and load are given to it.
 //
 //	limit    never exceeded
@@ -49,22 +40,25 @@ type governor struct {
 	rate  float64 // bytes a second, at most limit
 	chunk int64   // Options.BatchBytes
 
-	empty  time.Time // when the bucket is
-	window time.Time // its end
-	before load      // at its begin
-	sample load      // at the begin of the requests that may show what is usual
+	bucket throttle.Bucket
+	window time.Time       // its end
+	before background.Load // at its begin
+	sample background.Load // at the begin of the requests that may show what is usual
 
 	shedPause time.Duration
 	shedUntil time.Time
 }
 
-func newGovernor(limit, chunk int64, now time.Time, l load) *governor {
+func newGovernor(limit, chunk int64, now time.Time, l background.Load) *governor {
 	return &governor{limit: float64(limit), rate: min(firstRate, float64(limit)), chunk: chunk, window: now.Add(windowEvery), before: l, sample: l}
 }
 
-// setLimit slows down at once; the rate grows to a higher limit as it does to any.
+// setLimit applies a changed limit at once. Nothing is owed to the old one, and a low rate rises to where a replay begins.
 func (g *governor) setLimit(limit int64) {
-	g.limit, g.rate = float64(limit), min(g.rate, float64(limit))
+	if float64(limit) != g.limit {
+		g.limit, g.rate = float64(limit), min(max(g.rate, firstRate), float64(limit))
+		g.bucket.Forgive()
+	}
 }
 
 // due reports whether a window has ended.
@@ -73,8 +67,8 @@ func (g *governor) due(now time.Time) bool { return !now.Before(g.window) }
 // observe sets the rate by what happened in a window that has ended. usualNs is how long a request takes without hints, 0 if nobody knows: then it is this window's
 // figure. What is known after the window is given back: beside hints a request takes no less than without, so what is usual is at most that. (The peer may have
 // come back right after a rush of requests, beside which nothing could ever seem slow.)
-func (g *governor) observe(now time.Time, l load, usualNs int64) (usual int64) {
-	n, each := l.since(g.before)
+func (g *governor) observe(now time.Time, l background.Load, usualNs int64) (usual int64) {
+	n, each := l.Since(g.before)
 	g.before, g.window = l, now.Add(windowEvery)
 	if n < minForeground {
 		g.rate = min(2*g.rate, g.limit)
@@ -83,7 +77,7 @@ func (g *governor) observe(now time.Time, l load, usualNs int64) (usual int64) {
 	if usualNs == 0 {
 		usualNs = int64(each)
 	}
-	if m, mean := l.since(g.sample); m >= minSample {
+	if m, mean := l.Since(g.sample); m >= minSample {
 		g.sample = l
 		usualNs -= max(0, usualNs-int64(mean)) / usualWeight
 	}
@@ -117,35 +111,27 @@ func (g *governor) batch() int64 { return min(g.chunk, int64(g.rate*paceBurst.Se
 
 // delay is how long to wait before the next message.
 func (g *governor) delay(now time.Time) time.Duration {
-	return max(g.empty.Sub(now), g.shedUntil.Sub(now), 0)
+	return max(g.bucket.Debt(now), g.shedUntil.Sub(now), 0)
 }
 
 // sent takes bytes from the bucket, which may go below zero: the next message waits for it.
 func (g *governor) sent(now time.Time, n int64) {
-	if earliest := now.Add(-paceBurst); g.empty.Before(earliest) {
-		g.empty = earliest
-	}
-	g.empty = g.empty.Add(time.Duration(float64(n) / g.rate * float64(time.Second)))
+	g.bucket.Book(now, throttle.Cost(int(n), g.rate), paceBurst)
 }
 
 // look gives the load now.
-func (s *Store) look() (l load) {
-	if s.o.Foreground != nil {
-		l.requests, l.took = s.o.Foreground()
-	}
-	return l
-}
+func (s *Store) look() background.Load { return s.o.Pacer.Load(background.Coordinated) }
 
 // usualWeight: a new sample of what is usual counts a quarter.
 const usualWeight = 4
 
 // learnUsual notes how long requests take while nothing is replayed.
-func (s *Store) learnUsual(before load) load {
+func (s *Store) learnUsual(before background.Load) background.Load {
 	now := s.look()
 	s.mu.Lock()
 	replaying := s.mu.active > 0
 	s.mu.Unlock()
-	if n, each := now.since(before); n >= minForeground && !replaying {
+	if n, each := now.Since(before); n >= minForeground && !replaying {
 		old := s.usual.Load()
 		if old == 0 {
 			old = int64(each)

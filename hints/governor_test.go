@@ -10,20 +10,21 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // A transcript of one governor: what each window's requests do to the rate.
 func TestGovernorMakesWay(t *testing.T) {
 	const limit, MiB = 32 << 20, 1 << 20
-	now, l := time.Unix(1000, 0), load{}
+	now, l := time.Unix(1000, 0), background.Load{}
 	g := newGovernor(limit, 32<<10, now, l)
 	window := func(requests int64, each time.Duration) string {
 		now = now.Add(windowEvery)
 		if !g.due(now) {
 			t.Fatal("a window does not end")
 		}
-		l.requests, l.took = l.requests+requests, l.took+time.Duration(requests)*each
+		l.Requests, l.Took = l.Requests+requests, l.Took+time.Duration(requests)*each
 		g.observe(now, l, int64(2*time.Millisecond))
 		return fmt.Sprintf("%.2f", g.rate/MiB)
 	}
@@ -57,11 +58,11 @@ func TestGovernorMakesWay(t *testing.T) {
 
 // After a rush of requests, beside which nothing would seem slow, what is usual comes down to what requests take beside hints; a few that are fast by chance say nothing.
 func TestGovernorForgetsARush(t *testing.T) {
-	now, l, usual := time.Unix(1000, 0), load{}, int64(20*time.Millisecond)
+	now, l, usual := time.Unix(1000, 0), background.Load{}, int64(20*time.Millisecond)
 	g := newGovernor(32<<20, 32<<10, now, l)
 	window := func(requests int64, each time.Duration) {
 		now = now.Add(windowEvery)
-		l.requests, l.took = l.requests+requests, l.took+time.Duration(requests)*each
+		l.Requests, l.Took = l.Requests+requests, l.Took+time.Duration(requests)*each
 		usual = g.observe(now, l, usual)
 	}
 	window(100, time.Millisecond)
@@ -86,7 +87,7 @@ func TestGovernorForgetsARush(t *testing.T) {
 // Batches that are under way together shed once; each shedding after a pause doubles it.
 func TestGovernorPausesWhenThePeerSheds(t *testing.T) {
 	now := time.Unix(1000, 0)
-	g := newGovernor(32<<20, 32<<10, now, load{})
+	g := newGovernor(32<<20, 32<<10, now, background.Load{})
 	for _, pause := range []time.Duration{100, 200, 400, 800, 1600, 3200, 5000, 5000} {
 		for range 3 {
 			g.shed(now)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -58,14 +59,13 @@ type Options struct {
 	Deliver func(to vnodes.HostID, mutations [][]byte, done func(i int, err error))
 	// Alive reports whether the peer may be sent to.
 	Alive func(vnodes.HostID) bool
-	// Foreground tells how many requests of clients this node has answered since its start, and how long all took together: hints make way for
-	// them (governor.go). nil: there are none.
-	Foreground func() (requests int64, took time.Duration)
-	// BytesPerSecond throttles replay a peer; 0: 32 MiB/s. BatchBytes bounds what goes in one Deliver, but for a single hint; 0: 32 KiB. InFlight
-	// bounds the Delivers a peer that have not ended; 0: 4.
-	BytesPerSecond int64
-	BatchBytes     int64
-	InFlight       int
+	// Pacer has the throttle for each peer (0: 32 MiB/s), and the requests that hints make way for (governor.go).
+	// nil: an idle node.
+	Pacer *background.Pacer
+	// BatchBytes bounds what goes in one Deliver, but for a single hint; 0: 32 KiB.
+	// InFlight bounds the Delivers a peer that have not ended; 0: 4.
+	BatchBytes int64
+	InFlight   int
 	// Lost is told that hints for a peer were not kept or were given up (overflow, expiry, damage, a full disk, a refusal for good): what the
 	// peer missed is left to anti-entropy, which should look at it first. Run calls it, from its one goroutine and holding no lock, at most once
 	// a peer and ReplayInterval. nil: nobody is told.
@@ -99,8 +99,8 @@ func (o *Options) setDefaults() {
 	if o.Segment <= 0 {
 		o.Segment = 16 << 20
 	}
-	if o.BytesPerSecond <= 0 {
-		o.BytesPerSecond = 32 << 20
+	if o.Pacer == nil {
+		o.Pacer = &background.Pacer{}
 	}
 	if o.BatchBytes <= 0 {
 		o.BatchBytes = 32 << 10
@@ -152,16 +152,15 @@ type Store struct {
 
 // Limits are those of Options that can change while the store is open.
 type Limits struct {
-	MaxBytes       int64
-	MaxAge         time.Duration
-	BytesPerSecond int64
+	MaxBytes int64
+	MaxAge   time.Duration
 }
 
 // SetLimits holds for hints that are kept already, and replays that are under way, too; but none is dropped for a smaller MaxBytes. Zeros are the defaults.
 func (s *Store) SetLimits(l Limits) {
-	o := Options{MaxBytes: l.MaxBytes, MaxAge: l.MaxAge, BytesPerSecond: l.BytesPerSecond}
+	o := Options{MaxBytes: l.MaxBytes, MaxAge: l.MaxAge}
 	o.setDefaults()
-	s.limits.Store(&Limits{o.MaxBytes, o.MaxAge, o.BytesPerSecond})
+	s.limits.Store(&Limits{o.MaxBytes, o.MaxAge})
 }
 
 // Add stores a hint for a peer and calls done when it is synced (group commit). It does not block and keeps a copy. done gets the
@@ -356,37 +355,53 @@ func (s *Store) Close() error {
 
 // Run replays until ctx ends: whenever a peer with hints is alive. Call it once.
 func (s *Store) Run(ctx context.Context) {
-	tick := time.NewTicker(ReplayInterval)
-	defer tick.Stop()
-	var senders sync.WaitGroup
-	defer senders.Wait()
 	quiet := s.look()
 	s.tellLost() // of what Open found
-	for {
-		for _, p := range s.ready() {
-			if s.o.Alive(p.id) && s.begin(p) {
-				senders.Go(func() {
-					s.replay(ctx, p)
-					s.ended()
-				})
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
+	step := func(ctx context.Context, run *background.Run) error {
+		run.Skip() // each replay is a run
+		if run.Ticked {
 			quiet = s.learnUsual(quiet)
 			s.expire()
 			s.tellLost()
-		case <-s.due:
 		}
+		for _, p := range s.ready() {
+			if s.o.Alive(p.id) && s.begin(p) {
+				run.Go(func() error {
+					s.replay(ctx, p)
+					return s.ended(p)
+				})
+			}
+		}
+		s.reportProgress(ctx)
+		return nil
 	}
+	background.Loop(ctx, background.Job{Name: "hint_delivery", AtStart: true, Tick: ReplayInterval, Wake: s.due, Step: step})
 }
 
-// ended makes room for the next peer in line.
-func (s *Store) ended() {
+// reportProgress sums up the replays that are under way.
+func (s *Store) reportProgress(ctx context.Context) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.active == 0 {
+		return
+	}
+	var done, left int64
+	for _, p := range s.mu.peers {
+		if p.replaying {
+			done, left = done+p.took, left+p.pending
+		}
+	}
+	background.Progress(ctx, done, done+left, "hints")
+}
+
+// ended makes room for the next peer in line, and returns the replay's last failure.
+func (s *Store) ended(p *peer) (err error) {
 	s.mu.Lock()
 	s.mu.active--
+	if p.failure != nil {
+		err, p.failure = fmt.Errorf("hints for %s: %w", p.id, p.failure), nil
+	}
 	s.mu.Unlock()
 	signal(s.due)
+	return err
 }

@@ -22,7 +22,7 @@ const maxCorrupt = 8
 func Open(o Options) (*Store, error) {
 	o.setDefaults()
 	s := &Store{o: o, work: make(chan struct{}, 1), due: make(chan struct{}, 1), writerDone: make(chan struct{})}
-	s.SetLimits(Limits{o.MaxBytes, o.MaxAge, o.BytesPerSecond})
+	s.SetLimits(Limits{o.MaxBytes, o.MaxAge})
 	s.mu.peers, s.mu.lost = map[vnodes.HostID]*peer{}, map[vnodes.HostID]int64{}
 	if err := s.makeDir(); err != nil {
 		return nil, fmt.Errorf("hints: make %s: %w", o.Dir, err)

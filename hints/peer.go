@@ -93,8 +93,9 @@ type peer struct {
 	inBytes  int64    // of them
 
 	replaying  bool
-	unreadable bool // this replay could not read its segment
-	shed       bool // the peer shed since the last look
+	unreadable bool  // this replay could not read its segment
+	failure    error // why a hint of this replay was not delivered
+	shed       bool  // the peer shed since the last look
 	begun      time.Time
 	took       int64 // hints the peer took in this replay
 	refused    int   // hints that failed in this replay

@@ -108,7 +108,7 @@ func (p *powerLoss) round(t *testing.T) {
 	p.mu.Lock()
 	p.left = 1 + p.rng.IntN(powerGap)
 	o := Options{FS: disk.Watch(p.mem, p.at), Dir: "hints", Deliver: p.deliver, Alive: func(vnodes.HostID) bool { return true },
-		Segment: []int64{60, 200, 1000}[p.rng.IntN(3)], BatchBytes: 100, BytesPerSecond: 1000}
+		Segment: []int64{60, 200, 1000}[p.rng.IntN(3)], BatchBytes: 100, Pacer: throttled(1000)}
 	p.mu.Unlock()
 	for life := range 2 {
 		s := open(t, o)

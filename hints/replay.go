@@ -10,6 +10,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/throttle"
 )
 
 // ready lists the peers that could be sent to, if they are alive: who has waited longest first.
@@ -89,7 +91,8 @@ const (
 func (s *Store) replay(ctx context.Context, p *peer) {
 	r := reader{store: s, peer: p}
 	defer r.close()
-	g := newGovernor(s.limits.Load().BytesPerSecond, s.o.BatchBytes, time.Now(), s.look())
+	limit, _ := s.throttle()
+	g := newGovernor(limit, s.o.BatchBytes, time.Now(), s.look())
 	for ctx.Err() == nil {
 		next := s.next(p, s.o.Alive(p.id))
 		if next.shed {
@@ -105,14 +108,15 @@ func (s *Store) replay(ctx context.Context, p *peer) {
 			}
 		case stepSend:
 			now := time.Now()
-			g.setLimit(s.limits.Load().BytesPerSecond)
+			limit, changed := s.throttle()
+			g.setLimit(limit)
 			if g.due(now) {
 				usual := s.usual.Load()
 				s.usual.CompareAndSwap(usual, g.observe(now, s.look(), usual))
 			}
 			if delay := g.delay(now); delay > 0 {
-				pause(ctx, delay)
-				continue // the peer may have died, or be forgotten
+				throttle.Wait(ctx, delay, changed) // a kick does not end it
+				continue                           // the peer may have died, or be forgotten
 			}
 			if b := s.gather(p, &r, &next, g.batch()); b != nil {
 				g.sent(now, b.bytes)
@@ -125,14 +129,10 @@ func (s *Store) replay(ctx context.Context, p *peer) {
 	s.mu.Unlock()
 }
 
-// pause waits; a kick does not end it.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+// throttle returns the bytes a second that a peer may get, and a channel that is closed when that changes.
+func (s *Store) throttle() (int64, <-chan struct{}) {
+	limit, changed := s.o.Pacer.Hints.Rate()
+	return cmp.Or(limit, 32<<20), changed
 }
 
 // next decides what a replay does next.
@@ -299,7 +299,7 @@ func (s *Store) answered(p *peer, b *batch, i int, err error) {
 		p.waiting++
 		s.stats.shed.Add(1)
 	default:
-		e.state = failed
+		e.state, p.failure = failed, err
 		p.refused++
 		s.stats.failures.Add(1)
 		s.o.Logger.Debug("hint not delivered", "host_id", p.id, "error", err)
@@ -328,7 +328,7 @@ func (s *Store) unreadable(p *peer, at place, reason error) {
 	}
 	s.o.Logger.Error("hints: cannot read a segment; its replay will be retried", "file", name, "error", reason)
 	s.mu.Lock()
-	p.unreadable = true
+	p.unreadable, p.failure = true, reason
 	s.mu.Unlock()
 }
 

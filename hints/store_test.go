@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -276,7 +277,7 @@ func TestReplayIsThrottled(t *testing.T) {
 		p := newPeers()
 		o := testOptions(disk.Crashable(), p)
 		const size, perSecond = 1000, 10_000
-		o.BytesPerSecond = perSecond
+		o.Pacer = throttled(perSecond)
 		s := open(t, o)
 		for i := range 100 {
 			add(t, s, host(1), fmt.Sprintf("%0*d", size-recordBytes, i))
@@ -296,16 +297,32 @@ func TestThrottleChangesDuringAReplay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPeers()
 		o := testOptions(disk.Crashable(), p)
-		o.BytesPerSecond = 10_000
+		o.Pacer = throttled(10_000)
 		s := open(t, o)
 		for i := range 100 {
 			add(t, s, host(1), fmt.Sprintf("%0*d", 1000-recordBytes, i))
 		}
-		time.AfterFunc(time.Second, func() { s.SetLimits(Limits{BytesPerSecond: 1000}) })
+		time.AfterFunc(time.Second, func() { o.Pacer.Hints.Set(1000) })
 		run(s, 6*time.Second)
 		if got := len(p.delivered(host(1))); got < 13 || got > 18 {
 			t.Errorf("%d hints delivered, want 10 in the first second and 5 after", got)
 		}
+		closeStore(t, s)
+	})
+}
+
+func TestRaisedThrottleEndsAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPeers()
+		o := testOptions(disk.Crashable(), p)
+		o.Pacer = throttled(1)
+		s := open(t, o)
+		for i := range 100 {
+			add(t, s, host(1), fmt.Sprintf("%01000d", i))
+		}
+		time.AfterFunc(5*time.Second, func() { o.Pacer.Hints.Set(1 << 20) })
+		run(s, 5200*time.Millisecond)
+		want(t, "hints delivered", len(p.delivered(host(1))), 100)
 		closeStore(t, s)
 	})
 }
@@ -575,4 +592,10 @@ func reportRow(t *testing.T, row int, format string, args ...any) {
 		verdict = "FAILED"
 	}
 	t.Logf("row %d: hints/%s: %s: %s", row, t.Name(), fmt.Sprintf(format, args...), verdict)
+}
+
+func throttled(bytesPerSecond int64) *background.Pacer {
+	var p background.Pacer
+	p.Hints.Set(bytesPerSecond)
+	return &p
 }

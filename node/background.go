@@ -2,34 +2,59 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"time"
 
-	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/monitor/telemetry"
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
+
+// newRunner returns the runner of a node's background work, whose pacer sees the requests of clients.
+func newRunner(m *metrics.Registry, c *config.Config) *background.Runner {
+	r := background.NewRunner(m)
+	setThrottles(r.Pacer, c)
+	r.Pacer.Connect(background.AllRequests, func() background.Load { return background.Load{Requests: answered(m.Requests())} })
+	r.Pacer.Connect(background.ShortRequests, func() (l background.Load) {
+		for _, latency := range requestLatency(m) {
+			l.Requests += latency.Count()
+		}
+		return l
+	})
+	return r
+}
+
+func setThrottles(p *background.Pacer, c *config.Config) {
+	p.Repair.Set(c.AntiEntropyThrottle)
+	p.Streaming.Set(c.StreamThroughput)
+	p.Hints.Set(c.HintedHandoffRate)
+	p.BatchLog.Set(c.BatchlogReplayRate)
+}
+
+// Jobs is for system_views.jobs.
+func (c *cluster) Jobs() []background.Status { return c.jobs.Jobs() }
 
 // forgetRounds periodically finds partitions without a lightweight transaction for paxos_purge_grace_period, and makes
 // their replicas delete the Paxos state.
 func (n *Node) forgetRounds(ctx context.Context) {
 	every := min(time.Hour, time.Duration(n.Config.PaxosPurgeGracePeriod)/4)
 	every += every * time.Duration(n.cluster.self[len(n.cluster.self)-1]) / 256 // not all nodes at once
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		for _, t := range n.cluster.View().Catalog.Stored() {
+	step := func(ctx context.Context, _ *background.Run) (failed error) {
+		tables := n.cluster.View().Catalog.Stored()
+		for i, t := range tables {
+			background.Progress(ctx, int64(i), int64(len(tables)), "tables")
 			if err := n.forgetRoundsOf(ctx, t); err != nil && ctx.Err() == nil {
 				n.logger.Warn("cannot read the Paxos state of lightweight transactions",
 					"keyspace", t.Keyspace, "table", t.Name, "why", err)
+				failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err)
 			}
 		}
+		return failed
 	}
+	background.Loop(ctx, background.Job{Name: "paxos_purge", Tick: every, Step: step})
 }
 
 func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
@@ -57,24 +82,28 @@ func (n *Node) keepBackups(ctx context.Context) {
 		n.logger.Error("backup_destination is set, but the program that embeds this node does not support scheduled backups")
 		return
 	}
-	for looked := time.Now(); clock.Sleep(ctx, time.Second) == nil; { // the times may change, and so may the clock
+	looked := time.Now()
+	step := func(ctx context.Context, run *background.Run) error {
 		now := time.Now()
 		due, _ := n.cluster.Config().NextBackup(looked) // they were validated
 		if looked = now; now.Before(due) {
-			continue
+			run.Skip()
+			return nil
 		}
-		if summary, err := n.Backup(ctx, n.cluster.Config()); err != nil {
+		summary, err := n.Backup(ctx, n.cluster.Config())
+		if looked = time.Now(); err != nil {
 			failing.Set(1)
 			n.logger.Error("scheduled backup failed", "why", err)
-		} else {
-			failing.Set(0)
-			if err := n.backups.scheduled.set(time.Now()); err != nil {
-				n.logger.Warn("cannot store the time of the scheduled backup; its age will be wrong after a restart", "why", err)
-			}
-			n.logger.Info("scheduled backup completed", "what", summary)
+			return err
 		}
-		looked = time.Now()
+		failing.Set(0)
+		if err := n.backups.scheduled.set(time.Now()); err != nil {
+			n.logger.Warn("cannot store the time of the scheduled backup; its age will be wrong after a restart", "why", err)
+		}
+		n.logger.Info("scheduled backup completed", "what", summary)
+		return nil
 	}
+	background.Loop(ctx, background.Job{Name: "backup", Pause: time.Second, Step: step}) // the times may change, and so may the clock
 }
 
 // exportTraces sends traced requests to a collector, if one is set. REQUIRES: the client ports are not open yet.
@@ -87,5 +116,5 @@ func (n *Node) exportTraces(life context.Context) {
 	e := telemetry.New(telemetry.Options{Endpoint: c.OTLPEndpoint, Headers: c.OTLPHeaders, Cluster: c.ClusterName, Release: n.Release, Logger: n.logger, Metrics: n.metrics,
 		Client: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment}, CheckRedirect: stay}})
 	n.cluster.traces.Export = e.Add
-	n.goBackground(func() { e.Run(life) })
+	n.jobs.Go(func() { e.Run(life) })
 }

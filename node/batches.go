@@ -17,10 +17,10 @@ const (
 func (n *Node) openBatchLog() (err error) {
 	n.batches, err = batchlog.Open(batchlog.Options{
 		Store: n.engine, Clock: n.clock,
-		Deliver:        func(entry []byte, done func(error)) { n.coordinator.Redeliver(entry, done) }, // Run tells, when there is one
-		After:          min(batchAfter*time.Duration(n.Config.WriteRequestTimeout), maxBatchAfter),
-		BytesPerSecond: int64(n.Config.BatchlogReplayRate),
-		Logger:         n.logger, Metrics: n.metrics,
+		Deliver: func(entry []byte, done func(error)) { n.coordinator.Redeliver(entry, done) }, // Run tells, when there is one
+		After:   min(batchAfter*time.Duration(n.Config.WriteRequestTimeout), maxBatchAfter),
+		Pacer:   n.jobs.Pacer,
+		Logger:  n.logger, Metrics: n.metrics,
 	})
 	return err
 }

@@ -22,7 +22,7 @@ func (n *Node) close(ctx context.Context) error {
 	n.ready.Store(false)
 	var errs []error
 	errs = append(errs, n.doors.shutdown(ctx))
-	n.stop()
+	n.jobs.Stop()
 	if n.gossip != nil {
 		errs = append(errs, n.gossip.Leave())
 	}
@@ -32,7 +32,7 @@ func (n *Node) close(ctx context.Context) error {
 	if n.transport != nil {
 		errs = append(errs, n.transport.Close())
 	}
-	n.background.Wait()
+	n.jobs.Wait()
 	if n.topology != nil {
 		n.topology.Close()
 	}

@@ -29,6 +29,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -43,6 +44,7 @@ type cluster struct {
 	name          string
 	release       string
 	book          *address.Book
+	jobs          *background.Runner
 	view          atomic.Pointer[view.View]
 	members       atomic.Pointer[Membership] // nil until gossip runs
 	log           *metalog.Log
@@ -316,7 +318,7 @@ func (c *cluster) Topology() systables.Topology {
 }
 
 // foreground is what hints make way for.
-func (c *cluster) foreground() (requests int64, took time.Duration) {
+func (c *cluster) foreground() background.Load {
 	s := c.coordinator.Stats()
-	return s.Answered.Load(), time.Duration(s.AnsweredUs.Load()) * time.Microsecond
+	return background.Load{Requests: s.Answered.Load(), Took: time.Duration(s.AnsweredUs.Load()) * time.Microsecond}
 }

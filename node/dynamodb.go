@@ -27,7 +27,7 @@ func serveDynamoDB(life context.Context, n *Node) error {
 	}
 	server := service.NewServer()
 	n.doors.dynamodb = server
-	n.goBackground(func() {
+	n.jobs.Go(func() {
 		n.ended("DynamoDB", http.ErrServerClosed, server.Serve(n.security.ClientListener(n.files.GuardClients(l), security.PlainHTTP)))
 	})
 	return nil

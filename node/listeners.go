@@ -110,10 +110,10 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory()})
 	n.cluster.door.Store(n.doors.native)
 	n.doors.http = n.newWeb(engine, askWeb, spool)
-	n.goBackground(func() {
+	n.jobs.Go(func() {
 		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.security.ClientListener(n.files.GuardClients(cql), security.PlainCQL)))
 	})
-	n.goBackground(func() {
+	n.jobs.Go(func() {
 		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardClients(web), security.PlainHTTP)))
 	})
 	return errors.Join(n.serveTLSPort(), n.servePostgres(ask), serveS3(n), serveDynamoDB(life, n))
@@ -128,7 +128,7 @@ func (n *Node) serveTLSPort() error {
 	if err != nil {
 		return busy("native_transport_port_ssl", err)
 	}
-	n.goBackground(func() {
+	n.jobs.Go(func() {
 		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.security.TLSOnlyListener(n.files.GuardClients(l), security.PlainCQL)))
 	})
 	return nil

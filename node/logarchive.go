@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 // keepLogArchive calls Options.ArchiveLogs every backup_log_interval, while any table has a change log, or a snapshot
@@ -16,18 +16,20 @@ func keepLogArchive(ctx context.Context, n *Node) {
 	if n.Config.BackupPlace == "" || n.ArchiveLogs == nil || n.clock.AwaitCheck(ctx) != nil {
 		return
 	}
-	for last := time.Now(); clock.Sleep(ctx, time.Second) == nil; { // the interval may change
+	last := time.Now()
+	step := func(ctx context.Context, run *background.Run) error {
 		interval := time.Duration(n.cluster.Config().BackupLogInterval)
-		if interval <= 0 {
-			failing.Set(0)
-			continue
+		if interval > 0 && time.Since(last) < interval {
+			run.Skip()
+			return nil
 		}
-		if time.Since(last) < interval {
-			continue
+		if interval > 0 {
+			last = time.Now()
 		}
-		if last = time.Now(); len(n.cluster.View().Logged()) == 0 && !n.snapshots.Shelf.HasLogs() {
+		if interval <= 0 || len(n.cluster.View().Logged()) == 0 && !n.snapshots.Shelf.HasLogs() {
 			failing.Set(0)
-			continue
+			run.Skip()
+			return nil
 		}
 		summary, err := n.ArchiveLogs(ctx, n.cluster.Config())
 		if err == nil {
@@ -38,5 +40,7 @@ func keepLogArchive(ctx context.Context, n *Node) {
 			failing.Set(1)
 			n.logger.Error("scheduled archiving of the change logs failed", "why", err)
 		}
+		return err
 	}
+	background.Loop(ctx, background.Job{Name: "change_log_archive", Pause: time.Second, Step: step}) // the interval may change
 }

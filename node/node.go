@@ -44,6 +44,7 @@ import (
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -125,8 +126,7 @@ type Node struct {
 	activity    activity.Board
 	started     time.Time
 	ready       atomic.Bool
-	stop        context.CancelFunc
-	background  sync.WaitGroup
+	jobs        *background.Runner
 	fatalOnce   sync.Once
 	closeOnce   sync.Once
 	closeErr    error
@@ -148,8 +148,8 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	o = o.withDefaults()
 	n := &Node{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), skew: peers.NewClockWatcher(o.Logger)}
 	n.files = resources.ShareFiles(n.logger, n.metrics)
-	life, stop := context.WithCancel(context.Background())
-	n.stop, n.started = stop, time.Now()
+	n.jobs, n.started = newRunner(n.metrics, n.Config), time.Now()
+	life := n.jobs.Context()
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.Close(context.Background()))
@@ -182,7 +182,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err := n.witness.Check(); err != nil {
 		return nil, err
 	}
-	n.goBackground(func() { n.witness.Run(life, n.stopOutdated) })
+	n.jobs.Go(func() { n.witness.Run(life, n.stopOutdated) })
 	if err := n.startGossip(ctx); err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 		func(ctx context.Context) { keepLogArchive(ctx, n) },
 	} {
-		n.goBackground(func() { run(life) })
+		n.jobs.Go(func() { run(life) })
 	}
 	goWriters(life, n, n.batches.Run, n.forgetRounds)
 	if restarted {
@@ -201,15 +201,15 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if why := n.outdated.Load(); why != nil {
 		return nil, *why
 	}
-	n.goBackground(func() { n.purger.Load().Run(life) })
+	n.jobs.Go(func() { n.purger.Load().Run(life) })
 	n.exportTraces(life)
 	if err := n.serveClients(ctx, life); err != nil {
 		return nil, err
 	}
 	goWriters(life, n, n.retention.Load().Run, func(ctx context.Context) { collectObjects(ctx, n) }) // they run statements
-	n.goBackground(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.Alive, n.logger) })
+	n.jobs.Go(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.Alive, n.logger) })
 	if n.security.RequiresLogin() {
-		n.goBackground(func() { n.security.EnsureAdministrator(life) })
+		n.jobs.Go(func() { n.security.EnsureAdministrator(life) })
 	}
 	n.ready.Store(true)
 	return n, nil
@@ -229,19 +229,11 @@ func (n *Node) catchUp(ctx context.Context) {
 	}
 }
 
-func (n *Node) goBackground(f func()) {
-	n.background.Add(1)
-	go func() {
-		defer n.background.Done()
-		f()
-	}()
-}
-
 // goWriters starts background work that writes with timestamps, once the clock has been checked. If the node stops first,
 // each function is still called, with the context that has ended.
 func goWriters(life context.Context, n *Node, writers ...func(context.Context)) {
 	for _, run := range writers {
-		n.goBackground(func() {
+		n.jobs.Go(func() {
 			_ = n.clock.AwaitCheck(life) // run sees it too
 			run(life)
 		})

@@ -22,7 +22,7 @@ func newObjectStore(n *Node, engine *query.Engine) *objectstore.Store {
 	}
 	return objectstore.New(objectstore.Options{
 		Executor: engine.Executor(), Collects: collects, NewID: n.Host.NewID, Logger: n.logger,
-		Foreground: func() int64 { return answered(n.metrics.Requests()) }, Metrics: n.metrics, ChunkBytes: n.Host.ObjectChunkBytes,
+		Pacer: n.jobs.Pacer, Metrics: n.metrics, ChunkBytes: n.Host.ObjectChunkBytes,
 	})
 }
 
@@ -47,7 +47,7 @@ func serveS3(n *Node) error {
 		Names: n.webNames(), NewID: n.Host.NewID, Logger: n.logger, Metrics: n.metrics,
 	})
 	n.doors.s3 = server
-	n.goBackground(func() {
+	n.jobs.Go(func() {
 		n.ended("S3", http.ErrServerClosed, server.Serve(n.security.ClientListener(n.files.GuardClients(l), security.PlainHTTP)))
 	})
 	return nil

@@ -15,7 +15,7 @@ func (n *Node) openRepair(life uint64) (err error) {
 	c := n.cluster
 	n.repairer, err = antientropy.New(antientropy.Options{
 		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.topology.Incomplete,
-		Requested:    n.replica.Requested,
+		Pacer:        n.jobs.Pacer,
 		Hinted:       n.replica.Hinted,
 		Live:         n.livePart,
 		AuditEntries: n.engine.Audit,
@@ -29,7 +29,7 @@ func (n *Node) openRepair(life uint64) (err error) {
 			n.replica.Write(&message.WriteMessage{Fence: message.Fence{Needs: needs, Ring: ring}, Repair: true, Mutations: mutations}, done)
 		},
 		Now:    func() time.Time { return time.UnixMicro(n.clock.Steady()) }, // a wall clock that jumps must not make agreements old or new
-		Target: time.Duration(n.Config.AntiEntropyTarget), Grace: time.Duration(n.Config.AntiEntropyGrace), Throttle: int64(n.Config.AntiEntropyThrottle),
+		Target: time.Duration(n.Config.AntiEntropyTarget), Grace: time.Duration(n.Config.AntiEntropyGrace),
 		Logger: n.logger, Metrics: n.metrics,
 	})
 	if err != nil {

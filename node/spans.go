@@ -14,7 +14,7 @@ func openSpans(n *Node) {
 	n.balancer = spans.New(spans.Options{
 		Self: n.cluster.self, Cluster: n.cluster, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
 		Size: n.engine.Size, Ends: n.engine.Ends,
-		TakeLoad: n.coordinator.TakeLoad, CleanedUp: n.topology.CleanedUp, Go: n.goBackground,
+		TakeLoad: n.coordinator.TakeLoad, CleanedUp: n.topology.CleanedUp, Go: n.jobs.Go,
 		Settings: func() (uint64, time.Duration) {
 			c := n.cluster.Config()
 			return uint64(max(c.SpanSize, leastSpanSize)), time.Duration(c.SpanBalanceInterval)

@@ -52,6 +52,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 			return n.engine.OpenSeries(ctx, spec)
 		},
 		Latency: func() distributed.Latencies { return requestLatency(n.metrics) },
+		Jobs:    n.jobs,
 		Yield:   n.Host.Yield, Crowded: func() { resources.AllowQueryGarbage(total) },
 	}, err
 }

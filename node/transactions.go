@@ -45,7 +45,7 @@ func (c *cluster) finishTransactions(ctx context.Context, tables []*schema.Table
 
 // watchVotes recovers the transactions whose votes stay open on this node, also those from before its start.
 func watchVotes(ctx context.Context, n *Node) {
-	n.goBackground(func() { n.replica.WatchVotes(ctx, n.txn.Recover) })
+	n.jobs.Go(func() { n.replica.WatchVotes(ctx, n.txn.Recover) })
 	for _, t := range n.cluster.Catalog().Stored() {
 		if !t.Transactional() {
 			continue

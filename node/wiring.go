@@ -31,6 +31,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -54,7 +55,7 @@ func (n *Node) openStore() error {
 	engine, err := storage.Open(storage.Options{
 		FS: n.FS, Dir: filepath.Join(n.Config.Data, "store"), Sync: mode, SyncPeriod: time.Duration(n.Config.CommitlogSyncPeriod),
 		OpenTables: n.files.Tables, CacheBytes: int64(n.Config.CacheSize), RowBytes: int64(n.Config.RowCacheSize), Logger: n.logger, Fatal: n.fatal, Metrics: n.metrics, Room: n.roomAgain,
-		HeadBytes: n.Host.HeadBytes,
+		HeadBytes: n.Host.HeadBytes, Jobs: n.jobs,
 	})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", n.Config.Data, err)
@@ -80,7 +81,7 @@ func (n *Node) openTransport() error {
 	}
 	n.cluster = &cluster{
 		self: id, name: n.Config.ClusterName, release: cassandraRelease, clock: n.clock, store: n.engine,
-		book: book,
+		book: book, jobs: n.jobs,
 	}
 	n.transport = transport // for Close, if the directory is refused
 	n.witness, err = peers.OpenWitness(peers.WitnessOptions{
@@ -115,7 +116,7 @@ func (n *Node) openTopology() (err error) {
 	n.topology, err = topology.Open(topology.Options{
 		Self: c.self, Config: n.Config, Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport,
 		Peers: n.peers, Snapshots: n.snapshots, Logger: n.logger, Metrics: n.metrics, NewID: n.Host.NewID,
-		FileBytes: n.Host.FileBytes, Fatal: n.fatal,
+		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal,
 		Outdated: func() bool { return n.outdated.Load() != nil },
 	})
 	n.snapshots.Incomplete = n.topology.Incomplete
@@ -148,9 +149,9 @@ func (n *Node) openCluster() (err error) {
 		"Hints delivered to a partition's current replicas in place of their target.")}
 	n.hints, err = hints.Open(hints.Options{
 		FS: n.FS, Dir: n.FS.PathJoin(n.Config.Data, "hints"), MaxBytes: int64(n.Config.MaxHintsSizePerHost),
-		MaxAge: time.Duration(n.Config.MaxHintWindow), BytesPerSecond: int64(n.Config.HintedHandoffRate),
+		MaxAge: time.Duration(n.Config.MaxHintWindow), Pacer: n.jobs.Pacer,
 		Now:    func() time.Time { return time.UnixMicro(n.clock.Steady()) }, // a wall clock that jumps must not age hints
-		Logger: n.logger, Deliver: n.handoff.Deliver, Alive: n.handoff.CanDeliver, Foreground: c.foreground, Metrics: n.metrics, Fatal: n.fatal,
+		Logger: n.logger, Deliver: n.handoff.Deliver, Alive: n.handoff.CanDeliver, Metrics: n.metrics, Fatal: n.fatal,
 		Room: n.engine.Room,
 		Lost: n.lostHints, // Run tells, when there is a repairer
 	})
@@ -162,7 +163,7 @@ func (n *Node) openCluster() (err error) {
 	n.memory = requestPool(n.Config, storage.MemoryBytes())
 	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Unreadable, Lost: n.topology.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
-		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
+		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine, Pacer: n.jobs.Pacer,
 		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod)})
 	if n.Config.CommitlogSync == "periodic" {
 		n.replica.Sync = n.engine.Sync
@@ -198,6 +199,7 @@ func (n *Node) extendCoordinator() {
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
 	n.replica.Revoke = n.hot.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn
+	n.jobs.Pacer.Connect(background.Coordinated, n.cluster.foreground)
 }
 
 // serveTransport builds the parts that use the whole request path, and registers the remaining RPC handlers. Then the
@@ -213,7 +215,7 @@ func (n *Node) serveTransport() error {
 		Repairer: n.repairer, Purger: n.purger.Load(), Peers: n.peers, Topology: n.topology, Snapshots: n.snapshots,
 		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
 		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
-		Transactions: n.txn, Entries: n.index,
+		Transactions: n.txn, Entries: n.index, Jobs: n.jobs,
 		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly,
 		Executor: func() *exec.Executor { return n.Engine().Executor() },
 		Objects:  func() *objectstore.Store { return n.doors.objects },
@@ -246,10 +248,8 @@ func (n *Node) tune(c *config.Config) {
 	})
 	n.coordinator.SetHotThreshold(c.HotPartitionThreshold)
 	n.hot.SetCopyRate(c.HotPartitionCopyRate)
-	n.hints.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow), BytesPerSecond: c.HintedHandoffRate})
-	n.topology.SetThrottle(c.StreamThroughput)
-	n.batches.SetThrottle(c.BatchlogReplayRate)
-	n.repairer.SetThrottle(c.AntiEntropyThrottle)
+	n.hints.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow)})
+	setThrottles(n.jobs.Pacer, c)
 	n.activity.SetSlow(time.Duration(c.SlowQueryTimeout))
 	n.doors.engine.SetGuardrails(&c.Guardrails)
 	n.doors.engine.SetTraceProbability(float64(c.TraceProbability))

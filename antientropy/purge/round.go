@@ -3,9 +3,9 @@ package purge
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -15,24 +15,24 @@ const soonShare = 32
 
 // drive leads the rounds while this node is the first member. Nobody has to stand in for it: a round needs all.
 func (p *Purger) drive(ctx context.Context) {
-	for wait := p.Interval; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
-		}
+	wait := p.Interval
+	step := func(ctx context.Context, run *background.Run) (err error) {
 		wait = min(2*wait, p.Interval)
 		if st := p.Log.State(); st.Members[0].ID == p.Self {
 			p.reopenFuture(ctx, st)
 		}
 		if st := p.Log.State(); st.Members[0].ID == p.Self && !st.Moving() && !p.Off {
-			if raised, err := p.advance(ctx, st); err != nil {
+			var raised bool
+			if raised, err = p.advance(ctx, st); err != nil {
 				p.Logger.Debug("tombstone purging is delayed", "why", err)
 			} else if raised {
 				wait = p.Interval / soonShare
 			}
 		}
+		run.After(wait)
+		return err
 	}
+	background.Loop(ctx, background.Job{Name: "tombstone_purge_rounds", Pause: wait, Step: step})
 }
 
 // reopenFuture reopens the tables whose horizons lie in the future, where a clock that was ahead has left them: reads would hide rows before their TTL ends.

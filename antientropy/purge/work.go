@@ -3,13 +3,13 @@ package purge
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -61,10 +61,9 @@ func (p *Purger) Wake() {
 
 // work does what each table asks of this node, until ctx ends.
 func (p *Purger) work(ctx context.Context) {
-	var running sync.WaitGroup
-	defer running.Wait()
 	free := make(chan struct{}, workers)
-	for ctx.Err() == nil {
+	step := func(ctx context.Context, run *background.Run) error {
+		run.Skip() // the work on each table is a run
 		st := p.Log.State()
 		p.watch(st)
 		_ = p.store() // tried again at the next look
@@ -74,22 +73,21 @@ func (p *Purger) work(ctx context.Context) {
 				continue
 			}
 			free <- struct{}{}
-			running.Go(func() {
+			run.Go(func() error {
 				err := job(ctx)
 				<-free
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				if t.busy, t.problem = false, ""; err != nil {
 					t.problem = err.Error()
+					return fmt.Errorf("%s.%s: %w", s.Keyspace, s.Name, err)
 				}
+				return nil
 			})
 		}
-		select {
-		case <-ctx.Done():
-		case <-p.wake:
-		case <-time.After(p.Interval):
-		}
+		return nil
 	}
+	background.Loop(ctx, background.Job{Name: "tombstone_purge", AtStart: true, Pause: p.Interval, Wake: p.wake, Step: step})
 }
 
 // jobOf gives what is to be done for a table now, and makes it busy; nil: nothing.

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
@@ -27,10 +27,15 @@ import (
 //
 //	| version u8 = 2 | length u16, Range.After | length u16, Range.Through | a request of version 1 |
 //
+// During a long pause the target asks how much is left of it. The answer has no file, and older releases refuse this:
+//
+//	| version u8 = 3 |
+//
 // The answer's checksum covers the request and what follows the file, which has its own: a damaged position would leave rows out.
 const (
 	fileVersion   = 1
 	keysVersion   = 2
+	pauseVersion  = 3
 	fileAskBytes  = 1 + 8 + 8 + 4 + 8 + 8 + 4
 	fileTailBytes = 8 + 4 + crc32.Size
 
@@ -38,6 +43,8 @@ const (
 	FileBytes = 2 << 20
 	// maxExports is how many files a node makes at once.
 	maxExports = 4
+	// pausePoll is how often a target asks whether its pause still holds.
+	pausePoll = time.Second
 )
 
 // ErrNoFiles says that a node runs a release that gives no SSTables.
@@ -139,7 +146,25 @@ func (f *File) decode(request, b []byte) (err error) {
 
 // Fetch asks a node for a file, and puts it into f.
 func (f *File) Fetch(t rpc.Transport, from rpc.Peer, r *FileRequest, timeout time.Duration) error {
-	request, done := r.encode(), make(chan error, 1)
+	return f.ask(t, from, r.encode(), timeout)
+}
+
+// AwaitTurn waits until a source's pause is due to end. It returns earlier if the source's throttle has changed.
+func AwaitTurn(ctx context.Context, t rpc.Transport, source rpc.Peer, due time.Time) error {
+	for time.Until(due) > 2*pausePoll {
+		if err := clock.Sleep(ctx, pausePoll); err != nil {
+			return err
+		}
+		var f File
+		if f.ask(t, source, []byte{pauseVersion}, pausePoll) == nil && f.Pause < time.Until(due)-pausePoll {
+			due = time.Now().Add(f.Pause)
+		}
+	}
+	return clock.Sleep(ctx, time.Until(due))
+}
+
+func (f *File) ask(t rpc.Transport, from rpc.Peer, request []byte, timeout time.Duration) error {
+	done := make(chan error, 1)
 	t.Send(&rpc.Call{To: from, Verb: rpc.VerbStream, Body: request, Timeout: timeout, Done: func(body []byte, err error) {
 		if err == nil {
 			err = f.decode(request, body)
@@ -155,14 +180,13 @@ func (f *File) Fetch(t rpc.Transport, from rpc.Peer, r *FileRequest, timeout tim
 type FileSource struct {
 	Export   func(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error)
 	Await    func(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
-	Ring     func() uint64 // the epoch of the ring that is applied here
-	Now      func() int64  // unix seconds
-	Throttle atomic.Int64  // bytes a second to all targets together; 0: no bound
+	Ring     func() uint64   // the epoch of the ring that is applied here
+	Now      func() int64    // unix seconds
+	Throttle *throttle.Limit // bytes a second to all targets together; 0: no bound
 	Gave     func(bytes int)
 
 	turns   chan struct{}
 	running sync.WaitGroup
-	bucket  throttle.Bucket
 }
 
 // Register sets the verb's handler.
@@ -185,6 +209,9 @@ var fileBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func (g *FileSource) Close() { g.running.Wait() }
 
 func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
+	if len(in.Body) == 1 && in.Body[0] == pauseVersion {
+		return (&File{Bytes: buf, Pause: g.pause(0)}).encode(in.Body), nil
+	}
 	var r FileRequest
 	if err := r.decode(in.Body); err != nil {
 		return nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "stream: " + err.Error()}
@@ -202,7 +229,7 @@ func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 	case <-ctx.Done():
 		return nil, &rpc.RemoteError{Code: rpc.CodeExpired, Message: "stream: the request timed out in the queue"}
 	}
-	if rate := g.Throttle.Load(); rate > 0 {
+	if rate, _ := g.Throttle.Rate(); rate > 0 {
 		r.Bytes = int(min(int64(r.Bytes), rate)) // no burst of more than a second
 	}
 	file, stop, err := g.Export(ctx, &storage.ReadSpec{Storage: r.Table, Range: r.Range, After: r.After, Now: g.Now(), ByteLimit: r.Bytes, WorkLimit: r.Bytes}, buf)
@@ -218,6 +245,6 @@ func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 
 // pause accounts for bytes that are given now. Pauses that aren't worth a timer add up.
 func (g *FileSource) pause(n int) time.Duration {
-	owed := g.bucket.Charge(time.Now(), n, float64(g.Throttle.Load()))
+	owed, _ := g.Throttle.Book(time.Now(), 0, func(perSecond float64) time.Duration { return throttle.Cost(n, perSecond) })
 	return owed.Truncate(leastWait)
 }

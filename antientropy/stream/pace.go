@@ -3,9 +3,10 @@ package stream
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -14,10 +15,6 @@ const (
 	paceBurst = 5 * time.Millisecond
 	// leastWait is what a timer is worth: shorter waits add up.
 	leastWait = time.Millisecond
-	// restShare is how long reading rests beside requests, as a multiple of what it took: it gets at most a twentieth of one processor, as hints do
-	// of the writer (coordinator/replica/writer.go). maxRest bounds that: a disk that hung says nothing of what a page costs.
-	restShare = 19
-	maxRest   = time.Second
 	// late is by how much a timer may be late before the machine counts as busy, and maxBrake how many times slower that makes us at most.
 	late     = 3 * time.Millisecond
 	maxBrake = 16
@@ -36,54 +33,29 @@ type Pace struct {
 	// Live says what part of a table is neither deleted nor expired, 0 to 1; nil: all. Set it before the first use.
 	Live func(row.StorageID) float64
 
-	perSecond atomic.Int64
-	requested func() bool
-	now       func() time.Time
-	mu        struct {
+	pacer *background.Pacer
+	now   func() time.Time
+	mu    struct {
 		sync.Mutex
-		next  time.Time // when the bucket is empty
 		brake int
+		rate  int64 // that the brake was learned at
 	}
 }
 
-// NewPace makes a pace; 0 bytes a second is no bound. requested reports whether the node has requests; nil: never.
-func NewPace(perSecond int64, requested func() bool) *Pace {
-	if requested == nil {
-		requested = func() bool { return false }
-	}
-	p := &Pace{requested: requested, now: time.Now}
-	p.SetRate(perSecond)
-	return p
-}
+// NewPace makes a pace under a node's throttle of repair.
+func NewPace(pacer *background.Pacer) *Pace { return &Pace{pacer: pacer, now: time.Now} }
 
-// SetRate changes the bytes a second, and forgives what was owed at the old rate. Who waits already waits on.
-func (p *Pace) SetRate(perSecond int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.perSecond.Swap(perSecond) != perSecond {
-		p.mu.next, p.mu.brake = time.Time{}, 1
-	}
-}
-
-// Take accounts for n bytes, which took so long to read and to sum, and waits until they are due.
+// Take accounts for n bytes, which took so long to read and to sum, and waits until they are due or the throttle changes.
 func (p *Pace) Take(ctx context.Context, n int, took time.Duration) error {
 	if p == nil {
 		return ctx.Err()
 	}
-	delay := p.reserve(n, took)
-	if delay < leastWait {
-		return ctx.Err()
-	}
-	due := p.now().Add(delay)
-	timer := time.NewTimer(delay)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
+	delay, changed := p.reserve(n, took)
+	if due := p.now().Add(delay); delay >= leastWait && throttle.Wait(ctx, delay, changed) {
 		p.felt(p.now().Sub(due))
 		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
+	return ctx.Err()
 }
 
 // takeOf is Take for a page of a table. Only its live part is paid for by rests: a purge waits for a comparison, so with rests for dead rows a round that is late
@@ -96,26 +68,22 @@ func (p *Pace) takeOf(ctx context.Context, table row.StorageID, n int, took time
 		took = time.Duration(float64(took) * p.Live(table))
 	}
 	longestRest := time.Duration(max(n, pageBytes)) * time.Second / minBraked
-	return p.Take(ctx, n, min(took, longestRest/restShare))
+	return p.Take(ctx, n, min(took, longestRest/background.RestFactor))
 }
 
-func (p *Pace) reserve(n int, took time.Duration) time.Duration {
-	perSecond := p.perSecond.Load()
-	if perSecond <= 0 {
-		return 0
-	}
+func (p *Pace) reserve(n int, took time.Duration) (time.Duration, <-chan struct{}) {
 	burst, rest := paceBurst, time.Duration(0)
-	if p.requested() {
-		burst, rest = 0, min(restShare*took, maxRest)
+	if p.pacer.Requested() {
+		burst, rest = 0, background.Rest(took, background.RestFactor)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := p.now()
-	if earliest := now.Add(-burst); p.mu.next.Before(earliest) {
-		p.mu.next = earliest
-	}
-	p.mu.next = p.mu.next.Add(max(rest, time.Duration(float64(n)*float64(p.mu.brake)/float64(perSecond)*float64(time.Second))))
-	return p.mu.next.Sub(now)
+	return p.pacer.Repair.Book(p.now(), burst, func(perSecond float64) time.Duration {
+		if p.mu.rate != int64(perSecond) {
+			p.mu.rate, p.mu.brake = int64(perSecond), 1
+		}
+		return max(rest, throttle.Cost(n*p.mu.brake, perSecond))
+	})
 }
 
 // felt learns from how late a timer was.
@@ -123,7 +91,7 @@ func (p *Pace) felt(lateness time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if lateness > late {
-		p.mu.brake = min(2*p.mu.brake, maxBrake, max(1, int(p.perSecond.Load()/minBraked)))
+		p.mu.brake = min(2*p.mu.brake, maxBrake, max(1, int(p.mu.rate/minBraked)))
 	} else if p.mu.brake > 1 {
 		p.mu.brake--
 	}

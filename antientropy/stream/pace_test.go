@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -43,7 +45,7 @@ func TestPaceYieldsToABusyMachine(t *testing.T) {
 		const bytes = 10_000_000 // 100 ms at full speed
 		full := 100 * time.Millisecond
 		var c busyClock
-		p := NewPace(100_000_000, nil)
+		p := paceAt(100_000_000, nil)
 		p.now = c.now
 		c.take(t, p, 1, bytes, 0) // what may be read at once
 		// What a Take costs is decided before it waits, so a timer slows the next one. A timer that comes late ends late: hence the tolerance.
@@ -62,7 +64,7 @@ func TestPaceYieldsToABusyMachine(t *testing.T) {
 		about("late again and again", c.take(t, p, 5, bytes, late+time.Millisecond), maxBrake*full)
 		about("as the machine has time again", c.take(t, p, maxBrake, bytes, 0), (maxBrake+1)*full/2)
 		about("in time again", c.take(t, p, 10, bytes, 0), full)
-		slow := NewPace(2*minBraked, nil)
+		slow := paceAt(2*minBraked, nil)
 		slow.now = c.now
 		c.take(t, slow, 10, minBraked, late+time.Millisecond)
 		about("late, and slow anyway", c.take(t, slow, 5, minBraked, late+time.Millisecond), time.Second)
@@ -72,7 +74,7 @@ func TestPaceYieldsToABusyMachine(t *testing.T) {
 // What was not read for a while is not made up for, but for a burst; no bound and an ended context wait for nothing.
 func TestPaceBursts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPace(1_000_000, nil)
+		p := paceAt(1_000_000, nil)
 		time.Sleep(time.Hour)
 		began := time.Now()
 		for range 10 {
@@ -86,12 +88,12 @@ func TestPaceBursts(t *testing.T) {
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		began = time.Now()
-		for _, p := range []*Pace{p, NewPace(0, nil)} {
+		for _, p := range []*Pace{p, paceAt(0, nil)} {
 			if err := p.Take(ended, 1<<30, 0); !errors.Is(err, context.Canceled) {
 				t.Error(err)
 			}
 		}
-		if err := NewPace(0, nil).Take(t.Context(), 1<<30, 0); err != nil || time.Since(began) != 0 {
+		if err := paceAt(0, nil).Take(t.Context(), 1<<30, 0); err != nil || time.Since(began) != 0 {
 			t.Errorf("%v after %s", err, time.Since(began))
 		}
 	})
@@ -101,7 +103,7 @@ func TestPaceBursts(t *testing.T) {
 func TestPaceRestsBesideRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		requests := true
-		p := NewPace(1<<30, func() bool { return requests })
+		p := paceAt(1<<30, func() bool { return requests })
 		took := func(readers, times int, each time.Duration) time.Duration {
 			began := time.Now()
 			var all sync.WaitGroup
@@ -119,19 +121,19 @@ func TestPaceRestsBesideRequests(t *testing.T) {
 		}
 		const page = 200 * time.Microsecond
 		for readers := range 3 {
-			if got, want := took(readers+1, 100, page), time.Duration(readers+1)*100*restShare*page; got != want {
+			if got, want := took(readers+1, 100, page), time.Duration(readers+1)*100*background.RestFactor*page; got != want {
 				t.Errorf("%d readers rested %s, want %s", readers+1, got, want)
 			}
 		}
 		time.Sleep(time.Hour) // gives no credit
-		if got, want := took(1, 1, time.Minute), maxRest; got != want {
+		if got, want := took(1, 1, time.Minute), background.MaxRest; got != want {
 			t.Errorf("after a page that took a minute reading rested %s, want %s", got, want)
 		}
 		const tiny = time.Microsecond // a timer each would cost more than what was read
 		if got := took(1, 52, tiny); got != 0 {
 			t.Errorf("52 tiny pages rested %s: they are not yet worth a timer", got)
 		}
-		if got, want := took(1, 1, tiny), 53*restShare*tiny; got != want {
+		if got, want := took(1, 1, tiny), 53*background.RestFactor*tiny; got != want {
 			t.Errorf("the 53rd rested %s, want %s for all", got, want)
 		}
 		if requests = false; took(1, 100, page) != 0 {
@@ -154,9 +156,9 @@ func TestSessionsArePaced(t *testing.T) {
 				r.server.Pace = nil
 				s, peers := k.session()
 				if i == 0 {
-					s.Pace = NewPace(perSecond, nil)
+					s.Pace = paceAt(perSecond, nil)
 				} else {
-					r.server.Pace = NewPace(perSecond, nil)
+					r.server.Pace = paceAt(perSecond, nil)
 				}
 				began := time.Now()
 				out, err := s.Run(t.Context(), peers)
@@ -191,7 +193,7 @@ func TestDeadRowsEarnNoRests(t *testing.T) {
 				}
 			}
 			s, peers := k.session()
-			s.Store, s.Pace = slowStore{s.Store}, NewPace(1<<40, func() bool { return true })
+			s.Store, s.Pace = slowStore{s.Store}, paceAt(1<<40, func() bool { return true })
 			s.Pace.Live = func(row.StorageID) float64 { return 200 / float64(rows) }
 			began := time.Now()
 			if out, err := s.Run(t.Context(), peers); err != nil || !out.Agreed() {
@@ -205,14 +207,57 @@ func TestDeadRowsEarnNoRests(t *testing.T) {
 	}
 }
 
-func TestPaceChanges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := NewPace(0, nil)
-		for rate, want := range map[int64]time.Duration{1: 1000 * time.Minute, 1000: time.Minute, 0: 0} {
-			p.SetRate(rate)
-			if got := p.reserve(60_000, 0).Round(time.Minute); got != want {
-				t.Errorf("at %d bytes/s the wait is %v, want %v", rate, got, want)
+// paceAt returns the pace of a node that has requests while requested says so; nil: never.
+func paceAt(perSecond int64, requested func() bool) *Pace {
+	var pacer background.Pacer
+	pacer.Repair.Set(perSecond)
+	pacer.Connect(background.Queued, func() (l background.Load) {
+		if requested != nil && requested() {
+			l.Requests = 1
+		}
+		return l
+	})
+	return NewPace(&pacer)
+}
+
+func TestChangedThrottleEndsAPause(t *testing.T) {
+	for rate, want := range map[int64]time.Duration{1000: time.Minute - paceBurst, 0: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			p, began := paceAt(1, nil), time.Now()
+			time.AfterFunc(time.Second, func() { p.pacer.Repair.Set(rate) })
+			for range 2 {
+				if err := p.Take(t.Context(), 60_000, 0); err != nil {
+					t.Fatal(err)
+				}
 			}
+			if got := time.Since(began) - time.Second; got != want {
+				t.Errorf("after a change to %d bytes/s reading took %v, want %v", rate, got, want)
+			}
+		})
+	}
+}
+
+// A target waits on another node than the one whose throttle changes.
+func TestChangedThrottleEndsAStreamingPause(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, k *kit) {
+		var limit throttle.Limit
+		limit.Set(1)
+		g := &FileSource{Throttle: &limit}
+		s, peers := k.session()
+		g.Register(k.nodes[1].net)
+		defer g.Close()
+		for _, c := range []struct {
+			bytes        int
+			change, want time.Duration
+		}{{5, time.Hour, 5 * time.Second}, {3600, 2500 * time.Millisecond, 3 * time.Second}} {
+			change, began := time.AfterFunc(c.change, func() { limit.Set(1 << 20) }), time.Now()
+			if err := AwaitTurn(t.Context(), s.Transport, peers[0].Addr, began.Add(g.pause(c.bytes))); err != nil {
+				t.Fatal(err)
+			}
+			if got := time.Since(began).Round(time.Second); got != c.want {
+				t.Errorf("the pause for %d bytes lasted %v, want %v", c.bytes, got, c.want)
+			}
+			change.Stop()
 		}
 	})
 }
@@ -220,7 +265,7 @@ func TestPaceChanges(t *testing.T) {
 // Pages take long on a busy machine, which must not stop a repair.
 func TestRestsDoNotStarveAScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, began := NewPace(1<<30, func() bool { return true }), time.Now()
+		p, began := paceAt(1<<30, func() bool { return true }), time.Now()
 		for range minBraked / pageBytes {
 			if err := p.takeOf(t.Context(), testTable, pageBytes, 50*time.Millisecond); err != nil {
 				t.Fatal(err)

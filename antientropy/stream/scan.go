@@ -1,5 +1,5 @@
 // Package stream compares a token range between nodes and moves what differs, both ways: the session of the node that drives it, and the server
-// that every owner runs. It may import vnodes, vnodes/base/limits, vnodes/row, gossip/rpc, vnodes/storage, vnodes/schema, vnodes/base/throttle and antientropy/merkle. Start reading at Session.
+// that every owner runs. It may import vnodes, vnodes/base/limits, vnodes/row, gossip/rpc, vnodes/storage, vnodes/schema, vnodes/base and antientropy/merkle. Start reading at Session.
 package stream
 
 import (

@@ -3,18 +3,19 @@
 package batchlog
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -37,10 +38,10 @@ type Options struct {
 	After time.Duration
 	// MaxBytes bounds what is kept; more is refused as overload. Default 256 MiB.
 	MaxBytes int64
-	// BytesPerSecond throttles what is written again; default 1 MiB/s. One entry a second goes at least.
-	BytesPerSecond int64
-	Logger         *slog.Logger
-	Metrics        *metrics.Registry
+	// Pacer has the throttle of what is written again (0: 1 MiB/s). nil: the default.
+	Pacer   *background.Pacer
+	Logger  *slog.Logger
+	Metrics *metrics.Registry
 }
 
 const (
@@ -71,7 +72,6 @@ func keyOf(id message.BatchID) string { return keyPrefix + hex.EncodeToString(id
 type Log struct {
 	Options
 	queue chan put
-	rate  atomic.Int64   // BytesPerSecond, as it is now
 	ended sync.WaitGroup // of the writer
 	wake  chan struct{}  // capacity 1: a try has ended
 
@@ -118,7 +118,7 @@ func Open(o Options) (*Log, error) {
 	}
 	l := &Log{Options: o, queue: make(chan put, maxQueued), wake: make(chan struct{}, 1)}
 	l.mu.entries = map[message.BatchID]*entry{}
-	l.SetThrottle(o.BytesPerSecond)
+	l.Pacer = cmp.Or(o.Pacer, &background.Pacer{})
 	l.measure()
 	var bad error
 	err := o.Store.ScanSystem(keyPrefix, func(key string, value []byte) bool {

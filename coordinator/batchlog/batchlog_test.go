@@ -330,7 +330,8 @@ func TestRefusals(t *testing.T) {
 // Written again is so many bytes a second, one entry at least.
 func TestReplayIsThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKit(t, func(o *Options) { o.BytesPerSecond = int64(3 * len(entryOf("a0"))) })
+		k := newKit(t)
+		k.log.Pacer.BatchLog.Set(int64(3 * len(entryOf("a0"))))
 		defer k.log.Close()
 		for i := range 30 {
 			k.mustPut(fmt.Sprintf("a%02d", i))
@@ -348,13 +349,14 @@ func TestReplayIsThrottled(t *testing.T) {
 
 func TestThrottleChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKit(t, func(o *Options) { o.BytesPerSecond = 1 })
+		k := newKit(t)
+		k.log.Pacer.BatchLog.Set(1)
 		defer k.log.Close()
 		for i := range 30 {
 			k.mustPut(fmt.Sprint("a", i))
 		}
-		time.AfterFunc(6*time.Second, func() { k.log.SetThrottle(1 << 20) })
-		if k.run(8 * time.Second); len(k.tries) != 30 {
+		time.AfterFunc(6*time.Second, func() { k.log.Pacer.BatchLog.Set(1 << 20) })
+		if k.run(6*time.Second + 500*time.Millisecond); len(k.tries) != 30 {
 			t.Errorf("%d of 30 entries were written again", len(k.tries))
 		}
 	})

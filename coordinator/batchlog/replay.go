@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 const (
@@ -22,23 +24,19 @@ const (
 // the second was taken for a new entry, whose key went with the deletion of the first.
 var errVanished = errors.New("the batch log entry is missing from storage")
 
-// SetThrottle changes Options.BytesPerSecond, from the next second on.
-func (l *Log) SetThrottle(bytesPerSecond int64) { l.rate.Store(cmp.Or(bytesPerSecond, 1<<20)) }
-
 // Run has entries written again whose coordinators did not end them in time, until ctx ends. It waits for what it began.
 func (l *Log) Run(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
-	budget := l.rate.Load()
-	for {
-		select {
-		case <-ctx.Done():
-			l.awaitTries()
-			return
-		case <-tick.C:
-			budget = min(budget, 0) + l.rate.Load()
+	var rate, budget int64 // bytes a second, and what is left of this second's
+	step := func(_ context.Context, run *background.Run) error {
+		run.Skip() // each try is a run
+		now, changed := l.Pacer.BatchLog.Rate()
+		run.WakeOn(changed)
+		if now = cmp.Or(now, 1<<20); now != rate {
+			rate, budget = now, now
+		}
+		if run.Ticked {
+			budget = min(budget, 0) + rate
 			l.deleteEnded()
-		case <-l.wake:
 		}
 		for budget > 0 {
 			e := l.takeDue()
@@ -46,9 +44,11 @@ func (l *Log) Run(ctx context.Context) {
 				break
 			}
 			budget -= e.size
-			l.try(e)
+			l.try(e, run.Begin())
 		}
+		return nil
 	}
+	background.Loop(ctx, background.Job{Name: "batchlog_replay", AtStart: true, Tick: lookEvery, Wake: l.wake, Step: step})
 }
 
 // takeDue gives the next entry to be written again; nil: none is due, or enough are under way.
@@ -68,21 +68,21 @@ func (l *Log) takeDue() *entry {
 	return nil
 }
 
-// try writes an entry again.
-func (l *Log) try(e *entry) {
+// try writes an entry again, and then calls end.
+func (l *Log) try(e *entry, end func(error)) {
 	body, err := l.Store.GetSystem(keyOf(e.id))
 	if err == nil && body == nil {
 		err = errVanished
 	}
 	if err != nil {
-		l.tried(e, err)
+		end(l.tried(e, err))
 		return
 	}
-	l.Deliver(body, func(err error) { l.tried(e, err) })
+	l.Deliver(body, func(err error) { end(l.tried(e, err)) })
 }
 
-// tried takes a try's outcome.
-func (l *Log) tried(e *entry, err error) {
+// tried takes a try's outcome, and returns the error if the entry has to be tried again.
+func (l *Log) tried(e *entry, err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.trying--
@@ -91,16 +91,16 @@ func (l *Log) tried(e *entry, err error) {
 	default:
 	}
 	if e.ended {
-		return
+		return nil
 	}
 	switch {
 	case err == nil:
 		l.stats.replayed.Inc()
 		l.endLocked(e)
-		return
+		return nil
 	case e.stored && errors.Is(err, errVanished):
 		l.endLocked(e)
-		return
+		return nil
 	}
 	l.stats.failed.Inc()
 	if e.tries++; e.tries%warnEvery == 0 {
@@ -108,17 +108,5 @@ func (l *Log) tried(e *entry, err error) {
 	}
 	e.due = time.Now().Add(l.After)
 	l.mu.due = append(l.mu.due, e)
-}
-
-// awaitTries returns when no try is under way.
-func (l *Log) awaitTries() {
-	for {
-		l.mu.Lock()
-		trying := l.mu.trying
-		l.mu.Unlock()
-		if trying == 0 {
-			return
-		}
-		<-l.wake
-	}
+	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -234,28 +235,28 @@ type upkeep struct {
 // keepHistories fills new copies, moves old versions into them, and drops the histories of truncated tables.
 func (s *Service) keepHistories(ctx context.Context) {
 	states := map[row.StorageID]*upkeep{}
-	for ctx.Err() == nil {
+	step := func(ctx context.Context, run *background.Run) (failed error) {
 		live := map[row.StorageID]*upkeep{}
 		for _, t := range s.Cluster.View().Logged() {
 			for _, h := range t.Log.History {
 				u := cmp.Or(states[h.Copy], &upkeep{aged: time.Now()})
 				live[h.Copy] = u
-				if err := s.keepHistory(ctx, t, h, u); err != nil && ctx.Err() == nil && err.Error() != u.failed {
+				err := s.keepHistory(ctx, t, h, u)
+				if err == nil || ctx.Err() != nil {
+					continue
+				}
+				if failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err); err.Error() != u.failed {
 					u.failed = err.Error()
 					s.Logger.Info("the upkeep of a table's history is waiting", "keyspace", t.Keyspace, "table", t.Name, "why", err)
 				}
 			}
 		}
-		var due <-chan time.Time
 		if states = live; len(live) > 0 {
-			due = time.After(historyPause)
+			run.After(historyPause)
 		}
-		select {
-		case <-ctx.Done():
-		case <-s.historiesChanged:
-		case <-due:
-		}
+		return failed
 	}
+	background.Loop(ctx, background.Job{Name: "table_history", AtStart: true, Wake: s.historiesChanged, Step: step})
 }
 
 func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.History, u *upkeep) (err error) {

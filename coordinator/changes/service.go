@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -188,10 +189,19 @@ func (s *Service) Run(ctx context.Context) {
 		}
 	}
 	s.start(s.keepHistories)
+	background.Loop(ctx, s.publishing())
+}
+
+// publishing returns the job that watches the outbox, and has idle streams trimmed.
+func (s *Service) publishing() background.Job {
 	var seen *view.View
 	var warned time.Time
 	visits := map[row.StorageID]visit{}
-	for ctx.Err() == nil {
+	step := func(ctx context.Context, run *background.Run) error {
+		run.Skip()
+		s.mu.Lock()
+		s.life = ctx // so that rounds count as this job's runs
+		s.mu.Unlock()
 		view := s.Cluster.View()
 		if seen == nil || seen.Catalog != view.Catalog {
 			s.forgetDropped(view, visits)
@@ -209,21 +219,17 @@ func (s *Service) Run(ctx context.Context) {
 				waiting = s.watch(t, replica.Stream{Log: t.Log.Storage, Index: i}) || waiting
 			}
 		}
-		var due <-chan time.Time
-		arrived := s.Outbox.Signal()
 		if waiting {
-			pause, arrived = watchPause, nil
+			pause = watchPause
+		} else {
+			run.WakeOn(s.Outbox.Signal())
 		}
 		if len(view.Logged()) > 0 {
-			due = time.After(pause)
+			run.After(pause)
 		}
-		select {
-		case <-ctx.Done():
-		case <-s.viewChanged:
-		case <-arrived:
-		case <-due:
-		}
+		return nil
 	}
+	return background.Job{Name: "change_log", AtStart: true, Wake: s.viewChanged, Step: step}
 }
 
 // visit is when this node last started the idle streams of a log, and the table's storage then.
@@ -395,7 +401,7 @@ func (s *Service) runRound(ctx context.Context, st *streamState, wanted int64) (
 		if errors.Is(err, errOvertaken) || errors.Is(err, ErrLogGone) || ctx.Err() != nil {
 			return
 		}
-		if err != nil {
+		if background.Count(ctx, err); err != nil {
 			s.failedRounds.Add(1)
 		}
 		t := s.Cluster.View().TableOfLog(st.publisher.stream.Log)

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -32,7 +33,7 @@ func (s *timedStore) Apply(ms []row.Mutation, done func(error)) {
 func TestBackgroundWritesMakeWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &timedStore{memStore: &memStore{}, since: time.Now()}
-		w := newWriter(store, nil)
+		w := newWriter(store, nil, &background.Pacer{})
 		refused, written := 0, 0
 		hint := func(err error) {
 			var re *rpc.RemoteError
@@ -73,7 +74,7 @@ func TestBackgroundWritesMakeWay(t *testing.T) {
 			t.Errorf("a request took %v; what is under way, one background write and its own take 3 ms", slowest)
 		}
 		for i := 11; i < len(store.begun); i++ {
-			if rest := store.begun[i] - store.begun[i-1]; rest < (1+backgroundRest)*time.Millisecond || rest > (4+backgroundRest)*time.Millisecond {
+			if rest := store.begun[i] - store.begun[i-1]; rest < (1+background.RestFactor)*time.Millisecond || rest > (4+background.RestFactor)*time.Millisecond {
 				t.Errorf("background write %d begins %v after the one before", i, rest)
 			}
 		}
@@ -103,14 +104,14 @@ func (s *stuckStore) Apply(ms []row.Mutation, done func(error)) {
 // A disk that hung for some seconds must not keep hints waiting for minutes: their senders would take that for failures.
 func TestBackgroundRestsForABoundedTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWriter(&stuckStore{memStore: &memStore{}}, nil)
+		w := newWriter(&stuckStore{memStore: &memStore{}}, nil, &background.Pacer{})
 		w.addBackground(queued{ms: []row.Mutation{mutation("hint", 1, "a", 10)}, done: func(error) {}})
 		time.Sleep(4950 * time.Millisecond)
 		w.add(queued{ms: []row.Mutation{mutation("request", 1, "a", 10)}, done: func(error) {}})
 		time.Sleep(time.Second)
 		at, took := time.Now(), time.Duration(0)
 		w.addBackground(queued{ms: []row.Mutation{mutation("hint", 1, "b", 10)}, done: func(error) { took = time.Since(at) }})
-		time.Sleep(maxRest)
+		time.Sleep(background.MaxRest)
 		synctest.Wait()
 		if took == 0 {
 			t.Error("a hint waits for more than a second after the disk hung")
@@ -126,7 +127,7 @@ func TestRequested(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			for i, n := range c.nodes {
-				if n.replica.Requested() != want {
+				if n.replica.Pacer.Requested() != want {
 					t.Errorf("after %s: node %d has requests: %v, want %v", after, i, !want, want)
 				}
 			}
@@ -136,7 +137,7 @@ func TestRequested(t *testing.T) {
 			t.Fatal(err)
 		}
 		requested(true, "a write")
-		time.Sleep(requestsLast)
+		time.Sleep(background.RequestsLast)
 		requested(false, "a pause")
 		if _, err := c.nodes[0].read(consistency.All, "k"); err != nil {
 			t.Fatal(err)

@@ -4,6 +4,7 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -77,6 +79,8 @@ type Options struct {
 	// Leasing lets the replica grant read leases; nil: it grants none. Revoke is hot.Coordinator.Revoke, and required with it.
 	Leasing LeaseStore
 	Revoke  func(holder rpc.Peer, p pressure.Partition, done func(error))
+	// Pacer is told of requests, so that background work yields to them. It may be nil.
+	Pacer *background.Pacer
 }
 
 // Replica applies and reads on this node's own storage, for itself (Write, Read) and for others (Register).
@@ -108,7 +112,8 @@ func New(o Options) *Replica {
 	if o.RoundsKept == 0 {
 		o.RoundsKept = 24 * time.Hour
 	}
-	r := &Replica{Options: o, writer: newWriter(o.Store, o.Cork)}
+	o.Pacer = cmp.Or(o.Pacer, &background.Pacer{})
+	r := &Replica{Options: o, writer: newWriter(o.Store, o.Cork, o.Pacer)}
 	r.shards.Store(o.Incarnation)
 	r.open.init(o.Self, o.Cluster)
 	r.Outbox = Outbox{
@@ -389,9 +394,6 @@ func dropped(id row.StorageID, epoch uint64) error {
 	return &rpc.RemoteError{Code: rpc.CodeDropped, Epoch: epoch, Message: fmt.Sprintf("the table (storage %d) was dropped or truncated", id)}
 }
 
-// Requested reports whether this replica has requests: one came a moment ago, from its own node or another. What nobody waits for makes way for them.
-func (r *Replica) Requested() bool { return r.writer.touched(time.Now()) }
-
 // Read answers a message of this node's own coordinator, on a reader: a disk that stalls must hold up neither the coordinator's caller nor the connection
 // on whose reader an answer came. The page is the caller's to keep.
 func (r *Replica) Read(ctx context.Context, m *message.ReadMessage, done func(*message.ReadReply, error)) {
@@ -406,7 +408,7 @@ func (r *Replica) ReadNow(ring uint64, spec *storage.ReadSpec, buf []byte) (page
 		return nil, false
 	}
 	if page, ok = r.Store.ReadCached(spec, buf); ok && r.atOnce.Add(1)%touchOneIn == 0 {
-		r.writer.touch()
+		r.Pacer.Touch()
 	}
 	return page, ok
 }
@@ -416,7 +418,7 @@ const touchOneIn = 8
 
 // push hands a read to a reader, or sheds it.
 func (r *Replica) push(j readJob) error {
-	r.writer.touch()
+	r.Pacer.Touch()
 	return r.readers.push(j)
 }
 

@@ -14,10 +14,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
-	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -205,27 +205,27 @@ func (r *Replica) FindVotes(ctx context.Context, id row.StorageID) error {
 
 // WatchVotes calls finish for each transaction whose vote stays open here, until ctx ends. It tries again after errors.
 func (r *Replica) WatchVotes(ctx context.Context, finish func(_ context.Context, _ *message.Vote, weight int) error) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	for {
-		if r.open.count.Load() == 0 {
-			select {
-			case <-r.open.wake:
-			case <-ctx.Done():
+	polling, asleep := false, false
+	step := func(ctx context.Context, run *background.Run) error {
+		run.Skip() // each recovery is a run
+		if polling {
+			for _, v := range r.open.due() {
+				run.Go(func() (err error) {
+					defer func() { r.recovered(v.vote.ID, err) }()
+					defer budget.Recover(&err, "recovering a transaction")
+					return finish(ctx, v.vote, v.weight)
+				})
 			}
 		}
-		if clock.Sleep(ctx, votePoll) != nil {
-			return
+		if asleep = !asleep && r.open.count.Load() == 0; asleep { // a poll follows every wake, so short votes wake it seldom
+			run.WakeOn(r.open.wake)
+		} else {
+			run.After(votePoll)
 		}
-		for _, v := range r.open.due() {
-			running.Go(func() {
-				var err error
-				defer func() { r.recovered(v.vote.ID, err) }()
-				defer budget.Recover(&err, "recovering a transaction")
-				err = finish(ctx, v.vote, v.weight)
-			})
-		}
+		polling = !asleep
+		return nil
 	}
+	background.Loop(ctx, background.Job{Name: "transaction_recovery", AtStart: true, Step: step})
 }
 
 // due returns the transactions to recover now, oldest first, and notes that their recovery runs.

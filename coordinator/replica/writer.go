@@ -3,13 +3,13 @@ package replica
 import (
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -24,20 +24,14 @@ const (
 	maxBurstBytes = 1 << 20
 	// maxQueuedBackground bounds the messages that wait though no client waits for them; more are refused as overload, and their senders slow down.
 	maxQueuedBackground = 16
-	// backgroundRest is how long such messages wait behind one that took the writer some time, as a multiple of that, beside requests: they get at
-	// most a twentieth of the writer, for what they cost later (log, flush, compaction) is several times what they cost here.
-	backgroundRest = 19
-	// maxRest bounds that: a disk that hung says nothing of what a message costs.
-	maxRest = time.Second
-	// requestsLast is how long after the last request there still are some.
-	requestsLast = 100 * time.Millisecond
 )
 
 // writer brings messages to the store: what arrived while it wrote the last batch becomes the next one. A store whose disk stalls holds up the writer alone, not the
 // connections' readers nor the coordinator's callers.
 //
 // Messages that no client waits for have a queue of their own. While the node has no other requests they are written as they come; beside requests they rest
-// after each. They are never left out altogether: then a busy node would not be whole again.
+// after each, and get a twentieth of the writer: they cost several times as much later (log, flush, compaction).
+// They are never left out altogether: then a busy node would not be whole again.
 //
 // Invariant: while messages are queued, the writer runs or its wake-up is on its way.
 type writer struct {
@@ -47,7 +41,7 @@ type writer struct {
 	mostBytes  int                  // in queue
 	cork       *wake.Cork
 	wake       wake.Bell
-	requested  atomic.Int64 // when a request came and found none waiting, or a read came, ns
+	pacer      *background.Pacer
 	background chan queued
 	restUntil  time.Time // the writer's own: before then nothing is taken from background
 	batches    sync.Pool // of *batch
@@ -104,8 +98,9 @@ func (w *writer) apply(ms []row.Mutation, points []series.Batch, outbox []storag
 	w.store.Apply(ms, done)
 }
 
-func newWriter(store applier, cork *wake.Cork) *writer {
-	w := &writer{store: store, mostBytes: maxQueuedBytes, cork: cork, wake: wake.NewBell(), background: make(chan queued, maxQueuedBackground)}
+func newWriter(store applier, cork *wake.Cork, pacer *background.Pacer) *writer {
+	w := &writer{store: store, pacer: pacer, mostBytes: maxQueuedBytes, cork: cork, wake: wake.NewBell(), background: make(chan queued, maxQueuedBackground)}
+	pacer.Connect(background.Queued, w.queued)
 	w.ended.Go(w.run)
 	return w
 }
@@ -118,17 +113,11 @@ func (w *writer) close() {
 	w.ended.Wait()
 }
 
-// touch notes that a request came.
-func (w *writer) touch() { w.requested.Store(time.Now().UnixNano()) }
-
-// touched reports whether one came a moment ago, or waits.
-func (w *writer) touched(now time.Time) bool {
-	if now.UnixNano()-w.requested.Load() < int64(requestsLast) {
-		return true
-	}
+// queued counts the requests that wait.
+func (w *writer) queued() background.Load {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.mu.head < len(w.mu.queue)
+	return background.Load{Requests: int64(len(w.mu.queue) - w.mu.head)}
 }
 
 // add queues a message; its end may be called from any goroutine.
@@ -181,7 +170,7 @@ func (w *writer) push(q *queued) error {
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many writes are waiting for the replica's disk"}
 	}
 	if waiting == 0 {
-		w.touch()
+		w.pacer.Touch()
 	}
 	w.makeRoom()
 	w.mu.queue = append(w.mu.queue, *q)
@@ -268,8 +257,8 @@ func (w *writer) writeBackground(q *queued) {
 	b.messages = append(b.messages, *q)
 	w.write(b)
 	now := time.Now()
-	if w.touched(now) {
-		w.restUntil = now.Add(min(backgroundRest*now.Sub(begun), maxRest))
+	if w.pacer.Requested() {
+		w.restUntil = now.Add(background.Rest(now.Sub(begun), background.RestFactor))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -44,7 +45,7 @@ func (s *pickyStore) ReadCached(*storage.ReadSpec, []byte) ([]byte, bool) { retu
 // Messages that wait for the store are written as one batch; the one that the store refuses doesn't take the others with it.
 func TestARefusedMessageTakesNoOtherWithIt(t *testing.T) {
 	s := &pickyStore{entered: make(chan struct{}), gate: make(chan struct{})}
-	w := newWriter(s, nil)
+	w := newWriter(s, nil, &background.Pacer{})
 	defer w.close()
 	keys := []string{"held", "good", "bad", "fine"}
 	answers := make([]chan error, len(keys))

@@ -30,6 +30,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -82,6 +83,7 @@ type API struct {
 	Topology     *topology.Manager
 	Snapshots    *snapshot.Keeper
 	Activity     *activity.Board
+	Jobs         *background.Runner
 	Logger       *slog.Logger
 	LogLevel     *slog.LevelVar // nil: log_level can't be changed
 	NewID        func() [16]byte

@@ -25,3 +25,5 @@ func (a *API) cancelQuery(r *http.Request) (httpapi.Health, error) {
 	}
 	return wellDone, nil
 }
+
+func (a *API) jobs(*http.Request) (api.Jobs, error) { return api.Jobs{Jobs: a.Jobs.Jobs()}, nil }

@@ -82,6 +82,7 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 		jsonRoute(http.MethodGet, "/v1/doctor", "doctor", "Check the cluster and its machines for problems, and suggest fixes", "", a.diagnose),
 		jsonRoute(http.MethodGet, "/v1/queries", "queries", "List the queries running on this node", "Simple single-partition reads are not listed.", a.runningQueries),
 		jsonRoute(http.MethodPost, "/v1/queries/{id}/cancel", "cancelQuery", "Cancel a query running on this node", "", a.cancelQuery),
+		jsonRoute(http.MethodGet, "/v1/jobs", "jobs", "List this node's background jobs, their progress and their last errors", "", a.jobs),
 		jsonRoute(http.MethodGet, "/v1/slow", "slow", "List this node's slow statements", "", a.slowStatements),
 		jsonRoute(http.MethodGet, "/v1/node/histograms", "histograms", "Show latencies and partition sizes on this node, by table", tables, a.histograms),
 		jsonRoute(http.MethodGet, "/v1/settings", "settings", "List this node's settings, and which of them can be changed while it runs", "", a.listSettings),

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -45,11 +46,16 @@ func (a *API) scrub(w http.ResponseWriter, r *http.Request) {
 		_ = control.SetWriteDeadline(time.Now().Add(lineTimeout)) // not every writer has deadlines
 		return errors.Join(enc.Encode(s), control.Flush())
 	}
-	so, err := a.Store.Scrub(r.Context(), func(so *storage.Scrubbed, bytes int, took time.Duration) error {
-		if !a.Ready() {
-			return ErrStarting
-		}
-		return errors.Join(say(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes}), a.Repairer.Pace(r.Context(), bytes, took))
+	var so storage.Scrubbed
+	err := a.Jobs.Do(r.Context(), "scrub", func(ctx context.Context) (err error) {
+		so, err = a.Store.Scrub(ctx, func(so *storage.Scrubbed, bytes int, took time.Duration) error {
+			if !a.Ready() {
+				return ErrStarting
+			}
+			background.Progress(ctx, int64(so.Done), int64(so.Files), "files")
+			return errors.Join(say(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes}), a.Repairer.Pace(ctx, bytes, took))
+		})
+		return err
 	})
 	for _, d := range so.Damage {
 		a.Logger.Error("a file is corrupt: stop the node and run nodedb scrub --data DIR --repair", "file", d.File, "why", d.Why)

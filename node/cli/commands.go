@@ -16,7 +16,7 @@ func Commands(flights fs.FS) []*cli.Command {
 		group("Move data", login(LoadCommand()), login(UnloadCommand()), login(ImportCommand()),
 			login(BackupCommand(p)), login(RestoreCommand(p)), login(ChangesCommand(p)), login(UndoCommand())),
 		group("Inspect a cluster", login(StatusCommand()), login(DoctorCommand(p)), HealthCommand(),
-			login(HotCommand()), login(TablespacesCommand()), login(TombstonesCommand())),
+			login(HotCommand()), login(JobsCommand()), login(TablespacesCommand()), login(TombstonesCommand())),
 		group("Add and remove nodes", login(RingCommand()), login(DecommissionCommand()), login(RemoveCommand()),
 			login(RecoverCommand())),
 		group("Maintain a cluster", login(RepairCommand()), login(ScrubCommand()), login(VerifyCommand(p)),

@@ -87,6 +87,12 @@ interface HistoryAnswer {
 
 interface Statement { statement: string; keyspace?: string; seconds: number }
 interface QueriesAnswer { queries: (Statement & {id: number; role?: string; client: string})[] }
+interface JobsAnswer {
+  jobs: {
+    name: string; state: string; done: number; total: number; unit?: string; runs: number; failures: number;
+    last_run?: string; last_error?: string; last_error_at?: string;
+  }[];
+}
 interface SlowAnswer {
   slow_query_log_timeout: string;
   statements: (Statement & {times: number; most_seconds: number; last: string})[];

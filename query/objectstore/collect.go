@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
@@ -21,14 +23,19 @@ const (
 
 // Run collects garbage until ctx ends, with a pause between two collections.
 func (s *Store) Run(ctx context.Context, pause time.Duration) {
-	for sleep(ctx, pause) == nil {
-		for _, b := range s.Buckets() {
+	step := func(ctx context.Context, _ *background.Run) (failed error) {
+		buckets := s.Buckets()
+		for i, b := range buckets {
+			background.Progress(ctx, int64(i), int64(len(buckets)), "buckets")
 			if err := b.collect(ctx, s.now()); err != nil && ctx.Err() == nil && !errors.Is(err, ErrNoBucket) {
 				s.opts.Logger.Warn("cannot collect all garbage of a bucket; the next collection tries again",
 					"bucket", b.Name, "why", err)
+				failed = fmt.Errorf("bucket %s: %w", b.Name, err)
 			}
 		}
+		return failed
 	}
+	background.Loop(ctx, background.Job{Name: "s3_garbage_collection", Pause: pause, Step: step})
 }
 
 // collect reads the records of the shards that this node is responsible for, and never scans chunks. Several nodes may

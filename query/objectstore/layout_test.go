@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
@@ -76,9 +77,15 @@ func TestPartsRoundTrip(t *testing.T) {
 	})
 }
 
+func watchCount(requests func() int64) *background.Watch {
+	var p background.Pacer
+	p.Connect(background.AllRequests, func() background.Load { return background.Load{Requests: requests()} })
+	return watchRequests(&p)
+}
+
 func TestTransfersYieldOnlyOnABusyNode(t *testing.T) {
 	var requests int64
-	p := &pacer{foreground: func() int64 { return requests }, waited: metrics.NewRegistry().Counter("nodedb_waited_total", "")}
+	p := &pacer{requests: watchCount(func() int64 { return requests }), waited: metrics.NewRegistry().Counter("nodedb_waited_total", "")}
 	for range 100 {
 		p.took(upload, 20*time.Millisecond, ChunkBytes)
 		p.took(download, time.Millisecond, ChunkBytes) // must not speed up uploads
@@ -104,7 +111,7 @@ func TestTransfersYieldOnlyOnABusyNode(t *testing.T) {
 func TestChunksAreSmallOnABusyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		busyFrom := time.Now().Add(time.Hour)
-		p := &pacer{looked: time.Now(), foreground: func() int64 { return max(0, time.Since(busyFrom).Milliseconds()) }}
+		p := &pacer{requests: watchCount(func() int64 { return max(0, time.Since(busyFrom).Milliseconds()) })}
 		if got := p.chunkBytes(t.Context(), largePart); got != ChunkBytes {
 			t.Errorf("an idle node has chunks of %d bytes", got)
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 )
@@ -40,35 +41,25 @@ var busySpacing = [...]float64{download: 8, upload: 3}
 // pacer makes the transfers of a node yield to its small requests. It spaces the starts of chunks, and holds no lock
 // while one is under way, so a chunk that waits for a dead replica delays no other.
 type pacer struct {
-	foreground func() int64
-	waited     metrics.Counter
-	starts     throttle.Bucket
+	requests *background.Watch
+	waited   metrics.Counter
+	starts   throttle.Bucket
 
 	mu        sync.Mutex
-	looked    time.Time
-	requests  int64 // foreground at that time
-	busy      bool
 	chunkTime [2]time.Duration // by direction, a moving average for a chunk of ChunkBytes; 0: unknown
 }
 
-// isBusy reports whether the node has small requests to yield to.
-func (p *pacer) isBusy(now time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if passed := now.Sub(p.looked); passed >= lookEvery {
-		requests := p.foreground()
-		p.busy = float64(requests-p.requests) >= busyRate*passed.Seconds()
-		p.looked, p.requests = now, requests
-	}
-	return p.busy
+// watchRequests returns the watch that says whether a node has small requests to yield to.
+func watchRequests(p *background.Pacer) *background.Watch {
+	return p.Watch(background.AllRequests, lookEvery, busyRate)
 }
 
 // chunkBytes returns the size of the chunks of a new part. The rate of requests is an average since the last transfer,
 // which may be long ago, so a large part first waits for a fresh one.
 func (p *pacer) chunkBytes(ctx context.Context, size int64) int {
-	busy := p.isBusy(time.Now())
+	busy := p.requests.Busy(time.Now())
 	if size >= largePart && sleep(ctx, lookEvery) == nil {
-		busy = p.isBusy(time.Now())
+		busy = p.requests.Busy(time.Now())
 	}
 	if busy {
 		return busyChunkBytes
@@ -78,12 +69,11 @@ func (p *pacer) chunkBytes(ctx context.Context, size int64) int {
 
 // delay returns how long a chunk has to wait.
 func (p *pacer) delay(now time.Time, way direction, bytes int) time.Duration {
-	busy := p.isBusy(now)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !busy {
+	if !p.requests.Busy(now) {
 		return 0
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	return p.starts.Charge(now, bytes, ChunkBytes/(busySpacing[way]*p.estimate(way).Seconds()))
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -69,8 +70,8 @@ type Options struct {
 	Executor *exec.Executor
 	// Collects reports whether this node is the one that collects the garbage of a partition.
 	Collects func(t *schema.Table, token vnodes.Token) bool
-	// Foreground returns how many requests the node's other protocols have answered. Transfers make way for them.
-	Foreground func() int64
+	// Pacer counts the requests of the node's other protocols. Transfers make way for them.
+	Pacer *background.Pacer
 	// NewID returns a random UUID.
 	NewID   func() [16]byte
 	Logger  *slog.Logger
@@ -106,7 +107,7 @@ func New(o Options) *Store {
 	m := o.Metrics
 	return &Store{
 		opts: o, exec: o.Executor.With(o.Executor.Cluster(), unguarded), inFlight: make(chan struct{}, maxChunksInFlight),
-		pace: pacer{foreground: o.Foreground, looked: time.Now(), waited: m.Counter("nodedb_s3_yield_seconds_total",
+		pace: pacer{requests: watchRequests(o.Pacer), waited: m.Counter("nodedb_s3_yield_seconds_total",
 			"Time that chunks have waited to make way for the requests of other protocols.")},
 		collected: m.Counter("nodedb_s3_collected_chunks_total", "Chunks of deleted, replaced and abandoned data that this node has deleted."),
 		abandoned: m.Counter("nodedb_s3_abandoned_uploads_total", "Uploads that this node has aborted because they were idle for a day."),

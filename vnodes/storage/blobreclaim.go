@@ -14,6 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -45,33 +46,26 @@ func (bs *blobs) leftGarbage(id row.StorageID) {
 	}
 }
 
-// reclaimBlobs frees the space of deleted rows in blob files, until the engine stops. Pebble would not: it compacts a
-// level by its size, and the tombstone of a large row is small.
-func (bs *blobs) reclaimBlobs() {
-	ctx, cancel := bs.untilStop()
-	defer cancel()
-	for pause := reclaimPause; ; {
-		select {
-		case <-bs.stop:
-			return
-		case <-bs.look:
-		}
-		if sleep(ctx, pause) != nil {
-			return
-		}
-		begun, tables := time.Now(), bs.tables.Load()
-		for _, id := range slices.Sorted(maps.Keys(tables.inBlobs)) {
-			t := tables.kinds[id]
-			if t == nil || t.reclaimed.Swap(true) {
-				continue
-			}
-			if err := bs.reclaim(ctx, t, toleratedGarbage); err != nil && !bs.closing.Load() && bs.failed.Load() == nil {
-				bs.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", id, "err", err)
-				bs.leftGarbage(id)
-			}
-		}
-		pause = min(max(reclaimPause, reclaimRest*time.Since(begun)), maxReclaimPause)
+// reclaimBlobs frees the space of deleted rows in blob files. Pebble would not: it compacts a level by its size, and
+// the tombstone of a large row is small.
+func (bs *blobs) reclaimBlobs(ctx context.Context, _ *background.Run) (failed error) {
+	if err := sleep(ctx, bs.pause); err != nil {
+		return err
 	}
+	begun, tables := time.Now(), bs.tables.Load()
+	for _, id := range slices.Sorted(maps.Keys(tables.inBlobs)) {
+		t := tables.kinds[id]
+		if t == nil || t.reclaimed.Swap(true) {
+			continue
+		}
+		if err := bs.unlessEnding(bs.reclaim(ctx, t, toleratedGarbage)); err != nil {
+			bs.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", id, "err", err)
+			bs.leftGarbage(id)
+			failed = err
+		}
+	}
+	bs.pause = min(max(reclaimPause, reclaimRest*time.Since(begun)), maxReclaimPause)
+	return failed
 }
 
 // reclaim compacts a table, which copies only keys, and deletes the blob files that have no live row. It then empties

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -31,11 +33,15 @@ type blobs struct {
 	failures blobFailures
 
 	reads, relocated atomic.Uint64 // rows; bytes
+	pause            time.Duration // before the next run of reclaimBlobs, which alone uses it
 }
 
 func (bs *blobs) init(core *engineCore) { bs.engineCore, bs.look = core, make(chan struct{}, 1) }
 
-func (bs *blobs) start() { bs.running.Go(bs.reclaimBlobs) }
+func (bs *blobs) start() {
+	bs.pause = reclaimPause
+	bs.jobs.Start(background.Job{Name: "blob_reclaim", Wake: bs.look, Step: bs.reclaimBlobs})
+}
 
 // enabled reports whether the store's format allows blob files.
 func (bs *blobs) enabled() bool { return bs.format.Load() >= blobFormat }

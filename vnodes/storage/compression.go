@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -60,7 +61,9 @@ func (c *compression) init(core *engineCore, touch spanToucher) {
 	c.engineCore, c.touch, c.look = core, touch, make(chan struct{}, 1)
 }
 
-func (c *compression) start() { c.running.Go(c.recompressTables) }
+func (c *compression) start() {
+	c.jobs.Start(background.Job{Name: "recompression", Wake: c.look, Step: c.recompressTables})
+}
 
 // goroutine names the caller's: its stack begins "goroutine 12 [".
 func goroutine() string {
@@ -150,25 +153,18 @@ func (c *compression) follow(old, next *tableSet) {
 	}
 }
 
-// recompressTables has the files of altered tables written anew, whenever SetTables asks.
-func (c *compression) recompressTables() {
-	ctx, cancel := c.untilStop()
-	defer cancel()
-	for {
-		select {
-		case <-c.stop:
-			return
-		case <-c.look:
+// recompressTables has the files of altered tables written anew. It runs whenever SetTables asks.
+func (c *compression) recompressTables(ctx context.Context, _ *background.Run) (failed error) {
+	c.altered.Range(func(id, _ any) bool {
+		c.altered.Delete(id)
+		if err := c.unlessEnding(c.recompress(ctx, id.(row.StorageID))); err != nil {
+			c.logger.Warn("storage: cannot recompress SSTables; they keep their compression until "+
+				"they are compacted", "storage_id", id, "err", err)
+			failed = err
 		}
-		c.altered.Range(func(id, _ any) bool {
-			c.altered.Delete(id)
-			if err := c.recompress(ctx, id.(row.StorageID)); err != nil && !c.closing.Load() && c.failed.Load() == nil {
-				c.logger.Warn("storage: cannot recompress SSTables; they keep their compression until "+
-					"they are compacted", "storage_id", id, "err", err)
-			}
-			return ctx.Err() == nil
-		})
-	}
+		return ctx.Err() == nil
+	})
+	return failed
 }
 
 // recompress goes through a table once. Pebble compacts no file that nothing lies above, so a key of each is written again as it is.

@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 // engineCore is what the engine shares with its parts: Pebble, the tables, the locks that order writes, admission, and
@@ -40,8 +42,8 @@ type engineCore struct {
 	counts counters
 	order  sync.RWMutex // shared from before a write is visible until it is in syncer.syncing
 
-	stop       chan struct{}  // ends all goroutines, those of the parts too
-	background sync.WaitGroup // the goroutines that belong to no part
+	jobs *background.Runner // owns all goroutines, those of the parts too
+	stop <-chan struct{}    // closed when they are to end
 }
 
 // raiseFormat stores a new format version, which older releases refuse. REQUIRES: Engine.mu.
@@ -53,22 +55,25 @@ func (e *engineCore) raiseFormat(version int) error {
 	return nil
 }
 
-// requests grows with what others ask of the engine. A build reads by itself what it doesn't count there.
-func (e *engineCore) requests() uint64 { return e.counts.writes.Load() + e.counts.reads.Load() }
+// load counts what others ask of the engine. A build reads in ways that are not counted.
+func (e *engineCore) load() background.Load {
+	return background.Load{Requests: int64(e.counts.writes.Load() + e.counts.reads.Load())}
+}
+
+// watchRequests returns a watch that is busy after any request since its last look.
+func (e *engineCore) watchRequests() *background.Watch {
+	return e.jobs.Pacer.Watch(background.Stored, 0, 0)
+}
 
 // rest waits; false: the engine closes.
-func (e *engineCore) rest(d time.Duration) bool {
-	if d == 0 {
-		return true
+func (e *engineCore) rest(d time.Duration) bool { return d == 0 || sleep(e.jobs.Context(), d) == nil }
+
+// unlessEnding returns a job's error, or nil if the engine is closing or has failed, which explains any error.
+func (e *engineCore) unlessEnding(err error) error {
+	if e.closing.Load() || e.failed.Load() != nil {
+		return nil
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-e.stop:
-		return false
-	case <-timer.C:
-		return true
-	}
+	return err
 }
 
 // applyBuilt makes entries visible, unless the index is gone: a drop waits for this, and deletes them too.
@@ -90,14 +95,8 @@ func (e *engineCore) blobPath(number uint64) string { return e.fs.PathJoin(e.dir
 // part is embedded in each struct that implements one feature of the engine. Such a struct has no *Engine: whatever it
 // needs beyond the core is an argument of its init.
 //
-// Open calls init before Pebble opens, and start afterwards. Close closes stop, and then calls wait.
-type part struct {
-	*engineCore
-	running sync.WaitGroup // the part's goroutines
-}
-
-// wait returns when the part's goroutines have ended.
-func (p *part) wait() { p.running.Wait() }
+// Open calls init before Pebble opens, and start afterwards. start gives the part's jobs to the runner.
+type part struct{ *engineCore }
 
 // pageReader is the engine's read path, as indexes use it.
 type pageReader interface {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -63,6 +64,9 @@ type Options struct {
 
 	// Room is called when a disk that was too full for writes has room again; nil: nobody is told.
 	Room func()
+
+	// Jobs is the node's runner, which lists the engine's jobs; nil: they are listed nowhere.
+	Jobs *background.Runner
 
 	Metrics  *metrics.Registry // nil: metrics are shown nowhere
 	memTable int64             // bytes of one
@@ -139,10 +143,11 @@ type engineState struct {
 // Open opens or creates the store and locks the directory.
 func Open(o Options) (*Engine, error) {
 	o = o.withDefaults()
+	jobs := o.Jobs.Child()
 	e := &Engine{
 		engineCore: engineCore{
 			dir: o.Dir, logger: o.Logger, fatal: o.Fatal, mode: o.Sync,
-			drained: make(chan struct{}), stop: make(chan struct{}),
+			drained: make(chan struct{}), jobs: jobs, stop: jobs.Context().Done(),
 		},
 	}
 	e.active.Store(1)
@@ -173,6 +178,7 @@ func Open(o Options) (*Engine, error) {
 	if err := e.open(&o); err != nil {
 		return nil, err
 	}
+	jobs.Pacer.Connect(background.Stored, e.load)
 	e.space.start(e, &o)
 	e.showCounts(o.Metrics)
 	e.rows.show(o.Metrics)
@@ -183,15 +189,15 @@ func Open(o Options) (*Engine, error) {
 	if !o.Still && !o.scrubbing {
 		e.mover.start()
 	}
-	e.background.Go(e.syncer.waitForSyncs)
-	e.background.Go(e.syncer.settleDoubts)
-	e.background.Go(e.dropper.dropTables)
+	jobs.Go(e.syncer.waitForSyncs)
+	jobs.Go(e.syncer.settleDoubts)
+	jobs.Start(background.Job{Name: "table_drop", Wake: e.dropper.drop, Step: e.dropper.dropTables})
 	e.compression.start()
 	e.indexes.start()
 	e.vectors.start()
-	e.background.Go(e.collapser.run)
-	e.background.Go(e.ramp.run)
-	e.background.Go(e.watchPace)
+	jobs.Go(e.collapser.run)
+	jobs.Go(e.ramp.run)
+	jobs.Go(e.watchPace)
 	e.seals.start()
 	if !o.Still && !o.scrubbing {
 		e.series.start()
@@ -199,7 +205,7 @@ func Open(o Options) (*Engine, error) {
 	}
 	e.pace.changed() // an earlier process may have left a deep L0
 	if o.Sync == SyncPeriodic {
-		e.background.Go(func() { e.syncer.syncPeriodically(o.SyncPeriod) })
+		jobs.Go(func() { e.syncer.syncPeriodically(o.SyncPeriod) })
 	}
 	return e, nil
 }
@@ -281,15 +287,8 @@ func (e *Engine) Close() error {
 	e.leave()
 	<-e.drained
 	close(e.syncer.syncing)
-	close(e.stop)
-	e.mover.wait()
-	e.compression.wait()
-	e.indexes.wait()
-	e.vectors.wait()
-	e.seals.wait()
-	e.series.wait()
-	e.blobs.wait()
-	e.background.Wait() // last: the parts add to it, through untilStop
+	e.jobs.Stop()
+	e.jobs.Wait()
 	e.seals.seal(e.seals.unsealed())
 	e.mu.Lock()
 	open := e.mu.snapshots

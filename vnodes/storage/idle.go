@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"context"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -63,7 +62,7 @@ func (i *idleFlush) look(e *Engine) {
 	if i.due(m.WAL.Size, now) {
 		_, _ = e.db.AsyncFlush() // it is a courtesy
 	} else if i.dueCompact(now) {
-		e.background.Go(e.compactRested)
+		e.jobs.Go(e.compactRested)
 	}
 }
 
@@ -74,8 +73,6 @@ func (e *Engine) compactRested() {
 	if err != nil || len(levels[0]) == 0 {
 		return
 	}
-	ctx, cancel := e.untilStop()
-	defer cancel()
 	for id := range e.tables.Load().kinds {
 		fresh := bytesOf(id, levels[0])
 		if fresh == 0 {
@@ -85,23 +82,10 @@ func (e *Engine) compactRested() {
 		if total, err := e.db.EstimateDiskUsage(lower, upper); err != nil || total > restWorth*fresh {
 			continue
 		}
-		if e.db.Compact(ctx, lower, upper, false) != nil {
+		if e.db.Compact(e.jobs.Context(), lower, upper, false) != nil {
 			return // the engine closes, or the disk fails; it is a courtesy
 		}
 	}
-}
-
-// untilStop gives background work a context that ends with the engine.
-func (e *engineCore) untilStop() (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(context.Background())
-	e.background.Go(func() {
-		select {
-		case <-e.stop:
-			cancel()
-		case <-ctx.Done():
-		}
-	})
-	return ctx, cancel
 }
 
 // bytesOf is what those files take that hold nothing but a table.

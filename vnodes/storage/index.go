@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -47,18 +48,21 @@ type secondaryIndexes struct {
 	rows    pageReader
 	vectors *vectorIndexes
 
-	look  chan struct{} // asks the builder to look, capacity 1
-	stale chan *matcher // what reads leave to the sweeper
+	look    chan struct{} // asks the builder to look, capacity 1
+	stale   chan *matcher // what reads leave to the sweeper
+	doubted chan struct{} // wakes the sweeper for them, capacity 1
+	failing row.StorageID // the index whose build failed last time; only buildIndexes uses it
 }
 
 func (si *secondaryIndexes) init(core *engineCore, rows pageReader, vectors *vectorIndexes) {
 	si.engineCore, si.rows, si.vectors = core, rows, vectors
 	si.look, si.stale = make(chan struct{}, 1), make(chan *matcher, maxStaleReads)
+	si.doubted = make(chan struct{}, 1)
 }
 
 func (si *secondaryIndexes) start() {
-	si.running.Go(si.buildIndexes)
-	si.running.Go(si.sweepEntries)
+	si.jobs.Start(background.Job{Name: "index_build", Wake: si.look, Step: si.buildIndexes})
+	si.jobs.Start(si.sweeper())
 }
 
 // index is an Index that the engine keeps.

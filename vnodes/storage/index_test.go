@@ -31,7 +31,9 @@ func setIndexes(e *Engine, indexes ...Index) error {
 	}
 	err := e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, memoryTable: InMemory}, highest, indexes...)
 	for _, x := range e.tables.Load().indexes {
-		(&build{owner: &e.indexes, x: x}).run()
+		if err := (&build{owner: &e.indexes, x: x}).run(context.Background()); err != nil {
+			panic(err)
+		}
 	}
 	return err
 }

@@ -28,13 +28,13 @@ func (e *Engine) Audit(ctx context.Context, id row.StorageID, fix bool, report f
 	a := audit{build: build{owner: &e.indexes}, id: id, fix: fix, row: rowReader{ctx: ctx, from: e.db}}
 	for _, part := range []func() (bool, error){a.someRows, a.someEntries} {
 		for done := false; !done; {
-			begun, seen := time.Now(), e.requests()
+			begun, requests := time.Now(), e.watchRequests()
 			var err error
 			if done, err = a.step(part); err != nil {
 				return err
 			}
 			report(a.found)
-			if e.requests() != seen && !e.rest(min(time.Since(begun), maxBuildRest)) { // half a processor: somebody waits for this
+			if !e.rest(requests.Rest(begun, 1)) { // half a processor: somebody waits for this
 				return ErrClosed
 			}
 		}

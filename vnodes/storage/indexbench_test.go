@@ -44,7 +44,9 @@ func BenchmarkFind(b *testing.B) {
 	l := openIndexed(b, 1)
 	check(b, l.fill())
 	x := l.e.tables.Load().indexes[limitTable+1]
-	(&build{owner: &l.e.indexes, x: x}).run()
+	if err := (&build{owner: &l.e.indexes, x: x}).run(context.Background()); err != nil {
+		panic(err)
+	}
 	value := make([]byte, limitValue)
 	for _, ready := range []bool{true, false} {
 		b.Run(map[bool]string{true: "index", false: "scan"}[ready], func(b *testing.B) {

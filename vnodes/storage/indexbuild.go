@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -38,9 +39,6 @@ const (
 	// buildBytes and buildRows bound a page of a build, which is what a request may have to wait for on one core.
 	buildBytes = 64 << 10
 	buildRows  = 512
-	// buildRest is how long a build rests beside requests, as a multiple of what a page took: a twentieth of one processor, as comparisons of replicas do.
-	buildRest    = 19
-	maxBuildRest = time.Second
 	// buildRetry is how long it waits where it can't go on: the disk is full, say.
 	buildRetry = time.Second
 )
@@ -53,53 +51,52 @@ func indexName(id row.StorageID) string {
 	return indexPrefix + string(binary.BigEndian.AppendUint32(nil, uint32(id)))
 }
 
-// buildIndexes is the goroutine that builds, one index after the other, whenever SetTables asks.
-func (si *secondaryIndexes) buildIndexes() {
-	for {
-		select {
-		case <-si.stop:
-			return
-		case <-si.look:
-		}
-		var left []*build
-		for _, x := range si.tables.Load().indexes { // first those that an earlier process built: they needn't wait for others
-			if b := (&build{owner: si, x: x}); x.Vector == nil && !x.ready.Load() && !b.built() {
-				left = append(left, b)
-			}
-		}
-		slices.SortFunc(left, func(a, b *build) int { return cmp.Compare(a.x.ID, b.x.ID) }) // the oldest first
-		for _, b := range left {
-			b.run()
+// buildIndexes builds one index after the other. It runs whenever SetTables asks, and after a failure.
+func (si *secondaryIndexes) buildIndexes(ctx context.Context, run *background.Run) error {
+	var left []*build
+	for _, x := range si.tables.Load().indexes { // first those that an earlier process built: they needn't wait for others
+		if b := (&build{owner: si, x: x}); x.Vector == nil && !x.ready.Load() && !b.built() {
+			left = append(left, b)
 		}
 	}
+	slices.SortFunc(left, func(a, b *build) int { return cmp.Compare(a.x.ID, b.x.ID) }) // the oldest first
+	if len(left) == 0 && si.failing == 0 {
+		run.Skip()
+	}
+	for _, b := range left {
+		if err := b.run(ctx); err != nil {
+			if si.failing != b.x.ID {
+				si.logger.Warn("storage: an index build failed and will be retried", "index", b.x.ID, "err", err)
+			}
+			si.failing = b.x.ID
+			run.After(buildRetry)
+			return err
+		}
+	}
+	si.failing = 0
+	return nil
 }
 
-// run builds an index, or goes on with it, until it is ready or gone, or the engine closes.
-func (b *build) run() {
+// run builds an index, or goes on with it, until it is ready or gone, a page fails, or the engine closes.
+func (b *build) run(ctx context.Context) error {
 	si, x := b.owner, b.x
 	si.order.Lock()   // writes that did not see the index are visible once this is taken
 	si.order.Unlock() //nolint:staticcheck // nothing is done under it
-	seen := si.requests()
+	requests := si.watchRequests()
 	for begun := time.Now(); ; {
+		background.Progress(ctx, int64(x.place.Load()>>32*100>>32), 100, "percent")
 		started := time.Now()
 		done, err := b.page()
-		rest, now := time.Duration(0), si.requests()
 		switch {
 		case done:
 			si.logger.Info("storage: an index is ready", "index", x.ID, "table", x.Table, "rows", b.rows, "took", time.Since(begun))
-			return
-		case x.gone.Load() || errors.Is(err, ErrClosed) || si.failed.Load() != nil:
-			return
+			return nil
+		case x.gone.Load():
+			return nil
 		case err != nil:
-			if rest = buildRetry; !b.waits {
-				si.logger.Warn("storage: an index build failed and will be retried", "index", x.ID, "err", err)
-			}
-		case now != seen:
-			rest = min(buildRest*time.Since(started), maxBuildRest)
-		}
-		seen, b.waits = now, err != nil
-		if !si.rest(rest) {
-			return
+			return si.unlessEnding(err)
+		case !si.rest(requests.Rest(started, background.RestFactor)):
+			return nil
 		}
 	}
 }
@@ -120,7 +117,6 @@ type build struct {
 	x     *index
 	begun bool          // after is known
 	after *row.Position // where the walk goes on; nil: at the beginning
-	waits bool          // the last page failed
 	rows  int
 	buf   []byte
 	key   []byte

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
@@ -46,32 +48,36 @@ func (si *secondaryIndexes) sweepSoon(m *matcher) {
 		case si.stale <- m:
 		default:
 		}
+		select {
+		case si.doubted <- struct{}{}:
+		default:
+		}
 	}
 }
 
-// sweepEntries is the sweeper's goroutine.
-func (si *secondaryIndexes) sweepEntries() {
-	timer := time.NewTimer(walkEvery)
-	defer timer.Stop()
+// sweeper returns the sweeper's job.
+func (si *secondaryIndexes) sweeper() background.Job {
 	var from []byte
-	for {
-		var err error
-		select {
-		case <-si.stop:
-			return
-		case m := <-si.stale:
-			err = si.removeStale(m)
-		case <-timer.C:
-			begun, rest := time.Now(), walkEvery
-			if from, err = si.walkOn(from); from != nil {
-				rest = buildRest * time.Since(begun)
-			}
-			timer.Reset(rest)
+	due := time.Now().Add(walkEvery)
+	step := func(_ context.Context, run *background.Run) (err error) {
+		for range len(si.stale) {
+			err = cmp.Or(si.removeStale(<-si.stale), err)
 		}
-		if err != nil && !errors.Is(err, ErrClosed) && si.failed.Load() == nil {
+		if begun := time.Now(); !begun.Before(due) {
+			var failed error
+			rest := walkEvery
+			if from, failed = si.walkOn(from); from != nil {
+				rest = background.RestFactor * time.Since(begun)
+			}
+			due, err = time.Now().Add(rest), cmp.Or(failed, err)
+		}
+		run.After(time.Until(due))
+		if err = si.unlessEnding(err); err != nil {
 			si.logger.Warn("storage: cannot remove stale index entries", "err", err)
 		}
+		return err
 	}
+	return background.Job{Name: "index_sweep", Pause: walkEvery, Wake: si.doubted, Step: step}
 }
 
 // walkOn sweeps some entries from a key on, and gives where to go on; nil: all were seen.

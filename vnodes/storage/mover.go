@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 )
@@ -49,8 +50,8 @@ func (m *mover) init(core *engineCore, touch spanToucher) {
 
 func (m *mover) start() {
 	if m.placement.fs != nil {
-		m.running.Go(m.moveFiles)
-		m.running.Go(m.watchTablespaces)
+		m.jobs.Start(background.Job{Name: "tablespace_move", Tick: movePeriod, Wake: m.placement.look, Step: m.moveFiles})
+		m.jobs.Go(m.watchTablespaces)
 	}
 }
 
@@ -144,29 +145,25 @@ func (m *mover) storedBlobs(files []pebble.SSTableInfo, located map[string]strin
 	return list
 }
 
-// moveFiles moves SSTables to where they belong, until the engine stops.
-func (m *mover) moveFiles() {
-	ctx, cancel := m.untilStop()
-	defer cancel()
-	p, ticker := &m.placement, time.NewTicker(movePeriod)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-m.stop:
-			return
-		case <-ticker.C:
-			m.ageLayout()
-		case <-p.look:
-		}
-		failure := m.movePass(ctx)
-		if m.closing.Load() || m.failed.Load() != nil {
-			return
-		}
-		if before := m.failure.Swap(failure); failure != nil && before == nil {
-			m.logger.Error("storage: cannot move SSTables to their tablespace; they stay where they are, and the node keeps trying",
-				"tablespace", failure.tablespace, "err", failure.err)
-		}
+// moveFiles moves SSTables to where they belong.
+func (m *mover) moveFiles(ctx context.Context, run *background.Run) error {
+	if run.Ticked {
+		m.ageLayout()
 	}
+	failure := m.movePass(ctx)
+	if m.closing.Load() || m.failed.Load() != nil {
+		run.Finish()
+		return nil
+	}
+	before := m.failure.Swap(failure)
+	if failure == nil {
+		return nil
+	}
+	if before == nil {
+		m.logger.Error("storage: cannot move SSTables to their tablespace; they stay where they are, and the node keeps trying",
+			"tablespace", failure.tablespace, "err", failure.err)
+	}
+	return fmt.Errorf("tablespace %s: %w", failure.tablespace, failure.err)
 }
 
 // movePass splits the files that cross a bound, and moves the others. It ends early when there is a new placement.

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -58,7 +60,7 @@ type seals struct {
 
 func (s *seals) init(core *engineCore) { s.engineCore, s.look = core, make(chan struct{}, 1) }
 
-func (s *seals) start() { s.running.Go(s.sealQuietTables) }
+func (s *seals) start() { s.jobs.Start(s.sealer()) }
 
 func (s *seals) wake() {
 	select {
@@ -169,24 +171,17 @@ func (s *seals) seal(tables []*table) {
 	}
 }
 
-// sealQuietTables runs until the engine closes. It has no timer while all tables are sealed.
-func (s *seals) sealQuietTables() {
+// sealer returns the job that seals quiet tables. It has no timer while all tables are sealed.
+func (s *seals) sealer() background.Job {
 	type sighting struct {
 		end   uint64
 		since time.Time
 	}
 	var seen map[*table]sighting
-	var again <-chan time.Time
-	for {
-		select {
-		case <-s.stop:
-			return
-		case <-s.look:
-		case <-again:
-		}
+	return background.Job{Name: "table_seal", Wake: s.look, Step: func(_ context.Context, run *background.Run) error {
 		var quiet []*table
 		before := seen
-		seen, again = map[*table]sighting{}, nil
+		seen = map[*table]sighting{}
 		for _, t := range s.unsealed() {
 			c := t.changes.Load()
 			c.Lock()
@@ -201,9 +196,10 @@ func (s *seals) sealQuietTables() {
 			}
 		}
 		if s.seal(quiet); len(s.unsealed()) > 0 {
-			again = time.After(sealLook)
+			run.After(sealLook)
 		}
-	}
+		return nil
+	}}
 }
 
 // keeperNow names the last opening of a store.

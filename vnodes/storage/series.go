@@ -99,7 +99,7 @@ func (st *seriesTables) init(core *engineCore, seals *seals, freeSpan spanFreer,
 	st.round.Store(&packRound{done: make(chan struct{})})
 }
 
-func (st *seriesTables) start() { st.running.Go(st.packHeads) }
+func (st *seriesTables) start() { st.jobs.Start(st.packer()) }
 
 func (st *seriesTables) show(r *metrics.Registry) {
 	count := func(name, help string, v *atomic.Uint64) {

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -39,33 +40,27 @@ type packRound struct {
 	err  error // set before done is closed
 }
 
-// packHeads is the packer's goroutine.
-func (st *seriesTables) packHeads() {
-	ctx, cancel := st.untilStop()
-	defer cancel()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for failing := false; ; {
-		select {
-		case <-st.stop:
-			return
-		case <-st.look:
-		case <-timer.C:
-		}
+// packer returns the job that packs heads.
+func (st *seriesTables) packer() background.Job {
+	failing := false
+	step := func(ctx context.Context, run *background.Run) error {
 		round := st.round.Swap(&packRound{done: make(chan struct{})})
 		var wait time.Duration
 		wait, round.err = st.packDue(ctx)
 		close(round.done)
-		if err := round.err; err != nil && !failing && !st.closing.Load() && st.failed.Load() == nil {
+		err := st.unlessEnding(round.err)
+		if err != nil && !failing {
 			st.logger.Warn("storage: cannot pack the rows of a series table; retrying", "err", err)
 		}
 		if failing = round.err != nil; failing {
 			wait = packRetry
 		}
-		if timer.Stop(); wait > 0 {
-			timer.Reset(wait)
+		if wait > 0 {
+			run.After(wait)
 		}
+		return err
 	}
+	return background.Job{Name: "series_compaction", AtStart: true, Wake: st.look, Step: step}
 }
 
 // packDue does what is due, and returns when to look again; 0: when something is written.
@@ -173,7 +168,7 @@ func (st *seriesTables) dropWindows(ctx context.Context, s *seriesStore) error {
 			_ = p.batch.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
 			if err = p.commit(nil); err == nil {
 				st.drops.Add(1)
-				st.running.Go(func() { _ = st.freeSpan(ctx, lower, upper) }) // a courtesy: compactions free it too
+				st.jobs.Go(func() { _ = st.freeSpan(ctx, lower, upper) }) // a courtesy: compactions free it too
 			}
 		}
 		if err == nil {

@@ -45,7 +45,7 @@ func (s *spaceGuard) start(e *Engine, o *Options) {
 	s.watched = true
 	s.floor = o.diskFloor()
 	s.check()
-	e.background.Go(func() { s.watch(e) })
+	e.jobs.Go(func() { s.watch(e) })
 }
 
 func (s *spaceGuard) watch(e *Engine) {

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -190,19 +191,14 @@ type dropper struct {
 	drop    chan struct{} // asks for a look, capacity 1
 }
 
-// dropTables deletes the data of dropped tables, whenever SetTables asks.
-func (d *dropper) dropTables() {
-	for {
-		select {
-		case <-d.stop:
-			return
-		case <-d.drop:
-		}
-		if err := d.dropAbsent(); err != nil && d.failed.Load() == nil && !d.closing.Load() {
-			d.logger.Error("storage: cannot delete the data of dropped tables; "+
-				"retrying at the next schema change", "err", err, "dir", d.dir)
-		}
+// dropTables deletes the data of dropped tables. It runs whenever SetTables asks.
+func (d *dropper) dropTables(context.Context, *background.Run) error {
+	err := d.unlessEnding(d.dropAbsent())
+	if err != nil {
+		d.logger.Error("storage: cannot delete the data of dropped tables; "+
+			"retrying at the next schema change", "err", err, "dir", d.dir)
 	}
+	return err
 }
 
 // dropAbsent deletes what is dropped, and then frees its space: so a file that many tables share is written anew once.
@@ -212,8 +208,7 @@ func (d *dropper) dropAbsent() error {
 	if err != nil || len(dropped) == 0 {
 		return err
 	}
-	ctx, cancel := d.untilStop()
-	defer cancel()
+	ctx := d.jobs.Context()
 	for _, id := range dropped {
 		lower, upper := tableSpan(id)
 		if err := d.freeSpan(ctx, lower, upper); err != nil {

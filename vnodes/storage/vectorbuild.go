@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -74,42 +75,37 @@ func (x *index) needsGeneration(vectors int64) bool {
 	return vectors > x.Vector.ExactRows || vectors > 0 && x.vectors.crowded.Load()
 }
 
-// buildVectorIndexes is the goroutine that builds, one index at a time.
-func (vi *vectorIndexes) buildVectorIndexes() {
-	for warned := false; ; {
-		select {
-		case <-vi.stop:
-			return
-		case <-vi.look:
-		}
-		var failed error
+// builder returns the job that builds vector indexes, one at a time.
+func (vi *vectorIndexes) builder() background.Job {
+	warned := false
+	step := func(ctx context.Context, run *background.Run) (failed error) {
 		indexes := vi.tables.Load().indexes
 		for _, id := range slices.Sorted(maps.Keys(indexes)) {
 			if x := indexes[id]; x.Vector != nil {
-				b := vectorBuild{owner: vi, x: x, resumed: time.Now(), requests: vi.requests()}
+				b := vectorBuild{owner: vi, x: x, job: ctx, resumed: time.Now(), requests: vi.watchRequests()}
 				if err := b.run(); err != nil && !x.gone.Load() && !errors.Is(err, ErrDropped) {
 					failed = err
 				}
 			}
 		}
-		if errors.Is(failed, ErrClosed) || vi.failed.Load() != nil {
-			return
-		}
-		if failed != nil && !warned {
+		if failed = vi.unlessEnding(failed); failed != nil && !warned {
 			vi.logger.Warn("storage: the build of a vector index failed and will be retried", "err", failed)
 		}
-		if warned = failed != nil; warned && vi.rest(buildRetry) {
-			vi.wake()
+		if warned = failed != nil; warned {
+			run.After(buildRetry)
 		}
+		return failed
 	}
+	return background.Job{Name: "vector_index_build", Wake: vi.look, Step: step}
 }
 
 // vectorBuild is one look at one index.
 type vectorBuild struct {
 	owner    *vectorIndexes
 	x        *index
-	resumed  time.Time // the end of the last pause
-	requests uint64    // of the engine, then
+	resumed  time.Time         // the end of the last pause
+	requests *background.Watch // since then
+	job      context.Context   // takes the progress
 	page     []byte
 }
 
@@ -154,10 +150,9 @@ func (b *vectorBuild) pause(progress float64) error {
 	vi := b.owner
 	vi.progress.Store(math.Float64bits(progress))
 	b.x.place.Store(uint64(progress*(1<<32)) << 32)
-	if vi.requests() != b.requests {
-		vi.rest(min(vectorBuildRest*time.Since(b.resumed), maxBuildRest))
-	}
-	b.resumed, b.requests = time.Now(), vi.requests()
+	background.Progress(b.job, int64(100*progress), 100, "percent")
+	vi.rest(b.requests.Rest(b.resumed, vectorBuildRest))
+	b.resumed, b.requests = time.Now(), vi.watchRequests()
 	switch {
 	case vi.closing.Load():
 		return ErrClosed

@@ -56,7 +56,7 @@ func (vi *vectorIndexes) init(core *engineCore, rows vectorTables, sweepSoon fun
 	vi.lists.most, vi.look = MemoryBytes()/8, make(chan struct{}, 1)
 }
 
-func (vi *vectorIndexes) start() { vi.running.Go(vi.buildVectorIndexes) }
+func (vi *vectorIndexes) start() { vi.jobs.Start(vi.builder()) }
 
 func (vi *vectorIndexes) wake() {
 	select {

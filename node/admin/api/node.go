@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 // Info describes a node, and the members that it knows.
@@ -65,6 +66,11 @@ type Setting struct {
 // RunningQueries lists the queries that one node is coordinating.
 type RunningQueries struct {
 	Queries []activity.RunningQuery `json:"queries"`
+}
+
+// Jobs lists the background jobs of one node.
+type Jobs struct {
+	Jobs []background.Status `json:"jobs"`
 }
 
 // SlowStatements lists the statements of one node's last 1,000 slow executions.

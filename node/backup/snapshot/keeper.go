@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -187,9 +188,12 @@ func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*sc
 
 // Run deletes snapshots whose time to live has passed, until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
-	for clock.Sleep(ctx, expiryPeriod) == nil {
-		if err := k.Shelf.Expire(time.UnixMicro(k.Clock.Time())); err != nil {
+	step := func(context.Context, *background.Run) error {
+		err := k.Shelf.Expire(time.UnixMicro(k.Clock.Time()))
+		if err != nil {
 			k.Logger.Warn("cannot delete expired snapshots", "why", err)
 		}
+		return err
 	}
+	background.Loop(ctx, background.Job{Name: "snapshot_expiry", Pause: expiryPeriod, Step: step})
 }

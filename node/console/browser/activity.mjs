@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 export default async function ({page, post, see, open, inspect}) {
   await open('Activity');
   await page.getByRole('cell', {name: 'nyc.flights'}).first().waitFor();
+  await page.getByLabel('Background jobs').getByRole('cell', {name: 'hint_delivery'}).waitFor();
   const copies = Array.from({length: 10}, (_, i) => `t${i}`);
   const endless = post(`SELECT sum(${copies.map(t => `length(${t}.name)`).join(' + ')})
     FROM ${copies.map(t => `nyc.airlines ${t}`).join(', ')} WHERE t0.name <> 'private'`);

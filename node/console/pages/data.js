@@ -6,7 +6,7 @@ import {statements} from './statements.js';
 export const tables = () => [live('Size, summed over all replicas', 'v1/tables', 5, space)];
 export const activity = () => [
   ...statements(), live('Hot partitions', 'v1/hot', 2, hot), live('Streaming', 'v1/ring', 1, streaming),
-  live('Repair', 'v1/repair', 5, repair),
+  live('Repair', 'v1/repair', 5, repair), live('Background jobs on this node', 'v1/jobs', 2, jobs),
 ];
 
 /** @param {URLSearchParams} parameters */
@@ -167,6 +167,19 @@ function streaming({nodes}) {
   if (!moving.length) return note('No node is joining, leaving or streaming.');
   return table('Streaming', ['Node', 'State', 'Ranges streamed'], moving.map(n =>
     [nodeLink(n.address), n.state, n.ranges_to_copy ? progress(n.address, n.ranges_copied, n.ranges_to_copy) : '–']));
+}
+
+/** @param {JobsAnswer} answer */
+function jobs(answer) {
+  /** @param {string} [time] */
+  const when = time => time ? new Date(time).toLocaleString() : 'never';
+  const order = ['failing', 'running', 'idle', 'finished'];
+  answer.jobs.sort((a, b) => order.indexOf(a.state) - order.indexOf(b.state));
+  return table('Background jobs', ['Job', 'State', 'Progress', 'Runs', 'Failures', 'Last run', 'Last error'], answer.jobs.map(j => [
+    j.name, j.state === 'failing' ? html('strong', {}, j.state) : j.state,
+    j.unit ? [...progress(j.name, j.done, j.total), ` ${j.unit}`] : '–', number(j.runs), number(j.failures), when(j.last_run),
+    j.last_error ? `${when(j.last_error_at)}: ${j.last_error}` : '–',
+  ]));
 }
 
 const repairHeads = ['Ranges repaired', 'Last repaired in full', 'Rows that differed', 'Problem'];

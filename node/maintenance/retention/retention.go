@@ -5,6 +5,7 @@ package retention
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -107,33 +109,25 @@ func (k *Keeper) Observe(c *schema.Catalog) {
 
 // Run expires windows until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
-	tick := time.NewTicker(k.Interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		case <-k.wake:
-		}
-		k.pass(ctx)
-	}
+	background.Loop(ctx, background.Job{Name: "series_retention", Tick: k.Interval, Wake: k.wake, Step: k.pass})
 }
 
-func (k *Keeper) pass(ctx context.Context) {
+func (k *Keeper) pass(ctx context.Context, _ *background.Run) (failed error) {
 	st := k.Log.State()
 	if st == nil || !k.leads(st) {
-		return
+		return nil
 	}
 	k.Observe(st.Catalog)
 	k.mu.Lock()
 	catalog, earliest := k.observed, k.earliest
 	k.mu.Unlock()
-	for _, t := range seriesTables(catalog) {
+	tables := seriesTables(catalog)
+	for i, t := range tables {
+		background.Progress(ctx, int64(i), int64(len(tables)), "tables")
 		now, err := k.Now()
 		if err != nil {
 			k.Logger.Debug("the retention of series tables waits for a trusted clock", "why", err)
-			return
+			return err
 		}
 		if t.Restoring() { // its rollups would lack the points that are still to come
 			continue
@@ -150,8 +144,10 @@ func (k *Keeper) pass(ctx context.Context) {
 		}
 		if err := k.expire(ctx, catalog, t, due); err != nil && ctx.Err() == nil && !errors.Is(err, errAltered) {
 			k.Logger.Warn("cannot expire the old points of a series table yet; retrying", "keyspace", t.Keyspace, "table", t.Name, "why", err)
+			failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err)
 		}
 	}
+	return failed
 }
 
 // ownerThatKeepsLonger returns the table whose rollups t holds, if its 'keep_rollup' is longer than t's 'keep'. Earlier

@@ -71,7 +71,7 @@ func newFixture(t *testing.T) *fixture {
 
 func (f *fixture) expect(oldest int64, when string) {
 	f.t.Helper()
-	f.pass(f.t.Context())
+	_ = f.pass(f.t.Context(), nil)
 	if table, _ := f.state.Catalog.Table("ks", "t"); table.Series.Oldest != oldest {
 		f.t.Errorf("%s, the oldest window is %d, want %d", when, table.Series.Oldest, oldest)
 	}
@@ -195,7 +195,7 @@ func TestARollupTableThatKeepsTooLittleIsCorrected(t *testing.T) {
 	f.apply(&schema.Change{Op: schema.CreateTable, Keyspace: "ks", Name: "t_1h", ID: [16]byte{1}, Columns: columns,
 		Options: map[string]string{"series": schema.SeriesOption(map[string]string{"keep": "20h"})}})
 	f.now = f.now.Add(3 * time.Hour)
-	f.pass(t.Context())
+	_ = f.pass(t.Context(), nil)
 	if r, _ := f.state.Catalog.Table("ks", "t_1h"); r.Series.Keep != 9*24*time.Hour || r.Series.Oldest != math.MinInt64 {
 		t.Errorf("the rollup table keeps %v, from window %d", r.Series.Keep, r.Series.Oldest)
 	}

@@ -15,11 +15,11 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -105,15 +105,18 @@ func New(o Options) *Balancer {
 
 // Run balances until ctx ends.
 func (b *Balancer) Run(ctx context.Context) {
-	for clock.Sleep(ctx, checkInterval) == nil {
+	step := func(ctx context.Context, _ *background.Run) error {
 		st := b.Log.State()
 		if b.ring != st.RingEpoch {
 			b.ring, b.ringSince, b.allUpAt = st.RingEpoch, time.Now(), time.Now()
 		}
-		if err := b.step(ctx, st); err != nil && ctx.Err() == nil {
+		err := b.step(ctx, st)
+		if err != nil && ctx.Err() == nil {
 			b.Logger.Debug("the spans of ordered tables are not balanced now", "why", err)
 		}
+		return err
 	}
+	background.Loop(ctx, background.Job{Name: "span_balancing", Pause: checkInterval, Step: step})
 }
 
 func (b *Balancer) step(ctx context.Context, st *metalog.State) error {

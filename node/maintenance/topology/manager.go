@@ -27,6 +27,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -72,6 +73,7 @@ type Options struct {
 	Snapshots *snapshot.Keeper
 	Logger    *slog.Logger
 	Metrics   *metrics.Registry
+	Pacer     *background.Pacer
 	NewID     func() [16]byte
 	// FileBytes bounds the size of a streamed SSTable; 0 means stream.FileBytes.
 	FileBytes int
@@ -211,32 +213,33 @@ func (tm *Manager) Run(ctx context.Context) {
 		m, ok := st.Member(tm.Self)
 		tm.resumed = ok && m.State != vnodes.StateWaiting
 	}
-	for ctx.Err() == nil {
-		st := tm.Log.State()
-		m, ok := st.Member(tm.Self)
-		if !ok || m.State == vnodes.StateRemoving {
-			tm.stopAsNonMember()
-			return
-		}
-		if was := tm.lastState; was != m.State && (was.Moving() || was == vnodes.StateWaiting || m.State.Moving()) {
-			tm.Logger.Info("this node's ring state changed", "from", was, "to", m.State)
-		}
-		if tm.lastState == vnodes.StateJoining && m.State == vnodes.StateWaiting {
-			tm.joinCancelled = true
-			tm.mayJoin.Store(false)
-		}
-		tm.lastState = m.State
-		if tm.seenRing != st.RingEpoch {
-			tm.seenRing, tm.seenAt = st.RingEpoch, time.Now()
-		}
-		wait, err := tm.advance(ctx, st, m)
-		tm.recordWaitReason(ctx, err)
-		select {
-		case <-ctx.Done():
-		case <-tm.wakeup:
-		case <-time.After(wait):
-		}
+	background.Loop(ctx, background.Job{Name: "topology", AtStart: true, Wake: tm.wakeup, Step: tm.followRing})
+}
+
+// followRing notes this node's state in the ring, and does what that requires.
+func (tm *Manager) followRing(ctx context.Context, run *background.Run) error {
+	st := tm.Log.State()
+	m, ok := st.Member(tm.Self)
+	if !ok || m.State == vnodes.StateRemoving {
+		tm.stopAsNonMember()
+		run.Finish()
+		return nil
 	}
+	if was := tm.lastState; was != m.State && (was.Moving() || was == vnodes.StateWaiting || m.State.Moving()) {
+		tm.Logger.Info("this node's ring state changed", "from", was, "to", m.State)
+	}
+	if tm.lastState == vnodes.StateJoining && m.State == vnodes.StateWaiting {
+		tm.joinCancelled = true
+		tm.mayJoin.Store(false)
+	}
+	tm.lastState = m.State
+	if tm.seenRing != st.RingEpoch {
+		tm.seenRing, tm.seenAt = st.RingEpoch, time.Now()
+	}
+	wait, err := tm.advance(ctx, st, m)
+	tm.recordWaitReason(ctx, err)
+	run.After(wait)
+	return err
 }
 
 // recordWaitReason publishes why a step has not finished, and logs the reason unless it was logged recently.

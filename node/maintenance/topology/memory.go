@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -77,14 +78,16 @@ func (tm *Manager) MarkPending(c *schema.Catalog) {
 // Refill fetches the pending tables from the other replicas, until none is left.
 func (tm *Manager) Refill(ctx context.Context) {
 	var said time.Time
-	filled := map[uint32]*refilled{}
-	for begun := time.Now(); ctx.Err() == nil; {
+	filled, begun := map[uint32]*refilled{}, time.Now()
+	step := func(ctx context.Context, run *background.Run) (failed error) {
 		ids := tm.pending.list()
 		if len(ids) == 0 {
-			return
+			run.Finish()
+			return nil
 		}
 		down := false
-		for _, id := range ids {
+		for i, id := range ids {
+			background.Progress(ctx, int64(i), int64(len(ids)), "tables")
 			t, ok := tm.Cluster.Catalog().TableByStorage(row.StorageID(id))
 			if !ok {
 				tm.pending.set(row.StorageID(id), false) // dropped meanwhile
@@ -97,18 +100,16 @@ func (tm *Manager) Refill(ctx context.Context) {
 			down = down || errors.Is(err, errReplicasDown)
 			if err == nil {
 				tm.pending.set(t.Storage, false)
-			} else if time.Since(said) > sayAgain {
+			} else if failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err); time.Since(said) > sayAgain {
 				said = time.Now()
 				tm.Logger.Info("memory table has not been refilled from other replicas yet",
 					"table", t.Keyspace+"."+t.Name, "why", err)
 			}
 		}
 		tm.pending.blocked.Store(down && time.Since(begun) > refillGrace)
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryInterval):
-		}
+		return failed
 	}
+	background.Loop(ctx, background.Job{Name: "memory_table_refill", AtStart: true, Pause: retryInterval, Step: step})
 }
 
 // refillGrace is how long a restarted node takes nobody for down: gossip has to find the others first.

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -30,25 +31,30 @@ func (tm *Manager) Unreadable(id row.StorageID) bool { return tm.pending.Contain
 
 // Rebuild fetches the rows that a scrub has cut out. The node accepts writes meanwhile.
 func (tm *Manager) Rebuild(ctx context.Context) {
+	if len(*tm.lost.Load()) == 0 {
+		return
+	}
 	var loggedAt time.Time
-	for len(*tm.lost.Load()) > 0 {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(retryInterval):
-		}
-		for _, s := range *tm.lost.Load() {
+	step := func(ctx context.Context, run *background.Run) (failed error) {
+		lost := *tm.lost.Load()
+		for i, s := range lost {
+			background.Progress(ctx, int64(i), int64(len(lost)), "ranges")
 			err := tm.Regain(ctx, s)
 			if err == nil {
 				rest := slices.DeleteFunc(slices.Clone(*tm.lost.Load()), func(o storage.Span) bool { return o == s })
 				tm.lost.Store(&rest)
 				tm.Repairer.LostHints(tm.Self)
-			} else if time.Since(loggedAt) > sayAgain {
+			} else if failed = err; time.Since(loggedAt) > sayAgain {
 				loggedAt = time.Now()
 				tm.Logger.Warn("corrupt rows have not been rebuilt yet; other replicas serve reads of them", "why", err)
 			}
 		}
+		if len(*tm.lost.Load()) == 0 {
+			run.Finish()
+		}
+		return failed
 	}
+	background.Loop(ctx, background.Job{Name: "rebuild", Pause: retryInterval, Step: step})
 }
 
 // Regain fetches a span from every other replica, because any of them may be the only other member of a write's quorum.

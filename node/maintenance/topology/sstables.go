@@ -37,17 +37,13 @@ func (tm *Manager) openStreaming() error {
 	tm.received = tm.Metrics.Counter("nodedb_stream_received_bytes_total",
 		"Bytes of SSTables streamed from other nodes.")
 	tm.source = &stream.FileSource{
-		Export: tm.export, Await: tm.Cluster.Await, Now: tm.Clock.Seconds,
+		Export: tm.export, Await: tm.Cluster.Await, Now: tm.Clock.Seconds, Throttle: &tm.Pacer.Streaming,
 		Ring: func() uint64 { return tm.Cluster.View().Ring.Epoch() },
 		Gave: func(bytes int) { sent.Add(float64(bytes)) },
 	}
-	tm.source.Throttle.Store(tm.Config.StreamThroughput)
 	tm.source.Register(tm.Transport)
 	return tm.Store.DiscardStaged()
 }
-
-// SetThrottle limits the bytes per second that this node sends to other nodes.
-func (tm *Manager) SetThrottle(bytesPerSecond int64) { tm.source.Throttle.Store(bytesPerSecond) }
 
 // export returns an SSTable for a target, unless this node's rows of the table are incomplete or outdated.
 func (tm *Manager) export(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error) {
@@ -153,7 +149,7 @@ func (tm *Manager) streamSSTablesFrom(ctx context.Context, ring uint64, job *str
 			}
 			committed = time.Now()
 		}
-		if err := clock.Sleep(ctx, time.Until(due)); err != nil || f.Stop == nil {
+		if err := stream.AwaitTurn(ctx, tm.Transport, tm.Cluster.Peer(job.from), due); err != nil || f.Stop == nil {
 			return err
 		}
 	}

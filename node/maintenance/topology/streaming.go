@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 const (
@@ -43,6 +44,7 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 	tm.warnOfSkipped(st, applied)
 	todo := slices.DeleteFunc(slices.Clone(tasks), func(t streamTask) bool { return tm.streamedRanges.has(&t) })
 	tm.progress.Store(&Progress{Ranges: len(tasks), Done: len(tasks) - len(todo)})
+	tm.reportProgress(ctx)
 	if err := tm.stream(ctx, st.RingEpoch, todo); err != nil {
 		return err
 	}
@@ -129,10 +131,16 @@ func (tm *Manager) stream(ctx context.Context, ring uint64, tasks []streamTask) 
 			}
 			tm.streamedRanges.add(ring, task)
 			tm.countStreamedRange()
+			tm.reportProgress(ctx)
 			return nil
 		})
 	}
 	return cmp.Or(workers.Wait(), context.Cause(ctx))
+}
+
+func (tm *Manager) reportProgress(ctx context.Context) {
+	p := tm.Progress()
+	background.Progress(ctx, int64(p.Done), int64(p.Ranges), "ranges")
 }
 
 // countStreamedRange adds one range to the progress.

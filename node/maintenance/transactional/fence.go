@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -49,7 +50,7 @@ func (k *Keeper) Fence(ctx context.Context, id row.StorageID) error {
 		switch {
 		case err == nil:
 			return nil
-		case sleep(limited, pause) == nil:
+		case clock.Sleep(limited, pause) == nil:
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		default:

@@ -3,11 +3,14 @@ package transactional
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/index"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -64,20 +67,20 @@ func (k *Keeper) AwaitGlobal(ctx context.Context, t *schema.Table, x *schema.Ind
 	return exists, err
 }
 
-// sweepGlobals removes stale entries, from the ranges whose first replica this node is, until ctx ends.
-func (k *Keeper) sweepGlobals(ctx context.Context) {
-	for sleep(ctx, k.SweepInterval) == nil {
-		for _, t := range k.Node.View().Catalog.Stored() {
-			if t.Restoring() {
-				continue
-			}
-			for _, x := range t.Globals() {
-				if _, err := k.sweepEntries(ctx, t, x, k.ownRanges(t), restPerPage); err != nil && ctx.Err() == nil {
-					k.Logger.Info("the sweep of a global index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
-				}
+// sweepGlobals removes stale entries, from the ranges whose first replica this node is.
+func (k *Keeper) sweepGlobals(ctx context.Context, _ *background.Run) (failed error) {
+	for _, t := range k.Node.View().Catalog.Stored() {
+		if t.Restoring() {
+			continue
+		}
+		for _, x := range t.Globals() {
+			if _, err := k.sweepEntries(ctx, t, x, k.ownRanges(t), restPerPage); err != nil && ctx.Err() == nil {
+				k.Logger.Info("the sweep of a global index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
+				failed = fmt.Errorf("%s.%s: %w", t.Keyspace, x.Name, err)
 			}
 		}
 	}
+	return failed
 }
 
 // ownRanges returns the ranges of a table's entries and claims whose first replica this node is.
@@ -124,7 +127,7 @@ func (k *Keeper) sweepEntries(ctx context.Context, t *schema.Table, x *schema.In
 			if removed += n; err != nil {
 				return removed, err
 			}
-			if err := sleep(ctx, rest*time.Since(begun)); err != nil {
+			if err := clock.Sleep(ctx, rest*time.Since(begun)); err != nil {
 				return removed, err
 			}
 		}
@@ -136,7 +139,7 @@ func (k *Keeper) sweepEntries(ctx context.Context, t *schema.Table, x *schema.In
 func (k *Keeper) settle(ctx context.Context, t *schema.Table, f *floor) error {
 	for pause := minPause; !f.settled; pause *= 2 {
 		err := k.barrierAt(ctx, t, f.stamp, stepSettle, stepDeliver)
-		if f.settled = err == nil; err != nil && (pause > 2*maxPause || sleep(ctx, pause) != nil) {
+		if f.settled = err == nil; err != nil && (pause > 2*maxPause || clock.Sleep(ctx, pause) != nil) {
 			return err
 		}
 	}

@@ -15,10 +15,12 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -133,26 +135,33 @@ func (k *Keeper) Run(ctx context.Context) {
 	if k.Entries.Clock.AwaitCheck(ctx) != nil {
 		return
 	}
-	running.Go(func() { k.sweep(ctx) })
-	running.Go(func() { k.sweepGlobals(ctx) })
-	for ctx.Err() == nil {
-		catalog, changed := k.watch()
-		var again <-chan time.Time
-		for _, t := range catalog.Stored() {
-			if !pending(t) {
-				continue
-			}
-			again = time.After(maxPause) // its driver may die
-			if k.driverOf(t) == k.Self && k.setDriving(t.Storage, true) {
-				running.Go(func() { k.drive(ctx, t.Storage) })
-			}
+	running.Go(func() {
+		background.Loop(ctx, background.Job{Name: "unique_index_sweep", Pause: k.SweepInterval, Step: k.sweep})
+	})
+	running.Go(func() {
+		background.Loop(ctx, background.Job{Name: "global_index_sweep", Pause: k.SweepInterval, Step: k.sweepGlobals})
+	})
+	background.Loop(ctx, background.Job{Name: "table_transition", AtStart: true, Step: k.startDrivers})
+}
+
+// startDrivers begins the pending work of the tables that are this node's task.
+func (k *Keeper) startDrivers(ctx context.Context, run *background.Run) error {
+	run.Skip() // the work on each table is a run
+	catalog, changed := k.watch()
+	run.WakeOn(changed)
+	for _, t := range catalog.Stored() {
+		if !pending(t) {
+			continue
 		}
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		case <-again:
+		run.After(maxPause) // its driver may die
+		if k.driverOf(t) == k.Self && k.setDriving(t.Storage, true) {
+			run.Go(func() error {
+				k.drive(ctx, t.Storage)
+				return nil
+			})
 		}
 	}
+	return nil
 }
 
 // building returns the first unique index of a table that is not ready, or nil.
@@ -226,6 +235,7 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 			pause = minPause
 			continue
 		}
+		background.Count(ctx, fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err))
 		if pause == maxPause && err.Error() != told && ctx.Err() == nil {
 			told = err.Error()
 			message := "a transactional table is waiting"
@@ -236,7 +246,7 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 			}
 			k.Logger.Info(message, "keyspace", t.Keyspace, "table", t.Name, "why", err)
 		}
-		if sleep(ctx, pause) != nil {
+		if clock.Sleep(ctx, pause) != nil {
 			return
 		}
 		pause = min(2*pause, maxPause)

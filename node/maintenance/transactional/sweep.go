@@ -2,9 +2,12 @@ package transactional
 
 import (
 	"context"
+	"fmt"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -13,33 +16,22 @@ import (
 // sweepPause is the pause before each claim, so that a sweep reads at most 200 rows a second.
 const sweepPause = 5 * time.Millisecond
 
-// sweep removes dead claims, from the ranges whose first replica this node is, until ctx ends.
-func (k *Keeper) sweep(ctx context.Context) {
-	for sleep(ctx, k.SweepInterval) == nil {
-		catalog := k.Node.View().Catalog
-		k.forgetRepairs(func(r *repair, id row.StorageID) bool {
-			t, ok := catalog.TableByStorage(id)
-			return !ok || t.MigratingSince < r.since && t.Epoch > r.since && !startingLog(t)
-		})
-		for _, t := range catalog.Stored() {
-			for _, x := range t.Uniques() {
-				if err := k.sweepIndex(ctx, t, x); err != nil && ctx.Err() == nil {
-					k.Logger.Debug("the sweep of a unique index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
-				}
+// sweep removes dead claims, from the ranges whose first replica this node is.
+func (k *Keeper) sweep(ctx context.Context, _ *background.Run) (failed error) {
+	catalog := k.Node.View().Catalog
+	k.forgetRepairs(func(r *repair, id row.StorageID) bool {
+		t, ok := catalog.TableByStorage(id)
+		return !ok || t.MigratingSince < r.since && t.Epoch > r.since && !startingLog(t)
+	})
+	for _, t := range catalog.Stored() {
+		for _, x := range t.Uniques() {
+			if err := k.sweepIndex(ctx, t, x); err != nil && ctx.Err() == nil {
+				k.Logger.Debug("the sweep of a unique index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
+				failed = fmt.Errorf("%s.%s: %w", t.Keyspace, x.Name, err)
 			}
 		}
 	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return failed
 }
 
 func (k *Keeper) sweepIndex(ctx context.Context, t *schema.Table, x *schema.Index) (err error) {
@@ -56,7 +48,7 @@ func (k *Keeper) sweepIndex(ctx context.Context, t *schema.Table, x *schema.Inde
 }
 
 func (k *Keeper) sweepRange(ctx context.Context, t *schema.Table, x *schema.Index, span vnodes.Range) error {
-	pace := func() error { return sleep(ctx, sweepPause) }
+	pace := func() error { return clock.Sleep(ctx, sweepPause) }
 	for after := (*row.Position)(nil); ; {
 		next, removed, err := k.Executor.SweepClaims(ctx, t, x, span, after, pace)
 		k.swept(float64(removed))

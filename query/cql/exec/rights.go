@@ -109,16 +109,20 @@ func masksFor(role *schema.Access, tables []*schema.Table) string {
 }
 
 // sourceOf returns the source of a system table's rows. Without SELECT on a table of system_traces, a role sees only its
-// own traces there.
+// own traces there. Only superusers see the errors of background jobs.
 func (r *request) sourceOf(t *schema.Table) (systables.Source, error) {
-	if t.Keyspace != "system_traces" {
+	jobs := t.Keyspace == "system_views" && t.Name == "jobs"
+	if t.Keyspace != "system_traces" && !jobs {
 		return r.x.cluster, nil
 	}
 	me, err := r.asker()
 	if err != nil {
 		return nil, err
 	}
-	if me.may(schema.MaySelect, schema.TableResource(t.Keyspace, t.Name)) {
+	if jobs && !me.superuser() {
+		return systables.WithoutJobErrors(r.x.cluster), nil
+	}
+	if jobs || me.may(schema.MaySelect, schema.TableResource(t.Keyspace, t.Name)) {
 		return r.x.cluster, nil
 	}
 	return systables.TracesOf(r.x.cluster, me.Name), nil

@@ -41,6 +41,7 @@ var descriptions = map[string]string{
 	"system_views.settings":     "Current settings of this node. Secrets are redacted.",
 	"system_views.sql_queries":  "SQL queries that this node coordinates, and their progress.",
 	"system_views.index_builds": "Progress of building each index and materialized view on this node.",
+	"system_views.jobs":         "Background jobs of this node. Only superusers see the text of last_error.",
 	"system_views.anti_entropy": "When each token range of this node was last repaired, and what differed.",
 
 	"system_views.transactional_tables": "Tables that have a transactional_mode, and their unique indexes.",

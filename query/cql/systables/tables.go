@@ -255,6 +255,17 @@ var definitions = []definition{
 		kind text clustering
 		built boolean
 		percent int`},
+	{"system_views", "jobs", "background jobs of this node, their progress and their last errors", `
+		name text partition_key
+		done bigint
+		failures bigint
+		last_error text
+		last_error_at timestamp
+		last_run timestamp
+		runs bigint
+		state text
+		total bigint
+		unit text`},
 	{"system_views", "transactional_tables", "tables that have a transactional_mode, and their unique indexes", `
 		keyspace_name text partition_key
 		table_name text clustering

@@ -3,15 +3,16 @@ package dynamodb
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"hash/crc32"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/query/server/dynamodb/expression"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -34,20 +35,24 @@ const (
 func (s *Service) Run(ctx context.Context) {
 	c := &call{Service: s, ctx: ctx, session: &query.Session{Internal: true}}
 	var warned time.Time
-	for pause := sweepPause; clock.Sleep(ctx, pause) == nil; {
-		pause = sweepPause
+	step := func(ctx context.Context, run *background.Run) (failed error) {
 		for _, t := range s.ownTables() {
 			more, err := c.sweep(t)
 			if more && err == nil {
-				pause = time.Millisecond
+				run.After(time.Millisecond)
 			}
-			if err != nil && ctx.Err() == nil && s.stored(t.Name) == t && time.Since(warned) > warnEvery {
+			if err == nil || ctx.Err() != nil || s.stored(t.Name) != t {
+				continue
+			}
+			if failed = fmt.Errorf("%s: %w", t.Name, err); time.Since(warned) > warnEvery {
 				warned = time.Now()
 				s.Logger.Warn("cannot delete expired items or streams; retrying", "keyspace", Keyspace, "table", t.Name, "why", err)
 			}
 		}
 		c.plan.Tables = nil
+		return failed
 	}
+	background.Loop(ctx, background.Job{Name: "dynamodb_expiry", Pause: sweepPause, Step: step})
 }
 
 // ownTables returns the tables that this node sweeps.

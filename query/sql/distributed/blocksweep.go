@@ -1,8 +1,10 @@
 package distributed
 
 import (
+	"context"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -15,22 +17,17 @@ const (
 // tendBlockFiles keeps the files of the columnar cache within their limits, until the runner closes.
 func (r *Runner) tendBlockFiles() {
 	r.disk.Load()
-	ticker := time.NewTicker(diskLook)
-	defer ticker.Stop()
 	var catalog *schema.Catalog
 	var swept time.Time
-	for {
+	step := func(context.Context, *background.Run) error {
 		if now := r.Cluster.View().Catalog; now != catalog || time.Since(swept) >= sweepEvery {
 			catalog, swept = now, time.Now()
 			r.sweepBlockFiles()
 		}
 		r.disk.Trim()
-		select {
-		case <-r.life.Done():
-			return
-		case <-ticker.C:
-		}
+		return nil
 	}
+	background.Loop(r.life, background.Job{Name: "columnar_cache_trim", AtStart: true, Tick: diskLook, Step: step})
 }
 
 // sweepBlockFiles deletes the blocks that no query can use any more, and those that have held deleted data for long.

@@ -25,6 +25,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -50,6 +51,8 @@ type Options struct {
 	// Latency returns the latencies of the clients' reads and writes so far. Beside them, queries call Yield after each
 	// stint, and Crowded ten times a second.
 	Latency func() Latencies
+	// Jobs lists the upkeep of the columnar cache, and its pacer says whether the node is busy. It may be nil.
+	Jobs    *background.Runner
 	Yield   func(allCoresTaken bool)
 	Crowded func()
 
@@ -102,11 +105,12 @@ var errClosed = wire.Errorf(wire.CodeOverloaded, "the node is shutting down")
 // New makes a runner.
 func New(x *exec.Executor, o Options) *Runner {
 	none := &guardrails.Settings{}
+	o.Jobs = o.Jobs.Child() // only Close ends queries
 	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), &o),
 		guests: make(chan struct{}, maxGuests)}
 	r.own = x.With(ownReplica{x.Cluster(), r}, none)
 	r.stamps = newStamps()
-	r.life, r.end = context.WithCancelCause(context.Background())
+	r.life, r.end = context.WithCancelCause(o.Jobs.Context())
 	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*guestPlan{}
 	r.blocks.Limit, r.disk = o.BlockBytes, colcache.NewDisk(o.Disk, o.Logger)
 	o.Disk.Metrics.GaugeFunc("nodedb_sql_columnar_cache_memory_bytes", "Memory used by the columnar cache.",

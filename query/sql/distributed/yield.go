@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 const (
@@ -32,11 +33,12 @@ const (
 // workers gives queries the CPU time that requests don't need. Beside requests, queries work in short stints and yield
 // after each. If requests are late all the same, queries also rest, to stay within their share of the cores.
 type workers struct {
-	all     chan struct{} // a slot for each running task
-	latency func() Latencies
-	yield   func(allCoresTaken bool)
-	crowded func()
-	begun   time.Time
+	all      chan struct{} // a slot for each running task
+	latency  func() Latencies
+	requests *background.Watch
+	yield    func(allCoresTaken bool)
+	crowded  func()
+	begun    time.Time
 
 	nextLook atomic.Int64  // since begun
 	busy     atomic.Bool   // there were requests before the last look
@@ -55,6 +57,7 @@ type workers struct {
 
 func newWorkers(cores int, o *Options) *workers {
 	w := &workers{all: make(chan struct{}, cores), latency: o.Latency, yield: o.Yield, crowded: o.Crowded, begun: time.Now()}
+	w.requests = o.Jobs.Pacer.Watch(background.ShortRequests, 0, int64(time.Second/lookEvery))
 	w.mu.share.part = 1
 	w.part.Store(math.Float64bits(1))
 	return w
@@ -91,7 +94,7 @@ func (w *workers) look(now time.Duration) {
 	w.mu.share.adjust(&requests, float64(passed)/float64(lookEvery), passed < quietAfter)
 	w.part.Store(math.Float64bits(w.mu.share.part))
 	// One request in each look makes a node busy. A load that ended long ago is noticed by the next look.
-	busy := requests.count() >= max(1, int64(passed/lookEvery))
+	busy := w.requests.Busy(w.begun.Add(now))
 	if w.busy.Store(busy); busy {
 		w.crowded()
 	}

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
@@ -89,7 +90,11 @@ func TestQueriesYieldToRequests(t *testing.T) {
 			var yields, told atomic.Int64
 			var latency metrics.Latency
 			looks := 0
-			w := newWorkers(4, &Options{Yield: func(bool) { yields.Add(1) }, Crowded: func() { told.Add(1) }, Latency: func() Latencies {
+			jobs := background.NewRunner(nil)
+			jobs.Pacer.Connect(background.ShortRequests, func() background.Load {
+				return background.Load{Requests: new(latency.Snapshot()).Count()}
+			})
+			w := newWorkers(4, &Options{Jobs: jobs, Yield: func(bool) { yields.Add(1) }, Crowded: func() { told.Add(1) }, Latency: func() Latencies {
 				if looks++; c.request != nil {
 					for range 100 {
 						latency.Observe(c.request(looks))
@@ -123,7 +128,7 @@ func TestQueriesYieldToRequests(t *testing.T) {
 // Sixteen reads by key wait two seconds for a replica, on a node whose queries are throttled.
 func TestWaitingStintsDoNotAddUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorkers(2, &Options{Yield: func(bool) {}})
+		w := newWorkers(2, &Options{Jobs: background.NewRunner(nil), Yield: func(bool) {}})
 		w.nextLook.Store(math.MaxInt64)
 		w.busy.Store(true)
 		w.part.Store(math.Float64bits(minShare))

@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,10 +12,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -91,7 +92,7 @@ func (k *Keeper) Recover(ctx context.Context, self vnodes.HostID) {
 // Run finishes abandoned drafts until ctx ends. alive reports whether a node is up.
 func (k *Keeper) Run(ctx context.Context, self vnodes.HostID, alive func(vnodes.HostID) bool, logger *slog.Logger) {
 	abandoned, failures := map[string]time.Time{}, map[string]string{}
-	for err := ctx.Err(); err == nil; err = clock.Sleep(ctx, sweepInterval) {
+	step := func(ctx context.Context, _ *background.Run) (failed error) {
 		catalog := k.cluster.Catalog()
 		maps.DeleteFunc(abandoned, func(id string, _ time.Time) bool { return catalog.Draft(id) == nil })
 		maps.DeleteFunc(failures, func(id, _ string) bool { return catalog.Draft(id) == nil })
@@ -107,7 +108,8 @@ func (k *Keeper) Run(ctx context.Context, self vnodes.HostID, alive func(vnodes.
 			if d.Owner != self && d.Stage() != schema.DraftPrepared && waited < ownerPatience {
 				continue
 			}
-			switch err := k.finish(ctx, d.ID, false, waited > batchPatience); {
+			err := k.finish(ctx, d.ID, false, waited > batchPatience)
+			switch failed = cmp.Or(err, failed); {
 			case err == nil:
 				logger.Info("finished the schema changes of an abandoned transaction", "draft", d.ID)
 			case ctx.Err() == nil && failures[d.ID] != err.Error():
@@ -115,7 +117,9 @@ func (k *Keeper) Run(ctx context.Context, self vnodes.HostID, alive func(vnodes.
 				logger.Warn("cannot finish the schema changes of an abandoned transaction yet", "draft", d.ID, "why", err)
 			}
 		}
+		return failed
 	}
+	background.Loop(ctx, background.Job{Name: "schema_change_recovery", AtStart: true, Pause: sweepInterval, Step: step})
 }
 
 var errBatchAwaited = errors.New("its logged batch may still be replayed")

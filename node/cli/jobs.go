@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node/admin/api"
+)
+
+// JobsCommand is `nodedb jobs`.
+func JobsCommand() *cli.Command {
+	return withHostArgument(&cli.Command{
+		Name:  "jobs",
+		Usage: "show a node's background jobs, their progress and their last errors",
+		Description: `Jobs are the work that a node does by itself, such as repair, hint delivery and index builds.
+A job that fails tries again. Counts and errors date from the node's start.
+
+Examples:
+  nodedb jobs 127.0.0.2`,
+		Action: func(c *cli.Context) error {
+			var all api.Jobs
+			if err := getJSON(c, c.Args().First(), "/v1/jobs", &all); err != nil {
+				return err
+			}
+			return printResult(c, all, func() { printJobs(&all) })
+		},
+	})
+}
+
+func printJobs(all *api.Jobs) {
+	out := table.NewWriter()
+	out.SetStyle(table.StyleLight)
+	out.AppendHeader(table.Row{"job", "state", "progress", "runs", "failures", "last run"})
+	for _, j := range all.Jobs {
+		progress, lastRun := "", "never"
+		if j.Unit != "" {
+			progress = fmt.Sprintf("%d of %d %s", j.Done, j.Total, j.Unit)
+		}
+		if !j.LastRun.IsZero() {
+			lastRun = j.LastRun.UTC().Format(time.RFC3339)
+		}
+		out.AppendRow(table.Row{j.Name, j.State, progress, j.Runs, j.Failures, lastRun})
+	}
+	fmt.Println(out.Render())
+	for _, j := range all.Jobs {
+		if j.LastError != "" {
+			fmt.Printf("%s last failed at %s: %s\n",
+				j.Name, j.LastErrorAt.UTC().Format(time.RFC3339), strings.Map(printable, j.LastError))
+		}
+	}
+}

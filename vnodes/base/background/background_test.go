@@ -1,0 +1,106 @@
+package background
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
+)
+
+func TestSchedules(t *testing.T) {
+	for name, c := range map[string]struct {
+		job   Job
+		steer func(*Run)
+		want  string // the seconds at which runs began; each takes 1 s, and a wake comes at 14 s
+	}{
+		"wake":   {Job{}, func(*Run) {}, "[14]"},
+		"pause":  {Job{Pause: 10 * time.Second}, func(*Run) {}, "[10 14 25]"},
+		"tick":   {Job{Tick: 10 * time.Second, AtStart: true}, func(*Run) {}, "[0 10 14 20]"},
+		"after":  {Job{AtStart: true}, func(r *Run) { r.After(8 * time.Second) }, "[0 9 14 23]"},
+		"finish": {Job{Pause: time.Second}, (*Run).Finish, "[1]"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 29*time.Second)
+			defer cancel()
+			var runs []int
+			began, wake := time.Now(), make(chan struct{}, 1)
+			defer time.AfterFunc(14*time.Second, func() { wake <- struct{}{} }).Stop()
+			c.job.Wake, c.job.Step = wake, func(_ context.Context, run *Run) error {
+				runs = append(runs, int(time.Since(began).Seconds()))
+				time.Sleep(time.Second)
+				c.steer(run)
+				return nil
+			}
+			if Loop(ctx, c.job); fmt.Sprint(runs) != c.want {
+				t.Errorf("%s: ran at %v, want %s", name, runs, c.want)
+			}
+		})
+	}
+}
+
+func TestStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := metrics.NewRegistry()
+		r, wake, outcome := NewRunner(m), make(chan struct{}), make(chan error)
+		child := r.Child()
+		child.Start(Job{Name: "job", Wake: wake, Step: func(ctx context.Context, run *Run) error {
+			run.Skip()
+			run.Go(func() error {
+				Progress(ctx, 1, 2, "tables")
+				return <-outcome
+			})
+			return nil
+		}})
+		want := func(text string) {
+			t.Helper()
+			synctest.Wait()
+			s := r.Jobs()[0]
+			if got := fmt.Sprintf("%s %d/%d%s %d %d %q", s.State, s.Done, s.Total, s.Unit, s.Runs, s.Failures, s.LastError); got != text {
+				t.Errorf("the status is %s, want %s", got, text)
+			}
+		}
+		want(`idle 0/0 0 0 ""`)
+		wake <- struct{}{}
+		want(`running 1/2tables 0 0 ""`)
+		outcome <- errors.New("no\nspace")
+		want(`failing 0/0 1 1 "no; space"`)
+		r.Stop() // not the child
+		wake <- struct{}{}
+		outcome <- nil
+		want(`idle 0/0 2 1 "no; space"`)
+		wake <- struct{}{}
+		synctest.Wait()
+		child.Stop()
+		want(`running 1/2tables 2 1 "no; space"`)
+		outcome <- context.Canceled
+		child.Wait()
+		want(`finished 0/0 2 1 "no; space"`)
+		if failures, _ := m.Value("nodedb_job_failures_total"); failures != 1 {
+			t.Errorf("the metric counts %v failures", failures)
+		}
+	})
+}
+
+func TestWatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p Pacer
+		load := Load{Requests: 1000}
+		p.Connect(Stored, func() Load { return load })
+		w := p.Watch(Stored, 0, 10)
+		for _, c := range []struct {
+			requests     int64
+			worked, rest time.Duration
+		}{{0, time.Millisecond, 0}, {1, time.Millisecond, 3 * time.Millisecond}, {9, time.Second, 0}, {10, time.Second, MaxRest}} {
+			began := time.Now()
+			time.Sleep(c.worked)
+			load.Requests += c.requests
+			if got := w.Rest(began, 3); got != c.rest {
+				t.Errorf("%d requests in %v: a rest of %v, want %v", c.requests, c.worked, got, c.rest)
+			}
+		}
+	})
+}
