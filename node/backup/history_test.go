@@ -168,6 +168,7 @@ func tablesOf(k *schema.Keyspace) (list []*schema.Table) {
 
 // Whatever a schema went through, a restore into an empty cluster makes it again, also one that is cut off and repeated.
 func TestAnySchemaIsRestored(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for seed := range testscale.Count[uint64](500, 500, 50_000) {
 		h, catalog := &history{Rand: rand.New(rand.NewPCG(seed, 0)), keyspace: "ks"}, schema.Empty()
 		var script []string

@@ -174,7 +174,7 @@ func renamed(values []string, table string, script []string) (list []string) {
 // each value back under its column's and field's names, or is refused without a change. Then a new keyspace takes it.
 func TestRestoreAfterAnySchemaHistory(t *testing.T) {
 	n := startCluster(t).node
-	for seed := range testscale.Count[uint64](5, 30, 3000) {
+	for seed := range testscale.Count[uint64](30, 30, 3000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c, h := &cluster{t, n}, &history{Rand: rand.New(rand.NewPCG(seed, 1)), keyspace: "ks"}
 			defer c.exec("DROP KEYSPACE IF EXISTS ks", "DROP KEYSPACE IF EXISTS other")

@@ -315,6 +315,7 @@ func TestLimits(t *testing.T) {
 
 // TestLimitsBeforeAnError: what was measured before a stage that fails is given beside the error.
 func TestLimitsBeforeAnError(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	loopback.Require(t)
 	limits, err := Limits(t.Context(), LimitOptions{Binary: "/no/such/nodedb", Prefix: prefix(83), Dir: t.TempDir(), Seconds: time.Millisecond, InFlight: 1})
 	if err == nil || len(limits) < storageRead {
