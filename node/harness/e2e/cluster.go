@@ -54,10 +54,11 @@ func NewClusterAt(t testing.TB, prefix string, n int, flags map[string]string) *
 	}, n)
 	t.Cleanup(func() {
 		for _, m := range c.Nodes {
-			if t.Failed() {
-				if log, err := os.ReadFile(m.LogFile()); err == nil {
-					t.Logf("log of node %d:\n%s", m.Index, log[max(0, len(log)-4000):])
-				}
+			log, _ := os.ReadFile(m.LogFile()) // a node that never started has none
+			if _, report, found := strings.Cut(string(log), "WARNING: DATA RACE"); found {
+				t.Errorf("node %d reports a data race:%.20000s", m.Index, report)
+			} else if t.Failed() && len(log) > 0 {
+				t.Logf("log of node %d:\n%s", m.Index, log[max(0, len(log)-4000):])
 			}
 			if m.Running() {
 				if err := m.Kill(); err != nil {
@@ -69,7 +70,7 @@ func NewClusterAt(t testing.TB, prefix string, n int, flags map[string]string) *
 	return c
 }
 
-// StartCluster starts n founders and waits until each sees all.
+// StartCluster starts n seed nodes and waits until each sees all.
 func StartCluster(t testing.TB, n int) *localcluster.Cluster {
 	t.Helper()
 	c := NewCluster(t, n, nil)
