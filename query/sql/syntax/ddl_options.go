@@ -97,7 +97,10 @@ func (p *parser) cqlOptions(t *TableDefinition) {
 	}
 	with := p.readAsCQL("", at)
 	for i := range with.Options {
-		with.Options[i].Pos = cql.Pos{Offset: at + with.Options[i].Offset}
+		option := &with.Options[i]
+		if option.Pos = (cql.Pos{Offset: at + option.Offset}); t.With.Has(option.Name) {
+			panic(&Error{Source: p.source, At: option.Offset, Message: "Multiple definitions for property '" + option.Name + "'"})
+		}
 	}
 	with.Options = append(t.With.Options, with.Options...)
 	t.With = with
