@@ -83,3 +83,17 @@ func TestS3ColumnsOfABucketCannotBeDroppedOrRenamed(t *testing.T) {
 	c.wantObject("/b-1/k", content)
 	db.Exec("ALTER TABLE s3.b_1 DROP note; CREATE TABLE s3.own (k int PRIMARY KEY, parts blob); ALTER TABLE s3.own DROP parts")
 }
+
+func TestS3BucketThatAViewReadsIsNotDeleted(t *testing.T) {
+	c, db := openS3(t)
+	db.Exec("DROP KEYSPACE s3; CREATE SCHEMA s3")
+	c.want("200", "PUT /b-1", "")
+	for _, table := range []string{"b_1", "b_1__chunks"} {
+		db.Exec("CREATE VIEW s3.v AS SELECT number FROM s3." + table)
+		c.want("400 InvalidRequest", "DELETE /b-1", "")
+		c.want("200", "PUT /b-1/k", noise(20<<10)) // it has kept its chunks
+		c.want("204", "DELETE /b-1/k", "")
+		db.Exec("DROP VIEW s3.v")
+	}
+	c.want("204", "DELETE /b-1", "")
+}

@@ -6,7 +6,9 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // RunBuilt is Query for a statement that the node has built (package build). It has CQL's meaning in every keyspace
@@ -41,6 +43,13 @@ func (e *Engine) AllowBuilt(ctx context.Context, s *Session, st cql.Statement) e
 		return err
 	}
 	return e.allow(s, planned)
+}
+
+// CheckDrop is ddl.CheckDrop. A built DROP TABLE has CQL's meaning, and would leave the table's SQL views broken.
+func (e *Engine) CheckDrop(ctx context.Context, t *schema.Table) error {
+	m := e.meter(ctx)
+	defer m.Reset()
+	return ddl.CheckDrop(e.schemaIn(m, nil), t)
 }
 
 func (e *Engine) planBuilt(m *budget.Meter, s *Session, st cql.Statement) (*plan.Plan, error) {

@@ -289,8 +289,14 @@ func (c *call) deleteTable(r *tableRequest) (any, error) {
 	if t.settings.Protected {
 		return nil, invalid("Table %s is protected against deletion: disable DeletionProtectionEnabled with UpdateTable first", t.name)
 	}
+	drop := &cql.DropTable{Table: fullName(t.Name)}
+	if c.Engine.AllowBuilt(c.ctx, c.session, drop) == nil { // else ChangeSchema refuses it, and audits that
+		if err := c.Engine.CheckDrop(c.ctx, t.Table); err != nil {
+			return nil, err
+		}
+	}
 	description := t.summary("DELETING", c.estimate(t))
-	if err := c.Engine.ChangeSchema(c.ctx, c.session, &cql.DropTable{Table: fullName(t.Name)}); err != nil {
+	if err := c.Engine.ChangeSchema(c.ctx, c.session, drop); err != nil {
 		c.plan.Tables = append(c.plan.Tables, t.Table) // for unlessDropped
 		return nil, err
 	}

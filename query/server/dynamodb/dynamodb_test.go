@@ -287,3 +287,15 @@ func TestALargeTransactionGetsAdviceThatItsClientCanFollow(t *testing.T) {
 		}
 	}
 }
+
+func TestATableThatAViewReadsIsNotDeleted(t *testing.T) {
+	s := start(t)
+	s.Exec("CREATE SCHEMA dynamo")
+	s.create("things", "S", "", "")
+	s.Exec("CREATE VIEW dynamo.v AS SELECT pk FROM dynamo.things")
+	if status, response := s.try("DeleteTable", `{"TableName":"things"}`); !strings.Contains(string(response), "view dynamo.v depends") {
+		t.Errorf("%d %s", status, response)
+	}
+	s.Exec("DROP VIEW dynamo.v")
+	s.do(nil, "DeleteTable", `{"TableName":"things"}`)
+}

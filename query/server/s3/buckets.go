@@ -124,6 +124,14 @@ func (r *request) deleteBucket() error {
 	if t := r.bucket.Table; len(t.Views) > 0 { // its DROP would fail, after that of the chunks
 		return errorf(invalidRequest, "the table %s.%s has materialized views; drop them first", t.Keyspace, t.Name)
 	}
+	for _, t := range []*schema.Table{r.bucket.Table, r.bucket.Chunks} {
+		if t == nil {
+			continue
+		}
+		if err := r.server.opts.Engine.CheckDrop(r.ctx, t); err != nil {
+			return err
+		}
+	}
 	err := r.bucket.Drop(r.ctx, func(ctx context.Context) error {
 		if r.bucket.Chunks != nil { // the permissions on the main table stand for both
 			if err := r.server.opts.Engine.ChangeSchema(ctx, &query.Session{Internal: true}, drop(r.bucket.Chunks)); err != nil {

@@ -236,7 +236,7 @@ func (s *script) rename(t *schema.Table, change schema.Change) error {
 	if err := s.add(alterPlan(t, change)); err != nil {
 		return err
 	}
-	broken, err := s.brokenViews(before)
+	broken, err := brokenViews(before, s.schema)
 	if len(broken) > 0 {
 		return s.errorf(dependentObjects, "view %s reads the old name: drop the view, rename, and create the view again",
 			strings.Join(broken[0][:], "."))

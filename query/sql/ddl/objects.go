@@ -12,6 +12,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -115,21 +116,21 @@ func (s *script) dropView(keyspace, name string) error {
 }
 
 // brokenViews returns the views that worked under an earlier schema, and now fail or lack a column that they had.
-func (s *script) brokenViews(before *plan.Schema) (broken [][2]string, err error) {
-	after, _, err := sql.PinViews(before, s.schema) // as the engine will when it runs the change
+func brokenViews(before, now *plan.Schema) (broken [][2]string, err error) {
+	after, _, err := sql.PinViews(before, now) // as the engine will when it runs the change
 	if err != nil {
 		return nil, err
 	}
-	keyspaces := s.schema.Catalog.Keyspaces
+	keyspaces := now.Catalog.Keyspaces
 	for _, keyspace := range slices.Sorted(maps.Keys(keyspaces)) {
 		for _, view := range slices.Sorted(maps.Keys(keyspaces[keyspace].SQLViews)) {
-			mark := s.schema.Memory.Used()
+			mark := now.Memory.Used()
 			had, worked := sql.ViewColumns(before, keyspace, view)
 			has, works := sql.ViewColumns(after, keyspace, view)
-			if err := s.schema.Memory.Check(); err != nil {
+			if err := now.Memory.Check(); err != nil {
 				return nil, plan.MemoryError(err)
 			}
-			s.schema.Memory.ReleaseTo(mark)
+			now.Memory.ReleaseTo(mark)
 			if worked && (!works || slices.ContainsFunc(had, func(name string) bool { return !slices.Contains(has, name) })) {
 				broken = append(broken, [2]string{keyspace, view})
 			}
@@ -138,8 +139,27 @@ func (s *script) brokenViews(before *plan.Schema) (broken [][2]string, err error
 	return broken, nil
 }
 
+// CheckDrop refuses to drop a table that a view reads, as DROP TABLE does in a schema that CREATE SCHEMA made.
+func CheckDrop(before *plan.Schema, t *schema.Table) error {
+	if k, ok := before.Catalog.Keyspace(t.Keyspace); !ok || !k.SQL {
+		return nil
+	}
+	drop, after := dropPlan(t).Body.(*plan.Change), *before
+	drop.IfExists = true
+	var err error
+	if after.Catalog, err = applied(before.Catalog, drop); err != nil {
+		return wire.From(wire.CodeInvalid, err)
+	}
+	broken, err := brokenViews(before, &after)
+	if len(broken) > 0 {
+		return wire.Errorf(wire.CodeInvalid, "view %s depends on table %s.%s: drop it first",
+			strings.Join(broken[0][:], "."), t.Keyspace, t.Name).WithState(dependentObjects)
+	}
+	return err
+}
+
 func (s *script) dropBrokenViews(before *plan.Schema, cascade bool) error {
-	broken, err := s.brokenViews(before)
+	broken, err := brokenViews(before, s.schema)
 	if err != nil {
 		return err
 	}
