@@ -239,7 +239,23 @@ func (tm *Manager) followRing(ctx context.Context, run *background.Run) error {
 	wait, err := tm.advance(ctx, st, m)
 	tm.recordWaitReason(ctx, err)
 	run.After(wait)
+	if isUsualWait(err, st, func(id vnodes.HostID) bool { return id == tm.Self || tm.Cluster.Alive(id) }) {
+		run.Skip()
+		return nil
+	}
 	return err
+}
+
+// errWaiting begins the reasons for which every change of the ring has to wait.
+var errWaiting = errors.New("waiting")
+
+// isUsualWait reports whether a step only waits for nodes that are up. That is no failure of the job.
+func isUsualWait(err error, st *metalog.State, up func(vnodes.HostID) bool) bool {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return !slices.ContainsFunc(joined.Unwrap(), func(part error) bool { return !isUsualWait(part, st, up) })
+	}
+	down := func(m metalog.Member) bool { return m.State != vnodes.StateRemoving && !up(m.ID) }
+	return errors.Is(err, errNotApplied) || errors.Is(err, errWaiting) && !slices.ContainsFunc(st.Members, down)
 }
 
 // recordWaitReason publishes why a step has not finished, and logs the reason unless it was logged recently.
@@ -314,7 +330,7 @@ func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
 		return nil
 	}
 	if missing := tm.unfinishedNodes(ctx, st, isTarget); len(missing) > 0 {
-		return fmt.Errorf("waiting for %s", api.ListNames(missing))
+		return fmt.Errorf("%w for %s", errWaiting, api.ListNames(missing))
 	}
 	if err := tm.maintainVoters(ctx, st); err != nil {
 		return err

@@ -53,7 +53,7 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 	}
 	if m, ok := st.Member(tm.Self); ok && m.State == vnodes.StateLeaving {
 		if !applied[m.ID] {
-			return errors.New("waiting for requests that this node accepted before it began to leave")
+			return fmt.Errorf("%w for requests that this node accepted before it began to leave", errWaiting)
 		}
 		if err := tm.handOver(st); err != nil {
 			return err
