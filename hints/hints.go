@@ -372,26 +372,27 @@ func (s *Store) Run(ctx context.Context) {
 				})
 			}
 		}
-		s.reportProgress(ctx)
+		s.reportProgress(ctx, run)
 		return nil
 	}
 	background.Loop(ctx, background.Job{Name: "hint_delivery", AtStart: true, Tick: ReplayInterval, Wake: s.due, Step: step})
 }
 
 // reportProgress sums up the replays that are under way.
-func (s *Store) reportProgress(ctx context.Context) {
+func (s *Store) reportProgress(ctx context.Context, run *background.Run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.active == 0 {
-		return
-	}
-	var done, left int64
+	var done, left, pending int64
 	for _, p := range s.mu.peers {
-		if p.replaying {
+		if pending += p.pending; p.replaying {
 			done, left = done+p.took, left+p.pending
 		}
 	}
-	background.Progress(ctx, done, done+left, "hints")
+	if s.mu.active > 0 {
+		background.Progress(ctx, done, done+left, "hints")
+	} else if pending == 0 {
+		run.Drained()
+	}
 }
 
 // ended makes room for the next peer in line, and returns the replay's last failure.

@@ -36,7 +36,9 @@ func (l *Log) Run(ctx context.Context) {
 		}
 		if run.Ticked {
 			budget = min(budget, 0) + rate
-			l.deleteEnded()
+			if l.deleteEnded(); l.isEmpty() {
+				run.Drained()
+			}
 		}
 		for budget > 0 {
 			e := l.takeDue()
@@ -49,6 +51,12 @@ func (l *Log) Run(ctx context.Context) {
 		return nil
 	}
 	background.Loop(ctx, background.Job{Name: "batchlog_replay", AtStart: true, Tick: lookEvery, Wake: l.wake, Step: step})
+}
+
+func (l *Log) isEmpty() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.mu.entries) == 0
 }
 
 // takeDue gives the next entry to be written again; nil: none is due, or enough are under way.

@@ -218,6 +218,7 @@ func (r *Replica) WatchVotes(ctx context.Context, finish func(_ context.Context,
 			}
 		}
 		if asleep = !asleep && r.open.count.Load() == 0; asleep { // a poll follows every wake, so short votes wake it seldom
+			run.Drained()
 			run.WakeOn(r.open.wake)
 		} else {
 			run.After(votePoll)

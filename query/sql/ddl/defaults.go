@@ -206,8 +206,12 @@ func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*
 		}
 		term.Value = build.Text(value)
 	case right.Kind == syntax.Number:
+		number := right.Text
+		if sign, digits, ok := strings.Cut(number, "."); ok && strings.Trim(sign, "+-") == "" {
+			number = sign + "0." + digits // CQL requires a digit before the point
+		}
 		var err error
-		if term.Value, err = cql.ParseTerm(right.Text); err != nil { // the catalog stores the number as it is written
+		if term.Value, err = cql.ParseTerm(number); err != nil { // the catalog stores the number as it is written
 			return false
 		}
 	default:

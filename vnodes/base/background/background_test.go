@@ -85,6 +85,29 @@ func TestStatus(t *testing.T) {
 	})
 }
 
+func TestAJobWhoseFailedWorkIsGoneIsIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := NewRunner(nil)
+		defer r.Wait()
+		defer r.Stop()
+		r.Start(Job{Name: "job", AtStart: true, Tick: time.Second, Step: func(_ context.Context, run *Run) error {
+			if !run.Ticked {
+				return errors.New("the node is down")
+			}
+			run.Skip()
+			run.Drained()
+			return nil
+		}})
+		for _, want := range []string{Failing, Idle} {
+			synctest.Wait()
+			if s := r.Jobs()[0]; s.State != want || s.LastError == "" {
+				t.Errorf("the status is %+v, want %s with its last error", s, want)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
+
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p Pacer

@@ -42,6 +42,9 @@ func (r *Run) WakeOn(c <-chan struct{}) { r.wake = c }
 // Skip says that the step only looked for work. Unless it fails, it does not count as a run.
 func (r *Run) Skip() { r.skipped = true }
 
+// Drained says that no work is left. The job then stops failing, also if the work that failed was dropped.
+func (r *Run) Drained() { r.record.clearFailure() }
+
 // Finish makes this run the job's last.
 func (r *Run) Finish() { r.finished = true }
 

@@ -89,6 +89,12 @@ func (r *record) end(began time.Time, counts bool, err error) {
 	}
 }
 
+func (r *record) clearFailure() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failing = false
+}
+
 func (r *record) finish() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
