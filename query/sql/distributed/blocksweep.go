@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (
@@ -17,8 +16,8 @@ const (
 // tendBlockFiles keeps the files of the columnar cache within their limits, until the runner closes.
 func (r *Runner) tendBlockFiles() {
 	r.disk.Load()
-	var catalog *schema.Catalog
-	var swept time.Time
+	catalog, swept := r.Cluster.View().Catalog, time.Now()
+	r.sweepBlockFiles() // even if the node stops at once, because the files may hold deleted rows
 	step := func(context.Context, *background.Run) error {
 		if now := r.Cluster.View().Catalog; now != catalog || time.Since(swept) >= sweepEvery {
 			catalog, swept = now, time.Now()

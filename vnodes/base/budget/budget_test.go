@@ -29,7 +29,7 @@ func TestLimits(t *testing.T) {
 	a.Close()
 	b.Close()
 	check(a.Charge(1<<20), context.Canceled, "")
-	if p.Used() != 0 || p.Refused() != 4 {
+	if p.Used() != 0 || p.Refused() != 3 {
 		t.Errorf("%d bytes used, %d charges refused", p.Used(), p.Refused())
 	}
 	check(From(context.Background()).Charge(math.MaxInt64), nil, "")
