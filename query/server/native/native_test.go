@@ -22,12 +22,16 @@ import (
 
 // TestAllModes sends every kind of request in both versions and all compressions, and holds what the engine sees and the client gets.
 func TestAllModes(t *testing.T) {
-	var seen query.Params
-	var text string
+	type call struct {
+		text   string
+		params query.Params
+	}
+	var last atomic.Pointer[call]
 	e := &fakeEngine{
 		query: func(_ context.Context, s *query.Session, cql string, p *query.Params) (*query.Result, error) {
-			text, seen = cql, *p
+			seen := *p
 			seen.Values = slices.Clone(p.Values) // they are the door's again afterwards
+			last.Store(&call{cql, seen})
 			res := oneRow(cql + " in " + s.Keyspace)
 			res.PageState, res.Warnings = []byte("more"), []string{"careful"}
 			if p.Trace {
@@ -36,7 +40,7 @@ func TestAllModes(t *testing.T) {
 			return res, nil
 		},
 		batch: func(kind query.BatchKind, sts []query.BatchStatement, p *query.Params) (*query.Result, error) {
-			seen, text = *p, fmt.Sprint(kind, len(sts), sts[0].Query, sts[1].ID[0], string(sts[1].Values[0]), sts[1].Unset)
+			last.Store(&call{fmt.Sprint(kind, len(sts), sts[0].Query, sts[1].ID[0], string(sts[1].Values[0]), sts[1].Unset), *p})
 			return void, nil
 		},
 	}
@@ -66,6 +70,7 @@ func TestAllModes(t *testing.T) {
 		if o.Version == wire.V3 {
 			want.Unset, warnings, unset = nil, nil, nil
 		}
+		text, seen := last.Load().text, last.Load().params
 		if fmt.Sprintf("%#v", seen) != fmt.Sprintf("%#v", want) || text != cql {
 			t.Errorf("%v: the engine saw %#v, want %#v", o, seen, want)
 		}
@@ -74,6 +79,7 @@ func TestAllModes(t *testing.T) {
 		}
 		_, err = c.Batch(t.Context(), &wire.Batch{Kind: wire.BatchUnlogged, Params: wire.Params{Consistency: 6}, Statements: []wire.BatchStatement{
 			{CQL: "INSERT"}, {ID: bytes.Repeat([]byte{7}, 16), Values: [][]byte{[]byte("x"), nil}, Unset: []bool{false, true}}}})
+		text, seen = last.Load().text, last.Load().params
 		if err != nil || seen.Level != consistency.LocalQuorum || seen.Timestamp != query.NoTimestamp || text != fmt.Sprint(query.BatchUnlogged, " 2INSERT7x", unset) {
 			t.Errorf("%v: batch: %v, %+v, %s", o, err, seen, text)
 		}
