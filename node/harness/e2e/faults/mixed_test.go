@@ -57,7 +57,8 @@ var mixedRequests = []mixedRequest{
 	{sendSQL, "SELECT count(*) FROM pg_catalog.pg_class"},
 	{sendHTTP, "/v1/changes/mix.plain?from=earliest&to=now"},
 	{sendHTTP, "/metrics"},
-	{sendHTTP, "/v1/status"},
+	{sendHTTP, "/v1/ring"},
+	{sendHTTP, "/v1/jobs"},
 	{sendS3, "/files/#"},
 	{sendDynamoDB, `{"TableName": "items", "Item": {"id": {"S": "#"}}}`},
 }
@@ -118,6 +119,9 @@ func exchange(ctx context.Context, method, url, body string) error {
 // times. Other failures are allowed, because nodes stop and transactions conflict.
 func underMixedLoad(t *testing.T, nodes []*localcluster.Node, step func()) {
 	const successes = 3
+	if t.Failed() {
+		t.FailNow()
+	}
 	ctx, stepped := e2e.Deadline(t, 4*time.Minute), make(chan struct{})
 	var clients sync.WaitGroup
 	for first, request := range mixedRequests {
