@@ -177,10 +177,12 @@ func TestMixedLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 		e2e.Start(t, c, nodes[2])
-		e2e.AllUp(t, e2e.Deadline(t, time.Minute), first, len(nodes))
+		for _, n := range nodes {
+			e2e.AllUp(t, e2e.Deadline(t, time.Minute), n, len(nodes))
+		}
 	})
 	underMixedLoad(t, nodes, func() {
-		e2e.Operate(t, 0, "", "repair", e2e.HostFlag(first), "mix.tagged", "--now")
+		e2e.Operate(t, 0, "", "repair", "mix.tagged", "--now", e2e.HTTPHost(first))
 		e2e.Operate(t, 0, "3 nodes", "backup", t.TempDir(), "mix", e2e.HostFlag(first))
 	})
 	for _, n := range nodes {
