@@ -33,7 +33,9 @@ func (w *WholeGroups) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) b
 	var cut *hashTable
 	RowsOf(x, &g, g.Shape().Makes)(func(b *eval.Batch) bool {
 		if cut == nil {
-			keys := eval.Splice([]*eval.Batch{{1, x.EvalAll(ofRows, input.first)}, {1, x.EvalAll(ofRows, input.last)}})
+			keys := eval.Splice([]*eval.Batch{
+				{N: 1, Cols: x.EvalAll(ofRows, input.first)}, {N: 1, Cols: x.EvalAll(ofRows, input.last)},
+			})
 			cut = hashRows(x, keys, matching{build: by}, &a)
 		}
 		whole, kept := make([]int32, 0, b.N), []int32(nil)
