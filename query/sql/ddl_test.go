@@ -289,7 +289,7 @@ func TestAlterTableBesideWriters(t *testing.T) {
 func TestCheckOfANumberWithoutLeadingDigit(t *testing.T) {
 	c := start(t, 1, 1)[0]
 	c.runAll("CREATE SCHEMA s", "CREATE TABLE s.t (k int PRIMARY KEY, n double precision CHECK (n > -.5 AND n < .5))",
-		"INSERT INTO s.t VALUES (1, 0.4), (2, -0.4)")
-	c.refuses("INSERT INTO s.t VALUES (3, 0.6)", nil, "0.5")
-	c.refuses("INSERT INTO s.t VALUES (3, -0.6)", nil, "-0.5")
+		"INSERT INTO s.t (k, n) VALUES (1, 0.4)", "INSERT INTO s.t (k, n) VALUES (2, -0.4)")
+	c.refuses("INSERT INTO s.t (k, n) VALUES (3, 0.6)", nil, "0.5")
+	c.refuses("INSERT INTO s.t (k, n) VALUES (3, -0.6)", nil, "-0.5")
 }
