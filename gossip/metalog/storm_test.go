@@ -308,6 +308,7 @@ func (s *storm) settle() time.Duration {
 
 // stormy runs a storm of a seed, and gives the history of all messages and the state in the end.
 func stormy(t *testing.T, seed uint64, proposals int, f *family) string {
+	var final []byte
 	rng := rand.New(rand.NewPCG(seed, 7))
 	founders := 1 + rng.IntN(7)
 	n := max(2, founders+rng.IntN(3))
@@ -349,10 +350,9 @@ func stormy(t *testing.T, seed uint64, proposals int, f *family) string {
 		took := s.settle()
 		s.check(took)
 		f.add(s, n, faults, took)
-		st := w.agree()
-		fmt.Fprintf(log, "%x", st.Append(nil))
+		final = w.agree().Append(nil)
 	})
-	return log.String()
+	return fmt.Sprintf("%s%x", log.String(), final) // the network writes to the log until it closes
 }
 
 // check holds the logs and the state to what proposers were told.
