@@ -227,7 +227,11 @@ func TestFormerMembersAreForgotten(t *testing.T) {
 			t.Error("its news is still kept")
 		}
 		b.await(10*time.Second, "the stored list to drop it", func() bool {
-			peers, err := decodePeers(b.stores[1].value)
+			stored, err := b.stores[1].GetSystem("")
+			if err != nil {
+				t.Fatal(err)
+			}
+			peers, err := decodePeers(stored)
 			_, there := peers[hostID(4)]
 			return err == nil && !there && len(peers) == 2
 		})
