@@ -45,7 +45,7 @@ type Options struct {
 	Workloads   []string // names, in this order
 	Driver      string   // lean (default) or gocql
 	Version     wire.Version
-	Conns       int     // connections of all hosts together; default one a host
+	Conns       int     // connections of all hosts together; default one a host, or two for gocql
 	InFlight    []int   // operations under way at once, of all connections together; each workload is measured with each; default 64
 	Rate        float64 // operations a second; 0: closed loop, the next as soon as one ends
 	Seconds     time.Duration
@@ -91,11 +91,15 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Driver == "" {
 		o.Driver = driverLean
 	}
+	version, conns := wire.V4, 1
+	if o.Driver == driverGocql { // its own defaults
+		version, conns = wire.V5, 2
+	}
 	if o.Version == 0 {
-		o.Version = wire.V4
+		o.Version = version
 	}
 	if o.Conns == 0 {
-		o.Conns = len(o.Hosts)
+		o.Conns = conns * len(o.Hosts)
 	}
 	if len(o.InFlight) == 0 {
 		o.InFlight = []int{max(DefaultInFlight, o.Conns)}
@@ -195,7 +199,7 @@ func runList(ctx context.Context, o Options, list []*Workload) (*Report, error) 
 	var have *Table // with the rows of a file, which no workload changes
 	for i, w := range list {
 		o := o
-		o.Keep = o.Keep || i > 0 && len(errs) == 0 && searchesIndexes(list[i-1]) && searchesIndexes(w)
+		o.Keep = o.Keep || i > 0 && len(errs) == 0 && list[i-1].leavesRowsFor(w)
 		results, err := runOne(ctx, &o, admin, w, have)
 		r.Results = append(r.Results, results...)
 		if err != nil {

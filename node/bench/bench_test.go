@@ -79,7 +79,11 @@ func TestRun(t *testing.T) {
 			t.Fatalf("%d results", len(r.Results))
 		}
 		for i, res := range r.Results {
-			if res.Workload != names[i] || res.Ops != 100 || res.Latency.Count != 100 || res.OpsPerSec <= 0 || res.ClientCPU <= 0 {
+			ops := int64(100)
+			if names[i] == "fill" { // all rows
+				ops = 1000
+			}
+			if res.Workload != names[i] || res.Ops != ops || res.Latency.Count != ops || res.OpsPerSec <= 0 || res.ClientCPU <= 0 {
 				t.Errorf("v%d: %+v", v, res)
 			}
 		}

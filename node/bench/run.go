@@ -26,6 +26,9 @@ type run struct {
 
 // all writes the rows, and measures with each number in flight.
 func (r *run) all(ctx context.Context) ([]Result, error) {
+	if r.w.fills() {
+		return r.fill(ctx)
+	}
 	if !r.o.Keep && r.rows > 0 {
 		if err := r.write(ctx); err != nil {
 			return nil, err

@@ -24,6 +24,8 @@ type Table struct {
 	perPartition int64
 	// conditional writes: rows are inserted IF NOT EXISTS, and updated IF EXISTS.
 	conditional bool
+	// random values are largeBytes long and don't compress; they have no versions.
+	random bool
 	// indexes are the columns that have a storage-attached index; more adds their values of row n, behind its fields.
 	indexes []string
 	more    func(o *op, n int64)

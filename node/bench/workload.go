@@ -47,6 +47,9 @@ var Workloads = []*Workload{
 	{"insert1k", "insert rows of 1 KB, YCSB's", userTable, 0, uniform, []Share{{100, insert}}, 0, nil},
 	{"insert-cdc", "insert rows of 100 bytes into a table with a change log", cdcTable, 0, uniform, []Share{{100, insert}}, 0, nil},
 	{"read", "read one row of 100 bytes", rowsTable, 100_000, uniform, []Share{{100, read}}, 0, nil},
+	{"read10", "read a partition of 10 rows of 100 bytes", listTable, 100_000, uniform, []Share{{100, partition}}, 0, nil},
+	{"fill", "insert random rows of 1 KB, until all are written", largeTable, largeRows, uniform, []Share{{100, insert}}, 0, nil},
+	{"read-large", "read one of the rows that fill writes", largeTable, largeRows, uniform, []Share{{100, read}}, 0, nil},
 	{"a", "YCSB A: half reads, half updates", userTable, 100_000, zipfian, []Share{{50, read}, {50, update}}, 0, nil},
 	{"b", "YCSB B: 95% reads, 5% updates", userTable, 100_000, zipfian, []Share{{95, read}, {5, update}}, 0, nil},
 	{"c", "YCSB C: reads", userTable, 100_000, zipfian, []Share{{100, read}}, 0, nil},
@@ -236,7 +239,11 @@ func (o *op) addRow(n int64) {
 // addValue adds a new value of a field of the row of o.key.
 func (o *op) addValue(field int) {
 	at := len(o.buf)
-	o.buf = appendValue(o.buf, seedOf(o.key, field), o.w.rng.Uint64())
+	if o.w.run.w.Table.random {
+		o.buf = appendRandom(o.buf, seedOf(o.key, field))
+	} else {
+		o.buf = appendValue(o.buf, seedOf(o.key, field), o.w.rng.Uint64())
+	}
 	o.call.values = append(o.call.values, o.buf[at:])
 }
 
@@ -287,9 +294,12 @@ func (o *op) checkRow(values [][]byte) error {
 	for _, v := range values[:len(t.Keys)] {
 		o.key = append(o.key, v...)
 	}
-	seed := seedOf(o.key, 0)
+	seed, check := seedOf(o.key, 0), checkValue
+	if t.random {
+		check = checkRandom
+	}
 	for i, v := range values[len(t.Keys):] {
-		if err := checkValue(v, seed+uint64(i)*fieldStep); err != nil {
+		if err := check(v, seed+uint64(i)*fieldStep); err != nil {
 			return fmt.Errorf("%s of key %x: %w", t.Fields[i], o.key, err)
 		}
 	}

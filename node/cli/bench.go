@@ -57,7 +57,7 @@ func workloadFlags() []cli.Flag {
 			Name:  "in-flight",
 			Usage: "run `N` operations concurrently, over all connections; a list such as 1,8,64 measures each", Value: cli.NewIntSlice(bench.DefaultInFlight),
 		},
-		&cli.IntFlag{Name: "connections", Usage: "open `N` connections, spread over the hosts (default: one per host)"},
+		&cli.IntFlag{Name: "connections", Usage: "open `N` connections, spread over the hosts (default: one per host; gocql: two)"},
 		&cli.Float64Flag{Name: "rate",
 			Usage: "send `N` operations per second, and measure latency from each one's scheduled start (default: as " +
 				"fast as possible)"},
@@ -65,7 +65,7 @@ func workloadFlags() []cli.Flag {
 			Usage: "key `DISTRIBUTION`: " + strings.Join(bench.Distributions(), ", ") + " (default: depends on the workload)"},
 		&cli.StringFlag{Name: "driver",
 			Usage: "`NAME` of the client: " + strings.Join(bench.Drivers(), ", "), Value: bench.DefaultDriver},
-		&cli.IntFlag{Name: "protocol", Usage: "`VERSION` of the CQL protocol, 3 to 5", Value: 4},
+		&cli.IntFlag{Name: "protocol", Usage: "`VERSION` of the CQL protocol, 3 to 5 (default: 4; gocql: 5)"},
 		&cli.StringFlag{Name: "consistency", Usage: "consistency `LEVEL` of reads and writes", Value: "QUORUM"},
 		&cli.IntFlag{Name: "replication", Usage: "replication `FACTOR` (default: 3, or the number of hosts if that is lower)"},
 		&cli.StringFlag{Name: "keyspace",
