@@ -8,6 +8,14 @@ func init() {
 			"nodedb start --listen 10.0.0.2 --data 2 --join 10.0.0.1,10.0.0.2")
 		p.UntilRing(2)
 	}}
+	scenes["docs/concepts/choosing-a-table.md"] = scene{
+		empty: true,
+		setup: func(p *e2e.Typist) { p.Write("cat.jpg", "not really a cat") },
+		before: events{
+			"FROM app.ranking": func(p *e2e.Typist) { p.Until(`nodedb shell -e "SELECT * FROM app.ranking"`) }, // the view is built
+		},
+	}
+	scenes["docs/concepts/choosing-a-protocol.md"] = scene{empty: true}
 	scenes["docs/developing/postgresql-clients.md"] = scene{empty: true, needs: []string{"psql"}}
 	scenes["docs/developing/s3.md"] = scene{empty: true}
 	scenes["docs/developing/dynamodb.md"] = scene{empty: true}
