@@ -151,7 +151,7 @@ func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, 
 // changeSchema has a change decided; it returns when it is applied here and the live nodes have applied it, or agreementTimeout later. The warning names
 // the nodes that have not.
 func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
-	if err := checkCompanions(c.Catalog(), ch); err != nil {
+	if err := c.Catalog().CheckCompanionChange(ch); err != nil {
 		return schema.Target{}, "", err
 	}
 	doomed := doomedBy(c.Catalog(), ch)

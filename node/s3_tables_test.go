@@ -72,6 +72,8 @@ func TestS3ColumnsOfABucketCannotBeDroppedOrRenamed(t *testing.T) {
 		`"ALTER TABLE s3.b_1 DROP (note, data)"`,
 		`"ALTER TABLE s3.b_1 DROP COLUMN size CASCADE", "language": "sql"`,
 		`"ALTER TABLE s3.b_1__chunks DROP data"`,
+		`"ALTER TABLE s3.b_1__chunks ALTER data CHECK NOT NULL"`,
+		`"ALTER TABLE s3.b_1__chunks ALTER COLUMN crc32c SET NOT NULL", "language": "sql"`,
 		`"ALTER TABLE s3.b_1 RENAME shard TO other"`,
 		`"ALTER TABLE s3.b_1__chunks RENAME COLUMN number TO n", "language": "sql"`,
 	} {

@@ -34,18 +34,6 @@ func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (schema.T
 	}
 }
 
-// checkCompanions refuses a schema change, or a transaction's list of them, that would damage a bucket or rollups.
-func checkCompanions(c *schema.Catalog, ch *schema.Change) error {
-	if ch.Op != schema.ChangeDraft || ch.More.Draft.Step == schema.AddUndo {
-		return c.CheckCompanionColumns(ch)
-	}
-	changes, err := schema.DecodeChanges(ch.More.Draft.Changes)
-	for i := 0; i < len(changes) && err == nil; i++ {
-		err = c.CheckCompanionColumns(changes[i])
-	}
-	return err
-}
-
 // hasTimestamp reports whether a schema change, or one in a transaction's list of them, has a timestamp of this node.
 func hasTimestamp(ch *schema.Change) bool {
 	if ch.More.Drop != nil || ch.More.Log != nil && ch.More.Log.Time != 0 {

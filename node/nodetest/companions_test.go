@@ -43,3 +43,26 @@ func TestTruncateFollowsTheTransactionsCompanions(t *testing.T) {
 		}
 	}
 }
+
+// ALTER TABLE of a rollup table is judged by the owner that it has in the transaction.
+func TestAlterFollowsTheTransactionsCompanions(t *testing.T) {
+	n := startOptionNode(t)
+	n.Exec(`
+		CREATE TABLE ks.cpu (k int, at timestamp, v int, PRIMARY KEY (k, at))
+		  WITH series = {'keep': '2d', 'rollup': '1h', 'keep_rollup': '30d'};
+		CREATE TABLE ks.cpu_1h (k int, at timestamp, at_count bigint, at_first timestamp, at_last timestamp, v_sum bigint,
+		  PRIMARY KEY (k, at)) WITH series = {'keep': '30d'}`)
+	for _, drop := range []string{"DROP v_sum", "DROP COLUMN at_count"} {
+		err := n.pg.Exec(t.Context(), "BEGIN; ALTER TABLE cpu RENAME TO u; ALTER TABLE u_1h "+drop+"; COMMIT").Close()
+		if err == nil || !strings.Contains(err.Error(), "alter that table instead") {
+			t.Errorf("%s: %v", drop, err)
+		}
+		if err := n.pg.Exec(t.Context(), "ROLLBACK").Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const separate = "BEGIN; ALTER TABLE cpu WITH series = {'keep_rollup': 'none'}; ALTER TABLE cpu_1h DROP v_sum; COMMIT"
+	if err := n.pg.Exec(t.Context(), separate).Close(); err != nil {
+		t.Error(err)
+	}
+}

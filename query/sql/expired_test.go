@@ -158,3 +158,31 @@ func TestQueryOutlivesRetention(t *testing.T) {
 		t.Fatalf("got %+v, %v; want the row of the expired day", res, err)
 	}
 }
+
+func TestAlterOfARollupTableLeavesWhatItsOwnerNeeds(t *testing.T) {
+	c := start(t, 1, 1, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
+	c.must("CREATE TABLE t (k int, at timestamp, v int MASKED WITH DEFAULT, u int, PRIMARY KEY (k, at))" + keepsRollups)
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -8)
+	c.must("INSERT INTO t (k, at, v, u) VALUES (1, %d, 2, 3)", day.UnixMilli())
+	c.expireBefore(day)
+	c.runAll("CREATE ROLE eve", "GRANT ALL ON t_1h TO eve", "REVOKE UNMASK ON t_1h FROM eve", "GRANT CREATE ON KEYSPACE ks TO eve",
+		"ALTER TABLE t ADD w int MASKED WITH DEFAULT")
+	eve := c.as("eve")
+	eve.refuses("ALTER TABLE t_1h ALTER v_sum DROP MASKED", nil, "has its mask from column v")
+	eve.refuses("ALTER TABLE t_1h ALTER v_count MASKED WITH DEFAULT", nil, "has its mask from column v")
+	eve.refuses("ALTER TABLE t_1h DROP u_sum", nil, "alter that table instead")
+	eve.refuses("ALTER TABLE t_1h ADD w_sum double", nil, "must be bigint")
+	eve.runAll("ALTER TABLE t_1h ADD note text", "ALTER TABLE t_1h ADD w_sum bigint", "ALTER TABLE t_1h WITH comment = 'mine'",
+		"ALTER TABLE t_1h ALTER v_max MASKED WITH mask_replace(9)",
+		"ALTER TABLE t_1h ALTER u_max MASKED WITH DEFAULT", "ALTER TABLE t_1h ALTER u_max DROP MASKED")
+	c.must("UPDATE t_1h SET w_sum = 7, note = 'n' WHERE k = 1 AND at = %d", day.UnixMilli())
+
+	c.session.Language, eve.session.Language = query.LanguageSQL, query.LanguageSQL
+	eve.refuses("ALTER TABLE t_1h RENAME COLUMN v_sum TO shown", nil, "alter that table instead")
+	eve.refuses("ALTER TABLE t_1h RENAME COLUMN note TO w_max", nil, "must be int")
+	eve.refuses("ALTER TABLE t_1h DROP COLUMN note, DROP COLUMN u_min", nil, "alter that table instead")
+	eve.refuses("ALTER TABLE t_1h RENAME TO mine", nil, "no ALTER or UNMASK permission")
+	c.runAll("ALTER TABLE t_1h RENAME TO away", "ALTER TABLE away ALTER v_sum DROP MASKED", "ALTER TABLE away RENAME TO t_1h")
+	eve.gives("SELECT concat_ws(' ', note, v_sum, w_sum, v_max, u_max) FROM t_1h", "n 9 3")
+	c.gives("SELECT concat_ws(' ', sum(v), sum(u)) FROM t GROUP BY time_bucket('1h', at)", "2 3")
+}

@@ -91,6 +91,7 @@ func (c *Catalog) applyUnsealed(ch *Change, epoch uint64) (*Catalog, Target, err
 		return c, target, nil
 	}
 	e.linkCompanions()
+	e.inheritMasks()
 	e.next.Roles = c.follow(ch, e.next)
 	return e.next, target, nil
 }

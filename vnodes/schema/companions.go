@@ -18,6 +18,8 @@ import (
 //     PartOf counts as the companion, and the next change in its keyspace records that (linkCompanions). So DESCRIBE's
 //     output and backups need only CREATE TABLE, and catalogs from before CompanionsVersion migrate.
 //  3. RENAME, TRUNCATE and DROP of an owner include its companion, in one entry of the metadata log.
+//  4. The summaries of a masked column are masked (inheritMasks), and ALTER TABLE of a companion leaves what its owner
+//     needs (CheckCompanionChange).
 
 // CompanionsVersion is the protocol version that More.Companions requires.
 const CompanionsVersion = 16
@@ -133,42 +135,6 @@ func (t *Table) holds() string {
 	return "the chunks of the S3 bucket " + t.Keyspace + "." + t.Name
 }
 
-// CheckCompanionColumns refuses a change that drops or renames a column by which an owner and its companion work. Adding
-// a dropped column again would not bring its data back. The proposer checks this, so that it holds during an upgrade.
-func (c *Catalog) CheckCompanionColumns(ch *Change) error {
-	t, exists := c.Table(ch.Keyspace, ch.Name)
-	if !exists || ch.Op != AlterTable {
-		return nil
-	}
-	owner := c.Keyspaces[t.Keyspace].Owner(t)
-	var needed []string
-	var layout []ColumnDef
-	switch {
-	case owner != nil && owner.Series != nil:
-		needed = owner.rollupKeyColumns()
-	case t.Keyspace != BucketKeyspace: // a restored copy, which S3's API doesn't serve
-	case owner != nil:
-		layout = BucketChunks
-	case t.Has(TraitBucket):
-		layout, owner = BucketRecords, t
-	}
-	for _, column := range layout {
-		needed = append(needed, column.Name)
-	}
-	for _, name := range needed {
-		if !slices.Contains(ch.Dropped, name) && !slices.ContainsFunc(ch.Renamed, func(names [2]string) bool { return names[0] == name }) {
-			continue
-		}
-		if owner.Series != nil {
-			return invalid("Cannot drop or rename column %s of %s.%s, which holds %s: alter that table instead",
-				name, t.Keyspace, t.Name, owner.holds())
-		}
-		return invalid("Cannot drop or rename column %s of %s.%s, because an S3 bucket stores its objects in it. "+
-			"To delete the bucket, drop %[2]s.%[4]s", name, t.Keyspace, t.Name, owner.Name)
-	}
-	return nil
-}
-
 // CompanionWarning says how a change that led from c to next has come between an owner and its companion, or returns "".
 func (c *Catalog) CompanionWarning(ch *Change, next *Catalog) string {
 	before, after := c.Keyspaces[ch.Keyspace], next.Keyspaces[ch.Keyspace]
@@ -184,6 +150,9 @@ func (c *Catalog) CompanionWarning(ch *Change, next *Catalog) string {
 		if now := after.Tables[ch.Name]; now == nil || now.Storage != was.Storage {
 			return fmt.Sprintf("Table %s held %s, which now lacks them. DROP, TRUNCATE and RENAME of %s include both tables.",
 				ch.Name, owner.holds(), owner.Name)
+		}
+		if text := owner.restrictedBy(was, after.Tables[ch.Name]); text != "" {
+			return text
 		}
 	}
 	name := cmp.Or(ch.sql().RenameTo, ch.Name)

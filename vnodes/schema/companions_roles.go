@@ -13,7 +13,7 @@ import (
 //     the chunks are linked. Grants on rollups count too, since those are useful by themselves; a REVOKE on the owner
 //     removes them.
 //  2. A table that stops being a companion gets its owner's grants, so that ignored ones don't take effect again.
-//  3. No role gains access to a table by making it a companion (CheckCompanionAccess).
+//  3. No role gains access to a table by making it a companion, or by taking it from its owner (CheckCompanionAccess).
 
 // ownership is what permissions need to know of a companion's owner.
 type ownership struct {
@@ -132,9 +132,12 @@ func (e *rolesEdit) forgetChunks(k *Keyspace) {
 	}
 }
 
-// CheckCompanionAccess refuses a role's change that makes one table the companion of another, if that would let a role
-// read or change data that it could not before.
+// CheckCompanionAccess refuses a role's change that makes or separates a pair of an owner and its companion, if that
+// would let a role read or change data that it could not before.
 func (c *Catalog) CheckCompanionAccess(ch *Change, role string) error {
+	if err := c.checkRenameOfRollups(ch, role); err != nil {
+		return err
+	}
 	before := c.Keyspaces[ch.Keyspace]
 	if before == nil || ch.Op != CreateTable && ch.Op != AlterTable || !before.mayGetCompanions() {
 		return nil

@@ -161,7 +161,7 @@ func TestRollupTableKeepsItsKeyColumns(t *testing.T) {
 	c := current(t, apply(t, Empty(), simple("ks")), pairs["_1h"]...)
 	drop := on(AlterTable, "t_1h")
 	drop.Dropped = []string{"at_count"}
-	if err := c.CheckCompanionColumns(&drop); err == nil {
+	if err := c.CheckCompanionChange(&drop); err == nil {
 		t.Error("the rollups would be hidden from queries")
 	}
 }
@@ -190,4 +190,33 @@ func TestReplacingABucketAsInEarlierReleases(t *testing.T) {
 		t.Fatal("the new bucket has lost its chunks")
 	}
 	wantTables(t, current(t, c, on(DropTable, "t__chunks"), on(DropTable, "t")))
+}
+
+func TestSummaryOfTheWrongTypeIsReportedAndMayBeDropped(t *testing.T) {
+	hours := rollupTable("9d")
+	hours.Columns = append(hours.Columns, reg("v_sum", "bigint"))
+	c := current(t, Empty(), simple("ks"), seriesTable(keptRollups), hours)
+	if tables := c.Keyspaces["ks"].Tables; tables["t"].CheckSummaryTypes(tables["t_1h"]) == nil {
+		t.Error("the bytes of a double would be stored as a bigint")
+	}
+	drop := on(AlterTable, "t_1h")
+	drop.Dropped = []string{"v_sum"}
+	if err := c.CheckCompanionChange(&drop); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestRulesOnACompanionGetAWarning(t *testing.T) {
+	c := current(t, apply(t, Empty(), simple("ks")), pairs["_1h"]...)
+	for want, more := range map[string]More{
+		"no points of t expire": {SetChecks: true, Rules: []ColumnRules{{Rules: Rules{Checks: []Check{{Of: Mandatory}}}}}},
+		"queries of t":          {SetMask: true, Rules: []ColumnRules{{Rules: Rules{Mask: &Mask{Function: "mask_null"}}}}},
+	} {
+		alter := on(AlterTable, "t_1h")
+		more.Rules[0].Column, more.Rules[0].Type = "at_count", "bigint"
+		alter.More = more
+		if text := c.CompanionWarning(&alter, current(t, c, alter)); !strings.Contains(text, want) {
+			t.Errorf("the warning is %q, want %q", text, want)
+		}
+	}
 }

@@ -99,6 +99,7 @@ func (e *edit) publishTables(step *DraftChange) error {
 		}
 		k.Tables[name] = t
 	}
+	e.inheritMasks()
 	if e.linkCompanions(); !replaces {
 		created := &Change{Op: CreateTable, Keyspace: k.Name, Name: e.ch.Name, Owner: e.ch.Owner}
 		e.next.Roles = e.next.follow(created.WithCompanions(), e.next)

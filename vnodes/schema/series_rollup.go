@@ -46,6 +46,25 @@ func (c *Column) rollupSuffixes() []string {
 	return nil
 }
 
+// SummaryType returns the type of one of a column's summaries in the table's rollup table.
+func (t *Table) SummaryType(c *Column, suffix string) *types.Type {
+	switch suffix {
+	case RollupCount:
+		return types.BigintType
+	case RollupFirstAt, RollupLastAt:
+		return t.Clustering[0].Type
+	case RollupSum:
+		switch c.Type.Kind {
+		case types.Float, types.Double:
+			return types.DoubleType
+		case types.Tinyint, types.Smallint, types.Int:
+			return types.BigintType
+		}
+		return types.DecimalType
+	}
+	return c.Type
+}
+
 func (c *Column) isNumberField() bool {
 	return c.Kind == Regular && slices.Contains([]types.Kind{
 		types.Tinyint, types.Smallint, types.Int, types.Bigint, types.Varint, types.Decimal, types.Float, types.Double,

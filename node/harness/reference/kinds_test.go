@@ -46,6 +46,10 @@ Two kinds of table keep a part of their data in a second table, their companion:
 A statement that renames, truncates or drops only the companion succeeds with a warning, and the owner then lacks that data.
 Chunks that were renamed with their bucket are dropped only with it, so that a script which swaps buckets table by table loses nothing.
 
+´ALTER TABLE´ of a companion cannot drop, rename or retype a column that the owner uses, or remove a mask that comes from the owner:
+alter the owner instead. It may add columns and set options. A constraint, or a further mask on rollups, gets a warning.
+Renaming masked rollups alone requires ´ALTER´ on the owner, or ´UNMASK´.
+
 The catalog ties a companion to its owner's ID. A table becomes a companion when it has the companion's name and columns,
 so the output of ´DESCRIBE´ creates the same pair again. A table with that name but other columns stays independent. So does
 the companion of an earlier table, until you rename it and rename it back. The statement that causes such a clash gets a

@@ -75,31 +75,34 @@ func rollupsOf(t *schema.Table) cql.Name {
 
 // summariesOf returns the columns of a rollup table for the time or a field.
 func summariesOf(t *schema.Table, c *schema.Column) []summary {
-	v, own, at, atType := quote(c.Name), c.Type, quote(t.Clustering[0].Name), t.Clustering[0].Type
+	v, at := quote(c.Name), quote(t.Clustering[0].Name)
+	of := func(suffix, expression string) summary {
+		return summary{c.Name + suffix, t.SummaryType(c, suffix), expression}
+	}
 	if c.Kind == schema.Clustering {
 		return []summary{
-			{c.Name + schema.RollupCount, types.BigintType, "count(*)"},
-			{c.Name + schema.RollupFirst, own, "min(" + v + ")"},
-			{c.Name + schema.RollupLast, own, "max(" + v + ")"},
+			of(schema.RollupCount, "count(*)"),
+			of(schema.RollupFirst, "min("+v+")"),
+			of(schema.RollupLast, "max("+v+")"),
 		}
 	}
-	sum := summary{c.Name + schema.RollupSum, types.DecimalType, "sum(CAST(" + v + " AS decimal))"}
-	switch c.Type.Kind {
-	case types.Float, types.Double:
-		sum.typ, sum.expression = types.DoubleType, "sum(CAST("+v+" AS double))"
-	case types.Tinyint, types.Smallint, types.Int:
-		sum.typ, sum.expression = types.BigintType, "CAST("+sum.expression+" AS bigint)"
+	sum := of(schema.RollupSum, "sum(CAST("+v+" AS decimal))")
+	switch sum.typ.Kind {
+	case types.Double:
+		sum.expression = "sum(CAST(" + v + " AS double))"
+	case types.Bigint:
+		sum.expression = "CAST(" + sum.expression + " AS bigint)"
 	}
 	present := " FILTER (WHERE " + v + " IS NOT NULL)"
 	return []summary{
-		{c.Name + schema.RollupCount, types.BigintType, "count(" + v + ")"},
+		of(schema.RollupCount, "count("+v+")"),
 		sum,
-		{c.Name + schema.RollupMin, own, "min(" + v + ")"},
-		{c.Name + schema.RollupMax, own, "max(" + v + ")"},
-		{c.Name + schema.RollupFirst, own, "min_by(" + v + ", " + at + ")"},
-		{c.Name + schema.RollupLast, own, "max_by(" + v + ", " + at + ")"},
-		{c.Name + schema.RollupFirstAt, atType, "min(" + at + ")" + present},
-		{c.Name + schema.RollupLastAt, atType, "max(" + at + ")" + present},
+		of(schema.RollupMin, "min("+v+")"),
+		of(schema.RollupMax, "max("+v+")"),
+		of(schema.RollupFirst, "min_by("+v+", "+at+")"),
+		of(schema.RollupLast, "max_by("+v+", "+at+")"),
+		of(schema.RollupFirstAt, "min("+at+")"+present),
+		of(schema.RollupLastAt, "max("+at+")"+present),
 	}
 }
 
@@ -275,7 +278,7 @@ func (s *Summariser) prepareTable(ctx context.Context, t *schema.Table) (*schema
 		}
 	}
 	if _, rollups := find(); rollups != nil {
-		return rollups, nil
+		return rollups, t.CheckSummaryTypes(rollups)
 	}
 	return nil, errors.New("another table has that name: rename or drop it, or remove 'keep_rollup'")
 }

@@ -108,6 +108,9 @@ func (s *script) add(p *plan.Plan) error {
 		return err
 	}
 	if planned, ok := p.Body.(*plan.Change); ok {
+		if err := s.schema.Catalog.CheckCompanionChange(&planned.Change); err != nil { // before any step has run
+			return s.placed(err)
+		}
 		proposed := *planned
 		if s.engine.HasCompanions() {
 			proposed.Change = *planned.WithCompanions()

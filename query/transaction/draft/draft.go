@@ -173,6 +173,9 @@ func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target sch
 	if err := d.lockFor(ctx, ch); err != nil {
 		return target, "", err
 	}
+	if err := d.Catalog().CheckCompanionChange(ch); err != nil {
+		return target, "", err
+	}
 	s := statement{Draft: d, ctx: ctx, ch: *ch.WithCompanions(), before: d.Catalog()}
 	if sets, _ := ch.LogOptions(); sets && ch.Op == schema.AlterTable || ch.RenamesTable() {
 		s.ch.More.Log = &schema.LogChange{Time: d.keeper.cluster.Timestamp()}
