@@ -13,7 +13,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node/bench"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // addressFlag is where nodes are started.
@@ -128,7 +127,6 @@ Examples:
 }
 
 func runLimits(c *cli.Context, files fs.FS) error {
-	storage.HugePages() // as a node does
 
 	o := bench.LimitOptions{Files: files, Prefix: c.String("addresses"), Dir: c.String("data"), Seconds: bench.Seconds(c.Float64("seconds")), InFlight: c.Int("in-flight")}
 	return ownNodes(c, func(ctx context.Context, binary string, progress io.Writer) (any, func(io.Writer) error, error) {

@@ -23,7 +23,6 @@ import (
 	"github.com/nodedb/nodedb/node/backup"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // switches are the settings whose flags take no value.
@@ -107,7 +106,6 @@ func start(c *cli.Context) error {
 	if c.Args().Present() {
 		return usageWithHelp(c, "unexpected argument %q: start accepts only flags", c.Args().First())
 	}
-	storage.HugePages()
 	given := map[string]string{}
 	for _, k := range config.Keys() {
 		for _, name := range k.Names() {

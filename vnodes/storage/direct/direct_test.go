@@ -1,5 +1,3 @@
-//go:build !cgo && !race
-
 package direct
 
 import (

@@ -2,6 +2,7 @@ package direct
 
 import (
 	"encoding/binary"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -59,13 +60,13 @@ func (s *descent) aim(key []byte) bool {
 	return changed
 }
 
-// link returns a node's successor on a level, or 0.
+// link returns a node's successor on a level, or 0. The load is atomic, so the successor is completely written.
 func (a *arena) link(node uint32, level int32) uint32 {
 	at := uint64(node) + nodeLinks + uint64(level)*linkBytes
-	if at+4 > uint64(len(a.bytes)) {
+	if at%4 != 0 || at+4 > uint64(len(a.bytes)) {
 		return 0
 	}
-	return binary.NativeEndian.Uint32(a.bytes[at:])
+	return atomic.LoadUint32((*uint32)(unsafe.Pointer(&a.bytes[at])))
 }
 
 // before reports whether a node sorts before a search's key. The list's tail has no key, and is before nothing.
@@ -96,9 +97,10 @@ func (a *arena) start() descent {
 }
 
 // walk takes all searches to their ends, and leaves them in any order. The result is a sum of the bytes that were
-// loaded early; the compiler would drop the loads otherwise.
+// loaded early; the compiler would drop the loads otherwise. Those bytes may be changing, and their values don't matter.
 //
 //go:noinline
+//go:norace
 func (a *arena) walk(searches []descent) (sum byte) {
 	last := uint64(len(a.bytes) - 1)
 	for step := 0; step < maxPrefetchSteps && len(searches) > 0; step++ {
@@ -124,19 +126,11 @@ func (a *arena) walk(searches []descent) (sum byte) {
 
 // Prefetch loads the memtable's nodes that the inserts of a batch will visit.
 func (d *Reader) Prefetch(b *pebble.Batch) {
-	if b == nil || b.Count() < minPrefetch || b.Count() > maxPrefetch {
+	if d.state == nil || b == nil || b.Count() < minPrefetch || b.Count() > maxPrefetch {
 		return
-	}
-	a := d.state.newest()
-	if len(a.bytes) < minPrefetchArena {
-		return
-	}
-	// Pebble reuses memtables of full size, so the advice rarely outlives its memtable and bloats the heap.
-	if at := uintptr(unsafe.Pointer(&a.bytes[0])); len(a.bytes) == d.memTableBytes && d.advised.Swap(at) != at {
-		useHugePages(a.bytes)
 	}
 	var room [prefetchWidth]descent
-	searches, s := room[:0], a.start()
+	searches, s := room[:0], descent{}
 	for r := b.Reader(); ; {
 		_, key, _, ok, err := r.Next()
 		if !ok || err != nil {
@@ -146,9 +140,30 @@ func (d *Reader) Prefetch(b *pebble.Batch) {
 			continue
 		}
 		if searches = append(searches, s); len(searches) == len(room) {
-			a.walk(searches)
+			d.descend(searches)
 			searches = room[:0]
 		}
+	}
+	d.descend(searches)
+}
+
+// descend takes searches through the memtable that takes writes. It holds Pebble's lock for one group of searches at a
+// time, so that the end of a flush or compaction doesn't wait for a whole batch.
+func (d *Reader) descend(searches []descent) {
+	d.state.mu.RLock()
+	defer d.state.mu.RUnlock()
+	a := d.state.newest()
+	if len(a.bytes) < minPrefetchArena {
+		return
+	}
+	// Pebble reuses memtables of full size, so the advice rarely outlives its memtable and bloats the heap.
+	if at := uintptr(unsafe.Pointer(&a.bytes[0])); len(a.bytes) == d.memTableBytes && d.advised.Swap(at) != at {
+		useHugePages(a.bytes)
+	}
+	top := a.start()
+	for i := range searches {
+		s := &searches[i]
+		s.node, s.next, s.level = top.node, top.next, top.level
 	}
 	a.walk(searches)
 }

@@ -1,5 +1,3 @@
-//go:build !cgo && !race
-
 package direct
 
 import (
@@ -27,6 +25,8 @@ func TestPrefetchFollowsPebblesSkipList(t *testing.T) {
 	}
 	slices.Sort(tokens)
 
+	d.state.mu.RLock()
+	defer d.state.mu.RUnlock()
 	a := d.state.newest()
 	if len(a.bytes) == 0 {
 		t.Fatal("the memtable was not found")

@@ -4,15 +4,14 @@ import (
 	"bytes"
 	"encoding/binary"
 	"sync"
-	"sync/atomic"
 	"unsafe"
 )
 
 // readState reads what Pebble's own reads begin with: the list of memtables, and the version, which is the set of
-// SSTables beside them. It holds the offsets of unexported fields, which findReadState has checked. A nil readState
-// has no memtable. Safe for concurrent use.
+// SSTables beside them. It holds the offsets of unexported fields, which findReadState has checked.
+// Safe for concurrent use.
 type readState struct {
-	mu      *sync.RWMutex  // while it is held, Pebble neither replaces the state nor reuses its memtables
+	mu      *sync.RWMutex  // while it is held, Pebble neither replaces the state nor frees or reuses its memtables
 	current unsafe.Pointer // to Pebble's pointer to the state
 
 	memtableType       unsafe.Pointer // tells a memtable from a large batch or an ingested file that waits for its flush
@@ -62,14 +61,9 @@ func (s *readState) list(entry unsafe.Pointer, which uintptr) (a arena, tail uin
 	return a, uint32(fieldAt[uintptr](list, s.tail) - start), true
 }
 
-// newest returns the memory of the memtable that takes writes. Without cgo that memory belongs to the garbage
-// collector, so it stays readable after Pebble has released it.
+// newest returns the memory of the memtable that takes writes. REQUIRES: mu is held while the result is used. With
+// cgo, Pebble frees that memory by hand.
 func (s *readState) newest() arena {
-	if s == nil {
-		return arena{}
-	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
 	entries := s.entries()
 	a, _, _ := s.list(entries[len(entries)-1], s.points)
 	return a
@@ -84,7 +78,7 @@ func (s *readState) onlyInFiles(version versionID, key []byte) bool {
 	}
 	for _, entry := range s.entries() {
 		deletions, end, ok := s.list(entry, s.deletions)
-		if !ok || deletions.loadLink(deletions.head, 0) != end {
+		if !ok || deletions.link(deletions.head, 0) != end {
 			return false
 		}
 		if points, tail, _ := s.list(entry, s.points); points.has(key, tail) {
@@ -94,16 +88,11 @@ func (s *readState) onlyInFiles(version versionID, key []byte) bool {
 	return true
 }
 
-// loadLink is link for a search whose result counts: the node that it returns is completely written.
-func (a *arena) loadLink(node uint32, level int) uint32 {
-	return atomic.LoadUint32((*uint32)(unsafe.Pointer(&a.bytes[int(node)+nodeLinks+level*linkBytes])))
-}
-
 // has reports whether a skip list has an entry for a key. It may miss one that is being inserted.
 func (a *arena) has(key []byte, tail uint32) bool {
 	node, after := a.head, tail // the key lies between them
-	for level := maxLevels - 1; level >= 0; {
-		next := a.loadLink(node, level)
+	for level := int32(maxLevels - 1); level >= 0; {
+		next := a.link(node, level)
 		if next == after || next == tail {
 			level--
 			continue

@@ -1,5 +1,3 @@
-//go:build !cgo && !race
-
 package direct
 
 import (
@@ -11,9 +9,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// The release of Pebble for which readState is known to be safe. Before you change it, check that without cgo
-// internal/manual still allocates from the Go heap, that readState still guards the list of memtables, and that
-// Pebble's Get still does what direct.go does.
+// The release of Pebble for which readState is known to be safe. Before you change it, check that the current
+// read state still has a reference to each of its memtables, that its lock is taken to replace it, and that Pebble's
+// Get still does what direct.go does.
 const (
 	pebbleModule  = "github.com/cockroachdb/pebble/v2"
 	checkedPebble = "v2.1.7"
