@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"runtime"
 	"sync"
 	"time"
 
@@ -33,12 +34,17 @@ const (
 // after each, and get a twentieth of the writer: they cost several times as much later (log, flush, compaction).
 // They are never left out altogether: then a busy node would not be whole again.
 //
+// One goroutine is enough while it keeps up, and makes the largest batches. Once a full batch is waiting behind the one
+// that it takes, it starts assistants, which write batches beside it until the queue is empty. Messages may thus reach
+// the store in any order, as they may over the network.
+//
 // Invariant: while messages are queued, the writer runs or its wake-up is on its way.
 type writer struct {
 	store      applier
 	leasing    LeaseStore           // nil: no partition is leased
 	wrote      func([]storage.Pair) // hears of entries of the outbox before their write is answered
 	mostBytes  int                  // in queue
+	assistants int                  // that may run at once
 	cork       *wake.Cork
 	wake       wake.Bell
 	pacer      *background.Pacer
@@ -54,6 +60,8 @@ type writer struct {
 		bytes  int  // of the mutations in queue
 		idle   bool // the writer waits for wake
 		closed bool
+
+		assisting int // assistants that run
 	}
 }
 
@@ -100,6 +108,7 @@ func (w *writer) apply(ms []row.Mutation, points []series.Batch, outbox []storag
 
 func newWriter(store applier, cork *wake.Cork, pacer *background.Pacer) *writer {
 	w := &writer{store: store, pacer: pacer, mostBytes: maxQueuedBytes, cork: cork, wake: wake.NewBell(), background: make(chan queued, maxQueuedBackground)}
+	w.assistants = max(1, runtime.GOMAXPROCS(0)/2)
 	pacer.Connect(background.Queued, w.queued)
 	w.ended.Go(w.run)
 	return w
@@ -271,8 +280,28 @@ func (w *writer) take() (b *batch, open bool) {
 		w.mu.idle = !w.mu.closed
 		return nil, !w.mu.closed
 	}
-	b = w.newBatch()
-	size := 0
+	return w.nextBatch(), true
+}
+
+// assist writes batches until the queue is empty.
+func (w *writer) assist() {
+	for {
+		w.mu.Lock()
+		if w.mu.head == len(w.mu.queue) {
+			w.mu.assisting--
+			w.mu.Unlock()
+			return
+		}
+		b := w.nextBatch()
+		w.mu.Unlock()
+		w.write(b)
+	}
+}
+
+// nextBatch removes a batch from the queue, and starts an assistant if another full one is waiting. REQUIRES: mu is
+// held, and the queue is not empty.
+func (w *writer) nextBatch() *batch {
+	b, size := w.newBatch(), 0
 	for w.mu.head < len(w.mu.queue) && len(b.messages) < maxBurst && size < maxBurstBytes {
 		q := &w.mu.queue[w.mu.head]
 		if len(b.messages) > 0 && (q.points == nil) != (b.messages[0].points == nil) {
@@ -284,10 +313,16 @@ func (w *writer) take() (b *batch, open bool) {
 		w.mu.head++
 	}
 	w.mu.bytes -= size
-	if w.mu.head == len(w.mu.queue) {
+	waiting := len(w.mu.queue) - w.mu.head
+	if waiting == 0 {
 		w.mu.queue, w.mu.head = w.mu.queue[:0], 0
 	}
-	return b, true
+	b.behind = waiting >= maxBurst || w.mu.bytes >= maxBurstBytes
+	if b.behind && w.mu.assisting < w.assistants {
+		w.mu.assisting++
+		w.ended.Go(w.assist)
+	}
+	return b
 }
 
 func sizeOf(ms []row.Mutation) (n int) {
@@ -303,6 +338,7 @@ type batch struct {
 	messages []queued
 	all      []row.Mutation // of all messages
 	done     func(error)    // written, made once
+	behind   bool           // another full batch was waiting when this one was taken
 }
 
 func (w *writer) newBatch() *batch {
@@ -319,7 +355,7 @@ func (b *batch) end() {
 	w := b.w
 	clear(b.messages)
 	clear(b.all)
-	b.messages, b.all = b.messages[:0], b.all[:0]
+	b.messages, b.all, b.behind = b.messages[:0], b.all[:0], false
 	w.batches.Put(b)
 	w.ended.Done()
 }
@@ -353,12 +389,20 @@ func (w *writer) write(b *batch) {
 	}
 }
 
-// written answers a batch's messages. Their answers leave together.
+// written is called by the store's one sync waiter. While the node is behind, it leaves the answers to another core.
 func (b *batch) written(err error) {
-	if err != nil && len(b.messages) > 1 {
+	switch {
+	case err != nil && len(b.messages) > 1:
 		go b.oneByOne() // not here: done must not call Apply
-		return
+	case b.behind:
+		go b.answer(err)
+	default:
+		b.answer(err)
 	}
+}
+
+// answer answers a batch's messages. Their answers leave together.
+func (b *batch) answer(err error) {
 	b.w.cork.Hold()
 	for i := range b.messages {
 		b.messages[i].end(err)

@@ -3,9 +3,12 @@ package replica
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -62,5 +65,49 @@ func TestARefusedMessageTakesNoOtherWithIt(t *testing.T) {
 		if errors.As(err, &refused) != (key == "bad") || refused != nil && refused.Code != rpc.CodeInvalid {
 			t.Errorf("%s: %v", key, err)
 		}
+	}
+}
+
+// gatedStore holds every batch until gate is closed.
+type gatedStore struct {
+	pickyStore
+	applying, written atomic.Int32
+}
+
+func (s *gatedStore) Apply(ms []row.Mutation, done func(error)) {
+	s.applying.Add(1)
+	<-s.gate
+	s.written.Add(int32(len(ms)))
+	s.applying.Add(-1)
+	done(nil)
+}
+
+func TestAssistantsWriteOnlyWhileTheWriterIsBehind(t *testing.T) {
+	for _, c := range []struct{ messages, atOnce int }{{2*maxBurst - 1, 1}, {2 * maxBurst, 2}, {50 * maxBurst, 4}} {
+		synctest.Test(t, func(t *testing.T) {
+			s, cork := &gatedStore{pickyStore: pickyStore{gate: make(chan struct{})}}, &wake.Cork{}
+			w := newWriter(s, cork, &background.Pacer{})
+			synctest.Wait()
+			w.assistants = 3
+			var answered atomic.Int32
+			cork.Hold()
+			for range c.messages {
+				w.add(queued{ms: []row.Mutation{{Storage: testStorage}}, done: func(err error) {
+					if err == nil {
+						answered.Add(1)
+					}
+				}})
+			}
+			cork.Release()
+			synctest.Wait()
+			if got := int(s.applying.Load()); got != c.atOnce {
+				t.Errorf("%d messages: %d batches are written at once, want %d", c.messages, got, c.atOnce)
+			}
+			close(s.gate)
+			w.close()
+			if int(s.written.Load()) != c.messages || int(answered.Load()) != c.messages {
+				t.Errorf("of %d messages, %d were written and %d answered", c.messages, s.written.Load(), answered.Load())
+			}
+		})
 	}
 }
