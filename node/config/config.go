@@ -114,9 +114,9 @@ type Config struct {
 	// acknowledged writes when all replicas lose power together.
 	CommitlogSync       string   `key:"commitlog_sync" default:"batch" one:"batch periodic" topic:"Storage" help:"when a write is acknowledged: after the commit log is synced to disk (batch), or once the operating system has it (periodic), which can lose recent writes in a power failure"`
 	CommitlogSyncPeriod Duration `key:"commitlog_sync_period" default:"10s" help:"interval between syncs when commitlog_sync is periodic"`
-	CacheSize           Size     `key:"cache_size" default:"0" help:"size of the block cache; 0 derives it from the memory limit of the machine, the container or GOMEMLIMIT"`
-	// RowCacheSize: by default a 64th of the memory, at most 128MiB. It fills as rows are read.
-	RowCacheSize Size `key:"row_cache_size" default:"0" help:"size of the cache for single-row reads; 0 means 1/64 of memory, at most 128MiB; any other value below 1MiB disables it"`
+	CacheSize           Size     `key:"cache_size" default:"0" help:"size of the block cache; 0 means 1/8 of the memory limit of the machine, the container or GOMEMLIMIT"`
+	// RowCacheSize: by default a 64th of the memory. It fills as rows are read.
+	RowCacheSize Size `key:"row_cache_size" default:"0" help:"size of the cache for single-row reads; 0 means 1/64 of memory; any other value below 1MiB disables it"`
 
 	WriteRequestTimeout Duration `key:"write_request_timeout" live:"yes" default:"2s" topic:"Requests" help:"how long a coordinator waits for replicas to acknowledge a write"`
 	ReadRequestTimeout  Duration `key:"read_request_timeout" live:"yes" default:"5s" help:"how long a coordinator waits for a single-partition read"`

@@ -42,5 +42,8 @@ func TestSizesFollowTheMemory(t *testing.T) {
 		if all := o.CacheBytes + o.RowBytes + stopWritesMemTables*o.memTable; all > memory/2 {
 			t.Errorf("%d MiB of %d for caches and memtables", all>>20, memory>>20)
 		}
+		if o.CacheBytes != memory/8 || o.RowBytes != memory/64 {
+			t.Errorf("with %d MiB, the caches have %d and %d MiB", memory>>20, o.CacheBytes>>20, o.RowBytes>>20)
+		}
 	}
 }

@@ -37,12 +37,10 @@ const (
 	// l0StopWrites bounds read amplification: writers wait when L0 is so many levels deep.
 	l0StopWrites = 24
 
-	maxCacheBytes = 256 << 20 // unless asked for more
 	minCacheBytes = 8 << 20
 	// minMemTableBytes is a memtable's size in the smallest container; from 1 GiB of memory on it is memTableBytes.
 	minMemTableBytes = 4 << 20
 	maxHeadBytes     = 256 << 20 // unless asked for more
-	maxRowBytes      = 128 << 20 // unless asked for more
 
 	// formatMajorVersion is pinned: raising it is a decision, made with a new formatVersion. V6 has checksummed
 	// footers, and WAL chunks that tell a torn tail from corruption.
@@ -72,21 +70,15 @@ func (o Options) withDefaults() Options {
 // sizeFor sets the sizes in memory that nobody set, for a process that may use so many bytes.
 func (o *Options) sizeFor(memory int64) {
 	if o.CacheBytes <= 0 {
-		o.CacheBytes = defaultCacheBytes(memory)
+		o.CacheBytes = max(minCacheBytes, memory/8) // an idle node stays small: the cache fills only as it is used
 	}
 	if o.RowBytes == 0 {
-		o.RowBytes = min(memory/64, maxRowBytes)
+		o.RowBytes = memory / 64
 	}
 	if o.HeadBytes <= 0 {
 		o.HeadBytes = min(memory/16, maxHeadBytes)
 	}
 	o.memTable = max(minMemTableBytes, min(memory/16, memTableBytes))
-}
-
-// defaultCacheBytes is an eighth of the memory, within limits: idle nodes stay small, since the cache fills only as it
-// is used.
-func defaultCacheBytes(memory int64) int64 {
-	return max(minCacheBytes, min(memory/8, maxCacheBytes))
 }
 
 // pebbleOptions configures Pebble; PERFORMANCE.md has the measurements behind it.

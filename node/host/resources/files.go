@@ -17,10 +17,13 @@ import (
 // Nobody counts files for that. A new file has the lowest number that is free: a connection with a number beyond a bound was accepted while all numbers below it were
 // taken, and what lies beyond is never taken by such connections.
 const (
-	// reservedFiles is what clients leave, where the limit is more than twice that: the store's tables, logs and compactions, hints, and other nodes.
+	// reservedFiles is what clients leave, where the limit is more than twice that: usualOpenTables, the store's logs
+	// and compactions, hints, and other nodes.
 	reservedFiles = 2048
-	// maxOpenTables is how many sstables the store keeps open.
-	maxOpenTables = 1000
+	// The store keeps an eighth of the limit open as SSTables, but usualOpenTables if a quarter allows that. A read of
+	// any other SSTable first opens it and reads its footer. maxOpenTables is enough for several terabytes.
+	usualOpenTables = 1000
+	maxOpenTables   = 1 << 16
 	// refusalsToldEvery is how often the log tells of refused connections.
 	refusalsToldEvery = 10 * time.Second
 )
@@ -101,12 +104,21 @@ type Files struct {
 // ShareFiles divides the process's limit of open files. The Go runtime has already raised the soft limit to the hard
 // one.
 func ShareFiles(logger *slog.Logger, registry *metrics.Registry) *Files {
-	n := int(min(OpenFileLimit(), math.MaxInt32))
-	reserve := min(n/2, reservedFiles)
+	f := share(int(min(OpenFileLimit(), math.MaxInt32)))
+	f.logger = logger
+	f.refused = registry.Counter("nodedb_connections_refused_files_total",
+		"Client and internode connections refused because too many files were open.")
+	return f
+}
+
+func share(limit int) *Files {
+	reserve := min(limit/2, reservedFiles)
+	moreTables := max(0, min(limit/8, maxOpenTables)-usualOpenTables)
 	return &Files{
-		limit: n, clients: n - reserve, nodes: n - reserve*3/4, Tables: min(n/4, maxOpenTables), logger: logger,
-		refused: registry.Counter("nodedb_connections_refused_files_total",
-			"Client and internode connections refused because too many files were open."),
+		limit:   limit,
+		clients: limit - moreTables - reserve,
+		nodes:   limit - moreTables - reserve*3/4,
+		Tables:  min(limit/4, usualOpenTables) + moreTables,
 	}
 }
 
