@@ -52,6 +52,9 @@ func (p helpPage) markdown(b *strings.Builder, level string) {
 			writeFlagTable(b, s.entries)
 			b.WriteString("\nEvery other [setting](settings.md) is a flag too.\n")
 			return
+		default:
+			b.WriteString("\n" + s.title + ":\n")
+			writeFlagTable(b, s.entries)
 		}
 	}
 }
