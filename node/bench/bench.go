@@ -51,7 +51,7 @@ type Options struct {
 	Seconds     time.Duration
 	Ops         int64             // end after so many operations, if that is earlier; 0: no such end
 	Warm        time.Duration     // of the same load, before anything is measured
-	Settle      bool              // before each measurement, and its warming, wait until the server is at rest
+	Settle      time.Duration     // before each measurement, and its warming, wait until the server has been at rest so long
 	Rows        int64             // rows to write before; 0: the workload's own number
 	Keys        string            // uniform, zipfian or latest; "": the workload's own
 	Replication int               // factor; default 3, or the number of hosts if that is less
@@ -133,8 +133,8 @@ func (o *Options) check() error {
 		return refuse("%d connections: expected 1 to %d", o.Conns, MaxConns)
 	case slices.Min(o.InFlight) < 1 || slices.Max(o.InFlight) > MaxInFlight:
 		return refuse("%v in flight: expected 1 to %d", o.InFlight, MaxInFlight)
-	case o.Rate < 0 || o.Seconds < 0 || o.Warm < 0 || o.Ops < 0:
-		return refuse("rate, seconds, warm and ops can't be negative")
+	case o.Rate < 0 || o.Seconds < 0 || o.Warm < 0 || o.Settle < 0 || o.Ops < 0:
+		return refuse("rate, seconds, warm, settle and ops can't be negative")
 	case o.Rate > MaxRate:
 		return refuse("%.0f operations a second: the maximum is %d", o.Rate, MaxRate)
 	case o.Rows < 0 || o.Rows > MaxRows:

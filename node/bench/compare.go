@@ -1,9 +1,11 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -12,26 +14,31 @@ import (
 
 // CompareOptions of Compare.
 type CompareOptions struct {
-	Load     Options // what is run: workloads, seconds, in flight, driver, …; hosts and processes are the systems' own
-	Binary   string  // nodedb's
-	Peer     string  // command that starts the peer: see peerSystem
-	Prefix   string  // first three numbers of the nodes' addresses
-	Nodes    int
-	Sync     string        // nodedb's commitlog_sync: batch or periodic
-	PeerSync string        // SYNC of the peer's command
-	Warm     time.Duration // of each workload on nodedb, before any is measured; less where its cost is steady before
-	PeerWarm time.Duration // and on the peer: a JVM that has not compiled yet is four times slower
-	Half     bool          // then each workload at half of the rate that the peer reached, in an open loop, on both
+	Load       Options // what is run: workloads, seconds, in flight, driver, …; hosts and processes are the systems' own
+	Binary     string  // nodedb's
+	Peer       string  // command that starts the peer: see peerSystem
+	PeerBinary string  // instead of Peer: another build of nodedb, which is synced and warmed like Binary
+	Passes     int     // of each system; default DefaultPasses
+	Prefix     string  // first three numbers of the nodes' addresses
+	Nodes      int
+	Sync       string        // nodedb's commitlog_sync: batch or periodic
+	PeerSync   string        // SYNC of the peer's command
+	Warm       time.Duration // of each workload on nodedb, before any is measured; less where its cost is steady before
+	PeerWarm   time.Duration // and on the peer: a JVM that has not compiled yet is four times slower
+	Half       bool          // then each workload at half of the rate that the peer reached, in an open loop, on both
 }
 
-// Compare runs the same load on nodedb and on a peer, one at a time, in both orders: nodedb, peer, peer, nodedb. The peer stays up, and warm, between its two passes.
+// Compare runs the same load on nodedb and on a peer, one at a time, in pairs of passes whose order alternates: nodedb, peer, peer, nodedb.
 // With an error, the comparison has what there is nonetheless.
 func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 	if o.Nodes < 1 || o.Nodes > maxNodes {
 		return nil, fmt.Errorf("%w: %d nodes: expected 1 to %d", ErrOptions, o.Nodes, maxNodes)
 	}
-	if o.Peer == "" {
-		return nil, fmt.Errorf("%w: no command specified for the peer database", ErrOptions)
+	if (o.Peer == "") == (o.PeerBinary == "") {
+		return nil, fmt.Errorf("%w: expected either a command for the peer database or another build of nodedb", ErrOptions)
+	}
+	if o.Passes = cmp.Or(o.Passes, DefaultPasses); o.Passes < 1 || o.Passes > maxPasses {
+		return nil, fmt.Errorf("%w: %d passes: expected 1 to %d", ErrOptions, o.Passes, maxPasses)
 	}
 	if o.Warm < 0 || o.PeerWarm < 0 {
 		return nil, fmt.Errorf("%w: warm-up times of %s and %s: they cannot be negative", ErrOptions, o.Warm, o.PeerWarm)
@@ -43,17 +50,22 @@ func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 		return nil, err
 	}
 	own := &ownSystem{binary: o.Binary, prefix: o.Prefix, sync: o.Sync}
-	peer := &peerSystem{command: o.Peer, prefix: o.Prefix, sync: o.PeerSync}
-	c := &Comparison{Nodes: o.Nodes, Sync: o.Sync, PeerName: peer.name(), PeerSync: o.PeerSync}
-	if slices.Contains(o.Load.Workloads, "load") {
-		done, err := peer.prepareCopy(ctx, o.Load.Files)
+	script := &peerSystem{command: o.Peer, prefix: o.Prefix, sync: o.PeerSync}
+	var peer system = script
+	if o.PeerBinary != "" {
+		o.PeerSync, o.PeerWarm = o.Sync, o.Warm
+		peer = &ownSystem{binary: o.PeerBinary, prefix: o.Prefix, sync: o.Sync, label: "build " + filepath.Base(o.PeerBinary)}
+	}
+	c := &Comparison{Nodes: o.Nodes, Sync: o.Sync, PeerName: peer.name(), PeerSync: o.PeerSync, Builds: o.PeerBinary != ""}
+	if !c.Builds && slices.Contains(o.Load.Workloads, "load") {
+		done, err := script.prepareCopy(ctx, o.Load.Files)
 		if err != nil {
 			return nil, err
 		}
 		defer done()
 	}
 	var errs []error
-	for _, t := range []turn{{own, o.Warm, 1, false, &c.Disk.Own}, {peer, o.PeerWarm, 2, o.Half, &c.Disk.Peer}, {own, o.Warm, 1, o.Half, &c.Disk.Own}} {
+	for _, t := range o.turns(turn{own, o.Warm, 1, false, &c.Disk.Own}, turn{peer, o.PeerWarm, 1, false, &c.Disk.Peer}) {
 		if err := c.turn(ctx, &o, &t); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", t.s.name(), err))
 		}
@@ -67,6 +79,30 @@ func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 
 // maxNodes of one system on one machine.
 const maxNodes = 16
+
+// Passes of each system.
+const (
+	DefaultPasses = 2
+	maxPasses     = 100
+)
+
+// turns puts the passes in order. Another database stays up, and warm, between two passes in a row; a build of nodedb
+// starts anew for each. nodedb comes last, because the half rate is known only after the peer's passes.
+func (o *CompareOptions) turns(own, peer turn) (list []turn) {
+	for left := o.Passes; left > 0; left-- {
+		pair := []turn{own, peer}
+		if left%2 == 1 {
+			slices.Reverse(pair)
+		}
+		if last := len(list) - 1; last >= 0 && o.Peer != "" && list[last].s == peer.s {
+			list[last].passes++
+			pair = pair[1:]
+		}
+		list = append(list, pair...)
+	}
+	list[len(list)-2].half, list[len(list)-1].half = o.Half, o.Half
+	return list
+}
 
 // turn is one life of a system.
 type turn struct {
@@ -110,7 +146,7 @@ func (c *Comparison) turn(ctx context.Context, o *CompareOptions, t *turn) (err 
 		errs = append(errs, c.atHalf(ctx, t.s, load))
 	}
 	if onlyFlights(&load) && ctx.Err() == nil {
-		if err = (&meter{pids}).settle(ctx, "disk", say); err == nil {
+		if err = (&meter{pids}).settle(ctx, "disk", DefaultSettle, say); err == nil {
 			*t.disk, err = t.s.disk(ctx, load.Keyspace, flightsTable.Name)
 		}
 	}

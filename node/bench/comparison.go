@@ -12,10 +12,12 @@ type Comparison struct {
 	Sync     string    `json:"nodedb_sync"`
 	PeerName string    `json:"peer"`
 	PeerSync string    `json:"peer_sync"`
+	Builds   bool      `json:"builds,omitempty"` // the peer is another build of nodedb
 	Warmed   []Warming `json:"warmed,omitempty"`
 	Passes   []Pass    `json:"passes"`
 	Rows     []Row     `json:"rows"`
 	Half     []Row     `json:"at_half,omitempty"` // at half of the rate that the peer reached
+	Spreads  []Spread  `json:"spreads,omitempty"` // of the rows with several pairs of passes
 	Disk     DiskUse   `json:"disk"`              // where all workloads are over the flights
 	Verdicts []Verdict `json:"targets"`
 }
@@ -60,12 +62,14 @@ type sums struct {
 	Side
 	n           float64
 	least, most float64 // operations a second
+	passes      []*Result
 }
 
 func (s *sums) add(res *Result) {
 	if s.n++; s.n == 1 || res.OpsPerSec < s.least {
 		s.least = res.OpsPerSec
 	}
+	s.passes = append(s.passes, res)
 	s.most = max(s.most, res.OpsPerSec)
 	s.OpsPerSec += res.OpsPerSec
 	s.CPU += res.ServerCPU
@@ -109,7 +113,7 @@ func (c *Comparison) summarize(own string) {
 			rates[k] = p.Rate
 		}
 	}
-	c.Rows, c.Half = nil, nil
+	c.Rows, c.Half, c.Spreads = nil, nil, nil
 	for _, k := range keys {
 		row := Row{Workload: k.workload, InFlight: k.inFlight, Rate: rates[k]}
 		var swing [2]float64
@@ -118,6 +122,9 @@ func (c *Comparison) summarize(own string) {
 		row.Swing = max(swing[0], swing[1])
 		row.CPU, row.Ops = ratio(row.Own.CPU, row.Peer.CPU), ratio(row.Own.OpsPerSec, row.Peer.OpsPerSec)
 		row.P99, row.RSS = ratio(row.Own.P99, row.Peer.P99), ratio(row.Own.RSS, row.Peer.RSS)
+		if spread, ok := spreadOf(k, sides[k][0].passes, sides[k][1].passes); ok {
+			c.Spreads = append(c.Spreads, spread)
+		}
 		if k.open {
 			c.Half = append(c.Half, row)
 		} else {
@@ -141,7 +148,7 @@ func (c *Comparison) Print(out io.Writer) error {
 		return nil
 	}
 	r := c.Passes[0].Report
-	fmt.Fprintf(out, "%d nodes, replication %d, %s; nodedb syncs %s, %s syncs %s; %s client; mean of two passes, in both orders\n", c.Nodes, r.Replication,
+	fmt.Fprintf(out, "%d nodes, replication %d, %s; nodedb syncs %s, %s syncs %s; %s client; means of the passes\n", c.Nodes, r.Replication,
 		r.Consistency, c.Sync, c.PeerName, c.PeerSync, r.Driver)
 	const scheduled = "with latency measured from each operation's scheduled start"
 	heading := "at a fixed rate, " + scheduled
@@ -156,6 +163,9 @@ func (c *Comparison) Print(out io.Writer) error {
 		if err := c.printRows(out, c.Half, "rate", func(r *Row) string { return rate(r.Rate) }); err != nil {
 			return err
 		}
+	}
+	if err := c.printSpreads(out); err != nil {
+		return err
 	}
 	for _, row := range append(c.Rows[:len(c.Rows):len(c.Rows)], c.Half...) {
 		if n, m := row.Own.Failed, row.Peer.Failed; n+m > 0 {

@@ -224,7 +224,11 @@ func (d *dimension) measure(ctx context.Context, o *GrowthOptions, size int64) (
 		}
 	}
 	inFlight := min(o.InFlight*n/d.count(d.sizes[0]), MaxInFlight) // the same for each node
-	r, err := runList(ctx, Options{Hosts: hosts, Pids: pids, InFlight: []int{inFlight}, Seconds: o.Seconds, Warm: min(o.Seconds, maxLimitWarm), Settle: d.settle}, d.list(size))
+	load := Options{Hosts: hosts, Pids: pids, InFlight: []int{inFlight}, Seconds: o.Seconds, Warm: min(o.Seconds, maxLimitWarm)}
+	if d.settle {
+		load.Settle = DefaultSettle
+	}
+	r, err := runList(ctx, load, d.list(size))
 	if err != nil {
 		return nil, err
 	}

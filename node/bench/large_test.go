@@ -46,3 +46,20 @@ func TestRandomValuesDoNotCompress(t *testing.T) {
 		t.Errorf("%d bytes shrink to %d", len(values), len(packed))
 	}
 }
+
+func TestWorkloadsThatShareRows(t *testing.T) {
+	for pair, want := range map[[2]string]bool{
+		{"fill", "read-large"}: true, {"read", "read-single"}: true, {"index-1k", "index-1m"}: true,
+		{"fill", "fill"}: false, {"read-large", "fill"}: false, {"insert", "read"}: false, {"a", "c"}: false,
+		{"load", "count"}: false,
+	} {
+		first, errFirst := find(pair[0])
+		second, errSecond := find(pair[1])
+		if err := errors.Join(errFirst, errSecond); err != nil {
+			t.Fatal(err)
+		}
+		if got := first.leavesRowsFor(second); got != want {
+			t.Errorf("%v: %t", pair, got)
+		}
+	}
+}

@@ -37,6 +37,9 @@ func (r *run) all(ctx context.Context) ([]Result, error) {
 	r.space = newRowSpace(r.rows)
 	var results []Result
 	warm := r.o.Warm
+	if r.w.Table == largeTable {
+		warm *= largeWarm
+	}
 	for _, n := range r.o.InFlight {
 		if r.w.InFlight > 0 {
 			n = min(n, r.w.InFlight)
@@ -58,10 +61,8 @@ func (r *run) all(ctx context.Context) ([]Result, error) {
 
 // measure lets the server settle, warms, and measures with so many in flight.
 func (r *run) measure(ctx context.Context, inFlight int, warm time.Duration) (*Result, error) {
-	if r.o.Settle {
-		if err := r.meter.settle(ctx, r.w.Name, r.say); err != nil {
-			return nil, err
-		}
+	if err := r.meter.settle(ctx, r.w.Name, r.o.Settle, r.say); err != nil {
+		return nil, err
 	}
 	r.makeWorkers(inFlight)
 	if warm > 0 {

@@ -19,7 +19,7 @@ func TestResting(t *testing.T) {
 		{"never", 1, []int{90, 90, 90, 90, 90, 90, 90, 90, 90, 90, 90}, 0},
 		{"three", 3, []int{200, 200, 200, 200, 200, 200, 200, 200, 200}, 9},
 	} {
-		var r resting
+		r := resting{enough: DefaultSettle}
 		got := 0
 		for i, ms := range c.cpu {
 			if r.window(time.Second, time.Duration(ms)*time.Millisecond, c.processes) {

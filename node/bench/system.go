@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,7 @@ type copier = func(ctx context.Context, o *Options) (rows int64, err error)
 // ownSystem is nodedb, by its own binary.
 type ownSystem struct {
 	binary, prefix string
+	label          string            // "": nodedb
 	sync           string            // commitlog_sync
 	flags          map[string]string // more flags of start
 	parent         string            // where dir is made; "": the system's folder for temporary files
@@ -48,7 +50,7 @@ type ownSystem struct {
 	cluster        *localcluster.Cluster
 }
 
-func (s *ownSystem) name() string { return "nodedb" }
+func (s *ownSystem) name() string { return cmp.Or(s.label, "nodedb") }
 
 func (s *ownSystem) start(ctx context.Context, n int) (hosts []string, pids []int, err error) {
 	if s.dir, err = os.MkdirTemp(s.parent, "nodedb-bench-"); err != nil {
@@ -118,7 +120,7 @@ func (s *ownSystem) wipe() error {
 //	                                       prints how many rows; without arguments it gets ready for that, which is not measured
 //	COMMAND disk KEYSPACE TABLE            writes a table out of memory, and prints the bytes that it takes on all disks
 //
-// SYNC in its environment says when they sync: periodic or batch.
+// SYNC in its environment says when they sync: periodic or batch. ADDRESSES has the first three numbers of their addresses.
 type peerSystem struct {
 	command, prefix  string
 	sync             string
@@ -131,7 +133,7 @@ func (s *peerSystem) name() string { return filepath.Base(strings.Fields(s.comma
 func (s *peerSystem) run(ctx context.Context, args ...string) (string, error) {
 	words := append(strings.Fields(s.command), args...)
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Env = append(os.Environ(), "SYNC="+s.sync)
+	cmd.Env = append(os.Environ(), "SYNC="+s.sync, "ADDRESSES="+s.prefix)
 	// Files, not pipes: what the command leaves running inherits them, and a pipe would be waited for as long as that lives.
 	out, err := os.CreateTemp("", "nodedb-bench-peer-")
 	if err != nil {

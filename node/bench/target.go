@@ -62,7 +62,9 @@ const (
 
 // judge compares what was measured with the targets. Nothing is said of what wasn't measured on both sides.
 func (c *Comparison) judge() {
-	c.Verdicts = nil
+	if c.Verdicts = nil; c.Builds {
+		return
+	}
 	resident := 0.
 	for i := range c.Rows {
 		row := &c.Rows[i]

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,8 +46,8 @@ func (c *Comparison) warmUp(ctx context.Context, system string, load Options, mo
 		return nil
 	}
 	names := load.Workloads
-	load.Warm, load.Settle, load.Ops, load.Rate, load.InFlight = 0, false, 0, 0, nil
-	searched := false
+	load.Warm, load.Settle, load.Ops, load.Rate, load.InFlight = 0, 0, 0, 0, nil
+	searched, rows := false, load.Rows
 	for _, name := range names {
 		workload, err := find(name)
 		if err != nil {
@@ -54,6 +55,9 @@ func (c *Comparison) warmUp(ctx context.Context, system string, load Options, mo
 		}
 		load.Workloads, load.Keep = []string{name}, searched && searchesIndexes(workload)
 		searched = searchesIndexes(workload)
+		if load.Rows = rows; workload.Table == largeTable {
+			load.Rows = min(cmp.Or(rows, largeRows), largeWarmRows)
+		}
 		say("warming up with %s until its cost is steady, for at most %.0f s", name, most.Seconds())
 		w := Warming{System: system, Workload: name}
 		err = w.until(most, func(d time.Duration) (*Result, error) {
@@ -66,7 +70,8 @@ func (c *Comparison) warmUp(ctx context.Context, system string, load Options, mo
 			if err != nil || len(r.Results) == 0 {
 				return nil, err
 			}
-			load.Keep = workload.Rows > 0 || workload.Table.fill != nil // what only writes gets a new table each time, as when it is measured
+			// What only writes gets a new table each time, as when it is measured.
+			load.Keep = workload.Rows > 0 && !workload.fills() || workload.Table.fill != nil
 			return &r.Results[0], nil
 		})
 		if err != nil {

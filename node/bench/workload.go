@@ -48,6 +48,8 @@ var Workloads = []*Workload{
 	{"insert-cdc", "insert rows of 100 bytes into a table with a change log", cdcTable, 0, uniform, []Share{{100, insert}}, 0, nil},
 	{"read", "read one row of 100 bytes", rowsTable, 100_000, uniform, []Share{{100, read}}, 0, nil},
 	{"read10", "read a partition of 10 rows of 100 bytes", listTable, 100_000, uniform, []Share{{100, partition}}, 0, nil},
+	{"insert-single", "insert, one request at a time", rowsTable, 0, uniform, []Share{{100, insert}}, 1, nil},
+	{"read-single", "read, one request at a time", rowsTable, 100_000, uniform, []Share{{100, read}}, 1, nil},
 	{"fill", "insert random rows of 1 KB, until all are written", largeTable, largeRows, uniform, []Share{{100, insert}}, 0, nil},
 	{"read-large", "read one of the rows that fill writes", largeTable, largeRows, uniform, []Share{{100, read}}, 0, nil},
 	{"a", "YCSB A: half reads, half updates", userTable, 100_000, zipfian, []Share{{50, read}, {50, update}}, 0, nil},

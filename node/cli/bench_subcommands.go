@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -8,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -23,9 +23,9 @@ func addressFlag() cli.Flag {
 
 // Defaults of compare.
 const (
-	defaultOwnWarm  = 10              // seconds of each workload: a compiled program has a heap and pools to fill, no code to make
-	defaultPeerWarm = 180             // seconds of each workload: what a JVM needs
-	eachWarm        = 8 * time.Second // right before a workload is measured, on both: its table is new, and no cache has its rows
+	defaultOwnWarm  = 10  // seconds of each workload: a compiled program has a heap and pools to fill, no code to make
+	defaultPeerWarm = 180 // seconds of each workload: what a JVM needs
+	eachWarm        = 8   // seconds right before a workload is measured, on both: its table is new, and no cache has its rows
 )
 
 func benchCompareCommand(files fs.FS) *cli.Command {
@@ -34,27 +34,39 @@ func benchCompareCommand(files fs.FS) *cli.Command {
 	flags := slices.DeleteFunc(workloadFlags(), func(f cli.Flag) bool { return slices.Contains(own, f.Names()[0]) })
 	return &cli.Command{
 		Name:  "compare",
-		Usage: "run the same workloads on nodedb and another database, and compare them",
+		Usage: "run the same workloads on nodedb and another database or build, and compare them",
 		Description: `Starts one system at a time, in the order nodedb, peer, peer, nodedb, and prints a table of ratios.
 A full run takes up to 50 minutes, mostly to warm up the peer. The exit status is 1 if anything
 failed; partial results are still printed.
 
 --peer names a script that accepts the commands "start N", "wipe", "pids", "copy" and "disk", and
-reads --peer-sync from the variable SYNC. The repository has one for Cassandra,
-node/bench/peer/cassandra, which requires Java 17, Maven and Python 3. The workload "load" uses each
-system's own loader. If all workloads use the flights data set, disk usage is compared too.
+reads --peer-sync and --addresses from the variables SYNC and ADDRESSES. The repository has one for
+Cassandra, node/bench/peer/cassandra, which requires Java 17, Maven and Python 3. The workload "load"
+uses each system's own loader. If all workloads use the flights data set, disk usage is compared too.
+
+--peer-binary compares with another build of nodedb instead. --sync and --nodedb-warmup then apply
+to both. The script node/bench/peer/commits builds two commits and compares them this way.
 
 After a start, each workload runs with 64 concurrent operations until its CPU time per operation has
 not fallen by 5% for four windows of 10 s. --peer-warmup and --nodedb-warmup limit that time; a
 limit below 50 s is always used in full. Each workload is then measured on a new table, once the
-system is idle (below 8% of a core for 9 s, waiting at most 90 s) and after 8 s of load to fill the
-caches.
+system is idle (below 8% of a core for --settle seconds, waiting at most 90 s) and after --warmup
+seconds of load to fill the caches.
 
 Examples:
   nodedb bench compare --peer node/bench/peer/cassandra --only insert,read,a,b --seconds 4
-  nodedb bench compare --peer node/bench/peer/cassandra --nodes 3 --seconds 20 --half-rate`,
+  nodedb bench compare --peer node/bench/peer/cassandra --nodes 3 --seconds 20 --half-rate
+  nodedb bench compare --peer-binary ./nodedb-old --passes 4`,
 		Flags: append(flags, addressFlag(),
 			&cli.StringFlag{Name: "peer", Usage: "`COMMAND` that starts and stops the other database"},
+			&cli.StringFlag{Name: "peer-binary", Usage: "compare with the build of nodedb in `FILE`, instead of a --peer"},
+			&cli.StringFlag{Name: "binary", Usage: "measure the build of nodedb in `FILE` (default: this one)"},
+			&cli.IntFlag{Name: "passes", Usage: "measure each system `N` times, in alternating order", Value: bench.DefaultPasses},
+			&cli.Float64Flag{Name: "warmup",
+				Usage: "run each workload for this many `SECONDS` just before measuring it", Value: eachWarm},
+			&cli.Float64Flag{Name: "settle",
+				Usage: "before each workload, wait until the system has been idle for this many `SECONDS`",
+				Value: bench.DefaultSettle.Seconds()},
 			&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes of each system", Value: 1},
 			&cli.StringFlag{Name: "sync", Usage: "commit log sync `MODE` of nodedb: batch or periodic", Value: "batch"},
 			&cli.StringFlag{Name: "peer-sync", Usage: "commit log sync `MODE` of the peer: batch or periodic", Value: "periodic"},
@@ -73,8 +85,11 @@ func runCompare(c *cli.Context, files fs.FS) error {
 	if c.Args().Present() {
 		return usageWithHelp(c, "unexpected argument %q: compare starts its own nodes", c.Args().First())
 	}
-	if c.String("peer") == "" {
-		return usageWithHelp(c, "compare requires --peer COMMAND")
+	if (c.String("peer") == "") == (c.String("peer-binary") == "") {
+		return usageWithHelp(c, "compare requires --peer COMMAND or --peer-binary FILE, but not both")
+	}
+	if c.Int("passes") < 1 {
+		return usage("--passes: expected a number greater than 0, got %d", c.Int("passes"))
 	}
 	for _, name := range []string{"sync", "peer-sync"} {
 		if s := c.String(name); s != "batch" && s != "periodic" {
@@ -85,7 +100,7 @@ func runCompare(c *cli.Context, files fs.FS) error {
 	if err != nil {
 		return err
 	}
-	load.Warm, load.Settle = eachWarm, true
+	load.Settle = bench.Seconds(c.Float64("settle"))
 	binary, err := os.Executable()
 	if err != nil {
 		return err
@@ -93,7 +108,8 @@ func runCompare(c *cli.Context, files fs.FS) error {
 	ctx, cancel := benchInterruptible()
 	defer cancel()
 	result, err := bench.Compare(ctx, bench.CompareOptions{
-		Load: load, Binary: binary, Peer: c.String("peer"), Prefix: c.String("addresses"), Nodes: c.Int("nodes"), Sync: c.String("sync"),
+		Binary: cmp.Or(c.String("binary"), binary), PeerBinary: c.String("peer-binary"), Passes: c.Int("passes"),
+		Load: load, Peer: c.String("peer"), Prefix: c.String("addresses"), Nodes: c.Int("nodes"), Sync: c.String("sync"),
 		PeerSync: c.String("peer-sync"), Warm: bench.Seconds(c.Float64("nodedb-warmup")), PeerWarm: bench.Seconds(c.Float64("peer-warmup")), Half: c.Bool("half-rate"),
 	})
 	switch {
