@@ -9,6 +9,7 @@ import itertools
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -20,6 +21,7 @@ from pathlib import Path
 from statistics import geometric_mean, median
 
 import clickbench
+import duckdb
 import duckdb_extension_tpch
 from nodes import Cluster, Duck, Postgres, difference, open_duck, run
 
@@ -47,12 +49,23 @@ class Benchmark:
     def __init__(self, args: argparse.Namespace, folder: Path) -> None:
         self.args, self.folder = args, folder
         self.summary: list[str] = []
+        self.cases: dict[str, dict[str, Times]] = {}  # for --json: nodedb's times and those they are compared with
+
+    def first(self) -> None:
+        """The first query after a load of TPC-H, beside DuckDB's warm time for it."""
+        data = self._tpch(self.args.scale)
+        name, sql = next(iter(data.queries.items()))
+        with self._load(data, 1) as cluster, cluster.connect("bench") as c:
+            ours = timed(c, sql)
+        duck = median(timed(data.db, sql) for _ in range(self.args.rounds))
+        self._compare("first", "first query after a load", "10x", ("nodedb", {name: ours}), ("DuckDB", {name: duck}))
 
     def warm(self) -> None:
         """TPC-H on one node."""
         data = self._tpch(self.args.scale)
         with self._cluster(data) as cluster:
-            self._beside_duckdb(f"TPC-H scale {self.args.scale:g}, one node, warm", "2x; no query over 5x", data, cluster)
+            title = f"TPC-H scale {self.args.scale:g}, one node, warm"
+            self._beside_duckdb("warm", title, "2x; no query over 5x", data, cluster)
             self._report("peak resident memory in that run", f"{cluster.peak_mib()} MiB", "")
 
     def restart(self) -> None:
@@ -66,7 +79,7 @@ class Benchmark:
                 with cluster.connect("bench") as c:
                     first[name] = timed(c, sql)
                     warm[name] = median(timed(c, sql) for _ in range(self.args.rounds))
-        self._compare("first query after a restart", "2x", ("first", first), ("warm", warm))
+        self._compare("restart", "first query after a restart", "2x", ("first", first), ("warm", warm))
 
     def cluster(self) -> None:
         """TPC-H at a tenth of the scale on three nodes with three replicas, at ONE and LOCAL_QUORUM."""
@@ -77,8 +90,8 @@ class Benchmark:
             check(cluster, data)
             at_one, at_quorum, duck = self._rounds(cluster, data, one, quorum, data.db)
         title = f"TPC-H scale {self.args.scale / 10:g}, three nodes"
-        self._compare(f"{title}, ONE", "3x", ("ONE", at_one), ("DuckDB", duck))
-        self._compare(f"{title}, LOCAL_QUORUM", "1.5x", ("LOCAL_QUORUM", at_quorum), ("ONE", at_one))
+        self._compare("one", f"{title}, ONE", "3x", ("ONE", at_one), ("DuckDB", duck))
+        self._compare("quorum", f"{title}, LOCAL_QUORUM", "1.5x", ("LOCAL_QUORUM", at_quorum), ("DuckDB", duck))
 
     def shuffle(self) -> None:
         """Each node's share of the work, in a join of two large tables on columns that are not their partition keys."""
@@ -108,7 +121,7 @@ class Benchmark:
         db = self._duck(f"hits-{rows}", lambda db: clickbench.generate(db, rows))
         data = Data(f"hits-{rows}", db, {"hits": clickbench.KEY}, self._chosen(clickbench.QUERIES))
         with self._cluster(data) as cluster:
-            self._beside_duckdb(f"ClickBench, {rows:,} rows", "3x", data, cluster)
+            self._beside_duckdb("clickbench", f"ClickBench, {rows:,} rows", "3x", data, cluster)
 
     def large(self) -> None:
         """TPC-H at one and at three times the scale, with GOMEMLIMIT=1GiB."""
@@ -119,14 +132,14 @@ class Benchmark:
                 check(cluster, data)
                 times.append((f"scale {scale:g}", self._rounds(cluster, data, c)[0]))
                 peak = cluster.peak_mib()
-        self._compare("three times the data in 1 GiB", "4x", times[1], times[0])
+        self._compare("large", "three times the data in 1 GiB", "4x", times[1], times[0])
         self._report("peak resident memory in that run", f"{peak} MiB", "")
 
     def _chosen(self, queries: dict[str, str]) -> dict[str, str]:
         return {name: queries[name] for name in self.args.queries or queries}
 
     def _duck(self, name: str, generate: Callable[[Duck], object]) -> Duck:
-        db = open_duck(self.folder / f"{name}.duckdb")
+        db = open_duck((self.args.generated or self.folder) / f"{name}.duckdb")
         db.load_extension(glob.glob(duckdb_extension_tpch.__path__[0] + "/extensions/*/tpch.duckdb_extension")[0])
         if not db.sql("SHOW TABLES").fetchall():
             progress(f"generating {name}")
@@ -144,15 +157,23 @@ class Benchmark:
         """Runs nodes that each have all of the data. They are loaded once, and restarted before they are measured."""
         args, folder = self.args, self.folder / f"{data.name}-on-{nodes}"
         if not (folder / "loaded").exists():
-            progress(f"loading {folder.name}")
-            shutil.rmtree(folder, ignore_errors=True)
-            with Cluster(args.binary, folder, args.net, nodes) as cluster:
-                cluster.load(data.db, "bench", data.keys, nodes)
-                for host in cluster.hosts:
-                    run(args.binary, "compact", "--host", host)
-            (folder / "loaded").touch()
+            with self._load(data, nodes):
+                pass
         with Cluster(args.binary, folder, args.net, nodes, args.flags.split(), environment or {}) as cluster:
             yield cluster
+
+    @contextlib.contextmanager
+    def _load(self, data: Data, nodes: int) -> Iterator[Cluster]:
+        """Loads new nodes, and yields them as the load left them. Then it compacts and stops them."""
+        folder = self.folder / f"{data.name}-on-{nodes}"
+        progress(f"loading {folder.name}")
+        shutil.rmtree(folder, ignore_errors=True)
+        with Cluster(self.args.binary, folder, self.args.net, nodes) as cluster:
+            cluster.load(data.db, "bench", data.keys, nodes)
+            yield cluster
+            for host in cluster.hosts:
+                run(self.args.binary, "compact", "--host", host)
+        (folder / "loaded").touch()
 
     def _rounds(self, cluster: Cluster, data: Data, *systems: Postgres | Duck) -> list[Times]:
         """Each system's median times. The systems take turns, so that noise affects them alike."""
@@ -176,11 +197,11 @@ class Benchmark:
                 perf.wait()
         progress(f"the nodes used {(sum(cluster.cpu_seconds()) - before) / self.args.rounds:.2f} s of CPU a round")
 
-    def _beside_duckdb(self, title: str, target: str, data: Data, cluster: Cluster) -> None:
+    def _beside_duckdb(self, case: str, title: str, target: str, data: Data, cluster: Cluster) -> None:
         check(cluster, data)
         with cluster.connect("bench") as c:
             ours, duck = self._rounds(cluster, data, c, data.db)
-        self._compare(title, target, ("nodedb", ours), ("DuckDB", duck))
+        self._compare(case, title, target, ("nodedb", ours), ("DuckDB", duck))
 
     def _beside_requests(self, cluster: Cluster, c: Postgres, data: Data, workload: str, rate: int) -> None:
         """Takes turns between queries alone, requests alone, and both."""
@@ -203,8 +224,9 @@ class Benchmark:
                   f"({median(b for _, b in pairs):.0f} against {median(a for a, _ in pairs):.0f} µs)")
         self._report(f"beside {rate} {workload}s a second", figure, "2x; p99 1.5x")
 
-    def _compare(self, title: str, target: str, ours: tuple[str, Times], base: tuple[str, Times]) -> None:
+    def _compare(self, case: str, title: str, target: str, ours: tuple[str, Times], base: tuple[str, Times]) -> None:
         (label, times), (base_label, base_times) = ours, base
+        self.cases[case] = {"nodedb": times, "base": base_times}
         ratios = {name: times[name] / base_times[name] for name in times}
         print(f"\n{title}\n| ms | {label} | {base_label} | ratio |\n|---|--:|--:|--:|")
         for name, ratio in ratios.items():
@@ -251,17 +273,24 @@ def main() -> None:
                         help="requests a second, for busy")
     parser.add_argument("--workloads", type=lambda s: s.split(","), default=["read", "insert"], help="of nodedb bench, for busy")
     parser.add_argument("--keep", type=Path, help="a folder that keeps the loaded data for the next run")
+    parser.add_argument("--generated", type=Path, help="a folder that keeps only DuckDB's data for the next run")
+    parser.add_argument("--json", type=Path, help="a file for the times of all queries")
     parser.add_argument("--profile", help="a file for Linux perf's profile of the nodes while queries are timed")
     parser.add_argument("--net", default="127.0.24.", help="the nodes' addresses without their last number")
     parser.add_argument("--flags", default="", help="further flags of the nodes")
     args = parser.parse_args()
     if unknown := set(args.parts) - set(parts):
         parser.error(f"unknown part {unknown.pop()}: choose from {', '.join(parts)}")
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # so that the nodes are stopped
     with tempfile.TemporaryDirectory() as temporary:
         benchmark = Benchmark(args, args.keep or Path(temporary))
-        benchmark.folder.mkdir(parents=True, exist_ok=True)
+        for folder in benchmark.folder, args.generated or benchmark.folder:
+            folder.mkdir(parents=True, exist_ok=True)
         for name in args.parts:
             parts[name](benchmark)
+    if args.json:
+        args.json.write_text(json.dumps(
+            {"duckdb": duckdb.__version__, "scale": args.scale, "hits": args.hits, "cases": benchmark.cases}))
     print("\n| condition | result (geometric means) | target |\n|---|---|---|", *benchmark.summary, sep="\n")
 
 

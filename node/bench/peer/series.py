@@ -5,6 +5,8 @@ A wrong answer ends the run with an error. A missed target does not.
 """
 import argparse
 import contextlib
+import importlib.util
+import json
 import math
 import os
 import shutil
@@ -14,7 +16,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from statistics import median
 
@@ -48,10 +50,12 @@ class Benchmark:
         hours = max(1, round(12 * args.scale))
         self.wide_data = Data("ten values a row", 200, 10, hours * HOUR)
         self.single: Figures | None = None
+        self.wide_figures: dict[str, Figures] = {}  # by system, for --json
 
     def wide(self) -> None:
         """Ten values a row: ingest, bytes, and the four queries."""
         ours, peers = self._single(), self._peers(self.wide_data, self.args.queries)
+        self.wide_figures = {Nodedb.name: ours} | peers
         self._ingest_rows(self.wide_data, ours, peers, QuestDB.name)
         for query in self.args.queries:
             times = {name: f.milliseconds[query] for name, f in peers.items()}
@@ -207,7 +211,7 @@ def timed(system: System, query: str) -> float:
 def installed(peer: str) -> bool:
     if peer == "questdb":
         return bool(shutil.which("java")) and Path(os.environ["QUESTDB_JAR"]).is_file()
-    return peer != "victoria" or bool(shutil.which("victoria-metrics"))
+    return bool(shutil.which("victoria-metrics") if peer == "victoria" else importlib.util.find_spec("chdb"))
 
 
 def names(text: str) -> list[str]:
@@ -224,6 +228,7 @@ def main() -> None:
     parser.add_argument("--peers", type=names, default=list(PEERS), help=f"some of {','.join(PEERS)}, or none")
     parser.add_argument("--queries", type=names, default=list(QUERIES), help=f"some of {','.join(QUERIES)}, or none")
     parser.add_argument("--young", action="store_true", help="don't wait for nodedb to drop its write times")
+    parser.add_argument("--json", type=Path, help="a file for the figures of the part wide")
     parser.add_argument("--profile", help="the start of the names of files for Linux perf's profiles of the nodes")
     parser.add_argument("--net", default="127.0.25.", help="the servers' addresses without their last number")
     parser.add_argument("--flags", default="", help="further flags of the nodes")
@@ -238,6 +243,10 @@ def main() -> None:
         benchmark = Benchmark(args, Path(temporary))
         for name in args.parts:
             parts[name](benchmark)
+    if args.json:
+        systems = {name: asdict(figures) for name, figures in benchmark.wide_figures.items()}
+        args.json.write_text(json.dumps(
+            {"values": benchmark.wide_data.values, "systems": systems, "missing": [PEERS[peer].name for peer in missing]}))
     print(f"\n| | nodedb | {' | '.join(kind.name for kind in PEERS.values())} | result |\n{'|---' * (len(PEERS) + 3)}|", *benchmark.summary, sep="\n")
     if missing:
         print(f"\nNot installed, so not measured: {', '.join(missing)}")

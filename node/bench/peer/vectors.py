@@ -6,18 +6,21 @@ ef_construction, and search with the smallest ef that reaches the target recall.
 """
 import argparse
 import contextlib
+import importlib.util
+import json
 import os
 import shutil
+import signal
 import socket
 import struct
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
+from pathlib import Path
 from typing import Protocol
 
-import hnswlib
 import numpy as np
 import psycopg
 from numpy.typing import NDArray
@@ -204,6 +207,8 @@ class Hnswlib:
         return time.process_time()
 
     def build(self, vectors: Vectors) -> None:
+        import hnswlib
+
         self.index = hnswlib.Index("cosine", vectors.shape[1])
         if self.kept and os.path.exists(self.kept):
             self.index.load_index(self.kept)
@@ -282,8 +287,8 @@ SYSTEMS: dict[str, Callable[[argparse.Namespace, contextlib.ExitStack], System]]
     "nodedb": Nodedb, "hnswlib": Hnswlib, "pgvector": Pgvector}
 
 
-def measure(name: str, system: System, queries: Vectors, truth: Ids) -> None:
-    """Prints the recall and the CPU a query. The pass that finds the recall also warms the caches."""
+def measure(name: str, system: System, queries: Vectors, truth: Ids) -> dict[str, float]:
+    """Prints and returns the recall and the CPU a query. The pass that finds the recall also warms the caches."""
     for effort in system.efforts:
         before = system.cpu()
         found = system.search(queries, effort)
@@ -297,13 +302,22 @@ def measure(name: str, system: System, queries: Vectors, truth: Ids) -> None:
     each = 1000 * (system.cpu() - before) / count
     print(f"{name}: recall {recall:.3f}, {each:.2f} ms of CPU a query ({1000 * first / len(queries):.2f} in the first"
           f" pass)" + (f", ef {effort}" if effort else ""))
+    return {"recall": recall, "query_ms": each}
 
 
-@contextlib.contextmanager
-def timed(what: str, system: System) -> Iterator[None]:
+def timed(what: str, system: System, work: Callable[..., None], *arguments: object) -> float:
+    """Prints and returns the CPU seconds that the work takes."""
     before = system.cpu()
-    yield
-    print(f"{what} took {system.cpu() - before:.0f} s of CPU")
+    work(*arguments)
+    seconds = system.cpu() - before
+    print(f"{what} took {seconds:.0f} s of CPU")
+    return seconds
+
+
+def installed(name: str, args: argparse.Namespace) -> bool:
+    if name == "pgvector":
+        return bool(args.postgres) and Path(args.postgres, "initdb").exists()
+    return name != "hnswlib" or bool(importlib.util.find_spec("hnswlib"))
 
 
 def main() -> None:
@@ -319,7 +333,9 @@ def main() -> None:
     parser.add_argument("--keep", type=os.path.abspath, help="a directory that keeps the peers' indexes for later runs;"
                         " their rows are then not replaced")
     parser.add_argument("--postgres", type=os.path.abspath)
+    parser.add_argument("--json", type=Path, help="a file for the figures before the replacement")
     args = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # so that the servers are stopped
 
     replaced = int(args.rows * args.replace)
     needed = args.queries + args.rows + replaced
@@ -331,20 +347,25 @@ def main() -> None:
     # The first rows are replaced, so those that remain and the new ones are adjacent.
     later = true_neighbours(data[args.queries + replaced:], queries) + replaced if replaced else truth
     print(f"{args.rows} vectors of {data.shape[1]} dimensions")
+    missing = [name for name in args.only.split(",") if not installed(name, args)]
+    systems = {}
     for name in args.only.split(","):
+        if name in missing:
+            print(f"{name}: not installed, so not measured")
+            continue
         with contextlib.ExitStack() as stack:
             stack.enter_context(contextlib.chdir(stack.enter_context(tempfile.TemporaryDirectory())))
             system = SYSTEMS[name](args, stack)
-            with timed(f"{name}: loading and building", system):
-                system.build(vectors)
-            measure(name, system, queries, truth)
+            seconds = timed(f"{name}: loading and building", system, system.build, vectors)
+            systems[name] = measure(name, system, queries, truth) | {"build_seconds": seconds}
             if replaced and (isinstance(system, Nodedb) or not args.keep):
-                with timed(f"{name}: replacing {replaced} rows", system):
-                    system.replace(np.arange(replaced), fresh)
+                timed(f"{name}: replacing {replaced} rows", system, system.replace, np.arange(replaced), fresh)
                 measure(f"{name}, after the replacement", system, queries, later % args.rows)
             if isinstance(system, Nodedb):
                 system.restart()
                 measure(f"{name}, after kill -9", system, queries, later % args.rows)
+    if args.json:
+        args.json.write_text(json.dumps({"rows": args.rows, "dimensions": data.shape[1], "systems": systems, "missing": missing}))
 
 
 if __name__ == "__main__":
