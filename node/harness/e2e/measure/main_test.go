@@ -1,4 +1,4 @@
-// Package measure has the benchmarks on real processes, whose results are in docs/benchmarks.md. Each runs once, for
+// Package measure has the benchmarks on real processes, which node/bench/DESIGN.md lists. Each runs once, for
 // minutes, and reports its own metrics. Start reading at BenchmarkBatchCost.
 package measure
 

@@ -33,7 +33,7 @@ const (
 	// maxBesideBytes bounds the object beside which small writes are timed, because that transfer yields to them.
 	maxBesideBytes = 300e6
 	besideRounds   = 5
-	// controlRate is about half of the peer's upload rate in docs/benchmarks.md, in MB/s.
+	// controlRate is about half of SeaweedFS's upload rate on two cores, in MB/s.
 	controlRate = 40
 )
 
