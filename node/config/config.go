@@ -259,7 +259,7 @@ func (c *Config) Set(name, text string) error {
 	for _, f := range fields {
 		if isNamed(f, name) {
 			text = canonical(name, strings.TrimSpace(text))
-			err := oneOf(f.Tag.Get("one"), text)
+			text, err := oneOf(f.Tag.Get("one"), text)
 			if err == nil {
 				err = setField(v.FieldByIndex(f.Index), text)
 			}
@@ -309,6 +309,9 @@ func textOf(value any) string {
 	return fmt.Sprint(value)
 }
 
+// booleans are the words for a setting that is on or off, in lower case.
+var booleans = map[string]bool{"true": true, "yes": true, "on": true, "1": true, "false": false, "no": false, "off": false, "0": false}
+
 func setField(f reflect.Value, text string) error {
 	switch p := f.Addr().Interface().(type) {
 	case *string:
@@ -326,10 +329,11 @@ func setField(f reflect.Value, text string) error {
 		}
 		*p = Share(x)
 	case *bool:
-		if err := oneOf("true false", text); err != nil {
-			return err
+		on, ok := booleans[strings.ToLower(text)]
+		if !ok {
+			return fmt.Errorf("expected true or false, got %q", text)
 		}
-		*p = text == "true"
+		*p = on
 	case *[]string:
 		*p = nil
 		for _, item := range strings.Split(text, ",") {
@@ -361,7 +365,7 @@ func parseSize(text string) (Size, error) {
 		bytes  int64
 	}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}, {"", 1}}
 	for _, u := range units {
-		number, ok := strings.CutSuffix(text, u.suffix)
+		number, ok := strings.CutSuffix(strings.ToLower(text), strings.ToLower(u.suffix))
 		if !ok {
 			continue
 		}
@@ -502,13 +506,16 @@ func (c *Config) validatePorts() error {
 	return nil
 }
 
-// oneOf checks a setting that has choices, given as words with blanks between.
-func oneOf(choices, got string) error {
+// oneOf checks a setting that has choices, given as words with blanks between. It returns the choice in its own case.
+func oneOf(choices, got string) (string, error) {
 	words := strings.Fields(choices)
-	if len(words) == 0 || slices.Contains(words, got) {
-		return nil
+	if len(words) == 0 {
+		return got, nil
 	}
-	return fmt.Errorf("expected %s, got %q", strings.Join(words, " or "), got)
+	if i := slices.IndexFunc(words, func(word string) bool { return strings.EqualFold(word, got) }); i >= 0 {
+		return words[i], nil
+	}
+	return "", fmt.Errorf("expected %s, got %q", strings.Join(words, " or "), got)
 }
 
 // Unknown lists the variables of the environment that look like settings and are none: mistyped, perhaps.

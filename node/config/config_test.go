@@ -81,3 +81,25 @@ func TestEveryKeyIsDocumentedAndHasADefault(t *testing.T) {
 		t.Errorf("the defaults don't validate: %v", err)
 	}
 }
+
+func TestValuesInAnyCase(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "c.yaml")
+	for word, want := range map[string]bool{"FALSE": false, "False": false, "no": false, "Off": false, "0": false, "True": true, "YES": true} {
+		if err := os.WriteFile(file, []byte("sql_enabled: "+word+"\nlog_level: WARN\ncache_size: 64mib\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, err := Load(file, nil, nil)
+		if err != nil || c.SQLEnabled != want || c.LogLevel != "warn" || c.CacheSize != 64<<20 {
+			t.Errorf("%s in a file: %+v, %v", word, c, err)
+		}
+		if c, err = Load("", []string{"NODEDB_SQL_ENABLED=" + word}, nil); err != nil || c.SQLEnabled != want {
+			t.Errorf("%s in a variable: %v", word, err)
+		}
+		if c, err = Load("", nil, map[string]string{"sql_enabled": word}); err != nil || c.SQLEnabled != want {
+			t.Errorf("%s in a flag: %v", word, err)
+		}
+	}
+	if err := Default().Set("sql_enabled", "maybe"); err == nil {
+		t.Error("maybe is accepted as a boolean")
+	}
+}

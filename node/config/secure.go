@@ -25,9 +25,9 @@ func (c *Config) MakesOwnCertificate() bool { return c.Secure && c.TLSCert == ""
 // canonical lets both encryption settings take both words for "always".
 func canonical(name, value string) string {
 	switch {
-	case name == "client_encryption" && value == "all":
+	case name == "client_encryption" && strings.EqualFold(value, "all"):
 		return "required"
-	case name == "internode_encryption" && value == "required":
+	case name == "internode_encryption" && strings.EqualFold(value, "required"):
 		return "all"
 	}
 	return value

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/term"
@@ -85,7 +86,8 @@ func readFiles(home string) (a Account, err error) {
 		rc, folder = own, ".nodedb"
 	}
 	a = Account{User: rc["authentication.username"], Password: rc["authentication.password"], Host: rc["connection.hostname"], Port: rc["connection.port"]}
-	if a.TLS = rc["connection.ssl"] == "true" || rc["connection.factory"] == "cqlshlib.ssl.ssl_transport_factory"; a.TLS {
+	ssl := slices.Contains([]string{"true", "yes", "on", "1"}, strings.ToLower(rc["connection.ssl"])) // as cqlsh reads it
+	if a.TLS = ssl || rc["connection.factory"] == "cqlshlib.ssl.ssl_transport_factory"; a.TLS {
 		a.CA, a.Cert, a.Key = inHome(home, rc["ssl.certfile"]), inHome(home, rc["ssl.usercert"]), inHome(home, rc["ssl.userkey"])
 	}
 	path := inHome(home, rc["authentication.credentials"])

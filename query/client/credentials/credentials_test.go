@@ -36,4 +36,6 @@ func TestFind(t *testing.T) {
 	check("credentials", Options{Ask: ask}, Account{User: "eve", Password: "e", Host: "10.0.0.1"})
 	write("cqlshrc", "[connection]\nssl = true\n[ssl]\ncertfile = ~/ca.pem\n")
 	check("TLS", Options{}, Account{User: "eve", Password: "e", TLS: true, CA: filepath.Join(home, "ca.pem")})
+	write("cqlshrc", "[connection]\nssl = True\n")
+	check("TLS in capitals", Options{}, Account{User: "eve", Password: "e", TLS: true})
 }
