@@ -51,7 +51,7 @@ func (r *Record) clone() *Record {
 type CSVReader struct {
 	lines      lineReader
 	delimiter  byte
-	loose      bool   // a quote inside a field that does not begin with one is an ordinary character
+	loose      bool   // even a misplacedQuote is an ordinary character
 	escape     Escape // what a backslash does
 	spaced     bool   // a space after a delimiter is no part of the field
 	trimmed    int    // fields that had one
@@ -158,7 +158,7 @@ func (r *CSVReader) split() (bad string) {
 			if i >= 0 {
 				field = s[:i]
 			}
-			if !r.loose && strings.IndexByte(field, '"') >= 0 {
+			if !r.loose && misplacedQuote(field) {
 				return "an unquoted field contains a quote"
 			}
 			r.field(field, false)
@@ -185,6 +185,17 @@ func (r *CSVReader) split() (bad string) {
 		}
 		s = s[1:]
 	}
+}
+
+// misplacedQuote reports whether an unquoted field has a quote that would open a field, or be escaped, in another
+// dialect. Any other quote is an ordinary character, as in 5" pipe.
+func misplacedQuote(field string) bool {
+	at := strings.IndexByte(field, '"')
+	if at < 0 {
+		return false
+	}
+	before := strings.TrimRight(field[:at], " ")
+	return before == "" || strings.IndexByte(",;|\t\\", before[len(before)-1]) >= 0
 }
 
 func (r *CSVReader) field(s string, quoted bool) {

@@ -28,34 +28,65 @@ type moment struct {
 	clock time.Duration
 	zone  time.Duration
 	timed bool
+	vague bool // a word only begins like a month or weekday, as market and monitor do
 }
 
-// months by the first letters of their names, in some languages. What is written in full is told by them, too.
-var months = map[string]int{"jan": 1, "feb": 2, "mar": 3, "apr": 4, "may": 5, "jun": 6, "jul": 7, "aug": 8, "sep": 9, "oct": 10, "nov": 11, "dec": 12,
-	"mär": 3, "mrz": 3, "mai": 5, "okt": 10, "dez": 12, "fév": 2, "avr": 4, "aoû": 8, "déc": 12, "ene": 1, "abr": 4, "ago": 8, "dic": 12, "fev": 2, "set": 9, "out": 10,
-	"gen": 1, "mag": 5, "giu": 6, "lug": 7, "ott": 10, "mei": 5, "maa": 3}
+// monthNames has each month in English, German, French, Spanish, Portuguese, Italian and Dutch.
+var monthNames = [12]string{
+	"january januar janvier enero janeiro gennaio januari",
+	"february februar février fevrier febrero fevereiro febbraio februari",
+	"march märz mrz mars marzo março maart",
+	"april avril abril aprile",
+	"may mai mayo maio maggio mei",
+	"june juni juin junio junho giugno",
+	"july juli juillet julio julho luglio",
+	"august août agosto augustus",
+	"september septembre septiembre setiembre setembro settembre",
+	"october oktober octobre octubre outubro ottobre",
+	"november novembre noviembre novembro",
+	"december dezember décembre decembre diciembre dezembro dicembre",
+}
 
-var weekdays = map[string]bool{"mon": true, "tue": true, "wed": true, "thu": true, "fri": true, "sat": true, "sun": true}
+// months and weekdays have the names and their abbreviations.
+var (
+	months   = abbreviations(monthNames[:])
+	weekdays = abbreviations([]string{"monday", "tuesday", "wednesday weds", "thursday", "friday", "saturday", "sunday"})
+)
 
-func monthOf(word string) int {
+// abbreviations numbers lists of names from 1, under each beginning of three letters or more. A beginning that two
+// lists share has the number 0.
+func abbreviations(lists []string) map[string]int {
+	numbers := map[string]int{}
+	for i, list := range lists {
+		for name := range strings.FieldsSeq(list) {
+			for letters := []rune(name); len(letters) >= 3; letters = letters[:len(letters)-1] {
+				if n, ok := numbers[string(letters)]; ok && n != i+1 {
+					numbers[string(letters)] = 0
+				} else {
+					numbers[string(letters)] = i + 1
+				}
+			}
+		}
+	}
+	return numbers
+}
+
+// lookUp returns the number of a month or weekday, or 0. Other languages' names are known by their first three letters.
+func (m *moment) lookUp(names map[string]int, word string) int {
 	word = strings.ToLower(word)
-	switch {
-	case strings.HasPrefix(word, "juin"):
-		return 6
-	case strings.HasPrefix(word, "juil"):
-		return 7
+	if n := names[word]; n > 0 {
+		return n
 	}
 	letters := []rune(word)
-	if len(letters) < 3 {
-		return 0
-	}
-	return months[string(letters[:3])]
+	n := names[string(letters[:min(len(letters), 3)])]
+	m.vague = m.vague || n > 0
+	return n
 }
 
 // parseMoment reads a date as people type it, with or without a time.
 func parseMoment(s string) (m moment, ok bool) {
 	s = strings.TrimSpace(s)
-	if i := strings.IndexAny(s, ", "); i >= 3 && weekdays[strings.ToLower(s[:3])] {
+	if i := strings.IndexAny(s, ", "); i >= 3 && s[0] > '9' && m.lookUp(weekdays, strings.TrimSuffix(s[:i], ".")) > 0 {
 		s = strings.TrimLeft(s[i:], ", ")
 	}
 	var widths [3]int
@@ -76,8 +107,8 @@ func parseMoment(s string) (m moment, ok bool) {
 		switch {
 		case err == nil && word != "" && len(word) <= 4 && len(word) != 3:
 			m.part[i], widths[i] = int(v), len(word)
-		case named < 0 && i < 2 && monthOf(word) > 0:
-			m.part[i], named = monthOf(word), i
+		case named < 0 && i < 2 && m.lookUp(months, word) > 0:
+			m.part[i], named = m.lookUp(months, word), i
 		default:
 			return m, false
 		}

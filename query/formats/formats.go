@@ -83,12 +83,14 @@ type File struct {
 	skip    int64 // the last line before the data
 	last    int64 // the table's last line; 0: the file's
 	width   int   // fields of the header
+	unnamed int   // of those, at its end
 	short   bool  // many rows have fewer
 	held    *reserved
 	end     byte // of a row
 	strict  bool // every field is in quotes, so "" says no more than nothing
 	losses  map[string]*loss
-	sheet   *sheetReader // of a workbook, or nil
+	nulled  map[string]*loss // by the word that was read as null
+	sheet   *sheetReader     // of a workbook, or nil
 
 	openEnded *shape // the header of a table that goes on beyond the sample, and may end before the file does
 	nullRows  bool   // see KeepNullRows

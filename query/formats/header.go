@@ -28,6 +28,9 @@ func (f *File) findHeader() error {
 	if at < 0 || err != nil {
 		return err
 	}
+	if f.isHeaderless(top, at) {
+		return f.beginWithData(top, at)
+	}
 	header := top[at]
 	if header.Bad != "" {
 		return fmt.Errorf("%w: invalid header in line %d: %s", ErrInput, header.Line, header.Bad)
@@ -36,7 +39,6 @@ func (f *File) findHeader() error {
 	if len(f.Names) == 0 {
 		f.Names = header.Fields
 	}
-	f.width = len(f.Names)
 	switch {
 	case at > 0:
 		f.note("line %d is the header: %s; skipped above it: %s; --header LINE selects another line",
@@ -44,11 +46,44 @@ func (f *File) findHeader() error {
 	case f.o.Known == nil && f.o.HeaderLine == 0 && !f.unloaded:
 		f.note("line %d is the header: %s; --header none reads it as data", header.Line, clip(header.Raw))
 	}
+	f.joinHeader(top, at)
+	f.addRowNames(top, at)
+	f.width = len(f.Names)
+	for f.unnamed < f.width-1 && strings.TrimSpace(f.Names[f.width-1-f.unnamed]) == "" {
+		f.unnamed++
+	}
 	if err := f.findEnd(header); err != nil {
 		return err
 	}
 	f.allowShortRows()
 	return nil
+}
+
+// hasRowNames recognizes R's write.table: every row has one field more than the header, and begins with a name of its
+// own. R puts the header and those names in quotes.
+func hasRowNames(top []*shape, at int) bool {
+	header, rows := top[at], top[at+1:]
+	if len(rows) < 2 || slices.Contains(header.Quoted, false) {
+		return false
+	}
+	seen, filled := map[string]bool{}, false
+	for _, row := range rows {
+		if len(row.Fields) != len(header.Fields)+1 || !row.Quoted[0] || seen[row.Fields[0]] {
+			return false
+		}
+		seen[row.Fields[0]], filled = true, filled || row.used == len(row.Fields)
+	}
+	return filled
+}
+
+// addRowNames adds a column for row names. An existing table has to have that column, from a file like this one.
+func (f *File) addRowNames(top []*shape, at int) {
+	if len(f.o.Columns) > 0 || !hasRowNames(top, at) || f.o.Known != nil && f.named(positionalNames(1)) == 0 {
+		return
+	}
+	f.Names = slices.Concat(positionalNames(1), f.Names)
+	f.note("the rows have one field more than the header, so their first field is read as a row name, as R writes it, "+
+		"into %s; --header %d with --columns names all fields", f.Names[0], top[at].Line)
 }
 
 // topRows returns the first rows that aren't blank, from the header's line on if that is given.
@@ -106,6 +141,9 @@ func (f *File) headerByNames(top []*shape) (int, error) {
 			at, most = i, names
 		}
 	}
+	if first := skipTitles(top); most == 0 && f.isHeaderless(top, first) {
+		return first, nil
+	}
 	if most == 0 && len(top) > 1 && top[0].resembles(top[1]) && f.o.Header == HeaderAuto {
 		return 0, fmt.Errorf("%w: no row names the table's columns, and %s looks like data: pass --columns with the "+
 			"names of its fields, or --header none if they are in the table's order", ErrDoubt, top[0].example())
@@ -123,12 +161,65 @@ func (f *File) headerByNames(top []*shape) (int, error) {
 	return at, nil
 }
 
-// headerByShape finds the header without a table to compare with: the first row that is no title.
-func headerByShape(top []*shape) (int, error) {
-	at := 0
-	for at < min(len(top)-1, headerRows) && isTitle(top[at], below(top, at)) {
+// skipTitles returns the index of the first row that is no title.
+func skipTitles(top []*shape) (at int) {
+	for at < min(len(top)-1, headerRows) && (isTitle(top[at], below(top, at)) || isPreamble(top[at], top[at+1:])) {
 		at++
 	}
+	return at
+}
+
+// isPreamble reports whether a row is one of many comments or lines of text above a wider table.
+func isPreamble(row *shape, rest []*shape) bool {
+	comments := strings.HasPrefix(row.Raw, "#") && strings.HasPrefix(rest[0].Raw, "#")
+	width, _ := measure(rest)
+	return width > len(row.Fields) && (comments || len(row.Fields) == 1 && row.kind(0) == kindWord)
+}
+
+// startsData reports whether a row has the types of the rows below it, and doesn't number the columns.
+func startsData(top []*shape, at int) bool {
+	first, rest := top[at], below(top, at)
+	if len(rest) == 0 || !first.fits(rest) || first.counts() && !rest[0].counts() {
+		return false
+	}
+	if evidentHeader(top, at+1) > 0 {
+		return false // the rows above that header may be a preamble
+	}
+	return first.isRowOf(top[at+1:]) || first.isRowOf(rest) && first.resembles(rest[0])
+}
+
+// isHeaderless reports whether the row that was chosen is data. For an existing table, the fields also need columns:
+// those that a file without a header gave it.
+func (f *File) isHeaderless(top []*shape, at int) bool {
+	if f.o.Header != HeaderAuto || f.o.HeaderLine > 0 || f.unloaded || !startsData(top, at) {
+		return false
+	}
+	fields := top[at].Fields
+	return f.o.Known == nil || f.named(fields) == 0 && f.named(positionalNames(len(fields))) == len(fields)
+}
+
+func positionalNames(n int) []string { return DistinctNames(make([]string, n)) }
+
+// beginWithData reads a file that has no header from a row on.
+func (f *File) beginWithData(top []*shape, at int) error {
+	first := top[at]
+	f.width = len(first.Fields)
+	f.skip, f.Names = first.Line-1, positionalNames(f.width)
+	f.note("the file has no header, because line %d has the types of the lines below it: %s; "+
+		"--columns names the fields, and --header %[1]d reads that line as the header", first.Line, clip(first.Raw))
+	if at > 0 {
+		f.note("skipped above the data: %s", describeRows(top[:at]))
+	}
+	if err := f.findEnd(first); err != nil {
+		return err
+	}
+	f.allowShortRows()
+	return nil
+}
+
+// headerByShape finds the first row of the table without a table to compare with: the first row that is no title.
+func headerByShape(top []*shape) (int, error) {
+	at := skipTitles(top)
 	first, rest := top[at], below(top, at)
 	if len(rest) == 0 {
 		rest = []*shape{{Record: &Record{}}}
@@ -137,14 +228,16 @@ func headerByShape(top []*shape) (int, error) {
 		}
 		return at, nil
 	}
-	if first.labels(rest[0]) {
+	if first.labels(rest[0]) || startsData(top, at) || len(subheaders(top, at)) > 0 || hasRowNames(top, at) {
 		return at, nil
 	}
 	later := evidentHeader(top, at+1)
 	width, filled := measure(rest)
-	fits := len(first.Fields) == width && !first.sparse(filled)
+	fits := first.fits(rest) && !first.sparse(filled)
 	switch {
-	case first.resembles(rest[0]) && (fits || later < 0):
+	case first.resembles(rest[0]) && fits && later >= 0:
+		return 0, headerDoubt(first, top[later])
+	case first.resembles(rest[0]) && later < 0, fits && first.mostlyResembles(rest[0]):
 		return 0, headerDoubt(first, nil)
 	case fits && later == at+1 && first.hasValues(rest[0]):
 		return 0, headerDoubt(first, top[later])
@@ -202,8 +295,10 @@ func isTitle(row *shape, rest []*shape) bool {
 // evidentHeader returns the first row from an index on that labels the next one, or -1.
 func evidentHeader(top []*shape, from int) int {
 	for i := from; i < min(len(top)-1, headerRows); i++ {
-		width, _ := measure(below(top, i))
-		if top[i].filled > 1 && top[i].labels(top[i+1]) && len(top[i].Fields) >= width && top[i].distinct() {
+		rest := below(top, i)
+		width, _ := measure(rest)
+		wide := len(top[i].Fields) >= width || top[i].fits(rest)
+		if top[i].filled > 1 && top[i].labels(top[i+1]) && wide && top[i].distinct() {
 			return i
 		}
 	}

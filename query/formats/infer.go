@@ -2,6 +2,7 @@ package formats
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -9,22 +10,21 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// Guess finds the type of a column by all its values. A type is taken only if it gives every value back: what begins with a zero or a plus is
-// no number.
+// Guess finds the type of a column by all its values. A type is chosen only if it drops nothing that may be part of a
+// value: 007, ABC1 and 12A are not numbers.
 type Guess struct {
 	Name   string
 	Unique bool // no two rows have the same value, and none is null
 
 	values, nulls int
 	might         form // what the values so far can all be
-	number        evidence
-	fraction      [2]bool // read with a decimal point, and with a comma
-	digits        [2]int  // of the longest number
-	money         bool    // a number has cents that end in a zero, which a double would drop
-	nonFinite     bool    // a value is NaN or infinite, which only a double holds
-	timed         bool    // a date has a time of day
-	elements      *Guess  // of JSON's arrays
+	numbers       numberGuess
+	truths        [2]string // the column's words for false and true, in lower case
+	nonFinite     bool      // a value of JSON is NaN or infinite, which only a double holds
+	timed         bool      // a date has a time of day
+	elements      *Guess    // of JSON's arrays
 	seen          hashes
+	null          *string // Given.Null
 
 	declared     *types.Type // by Parquet's schema, or nil
 	sheet, typed bool        // the values are a workbook's; some are not text
@@ -47,12 +47,12 @@ const anything = aNumber | aBoolean | aDate | aClock | aUUID | anAddress
 
 // NewGuess begins for a column.
 func NewGuess(name string) *Guess {
-	return &Guess{Name: name, Unique: true, might: anything, number: evidence{Column: Column{name, types.DecimalType}, order: map[Order][]Example{}, units: map[string]bool{}}}
+	return &Guess{Name: name, Unique: true, might: anything, numbers: newNumberGuess()}
 }
 
 // Value looks at a value.
 func (g *Guess) Value(text string, quoted bool) {
-	if text == "" || !quoted && nullWords[text] {
+	if g.isNull(text, quoted) {
 		g.nulls++
 		return
 	}
@@ -60,13 +60,11 @@ func (g *Guess) Value(text string, quoted bool) {
 	text = strings.TrimSpace(text)
 	g.values++
 	g.might &^= anArray
-	if g.might&aNumber != 0 && !g.isNumber(text) {
+	if g.might&aNumber != 0 && !g.numbers.add(text) {
 		g.might &^= aNumber
 	}
-	if g.might&aBoolean != 0 {
-		if _, ok := booleans[strings.ToLower(text)]; !ok || text[0] <= '9' {
-			g.might &^= aBoolean
-		}
+	if g.might&aBoolean != 0 && !g.isBoolean(text) {
+		g.might &^= aBoolean
 	}
 	if g.might&aDate != 0 && !g.isDate(text) {
 		g.might &^= aDate
@@ -90,35 +88,50 @@ func (g *Guess) Value(text string, quoted bool) {
 
 // once notes whether a value is there for the first time. Measures can't be keys, and columns for which there is no room any more aren't followed.
 func (g *Guess) once(text string) {
-	measure := g.might&aNumber != 0 && g.fraction != [2]bool{}
+	measure := g.might&aNumber != 0 && g.numbers.hasFractions()
 	if g.Unique && (measure || !g.seen.add(xxhash.Sum64String(text)) || g.seen.full) {
 		g.seen.free()
 		g.Unique = false
 	}
 }
 
-func (g *Guess) isNumber(text string) bool {
-	if text == "" || text[0] == '+' || strings.ContainsAny(text, " eExX") || len(text) > 1 && text[0] == '0' && text[1] != '.' && text[1] != ',' {
-		return false
+// isNull reports whether a Reading of any type but text takes a field for null.
+func (g *Guess) isNull(text string, quoted bool) bool {
+	if strings.TrimSpace(text) == "" {
+		return true
 	}
-	before := g.number.readable
-	if g.number.number(Example{Text: text}); g.number.readable == before {
-		return false
+	if g.null != nil {
+		return !quoted && text == *g.null
 	}
-	if !isPlain(text) {
-		text, _ = cutUnit(text)
+	return !quoted && nullWords[text]
+}
+
+// truthPairs are the words for false and true that belong together.
+var truthPairs = [][2]string{{"false", "true"}, {"f", "t"}, {"no", "yes"}, {"n", "y"}, {"off", "on"}, {"falsch", "wahr"},
+	{"nein", "ja"}, {"faux", "vrai"}, {"non", "oui"}, {"falso", "verdadero"}, {"no", "sí"}, {"no", "si"}, {"falso", "vero"},
+	{"não", "sim"}, {"falso", "verdadeiro"}, {"onwaar", "waar"}, {"nee", "ja"}}
+
+// isBoolean accepts one word for false and one for true. A third word would become equal to one of them.
+func (g *Guess) isBoolean(text string) bool {
+	word := strings.ToLower(text)
+	truth, ok := booleans[word]
+	known := &g.truths[0]
+	if truth {
+		known = &g.truths[1]
 	}
-	for i, decimal := range []byte{'.', ','} {
-		n, ok := number(text, decimal)
-		if !ok {
-			continue
-		}
-		digits, fraction, point := strings.Cut(strings.TrimPrefix(n, "-"), ".")
-		g.fraction[i] = g.fraction[i] || point
-		g.digits[i] = max(g.digits[i], len(digits)+len(fraction))
-		g.money = g.money || len(fraction) > 1 && fraction[len(fraction)-1] == '0'
+	if ok && *known == "" {
+		*known = word
 	}
-	return true
+	return ok && *known == word
+}
+
+// hasTruths reports whether the column's words are a pair. A short word alone may be a code: F, N, NO.
+func (g *Guess) hasTruths() bool {
+	if g.truths[0] == "" || g.truths[1] == "" {
+		word := g.truths[0] + g.truths[1]
+		return len(word) > 3 || word == "yes"
+	}
+	return slices.Contains(truthPairs, g.truths)
 }
 
 // isDate wants a year of four digits, a month's name, or slashes: 1.2.3 is a version.
@@ -130,7 +143,12 @@ func (g *Guess) isDate(text string) bool {
 		}
 	}
 	m, ok := parseMoment(text)
-	if !ok || m.short && m.order == "" && (len(text) < 8 || text[2] != '/') {
+	switch {
+	case !ok, m.vague, m.short && m.order == "" && (len(text) < 8 || text[2] != '/'):
+		return false
+	case m.short && m.order == MDY && !strings.Contains(text, " "): // a code such as SET-10-22
+		return false
+	case !slices.ContainsFunc(orders, func(o Order) bool { _, ok := m.in(o); return ok }):
 		return false
 	}
 	g.timed = g.timed || m.timed
@@ -149,9 +167,11 @@ func (g *Guess) Type(given byte) *types.Type {
 		return types.VarcharType
 	case g.might&anArray != 0:
 		return types.NewList(g.elements.Type(given), false)
+	case g.might&anAddress != 0: // before numbers: 192.168.100.200 has no thousands
+		return types.InetType
 	case g.might&aNumber != 0:
-		return g.numberType(given)
-	case g.might&aBoolean != 0:
+		return g.numbers.columnType(given)
+	case g.might&aBoolean != 0 && g.hasTruths():
 		return types.BooleanType
 	case g.might&aDate != 0 && g.timed:
 		return types.TimestampType
@@ -161,35 +181,13 @@ func (g *Guess) Type(given byte) *types.Type {
 		return types.TimeType
 	case g.might&aUUID != 0:
 		return types.UUIDType
-	case g.might&anAddress != 0:
-		return types.InetType
 	}
 	return types.VarcharType
 }
 
-// numberType gives money and long numbers a decimal, since a double rounds.
-func (g *Guess) numberType(given byte) *types.Type {
-	style := 0
-	if given == ',' || given == 0 && len(g.number.commas) > 0 && len(g.number.points) == 0 {
-		style = 1
-	}
-	const exact = 15 // digits that a double keeps
-	switch {
-	case !g.fraction[style] && g.digits[style] < 10:
-		return types.IntType
-	case !g.fraction[style] && g.digits[style] < 19:
-		return types.BigintType
-	case !g.fraction[style]:
-		return types.VarintType
-	case g.digits[style] > exact || g.money:
-		return types.DecimalType
-	}
-	return types.DoubleType
-}
-
 // IsKey says whether the column could be the key of its table. Measures and money aren't, even if no two rows have the same.
 func (g *Guess) IsKey() bool {
-	return g.Unique && g.nulls == 0 && g.values > 0 && g.might&anArray == 0 && (g.might&aNumber == 0 || g.fraction == [2]bool{})
+	return g.Unique && g.nulls == 0 && g.values > 0 && g.might&anArray == 0 && (g.might&aNumber == 0 || !g.numbers.hasFractions())
 }
 
 const (
@@ -258,11 +256,11 @@ func (h *hashes) free() {
 }
 
 // guesses begins for the columns of a file, whose names are kept. A column without a name gets one, and so does the second one of a name.
-func guesses(names []string, room *int) []*Guess {
+func guesses(names []string, room *int, null *string) []*Guess {
 	all := make([]*Guess, len(names))
 	for i, name := range DistinctNames(names) {
 		all[i] = NewGuess(name)
-		all[i].seen.room = room
+		all[i].seen.room, all[i].null = room, null
 	}
 	return all
 }

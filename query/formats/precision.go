@@ -33,12 +33,33 @@ func (f *File) Lost(column string, line int64, value string, t *types.Type, stor
 	l.count++
 }
 
-// Losses returns how many values lost precision so far, and a note for each column that has any.
+// ReadAsNull records that a field was taken for null. Unless it is blank, the load's summary says so.
+func (f *File) ReadAsNull(column string, line int64, text string) {
+	if text = strings.TrimSpace(text); !nullWords[text] {
+		return
+	}
+	l := f.nulled[text]
+	if l == nil {
+		if f.nulled == nil {
+			f.nulled = map[string]*loss{}
+		}
+		l = &loss{column: column, first: Example{line, strings.Clone(text)}}
+		f.nulled[l.first.Text] = l
+	}
+	l.count++
+}
+
+// Losses returns how many values lost precision so far. It has a note for each column that has any, and for each word
+// that was read as null.
 func (f *File) Losses() (count int64, notes []string) {
 	for _, l := range f.losses {
 		count += l.count
 		notes = append(notes, fmt.Sprintf("%s: %s lost precision; %s is stored as %s",
 			l.column, Counted(l.count, "value"), l.first, l.stored))
+	}
+	for _, l := range f.nulled {
+		notes = append(notes, fmt.Sprintf("%q is read as null in %s, first in line %d, column %s; --null '' turns this off",
+			l.first.Text, Counted(l.count, "field"), l.first.Line, l.column))
 	}
 	slices.Sort(notes)
 	return count, append(notes, f.sheet.notes()...)

@@ -13,6 +13,7 @@ type Rows struct {
 	file    *File
 	skip    int64     // the last line before the data
 	padded  int64     // rows that were shorter than the header
+	trimmed int64     // rows that had more fields than the header, all of them blank
 	repeats int64     // of the header
 	held    []*Record // rows that look like totals: they are data if other rows follow
 	ready   []*Record
@@ -85,16 +86,31 @@ func (r *Rows) Note() string {
 		notes = append(notes, Counted(r.padded, "row")+" had fewer fields than the header, and the missing ones are null; "+
 			"--short-rows reject rejects such rows")
 	}
+	if r.trimmed > 0 {
+		notes = append(notes, Counted(r.trimmed, "row")+" had blank fields after the last column, which were ignored")
+	}
 	if r.repeats > 0 {
 		notes = append(notes, "the header was repeated after a blank line, and skipped, "+Counted(r.repeats, "time"))
 	}
 	return strings.Join(notes, "; ")
 }
 
-// pad adds the fields that a short row lacks, as nulls, if the file may have such rows.
+// trim removes the fields beyond the last column, if they are all blank.
+func (r *Rows) trim(rec *Record) {
+	width := len(r.file.Names)
+	if width == 0 || len(rec.Fields) <= width || strings.TrimSpace(strings.Join(rec.Fields[width:], "")) != "" {
+		return
+	}
+	if !r.csv.sheet {
+		r.trimmed++
+	}
+	rec.Fields, rec.Quoted = rec.Fields[:width], rec.Quoted[:width]
+}
+
+// pad adds the fields that a short row lacks, as nulls, if the file may have such rows or the fields have no names.
 func (r *Rows) pad(rec *Record) {
 	f := r.file
-	width, allowed := f.width, f.short
+	width, allowed := f.width, f.short || len(rec.Fields) >= f.width-f.unnamed
 	if f.o.ShortRows != nil {
 		width, allowed = len(f.Names), *f.o.ShortRows
 	}
@@ -141,6 +157,7 @@ func (r *Rows) Read() (*Record, error) {
 		case rec.AfterBlank && rec.Raw == r.file.Header && rec.Raw != "":
 			r.repeats++
 		default:
+			r.trim(rec)
 			if r.pad(rec); r.file.unloaded || !isTotal(rec) || len(r.held) == maxHeld {
 				return r.release(rec), nil
 			}

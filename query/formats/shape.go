@@ -2,6 +2,7 @@ package formats
 
 import (
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,7 +26,7 @@ func kindOf(text string) kind {
 	const longestValue = 64
 	text = strings.TrimSpace(text)
 	switch {
-	case text == "" || nullWords[text]:
+	case text == "" || nullWords[text] || nonFinites[text]:
 		return kindNull
 	case strings.EqualFold(text, "true") || strings.EqualFold(text, "false"):
 		return kindOther
@@ -108,6 +109,67 @@ func (s *shape) labels(next *shape) bool {
 func (s *shape) resembles(next *shape) bool {
 	same := s.count(func(i int) bool { return s.hasValue(i, next) && s.kinds[i] == next.kind(i) })
 	return same > 0 && s.wordsAbove(next) == 0
+}
+
+// mostlyResembles reports whether a row may be data with a damaged value: it has more values of the next row's kinds
+// than words above values. Not all of them are numbers, which also serve as names.
+func (s *shape) mostlyResembles(next *shape) bool {
+	same := func(i int) bool { return s.hasValue(i, next) && s.kinds[i] == next.kind(i) }
+	return s.count(same) > s.wordsAbove(next) && s.count(func(i int) bool { return same(i) && s.kinds[i] != kindNumber }) > 0
+}
+
+// isRowOf reports whether a row has the types of other rows: it has a value in some column of values, and nothing of
+// another kind in any such column.
+func (s *shape) isRowOf(rows []*shape) bool {
+	same := 0
+	for i, k := range s.kinds {
+		column, example := columnKind(rows, i)
+		switch {
+		case k == kindNull || !column.isValue():
+		case k != column:
+			return false
+		case s.hasValue(i, example):
+			same++
+		}
+	}
+	return same > 0
+}
+
+// columnKind returns the kind of all values in a column, and the first row that has one. Mixed kinds are words.
+func columnKind(rows []*shape, i int) (k kind, first *shape) {
+	for _, row := range rows {
+		switch next := row.kind(i); {
+		case next == kindNull:
+		case first == nil:
+			k, first = next, row
+		case next != k:
+			return kindWord, first
+		}
+	}
+	return k, first
+}
+
+// counts reports whether the numbers of a row count up, as the names of columns do: 0,1,2 or 2023,2024.
+func (s *shape) counts() bool {
+	n, last, years := 0, 0, false
+	for i, k := range s.kinds {
+		if !k.isValue() {
+			continue
+		}
+		v, err := strconv.Atoi(strings.TrimSpace(s.Fields[i]))
+		if err != nil || n > 0 && v != last+1 {
+			return false
+		}
+		n, last, years = n+1, v, s.isYear(i)
+	}
+	return n > 2 || n == 2 && years
+}
+
+// fits reports whether a row has as many fields as most other rows, apart from blank fields at their ends.
+func (s *shape) fits(rows []*shape) bool {
+	width, _ := measure(rows)
+	wider := slices.ContainsFunc(rows, func(row *shape) bool { return row.used > len(s.Fields) })
+	return len(s.Fields) == width || len(s.Fields) < width && !wider
 }
 
 // sparse reports whether a row has too few names for so many columns. The first column may have none, as pandas and R

@@ -207,8 +207,9 @@ func (g *Guess) cell(text string, typed bool) {
 	g.sheet = true
 	g.typed = g.typed || typed
 	if typed && g.might&aNumber != 0 && strings.ContainsAny(text, ".e") && strings.Trim(text, "0123456789.e+-") == "" {
-		g.fraction = [2]bool{true, true} // a double, however many digits it takes to write
-		g.money = g.money || strings.HasSuffix(text, "0") && !strings.Contains(text, "e") && !strings.HasSuffix(text, ".0")
+		g.might = aNumber
+		g.numbers.fraction = [2]bool{true, true} // a double, however many digits it takes to write
+		g.numbers.exact = g.numbers.exact || strings.HasSuffix(text, "0") && !strings.Contains(text, "e") && !strings.HasSuffix(text, ".0")
 		g.values++
 		g.once(text)
 		return

@@ -76,7 +76,7 @@ type evidence struct {
 	dots                   bool      // all of the open ones have dots
 	numbers                span      // dates that are one number
 	units                  map[string]bool
-	nulls                  []Example // NA and the like in a column of text
+	nulls                  []Example // NA in a column of text
 	texts, codes           bool      // in a column of text: longer ones, and short ones in capitals
 	readable               int       // values that are no text
 }
@@ -131,10 +131,12 @@ func (s *Study) Value(column int, e Example, quoted bool) {
 	c := &s.columns[column]
 	if c.Type.IsText() {
 		if !quoted && textNulls[e.Text] {
-			c.nulls = appendExample(c.nulls, e)
+			if e.Text == "NA" { // the others are no codes
+				c.nulls = appendExample(c.nulls, e)
+			}
 		} else if len(e.Text) > 3 || strings.ToUpper(e.Text) != e.Text {
 			c.texts = true
-		} else if e.Text != "" {
+		} else if strings.ToLower(e.Text) != e.Text {
 			c.codes = true
 		}
 		return

@@ -79,7 +79,7 @@ func (s *Survey) rows(f *File) error {
 			if len(names) == 0 {
 				names = make([]string, len(rec.Fields))
 			}
-			s.Columns = guesses(names, &s.room)
+			s.Columns = guesses(names, &s.room, s.given.Null)
 		}
 		if s.Rows++; s.Rows == 1 {
 			s.first = rec.clone()
@@ -105,7 +105,7 @@ func (s *Survey) row(rec *Record) {
 // end looks at the first row, unless it has the units.
 func (s *Survey) end(f *File) error {
 	if s.Columns == nil {
-		s.Columns = guesses(f.Names, &s.room)
+		s.Columns = guesses(f.Names, &s.room, s.given.Null)
 		return nil
 	}
 	study := Study{first: s.first}
@@ -118,6 +118,7 @@ func (s *Survey) end(f *File) error {
 	} else {
 		s.Rows--
 	}
+	shareDecimal(s.Columns, f.dialect.Delimiter)
 	return nil
 }
 
@@ -244,7 +245,7 @@ func (g *Guess) JSON(raw json.RawMessage) {
 	default:
 		g.might &= aNumber
 		if strings.ContainsAny(string(raw), "eE") { // as large or small as a double may be
-			g.fraction[0] = true
+			g.numbers.fraction[0] = true
 			g.values++
 			g.once(string(raw))
 			return

@@ -138,6 +138,8 @@ func (b boundary) judge(header, first, next *shape) verdict {
 	otherWidth := h.used != header.used && next.used == h.used
 	misfits := h.wordsAbove(first) // words in columns of values
 	switch {
+	case labels && otherWidth && misfits > 0 && h.kind(0) == kindWord && h.Fields[0] == header.Fields[0]:
+		return anotherTable // its first column has the same name
 	case !b.gap && !b.titled:
 		if labels && otherWidth && (misfits > 0 || h.used > header.used) {
 			return maybeAnother

@@ -85,9 +85,36 @@ var createCases = []struct{ name, file, flags, want, says string }{
 	{"units", "name,mass\n,kg\nAda,5\n", "", "name text,mass int|'Ada',5", "line 2 contains units"},
 	{"units as data", "name,mass\n,kg\nAda,5\n", "header=1", "name text,mass text|null,'kg'|'Ada','5'", ""},
 	{"units by option", "name,mass\nwho,heavy\nAda,5\n", "header=1-2", "name text,mass int|'Ada',5", ""},
-	{"no header", "1,Ada\n2,Bo\n", "", "", "--header none"},
+	{"no header", "1,Ada\n2,Bo\n", "", "column_1 int,column_2 text|1,'Ada'|2,'Bo'", "the file has no header"},
+	{"no header, a title", "Run\n0,NaN\n0.5,2\n", "", "column_1 double,column_2 double|0,NaN|0.5,2", "skipped above the data: Run"},
+	{"no header, a gap", "Ada,5\nBo,\nCy,7\n", "", "column_1 text,column_2 int|'Ada',5|'Bo',null|'Cy',7", "no header"},
+	{"no header, not finite", "1.5,nan\n-inf,2\n3,inf\n", "header=none",
+		"column_1 double,column_2 double|1.5,NaN|-Infinity,2|3,Infinity", ""},
+	{"numbered columns", "0,1,2\n7,3,9\n4,8,1\n", "", "", "--header none"},
+	{"years above years", "who,2023,2024\nAda,1990,2001\n", "", "", "--header none"},
+	{"a number as a name", "id,5\n1,2\n", "", "id int,5 int|1,2", "line 1 is the header"},
+	{"blank extra fields", "a;b\nx;y;\"\n\"\nz;w; \n", "", "a text,b text|'x','y'|'z','w'", ""},
+	{"filled extra fields", "a,b\n1,2\n3,4,5\n", "", "a int,b int|1,2|line 3: the row has 3 fields, expected 2", ""},
+	{"a header of two rows", "Day,Travel,,Sum\n,Air,Rail,\nMon,1,2,3\n", "",
+		"Day text,Travel Air int,Travel Rail int,Sum int|'Mon',1,2,3", "the header continues in ,Air,Rail, (line 2)"},
+	{"many comments", strings.Repeat("#key,value\n", 7) + "a,b,c\n" + strings.Repeat("1,2,4\n", 8), "last-line=9",
+		"a int,b int,c int|1,2,4", "line 8 is the header"},
+	{"many titles", strings.Repeat("key=value\n", 7) + "a;b\n" + strings.Repeat("1;2\n", 8), "last-line=9",
+		"a int,b int|1,2", "line 8 is the header"},
+	{"row names", "\"a\",\"b\"\n\"x\",1,2\n\"y\",3,4\n", "", "column_1 text,a int,b int|'x',1,2|'y',3,4", "row name"},
+	{"a preamble of values", "Runs,5\nSeed,7\n\nid,score\n1,2\n3,4\n", "", "", "--header 4 if id,score"},
+	{"a damaged first row", "1,2024-01-01,#DIV/0!\n2,2024-01-02,5\n", "", "", "--header none"},
+	{"no field for a blank name", "a,b,\n1,2\n" + strings.Repeat("3,4,\n", 6), "",
+		"a int,b int,column_3 text|1,2,null" + strings.Repeat("|3,4,null", 4), ""},
+	{"inches", "id,size\n1,5\" pipe\n2,7\"\n", "", `id int,size text|1,'5" pipe'|2,'7"'`, ""},
+	{"tables without a gap", "run,a,b\n1,2,3\nrun,c\n1,4\n", "", "run int,a int,b int|1,2,3", "--header 3 loads the next"},
+	{"null words", "k,v\n1,AB\n2,#N/A\n", "", "k int,v text|1,'AB'|2,null", `"#N/A" is read as null in 1 field`},
+	{"null words, kept", "k,v\n1,5\n2,None\n", "null=", "k int,v text|1,'5'|2,'None'", ""},
+	{"null by option", "k,v\n1,5\n2,gone\n", "null=gone", "k int,v int|1,5|2,null", ""},
+	{"decimal commas", "a;b\n1,250;0,5\n", "", "a decimal,b double|1.250,0.5", ""},
+	{"perhaps decimal commas", "a;b\n1,250;x\n", "", "", "--decimal"},
 	{"no header, one row", "1,Ada\n", "", "", "--header none"},
-	{"no header, years", "Ada,1990\nBo,1985\n", "", "", "--header none"},
+	{"no header, years", "Ada,1990\nBo,1985\n", "", "column_1 text,column_2 int|'Ada',1990|'Bo',1985", "no header"},
 	{"no header, said", "1,Ada\n2,Bo\n", "header=none", "column_1 int,column_2 text|1,'Ada'|2,'Bo'", ""},
 	{"only words", "a,b\nc,d\n", "", "a text,b text|'c','d'", "line 1 is the header: a,b; --header none"},
 	{"a wider title", "By the lab,Saturday, May 4 2024\nwave,level\n4000,98\n3999,97\n", "",
@@ -210,6 +237,19 @@ func TestKeyspaceFitsTheCluster(t *testing.T) {
 	if err != nil || sum.Preview.Keyspace != want {
 		t.Errorf("%+v, %v", sum.Preview, err)
 	}
+}
+
+// A table that was created from a file accepts other files like it.
+func TestSecondFileOfItsKind(t *testing.T) {
+	s := newServer(t, "column_1 partition_key int", "column_2 regular text")
+	sum := mustLoad(t, options(t, s, "1,a\n2,b, \n"), 2, 0)
+	wantRows(t, s, "column_1=1 column_2=a", "column_1=2 column_2=b")
+	if !strings.Contains(strings.Join(sum.Notes, "\n"), "1 row had blank fields after the last column") {
+		t.Errorf("notes are %q", sum.Notes)
+	}
+	s = newServer(t, "day partition_key text", "travel_air regular int", "travel_rail regular int")
+	mustLoad(t, options(t, s, "Day,Travel,\n,Air,Rail\nMon,1,2\n"), 1, 0)
+	wantRows(t, s, "day=Mon travel_air=1 travel_rail=2")
 }
 
 func TestDataAboveTheHeader(t *testing.T) {

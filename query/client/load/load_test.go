@@ -89,7 +89,7 @@ func TestRejects(t *testing.T) {
 		"EWR,2013-01-01,2,UA,1,poison\n" +
 		"EWR,2013-01-01,x,UA,1,\"two\nlines\"\n" +
 		"EWR,2013-01-01,3\n" +
-		"EWR,2013-01-01,4,UA,1,bare\" quote\n" +
+		"EWR,2013-01-01,4,UA,1, \"quote\"\n" +
 		"EWR,2013-01-01,5,UA,1e999,big\n" +
 		"EWR,2013-01-01,6,UA,6,good\n"
 	sum := mustLoad(t, options(t, s, in), 2, 6)
@@ -117,7 +117,7 @@ func TestRejects(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mu.fault = nil
-	for _, fix := range [][2]string{{"02-30", "02-28"}, {",x,", ",9,"}, {"01,3\n", "01,3,UA,,\n"}, {"bare\" quote", "bare"}, {"1e999", "9"}} {
+	for _, fix := range [][2]string{{"02-30", "02-28"}, {",x,", ",9,"}, {"01,3\n", "01,3,UA,,\n"}, {" \"quote\"", "quote"}, {"1e999", "9"}} {
 		raw = bytes.Replace(raw, []byte(fix[0]), []byte(fix[1]), 1)
 	}
 	mustLoad(t, options(t, s, string(raw)), 6, 0)

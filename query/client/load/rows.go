@@ -5,7 +5,6 @@ import (
 	"io"
 	"slices"
 	"sort"
-	"strings"
 
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -226,7 +225,7 @@ func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {
 	if rec.Bad != "" {
 		return nil, w.reject("", "", rec.Bad), nil
 	}
-	if len(rec.Fields) != len(s.layout.bind) && !emptyAfter(rec.Fields, len(s.layout.bind)) {
+	if len(rec.Fields) != len(s.layout.bind) {
 		reason := fmt.Sprintf("the row has %d fields, expected %d", len(rec.Fields), len(s.layout.bind))
 		if len(rec.Fields) < len(s.layout.bind) {
 			reason += "; --short-rows null loads it"
@@ -265,11 +264,6 @@ func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {
 	return w, nil, nil
 }
 
-// emptyAfter says whether a row has all its fields, and behind them only delimiters.
-func emptyAfter(fields []string, n int) bool {
-	return len(fields) > n && strings.Join(fields[n:], "") == ""
-}
-
 // roomBytes are allocated for values at a time, when less than leastRoom is left.
 const roomBytes, leastRoom = 4096, 64
 
@@ -302,6 +296,8 @@ func (s *csvSource) cell(w *row, marker int, text string, quoted bool) *reject {
 			s.file.Lost(s.layout.columns[marker].name, w.line, text, r.Type, v)
 		}
 		w.set(marker, v)
+	} else if s.o.Null == nil {
+		s.file.ReadAsNull(s.layout.columns[marker].name, w.line, text)
 	}
 	return nil
 }

@@ -16,7 +16,8 @@ func TestUploadIsLikeTheCommand(t *testing.T) {
 		code       int
 		says       string
 	}{
-		{"a?create=true", "1,Ada\n2,Bo\n", refused, "--header none"},
+		{"a?create=true", "1,Ada\n", refused, "--header none"},
+		{"c?create=true", "1,Ada\n2,Bo\n", ok, "the file has no header"},
 		{"a?create=true&header=none", "1,Ada\n2,Bo\n", ok, `"rows":2`},
 		{"a?key=column_1", "column_1\n1\n", refused, "--create"},
 		{"b?create=true&names=snake&key=order_id", "Order ID,Total ($)\n1,2.5\n", ok, "line 1 is the header"},

@@ -133,7 +133,7 @@ func TestLoadRejects(t *testing.T) {
 		"3,2013-02-30,3,no such day\n"+
 		"4,2013-01-04\n"+
 		"5,2013-01-05,five,no number\n"+
-		"6,2013-01-06,6,a \"quote\n"+
+		"6,2013-01-06,6, \"quote\n"+
 		",2013-01-07,7,no key\n"+
 		"2147483648,2013-01-08,8,too big\n"+
 		"9,2013-01-09,9,good as well\n"))
@@ -147,7 +147,7 @@ func TestLoadRejects(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := "k,day,v,note\nx,2013-01-01,2,\"a note\nof two lines\"\n3,2013-02-30,3,no such day\n4,2013-01-04\n5,2013-01-05,five,no number\n" +
-		"6,2013-01-06,6,a \"quote\n,2013-01-07,7,no key\n2147483648,2013-01-08,8,too big\n"; string(rejects) != want {
+		"6,2013-01-06,6, \"quote\n,2013-01-07,7,no key\n2147483648,2013-01-08,8,too big\n"; string(rejects) != want {
 		t.Errorf("rejects:\n%s\nwant:\n%s", rejects, want)
 	}
 	wantReasons(t, file+".rejects.errors", [][]string{
@@ -156,7 +156,7 @@ func TestLoadRejects(t *testing.T) {
 		{"7", "9", "k", "", "cannot be null"}, {"8", "10", "k", "2147483648", "range"},
 	})
 	fixed := string(rejects)
-	for _, fix := range []string{"x,2013|2,2013", "02-30|02-28", "01-04\n|01-04,4,\n", "five|5", "a \"quote|a quote", "\n,2013|\n7,2013", "2147483648|8"} {
+	for _, fix := range []string{"x,2013|2,2013", "02-30|02-28", "01-04\n|01-04,4,\n", "five|5", " \"quote|quote", "\n,2013|\n7,2013", "2147483648|8"} {
 		was, is, _ := strings.Cut(fix, "|")
 		fixed = strings.Replace(fixed, was, is, 1)
 	}
