@@ -22,41 +22,58 @@ type option struct {
 	isMap    bool
 	quoted   bool
 	read     func(name, value string) (string, error)
+
+	example, help string // a typical value and its effect, for the shell's HELP; "" for an option that users need not know
 }
 
-// options are the table options we know, by name. What DESCRIBE prints of them is what Cassandra 5 prints. Only comment, default_time_to_live,
-// gc_grace_seconds, memory and those of lookup.go have an effect here.
+// options are the table options we know, by name. What DESCRIBE prints of them is what Cassandra 5 prints. Those without help are
+// stored, and most of them have no effect.
 var options = map[string]option{
-	"additional_write_policy":     {fallback: "99p", quoted: true, read: readSpeculation},
-	"allow_auto_snapshot":         {fallback: "true", read: readBool},
-	"bloom_filter_fp_chance":      {fallback: "0.01", read: readChance(leastFalsePositives)},
-	"caching":                     {fallback: `{"keys":"ALL","rows_per_partition":"NONE"}`, isMap: true, read: readCaching},
-	OptionCDC:                     {fallback: "false", read: readCDC},
-	OptionHistory:                 {fallback: historyOff, quoted: true, read: readHistory},
-	OptionDynamoDB:                {quoted: true, read: readDynamoDB},
-	"comment":                     {quoted: true, read: readText},
-	"compaction":                  {fallback: `{"class":"` + compactionPackage + `SizeTieredCompactionStrategy","max_threshold":"32","min_threshold":"4"}`, isMap: true, read: readCompaction},
-	"compression":                 {fallback: `{"chunk_length_in_kb":"16","class":"` + compressPackage + `LZ4Compressor"}`, isMap: true, read: readCompression},
-	"crc_check_chance":            {fallback: "1.0", read: readChance(-1)},
-	"default_time_to_live":        {fallback: "0", read: readInt(0, MaxTTL)},
-	"extensions":                  {fallback: `{}`, isMap: true, read: readNothing},
-	"gc_grace_seconds":            {fallback: strconv.Itoa(DefaultGCGrace), read: readInt(0, 1<<31-1)},
-	"incremental_backups":         {fallback: "true", read: readBool},
-	"max_index_interval":          {fallback: "2048", read: readInt(1, 1<<31-1)},
-	"memory":                      {fallback: "false", read: readBool},
+	"additional_write_policy": {fallback: "99p", quoted: true, read: readSpeculation},
+	"allow_auto_snapshot": {fallback: "true", read: readBool,
+		example: "false", help: "exclude the table from auto_snapshot"},
+	"bloom_filter_fp_chance": {fallback: "0.01", read: readChance(leastFalsePositives)},
+	"caching":                {fallback: `{"keys":"ALL","rows_per_partition":"NONE"}`, isMap: true, read: readCaching},
+	OptionCDC: {fallback: "false", read: readCDC,
+		example: "true", help: "record each change in a change log"},
+	OptionHistory: {fallback: historyOff, quoted: true, read: readHistory,
+		example: "'7d'", help: "keep old versions of rows for this long, for AS OF and undo"},
+	OptionDynamoDB: {quoted: true, read: readDynamoDB},
+	"comment": {quoted: true, read: readText,
+		example: "'text'", help: "describe the table"},
+	"compaction": {fallback: `{"class":"` + compactionPackage + `SizeTieredCompactionStrategy","max_threshold":"32","min_threshold":"4"}`, isMap: true, read: readCompaction},
+	"compression": {fallback: `{"chunk_length_in_kb":"16","class":"` + compressPackage + `LZ4Compressor"}`, isMap: true, read: readCompression,
+		example: "{'class': 'ZstdCompressor'}", help: "also LZ4Compressor, SnappyCompressor or {'enabled': false}"},
+	"crc_check_chance": {fallback: "1.0", read: readChance(-1)},
+	"default_time_to_live": {fallback: "0", read: readInt(0, MaxTTL),
+		example: "86400", help: "the TTL of writes that set none, in seconds"},
+	"extensions": {fallback: `{}`, isMap: true, read: readNothing},
+	"gc_grace_seconds": {fallback: strconv.Itoa(DefaultGCGrace), read: readInt(0, 1<<31-1),
+		example: "864000", help: "the minimum time to keep tombstones"},
+	"incremental_backups": {fallback: "true", read: readBool},
+	"max_index_interval":  {fallback: "2048", read: readInt(1, 1<<31-1)},
+	"memory": {fallback: "false", read: readBool,
+		example: "true", help: "keep the rows only in the memory of their replicas"},
 	"memtable":                    {fallback: "default", quoted: true, read: readMemtable},
 	"memtable_flush_period_in_ms": {fallback: "0", read: readInt(0, 1<<31-1)},
 	"min_index_interval":          {fallback: "128", read: readInt(1, 1<<31-1)},
-	OptionOrdered:                 {fallback: "false", read: readOrdered},
-	"read_repair":                 {fallback: "BLOCKING", quoted: true, read: readReadRepair},
-	optionReplicated:              {fallback: "keyspace", quoted: true, read: readReplicated},
-	optionBlocks:                  {fallback: "true", read: readBool},
-	optionSeries:                  {isMap: true, read: readSeries},
-	OptionTransactionalMode:       {fallback: ModeOff, quoted: true, read: readTransactionalMode},
-	optionMigrationFrom:           {fallback: "none", quoted: true, read: readMigrationFrom},
-	OptionTablespace:              {fallback: DefaultTablespace, quoted: true, read: readTablespace},
-	optionTablespaceAfter:         {fallback: afterOff, quoted: true, read: readTablespaceAfter},
-	"speculative_retry":           {fallback: "99p", quoted: true, read: readSpeculation},
+	OptionOrdered: {fallback: "false", read: readOrdered,
+		example: "true", help: "sort partitions by their key, so that ranges of keys can be read"},
+	"read_repair": {fallback: "BLOCKING", quoted: true, read: readReadRepair},
+	optionReplicated: {fallback: "keyspace", quoted: true, read: readReplicated,
+		example: "'everywhere'", help: "keep a replica on every node"},
+	optionBlocks: {fallback: "true", read: readBool,
+		example: "false", help: "turn SQL's columnar cache off"},
+	optionSeries: {isMap: true, read: readSeries,
+		example: "{'keep': '30d'}", help: "store points by time; also 'window', 'rollup' and 'keep_rollup'"},
+	OptionTransactionalMode: {fallback: ModeOff, quoted: true, read: readTransactionalMode,
+		example: "'mixed_reads'", help: "allow transactions and unique indexes; also 'full' and 'off'"},
+	optionMigrationFrom: {fallback: "none", quoted: true, read: readMigrationFrom},
+	OptionTablespace: {fallback: DefaultTablespace, quoted: true, read: readTablespace,
+		example: "'name'", help: "put the table's files into a tablespace"},
+	optionTablespaceAfter: {fallback: afterOff, quoted: true, read: readTablespaceAfter,
+		example: "'30d'", help: "move a series table's windows there only from this age"},
+	"speculative_retry": {fallback: "99p", quoted: true, read: readSpeculation},
 }
 
 // KnownOption reports whether CREATE TABLE … WITH knows an option.
@@ -67,6 +84,20 @@ func KnownOption(name string) bool {
 
 // OptionNames returns the names of the table options, sorted. The option id is not among them.
 func OptionNames() []string { return slices.Sorted(maps.Keys(options)) }
+
+// OptionHelp returns a typical value of an option and its effect, or "" for an option that users need not know.
+func OptionHelp(name string) (example, help string) { return options[name].example, options[name].help }
+
+// Chosen returns the options that do not have their default, as name = value in CQL, sorted. The comment and the
+// definition of an item table are left out, because they are long.
+func (o *TableOptions) Chosen() (list []string) {
+	for _, name := range printed {
+		if name != "comment" && name != OptionDynamoDB && o.Option(name) != options[name].fallback {
+			list = append(list, name+" = "+o.literal(name))
+		}
+	}
+	return list
+}
 
 // IsMap reports whether an option's value is a map.
 func IsMap(name string) bool { return options[name].isMap }

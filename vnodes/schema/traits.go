@@ -1,5 +1,7 @@
 package schema
 
+import "strings"
+
 // Feature is a trait of a table, or an operation on it. A table's kind is the set of its traits. Traits follow from its
 // definition and are not stored, so the numbers may change.
 //
@@ -94,6 +96,52 @@ var features = [featureCount]struct {
 	FeatureUnloadAndLoad: {name: "unload and load", subject: "Loading is"},
 	FeatureUndo:          {name: "undo", subject: "Undo is", requires: []Feature{TraitHistory}},
 	FeatureConsumers:     {name: "consumers", subject: "Reading changes is", requires: []Feature{TraitChangeLog}},
+}
+
+// traitHelp says what each trait is for, and how a table gets it: by an option of the table options, or otherwise.
+var traitHelp = [firstOperation]struct{ purpose, option, otherwise string }{
+	TraitCounters:      {purpose: "numbers that many clients add to", otherwise: "columns of the type counter"},
+	TraitMemory:        {purpose: "caches and other rows that may be lost", option: "memory"},
+	TraitEverywhere:    {purpose: "small lookup tables that every node reads locally", option: optionReplicated},
+	TraitSeries:        {purpose: "measurements and events, stored by time", option: optionSeries},
+	TraitKeyless:       {purpose: "logs, whose rows are only added", otherwise: "a series table without PRIMARY KEY"},
+	TraitRollups:       {purpose: "aggregates that outlive their points", otherwise: "a series table with 'keep_rollup'"},
+	TraitOrdered:       {purpose: "reading ranges of partition keys in order", option: OptionOrdered},
+	TraitCompact:       {purpose: "tables of old Cassandra applications", otherwise: "WITH COMPACT STORAGE"},
+	TraitItems:         {purpose: "the items of DynamoDB clients", otherwise: "DynamoDB's CreateTable"},
+	TraitBucket:        {purpose: "files and other large objects", otherwise: "S3's CreateBucket"},
+	TraitTransactional: {"transactions and unique indexes", OptionTransactionalMode, "CREATE TABLE in a schema"},
+	TraitChangeLog:     {purpose: "following a table's changes", option: OptionCDC},
+	TraitHistory:       {purpose: "reading the past, and undoing mistakes", option: OptionHistory},
+}
+
+// Help returns what a trait is for, and the ways in which a table gets it.
+func (f Feature) Help() (purpose string, ways []string) {
+	h := traitHelp[f]
+	if h.option != "" {
+		ways = append(ways, "WITH "+h.option+" = "+options[h.option].example)
+	}
+	if h.otherwise != "" {
+		ways = append(ways, h.otherwise)
+	}
+	return h.purpose, ways
+}
+
+// PlainKind is the kind of a table without traits.
+const PlainKind = "plain"
+
+// KindName returns the names of the table's traits, with commas between them, or PlainKind.
+func (t *Table) KindName() string {
+	var names []string
+	for trait := range firstOperation {
+		if t.Has(trait) {
+			names = append(names, trait.String())
+		}
+	}
+	if names == nil {
+		return PlainKind
+	}
+	return strings.Join(names, ", ")
 }
 
 // Traits returns all traits.

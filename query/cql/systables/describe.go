@@ -44,6 +44,7 @@ var descriptions = map[string]string{
 	"system_views.jobs":         "Background jobs of this node. Only superusers see the text of last_error.",
 	"system_views.anti_entropy": "When each token range of this node was last repaired, and what differed.",
 
+	"system_views.table_kinds":          "The kind of each table, and its options that differ from their defaults.",
 	"system_views.transactional_tables": "Tables that have a transactional_mode, and their unique indexes.",
 
 	"system_views.declared_columns": "Columns of each table in their declared order, with their defaults, comments and SQL types.",

@@ -86,6 +86,7 @@ func init() { // not in the declaration: the rows of system_schema go through ke
 		"system_views.clients":              clientRows,
 		"system_views.index_builds":         indexBuildRows,
 		"system_views.jobs":                 jobRows,
+		"system_views.table_kinds":          kindRows,
 		"system_views.transactional_tables": transactionalRows,
 		"system_views.settings":             settingRows,
 		"system_views.sql_queries":          queryRows,

@@ -266,6 +266,11 @@ var definitions = []definition{
 		state text
 		total bigint
 		unit text`},
+	{"system_views", "table_kinds", "the kind of each table, and its options that differ from their defaults", `
+		keyspace_name text partition_key
+		table_name text clustering
+		kind text
+		options text`},
 	{"system_views", "transactional_tables", "tables that have a transactional_mode, and their unique indexes", `
 		keyspace_name text partition_key
 		table_name text clustering

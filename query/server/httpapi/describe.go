@@ -54,6 +54,9 @@ type Table struct {
 	Series bool `json:"series,omitempty" doc:"a series or log table, whose first clustering column is the time"`
 	CDC    bool `json:"cdc,omitempty" doc:"the table has a change log"`
 
+	Kind    string   `json:"kind" doc:"the table's traits, such as series, with commas between them; plain if it has none"`
+	Options []string `json:"options,omitempty" doc:"the options that differ from their defaults, each as name = value in CQL"`
+
 	DeclaredOrder []string `json:"declared_order" nullable:"false" doc:"names of the columns in the order of CREATE TABLE, without a hidden key"`
 }
 
@@ -115,7 +118,7 @@ func describeTable(t *schema.Table) Table {
 	out := Table{Name: t.Name, ID: uuid.UUID(t.ID).String(), Columns: []TableColumn{}, PartitionKey: names(t.PartitionKey), ClusteringKey: names(t.Clustering),
 		Comment: t.Options.Comment, DefaultTTL: t.Options.DefaultTTL, GCGraceSeconds: t.Options.GCGraceSeconds, Memory: t.Options.Memory}
 	out.DeclaredOrder, out.Series = names(t.Declared()), t.Series != nil
-	out.CDC = t.Log != nil
+	out.CDC, out.Kind, out.Options = t.Log != nil, t.KindName(), t.Options.Chosen()
 	for _, c := range t.Columns {
 		order := "none"
 		switch {
