@@ -11,7 +11,7 @@ interface Token extends Piece { kind: 'comment' | 'string' | 'quoted' | 'word' |
 /** A table or view, as the schema tree and completion know it. */
 interface Relation {
   keyspace: string; name: string; view: boolean; columns: (Column & {kind?: string})[];
-  series?: boolean; declared?: string[];
+  series?: boolean; declared?: string[]; kind?: string; options?: string[];
 }
 interface Catalog { keyspaces: string[]; relations: Relation[] }
 

@@ -53,6 +53,8 @@ interface TableDefinition {
   comment: string;
   default_time_to_live: number;
   gc_grace_seconds: number;
+  kind: string;
+  options?: string[];
   memory: boolean;
   cdc?: boolean;
 }
@@ -99,7 +101,7 @@ interface SlowAnswer {
 }
 
 interface Column { name: string; type: string }
-interface SchemaTable { name: string; columns: Column[]; declared_order: string[]; series?: boolean }
+interface SchemaTable { name: string; columns: Column[]; declared_order: string[]; series?: boolean; kind: string; options?: string[] }
 interface SchemaAnswer { keyspaces: {name: string; tables: SchemaTable[]}[] }
 
 type Row = Record<string, unknown>;

@@ -7,6 +7,7 @@ export default async function ({page, errors, execute, see, open, inspect}) {
   await execute(`ALTER TABLE nyc.bookings WITH comment = '<b>Seats</b> that were sold'`);
   await open('Tables');
   await page.getByRole('link', {name: 'nyc.bookings'}).waitFor();
+  await page.getByRole('row', {name: 'nyc.bookings plain the defaults'}).waitFor();
   await inspect('tables');
 
   await page.getByRole('link', {name: 'nyc.bookings'}).press('Enter');

@@ -3,7 +3,9 @@ import {html, table, live, note, facts, link, nodeLink, partial, bytes, duration
 import {graphs} from './graphs.js';
 import {statements} from './statements.js';
 
-export const tables = () => [live('Size, summed over all replicas', 'v1/tables', 5, space)];
+export const tables = () => [
+  live('Size, summed over all replicas', 'v1/tables', 5, space), live('Kinds and options', 'v1/schema', 10, kindsOfTables),
+];
 export const activity = () => [
   ...statements(), live('Hot partitions', 'v1/hot', 2, hot), live('Streaming', 'v1/ring', 1, streaming),
   live('Repair', 'v1/repair', 5, repair), live('Background jobs on this node', 'v1/jobs', 2, jobs),
@@ -87,6 +89,16 @@ function space({now, tables, held_by}) {
   ];
 }
 
+/** @param {TableDefinition} t */
+const optionsOf = t => t.options ? html('code', {}, t.options.join(' AND ')) : 'the defaults';
+
+/** @param {DefinitionsAnswer} answer */
+function kindsOfTables({keyspaces}) {
+  const rows = keyspaces.flatMap(k => k.tables.map(t => [`${k.name}.${t.name}`, t.kind, optionsOf(t)]));
+  if (!rows.length) return note('There are no tables yet.');
+  return [table('Kinds and options', ['Table', 'Kind', 'Options'], rows), note('HELP KINDS in nodedb shell explains each kind.')];
+}
+
 /**
  * @param {string} name
  * @param {TablesAnswer} answer
@@ -134,6 +146,7 @@ function definition(name, {keyspaces}) {
   return [
     html('p', {}, t.comment),
     facts([
+      ['Kind', t.kind], ['Options', optionsOf(t)],
       ['Replication factor', factors.join(', ')], ['Default TTL', t.default_time_to_live ? duration(t.default_time_to_live) : 'none'],
       ['gc_grace_seconds', duration(t.gc_grace_seconds)], ['Stored', t.memory ? 'in memory only' : 'on disk'],
       ['Rows', browse(keyspace.name, t.name, 'Browse', t.declared_order.map(quoted).join(', '))],

@@ -76,13 +76,15 @@ export class SchemaTree {
           : [],
       ]);
       const tables = keyspaces.flatMap(({name: keyspace, tables}) =>
-        tables.map(({name, columns, series, declared_order: declared}) => ({
+        tables.map(({name, columns, series, declared_order: declared, kind, options}) => ({
           keyspace,
           name,
           columns,
           view: false,
           series,
           declared,
+          kind,
+          options,
         })),
       );
       const catalog = {keyspaces: keyspaces.map(({name}) => name), relations: [...tables, ...views]};
@@ -135,6 +137,9 @@ export class SchemaTree {
       label = `Show rows of ${path}`;
     const extras = [
       ...(relation.view ? [html('small', {}, 'view')] : []),
+      ...(relation.kind && relation.kind !== 'plain'
+        ? [html('small', {title: relation.options?.join('\n') ?? ''}, relation.kind)]
+        : []),
       ...(this.sqlEnabled && timeOf(relation) ? [this.#chartButton(relation)] : []),
       html(
         'button',
