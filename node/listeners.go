@@ -107,7 +107,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	ask, askWeb := n.security.Authenticators()
 	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: resources.QueuedBytes(), MaxWorkers: resources.Workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
-		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory()})
+		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory(), OpenSQLSession: sqlSessions(n)})
 	n.cluster.door.Store(n.doors.native)
 	n.doors.http = n.newWeb(engine, askWeb, spool)
 	n.jobs.Go(func() {

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/server/pgwire"
 	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/distributed"
@@ -89,6 +90,14 @@ func (n *Node) servePostgres(ask security.Authenticator) error {
 	o.TLS, o.Requests = n.security.ClientTLS(), n.metrics.Requests()
 	n.doors.postgres = pgwire.Serve(n.files.GuardClients(l), o)
 	return nil
+}
+
+// sqlSessions returns what opens the SQL sessions of the CQL port, or nil for a node without SQL.
+func sqlSessions(n *Node) func(hangUp func()) native.SQLSession {
+	if !n.Config.SQLEnabled {
+		return nil
+	}
+	return func(hangUp func()) native.SQLSession { return pgwire.NewSession(n.doors.engine, n.logger, hangUp) }
 }
 
 // measureShuffles registers the metrics of shuffles. They are 0 while the node runs no SQL.

@@ -42,6 +42,7 @@ type ClientOptions struct {
 
 	FutureTimestamps bool // send OptionFutureTimestamps
 	ReportEngine     bool // send OptionReportEngine
+	SQLSession       bool // send OptionSQLSession
 }
 
 // ambient is what this process's connections have in common.

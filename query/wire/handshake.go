@@ -20,6 +20,9 @@ func (c *Client) handshake() error {
 	if c.o.ReportEngine {
 		options[OptionReportEngine] = "true"
 	}
+	if c.o.SQLSession {
+		options[OptionSQLSession] = "true"
+	}
 	if c.o.Compression != NoCompression {
 		options["COMPRESSION"] = string(c.o.Compression)
 	}

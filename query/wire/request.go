@@ -24,6 +24,21 @@ const (
 	PayloadEngine      = "nodedb-engine"
 )
 
+// OptionSQLSession is nodedb's own option of Startup, for a client that has one connection and sends one QUERY at a time.
+// With the value "true", the connection has transactions, settings and cursors, as one to the PostgreSQL port has. Each
+// result then has a custom payload with the keys below. An error has none, so the client follows it with an empty QUERY.
+const (
+	OptionSQLSession   = "NODEDB_SQL_SESSION"
+	PayloadTransaction = "nodedb-transaction" // TransactionOpen, TransactionFailed, or empty
+	PayloadKeyspace    = "nodedb-keyspace"    // the one that USE or search_path has selected
+	PayloadConsistency = "nodedb-consistency" // the request's level, unless SET has changed it
+	PayloadTag         = "nodedb-tag"         // PostgreSQL's command tag, such as INSERT 0 2
+	PayloadSQLState    = "nodedb-sqlstate"    // of an empty QUERY: the SQLSTATE of the error before it
+
+	TransactionOpen   = "open"
+	TransactionFailed = "failed"
+)
+
 // OptionFutureTimestamps is nodedb's own option of Startup. With the value "true", a superuser's writes on the
 // connection may have timestamps far in the future.
 const OptionFutureTimestamps = "NODEDB_FUTURE_TIMESTAMPS"

@@ -14,7 +14,7 @@ import (
 var safeNames = []string{
 	// These return their errors.
 	"ArrayLiteralElements", "ArrayValue", "CastValue", "CastValueIn", "DecodeRows", "EncodeRecordText", "ParseTimeValue",
-	"ParseValue", "RecordFields", "ValueText",
+	"ParseValue", "RecordFields", "StoredRows", "ValueText",
 	// These cannot fail.
 	"BatchRows", "ErrDimensions", "ErrNoCast", "IntervalValue", "IsJSON", "IsRecord", "IsTime", "JoinArray", "NewVector",
 	"Pool", "Texts", "TypeName", "Vector",

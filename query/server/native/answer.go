@@ -16,7 +16,10 @@ import (
 const maxResultBytes = wire.MaxFrameBytes - 1<<20
 
 // answer sends a result. id is the prepared statement's, or nil.
-func (r *request) answer(res *query.Result, id *[16]byte) error {
+func (r *request) answer(res *query.Result, id *[16]byte) error { return r.answerWith(res, id, nil) }
+
+// answerWith is answer with a custom payload, to which it may add.
+func (r *request) answerWith(res *query.Result, id *[16]byte, payload map[string][]byte) error {
 	if res.HasDocuments() {
 		m := budget.NewMeter(context.Background(), r.conn.server.o.Memory)
 		defer m.Reset()
@@ -45,9 +48,11 @@ func (r *request) answer(res *query.Result, id *[16]byte) error {
 		s.Language = r.session.Language
 		c.session.Store(&s)
 	}
-	var payload map[string][]byte
 	if c.reports && res.Kind == query.ResultRows {
-		payload = map[string][]byte{wire.PayloadEngine: []byte(query.EngineOf(res))}
+		if payload == nil {
+			payload = map[string][]byte{}
+		}
+		payload[wire.PayloadEngine] = []byte(query.EngineOf(res))
 	}
 	var meta *wire.Metadata
 	var o wire.RowsOptions

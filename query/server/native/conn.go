@@ -49,6 +49,8 @@ type conn struct {
 	reports bool // STARTUP had wire.OptionReportEngine
 	future  bool // STARTUP had wire.OptionFutureTimestamps
 
+	sql SQLSession // nil, unless STARTUP had wire.OptionSQLSession; set by then too
+
 	session atomic.Pointer[query.Session]    // replaced by USE
 	events  atomic.Uint32                    // bits of eventBit
 	stalled atomic.Bool                      // lane.stalled, for the writer
@@ -106,6 +108,9 @@ func (c *conn) serve() {
 		c.cancel(errClientGone)
 	}
 	c.server.pool.drain(c, lost)
+	if c.sql != nil {
+		c.sql.Close()
+	}
 	c.writer.Close()
 	<-writerEnded
 	if errors.Is(err, errHangUp) {
@@ -268,6 +273,10 @@ func (c *conn) take(h wire.Header, body []byte, tooLarge error) error {
 		if !c.ready {
 			c.protocolError(h, "Unexpected message %s, expecting %s", h.Op, c.expecting())
 			return errHangUp
+		}
+		if c.sql != nil && h.Op != wire.OpQuery { // it would run outside the session's transaction
+			c.protocolError(h, "a connection with %s accepts only QUERY, not %s", wire.OptionSQLSession, h.Op)
+			return nil
 		}
 		c.burst = append(c.burst, newRequest(c, h, body))
 		if ended != nil {

@@ -61,6 +61,9 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	c.version, c.started = h.Version, true
 	c.future = m.Options[wire.OptionFutureTimestamps] == "true"
 	c.reports = m.Options[wire.OptionReportEngine] == "true" && h.Version >= wire.V4
+	if open := c.server.o.OpenSQLSession; open != nil && m.Options[wire.OptionSQLSession] == "true" && h.Version >= wire.V4 {
+		c.sql = open(c.stopReading)
+	}
 	c.show(&m)
 	if c.server.o.Certified != nil {
 		c.session.Store(query.NewSession(c.nc.RemoteAddr().String(), c.server.o.Certified(c.nc)))

@@ -39,6 +39,14 @@ type Starter interface {
 	Start(ctx context.Context, s *query.Session, id [16]byte, p *query.Params, done func(*query.Result, error)) bool
 }
 
+// SQLSession runs the statements of one connection that has asked for wire.OptionSQLSession. It is safe for concurrent use.
+type SQLSession interface {
+	// Query is Engine.Query within the session. It also returns the result's custom payload.
+	Query(ctx context.Context, s *query.Session, text string, p *query.Params) (*query.Result, map[string][]byte, error)
+	// Close rolls an open transaction back.
+	Close()
+}
+
 // Options of New. Zero values take the defaults.
 type Options struct {
 	Engine Engine
@@ -56,6 +64,9 @@ type Options struct {
 
 	// Authenticate checks a login from an address and gives the identity; nil: nobody is asked, and everybody is anonymous.
 	Authenticate func(ctx context.Context, from, user, password string) (*query.Login, error)
+
+	// OpenSQLSession makes a session, which calls hangUp to end its connection; nil: wire.OptionSQLSession is ignored.
+	OpenSQLSession func(hangUp func()) SQLSession
 
 	// Certified gives the login that a connection has without being asked; nil (the function or the login): none.
 	Certified func(net.Conn) *query.Login

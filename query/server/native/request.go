@@ -139,6 +139,13 @@ func (r *request) runQuery() error {
 		return err
 	}
 	r.beginTrace()
+	if r.conn.sql != nil {
+		res, payload, err := r.conn.sql.Query(r.conn.ctx, &r.session, r.query.CQL, &r.params)
+		if err != nil {
+			return err
+		}
+		return r.answerWith(res, nil, payload)
+	}
 	res, err := r.conn.server.o.Engine.Query(r.conn.ctx, &r.session, r.query.CQL, &r.params)
 	if err != nil {
 		return err

@@ -29,6 +29,7 @@ type conn struct {
 	backend *backend
 	cancel  atomic.Pointer[context.CancelCauseFunc] // of the message at hand
 	broken  error                                   // of a write
+	reply   *reply                                  // of a Session, which has no socket and no Backend; nil on the PostgreSQL port
 
 	settings sessionSettings
 	reported *settings.Session // as the client knows them
@@ -50,15 +51,15 @@ type conn struct {
 	kept    *budget.Account // of statements and portals
 }
 
-func newConn(s *Server, socket net.Conn) *conn {
+// newConn returns a connection without a socket.
+func newConn(s *Server, client string) *conn {
 	c := &conn{
-		server: s, session: query.Session{Client: socket.RemoteAddr().String()},
+		server: s, session: query.Session{Client: client},
 		statements: map[string]*statement{}, portals: map[string]*portal{},
 	}
 	c.account, c.kept = s.Engine.Memory().Open(), s.Engine.Memory().Open()
 	c.message.Open(budget.With(s.ctx, c.account), nil)
 	c.arrived = metrics.Now()
-	c.useSocket(socket)
 	return c
 }
 
@@ -74,8 +75,17 @@ func (c *conn) interrupt() {
 	}
 }
 
+// Send queues a message for the client.
+func (c *conn) Send(m pgproto3.BackendMessage) {
+	if c.reply != nil {
+		c.reply.take(m)
+		return
+	}
+	c.Backend.Send(m)
+}
+
 func (c *conn) flush() error {
-	if c.broken == nil {
+	if c.broken == nil && c.reply == nil {
 		_ = c.socket.SetWriteDeadline(time.Now().Add(writeTimeout)) // of a closed socket the write tells
 		c.broken = c.Flush()
 	}

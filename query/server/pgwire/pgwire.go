@@ -103,7 +103,8 @@ func (s *Server) answer(socket net.Conn) {
 			_ = budget.Panicked(s.Logger, p, "serving a PostgreSQL connection") // the connection just ends
 		}
 	}()
-	c := newConn(s, socket)
+	c := newConn(s, socket.RemoteAddr().String())
+	c.useSocket(socket)
 	defer func() { _ = c.socket.Close() }() // with TLS, it sends the closing alert that libpq waits for after a CancelRequest
 	defer c.kept.Close()
 	defer c.account.Close()

@@ -82,6 +82,10 @@ func vectors(res *query.Result) ([]*eval.Vector, error) {
 }
 
 func (c *conn) sendRows(p *portal, res *query.Result) error {
+	if c.reply != nil {
+		c.reply.addRows(res)
+		return nil
+	}
 	defer c.message.ReleaseTo(c.message.Used())
 	if err := c.charge(2 * len(res.Rows)); err != nil {
 		return err

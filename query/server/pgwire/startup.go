@@ -115,7 +115,7 @@ func (c *conn) negotiate(version uint32, body []byte) (map[string]string, error)
 // One that cannot be obeyed gets a warning: drivers take them from their environment, and must still be able to connect.
 func (c *conn) configure(parameters map[string]string) {
 	s := &settings.Session{
-		User: cmp.Or(c.session.Identity, parameters["user"]), PID: c.pid, Postgres: true,
+		User: cmp.Or(c.session.Identity, parameters["user"]), PID: c.pid, Postgres: c.reply == nil,
 		Database: cmp.Or(parameters["database"], settings.DefaultDatabase),
 	}
 	s.Values = map[string]string{settings.SessionAuthorization: s.User}

@@ -97,6 +97,24 @@ func (v *Vector) Stored() *Vector {
 	return Decode(rows, len(v.Null), []*types.Type{Stored(v.Type)})[0]
 }
 
+// StoredRows converts n encoded rows to their stored types.
+func StoredRows(rows []byte, n int, of []*types.Type) (stored []byte, err error) {
+	if !slices.ContainsFunc(of, IsRecoded) {
+		return rows, nil
+	}
+	defer Catch(&err)
+	columns := Decode(rows, n, of)
+	for i, v := range columns {
+		columns[i] = v.Stored()
+	}
+	for i := range n {
+		for _, v := range columns {
+			stored = v.AppendElement(stored, i)
+		}
+	}
+	return stored, nil
+}
+
 // FromStored converts a valid value of Stored(t) to a value of t.
 func FromStored(t *types.Type, value []byte) (converted []byte, err error) {
 	defer Catch(&err)

@@ -1,0 +1,329 @@
+package pgwire
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Session is a connection of this package without its socket. It gives a client of the CQL port, the shell, the same
+// transactions, settings, prepared statements and cursors, whether or not the PostgreSQL port is open.
+//
+// Statements mean what they mean on the PostgreSQL port. What belongs to the CQL protocol stays: results have CQL's
+// types and come in pages, and each request has its own consistency level. It is safe for concurrent use.
+type Session struct {
+	hangUp func()
+
+	mu     sync.Mutex
+	c      *conn
+	idle   *time.Timer // nil, or it calls hangUp at the session's timeout
+	state  string      // the SQLSTATE of the last request, if that has failed
+	resume []byte      // the paging state that continues the unnamed portal; nil: it has no more rows
+	pages  int64       // paging states so far
+}
+
+// NewSession returns a session that its caller must close. It calls hangUp when it has been idle for too long.
+func NewSession(engine *query.Engine, logger *slog.Logger, hangUp func()) *Session {
+	c := newConn(&Server{Options: Options{Engine: engine, Logger: logger}, ctx: context.Background()}, "")
+	c.reply = &reply{}
+	return &Session{hangUp: hangUp, c: c}
+}
+
+// Close rolls an open transaction back. REQUIRES: no Query follows.
+func (s *Session) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopTimer()
+	s.c.data.RollBack()
+	s.c.closePortalsIf(func(*portal) bool { return true })
+	s.c.account.Close()
+	s.c.kept.Close()
+}
+
+// Query runs one statement, or returns its next page. The payload has the keys of wire.OptionSQLSession.
+func (s *Session) Query(
+	ctx context.Context, client *query.Session, text string, params *query.Params,
+) (res *query.Result, payload map[string][]byte, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c, before := s.c, s.state
+	if c.backend == nil { // the client has logged in by now
+		c.session, c.backend = *client, &backend{server: c.server, role: client.Identity}
+		c.session.Transaction = &c.data
+		c.configure(nil)
+		c.commit()
+	}
+	s.stopTimer()
+	defer s.startTimer()
+	defer c.message.Reset()
+	c.reply, s.state = &reply{}, ""
+	if err = s.answer(ctx, text, params); err != nil {
+		err = c.withOutgrown(err)
+		c.abort()
+		c.closePortal("")
+		s.resume, s.state = nil, stateOf(err)
+		return nil, nil, asWireError(err, text)
+	}
+	return &c.reply.Result, map[string][]byte{
+		wire.PayloadTransaction: []byte(transactionNames[c.tx.status()]), wire.PayloadKeyspace: []byte(c.sqlSession().Keyspace),
+		wire.PayloadTag: []byte(c.reply.Tag), wire.PayloadSQLState: []byte(before), wire.PayloadConsistency: []byte(c.level.String()),
+	}, nil
+}
+
+var transactionNames = map[byte]string{'T': wire.TransactionOpen, 'E': wire.TransactionFailed}
+
+func (s *Session) startTimer() {
+	setting := settings.IdleSessionTimeout
+	if s.c.tx.explicit {
+		setting = settings.IdleInTransaction
+	}
+	if timeout := s.c.settings.current.Timeout(setting); timeout > 0 {
+		s.idle = time.AfterFunc(timeout, s.hangUp)
+	}
+}
+
+func (s *Session) stopTimer() {
+	if s.idle != nil {
+		s.idle.Stop()
+		s.idle = nil
+	}
+}
+
+// answer fills the connection's reply with one page.
+func (s *Session) answer(ctx context.Context, text string, params *query.Params) (err error) {
+	c := s.c
+	defer func() {
+		if p := recover(); p != nil {
+			err = sqlstate.With(sqlstate.InternalError, budget.Panicked(c.server.Logger, p, "running a statement of a SQL session"))
+		}
+	}()
+	ctx, cancel := c.timed(budget.With(ctx, c.account))
+	defer cancel()
+	if err := c.session.Login.Check(); err != nil {
+		return err
+	}
+	if len(params.PageState) == 0 {
+		if err := s.open(ctx, text, params); err != nil {
+			return err
+		}
+	} else if !bytes.Equal(params.PageState, s.resume) {
+		return errorf(sqlstate.InvalidCursorName, "the paging state is not that of this session's last result: run the query again")
+	}
+	p := c.portals[""]
+	p.params.Serial, p.params.Trace, p.params.TraceID = params.Serial, params.Trace, params.TraceID
+	more, err := s.runPortal(ctx, p, cmp.Or(max(0, params.PageSize), eval.BatchRows))
+	params.Operation, s.resume = p.params.Operation, nil
+	switch {
+	case err != nil:
+		return err
+	case more:
+		s.pages++
+		s.resume = fmt.Appendf(nil, "page %d", s.pages)
+		c.reply.PageState = s.resume
+		return nil
+	}
+	return s.finish(ctx)
+}
+
+// open binds a statement to the unnamed portal.
+func (s *Session) open(ctx context.Context, text string, params *query.Params) error {
+	c := s.c
+	if s.resume != nil { // the client has left the rest of a result unread
+		if err := s.finish(ctx); err != nil {
+			return err
+		}
+	}
+	piece, next := syntax.NextPiece(text, 0)
+	switch second, _ := syntax.NextPiece(text, next); {
+	case !utf8.ValidString(text):
+		return errEncoding
+	case second.Text != "" || len(params.Values) > 0:
+		return errorf(sqlstate.FeatureNotSupported, "a request of a SQL session must have one statement, and no bind parameters")
+	}
+	if piece.Text != "" { // an empty request only asks for the session's state
+		if err := s.useLevel(params.Level); err != nil {
+			return err
+		}
+	}
+	c.last = true
+	st, err := c.prepare(ctx, sourceOf(text, piece), nil)
+	if err != nil {
+		return err
+	}
+	_, err = c.bind(ctx, st, &pgproto3.Bind{})
+	return err
+}
+
+// useLevel makes a request's consistency level the session's, so that neither ROLLBACK nor RESET changes it. The level
+// that the session has already stays as it is, because it may be that of SET LOCAL.
+func (s *Session) useLevel(level consistency.Level) error {
+	c := s.c
+	if level == c.level {
+		return nil
+	}
+	all := []*sessionSettings{&c.settings, &c.tx.start.settings}
+	for i := range c.tx.savepoints {
+		all = append(all, &c.tx.savepoints[i].settings)
+	}
+	for _, set := range all {
+		for _, one := range []**settings.Session{&set.current, &set.lasting, &set.initial} {
+			changed, err := (*one).With(settings.Change{Name: settings.Consistency, Value: level.String()})
+			if err != nil {
+				return err
+			}
+			*one = changed
+		}
+	}
+	c.follow()
+	return nil
+}
+
+// finish ends a statement, and with it a transaction that did not begin with BEGIN.
+func (s *Session) finish(ctx context.Context) error {
+	c := s.c
+	s.resume = nil
+	c.closePortal("")
+	if err := c.commitImplicit(ctx); err != nil {
+		return err
+	}
+	if !c.tx.explicit {
+		c.commit()
+	}
+	return nil
+}
+
+// runPortal runs a portal for at most so many rows, and reports whether it has more.
+func (s *Session) runPortal(ctx context.Context, p *portal, most int) (more bool, err error) {
+	c, r := s.c, s.c.reply
+	r.Kind = query.ResultVoid
+	switch {
+	case p.plan == nil:
+		failed := c.tx.failed
+		if err := c.dispatch(ctx, p, int64(min(most, eval.BatchRows))); err != nil {
+			return false, unplaced(err)
+		}
+		if failed && p.command != nil && p.command.Verb == "COMMIT" {
+			r.Warnings = append(r.Warnings, "the transaction had failed, so COMMIT has rolled it back")
+		}
+		if p.columns != nil {
+			r.Kind, r.Columns, more = query.ResultRows, p.columns, !p.finished
+		}
+	case isCopy(p.plan):
+		return false, errorf(sqlstate.FeatureNotSupported, "PostgreSQL's COPY is available only on the PostgreSQL port")
+	default:
+		if more, err = s.runPlan(ctx, p, most); err != nil {
+			return false, p.source.locate(err)
+		}
+	}
+	return more, r.useStoredTypes()
+}
+
+// runPlan runs the next page of a statement of the engine. Unlike conn.dispatch, it keeps what only the CQL protocol can
+// report: [applied], the rows of LIST, and the schema change.
+func (s *Session) runPlan(ctx context.Context, p *portal, most int) (more bool, err error) {
+	c, r := s.c, s.c.reply
+	if !p.started {
+		if err := c.start(ctx, p); err != nil {
+			return false, err
+		}
+	}
+	p.params.PageSize = most
+	res, err := c.runPage(ctx, p.plan, &p.params)
+	if err != nil {
+		return false, err
+	}
+	p.params.PageState, p.position = res.PageState, p.position+int64(res.RowCount)
+	r.TraceID, r.Change = res.TraceID, res.Change
+	_, lists := p.plan.Body.(*plan.Access)
+	switch {
+	case res.Kind == query.ResultRows && (p.columns != nil || lists || res.Columns[0].Name == "[applied]"):
+		r.Kind, r.Columns = res.Kind, res.Columns
+		if r.addRows(res); syntax.IsWrite(p.source.text) && p.columns != nil {
+			r.Tag = countedTag(p.plan, p.position)
+		}
+		return res.PageState != nil, nil
+	case res.Kind == query.ResultSetKeyspace:
+		r.Kind, r.Keyspace = res.Kind, res.Keyspace
+		return false, c.set(settings.SearchPath, new(settings.PathOf(res.Keyspace)), false)
+	case res.Kind == query.ResultSchemaChange:
+		r.Kind = res.Kind
+	}
+	r.Tag, err = tagOf(p.plan, res)
+	return false, err
+}
+
+// reply collects what a Session's connection sends for one page.
+type reply struct{ query.Result }
+
+func (r *reply) take(m pgproto3.BackendMessage) {
+	switch m := m.(type) {
+	case *pgproto3.NoticeResponse:
+		r.Warnings = append(r.Warnings, m.Message)
+	case *pgproto3.CommandComplete:
+		r.Tag = string(m.CommandTag)
+	case *pgproto3.DataRow: // of SHOW, whose columns are text
+		r.RowCount++
+		for _, value := range m.Values {
+			r.Rows = types.AppendElement(r.Rows, value)
+		}
+	}
+}
+
+func (r *reply) addRows(res *query.Result) {
+	r.Rows, r.RowCount, r.SQL = append(r.Rows, res.Rows...), r.RowCount+res.RowCount, res.SQL
+}
+
+// useStoredTypes converts the values of SQL-only types, which CQL clients do not know.
+func (r *reply) useStoredTypes() (err error) {
+	of := make([]*types.Type, len(r.Columns))
+	for i, column := range r.Columns {
+		of[i] = column.Type
+	}
+	r.Rows, err = eval.StoredRows(r.Rows, r.RowCount, of)
+	return err
+}
+
+// asWireError returns an error about a statement as the CQL protocol has it: its position and hint are in the message.
+func asWireError(err error, text string) *wire.Error {
+	e := wire.Error{Code: wire.CodeInvalid}
+	if known, ok := errors.AsType[*wire.Error](err); ok {
+		e = *known
+	}
+	e.Message = err.Error()
+	if at, ok := errors.AsType[located](err); ok && at.position > 0 {
+		line, column, left := 1, 0, at.position-1
+		for _, r := range text {
+			if left--; left < 0 {
+				break
+			}
+			if column++; r == '\n' {
+				line, column = line+1, 0
+			}
+		}
+		e.Message = fmt.Sprintf("line %d:%d %s", line, column, e.Message)
+	}
+	if hint := cmp.Or(sqlstate.HintOf(err), hintOfError(err)); hint != "" {
+		e.Message = strings.TrimSuffix(e.Message, ".") + ". " + hint
+	}
+	return &e
+}
