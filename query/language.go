@@ -77,8 +77,36 @@ func (e *Engine) planIn(m *budget.Meter, in *settings.Session, language Language
 		if words := syntax.Words(text, maxSetWords); len(words) > 1 && words[0] == "set" && words[1] == "language" {
 			return e.planSetLanguage(words[2:], text, keyspace)
 		}
+		if e.sql != nil && m.Err() == nil {
+			return nil, e.adviseSQL(m, in, language, text, keyspace, err)
+		}
 	}
 	return p, err
+}
+
+// adviseSQL adds to CQL's syntax error how to run the statement, if it is valid SQL. A query needs no advice, because
+// SQL has been tried already.
+func (e *Engine) adviseSQL(m *budget.Meter, in *settings.Session, language Language, text, keyspace string, err error) error {
+	refusal, ok := errors.AsType[*wire.Error](err)
+	if !ok || refusal.Code != wire.CodeSyntax {
+		return err
+	}
+	advised := *refusal
+	if command, _ := syntax.ParseCommand(text); command != nil {
+		advised.Message += " (this is SQL that requires a session: run it in nodedb shell after SET language = 'sql', " +
+			"or on the PostgreSQL port)"
+		return &advised
+	}
+	if language == LanguageSQL || !syntax.IsWrite(text) && !syntax.IsDDL(text) {
+		return err
+	}
+	defer m.ReleaseTo(m.Used())
+	// To parse is not enough: a string that lacks its quotes is a column to SQL's parser.
+	if _, refused := e.planIn(m, in, LanguageSQL, text, keyspace); refused != nil {
+		return err
+	}
+	advised.Message += ` (this is SQL: first run SET language = 'sql', or send "language": "sql" over HTTP)`
+	return &advised
 }
 
 // planSelect plans a SELECT as SQL. If SQL refuses it and it has a clause that only CQL has, CQL answers instead,
