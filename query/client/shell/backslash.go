@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mattn/go-runewidth"
+
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -28,11 +30,11 @@ func (s *shell) backslashes() []backslash {
 	return []backslash{
 		{`\?`, "", "list these commands", func(context.Context, string) error { s.helpBackslashes(); return nil }},
 		{`\q`, "", "quit", func(context.Context, string) error { s.quit = true; return nil }},
-		{`\d`, "[NAME]", "list tables and views, or describe one", func(ctx context.Context, name string) error {
+		{`\d`, "[NAME]", "list tables with their kinds, or describe one", func(ctx context.Context, name string) error {
 			if name == "" {
 				return s.listRelations(ctx, "", kindTable, kindView, kindMaterialized)
 			}
-			return s.describe(ctx, "DESCRIBE "+name)
+			return s.describeWithKind(ctx, name)
 		}},
 		{`\dt`, "[KEYSPACE]", "list tables", list(kindTable)},
 		{`\dv`, "[KEYSPACE]", "list views and materialized views", list(kindView, kindMaterialized)},
@@ -42,7 +44,7 @@ func (s *shell) backslashes() []backslash {
 		{`\x`, "[on|off|auto]", "show rows vertically; auto: if they are too wide", s.expandShortcut},
 		{`\format`, "[NAME]", "show or change the output format", s.formatCommand},
 		{`\timing`, "[on|off]", "show how long each statement takes", s.timingCommand},
-		{`\language`, "[auto|sql]", "choose the engine that answers SELECT", s.languageCommand},
+		{`\language`, "[auto|sql]", "with sql: PostgreSQL's statements and transactions", s.languageCommand},
 	}
 }
 
@@ -181,11 +183,58 @@ func (s *shell) listRelations(ctx context.Context, keyspace string, kinds ...str
 		return s.say(`No %ss found in keyspace %s. \l lists the keyspaces.`, kinds[0], printable(quote(keyspace)))
 	}
 	slices.SortFunc(rows, slices.Compare)
-	f := newFormatter(s.format(), s.out)
-	name := types.VarcharType
-	f.begin([]wire.Column{{Name: "keyspace", Type: name}, {Name: "name", Type: name}, {Name: "type", Type: name}})
+	heads := []string{"keyspace", "name", "type"}
+	if slices.Contains(kinds, kindTable) {
+		known, err := s.tableKinds(ctx, keyspace)
+		if err != nil {
+			return err
+		}
+		if known != nil {
+			heads = append(heads, "kind", "options")
+			for i, r := range rows {
+				k := known[item{r[0], r[1]}]
+				rows[i] = append(r, k.name, k.options)
+			}
+			s.shortenLastColumn(heads, rows)
+		}
+	}
+	return s.showTexts(heads, rows)
+}
+
+// shortenLastColumn makes an interactive shell's table fit the terminal.
+func (s *shell) shortenLastColumn(heads []string, rows [][]string) {
+	if !s.interactive || cmp.Or(s.format(), "table") != "table" {
+		return
+	}
+	const border = len(" | ")
+	room, _ := s.size()
+	last := len(heads) - 1
+	for column, head := range heads[:last] {
+		widest := len(head)
+		for _, r := range rows {
+			widest = max(widest, runewidth.StringWidth(r[column]))
+		}
+		room -= widest + border
+	}
 	for _, r := range rows {
-		f.row([][]byte{[]byte(r[0]), []byte(r[1]), []byte(r[2])})
+		r[last] = runewidth.Truncate(r[last], max(room-border, len(heads[last])), "…")
+	}
+}
+
+// showTexts shows rows of the shell's own making.
+func (s *shell) showTexts(heads []string, rows [][]string) error {
+	f := newFormatter(s.format(), s.out)
+	columns := make([]wire.Column, len(heads))
+	for i, name := range heads {
+		columns[i] = wire.Column{Name: name, Type: types.VarcharType}
+	}
+	f.begin(columns)
+	for _, r := range rows {
+		values := make([][]byte, len(r))
+		for i, cell := range r {
+			values[i] = append([]byte{}, cell...) // not nil, which is a null
+		}
+		f.row(values)
 	}
 	f.end()
 	return s.out.Flush()

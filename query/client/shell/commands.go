@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
 )
 
 // command is a command of the shell: it ends with its line, and needs no semicolon.
@@ -64,11 +63,11 @@ func (s *shell) complete(text string) bool {
 	if _, _, ok := commandAfterUnfinished(text); ok {
 		return true
 	}
-	sp := cql.NewSplitter(text)
+	sp := newSplitter(text)
 	for {
 		word := sp.Word()
 		if word == "" {
-			return strings.TrimSpace(text) == "" || cql.Split(text).Open != "comment"
+			return true
 		}
 		if _, ok := s.command(word); ok {
 			sp.Line()
@@ -88,7 +87,7 @@ func commandAfterUnfinished(text string) (before, command string, ok bool) {
 	if !strings.HasPrefix(command, `\`) {
 		return "", "", false
 	}
-	for sp := cql.NewSplitter(before); ; {
+	for sp := newSplitter(before); ; {
 		switch word := sp.Word(); {
 		case word == "":
 			return "", "", false
@@ -124,7 +123,7 @@ func (s *shell) consistency(_ context.Context, line string) error {
 		if err != nil {
 			return err
 		}
-		s.level = level
+		s.level, s.levelGiven = level, true
 		return s.say("Consistency level set to %s.", level)
 	}
 	return fmt.Errorf("CONSISTENCY accepts one level, as in CONSISTENCY QUORUM")
@@ -250,14 +249,17 @@ func (s *shell) showCommand(ctx context.Context, line string) error {
 	case args[0] == "HOST" && len(args) == 1:
 		fmt.Fprintf(s.out, "Connected to %s at %s\n", s.clusterName(), s.conn.Addr())
 		return nil
-	case args[0] == "SESSION" && len(args) == 2:
+	case args[0] == "SESSION" && len(args) == 2 && args[1] != "AUTHORIZATION":
 		id, err := parseUUID(args[1])
 		if err != nil {
 			return err
 		}
 		return s.showTrace(ctx, id)
+	case s.language == languageSQL:
+		return s.statement(ctx, line)
 	}
-	return fmt.Errorf("cannot show %s: use SHOW VERSION, SHOW HOST or SHOW SESSION trace-id", strings.Join(args, " "))
+	return fmt.Errorf("cannot show %s: use SHOW VERSION, SHOW HOST or SHOW SESSION trace-id. "+
+		`For SQL's settings, first run \language sql`, strings.Join(args, " "))
 }
 
 func (s *shell) clusterName() string {

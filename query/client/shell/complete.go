@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
 )
 
 // catalog is what completion knows of the server's schema.
@@ -117,7 +116,7 @@ func (s *shell) completion(c *catalog, text, after string) (candidates []string,
 		at--
 	}
 	typed = text[at:]
-	if open := cql.Split(text[:at]).Open; open == "string" || open == "comment" {
+	if open := openAtEnd(text[:at]); open == "string" || open == "comment" {
 		return nil, typed
 	}
 	from := strings.LastIndexByte(text[:at], ';') + 1 // only the statement at the cursor counts

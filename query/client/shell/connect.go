@@ -39,15 +39,24 @@ type server struct {
 }
 
 // dialWire connects with the lean client.
-func (s *shell) dialWire(ctx context.Context, addr string) (session, error) {
+func (s *shell) dialWire(ctx context.Context, addr string, sqlSession bool) (session, error) {
 	c, err := wire.Dial(ctx, addr, wire.ClientOptions{
 		User: s.o.User, Password: s.o.Password, TLS: s.o.TLS, ConnectTimeout: s.o.ConnectTimeout, Driver: "nodedb shell",
-		ReportEngine: true,
+		ReportEngine: true, SQLSession: sqlSession,
 	})
 	if err != nil {
 		return nil, err // not a nil *Client in an interface
 	}
 	return c, nil
+}
+
+func isClosed(conn session) bool {
+	select {
+	case <-conn.Done():
+		return true
+	default:
+		return false
+	}
 }
 
 // address gives a host its port.
@@ -68,9 +77,9 @@ func (s *shell) connect(ctx context.Context) error {
 	}
 	var first error
 	for _, host := range s.hosts {
-		conn, err := s.dial(ctx, s.address(host))
+		conn, err := s.dial(ctx, s.address(host), false)
 		if err == nil {
-			s.conn, s.inSQL = conn, false
+			s.conn = conn
 			s.learn(ctx)
 			return nil
 		}
@@ -96,13 +105,13 @@ func (s *shell) learn(ctx context.Context) {
 
 // takeKeyspace tells a new connection the keyspace in use. Without success there is none.
 func (s *shell) takeKeyspace(ctx context.Context) error {
-	if s.keyspace == "" {
+	if s.keyspaceIsNew = false; s.keyspace == "" {
 		return nil
 	}
 	_, err := s.conn.Query(ctx, "USE "+quote(s.keyspace), s.params())
 	if err != nil {
 		err = fmt.Errorf("cannot use keyspace %s: %w", s.keyspace, err)
-		s.keyspace = ""
+		s.keyspace, s.keyspaceIsNew = "", true
 	}
 	return err
 }
@@ -118,10 +127,14 @@ func (s *shell) learnPeers(ctx context.Context) {
 
 // connected makes sure that there is a connection, and makes a new one if the last was lost.
 func (s *shell) connected(ctx context.Context) error {
-	select {
-	case <-s.conn.Done():
-	default:
+	switch {
+	case isClosed(s.conn):
+	case !s.keyspaceIsNew:
 		return nil
+	case s.keyspace != "":
+		return s.takeKeyspace(ctx)
+	default: // no statement takes a connection's keyspace away
+		s.hungUp = true
 	}
 	old := s.conn.Addr()
 	s.conn.Close()

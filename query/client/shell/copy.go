@@ -47,8 +47,14 @@ type copyOptions struct {
 const copyUsage = "usage: COPY table [(columns)] TO | FROM 'file' [WITH HEADER = true AND …]; see HELP COPY"
 
 func (s *shell) copyCommand(ctx context.Context, line string) error {
+	if s.noticeLostSession(); s.sql.transaction != noTransaction {
+		return errors.New("COPY cannot be part of a transaction in the shell: first run COMMIT or ROLLBACK")
+	}
 	plan, err := s.copyPlan(line)
 	if err != nil {
+		if s.language == languageSQL {
+			return fmt.Errorf("%w. For PostgreSQL's COPY, use psql; to export a query, use \\format csv", err)
+		}
 		return err
 	}
 	if err := s.connected(ctx); err != nil {

@@ -40,7 +40,7 @@ func TestEditorChild(t *testing.T) {
 	f.pages("SELECT many", one, many, many, many)
 	s := newShell(Options{Stdout: os.Stdout, Stderr: os.Stderr, StdinTerminal: true, StdoutTerminal: true, NoColor: true, HistoryFile: t.TempDir() + "/h"})
 	s.timing = false // the tests compare screens
-	s.dial = func(context.Context, string) (session, error) { return teller{f, asked, answer}, nil }
+	s.dial = func(context.Context, string, bool) (session, error) { return teller{f, asked, answer}, nil }
 	s.run(t.Context())
 }
 

@@ -50,6 +50,9 @@ func (s *shell) helpCommand(_ context.Context, line string) error {
 		s.helpBackslashes()
 		return nil
 	}
+	if slices.Contains([]string{"COMMIT", "ROLLBACK", "SAVEPOINT"}, wanted) {
+		wanted = "BEGIN"
+	}
 	var found []topic
 	for _, t := range topics {
 		if t.name == wanted {

@@ -50,6 +50,7 @@ func (s *shell) interact(ctx context.Context) int {
 	}
 	s.greeting()
 	for !s.quit && ctx.Err() == nil {
+		s.noticeLostSession()
 		prompt := s.prompt()
 		text, err := s.read.Input(prompt, strings.Repeat(" ", max(0, len(prompt)-len("... ")))+"... ")
 		switch {
@@ -83,7 +84,7 @@ func (s *shell) prompt() string {
 		prompt += "@" + printable(s.keyspace)
 	}
 	if s.language == languageSQL {
-		prompt += " (sql)"
+		prompt += " (sql" + transactionPrompts[s.sql.transaction] + ")"
 	}
 	return prompt + "> "
 }
@@ -94,7 +95,7 @@ func (s *shell) typed(ctx context.Context, text string) {
 		s.note("The unfinished statement was not run: it has no semicolon. Press Up to edit it.")
 		text = before + command
 	}
-	sp := cql.NewSplitter(text)
+	sp := newSplitter(text)
 	for !s.quit && ctx.Err() == nil {
 		word := sp.Word()
 		if word == "" {
@@ -110,7 +111,7 @@ func (s *shell) typed(ctx context.Context, text string) {
 }
 
 // one runs the next statement or command; Ctrl-C cancels it.
-func (s *shell) one(ctx context.Context, sp *cql.Splitter, word string) (cql.Piece, error) {
+func (s *shell) one(ctx context.Context, sp *splitter, word string) (cql.Piece, error) {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
 	if cmd, ok := s.command(word); ok {

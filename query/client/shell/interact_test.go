@@ -57,7 +57,7 @@ func interact(t *testing.T, f *fake, y *typist, o Options) (s *shell, stdout, st
 	s = newShell(o)
 	s.read = y
 	s.size = func() (int, int) { return 80, 24 }
-	s.dial = func(context.Context, string) (session, error) { return f, nil }
+	s.dial = func(context.Context, string, bool) (session, error) { return f, nil }
 	if code := s.run(t.Context()); code != ExitDone {
 		t.Errorf("exit %d", code)
 	}

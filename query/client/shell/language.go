@@ -14,8 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// The choice of engine. The shell's own queries (COPY TO, traces, completion) need CQL's meaning, so the connection is
-// in the language sql only while one of the user's queries runs: see enterSQL and leaveSQL.
+// The choice of engine. With the language sql, the user's statements have a connection of their own: see sqlSession.
 
 const (
 	languageAuto = "auto"
@@ -40,7 +39,8 @@ func (s *shell) languageCommand(ctx context.Context, argument string) error {
 		}
 	}
 	if s.language == languageSQL {
-		return s.say("Language is sql: SQL answers every SELECT. UPDATE and DELETE accept any WHERE clause, or none.")
+		return s.say("Language is sql: statements are PostgreSQL's, and BEGIN starts a transaction.\n" +
+			"UPDATE and DELETE accept any WHERE clause, or none.")
 	}
 	return s.say("Language is auto: CQL answers what it can, and SQL answers the rest.")
 }
@@ -50,14 +50,14 @@ func (s *shell) chooseLanguage(ctx context.Context, name string) error {
 	if err := checkLanguage(name); err != nil {
 		return err
 	}
-	if name = strings.ToLower(name); name == languageSQL {
-		if err := s.connected(ctx); err != nil {
+	switch name = strings.ToLower(name); {
+	case name == s.language:
+	case name == languageSQL:
+		if err := s.openSQL(ctx); err != nil {
 			return err
 		}
-		if err := s.enterSQL(ctx); err != nil {
-			return err
-		}
-		s.leaveSQL(ctx)
+	case s.sql.transaction != noTransaction:
+		return errors.New("cannot change the language in a transaction: first run COMMIT or ROLLBACK")
 	}
 	s.language = name
 	return nil
@@ -76,53 +76,17 @@ func languageSetBy(text string) (name string, ok bool) {
 }
 
 var (
-	setLanguageStatement = regexp.MustCompile(`(?is)^\s*set\s*['"]?language\b['"]?\s*(?:=|to\b)?\s*(.*)`)
+	setLanguageStatement = regexp.MustCompile(`(?is)^\s*set\s*(?:session\s+)?['"]?language\b['"]?\s*(?:=|to\b)?\s*(.*)`)
 	comments             = regexp.MustCompile(`(?s:/\*.*?\*/)|(--|//).*`)
 )
 
-// enterSQL has SQL answer the connection's queries.
-func (s *shell) enterSQL(ctx context.Context) error {
-	if s.inSQL {
-		return nil
-	}
-	s.inSQL = true // also if the outcome is unknown
-	err := s.setLanguage(ctx, languageSQL)
-	refusal, refused := errors.AsType[*wire.Error](err)
-	switch {
-	case refused && refusal.Code == wire.CodeSyntax:
-		s.inSQL = false
-		return fmt.Errorf("the server at %s does not support the language sql: it is Cassandra or an older nodedb. "+
-			"Use the language auto; on nodedb, a SELECT in parentheses runs as SQL", s.conn.Addr())
-	case refused:
-		s.inSQL = false
-	case err != nil:
-		s.leaveSQL(ctx)
-	}
-	return err
-}
-
-// leaveSQL undoes enterSQL. If that fails, it closes the connection: the next one starts in the language auto.
-func (s *shell) leaveSQL(ctx context.Context) {
-	if !s.inSQL {
-		return
-	}
-	s.inSQL = false
-	if s.setLanguage(context.WithoutCancel(ctx), languageAuto) != nil {
-		_ = s.conn.Close() // it is of no further use
-	}
-}
-
-func (s *shell) setLanguage(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, s.o.ConnectTimeout)
-	defer cancel()
-	_, err := s.conn.Query(ctx, "SET language = '"+name+"'", s.params())
-	return err
-}
-
-// summarize prints the engine and the time below a statement's result. Scripts get neither unless they set \timing.
+// summarize prints the command tag, the engine and the time below a result. Scripts get none unless they set \timing.
 func (s *shell) summarize(ctx context.Context, text string, res *wire.Result) {
 	engine := strings.ToUpper(printable(string(res.Payload[wire.PayloadEngine])))
 	var parts []string
+	if tag := res.Payload[wire.PayloadTag]; len(tag) > 0 && (s.interactive || s.timing) {
+		parts = append(parts, printable(string(tag)))
+	}
 	if engine != "" && reads(text) && (s.interactive || s.timing) {
 		parts = append(parts, "Engine: "+engine)
 	}

@@ -44,8 +44,8 @@ func TestOnANode(t *testing.T) {
 		{"sql", "SELECT avg(k) AS a FROM ks.t", "a\r\n1.5\r\n"},
 		{"sql", "\\language auto\nSELECT avg(k) AS a FROM ks.t", "a\r\n1\r\n"},
 		{"sql", "SELECT k FROM ks.t WHERE n = 5; COPY ks.t TO STDOUT", "k\r\n2\r\n" + onNode(t, db, Options{Execute: "COPY ks.t TO STDOUT"})},
-		{"auto", `\d`, "keyspace,name,type\r\nks,t,table\r\nks,v,view\r\n"},
-		{"auto", `\dt KS`, "keyspace,name,type\r\nks,t,table\r\n"},
+		{"auto", `\d`, "keyspace,name,type,kind,options\r\nks,t,table,plain,\"\"\r\nks,v,view,\"\",\"\"\r\n"},
+		{"auto", `\dt KS`, "keyspace,name,type,kind,options\r\nks,t,table,plain,\"\"\r\n"},
 		{"auto", "USE ks; \\dv", "keyspace,name,type\r\nks,v,view\r\n"},
 		{"auto", `\d ks.v`, onNode(t, db, Options{Execute: "DESCRIBE ks.v"})},
 	} {

@@ -38,7 +38,7 @@ type Options struct {
 	File    string // -f: run this file and leave; - is Stdin
 	Format  string // table (default), vertical, csv, json, ndjson or markdown
 
-	Language string // auto (default) or sql: which engine answers a SELECT
+	Language string // auto (default) or sql: see \language
 
 	User, Password string
 	TLS            *tls.Config
@@ -101,17 +101,20 @@ type shell struct {
 	out         *output
 	errColour   bool
 	interactive bool
-	dial        func(ctx context.Context, addr string) (session, error)
+	dial        func(ctx context.Context, addr string, sqlSession bool) (session, error)
 	read        lineReader                 // interactive only
 	size        func() (width, height int) // of the terminal
 
 	hosts  []string
-	conn   session
+	conn   session // of the language auto, and of the shell's own queries
+	sql    sqlSession
 	server server
 	names  *catalog // of the server's schema, for completion; nil: not read, or out of date
 
 	keyspace        string
+	keyspaceIsNew   bool // conn does not have it yet
 	level, serial   consistency.Level
+	levelGiven      bool
 	serialGiven     bool
 	paging          bool
 	pageSize        int
@@ -119,7 +122,6 @@ type shell struct {
 	expand          string
 	explainedWide   bool          // the user knows why a table is shown vertically
 	language        string        // the user's choice
-	inSQL           bool          // the connection is in the language sql now
 	elapsed         time.Duration // spent waiting for the server during the current statement
 	describes       describer
 
@@ -197,6 +199,7 @@ func (s *shell) run(ctx context.Context) int {
 		return ExitNoConnection
 	}
 	defer func() { s.conn.Close() }()
+	defer s.sql.close()
 	if err := s.takeKeyspace(ctx); err != nil {
 		s.complain("%v", err)
 		return ExitNoConnection
@@ -206,9 +209,11 @@ func (s *shell) run(ctx context.Context) int {
 		return ExitNoConnection
 	}
 	if s.interactive {
+		defer s.leaveTransaction()
 		return s.interact(ctx)
 	}
 	s.batch(ctx, name, script)
+	s.leaveTransaction()
 	if s.failed {
 		return ExitFailed
 	}

@@ -146,7 +146,7 @@ func run(t *testing.T, f *fake, o Options) (code int, stdout, stderr string) {
 		t.Fatal(err)
 	}
 	s := newShell(o)
-	s.dial = func(context.Context, string) (session, error) {
+	s.dial = func(context.Context, string, bool) (session, error) {
 		if f.down {
 			return nil, errors.New("connect to 127.0.0.1:9042: connection refused")
 		}
@@ -462,7 +462,7 @@ func TestReconnect(t *testing.T) {
 		var out, errs strings.Builder
 		s := newShell(Options{Hosts: []string{"127.0.0.1"}, Execute: c.script, Format: "csv", Stdout: &out, Stderr: &errs})
 		var dialled []string
-		s.dial = func(_ context.Context, addr string) (session, error) {
+		s.dial = func(_ context.Context, addr string, _ bool) (session, error) {
 			dialled = append(dialled, addr)
 			switch {
 			case addr == "127.0.0.9:9043":
@@ -494,7 +494,7 @@ func TestCanceled(t *testing.T) {
 	f.answers["SELECT 1"] = func(*wire.Params) (*wire.Result, error) { cancel(); return nil, ctx.Err() }
 	var errs strings.Builder
 	s := newShell(Options{Execute: "SELECT 1; SELECT 2", Stderr: &errs})
-	s.dial = func(context.Context, string) (session, error) { return f, nil }
+	s.dial = func(context.Context, string, bool) (session, error) { return f, nil }
 	if code := s.run(ctx); code != ExitFailed || !strings.Contains(errs.String(), "canceled") || slices.Contains(f.asked, "SELECT 2") {
 		t.Errorf("exit %d, %q, asked %v", code, errs.String(), f.asked)
 	}

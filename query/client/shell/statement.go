@@ -11,28 +11,33 @@ import (
 	"time"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// statement runs one CQL statement and shows its result.
+// statement sends one of the user's statements, and shows its result.
 func (s *shell) statement(ctx context.Context, text string) error {
+	s.noticeLostSession()
+	if s.sql.transaction == abandonedTransaction {
+		return s.skipAbandoned(text)
+	}
 	if name, ok := languageSetBy(text); ok {
 		return s.languageCommand(ctx, name)
 	}
-	if err := s.connected(ctx); err != nil {
-		return err
+	if s.language == languageSQL && !s.levelGiven && beginsTransaction(text) {
+		s.useQuorum()
 	}
-	defer s.leaveSQL(ctx)
 	s.elapsed = 0
 	p := s.params()
 	res, err := s.firstPage(ctx, text, p)
-	if lost(err) && ctx.Err() == nil && !s.hungUp && reads(text) {
+	if lost(err) && ctx.Err() == nil && !errors.Is(err, errNoAnswer) && reads(text) && s.sql.transaction == noTransaction {
 		// The node may have gone a moment ago, unnoticed. To ask again changes nothing.
-		if err = s.connected(ctx); err == nil {
-			res, err = s.firstPage(ctx, text, p)
-		}
+		res, err = s.firstPage(ctx, text, p)
 	}
 	if err != nil {
+		if !s.interactive && s.sql.transaction == noTransaction && beginsTransaction(text) {
+			s.sql.transaction = abandonedTransaction
+		}
 		return err
 	}
 	trace := res.TraceID
@@ -43,7 +48,7 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	case wire.KindRows:
 		err = s.show(ctx, text, p, res)
 	case wire.KindSetKeyspace:
-		s.keyspace = res.Keyspace
+		s.keyspace, s.keyspaceIsNew = res.Keyspace, s.language == languageSQL
 	case wire.KindSchemaChange:
 		s.names = nil
 	}
@@ -54,46 +59,69 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	if trace == [16]byte{} {
 		return nil
 	}
-	s.leaveSQL(ctx)
 	return s.showTrace(ctx, trace)
 }
 
 // reads says whether a statement only reads.
 func reads(text string) bool {
-	return slices.Contains([]string{"SELECT", "WITH", "EXPLAIN"}, strings.ToUpper(cql.NewSplitter(text).Word())) || strings.HasPrefix(text, "(")
+	first := strings.ToUpper(cql.NewSplitter(text).Word())
+	return slices.Contains([]string{"SELECT", "WITH", "EXPLAIN", "VALUES", "TABLE", "("}, first) && !syntax.IsWrite(text)
 }
 
 // firstPage sends one of the user's statements in the user's language.
 func (s *shell) firstPage(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
-	if s.language == languageSQL && reads(text) {
-		if err := s.enterSQL(ctx); err != nil {
-			return nil, err
-		}
+	connect := s.connected
+	if s.language == languageSQL {
+		connect = s.openSQL
 	}
-	return s.request(ctx, text, p)
+	if err := connect(ctx); err != nil {
+		return nil, err
+	}
+	return s.page(ctx, text, p)
 }
 
-// request sends a statement and awaits one page.
+var errNoAnswer = errors.New("no answer")
+
+// page sends one of the user's statements on the connection of the user's language, and awaits one page.
+func (s *shell) page(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
+	if s.language != languageSQL {
+		return s.request(ctx, text, p)
+	}
+	res, err := s.send(ctx, s.sql.conn, text, p)
+	return res, s.followSQL(ctx, text, res, err)
+}
+
+// request sends a statement in the language auto, and awaits one page.
 func (s *shell) request(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
+	res, err := s.send(ctx, s.conn, text, p)
+	if (ctx.Err() != nil || errors.Is(err, errNoAnswer)) && reads(text) { // the protocol has no other way to end a long query
+		s.hungUp = true
+		_ = s.conn.Close()
+	}
+	return res, err
+}
+
+func (s *shell) send(ctx context.Context, conn session, text string, p *wire.Params) (*wire.Result, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.o.RequestTimeout,
-		fmt.Errorf("no answer within %v: use --request-timeout to wait longer", s.o.RequestTimeout))
+		fmt.Errorf("%w within %v: use --request-timeout to wait longer", errNoAnswer, s.o.RequestTimeout))
 	defer cancel()
 	begun := time.Now()
 	defer func() { s.elapsed += time.Since(begun) }()
-	defer func() {
-		if ctx.Err() != nil && reads(text) { // the protocol has no other way to end a long query
-			s.hungUp = true
-			_ = s.conn.Close()
-		}
-	}()
-	ask := s.conn.Query
+	ask := conn.Query
 	if s.tracing {
-		ask = s.conn.Trace
+		ask = conn.Trace
 	}
 	res, err := ask(ctx, text, p)
 	if err != nil && !s.paging && strings.Contains(err.Error(), "Cannot page queries") { // all else comes in pages also then, so that it may have any size
 		p.PageSize = 0
 		return ask(ctx, text, p)
+	}
+	switch {
+	case err == nil:
+	case errors.Is(ctx.Err(), context.Canceled):
+		return nil, context.Canceled
+	case errors.Is(context.Cause(ctx), errNoAnswer):
+		return nil, context.Cause(ctx)
 	}
 	return res, err
 }
@@ -105,7 +133,7 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 	if t, ok := f.(*table); ok {
 		t.screen = fit
 	}
-	warned := slices.Clone(res.Warnings)
+	first, warned := res, slices.Clone(res.Warnings)
 	f.begin(res.Columns)
 	shown := 0 // rows since the last question; pages may be short, or empty
 	for {
@@ -118,6 +146,7 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 		}
 		if res.PageState == nil {
 			f.end()
+			first.Payload = res.Payload // the last page has the command tag
 			return s.out.Flush()
 		}
 		if s.interactive && s.paging && shown >= s.pageSize {
@@ -132,7 +161,7 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 		}
 		p.PageState = res.PageState
 		var err error
-		if res, err = s.request(ctx, text, p); err != nil {
+		if res, err = s.page(ctx, text, p); err != nil {
 			f.endPage()
 			return err
 		}
@@ -166,7 +195,7 @@ func (s *shell) format() string {
 
 // batch runs a script; what fails is told, with its place, and the rest goes on, as cqlsh has it.
 func (s *shell) batch(ctx context.Context, name, script string) {
-	sp := cql.NewSplitter(strings.TrimPrefix(script, "\ufeff"))
+	sp := newSplitter(strings.TrimPrefix(script, "\ufeff"))
 	for !s.quit && ctx.Err() == nil {
 		word := sp.Word()
 		if word == "" {
@@ -229,12 +258,15 @@ func explain(name string, p cql.Piece, err error) string {
 
 // describeError adds a server's code to its message.
 func describeError(err error) string {
+	if e, ok := errors.AsType[sqlError](err); ok {
+		return fmt.Sprintf("%s (SQLSTATE %s)", err.Error(), e.state)
+	}
 	var e *wire.Error
 	if errors.As(err, &e) {
 		return fmt.Sprintf("%s (%s, 0x%04x)", err.Error(), e.Code, int32(e.Code))
 	}
 	if errors.Is(err, context.Canceled) {
-		return "canceled"
+		return strings.Replace(err.Error(), context.Canceled.Error(), "canceled", 1)
 	}
 	return err.Error()
 }

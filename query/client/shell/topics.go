@@ -29,7 +29,7 @@ CREATE TABLE orders (
   PRIMARY KEY ((customer), placed, item)
 ) WITH CLUSTERING ORDER BY (placed DESC, item ASC);`,
 		"The partition key decides which nodes store a row. The rows of a partition are stored together, sorted by " +
-			"the clustering key. Choose the key to match your most frequent query.\nSee HELP KEYS, HELP TYPES and HELP OPTIONS."},
+			"the clustering key. Choose the key to match your most frequent query.\nSee HELP KEYS, HELP TYPES, HELP KINDS and HELP OPTIONS."},
 	{"ALTER TABLE", "add, drop or rename columns, or change options",
 		`ALTER TABLE [IF EXISTS] name ADD [IF NOT EXISTS] (column type [STATIC], …);
 ALTER TABLE [IF EXISTS] name DROP [IF EXISTS] (column, …);
@@ -151,15 +151,29 @@ SELECT [DISTINCT] expression [AS alias], … FROM table [alias] [JOIN …]
 		`SELECT item, sum(price) AS revenue FROM orders
 GROUP BY item ORDER BY revenue DESC LIMIT 5;`,
 		"By default, SQL answers only the queries that CQL cannot answer. See HELP LANGUAGE."},
-	{"LANGUAGE", "choose whether CQL or SQL answers a SELECT",
+	{"LANGUAGE", "choose between CQL and PostgreSQL's SQL",
 		`\language auto     CQL answers what it can, and SQL the rest (the default)
-\language sql      SQL answers every SELECT`,
+\language sql      queries, writes and schema changes are PostgreSQL's`,
 		`SET language = 'sql';
 SELECT avg(id) FROM customers;
 SET language = 'auto';`,
 		"The engines differ. In CQL the average of integers is an integer, and a sum wraps around when it " +
 			"overflows. In SQL the average is a double, and a query needs no ALLOW FILTERING.\n" +
 			"CQL always answers SELECT JSON, PER PARTITION LIMIT and ANN OF. The line below a result names the engine."},
+	{"BEGIN", "a SQL transaction; requires \\language sql",
+		`BEGIN [ISOLATION LEVEL SERIALIZABLE];
+SAVEPOINT name;  ROLLBACK TO name;  RELEASE name;
+COMMIT;  ROLLBACK;`,
+		`SET language = 'sql';
+CREATE SCHEMA bank;
+CREATE TABLE bank.accounts (id int PRIMARY KEY, balance int);
+BEGIN;
+INSERT INTO bank.accounts VALUES (1, 100), (2, 0);
+UPDATE bank.accounts SET balance = balance - 30 WHERE id = 1 RETURNING *;
+COMMIT;
+SET language = 'auto';`,
+		"The prompt shows an open or failed transaction. After an error, only ROLLBACK runs. After SQLSTATE 40001, " +
+			"run the whole transaction again.\nFor CQL's transactions of one statement, see HELP TRANSACTION."},
 	{"JOIN", "combine the rows of several tables",
 		`FROM table [alias] [INNER | LEFT | RIGHT | FULL | SEMI | ANTI] JOIN
   table [alias] ON condition | USING (column, …)
@@ -273,20 +287,18 @@ SELECT upper(substr(item, 1, 3)), date_trunc('month', placed) FROM orders;`,
 UPDATE table USING TTL seconds SET …;
 CREATE TABLE … WITH default_time_to_live = seconds;`,
 		`SELECT ttl(price) FROM orders LIMIT 1;`, ""},
+	{"KINDS", "the kinds of table, what each is for, and how to get it", kindsHelp(),
+		`CREATE TABLE readings (
+  sensor int, at timestamp, value double, PRIMARY KEY (sensor, at)
+) WITH series = {'keep': '30d'};`,
+		"A table can have several of these traits, but not all of them combine. \\d shows each table's kind and " +
+			"options. See HELP OPTIONS, and \"Kinds of table\" in the manual."},
 	{"OPTIONS", "table options for CREATE TABLE and ALTER TABLE",
-		`comment = 'text'
-default_time_to_live = seconds   the TTL of writes that set none
-gc_grace_seconds = seconds       the minimum time to keep tombstones
-compression = {'class': name}    LZ4Compressor, SnappyCompressor or
-                                 ZstdCompressor; or {'enabled': false}
-memory = true                    keep the table in memory on its replicas
-series = {'keep': '30d'}         store time series; without a key, a log
-column_blocks = false            turn SQL's columnar cache off
-replicated = 'everywhere'        a copy on every node (CREATE TABLE only)
-CLUSTERING ORDER BY (c DESC)     the order of rows (CREATE TABLE only)`,
+		optionsHelp(),
 		`ALTER TABLE orders WITH compression = {'class': 'ZstdCompressor'}
   AND default_time_to_live = 31536000;`,
-		"After a change of compression, each node rewrites the table's SSTables in the background. LZ4Compressor, " +
+		"The options memory, replicated and ordered, and CLUSTERING ORDER BY, cannot be altered.\n" +
+			"After a change of compression, each node rewrites the table's SSTables in the background. LZ4Compressor, " +
 			"the default, selects nodedb's own fast compression, not LZ4.\nCassandra's other options, such as compaction " +
 			"and caching, are stored and shown, but have no effect."},
 }
@@ -303,7 +315,8 @@ DESCRIBE CLUSTER`, `DESCRIBE TABLE orders`,
 	{"CONSISTENCY", "set the consistency level",
 		`CONSISTENCY [ANY | ONE | TWO | THREE | QUORUM | ALL | LOCAL_ONE |
   LOCAL_QUORUM | EACH_QUORUM | SERIAL | LOCAL_SERIAL]`, `CONSISTENCY QUORUM`,
-		"The consistency level is how many replicas must answer. The default is ONE. Without an argument, the command " +
+		"The consistency level is how many replicas must answer. The default is ONE, and LOCAL_QUORUM from the first BEGIN. " +
+			"Without an argument, the command " +
 			"shows the current level."},
 	{"SERIAL CONSISTENCY", "set the level of lightweight transactions",
 		`SERIAL CONSISTENCY [SERIAL | LOCAL_SERIAL]`, `SERIAL CONSISTENCY LOCAL_SERIAL`, ""},
@@ -326,7 +339,8 @@ COPY table [(column, …)] FROM 'file' | STDIN [WITH option = value AND …]`,
 			"rows to a file, with the reasons. cqlsh's tuning options, such as CHUNKSIZE, are accepted and have no effect."},
 	{"SHOW", "show the server's version or address, or a trace", `SHOW VERSION
 SHOW HOST
-SHOW SESSION trace-id`, `SHOW VERSION`, ""},
+SHOW SESSION trace-id
+SHOW setting | ALL       with \language sql`, `SHOW VERSION`, ""},
 	{"CLEAR", "clear the screen", `CLEAR`, "", ""},
 	{"EXIT", "quit the shell", `EXIT, QUIT, \q or Ctrl-D`, "", ""},
 }

@@ -88,7 +88,7 @@ func TestScriptsGetNoSummaryAndNoFitting(t *testing.T) {
 func TestLanguageOutlastsAReconnect(t *testing.T) {
 	const query = "SELECT avg(d) FROM t"
 	for engine, want := range map[string]string{
-		"sql": "SET language = 'sql'; " + query + "; SET language = 'auto'", "": "peers_v2; SET language = 'sql'",
+		"sql": "SET language = 'sql'; " + query, "": "peers_v2; SET language = 'sql'",
 	} {
 		first, second := engineFake(t, "sql"), engineFake(t, engine)
 		first.answers[query] = func(*wire.Params) (*wire.Result, error) {
@@ -97,7 +97,7 @@ func TestLanguageOutlastsAReconnect(t *testing.T) {
 			return nil, context.DeadlineExceeded
 		}
 		s := newShell(Options{Execute: "SET /* a comment */ language TO 'SQL'; " + query})
-		s.dial = func(context.Context, string) (session, error) {
+		s.dial = func(context.Context, string, bool) (session, error) {
 			if first.down {
 				return second, nil
 			}

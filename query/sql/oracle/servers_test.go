@@ -36,7 +36,7 @@ var sessionSetup []string
 // sameType maps the PostgreSQL types that nodedb lacks to the types that it reports instead.
 var sameType = map[string]string{"varchar": "text", "bpchar": "text", "_varchar": "_text"}
 
-func startNode(t *testing.T) {
+func startNode(t *testing.T) *node.Node {
 	c := config.Default()
 	c.Listen, c.Data, c.PostgresPort = nodeAddress, "data", 15432
 	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 0, 0
@@ -46,6 +46,7 @@ func startNode(t *testing.T) {
 	})
 	check(t, err)
 	t.Cleanup(func() { check(t, n.Close(context.Background())) })
+	return n
 }
 
 func check(t *testing.T, err error) {

@@ -14,28 +14,63 @@ type Piece struct {
 // NextPiece returns the first statement of a script that begins at an offset or later, and the offset at which to go
 // on. A Piece without Text is the end. A CQL batch or transaction is one statement.
 func NextPiece(script string, from int) (p Piece, next int) {
-	isSemicolon := func(t token) bool { return t.kind == symbol && t.text == ";" }
-	first := scan(script, from)
-	for isSemicolon(first) {
-		first = scan(script, first.end)
-	}
+	first := firstToken(script, from)
 	if first.kind == end {
 		return Piece{}, len(script)
 	}
 	if !strings.Contains(script[first.at:], ";") { // the usual case needs no more tokens
 		return Piece{script[first.at:], first.at}, len(script)
 	}
+	p, next, _ = CutStatement(script, first.at)
+	return p, next
+}
+
+func isSemicolon(t token) bool { return t.kind == symbol && t.text == ";" }
+
+func firstToken(script string, from int) token {
+	first := scan(script, from)
+	for isSemicolon(first) {
+		first = scan(script, first.end)
+	}
+	return first
+}
+
+// StatementStart returns the offset of the next statement, behind spaces, comments and semicolons.
+func StatementStart(script string, from int) int { return firstToken(script, from).at }
+
+// CutStatement is NextPiece for a script that may be incomplete. open is "" if the statement ends with a semicolon, or
+// if there is none. Otherwise it names what lacks its end: "statement", "batch", "transaction", "string", "quoted name"
+// or "comment".
+func CutStatement(script string, from int) (p Piece, next int, open string) {
+	first := firstToken(script, from)
+	if first.kind == end {
+		return Piece{}, len(script), ""
+	}
 	inBatch, last := beginsBatch(script, first), first
 	for t := scan(script, first.end); t.kind != end; last, t = t, scan(script, t.end) {
 		if isSemicolon(t) && !inBatch {
-			return Piece{script[first.at:last.end], first.at}, t.end
+			return Piece{script[first.at:last.end], first.at}, t.end, ""
 		}
 		if ending := last.text + " " + t.text; inBatch && last.kind == word && t.kind == word &&
 			(ending == "apply batch" || ending == "commit transaction") {
 			inBatch = false
 		}
 	}
-	return Piece{script[first.at:last.end], first.at}, len(script)
+	switch rest := strings.TrimLeft(script[last.at:], "uU&"); {
+	case last.kind == unclosed && strings.HasPrefix(rest, "/*"):
+		open = "comment"
+	case last.kind == unclosed && strings.HasPrefix(rest, `"`):
+		open = "quoted name"
+	case last.kind == unclosed:
+		open = "string"
+	case inBatch && scan(script, first.end).text == "transaction":
+		open = "transaction"
+	case inBatch:
+		open = "batch"
+	default:
+		open = "statement"
+	}
+	return Piece{script[first.at:last.end], first.at}, len(script), open
 }
 
 // beginsBatch reports whether a CQL batch or transaction begins with a token.

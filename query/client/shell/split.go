@@ -1,0 +1,60 @@
+package shell
+
+import (
+	"cmp"
+	"strings"
+	"unicode/utf8"
+
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+)
+
+// splitter cuts a script into statements and commands. Statements end where they end on the PostgreSQL port, whose
+// rules cover both languages: E'\” and $tag$…$tag$ are strings, a batch is one statement, and BEGIN alone is one too.
+type splitter struct {
+	script string
+	at     cql.Pos // of what comes next
+}
+
+func newSplitter(script string) *splitter { return &splitter{script, cql.Pos{Line: 1}} }
+
+// moveTo moves forward to an offset.
+func (s *splitter) moveTo(offset int) {
+	passed := s.script[s.at.Offset:offset]
+	if i := strings.LastIndexByte(passed, '\n'); i >= 0 {
+		s.at.Line, s.at.Column, passed = s.at.Line+strings.Count(passed, "\n"), 0, passed[i+1:]
+	}
+	s.at.Offset, s.at.Column = offset, s.at.Column+utf8.RuneCountInString(passed)
+}
+
+// Word returns the first word of the next statement or command, as written. It returns "" at the end.
+func (s *splitter) Word() string {
+	s.moveTo(syntax.StatementStart(s.script, s.at.Offset))
+	rest := s.script[s.at.Offset:]
+	return cmp.Or(cql.NewSplitter(rest).Word(), rest)
+}
+
+// Line cuts off a command of the shell, which ends with its line or a semicolon. REQUIRES: Word has returned its name.
+func (s *splitter) Line() cql.Piece {
+	p := cql.NewSplitter(s.script[s.at.Offset:]).Line()
+	s.moveTo(s.at.Offset + p.Pos.Offset)
+	p.Pos = s.at
+	s.moveTo(s.at.Offset + len(p.Text))
+	return p
+}
+
+// Statement cuts off a statement. See syntax.CutStatement for open. REQUIRES: Word has returned its first word.
+func (s *splitter) Statement() (p cql.Piece, open string) {
+	piece, next, open := syntax.CutStatement(s.script, s.at.Offset)
+	p = cql.Piece{Text: piece.Text, Pos: s.at}
+	s.moveTo(next)
+	return p, open
+}
+
+// openAtEnd names what is unfinished at the end of a text, or returns "".
+func openAtEnd(text string) (open string) {
+	for sp := newSplitter(text); sp.Word() != ""; {
+		_, open = sp.Statement()
+	}
+	return open
+}

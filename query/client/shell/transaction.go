@@ -1,0 +1,244 @@
+package shell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// sqlSession is the connection that runs the user's statements in the language sql, and what the server has reported of
+// it (wire.OptionSQLSession). The shell's own queries use the other connection: they need CQL's meaning, and must not be
+// part of the user's transaction.
+type sqlSession struct {
+	conn        session // nil: it is not open
+	keyspace    string
+	transaction transactionState
+	reports     bool // the server supports the option; an older one runs each statement by itself
+	hasState    bool // it has settings, prepared statements or cursors
+}
+
+type transactionState uint8
+
+const (
+	noTransaction transactionState = iota
+	openTransaction
+	failedTransaction
+	// abandonedTransaction is one that the user is in, but the server is not: its connection was lost, or a script's BEGIN
+	// has failed. The shell sends nothing until the user ends it, because a statement would commit by itself.
+	abandonedTransaction
+)
+
+var (
+	reportedTransactions = map[string]transactionState{
+		wire.TransactionOpen: openTransaction, wire.TransactionFailed: failedTransaction,
+	}
+	transactionPrompts = map[transactionState]string{
+		openTransaction: ", in transaction", failedTransaction: ", failed transaction", abandonedTransaction: ", failed transaction",
+	}
+)
+
+func (q *sqlSession) close() {
+	if q.conn != nil {
+		_ = q.conn.Close() // the server rolls back either way
+	}
+	*q = sqlSession{}
+}
+
+// sqlError is a server's error with its SQLSTATE.
+type sqlError struct {
+	error
+	state string
+}
+
+func (e sqlError) Unwrap() error { return e.error }
+
+// openSQL makes sure that the SQL session is open, and has the user's keyspace.
+func (s *shell) openSQL(ctx context.Context) error {
+	if s.sql.conn == nil {
+		if err := s.connectSQL(ctx); err != nil {
+			return err
+		}
+	}
+	if s.keyspace == "" || s.keyspace == s.sql.keyspace {
+		return nil
+	}
+	if _, err := s.sql.conn.Query(ctx, "USE "+quote(s.keyspace), s.params()); err != nil {
+		return fmt.Errorf("cannot use keyspace %s: %w", s.keyspace, err)
+	}
+	s.sql.keyspace = s.keyspace
+	return nil
+}
+
+// connectSQL connects to the node of the other connection.
+func (s *shell) connectSQL(ctx context.Context) error {
+	if err := s.connected(ctx); err != nil {
+		return err
+	}
+	conn, err := s.dial(ctx, s.conn.Addr(), true)
+	if lost(err) && ctx.Err() == nil { // the other connection has yet to notice that its node is gone
+		_ = s.conn.Close()
+		if err = s.connected(ctx); err == nil {
+			conn, err = s.dial(ctx, s.conn.Addr(), true)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.o.ConnectTimeout)
+	defer cancel()
+	res, err := conn.Query(ctx, "SET language = 'sql'", s.params())
+	if err == nil {
+		_, s.sql.reports = res.Payload[wire.PayloadTransaction]
+		s.sql.conn = conn
+		return nil
+	}
+	_ = conn.Close() // it is of no use
+	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.CodeSyntax {
+		return fmt.Errorf("the server at %s does not support the language sql: it is Cassandra or an older nodedb. "+
+			"Use the language auto; on nodedb, a SELECT in parentheses runs as SQL", conn.Addr())
+	}
+	return err
+}
+
+// followSQL takes note of how a request of the SQL session has ended, and returns its error.
+func (s *shell) followSQL(ctx context.Context, text string, res *wire.Result, err error) error {
+	_, refused := errors.AsType[*wire.Error](err)
+	switch {
+	case err == nil:
+		s.takeReport(res)
+		return nil
+	case refused && !s.sql.reports:
+		return err
+	case refused:
+		ctx, cancel := context.WithTimeout(ctx, s.o.RequestTimeout)
+		defer cancel()
+		report, failed := s.sql.conn.Query(ctx, "", s.params())
+		if failed == nil && len(report.Payload[wire.PayloadSQLState]) > 0 {
+			s.takeReport(report)
+			return sqlError{err, printable(string(report.Payload[wire.PayloadSQLState]))}
+		}
+		if failed == nil && s.sql.transaction == noTransaction && len(report.Payload[wire.PayloadTransaction]) == 0 {
+			return err
+		}
+	}
+	// The state of the session is unknown, or it has not seen the error, as of a request that is too large, and would
+	// commit without that statement. Closing it also ends a statement that still runs.
+	was := s.sql.transaction
+	s.dropSession()
+	switch verb := transactionEnd(text); {
+	case was == noTransaction:
+		return err
+	case verb == "":
+		return fmt.Errorf("%w. %s", err, transactionLost)
+	case verb == "COMMIT" && was == openTransaction && !refused:
+		err = fmt.Errorf("%w. It is unknown whether the transaction has committed: read its rows to find out", err)
+	}
+	if !chains(text) {
+		s.sql.transaction = noTransaction
+	}
+	return err
+}
+
+// takeReport follows what the server says of the session.
+func (s *shell) takeReport(res *wire.Result) {
+	if res.Kind == wire.KindSetKeyspace {
+		s.sql.keyspace = res.Keyspace
+	}
+	if !s.sql.reports {
+		return
+	}
+	state := reportedTransactions[string(res.Payload[wire.PayloadTransaction])]
+	if state == noTransaction && s.sql.transaction != noTransaction {
+		s.names = nil // its schema changes have taken effect, or are gone
+	}
+	s.sql.transaction = state
+	if s.sql.keyspace = string(res.Payload[wire.PayloadKeyspace]); s.sql.keyspace != s.keyspace {
+		s.keyspace, s.keyspaceIsNew = s.sql.keyspace, true
+	}
+	if level, err := consistency.ParseLevel(string(res.Payload[wire.PayloadConsistency])); err == nil && level != s.level {
+		s.level, s.levelGiven = level, true
+	}
+	tag := string(res.Payload[wire.PayloadTag])
+	s.sql.hasState = s.sql.hasState || slices.Contains([]string{"SET", "PREPARE", "DECLARE CURSOR"}, tag)
+}
+
+const transactionLost = "The transaction is rolled back, because its connection has ended. Run ROLLBACK, then start it again"
+
+// noticeLostSession tells the user if the SQL session's connection has ended between two statements.
+func (s *shell) noticeLostSession() {
+	if s.sql.conn == nil || !isClosed(s.sql.conn) {
+		return
+	}
+	if s.dropSession(); s.sql.transaction != noTransaction {
+		s.note("%s.", transactionLost)
+	}
+}
+
+// dropSession closes the SQL session, and abandons its transaction.
+func (s *shell) dropSession() {
+	was := s.sql
+	if s.sql.close(); was.transaction != noTransaction {
+		s.sql.transaction = abandonedTransaction
+	}
+	if was.hasState {
+		s.note("The SQL session has ended: its settings, prepared statements and cursors are gone.")
+	}
+}
+
+// skipAbandoned answers a statement of an abandoned transaction.
+func (s *shell) skipAbandoned(text string) error {
+	verb := transactionEnd(text)
+	if verb == "" || chains(text) {
+		return errors.New("not run, because its transaction has failed: statements are skipped until ROLLBACK")
+	}
+	if s.sql.transaction = noTransaction; verb != "ROLLBACK" {
+		return errors.New("nothing was committed, because the transaction has failed")
+	}
+	return nil
+}
+
+// leaveTransaction tells the user if the shell ends in a transaction. A script that does so has failed.
+func (s *shell) leaveTransaction() {
+	if s.sql.transaction != noTransaction {
+		s.failed = true
+		s.complain("the transaction is rolled back, because the shell has ended before COMMIT")
+	}
+}
+
+// useQuorum replaces the default consistency level, at which a query may miss what the user has just committed.
+func (s *shell) useQuorum() {
+	s.level, s.levelGiven = consistency.LocalQuorum, true
+	if s.interactive {
+		s.note("Consistency level set to %s, so that queries see what was committed.", s.level)
+	}
+}
+
+// beginsTransaction reports whether a statement is BEGIN, or the misspelt start of a transaction or a batch.
+func beginsTransaction(text string) bool {
+	command, bad := syntax.ParseCommand(text)
+	first := syntax.Words(text, 1)
+	return (command != nil || bad != nil) && (first[0] == "begin" || first[0] == "start")
+}
+
+// transactionEnd returns COMMIT, ROLLBACK or APPLY if a statement ends a whole transaction or batch, and otherwise "".
+func transactionEnd(text string) string {
+	if slices.Equal(syntax.Words(text, 2), []string{"apply", "batch"}) {
+		return "APPLY"
+	}
+	command, _ := syntax.ParseCommand(text)
+	if command == nil || command.Name != "" || command.Verb != "COMMIT" && command.Verb != "ROLLBACK" {
+		return ""
+	}
+	return command.Verb
+}
+
+// chains reports whether a statement has AND CHAIN, after which the user is still in a transaction.
+func chains(text string) bool {
+	command, _ := syntax.ParseCommand(text)
+	return command != nil && command.Chain
+}
