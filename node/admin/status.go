@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Status asks every live member for its load and hints, and puts the cluster together.
@@ -51,8 +53,26 @@ func (a *API) Status() api.Status {
 	all.Wait()
 	s.Losses = topology.Losses(st)
 	s.ClusterVersion = int(st.Version)
+	if len(st.Ring.Nodes()) > 1 {
+		s.Unreplicated = unreplicated(st.Catalog)
+	}
 	for i := range s.Nodes {
 		s.Nodes[i].PendingHints, s.Nodes[i].LostHints = pending[s.Nodes[i].HostID], lost[s.Nodes[i].HostID]
 	}
 	return s
+}
+
+// unreplicated returns the user keyspaces that have one replica of each row in the whole cluster, sorted.
+func unreplicated(c *schema.Catalog) (names []string) {
+	for name, k := range c.Keyspaces {
+		replicas := k.Replication.Factor
+		for _, n := range k.Replication.Datacenters {
+			replicas += n
+		}
+		if replicas == 1 && !k.Replication.Everywhere && !schema.IsSystem(name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }

@@ -73,6 +73,10 @@ func PrintStatusWithin(w io.Writer, s *Status, width int) {
 	}
 	printLosses(&notes, s.Losses)
 	printClusterNotes(&notes, s.Nodes)
+	if len(s.Unreplicated) > 0 {
+		fmt.Fprintf(&notes, "Warning: keyspaces with a replication factor of 1: %s. Each of their rows is unavailable while "+
+			"its node is down, and lost with its disk. Raise the factor with ALTER KEYSPACE.\n", ListNames(s.Unreplicated))
+	}
 	if layout.shortIDs {
 		notes.WriteString("Host IDs are shortened; nodedb status --json has them in full.\n")
 	}
