@@ -121,7 +121,7 @@ func namedNodes(c *cli.Context, n remote.Node) (*consumer.Nodes, error) {
 		return consumer.NewNodes(n), nil
 	}
 	if c.IsSet("host") {
-		return nil, usageWithHelp(c, "%q and --host both name a node; use only one of them", hosts[0])
+		return nil, errTwoHosts(c, hosts[0])
 	}
 	var nodes []remote.Node
 	for _, host := range hosts {

@@ -21,7 +21,7 @@ func Commands(flights fs.FS) []*cli.Command {
 			login(RecoverCommand())),
 		group("Maintain a cluster", login(RepairCommand()), login(ScrubCommand()), login(VerifyCommand(p)),
 			login(CheckBucketCommand()), login(SettingsCommand(p)), CertCommand(), login(AccessKeyCommand()), NodetoolCommand(p)),
-		group("Tools", login(BenchCommand(flights)), GenerateCommand(), VersionCommand(p)),
+		group("Tools", login(withHostFlag(BenchCommand(flights), 0, anyNode)), GenerateCommand(), VersionCommand(p)),
 	)
 }
 

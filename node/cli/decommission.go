@@ -14,7 +14,7 @@ import (
 
 // DecommissionCommand is `nodedb decommission`.
 func DecommissionCommand() *cli.Command {
-	return &cli.Command{
+	return withHostFlag(&cli.Command{
 		Name:      "decommission",
 		Usage:     "stream a running node's data to the others and remove it from the cluster",
 		ArgsUsage: "HOST",
@@ -35,25 +35,26 @@ Examples:
 			if c.Bool("if-scaled-down") {
 				return decommissionPod(c)
 			}
-			if c.NArg() != 1 {
+			hosts := hostArguments(c)
+			if len(hosts) != 1 {
 				return usageWithHelp(c, "decommission requires one HOST: the node that leaves")
 			}
 			query := "/decommission"
 			if c.Bool("cancel") {
 				query += "?cancel=true"
 			}
-			member, err := memberAt(c, c.Args().First())
+			member, err := memberAt(c, hosts[0])
 			if err != nil {
 				return err
 			}
-			return changeRing(c, http.MethodPost, c.Args().First(), member, query)
+			return changeRing(c, http.MethodPost, hosts[0], member, query)
 		},
-	}
+	}, 0, "`HOST[:PORT]` of the node that leaves")
 }
 
 // RemoveCommand is `nodedb remove`.
 func RemoveCommand() *cli.Command {
-	return &cli.Command{
+	return withHostFlag(&cli.Command{
 		Name:      "remove",
 		Usage:     "remove a permanently lost node from the cluster",
 		ArgsUsage: "ADDRESS|HOST_ID [HOST]",
@@ -73,7 +74,7 @@ Examples:
 			}
 			return changeRing(c, http.MethodDelete, c.Args().Get(1), c.Args().First(), "")
 		},
-	}
+	}, 1, anyNode)
 }
 
 // changeRing has something done with a member, and follows it until that is a member no more. What was called off ends at once.

@@ -46,6 +46,8 @@ func diagnose(c *cli.Context, n remote.Node) (d doctor.Diagnosis, err error) {
 	switch {
 	case c.NArg() > 1:
 		return d, usageWithHelp(c, "doctor accepts only one HOST")
+	case c.NArg() == 1 && c.IsSet("host"):
+		return d, errTwoHosts(c, c.Args().First())
 	case c.IsSet("config"):
 		settings, err := config.Load(c.String("config"), os.Environ(), nil)
 		if err != nil {

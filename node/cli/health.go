@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -30,17 +31,17 @@ variables. It needs no login.
 Examples:
   nodedb health
   nodedb health --live`,
-		Flags: []cli.Flag{jsonFlag(), &cli.BoolFlag{Name: "live",
+		Flags: []cli.Flag{jsonFlag(), hostFlag(anyNode), &cli.BoolFlag{Name: "live",
 			Usage: "check only that the process responds (/livez instead of /readyz)"}},
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
-				return usageWithHelp(c, "health accepts no arguments: it checks the node on this machine")
+				return usageWithHelp(c, "health accepts no arguments: it checks the node on this machine, or that of --host")
 			}
 			path := "/readyz"
 			if c.Bool("live") {
 				path = "/livez"
 			}
-			if err := probe(c.Context, localSettings(), path); err != nil {
+			if err := probe(c.Context, localSettings(), c.String("host"), path); err != nil {
 				return err
 			}
 			return printResult(c, map[string]string{"status": "ok"}, func() { fmt.Println("ok") })
@@ -48,12 +49,12 @@ Examples:
 	}
 }
 
-// probe requests a path of the local node. It tries TLS if the node refuses plain HTTP, because the node may have got
+// probe requests a path of a host, or of the local node for "". It tries TLS if the node refuses plain HTTP, because the node may have got
 // that setting by a flag.
-func probe(ctx context.Context, settings *config.Config, path string) error {
+func probe(ctx context.Context, settings *config.Config, host, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	address := config.WithPort(settings.LocalHost(), settings.HTTPPort)
+	address := config.WithPort(cmp.Or(host, settings.LocalHost()), settings.HTTPPort)
 	// The server is not verified: the request holds no secret, and the certificate need not name the loopback address.
 	secure := &tls.Config{InsecureSkipVerify: true}
 	if certificate, err := tls.LoadX509KeyPair(security.CertificateFiles(ctx, settings)); err == nil {

@@ -151,7 +151,7 @@ func TestMistakesGetASuggestion(t *testing.T) {
 		"start --lisen a":       "did you mean --listen? See nodedb start --help",
 		"start --cluster_name":  "did you mean --cluster-name?",
 		"cert node --dri d":     "did you mean --dir?",
-		"load f --host a":       "give the host as an argument: nodedb load FILE",
+		"load f b --host a":     `"b" and --host both name a node`,
 		"import ./missing a":    "./missing is not a directory",
 		"hot --top":             "--top requires a value",
 		"hot --top many":        `invalid value "many" for --top`,

@@ -47,7 +47,7 @@ Examples:
 
 // ImportCommand is `nodedb import`.
 func ImportCommand() *cli.Command {
-	return &cli.Command{
+	return withHostFlag(&cli.Command{
 		Name:        "import",
 		Usage:       "copy keyspaces from Cassandra, ScyllaDB, nodedb or Cassandra snapshots",
 		ArgsUsage:   "SOURCE|DIR [HOST]",
@@ -88,7 +88,7 @@ func ImportCommand() *cli.Command {
 			defer cancel()
 			return runImport(ctx, c)
 		},
-	}
+	}, 1, "`HOST[:PORT]` of a node of the target cluster (default: the node on this machine)")
 }
 
 func runImport(ctx context.Context, c *cli.Context) error {

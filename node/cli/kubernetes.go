@@ -25,7 +25,7 @@ const serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 // decommissionPod decommissions the local node if its pod is scaled away, and returns once the node has left. It queries
 // only that node, because a certificate can't name the other pods' addresses.
 func decommissionPod(c *cli.Context) error {
-	if c.Args().Present() || c.Bool("cancel") {
+	if len(hostArguments(c)) > 0 || c.Bool("cancel") {
 		return usageWithHelp(c, "--if-scaled-down cannot be combined with a HOST or --cancel")
 	}
 	p, err := thisPod()

@@ -41,6 +41,7 @@ Examples:
   nodedb load people.csv --table shop.people --create --key id --dry-run
   nodedb load metrics.lp.gz --keyspace telegraf --precision s`,
 		Flags: []cli.Flag{
+			hostFlag(anyNode),
 			&cli.StringFlag{Name: "table", Usage: "`KEYSPACE.TABLE` to load into"},
 			&cli.BoolFlag{Name: "create",
 				Usage: "create the table, with types inferred from the values, and its keyspace if needed"},
@@ -93,6 +94,9 @@ func runLoad(ctx context.Context, c *cli.Context) error {
 	// Go ends a panic with status 2, which here means that some rows were rejected. This makes it SIGABRT instead.
 	debug.SetTraceback("crash")
 	files, host := filesAndHost(c.Args().Slice())
+	if host != "" && c.IsSet("host") {
+		return errTwoHosts(c, host)
+	}
 	if isLineProtocol(c, files) {
 		summary, err := loadLines(ctx, c, files, host)
 		return reportLoad(c, summary, err)

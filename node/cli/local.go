@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,10 +59,10 @@ func localNode() *config.Config {
 	return settings
 }
 
-// addressOf returns HOST:PORT for a command's HOST argument. A port in host wins over the flag. Without a host it is
-// the node on this machine, of whose settings port selects one.
+// addressOf returns HOST:PORT for a command's HOST argument, or else its --host. A port in the host wins over the flag.
+// Without a host it is the node on this machine, of whose settings port selects one.
 func addressOf(c *cli.Context, host, flag string, port func(*config.Config) int) string {
-	if host != "" {
+	if host = cmp.Or(host, c.String("host")); host != "" {
 		return config.WithPort(host, c.Int(flag))
 	}
 	local := localNode()

@@ -36,7 +36,7 @@ const SharedProcess = "shared process"
 
 // nodeCommand gives a command the flags that name a node, and an action whose context ends with a signal.
 func (p Program) nodeCommand(cmd *cli.Command, action func(*cli.Context, remote.Node) error) *cli.Command {
-	cmd.Flags = append(cmd.Flags, &cli.StringFlag{Name: "host", Usage: "`HOST[:PORT]` of a node (default: the node on this machine)"},
+	cmd.Flags = append(cmd.Flags, hostFlag(anyNode),
 		&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the nodes", EnvVars: []string{"NODEDB_HTTP_PORT"}})
 	return p.localCommand(cmd, func(c *cli.Context) error {
 		given, host := *p.Me, c.String("host")
@@ -98,7 +98,7 @@ func trailingHost(c *cli.Context, n remote.Node, args []string, own *regexp.Rege
 	case !isHost:
 		return n, args, nil
 	case c.IsSet("host"):
-		return n, nil, usageWithHelp(c, "%q and --host both name a node; use only one of them", last)
+		return n, nil, errTwoHosts(c, last)
 	}
 	at := c.Context.Value(namedNode{}).(func(string) remote.Node)
 	return at(last), args[:len(args)-1], nil

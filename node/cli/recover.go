@@ -12,7 +12,7 @@ import (
 
 // RecoverCommand is `nodedb recover`.
 func RecoverCommand() *cli.Command {
-	return &cli.Command{
+	return withHostFlag(&cli.Command{
 		Name:      "recover",
 		Usage:     "recover a cluster that has permanently lost most of its metadata voters",
 		ArgsUsage: "HOST",
@@ -29,7 +29,7 @@ Examples:
 		Flags: []cli.Flag{httpPort, &cli.BoolFlag{Name: "yes",
 			Usage: "do not ask for confirmation"}, jsonFlag()},
 		Action: func(c *cli.Context) error {
-			if c.NArg() != 1 {
+			if len(hostArguments(c)) != 1 {
 				return usageWithHelp(c, "recover requires one HOST: a running node")
 			}
 			var plan api.Recovery
@@ -51,7 +51,7 @@ Examples:
 			api.PrintRecovery(os.Stdout, &plan)
 			return nil
 		},
-	}
+	}, 0, "`HOST[:PORT]` of a running node")
 }
 
 // confirmed asks a person on a terminal.

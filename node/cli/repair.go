@@ -14,7 +14,7 @@ import (
 
 // RepairCommand is `nodedb repair`.
 func RepairCommand() *cli.Command {
-	return &cli.Command{
+	return withHostFlag(&cli.Command{
 		Name:      "repair",
 		Usage:     "show when tables were last repaired, or repair a table now",
 		ArgsUsage: "status [HOST] | KEYSPACE.TABLE --now|--verify [HOST]",
@@ -36,7 +36,7 @@ Examples:
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
 		Action: repair,
-	}
+	}, 1, anyNode)
 }
 
 func repair(c *cli.Context) error {

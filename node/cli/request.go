@@ -104,7 +104,7 @@ func getJSON(c *cli.Context, host, path string, into any) error {
 	return json.NewDecoder(body).Decode(into)
 }
 
-// withHostArgument gives a command one optional HOST argument, --json and --http-port.
+// withHostArgument gives a command one optional HOST argument, --host, --json and --http-port.
 func withHostArgument(cmd *cli.Command) *cli.Command {
 	action := cmd.Action
 	cmd.ArgsUsage = "[HOST[:PORT]]"
@@ -116,5 +116,35 @@ func withHostArgument(cmd *cli.Command) *cli.Command {
 		}
 		return action(c)
 	}
+	return withHostFlag(cmd, 0, anyNode)
+}
+
+// anyNode is the usual help of --host.
+const anyNode = "`HOST[:PORT]` of a node (default: the node on this machine)"
+
+func hostFlag(help string) cli.Flag { return &cli.StringFlag{Name: "host", Usage: help} }
+
+// withHostFlag lets --host take the place of the HOST that follows so many other arguments. addressOf reads the flag.
+func withHostFlag(cmd *cli.Command, arguments int, help string) *cli.Command {
+	action := cmd.Action
+	cmd.Flags = append(cmd.Flags, hostFlag(help))
+	cmd.Action = func(c *cli.Context) error {
+		if c.IsSet("host") && c.NArg() > arguments {
+			return errTwoHosts(c, c.Args().Get(arguments))
+		}
+		return action(c)
+	}
 	return cmd
+}
+
+// hostArguments returns the arguments of a command that has none but hosts, or else its --host.
+func hostArguments(c *cli.Context) []string {
+	if host := c.String("host"); host != "" {
+		return []string{host}
+	}
+	return c.Args().Slice()
+}
+
+func errTwoHosts(c *cli.Context, argument string) error {
+	return usageWithHelp(c, "%q and --host both name a node; use only one of them", argument)
 }

@@ -13,7 +13,7 @@ import (
 // RingCommand is `nodedb ring`.
 func RingCommand() *cli.Command {
 	command := func(name, use, method, path string) *cli.Command {
-		return &cli.Command{
+		return withHostFlag(&cli.Command{
 			Name: name, Usage: use, ArgsUsage: "[HOST]", Description: "Example: nodedb ring " + name + " 127.0.0.1",
 			Flags: []cli.Flag{httpPort, jsonFlag()},
 			Action: func(c *cli.Context) error {
@@ -27,7 +27,7 @@ func RingCommand() *cli.Command {
 				api.PrintPlan(os.Stdout, &p)
 				return nil
 			},
-		}
+		}, 0, anyNode)
 	}
 	return &cli.Command{
 		Name:  "ring",
@@ -49,7 +49,7 @@ Examples:
 }
 
 func ringShowCommand() *cli.Command {
-	return &cli.Command{
+	return withHostFlag(&cli.Command{
 		Name: "show", Usage: "show the nodes, their ownership and the data being streamed", ArgsUsage: "[HOST]",
 		Description: "Example: nodedb ring show 127.0.0.1 --svg ring.svg",
 		Flags:       []cli.Flag{httpPort, jsonFlag(), &cli.StringFlag{Name: "svg", Usage: "draw the ring as SVG into `FILE`; - is standard output"}},
@@ -79,5 +79,5 @@ func ringShowCommand() *cli.Command {
 			api.PrintRing(os.Stdout, &p)
 			return nil
 		},
-	}
+	}, 0, anyNode)
 }

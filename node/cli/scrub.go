@@ -63,7 +63,7 @@ Examples:
 func scrub(c *cli.Context) (s api.Scrub, _ error) {
 	defer scrubProgress(api.Scrub{})
 	switch {
-	case c.IsSet("data") && c.NArg() > 0:
+	case c.IsSet("data") && len(hostArguments(c)) > 0:
 		return s, usage("pass either the HOST of a running node or --data for a stopped node, not both")
 	case c.Bool("accept-data-loss") && !c.Bool("repair"):
 		return s, usage("--accept-data-loss requires --repair")

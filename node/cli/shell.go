@@ -17,7 +17,7 @@ import (
 
 // ShellCommand is `nodedb shell`.
 func ShellCommand() *cli.Command {
-	return &cli.Command{
+	return withHostFlag(&cli.Command{
 		Name:      "shell",
 		Usage:     "run CQL and SQL statements, interactively or from a script",
 		ArgsUsage: "[HOST [PORT]]",
@@ -31,13 +31,13 @@ func ShellCommand() *cli.Command {
 			&cli.StringFlag{Name: "format", Usage: "output `FORMAT`: " + strings.Join(shell.Formats, ", "), Value: "table"},
 			&cli.StringFlag{
 				Name: "language", Value: "auto",
-				Usage: "`LANGUAGE` of SELECT: auto (CQL answers what it can, and SQL the rest) or sql",
+				Usage: "`LANGUAGE` of statements: auto (CQL, and SQL for the queries that CQL lacks) or sql (PostgreSQL's, with transactions)",
 			},
 			&cli.DurationFlag{Name: "connect-timeout", Value: 5 * time.Second, Usage: "how long to wait for the connection"},
 			&cli.DurationFlag{Name: "request-timeout", Value: 30 * time.Second, Usage: "how long to wait for each page of a result"},
 		},
 		Action: runShell,
-	}
+	}, 0, anyNode)
 }
 
 func runShell(c *cli.Context) error {
@@ -56,8 +56,8 @@ func runShell(c *cli.Context) error {
 	if host := cmp.Or(os.Getenv("CQLSH_HOST"), me.Host); host != "" {
 		o.Hosts = []string{host}
 	}
-	if c.NArg() > 0 {
-		o.Hosts = []string{c.Args().Get(0)}
+	if hosts := hostArguments(c); len(hosts) > 0 {
+		o.Hosts = hosts[:1]
 	}
 	if c.NArg() > 1 {
 		o.Port = c.Args().Get(1)

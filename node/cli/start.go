@@ -159,9 +159,10 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 		}
 		return err
 	}
-	logger.Info("node is up", "listen", n.Config.Listen, "cql", n.Config.NativeTransportPort, "http", n.Config.HTTPPort,
+	logger.Info("node is up", slices.Concat([]any{"listen", n.Config.Listen}, openPorts(n.Config), []any{
 		"advertise", n.Endpoints().Peer, "advertise_client", n.Endpoints().CQL,
-		"commitlog_sync", cfg.CommitlogSync, "after", time.Since(begun).Round(time.Millisecond))
+		"commitlog_sync", cfg.CommitlogSync, "after", time.Since(begun).Round(time.Millisecond),
+	})...)
 	if printPorts {
 		showPorts(n.Config)
 	}
@@ -178,6 +179,22 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 	cancel() // a second signal ends the process at once
 	logger.Info("draining")
 	return n.Close(context.Background())
+}
+
+// openPorts returns the ports that a running node listens on, as attributes of a log line.
+func openPorts(c *config.Config) (attributes []any) {
+	for _, p := range []struct {
+		name string
+		port int
+	}{
+		{"cql", c.NativeTransportPort}, {"http", c.HTTPPort}, {"cql_tls", c.NativeTransportPortSSL}, {"postgres", c.PostgresPort},
+		{"s3", c.S3Port}, {"dynamodb", c.DynamoDBPort}, {"storage", c.StoragePort}, {"gossip", c.GossipPort},
+	} {
+		if p.port != 0 {
+			attributes = append(attributes, p.name, p.port)
+		}
+	}
+	return attributes
 }
 
 // showPorts writes the line of JSON that a test suite reads.

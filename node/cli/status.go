@@ -14,7 +14,7 @@ import (
 
 // StatusCommand is `nodedb status`.
 func StatusCommand() *cli.Command {
-	return &cli.Command{
+	return withHostFlag(&cli.Command{
 		Name:         "status",
 		Usage:        "show each node's state, data size and pending hints, or a table's size on each node",
 		ArgsUsage:    "[KEYSPACE.TABLE] [HOST]",
@@ -25,7 +25,7 @@ func StatusCommand() *cli.Command {
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
 		Action: tableStatusOr(show("/v1/ring", func(_ *cli.Context, s *api.Status) { api.PrintStatus(os.Stdout, s) })),
-	}
+	}, 1, anyNode)
 }
 
 // show is a command that prints what one node answers.
@@ -33,6 +33,9 @@ func show[T any](path string, write func(*cli.Context, *T)) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if c.NArg() > 1 {
 			return usage("unexpected argument %q: %s accepts only one HOST", c.Args().Get(1), c.Command.Name)
+		}
+		if c.NArg() == 1 && c.IsSet("host") {
+			return errTwoHosts(c, c.Args().First())
 		}
 		var s T
 		if err := callNode(c, http.MethodGet, c.Args().First(), path, &s); err != nil {
@@ -74,7 +77,7 @@ func namesTable(c *cli.Context) bool {
 	if strings.Count(c.Args().First(), ".") != 1 || c.NArg() > 2 {
 		return false
 	}
-	if c.NArg() == 2 {
+	if c.NArg() == 2 || c.IsSet("host") {
 		return true
 	}
 	_, err := net.DefaultResolver.LookupHost(c.Context, c.Args().First())

@@ -88,9 +88,6 @@ var (
 // usageError rewords an error in a command's flags, and suggests the flag that was probably meant.
 func usageError(c *cli.Context, err error, _ bool) error {
 	if m := undefinedFlag.FindStringSubmatch(err.Error()); m != nil {
-		if m[1] == "host" && strings.Contains(c.Command.ArgsUsage, "HOST") {
-			return usage("unknown flag --host; give the host as an argument: %s %s", c.Command.HelpName, c.Command.ArgsUsage)
-		}
 		var names []string
 		for _, f := range c.Command.VisibleFlags() {
 			names = append(names, f.Names()...)

@@ -43,7 +43,7 @@ Examples:
 			&cli.IntFlag{Name: "show", Value: 10, Usage: "print at most `N` rows, skipped rows or changes; --json prints all rows"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "show the rows, and change nothing"},
 			&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation"},
-			&cli.StringFlag{Name: "host", Usage: "`HOST[:PORT]` of a node (default: the node on this machine)"},
+			hostFlag(anyNode),
 			httpPort, jsonFlag(),
 		},
 		Action: undoAction,

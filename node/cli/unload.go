@@ -25,7 +25,7 @@ import (
 
 // UnloadCommand is `nodedb unload`.
 func UnloadCommand() *cli.Command {
-	return &cli.Command{
+	return withHostFlag(&cli.Command{
 		Name:      "unload",
 		Usage:     "export a table or a query result to a file",
 		ArgsUsage: "FILE|- [HOST]",
@@ -59,7 +59,7 @@ Examples:
 			defer cancel()
 			return runUnload(ctx, c)
 		},
-	}
+	}, 1, anyNode)
 }
 
 func runUnload(ctx context.Context, c *cli.Context) error {

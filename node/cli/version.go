@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"runtime"
 	"runtime/debug"
 	"strings"
 
@@ -26,12 +25,19 @@ func VersionCommand(p Program) *cli.Command {
 	})
 }
 
-// version names the commit and its date, or says that the binary was built without them.
+// release is the number of this release, and the newest heading of CHANGELOG.md. node/packaging reads this line.
+const release = "0.6.0"
+
+// version names the release, and the commit and its date if the binary was built with them.
 func version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return "devel"
+		return release
 	}
+	return versionOf(info)
+}
+
+func versionOf(info *debug.BuildInfo) string {
 	var revision, date, dirty string
 	for _, s := range info.Settings {
 		switch s.Key {
@@ -41,15 +47,15 @@ func version() string {
 			date = s.Value
 		case "vcs.modified":
 			if s.Value == "true" {
-				dirty = " (modified)"
+				dirty = ", modified"
 			}
 		}
 	}
-	if revision == "" && strings.HasPrefix(info.Main.Version, "v") { // by go install: a tag, or the date and the commit
-		return info.Main.Version + ", " + runtime.Version()
+	switch {
+	case revision != "":
+		return fmt.Sprintf("%s (%s of %s%s, %s)", release, revision, date, dirty, info.GoVersion)
+	case strings.HasPrefix(info.Main.Version, "v"): // by go install: a tag, or the date and the commit
+		return fmt.Sprintf("%s (%s, %s)", release, info.Main.Version, info.GoVersion)
 	}
-	if revision == "" {
-		return "devel"
-	}
-	return fmt.Sprintf("%s of %s%s, %s", revision, date, dirty, runtime.Version())
+	return release
 }

@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+)
+
+// withoutNode are the commands that connect to no running node.
+var withoutNode = []string{
+	"start", "demo", "version", "cert", "generate", "backup list", "backup verify", "backup mount",
+	"bench compare", "bench limits", "bench growth", "bench volume", "bench null", "bench report",
+	"nodetool", // its verbs are commands too
+}
+
+func TestEveryCommandThatConnectsAcceptsHost(t *testing.T) {
+	var walk func(prefix string, commands []*cli.Command)
+	walk = func(prefix string, commands []*cli.Command) {
+		for _, cmd := range commands {
+			name := prefix + cmd.Name
+			if slices.Contains(withoutNode, name) || cmd.SkipFlagParsing {
+				continue
+			}
+			if walk(name+" ", cmd.Subcommands); name == "ring" {
+				continue
+			}
+			if c, err := parse(t, strings.Fields("nodedb "+name+" --host h")...); err != nil || c.String("host") != "h" {
+				t.Errorf("%s does not accept --host: %v", name, err)
+			}
+		}
+	}
+	walk("", newApp(Commands(nil)).Commands)
+}
+
+// hangingUp returns the port of a listener that counts its connections, and closes them.
+func hangingUp(t *testing.T) (port string, connections *atomic.Int64) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	connections = new(atomic.Int64)
+	var accepting sync.WaitGroup
+	accepting.Go(func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			connections.Add(1)
+			_ = conn.Close()
+		}
+	})
+	t.Cleanup(func() {
+		_ = l.Close()
+		accepting.Wait()
+	})
+	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port), connections
+}
+
+// TestHostIsWhereCommandsConnect runs the commands that also have a HOST argument.
+func TestHostIsWhereCommandsConnect(t *testing.T) {
+	port, connections := hangingUp(t)
+	local, _ := hangingUp(t) // for a command that ignores --host
+	t.Setenv("NODEDB_HTTP_PORT", local)
+	t.Setenv("NODEDB_NATIVE_TRANSPORT_PORT", local)
+	for _, line := range []string{
+		"shell -e x", "status", "status k.t", "health", "hot", "jobs", "tablespaces", "tombstones", "ring show", "ring plan",
+		"decommission", "remove n", "recover", "repair status", "scrub", "check-bucket --bucket photos", "access-key", "doctor", "bench",
+		"load host_test.go --table k.t", "unload --table k.t " + filepath.Join(t.TempDir(), "t.csv"),
+	} {
+		before := connections.Load()
+		if got, _ := runCaptured(t, line+" --host 127.0.0.1:"+port); connections.Load() == before {
+			t.Errorf("%s has not connected to --host: %s", line, got)
+		}
+	}
+	for _, line := range []string{"shell a", "status a", "jobs a", "decommission a", "remove n a", "doctor a", "unload f a", "import s a"} {
+		if got, status := runCaptured(t, line+" --host b"); status != exitUsage || !strings.Contains(got, "both name a node") {
+			t.Errorf("%s --host b: got status %d and %q", line, status, got)
+		}
+	}
+}
