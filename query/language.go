@@ -3,6 +3,7 @@ package query
 import (
 	"crypto/sha256"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -84,6 +85,9 @@ func (e *Engine) planIn(m *budget.Meter, in *settings.Session, language Language
 	return p, err
 }
 
+// namesCQLType finds a type that PostgreSQL lacks. SQL's planner accepts it unchecked, also if it is malformed.
+var namesCQLType = regexp.MustCompile(`(?i)\b(list|set|map|tuple|vector|frozen)\s*<`)
+
 // adviseSQL adds to CQL's syntax error how to run the statement, if it is valid SQL. A query needs no advice, because
 // SQL has been tried already.
 func (e *Engine) adviseSQL(m *budget.Meter, in *settings.Session, language Language, text, keyspace string, err error) error {
@@ -97,7 +101,7 @@ func (e *Engine) adviseSQL(m *budget.Meter, in *settings.Session, language Langu
 			"or on the PostgreSQL port)"
 		return &advised
 	}
-	if language == LanguageSQL || !syntax.IsWrite(text) && !syntax.IsDDL(text) {
+	if language == LanguageSQL || !syntax.IsWrite(text) && (!syntax.IsDDL(text) || namesCQLType.MatchString(text)) {
 		return err
 	}
 	defer m.ReleaseTo(m.Used())
