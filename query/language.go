@@ -109,8 +109,19 @@ func (e *Engine) adviseSQL(m *budget.Meter, in *settings.Session, language Langu
 	if _, refused := e.planIn(m, in, LanguageSQL, text, keyspace); refused != nil {
 		return err
 	}
+	if lacksWhere(text) {
+		advised.Message += " (without WHERE it would change every row, which only SQL allows: SET language = 'sql')"
+		return &advised
+	}
 	advised.Message += ` (this is SQL: first run SET language = 'sql', or send "language": "sql" over HTTP)`
 	return &advised
+}
+
+// lacksWhere reports whether a statement is an UPDATE or DELETE of all rows. Its author has more likely forgotten the
+// clause than chosen the wrong language.
+func lacksWhere(text string) bool {
+	parsed, bad := syntax.Parse(text)
+	return bad == nil && parsed.Write != nil && parsed.Write.Kind != "INSERT" && parsed.Write.Where == nil
 }
 
 // planSelect plans a SELECT as SQL. If SQL refuses it and it has a clause that only CQL has, CQL answers instead,
