@@ -7,7 +7,7 @@ import (
 )
 
 // agenda has the tasks that wait for this node: those that it drives and that are in no session. They are ordered twice, so that what comes next is found
-// without a look at all of them, of which there are as many as tables times ranges. Only a new ring or schema, and an owner that comes up or goes down, cost
+// without a look at all of them, of which there are as many as tables times ranges. Only ranges that move, and an owner that comes up or goes down, cost
 // a look at all.
 //
 // Invariants, between a task's change and the place that follows it apart:

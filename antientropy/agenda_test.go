@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -141,6 +142,10 @@ func TestAgendaAgainstNaive(t *testing.T) {
 					rt.Fatal(err)
 				}
 			},
+			"schema": func(rt *rapid.T) {
+				epoch++
+				p.changeTable(rt, epoch)
+			},
 			"epoch": func(rt *rapid.T) {
 				epoch++
 				if rapid.IntRange(0, 3).Draw(rt, "truncate") == 0 {
@@ -199,4 +204,30 @@ func BenchmarkNext(b *testing.B) {
 		}
 		b.ReportMetric(float64(len(p.mu.tasks)), "tasks")
 	})
+}
+
+// changeTable creates, alters, truncates or drops a further table under the same ring. The tasks must then be those that
+// a new repairer makes.
+func (p *planner) changeTable(t *rapid.T, epoch uint64) {
+	view := *p.c.view.Load()
+	ch := &schema.Change{Keyspace: "ks", Name: "more", ID: [16]byte{2}, IfExists: true}
+	ch.Op = rapid.SampledFrom([]schema.Op{schema.CreateTable, schema.AlterTable, schema.TruncateTable, schema.DropTable}).Draw(t, "op")
+	if ch.Options = map[string]string{"comment": fmt.Sprint(epoch)}; ch.Op == schema.CreateTable {
+		ch.Columns = []schema.ColumnDef{{Name: "k", Type: "int", Kind: schema.PartitionKey}}
+	}
+	next, _, err := view.Catalog.Apply(ch, epoch)
+	if err != nil {
+		t.Fatal(err)
+	}
+	view.Epoch, view.Catalog = epoch, next
+	p.c.view.Store(&view)
+	fresh, err := New(p.Options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.refresh()
+	fresh.refresh()
+	if !maps.EqualFunc(p.mu.tasks, fresh.mu.tasks, func(a, b *task) bool { return a.rng == b.rng }) {
+		t.Fatalf("%d tasks, want %d", len(p.mu.tasks), len(fresh.mu.tasks))
+	}
 }

@@ -101,7 +101,7 @@ type Repairer struct {
 
 	mu struct {
 		sync.Mutex
-		epoch    uint64 // of the view that tasks are of
+		view     stream.View // that the tasks are of
 		tasks    map[taskKey]*task
 		agenda   agenda             // of them, those to drive
 		records  map[taskKey]Record // those read at the start that no task has taken yet

@@ -195,7 +195,7 @@ func (r *Repairer) under(t *task) (stream.View, bool) {
 		r.refresh()
 		view := r.View()
 		r.mu.Lock()
-		same, current := r.mu.epoch == view.Epoch, r.mu.tasks[t.key] == t
+		same, current := r.mu.view.Epoch == view.Epoch, r.mu.tasks[t.key] == t
 		r.mu.Unlock()
 		if same {
 			return view, current

@@ -95,24 +95,25 @@ func (r *Repairer) refresh() {
 	view := r.View()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mu.loaded && view.Epoch == r.mu.epoch {
+	before, loaded := r.mu.view, r.mu.loaded
+	if loaded && view.Epoch == before.Epoch {
+		return
+	}
+	r.mu.view, r.mu.loaded = view, true
+	if loaded && r.mu.records == nil && view.Ring == before.Ring && !before.Catalog.Moving() && !view.Catalog.Moving() {
+		r.refreshTables(before.Catalog, view)
 		return
 	}
 	old := r.mu.tasks
-	r.mu.tasks, r.mu.epoch, r.mu.loaded = map[taskKey]*task{}, view.Epoch, true
+	r.mu.tasks = map[taskKey]*task{}
 	r.mu.agenda.owners = map[vnodes.HostID]bool{}
 	for _, ks := range view.Catalog.Placed(view.Ring) {
-		ranges := view.Ring.Place(ks.Replication).Ranges()
-		for i := range ranges {
-			rr := &ranges[i]
-			if rr.Replicas.Moving() || len(rr.Replicas.Old) < 2 || !rr.Replicas.Contains(r.Self) {
-				continue
-			}
+		for _, rr := range r.sharedRanges(view.Ring, ks.Replication) {
 			for _, n := range rr.Replicas.Old {
 				r.mu.agenda.owners[n.ID] = r.Alive(n.ID)
 			}
-			for _, t := range ks.Tables {
-				r.adopt(old, &task{key: taskKey{t.Storage, rr.Range.Lower()}, table: t, rng: rr.Range, owners: rr.Replicas.Old})
+			for t := range ks.Tables.All() {
+				r.adopt(old, newTask(t, rr))
 			}
 		}
 	}
@@ -132,8 +133,62 @@ func (r *Repairer) refresh() {
 	r.mu.agenda.fill(r.mu.tasks, r.Self)
 }
 
+// refreshTables is refresh where only tables have changed. It leaves the tasks of the other tables alone. REQUIRES: mu.
+func (r *Repairer) refreshTables(before *schema.Catalog, view stream.View) {
+	a := &r.mu.agenda
+	for was, is := range view.Catalog.ChangesSince(before) {
+		old := map[taskKey]*task{}
+		for _, rr := range r.rangesOf(before, was, view.Ring) {
+			key := taskKey{was.Storage, rr.Range.Lower()}
+			if t := r.mu.tasks[key]; t != nil {
+				old[key], t.mine = t, false
+				a.place(t)
+				delete(r.mu.tasks, key)
+			}
+		}
+		for _, rr := range r.rangesOf(view.Catalog, is, view.Ring) {
+			for _, n := range rr.Replicas.Old {
+				if _, known := a.owners[n.ID]; !known { // else notice sees whether it has come up or gone down
+					a.owners[n.ID] = r.Alive(n.ID)
+				}
+			}
+			t := r.adopt(old, newTask(is, rr))
+			t.mine = t.drives(r.Self, a.up)
+			a.place(t)
+		}
+		for key := range old {
+			if r.mu.tasks[key] == nil {
+				r.mu.dirty[key] = true
+			}
+		}
+	}
+}
+
+// rangesOf returns the sharedRanges of one of a catalog's tables, which may be nil.
+func (r *Repairer) rangesOf(c *schema.Catalog, t *schema.Table, ring *vnodes.Ring) []*vnodes.RangeReplicas {
+	if t == nil {
+		return nil
+	}
+	return r.sharedRanges(ring, c.ReplicationOf(t, ring))
+}
+
+// sharedRanges returns the ranges that this node owns with others, and that don't move.
+func (r *Repairer) sharedRanges(ring *vnodes.Ring, rep vnodes.Replication) (shared []*vnodes.RangeReplicas) {
+	ranges := ring.Place(rep).Ranges()
+	for i := range ranges {
+		if rr := &ranges[i]; !rr.Replicas.Moving() && len(rr.Replicas.Old) > 1 && rr.Replicas.Contains(r.Self) {
+			shared = append(shared, rr)
+		}
+	}
+	return shared
+}
+
+func newTask(t *schema.Table, rr *vnodes.RangeReplicas) *task {
+	return &task{key: taskKey{t.Storage, rr.Range.Lower()}, table: t, rng: rr.Range, owners: rr.Replicas.Old}
+}
+
 // adopt makes a task, with what is known of its range. REQUIRES: mu.
-func (r *Repairer) adopt(old map[taskKey]*task, t *task) {
+func (r *Repairer) adopt(old map[taskKey]*task, t *task) *task {
 	t.adopted = r.Now()
 	t.record = Record{Table: t.key.table, Range: t.rng, Owners: ownersOf(t.owners)}
 	if before := old[t.key]; before != nil && before.rng == t.rng && sameOwners(before.owners, t.owners) {
@@ -147,6 +202,7 @@ func (r *Repairer) adopt(old map[taskKey]*task, t *task) {
 		}
 	}
 	r.mu.tasks[t.key] = t
+	return t
 }
 
 func (t *task) owned(id vnodes.HostID) bool {

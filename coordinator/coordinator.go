@@ -187,7 +187,8 @@ type Coordinator struct {
 	Relief  Relief
 
 	timeouts     atomic.Pointer[Timeouts]
-	times        atomic.Pointer[map[row.StorageID]*TableTimes]
+	used         atomic.Pointer[usedTables]
+	active       activeTables
 	backdated    backdated
 	reopenings   reopenings
 	Hot          pressure.Watchers
@@ -220,7 +221,7 @@ type Stats struct {
 func New(o Options) *Coordinator {
 	o.setDefaults()
 	c := &Coordinator{Options: o, gate: pressure.Gate{Most: o.MaxInFlight, Wait: o.WriteTimeout / 4}}
-	c.times.Store(&map[row.StorageID]*TableTimes{})
+	c.used.Store(&usedTables{})
 	c.SetTimeouts(Timeouts{o.WriteTimeout, o.ReadTimeout, o.RangeTimeout})
 	return c
 }

@@ -35,11 +35,10 @@ func readMetrics(n *Node) timeline.Point {
 	}
 	reads, writes := map[string]int64{}, map[string]int64{}
 	catalog := n.cluster.Catalog()
-	for id, times := range n.coordinator.TimesOfUsed() {
-		if t, ok := catalog.TableByStorage(id); ok {
+	for _, use := range n.coordinator.TakeUse() {
+		if t, ok := catalog.TableByStorage(use.Table); ok {
 			name := t.Keyspace + "." + t.Name
-			reads[name] = new(times.Reads.Snapshot()).Count()
-			writes[name] = new(times.Writes.Snapshot()).Count() + times.MoreWrites.Load()
+			reads[name], writes[name] = use.Reads, use.Writes
 		}
 	}
 	process := n.Host.Process

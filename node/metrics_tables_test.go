@@ -11,10 +11,10 @@ import (
 )
 
 func TestTableSeriesAreBounded(t *testing.T) {
-	tables := map[string]*schema.Table{}
+	var tables schema.TableSet
 	for i := range maxMeasuredTables + 7 {
 		name := fmt.Sprint("t", i)
-		tables[name] = &schema.Table{Keyspace: "ks", Name: name}
+		tables = tables.With(&schema.Table{Keyspace: "ks", Name: name})
 	}
 	catalog := &schema.Catalog{Keyspaces: map[string]*schema.Keyspace{"ks": {Tables: tables}}}
 	r := metrics.NewRegistry()

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -26,24 +28,17 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 		return
 	}
 	n.snapshots.BeforeDrop(n.cluster.published, st)
+	last := cmp.Or(n.cluster.published, &metalog.State{})
 	n.cluster.published = st
 	n.cluster.version.Store(uint32(st.Version))
-	tables, indexes := map[row.StorageID]storage.TableKind{}, []storage.Index(nil)
-	for _, t := range st.Catalog.Stored() {
-		tables[t.Storage] = kindOf(t)
-		indexes = append(indexes, indexesOf(t)...)
-	}
-	err := n.engine.DefineSeries(seriesOf(st.Catalog))
-	if err == nil {
-		err = n.engine.SetTables(tables, st.Catalog.Highest, indexes...)
-	}
-	if err != nil {
+	if err := changeTables(n.engine, last.Catalog, st.Catalog); err != nil {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
 		return
 	}
 	n.engine.Place(placementsOf(st.Catalog, n.clock))
-	n.followHorizons(st)
-	before, view := n.cluster.View(), view.New(st.Epoch, st.Ring, st.Catalog)
+	n.followHorizons(last, st)
+	before := n.cluster.View()
+	view := before.Next(st.Epoch, st.Ring, st.Catalog)
 	view.Horizons = st.Horizons
 	if before.Catalog != nil && before.Catalog.Roles != st.Catalog.Roles {
 		n.cluster.traces.Disown(func(role string) bool { return !st.Catalog.Roles.Continues(before.Catalog.Roles, role) })
@@ -68,9 +63,30 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	}
 }
 
+// changeTables tells the store how a catalog differs from the one that it has. before is nil at the start.
+func changeTables(engine *storage.Engine, before, now *schema.Catalog) error {
+	change := storage.TableChange{Tables: map[row.StorageID]storage.TableKind{}, Highest: now.Highest}
+	definitions := map[row.StorageID]series.Definition{}
+	for was, t := range now.ChangesSince(before) {
+		if t == nil {
+			change.Dropped = append(change.Dropped, was.Storage)
+			continue
+		}
+		change.Tables[t.Storage] = kindOf(t)
+		change.Indexes = append(change.Indexes, indexesOf(t)...)
+		if t.Series != nil && now.Lists(t) {
+			definitions[t.Storage] = seriesOf(t)
+		}
+	}
+	if err := engine.DefineSeries(definitions); err != nil {
+		return err
+	}
+	return engine.ChangeTables(change)
+}
+
 // followHorizons makes the store hide what a state has purged. If this data directory has missed a purge, it stops the
 // node instead, unless accept_outdated_data is set.
-func (n *Node) followHorizons(st *metalog.State) {
+func (n *Node) followHorizons(last, st *metalog.State) {
 	if st.Horizons.Epoch != n.cluster.View().Horizons.Epoch {
 		if err := purge.Outdated(n.engine, n.cluster.self, st); errors.Is(err, purge.ErrOutdated) && n.Config.AcceptOutdatedData {
 			n.logger.Warn("continuing with outdated data, because accept_outdated_data is set", "why", err)
@@ -85,9 +101,16 @@ func (n *Node) followHorizons(st *metalog.State) {
 			p.Wake()
 		}
 	}
-	for id := range st.Horizons.Tables {
-		if t, ok := st.Catalog.TableByStorage(id); ok {
-			n.engine.Hide(id, purge.Of(st, t))
+	unchanged := last.Catalog
+	if st.Horizons.Epoch != last.Horizons.Epoch {
+		unchanged = nil
+	}
+	for _, t := range st.Catalog.ChangesSince(unchanged) {
+		if t == nil {
+			continue
+		}
+		if _, purged := st.Horizons.Tables[t.Storage]; purged {
+			n.engine.Hide(t.Storage, purge.Of(st, t))
 		}
 	}
 }
@@ -129,7 +152,7 @@ func schemaNews(before, now *schema.Catalog, target schema.Target) (news []schem
 	if before, now = before.Public(), now.Public(); target.Kind != "" {
 		return []schema.Target{target}
 	}
-	if before.Version == now.Version {
+	if before.Digest == now.Digest {
 		return nil
 	}
 	for name, ks := range now.Keyspaces {

@@ -40,7 +40,8 @@ func (n *Node) report() peers.Report {
 // vitals collects what nodedb doctor checks on this node.
 func (n *Node) vitals() *doctor.Vitals {
 	v := doctor.Machine(n.Config, n.FS)
-	v.Release, v.Schema, v.OpenFiles, v.Memory = n.Release, n.cluster.Catalog().Version, int64(resources.OpenFileLimit()), storage.MemoryBytes()
+	v.Schema = n.cluster.Catalog().Version(n.cluster.protocolVersion())
+	v.Release, v.OpenFiles, v.Memory = n.Release, int64(resources.OpenFileLimit()), storage.MemoryBytes()
 	v.DiskFull, v.ClockRefused = n.engine.Room() != nil, n.clock.Trusted() != nil
 	_, v.CompactionDebt = n.engine.Backlog()
 	v.BuiltViews = n.cluster.ownBuiltViews()

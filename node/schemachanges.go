@@ -57,11 +57,9 @@ func doomedBy(c *schema.Catalog, ch *schema.Change) (doomed []*schema.Table) {
 	if err != nil {
 		return nil
 	}
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if _, stays := next.TableByStorage(t.Storage); !stays {
-				doomed = append(doomed, t)
-			}
+	for _, t := range c.ReplacedIn(next) {
+		if _, stays := next.TableByStorage(t.Storage); !stays {
+			doomed = append(doomed, t)
 		}
 	}
 	return doomed

@@ -7,24 +7,15 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// seriesOf returns what the store has to know of a catalog's series tables.
-func seriesOf(c *schema.Catalog) map[row.StorageID]series.Definition {
-	all := map[row.StorageID]series.Definition{}
-	for _, ks := range c.Keyspaces {
-		for _, t := range ks.Tables {
-			s := t.Series
-			if s == nil {
-				continue
-			}
-			layout := series.Layout{
-				Time: t.Clustering[0].Type.Kind, Desc: t.Clustering[0].Desc,
-				Columns: map[row.ColumnID]types.Kind{}, Step: s.Ticks(s.Rollup),
-			}
-			for _, column := range t.Columns {
-				layout.Columns[column.ID] = column.Type.Kind
-			}
-			all[t.Storage] = series.Definition{Layout: layout, Window: s.Ticks(s.Window), Cutoff: s.Cutoff()}
-		}
+// seriesOf returns what the store has to know of a series table.
+func seriesOf(t *schema.Table) series.Definition {
+	s := t.Series
+	layout := series.Layout{
+		Time: t.Clustering[0].Type.Kind, Desc: t.Clustering[0].Desc,
+		Columns: map[row.ColumnID]types.Kind{}, Step: s.Ticks(s.Rollup),
 	}
-	return all
+	for _, column := range t.Columns {
+		layout.Columns[column.ID] = column.Type.Kind
+	}
+	return series.Definition{Layout: layout, Window: s.Ticks(s.Window), Cutoff: s.Cutoff()}
 }

@@ -16,20 +16,18 @@ import (
 // placementsOf returns the tables that name a tablespace.
 func placementsOf(c *schema.Catalog, clock *clock.HLC) map[row.StorageID]storage.Placement {
 	all := map[row.StorageID]storage.Placement{}
-	for _, ks := range c.Keyspaces {
-		for _, t := range ks.Tables {
-			name, after := t.Tablespace()
-			p := storage.Placement{Tablespace: name}
-			if after > 0 {
-				p.Before = func() int64 { return t.Series.TickOf(time.UnixMicro(clock.Steady()).Add(-after)) }
-			}
-			if name == "" {
-				continue
-			}
-			all[t.Storage] = p
-			for _, hidden := range c.PlacedWith(t) {
-				all[hidden.Storage] = p
-			}
+	for _, t := range c.Having(schema.WithTablespace) {
+		name, after := t.Tablespace()
+		p := storage.Placement{Tablespace: name}
+		if after > 0 {
+			p.Before = func() int64 { return t.Series.TickOf(time.UnixMicro(clock.Steady()).Add(-after)) }
+		}
+		if name == "" {
+			continue
+		}
+		all[t.Storage] = p
+		for _, hidden := range c.PlacedWith(t) {
+			all[hidden.Storage] = p
 		}
 	}
 	return all

@@ -57,7 +57,8 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 			return a != nil && (a.Superuser || n.Config.Authorizer == "AllowAllAuthorizer")
 		},
 		Engine: engine, Memory: engine.Memory(), Catalog: engine.Catalog, Metrics: n.metrics.Handler(), Logger: n.logger,
-		Ring: func(context.Context) (ringstatus.Ring, error) { return n.Status(), nil },
+		ClusterVersion: n.cluster.protocolVersion,
+		Ring:           func(context.Context) (ringstatus.Ring, error) { return n.Status(), nil },
 		Ready: func() error {
 			switch {
 			case !n.ready.Load():

@@ -33,7 +33,7 @@ func cdcReader(c exec.Cluster) exec.CDCReader {
 func CDCChange(before, now *schema.Catalog, of schema.Target) (Change, bool) {
 	has := func(c *schema.Catalog) bool {
 		k, ok := c.Keyspace(of.Keyspace)
-		return ok && of.Object == "TABLE" && plan.CDCTable(k, k.Tables[of.Name]) != nil
+		return ok && of.Object == "TABLE" && plan.CDCTable(k, k.Tables.Get(of.Name)) != nil
 	}
 	change := Change{Kind: "UPDATED", Object: "TABLE", Keyspace: of.Keyspace, Name: of.Name + plan.CDCSuffix}
 	if !has(before) {

@@ -187,7 +187,7 @@ func (n *oneNode) ChangeSchema(_ context.Context, ch *schema.Change) (schema.Tar
 	}
 	tables := map[row.StorageID]storage.TableKind{}
 	for _, k := range next.Keyspaces {
-		for _, t := range k.Tables {
+		for t := range k.Tables.All() {
 			tables[t.Storage] = storage.OnDisk
 			if t.Options.Memory {
 				tables[t.Storage] = storage.InMemory

@@ -41,12 +41,12 @@ func (e *Engine) AllowPoints(s *Session, keyspace, table string) error {
 		return nil
 	}
 	k, exists := e.exec.Catalog().Keyspace(keyspace)
-	if (!exists || k.Tables[table] == nil) && may(schema.MayCreate, schema.TablesResource(keyspace)) == nil {
+	if (!exists || k.Tables.Get(table) == nil) && may(schema.MayCreate, schema.TablesResource(keyspace)) == nil {
 		return nil // the creator of a table may write to it
 	}
 	if exists && table == "" {
-		for name := range k.Tables {
-			if may(schema.MayModify, schema.TableResource(keyspace, name)) == nil {
+		for t := range k.Tables.All() {
+			if may(schema.MayModify, schema.TableResource(keyspace, t.Name)) == nil {
 				return nil
 			}
 		}

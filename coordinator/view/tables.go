@@ -8,16 +8,11 @@ import (
 )
 
 func (v *View) noteGlobalIndexes() {
-	for _, k := range v.Catalog.Keyspaces {
-		for _, t := range k.Tables {
-			if !slices.ContainsFunc(t.Indexes, (*schema.Index).IsGlobal) {
-				continue
-			}
-			if v.indexed == nil {
-				v.indexed = map[row.StorageID]*schema.Table{}
-			}
-			v.indexed[t.Storage] = t
+	for _, t := range v.Catalog.Having(schema.WithGlobalIndex) {
+		if v.indexed == nil {
+			v.indexed = map[row.StorageID]*schema.Table{}
 		}
+		v.indexed[t.Storage] = t
 	}
 }
 
@@ -31,17 +26,12 @@ func (v *View) HasGlobalIndexes() bool { return len(v.indexed) > 0 }
 func (v *View) Indexed(id row.StorageID) *schema.Table { return v.indexed[id] }
 
 func (v *View) noteChangeLogs() {
-	for _, k := range v.Catalog.Keyspaces {
-		for _, t := range k.Tables {
-			if t.Log == nil {
-				continue
-			}
-			if v.logged == nil {
-				v.logged = map[row.StorageID]*schema.Table{}
-			}
-			v.logged[t.Storage], v.logsEpoch = t, max(v.logsEpoch, t.Log.Epoch)
-			v.logs = append(v.logs, t)
+	v.logs = v.Catalog.Having(schema.WithLog)
+	for _, t := range v.logs {
+		if v.logged == nil {
+			v.logged = map[row.StorageID]*schema.Table{}
 		}
+		v.logged[t.Storage], v.logsEpoch = t, max(v.logsEpoch, t.Log.Epoch)
 	}
 	slices.SortFunc(v.logs, func(a, b *schema.Table) int { return int(a.Log.Storage) - int(b.Log.Storage) })
 }

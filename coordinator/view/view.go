@@ -5,6 +5,7 @@ package view
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -37,15 +38,29 @@ type View struct {
 
 // New computes the placements of all keyspaces.
 func New(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
-	v := &View{Epoch: epoch, Ring: ring, Catalog: catalog, everywhere: ring.Everywhere(), places: make(map[string]*vnodes.Placement, len(catalog.Keyspaces))}
-	for name, ks := range catalog.Keyspaces {
-		v.places[name] = ring.Place(ks.Replication)
+	return new(View).Next(epoch, ring, catalog)
+}
+
+// Next is New for a later epoch. It keeps the placements of the keyspaces that have not changed.
+func (v *View) Next(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
+	next := &View{Epoch: epoch, Ring: ring, Catalog: catalog, everywhere: ring.Everywhere(), places: map[string]*vnodes.Placement{}}
+	var before map[string]*schema.Keyspace
+	if v.Ring == ring {
+		before, next.places = v.Catalog.Keyspaces, maps.Clone(v.places)
 	}
-	v.noteOrdered()
-	v.schemaEpoch = catalog.Epoch
-	v.noteGlobalIndexes()
-	v.noteChangeLogs()
-	return v
+	for name, ks := range catalog.Keyspaces {
+		if before[name] != ks {
+			next.places[name] = ring.Place(ks.Replication)
+		}
+	}
+	if len(next.places) > len(catalog.Keyspaces) {
+		maps.DeleteFunc(next.places, func(name string, _ *vnodes.Placement) bool { return catalog.Keyspaces[name] == nil })
+	}
+	next.noteOrdered()
+	next.schemaEpoch = catalog.Epoch
+	next.noteGlobalIndexes()
+	next.noteChangeLogs()
+	return next
 }
 
 // AdmissionEpoch is the epoch by which Admission counts: the latest of the ring's, the horizons' and the schema's.

@@ -124,7 +124,7 @@ func hasReplicas(rep vnodes.Replication, datacenters map[string]bool) bool {
 
 // FollowsReplication reports whether the keyspace's replication places any table. Lookup tables are on every node.
 func FollowsReplication(ks *schema.Keyspace) bool {
-	for _, t := range ks.Tables {
+	for t := range ks.Tables.All() {
 		if !t.Options.Everywhere() {
 			return true
 		}
@@ -143,7 +143,7 @@ func unsafeInVersion9(s *State) (names []string) {
 		unsafe := func(rr vnodes.RangeReplicas) bool {
 			return vnodes.RangeMove{Replicas: rr.Replicas, Replication: ks.Replication}.UnsafeInVersion9()
 		}
-		if len(ks.Tables) > 0 && slices.ContainsFunc(ring.Place(ks.Replication).Ranges(), unsafe) {
+		if ks.Tables.Len() > 0 && slices.ContainsFunc(ring.Place(ks.Replication).Ranges(), unsafe) {
 			names = append(names, ks.Name)
 		}
 	}

@@ -85,7 +85,7 @@ func modelChanges(s *State) []modelChange {
 // modelKey is what tells states apart: all but epochs.
 func modelKey(s *State) string {
 	ks := s.Catalog.Keyspaces["ks"]
-	key := fmt.Sprint(len(ks.Tables), ks.Replication.Datacenters, ks.Replication.Former().Datacenters)
+	key := fmt.Sprint(ks.Tables.Len(), ks.Replication.Datacenters, ks.Replication.Former().Datacenters)
 	for _, m := range s.Members {
 		key += fmt.Sprint(m.Address, m.State, m.Now(), m.Then())
 	}
@@ -95,7 +95,7 @@ func modelKey(s *State) string {
 // losesLastCopy reports whether the end of the move would delete the last copy of some range.
 func losesLastCopy(s *State) bool {
 	ks := s.Catalog.Keyspaces["ks"]
-	return len(ks.Tables) > 0 && slices.ContainsFunc(s.Ring.Place(ks.Replication).Ranges(), func(rr vnodes.RangeReplicas) bool {
+	return ks.Tables.Len() > 0 && slices.ContainsFunc(s.Ring.Place(ks.Replication).Ranges(), func(rr vnodes.RangeReplicas) bool {
 		lives := func(n *vnodes.Node) bool { return n.State != vnodes.StateRemoving }
 		return len(rr.Replicas.New) == 0 && slices.ContainsFunc(rr.Replicas.Old, lives)
 	})

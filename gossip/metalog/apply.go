@@ -336,7 +336,7 @@ func changeSchema(s *State, raw []byte) (*State, schema.Target, error) {
 func mayReplicate(s *State, catalog *schema.Catalog, keyspace string) error {
 	was, ok := s.Catalog.Keyspace(keyspace)
 	is, still := catalog.Keyspace(keyspace)
-	if !ok || !still || len(was.Tables) == 0 {
+	if !ok || !still || was.Tables.Len() == 0 {
 		return nil
 	}
 	at := *s // its ring may not be built yet while stored entries are replayed
@@ -346,7 +346,7 @@ func mayReplicate(s *State, catalog *schema.Catalog, keyspace string) error {
 		if !sameOwners(rr.Replicas.All(), after.Replicas(rr.Range.End, nil).All()) {
 			return fmt.Errorf("%w: the new replication of keyspace %s assigns its data to other replicas, "+
 				"and this release does not stream it to them: drop its %d tables first, "+
-				"or create another keyspace and copy them", schema.ErrInvalid, keyspace, len(was.Tables))
+				"or create another keyspace and copy them", schema.ErrInvalid, keyspace, was.Tables.Len())
 		}
 	}
 	return nil

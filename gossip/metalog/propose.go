@@ -1,6 +1,7 @@
 package metalog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -217,7 +218,7 @@ func (p *proposer) round(ctx context.Context, st *State) (ending, error) {
 	e := p.entryAt(st)
 	next, invalid := p.try(st, e)
 	if next != nil && invalid == nil && e.Kind == EntrySchema {
-		invalid = p.log.roomFor(st.Catalog, next.Catalog)
+		invalid = cmp.Or(p.log.roomFor(st.Catalog, next.Catalog), p.roomForTable(st, next))
 	}
 	if next != nil && invalid == nil && effect(st, next) {
 		invalid = p.log.admit(ctx, st, next, e)
@@ -276,6 +277,22 @@ func (l *Log) roomFor(was, next *schema.Catalog) error {
 			"at most %d are allowed: drop unused tables, columns or types", size, l.o.MaxSchema)}
 	}
 	return nil
+}
+
+// Releases before manyTablesVersion apply no CREATE TABLE beyond olderMaxTables.
+const (
+	manyTablesVersion = 16
+	olderMaxTables    = 10000
+)
+
+// roomForTable refuses a table that an older member would not create.
+func (p *proposer) roomForTable(st, next *State) error {
+	if p.change.Op != schema.CreateTable || st.Version >= manyTablesVersion || next.Catalog == st.Catalog ||
+		st.Catalog.TableCount() < olderMaxTables {
+		return nil
+	}
+	return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("There are %d tables already, "+
+		"which is the limit until all nodes are upgraded", olderMaxTables)}
 }
 
 // effect reports whether next differs from st in more than the epoch; a schema change by IF [NOT] EXISTS may not.

@@ -83,11 +83,11 @@ func exchangedColumn(from, to *schema.Table) (exchanged *schema.Column) {
 // lastingTypes returns the names of the user types that provably are the same in a backup's keyspace and in the cluster's.
 func lastingTypes(backup, live *schema.Keyspace) map[string]bool {
 	byID := map[[16]byte]*schema.Table{}
-	for _, t := range live.Tables {
+	for t := range live.Tables.All() {
 		byID[t.ID] = t
 	}
 	lasting := map[string]bool{}
-	for _, from := range backup.Tables {
+	for from := range backup.Tables.All() {
 		to := byID[from.ID]
 		if to == nil {
 			continue

@@ -40,7 +40,7 @@ func TestMergeIntoATableThatWasCreatedWithItsID(t *testing.T) {
 	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY, a int, b int, c int)", "ALTER TABLE ks.t DROP a",
 		"INSERT INTO ks.t (k, b, c) VALUES (0, 1, 2)")
 	c.mustCommand("backup", place)
-	id := c.catalog().Keyspaces["ks"].Tables["t"].ID
+	id := c.catalog().Keyspaces["ks"].Tables.Get("t").ID
 	c.exec("DROP TABLE ks.t", fmt.Sprintf("CREATE TABLE ks.t (k int PRIMARY KEY, b int, c int) WITH ID = %x-%x-%x-%x-%x",
 		id[:4], id[4:6], id[6:8], id[8:10], id[10:]))
 	c.mustCommand("restore", "--merge", place)

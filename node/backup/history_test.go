@@ -2,7 +2,6 @@ package backup
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -94,7 +93,7 @@ func (h *history) insert(t *schema.Table) string {
 func (h *history) next(catalog *schema.Catalog) []string {
 	k := catalog.Keyspaces[h.keyspace]
 	name, udt := h.pick("t", "s"), h.pick("p", "p", "q")
-	t := k.Tables[name]
+	t := k.Tables.Get(name)
 	if t == nil {
 		return []string{h.createType("q"), h.createType("p"), h.createTable(name)}
 	}
@@ -160,8 +159,8 @@ func describe(k *schema.Keyspace, notes []string) (list []string) {
 }
 
 func tablesOf(k *schema.Keyspace) (list []*schema.Table) {
-	for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
-		list = append(list, k.Tables[name])
+	for _, name := range k.Tables.Names() {
+		list = append(list, k.Tables.Get(name))
 	}
 	return list
 }
@@ -187,7 +186,7 @@ func TestAnySchemaIsRestored(t *testing.T) {
 
 func restoreSchema(catalog *schema.Catalog, random *rand.Rand) error {
 	backup, err := schema.DecodeCatalog(catalog.Append(nil))
-	if err != nil || len(backup.Keyspaces["ks"].Tables) == 0 {
+	if err != nil || backup.Keyspaces["ks"].Tables.Len() == 0 {
 		return err
 	}
 	r := request{id: "id", backup: backup, tables: tablesOf(backup.Keyspaces["ks"]), live: schema.Empty()}

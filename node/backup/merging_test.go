@@ -40,7 +40,7 @@ func (c *cluster) restoreWatched(d Destination, o RestoreOptions, table string, 
 
 func (c *cluster) table(name string) *schema.Table {
 	keyspace, table, _ := strings.Cut(name, ".")
-	return c.catalog().Keyspaces[keyspace].Tables[table]
+	return c.catalog().Keyspaces[keyspace].Tables.Get(table)
 }
 
 func (c *cluster) wantRows(table string, want int64) {

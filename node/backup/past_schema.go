@@ -18,7 +18,7 @@ import (
 
 func tableWithID(c *schema.Catalog, id [16]byte) *schema.Table {
 	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
+		for t := range k.Tables.All() {
 			if t.ID == id {
 				return t
 			}

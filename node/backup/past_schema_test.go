@@ -47,9 +47,9 @@ func TestRenamedTableIsNotTakenForAnother(t *testing.T) {
 	copied := &schema.Table{Keyspace: "ks", Name: "t_new", ID: [16]byte{2}}
 	renamed := &schema.Table{Keyspace: "ks", Name: "t", ID: copied.ID}
 	at := func(time int64, tables ...*schema.Table) schemaAt {
-		k := &schema.Keyspace{Name: "ks", Tables: map[string]*schema.Table{}}
+		k := &schema.Keyspace{Name: "ks"}
 		for _, t := range tables {
-			k.Tables[t.Name] = t
+			k.Tables = k.Tables.With(t)
 		}
 		return schemaAt{time: time, catalog: &schema.Catalog{Keyspaces: map[string]*schema.Keyspace{"ks": k}}}
 	}

@@ -292,7 +292,7 @@ func (k *keyspacePlanner) incompleteComment(from *schema.Table) string {
 
 func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 	to := &target{keyspace: k.name, name: k.tableName(from)}
-	live := k.keyspace().Tables[to.name]
+	live := k.keyspace().Tables.Get(to.name)
 	if to.existed = live != nil; to.existed {
 		to.id = live.ID
 	}
@@ -371,7 +371,7 @@ func hasIgnoredCDC(t *schema.Table) bool {
 // createTable creates the target, unless it is there.
 func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error {
 	to := k.targets[from]
-	if k.keyspace().Tables[to.name] != nil {
+	if k.keyspace().Tables.Get(to.name) != nil {
 		return nil
 	}
 	switch {
@@ -399,7 +399,7 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		return err
 	}
 	to := k.targets[from]
-	live := k.keyspace().Tables[to.name]
+	live := k.keyspace().Tables.Get(to.name)
 	columns, err := fitColumns(from, live)
 	if err != nil {
 		return err
@@ -472,7 +472,7 @@ func (k *keyspacePlanner) createViews(from, to *schema.Table) {
 		switch ks := k.keyspace(); {
 		case hasView(to, v.Name):
 			// made by the restore that was cut off
-		case ks.View(v.Name) != nil || ks.Tables[v.Name] != nil || ks.SQLViews[v.Name] != "":
+		case ks.View(v.Name) != nil || ks.Tables.Get(v.Name) != nil || ks.SQLViews[v.Name] != "":
 			k.note("Materialized view %s.%s is skipped, because its name is already in use. Create it under another name: %s",
 				k.name, v.Name, v.Create(false))
 		default:

@@ -182,7 +182,7 @@ func TestRestoreAfterAnySchemaHistory(t *testing.T) {
 			t.Log(strings.Join(begin, "\n"))
 			c.exec(begin...)
 			c.change(h, 20, true)
-			from := c.catalog().Keyspaces["ks"].Tables["t"]
+			from := c.catalog().Keyspaces["ks"].Tables.Get("t")
 			if from == nil {
 				return
 			}

@@ -45,7 +45,7 @@ func (m *manifest) index() {
 	}
 	m.held, m.scope = map[[16]byte]bool{}, m.Scope
 	for _, k := range m.state.Catalog.Keyspaces {
-		for _, t := range k.Tables {
+		for t := range k.Tables.All() {
 			if m.held[t.ID] = listed[nameOf(t)]; !m.held[t.ID] && k.Name != schema.AnswersKeyspace {
 				partial[k.Name] = true
 			}

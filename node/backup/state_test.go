@@ -70,7 +70,7 @@ func TestRestoreKeepsRollups(t *testing.T) {
 		c.exec(fmt.Sprintf("INSERT INTO ks.cpu (host, at, v) VALUES ('a', currentTimestamp() - %dd, 1)", days))
 	}
 	c.exec("ALTER TABLE ks.cpu WITH series = {'keep': '7d', 'keep_rollup': '730d'}")
-	c.await("the old points to expire", func() bool { return hasRollups(c.catalog().Keyspaces["ks"].Tables["cpu"]) })
+	c.await("the old points to expire", func() bool { return hasRollups(c.catalog().Keyspaces["ks"].Tables.Get("cpu")) })
 	wantAll := func(table string) {
 		t.Helper()
 		const byDay = "SELECT CAST(sum(n) AS bigint) FROM (SELECT time_bucket('1 day', at), count(*) AS n FROM %s GROUP BY 1) q"
@@ -119,7 +119,7 @@ func TestRestoreOfAValueThatIsTooLargeForTheLog(t *testing.T) {
 		"ALTER TABLE ks.t WITH cdc = {'enabled': true, 'ttl': 7200} AND history = '1d'")
 	c.mustCommand("backup", place)
 	c.mustCommand("restore", "--as", "copy", place)
-	if log := c.catalog().Keyspaces["copy"].Tables["t"].Log; log == nil || log.TTL != 7200 || log.Keep != 86400 {
+	if log := c.catalog().Keyspaces["copy"].Tables.Get("t").Log; log == nil || log.TTL != 7200 || log.Keep != 86400 {
 		t.Errorf("the copy has the log %+v", log)
 	}
 	if got := len(c.value("SELECT v FROM copy.t WHERE k = 2")); got != limits.LoggedMutation {

@@ -48,7 +48,7 @@ func renamedKeyspace(from *schema.Keyspace, name string) *schema.Keyspace {
 		return from
 	}
 	has := func(member string) bool {
-		return from.Tables[member] != nil || from.View(member) != nil || from.SQLViews[member] != "" || from.Types[member] != nil ||
+		return from.Tables.Get(member) != nil || from.View(member) != nil || from.SQLViews[member] != "" || from.Types[member] != nil ||
 			slices.ContainsFunc(from.Functions, func(f *schema.Function) bool { return f.Name == member })
 	}
 	ks := *from

@@ -161,7 +161,7 @@ func (s *Store) Open(keyspace, table string) (*Bucket, error) {
 // Buckets returns all buckets, sorted by name.
 func (s *Store) Buckets() (all []*Bucket) {
 	if k, ok := s.exec.Catalog().Keyspace(Keyspace); ok {
-		for table := range k.Tables {
+		for _, table := range k.Tables.Names() {
 			if b, err := s.Bucket(bucketName(table)); err == nil && b.Table.Name == table {
 				all = append(all, b)
 			}

@@ -161,7 +161,7 @@ func TestWhoMayRunDDL(t *testing.T) {
 		for _, need := range needs {
 			c.must("REVOKE %s FROM ann", need)
 			before := c.MetadataState().Catalog
-			if ann.refuses(text, nil, "User ann"); c.MetadataState().Catalog.Version != before.Version {
+			if ann.refuses(text, nil, "User ann"); c.MetadataState().Catalog.Digest != before.Digest {
 				t.Errorf("%s without %s changed the schema", text, need)
 			}
 			c.must("GRANT %s TO ann", need)

@@ -15,11 +15,11 @@ import (
 
 // Limits of a schema. They are part of the state machine: all nodes have to agree on them.
 const (
-	MaxName        = 48   // characters in the name of a keyspace or type
-	MaxTableName   = 222  // and of a table, as in Cassandra, which makes a folder of it
-	MaxReplication = 255  // replicas of one keyspace in one DC
-	MaxColumns     = 4096 // live columns of a table, fields of a type
-	MaxTables      = 10000
+	MaxName        = 48    // characters in the name of a keyspace or type
+	MaxTableName   = 222   // and of a table, as in Cassandra, which makes a folder of it
+	MaxReplication = 255   // replicas of one keyspace in one DC
+	MaxColumns     = 4096  // live columns of a table, fields of a type
+	MaxTables      = 20000 // with the tables that nodes make for themselves; older releases allow half as many
 	maxColumnID    = 65000 // ids ever given in a table; they are never reused
 )
 
@@ -54,7 +54,7 @@ func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
 	if err != nil || next == c {
 		return next, target, err
 	}
-	if next.byStorage == nil {
+	if !next.sealed {
 		next.seal()
 	}
 	if err := next.checkPrepared(c); err != nil {
@@ -64,7 +64,7 @@ func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
 }
 
 func newEdit(c *Catalog, ch *Change, epoch uint64) *edit {
-	return &edit{next: &Catalog{Epoch: epoch, Keyspaces: maps.Clone(c.Keyspaces), Highest: c.Highest, Roles: c.Roles, size: c.size}, ch: ch}
+	return &edit{next: c.successor(epoch), ch: ch}
 }
 
 // applyUnsealed is Apply for a result that need not be sealed yet.
@@ -166,7 +166,7 @@ func (e *edit) apply() (Target, error) {
 // own gives the keyspace's copy that this edit may change.
 func (e *edit) own(k *Keyspace) *Keyspace {
 	n := *k
-	n.Tables, n.Types, n.Epoch = maps.Clone(k.Tables), maps.Clone(k.Types), e.next.Epoch
+	n.Types, n.Epoch = maps.Clone(k.Types), e.next.Epoch
 	e.next.Keyspaces[n.Name] = &n
 	return &n
 }
@@ -190,7 +190,7 @@ func (e *edit) createKeyspace() (Target, error) {
 	durable := e.ch.Durable == nil || *e.ch.Durable
 	e.next.Keyspaces[name] = &Keyspace{
 		Name: name, Class: class, Options: maps.Clone(e.ch.Replication), Replication: rep, DurableWrites: durable,
-		Tables: map[string]*Table{}, Types: map[string]*types.Type{}, Epoch: e.next.Epoch, SQL: e.ch.sql().Schema,
+		Types: map[string]*types.Type{}, Epoch: e.next.Epoch, SQL: e.ch.sql().Schema,
 	}
 	return Target{"CREATED", "KEYSPACE", name, "", ""}, nil
 }
@@ -282,8 +282,8 @@ func (e *edit) alterKeyspace() (Target, error) {
 		k.DurableWrites = *e.ch.Durable
 	}
 	// A request's fence compares its table's epoch: placement is part of what a table's plans and replicas depend on.
-	for n, t := range k.Tables {
-		k.Tables[n] = t.at(e.next.Epoch)
+	for t := range old.Tables.All() {
+		k.put(t.at(e.next.Epoch))
 	}
 	return Target{"UPDATED", "KEYSPACE", name, "", ""}, nil
 }

@@ -13,11 +13,11 @@ func (e *edit) linkCompanions() {
 	if !e.ch.More.Companions && e.ch.Op != ChangeDraft {
 		return
 	}
-	for _, t := range k.Tables {
+	for t := range k.Tables.Having(mayOwnCompanion) {
 		if c := k.Companion(t); c != nil && c.PartOf != t.ID {
 			linked := *c
 			linked.PartOf = t.ID
-			e.own(e.next.Keyspaces[k.Name]).Tables[c.Name] = &linked
+			e.own(e.next.Keyspaces[k.Name]).put(&linked)
 		}
 	}
 }
@@ -55,7 +55,10 @@ func (e *edit) alterCompanion(k *Keyspace, old, t *Table) error {
 	if _, err := (&edit{next: e.next, ch: ch}).alterTable(); err != nil {
 		return err
 	}
-	e.next.Keyspaces[k.Name].Tables[ch.SQL().RenameTo].CameWithOwner = true // it is this edit's own copy
+	k = e.own(e.next.Keyspaces[k.Name])
+	moved := *k.Tables.Get(ch.SQL().RenameTo)
+	moved.CameWithOwner = true
+	k.put(&moved)
 	return nil
 }
 
@@ -99,7 +102,7 @@ func (e *edit) alterRollupTable(k *Keyspace, old, t *Table) error {
 	if _, err := (&edit{next: e.next, ch: ch}).alterTable(); err != nil {
 		return err
 	}
-	e.maskRollups(e.next.Keyspaces[k.Name].Tables[name], old, t)
+	e.maskRollups(e.next.Keyspaces[k.Name].Tables.Get(name), old, t)
 	return e.keepRollups(name, old, t)
 }
 
@@ -144,7 +147,7 @@ func (e *edit) maskRollups(r, old, t *Table) {
 			c.Mask = mask
 		}
 	})
-	k.Tables[r.Name] = masked
+	k.put(masked)
 	if coarser := k.Companion(masked); coarser != nil && e.ch.More.Companions {
 		e.maskRollups(coarser, r, masked)
 	}

@@ -21,8 +21,8 @@ func (e *edit) createIndex() (Target, error) {
 	if err != nil {
 		return Target{}, err
 	}
-	t, ok := k.Tables[e.ch.Name]
-	if !ok {
+	t := k.Tables.Get(e.ch.Name)
+	if t == nil {
 		return Target{}, dberr.With(dberr.UndefinedTable, missing("Table '%s' doesn't exist", e.ch.Name))
 	}
 	if defs := e.ch.txn().Unique; len(defs) > 0 {
@@ -60,7 +60,7 @@ func (e *edit) createIndex() (Target, error) {
 	}
 	e.next.Highest++
 	x.Storage = e.next.Highest
-	e.own(k).Tables[t.Name] = t.withIndexes(e.next.Epoch, append(slices.Clone(t.Indexes), x))
+	e.own(k).put(t.withIndexes(e.next.Epoch, append(slices.Clone(t.Indexes), x)))
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }
 
@@ -154,7 +154,7 @@ func (e *edit) dropIndex() (Target, error) {
 		return Target{}, dberr.With(dberr.UndefinedObject, missing("Index '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name))
 	}
 	rest := slices.DeleteFunc(slices.Clone(t.Indexes), func(o *Index) bool { return o == x })
-	e.own(k).Tables[t.Name] = t.withIndexes(e.next.Epoch, rest)
+	e.own(k).put(t.withIndexes(e.next.Epoch, rest))
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }
 

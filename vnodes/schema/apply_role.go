@@ -87,8 +87,11 @@ func (r *Roles) all() map[string]*Role {
 func (c *Catalog) withRoles(byName map[string]*Role) *Catalog {
 	next := *c
 	next.Roles = newRoles(byName, c.owners())
-	next.size = len(next.Append(make([]byte, 0, c.size+c.size/8)))
-	next.hideDrafts()
+	if c.sealed {
+		next.seal()
+	} else {
+		next.hideDrafts()
+	}
 	return &next
 }
 

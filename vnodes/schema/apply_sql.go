@@ -170,7 +170,7 @@ func (e *edit) renameTable(k *Keyspace, t *Table) (Target, error) {
 	if err := checkName("Table", name, MaxTableName); err != nil {
 		return Target{}, err
 	}
-	switch old := k.Tables[name]; {
+	switch old := k.Tables.Get(name); {
 	case change.Replaces != nil:
 		if old == nil || old.ID != *change.Replaces || !old.ReadOnly || len(old.Views)+len(old.Indexes) > 0 {
 			return Target{}, invalid("Table '%s.%s' was altered concurrently: try again", k.Name, name)
@@ -178,10 +178,10 @@ func (e *edit) renameTable(k *Keyspace, t *Table) (Target, error) {
 	case old != nil || k.View(name) != nil || k.SQLViews[name] != "":
 		return Target{}, &Error{Kind: ErrExists, Msg: "A table or view named " + k.Name + "." + name + " already exists", Keyspace: k.Name, Table: name}
 	}
-	tables := e.own(k).Tables
-	delete(tables, t.Name)
+	k = e.own(k)
+	k.remove(t.Name)
 	t.Name, t.PartOf, t.CameWithOwner = name, [16]byte{}, false // a companion that follows its owner is linked again
-	tables[name] = t
+	k.put(t)
 	return Target{"CREATED", "TABLE", k.Name, name, ""}, nil
 }
 
@@ -202,7 +202,7 @@ func (e *rolesEdit) followRename(ch *Change) {
 
 // checkEmpty refuses DROP SCHEMA … RESTRICT of a keyspace that holds something.
 func (e *edit) checkEmpty(k *Keyspace) error {
-	if e.ch.sql().IfEmpty && len(k.Tables)+len(k.Types)+len(k.Functions)+len(k.SQLViews) > 0 {
+	if e.ch.sql().IfEmpty && k.Tables.Len()+len(k.Types)+len(k.Functions)+len(k.SQLViews) > 0 {
 		return invalid("Cannot drop schema %s because other objects depend on it: use DROP SCHEMA … CASCADE", k.Name)
 	}
 	return nil

@@ -23,17 +23,14 @@ func (e *edit) createTable() (Target, error) {
 		return Target{}, err
 	}
 	name := e.ch.Name
-	if k.Tables[name] != nil || k.View(name) != nil {
+	if k.Tables.Get(name) != nil || k.View(name) != nil {
 		return e.taken(k)
 	}
 	if err := checkName("Table", name, MaxTableName); err != nil {
 		return Target{}, err
 	}
-	tables := 0
-	for _, other := range e.next.Keyspaces {
-		tables += len(other.Tables)
-	}
-	if tables >= MaxTables {
+	others := e.next.summarize()
+	if others.tables >= MaxTables {
 		return Target{}, invalid("There are %d tables already, which is the limit", MaxTables)
 	}
 	t := tableBuilder{&Table{
@@ -53,7 +50,7 @@ func (e *edit) createTable() (Target, error) {
 	if err := cmp.Or(t.checkTraits(), t.checkSeries(), t.checkCreated(), t.checkCompact(), t.checkHidden(), t.checkTablespace()); err != nil {
 		return Target{}, err
 	}
-	if e.idTaken(t.ID) {
+	if others.ids.Get(t.ID) > 0 {
 		return Target{}, invalid("A table with the id %x already exists", t.ID)
 	}
 	e.next.Highest++
@@ -67,19 +64,8 @@ func (e *edit) createTable() (Target, error) {
 	if err := cmp.Or(e.alterLog(k, t), t.checkTraits(), e.alterItems(k, t), t.checkOrdered()); err != nil {
 		return Target{}, err
 	}
-	e.own(k).Tables[name] = t.Table
+	e.own(k).put(t.Table)
 	return Target{"CREATED", "TABLE", k.Name, name, ""}, nil
-}
-
-func (e *edit) idTaken(id [16]byte) bool {
-	for _, k := range e.next.Keyspaces {
-		for _, t := range k.Tables {
-			if t.ID == id {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // addColumns puts a new table's columns into their lists.
@@ -225,10 +211,8 @@ func (t *Table) rebuilt(epoch uint64, change func(*Column)) *Table {
 
 // table finds the table that a change names; nil without an error is a no-op by IF EXISTS.
 func (e *edit) table() (*Keyspace, *Table, error) {
-	if k, ok := e.next.Keyspaces[e.ch.Keyspace]; ok {
-		if t, ok := k.Tables[e.ch.Name]; ok {
-			return k, t, nil
-		}
+	if t, ok := e.next.Table(e.ch.Keyspace, e.ch.Name); ok {
+		return e.next.Keyspaces[e.ch.Keyspace], t, nil
 	}
 	if e.ch.IfExists || e.isDoneWithBucket(e.next.Keyspaces[e.ch.Keyspace]) {
 		return nil, nil, nil
@@ -265,7 +249,7 @@ func (e *edit) alterTable() (Target, error) {
 	if bytes.Equal(t.at(old.Epoch).append(nil, catalogVersion), old.append(nil, catalogVersion)) {
 		return Target{}, nil // ADD IF NOT EXISTS of what is there, an option that has this value already …
 	}
-	e.own(k).Tables[t.Name] = t.Table
+	e.own(k).put(t.Table)
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }
 
@@ -410,12 +394,12 @@ func (e *edit) dropTable() (Target, error) {
 	if t == nil || k.outlivesDrop(t) {
 		return Target{}, err
 	}
-	tables := e.own(k).Tables
+	own := e.own(k)
 	for _, dropped := range append([]*Table{t}, k.following(t, e.ch)...) {
 		if views := dropped.NamedViews(); len(views) > 0 {
 			return Target{}, invalid("Cannot drop a table when materialized views still depend on it (%s)", views[0].Name)
 		}
-		delete(tables, dropped.Name)
+		own.remove(dropped.Name)
 	}
 	return Target{"DROPPED", "TABLE", k.Name, t.Name, ""}, nil
 }
@@ -427,9 +411,9 @@ func (e *edit) truncate() (Target, error) {
 	if t == nil {
 		return Target{}, err
 	}
-	tables := e.own(k).Tables
+	own := e.own(k)
 	for _, truncated := range append([]*Table{t}, k.following(t, e.ch)...) {
-		tables[truncated.Name] = e.emptied(truncated)
+		own.put(e.emptied(truncated))
 	}
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }

@@ -184,8 +184,8 @@ func (e *edit) renameFields(t *types.Type) error {
 
 // keysOf names the tables whose partition key contains a user type.
 func (k *Keyspace) keysOf(udt string) (tables []string) {
-	for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
-		if slices.ContainsFunc(k.Tables[name].PartitionKey, func(c *Column) bool { return references(c.Type, udt) }) {
+	for _, name := range k.Tables.Names() {
+		if slices.ContainsFunc(k.Tables.Get(name).PartitionKey, func(c *Column) bool { return references(c.Type, udt) }) {
 			tables = append(tables, k.Name+"."+name)
 		}
 	}
@@ -205,9 +205,9 @@ func (k *Keyspace) swapType(udt *types.Type, epoch uint64) {
 			k.Types[name] = replaced(t, udt)
 		}
 	}
-	for name, t := range k.Tables {
+	for t := range k.Tables.All() {
 		if slices.ContainsFunc(t.Columns, func(c *Column) bool { return references(c.Type, udt.Name) }) {
-			k.Tables[name] = t.rebuilt(epoch, func(c *Column) { c.Type = replaced(c.Type, udt) })
+			k.put(t.rebuilt(epoch, func(c *Column) { c.Type = replaced(c.Type, udt) }))
 		}
 	}
 }
@@ -230,8 +230,8 @@ func (e *edit) dropType() (Target, error) {
 	if users := k.typesUsing(old.Name); len(users) > 0 {
 		return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by user types %s", k.Name, old.Name, strings.Join(users, ", "))
 	}
-	for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
-		if slices.ContainsFunc(k.Tables[name].Columns, func(c *Column) bool { return references(c.Type, old.Name) }) {
+	for _, name := range k.Tables.Names() {
+		if slices.ContainsFunc(k.Tables.Get(name).Columns, func(c *Column) bool { return references(c.Type, old.Name) }) {
 			return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by tables %s", k.Name, old.Name, name)
 		}
 	}

@@ -20,9 +20,9 @@ func (e *edit) createView() (Target, error) {
 	}
 	v := e.ch.More.View
 	v.Name, v.ID, v.Options = e.ch.Name, e.ch.ID, maps.Clone(e.ch.Options)
-	base := k.Tables[e.ch.More.Base]
+	base := k.Tables.Get(e.ch.More.Base)
 	switch {
-	case k.Tables[v.Name] != nil:
+	case k.Tables.Get(v.Name) != nil:
 		return Target{}, invalid("Cannot create materialized view '%s' - a table with the same name already exists", v.Name)
 	case k.View(v.Name) != nil:
 		return e.taken(k)
@@ -68,7 +68,7 @@ func (e *edit) putView(k *Keyspace, base *Table, v *View) {
 		t.Views = append(t.Views, v)
 		slices.SortFunc(t.Views, func(a, b *View) int { return strings.Compare(a.Name, b.Name) })
 	}
-	e.own(k).Tables[t.Name] = t
+	e.own(k).put(t)
 }
 
 // check holds a view to Cassandra's rules.

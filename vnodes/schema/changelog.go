@@ -183,8 +183,8 @@ func (c *Change) RenamesTable() bool { return c.sql().RenameTo != "" }
 
 // NameLeft returns the time until which another table with a change log had the name of t, or 0.
 func (k *Keyspace) NameLeft(t *Table) (until int64) {
-	for _, other := range k.Tables {
-		if other.Log == nil || other.ID == t.ID {
+	for other := range k.Tables.Having(WithLog) {
+		if other.ID == t.ID {
 			continue
 		}
 		for _, former := range other.Log.FormerNames {
@@ -216,7 +216,7 @@ func (e *edit) reportLog(k *Keyspace, old *Table) Target {
 		}
 		h.Filler = report.Filler
 	}
-	e.own(k).Tables[t.Name] = t
+	e.own(k).put(t)
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}
 }
 
@@ -363,28 +363,9 @@ func (r *reader) changeLog(t *Table, l *ChangeLog) {
 	}
 }
 
-// hasChangeLog reports whether the catalog requires ChangeLogVersion.
-func (c *Catalog) hasChangeLog() bool {
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if t.Log != nil || t.LogDeleted {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// hasLogEvents reports whether a change log records a loss or a former name.
-func (c *Catalog) hasLogEvents() bool {
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if t.Log != nil && (t.Log.Loss != nil || len(t.Log.FormerNames) > 0) {
-				return true
-			}
-		}
-	}
-	return false
+// hasLogEvents reports whether the table's change log records a loss or a former name.
+func (t *Table) hasLogEvents() bool {
+	return t.Log != nil && (t.Log.Loss != nil || len(t.Log.FormerNames) > 0)
 }
 
 // StreamOf returns the stream that has the changes of a token. Streams divide the ring evenly.

@@ -103,8 +103,8 @@ func TestRandomHistories(t *testing.T) {
 			}
 			b := next.Append(nil)
 			decoded, derr := DecodeCatalog(b)
-			if derr != nil || decoded.Version != next.Version || again.Version != next.Version || !bytes.Equal(decoded.Append(nil), b) {
-				t.Fatalf("after %+v: %v, versions %x %x %x", ch, derr, next.Version, decoded.Version, again.Version)
+			if derr != nil || decoded.Digest != next.Digest || again.Digest != next.Digest || !bytes.Equal(decoded.Append(nil), b) {
+				t.Fatalf("after %+v: %v, versions %x %x %x", ch, derr, next.Digest, decoded.Digest, again.Digest)
 			}
 			c, twin = next, decoded // the twin always comes from bytes
 		}
@@ -137,7 +137,7 @@ func TestGoldenFormats(t *testing.T) {
 	golden(t, "change.v1.hex", c.Append(nil))
 	catalog := sample(t)
 	// It was written when options were kept as they were given. However new ones are kept, those bytes are read for ever.
-	catalog.Keyspaces["ks"].Tables["flights"].Options.Extra = map[string]string{"compaction": `{"class":"org.apache.cassandra.db.compaction.LeveledCompactionStrategy"}`}
+	catalog.Keyspaces["ks"].Tables.Get("flights").Options.Extra = map[string]string{"compaction": `{"class":"org.apache.cassandra.db.compaction.LeveledCompactionStrategy"}`}
 	golden(t, "catalog.v1.hex", catalog.Append(nil))
 	x := index("", "m", IndexKeys)
 	x.Index.Using, x.Index.Options = "sai", map[string]string{"ascii": "true"}

@@ -52,7 +52,7 @@ func (t *Table) CompanionNameAs(name string) string {
 
 // Companion returns the companion of one of the keyspace's tables. It returns nil if there is none yet.
 func (k *Keyspace) Companion(t *Table) *Table {
-	if c := k.Tables[t.CompanionName()]; c != nil && t.Owns(c) {
+	if c := k.Tables.Get(t.CompanionName()); c != nil && t.Owns(c) {
 		return c
 	}
 	return nil
@@ -80,7 +80,7 @@ func (k *Keyspace) Owner(c *Table) *Table {
 // ownerOfName returns the table whose CompanionName is name, or nil.
 func (k *Keyspace) ownerOfName(name string) *Table {
 	for _, owner := range []string{strings.TrimSuffix(name, ChunksSuffix), name[:max(0, strings.LastIndexByte(name, '_'))]} {
-		if t := k.Tables[owner]; t != nil && t.CompanionName() == name {
+		if t := k.Tables.Get(owner); t != nil && t.CompanionName() == name {
 			return t
 		}
 	}
@@ -89,7 +89,7 @@ func (k *Keyspace) ownerOfName(name string) *Table {
 
 // ReservedBy returns the table whose companion has a name, or will have it. It returns nil if another table has the name.
 func (k *Keyspace) ReservedBy(name string) *Table {
-	if c := k.Tables[name]; c != nil {
+	if c := k.Tables.Get(name); c != nil {
 		return k.Owner(c)
 	}
 	return k.ownerOfName(name)
@@ -119,12 +119,12 @@ func (c *Catalog) WithCompanions(tables []*Table) []*Table {
 // required a second statement to drop or rename the chunks, and that statement still succeeds.
 func (k *Keyspace) WentWithBucket(name string) bool {
 	bucket, isChunks := strings.CutSuffix(name, ChunksSuffix)
-	return isChunks && k.Tables[name] == nil && k.Tables[bucket] == nil
+	return isChunks && k.Tables.Get(name) == nil && k.Tables.Get(bucket) == nil
 }
 
 // MovedWithBucket is WentWithBucket for chunks that now have another name.
 func (k *Keyspace) MovedWithBucket(name, to string) bool {
-	return k.WentWithBucket(name) && k.Tables[to] != nil && k.Owner(k.Tables[to]) != nil
+	return k.WentWithBucket(name) && k.Tables.Get(to) != nil && k.Owner(k.Tables.Get(to)) != nil
 }
 
 // holds says what a table's companion holds.
@@ -141,23 +141,23 @@ func (c *Catalog) CompanionWarning(ch *Change, next *Catalog) string {
 	if before == nil || after == nil || !ch.WithCompanions().More.Companions {
 		return ""
 	}
-	if was := before.Tables[ch.Name]; was != nil && before.Owner(was) != nil {
+	if was := before.Tables.Get(ch.Name); was != nil && before.Owner(was) != nil {
 		owner := before.Owner(was)
 		if ch.Op == DropTable && before.outlivesDrop(was) {
 			return fmt.Sprintf("Table %s was not dropped: it came with the RENAME of %s, and is dropped together with that bucket.",
 				ch.Name, owner.Name)
 		}
-		if now := after.Tables[ch.Name]; now == nil || now.Storage != was.Storage {
+		if now := after.Tables.Get(ch.Name); now == nil || now.Storage != was.Storage {
 			return fmt.Sprintf("Table %s held %s, which now lacks them. DROP, TRUNCATE and RENAME of %s include both tables.",
 				ch.Name, owner.holds(), owner.Name)
 		}
-		if text := owner.restrictedBy(was, after.Tables[ch.Name]); text != "" {
+		if text := owner.restrictedBy(was, after.Tables.Get(ch.Name)); text != "" {
 			return text
 		}
 	}
 	name := cmp.Or(ch.sql().RenameTo, ch.Name)
-	for _, owner := range []*Table{after.Tables[name], after.ownerOfName(name)} {
-		if owner == nil || after.Tables[owner.CompanionName()] == nil || after.Companion(owner) != nil {
+	for _, owner := range []*Table{after.Tables.Get(name), after.ownerOfName(name)} {
+		if owner == nil || after.Tables.Get(owner.CompanionName()) == nil || after.Companion(owner) != nil {
 			continue
 		}
 		effect := "the bucket can store only small objects"
@@ -168,15 +168,4 @@ func (c *Catalog) CompanionWarning(ch *Change, next *Catalog) string {
 			owner.CompanionName(), owner.holds(), effect)
 	}
 	return ""
-}
-
-func (c *Catalog) hasCompanionLinks() bool {
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if t.PartOf != [16]byte{} {
-				return true
-			}
-		}
-	}
-	return false
 }

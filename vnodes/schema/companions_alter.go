@@ -175,7 +175,7 @@ func (e *edit) inheritMasks() {
 		return
 	}
 	keyspace := func() *Keyspace { return e.next.Keyspaces[e.ch.Keyspace] } // each change of a mask replaces it
-	t := keyspace().Tables[cmp.Or(e.ch.sql().RenameTo, e.ch.Name)]
+	t := keyspace().Tables.Get(cmp.Or(e.ch.sql().RenameTo, e.ch.Name))
 	if t == nil || t.Series == nil {
 		return
 	}

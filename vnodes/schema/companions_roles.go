@@ -26,17 +26,16 @@ type ownership struct {
 // owners returns the owner of each companion, by the name of the companion's resource.
 func (c *Catalog) owners() map[string]ownership {
 	var all map[string]ownership
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			companion := k.Companion(t)
-			if companion == nil {
-				continue
-			}
-			if all == nil {
-				all = map[string]ownership{}
-			}
-			all[TableResource(k.Name, companion.Name)[0]] = ownership{k.Name, t.Name, t.Series == nil && t.Masked(), t.Series != nil}
+	for _, t := range c.Having(mayOwnCompanion) {
+		k := c.Keyspaces[t.Keyspace]
+		companion := k.Companion(t)
+		if companion == nil {
+			continue
 		}
+		if all == nil {
+			all = map[string]ownership{}
+		}
+		all[TableResource(k.Name, companion.Name)[0]] = ownership{k.Name, t.Name, t.Series == nil && t.Masked(), t.Series != nil}
 	}
 	return all
 }
@@ -98,7 +97,7 @@ func (e *rolesEdit) separate(before, after *Catalog, ch *Change) {
 }
 
 func (c *Catalog) tableByID(keyspace string, id [16]byte) (*Table, bool) {
-	for _, t := range c.Keyspaces[keyspace].Tables {
+	for t := range c.Keyspaces[keyspace].Tables.All() {
 		if t.ID == id {
 			return t, true
 		}
@@ -125,8 +124,8 @@ func (e *rolesEdit) followCompanions(c *Catalog, ch *Change) {
 
 // forgetChunks removes the grants on a keyspace's linked chunks, which would be listed and have no effect.
 func (e *rolesEdit) forgetChunks(k *Keyspace) {
-	for _, t := range k.Tables {
-		if t.PartOf != [16]byte{} && t.Series == nil && k.Owner(t) != nil {
+	for t := range k.Tables.Having(linkedToOwner) {
+		if t.Series == nil && k.Owner(t) != nil {
 			e.forget(TableResource(k.Name, t.Name)[0])
 		}
 	}
@@ -148,8 +147,7 @@ func (c *Catalog) CheckCompanionAccess(ch *Change, role string) error {
 	}
 	after := next.Keyspaces[ch.Keyspace]
 	separate := newRoles(next.Roles.all(), c.owners())
-	for _, name := range slices.Sorted(maps.Keys(after.Tables)) {
-		t := after.Tables[name]
+	for _, t := range sortTables(after.Tables.Having(mayOwnCompanion)) {
 		companion := after.Companion(t)
 		if companion == nil || before.pairs(t, companion) {
 			continue
@@ -166,18 +164,11 @@ func (c *Catalog) CheckCompanionAccess(ch *Change, role string) error {
 }
 
 // mayGetCompanions reports whether one change can make a new pair of an owner and its companion.
-func (k *Keyspace) mayGetCompanions() bool {
-	for _, t := range k.Tables {
-		if t.Series != nil || t.HasChunkLayout() {
-			return true
-		}
-	}
-	return false
-}
+func (k *Keyspace) mayGetCompanions() bool { return k.Tables.marks()&(WithSeries|withChunkLayout) != 0 }
 
 // pairs reports whether the keyspace has a table as the companion of t, under any names.
 func (k *Keyspace) pairs(t, companion *Table) bool {
-	for _, own := range k.Tables {
+	for own := range k.Tables.Having(mayOwnCompanion) {
 		if own.ID == t.ID {
 			found := k.Companion(own)
 			return found != nil && found.ID == companion.ID

@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -49,7 +48,7 @@ func current(t *testing.T, c *Catalog, changes ...Change) *Catalog {
 
 func wantTables(t *testing.T, c *Catalog, want ...string) {
 	t.Helper()
-	if got := slices.Sorted(maps.Keys(c.Keyspaces["ks"].Tables)); !slices.Equal(got, want) {
+	if got := c.Keyspaces["ks"].Tables.Names(); !slices.Equal(got, want) {
 		t.Errorf("the tables are %v, want %v", got, want)
 	}
 }
@@ -65,14 +64,14 @@ func eachPair(t *testing.T, f func(t *testing.T, c *Catalog, suffix string)) {
 
 func TestCompanionFollowsItsOwner(t *testing.T) {
 	eachPair(t, func(t *testing.T, c *Catalog, suffix string) {
-		was := c.Keyspaces["ks"].Tables["t"+suffix]
+		was := c.Keyspaces["ks"].Tables.Get("t" + suffix)
 		renamed := current(t, c, renaming("t", "u"))
 		wantTables(t, renamed, "u", "u"+suffix)
 		k := renamed.Keyspaces["ks"]
-		if now := k.Companion(k.Tables["u"]); now == nil || now.ID != was.ID || now.PartOf != k.Tables["u"].ID || k.Owner(now) != k.Tables["u"] {
+		if now := k.Companion(k.Tables.Get("u")); now == nil || now.ID != was.ID || now.PartOf != k.Tables.Get("u").ID || k.Owner(now) != k.Tables.Get("u") {
 			t.Errorf("after RENAME the companion is %+v", now)
 		}
-		if now := current(t, c, on(TruncateTable, "t")).Keyspaces["ks"].Tables[was.Name]; now.Storage == was.Storage {
+		if now := current(t, c, on(TruncateTable, "t")).Keyspaces["ks"].Tables.Get(was.Name); now.Storage == was.Storage {
 			t.Error("TRUNCATE left the companion's rows")
 		}
 		wantTables(t, current(t, c, on(DropTable, "t")))
@@ -88,8 +87,8 @@ func TestTruncateInTransactionIncludesCompanion(t *testing.T) {
 	eachPair(t, func(t *testing.T, c *Catalog, suffix string) {
 		steps, publish := truncation("d")
 		steps = append(steps, draftStep("d", PrepareDraft, "d", "", publish), draftStep("d", CommitDraft, "d", ""))
-		was, k := c.Keyspaces["ks"].Tables["t"+suffix], current(t, c, steps...).Keyspaces["ks"]
-		if now := k.Companion(k.Tables["t"]); now == nil || now.ID != was.ID || now.Storage == was.Storage {
+		was, k := c.Keyspaces["ks"].Tables.Get("t"+suffix), current(t, c, steps...).Keyspaces["ks"]
+		if now := k.Companion(k.Tables.Get("t")); now == nil || now.ID != was.ID || now.Storage == was.Storage {
 			t.Errorf("after COMMIT the companion is %+v", now)
 		}
 	})
@@ -122,7 +121,7 @@ func TestUsersTableWithCompanionsName(t *testing.T) {
 			}
 			wantTables(t, current(t, c, renaming("t", "u")), own.Name, "u")
 			wantTables(t, current(t, c, on(DropTable, "t")), own.Name)
-			if was := c.Keyspaces["ks"].Tables[own.Name]; current(t, c, on(TruncateTable, "t")).byStorage[was.Storage] == nil {
+			if was := c.Keyspaces["ks"].Tables.Get(own.Name); current(t, c, on(TruncateTable, "t")).byStorage.Get(was.Storage) == nil {
 				t.Errorf("%s: TRUNCATE has emptied the user's table", suffix)
 			}
 		}
@@ -145,7 +144,7 @@ func TestSecondStatementsOfEarlierReleases(t *testing.T) {
 	for range 2 {
 		wantTables(t, current(t, c, drops...))
 		k := current(t, c, renames...).Keyspaces["ks"]
-		if k.Companion(k.Tables["u"]) == nil {
+		if k.Companion(k.Tables.Get("u")) == nil {
 			t.Error("the renamed bucket has no chunks")
 		}
 		slices.Reverse(drops)
@@ -175,7 +174,7 @@ func TestMaskReachesRollupsOfRollups(t *testing.T) {
 		alter := on(AlterTable, "t")
 		alter.More = More{SetMask: true, Rules: []ColumnRules{{Column: "v", Type: "double", Rules: Rules{Mask: mask}}}}
 		c = current(t, c, alter)
-		if summary, _ := c.Keyspaces["ks"].Tables[days.Name].Column("v_max_max"); (summary.Mask == nil) != (mask == nil) {
+		if summary, _ := c.Keyspaces["ks"].Tables.Get(days.Name).Column("v_max_max"); (summary.Mask == nil) != (mask == nil) {
 			t.Errorf("with the mask %v on the points, the rollups of rollups have %v", mask, summary.Mask)
 		}
 	}
@@ -186,7 +185,7 @@ func TestReplacingABucketAsInEarlierReleases(t *testing.T) {
 		[]Change{tableWithLayout("new", 3, BucketRecords), tableWithLayout("new__chunks", 4, BucketChunks)})...)
 	c = current(t, c, on(DropTable, "t"), renaming("new", "t"))
 	c = current(t, c, on(DropTable, "t__chunks"), renaming("new__chunks", "t__chunks"))
-	if k := c.Keyspaces["ks"]; k.Companion(k.Tables["t"]) == nil || k.Companion(k.Tables["t"]).ID != [16]byte{4} {
+	if k := c.Keyspaces["ks"]; k.Companion(k.Tables.Get("t")) == nil || k.Companion(k.Tables.Get("t")).ID != [16]byte{4} {
 		t.Fatal("the new bucket has lost its chunks")
 	}
 	wantTables(t, current(t, c, on(DropTable, "t__chunks"), on(DropTable, "t")))
@@ -196,7 +195,7 @@ func TestSummaryOfTheWrongTypeIsReportedAndMayBeDropped(t *testing.T) {
 	hours := rollupTable("9d")
 	hours.Columns = append(hours.Columns, reg("v_sum", "bigint"))
 	c := current(t, Empty(), simple("ks"), seriesTable(keptRollups), hours)
-	if tables := c.Keyspaces["ks"].Tables; tables["t"].CheckSummaryTypes(tables["t_1h"]) == nil {
+	if tables := c.Keyspaces["ks"].Tables; tables.Get("t").CheckSummaryTypes(tables.Get("t_1h")) == nil {
 		t.Error("the bytes of a double would be stored as a bigint")
 	}
 	drop := on(AlterTable, "t_1h")

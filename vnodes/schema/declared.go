@@ -107,20 +107,6 @@ func (t *Table) UsesSQL() bool {
 	return t.SQL || slices.ContainsFunc(t.Columns, func(c *Column) bool { return c.Declaration != Declaration{} })
 }
 
-func (c *Catalog) hasDeclared() bool {
-	for _, k := range c.Keyspaces {
-		if k.SQL {
-			return true
-		}
-		for _, t := range k.Tables {
-			if t.hasDeclared() {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 func (t *Table) appendDeclared(dst []byte) []byte {
 	dst = types.AppendBool(dst, t.ReadOnly)
 	for _, c := range t.Columns {

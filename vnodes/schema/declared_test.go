@@ -38,7 +38,7 @@ func TestDeclarationsAreStored(t *testing.T) {
 			t.Fatal(err)
 		}
 		next := apply(t, c, *read)
-		if c, err = DecodeCatalog(next.Append(nil)); err != nil || c.Version != next.Version {
+		if c, err = DecodeCatalog(next.Append(nil)); err != nil || c.Digest != next.Digest {
 			t.Fatalf("the catalog after %+v: %v", ch, err)
 		}
 		all = c.Append(ch.Append(all))
@@ -65,7 +65,7 @@ func TestCQLTablesKeepCassandrasOrder(t *testing.T) {
 	made := table(reg("z", "int"), pk("k", "int"), reg("b", "int"))
 	add := Change{Op: AlterTable, Keyspace: "ks", Name: "t", Columns: []ColumnDef{reg("a", "int")}}
 	old, ordered := apply(t, Empty(), simple("ks"), made, add), apply(t, Empty(), simple("ks"), withSQL(made, SQLChange{}), add)
-	a, b := old.Keyspaces["ks"].Tables["t"], ordered.Keyspaces["ks"].Tables["t"]
+	a, b := old.Keyspaces["ks"].Tables.Get("t"), ordered.Keyspaces["ks"].Tables.Get("t")
 	if old.version() != 1 || names(a.Declared()) != "k, a, b, z" {
 		t.Errorf("a change of an older release gave catalog version %d and the order %s", old.version(), names(a.Declared()))
 	}

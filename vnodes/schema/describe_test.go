@@ -41,7 +41,7 @@ func TestDescribe(t *testing.T) {
     PRIMARY KEY ((origin, day), dep, carrier)
 ) WITH CLUSTERING ORDER BY (dep DESC, carrier ASC)
     AND ` + options
-	if got := k.Tables["flights"].Create(false); got != want {
+	if got := k.Tables.Get("flights").Create(false); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

@@ -174,7 +174,7 @@ func (c *Catalog) Preview(draft string, changes []*Change) (*Catalog, error) {
 	for name, k := range next.Keyspaces {
 		if k.Draft != nil {
 			delete(e.next.Keyspaces, name)
-		} else if k != c.Keyspaces[name] || c.locksIn(k, draft) {
+		} else if k != c.Keyspaces[name] || len(c.lockedIn(k, draft)) > 0 {
 			c.keepEpochs(e.own(k), draft)
 		}
 	}
@@ -183,33 +183,42 @@ func (c *Catalog) Preview(draft string, changes []*Change) (*Catalog, error) {
 	return e.next, nil
 }
 
-func (c *Catalog) locksIn(k *Keyspace, draft string) bool {
-	for _, t := range k.Tables {
-		if c.LockOf(t.Storage) == draft {
-			return true
+// lockedIn returns the tables that a draft has locked, and that k has as c has them.
+func (c *Catalog) lockedIn(k *Keyspace, draft string) (list []*Table) {
+	for id, holder := range c.locks {
+		if t := c.byStorage.Get(id); holder == draft && t != nil && k.Tables.Get(t.Name) == t {
+			list = append(list, t)
 		}
 	}
-	return false
+	return list
 }
 
 func (c *Catalog) keepEpochs(k *Keyspace, draft string) {
-	for name, t := range k.Tables {
+	tables := c.lockedIn(k, draft)
+	for _, t := range (keyspaceChange{c.Keyspaces[k.Name], k}).tables() {
+		if t != nil {
+			tables = append(tables, t)
+		}
+	}
+	for _, t := range tables {
 		stored, ok := c.TableByStorage(t.Storage)
 		held := c.LockOf(t.Storage) == draft
 		if !ok || stored == t && !held {
 			continue
 		}
-		if k.Tables[name] = t.at(stored.Epoch); held {
-			k.Tables[name].Holder = draft
+		own := t.at(stored.Epoch)
+		if held {
+			own.Holder = draft
 		}
 		if stored.Log == nil && t.Log != nil {
-			k.Tables[name].Log = c.logOf(t.ID)
+			own.Log = c.logOf(t.ID)
 		}
+		k.put(own)
 	}
 }
 
 func (c *Catalog) logOf(table [16]byte) *ChangeLog {
-	for _, t := range c.byStorage {
+	for t := range c.byStorage.Values() {
 		if t.ID == table {
 			return t.Log
 		}
@@ -408,7 +417,7 @@ func (e *edit) commitDraft(d *Draft, step *DraftChange) error {
 	}
 	home, unlogged := *before.Keyspaces[d.ID], e.next.unlogged(before, d.ID)
 	if e.endDraft(d); len(unlogged) > 0 {
-		home.Tables, home.Draft = map[string]*Table{}, &Draft{ID: d.ID, Owner: d.Owner, Unlogged: unlogged}
+		home.Tables, home.Draft = TableSet{}, &Draft{ID: d.ID, Owner: d.Owner, Unlogged: unlogged}
 		e.next.Keyspaces[d.ID] = &home
 	}
 	return nil
@@ -421,15 +430,13 @@ func (c *Catalog) unlogged(before *Catalog, draft string) (list []row.StorageID)
 		if k.Draft == nil || k.Draft.ID != draft {
 			continue
 		}
-		for _, t := range k.Tables {
+		for t := range k.Tables.All() {
 			staged[t.Storage] = t.Log == nil
 		}
 	}
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if t.Log != nil && staged[t.Storage] {
-				list = append(list, t.Storage)
-			}
+	for _, t := range c.Having(WithLog) {
+		if staged[t.Storage] {
+			list = append(list, t.Storage)
 		}
 	}
 	slices.Sort(list)

@@ -35,7 +35,7 @@ func (e *edit) stageEmptyCopy(step *DraftChange) error {
 		n.Log, n.LogDeleted, n.PartOf, n.CameWithOwner = nil, false, [16]byte{}, false
 		n = e.emptied(n)
 		n.ID = n.hiddenID(n.Storage)
-		staging.Tables[n.Name] = n
+		staging.put(n)
 	}
 	return nil
 }
@@ -78,26 +78,26 @@ func (e *edit) publishTables(step *DraftChange) error {
 		return invalid("The replication of keyspace '%s' was altered concurrently", k.Name)
 	}
 	replaces := e.ch.ID != [16]byte{}
-	if old := k.Tables[e.ch.Name]; replaces && old != nil && (old.ID != e.ch.ID || step.Epoch != 0 && old.Epoch != step.Epoch) {
+	if old := k.Tables.Get(e.ch.Name); replaces && old != nil && (old.ID != e.ch.ID || step.Epoch != 0 && old.Epoch != step.Epoch) {
 		return alteredMeanwhile(old)
 	}
 	k = e.own(k)
 	delete(e.next.Keyspaces, staging.Name)
-	for _, name := range slices.Sorted(maps.Keys(staging.Tables)) {
-		t, err := staging.Tables[name].movedTo(k, e.next.Epoch)
+	for _, name := range staging.Tables.Names() {
+		t, err := staging.Tables.Get(name).movedTo(k, e.next.Epoch)
 		if err != nil {
 			return err
 		}
-		if old := k.Tables[name]; replaces && old == nil {
+		if old := k.Tables.Get(name); replaces && old == nil {
 			return missing("Table '%s.%s' was dropped or renamed concurrently", k.Name, name)
 		} else if replaces {
 			e.continueTable(t, old)
-			delete(k.Tables, name)
+			k.remove(name)
 		}
 		if err := k.checkNamesFree(t); err != nil {
 			return err
 		}
-		k.Tables[name] = t
+		k.put(t)
 	}
 	e.inheritMasks()
 	if e.linkCompanions(); !replaces {
@@ -131,7 +131,7 @@ func (k *Keyspace) checkNamesFree(t *Table) error {
 		names = append(names, v.Name)
 	}
 	for _, name := range names {
-		if k.Tables[name] != nil || k.View(name) != nil || k.SQLViews[name] != "" {
+		if k.Tables.Get(name) != nil || k.View(name) != nil || k.SQLViews[name] != "" {
 			return &Error{Kind: ErrExists, Msg: "A table or view named " + k.Name + "." + name + " already exists", Keyspace: k.Name, Table: name}
 		}
 	}
@@ -167,7 +167,7 @@ func (e *edit) renameIndex(to string) error {
 	} else {
 		return dberr.With(dberr.UndefinedObject, missing("Index '%s.%s' doesn't exist", k.Name, from))
 	}
-	e.own(k).Tables[t.Name] = n
+	e.own(k).put(n)
 	return nil
 }
 
@@ -190,9 +190,9 @@ func (e *edit) lockTables(d *Draft, tables []row.StorageID) error {
 	locking.Locked = slices.Concat(d.Locked, tables)
 	e.own(e.next.Keyspaces[d.ID]).Draft = &locking
 	k = e.own(k)
-	for name, t := range k.Tables {
+	for t := range k.Tables.All() {
 		if named(t.Storage) {
-			k.Tables[name] = t.at(e.next.Epoch)
+			k.put(t.at(e.next.Epoch))
 		}
 	}
 	return nil

@@ -42,7 +42,7 @@ func TestDraftBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 		next := apply(t, c, *read)
-		if c, err = DecodeCatalog(next.Append(nil)); err != nil || c.Version != next.Version {
+		if c, err = DecodeCatalog(next.Append(nil)); err != nil || c.Digest != next.Digest {
 			t.Fatalf("the catalog after step %d: %v", ch.More.Draft.Step, err)
 		}
 		if len(c.Public().Keyspaces) != 1 {
@@ -50,7 +50,7 @@ func TestDraftBytes(t *testing.T) {
 		}
 		all = c.Append(ch.Append(all))
 	}
-	was, now := before.Keyspaces["ks"].Tables["t"], c.Keyspaces["ks"].Tables["t"]
+	was, now := before.Keyspaces["ks"].Tables.Get("t"), c.Keyspaces["ks"].Tables.Get("t")
 	if now.ID != was.ID || now.Storage == was.Storage || c.version() != before.version() {
 		t.Errorf("COMMIT left the table %x in storage %d, and a catalog of version %d", now.ID, now.Storage, c.version())
 	}
@@ -62,7 +62,7 @@ func TestDraftBytes(t *testing.T) {
 func TestDraftExcludesWhatWouldBreakIt(t *testing.T) {
 	steps, publish := truncation("d")
 	open := apply(t, apply(t, Empty(), simple("ks"), table(pk("k", "int"))), steps...)
-	storage := open.Keyspaces["ks"].Tables["t"].Storage
+	storage := open.Keyspaces["ks"].Tables.Get("t").Storage
 	ended := apply(t, open, draftStep("d", EndDraft, "d", ""))
 	if open.LockOf(storage) != "d" || ended.LockOf(storage) != "" || len(ended.Keyspaces) != 1 {
 		t.Errorf("the lock is %q, and after the end %q", open.LockOf(storage), ended.LockOf(storage))
@@ -72,7 +72,7 @@ func TestDraftExcludesWhatWouldBreakIt(t *testing.T) {
 		t.Error("a node that saw the draft open has removed it after it was prepared")
 	}
 
-	if len(open.RolledBack().Keyspaces) != 1 || !open.Keyspaces["ks"].Tables["t"].ReadsLike(ended.Keyspaces["ks"].Tables["t"]) {
+	if len(open.RolledBack().Keyspaces) != 1 || !open.Keyspaces["ks"].Tables.Get("t").ReadsLike(ended.Keyspaces["ks"].Tables.Get("t")) {
 		t.Error("the draft shows after a rollback")
 	}
 

@@ -114,6 +114,12 @@ func (k *Keyspace) extentsOf(texts []string) (list []types.Extent, nested int, e
 // checkNested counts the nested types of the catalog as they would be if the user type grown of keyspace in had the
 // added fields.
 func (c *Catalog) checkNested(in *Keyspace, grown string, added []types.Extent, nested int) error {
+	if grown == "" && c.sealed {
+		if nested+c.summary.nestedTypes > MaxNestedTypes {
+			return errNestedTypes()
+		}
+		return nil
+	}
 	for _, k := range c.Keyspaces {
 		for what, t := range k.allTypes {
 			e := t.Extent()
@@ -139,7 +145,7 @@ func (k *Keyspace) allTypes(yield func(string, *types.Type) bool) {
 			return
 		}
 	}
-	for _, table := range k.Tables {
+	for table := range k.Tables.All() {
 		for _, col := range table.Columns {
 			if len(col.Type.Elems) > 0 && !yield("The type of "+table.Name+"."+col.Name, col.Type) {
 				return

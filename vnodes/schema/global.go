@@ -55,14 +55,14 @@ func (t *Table) EntriesOf(x *Index) *Table {
 // hiddenTables returns the tables of t's change log, and those of the claims and entries of its indexes.
 func (c *Catalog) hiddenTables(t *Table) (list []*Table) {
 	for _, id := range t.logStorages() {
-		list = append(list, c.byStorage[id])
+		list = append(list, c.byStorage.Get(id))
 	}
 	for _, x := range t.Indexes {
 		switch {
 		case x.Unique != nil:
-			list = append(list, c.byStorage[x.Unique.Claims])
+			list = append(list, c.byStorage.Get(x.Unique.Claims))
 		case x.IsGlobal():
-			list = append(list, c.byStorage[x.Storage])
+			list = append(list, c.byStorage.Get(x.Storage))
 		}
 	}
 	return list
@@ -146,16 +146,4 @@ func (r *reader) building(t *Table, names []string) {
 	if !slices.Equal(t.building(), names) {
 		r.fail("global indexes of " + t.Name)
 	}
-}
-
-// hasVersion14 reports whether the catalog has something that requires protocol version 14.
-func (c *Catalog) hasVersion14() bool {
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if slices.ContainsFunc(t.Indexes, (*Index).IsGlobal) {
-				return true
-			}
-		}
-	}
-	return false
 }

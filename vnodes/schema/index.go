@@ -69,7 +69,7 @@ func IndexClass(using string) (class string, ok bool) {
 
 // Index finds an index of the keyspace by its name, and its table.
 func (k *Keyspace) Index(name string) (*Table, *Index) {
-	for _, t := range k.Tables {
+	for t := range k.Tables.Having(WithIndexes) {
 		for _, x := range t.Indexes {
 			if x.Name == name {
 				return t, x

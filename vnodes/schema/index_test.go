@@ -25,7 +25,7 @@ func TestIndexIDs(t *testing.T) {
 		}
 		given[id] = what
 	}
-	at := func() *Table { return c.Keyspaces["ks"].Tables["t"] }
+	at := func() *Table { return c.Keyspaces["ks"].Tables.Get("t") }
 
 	c = apply(t, c, index("", "v", IndexValue), index("w", "w", IndexValue))
 	fresh("t_v_idx", at().Indexes[0].Storage)
@@ -46,7 +46,7 @@ func TestIndexIDs(t *testing.T) {
 	other := table(pk("k", "int"))
 	other.Name, other.ID = "u", [16]byte{2}
 	c = apply(t, c, Change{Op: DropTable, Keyspace: "ks", Name: "t"}, other)
-	fresh("u", c.Keyspaces["ks"].Tables["u"].Storage)
+	fresh("u", c.Keyspaces["ks"].Tables.Get("u").Storage)
 }
 
 // TestCatalogsWithoutIndexes keep the layout that older releases read, also when there were some.
@@ -105,7 +105,7 @@ func TestTooManyIndexes(t *testing.T) {
 		}
 	}
 	names := map[string]bool{}
-	for _, x := range c.Keyspaces["ks"].Tables["t"].Indexes {
+	for _, x := range c.Keyspaces["ks"].Tables.Get("t").Indexes {
 		names[x.Name] = true
 	}
 	if len(slices.Collect(maps.Keys(names))) != MaxIndexes {

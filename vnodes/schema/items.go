@@ -199,7 +199,7 @@ func (t *Table) ItemView(index string) *Table {
 
 // ItemViews returns the views of all item tables.
 func (k *Keyspace) ItemViews() (list []*View) {
-	for _, t := range k.Tables {
+	for t := range k.Tables.Having(WithViews) {
 		for _, v := range t.Views {
 			if v.OfItems() {
 				list = append(list, v)
@@ -214,24 +214,13 @@ func (c *Change) setsItemOption() bool {
 	return sets
 }
 
-func (c *Catalog) hasItems() bool {
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if t.HasItems() {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // alterItems is a step of CREATE TABLE and of ALTER TABLE. It makes the table's item views follow its option.
 func (e *edit) alterItems(k *Keyspace, t tableBuilder) error {
 	if !t.HasItems() && !e.ch.setsItemOption() {
 		return nil
 	}
 	layout, _ := parseItemLayout(t.Options.Option(OptionDynamoDB)) // checked when it was set
-	if old := k.Tables[t.Name]; old != nil && e.ch.setsItemOption() && layout.Revision != 0 {
+	if old := k.Tables.Get(t.Name); old != nil && e.ch.setsItemOption() && layout.Revision != 0 {
 		if was, _ := parseItemLayout(old.Options.Option(OptionDynamoDB)); layout.Revision != was.Revision+1 {
 			return dberr.With(dberr.AlteredConcurrently, invalid("The table was altered concurrently: its option dynamodb "+
 				"has the revision %d, so the next must be %d", was.Revision, was.Revision+1))

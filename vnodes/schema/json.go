@@ -46,7 +46,7 @@ func errNestedJSON(name string) error {
 }
 
 func (k *Keyspace) hasJSON() bool {
-	for _, t := range k.Tables {
+	for t := range k.Tables.All() {
 		if slices.ContainsFunc(t.Columns, func(c *Column) bool { return c.Type.Kind == types.JSON }) {
 			return true
 		}

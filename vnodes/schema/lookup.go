@@ -42,7 +42,7 @@ func (c *Catalog) ReplicationOf(t *Table, ring *vnodes.Ring) vnodes.Replication 
 		return ring.Everywhere()
 	}
 	rep := c.Keyspaces[t.Keyspace].Replication
-	if now := c.byStorage[t.Storage]; now != nil && now.Ordered != nil { // the spans of t itself may be older
+	if now := c.byStorage.Get(t.Storage); now != nil && now.Ordered != nil { // the spans of t itself may be older
 		rep.Spans = now.Ordered.Spans
 	}
 	return rep
@@ -52,35 +52,24 @@ func (c *Catalog) ReplicationOf(t *Table, ring *vnodes.Ring) vnodes.Replication 
 // Each ordered table comes as one, too, after all others.
 func (c *Catalog) Placed(ring *vnodes.Ring) (all []*Keyspace) {
 	for _, name := range slices.Sorted(maps.Keys(c.Keyspaces)) {
-		usual, lookups := *c.Keyspaces[name], Keyspace{Name: name, Tables: map[string]*Table{}}
-		usual.Tables = withoutOrdered(c.withHidden(usual.Tables))
-		for _, t := range usual.Tables {
-			if t.Options.Everywhere() {
-				lookups.Tables[t.Name] = t
+		usual, lookups := *c.Keyspaces[name], Keyspace{Name: name}
+		for t := range usual.Tables.Having(WithLog | WithIndexes) {
+			for _, hidden := range c.hiddenTables(t) {
+				usual.put(hidden)
 			}
 		}
-		if all = append(all, &usual); len(lookups.Tables) > 0 {
-			usual.Tables, lookups.Replication = maps.Clone(usual.Tables), ring.Everywhere()
-			maps.DeleteFunc(usual.Tables, func(_ string, t *Table) bool { return t.Options.Everywhere() })
+		for t := range usual.Tables.Having(WithSpans | onAllNodes) {
+			if usual.remove(t.Name); t.Ordered == nil {
+				lookups.put(t)
+			}
+		}
+		if all = append(all, &usual); lookups.Tables.Len() > 0 {
+			lookups.Replication = ring.Everywhere()
 			all = append(all, &lookups)
 		}
 	}
 	for _, t := range c.OrderedTables() {
-		all = append(all, &Keyspace{Name: t.Keyspace, Tables: map[string]*Table{t.Name: t}, Replication: c.ReplicationOf(t, ring)})
+		all = append(all, &Keyspace{Name: t.Keyspace, Tables: NewTableSet(t), Replication: c.ReplicationOf(t, ring)})
 	}
 	return all
-}
-
-func withoutOrdered(tables map[string]*Table) map[string]*Table {
-	rest := tables
-	for name, t := range tables {
-		if t.Ordered == nil {
-			continue
-		}
-		if len(rest) == len(tables) {
-			rest = maps.Clone(tables)
-		}
-		delete(rest, name)
-	}
-	return rest
 }

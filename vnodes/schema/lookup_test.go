@@ -14,7 +14,7 @@ func TestLookupTablesHaveVersionsOfTheirOwn(t *testing.T) {
 		}
 	}
 	again, err := DecodeCatalog(c.Append(nil))
-	if err != nil || lookup.Version() != 6 || c.Append(nil)[0] != 7 || !again.Keyspaces["k"].Tables["t"].Options.Everywhere() {
+	if err != nil || lookup.Version() != 6 || c.Append(nil)[0] != 7 || !again.Keyspaces["k"].Tables.Get("t").Options.Everywhere() {
 		t.Errorf("versions %d and %d: %v", lookup.Version(), c.Append(nil)[0], err)
 	}
 }

@@ -82,15 +82,6 @@ func (t *Table) more() (m tableMore, some bool) {
 		len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
 }
 
-func (k *Keyspace) hasMore() bool {
-	for _, t := range k.Tables {
-		if _, some := t.more(); some {
-			return true
-		}
-	}
-	return len(k.Functions) > 0
-}
-
 func appendPacked(dst []byte, v any) []byte {
 	var b bytes.Buffer
 	e := msgpack.NewEncoder(&b)

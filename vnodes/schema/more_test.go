@@ -25,7 +25,7 @@ func TestMoreBytes(t *testing.T) {
 			t.Fatalf("%+v came back as %+v, %v", ch, read, err)
 		}
 		next := apply(t, c, *read)
-		if c, err = DecodeCatalog(next.Append(nil)); err != nil || c.Version != next.Version || c.Size() != len(c.Append(nil)) {
+		if c, err = DecodeCatalog(next.Append(nil)); err != nil || c.Digest != next.Digest || c.Size() != len(c.Append(nil)) {
 			t.Fatalf("the catalog after %+v: %v", ch, err)
 		}
 		all = c.Append(ch.Append(all))

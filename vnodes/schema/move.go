@@ -1,8 +1,6 @@
 package schema
 
 import (
-	"maps"
-
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -10,7 +8,7 @@ import (
 // already goes on from where it began. c itself if nothing has to move.
 func (c *Catalog) MoveFrom(before *Keyspace, epoch uint64) *Catalog {
 	now, ok := c.Keyspaces[before.Name]
-	if !ok || len(now.Tables) == 0 && before.Former == nil {
+	if !ok || now.Tables.Len() == 0 && before.Former == nil {
 		return c
 	}
 	former := before.Former
@@ -46,7 +44,7 @@ func (c *Catalog) Moving() bool {
 
 // with gives keyspaces other former strategies.
 func (c *Catalog) with(former map[string]*Strategy, epoch uint64) *Catalog {
-	next := &Catalog{Epoch: epoch, Keyspaces: maps.Clone(c.Keyspaces), Highest: c.Highest, Roles: c.Roles, size: c.size}
+	next := c.successor(epoch)
 	changed := false
 	for name, f := range former {
 		k := *next.Keyspaces[name]

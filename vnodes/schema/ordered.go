@@ -3,7 +3,6 @@ package schema
 import (
 	"encoding/binary"
 	"encoding/json"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -228,19 +227,7 @@ func (r *reader) ordered(t *Table, o *Ordered) {
 }
 
 // OrderedTables returns the ordered tables, by keyspace and name.
-func (c *Catalog) OrderedTables() (list []*Table) {
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if t.Ordered != nil {
-				list = append(list, t)
-			}
-		}
-	}
-	slices.SortFunc(list, func(a, b *Table) int {
-		return slices.Compare([]string{a.Keyspace, a.Name}, []string{b.Keyspace, b.Name})
-	})
-	return list
-}
+func (c *Catalog) OrderedTables() []*Table { return c.Having(WithSpans) }
 
 // SpanChange begins or cancels moves of an ordered table's spans. It is the only content of its AlterTable, which the
 // metadata log applies as a change of the ring. The field names are stored.
@@ -298,11 +285,11 @@ func (c *Catalog) MoveSpans(ch *Change, epoch uint64) (*Catalog, error) {
 }
 
 // SpansMoving reports whether a span of any table is moving.
-func (c *Catalog) SpansMoving() bool { return c.spansMoving }
+func (c *Catalog) SpansMoving() bool { return c.sealed && c.summary.movingSpans > 0 }
 
 // SpansSettled returns the catalog in which all spans have reached their positions.
 func (c *Catalog) SpansSettled(epoch uint64) *Catalog {
-	if !c.spansMoving {
+	if !c.SpansMoving() {
 		return c
 	}
 	settled := map[*Table]vnodes.Spans{}
@@ -313,12 +300,12 @@ func (c *Catalog) SpansSettled(epoch uint64) *Catalog {
 }
 
 func (c *Catalog) withSpans(spans map[*Table]vnodes.Spans, epoch uint64) *Catalog {
-	next := &Catalog{Epoch: epoch, Keyspaces: maps.Clone(c.Keyspaces), Highest: c.Highest, Roles: c.Roles, size: c.size}
+	next := c.successor(epoch)
 	for t, list := range spans {
 		k, changed := *next.Keyspaces[t.Keyspace], *t
 		changed.Ordered = &Ordered{Shards: t.Ordered.Shards, Spans: list}
-		k.Tables = maps.Clone(k.Tables)
-		k.Tables[t.Name], next.Keyspaces[k.Name] = &changed, &k
+		k.put(&changed)
+		next.Keyspaces[k.Name] = &k
 	}
 	next.seal()
 	return next

@@ -251,6 +251,26 @@ func (r *Roles) append(dst []byte) []byte {
 	return dst
 }
 
+// size returns the number of bytes that append writes. It sorts nothing, because a role has a grant on each table that
+// it has created.
+func (r *Roles) size() int {
+	scratch := appendNumber(nil, len(r.all()))
+	size := len(scratch)
+	for name, one := range r.all() {
+		scratch = append(appendString(appendString(scratch[:0], name), one.Hash), 0)
+		scratch = appendNumber(appendNumber(scratch, len(one.MemberOf)), len(one.Granted))
+		for _, m := range one.MemberOf {
+			scratch = appendString(scratch, m)
+		}
+		size += len(scratch)
+		for resource, p := range one.Granted {
+			scratch = appendNumber(appendNumber(scratch[:0], len(resource)), int(p))
+			size += len(scratch) + len(resource)
+		}
+	}
+	return size
+}
+
 func (r *reader) roles() *Roles {
 	byName := map[string]*Role{}
 	for n := r.count("roles"); n > 0 && r.err == nil; n-- {

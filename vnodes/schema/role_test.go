@@ -66,7 +66,7 @@ func TestAccess(t *testing.T) {
 func TestRolesChangeNoSchema(t *testing.T) {
 	before := play(t, Empty(), keyspaceFor("", "ks"))
 	after := play(t, before, roleChange(CreateRole, "ann"))
-	if before.Version != after.Version || before.Epoch != after.Epoch || after == before {
+	if before.Digest != after.Digest || before.Epoch != after.Epoch || after == before {
 		t.Error("a role changed the schema")
 	}
 	if again := play(t, after, &Change{Op: CreateRole, Name: "ann", IfExists: true}, grantOf(Revoke, "ann", MaySelect, KeyspaceResource("ks"))); again != after {
@@ -101,7 +101,7 @@ func TestRoleHistories(t *testing.T) {
 		}
 		bytes := c.Append(nil)
 		back, err := DecodeCatalog(bytes)
-		if err != nil || !slices.Equal(back.Append(nil), bytes) || c.Size() != len(bytes) || back.Version != c.Version {
+		if err != nil || !slices.Equal(back.Append(nil), bytes) || c.Size() != len(bytes) || back.Digest != c.Digest {
 			t.Fatal("doesn't read back", err)
 		}
 		for _, name := range c.Roles.Names() {

@@ -47,17 +47,6 @@ func (r *Rules) hasCheckName() bool {
 	return slices.ContainsFunc(r.Checks, func(k Check) bool { return k.Name != "" })
 }
 
-func (c *Catalog) hasCheckNames() bool {
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if slices.ContainsFunc(t.Columns, func(c *Column) bool { return c.hasCheckName() }) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // ConstraintOf returns the name that SQL has for a term of a column's CHECK. NOT NULL has none.
 func (t *Table) ConstraintOf(c *Column, k Check) string {
 	if k.Of == Mandatory {

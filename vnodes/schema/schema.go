@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/trie"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -260,7 +261,7 @@ type Keyspace struct {
 	Replication   vnodes.Replication
 	Former        *Strategy // while its replicas move from there
 	DurableWrites bool
-	Tables        map[string]*Table
+	Tables        TableSet
 	Types         map[string]*types.Type // user types
 	Functions     []*Function            // and aggregates, by signature
 	SQL           bool                   // made by CREATE SCHEMA: PostgreSQL's meanings hold
@@ -278,18 +279,22 @@ type Strategy struct {
 // Catalog is the whole schema at an epoch. Immutable: Apply gives a new one.
 type Catalog struct {
 	Epoch     uint64   // of the last schema change
-	Version   [16]byte // a UUID that is equal on all nodes with this schema (schema_version)
+	Digest    [16]byte // a UUID that is equal on all nodes with this schema, whatever the roles are; see Version
 	Keyspaces map[string]*Keyspace
 	Highest   row.StorageID // the highest id ever given
 	Roles     *Roles        // nil: none
 	Private   bool          // it is a transaction's own: see Preview
 
-	public    *Catalog                 // nil: itself
-	locks     map[row.StorageID]string // see LockOf
-	byStorage map[row.StorageID]*Table
-	size      int // of Append's bytes
+	public  *Catalog                 // nil: itself
+	locks   map[row.StorageID]string // see LockOf
+	summary *summary                 // until the catalog is sealed, that of the one that it came from; nil: none
 
-	spansMoving bool
+	// The rest is set by seal.
+	sealed    bool
+	byStorage trie.Map[row.StorageID, *Table]
+	size      int             // of Append's bytes
+	lacks     Mark            // that no table has
+	wholeHash func() [16]byte // see Version
 }
 
 // Size is the number of bytes that Append writes.
@@ -314,14 +319,14 @@ func (c *Catalog) Table(keyspace, name string) (*Table, bool) {
 	if !ok {
 		return nil, false
 	}
-	t, ok := k.Tables[name]
-	return t, ok
+	t := k.Tables.Get(name)
+	return t, t != nil
 }
 
 // TableByStorage finds the table that a storage id belongs to now.
 func (c *Catalog) TableByStorage(id row.StorageID) (*Table, bool) {
-	t, ok := c.byStorage[id]
-	return t, ok
+	t := c.byStorage.Get(id)
+	return t, t != nil
 }
 
 // Op says what a change does. Only append to this list: it is stored.

@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"crypto/md5"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -25,7 +24,7 @@ import (
 // The first byte is the version: 13 where there is a draft, a CHECK has a name, a log has a Loss or a table a PartOf:
 // then a keyspace ends with | 1 | Draft | or | 0 |.
 // 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
-// 11, laid out as 9, where Catalog.hasVersion14.
+// 11, laid out as 9, where a table has a global index.
 // 10, laid out as 9, where an aggregate has a combine function or a table has one of optionsOfVersion13.
 // 9 where there is what declared.go has. 8, laid out as 6, where a table has records of dropped columns.
 // 7, laid out as 6, where a table has an option of lookup.go. 6 where there are views of SQL: a map of them follows the functions of each keyspace.
@@ -33,94 +32,109 @@ import (
 // 4 where there are roles (Roles.append has their bytes), which are missing below it. 3 where replicas move because of a change of replication; below it keyspaces have no former. 1 where no table has an index, and then
 // tables end with their columns. So older releases read what they can.
 //
-// Lists are a count and their members by name, columns in the order of SELECT *. The Version is not written: it is a
-// hash of these bytes without the roles, which are nothing that drivers have to read again.
+// Lists are a count and their members by name, columns in the order of SELECT *. The Digest is not written: it is a
+// hash of the same content without the roles, which are nothing that drivers have to read again.
 const catalogVersion = 13
 
 // Append writes the whole catalog (versioned, canonical); DecodeCatalog reads it. For the metadata log's snapshots.
 func (c *Catalog) Append(dst []byte) []byte {
-	version := c.version()
-	if len(c.Roles.all()) == 0 && version < 4 {
-		return c.appendKeyspaces(dst, version)
+	version := c.storedVersion()
+	if dst = c.appendKeyspaces(slices.Grow(dst, c.size), version); version < 4 {
+		return dst
 	}
-	return c.Roles.append(c.appendKeyspaces(dst, max(version, 4)))
+	return c.Roles.append(dst)
 }
 
-func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
+// storedVersion is the first byte that Append writes.
+func (c *Catalog) storedVersion() byte {
+	if len(c.Roles.all()) > 0 {
+		return max(c.version(), 4)
+	}
+	return c.version()
+}
+
+func (c *Catalog) appendHeader(dst []byte, version byte) []byte {
 	dst = append(dst, version)
 	dst = binary.AppendUvarint(dst, c.Epoch)
 	dst = binary.AppendUvarint(dst, uint64(c.Highest))
-	dst = binary.AppendUvarint(dst, uint64(len(c.Keyspaces)))
+	return binary.AppendUvarint(dst, uint64(len(c.Keyspaces)))
+}
+
+func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
+	dst = c.appendHeader(dst, version)
 	for _, name := range slices.Sorted(maps.Keys(c.Keyspaces)) {
 		dst = c.Keyspaces[name].append(dst, version)
 	}
 	return dst
 }
 
+// version is the oldest one that can hold the keyspaces and the passwords.
 func (c *Catalog) version() byte {
-	if c.hasDrafts() || c.hasCheckNames() || c.hasLogEvents() || c.hasCompanionLinks() {
+	version := byte(1)
+	if c.Roles.hasVerifier() {
+		version = 9
+	}
+	for _, k := range c.Keyspaces {
+		version = max(version, k.version(), k.Tables.version())
+	}
+	return version
+}
+
+// version is the oldest catalog version that can hold the keyspace without its tables.
+func (k *Keyspace) version() byte {
+	switch {
+	case k.Draft != nil:
 		return 13
-	}
-	if c.hasChangeLog() || c.hasItems() || len(c.OrderedTables()) > 0 {
-		return 12
-	}
-	if c.hasTablespaces() {
-		return 12
-	}
-	if c.hasVersion14() {
-		return 11
-	}
-	for _, k := range c.Keyspaces {
-		if slices.ContainsFunc(k.Functions, func(f *Function) bool { return f.Combine != "" }) {
-			return 10
-		}
-		for _, t := range k.Tables {
-			if hasOptionOfVersion13(t.Options.Extra) {
-				return 10
-			}
-		}
-	}
-	if c.hasDeclared() || c.Roles.hasVerifier() {
+	case slices.ContainsFunc(k.Functions, func(f *Function) bool { return f.Combine != "" }):
+		return 10
+	case k.SQL:
 		return 9
-	}
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if len(t.Dropped) > 0 {
-				return 8
-			}
-		}
-	}
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if hasSQLOption(t.Options.Extra) {
-				return 7
-			}
-		}
-	}
-	for _, k := range c.Keyspaces {
-		if len(k.SQLViews) > 0 {
-			return 6
-		}
-	}
-	for _, k := range c.Keyspaces {
-		if k.hasMore() {
-			return 5
-		}
-	}
-	if c.Moving() {
+	case len(k.SQLViews) > 0:
+		return 6
+	case len(k.Functions) > 0:
+		return 5
+	case k.Former != nil:
 		return 3
 	}
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if len(t.Indexes) > 0 {
-				return 2
-			}
-		}
+	return 1
+}
+
+// version is the oldest catalog version that can hold the table.
+func (t *Table) version() byte {
+	_, hasMore := t.more()
+	switch options := t.Options.Extra; {
+	case t.PartOf != [16]byte{}, t.hasLogEvents(), slices.ContainsFunc(t.Columns, (*Column).hasCheckName):
+		return 13
+	case t.Log != nil, t.LogDeleted, t.HasItems(), t.Ordered != nil, hasTablespaceOption(options):
+		return 12
+	case slices.ContainsFunc(t.Indexes, (*Index).IsGlobal):
+		return 11
+	case hasOptionOfVersion13(options):
+		return 10
+	case t.hasDeclared():
+		return 9
+	case len(t.Dropped) > 0:
+		return 8
+	case hasSQLOption(options):
+		return 7
+	case hasMore:
+		return 5
+	case len(t.Indexes) > 0:
+		return 2
 	}
 	return 1
 }
 
 func (k *Keyspace) append(dst []byte, version byte) []byte {
+	dst = k.appendHead(dst, version)
+	for _, t := range k.Tables.Sorted() {
+		dst = t.append(dst, version)
+	}
+	return k.appendTail(dst, version)
+}
+
+// appendHead writes what precedes the tables, up to their count.
+func (k *Keyspace) appendHead(dst []byte, version byte) []byte {
 	dst = appendString(appendString(dst, k.Name), k.Class)
 	dst = types.AppendBool(appendMap(dst, k.Options), k.DurableWrites)
 	dst = binary.AppendUvarint(dst, k.Epoch)
@@ -138,10 +152,11 @@ func (k *Keyspace) append(dst []byte, version byte) []byte {
 			dst = appendString(appendString(dst, f), t.Elems[i].String())
 		}
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(k.Tables)))
-	for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
-		dst = k.Tables[name].append(dst, version)
-	}
+	return binary.AppendUvarint(dst, uint64(k.Tables.Len()))
+}
+
+// appendTail writes what follows the tables.
+func (k *Keyspace) appendTail(dst []byte, version byte) []byte {
 	if version >= 5 {
 		dst = appendNumber(dst, len(k.Functions))
 		for _, f := range k.Functions {
@@ -155,9 +170,14 @@ func (k *Keyspace) append(dst []byte, version byte) []byte {
 		dst = types.AppendBool(dst, k.SQL)
 	}
 	if version >= 13 {
-		if dst = types.AppendBool(dst, k.Draft != nil); k.Draft != nil {
-			dst = appendPacked(dst, k.Draft)
-		}
+		dst = k.appendDraft(dst)
+	}
+	return dst
+}
+
+func (k *Keyspace) appendDraft(dst []byte) []byte {
+	if dst = types.AppendBool(dst, k.Draft != nil); k.Draft != nil {
+		dst = appendPacked(dst, k.Draft)
 	}
 	return dst
 }
@@ -234,7 +254,7 @@ func (r *reader) keyspace(version byte) *Keyspace {
 	k := &Keyspace{
 		Name: r.string("keyspace"), Class: r.string("class"), Options: r.stringMap("replication"),
 		DurableWrites: r.bool("durable writes"), Epoch: r.number("epoch", math.MaxUint64),
-		Tables: map[string]*Table{}, Types: map[string]*types.Type{},
+		Types: map[string]*types.Type{},
 	}
 	if r.err == nil {
 		var err error
@@ -261,7 +281,9 @@ func (r *reader) keyspace(version byte) *Keyspace {
 		if version >= 9 {
 			r.declared(t)
 		}
-		k.Tables[t.Name] = t
+		if r.err == nil {
+			k.put(t)
+		}
 	}
 	if version >= 5 {
 		r.functions(k)
@@ -271,7 +293,7 @@ func (r *reader) keyspace(version byte) *Keyspace {
 	}
 	if version >= 9 {
 		k.SQL = r.bool("SQL schema")
-		for _, t := range k.Tables {
+		for t := range k.Tables.All() {
 			t.SQL = k.SQL
 		}
 	}
@@ -388,38 +410,4 @@ func (r *reader) column(k *Keyspace, t *Table) {
 	default:
 		r.fail("kind")
 	}
-}
-
-// seal computes what follows from the rest: the Version, the size and the storage ids' index.
-func (c *Catalog) seal() {
-	c.byStorage = map[row.StorageID]*Table{}
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			c.byStorage[t.Storage] = t
-			c.spansMoving = c.spansMoving || t.Ordered != nil && t.Ordered.Spans.Moving()
-			for _, x := range t.Uniques() {
-				c.byStorage[x.Unique.Claims] = t.ClaimsOf(x)
-			}
-			for _, hidden := range t.logTables() {
-				c.byStorage[hidden.Storage] = hidden
-			}
-			for _, x := range t.Globals() {
-				c.byStorage[x.Storage] = t.EntriesOf(x)
-			}
-		}
-	}
-	if c.Roles != nil {
-		if owners := c.owners(); !maps.Equal(owners, c.Roles.owners) {
-			c.Roles = newRoles(c.Roles.byName, owners)
-		}
-	}
-	// A name-based UUID (version 3), as Cassandra's schema versions are.
-	b := c.appendKeyspaces(make([]byte, 0, c.size+c.size/8), c.version()) // size is still the former catalog's
-	c.size, c.Version = len(b), md5.Sum(b)
-	if len(c.Roles.all()) > 0 || b[0] >= 4 {
-		c.size = len(c.Append(b[:0]))
-	}
-	c.Version[6] = c.Version[6]&0x0f | 0x30
-	c.Version[8] = c.Version[8]&0x3f | 0x80
-	c.hideDrafts()
 }

@@ -39,7 +39,7 @@ func (e *edit) createSQLView() (Target, error) {
 		return Target{}, err
 	}
 	switch old := k.SQLViews[name]; {
-	case k.Tables[name] != nil || k.View(name) != nil:
+	case k.Tables.Get(name) != nil || k.View(name) != nil:
 		return Target{}, invalid("%s.%s is a table or a materialized view", k.Name, name)
 	case old != "" && e.ch.IfExists:
 		return Target{}, nil

@@ -31,7 +31,7 @@ func TestCreateTableFollowsTheRules(t *testing.T) {
 			if want := a.Supports(b); (err == nil) != (want == nil) {
 				t.Errorf("%s and %s: CREATE TABLE says %v, and the rules %v", a, b, err, want)
 			} else if err == nil {
-				if got := next.Keyspaces["ks"].Tables["t"]; !got.Has(a) || !got.Has(b) {
+				if got := next.Keyspaces["ks"].Tables.Get("t"); !got.Has(a) || !got.Has(b) {
 					t.Errorf("%s and %s: the table has only %t and %t", a, b, got.Has(a), got.Has(b))
 				}
 			}

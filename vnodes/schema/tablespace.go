@@ -41,17 +41,6 @@ func hasTablespaceOption(options map[string]string) bool {
 	return placed || after
 }
 
-func (c *Catalog) hasTablespaces() bool {
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if hasTablespaceOption(t.Options.Extra) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // Tablespace returns the tablespace of a table, or "" for the data directory. If after is not 0, only the windows of a
 // series table that are at least so old are placed there.
 func (t *Table) Tablespace() (name string, after time.Duration) {

@@ -78,7 +78,7 @@ func (e *edit) alterTransactional(k *Keyspace, t tableBuilder) error {
 	switch {
 	case !t.Transactional(), change.Migrated == t.MigratingSince && change.Migrated != 0:
 		t.MigratingSince = 0
-	case !k.Tables[t.Name].Transactional():
+	case !k.Tables.Get(t.Name).Transactional():
 		t.MigratingSince = e.next.Epoch
 	}
 	if change.Advance != nil {
@@ -90,10 +90,9 @@ func (e *edit) alterTransactional(k *Keyspace, t tableBuilder) error {
 // Stored returns every table that has rows of its own, by name. Each is followed by its hidden tables.
 func (c *Catalog) Stored() (list []*Table) {
 	for _, keyspace := range slices.Sorted(maps.Keys(c.Keyspaces)) {
-		tables := c.Keyspaces[keyspace].Tables
-		for _, name := range slices.Sorted(maps.Keys(tables)) {
-			list = append(list, tables[name])
-			list = append(list, c.hiddenTables(tables[name])...)
+		for _, t := range c.Keyspaces[keyspace].Tables.Sorted() {
+			list = append(list, t)
+			list = append(list, c.hiddenTables(t)...)
 		}
 	}
 	return list

@@ -4,7 +4,6 @@ import (
 	"crypto/md5"
 	"crypto/sha256"
 	"encoding/binary"
-	"maps"
 	"slices"
 	"strings"
 
@@ -95,20 +94,6 @@ func (t *Table) ClaimsOf(x *Index) *Table {
 	return claims.Index()
 }
 
-// withHidden returns a keyspace's tables together with their hidden tables.
-func (c *Catalog) withHidden(tables map[string]*Table) map[string]*Table {
-	all := tables
-	for _, t := range tables {
-		for _, hidden := range c.hiddenTables(t) {
-			if len(all) == len(tables) {
-				all = maps.Clone(tables)
-			}
-			all[hidden.Name] = hidden
-		}
-	}
-	return all
-}
-
 // UniqueValues returns the values of a unique index's columns in a row at a time (unix seconds). It returns nil if the
 // row does not exist or one of the values is null: such a row claims nothing.
 func (t *Table) UniqueValues(x *Index, key, clustering []byte, v row.View, now int64) [][]byte {
@@ -165,7 +150,7 @@ func (e *edit) createUnique(k *Keyspace, t *Table, def UniqueDef) (Target, error
 		return Target{}, err
 	}
 	x.Unique.Stage, x.Unique.Builder = UniqueDraining, e.ch.txn().Builder
-	e.own(k).Tables[t.Name] = t.withIndexes(e.next.Epoch, append(slices.Clone(t.Indexes), x))
+	e.own(k).put(t.withIndexes(e.next.Epoch, append(slices.Clone(t.Indexes), x)))
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }
 
@@ -222,8 +207,7 @@ func (t *Table) isWholePartitionKey(column string) bool {
 // uniqueName returns the given name, or the one that PostgreSQL would choose. t may not be in k yet.
 func (k *Keyspace) uniqueName(t *Table, def UniqueDef) (string, error) {
 	with := *k
-	with.Tables = maps.Clone(k.Tables)
-	with.Tables[t.Name] = t
+	with.put(new(*t))
 	if def.Name == "" {
 		suffix := "_idx"
 		if def.Constraint {

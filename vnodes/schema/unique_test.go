@@ -33,7 +33,7 @@ func afterCodec(t *testing.T, c *Catalog, changes ...Change) (*Catalog, *Table) 
 			t.Fatal(err)
 		}
 	}
-	return c, c.Keyspaces["ks"].Tables["t"]
+	return c, c.Keyspaces["ks"].Tables.Get("t")
 }
 
 func TestTransactionalModeMigrates(t *testing.T) {
@@ -60,7 +60,7 @@ func TestUniqueIndexLifecycle(t *testing.T) {
 	if got, want := x.Create(tb), "CREATE UNIQUE INDEX t_a_b_idx ON ks.t (a, b);"; got != want || x.Unique.Stage != UniqueDraining {
 		t.Fatalf("%s at stage %d, want %s", got, x.Unique.Stage, want)
 	}
-	if len(c.Stored()) != 2 || len(c.Placed(new(vnodes.Ring))[0].Tables) != 2 || len(c.Keyspaces["ks"].Tables) != 1 {
+	if len(c.Stored()) != 2 || c.Placed(new(vnodes.Ring))[0].Tables.Len() != 2 || c.Keyspaces["ks"].Tables.Len() != 1 {
 		t.Fatal("the claims must be stored and placed, and not be among the keyspace's tables")
 	}
 	key := func(number string) []byte {

@@ -113,7 +113,7 @@ func (v *View) Of(base *Table) *Table {
 
 // View finds a view by its name; nil: there is none.
 func (k *Keyspace) View(name string) *Table {
-	for _, t := range k.Tables {
+	for t := range k.Tables.Having(WithViews) {
 		for _, v := range t.Views {
 			if v.Name == name && !v.OfItems() {
 				return v.Of(t)
@@ -125,7 +125,7 @@ func (k *Keyspace) View(name string) *Table {
 
 // Views gives all views that statements can name, by name.
 func (k *Keyspace) Views() (list []*Table) {
-	for _, t := range k.Tables {
+	for t := range k.Tables.Having(WithViews) {
 		for _, v := range t.NamedViews() {
 			list = append(list, v.Of(t))
 		}

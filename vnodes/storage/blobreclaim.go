@@ -37,7 +37,7 @@ const (
 // leftGarbage notes that rows of a table were overwritten or deleted. REQUIRES: that change is visible.
 func (bs *blobs) leftGarbage(id row.StorageID) {
 	tables := bs.tables.Load()
-	if t := tables.kinds[id]; t != nil && tables.inBlobs[id] {
+	if t := tables.kinds.get(id); t != nil && tables.inBlobs[id] {
 		t.reclaimed.Store(false)
 		select {
 		case bs.look <- struct{}{}:
@@ -54,7 +54,7 @@ func (bs *blobs) reclaimBlobs(ctx context.Context, _ *background.Run) (failed er
 	}
 	begun, tables := time.Now(), bs.tables.Load()
 	for _, id := range slices.Sorted(maps.Keys(tables.inBlobs)) {
-		t := tables.kinds[id]
+		t := tables.kinds.get(id)
 		if t == nil || t.reclaimed.Swap(true) {
 			continue
 		}

@@ -49,15 +49,12 @@ func (bs *blobs) enabled() bool { return bs.format.Load() >= blobFormat }
 // setTables notes which tables have blob files, and raises the store's format for the first of them. A dropped table
 // stays noted, or a compaction before its deletion would copy all its rows into SSTables. REQUIRES: Engine.mu is held.
 func (bs *blobs) setTables(old, next *tableSet, kinds map[row.StorageID]TableKind) error {
-	next.inBlobs = map[row.StorageID]bool{}
-	for id := range old.inBlobs {
-		if _, exists := kinds[id]; !exists {
-			next.inBlobs[id] = true
-		}
-	}
+	next.inBlobs = cloneOrMake(old.inBlobs)
 	for id, kind := range kinds {
 		if kind == InBlobFiles {
 			next.inBlobs[id] = true
+		} else {
+			delete(next.inBlobs, id)
 		}
 	}
 	if len(next.inBlobs) == 0 || bs.db.FormatMajorVersion() >= pebble.FormatValueSeparation {
@@ -87,7 +84,7 @@ func (bs *blobs) blobPolicy() pebble.ValueSeparationPolicy {
 }
 
 // blobSpan says whether the files that begin at a key may refer to blob files. They have to end by end (nil: nowhere), and
-// it returns the end that also keeps them in one table. Until the first SetTables, every table keeps the references
+// it returns the end that also keeps them in one table. Until the first ChangeTables, every table keeps the references
 // that it has, and blobPolicy adds none.
 func (bs *blobs) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePolicy, []byte) {
 	id := tableOfBound(start)

@@ -47,7 +47,7 @@ func (bs *blobs) referrers(damage []Damage) (map[uint64]*Damage, []pebble.SSTabl
 }
 
 // checkExist refuses a store that lacks a blob file, as Pebble does for SSTables.
-// REQUIRES: SetTables was not called yet, so no blob file is being made.
+// REQUIRES: ChangeTables was not called yet, so no blob file is being made.
 func (bs *blobs) checkExist(o *Options) error {
 	if o.scrubbing || !bs.enabled() {
 		return nil

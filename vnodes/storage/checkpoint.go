@@ -46,8 +46,8 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 			return err
 		}
 	}
-	if tables := e.tables.Load(); tables.inBlobs[id] && tables.kinds[id] != nil {
-		return e.blobs.reclaim(ctx, tables.kinds[id], 0)
+	if tables := e.tables.Load(); tables.inBlobs[id] && tables.kinds.get(id) != nil {
+		return e.blobs.reclaim(ctx, tables.kinds.get(id), 0)
 	}
 	lower, upper := tableSpan(id)
 	return e.db.Compact(ctx, lower, upper, false)

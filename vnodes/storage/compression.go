@@ -72,23 +72,33 @@ func goroutine() string {
 	return string(name)
 }
 
-// setCodecs gives tables, and their indexes, the codecs of their kinds.
-func (s *tableSet) setCodecs(kinds map[row.StorageID]TableKind) {
-	s.codecs = map[row.StorageID]*block.CompressionProfile{}
-	for id, kind := range kinds {
-		if codec := codecs[kind]; codec != nil {
+// setCodecs gives the tables of a change, and their indexes, the codecs of their kinds. former is the indexes that they had.
+func (s *tableSet) setCodecs(old *tableSet, change *TableChange, former []*index) {
+	s.codecs = cloneOrMake(old.codecs)
+	stale := slices.AppendSeq(slices.Clone(change.Dropped), maps.Keys(change.Tables))
+	for _, x := range former {
+		stale = append(stale, x.ID)
+	}
+	slices.Sort(stale)
+	for _, id := range stale {
+		delete(s.codecs, id)
+	}
+	s.coded = slices.DeleteFunc(slices.Clone(old.coded), func(id row.StorageID) bool {
+		_, found := slices.BinarySearch(stale, id)
+		return found
+	})
+	for id, kind := range change.Tables {
+		codec := codecs[kind]
+		if codec != nil {
 			s.codecs[id] = codec
 		}
-	}
-	for id, x := range s.indexes {
-		if codec := s.codecs[x.Table]; codec != nil {
-			s.codecs[id] = codec
-		}
-	}
-	s.coded = slices.Collect(maps.Keys(s.codecs))
-	for id, t := range s.kinds {
-		if t.series != nil && s.codecs[id] == nil {
+		if codec != nil || s.kinds.get(id).series != nil {
 			s.coded = append(s.coded, id)
+		}
+	}
+	for _, x := range change.Indexes {
+		if codec := s.codecs[x.Table]; codec != nil && s.indexes[x.ID] != nil {
+			s.codecs[x.ID], s.coded = codec, append(s.coded, x.ID)
 		}
 	}
 	slices.Sort(s.coded)
@@ -99,7 +109,7 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 	var padded [storageBytes]byte // Pebble shortens keys that it splits at
 	copy(padded[:], start)
 	id := tableOf(padded[:])
-	if t := s.kinds[id]; t != nil && t.series != nil && len(start) >= storageBytes {
+	if t := s.kinds.get(id); t != nil && t.series != nil && len(start) >= storageBytes {
 		return c.seriesSpan(s, id, start)
 	}
 	if lower, upper := tableSpan(id); s.codecs[id] != nil && bytes.Compare(start, lower) >= 0 {
@@ -145,15 +155,15 @@ func (c *compression) settings() pebble.DBCompressionSettings {
 func (c *compression) ended() { c.writing.Delete(goroutine()) }
 
 // follow notes the tables that have another codec than before. At a start that is each with one of its own.
-func (c *compression) follow(old, next *tableSet) {
-	for id := range next.kinds {
+func (c *compression) follow(old, next *tableSet, changed map[row.StorageID]TableKind) {
+	for id := range changed {
 		if old.codecs[id] != next.codecs[id] {
 			c.altered.Store(id, nil)
 		}
 	}
 }
 
-// recompressTables has the files of altered tables written anew. It runs whenever SetTables asks.
+// recompressTables has the files of altered tables written anew. It runs whenever ChangeTables asks.
 func (c *compression) recompressTables(ctx context.Context, _ *background.Run) (failed error) {
 	c.altered.Range(func(id, _ any) bool {
 		c.altered.Delete(id)
@@ -227,7 +237,7 @@ func (e *Engine) touch(span pebble.KeyRange) error {
 		return err
 	}
 	if it.First() {
-		if t := e.tables.Load().kinds[tableOf(it.Key())]; t != nil && t.series != nil && areaOf(it.Key()) != areaHeaders {
+		if t := e.tables.Load().kinds.get(tableOf(it.Key())); t != nil && t.series != nil && areaOf(it.Key()) != areaHeaders {
 			return errors.Join(e.series.touchChunk(t.series, it.Key()), it.Close())
 		} else if t != nil {
 			e.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(t.id, t.tokenIn(it.Key())), key: it.Key()})

@@ -90,7 +90,7 @@ func (e *Engine) AdmitGrowth(ms []row.Mutation) error {
 	tables := e.tables.Load()
 	for i := range ms {
 		m := &ms[i]
-		t := tables.kinds[m.Storage]
+		t := tables.kinds.get(m.Storage)
 		if t == nil {
 			continue // Apply refuses it
 		}

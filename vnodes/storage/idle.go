@@ -73,7 +73,7 @@ func (e *Engine) compactRested() {
 	if err != nil || len(levels[0]) == 0 {
 		return
 	}
-	for id := range e.tables.Load().kinds {
+	for id := range e.tables.Load().kinds.all {
 		fresh := bytesOf(id, levels[0])
 		if fresh == 0 {
 			continue

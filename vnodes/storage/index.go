@@ -141,7 +141,7 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 	w.vectors = vectorWrites{}
 	for i := range ms {
 		m := &ms[i]
-		indexes := tables.kinds[m.Storage].indexes.Load()
+		indexes := tables.kinds.get(m.Storage).indexes.Load()
 		if indexes == nil {
 			continue
 		}
@@ -159,12 +159,15 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 
 // setTables gives the tables their indexes. A write that was encoded before sees next when it looks again (admitAgain).
 // REQUIRES: Engine.mu; next is not shown yet.
-func (si *secondaryIndexes) setTables(old, next *tableSet, indexes []Index) error {
-	next.indexes = make(map[row.StorageID]*index, len(indexes))
+func (si *secondaryIndexes) setTables(old, next *tableSet, change *TableChange, former []*index) error {
+	next.indexes = cloneOrMake(old.indexes)
+	for _, x := range former {
+		delete(next.indexes, x.ID)
+	}
 	lists := make(map[row.StorageID][]*index)
 	tags := make(map[row.StorageID][]*index)
-	for _, x := range indexes {
-		t := next.kinds[x.Table]
+	for _, x := range change.Indexes {
+		t := next.kinds.get(x.Table)
 		if t != nil && t.series != nil && x.Static {
 			tags[x.Table] = append(tags[x.Table], &index{x, &indexState{}}) // never ready, so no read looks for entries
 		}
@@ -182,7 +185,8 @@ func (si *secondaryIndexes) setTables(old, next *tableSet, indexes []Index) erro
 		next.indexes[x.ID] = kept
 		lists[x.Table] = append(lists[x.Table], kept)
 	}
-	for id, t := range next.kinds {
+	for id := range change.Tables {
+		t := next.kinds.get(id)
 		if t.series != nil {
 			t.tags.Store(new(tags[id]))
 		}
@@ -192,8 +196,8 @@ func (si *secondaryIndexes) setTables(old, next *tableSet, indexes []Index) erro
 			t.indexes.Store(nil)
 		}
 	}
-	for id, was := range old.indexes { // behind the lists: who reads by it sees that it is gone, and then finds it in none
-		if now := next.indexes[id]; now == nil || now.indexState != was.indexState {
+	for _, was := range former { // behind the lists: who reads by it sees that it is gone, and then finds it in none
+		if now := next.indexes[was.ID]; now == nil || now.indexState != was.indexState {
 			was.gone.Store(true)
 			if was.Vector != nil {
 				si.vectors.lists.retireAll(was)

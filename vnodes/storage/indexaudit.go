@@ -68,7 +68,7 @@ func (a *audit) step(part func() (bool, error)) (done bool, err error) {
 	if !a.x.ready.Load() {
 		return false, ErrBuilding
 	}
-	a.row.t, a.found = tables.kinds[a.x.Table], Audited{}
+	a.row.t, a.found = tables.kinds.get(a.x.Table), Audited{}
 	if done, err = part(); a.x.gone.Load() {
 		return false, dropped
 	}

@@ -20,7 +20,7 @@ import (
 
 // A new index is built from the rows that are there, while they are read and written. Until it is ready, who asks by it is answered by a scan.
 //
-//	set    writers add entries from now on: SetTables has shown them the index. Those that had encoded before look again (admitAgain)
+//	set    writers add entries from now on: ChangeTables has shown them the index. Those that had encoded before look again (admitAgain)
 //	wait   until writes in flight are visible, by taking order once
 //	walk   page after page of the table; the entries of its rows and the place where it ends are one batch, so a crash goes on there
 //	ready  is the last batch's
@@ -51,7 +51,7 @@ func indexName(id row.StorageID) string {
 	return indexPrefix + string(binary.BigEndian.AppendUint32(nil, uint32(id)))
 }
 
-// buildIndexes builds one index after the other. It runs whenever SetTables asks, and after a failure.
+// buildIndexes builds one index after the other. It runs whenever ChangeTables asks, and after a failure.
 func (si *secondaryIndexes) buildIndexes(ctx context.Context, run *background.Run) error {
 	var left []*build
 	for _, x := range si.tables.Load().indexes { // first those that an earlier process built: they needn't wait for others

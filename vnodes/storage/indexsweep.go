@@ -127,7 +127,7 @@ func (si *secondaryIndexes) removeStale(m *matcher) error {
 	if x == nil || si.space.admit() != nil {
 		return nil
 	}
-	r := &rowReader{ctx: context.Background(), from: si.db, t: tables.kinds[x.Table]}
+	r := &rowReader{ctx: context.Background(), from: si.db, t: tables.kinds.get(x.Table)}
 	_, err := si.findStale(x, r, m.stale, true)
 	return err
 }

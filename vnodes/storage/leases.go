@@ -76,18 +76,15 @@ func (e *Engine) commitLater(leases Leases, w *write, ms []row.Mutation, done fu
 	}()
 }
 
-// revokeDropped ends the leases on the tables that are not kept. TRUNCATE gives a table a new storage id, and a holder
+// revokeDropped ends the leases on tables that are dropped. TRUNCATE gives a table a new storage id, and a holder
 // that has not heard of it must not serve the old rows once this replica answers for the new id.
-func (l *leasing) revokeDropped(kept map[row.StorageID]TableKind) {
-	var dropped []row.StorageID
-	for id, t := range l.tables.Load().kinds {
-		if _, ok := kept[id]; !ok {
+func (l *leasing) revokeDropped(dropped []row.StorageID) {
+	for _, id := range dropped {
+		if t := l.tables.Load().kinds.get(id); t != nil {
 			t.dropping.Store(true) // for all tables before the first wait, so that their leases run out together
-			dropped = append(dropped, id)
 		}
 	}
-	slices.Sort(dropped)
-	for _, id := range dropped {
+	for _, id := range slices.Sorted(slices.Values(dropped)) {
 		l.revokeTable(id)
 	}
 }

@@ -66,7 +66,7 @@ func TestChangesWaitForLeases(t *testing.T) {
 func TestADropWaitsForLeasesAndAllowsNoNewOnes(t *testing.T) {
 	_, e := oneFile(t)
 	kept := map[row.StorageID]TableKind{}
-	for id, table := range e.tables.Load().kinds {
+	for id, table := range e.tables.Load().kinds.all {
 		if kept[id] = OnDisk; table.memory != nil {
 			kept[id] = InMemory
 		}

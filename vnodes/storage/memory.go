@@ -38,7 +38,7 @@ func newMemTable(full *fullKeys) *memTable {
 // applyMemory writes the mutations of memory tables, those of one table atomically.
 func (s *tableSet) applyMemory(ms []row.Mutation) {
 	for i := range ms {
-		if t := s.kinds[ms[i].Storage]; t != nil && t.memory != nil && !seenBefore(ms, i) {
+		if t := s.kinds.get(ms[i].Storage); t != nil && t.memory != nil && !seenBefore(ms, i) {
 			t.memory.apply(ms, t.id)
 		}
 	}

@@ -106,7 +106,7 @@ func (m *mover) storedFiles() ([]storedFile, error) {
 			} else {
 				f.home = l.from(f.mixed.Start).tablespace
 			}
-		} else if tables.kinds[id] == nil && tables.indexes[id] == nil {
+		} else if tables.kinds.get(id) == nil && tables.indexes[id] == nil {
 			f.home = f.at
 		}
 		list = append(list, f)
@@ -136,7 +136,7 @@ func (m *mover) storedBlobs(files []pebble.SSTableInfo, located map[string]strin
 				f.bytes = uint64(info.Size())
 			}
 			sizes[number] = f.bytes
-			if l != nil && tables.kinds[id] != nil {
+			if l != nil && tables.kinds.get(id) != nil {
 				f.home, _ = l.homeOf(&files[i])
 			}
 			list = append(list, f)

@@ -47,7 +47,7 @@ func TestNearest(t *testing.T) {
 	want("a range has left", 1, "b")
 	put(1, 9, 2)
 	want("an update", 1, "c")
-	table := e.tables.Load().kinds[testTable]
+	table := e.tables.Load().kinds.get(testTable)
 	noted := table.changes.Swap(nil)
 	put(2, 9, 2)
 	table.changes.Store(noted)

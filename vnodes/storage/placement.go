@@ -69,7 +69,7 @@ func (p *placement) open(o *Options) error {
 }
 
 // Place says where tables belong; all others belong in the data directory. So do those whose tablespace this node lacks.
-// Files move in the background. Call it after each SetTables.
+// Files move in the background. Call it after each ChangeTables.
 func (e *Engine) Place(tables map[row.StorageID]Placement) {
 	p := &e.placement
 	if p.fs == nil {
@@ -102,7 +102,7 @@ func (m *mover) layOut(wanted map[row.StorageID]Placement) *layout {
 	}
 	tables := m.tables.Load()
 	for id, w := range wanted {
-		t, guard := tables.kinds[id], m.placement.guards[w.Tablespace]
+		t, guard := tables.kinds.get(id), m.placement.guards[w.Tablespace]
 		switch {
 		case t == nil || guard == nil:
 		case w.Before == nil:

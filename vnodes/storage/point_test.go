@@ -41,7 +41,7 @@ func TestAPointReadDoesNotWalkAHotRowsVersions(t *testing.T) {
 	for i := range int64(1000) {
 		apply(t, e, insert(testTable, "k", "", i, "v"))
 	}
-	table := e.tables.Load().kinds[testTable]
+	table := e.tables.Load().kinds.get(testTable)
 	table.headers.Store(true) // else one row takes no iterator
 	steps := func(points []Slice) int {
 		spec := partition(testTable, "k")

@@ -149,7 +149,7 @@ func (e *Engine) locate(spec *ReadSpec, l *rowLook) bool {
 	if e.rows == nil || !spec.OneRow() {
 		return false
 	}
-	if t := e.tables.Load().kinds[spec.Storage]; t == nil || t.memory != nil || t.series != nil {
+	if t := e.tables.Load().kinds.get(spec.Storage); t == nil || t.memory != nil || t.series != nil {
 		return false // memory tables are their own cache, and their writes change no slot; nobody follows a head's rows
 	}
 	h := partitionHash(spec.Storage, spec.Token)

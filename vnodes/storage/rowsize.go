@@ -94,7 +94,7 @@ func (e *Engine) LargestRow(spec *ReadSpec) int {
 	case spec.After != nil && !spec.Descending():
 		first = max(first, spec.After.Token)
 	}
-	t := e.tables.Load().kinds[id]
+	t := e.tables.Load().kinds.get(id)
 	if t == nil {
 		return 0
 	}

@@ -75,7 +75,7 @@ func (r *run) follow(b *pebble.Batch) {
 func (s *tableSet) followRuns(b *pebble.Batch, ms []row.Mutation) {
 	var shown []*run
 	for i := range ms {
-		if r := s.kinds[ms[i].Storage].run.Load(); r != nil && !slices.Contains(shown, r) {
+		if r := s.kinds.get(ms[i].Storage).run.Load(); r != nil && !slices.Contains(shown, r) {
 			r.follow(b)
 			shown = append(shown, r)
 		}

@@ -92,7 +92,7 @@ func (s *seals) unseal(tables *tableSet, ms []row.Mutation) error {
 		return nil
 	}
 	for i := range ms {
-		if c := tables.kinds[ms[i].Storage].changes.Load(); c != nil && c.sealed.Load() {
+		if c := tables.kinds.get(ms[i].Storage).changes.Load(); c != nil && c.sealed.Load() {
 			s.Lock()
 			s.breakSeal(ms[i].Storage)
 			s.Unlock()
@@ -123,7 +123,7 @@ func (s *seals) breakDropped() {
 	defer s.Unlock()
 	tables := s.tables.Load()
 	for id := range s.logs {
-		if id <= tables.highest && tables.kinds[id] == nil {
+		if id <= tables.highest && tables.kinds.get(id) == nil {
 			s.breakSeal(id)
 		}
 	}
@@ -134,7 +134,7 @@ func (s *seals) unsealed() (tables []*table) {
 	if s.off || s.failed.Load() != nil {
 		return nil
 	}
-	for _, t := range s.tables.Load().kinds {
+	for _, t := range s.tables.Load().kinds.all {
 		if c := t.changes.Load(); c != nil && !c.sealed.Load() && t.memory == nil {
 			tables = append(tables, t)
 		}

@@ -202,7 +202,7 @@ func (st *seriesTables) replay(s *seriesStore) error {
 	return errors.Join(err, it.Error(), it.Close())
 }
 
-// DefineSeries says which storage ids are series tables. Call it before SetTables names a new one, and whenever a
+// DefineSeries says which storage ids are series tables. Call it before ChangeTables names a new one, and whenever a
 // definition changes. The store remembers a series table until it is dropped, so a copy of the store can be read without
 // this call. From the first series table on, older releases refuse the store.
 func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) error {
@@ -231,7 +231,7 @@ func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) error 
 
 // define is called with Engine.mu held.
 func (st *seriesTables) define(id row.StorageID, d series.Definition) error {
-	s, t := st.all()[id], st.tables.Load().kinds[id]
+	s, t := st.all()[id], st.tables.Load().kinds.get(id)
 	if s == nil {
 		if t != nil || d.Window <= 0 {
 			return errors.New("it is an ordinary table, or has no window")
@@ -267,7 +267,7 @@ func (e *Engine) IsSeries(id row.StorageID) bool { return e.series.has(id) }
 func (st *seriesTables) absent() (ids []row.StorageID) {
 	tables := st.tables.Load()
 	for id := range st.all() {
-		if tables.kinds[id] == nil && id <= tables.highest {
+		if tables.kinds.get(id) == nil && id <= tables.highest {
 			ids = append(ids, id)
 		}
 	}

@@ -134,7 +134,7 @@ func (p *packer) packFrozen(settle bool) (err error) {
 	if some {
 		_ = p.batch.DeleteRange(appendLogKey(nil, s.id, 0), appendLogKey(nil, s.id, end), nil)
 	}
-	if t := p.owner.tables.Load().kinds[s.id]; t != nil {
+	if t := p.owner.tables.Load().kinds.get(s.id); t != nil {
 		defer t.counted.Store(nil) // other chunks have other write times to lose
 	}
 	return p.commit(func() {
@@ -217,7 +217,7 @@ func (p *packer) commit(then func()) error {
 	stripe := &st.hot.stripes[0] // any: a drop takes all
 	stripe.RLock()
 	defer stripe.RUnlock()
-	if tables := st.tables.Load(); tables.kinds[p.s.id] == nil && p.s.id <= tables.highest {
+	if tables := st.tables.Load(); tables.kinds.get(p.s.id) == nil && p.s.id <= tables.highest {
 		return ErrDropped
 	}
 	p.s.mu.Lock()

@@ -75,7 +75,7 @@ func (st *seriesTables) packDue(ctx context.Context) (wait time.Duration, err er
 	for _, s := range st.sortedStores() {
 		pack, settleIn, bytes := s.due(time.Now())
 		switch {
-		case st.tables.Load().kinds[s.id] == nil && st.headBytes.Load() < st.headLimit:
+		case st.tables.Load().kinds.get(s.id) == nil && st.headBytes.Load() < st.headLimit:
 			continue // the kinds of its columns are not known yet
 		case pack || settleIn == 0:
 			errs = append(errs, st.packIfDue(ctx, s))

@@ -94,7 +94,7 @@ func (s *sketches) use(id sketchID) (c *sketchedColumn, most int64) {
 func (s *sketches) keep(tables *tableSet) {
 	s.Lock()
 	defer s.Unlock()
-	maps.DeleteFunc(s.columns, func(id sketchID, _ *sketchedColumn) bool { return tables.kinds[id.table] == nil })
+	maps.DeleteFunc(s.columns, func(id sketchID, _ *sketchedColumn) bool { return tables.kinds.get(id.table) == nil })
 }
 
 // forget drops a column that an approximate index has taken over.

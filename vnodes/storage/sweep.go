@@ -62,7 +62,7 @@ func samePurge(a, b *row.Purge) bool {
 
 // Hide has reads of a table leave out what is purged, whether a sweep has passed or not: replicas answer alike.
 func (e *Engine) Hide(id row.StorageID, p row.Purge) {
-	t := e.tables.Load().kinds[id]
+	t := e.tables.Load().kinds.get(id)
 	if t == nil {
 		return
 	}

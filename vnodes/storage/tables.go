@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -49,7 +51,6 @@ type table struct {
 	purge   atomic.Pointer[row.Purge] // what reads leave out; nil: nothing
 	run     atomic.Pointer[run]       // that a sweep looks at; nil: none
 	counted atomic.Pointer[lastCensus]
-	version version
 	rowSize rowSize
 
 	replacing atomic.Pointer[[]vnodes.Range] // see beginReplacing; changed under the lock of Engine.seals
@@ -63,23 +64,25 @@ type table struct {
 	headers atomic.Bool
 	// headersLogged says that the log has the entry that brings headers back after a restart.
 	headersLogged atomic.Bool
+
+	version version // last: it is large, and the garbage collector reads a struct only up to its last pointer
 }
 
 // tableSet is all tables at one time. Immutable.
 type tableSet struct {
-	kinds   map[row.StorageID]*table
+	kinds   tableMap
 	indexes map[row.StorageID]*index // of tables on disk, by their own ids
 	highest row.StorageID
 
 	codecs map[row.StorageID]*block.CompressionProfile // of the tables and indexes that have their own
 	coded  []row.StorageID                             // those and the series tables, ascending: they share no files
 
-	inBlobs map[row.StorageID]bool // the tables with blob files; nil before the first SetTables
+	inBlobs map[row.StorageID]bool // the tables with blob files; nil before the first ChangeTables
 }
 
 // find gives a table, or ErrDropped.
 func (s *tableSet) find(id row.StorageID) (*table, error) {
-	if t := s.kinds[id]; t != nil {
+	if t := s.kinds.get(id); t != nil {
 		return t, nil
 	}
 	if id > s.highest {
@@ -98,56 +101,105 @@ func (s *tableSet) admit(ms []row.Mutation) error {
 	return nil
 }
 
-// SetTables tells the engine all storage ids that exist now, and their kinds. Writes to others fail with ErrDropped;
-// data of storage ids that are absent and at or below highest is deleted in the background; ids above highest are not
+// TableChange is how the tables of an engine change. Those that it doesn't name stay as they are.
+type TableChange struct {
+	Tables  map[row.StorageID]TableKind // new or altered
+	Indexes []Index                     // all that these tables have now
+	Dropped []row.StorageID
+	Highest row.StorageID // the highest id ever given
+}
+
+// SetTables is ChangeTables for a caller that names all tables that exist now.
+func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.StorageID, indexes ...Index) error {
+	change := TableChange{Tables: tables, Indexes: indexes, Highest: highest}
+	for id := range e.tables.Load().kinds.all {
+		if _, kept := tables[id]; !kept {
+			change.Dropped = append(change.Dropped, id)
+		}
+	}
+	return e.ChangeTables(change)
+}
+
+// ChangeTables tells the engine which storage ids exist now, and their kinds. Writes to others fail with ErrDropped;
+// data of storage ids that are absent and at or below Highest is deleted in the background; ids above Highest are not
 // known yet (ErrDropped as well). So with indexes: new ones are built in the background. It first ends the read leases
 // on the tables that it drops.
-func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.StorageID, indexes ...Index) error {
+func (e *Engine) ChangeTables(change TableChange) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
 	defer e.leave()
-	e.leasing.revokeDropped(tables)
+	e.leasing.revokeDropped(change.Dropped)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	old := e.tables.Load()
-	next := &tableSet{kinds: make(map[row.StorageID]*table, len(tables)), highest: highest}
-	for id, kind := range tables {
-		if id == 0 || id > min(highest, maxStorageID) {
-			return fmt.Errorf("storage: SetTables: storage id %d, expected 1 to the highest, %d", id, min(highest, maxStorageID))
+	changed := map[row.StorageID]*table{}
+	for _, id := range change.Dropped {
+		changed[id] = nil
+	}
+	for id, kind := range change.Tables {
+		if highest := min(change.Highest, maxStorageID); id == 0 || id > highest {
+			return fmt.Errorf("storage: SetTables: storage id %d, expected 1 to the highest, %d", id, highest)
 		}
-		t := old.kinds[id]
+		t := old.kinds.get(id)
 		if t == nil {
 			t = e.newTable(id, kind)
 		}
 		if (t.memory != nil) != (kind == InMemory) {
 			return fmt.Errorf("storage: SetTables: storage id %d changes its kind; give the table a new id", id)
 		}
-		next.kinds[id] = t
+		changed[id] = t
 	}
-	if err := e.blobs.setTables(old, next, tables); err != nil {
+	next := &tableSet{kinds: old.kinds.with(changed), highest: change.Highest}
+	if err := e.blobs.setTables(old, next, change.Tables); err != nil {
 		return err
 	}
-	if err := e.indexes.setTables(old, next, indexes); err != nil {
+	former := old.indexesOf(&change)
+	if err := e.indexes.setTables(old, next, &change, former); err != nil {
 		return err
 	}
-	next.setCodecs(tables)
+	next.setCodecs(old, &change, former)
 	e.tables.Store(next)
-	e.compression.follow(old, next)
+	e.compression.follow(old, next, change.Tables)
 	e.vectors.sketches.keep(next)
 	for id := range next.inBlobs {
 		if !old.inBlobs[id] {
-			next.kinds[id].separated.Store(false)
+			next.kinds.get(id).separated.Store(false)
 			e.blobs.leftGarbage(id)
 		}
 	}
-	for _, look := range []chan struct{}{e.dropper.drop, e.indexes.look, e.vectors.look, e.compression.look, e.series.look} {
+	looks := []chan struct{}{e.indexes.look, e.vectors.look, e.compression.look, e.series.look}
+	if old.kinds.pages == nil || len(change.Dropped) > 0 || next.unused() != old.unused() || e.dropper.unfinished.Load() {
+		looks = append(looks, e.dropper.drop)
+	}
+	for _, look := range looks {
 		select {
 		case look <- struct{}{}:
 		default: // who listens has yet to look, and will see this set
 		}
 	}
 	return nil
+}
+
+// cloneOrMake is maps.Clone, but never returns nil.
+func cloneOrMake[V any](m map[row.StorageID]V) map[row.StorageID]V {
+	if m == nil {
+		return map[row.StorageID]V{}
+	}
+	return maps.Clone(m)
+}
+
+// unused counts the storage ids up to the highest that no table or index has.
+func (s *tableSet) unused() int { return int(s.highest) - s.kinds.count - len(s.indexes) }
+
+// indexesOf returns the indexes that the tables of a change have before it.
+func (s *tableSet) indexesOf(change *TableChange) (list []*index) {
+	for _, id := range slices.AppendSeq(slices.Clone(change.Dropped), maps.Keys(change.Tables)) {
+		if t := s.kinds.get(id); t != nil && t.indexes.Load() != nil {
+			list = append(list, *t.indexes.Load()...)
+		}
+	}
+	return list
 }
 
 // newTable is called with e.mu held.
@@ -189,11 +241,15 @@ type dropper struct {
 	indexes *secondaryIndexes
 	series  *seriesTables
 	drop    chan struct{} // asks for a look, capacity 1
+
+	unfinished atomic.Bool // the last look failed, or is still running
 }
 
-// dropTables deletes the data of dropped tables. It runs whenever SetTables asks.
+// dropTables deletes the data of dropped tables. It runs whenever ChangeTables asks.
 func (d *dropper) dropTables(context.Context, *background.Run) error {
+	d.unfinished.Store(true)
 	err := d.unlessEnding(d.dropAbsent())
+	d.unfinished.Store(err != nil)
 	if err != nil {
 		d.logger.Error("storage: cannot delete the data of dropped tables; "+
 			"retrying at the next schema change", "err", err, "dir", d.dir)
@@ -218,7 +274,7 @@ func (d *dropper) dropAbsent() error {
 	return nil
 }
 
-// deleteAbsent walks over the storage ids that have data: one seek each.
+// deleteAbsent walks over the storage ids that are not in use: one seek for each run of them, and for each that has data.
 func (d *dropper) deleteAbsent() (dropped []row.StorageID, err error) {
 	indexes, err := d.indexes.absent()
 	for _, id := range indexes {
@@ -234,6 +290,9 @@ func (d *dropper) deleteAbsent() (dropped []row.StorageID, err error) {
 		dropped = append(dropped, id)
 	}
 	for id := row.StorageID(1); ; id++ {
+		for now := d.tables.Load(); id < maxStorageID && (now.kinds.get(id) != nil || now.indexes[id] != nil); {
+			id++
+		}
 		next, found, err := d.nextStored(id)
 		if err != nil || !found {
 			return dropped, err
@@ -242,7 +301,7 @@ func (d *dropper) deleteAbsent() (dropped []row.StorageID, err error) {
 		if next > tables.highest {
 			return dropped, nil
 		}
-		if tables.kinds[next] == nil && tables.indexes[next] == nil {
+		if tables.kinds.get(next) == nil && tables.indexes[next] == nil {
 			if err := d.dropStored(next); err != nil {
 				return dropped, err
 			}

@@ -103,7 +103,7 @@ func (vi *vectorIndexes) bytes() int64 {
 
 // indexFor returns the index that may answer a read by Nearest, or nil.
 func (vi *vectorIndexes) indexFor(spec *ReadSpec) *index {
-	t, n := vi.tables.Load().kinds[spec.Storage], spec.Nearest
+	t, n := vi.tables.Load().kinds.get(spec.Storage), spec.Nearest
 	if t == nil || !n.Approximate {
 		return nil
 	}

@@ -58,7 +58,7 @@ func (si *secondaryIndexes) readView(ctx context.Context, spec *ReadSpec, buf []
 			continue
 		}
 		si.counts.reads.Add(1)
-		v := viewReader{spec: spec, found: &matcher{index: x, walks: true}, rows: rowReader{ctx: ctx, t: tables.kinds[x.Table]}}
+		v := viewReader{spec: spec, found: &matcher{index: x, walks: true}, rows: rowReader{ctx: ctx, t: tables.kinds.get(x.Table)}}
 		before := si.doubt.glance(&si.doubt.all)
 		page, err := v.read(si.db, buf)
 		si.counts.entries.Add(uint64(v.work))

@@ -139,7 +139,7 @@ func (e *Engine) Changed(id row.StorageID, since uint64, in vnodes.Range) (token
 
 func (s *tableSet) noteChanges(ms []row.Mutation) {
 	for i := range ms {
-		t := s.kinds[ms[i].Storage]
+		t := s.kinds.get(ms[i].Storage)
 		t.version.raise(ms[i].Token)
 		if c := t.changes.Load(); c != nil {
 			c.Lock()

@@ -111,8 +111,7 @@ func (k *Keeper) BeforeDrop(st, next *metalog.State) {
 	if k.keepLogs(st, next); !k.Cluster.Config().AutoSnapshot {
 		return
 	}
-	gone, _ := st.Catalog.TablesNamed(nil)
-	gone = slices.DeleteFunc(gone, func(t *schema.Table) bool {
+	gone := slices.DeleteFunc(replaced(st.Catalog, next.Catalog), func(t *schema.Table) bool {
 		then, stays := next.Catalog.TableByStorage(t.Storage)
 		return stays && !keepsLess(t, then) || !allowsAutoSnapshot(t)
 	})

@@ -21,14 +21,18 @@ const logCacheBytes = 8 << 20
 
 // LosingLogs returns the tables whose change logs the next catalog deletes, and the nodes keep in a snapshot.
 func LosingLogs(c, next *schema.Catalog) []*schema.Table {
-	tables, _ := c.TablesNamed(nil) // it fails only for a name
-	return slices.DeleteFunc(tables, func(t *schema.Table) bool {
+	return slices.DeleteFunc(replaced(c, next), func(t *schema.Table) bool {
 		if t.Log == nil || !allowsAutoSnapshot(t) {
 			return true
 		}
 		_, stays := next.TableByStorage(t.Log.Storage)
 		return stays
 	})
+}
+
+// replaced returns the tables of users that the next catalog has altered, truncated or dropped.
+func replaced(c, next *schema.Catalog) []*schema.Table {
+	return slices.DeleteFunc(c.Public().ReplacedIn(next), func(t *schema.Table) bool { return t.Keyspace == schema.AnswersKeyspace })
 }
 
 // keepLogs snapshots the change logs that the next state deletes.

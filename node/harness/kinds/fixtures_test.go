@@ -238,9 +238,9 @@ func (tb *table) allows(operation schema.Feature, catalog *schema.Catalog) error
 // family returns all tables whose names begin with the table's first name: the table, its companion, and leftovers.
 func (tb *table) family(catalog *schema.Catalog) (list []*schema.Table) {
 	if k, ok := catalog.Keyspace(tb.keyspaceName); ok {
-		for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
+		for _, name := range k.Tables.Names() {
 			if strings.HasPrefix(name, tb.firstName) {
-				list = append(list, k.Tables[name])
+				list = append(list, k.Tables.Get(name))
 			}
 		}
 	}

@@ -178,9 +178,9 @@ func systemTablesPage() string {
 	for _, keyspace := range slices.Sorted(maps.Keys(keyspaces)) {
 		p.table("## "+keyspace, "", "Table", "Contents", "Columns")
 		tables := keyspaces[keyspace].Tables
-		for _, name := range slices.Sorted(maps.Keys(tables)) {
+		for _, name := range tables.Names() {
 			var columns []string
-			for _, c := range tables[name].Columns {
+			for _, c := range tables.Get(name).Columns {
 				if c.Kind == schema.PartitionKey || c.Kind == schema.Clustering {
 					columns = append(columns, "**"+code(c.Name)+"**")
 				} else {

@@ -347,7 +347,7 @@ func (r *productRun) checkAggregate(via int, t *model.Table) {
 func (r *productRun) checkHorizons() {
 	st := r.metadata(r.usable()[0])
 	for _, k := range st.Catalog.Keyspaces {
-		for _, t := range k.Tables {
+		for t := range k.Tables.All() {
 			if closed := st.Horizons.Of(t.Storage).Closed; closed > time.Now().Add(clockLead).UnixMicro() {
 				r.failf("horizon", "the horizon of %s.%s is in the future, at %v", k.Name, t.Name, time.UnixMicro(closed).UTC())
 			}

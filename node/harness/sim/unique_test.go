@@ -214,7 +214,7 @@ func TestDeadClaimsAreSwept(t *testing.T) {
 // liveClaims counts the claims of check.u's index.
 func (s story) liveClaims() (live int) {
 	n := s.machines[0].alive().running()
-	table := n.MetadataState().Catalog.Keyspaces["check"].Tables["u"]
+	table := n.MetadataState().Catalog.Keyspaces["check"].Tables.Get("u")
 	request := &coordinator.ReadRequest{Level: consistency.All, Table: table.ClaimsOf(table.Uniques()[0])}
 	request.Spec = storage.ReadSpec{Storage: request.Table.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
 	for {

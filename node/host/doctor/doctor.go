@@ -96,7 +96,7 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.check("voters", 2*lost >= voters, Fault, "The cluster",
 		fmt.Sprintf("cannot reach %d of its %d metadata voters: schema and topology changes are blocked", lost, voters), fix)
 	for _, name := range slices.Sorted(maps.Keys(c.Catalog.Keyspaces)) {
-		if ks := c.Catalog.Keyspaces[name]; name != httpapi.AnswersKeyspace && len(ks.Tables) > 0 {
+		if ks := c.Catalog.Keyspaces[name]; name != httpapi.AnswersKeyspace && ks.Tables.Len() > 0 {
 			d.keyspace(c.Ring, ks, gone)
 		}
 	}

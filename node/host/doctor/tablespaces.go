@@ -16,7 +16,7 @@ import (
 func PlacedTables(c *schema.Catalog) map[string][]string {
 	placed := map[string][]string{}
 	for _, ks := range c.Keyspaces {
-		for _, t := range ks.Tables {
+		for t := range ks.Tables.All() {
 			if name, _ := t.Tablespace(); name != "" {
 				placed[name] = append(placed[name], t.Keyspace+"."+t.Name)
 			}

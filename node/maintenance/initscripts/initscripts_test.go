@@ -34,7 +34,7 @@ func TestScriptsRunOnceAndContinueAtAFailure(t *testing.T) {
 		if err != nil {
 			return 0, err
 		}
-		return len(n.MetadataState().Catalog.Keyspaces["k"].Tables), n.Close(context.Background())
+		return n.MetadataState().Catalog.Keyspaces["k"].Tables.Len(), n.Close(context.Background())
 	}
 	const script = "\ufeffUSE k;\r\nCREATE TABLE a (k int PRIMARY KEY);\r\nCREATE TABLE b (k mistake PRIMARY KEY)"
 	write(t, dir, "1.cql", keyspace)

@@ -207,14 +207,8 @@ func (k *Keeper) expire(ctx context.Context, c *schema.Catalog, t *schema.Table,
 }
 
 // seriesTables lists the series tables by their storage ids.
-func seriesTables(c *schema.Catalog) (list []*schema.Table) {
-	for _, keyspace := range c.Public().Keyspaces {
-		for _, t := range keyspace.Tables {
-			if t.Series != nil {
-				list = append(list, t)
-			}
-		}
-	}
+func seriesTables(c *schema.Catalog) []*schema.Table {
+	list := c.Public().Having(schema.WithSeries)
 	slices.SortFunc(list, func(a, b *schema.Table) int { return int(a.Storage) - int(b.Storage) })
 	return list
 }

@@ -268,7 +268,7 @@ func (s *Summariser) prepareTable(ctx context.Context, t *schema.Table) (*schema
 	}
 	find := func() (named, rollups *schema.Table) {
 		if k := s.Log.State().Catalog.Keyspaces[t.Keyspace]; k != nil {
-			return k.Tables[t.CompanionName()], k.Companion(t)
+			return k.Tables.Get(t.CompanionName()), k.Companion(t)
 		}
 		return nil, nil
 	}

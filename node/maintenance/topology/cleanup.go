@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
@@ -71,8 +69,8 @@ type unownedRanges struct {
 func unownedRangesOf(st *metalog.State, self vnodes.HostID) (all []unownedRanges) {
 	for _, ks := range st.Catalog.Placed(st.Ring) {
 		ranges := complement(st.Ring.Place(ks.Replication).Owned(self))
-		for _, name := range slices.Sorted(maps.Keys(ks.Tables)) {
-			all = append(all, unownedRanges{ks.Tables[name], ranges})
+		for _, t := range ks.Tables.Sorted() {
+			all = append(all, unownedRanges{t, ranges})
 		}
 	}
 	return all

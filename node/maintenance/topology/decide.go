@@ -117,7 +117,7 @@ func checkEnoughNodes(st *metalog.State, leaving *metalog.Member) error {
 		if len(ks.Replication.Datacenters) > 0 {
 			factor, nodes = ks.Replication.Datacenters[leaving.DC], inDC
 		}
-		if factor == nodes+1 && len(ks.Tables) > 0 && !schema.IsInternalKeyspace(name) {
+		if factor == nodes+1 && ks.Tables.Len() > 0 && !schema.IsInternalKeyspace(name) {
 			full = append(full, fmt.Sprintf("%s (%d)", name, factor))
 		}
 	}

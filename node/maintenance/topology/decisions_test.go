@@ -30,7 +30,7 @@ func host(i int) vnodes.HostID { return vnodes.HostID{15: byte(i)} }
 // clusterOf returns members 1, 2, ... with one token each, and a keyspace "ks" with one table.
 func clusterOf(factor int, all ...vnodes.NodeState) *metalog.State {
 	st := &metalog.State{Catalog: &schema.Catalog{Keyspaces: map[string]*schema.Keyspace{"ks": {
-		Name: "ks", Replication: vnodes.Replication{Factor: factor}, Tables: map[string]*schema.Table{"t": {Name: "t"}},
+		Name: "ks", Replication: vnodes.Replication{Factor: factor}, Tables: schema.NewTableSet(&schema.Table{Name: "t"}),
 	}}}}
 	var nodes []vnodes.Node
 	for i, state := range all {
@@ -135,7 +135,7 @@ func TestCheckEnoughNodes(t *testing.T) {
 		"a leaving node does not": {2, leaving, nil, true},
 		"nor a waiting node":      {2, waiting, nil, true},
 		"nor one that goes to 0":  {2, normal, func(st state) { st.Members[2].Next = &vnodes.Place{} }, true},
-		"no tables":               {3, normal, func(st state) { st.Catalog.Keyspaces["ks"].Tables = nil }, false},
+		"no tables":               {3, normal, func(st state) { st.Catalog.Keyspaces["ks"].Tables = schema.TableSet{} }, false},
 		"internal keyspace":       {3, normal, internal, false},
 		"own datacenter is full":  {0, normal, perDatacenter(map[string]int{"dc1": 2}), true},
 		"another one is full":     {0, normal, perDatacenter(map[string]int{"dc1": 1, "dc2": 1}), false},
@@ -219,7 +219,7 @@ func TestStreamTasksAndTargetsAgree(t *testing.T) {
 		if got := targets(st); !maps.Equal(got, withTasks) {
 			t.Fatalf("%v: the targets are %v, but %v have tasks", members, got, withTasks)
 		}
-		st.Catalog.Keyspaces["ks"].Tables = nil
+		st.Catalog.Keyspaces["ks"].Tables = schema.TableSet{}
 		if got := targets(st); len(got) > 0 {
 			t.Fatalf("%v: a keyspace without tables has the targets %v", members, got)
 		}

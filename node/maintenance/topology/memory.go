@@ -67,7 +67,7 @@ func (p *pendingTables) list() []uint32 {
 // MarkPending takes note of all memory tables when a node with data starts.
 func (tm *Manager) MarkPending(c *schema.Catalog) {
 	for _, ks := range c.Keyspaces {
-		for _, t := range ks.Tables {
+		for t := range ks.Tables.All() {
 			if t.Options.Memory {
 				tm.pending.set(t.Storage, true)
 			}

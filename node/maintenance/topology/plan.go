@@ -134,20 +134,20 @@ func (f flows) list() []api.Flow {
 }
 
 // bytesPerReplica estimates the size of one full replica of a keyspace from the data on this node.
-func (tm *Manager) bytesPerReplica(tables map[string]*schema.Table, ranges []vnodes.RangeReplicas) (size float64, known bool) {
+func (tm *Manager) bytesPerReplica(tables schema.TableSet, ranges []vnodes.RangeReplicas) (size float64, known bool) {
 	held, owned := 0.0, 0.0
 	for _, rr := range ranges {
 		if vnodes.Includes(rr.Replicas.Old, tm.Self) {
 			owned += rr.Range.Share()
 		}
 	}
-	for _, t := range tables {
+	for t := range tables.All() {
 		if size, err := tm.Store.Size(t.Storage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}); err == nil {
 			held += float64(size)
 		}
 	}
 	if owned == 0 { // what it holds has been streamed to it, and says nothing of the whole
-		return 1, len(tables) == 0
+		return 1, tables.Len() == 0
 	}
 	return max(held/owned, 1), true // at least 1, so that empty tables show ownership too
 }

@@ -2,7 +2,6 @@ package topology
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -60,13 +59,13 @@ func forEachTargetRange(
 		return nil
 	}
 	for _, ks := range catalog.Placed(ring) {
-		order := slices.Sorted(maps.Keys(ks.Tables))
+		order := ks.Tables.Names()
 		for _, rr := range ring.Place(ks.Replication).Ranges() {
 			if !moveOf(ks, rr).IsTarget(me) {
 				continue
 			}
 			for _, t := range order {
-				if err := each(ks, ks.Tables[t], rr, me); err != nil {
+				if err := each(ks, ks.Tables.Get(t), rr, me); err != nil {
 					return err
 				}
 			}
@@ -99,7 +98,7 @@ func replicaSetsKey(r vnodes.RangeMove) string {
 func targets(st *metalog.State) map[vnodes.HostID]bool {
 	all := map[vnodes.HostID]bool{}
 	for _, ks := range st.Catalog.Placed(st.Ring) {
-		if len(ks.Tables) == 0 {
+		if ks.Tables.Len() == 0 {
 			continue
 		}
 		for _, rr := range st.Ring.Place(ks.Replication).Ranges() {

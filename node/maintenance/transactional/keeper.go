@@ -149,10 +149,7 @@ func (k *Keeper) startDrivers(ctx context.Context, run *background.Run) error {
 	run.Skip() // the work on each table is a run
 	catalog, changed := k.watch()
 	run.WakeOn(changed)
-	for _, t := range catalog.Stored() {
-		if !pending(t) {
-			continue
-		}
+	for _, t := range catalog.Having(schema.InTransition) {
 		run.After(maxPause) // its driver may die
 		if k.driverOf(t) == k.Self && k.setDriving(t.Storage, true) {
 			run.Go(func() error {

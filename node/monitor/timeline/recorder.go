@@ -30,7 +30,8 @@ type Options struct {
 	Dir    string // of the file
 	Logger *slog.Logger
 	Now    func() time.Time
-	// Read returns the gauges, and the counters since the process started.
+	// Read returns the gauges, and the counters since the process started. Only Reads and Writes count from the last
+	// call, so that they need not name the idle tables.
 	Read func() Point
 	// Room returns an error while the disk is too full to write to.
 	Room func() error

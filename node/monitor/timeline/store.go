@@ -50,13 +50,11 @@ type Point struct {
 	Debt      int64 `msgpack:"b,omitempty"`
 }
 
-// since turns a reading, whose counters run from the start of the process, into a sample.
+// since turns a reading (see Options.Read) into a sample.
 func (p Point) since(earlier Point) Point {
 	p.Requests = p.Requests.since(earlier.Requests)
 	p.Errors = p.Errors.since(earlier.Errors)
 	p.Latency = p.Latency.since(earlier.Latency)
-	p.Reads = p.Reads.since(earlier.Reads)
-	p.Writes = p.Writes.since(earlier.Writes)
 	p.CPUMicros = max(0, p.CPUMicros-earlier.CPUMicros)
 	p.trim()
 	return p

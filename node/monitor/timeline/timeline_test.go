@@ -144,7 +144,7 @@ func TestOnlyTheBusiestTablesAreKept(t *testing.T) {
 	}
 	var s Store
 	s.Add(Point{Start: noon, Reads: CountsOf(reads)}.since(Point{}))
-	s.Add(Point{Start: noon + 2, Reads: count("k.t1", 6)}.since(Point{Reads: count("k.t1", 50)})) // after TRUNCATE
+	s.Add(Point{Start: noon + 2, Reads: count("k.t1", 6)}.since(Point{Reads: count("k.t1", 2)})) // tables count from the last reading
 	for table, want := range map[string]string{"k.t100": "100 0 [true false]", "k.t1": "0 3 [true false]"} {
 		h := merged(Query{From: noon, To: noon + 4, Step: 2, Table: table}, &s)
 		if got := fmt.Sprint(text(h.Series["reads"]), " ", h.Partial); got != want {

@@ -77,10 +77,13 @@ func (o *description) run(r *request) error {
 func invalid(format string, args ...any) error { return wire.Errorf(wire.CodeInvalid, format, args...) }
 
 // sorted gives names as Cassandra lists them: without regard to case.
-func sorted[V any](m map[string]V) []string {
-	return slices.SortedFunc(maps.Keys(m), func(a, b string) int {
+func sorted[V any](m map[string]V) []string { return sortedNames(slices.Collect(maps.Keys(m))) }
+
+func sortedNames(names []string) []string {
+	slices.SortFunc(names, func(a, b string) int {
 		return cmp.Or(strings.Compare(strings.ToLower(a), strings.ToLower(b)), strings.Compare(a, b))
 	})
+	return names
 }
 
 // row adds one row. Names are quoted where CQL needs it.
@@ -105,7 +108,7 @@ func (o *description) list(all map[string]*schema.Keyspace) {
 		}
 		switch o.d.What {
 		case "TABLES":
-			for _, t := range sorted(all[name].Tables) {
+			for _, t := range sortedNames(all[name].Tables.Names()) {
 				o.row(name, "table", t, "")
 			}
 		case "FUNCTIONS", "AGGREGATES":
@@ -133,8 +136,8 @@ func (o *description) keyspace(ks *schema.Keyspace, only bool) {
 	}
 	o.functions(ks, "function", "")
 	o.functions(ks, "aggregate", "")
-	for _, t := range sorted(ks.Tables) {
-		o.table(ks.Tables[t])
+	for _, t := range sortedNames(ks.Tables.Names()) {
+		o.table(ks.Tables.Get(t))
 	}
 	seen := map[string]bool{}
 	for _, name := range sorted(ks.SQLViews) {
@@ -187,7 +190,7 @@ func (o *description) functions(ks *schema.Keyspace, kind, name string) {
 }
 
 func isVirtual(ks *schema.Keyspace) bool {
-	for _, t := range ks.Tables {
+	for t := range ks.Tables.All() {
 		return t.Virtual
 	}
 	return schema.IsSystem(ks.Name)
@@ -214,7 +217,7 @@ func (o *description) named(all map[string]*schema.Keyspace) error {
 	if !ok {
 		return plan.At(n, "'%s' not found in keyspaces", name)
 	}
-	if t, ok := ks.Tables[n.Name]; ok && (kind == "table" || kind == "") {
+	if t := ks.Tables.Get(n.Name); t != nil && (kind == "table" || kind == "") {
 		o.table(t)
 		return nil
 	}

@@ -81,10 +81,7 @@ func (r *request) guardNumbers(ch *schema.Change) error {
 		warning, failure := texts("keyspace", ch.Keyspace, n)
 		return r.guard("keyspaces", n, g.KeyspacesWarn, g.KeyspacesFail, warning, failure)
 	case schema.CreateTable:
-		n := 1
-		for _, k := range all {
-			n += len(k.Tables)
-		}
+		n := r.x.Catalog().TableCount() + 1
 		warning, failure := texts("table", ch.Name, n)
 		return r.guard("tables", n, g.TablesWarn, g.TablesFail, warning, failure)
 	}

@@ -171,7 +171,7 @@ func (r *roleRequest) exists(on schema.Resource, text string) error {
 		keyspace, table, one := strings.Cut(rest, "/")
 		k, there := r.x.Schema().Keyspace(keyspace)
 		if ok = there; ok && one && table != "*" && root == "data" { // a function was found by the plan
-			ok = k.Tables[table] != nil || k.View(table) != nil
+			ok = k.Tables.Get(table) != nil || k.View(table) != nil
 		}
 	}
 	if !ok {

@@ -71,15 +71,18 @@ func (r *request) gather(w *walk) ([]virtualRow, error) {
 	}
 	var rows []virtualRow
 	r.env.Row.Table, r.env.Row.Now = t, r.env.Now
+	partial := make([][]byte, len(t.Columns))
 	wanted := func(first [][]byte) (bool, error) {
-		r.env.Row.Values = append(first, make([][]byte, len(t.Columns)-len(first))...)
+		clear(partial[copy(partial, first):])
+		r.env.Row.Values = partial
 		return w.sel.Where.MatchFirst(&r.env, len(first))
 	}
 	source, err := r.sourceOf(t)
 	if err != nil {
 		return nil, err
 	}
-	err = systables.Rows(t, source, wanted, func(values [][]byte) error {
+	filter := &systables.Filter{Wanted: wanted, Second: w.sel.Where.ClusteringValue(&r.env, 1)}
+	err = systables.Rows(t, source, filter, func(values [][]byte) error {
 		r.env.Row.Values = values
 		ok, err := w.sel.Where.MatchAll(&r.env)
 		if !ok || err != nil {

@@ -135,7 +135,7 @@ func (c *compiler) dropsIndex(st *cql.DropIndex) (needs []Need) {
 	if !ok {
 		return nil
 	}
-	for _, t := range k.Tables {
+	for t := range k.Tables.Having(schema.WithIndexes) {
 		for _, x := range t.Indexes {
 			if x.Name == st.Index.Name {
 				needs = append(needs, Need{schema.MayAlter, schema.TableResource(k.Name, t.Name)})

@@ -68,10 +68,10 @@ var needed = map[string][]struct{ statement, needs string }{
 func TestNeeds(t *testing.T) {
 	s := &Schema{Catalog: schema.Empty(), System: map[string]*schema.Keyspace{}}
 	for _, name := range []string{"system", "system_schema", "system_auth", "system_views"} {
-		k := &schema.Keyspace{Name: name, Tables: map[string]*schema.Table{}}
+		k := &schema.Keyspace{Name: name}
 		for _, table := range []string{"local", "tables", "roles", "clients"} {
 			key := []*schema.Column{{Name: "k", Kind: schema.PartitionKey, Type: types.IntType}}
-			k.Tables[table] = (&schema.Table{Keyspace: name, Name: table, Virtual: true, PartitionKey: key}).Index()
+			k.Tables = k.Tables.With((&schema.Table{Keyspace: name, Name: table, Virtual: true, PartitionKey: key}).Index())
 		}
 		s.System[name] = k
 	}

@@ -52,7 +52,7 @@ func CDCTable(k *schema.Keyspace, base *schema.Table) *schema.Table {
 		return nil
 	}
 	name := base.Name + CDCSuffix
-	if k.Tables[name] != nil || k.View(name) != nil || k.SQLViews[name] != "" {
+	if k.Tables.Get(name) != nil || k.View(name) != nil || k.SQLViews[name] != "" {
 		return nil
 	}
 	t := &schema.Table{

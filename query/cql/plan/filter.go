@@ -41,19 +41,42 @@ func (w *Where) MatchAll(env *Env) (bool, error) {
 
 // MatchFirst reports whether a row may match of which only the first columns are known: by the relations on those alone.
 func (w *Where) MatchFirst(env *Env, known int) (bool, error) {
-	lists := [][]*Relation{w.Keys, w.Filters}
+	match := func(list []*Relation) (bool, error) {
+		for _, r := range list {
+			if r.Token || slices.Max(r.Ordinals) >= known {
+				continue
+			}
+			if ok, err := r.match(env); !ok || err != nil {
+				return false, err
+			}
+		}
+		return true, nil
+	}
+	ok, err := match(w.Keys)
+	if ok {
+		ok, err = match(w.Filters)
+	}
+	for i := 0; ok && i < len(w.Clustering); i++ {
+		ok, err = match(w.Clustering[i].Relations)
+	}
+	return ok, err
+}
+
+// ClusteringValue returns the value that = gives the clustering column with an ordinal, or nil. Matching a row reports
+// an invalid value.
+func (w *Where) ClusteringValue(env *Env, ordinal int) []byte {
 	for i := range w.Clustering {
-		lists = append(lists, w.Clustering[i].Relations)
-	}
-	for _, r := range slices.Concat(lists...) {
-		if r.Token || slices.Max(r.Ordinals) >= known {
-			continue
+		for _, r := range w.Clustering[i].Relations {
+			if r.Op != cql.Eq || !r.plain() || !slices.Equal(r.Ordinals, []int{ordinal}) {
+				continue
+			}
+			var room [1][]byte
+			if want, err := r.Operand.evalInto(room[:], env, r.Columns); err == nil {
+				return want[0]
+			}
 		}
-		if ok, err := r.match(env); !ok || err != nil {
-			return false, err
-		}
 	}
-	return true, nil
+	return nil
 }
 
 // Check evaluates what rows are compared with by the filters: what is null or unset is refused also where no row comes to be compared.

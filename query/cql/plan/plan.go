@@ -5,8 +5,6 @@ package plan
 
 import (
 	"cmp"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -282,8 +280,8 @@ func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 	if !ok {
 		return nil, refuse(dberr.UndefinedTable, n, "keyspace %s does not exist%s", ks, c.nearKeyspace(ks))
 	}
-	t, ok := k.Tables[n.Name]
-	if !ok {
+	t := k.Tables.Get(n.Name)
+	if t == nil {
 		t = k.View(n.Name)
 	}
 	if t == nil && k.SQLViews[n.Name] != "" {
@@ -291,7 +289,7 @@ func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 	}
 	if t == nil {
 		return nil, refuse(dberr.UndefinedTable, n,
-			"table %s.%s does not exist%s", ks, n.Name, meant(n.Name, slices.Collect(maps.Keys(k.Tables))))
+			"table %s.%s does not exist%s", ks, n.Name, meant(n.Name, k.Tables.Names()))
 	}
 	return t, nil
 }

@@ -25,7 +25,7 @@ func (s *Schema) firstOnPath(keyspace, name string, has func(keyspace, name stri
 
 func (s *Schema) hasRelation(keyspace, name string) bool {
 	k, ok := s.Keyspace(keyspace)
-	return ok && (k.Tables[name] != nil || k.View(name) != nil || k.SQLViews[name] != "")
+	return ok && (k.Tables.Get(name) != nil || k.View(name) != nil || k.SQLViews[name] != "")
 }
 
 func (s *Schema) hasIndex(keyspace, name string) bool {

@@ -29,12 +29,14 @@ func cdcStreamRows(e *emitter) (err error) {
 // eachCDCTable goes through the CDC tables of the tables that have a change log.
 func (e *emitter) eachCDCTable(f func(t *schema.Table) error) error {
 	return e.each(func(k *schema.Keyspace) error {
-		return tablesOf(k, func(base *schema.Table) error {
+		for base := range k.Tables.Having(schema.WithLog) {
 			if t := plan.CDCTable(k, base); t != nil {
-				return f(t)
+				if err := f(t); err != nil {
+					return err
+				}
 			}
-			return nil
-		})
+		}
+		return nil
 	})
 }
 

@@ -23,7 +23,7 @@ func localRows(e *emitter) error {
 			"rpc_address": address(n.Client), "rpc_port": portOf(n.Client),
 			"cql_version": text(CQLVersion), "native_protocol_version": text("5"), "partitioner": text(Partitioner),
 			"data_center": text(n.DC), "rack": text(n.Rack), "host_id": uuid(n.ID), "tokens": tokenSet(n.Tokens),
-			"release_version": text(top.ReleaseVersion), "schema_version": uuid(e.src.Catalog().Version),
+			"release_version": text(top.ReleaseVersion), "schema_version": uuid(e.src.Catalog().Version(top.ClusterVersion)),
 		})
 	}
 	return nil
@@ -81,9 +81,11 @@ func peerV2Rows(e *emitter) error {
 // peer is what peers and peers_v2 have in common. The schema version is the one known here: the metadata log decides schema, and a peer that lags catches
 // up before it answers a request at the newer epoch.
 func (e *emitter) peer(n NodeInfo) fields {
+	top := e.src.Topology()
 	return fields{
 		"peer": address(n.Peer), "preferred_ip": address(n.Peer), "data_center": text(n.DC), "rack": text(n.Rack), "host_id": uuid(n.ID),
-		"release_version": text(e.src.Topology().ReleaseVersion), "schema_version": uuid(e.src.Catalog().Version), "tokens": tokenSet(n.Tokens),
+		"release_version": text(top.ReleaseVersion), "schema_version": uuid(e.src.Catalog().Version(top.ClusterVersion)),
+		"tokens": tokenSet(n.Tokens),
 	}
 }
 

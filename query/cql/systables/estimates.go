@@ -39,7 +39,7 @@ func (e *emitter) estimates(f func(t *schema.Table, primary []vnodes.Range) erro
 				primary = append(primary, r.Range)
 			}
 		}
-		for _, t := range k.Tables {
+		for t := range k.Tables.All() {
 			if e.wanted != nil {
 				if ok, err := e.wanted([][]byte{text(k.Name), text(t.Name)}); err != nil || !ok {
 					if err != nil {

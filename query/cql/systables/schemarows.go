@@ -19,7 +19,15 @@ import (
 const classPrefix = "org.apache.cassandra.locator."
 
 // each goes through the keyspaces that system_schema tells of: the system ones that aren't virtual in Cassandra, and the catalog's.
-func (e *emitter) each(f func(k *schema.Keyspace) error) error {
+func (e *emitter) each(visit func(k *schema.Keyspace) error) error {
+	f := func(k *schema.Keyspace) error {
+		if e.wanted != nil && e.table.Columns[0].Name == "keyspace_name" {
+			if ok, err := e.wanted([][]byte{text(k.Name)}); !ok || err != nil {
+				return err
+			}
+		}
+		return visit(k)
+	}
 	for name, k := range keyspaces() {
 		if virtualKeyspace(name) {
 			continue
@@ -38,11 +46,19 @@ func (e *emitter) each(f func(k *schema.Keyspace) error) error {
 
 // eachTable goes through the tables of those keyspaces.
 func (e *emitter) eachTable(f func(t *schema.Table) error) error {
-	return e.each(func(k *schema.Keyspace) error { return tablesOf(k, f) })
+	return e.each(func(k *schema.Keyspace) error {
+		if e.second == nil || e.table.Columns[1].Name != "table_name" {
+			return tablesOf(k, f)
+		}
+		if t := k.Tables.Get(string(e.second)); t != nil {
+			return f(t)
+		}
+		return nil
+	})
 }
 
 func tablesOf(k *schema.Keyspace, f func(t *schema.Table) error) error {
-	for _, t := range k.Tables {
+	for t := range k.Tables.All() {
 		if err := f(t); err != nil {
 			return err
 		}

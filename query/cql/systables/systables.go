@@ -28,6 +28,7 @@ type Estimator interface {
 type Topology struct {
 	ClusterName    string
 	ReleaseVersion string
+	ClusterVersion byte // the protocol version that all members understand
 	Self           vnodes.HostID
 	Nodes          []NodeInfo // all members, oneself included
 	Ring           *vnodes.Ring
@@ -106,13 +107,25 @@ func init() { // not in the declaration: the rows of system_schema go through ke
 // Rows calls emit for every row of a system table: values in the order of t.Columns, nil is null. Rows come in no promised order. An error of
 // emit ends it and is given back; another one is a mistake in this package, or of an Estimator.
 //
-// Rows that are dear to compute are left out where wanted, if it isn't nil, says that none is wanted that begins with the first values.
-func Rows(t *schema.Table, src Source, wanted func(first [][]byte) (bool, error), emit func(values [][]byte) error) error {
+// Rows that are dear to compute are left out where the filter, if it isn't nil, rules them out.
+func Rows(t *schema.Table, src Source, filter *Filter, emit func(values [][]byte) error) error {
 	f, ok := contents[t.Keyspace+"."+t.Name]
 	if !ok {
 		return nil
 	}
-	return f(&emitter{table: t, src: src, wanted: wanted, emit: emit})
+	e := &emitter{table: t, src: src, emit: emit}
+	if filter != nil {
+		e.wanted, e.second = filter.Wanted, filter.Second
+	}
+	return f(e)
+}
+
+// Filter is what a query requires of the first columns of its rows.
+type Filter struct {
+	// Wanted reports whether a row that begins with some values may match.
+	Wanted func(first [][]byte) (bool, error)
+	// Second is the only value of the second column that matches; nil: there is no such value.
+	Second []byte
 }
 
 // emitter puts named values into the order of a table's columns.
@@ -121,6 +134,7 @@ type emitter struct {
 	src    Source
 	wanted func(first [][]byte) (bool, error)
 	emit   func(values [][]byte) error
+	second []byte
 }
 
 // fields is a row by column name; what is missing is null.

@@ -89,8 +89,8 @@ func source(t *testing.T) *fakeSource {
 
 // rows gives a table's rows as maps from column to text, ordered by key.
 func rows(t *testing.T, s Source, keyspace, name string) (out []map[string]string) {
-	table, ok := Keyspaces()[keyspace].Tables[name]
-	if !ok {
+	table := Keyspaces()[keyspace].Tables.Get(name)
+	if table == nil {
 		t.Fatalf("no table %s.%s", keyspace, name)
 	}
 	var keys []string
@@ -130,7 +130,7 @@ func rows(t *testing.T, s Source, keyspace, name string) (out []map[string]strin
 
 func allTables() (names [][2]string) {
 	for _, k := range Keyspaces() {
-		for _, t := range k.Tables {
+		for t := range k.Tables.All() {
 			names = append(names, [2]string{k.Name, t.Name})
 		}
 	}
@@ -148,7 +148,7 @@ func TestGolden(t *testing.T) {
 			if _, system := Keyspaces()[r["keyspace_name"]]; system && r["table_name"] != "IndexInfo" {
 				continue
 			}
-			for _, c := range Keyspaces()[name[0]].Tables[name[1]].Columns {
+			for _, c := range Keyspaces()[name[0]].Tables.Get(name[1]).Columns {
 				value, ok := r[c.Name]
 				if !ok {
 					value = "null"
@@ -252,7 +252,7 @@ func TestSelfDescription(t *testing.T) {
 		if told[k.Name] != 1 {
 			t.Errorf("%s is told of %d times", k.Name, told[k.Name])
 		}
-		for _, table := range k.Tables {
+		for table := range k.Tables.All() {
 			if n := told[k.Name+"."+table.Name]; n != 1 || !table.Virtual {
 				t.Errorf("%s.%s is told of %d times", k.Name, table.Name, n)
 			}
@@ -269,7 +269,7 @@ func TestEmitError(t *testing.T) {
 	s := source(t)
 	stop := errors.New("stop")
 	for _, name := range allTables() {
-		table := Keyspaces()[name[0]].Tables[name[1]]
+		table := Keyspaces()[name[0]].Tables.Get(name[1])
 		calls := 0
 		err := Rows(table, s, nil, func([][]byte) error { calls++; return stop })
 		if calls > 1 || (calls == 1 && !errors.Is(err, stop)) || (calls == 0 && err != nil) {
@@ -281,7 +281,7 @@ func TestEmitError(t *testing.T) {
 // TestTableID: the ids that Cassandra gives its own tables, which some tools know by heart.
 func TestTableID(t *testing.T) {
 	for name, want := range map[string]string{"local": "7ad54392-bcdd-35a6-8417-4e047860b377", "peers": "37f71aca-7dc2-383b-a706-72528af04d4f"} {
-		if got := vnodes.HostID(Keyspaces()["system"].Tables[name].ID).String(); got != want {
+		if got := vnodes.HostID(Keyspaces()["system"].Tables.Get(name).ID).String(); got != want {
 			t.Errorf("system.%s: %s, want %s", name, got, want)
 		}
 	}

@@ -364,7 +364,7 @@ var keyspaces = sync.OnceValue(func() map[string]*schema.Keyspace {
 			k = newKeyspace(d.keyspace)
 			all[d.keyspace] = k
 		}
-		k.Tables[d.name] = d.table()
+		k.Tables = k.Tables.With(d.table())
 	}
 	return all
 })
@@ -372,7 +372,7 @@ var keyspaces = sync.OnceValue(func() map[string]*schema.Keyspace {
 func newKeyspace(name string) *schema.Keyspace {
 	k := &schema.Keyspace{
 		Name: name, Class: "LocalStrategy", Replication: vnodes.Replication{Everywhere: true}, DurableWrites: true,
-		Tables: make(map[string]*schema.Table), Types: make(map[string]*types.Type), Options: map[string]string{},
+		Types: make(map[string]*types.Type), Options: map[string]string{},
 	}
 	if class, ok := replicationClass[name]; ok {
 		k.Class, k.Options = class, map[string]string{"replication_factor": "1"}

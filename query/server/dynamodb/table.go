@@ -124,7 +124,7 @@ func (s *Service) allTables() (list []*table) {
 	if !ok {
 		return nil
 	}
-	for name := range k.Tables {
+	for _, name := range k.Tables.Names() {
 		if t := s.stored(name); t != nil {
 			list = append(list, t)
 		}

@@ -86,11 +86,15 @@ type Field struct {
 }
 
 func (s *Server) schema(w http.ResponseWriter, _ *http.Request) {
-	answerJSON(w, describe(s.opts.Catalog()))
+	cluster := byte(schema.DigestVersion)
+	if s.opts.ClusterVersion != nil {
+		cluster = s.opts.ClusterVersion()
+	}
+	answerJSON(w, describe(s.opts.Catalog(), cluster))
 }
 
-func describe(c *schema.Catalog) Schema {
-	out := Schema{Epoch: c.Epoch, Version: uuid.UUID(c.Version).String(), Keyspaces: []Keyspace{}}
+func describe(c *schema.Catalog, cluster byte) Schema {
+	out := Schema{Epoch: c.Epoch, Version: uuid.UUID(c.Version(cluster)).String(), Keyspaces: []Keyspace{}}
 	for _, name := range slices.Sorted(maps.Keys(c.Keyspaces)) {
 		out.Keyspaces = append(out.Keyspaces, describeKeyspace(c.Keyspaces[name]))
 	}
@@ -101,8 +105,8 @@ func describeKeyspace(ks *schema.Keyspace) Keyspace {
 	out := Keyspace{Name: ks.Name, Replication: map[string]string{"class": ks.Class}, DurableWrites: ks.DurableWrites, Tables: []Table{}, Types: []UserType{}}
 	maps.Copy(out.Replication, ks.Options)
 	out.Replication["class"] = ks.Class
-	for _, name := range slices.Sorted(maps.Keys(ks.Tables)) {
-		out.Tables = append(out.Tables, describeTable(ks.Tables[name]))
+	for _, t := range ks.Tables.Sorted() {
+		out.Tables = append(out.Tables, describeTable(t))
 	}
 	for _, name := range slices.Sorted(maps.Keys(ks.Types)) {
 		t := UserType{Name: name, Fields: []Field{}}

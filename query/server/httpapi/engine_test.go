@@ -62,7 +62,7 @@ func (n *oneReplica) ChangeSchema(_ context.Context, ch *schema.Change) (schema.
 	}
 	tables := map[row.StorageID]storage.TableKind{}
 	for _, k := range next.Keyspaces {
-		for _, t := range k.Tables {
+		for t := range k.Tables.All() {
 			tables[t.Storage] = storage.OnDisk
 		}
 	}

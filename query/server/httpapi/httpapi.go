@@ -49,6 +49,8 @@ type Options struct {
 	Engine Engine
 	// Catalog gives the newest schema, for /v1/schema.
 	Catalog func() *schema.Catalog
+	// ClusterVersion returns the protocol version that all members understand; nil: this release's.
+	ClusterVersion func() byte
 	// Ring describes the cluster, for /v1/ring; what `status --json` prints.
 	Ring func(context.Context) (ringstatus.Ring, error)
 	// Ready says why the node can't answer queries yet; nil (the error or the function): it can.

@@ -105,8 +105,8 @@ func (t *Table) createTable(name cql.Name) error {
 		if err := t.change(build.CreateKeyspace(w.target.Keyspace, s.exec.NodesByDatacenter())); err != nil {
 			return err
 		}
-	} else if len(k.Tables) >= MaxTables {
-		return invalid("the keyspace %s has %d tables, so no more are created as points arrive; use CREATE TABLE", k.Name, len(k.Tables))
+	} else if k.Tables.Len() >= MaxTables {
+		return invalid("the keyspace %s has %d tables, so no more are created as points arrive; use CREATE TABLE", k.Name, k.Tables.Len())
 	}
 	tags := []cql.ColumnDef{build.Define(TagsColumn, types.NewMap(types.VarcharType, types.VarcharType, true))}
 	times := []cql.ColumnDef{build.Define(TimeColumn, types.TimestampType)}

@@ -215,10 +215,10 @@ func (e *systemEngine) system(cql string) (*query.Result, error) {
 	}
 	keyspace, name, _ := strings.Cut(strings.Fields(from)[0], ".")
 	k := systables.Keyspaces()[keyspace]
-	if !ok || k == nil || k.Tables[name] == nil {
+	if !ok || k == nil || k.Tables.Get(name) == nil {
 		return nil, wire.Errorf(wire.CodeInvalid, "table %s does not exist", from)
 	}
-	table := k.Tables[name]
+	table := k.Tables.Get(name)
 	res := &query.Result{Kind: query.ResultRows}
 	var pick []int
 	selected := strings.TrimSpace(cql[len("SELECT "):strings.Index(strings.ToUpper(cql), " FROM ")])

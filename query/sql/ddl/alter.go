@@ -218,7 +218,7 @@ func (s *script) renameColumn(t *schema.Table, c *schema.Column, to string) erro
 
 // renameTable needs what dropping the table and creating another would need.
 func (s *script) renameTable(t *schema.Table, to string) error {
-	if k := s.schema.Catalog.Keyspaces[t.Keyspace]; k.Tables[to] != nil || k.SQLViews[to] != "" || k.View(to) != nil {
+	if k := s.schema.Catalog.Keyspaces[t.Keyspace]; k.Tables.Get(to) != nil || k.SQLViews[to] != "" || k.View(to) != nil {
 		return s.errorf(sqlstate.DuplicateTable, "relation %s.%s already exists", t.Keyspace, to)
 	}
 	if err := s.need(t, schema.MayDrop); err != nil {

@@ -47,8 +47,8 @@ func (s *script) addUpdate(t *schema.Table, c *schema.Column) {
 // succeeding.
 func (s *script) dropSequences(keyspace string) error {
 	k, ok := s.schema.Catalog.Keyspace(keyspace)
-	if !ok || len(k.Tables) != 1 || k.Tables[plan.SequencesTable] == nil {
+	if !ok || k.Tables.Len() != 1 || k.Tables.Get(plan.SequencesTable) == nil {
 		return nil
 	}
-	return s.add(dropPlan(k.Tables[plan.SequencesTable]))
+	return s.add(dropPlan(k.Tables.Get(plan.SequencesTable)))
 }

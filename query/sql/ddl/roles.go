@@ -1,7 +1,6 @@
 package ddl
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -97,8 +96,8 @@ func (s *script) grants(giving bool) (list []cql.Grant, err error) {
 		if err != nil {
 			return err
 		}
-		for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
-			on(k.Tables[name])
+		for _, t := range k.Tables.Sorted() {
+			on(t)
 		}
 		return nil
 	})

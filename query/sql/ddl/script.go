@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -296,12 +295,12 @@ func (s *script) table(keyspace, name string, ifExists bool) (*schema.Table, err
 	case err != nil:
 	case schema.IsSystem(keyspace):
 		return nil, wire.Errorf(wire.CodeUnauthorized, "%s keyspace is not user-modifiable.", keyspace)
-	case k.Tables[name] != nil:
-		return k.Tables[name], nil
+	case k.Tables.Get(name) != nil:
+		return k.Tables.Get(name), nil
 	case k.SQLViews[name] != "" || k.View(name) != nil:
 		return nil, s.errorf(sqlstate.WrongObjectType, "%s.%s is a view, not a table", keyspace, name)
 	case !ifExists:
-		meant := plan.Meant(name, slices.Collect(maps.Keys(k.Tables)))
+		meant := plan.Meant(name, k.Tables.Names())
 		return nil, s.errorf(sqlstate.UndefinedTable, "table %s.%s does not exist%s", keyspace, name, meant)
 	}
 	return nil, s.missing(true, "", "table "+name)

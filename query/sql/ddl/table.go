@@ -23,7 +23,7 @@ func (s *script) createTable() error {
 		if err != nil {
 			return err
 		}
-		if k.Tables[name] != nil || k.SQLViews[name] != "" || k.View(name) != nil {
+		if k.Tables.Get(name) != nil || k.SQLViews[name] != "" || k.View(name) != nil {
 			return s.exists(sqlstate.DuplicateTable, "relation", keyspace, name)
 		}
 		if s.Table.Query != "" {

@@ -167,11 +167,11 @@ func (o *objects) addKeyspace(k *schema.Keyspace) (tables []*relation) {
 	n := &namespace{name: k.Name, keyspace: k}
 	n.oid = o.assign(n, "keyspace", k.Name)
 	o.namespaces = append(o.namespaces, n)
-	for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
+	for _, name := range k.Tables.Names() {
 		if name == plan.SequencesTable { // tools would take it for one of the application's
 			continue
 		}
-		tables = append(tables, o.add(&relation{name: name, in: n, kind: "r", table: k.Tables[name]}))
+		tables = append(tables, o.add(&relation{name: name, in: n, kind: "r", table: k.Tables.Get(name)}))
 	}
 	for _, t := range k.Views() {
 		tables = append(tables, o.add(&relation{name: t.Name, in: n, kind: "m", table: t}))

@@ -19,9 +19,9 @@ func tableWithID(n int) *schema.Table {
 }
 
 func catalogOf(tables ...*schema.Table) *schema.Catalog {
-	k := &schema.Keyspace{Name: "ks", Tables: map[string]*schema.Table{}}
+	k := &schema.Keyspace{Name: "ks"}
 	for _, t := range tables {
-		k.Tables[t.Name] = t
+		k.Tables = k.Tables.With(t)
 	}
 	return &schema.Catalog{Keyspaces: map[string]*schema.Keyspace{"ks": k}}
 }

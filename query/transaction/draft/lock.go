@@ -3,7 +3,6 @@ package draft
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -29,7 +28,7 @@ func (d *Draft) lockFor(ctx context.Context, ch *schema.Change) error {
 	switch {
 	case k == nil:
 	case ch.Op == schema.DropKeyspace:
-		return d.Lock(ctx, false, k.Name, slices.Collect(maps.Keys(k.Tables))...)
+		return d.Lock(ctx, false, k.Name, k.Tables.Names()...)
 	case ch.Op == schema.DropTable, ch.Op == schema.TruncateTable:
 		return d.Lock(ctx, false, k.Name, ch.Name)
 	case ch.Op == schema.AlterTable, ch.Op == schema.CreateIndex && ch.More.Txn != nil:

@@ -67,7 +67,7 @@ func TestVerifyNamesACellThatWasChangedOnDisk(t *testing.T) {
 
 	e2e.Kill(t, victim)
 	data := filepath.Join(victim.Dir, "data")
-	changeCell(t, data, catalog.Keyspaces["bank"].Tables["accounts"], []byte{0, 0, 0, 7}, "balance", []byte{0, 1, 0, 0})
+	changeCell(t, data, catalog.Keyspaces["bank"].Tables.Get("accounts"), []byte{0, 0, 0, 7}, "balance", []byte{0, 1, 0, 0})
 	e2e.Operate(t, 0, ": 0 damaged", "scrub", "--data", data)
 	e2e.Start(t, c, victim)
 	named := regexp.QuoteMeta("CHANGED bank.accounts WHERE id = 7: balance on "+victim.Address) + "\n1 finding "

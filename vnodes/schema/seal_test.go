@@ -1,0 +1,66 @@
+package schema
+
+import (
+	"crypto/md5"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+func numbered(i int) Change {
+	ch := table(pk("k", "int"), reg("v", "list<text>"))
+	ch.Name, ch.ID = fmt.Sprint("t", i), [16]byte{2, byte(i)}
+	return ch
+}
+
+func TestOlderClustersGetTheHashOfTheBytes(t *testing.T) {
+	c := apply(t, Empty(), simple("ks"), flights("ks"))
+	want := md5.Sum(c.Append(nil))
+	want[6], want[8] = want[6]&0x0f|0x30, want[8]&0x3f|0x80
+	if got := c.Version(DigestVersion - 1); got != want {
+		t.Errorf("version %x, but older nodes report %x", got, want)
+	}
+	if next := apply(t, c, numbered(1)); next.Version(DigestVersion) == c.Version(DigestVersion) {
+		t.Error("a new table has not changed the version")
+	}
+}
+
+// A catalog that changes make is sealed step by step. It must equal one that is sealed at once.
+func TestSummaryEqualsThatOfADecodedCatalog(t *testing.T) {
+	changes := []Change{simple("ks"), simple("other"), flights("other")}
+	for i := range 40 {
+		changes = append(changes, numbered(i))
+	}
+	changes = append(changes, on(TruncateTable, "t1"), renaming("t2", "u"), on(DropTable, "t3"),
+		with(on(AlterTable, "t4"), "comment", "x"), Change{Op: CreateRole, Name: "ann"},
+		Change{Op: CreateIndex, Keyspace: "ks", Name: "t5", Index: IndexDef{Column: "v"}}, Change{Op: DropKeyspace, Keyspace: "ks"})
+	c := Empty()
+	for _, ch := range changes {
+		before := c
+		c = apply(t, c, ch)
+		whole, err := DecodeCatalog(c.Append(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.Digest != whole.Digest || c.Size() != len(c.Append(nil)) || c.summary.nestedTypes != whole.summary.nestedTypes {
+			t.Fatalf("after %+v: %+v, want %+v", ch, c.summary, whole.summary)
+		}
+		stored := map[row.StorageID]bool{}
+		for _, one := range before.Stored() {
+			stored[one.Storage] = true
+		}
+		for was, is := range c.ChangesSince(before) {
+			if is == nil {
+				delete(stored, was.Storage)
+			} else {
+				stored[is.Storage] = true
+			}
+		}
+		lacking := func(one *Table) bool { return !stored[one.Storage] }
+		if len(stored) != len(whole.Stored()) || slices.ContainsFunc(whole.Stored(), lacking) {
+			t.Fatalf("after %+v the changes lead to %v", ch, stored)
+		}
+	}
+}
