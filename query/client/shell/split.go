@@ -2,6 +2,8 @@ package shell
 
 import (
 	"cmp"
+	"errors"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -41,6 +43,23 @@ func (s *splitter) Line() cql.Piece {
 	p.Pos = s.at
 	s.moveTo(s.at.Offset + len(p.Text))
 	return p
+}
+
+// pg_dump writes a table's rows into the script, between COPY … FROM stdin and a line that ends them.
+var (
+	copyFromStdin   = regexp.MustCompile(`(?is)^copy\b.*\bfrom\s+stdin\b`)
+	endOfRows       = regexp.MustCompile(`(?m)^\\\.\r?$`)
+	errRowsInScript = errors.New("the shell does not load rows that follow COPY in a script, and has skipped them: " +
+		"run the script with psql, or make it with pg_dump --inserts")
+)
+
+// skipRows moves past the rows that follow a COPY, which must not run as statements. It reports whether there are any.
+func (s *splitter) skipRows() bool {
+	end := endOfRows.FindStringIndex(s.script[s.at.Offset:])
+	if end != nil {
+		s.moveTo(s.at.Offset + end[1])
+	}
+	return end != nil
 }
 
 // Statement cuts off a statement. See syntax.CutStatement for open. REQUIRES: Word has returned its first word.

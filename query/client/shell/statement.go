@@ -204,8 +204,11 @@ func (s *shell) batch(ctx context.Context, name, script string) {
 		var p cql.Piece
 		var err error
 		if cmd, ok := s.command(word); ok {
-			p = sp.Line()
-			err = cmd.run(ctx, p.Text)
+			if p = sp.Line(); copyFromStdin.MatchString(p.Text) && sp.skipRows() {
+				err = errRowsInScript
+			} else {
+				err = cmd.run(ctx, p.Text)
+			}
 		} else {
 			var open string
 			if p, open = sp.Statement(); open != "" && open != "statement" {
@@ -217,6 +220,7 @@ func (s *shell) batch(ctx context.Context, name, script string) {
 		if err != nil {
 			s.failed = true
 			s.complain("%s", explain(name, p, err))
+			s.failTransaction()
 		}
 	}
 	if ctx.Err() != nil {

@@ -29,7 +29,7 @@ const (
 	openTransaction
 	failedTransaction
 	// abandonedTransaction is one that the user is in, but the server is not: its connection was lost, or a script's BEGIN
-	// has failed. The shell sends nothing until the user ends it, because a statement would commit by itself.
+	// or command has failed. The shell sends nothing until the user ends it, because a statement would commit by itself.
 	abandonedTransaction
 )
 
@@ -187,6 +187,14 @@ func (s *shell) dropSession() {
 	}
 	if was.hasState {
 		s.note("The SQL session has ended: its settings, prepared statements and cursors are gone.")
+	}
+}
+
+// failTransaction follows an error in a script. If the server has not seen that error, as of COPY or SOURCE, the script's
+// COMMIT would commit only a part of the transaction.
+func (s *shell) failTransaction() {
+	if s.sql.transaction == openTransaction {
+		s.dropSession()
 	}
 }
 

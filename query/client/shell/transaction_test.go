@@ -54,6 +54,10 @@ func TestSQLScripts(t *testing.T) {
 		{script: "\\language auto\nINSERT INTO t (k, v) VALUES (1, tea)", stderr: `at "tea" (syntax error`, exit: ExitFailed},
 		{script: "BEGIN;\n\\language auto\nINSERT INTO t VALUES (1); ROLLBACK", stderr: "cannot change the language", exit: ExitFailed},
 		{script: "BEGIN; COPY t FROM STDIN; ROLLBACK", stderr: "COPY cannot be part of a transaction", exit: ExitFailed},
+		{script: "BEGIN; INSERT INTO t VALUES (1); COPY t FROM 'f'; COMMIT", stderr: "nothing was committed", exit: ExitFailed},
+		{script: "BEGIN; INSERT INTO t VALUES (1); SOURCE 'none'; COMMIT", stderr: "nothing was committed", exit: ExitFailed},
+		{script: "COPY t (k, v) FROM stdin;\n1\tx; INSERT INTO t VALUES (2);\n3\tit's\n\\.\nINSERT INTO t VALUES (4)",
+			stderr: "pg_dump --inserts", keys: "4", exit: ExitFailed},
 		{script: "SELECT 1,\n  2 +;", stderr: "line 2:5: ", exit: ExitFailed},
 		{script: "SET TIME ZONE 'Asia/Tokyo'; SHOW timezone; SELECT '2026-01-01'::date::timestamptz AS at",
 			stdout: "TimeZone Asia/Tokyo at 2025-12-31 15:00:00.000000+0000"},
@@ -95,6 +99,26 @@ func TestPromptShowsTheTransaction(t *testing.T) {
 	}
 	if !strings.Contains(stderr.String(), "the shell has ended before COMMIT") {
 		t.Error(stderr)
+	}
+}
+
+func TestOnlyTheLastPageCountsRows(t *testing.T) {
+	s, _, _ := sqlShell(nodetest.Start(t), Options{Execute: "CREATE SCHEMA s; CREATE TABLE s.t (k int PRIMARY KEY);\n\\page"})
+	var tags []string
+	s.o.Commands = []Command{{Name: `\page`, Run: func(ctx context.Context, _ io.Writer, _ []string) error {
+		p := s.params()
+		p.PageSize = 2
+		for range 2 {
+			res, err := s.page(ctx, "INSERT INTO s.t VALUES (1), (2), (3) RETURNING k", p)
+			if err != nil {
+				return err
+			}
+			tags, p.PageState = append(tags, string(res.Payload[wire.PayloadTag])), res.PageState
+		}
+		return nil
+	}}}
+	if s.run(t.Context()); !slices.Equal(tags, []string{"", "INSERT 0 3"}) {
+		t.Errorf("the tags are %q", tags)
 	}
 }
 
