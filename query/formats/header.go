@@ -179,7 +179,8 @@ func isPreamble(row *shape, rest []*shape) bool {
 // startsData reports whether a row has the types of the rows below it, and doesn't number the columns.
 func startsData(top []*shape, at int) bool {
 	first, rest := top[at], below(top, at)
-	if len(rest) == 0 || !first.fits(rest) || first.counts() && !rest[0].counts() {
+	if len(rest) == 0 || !first.fits(rest) || first.counts() && !rest[0].counts() ||
+		first.hasOnlyYears() && !rest[0].hasOnlyYears() {
 		return false
 	}
 	if evidentHeader(top, at+1) > 0 {

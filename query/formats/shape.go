@@ -149,7 +149,7 @@ func columnKind(rows []*shape, i int) (k kind, first *shape) {
 	return k, first
 }
 
-// counts reports whether the numbers of a row count up, as the names of columns do: 0,1,2 or 2023,2024.
+// counts reports whether the numbers of a row count up, as the names of columns do: 0,1 or 4,5,6 or 2023,2024.
 func (s *shape) counts() bool {
 	n, last, years := 0, 0, false
 	for i, k := range s.kinds {
@@ -162,7 +162,13 @@ func (s *shape) counts() bool {
 		}
 		n, last, years = n+1, v, s.isYear(i)
 	}
-	return n > 2 || n == 2 && years
+	return n > 2 || n == 2 && (years || last == 1)
+}
+
+// hasOnlyYears reports whether a row has several values, all of them years.
+func (s *shape) hasOnlyYears() bool {
+	years := s.count(s.isYear)
+	return years > 1 && years == s.count(func(i int) bool { return s.kinds[i].isValue() })
 }
 
 // fits reports whether a row has as many fields as most other rows, apart from blank fields at their ends.
