@@ -82,3 +82,16 @@ func TestHostIsWhereCommandsConnect(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAddressIsNotATable(t *testing.T) {
+	local, connections := hangingUp(t)
+	t.Setenv("NODEDB_HTTP_PORT", local)
+	for _, line := range []string{"compact k.t 10.0.0.1", "compact k.t node2", "flush k 10.0.0.1:8181", "clearsnapshot --all ::1"} {
+		if got, status := runCaptured(t, line); status != exitUsage || !strings.Contains(got, "select a node with --host") {
+			t.Errorf("%s: got status %d and %q", line, status, got)
+		}
+	}
+	if connections.Load() > 0 {
+		t.Error("a command has connected to the default node")
+	}
+}

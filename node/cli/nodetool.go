@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -23,6 +24,12 @@ func verbs(p Program) []*cli.Command {
 		}, func(c *cli.Context, n remote.Node) error {
 			if !strings.Contains(args, "...") && c.NArg() > len(strings.Fields(args)) {
 				return usageWithHelp(c, "unexpected argument %q for %s; select a node with --host", c.Args().Get(c.NArg()-1), name)
+			}
+			if i := slices.IndexFunc(c.Args().Slice(), isAddress); i >= 0 && strings.HasPrefix(args, "[KEYSPACE") {
+				return usageWithHelp(c, "%q is not a keyspace or a table; select a node with --host", c.Args().Get(i))
+			}
+			if args == keyspaceAndTables && c.NArg() > 1 && strings.Contains(c.Args().First(), ".") {
+				return usageWithHelp(c, "unexpected argument %q after a table; select a node with --host", c.Args().Get(1))
 			}
 			return action(c, n)
 		})
@@ -74,6 +81,14 @@ func verbs(p Program) []*cli.Command {
 		WithLogin(cmd)
 	}
 	return all
+}
+
+// isAddress reports whether an argument is an IP address, with or without a port.
+func isAddress(argument string) bool {
+	if host, _, err := net.SplitHostPort(argument); err == nil {
+		argument = host
+	}
+	return net.ParseIP(argument) != nil
 }
 
 func needlessVerb(name, why string) *cli.Command {
