@@ -29,6 +29,7 @@ func ShellCommand() *cli.Command {
 			&cli.StringFlag{Name: "f", Aliases: []string{"file"}, Usage: "run the statements in `FILE` and exit; - is standard input"},
 			&cli.StringFlag{Name: "k", Aliases: []string{"keyspace"}, Usage: "use `KEYSPACE`"},
 			&cli.StringFlag{Name: "format", Usage: "output `FORMAT`: " + strings.Join(shell.Formats, ", "), Value: "table"},
+			&cli.BoolFlag{Name: "json", Usage: "the same as --format json"},
 			&cli.StringFlag{
 				Name: "language", Value: "auto",
 				Usage: "`LANGUAGE` of statements: auto (CQL, and SQL for the queries that CQL lacks) or sql (PostgreSQL's, with transactions)",
@@ -49,6 +50,12 @@ func runShell(c *cli.Context) error {
 		User: me.User, Password: me.Password, TLS: me.TLS, ConnectTimeout: c.Duration("connect-timeout"), RequestTimeout: c.Duration("request-timeout"),
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(os.Stdout),
 		StderrTerminal: terminal(os.Stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(), Language: c.String("language"),
+	}
+	if c.Bool("json") {
+		if c.IsSet("format") && o.Format != "json" {
+			return usage("--json and --format %s exclude each other", o.Format)
+		}
+		o.Format = "json"
 	}
 	if o.Port == "" {
 		o.Port = me.Port

@@ -116,7 +116,11 @@ func (s *shell) one(ctx context.Context, sp *splitter, word string) (cql.Piece, 
 	defer stop()
 	if cmd, ok := s.command(word); ok {
 		p := sp.Line()
-		return p, cmd.run(ctx, p.Text)
+		err := cmd.run(ctx, p.Text)
+		if err != nil && (strings.EqualFold(word, "COPY") || strings.EqualFold(word, "SOURCE")) { // only these write
+			s.failTransaction()
+		}
+		return p, err
 	}
 	p, _ := sp.Statement()
 	return p, s.statement(ctx, p.Text)

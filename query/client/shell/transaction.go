@@ -190,7 +190,7 @@ func (s *shell) dropSession() {
 	}
 }
 
-// failTransaction follows an error in a script. If the server has not seen that error, as of COPY or SOURCE, the script's
+// failTransaction follows an error. If the server has not seen that error, as of COPY or SOURCE, a later
 // COMMIT would commit only a part of the transaction.
 func (s *shell) failTransaction() {
 	if s.sql.transaction == openTransaction {

@@ -88,11 +88,12 @@ func TestSQLScripts(t *testing.T) {
 
 func TestPromptShowsTheTransaction(t *testing.T) {
 	s, _, stderr := sqlShell(nodetest.Start(t), Options{StdinTerminal: true, StdoutTerminal: true})
-	y := &typist{inputs: []any{"BEGIN;", "SELECT 1/0;", "ROLLBACK;", "BEGIN;", `\cut`, "ROLLBACK;", "BEGIN;"}}
+	y := &typist{inputs: []any{"BEGIN;", "SELECT 1/0;", "ROLLBACK;", "BEGIN;", `\cut`, "ROLLBACK;",
+		"BEGIN;", `\d missing`, "COPY t FROM 'f';", "ROLLBACK;", "BEGIN;"}}
 	s.read, s.size = y, func() (int, int) { return 80, 24 }
 	s.run(t.Context())
 	const open, failed = ", in transaction", ", failed transaction"
-	for i, state := range []string{"", open, failed, "", open, failed, "", open} {
+	for i, state := range []string{"", open, failed, "", open, failed, "", open, open, failed, "", open} {
 		if want := "nodedb (sql" + state + ")> |"; !strings.HasPrefix(y.prompts[i], want) {
 			t.Errorf("prompt %d is %q, want %q", i, y.prompts[i], want)
 		}
