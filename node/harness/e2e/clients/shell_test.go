@@ -86,6 +86,9 @@ func TestShell(t *testing.T) {
 			}
 		}
 	}
+	if out, _, status := shellRun(t, n, "", "--json", "-e", "SELECT k FROM sh.t LIMIT 1"); status != 0 || out != "[\n{\"k\": 1}\n]\n" {
+		t.Errorf("--json: status %d, %q", status, out)
+	}
 	if out, _, status := shellRun(t, n, "", "--format", "json", "-e", "SELECT k FROM sh.t WHERE k = 2; SELECT k FROM sh.t LIMIT 1"); status != 0 || out != "[]\n[\n{\"k\": 1}\n]\n" {
 		t.Errorf("status %d: %q", status, out)
 	}
