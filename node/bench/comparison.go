@@ -148,8 +148,11 @@ func (c *Comparison) Print(out io.Writer) error {
 		return nil
 	}
 	r := c.Passes[0].Report
-	fmt.Fprintf(out, "%d nodes, replication %d, %s; nodedb syncs %s, %s syncs %s; %s client; means of the passes\n", c.Nodes, r.Replication,
-		r.Consistency, c.Sync, c.PeerName, c.PeerSync, r.Driver)
+	_, err := fmt.Fprintf(out, "%d nodes, replication %d, %s; nodedb syncs %s, %s syncs %s; %s client; means of the passes\n",
+		c.Nodes, r.Replication, r.Consistency, c.Sync, c.PeerName, c.PeerSync, r.Driver)
+	if err != nil {
+		return err
+	}
 	const scheduled = "with latency measured from each operation's scheduled start"
 	heading := "at a fixed rate, " + scheduled
 	if len(c.Rows) > 0 {
