@@ -44,8 +44,8 @@ func (r *productRun) outage(s productStep) stepOutcome {
 	if old {
 		if r.fault.diskOf == 0 {
 			r.copyDisk(s.with("node", fmt.Sprint(order[0])))
-			r.sleep(time.Second) // its peers learn of the new start
 		}
+		r.sleep(time.Second) // its peers learn of the start after the copy, which may have been the last step
 		first := slices.Index(order, r.fault.diskOf)
 		order[0], order[first] = order[first], order[0]
 	}
