@@ -115,7 +115,6 @@ func (e *Engine) apply(ms []row.Mutation, points []series.Batch, pairs []Pair, p
 	if w.blobs {
 		e.blobs.awaitFlush()
 	}
-	e.direct.Prefetch(w.batch)
 	e.commit(w, ms, done)
 }
 

@@ -1,4 +1,4 @@
-// Package direct speeds up reads and writes by going around Pebble's API: it reads memtables in Pebble's private
+// Package direct speeds up reads by going around Pebble's API: it reads memtables in Pebble's private
 // memory, and decodes the blocks of SSTables and blob files itself. No other package depends on those internals, so
 // an upgrade of Pebble is checked here. It imports nothing of nodedb. Start reading at Reader.
 package direct
@@ -19,6 +19,9 @@ const (
 	// indexShare is the part of the block cache that block indexes and filters may take: a quarter. Memtables take up to
 	// half (storage's cacheroom.go), and all other reads need the rest.
 	indexShare = 4
+	// maxCachedStore is the largest store whose single rows are read through the block cache, if that is no smaller.
+	// Beyond it, filling the cache costs more than the cache saves.
+	maxCachedStore = 256 << 20
 	// maxDirectStore is the largest store that is read directly, as a multiple of the block cache. Block indexes and
 	// the filters above the last level take about a 200th of a store.
 	maxDirectStore = 200 / indexShare
@@ -28,7 +31,7 @@ const (
 	filesPerStaleRead = 4
 )
 
-// Reader reads single rows. In a store that is larger than the block cache, it searches the SSTables itself: it
+// Reader reads single rows. In all but small stores, it searches the SSTables itself: it
 // opens no iterators, and reads the row's block into a buffer that it reuses. Safe for concurrent use.
 //
 // It follows Pebble's Get, and leaves all that is unusual to it, errors included:
@@ -42,15 +45,12 @@ type Reader struct {
 	db    *pebble.DB
 	state *readState // nil: Pebble's memory may not be read
 
-	format        sstable.ReaderOptions
-	filter        pebble.FilterPolicy
-	cache         *pebble.Cache
-	cacheBytes    int64
-	memTableBytes int
-	blockBytes    int
-	mostFiles     int // that Pebble keeps open
-
-	advised atomic.Uintptr // the address of the last memtable that was given huge pages
+	format     sstable.ReaderOptions
+	filter     pebble.FilterPolicy
+	cache      *pebble.Cache
+	cacheBytes int64
+	blockBytes int
+	mostFiles  int // that Pebble keeps open
 
 	list    atomic.Pointer[fileList]
 	stale   atomic.Int64 // reads that found list out of date
@@ -85,14 +85,14 @@ type listedFile struct {
 func New(o *pebble.Options, cacheBytes int64) *Reader {
 	d := &Reader{
 		format: o.MakeReaderOptions(), filter: o.Levels[0].FilterPolicy, cache: o.Cache, cacheBytes: cacheBytes,
-		memTableBytes: int(o.MemTableSize), blockBytes: o.Levels[0].BlockSize, mostFiles: o.MaxOpenFiles,
+		blockBytes: o.Levels[0].BlockSize, mostFiles: o.MaxOpenFiles,
 	}
 	d.list.Store(&fileList{})
 	d.lookups.New = func() any { return newLookup(&d.format) }
 	return d
 }
 
-// Attach gives the Reader its store, just after the store was opened. Call it before Get and Prefetch.
+// Attach gives the Reader its store, just after the store was opened. Call it before Get.
 func (d *Reader) Attach(db *pebble.DB) { d.db, d.state = db, findReadState(db) }
 
 // Reads returns the number of reads that were answered without Pebble.
@@ -156,7 +156,7 @@ func (d *Reader) listFiles() {
 			size += int64(level[i].Size)
 		}
 	}
-	if size > d.cacheBytes && size/maxDirectStore <= d.cacheBytes && list.files <= d.mostFiles {
+	if size > min(d.cacheBytes, maxCachedStore) && size/maxDirectStore <= d.cacheBytes && list.files <= d.mostFiles {
 		for _, run := range runsOfL0(levels[0]) {
 			list.addRun(run, false)
 		}

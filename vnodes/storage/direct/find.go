@@ -28,7 +28,7 @@ func hasCheckedPebble(build *debug.BuildInfo, known bool) bool {
 }
 
 // findReadState locates Pebble's read state, which it does not export, in a store that was just opened. The result is nil
-// if Pebble's fields are not as expected, which TestPrefetchFollowsPebblesSkipList reports.
+// if Pebble's fields are not as expected, which TestGetFollowsWrites reports.
 func findReadState(db *pebble.DB) *readState {
 	if !arenaIsSafe {
 		return nil

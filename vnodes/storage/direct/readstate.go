@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 )
 
@@ -61,14 +62,6 @@ func (s *readState) list(entry unsafe.Pointer, which uintptr) (a arena, tail uin
 	return a, uint32(fieldAt[uintptr](list, s.tail) - start), true
 }
 
-// newest returns the memory of the memtable that takes writes. REQUIRES: mu is held while the result is used. With
-// cgo, Pebble frees that memory by hand.
-func (s *readState) newest() arena {
-	entries := s.entries()
-	a, _, _ := s.list(entries[len(entries)-1], s.points)
-	return a
-}
-
 // onlyInFiles reports whether a version is the current one, and has all that is stored under a key.
 func (s *readState) onlyInFiles(version versionID, key []byte) bool {
 	s.mu.RLock()
@@ -88,10 +81,31 @@ func (s *readState) onlyInFiles(version versionID, key []byte) bool {
 	return true
 }
 
+// A node of a skip list is, in the machine's byte order:
+//
+//	| key offset u32 | key size u32 | 16 bytes | next u32, previous u32, for each of its levels | key | value |
+const (
+	nodeLinks = 24
+	linkBytes = 8
+	maxLevels = 20
+)
+
+// arena is the memory of a memtable, and the offset of a skip list's head. It may be read only while readState.mu is
+// held: with cgo, Pebble frees it by hand.
+type arena struct {
+	bytes []byte
+	head  uint32
+}
+
+// link returns a node's successor on a level. The load is atomic, so the successor is completely written.
+func (a *arena) link(node uint32, level int) uint32 {
+	return atomic.LoadUint32((*uint32)(unsafe.Pointer(&a.bytes[int(node)+nodeLinks+level*linkBytes])))
+}
+
 // has reports whether a skip list has an entry for a key. It may miss one that is being inserted.
 func (a *arena) has(key []byte, tail uint32) bool {
 	node, after := a.head, tail // the key lies between them
-	for level := int32(maxLevels - 1); level >= 0; {
+	for level := maxLevels - 1; level >= 0; {
 		next := a.link(node, level)
 		if next == after || next == tail {
 			level--
