@@ -47,7 +47,7 @@ class Sizes:
 
 FULL = Sizes(
     one_node="--seconds 6 --warmup 3 --settle 2 --nodedb-warmup 1 --peer-warmup 12",
-    three_nodes="--seconds 6 --warmup 3 --settle 2 --nodedb-warmup 3 --peer-warmup 70",
+    three_nodes="--seconds 6 --warmup 3 --settle 2 --nodedb-warmup 3 --peer-warmup 100",
     sql="--scale 1 --hits 2000000", series="--scale 1", vectors="--rows 50000 --queries 200")
 QUICK = Sizes(
     one_node="--seconds 1 --warmup 0.1 --settle 1 --nodedb-warmup 0.1 --peer-warmup 0.5 --rows 2000",
