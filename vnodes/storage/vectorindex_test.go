@@ -64,6 +64,13 @@ func (v *vectorTable) settle() {
 	synctest.Wait()
 }
 
+// settleBuild is settle after a write that starts a build. The builder may wake while that write's changes are still
+// being counted, and the rest would make the next build due earlier than the test expects.
+func (v *vectorTable) settleBuild() {
+	v.settle()
+	v.e.tables.Load().indexes[vectorIndexID].vectors.changes.Store(0)
+}
+
 func (v *vectorTable) state() *vectorState {
 	return v.e.tables.Load().indexes[vectorIndexID].vectors.state.Load()
 }
@@ -194,7 +201,7 @@ func TestVectorIndexFollowsChanges(t *testing.T) {
 			v.t.Error("a small table is not searched exactly")
 		}
 		v.write(1000, rows)
-		v.settle()
+		v.settleBuild()
 		v.wantRecall("grown", everything)
 		v.wantRecall("a token range", vnodes.Range{Start: 0, End: vnodes.MaxToken / 10})
 
@@ -219,7 +226,7 @@ func TestVectorIndexFollowsChanges(t *testing.T) {
 		v.e.vectors.lists.most = 1 << 30
 
 		v.write(0, rows)
-		v.settle()
+		v.settleBuild()
 		if keys := v.wantEntries("rebuilt"); v.state().current == first || keys != len(v.vectors)+1 {
 			v.t.Errorf("after a rebuild, %d vectors have %d keys", len(v.vectors), keys)
 		}
