@@ -204,6 +204,9 @@ func (m *testNode) hinted(to int) int {
 // Handle and Send make it a Transport.
 func (m *testNode) Handle(v rpc.Verb, h rpc.Handler) { m.handlers[v] = h }
 
+func (*testNode) RoundTrip(vnodes.HostID) time.Duration { return 0 }
+func (*testNode) Broken(vnodes.HostID) bool             { return false }
+
 func (m *testNode) Send(call *rpc.Call) {
 	c := m.c
 	to := slices.IndexFunc(c.nodes, func(o *testNode) bool { return o.id == call.To.ID })

@@ -23,6 +23,9 @@ type clientConn struct {
 	done chan struct{} // closed when it has ended
 	kick chan struct{} // tells the keeper of an earlier deadline
 
+	pinged atomic.Int64 // when the oldest ping without a pong was sent; 0: all are answered
+	heard  atomic.Bool  // bytes have arrived since the last ping
+
 	mu struct {
 		sync.Mutex
 		calls   callTable
@@ -160,15 +163,16 @@ func (c *clientConn) dial() (*frameReader, error) {
 	if err := nc.SetDeadline(time.Now().Add(c.t.opts.DialTimeout)); err != nil {
 		return nil, err
 	}
-	us := c.t.ident.Load()
+	us, sent := c.t.ident.Load(), c.t.now()
 	if _, err := nc.Write(appendHello(appendPreamble(nil), us)); err != nil {
 		return nil, err
 	}
-	src := &timedReader{nc: nc, silence: c.t.opts.Silence, bytes: &c.t.stats.BytesIn}
+	src := &timedReader{nc: nc, silence: c.t.opts.Silence, bytes: &c.t.stats.BytesIn, heard: &c.heard}
 	fr := newFrameReader(nc, maxHelloSize)
 	if err := c.hello(fr, us); err != nil {
 		return fr, err
 	}
+	c.link.health.answered(c.t.now() - sent)
 	fr.src, fr.limit = src, c.t.opts.MaxAnswer
 	return fr, c.open(us, nc)
 }
@@ -243,6 +247,9 @@ func (c *clientConn) read(fr *frameReader) error {
 		case kindResponse:
 			c.answer(&f)
 		case kindPong:
+			if sent := c.pinged.Swap(0); sent != 0 {
+				c.link.health.answered(c.t.now() - sent)
+			}
 		case kindHello:
 			if err := c.checkHello(&f, c.t.ident.Load()); err != nil {
 				return err
@@ -324,6 +331,7 @@ type timedReader struct {
 	silence time.Duration
 	set     time.Time
 	bytes   *atomic.Int64
+	heard   *atomic.Bool // set by each read; may be nil
 }
 
 func (r *timedReader) Read(b []byte) (int, error) {
@@ -335,5 +343,8 @@ func (r *timedReader) Read(b []byte) (int, error) {
 	}
 	n, err := r.nc.Read(b)
 	r.bytes.Add(int64(n))
+	if n > 0 && r.heard != nil && !r.heard.Load() {
+		r.heard.Store(true)
+	}
 	return n, err
 }

@@ -65,7 +65,13 @@ func (c *clientConn) ping(now int64) {
 		c.abort(errIdle)
 		return
 	}
-	if ready {
-		c.out.bare(kindPing)
+	if !ready {
+		return
 	}
+	// A ping that has gone unanswered for more than an interval, while nothing else arrived, shows a cut before Silence does.
+	heard := c.heard.Swap(false)
+	if !c.pinged.CompareAndSwap(0, now) {
+		c.link.health.broken.Store(!heard && now-c.pinged.Load() > int64(c.t.opts.Ping)*3/2)
+	}
+	c.out.bare(kindPing)
 }

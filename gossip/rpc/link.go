@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -31,10 +32,12 @@ type linkKey struct {
 // link is one lane to one peer: a connection while there is one, and the pause after one failed. Links are kept for
 // good; there are as many as peers and addresses ever called.
 type link struct {
-	t    *TCP
-	to   Peer
-	cur  atomic.Pointer[clientConn]
-	dial struct {
+	t      *TCP
+	to     Peer
+	lane   lane
+	cur    atomic.Pointer[clientConn]
+	health health
+	dial   struct {
 		sync.Mutex
 		backoff time.Duration
 		retryAt int64 // transport clock
@@ -53,7 +56,7 @@ func (t *TCP) link(to Peer, ln lane) *link {
 	t.links.Lock()
 	defer t.links.Unlock()
 	if l = t.links.m[key]; l == nil {
-		l = &link{t: t, to: to}
+		l = &link{t: t, to: to, lane: ln}
 		t.links.m[key] = l
 	}
 	return l
@@ -91,6 +94,9 @@ func (l *link) connect() (*clientConn, error) {
 		return nil, ErrClosed
 	}
 	l.cur.Store(c)
+	if l.lane == laneData {
+		l.t.mainLinks.Store(l.to.ID, l)
+	}
 	return c, nil
 }
 
@@ -99,6 +105,9 @@ func (l *link) ended(c *clientConn, worked bool, err error) {
 	l.dial.Lock()
 	defer l.dial.Unlock()
 	l.cur.CompareAndSwap(c, nil)
+	if !worked || errors.Is(err, errSilent) {
+		l.health.broken.Store(true)
+	}
 	if worked {
 		l.dial.backoff, l.dial.err = 0, nil
 		return
@@ -119,6 +128,9 @@ func (t *TCP) Retry(to Peer) {
 			l.dial.Lock()
 			l.dial.backoff, l.dial.err = 0, nil
 			l.dial.Unlock()
+			if ln == laneData && l.health.broken.Load() {
+				_, _ = l.connect() // it fails only after Close
+			}
 		}
 	}
 }

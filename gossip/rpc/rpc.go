@@ -193,6 +193,11 @@ type Transport interface {
 	Send(c *Call)
 	// Handle sets the handler of a verb; all verbs before Serve.
 	Handle(v Verb, h Handler)
+	// RoundTrip is the smoothed network delay to a peer and back; 0 if the peer was never reached.
+	RoundTrip(id vnodes.HostID) time.Duration
+	// Broken reports whether calls to a peer fail now, whatever gossip says. It becomes false by itself when the peer
+	// can be reached again.
+	Broken(id vnodes.HostID) bool
 }
 
 // Identity is what a connection's hello says of a node; it may change once, when a cluster is founded or joined.

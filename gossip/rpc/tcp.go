@@ -115,6 +115,8 @@ type TCP struct {
 	failures failures
 	stats    Stats
 
+	mainLinks sync.Map // vnodes.HostID to *link: see mainLink
+
 	links struct {
 		sync.RWMutex
 		m map[linkKey]*link

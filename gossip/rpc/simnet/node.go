@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
@@ -28,10 +29,11 @@ type Node struct {
 	addr     string
 	ident    atomic.Pointer[rpc.Identity]
 	handlers [256]atomic.Pointer[rpc.Handler]
-	calls    map[*flight]struct{} // outstanding; guarded by net.mu
-	serving  bool                 // guarded by net.mu
-	crashed  bool                 // guarded by net.mu
-	closed   bool                 // guarded by net.mu
+	calls    map[*flight]struct{}      // outstanding; guarded by net.mu
+	contacts map[vnodes.HostID]contact // guarded by net.mu
+	serving  bool                      // guarded by net.mu
+	crashed  bool                      // guarded by net.mu
+	closed   bool                      // guarded by net.mu
 }
 
 var _ rpc.Transport = (*Node)(nil)
@@ -51,7 +53,7 @@ func (n *Network) Open(addr string, id rpc.Identity) *Node {
 	if old != nil {
 		old.Close()
 	}
-	x := &Node{net: n, addr: addr, calls: map[*flight]struct{}{}}
+	x := &Node{net: n, addr: addr, calls: map[*flight]struct{}{}, contacts: map[vnodes.HostID]contact{}}
 	x.ident.Store(&id)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -156,6 +158,7 @@ func (x *Node) Send(c *rpc.Call) {
 	f.hash = n.count(hashOf(n.opts.Seed, x.addr, c.To.Addr, string([]byte{byte(c.Verb)}), string(c.Body)))
 	full := len(x.calls) >= maxInFlight
 	x.calls[f] = struct{}{}
+	x.contacts[c.To.ID] = contact{c.To.Addr, x.contacts[c.To.ID].failed}
 	switch {
 	case x.crashed:
 		n.fail(f, f.deadline, fmt.Errorf("%w: this node is off", rpc.ErrTimeout))
@@ -186,6 +189,10 @@ func (f *flight) end(body []byte, err error) {
 	n.mu.Lock()
 	_, live := f.from.calls[f]
 	delete(f.from.calls, f)
+	if live {
+		failed := errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, rpc.ErrTimeout)
+		f.from.contacts[f.call.To.ID] = contact{f.call.To.Addr, failed}
+	}
 	n.mu.Unlock()
 	if live {
 		f.call.Done(body, err)
