@@ -150,6 +150,8 @@ type Ring struct {
 	byID     map[HostID]*Node
 	old, new *points // the same when nobody moves
 
+	datacenters Datacenters
+
 	placements atomic.Pointer[[]*Placement]
 	building   sync.Mutex // held by the one who adds to placements
 }
@@ -164,9 +166,9 @@ type points struct {
 }
 
 // NewRing builds the snapshot. epoch is the number of the metadata entry that last changed the topology. It copies
-// nodes, not their token lists.
-func NewRing(epoch uint64, nodes []Node) *Ring {
-	r := &Ring{epoch: epoch, byID: make(map[HostID]*Node, len(nodes))}
+// nodes, not their token lists. Datacenters that are not listed are active.
+func NewRing(epoch uint64, nodes []Node, datacenters ...Datacenter) *Ring {
+	r := &Ring{epoch: epoch, byID: make(map[HostID]*Node, len(nodes)), datacenters: datacenters}
 	copied := slices.Clone(nodes)
 	slices.SortFunc(copied, func(a, b Node) int { return bytes.Compare(a.ID[:], b.ID[:]) })
 	moving := false

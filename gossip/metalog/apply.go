@@ -105,6 +105,8 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		next, err = raise(s, e)
 	case EntryReopen:
 		next = reopen(s, e.Table)
+	case EntryDatacenter:
+		next, err = setDatacenter(s, e.Datacenter, e.Ring)
 	case EntryUpgrade:
 		next = new(*s) // Apply raises the version
 	}

@@ -38,9 +38,11 @@ const (
 	EntryUpgrade
 	// EntryReopen takes the horizon of Table back, so that it accepts every timestamp again (horizon.go).
 	EntryReopen
+	// EntryDatacenter sets the status of Datacenter (datacenters.go), at the ring of epoch Ring unless that is 0.
+	EntryDatacenter
 )
 
-var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade", "reopen"}
+var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade", "reopen", "datacenter"}
 
 // String is the kind's name in logs.
 func (k EntryKind) String() string {
@@ -61,11 +63,13 @@ type Entry struct {
 	Change []byte        // Schema, Move: schema.Change bytes
 	Found  *Founding
 	Steps  []Step        // Move
-	Ring   uint64        // Settle, Horizons
+	Ring   uint64        // Settle, Horizons, Datacenter
 	Raises []Raise       // Horizons
 	Table  row.StorageID // Reopen
 	// Upgrade is the cluster version that an EntryUpgrade or an EntryFound sets. Older seed nodes found with 0.
 	Upgrade byte
+	// Datacenter is what an EntryDatacenter records.
+	Datacenter vnodes.Datacenter
 }
 
 // Step is a member's in a move. Tokens are those that a joining member gets; Propose chooses them if there are none.
@@ -87,7 +91,7 @@ type Founding struct {
 // EntryVersion is the newest version of an entry, its first byte: who knows an older one stops at it, rather than take it otherwise than the others do.
 //
 //	offset  bytes  what
-//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, 10 of later kinds, 11 of a DROP with its timestamp, 12 of schema.SQLChange, 13 of a schema change of version 9, 14 of one of version 10, 15 of one of version 11, 16 of later ones, the cluster version of "found" and "upgrade", else 1
+//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, 10 of later kinds, 11 of a DROP with its timestamp, 12 of schema.SQLChange, 13 of a schema change of version 9, 14 of one of version 10, 15 of one of version 11, 16 of later ones and of "datacenter", the cluster version of "found" and "upgrade", else 1
 //	     1      1  kind
 //	     2     16  proposal id
 //	    18         by kind:
@@ -103,6 +107,7 @@ type Founding struct {
 //	               horizons       ring epoch, count of raises, for each: the horizon before (horizon.go), the timestamp
 //	               upgrade        nothing
 //	               reopen         storage id (uvarint)
+//	               datacenter     ring epoch (uvarint), the datacenter (datacenters.go)
 //
 //	node:    host id (16), address, DC, rack, weight, state (1), tokens
 //	place:   1, rack, weight, tokens; or 0 if there is none
@@ -115,6 +120,8 @@ func (e *Entry) Version() byte {
 	switch {
 	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
 		return max(e.Upgrade, firstClusterVersion)
+	case e.Kind == EntryDatacenter:
+		return DatacenterVersion
 	case len(e.Change) > 0 && e.Change[0] > 11:
 		return 16
 	case len(e.Change) > 0 && e.Change[0] > 10:
@@ -196,6 +203,8 @@ func (e *Entry) Append(dst []byte) []byte {
 		dst = appendRaises(appendNumber(dst, e.Ring), e.Raises)
 	case EntryReopen:
 		dst = appendNumber(dst, uint64(e.Table))
+	case EntryDatacenter:
+		dst = appendDatacenter(appendNumber(dst, e.Ring), e.Datacenter)
 	}
 	return dst
 }
@@ -251,6 +260,8 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		e.Ring, e.Raises = r.number(1<<64-1), r.raises()
 	case EntryReopen:
 		e.Table = r.storage()
+	case EntryDatacenter:
+		e.Ring, e.Datacenter = r.number(1<<64-1), r.datacenter()
 	default:
 		if r.err == nil {
 			return nil, fmt.Errorf("%w: entry of %s", ErrUnknown, e.Kind)

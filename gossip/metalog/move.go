@@ -165,6 +165,8 @@ func settle(s *State, ring uint64) (*State, error) {
 		return nil, invalid("no topology change is in progress")
 	case ring != s.RingEpoch:
 		return nil, invalid("the ring is at epoch %d, not %d", s.RingEpoch, ring)
+	case s.Datacenters.AnyPaused():
+		return nil, invalid("the topology change is paused until a datacenter that it adds is reachable again")
 	}
 	next := s.topology()
 	next.Members = next.Members[:0]
@@ -205,5 +207,5 @@ func (s *State) Preview(steps []Step) *vnodes.Ring {
 	for i := range nodes {
 		nodes[i] = next.Members[i].Node
 	}
-	return vnodes.NewRing(s.Epoch+1, nodes)
+	return vnodes.NewRing(s.Epoch+1, nodes, s.Datacenters...)
 }

@@ -25,12 +25,14 @@ type State struct {
 	Name       string
 	Members    []Member // by host id
 	Voters     []vnodes.HostID
-	RingEpoch  uint64 // last entry that changed members, addresses, states or tokens
+	RingEpoch  uint64 // last entry that changed members, addresses, states, tokens or Datacenters
 	Ring       *vnodes.Ring
 	Catalog    *schema.Catalog
 	Removed    []vnodes.HostID // never admitted again
 	Horizons   row.Horizons
 	Version    byte // the cluster version (version.go); 0 in a cluster of releases that don't record it
+
+	Datacenters vnodes.Datacenters // those that are not active, or are paused
 
 	recent []proposal // the last keepEntries, oldest first: by this a duplicate is known
 }
@@ -75,7 +77,7 @@ func (s *State) withRing() *State {
 		for i := range s.Members {
 			nodes[i] = s.Members[i].Node
 		}
-		s.Ring = vnodes.NewRing(s.RingEpoch, nodes)
+		s.Ring = vnodes.NewRing(s.RingEpoch, nodes, s.Datacenters...)
 	}
 	return s
 }
@@ -131,7 +133,7 @@ func less(inRack map[[2]string]int, a, b *Member) bool {
 // stateVersion is the newest version of a snapshot, its first byte.
 //
 //	offset  bytes  what
-//	     0      1  version: 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
+//	     0      1  version: 6 where there are Datacenters, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
 //	     1         generation, epoch, ring epoch (uvarints)
 //	     …     16  cluster id
 //	     …         name
@@ -141,8 +143,9 @@ func less(inRack map[[2]string]int, a, b *Member) bool {
 //	     …         count of recent proposals, for each: id (16), 1 if it changed something else 0
 //	     …         from version 4: the epoch of the horizons, their count, each (horizon.go)
 //	     …      1  from version 5: the cluster version
+//	     …         from version 6: count of datacenters, each (datacenters.go)
 //	     …         length and bytes of the catalog (vnodes/schema has their diagram)
-const stateVersion = 5
+const stateVersion = 6
 
 // Append writes the whole state, canonical: equal states have equal bytes. DecodeState reads it.
 func (s *State) Append(dst []byte) []byte {
@@ -173,10 +176,16 @@ func (s *State) Append(dst []byte) []byte {
 	if s.version() >= 5 {
 		dst = append(dst, s.Version)
 	}
+	if s.version() >= 6 {
+		dst = appendDatacenters(dst, s.Datacenters)
+	}
 	return appendText(dst, string(s.Catalog.Append(nil)))
 }
 
 func (s *State) version() byte {
+	if len(s.Datacenters) > 0 {
+		return 6
+	}
 	if s.Version > 0 {
 		return 5
 	}
@@ -226,6 +235,9 @@ func DecodeState(b []byte) (*State, error) {
 		if s.Version = r.byte(); s.Version > EntryVersion {
 			return nil, fmt.Errorf("%w: the cluster is at version %d, this nodedb knows %d", ErrUnknown, s.Version, EntryVersion)
 		}
+	}
+	if v >= 6 {
+		s.Datacenters = r.datacenters()
 	}
 	catalog := r.text()
 	if err := r.end("snapshot"); err != nil {
