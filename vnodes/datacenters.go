@@ -43,7 +43,13 @@ type Datacenter struct {
 	// Paused says that an active datacenter became unreachable while it was gaining ranges of which it had no replica.
 	// Those ranges count only their old replicas, and no move settles.
 	Paused bool
+	// Held says that an operator made the failover while the datacenter was reachable. It stays on standby until
+	// nodedb failback clears the flag, so every automatic change of Status must keep the flag.
+	Held bool
 }
+
+// AwaitsFailback reports whether the datacenter may return only on an operator's decision.
+func (d Datacenter) AwaitsFailback() bool { return d.AcceptedLoss || d.Held }
 
 // Datacenters lists, by name, the datacenters that are not active or are paused. It is immutable, and usually nil.
 type Datacenters []Datacenter

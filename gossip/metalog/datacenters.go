@@ -14,8 +14,8 @@ const DatacenterVersion = 16
 // AcceptedLoss.
 var safeSteps = map[vnodes.Status][]vnodes.Status{
 	vnodes.Active:      {vnodes.Active, vnodes.Withdrawing},
-	vnodes.Withdrawing: {vnodes.Standby, vnodes.Active},
-	vnodes.Standby:     {vnodes.Returning},
+	vnodes.Withdrawing: {vnodes.Withdrawing, vnodes.Standby, vnodes.Active},
+	vnodes.Standby:     {vnodes.Standby, vnodes.Returning},
 	vnodes.Returning:   {vnodes.Active, vnodes.Standby},
 }
 
@@ -38,6 +38,8 @@ func setDatacenter(s *State, to vnodes.Datacenter, ring uint64) (*State, error) 
 		!to.AcceptedLoss && from.AcceptedLoss && to.Status == vnodes.Active:
 		return nil, invalid("datacenter %s can't go from %s to %s without the risk of losing writes",
 			to.Name, from.Status, to.Status)
+	case to.Status == vnodes.Returning && from.Held:
+		return nil, invalid("datacenter %s stays on standby until nodedb failback is run", to.Name)
 	case to.Status == vnodes.Returning && s.Datacenters.Any(vnodes.Withdrawing):
 		return nil, invalid("datacenter %s can't return until the failover that is under way has finished", to.Name)
 	}
@@ -62,14 +64,15 @@ func (s *State) activeWithTokens(m Member) bool {
 	return m.OnOldRing() && s.Datacenters.Get(m.DC).Status == vnodes.Active
 }
 
-// appendDatacenter writes a datacenter: name, status (1), accepted loss (1: 0 or 1), paused (1: 0 or 1).
+// appendDatacenter writes a datacenter: name, status (1), accepted loss (1: 0 or 1), paused and held (likewise).
 func appendDatacenter(dst []byte, d vnodes.Datacenter) []byte {
 	dst = append(appendText(dst, d.Name), byte(d.Status))
-	return appendBool(appendBool(dst, d.AcceptedLoss), d.Paused)
+	return appendBool(appendBool(appendBool(dst, d.AcceptedLoss), d.Paused), d.Held)
 }
 
 func (r *reader) datacenter() vnodes.Datacenter {
 	d := vnodes.Datacenter{Name: r.text(), Status: vnodes.Status(r.byte()), AcceptedLoss: r.bool(), Paused: r.bool()}
+	d.Held = r.bool()
 	if d.Status > vnodes.Returning {
 		r.fail("status of a datacenter")
 	}
