@@ -91,6 +91,10 @@ const (
 	VerbRevoke
 	// VerbOpenWrites asks a replica which writes to transactional tables it has accepted and not committed.
 	VerbOpenWrites
+	// VerbShareRound asks a node to decide an LWT in its own Paxos rounds. That node calls back with VerbEvaluate.
+	VerbShareRound
+	// VerbEvaluate asks the coordinator of an LWT what to write, given the partition's rows.
+	VerbEvaluate
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

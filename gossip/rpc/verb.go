@@ -13,6 +13,7 @@ var verbNames = [...]string{
 	VerbPoints: "points", VerbMarkers: "markers", VerbFinishVotes: "finish-votes", VerbBarrier: "barrier",
 	VerbBundle: "bundle", VerbChanges: "changes",
 	VerbSpans: "spans", VerbLease: "lease", VerbRevoke: "revoke", VerbOpenWrites: "open-writes",
+	VerbShareRound: "share-round", VerbEvaluate: "evaluate",
 }
 
 // String is the verb's name in logs and errors.
