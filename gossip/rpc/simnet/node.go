@@ -180,7 +180,7 @@ func (n *Network) fail(f *flight, at time.Time, err error) {
 // reset ends a call as a closed connection does, after the time a packet takes. REQUIRES: mu.
 func (n *Network) reset(f *flight) {
 	err := fmt.Errorf("%w: %s: connection refused", rpc.ErrUnreachable, f.call.To.Addr)
-	n.fail(f, time.Now().Add(n.delay(mix(f.hash, 2))), err)
+	n.fail(f, time.Now().Add(n.delay(f.call.To.Addr, f.from.addr, mix(f.hash, 2))), err)
 }
 
 // end calls Done, once, unless the caller is gone.
@@ -246,14 +246,14 @@ func (n *Network) lost(m message) bool {
 	return true
 }
 
-func (n *Network) delay(h uint64) time.Duration {
+func (n *Network) delay(from, to string, h uint64) time.Duration {
 	f := n.mu.faults
-	return f.MinDelay + time.Duration(share(h)*float64(f.MaxDelay-f.MinDelay))
+	return n.distance(from, to) + f.MinDelay + time.Duration(share(h)*float64(f.MaxDelay-f.MinDelay))
 }
 
 // latency is a message's delay, with what its ends add. REQUIRES: mu.
 func (n *Network) latency(m message, h uint64) time.Duration {
-	d := n.delay(h)
+	d := n.delay(m.from, m.to, h)
 	if rate := n.mu.faults.BytesPerSecond; rate > 0 {
 		d += time.Duration(len(m.body)) * time.Second / time.Duration(rate)
 	}

@@ -76,9 +76,9 @@ func (e *Endpoint) Send(to string, body []byte) error {
 		n.schedule(now, h, func() { n.told(e.addr, to, len(body), Dropped) })
 		return nil
 	}
-	n.schedule(now.Add(n.delay(mix(h, 4))), h, func() { n.land(e.addr, to, body, h, Delivered) })
+	n.schedule(now.Add(n.delay(e.addr, to, mix(h, 4))), h, func() { n.land(e.addr, to, body, h, Delivered) })
 	if share(mix(h, 5)) < n.mu.faults.Duplicate {
-		n.schedule(now.Add(n.delay(mix(h, 6))), mix(h, 7), func() { n.land(e.addr, to, body, h, Duplicated) })
+		n.schedule(now.Add(n.delay(e.addr, to, mix(h, 6))), mix(h, 7), func() { n.land(e.addr, to, body, h, Duplicated) })
 	}
 	return nil
 }

@@ -83,6 +83,8 @@ type Network struct {
 		tick   time.Time                // the time that equal counts for
 		equal  map[uint64]uint64        // messages of this tick by hash
 		closed bool
+
+		distances map[[2]string]time.Duration // one way, by hosts: from, to
 	}
 }
 
@@ -99,6 +101,7 @@ func New(o Options) *Network {
 	n.mu.ends = map[string]*Endpoint{}
 	n.mu.equal = map[uint64]uint64{}
 	n.mu.slow = map[string]time.Duration{}
+	n.mu.distances = map[[2]string]time.Duration{}
 	n.mu.faults = o.Faults
 	n.wg.Go(n.run)
 	return n
@@ -168,6 +171,20 @@ func (n *Network) Slow(addr string, extra time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.slow[hostOf(addr)] = extra
+}
+
+// SetDistance adds a fixed time to each round trip between two hosts, half of it each way, as between datacenters. It
+// applies to calls, packets and streams. A distance is no fault, so SetFaults and HealAll keep it.
+func (n *Network) SetDistance(a, b string, roundTrip time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.distances[[2]string{hostOf(a), hostOf(b)}] = roundTrip / 2
+	n.mu.distances[[2]string{hostOf(b), hostOf(a)}] = roundTrip / 2
+}
+
+// distance is the fixed part of the delay from one address to another. REQUIRES: mu.
+func (n *Network) distance(from, to string) time.Duration {
+	return n.mu.distances[[2]string{hostOf(from), hostOf(to)}]
 }
 
 // At runs f from the delivery loop at a time, so that timers of a simulation have a place in its order; key decides

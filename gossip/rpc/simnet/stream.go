@@ -96,9 +96,9 @@ func (n *Network) knock(d *dialing, k int) {
 			again()
 			return
 		}
-		n.schedule(time.Now().Add(n.delay(mix(h, 6))), mix(h, 7), func() { n.connect(d) })
+		n.schedule(time.Now().Add(n.delay(d.to, d.end.addr, mix(h, 6))), mix(h, 7), func() { n.connect(d) })
 	}
-	n.schedule(time.Now().Add(n.delay(mix(h, 4))), h, arrive)
+	n.schedule(time.Now().Add(n.delay(d.end.addr, d.to, mix(h, 4))), h, arrive)
 }
 
 func (n *Network) knockAgain(d *dialing, k int) {
@@ -246,7 +246,7 @@ func (c *Conn) push(s segment) {
 	n := c.end.net
 	c.sent++
 	h := mix(c.hash, 100+c.sent)
-	s.at = n.awake(c.local).Add(n.delay(mix(h, 4)))
+	s.at = n.awake(c.local).Add(n.delay(c.local, c.remote, mix(h, 4)))
 	for k := range maxLosses {
 		if share(mix(h, uint64(10+k))) >= n.mu.faults.Drop {
 			break
