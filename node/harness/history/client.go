@@ -18,6 +18,10 @@ type Client interface {
 	Run(ctx context.Context, s *Statement) Result
 }
 
+// BeginSQL, in front of SQL statements with "; " between them, has a Client run them as one SERIALIZABLE transaction
+// and commit it. The result has the rows of the last statement.
+const BeginSQL = "BEGIN; "
+
 // Statement is one request.
 type Statement struct {
 	CQL       string

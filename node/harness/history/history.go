@@ -93,7 +93,7 @@ func (h *History) Acked() (reads, writes int) {
 	return h.mu.reads, h.mu.tally[Done] - h.mu.reads
 }
 
-// Transactions returns how many BEGIN TRANSACTION statements were done.
+// Transactions returns how many BEGIN TRANSACTION statements, and SQL transactions that write, were done.
 func (h *History) Transactions() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -111,7 +111,7 @@ func (h *History) add(e Event) {
 		if e.Result.Outcome == Done && onlyReads(e.Statement.CQL) {
 			h.mu.reads++
 		}
-		if e.Result.Outcome == Done && strings.HasPrefix(e.Statement.CQL, "BEGIN TRANSACTION") {
+		if e.Result.Outcome == Done && isTransaction(e.Statement.CQL) {
 			h.mu.transactions++
 		}
 	}
@@ -120,7 +120,12 @@ func (h *History) add(e Event) {
 	}
 }
 
+func isTransaction(cql string) bool {
+	return strings.HasPrefix(cql, "BEGIN TRANSACTION") || strings.HasPrefix(cql, BeginSQL) && !onlyReads(cql)
+}
+
 func onlyReads(cql string) bool {
+	cql = strings.TrimPrefix(cql, BeginSQL)
 	return strings.HasPrefix(cql, "SELECT") || strings.HasPrefix(cql, "BEGIN TRANSACTION") && !strings.Contains(cql, "UPDATE")
 }
 

@@ -38,7 +38,7 @@ func (l liar) Run(_ context.Context, s *Statement) Result {
 // play runs a whole suite against liars in virtual time.
 func play(t *testing.T, seed uint64) (hash string, found []Violation) {
 	synctest.Test(t, func(t *testing.T) {
-		s := New(Options{Seed: seed, Think: 10 * time.Millisecond, Steps: 200, Reread: true, Workloads: append(Names(), AskedFor()...)})
+		s := New(Options{Seed: seed, Think: 10 * time.Millisecond, Steps: 400, Reread: true, Workloads: append(Names(), AskedFor()...)})
 		clients := []Client{liar{time.Millisecond}, liar{2 * time.Millisecond}, liar{3 * time.Millisecond}}
 		if err := s.Setup(t.Context(), clients[0]); err != nil {
 			t.Fatal(err)

@@ -39,6 +39,9 @@ var kinds = []kind{
 	{name: "indexes", weight: 4, asked: true, make: func(s *Suite) workload { return &indexes{suite: s} }},
 	{name: "lists", weight: 8, asked: true, make: func(s *Suite) workload { return newLists(s) }},
 	{name: "bank", weight: 3, asked: true, make: func(s *Suite) workload { return bank{s} }},
+	{name: "transfers", weight: 6, asked: true, make: func(s *Suite) workload { return &transfers{suite: s} }},
+	{name: "uniques", weight: 4, asked: true, make: func(s *Suite) workload { return &uniques{suite: s} }},
+	{name: "local", weight: 4, asked: true, make: func(s *Suite) workload { return &local{suite: s} }},
 }
 
 // Names gives the workloads that run where none are named.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -20,7 +21,7 @@ import (
 
 // beginSQL, in front of statements with "; " between them, has them run as the PostgreSQL port runs a SERIALIZABLE
 // transaction. They may include SAVEPOINT and ROLLBACK TO, without a name.
-const beginSQL = "BEGIN; "
+const beginSQL = history.BeginSQL
 
 // askInTransaction commits some statements, and returns the result of the last.
 func askInTransaction(ctx context.Context, e *query.Engine, script string, p *query.Params) (res *query.Result, err error) {
