@@ -422,7 +422,7 @@ func (e *edit) emptied(t *Table) *Table {
 	n := tableBuilder{t.at(e.next.Epoch)}
 	e.next.Highest++
 	n.Storage = e.next.Highest
-	n.Indexes, n.MigratingSince = e.truncated(t.Indexes), 0
+	n.Indexes, n.MigratingSince, n.Provisional = e.truncated(t.Indexes), 0, false
 	n.forgetExpiry()
 	n.Log = e.truncatedLog(n.Table)
 	n.eachView(func(v *View) {

@@ -25,8 +25,8 @@ import (
 // So has 9, that of an aggregate with a combine function, of an Expiry, of a TxnChange and of optionsOfVersion13.
 // So has 10, that of a global index.
 // So has 11, that of More.Log, of ordered tables, of the option dynamodb, and of the options in tablespace.go.
-// So has 12, that of a CHECK with a name, of More.Draft, of More.Companions, of LogChange.Lost and of
-// a rename with More.Log.
+// So has 12, that of a CHECK with a name, of More.Draft, of More.Companions, of LogChange.Lost, of
+// a rename with More.Log, and of the reports about Table.Provisional.
 const changeVersion = 12
 
 // Version is the first byte of the change's bytes.
@@ -35,6 +35,8 @@ func (c *Change) Version() byte {
 	case c.More.Draft != nil, slices.ContainsFunc(c.More.Rules, func(r ColumnRules) bool { return r.Rules.hasCheckName() }):
 		return 12
 	case c.More.Companions, c.More.Log != nil && (c.More.Log.Lost != 0 || c.RenamesTable()):
+		return 12
+	case c.txn().Provisional, c.txn().Confirmed != 0:
 		return 12
 	case c.More.Log != nil, c.Options[OptionHistory] != "", c.setsItemOption():
 		return 11

@@ -59,6 +59,7 @@ type tableMore struct {
 	PartOf     *[16]byte `msgpack:",omitempty"` // from version 13 on
 
 	CameWithOwner bool `msgpack:",omitempty"` // only with PartOf
+	Provisional   bool `msgpack:",omitempty"` // from version 13 on
 }
 
 func (t *Table) more() (m tableMore, some bool) {
@@ -71,11 +72,11 @@ func (t *Table) more() (m tableMore, some bool) {
 	for _, x := range t.Uniques() {
 		m.Unique = append(m.Unique, storedUnique{x.Name, *x.Unique})
 	}
-	m.MigratingSince, m.Building = t.MigratingSince, t.building()
+	m.MigratingSince, m.Building, m.Provisional = t.MigratingSince, t.building(), t.Provisional
 	if t.PartOf != [16]byte{} {
 		m.PartOf, m.CameWithOwner = &t.PartOf, t.CameWithOwner
 	}
-	if m.Ordered = t.Ordered; m.Ordered != nil || m.PartOf != nil {
+	if m.Ordered = t.Ordered; m.Ordered != nil || m.PartOf != nil || m.Provisional {
 		return m, true
 	}
 	return m, m.Log != nil || m.LogDeleted || m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact ||
@@ -105,7 +106,7 @@ func (r *reader) tableMore(t *Table) {
 	r.packed("views and rules", &m)
 	t.Compact, t.Views = m.Compact, m.Views
 	t.setDropped(m.Dropped)
-	t.MigratingSince, t.LogDeleted = m.MigratingSince, m.LogDeleted
+	t.MigratingSince, t.LogDeleted, t.Provisional = m.MigratingSince, m.LogDeleted, m.Provisional
 	if m.PartOf != nil {
 		t.PartOf, t.CameWithOwner = *m.PartOf, m.CameWithOwner
 	}

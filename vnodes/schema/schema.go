@@ -156,6 +156,9 @@ type Table struct {
 	// MigratingSince is the epoch at which ALTER TABLE made the table transactional, while plain writes from before
 	// may still be missing on some replicas; else 0. Transactions refuse such a table.
 	MigratingSince uint64
+	// Provisional says that an index was built without a datacenter on standby. The indexes are in use, and their rows
+	// are scanned again once all datacenters are back.
+	Provisional bool
 
 	// Holder is the ID of a draft that has locked the table. Only the versions of that draft's transaction have it.
 	Holder string

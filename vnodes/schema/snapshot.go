@@ -21,7 +21,8 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 13 where there is a draft, a CHECK has a name, a log has a Loss or a table a PartOf:
+// The first byte is the version: 13 where there is a draft, a CHECK has a name, a log has a Loss, or a table has a PartOf
+// or is Provisional:
 // then a keyspace ends with | 1 | Draft | or | 0 |.
 // 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
 // 11, laid out as 9, where a table has a global index.
@@ -103,7 +104,7 @@ func (k *Keyspace) version() byte {
 func (t *Table) version() byte {
 	_, hasMore := t.more()
 	switch options := t.Options.Extra; {
-	case t.PartOf != [16]byte{}, t.hasLogEvents(), slices.ContainsFunc(t.Columns, (*Column).hasCheckName):
+	case t.PartOf != [16]byte{}, t.Provisional, t.hasLogEvents(), slices.ContainsFunc(t.Columns, (*Column).hasCheckName):
 		return 13
 	case t.Log != nil, t.LogDeleted, t.HasItems(), t.Ordered != nil, hasTablespaceOption(options):
 		return 12

@@ -29,7 +29,8 @@ const (
 	WithSpans
 	WithSeries
 	WithTablespace
-	// InTransition marks a table that is becoming transactional, or whose change log or index is not ready yet.
+	// InTransition marks a table that is becoming transactional, or whose change log or index is not ready yet
+	// or is provisional.
 	InTransition
 	mayOwnCompanion
 	withChunkLayout
@@ -49,7 +50,7 @@ func (t *Table) marks() Mark {
 	set(WithSpans, t.Ordered != nil)
 	set(WithSeries, t.Series != nil)
 	set(WithTablespace, hasTablespaceOption(t.Options.Extra))
-	set(InTransition, t.MigratingSince != 0 || t.Log != nil && t.Log.Starting)
+	set(InTransition, t.MigratingSince != 0 || t.Provisional || t.Log != nil && t.Log.Starting)
 	set(mayOwnCompanion, t.CompanionName() != "")
 	set(withChunkLayout, t.HasChunkLayout())
 	set(linkedToOwner, t.PartOf != [16]byte{})

@@ -30,6 +30,9 @@ type TxnChange struct {
 	Migrated uint64
 	// Advance moves a unique index to a later stage, or ends the build of a global index.
 	Advance *UniqueProgress
+	// Provisional sets Table.Provisional. Confirmed clears it, if that is the table's epoch. From version 12 on.
+	Provisional bool   `msgpack:",omitempty"`
+	Confirmed   uint64 `msgpack:",omitempty"`
 }
 
 // txn returns the change's TxnChange for reading.
@@ -58,6 +61,9 @@ func (t *Table) Transactional() bool {
 	return len(t.Options.Extra) > 0 && t.Options.Extra[OptionTransactionalMode] != ""
 }
 
+// MayGetPlainWrites reports whether a write can reach the table without a Paxos round, and so without a quorum.
+func (t *Table) MayGetPlainWrites() bool { return !t.Transactional() || t.MigratingSince != 0 }
+
 // SerialReads reports whether every read of one of the table's partitions is at SERIAL.
 func (t *Table) SerialReads() bool {
 	return len(t.Options.Extra) > 0 && t.Options.Extra[OptionTransactionalMode] == ModeFull
@@ -81,6 +87,7 @@ func (e *edit) alterTransactional(k *Keyspace, t tableBuilder) error {
 	case !k.Tables.Get(t.Name).Transactional():
 		t.MigratingSince = e.next.Epoch
 	}
+	t.Provisional = change.Provisional || t.Provisional && change.Confirmed != k.Tables.Get(t.Name).Epoch
 	if change.Advance != nil {
 		t.advance(change.Advance)
 	}
