@@ -275,6 +275,20 @@ func (s *Store) PendingAll() map[vnodes.HostID]int64 {
 	return all
 }
 
+// Lag returns the age of the oldest hint that is not delivered yet, for all peers that have hints.
+func (s *Store) Lag() map[vnodes.HostID]time.Duration {
+	now := s.o.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[vnodes.HostID]time.Duration{}
+	for id, p := range s.mu.peers {
+		if created := p.oldestMs(); p.pending > 0 && created != 0 {
+			all[id] = max(0, now.Sub(time.UnixMilli(created)))
+		}
+	}
+	return all
+}
+
 // Lost is, for each peer, the number of hints that were not kept or were given up since Open: what it missed is left to anti-entropy. Damage
 // counts as one where nobody knows how many there were.
 func (s *Store) Lost() map[vnodes.HostID]int64 {

@@ -194,6 +194,8 @@ func newSegment(seq uint64, content scanned, from int64) *segment {
 		seg.newestMs = max(seg.newestMs, r.createdMs)
 		if r.start < from {
 			seg.settled++
+		} else if seg.oldestMs == 0 {
+			seg.oldestMs = r.createdMs
 		}
 	}
 	seg.issued = seg.settled

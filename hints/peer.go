@@ -22,6 +22,7 @@ type segment struct {
 	issued   int64 // of them, before the cursor
 	settled  int64 // of them, no longer pending
 	newestMs int64 // when its youngest record was created
+	oldestMs int64 // when its first pending record was created, or the one before that
 	damaged  bool  // bytes went bad while it was in use: it is kept aside, not removed
 }
 
@@ -47,6 +48,8 @@ type entry struct {
 	off   int64
 	end   int64
 	state entryState
+
+	createdMs int64
 }
 
 // batch is what goes in one Deliver.
@@ -144,6 +147,7 @@ func (p *peer) advance() (worthSaving bool) {
 	for len(p.window) > 0 && p.window[0].state == settled {
 		e := p.window[0]
 		p.acked = position{e.seg.seq, e.end}
+		e.seg.oldestMs = e.createdMs
 		p.unsaved += e.end - e.off
 		p.window = p.window[1:]
 	}
@@ -151,6 +155,19 @@ func (p *peer) advance() (worthSaving bool) {
 		p.saveNow = true
 	}
 	return p.saveNow || (len(p.segments) > 0 && p.delivered(p.segments[0]))
+}
+
+// oldestMs returns when the first pending hint was created, or 0.
+func (p *peer) oldestMs() int64 {
+	if len(p.window) > 0 {
+		return p.window[0].createdMs
+	}
+	for _, seg := range p.segments {
+		if seg.settled < seg.records {
+			return seg.oldestMs
+		}
+	}
+	return 0
 }
 
 // delivered reports whether a segment holds nothing any more that is pending.

@@ -233,7 +233,7 @@ func (s *Store) issue(p *peer, at *step, records []record) *batch {
 			e = at.old[i]
 			p.waiting--
 		} else {
-			e = &entry{seg: at.seg, off: p.cursor.offset, end: p.cursor.offset + rec.size()}
+			e = &entry{seg: at.seg, off: p.cursor.offset, end: p.cursor.offset + rec.size(), createdMs: rec.createdMs}
 			p.window = append(p.window, e)
 			p.cursor.offset = e.end
 			at.seg.issued++

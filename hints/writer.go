@@ -129,6 +129,9 @@ func (s *Store) appendSome(p *peer, batch []queued) (n int, err error) {
 		return 0, err
 	}
 	s.mu.Lock()
+	if p.active.settled == p.active.records {
+		p.active.oldestMs = createdMs(batch[0].record)
+	}
 	p.active.size = size
 	p.active.records += int64(n)
 	p.active.newestMs = max(p.active.newestMs, newestMs)
