@@ -158,9 +158,13 @@ func (c *cluster) awaitChangeLog(ctx context.Context, ch *schema.Change, after *
 	poll := time.NewTicker(logPoll)
 	defer poll.Stop()
 	for t != nil && (t.Log.Starting || t.Log.Filling() != nil) {
-		if ctx.Err() != nil || t.Log.Starting && c.transactional.Load().Down() != nil {
+		var blocked error
+		if t.Log.Starting {
+			blocked = c.transactional.Load().Blocked(t)
+		}
+		if ctx.Err() != nil || blocked != nil {
 			return fmt.Sprintf("New writes to %s are logged. Snapshots and history begin once all nodes are up, their hints are "+
-				"delivered, and the table is repaired and copied. That goes on in the background.", name)
+				"delivered, and the table is repaired and copied. That goes on in the background.%s", name, waitsFor(blocked))
 		}
 		<-poll.C
 		t = c.View().TableOfLog(t.Log.Storage)

@@ -16,8 +16,8 @@ func (c *cluster) awaitGlobalIndex(ctx context.Context, ch *schema.Change, t *sc
 		}
 		later := fmt.Sprintf("Global index %s is being built in the background, which requires all nodes to be up and their hints "+
 			"to be delivered. Until then, queries scan the table.", x.Name)
-		if keeper.Down() != nil {
-			return later, nil
+		if blocked := keeper.Blocked(t); blocked != nil {
+			return later + waitsFor(blocked), nil
 		}
 		wait, cancel := context.WithTimeout(ctx, migrationWait)
 		exists, err := keeper.AwaitGlobal(wait, t, x)

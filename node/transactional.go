@@ -114,13 +114,38 @@ func (c *cluster) beforeUniqueIndex(ch *schema.Change) (*schema.Change, error) {
 		return ch, nil
 	}
 	if next, _, err := c.Catalog().Apply(ch, c.View().Epoch+1); err == nil && next != c.Catalog() {
-		if err := c.transactional.Load().Down(); err != nil {
-			return nil, &schema.Error{Kind: schema.ErrInvalid, Msg: "Building a unique index requires all nodes to be up, and " + err.Error()}
+		if err := c.checkUniqueBuild(next, ch); err != nil {
+			return nil, err
 		}
 	}
 	own, txn := *ch, *ch.More.Txn
 	txn.Builder, own.More.Txn = c.self, &txn
 	return &own, nil
+}
+
+// checkUniqueBuild refuses a unique index whose build would have to wait. next is the catalog that has the index.
+func (c *cluster) checkUniqueBuild(next *schema.Catalog, ch *schema.Change) error {
+	t, ok := next.Table(ch.Keyspace, ch.Name)
+	if !ok {
+		return nil
+	}
+	err := c.transactional.Load().Blocked(t)
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, new(*vnodes.StandbyError)):
+		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("A unique index requires table %s.%s to become "+
+			"transactional first, but %v", t.Keyspace, t.Name, err)}
+	}
+	return &schema.Error{Kind: schema.ErrInvalid, Msg: "Building a unique index requires all nodes to be up, and " + err.Error()}
+}
+
+// waitsFor returns a sentence for the warning about background work that is blocked, or "".
+func waitsFor(blocked error) string {
+	if blocked == nil {
+		return ""
+	}
+	return fmt.Sprintf(" It is waiting because %v.", blocked)
 }
 
 // awaitTransactional waits for the work that a decided change has begun. after is the catalog that it led to.
@@ -133,9 +158,9 @@ func (c *cluster) awaitTransactional(ctx context.Context, ch *schema.Change, aft
 	case ch.Op == schema.AlterTable && switches && t.MigratingSince != 0:
 		wait, cancel := context.WithTimeout(ctx, migrationWait)
 		defer cancel()
-		if keeper.Down() != nil || keeper.AwaitMigration(wait, t) != nil {
+		if blocked := keeper.Blocked(t); blocked != nil || keeper.AwaitMigration(wait, t) != nil {
 			return fmt.Sprintf("BEGIN TRANSACTION, SERIALIZABLE and FOR UPDATE can use %s.%s once all nodes are up, their hints are "+
-				"delivered and the table is repaired. That goes on in the background.", t.Keyspace, t.Name), nil
+				"delivered and the table is repaired. That goes on in the background.%s", t.Keyspace, t.Name, waitsFor(blocked)), nil
 		}
 	case ch.Op == schema.CreateIndex && ch.Index.Using == schema.ClassGlobal:
 		return c.awaitGlobalIndex(ctx, ch, t)

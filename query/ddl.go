@@ -99,6 +99,8 @@ func (d ddlEngine) Schema() *plan.Schema { return d.engine.schemaIn(d.meter, d.s
 
 func (d ddlEngine) NodesByDatacenter() map[string]int { return d.engine.exec.NodesByDatacenter() }
 
+func (d ddlEngine) RequireAwaited(t *schema.Table) error { return d.engine.exec.RequireAwaited(t) }
+
 func (d ddlEngine) Allow(p *plan.Plan) error { return d.engine.allow(d.session, p) }
 
 func (d ddlEngine) Fence(ctx context.Context, t *schema.Table) error {

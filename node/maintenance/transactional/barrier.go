@@ -19,12 +19,13 @@ import (
 type barrierStep uint8
 
 const (
-	stepDrain   barrierStep = iota + 1 // end the writes that began under older schemas
-	stepRounds                         // and finish the Paxos rounds that they left open
-	stepDeliver                        // that, and have no hints or logged batches left
-	stepRepair                         // repair the ranges whose first replica the member is
-	stepSettle                         // end the writes whose entries of global indexes are not above a floor
-	stepSeal                           // refuse the writes of coordinators that lack the epoch; protocol version 16
+	stepDrain          barrierStep = iota + 1 // end the writes that began under older schemas
+	stepRounds                                // and finish the Paxos rounds that they left open
+	stepDeliver                               // that, and have no hints or logged batches left
+	stepRepair                                // repair the ranges whose first replica the member is
+	stepSettle                                // end the writes whose entries of global indexes are not above a floor
+	stepSeal                                  // refuse the writes of coordinators that lack the epoch; protocol version 16
+	stepDeliverAwaited                        // stepDeliver, but for the hints of members that are not awaited; likewise
 )
 
 // question is the body of VerbBarrier. The answer is empty, or says in words why the step is not done yet.
@@ -49,23 +50,32 @@ const (
 	maxAsked = 64
 )
 
-// barrier has all members do each step, one step after the other.
-func (k *Keeper) barrier(ctx context.Context, t *schema.Table, steps ...barrierStep) error {
-	return k.barrierAt(ctx, t, 0, steps...)
+// barrier has the members do each step, one step after the other.
+func (k *Keeper) barrier(ctx context.Context, t *schema.Table, who attendance, steps ...barrierStep) error {
+	return k.barrierAt(ctx, t, who, 0, steps...)
 }
 
 // barrierAt is barrier with the floor of a stepSettle.
-func (k *Keeper) barrierAt(ctx context.Context, t *schema.Table, floor int64, steps ...barrierStep) error {
+func (k *Keeper) barrierAt(ctx context.Context, t *schema.Table, who attendance, floor int64, steps ...barrierStep) error {
 	view := k.Node.View()
+	if leavesOut(view, t, who) {
+		if mustMark(view, t) {
+			return errRingChanged
+		}
+		steps = withoutStandby(steps)
+	}
 	for _, step := range steps {
-		if err := k.Down(); err != nil {
+		if err := k.missing(view, t, who); err != nil {
 			return err
 		}
 		q := question{Version: 1, Step: step, Epoch: view.Epoch, Ring: view.Ring.Epoch(), Table: t.Storage}
-		if step == stepSettle {
+		switch step {
+		case stepSettle:
 			q.Ring = uint64(floor)
+		case stepSeal:
+			q.Epoch = t.Epoch
 		}
-		if err := k.askAll(ctx, &q); err != nil {
+		if err := k.askAll(ctx, &q, k.attending(view, t, who)); err != nil {
 			return err
 		}
 	}
@@ -75,10 +85,26 @@ func (k *Keeper) barrierAt(ctx context.Context, t *schema.Table, floor int64, st
 	return nil
 }
 
+// withoutStandby returns the steps for a barrier that leaves members out. A seal keeps their older plans away. There is
+// no repair: only transactional tables come here with that step, and their writes have reached a quorum.
+func withoutStandby(steps []barrierStep) (changed []barrierStep) {
+	for _, step := range steps {
+		switch step {
+		case stepDrain:
+			changed = append(changed, stepDrain, stepSeal)
+		case stepDeliver:
+			changed = append(changed, stepDeliverAwaited)
+		case stepRepair:
+		default:
+			changed = append(changed, step)
+		}
+	}
+	return changed
+}
+
 var errRingChanged = errors.New("the token ring has changed")
 
-func (k *Keeper) askAll(ctx context.Context, q *question) error {
-	members := k.members()
+func (k *Keeper) askAll(ctx context.Context, q *question, members []metalog.Member) error {
 	answers := k.send(q, members)
 	for range members {
 		select {
@@ -189,8 +215,9 @@ func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked)
 		return nil
 	case stepRounds:
 		return k.Node.FinishRounds(ctx, t)
-	case stepDeliver:
-		if err := k.Node.Undelivered(ctx, t, func(vnodes.HostID) bool { return true }); err != nil {
+	case stepDeliver, stepDeliverAwaited:
+		counts := func(id vnodes.HostID) bool { return a.Step == stepDeliver || k.awaited(id) }
+		if err := k.Node.Undelivered(ctx, t, counts); err != nil {
 			return err
 		}
 		return k.Node.FinishRounds(ctx, t)

@@ -89,7 +89,8 @@ func (f *fence) run(ctx context.Context) error {
 // ask has the members do a step. One that is down or cannot be reached becomes absent.
 func (f *fence) ask(ctx context.Context, q *question) error {
 	awaited := map[vnodes.HostID]bool{}
-	members := slices.DeleteFunc(f.members(), func(m metalog.Member) bool { return !f.present(m.ID) })
+	members := f.attending(f.Node.View(), f.table, awaitedMembers)
+	members = slices.DeleteFunc(members, func(m metalog.Member) bool { return !f.present(m.ID) })
 	for i := range members {
 		awaited[members[i].ID] = true
 	}
@@ -125,12 +126,17 @@ func (f *fence) present(id vnodes.HostID) bool {
 
 // checkReplicas fails if the absent replicas of a range could acknowledge a write that the scan must not miss.
 func (f *fence) checkReplicas() error {
-	place, _, ok := f.Node.View().PlacementOf(f.table)
+	view := f.Node.View()
+	place, replication, ok := view.PlacementOf(f.table)
 	if !ok {
 		return nil
 	}
+	if err := view.Ring.RequireAwaited(replication); err != nil && f.table.ReadOnly && f.table.MayGetPlainWrites() {
+		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Table %s.%s is not transactional, so its rows "+
+			"cannot be copied now: %v", f.table.Keyspace, f.table.Name, err)}
+	}
 	for _, r := range place.Ranges() {
-		replicas, present := r.Replicas.Old, 0
+		replicas, present := awaitedOf(view.Ring, r.Replicas.Old), 0
 		for _, n := range replicas {
 			if f.present(n.ID) {
 				present++
@@ -153,6 +159,6 @@ func (k *Keeper) seal(ctx context.Context, t *schema.Table, a *asked) error {
 	if err := k.Node.DrainSchema(ctx, a.from, a.Epoch); err != nil || !t.ReadOnly {
 		return err
 	}
-	// The table will be dropped, and with it a write at ANY that is only a hint. All its replicas are up.
-	return k.Node.Undelivered(ctx, t, k.alive)
+	// The table will be dropped, and with it a write at ANY that is only a hint. All replicas that count are up.
+	return k.Node.Undelivered(ctx, t, func(id vnodes.HostID) bool { return k.alive(id) && k.awaited(id) })
 }

@@ -36,7 +36,7 @@ func buildingGlobal(t *schema.Table) *schema.Index {
 // buildGlobal takes the next step of a global index's build: the barrier, a page of rows, or the report.
 func (k *Keeper) buildGlobal(ctx context.Context, t *schema.Table, x *schema.Index, progress *scan) error {
 	if progress.claims != x.Storage {
-		if err := k.barrier(ctx, t, stepDrain, stepDeliver); err != nil {
+		if err := k.barrier(ctx, t, awaitedMembers, stepDrain, stepDeliver); err != nil {
 			return err
 		}
 		*progress = scan{claims: x.Storage, entries: k.Entries.ScanEntries(t, x, wholeRing)}
@@ -68,7 +68,11 @@ func (k *Keeper) AwaitGlobal(ctx context.Context, t *schema.Table, x *schema.Ind
 }
 
 // sweepGlobals removes stale entries, from the ranges whose first replica this node is.
-func (k *Keeper) sweepGlobals(ctx context.Context, _ *background.Run) (failed error) {
+func (k *Keeper) sweepGlobals(ctx context.Context, run *background.Run) (failed error) {
+	if k.Node.View().Ring.RequireAwaited(vnodes.Replication{}) != nil { // see settle
+		run.Skip()
+		return nil
+	}
 	for _, t := range k.Node.View().Catalog.Stored() {
 		if t.Restoring() {
 			continue
@@ -136,9 +140,13 @@ func (k *Keeper) sweepEntries(ctx context.Context, t *schema.Table, x *schema.In
 }
 
 // settle waits, for some seconds at most, until the writes of the entries up to a floor have ended on all members.
+// A datacenter on standby stops the sweep, whose deletions would cover the entries of its writes.
 func (k *Keeper) settle(ctx context.Context, t *schema.Table, f *floor) error {
+	if err := k.Node.View().Ring.RequireAwaited(vnodes.Replication{}); err != nil {
+		return err
+	}
 	for pause := minPause; !f.settled; pause *= 2 {
-		err := k.barrierAt(ctx, t, f.stamp, stepSettle, stepDeliver)
+		err := k.barrierAt(ctx, t, allMembers, f.stamp, stepSettle, stepDeliver)
 		if f.settled = err == nil; err != nil && (pause > 2*maxPause || clock.Sleep(ctx, pause) != nil) {
 			return err
 		}

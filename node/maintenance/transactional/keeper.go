@@ -73,8 +73,8 @@ type Options struct {
 //	unique index  barrier: drain, finish rounds; then UniqueScanning; claims for all rows; then UniqueReady
 //	global index  barrier: drain, deliver; entries for all rows; then Index.Building is cleared
 //
-// A barrier (barrier.go) requires every member, because any of them may hold the only trace of an older write. Every
-// step can be repeated, and two drivers at once do no harm.
+// A barrier (barrier.go) requires every member, because any of them may hold the only trace of an older write. A
+// datacenter on standby is the exception (standby.go). Every step can be repeated, and two drivers at once do no harm.
 type Keeper struct {
 	Options
 	asked   chan asked
@@ -151,7 +151,7 @@ func (k *Keeper) startDrivers(ctx context.Context, run *background.Run) error {
 	run.WakeOn(changed)
 	for _, t := range catalog.Having(schema.InTransition) {
 		run.After(maxPause) // its driver may die
-		if k.driverOf(t) == k.Self && k.setDriving(t.Storage, true) {
+		if k.drives(t) && k.setDriving(t.Storage, true) {
 			run.Go(func() error {
 				k.drive(ctx, t.Storage)
 				return nil
@@ -184,19 +184,30 @@ func (k *Keeper) members() []metalog.Member {
 
 func (k *Keeper) alive(id vnodes.HostID) bool { return id == k.Self || k.Node.Alive(id) }
 
-// driverOf is the node whose statement created the index, which has to hear of a duplicate, or else the first that is up.
-func (k *Keeper) driverOf(t *schema.Table) (first vnodes.HostID) {
+// awaited is Ring.Awaited. Hints for a former member are forwarded, so they are awaited too.
+func (k *Keeper) awaited(id vnodes.HostID) bool {
+	ring := k.Node.View().Ring
+	n, ok := ring.Node(id)
+	return !ok || ring.Awaited(n)
+}
+
+// drives reports whether a table has work that is this node's task. The driver is the node whose statement created the
+// index, which has to hear of a duplicate, or else the leader of all members.
+func (k *Keeper) drives(t *schema.Table) bool {
+	view := k.Node.View()
+	if !pending(t) && !confirmable(view, t) {
+		return false
+	}
+	var candidates []*vnodes.Node
 	x := building(t)
 	for _, m := range k.members() {
-		switch {
-		case !k.alive(m.ID):
-		case x != nil && m.ID == x.Unique.Builder:
-			return m.ID
-		case first.IsZero():
-			first = m.ID
+		if x != nil && m.ID == x.Unique.Builder && k.alive(m.ID) {
+			return m.ID == k.Self
 		}
+		candidates = append(candidates, &m.Node)
 	}
-	return first
+	leader := view.Ring.Leader(candidates, k.alive)
+	return leader != nil && leader.ID == k.Self
 }
 
 // setDriving reports whether it changed anything.
@@ -222,12 +233,13 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 	defer k.Wake() // for work that came during the last step
 	defer k.setDriving(id, false)
 	var progress scan
+	var repeated confirmation
 	for pause, told := minPause, ""; ctx.Err() == nil; {
 		t, ok := k.Node.View().Catalog.TableByStorage(id)
-		if !ok || !pending(t) || k.driverOf(t) != k.Self {
+		if !ok || !k.drives(t) {
 			return
 		}
-		err := k.step(ctx, t, &progress)
+		err := k.step(ctx, t, &progress, &repeated)
 		if err == nil {
 			pause = minPause
 			continue
@@ -236,7 +248,9 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 		if pause == maxPause && err.Error() != told && ctx.Err() == nil {
 			told = err.Error()
 			message := "a transactional table is waiting"
-			if t.MigratingSince == 0 && startingLog(t) {
+			if !pending(t) {
+				message = "the check of indexes after a datacenter's return is waiting"
+			} else if t.MigratingSince == 0 && startingLog(t) {
 				message = "the start of a change log is waiting"
 			} else if t.MigratingSince == 0 && building(t) == nil {
 				message = "the build of a global index is waiting"
@@ -250,16 +264,23 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 	}
 }
 
-func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan) (err error) {
+func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan, repeated *confirmation) (err error) {
 	defer budget.Recover(&err, "building an index")
+	if !pending(t) {
+		return k.confirm(ctx, t, repeated)
+	}
+	*repeated = confirmation{}
+	if mustMark(k.Node.View(), t) {
+		return k.report(ctx, t, schema.TxnChange{Provisional: true})
+	}
 	if t.MigratingSince != 0 {
-		if err := k.barrier(ctx, t, stepDrain, stepDeliver, stepRepair); err != nil {
+		if err := k.barrier(ctx, t, allMembers, stepDrain, stepDeliver, stepRepair); err != nil {
 			return err
 		}
 		return k.report(ctx, t, schema.TxnChange{Migrated: t.MigratingSince})
 	}
 	if startingLog(t) {
-		if err := k.barrier(ctx, t, stepDrain, stepDeliver, stepRepair); err != nil {
+		if err := k.barrier(ctx, t, attendanceFor(t), stepDrain, stepDeliver, stepRepair); err != nil {
 			return err
 		}
 		return k.propose(ctx, t, schema.More{Log: &schema.LogChange{Started: t.Log.Storage}})
@@ -272,7 +293,7 @@ func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan) (err
 		return k.report(ctx, t, schema.TxnChange{Advance: &schema.UniqueProgress{Claims: x.Unique.Claims, Stage: stage}})
 	}
 	if x.Unique.Stage == schema.UniqueDraining {
-		if err := k.barrier(ctx, t, stepDrain, stepRounds); err != nil {
+		if err := k.barrier(ctx, t, awaitedMembers, stepDrain, stepRounds); err != nil {
 			return err
 		}
 		return advance(schema.UniqueScanning)
@@ -336,16 +357,6 @@ func (k *Keeper) await(ctx context.Context, done func(*schema.Catalog) bool) err
 			return context.Cause(ctx)
 		}
 	}
-}
-
-// Down returns an error that names a member which is down, or nil.
-func (k *Keeper) Down() error {
-	for _, m := range k.members() {
-		if !k.alive(m.ID) {
-			return fmt.Errorf("node %s is down: start, replace or remove it", m.Address)
-		}
-	}
-	return nil
 }
 
 // AwaitMigration returns once transactions may use a table that was switched on, or the switch was taken back.

@@ -176,7 +176,8 @@ func (f *Feed) parseFrom(ctx context.Context, text string, now int64) (err error
 		f.from.Position, err = f.service.Oldest(ctx, t.Log, f.streams)
 	case text == "snapshot" && t.Log.Starting:
 		err = wire.Errorf(wire.CodeOverloaded, "The change log of %s.%s has no snapshots yet: it waits until all nodes are up, "+
-			"their hints are delivered and the table is repaired", t.Keyspace, t.Name)
+			"their hints are delivered and the table is repaired. nodedb doctor names the nodes that are down or on standby",
+			t.Keyspace, t.Name)
 	case text == "snapshot":
 		f.snapshot = true
 	case notTime == nil && at < t.Log.Began:

@@ -61,7 +61,7 @@ func CheckTransactional(t *schema.Table) error {
 			schema.OptionTransactionalMode, schema.ModeMixedReads)
 	case t.MigratingSince != 0:
 		return refuse("Table %s is still becoming transactional, which requires all nodes to be up and the table to be "+
-			"repaired once: try again later", name)
+			"repaired once: try again later. nodedb doctor names the nodes that are down or on standby", name)
 	}
 	return nil
 }

@@ -34,6 +34,8 @@ type Engine interface {
 	Run(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error)
 	// Fence waits for the writes to a table that were planned before its last change: see exec.Executor.Fence.
 	Fence(ctx context.Context, t *schema.Table) error
+	// RequireAwaited returns an error if a datacenter on standby has replicas of a table.
+	RequireAwaited(t *schema.Table) error
 	// Timestamp returns a write timestamp that is below those of later writes.
 	Timestamp() int64
 	// HasTransactions reports whether all nodes know transactional tables and sequences.

@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -15,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -97,8 +99,12 @@ func (s *script) addFence(t *schema.Table) {
 // scanFenced runs a scan that must see every write before a fence. A plain write may have reached only one replica, so
 // the scan reads all of them if it can. The fence has brought a transactional table's writes to a quorum.
 func (s *script) scanFenced(t *schema.Table, scan func(consistency.Level) error) error {
-	if t.Transactional() && t.MigratingSince == 0 {
+	if !t.MayGetPlainWrites() {
 		return scan(consistency.Quorum)
+	}
+	if standby, ok := errors.AsType[*vnodes.StandbyError](s.engine.RequireAwaited(t)); ok {
+		s.notice("datacenter %s is on standby: rows of table %s that were written only there are neither checked nor "+
+			"given a default when it returns", standby.Datacenter, t.Name)
 	}
 	if err := scan(consistency.All); err == nil || s.ctx.Err() != nil {
 		return err
