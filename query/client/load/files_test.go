@@ -19,21 +19,26 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// emptyCluster is a connection to four nodes in one data center and one in another, which have no keyspace.
+// emptyCluster has four nodes in one data center, one in another, and no keyspace. The connection is to a further
+// node, which has no tokens.
 type emptyCluster struct{ Conn }
 
 func (emptyCluster) Close() error { return nil }
 
 func (emptyCluster) Query(_ context.Context, cql string, _ *wire.Params) (*wire.Result, error) {
 	texts := map[string][]string{
-		"SELECT data_center FROM system.local": {"east"},
-		"SELECT data_center FROM system.peers": {"east", "west", "east", "east"},
+		"SELECT data_center, tokens FROM system.local": {"tiebreaker"},
+		"SELECT data_center, tokens FROM system.peers": {"east", "east", "west", "east", "east"},
 	}[cql]
 	var rows []byte
 	for _, text := range texts {
-		rows = wire.AppendBytes(rows, []byte(text))
+		tokens := []byte{0, 0, 0, 1, 0, 0, 0, 1, '7'} // a set of one text
+		if text == "tiebreaker" {
+			tokens = nil
+		}
+		rows = wire.AppendBytes(wire.AppendBytes(rows, []byte(text)), tokens)
 	}
-	meta := wire.EncodeMetadata([]wire.Column{{Name: "c", Type: types.VarcharType}}, wire.V4)
+	meta := wire.EncodeMetadata([]wire.Column{{Name: "c", Type: types.VarcharType}, {Name: "tokens", Type: types.BlobType}}, wire.V4)
 	r := wire.Response{Header: wire.Header{Op: wire.OpResult, Version: wire.V4}}
 	r.Body = meta.AppendRows(nil, wire.RowsOptions{}, len(texts), rows)
 	return r.Result(nil)

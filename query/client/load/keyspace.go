@@ -23,11 +23,18 @@ func missingKeyspace(ctx context.Context, conn Conn, name string) (string, error
 	}
 	var dataCenters []string
 	for _, table := range []string{"system.local", "system.peers"} {
-		some, err := firstColumn(ctx, conn, "SELECT data_center FROM "+table)
+		res, err := conn.Query(ctx, "SELECT data_center, tokens FROM "+table, &wire.Params{Consistency: 1})
 		if err != nil {
 			return "", err
 		}
-		dataCenters = append(dataCenters, some...)
+		for res.Next() {
+			if tokens := res.Row()[1]; len(tokens) > 0 && types.Count(tokens) > 0 { // a node of weight 0 holds no replica
+				dataCenters = append(dataCenters, string(res.Row()[0]))
+			}
+		}
+		if err := res.Err(); err != nil {
+			return "", err
+		}
 	}
 	return keyspaceStatement(name, dataCenters), nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/cql/udf"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -34,7 +35,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		known[n.DC] = true
 	}
 	if c.Expand {
-		ch.Replication = expand(ch.Replication, known)
+		ch.Replication = expand(ch.Replication, topology.Nodes)
 	}
 	if strings.HasSuffix(ch.Class, "NetworkTopologyStrategy") {
 		for dc := range ch.Replication {
@@ -121,14 +122,17 @@ func placed(c *plan.Change, err error) error {
 	return err
 }
 
-// expand gives every datacenter that isn't named the replication_factor.
-func expand(given map[string]string, known map[string]bool) map[string]string {
+// expand gives every datacenter that isn't named the replication_factor. It leaves out one whose nodes all have weight
+// 0, such as a tie-breaker: its replicas would count for every quorum, and never exist.
+func expand(given map[string]string, nodes []systables.NodeInfo) map[string]string {
 	out := maps.Clone(given)
 	factor := out["replication_factor"]
 	delete(out, "replication_factor")
-	for dc := range known {
-		if _, ok := out[dc]; !ok {
-			out[dc] = factor
+	stores := func(n systables.NodeInfo) bool { return n.Then().Weight > 0 || len(n.Tokens) > 0 }
+	someStore := slices.ContainsFunc(nodes, stores)
+	for _, n := range nodes {
+		if _, ok := out[n.DC]; !ok && (stores(n) || !someStore) {
+			out[n.DC] = factor
 		}
 	}
 	return out
