@@ -162,7 +162,12 @@ func (c *cluster) notifyStatus(m *vnodes.Node, up bool) {
 
 // checkContact returns an error if the node reaches too few members to serve requests.
 func (c *cluster) checkContact() error {
-	return contactProblem(c.View().Ring.Nodes(), c.Config().Datacenter, c.Alive, c.log.Stranded())
+	ring, dc := c.View().Ring, c.Config().Datacenter
+	members := ring.Nodes()
+	if ring.RequireAwaited(vnodes.Replication{}) != nil {
+		members = slices.DeleteFunc(slices.Clone(members), func(n *vnodes.Node) bool { return n.DC != dc && !ring.Awaited(n) })
+	}
+	return contactProblem(members, dc, c.Alive, c.log.Stranded())
 }
 
 // contactProblem requires half of the nodes that own tokens in a datacenter to be up, or of all such nodes if it has

@@ -167,7 +167,7 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 	wait, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
 	slow, down := c.agree(wait, st)
-	warning = disagreement(effectOf(ch, doomed), slow, down)
+	warning = strings.TrimSpace(disagreement(effectOf(ch, doomed), slow, down) + " " + standbyWarning(st.Ring, doomed))
 	if unfinished != nil {
 		warning = strings.TrimSpace(fmt.Sprintf("%s Transactions that were in progress may still commit on other tables (%v).",
 			warning, unfinished))
@@ -217,7 +217,7 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 	return st, target, inPlaceErr
 }
 
-// agree waits until the live members have applied a state's epoch. It gives the addresses of those that have not, and of those that are not asked because they are
+// agree waits until the live, awaited members have applied a state's epoch. It gives the addresses of those that have not, and of those that are not asked because they are
 // believed down.
 func (c *cluster) agree(ctx context.Context, st *metalog.State) (slow, down []string) {
 	var all sync.WaitGroup
@@ -225,7 +225,7 @@ func (c *cluster) agree(ctx context.Context, st *metalog.State) (slow, down []st
 	for i := range st.Members {
 		n := &st.Members[i].Node
 		switch {
-		case n.ID == c.self:
+		case n.ID == c.self, !st.Ring.Awaited(n):
 		case !c.Alive(n.ID):
 			down = append(down, n.Address)
 		default:
@@ -267,6 +267,16 @@ func disagreement(op schema.Op, slow, down []string) string {
 		text += " Until then, writes coordinated by those nodes may be acknowledged and then deleted with the old data."
 	}
 	return text
+}
+
+// standbyWarning tells the client that has deleted some tables' rows what becomes of a standby datacenter's writes.
+func standbyWarning(ring *vnodes.Ring, doomed []*schema.Table) string {
+	standby, ok := errors.AsType[*vnodes.StandbyError](ring.RequireAwaited(vnodes.Replication{}))
+	if !ok || !slices.ContainsFunc(doomed, (*schema.Table).MayGetPlainWrites) {
+		return ""
+	}
+	return fmt.Sprintf("Datacenter %s is on standby. The writes that it acknowledges until it learns of this change "+
+		"will be deleted with the old data.", standby.Datacenter)
 }
 
 // Traces are what traced requests did.

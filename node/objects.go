@@ -64,16 +64,13 @@ func answered(requests *metrics.Requests) (n int64) {
 	return n
 }
 
-// isFirstLiveReplica reports whether this node comes first among the replicas of a token that are up.
+// isFirstLiveReplica reports whether this node is the leader of a token's replicas.
 func (c *cluster) isFirstLiveReplica(t *schema.Table, token vnodes.Token) bool {
-	placement, _, ok := c.View().PlacementOf(t)
+	view := c.View()
+	placement, _, ok := view.PlacementOf(t)
 	if !ok {
 		return false
 	}
-	for _, replica := range placement.Replicas(token, nil).Old {
-		if replica.ID == c.self || c.Alive(replica.ID) {
-			return replica.ID == c.self
-		}
-	}
-	return false
+	leader := view.Ring.Leader(placement.Replicas(token, nil).Old, c.Alive)
+	return leader != nil && leader.ID == c.self
 }

@@ -29,13 +29,14 @@ func (c *cluster) ownBuiltViews() []row.StorageID {
 	return built
 }
 
-// BuiltViews is for system_distributed.view_build_status. It queries the members that are up.
+// BuiltViews is for system_distributed.view_build_status. It queries the awaited members that are up.
 func (c *cluster) BuiltViews() map[vnodes.HostID][]row.StorageID {
 	all := map[vnodes.HostID][]row.StorageID{c.self: c.ownBuiltViews()}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, n := range c.Topology().Nodes {
-		if n.ID == c.self || !n.Up {
+	topology := c.Topology()
+	for _, n := range topology.Nodes {
+		if n.ID == c.self || !n.Up || !topology.Ring.Awaited(n.Node) {
 			continue
 		}
 		asked.Add(1)

@@ -106,6 +106,7 @@ func (n *Node) openTopology() (err error) {
 	n.peers = &peers.Client{
 		Self: c.self, Cluster: c, Transport: n.transport, Own: n.report, OwnVitals: n.vitals,
 		OwnHistory: n.history.Excerpt, Go: c.waits.Go,
+		HintLag: func() map[vnodes.HostID]time.Duration { return n.hints.Lag() },
 	}
 	c.peers = n.peers
 	n.skew.Attach(n.clock, n.peers)

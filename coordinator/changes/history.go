@@ -274,7 +274,8 @@ func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.His
 		if h.Filler == s.Self {
 			return s.fill(ctx, t, h, u)
 		}
-		if _, member := first.view.Ring.Node(h.Filler); drives && !t.Log.Starting && (!member || !s.Cluster.Alive(h.Filler)) {
+		filler, member := first.view.Ring.Node(h.Filler)
+		if drives && !t.Log.Starting && (!member || first.view.Ring.Leader([]*vnodes.Node{filler, driver}, s.Cluster.Alive) != filler) {
 			return s.Report(ctx, t, schema.LogChange{Claimed: h.Copy, Filler: s.Self})
 		}
 	case h.Until != 0 && h.Until < cutoff:
@@ -344,8 +345,7 @@ func (s *Service) age(ctx context.Context, t *schema.Table, h schema.History, cu
 	}
 	place, _, _ := view.PlacementOf(versions)
 	for _, r := range place.Ranges() {
-		i := slices.IndexFunc(r.Replicas.Old, func(n *vnodes.Node) bool { return s.Cluster.Alive(n.ID) })
-		if i < 0 || r.Replicas.Old[i].ID != s.Self {
+		if leader := view.Ring.Leader(r.Replicas.Old, s.Cluster.Alive); leader == nil || leader.ID != s.Self {
 			continue
 		}
 		var after *row.Position

@@ -71,12 +71,7 @@ func (o *Options) openPartition(s replica.Stream) (*partition, error) {
 // publisher returns the first live replica of the partition, or nil.
 func (p *partition) publisher() *vnodes.Node {
 	place, _, _ := p.view.PlacementOf(p.hidden)
-	for _, n := range place.Replicas(p.token, nil).All() {
-		if p.c.Cluster.Alive(n.ID) {
-			return n
-		}
-	}
-	return nil
+	return p.view.Ring.Leader(place.Replicas(p.token, nil).All(), p.c.Cluster.Alive)
 }
 
 func (p *partition) spec() storage.ReadSpec {

@@ -180,10 +180,11 @@ func (k *Keeper) hasRollups(ctx context.Context, c *schema.Catalog, t *schema.Ta
 	return found
 }
 
-// leads reports whether this node is the first member that is up.
+// leads reports whether this node is the leader of the normal members.
 func (k *Keeper) leads(st *metalog.State) bool {
-	first := slices.IndexFunc(st.Members, func(m metalog.Member) bool { return m.State == vnodes.StateNormal && k.Alive(m.ID) })
-	return first >= 0 && st.Members[first].ID == k.Self
+	normal := slices.DeleteFunc(slices.Clone(st.Ring.Nodes()), func(n *vnodes.Node) bool { return n.State != vnodes.StateNormal })
+	leader := st.Ring.Leader(normal, k.Alive)
+	return leader != nil && leader.ID == k.Self
 }
 
 // expire raises a table's cut-off. A rollup table that keeps too little gets a longer 'keep' instead.
@@ -202,6 +203,10 @@ func (k *Keeper) expire(ctx context.Context, c *schema.Catalog, t *schema.Table,
 		k.expired()
 		k.Logger.Info("the old points of a series table have expired", "keyspace", t.Keyspace, "table", t.Name,
 			"before", t.Series.TimeOf(t.Series.WindowStart(due)))
+		if why := k.Log.State().Ring.RequireAwaited(c.Keyspaces[t.Keyspace].Replication); why != nil && t.Series.KeepRollup != 0 {
+			k.Logger.Warn("the rollups of the expired points lack those that only a datacenter on standby has",
+				"keyspace", t.Keyspace, "table", t.Name, "why", why)
+		}
 	}
 	return err
 }

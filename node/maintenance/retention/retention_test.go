@@ -63,6 +63,7 @@ func newFixture(t *testing.T) *fixture {
 	for id := range byte(2) {
 		f.state.Members = append(f.state.Members, metalog.Member{Node: vnodes.Node{ID: vnodes.HostID{id + 1}, State: vnodes.StateNormal}})
 	}
+	f.state.Ring = vnodes.NewRing(1, []vnodes.Node{f.state.Members[0].Node, f.state.Members[1].Node})
 	f.start()
 	f.apply(&schema.Change{Op: schema.CreateKeyspace, Keyspace: "ks", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "1"}})
 	f.keep(schema.CreateTable, "10h", schema.ColumnDef{Name: "v", Type: "int", Kind: schema.Regular, Position: -1})

@@ -151,12 +151,9 @@ func isPurging(st *metalog.State) bool {
 }
 
 func (b *Balancer) isFirst(st *metalog.State) bool {
-	for i := range st.Members {
-		if m := &st.Members[i]; m.State == vnodes.StateNormal && b.isUp(&m.Node) {
-			return m.ID == b.Self
-		}
-	}
-	return false
+	normal := slices.DeleteFunc(slices.Clone(st.Ring.Nodes()), func(n *vnodes.Node) bool { return n.State != vnodes.StateNormal })
+	leader := st.Ring.Leader(normal, func(id vnodes.HostID) bool { return id == b.Self || b.Cluster.Alive(id) })
+	return leader != nil && leader.ID == b.Self
 }
 
 func (b *Balancer) isUp(n *vnodes.Node) bool { return n.ID == b.Self || b.Cluster.Alive(n.ID) }

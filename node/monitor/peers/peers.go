@@ -5,6 +5,7 @@ package peers
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,9 @@ const AppliedTimeout = 5 * time.Second
 
 // withVitals is the body of a VerbStatus that requests the vitals too. Releases without vitals ignore it.
 const withVitals = "vitals"
+
+// withLinks likewise requests the links.
+const withLinks = "links"
 
 // Cluster is what this node knows of the cluster.
 type Cluster interface {
@@ -61,6 +65,8 @@ type Report struct {
 
 	Tablespaces []string `msgpack:"tablespaces,omitempty"` // their names, without the data directory
 
+	Links *Links `msgpack:"links,omitempty"` // where they are asked for, and the release has them
+
 	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for, and the release has them
 }
 
@@ -86,6 +92,8 @@ type Client struct {
 	OwnVitals func() *doctor.Vitals
 	// OwnHistory returns a part of this node's history.
 	OwnHistory func(timeline.Query) timeline.Excerpt
+	// HintLag returns the age of the oldest hint here, for each member that has some.
+	HintLag func() map[vnodes.HostID]time.Duration
 	// Go runs a function on a goroutine that the node waits for.
 	Go func(func())
 
@@ -102,8 +110,11 @@ func (c *Client) Handle(in *rpc.Inbound) {
 	e := msgpack.NewEncoder(&body)
 	e.SetSortMapKeys(true) // equal reports are equal bytes
 	r := c.Own()
-	if string(in.Body) == withVitals {
+	switch string(in.Body) {
+	case withVitals:
 		r.Vitals = c.OwnVitals()
+	case withLinks:
+		r.Links = new(c.OwnLinks())
 	}
 	err := e.Encode(r)
 	in.Reply(body.Bytes(), err)
@@ -121,6 +132,20 @@ func (c *Client) Ask(to *vnodes.Node, timeout time.Duration, done func(Report, e
 		done(Report{}, errNoAnswer)
 	default:
 		c.Fetch(to, timeout, done)
+	}
+}
+
+// AskWithLinks is Ask for a report that includes the member's links.
+func (c *Client) AskWithLinks(to *vnodes.Node, done func(Report, error)) {
+	switch {
+	case to.ID == c.Self:
+		r := c.Own()
+		r.Links = new(c.OwnLinks())
+		done(r, nil)
+	case !c.Cluster.Alive(to.ID):
+		done(Report{}, errNoAnswer)
+	default:
+		c.send(to, []byte(withLinks), Timeout, done)
 	}
 }
 
@@ -145,14 +170,20 @@ func (c *Client) send(to *vnodes.Node, request []byte, timeout time.Duration, do
 	c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(to), Verb: rpc.VerbStatus, Body: request, Timeout: timeout, Done: decode})
 }
 
-// All returns the reports of the members that answer. It queries every member, because a node that has just started has
-// received no gossip yet.
+// expected returns the members without those that are both down and not awaited.
+func (c *Client) expected(ring *vnodes.Ring) []*vnodes.Node {
+	return slices.DeleteFunc(slices.Clone(ring.Nodes()), func(n *vnodes.Node) bool {
+		return n.ID != c.Self && !ring.Awaited(n) && !c.Cluster.Alive(n.ID)
+	})
+}
+
+// All returns the reports of the members that answer. It queries every awaited member, because a node that has just
+// started has received no gossip yet.
 func (c *Client) All(st *metalog.State) map[vnodes.HostID]Report {
 	all := map[vnodes.HostID]Report{c.Self: c.Own()}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for i := range st.Members {
-		m := &st.Members[i].Node
+	for _, m := range c.expected(st.Ring) {
 		if m.ID == c.Self {
 			continue
 		}

@@ -130,9 +130,10 @@ func (w *ClockWatcher) sayClock(v *clock.Verdict, asked ...any) {
 	}
 }
 
-// readClocks asks all other members, whatever gossip says of them, and gives what came in time.
+// readClocks asks the other members, whatever gossip says of them, and gives what came in time. Those that are down and
+// on standby don't count, or the others would never be a majority.
 func (w *ClockWatcher) readClocks(ctx context.Context) (others int, answers []clock.Reading) {
-	members := w.client.Cluster.View().Ring.Nodes()
+	members := w.client.expected(w.client.Cluster.View().Ring)
 	datacenters := datacentersOf(members, w.client.Self)
 	read := make(chan *clock.Reading, len(members)) // as many as may be asked: nobody waits to answer
 	for _, m := range members {

@@ -15,14 +15,18 @@ type viewBuilder interface {
 }
 
 // viewBuildStatusRows has a row for each view and member. A member that doesn't answer is UNKNOWN, so that nobody takes a
-// view for built on all nodes.
+// view for built on all nodes. Members on standby have no row, or clients would wait for them.
 func viewBuildStatusRows(e *emitter) error {
 	var built map[vnodes.HostID][]row.StorageID
 	return e.eachView(func(v *schema.Table) (err error) {
 		if b, ok := e.src.(viewBuilder); ok && built == nil {
 			built = b.BuiltViews()
 		}
-		for _, n := range e.src.Topology().Nodes {
+		top := e.src.Topology()
+		for _, n := range top.Nodes {
+			if n.ID != top.Self && top.Ring != nil && !top.Ring.Awaited(n.Node) {
+				continue
+			}
 			status := "UNKNOWN"
 			if views, answered := built[n.ID]; slices.Contains(views, v.Storage) {
 				status = "SUCCESS"

@@ -67,7 +67,7 @@ func (s *Service) ownTables() (own []*table) {
 			topology := s.exec.Cluster().Topology()
 			self, live = topology.Self, []vnodes.HostID{}
 			for _, n := range topology.Nodes {
-				if n.Up && n.State == vnodes.StateNormal {
+				if n.Up && n.State == vnodes.StateNormal && len(n.Tokens) > 0 && topology.Ring.Awaited(n.Node) {
 					live = append(live, n.ID)
 				}
 			}

@@ -15,6 +15,44 @@ type Ring struct {
 	Losses []LostKeyspace `json:"losses,omitempty" doc:"data lost with the nodes that are being removed or replaced"`
 
 	Unreplicated []string `json:"unreplicated_keyspaces,omitempty" doc:"user keyspaces with a replication factor of 1, in a cluster of several nodes"`
+
+	Network
+}
+
+// Network is the datacenters of a cluster, and the links between its nodes.
+type Network struct {
+	Datacenters []Datacenter `json:"datacenters,omitempty" doc:"by name"`
+	BrokenLinks []BrokenLink `json:"broken_links,omitempty" doc:"pairs of nodes that are both up, where calls fail"`
+}
+
+// Awaits reports whether anything may wait for the nodes of a datacenter: not while it is withdrawing or on standby.
+func (n *Network) Awaits(datacenter string) bool {
+	for _, dc := range n.Datacenters {
+		if dc.Name == datacenter {
+			return dc.Status != "withdrawing" && dc.Status != "standby"
+		}
+	}
+	return true
+}
+
+// Datacenter is the status of one datacenter, and its distance from the others.
+type Datacenter struct {
+	Name   string `json:"name"`
+	Status string `json:"status" enum:"active,withdrawing,standby,returning"`
+	Links  []Link `json:"links,omitempty" doc:"to each other datacenter; missing if none of this one's nodes answered"`
+}
+
+// Link is one direction between two datacenters.
+type Link struct {
+	To               string  `json:"to"`
+	RoundTripSeconds float64 `json:"round_trip_seconds,omitempty" doc:"median network delay; missing if unknown"`
+	LagSeconds       float64 `json:"lag_seconds" doc:"age of the oldest write that is waiting as a hint"`
+}
+
+// BrokenLink names two nodes by their addresses.
+type BrokenLink struct {
+	From string `json:"from"`
+	To   string `json:"to"`
 }
 
 // LostKeyspace is what of a keyspace goes with the nodes that are given up.
