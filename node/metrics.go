@@ -54,6 +54,7 @@ func (n *Node) measure() {
 	measureTransactions(n.metrics, rounds, n.replica)
 	measureSQLShare(n.metrics, n.cluster)
 	n.measureHealth()
+	n.peers.MeasureLinks(n.metrics)
 	measureSQL(n.metrics, n.cluster)
 	n.security.Measure(n.metrics)
 	tableMetrics{n.cluster.Catalog, n.coordinator.TimesOfUsed, n.engine.Size}.register(n.metrics)

@@ -5,14 +5,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/host/doctor"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
 // examine asks the live members for their vitals.
-func (a *API) examine() []doctor.Member {
-	status, st := a.Status(), a.Log.State()
+func (a *API) examine(status api.Status) []doctor.Member {
+	st := a.Log.State()
 	members := make([]doctor.Member, len(status.Nodes))
 	var all sync.WaitGroup
 	for i := range members {
@@ -39,11 +40,11 @@ func (a *API) examine() []doctor.Member {
 }
 
 func (a *API) diagnose(*http.Request) (doctor.Diagnosis, error) {
-	st := a.Log.State()
+	status, st := a.Status(), a.Log.State()
 	own := a.Log.Book().Own()
 	c := &doctor.Cluster{
 		Self: a.Peers.OwnVitals(), Address: own.Peer, Peer: own.Peer, HTTP: own.HTTP, Stranded: a.Log.Stranded(),
-		Members: a.examine(), Ring: st.Ring, Catalog: st.Catalog,
+		Members: a.examine(status), Ring: st.Ring, Catalog: st.Catalog, Network: status.Network, Voters: st.Voters,
 	}
 	if m, ok := st.Member(a.Self); ok {
 		c.Address = m.Address

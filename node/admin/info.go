@@ -39,7 +39,9 @@ func (a *API) info(r *http.Request) (api.Info, error) {
 	if r.URL.Query().Get("ranges") == "true" {
 		info.Ranges = tokenRanges(st.Ring.Place(replication))
 	}
-	for _, seen := range a.examine() {
+	status := a.Status()
+	info.Network = status.Network
+	for _, seen := range a.examine(status) {
 		one := api.MemberInfo{RingNode: seen.RingNode}
 		id, _ := vnodes.ParseHostID(seen.HostID)
 		if m, ok := st.Member(id); ok {

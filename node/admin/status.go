@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -16,6 +17,7 @@ func (a *API) Status() api.Status {
 	st := a.Log.State()
 	s := api.Status{Cluster: st.Name, Self: a.Self.String(), Epoch: st.Epoch, Nodes: make([]ringstatus.RingNode, len(st.Members))}
 	pending, lost := map[string]int64{}, map[string]int64{}
+	links := map[vnodes.HostID]peers.Links{}
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for i := range st.Members {
@@ -26,7 +28,7 @@ func (a *API) Status() api.Status {
 			PeerAddress: at.Peer, CQLAddress: at.CQL, HTTPAddress: at.HTTP,
 		}
 		all.Add(1)
-		a.Peers.Ask(&m.Node, peers.Timeout, func(r peers.Report, err error) {
+		a.Peers.AskWithLinks(&m.Node, func(r peers.Report, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			defer all.Done()
@@ -42,6 +44,9 @@ func (a *API) Status() api.Status {
 			if st.Moving() && r.Taken != st.RingEpoch {
 				s.Nodes[i].Ranges, s.Nodes[i].Copied = r.Ranges, r.Copied
 			}
+			if r.Links != nil {
+				links[m.ID] = *r.Links
+			}
 			for id, count := range r.Hints {
 				pending[id] += count
 			}
@@ -51,6 +56,7 @@ func (a *API) Status() api.Status {
 		})
 	}
 	all.Wait()
+	s.Network = peers.SumLinks(st.Ring, links)
 	s.Losses = topology.Losses(st)
 	s.ClusterVersion = int(st.Version)
 	if len(st.Ring.Nodes()) > 1 {

@@ -12,7 +12,7 @@ import (
 func (a *API) tablespaces(*http.Request) (api.Tablespaces, error) {
 	all := api.Tablespaces{Tablespaces: []api.Tablespace{}, Unheard: []string{}}
 	placed := doctor.PlacedTables(a.Log.State().Catalog)
-	for _, m := range a.examine() {
+	for _, m := range a.examine(a.Status()) {
 		if m.Vitals == nil {
 			all.Unheard = append(all.Unheard, m.Address)
 			continue

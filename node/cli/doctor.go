@@ -5,8 +5,10 @@ import (
 	"os"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
 
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/doctor"
@@ -16,7 +18,8 @@ import (
 func DoctorCommand(p Program) *cli.Command {
 	return p.nodeCommand(&cli.Command{
 		Name: "doctor", Usage: "check a cluster or a machine for problems, and suggest fixes", ArgsUsage: "[HOST]",
-		Description: `The exit status is 3 if a fault is found, and 0 if there are only warnings.
+		Description: `The exit status is 3 if a fault is found, and 0 if there are only warnings. In a cluster of several
+racks or datacenters, it also says for each keyspace what the loss of each would stop.
 
 Examples:
   nodedb doctor 127.0.0.2
@@ -33,6 +36,7 @@ Examples:
 			for _, f := range d.Findings {
 				fmt.Printf("%-8s %s %s.\n         %s\n", f.Severity, f.Subject, f.Problem, f.Fix)
 			}
+			printExposures(d.Exposures)
 			fmt.Printf("Checks run: %d. Problems found: %d.\n", len(d.Checks), len(d.Findings))
 		})
 		if err == nil && slices.ContainsFunc(d.Findings, func(f doctor.Finding) bool { return f.Severity == doctor.Fault }) {
@@ -40,6 +44,26 @@ Examples:
 		}
 		return err
 	})
+}
+
+// printExposures writes what the loss of a datacenter or rack would stop. Long lists of names are cut short.
+func printExposures(all []doctor.Exposure) {
+	for _, e := range all {
+		fmt.Printf("\n%s %s, after the loss of\n", english.PluralWord(len(e.Keyspaces), "Keyspace", ""), api.ListNames(e.Keyspaces))
+		for _, o := range e.Outages {
+			kind, names := "datacenter", o.Datacenters
+			if len(names) == 0 {
+				kind, names = "rack", o.Racks
+			}
+			if len(names) > 1 {
+				kind = "any one " + kind + " of"
+			}
+			fmt.Printf("  %s %s:\n    %s\n", kind, api.ListNames(names), o.Summary)
+		}
+	}
+	if len(all) > 0 {
+		fmt.Println()
+	}
 }
 
 func diagnose(c *cli.Context, n remote.Node) (d doctor.Diagnosis, err error) {

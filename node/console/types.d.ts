@@ -29,10 +29,14 @@ interface RingNode {
   http_address?: string;
 }
 interface Member extends RingNode { owns: number; positions?: number[] }
-interface NodeAnswer { cluster: string; members: Member[] }
+interface Datacenter { name: string; status: string; links?: {to: string; round_trip_seconds?: number; lag_seconds: number}[] }
+interface BrokenLink { from: string; to: string }
+interface NodeAnswer { cluster: string; members: Member[]; datacenters?: Datacenter[]; broken_links?: BrokenLink[] }
+interface Outage { datacenters?: string[]; racks?: string[]; levels?: string[]; writes: boolean; schema_changes: boolean; failover?: string }
 interface DoctorAnswer {
   checks: unknown[];
   findings: {severity: string; subject: string; problem: string; fix: string}[];
+  exposures?: {keyspaces: string[]; outages: Outage[]}[];
 }
 
 interface TableName { keyspace: string; table: string }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
@@ -24,6 +25,8 @@ type Info struct {
 	Writes         Percentiles  `json:"write_micros" doc:"latency of writes, without lightweight transactions"`
 	Moving         bool         `json:"replication_changing" doc:"a change of replication is streaming data"`
 	Ranges         []TokenRange `json:"ranges,omitempty" doc:"token ranges; present with ranges=true in the query string"`
+
+	ringstatus.Network
 }
 
 // TokenRange is the tokens after Start up to End, and the nodes that hold them.

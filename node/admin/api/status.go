@@ -57,7 +57,7 @@ func PrintStatusWithin(w io.Writer, s *Status, width int) {
 		}
 	}
 	for _, dc := range datacenters {
-		printWrapped(w, width, "\nDatacenter "+dc+"\n"+layout.line(layout.header()))
+		printWrapped(w, width, "\n"+datacenterHeading(s, dc)+"\n"+layout.line(layout.header()))
 		for i := range s.Nodes {
 			if n := &s.Nodes[i]; n.DC == dc {
 				if layout.twoLines {
@@ -68,6 +68,7 @@ func PrintStatusWithin(w io.Writer, s *Status, width int) {
 		}
 	}
 	var notes strings.Builder
+	printNetwork(&notes, &s.Network)
 	for i := range s.Nodes {
 		printNodeNotes(&notes, &s.Nodes[i])
 	}

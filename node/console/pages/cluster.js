@@ -1,10 +1,10 @@
 // The nodes by datacenter and rack, and the page of one node.
-import {html, svg, section, following, live, note, facts, table, bytes, nodeLink, partial} from './kit.js';
+import {html, svg, section, following, live, note, facts, table, bytes, duration, nodeLink, partial} from './kit.js';
 import {sizeHeads, sizes, tableLink} from './data.js';
 import {graphs} from './graphs.js';
 import {nodeCharts, nodeFigures} from './overview.js';
 
-export const nodes = () => [following('v1/node', 1, datacenters)];
+export const nodes = () => [following('v1/node', 1, datacenters), live('If a rack or datacenter is lost', 'v1/doctor', 10, exposures)];
 
 /** @param {URLSearchParams} parameters */
 export function node(parameters) {
@@ -35,7 +35,7 @@ const commitLog = m => m.has_load_parts || m.unreported ? reported(m, m.commit_l
 const paint = (m, i) => gone(m) ? {class: 'down'} : {color: `oklch(${[.58, .76, .66][i % 3]} .12 ${140 + (110 + i * 105) % 170})`};
 
 /** @param {NodeAnswer} answer */
-function datacenters({members}) {
+function datacenters({members, datacenters = [], broken_links: broken = []}) {
   members.sort((a, b) => place(a).localeCompare(place(b), 'en', {numeric: true}));
   const sections = [...Map.groupBy(members, m => m.dc)].map(([dc, all]) => {
     const racks = [...Map.groupBy(all, m => m.rack)].map(([rack, some]) =>
@@ -43,10 +43,67 @@ function datacenters({members}) {
     const size = bytes(all.reduce((sum, m) => sum + m.data_bytes, 0));
     const summary = note(`${all.filter(m => !gone(m)).length} of ${all.length} nodes up, ${size} of data`);
     if (all.some(m => m.unreported)) summary.append(partial());
-    return section(`Datacenter: ${dc}`, summary, html('div', {class: 'racks'}, racks));
+    const status = datacenters.find(d => d.name === dc)?.status ?? 'active';
+    if (datacenters.length > 1) summary.prepend(html('strong', {class: `state ${status}`}, status), ' ');
+    return section(`Datacenter: ${dc}`, summary, statusNotes[status] ? note(statusNotes[status]) : [], html('div', {class: 'racks'}, racks));
   });
   const legend = note('Each arc is a token range, in the color of the node that owns it.');
-  return html('div', {class: 'split'}, html('div', {}, sections), section('Token ring', ring(members), legend));
+  return html('div', {class: 'split'}, html('div', {}, brokenLinks(broken), sections, distances(datacenters)),
+    section('Token ring', ring(members), legend));
+}
+
+/** @type {Record<string, string>} */
+const statusNotes = {
+  withdrawing: 'A failover has begun. The other datacenters are merging their replicas.',
+  standby: 'Its replicas count for no quorum. It serves local consistency levels, and catches up when it returns.',
+  returning: 'Its replicas are catching up, so local reads may be stale.',
+};
+
+/** @param {Datacenter[]} datacenters */
+function distances(datacenters) {
+  const rows = datacenters.flatMap(from => (from.links ?? []).map(l =>
+    [from.name, l.to, l.round_trip_seconds ? duration(l.round_trip_seconds) : 'unknown', l.lag_seconds ? duration(l.lag_seconds) : 'none']));
+  return rows.length ? [section('Between datacenters', table('Delay and lag', ['From', 'To', 'Round trip', 'Lag'], rows),
+    note('Lag is the age of the oldest write that is waiting as a hint.'))] : [];
+}
+
+/** @param {BrokenLink[]} links */
+function brokenLinks(links) {
+  const lines = [...Map.groupBy(links, l => l.from)].map(([from, some]) =>
+    html('p', {class: 'warning'}, `${from} cannot reach ${some.map(l => l.to).join(', ')}.`));
+  return lines.length ? [section('Broken links', lines, note('These nodes are up. Check the firewall and the route between them.'))] : [];
+}
+
+/** @param {string[]} names */
+const fewOf = names => names.slice(0, 10).join(', ') + (names.length > 10 ? ` and ${names.length - 10} more` : '');
+
+/** @type {Record<string, [string, string]>} */
+const failovers = {
+  not_needed: ['up', 'not needed'], lossless: ['up', 'without loss'], may_lose: ['warning', 'may lose writes'],
+  impossible: ['fault', 'cannot help'],
+};
+
+/** @param {Outage} o */
+function outageRow({datacenters, racks, levels = [], writes, schema_changes: schema, failover}) {
+  /** @param {boolean} stops */
+  const verdict = stops => html('span', {class: stops ? 'fault' : 'up'}, stops ? 'stop' : 'go on');
+  /** @param {string} text */
+  const wrapped = text => html('span', {class: 'wrapped'}, text);
+  const [color, outcome] = failovers[failover ?? ''] ?? ['quiet', '–'];
+  return [
+    wrapped(datacenters ? `Datacenter ${fewOf(datacenters)}` : `Rack ${fewOf(racks ?? [])}`), wrapped(levels.join(', ') || 'none'),
+    verdict(writes), verdict(schema), html('span', {class: color}, outcome),
+  ];
+}
+
+/** @param {DoctorAnswer} answer */
+function exposures({exposures = []}) {
+  if (!exposures.length) return note('There is nothing to compare: the cluster has one rack, or no keyspace.');
+  const heads = ['Loss of any one', 'Levels that stop', 'SQL, DynamoDB, S3 writes', 'Schema changes', 'Failover'];
+  return exposures.flatMap(({keyspaces, outages}) => {
+    const title = `${keyspaces.length > 1 ? 'Keyspaces' : 'Keyspace'} ${fewOf(keyspaces)}`;
+    return [html('h3', {class: 'group'}, title), table(title, heads, outages.map(outageRow))];
+  });
 }
 
 /** @type {(m: Member, i: number) => HTMLElement} */

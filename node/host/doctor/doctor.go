@@ -1,4 +1,4 @@
-// Package doctor knows the common faults of a machine and of a cluster, and what to do about each. It may import vnodes, coordinator/pressure, node/config and query/server/httpapi. Start reading
+// Package doctor knows the common faults of a machine and of a cluster, and what to do about each. It may import vnodes, coordinator/consistency, coordinator/pressure, node/config and query/server/httpapi. Start reading
 // at Diagnose, which is pure but for the date.
 package doctor
 
@@ -12,6 +12,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
@@ -31,6 +32,8 @@ const OldSnapshot = 30 * 24 * time.Hour
 type Diagnosis struct {
 	Checks   []string  `json:"checks" doc:"names of the checks that ran"`
 	Findings []Finding `json:"findings" doc:"faults first"`
+
+	Exposures []Exposure `json:"exposures,omitempty" doc:"what the loss of each rack and datacenter would stop; missing in a cluster of one rack"`
 }
 
 // Finding is one thing that is wrong.
@@ -52,6 +55,8 @@ type Cluster struct {
 	Members  []Member
 	Ring     *vnodes.Ring
 	Catalog  *schema.Catalog
+	Voters   []vnodes.HostID
+	Network  ringstatus.Network
 }
 
 // Member is one that was asked.
@@ -88,6 +93,9 @@ func Diagnose(c *Cluster) Diagnosis {
 	}
 	fix := "Start the nodes that are down. If they are permanently lost, run: nodedb recover " +
 		cmp.Or(strings.TrimSuffix(c.HTTP, ":8181"), c.Address)
+	if advice := failoverAdvice(c.Ring, gone); advice != "" {
+		fix = "Start the nodes that are down." + advice
+	}
 	if c.Stranded {
 		fix = c.findAdvice()
 	}
@@ -103,6 +111,9 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.hotPartitions(c)
 	d.tablespaces(c)
 	d.restores(c.Catalog)
+	d.datacenters(c)
+	d.transitions(c)
+	d.Exposures = Exposures(c.Ring, c.Catalog, c.Voters)
 	slices.SortStableFunc(d.Findings, func(a, b Finding) int { return strings.Compare(a.Severity, b.Severity) })
 	return d
 }
@@ -120,8 +131,8 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 	if c.Stranded {
 		fix = c.findAdvice()
 	}
-	d.check("down", m.State == "down", Fault, at, "is down", fix)
-	d.check("silent", m.Silent, Fault, at,
+	d.check("down", m.State == "down" && c.expected(m), Fault, at, "is down", fix)
+	d.check("silent", m.Silent && c.expected(m), Fault, at,
 		"is up according to gossip, but does not respond to "+c.Address,
 		"If the node is running, open storage_port between the nodes and check its load.")
 	if m.gone() || m.Silent {
@@ -197,17 +208,21 @@ func (d *Diagnosis) keyspace(ring *vnodes.Ring, ks *schema.Keyspace, gone map[st
 	}
 	fewest, unavailable, racks := want, false, map[[2]string]bool{}
 	for _, r := range ring.Place(ks.Replication).Ranges() {
-		up := 0
-		for _, n := range r.Replicas.Old {
+		var up []*vnodes.Node
+		for _, n := range r.Replicas.All() {
 			if racks[[2]string{n.DC, n.Rack}] = true; !gone[n.ID.String()] {
-				up++
+				up = append(up, n)
 			}
 		}
-		fewest, unavailable = min(fewest, len(r.Replicas.Old)), unavailable || up < len(r.Replicas.Old) && up <= want/2
+		fewest = min(fewest, len(r.Replicas.Old))
+		if len(up) < len(r.Replicas.All()) && !unavailable {
+			quorum, err := consistency.NewRead(consistency.Quorum, r.Replicas, ks.Replication, "")
+			unavailable = err == nil && !quorum.Enough(up)
+		}
 	}
 	d.check("quorum", unavailable, Fault, subject,
 		"has token ranges without a quorum of live replicas",
-		"Start the nodes that are down.")
+		"Start the nodes that are down."+failoverAdvice(ring, gone))
 	d.check("too-few-nodes", fewest < want, Warning, subject,
 		fmt.Sprintf("has replication factor %d, but only enough nodes for %d", want, fewest),
 		"Add nodes, or lower the replication factor with ALTER KEYSPACE.")

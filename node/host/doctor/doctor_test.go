@@ -21,6 +21,8 @@ type patient struct {
 	nodes       []vnodes.Node
 	replication vnodes.Replication
 	comment     string
+	statuses    []vnodes.Datacenter
+	alter       *schema.Change // of the table
 }
 
 // diagnose has something befall three healthy nodes.
@@ -34,7 +36,7 @@ func diagnose(befall func(*patient)) Diagnosis {
 	}
 	p.Member = &p.Members[1]
 	befall(&p)
-	p.Ring = vnodes.NewRing(1, p.nodes)
+	p.Ring = vnodes.NewRing(1, p.nodes, p.statuses...)
 	p.Catalog = schema.Empty()
 	for i, change := range []*schema.Change{
 		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "1"}},
@@ -47,7 +49,30 @@ func diagnose(befall func(*patient)) Diagnosis {
 		}
 	}
 	p.Catalog.Keyspaces["k"].Replication = p.replication
+	if p.alter != nil {
+		p.alter.Op, p.alter.Keyspace, p.alter.Name = schema.AlterTable, "k", "t"
+		var err error
+		if p.Catalog, _, err = p.Catalog.Apply(p.alter, 3); err != nil {
+			panic(err)
+		}
+	}
 	return Diagnose(&p.Cluster)
+}
+
+// failOver puts the second node into a datacenter on standby.
+func (p *patient) failOver() {
+	p.nodes[1].DC, p.DC = "west", "west"
+	p.statuses = []vnodes.Datacenter{{Name: "west", Status: vnodes.Standby}}
+}
+
+func TestADatacenterOnStandbyIsNoFault(t *testing.T) {
+	d := diagnose(func(p *patient) {
+		p.failOver()
+		p.State, p.Voter = "down", false
+	})
+	if slices.ContainsFunc(d.Findings, func(f Finding) bool { return f.Severity == Fault }) {
+		t.Errorf("%+v", d.Findings)
+	}
 }
 
 func hot(r pressure.Requests) []pressure.Hot {
@@ -99,6 +124,18 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"one-copy":           func(p *patient) { p.replication.Factor = 1 },
 		"racks":              func(p *patient) { p.nodes[0].Rack = "other" },
 		"balance":            func(p *patient) { p.nodes[0].Tokens[0] = 1 },
+		"datacenter":         (*patient).failOver,
+		"lag": func(p *patient) {
+			p.Network.Datacenters = []ringstatus.Datacenter{{Links: []ringstatus.Link{{RoundTripSeconds: 0.1, LagSeconds: 90}}}}
+		},
+		"link": func(p *patient) { p.Network.BrokenLinks = []ringstatus.BrokenLink{{To: "10.0.0.2"}} },
+		"table-waits": func(p *patient) {
+			p.failOver()
+			p.alter = &schema.Change{Options: map[string]string{schema.OptionTransactionalMode: schema.ModeFull}}
+		},
+		"provisional-index": func(p *patient) {
+			p.alter = &schema.Change{More: schema.More{Txn: &schema.TxnChange{Provisional: true}}}
+		},
 	}
 	healthy := diagnose(func(*patient) {})
 	if len(healthy.Findings) > 0 || len(healthy.Checks) != len(faults) {

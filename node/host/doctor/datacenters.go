@@ -1,0 +1,93 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// longLag is the lag between two reachable datacenters from which it is reported.
+const longLag = time.Minute
+
+// expected reports whether a member is awaited. One that is not may be down without being a fault.
+func (c *Cluster) expected(m *Member) bool { return c.Ring.Status(m.DC).Awaited() }
+
+func (d *Diagnosis) datacenters(c *Cluster) {
+	d.Checks = append(d.Checks, "datacenter", "lag", "link")
+	for _, dc := range c.Ring.Datacenters() {
+		problem, fix := c.describe(dc)
+		d.check("datacenter", dc.Status != vnodes.Active, Warning, "Datacenter "+dc.Name, problem, fix)
+	}
+	for _, from := range c.Network.Datacenters {
+		for _, l := range from.Links {
+			lag := time.Duration(l.LagSeconds) * time.Second
+			d.check("lag", lag >= longLag && l.RoundTripSeconds > 0, Warning, "Datacenter "+l.To,
+				fmt.Sprintf("lacks writes that %s took %v ago", from.Name, lag),
+				"Start its nodes that are down. If the lag grows while all are up, the link is slower than the write rate.")
+		}
+	}
+	unreached := map[string][]string{}
+	for _, l := range c.Network.BrokenLinks {
+		unreached[l.From] = append(unreached[l.From], l.To)
+	}
+	for _, m := range c.Members {
+		d.check("link", len(unreached[m.Address]) > 0, Warning, m.Address,
+			"cannot reach nodes that are up according to gossip: "+strings.Join(unreached[m.Address], ", "),
+			"Open storage_port between these nodes, in both directions, and check the route.")
+	}
+}
+
+// describe returns the finding for a datacenter that is not active.
+func (c *Cluster) describe(dc vnodes.Datacenter) (problem, fix string) {
+	switch dc.Status {
+	case vnodes.Withdrawing:
+		return "is being put on standby: the other datacenters are merging their replicas",
+			"Wait. The merge requires the nodes of the other datacenters to be up."
+	case vnodes.Returning:
+		return "is returning from standby: its replicas are catching up, and its local reads may be stale",
+			"Wait until nodedb status shows it as active."
+	}
+	members := slices.DeleteFunc(slices.Clone(c.Members), func(m Member) bool { return m.DC != dc.Name })
+	all := len(members)
+	up := len(slices.DeleteFunc(members, func(m Member) bool { return m.gone() }))
+	return fmt.Sprintf("is on standby, with %d of %d nodes up: its replicas count for no quorum, and tombstones are kept for it", up, all),
+		"Start or reconnect its nodes. If it then stays on standby, run: nodedb failback. " +
+			"If it is permanently lost, remove its nodes with: nodedb remove"
+}
+
+// failoverAdvice returns a sentence if all nodes of an awaited datacenter are gone, and else "".
+func failoverAdvice(ring *vnodes.Ring, gone map[string]bool) string {
+	reached := map[string]bool{}
+	for _, n := range ring.Nodes() {
+		reached[n.DC] = reached[n.DC] || !gone[n.ID.String()]
+	}
+	for _, n := range ring.Nodes() {
+		if !reached[n.DC] && ring.Awaited(n) && len(n.Tokens) > 0 {
+			return " To go on without datacenter " + n.DC + ", run: nodedb failover --from " + n.DC
+		}
+	}
+	return ""
+}
+
+// transitions reports the work on tables that a datacenter on standby holds up.
+func (d *Diagnosis) transitions(c *Cluster) {
+	d.Checks = append(d.Checks, "table-waits", "provisional-index")
+	standby := c.Ring.RequireAwaited(vnodes.Replication{})
+	tables := slices.Clone(c.Catalog.Having(schema.InTransition))
+	slices.SortFunc(tables, func(a, b *schema.Table) int { return int(a.Storage) - int(b.Storage) })
+	for _, t := range tables {
+		name, what := t.Keyspace+"."+t.Name, "has no snapshots or history of its change log yet"
+		if t.MigratingSince != 0 {
+			what = "cannot be used in transactions yet"
+		}
+		waits := t.MigratingSince != 0 || t.Log != nil && t.Log.Starting && t.MayGetPlainWrites()
+		d.check("table-waits", waits && standby != nil, Warning, name, what, fmt.Sprintf("It is waiting because %v.", standby))
+		d.check("provisional-index", t.Provisional && standby == nil, Warning, name,
+			"has an index that was built during a failover, and may lack the rows that the returned datacenter brought",
+			"Wait: the index is completed once all nodes are up. nodedb jobs shows errors under table_transition.")
+	}
+}
