@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -60,6 +61,9 @@ func (a *API) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) 
 	}
 	if size < leastRestoredFile || owners.Moving() || len(owners.Old) == 0 {
 		return count, errNoFiles
+	}
+	if slices.ContainsFunc(owners.Old, func(n *vnodes.Node) bool { return !view.Ring.Awaited(n) }) {
+		return count, errNoFiles // writes don't wait for such a replica, and leave hints for it
 	}
 	body := restoreBuffers.Get().(*[]byte)
 	defer restoreBuffers.Put(body)

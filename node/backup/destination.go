@@ -127,7 +127,7 @@ func (d Destination) Verify(ctx context.Context, o ReadOptions) (Summary, error)
 		return Summary{}, err
 	}
 	s := r.summary()
-	s.Rows, s.Notes = r.rows, append(r.olderNotes(), planned.notes...)
+	s.Rows, s.Notes = r.rows, slices.Concat(r.olderNotes(), r.lackNotes(), planned.notes)
 	if len(o.Tables) == 0 && slices.ContainsFunc(r.backups(), func(m *manifest) bool { return m.inScope(everything) }) {
 		s.Missing, _ = planned.compare(planned.withCutoffs(planned.outcome)) // a part of a cluster may rely on the rest
 	}

@@ -21,12 +21,16 @@ const snapshotAttempts = 4
 
 var errRingChanged = errors.New("the ring or the set of tables changed while the nodes took their snapshots; try again")
 
-// run takes the backup. It begins again if the ring changes while the nodes take their snapshots.
+// run takes the backup. It begins again if the ring changes while the nodes take their snapshots, or if
+// a datacenter on standby may have made it fail.
 func (t *taking) run(ctx context.Context) (m *manifest, err error) {
 	given := t.snapshot
 	for range snapshotAttempts {
 		t.snapshot = given
 		m, err = t.attempt(ctx)
+		if err != nil && ctx.Err() == nil && t.excludeAllStandby(ctx, err) {
+			continue
+		}
 		if err == nil || given != "" || !errors.Is(err, errRingChanged) && !strings.Contains(err.Error(), "the ring changed while") {
 			break
 		}

@@ -142,7 +142,7 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 	}
 	asked.nodes = map[string]int{}
 	for _, n := range ring.Nodes {
-		if n.State == "down" || n.State == "removing" {
+		if (n.State == "down" || n.State == "removing") && ring.Awaits(n.DC) {
 			return fmt.Errorf("a restore must write to all replicas, but %s is %s", n.Address, n.State)
 		}
 		if n.Tokens > 0 {
@@ -153,6 +153,9 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 		return err
 	}
 	if r.restorePlan, err = planRestore(asked); err != nil {
+		return err
+	}
+	if err := r.checkStandby(&ring); err != nil {
 		return err
 	}
 	r.files = map[*schema.Table]bool{}

@@ -26,6 +26,9 @@ type Summary struct {
 	Rows     int64    `json:"rows,omitempty"` // that were read, of all replicas
 	Notes    []string `json:"notes,omitempty"`
 
+	// WithoutDatacenters were left out: the backup lacks the writes that had reached only them.
+	WithoutDatacenters []string `json:"without_datacenters,omitempty"`
+
 	// Missing is what the backup has, and the cluster lacks after the restore. For Verify, that is an empty cluster.
 	Missing []string `json:"missing,omitempty"`
 
@@ -41,7 +44,7 @@ type Summary struct {
 }
 
 func (m *manifest) summary() Summary {
-	s := Summary{ID: m.ID, Cluster: m.state.Name, Without: m.Without, Tables: m.Tables}
+	s := Summary{ID: m.ID, Cluster: m.state.Name, Without: m.Without, WithoutDatacenters: m.WithoutDatacenters, Tables: m.Tables}
 	for _, p := range m.Nodes {
 		if len(p.Records) == 0 {
 			s.Nodes++
@@ -59,6 +62,9 @@ func (s Summary) String() string {
 	text := fmt.Sprintf("%s: %s on %s of cluster %s, %s (%s new)", s.ID, english.Plural(len(s.Tables), "table", ""), english.Plural(s.Nodes, "node", ""), s.Cluster, size(s.Bytes), size(s.NewBytes))
 	if len(s.Without) > 0 {
 		text += ", without " + strings.Join(s.Without, ", ")
+	}
+	if len(s.WithoutDatacenters) > 0 {
+		text += " and the local writes of " + strings.Join(s.WithoutDatacenters, ", ")
 	}
 	return text
 }
@@ -81,7 +87,7 @@ func (r *reading) olderNotes() (notes []string) {
 // report sums up a restore, and says for each table with hidden rows how to get them back with a repeated command.
 func (r *restoring) report(command string) (s Summary, advice []string) {
 	s = r.summary()
-	s.Rows, s.Notes, s.Tables, s.Missing = r.rows, append(r.olderNotes(), r.notes...), nil, r.missing
+	s.Rows, s.Notes, s.Tables, s.Missing = r.rows, slices.Concat(r.olderNotes(), r.lackNotes(), r.notes), nil, r.missing
 	if r.past != nil {
 		s.AsOf, s.Replayed = time.UnixMicro(r.past.at).UTC(), r.past.replayed
 		s.Notes = append(s.Notes, r.past.notes...)

@@ -139,6 +139,7 @@ func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 		}
 	}
 	if err == nil {
+		t.excludeDownStandby(&ring)
 		err = t.excludeDatacenters(&ring)
 	}
 	if err != nil {
