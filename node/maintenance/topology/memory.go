@@ -166,8 +166,8 @@ func (tm *Manager) refillRange(ctx context.Context, t *schema.Table, rr vnodes.R
 		if err == nil {
 			return 0, nil
 		}
-		ready, down := tm.readyReplicas(t, rr.Replicas.All())
-		switch insteadOfQuorum(ready, down, len(rr.Replicas.Old)) {
+		ready, down := tm.readyReplicas(t, tm.withoutDownStandby(rr.Replicas.All()))
+		switch insteadOfQuorum(ready, down, len(tm.withoutDownStandby(rr.Replicas.Old))) {
 		case refillLater:
 			return 0, fmt.Errorf("%w; %w: %d", err, errReplicasDown, down)
 		case refillEmpty:
@@ -181,6 +181,12 @@ func (tm *Manager) refillRange(ctx context.Context, t *schema.Table, rr vnodes.R
 		case <-time.After(retryInterval):
 		}
 	}
+}
+
+// withoutDownStandby leaves out the replicas that are down and not awaited. Repair brings their rows when they return.
+func (tm *Manager) withoutDownStandby(replicas []*vnodes.Node) []*vnodes.Node {
+	ring := tm.Cluster.View().Ring
+	return slices.DeleteFunc(slices.Clone(replicas), func(n *vnodes.Node) bool { return !ring.Awaited(n) && !tm.Cluster.Alive(n.ID) })
 }
 
 // refillStep is what to do about a range that no read quorum gave.
