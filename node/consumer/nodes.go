@@ -71,14 +71,14 @@ func (n *Nodes) ask(ctx context.Context, request func(context.Context, remote.No
 	}
 }
 
-// discover keeps the list of members current until ctx ends. Without it, the named nodes still serve.
+// discover keeps the list of awaited members current until ctx ends. Without it, the named nodes still serve.
 func (n *Nodes) discover(ctx context.Context) error {
 	for {
 		node, _ := n.pick()
 		if ring, err := remote.Get[ringstatus.Ring](ctx, node, "/v1/ring"); err == nil {
 			all := slices.Clone(n.named)
 			for i := range ring.Nodes {
-				if member := node.Member(&ring, &ring.Nodes[i]); indexOf(all, member) < 0 {
+				if member := node.Member(&ring, &ring.Nodes[i]); indexOf(all, member) < 0 && ring.Awaits(ring.Nodes[i].DC) {
 					all = append(all, member)
 				}
 			}

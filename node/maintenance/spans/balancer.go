@@ -164,7 +164,7 @@ func (b *Balancer) cancelStalled(ctx context.Context, st *metalog.State, tables 
 	for _, t := range tables {
 		ranges := st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges()
 		for i, span := range t.Ordered.Spans {
-			down := slices.ContainsFunc(ranges[i].Replicas.All(), func(n *vnodes.Node) bool { return !b.isUp(n) })
+			down := slices.ContainsFunc(ranges[i].Replicas.All(), func(n *vnodes.Node) bool { return !b.isUp(n) && st.Ring.Awaited(n) })
 			if span.At != span.To && (down || time.Since(b.ringSince) > moveTimeout) {
 				stalled = t
 			}
@@ -217,13 +217,13 @@ func (b *Balancer) balance(ctx context.Context, st *metalog.State, tables []*sch
 	return nil
 }
 
-// ask returns the reports of all members that are not waiting to join, in their order.
+// ask returns the reports of all awaited members that are not waiting to join, in their order.
 func (b *Balancer) ask(ctx context.Context, st *metalog.State) ([]*report, error) {
 	reports, errs := make([]*report, len(st.Members)), make(chan error, len(st.Members))
 	var own **report
 	for i := range st.Members {
 		switch m := &st.Members[i].Node; {
-		case m.State == vnodes.StateWaiting:
+		case m.State == vnodes.StateWaiting, m.ID != b.Self && !st.Ring.Awaited(m):
 			errs <- nil
 		case m.ID == b.Self:
 			own = &reports[i]
