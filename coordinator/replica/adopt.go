@@ -3,9 +3,11 @@ package replica
 import (
 	"encoding/binary"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -179,8 +181,9 @@ func (r *Replica) adopt(name string, both [2][]byte) error {
 		own.acceptor.Promised = theirs.acceptor.Promised
 	}
 	if own.committed.Less(theirs.committed) {
-		own.committed, own.stamp, own.recent = theirs.committed, theirs.stamp, theirs.recent
+		own.committed, own.stamp = theirs.committed, theirs.stamp
 	}
+	own.recent = mergeRecent(own.recent, theirs.recent)
 	pairs := []storage.Pair{own.promised(name)}
 	if a := theirs.acceptor.Accepted; a != nil && (own.acceptor.Accepted == nil || own.acceptor.Accepted.Ballot.Less(a.Ballot)) {
 		own.acceptor.Accepted = a
@@ -189,6 +192,22 @@ func (r *Replica) adopt(name string, both [2][]byte) error {
 	r.open.watchIfVote(name, own)
 	r.Outbox.noteStored(name, own, 0)
 	return r.keep(name, own, pairs...)
+}
+
+// mergeRecent joins this replica's list of recent commits with a stored one. A proposer takes a commit that no replica
+// of a quorum lists for one that never happened, so the result reaches back only as far as both lists do.
+func mergeRecent(own, stored []paxos.Ballot) []paxos.Ballot {
+	if len(stored) < message.RecentCommits {
+		stored = append(stored, paxos.Ballot{}) // there was none before
+	}
+	oldest := stored[len(stored)-1]
+	if len(own) > 0 && oldest.Less(own[len(own)-1]) {
+		oldest = own[len(own)-1]
+	}
+	both := slices.DeleteFunc(slices.Concat(own, stored), func(b paxos.Ballot) bool { return b.Less(oldest) })
+	sort.Slice(both, func(i, j int) bool { return both[j].Less(both[i]) })
+	both = slices.Compact(both)
+	return both[:min(len(both), maxRecent)]
 }
 
 // DropRounds deletes a page of what is known of a range's rounds, from behind a name on, and gives where the next begins; "" at the end.
