@@ -11,10 +11,10 @@ const DatacenterVersion = 16
 
 // safeSteps are the changes of a datacenter's status that lose no acknowledged write (vnodes/DATACENTERS.md). The
 // proposer of a withdrawal checks that the other datacenters have enough replicas. Every other change requires
-// AcceptedLoss.
+// AcceptedLoss. A withdrawal can't be taken back: its writes may be on only half of the replicas.
 var safeSteps = map[vnodes.Status][]vnodes.Status{
 	vnodes.Active:      {vnodes.Active, vnodes.Withdrawing},
-	vnodes.Withdrawing: {vnodes.Withdrawing, vnodes.Standby, vnodes.Active},
+	vnodes.Withdrawing: {vnodes.Withdrawing, vnodes.Standby},
 	vnodes.Standby:     {vnodes.Standby, vnodes.Returning},
 	vnodes.Returning:   {vnodes.Active, vnodes.Standby},
 }
@@ -34,8 +34,7 @@ func setDatacenter(s *State, to vnodes.Datacenter, ring uint64) (*State, error) 
 		return nil, invalid("the cluster has no datacenter %s", to.Name)
 	case to.Paused && (to.Status != vnodes.Active || from.Status != vnodes.Active):
 		return nil, invalid("datacenter %s is not active, so it can't be paused", to.Name)
-	case !to.AcceptedLoss && !slices.Contains(safeSteps[from.Status], to.Status),
-		!to.AcceptedLoss && from.AcceptedLoss && to.Status == vnodes.Active:
+	case !to.AcceptedLoss && !slices.Contains(safeSteps[from.Status], to.Status):
 		return nil, invalid("datacenter %s can't go from %s to %s without the risk of losing writes",
 			to.Name, from.Status, to.Status)
 	case to.Status == vnodes.Returning && from.Held:
@@ -45,6 +44,14 @@ func setDatacenter(s *State, to vnodes.Datacenter, ring uint64) (*State, error) 
 	}
 	next := s.topology()
 	next.Datacenters = s.Datacenters.With(to)
+	if endsMerge && to.Status == vnodes.Active && !to.AcceptedLoss { // quorums have counted all returning ones together
+		for _, d := range s.Datacenters {
+			if d.Status == from.Status && d.Name != to.Name {
+				d.Status = to.Status
+				next.Datacenters = next.Datacenters.With(d)
+			}
+		}
+	}
 	// The returning datacenters have merged for the quorums of one set of active datacenters. If that set shrinks, they
 	// begin again.
 	if from.Status == vnodes.Active && to.Status != vnodes.Active {

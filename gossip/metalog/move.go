@@ -165,8 +165,8 @@ func settle(s *State, ring uint64) (*State, error) {
 		return nil, invalid("no topology change is in progress")
 	case ring != s.RingEpoch:
 		return nil, invalid("the ring is at epoch %d, not %d", s.RingEpoch, ring)
-	case s.Datacenters.AnyPaused():
-		return nil, invalid("the topology change is paused until a datacenter that it adds is reachable again")
+	case s.Datacenters.SuspendMoves():
+		return nil, invalid("the topology change is suspended while a datacenter is withdrawing, returning or paused")
 	}
 	next := s.topology()
 	next.Members = next.Members[:0]
