@@ -149,12 +149,13 @@ func (op *countOp) plan() error {
 			op.leaders = append(op.leaders, n)
 		}
 	}
-	op.order(owners)
+	op.order(owners, tracker)
 	return nil
 }
 
 // order puts the best leader first: while the range moves one that owns it before and after, whose copy counts twice; then oneself, the own datacenter, the nearest.
-func (op *countOp) order(owners *vnodes.Replicas) {
+// A replica on standby that doesn't count for the level comes last.
+func (op *countOp) order(owners *vnodes.Replicas, tracker *consistency.Tracker) {
 	rank := func(n *vnodes.Node) int64 {
 		us := op.c.latency.Micros(n.ID) + 1
 		if n.ID == op.c.Self {
@@ -165,6 +166,9 @@ func (op *countOp) order(owners *vnodes.Replicas) {
 		}
 		if owners.Moving() && (!slices.Contains(owners.Old, n) || !slices.Contains(owners.New, n)) {
 			us += 1 << 41
+		}
+		if !op.view.Ring.Awaited(n) && !tracker.Eligible(n.ID) {
+			us += 1 << 42
 		}
 		return us
 	}

@@ -28,6 +28,7 @@ func newBatchHolders(view *view.View, self vnodes.HostID, dc string) *batchHolde
 	for _, n := range view.Ring.Nodes() {
 		switch {
 		case n.ID == self || n.State != vnodes.StateNormal:
+		case n.DC != dc && !view.Ring.Awaited(n):
 		case n.DC != dc:
 			h.tiers[2] = append(h.tiers[2], n)
 		case n.Rack == rack:

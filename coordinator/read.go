@@ -244,7 +244,7 @@ func (op *readOp) newTracker() (*consistency.Tracker, error) {
 
 // enough is how many candidates have to answer for the level, from the first on.
 func (op *readOp) enough() (n int) {
-	if op.r.Level != consistency.EachQuorum && !op.owners.Moving() { // one count, of any of them
+	if op.mu.tracker.Uniform() { // one count, of any of them
 		_, _, required := op.mu.tracker.Counts()
 		n = min(required, len(op.mu.candidates))
 	} else {

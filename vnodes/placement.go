@@ -13,6 +13,8 @@ type Replicas struct {
 	New []*Node
 
 	all []*Node // Old and New, each once; nil when somebody else made this Replicas
+
+	datacenters *Datacenters // nil while all are active and none is paused
 }
 
 // Moving reports whether the range is changing owners.
@@ -86,6 +88,8 @@ type Placement struct {
 	replicas []Replicas
 	runs     []int32 // for each range, the last of those after it with the same owners: see RunAfter
 	spans    Spans   // of an ordered table, one for each end; with them, ends may repeat
+
+	withoutActive bool // see NeedsStandby
 }
 
 // Replicas gives the owners of a partition, whose key matters only in an ordered table. The result is shared: callers

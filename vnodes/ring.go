@@ -237,7 +237,7 @@ func (r *Ring) Place(rep Replication) *Placement {
 	if p := r.cached(rep); p != nil {
 		return p
 	}
-	p := newPlacement(r, rep)
+	p := newPlacement(r, rep).follow(r)
 	old := *r.placements.Load()
 	grown := append(old[:len(old):len(old)], p)
 	r.placements.Store(&grown)

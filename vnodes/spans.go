@@ -127,7 +127,7 @@ func (r *Ring) placeSpans(rep Replication) *Placement {
 		p.replicas[i] = newReplicas(ring.Replicas(span.At, nil).Old, ring.Replicas(span.To, nil).New)
 	}
 	p.joinRuns()
-	return p
+	return p.follow(r)
 }
 
 // upper returns the boundary at which range i ends. Behind the last one is the range that wraps.

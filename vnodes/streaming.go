@@ -23,7 +23,7 @@ import (
 // targets too if any scope shrinks, because then some departing replica has no successor. A target also streams from a
 // majority of every scope if its own datacenter grows, or if a departing replica is lost.
 //
-// streaming_test.go checks S1 to S4 for all small clusters.
+// streaming_test.go checks S1 to S4 for all small clusters. standby.go extends the rule to replicas on standby.
 type RangeMove struct {
 	*Replicas
 	Replication Replication
@@ -60,8 +60,8 @@ func (m RangeMove) growth(n *Node) int {
 	return countIn(scope, m.New) - countIn(scope, m.Old)
 }
 
-// IsTarget reports whether a node has to stream the range before the move may end.
-func (m RangeMove) IsTarget(n *Node) bool {
+// gains is IsTarget while all datacenters are active.
+func (m RangeMove) gains(n *Node) bool {
 	switch {
 	case !m.Moving() || len(m.Old) == 0 || !contains(m.New, n.ID):
 		return false
@@ -85,10 +85,8 @@ func (m RangeMove) UnsafeInVersion9() bool {
 	return m.Moving() && slices.ContainsFunc(m.Old, departs) && slices.ContainsFunc(m.Old, skips)
 }
 
-// Sources returns the replicas that a target streams from, or an error that names the replicas to wait for. A replica
-// is ready once it has applied the move: from then on it acknowledges no write that the new replicas don't count for.
-// REQUIRES: IsTarget(target).
-func (m RangeMove) Sources(target *Node, ready, lost func(*Node) bool) ([]*Node, error) {
+// sourcesOf is Sources while all datacenters are active.
+func (m RangeMove) sourcesOf(target *Node, ready, lost func(*Node) bool) ([]*Node, error) {
 	var departing []*Node
 	anyLost := false
 	for _, n := range m.Old {

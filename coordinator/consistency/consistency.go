@@ -28,7 +28,8 @@ const (
 )
 
 // AllExisting requires every replica that exists. ALL counts by the replication factor, which a small cluster may not
-// meet. Only a node's own maintenance uses this level: clients cannot name it, and errors call it ALL.
+// meet, and leaves out datacenters on standby.
+// Only a node's own maintenance uses this level: clients cannot name it, and errors call it ALL.
 const AllExisting Level = 1<<8 | All
 
 // Errors.
@@ -104,6 +105,9 @@ func (l Level) required(side []*vnodes.Node, rep vnodes.Replication, dc string) 
 
 // Alone reports whether the answer of one owner, self, meets a read's level: what a Tracker of NewRead would say once self has answered.
 func Alone(l Level, r *vnodes.Replicas, rep vnodes.Replication, self vnodes.HostID, localDC string) bool {
+	if r.Datacenters() != nil && (!l.Local() || r.Moving()) {
+		return aloneByStatus(l, r, rep, self, localDC)
+	}
 	if l == Any || l.check() != nil || !l.aloneOn(r.New, rep, self, localDC) {
 		return false
 	}

@@ -35,6 +35,7 @@ type need struct {
 	dc                string
 	required, members int
 	received, failed  int
+	joint             bool // other needs of the side count the same answers
 }
 
 type answer uint8
@@ -102,6 +103,10 @@ func (l Level) check() error {
 func (t *Tracker) start(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC string) {
 	*t = Tracker{level: l, dc: localDC}
 	t.await(r.All())
+	if r.Datacenters() != nil {
+		t.addByStatus(r, rep)
+		return
+	}
 	if !r.Moving() {
 		t.addSide(r.Old, rep, 0)
 		return
@@ -246,6 +251,9 @@ func (t *Tracker) Enough(asked []*vnodes.Node) bool {
 	})
 }
 
+// Uniform reports whether the level is one number of answers, from any of the eligible replicas.
+func (t *Tracker) Uniform() bool { return len(t.needs) == 1 }
+
 // Hopeless reports whether too few are left for the level to be met ever. (With ANY, a hint may still save it.)
 func (t *Tracker) Hopeless() bool {
 	return slices.ContainsFunc(t.needs, func(n need) bool { return n.members-n.failed < n.required })
@@ -255,17 +263,22 @@ func (t *Tracker) Hopeless() bool {
 // the side that lacks more. Answers beyond what a DC needs are not counted, so that received < required as long as the
 // level isn't met.
 func (t *Tracker) Counts() (received, failed, required int) {
-	var sides [2]struct{ received, failed, required int }
+	var sides [4]struct{ received, failed, required int }
 	for i := range t.needs {
 		n := &t.needs[i]
 		s := &sides[n.which]
+		if n.joint {
+			s = &sides[2+n.which]
+		}
 		s.received += min(n.received, n.required)
 		s.failed += n.failed
 		s.required += n.required
 	}
 	s := sides[0]
-	if o := sides[1]; o.required-o.received > s.required-s.received {
-		s = o
+	for _, o := range sides[1:] {
+		if o.required-o.received > s.required-s.received {
+			s = o
+		}
 	}
 	if len(t.needs) == 1 {
 		s.received = t.needs[0].received

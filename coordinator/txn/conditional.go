@@ -186,13 +186,17 @@ func (p *proposer) run() error {
 
 func (p *proposer) missedFence(m *member) bool { return p.c.missedFence(m.r.Table) }
 
-// replicas are the partition's present owners.
+// replicas are the partition's present owners, without those on standby unless the round is local.
 func (p *proposer) replicas() []*vnodes.Node {
 	place, _, ok := p.c.Cluster.View().PlacementOf(p.r.Table)
 	if !ok {
 		return nil
 	}
-	return place.Replicas(p.r.Spec.Token, p.r.Spec.Key).Old
+	owners := place.Replicas(p.r.Spec.Token, p.r.Spec.Key)
+	if p.r.Serial.Local() {
+		return owners.Old
+	}
+	return owners.Datacenters().Counted(owners.Old)
 }
 
 // follow waits until a newer ring is applied here.

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -31,13 +32,25 @@ const (
 func (c *Coordinator) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error {
 	limited, cancel := context.WithTimeout(ctx, c.core.Timeouts().Range)
 	defer cancel()
-	err := eachAtOnce(c.Cluster.View().Ring.Nodes(), func(n *vnodes.Node) error {
+	err := eachAtOnce(countingFor(c.Cluster.View(), tables), func(n *vnodes.Node) error {
 		return c.awaitOpenWritesOn(limited, n, tables)
 	})
 	if err != nil && ctx.Err() == nil {
 		return &coordinator.Timeout{Level: consistency.Serial, BlockFor: 1}
 	}
 	return err
+}
+
+// countingFor returns the nodes that may be in a quorum of some tables.
+func countingFor(v *view.View, tables []row.StorageID) []*vnodes.Node {
+	for _, id := range tables {
+		if t, ok := v.Catalog.TableByStorage(id); ok {
+			if place, _, ok := v.PlacementOf(t); ok && place.NeedsStandby() {
+				return v.Ring.Nodes()
+			}
+		}
+	}
+	return v.Ring.Datacenters().Among(v.Ring.Nodes(), vnodes.Active, vnodes.Returning)
 }
 
 func (c *Coordinator) awaitOpenWritesOn(ctx context.Context, n *vnodes.Node, tables []row.StorageID) error {

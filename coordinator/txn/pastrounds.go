@@ -18,7 +18,7 @@ import (
 // finished, and forgotten another time. It gives how many were forgotten.
 //
 // Why all owners, not a quorum: one that has an old proposal open would have it finished by the next round, if nobody
-// remembered what came after it.
+// remembered what came after it. So replicas on standby count too.
 func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []message.PastRound) (forgotten int) {
 	ctx, cancel := context.WithTimeout(ctx, c.core.Timeouts().Range)
 	defer cancel()
@@ -77,7 +77,7 @@ func (p *proposer) forget(rounds []message.PastRound) (forgotten int, err error)
 		switch worst := states[i]; {
 		case worst == message.RoundEnded:
 		case worst == message.RoundLacks && len(rounds[i].Value) > 0:
-			if p.commit(rounds[i].Committed, rounds[i].Value, consistency.All) != nil {
+			if p.commit(rounds[i].Committed, rounds[i].Value, consistency.AllExisting) != nil {
 				continue
 			}
 		default:
