@@ -29,6 +29,9 @@ func (tm *Manager) cleanUp(ctx context.Context, st *metalog.State) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	if err := tm.handOverUnowned(ctx, st); err != nil {
+		return err
+	}
 	unowned := unownedRangesOf(st, tm.Self)
 	if err := tm.snapshotUnowned(ctx, st, unowned); err != nil {
 		return fmt.Errorf("cannot snapshot the ranges that this node no longer owns; cleanup waits until that "+

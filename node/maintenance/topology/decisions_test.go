@@ -216,11 +216,11 @@ func TestStreamTasksAndTargetsAgree(t *testing.T) {
 				withTasks[m.ID] = true
 			}
 		}
-		if got := targets(st); !maps.Equal(got, withTasks) {
+		if got := targets(st, nil); !maps.Equal(got, withTasks) {
 			t.Fatalf("%v: the targets are %v, but %v have tasks", members, got, withTasks)
 		}
 		st.Catalog.Keyspaces["ks"].Tables = schema.TableSet{}
-		if got := targets(st); len(got) > 0 {
+		if got := targets(st, nil); len(got) > 0 {
 			t.Fatalf("%v: a keyspace without tables has the targets %v", members, got)
 		}
 	}

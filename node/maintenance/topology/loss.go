@@ -91,7 +91,7 @@ func lostRanges(st *metalog.State, t *schema.Table) (ranges []vnodes.Range) {
 		if len(removed) == 0 {
 			continue
 		}
-		quorum, err := consistency.NewWrite(consistency.Quorum, &vnodes.Replicas{Old: old, New: old}, replication.Former(), "")
+		quorum, err := consistency.NewWrite(consistency.Quorum, r.Replicas.Before(), replication.Former(), "")
 		if len(removed) == len(old) || err != nil || quorum.Enough(removed) {
 			ranges = append(ranges, r.Range)
 		}

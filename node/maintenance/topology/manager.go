@@ -99,7 +99,7 @@ type Parts struct {
 // A change that moves ranges takes two entries of the metadata log (vnodes/DESIGN.md). The first makes the new replicas
 // pending: they receive writes along with the old replicas. Then each target streams its ranges, and says so in its
 // report. A node that sees that all have finished proposes the second entry, which ends the change. Any number of
-// members may begin changes at any time.
+// members may begin changes at any time. The withdrawal and the return of a datacenter end in the same way (merge.go).
 //
 // Invariants:
 //
@@ -111,7 +111,7 @@ type Parts struct {
 //  3. A streamed range counts under a later ring only if its old and new replicas were the same in every ring between.
 //     Otherwise it is streamed again or, if a checkpoint of the older ring remains, compared with the source.
 //  4. Cleanup deletes a range only while no change is under way in the newest ring that this node has applied, and this
-//     node is no replica of the range in that ring.
+//     node is no replica of the range in that ring. A node whose datacenter is not active hands the rows over first.
 //  5. Rows that are known to be missing (cut out by a scrub, or lost with memory) are neither read nor streamed. The
 //     Manager checks that for SSTables; the read path and repair call Unreadable, HasLost and Incomplete.
 //  6. A change that has begun resumes after a restart at any point, from the metadata log and the store. Two requests of
@@ -124,11 +124,13 @@ type Manager struct {
 	source         *stream.FileSource // sends SSTables to other nodes
 	received       metrics.Counter    // bytes of SSTables received
 	wakeup         chan struct{}      // wakes Run
+	watchWakeup    chan struct{}      // wakes WatchDatacenters
 	mayJoin        atomic.Bool        // an operator told this node to join, despite its settings or a cancellation
 	cleanedRing    atomic.Uint64      // the newest ring under which cleanup has finished
 	progress       atomic.Pointer[Progress]
 	waitsFor       atomic.Pointer[string] // why the last step did not finish; nil if it did
 	streamedRanges streamedRanges
+	statusWatch    atomic.Pointer[statusWatch] // of what Run is doing
 	pending        pendingTables
 	lost           atomic.Pointer[[]storage.Span] // what a scrub has cut out, and Rebuild has yet to fetch
 
@@ -158,7 +160,7 @@ type Progress struct {
 // Open returns a Manager that knows which rows a scrub has cut out. It can follow rings and say which rows are missing;
 // everything else requires Attach.
 func Open(o Options) (*Manager, error) {
-	tm := &Manager{Options: o, wakeup: make(chan struct{}, 1)}
+	tm := &Manager{Options: o, wakeup: make(chan struct{}, 1), watchWakeup: make(chan struct{}, 1)}
 	tm.progress.Store(&Progress{})
 	spans, err := o.Store.Lost()
 	tm.lost.Store(&spans)
@@ -185,6 +187,7 @@ func (tm *Manager) Close() {
 // RingChanged must be called with each applied state that has a new ring, in order. next is false if states were skipped.
 func (tm *Manager) RingChanged(st *metalog.State, next bool) {
 	tm.follow(st, next)
+	tm.statusWatch.Load().check(st)
 	tm.wake()
 }
 
@@ -200,9 +203,11 @@ func (tm *Manager) WaitsFor() string {
 }
 
 func (tm *Manager) wake() {
-	select {
-	case tm.wakeup <- struct{}{}:
-	default:
+	for _, job := range []chan struct{}{tm.wakeup, tm.watchWakeup} {
+		select {
+		case job <- struct{}{}:
+		default:
+		}
 	}
 }
 
@@ -228,7 +233,9 @@ func (tm *Manager) followRing(ctx context.Context, run *background.Run) error {
 	if was := tm.lastState; was != m.State && (was.Moving() || was == vnodes.StateWaiting || m.State.Moving()) {
 		tm.Logger.Info("this node's ring state changed", "from", was, "to", m.State)
 	}
-	if tm.lastState == vnodes.StateJoining && m.State == vnodes.StateWaiting {
+	// A join that was cancelled because the datacenter was lost begins again by itself.
+	dc := st.Datacenters.Get(m.DC)
+	if tm.lastState == vnodes.StateJoining && m.State == vnodes.StateWaiting && (dc.Status == vnodes.Active || dc.Held) {
 		tm.joinCancelled = true
 		tm.mayJoin.Store(false)
 	}
@@ -254,7 +261,9 @@ func isUsualWait(err error, st *metalog.State, up func(vnodes.HostID) bool) bool
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		return !slices.ContainsFunc(joined.Unwrap(), func(part error) bool { return !isUsualWait(part, st, up) })
 	}
-	down := func(m metalog.Member) bool { return m.State != vnodes.StateRemoving && !up(m.ID) }
+	down := func(m metalog.Member) bool {
+		return m.State != vnodes.StateRemoving && !up(m.ID) && st.Datacenters.Get(m.DC).Status.Awaited()
+	}
 	return errors.Is(err, errNotApplied) || errors.Is(err, errWaiting) && !slices.ContainsFunc(st.Members, down)
 }
 
@@ -290,11 +299,12 @@ func (tm *Manager) advance(ctx context.Context, st *metalog.State, m *metalog.Me
 		return retryInterval, own
 	case m.State == vnodes.StateWaiting && st.Moving():
 		return wait, own
+	case st.Datacenters.Merging():
+		return retryInterval, errors.Join(own, tm.takePart(ctx, st), tm.maintainVoters(ctx, tm.Log.State()))
+	case st.Moving() && st.Datacenters.AnyPaused():
+		return idleInterval, errors.Join(own, errPaused, tm.maintainVoters(ctx, st))
 	case st.Moving():
-		if err = tm.streamRanges(ctx, st); err == nil {
-			err = tm.finishChange(ctx, st)
-		}
-		return retryInterval, errors.Join(own, err)
+		return retryInterval, errors.Join(own, tm.takePart(ctx, st))
 	}
 	if m.State != vnodes.StateWaiting {
 		if err := tm.maintainVoters(ctx, st); err != nil {
@@ -303,10 +313,21 @@ func (tm *Manager) advance(ctx context.Context, st *metalog.State, m *metalog.Me
 	}
 	tm.resumed = false
 	// A waiting node cleans up too, because it may hold ranges of a cancelled join.
-	if err := tm.cleanUp(ctx, st); err != nil {
+	if err := tm.whileStatusesLast(ctx, st, func(ctx context.Context) error { return tm.cleanUp(ctx, st) }); err != nil {
 		return min(wait, refusedRetryInterval), errors.Join(own, err)
 	}
 	return wait, own
+}
+
+var errPaused = fmt.Errorf("%w for a datacenter that is being added and is unreachable; to do without it, "+
+	"alter the keyspaces back or run nodedb ring cancel", errWaiting)
+
+// takePart streams or merges this node's ranges, and ends the change once all nodes have.
+func (tm *Manager) takePart(ctx context.Context, st *metalog.State) error {
+	if err := tm.whileStatusesLast(ctx, st, func(ctx context.Context) error { return tm.streamRanges(ctx, st) }); err != nil {
+		return err
+	}
+	return tm.finishChange(ctx, st)
 }
 
 // rank returns how many live members precede this node. The first member proposes what any member may propose.
@@ -325,12 +346,15 @@ func (tm *Manager) rank(st *metalog.State) (before int) {
 // finishChange proposes the entry that ends all changes of a ring, once every node has finished streaming. Targets
 // check at once, and the other members wait according to their rank.
 func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
-	isTarget := targets(st)
+	isTarget := targets(st, tm.reachable)
 	if time.Since(tm.seenAt) < time.Duration(tm.rank(st))*proposalStagger && !isTarget[tm.Self] {
 		return nil
 	}
 	if missing := tm.unfinishedNodes(ctx, st, isTarget); len(missing) > 0 {
 		return fmt.Errorf("%w for %s", errWaiting, api.ListNames(missing))
+	}
+	if st.Datacenters.Merging() {
+		return tm.settleStatus(ctx, st)
 	}
 	if err := tm.maintainVoters(ctx, st); err != nil {
 		return err
@@ -338,14 +362,7 @@ func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
 	if err := tm.recordLostChanges(ctx, st); err != nil {
 		return err
 	}
-	_, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySettle, Ring: st.RingEpoch})
-	if errors.Is(err, metalog.ErrInvalid) && tm.Log.State().RingEpoch != st.RingEpoch {
-		return nil // another node ended the change first, or a new change began
-	}
-	if err == nil {
-		tm.Logger.Info("topology change complete: ranges have moved", "ring", st.RingEpoch)
-	}
-	return err
+	return tm.proposeAt(ctx, st, &metalog.Entry{Kind: metalog.EntrySettle}, "topology change complete: ranges have moved")
 }
 
 // unfinishedNodes queries the targets and the joining and leaving members. It returns the addresses of those that do
@@ -357,7 +374,7 @@ func (tm *Manager) unfinishedNodes(
 	for i := range st.Members {
 		m := &st.Members[i].Node
 		changing := m.State != vnodes.StateNormal && m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving
-		if changing || isTarget[m.ID] {
+		if changing && !st.Datacenters.Merging() || isTarget[m.ID] {
 			asked = append(asked, m)
 		}
 	}

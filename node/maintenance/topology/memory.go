@@ -160,14 +160,18 @@ func (tm *Manager) refillTable(ctx context.Context, t *schema.Table, so *refille
 func (tm *Manager) refillRange(ctx context.Context, t *schema.Table, rr vnodes.RangeReplicas) (lost int, err error) {
 	level := consistency.Quorum
 	for {
-		if err = tm.redoCommits(t, rr.Range, rr.Replicas.Old); err == nil {
+		if err = tm.redoCommits(t, rr.Range, rr.Replicas); err == nil {
 			err = tm.fetch(ctx, streamJob{table: t, span: rr.Range, level: level, tries: 1})
 		}
 		if err == nil {
 			return 0, nil
 		}
 		ready, down := tm.readyReplicas(t, tm.withoutDownStandby(rr.Replicas.All()))
-		switch insteadOfQuorum(ready, down, len(tm.withoutDownStandby(rr.Replicas.Old))) {
+		if len(ready) > 0 && down == 0 && rr.Replicas.Datacenters() != nil { // a quorum may require this very node
+			_, err = tm.fetchFromAll(ctx, streamJob{table: t, span: rr.Range, tries: 1}, ready)
+			return 0, err
+		}
+		switch insteadOfQuorum(len(ready), down, len(tm.withoutDownStandby(rr.Replicas.Old))) {
 		case refillLater:
 			return 0, fmt.Errorf("%w; %w: %d", err, errReplicasDown, down)
 		case refillEmpty:
@@ -213,7 +217,7 @@ func insteadOfQuorum(ready, down, owners int) refillStep {
 }
 
 // readyReplicas asks the other owners of a range whether they hold a memory table's rows.
-func (tm *Manager) readyReplicas(t *schema.Table, owners []*vnodes.Node) (ready, down int) {
+func (tm *Manager) readyReplicas(t *schema.Table, owners []*vnodes.Node) (ready []*vnodes.Node, down int) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for _, m := range owners {
@@ -229,11 +233,12 @@ func (tm *Manager) readyReplicas(t *schema.Table, owners []*vnodes.Node) (ready,
 			case err != nil:
 				down++
 			case !slices.Contains(r.Pending, uint32(t.Storage)):
-				ready++
+				ready = append(ready, m)
 			}
 		})
 	}
 	all.Wait()
+	slices.SortFunc(ready, func(a, b *vnodes.Node) int { return slices.Compare(a.ID[:], b.ID[:]) })
 	return ready, down
 }
 

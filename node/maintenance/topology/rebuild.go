@@ -71,10 +71,10 @@ func (tm *Manager) Regain(ctx context.Context, s storage.Span) error {
 			continue
 		}
 		for _, part := range s.Within(rr.Range) {
-			if err := tm.redoCommits(t, part, rr.Replicas.Old); err != nil {
+			if err := tm.redoCommits(t, part, rr.Replicas); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
-			sources, err := tm.fetchFromAll(ctx, streamJob{table: t, span: part, tries: 1}, rr.Replicas.Old)
+			sources, err := tm.fetchFromAll(ctx, streamJob{table: t, span: part, tries: 1}, tm.presentReplicas(rr.Replicas))
 			if err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
@@ -94,7 +94,8 @@ func (tm *Manager) Regain(ctx context.Context, s storage.Span) error {
 
 // redoCommits restores lightweight transactions that only this replica had committed when it lost a range's rows. It
 // must run before the rows are fetched, so that those include what other replicas commit in between.
-func (tm *Manager) redoCommits(t *schema.Table, span vnodes.Range, replicas []*vnodes.Node) error {
+func (tm *Manager) redoCommits(t *schema.Table, span vnodes.Range, owners *vnodes.Replicas) error {
+	replicas := owners.Datacenters().Counted(owners.Old)
 	for _, part := range (storage.Span{First: vnodes.MinToken, Last: vnodes.MaxToken}).Within(span) {
 		has, err := tm.Replica.HasRounds(t.Storage, part)
 		if err != nil {

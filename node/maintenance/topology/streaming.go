@@ -51,7 +51,12 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 	if err := tm.Store.Sync(); err != nil {
 		return err
 	}
-	if m, ok := st.Member(tm.Self); ok && m.State == vnodes.StateLeaving {
+	if st.Datacenters.Any(vnodes.Returning) {
+		if err := tm.handOverUnowned(ctx, st); err != nil {
+			return err
+		}
+	}
+	if m, ok := st.Member(tm.Self); ok && m.State == vnodes.StateLeaving && !st.Datacenters.Merging() {
 		if !applied[m.ID] {
 			return fmt.Errorf("%w for requests that this node accepted before it began to leave", errWaiting)
 		}
@@ -73,7 +78,7 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 var errNotApplied = errors.New("this node has not applied the latest ring yet")
 
 // appliedMembers returns the members that have applied a state's ring and ended their requests of older rings. It does
-// not query members that are being removed.
+// not query members that are being removed, or are unreachable and not awaited.
 func (tm *Manager) appliedMembers(ctx context.Context, st *metalog.State) (applied map[vnodes.HostID]bool) {
 	ctx, cancel := context.WithTimeout(ctx, peers.AppliedTimeout)
 	defer cancel()
@@ -85,7 +90,7 @@ func (tm *Manager) appliedMembers(ctx context.Context, st *metalog.State) (appli
 	asked := 0
 	for i := range st.Members {
 		m := &st.Members[i].Node
-		if m.State == vnodes.StateRemoving {
+		if m.State == vnodes.StateRemoving || !st.Ring.Awaited(m) && !tm.reachable(m) {
 			continue
 		}
 		asked++

@@ -31,6 +31,9 @@ func streamTasks(
 ) ([]streamTask, error) {
 	var tasks []streamTask
 	ready := func(m *vnodes.Node) bool { return applied[m.ID] }
+	if st.Datacenters.Merging() {
+		return mergeTasks(st, self, ready, lost)
+	}
 	add := func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, me *vnodes.Node) error {
 		move := moveOf(ks, rr)
 		from, err := move.Sources(me, ready, lost)
@@ -78,11 +81,11 @@ func moveOf(ks *schema.Keyspace, rr vnodes.RangeReplicas) vnodes.RangeMove {
 	return vnodes.RangeMove{Replicas: rr.Replicas, Replication: ks.Replication}
 }
 
-// replicaSetsKey encodes what decides the sources of a range: its old and new replicas, and whether they are counted
-// per datacenter.
+// replicaSetsKey encodes what decides the sources of a range: its old and new replicas, whether they are counted per
+// datacenter, and the statuses of the datacenters.
 func replicaSetsKey(r vnodes.RangeMove) string {
 	var b strings.Builder
-	fmt.Fprint(&b, r.ByDatacenter())
+	fmt.Fprint(&b, r.ByDatacenter(), r.Datacenters())
 	for _, side := range [][]*vnodes.Node{r.Old, r.New} {
 		ids := make([]string, len(side))
 		for i, m := range side {
@@ -94,9 +97,16 @@ func replicaSetsKey(r vnodes.RangeMove) string {
 	return b.String()
 }
 
-// targets returns the nodes that have a range to stream under a state's ring.
-func targets(st *metalog.State) map[vnodes.HostID]bool {
-	all := map[vnodes.HostID]bool{}
+// targets returns the nodes that have a range to stream under a state's ring. It leaves out those that the move
+// can do without, unless all of their datacenter is reachable.
+func targets(st *metalog.State, reachable func(*vnodes.Node) bool) map[vnodes.HostID]bool {
+	if st.Datacenters.Merging() {
+		return mergeTargets(st)
+	}
+	all, absent := map[vnodes.HostID]bool{}, map[string]bool{}
+	for _, d := range st.Datacenters {
+		absent[d.Name] = !isWhole(st, d.Name, reachable)
+	}
 	for _, ks := range st.Catalog.Placed(st.Ring) {
 		if ks.Tables.Len() == 0 {
 			continue
@@ -106,7 +116,7 @@ func targets(st *metalog.State) map[vnodes.HostID]bool {
 				continue
 			}
 			for _, m := range rr.Replicas.New {
-				if !all[m.ID] && moveOf(ks, rr).IsTarget(m) {
+				if move := moveOf(ks, rr); !all[m.ID] && move.IsTarget(m) && (!absent[m.DC] || move.Requires(m)) {
 					all[m.ID] = true
 				}
 			}
