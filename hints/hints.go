@@ -63,9 +63,11 @@ type Options struct {
 	// nil: an idle node.
 	Pacer *background.Pacer
 	// BatchBytes bounds what goes in one Deliver, but for a single hint; 0: 32 KiB.
-	// InFlight bounds the Delivers a peer that have not ended; 0: 4.
+	// InFlight bounds the Delivers a peer that have not ended; 0: 4. A distant peer's window grows to maxInFlight.
 	BatchBytes int64
 	InFlight   int
+	// RoundTrip returns the network's delay to a peer, or 0; nil: all peers are near.
+	RoundTrip func(vnodes.HostID) time.Duration
 	// Lost is told that hints for a peer were not kept or were given up (overflow, expiry, damage, a full disk, a refusal for good): what the
 	// peer missed is left to anti-entropy, which should look at it first. Run calls it, from its one goroutine and holding no lock, at most once
 	// a peer and ReplayInterval. nil: nobody is told.
@@ -83,6 +85,8 @@ const (
 	MaxQueuedBytes = 64 << 20
 	// MaxInFlightBytes bounds the unacknowledged hints of a peer, beside InFlight. One hint may always be under way.
 	MaxInFlightBytes = 8 << 20
+	// maxInFlight bounds the Delivers to a distant peer that have not ended.
+	maxInFlight = 256
 	// maxReplays bounds the peers that are sent to at once; the others wait in line.
 	maxReplays = 8
 	// ReplayInterval is how often peers with hints are tried without a Wake, and old hints dropped.
@@ -107,6 +111,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.InFlight <= 0 {
 		o.InFlight = 4
+	}
+	if o.RoundTrip == nil {
+		o.RoundTrip = func(vnodes.HostID) time.Duration { return 0 }
 	}
 	if o.Now == nil {
 		o.Now = time.Now

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/window"
 )
 
 // file is what a segment needs of disk.FS's files.
@@ -58,6 +59,9 @@ type batch struct {
 	mutations [][]byte
 	bytes     int64 // of the records
 	left      int   // entries without an answer
+	sent      time.Time
+	roundTrip time.Duration // to the peer, when it was sent
+	failed    bool          // a hint was shed, or failed
 }
 
 // Bounds of a replay.
@@ -65,6 +69,7 @@ const (
 	// maxBatch bounds the hints in one Deliver.
 	maxBatch = 1024
 	// maxWindow bounds the entries behind the acked position: how far others go ahead of one that keeps failing.
+	// A distant peer may have maxBatch of them for each batch in flight.
 	maxWindow = 4096
 	// maxRefused is how many hints fail before a replay does, unless the peer took many more.
 	maxRefused = 4
@@ -77,6 +82,8 @@ const (
 
 // peer is the log of one host. Guarded by Store.mu but for id, kick, and what is the writer's.
 type peer struct {
+	batches window.Window // how many may be in flight in this replay
+
 	id   vnodes.HostID
 	kick chan struct{} // capacity 1: its replay should look again
 

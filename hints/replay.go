@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
+	"github.com/nodedb/nodedb/vnodes/base/window"
 )
 
 // ready lists the peers that could be sent to, if they are alive: who has waited longest first.
@@ -36,6 +37,7 @@ func (s *Store) begin(p *peer) bool {
 		return false
 	}
 	s.mu.active++
+	p.batches = window.New(s.o.InFlight, maxInFlight)
 	p.replaying, p.unreadable, p.shed, p.took, p.refused, p.waiting, p.begun = true, false, false, 0, 0, 0, time.Now()
 	for _, e := range p.window {
 		if e.state == failed || e.state == waiting {
@@ -86,8 +88,8 @@ const (
 	stepSend
 )
 
-// replay sends one peer's hints until none is left, too many fail, the peer dies or ctx ends. Hints are issued in order, up to
-// Options.InFlight batches at a time.
+// replay sends one peer's hints until none is left, too many fail, the peer dies or ctx ends. Hints are issued in order, as many
+// batches at a time as the peer's window allows.
 func (s *Store) replay(ctx context.Context, p *peer) {
 	r := reader{store: s, peer: p}
 	defer r.close()
@@ -145,13 +147,14 @@ func (s *Store) next(p *peer, alive bool) step {
 	}
 	shed := p.shed
 	p.shed = false
-	busy := p.inFlight >= s.o.InFlight || p.inBytes >= MaxInFlightBytes
+	busy := p.inFlight >= p.batches.Size() || p.inBytes >= MaxInFlightBytes
 	if alive && !p.giveUp() && !busy {
 		if old := p.firstWaiting(); len(old) > 0 {
 			return step{stepSend, shed, old, old[0].seg, old[0].off, old[0].seg.size, len(old)}
 		}
-		if seg := p.current(); seg != nil && len(p.window) < maxWindow {
-			return step{stepSend, shed, nil, seg, p.cursor.offset, seg.size, min(maxBatch, maxWindow-len(p.window))}
+		room := max(maxWindow, maxBatch*p.batches.Size()) - len(p.window)
+		if seg := p.current(); seg != nil && room > 0 {
+			return step{stepSend, shed, nil, seg, p.cursor.offset, seg.size, min(maxBatch, room)}
 		}
 	}
 	if p.inFlight > 0 {
@@ -223,7 +226,7 @@ func (s *Store) gather(p *peer, r *reader, at *step, limit int64) *batch {
 // issue puts hints into the window, and settles those that are too old.
 func (s *Store) issue(p *peer, at *step, records []record) *batch {
 	cutoff := s.cutoffMs()
-	b := &batch{}
+	b := &batch{sent: time.Now(), roundTrip: s.o.RoundTrip(p.id)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range records {
@@ -273,7 +276,13 @@ func (s *Store) answered(p *peer, b *batch, i int, err error) {
 		return // called twice
 	}
 	b.entries[i] = nil
+	b.failed = b.failed || err != nil && !errors.Is(err, ErrObsolete)
 	if b.left--; b.left == 0 {
+		if b.failed {
+			p.batches.Failed()
+		} else {
+			p.batches.Answered(time.Since(b.sent), b.roundTrip)
+		}
 		p.inFlight--
 		p.inBytes -= b.bytes
 		signal(p.kick)

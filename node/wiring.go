@@ -153,7 +153,7 @@ func (n *Node) openCluster() (err error) {
 		MaxAge: time.Duration(n.Config.MaxHintWindow), Pacer: n.jobs.Pacer,
 		Now:    func() time.Time { return time.UnixMicro(n.clock.Steady()) }, // a wall clock that jumps must not age hints
 		Logger: n.logger, Deliver: n.handoff.Deliver, Alive: n.handoff.CanDeliver, Metrics: n.metrics, Fatal: n.fatal,
-		Room: n.engine.Room,
+		Room: n.engine.Room, RoundTrip: n.transport.RoundTrip,
 		Lost: n.lostHints, // Run tells, when there is a repairer
 	})
 	if err != nil {

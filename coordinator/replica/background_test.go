@@ -78,7 +78,7 @@ func TestBackgroundWritesMakeWay(t *testing.T) {
 				t.Errorf("background write %d begins %v after the one before", i, rest)
 			}
 		}
-		time.Sleep(time.Second)
+		time.Sleep(maxQueuedBackground * (4 + background.RestFactor) * time.Millisecond)
 		synctest.Wait()
 		if written != 10+maxQueuedBackground {
 			t.Errorf("%d written, want all but the refused", written)

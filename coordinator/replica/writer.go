@@ -4,6 +4,7 @@ import (
 	"errors"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
@@ -24,7 +25,9 @@ const (
 	maxBurst      = 64
 	maxBurstBytes = 1 << 20
 	// maxQueuedBackground bounds the messages that wait though no client waits for them; more are refused as overload, and their senders slow down.
-	maxQueuedBackground = 16
+	// A distant sender's whole window may arrive at once. maxBackgroundBytes bounds their mutations.
+	maxQueuedBackground = 256
+	maxBackgroundBytes  = 64 << 20
 )
 
 // writer brings messages to the store: what arrived while it wrote the last batch becomes the next one. A store whose disk stalls holds up the writer alone, not the
@@ -40,18 +43,19 @@ const (
 //
 // Invariant: while messages are queued, the writer runs or its wake-up is on its way.
 type writer struct {
-	store      applier
-	leasing    LeaseStore           // nil: no partition is leased
-	wrote      func([]storage.Pair) // hears of entries of the outbox before their write is answered
-	mostBytes  int                  // in queue
-	assistants int                  // that may run at once
-	cork       *wake.Cork
-	wake       wake.Bell
-	pacer      *background.Pacer
-	background chan queued
-	restUntil  time.Time // the writer's own: before then nothing is taken from background
-	batches    sync.Pool // of *batch
-	ended      sync.WaitGroup
+	store           applier
+	leasing         LeaseStore           // nil: no partition is leased
+	wrote           func([]storage.Pair) // hears of entries of the outbox before their write is answered
+	mostBytes       int                  // in queue
+	assistants      int                  // that may run at once
+	cork            *wake.Cork
+	wake            wake.Bell
+	pacer           *background.Pacer
+	background      chan queued
+	backgroundBytes atomic.Int64 // of the mutations in background
+	restUntil       time.Time    // the writer's own: before then nothing is taken from background
+	batches         sync.Pool    // of *batch
+	ended           sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
@@ -156,12 +160,13 @@ func (w *writer) pushBackground(q *queued) error {
 	if w.mu.closed {
 		return errClosing
 	}
-	select {
-	case w.background <- *q:
-		return nil
-	default:
+	if len(w.background) == cap(w.background) || w.backgroundBytes.Load() >= maxBackgroundBytes {
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many hints are waiting for the replica's disk"}
 	}
+	q.size = sizeOf(q.ms)
+	w.backgroundBytes.Add(int64(q.size))
+	w.background <- *q // it has room: all senders hold mu
+	return nil
 }
 
 // errClosing refuses what comes, or still waits, when the node stops.
@@ -261,6 +266,7 @@ func (w *writer) rest() time.Duration {
 }
 
 func (w *writer) writeBackground(q *queued) {
+	w.backgroundBytes.Add(-int64(q.size))
 	begun := time.Now()
 	b := w.newBatch()
 	b.messages = append(b.messages, *q)
