@@ -42,7 +42,7 @@ func naive(r *Repairer) (best *task, wait time.Duration) {
 		return nil, wait
 	}
 	nextAt, gap := r.mu.nextAt, r.Target*roundQuarters/4/time.Duration(driven)
-	if nextAt.IsZero() || nextAt.Sub(now) > gap {
+	if nextAt.IsZero() || nextAt.Sub(now) > max(gap, r.surveyEvery()) {
 		nextAt = now.Add(gap)
 	}
 	switch d := nextAt.Sub(now); {

@@ -1,7 +1,9 @@
 package antientropy
 
 import (
+	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy/stream"
@@ -9,15 +11,43 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// Agree compares a range that this node owns with others, in a session that begins after the call and reads it all. nil: all that any owner held then is on all.
-func (r *Repairer) Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error {
+// Agree compares ranges of a table that this node owns with others. Each comparison begins after the call and reads the
+// whole range. It returns the ranges in which all that any owner held then is on all, and why there are others.
+func (r *Repairer) Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error) {
 	r.refresh()
+	tasks := make([]*task, len(spans))
 	r.mu.Lock()
-	t := r.mu.tasks[taskKey{table, span.Lower()}]
-	r.mu.Unlock()
-	if t == nil || t.rng != span {
-		return errMoved
+	for i, span := range spans {
+		if tasks[i] = r.mu.tasks[taskKey{table, span.Lower()}]; tasks[i] == nil || tasks[i].rng != span {
+			err = errMoved
+		}
 	}
+	r.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex
+	ended := func(t *task, failure error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if err = cmp.Or(err, failure); failure == nil {
+			agreed = append(agreed, t.rng)
+		}
+	}
+	rest := r.surveyAll(ctx, tasks, ended)
+	if err != nil {
+		return agreed, err
+	}
+	err = stream.Each(ctx, 1, len(rest), func(ctx context.Context, i int) error {
+		failure := r.agreeOn(ctx, rest[i])
+		ended(rest[i], failure)
+		return failure
+	})
+	return agreed, err
+}
+
+// agreeOn is Agree for one range, by a session.
+func (r *Repairer) agreeOn(ctx context.Context, t *task) error {
 	if err := r.await(ctx, t); err != nil {
 		return err
 	}

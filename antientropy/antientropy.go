@@ -48,6 +48,8 @@ type Options struct {
 	Pending func(row.StorageID) bool
 	// Pacer has the throttle of all comparisons together, and the requests that they make way for; nil: neither.
 	Pacer *background.Pacer
+	// HasPaxosState is stream.ServerOptions'.
+	HasPaxosState func(row.StorageID, vnodes.Range) (bool, error)
 	// Live is stream.Pace's.
 	Live func(row.StorageID) float64
 	// Hinted reports whether hints were sent to this node a moment ago: its ranges are not compared out of turn until they have come. nil: never.
@@ -85,7 +87,8 @@ func (o *Options) setDefaults() {
 // Repairer is one node's anti-entropy.
 //
 // Each range is driven by its first live owner in ring order, so that one node compares it with the others. It takes its ranges by the age of their last
-// comparison, one at a time, spread over Options.Target (schedule.go); those of a suspected node come first. What came of a session is a Record, kept by
+// comparison, spread over Options.Target (schedule.go); those of a suspected node come first. Where many are due, a survey settles the empty and
+// small ones together (survey.go). What came of a session is a Record, kept by
 // every owner, so that whoever drives next goes on from there. A person's command runs the same sessions as a job (job.go).
 //
 // Invariant: a Record's Agreed is the beginning of a session at whose end all that any owner held at that time was durable on every owner.
@@ -110,6 +113,7 @@ type Repairer struct {
 		nextAt   time.Time // when the next range is due, as far as the pace goes
 		urgent   bool      // the last turn was an urgent range's
 		suspects map[vnodes.HostID]time.Time
+		unhinted map[vnodes.HostID]time.Time // when a node last said that it gets no hints
 	}
 }
 
@@ -123,12 +127,13 @@ func New(o Options) (*Repairer, error) {
 	r := &Repairer{Options: o, pace: stream.NewPace(cmp.Or(o.Pacer, &background.Pacer{})), wake: make(chan struct{}, 1)}
 	r.pace.Live = o.Live
 	r.mu.tasks, r.mu.agenda, r.mu.dirty, r.mu.suspects = map[taskKey]*task{}, newAgenda(), map[taskKey]bool{}, map[vnodes.HostID]time.Time{}
+	r.mu.unhinted = map[vnodes.HostID]time.Time{}
 	r.jobs.byID = map[[16]byte]*job{}
 	if err := r.load(); err != nil {
 		return nil, err
 	}
 	r.server = stream.NewServer(stream.ServerOptions{Store: o.Store, Stamp: r.stamp, View: o.View, Await: o.Await, Apply: o.Apply, Pending: o.Pending,
-		Record: r.told, Suspect: r.Suspect, Hinted: o.Hinted, Pace: r.pace})
+		Record: r.told, Suspect: r.Suspect, Hinted: o.Hinted, Pace: r.pace, Records: r.toldAll, HasPaxosState: o.HasPaxosState, Peer: o.Peer})
 	r.measure()
 	return r, nil
 }

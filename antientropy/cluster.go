@@ -206,17 +206,23 @@ func (r *Repairer) Repair(ctx context.Context, id [16]byte, table row.StorageID,
 // follow begins a job on some nodes, and adds their progress to start until all have ended.
 func (r *Repairer) follow(ctx context.Context, q runRequest, drivers []*vnodes.Node, start *Progress, progress func(*Progress)) (*Progress, error) {
 	defer func() {
+		var all sync.WaitGroup
 		for _, n := range drivers {
-			_, _ = r.ask(context.WithoutCancel(ctx), n, runRequest{Op: runCancel, Job: q.Job})
+			all.Go(func() { _, _ = r.ask(context.WithoutCancel(ctx), n, runRequest{Op: runCancel, Job: q.Job}) })
 		}
+		all.Wait()
 	}()
 	follow := make([]*follower, len(drivers))
+	var begun sync.WaitGroup
 	for i, n := range drivers {
 		follow[i] = &follower{node: n}
-		if _, err := r.ask(ctx, n, q); err != nil {
-			follow[i].lose(err)
-		}
+		begun.Go(func() {
+			if _, err := r.ask(ctx, n, q); err != nil {
+				follow[i].lose(err)
+			}
+		})
 	}
+	begun.Wait()
 	for {
 		all := start.clone()
 		all.Ended = true

@@ -8,6 +8,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
+// Survey returns a survey of ranges that move, under the ring of an epoch. needs is the newest epoch of their tables.
+func (r *Repairer) Survey(ring, needs uint64) *stream.Survey {
+	return &stream.Survey{Needs: max(ring, needs), Ring: ring, Now: r.Now().Unix(), Store: r.Store, Transport: r.Transport, Urgent: true}
+}
+
 // Exchange makes this node and another equal in a range that moves, under the ring of an epoch. Where it gives no error, all that the other held when it began is durable here. It goes
 // as fast as both can.
 func (r *Repairer) Exchange(ctx context.Context, t *schema.Table, span vnodes.Range, ring uint64, with *vnodes.Node) error {

@@ -3,6 +3,7 @@ package antientropy
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +15,9 @@ import (
 
 // hintedTimeout bounds asking an owner whether hints are being sent to it. Who doesn't say is compared: the session finds out what is wrong with it.
 const hintedTimeout = time.Second
+
+// unhintedFor is how long an owner that gets no hints is not asked again, so that ranges don't each wait for a round trip.
+const unhintedFor = time.Second
 
 // postponed reports whether the task that next just gave has to wait because hints are being sent to one of its owners: a comparison would move what they are about
 // to bring. All urgent ranges of such an owner come again after a grace. Its ordinary turn no range loses: hints that never end must not keep it from being
@@ -55,6 +59,9 @@ func (r *Repairer) hinted(ctx context.Context, t *task) []vnodes.HostID {
 	var ids []vnodes.HostID
 	answered := make(chan struct{}, len(t.owners))
 	up, _ := r.peersOf(t)
+	r.mu.Lock()
+	up = slices.DeleteFunc(up, func(p stream.Peer) bool { return time.Since(r.mu.unhinted[p.ID]) < unhintedFor })
+	r.mu.Unlock()
 	for _, p := range up {
 		r.Transport.Send(&rpc.Call{To: p.Addr, Verb: rpc.VerbRepair, Body: body, Timeout: hintedTimeout, Done: func(_ []byte, err error) {
 			if re := (*rpc.RemoteError)(nil); errors.As(err, &re) && re.Code == rpc.CodeNotReady {
@@ -72,7 +79,13 @@ func (r *Repairer) hinted(ctx context.Context, t *task) []vnodes.HostID {
 			return nil
 		}
 	}
-	mu.Lock()
-	defer mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.mu.unhinted, func(_ vnodes.HostID, at time.Time) bool { return time.Since(at) >= unhintedFor })
+	for _, p := range up {
+		if !slices.Contains(ids, p.ID) {
+			r.mu.unhinted[p.ID] = time.Now()
+		}
+	}
 	return ids
 }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// jobWorkers is how many ranges of a job are compared at a time.
+	// jobWorkers is how many ranges of a job are compared at a time among nearby replicas.
 	jobWorkers = 4
 	// maxJobs bounds the jobs on a node. jobLease is how long one goes on that nobody asks about: who started it is gone.
 	maxJobs  = 8
@@ -153,28 +153,24 @@ func (j *job) idle() bool {
 	return time.Since(j.mu.asked) > jobLease
 }
 
-// work compares a job's ranges, a few at a time.
+// work compares a job's ranges: by a survey, and the rest a few at a time.
 func (r *Repairer) work(ctx context.Context, j *job, tasks []*task, verify bool) {
-	queue := make(chan *task, len(tasks))
-	for _, t := range tasks {
-		queue <- t
-	}
-	close(queue)
-	var workers sync.WaitGroup
-	for range min(jobWorkers, len(tasks)) {
-		workers.Go(func() {
-			for t := range queue {
-				if j.idle() {
-					j.cancel()
-				}
-				if ctx.Err() != nil {
-					return
-				}
-				r.one(ctx, j, t, verify)
-			}
-		})
-	}
-	workers.Wait()
+	rest := r.surveyAll(ctx, tasks, func(_ *task, err error) {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		if j.mu.progress.Done++; err != nil {
+			j.mu.progress.problem(err.Error())
+		}
+	})
+	_ = stream.Each(ctx, jobWorkers, len(rest), func(ctx context.Context, i int) error { // it fails only if cancelled
+		if j.idle() {
+			j.cancel()
+		}
+		if ctx.Err() == nil {
+			r.one(ctx, j, rest[i], verify)
+		}
+		return nil
+	})
 	r.store()
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -32,6 +32,7 @@ type cluster struct {
 	view  atomic.Pointer[stream.View]
 	nodes []*testNode
 	rf    string // replication factor, by default 3; set before setView
+	more  int    // further tables; set before setView
 	mu    struct {
 		sync.Mutex
 		dead map[vnodes.HostID]bool
@@ -112,6 +113,10 @@ func (c *cluster) setView(epoch uint64, nodes []vnodes.Node, truncated int) {
 			{Name: "k", Type: "int", Kind: schema.PartitionKey}, {Name: "c", Type: "int", Kind: schema.Clustering}, {Name: "v", Type: "text", Kind: schema.Regular, Position: -1},
 		}},
 	}
+	for i := range c.more {
+		changes = append(changes, &schema.Change{Op: schema.CreateTable, Keyspace: "ks", Name: fmt.Sprint("t", i), ID: [16]byte{2, byte(i), byte(i >> 8)},
+			Columns: changes[1].Columns})
+	}
 	for range truncated {
 		changes = append(changes, &schema.Change{Op: schema.TruncateTable, Keyspace: "ks", Name: "t"})
 	}
@@ -131,8 +136,11 @@ func (c *cluster) setView(epoch uint64, nodes []vnodes.Node, truncated int) {
 }
 
 func (m *testNode) setTables(catalog *schema.Catalog) {
-	t, _ := catalog.Table("ks", "t")
-	if err := m.engine.SetTables(map[row.StorageID]storage.TableKind{t.Storage: storage.OnDisk}, catalog.Highest); err != nil {
+	kinds := map[row.StorageID]storage.TableKind{}
+	for _, t := range catalog.Stored() {
+		kinds[t.Storage] = storage.OnDisk
+	}
+	if err := m.engine.SetTables(kinds, catalog.Highest); err != nil {
 		m.c.t.Fatal(err)
 	}
 }

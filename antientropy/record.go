@@ -213,21 +213,39 @@ func (r *Repairer) told(table row.StorageID, b []byte) error {
 		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: fmt.Sprintf("record of storage %d: %v", rec.Table, err)}
 	}
 	r.refresh()
+	r.take(rec)
+	return nil
+}
+
+// toldAll is told for many records.
+func (r *Repairer) toldAll(records [][]byte) error {
+	r.refresh()
+	for _, b := range records {
+		rec, err := DecodeRecord(b)
+		if err != nil {
+			return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()}
+		}
+		r.take(rec)
+	}
+	return nil
+}
+
+// take keeps a record that another node has sent.
+func (r *Repairer) take(rec Record) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	t := r.mu.tasks[taskKey{rec.Table, rec.Range.Lower()}]
 	if t == nil || t.rng != rec.Range || t.record.Owners != rec.Owners || rec.Compared.Before(t.record.Compared) {
-		return nil // of another ring or replication, or older
+		return // of another ring or replication, or older
 	}
 	if rec.Agreed.Before(t.record.Agreed) {
 		rec.Agreed = t.record.Agreed
 	}
 	rec.keepTotals(&t.record)
-	t.record, t.cost, t.equal = rec, Cost{}, nil
+	t.record, t.cost, t.equal, t.unsettled = rec, Cost{}, nil, false
 	if rec.Problem == "" {
 		t.settled(rec.Compared, r.pause())
 	}
 	r.place(t)
 	r.mu.dirty[t.key] = true
-	return nil
 }

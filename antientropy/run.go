@@ -31,7 +31,7 @@ const rereadTargets = 7
 func (r *Repairer) Run(ctx context.Context) {
 	r.Suspect(r.Self)
 	defer r.store()
-	stored := time.Now()
+	stored, windows := time.Now(), stream.NewWindows()
 	step := func(ctx context.Context, run *background.Run) error {
 		if time.Since(stored) >= storeEvery {
 			r.store()
@@ -40,13 +40,24 @@ func (r *Repairer) Run(ctx context.Context) {
 		t, wait := r.next()
 		run.After(wait)
 		if t == nil || r.postponed(ctx, t) {
-			run.Skip()
+			if run.Skip(); windows.Idle() {
+				windows = stream.NewWindows()
+			}
 			return nil
 		}
-		if _, err := r.drive(ctx, t, nil, r.trusted(t)); err != nil && !over(err) {
-			return fmt.Errorf("%s: %w", t.name(), err)
+		if r.surveyTurn(ctx, t) {
+			return nil
 		}
-		return nil
+		run.Skip() // the session is a run
+		end, within := windows.Begin(), windows.Context(ctx)
+		run.Go(func() error {
+			defer end()
+			if _, err := r.drive(within, t, nil, r.trusted(t)); err != nil && !over(err) {
+				return fmt.Errorf("%s: %w", t.name(), err)
+			}
+			return nil
+		})
+		return windows.AwaitRoom(ctx, 1)
 	}
 	background.Loop(ctx, background.Job{Name: "repair", AtStart: true, Wake: r.wake, Step: step})
 }
@@ -78,7 +89,7 @@ func (r *Repairer) drive(ctx context.Context, t *task, report func(stream.Differ
 	}
 	agreed := err == nil && (report == nil || out.Differed == 0)
 	r.mu.Lock()
-	if t.busy, t.equal = false, nil; agreed {
+	if t.busy, t.unsettled, t.equal = false, false, nil; agreed {
 		t.equal = equal
 	}
 	gone := ctx.Err() != nil || over(err)

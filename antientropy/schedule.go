@@ -19,21 +19,22 @@ type taskKey struct {
 
 // task is one range of one table that this node owns with others.
 type task struct {
-	key     taskKey
-	table   *schema.Table
-	rng     vnodes.Range
-	owners  []*vnodes.Node // ring order, this node among them
-	record  Record
-	adopted time.Time     // when this process learned of the range and its replicas
-	cost    Cost          // of the record's session, if this node drove it
-	equal   stream.Stamps // behind which that session found all owners equal; nil: it didn't
-	tried   time.Time     // when this node last drove it, also in vain
-	urgent  time.Time     // from when on it comes first; zero: it doesn't
-	latest  time.Time     // the newest suspicion: only a session that began since settles it
-	rest    time.Time     // until when no suspicion makes it urgent
-	busy    bool          // in a session
-	mine    bool          // this node drives it, as of the agenda's view of who is up
-	at      [2]int        // where it lies in the agenda's queues, from 1; 0: not there
+	key       taskKey
+	table     *schema.Table
+	rng       vnodes.Range
+	owners    []*vnodes.Node // ring order, this node among them
+	record    Record
+	adopted   time.Time     // when this process learned of the range and its replicas
+	cost      Cost          // of the record's session, if this node drove it
+	equal     stream.Stamps // behind which that session found all owners equal; nil: it didn't
+	tried     time.Time     // when this node last drove it, also in vain
+	urgent    time.Time     // from when on it comes first; zero: it doesn't
+	latest    time.Time     // the newest suspicion: only a session that began since settles it
+	rest      time.Time     // until when no suspicion makes it urgent
+	busy      bool          // in a session or a survey
+	unsettled bool          // by a survey: it waits for its session
+	mine      bool          // this node drives it, as of the agenda's view of who is up
+	at        [2]int        // where it lies in the agenda's queues, from 1; 0: not there
 }
 
 // suspect makes a task urgent from a moment on. A suspicion that comes while another waits doesn't put it off, or an owner that loses hints all the time
@@ -292,8 +293,8 @@ func (r *Repairer) next() (best *task, wait time.Duration) {
 	if best = r.mu.agenda.byUrgency.first(); best != nil && best.urgent.After(now) {
 		best, wait = nil, min(wait, best.urgent.Sub(now))
 	}
-	gap := r.Target * roundQuarters / 4 / time.Duration(r.mu.agenda.byAge.Len())
-	if r.mu.nextAt.IsZero() || r.mu.nextAt.Sub(now) > gap {
+	gap := r.gap(r.mu.agenda.byAge.Len())
+	if r.mu.nextAt.IsZero() || r.mu.nextAt.Sub(now) > max(gap, r.surveyEvery()) {
 		r.mu.nextAt = now.Add(gap)
 	}
 	d := r.mu.nextAt.Sub(now)
@@ -308,6 +309,11 @@ func (r *Repairer) next() (best *task, wait time.Duration) {
 	best.busy = true
 	r.place(best)
 	return best, 0
+}
+
+// gap returns the time between the ordinary turns of so many tasks.
+func (r *Repairer) gap(tasks int) time.Duration {
+	return max(r.Target*roundQuarters/4/time.Duration(tasks), 1)
 }
 
 // notice makes the agenda anew if an owner came up or went down. REQUIRES: mu.
@@ -341,16 +347,26 @@ func (t *task) before(o *task) bool {
 	return t.key.start.Less(o.key.start)
 }
 
-// peersOf splits a task's other owners into those that are up and those that aren't.
+// peersOf splits a task's other owners into those that are up and those that aren't. The peers of this datacenter come
+// first, so that only what none of them has is fetched from afar.
 func (r *Repairer) peersOf(t *task) (up []stream.Peer, down []*vnodes.Node) {
+	var here string
+	for _, n := range t.owners {
+		if n.ID == r.Self {
+			here = n.DC
+		}
+	}
+	var distant []stream.Peer
 	for _, n := range t.owners {
 		switch {
 		case n.ID == r.Self:
-		case r.Alive(n.ID):
+		case !r.Alive(n.ID):
+			down = append(down, n)
+		case n.DC == here:
 			up = append(up, stream.Peer{ID: n.ID, Addr: r.Peer(n)})
 		default:
-			down = append(down, n)
+			distant = append(distant, stream.Peer{ID: n.ID, Addr: r.Peer(n), Distant: true, DC: n.DC})
 		}
 	}
-	return up, down
+	return append(up, distant...), down
 }

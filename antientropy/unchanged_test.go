@@ -98,10 +98,8 @@ func TestSilentLossIsFound(t *testing.T) {
 					}
 				}
 				m.repairer.mu.Unlock()
-				for _, r := range driven {
-					if err := m.repairer.Agree(t.Context(), testTable, r); err != nil {
-						t.Error(err)
-					}
+				if agreed, err := m.repairer.Agree(t.Context(), testTable, driven); err != nil || len(agreed) != len(driven) {
+					t.Errorf("%d of %d ranges agreed: %v", len(agreed), len(driven), err)
 				}
 			}
 		},
@@ -145,7 +143,7 @@ func (o older) Handle(v rpc.Verb, h rpc.Handler) {
 	o.Transport.Handle(v, func(in *rpc.Inbound) {
 		var tree stream.Request
 		var run runRequest
-		if v == rpc.VerbTree && msgpack.Unmarshal(in.Body, &tree) == nil && tree.Op == stream.OpStamp ||
+		if v == rpc.VerbTree && msgpack.Unmarshal(in.Body, &tree) == nil && tree.Op >= stream.OpStamp ||
 			v == rpc.VerbRepairRun && msgpack.Unmarshal(in.Body, &run) == nil && run.Op == runStatuses {
 			in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "no such operation"})
 			return

@@ -81,8 +81,8 @@ func (p purging) Backdated(recent int64) map[row.StorageID]int64 {
 
 func (p purging) Tidy(ring uint64) bool { return p.n.topology.CleanedUp(ring) }
 
-func (p purging) Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error {
-	return p.repairer.Agree(ctx, table, span)
+func (p purging) Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) ([]vnodes.Range, error) {
+	return p.repairer.Agree(ctx, table, spans)
 }
 
 func (p purging) OnDisk(table row.StorageID) (taken, free uint64) {

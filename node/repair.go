@@ -15,12 +15,13 @@ func (n *Node) openRepair(life uint64) (err error) {
 	c := n.cluster
 	n.repairer, err = antientropy.New(antientropy.Options{
 		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.topology.Incomplete,
-		Pacer:        n.jobs.Pacer,
-		Hinted:       n.replica.Hinted,
-		Live:         n.livePart,
-		AuditEntries: n.engine.Audit,
-		Version:      n.engine.Version,
-		Life:         life,
+		Pacer:         n.jobs.Pacer,
+		Hinted:        n.replica.Hinted,
+		HasPaxosState: n.replica.HasRounds,
+		Live:          n.livePart,
+		AuditEntries:  n.engine.Audit,
+		Version:       n.engine.Version,
+		Life:          life,
 		View: func() stream.View {
 			v := c.View()
 			return stream.View{Epoch: v.Epoch, Ring: v.Ring, Catalog: v.Catalog, Horizons: v.Horizons}

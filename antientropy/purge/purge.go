@@ -36,7 +36,7 @@ type Node interface {
 	// Tidy reports whether it holds no rows but those that it owns under a ring.
 	Tidy(ring uint64) bool
 	// Agree is antientropy's.
-	Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error
+	Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error)
 	// OnDisk is what a table's files take, and what is free beside them.
 	OnDisk(row.StorageID) (taken, free uint64)
 	// Sweep is storage's, throttled.

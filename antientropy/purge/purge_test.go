@@ -86,8 +86,13 @@ func (m *member) Tidy(uint64) bool                              { return locked(
 func (m *member) Delivered(context.Context, *schema.Table, row.Horizon) error {
 	return locked(m.cluster, func() error { return m.undelivered })
 }
-func (m *member) Agree(context.Context, row.StorageID, vnodes.Range) error {
-	return locked(m.cluster, func() error { m.compared++; return m.unequal })
+func (m *member) Agree(_ context.Context, _ row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error) {
+	for i := range spans {
+		if err := locked(m.cluster, func() error { m.compared++; return m.unequal }); err != nil {
+			return spans[:i], err
+		}
+	}
+	return spans, nil
 }
 func (m *member) Sweep(_ context.Context, _ row.StorageID, p row.Purge, _ int64) (storage.Census, error) {
 	return locked(m.cluster, func() storage.Census { m.swept, m.counted = p.Horizon, m.counted+1; return m.census }), nil

@@ -131,6 +131,8 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 	for i, life := range g.lives {
 		lifeOf[st.Members[i].ID] = life
 	}
+	var spans []vnodes.Range
+	livesOf := map[vnodes.Range][]uint64{}
 	for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(s, st.Ring)).Ranges() {
 		owners := r.Replicas.Old
 		if len(owners) < 2 || owners[0].ID != p.Self {
@@ -140,15 +142,15 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 		for i, n := range owners {
 			lives[i] = lifeOf[n.ID]
 		}
-		if slices.Equal(compared[r.Range], lives) {
-			continue
+		if !slices.Equal(compared[r.Range], lives) {
+			spans, livesOf[r.Range] = append(spans, r.Range), lives
 		}
-		if err := p.Node.Agree(ctx, s.Storage, r.Range); err != nil {
-			return err
-		}
-		compared[r.Range] = lives
 	}
-	return nil
+	agreed, err := p.Node.Agree(ctx, s.Storage, spans)
+	for _, span := range agreed {
+		compared[span] = livesOf[span]
+	}
+	return err
 }
 
 // sweep removes what is purged, and counts what is left.

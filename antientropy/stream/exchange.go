@@ -24,7 +24,8 @@ func (p *pair) settle(ctx context.Context) error {
 	leaves := p.leaves
 	p.leaves = nil
 	slices.SortFunc(leaves, func(a, b leaf) int { return a.iv.Lower.Compare(&b.iv.Lower) })
-	var small []merkle.Interval
+	var small, absent, listed []merkle.Interval
+	items := uint64(0) // in listed
 	for i := range leaves {
 		l := &leaves[i]
 		var err error
@@ -32,18 +33,42 @@ func (p *pair) settle(ctx context.Context) error {
 		case !l.large():
 			small = append(small, l.iv)
 		case l.own == 0 && p.s.Report == nil:
-			err = p.fetchAll(ctx, l.iv)
-		default:
+			absent = append(absent, l.iv)
+		case l.theirs > maxListed:
 			err = p.windows(ctx, &l.iv, false)
+		default:
+			listed = append(listed, l.iv)
+			if items += l.theirs + min(l.own, maxListed); items >= batchItems {
+				err = p.listAndMove(ctx, listed)
+				listed, items = nil, 0
+			}
 		}
 		if err != nil {
 			return err
 		}
 	}
+	if err := p.listAndMove(ctx, listed); err != nil {
+		return err
+	}
+	if err := p.fetchAll(ctx, absent); err != nil {
+		return err
+	}
 	if p.s.Report != nil {
 		return p.verify(ctx, small)
 	}
 	return p.exchange(ctx, small, false)
+}
+
+// listAndMove is windows for intervals whose hashes can be listed together.
+func (p *pair) listAndMove(ctx context.Context, ivs []merkle.Interval) error {
+	lists, err := p.remote.lists(ctx, ivs, false)
+	if err != nil {
+		return err
+	}
+	if p.s.Report != nil {
+		return p.report(ctx, ivs, lists, nil)
+	}
+	return p.move(ctx, ivs, lists, false, &distinct{})
 }
 
 // windows goes through a large interval, as much at a time as one answer lists.
@@ -68,10 +93,13 @@ func (p *pair) windows(ctx context.Context, iv *merkle.Interval, heads bool) err
 	return nil
 }
 
-// fetchAll brings everything of an interval in which this node holds nothing.
-func (p *pair) fetchAll(ctx context.Context, iv merkle.Interval) error {
-	p.gain(iv)
-	return p.remote.fetch(ctx, []merkle.Interval{iv}, nil, false, func(mutations [][]byte) error {
+// fetchAll brings everything of intervals in which this node holds nothing.
+func (p *pair) fetchAll(ctx context.Context, ivs []merkle.Interval) error {
+	if len(ivs) == 0 {
+		return nil
+	}
+	p.gain(ivs...)
+	return p.remote.fetch(ctx, ivs, nil, false, func(mutations [][]byte) error {
 		p.counted(mutations, nil)
 		return p.s.apply(ctx, mutations)
 	})

@@ -25,11 +25,12 @@ var everything = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 
 // kit is some replicas with real storage on memory files over a simulated network, in a bubble.
 type kit struct {
-	t     testing.TB
-	net   *simnet.Network
-	nodes []*replica
-	view  atomic.Pointer[View]
-	moved atomic.Int64 // bytes of bodies on the network
+	t      testing.TB
+	net    *simnet.Network
+	nodes  []*replica
+	view   atomic.Pointer[View]
+	moved  atomic.Int64 // bytes of bodies on the network
+	driven atomic.Int64 // of those, from and to node 0
 }
 
 // replica is one node: its own store and server.
@@ -62,7 +63,11 @@ func bubble(t *testing.T, n int, f func(t *testing.T, k *kit)) {
 func newKit(t testing.TB, n int) *kit {
 	k := &kit{t: t}
 	k.view.Store(&View{Epoch: 3, Ring: vnodes.NewRing(3, nil), Catalog: catalog(t)})
-	k.net = simnet.New(simnet.Options{Seed: 1, Observe: func(d simnet.Delivery) { k.moved.Add(int64(d.Size)) }})
+	k.net = simnet.New(simnet.Options{Seed: 1, Observe: func(d simnet.Delivery) {
+		if k.moved.Add(int64(d.Size)); d.From == address(0) || d.To == address(0) {
+			k.driven.Add(int64(d.Size))
+		}
+	}})
 	for i := range n {
 		r := &replica{kit: k, id: nodeID(i)}
 		engine, err := storage.Open(storage.Options{FS: disk.Crashable(), Dir: "data", CacheBytes: 8 << 20, Logger: slog.New(slog.DiscardHandler),
@@ -77,7 +82,8 @@ func newKit(t testing.TB, n int) *kit {
 		r.net = k.net.Node(address(i), rpc.Identity{HostID: r.id, ClusterName: "c", ClusterID: [16]byte{1}})
 		r.server = NewServer(ServerOptions{Store: engine, View: func() View { return *k.view.Load() }, Apply: r.apply,
 			Await:  func(_ context.Context, _ rpc.Peer, _ uint64, done func(error)) { done(context.DeadlineExceeded) },
-			Record: func(row.StorageID, []byte) error { return nil }, Suspect: func(vnodes.HostID) {}})
+			Record: func(row.StorageID, []byte) error { return nil }, Suspect: func(vnodes.HostID) {},
+			Peer: func(n *vnodes.Node) rpc.Peer { return rpc.Peer{ID: n.ID, Addr: n.Address} }})
 		r.server.Register(r.net)
 		k.nodes = append(k.nodes, r)
 	}

@@ -35,7 +35,17 @@ const (
 	OpHinted
 	// OpStamp asks for the stamp of one interval of whole tokens: the answer's one list has life and version (VerbTree).
 	OpStamp
+	// OpSurvey asks for the sums of the small ranges of many tables (VerbTree; survey.go). This operation and the next
+	// two have protocol version 16. Older releases answer CodeInvalid.
+	OpSurvey
+	// OpRelay is OpPush that the receiver also sends to the replicas whose host ids are in Record (VerbRepair).
+	OpRelay
+	// OpRecords is OpRecord for many ranges of any tables: Mutations has the records (VerbRepair).
+	OpRecords
 )
+
+// writes reports whether an operation has no intervals, and an empty answer.
+func (op Op) writes() bool { return op == OpPush || op == OpRecord || op == OpRelay || op == OpRecords }
 
 // MaxMutations bounds the mutations of a message.
 const MaxMutations = limits.Items
@@ -93,7 +103,7 @@ func decodeRequest(body []byte) (*Request, []merkle.Interval, error) {
 	if len(r.Mutations) > MaxMutations || r.Storage == 0 {
 		return nil, nil, fmt.Errorf("%d mutations for storage %d", len(r.Mutations), r.Storage)
 	}
-	if r.Op == OpPush || r.Op == OpRecord {
+	if r.Op.writes() {
 		return r, nil, nil
 	}
 	ivs, err := merkle.DecodeIntervals(r.Intervals)
@@ -133,6 +143,11 @@ func invalid(err error) error {
 // EncodeRecord makes the body of VerbRepair that tells an owner what became of a session.
 func EncodeRecord(needs, ring uint64, table row.StorageID, record []byte) ([]byte, error) {
 	return encode(&Request{Version: messageVersion, Op: OpRecord, Needs: needs, Ring: ring, Storage: table, Record: record})
+}
+
+// EncodeRecords is EncodeRecord for many records, of which the first is of the table.
+func EncodeRecords(needs, ring uint64, table row.StorageID, records [][]byte) ([]byte, error) {
+	return encode(&Request{Version: messageVersion, Op: OpRecords, Needs: needs, Ring: ring, Storage: table, Mutations: records})
 }
 
 // EncodeSuspect makes the body of VerbRepair that tells of a node that lacks what hints were to bring.

@@ -53,6 +53,9 @@ func TestHostileRequests(t *testing.T) {
 			"malformed intervals":    {rpc.VerbTree, Request{Op: OpSums, Intervals: []byte{1, 9, 9}}},
 			"a wrapping interval":    {rpc.VerbTree, Request{Op: OpSums, Intervals: intervals(merkle.Interval{Lower: merkle.AtToken(9), Upper: merkle.AtToken(3)})}},
 			"too many even parts":    {rpc.VerbTree, Request{Op: OpSums, Intervals: intervals(merkle.OfRange(everything, 1<<20))}},
+			"a survey of no table":   {rpc.VerbTree, Request{Op: OpSurvey, Intervals: intervals(whole)}},
+			"a survey of no range":   {rpc.VerbTree, Request{Op: OpSurvey, Intervals: intervals(), Record: []byte{0, 0, 0, 1}}},
+			"a relay to half an id":  {rpc.VerbRepair, Request{Op: OpRelay, Record: []byte{1}}},
 			"the system's key space": {rpc.VerbTree, Request{Op: OpSums, Intervals: intervals(whole)}},
 		} {
 			s, peers := k.session()

@@ -16,6 +16,8 @@ const (
 	maxLeaves = 8192
 	// maxListed is how many items a piece may have whose hashes are listed at once, with those of other pieces.
 	maxListed = 4096
+	// batchItems bounds the items, of both nodes, in the large leaves that are listed together.
+	batchItems = 1 << 15
 	// wholeItems is how many items a piece of whole partitions may have, and not be cut inside them: what one write did to a partition shall arrive together.
 	wholeItems = 4 * merkle.LeafItems
 	// densePoints: a piece of a series table is not cut further if one side lacks at least one of so many points. Every
@@ -31,6 +33,8 @@ type pair struct {
 	peer   Peer
 	remote remote
 	scan   scanner
+	root   []merkle.Sum // the peer's sums of the first cut; nil: not asked for, or outdated
+	failed error        // why the peer gave none
 	leaves []leaf
 	found  uint64            // leaves so far
 	latest time.Time         // when the newest of leaves was found to differ
@@ -72,14 +76,16 @@ func (p *pair) count(out *Outcome) {
 	out.Scanned += p.scan.read
 }
 
-// compare goes through the whole range.
-func (p *pair) compare(ctx context.Context, own []merkle.Sum) error {
-	iv := merkle.OfRange(p.s.Range, len(own))
-	theirs, err := p.remote.sums(ctx, []merkle.Interval{iv})
-	if err != nil {
-		return err
+// compare goes through the whole range. later are the pairs that are compared afterwards.
+func (p *pair) compare(ctx context.Context, own []merkle.Sum, later []*pair) error {
+	if p.failed != nil {
+		return p.failed
 	}
-	return p.descend(ctx, differing(nil, &iv, own, theirs, false))
+	if p.s.Report == nil {
+		p.relayTo(later, own)
+	}
+	iv := merkle.OfRange(p.s.Range, len(own))
+	return p.descend(ctx, differing(nil, &iv, own, p.root, false))
 }
 
 // again compares intervals in which this node gained something.

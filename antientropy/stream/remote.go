@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -26,7 +27,8 @@ const (
 type remote struct {
 	s              *Session
 	peer           rpc.Peer
-	sent, received uint64 // bytes of bodies
+	sent, received uint64          // bytes of bodies
+	relayed        []vnodes.HostID // get pushes from the peer
 }
 
 // call sends a request and waits. One that was shed is tried again.
@@ -37,11 +39,18 @@ func (r *remote) call(ctx context.Context, verb rpc.Verb, q *Request) (*Reply, e
 	if err != nil {
 		return nil, err
 	}
-	wait := shedWait
+	wait, timeout := shedWait, callTimeout
+	if q.Op == OpSurvey {
+		timeout = surveyTimeout
+	}
 	for try := 0; ; try++ {
-		answer, err := r.send(ctx, verb, body)
+		var answer []byte
+		err := InWindow(ctx, r.s.Transport, r.peer.ID, func() (err error) {
+			answer, err = r.send(ctx, verb, body, timeout)
+			return err
+		})
 		if err == nil {
-			if q.Op == OpPush || q.Op == OpRecord {
+			if q.Op.writes() {
 				return nil, nil
 			}
 			return decodeReply(answer)
@@ -73,7 +82,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-func (r *remote) send(ctx context.Context, verb rpc.Verb, body []byte) ([]byte, error) {
+func (r *remote) send(ctx context.Context, verb rpc.Verb, body []byte, timeout time.Duration) ([]byte, error) {
 	type result struct {
 		body []byte
 		err  error
@@ -83,7 +92,7 @@ func (r *remote) send(ctx context.Context, verb rpc.Verb, body []byte) ([]byte, 
 	}
 	ch := make(chan result, 1)
 	r.sent += uint64(len(body))
-	r.s.Transport.Send(&rpc.Call{To: r.peer, Verb: verb, Body: body, Timeout: callTimeout, Done: func(body []byte, err error) {
+	r.s.Transport.Send(&rpc.Call{To: r.peer, Verb: verb, Body: body, Timeout: timeout, Done: func(body []byte, err error) {
 		ch <- result{bytes.Clone(body), err}
 	}})
 	select {
@@ -226,10 +235,7 @@ func checkMutation(b []byte, table row.StorageID) error {
 
 // push has mutations applied; nil: durably.
 func (r *remote) push(ctx context.Context, mutations [][]byte) error {
-	return together(mutations, func(part [][]byte) error {
-		_, err := r.call(ctx, rpc.VerbRepair, &Request{Op: OpPush, Mutations: part})
-		return err
-	})
+	return together(mutations, func(part [][]byte) error { return r.pushPart(ctx, part) })
 }
 
 // chunks cuts intervals into messages.

@@ -42,12 +42,18 @@ type ServerOptions struct {
 	// Hinted reports whether hints were sent to this node a moment ago; nil: never.
 	Hinted func() bool
 	Pace   *Pace
+	// HasPaxosState reports whether a range has state of lightweight transactions here; nil: any may.
+	HasPaxosState func(row.StorageID, vnodes.Range) (bool, error)
+	// Records is Record for many records of any tables.
+	Records func([][]byte) error
+	// Peer returns the address of a member; nil: nothing is relayed.
+	Peer func(*vnodes.Node) rpc.Peer
 }
 
 const (
 	// serverWorkers read for others at a time; serverQueue requests may wait for one, more are shed.
 	serverWorkers = 2
-	serverQueue   = 64
+	serverQueue   = 256
 	// replyBytes is about how much one answer brings.
 	replyBytes = 1 << 20
 	// maxHeld bounds the answer's share of a request's time: what is not read by then is asked for again.
@@ -57,11 +63,12 @@ const (
 // Server answers other nodes' sessions.
 type Server struct {
 	ServerOptions
-	jobs    chan func()
-	workers sync.WaitGroup
-	life    context.Context // ends at Close: answers wait for the pace
-	stop    context.CancelFunc
-	mu      struct {
+	transport rpc.Transport
+	jobs      chan func()
+	workers   sync.WaitGroup
+	life      context.Context // ends at Close: answers wait for the pace
+	stop      context.CancelFunc
+	mu        struct {
 		sync.RWMutex
 		closed bool // jobs is; sending would panic
 	}
@@ -96,6 +103,7 @@ func (s *Server) Close() {
 
 // Register sets the verbs' handlers.
 func (s *Server) Register(t rpc.Transport) {
+	s.transport = t
 	t.Handle(rpc.VerbTree, s.handle)
 	t.Handle(rpc.VerbRepair, s.handle)
 }
@@ -143,9 +151,9 @@ func (s *Server) hinted() error {
 
 func opsOf(v rpc.Verb) []Op {
 	if v == rpc.VerbTree {
-		return []Op{OpSums, OpLists, OpStamp}
+		return []Op{OpSums, OpLists, OpStamp, OpSurvey}
 	}
-	return []Op{OpFetch, OpPush, OpRecord, OpSuspect, OpHinted}
+	return []Op{OpFetch, OpPush, OpRecord, OpSuspect, OpHinted, OpRelay, OpRecords}
 }
 
 // admitted runs a request whose metadata is here.
@@ -157,6 +165,8 @@ func (s *Server) admitted(in *rpc.Inbound, r *Request, ivs []merkle.Interval) {
 	switch r.Op {
 	case OpPush:
 		s.Apply(r.Needs, r.Ring, r.Mutations, func(err error) { in.Reply(nil, err) })
+	case OpRelay:
+		s.relay(in, r)
 	case OpRecord:
 		in.Reply(nil, s.Record(r.Storage, r.Record))
 	case OpStamp:
@@ -168,15 +178,26 @@ func (s *Server) admitted(in *rpc.Inbound, r *Request, ivs []merkle.Interval) {
 
 // owns checks that a request was sent under a ring as new as this node's, and that the table is here.
 func (s *Server) owns(r *Request) error {
+	if err := s.checkRing(r); err != nil || r.Op == OpSurvey || r.Op == OpRecords { // these have many tables
+		return err
+	}
+	return s.checkTable(r.Storage)
+}
+
+func (s *Server) checkRing(r *Request) error {
 	view := s.View()
 	if view.Ring.Epoch() > r.Ring {
 		return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: view.Epoch, Message: fmt.Sprintf("not a replica of this "+
 			"range in the ring of epoch %d", view.Ring.Epoch())}
 	}
-	if _, ok := view.Catalog.TableByStorage(r.Storage); !ok {
-		return &rpc.RemoteError{Code: rpc.CodeDropped, Message: fmt.Sprintf("the table (storage %d) was dropped or truncated", r.Storage)}
+	return nil
+}
+
+func (s *Server) checkTable(id row.StorageID) error {
+	if _, ok := s.View().Catalog.TableByStorage(id); !ok {
+		return &rpc.RemoteError{Code: rpc.CodeDropped, Message: fmt.Sprintf("the table (storage %d) was dropped or truncated", id)}
 	}
-	if s.Pending != nil && s.Pending(r.Storage) {
+	if s.Pending != nil && s.Pending(id) {
 		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and is still reloading the " +
 			"memory table's rows"}
 	}
@@ -219,6 +240,20 @@ func asRemote(err error) error {
 	return err
 }
 
+// paceOf returns the pace of a request; nil: it has none.
+func (s *Server) paceOf(r *Request) *Pace {
+	if r.Urgent {
+		return nil
+	}
+	return s.Pace
+}
+
+// answerBy returns when an answer that begins now stops reading. It is sooner the more requests wait, so that the last
+// of them is answered before its deadline too.
+func (s *Server) answerBy() time.Time {
+	return time.Now().Add(maxHeld / time.Duration(1+len(s.jobs)/serverWorkers))
+}
+
 // answer is one request under way.
 type answer struct {
 	s       *Server
@@ -235,12 +270,14 @@ type answer struct {
 
 // answer reads what is asked for, as far as one step goes.
 func (s *Server) answer(ctx context.Context, r *Request, ivs []merkle.Interval) (*Reply, error) {
-	a := answer{s: s, r: r, ivs: ivs, out: builder{table: r.Storage}, until: time.Now().Add(maxHeld)}
-	pace := s.Pace
-	if r.Urgent {
-		pace = nil
+	switch {
+	case r.Op == OpSurvey:
+		return s.survey(ctx, r, ivs)
+	case r.Op == OpRecords && s.Records != nil:
+		return &Reply{Version: messageVersion}, s.Records(r.Mutations)
 	}
-	a.scanner = scanner{store: s.Store, table: r.Storage, now: r.Now, heads: r.Heads, pace: pace, left: stepBytes, until: a.until}
+	a := answer{s: s, r: r, ivs: ivs, out: builder{table: r.Storage}, until: s.answerBy()}
+	a.scanner = scanner{store: s.Store, table: r.Storage, now: r.Now, heads: r.Heads, pace: s.paceOf(r), left: stepBytes, until: a.until}
 	if r.Op == OpFetch && len(r.Want) > 0 {
 		var err error
 		if a.want, err = merkle.DecodeLists(r.Want); err == nil && len(a.want) != len(ivs) {

@@ -3,6 +3,7 @@ package stream
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
@@ -20,7 +21,8 @@ import (
 //	settle   pieces of a few items wait a moment, since a write on its way makes replicas differ too
 //	exchange hashes of their items are compared; what this node lacks is fetched and written here, then what the peer lacks is pushed (exchange.go)
 //
-// Peers are compared one after the other, and what was fetched from a later one is compared again with the earlier ones. So at the end all that any of
+// All peers are asked for their root at once. Then they are compared one after the other, in the order given, and
+// what was fetched from a later one is compared again with the earlier ones. So at the end all that any of
 // them held when the session began is durable on all that answered.
 //
 // Invariants:
@@ -51,6 +53,9 @@ type Session struct {
 type Peer struct {
 	ID   vnodes.HostID
 	Addr rpc.Peer
+	// Distant says that the peer is in another datacenter than this node, which is DC.
+	Distant bool
+	DC      string
 }
 
 // Difference is a header or row that is not the same on this node and a peer.
@@ -95,18 +100,23 @@ func (s *Session) Run(ctx context.Context, peers []Peer) (*Outcome, error) {
 			p.count(out)
 		}
 	}()
-	var root []merkle.Sum
 	for _, peer := range peers {
+		scan := scanner{store: s.Store, table: s.Table, now: s.Now, pace: s.Pace, left: -1}
+		pairs = append(pairs, &pair{s: s, peer: peer, remote: remote{s: s, peer: peer.Addr}, scan: scan})
+	}
+	var root []merkle.Sum
+	for i, p := range pairs {
 		var err error
 		if root == nil {
 			if root, err = s.root(ctx, &local, out); err != nil {
 				return out, err
 			}
 		}
-		p := &pair{s: s, peer: peer, remote: remote{s: s, peer: peer.Addr}, scan: scanner{store: s.Store, table: s.Table, now: s.Now, pace: s.Pace, left: -1}}
-		pairs = append(pairs, p)
-		if err := p.compare(ctx, root); err != nil {
-			if err := s.blame(ctx, out, peer, err); err != nil {
+		if p.root == nil && p.failed == nil {
+			askRoots(ctx, pairs[i:], len(root))
+		}
+		if err := p.compare(ctx, root, pairs[i+1:]); err != nil {
+			if err := s.blame(ctx, out, p.peer, err); err != nil {
 				return out, err
 			}
 		}
@@ -114,7 +124,10 @@ func (s *Session) Run(ctx context.Context, peers []Peer) (*Outcome, error) {
 			continue
 		}
 		root = nil // it has changed
-		for _, earlier := range pairs[:len(pairs)-1] {
+		for _, later := range pairs[i+1:] {
+			later.root = nil
+		}
+		for _, earlier := range pairs[:i] {
 			if out.Failed[earlier.peer.ID] != nil {
 				continue
 			}
@@ -126,6 +139,17 @@ func (s *Session) Run(ctx context.Context, peers []Peer) (*Outcome, error) {
 		}
 	}
 	return out, nil
+}
+
+// askRoots asks those peers at once for the sums of the range's first cut whose sums aren't known.
+func askRoots(ctx context.Context, pairs []*pair, pieces int) {
+	var all sync.WaitGroup
+	for _, p := range pairs {
+		if p.root == nil && p.failed == nil {
+			all.Go(func() { p.root, p.failed = p.remote.sums(ctx, []merkle.Interval{merkle.OfRange(p.s.Range, pieces)}) })
+		}
+	}
+	all.Wait()
 }
 
 // ownError is a failure of this node's own replica.

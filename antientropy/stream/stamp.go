@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync"
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -51,9 +52,15 @@ func (s *Session) stamps(ctx context.Context, peers []Peer, own Stamper, out *Ou
 		return nil, nil, &ownError{err}
 	}
 	all = Stamps{{}: stamp}
-	for _, peer := range peers {
-		r := remote{s: s, peer: peer.Addr}
-		stamp, err := r.stamp(ctx)
+	remotes, stamps, errs := make([]remote, len(peers)), make([]Stamp, len(peers)), make([]error, len(peers))
+	var asked sync.WaitGroup
+	for i, peer := range peers {
+		remotes[i] = remote{s: s, peer: peer.Addr}
+		asked.Go(func() { stamps[i], errs[i] = remotes[i].stamp(ctx) })
+	}
+	asked.Wait()
+	for i, peer := range peers {
+		r, stamp, err := &remotes[i], stamps[i], errs[i]
 		out.Sent, out.Received = out.Sent+r.sent, out.Received+r.received
 		if re := (*rpc.RemoteError)(nil); err == nil {
 			all[peer.ID] = stamp

@@ -77,6 +77,8 @@ func (p *pair) verify(ctx context.Context, ivs []merkle.Interval) error {
 
 // report tells of each difference in the intervals; where there is an earlier look, only of those that were there then.
 func (p *pair) report(ctx context.Context, ivs []merkle.Interval, theirs [][]uint64, earlier []*diff) error {
+	found := differences{}
+	var lack lacking
 	for i := range ivs {
 		d, err := p.diff(ctx, &ivs[i], theirs[i], false)
 		if err != nil {
@@ -88,11 +90,23 @@ func (p *pair) report(ctx context.Context, ivs []merkle.Interval, theirs [][]uin
 		if len(d.missing)+len(d.extra) == 0 {
 			continue
 		}
-		if err := p.reportOne(ctx, &ivs[i], d, earlier != nil); err != nil {
+		err = p.visit(ctx, &ivs[i], false, func(it *item) {
+			if _, there := d.theirs[it.hash]; !there && (earlier == nil || slices.Contains(d.extra, it.hash)) {
+				found.at(it.token, it.key, it.clustering).Here = true
+			}
+		})
+		if len(d.missing) > 0 {
+			lack.add(ivs[i], d.missing)
+		}
+		if err == nil && len(found) >= batchItems {
+			err = p.reportFound(ctx, found, lack)
+			found, lack = differences{}, lacking{}
+		}
+		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return p.reportFound(ctx, found, lack)
 }
 
 // keep drops what was not so before.
@@ -101,31 +115,26 @@ func (d *diff) keep(before *diff) {
 	d.extra = slices.DeleteFunc(d.extra, func(h uint64) bool { return !slices.Contains(before.extra, h) })
 }
 
-// reportOne finds the places of what differs in one interval.
-func (p *pair) reportOne(ctx context.Context, iv *merkle.Interval, d *diff, listed bool) error {
-	found := map[string]*Difference{}
-	at := func(token vnodes.Token, key, clustering []byte) *Difference {
-		b := merkle.Bound{Kind: merkle.BehindPartition, Token: token, Key: key}
-		if clustering != nil {
-			b.Kind, b.Clustering = merkle.BehindRow, clustering
-		}
-		place := string(merkle.EncodeBound(&b))
-		if found[place] == nil {
-			found[place] = &Difference{Peer: p.peer.ID, Token: token, Key: slices.Clone(key), Clustering: slices.Clone(clustering)}
-		}
-		return found[place]
+// differences are by their encoded places.
+type differences map[string]*Difference
+
+func (d differences) at(token vnodes.Token, key, clustering []byte) *Difference {
+	b := merkle.Bound{Kind: merkle.BehindPartition, Token: token, Key: key}
+	if clustering != nil {
+		b.Kind, b.Clustering = merkle.BehindRow, clustering
 	}
-	err := p.visit(ctx, iv, false, func(it *item) {
-		_, there := d.theirs[it.hash]
-		if !there && (!listed || slices.Contains(d.extra, it.hash)) {
-			at(it.token, it.key, it.clustering).Here = true
-		}
+	place := string(merkle.EncodeBound(&b))
+	if d[place] == nil {
+		d[place] = &Difference{Token: token, Key: slices.Clone(key), Clustering: slices.Clone(clustering)}
+	}
+	return d[place]
+}
+
+// reportFound adds the places of what this node lacks, and reports all in order.
+func (p *pair) reportFound(ctx context.Context, found differences, lack lacking) error {
+	err := p.remote.fetch(ctx, lack.ivs, lack.want, false, func(mutations [][]byte) error {
+		return eachPlace(mutations, func(token vnodes.Token, key, clustering []byte) { found.at(token, key, clustering).There = true })
 	})
-	if err == nil && len(d.missing) > 0 {
-		err = p.remote.fetch(ctx, []merkle.Interval{*iv}, [][]uint64{d.missing}, false, func(mutations [][]byte) error {
-			return eachPlace(mutations, func(token vnodes.Token, key, clustering []byte) { at(token, key, clustering).There = true })
-		})
-	}
 	if err != nil {
 		return err
 	}
@@ -138,6 +147,7 @@ func (p *pair) reportOne(ctx context.Context, iv *merkle.Interval, d *diff, list
 	})
 	for _, f := range all {
 		p.differed(f.Token, f.Key, f.Clustering, nil)
+		f.Peer = p.peer.ID
 		p.s.Report(*f)
 	}
 	return nil

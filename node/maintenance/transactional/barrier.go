@@ -283,15 +283,15 @@ func (k *Keeper) repairRanges(ctx context.Context, t *schema.Table, ring uint64)
 	if !ok || view.Ring.Epoch() != ring {
 		return errRingChanged
 	}
+	var led []vnodes.Range
 	for _, r := range place.Ranges() {
 		if r.Replicas.Moving() {
 			return errors.New("ranges are being streamed to other nodes")
 		}
 		if replicas := r.Replicas.Old; len(replicas) > 1 && replicas[0].ID == k.Self {
-			if err := k.Node.Agree(ctx, t.Storage, r.Range); err != nil {
-				return err
-			}
+			led = append(led, r.Range)
 		}
 	}
-	return nil
+	_, err := k.Node.Agree(ctx, t.Storage, led)
+	return err
 }

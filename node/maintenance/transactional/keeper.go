@@ -47,7 +47,7 @@ type Node interface {
 	// Seal is the replica's.
 	Seal(table row.StorageID, epoch uint64)
 	// Agree is antientropy's.
-	Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error
+	Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error)
 }
 
 // Options of New.
