@@ -27,7 +27,7 @@ func (n *Node) report() peers.Report {
 		}
 	}
 	p := n.topology.Progress()
-	r.Taken, r.Ranges, r.Copied = p.Streamed, p.Ranges, p.Done
+	r.Taken, r.Led, r.Ranges, r.Copied = p.Streamed, p.Led, p.Ranges, p.Done
 	for id, count := range n.hints.PendingAll() {
 		r.Hints[id.String()] = count
 	}

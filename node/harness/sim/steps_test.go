@@ -77,6 +77,9 @@ func (w *world) crashAtStep(f *fault) {
 	w.mu.follow = func(d simnet.Delivery) {
 		if d.Verb == rpc.VerbTree { // who has the range already compares it
 			d.Verb = rpc.VerbStream
+			if len(ahead) > 0 && ahead[0].verb == rpc.VerbRounds { // a survey asks whether there are any
+				d.Verb = rpc.VerbRounds
+			}
 		}
 		if len(ahead) > 0 && d.Verb == ahead[0].verb && d.Response == ahead[0].response && d.Fate == simnet.Delivered {
 			if ahead = ahead[1:]; len(ahead) == 0 {

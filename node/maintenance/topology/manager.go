@@ -154,6 +154,7 @@ type Manager struct {
 // Progress is how far this node has streamed.
 type Progress struct {
 	Streamed     uint64 // the ring whose ranges are all streamed, or 0
+	Led          uint64 // the ring whose ranges are streamed but for those that wait for a leader (sources.go), or 0
 	Ranges, Done int
 }
 

@@ -19,6 +19,8 @@ type streamJob struct {
 	from  *vnodes.Node // the source, or nil to read at level
 	level consistency.Level
 	tries int // attempts for each page
+	// noPaxosState is set if a survey found no state of lightweight transactions on the source, so none is requested.
+	noPaxosState bool
 	// hasPaxosState is set if the source has state of lightweight transactions in the range.
 	hasPaxosState bool
 }

@@ -167,7 +167,9 @@ func (tm *Manager) fetchSSTable(
 			return storage.ErrDropped
 		}
 		timeout := time.Duration(tm.Cluster.Config().RangeRequestTimeout)
-		err := f.Fetch(tm.Transport, tm.Cluster.Peer(job.from), r, timeout)
+		err := stream.InWindow(ctx, tm.Transport, job.from.ID, func() error {
+			return f.Fetch(tm.Transport, tm.Cluster.Peer(job.from), r, timeout)
+		})
 		if err == nil {
 			tm.received.Add(float64(len(f.Bytes)))
 			if err = in.Add(f.Bytes); !errors.Is(err, storage.ErrBadFile) {

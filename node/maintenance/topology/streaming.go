@@ -1,30 +1,28 @@
 package topology
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
-	// streamWorkers is how many ranges are streamed at once; streamPage the bytes asked for at a time.
+	// streamWorkers is how many ranges are streamed at once from nearby sources; streamPage the bytes asked for at a time.
 	streamWorkers = 4
 	streamPage    = 1 << 20
 	// streamTries is how often a page is requested, retryInterval apart, before the range is left for a later attempt.
 	streamTries = 20
-	// streamStagger is how far apart the workers begin: what begins at one instant runs out of patience at one instant, in an order that no seed repeats.
-	streamStagger = time.Millisecond + 1
 )
 
 // streamRanges streams all ranges of which this node is a target, syncs them to disk, and reports the ring as streamed.
@@ -118,29 +116,78 @@ func (tm *Manager) lostMembers(st *metalog.State, applied map[vnodes.HostID]bool
 	return func(m *vnodes.Node) bool { return isLost(st, tm.Self, m, tm.Config.JoinWithout, reachable) }
 }
 
-// stream runs tasks, a few at a time. It skips the remaining tasks once the ring changes.
+// stream runs tasks. A survey of their sources ends those that have nothing to copy. Tasks that follow a leader come
+// last. It skips the remaining tasks once the ring changes.
 func (tm *Manager) stream(ctx context.Context, ring uint64, tasks []streamTask) error {
-	workers, running := errgroup.WithContext(ctx)
-	workers.SetLimit(streamWorkers)
-	for i := range tasks {
-		workers.Go(func() error {
-			if i < streamWorkers {
-				time.Sleep(time.Duration(i) * streamStagger)
-			}
-			if running.Err() != nil || tm.Cluster.View().Ring.Epoch() != ring {
-				return nil
-			}
-			task := &tasks[i]
-			if err := tm.streamRange(running, ring, task); err != nil {
-				return fmt.Errorf("streaming %s.%s: %w", task.table.Keyspace, task.table.Name, err)
-			}
-			tm.streamedRanges.add(ring, task)
-			tm.countStreamedRange()
-			tm.reportProgress(ctx)
-			return nil
-		})
+	routes := tm.routes(tasks)
+	tm.surveySources(ctx, ring, routes)
+	view := tm.Cluster.View()
+	var first, last []route
+	for i, own := range tm.surveyOwn(ctx, ring, routes) {
+		r := routes[i]
+		if !r.lacksRows(own) {
+			r.neighbor, r.follows = nil, false
+		}
+		switch {
+		case !r.lacksRows(own) && !r.mayHavePaxosState() && view.LogOf(r.table.Storage) == nil:
+			tm.countStreamedRange(ring, r.streamTask)
+		case r.follows:
+			last = append(last, r)
+		default:
+			first = append(first, r)
+		}
 	}
-	return cmp.Or(workers.Wait(), context.Cause(ctx))
+	tm.reportProgress(ctx)
+	if err := tm.streamRoutes(ctx, ring, first); err != nil {
+		return err
+	}
+	tm.updateProgress(func(p *Progress) { p.Led = ring })
+	tm.awaitLeaders(ctx, ring, last)
+	return tm.streamRoutes(ctx, ring, last)
+}
+
+// streamRoutes streams ranges, as many at a time as the distance of their sources requires.
+func (tm *Manager) streamRoutes(ctx context.Context, ring uint64, routes []route) error {
+	var failed sync.Map // neighbors that are not asked again
+	err := stream.Each(ctx, streamWorkers, len(routes), func(running context.Context, i int) error {
+		if tm.Cluster.View().Ring.Epoch() != ring {
+			return errNewRing
+		}
+		r := &routes[i]
+		whole := !r.stays
+		if r.neighbor != nil && tm.copyNeighbor(running, ring, r, &failed) {
+			whole = false
+		}
+		if err := tm.streamRange(running, ring, r, whole); err != nil {
+			return fmt.Errorf("streaming %s.%s: %w", r.table.Keyspace, r.table.Name, err)
+		}
+		tm.countStreamedRange(ring, r.streamTask)
+		tm.reportProgress(ctx)
+		return nil
+	})
+	if errors.Is(err, errNewRing) {
+		return nil
+	}
+	return err
+}
+
+// copyNeighbor copies the rows of a route's neighbor. A failure only means that more comes from the sources.
+func (tm *Manager) copyNeighbor(ctx context.Context, ring uint64, r *route, failed *sync.Map) bool {
+	if _, before := failed.Load(r.neighbor.ID); before {
+		return false
+	}
+	job, copyRows := streamJob{table: r.table, span: r.span, from: r.neighbor, tries: leaderTries}, tm.streamWholeRange
+	if r.stays {
+		copyRows = tm.exchange
+	}
+	err := copyRows(ctx, ring, &job)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errNewRing) {
+		if _, before := failed.LoadOrStore(r.neighbor.ID, true); !before {
+			tm.Logger.Warn("cannot stream from a replica in this datacenter; streaming from another datacenter instead",
+				"from", r.neighbor.Address, "why", err)
+		}
+	}
+	return err == nil
 }
 
 func (tm *Manager) reportProgress(ctx context.Context) {
@@ -148,26 +195,38 @@ func (tm *Manager) reportProgress(ctx context.Context) {
 	background.Progress(ctx, int64(p.Done), int64(p.Ranges), "ranges")
 }
 
-// countStreamedRange adds one range to the progress.
-func (tm *Manager) countStreamedRange() {
+// countStreamedRange records a task as done.
+func (tm *Manager) countStreamedRange(ring uint64, task *streamTask) {
+	tm.streamedRanges.add(ring, task)
+	tm.updateProgress(func(p *Progress) { p.Done++ })
+}
+
+func (tm *Manager) updateProgress(change func(*Progress)) {
 	for {
 		was := tm.progress.Load()
 		now := *was
-		now.Done++
+		change(&now)
 		if tm.progress.CompareAndSwap(was, &now) {
 			return
 		}
 	}
 }
 
-// streamRange streams a range from all of its sources. The first source sends all of it, unless this node is an old
-// replica. The other sources send only the differences.
-func (tm *Manager) streamRange(ctx context.Context, ring uint64, task *streamTask) error {
-	for i, source := range task.from {
-		job := streamJob{table: task.table, span: task.span, from: source, tries: streamTries}
-		rows := func() error { return tm.streamWholeRange(ctx, ring, &job) }
-		if i > 0 || task.stays {
-			rows = func() error { return tm.exchange(ctx, ring, &job) }
+// streamRange streams a range from all of its sources. If whole is set, the first source with rows sends all of them.
+// The other sources send only the differences.
+func (tm *Manager) streamRange(ctx context.Context, ring uint64, r *route, whole bool) error {
+	for _, s := range r.sources {
+		job := streamJob{table: r.table, span: r.span, from: s.Node, tries: streamTries, noPaxosState: s.found.NoPaxosState}
+		rows := func() error {
+			// Paxos state that was read after the survey may have commits whose rows the survey did not see.
+			if !job.hasPaxosState && s.found.Small && s.addsNoRows(tm.surveyOwn(ctx, ring, []route{*r})[0]) {
+				return nil
+			}
+			if !whole {
+				return tm.exchange(ctx, ring, &job)
+			}
+			whole = false
+			return tm.streamWholeRange(ctx, ring, &job)
 		}
 		if err := tm.withPaxosState(ctx, &job, rows); err != nil {
 			return err
@@ -194,14 +253,7 @@ func (tm *Manager) streamWholeRange(ctx context.Context, ring uint64, job *strea
 // the rows and stored after them, so the data of every commit in it is here by then. Unpublished changes of
 // the range come along too.
 func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func() error) error {
-	paxosState, err := tm.Coordinator.RoundsFrom(job.from, job.table, job.span)
-	for tries := job.tries; err != nil && tries > 1 && ctx.Err() == nil; tries-- {
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryInterval):
-		}
-		paxosState, err = tm.Coordinator.RoundsFrom(job.from, job.table, job.span)
-	}
+	paxosState, err := tm.fetchPaxosState(ctx, job)
 	if err != nil {
 		return err
 	}
@@ -214,6 +266,22 @@ func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func
 		return err
 	}
 	return tm.Replica.Adopt(paxosState)
+}
+
+// fetchPaxosState returns the source's Paxos state of a range.
+func (tm *Manager) fetchPaxosState(ctx context.Context, job *streamJob) (paxosState []storage.Pair, err error) {
+	if job.noPaxosState {
+		return nil, nil
+	}
+	for tries := job.tries; ; tries-- {
+		err = stream.InWindow(ctx, tm.Transport, job.from.ID, func() (err error) {
+			paxosState, err = tm.Coordinator.RoundsFrom(job.from, job.table, job.span)
+			return err
+		})
+		if err == nil || tries <= 1 || clock.Sleep(ctx, retryInterval) != nil {
+			return paxosState, err
+		}
+	}
 }
 
 // exchange repairs a range between this node and a source, so that only the differences are sent.

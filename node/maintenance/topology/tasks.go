@@ -20,6 +20,7 @@ type streamTask struct {
 	from        []*vnodes.Node
 	stays       bool   // this node is also an old replica of the range
 	replicaSets string // the old and new replicas, as replicaSetsKey encodes them
+	replicas    *vnodes.Replicas
 }
 
 // streamTasks lists the ranges that a node streams under a state's ring, with their sources. applied holds the members
@@ -41,7 +42,7 @@ func streamTasks(
 			return fmt.Errorf("keyspace %s: %w", ks.Name, err)
 		}
 		if len(from) > 0 {
-			tasks = append(tasks, streamTask{t, rr.Range, from, vnodes.Includes(rr.Replicas.Old, self), replicaSetsKey(move)})
+			tasks = append(tasks, streamTask{t, rr.Range, from, vnodes.Includes(rr.Replicas.Old, self), replicaSetsKey(move), rr.Replicas})
 		}
 		return nil
 	}

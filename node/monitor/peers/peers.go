@@ -56,6 +56,9 @@ type Report struct {
 	Size    float64          `msgpack:"size"`            // of the machine
 	Disk    *Disk            `msgpack:"disk,omitempty"`  // nil: not known
 
+	// Led is the ring of which the node has streamed the ranges that others of its datacenter copy from it.
+	Led uint64 `msgpack:"led,omitempty"`
+
 	// UnprovenClock is the opposite of clock.HLC.Proven, so that the clock of a release without it counts as proven.
 	UnprovenClock bool `msgpack:"unproven,omitempty"`
 	// DistrustedClock says that the node refuses writes because of its clock.
