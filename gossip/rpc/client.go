@@ -23,8 +23,12 @@ type clientConn struct {
 	done chan struct{} // closed when it has ended
 	kick chan struct{} // tells the keeper of an earlier deadline
 
-	pinged atomic.Int64 // when the oldest ping without a pong was sent; 0: all are answered
-	heard  atomic.Bool  // bytes have arrived since the last ping
+	pinged  atomic.Int64 // when the oldest ping without a pong was sent; 0: all are answered
+	backlog backlog      // of laneUnawaited
+
+	// Only the keeper uses these.
+	rested int64         // when it last sent pingRest; 0: it has sent another ping since
+	silent time.Duration // how long nothing has arrived although a ping is unanswered
 
 	mu struct {
 		sync.Mutex
@@ -37,6 +41,8 @@ type clientConn struct {
 		ended   bool
 		cause   error // why abort was called
 		nc      net.Conn
+		socket  *socket     // once it is ready
+		mayRest bool        // the peer knows pingRest, and the link is not the main one
 		told    *helloFrame // the identity that the peer knows
 	}
 }
@@ -68,8 +74,15 @@ func (c *clientConn) send(call *Call) (taken bool, err error) {
 		return queued, err
 	}
 	buf, ok := c.out.lock(requestSize + traceSize + len(call.Body))
+	fits, probe := ok, false
+	if ok && c.link.lane == laneUnawaited {
+		ok, probe = c.backlog.admit(now, len(call.Body), timeout, c.t.RoundTrip(c.link.to.ID))
+	}
 	if ok {
 		buf = appendRequest(buf, id, call, timeout)
+	}
+	if probe {
+		buf = appendBare(buf, kindPing, 0, uint64(now))
 	}
 	c.out.unlock(buf)
 	if ok {
@@ -77,6 +90,9 @@ func (c *clientConn) send(call *Call) (taken bool, err error) {
 	}
 	if c.take(id) == nil {
 		return true, nil // the connection ended meanwhile, and has failed the call
+	}
+	if fits {
+		return false, fmt.Errorf("%w: the link to %s is slower than the writes", ErrOverloaded, c.link.to.Addr)
 	}
 	return false, c.overloaded("bytes waiting to be sent", c.t.opts.QueueBytes)
 }
@@ -128,11 +144,11 @@ func (c *clientConn) run() {
 	var wg sync.WaitGroup
 	wg.Go(c.keep)
 	worked := false
-	fr, err := c.dial()
+	fr, dst, err := c.dial()
 	if err == nil {
 		worked = true
 		wg.Go(func() {
-			if err := c.out.run(c.mu.nc); err != nil {
+			if err := c.out.run(dst); err != nil {
 				c.abort(err)
 			}
 		})
@@ -145,58 +161,64 @@ func (c *clientConn) run() {
 	wg.Wait()
 }
 
-// dial connects and says hello both ways.
-func (c *clientConn) dial() (*frameReader, error) {
+// dial connects and says hello both ways. It returns what the reader and the writer use.
+func (c *clientConn) dial() (*frameReader, net.Conn, error) {
 	c.t.stats.Dials.Add(1)
-	d := net.Dialer{Timeout: c.t.opts.DialTimeout, LocalAddr: c.t.source()}
+	timeout := c.t.opts.DialTimeout + c.t.grace(c.link.to.ID)
+	d := net.Dialer{Timeout: timeout, LocalAddr: c.t.source()}
 	nc, err := c.t.opts.Dial(c.t.ctx, &d, c.link.to.Addr)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	c.mu.Lock()
 	c.mu.nc = nc
 	ended := c.mu.cause != nil
 	c.mu.Unlock()
 	if ended {
-		return nil, errors.Join(ErrClosed, nc.Close())
+		return nil, nil, errors.Join(ErrClosed, nc.Close())
 	}
-	if err := nc.SetDeadline(time.Now().Add(c.t.opts.DialTimeout)); err != nil {
-		return nil, err
+	if err := nc.SetDeadline(time.Now().Add(timeout)); err != nil {
+		return nil, nil, err
 	}
 	us, sent := c.t.ident.Load(), c.t.now()
 	if _, err := nc.Write(appendHello(appendPreamble(nil), us)); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	src := &timedReader{nc: nc, silence: c.t.opts.Silence, bytes: &c.t.stats.BytesIn, heard: &c.heard}
 	fr := newFrameReader(nc, maxHelloSize)
-	if err := c.hello(fr, us); err != nil {
-		return fr, err
+	peer, err := c.hello(fr, us)
+	if err != nil {
+		return fr, nil, err
 	}
 	c.link.health.answered(c.t.now() - sent)
-	fr.src, fr.limit = src, c.t.opts.MaxAnswer
-	return fr, c.open(us, nc)
+	c.link.far.Store(far(us, &peer))
+	s, dst := c.t.newSocket(nc, us, &peer, fr, &c.out)
+	fr.limit = c.t.opts.MaxAnswer
+	c.mu.Lock()
+	c.mu.socket, c.mu.mayRest = s, peer.extended && !c.link.main()
+	c.mu.Unlock()
+	return fr, dst, c.open(us, nc)
 }
 
-func (c *clientConn) hello(fr *frameReader, us *helloFrame) error {
+func (c *clientConn) hello(fr *frameReader, us *helloFrame) (peer helloFrame, err error) {
 	if err := fr.preamble(); err != nil {
-		return err
+		return peer, err
 	}
 	var f frame
 	if err := fr.next(&f); err != nil {
-		return err
+		return peer, err
 	}
 	if f.kind != kindHello {
-		return fmt.Errorf("%w: kind %d instead of hello", errFrame, f.kind)
+		return peer, fmt.Errorf("%w: kind %d instead of hello", errFrame, f.kind)
 	}
 	return c.checkHello(&f, us)
 }
 
-func (c *clientConn) checkHello(f *frame, us *helloFrame) error {
+func (c *clientConn) checkHello(f *frame, us *helloFrame) (helloFrame, error) {
 	h, err := decodeHello(f.body)
 	if err != nil {
-		return err
+		return h, err
 	}
-	return c.link.checkPeer(us, &h)
+	return h, c.link.checkPeer(us, &h)
 }
 
 // open lets the calls go that waited for the dial.
@@ -229,7 +251,7 @@ func (c *clientConn) refresh() {
 	if !c.mu.ready || c.mu.told == us {
 		return
 	}
-	c.mu.told = us
+	c.mu.told, c.mu.used = us, c.t.now() // the hello ends a rest
 	buf, _ := c.out.lock(0)
 	c.out.unlock(appendHello(buf, us))
 }
@@ -247,11 +269,9 @@ func (c *clientConn) read(fr *frameReader) error {
 		case kindResponse:
 			c.answer(&f)
 		case kindPong:
-			if sent := c.pinged.Swap(0); sent != 0 {
-				c.link.health.answered(c.t.now() - sent)
-			}
+			c.pong(&f)
 		case kindHello:
-			if err := c.checkHello(&f, c.t.ident.Load()); err != nil {
+			if _, err := c.checkHello(&f, c.t.ident.Load()); err != nil {
 				return err
 			}
 		default:
@@ -322,29 +342,4 @@ func (c *clientConn) failure(err error) error {
 		err = errors.New("it closed the connection")
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnreachable, c.link.to.Addr, err)
-}
-
-// timedReader fails a read that nothing ends for the length of silence. The deadline is set anew only now and then: it
-// costs a timer.
-type timedReader struct {
-	nc      net.Conn
-	silence time.Duration
-	set     time.Time
-	bytes   *atomic.Int64
-	heard   *atomic.Bool // set by each read; may be nil
-}
-
-func (r *timedReader) Read(b []byte) (int, error) {
-	if now := time.Now(); now.Sub(r.set) > r.silence/8 {
-		if err := r.nc.SetReadDeadline(now.Add(r.silence)); err != nil {
-			return 0, err
-		}
-		r.set = now
-	}
-	n, err := r.nc.Read(b)
-	r.bytes.Add(int64(n))
-	if n > 0 && r.heard != nil && !r.heard.Load() {
-		r.heard.Store(true)
-	}
-	return n, err
 }

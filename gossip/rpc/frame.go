@@ -22,11 +22,12 @@ import (
 //	length  u32: bytes of the whole frame, these four included
 //	crc32c  u32: Castagnoli, over everything behind it
 //	kind    what the frame is; code is a request's verb, or a response's Code (0: done)
-//	id      of the request; 0 in hello, ping and pong
+//	id      of the request; 0 in a hello. A ping has its sender's time, which the pong repeats (0 before version 16)
 //
 //	request    | timeout u32, ms left | trace 16 B, where flags has 1 | body |
 //	response   | epoch u64 | body, or the error's text |
 //	hello      | host id 16 B | cluster id 16 B | name length u8, name | address length u8, address | largest answer u32 |
+//	           | compression u8 | datacenter length u8, datacenter |     (since version 16)
 //
 //	largest answer: what the sender takes as one response, in bytes of its frame. Where it isn't said, limits.Frame.
 const (
@@ -51,6 +52,13 @@ const (
 )
 
 const flagTrace byte = 1
+
+const (
+	// pingRest is the code of a ping after which the next ones are restFactor times rarer.
+	pingRest byte = 1
+	// pongProgress is the code of a pong that answers no ping: bytes are arriving, and the pings are behind them.
+	pongProgress byte = 1
+)
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -89,6 +97,15 @@ type helloFrame struct {
 	Identity
 	addr    string // where it listens
 	answers uint32 // the largest response it takes; 0: not said
+
+	extended    bool // it has the fields below, and its sender knows pingRest
+	compression Compression
+	datacenter  string
+}
+
+// fitsExtended reports whether the hello with all its fields is as short as every release requires.
+func (h *helloFrame) fitsExtended() bool {
+	return len(h.datacenter) <= 255 && headerSize+32+8+len(h.ClusterName)+len(h.addr)+len(h.datacenter) <= maxHelloSize
 }
 
 func appendPreamble(dst []byte) []byte {
@@ -152,8 +169,8 @@ func appendResponse(dst []byte, id uint64, code Code, epoch uint64, body []byte)
 }
 
 // appendBare appends a ping or a pong.
-func appendBare(dst []byte, kind byte) []byte {
-	return endFrame(beginFrame(dst, kind, 0, 0, 0), len(dst))
+func appendBare(dst []byte, kind, code byte, id uint64) []byte {
+	return endFrame(beginFrame(dst, kind, code, 0, id), len(dst))
 }
 
 // appendHello appends what we are. Names over 255 bytes were refused by Listen and SetIdentity.
@@ -166,6 +183,9 @@ func appendHello(dst []byte, h *helloFrame) []byte {
 	dst = append(append(dst, byte(len(h.addr))), h.addr...)
 	if h.answers > 0 && len(dst)-start+4 <= maxHelloSize {
 		dst = binary.LittleEndian.AppendUint32(dst, h.answers)
+	}
+	if h.extended {
+		dst = append(append(dst, byte(h.compression), byte(len(h.datacenter))), h.datacenter...)
 	}
 	return endFrame(dst, start)
 }
@@ -244,6 +264,10 @@ func decodeHello(b []byte) (helloFrame, error) {
 	}
 	if h.addr, b, err = shortString(b); err == nil && len(b) >= 4 {
 		h.answers = binary.LittleEndian.Uint32(b)
+	}
+	if err == nil && len(b) > 4 {
+		h.extended, h.compression = true, Compression(b[4])
+		h.datacenter, _, err = shortString(b[5:])
 	}
 	return h, err
 }

@@ -29,19 +29,21 @@ func samples() map[string][]byte {
 		"preamble": appendPreamble(nil),
 		"hello":    appendHello(nil, &helloFrame{Identity: id, addr: "10.0.0.1:7000"}),
 		"answers":  appendHello(nil, &helloFrame{Identity: id, addr: "10.0.0.1:7000", answers: 256 << 20}),
+		"extended": appendHello(nil, &helloFrame{Identity: id, answers: 1, extended: true, compression: CompressAll, datacenter: "east"}),
+		"rest":     appendBare(nil, kindPing, pingRest, 77),
 		"request":  appendRequest(nil, 7<<32|5, &Call{Verb: VerbWrite, Body: []byte("body")}, 1500*time.Microsecond),
 		"traced":   appendRequest(nil, 1, &Call{Verb: VerbRead, Trace: [16]byte{0xaa, 15: 0xbb}}, time.Hour),
 		"response": appendResponse(nil, 7<<32|5, 0, 0, []byte("answer")),
 		"error":    appendResponse(nil, 2, CodeNotOwner, 42, []byte("not mine")),
-		"ping":     appendBare(nil, kindPing),
-		"pong":     appendBare(nil, kindPong),
+		"ping":     appendBare(nil, kindPing, 0, 0),
+		"pong":     appendBare(nil, kindPong, 0, 0),
 	}
 }
 
 func TestFrameGoldens(t *testing.T) {
 	var b strings.Builder
 	all := samples()
-	for _, name := range []string{"preamble", "hello", "request", "traced", "response", "error", "ping", "pong", "answers"} {
+	for _, name := range []string{"preamble", "hello", "request", "traced", "response", "error", "ping", "pong", "answers", "extended", "rest"} {
 		b.WriteString(name + " " + hex.EncodeToString(all[name]) + "\n")
 	}
 	path := filepath.Join("..", "..", "testdata", "rpc", "frames.golden")

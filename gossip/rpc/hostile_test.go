@@ -50,7 +50,7 @@ func TestHostileBytesCloseTheConnection(t *testing.T) {
 		"http":                 []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
 		"another version":      append([]byte("NDBR"), 77),
 		"garbage after magic":  append(appendPreamble(nil), make([]byte, 64)...),
-		"no hello":             append(appendPreamble(nil), appendBare(nil, kindPing)...),
+		"no hello":             append(appendPreamble(nil), appendBare(nil, kindPing, 0, 0)...),
 		"huge hello":           append(appendPreamble(nil), 0xff, 0xff, 0, 0),
 		"damaged request":      append(greeting(), damaged...),
 		"oversize":             append(greeting(), 0, 0, 0, 0x7f),

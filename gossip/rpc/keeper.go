@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -55,23 +56,48 @@ func (c *clientConn) sweep(now int64) int64 {
 // ping keeps the connection from falling silent, or closes it when nobody has used it for long.
 func (c *clientConn) ping(now int64) {
 	c.mu.Lock()
-	ready := c.mu.ready
-	idle := ready && c.mu.calls.live == 0 && now-c.mu.used > int64(c.t.opts.Idle)
+	ready, used, s := c.mu.ready, c.mu.used, c.mu.socket
+	idle := ready && c.mu.calls.live == 0 && now-used > int64(c.t.opts.Idle)
+	rest := c.mu.mayRest && c.mu.calls.live == 0
 	if idle {
 		c.mu.ended = true // from here on send dials anew
 	}
 	c.mu.Unlock()
-	if idle {
+	switch {
+	case idle:
 		c.abort(errIdle)
-		return
+	case !ready:
+	case !rest:
+		c.noteSilence(s.heard.Swap(false))
+		c.rested = 0
+		c.sendPing(0, now)
+	case c.rested <= used || now-c.rested >= restFactor*int64(c.t.opts.Ping):
+		c.rested = now
+		c.sendPing(pingRest, now)
+	case c.pinged.Load() == 0: // the peer owes nothing, so its silence is no failure
+		_ = s.renew(time.Now(), 1) // the reader meets the same error
 	}
-	if !ready {
-		return
+}
+
+func (c *clientConn) sendPing(code byte, now int64) {
+	c.pinged.CompareAndSwap(0, now)
+	c.out.bare(kindPing, code, uint64(now))
+}
+
+// noteSilence marks the link as broken well before Options.Silence ends the connection.
+func (c *clientConn) noteSilence(heard bool) {
+	if c.silent += c.t.opts.Ping; heard || c.pinged.Load() == 0 {
+		c.silent = 0
 	}
-	// A ping that has gone unanswered for more than an interval, while nothing else arrived, shows a cut before Silence does.
-	heard := c.heard.Swap(false)
-	if !c.pinged.CompareAndSwap(0, now) {
-		c.link.health.broken.Store(!heard && now-c.pinged.Load() > int64(c.t.opts.Ping)*3/2)
+	c.link.health.broken.Store(c.silent > c.t.opts.Ping*3/2+c.t.grace(c.link.to.ID)/2)
+}
+
+// pong measures the round trip of the oldest unanswered ping.
+func (c *clientConn) pong(f *frame) {
+	c.backlog.answered(int64(f.id), c.t.now(), c.t.RoundTrip(c.link.to.ID))
+	oldest := c.pinged.Load()
+	sent := cmp.Or(int64(f.id), oldest)
+	if f.code != pongProgress && oldest != 0 && sent >= oldest && c.pinged.CompareAndSwap(oldest, 0) {
+		c.link.health.answered(c.t.now() - sent)
 	}
-	c.out.bare(kindPing)
 }

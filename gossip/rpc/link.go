@@ -14,15 +14,41 @@ type lane uint8
 const (
 	laneData lane = iota
 	laneBulk
+	laneLarge     // large calls to another datacenter, and the payloads of forwarded calls within one
+	laneUnawaited // to another datacenter
+	lanes
 )
+
+// maxSmallCall is the largest body that travels to another datacenter on laneData.
+const maxSmallCall = 16 << 10
 
 func laneOf(v Verb) lane {
 	switch v {
 	case VerbStream, VerbTree, VerbRepair, VerbSQL, VerbIngest:
 		return laneBulk
+	case VerbPayload:
+		return laneLarge
 	}
 	return laneData
 }
+
+// linkFor chooses a call's link. A peer counts as near until its hello has named another datacenter.
+func (t *TCP) linkFor(c *Call) *link {
+	l := t.link(c.To, laneOf(c.Verb))
+	switch {
+	case l.lane != laneData || !l.far.Load():
+	case c.Class == Bulk:
+		return t.link(c.To, laneBulk)
+	case c.Class == Unawaited:
+		return t.link(c.To, laneUnawaited)
+	case len(c.Body) > maxSmallCall:
+		return t.link(c.To, laneLarge)
+	}
+	return l
+}
+
+// main reports whether the link is the one by which a peer's health is judged.
+func (l *link) main() bool { return l.lane == laneData && !l.to.ID.IsZero() }
 
 type linkKey struct {
 	to   Peer
@@ -36,6 +62,7 @@ type link struct {
 	to     Peer
 	lane   lane
 	cur    atomic.Pointer[clientConn]
+	far    atomic.Bool // the peer is in another datacenter
 	health health
 	dial   struct {
 		sync.Mutex
@@ -94,7 +121,7 @@ func (l *link) connect() (*clientConn, error) {
 		return nil, ErrClosed
 	}
 	l.cur.Store(c)
-	if l.lane == laneData {
+	if l.main() {
 		l.t.mainLinks.Store(l.to.ID, l)
 	}
 	return c, nil
@@ -123,12 +150,12 @@ func (l *link) ended(c *clientConn, worked bool, err error) {
 func (t *TCP) Retry(to Peer) {
 	t.links.RLock()
 	defer t.links.RUnlock()
-	for _, ln := range []lane{laneData, laneBulk} {
+	for ln := range lanes {
 		if l := t.links.m[linkKey{to, ln}]; l != nil {
 			l.dial.Lock()
 			l.dial.backoff, l.dial.err = 0, nil
 			l.dial.Unlock()
-			if ln == laneData && l.health.broken.Load() {
+			if l.main() && l.health.broken.Load() {
 				_, _ = l.connect() // it fails only after Close
 			}
 		}

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -172,6 +173,13 @@ func (fr *frameReader) moveOn(need int) {
 	copy(fresh.buf, old.buf[fr.r:fr.w])
 	fr.chunk, fr.r, fr.w = fresh, 0, have
 	old.release()
+}
+
+// takeUnread removes the bytes that were read ahead of the last frame, and returns a copy.
+func (fr *frameReader) takeUnread() []byte {
+	unread := bytes.Clone(fr.chunk.buf[fr.r:fr.w])
+	fr.w = fr.r
+	return unread
 }
 
 func (fr *frameReader) close() { fr.chunk.release() }

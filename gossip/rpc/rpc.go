@@ -95,6 +95,10 @@ const (
 	VerbShareRound
 	// VerbEvaluate asks the coordinator of an LWT what to write, given the partition's rows.
 	VerbEvaluate
+	// VerbForward carries a request whose payload crosses the link to a datacenter once (package forward).
+	VerbForward
+	// VerbPayload completes such a request from the node that received the payload.
+	VerbPayload
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.
@@ -148,6 +152,8 @@ const (
 	CodeUnfinished
 	// CodeOtherLife: the request is for an earlier process of the node, or names none; Epoch is the incarnation of this one. It was not run.
 	CodeOtherLife
+	// CodeNoPayload: the payload of a forwarded request did not arrive; the request was not run.
+	CodeNoPayload
 )
 
 // RemoteError is a handler's failure as the caller sees it.
@@ -179,6 +185,19 @@ type Inbound struct {
 // own. A *RemoteError passed to Reply travels as it is; any other error becomes CodeInternal.
 type Handler func(in *Inbound)
 
+// Class says who waits for a call. Between datacenters each class has its own connection, so that a backlog of one
+// doesn't delay the others.
+type Class uint8
+
+const (
+	// Awaited is a call that a request depends on.
+	Awaited Class = iota
+	// Unawaited is a write that its consistency level doesn't require. It fails with ErrOverloaded while the link is behind.
+	Unawaited
+	// Bulk is a transfer whose sender limits what it has in flight.
+	Bulk
+)
+
 // Call is one outgoing request.
 type Call struct {
 	To      Peer
@@ -186,6 +205,7 @@ type Call struct {
 	Body    []byte // the transport copies it before Send returns
 	Timeout time.Duration
 	Trace   [16]byte
+	Class   Class
 	// Done is called exactly once, from any goroutine, with the answer or the error. It must not block. body is valid
 	// only during the call.
 	Done func(body []byte, err error)

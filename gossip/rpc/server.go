@@ -96,6 +96,8 @@ type serverConn struct {
 	out     writer
 	peer    atomic.Pointer[helloFrame]
 	running atomic.Int64 // requests not yet answered
+	socket  *socket      // after the hello
+	ponged  time.Time    // when the reader last sent a pong
 	told    struct {
 		sync.Mutex
 		as *helloFrame // nil: no hello sent yet
@@ -107,13 +109,15 @@ func (c *serverConn) run() {
 	defer c.t.forget(c)
 	fr := newFrameReader(c.nc, maxHelloSize)
 	defer fr.close()
-	err := c.hello(fr)
+	us, err := c.hello(fr)
 	<-c.t.hellos
 	if err == nil {
-		fr.src, fr.limit = &timedReader{nc: c.nc, silence: c.t.opts.Silence, bytes: &c.t.stats.BytesIn}, c.t.opts.MaxMessage
+		var dst net.Conn
+		c.socket, dst = c.t.newSocket(c.nc, us, c.peer.Load(), fr, &c.out)
+		c.socket.reading, c.ponged, fr.limit = c.reportProgress, time.Now(), c.t.opts.MaxMessage
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			if c.out.run(c.nc) != nil {
+			if c.out.run(dst) != nil {
 				c.abort(nil)
 			}
 		})
@@ -136,34 +140,34 @@ func (c *serverConn) log(err error) {
 }
 
 // hello reads who dialled and says who answers. A node of another cluster hears who we are and is left.
-func (c *serverConn) hello(fr *frameReader) error {
+func (c *serverConn) hello(fr *frameReader) (us *helloFrame, err error) {
 	if err := c.nc.SetDeadline(time.Now().Add(c.t.opts.HelloTimeout)); err != nil {
-		return err
+		return us, err
 	}
 	if err := fr.preamble(); err != nil {
 		if errors.Is(err, errVersion) {
 			_, werr := c.nc.Write(appendPreamble(nil)) // so that the other side can say so too
 			err = errors.Join(err, werr)
 		}
-		return err
+		return us, err
 	}
 	var f frame
 	if err := fr.next(&f); err != nil {
-		return err
+		return us, err
 	}
 	if f.kind != kindHello {
-		return fmt.Errorf("%w: kind %d instead of hello", errFrame, f.kind)
+		return us, fmt.Errorf("%w: kind %d instead of hello", errFrame, f.kind)
 	}
-	us := c.t.ident.Load()
+	us = c.t.ident.Load()
 	herr := c.heard(&f)
 	if _, err := c.nc.Write(appendHello(appendPreamble(nil), us)); err != nil || herr != nil {
-		return errors.Join(herr, err)
+		return us, errors.Join(herr, err)
 	}
 	c.told.Lock()
 	c.told.as = us
 	c.told.Unlock()
 	c.refresh()
-	return c.nc.SetDeadline(time.Time{})
+	return us, c.nc.SetDeadline(time.Time{})
 }
 
 // heard takes a hello, the first or a later one.
@@ -210,7 +214,8 @@ func (c *serverConn) read(fr *frameReader) error {
 		case kindRequest:
 			c.request(&f, fr)
 		case kindPing:
-			c.out.bare(kindPong)
+			c.ponged, c.socket.resting = fr.at, f.code == pingRest
+			c.out.bare(kindPong, 0, f.id)
 		case kindHello:
 			if err := c.heard(&f); err != nil {
 				return err
@@ -218,6 +223,15 @@ func (c *serverConn) read(fr *frameReader) error {
 		default:
 			return fmt.Errorf("%w: kind %d from the asking side", errFrame, f.kind)
 		}
+	}
+}
+
+// reportProgress sends a pong if bytes arrive but no ping does. On a slow link the pings wait behind a large request,
+// and the peer would take the silence for a cut.
+func (c *serverConn) reportProgress(now time.Time) {
+	if now.Sub(c.ponged) > c.t.opts.Ping*5/4 {
+		c.ponged = now
+		c.out.bare(kindPong, pongProgress, 0)
 	}
 }
 

@@ -1,6 +1,11 @@
 package rpc
 
-import "sync/atomic"
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+	"unicode/utf8"
+)
 
 // Stats counts what a transport did since it was started.
 type Stats struct {
@@ -15,6 +20,40 @@ type Stats struct {
 	Inbound    atomic.Int64 // connections that others have open now
 	BytesIn    atomic.Int64
 	BytesOut   atomic.Int64
+
+	mu      sync.Mutex
+	traffic map[string]*Traffic // by datacenter
+}
+
+// Traffic counts the bytes exchanged with the nodes of one datacenter, without the overhead of TCP and TLS.
+type Traffic struct {
+	Sent, Received atomic.Int64
+	Uncompressed   atomic.Int64 // Sent before compression
+}
+
+// maxDatacenters bounds the datacenters that are counted by name.
+const maxDatacenters = 256
+
+// Traffic returns the live counters by datacenter. Peers that named none are under the empty name.
+func (s *Stats) Traffic() map[string]*Traffic {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.traffic)
+}
+
+func (s *Stats) trafficWith(datacenter string) *Traffic {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.traffic == nil {
+		s.traffic = map[string]*Traffic{}
+	}
+	if s.traffic[datacenter] == nil && len(s.traffic) >= maxDatacenters || !utf8.ValidString(datacenter) {
+		datacenter = ""
+	}
+	if s.traffic[datacenter] == nil {
+		s.traffic[datacenter] = new(Traffic)
+	}
+	return s.traffic[datacenter]
 }
 
 // Stats gives the live counters.

@@ -23,7 +23,10 @@ type Options struct {
 	// Advertise is the host:port that others call us back at (Inbound.From). Default: the address listened on.
 	// Port 0 stands for the port listened on.
 	Advertise string
-	// DialTimeout bounds connecting, hello included. Default 2 s.
+	// Datacenter and Compression are told to peers.
+	Datacenter  string
+	Compression Compression
+	// DialTimeout bounds connecting, hello included. Default 2 s. It and Silence grow with the distance to the peer.
 	DialTimeout time.Duration
 	// HelloTimeout is how long an inbound connection may take to say who it is. Default 5 s.
 	HelloTimeout time.Duration
@@ -44,7 +47,7 @@ type Options struct {
 	MaxMessage int
 	// MaxAnswer bounds a response's frame. Peers are told, and answer with an error instead of a larger one. Default limits.Answer.
 	MaxAnswer int
-	// InFlight bounds the calls outstanding on one connection (a peer has two: one for bulk verbs), and the requests
+	// InFlight bounds the calls outstanding on one connection (a peer has one for each lane), and the requests
 	// running for one inbound connection. Beyond it ErrOverloaded and CodeOverloaded. Default 8192.
 	InFlight int
 	// QueueBytes bounds the bytes waiting to be written on one connection. Default 64 MiB.
@@ -100,7 +103,7 @@ func (o *Options) setDefaults() {
 // TCP is the Transport of real nodes.
 //
 // Requests travel on connections that the caller dialled, responses come back on them, so neither side ever waits for
-// the other to read. A peer has two connections, dialled when first needed: one for bulk verbs (see lane), so that
+// the other to read. A peer has a connection for each lane, dialled when first needed, so that
 // pages of a stream don't delay writes. A connection has a reader, a writer and a keeper (deadlines, pings) where we
 // dialled it, a reader and a writer where we accepted it. Handlers and Done run on readers.
 type TCP struct {
@@ -174,7 +177,9 @@ func newHello(id Identity, o *Options) (*helloFrame, error) {
 		return nil, fmt.Errorf("rpc: cluster_name and address may have at most 255 bytes "+
 			"each, got %d and %d", len(id.ClusterName), len(addr))
 	}
-	return &helloFrame{Identity: id, addr: addr, answers: uint32(o.MaxAnswer)}, nil
+	h := &helloFrame{Identity: id, addr: addr, answers: uint32(o.MaxAnswer), compression: o.Compression, datacenter: o.Datacenter}
+	h.extended = h.fitsExtended()
+	return h, nil
 }
 
 // Addr is where it listens.
@@ -213,7 +218,7 @@ func (t *TCP) Send(c *Call) {
 		t.fail(c, unsent{fmt.Errorf("%w: %s of %d bytes to %s, at most %d are allowed", ErrTooLarge, c.Verb, n, c.To.Addr, t.opts.MaxMessage)})
 		return
 	}
-	if err := t.link(c.To, laneOf(c.Verb)).send(c); err != nil {
+	if err := t.linkFor(c).send(c); err != nil {
 		t.fail(c, unsent{err})
 	}
 }

@@ -14,6 +14,7 @@ var verbNames = [...]string{
 	VerbBundle: "bundle", VerbChanges: "changes",
 	VerbSpans: "spans", VerbLease: "lease", VerbRevoke: "revoke", VerbOpenWrites: "open-writes",
 	VerbShareRound: "share-round", VerbEvaluate: "evaluate",
+	VerbForward: "forward", VerbPayload: "payload",
 }
 
 // String is the verb's name in logs and errors.

@@ -28,12 +28,12 @@ const maxAtOnce = 64 << 10
 //
 // Invariant: one goroutine writes at a time: run while asleep is false, or whoever made it false until he has woken run or made it true again.
 type writer struct {
-	limit int // bytes that may wait behind the first frame, which always may
-	bytes *atomic.Int64
-	cork  *wake.Cork
-	wake  wake.Bell  // run has something to do
-	raw   wake.Eager // nil: only run writes
-	spare []byte     // room of whoever writes
+	limit    int             // bytes that may wait behind the first frame, which always may
+	counters []*atomic.Int64 // of the bytes written; complete before run starts
+	cork     *wake.Cork
+	wake     wake.Bell  // run has something to do
+	raw      wake.Eager // nil: only run writes
+	spare    []byte     // room of whoever writes
 
 	mu struct {
 		sync.Mutex
@@ -46,7 +46,13 @@ type writer struct {
 }
 
 func (w *writer) init(limit int, bytes *atomic.Int64, cork *wake.Cork) {
-	w.limit, w.bytes, w.cork, w.wake = limit, bytes, cork, wake.NewBell()
+	w.limit, w.counters, w.cork, w.wake = limit, []*atomic.Int64{bytes}, cork, wake.NewBell()
+}
+
+func (w *writer) count(n int) {
+	for _, c := range w.counters {
+		c.Add(int64(n))
+	}
 }
 
 // lock gives the buffer to append a frame of about size bytes to, or false when it is full or closed. unlock must
@@ -81,10 +87,10 @@ func (w *writer) unlock(buf []byte) {
 }
 
 // bare appends a ping or pong, unless the buffer is full: whoever doesn't read needs none.
-func (w *writer) bare(kind byte) {
+func (w *writer) bare(kind, code byte, id uint64) {
 	buf, ok := w.lock(headerSize)
 	if ok {
-		buf = appendBare(buf, kind)
+		buf = appendBare(buf, kind, code, id)
 	}
 	w.unlock(buf)
 }
@@ -106,7 +112,7 @@ func (w *writer) writeBurst() bool {
 	out := w.take()
 	w.mu.Unlock()
 	n := w.raw.WriteSome(out)
-	w.bytes.Add(int64(n))
+	w.count(n)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.rest = append(w.mu.rest, out[n:]...)
@@ -145,7 +151,7 @@ func (w *writer) run(nc net.Conn) error {
 		rest, out := w.mu.rest, w.take()
 		w.mu.rest = nil
 		w.mu.Unlock()
-		w.bytes.Add(int64(len(rest) + len(out)))
+		w.count(len(rest) + len(out))
 		if len(rest) > 0 {
 			if _, err := nc.Write(rest); err != nil {
 				return err
