@@ -2,12 +2,18 @@ package gossip
 
 import (
 	"encoding/hex"
+	"errors"
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // deathOf is memberlist's packet that says that a node is dead, as its incarnation 1,000.
@@ -57,4 +63,53 @@ func TestAWordOfDeathIsChecked(t *testing.T) {
 		took := b.await(4*time.Second, "its death to be seen", func() bool { return b.agree(3) })
 		t.Logf("a death after a wrong word was seen after %v", took)
 	})
+}
+
+// Round trips of 300 ms, with up to 400 ms in queues and 5% loss, exceed memberlist's timeouts.
+func TestNoFalseDeathsOnASaturatedLongLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = 4
+		b := newBench(t, n, simnet.Options{})
+		peer := func(id vnodes.HostID) (rpc.Peer, bool) {
+			return rpc.Peer{ID: id, Addr: address(int(id[0])) + ":7000"}, true
+		}
+		ends := map[int]*simnet.Node{}
+		for i := 1; i <= n; i++ {
+			ends[i] = b.net.Node(address(i)+":7000", rpc.Identity{HostID: hostID(i)})
+			ends[i].Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
+			b.start(i, func(o *Options) { o.Transport, o.Peer = retransmitting{ends[i]}, peer })
+		}
+		b.await(5*time.Second, "all to see all", func() bool { return b.agree(n) })
+		b.net.SetFaults(simnet.Faults{MinDelay: 150 * time.Millisecond, MaxDelay: 350 * time.Millisecond, Drop: 0.05})
+		for end := time.Now().Add(3 * time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+			if !b.agree(n) {
+				t.Error("a node is taken for dead")
+				break
+			}
+		}
+		b.kill(n)
+		ends[n].Crash()
+		b.await(20*time.Second, "a real death to be seen", func() bool { return b.agree(n) })
+		for _, end := range ends {
+			defer end.Close()
+		}
+		b.end()
+	})
+}
+
+// retransmitting is a transport with a long round trip that loses no call, as TCP doesn't.
+type retransmitting struct{ rpc.Transport }
+
+func (retransmitting) RoundTrip(vnodes.HostID) time.Duration { return 500 * time.Millisecond }
+
+func (r retransmitting) Send(c *rpc.Call) {
+	try := *c
+	try.Timeout, try.Done = time.Second, func(body []byte, err error) {
+		if c.Timeout -= time.Second; errors.Is(err, rpc.ErrTimeout) && c.Timeout > 0 {
+			r.Send(c)
+			return
+		}
+		c.Done(body, err)
+	}
+	r.Transport.Send(&try)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -49,6 +50,9 @@ type Options struct {
 	// Members gives the current addresses of the metadata log's members: the re-join loop tries those that are not seen.
 	// An address has a port only if that differs from this node's.
 	Members func() map[vnodes.HostID]string
+	// Transport and Peer let a distant node that is reported dead be asked by RPC (confirm.go); nil: none is distant.
+	Transport rpc.Transport
+	Peer      func(vnodes.HostID) (rpc.Peer, bool)
 
 	// Timing: zero fields take the defaults.
 	Timing Timing
@@ -170,6 +174,7 @@ func (m *Members) config() *memberlist.Config {
 	m.news.queue.RetransmitMult = c.RetransmitMult
 	c.DeadNodeReclaimTime = t.Probe // a member may come back at another address; the metadata log says whether it may stay
 	c.EnableCompression = false     // news is small
+	c.DisableTcpPingsForNode = m.tooFarForTCPPings
 	c.Delegate = m.news
 	c.Events, c.Alive, c.Conflict = &m.view, &m.view, &m.view
 	c.Logger = debugLogger(o.Logger)
