@@ -41,6 +41,7 @@ type request struct {
 	Bound     int64
 	IDs       []byte // row.ChangeIDs
 	Bytes     int64  // of the entries with these ids
+	Brief     bool   `msgpack:",omitempty"` // stepRead may abbreviate its reply (brief.go)
 }
 
 // reply answers a request.
@@ -52,6 +53,7 @@ type reply struct {
 	SeenRounds bool
 	Largest    int                // the size of the largest entry that stepRead may return
 	Old, New   replica.OutboxPage // up to the watermark, and after it
+	Sizes      []int              `msgpack:",omitempty"` // of the entries of Old and New, if those are abbreviated
 }
 
 const (
@@ -80,6 +82,7 @@ func (s *Service) ask(ctx context.Context, to *vnodes.Node, r request, timeout t
 		err   error
 	}
 	done := make(chan outcome, 1)
+	r.Brief = r.Brief && to.DC != s.DC
 	if to.ID == s.Self {
 		r.Clock = 0 // Update would make a tentative timestamp binding
 		s.answerLater(rpc.Peer{}, time.Now().Add(timeout), &r, func(out *reply, err error) { done <- outcome{out, err} })
@@ -267,6 +270,9 @@ func (s *Service) readOutbox(r *request, out *reply) (err error) {
 			s.noteIdle(r.Stream)
 		}
 		return nil
+	}
+	if r.Brief {
+		out.abbreviate()
 	}
 	return s.Outbox.Sync()
 }

@@ -76,6 +76,7 @@ func (r *round) gather(ctx context.Context, patience time.Duration) error {
 		ask.Bound = min(ask.Bound, a.Oldest-1)
 	}
 	ask.Step, ask.Bound = stepRead, max(ask.Bound, 1)
+	ask.Brief = true
 	if r.replies, err = r.askQuorums(ctx, nodesOf(closed), ask, patience+transferTime(r.largest)); err != nil {
 		return err
 	}
@@ -134,7 +135,8 @@ var errNoQuorum = errors.New("a range of the table has no quorum")
 
 func (r *round) askQuorums(ctx context.Context, nodes []*vnodes.Node, ask request, timeout time.Duration) ([]answered, error) {
 	replies, err := r.s.askAll(ctx, nodes, ask, timeout)
-	answering := nodesOf(replies)
+	replies, failed := r.s.expandAll(ctx, replies, ask, timeout)
+	answering, err := nodesOf(replies), errors.Join(err, failed)
 	for _, set := range r.replicaSets() {
 		if !r.isQuorum(set, answering) {
 			return nil, errors.Join(errNoQuorum, err)
