@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/forward"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
@@ -125,6 +126,7 @@ type Options struct {
 	DC           string
 	Cluster      view.Cluster
 	Transport    rpc.Transport
+	Forwarder    *forward.Forwarder // nil: every replica in another datacenter is sent its own copy
 	Local        Local
 	Hints        Hints
 	BatchLog     BatchLog

@@ -35,7 +35,9 @@ func (op *writeOp) sendParts(n *nodeWrite) {
 		}
 		fence.Clock = op.c.Clock.Now()
 		op.message(part, &fence).Encode(func(body []byte) {
-			op.call(part, body, func(events []byte, err error) { op.remoteEnded(part, events, err) })
+			if op.makeCall(part, body, func(events []byte, err error) { op.remoteEnded(part, events, err) }) {
+				op.c.Transport.Send(&part.call)
+			}
 		})
 	}
 }
@@ -62,7 +64,7 @@ func (c *Coordinator) sendTogether(view *view.View, to *vnodes.Node, mutations [
 		return
 	}
 	m.Encode(func(body []byte) {
-		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(to), Verb: rpc.VerbWrite, Body: body, Timeout: timeout,
+		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(to), Verb: rpc.VerbWrite, Body: body, Timeout: timeout, Class: rpc.Bulk,
 			Done: func(_ []byte, err error) { done(err) }})
 	})
 }

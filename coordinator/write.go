@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/forward"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -55,6 +56,8 @@ type writeOp struct {
 	nodes   []nodeWrite
 	self    int                  // in nodes
 	own     message.WriteMessage // to the own replica
+	fanout  forward.Fanout       // of the calls to other datacenters, while sendRemotes runs
+	class   rpc.Class            // of those calls
 
 	open atomic.Int32 // answers awaited, and one for send
 	kept atomic.Bool  // somebody may come back after the last answer: a hint, another attempt, a deadline, a batch
@@ -458,6 +461,8 @@ func (op *writeOp) encoded(target int) []byte {
 // sendRemotes sends to all live nodes but oneself. A write of one partition is the same for all.
 func (op *writeOp) sendRemotes(f message.Fence) {
 	f.Clock = op.c.Clock.Now()
+	op.fanout, op.class = op.c.Forwarder.Fanout(), op.farClass()
+	defer op.fanout.Send()
 	if len(op.targets) == 1 {
 		op.oneBytes[0] = op.targets[0].bytes
 		op.others = message.WriteMessage{Fence: f, Mutations: op.oneBytes[:]}
@@ -488,23 +493,24 @@ func (op *writeOp) takesCall(n *nodeWrite) bool { return n.alive && !n.led && n.
 
 // sendRemote sends one node its message, if it takes a call.
 func (op *writeOp) sendRemote(i int, body []byte) {
-	if n := &op.nodes[i]; op.takesCall(n) {
-		op.call(n, body, op.remoteDone(i))
+	if n := &op.nodes[i]; op.takesCall(n) && op.makeCall(n, body, op.remoteDone(i)) {
+		op.dispatch(n)
 	}
 }
 
-// call sends a node a message.
-func (op *writeOp) call(n *nodeWrite, body []byte, done func([]byte, error)) {
+// makeCall fills in a node's call. If no time is left, it ends the node's write and reports false.
+func (op *writeOp) makeCall(n *nodeWrite, body []byte, done func([]byte, error)) bool {
 	if op.span != nil {
 		op.span.Addf("Sending WRITE of %d mutation(s) to /%s", len(n.targets), n.node.Address)
 	}
 	left := time.Until(op.until)
 	if left <= 0 {
 		op.ended(n, rpc.ErrTimeout)
-		return
+		return false
 	}
 	n.call = rpc.Call{To: op.c.Cluster.Peer(n.node), Verb: op.verb(), Body: body, Timeout: left, Trace: op.r.Trace, Done: done}
-	op.c.Transport.Send(&n.call)
+	n.call.Class = op.class
+	return true
 }
 
 // remoteDone gives what takes a remote node's answer.

@@ -51,6 +51,7 @@ func (n *Node) bindTransport(id vnodes.HostID) (Transport, *address.Book, error)
 	c := n.Config
 	o := rpc.Options{
 		Identity: rpc.Identity{HostID: id, ClusterName: c.ClusterName}, Logger: n.logger, Cork: &n.cork,
+		Datacenter: c.Datacenter, Compression: compressions[c.InternodeCompression],
 		Dial: n.security.PeerDialer(), Advertise: n.network.Endpoints(c).Peer,
 		Guard: func(l net.Listener) net.Listener { return n.security.PeerListener(n.files.GuardNodes(l)) },
 	}
@@ -94,7 +95,7 @@ func (n *Node) startGossip(ctx context.Context) error {
 		Self: n.cluster.self, Address: own.Addr().String(), Port: int(own.Port()),
 		Bind: netip.AddrPortFrom(n.network.Bind, uint16(c.GossipPort)), ClusterID: n.log.State().ClusterID,
 		Store: system{n.engine}, Logger: n.logger, OnChange: n.changed, OnEpoch: n.heard, Members: n.cluster.gossipAddresses,
-		Admit: n.files.GuardGossip(), Peering: n.security.Peering,
+		Admit: n.files.GuardGossip(), Peering: n.security.Peering, Transport: n.transport, Peer: n.cluster.peerByID,
 	})
 	if err != nil {
 		return busy("gossip_port", err)

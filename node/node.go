@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/forward"
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/node/admin"
@@ -92,6 +93,7 @@ type Node struct {
 	engine      *storage.Engine
 	clock       *clock.HLC
 	transport   Transport
+	forwarder   *forward.Forwarder
 	log         *metalog.Log
 	hints       *hints.Store
 	replica     *replica.Replica

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/forward"
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
@@ -93,6 +94,10 @@ func (n *Node) openTransport() error {
 	}
 	n.transport = gatedTransport{transport, n.cluster.protocolVersion, n.witness}
 	n.cluster.transport = n.transport
+	n.forwarder = forward.New(forward.Options{
+		Self: id, Datacenter: n.Config.Datacenter, Transport: n.transport, Peer: n.cluster.peerByID, Version: n.cluster.protocolVersion,
+	})
+	measureInternode(n.metrics, transport, n.forwarder.Stats())
 	n.cluster.settings.Store(n.Config)
 	n.cluster.traces = trace.New(vnodes.ParseAddress(book.Own().Peer), n.Host.Wall, n.cluster.shareTrace)
 	n.cluster.view.Store(view.New(0, vnodes.NewRing(0, nil), schema.Empty()))
@@ -174,6 +179,7 @@ func (n *Node) openCluster() (err error) {
 	}
 	n.coordinator = coordinator.New(coordinator.Options{
 		Self: c.self, DC: n.Config.Datacenter, Cluster: c, Transport: n.transport, Local: n.replica, Hints: n.hints, BatchLog: n.batches, Clock: n.clock,
+		Forwarder:    n.forwarder,
 		Admission:    &c.admission,
 		Memory:       n.memory,
 		Traces:       c.traces,
@@ -222,7 +228,7 @@ func (n *Node) serveTransport() error {
 		Objects:  func() *objectstore.Store { return n.doors.objects },
 	}
 	n.admin.Register()
-	n.replica.Register(n.transport)
+	n.replica.Register(n.forwarder)
 	n.batches.Register(n.transport)
 	n.transport.Handle(rpc.VerbRevoke, n.hot.HandleRevoke)
 	n.transport.Handle(rpc.VerbApplied, c.handleApplied)

@@ -56,12 +56,14 @@ func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []
 	}
 	deadline, _ := p.ctx.Deadline()
 	body(func(raw []byte) {
+		fanout := p.c.Forwarder.Fanout()
+		defer fanout.Send()
 		for _, n := range to {
 			if n.ID == p.c.Self {
 				continue
 			}
-			p.c.Transport.Send(&rpc.Call{To: p.c.Cluster.Peer(n), Verb: verb, Body: raw, Timeout: time.Until(deadline), Trace: p.r.Trace,
-				Done: func(b []byte, err error) { answered(n, b, err) }})
+			p.dispatch(&fanout, n, &rpc.Call{To: p.c.Cluster.Peer(n), Verb: verb, Body: raw, Timeout: time.Until(deadline), Trace: p.r.Trace,
+				Done: func(b []byte, err error) { answered(n, b, err) }}, verb, raw)
 		}
 	})
 	for _, n := range to {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/forward"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -70,6 +71,11 @@ func (b *bundler) send() {
 	slices.SortFunc(b.calls, func(x, y bundledCall) int {
 		return cmp.Or(bytes.Compare(x.to.ID[:], y.to.ID[:]), cmp.Compare(x.verb, y.verb), cmp.Compare(x.from.name, y.from.name))
 	})
+	if len(b.calls) == 0 {
+		return
+	}
+	fanout := b.calls[0].from.c.Forwarder.Fanout()
+	defer fanout.Send()
 	for calls := b.calls; len(calls) > 0; {
 		n, size := 1, len(calls[0].body)
 		for ; n < len(calls) && calls[n].to.ID == calls[0].to.ID && calls[n].verb == calls[0].verb; n++ {
@@ -77,12 +83,12 @@ func (b *bundler) send() {
 				break
 			}
 		}
-		sendBundle(calls[:n])
+		sendBundle(&fanout, calls[:n])
 		calls = calls[n:]
 	}
 }
 
-func sendBundle(calls []bundledCall) {
+func sendBundle(fanout *forward.Fanout, calls []bundledCall) {
 	p, to := calls[0].from, calls[0].to
 	answer := func(body []byte, err error) {
 		var replies [][]byte
@@ -106,7 +112,12 @@ func sendBundle(calls []bundledCall) {
 			p.c.Local.Bundle(&rpc.Inbound{Verb: rpc.VerbBundle, Body: bytes.Clone(body), Deadline: deadline, Reply: answer})
 			return
 		}
-		p.c.Transport.Send(&rpc.Call{To: p.c.Cluster.Peer(to), Verb: rpc.VerbBundle, Body: body, Timeout: time.Until(deadline),
-			Trace: p.r.Trace, Done: answer})
+		var few [8][]byte
+		bodies := few[:0]
+		for i := range calls {
+			bodies = append(bodies, calls[i].body)
+		}
+		p.dispatch(fanout, to, &rpc.Call{To: p.c.Cluster.Peer(to), Verb: rpc.VerbBundle, Body: body, Timeout: time.Until(deadline),
+			Trace: p.r.Trace, Done: answer}, calls[0].verb, bodies...)
 	})
 }

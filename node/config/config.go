@@ -66,6 +66,9 @@ type Config struct {
 	// NumTokens is Weight in tokens: UsualTokens are one.
 	NumTokens int `key:"num_tokens" default:"0" help:"number of tokens (vnodes), 1 to 1024, where 16 equals a weight of 1; overrides weight unless it is 0"`
 
+	// InternodeCompression: a connection is compressed if the settings of both its nodes include it.
+	InternodeCompression string `key:"internode_compression" default:"dc" one:"none dc all" topic:"Network" help:"which traffic between nodes is compressed: that between datacenters (dc), all, or none"`
+
 	NativeTransportPort int `key:"native_transport_port" default:"9042" topic:"Network" help:"port for CQL drivers; 0 picks a free port"`
 	StoragePort         int `key:"storage_port" default:"7000" help:"TCP port for traffic between nodes; 0 picks a free port"`
 	GossipPort          int `key:"gossip_port" default:"7001" help:"TCP and UDP port for gossip and failure detection; 0 picks a free port"`
