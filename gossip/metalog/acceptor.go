@@ -65,6 +65,9 @@ func (l *Log) handleAsk(in *rpc.Inbound, vote func(*ask) (*vote, error)) {
 		if err := l.sameGeneration(m.Generation); err != nil {
 			return nil, err
 		}
+		if m.Recovery != nil {
+			return l.voteOnRecovery(m)
+		}
 		return vote(m)
 	})
 }
@@ -122,7 +125,7 @@ func (l *Log) handlePull(in *rpc.Inbound) {
 	l.serve(in, func() (any, error) {
 		st := l.state.Load()
 		if m.Whole && st != nil {
-			return &page{Newest: st.Epoch, Snapshot: st.Append(nil)}, nil
+			return l.whole()
 		}
 		if st != nil && m.Generation < st.Generation { // it has missed a recovery
 			return &page{Newest: st.Epoch, Snapshot: st.Append(nil)}, nil

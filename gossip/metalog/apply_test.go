@@ -249,7 +249,7 @@ func TestNextVoter(t *testing.T) {
 		t.Errorf("%+v; want a leaving voter dropped where there are enough", e)
 	}
 	s = founded(t, 9)
-	dead := func(id vnodes.HostID) bool { return id == host(3) || id == host(8) }
+	dead := healthOf(LongDown, 3, 8)
 	if e, ok := NextVoter(s, dead); !ok || e.Host != host(3) || !e.Drop {
 		t.Errorf("%+v; want a voter dropped that is gone for long", e)
 	}
@@ -257,7 +257,7 @@ func TestNextVoter(t *testing.T) {
 	if e, ok := NextVoter(s, dead); !ok || e.Host != host(9) || e.Drop {
 		t.Errorf("%+v; want one that is up in its place", e)
 	}
-	if e, ok := NextVoter(founded(t, 3), func(vnodes.HostID) bool { return true }); ok {
+	if e, ok := NextVoter(founded(t, 3), healthOf(LongDown, 1, 2, 3)); ok {
 		t.Errorf("%+v, and nobody takes that place", e)
 	}
 	if _, ok := NextVoter(founded(t, 3), nil); ok {

@@ -12,7 +12,7 @@ import (
 // block.
 func (l *Log) Heard(from rpc.Peer, epoch uint64) {
 	l.mu.Lock()
-	news := epoch > l.mu.newest && epoch > l.mu.applied
+	news := epoch > l.mu.newest && epoch > l.mu.applied && !l.HasDiverged(from.ID)
 	if news {
 		l.mu.newest, l.mu.ahead = epoch, from
 	}
@@ -68,6 +68,9 @@ func (l *Log) pull() {
 				from = l.otherThan(from, attempt)
 			}
 			err := l.pullFrom(l.ctx, from)
+			if errors.Is(err, ErrDiverged) {
+				err = l.compare(l.ctx, from) // which takes note of it
+			}
 			if err == nil {
 				attempt = -1
 				continue

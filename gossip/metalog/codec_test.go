@@ -178,7 +178,7 @@ func FuzzMessages(f *testing.F) {
 		}
 	}
 	b := ballot{5, host(1)}
-	seed(&hello{Host: host(1), Set: []string{"a:1"}}, &ask{1, 2, b, []byte("v")}, &vote{OK: true, Accepted: &accept{b, []byte("v")}, Known: &page{First: 1, Entries: [][]byte{{1}}}},
+	seed(&hello{Host: host(1), Set: []string{"a:1"}}, &ask{1, 2, b, []byte("v"), &intent{Survivors: []vnodes.HostID{host(1)}}}, &vote{OK: true, Accepted: &accept{b, []byte("v")}, Known: &page{First: 1, Entries: [][]byte{{1}}}},
 		&pull{From: 3, Whole: true}, &learn{Generation: 1, Epoch: 2, Entry: []byte("e")}, &verdict{1, "no"}, &foundAsk{1, []string{"a:1"}, b, nil}, &foundVote{NotForMe: true})
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		for _, m := range []any{&hello{}, &ask{}, &vote{}, &page{}, &pull{}, &learn{}, &verdict{}, &foundAsk{}, &foundVote{}} {

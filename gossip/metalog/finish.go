@@ -86,6 +86,7 @@ func (l *Log) finish() {
 	var highest paxos.Ballot
 	var last open
 	for pause := minFinishPause; ; pause = min(2*pause, maxFinishPause) {
+		l.finishRecovery()
 		o, found, err := l.open()
 		if errors.Is(err, ErrClosed) || err == nil && !found {
 			return

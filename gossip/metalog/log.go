@@ -38,6 +38,8 @@ type Log struct {
 	versions memberVersions
 	greeter  greeter
 
+	histories histories
+
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -101,7 +103,7 @@ func Open(o Options) (*Log, error) {
 	if err := l.load(); err != nil {
 		return nil, err
 	}
-	if err := l.loadAddresses(); err != nil {
+	if err := errors.Join(l.loadAddresses(), l.loadRecovery()); err != nil {
 		return nil, err
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())

@@ -50,6 +50,7 @@ type ask struct {
 	Epoch      uint64
 	Ballot     ballot
 	Value      []byte
+	Recovery   *intent `msgpack:",omitempty"` // instead of an epoch: the request is about a recovery (recover_round.go)
 }
 
 // vote answers it: with what was decided, if the epoch is known here, else with the acceptor's word.
@@ -70,6 +71,16 @@ type page struct {
 	First    uint64
 	Entries  [][]byte
 	Snapshot []byte
+
+	// With the whole state, from version 16 on:
+	Undecided []undecided `msgpack:",omitempty"`
+	Fenced    bool        `msgpack:",omitempty"`
+}
+
+// undecided is a value that a node has accepted for an epoch after its state's.
+type undecided struct {
+	Epoch    uint64
+	Accepted accept
 }
 
 // pull asks for entries from From on, or (for a node that joins) for the whole state at any generation.
@@ -120,6 +131,8 @@ type hello struct {
 	Peer    string           `msgpack:",omitempty"` // the sender's address with its port
 	Digest  uint64           `msgpack:",omitempty"` // of the members' records that the sender has
 	Records []address.Record `msgpack:",omitempty"`
+
+	Generation uint64 `msgpack:",omitempty"` // from version 16 on
 }
 
 func (h *hello) clustered() bool { return h.Cluster != [16]byte{} }

@@ -193,6 +193,12 @@ func settle(s *State, ring uint64) (*State, error) {
 	if len(next.Voters) == 0 {
 		return nil, invalid("no metadata voter would be left: other nodes must become metadata voters first")
 	}
+	for _, d := range s.Datacenters { // one without members awaits no failback, so that its record can be deleted
+		if !slices.ContainsFunc(next.Members, func(m Member) bool { return m.DC == d.Name }) {
+			d.Held, d.AcceptedLoss = false, false
+			next.Datacenters = next.Datacenters.With(d)
+		}
+	}
 	next.Catalog = s.Catalog.Moved(s.Epoch + 1).SpansSettled(s.Epoch + 1)
 	return next, nil
 }

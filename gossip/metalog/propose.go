@@ -22,10 +22,16 @@ import (
 // That a change is invalid is said only of the newest state: what this node has may be old, so the voters are asked
 // first.
 func (l *Log) Propose(ctx context.Context, e *Entry) (*State, schema.Target, error) {
+	return l.ProposeIf(ctx, e, nil)
+}
+
+// ProposeIf is Propose for an entry that may only follow a state for which condition returns nil. Otherwise the result
+// is the condition's error at the newest state.
+func (l *Log) ProposeIf(ctx context.Context, e *Entry, condition func(*State) error) (*State, schema.Target, error) {
 	if l.state.Load() == nil {
 		return nil, schema.Target{}, ErrNoCluster
 	}
-	p := &proposer{log: l, entry: *e}
+	p := &proposer{log: l, entry: *e, condition: condition}
 	if p.entry.ID == ([16]byte{}) {
 		p.entry.ID = l.o.NewID()
 	}
@@ -73,6 +79,8 @@ type proposer struct {
 	heard   time.Time    // when a majority answered last
 	losses  int          // rounds lost in a row
 	left    open         // the last value that voters were asked to accept
+
+	condition func(*State) error // of ProposeIf; may be nil
 }
 
 // check refuses what can't become an entry at all.
@@ -238,6 +246,11 @@ func (p *proposer) round(ctx context.Context, st *State) (ending, error) {
 // try returns the state that the entry would make of st. A change whose types would expand too far is refused before
 // they are built. Only the proposer can check that, because only it knows the state that the entry would follow.
 func (p *proposer) try(st *State, e *Entry) (*State, error) {
+	if p.condition != nil {
+		if err := p.condition(st); err != nil {
+			return nil, err
+		}
+	}
 	if p.change != nil {
 		if err := st.Catalog.CheckExpansion(p.change); err != nil {
 			return nil, err

@@ -2,147 +2,199 @@ package metalog
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
+	"sync"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // ErrQuorate says that there is nothing to recover from.
 var ErrQuorate = errors.New("metadata log: a majority of the metadata voters is reachable, so there is nothing to recover: " +
-	"remove or replace the lost nodes")
+	"remove or replace the lost nodes. If a whole datacenter is lost, run nodedb failover first")
+
+// ErrIncomplete says that a recovery could lose decided entries, and that nobody has accepted that.
+var ErrIncomplete = errors.New("metadata log: fewer than half of the metadata voters are reachable, " +
+	"so the others may have decided changes that these nodes don't know")
 
 // recoveredEpochs is by how much a recovery numbers its epoch higher than the newest that a survivor knows: those that are gone may have decided some since, and no number is given twice.
 const recoveredEpochs = 1 << 20
 
+// generationBits is the size of the random amount that a recovery adds to the generation (G1).
+const generationBits = 40
+
+// intent is what an operator asked of a recovery. The survivors store it, so that any of them can finish the recovery.
+type intent struct {
+	Survivors []vnodes.HostID // all of them must take part
+	Remove    []vnodes.HostID
+	Force     bool // go on although the survey is not complete
+}
+
 // Recovery is what a recovery would do.
 type Recovery struct {
-	Survivors, Lost []vnodes.Node // by host id
-	Next            *State        // after it
-	newest          *State
+	Survivors, Lost []vnodes.Node // by host id; the lost ones are removed
+	Before, Next    *State
+	// Abandoned are the datacenters that lose all their members. Keyspaces with replicas elsewhere no longer name them.
+	Abandoned []string
+
+	intent intent
 }
 
-// PlanRecovery asks all members for what they know, and says what it comes to when those that don't answer are given up. ErrQuorate: a majority of the voters answers.
+// PlanRecovery asks all members for what they know, and says what it comes to when those that don't answer are given
+// up. If a majority of the voters answers, only unreachable datacenters that are not active are given up; without one,
+// the error is ErrQuorate.
 func (l *Log) PlanRecovery(ctx context.Context) (*Recovery, error) {
-	st := l.state.Load()
-	if st == nil {
-		return nil, ErrNoCluster
+	s, err := l.Survey(ctx)
+	if err != nil {
+		return nil, err
 	}
-	type answer struct {
-		of  *Member
-		raw []byte
-	}
-	answers := make(chan answer, len(st.Members))
-	for i := range st.Members {
-		m := &st.Members[i]
-		if m.ID == l.o.Self {
-			answers <- answer{m, st.Append(nil)}
-			continue
-		}
-		l.o.Transport.Send(&rpc.Call{To: l.peer(&m.Node), Verb: rpc.VerbMetaPull, Body: encode(&pull{Whole: true}), Timeout: callTimeout, Done: func(b []byte, err error) {
-			p := &page{}
-			if err == nil {
-				err = decode(b, p)
-			}
-			if err != nil {
-				p.Snapshot = nil
-			}
-			answers <- answer{m, p.Snapshot}
-		}})
-	}
-	r, here := &Recovery{newest: st}, map[vnodes.HostID]bool{}
-	for range st.Members {
-		select {
-		case a := <-answers:
-			known, err := DecodeState(a.raw)
-			if len(a.raw) == 0 || err != nil || known.ClusterID != st.ClusterID {
-				continue
-			}
-			here[a.of.ID] = true
-			if known.Generation > r.newest.Generation || known.Generation == r.newest.Generation && known.Epoch > r.newest.Epoch {
-				r.newest = known
-			}
-		case <-ctx.Done():
-			return nil, ctx.Err()
+	in := s.intent(true)
+	for i := range s.State.Members {
+		m := &s.State.Members[i]
+		standby := !s.State.Ring.Awaited(&m.Node) && m.State != vnodes.StateRemoving
+		if !s.Answered[m.ID] && (!s.Quorate || standby && !s.Reaches(m.DC)) {
+			in.Remove = append(in.Remove, m.ID)
 		}
 	}
-	voters := 0
-	for _, id := range r.newest.Voters {
-		if here[id] {
-			voters++
-		}
-	}
-	if voters > len(r.newest.Voters)/2 {
+	if s.Quorate && len(in.Remove) == 0 {
 		return nil, ErrQuorate
 	}
-	return r, r.plan(here)
+	return s.recovery(in, l.o.NewID())
 }
 
-// plan makes the state after the recovery: of those who answer the normal members vote, and the ranges of the others move.
-func (r *Recovery) plan(here map[vnodes.HostID]bool) error {
-	next := r.newest.topology()
-	next.Generation++
-	next.Epoch += recoveredEpochs
-	next.RingEpoch, next.Voters = next.Epoch, nil
-	for i := range next.Members {
-		m := &next.Members[i]
-		if here[m.ID] {
-			r.Survivors = append(r.Survivors, m.Node)
-			continue
-		}
-		r.Lost = append(r.Lost, m.Node)
-		m.Next = nil
-		switch m.State {
-		case vnodes.StateNormal, vnodes.StateLeaving, vnodes.StateLeavingRead:
-			m.State = vnodes.StateRemoving
+// Recover carries out a plan. Members that are not reached learn of it as soon as they hear of the new generation.
+func (l *Log) Recover(ctx context.Context, r *Recovery) error {
+	if r.Before.Version < DatacenterVersion { // older releases neither fence nor agree
+		return l.proclaim(ctx, r.Next.Append(nil), r.intent.Survivors)
+	}
+	if err := l.agree(ctx, r.Before.Generation, r.intent); err != nil {
+		return err
+	}
+	for _, id := range r.intent.Remove {
+		if m, ok := l.state.Load().Member(id); ok && m.State != vnodes.StateRemoving {
+			return invalid("another failover or recovery finished first, and kept %s: review the plan again", m.Address)
 		}
 	}
-	next.Removed = slices.Clip(next.Removed)
-	next.Members = slices.DeleteFunc(next.Members, func(m Member) bool { // who had not joined yet never owned anything
-		gone := !here[m.ID] && m.State != vnodes.StateRemoving
-		if gone {
-			next.Removed = append(next.Removed, m.ID)
-		}
-		return gone
-	})
-	for len(next.Voters) < MaxVoters {
-		e, more := NextVoter(next, nil)
-		if !more || e.Drop {
-			break
-		}
-		next.Voters = append(next.Voters, e.Host)
-	}
-	if len(next.Voters) == 0 {
-		return fmt.Errorf("%w: none of the reachable nodes has finished joining", ErrInvalid)
-	}
-	r.Next = next.withRing()
 	return nil
 }
 
-// Recover gives up the nodes that a plan names and goes on with the others. They are told one after the other; who is not reached learns it as soon as it hears of the new epoch. Where two
-// groups of survivors that can't see each other both recover there are two clusters.
-func (l *Log) Recover(ctx context.Context, r *Recovery) error {
-	raw := r.Next.Append(nil)
+// RegainMajority makes the members that answered a survey the voters, and removes nobody. Unless force is set, it
+// returns ErrIncomplete rather than risk a decided entry. REQUIRES: the cluster version is at least DatacenterVersion.
+func (l *Log) RegainMajority(ctx context.Context, s *Survey, force bool) error {
+	in := s.intent(force)
+	if _, err := s.recovery(in, [16]byte{}); err != nil { // before anybody is fenced
+		return err
+	}
+	return l.agree(ctx, s.State.Generation, in)
+}
+
+func (s *Survey) intent(force bool) intent {
+	in := intent{Force: force}
+	for i := range s.State.Members {
+		if m := &s.State.Members[i]; s.Answered[m.ID] && m.State != vnodes.StateRemoving {
+			in.Survivors = append(in.Survivors, m.ID)
+		}
+	}
+	return in
+}
+
+// recovery makes the state after a recovery: the survivors vote, and the ranges of the removed members move.
+func (s *Survey) recovery(in intent, random [16]byte) (*Recovery, error) {
+	if !s.Complete && !in.Force {
+		return nil, ErrIncomplete
+	}
+	r := &Recovery{Before: s.State, intent: in}
+	next := s.State.topology()
+	next.Generation++
+	if next.Version >= DatacenterVersion {
+		next.Generation += binary.BigEndian.Uint64(random[:]) >> (64 - generationBits)
+		next.Lineage = append(slices.Clip(next.Lineage), s.fork)
+	}
+	next.Epoch += recoveredEpochs - 1 // what follows acts as one entry
+	r.remove(next)
+	next = r.dropAbandoned(next)
+	next.Epoch++
+	next.Ring, next.RingEpoch = nil, next.Epoch
+	if next.elect(s.Health); len(next.Voters) == 0 {
+		return nil, fmt.Errorf("%w: none of the reachable nodes has finished joining", ErrInvalid)
+	}
+	r.Next = next.withRing()
+	return r, nil
+}
+
+// remove begins the removal of the lost members, and notes the datacenters that are left without any.
+func (r *Recovery) remove(next *State) {
+	abandoned := map[string]bool{}
+	next.Removed = slices.Clip(next.Removed)
+	members := next.Members
+	next.Members = nil
+	for _, m := range members {
+		if slices.Contains(r.intent.Survivors, m.ID) {
+			r.Survivors = append(r.Survivors, m.Node)
+		}
+		if slices.Contains(r.intent.Remove, m.ID) {
+			r.Lost, abandoned[m.DC] = append(r.Lost, m.Node), true
+			if m.State == vnodes.StateWaiting || m.State == vnodes.StateJoining || m.State == vnodes.StateJoiningRead {
+				next.Removed = append(next.Removed, m.ID) // it never owned anything
+				continue
+			}
+			m.State, m.Next = vnodes.StateRemoving, nil
+		}
+		next.Members = append(next.Members, m)
+	}
+	for _, n := range next.others() {
+		delete(abandoned, n.DC)
+	}
+	r.Abandoned = slices.Sorted(maps.Keys(abandoned))
+}
+
+// dropAbandoned takes the abandoned datacenters out of the replication of keyspaces, whose quorums would count them
+// forever. A keyspace without a replica elsewhere stays as it is, so that it fails instead of appearing empty.
+func (r *Recovery) dropAbandoned(s *State) *State {
+	for _, name := range slices.Sorted(maps.Keys(s.Catalog.Keyspaces)) {
+		factors := s.Catalog.Keyspaces[name].Replication.Datacenters
+		kept, replicas := map[string]string{}, 0
+		for dc, factor := range factors {
+			if !slices.Contains(r.Abandoned, dc) {
+				kept[dc] = strconv.Itoa(factor)
+				replicas += factor
+			}
+		}
+		if len(kept) == len(factors) || replicas == 0 {
+			continue
+		}
+		alter := schema.Change{Op: schema.AlterKeyspace, Keyspace: name, Class: "NetworkTopologyStrategy", Replication: kept}
+		if next, _, err := move(s, &Entry{Change: alter.Append(nil)}); err == nil { // else the plan shows that it stays
+			s = next
+		}
+	}
+	return s
+}
+
+// proclaim installs a recovered state here and on the survivors.
+func (l *Log) proclaim(ctx context.Context, raw []byte, survivors []vnodes.HostID) error {
 	if err := l.own(func() error { return l.install(raw) }); err != nil {
 		return err
 	}
-	body := encode(&learn{Generation: r.Next.Generation, Epoch: r.Next.Epoch, Recovered: raw})
-	for i := range r.Survivors {
-		if n := &r.Survivors[i]; n.ID != l.o.Self {
-			answered := make(chan error, 1)
-			l.o.Transport.Send(&rpc.Call{To: l.peer(n), Verb: rpc.VerbMetaLearn, Body: body, Timeout: callTimeout, Done: func(_ []byte, err error) { answered <- err }})
-			select {
-			case err := <-answered:
-				if err != nil {
-					l.logger.Warn("cannot notify a node of the recovery; "+
-						"it will find out on its own", "address", n.Address, "why", err)
-				}
-			case <-ctx.Done():
-				return ctx.Err()
-			}
+	st := l.state.Load()
+	body := encode(&learn{Generation: st.Generation, Epoch: st.Epoch, Recovered: raw})
+	var all sync.WaitGroup
+	for _, n := range st.others(l.o.Self) {
+		if !slices.Contains(survivors, n.ID) {
+			continue
 		}
+		all.Go(func() {
+			if err := l.call(ctx, l.peer(n), rpc.VerbMetaLearn, callTimeout, body, nil); err != nil {
+				l.logger.Warn("cannot notify a node of the recovery; it will find out on its own", "address", n.Address, "why", err)
+			}
+		})
 	}
+	all.Wait()
 	return nil
 }

@@ -33,6 +33,7 @@ type State struct {
 	Version    byte // the cluster version (version.go); 0 in a cluster of releases that don't record it
 
 	Datacenters vnodes.Datacenters // those that are not active, or are paused
+	Lineage     []Fork             // one for each recovery, oldest first (lineage.go)
 
 	recent []proposal // the last keepEntries, oldest first: by this a duplicate is known
 }
@@ -82,58 +83,10 @@ func (s *State) withRing() *State {
 	return s
 }
 
-// NextVoter gives the entry that brings the voters nearer to what they should be; false when nothing is to be done. There are as many as normal members, up to MaxVoters. Of
-// several it takes one of a rack that has the fewest voters, then the one that joined first. Who leaves, or is spent, makes place for another; spent may be nil.
-func NextVoter(s *State, spent func(vnodes.HostID) bool) (Entry, bool) {
-	if spent == nil {
-		spent = func(vnodes.HostID) bool { return false }
-	}
-	inRack := map[[2]string]int{}
-	leaver, worn := vnodes.HostID{}, vnodes.HostID{}
-	for _, id := range s.Voters {
-		m, ok := s.Member(id)
-		if !ok {
-			continue
-		}
-		inRack[[2]string{m.DC, m.Rack}]++
-		if m.State != vnodes.StateNormal {
-			leaver = id
-		} else if spent(id) {
-			worn = id
-		}
-	}
-	var best *Member
-	for i := range s.Members {
-		m := &s.Members[i]
-		if m.State != vnodes.StateNormal || s.IsVoter(m.ID) || spent(m.ID) {
-			continue
-		}
-		if best == nil || less(inRack, m, best) {
-			best = m
-		}
-	}
-	switch {
-	case best != nil && len(s.Voters) < MaxVoters:
-		return Entry{Kind: EntryVoters, Host: best.ID}, true
-	case !leaver.IsZero() && len(s.Voters) > 1:
-		return Entry{Kind: EntryVoters, Host: leaver, Drop: true}, true
-	case !worn.IsZero() && best != nil:
-		return Entry{Kind: EntryVoters, Host: worn, Drop: true}, true
-	}
-	return Entry{}, false
-}
-
-func less(inRack map[[2]string]int, a, b *Member) bool {
-	if x, y := inRack[[2]string{a.DC, a.Rack}], inRack[[2]string{b.DC, b.Rack}]; x != y {
-		return x < y
-	}
-	return a.Joined < b.Joined
-}
-
 // stateVersion is the newest version of a snapshot, its first byte.
 //
 //	offset  bytes  what
-//	     0      1  version: 6 where there are Datacenters, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
+//	     0      1  version: 6 where there are Datacenters or a Lineage, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
 //	     1         generation, epoch, ring epoch (uvarints)
 //	     …     16  cluster id
 //	     …         name
@@ -143,7 +96,7 @@ func less(inRack map[[2]string]int, a, b *Member) bool {
 //	     …         count of recent proposals, for each: id (16), 1 if it changed something else 0
 //	     …         from version 4: the epoch of the horizons, their count, each (horizon.go)
 //	     …      1  from version 5: the cluster version
-//	     …         from version 6: count of datacenters, each (datacenters.go)
+//	     …         from version 6: count of datacenters, each (datacenters.go); the lineage (lineage.go)
 //	     …         length and bytes of the catalog (vnodes/schema has their diagram)
 const stateVersion = 6
 
@@ -177,13 +130,13 @@ func (s *State) Append(dst []byte) []byte {
 		dst = append(dst, s.Version)
 	}
 	if s.version() >= 6 {
-		dst = appendDatacenters(dst, s.Datacenters)
+		dst = appendLineage(appendDatacenters(dst, s.Datacenters), s.Lineage)
 	}
 	return appendText(dst, string(s.Catalog.Append(nil)))
 }
 
 func (s *State) version() byte {
-	if len(s.Datacenters) > 0 {
+	if len(s.Datacenters) > 0 || len(s.Lineage) > 0 {
 		return 6
 	}
 	if s.Version > 0 {
@@ -237,7 +190,7 @@ func DecodeState(b []byte) (*State, error) {
 		}
 	}
 	if v >= 6 {
-		s.Datacenters = r.datacenters()
+		s.Datacenters, s.Lineage = r.datacenters(), r.lineage()
 	}
 	catalog := r.text()
 	if err := r.end("snapshot"); err != nil {

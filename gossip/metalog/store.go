@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/gossip/paxos"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -18,12 +17,14 @@ import (
 //	metalog/acceptor/<epoch>    a Paxos acceptor of an epoch not decided yet, as far as known here
 //	metalog/founding/<set>      this node's vote in the founding of a set (found_store.go)
 //	metalog/addresses           where the members were last reached (addresses.go)
+//	metalog/recovery            this node's vote in a recovery (recover_round.go)
 const (
 	keySnapshot    = "metalog/snapshot"
 	prefixEntry    = "metalog/entry/"
 	prefixAcceptor = "metalog/acceptor/"
 	keyAddresses   = "metalog/addresses"
 	prefixFounding = "metalog/founding/"
+	keyRecovery    = "metalog/recovery"
 )
 
 func keyEntry(epoch uint64) string    { return fmt.Sprintf("%s%016x", prefixEntry, epoch) }
@@ -93,6 +94,7 @@ func (l *Log) replay(st *State, key string, value []byte) (*State, error) {
 type core struct {
 	acceptors map[uint64]*paxos.Acceptor
 	first     uint64 // the oldest entry kept; 0: none
+	recovery  *storedRecovery
 }
 
 // Fault points of a vote: made and not stored yet, where an error withholds it; and durable, where an error keeps it from being told.
@@ -105,6 +107,9 @@ var (
 // full disk) nothing was promised, whatever reached the disk: the answer is an error. Run by the log's
 // goroutine.
 func (l *Log) vote(epoch uint64, change func(a *paxos.Acceptor) (changed bool)) error {
+	if l.fenced() {
+		return errFenced
+	}
 	a, err := l.acceptor(epoch)
 	if err != nil {
 		return err
@@ -190,16 +195,18 @@ func (l *Log) install(raw []byte) error {
 		return err // the sender may be newer than this node; so may what it will send
 	}
 	st := l.state.Load()
-	if st != nil && (next.ClusterID != st.ClusterID || next.Generation < st.Generation) {
-		return fmt.Errorf("%w: the snapshot belongs to another cluster, or predates a recovery", ErrCorrupt)
-	}
-	if m, ok := next.Member(l.o.Self); st != nil && next.Generation > st.Generation && (!ok || m.State == vnodes.StateRemoving) {
-		return l.halt(fmt.Errorf("%w: the cluster was recovered without this node", ErrRemoved))
+	if st != nil {
+		if err := l.checkSuccessor(st, next); err != nil {
+			return err
+		}
 	}
 	if st != nil && next.Epoch <= st.Epoch {
 		return nil
 	}
 	pairs := map[string][]byte{keySnapshot: raw}
+	if r := l.core.recovery; r != nil && r.Generation != next.Generation {
+		pairs[keyRecovery] = nil
+	}
 	for _, prefix := range []string{prefixEntry, prefixAcceptor} {
 		err = l.o.Store.ScanSystem(prefix, func(key string, _ []byte) bool {
 			if epoch, err := strconv.ParseUint(strings.TrimPrefix(key, prefix), 16, 64); err == nil && epoch <= next.Epoch {
