@@ -86,13 +86,14 @@ func (c *cluster) View() *view.View { return c.view.Load() }
 // Catalog is the newest schema applied here.
 func (c *cluster) Catalog() *schema.Catalog { return c.view.Load().Catalog }
 
-// Alive reports whether gossip believes a node up; before gossip runs only oneself is.
+// Alive reports whether gossip believes a node up; before gossip runs only oneself is. A node whose metadata has diverged
+// counts as down.
 func (c *cluster) Alive(id vnodes.HostID) bool {
 	if id == c.self {
 		return true
 	}
 	m := c.members.Load()
-	return m != nil && (*m).Alive(id)
+	return m != nil && (*m).Alive(id) && !c.log.HasDiverged(id)
 }
 
 // Peer gives a node's RPC address.

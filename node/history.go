@@ -96,5 +96,12 @@ func metadataEvents(before *view.View, st *metalog.State, target schema.Target) 
 			note(timeline.NodeLeft, old.Address, "")
 		}
 	}
+	noted := map[string]bool{}
+	for _, m := range st.Ring.Nodes() {
+		if status := st.Ring.Status(m.DC); status != before.Ring.Status(m.DC) && !noted[m.DC] {
+			noted[m.DC] = true
+			note(timeline.DatacenterStatus, m.DC, status.String())
+		}
+	}
 	return events
 }

@@ -21,7 +21,8 @@ import (
 // first write are left out.
 func TestJobsAreListed(t *testing.T) {
 	n := startAlone(t)
-	missing := strings.Fields(`batchlog_replay blob_reclaim datacenter_status dynamodb_expiry global_index_sweep hint_delivery
+	missing := strings.Fields(`auto_failover batchlog_replay blob_reclaim datacenter_status dynamodb_expiry
+		global_index_sweep hint_delivery
 		index_build index_sweep memory_table_refill paxos_purge recompression repair s3_garbage_collection
 		schema_change_recovery series_compaction series_retention snapshot_expiry span_balancing table_drop
 		table_seal table_transition tombstone_purge tombstone_purge_rounds topology transaction_recovery

@@ -35,6 +35,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/network"
 	"github.com/nodedb/nodedb/node/host/resources"
+	"github.com/nodedb/nodedb/node/maintenance/failover"
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
 	"github.com/nodedb/nodedb/node/maintenance/initscripts"
 	"github.com/nodedb/nodedb/node/maintenance/retention"
@@ -113,6 +114,7 @@ type Node struct {
 	snapshots   *snapshot.Keeper
 	backups     backupTimes
 	topology    *topology.Manager
+	failover    *failover.Watcher
 	handoff     *handoff.Deliverer
 	admin       *admin.API
 	security    *security.Guard
@@ -193,7 +195,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		n.skew.Run, n.repairer.Run,
 		n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
-		func(ctx context.Context) { keepLogArchive(ctx, n) },
+		func(ctx context.Context) { keepLogArchive(ctx, n) }, n.failover.Run,
 	} {
 		n.jobs.Go(func() { run(life) })
 	}

@@ -29,6 +29,9 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	}
 	n.snapshots.BeforeDrop(n.cluster.published, st)
 	last := cmp.Or(n.cluster.published, &metalog.State{})
+	if last.Generation != st.Generation {
+		n.witness.Forget()
+	}
 	n.cluster.published = st
 	n.cluster.version.Store(uint32(st.Version))
 	if err := changeTables(n.engine, last.Catalog, st.Catalog); err != nil {
@@ -60,6 +63,8 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	n.notifyMoved(before.Ring, st)
 	if before.Ring.Epoch() != st.RingEpoch {
 		n.topology.RingChanged(st, st.Epoch == before.Epoch+1)
+	} else if len(before.Catalog.Keyspaces) != len(st.Catalog.Keyspaces) {
+		n.topology.KeyspacesChanged()
 	}
 }
 

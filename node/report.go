@@ -15,6 +15,7 @@ func (n *Node) report() peers.Report {
 	usage := n.engine.Usage()
 	r := peers.Report{Load: usage.Total, Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.topology.PendingTables(),
 		Open: security.IsOpen(n.Config), Login: n.security.RequiresLogin(), Size: topology.MachineSize()}
+	r.SilentDatacenters = n.failover.Silent()
 	r.Wall, r.Stamp = n.clock.Report()
 	r.UnprovenClock, r.DistrustedClock = !n.clock.Proven(), n.clock.Trusted() != nil
 	r.Parts = &peers.LoadParts{Data: usage.Data, CommitLog: usage.CommitLog}

@@ -143,7 +143,7 @@ func (n *Node) openCluster() (err error) {
 	if err != nil {
 		return err
 	}
-	c.log = n.log
+	c.log, n.failover = n.log, openFailover(n)
 	if st := n.log.State(); st != nil {
 		if st.Name != n.Config.ClusterName {
 			return fmt.Errorf("%w: %s holds data of cluster %q, but cluster_name is %q", ErrOtherCluster, n.Config.Data, st.Name, n.Config.ClusterName)
@@ -222,7 +222,7 @@ func (n *Node) serveTransport() error {
 		Repairer: n.repairer, Purger: n.purger.Load(), Peers: n.peers, Topology: n.topology, Snapshots: n.snapshots,
 		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
 		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
-		Transactions: n.txn, Entries: n.index, Jobs: n.jobs,
+		Transactions: n.txn, Entries: n.index, Jobs: n.jobs, Failover: n.failover.Manager,
 		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly,
 		Executor: func() *exec.Executor { return n.Engine().Executor() },
 		Objects:  func() *objectstore.Store { return n.doors.objects },

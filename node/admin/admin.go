@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/maintenance/failover"
 	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/node/maintenance/transactional"
 	"github.com/nodedb/nodedb/node/monitor/peers"
@@ -81,6 +82,7 @@ type API struct {
 	Indexes      *transactional.Keeper
 	Peers        *peers.Client
 	Topology     *topology.Manager
+	Failover     *failover.Manager
 	Snapshots    *snapshot.Keeper
 	Activity     *activity.Board
 	Jobs         *background.Runner
@@ -120,6 +122,7 @@ func (a *API) Register() {
 func (a *API) Routes() []httpapi.Extra {
 	routes := append(append(a.adminRoutes(), a.operatorRoutes()...), a.historyRoute())
 	routes = append(routes, a.logRoutes()...)
+	routes = append(routes, failoverRoutes(a.Failover)...)
 	for i := range routes {
 		if x := &routes[i]; a.ReadOnly != "" && x.Method != http.MethodGet && x.ID != "cancelQuery" {
 			x.Handler = func(w http.ResponseWriter, _ *http.Request) {

@@ -61,11 +61,13 @@ func (a *API) changeMember(w http.ResponseWriter, r *http.Request, change func(c
 	}
 }
 
-// refuseChange answers with the reason why a topology change is refused. It leaves out the text of metalog.ErrInvalid,
-// which says nothing to an operator.
-func refuseChange(w http.ResponseWriter, err error) {
+// refuseChange answers with the reason why a topology change is refused.
+func refuseChange(w http.ResponseWriter, err error) { httpapi.Refuse(w, changeRefusal(err)) }
+
+// changeRefusal leaves out the text of metalog.ErrInvalid, which says nothing to an operator.
+func changeRefusal(err error) error {
 	reason := strings.TrimPrefix(err.Error(), metalog.ErrInvalid.Error()+": ")
-	httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%s", reason))
+	return wire.Errorf(wire.CodeInvalid, "%s", reason)
 }
 
 // memberNamed finds a member by its host id or its address. An id that nobody has is the caller's to refuse.
@@ -109,7 +111,7 @@ func (a *API) recovery(w http.ResponseWriter, r *http.Request) {
 			err = fmt.Errorf("%w: the number of unreachable nodes is now %s: review the recovery plan again",
 				metalog.ErrInvalid, lost)
 		} else {
-			err = a.Log.Recover(ctx, plan)
+			err = a.Topology.Recover(ctx, plan)
 		}
 	}
 	switch {

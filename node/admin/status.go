@@ -26,6 +26,7 @@ func (a *API) Status() api.Status {
 		s.Nodes[i] = ringstatus.RingNode{
 			HostID: m.ID.String(), Address: m.Address, DC: m.DC, Rack: m.Rack, State: a.Peers.StateOf(&m.Node), Tokens: len(m.Tokens),
 			PeerAddress: at.Peer, CQLAddress: at.CQL, HTTPAddress: at.HTTP,
+			Voter: st.IsVoter(m.ID), Diverged: m.State != vnodes.StateRemoving && a.Log.HasDiverged(m.ID),
 		}
 		all.Add(1)
 		a.Peers.AskWithLinks(&m.Node, func(r peers.Report, err error) {
@@ -41,7 +42,7 @@ func (a *API) Status() api.Status {
 				s.Nodes[i].DataBytes, s.Nodes[i].LogBytes = r.Parts.Data, r.Parts.CommitLog
 			}
 			s.Nodes[i].LoadBytes, s.Nodes[i].OpenBatches, s.Nodes[i].Open = r.Load, r.Batches, r.Open
-			if st.Moving() && r.Taken != st.RingEpoch {
+			if (st.Moving() || st.Datacenters.Merging()) && r.Taken != st.RingEpoch {
 				s.Nodes[i].Ranges, s.Nodes[i].Copied = r.Ranges, r.Copied
 			}
 			if r.Links != nil {
@@ -58,6 +59,10 @@ func (a *API) Status() api.Status {
 	all.Wait()
 	s.Network = peers.SumLinks(st.Ring, links)
 	s.Losses = topology.Losses(st)
+	for i := range s.Datacenters {
+		d := st.Datacenters.Get(s.Datacenters[i].Name)
+		s.Datacenters[i].AwaitsFailback, s.Datacenters[i].Paused = d.AwaitsFailback(), d.Paused
+	}
 	s.ClusterVersion = int(st.Version)
 	if len(st.Ring.Nodes()) > 1 {
 		s.Unreplicated = unreplicated(st.Catalog)

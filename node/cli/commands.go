@@ -18,7 +18,7 @@ func Commands(flights fs.FS) []*cli.Command {
 		group("Inspect a cluster", login(StatusCommand()), login(DoctorCommand(p)), HealthCommand(),
 			login(HotCommand()), login(JobsCommand()), login(TablespacesCommand()), login(TombstonesCommand())),
 		group("Add and remove nodes", login(RingCommand()), login(DecommissionCommand()), login(RemoveCommand()),
-			login(RecoverCommand())),
+			login(RecoverCommand()), login(FailoverCommand()), login(FailbackCommand())),
 		group("Maintain a cluster", login(RepairCommand()), login(ScrubCommand()), login(VerifyCommand(p)),
 			login(CheckBucketCommand()), login(SettingsCommand(p)), CertCommand(), login(AccessKeyCommand()), NodetoolCommand(p)),
 		group("Tools", login(withHostFlag(BenchCommand(flights), 0, anyNode)), GenerateCommand(), VersionCommand(p)),

@@ -47,6 +47,8 @@ var alerts = []struct{ name, when, lasting, severity, summary string }{
 		"has had undelivered hints for an hour"},
 	{"NodedbDatacenterNotActive", "nodedb_datacenter_status > 0", "15m", "warning",
 		"sees a datacenter that is not active after a failover; run nodedb doctor"},
+	{"NodedbSplitBrain", "nodedb_members_diverged > 0", "1m", "critical",
+		"sees nodes whose metadata has diverged from its own; run nodedb doctor"},
 	{"NodedbLinkBroken", "nodedb_links_broken > 0", "5m", "warning",
 		"cannot reach a node that is up; nodedb doctor names it"},
 	{"NodedbChangeLogStalled", "nodedb_changes_outbox_age_seconds > 60", "5m", "warning",

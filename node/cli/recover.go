@@ -14,15 +14,19 @@ import (
 func RecoverCommand() *cli.Command {
 	return withHostFlag(&cli.Command{
 		Name:      "recover",
-		Usage:     "recover a cluster that has permanently lost most of its metadata voters",
+		Usage:     "recover a cluster that has permanently lost most of its metadata voters, or a datacenter",
 		ArgsUsage: "HOST",
 		Description: `Metadata voters are the nodes that agree on changes to the schema and the ring. Without a majority
 of them, a cluster still serves reads and writes, but rejects those changes. This command lists the
 unreachable nodes and the data lost with them, asks for confirmation, and continues without them.
 HOST is any running node.
 
-If a lost node can still be started, start it instead. Never run this command on both sides of a
-network partition: that creates two separate clusters.
+It also gives up a datacenter that is on standby and unreachable, and takes a lost datacenter out of
+the replication of each keyspace.
+
+If a lost node can still be started, start it instead. If a datacenter may come back, use nodedb
+failover. Never run this command on both sides of a network partition: that creates two separate
+clusters.
 
 Examples:
   nodedb recover 127.0.0.1`,

@@ -81,6 +81,9 @@ type Config struct {
 	// answered; elsewhere any is until some are given here.
 	HTTPNames []string `key:"http_allowed_hosts" alias:"http_names" default:"" help:"host names accepted in the Host header of HTTP requests, besides IP addresses and localhost; if empty, a node on a loopback address accepts no other name, and other nodes accept any"`
 
+	// AutoFailover: see docs/operating/datacenters.md.
+	AutoFailover bool `key:"auto_failover" live:"yes" default:"false" topic:"Cluster" help:"put a datacenter on standby when it has been unreachable for 10 s, if a majority of the metadata voters is reachable and no acknowledged write can be lost; set it on all nodes"`
+
 	InitScripts string `key:"init_scripts" default:"" topic:"Cluster" help:"directory whose *.cql files run once, when a new cluster starts"`
 
 	// Secure sets the next two settings and both kinds of encryption, in the source (file, variables or flags) that names it.

@@ -11,10 +11,13 @@ import (
 
 // datacenterHeading names a datacenter, with its status unless that is active.
 func datacenterHeading(s *Status, name string) string {
-	for _, dc := range s.Datacenters {
-		if dc.Name == name && dc.Status != vnodes.Active.String() {
-			return fmt.Sprintf("Datacenter %s (%s)", name, dc.Status)
-		}
+	switch dc := DatacenterOf(s, name); {
+	case dc.Paused:
+		return fmt.Sprintf("Datacenter %s (unreachable, so adding it is paused)", name)
+	case dc.AwaitsFailback:
+		return fmt.Sprintf("Datacenter %s (%s, until nodedb failback)", name, dc.Status)
+	case dc.Status != vnodes.Active.String():
+		return fmt.Sprintf("Datacenter %s (%s)", name, dc.Status)
 	}
 	return "Datacenter " + name
 }

@@ -14,6 +14,11 @@ type Recovery struct {
 	Lost      []string       `json:"lost" nullable:"false" doc:"addresses of the nodes that do not answer; after the recovery they can never rejoin"`
 	Keyspaces []LostKeyspace `json:"keyspaces" nullable:"false" doc:"keyspaces that have replicas on the lost nodes"`
 	Done      bool           `json:"done" doc:"the recovery was carried out"`
+
+	Datacenters     []string `json:"datacenters,omitempty" doc:"the datacenters that lose all their nodes"`
+	Altered         []string `json:"altered_keyspaces,omitempty" doc:"keyspaces whose replication no longer names those datacenters"`
+	Unavailable     []string `json:"unavailable_keyspaces,omitempty" doc:"keyspaces that can't be used until their replication is altered"`
+	SuggestFailover bool     `json:"suggest_failover,omitempty" doc:"one of those datacenters is active, so a failover would keep it"`
 }
 
 // LostKeyspace is the part of a keyspace that is lost with the removed nodes.
@@ -34,6 +39,18 @@ func PrintRecovery(w io.Writer, r *Recovery) {
 			"  keyspace %s: %.1f%% has no replica left; %.1f%% has fewer replicas and is streamed to other nodes\n",
 			k.Name, 100*k.Gone, 100*k.Reduced)
 		printLostSpans(w, k)
+	}
+	datacenters := strings.Join(r.Datacenters, ", ")
+	if len(r.Altered) > 0 {
+		_, _ = fmt.Fprintf(w, "The replication of these keyspaces no longer includes %s: %s.\n", datacenters, strings.Join(r.Altered, ", "))
+	}
+	if len(r.Unavailable) > 0 {
+		_, _ = fmt.Fprintf(w, "These keyspaces were only in %s: %s. Give them replicas with ALTER KEYSPACE, "+
+			"and restore them from a backup.\n", datacenters, strings.Join(r.Unavailable, ", "))
+	}
+	if r.SuggestFailover && !r.Done {
+		_, _ = fmt.Fprintf(w, "If %s may come back, run nodedb failover instead: it removes no node, and says whether "+
+			"acknowledged writes are safe. You can still run nodedb recover afterwards.\n", datacenters)
 	}
 }
 

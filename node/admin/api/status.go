@@ -205,6 +205,8 @@ func printClusterNotes(w io.Writer, nodes []RingNode) {
 			_, _ = fmt.Fprintf(w, format, ListNames(addresses))
 		}
 	}
+	note("SPLIT BRAIN: the metadata of %s has diverged from this node's, so no data is exchanged with them. "+
+		SplitBrainAdvice+"\n", func(n *RingNode) bool { return n.Diverged })
 	note("No response from %s: sizes are unknown (?), and hint counts may be too low.\n",
 		func(n *RingNode) bool { return n.Unreported })
 	note("DATA includes the commit log for %s (reported by an older release).\n", reportsOnlyLoad)

@@ -160,6 +160,7 @@ const looks = {
 /** @param {HistoryEvent} event */
 function describe({kind, subject, detail, seen_by}) {
   if (kind === 'schema') return `Schema change: ${detail?.replace(' ', () => ` ${subject} `)}`;
+  if (kind === 'datacenter') return `Datacenter ${subject} is ${detail === 'standby' ? 'on standby' : detail}`;
   const witnesses = kind === 'down' ? `, as seen by ${seen_by} ${seen_by === 1 ? 'node' : 'nodes'}` : '';
   return `Node ${subject} ${looks[kind]?.text ?? kind}${witnesses}`;
 }

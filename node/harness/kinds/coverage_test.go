@@ -15,8 +15,10 @@ var otherCommands = map[string][]string{
 		"jobs", "backup list",
 	},
 	"only reports": {"status", "hot", "tombstones", "verify", "check-bucket", "changes digest"},
-	"copies stored rows between replicas, whatever their kind": {"ring", "decommission", "remove", "recover", "repair", "scrub"},
-	"sends the user's statements, or uses tables of its own":   {"shell", "bench"},
+	"copies stored rows between replicas, whatever their kind": {
+		"ring", "decommission", "remove", "recover", "failover", "failback", "repair", "scrub",
+	},
+	"sends the user's statements, or uses tables of its own": {"shell", "bench"},
 }
 
 // alterableTraits are those that ALTER TABLE can switch on, which makes them operations too.

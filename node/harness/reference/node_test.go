@@ -149,7 +149,7 @@ The Access column applies when authentication and authorization are enabled. Wit
 var routeTopics = []topic{
 	{"Queries and data", "/v1/query /v1/batch /v1/load /v1/schema /v1/token /v1/access-key /openapi"},
 	{"Prometheus and InfluxDB", "/api/ /write /query /ping /health"},
-	{"Ring and membership", "/v1/ring /v1/recovery /v1/endpoints"},
+	{"Ring and membership", "/v1/ring /v1/recovery /v1/failover /v1/failback /v1/endpoints"},
 	{"Snapshots and restore", "/v1/snapshots /v1/restore"},
 	{"Maintenance", "/v1/repair /v1/replica /v1/scrub /v1/check-bucket /v1/flush /v1/compact /v1/drain /v1/settings"},
 	{"Monitoring", ""},

@@ -56,7 +56,7 @@ func (c *Cluster) describe(dc vnodes.Datacenter) (problem, fix string) {
 	up := len(slices.DeleteFunc(members, func(m Member) bool { return m.gone() }))
 	return fmt.Sprintf("is on standby, with %d of %d nodes up: its replicas count for no quorum, and tombstones are kept for it", up, all),
 		"Start or reconnect its nodes. If it then stays on standby, run: nodedb failback. " +
-			"If it is permanently lost, remove its nodes with: nodedb remove"
+			"If it is permanently lost, give it up with: nodedb recover"
 }
 
 // failoverAdvice returns a sentence if all nodes of an awaited datacenter are gone, and else "".

@@ -131,6 +131,12 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 	if c.Stranded {
 		fix = c.findAdvice()
 	}
+	d.check("split-brain", m.Diverged, Fault, at,
+		"has metadata that has diverged from that of "+c.Address+": both sides of a network partition went on, and they exchange no data",
+		ringstatus.SplitBrainAdvice)
+	if m.Diverged {
+		return
+	}
 	d.check("down", m.State == "down" && c.expected(m), Fault, at, "is down", fix)
 	d.check("silent", m.Silent && c.expected(m), Fault, at,
 		"is up according to gossip, but does not respond to "+c.Address,

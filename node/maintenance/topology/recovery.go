@@ -1,13 +1,25 @@
 package topology
 
 import (
+	"context"
 	"maps"
 	"slices"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
+
+// Recover carries out a recovery, and moves the internal keyspaces to the nodes that remain.
+func (tm *Manager) Recover(ctx context.Context, plan *metalog.Recovery) error {
+	if err := tm.Log.Recover(ctx, plan); err != nil {
+		return err
+	}
+	tm.shrinkInternalKeyspace(ctx, schema.AnswersKeyspace)
+	tm.shrinkInternalKeyspace(ctx, schema.ImportKeyspace)
+	return nil
+}
 
 // DescribeRecovery returns the nodes that a recovery removes, and the data that is lost with them.
 func DescribeRecovery(plan *metalog.Recovery) *api.Recovery {
@@ -21,6 +33,23 @@ func DescribeRecovery(plan *metalog.Recovery) *api.Recovery {
 		lost[plan.Lost[i].ID] = true
 	}
 	out.Keyspaces = append(out.Keyspaces, lostKeyspaces(plan.Next, lost)...)
+	out.Datacenters = plan.Abandoned
+	for _, dc := range plan.Abandoned {
+		out.SuggestFailover = out.SuggestFailover || plan.Before.Ring.Status(dc) == vnodes.Active
+	}
+	for _, name := range slices.Sorted(maps.Keys(plan.Before.Catalog.Keyspaces)) {
+		namesAbandoned := func(st *metalog.State) bool {
+			factors := st.Catalog.Keyspaces[name].Replication.Datacenters
+			return slices.ContainsFunc(plan.Abandoned, func(dc string) bool { return factors[dc] > 0 })
+		}
+		switch {
+		case !namesAbandoned(plan.Before):
+		case !namesAbandoned(plan.Next) || schema.IsInternalKeyspace(name):
+			out.Altered = append(out.Altered, name)
+		default:
+			out.Unavailable = append(out.Unavailable, name)
+		}
+	}
 	return out
 }
 

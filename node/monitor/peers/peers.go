@@ -70,6 +70,8 @@ type Report struct {
 
 	Links *Links `msgpack:"links,omitempty"` // where they are asked for, and the release has them
 
+	SilentDatacenters []string `msgpack:"silent,omitempty"` // those that auto_failover would withdraw
+
 	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for, and the release has them
 }
 

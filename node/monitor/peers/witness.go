@@ -63,6 +63,8 @@ type WitnessOptions struct {
 // Invariant: this process sends no request to a node, and serves none for it, until that node has shown the mark it has
 // (Send, Guard). So an old copy forms no quorum with a node that can recognize it, whichever starts first.
 //
+// The same meeting finds out whether the two nodes share one history of the metadata (Require).
+//
 // Rejected: waiting for a majority of the members. A node whose peers are lost, or a datacenter that is cut off, could not
 // restart.
 type Witness struct {
@@ -76,6 +78,8 @@ type Witness struct {
 		marked    bool    // this process has written a mark
 		objection error
 		held      map[vnodes.HostID][]func(error) // by the node whose answer they wait for
+		vouch     func(rpc.Peer, func(error))
+		forgotten int // calls of Forget
 	}
 }
 
@@ -83,6 +87,7 @@ type Witness struct {
 func OpenWitness(o WitnessOptions) (w *Witness, err error) {
 	w = &Witness{WitnessOptions: o, objected: make(chan struct{})}
 	w.met.Store(&map[vnodes.HostID]bool{o.Self: true})
+	w.mu.vouch = func(_ rpc.Peer, done func(error)) { done(nil) }
 	w.mu.held = map[vnodes.HostID][]func(error){}
 	if w.mu.lineage, err = readLineage(o.Store); err != nil {
 		return nil, err
@@ -228,7 +233,7 @@ func (w *Witness) Guard(h rpc.Handler) rpc.Handler {
 		w.meet(in.From, func(err error) {
 			if err != nil {
 				in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNotReady,
-					Message: "the node cannot confirm that its data directory is current: " + err.Error()})
+					Message: "the node cannot confirm that its data directory and metadata are current: " + err.Error()})
 				return
 			}
 			h(in)
@@ -269,16 +274,55 @@ func (w *Witness) meet(peer rpc.Peer, then func(error)) {
 	case refusal != nil:
 		then(refusal)
 	case len(held) == 0:
-		w.call(peer, witnessRequest{Before: math.MaxUint64}, func(body []byte, err error) { w.answered(peer, body, err) })
+		w.ask(peer)
 	}
 }
 
-// answered takes a node's answer, tells it the newest mark, and releases the requests that waited.
-func (w *Witness) answered(peer rpc.Peer, body []byte, err error) {
-	if e, ok := errors.AsType[*rpc.RemoteError](err); ok && (e.Code == rpc.CodeNoHandler || e.Code == rpc.CodeInternal) {
-		err = nil // its release keeps no marks, or it cannot read them
-	}
+// Require makes every meeting begin with vouch, which must not block. If it fails, so do the requests that wait.
+func (w *Witness) Require(vouch func(peer rpc.Peer, done func(error))) {
 	w.mu.Lock()
+	w.mu.vouch = vouch
+	w.mu.Unlock()
+	w.Forget()
+}
+
+// Forget holds all further requests until their nodes have been met again.
+func (w *Witness) Forget() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.mu.forgotten++; w.mu.objection == nil {
+		w.met.Store(&map[vnodes.HostID]bool{w.Self: true})
+	}
+}
+
+// ask is one meeting.
+func (w *Witness) ask(peer rpc.Peer) {
+	w.mu.Lock()
+	vouch, forgotten := w.mu.vouch, w.mu.forgotten
+	w.mu.Unlock()
+	vouch(peer, func(err error) {
+		if err != nil {
+			w.answered(peer, forgotten, nil, err)
+			return
+		}
+		w.call(peer, witnessRequest{Before: math.MaxUint64}, func(body []byte, err error) {
+			if e, ok := errors.AsType[*rpc.RemoteError](err); ok && (e.Code == rpc.CodeNoHandler || e.Code == rpc.CodeInternal) {
+				err = nil // its release keeps no marks, or it cannot read them
+			}
+			w.answered(peer, forgotten, body, err)
+		})
+	})
+}
+
+// answered takes a node's answer, tells it the newest mark, and releases the requests that waited. If Forget was called
+// since the meeting began, it begins again.
+func (w *Witness) answered(peer rpc.Peer, forgotten int, body []byte, err error) {
+	w.mu.Lock()
+	if err == nil && forgotten != w.mu.forgotten {
+		w.mu.Unlock()
+		w.ask(peer)
+		return
+	}
 	if err == nil {
 		err = w.weigh(peer, body)
 	}

@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -247,9 +248,12 @@ func (s *Server) Handler() http.Handler {
 		if !x.Everybody {
 			h = s.administrators(x.Handler)
 		}
-		if x.Method == http.MethodGet {
+		switch {
+		case x.Method == http.MethodGet:
 			mux.Handle(x.Path, get(h))
-		} else {
+		case slices.ContainsFunc(s.opts.Extra, func(o Extra) bool { return o.Path == x.Path && o.Method == http.MethodGet }):
+			mux.Handle(x.Method+" "+x.Path, h)
+		default:
 			mux.Handle(x.Path, only(h, x.Method))
 		}
 	}

@@ -40,6 +40,9 @@ type Datacenter struct {
 	Name   string `json:"name"`
 	Status string `json:"status" enum:"active,withdrawing,standby,returning"`
 	Links  []Link `json:"links,omitempty" doc:"to each other datacenter; missing if none of this one's nodes answered"`
+
+	AwaitsFailback bool `json:"awaits_failback,omitempty" doc:"it returns only after nodedb failback"`
+	Paused         bool `json:"paused,omitempty" doc:"it became unreachable while it was being added"`
 }
 
 // Link is one direction between two datacenters.
@@ -54,6 +57,11 @@ type BrokenLink struct {
 	From string `json:"from"`
 	To   string `json:"to"`
 }
+
+// SplitBrainAdvice is the way out of diverged histories.
+const SplitBrainAdvice = "Choose the side that stays, and send all clients there. Back up the other side with nodedb backup, " +
+	"stop its nodes, and run nodedb recover on the side that stays. Then add the datacenter again with empty data " +
+	"directories, and restore from the backup what you need."
 
 // LostKeyspace is what of a keyspace goes with the nodes that are given up.
 type LostKeyspace struct {
@@ -83,6 +91,9 @@ type RingNode struct {
 	LogBytes   uint64 `json:"commit_log_bytes" doc:"including files kept for reuse; 0 for a node that reports only load_bytes"`
 	HasParts   bool   `json:"has_load_parts,omitempty" doc:"the node reports data_bytes and commit_log_bytes apart; an older release does not"`
 	Unreported bool   `json:"unreported,omitempty" doc:"the node did not answer: its sizes are unknown, and the sums of hints are partial"`
+
+	Voter    bool `json:"voter,omitempty" doc:"the node is a metadata voter"`
+	Diverged bool `json:"diverged,omitempty" doc:"split brain: its metadata has diverged from that of the node that answers"`
 
 	PeerAddress string `json:"peer_address,omitempty" doc:"IP:PORT that it advertises to other nodes"`
 	CQLAddress  string `json:"cql_address,omitempty" doc:"IP:PORT that it advertises to drivers"`
