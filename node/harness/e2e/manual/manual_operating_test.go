@@ -47,6 +47,11 @@ func init() {
 		"CONSISTENCY LOCAL_QUORUM": func(p *e2e.Typist) {
 			p.Until(`nodedb shell 10.0.0.2 -e "CONSISTENCY LOCAL_QUORUM; SELECT * FROM shop.items"`)
 		},
+		"--dry-run": func(p *e2e.Typist) {
+			p.Until(`test "$(nodedb status 10.0.0.1 --json | grep -c '"voter": *true')" = 2`)
+			p.Kill("2")
+		},
+		"--from west": func(p *e2e.Typist) { p.Until("nodedb status 10.0.0.1 | grep -x 'Datacenter west'") },
 	}}
 	scenes["docs/operating/security.md"] = scene{
 		empty:   true,
