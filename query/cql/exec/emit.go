@@ -27,15 +27,16 @@ type layout struct {
 
 // source is where a column lies.
 type source struct {
-	kind schema.ColumnKind
-	at   int // the column's place in the key; the number of its cell, -1: the rows have none, it is null
+	token bool // it is the partition's token, and no column
+	kind  schema.ColumnKind
+	at    int // the column's place in the key; the number of its cell, -1: the rows have none, it is null
 }
 
 // layouts are those that a result has learnt.
 type layouts struct {
 	known []layout
 	last  int  // the one that the last row had
-	none  bool // the select list is more than columns: there are none
+	none  bool // the select list is more than columns and the token: there are none
 }
 
 // of gives the layout of a row; nil: it is not known.
@@ -55,13 +56,17 @@ func (l *layouts) of(v row.View) *layout {
 	return nil
 }
 
-// learn learns the layout of a row that is not known, if it has a shape and the select list is columns alone.
+// learn learns the layout of a row that is not known, if it has a shape and the select list has only columns and the token.
 func (l *layouts) learn(sel *plan.Select, v row.View) {
 	var n layout
 	if l.none || len(l.known) == maxShapes || !n.shape.Learn(v) {
 		return
 	}
 	for _, x := range sel.Exprs {
+		if x.Op == plan.OpToken && x.Func == nil {
+			n.sources = append(n.sources, source{token: true})
+			continue
+		}
 		if x.Op != plan.OpColumn {
 			l.none = true
 			return
@@ -70,7 +75,7 @@ func (l *layouts) learn(sel *plan.Select, v row.View) {
 		if x.Column.Kind == schema.Regular {
 			at = n.shape.Place(x.Column.ID)
 		}
-		n.sources = append(n.sources, source{x.Column.Kind, at})
+		n.sources = append(n.sources, source{kind: x.Column.Kind, at: at})
 	}
 	l.last = len(l.known)
 	l.known = append(l.known, n)
@@ -83,6 +88,9 @@ func (o *output) appendLaid(l *layout, v row.View) {
 		s := &l.sources[i]
 		var value []byte
 		switch {
+		case s.token:
+			rows = types.AppendInt64(types.AppendInt32(rows, 8), int64(o.env.Row.Token))
+			continue
 		case s.kind == schema.Regular:
 			if s.at >= 0 {
 				value = l.shape.Plain(v, s.at)
