@@ -3,6 +3,8 @@ package colcodec
 import (
 	"encoding/binary"
 	"fmt"
+	"hash/maphash"
+	"math/bits"
 	"slices"
 	"unsafe"
 )
@@ -17,9 +19,12 @@ const MaxDictionary = 4096
 //	list: | lengths, packed | compressed (compress.go): the texts, one after the other |
 //
 // The first entry of a dictionary is empty, and stands for NULL. An empty text has an entry of its own.
-func (w *Writer) Texts(values []string) {
+func (w *Writer) Texts(values []string) { w.TextsWithin(values, MaxDictionary) }
+
+// TextsWithin is Texts with a dictionary only if there are at most so many distinct texts.
+func (w *Writer) TextsWithin(values []string, distinct int) {
 	w.checkRows(len(values))
-	if entries, codes := w.dictionaryOf(values); entries != nil {
+	if entries, codes := w.dictionaryOf(values, min(distinct, MaxDictionary)); entries != nil {
 		w.out = binary.AppendUvarint(append(w.out, textsDictionary), uint64(len(entries)))
 		w.list(entries, nil)
 		w.out = appendPacked(w.out, codes)
@@ -29,22 +34,29 @@ func (w *Writer) Texts(values []string) {
 	w.list(values, w.nulls)
 }
 
-// dictionaryOf returns nil if there are too many distinct texts.
-func (w *Writer) dictionaryOf(values []string) (entries []string, codes []int64) {
-	known := map[string]int64{}
+// textSeed keeps users from choosing texts that collide. The bytes of a chunk don't depend on it.
+var textSeed = maphash.MakeSeed()
+
+// dictionaryOf returns nil if there are more than so many distinct texts.
+func (w *Writer) dictionaryOf(values []string, most int) (entries []string, codes []int64) {
+	slots := make([]uint16, 2<<bits.Len(uint(min(most, len(values))))) // the codes, with linear probing; 0 is free
+	mask := uint64(len(slots) - 1)
 	entries, codes = []string{""}, make([]int64, len(values))
 	for i, s := range values {
 		if w.isNull(i) {
 			continue
 		}
-		if codes[i] = known[s]; codes[i] != 0 {
-			continue
+		at := maphash.String(textSeed, s) & mask
+		for slots[at] != 0 && entries[slots[at]] != s {
+			at = (at + 1) & mask
 		}
-		if len(known) == MaxDictionary {
-			return nil, nil
+		if slots[at] == 0 {
+			if len(entries) > most {
+				return nil, nil
+			}
+			slots[at], entries = uint16(len(entries)), append(entries, s)
 		}
-		codes[i], known[s] = int64(len(entries)), int64(len(entries))
-		entries = append(entries, s)
+		codes[i] = int64(slots[at])
 	}
 	return entries, codes
 }
