@@ -54,7 +54,8 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		},
 		Latency: func() distributed.Latencies { return requestLatency(n.metrics) },
 		Jobs:    n.jobs,
-		Yield:   n.Host.Yield, Crowded: func() { resources.AllowQueryGarbage(total) },
+		Yield:   n.Host.Yield,
+		Garbage: func(besideRequests bool) { resources.AllowQueryGarbage(total, besideRequests) },
 	}, err
 }
 

@@ -45,6 +45,12 @@ const (
 	queryGarbageFor   = 5 * time.Second
 )
 
+// Without requests, scans get a smaller part. They would otherwise spend over a tenth of their time on collections.
+const (
+	scanGarbageShare = 16 // of sql_memory
+	maxScanGarbage   = 192 << 20
+)
+
 var queryGarbage moreGarbage
 
 // moreGarbage puts cycles off for a while.
@@ -151,5 +157,11 @@ func heapFigures() (allocated, spare uint64) {
 	return value(0), value(1) + value(2) - min(value(2), value(3))
 }
 
-// AllowQueryGarbage puts collections off while SQL queries, which may use so many bytes together, run beside requests.
-func AllowQueryGarbage(sqlMemory int64) { queryGarbage.allow(sqlMemory / queryGarbageShare) }
+// AllowQueryGarbage puts collections off while SQL queries run, which may use so many bytes together.
+func AllowQueryGarbage(sqlMemory int64, besideRequests bool) {
+	if besideRequests {
+		queryGarbage.allow(sqlMemory / queryGarbageShare)
+	} else {
+		queryGarbage.allow(min(sqlMemory/scanGarbageShare, maxScanGarbage))
+	}
+}

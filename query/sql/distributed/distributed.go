@@ -49,12 +49,13 @@ type Options struct {
 	ShuffleRows int // an operator that has so many rows left to read is shuffled; 0: none is
 
 	// Latency returns the latencies of the clients' reads and writes so far. Beside them, queries call Yield after each
-	// stint, and Crowded ten times a second.
+	// stint.
 	Latency func() Latencies
 	// Jobs lists the upkeep of the columnar cache, and its pacer says whether the node is busy. It may be nil.
-	Jobs    *background.Runner
-	Yield   func(allCoresTaken bool)
-	Crowded func()
+	Jobs  *background.Runner
+	Yield func(allCoresTaken bool)
+	// Garbage is called ten times a second while queries scan tables, or run beside requests.
+	Garbage func(besideRequests bool)
 
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *message.ReadMessage, func(*message.ReadReply, error))

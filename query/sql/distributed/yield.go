@@ -16,6 +16,8 @@ const (
 	// than quietAfter, no query ran in between.
 	lookEvery  = 100 * time.Millisecond
 	quietAfter = time.Second
+	// scanningTasks from one look to the next are more than queries of tiny tables have.
+	scanningTasks = 8
 
 	// stint is how long a query's goroutine works before it lets waiting requests run.
 	stint = 30 * time.Microsecond
@@ -37,12 +39,13 @@ type workers struct {
 	latency  func() Latencies
 	requests *background.Watch
 	yield    func(allCoresTaken bool)
-	crowded  func()
+	garbage  func(besideRequests bool)
 	begun    time.Time
 
 	nextLook atomic.Int64  // since begun
 	busy     atomic.Bool   // there were requests before the last look
 	part     atomic.Uint64 // the bits of share.part
+	entered  atomic.Int64  // tasks since the last look
 	stints   atomic.Int64  // that ended beside requests
 	paid     atomic.Int64  // the time since begun at which the rests for all stints so far end
 	rested   atomic.Int64  // ns
@@ -56,7 +59,7 @@ type workers struct {
 }
 
 func newWorkers(cores int, o *Options) *workers {
-	w := &workers{all: make(chan struct{}, cores), latency: o.Latency, yield: o.Yield, crowded: o.Crowded, begun: time.Now()}
+	w := &workers{all: make(chan struct{}, cores), latency: o.Latency, yield: o.Yield, garbage: o.Garbage, begun: time.Now()}
 	w.requests = o.Jobs.Pacer.Watch(background.ShortRequests, 0, int64(time.Second/lookEvery))
 	w.mu.share.part = 1
 	w.part.Store(math.Float64bits(1))
@@ -95,8 +98,9 @@ func (w *workers) look(now time.Duration) {
 	w.part.Store(math.Float64bits(w.mu.share.part))
 	// One request in each look makes a node busy. A load that ended long ago is noticed by the next look.
 	busy := w.requests.Busy(w.begun.Add(now))
-	if w.busy.Store(busy); busy {
-		w.crowded()
+	w.busy.Store(busy)
+	if scanning := w.entered.Swap(0) >= scanningTasks; busy || scanning {
+		w.garbage(busy)
 	}
 }
 
@@ -123,6 +127,7 @@ func (w *workers) enter(ctx context.Context) (leave func()) {
 	case <-ctx.Done():
 		eval.Fail(context.Cause(ctx))
 	}
+	w.entered.Add(1)
 	return func() { <-w.all }
 }
 

@@ -94,7 +94,7 @@ func TestQueriesYieldToRequests(t *testing.T) {
 			jobs.Pacer.Connect(background.ShortRequests, func() background.Load {
 				return background.Load{Requests: new(latency.Snapshot()).Count()}
 			})
-			w := newWorkers(4, &Options{Jobs: jobs, Yield: func(bool) { yields.Add(1) }, Crowded: func() { told.Add(1) }, Latency: func() Latencies {
+			w := newWorkers(4, &Options{Jobs: jobs, Yield: func(bool) { yields.Add(1) }, Garbage: func(bool) { told.Add(1) }, Latency: func() Latencies {
 				if looks++; c.request != nil {
 					for range 100 {
 						latency.Observe(c.request(looks))
