@@ -20,7 +20,7 @@ const (
 type smallInput struct {
 	Columns eval.Set
 	Count   int
-	Rows    []byte // as in CQL's results
+	Rows    []byte // frames of columns
 	Own     bool   // no rows are sent: it is a lookup table
 }
 
@@ -33,7 +33,7 @@ func (q *query) encode(node *sql.Join, inputs []operators.Input) []smallInput {
 		s := &list[i]
 		s.Columns = operators.Outputs(&operators.Constants{Batch: in.All})
 		if s.Own = q.hasCopies(node.Scans[i]); !s.Own {
-			s.Count, s.Rows = in.All.N, in.All.AppendRows(nil, s.Columns.List())
+			s.Count, s.Rows = in.All.N, in.All.AppendColumns(nil, s.Columns.List())
 		}
 	}
 	return list
@@ -64,11 +64,29 @@ func (q *query) receive(ctx context.Context, t *joinTask, list []smallInput) (g 
 		case in.Count <= 0 || in.Count > MaxBroadcast/4 || bytes > 2*MaxBroadcast || !need.In(in.Columns):
 			eval.Fail(errTask)
 		default:
-			eval.Check(eval.CheckRows(in.Rows, in.Count, q.TypesOf(in.Columns)))
-			small[i] = tables.Add(q.decode(in.Rows, in.Count, in.Columns), operators.Outputs(input))
+			small[i] = tables.Add(q.decode(in), operators.Outputs(input))
 		}
 	}
 	return &guest{tables: tables, small: small}
+}
+
+// decode returns the rows of a small input as one batch.
+func (q *query) decode(in smallInput) *eval.Batch {
+	parts := eval.DecodeColumns(in.Rows, in.Columns.List(), q.TypesOf(in.Columns))
+	if len(parts) == 0 {
+		eval.Fail(errTask)
+	}
+	rows := parts[0]
+	if len(parts) > 1 {
+		rows = eval.Splice(parts)
+	}
+	if rows.N != in.Count {
+		eval.Fail(errTask)
+	}
+	for _, c := range in.Columns.List() {
+		rows.Cols[c].Check()
+	}
+	return rows
 }
 
 // guest is the small inputs of another node's join.

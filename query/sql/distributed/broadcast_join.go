@@ -92,8 +92,8 @@ func (q *query) leaderOf(node *sql.Join, inputs []operators.Input) int {
 	for i, in := range inputs {
 		switch s := node.Scans[i]; {
 		case in.All != nil:
-			if kept += in.All.Bytes(); !q.hasCopies(s) {
-				sent, sentRows = sent+in.All.Bytes(), sentRows+in.Rows
+			if kept += in.Bytes; !q.hasCopies(s) {
+				sent, sentRows = sent+in.Bytes, sentRows+in.Rows
 			}
 		case q.reading[s] == nil || open != nil && node.Together[i] != node.Together[open[0]]:
 			return -1

@@ -27,7 +27,7 @@ const (
 	taskTimeout = 5 * time.Second // then another owner is asked
 	maxGuests   = 256             // requests of other nodes at a time
 	maxPlans    = 32              // of their statements; then the list begins anew
-	taskFormat  = 3               // of tasks and their answers; it is part of the fingerprint
+	taskFormat  = 4               // of tasks and their answers; it is part of the fingerprint
 )
 
 // userTaskTimeout replaces taskTimeout if a user-defined aggregate runs for each row, which takes seconds for a full
@@ -177,14 +177,6 @@ func (t *task) gives() eval.Set {
 		return t.Join.Need
 	}
 	return t.Need
-}
-
-func (q *query) decode(rows []byte, n int, columns eval.Set) *eval.Batch {
-	b, list := &eval.Batch{N: n}, columns.List()
-	for i, v := range eval.Decode(rows, n, q.TypesOf(columns)) {
-		b.Put(list[i], v)
-	}
-	return b
 }
 
 // Handle is the handler of rpc.VerbSQL.

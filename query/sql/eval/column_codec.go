@@ -144,6 +144,23 @@ func DecodeColumns(data []byte, columns []int, of []*types.Type) (list []*Batch)
 	return list
 }
 
+// Check fails if a vector that DecodeColumns has read holds a value that its type cannot have, and that functions
+// would trip over.
+func (v *Vector) Check() {
+	switch kind := v.Type.Kind; {
+	case kind == types.Boolean && slices.ContainsFunc(v.I, func(n int64) bool { return n&^1 != 0 }),
+		slices.ContainsFunc(v.D, func(d Decimal) bool { return d.scale > types.MaxDecimalScale || d.scale < -types.MaxDecimalScale }):
+		Fail(errFrame)
+	case v.Type.IsText() || kind == types.Blob || hasIntervals(v.Type):
+		return
+	}
+	for _, s := range v.S {
+		if s != "" {
+			Check(v.Type.Validate([]byte(s)))
+		}
+	}
+}
+
 type frameReader struct {
 	rest    []byte
 	scratch []int64

@@ -18,7 +18,9 @@ func Splice(parts []*Batch) *Batch {
 	out := parts[0].MapColumns(n, func(v *Vector) *Vector { return NewVector(v.Type, n) })
 	for _, p := range parts {
 		for c, v := range p.Cols {
-			out.Cols[c].copyAt(at, v)
+			if v != nil {
+				out.Cols[c].copyAt(at, v)
+			}
 		}
 		at += p.N
 	}

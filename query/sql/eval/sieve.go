@@ -2,6 +2,7 @@ package eval
 
 import (
 	"encoding/binary"
+	"io"
 	"math/bits"
 	"slices"
 
@@ -31,7 +32,11 @@ func (w words) MarshalBinary() ([]byte, error) {
 	if w == nil {
 		return nil, nil
 	}
-	return binary.Append(make([]byte, 0, 8*len(w)), binary.LittleEndian, []uint64(w))
+	data := make([]byte, 8*len(w))
+	for i, word := range w {
+		binary.LittleEndian.PutUint64(data[8*i:], word)
+	}
+	return data, nil
 }
 
 // UnmarshalBinary implements encoding.BinaryUnmarshaler.
@@ -39,9 +44,15 @@ func (w *words) UnmarshalBinary(data []byte) error {
 	if *w = nil; data == nil {
 		return nil
 	}
-	*w = make(words, (len(data)+7)/8)
-	_, err := binary.Decode(data, binary.LittleEndian, []uint64(*w))
-	return err
+	if len(data)%8 != 0 {
+		return io.ErrUnexpectedEOF
+	}
+	list := make(words, len(data)/8)
+	for i := range list {
+		list[i] = binary.LittleEndian.Uint64(data[8*i:])
+	}
+	*w = list
+	return nil
 }
 
 const (

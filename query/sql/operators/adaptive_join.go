@@ -108,7 +108,7 @@ func offer(sides []*side, take func([]Input) bool) bool {
 	}
 	inputs := make([]Input, len(sides))
 	for i, s := range sides {
-		inputs[i].Expected, inputs[i].Stream = s.expected(), s.stream
+		inputs[i].Bytes, inputs[i].Expected, inputs[i].Stream = s.size, s.expected(), s.stream
 		if inputs[i].Rows = s.n; s.ended && (s.onDisk || s.n == 0) {
 			return false
 		} else if s.ended {

@@ -32,6 +32,7 @@ type Joiner interface {
 // Input is what a join knows of one.
 type Input struct {
 	Rows     int         // so far
+	Bytes    int         // of those
 	Expected int         // in the end: an estimate
 	All      *eval.Batch // nil: more may come
 	Stream   eval.Rows   // all its rows, once, for a caller that takes the join
