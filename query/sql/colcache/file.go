@@ -1,6 +1,7 @@
 package colcache
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -121,10 +122,11 @@ func writeBlockFile(fs disk.FS, name string, header []byte, columns []Column) er
 	if err != nil {
 		return err
 	}
+	parts := [][]byte{header}
 	for _, c := range columns {
-		header = append(header, c.Data...)
+		parts = append(parts, c.Data)
 	}
-	_, err = f.Write(header)
+	_, err = f.Write(bytes.Join(parts, nil))
 	return errors.Join(err, f.Close())
 }
 

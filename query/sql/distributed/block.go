@@ -61,14 +61,32 @@ func (b *block) add(selector string, column *eval.Packed) {
 }
 
 // lacks returns those of some selectors that the block has no column for.
-func (b *block) lacks(selectors []string) []string {
-	return union(b.selectors, selectors)[len(b.selectors):]
+func (b *block) lacks(selectors []string) (list []string) {
+	for _, s := range selectors {
+		if !slices.Contains(b.selectors, s) && !slices.Contains(list, s) {
+			list = append(list, s)
+		}
+	}
+	return list
 }
 
+// rowsFor returns the rows that meet a scan's conditions. A block that lacks one of the scan's columns has none: see
+// rulesOut.
 func (b *block) rowsFor(s *scan, sieves []eval.Sieve) operators.Node {
-	n := &operators.Block{N: b.Rows, Columns: map[int]*eval.Packed{}, Where: s.node.Where, Sieves: sieves}
+	n := b.where(s, s.node.Where)
+	if n.Sieves = sieves; len(n.Columns) < len(s.reads) {
+		return &operators.Constants{Batch: &eval.Batch{}}
+	}
+	return n
+}
+
+// where returns the rows that meet some conditions, with those of a scan's columns that the block has.
+func (b *block) where(s *scan, conditions []*eval.Expr) *operators.Block {
+	n := &operators.Block{N: b.Rows, Columns: map[int]*eval.Packed{}, Where: conditions}
 	for _, c := range s.reads {
-		n.Columns[c.Index] = b.column(c.ID)
+		if i := slices.Index(b.selectors, c.ID); i >= 0 {
+			n.Columns[c.Index] = b.columns[i]
+		}
 	}
 	return n
 }
@@ -140,8 +158,9 @@ func (r *Runner) changedIn(key colcache.Key, b *colcache.State) (tokens []vnodes
 	return r.Changed(key.Table, b.Version, in)
 }
 
-// refresh brings a block up to date, and gives it the needed columns. It returns nil if the block has to be built again.
-// kept is false if all its rows were read from the table, for a column that was not cached.
+// refresh brings a block up to date, and gives it the needed columns unless the scan wants none of its rows. It returns
+// nil if the block has to be built again. kept is false if all its rows were read from the table, for a column that
+// was not cached.
 func (s *scan) refresh(ctx context.Context, t *task, key colcache.Key, b block, needed []string) (_ *block, kept bool) {
 	changed, version, known := s.changedIn(key, &b.State)
 	if !known || len(changed) > 0 && !b.worthPatching(t, changed) {
@@ -153,6 +172,8 @@ func (s *scan) refresh(ctx context.Context, t *task, key colcache.Key, b block, 
 	}
 	if b.Version = version; len(changed) > 0 {
 		needed = append(slices.Clip(needed), s.node.TokenID())
+	} else if s.rulesOut(ctx, &b) {
+		return &b, true
 	}
 	if !s.load(&b, needed) {
 		return nil, false
@@ -166,6 +187,37 @@ func (s *scan) refresh(ctx context.Context, t *task, key colcache.Key, b block, 
 		return nil, false
 	}
 	return &b, true
+}
+
+// rulesOut loads the columns of a scan's conditions, one condition at a time, and reports whether no row of a block meets
+// the first ones. The block's other columns are then not loaded, so a selective query is cheap even if the table's
+// columns don't fit into memory. It reports false once the block has all of the scan's columns.
+func (s *scan) rulesOut(ctx context.Context, b *block) bool {
+	where := s.node.Where
+	if len(where) == 0 || len(b.lacks(s.selectors())) == 0 || !fault.ZoneMaps.Allowed() {
+		return false
+	}
+	noRowMeets := func(conditions []*eval.Expr) (none bool) {
+		x := s.newRun(ctx)
+		defer x.Close()
+		eval.Fails(func() { none = !b.where(s, conditions).Any(x) }) // the scan itself reports the error
+		return none && fault.ZoneMaps.Take()
+	}
+	for i, e := range where {
+		var read []string
+		for _, c := range s.reads {
+			if e.Columns().Has(c.Index) {
+				read = append(read, c.ID)
+			}
+		}
+		if i > 0 && len(b.lacks(read)) > 0 && noRowMeets(where[:i]) {
+			return true
+		}
+		if e.Volatile() || !s.load(b, read) || len(b.lacks(read)) > 0 {
+			return false
+		}
+	}
+	return len(b.lacks(s.selectors())) > 0 && noRowMeets(where)
 }
 
 // load adds those of the needed columns to a block that its files have. It fails if one is needed and there are no files.

@@ -300,7 +300,7 @@ func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes
 		return nil
 	}
 	withToken := *b
-	if token := []string{s.node.TokenID()}; !s.load(&withToken, token) || len(withToken.lacks(token)) > 0 {
+	if all := append(s.selectors(), s.node.TokenID()); !s.load(&withToken, all) || len(withToken.lacks(all)) > 0 {
 		return nil
 	}
 	tokens, own := withToken.vectors(s)

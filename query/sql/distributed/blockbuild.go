@@ -26,6 +26,10 @@ const (
 	pagesInBlock = 3               // pages of CQL, which end at exec.MaxPage, that one block with spare columns may take
 )
 
+// readStep is how many rows of a block are read at a time. Short ones then fit the processor's cache, and the buffers
+// that CQL reuses.
+const readStep = 2048
+
 type tableKey struct {
 	table row.StorageID
 	epoch uint64
@@ -76,21 +80,21 @@ func (s *scan) build(ctx context.Context, t *task, key colcache.Key, needed []st
 			pages = pagesInBlock
 		}
 	}
-	var page *eval.Batch
+	var page *eval.Packer
 	page, b.Next = s.readRows(s.forBlock(ctx, b), t, selectors, pageRows, pages)
-	b.Rows = page.N
+	defer page.Release()
+	b.Rows = page.Rows
 	if b.Until < s.terms.Seconds+minFileLife {
 		s.habitsOf(key).outdated.Store(time.Now().UnixNano())
 	} else if durable && b.Rows >= s.disk.MinRows && s.disk.Accepts() {
-		columns := s.encode(key, selectors, page, len(withToken))
+		columns := s.encode(key, selectors, page, len(withToken), colcodec.S2)
 		header := colcache.Header{Key: key, State: b.State, Written: s.Now().Unix()}
 		if b.stored = s.disk.Store(header, columns); b.stored != nil {
 			b.open(page, columns[:len(needed)])
 			return b
 		}
 	}
-	b.selectors = withToken
-	b.pack(&eval.Batch{N: page.N, Cols: page.Cols[:len(withToken)]})
+	b.open(page, s.encode(key, withToken, page, len(withToken), colcodec.None))
 	return b
 }
 
@@ -101,57 +105,56 @@ func (s *scan) extend(ctx context.Context, t *task, b *block, needed []string) b
 	selectors := union(needed, slices.DeleteFunc(s.spareSelectors(key), b.stored.Has))
 	window := &block{State: b.State}
 	page, _ := s.readRows(s.forBlock(ctx, window), t, selectors, b.Rows, pagesInBlock)
+	defer page.Release()
 	// A read returns only after the writes that it saw are in the change log.
 	changed, _, known := s.changedIn(key, &b.State)
-	if !known || len(changed) > 0 || page.N != b.Rows || window.From != b.From || window.Until != b.Until {
+	if !known || len(changed) > 0 || page.Rows != b.Rows || window.From != b.From || window.Until != b.Until {
 		return false
 	}
-	columns := s.encode(key, selectors, page, len(needed))
+	columns := s.encode(key, selectors, page, len(needed), colcodec.S2)
 	s.disk.Extend(b.stored, columns)
 	b.open(page, columns[:len(needed)])
 	return true
 }
 
-// readRows reads up to a number of rows from the beginning of a task, in up to a number of pages.
-func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, pages int) (*eval.Batch, []byte) {
+// readRows reads up to a number of rows from the beginning of a task, and about as many bytes as some pages hold.
+func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, pages int) (*eval.Packer, []byte) {
 	p, next := s.planOf(selectors, sql.ByToken), t.After
-	var parts []*eval.Batch
-	for {
-		var page *eval.Batch
-		page, next = s.readPage(ctx, s.own, p, &exec.Params{Values: bounds(t.Range), PageSize: rows, PageState: next})
-		parts, rows = append(parts, page), rows-page.N
-		switch {
-		case next != nil && rows > 0 && len(parts) < pages:
-		case len(parts) == 1:
+	page, bytes := eval.NewPacker(s.typesOf(p)), 0
+	for step := min(rows, readStep); ; {
+		res := s.execute(ctx, s.own, p, &exec.Params{Values: bounds(t.Range), PageSize: step, PageState: next})
+		page.Add(res.Rows, res.RowCount)
+		if bytes += len(res.Rows); res.RowCount < step { // it has done all the work that a page may
+			bytes += max(0, exec.MaxPage-len(res.Rows))
+		}
+		rowBytes := 1 + len(res.Rows)/max(1, res.RowCount)
+		next, step = res.PageState, min(rows-page.Rows, readStep, (pages*exec.MaxPage-bytes)/rowBytes)
+		if res.Release(); next == nil || step <= 0 {
 			return page, next
-		default:
-			return eval.Splice(parts), next
 		}
 	}
 }
 
-// encode encodes the first needed columns of a page, and those of the others that are not wide.
-func (s *scan) encode(key colcache.Key, selectors []string, page *eval.Batch, needed int) (columns []colcache.Column) {
+// encode encodes the first needed columns of a page, and those of the other selectors that are not wide.
+func (s *scan) encode(
+	key colcache.Key, selectors []string, page *eval.Packer, needed int, c colcodec.Compression,
+) (columns []colcache.Column) {
 	pace := s.workers.newPace()
-	for i, v := range page.Cols {
-		size := 0
-		for _, text := range v.S {
-			size += len(text)
-		}
-		if i >= needed && size > maxSpareText*page.N {
-			s.habitsOf(key).wide.Store(selectors[i], true)
+	for i, selector := range selectors {
+		if i >= needed && page.TextBytes(i) > maxSpareText*page.Rows {
+			s.habitsOf(key).wide.Store(selector, true)
 			continue
 		}
 		pace.Rest()
-		columns = append(columns, colcache.Column{Selector: selectors[i], Data: eval.Encode(v, colcodec.S2)})
+		columns = append(columns, colcache.Column{Selector: selector, Data: page.Encode(i, c)})
 	}
 	return columns
 }
 
 // open adds the first columns of a page to a block, from their encoded form.
-func (b *block) open(page *eval.Batch, columns []colcache.Column) {
+func (b *block) open(page *eval.Packer, columns []colcache.Column) {
 	for i, c := range columns {
-		b.add(c.Selector, eval.Must(eval.OpenPacked(page.Cols[i].Type, b.Rows, c.Data)))
+		b.add(c.Selector, eval.Must(eval.OpenPacked(page.Type(i), b.Rows, c.Data)))
 	}
 }
 

@@ -417,18 +417,27 @@ func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values 
 
 // readPage is read for a page of any size. It completes params.
 func (s *scan) readPage(ctx context.Context, x *exec.Executor, p *plan.Plan, params *exec.Params) (page *eval.Batch, next []byte) {
+	res := s.execute(ctx, x, p, params)
+	defer res.Release()
+	return &eval.Batch{N: res.RowCount, Cols: eval.Decode(res.Rows, res.RowCount, s.typesOf(p))}, res.PageState
+}
+
+// execute returns a page of CQL rows. It completes params.
+func (s *scan) execute(ctx context.Context, x *exec.Executor, p *plan.Plan, params *exec.Params) *exec.Result {
 	params.Level, params.Identity = s.terms.Level, s.terms.Identity
 	params.HasNow, params.NowSeconds, params.Period = true, s.terms.Seconds, s.period()
 	res := eval.Must(x.Run(ctx, p, params))
-	defer res.Release()
 	for i, warning := range res.Warnings { // of collection_sum; CQL's guardrails for pages don't apply to SQL
 		if strings.HasPrefix(warning, plan.WrapWarningPrefix) {
 			s.warnings.add(res.Warnings[i : i+1])
 		}
 	}
-	var of []*types.Type
-	for _, c := range res.Columns {
-		of = append(of, s.node.TypeOf(c))
+	return res
+}
+
+func (s *scan) typesOf(p *plan.Plan) (list []*types.Type) {
+	for _, c := range p.Columns {
+		list = append(list, s.node.TypeOf(c))
 	}
-	return &eval.Batch{N: res.RowCount, Cols: eval.Decode(res.Rows, res.RowCount, of)}, res.PageState
+	return list
 }

@@ -176,6 +176,35 @@ func (s *exactSums) addUnits(numbers []int32, values []int64) (bytes int) {
 	return bytes
 }
 
+// fewGroups is the number of bits in a word.
+const fewGroups = 64
+
+// addBounded is addUnits for values that are no larger than bound. If the groups are few and the values cannot
+// overflow, it adds them up without checks first.
+func (s *exactSums) addBounded(numbers []int32, values []int64, bound float64) (bytes int) {
+	if len(s.low) == 1 || len(s.low) > fewGroups || bound*float64(len(values)) >= safeBound {
+		return s.addUnits(numbers, values)
+	}
+	if s.mean {
+		s.rows.addAll(numbers)
+	}
+	var sums [fewGroups]int64
+	var seen uint64
+	for i, g := range numbers[:len(values)] {
+		sums[g&(fewGroups-1)] += values[i]
+		seen |= 1 << (g & (fewGroups - 1))
+	}
+	for ; seen != 0; seen &= seen - 1 {
+		g := int32(bits.TrailingZeros64(seen))
+		if !sumFits(s.low[g], sums[g]) {
+			bytes += s.carry(g, 1|sums[g]>>63)
+		}
+		s.low[g] += sums[g]
+		s.seen[g] = true
+	}
+	return bytes
+}
+
 func (s *exactSums) carry(group int32, by int64) (bytes int) {
 	if by == 0 {
 		return 0

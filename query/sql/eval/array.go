@@ -119,7 +119,7 @@ func Quantified(op string, all bool, test, value, array *Expr) *Expr {
 		strict(out, args[1:], func(i int) {
 			mark, elements := x.scratch.Used(), out.open(args[1], i)
 			unknown, decided := false, false
-			(&Batch{len(elements.Null), []*Vector{nil, elements}}).EachPiece(func(b *Batch) bool {
+			(&Batch{N: len(elements.Null), Cols: []*Vector{nil, elements}}).EachPiece(func(b *Batch) bool {
 				x.Checkpoint()
 				b.Cols[0] = args[0].Slice(i, i+1).Pick(Zeros(b.N))
 				v := x.Eval(test, b)
@@ -217,7 +217,7 @@ func (v *Vector) openSequence(sequence *Vector, i int) *Vector {
 func (v *Vector) mapped(e *Expr, elements *Vector) *Vector {
 	x := v.maker
 	defer x.scratch.ReleaseTo(x.scratch.Used())
-	return x.Eval(e, &Batch{len(elements.Null), []*Vector{elements}})
+	return x.Eval(e, &Batch{N: len(elements.Null), Cols: []*Vector{elements}})
 }
 
 // outputs converts elements to the text that stands for them in an array, in a kernel that fills v.

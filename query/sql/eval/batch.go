@@ -4,6 +4,8 @@ package eval
 type Batch struct {
 	N    int
 	Cols []*Vector
+
+	packed *packedBatch // of a batch of ScanPacked; else nil
 }
 
 // Put sets a column of a batch that is being made.
@@ -16,7 +18,7 @@ func (b *Batch) Put(column int, v *Vector) {
 
 // MapColumns makes a batch of n rows of what f gives for each column.
 func (b *Batch) MapColumns(n int, f func(*Vector) *Vector) *Batch {
-	out := &Batch{n, make([]*Vector, len(b.Cols))}
+	out := &Batch{N: n, Cols: make([]*Vector, len(b.Cols))}
 	for c, v := range b.Cols {
 		if v != nil {
 			out.Cols[c] = f(v)
@@ -27,7 +29,7 @@ func (b *Batch) MapColumns(n int, f func(*Vector) *Vector) *Batch {
 
 // Only gives a new batch that shares some of the columns.
 func (b *Batch) Only(need Set) *Batch {
-	out := &Batch{b.N, make([]*Vector, len(b.Cols))}
+	out := &Batch{N: b.N, Cols: make([]*Vector, len(b.Cols))}
 	for c, v := range b.Cols {
 		if v != nil && need.Has(c) {
 			out.Cols[c] = v

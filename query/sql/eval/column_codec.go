@@ -147,9 +147,10 @@ func DecodeColumns(data []byte, columns []int, of []*types.Type) (list []*Batch)
 // Check fails if a vector that DecodeColumns has read holds a value that its type cannot have, and that functions
 // would trip over.
 func (v *Vector) Check() {
+	const most = types.MaxDecimalScale
 	switch kind := v.Type.Kind; {
 	case kind == types.Boolean && slices.ContainsFunc(v.I, func(n int64) bool { return n&^1 != 0 }),
-		slices.ContainsFunc(v.D, func(d Decimal) bool { return d.scale > types.MaxDecimalScale || d.scale < -types.MaxDecimalScale }):
+		slices.ContainsFunc(v.D, func(d Decimal) bool { return d.scale > most || d.scale < -most }):
 		Fail(errFrame)
 	case v.Type.IsText() || kind == types.Blob || hasIntervals(v.Type):
 		return

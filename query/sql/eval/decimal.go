@@ -52,7 +52,7 @@ func (d Decimal) unscaled() *big.Int {
 	return big.NewInt(d.small)
 }
 
-func (d Decimal) bytes() int {
+func (d *Decimal) bytes() int {
 	if d.large != nil {
 		return 56 + d.large.BitLen()/8
 	}

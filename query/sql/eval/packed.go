@@ -1,7 +1,6 @@
 package eval
 
 import (
-	"math"
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/colcodec"
@@ -36,12 +35,16 @@ const (
 	formLargeDecimals        // texts: each value's bytes in CQL
 )
 
+// smallDictionary is the number of distinct texts up to which a column has a dictionary even if few of them repeat. A
+// larger one of that kind saves no work, and an opened dictionary has a pointer for each entry.
+const smallDictionary = 64
+
 // Encode returns the bytes of a vector of at most colcodec.MaxRows rows, which OpenPacked reads.
 func Encode(v *Vector, c colcodec.Compression) []byte {
 	w, form := colcodec.NewWriter(v.Null, c), byte(formTexts)
 	switch {
 	case v.Class == Strings:
-		w.Texts(v.S)
+		w.TextsWithin(v.S, max(smallDictionary, len(v.S)/2))
 	case v.Class == Ints:
 		form = formInts
 		w.Ints(v.I)
@@ -56,15 +59,19 @@ func Encode(v *Vector, c colcodec.Compression) []byte {
 		}
 		w.Texts(texts)
 	default:
-		form = formDecimals
 		digits, scales := make([]int64, len(v.D)), make([]int64, len(v.D))
 		for i, d := range v.D {
 			digits[i], scales[i] = d.small, int64(d.scale)
 		}
-		w.Ints(digits)
-		w.Ints(scales)
+		return encodeDecimals(w, digits, scales)
 	}
 	return slices.Concat([]byte{form}, w.Bytes())
+}
+
+func encodeDecimals(w *colcodec.Writer, digits, scales []int64) []byte {
+	w.Ints(digits)
+	w.Ints(scales)
+	return slices.Concat([]byte{formDecimals}, w.Bytes())
 }
 
 // Pack keeps nothing of the page that a vector's texts came in.
@@ -158,15 +165,6 @@ func (p *Packed) Pick(rows []int32) *Vector {
 		p.floats.Pick(v.F, rows)
 	case p.large != nil:
 		v.D = PickFrom(p.large, rows, Decimal{})
-	case p.class == Decimals && p.nulls == nil && p.hasOneScale():
-		scale, _ := p.scales.Bounds()
-		units := scaled{make([]int64, n), int32(scale), max(math.Abs(float64(p.least)), math.Abs(float64(p.most)))}
-		p.ints.Pick(units.values, rows)
-		all := make([]Decimal, n)
-		for i, digits := range units.values {
-			all[i].small, all[i].scale = digits, units.scale
-		}
-		v.D, v.units = all, &units
 	case p.class == Decimals:
 		v.D = p.pickDecimals(rows)
 	case p.dictionary != nil:

@@ -27,6 +27,30 @@ func (k PackedRows) Scan(x *Run, where []*Expr, sieves []Sieve, need Set, yield 
 		(&Batch{N: k.To - k.From}).EachPiece(yield)
 		return
 	}
+	k.eachPassing(x, where, sieves, func(rows []int32) bool { return yield(k.pick(rows, need)) })
+}
+
+// Any reports whether a row meets some conditions.
+func (k PackedRows) Any(x *Run, where []*Expr) (found bool) {
+	k.eachPassing(x, where, nil, func(rows []int32) bool {
+		found = len(rows) > 0
+		return !found
+	})
+	return found
+}
+
+// eachPassing yields the numbers of the rows that Scan gives, at most BatchRows at a time. Nobody may change them.
+func (k PackedRows) eachPassing(x *Run, where []*Expr, sieves []Sieve, yield func(rows []int32) bool) {
+	if len(where)+len(sieves) == 0 && k.To <= len(ascending) {
+		for at := k.From; at < k.To; {
+			x.Checkpoint()
+			rows := ascending[at:min(at+x.StepRows(), k.To)]
+			if at += len(rows); !yield(rows) {
+				return
+			}
+		}
+		return
+	}
 	f := &packedFilter{PackedRows: k, x: x}
 	if k.From == k.To || !f.prepare(where, sieves) {
 		return
@@ -47,7 +71,7 @@ func (k PackedRows) Scan(x *Run, where []*Expr, sieves []Sieve, need Set, yield 
 			continue
 		}
 		for rows := range slices.Chunk(room[:n], BatchRows) {
-			if !yield(k.pick(f.finish(rows), need)) {
+			if !yield(f.finish(rows)) {
 				return
 			}
 		}

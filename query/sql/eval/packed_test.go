@@ -17,7 +17,7 @@ func TestZonesRuleOutWhatNoRowMeets(t *testing.T) {
 	for op := range comparisons {
 		for n := range int64(8) {
 			e := Compare(op, column, Integer(n))
-			if none := len(x.Passing([]*Expr{e}, &Batch{4, []*Vector{v}})) == 0; outOfZone(k, x, e) != none {
+			if none := len(x.Passing([]*Expr{e}, &Batch{N: 4, Cols: []*Vector{v}})) == 0; outOfZone(k, x, e) != none {
 				t.Errorf("%s %d: want %v", op, n, none)
 			}
 		}
@@ -40,7 +40,7 @@ func TestPackedComparisonsKeepTheSameRows(t *testing.T) {
 		for op := range comparisons {
 			for i := range constants.Null {
 				e := []*Expr{Compare(op, column, &Expr{Op: OpValue, Type: v.Type, Value: constants.Slice(i, i+1)})}
-				want := x.Passing(e, &Batch{len(v.Null), []*Vector{v}})
+				want := x.Passing(e, &Batch{N: len(v.Null), Cols: []*Vector{v}})
 				if got := passingRows(t, k, e); !slices.Equal(got, want) {
 					t.Errorf("%s: rows %v, want %v", e[0], got, want)
 				}
@@ -52,7 +52,7 @@ func TestPackedComparisonsKeepTheSameRows(t *testing.T) {
 func TestBlocksKeepTheSameRowsInAnyOrderOfConditions(t *testing.T) {
 	const n = 3*BatchRows + 77
 	r := rand.New(rand.NewPCG(1, 1))
-	b := &Batch{n, []*Vector{NewVector(bigint, n), NewVector(bigint, n), NewVector(bigint, n), NewVector(types.VarcharType, n)}}
+	b := &Batch{N: n, Cols: []*Vector{NewVector(bigint, n), NewVector(bigint, n), NewVector(bigint, n), NewVector(types.VarcharType, n)}}
 	for i := range n {
 		b.Cols[0].I[i], b.Cols[1].I[i] = r.Int64N(100), r.Int64N(100)
 		if null := r.IntN(9) == 0; null {

@@ -2,7 +2,6 @@ package eval
 
 import (
 	"encoding/binary"
-	"errors"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -35,34 +34,6 @@ func Decode(rows []byte, n int, of []*types.Type) []*Vector {
 	return out
 }
 
-// CheckRows reports what keeps bytes from being n rows that Decode can read.
-func CheckRows(rows []byte, n int, of []*types.Type) error {
-	if n < 0 || len(of) > 0 && n > len(rows)/(4*len(of)) {
-		return errRows
-	}
-	for i := range n * len(of) {
-		if len(rows) < 4 {
-			return errRows
-		}
-		size := max(0, int(int32(binary.BigEndian.Uint32(rows))))
-		if rows = rows[4:]; size > len(rows) {
-			return errRows
-		}
-		if size > 0 && !hasIntervals(of[i%len(of)]) {
-			if err := of[i%len(of)].Validate(rows[:size]); err != nil {
-				return err
-			}
-		}
-		rows = rows[size:]
-	}
-	if len(rows) > 0 {
-		return errRows
-	}
-	return nil
-}
-
-var errRows = errors.New("the encoded rows do not match their row count")
-
 // AppendRows appends some columns as Decode reads them.
 func (b *Batch) AppendRows(dst []byte, columns []int) []byte {
 	for i := range b.N {
@@ -79,24 +50,39 @@ func ValueOf(t *types.Type, b []byte) *Vector {
 }
 
 func (v *Vector) decodeNumber(i int, b []byte) {
-	switch v.Type.Kind {
-	case types.Int:
-		v.I[i] = int64(types.Int32(b))
-	case types.Double:
-		v.F[i] = types.Float64(b)
-	case types.Float:
-		v.F[i] = float64(types.Float32(b))
-	case types.Boolean:
-		v.I[i] = Truth(types.Bool(b))
-	case types.Date:
-		v.I[i] = int64(types.Uint32(b)) - types.DateCenter
-	case types.Decimal:
-		v.D[i] = decodeDecimal(b[4:], types.Int32(b[:4]))
-	case types.Varint:
-		v.D[i] = decodeDecimal(b, 0)
+	switch v.Class {
+	case Ints:
+		v.I[i] = decodeInt(v.Type.Kind, b)
+	case Floats:
+		v.F[i] = decodeFloat(v.Type.Kind, b)
 	default:
-		v.I[i] = types.Integer(b)
+		v.D[i] = decodeExact(v.Type.Kind, b)
 	}
+}
+
+func decodeInt(kind types.Kind, b []byte) int64 {
+	switch kind {
+	case types.Boolean:
+		return Truth(types.Bool(b))
+	case types.Date:
+		return int64(types.Uint32(b)) - types.DateCenter
+	}
+	return types.Integer(b)
+}
+
+func decodeFloat(kind types.Kind, b []byte) float64 {
+	if kind == types.Float {
+		return float64(types.Float32(b))
+	}
+	return types.Float64(b)
+}
+
+func decodeExact(kind types.Kind, b []byte) Decimal {
+	scale := int32(0)
+	if kind == types.Decimal {
+		scale, b = types.Int32(b[:4]), b[4:]
+	}
+	return decodeDecimal(b, scale)
 }
 
 // Value gives a value's CQL bytes; nil for NULL.

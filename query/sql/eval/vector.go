@@ -53,8 +53,6 @@ type Vector struct {
 	dictionary *Vector
 
 	maker *Run // is charged while a kernel fills the vector; nil otherwise
-
-	units *scaled // D once more, where it was unpacked from integers of one scale without NULLs; or nil
 }
 
 // NewVector makes n zero values, none of them NULL.
@@ -127,7 +125,7 @@ func PickFrom[T any](from []T, rows []int32, absent T) []T {
 func (v *Vector) Pick(rows []int32) *Vector {
 	out := &Vector{v.Type, v.Class, v.pickNulls(rows), PickFrom(v.I, rows, 0), PickFrom(v.F, rows, 0),
 		PickFrom(v.S, rows, ""), PickFrom(v.D, rows, Decimal{}),
-		PickFrom(v.codes, rows, 0), v.dictionary, nil, nil}
+		PickFrom(v.codes, rows, 0), v.dictionary, nil}
 	out.CheckTexts()
 	return out
 }
@@ -182,7 +180,7 @@ func cut[T any](list []T, from, to int) []T {
 // Slice returns the values [from, to), without a copy.
 func (v *Vector) Slice(from, to int) *Vector {
 	return &Vector{v.Type, v.Class, cut(v.Null, from, to), cut(v.I, from, to), cut(v.F, from, to), cut(v.S, from, to),
-		cut(v.D, from, to), cut(v.codes, from, to), v.dictionary, nil, nil}
+		cut(v.D, from, to), cut(v.codes, from, to), v.dictionary, nil}
 }
 
 // Set copies value j of o, a vector of the same class, to value i.
@@ -238,8 +236,8 @@ func (v *Vector) Bytes() int {
 	for _, s := range v.S {
 		n += len(s)
 	}
-	for _, d := range v.D {
-		n += d.bytes()
+	for i := range v.D {
+		n += v.D[i].bytes()
 	}
 	return n
 }

@@ -33,5 +33,12 @@ func (k *Block) Narrow(column int, place func(value *eval.Vector) int) {
 
 // Rows implements Node.
 func (k *Block) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
-	eval.PackedRows{Columns: k.Columns, From: k.from, To: k.N}.Scan(x, k.Where, k.Sieves, need, yield)
+	k.packed().Scan(x, k.Where, k.Sieves, need, yield)
+}
+
+// Any reports whether a row meets the conditions.
+func (k *Block) Any(x *eval.Run) bool { return k.packed().Any(x, k.Where) }
+
+func (k *Block) packed() eval.PackedRows {
+	return eval.PackedRows{Columns: k.Columns, From: k.from, To: k.N}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // Group folds the rows of equal keys. When memory is tight the groups that it has go on, and the rows of others are
@@ -46,7 +47,7 @@ func (g *Group) Explain(*eval.Run, eval.Set) string {
 
 // Rows implements Node.
 func (g *Group) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
-	rows := RowsOf(x, g.Input, below(g, need))
+	rows := g.input(x, need)
 	switch {
 	case g.Partial && len(g.Keys) > 0:
 		g.foldWhileItPays(x, rows, yield)
@@ -55,6 +56,14 @@ func (g *Group) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	default:
 		g.fold(x, rows, 0, yield)
 	}
+}
+
+// input returns the rows to fold. Those of a Block stay packed, so whatever reads a vector calls Unpack first.
+func (g *Group) input(x *eval.Run, need eval.Set) eval.Rows {
+	if k, ok := g.Input.(*Block); ok && x.Cores() == 1 && fault.PackedGroups.Take() {
+		return func(yield func(*eval.Batch) bool) { k.packed().ScanPacked(x, k.Where, k.Sieves, yield) }
+	}
+	return RowsOf(x, g.Input, below(g, need))
 }
 
 // groups are those that are in memory, and the rows of the others.
@@ -129,6 +138,7 @@ func (g *Group) eachRowAlone(x *eval.Run, b *eval.Batch) *eval.Batch {
 	defer t.Free()
 	t.extend(b.N)
 	t.add(b, eval.UpTo(b.N))
+	b.Unpack(g.Keys...)
 	return t.batch(x.EvalAll(g.Keys, b), 0, b.N)
 }
 
@@ -142,6 +152,7 @@ func (t *groups) take(b *eval.Batch) {
 		t.add(b, t.enter(b))
 		return
 	}
+	b.UnpackColumns(t.Shape().Uses())
 	numbers := t.index.find(x.EvalAll(t.Keys, b), b.N)
 	known := slices.DeleteFunc(eval.UpTo(b.N), func(i int32) bool { return numbers[i] < 0 })
 	t.add(b.Pick(known), eval.PickFrom(numbers, known, 0))
@@ -151,6 +162,10 @@ func (t *groups) take(b *eval.Batch) {
 
 // enter gives each row's group.
 func (t *groups) enter(b *eval.Batch) []int32 {
+	if numbers := b.OnceForEachKey(t.Keys, t.enter); numbers != nil {
+		return numbers
+	}
+	b.Unpack(t.Keys...)
 	keys := t.Run.EvalAll(t.Keys, b)
 	numbers, fresh := t.index.add(keys, b.N, &t.Account)
 	if len(fresh) == 0 {
@@ -181,16 +196,19 @@ func (t *groups) extend(groups int) {
 func (t *groups) add(all *eval.Batch, groupOf []int32) {
 	for k, c := range t.Calls {
 		b, numbers := all, groupOf
-		if c.Filter != nil && !alwaysPresent(c.Filter, b) {
+		if b.Unpack(c.Filter); c.Filter != nil && !alwaysPresent(c.Filter, b) {
 			if rows := t.Run.Passing([]*eval.Expr{c.Filter}, b); len(rows) < b.N {
+				b.Unpack(c.Inputs()...)
 				b, numbers = b.Only(eval.ColumnsOf(c.Inputs()...)).Pick(rows), eval.PickFrom(numbers, rows, 0)
 			}
 		}
-		if bytes, ok := t.Run.AddFixedPoint(t.calls[k], c, numbers, b); ok {
+		if bytes, ok := t.Run.AddInPlace(t.calls[k], c, numbers, b, len(t.Keys) == 0); ok {
 			t.Grow(bytes)
 			continue
 		}
-		args := t.Run.EvalAll(c.Inputs(), b)
+		inputs := c.Inputs()
+		b.Unpack(inputs...)
+		args := t.Run.EvalAll(inputs, b)
 		if c.Distinct {
 			_, rows := t.seen[k].add(append([]*eval.Vector{vectorOf(numbers)}, args[:len(c.Args)]...), b.N, &t.Account)
 			args, numbers = (&eval.Batch{N: b.N, Cols: args}).Pick(rows).Cols, eval.PickFrom(numbers, rows, 0)

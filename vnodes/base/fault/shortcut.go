@@ -59,9 +59,10 @@ var (
 	ChunkScan         = newShortcut("chunk-scan")         // a scan reads the columns of a series table's chunks
 	Rollups           = newShortcut("rollups")            // a chunk's stored rollups stand for its points
 	LastPoint         = newShortcut("last-point")         // only the points at one end of each series are read
-	ZoneMaps          = newShortcut("zone-maps")          // a cached block is skipped by its minimum and maximum
+	ZoneMaps          = newShortcut("zone-maps")          // a cached block's bounds or first columns stand for all of it
 	Dictionary        = newShortcut("dictionary")         // a condition is evaluated once for each distinct text
 	SmallCodes        = newShortcut("small-codes")        // a key is hashed once for each distinct code
+	PackedGroups      = newShortcut("packed-groups")      // a group reads a cached block without making vectors of it
 	FixedPoint        = newShortcut("fixed-point")        // decimals are computed as 64-bit integers
 	CompareInPlace    = newShortcut("compare-in-place")   // numbers are compared with a constant without a copy
 )
