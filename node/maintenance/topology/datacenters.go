@@ -1,13 +1,16 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 )
@@ -229,11 +232,12 @@ func (tm *Manager) WatchDatacenters(ctx context.Context) {
 	background.Loop(ctx, background.Job{Name: "datacenter_status", AtStart: true, Wake: tm.watchWakeup, Step: step})
 }
 
-// rankAmongActive is rank among the members of active datacenters, and reports whether this node is one of them.
+// rankAmongActive is rank among the members with tokens in active datacenters, and reports whether this node is one of
+// them. A tie-breaker has no say, because it may reach both sides of a cut.
 func (tm *Manager) rankAmongActive(st *metalog.State) (before int, active bool) {
 	for _, n := range st.Ring.Nodes() {
 		switch {
-		case st.Ring.Status(n.DC) != vnodes.Active || !takesPart(n):
+		case st.Ring.Status(n.DC) != vnodes.Active || !takesPart(n) || len(n.Tokens) == 0:
 		case n.ID == tm.Self:
 			return before, true
 		case tm.reachable(n):
@@ -243,11 +247,37 @@ func (tm *Manager) rankAmongActive(st *metalog.State) (before int, active bool) 
 	return before, false
 }
 
-// checkFollows returns an error unless all nodes of a datacenter have applied a state's ring from this node's log.
+// checkFollows returns an error unless all nodes of a datacenter have applied a state's ring from this node's log, and
+// the other active nodes reach them too.
 func (tm *Manager) checkFollows(ctx context.Context, st *metalog.State, dc string) error {
 	applied := tm.appliedMembers(ctx, st)
 	if !isWhole(st, dc, func(n *vnodes.Node) bool { return applied[n.ID] }) {
 		return fmt.Errorf("datacenter %s can't return yet: not all of its nodes have applied the current metadata", dc)
+	}
+	failures := make([]error, len(st.Members))
+	var all sync.WaitGroup
+	for i := range st.Members {
+		if n := &st.Members[i].Node; st.Ring.Status(n.DC) == vnodes.Active && len(n.Tokens) > 0 {
+			all.Add(1)
+			tm.Peers.AskWithLinks(n, func(r peers.Report, err error) {
+				defer all.Done()
+				if err == nil && r.Links != nil {
+					failures[i] = checkReaches(st.Ring, n, r.Links.Broken, dc)
+				}
+			})
+		}
+	}
+	all.Wait()
+	return cmp.Or(failures...)
+}
+
+// checkReaches returns an error if one of a node's broken links leads to a datacenter. That node would take the
+// datacenter's return back at once.
+func checkReaches(ring *vnodes.Ring, from *vnodes.Node, broken []string, dc string) error {
+	for _, n := range ring.Nodes() {
+		if n.DC == dc && takesPart(n) && slices.Contains(broken, n.Address) {
+			return fmt.Errorf("datacenter %s can't return yet: %s can't reach %s", dc, from.Address, n.Address)
+		}
 	}
 	return nil
 }
