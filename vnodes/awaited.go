@@ -22,7 +22,7 @@ type StandbyError struct{ Datacenter string }
 
 func (e *StandbyError) Error() string {
 	return fmt.Sprintf("datacenter %s is on standby, and may have writes that the others lack: wait until it has returned, "+
-		"or remove its nodes with nodedb remove if it is permanently lost", e.Datacenter)
+		"or give it up with nodedb recover if it is permanently lost", e.Datacenter)
 }
 
 // RequireAwaited returns a *StandbyError if a datacenter in which a replication may have replicas is not awaited. The

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -45,7 +46,7 @@ func failOver(c *cli.Context) error {
 	host, query := c.Args().First(), url.Values{"from": c.StringSlice("from")}
 	var plan api.Failover
 	if err := callNode(c, http.MethodGet, host, "/v1/failover?"+query.Encode(), &plan); err != nil {
-		return err
+		return explainOlderRelease(c, err)
 	}
 	if c.Bool("dry-run") {
 		return printResult(c, plan, func() { api.PrintFailover(os.Stdout, &plan) })
@@ -98,7 +99,7 @@ func failBack(c *cli.Context) error {
 	var result api.Failback
 	path := "/v1/failback?" + url.Values{"datacenter": {c.String("to")}}.Encode()
 	if err := callNode(c, http.MethodPost, c.Args().First(), path, &result); err != nil {
-		return err
+		return explainOlderRelease(c, err)
 	}
 	var s api.Status
 	err := followDatacenters(c, &s, result.Datacenters, func(d api.DatacenterStatus) bool {
@@ -121,6 +122,15 @@ func failBack(c *cli.Context) error {
 			_, _ = fmt.Fprintln(os.Stdout, "Nothing to do: no datacenter waits for a failback.")
 		}
 	})
+}
+
+// explainOlderRelease words the answer of a node that lacks the routes of failover.
+func explainOlderRelease(c *cli.Context, err error) error {
+	if _, missing := errors.AsType[notFoundError](err); !missing {
+		return err
+	}
+	return fmt.Errorf("%s runs a release without failover: upgrade all nodes first. If a datacenter is permanently lost, "+
+		"give it up with nodedb recover", nodeAddress(c, c.Args().First()))
 }
 
 // progressWriter returns standard output, unless that is for JSON.

@@ -87,6 +87,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 	faults := map[string]func(*patient){
 		"down":          func(p *patient) { p.State = "down" },
 		"quorum":        func(p *patient) { p.State = "down" },
+		"split-brain":   func(p *patient) { p.State, p.Diverged = "down", true },
 		"voters":        func(p *patient) { p.State, p.Members[2].State = "down", "down" },
 		"moved":         func(p *patient) { p.State, p.Stranded = "down", true },
 		"silent":        func(p *patient) { p.Silent = true },

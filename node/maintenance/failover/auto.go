@@ -145,6 +145,9 @@ func (w *Watcher) ping(st *metalog.State, dc string, only vnodes.HostID) (answer
 
 func (w *Watcher) failOver(ctx context.Context, own string, silent []string) error {
 	first, err := w.confirm(own, silent)
+	if err != nil && time.Since(w.contacts[silent[0]].at) < 2*outageDelay {
+		return nil // the nodes probe at different moments
+	}
 	if err != nil || !first {
 		return err
 	}

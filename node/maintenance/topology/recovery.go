@@ -35,7 +35,9 @@ func DescribeRecovery(plan *metalog.Recovery) *api.Recovery {
 	out.Keyspaces = append(out.Keyspaces, lostKeyspaces(plan.Next, lost)...)
 	out.Datacenters = plan.Abandoned
 	for _, dc := range plan.Abandoned {
-		out.SuggestFailover = out.SuggestFailover || plan.Before.Ring.Status(dc) == vnodes.Active
+		if plan.Before.Version >= metalog.DatacenterVersion && plan.Before.Ring.Status(dc) == vnodes.Active {
+			out.SuggestFailover = true
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(plan.Before.Catalog.Keyspaces)) {
 		namesAbandoned := func(st *metalog.State) bool {
