@@ -63,6 +63,16 @@ func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
 	return next, target, nil
 }
 
+// KeyspaceAfter is Apply for a caller that only looks at the changed keyspace. It skips the work that follows from all
+// keyspaces together, and so some checks.
+func (c *Catalog) KeyspaceAfter(ch *Change) (*Keyspace, Target, error) {
+	next, target, err := c.applyUnsealed(ch, c.Epoch+1)
+	if err != nil {
+		return nil, target, err
+	}
+	return next.Keyspaces[ch.Keyspace], target, nil
+}
+
 func newEdit(c *Catalog, ch *Change, epoch uint64) *edit {
 	return &edit{next: c.successor(epoch), ch: ch}
 }

@@ -28,19 +28,17 @@ func (r *request) guardChange(ch *schema.Change) error {
 	if err := r.guardNumbers(ch); err != nil {
 		return err
 	}
-	catalog := r.x.Catalog()
-	next, target, err := catalog.Apply(ch, catalog.Epoch+1)
+	next, target, err := r.x.Catalog().KeyspaceAfter(ch)
 	if err != nil || target == (schema.Target{}) {
 		return nil // the metadata log says so, too
 	}
 	switch ch.Op {
 	case schema.CreateKeyspace, schema.AlterKeyspace:
-		return r.guardReplication(ch, next.Keyspaces[ch.Keyspace])
+		return r.guardReplication(ch, next)
 	case schema.CreateTable, schema.AlterTable:
-		t, _ := next.Table(ch.Keyspace, target.Name)
-		return r.guardTable(ch, t)
+		return r.guardTable(ch, next.Tables.Get(target.Name))
 	case schema.CreateType, schema.AlterType:
-		return r.guardType(ch, next.Keyspaces[ch.Keyspace].Types[ch.Name])
+		return r.guardType(ch, next.Types[ch.Name])
 	}
 	return nil
 }
