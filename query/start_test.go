@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -57,8 +58,9 @@ func TestStart(t *testing.T) {
 		{"SELECT v FROM t WHERE k = 1 AND c = 7", nil, true},
 		{"SELECT v, count(*) FROM alone WHERE k = 1", nil, true},
 		{"SELECT * FROM alone WHERE k = 3", nil, true},
-		{"SELECT * FROM t WHERE k = 1", nil, false},
-		{"SELECT * FROM t WHERE k = 1 AND c > 1", nil, false},
+		{"SELECT * FROM t WHERE k = 1", nil, true},
+		{"SELECT * FROM t WHERE k = 1 AND c > 1 ORDER BY c DESC LIMIT 1", nil, true},
+		{"SELECT count(*) FROM t WHERE k = 1", nil, false},
 		{"SELECT * FROM t WHERE k = 1 AND c IN (1, 2)", nil, false},
 		{"SELECT * FROM t WHERE k IN (1, 2) AND c = 1", nil, false},
 		{"SELECT * FROM t", nil, false},
@@ -72,6 +74,12 @@ func TestStart(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", c.text, err)
 		}
+		n.mu.Lock()
+		n.mu.fail = nil
+		n.mu.Unlock()
+		first := testParams()
+		first.Values = c.values
+		_, _ = e.Execute(context.Background(), s, prepared.ID, first) // a slice is started once its size is known
 		for _, failure := range []error{nil, &coordinator.Timeout{Level: 1, BlockFor: 1}} {
 			n.mu.Lock()
 			n.mu.fail = failure
@@ -102,6 +110,33 @@ func TestStart(t *testing.T) {
 	if e.Start(context.Background(), s, [16]byte{1}, testParams(), nil) {
 		t.Error("a statement that is not prepared was started")
 	}
+}
+
+// A started slice warns of tombstones. It may turn out large, and its statement then goes back to the workers.
+func TestStartedSlices(t *testing.T) {
+	e, _, s := smallTable(t)
+	prepared, err := e.Prepare(context.Background(), s, "SELECT * FROM t WHERE k = 1", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	read := func(rows int, starts bool) *Result {
+		t.Helper()
+		res, started, err := startOrExecute(e, s, prepared.ID, testParams())
+		if err != nil || started != starts || res.RowCount != rows {
+			t.Fatalf("started: %v, want %v and %d rows: %+v, %v", started, starts, rows, res, err)
+		}
+		return res
+	}
+	must(t, e, s, "INSERT INTO t (k, c, v) VALUES (1, 0, 'small')")
+	read(1, false)
+	for c := range 1001 {
+		must(t, e, s, fmt.Sprintf("DELETE FROM t WHERE k = 1 AND c = %d", c+2))
+	}
+	must(t, e, s, "INSERT INTO t (k, c, v) VALUES (1, 1, '"+strings.Repeat("x", 100_000)+"')")
+	if res := read(2, true); len(res.Warnings) != 1 {
+		t.Errorf("warnings: %q", res.Warnings)
+	}
+	read(2, false)
 }
 
 // silentNode answers when it is told to.

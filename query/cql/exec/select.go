@@ -342,6 +342,9 @@ func (w *walk) read(spec *storage.ReadSpec) (stopped bool, err error) {
 
 // take takes one page of a partition or range. ended: no more is needed of it, stopped: because the client's page ends before it.
 func (w *walk) take(page []byte) (ended, stopped bool, err error) {
+	if largest := w.sel.LargestPage; largest != nil && int64(len(page)) > largest.Load() {
+		largest.Store(int64(len(page))) // a lost race is made up for by the next such page
+	}
 	stop, full, err := w.page(page)
 	if err == nil && w.near != nil {
 		err = w.near.endPage(stop != nil && len(stop.Key) > 0 && !w.endsSpan(stop))

@@ -36,7 +36,7 @@ func (p *Panicked) Error() string { return fmt.Sprintf("internal error: %v", p.V
 // starts counts what is started and not ended.
 type starts struct{ reads, writes atomic.Int64 }
 
-// Start begins a plain write, or a read of one row, without a goroutine that waits for it. done is called once, with what Run would have given, from whichever
+// Start begins a plain write, or a read of one row or a small slice, without a goroutine that waits for it. done is called once, with what Run would have given, from whichever
 // goroutine brought the last answer; params are Start's until then, and the result is Start's again when done returns. False: not this plan, or not now, or it is refused: ask Run, done is not called.
 func (x *Executor) Start(ctx context.Context, p *plan.Plan, params *Params, done func(*Result, error)) bool {
 	if params.Trace || len(p.Warnings) > 0 || x.guards.Load().requests || p.Calls || p.Masked != nil {
@@ -46,9 +46,19 @@ func (x *Executor) Start(ctx context.Context, p *plan.Plan, params *Params, done
 	case *plan.Write:
 		return body.Plain() && x.startWrite(ctx, p, body, params, done)
 	case *plan.Select:
-		return body.OneRow() && fault.AsyncRead.Take() && x.startRead(ctx, p, body, params, done)
+		return (body.OneRow() || readsLittle(body) && Brief(p)) && fault.AsyncRead.Take() && x.startRead(ctx, p, body, params, done)
 	}
 	return false
+}
+
+// readsLittle reports whether a statement reads a slice of one partition, has run before, and never got a large page.
+// Large pages belong on workers, which have reused memory for them and take turns.
+func readsLittle(sel *plan.Select) bool {
+	if sel.LargestPage == nil {
+		return false
+	}
+	largest := sel.LargestPage.Load()
+	return largest > 0 && largest <= maxKeptRows
 }
 
 // void is the result of every write.
@@ -139,7 +149,7 @@ func (s *startedWrite) end(err error) {
 	s.done(void, nil)
 }
 
-// startedRead is a read of one row under way: a walk whose pages come by callbacks. Only one goroutine at a time has it. It is used again.
+// startedRead is a read of one partition under way: a walk whose pages come by callbacks. Only one goroutine at a time has it. It is used again.
 type startedRead struct {
 	request
 	walk   walk
@@ -147,7 +157,7 @@ type startedRead struct {
 	page   []byte                  // room of a page that is at hand, or nil
 	res    Result
 	done   func(*Result, error)
-	onPage func([]byte, error) // take, made once
+	onPage func([]byte, error) // receive, made once
 }
 
 var startedReads sync.Pool
@@ -157,7 +167,7 @@ func newStartedRead() *startedRead {
 		return s
 	}
 	s := new(startedRead)
-	s.onPage = s.take
+	s.onPage = s.receive
 	return s
 }
 
@@ -235,6 +245,15 @@ func (s *startedRead) fetch() {
 	s.x.cluster.Read(s.ctx, &r, s.onPage)
 }
 
+// receive is called by the goroutine that brought a page, which has other requests to serve.
+func (s *startedRead) receive(page []byte, err error) {
+	if len(page) > maxKeptRows && !s.walk.sel.OneRow() {
+		go s.take(page, err)
+		return
+	}
+	s.take(page, err)
+}
+
 // take takes a page. Most often it is the only one.
 func (s *startedRead) take(page []byte, err error) {
 	res, err := s.result(page, err)
@@ -267,7 +286,9 @@ func (s *startedRead) result(page []byte, err error) (res *Result, failed error)
 	if !ended {
 		return nil, s.ended()
 	}
+	s.walk.warnOfTombstones()
 	s.walk.result(&s.res)
+	s.res.Warnings = append(s.warnings, s.res.Warnings...)
 	return &s.res, nil
 }
 

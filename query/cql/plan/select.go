@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"sync/atomic"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -49,6 +50,9 @@ type Select struct {
 	Repeats bool
 	// Regulars are the columns of a select list that is nothing but regular columns, in its order; nil of any other.
 	Regulars []row.ColumnID
+	// LargestPage is nil unless the statement reads a plain slice of one partition. Its runs raise it to the size of
+	// each page, in bytes.
+	LargestPage *atomic.Int64
 }
 
 func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
@@ -468,8 +472,22 @@ func (s *Select) OneRow() bool {
 	return true
 }
 
+// oneSlice reports whether the result is the rows of one partition as they are stored: none is filtered, folded or sorted.
+func (s *Select) oneSlice() bool {
+	for i := range s.Where.Clustering {
+		if s.Where.Clustering[i].Relations[0].Op == cql.In {
+			return false
+		}
+	}
+	return !s.Table.Virtual && s.Table.View == nil && s.Where.onePartition() && len(s.Where.Filters) == 0 &&
+		!s.Grouped && !s.Distinct && s.Sort == nil
+}
+
 // finish notes what a run needs to look at, and the routing key.
 func (c *compiler) finish(s *Select) {
+	if s.oneSlice() {
+		s.LargestPage = new(atomic.Int64)
+	}
 	s.eachColumn(func(x *Expr) {
 		s.UsesClustering = s.UsesClustering || x.Column.Kind == schema.Clustering
 		s.UsesKey = s.UsesKey || x.Column.Kind == schema.PartitionKey

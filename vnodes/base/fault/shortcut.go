@@ -31,7 +31,7 @@ var (
 	RowLayouts        = newShortcut("row-layouts")        // columns are found by the layout of an earlier row
 	RowCache          = newShortcut("row-cache")          // a row is read from memory
 	PointGet          = newShortcut("point-get")          // a row is read without an iterator
-	AsyncRead         = newShortcut("async-read")         // a row is read without a goroutine that waits
+	AsyncRead         = newShortcut("async-read")         // a row or a small slice is read without a goroutine that waits
 	ReplicaLimits     = newShortcut("replica-limits")     // replicas apply LIMIT and the page size
 	FirstRowOnly      = newShortcut("first-row-only")     // for DISTINCT, replicas read one live row of a partition
 	ReadAhead         = newShortcut("read-ahead")         // several token ranges are read at the same time
