@@ -52,6 +52,8 @@ var Workloads = []*Workload{
 	{"read-single", "read, one request at a time", rowsTable, 100_000, uniform, []Share{{100, read}}, 1, nil},
 	{"fill", "insert random rows of 1 KB, until all are written", largeTable, largeRows, uniform, []Share{{100, insert}}, 0, nil},
 	{"read-large", "read one of the rows that fill writes", largeTable, largeRows, uniform, []Share{{100, read}}, 0, nil},
+	{"mixed-large", "80% reads and 20% overwrites of the rows that fill writes", largeTable, largeRows, uniform,
+		[]Share{{80, read}, {20, overwrite}}, 0, nil},
 	{"a", "YCSB A: half reads, half updates", userTable, 100_000, zipfian, []Share{{50, read}, {50, update}}, 0, nil},
 	{"b", "YCSB B: 95% reads, 5% updates", userTable, 100_000, zipfian, []Share{{95, read}, {5, update}}, 0, nil},
 	{"c", "YCSB C: reads", userTable, 100_000, zipfian, []Share{{100, read}}, 0, nil},
@@ -119,6 +121,12 @@ var (
 	update = &kind{"update", func(o *op) {
 		o.row = o.w.keys.draw()
 		o.change()
+	}, nothing}
+
+	overwrite = &kind{"overwrite", func(o *op) {
+		o.row = o.w.keys.draw()
+		o.call.statement = insertRow
+		o.addRow(o.row)
 	}, nothing}
 
 	increment = &kind{"increment", func(o *op) { o.point(insertRow) }, nothing}
