@@ -134,7 +134,9 @@ func TestSurveyAgainstScans(t *testing.T) {
 					t.Fatal(err)
 				}
 				if !own[i].Small && !theirs[i].Small && scan.read >= pageBytes/2 {
-					large++
+					if large++; own[i].Bytes < pageBytes || own[i].Bytes != theirs[i].Bytes {
+						t.Fatalf("%v: estimates of %d and %d bytes", r.Range, own[i].Bytes, theirs[i].Bytes)
+					}
 				} else if !own[i].Equal(theirs[i]) || own[i].Items != want.Items || own[i].Hash != want.Hash {
 					t.Fatalf("%v holds %+v: surveyed as %+v and %+v", r.Range, want, own[i], theirs[i])
 				}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -18,6 +19,8 @@ import (
 // range. The response has one list for each of the first tables, as many as one step reads:
 //
 //	| flags | for each range that has rows or Paxos state: its index << rangeFlagBits | flags, items, hash |
+//
+// A large range has an estimate of its bytes in place of the items.
 const (
 	tableReadable   = 1 << iota // without it nothing is known of the table
 	tablePaxosKnown             // only moves ask about Paxos state
@@ -47,7 +50,7 @@ type Summary struct {
 	Small        bool // the range fits into a page, and Items and Hash are its sum
 	NoPaxosState bool // the range had no state of lightweight transactions before it was read
 	Items, Hash  uint64
-	Bytes        uint64 // of keys and rows; known only of this node
+	Bytes        uint64 // of a small range's keys and rows, on this node only; of a large range, an estimate
 }
 
 // Empty reports whether the range is known to hold nothing.
@@ -184,7 +187,11 @@ func decodeSummaries(list []uint64, places []int, found []Summary) error {
 	}
 	for entry := range slices.Chunk(list[1:], 3) {
 		s := &found[places[entry[0]>>rangeFlagBits]]
-		s.Small, s.Items, s.Hash = entry[0]&rangeLarge == 0, entry[1], entry[2]
+		if s.Small = entry[0]&rangeLarge == 0; s.Small {
+			s.Items, s.Hash = entry[1], entry[2]
+		} else {
+			s.Bytes = entry[1]
+		}
 		s.NoPaxosState = s.NoPaxosState && entry[0]&rangePaxosState == 0
 	}
 	return nil
@@ -218,9 +225,19 @@ func (s *scanner) survey(ctx context.Context, ivs []merkle.Interval) ([]Summary,
 		if next < len(ivs) {
 			found[next] = Summary{} // it was read in part
 		}
+		if next == first {
+			found[first].Bytes = estimateBytes(&ivs[first], stop)
+		}
 		first = max(next, first+1)
 	}
 	return found, nil
+}
+
+// estimateBytes extrapolates from an interval's first page, which ended at stop. It means nothing for an ordered table,
+// and is too low where partitions are larger than a page.
+func estimateBytes(iv *merkle.Interval, stop *merkle.Bound) uint64 {
+	width, read := uint64(iv.Upper.Token)-uint64(iv.Lower.Token), uint64(stop.Token)-uint64(iv.Lower.Token)
+	return min(width/max(read, 1), math.MaxUint32) * pageBytes
 }
 
 // survey answers OpSurvey.
@@ -266,7 +283,7 @@ func (s *Server) surveyTable(ctx context.Context, scan *scanner, ivs []merkle.In
 	}
 	for i, f := range found {
 		if !f.Small {
-			flags[i] |= rangeLarge
+			flags[i], f.Items = flags[i]|rangeLarge, f.Bytes
 		}
 		if flags[i] != 0 || f.Items > 0 {
 			list = append(list, uint64(i)<<rangeFlagBits|flags[i], f.Items, f.Hash)

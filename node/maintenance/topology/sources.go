@@ -3,6 +3,7 @@ package topology
 import (
 	"cmp"
 	"context"
+	"math/bits"
 	"slices"
 	"sync"
 	"time"
@@ -21,6 +22,9 @@ const (
 	leaderPoll = 200 * time.Millisecond
 	// leaderTries is how many of those requests in a row may fail, and how often a file is requested from a neighbor.
 	leaderTries = 5
+	// ringParts is into how many parts the whole ring is cut at most, and partBytes how large they are at least.
+	ringParts = 16
+	partBytes = 2 * stream.FileBytes
 )
 
 // route is a task, with what is known about its sources.
@@ -83,7 +87,7 @@ func (tm *Manager) routes(tasks []streamTask) []route {
 			distance[n.DC] = d
 		}
 	}
-	up := func(n *vnodes.Node) bool { return n.State != vnodes.StateRemoving && tm.Cluster.Alive(n.ID) }
+	up := func(n *vnodes.Node) bool { return n.State != vnodes.StateRemoving && tm.reachable(n) }
 	routes := make([]route, len(tasks))
 	for i := range tasks {
 		routes[i] = routeOf(&tasks[i], self, distance, up)
@@ -158,6 +162,36 @@ func (r *route) mayHavePaxosState() bool {
 	return slices.ContainsFunc(r.sources, func(s source) bool { return !s.found.NoPaxosState })
 }
 
+// parts cuts a route with a wide range and much data into even parts, which are streamed at once. One range alone
+// uses one CPU, and moves one message in a round trip. It is pure.
+func (r *route) parts() []route {
+	bytes := uint64(0)
+	for _, s := range r.sources {
+		bytes = max(bytes, s.found.Bytes)
+	}
+	n := min(uint64(r.span.Share()*ringParts), bytes/partBytes)
+	if n < 2 || r.table.Ordered != nil {
+		return []route{*r}
+	}
+	n = 1 << (bits.Len64(n) - 1) // so that a slightly different estimate finds the same checkpoints
+	sources := slices.Clone(r.sources)
+	for i := range sources {
+		if found := &sources[i].found; !found.Empty() {
+			*found = stream.Summary{NoPaxosState: found.NoPaxosState} // its sum is that of the whole range
+		}
+	}
+	parts, width := make([]route, n), (uint64(r.span.End)-uint64(r.span.Start))/n
+	for i := range n {
+		task := *r.streamTask
+		task.span.Start = vnodes.Token(uint64(r.span.Start) + i*width)
+		if i < n-1 {
+			task.span.End = vnodes.Token(uint64(task.span.Start) + width)
+		}
+		parts[i] = route{streamTask: &task, sources: sources, neighbor: r.neighbor, follows: r.follows}
+	}
+	return parts
+}
+
 // awaitLeaders waits until the leaders of the routes have streamed the ranges that they lead. A leader never waits
 // before that, so no two nodes wait for each other. Routes whose leader doesn't answer do without it.
 func (tm *Manager) awaitLeaders(ctx context.Context, ring uint64, routes []route) {
@@ -184,7 +218,13 @@ func (tm *Manager) awaitLeader(ctx context.Context, ring uint64, leader *vnodes.
 		tm.Peers.Ask(leader, peers.Timeout, func(r peers.Report, err error) {
 			answers <- answer{r.Led == ring || r.Taken == ring, err}
 		})
-		switch a := <-answers; {
+		var a answer
+		select {
+		case a = <-answers:
+		case <-ctx.Done():
+			return false
+		}
+		switch {
 		case a.err != nil:
 			failures++
 		case a.led:

@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Nodes 1 to 3 are in the east, 4 to 6 in the west, and 7 is farther away.
@@ -39,6 +41,35 @@ func TestRoutes(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// The parts of a route cover its range, and none of them has the sum of the whole.
+func TestPartsCoverTheRange(t *testing.T) {
+	ring := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+	for _, c := range []struct {
+		span  vnodes.Range
+		bytes uint64
+		want  int
+	}{
+		{ring, 1 << 40, ringParts}, {ring, 5 * partBytes, 4}, {ring, partBytes, 1},
+		{vnodes.Range{Start: -7, End: 1 << 62}, 1 << 40, 4}, {vnodes.Range{Start: 0, End: 1 << 59}, 1 << 40, 1},
+	} {
+		small := stream.Summary{Small: true, Items: 1}
+		r := route{
+			streamTask: &streamTask{table: &schema.Table{}, span: c.span},
+			sources:    []source{{found: small}, {found: stream.Summary{Bytes: c.bytes}}},
+		}
+		parts, at := r.parts(), c.span.Start
+		for _, p := range parts {
+			if p.span.Start != at || p.span.End <= at || len(parts) > 1 && p.sources[0].addsNoRows(small) {
+				t.Errorf("%v: the part %v follows %d, with %+v", c.span, p.span, at, p.sources[0].found)
+			}
+			at = p.span.End
+		}
+		if len(parts) != c.want || at != c.span.End {
+			t.Errorf("%v of %d bytes: %d parts up to %d, want %d", c.span, c.bytes, len(parts), at, c.want)
 		}
 	}
 }

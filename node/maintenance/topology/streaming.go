@@ -123,6 +123,7 @@ func (tm *Manager) stream(ctx context.Context, ring uint64, tasks []streamTask) 
 	tm.surveySources(ctx, ring, routes)
 	view := tm.Cluster.View()
 	var first, last []route
+	ended := 0
 	for i, own := range tm.surveyOwn(ctx, ring, routes) {
 		r := routes[i]
 		if !r.lacksRows(own) {
@@ -131,12 +132,14 @@ func (tm *Manager) stream(ctx context.Context, ring uint64, tasks []streamTask) 
 		switch {
 		case !r.lacksRows(own) && !r.mayHavePaxosState() && view.LogOf(r.table.Storage) == nil:
 			tm.countStreamedRange(ring, r.streamTask)
+			ended++
 		case r.follows:
-			last = append(last, r)
+			last = append(last, r.parts()...)
 		default:
-			first = append(first, r)
+			first = append(first, r.parts()...)
 		}
 	}
+	tm.updateProgress(func(p *Progress) { p.Ranges += ended + len(first) + len(last) - len(tasks) })
 	tm.reportProgress(ctx)
 	if err := tm.streamRoutes(ctx, ring, first); err != nil {
 		return err
