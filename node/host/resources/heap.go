@@ -151,10 +151,22 @@ func giveBack() {
 
 // heapFigures gives the bytes that were allocated since the process began, and those that could go back to the system: free, or garbage.
 func heapFigures() (allocated, spare uint64) {
-	figures := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"}}
+	figures := []metrics.Sample{
+		{Name: "/gc/heap/allocs:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"},
+	}
 	metrics.Read(figures)
 	value := func(i int) uint64 { return figures[i].Value.Uint64() }
-	return value(0), value(1) + value(2) - min(value(2), value(3))
+	return value(0), worthACycle(value(1)+value(2)-min(value(2), value(3)), value(4))
+}
+
+// worthACycle returns spare, or 0 if it is little beside the bytes that a cycle has to scan. With thousands of tables, the
+// garbage of each minute's jobs would otherwise cost two cycles over a large heap.
+func worthACycle(spare, scanned uint64) uint64 {
+	if spare < scanned/2 {
+		return 0
+	}
+	return spare
 }
 
 // AllowQueryGarbage puts collections off while SQL queries run, which may use so many bytes together.

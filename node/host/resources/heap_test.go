@@ -99,3 +99,9 @@ func TestGarbageOfQueries(t *testing.T) {
 		}
 	})
 }
+
+func TestALargeHeapIsNotCollectedForLittle(t *testing.T) {
+	if small, large := worthACycle(30<<20, 10<<20), worthACycle(30<<20, 300<<20); small != 30<<20 || large != 0 {
+		t.Errorf("of 30 MiB, %d bytes count in a small heap and %d in a large one", small, large)
+	}
+}
