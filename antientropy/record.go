@@ -196,6 +196,9 @@ func (r *Repairer) takeDirty(keys []taskKey) []storage.Pair {
 		}
 		delete(r.mu.dirty, k)
 	}
+	if len(r.mu.dirty) == 0 {
+		r.mu.dirty = map[taskKey]bool{} // a map doesn't shrink
+	}
 	return pairs
 }
 
