@@ -87,11 +87,12 @@ func PrintFailover(w io.Writer, f *Failover) {
 	for _, name := range f.Promoted {
 		fmt.Fprintf(&b, "Datacenter %s becomes active, although it has not caught up.\n", name)
 	}
-	b.WriteString("\n")
+	printWrapped(w, StatusWidthOf(w), b.String()+"\n")
+	b.Reset()
 	for _, k := range f.Keyspaces {
-		fmt.Fprintf(&b, "  keyspace %s: %s\n", k.Name, k.outcome(from))
+		_, _ = fmt.Fprintf(w, "  keyspace %s: %s\n", k.Name, k.outcome(from))
 	}
-	fmt.Fprintf(&b, "  metadata: %s\n\n", f.Metadata.outcome())
+	_, _ = fmt.Fprintf(w, "  metadata: %s\n\n", f.Metadata.outcome())
 	fmt.Fprintf(&b, "Writes that %s acknowledged at LOCAL_QUORUM, LOCAL_SERIAL, LOCAL_ONE or ONE, and has not passed on, "+
 		"arrive only when it returns.\n", from)
 	if len(f.Down) > 0 {
@@ -112,7 +113,7 @@ func (k FailoverKeyspace) outcome(from string) string {
 	case !k.Guaranteed && k.NoReplica:
 		return "NOT GUARANTEED, and " + fmt.Sprintf(noReplica, from)
 	case !k.Guaranteed:
-		return "NOT GUARANTEED: writes acknowledged at QUORUM or SERIAL may be missing, and transactions torn"
+		return "NOT GUARANTEED: QUORUM and SERIAL writes may be missing, and transactions torn"
 	case k.NoReplica:
 		return fmt.Sprintf(noReplica, from)
 	}

@@ -53,6 +53,9 @@ func (c *Cluster) describe(dc vnodes.Datacenter) (problem, fix string) {
 	}
 	members := slices.DeleteFunc(slices.Clone(c.Members), func(m Member) bool { return m.DC != dc.Name })
 	all := len(members)
+	if all == 0 {
+		return "is on standby, and has no nodes any more", "Take it out of the replication of each keyspace with ALTER KEYSPACE."
+	}
 	up := len(slices.DeleteFunc(members, func(m Member) bool { return m.gone() }))
 	return fmt.Sprintf("is on standby, with %d of %d nodes up: its replicas count for no quorum, and tombstones are kept for it", up, all),
 		"Start or reconnect its nodes. If it then stays on standby, run: nodedb failback. " +

@@ -87,7 +87,8 @@ func (m *Manager) Run(ctx context.Context, r Request) (*api.Failover, error) {
 	}
 	m.Logger.Warn("failing over", "from", p.from, "guaranteed", out.Guaranteed, "metadata_recovery", out.Metadata.Recovery)
 	if !p.survey.Quorate {
-		if err := m.Log.RegainMajority(ctx, p.survey, r.AcceptLoss); errors.Is(err, metalog.ErrIncomplete) {
+		force := r.AcceptLoss && !p.survey.Complete
+		if err := m.Log.RegainMajority(ctx, p.survey, force); errors.Is(err, metalog.ErrIncomplete) {
 			return nil, errRisk
 		} else if err != nil {
 			return nil, err

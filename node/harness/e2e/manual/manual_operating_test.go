@@ -43,7 +43,7 @@ func init() {
 	scenes["docs/operating/tablespaces.md"] = scene{empty: true, replace: []string{"/mnt/cold/nodedb", "$PWD/cold", "/var/lib/nodedb", "1"}}
 	scenes["docs/operating/networking.md"] = scene{before: events{"nodedb status": ringOf(2)}}
 	scenes["docs/operating/datacenters.md"] = scene{empty: true, before: events{
-		"nodedb status": ringOf(2),
+		"nodedb status 10.0.0.1": ringOf(2),
 		"CONSISTENCY LOCAL_QUORUM": func(p *e2e.Typist) {
 			p.Until(`nodedb shell 10.0.0.2 -e "CONSISTENCY LOCAL_QUORUM; SELECT * FROM shop.items"`)
 		},
