@@ -77,7 +77,7 @@ func BenchmarkLargeNode(b *testing.B) {
 // load runs a workload of nodedb bench, which checks every value that it reads. With work, it runs until that returns.
 func (l *largeNode) load(work func(), workload string, flags ...string) bench.Result {
 	args := append([]string{e2e.Binary, "bench", e2e.CQLHost(l.first), "--only", workload, "--rows", e2e.Itoa(l.rows),
-		"--warmup", "0", "--json", "--quiet"}, flags...)
+		"--consistency", "ONE", "--warmup", "0", "--json", "--quiet"}, flags...)
 	if workload != "fill" {
 		args = append(args, "--reuse-data")
 	}
