@@ -32,6 +32,12 @@ const (
 // Only a node's own maintenance uses this level: clients cannot name it, and errors call it ALL.
 const AllExisting Level = 1<<8 | All
 
+// Overlap is for writes that every read at QUORUM has to see, but that need not outlast the loss of a datacenter: above
+// all the commits of Paxos rounds, whose values a quorum has accepted. It is QUORUM, except that exactly half of the
+// replicas suffice if they are in several datacenters. So one of two equal datacenters meets it alone. Clients cannot
+// name it, and errors call it QUORUM.
+const Overlap Level = 1<<8 | Quorum
+
 // Errors.
 var (
 	// ErrUnknownLevel says that a name or number is no consistency level.
@@ -56,8 +62,8 @@ func ParseLevel(s string) (Level, error) {
 
 // String is the name in capitals.
 func (l Level) String() string {
-	if l == AllExisting {
-		return names[All]
+	if l == AllExisting || l == Overlap {
+		return names[l&0xFF]
 	}
 	if int(l) < len(names) {
 		return names[l]

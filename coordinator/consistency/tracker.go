@@ -58,6 +58,10 @@ func NewWrite(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC strin
 
 // StartWrite is NewWrite for a tracker that lies in something else, which must not be copied or moved from then on.
 func (t *Tracker) StartWrite(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC string) error {
+	if l == Overlap {
+		t.startOverlap(r, rep, localDC)
+		return nil
+	}
 	if err := l.check(); err != nil {
 		return err
 	}

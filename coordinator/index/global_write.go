@@ -238,7 +238,7 @@ func (c *Coordinator) EnterRound(ctx context.Context, view *view.View, serial co
 	if serial == consistency.LocalSerial {
 		levels[0] = consistency.LocalQuorum
 	}
-	if r.Level != levels[0] && r.Level != consistency.Any && r.Level != consistency.One {
+	if r.Level != levels[0] && r.Level != consistency.Any && r.Level != consistency.One && r.Level != consistency.Overlap {
 		levels = append(levels, r.Level)
 	}
 	for _, level := range levels {
