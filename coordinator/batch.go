@@ -105,7 +105,7 @@ func (c *Coordinator) startBatch(ctx context.Context, r *WriteRequest, until tim
 	b.msg = message.BatchMessage{Clock: c.Clock.Now(), ID: c.NewID(), Entry: message.AppendBatchEntry(make([]byte, 0, size), mutations)}
 	c.stats.Batches.Add(1)
 	b.mu.Lock()
-	b.mu.walk = c.holders(op.view).walk(c.Cluster.Alive, c.Random, r.Level == consistency.Any)
+	b.mu.walk = c.holders(op.view).walk(c.Reachable, c.Random, r.Level)
 	b.mu.timer = time.AfterFunc(time.Until(until)/holderPatience, b.impatient)
 	b.step()
 }

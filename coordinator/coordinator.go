@@ -151,7 +151,13 @@ type Options struct {
 	Incarnation uint64
 	// Reopen has the metadata log take a table's horizon back, and calls done once that is applied here. It must not block. Required where tables are purged.
 	Reopen func(table row.StorageID, done func(error))
+
+	// Links is set by New.
+	Links latency.Links
 }
+
+// Reachable reports whether a node is up, and the link to it is not broken.
+func (o *Options) Reachable(id vnodes.HostID) bool { return o.Cluster.Alive(id) && !o.Links.Broken(id) }
 
 func (o *Options) setDefaults() {
 	if o.WriteTimeout == 0 {
@@ -223,6 +229,8 @@ type Stats struct {
 func New(o Options) *Coordinator {
 	o.setDefaults()
 	c := &Coordinator{Options: o, gate: pressure.Gate{Most: o.MaxInFlight, Wait: o.WriteTimeout / 4}}
+	c.Links = latency.Links{Self: o.Self, DC: o.DC, Network: o.Transport}
+	c.latency.Links = &c.Links
 	c.used.Store(&usedTables{})
 	c.SetTimeouts(Timeouts{o.WriteTimeout, o.ReadTimeout, o.RangeTimeout})
 	return c

@@ -154,10 +154,10 @@ func (op *countOp) plan() error {
 }
 
 // order puts the best leader first: while the range moves one that owns it before and after, whose copy counts twice; then oneself, the own datacenter, the nearest.
-// A replica on standby that doesn't count for the level comes last.
+// A replica on standby that doesn't count for the level comes last, as does one behind a broken link.
 func (op *countOp) order(owners *vnodes.Replicas, tracker *consistency.Tracker) {
 	rank := func(n *vnodes.Node) int64 {
-		us := op.c.latency.Micros(n.ID) + 1
+		us := max(op.c.latency.Micros(n.ID)+1, op.c.Links.Distance(n).Microseconds())
 		if n.ID == op.c.Self {
 			us = 0
 		}
@@ -167,7 +167,8 @@ func (op *countOp) order(owners *vnodes.Replicas, tracker *consistency.Tracker) 
 		if owners.Moving() && (!slices.Contains(owners.Old, n) || !slices.Contains(owners.New, n)) {
 			us += 1 << 41
 		}
-		if !op.view.Ring.Awaited(n) && !tracker.Eligible(n.ID) {
+		uncounted := (op.r.Level.Local() || !op.view.Ring.Awaited(n)) && !tracker.Eligible(n.ID)
+		if uncounted || op.c.Links.Broken(n.ID) {
 			us += 1 << 42
 		}
 		return us

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 )
@@ -19,6 +20,9 @@ type batchHolders struct {
 	self  *vnodes.Node // nil: not a member yet
 }
 
+// remoteTier has the holders in other datacenters.
+const remoteTier = 2
+
 func newBatchHolders(view *view.View, self vnodes.HostID, dc string) *batchHolders {
 	h := &batchHolders{view: view}
 	rack := ""
@@ -30,7 +34,7 @@ func newBatchHolders(view *view.View, self vnodes.HostID, dc string) *batchHolde
 		case n.ID == self || n.State != vnodes.StateNormal:
 		case n.DC != dc && !view.Ring.Awaited(n):
 		case n.DC != dc:
-			h.tiers[2] = append(h.tiers[2], n)
+			h.tiers[remoteTier] = append(h.tiers[remoteTier], n)
 		case n.Rack == rack:
 			h.tiers[1] = append(h.tiers[1], n)
 		default:
@@ -57,9 +61,9 @@ func interleaved(nodes []*vnodes.Node) []*vnodes.Node {
 	return nodes
 }
 
-// alone reports whether there is no other normal member.
-func (h *batchHolders) alone() bool {
-	return len(h.tiers[0])+len(h.tiers[1])+len(h.tiers[2]) == 0
+// alone reports whether there is no other normal member, or none in this datacenter if the level is local.
+func (h *batchHolders) alone(level consistency.Level) bool {
+	return len(h.tiers[0])+len(h.tiers[1]) == 0 && (level.Local() || len(h.tiers[remoteTier]) == 0)
 }
 
 // holderWalk goes through the holders that are up, best first, from a random place in each tier.
@@ -71,16 +75,22 @@ type holderWalk struct {
 	start  int
 	step   int
 	last   bool // oneself may be a holder, where there are too few others
+	local  bool // the batch's level is local
+	nearby bool // this datacenter has a holder, so a local level uses no other
 }
 
-// walk begins to choose holders for one batch. anyLevel: a batch at ANY is kept here rather than refused, where nobody else is up.
-func (h *batchHolders) walk(alive func(vnodes.HostID) bool, random func(n int) int, anyLevel bool) holderWalk {
-	return holderWalk{batchHolders: h, alive: alive, random: random, last: h.self != nil && (anyLevel || h.alone())}
+// walk begins to choose holders for one batch. A batch at ANY is kept here rather than refused, where nobody else is up.
+func (h *batchHolders) walk(alive func(vnodes.HostID) bool, random func(n int) int, level consistency.Level) holderWalk {
+	last := h.self != nil && (level == consistency.Any || h.alone(level))
+	return holderWalk{batchHolders: h, alive: alive, random: random, last: last, local: level.Local(), nearby: last}
 }
 
 // next gives the next holder; nil: there is none left.
 func (w *holderWalk) next() *vnodes.Node {
 	for ; w.tier < len(w.tiers); w.tier, w.step = w.tier+1, 0 {
+		if w.tier == remoteTier && w.local && w.nearby {
+			break
+		}
 		nodes := w.tiers[w.tier]
 		if w.step == 0 && len(nodes) > 0 {
 			w.start = w.random(len(nodes))
@@ -89,6 +99,7 @@ func (w *holderWalk) next() *vnodes.Node {
 			n := nodes[(w.start+w.step)%len(nodes)]
 			w.step++
 			if w.alive(n.ID) {
+				w.nearby = w.nearby || w.tier != remoteTier
 				return n
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -29,22 +30,25 @@ func ringOf(places string) (_ *view.View, alive func(vnodes.HostID) bool) {
 func TestHolders(t *testing.T) {
 	for _, tc := range []struct {
 		name, places string
-		any          bool
+		level        consistency.Level
 		want         string // the holders in order, when the random number is always 0
 	}{
-		{"one node keeps its own", "a/1", false, "0"},
-		{"a joining node keeps nothing", "a/1 a/1?", false, "0"},
-		{"two nodes: the other", "a/1 a/1", false, "1"},
-		{"the other is down", "a/1 a/1!", false, ""},
-		{"the other is down, and the level is ANY", "a/1 a/1!", true, "0"},
-		{"other racks first, each before one twice", "a/1 a/1 a/2 a/2 a/3", false, "2 4 3 1"},
-		{"one other rack, then one's own", "a/1 a/1 a/2", false, "2 1"},
-		{"the only other rack is down", "a/1 a/1 a/1 a/2!", false, "1 2"},
-		{"another datacenter only after one's own", "a/1 b/1 a/1", false, "2 1"},
-		{"alone in a datacenter", "a/1 b/1 b/2", false, "1 2"},
+		{"one node keeps its own", "a/1", consistency.One, "0"},
+		{"a joining node keeps nothing", "a/1 a/1?", consistency.One, "0"},
+		{"two nodes: the other", "a/1 a/1", consistency.One, "1"},
+		{"the other is down", "a/1 a/1!", consistency.One, ""},
+		{"the other is down, and the level is ANY", "a/1 a/1!", consistency.Any, "0"},
+		{"other racks first, each before one twice", "a/1 a/1 a/2 a/2 a/3", consistency.One, "2 4 3 1"},
+		{"one other rack, then one's own", "a/1 a/1 a/2", consistency.One, "2 1"},
+		{"the only other rack is down", "a/1 a/1 a/1 a/2!", consistency.One, "1 2"},
+		{"another datacenter only after one's own", "a/1 b/1 a/1", consistency.One, "2 1"},
+		{"alone in a datacenter", "a/1 b/1 b/2", consistency.One, "1 2"},
+		{"a local level stays in its datacenter", "a/1 b/1 a/1", consistency.LocalQuorum, "2"},
+		{"a local level, alone in a datacenter", "a/1 b/1 b/2", consistency.LocalOne, "0"},
+		{"a local level, and the other local node is down", "a/1 b/1 a/1!", consistency.LocalOne, "1"},
 	} {
 		view, alive := ringOf(tc.places)
-		walk := newBatchHolders(view, vnodes.HostID{1}, "a").walk(alive, func(int) int { return 0 }, tc.any)
+		walk := newBatchHolders(view, vnodes.HostID{1}, "a").walk(alive, func(int) int { return 0 }, tc.level)
 		var got []string
 		for n := walk.next(); n != nil; n = walk.next() {
 			got = append(got, n.Address)
@@ -61,7 +65,7 @@ func TestHoldersTakeTurns(t *testing.T) {
 	h := newBatchHolders(view, vnodes.HostID{1}, "a")
 	times := map[string]int{}
 	for i := range 400 {
-		walk := h.walk(alive, func(n int) int { return i % n }, false)
+		walk := h.walk(alive, func(n int) int { return i % n }, consistency.One)
 		a, b := walk.next(), walk.next()
 		if a.Rack == b.Rack {
 			t.Errorf("both copies in rack %s", a.Rack)

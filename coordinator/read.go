@@ -208,7 +208,7 @@ func (op *readOp) plan() error {
 			op.mu.candidates = append(op.mu.candidates, n)
 		}
 	}
-	op.c.latency.Order(op.mu.candidates, op.c.Self, op.c.Random)
+	op.c.latency.Order(op.mu.candidates, op.c.Random)
 	if op.owners.Moving() {
 		op.bothSidesFirst()
 	}
@@ -226,6 +226,7 @@ func (op *readOp) bothSidesFirst() {
 		return count
 	}
 	slices.SortStableFunc(op.mu.candidates, func(a, b *vnodes.Node) int { return sides(b) - sides(a) })
+	op.c.latency.NearestFirst(op.mu.candidates)
 }
 
 // newTracker counts answers afresh; the dead are counted as failed.

@@ -39,6 +39,9 @@ func (n *Node) close(ctx context.Context) error {
 	if n.cluster != nil {
 		n.cluster.waits.Wait()
 	}
+	if n.txn != nil {
+		n.txn.Close()
+	}
 	if n.repairer != nil {
 		n.repairer.Close()
 	}

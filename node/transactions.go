@@ -29,6 +29,11 @@ func (c *cluster) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) e
 	return c.txn.AwaitOpenWrites(ctx, tables)
 }
 
+// AwaitOverlap is txn.Coordinator.AwaitOverlap. Only a cluster that has VerbOpenWrites can have had a failover.
+func (c *cluster) AwaitOverlap(ctx context.Context, table row.StorageID) error {
+	return c.txn.AwaitOverlap(ctx, table)
+}
+
 // finishTransactions ends the transactions on the tables that a schema change is about to drop or truncate.
 func (c *cluster) finishTransactions(ctx context.Context, tables []*schema.Table) error {
 	var doomed []row.StorageID
@@ -47,7 +52,7 @@ func (c *cluster) finishTransactions(ctx context.Context, tables []*schema.Table
 func watchVotes(ctx context.Context, n *Node) {
 	n.jobs.Go(func() { n.replica.WatchVotes(ctx, n.txn.Recover) })
 	for _, t := range n.cluster.Catalog().Stored() {
-		if !t.Transactional() {
+		if !replica.RecoversWrites(t) {
 			continue
 		}
 		if err := n.replica.FindVotes(ctx, t.Storage); err != nil && ctx.Err() == nil {

@@ -230,6 +230,7 @@ func (n *Node) serveTransport() error {
 	n.admin.Register()
 	n.replica.Register(n.forwarder)
 	n.batches.Register(n.transport)
+	n.txn.Register(n.transport)
 	n.transport.Handle(rpc.VerbRevoke, n.hot.HandleRevoke)
 	n.transport.Handle(rpc.VerbApplied, c.handleApplied)
 	n.transport.Handle(rpc.VerbStatus, n.peers.Handle)

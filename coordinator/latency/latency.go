@@ -1,9 +1,8 @@
-// Package latency ranks replicas by how fast they have responded.
-// Start reading at Averages.
+// Package latency ranks replicas by how far away they are, and by how fast they have responded.
+// Start reading at Links, then at Averages.
 package latency
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,7 +11,10 @@ import (
 )
 
 // Averages keeps a moving average of each replica's read latency, in µs, for choosing whom to ask first.
-type Averages struct{ byNode sync.Map } // vnodes.HostID → *atomic.Int64
+type Averages struct {
+	Links  *Links
+	byNode sync.Map // vnodes.HostID → *atomic.Int64
+}
 
 const (
 	// latencyWeight: a new sample counts 1/8.
@@ -21,6 +23,8 @@ const (
 	exploreOneIn = 64
 	// minPatience is the least a read waits before it asks a spare replica.
 	minPatience = 10 * time.Millisecond
+	// equallyFar is the step in which NearestFirst compares distances.
+	equallyFar = 10 * time.Millisecond
 )
 
 func (l *Averages) of(id vnodes.HostID) *atomic.Int64 {
@@ -45,33 +49,57 @@ func (l *Averages) Observe(id vnodes.HostID, took time.Duration) {
 	a.Store(old + (took.Microseconds()-old)/latencyWeight)
 }
 
-// Order sorts replicas best first: oneself, unless it is much slower, then by latency. Now and then it shuffles.
-func (l *Averages) Order(nodes []*vnodes.Node, self vnodes.HostID, random func(n int) int) {
+// Order sorts replicas best first: oneself, unless it is much slower, then by latency, and last those behind a broken
+// link. Now and then it shuffles the replicas that are about equally far.
+func (l *Averages) Order(nodes []*vnodes.Node, random func(n int) int) {
 	if len(nodes) < 2 {
 		return
 	}
-	if random(exploreOneIn) == 0 {
-		for i := len(nodes) - 1; i > 0; i-- {
-			j := random(i + 1)
-			nodes[i], nodes[j] = nodes[j], nodes[i]
-		}
+	if random(exploreOneIn) != 0 {
+		l.sort(nodes, l.expected)
 		return
 	}
-	score := func(n *vnodes.Node) int64 {
-		us := l.of(n.ID).Load()
-		if n.ID == self {
-			return us / 4 // no network, no codec
-		}
-		return us + 1
+	for i := len(nodes) - 1; i > 0; i-- {
+		j := random(i + 1)
+		nodes[i], nodes[j] = nodes[j], nodes[i]
 	}
-	slices.SortStableFunc(nodes, func(a, b *vnodes.Node) int { return int(score(a) - score(b)) })
+	l.NearestFirst(nodes)
+}
+
+// NearestFirst is Order by the links alone. Replicas that are about equally far keep their order.
+func (l *Averages) NearestFirst(nodes []*vnodes.Node) {
+	l.sort(nodes, func(n *vnodes.Node) time.Duration { return (l.Links.Distance(n) + equallyFar - 1).Truncate(equallyFar) })
+}
+
+// expected is how long a replica's answer will probably take.
+func (l *Averages) expected(n *vnodes.Node) time.Duration {
+	average := time.Duration(l.Micros(n.ID)) * time.Microsecond
+	if n.ID == l.Links.Self {
+		return average / 4 // no network, no codec
+	}
+	return max(average+time.Microsecond, l.Links.Distance(n))
+}
+
+// sort is a stable sort that computes each cost once.
+func (l *Averages) sort(nodes []*vnodes.Node, costOf func(*vnodes.Node) time.Duration) {
+	costs := make([]time.Duration, 0, 8)
+	for i, n := range nodes {
+		cost := costOf(n)
+		if l.Links.Broken(n.ID) {
+			cost += time.Hour
+		}
+		for costs = append(costs, cost); i > 0 && costs[i-1] > cost; i-- {
+			nodes[i], costs[i] = nodes[i-1], costs[i-1]
+		}
+		nodes[i], costs[i] = n, cost
+	}
 }
 
 // Patience is how long to wait for the chosen replicas before another is queried.
 func (l *Averages) Patience(chosen []*vnodes.Node) time.Duration {
-	var slowest int64
+	var slowest time.Duration
 	for _, n := range chosen {
-		slowest = max(slowest, l.of(n.ID).Load())
+		slowest = max(slowest, time.Duration(l.Micros(n.ID))*time.Microsecond, l.Links.Distance(n))
 	}
-	return max(minPatience, 2*time.Duration(slowest)*time.Microsecond)
+	return max(minPatience, 2*slowest)
 }

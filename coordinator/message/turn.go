@@ -7,8 +7,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// TurnMessage is VerbLine's body: [version, leave?, id, storage, partition key, age in µs, weight]. It is answered when
-// the sender's turn has come, or has ended: by one byte if it had to wait.
+// TurnMessage is VerbLine's body: [version, leave?, id, storage, partition key, age in µs, weight, if free?]. It is
+// answered when the sender's turn has come, by one byte if it had to wait; or when the turn has ended, by one byte
+// if others were waiting.
 type TurnMessage struct {
 	Leave   bool
 	ID      uint64 // of the turn, the sender's own
@@ -16,6 +17,7 @@ type TurnMessage struct {
 	Key     []byte
 	Age     time.Duration // of the request
 	Weight  int           // of its round; older releases ignore it
+	IfFree  bool          // a turn that the sender had to wait for ends at once; older releases ignore it
 }
 
 // Encode passes the message's bytes to use.
@@ -27,11 +29,14 @@ func (m *TurnMessage) encodeTo(e *encoder) {
 	e.uint(m.ID)
 	e.uint(uint64(m.Storage))
 	e.bytes(m.Key)
-	if m.Age > 0 || m.Weight > 0 {
+	if m.Age > 0 || m.Weight > 0 || m.IfFree {
 		e.int(m.Age.Microseconds())
 	}
-	if m.Weight > 0 {
+	if m.Weight > 0 || m.IfFree {
 		e.uint(uint64(m.Weight))
+	}
+	if m.IfFree {
+		e.bool(true)
 	}
 }
 
@@ -45,6 +50,9 @@ func DecodeTurn(body []byte) (*TurnMessage, error) {
 	}
 	if d.err == nil && d.r.Len() > 0 {
 		m.Weight = int(min(d.uint(), maxWeight))
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		m.IfFree = d.bool()
 	}
 	return m, d.err
 }

@@ -37,20 +37,24 @@ type testCluster struct {
 	nodes []*testNode
 	table *schema.Table
 	calls callCount // messages under way
+	// apart is the round-trip time between datacenters.
+	apart time.Duration
 
 	mu struct {
 		sync.Mutex
-		dead map[vnodes.HostID]bool        // believed dead by all
-		drop func(from, to, verb int) bool // messages that get lost; nodes from 0
-		sent map[string]int                // messages by verb and receiver
-		wait func(to int) time.Duration    // latency
-		mute func(from, to, verb int) bool // requests that are run, and whose connection ends before the answer
-		copy func(from, to, verb int) bool // requests that come twice
+		dead   map[vnodes.HostID]bool        // believed dead by all
+		drop   func(from, to, verb int) bool // messages that get lost; nodes from 0
+		sent   map[string]int                // messages by verb and receiver
+		wait   func(to int) time.Duration    // latency
+		mute   func(from, to, verb int) bool // requests that are run, and whose connection ends before the answer
+		copy   func(from, to, verb int) bool // requests that come twice
+		broken func(from, to int) bool       // links that are known not to work
 	}
 }
 
 type testNode struct {
 	index       int
+	dc          string
 	id          vnodes.HostID
 	c           *testCluster
 	view        *view.View
@@ -90,9 +94,14 @@ func members(n int) []vnodes.Node {
 
 func catalogOf(t *testing.T, factor int) *schema.Catalog {
 	t.Helper()
+	return catalogWith(t, "SimpleStrategy", map[string]string{"replication_factor": fmt.Sprint(factor)})
+}
+
+func catalogWith(t *testing.T, class string, replication map[string]string) *schema.Catalog {
+	t.Helper()
 	c := schema.Empty()
 	for i, ch := range []*schema.Change{
-		{Op: schema.CreateKeyspace, Keyspace: "ks", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": fmt.Sprint(factor)}},
+		{Op: schema.CreateKeyspace, Keyspace: "ks", Class: class, Replication: replication},
 		{Op: schema.CreateTable, Keyspace: "ks", Name: "t", ID: [16]byte{1}, Columns: []schema.ColumnDef{
 			{Name: "k", Type: "int", Kind: schema.PartitionKey}, {Name: "c", Type: "int", Kind: schema.Clustering}, {Name: "v", Type: "text", Kind: schema.Regular, Position: -1},
 		}},
@@ -108,18 +117,22 @@ func catalogOf(t *testing.T, factor int) *schema.Catalog {
 
 func newTestCluster(t *testing.T, n, factor int) *testCluster {
 	t.Helper()
+	return clusterOf(t, members(n), catalogOf(t, factor))
+}
+
+func clusterOf(t *testing.T, nodes []vnodes.Node, catalog *schema.Catalog) *testCluster {
 	c := &testCluster{t: t}
 	c.mu.dead, c.mu.sent = map[vnodes.HostID]bool{}, map[string]int{}
-	catalog := catalogOf(t, factor)
 	c.table, _ = catalog.Table("ks", "t")
-	view := view.New(3, vnodes.NewRing(3, members(n)), catalog)
-	for i := range n {
+	view := view.New(3, vnodes.NewRing(3, nodes), catalog)
+	for i := range nodes {
 		c.addNode(i, view)
 	}
 	t.Cleanup(func() {
 		synctest.Wait() // a spare that was being asked while the answer came has its call begun
 		c.calls.Wait()
 		for _, m := range c.nodes {
+			m.txn.Close()
 			m.batches.Close()
 			m.replica.Close()
 		}
@@ -128,7 +141,10 @@ func newTestCluster(t *testing.T, n, factor int) *testCluster {
 }
 
 func (c *testCluster) addNode(i int, view *view.View) *testNode {
-	m := &testNode{index: i, id: nodeID(i), c: c, view: view, store: &memStore{}, handlers: map[rpc.Verb]rpc.Handler{}, hints: map[vnodes.HostID][][]byte{}}
+	m := &testNode{index: i, id: nodeID(i), dc: "dc1", c: c, view: view, store: &memStore{}, handlers: map[rpc.Verb]rpc.Handler{}, hints: map[vnodes.HostID][][]byte{}}
+	if n, ok := view.Ring.Node(m.id); ok {
+		m.dc = n.DC
+	}
 	var err error
 	if m.clock, err = clock.New(clock.Options{}); err != nil {
 		c.t.Fatal(err)
@@ -143,12 +159,13 @@ func (c *testCluster) addNode(i int, view *view.View) *testNode {
 	}
 	m.batches.Register(m)
 	batches := 0
-	m.coordinator = coordinator.New(coordinator.Options{Self: m.id, DC: "dc1", Cluster: m, Transport: m, Local: m.replica, Hints: m, Clock: m.clock,
+	m.coordinator = coordinator.New(coordinator.Options{Self: m.id, DC: m.dc, Cluster: m, Transport: m, Local: m.replica, Hints: m, Clock: m.clock,
 		BatchLog: m.batches, Admission: &m.admission, Traces: m.traces, Incarnation: uint64(i + 1),
 		NewID: func() [16]byte { batches++; return [16]byte{byte(i), byte(batches >> 8), byte(batches)} }})
 	m.hot = hot.New(m.coordinator)
 	indexes := index.New(m.coordinator)
 	m.txn = txn.New(m.coordinator, m.replica, indexes)
+	m.txn.Register(m)
 	m.coordinator.Serial, m.coordinator.Indexes, m.coordinator.Relief = m.txn, indexes, m.hot
 	c.nodes = append(c.nodes, m)
 	return m
@@ -204,8 +221,18 @@ func (m *testNode) hinted(to int) int {
 // Handle and Send make it a Transport.
 func (m *testNode) Handle(v rpc.Verb, h rpc.Handler) { m.handlers[v] = h }
 
-func (*testNode) RoundTrip(vnodes.HostID) time.Duration { return 0 }
-func (*testNode) Broken(vnodes.HostID) bool             { return false }
+func (m *testNode) RoundTrip(id vnodes.HostID) time.Duration {
+	if m.c.apart == 0 || m.c.nodes[id[15]-1].dc == m.dc {
+		return 0
+	}
+	return m.c.apart
+}
+
+func (m *testNode) Broken(id vnodes.HostID) bool {
+	m.c.mu.Lock()
+	defer m.c.mu.Unlock()
+	return m.c.mu.broken != nil && m.c.mu.broken(m.index, int(id[15]-1))
+}
 
 func (m *testNode) Send(call *rpc.Call) {
 	c := m.c
@@ -237,19 +264,35 @@ func (m *testNode) Send(call *rpc.Call) {
 			call.Done(nil, rpc.ErrTimeout)
 			return
 		}
-		time.Sleep(latency)
+		oneWay := m.RoundTrip(call.To.ID) / 2
+		time.Sleep(latency + oneWay)
 		in := rpc.Inbound{From: rpc.Peer{ID: m.id}, Verb: call.Verb, Body: body, Deadline: until, Trace: call.Trace}
 		if copied {
 			again := in
 			again.Body, again.Reply = slices.Clone(body), func([]byte, error) {}
 			defer c.nodes[to].handlers[call.Verb](&again)
 		}
-		if in.Reply = func(body []byte, err error) { call.Done(slices.Clone(body), err) }; mute {
+		if in.Reply = c.replier(call, oneWay); mute {
 			in.Reply = func([]byte, error) {}
 			defer call.Done(nil, rpc.ErrUnreachable)
 		}
 		c.nodes[to].handlers[call.Verb](&in)
 	}()
+}
+
+// replier ends a call after the delay of its response.
+func (c *testCluster) replier(call *rpc.Call, delay time.Duration) func([]byte, error) {
+	return func(body []byte, err error) {
+		if body = slices.Clone(body); delay == 0 {
+			call.Done(body, err)
+			return
+		}
+		c.calls.Add(1)
+		time.AfterFunc(delay, func() {
+			defer c.calls.Done()
+			call.Done(body, err)
+		})
+	}
 }
 
 func (c *testCluster) sent(v rpc.Verb, to int) int {

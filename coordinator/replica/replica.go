@@ -137,6 +137,7 @@ func (r *Replica) Close() {
 
 // Register sets the verbs' handlers.
 func (r *Replica) Register(t rpc.Transport) {
+	r.open.network = t
 	t.Handle(rpc.VerbWrite, r.handleWrite)
 	t.Handle(rpc.VerbPoints, r.handlePoints)
 	t.Handle(rpc.VerbRead, r.handleRead)

@@ -45,8 +45,12 @@ func (l *turnQueues) handle(in *rpc.Inbound) {
 	}
 	id := turnID{in.From.ID, m.ID}
 	if m.Leave {
+		var wanted []byte
+		if l.Waiting(m.Name()) {
+			wanted = []byte{1}
+		}
 		l.end(id)
-		in.Reply(nil, nil)
+		in.Reply(wanted, nil)
 		return
 	}
 	name := m.Name()
@@ -64,7 +68,9 @@ func (l *turnQueues) handle(in *rpc.Inbound) {
 	l.waiting.Go(func() {
 		defer cancel()
 		leave, waited, err := l.Enter(ctx, name, m.Age)
-		if err == nil {
+		if err == nil && waited && m.IfFree {
+			leave()
+		} else if err == nil {
 			l.begin(id, leave, m.Weight)
 		}
 		if waited && err == nil {

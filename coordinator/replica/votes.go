@@ -12,6 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/nodedb/nodedb/coordinator/latency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
@@ -20,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -27,6 +29,8 @@ const (
 	// A replica recovers a vote that has been open for voteAge, plus up to voteSpread so that not all do it at once.
 	voteAge    = time.Second
 	voteSpread = 400 * time.Millisecond
+	// voteTrips adds so many round trips to the farthest datacenter, for the vote's commit or its coordinator's recovery.
+	voteTrips = 6
 	// votePoll is how often it looks at its open votes, while there are any.
 	votePoll = 50 * time.Millisecond
 	// maxRecoveries bounds those that one replica runs at a time.
@@ -40,6 +44,7 @@ const (
 type openVotes struct {
 	self    vnodes.HostID
 	cluster view.Cluster
+	network latency.Network // nil until Register
 
 	count atomic.Int64  // of byName, which lightweight transactions check without the lock
 	wake  chan struct{} // count is no longer 0
@@ -122,10 +127,13 @@ func (o *openVotes) watchIfVote(name string, s *round) {
 	o.forget(name)
 }
 
-// watchIfLone watches a proposal without a vote if it writes a transactional table. After a timeout, such a write would
-// otherwise stay invisible until the partition's next round, and take effect then. REQUIRES: its turn.
+// RecoversWrites reports whether replicas finish a table's open writes by themselves. After a timeout or a failover,
+// such a write would otherwise stay invisible until the partition's next round, and take effect then.
+func RecoversWrites(t *schema.Table) bool { return t.Transactional() || t.Has(schema.TraitBucket) }
+
+// watchIfLone watches a proposal without a vote, if RecoversWrites is true of its table. REQUIRES: its turn.
 func (o *openVotes) watchIfLone(view *view.View, name string, id row.StorageID, s *round) {
-	if t, ok := view.Catalog.TableByStorage(id); ok && t.Transactional() && s.open() {
+	if t, ok := view.Catalog.TableByStorage(id); ok && s.open() && RecoversWrites(t) {
 		value := s.acceptor.Accepted.Value
 		if p, m, err := message.DecodeProposal(value); err == nil && message.WritesSomething(&m) {
 			at := message.Participant{Storage: id, Token: m.Token, Key: slices.Clone(m.Key)}
@@ -231,7 +239,7 @@ func (r *Replica) WatchVotes(ctx context.Context, finish func(_ context.Context,
 
 // due returns the transactions to recover now, oldest first, and notes that their recovery runs.
 func (o *openVotes) due() (list []openVote) {
-	now := time.Now()
+	now := time.Now().Add(-voteTrips * o.distance())
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var late []openVote
@@ -248,6 +256,16 @@ func (o *openVotes) due() (list []openVote) {
 		}
 	}
 	return list
+}
+
+// distance returns the round-trip time to the farthest datacenter.
+func (o *openVotes) distance() time.Duration {
+	ring := o.cluster.View().Ring
+	self, ok := ring.Node(o.self)
+	if !ok || o.network == nil {
+		return 0
+	}
+	return (&latency.Links{Self: o.self, DC: self.DC, Network: o.network}).Farthest(ring, ring.Nodes())
 }
 
 func (r *Replica) recovered(id paxos.Ballot, err error) {
@@ -269,6 +287,7 @@ func (r *Replica) recovered(id paxos.Ballot, err error) {
 // reports whether there are any.
 func (r *Replica) FinishVotes(tables []row.StorageID) (open bool) {
 	o, now := &r.open, time.Now()
+	due := now.Add(-voteTrips * o.distance())
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, id := range tables {
@@ -277,7 +296,7 @@ func (r *Replica) FinishVotes(tables []row.StorageID) (open bool) {
 	doomed := func(p message.Participant) bool { return slices.Contains(tables, p.Storage) }
 	for name, v := range o.byName {
 		if !v.vote.Lone && slices.ContainsFunc(v.vote.Participants, doomed) {
-			o.byName[name], open = openVote{v.vote, v.weight, now}, true
+			o.byName[name], open = openVote{v.vote, v.weight, due}, true
 		}
 	}
 	return open

@@ -54,6 +54,13 @@ func (l *Queues) Enter(ctx context.Context, name string, age time.Duration) (lea
 	}
 }
 
+// Waiting reports whether a request waits for its turn.
+func (l *Queues) Waiting(name string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.waiting[name]) > 0
+}
+
 func (l *Queues) next(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

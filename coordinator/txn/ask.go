@@ -82,8 +82,10 @@ func askQuorum[T any](p *proposer, verb rpc.Verb, body func(use func([]byte)), d
 		return err
 	}
 	c := p.c
-	if !p.owners.Moving() {
-		c.steps.Order(to, c.Self, c.Random)
+	if p.owners.Moving() {
+		c.steps.NearestFirst(to)
+	} else {
+		c.steps.Order(to, c.Random)
 	}
 	slices.SortStableFunc(to, func(a, b *vnodes.Node) int { return p.promised(b) - p.promised(a) })
 	n := 1

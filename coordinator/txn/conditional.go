@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -69,7 +71,11 @@ type proposer struct {
 	whole   bool         // promises bring committed values, too
 	known   paxos.Ballot // committed before the round under way began
 
-	allowance allowance // of a participant, only the weight is set
+	mayShare bool // after a lost round, the request can go to another node (share.go)
+	endTurn  func()
+
+	allowance allowance     // of a participant, only the weight is set
+	distance  time.Duration // of the partition (distance.go)
 
 	// Of the last proposal, until it is known what became of it.
 	mine     paxos.Ballot
@@ -122,9 +128,36 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 	c.stats.Conditional.Add(1)
 	c.core.TimesOf(r.Spec.Storage).MoreWrites.Add(1)
 	more := allowance{client: ctx, timeout: c.core.Timeouts().Write}
-	ctx, cancel := context.WithDeadline(ctx, coordinator.EndOf(ctx, time.Now(), more.timeout+r.Extra))
+	distance := c.distanceOf(r)
+	ctx, cancel := context.WithDeadline(ctx, coordinator.EndOf(ctx, time.Now(), more.timeout+r.Extra+timeoutTrips*distance))
 	defer cancel()
-	p := &proposer{c: c, r: r, span: c.Traces.Span(r.Trace, "coordinator"), name: message.PartitionName(r.Spec.Storage, r.Spec.Key)}
+	for host := c.hostOf(r, distance); host != nil; host = c.hostOf(r, distance) {
+		if c.busy.is(message.PartitionName(r.Spec.Storage, r.Spec.Key)) {
+			if done, err := c.visit(ctx, host, r); done {
+				return err
+			}
+			break
+		}
+		if err := c.join(ctx, &proposer{r: r, distance: distance, allowance: more, mayShare: true}); !errors.Is(err, errShare) {
+			return err
+		}
+	}
+	return c.decideHere(ctx, r, distance, more)
+}
+
+// decideHere runs a request in this node's own rounds.
+func (c *Coordinator) decideHere(ctx context.Context, r *ConditionalRequest, distance time.Duration, more allowance) error {
+	for {
+		if err := c.join(ctx, &proposer{r: r, distance: distance, allowance: more}); !errors.Is(err, errShare) {
+			return err // errShare comes from the leader of its group
+		}
+	}
+}
+
+// join runs the request of a new proposer in a group, as its leader or as a member.
+func (c *Coordinator) join(ctx context.Context, p *proposer) error {
+	r := p.r
+	p.c, p.span, p.name = c, c.Traces.Span(r.Trace, "coordinator"), message.PartitionName(r.Spec.Storage, r.Spec.Key)
 	group, err := c.groups.join(ctx, p.name, r)
 	switch {
 	case ctx.Err() != nil && group == nil && errors.Is(err, ctx.Err()):
@@ -132,18 +165,15 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 	case group == nil:
 		return err
 	}
-	until := group[0].until
-	for _, m := range group { // the first has waited longest
-		if m.until.After(until) {
-			until = m.until
+	p.ctx = ctx
+	p.lead(group)
+	defer p.allowance.release()
+	if err = p.run(); errors.Is(err, errShare) {
+		for _, m := range p.group {
+			m.err = nil // of a lost round
 		}
 	}
-	p.group, p.allowance = group, more
-	defer p.allowance.release()
-	p.ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), until)
-	defer cancel()
-	err = p.run()
-	c.groups.leave(p.name, group, err)
+	c.groups.leave(p.name, p.group, err)
 	p.span.End("conditional write", err)
 	if group[0].err != nil {
 		return group[0].err
@@ -151,13 +181,38 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 	return err
 }
 
+// lead makes p the proposer of a group, until the last deadline of its members.
+func (p *proposer) lead(group []*member) {
+	until, _ := p.ctx.Deadline()
+	for _, m := range group {
+		if m.until.After(until) {
+			until = m.until
+		}
+	}
+	p.group, p.ctx = group, p.allowance.until(p.ctx, until)
+}
+
+// takeTurn waits for the group's turn at a contended partition. Across datacenters that wait is long, so the requests
+// that have arrived meanwhile join the group.
+func (p *proposer) takeTurn() {
+	if p.endTurn = p.queue(false); p.distance < minFar {
+		return
+	}
+	if p.endTurn = sync.OnceFunc(p.endTurn); !p.proposed {
+		p.lead(p.c.groups.grow(p.name, p.group))
+	}
+	if p.waited {
+		p.noteRival() // finding that out again would cost lost rounds
+	}
+}
+
 // run plays rounds until one ends the request.
 func (p *proposer) run() error {
 	if err := p.c.core.AwaitOpen(p.ctx, p.r.Table); err != nil {
 		return err
 	}
-	leave := p.queue(p.replicas())
-	defer func() { leave() }()
+	p.takeTurn()
+	defer func() { p.endTurn() }()
 	for lost := 0; ; {
 		done, err := p.round()
 		var moved *ringMoved
@@ -170,9 +225,15 @@ func (p *proposer) run() error {
 		case errors.Is(err, errContended):
 			p.c.stats.Contended.Add(1)
 			p.c.busy.note(p.name)
+			if !p.yield() {
+				return p.timeout(0, 0)
+			}
+			if p.mayShare && !p.proposed {
+				return errShare
+			}
 			if lost++; lost == 1 {
-				leave()
-				leave = p.queue(p.replicas())
+				p.endTurn()
+				p.takeTurn()
 			} else if !p.rest(lost) {
 				return p.timeout(0, 0)
 			}
@@ -186,19 +247,6 @@ func (p *proposer) run() error {
 
 func (p *proposer) missedFence(m *member) bool { return p.c.missedFence(m.r.Table) }
 
-// replicas are the partition's present owners, without those on standby unless the round is local.
-func (p *proposer) replicas() []*vnodes.Node {
-	place, _, ok := p.c.Cluster.View().PlacementOf(p.r.Table)
-	if !ok {
-		return nil
-	}
-	owners := place.Replicas(p.r.Spec.Token, p.r.Spec.Key)
-	if p.r.Serial.Local() {
-		return owners.Old
-	}
-	return owners.Datacenters().Counted(owners.Old)
-}
-
 // follow waits until a newer ring is applied here.
 func (p *proposer) follow(m *ringMoved) error {
 	ch := make(chan error, 1)
@@ -206,12 +254,12 @@ func (p *proposer) follow(m *ringMoved) error {
 	return <-ch
 }
 
-// maxRest bounds the pause after a lost round, which is random: two that lost to each other shall not meet again.
+// maxRest bounds the pause after a lost round in one datacenter. It is random: two that lost to each other shall not meet again.
 const maxRest = 64 * time.Millisecond
 
 func (p *proposer) rest(lost int) bool {
-	most := min(maxRest, time.Millisecond<<min(lost, 10))
-	return p.sleep(time.Duration(1 + p.c.Random(int(most))))
+	most := min(maxRest, time.Millisecond<<min(lost, 10)) + time.Duration(min(lost-1, roundTrips))*p.distance
+	return p.sleep(time.Duration(1 + p.c.Random(int(min(most, math.MaxInt32)))))
 }
 
 func (p *proposer) sleep(d time.Duration) bool {
@@ -294,6 +342,9 @@ func (p *proposer) round() (done bool, err error) {
 	if err := p.accept(ballot, value); err != nil {
 		return false, err
 	}
+	if p.distance >= minFar { // the next round only has to arrive after the commit, not to wait for its answers
+		defer time.AfterFunc(p.distance/8, p.endTurn).Stop()
+	}
 	return true, p.commit(ballot, value, p.r.Level)
 }
 
@@ -328,6 +379,9 @@ func (p *proposer) promise(m *message.PrepareMessage) (list promises, err error)
 	err = askQuorum(p, rpc.VerbPaxosPrepare, m.Encode, message.DecodePrepareReply, own, func(r *message.PrepareReply) bool {
 		p.note(r.Promised)
 		p.marker = max(p.marker, r.Marker)
+		if r.Unsettled || !r.OK {
+			p.noteRival()
+		}
 		if r.OK {
 			list = append(list, r)
 		}
@@ -358,9 +412,13 @@ func (p *proposer) electorate() (t *consistency.Tracker, to []*vnodes.Node, err 
 	if need, live, ok := t.Available(p.c.Cluster.Alive); !ok {
 		return nil, nil, &coordinator.Unavailable{Level: p.r.Serial, Required: need, Alive: live, Shortage: t.Shortage()}
 	}
+	usable := p.c.Reachable
+	if _, _, ok := t.Available(usable); !ok { // a broken link may work again by now
+		usable = p.c.Cluster.Alive
+	}
 	for _, n := range p.owners.All() {
 		switch {
-		case !p.c.Cluster.Alive(n.ID):
+		case !usable(n.ID):
 			t.Fail(n.ID)
 		case t.Eligible(n.ID):
 			to = append(to, n)

@@ -19,10 +19,11 @@ const drainPoll = 20 * time.Millisecond
 // nodes refuse new transactions on the tables for a few seconds, and recover those of which they have open votes.
 // An error means that some may be left. They stay atomic, but nobody can check their reads of these tables any more.
 func (c *Coordinator) FinishTransactions(ctx context.Context, tables []row.StorageID) error {
-	ctx, cancel := context.WithTimeout(ctx, c.core.Timeouts().Write)
+	ring := c.Cluster.View().Ring
+	ctx, cancel := context.WithTimeout(ctx, c.core.Timeouts().Write+timeoutTrips*c.Links.Farthest(ring, ring.Nodes()))
 	defer cancel()
-	return eachAtOnce(c.Cluster.View().Ring.Nodes(), func(n *vnodes.Node) error {
-		for c.Cluster.Alive(n.ID) {
+	return eachAtOnce(ring.Nodes(), func(n *vnodes.Node) error {
+		for c.Reachable(n.ID) && ring.Awaited(n) {
 			open, err := c.finishVotes(ctx, n, tables)
 			if err == nil && open {
 				err = clock.Sleep(ctx, drainPoll)

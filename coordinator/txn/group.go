@@ -96,16 +96,43 @@ func (g *groups) leave(name string, group []*member, err error) {
 		delete(g.waiting, name)
 		return
 	}
-	next, rest := []*member{list[0]}, []*member(nil)
-	for _, m := range list[1:] {
-		if len(next) < maxGroup && next[0].r.shares(m.r) {
-			next = append(next, m)
+	var next []*member
+	next, g.waiting[name] = fill([]*member{list[0]}, list[1:])
+	next[0].lead <- next
+}
+
+// grow adds waiting requests to a group that has no proposal in doubt.
+func (g *groups) grow(name string, group []*member) []*member {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	group, g.waiting[name] = fill(group, g.waiting[name])
+	return group
+}
+
+// fill adds the waiting requests that can share a group's rounds to it, and returns the others.
+func fill(group, waiting []*member) (_, rest []*member) {
+	for _, m := range waiting {
+		if len(group) < maxGroup && group[0].r.shares(m.r) {
+			group = append(group, m)
 		} else {
 			rest = append(rest, m)
 		}
 	}
-	g.waiting[name] = rest
-	next[0].lead <- next
+	return group, rest
+}
+
+// running reports whether a group is under way on a partition.
+func (g *groups) running(name string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	_, running := g.waiting[name]
+	return running
+}
+
+// check returns an error if a request may not write a mutation under a view.
+func (r *ConditionalRequest) check(view *view.View, m *row.Mutation) error {
+	now, _ := view.TableNow(r.Table)
+	return cmp.Or(view.CheckWrite(r.Table, now, m, r.Plain), m.CheckSize())
 }
 
 // shares reports whether two requests for one partition can be decided in one round: both look at rows that they name.
@@ -141,8 +168,7 @@ func decide(view *view.View, group []*member, page []byte, stamp int64) (*row.Mu
 		if m.err != nil || mutation == nil {
 			continue
 		}
-		now, _ := view.TableNow(m.r.Table)
-		if m.err = cmp.Or(view.CheckWrite(m.r.Table, now, mutation, m.r.Plain), mutation.CheckSize()); m.err != nil {
+		if m.err = m.r.check(view, mutation); m.err != nil {
 			continue
 		}
 		if size += mutation.Size(); size > maxGroupBytes && len(all) > 0 {

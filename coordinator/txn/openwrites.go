@@ -53,9 +53,18 @@ func countingFor(v *view.View, tables []row.StorageID) []*vnodes.Node {
 	return v.Ring.Datacenters().Among(v.Ring.Nodes(), vnodes.Active, vnodes.Returning)
 }
 
+// AwaitOverlap precedes a read at QUORUM that has to see a table's commits at consistency.Overlap. After a failover the
+// remaining replicas may only have accepted the last of them, and it waits until they have recovered those.
+func (c *Coordinator) AwaitOverlap(ctx context.Context, table row.StorageID) error {
+	if len(c.Cluster.View().Ring.Datacenters()) == 0 {
+		return nil
+	}
+	return c.AwaitOpenWrites(ctx, []row.StorageID{table})
+}
+
 func (c *Coordinator) awaitOpenWritesOn(ctx context.Context, n *vnodes.Node, tables []row.StorageID) error {
 	var awaited map[paxos.Ballot]bool // nil until the node has answered
-	for pause := minOpenPoll; c.Cluster.Alive(n.ID); pause = min(2*pause, maxOpenPoll) {
+	for pause := minOpenPoll; c.Reachable(n.ID); pause = min(2*pause, maxOpenPoll) {
 		if open, err := c.openWrites(n, tables); err == nil {
 			if awaited == nil {
 				awaited = make(map[paxos.Ballot]bool, len(open))
@@ -90,7 +99,8 @@ func (c *Coordinator) openWrites(n *vnodes.Node, tables []row.StorageID) (open [
 	}
 	message.EncodeTables(tables, func(body []byte) {
 		c.Transport.Send(&rpc.Call{
-			To: c.Cluster.Peer(n), Verb: rpc.VerbOpenWrites, Body: body, Timeout: openCallTimeout, Done: done,
+			To: c.Cluster.Peer(n), Verb: rpc.VerbOpenWrites, Body: body, Done: done,
+			Timeout: openCallTimeout + c.Links.Distance(n),
 		})
 	})
 	<-answered

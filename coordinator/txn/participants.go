@@ -27,6 +27,7 @@ type participant struct {
 	stamp    int64  // the newest timestamp that the promises show
 	open     []byte // the proposal that is accepted and not committed; nil if there is none
 	value    []byte // the transaction's vote
+	settled  bool   // no replica of the quorum has promised an earlier round that may still take effect
 	lost     bool   // another round was in the way
 }
 
@@ -35,6 +36,7 @@ func (c *Coordinator) newParticipant(base *proposer, at Partition, trace [16]byt
 	p.request = ConditionalRequest{Serial: consistency.Serial, Level: consistency.Quorum, Table: at.Table, Trace: trace,
 		Spec: storage.ReadSpec{Storage: at.Table.Storage, Token: at.Token, Key: at.Key, Slices: noRows}}
 	p.c, p.r, p.name = c, &p.request, message.PartitionName(at.Table.Storage, at.Key)
+	p.distance = c.distanceOf(p.r)
 	return p
 }
 
@@ -82,6 +84,7 @@ func (p *participant) begin(ballot paxos.Ballot) (list promises, timely bool, er
 	newest, stamp := list.newest()
 	timely = !p.known.Less(newest) || list.allHave(newest)
 	p.known, p.stamp, p.open = newest, stamp, nil
+	p.settled = !slices.ContainsFunc(list, func(r *message.PrepareReply) bool { return r.Unsettled })
 	if caughtUp, err := p.catchUp(list, newest); err != nil || !caughtUp {
 		return nil, false, cmp.Or(err, errAgain)
 	}

@@ -46,7 +46,9 @@ type recovery struct {
 // Recover commits or aborts a transaction of which the local replica has an open vote.
 func (c *Coordinator) Recover(ctx context.Context, v *message.Vote, weight int) error {
 	// A heavy transaction gets more time, or its recovery might never end. It has more steps than the transaction had.
-	ctx, cancel := context.WithTimeout(ctx, c.core.Timeouts().Write*time.Duration(1+2*weight))
+	ring := c.Cluster.View().Ring
+	timeout := c.core.Timeouts().Write*time.Duration(1+2*weight) + timeoutTrips*c.Links.Farthest(ring, ring.Nodes())
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	_, err := c.recoverUntil(ctx, v, nil)
 	return err
@@ -63,7 +65,7 @@ func (c *Coordinator) recoverUntil(ctx context.Context, v *message.Vote, span *t
 		if errors.As(err, new(*coordinator.Timeout)) { // a connection was lost, and there may be time left
 			err = errContended
 		}
-		if err := c.pause(ctx, err, &lost); err != nil {
+		if err := c.pause(ctx, err, &lost, r.parts); err != nil {
 			return undecided, err
 		}
 	}
@@ -88,7 +90,8 @@ func (r *recovery) roundInTurn(lost int) (fate, error) {
 	}
 	begun := time.Now()
 	result, err := r.round()
-	if took := time.Since(begun); errors.Is(err, errContended) && took > maxRest && (lost > 0 || r.vote.Large()) {
+	took := time.Since(begun) - roundTrips*farthest(r.parts) // pause allows for the distance
+	if errors.Is(err, errContended) && took > maxRest && (lost > 0 || r.vote.Large()) {
 		most := min(yieldFactor*took, maxYield)
 		(&proposer{ctx: r.ctx}).sleep(time.Duration(r.c.Random(int(most.Milliseconds()))) * time.Millisecond)
 	}
@@ -238,7 +241,7 @@ func (r *recovery) report(commit bool) fate {
 }
 
 // votePatience is how long a round waits for a live coordinator to commit its vote, before it recovers the transaction.
-// Each unit of the transaction's weight adds patiencePerWeight.
+// Each unit of the transaction's weight adds patiencePerWeight, and the distance adds a round.
 const (
 	votePatience      = 10 * time.Millisecond
 	patiencePerWeight = 100 * time.Millisecond
@@ -249,7 +252,7 @@ func (p *proposer) meetVote(v *message.Vote, weight int) error {
 	if p.met.id != v.ID {
 		p.met.id, p.met.at = v.ID, time.Now()
 	}
-	patience := votePatience + time.Duration(weight)*patiencePerWeight
+	patience := votePatience + time.Duration(weight)*patiencePerWeight + roundTrips*p.distance
 	if waited := time.Since(p.met.at); waited < patience && p.c.Cluster.Alive(v.ID.Node) {
 		p.span.Add("Another transaction has an open vote on the partition: waiting for it")
 		p.sleep(min(max(waited, patience/10), patience-waited))

@@ -41,12 +41,16 @@ type Request struct {
 	// Shareable allows the transaction to share a round with others, under contention. Evaluate may then run on another
 	// goroutine while Transact waits, and must read the database only through its Transaction.
 	Shareable bool
+	// Stale, if set, says that the caller has read before, and only starts over after an error of Evaluate. The reads
+	// that led to such an error are not validated. Stale checks within the datacenter whether the caller's reads still
+	// hold. It is called after a wait for other transactions across datacenters, and its error ends the transaction.
+	Stale func(context.Context) error
 	// Span is the number of timestamps above Transaction.Stamp that the writes may use.
 	Span  int64
 	Trace [16]byte
 	// Evaluate returns what to write. It runs on the caller's goroutine, any number of times. Only the last call
 	// counts, and earlier ones may see an inconsistent state. If Transact returns nil or Evaluate's error, the last
-	// call saw a strictly serializable snapshot.
+	// call saw a strictly serializable snapshot; but see Stale.
 	Evaluate func(tx *Transaction) ([]coordinator.Write, error)
 }
 

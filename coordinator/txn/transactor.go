@@ -201,20 +201,25 @@ func (t *transactor) run() error {
 			return t.nothingWritten(err)
 		}
 	}
-	leave, turns := t.takeTurns()
+	leave, turns, stale := t.firstTurns()
 	defer func() { leave() }()
+	if stale != nil {
+		t.verdict = stale
+		return nil
+	}
 	takeNewTurns := func() bool {
 		if t.busyParticipants() <= turns {
 			return false
 		}
 		leave()
-		leave, turns = t.takeTurns()
+		leave, turns = t.takeTurns(false)
 		return true
 	}
 	for lost := 0; ; {
 		v, err := t.attempt()
 		if v != nil {
-			if t.allowance.weight > 0 && errors.Is(err, errContended) { // or the losers' slow recoveries preempt each other
+			slow := t.allowance.weight > 0 || t.allowance.distance >= minFar
+			if slow && errors.Is(err, errContended) { // or the losers' slow recoveries preempt each other
 				t.noteConflicts()
 				takeNewTurns()
 			}
@@ -232,14 +237,17 @@ func (t *transactor) run() error {
 		if err == nil {
 			return nil
 		}
-		if t.noteConflicts(); errors.Is(err, errContended) && t.mayGroup() {
+		if t.noteConflicts(); errors.Is(err, errContended) {
+			(&proposer{ctx: t.ctx, distance: t.allowance.distance}).yield()
+		}
+		if errors.Is(err, errContended) && t.mayGroup() {
 			t.c.stats.Retries.Add(1)
 			return errGrouped
 		}
 		if errors.Is(err, errContended) && takeNewTurns() {
 			err = errAgain
 		}
-		if err = t.c.pause(t.ctx, err, &lost); err != nil || t.client.Err() != nil {
+		if err = t.c.pause(t.ctx, err, &lost, t.parts); err != nil || t.client.Err() != nil {
 			return t.nothingWritten(cmp.Or(err, t.client.Err()))
 		}
 		t.c.stats.Retries.Add(1)
@@ -248,8 +256,8 @@ func (t *transactor) run() error {
 }
 
 // pause prepares for the next round after one that failed with err. It returns an error if there is to be none.
-func (c *Coordinator) pause(ctx context.Context, err error, lost *int) error {
-	p := proposer{c: c, ctx: ctx}
+func (c *Coordinator) pause(ctx context.Context, err error, lost *int, parts []*participant) error {
+	p := proposer{c: c, ctx: ctx, distance: farthest(parts)}
 	var moved *ringMoved
 	switch {
 	case errors.As(err, &moved):
@@ -307,6 +315,9 @@ func (t *transactor) attempt() (*message.Vote, error) {
 	writes, stamp, err := t.evaluate()
 	if err != nil {
 		return nil, err
+	}
+	if t.verdict != nil && t.r.Stale != nil && !slices.ContainsFunc(t.parts, func(p *participant) bool { return !p.settled }) {
+		return nil, t.abandon()
 	}
 	if len(writes) == 0 {
 		return nil, t.validate()
@@ -437,6 +448,14 @@ func (t *transactor) validate() error {
 	})
 }
 
+// abandon tells the replicas that the round has ended without a proposal, and doesn't wait for them.
+// REQUIRES: all participants are settled (outcome.go).
+func (t *transactor) abandon() error {
+	return eachAtOnce(t.parts, func(p *participant) error {
+		return p.commit(t.ballot, p.nothing(paxos.Ballot{}, p.stamp), consistency.Any)
+	})
+}
+
 // vote gives each participant its value.
 func (t *transactor) vote(writes []coordinator.Write, stamp int64) (*message.Vote, error) {
 	written := make(map[string][]*row.Mutation, len(writes))
@@ -518,7 +537,7 @@ func (t *transactor) conclude(v *message.Vote, err error) (committed bool, unkno
 		if err == nil {
 			return true, nil
 		}
-		if t.c.pause(t.ctx, err, &lost) != nil {
+		if t.c.pause(t.ctx, err, &lost, t.parts) != nil {
 			timeout := &coordinator.Timeout{Write: true, Kind: coordinator.WriteSimple, Level: t.r.Level, BlockFor: 1}
 			errors.As(err, &timeout) // it has the counts
 			return true, timeout
@@ -536,16 +555,39 @@ func (t *transactor) commit(v *message.Vote) error {
 	return guardsLast(parts, func(p *participant) error { return p.commit(v.ID, p.value, t.r.Level) })
 }
 
+// maxStaleChecks is how often a transaction gives up its place in line. Others may be writing other rows all the time.
+const maxStaleChecks = 2
+
+// firstTurns is takeTurns before the first attempt. Across datacenters, a turn that is of no use delays the others by
+// a round trip or two. So a transaction that had to wait, and whose reads may be stale, checks them without a turn.
+func (t *transactor) firstTurns() (leave func(), turns int, stale error) {
+	for checks := 0; ; checks++ {
+		ifFree := t.r.Stale != nil && t.allowance.distance >= minFar && checks < maxStaleChecks
+		for _, p := range t.parts {
+			p.waited = false
+		}
+		leave, turns = t.takeTurns(ifFree)
+		if !ifFree || !slices.ContainsFunc(t.parts, func(p *participant) bool { return p.waited }) {
+			return leave, turns, nil
+		}
+		leave()
+		(&proposer{ctx: t.ctx}).sleep(t.allowance.distance / 8) // for the local replicas to apply the last commit
+		if stale := t.r.Stale(t.ctx); stale != nil {
+			return func() {}, 0, stale
+		}
+	}
+}
+
 // takeTurns waits in line at the partitions that have had conflicts lately. All transactions do that in token order,
 // so none waits for one that waits for it.
-func (t *transactor) takeTurns() (leave func(), turns int) {
+func (t *transactor) takeTurns(ifFree bool) (leave func(), turns int) {
 	busy := slices.DeleteFunc(slices.Clone(t.parts), func(p *participant) bool { return !t.c.busy.is(p.name) })
 	slices.SortFunc(busy, func(a, b *participant) int {
 		return cmp.Or(cmp.Compare(a.r.Spec.Token, b.r.Spec.Token), cmp.Compare(a.name, b.name))
 	})
 	ends := make([]func(), len(busy))
 	for i, p := range busy {
-		if ends[i] = p.queue(p.replicas()); p.waited {
+		if ends[i] = p.queue(ifFree); p.waited {
 			t.noteConflict(p)
 		}
 	}

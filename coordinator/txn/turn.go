@@ -6,7 +6,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes"
 )
 
 // busyFor is how long a partition is remembered for having many conditional writes, after the last one that lost to
@@ -43,9 +42,9 @@ func (b *busy) is(name string) bool {
 	return ok
 }
 
-// queue waits for the request's turn at the first live replica that counts for it, if coordinators get in each other's
-// way; it gives what ends the turn.
-func (p *proposer) queue(owners []*vnodes.Node) (leave func()) {
+// queue waits for the request's turn at the first reachable replica that counts for it, if coordinators get in each other's
+// way; it gives what ends the turn. With ifFree, a request that has to wait gets no turn after that wait.
+func (p *proposer) queue(ifFree bool) (leave func()) {
 	leave = func() {}
 	if !p.c.busy.is(p.name) {
 		return leave
@@ -54,8 +53,8 @@ func (p *proposer) queue(owners []*vnodes.Node) (leave func()) {
 	if p.waited = false; !p.since.IsZero() {
 		age = time.Since(p.since)
 	}
-	for _, n := range owners {
-		if !p.c.Cluster.Alive(n.ID) || p.r.Serial.Local() && n.DC != p.c.DC {
+	for _, n := range p.c.replicasOf(p.r) {
+		if !p.c.Reachable(n.ID) || p.r.Serial.Local() && n.DC != p.c.DC {
 			continue
 		}
 		if n.ID == p.c.Self {
@@ -63,25 +62,36 @@ func (p *proposer) queue(owners []*vnodes.Node) (leave func()) {
 			if p.waited = waited; err != nil {
 				return leave
 			}
-			return in
+			if ifFree && waited {
+				in()
+			}
+			return func() {
+				if p.c.Local.Turns().Waiting(p.name) {
+					p.noteRival()
+				}
+				in()
+			}
 		}
 		m := message.TurnMessage{ID: p.c.Incarnation + p.c.turns.Add(1), Storage: p.r.Spec.Storage, Key: p.r.Spec.Key, Age: age,
-			Weight: p.allowance.weight}
-		deadline, _ := p.ctx.Deadline()
+			Weight: p.turnWeight(), IfFree: ifFree}
 		answered := make(chan struct{})
 		send := func(timeout time.Duration, done func([]byte, error)) {
 			m.Encode(func(body []byte) {
 				p.c.Transport.Send(&rpc.Call{To: p.c.Cluster.Peer(n), Verb: rpc.VerbLine, Body: body, Timeout: timeout, Done: done})
 			})
 		}
-		send(time.Until(deadline)/2, func(reply []byte, _ error) {
+		send(p.turnPatience(), func(reply []byte, _ error) {
 			p.waited = len(reply) > 0
 			close(answered)
 		})
-		<-answered // whose turn it is, or that nobody can say: one goes on, with half of the time
+		<-answered // whose turn it is, or that nobody can say: then the request goes on without
 		return func() {
 			m.Leave = true
-			send(time.Second, func([]byte, error) {}) // if it gets lost the turn ends by itself
+			send(time.Second+p.distance, func(wanted []byte, _ error) { // if it gets lost the turn ends by itself
+				if len(wanted) > 0 {
+					p.noteRival()
+				}
+			})
 		}
 	}
 	return leave

@@ -74,8 +74,10 @@ type Coordinator struct {
 	groups     groups           // LWTs that wait, by partition
 	txnGroups  txnGroups        // transactions that wait
 	busy       busy             // partitions at which coordinators have conflicted lately
-	turns      atomic.Uint64    // numbers of LineMessages
+	turns      atomic.Uint64    // numbers of turns, guests and their runs
 	steps      latency.Averages // of the steps of rounds
+	guests     guests           // LWTs that other nodes decide
+	hosting    hosting          // LWTs of other nodes
 	drops      drops
 	recoveries turnqueue.Queues // of large transactions
 	conflicts  conflicts
@@ -85,7 +87,9 @@ type Coordinator struct {
 // New returns a Coordinator that shares the options, the gate and the timeouts of core. The caller sets it as
 // core.Serial.
 func New(core *coordinator.Coordinator, local Replica, entries EntryWriter) *Coordinator {
-	return &Coordinator{Options: &core.Options, Local: local, core: core, entries: entries, heat: &core.Hot}
+	c := &Coordinator{Options: &core.Options, Local: local, core: core, entries: entries, heat: &core.Hot}
+	c.steps.Links = &c.Links
+	return c
 }
 
 // Stats returns the counters.

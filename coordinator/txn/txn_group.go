@@ -184,7 +184,8 @@ func (c *Coordinator) lead(members []*txnMember) {
 	}
 	t.memory.Init(c.Memory)
 	defer t.memory.Close()
-	t.allowance = allowance{client: first.client, timeout: c.core.Timeouts().Write, weight: first.allowance.weight}
+	t.allowance = allowance{client: first.client, timeout: c.core.Timeouts().Write, weight: first.allowance.weight,
+		distance: first.allowance.distance}
 	defer t.allowance.release()
 	err := t.enlist()
 	if err == nil {

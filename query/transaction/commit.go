@@ -207,6 +207,15 @@ func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.
 	for _, w := range o.writes {
 		r.Writes = append(r.Writes, txn.Partition{Table: w.Table, Token: w.Mutation.Token, Key: w.Mutation.Key})
 	}
+	if len(o.checks) > 0 {
+		r.Stale = func(ctx context.Context) error {
+			err := inParallel(o.checks, func(k *check) error { return b.reread(ctx, k, consistency.LocalQuorum) })
+			if IsConflict(err) {
+				return err
+			}
+			return nil // the round decides
+		}
+	}
 	r.Evaluate = func(tx *txn.Transaction) ([]coordinator.Write, error) {
 		for i := range o.checks {
 			if err := b.holds(&o.checks[i], tx.Pages[i]); err != nil {
