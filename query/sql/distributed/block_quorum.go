@@ -102,7 +102,7 @@ func (s *scan) quorumOf(t *task) *quorum {
 	slices.SortFunc(all, func(a, b *vnodes.Node) int { return slices.Compare(a.ID[:], b.ID[:]) })
 	at := slices.IndexFunc(all, func(n *vnodes.Node) bool { return n.ID == s.Self })
 	q.self, q.others = all[at], slices.DeleteFunc(slices.Concat(all[at+1:], all[:at]), func(n *vnodes.Node) bool {
-		return !tracker.Eligible(n.ID) || !s.Cluster.Alive(n.ID)
+		return !tracker.Eligible(n.ID) || !s.reachable(n)
 	})
 	// Each node has its favourites, so that the sums of a block are kept on no more nodes than necessary.
 	slices.SortStableFunc(q.others, func(a, b *vnodes.Node) int { return cmp.Compare(s.rank(a), s.rank(b)) })
@@ -110,6 +110,11 @@ func (s *scan) quorumOf(t *task) *quorum {
 		return nil
 	}
 	return q
+}
+
+// reachable reports whether another node is up, and the link to it is not broken.
+func (r *Runner) reachable(n *vnodes.Node) bool {
+	return r.Cluster.Alive(n.ID) && !r.Transport.Broken(n.ID)
 }
 
 // rank is lower for a replica that is likely to answer sooner.

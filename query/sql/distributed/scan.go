@@ -292,7 +292,7 @@ func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 		if n.ID == s.Self {
 			break
 		}
-		if _, failed := s.failed.Load(n.ID); failed || !s.Cluster.Alive(n.ID) {
+		if _, failed := s.failed.Load(n.ID); failed || !s.reachable(n) {
 			continue
 		}
 		o, err := s.there(ctx, n, t)

@@ -111,7 +111,7 @@ func (q *query) candidates() []*vnodes.Node {
 		return nil
 	}
 	for _, n := range ring.Nodes() {
-		if _, failed := q.failed.Load(n.ID); !failed && n.ID != q.Self && n.DC == q.DC && q.Cluster.Alive(n.ID) {
+		if _, failed := q.failed.Load(n.ID); !failed && n.ID != q.Self && n.DC == q.DC && q.reachable(n) {
 			list = append(list, n)
 		}
 	}
