@@ -65,7 +65,7 @@ func (b *Bucket) run(ctx context.Context, s statement, params exec.Params) (*exe
 	return res, b.explained(err)
 }
 
-func (b *Bucket) batch(ctx context.Context, statements []statement) (*exec.Result, error) {
+func (b *Bucket) batch(ctx context.Context, level consistency.Level, statements []statement) (*exec.Result, error) {
 	items := make([]exec.BatchItem, len(statements))
 	for i, s := range statements {
 		p, err := b.plan(s.form)
@@ -74,13 +74,13 @@ func (b *Bucket) batch(ctx context.Context, statements []statement) (*exec.Resul
 		}
 		items[i] = exec.BatchItem{Plan: p, Values: s.values}
 	}
-	res, err := b.store.exec.Batch(ctx, cql.Unlogged, items, &exec.Params{Level: consistency.Quorum, Timestamp: exec.NoTimestamp})
+	res, err := b.store.exec.Batch(ctx, cql.Unlogged, items, &exec.Params{Level: level, Timestamp: exec.NoTimestamp})
 	return res, b.explained(err)
 }
 
 // apply runs statements on one shard as a lightweight transaction. At least one must have a condition.
 func (b *Bucket) apply(ctx context.Context, statements ...statement) (applied bool, _ error) {
-	res, err := b.batch(ctx, statements)
+	res, err := b.batch(ctx, consistency.Overlap, statements)
 	if err != nil {
 		return false, err
 	}

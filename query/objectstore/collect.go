@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -110,7 +111,7 @@ func (b *Bucket) erase(ctx context.Context, garbage *Record) error {
 			for number := first; number < min(first+deleteBatch, p.chunks()); number++ {
 				deletes = append(deletes, deleteChunk.with(p.id[:], integer(number)))
 			}
-			if _, err := b.batch(ctx, deletes); err != nil {
+			if _, err := b.batch(ctx, consistency.Quorum, deletes); err != nil {
 				return err
 			}
 			b.store.collected.Add(float64(len(deletes)))

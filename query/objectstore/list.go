@@ -117,6 +117,9 @@ func (r *ListRequest) commonPrefix(key string) string {
 
 // list merges the shards.
 func (b *Bucket) list(ctx context.Context, kind string, r ListRequest) (*Listing, error) {
+	if err := b.store.exec.AwaitOverlap(ctx, b.Table.Storage); err != nil {
+		return nil, err
+	}
 	out, from := &Listing{}, r.After
 	if common := r.commonPrefix(r.After); common != "" {
 		from = common + beyond

@@ -6,6 +6,8 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
 )
 
 // Condition decides whether a write may replace an object, which is nil if the key has none. It may be called several
@@ -66,8 +68,7 @@ func (b *Bucket) SetAttributes(ctx context.Context, key string, prepare func(*Re
 // replace returns the statements that put next, which may be nil, in the place of a key's object, and that hand the parts
 // of that object to the collector. It returns none if that is done already.
 //
-// Most keys are new or have small objects. So a write without a condition guesses that there are no parts, and needs no
-// read if it is right.
+// A write without a condition first guesses the parts, and needs no linearizable read if it is right.
 func (b *Bucket) replace(ctx context.Context, key string, next *Record, condition Condition, guess bool) ([]statement, error) {
 	old := &Record{kind: kindObject, Key: key}
 	if condition != nil || !guess {
@@ -89,6 +90,8 @@ func (b *Bucket) replace(ctx context.Context, key string, next *Record, conditio
 			return nil, nil
 		}
 		old = cmp.Or(current, old)
+	} else {
+		old = b.guess(ctx, old)
 	}
 	unchanged, expected := guard{equal: "parts"}, old.parts
 	if condition != nil {
@@ -100,6 +103,18 @@ func (b *Bucket) replace(ctx context.Context, key string, next *Record, conditio
 		write = next.save().when(unchanged, expected)
 	}
 	return append(b.discard(key, old.Parts), write), nil
+}
+
+// guess returns an object's record as it probably is, or at, which has no parts. Most keys are new or have small
+// objects. But across datacenters a wrong guess costs three round trips, so there it reads the nearest replica.
+func (b *Bucket) guess(ctx context.Context, at *Record) *Record {
+	if !b.store.exec.SpansDatacenters(b.Table) {
+		return at
+	}
+	if r, err := b.readAt(ctx, at, consistency.LocalOne); r != nil && err == nil {
+		return r
+	}
+	return at
 }
 
 // discard returns the statement that hands parts to the collector, or none if there are no parts.

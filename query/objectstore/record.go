@@ -162,12 +162,17 @@ func (r *Record) decode() (err error) {
 }
 
 // read returns the current version of a record, or nil. The read is linearizable.
-func (b *Bucket) read(ctx context.Context, at *Record) (*Record, error) {
-	var res *exec.Result
+func (b *Bucket) read(ctx context.Context, at *Record) (r *Record, _ error) {
 	err := b.retry(ctx, func() (err error) {
-		res, err = b.run(ctx, readRecord.with(at.where()...), exec.Params{Level: consistency.Serial})
+		r, err = b.readAt(ctx, at, consistency.Serial)
 		return err
 	})
+	return r, err
+}
+
+// readAt makes one attempt to read a record at a consistency level.
+func (b *Bucket) readAt(ctx context.Context, at *Record, level consistency.Level) (*Record, error) {
+	res, err := b.run(ctx, readRecord.with(at.where()...), exec.Params{Level: level})
 	if err != nil || res.RowCount == 0 {
 		return nil, err
 	}

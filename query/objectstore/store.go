@@ -7,7 +7,8 @@
 //     deleted after it.
 //  3. A part moves from one record to another in one lightweight transaction, and never leaves a garbage record. So only
 //     a part with all its chunks becomes visible, and only a part that nobody can install any more is collected.
-//  4. All records of a key are in one partition, and are written only by lightweight transactions.
+//  4. All records of a key are in one partition, and are written only by lightweight transactions. The exception is the
+//     first reservation of a part, which no other request can write.
 package objectstore
 
 import (

@@ -126,13 +126,16 @@ func (c *Content) reserve(ctx context.Context, size int64) error {
 		reserved.Size = max(min(reserved.Size, size), c.part.Size)
 	}
 	c.writing = b.stamp(&Record{kind: kindWriting, Key: c.key, ID: hex.EncodeToString(c.part.id[:]), Parts: []Part{reserved}})
-	write := c.writing.save().when(ifExists)
-	if last == nil { // the condition fails only if an earlier attempt was applied
-		write = c.writing.save().when(ifNew)
+	if last == nil { // nobody else knows the part yet, and every later round reads a quorum
+		params := exec.Params{Level: consistency.Overlap, Timestamp: b.store.now().UnixMicro()}
+		return b.retry(ctx, func() error {
+			_, err := b.run(ctx, c.writing.save(), params)
+			return err
+		})
 	}
 	return b.retry(ctx, func() error {
-		applied, err := b.apply(ctx, write)
-		if err == nil && !applied && last != nil {
+		applied, err := b.apply(ctx, c.writing.save().when(ifExists))
+		if err == nil && !applied {
 			return ErrAbandoned
 		}
 		return err

@@ -4,6 +4,9 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // This file is what DynamoDB's API (query/server/dynamodb) needs of the executor. Nothing in it checks permissions.
@@ -28,6 +31,26 @@ func (x *Executor) ReadPage(ctx context.Context, r *coordinator.ReadRequest) ([]
 		return nil, wireError(err)
 	}
 	return page, nil
+}
+
+// AwaitOverlap precedes a read at QUORUM that has to see a table's commits at consistency.Overlap. Errors are *wire.Error.
+func (x *Executor) AwaitOverlap(ctx context.Context, table row.StorageID) error {
+	c, ok := x.cluster.(interface {
+		AwaitOverlap(context.Context, row.StorageID) error
+	})
+	if !ok {
+		return nil
+	}
+	if err := c.AwaitOverlap(ctx, table); err != nil {
+		return wireError(err)
+	}
+	return nil
+}
+
+// SpansDatacenters reports whether a table has replicas in several datacenters.
+func (x *Executor) SpansDatacenters(t *schema.Table) bool {
+	k, ok := x.Catalog().Keyspace(t.Keyspace)
+	return ok && consistency.SpansDatacenters(k.Replication)
 }
 
 // WriteBlindly writes to a table that is not transactional. Errors are *wire.Error.

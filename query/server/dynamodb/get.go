@@ -78,11 +78,24 @@ func (t *table) partitionLevel(consistent bool) consistency.Level {
 	return consistency.Quorum
 }
 
-// readPage turns to other datacenters if the local one has no live replica, because a client of this API cannot choose
-// the consistency level ONE.
+// indexLevel is the consistency level of a read of one of a table's indexes.
+func (s *Service) indexLevel(t *table, consistent bool) consistency.Level {
+	if !consistent && s.exec.SpansDatacenters(t.Table) {
+		return consistency.LocalQuorum
+	}
+	return consistency.Quorum
+}
+
+// readPage turns to any replica if the local datacenter has too few live ones for a local level, because a client of
+// this API cannot choose the consistency level ONE.
 func (s *Service) readPage(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
+	if r.Level == consistency.Quorum {
+		if err := s.exec.AwaitOverlap(ctx, cmp.Or(r.Table.Base, r.Table).Storage); err != nil {
+			return nil, err
+		}
+	}
 	page, err := s.exec.ReadPage(ctx, r)
-	if err == nil || r.Level != consistency.LocalOne || failureOf(err).name != unavailable {
+	if err == nil || !r.Level.Local() || failureOf(err).name != unavailable {
 		return page, err
 	}
 	return s.exec.ReadPage(ctx, &coordinator.ReadRequest{Level: consistency.One, Table: r.Table, Spec: r.Spec})

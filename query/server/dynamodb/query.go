@@ -158,7 +158,7 @@ func (c *call) query(r *queryRequest) (any, error) {
 		return nil, err
 	}
 	if s.level = s.t.partitionLevel(r.ConsistentRead); s.index != nil {
-		s.level = consistency.Quorum
+		s.level = c.indexLevel(s.t, r.ConsistentRead)
 	}
 	return c.answer(s)
 }
@@ -257,8 +257,13 @@ func (c *call) scan(r *scanRequest) (any, error) {
 	if after := s.spec.After; after != nil && (after.Token <= s.spec.Range.Start || after.Token > s.spec.Range.End) {
 		return nil, invalid("The provided ExclusiveStartKey does not map to the provided Segment and TotalSegments values")
 	}
-	if s.level = consistency.LocalOne; r.ConsistentRead || s.index != nil {
+	switch {
+	case s.index != nil:
+		s.level = c.indexLevel(s.t, r.ConsistentRead)
+	case r.ConsistentRead:
 		s.level = consistency.Quorum
+	default:
+		s.level = consistency.LocalOne
 	}
 	return c.answer(s)
 }

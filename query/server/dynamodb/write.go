@@ -220,7 +220,7 @@ func (s *Service) mutations(writes []*write, stamp int64) (list []coordinator.Wr
 
 func (s *Service) commit(ctx context.Context, txn *exec.Txn) error {
 	txn.TooLargeAdvice = "send fewer items in one request"
-	return s.exec.Commit(ctx, &exec.Params{Level: consistency.Quorum, Timestamp: exec.NoTimestamp}, txn)
+	return s.exec.Commit(ctx, &exec.Params{Level: consistency.Overlap, Timestamp: exec.NoTimestamp}, txn)
 }
 
 // writePartition runs writes to different items of one partition, in one round. Each has an outcome of its own.

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
@@ -41,6 +42,8 @@ const (
 	maxKey = 255
 	// answerDays is how long an answer is kept.
 	answerDays = 1
+	// answerLead is how far ahead an answer is stamped: see keep.
+	answerLead = time.Minute
 )
 
 // answers is what the server knows of AnswersKeyspace.
@@ -208,13 +211,13 @@ func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row
 	var err error
 	switch {
 	case told.status == http.StatusOK:
-		err = s.keep(ctx, key, told)
+		err = s.keep(ctx, key, row, told)
 	case mine && !wrote && nothingDone(told.body.Bytes()):
 		release := build.Delete(answersTable, build.Equal("key"))
 		release.If = append(build.Equal("id"), build.Is("status", build.Null))
 		_, err = s.own(ctx, release, []byte(key), row.attempt.ID[:])
 	case again == exec.AgainMore:
-		err = s.keep(ctx, key, unfinished(told))
+		err = s.keep(ctx, key, row, unfinished(told))
 	}
 	if err != nil {
 		s.opts.Logger.Warn("cannot store the response to an HTTP request with an Idempotency-Key; "+
@@ -252,10 +255,14 @@ func unfinished(failed *recorder) *recorder {
 	return out
 }
 
-func (s *Server) keep(ctx context.Context, key string, told *recorder) error {
-	keep := build.Update(answersTable, build.Equal("key"), "status", "answer")
-	keep.IfExists = true
-	_, err := s.own(ctx, keep, types.AppendInt32(nil, int32(told.status)), told.body.Bytes(), []byte(key))
+// keep stores an answer by a plain write, since no attempt can give the key back any more. The write is stamped ahead,
+// so that it wins over a concurrent join and an earlier release, also from a node whose clock is ahead.
+func (s *Server) keep(ctx context.Context, key string, row *kept, told *recorder) error {
+	keep := build.Update(answersTable, build.Equal("key"), "request", "status", "answer")
+	_, err := s.opts.Engine.RunBuilt(ctx, &query.Session{Internal: true}, keep, &query.Params{
+		Values: [][]byte{row.request, types.AppendInt32(nil, int32(told.status)), told.body.Bytes(), []byte(key)},
+		Level:  consistency.Quorum, Timestamp: s.opts.Stamp() + answerLead.Microseconds(),
+	})
 	return err
 }
 
@@ -323,10 +330,10 @@ func (s *Server) take(ctx context.Context, key string, request []byte) (row kept
 
 var answersTable = cql.Name{Keyspace: AnswersKeyspace, Name: "answers"}
 
-// own runs a statement on the answers.
+// own runs an LWT or a schema change on the answers.
 func (s *Server) own(ctx context.Context, st cql.Statement, values ...[]byte) (*query.Result, error) {
 	return s.opts.Engine.RunBuilt(ctx, &query.Session{Internal: true}, st,
-		&query.Params{Values: values, Level: consistency.Quorum, Timestamp: query.NoTimestamp})
+		&query.Params{Values: values, Level: consistency.Overlap, Timestamp: query.NoTimestamp})
 }
 
 // home makes the place for answers, and gives it more copies as the cluster grows.
