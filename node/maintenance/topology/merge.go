@@ -45,7 +45,10 @@ func mergeTasks(st *metalog.State, self vnodes.HostID, ready, lost func(*vnodes.
 			return err
 		}
 		for _, t := range ks.Tables.Sorted() {
-			tasks = append(tasks, streamTask{table: t, span: span, from: from, stays: true, replicaSets: "merge"})
+			tasks = append(tasks, streamTask{
+				table: t, span: span, from: from, stays: true, replicaSets: "merge", replicas: merge.Replicas,
+				mutual: st.Ring.Status(me.DC) == vnodes.Returning, // for the writes at local levels
+			})
 		}
 		return nil
 	})
@@ -161,9 +164,9 @@ func (tm *Manager) presentReplicas(r *vnodes.Replicas) []*vnodes.Node {
 	return present
 }
 
-// reachable reports whether this node can exchange messages with a member.
+// reachable reports whether this node can exchange data with a member.
 func (tm *Manager) reachable(n *vnodes.Node) bool {
-	return n.ID == tm.Self || tm.Cluster.Alive(n.ID) && !tm.Transport.Broken(n.ID)
+	return n.ID == tm.Self || tm.Cluster.Alive(n.ID) && !tm.Transport.Broken(n.ID) && !tm.Log.HasDiverged(n.ID)
 }
 
 // statusWatch cancels work that was planned under some statuses.

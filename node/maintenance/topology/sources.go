@@ -138,7 +138,8 @@ func (tm *Manager) surveyOwn(ctx context.Context, ring uint64, routes []route) [
 	var ranges []stream.TableRange
 	var places []int
 	for i := range routes {
-		if slices.ContainsFunc(routes[i].sources, func(s source) bool { return s.found.Small && !s.found.Empty() }) {
+		mayEqual := func(s source) bool { return s.found.Small && (!s.found.Empty() || routes[i].mutual) }
+		if slices.ContainsFunc(routes[i].sources, mayEqual) {
 			ranges, places = append(ranges, routes[i].tableRange()), append(places, i)
 		}
 	}
@@ -152,9 +153,14 @@ func (tm *Manager) surveyOwn(ctx context.Context, ring uint64, routes []route) [
 // addsNoRows reports whether a node that holds own has all rows that the survey found on the source.
 func (s *source) addsNoRows(own stream.Summary) bool { return s.found.Empty() || s.found.Equal(own) }
 
+// skipsRows reports whether a node that holds own has no rows to get from a source, and none to send to it.
+func (r *route) skipsRows(s source, own stream.Summary) bool {
+	return s.addsNoRows(own) && (!r.mutual || s.found.Equal(own))
+}
+
 // lacksRows reports whether some source may have rows that a node which holds own doesn't.
 func (r *route) lacksRows(own stream.Summary) bool {
-	return slices.ContainsFunc(r.sources, func(s source) bool { return !s.addsNoRows(own) })
+	return slices.ContainsFunc(r.sources, func(s source) bool { return !r.skipsRows(s, own) })
 }
 
 // mayHavePaxosState reports whether some source may have state of lightweight transactions in the range.

@@ -222,7 +222,7 @@ func (tm *Manager) streamRange(ctx context.Context, ring uint64, r *route, whole
 		job := streamJob{table: r.table, span: r.span, from: s.Node, tries: streamTries, noPaxosState: s.found.NoPaxosState}
 		rows := func() error {
 			// Paxos state that was read after the survey may have commits whose rows the survey did not see.
-			if !job.hasPaxosState && s.found.Small && s.addsNoRows(tm.surveyOwn(ctx, ring, []route{*r})[0]) {
+			if !job.hasPaxosState && s.found.Small && r.skipsRows(s, tm.surveyOwn(ctx, ring, []route{*r})[0]) {
 				return nil
 			}
 			if !whole {

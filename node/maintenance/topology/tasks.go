@@ -21,6 +21,7 @@ type streamTask struct {
 	stays       bool   // this node is also an old replica of the range
 	replicaSets string // the old and new replicas, as replicaSetsKey encodes them
 	replicas    *vnodes.Replicas
+	mutual      bool // the sources must get this node's rows too
 }
 
 // streamTasks lists the ranges that a node streams under a state's ring, with their sources. applied holds the members
@@ -42,7 +43,10 @@ func streamTasks(
 			return fmt.Errorf("keyspace %s: %w", ks.Name, err)
 		}
 		if len(from) > 0 {
-			tasks = append(tasks, streamTask{t, rr.Range, from, vnodes.Includes(rr.Replicas.Old, self), replicaSetsKey(move), rr.Replicas})
+			tasks = append(tasks, streamTask{
+				table: t, span: rr.Range, from: from, stays: vnodes.Includes(rr.Replicas.Old, self),
+				replicaSets: replicaSetsKey(move), replicas: rr.Replicas,
+			})
 		}
 		return nil
 	}
