@@ -28,9 +28,9 @@ func (x *Executor) Fence(ctx context.Context, t *schema.Table) error {
 // RequireAwaited returns a *vnodes.StandbyError if a datacenter on standby has replicas of a table.
 func (x *Executor) RequireAwaited(t *schema.Table) error {
 	ring := x.cluster.Topology().Ring
-	k, ok := x.Catalog().Keyspace(t.Keyspace)
-	if !ok || ring == nil {
+	catalog := x.Catalog()
+	if _, ok := catalog.Keyspace(t.Keyspace); !ok || ring == nil {
 		return nil
 	}
-	return ring.RequireAwaited(k.Replication)
+	return ring.RequireAwaited(catalog.ReplicationOf(t, ring))
 }
