@@ -94,6 +94,14 @@ func entriesWhere(list []entry, level consistency.Level, test func(consistency.L
 	return left, err
 }
 
+// allCounted returns the level that requires all replicas, but for those on standby.
+func (r *indexRead) allCounted() consistency.Level {
+	if r.c.Cluster.View().Ring.RequireAwaited(vnodes.Replication{}) != nil {
+		return consistency.All
+	}
+	return consistency.AllExisting
+}
+
 // writeToAll writes entries, or their deletions.
 func (r *indexRead) writeToAll(b *entryBatch, list []entry) error {
 	if err := r.c.Clock.Trusted(); err != nil {
@@ -104,13 +112,14 @@ func (r *indexRead) writeToAll(b *entryBatch, list []entry) error {
 			return err
 		}
 	}
-	return r.c.awaitEntries(r.ctx, coordinator.WriteRequest{Level: consistency.AllExisting, Kind: coordinator.WriteUnloggedBatch}, b)
+	return r.c.awaitEntries(r.ctx, coordinator.WriteRequest{Level: r.allCounted(), Kind: coordinator.WriteUnloggedBatch}, b)
 }
 
 // Build writes the entries of one page of rows. It reads all replicas, because a write at ONE may be on one of them.
+// It goes on without a datacenter on standby, so the build has to be repeated when that returns.
 // REQUIRES: the writes that began before the index existed have reached a replica, or never will.
 func (s *EntryScan) Build(ctx context.Context) error {
-	list, stop, err := s.r.required(consistency.AllExisting, s.page(ctx, expiryMargin))
+	list, stop, err := s.r.required(s.r.allCounted(), s.page(ctx, expiryMargin))
 	if err == nil {
 		err = s.r.writeToAll(liveEntries(s.r.c.Clock.Now()), list)
 	}
