@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
+	"strconv"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/console"
 	"github.com/nodedb/nodedb/node/security"
@@ -43,6 +46,7 @@ func openSpool(fs disk.FS, data string, room func() error) (formats.Spool, error
 func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator, spool formats.Spool) *httpapi.Server {
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
+		Consistency:  n.cluster.defaultLevel(),
 		PromQL:       engine,
 		Changes:      engine,
 		Registry:     n.metrics,
@@ -75,6 +79,19 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		Extra: append(n.admin.Routes(), httpapi.TokenRoute(n.security.Passwords.Token, n.security.Issued),
 			httpapi.AccessKeyRoute(n.security.Passwords.AccessKey, n.security.Issued), s3.CheckRoute(n.doors.objects)),
 	})
+}
+
+// defaultLevel returns the consistency level of HTTP and PostgreSQL clients that name none, or 0 for those ports' own
+// default. That is a local level, which a tie-breaker's datacenter could never meet.
+func (c *cluster) defaultLevel() consistency.Level {
+	ring := c.View().Ring
+	self, ok := ring.Node(c.self)
+	stores := func(n *vnodes.Node) bool { return n.DC == self.DC && n.ID != c.self && n.Then().Weight > 0 }
+	if weight, err := strconv.ParseFloat(c.Config().Weight, 64); !ok || err != nil || weight > 0 ||
+		c.Config().NumTokens > 0 || slices.ContainsFunc(ring.Nodes(), stores) {
+		return 0
+	}
+	return consistency.Quorum
 }
 
 // nodesOf is how many nodes each datacenter has that own ranges.

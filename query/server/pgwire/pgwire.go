@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/postgres/settings"
@@ -42,6 +43,8 @@ type Options struct {
 	Engine   *query.Engine
 	Logger   *slog.Logger
 	Requests *metrics.Requests // nil: requests are not recorded
+	// Consistency is the level with which sessions begin; zero: the setting's default.
+	Consistency consistency.Level
 	// Authenticate checks a password; nil: nobody is asked.
 	Authenticate func(ctx context.Context, from, user, password string) (*query.Login, error)
 	Certified    func(net.Conn) *query.Login // the login of a client by its certificate; nil: none

@@ -129,6 +129,9 @@ func (c *conn) configure(parameters map[string]string) {
 	for _, word := range invalid {
 		ignore(fmt.Sprintf("invalid option %.100q; use -c name=value", word))
 	}
+	if level := c.server.Consistency; level != 0 {
+		given = slices.Insert(given, 0, [2]string{settings.Consistency, level.String()})
+	}
 	if database := parameters["database"]; database != "" {
 		given = slices.Insert(given, 0, [2]string{settings.SearchPath, settings.PathOf(database)})
 	}
