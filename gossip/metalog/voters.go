@@ -36,7 +36,8 @@ func NextVoter(s *State, health func(vnodes.HostID) Health) (Entry, bool) {
 //
 //	one            It has all voters.
 //	two            They have equally many, so neither decides alone and each knows every decided entry. One member
-//	               in a third place breaks the tie.
+//	               in a third place breaks the tie. Without one, a datacenter of one or two members doesn't limit
+//	               the seats of a larger one, which would then depend on single nodes.
 //	three or more  Each has fewer than half, so none is needed for a majority.
 //
 // The seats depend on the members and not on their health, so an outage never moves the majority.
@@ -62,6 +63,10 @@ func voterSeats(s *State) map[string]int {
 		seats := map[string]int{names[0]: each, names[1]: each}
 		if third, ok := s.tieBreaker(normal, names); ok {
 			seats[third] = 1
+		} else if each < MaxVoters/2 {
+			for _, dc := range names {
+				seats[dc] = min(normal[dc], MaxVoters-each)
+			}
 		}
 		return seats
 	}

@@ -2,8 +2,8 @@ package plan
 
 import (
 	"slices"
-	"sync/atomic"
 	"strings"
+	"sync/atomic"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
