@@ -41,6 +41,7 @@ func TestARemovalReportsWhatItLoses(t *testing.T) {
 	tellTopology(t, "east east east west west", 0, "'west': 1", func(s topologyStory) {
 		s.must(consistency.One, "CREATE KEYSPACE lookups WITH replication = {'class': 'NetworkTopologyStrategy', 'west': 1}")
 		s.must(consistency.One, "CREATE TABLE lookups.t (p int PRIMARY KEY) WITH replicated = 'everywhere'")
+		s.keepVotersInEast()
 		s.kill(4)
 		s.kill(5)
 		for i := 4; i <= 5; i++ {

@@ -237,7 +237,7 @@ func TestADecommissionedNodeHandsOverItsHints(t *testing.T) {
 		s.start(6, nil)
 		s.start(7, nil)
 		s.ok(s.alter("'west': 2"))
-		time.Sleep(aMove)
+		s.keepVotersInEast()
 		s.kill(6)
 		s.kill(7)
 		s.fill(consistency.Any, 10)
@@ -297,4 +297,10 @@ func TestANodeOfWeightZeroChangesItsRack(t *testing.T) {
 			}
 		}
 	})
+}
+
+// keepVotersInEast gives east replicas of its own, because only datacenters with replicas have metadata voters.
+func (s topologyStory) keepVotersInEast() {
+	s.must(consistency.One, "CREATE KEYSPACE eastern WITH replication = {'class': 'NetworkTopologyStrategy', 'east': 1}")
+	time.Sleep(aMove)
 }
