@@ -1,6 +1,9 @@
 package vnodes
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Leader returns the node of a list that does a job for all of them: the first that is up and awaited, or else the first
 // that is up, or nil. So a job stays out of a datacenter on standby, whose link may be too poor for it.
@@ -26,10 +29,11 @@ func (e *StandbyError) Error() string {
 }
 
 // RequireAwaited returns a *StandbyError if a datacenter in which a replication may have replicas is not awaited. The
-// zero Replication stands for all datacenters.
+// zero Replication stands for all datacenters. One whose nodes were removed brings no writes, so it does not count.
 func (r *Ring) RequireAwaited(rep Replication) error {
 	for _, d := range r.datacenters {
-		if !d.Status.Awaited() && (rep.mayUse(d.Name) || rep.Former().mayUse(d.Name)) {
+		mayReturn := func(n *Node) bool { return n.DC == d.Name && n.State != StateRemoving }
+		if !d.Status.Awaited() && (rep.mayUse(d.Name) || rep.Former().mayUse(d.Name)) && slices.ContainsFunc(r.Nodes(), mayReturn) {
 			return &StandbyError{d.Name}
 		}
 	}

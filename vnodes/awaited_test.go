@@ -23,7 +23,7 @@ func TestRequireAwaitedLooksAtTheReplication(t *testing.T) {
 	shrinking := east
 	shrinking.From = &both
 	for status, refuses := range map[Status]bool{Withdrawing: true, Standby: true, Returning: false} {
-		ring := NewRing(1, nil, Datacenter{Name: "west", Status: status})
+		ring := NewRing(1, []Node{{DC: "west"}}, Datacenter{Name: "west", Status: status})
 		for _, rep := range []Replication{{}, {Factor: 3}, both, shrinking} {
 			if err := ring.RequireAwaited(rep); errors.As(err, new(*StandbyError)) != refuses {
 				t.Errorf("%s, %+v: %v", status, rep, err)
@@ -32,5 +32,8 @@ func TestRequireAwaitedLooksAtTheReplication(t *testing.T) {
 		if err := ring.RequireAwaited(east); err != nil {
 			t.Errorf("%s, without replicas there: %v", status, err)
 		}
+	}
+	if err := NewRing(1, nil, Datacenter{Name: "west", Status: Standby}).RequireAwaited(both); err != nil {
+		t.Errorf("without nodes there: %v", err)
 	}
 }
