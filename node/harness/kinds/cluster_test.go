@@ -5,6 +5,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -79,8 +80,8 @@ func firstPort() int {
 	return 20000 + int(clustersStarted.Add(1))*loopback.BlockSize
 }
 
-// startDatabase starts a cluster, which is killed when the test ends.
-func startDatabase(t *testing.T, nodes int) *database {
+// startDatabase starts a cluster, which is killed when the test ends. own are further flags of its first nodes.
+func startDatabase(t *testing.T, nodes int, own ...map[string]string) *database {
 	t.Helper()
 	scripts := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(scripts, "roles.cql"), []byte(createRole(superuser)+";"), 0o600))
@@ -100,6 +101,9 @@ func startDatabase(t *testing.T, nodes int) *database {
 	}, nodes)}
 	for _, n := range d.Nodes {
 		n.Flags = map[string]string{"s3-port": strconv.Itoa(first + 40 + n.Index), "dynamodb-port": strconv.Itoa(first + 48 + n.Index)}
+	}
+	for i, flags := range own {
+		maps.Copy(d.Nodes[i].Flags, flags)
 	}
 	t.Cleanup(func() { d.destroy(t) })
 	must(t, d.Start(t.Context()))
