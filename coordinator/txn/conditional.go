@@ -342,10 +342,15 @@ func (p *proposer) round() (done bool, err error) {
 	if err := p.accept(ballot, value); err != nil {
 		return false, err
 	}
+	return true, p.commitOwn(ballot, value)
+}
+
+// commitOwn commits the value that this proposer's round has decided.
+func (p *proposer) commitOwn(ballot paxos.Ballot, value []byte) error {
 	if p.distance >= minFar { // the next round only has to arrive after the commit, not to wait for its answers
 		defer time.AfterFunc(p.distance/8, p.endTurn).Stop()
 	}
-	return true, p.commit(ballot, value, p.r.Level)
+	return p.commit(ballot, value, p.r.Level)
 }
 
 // writeEntries writes the entries of global indexes that a round's mutation requires: see EntryWriter.
