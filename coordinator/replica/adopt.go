@@ -140,11 +140,16 @@ func (r *Replica) Adopt(entries []storage.Pair) error {
 	}
 	theirs := byPartition(entries)
 	failed := make(chan error, len(theirs))
+	finish := func(err error) {
+		<-r.adopting
+		failed <- err
+	}
 	for name, both := range theirs {
-		r.take(name, turn{refuse: func(err error) { failed <- err }, run: func(end func()) {
+		r.adopting <- struct{}{}
+		r.take(name, turn{refuse: finish, run: func(end func()) {
 			err := r.adopt(name, both)
 			end()
-			failed <- err
+			finish(err)
 		}})
 	}
 	var first error

@@ -99,6 +99,10 @@ type Replica struct {
 	atOnce  atomic.Uint64
 	counts  counts
 	shards  atomic.Uint64 // what this process's shards of counters are called
+
+	// adopting has a place for each partition that Adopt has handed to the readers. A range may have far more partitions
+	// than their queue holds, and requests need that queue too.
+	adopting chan struct{}
 }
 
 // New starts the writer; Close stops it, and the readers.
@@ -125,6 +129,7 @@ func New(o Options) *Replica {
 		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)
 	}
 	r.readers = newReaders(r.run, &o)
+	r.adopting = make(chan struct{}, min(o.Readers, o.Queue))
 	return r
 }
 
