@@ -3,12 +3,14 @@ package history
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 )
 
 // local inserts rows at LOCAL_QUORUM, whatever the suite's level is, so it goes on on both sides of a cut between
 // datacenters. No other datacenter has to see such a row at once, so only the final read, at ALL, looks for it.
+// Negative ids are left to the test itself.
 type local struct {
 	suite *Suite
 	rows  attempts // id, session
@@ -32,5 +34,5 @@ func (w *local) final(ctx context.Context, s *Session) {
 		w.suite.violation("local", RuleUnreadable, "final local", r.Err.Error())
 		return
 	}
-	w.rows.compare(w.suite, "local", r.Rows, 2)
+	w.rows.compare(w.suite, "local", slices.DeleteFunc(r.Rows, func(row string) bool { return row[0] == '-' }), 2)
 }
