@@ -3,6 +3,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,8 @@ const maxNodes = 99
 type Options struct {
 	Binary         string // nodedb
 	Files          fs.FS  // the data set
-	Nodes          int
+	Nodes          int    // in each datacenter
+	Datacenters    int    // 1 or 2; default 1
 	Dir            string // "": a temporary one, removed at the end
 	Batch          bool   // play the story instead of opening a shell
 	Prefix         string // addresses; default 127.0.0
@@ -41,16 +43,20 @@ type demo struct {
 	cluster *localcluster.Cluster
 	facts   *facts
 	begun   time.Time
+	retired []*localcluster.Node // replaced or decommissioned
 
 	historySince time.Time // of the flights
 }
 
 // CheckOptions says what is wrong with the numbers that a person gave.
-func CheckOptions(nodes int, batch bool) error {
-	if nodes < 1 || nodes > maxNodes {
-		return fmt.Errorf("--nodes must be from 1 to %d, got %d", maxNodes, nodes)
+func CheckOptions(nodes, datacenters int, batch bool) error {
+	if datacenters < 1 || datacenters > len(datacenterNames) {
+		return fmt.Errorf("--datacenters must be 1 or 2, got %d", datacenters)
 	}
-	if batch && nodes < 3 {
+	if nodes < 1 || nodes > maxNodes/datacenters {
+		return fmt.Errorf("--nodes must be from 1 to %d, got %d", maxNodes/datacenters, nodes)
+	}
+	if batch && nodes < 3 && datacenters == 1 {
 		return errors.New("--batch requires --nodes 3 or more, because it kills a node and continues at QUORUM")
 	}
 	return nil
@@ -58,7 +64,8 @@ func CheckOptions(nodes int, batch bool) error {
 
 // Run starts the nodes, loads the data, and opens the shell or plays the story. Whatever it started is stopped when it returns.
 func Run(ctx context.Context, o Options) (err error) {
-	if err := CheckOptions(o.Nodes, o.Batch); err != nil {
+	o.Datacenters = cmp.Or(o.Datacenters, 1)
+	if err := CheckOptions(o.Nodes, o.Datacenters, o.Batch); err != nil {
 		return err
 	}
 	if o.Prefix == "" {
@@ -72,7 +79,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		}
 		defer os.RemoveAll(d.Dir)
 	}
-	d.cluster = localcluster.New(localcluster.Options{Binary: o.Binary, Dir: d.Dir, Prefix: o.Prefix, Flags: settings}, o.Nodes)
+	d.planNodes()
 	d.openPostgresPort()
 	if err := d.cluster.CheckFree(); err != nil {
 		return err
@@ -93,7 +100,7 @@ func (d *demo) prepare(ctx context.Context) error {
 	if err := d.cluster.Start(ctx); err != nil {
 		return err
 	}
-	d.say("started %d nodes in %s: %s", d.Nodes, since(begun), d.addresses())
+	d.say("started %d nodes in %s: %s", len(d.cluster.Nodes), since(begun), d.addresses())
 	return d.load(ctx)
 }
 

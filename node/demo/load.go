@@ -36,8 +36,12 @@ func (d *demo) load(ctx context.Context) error {
 		}
 		rows += summary.Rows
 	}
-	d.say("loaded %d rows in %s at replication factor %d: %.0f rows/s",
-		rows, since(begun), min(3, d.Nodes), float64(rows)/time.Since(begun).Seconds())
+	factor := fmt.Sprint(min(3, d.Nodes))
+	if d.Datacenters > 1 {
+		factor += " in each datacenter"
+	}
+	d.say("loaded %d rows in %s at replication factor %s: %.0f rows/s",
+		rows, since(begun), factor, float64(rows)/time.Since(begun).Seconds())
 	return os.WriteFile(d.loadedMark(), nil, 0o644)
 }
 

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/mattn/go-isatty"
@@ -25,19 +27,33 @@ func (d *demo) shell(ctx context.Context) error {
 		Hosts: d.hosts(), Keyspace: Keyspace, Stdin: d.Stdin, Stdout: d.Stdout, Stderr: d.Stderr,
 		StdinTerminal: isTerminal(d.Stdin), StdoutTerminal: isTerminal(d.Stdout), StderrTerminal: isTerminal(d.Stderr),
 		NoColor: os.Getenv("NO_COLOR") != "", Banner: d.banner(),
-		Commands: []shell.Command{
-			{Name: `\kill`, Args: "N", Help: "kill node N with SIGKILL", Run: d.killCommand, Hosts: d.hosts},
-			{Name: `\start`, Args: "N", Help: "restart node N", Run: d.startCommand, Hosts: d.hosts},
-			{Name: `\add`, Args: "[COUNT]", Help: "add nodes to the cluster", Run: d.addCommand, Hosts: d.hosts},
-			{Name: `\decommission`, Args: "N", Help: "stream node N's data to the others and remove it", Run: d.leaveCommand, Hosts: d.hosts},
-			{Name: `\replace`, Args: "N", Help: "kill node N and replace it with a new node", Run: d.replaceCommand, Hosts: d.hosts},
-			{Name: `\status`, Help: "show the state of all nodes", Run: d.statusCommand},
-		},
+		Commands: d.commands(),
 	})
 	if code != shell.ExitDone {
 		return fmt.Errorf("the shell exited with status %d", code)
 	}
 	return nil
+}
+
+func (d *demo) commands() []shell.Command {
+	args, what := "N", "node N"
+	if d.Datacenters > 1 {
+		args, what = "N|DC", "node N, or datacenter east or west,"
+	}
+	list := []shell.Command{
+		{Name: `\kill`, Args: args, Help: "kill " + what + " with SIGKILL", Run: d.killCommand, Hosts: d.hosts},
+		{Name: `\start`, Args: args, Help: "restart " + strings.TrimSuffix(what, ","), Run: d.startCommand, Hosts: d.hosts},
+		{Name: `\add`, Args: "[COUNT]", Help: "add nodes to the cluster", Run: d.addCommand, Hosts: d.hosts},
+		{Name: `\decommission`, Args: "N", Help: "stream node N's data to the others and remove it", Run: d.leaveCommand, Hosts: d.hosts},
+		{Name: `\replace`, Args: "N", Help: "kill node N and replace it with a new node", Run: d.replaceCommand, Hosts: d.hosts},
+		{Name: `\status`, Help: "show the state of all nodes", Run: d.statusCommand},
+	}
+	if d.Datacenters > 1 {
+		list = append(list, shell.Command{
+			Name: `\failover`, Args: "[FLAGS]", Help: "go on without the datacenter that is down", Run: d.failoverCommand,
+		})
+	}
+	return list
 }
 
 func isTerminal(stream any) bool {
@@ -73,6 +89,9 @@ Read one partition with CQL, or join two tables with SQL:
 
 func (d *demo) commandsToTry() string {
 	const others = `\status shows the nodes, \d the tables, \? all commands. \q stops the demo.`
+	if d.Datacenters > 1 {
+		return datacentersToTry + "\n" + others
+	}
 	if d.Nodes < 2 {
 		return `\add 2 adds two nodes.` + "\n" + others
 	}
@@ -102,33 +121,64 @@ func (d *demo) numbered(command string, args []string) (int, error) {
 	return 0, fmt.Errorf("%s requires a node number from 1 to %d", command, len(d.cluster.Nodes))
 }
 
+// targets reads the argument of \kill and \start. Of a datacenter it returns the nodes that are running, or the others.
+func (d *demo) targets(command string, args []string, running bool) ([]*localcluster.Node, error) {
+	if d.Datacenters > 1 && len(args) == 1 && slices.Contains(datacenterNames, args[0]) {
+		nodes := slices.DeleteFunc(d.nodesOf(args[0]), func(n *localcluster.Node) bool { return n.Running() != running })
+		switch {
+		case len(nodes) > 0:
+			return nodes, nil
+		case running:
+			return nil, fmt.Errorf("no node of %s is running", args[0])
+		}
+		return nil, fmt.Errorf("all nodes of %s are running already", args[0])
+	}
+	i, err := d.numbered(command, args)
+	switch {
+	case err == nil:
+		return d.cluster.Nodes[i-1 : i], nil
+	case d.Datacenters > 1:
+		return nil, fmt.Errorf("%w, or %s", err, strings.Join(datacenterNames, " or "))
+	}
+	return nil, err
+}
+
 func (d *demo) killCommand(_ context.Context, out io.Writer, args []string) error {
-	i, err := d.numbered(`\kill`, args)
+	nodes, err := d.targets(`\kill`, args, true)
 	if err != nil {
 		return err
 	}
-	if len(d.hosts()) == 1 && d.cluster.Nodes[i-1].Running() {
+	if len(d.hosts()) == len(nodes) && nodes[0].Running() {
 		return errors.New(`cannot kill the last running node: \start or \add another node first`)
 	}
-	if err := d.cluster.Nodes[i-1].Kill(); err != nil {
-		return err
+	for _, n := range nodes {
+		if err := n.Kill(); err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "node %d (%s) was killed with SIGKILL\n", n.Index, n.Address)
 	}
-	fmt.Fprintf(out, "node %d (%s) was killed with SIGKILL\n", i, d.cluster.Nodes[i-1].Address)
 	return nil
 }
 
 func (d *demo) startCommand(ctx context.Context, out io.Writer, args []string) error {
-	i, err := d.numbered(`\start`, args)
+	nodes, err := d.targets(`\start`, args, false)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	begun := time.Now()
-	if err := d.cluster.Nodes[i-1].Start(ctx); err != nil {
-		return err
+	for _, n := range nodes {
+		if err := n.Launch(); err != nil {
+			return err
+		}
 	}
-	_, _ = fmt.Fprintf(out, "node %d (%s) restarted in %s\n", i, d.cluster.Nodes[i-1].Address, since(begun))
+	for _, n := range nodes {
+		if err := n.AwaitReady(ctx); err != nil {
+			return err
+		}
+		_, _ = fmt.Fprintf(out, "node %d (%s) restarted in %s\n", n.Index, n.Address, since(begun))
+	}
 	return nil
 }
 
@@ -148,7 +198,7 @@ func (d *demo) addCommand(ctx context.Context, out io.Writer, args []string) err
 	begun := time.Now()
 	var added []*localcluster.Node
 	for range more {
-		n := d.cluster.Plan()
+		n := d.planNode()
 		if err := n.Launch(); err != nil {
 			return err
 		}
@@ -180,6 +230,7 @@ func (d *demo) leaveCommand(ctx context.Context, out io.Writer, args []string) e
 	_, _ = fmt.Fprintf(out, "node %d (%s) is streaming its data to the other nodes\n", i, n.Address)
 	select {
 	case <-n.Exited():
+		d.retired = append(d.retired, n)
 		_, _ = fmt.Fprintf(out, "node %d was decommissioned in %s\n", i, since(begun))
 		return nil
 	case <-ctx.Done():
@@ -213,6 +264,10 @@ func (d *demo) replace(ctx context.Context, old *localcluster.Node) (*localclust
 	defer cancel()
 	n := d.cluster.Plan()
 	n.Flags = map[string]string{"replace": old.Address}
+	if name := old.Flags[datacenterFlag]; name != "" {
+		n.Flags[datacenterFlag] = name
+	}
+	d.retired = append(d.retired, old)
 	return n, n.Start(ctx)
 }
 

@@ -19,13 +19,16 @@ const (
 	victim = 2
 )
 
+// step is a part of a story.
+type step struct {
+	name string
+	play func(context.Context) error
+}
+
 // story plays all steps; the first that doesn't hold ends it.
 func (d *demo) story(ctx context.Context) error {
 	w := &localcluster.Workload{Table: Keyspace + ".story", Writers: 4, Window: 64}
-	steps := []struct {
-		name string
-		play func(context.Context) error
-	}{
+	steps := []step{
 		{"start the nodes and load the flights", d.prepare},
 		{"query every node, and compare the results with the CSV files", d.askAll},
 		{"keep a history of the flights", d.keepHistory},
@@ -42,6 +45,9 @@ func (d *demo) story(ctx context.Context) error {
 		{"kill -9 all nodes during writes, and restart them", func(ctx context.Context) error { return d.killAll(ctx, w) }},
 		{"delete a day of flights, read them as of a minute before, and undo it", d.deleteAndUndo},
 		{"check that no acknowledged write was lost", func(ctx context.Context) error { return d.everything(ctx, w) }},
+	}
+	if d.Datacenters > 1 {
+		steps = d.failoverSteps(w)
 	}
 	for i, s := range steps {
 		d.say("STEP %d: %s", i+1, s.name)
