@@ -1,10 +1,16 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"sync"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
@@ -70,6 +76,9 @@ func (t *HistoryClient) connection(ctx context.Context) (*wire.Client, error) {
 
 // Run is history.Client's. Without a connection nothing was sent: Refused.
 func (t *HistoryClient) Run(ctx context.Context, s *history.Statement) history.Result {
+	if statements, ok := strings.CutPrefix(s.CQL, history.BeginSQL); ok {
+		return t.transact(ctx, statements, s.Level)
+	}
 	c, err := t.connection(ctx)
 	if err != nil {
 		return history.Result{Outcome: history.Refused, Err: err}
@@ -98,4 +107,35 @@ func (t *HistoryClient) ask(ctx context.Context, c *wire.Client, cql string, p *
 		return nil, err
 	}
 	return c.Execute(ctx, st, p)
+}
+
+// transact runs a SQL transaction on a connection of its own. The cluster needs a postgres_port for that.
+func (t *HistoryClient) transact(ctx context.Context, statements string, level consistency.Level) history.Result {
+	c, err := pgconn.Connect(ctx, "postgres://check@"+t.Node.Endpoint("postgres_port")+"/?sslmode=disable")
+	if err != nil {
+		return history.Result{Outcome: history.Refused, Err: err}
+	}
+	defer func() { _ = c.Close(ctx) }()
+	script := fmt.Sprintf("SET consistency = '%s'; BEGIN ISOLATION LEVEL SERIALIZABLE; %s", level, statements)
+	results, err := c.Exec(ctx, script).ReadAll()
+	if err != nil { // COMMIT was never sent
+		return history.Result{Outcome: history.Refused, Err: err}
+	}
+	if _, err := c.Exec(ctx, "COMMIT").ReadAll(); err != nil {
+		return history.Result{Outcome: commitOutcome(err), Err: err}
+	}
+	var out history.Result
+	for _, row := range results[len(results)-1].Rows {
+		out.Rows = append(out.Rows, string(bytes.Join(row, []byte("|"))))
+	}
+	return out
+}
+
+// commitOutcome returns what the manual promises for an error of COMMIT.
+func commitOutcome(err error) history.Outcome {
+	e, reported := errors.AsType[*pgconn.PgError](err)
+	if !reported || e.Code == "40003" || strings.HasPrefix(e.Code, "08") || strings.HasPrefix(e.Code, "57P") {
+		return history.Unknown
+	}
+	return history.Refused
 }

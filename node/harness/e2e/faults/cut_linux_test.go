@@ -23,12 +23,13 @@ const (
 // arrow is a direction in which nothing gets through, by indexes of nodes.
 type arrow struct{ from, to int }
 
-// cut drops all packets that go along the arrows, and only those.
+// cut drops all packets that go along the arrows, also by way of a proxy, and only those.
 func cut(t *testing.T, c *localcluster.Cluster, arrows ...arrow) {
 	t.Helper()
 	nft(t, "add table ip cut", "add chain ip cut in { type filter hook input priority 0; policy accept; }", "flush chain ip cut in")
 	for _, a := range arrows {
-		nft(t, fmt.Sprintf("add rule ip cut in ip saddr %s ip daddr %s drop", c.Nodes[a.from].Address, c.Nodes[a.to].Address))
+		nft(t, fmt.Sprintf("add rule ip cut in ip saddr %s ip daddr { %s, %s } drop", c.Nodes[a.from].Address,
+			c.Nodes[a.to].Address, proxyAddress(c, a.from, a.to)))
 	}
 }
 

@@ -34,10 +34,15 @@ const (
 	chunksOnTheWay = 256
 )
 
+// proxyAddress is where the proxy between two nodes listens. There is room for six nodes.
+func proxyAddress(c *localcluster.Cluster, from, to int) string {
+	return fmt.Sprintf("%s.%d", c.Prefix, 200+from*10+to)
+}
+
 // newProxy starts a proxy for the connections that one node dials to another.
 func newProxy(t *testing.T, c *localcluster.Cluster, from, to int, delay time.Duration) *proxy {
 	t.Helper()
-	own := fmt.Sprintf("%s.%d", c.Prefix, 200+from*10+to)
+	own := proxyAddress(c, from, to)
 	l, err := net.Listen("tcp", own+":0")
 	if err != nil {
 		t.Fatal(err)
