@@ -45,6 +45,8 @@ type conf struct {
 	jumps    bool          // the final checks wait for the nodes to compare their clocks: see inTime
 	steady   int           // the last so many machines: only they coordinate, and nothing befalls them while they do; 0: all coordinate, and all may fail
 
+	layout layout
+
 	hotThreshold int // hot_partition_threshold; 0: the default
 	copyRate     int // hot_partition_copy_rate; 0: the default. With another, the run has to use copies
 }
@@ -101,6 +103,9 @@ var otherLevels = [...][2]consistency.Level{
 // replicate draws how many replicas there are, from one to five, other levels in one seed of three, and hints that may not last as long as their nodes are down; from a
 // source of its own, as repair. Where the family promises something of a quorum of all nodes, that is drawn in most seeds.
 func (c *conf) replicate(r *rand.Rand, f *family) {
+	if c.layout.factors != nil {
+		return
+	}
 	rf, other, levels := pick(r, 3, 3, 3, 3, 2, 4, 5, 1), r.IntN(3) == 0, otherLevels[r.IntN(len(otherLevels))]
 	if r.IntN(4) == 0 && f.mend == byRepair {
 		c.window = pick(r, 100*time.Millisecond, 2*time.Second)
@@ -155,6 +160,7 @@ func (c *conf) apply(i int, to *config.Config) {
 		to.HotPartitionCopyRate = c.copyRate
 	}
 	to.NumTokens = c.tokens[i-1]
+	c.layout.apply(i, to)
 	to.CommitlogSync, to.CommitlogSyncPeriod = c.sync, config.Duration(c.period)
 	to.MaxHintWindow, to.MaxHintsSizePerHost, to.HintedHandoffRate = config.Duration(c.window), config.Size(c.hints), config.Size(c.rate)
 	to.AntiEntropyTarget, to.AntiEntropyGrace = config.Duration(c.target), config.Duration(c.grace)
@@ -162,6 +168,6 @@ func (c *conf) apply(i int, to *config.Config) {
 }
 
 func (c *conf) String() string {
-	return fmt.Sprintf("%d nodes, the last %d join, rf %d, writes at %s, reads at %s, tokens %v, sync %s %v, hints %v %d B %d B/s, compared in %v after %v, timeouts %v %v %v, net %+v, %d sessions thinking %v for %v, %v, vary %t, reread %t, %d steady",
-		c.nodes, c.joiners, c.rf, c.level, c.reads, c.tokens, c.sync, c.period, c.window, c.hints, c.rate, c.target, c.grace, c.write, c.read, c.scan, c.net, c.sessions, c.think, c.busy, c.loads, c.vary, c.reread, c.steady)
+	return fmt.Sprintf("%d nodes, the last %d join, rf %d, writes at %s, reads at %s, tokens %v, sync %s %v, hints %v %d B %d B/s, compared in %v after %v, timeouts %v %v %v, net %+v, %d sessions thinking %v for %v, %v, vary %t, reread %t, %d steady, %+v",
+		c.nodes, c.joiners, c.rf, c.level, c.reads, c.tokens, c.sync, c.period, c.window, c.hints, c.rate, c.target, c.grace, c.write, c.read, c.scan, c.net, c.sessions, c.think, c.busy, c.loads, c.vary, c.reread, c.steady, c.layout)
 }

@@ -32,6 +32,8 @@ type family struct {
 	leastRF int
 	// mend is what makes the replicas equal in the end.
 	mend mend
+	// ending replaces the usual checks after the faults are healed, in a family whose nodes never become equal.
+	ending func(*world)
 }
 
 // ms draws a time between two, in milliseconds.
@@ -201,6 +203,9 @@ var families = []*family{
 	{name: "transactions", row: "35", shape: transactionsShape, faults: transactionsFaults},
 	{name: "transactions-moves", row: "35", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate},
 		shape: transactionsMovesShape, faults: transactionsMovesFaults},
+	{name: "failover", row: "36", meets: []kind{kindLoss}, shape: failoverShape, faults: failoverFaults},
+	{name: "split-brain", row: "36", blind: true, meets: []kind{kindSplitBrain}, shape: splitBrainShape, faults: splitBrainFaults,
+		ending: (*world).staysSplit},
 	{name: "gossip", row: "-", memberlist: true, agree: 30 * time.Second, meets: []kind{kindPartition, kindKill, kindRestart}, shape: func(_ *rand.Rand, c *conf) {
 		c.nodes = 3
 	}, faults: func(r *rand.Rand, c *conf) []*fault {

@@ -25,6 +25,7 @@ type fault struct {
 	ahead time.Duration // of a wall clock
 	flips time.Duration // how long a clock that goes back and forth stays; 0: it doesn't
 	alone bool          // it waits until the one before is over and all memory tables have their rows again, and does not happen if that takes too long
+	loss  *loss         // of kindLoss
 	late  bool          // at counts from when the sessions have ended and every hint of theirs is durable
 }
 
@@ -53,7 +54,7 @@ const (
 
 // takesDown reports whether the fault ends a node without a clean stop, or may: a join that fails does.
 func (f *fault) takesDown() bool {
-	return f.kind == kindStep || f.kind == kindKill || f.kind == kindPower || f.kind == kindFsync || f.kind == kindJoin || f.kind == kindDestroy || f.kind == kindReplace || f.kind == kindLeave
+	return f.kind == kindLoss || f.kind == kindSplitBrain || f.kind == kindStep || f.kind == kindKill || f.kind == kindPower || f.kind == kindFsync || f.kind == kindJoin || f.kind == kindDestroy || f.kind == kindReplace || f.kind == kindLeave
 }
 
 func (f *fault) String() string {
@@ -68,6 +69,8 @@ func (f *fault) String() string {
 		s += fmt.Sprintf(" %+v", f.net)
 	case kindClock:
 		s += fmt.Sprintf(" by %v, back and forth every %v", f.ahead, f.flips)
+	case kindLoss:
+		s += fmt.Sprintf(" %+v", *f.loss)
 	case kindSlow:
 		s += fmt.Sprintf(" by %v", f.slow)
 	}
@@ -105,6 +108,10 @@ func (w *world) inject(f *fault) {
 		w.met(f.kind)
 	case kindJoin:
 		w.join(f)
+	case kindLoss:
+		w.loseDatacenter(f)
+	case kindSplitBrain:
+		w.splitBrain(f)
 	case kindLeave:
 		w.leave(f)
 	case kindDestroy:

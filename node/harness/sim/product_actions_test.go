@@ -36,6 +36,7 @@ const (
 	groupChanges  = "changes"
 	groupClients  = "clients"
 	groupRestarts = "restarts"
+	groupFailover = "failover" // its seeds have two datacenters at a distance
 )
 
 // swarmGroups are what a seed draws its groups from.
@@ -43,6 +44,7 @@ var swarmGroups = []string{
 	groupRequests, groupSchema, groupTypes, groupTopology, groupTopology, groupTopology, groupFaults, groupFaults,
 	groupPurge, groupPurge, groupBackup, groupBackup, groupImport, groupUpkeep, groupSeries, groupSeries,
 	groupChanges, groupChanges, groupClients, groupClients, groupClients, groupClients, groupRestarts, groupRestarts,
+	groupFailover, groupFailover,
 }
 
 // Arguments that several actions have. Equal arguments are pinned together.
@@ -72,11 +74,11 @@ const (
 const meetClients = " down down outage power-loss restart join decommission"
 
 // clusterAction is the first step of every script. With hints=none and repair=never, what a replica has missed stays
-// missing, so neither can hide a lost copy.
+// missing, so neither can hide a lost copy. distance is the round trip between east and west, in milliseconds.
 var clusterAction = productAction{
 	name: "cluster", run: (*productRun).startCluster,
 	args: "seed=0 east=1|1|2|2|3|3 west=0|0|0|1|2|2 hints=long|long|short|none|none repair=never|never|never|soon " +
-		"page=0|3 prepare=no|yes encrypt=no|no|no|no|yes cold=no|yes",
+		"page=0|3 prepare=no|yes encrypt=no|no|no|no|yes cold=no|yes distance=0|0|20|80|150",
 }
 
 var productActions = []*productAction{
@@ -158,6 +160,10 @@ var productActions = []*productAction{
 		(*productRun).scanCrashScan},
 	{"readdress", groupFaults, 1, "", "", (*productRun).readdress},
 
+	{"failover", groupFailover, 8, argDatacenter + argNode + argRush + " how=crash|isolate loss=refuse|refuse|refuse|accept",
+		"fill fill lwt delete create-table transfers check backup return return", (*productRun).failover},
+	{"return", groupFailover, 3, argTable + argNode + " rush=no|yes", "failover check", (*productRun).returnStep},
+
 	{"outage", groupRestarts, 3, argTable + argNode + " how=crash|stop order=0|1|2 seconds=4|0 disk=own|old behind=no|yes",
 		"", (*productRun).outage},
 	{"boot-with-clock", groupRestarts, 3, argNode + " hours=8|-8 alone=yes|no restart=yes|no", "", (*productRun).bootWithClock},
@@ -220,7 +226,7 @@ var productActions = []*productAction{
 
 // comesAfter names actions that would only be skipped before another has run. The generator draws that one instead.
 var comesAfter = map[string]string{
-	"restore": "backup", "two-backups": "backup", "old-disk": "copy-disk", "ring-apply": "join",
+	"restore": "backup", "two-backups": "backup", "old-disk": "copy-disk", "ring-apply": "join", "return": "failover",
 	"change-log-off": "change-log", "consume": "change-log", "remember": "change-log", "undo": "change-log",
 }
 

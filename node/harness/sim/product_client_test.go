@@ -81,6 +81,9 @@ func (r *productRun) tolerates(t *model.Table) bool {
 	if r.healthy() {
 		return true
 	}
+	if lost := r.fault.failover.datacenter; lost != "" {
+		return t != nil && r.failedOver() && r.ring.Holds(r.placed(t)) == model.Accept && r.placed(t)[opposite(lost)] > 0
+	}
 	return t != nil && r.seenDown() && !r.moves.running && r.ring.Replicas(r.placed(t)) > r.placed(t).Quorum()
 }
 
@@ -174,6 +177,13 @@ func (a httpAnswer) err() error {
 // request sends "METHOD /path" to a node. Bytes go as protobuf, and any other body but a string as JSON.
 // key is an Idempotency-Key, or "".
 func (r *productRun) request(via int, route string, body any, key string) httpAnswer {
+	return r.w.request(r.dialHTTP, via, route, body, key)
+}
+
+// dialer connects to a node's port.
+type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+func (w *world) request(dial dialer, via int, route string, body any, key string) httpAnswer {
 	method, path, _ := strings.Cut(route, " ")
 	text, isText := body.(string)
 	kind := "text/csv"
@@ -192,7 +202,7 @@ func (r *productRun) request(via int, route string, body any, key string) httpAn
 	if key != "" {
 		request.Header.Set("Idempotency-Key", key)
 	}
-	transport := &http.Transport{DialContext: r.dialHTTP}
+	transport := &http.Transport{DialContext: dial}
 	defer transport.CloseIdleConnections()
 	var answer httpAnswer
 	response, err := (&http.Client{Transport: transport, Timeout: 2 * time.Minute}).Do(request)
@@ -205,7 +215,7 @@ func (r *productRun) request(via int, route string, body any, key string) httpAn
 	if err != nil {
 		answer = httpAnswer{body: err.Error()}
 	}
-	r.w.history.say("HTTP via %d: %s %s: %d %.300s", via, route, text, answer.status, answer.body)
+	w.history.say("HTTP via %d: %s %s: %d %.300s", via, route, text, answer.status, answer.body)
 	return answer
 }
 

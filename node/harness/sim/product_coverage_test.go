@@ -60,7 +60,11 @@ var excused = map[string]string{
 // tourOf returns a script that runs each action of a group with each value that the generator can draw for its
 // arguments, and at least twice, because many actions drop what they made the time before.
 func tourOf(t *testing.T, group string) productScript {
-	script, err := parseScript("cluster east=3\ncreate-keyspace simple=2\ncreate-table\ncreate-table kind=counter\nfill")
+	start := "cluster east=3\ncreate-keyspace simple=2"
+	if group == groupFailover {
+		start = "cluster east=2 west=2 distance=80\ncreate-keyspace east=2 west=2"
+	}
+	script, err := parseScript(start + "\ncreate-table\ncreate-table kind=counter\nfill")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,6 +81,9 @@ func tourOf(t *testing.T, group string) productScript {
 				if !slices.Contains([]string{"keyspace", "table", "node", "p"}, arg.name) && i < len(values) {
 					step.args[arg.name], more = values[i], more || i+1 < len(values)
 				}
+			}
+			if a.name == "return" {
+				script = append(script, defaultStep(actionNamed("failover")))
 			}
 			script = append(script, step)
 			if group == groupSchema || group == groupTopology {

@@ -15,7 +15,8 @@ import (
 // productFault is what is wrong with the cluster. There are up to two faults at a time. They last until a step heals
 // them, or until a request can't succeed without that.
 type productFault struct {
-	active []activeFault
+	active   []activeFault
+	failover productFailover
 
 	hinted bool // a write at ANY may exist only as a hint
 	leapt  bool // all clocks were a year ahead, so the nodes' own timestamps are
@@ -51,6 +52,7 @@ func (r *productRun) heal() {
 		r.start(off...)
 	}
 	r.awaitContact()
+	r.awaitReturn()
 }
 
 // endFaults heals the network and the clocks, and returns the nodes that faults have turned off.
@@ -80,11 +82,11 @@ func (r *productRun) healStep(productStep) stepOutcome {
 
 // needMetadata heals the fault unless a majority of the metadata voters is sure to answer.
 func (r *productRun) needMetadata() {
-	if r.healthy() {
+	if r.healthy() || r.failedOver() {
 		return
 	}
 	voters := len(r.metadata(r.usable()[0]).Voters)
-	if voters < 3 || r.moves.running || len(r.fault.active) > 1 || r.hasFault("lossy", "clock") {
+	if voters < 3 || r.moves.running || r.fault.failover.datacenter != "" || len(r.fault.active) > 1 || r.hasFault("lossy", "clock") {
 		r.heal()
 	}
 }

@@ -113,6 +113,13 @@ func (r *productRun) newNode(i int, dc string, tokens int) *productNode {
 	n := &productNode{machine: m, dc: dc, rack: "r1", tokens: tokens, client: &client{m: m, prepares: r.setup.is("prepare")}}
 	n.client.mu.ids = map[string][16]byte{}
 	r.nodes.all[i] = n
+	for j, other := range r.nodes.all {
+		var distance time.Duration // zero also replaces that of an earlier node at this address
+		if other.dc != dc {
+			distance = time.Duration(r.setup.number("distance")) * time.Millisecond
+		}
+		r.w.net.SetDistance(ip(i), ip(j), distance)
+	}
 	r.w.machines = append(r.w.machines, m)
 	return n
 }

@@ -16,6 +16,9 @@ const oldCopyBound = 2 * time.Minute
 
 // prepareRestarts ends what would make the restart of any member lose data or change the ring.
 func (r *productRun) prepareRestarts() {
+	if r.fault.failover.datacenter != "" {
+		r.heal()
+	}
 	if r.moves.wish != 0 || slices.ContainsFunc(r.members(), r.givenUp) {
 		r.withdrawWish()
 	}

@@ -151,7 +151,9 @@ func drawScript(seed uint64) productScript {
 		length = 20 + g.random.IntN(40)
 		g.pinArguments()
 	}
-	g.enable(wide)
+	if g.enable(wide); !wide && slices.Contains(g.enabled, actionNamed("failover")) {
+		g.spanDatacenters()
+	}
 	g.add(&clusterAction)
 	g.script[0].args["seed"] = fmt.Sprint(seed)
 	for range 1 + g.random.IntN(2) {

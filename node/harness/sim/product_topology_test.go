@@ -108,7 +108,8 @@ func (r *productRun) unsettled() string {
 		if st == nil || st.Moving() || len(st.Members) != len(r.ring) {
 			return fmt.Sprintf("node %d sees ranges moving, or other members than %v", i, r.members())
 		}
-		if len(st.Voters) != min(len(r.joined()), metalog.MaxVoters) {
+		spread := slices.ContainsFunc(r.members(), func(other int) bool { return r.ring[other].DC != r.ring[i].DC })
+		if _, change := metalog.NextVoter(st, nil); change || !spread && len(st.Voters) != min(len(r.joined()), metalog.MaxVoters) {
 			return fmt.Sprintf("node %d sees %d voters", i, len(st.Voters))
 		}
 		m, want := memberOf(st, i), r.ring[i]
@@ -270,6 +271,9 @@ func (r *productRun) destroy(s productStep) stepOutcome {
 	lastOwner := r.verdictWithout(i) == model.Refuse || r.ring.Without(i).Owners(model.Anywhere) == 0
 	if len(r.joined()) < 3 || r.unusedNumber() == 0 || r.unusedNumber() == lastNode || then == "remove" && lastOwner || old.tokens == 0 {
 		return stepSkipped
+	}
+	if st := r.metadata(i); len(st.Voters) < 3 && slices.Contains(st.Voters, memberOf(st, i).ID) {
+		return stepSkipped // only one datacenter has replicas, and so voters, and it is too small to lose one
 	}
 	if r.moves.destroyed { // or the two lost disks could be a write's whole quorum
 		r.repairAll()

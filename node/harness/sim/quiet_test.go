@@ -106,7 +106,11 @@ func (w *world) liveness(clients []history.Client) {
 	if !w.await(quietBound, "equal", func() string { return w.unequal(ctx, tables) }) {
 		return
 	}
-	for _, c := range clients {
+	checkers := clients
+	if w.conf.layout.factors != nil { // each check takes many round trips, so one in each datacenter must do
+		checkers = []history.Client{clients[w.conf.layout.in(east)[0]-1], clients[w.conf.layout.in(west)[0]-1]}
+	}
+	for _, c := range checkers {
 		for _, v := range w.suite.Check(ctx, c) {
 			w.fail("%v", v)
 		}
@@ -166,6 +170,9 @@ func (w *world) unquiet() string {
 		}
 		if n.MetadataState().Moving() { // a change of replication leaves all nodes "up"
 			return fmt.Sprintf("machine %d sees ranges moving", i+1)
+		}
+		if others := n.MetadataState().Datacenters; len(others) > 0 {
+			return fmt.Sprintf("machine %d sees the datacenters %+v", i+1, others)
 		}
 		for _, m := range n.Status().Nodes {
 			if m.State != "up" || m.PendingHints > 0 {

@@ -94,7 +94,7 @@ func scaledCampaigns() (code int) {
 }
 
 // quickFamilies are those of the default tier.
-const quickFamilies = "crash-one,power,partition,moves,transactions"
+const quickFamilies = "crash-one,power,partition,moves,transactions,failover"
 
 // chosen gives the families asked for.
 func chosen() (list []*family) {

@@ -135,9 +135,10 @@ func newWorld(s scenario, logs bool) *world {
 	for i := range w.conf.nodes {
 		w.machines = append(w.machines, newMachine(w, i+1))
 	}
+	w.keepApart()
 	w.suite = history.New(history.Options{
 		Seed: s.seed, Level: w.conf.level, Read: w.conf.reads, Sessions: w.conf.sessions, Think: w.conf.think, Steps: s.steps, Workloads: w.conf.workloads(), Vary: w.conf.vary, Reread: w.conf.reread, Everywhere: w.conf.lookups,
-		Replication: fmt.Sprintf("{'class': 'SimpleStrategy', 'replication_factor': %d}", w.conf.rf),
+		Replication: w.conf.replication(),
 	})
 	return w
 }
@@ -235,7 +236,10 @@ func (w *world) run() {
 		w.endGrace(ctx, clients[0])
 	}
 	w.safety(clients)
-	w.heal()
+	if w.heal(); w.family.ending != nil {
+		w.family.ending(w)
+		return
+	}
 	if !w.ready(w.present(), startBound+time.Duration(w.conf.joiners)*joinBound) {
 		return
 	}
@@ -244,7 +248,7 @@ func (w *world) run() {
 
 // safety lets the sessions work while things fail.
 func (w *world) safety(clients []history.Client) {
-	ctx, cancel := context.WithTimeout(context.Background(), w.conf.busy)
+	ctx, cancel := w.workingTime()
 	defer cancel()
 	var faults sync.WaitGroup
 	start := func(late bool) {
@@ -269,6 +273,23 @@ func (w *world) safety(clients []history.Client) {
 	}
 }
 
+// workingTime ends when the sessions have to stop. With two datacenters they go on until the last loss is over, because
+// the nodes decide how long a return takes.
+func (w *world) workingTime() (context.Context, context.CancelFunc) {
+	if w.conf.layout.factors == nil {
+		return context.WithTimeout(context.Background(), w.conf.busy)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	w.lives.Go(func() {
+		defer cancel()
+		time.Sleep(w.conf.busy)
+		w.turn <- struct{}{}
+		<-w.turn
+		time.Sleep(afterReturn)
+	})
+	return ctx, cancel
+}
+
 // leastEvery: a run in which little was acknowledged proves little. While the sessions work one read and one write have to be in so much time, on average.
 const leastEvery = 2 * time.Second
 
@@ -278,7 +299,8 @@ func (w *world) worked(reads, writes int) {
 	reads, writes = r-reads, wr-writes
 	w.history.say("acknowledged while things failed: %d reads, %d writes", reads, writes)
 	least := int(w.conf.busy / leastEvery)
-	if w.steps == 0 && (reads < least && !w.family.blind || writes < least) {
+	blind := w.family.blind || w.conf.layout.acceptLoss
+	if w.steps == 0 && (reads < least && !blind || writes < least) {
 		w.fail("it proves little: %d reads and %d writes were acknowledged in %v", reads, writes, w.conf.busy)
 	}
 }

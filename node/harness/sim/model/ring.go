@@ -96,3 +96,15 @@ func (g Ring) Holds(r Replication) Verdict {
 	}
 	return Either
 }
+
+// Survives judges a failover from a datacenter: it has to be accepted if each quorum has a replica elsewhere, and
+// refused if the other replicas would go on although some quorum has none of them.
+func (g Ring) Survives(r Replication, lost string) Verdict {
+	if _, simple := r[Anywhere]; simple || g.Replicas(r) < r.Factor() || r[lost] == r.Factor() {
+		return Either
+	}
+	if r[lost] >= r.Quorum() {
+		return Refuse
+	}
+	return Accept
+}

@@ -1,0 +1,142 @@
+package sim
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/nodedb/nodedb/node/harness/sim/model"
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+// productFailover is a datacenter that a step has taken away. Each of its nodes has an entry in productFault.active.
+type productFailover struct {
+	datacenter   string // "": all datacenters are active
+	nodes        int
+	acceptedLoss bool
+}
+
+// failedOver reports whether the cluster works without a datacenter, and nothing else is wrong or moves.
+func (r *productRun) failedOver() bool {
+	f := r.fault.failover
+	return f.datacenter != "" && len(r.fault.active) == f.nodes && !r.moves.running
+}
+
+// failover loses a datacenter, and lets the other go on until a later step heals the fault.
+func (r *productRun) failover(s productStep) stepOutcome {
+	r.withdrawWish()
+	r.deliverHints()
+	r.heal()
+	dc := s.text("dc")
+	lost := slices.DeleteFunc(r.members(), func(i int) bool { return r.ring[i].DC != dc })
+	if r.ring.Owners(dc) == 0 || r.ring.Owners(opposite(dc)) == 0 || slices.ContainsFunc(lost, r.givenUp) {
+		return stepSkipped
+	}
+	acceptLoss := s.text("loss") == "accept"
+	if acceptLoss { // the survivors get all rows first, so the model stays exact
+		r.dropSeries()
+		r.dropApp()
+		r.repairAll()
+	} else if !s.is("rush") || len(r.moves.leaving) > 0 || r.moves.changesLevels {
+		r.settle()
+	}
+	verdict := r.failoverVerdict(dc, acceptLoss)
+	if !keepsVoters(r.metadata(r.usable()[0]), dc) { // the lost side may go on changing the metadata, and never return
+		if acceptLoss = false; !r.moves.running {
+			verdict = model.Refuse
+		}
+	}
+	r.loseDatacenter(lost, s.text("how"))
+	r.fault.failover = productFailover{dc, len(lost), acceptLoss}
+	r.admin(r.coordinator(s), "GET /v1/failover")
+	answer := r.request(r.coordinator(s), failoverRoute(dc, acceptLoss), nil, "")
+	outcome := r.judge(verdict, "a failover from "+dc, answer.err())
+	if answer.status != http.StatusOK {
+		r.heal()
+	}
+	r.awaitContact()
+	return outcome
+}
+
+// loseDatacenter crashes some nodes, or cuts them off together.
+func (r *productRun) loseDatacenter(lost []int, how string) {
+	r.w.net.Partition(addresses(lost), addresses(without([]int{1, 2, 3, 4, 5, 6, 7, 8, lastNode}, lost)))
+	for _, i := range lost {
+		r.fault.active = append(r.fault.active, activeFault{how, i})
+		if how == "crash" {
+			r.nodes.all[i].crash(disk.Cut{})
+		}
+	}
+	r.sleep(noticed)
+}
+
+// failoverVerdict judges a failover from a datacenter. It must be refused if it can lose a write to a table of the
+// model, and accepted if it can lose no write to any keyspace.
+func (r *productRun) failoverVerdict(dc string, acceptLoss bool) (verdict model.Verdict) {
+	if r.moves.running {
+		return model.Either
+	}
+	if acceptLoss {
+		return model.Accept
+	}
+	for _, replication := range r.replications(r.usable()[0]) {
+		verdict = max(verdict, min(r.ring.Survives(replication, dc), model.Either))
+	}
+	for _, t := range r.db.Tables() {
+		verdict = max(verdict, r.ring.Survives(r.placed(t), dc))
+	}
+	return verdict
+}
+
+// returnStep brings the datacenter back. In a rush, a table is written and read while the datacenter catches up.
+func (r *productRun) returnStep(s productStep) stepOutcome {
+	if r.fault.failover.datacenter == "" {
+		return stepSkipped
+	}
+	if s.is("rush") {
+		returning := r.fault.failover
+		r.fault.failover = productFailover{}
+		r.heal()
+		r.fill(s.with("time", "now").with("level", "quorum"))
+		for _, t := range r.db.Tables() {
+			r.checkRows(r.coordinator(s), t)
+		}
+		r.fault.failover = returning
+		r.awaitReturn()
+	}
+	r.heal()
+	return stepRan
+}
+
+// awaitReturn waits until a datacenter that is reachable again has become active.
+func (r *productRun) awaitReturn() {
+	f := r.fault.failover
+	if f.datacenter == "" {
+		return
+	}
+	r.fault.failover = productFailover{}
+	if f.acceptedLoss { // refused until the survivors have merged
+		r.await("return", returnBound, func() string { return reasonOf(r.request(r.usable()[0], failbackRoute, nil, "").err()) })
+	}
+	r.await("return", returnBound, func() string {
+		for _, i := range r.members() {
+			if st := r.metadata(i); st == nil || len(st.Datacenters) > 0 {
+				return fmt.Sprintf("node %d does not see %s as active", i, f.datacenter)
+			}
+		}
+		return ""
+	})
+	r.moves.running = true // the datacenter gets its metadata voters back
+	r.settle()
+}
+
+// spanDatacenters pins the arguments that give a script two datacenters at a distance, with replicas in both.
+func (g *scriptGenerator) spanDatacenters() {
+	size := pick(g.random, [2]string{"1", "1"}, [2]string{"2", "2"}, [2]string{"2", "2"}, [2]string{"2", "1"}, [2]string{"3", "2"})
+	values := map[string]string{"east": size[0], "west": size[1], "simple": "0", "distance": pick(g.random, "20", "80", "150")}
+	for _, arg := range parseArgs(clusterAction.args + argReplication) {
+		if value := values[arg.name]; value != "" {
+			g.pinned[fmt.Sprint(arg)] = value
+		}
+	}
+}
