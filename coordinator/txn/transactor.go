@@ -370,14 +370,23 @@ func (t *transactor) prepare() error {
 	if err != nil {
 		return err
 	}
-	// One after the other: two recoveries of one transaction would preempt each other.
+	return t.finishOpen(fresh)
+}
+
+// finishOpen ends the earlier rounds that some participants have found open. It returns errAgain if there were any.
+func (t *transactor) finishOpen(parts []*participant) (err error) {
+	var others []*participant // whose open proposal is no vote
 	recovered := map[paxos.Ballot]bool{}
-	for _, p := range fresh {
+	for _, p := range parts {
 		if p.open == nil {
 			continue
 		}
 		was, _, failed := message.DecodeProposal(p.open)
-		if failed == nil && !recovered[was.Origin] {
+		switch {
+		case failed != nil:
+		case was.Vote == nil:
+			others = append(others, p)
+		case !recovered[was.Origin]: // one after the other: two recoveries of one transaction would preempt each other
 			recovered[was.Origin] = true
 			_, failed = p.finish(t.ballot, p.open)
 		}
@@ -386,7 +395,11 @@ func (t *transactor) prepare() error {
 			return failed
 		}
 	}
-	return err
+	// All at once: a validation that was interrupted leaves one on each of its partitions, all of the same origin.
+	return cmp.Or(t.each(others, func(p *participant) error {
+		_, err := p.finish(t.ballot, p.open)
+		return err
+	}), err)
 }
 
 // evaluate calls Evaluate until all partitions that it writes have promised, and its timestamp suits them.
