@@ -34,7 +34,7 @@ func NextVoter(s *State, health func(vnodes.HostID) Health) (Entry, bool) {
 // voterSeats returns how many voters each datacenter should have, or nil if datacenters don't matter. Only active
 // datacenters with settled replicas count:
 //
-//	one            It has all voters.
+//	one            It has a majority by itself. One member elsewhere makes an even number odd.
 //	two            They have equally many, so neither decides alone and each knows every decided entry. One member
 //	               in a third place breaks the tie. Without one, a datacenter of one or two members doesn't limit
 //	               the seats of a larger one, which would then depend on single nodes.
@@ -57,7 +57,11 @@ func voterSeats(s *State) map[string]int {
 	case 0:
 		return nil
 	case 1:
-		return map[string]int{names[0]: min(normal[names[0]], MaxVoters)}
+		seats := map[string]int{names[0]: min(normal[names[0]], MaxVoters)}
+		if other, ok := s.tieBreaker(normal, names); ok && seats[names[0]]%2 == 0 {
+			seats[other] = 1
+		}
+		return seats
 	case 2:
 		each := min(normal[names[0]], normal[names[1]], MaxVoters/2)
 		seats := map[string]int{names[0]: each, names[1]: each}

@@ -84,7 +84,8 @@ func TestVotersAreSpreadOverDatacenters(t *testing.T) {
 		{"aaabbc", "abc", "aabbc"},
 		{"aaaabbbbcccc", "abc", "aaabbcc"},
 		{"abcdefghi", "", "abcdefg"},
-		{"aabbbbb", "a", "aa"},
+		{"aabbbbb", "a", "aab"},
+		{"aaabbbbb", "a", "aaa"},
 		{"abt", "a", "a"},
 	} {
 		if got := elected(t, spread(t, c.members, c.holders), nil); got != c.want {
