@@ -73,7 +73,9 @@ func SumLinks(ring *vnodes.Ring, reported map[vnodes.HostID]Links) (sum ringstat
 		if l, ok := reported[n.ID]; ok {
 			byDatacenter[n.DC] = append(byDatacenter[n.DC], l)
 			for _, to := range l.Broken {
-				sum.BrokenLinks = append(sum.BrokenLinks, ringstatus.BrokenLink{From: n.Address, To: to})
+				if slices.ContainsFunc(ring.Nodes(), func(m *vnodes.Node) bool { return m.Address == to }) { // else it was just removed
+					sum.BrokenLinks = append(sum.BrokenLinks, ringstatus.BrokenLink{From: n.Address, To: to})
+				}
 			}
 		}
 	}
@@ -113,7 +115,11 @@ func (c *Client) MeasureLinks(r *metrics.Registry) {
 			}
 		})
 	r.GaugeVecFunc("nodedb_datacenter_round_trip_seconds",
-		"Median network round trip from this node to the live nodes of another datacenter.", label, func(emit metrics.Emit) {
+		"Median network round trip from this node to the live nodes of another datacenter. Always 0 for the node's own.",
+		label, func(emit metrics.Emit) {
+			if self, ok := c.Cluster.View().Ring.Node(c.Self); ok {
+				emit(0, self.DC)
+			}
 			for dc, delay := range c.OwnLinks().RoundTrip {
 				emit(delay.Seconds(), dc)
 			}

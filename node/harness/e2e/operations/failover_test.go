@@ -21,9 +21,7 @@ func twoDatacenters(t *testing.T) (c *localcluster.Cluster, east, west *localclu
 	c = e2e.NewCluster(t, 2, nil)
 	east, west = c.Nodes[0], c.Nodes[1]
 	east.Flags, west.Flags = map[string]string{"datacenter": "east"}, map[string]string{"datacenter": "west"}
-	if err := c.Start(e2e.Deadline(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	e2e.Start(t, c, c.Nodes...)
 	e2e.Exec(t, e2e.Dial(t, east), "CREATE KEYSPACE ks WITH replication = {'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 1}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY)")
 	insert(t, east, 1)
