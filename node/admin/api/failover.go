@@ -97,7 +97,8 @@ func PrintFailover(w io.Writer, f *Failover) {
 		"arrive only when it returns.\n", from)
 	if len(f.Down) > 0 {
 		fmt.Fprintf(&b, "Also unreachable: %s. QUORUM and SERIAL may fail for their rows, and the failover can't finish, "+
-			"until these nodes are started, replaced or removed.\n", ListNames(f.Down))
+			"until these nodes are started, replaced or removed. Start them if you can: the guarantees above count on their "+
+			"data, so replacing or removing them can lose writes acknowledged at QUORUM or SERIAL.\n", ListNames(f.Down))
 	}
 	if f.Metadata.Recovery {
 		fmt.Fprintf(&b, "If %s is only cut off, make sure that nobody fails over there: the two sides could never be merged.\n", from)

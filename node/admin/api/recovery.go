@@ -40,6 +40,7 @@ func PrintRecovery(w io.Writer, r *Recovery) {
 			k.Name, 100*k.Gone, 100*k.Reduced)
 		printLostSpans(w, k)
 	}
+	printUnmerged(w, r.Keyspaces)
 	datacenters := strings.Join(r.Datacenters, ", ")
 	if len(r.Altered) > 0 {
 		_, _ = fmt.Fprintf(w, "The replication of these keyspaces no longer includes %s: %s.\n", datacenters, strings.Join(r.Altered, ", "))
@@ -69,6 +70,20 @@ func printLosses(w io.Writer, losses []LostKeyspace) {
 	}
 	if len(reduced) > 0 {
 		_, _ = fmt.Fprintf(w, "Other replicas remain in %s. Writes that reached only the removed nodes are lost.\n", ListNames(reduced))
+	}
+	printUnmerged(w, losses)
+}
+
+func printUnmerged(w io.Writer, losses []LostKeyspace) {
+	var names []string
+	for _, k := range losses {
+		if k.Unmerged {
+			names = append(names, k.Name)
+		}
+	}
+	if len(names) > 0 {
+		_, _ = fmt.Fprintf(w, "NOT GUARANTEED: the failover that is under way relies on these nodes. Without them, writes "+
+			"acknowledged at QUORUM or SERIAL may be missing in %s.\n", ListNames(names))
 	}
 }
 

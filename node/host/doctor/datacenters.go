@@ -54,7 +54,8 @@ func (c *Cluster) describe(dc vnodes.Datacenter) (problem, fix string) {
 	members := slices.DeleteFunc(slices.Clone(c.Members), func(m Member) bool { return m.DC != dc.Name })
 	all := len(members)
 	if all == 0 {
-		return "is on standby, and has no nodes any more", "Take it out of the replication of each keyspace with ALTER KEYSPACE."
+		return "is on standby, and has no nodes any more",
+			"If a keyspace still names it, take it out with ALTER KEYSPACE. It is forgotten within seconds once none does."
 	}
 	up := len(slices.DeleteFunc(members, func(m Member) bool { return m.gone() }))
 	return fmt.Sprintf("is on standby, with %d of %d nodes up: its replicas count for no quorum, and tombstones are kept for it", up, all),

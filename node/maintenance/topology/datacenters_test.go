@@ -125,3 +125,24 @@ func TestMergeTasks(t *testing.T) {
 		}
 	}
 }
+
+// Four of six replicas acknowledge a write, so one survivor may be the only one that has it until they have merged.
+func TestRemovalDuringAWithdrawalIsReported(t *testing.T) {
+	for name, c := range map[string]struct {
+		west    vnodes.Status
+		removed int
+		want    bool
+	}{
+		"a survivor before the merge": {vnodes.Withdrawing, 0, true},
+		"a survivor after the merge":  {vnodes.Standby, 0, false},
+		"a withdrawing node":          {vnodes.Withdrawing, 3, false},
+		"no failover":                 {vnodes.Active, 0, false},
+	} {
+		all := slices.Clone(sixNormal)
+		all[c.removed] = vnodes.StateRemoving
+		losses := Losses(eastAndWest(vnodes.Datacenter{Status: c.west}, all...))
+		if len(losses) != 1 || losses[0].Unmerged != c.want {
+			t.Errorf("%s: %+v", name, losses)
+		}
+	}
+}

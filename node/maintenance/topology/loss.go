@@ -99,12 +99,16 @@ func lostRanges(st *metalog.State, t *schema.Table) (ranges []vnodes.Range) {
 	return ranges
 }
 
-// warnOfLoss logs the keyspaces that lose every replica of a range.
+// warnOfLoss logs the keyspaces that lose every replica of a range, or one that a failover relies on.
 func (tm *Manager) warnOfLoss(st *metalog.State) {
 	for _, k := range Losses(st) {
 		if k.Gone > 0 {
 			tm.Logger.Warn("the removed nodes held the only replicas of a part of a keyspace; restore it from a backup",
 				"keyspace", k.Name, "lost", api.FormatLostShare(k.Gone))
+		}
+		if k.Unmerged {
+			tm.Logger.Warn("the failover that is under way relied on the removed nodes; writes acknowledged at QUORUM or "+
+				"SERIAL may be missing", "keyspace", k.Name)
 		}
 	}
 }

@@ -69,6 +69,8 @@ type LostKeyspace struct {
 	Gone    float64 `json:"gone" doc:"fraction of the ring that has no replica left, 0 to 1"`
 	Reduced float64 `json:"reduced" doc:"fraction that has lost some replicas; writes that only lost nodes acknowledged are lost"`
 	Spans   string  `json:"spans,omitempty" doc:"the ordered tables with spans that have no replica left, for people"`
+
+	Unmerged bool `json:"unmerged,omitempty" doc:"a failover had not finished, and relied on the lost nodes: writes acknowledged at QUORUM or SERIAL may be missing"`
 }
 
 // RingNode is one member.
