@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 )
@@ -12,9 +13,12 @@ import (
 // block.
 func (l *Log) Heard(from rpc.Peer, epoch uint64) {
 	l.mu.Lock()
-	news := epoch > l.mu.newest && epoch > l.mu.applied && !l.HasDiverged(from.ID)
+	ahead := epoch > l.mu.applied && !l.HasDiverged(from.ID)
+	news := ahead && epoch > l.mu.newest
 	if news {
 		l.mu.newest, l.mu.ahead = epoch, from
+	} else if ahead && from != l.mu.ahead && !slices.Contains(l.mu.alsoAhead, from) {
+		l.mu.alsoAhead = append(l.mu.alsoAhead, from)
 	}
 	l.mu.Unlock()
 	if news {
@@ -50,8 +54,8 @@ func (l *Log) WaitFor(ctx context.Context, from rpc.Peer, epoch uint64) error {
 	}
 }
 
-// pull is the puller's loop: as long as somebody is said to be ahead, ask there, or else the voters, one after the
-// other.
+// pull is the puller's loop: as long as somebody is said to be ahead, ask there, or else in turn the others that have
+// said so and the voters. A datacenter on standby has no voter, and may reach none.
 func (l *Log) pull() {
 	for {
 		select {
@@ -59,20 +63,22 @@ func (l *Log) pull() {
 		case <-l.ctx.Done():
 			return
 		}
-		for attempt := 0; ; attempt++ {
+		for attempt, turn := 0, 1; ; attempt++ {
 			from, ok := l.ahead()
 			if !ok {
 				break
 			}
-			if attempt > 0 {
-				from = l.otherThan(from, attempt)
+			if other, ok := l.takeAlsoAhead(attempt); ok {
+				from = other
+			} else if attempt > 0 {
+				from, turn = l.otherThan(from, turn), turn+1
 			}
 			err := l.pullFrom(l.ctx, from)
 			if errors.Is(err, ErrDiverged) {
 				err = l.compare(l.ctx, from) // which takes note of it
 			}
 			if err == nil {
-				attempt = -1
+				attempt, turn = -1, 1
 				continue
 			}
 			if attempt%10 == 9 {
@@ -89,16 +95,33 @@ func (l *Log) pull() {
 func (l *Log) ahead() (rpc.Peer, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.mu.ahead, l.mu.newest > l.mu.applied
+	behind := l.mu.newest > l.mu.applied
+	if !behind {
+		l.mu.alsoAhead = nil
+	}
+	return l.mu.ahead, behind
+}
+
+// takeAlsoAhead returns, for every other attempt, the next reachable peer that has also said to be ahead.
+func (l *Log) takeAlsoAhead(attempt int) (rpc.Peer, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for attempt%2 == 1 && len(l.mu.alsoAhead) > 0 {
+		next := l.mu.alsoAhead[0]
+		if l.mu.alsoAhead = l.mu.alsoAhead[1:]; !l.o.Transport.Broken(next.ID) {
+			return next, true
+		}
+	}
+	return rpc.Peer{}, false
 }
 
 // otherThan picks a voter to ask instead of one that didn't help, and that one again in its turn.
-func (l *Log) otherThan(from rpc.Peer, attempt int) rpc.Peer {
+func (l *Log) otherThan(from rpc.Peer, turn int) rpc.Peer {
 	st := l.state.Load()
-	if st == nil || attempt%(len(st.Voters)+1) == 0 {
+	if st == nil || turn%(len(st.Voters)+1) == 0 {
 		return from
 	}
-	m, ok := st.Member(st.Voters[attempt%(len(st.Voters)+1)-1])
+	m, ok := st.Member(st.Voters[turn%(len(st.Voters)+1)-1])
 	if !ok || m.ID == l.o.Self {
 		return from
 	}

@@ -60,7 +60,9 @@ type Log struct {
 		waiting map[[16]byte]chan outcome
 		ahead   rpc.Peer // who has said to be at
 		newest  uint64   // this epoch
-		left    open     // what a proposer of this node left undecided, the last time
+		// alsoAhead are other peers that have said to be ahead, and were not asked since.
+		alsoAhead []rpc.Peer
+		left      open // what a proposer of this node left undecided, the last time
 	}
 }
 

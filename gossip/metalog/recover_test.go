@@ -359,3 +359,31 @@ func (s *storm) checkHistories(bothSides bool) (outcome string) {
 	}
 	return "diverged"
 }
+
+// A node on standby hears of an epoch from a node that it can't reach, like all voters. Its neighbor has that epoch,
+// and refuses its requests until it has caught up.
+func TestCatchUpFromANeighborWithoutAVote(t *testing.T) {
+	simulate(t, 4, 1, slowLink, func(w *world) {
+		twoSides(w, 2)
+		behind, neighbor, far := w.machines[1], w.machines[2], w.machines[3]
+		for _, m := range []*machine{behind, neighbor} {
+			far.mustPropose(&Entry{Kind: EntryVoters, Host: m.host, Drop: true})
+		}
+		w.agree()
+		for _, i := range []int{3, 4} {
+			w.net.Cut(rpcAddress(1), rpcAddress(i))
+			w.net.Cut(rpcAddress(i), rpcAddress(1))
+		}
+		far.mustPropose(keyspace("later"))
+		epoch := far.log.State().Epoch
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		if err := neighbor.log.WaitFor(ctx, far.peer(), epoch); err != nil {
+			t.Fatal(err)
+		}
+		behind.log.Heard(far.peer(), epoch)
+		if err := behind.log.WaitFor(ctx, neighbor.peer(), epoch); err != nil {
+			t.Error(err)
+		}
+	})
+}
