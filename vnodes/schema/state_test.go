@@ -17,7 +17,7 @@ func TestEveryFieldHasAWayBack(t *testing.T) {
 		// A restored table gets its own: it has a new identity, and a new change log.
 		[]string{"ID", "Storage", "Epoch", "NextColumn", "Dropped", "Log", "LogDeleted", "CameWithOwner"},
 		// These last only as long as a schema change or a query.
-		[]string{"ReadOnly", "MigratingSince", "Holder", "AsOf", "VersionsFrom", "Virtual", "Base", "View"},
+		[]string{"ReadOnly", "MigratingSince", "Provisional", "Holder", "AsOf", "VersionsFrom", "Virtual", "Base", "View"},
 	)
 	for f := range reflect.TypeFor[Table]().Fields() {
 		if f.IsExported() && !slices.Contains(known, f.Name) {
