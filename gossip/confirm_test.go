@@ -91,7 +91,7 @@ func TestNoFalseDeathsOnASaturatedLongLink(t *testing.T) {
 		ends[n].Crash()
 		b.await(20*time.Second, "a real death to be seen", func() bool { return b.agree(n) })
 		for _, end := range ends {
-			defer end.Close()
+			defer func() { _ = end.Close() }()
 		}
 		b.end()
 	})

@@ -48,6 +48,14 @@ func (m RangeMerge) Sources(target *Node, ready, lost func(*Node) bool) ([]*Node
 	return slices.DeleteFunc(sources, func(n *Node) bool { return n.ID == target.ID }), nil
 }
 
+// Needs reports whether a withdrawal needs some of the given replicas to meet every earlier quorum.
+func (m RangeMerge) Needs(some map[HostID]bool) bool {
+	ds := m.Datacenters()
+	active := ds.Among(m.Old, Active)
+	others := slices.DeleteFunc(slices.Clone(active), func(n *Node) bool { return some[n.ID] })
+	return len(others) < min(len(active), ds.Overlap(m.Old))
+}
+
 // unready returns the addresses of the nodes that are neither ready nor lost.
 func unready(nodes []*Node, ready, lost func(*Node) bool) (addresses []string) {
 	for _, n := range nodes {

@@ -16,6 +16,7 @@ import (
 //	A1  No entry strands a keyspace, whatever its kind.
 //	A2  No move ends while a keyspace is stranded. Only older releases and a recovery can bring that state about.
 //	A3  No move begins that some member would stream by the rule of version 9 where that rule loses writes.
+//	A4  No member is removed that the guarantee of a failover still rests on, unless an operator has accepted the loss.
 //
 // The proposer checks these at the state that its entry would follow, and offers the entry for that epoch alone. If
 // another entry wins the epoch, it checks again. So concurrent changes can't combine into what neither may do.
@@ -39,9 +40,12 @@ func (e *StrandedError) Unwrap() []error {
 	return []error{ErrInvalid, &schema.Error{Kind: schema.ErrInvalid, Msg: e.message}}
 }
 
-// admit refuses an entry that takes st to next if it breaks A1, A2 or A3.
+// admit refuses an entry that takes st to next if it breaks one of these rules.
 func (l *Log) admit(ctx context.Context, st, next *State, e *Entry) error {
 	if err := keepsReplicas(st, next, e); err != nil {
+		return err
+	}
+	if err := keepsGuarantee(st, next); err != nil {
 		return err
 	}
 	if st.hasNewRing() && !next.hasNewRing() { // the replacement of the only node with tokens is given up
@@ -73,6 +77,29 @@ func keepsReplicas(st, next *State, e *Entry) error {
 		if !slices.Contains(before, name) {
 			return &StrandedError{name, fmt.Sprintf("This change would leave keyspace %s without a replica: "+
 				"no node would own tokens in its datacenters %v. %s", name, datacentersOf(next.Catalog.Keyspaces[name]), wayOut)}
+		}
+	}
+	return nil
+}
+
+// keepsGuarantee checks A4. It is pure.
+func keepsGuarantee(st, next *State) error {
+	i := slices.IndexFunc(st.Datacenters, func(d vnodes.Datacenter) bool { return d.Status == vnodes.Withdrawing && !d.AcceptedLoss })
+	if i < 0 {
+		return nil
+	}
+	removed, begins := map[vnodes.HostID]bool{}, false
+	for _, n := range st.Ring.Nodes() {
+		m, member := next.Member(n.ID)
+		removed[n.ID] = member && m.State == vnodes.StateRemoving
+		begins = begins || removed[n.ID] && n.State != vnodes.StateRemoving && st.Ring.Status(n.DC) == vnodes.Active
+	}
+	for _, ks := range st.Catalog.Placed(st.Ring) {
+		needed := func(r vnodes.RangeReplicas) bool { return vnodes.RangeMerge{Replicas: r.Replicas}.Needs(removed) }
+		if begins && ks.Tables.Len() > 0 && slices.ContainsFunc(st.Ring.Place(ks.Replication).Ranges(), needed) {
+			return invalid("the failover from %[1]s has not finished, and this node may be the only one outside %[1]s with some "+
+				"acknowledged writes of keyspace %[2]s. Start the node. If it is permanently lost, first run: "+
+				"nodedb failover --from %[1]s --accept-loss", st.Datacenters[i].Name, ks.Name)
 		}
 	}
 	return nil

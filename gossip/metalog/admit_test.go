@@ -184,3 +184,31 @@ func TestDroppingADatacenterRequiresVersion10(t *testing.T) {
 		t.Errorf("after the upgrade: %v", err)
 	}
 }
+
+// Until the survivors of a failover have merged, one of them may be the only one with an acknowledged write.
+func TestARemovalMustNotBreakAFailover(t *testing.T) {
+	for name, c := range map[string]struct {
+		b       vnodes.Datacenter
+		removed int
+		refused bool
+	}{
+		"a survivor before the merge": {vnodes.Datacenter{Name: "b", Status: vnodes.Withdrawing}, 0, true},
+		"with accepted loss":          {vnodes.Datacenter{Name: "b", Status: vnodes.Withdrawing, AcceptedLoss: true}, 0, false},
+		"a survivor after the merge":  {vnodes.Datacenter{Name: "b", Status: vnodes.Standby}, 0, false},
+		"a withdrawing node":          {vnodes.Datacenter{Name: "b", Status: vnodes.Withdrawing}, 3, false},
+	} {
+		st := spread(t, "aaabbb", "ab")
+		table := schema.Change{Op: schema.CreateTable, Keyspace: "ks", Name: "t", ID: [16]byte{1},
+			Columns: []schema.ColumnDef{{Name: "k", Type: "int", Kind: schema.PartitionKey}}}
+		var err error
+		if st.Catalog, _, err = st.Catalog.Apply(&table, 2); err != nil {
+			t.Fatal(err)
+		}
+		st.Datacenters, st.Ring = st.Datacenters.With(c.b), nil
+		next := st.withRing().topology()
+		next.Members[c.removed].State = vnodes.StateRemoving
+		if err := keepsGuarantee(st, next); (err != nil) != c.refused {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

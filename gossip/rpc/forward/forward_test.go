@@ -51,7 +51,7 @@ func inWorld(t *testing.T, f func(w *world)) {
 		defer w.net.Close()
 		for i := range w.nodes {
 			w.ends[i] = w.net.Node(peer(i).Addr, rpc.Identity{HostID: node(i).ID, ClusterID: [16]byte{1}})
-			defer w.ends[i].Close()
+			defer func() { _ = w.ends[i].Close() }()
 			w.nodes[i] = New(Options{
 				Self: node(i).ID, Datacenter: node(i).DC, Transport: w.ends[i], Version: func() byte { return w.version },
 				Peer: func(id vnodes.HostID) (rpc.Peer, bool) { return peer(int(id[0]) - 1), true },

@@ -94,7 +94,7 @@ func (m *Manager) Run(ctx context.Context, r Request) (*api.Failover, error) {
 			return nil, err
 		}
 	}
-	if err := m.withdraw(ctx, p, !out.Guaranteed, nil); err != nil {
+	if err := m.withdraw(ctx, p, !out.Guaranteed || r.AcceptLoss && len(out.Down) > 0, nil); err != nil {
 		return nil, err
 	}
 	out.Done = true
@@ -122,7 +122,7 @@ func (m *Manager) withdraw(ctx context.Context, p *plan, acceptedLoss bool, allo
 	}
 	for _, dc := range p.from {
 		err := m.change(ctx, dc, func(d vnodes.Datacenter) vnodes.Datacenter {
-			d.AcceptedLoss = d.AcceptedLoss || acceptedLoss && d.Status == vnodes.Active
+			d.AcceptedLoss = d.AcceptedLoss || acceptedLoss && (d.Status == vnodes.Active || d.Status == vnodes.Withdrawing)
 			d.Held = d.Held || allowed == nil && p.survey.Reaches(dc)
 			return withdrawn(d)
 		}, condition)

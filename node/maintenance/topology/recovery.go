@@ -55,13 +55,6 @@ func DescribeRecovery(plan *metalog.Recovery) *api.Recovery {
 	return out
 }
 
-// breaksMerge reports whether a withdrawal needs a range's lost replicas to meet every earlier quorum.
-func breaksMerge(ds vnodes.Datacenters, replicas []*vnodes.Node, lost map[vnodes.HostID]bool) bool {
-	active := ds.Among(replicas, vnodes.Active)
-	left := slices.DeleteFunc(slices.Clone(active), func(n *vnodes.Node) bool { return lost[n.ID] })
-	return len(left) < min(len(active), ds.Overlap(replicas))
-}
-
 // lostKeyspaces returns the keyspaces that have an old replica on a lost member.
 func lostKeyspaces(st *metalog.State, lost map[vnodes.HostID]bool) (list []api.LostKeyspace) {
 	catalog := st.Catalog
@@ -81,7 +74,7 @@ func lostKeyspaces(st *metalog.State, lost map[vnodes.HostID]bool) (list []api.L
 				k.Gone += share
 			default:
 				k.Reduced += share
-				k.Unmerged = k.Unmerged || breaksMerge(st.Ring.Datacenters(), rr.Replicas.Old, lost)
+				k.Unmerged = k.Unmerged || vnodes.RangeMerge{Replicas: rr.Replicas}.Needs(lost)
 			}
 		}
 		if k.Gone+k.Reduced > 0 {
