@@ -36,7 +36,7 @@ const (
 	// unattended is how long a loss lasts that nobody reacts to. It is longer than auto_failover waits.
 	unattended = 16 * time.Second
 	// afterReturn is how long the sessions work after the last loss.
-	afterReturn = 2 * time.Second
+	afterReturn = 4 * time.Second
 	// crashBound is how long a crash waits for its message. A failover in a single node sends none.
 	crashBound = 8 * time.Second
 )
