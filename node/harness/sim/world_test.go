@@ -279,6 +279,8 @@ func (w *world) workingTime() (context.Context, context.CancelFunc) {
 	if w.conf.layout.factors == nil {
 		return context.WithTimeout(context.Background(), w.conf.busy)
 	}
+	const maxOvertime = 20 // seconds
+	readsBefore, _ := w.suite.History().Acked()
 	ctx, cancel := context.WithCancel(context.Background())
 	w.lives.Go(func() {
 		defer cancel()
@@ -286,6 +288,12 @@ func (w *world) workingTime() (context.Context, context.CancelFunc) {
 		w.turn <- struct{}{}
 		<-w.turn
 		time.Sleep(afterReturn)
+		for range maxOvertime { // a long cut and contention may have left too few reads to prove anything
+			if reads, _ := w.suite.History().Acked(); reads-readsBefore >= int(w.conf.busy/leastEvery) {
+				break
+			}
+			time.Sleep(time.Second)
+		}
 	})
 	return ctx, cancel
 }
