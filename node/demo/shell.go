@@ -155,7 +155,7 @@ func (d *demo) killCommand(_ context.Context, out io.Writer, args []string) erro
 		if err := n.Kill(); err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "node %d (%s) was killed with SIGKILL\n", n.Index, n.Address)
+		_, _ = fmt.Fprintf(out, "node %d (%s) was killed with SIGKILL\n", n.Index, n.Address)
 	}
 	return nil
 }

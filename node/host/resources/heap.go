@@ -26,7 +26,7 @@ const (
 )
 
 // slack is never touched: it takes address space, no memory. The collector counts it.
-var slack []byte
+var slack []byte //nolint:unused // it only has to stay reachable
 
 // BoundGarbage is called once, by a process that is a node: before Start, which fills the heap. Who sets GOGC has the last word.
 func BoundGarbage() {
