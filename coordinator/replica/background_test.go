@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,13 +18,16 @@ import (
 // timedStore takes a millisecond for each batch and notes when it began.
 type timedStore struct {
 	*memStore
+	mu    sync.Mutex
 	begun []time.Duration // of batches for partition "hint"
 	since time.Time
 }
 
 func (s *timedStore) Apply(ms []row.Mutation, done func(error)) {
 	if string(ms[0].Key) == "hint" {
+		s.mu.Lock()
 		s.begun = append(s.begun, time.Since(s.since))
+		s.mu.Unlock()
 	}
 	time.Sleep(time.Millisecond)
 	s.memStore.Apply(ms, done)
@@ -73,11 +77,13 @@ func TestBackgroundWritesMakeWay(t *testing.T) {
 		if slowest > 3*time.Millisecond {
 			t.Errorf("a request took %v; what is under way, one background write and its own take 3 ms", slowest)
 		}
+		store.mu.Lock() // the writer has more in its queue
 		for i := 11; i < len(store.begun); i++ {
 			if rest := store.begun[i] - store.begun[i-1]; rest < (1+background.RestFactor)*time.Millisecond || rest > (4+background.RestFactor)*time.Millisecond {
 				t.Errorf("background write %d begins %v after the one before", i, rest)
 			}
 		}
+		store.mu.Unlock()
 		time.Sleep(maxQueuedBackground * (4 + background.RestFactor) * time.Millisecond)
 		synctest.Wait()
 		if written != 10+maxQueuedBackground {
