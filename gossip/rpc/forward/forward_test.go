@@ -264,7 +264,9 @@ func TestHoldersKeepLittleAndNotForLong(t *testing.T) {
 		for i := range 40 {
 			s.put(digest{byte(i)}, make([]byte, 1<<20))
 		}
-		if kept() > maxKeptBytes || s.payloads[digest{39}] == nil {
+		var newest []byte
+		s.get(digest{39}, 0, func(payload []byte) { newest = payload })
+		if kept() > maxKeptBytes || newest == nil {
 			t.Errorf("%d bytes are kept", kept())
 		}
 		if time.Sleep(2*keepFor + time.Second); kept() != 0 {
