@@ -153,7 +153,10 @@ func TestDifferentListsWaitAndSay(t *testing.T) {
 					t.Errorf("machine %d does not say %q: %s", m.i, part, said)
 				}
 			}
-			if n := len(m.said); n < 5 || n > 6 {
+			m.mu.Lock()
+			n := len(m.said)
+			m.mu.Unlock()
+			if n < 5 || n > 6 {
 				t.Errorf("machine %d said it %d times in 30 s", m.i, n)
 			}
 		}
