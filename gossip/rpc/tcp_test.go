@@ -461,8 +461,11 @@ func TestCloseFailsOutstanding(t *testing.T) {
 func TestLimits(t *testing.T) {
 	a := newTCP(t, Options{Identity: identity(1, 9), InFlight: 4, MaxMessage: 1 << 20, MaxAnswer: 1 << 20})
 	b := newTCP(t, Options{Identity: identity(2, 9), InFlight: 3, MaxMessage: 1 << 20})
-	held := make(chan *Inbound, 4)
-	b.Handle(VerbRead, func(in *Inbound) { held <- in })
+	held, allSent := make(chan *Inbound, 4), make(chan struct{})
+	b.Handle(VerbRead, func(in *Inbound) {
+		<-allSent // or the refusal of the fourth call could make room for the fifth
+		held <- in
+	})
 	b.Handle(VerbStream, func(in *Inbound) { in.Reply(make([]byte, 2<<20), nil) })
 	b.Serve()
 	if r := call(a, b.self(), VerbWrite, make([]byte, 1<<20), time.Minute); !errors.Is(r.err, ErrTooLarge) {
@@ -476,6 +479,7 @@ func TestLimits(t *testing.T) {
 	for range 5 {
 		a.Send(&Call{To: b.self(), Verb: VerbRead, Timeout: time.Hour, Done: func(_ []byte, err error) { ch <- err }})
 	}
+	close(allSent)
 	var ours, theirs int
 	for range 2 {
 		if err := <-ch; errors.Is(err, ErrOverloaded) {
