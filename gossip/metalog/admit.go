@@ -97,9 +97,10 @@ func keepsGuarantee(st, next *State) error {
 	for _, ks := range st.Catalog.Placed(st.Ring) {
 		needed := func(r vnodes.RangeReplicas) bool { return vnodes.RangeMerge{Replicas: r.Replicas}.Needs(removed) }
 		if begins && ks.Tables.Len() > 0 && slices.ContainsFunc(st.Ring.Place(ks.Replication).Ranges(), needed) {
-			return invalid("the failover from %[1]s has not finished, and this node may be the only one outside %[1]s with some "+
-				"acknowledged writes of keyspace %[2]s. Start the node. If it is permanently lost, first run: "+
-				"nodedb failover --from %[1]s --accept-loss", st.Datacenters[i].Name, ks.Name)
+			from := st.Datacenters[i].Name
+			return invalid("the failover from %s has not finished, and this node may be the only survivor with some "+
+				"acknowledged writes of keyspace %s. Start the node. If it is permanently lost, first run: "+
+				"nodedb failover --from %s --accept-loss", from, ks.Name, from)
 		}
 	}
 	return nil

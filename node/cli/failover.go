@@ -60,7 +60,8 @@ func failOver(c *cli.Context) error {
 		return cli.Exit("nothing was changed; pass --yes to fail over without confirmation", exitFailed)
 	}
 	query["expect"] = plan.Names()
-	query.Set("accept_loss", strconv.FormatBool(!plan.Guaranteed)) // only a loss that the plan has shown
+	shown := !plan.Guaranteed || len(plan.Down) > 0 // only a risk that the plan has shown can be accepted
+	query.Set("accept_loss", strconv.FormatBool(shown && c.Bool("accept-loss")))
 	var done api.Failover
 	if err := callNode(c, http.MethodPost, host, "/v1/failover?"+query.Encode(), &done); err != nil {
 		return err

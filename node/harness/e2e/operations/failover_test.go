@@ -103,3 +103,23 @@ func TestSplitBrain(t *testing.T) {
 	e2e.Says(t, 0, "", "restore", backup, "ks.t", "--merge", e2e.HostFlag(east))
 	wantKeys(t, east, consistency.All, "1", "2", "3", "4")
 }
+
+// The way out that the refusal names has to work, although the plan still guarantees every write.
+func TestRemovingASurvivorOfAFailoverRequiresAcceptedLoss(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	c := e2e.NewCluster(t, 4, nil)
+	for i, dc := range []string{"east", "east", "west", "west"} {
+		c.Nodes[i].Flags = map[string]string{"datacenter": dc}
+	}
+	e2e.Start(t, c, c.Nodes...)
+	east, dead := c.Nodes[0], c.Nodes[1]
+	e2e.Exec(t, e2e.Dial(t, east), "CREATE KEYSPACE ks WITH replication = {'class': 'NetworkTopologyStrategy', 'east': 2, 'west': 2}",
+		"CREATE TABLE ks.t (k int PRIMARY KEY)")
+	e2e.Kill(t, dead)
+	e2e.AllUp(t, e2e.Deadline(t, time.Minute), east, 3)
+	failover := []string{"failover", e2e.HostFlag(east), "--from", "west", "--yes"}
+	e2e.Says(t, 0, "is kept", failover...)
+	e2e.Says(t, 1, "--from west --accept-loss", "remove", dead.Address, e2e.HTTPHost(east))
+	e2e.Says(t, 0, "Also unreachable", append(failover, "--accept-loss")...)
+	e2e.Says(t, 0, "NOT GUARANTEED", "remove", dead.Address, e2e.HTTPHost(east))
+}
