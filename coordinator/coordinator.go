@@ -90,6 +90,10 @@ type ReadRequest struct {
 	Ring uint64
 	// Others is how many more clients' reads it stands for (package hot).
 	Others int64
+	// Snapshot is what the read sees; nil: the present.
+	Snapshot *SnapshotRead
+	// IfSettled makes a SERIAL read fail with ErrUnsettled where it would have to run a Paxos round.
+	IfSettled bool
 
 	settled   bool // a read at SERIAL since whose beginning all rounds have ended
 	inRound   bool // and no other can begin unnoticed

@@ -75,7 +75,7 @@ func (op *readOp) readOpen(agreed []byte, open []readrepair.Open, whole bool, do
 	s := &settling{op: op, agreed: agreed, done: done}
 	s.mu.left, s.mu.pages = len(open), make([][]byte, len(open))
 	for i := range open {
-		r := &ReadRequest{Level: op.r.Level, Table: op.r.Table, Trace: op.r.Trace, Spec: storage.ReadSpec{
+		r := &ReadRequest{Level: op.r.Level, Table: op.r.Table, Trace: op.r.Trace, Snapshot: op.r.Snapshot, Spec: storage.ReadSpec{
 			Storage: op.spec.Storage, Token: open[i].Token, Key: open[i].Key, Slices: RowSlices(open[i].Rows), Reverse: op.spec.Reverse, Now: op.spec.Now}}
 		if whole {
 			r.Spec.Slices, r.Spec.RowLimit, r.Spec.ByteLimit = op.spec.Slices, op.spec.RowLimit, openPartitionBytes

@@ -129,8 +129,12 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		}
 		done(page, err)
 	}
-	if r.Spec.Match != nil && r.Spec.Match.Global != nil {
-		c.Indexes.ReadGlobal(ctx, r, EndOf(ctx, begun, timeout), answer)
+	if r.Snapshot != nil {
+		c.readSnapshot(ctx, r, EndOf(ctx, begun, timeout), answer)
+		return
+	}
+	if r.IfSettled || r.Spec.Match != nil && r.Spec.Match.Global != nil {
+		c.route(ctx, r, EndOf(ctx, begun, timeout), answer)
 		return
 	}
 	if r.Spec.Key != nil {
@@ -154,6 +158,9 @@ func (c *Coordinator) SendRead(ctx context.Context, r *ReadRequest, until time.T
 func (c *Coordinator) startRead(ctx context.Context, r *ReadRequest, until time.Time, attempt int, done func([]byte, error)) {
 	op := &readOp{c: c, ctx: ctx, r: r, spec: r.Spec, attempt: attempt, until: until, span: c.Traces.Span(r.Trace, "coordinator")}
 	op.view, op.admitted = c.Admission.Enter(c.Cluster)
+	if r.Snapshot != nil {
+		op.view = r.Snapshot.View
+	}
 	op.mu.done, op.room = done, r.Room
 	op.memory.Init(c.Memory)
 	if err := op.plan(); err != nil {
@@ -173,8 +180,8 @@ func (op *readOp) deadlines() *deadlines {
 	return &op.c.reading
 }
 
-// plan finds the owners of the partition, or of the first run of ranges with the same owners.
-func (op *readOp) plan() error {
+// findOwners finds the owners of the partition, or of the first run of ranges with the same owners.
+func (op *readOp) findOwners() error {
 	place, rep, ok := op.view.PlacementOf(op.r.Table)
 	if !ok {
 		return fmt.Errorf("keyspace %q: %w", op.r.Table.Keyspace, ErrNoKeyspace)
@@ -192,11 +199,19 @@ func (op *readOp) plan() error {
 	} else {
 		op.spec, op.owners = firstRange(place, op.spec)
 	}
+	return nil
+}
+
+// plan chooses the replicas to ask.
+func (op *readOp) plan() error {
+	if err := op.findOwners(); err != nil {
+		return err
+	}
 	tracker, err := op.newTracker()
 	if err != nil {
 		return err
 	}
-	if need, live, ok := tracker.Available(op.c.Cluster.Alive); !ok {
+	if need, live, ok := tracker.Available(op.usable); !ok {
 		return &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: tracker.Shortage()}
 	}
 	op.mu.tracker, op.mu.candidates = tracker, op.fewCandidates[:0]
@@ -204,7 +219,7 @@ func (op *readOp) plan() error {
 		if n.ID == op.c.Self && op.attempt == 1 && op.spec.Key != nil {
 			op.c.stats.Owned.Add(1 + op.r.Others)
 		}
-		if tracker.Eligible(n.ID) && op.c.Cluster.Alive(n.ID) {
+		if tracker.Eligible(n.ID) && op.usable(n.ID) {
 			op.mu.candidates = append(op.mu.candidates, n)
 		}
 	}
@@ -236,7 +251,7 @@ func (op *readOp) newTracker() (*consistency.Tracker, error) {
 		return nil, err
 	}
 	for _, n := range op.owners.All() {
-		if !op.c.Cluster.Alive(n.ID) {
+		if !op.usable(n.ID) {
 			tracker.Fail(n.ID)
 		}
 	}
@@ -381,7 +396,7 @@ func (r *replicaRead) remote(spec *storage.ReadSpec) {
 		return
 	}
 	r.call = rpc.Call{To: op.c.Cluster.Peer(r.node), Verb: rpc.VerbRead, Timeout: left, Trace: op.r.Trace, Done: r.answered}
-	m := message.ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial()}
+	m := message.ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Snapshot: op.snapshotID()}
 	m.Encode(func(body []byte) {
 		r.call.Body = body
 		op.c.Transport.Send(&r.call) // which copies the body
@@ -405,7 +420,7 @@ func (r *replicaRead) answered(body []byte, err error) {
 // own reads from this node's own replica: at once where it can.
 func (r *replicaRead) own(spec *storage.ReadSpec) {
 	op := r.op
-	if op.span == nil && !op.serial() {
+	if op.span == nil && !op.serial() && op.r.Snapshot == nil {
 		if page, ok := op.c.Local.ReadNow(op.view.Ring.Epoch(), spec, nil); ok {
 			if r.reply.Page = page; r.digest {
 				r.reply = message.ReadReply{Digest: readrepair.Digest(page)}
@@ -418,7 +433,7 @@ func (r *replicaRead) own(spec *storage.ReadSpec) {
 	}
 	r.begun = time.Now()
 	m := &message.ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Trace: op.span.On("replica")}
-	m.Until, m.Room = op.until, r.room()
+	m.Until, m.Room, m.Snapshot = op.until, r.room(), op.snapshotID()
 	op.c.Local.Read(op.ctx, m, r.finish)
 }
 
@@ -625,6 +640,10 @@ func (op *readOp) handOver(why string, next func(done func([]byte, error))) {
 	done := op.end()
 	op.mu.Unlock()
 	op.admitted.Leave()
+	if op.r.IfSettled {
+		done(nil, ErrUnsettled)
+		return
+	}
 	op.span.Add(why)
 	go next(done)
 }

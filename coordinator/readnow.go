@@ -11,7 +11,7 @@ import (
 //
 // It is admitted as any request is: a ring that changes meanwhile waits for it.
 func (c *Coordinator) ReadNow(r *ReadRequest, buf []byte) (page []byte, ok bool) {
-	if r.Trace != [16]byte{} || r.serialLevel().IsSerial() {
+	if r.Trace != [16]byte{} || r.serialLevel().IsSerial() || r.Snapshot != nil {
 		return nil, false // a trace wants to see the steps; rounds may have to be finished
 	}
 	view, admitted := c.Admission.Enter(c.Cluster)

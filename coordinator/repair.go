@@ -91,6 +91,11 @@ func (op *readOp) repair() {
 		op.fail(err)
 		return
 	}
+	if op.r.Snapshot != nil { // a pin can't be repaired, and every quorum gives the same
+		op.mu.Lock()
+		op.finish(merged.Page, nil)
+		return
+	}
 	tracker, err := op.newTracker()
 	if err != nil {
 		op.fail(err)

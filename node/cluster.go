@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
@@ -53,6 +54,7 @@ type cluster struct {
 	clock         *clock.HLC
 	coordinator   *coordinator.Coordinator
 	txn           *txn.Coordinator
+	locks         *locks.Service
 	repairer      *antientropy.Repairer
 	store         *storage.Engine
 	estimating    sync.Mutex

@@ -52,6 +52,7 @@ func (n *Node) measure() {
 		return float64(n.hot.CopiedBytes())
 	})
 	measureTransactions(n.metrics, rounds, n.replica)
+	measureLocks(n.metrics, n.cluster.locks)
 	measureSQLShare(n.metrics, n.cluster)
 	n.measureHealth()
 	n.peers.MeasureLinks(n.metrics)

@@ -194,7 +194,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		n.hints.Run, n.topology.Run, n.topology.WatchDatacenters, n.topology.Refill, n.topology.Rebuild,
 		n.skew.Run, n.repairer.Run, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
-		func(ctx context.Context) { keepLogArchive(ctx, n) }, n.failover.Run,
+		func(ctx context.Context) { keepLogArchive(ctx, n) }, n.failover.Run, n.cluster.locks.Run,
 	} {
 		n.jobs.Go(func() { run(life) })
 	}

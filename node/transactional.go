@@ -110,7 +110,7 @@ func (c *cluster) AdmitPast(t *schema.Table, oldest int64, wait bool) error {
 
 // beforeUniqueIndex makes this node the builder of the unique index that a change creates, if it creates one.
 func (c *cluster) beforeUniqueIndex(ch *schema.Change) (*schema.Change, error) {
-	if ch.Op != schema.CreateIndex || ch.More.Txn == nil {
+	if ch.Op != schema.CreateIndex || ch.More.Txn == nil || ch.More.Txn.Ready {
 		return ch, nil
 	}
 	if next, _, err := c.Catalog().Apply(ch, c.View().Epoch+1); err == nil && next != c.Catalog() {

@@ -20,6 +20,17 @@ func (c *cluster) Transact(ctx context.Context, r *txn.Request) error {
 	return c.txn.Transact(ctx, r)
 }
 
+// TakeSnapshot is txn.Coordinator.TakeSnapshot. It returns nil until all nodes are upgraded.
+func (c *cluster) TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error) {
+	if c.protocolVersion() < rpc.VerbSnapshot.Since() {
+		return nil, nil
+	}
+	return c.txn.TakeSnapshot(ctx, r)
+}
+
+// FindSnapshot is txn.Coordinator.FindSnapshot.
+func (c *cluster) FindSnapshot(number uint64) *txn.Snapshot { return c.txn.FindSnapshot(number) }
+
 // AwaitOpenWrites waits for the writes to some transactional tables that are being committed. Older releases cannot
 // report theirs, so it does nothing until all nodes are upgraded.
 func (c *cluster) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error {
@@ -60,6 +71,7 @@ func watchVotes(ctx context.Context, n *Node) {
 				"keyspace", t.Keyspace, "table", t.Name, "why", err)
 		}
 	}
+	n.replica.AllowPins()
 }
 
 // forgetMarkers sweeps a table's commit markers that their coordinators left behind. Those that have to wait, because a
@@ -87,6 +99,7 @@ func measureTransactions(m *metrics.Registry, s *txn.Stats, r *replica.Replica) 
 		{"nodedb_transactions_read_only_total", "Transactions that only read, also because a condition failed.", &s.ReadOnly},
 		{"nodedb_transactions_failed_total", "Transactions that failed with nothing written.", &s.Failed},
 		{"nodedb_transactions_unknown_total", "Transactions that timed out before their outcome was known.", &s.Unknown},
+		{"nodedb_transactions_snapshots_total", "Snapshots that this node has taken for SQL statements and transactions.", &s.Snapshots},
 		{"nodedb_transactions_retries_total", "Times that this node ran a transaction again.", &s.Retries},
 		{"nodedb_transactions_conflicts_total",
 			"Times that a transaction lost a round, or waited for its turn, at a partition.", &s.Conflicts},
@@ -97,6 +110,8 @@ func measureTransactions(m *metrics.Registry, s *txn.Stats, r *replica.Replica) 
 	} {
 		m.CounterFunc(c.name, c.help, func() float64 { return float64(c.value.Load()) })
 	}
+	m.GaugeFunc("nodedb_transactions_open_snapshots", "Snapshots for which this replica keeps old rows.",
+		func() float64 { return float64(r.Pins()) })
 	m.GaugeFunc("nodedb_transactions_open_votes", "Partitions at which this replica waits for a transaction to end.",
 		func() float64 { return float64(r.OpenVotes()) })
 }

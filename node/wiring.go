@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/hot"
 	"github.com/nodedb/nodedb/coordinator/index"
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -170,7 +171,7 @@ func (n *Node) openCluster() (err error) {
 	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Unreadable, Lost: n.topology.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine, Pacer: n.jobs.Pacer,
-		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod)})
+		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), NewPin: n.engine.NewPin, Incomplete: n.topology.LacksRows})
 	if n.Config.CommitlogSync == "periodic" {
 		n.replica.Sync = n.engine.Sync
 	}
@@ -206,6 +207,7 @@ func (n *Node) extendCoordinator() {
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
 	n.replica.Revoke = n.hot.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn
+	n.cluster.locks = locks.New(&core.Options, n.cluster.protocolVersion)
 	n.jobs.Pacer.Connect(background.Coordinated, n.cluster.foreground)
 }
 
@@ -235,6 +237,7 @@ func (n *Node) serveTransport() error {
 	n.transport.Handle(rpc.VerbApplied, c.handleApplied)
 	n.transport.Handle(rpc.VerbStatus, n.peers.Handle)
 	n.transport.Handle(rpc.VerbWitness, n.witness.Handle)
+	n.transport.Handle(rpc.VerbLocks, c.locks.Handle)
 	n.transport.Handle(rpc.VerbSQL, c.handleSQL)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -38,6 +39,9 @@ type Session struct {
 
 	Settings    *settings.Session // of a PostgreSQL connection; nil: the defaults
 	Transaction *Transaction      // likewise; nil: each statement stands alone
+	Locks       *locks.Owner      // likewise; nil: each statement has its own
+
+	defining *Transaction // whose schema change this session runs the steps of, or nil
 }
 
 // Params are a request's options: see exec.Params.
@@ -236,6 +240,8 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 	p.Identity = s.Identity
 	switch {
 	case p.Buffer != nil || len(p.PageState) > 0:
+	case s.defining != nil:
+		return e.runStep(ctx, s, planned, p)
 	case s.Transaction != nil:
 		return e.runInTransaction(ctx, s, planned, p)
 	case writtenBySQL(planned) != nil && writtenBySQL(planned).Transactional():

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"math/rand/v2"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
@@ -36,11 +38,15 @@ type Transaction struct {
 
 	Warnings []string // of the last Commit
 
+	owner       *locks.Owner  // the session's, or nil
+	lockMark    int64         // the owner's locks up to it are not the transaction's
+	lockTimeout time.Duration // of the running statement
+
 	buffer *transaction.Buffer // nil until a statement needs it
 	warned bool                // of schema changes
 	marked bool                // it has had a savepoint
 
-	draft   *draft.Draft // nil until a statement drops, truncates or renames something
+	draft   *draft.Draft // nil until it changes the schema, or is large
 	engine  *Engine      // the one that plans under draft
 	unknown bool         // its rows may or may not have committed
 	// overwritten has, for each table, a savepoint after its last UPDATE or DELETE.
@@ -70,7 +76,7 @@ type step struct {
 
 func digestOf(res *Result) [sha256.Size]byte { return sha256.Sum256(res.Rows) }
 
-// RollBack discards the transaction's writes, and leaves an empty transaction.
+// RollBack discards the transaction's writes, releases its locks, and leaves an empty transaction.
 func (t *Transaction) RollBack() {
 	if t.buffer != nil {
 		t.buffer.Close()
@@ -78,7 +84,10 @@ func (t *Transaction) RollBack() {
 	if t.draft != nil {
 		t.draft.Close(t.unknown)
 	}
-	*t = Transaction{}
+	if t.owner != nil {
+		t.owner.ReleaseAfter(t.lockMark)
+	}
+	*t = Transaction{owner: t.owner, lockMark: t.lockMark}
 }
 
 // Outgrown reports whether the transaction has exceeded its limits, and so has written rows that no rollback removes.
@@ -95,24 +104,49 @@ func (t *Transaction) Kept() string {
 // Spilled reports whether the transaction has written rows that no RollBackTo removes.
 func (t *Transaction) Spilled() bool { return t.Outgrown() || t.buffer != nil && t.buffer.Spilled() }
 
-// Savepoint returns a state that RollBackTo can return to.
-func (t *Transaction) Savepoint() int64 {
-	if t.marked = true; t.buffer == nil {
-		return 0
-	}
-	savepoint := t.buffer.Mark()
-	if t.draft != nil {
-		t.draft.Mark(savepoint)
-	}
-	return savepoint
+// Savepoint is a state of a transaction.
+type Savepoint struct {
+	buffer        *transaction.Buffer
+	writes, locks int64
 }
 
-// RollBackTo discards the writes and the pending schema changes after a savepoint. If that cannot bring back rows, it
+// Savepoint returns a state that RollBackTo can return to. The caller releases it when it is no longer needed.
+func (t *Transaction) Savepoint() Savepoint {
+	s := t.Hold()
+	if t.marked = true; t.draft != nil {
+		t.draft.Mark(s.writes)
+	}
+	if t.owner != nil {
+		s.locks = t.owner.Mark()
+	}
+	return s
+}
+
+// Hold keeps the writes so far apart from later ones, for a cursor. The caller releases the result.
+func (t *Transaction) Hold() Savepoint {
+	if t.buffer == nil {
+		return Savepoint{}
+	}
+	return Savepoint{buffer: t.buffer, writes: t.buffer.Mark()}
+}
+
+// Release ends the use of a savepoint.
+func (s Savepoint) Release() {
+	if s.buffer != nil {
+		s.buffer.Unmark(s.writes)
+	}
+}
+
+// RollBackTo discards the writes, locks and pending schema changes after a savepoint. If that cannot bring back rows, it
 // fails, and the transaction must not commit.
-func (t *Transaction) RollBackTo(savepoint int64) error {
+func (t *Transaction) RollBackTo(to Savepoint) error {
+	if t.owner != nil {
+		t.owner.ReleaseAfter(to.locks)
+	}
 	if t.buffer == nil {
 		return nil
 	}
+	savepoint := to.writes
 	if t.buffer.RollBackTo(savepoint); t.draft != nil {
 		t.draft.RollBackTo(savepoint)
 	}
@@ -138,14 +172,23 @@ func (e *Engine) Commit(ctx context.Context, s *Session, level consistency.Level
 			t.Warnings = []string{warning}
 		}
 	}()
-	switch e = e.In(t); {
-	case t.buffer == nil:
-		return nil
-	case t.draft == nil:
-		return e.commitRows(ctx, t, level)
-	}
-	warning, err = e.commitDraft(ctx, t, level)
+	warning, err = e.commit(ctx, t, level)
 	return err
+}
+
+func (e *Engine) commit(ctx context.Context, t *Transaction, level consistency.Level) (warning string, err error) {
+	if t.buffer == nil {
+		return "", nil
+	}
+	if t.owner != nil && t.buffer.Pending() {
+		if err := t.owner.Check(); err != nil {
+			return "", transaction.LockError(err, "")
+		}
+	}
+	if t.draft == nil {
+		return "", e.base.commitRows(ctx, t, level)
+	}
+	return e.In(t).commitDraft(ctx, t, level)
 }
 
 func (e *Engine) commitRows(ctx context.Context, t *Transaction, level consistency.Level) error {
@@ -153,23 +196,26 @@ func (e *Engine) commitRows(ctx context.Context, t *Transaction, level consisten
 }
 
 // Snapshot fixes which of its transaction's writes a query sees, for a cursor that starts later.
-func (e *Engine) Snapshot(s *Session, planned *plan.Plan, p *Params) (err error) {
+func (e *Engine) Snapshot(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (err error) {
 	if st := statementOf(s, planned, p); e.needsBuffer(s.Transaction, planned, &st) {
-		p.Buffer, err = e.view(s.Transaction, st)
+		p.Buffer, err = e.view(ctx, s.Transaction, st)
 	}
 	return err
 }
 
 func (e *Engine) bufferOf(t *Transaction) *transaction.Buffer {
 	if t.buffer == nil {
-		t.buffer = transaction.New(e.base.exec, e.Memory())
-		t.buffer.UseDraft(e.draft)
+		t.buffer = transaction.New(e.base.exec, e.Memory(), transaction.Host{Locks: t.owner, Draft: func() *draft.Draft {
+			e.beginDraft(t)
+			return t.draft
+		}})
+		t.buffer.UseDraft(cmp.Or(t.draft, e.draft))
 	}
 	return t.buffer
 }
 
-func (e *Engine) view(t *Transaction, st transaction.Statement) (exec.Buffered, error) {
-	v, err := e.bufferOf(t).View(st)
+func (e *Engine) view(ctx context.Context, t *Transaction, st transaction.Statement) (exec.Buffered, error) {
+	v, err := e.bufferOf(t).View(ctx, st)
 	if err != nil {
 		return nil, err
 	}
@@ -219,19 +265,37 @@ func DependsOnAlone(p *plan.Plan) bool {
 func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statement {
 	st := transaction.Statement{Writes: writtenBy(planned), Level: p.Level}
 	st.Block = s.Transaction != nil && (s.Transaction.Block || s.Transaction.tied)
-	st.Serializable = s.Transaction != nil && s.Settings.Value(settings.Isolation) == settings.Serializable
-	if body, ok := planned.Body.(*sql.Statement); ok {
-		st.Locks = body.Locks && (st.Block || st.Writes != nil || s.Transaction != nil && !s.Transaction.Alone)
+	st.LockTimeout, st.Blind = lockTimeout(s), overwritesBlindly(planned)
+	if t := s.Transaction; t != nil {
+		level := s.Settings.Value(settings.Isolation)
+		st.Serializable = level == settings.Serializable
+		st.Repeatable = st.Serializable || level == settings.RepeatableRead && (st.Block || !t.Alone || t.buffer != nil)
+		st.ReadOnly = st.Serializable && (s.Settings.Value(settings.ReadOnly) == "on" || !st.Block && t.Alone && t.buffer == nil && st.Writes == nil)
+	}
+	if body, ok := planned.Body.(*sql.Statement); ok && body.Locks {
+		plain := slices.ContainsFunc(planned.Tables, func(t *schema.Table) bool { return !t.Transactional() })
+		st.Locks = st.Block || st.Writes != nil || s.Transaction != nil && (!s.Transaction.Alone || !plain)
+		st.Alone = !st.Block && st.Writes == nil && st.Locks && s.Transaction.Alone && s.Transaction.buffer == nil
 	}
 	return st
+}
+
+// overwritesBlindly reports whether a statement sets columns of existing rows without looking at any of their values.
+func overwritesBlindly(p *plan.Plan) bool {
+	if body, ok := p.Body.(*sql.Statement); ok {
+		return body.Write != nil && body.Write.IsBlindUpdate()
+	}
+	return slices.ContainsFunc(cqlWrites(p), func(w *plan.Write) bool { return w.If == nil && !w.ReadsRow && len(w.Cells) > 0 })
 }
 
 // needsBuffer is false for the statements that run as they would without a transaction.
 func (e *Engine) needsBuffer(t *Transaction, planned *plan.Plan, st *transaction.Statement) bool {
 	switch {
+	case st.Repeatable && st.Block: // the first statement takes the snapshot
+		return true
 	case !slices.ContainsFunc(planned.Tables, func(t *schema.Table) bool { return !t.Virtual }):
 		return false
-	case st.Serializable, st.Locks, t.buffer != nil && t.buffer.Pending():
+	case st.Repeatable, st.Locks, t.buffer != nil && t.buffer.Pending():
 		return true
 	case st.Block:
 		return st.Writes != nil || slices.ContainsFunc(planned.Tables, (*schema.Table).Transactional)
@@ -242,6 +306,7 @@ func (e *Engine) needsBuffer(t *Transaction, planned *plan.Plan, st *transaction
 // runInTransaction runs the first page of a statement of a PostgreSQL connection.
 func (e *Engine) runInTransaction(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	t := s.Transaction
+	t.lockTimeout = lockTimeout(s)
 	switch planned.Body.(type) {
 	case setLanguage, *plan.Nothing:
 		return e.runBody(ctx, s, planned, p)
@@ -334,48 +399,61 @@ func checkInBlock(p *plan.Plan) error {
 
 // runBuffered runs a statement on a transaction's buffer.
 func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Params) (*Result, error) {
-	first := t.buffer == nil
-	var err error
-	if p.Buffer, err = e.view(t, s.about); err != nil {
+	view, err := e.view(ctx, t, s.about)
+	if err != nil {
 		return nil, err
 	}
 	outgrown := t.buffer.Outgrown()
+	p.Buffer = view
 	res, err := e.runBody(ctx, &s.session, s.plan, p)
-	if err == nil && t.buffer.Yielded() {
-		res.Warnings = append(res.Warnings, "the transaction has given up some row locks to make room: COMMIT checks that those "+
-			"rows are unchanged, but does not conflict with another FOR UPDATE of them")
+	if err != nil && strings.HasPrefix(sqlstate.Of(err), "23") { // it may stem from rows of different moments
+		err = cmp.Or(t.buffer.Verify(ctx), err)
 	}
-	switch {
-	case err != nil && strings.HasPrefix(sqlstate.Of(err), "23"): // it may stem from rows of different moments
-		if stale := t.buffer.Verify(ctx, true); stale != nil {
-			return nil, stale
-		}
-	case err != nil, !s.about.Block:
-	case !outgrown && t.buffer.Outgrown():
+	if err != nil {
+		return nil, err
+	}
+	if s.about.Block && !outgrown && t.buffer.Outgrown() {
 		res.Warnings = append(res.Warnings, "the transaction has outgrown its limits, so its rows were written at once to "+
 			"the tables that it has created: ROLLBACK does not remove them")
-	case !first:
-		if err := t.buffer.Verify(ctx, false); err != nil {
+	}
+	if s.about.Block && s.about.Repeatable {
+		if _, err := view.Snapshot(ctx); err != nil {
 			e.Abandon(res.PageState)
 			return nil, err
 		}
 	}
-	return res, err
+	if s.about.Repeatable {
+		if warning := t.buffer.SnapshotWarning(s.plan.Tables); warning != "" && !slices.Contains(res.Warnings, warning) {
+			res.Warnings = append(res.Warnings, warning)
+		}
+	}
+	return res, nil
 }
 
 // runAlone runs a write as a transaction of its own.
 func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (res *Result, err error) {
 	st := statementOf(s, planned, p)
-	if writtenBySQL(planned) == nil && !st.Serializable { // CQL's statements are atomic by themselves
-		return e.runBody(ctx, s, planned, p)
+	st.Alone, st.Repeatable = true, st.Serializable
+	t := &Transaction{final: p.Rows != nil, owner: s.Locks, lockTimeout: st.LockTimeout}
+	if t.owner == nil {
+		own := *s
+		t.owner = e.NewOwner(0)
+		own.Locks = t.owner
+		defer t.Detach()
+		if err := e.AwaitLocks(ctx, &own, planned); err != nil {
+			return nil, err
+		}
+	} else {
+		t.lockMark = t.owner.Mark()
+		defer t.RollBack()
 	}
-	st.Alone = true
-	t := &Transaction{final: p.Rows != nil}
-	defer t.RollBack()
 	defer func() { p.Buffer = nil }()
+	if writtenBySQL(planned) == nil && !st.Serializable { // CQL's statements are atomic by themselves
+		st.Direct = true
+	}
 	err = e.persist(ctx, t, func() (err error) {
 		if res, err = e.runBuffered(ctx, t, step{session: *s, plan: planned, about: st}, p); err == nil {
-			if err = t.buffer.Commit(ctx, p.Level); err != nil {
+			if err = e.commitAlone(ctx, t, p.Level, res); err != nil {
 				e.Abandon(res.PageState)
 			}
 		}
@@ -388,6 +466,18 @@ func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p
 	return res, nil
 }
 
+// commitAlone commits a single statement, which has a draft only if it is large.
+func (e *Engine) commitAlone(ctx context.Context, t *Transaction, level consistency.Level, res *Result) error {
+	if err := t.buffer.Commit(ctx, level); err != nil || t.draft == nil {
+		return err
+	}
+	warning, err := t.draft.Commit(ctx)
+	if warning != "" {
+		res.Warnings = append(res.Warnings, warning)
+	}
+	return err
+}
+
 func (e *Engine) tablesUnchanged(p *plan.Plan) bool {
 	return (&plan.Plan{Tables: p.Tables}).Valid(e.exec.Schema())
 }
@@ -396,7 +486,7 @@ func (e *Engine) tablesUnchanged(p *plan.Plan) bool {
 func (e *Engine) persist(ctx context.Context, t *Transaction, try func() error) error {
 	err := try()
 	for attempt, begun := 0, time.Now(); transaction.IsConflict(err); attempt++ {
-		if t.final || t.Block || t.buffer.Unbuffered() || time.Since(begun) > MaxRetryTime {
+		if t.final || t.Block || t.buffer.Unbuffered() || t.buffer.Large() || time.Since(begun) > MaxRetryTime {
 			break
 		}
 		select {

@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
@@ -20,8 +18,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// This file runs schema changes in a transaction. From its first statement that drops, truncates or renames something,
-// the transaction has a draft: see query/transaction/draft/DESIGN.md.
+// This file runs schema changes in a transaction. They wait for COMMIT in its draft: see
+// query/transaction/draft/DESIGN.md.
 
 // Drafts returns the keeper of the node's drafts, which the node must run.
 func (e *Engine) Drafts() *draft.Keeper { return e.drafts }
@@ -66,15 +64,45 @@ func discards(p *plan.Plan) bool {
 	return false
 }
 
+// definesTransactional reports whether a schema change is about transactional tables only.
+func (e *Engine) definesTransactional(p *plan.Plan) bool {
+	catalog, names := e.exec.Catalog(), namesIn(p)
+	if body, ok := p.Body.(*sql.Statement); ok && body.Steps != nil { // CREATE TABLE … AS, whose tables are those that it reads
+		k, exists := catalog.Keyspace(p.Session)
+		return exists && k.SQL
+	}
+	return len(names) > 0 && !slices.ContainsFunc(names, func(name *schema.Table) bool {
+		if t, exists := catalog.Table(name.Keyspace, name.Name); exists {
+			return t.MayGetPlainWrites()
+		}
+		k, exists := catalog.Keyspace(name.Keyspace)
+		return !exists || !k.SQL
+	})
+}
+
+// isAboutPlain reports whether a schema change creates or alters something in a keyspace that CREATE KEYSPACE has made.
+// Unless it discards something, that takes effect at once, as it does in CQL.
+func isAboutPlain(p *plan.Plan, catalog *schema.Catalog) bool {
+	return strings.HasSuffix(p.Kind, " KEYSPACE") || slices.ContainsFunc(namesIn(p), func(name *schema.Table) bool {
+		k, exists := catalog.Keyspace(name.Keyspace)
+		return exists && !k.SQL
+	})
+}
+
 // define runs a statement for which isDefinition is true.
 func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	t := s.Transaction
 	if !t.Block && t.Alone && t.buffer == nil {
 		return e.runOutside(ctx, s, planned, p)
 	}
-	outgrown := t.Outgrown()
-	if err := e.exposeRows(ctx, s, planned, p.Level); err != nil {
-		return nil, err
+	outgrown, inRounds := t.Outgrown(), e.definesTransactional(planned)
+	if inRounds || discards(planned) || !isAboutPlain(planned, e.exec.Catalog()) {
+		e.beginDraft(t)
+	}
+	if e = e.In(t); !inRounds || t.draft == nil {
+		if err := e.exposeRows(ctx, s, planned, p.Level); err != nil {
+			return nil, err
+		}
 	}
 	if query, _ := readsRows(planned); query && t.altered != nil {
 		var err error
@@ -83,14 +111,12 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 		}
 	}
 	buffer := e.In(t).bufferOf(t)
-	if discards(planned) {
-		e.beginDraft(t)
+	e = e.In(t)
+	before, run := e.exec.Catalog(), e.runOutside
+	if inRounds && t.draft != nil {
+		run = e.runSteps
 	}
-	if e = e.In(t); t.draft != nil {
-		t.draft.BeginStatement()
-	}
-	before := e.exec.Catalog()
-	res, err := e.runOutside(ctx, s, planned, p)
+	res, err := run(ctx, s, planned, p)
 	var fresh []*schema.Table
 	altered := append(namedBy(planned, e.exec.Catalog()), indexedBy(planned, before, e.exec.Catalog())...)
 	if err == nil && (strings.HasPrefix(planned.Kind, "CREATE TABLE") || strings.HasPrefix(planned.Kind, "TRUNCATE")) {
@@ -102,8 +128,8 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 	buffer.FollowSchema(altered, fresh)
 	t.noteDefined(planned, altered)
 	buffer.ForgetDropped(before, !t.marked)
-	atOnce := t.draft == nil || planned.Kind == "ALTER TABLE" && !discards(planned)
-	if t.draft != nil && t.draft.Empty() { // such as after DROP TABLE IF EXISTS
+	atOnce := t.draft == nil || planned.Kind == "ALTER KEYSPACE" || planned.Kind == "CREATE TYPE"
+	if t.draft != nil && t.draft.Empty() && !buffer.Large() { // such as after DROP TABLE IF EXISTS
 		t.draft.Close(false)
 		t.draft, t.engine = nil, nil
 		buffer.UseDraft(nil)
@@ -124,7 +150,9 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 
 func (e *Engine) beginDraft(t *Transaction) {
 	if t.draft == nil {
-		t.draft = e.drafts.New()
+		t.draft = e.drafts.New(func(ctx context.Context, table *schema.Table) error {
+			return lockAlone(ctx, t.owner, table, t.lockTimeout)
+		})
 		e.bufferOf(t).UseDraft(t.draft)
 	}
 }
@@ -171,15 +199,6 @@ func (e *Engine) lockAltered(
 	t.altered, e = unread, e.In(t)
 	p, err := e.Renew(ctx, p)
 	return e, p, err
-}
-
-// AwaitLocks waits until no other transaction has locked a table that a statement writes, but at most for lock_timeout.
-// The plan may be outdated afterwards.
-func (e *Engine) AwaitLocks(ctx context.Context, t *Transaction, in *settings.Session, p *plan.Plan) error {
-	if !e.drafts.AnyLocks() {
-		return nil
-	}
-	return e.drafts.AwaitLocks(ctx, t.draft, writtenBy(p), cmp.Or(in.Timeout(settings.LockTimeout), draft.LockPatience))
 }
 
 // runOutside runs a statement whose reads and writes are no part of the session's transaction.
@@ -259,8 +278,7 @@ func (e *Engine) exposeRows(ctx context.Context, s *Session, planned *plan.Plan,
 	if spilled, err := t.buffer.Spill(ctx, level); spilled || err != nil {
 		return err
 	}
-	return wire.Errorf(wire.CodeInvalid, "cannot run this %s, because it would not see the rows that the transaction "+
-		"has written: COMMIT first", planned.Kind).WithState("55006")
+	return errRowsUnseen(planned)
 }
 
 // flush commits the rows of a transaction that did not begin with BEGIN. The rest of it goes on.
@@ -269,7 +287,15 @@ func (e *Engine) flush(ctx context.Context, s *Session, level consistency.Level)
 	if t.buffer == nil {
 		return nil
 	}
-	next := Transaction{Alone: t.Alone, split: t.Outgrown() || t.buffer.Pending()}
+	if t.buffer.Large() { // its rows commit with its draft
+		_, err := e.commit(ctx, t, level)
+		t.buffer.Close()
+		t.draft.Close(t.unknown)
+		*t = Transaction{owner: t.owner, lockMark: t.lockMark, lockTimeout: t.lockTimeout, Alone: t.Alone, split: err == nil}
+		e.base.bufferOf(t)
+		return err
+	}
+	next := Transaction{lockTimeout: t.lockTimeout, owner: t.owner, lockMark: t.lockMark, Alone: t.Alone, split: t.Outgrown() || t.buffer.Pending()}
 	t.buffer.ForgetDropped(e.exec.Catalog(), true)
 	if t.tied {
 		if err := t.draft.Keep(ctx, t.buffer.Tables()); err != nil {
@@ -325,9 +351,10 @@ func (e *Engine) runBesideDraft(ctx context.Context, s *Session, planned *plan.P
 	}
 	ties := t.ties(planned)
 	if t.tied = t.tied || ties && !t.untied; t.tied {
-		if savepoint := e.bufferOf(t).Mark(); p.Rows == nil { // COPY cannot run twice
+		if savepoint := e.bufferOf(t).Mark(); p.Rows == nil || writtenBySQL(planned).Transactional() { // COPY cannot run twice
+			defer t.buffer.Unmark(savepoint)
 			res, err := e.runOnRows(ctx, s, planned, p)
-			if err == nil || !t.buffer.Refused() && checkInBlock(planned) == nil {
+			if err == nil || p.Rows != nil || !t.buffer.Refused() && checkInBlock(planned) == nil {
 				return res, err
 			}
 			t.buffer.RollBackTo(savepoint)
@@ -353,9 +380,9 @@ func (e *Engine) commitDraft(ctx context.Context, t *Transaction, level consiste
 	}
 	t.buffer.ForgetDropped(e.exec.Catalog(), true)
 	visible := t.buffer.Written(func(table *schema.Table) bool { return !t.draft.Stages(table) })
-	if visible == nil || !t.draft.Pending() {
+	if visible == nil || !t.draft.Pending() || t.buffer.Large() {
 		if err := e.commitRows(ctx, t, level); err != nil {
-			return "", rowsOnly(err, visible == nil)
+			return "", rowsOnly(err, visible == nil || t.buffer.Large())
 		}
 		return t.draft.Commit(ctx)
 	}
@@ -364,7 +391,7 @@ func (e *Engine) commitDraft(ctx context.Context, t *Transaction, level consiste
 		return "", err
 	}
 	err = e.persist(ctx, t, func() error {
-		v, err := t.buffer.View(transaction.Statement{Writes: []*schema.Table{outcome}, Level: consistency.Quorum, Block: true})
+		v, err := t.buffer.View(ctx, transaction.Statement{Writes: []*schema.Table{outcome}, Level: consistency.Quorum, Block: true})
 		if err == nil {
 			err = t.draft.WriteOutcome(ctx, outcome, v)
 		}

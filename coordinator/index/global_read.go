@@ -43,6 +43,8 @@ const (
 
 // indexRead reads the entries and rows of one global index, on the caller's goroutine.
 type indexRead struct {
+	snapshot *coordinator.SnapshotRead // nil: the present
+
 	c       *Coordinator
 	ctx     context.Context
 	level   consistency.Level
@@ -62,12 +64,12 @@ func (r *indexRead) read(t *schema.Table, level consistency.Level, spec storage.
 		until = coordinator.EndOf(r.ctx, time.Now(), r.c.core.Timeouts().Range)
 	}
 	spec.Storage, spec.Now = t.Storage, r.now
-	done := make(chan struct{})
-	r.c.core.SendRead(r.ctx, &coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Trace: r.trace}, until, func(p []byte, e error) {
-		page, err = p, e
-		close(done)
-	})
-	<-done
+	request := coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Trace: r.trace, Snapshot: r.snapshot}
+	if r.snapshot != nil && t == r.entries {
+		page, err = r.entriesSince(request, until)
+	} else {
+		page, err = r.send(request, until)
+	}
 	if err := r.memory.Charge(int64(len(page))); err != nil {
 		return nil, &coordinator.Overloaded{What: "reading by a global index: " + err.Error()}
 	}
@@ -151,6 +153,9 @@ func (c *Coordinator) newLookup(ctx context.Context, r *coordinator.ReadRequest,
 	l := &lookup{spec: r.Spec}
 	l.indexRead = indexRead{c: c, ctx: ctx, level: r.Level, trace: r.Trace, table: t, index: t.Indexes[i], now: r.Spec.Now, until: until}
 	l.entries, _ = view.Catalog.TableByStorage(l.index.Storage)
+	if l.snapshot = r.Snapshot; l.snapshot != nil && !hadIndex(l.snapshot, l.table, l.index) {
+		return nil
+	}
 	return l
 }
 

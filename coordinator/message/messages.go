@@ -59,7 +59,9 @@ type ReadMessage struct {
 	Spec   storage.ReadSpec
 	// Serial says that the read has to see every conditional statement that was decided: who has one that may be refuses.
 	Serial bool
-	Trace  *trace.Span // as in WriteMessage
+	// Snapshot, unless it is zero, is what the read sees instead of the present.
+	Snapshot SnapshotID
+	Trace    *trace.Span // as in WriteMessage
 	// Room, of a read of this node's own, is what the page may lie in; it does not travel.
 	Room []byte
 	// Until is when the coordinator stops waiting for a read of this node's own; zero: never. It does not travel.
@@ -143,6 +145,10 @@ func (m *WriteMessage) encodeTo(e *encoder) {
 func (m *ReadMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *ReadMessage) encodeTo(e *encoder) {
+	if m.Snapshot != (SnapshotID{}) {
+		m.encodeAtSnapshot(e)
+		return
+	}
 	s := &m.Spec
 	e.uint(messageVersion)
 	e.fence(&m.Fence)
@@ -388,6 +394,13 @@ func (m *WriteMessage) Decode(body []byte) error {
 
 // DecodeRead reads a ReadMessage in place: it aliases body.
 func DecodeRead(body []byte) (*ReadMessage, error) {
+	if len(body) > 0 && body[0] == snapshotReadVersion {
+		return decodeReadAtSnapshot(body)
+	}
+	return decodePlainRead(body)
+}
+
+func decodePlainRead(body []byte) (*ReadMessage, error) {
 	d := newDecoder(body)
 	defer d.release()
 	m := &ReadMessage{}

@@ -12,12 +12,17 @@ import (
 // Vote is what makes a Proposal part of a transaction. The same bytes are the value of its commit markers.
 //
 //	| version 1 | id 24 | epoch 8 | participants 2 | for each: storage 4 | token 8 | key length 2 | key |   (big-endian)
+//
+// Version 2 has Of, in 2 bytes, after the epoch. It requires protocol version 16.
 type Vote struct {
 	ID paxos.Ballot
 	// Epoch is the coordinator's. A node at that epoch or later which lacks a participant's table knows that it is
 	// gone.
 	Epoch        uint64
 	Participants []Participant
+	// Of is 0, or the number of all participants of a transaction that has a primary participant. That is the last of
+	// Participants, and only its own vote lists all. Every other vote lists its own partition and the primary.
+	Of int
 	// Lone marks a vote that a replica has made up for a write of one partition, whose round recovery then finishes.
 	// It is never encoded.
 	Lone bool
@@ -30,11 +35,21 @@ type Participant struct {
 	Key     []byte
 }
 
-const voteVersion = 1
+const (
+	voteVersion    = 1
+	primaryVersion = 2
+)
+
+// Primary returns the participant whose vote decides. REQUIRES: Of is not 0.
+func (v *Vote) Primary() Participant { return v.Participants[len(v.Participants)-1] }
 
 // Append writes the vote's bytes.
 func (v *Vote) Append(dst []byte) []byte {
-	dst = binary.BigEndian.AppendUint64(v.ID.Append(append(dst, voteVersion)), v.Epoch)
+	version := len(dst)
+	if dst = binary.BigEndian.AppendUint64(v.ID.Append(append(dst, voteVersion)), v.Epoch); v.Of > 0 {
+		dst[version] = primaryVersion
+		dst = binary.BigEndian.AppendUint16(dst, uint16(v.Of))
+	}
 	dst = binary.BigEndian.AppendUint16(dst, uint16(len(v.Participants)))
 	for _, p := range v.Participants {
 		dst = binary.BigEndian.AppendUint32(dst, uint32(p.Storage))
@@ -48,19 +63,24 @@ var errCorruptVote = fmt.Errorf("a transaction's vote: %w", row.ErrCorrupt)
 
 // DecodeVote reads a vote in place.
 func DecodeVote(b []byte) (*Vote, error) {
-	if len(b) == 0 || b[0] != voteVersion {
+	if len(b) == 0 || b[0] != voteVersion && b[0] != primaryVersion {
 		return nil, errCorruptVote
 	}
+	hasPrimary := b[0] == primaryVersion
 	id, b, err := paxos.DecodeBallot(b[1:])
-	if err != nil || len(b) < 10 {
+	if err != nil || len(b) < 12 {
 		return nil, errCorruptVote
 	}
-	count := int(binary.BigEndian.Uint16(b[8:]))
-	if count == 0 || count > MaxParticipants {
+	v, most := &Vote{ID: id, Epoch: binary.BigEndian.Uint64(b)}, MaxParticipants
+	if b = b[8:]; hasPrimary {
+		v.Of, b = int(binary.BigEndian.Uint16(b)), b[2:]
+		most = min(v.Of, MaxLargeParticipants)
+	}
+	count := int(binary.BigEndian.Uint16(b))
+	if count == 0 || count > most {
 		return nil, errCorruptVote
 	}
-	v := &Vote{ID: id, Epoch: binary.BigEndian.Uint64(b), Participants: make([]Participant, count)}
-	b = b[10:]
+	v.Participants, b = make([]Participant, count), b[2:]
 	for i := range v.Participants {
 		const head = 14
 		if len(b) < head {

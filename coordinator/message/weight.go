@@ -10,6 +10,8 @@ import (
 const (
 	// MaxParticipants is the number of partitions that it may read or write.
 	MaxParticipants = 256
+	// MaxLargeParticipants is that number if the votes name a primary participant instead of all (Vote.Of).
+	MaxLargeParticipants = 16384
 	// MaxTransactionBytes bounds what it writes, and separately what it reads.
 	MaxTransactionBytes = limits.Mutation
 )
@@ -19,7 +21,10 @@ const (
 const (
 	bytesPerWeight        = 2 << 20
 	participantsPerWeight = 32
-	maxWeight             = MaxTransactionBytes/bytesPerWeight + MaxParticipants/participantsPerWeight
+	// largeParticipantsPerWeight replaces it above MaxParticipants.
+	largeParticipantsPerWeight = 1024
+
+	maxWeight = MaxTransactionBytes/bytesPerWeight + MaxParticipants/participantsPerWeight
 
 	// largeVote is the number of participants above which a transaction is large. Each vote lists all of them, so the
 	// work of a round grows with their square.
@@ -32,7 +37,9 @@ const (
 // Weigh returns the weight of a round that proposes so many bytes in all.
 func Weigh(participants, bytes int) int {
 	weight := min(bytes, MaxTransactionBytes) / bytesPerWeight
-	if participants > largeVote {
+	if participants > MaxParticipants { // their work is linear
+		weight += 2 + participants/largeParticipantsPerWeight
+	} else if participants > largeVote {
 		weight += participants / participantsPerWeight
 	}
 	return weight
@@ -40,6 +47,9 @@ func Weigh(participants, bytes int) int {
 
 // Weight estimates the weight of the vote's transaction from the size of one of its proposals.
 func (v *Vote) Weight(proposal int) int {
+	if v.Of > 0 {
+		return Weigh(v.Of, proposal)
+	}
 	return Weigh(len(v.Participants), len(v.Participants)*proposal)
 }
 

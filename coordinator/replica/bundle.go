@@ -203,7 +203,7 @@ func (r *Replica) acceptAll(view *view.View, admitted *view.Admitted, steps []bu
 	var pairs []storage.Pair
 	for i := range steps {
 		b := &steps[i]
-		reply, s, more, err := r.consider(view, admitted, b.name, b.message, b.mutation.Storage, b.proposal.Vote)
+		reply, s, more, err := r.consider(view, admitted, b.name, b.message, &b.proposal, &b.mutation)
 		if err != nil {
 			return err
 		}
@@ -237,7 +237,11 @@ func (r *Replica) commitAll(view *view.View, steps []bundled, done func(error)) 
 	r.Store.ApplyWith(wrote, pairs, func(err error) {
 		r.Outbox.wrote(pairs)
 		for i := range steps {
-			r.committed(steps[i].name, steps[i].changed, err)
+			b := &steps[i]
+			if err == nil {
+				r.pins.committed(view, b.name, b.message.Ballot, &b.proposal, &b.mutation)
+			}
+			r.committed(b.name, b.changed, err)
 		}
 		done(err)
 	})

@@ -79,6 +79,10 @@ type Options struct {
 	// Leasing lets the replica grant read leases; nil: it grants none. Revoke is hot.Coordinator.Revoke, and required with it.
 	Leasing LeaseStore
 	Revoke  func(holder rpc.Peer, p pressure.Partition, done func(error))
+	// NewPin is storage.Engine.NewPin; nil: the replica takes part in no snapshot.
+	NewPin func(tables []row.StorageID) *storage.Pin
+	// Incomplete reports whether the replica lacks rows of any table that it should have; nil: never.
+	Incomplete func() bool
 	// Pacer is told of requests, so that background work yields to them. It may be nil.
 	Pacer *background.Pacer
 }
@@ -95,6 +99,7 @@ type Replica struct {
 	Outbox  Outbox
 	leases  leases
 	seals   seals
+	pins    pins
 	hinted  atomic.Int64 // when hints last came, ns
 	atOnce  atomic.Uint64
 	counts  counts
@@ -120,6 +125,7 @@ func New(o Options) *Replica {
 	r := &Replica{Options: o, writer: newWriter(o.Store, o.Cork, o.Pacer)}
 	r.shards.Store(o.Incarnation)
 	r.open.init(o.Self, o.Cluster)
+	r.pins.byID, r.pins.promises = map[message.SnapshotID]*pin{}, map[string]promise{}
 	r.Outbox = Outbox{
 		store: o.Store, cluster: o.Cluster, clock: o.Clock, loadRound: r.loadRound, arrived: make(chan struct{}, 1),
 	}
@@ -137,6 +143,7 @@ func New(o Options) *Replica {
 func (r *Replica) Close() {
 	r.line.close()
 	r.readers.close()
+	r.pins.close()
 	r.writer.close()
 }
 
@@ -158,6 +165,7 @@ func (r *Replica) Register(t rpc.Transport) {
 	t.Handle(rpc.VerbMarkers, r.handleMarkers)
 	t.Handle(rpc.VerbFinishVotes, r.handleFinishVotes)
 	t.Handle(rpc.VerbOpenWrites, r.handleOpenWrites)
+	t.Handle(rpc.VerbSnapshot, r.handleSnapshot)
 }
 
 func (r *Replica) handleWrite(in *rpc.Inbound) {
@@ -186,7 +194,7 @@ func (r *Replica) handleRead(in *rpc.Inbound) {
 			in.Reply(nil, err)
 			return
 		}
-		if m.Trace == nil && !m.Serial && m.Holder == nil && r.answerNow(in, m) {
+		if m.Trace == nil && !m.Serial && m.Holder == nil && m.Snapshot == (message.SnapshotID{}) && r.answerNow(in, m) {
 			return
 		}
 		r.enqueue(in, m)
@@ -430,6 +438,10 @@ func (r *Replica) push(j readJob) error {
 
 func (r *Replica) read(ctx context.Context, m *message.ReadMessage, buf []byte) (_ *message.ReadReply, failed error) {
 	defer budget.Recover(&failed, "reading from a replica")
+	if m.Snapshot != (message.SnapshotID{}) {
+		page, err := r.readPinned(ctx, m, buf)
+		return readReply(m, page, err)
+	}
 	if err := r.answersReads(m.Ring, &m.Spec); err != nil {
 		return nil, err
 	}
@@ -444,6 +456,10 @@ func (r *Replica) read(ctx context.Context, m *message.ReadMessage, buf []byte) 
 		}
 	}
 	page, err := r.Store.Read(ctx, &m.Spec, buf)
+	return readReply(m, page, err)
+}
+
+func readReply(m *message.ReadMessage, page []byte, err error) (*message.ReadReply, error) {
 	if err != nil {
 		return nil, asRemote(err)
 	}

@@ -255,6 +255,10 @@ func (r *Replica) promise(view *view.View, name string, m *message.PrepareMessag
 			reply.Value = a.Value
 		}
 	}
+	if id := m.Read.Spec.Storage; promise.OK && transactional(view, id) {
+		ended := !s.committed.Less(m.Ballot) || !r.known.ended(name).Less(m.Ballot)
+		reply.Stamp = max(reply.Stamp, r.pins.promised(name, id, m.Ballot, ended))
+	}
 	if !changed {
 		s = nil
 	}
@@ -306,16 +310,16 @@ func (r *Replica) Accept(m *message.ProposalMessage, done func(*message.AcceptRe
 	}
 	name := roundName(mutation.Storage, int64(mutation.Token), mutation.Key)
 	r.take(name, turn{refuse: func(err error) { done(nil, err) }, run: func(end func()) {
-		reply, err := r.accept(name, m, mutation.Storage, p.Vote)
+		reply, err := r.accept(name, m, &p, &mutation)
 		end()
 		done(reply, err)
 	}})
 }
 
-func (r *Replica) accept(name string, m *message.ProposalMessage, id row.StorageID, v *message.Vote) (*message.AcceptReply, error) {
+func (r *Replica) accept(name string, m *message.ProposalMessage, p *message.Proposal, mutation *row.Mutation) (*message.AcceptReply, error) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	defer func() { admitted.Leave() }()
-	reply, s, pairs, err := r.consider(view, &admitted, name, m, id, v)
+	reply, s, pairs, err := r.consider(view, &admitted, name, m, p, mutation)
 	if s != nil {
 		err = asRemote(r.keep(name, s, pairs...))
 	}
@@ -327,7 +331,8 @@ func (r *Replica) accept(name string, m *message.ProposalMessage, id row.Storage
 
 // consider decides on a proposal. The state that it returns, if any, must be stored as pairs before the reply leaves.
 func (r *Replica) consider(view *view.View, admitted *view.Admitted, name string, m *message.ProposalMessage,
-	id row.StorageID, v *message.Vote) (reply *message.AcceptReply, s *round, pairs []storage.Pair, err error) {
+	p *message.Proposal, mutation *row.Mutation) (reply *message.AcceptReply, s *round, pairs []storage.Pair, err error) {
+	id, v := mutation.Storage, p.Vote
 	if err := r.takes(view, &m.Fence, id, admitted); err != nil {
 		return nil, nil, nil, err
 	}
@@ -340,9 +345,16 @@ func (r *Replica) consider(view *view.View, admitted *view.Admitted, name string
 	if reply.Marker, err = r.marker(name, m.Asks); err != nil || !changed {
 		return reply, nil, nil, err
 	}
+	if transactional(view, id) {
+		r.pins.mu.Lock()
+		defer r.pins.mu.Unlock()
+		if !r.pins.accepts(name, m.Ballot, p, mutation) {
+			return &message.AcceptReply{Promised: before}, nil, nil, nil
+		}
+	}
 	if v == nil {
 		r.open.watchIfLone(view, name, id, s)
-	} else if !r.open.watch(name, v, len(m.Value), v.ID == m.Ballot) {
+	} else if !r.open.watch(name, v, p.Stamp, len(m.Value), v.ID == m.Ballot) {
 		return &message.AcceptReply{Promised: before}, nil, nil, nil
 	}
 	if pairs = []storage.Pair{s.accepted(name)}; promised != before {
@@ -362,6 +374,7 @@ func (r *Replica) Commit(m *message.ProposalMessage, done func(error)) {
 	if p.Origin == (paxos.Ballot{}) {
 		r.known.noteEnded(name, m.Ballot)
 		r.Outbox.ended(name, &mutation, m.Ballot)
+		r.pins.ended(name, m.Ballot)
 		done(nil)
 		return
 	}
@@ -379,6 +392,9 @@ func (r *Replica) Commit(m *message.ProposalMessage, done func(error)) {
 		}
 		r.Store.ApplyWith(w.rows, w.pairs, func(err error) {
 			r.Outbox.wrote(w.pairs)
+			if err == nil {
+				r.pins.committed(view, name, m.Ballot, &p, &mutation)
+			}
 			r.committed(name, w.changed, err)
 			answer(err)
 		})

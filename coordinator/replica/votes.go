@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sort"
 	"strings"
@@ -59,6 +60,8 @@ type openVote struct {
 	vote   *message.Vote
 	weight int
 	due    time.Time
+	stamp  int64 // the proposal's
+	taken  bool  // the recovery under way includes this partition
 }
 
 func (o *openVotes) init(self vnodes.HostID, cluster view.Cluster) {
@@ -76,7 +79,7 @@ func (o *openVotes) deadline(id paxos.Ballot, weight int) time.Time {
 }
 
 // watch starts watching the vote in a proposal of some size. It refuses a first proposal that names a closed table.
-func (o *openVotes) watch(name string, v *message.Vote, size int, first bool) bool {
+func (o *openVotes) watch(name string, v *message.Vote, stamp int64, size int, first bool) bool {
 	if !v.Lone {
 		v, _ = message.DecodeVote(v.Append(nil)) // a copy that doesn't keep the mutation in memory
 	}
@@ -90,7 +93,7 @@ func (o *openVotes) watch(name string, v *message.Vote, size int, first bool) bo
 		}
 	}
 	weight := v.Weight(size)
-	o.byName[name] = openVote{v, weight, o.deadline(v.ID, weight)}
+	o.byName[name] = openVote{vote: v, weight: weight, due: o.deadline(v.ID, weight), stamp: stamp}
 	if o.count.Swap(int64(len(o.byName))) == 0 {
 		select {
 		case o.wake <- struct{}{}:
@@ -117,7 +120,7 @@ func (o *openVotes) watchIfVote(name string, s *round) {
 		switch p, m, err := message.DecodeProposal(s.acceptor.Accepted.Value); {
 		case err != nil:
 		case p.Vote != nil:
-			o.watch(name, p.Vote, len(s.acceptor.Accepted.Value), false)
+			o.watch(name, p.Vote, p.Stamp, len(s.acceptor.Accepted.Value), false)
 			return
 		default:
 			o.watchIfLone(o.cluster.View(), name, m.Storage, s)
@@ -138,7 +141,7 @@ func (o *openVotes) watchIfLone(view *view.View, name string, id row.StorageID, 
 		if p, m, err := message.DecodeProposal(value); err == nil && message.WritesSomething(&m) {
 			at := message.Participant{Storage: id, Token: m.Token, Key: slices.Clone(m.Key)}
 			v := &message.Vote{ID: p.Origin, Epoch: view.Epoch, Participants: []message.Participant{at}, Lone: true}
-			o.watch(name, v, len(value), false)
+			o.watch(name, v, p.Stamp, len(value), false)
 			return
 		}
 	}
@@ -252,10 +255,50 @@ func (o *openVotes) due() (list []openVote) {
 	for _, v := range late {
 		if !o.recovering[v.vote.ID] && len(o.recovering) < maxRecoveries {
 			o.recovering[v.vote.ID] = true
+			v.vote = o.take(v.vote)
 			list = append(list, v)
 		}
 	}
 	return list
+}
+
+// take returns the vote by which a transaction is recovered. If its votes name only their own partition and the primary,
+// that is one vote for all that are open here. REQUIRES: mu is held.
+func (o *openVotes) take(due *message.Vote) *message.Vote {
+	var names []string
+	for name, v := range o.byName {
+		if v.vote.ID == due.ID {
+			v.taken = true
+			o.byName[name], names = v, append(names, name)
+		}
+	}
+	if due.Of == 0 {
+		return due
+	}
+	slices.Sort(names)
+	all := &message.Vote{ID: due.ID, Epoch: due.Epoch, Of: due.Of}
+	for _, name := range names {
+		v := o.byName[name].vote
+		if len(v.Participants) == v.Of {
+			return v
+		}
+		all.Participants = append(all.Participants, v.Participants[0])
+	}
+	all.Participants = append(all.Participants, due.Primary())
+	return all
+}
+
+// stamps returns the lowest and the highest stamp of the open votes on some tables. Without any, they are math.MaxInt64 and 0.
+func (o *openVotes) stamps(of func(row.StorageID) bool) (lowest, highest int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	lowest = math.MaxInt64
+	for name, v := range o.byName {
+		if id, _, _ := partitionOf(name); of(id) {
+			lowest, highest = min(lowest, v.stamp), max(highest, v.stamp)
+		}
+	}
+	return lowest, highest
 }
 
 // distance returns the round-trip time to the farthest datacenter.
@@ -274,10 +317,11 @@ func (r *Replica) recovered(id paxos.Ballot, err error) {
 	defer o.mu.Unlock()
 	delete(o.recovering, id)
 	for name, v := range o.byName {
-		if v.vote.ID == id && err == nil {
+		if v.vote.ID == id && err == nil && (v.taken || v.vote.Of == 0) {
 			delete(o.byName, name)
 		} else if v.vote.ID == id {
-			o.byName[name] = openVote{v.vote, v.weight, r.open.deadline(id, v.weight)}
+			v.due, v.taken = r.open.deadline(id, v.weight), false
+			o.byName[name] = v
 		}
 	}
 	o.count.Store(int64(len(o.byName)))
@@ -296,7 +340,8 @@ func (r *Replica) FinishVotes(tables []row.StorageID) (open bool) {
 	doomed := func(p message.Participant) bool { return slices.Contains(tables, p.Storage) }
 	for name, v := range o.byName {
 		if !v.vote.Lone && slices.ContainsFunc(v.vote.Participants, doomed) {
-			o.byName[name], open = openVote{v.vote, v.weight, due}, true
+			v.due = due
+			o.byName[name], open = v, true
 		}
 	}
 	return open

@@ -40,6 +40,9 @@ func together(parts []*participant, step func(*participant) error) error {
 	if len(parts) < 2 {
 		return eachAtOnce(parts, step)
 	}
+	if len(parts) > message.MaxParticipants {
+		return inWaves(parts, step)
+	}
 	b := &bundler{missing: len(parts), calls: make([]bundledCall, 0, 3*len(parts))}
 	return eachAtOnce(parts, func(p *participant) error {
 		p.bundler = b

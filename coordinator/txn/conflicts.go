@@ -15,6 +15,8 @@ import (
 // Stats counts the transactions that a node coordinated or recovered. Each that it admitted ends in one of
 // the first four.
 type Stats struct {
+	Snapshots atomic.Int64 // that this node has taken
+
 	Committed atomic.Int64
 	ReadOnly  atomic.Int64 // ended without a write, also because a condition failed
 	Failed    atomic.Int64 // with nothing written

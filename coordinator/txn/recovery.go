@@ -120,7 +120,7 @@ func (r *recovery) round() (fate, error) {
 	if err != nil {
 		return undecided, err
 	}
-	commit := len(lack) == 0 || r.marker() == message.MarkerPresent
+	commit := len(lack) == 0 && !lacksPrimary(r.vote, view) || r.marker() == message.MarkerPresent
 	if commit {
 		lack = nil
 	} else {

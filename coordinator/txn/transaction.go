@@ -45,6 +45,8 @@ type Request struct {
 	// that led to such an error are not validated. Stale checks within the datacenter whether the caller's reads still
 	// hold. It is called after a wait for other transactions across datacenters, and its error ends the transaction.
 	Stale func(context.Context) error
+	// Large allows message.MaxLargeParticipants. It requires protocol version 16.
+	Large bool
 	// Span is the number of timestamps above Transaction.Stamp that the writes may use.
 	Span  int64
 	Trace [16]byte

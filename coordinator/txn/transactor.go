@@ -79,8 +79,8 @@ func (t *transactor) participant(at Partition) (*participant, error) {
 	if p := t.byName[message.PartitionName(at.Table.Storage, at.Key)]; p != nil {
 		return p, nil
 	}
-	if len(t.parts) == message.MaxParticipants {
-		return nil, &TooLarge{What: "partitions", Limit: message.MaxParticipants}
+	if most := t.r.maxParticipants(); len(t.parts) == most {
+		return nil, &TooLarge{What: "partitions", Limit: most}
 	}
 	if err := checkTransactional(at.Table); err != nil {
 		return nil, err
@@ -337,7 +337,7 @@ func (t *transactor) attempt() (*message.Vote, error) {
 		return nil, err
 	}
 	t.span.Addf("Voting on %d partition(s)", len(t.parts))
-	return v, t.each(t.voters(), func(p *participant) error { return p.accept(t.ballot, p.value) })
+	return v, t.primaryLast(v, func(p *participant) error { return p.accept(t.ballot, p.value) })
 }
 
 // each runs a step on participants, and notes where it lost to another round.
@@ -481,8 +481,11 @@ func (t *transactor) vote(writes []coordinator.Write, stamp int64) (*message.Vot
 		p.value = nil
 		v.Participants = append(v.Participants, p.address())
 	}
+	if t.r.Large {
+		choosePrimary(v)
+	}
 	size := 0
-	for _, at := range v.Participants {
+	for i, at := range v.Participants {
 		p := t.byName[message.PartitionName(at.Storage, at.Key)]
 		m, err := p.mutation(written[p.name], t.r.Level)
 		if err == nil {
@@ -491,7 +494,7 @@ func (t *transactor) vote(writes []coordinator.Write, stamp int64) (*message.Vot
 		if err != nil {
 			return nil, err
 		}
-		p.value = (&message.Proposal{Origin: t.ballot, Stamp: stamp + t.r.Span + 2, Mutation: m.Append(nil), Vote: v}).Append(nil)
+		p.value = (&message.Proposal{Origin: t.ballot, Stamp: stamp + t.r.Span + 2, Mutation: m.Append(nil), Vote: voteOf(v, i)}).Append(nil)
 		if !m.ID.IsZero() {
 			size += m.Size() // for the outbox
 		}

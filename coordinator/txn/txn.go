@@ -4,7 +4,9 @@ package txn
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -51,6 +53,8 @@ type Replica interface {
 	FinishVotes(tables []row.StorageID) (open bool)
 	// OpenVotesOf returns the ids of the writes to transactional tables that are accepted here and not committed.
 	OpenVotesOf(tables []row.StorageID) []paxos.Ballot
+	// Snapshot runs a step of a snapshot. It doesn't block.
+	Snapshot(m *message.SnapshotMessage, until time.Time, done func(highest int64, err error))
 	// Turns returns the queues of the partitions at which this replica assigns the turns.
 	Turns() *turnqueue.Queues
 }
@@ -81,6 +85,7 @@ type Coordinator struct {
 	drops      drops
 	recoveries turnqueue.Queues // of large transactions
 	conflicts  conflicts
+	snapshots  sync.Map // *Snapshot by its id, while it is in use
 	stats      Stats
 }
 

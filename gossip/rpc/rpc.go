@@ -99,6 +99,10 @@ const (
 	VerbForward
 	// VerbPayload completes such a request from the node that received the payload.
 	VerbPayload
+	// VerbLocks takes, renews and releases the locks of SQL sessions.
+	VerbLocks
+	// VerbSnapshot pins, cuts, renews and releases a snapshot of transactional tables.
+	VerbSnapshot
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

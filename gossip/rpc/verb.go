@@ -14,7 +14,7 @@ var verbNames = [...]string{
 	VerbBundle: "bundle", VerbChanges: "changes",
 	VerbSpans: "spans", VerbLease: "lease", VerbRevoke: "revoke", VerbOpenWrites: "open-writes",
 	VerbShareRound: "share-round", VerbEvaluate: "evaluate",
-	VerbForward: "forward", VerbPayload: "payload",
+	VerbForward: "forward", VerbPayload: "payload", VerbLocks: "locks", VerbSnapshot: "snapshot",
 }
 
 // String is the verb's name in logs and errors.

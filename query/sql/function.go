@@ -84,6 +84,7 @@ func (b *binder) resolve(name string, args []*eval.Expr) *eval.Expr {
 		takes(name, len(args), f.least, f.most)
 		return f.bind(b, name, args)
 	}
+	b.Effects = b.Effects || eval.HasEffects(name)
 	var signatures [][]*types.Type
 	for _, f := range eval.Overloads(name) {
 		signatures = append(signatures, f.Args)

@@ -361,7 +361,16 @@ var functionDocs = []struct {
 		{"pg_cancel_backend(pid) → boolean",
 			"Cancels the statement of a connection to the same node. Requires that connection's role, or a superuser."},
 		{"pg_sleep(seconds) → void", "Waits, at most until the query times out."},
-		{"pg_advisory_unlock_all() → void", "Does nothing, because nodedb has no advisory locks. Connection pools call it."},
+		{"pg_advisory_lock(key [, key]) → void\npg_advisory_lock_shared(key [, key]) → void",
+			"Waits for an advisory lock, and keeps it until it is unlocked as often, or the session ends. A key is a bigint, or two ints."},
+		{"pg_advisory_xact_lock(key [, key]) → void\npg_advisory_xact_lock_shared(key [, key]) → void",
+			"The same, until the transaction ends."},
+		{"pg_try_advisory_lock(key [, key]) → boolean\npg_try_advisory_lock_shared(key [, key]) → boolean\n" +
+			"pg_try_advisory_xact_lock(key [, key]) → boolean\npg_try_advisory_xact_lock_shared(key [, key]) → boolean",
+			"The same without waiting: false if another session has the lock."},
+		{"pg_advisory_unlock(key [, key]) → boolean\npg_advisory_unlock_shared(key [, key]) → boolean",
+			"Releases a session's lock once; false if the session does not have it."},
+		{"pg_advisory_unlock_all() → void", "Releases all advisory locks of the session."},
 		{"version() → text", "PostgreSQL version that nodedb reports."},
 	}},
 }

@@ -1,25 +1,31 @@
 package sql
 
 import (
+	"math"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
+
+// LockSlack is how many rows beyond its LIMIT a query with FOR UPDATE looks for at first. Others may hold or change some.
+const LockSlack = 256
 
 // Locker is the Source of a run whose transaction can lock rows.
 type Locker interface {
-	Lock(x *eval.Run, l *Lock, rows *eval.Batch)
+	Lock(x *eval.Run, l *Lock, need eval.Set, yield func(*eval.Batch) bool)
 }
 
-// Lock is the operator of FOR UPDATE and FOR SHARE. It passes its input on, and locks the rows of one table in it.
+// Lock is the operator of FOR UPDATE and FOR SHARE. It locks the rows of one scan in its input, and returns the input as
+// it is with their newest versions.
 type Lock struct {
 	Input  operators.Node
-	Table  *schema.Table
+	Scan   *Scan
 	Key    []*eval.Expr // the columns of the primary key
 	Shared bool
+	Policy string           // as in syntax.Lock
+	Limit  *operators.Limit // above it, or nil
 }
 
 // Shape implements operators.Node.
@@ -28,18 +34,23 @@ func (l *Lock) Shape() operators.Shape {
 }
 
 // Explain implements operators.Explainer.
-func (l *Lock) Explain(*eval.Run, eval.Set) string {
-	return "Lock rows of " + l.Table.Keyspace + "." + l.Table.Name
+func (l *Lock) Explain(*eval.Run, eval.Set) string { return "Lock rows of " + l.Scan.Title() }
+
+// Wanted returns how many rows the query needs at most.
+func (l *Lock) Wanted(x *eval.Run) int {
+	if l.Limit == nil {
+		return math.MaxInt32
+	}
+	return min(l.Limit.Wanted(x), math.MaxInt32)
 }
 
 // Rows implements operators.Node.
 func (l *Lock) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
-	operators.RowsOf(x, l.Input, need.Or(l.Shape().Reads))(func(b *eval.Batch) bool {
-		if locker, ok := x.Source.(Locker); ok {
-			locker.Lock(x, l, b)
-		}
-		return yield(b)
-	})
+	if locker, ok := x.Source.(Locker); ok {
+		locker.Lock(x, l, need, yield)
+	} else {
+		operators.RowsOf(x, l.Input, need)(yield)
+	}
 }
 
 // lock adds a query's locking clauses to its result. from is the relation of its FROM, which reads scans.
@@ -47,7 +58,7 @@ func lock(result relation, clauses []syntax.Lock, from relation, scans []*Scan) 
 	for _, clause := range clauses {
 		for _, scan := range scans {
 			if key := scan.primaryKey(); key != nil && scan.Past == nil && clauseNames(clause, from, scan) {
-				(&Lock{Table: scan.Table, Key: key, Shared: clause.Shared}).insert(&result.node)
+				(&Lock{Scan: scan, Key: key, Shared: clause.Shared, Policy: clause.Policy}).insert(&result.node)
 			}
 		}
 	}
@@ -65,11 +76,50 @@ func clauseNames(clause syntax.Lock, from relation, scan *Scan) bool {
 	})
 }
 
-// insert puts the operator above the highest one that still has the key: above LIMIT, but below GROUP BY and UNION.
+// insert puts the operator above the sorted rows of its query. That is below LIMIT, so that rows which are skipped or
+// have changed don't count. It is also below all that computes a row from other rows, since it reads a few at a time.
 func (l *Lock) insert(at *operators.Node) (done bool) {
-	if eval.ColumnsOf(l.Key...).In(operators.Outputs(*at)) {
-		l.Input, *at = *at, l
+	n := *at
+	if eval.ColumnsOf(l.Key...).In(operators.Outputs(n)) && l.isRowByRow(n) {
+		l.Input, *at = n, l
+		l.widenSort()
 		return true
 	}
-	return slices.ContainsFunc((*at).Shape().Inputs, l.insert)
+	outer := l.Limit
+	switch n := n.(type) {
+	case *operators.Limit:
+		if l.Limit = nil; n.IsFixed() && n.Per == nil {
+			l.Limit = n
+		}
+	case *operators.Project, *Lock:
+	default:
+		l.Limit = nil
+	}
+	if done = slices.ContainsFunc(n.Shape().Inputs, l.insert); !done {
+		l.Limit = outer
+	}
+	return done
+}
+
+// isRowByRow reports whether a tree reads the scan, and gives for some of the scan's rows what it would give for them among all.
+func (l *Lock) isRowByRow(n operators.Node) bool {
+	switch n := n.(type) {
+	case *Scan:
+		return n == l.Scan
+	case *operators.Project:
+		if slices.ContainsFunc(n.Exprs, (*eval.Expr).Volatile) {
+			return false
+		}
+	case *operators.Filter, *operators.Sort, *operators.Join, *operators.Apply, *operators.Lateral, *Lock:
+	default:
+		return false
+	}
+	return slices.ContainsFunc(n.Shape().Inputs, func(in *operators.Node) bool { return l.isRowByRow(*in) })
+}
+
+// widenSort has the sort below the operator keep more rows than the limit above it.
+func (l *Lock) widenSort() {
+	if sort, ok := l.Input.(*operators.Sort); ok && sort.Top != nil {
+		sort.Top = &operators.Limit{Count: sort.Top.Count, Offset: sort.Top.Offset, Ties: sort.Top.Ties, Slack: LockSlack}
+	}
 }

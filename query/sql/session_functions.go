@@ -26,9 +26,6 @@ func init() {
 		"pg_backend_pid")
 	defineConstant(func(*binder) *eval.Expr { return constant(text, "PostgreSQL "+settings.ServerVersion+" (nodedb)") },
 		"version")
-	// Pools call it on each connection that they take back. No function takes an advisory lock, so there are none.
-	defineConstant(func(*binder) *eval.Expr { return eval.Constant(eval.Void, []byte{}) },
-		"pg_advisory_unlock_all")
 	defineConstant((*binder).currentSchema, "current_schema")
 	define(1, 1, (*binder).currentSchemas, "current_schemas")
 	define(1, 2, (*binder).currentSetting, "current_setting")

@@ -37,6 +37,7 @@ type Statement struct {
 	Explain, Analyze bool
 	JSON             bool   // EXPLAIN (FORMAT JSON)
 	Locks            bool   // it has FOR UPDATE or FOR SHARE
+	Effects          bool   // it calls a function that must not run twice, such as one that takes a lock
 	Groups           bool   // it has GROUP BY
 	Write            *Write // of INSERT, UPDATE and DELETE; it is in Root
 	Copy             *Copy

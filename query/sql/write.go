@@ -95,6 +95,20 @@ func (w *Write) Explain(*eval.Run, eval.Set) string {
 	return line
 }
 
+// IsBlindUpdate reports whether it sets columns of existing rows without looking at any of their values.
+func (w *Write) IsBlindUpdate() bool {
+	if w.Kind != "UPDATE" || w.Change == nil || len(w.Where)+len(w.Pinned) > 0 {
+		return false
+	}
+	used := eval.ColumnsOf(w.Change.Values...)
+	for i, c := range w.Table.Columns {
+		if c.Kind >= schema.Static && used.Has(w.Current[i].Index) {
+			return false
+		}
+	}
+	return true
+}
+
 // uses returns the columns that the operator's own expressions read.
 func (w *Write) uses() eval.Set {
 	used := eval.ColumnsOf(slices.Concat(w.Where, w.Same)...)

@@ -1,22 +1,26 @@
-// Package transaction keeps the state of a SQL transaction between its statements: the writes that wait for COMMIT, and
-// digests of what was read. Nothing of it is on any other node, so a client that idles or disconnects holds nothing.
+// Package transaction keeps the state of a SQL transaction between its statements: the writes that wait for COMMIT,
+// digests of what was read, and its snapshot.
 // Statements run on a View, which looks like the cluster with the transaction's writes applied. DESIGN.md has the rules.
 //
 // It may import query/transaction/draft, query/cql, query/wire, query/postgres/sqlstate and lower layers. Start reading at Buffer, then
-// view.go and commit.go.
+// view.go, write.go and commit.go.
 package transaction
 
 import (
 	"encoding/binary"
 	"errors"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -31,13 +35,14 @@ import (
 
 // Limits of a transaction.
 const (
-	// MaxPartitions bounds the partitions of transactional tables that it writes or has to validate.
-	MaxPartitions = message.MaxParticipants
+	// MaxRoundPartitions and MaxRoundRows bound what it writes to its statements' tables in one Paxos round. Beyond them it
+	// is large: see layers.go.
+	MaxRoundPartitions, MaxRoundRows = 4096, 32768
 	// MaxBatchPartitions bounds the partitions that it writes in other tables.
 	MaxBatchPartitions = limits.Items
-	// MaxBytes bounds its writes, and also the rows that it has to validate.
+	// MaxBytes bounds the writes of that round, and also the rows that it has to validate.
 	MaxBytes = message.MaxTransactionBytes
-	// MaxScannedRows bounds the rows that COMMIT has to scan again.
+	// MaxScannedRows bounds the rows of the scans that COMMIT repeats one by one.
 	MaxScannedRows = 10_000
 )
 
@@ -52,15 +57,20 @@ const entryBytes = 256
 //  2. All buffered writes are to transactional tables, or none is.
 //  3. A write that was decided from a row has pinned its read of that row.
 type Buffer struct {
+	Host
 	x       *exec.Executor
 	memory  *budget.Account
 	began   int64 // seconds
 	seed    maphash.Seed
 	retried bool // an earlier attempt has had a conflict
 
-	// gate is held shared by each write, and exclusively by spill and by writes that look beyond their row.
+	upgraded bool // all nodes have snapshots, large rounds and drafts
+	snapshot snapshot
+
+	// gate is held shared by each write, and exclusively by those that look beyond their row, and to empty the buffer.
 	gate        gate
 	failedSpill error // guarded by gate. It is final, because its outcome may be unknown
+	failedFlush error // likewise
 
 	refused atomic.Bool // see Refused
 
@@ -71,6 +81,8 @@ type Buffer struct {
 	log        []write
 	last       int64 // the number of the last write
 	bytes      int   // of log
+	rows       int   // likewise
+	targets    int   // pinned partitions of the statements' tables
 	pinned     int   // partitions that are written or have a pinned read
 	optional   int   // other partitions that were read
 	keyBytes   int   // of the pinned partitions
@@ -87,8 +99,17 @@ type Buffer struct {
 	serial     bool // a statement was SERIALIZABLE
 	validates  bool // COMMIT validates even if nothing is written
 	unordered  bool // a writing statement may have missed a row, so COMMIT validates likewise: see order.go
-	yielded    bool // see Yielded
 	unbuffered bool // a statement has written past the buffer
+
+	marks []int64         // of the savepoints and cursors that are in use, ascending
+	large []*schema.Table // those that it has locked, because it is large
+}
+
+// Host is the session that runs a transaction.
+type Host struct {
+	Locks *locks.Owner // nil: the node has no locks
+	// Draft begins the transaction's draft unless it has one, and passes it to UseDraft.
+	Draft func() *draft.Draft
 }
 
 // table is what the transaction has done with one table.
@@ -97,7 +118,11 @@ type table struct {
 	partitions map[string]*partition
 	writes     int  // in Buffer.log
 	target     bool // a statement names it: it does not hold the claims of a unique index
+	layered         // of a large transaction
 }
+
+// pending reports whether writes to the table wait for COMMIT.
+func (t *table) pending() bool { return t.writes > 0 || len(t.layers) > 0 }
 
 type partition struct {
 	table   *table
@@ -109,8 +134,7 @@ type partition struct {
 	locks   map[rowLock]int64     // the number of the next write when each was taken
 	// pinnedBy is the number of the next write when the partition was pinned; 0: it is not.
 	pinnedBy int64
-	// yields says that it is pinned only for the locks of rows that a scan has found.
-	yields bool
+	run      *run // the last one of a flush that has it
 }
 
 // fragment is a part of a write. Its timestamps are those of stampOf(number).
@@ -130,8 +154,10 @@ type write struct {
 func stampOf(number int64) int64 { return 2 * number }
 
 // New returns an empty transaction, which the caller must close.
-func New(x *exec.Executor, memory *budget.Pool) *Buffer {
+func New(x *exec.Executor, memory *budget.Pool, host Host) *Buffer {
+	c, ok := x.Cluster().(cluster)
 	return &Buffer{
+		Host: host, upgraded: ok && c.ProtocolVersion() >= rpc.VerbSnapshot.Since(), snapshot: snapshot{turn: newGate()},
 		x: x, memory: memory.Open(), began: x.Cluster().Seconds(), seed: maphash.MakeSeed(), gate: newGate(),
 		tables: map[row.StorageID]*table{}, fresh: map[row.StorageID]bool{}, forgotten: map[row.StorageID]int64{},
 	}
@@ -140,27 +166,34 @@ func New(x *exec.Executor, memory *budget.Pool) *Buffer {
 // Again returns an empty transaction for the next attempt. If a single statement has outgrown the limits, its next
 // attempt writes directly.
 func (b *Buffer) Again(memory *budget.Pool, single bool) *Buffer {
-	next := New(b.x, memory)
+	next := New(b.x, memory, b.Host)
 	next.draft, next.fresh = b.draft, b.fresh
 	next.spilled = single && b.failedSpill != nil
 	next.outgrown, next.retried = next.spilled, true
 	return next
 }
 
-// Close discards the transaction. Views that are still in use then read the cluster as it is.
+// Close ends the transaction. A cursor that outlives it still sees its writes.
 func (b *Buffer) Close() {
+	b.snapshot.release()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed = true
-	b.reset()
 	b.memory.Close()
+}
+
+func (b *Buffer) isClosed() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.closed
 }
 
 // reset REQUIRES: mu is held.
 func (b *Buffer) reset() {
 	clear(b.tables)
 	b.log, b.scans, b.lockBytes, b.unordered = nil, nil, 0, false
-	b.bytes, b.pinned, b.optional, b.keyBytes, b.readBytes, b.scanned = 0, 0, 0, 0, 0, 0
+	b.bytes, b.rows = 0, 0
+	b.recount()
 	b.memory.Release(b.memory.Held())
 }
 
@@ -168,14 +201,14 @@ func (b *Buffer) reset() {
 func (b *Buffer) Pending() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.log) > 0
+	return len(b.log)+len(b.large) > 0
 }
 
 // PendingIn reports whether writes to a table wait for COMMIT.
 func (b *Buffer) PendingIn(t *schema.Table) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.tables[t.Storage] != nil && b.tables[t.Storage].writes > 0
+	return b.tables[t.Storage] != nil && b.tables[t.Storage].pending()
 }
 
 // Spilled reports whether the transaction has outgrown its limits, and has written rows that it cannot take back.
@@ -199,12 +232,22 @@ func (b *Buffer) Unbuffered() bool {
 	return b.unbuffered
 }
 
-// Mark returns a savepoint.
+// Mark returns a savepoint. The caller passes it to Unmark once nothing needs the writes as they are now.
 func (b *Buffer) Mark() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.last++ // reads before and after the savepoint differ in pinnedBy
+	b.marks = append(b.marks, b.last)
 	return b.last
+}
+
+// Unmark ends the use of a savepoint.
+func (b *Buffer) Unmark(mark int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if i, found := slices.BinarySearch(b.marks, mark); found {
+		b.marks = slices.Delete(b.marks, i, i+1)
+	}
 }
 
 // RollBackTo discards the writes after a savepoint. What was read since stays, because the client has seen it, but
@@ -213,6 +256,7 @@ func (b *Buffer) RollBackTo(mark int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.dropWrites(func(w *write) bool { return w.number > mark })
+	b.dropLayers(mark)
 	b.unlockAfter(mark)
 	if b.serial {
 		return
@@ -222,11 +266,7 @@ func (b *Buffer) RollBackTo(mark int64) {
 		if p.pinnedBy > mark {
 			p.pinnedBy = 0
 		}
-		for _, r := range p.reads {
-			if r.pinnedBy > mark {
-				r.unpin()
-			}
-		}
+		maps.DeleteFunc(p.reads, func(_ string, r *keyRead) bool { return r.pinnedBy > mark })
 	}
 	b.recount()
 }
@@ -259,7 +299,7 @@ func (b *Buffer) dropWrites(goes func(*write) bool) {
 			}
 		}
 		p.table.writes--
-		b.bytes -= committedSize(&w.mutation)
+		b.bytes, b.rows = b.bytes-committedSize(&w.mutation), b.rows-len(w.mutation.Rows)
 		b.memory.Release(cost(&w.mutation))
 		return true
 	})
@@ -267,10 +307,10 @@ func (b *Buffer) dropWrites(goes func(*write) bool) {
 
 // recount REQUIRES: mu is held.
 func (b *Buffer) recount() {
-	b.pinned, b.optional, b.keyBytes, b.readBytes, b.scanned = 0, 0, 0, 0, 0
+	b.pinned, b.targets, b.optional, b.keyBytes, b.readBytes, b.scanned = 0, 0, 0, 0, 0, 0
 	for p := range b.partitions {
 		if p.pinnedBy != 0 {
-			b.pinned, b.keyBytes = b.pinned+1, b.keyBytes+len(p.key)
+			b.countPinned(p)
 		} else {
 			b.optional++
 		}
@@ -318,31 +358,53 @@ func (b *Buffer) touch(t *schema.Table, token vnodes.Token, key []byte) (*partit
 
 // pin makes a partition one that COMMIT must include. REQUIRES: mu is held.
 func (b *Buffer) pin(p *partition) error {
-	if p.yields = false; p.pinnedBy != 0 {
+	if p.pinnedBy != 0 {
 		return nil
 	}
-	b.makeRoom(1, len(p.key))
-	most := MaxBatchPartitions
-	if p.table.Transactional() {
-		most = MaxPartitions
+	most, inRound := MaxBatchPartitions, p.table.Transactional()
+	if inRound {
+		most = b.maxParticipants()
 	}
-	if b.pinned >= most {
+	switch {
+	case b.pinned >= most:
 		return overflow("write or validate at most %d partitions", most)
-	}
-	if p.table.Transactional() && !fitsRound(b.bytes, b.pinned+1, b.keyBytes+len(p.key)) {
+	case inRound && p.table.target && b.targets >= MaxRoundPartitions:
+		return overflow("write or validate at most %d partitions", MaxRoundPartitions)
+	case inRound && !b.fitsRound(b.bytes, b.pinned+1, b.keyBytes+len(p.key)):
 		return tooManyBytes()
 	}
-	p.pinnedBy, b.pinned, b.optional = b.last+1, b.pinned+1, b.optional-1
-	b.keyBytes += len(p.key)
+	p.pinnedBy, b.optional = b.last+1, b.optional-1
+	b.countPinned(p)
 	return nil
 }
 
-// Upper bounds of what a round adds to the writes: for each partition's vote, and for each partition that a vote names.
-const voteBytes, participantBytes = 256, 16
+// countPinned REQUIRES: mu is held.
+func (b *Buffer) countPinned(p *partition) {
+	if b.pinned, b.keyBytes = b.pinned+1, b.keyBytes+len(p.key); p.table.target {
+		b.targets++
+	}
+}
 
-// fitsRound reports whether one round can commit so many bytes. Each partition's vote lists the keys of all partitions.
-func fitsRound(written, partitions, keyBytes int) bool {
-	return written+keyBytes+partitions*(voteBytes+partitions*participantBytes+keyBytes) <= MaxBytes
+// maxParticipants leaves room for the guards of some tables in a large round.
+func (b *Buffer) maxParticipants() int {
+	if b.upgraded {
+		return message.MaxLargeParticipants - message.MaxParticipants
+	}
+	return message.MaxParticipants
+}
+
+// voteBytes is an upper bound of what a round adds to the writes of a partition, beside its list of participants.
+const voteBytes = 256
+
+// fitsRound reports whether one round can commit so many bytes. Unless the round has a primary, each partition's vote lists
+// the keys of all partitions.
+func (b *Buffer) fitsRound(written, partitions, keyBytes int) bool {
+	list := partitions*txn.ParticipantBytes + keyBytes
+	lists := partitions * list
+	if b.upgraded {
+		lists = min(lists, max(txn.MaxListBytes, 3*list))
+	}
+	return written+keyBytes+partitions*voteBytes+lists <= MaxBytes-b.lockBytes
 }
 
 func tooManyBytes() error {
@@ -377,20 +439,10 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 	if err != nil {
 		return err
 	}
-	most := MaxBytes
-	if !w.Table.Transactional() {
-		most = min(most, int(b.x.Guardrails().BatchSizeFail))
-	}
 	size := committedSize(&m)
-	if b.bytes+size > most {
-		return overflow("write at most %d bytes", most)
-	}
 	p, err := b.touch(w.Table, m.Token, m.Key)
-	if err == nil {
-		err = b.pin(p)
-	}
-	if b.makeRoom(0, size); err == nil && w.Table.Transactional() && !fitsRound(b.bytes+size, b.pinned, b.keyBytes) {
-		err = tooManyBytes()
+	if err == nil && b.large == nil {
+		err = b.fit(p, size, len(m.Rows))
 	}
 	if err == nil {
 		err = b.Charge(int(cost(&m)))
@@ -407,8 +459,28 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 		p.rows[string(e.Clustering)] = append(p.rows[string(e.Clustering)], fragment{b.last, e.Fragment})
 	}
 	p.table.writes++
+	b.rows += len(m.Rows)
 	b.log, b.bytes = append(b.log, write{b.last, p, m, w.Table}), b.bytes+size
 	return nil
+}
+
+// fit pins a partition, and fails unless COMMIT has room for one more write to it. REQUIRES: mu is held.
+func (b *Buffer) fit(p *partition, size, rows int) error {
+	most, inRound := MaxBytes, p.table.Transactional()
+	if !inRound {
+		most = min(most, int(b.x.Guardrails().BatchSizeFail))
+	}
+	if b.bytes+size > most {
+		return overflow("write at most %d bytes", most)
+	}
+	if inRound && b.upgraded && b.rows+rows > MaxRoundRows {
+		return overflow("write at most %d rows", MaxRoundRows)
+	}
+	err := b.pin(p)
+	if err == nil && inRound && !b.fitsRound(b.bytes+size, b.pinned, b.keyBytes) {
+		return tooManyBytes()
+	}
+	return err
 }
 
 // CheckSchema fails if another session has changed a table that the transaction depends on.
@@ -422,20 +494,27 @@ func (b *Buffer) checkSchema() error {
 	for id, t := range b.tables {
 		now, exists := b.current(id)
 		switch {
-		case !exists && (t.writes > 0 || b.validates):
+		case !exists && (t.pending() || b.validates || b.serial && len(b.log) > 0):
 			return conflict("table %s was dropped or truncated", t.title())
-		case exists && t.writes > 0 && t.target && !writtenAlike(t.Table, now):
+		case exists && t.pending() && t.target && !writtenAlike(t.Table, now),
+			exists && len(t.layers) > 0 && !b.isCopying(now) && view.CheckPlanned(t.Table, now, nil) != nil:
 			return conflict("table %s was altered", t.title())
 		}
 	}
 	for i := range b.log {
 		w := &b.log[i]
 		now, exists := b.current(w.mutation.Storage)
-		if exists && view.CheckPlanned(w.planned, now, &w.mutation) != nil {
+		if exists && !b.isCopying(now) && view.CheckPlanned(w.planned, now, &w.mutation) != nil {
 			return conflict("table %s was altered", w.partition.table.title())
 		}
 	}
 	return nil
+}
+
+// isCopying reports whether the transaction itself has made a table read-only, to replace it. REQUIRES: mu is held.
+func (b *Buffer) isCopying(t *schema.Table) bool {
+	stored, exists := b.x.Cluster().Catalog().TableByStorage(t.Storage)
+	return t.ReadOnly && exists && !stored.ReadOnly
 }
 
 // writtenAlike reports whether two versions of a table commit their writes the same way, with the same claims.
@@ -464,7 +543,7 @@ func conflict(format string, args ...any) error {
 // IsConflict reports whether an error says that the transaction has written nothing, and may succeed if it runs again.
 func IsConflict(err error) bool { return sqlstate.Of(err) == serializationFailure }
 
-// overflowError is that of a limit which a spill lifts.
+// overflowError is that of a limit which layers or a spill lift.
 type overflowError struct{ error }
 
 func (e overflowError) Unwrap() error { return e.error }

@@ -26,8 +26,6 @@ const (
 	guardsPerTable = 4
 	// parallelReads is how many reads validate at a time.
 	parallelReads = 16
-	// Up to so many reads and bytes, Verify repeats them after each statement.
-	maxEarlyReads, maxEarlyBytes = 64, 256 << 10
 )
 
 // outcome is what COMMIT has to do.
@@ -62,21 +60,11 @@ func (b *Buffer) outcome() (*outcome, error) {
 		}
 	}
 	o.guards = b.guards(o.writes)
-	// Reads that no write depends on are validated as far as the limits allow, and not at all beside a logged batch or
-	// if nothing is written.
-	room, bytes := MaxPartitions-len(o.guards)-b.pinned, MaxBytes-b.readBytes
-	if o.isBatch() || len(b.log) == 0 && !b.unordered {
-		bytes = 0
-	}
-	keyBytes := b.keyBytes
 	for _, p := range all {
-		full := room <= 0 || !fitsRound(b.bytes, MaxPartitions-room+1, keyBytes+len(p.key))
-		if _, exists := b.current(p.table.Storage); !exists || p.pinnedBy == 0 && full {
+		if _, exists := b.current(p.table.Storage); !exists || p.pinnedBy == 0 {
 			continue
 		}
-		if o.addChecks(p, &bytes) && p.pinnedBy == 0 {
-			room, keyBytes = room-1, keyBytes+len(p.key)
-		}
+		o.addChecks(p)
 		if w, needed := p.lockWrite(); needed {
 			o.writes = append(o.writes, w)
 		}
@@ -86,22 +74,18 @@ func (b *Buffer) outcome() (*outcome, error) {
 
 func (o *outcome) isBatch() bool { return len(o.writes) > 0 && !o.writes[0].Table.Transactional() }
 
-// addChecks adds a partition's pinned reads, and the others as far as their bytes fit. It reports whether the round has
-// to read the partition.
-func (o *outcome) addChecks(p *partition, bytes *int) bool {
+// addChecks adds a partition's pinned reads.
+func (o *outcome) addChecks(p *partition) {
 	var reads []keyRead
-	before, count := len(o.checks), 0
+	count := 0
 	for _, key := range slices.Sorted(maps.Keys(p.reads)) {
 		r := p.reads[key]
-		switch {
-		case r.early && r.pinnedBy != 0:
+		if r.pinnedBy == 0 {
+			continue
+		}
+		if r.early {
 			o.early = append(o.early, o.check(p, []keyRead{*r}))
 			continue
-		case r.pinnedBy != 0:
-		case r.early || r.bytes >= *bytes:
-			continue
-		default:
-			*bytes -= r.bytes
 		}
 		if count += len(r.window); count > limits.Items && reads != nil { // one read of a message has no more slices
 			o.checks, reads, count = append(o.checks, o.check(p, reads)), nil, len(r.window)
@@ -111,7 +95,6 @@ func (o *outcome) addChecks(p *partition, bytes *int) bool {
 	if reads != nil {
 		o.checks = append(o.checks, o.check(p, reads))
 	}
-	return len(o.checks) > before
 }
 
 // check returns the check of some reads of a partition.
@@ -149,10 +132,16 @@ func (b *Buffer) guards(writes []coordinator.Write) (list []txn.Read) {
 }
 
 // Commit validates the reads and applies the writes. Errors are *wire.Error. After a write timeout, all writes are
-// applied or none. After any other error of transactional tables, none is.
+// applied or none. After any other error of transactional tables, none is. A large transaction only passes its layers to
+// its draft, whose commit decides.
 func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
+	if b.Large() {
+		if err := b.handOver(ctx); err != nil {
+			return exec.WireError(err)
+		}
+	}
 	b.mu.Lock()
-	if len(b.log) == 0 && !b.validates && !b.unordered {
+	if len(b.log)+len(b.large) == 0 && !b.validates && !b.unordered {
 		b.mu.Unlock()
 		return nil
 	}
@@ -173,6 +162,11 @@ func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
 		return nil
 	}
 	e := *exec.WireError(err)
+	if IsConflict(&e) && o != nil && b.Locks != nil {
+		for _, w := range o.writes {
+			b.Locks.Service().NoteConflict(w.Mutation.Storage)
+		}
+	}
 	if e.Code == wire.CodeWriteTimeout || e.Code == wire.CodeWriteFailure {
 		e.Message += ". The transaction may or may not have committed"
 		if !o.isBatch() {
@@ -196,7 +190,7 @@ func (o *outcome) stamped(stamp int64) ([]coordinator.Write, error) {
 
 func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.Level) error {
 	// Scans are repeated inside a round, which keeps the writers at their guards out.
-	r := &txn.Request{Level: level, ReadOnly: len(o.writes)+len(o.scans) == 0}
+	r := &txn.Request{Level: level, ReadOnly: len(o.writes)+len(o.scans) == 0, Large: b.upgraded}
 	if level.IsSerial() || o.guards != nil && level != consistency.All && level != consistency.EachQuorum {
 		r.Level = consistency.Quorum // that of rescan
 	}
@@ -225,12 +219,33 @@ func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.
 		if err := b.validateScans(ctx, o.scans); err != nil {
 			return nil, err
 		}
+		if err := b.checkUnlocked(o); err != nil {
+			return nil, err
+		}
 		if err := b.CheckSchema(); err != nil { // a unique index that is added later waits for this round
 			return nil, err
 		}
 		return o.stamped(tx.Stamp)
 	}
 	return b.x.Cluster().(cluster).Transact(ctx, r)
+}
+
+// checkUnlocked fails if a SERIALIZABLE transaction has read a table that a large one is writing. No round orders the two.
+func (b *Buffer) checkUnlocked(o *outcome) error {
+	catalog := b.x.Cluster().Catalog()
+	if !b.serial || catalog == catalog.Public() {
+		return nil
+	}
+	reads := slices.Clone(o.guards)
+	for _, k := range o.checks {
+		reads = append(reads, k.Read)
+	}
+	for _, r := range reads {
+		if holder := catalog.LockOf(r.Table.Storage); holder != "" && holder != r.Table.Holder {
+			return conflict("another transaction has locked table %s.%s", r.Table.Keyspace, r.Table.Name)
+		}
+	}
+	return nil
 }
 
 // validateScans repeats scans, once the writes that they may have seen in part are whole.
@@ -291,15 +306,14 @@ func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation,
 	return b.x.Cluster().(cluster).Conditional(ctx, r)
 }
 
-// Verify fails if a read of a SERIALIZABLE transaction no longer holds, so that the client does not go on with rows of
-// different moments. It is a courtesy: only Commit decides. Unless thorough, it skips a transaction with many reads.
-// If thorough, it also checks a transaction whose writes may have missed a row.
-func (b *Buffer) Verify(ctx context.Context, thorough bool) error {
+// Verify fails if a read no longer holds that a SERIALIZABLE transaction has made, or one whose writes may have missed a
+// row. A violated constraint is then a conflict.
+func (b *Buffer) Verify(ctx context.Context) error {
 	b.mu.Lock()
-	level, many := consistency.Quorum, b.pinned+len(b.scans) > maxEarlyReads || b.readBytes > maxEarlyBytes
-	if thorough && b.unordered {
+	level := consistency.Quorum
+	if b.unordered {
 		level = consistency.Serial
-	} else if !b.serial || !thorough && many {
+	} else if !b.serial {
 		b.mu.Unlock()
 		return nil
 	}

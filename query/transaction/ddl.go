@@ -97,10 +97,15 @@ func (b *Buffer) forgetSaved() {
 	b.ForgetDropped(catalog, true)
 }
 
-// Forgot returns a table of the transaction's schema of which a spill has discarded a write from before a savepoint.
+// Forgot returns a table of the transaction's schema whose writes cannot be as they were at a savepoint any more.
 func (b *Buffer) Forgot(savepoint int64) *schema.Table {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	for _, t := range b.tables {
+		if slices.ContainsFunc(t.layers, func(l *layer) bool { return l.first < savepoint && savepoint < l.last }) {
+			return t.Table
+		}
+	}
 	for id, first := range b.forgotten {
 		if t, visible := b.catalog().TableByStorage(id); visible && first < savepoint {
 			return t
@@ -114,7 +119,7 @@ func (b *Buffer) Tables() (tables []*schema.Table) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, t := range b.tables {
-		if now, visible := b.catalog().TableByStorage(id); visible && t.target && t.writes > 0 {
+		if now, visible := b.catalog().TableByStorage(id); visible && t.target && t.pending() {
 			tables = append(tables, now)
 		}
 	}
@@ -135,7 +140,7 @@ func (b *Buffer) Written(matches func(*schema.Table) bool) *schema.Table {
 
 // Spill writes the buffered rows of a transaction block at once, if all are in tables that it has created or truncated.
 func (b *Buffer) Spill(ctx context.Context, level consistency.Level) (spilled bool, err error) {
-	v, err := b.View(Statement{Level: level, Block: true})
+	v, err := b.View(ctx, Statement{Level: level, Block: true})
 	if err != nil || !v.maySpill() {
 		return false, err
 	}

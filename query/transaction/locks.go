@@ -2,26 +2,32 @@ package transaction
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// FOR UPDATE and FOR SHARE make nobody wait. COMMIT writes a tombstone of a reserved column into each locked row, and
-// fails if another transaction has done so since the row was read. No query sees such a tombstone.
+// A row is locked before it is read for a write, FOR UPDATE or FOR SHARE. The lock only makes others wait, and a failure
+// can lose it. So COMMIT validates the row, and writes a tombstone of a reserved column into it, which fails the commit of
+// another holder. No query sees such a tombstone.
 
 const (
-	// A lock adds a partition to a transaction only while that has fewer than maxLockedPartitions, which leaves room
-	// for its writes. maxLockBytes bounds what the locks write.
-	maxLockedPartitions = MaxPartitions / 2
+	// MaxLockedRows is how many rows a statement locks one by one. Beyond them it locks their table.
+	MaxLockedRows = 65536
+	// A locked row is validated only while the transaction has fewer than maxFencedPartitions, which leaves room for its
+	// writes. maxLockBytes bounds what the tombstones write.
+	maxFencedPartitions = MaxRoundPartitions / 4
 	maxLockBytes        = 1 << 20
-	// lockBytes is what a lock writes beside its clustering key.
+	// lockBytes is what a tombstone writes beside its clustering key.
 	lockBytes = 32
 )
 
@@ -31,131 +37,163 @@ type rowLock struct {
 	shared     bool
 }
 
-// conflicts is the last aspect of its row that a lock depends on. Shared locks do not conflict with each other.
-func (l rowLock) conflicts() aspect {
-	if l.shared {
-		return updateLocks
+// LockError gives an error of package locks its SQLSTATE. what names the lock. err may be nil.
+func LockError(err error, what string) error {
+	switch {
+	case errors.Is(err, locks.ErrTaken):
+		return wire.Errorf(wire.CodeInvalid, "could not obtain lock on %s", what).WithState(sqlstate.LockNotAvailable)
+	case errors.Is(err, locks.ErrTimeout):
+		return wire.Errorf(wire.CodeInvalid, "%v: it has waited for %s", err, what).WithState(sqlstate.LockNotAvailable)
+	case errors.Is(err, locks.ErrDeadlock):
+		return wire.Errorf(wire.CodeInvalid, "%v while waiting for %s. Nothing was written; run the transaction again",
+			err, what).WithState(sqlstate.DeadlockDetected)
+	case errors.Is(err, locks.ErrNoQuorum):
+		return wire.Errorf(wire.CodeInvalid, "could not obtain lock on %s: %v", what, err).WithState(sqlstate.LockNotAvailable)
+	case errors.Is(err, locks.ErrLost):
+		return wire.Errorf(wire.CodeInvalid, "%v. Another session may have it now", err).WithState(sqlstate.NotInPrerequisiteState)
 	}
-	return shareLocks
+	return err
 }
 
-// Lock implements exec.Buffered.
-func (v *View) Lock(ctx context.Context, r *exec.LockRequest) (locked bool, err error) {
-	if !v.s.Locks || r.Table.ReadOnly { // the transaction ends with the statement, or nobody can commit to the table
-		return true, nil
-	}
-	if t := r.Table; t.Log != nil && t.Options.Extra[schema.OptionDynamoDB] != "" { // its stream would report a change
-		return false, nil
-	}
-	unread, fits := v.b.planLocks(r)
-	if !fits {
-		return false, nil
-	}
-	if unread != nil { // a scan has found these rows
-		spec := storage.ReadSpec{
-			Storage: r.Table.Storage, Token: r.Table.Token(r.Key), Key: r.Key, Slices: union(unread), Now: v.Seconds(),
-		}
-		_, err = whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
-			return v.stored(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: r.Table, Spec: *spec}, locking)
-		})
-	}
-	if isOverflow(err) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	return true, v.b.addLocks(r)
+// locksEverywhere reports whether the statement waits for sessions of other datacenters too. That costs a trip there.
+func (v *View) locksEverywhere(t *schema.Table) bool {
+	b := v.b
+	return b.Locks != nil && t.Transactional() && (v.s.Locks || b.retried || b.Locks.Service().Shared(t.Storage))
 }
 
-// planLocks returns the rows that no pinned read covers yet, and whether the locks fit into the transaction.
-func (b *Buffer) planLocks(r *exec.LockRequest) (unread window, fits bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	p, size := b.find(r.Table.Storage, r.Key), 0
-	if (p == nil || p.pinnedBy == 0) && b.pinned >= maxLockedPartitions {
-		return nil, false
+// acquire locks rows of a table, unless the transaction has all of the table to itself.
+func (v *View) acquire(ctx context.Context, t *schema.Table, r locks.Request) (skipped []int, err error) {
+	b := v.b
+	if b.Locks == nil || !t.Transactional() || b.isPrivate(t) {
+		return nil, nil
 	}
-	for _, clustering := range r.Rows {
-		if p == nil || p.locks[rowLock{string(clustering), r.Shared}] == 0 {
-			size += lockBytes + len(clustering)
-		}
-		if p == nil || p.pinnedRead(clustering) == nil {
-			unread = append(unread, storage.Slice{Start: clustering, End: successor(clustering)})
-		}
+	r.Timeout, r.Everywhere = v.s.LockTimeout, v.locksEverywhere(t)
+	if skipped, err = b.Locks.Acquire(ctx, r); err != nil {
+		return nil, LockError(err, `row in relation "`+t.Name+`"`)
 	}
-	return unread, b.lockBytes+size <= maxLockBytes
+	return skipped, nil
 }
 
-// pinnedRead returns a pinned read that covers a row, or nil.
-func (p *partition) pinnedRead(clustering []byte) *keyRead {
-	if r := p.reads[windowKey(window{{Start: clustering, End: successor(clustering)}})]; r != nil && r.pinnedBy != 0 {
-		return r
-	}
-	var newest *keyRead
-	for _, r := range p.reads {
-		if r.pinnedBy != 0 && (newest == nil || r.number > newest.number) && r.window.contains(clustering) {
-			newest = r
+// lockReads locks the rows of some reads. A range of rows counts as its first key.
+func (v *View) lockReads(reads []txn.Read, mode locks.Mode, policy locks.Policy) error {
+	for len(reads) > 0 {
+		t, r := reads[0].Table, locks.Request{Mode: mode, Policy: policy}
+		for ; len(reads) > 0 && reads[0].Table.Storage == t.Storage; reads = reads[1:] {
+			spec := &reads[0].Spec
+			for _, s := range spec.Slices {
+				r.Locks = append(r.Locks, locks.Row(t, spec.Token, spec.Key, s.Start))
+			}
+			if len(spec.Slices) == 0 {
+				r.Locks = append(r.Locks, locks.Row(t, spec.Token, spec.Key, nil))
+			}
 		}
-	}
-	return newest
-}
-
-func (b *Buffer) addLocks(request *exec.LockRequest) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	p := b.find(request.Table.Storage, request.Key)
-	if p == nil { // a cursor has outlived its transaction
-		return nil
-	}
-	for _, clustering := range request.Rows {
-		l, r := rowLock{string(clustering), request.Shared}, p.pinnedRead(clustering)
-		if r == nil || p.locks[l] != 0 {
-			continue
-		}
-		if err := b.Charge(entryBytes + 3*len(clustering)); err != nil {
+		if _, err := v.acquire(v.waits, t, r); err != nil {
 			return err
 		}
-		if p.locks == nil {
-			p.locks = map[rowLock]int64{}
-		}
-		p.locks[l], r.depends = b.last+1, max(r.depends, l.conflicts())
-		b.lockBytes += lockBytes + len(clustering)
 	}
 	return nil
 }
 
-// makeRoom gives up the locks of scanned partitions until the round has room for more partitions and bytes. The scan
-// still validates their rows. REQUIRES: mu is held.
-func (b *Buffer) makeRoom(partitions, bytes int) {
-	fits := func() bool {
-		all := b.pinned + partitions + guardsPerTable*len(b.tables)
-		return all <= MaxPartitions && fitsRound(b.bytes+b.lockBytes+bytes, all, b.keyBytes)
+// Lock implements exec.Buffered.
+func (v *View) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, err error) {
+	t := r.Table
+	if v.s.Locks && !r.Writing {
+		err = checkTransactional(t)
 	}
-	if b.lockBytes == 0 || fits() {
-		return
+	if err != nil || v.Direct() || len(r.Rows) == 0 {
+		return nil, err
 	}
-	for p := range b.partitions {
-		if !p.yields {
-			continue
-		}
-		for l := range p.locks {
-			b.lockBytes -= lockBytes + len(l.clustering)
-		}
-		clear(p.reads)
-		p.locks, p.pinnedBy, p.yields, b.yielded = nil, 0, false, true
-		if b.recount(); fits() {
-			return
-		}
+	if v.locked.Add(int64(len(r.Rows))) > MaxLockedRows && r.Policy == locks.Wait && v.b.Locks != nil {
+		whole := locks.Request{Locks: []locks.Lock{locks.Table(t)}, Mode: locks.Exclusive, Timeout: v.s.LockTimeout}
+		_, err := v.b.Locks.Acquire(ctx, whole)
+		return nil, LockError(err, `relation "`+t.Name+`"`)
 	}
+	request := locks.Request{Mode: locks.Exclusive, Policy: r.Policy}
+	if r.Shared {
+		request.Mode = locks.Share
+	}
+	for _, at := range r.Rows {
+		request.Locks = append(request.Locks, locks.Row(t, t.Token(at.Key), at.Key, at.Clustering))
+	}
+	if err := v.b.Charge(entryBytes * len(r.Rows)); err != nil {
+		return nil, err
+	}
+	return v.acquire(ctx, t, request)
 }
 
-// Yielded reports whether the transaction has given up locks since the last call.
-func (b *Buffer) Yielded() (yielded bool) {
+// Locked implements exec.Buffered.
+func (v *View) Locked(shared bool) exec.Cluster { return lockedRows{v, shared} }
+
+// lockedRows reads rows that a query has locked.
+type lockedRows struct {
+	*View
+	shared bool
+}
+
+// Read implements exec.Cluster.
+func (l lockedRows) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
+	done(l.read(ctx, r))
+}
+
+func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([]byte, error) {
+	r, how := &coordinator.ReadRequest{Level: l.levelOfRows(asked.Table), Table: asked.Table, Spec: asked.Spec}, changed
+	if l.widen(r); l.shared {
+		how = shared
+	}
+	if !l.fences(r) {
+		how = forgotten
+	}
+	page, err := l.stored(ctx, r, how)
+	if isOverflow(err) {
+		how, err = forgotten, nil
+	}
+	if err == nil {
+		err = l.checkUnchanged(ctx, r, page)
+	}
+	if err == nil && how != forgotten {
+		err = l.b.addLocks(r, page, l.shared)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return l.withOwn(ctx, r, page, l.snapshot, forgotten)
+}
+
+// fences reports whether COMMIT is to validate a locked row.
+func (v *View) fences(r *coordinator.ReadRequest) bool {
+	b, t := v.b, r.Table
+	if v.s.Alone && v.s.Writes == nil || t.ReadOnly || b.isPrivate(t) { // nobody can commit to such a table
+		return false
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	yielded, b.yielded = b.yielded, false
-	return yielded
+	p := b.find(t.Storage, r.Spec.Key)
+	return b.lockBytes < maxLockBytes && (p != nil && p.pinnedBy != 0 || b.pinned < min(maxFencedPartitions, b.maxParticipants()/2))
+}
+
+// addLocks has COMMIT leave a tombstone in the live rows of a page.
+func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, shared bool) error {
+	c, err := b.partitionContents(&r.Spec, page, r.Table.NextColumn)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	t, p := r.Table, b.find(r.Table.Storage, r.Spec.Key)
+	if err != nil || p == nil || b.closed {
+		return err
+	}
+	if b.validates = true; t.Log != nil && t.Options.Extra[schema.OptionDynamoDB] != "" { // its stream would report a change
+		return nil
+	}
+	for _, found := range c.rows {
+		l := rowLock{string(found.clustering), shared}
+		if found.digest[values] == 0 || p.locks[l] != 0 {
+			continue
+		}
+		if p.locks == nil {
+			p.locks = map[rowLock]int64{}
+		}
+		p.locks[l], b.lockBytes = b.last+1, b.lockBytes+lockBytes+len(l.clustering)
+	}
+	return nil
 }
 
 // unlockAfter drops the locks that were taken after a savepoint. REQUIRES: mu is held.

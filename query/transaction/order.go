@@ -19,26 +19,28 @@ import (
 type finder struct {
 	reads   atomic.Int64
 	ordered atomic.Bool // it has read past its own consistency level
-
-	turn    chan struct{} // a lock that lets the simulation's clock advance
-	awaited bool          // the open writes of the tables, which scans require. Guarded by turn
 }
 
 // mayMiss reports whether a statement's reads of a transactional table that it writes may miss an acknowledged write:
 // because that was acknowledged in another datacenter, or because they query less than a quorum.
 func mayMiss(catalog *schema.Catalog, s *Statement) bool {
 	return slices.ContainsFunc(s.Writes, func(t *schema.Table) bool {
-		k, exists := catalog.Keyspace(t.Keyspace)
-		if !exists || !t.Transactional() || s.Level == consistency.All || s.Level == consistency.EachQuorum {
+		if !t.Transactional() || s.Level == consistency.All || s.Level == consistency.EachQuorum {
 			return false
 		}
-		datacenters := 0
+		quorum := s.Level == consistency.Quorum || s.Level == consistency.LocalQuorum || s.Level.IsSerial()
+		return spansDatacenters(catalog, t) || !quorum
+	})
+}
+
+func spansDatacenters(catalog *schema.Catalog, t *schema.Table) bool {
+	datacenters := 0
+	if k, exists := catalog.Keyspace(t.Keyspace); exists {
 		for _, factor := range k.Replication.Datacenters {
 			datacenters += min(factor, 1)
 		}
-		quorum := s.Level == consistency.Quorum || s.Level == consistency.LocalQuorum || s.Level.IsSerial()
-		return datacenters > 1 || !quorum
-	})
+	}
+	return datacenters > 1
 }
 
 // finds reports whether the statement's reads of a table have to be ordered.
@@ -48,7 +50,7 @@ func (v *View) finds(t *schema.Table) bool {
 }
 
 // maxNearbyReads is how many partitions a transaction may have pinned before findNearby gives up, since it pins more.
-const maxNearbyReads = MaxPartitions / 4
+const maxNearbyReads = 64
 
 // findNearby reads one row at the statement's own consistency level, which spares a trip to other datacenters. If the
 // row is there, COMMIT validates it. Otherwise the page is nil, and the read has to be ordered.
@@ -70,50 +72,32 @@ func (v *View) findNearby(ctx context.Context, r *coordinator.ReadRequest) ([]by
 	}
 	v.finder.reads.Add(1)
 	b.setUnordered(true)
-	return page, b.noteRead(r.Table, &r.Spec, page, strictlyUsed)
+	return page, b.noteRead(r.Table, &r.Spec, page, sought)
 }
 
-// order sets the consistency level of a read for which finds is true.
+// order sets the consistency level of a read for which finds is true, and reports whether that orders it.
 //
 // A statement that is the whole transaction reads its first row as it would anyway. It mostly finds the row, whose
 // round then orders it without another trip to other datacenters. Otherwise COMMIT validates the read.
-func (v *View) order(ctx context.Context, r *coordinator.ReadRequest) error {
+func (v *View) order(r *coordinator.ReadRequest) (ordered bool) {
 	f := v.finder
 	first := f.reads.Add(1) == 1
 	switch {
 	case r.Spec.Key == nil:
-		r.Level = consistency.Quorum
-		f.ordered.Store(true)
-		return v.awaitOpenWrites(ctx)
+		r.Level = consistency.Quorum // the cluster has no snapshots yet
 	case first && v.s.Alone && !v.b.retried && !v.Direct() && !v.strict() && isOneRow(r):
 		v.b.setUnordered(true)
+		return false
 	default:
 		r.Level = consistency.Serial
-		f.ordered.Store(true)
 	}
-	return nil
+	f.ordered.Store(true)
+	return true
 }
 
 func isOneRow(r *coordinator.ReadRequest) bool {
 	_, point := window(r.Spec.Slices).point()
 	return point || len(r.Table.Clustering) == 0
-}
-
-// awaitOpenWrites waits once for each statement.
-func (v *View) awaitOpenWrites(ctx context.Context) error {
-	f := v.finder
-	f.turn <- struct{}{}
-	defer func() { <-f.turn }()
-	if f.awaited {
-		return nil
-	}
-	var tables []row.StorageID
-	for _, t := range v.s.Writes {
-		tables = append(tables, t.Storage)
-	}
-	err := v.AwaitOpenWrites(ctx, tables)
-	f.awaited = err == nil
-	return err
 }
 
 // mayGoDirect reports whether the round of the one row that a statement writes orders all that the statement has read.
@@ -122,7 +106,13 @@ func (v *View) mayGoDirect() bool {
 }
 
 // levelOfRows returns the consistency level at which writes read the rows that they depend on.
-func (v *View) levelOfRows() consistency.Level {
+func (v *View) levelOfRows(t *schema.Table) consistency.Level {
+	if v.b.isPrivate(t) {
+		return consistency.Quorum
+	}
+	if v.locksEverywhere(t) && spansDatacenters(v.Catalog(), t) { // the lock's last holder may have committed elsewhere
+		return consistency.Serial
+	}
 	if v.finder != nil {
 		v.b.setUnordered(true) // the write may decide to do nothing, or fail, because of a row that it has missed
 		if v.b.retried || v.finder.ordered.Load() {
@@ -151,14 +141,14 @@ func (b *Buffer) isUnordered() bool {
 // would otherwise remove the rows that others insert until then.
 func (v *View) readDeleted(ctx context.Context, w *coordinator.Write) error {
 	m := &w.Mutation
-	if m.Header == nil || v.s.Alone || !w.Table.Transactional() {
+	if m.Header == nil || v.s.Alone || !w.Table.Transactional() || v.b.Large() {
 		return nil
 	}
 	header, err := row.DecodeHeader(m.Header)
 	if err != nil || header.Deletion == row.NoDeletion && len(header.Ranges) == 0 {
 		return err
 	}
-	r := &coordinator.ReadRequest{Level: v.levelOfRows(), Table: w.Table}
+	r := &coordinator.ReadRequest{Level: v.levelOfRows(w.Table), Table: w.Table}
 	r.Spec = storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Now: v.Seconds()}
 	if header.Deletion == row.NoDeletion {
 		for _, deleted := range header.Ranges {

@@ -69,22 +69,6 @@ func direction(spec *storage.ReadSpec) int {
 	return 1
 }
 
-// ahead reports whether a read has yet to reach a partition, or a part of it.
-func ahead(spec *storage.ReadSpec, p *partition) bool {
-	if spec.Key == nil && (p.token <= spec.Range.Start || p.token > spec.Range.End || !spec.Within.Contains(p.token, p.key)) {
-		return false
-	}
-	at := spec.After
-	switch {
-	case at == nil:
-		return true
-	case at.Done && len(at.Key) == 0:
-		return direction(spec)*cmp.Compare(p.token, at.Token) > 0
-	}
-	order := direction(spec) * comparePartitions(p.token, p.key, at.Token, at.Key)
-	return order > 0 || order == 0 && !at.Done
-}
-
 // own returns the writes up to a number that a read would meet, in the order of their partitions.
 func (b *Buffer) own(spec *storage.ReadSpec, number int64) (list []row.Mutation, err error) {
 	b.mu.Lock()
@@ -98,7 +82,7 @@ func (b *Buffer) own(spec *storage.ReadSpec, number int64) (list []row.Mutation,
 		candidates = map[string]*partition{"": t.partitions[string(spec.Key)]}
 	}
 	for _, p := range candidates {
-		if p == nil || len(p.headers)+len(p.rows) == 0 || !ahead(spec, p) {
+		if p == nil || len(p.headers)+len(p.rows) == 0 || !spec.Reaches(p.token, p.key) {
 			continue
 		}
 		m, err := p.merged(number, windowOf(spec, p.key, nil))
@@ -115,31 +99,25 @@ func (b *Buffer) own(spec *storage.ReadSpec, number int64) (list []row.Mutation,
 	return list, nil
 }
 
-// overlay merges stored pages with own writes, which it stamps above them and not before now.
-func overlay(spec *storage.ReadSpec, stored [][]byte, own []row.Mutation, now int64) ([]byte, error) {
+// overlay merges stored pages with own writes, which it stamps above them and not before now. The rows of own ascend.
+// stop is where own ends, or nil.
+func overlay(spec *storage.ReadSpec, stored [][]byte, own []row.Mutation, stop *row.Position, now int64) ([]byte, error) {
 	stamp := now
 	for _, page := range stored {
 		latest, err := row.LatestOf(page)
 		if err != nil {
 			return nil, err
 		}
-		stamp = max(stamp, latest+1)
+		stamp = max(stamp, latest+2) // deletions get one less
 	}
-	var w row.PageWriter
-	w.Reset(nil)
+	stamped := make([]row.Mutation, len(own))
 	for i := range own {
-		m, err := exec.Restamp(&own[i], stamp)
-		if err != nil {
+		var err error
+		if stamped[i], err = exec.Restamp(&own[i], stamp); err != nil {
 			return nil, err
 		}
-		if w.Partition(m.Token, m.Key, m.Header); spec.Reverse {
-			slices.Reverse(m.Rows)
-		}
-		for _, e := range m.Rows {
-			w.Row(e.Clustering, e.Fragment)
-		}
 	}
-	merged, err := readrepair.MergeInOrder(spec.Storage, append(stored, w.Finish(nil)), spec.Reverse, spec.Descending())
+	merged, err := readrepair.MergeInOrder(spec.Storage, append(stored, spec.PageOf(stamped, stop)), spec.Reverse, spec.Descending())
 	if err != nil {
 		return nil, err
 	}

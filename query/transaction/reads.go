@@ -10,8 +10,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -19,8 +17,12 @@ import (
 
 // This file remembers what a transaction has read, and tells whether it still holds.
 
-// maxOptionalReads bounds the reads of one partition that are remembered although no write depends on them.
+// maxOptionalReads bounds the partitions, and the reads of each, that are remembered although no write depends on them.
 const maxOptionalReads = 1024
+
+// maxStrictPartitions is how many partitions a transaction may have pinned before further reads under SERIALIZABLE are
+// validated by comparing their whole table.
+const maxStrictPartitions = MaxRoundPartitions / 2
 
 // maxDeletedBytes is how many bytes a transaction may have pinned before reads of deleted ranges become early.
 const maxDeletedBytes = MaxBytes / 4
@@ -34,11 +36,10 @@ type keyRead struct {
 	number   int64        // orders the reads
 	bytes    int
 	pinnedBy int64 // as partition.pinnedBy
-	stale    bool  // a later read of the window has found something else
+	need     need  // the highest so far
+	shown    bool  // the digest is of what the client has seen
 	early    bool  // it is too large for the round of COMMIT, and is validated just before
 }
-
-func (r *keyRead) unpin() { r.pinnedBy, r.depends = 0, values }
 
 // scan is one page of a read of a token range.
 type scan struct {
@@ -49,6 +50,7 @@ type scan struct {
 	rows   int
 	bytes  int
 	number int64 // of the next write
+	whole  bool  // it stands for all reads of its table, and has no digest yet: see compareWhole
 }
 
 func windowKey(w window) string {
@@ -64,24 +66,26 @@ func windowKey(w window) string {
 type need uint8
 
 const (
-	// shown is the read of a query. It is validated if there is room, and replaces an earlier one of the same rows
-	// that is not pinned.
-	shown need = iota
-	// used is like shown for a statement that writes. The client does not see the rows, so it replaces nothing.
-	used
-	// strict is shown under SERIALIZABLE or FOR UPDATE. It is pinned, so it must be validated, as are those below.
+	// forgotten is a read that nothing depends on.
+	forgotten need = iota
+	// shown is a query's read by key at READ COMMITTED. It matters only if the transaction then overwrites the row blindly.
+	shown
+	// sought is a read by which a write finds its row. It is pinned, so it must be validated, as are those below. The
+	// read of the locked row replaces it.
+	sought
+	// strict is a read under SERIALIZABLE.
 	strict
-	// locking is strict for rows that a scan has found, and that are read again only to be locked.
-	locking
-	// strictlyUsed is used under SERIALIZABLE or FOR UPDATE.
-	strictlyUsed
-	// changed is the read of the rows that a write is decided from. It conflicts with other writes and with locks.
+	// shared is the read of a row under FOR SHARE.
+	shared
+	// changed is the read of the rows that a write is decided from, or under FOR UPDATE.
 	changed
+	// overwritten is changed for a write that doesn't look at the row. It fails if the client was shown other values.
+	overwritten
 	// deleted is changed for a range of rows, which may be of any size.
 	deleted
 )
 
-func (n need) pins() bool { return n >= strict }
+func (n need) pins() bool { return n >= sought }
 
 // secondOf returns the second at which a read's statement judges what has expired.
 func (b *Buffer) secondOf(spec *storage.ReadSpec) int64 {
@@ -110,7 +114,7 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 	key, found := windowKey(w), c.ofWindow(w)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed || !how.pins() && b.optional >= MaxPartitions && b.find(t.Storage, spec.Key) == nil {
+	if b.closed || !how.pins() && b.optional >= maxOptionalReads && b.find(t.Storage, spec.Key) == nil {
 		return nil
 	}
 	p, err := b.touch(t, spec.Token, spec.Key)
@@ -127,32 +131,30 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 		}
 		r = &keyRead{window: w, bytes: len(page)}
 		p.reads[key] = r
-	case r.pinnedBy == 0 && (how == shown || how == strict || how == locking):
-		*r = keyRead{window: w, bytes: len(page)}
-	case r.unknown != t.NextColumn:
-		if c, err = b.partitionContents(spec, page, r.unknown); err != nil {
+	case r.need >= strict && how <= strict, r.need == shown && how == sought:
+		return b.pinRead(p, r, how)
+	case r.need >= strict || r.shown && how == overwritten:
+		then, err := b.partitionContents(spec, page, r.unknown)
+		if err != nil {
 			return err
 		}
-		r.stale = r.stale || !r.digest.agrees(c.ofWindow(w), r.depends)
-	default:
-		r.stale = r.stale || !r.digest.agrees(found, r.depends)
+		if !r.digest.agrees(then.ofWindow(w), r.depends) {
+			return conflict("a row of table %s.%s that was read has changed", t.Keyspace, t.Name)
+		}
 	}
 	b.reads++
-	r.digest, r.unknown, r.number = found, t.NextColumn, b.reads
-	if !how.pins() {
-		return nil
-	}
+	r.digest, r.unknown, r.number, r.shown = found, t.NextColumn, b.reads, how == shown
 	return b.pinRead(p, r, how)
 }
 
-// pinRead makes a read one that COMMIT must validate. REQUIRES: mu is held.
+// pinRead makes a read one that COMMIT must validate, if its need says so. REQUIRES: mu is held.
 func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
-	yields := how == locking && (p.pinnedBy == 0 || p.yields)
-	if r.pinnedBy == 0 {
+	if r.pinnedBy == 0 && how.pins() {
 		if how == deleted && b.readBytes+r.bytes > maxDeletedBytes {
 			r.early, r.bytes = true, 0
 		}
-		if b.readBytes+r.bytes > MaxBytes {
+		if how == strict && b.upgraded && (b.pinned >= maxStrictPartitions || b.readBytes+r.bytes > MaxBytes/2) ||
+			b.readBytes+r.bytes > MaxBytes {
 			return overflow("validate at most %d bytes of rows", MaxBytes)
 		}
 		if err := b.pin(p); err != nil {
@@ -160,8 +162,10 @@ func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
 		}
 		r.pinnedBy, b.readBytes = b.last+1, b.readBytes+r.bytes
 	}
-	if p.yields = yields; how >= changed && p.table.Transactional() {
+	if r.need = max(r.need, how); how >= changed && p.table.Transactional() {
 		r.depends = shareLocks
+	} else if how == shared {
+		r.depends = max(r.depends, updateLocks)
 	}
 	return nil
 }
@@ -188,9 +192,7 @@ func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) 
 		return nil
 	}
 	if b.scanned+s.rows > MaxScannedRows || b.readBytes+s.bytes > MaxBytes {
-		return wire.Errorf(wire.CodeInvalid, "under SERIALIZABLE or FOR UPDATE, a transaction may scan at most %d rows and "+
-			"%d bytes, and table %s.%s has more: select by primary key or by an index, or use READ COMMITTED",
-			MaxScannedRows, MaxBytes, t.Keyspace, t.Name).WithState(sqlstate.ProgramLimitExceeded)
+		return overflow("scan at most %d rows and %d bytes under SERIALIZABLE", MaxScannedRows, MaxBytes)
 	}
 	if err := b.Charge(2 * entryBytes); err != nil {
 		return err
@@ -257,32 +259,43 @@ func whole(spec storage.ReadSpec, read func(*storage.ReadSpec) ([]byte, error)) 
 }
 
 // rescan fails unless a scan would return what it has returned before.
-func (b *Buffer) rescan(ctx context.Context, s *scan) error {
+func (b *Buffer) rescan(ctx context.Context, s *scan) (err error) {
+	before := s.digest
+	if s.whole {
+		if before, err = b.digestOf(ctx, s, b.snapshot.read); err != nil {
+			return err
+		}
+	}
+	now, err := b.digestOf(ctx, s, nil)
+	if err == nil && now != before {
+		return conflict("rows of table %s.%s that were scanned have changed", s.table.Keyspace, s.table.Name)
+	}
+	return err
+}
+
+// digestOf repeats a scan at a snapshot, or for nil at the present.
+func (b *Buffer) digestOf(ctx context.Context, s *scan, at *coordinator.SnapshotRead) (uint64, error) {
 	var end row.PageWriter
 	end.Reset(nil)
 	cut := end.Finish(s.stop) // merging a page with it leaves out what is behind the stop
 	sum, spec := uint64(0), s.spec
 	for spec.Now = b.x.Cluster().Seconds(); ; {
-		page, err := b.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: s.table, Spec: spec})
+		page, err := b.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: s.table, Spec: spec, Snapshot: at})
 		if err != nil {
-			return err
+			return 0, err
 		}
 		merged, err := readrepair.MergeInOrder(spec.Storage, [][]byte{cut, page}, spec.Reverse, spec.Descending())
 		if err != nil {
-			return err
+			return 0, err
 		}
 		c, err := b.contentsOf(merged.Page, spec.After, spec.Now, s.table.NextColumn)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		if sum, spec.After = sum+c.ofScan(spec.Match != nil), c.stop; samePosition(c.stop, s.stop) {
-			break
+			return sum, nil
 		}
 	}
-	if sum != s.digest {
-		return conflict("rows of table %s.%s that were scanned have changed", s.table.Keyspace, s.table.Name)
-	}
-	return nil
 }
 
 // check is reads of one partition, as COMMIT validates them.
@@ -304,7 +317,7 @@ func (b *Buffer) holds(k *check, page []byte) error {
 			c, byColumns[r.unknown] = &read, &read
 		}
 		switch now := c.ofWindow(r.window); {
-		case r.stale || !now.agrees(r.digest, min(r.depends, versions)):
+		case !now.agrees(r.digest, min(r.depends, versions)):
 			return conflict("a row of table %s.%s that was read has changed", k.Table.Keyspace, k.Table.Name)
 		case !now.agrees(r.digest, r.depends):
 			return conflict("another transaction has locked a row of table %s.%s", k.Table.Keyspace, k.Table.Name)

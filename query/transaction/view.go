@@ -2,8 +2,8 @@ package transaction
 
 import (
 	"context"
-	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -21,9 +21,14 @@ type Statement struct {
 	Level        consistency.Level
 	Block        bool // it is between BEGIN and COMMIT
 	Alone        bool // it is the whole transaction
+	Direct       bool // it is alone, and atomic without a buffer
 	Repeated     bool // the client has its result from an earlier attempt
+	Repeatable   bool // it reads the transaction's snapshot
 	Serializable bool
+	ReadOnly     bool // the transaction cannot write
 	Locks        bool // it has FOR UPDATE or FOR SHARE
+	Blind        bool // it overwrites rows without looking at their values
+	LockTimeout  time.Duration
 }
 
 // cluster is what a node's exec.Cluster has beside that interface.
@@ -31,6 +36,7 @@ type cluster interface {
 	exec.Cluster
 	Conditional(ctx context.Context, r *txn.ConditionalRequest) error
 	Transact(ctx context.Context, r *txn.Request) error
+	TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error)
 	AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error
 	ProtocolVersion() byte
 }
@@ -41,30 +47,41 @@ type View struct {
 	cluster
 	b        *Buffer
 	s        Statement
-	snapshot int64       // the number of the last write before it
-	begun    int64       // the timestamp that earlier writes seem to have
-	direct   atomic.Bool // its writes go past the buffer
-	finder   *finder     // nil unless its consistency level may miss a write
+	snapshot int64        // the number of the last write before it
+	begun    int64        // the timestamp that earlier writes seem to have
+	direct   atomic.Bool  // its writes go past the buffer
+	finder   *finder      // nil unless its consistency level may miss a write
+	hasRead  atomic.Bool  // before the transaction ended
+	locked   atomic.Int64 // rows that Lock was asked for
+
+	// waits ends the waits for locks. The executor's requests cannot be cancelled, because they may have written.
+	waits context.Context
 }
 
 var _ exec.Buffered = (*View)(nil)
 
 // View begins a statement, or refuses it.
-func (b *Buffer) View(s Statement) (*View, error) {
+func (b *Buffer) View(ctx context.Context, s Statement) (*View, error) {
 	c, ok := b.x.Cluster().(cluster)
 	if !ok {
 		return nil, unsupported("this node cannot run transactions")
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	v := &View{cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp()}
+	v := &View{cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp(), waits: ctx}
+	v.s.Repeatable = s.Repeatable && b.upgraded
 	if mayMiss(b.catalog(), &s) {
-		v.finder = &finder{turn: make(chan struct{}, 1)}
+		v.finder = &finder{}
 	}
 	if s.Block && !b.block { // what the statements before BEGIN have given up does not hold for the block
 		b.block, b.spilled = true, false
 	}
 	b.refused.Store(false)
+	if s.Direct {
+		v.direct.Store(true)
+		b.unbuffered = true
+		return v, nil
+	}
 	direct := len(s.Writes) > 0
 	for _, t := range s.Writes {
 		if direct = direct && b.writesDirectly(t, &s); direct {
@@ -80,7 +97,7 @@ func (b *Buffer) View(s Statement) (*View, error) {
 	}
 	b.unbuffered = b.unbuffered || direct
 	b.serial = b.serial || s.Serializable
-	b.validates = b.validates || v.strict()
+	b.validates = b.validates || s.Serializable && !b.upgraded
 	return v, nil
 }
 
@@ -105,13 +122,15 @@ func (b *Buffer) admit(t *schema.Table, s *Statement) error {
 	other := s.Writes[0]
 	if len(b.log) > 0 {
 		other = b.log[0].partition.table.Table
+	} else if len(b.large) > 0 {
+		other = b.large[0]
 	}
 	if other.Transactional() != t.Transactional() {
 		return unsupported("one transaction cannot write both %s.%s and %s.%s, because only one of them is transactional: "+
 			"use two transactions, or set transactional_mode on both", other.Keyspace, other.Name, t.Keyspace, t.Name)
 	}
 	known := b.tableOf(t)
-	if known.writes == 0 {
+	if !known.pending() {
 		known.Table = t
 	}
 	known.target = true
@@ -125,8 +144,8 @@ func checkTransactional(t *schema.Table) error {
 	return nil
 }
 
-// strict reports whether all that the statement reads must be validated.
-func (v *View) strict() bool { return v.s.Serializable || v.s.Locks }
+// strict reports whether all that the statement reads must be validated, if the transaction writes.
+func (v *View) strict() bool { return v.s.Serializable && (!v.s.ReadOnly || !v.s.Repeatable) }
 
 // Private implements exec.Buffered.
 func (v *View) Private(t *schema.Table) bool { return v.tracks(t) || v.finds(t) }
@@ -142,30 +161,12 @@ func (v *View) tracks(t *schema.Table) bool {
 // Direct implements exec.Buffered.
 func (v *View) Direct() bool { return v.direct.Load() }
 
-// Expect implements exec.Buffered. A single row is atomic without a buffer, and shares rounds with other clients.
-func (v *View) Expect(rows int) {
-	if rows == 1 && v.s.Alone && !v.strict() && v.mayGoDirect() {
-		v.b.setUnordered(false)
-		v.direct.Store(true)
-	}
-}
-
 // Read implements exec.Cluster. It returns after done.
 func (v *View) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
-	how := shown
-	switch {
-	case v.strict() && v.s.Writes != nil:
-		how = strictlyUsed
-	case v.strict():
-		how = strict
-	case v.s.Writes != nil:
-		how = used
-	}
-	done(v.read(ctx, r, v.snapshot, how))
+	done(v.read(ctx, r))
 }
 
-// read returns a page with the writes up to a number.
-func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest, number int64, how need) ([]byte, error) {
+func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest) ([]byte, error) {
 	t := asked.Table
 	if t.AsOf != 0 { // the past does not change
 		return v.b.fetch(ctx, asked)
@@ -173,15 +174,14 @@ func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest, number 
 	if err := v.checkRead(asked); err != nil {
 		return nil, err
 	}
-	if !how.pins() && !v.Private(t) && (asked.Spec.Key == nil || !t.Transactional()) {
-		return v.b.fetch(ctx, asked)
+	r, how := new(*asked), v.needOf(asked)
+	if err := v.atSnapshot(ctx, r); err != nil {
+		return nil, err
 	}
-	r := &coordinator.ReadRequest{Level: asked.Level, Table: t, Spec: asked.Spec, Trace: asked.Trace, Statement: asked.Statement}
-	// These let a replica leave out rows or cells that the buffered writes may need.
-	r.Spec.NoRows, r.Spec.Count, r.Spec.Columns, r.Spec.PartitionRows, r.Spec.Also = false, false, nil, 0, nil
-	if r.Spec.Key != nil {
-		r.Spec.Match, r.Spec.Between = nil, nil
+	if how == forgotten && !v.Private(t) {
+		return v.b.fetch(ctx, r)
 	}
+	v.widen(r)
 	if v.strict() && !r.Level.IsSerial() {
 		r.Level = consistency.Quorum
 	}
@@ -189,17 +189,42 @@ func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest, number 
 	if err != nil {
 		return nil, err
 	}
-	return v.withOwn(ctx, r, page, number, how)
+	return v.withOwn(ctx, r, page, v.snapshot, how)
+}
+
+// needOf says what becomes of a read of the statement itself.
+func (v *View) needOf(r *coordinator.ReadRequest) need {
+	switch {
+	case r.IfSettled: // it repeats an earlier one
+	case v.strict():
+		return strict
+	case v.s.Writes == nil && !v.s.Repeatable && r.Spec.Key != nil && r.Table.Transactional():
+		return shown
+	}
+	return forgotten
+}
+
+// widen removes from a read what lets a replica leave out rows or cells that the transaction's writes may need.
+func (v *View) widen(r *coordinator.ReadRequest) {
+	r.Room = nil
+	r.Spec.NoRows, r.Spec.Count, r.Spec.Columns, r.Spec.PartitionRows, r.Spec.Also = false, false, nil, 0, nil
+	if r.Spec.Key != nil || v.b.hasLayers(r.Table) { // layers have no indexes
+		r.Spec.Match, r.Spec.Between = nil, nil
+	}
 }
 
 // find is stored for the reads of a statement itself.
 func (v *View) find(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
-	if v.finds(r.Table) {
+	switch {
+	case !v.finds(r.Table) || r.Snapshot != nil || r.IfSettled: // a snapshot has all acknowledged writes
+	case v.b.isPrivate(r.Table):
+		r.Level = consistency.Quorum
+	default:
 		if page, err := v.findNearby(ctx, r); page != nil || err != nil {
 			return page, err
 		}
-		if err := v.order(ctx, r); err != nil {
-			return nil, err
+		if !v.order(r) {
+			how = max(how, sought)
 		}
 	}
 	return v.stored(ctx, r, how)
@@ -207,11 +232,11 @@ func (v *View) find(ctx context.Context, r *coordinator.ReadRequest, how need) (
 
 func (v *View) checkRead(r *coordinator.ReadRequest) error {
 	t := r.Table
-	if (t.Base != nil || r.Spec.Nearest != nil) && v.tracks(t) {
-		return unsupported("a materialized view or a vector search of %s.%s cannot be used under SERIALIZABLE or FOR UPDATE, "+
+	if (t.Base != nil || r.Spec.Nearest != nil) && (v.s.Serializable || v.tracks(t)) {
+		return unsupported("a materialized view or a vector search of %s.%s cannot be used under SERIALIZABLE, "+
 			"or after the transaction has written the table", t.Keyspace, t.Name)
 	}
-	if v.strict() {
+	if v.s.Serializable {
 		return checkTransactional(t)
 	}
 	return nil
@@ -221,17 +246,28 @@ func (v *View) checkRead(r *coordinator.ReadRequest) error {
 func (v *View) stored(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
 	page, err := v.b.fetch(ctx, r)
 	switch {
-	case err != nil:
-	case r.Spec.Key == nil && how.pins():
+	case err != nil, how == forgotten, how == strict && v.b.comparesWhole(r.Table):
+	case r.Spec.Key == nil:
 		err = v.b.noteScan(r.Table, &r.Spec, page)
-	case r.Spec.Key != nil && (how.pins() || r.Table.Transactional()):
+	default:
 		err = v.b.noteRead(r.Table, &r.Spec, page, how)
+	}
+	if how == strict && r.Snapshot != nil && isOverflow(err) {
+		return page, v.b.compareWhole(r.Table)
 	}
 	return page, err
 }
 
 // withOwn lays the writes up to a number over a page.
 func (v *View) withOwn(ctx context.Context, r *coordinator.ReadRequest, page []byte, number int64, how need) ([]byte, error) {
+	if v.b.isClosed() && !v.hasRead.Load() { // a cursor that begins after COMMIT finds the writes in the cluster
+		return page, nil
+	}
+	v.hasRead.Store(true)
+	page, err := v.withLayers(ctx, r, page, number)
+	if err != nil {
+		return nil, err
+	}
 	own, err := v.b.own(&r.Spec, number)
 	if err != nil || own == nil {
 		return page, err
@@ -252,7 +288,7 @@ func (v *View) withOwn(ctx context.Context, r *coordinator.ReadRequest, page []b
 		}
 		pages = append(pages, all)
 	}
-	return overlay(&r.Spec, pages, own, v.begun)
+	return overlay(&r.Spec, pages, own, nil, v.begun)
 }
 
 // beneath reads the stored rows that a mutation writes.
@@ -266,171 +302,6 @@ func (v *View) beneath(ctx context.Context, r *coordinator.ReadRequest, m *row.M
 	}
 	spec := storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: union(rows), Reverse: r.Spec.Reverse, Now: r.Spec.Now}
 	return whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
-		return v.stored(ctx, &coordinator.ReadRequest{Level: r.Level, Table: r.Table, Spec: *spec}, max(how, used))
+		return v.stored(ctx, &coordinator.ReadRequest{Level: r.Level, Table: r.Table, Spec: *spec, Snapshot: r.Snapshot}, how)
 	})
-}
-
-// current reads what a write depends on.
-func (v *View) current(ctx context.Context, t *schema.Table, spec storage.ReadSpec) (page []byte, stamp int64, err error) {
-	level := v.levelOfRows()
-	if spec.RowLimit > 0 && v.b.PendingIn(t) { // the first stored rows may be deleted
-		spec.RowLimit = 0
-	}
-	page, err = whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
-		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: *spec}
-		page, err := v.stored(ctx, r, changed)
-		if err != nil {
-			return nil, err
-		}
-		return v.withOwn(ctx, r, page, math.MaxInt64, changed)
-	})
-	if err != nil {
-		return nil, 0, err
-	}
-	latest, err := row.LatestOf(page)
-	return page, max(v.Timestamp(), latest+1), err
-}
-
-// write runs a request on the buffer or, once the statement writes directly, on the cluster.
-func (v *View) write(ctx context.Context, exclusive bool, buffered, direct func() error) error {
-	try := func() (done bool, err error) {
-		if exclusive {
-			v.b.gate.Lock()
-			defer v.b.gate.Unlock()
-		} else {
-			v.b.gate.RLock()
-			defer v.b.gate.RUnlock()
-		}
-		if v.Direct() {
-			return false, nil
-		}
-		return true, buffered()
-	}
-	done, err := try()
-	if isOverflow(err) && v.maySpill() {
-		done, err = false, v.spill(ctx)
-	} else if isOverflow(err) {
-		v.b.refused.Store(true)
-	}
-	if done || err != nil {
-		return err
-	}
-	return direct()
-}
-
-// maySpill reports whether the statement may give up being atomic. In a block, that requires that the transaction has
-// written only tables that it has created or truncated, where no row is lost.
-func (v *View) maySpill() bool {
-	if v.strict() || v.s.Repeated {
-		return false
-	}
-	if !v.s.Block {
-		return true
-	}
-	b := v.b
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for id, t := range b.tables {
-		if t.target && t.writes > 0 && !b.fresh[id] && !b.isDropped(id) {
-			return false
-		}
-	}
-	for _, t := range v.s.Writes {
-		if !b.fresh[t.Storage] {
-			return false
-		}
-	}
-	return !b.validates
-}
-
-// spill commits what is buffered. The rest of the statement then writes directly.
-func (v *View) spill(ctx context.Context) error {
-	b := v.b
-	b.gate.Lock()
-	defer b.gate.Unlock()
-	if b.failedSpill != nil || v.Direct() {
-		return b.failedSpill
-	}
-	b.forgetSaved()
-	if b.failedSpill = b.Commit(ctx, v.s.Level); b.failedSpill != nil {
-		return b.failedSpill
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, t := range b.tables {
-		if t.writes > 0 {
-			b.noteUnbuffered(t.Table)
-		}
-	}
-	b.noteUnbuffered(v.s.Writes...)
-	b.reset()
-	b.spilled, b.unbuffered = true, true
-	v.direct.Store(true)
-	return nil
-}
-
-// Write implements exec.Cluster. It returns after done.
-func (v *View) Write(ctx context.Context, r *coordinator.WriteRequest, done func(error)) {
-	done(v.write(ctx, false, func() error { return v.b.add(r.Writes) }, func() error { return v.b.send(ctx, r) }))
-}
-
-// send writes to the cluster.
-func (b *Buffer) send(ctx context.Context, r *coordinator.WriteRequest) error {
-	done := make(chan error, 1)
-	b.x.Cluster().Write(ctx, r, func(err error) { done <- err })
-	return <-done
-}
-
-// add buffers the writes that a round would have made.
-func (v *View) add(ctx context.Context, writes []coordinator.Write) error {
-	for i := range writes {
-		if err := v.readDeleted(ctx, &writes[i]); err != nil {
-			return err
-		}
-	}
-	return v.b.add(writes)
-}
-
-// Conditional reads a row, decides, and buffers the write. COMMIT validates the read.
-func (v *View) Conditional(ctx context.Context, r *txn.ConditionalRequest) error {
-	return v.write(ctx, len(r.Table.Statics) > 0, func() error {
-		page, stamp, err := v.current(ctx, r.Table, r.Spec)
-		if err != nil {
-			return err
-		}
-		m, err := r.Decide(page, stamp)
-		if err != nil || m == nil {
-			return err
-		}
-		return v.add(ctx, []coordinator.Write{{Table: r.Table, Mutation: *m}})
-	}, func() error { return v.cluster.Conditional(ctx, r) })
-}
-
-// Transact is Conditional for several partitions, such as a row and the claims of its unique values.
-func (v *View) Transact(ctx context.Context, r *txn.Request) error {
-	if v.s.Writes == nil && !v.strict() && !v.b.Pending() { // CQL's read-only transaction, which COMMIT might not validate
-		return v.cluster.Transact(ctx, r)
-	}
-	return v.write(ctx, true, func() error {
-		tx := &txn.Transaction{Stamp: v.Timestamp()}
-		tx.Read = func(reads ...txn.Read) (pages [][]byte, err error) {
-			for _, read := range reads {
-				page, stamp, err := v.current(ctx, read.Table, read.Spec)
-				if err != nil {
-					return nil, err
-				}
-				pages, tx.Stamp = append(pages, page), max(tx.Stamp, stamp)
-			}
-			return pages, nil
-		}
-		var err error
-		if tx.Pages, err = tx.Read(r.Reads...); err != nil {
-			return err
-		}
-		writes, err := r.Evaluate(tx)
-		if err != nil {
-			return err
-		}
-		return v.add(ctx, writes)
-	}, func() error { return v.cluster.Transact(ctx, r) })
 }

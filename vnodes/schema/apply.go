@@ -48,7 +48,7 @@ func checkName(what, name string, most int) error {
 // person.
 func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
 	if t, ok := c.Table(ch.Keyspace, ch.Name); ok && ch.Op == TruncateTable && c.LockOf(t.Storage) != "" {
-		return nil, Target{}, invalid("Table '%s.%s' is locked by a transaction that changes its schema: try again", t.Keyspace, t.Name)
+		return nil, Target{}, invalid("Table '%s.%s' is locked by a transaction: try again", t.Keyspace, t.Name)
 	}
 	next, target, err := c.applyUnsealed(ch, epoch)
 	if err != nil || next == c {
@@ -57,7 +57,7 @@ func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
 	if !next.sealed {
 		next.seal()
 	}
-	if err := next.checkPrepared(c); err != nil {
+	if err := cmp.Or(next.checkPrepared(c), next.checkPublishing(c)); err != nil {
 		return nil, Target{}, err
 	}
 	return next, target, nil

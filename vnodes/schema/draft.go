@@ -34,6 +34,8 @@ type Draft struct {
 	Prepared []EncodedChange
 	// Unlogged is the tables of a committed draft whose rows are not in their change log yet.
 	Unlogged []row.StorageID
+	// Unapplied is the layers of a committed draft, until all their rows are in their tables.
+	Unapplied []Layer `msgpack:",omitempty"`
 }
 
 // DraftStage says how far a draft has come. Only append to this list: it is stored.
@@ -49,7 +51,7 @@ const (
 // Stage returns the draft's stage.
 func (d *Draft) Stage() DraftStage {
 	switch {
-	case len(d.Unlogged) > 0:
+	case len(d.Unlogged)+len(d.Unapplied) > 0:
 		return DraftCommitted
 	case len(d.Prepared) > 0:
 		return DraftPrepared
@@ -79,8 +81,8 @@ const (
 	KeepDraft
 	// PrepareDraft stores Changes as Draft.Prepared.
 	PrepareDraft
-	// CommitDraft applies Changes, or else the prepared ones, and ends the draft. With an Owner, it requires that the
-	// draft has not ended.
+	// CommitDraft applies Changes, or else the prepared ones, commits Layers, and ends the draft. With an Owner, it requires
+	// that the draft has not ended.
 	CommitDraft
 	// EndDraft removes all that is left of a draft, if the draft is still at Stage. Values is as for KeepDraft.
 	EndDraft
@@ -89,6 +91,8 @@ const (
 	PublishTables
 	// RenameIndex renames the index or materialized view Index.Name of the change's table to To.
 	RenameIndex
+	// PublishKeyspace makes the change's keyspace, which BeginDraft has created, an ordinary one.
+	PublishKeyspace
 )
 
 // DraftChange is the part of a change of the Op ChangeDraft. The field names are stored.
@@ -105,54 +109,15 @@ type DraftChange struct {
 	Values  bool            `msgpack:",omitempty"`
 	To      string          `msgpack:",omitempty"`
 	Alone   bool            `msgpack:",omitempty"`
-}
-
-// Public returns the catalog as clients see it: without the keyspaces of drafts. TableByStorage still finds their tables.
-func (c *Catalog) Public() *Catalog {
-	if c == nil || c.public == nil {
-		return c
-	}
-	return c.public
-}
-
-func (c *Catalog) hideDrafts() {
-	if c.public, c.locks = nil, nil; !c.hasDrafts() {
-		return
-	}
-	c.locks = map[row.StorageID]string{}
-	for name := range c.Keyspaces {
-		if d := c.Draft(name); d != nil {
-			for _, id := range d.Locked {
-				c.locks[id] = d.ID
-			}
-		}
-	}
-	public := *c
-	public.Keyspaces = maps.Clone(c.Keyspaces)
-	maps.DeleteFunc(public.Keyspaces, func(_ string, k *Keyspace) bool { return k.Draft != nil })
-	c.public = &public
-}
-
-func (c *Catalog) hasDrafts() bool {
-	for _, k := range c.Keyspaces {
-		if k.Draft != nil {
-			return true
-		}
-	}
-	return false
+	Layers  []Layer         `msgpack:",omitempty"`
 }
 
 // Drafts returns the drafts that have not ended, by ID.
-func (c *Catalog) Drafts() (list []*Draft) {
+func (c *Catalog) Drafts() []*Draft {
 	if c.public == nil {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.Keyspaces)) {
-		if d := c.Draft(name); d != nil {
-			list = append(list, d)
-		}
-	}
-	return list
+	return c.allDrafts()
 }
 
 // Draft returns the draft with an ID, or nil.
@@ -172,12 +137,11 @@ func (c *Catalog) Preview(draft string, changes []*Change) (*Catalog, error) {
 	}
 	e := newEdit(next, nil, c.Epoch)
 	for name, k := range next.Keyspaces {
-		if k.Draft != nil {
-			delete(e.next.Keyspaces, name)
-		} else if k != c.Keyspaces[name] || len(c.lockedIn(k, draft)) > 0 {
+		if k.Draft == nil && (k != c.Keyspaces[name] || len(c.lockedIn(k, draft)) > 0) {
 			c.keepEpochs(e.own(k), draft)
 		}
 	}
+	e.hide(c.Drafts())
 	e.next.Private = true
 	e.next.seal()
 	return e.next, nil
@@ -343,6 +307,8 @@ func (e *edit) changeDraft() error {
 		return nil
 	case PublishTables:
 		return e.publishTables(step)
+	case PublishKeyspace:
+		return e.publishKeyspace(step)
 	case RenameIndex:
 		return e.renameIndex(step.To)
 	}
@@ -401,8 +367,12 @@ func (e *edit) commitDraft(d *Draft, step *DraftChange) error {
 	case err != nil:
 	case d == nil && step.Owner != vnodes.HostID{}: // its locks are gone
 		err = errDraftAborted
-	case len(changes) > 0:
-		e.next, err = before.applyAll(changes, before.Epoch)
+	case d != nil && d.Stage() == DraftCommitted:
+		return nil
+	case len(changes)+len(step.Layers) > 0:
+		if err = before.checkLayers(step.Layers); err == nil {
+			e.next, err = before.applyAll(changes, before.Epoch)
+		}
 	case d == nil || len(d.Prepared) == 0: // another node has committed it
 		return nil
 	default:
@@ -416,8 +386,9 @@ func (e *edit) commitDraft(d *Draft, step *DraftChange) error {
 		return nil
 	}
 	home, unlogged := *before.Keyspaces[d.ID], e.next.unlogged(before, d.ID)
-	if e.endDraft(d); len(unlogged) > 0 {
-		home.Tables, home.Draft = TableSet{}, &Draft{ID: d.ID, Owner: d.Owner, Unlogged: unlogged}
+	if e.endDraft(d); len(unlogged)+len(step.Layers) > 0 {
+		home.Tables, home.Draft = TableSet{}, &Draft{ID: d.ID, Owner: d.Owner, Unlogged: unlogged, Unapplied: step.Layers}
+		e.keepLayers(before, home.Draft)
 		e.next.Keyspaces[d.ID] = &home
 	}
 	return nil

@@ -288,9 +288,11 @@ type Catalog struct {
 	Roles     *Roles        // nil: none
 	Private   bool          // it is a transaction's own: see Preview
 
-	public  *Catalog                 // nil: itself
-	locks   map[row.StorageID]string // see LockOf
-	summary *summary                 // until the catalog is sealed, that of the one that it came from; nil: none
+	public *Catalog                 // nil: itself
+	locks  map[row.StorageID]string // see LockOf
+
+	publishing map[row.StorageID]bool // see Publishing
+	summary    *summary               // until the catalog is sealed, that of the one that it came from; nil: none
 
 	// The rest is set by seal.
 	sealed    bool

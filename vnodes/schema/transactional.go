@@ -23,6 +23,8 @@ type TxnChange struct {
 	Unique []UniqueDef
 	// Builder is the node that builds the index of a CreateIndex, for as long as it is up.
 	Builder [16]byte
+	// Ready makes the index of a CreateIndex ready at once. Its transaction writes the claims. From version 16 on.
+	Ready bool `msgpack:",omitempty"`
 
 	// An AlterTable with one of the following reports progress. It changes nothing if it comes too late.
 

@@ -81,7 +81,7 @@ func (t *Table) ClaimsOf(x *Index) *Table {
 		return &Column{Name: name, ID: id, Kind: Regular, Position: -1, Type: types.BlobType}
 	}
 	claims := &Table{
-		Keyspace: t.Keyspace, Name: x.Name + "$claims", Storage: x.Unique.Claims, Epoch: t.Epoch,
+		Keyspace: t.Keyspace, Name: x.Name + "$claims", Storage: x.Unique.Claims, Epoch: t.Epoch, Holder: t.Holder,
 		ID:           md5.Sum(binary.BigEndian.AppendUint32(slices.Clone(t.ID[:]), uint32(x.Unique.Claims))),
 		PartitionKey: []*Column{{Name: "value", Kind: PartitionKey, Type: types.BlobType}},
 		Regulars:     []*Column{blob("partition", ClaimPartition), blob("clustering", ClaimClustering)},
@@ -149,7 +149,9 @@ func (e *edit) createUnique(k *Keyspace, t *Table, def UniqueDef) (Target, error
 	if err != nil {
 		return Target{}, err
 	}
-	x.Unique.Stage, x.Unique.Builder = UniqueDraining, e.ch.txn().Builder
+	if !e.ch.txn().Ready {
+		x.Unique.Stage, x.Unique.Builder = UniqueDraining, e.ch.txn().Builder
+	}
 	e.own(k).put(t.withIndexes(e.next.Epoch, append(slices.Clone(t.Indexes), x)))
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }

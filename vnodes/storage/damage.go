@@ -117,6 +117,7 @@ func (e *Engine) CutOutDamage(ctx context.Context, damage []Damage) error {
 	if err := e.rewrite(b); err != nil {
 		return err
 	}
+	e.cuts.Add(1)
 	for _, cut := range joined(cuts) {
 		if err := e.db.Excise(ctx, cut); err != nil {
 			return fmt.Errorf("storage: remove damaged data: %w", err)

@@ -126,6 +126,7 @@ type Engine struct {
 
 	cacheRoom cacheRoom
 	direct    *direct.Reader
+	cuts      atomic.Uint64 // how often damaged data was removed, which snapshots lose too
 
 	manifest manifestWitness
 

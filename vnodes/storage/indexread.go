@@ -57,6 +57,9 @@ func (t *table) matcher(from source, spec *ReadSpec) *matcher {
 	}
 	x := (*indexes)[i]
 	_, now := from.(*pebble.DB) // a snapshot may be older than the entries of rows that it has
+	if pin, ok := from.(*pinSource); ok {
+		now = slices.Contains(pin.ready, x.ID)
+	}
 	m := &matcher{index: x, walks: now && !spec.Reverse && x.ready.Load()}
 	if spec.Between == nil {
 		m.term = x.appendTerm(nil, spec.Match.Value)

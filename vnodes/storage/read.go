@@ -136,7 +136,9 @@ func (e *Engine) read(ctx context.Context, from source, spec *ReadSpec, buf []by
 		if found != nil || !e.doubt.spares(spec, page) {
 			err = e.durable(ctx, spec, t, found)
 		}
-		e.indexes.sweepSoon(found)
+		if from == e.db {
+			e.indexes.sweepSoon(found)
+		}
 	}
 	if f := e.failed.Load(); f != nil {
 		return nil, *f // what was read may be from files that never were
@@ -242,6 +244,9 @@ func (r *reader) release() {
 // read gives the page. The result of w aliases buf, not the reader.
 func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec, buf []byte) (page []byte, err error) {
 	r.ctx, r.spec, r.purge = ctx, spec, t.purge.Load()
+	if pin, ok := from.(*pinSource); ok {
+		r.purge = pin.purge
+	}
 	r.size = &t.rowSize
 	r.raising = t.series != nil && r.purge != nil && r.purge.Horizon != row.NoDeletion
 	r.w.Reset(buf)

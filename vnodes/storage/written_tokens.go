@@ -116,9 +116,7 @@ func (e *Engine) Changed(id row.StorageID, since uint64, in vnodes.Range) (token
 	if err != nil || e.failed.Load() != nil {
 		return nil, 0, false
 	}
-	if t.changes.Load() == nil && t.changes.CompareAndSwap(nil, &changes{eras: []era{newEra(0)}}) {
-		e.seals.wake()
-	}
+	e.noteWrites(t)
 	c := t.changes.Load()
 	c.Lock()
 	all, known := c.since(since, in)
@@ -135,6 +133,13 @@ func (e *Engine) Changed(id row.StorageID, since uint64, in vnodes.Range) (token
 	}
 	slices.Sort(tokens)
 	return slices.Compact(tokens), now, true
+}
+
+// noteWrites gives a table a log of its written tokens, unless it has one.
+func (e *Engine) noteWrites(t *table) {
+	if t.changes.Load() == nil && t.changes.CompareAndSwap(nil, &changes{eras: []era{newEra(0)}}) {
+		e.seals.wake()
+	}
 }
 
 func (s *tableSet) noteChanges(ms []row.Mutation) {

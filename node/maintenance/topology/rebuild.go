@@ -21,6 +21,9 @@ func (tm *Manager) HasLost(spec *storage.ReadSpec) bool {
 	return slices.ContainsFunc(*tm.lost.Load(), func(s storage.Span) bool { return s.Meets(spec) })
 }
 
+// LacksRows reports whether this node has lost rows of any table.
+func (tm *Manager) LacksRows() bool { return len(*tm.lost.Load()) > 0 || tm.Outdated() }
+
 // Incomplete reports whether this node lacks rows of a table. Such a table is neither compared nor streamed.
 func (tm *Manager) Incomplete(id row.StorageID) bool {
 	return tm.Unreadable(id) || tm.HasLost(&storage.ReadSpec{Storage: id})

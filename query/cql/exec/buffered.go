@@ -1,14 +1,15 @@
 package exec
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -23,19 +24,41 @@ type Buffered interface {
 	// Private reports whether a table has to be read through this cluster, and not on other nodes or from a cache.
 	Private(t *schema.Table) bool
 	// Expect announces how many rows the statement will write at most.
-	Expect(rows int)
+	Expect(rows int) error
 	// Direct reports whether the statement's writes take effect at once after all.
 	Direct() bool
-	// Lock makes the transaction conflict with others that lock the same rows. It reports false if it cannot.
-	Lock(ctx context.Context, r *LockRequest) (locked bool, err error)
+	// Repeatable reports whether the transaction has one snapshot for all its statements. Reads then see it.
+	Repeatable() bool
+	// Serializable reports whether its isolation level is SERIALIZABLE.
+	Serializable() bool
+	// Snapshot returns that snapshot, or nil. The caller retains it if it may outlive the transaction.
+	Snapshot(ctx context.Context) (*txn.Snapshot, error)
+	// Lock locks rows until the transaction ends. It returns the places of those that SkipLocked has left out.
+	Lock(ctx context.Context, r *LockRequest) (skipped []int, err error)
+	// Locked returns a cluster for reads by key of rows that Lock has locked. It returns their newest versions.
+	Locked(shared bool) Cluster
 }
 
-// LockRequest names rows of one partition that a query has selected FOR UPDATE or FOR SHARE.
+// LockRequest names rows of one table.
 type LockRequest struct {
-	Table  *schema.Table
-	Key    []byte
-	Rows   [][]byte // their clustering keys
-	Shared bool
+	Table   *schema.Table
+	Rows    []RowKey
+	Shared  bool
+	Writing bool // the statement writes them, and has not selected them FOR UPDATE
+	Policy  locks.Policy
+}
+
+// RowKey is a serialized primary key.
+type RowKey struct{ Key, Clustering []byte }
+
+// NoSnapshot is the warning of a query that has read the present instead of its snapshot.
+const NoSnapshot = "too few replicas answered for a snapshot, so the result may have parts of concurrent transactions"
+
+// Around returns an executor like x on a cluster that wraps its own.
+func (x *Executor) Around(c Cluster) *Executor {
+	other := x.With(c, x.Guardrails())
+	other.rooms = x.rooms
+	return other
 }
 
 // Within returns an executor like x that runs on a transaction's buffer, or x itself for nil.
@@ -43,15 +66,18 @@ func (x *Executor) Within(b Buffered) *Executor {
 	if b == nil {
 		return x
 	}
-	other := x.With(b, x.Guardrails())
-	other.rooms = x.rooms
-	return other
+	return x.Around(b)
 }
 
 // buffers reports whether writes wait for a COMMIT.
 func (x *Executor) buffers() bool {
 	b, ok := x.cluster.(Buffered)
 	return ok && !b.Direct()
+}
+
+// buffersAll reports whether that stays so for any number of writes to transactional tables.
+func (x *Executor) buffersAll() bool {
+	return x.buffers() && (&request{x: x}).clusterHas(schema.DraftVersion)
 }
 
 // transactionsVersion is the protocol version from which nodes know transactional tables and sequences.
@@ -78,6 +104,9 @@ func DuplicateKey(t *schema.Table) error {
 
 // insertNew writes rows that must not exist, in a round for each partition. It counts them.
 func (w *RowWriter) insertNew(writes []coordinator.Write) error {
+	if w.x.buffersAll() {
+		return w.insertRows(writes)
+	}
 	var partitions [][]coordinator.Write
 	places := map[string]int{}
 	for _, write := range writes {
@@ -95,7 +124,7 @@ func (w *RowWriter) insertNew(writes []coordinator.Write) error {
 	}
 	_, err := inParallel(len(partitions), maxRounds, func(i int) error {
 		for rows := range slices.Chunk(partitions[i], most) {
-			if err := w.insertPartition(rows); err != nil {
+			if err := w.insertRows(rows); err != nil {
 				return err
 			}
 		}
@@ -104,39 +133,33 @@ func (w *RowWriter) insertNew(writes []coordinator.Write) error {
 	return err
 }
 
-func (w *RowWriter) insertPartition(writes []coordinator.Write) error {
-	t, count := writes[0].Table, int64(len(writes))
-	var keys [][]byte
-	for _, write := range writes {
-		for _, entry := range write.Mutation.Rows {
-			keys = append(keys, entry.Clustering)
-		}
-	}
-	if slices.SortFunc(keys, bytes.Compare); len(slices.CompactFunc(slices.Clone(keys), bytes.Equal)) < len(keys) {
-		return DuplicateKey(t)
-	}
+// insertRows writes rows that must not exist, in one transaction.
+func (w *RowWriter) insertRows(writes []coordinator.Write) error {
+	t, count, rows := writes[0].Table, int64(len(writes)), countRows(writes)
 	writes, err := merge(writes)
 	if err != nil {
 		return err
 	}
+	if countRows(writes) < rows {
+		return DuplicateKey(t)
+	}
 	r := request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
 	r.openMemory()
 	defer r.closeMemory()
-	read := r.readOf(&writes[0])
-	decide := func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
-		found := before{rows: map[string]row.View{}}
-		if _, err := found.take(t, pages[0]); err != nil {
-			return nil, err
-		}
-		for _, key := range keys {
-			if v := found.rows[string(key)]; len(v) > 0 && v.LiveAt(read.Spec.Now) {
-				return nil, DuplicateKey(t)
+	reads := make([]TxnRead, len(writes))
+	for i := range writes {
+		reads[i] = r.readOf(&writes[i])
+	}
+	decide := func(pages [][]byte, stamp int64) (stamped []coordinator.Write, err error) {
+		stamped = slices.Clone(writes)
+		for i := 0; i < len(writes) && err == nil; i++ {
+			if err = checkNew(t, &writes[i].Mutation, pages[i], reads[i].Spec.Now); err == nil {
+				stamped[i].Mutation, err = Restamp(&writes[i].Mutation, stamp)
 			}
 		}
-		m, err := Restamp(&writes[0].Mutation, stamp)
-		return []coordinator.Write{{Table: t, Mutation: m}}, err
+		return stamped, err
 	}
-	err = w.whileOverloaded(func() error { return r.commit(&Txn{Reads: []TxnRead{read}, Decide: decide, byKey: true}) })
+	err = w.whileOverloaded(func() error { return r.commit(&Txn{Reads: reads, Decide: decide, byKey: true}) })
 	switch {
 	case err == nil:
 		w.written.Add(count)
@@ -147,4 +170,30 @@ func (w *RowWriter) insertPartition(writes []coordinator.Write) error {
 	}
 	w.changed.Store(true) // a second attempt would meet these rows
 	return err
+}
+
+func countRows(writes []coordinator.Write) (n int) {
+	for i := range writes {
+		n += len(writes[i].Mutation.Rows)
+	}
+	return n
+}
+
+// checkNew fails if a page has one of a mutation's rows.
+func checkNew(t *schema.Table, m *row.Mutation, page []byte, now int64) error {
+	var reader row.PageReader
+	reader.Reset(page)
+	if event, err := reader.Next(); err != nil || event == row.PageEnd {
+		return err
+	}
+	found := before{rows: map[string]row.View{}}
+	if _, err := found.take(t, page); err != nil {
+		return err
+	}
+	for _, entry := range m.Rows {
+		if v := found.rows[string(entry.Clustering)]; len(v) > 0 && v.LiveAt(now) {
+			return DuplicateKey(t)
+		}
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package exec
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -61,13 +62,17 @@ func (x *Executor) background(ctx context.Context) *request {
 // the next page begins, or nil after the last. Two rows with one value give a *DuplicateError.
 func (x *Executor) ClaimRows(ctx context.Context, t *schema.Table, index *schema.Index, after *row.Position) (*row.Position, error) {
 	r, now := x.background(ctx), x.cluster.Seconds()-sweepMargin
+	atOnce := adoptedAtOnce
+	if x.buffers() {
+		atOnce = scanRows
+	}
 	var jobs [][]rowRef // no partition is in two of them, so they don't conflict
 	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 	next, err := r.scanPage(t, everything, after, func(ref rowRef, v row.View) {
 		if t.UniqueValues(index, ref.partition.Key, ref.clustering, v, now) == nil {
 			return
 		}
-		if n := len(jobs); n == 0 || len(jobs[n-1]) >= adoptedAtOnce && jobs[n-1][len(jobs[n-1])-1].id() != ref.id() {
+		if n := len(jobs); n == 0 || len(jobs[n-1]) >= atOnce && jobs[n-1][len(jobs[n-1])-1].id() != ref.id() {
 			jobs = append(jobs, nil)
 		}
 		jobs[len(jobs)-1] = append(jobs[len(jobs)-1], ref)
@@ -76,7 +81,7 @@ func (x *Executor) ClaimRows(ctx context.Context, t *schema.Table, index *schema
 		return nil, err
 	}
 	_, err = inParallel(len(jobs), buildRounds, func(i int) error {
-		for rows := range slices.Chunk(jobs[i], adoptedAtOnce) {
+		for rows := range slices.Chunk(jobs[i], atOnce) {
 			txn := &Txn{}
 			for _, ref := range rows {
 				txn.Reads = append(txn.Reads, r.readRows(t, ref.partition, ref.clustering))
@@ -90,6 +95,22 @@ func (x *Executor) ClaimRows(ctx context.Context, t *schema.Table, index *schema
 	})
 	return next, err
 }
+
+// BuildClaims is ClaimRows for all pages, in a SQL transaction. Errors are *wire.Error.
+func (x *Executor) BuildClaims(ctx context.Context, params *Params, t *schema.Table, index *schema.Index) (err error) {
+	for after, more := (*row.Position)(nil), true; more && err == nil; more = after != nil {
+		after, err = x.ClaimRows(ctx, t, index, after)
+	}
+	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
+		return (&request{x: x, ctx: ctx, params: params}).duplicate(duplicate, duplicatedKey)
+	}
+	if err != nil {
+		return WireError(err)
+	}
+	return nil
+}
+
+const duplicatedKey = `could not create unique index "%s": Key %s is duplicated`
 
 // SweepClaims removes the claims of one page whose rows no longer have their values. It calls pace before each claim
 // that it looks at, and returns where the next page begins, or nil, and the number of claims that it removed.

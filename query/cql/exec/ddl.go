@@ -67,7 +67,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	before := r.x.Catalog()
 	target, warning, err := r.x.changeSchema(r.ctx, &ch)
 	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
-		return nil, r.duplicate(duplicate, `could not create unique index "%s": Key %s is duplicated`)
+		return nil, r.duplicate(duplicate, duplicatedKey)
 	}
 	if err != nil {
 		return nil, placed(c, err)

@@ -31,6 +31,8 @@ func wireError(err error) error {
 	switch {
 	case errors.As(err, &we):
 		return we
+	case errors.As(err, new(*coordinator.SnapshotLost)):
+		return wire.Errorf(wire.CodeOverloaded, "%v", err).WithState("40001")
 	case errors.As(err, &unavailable):
 		e := wire.Errorf(wire.CodeUnavailable, "%v", err)
 		e.Consistency, e.Required, e.Alive = uint16(unavailable.Level), int32(unavailable.Required), int32(unavailable.Alive)

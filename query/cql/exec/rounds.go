@@ -218,6 +218,9 @@ func (r *request) admitPast(s *step, wait bool) error {
 // commitInBulk is commit for a part of a load. Transactions that claim values share no rounds, so those of one
 // partition wait for each other here, before their timeouts begin.
 func (r *request) commitInBulk(t *Txn) error {
+	if r.x.buffers() { // it may wait for a lock
+		return r.commit(t)
+	}
 	if table, key := t.firstPartition(); table != nil && r.x.hasUnique(table) {
 		leave, _, err := r.x.bulkLines.Enter(r.ctx, string(table.ID[:])+string(key), 0)
 		if err != nil {
@@ -422,6 +425,11 @@ func inParallel(n, most int, job func(i int) error) (int, error) {
 
 // sendInRounds writes a RowWriter's request to a transactional table: a round for each partition.
 func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows int64) error {
+	if w.x.buffersAll() {
+		err := r.commit(&Txn{Writes: writes})
+		w.count(rows, err)
+		return err
+	}
 	most := message.MaxParticipants - 1
 	if uniques := len(w.x.current(writes[0].Table).Uniques()); uniques > 0 {
 		most = max(1, bulkClaims/uniques)

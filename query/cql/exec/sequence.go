@@ -130,7 +130,7 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 
 // sourceOf returns the epoch of the table from which a table's numbers are reserved.
 func (s *sequences) sourceOf(t *schema.Table) (epoch uint64, exists bool) {
-	if all, ok := s.x.Catalog().Table(t.Keyspace, plan.SequencesTable); ok {
+	if all, ok := s.x.cluster.Catalog().Table(t.Keyspace, plan.SequencesTable); ok {
 		return all.Epoch, true
 	}
 	return 0, false
@@ -172,7 +172,7 @@ func createSequencesTable() cql.Statement {
 
 // reserve returns the first of some numbers that nobody else gets.
 func (s *sequences) reserve(ctx context.Context, t *schema.Table, c *schema.Column, size int64) (int64, error) {
-	if _, ok := s.x.Catalog().Table(t.Keyspace, plan.SequencesTable); !ok {
+	if _, ok := s.x.cluster.Catalog().Table(t.Keyspace, plan.SequencesTable); !ok {
 		if _, err := s.run(ctx, t.Keyspace, createSequencesTable()); err != nil {
 			return 0, err
 		}

@@ -39,6 +39,7 @@ var descriptions = map[string]string{
 
 	"system_views.clients":      "Clients that are connected to this node.",
 	"system_views.settings":     "Current settings of this node. Secrets are redacted.",
+	"system_views.lock_waits":   "SQL sessions of all nodes that wait for a lock, and whom they wait for.",
 	"system_views.sql_queries":  "SQL queries that this node coordinates, and their progress.",
 	"system_views.index_builds": "Progress of building each index and materialized view on this node.",
 	"system_views.jobs":         "Background jobs of this node. Only superusers see the text of last_error.",

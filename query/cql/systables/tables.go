@@ -227,6 +227,16 @@ var definitions = []definition{
 	{"system_views", "settings", "current settings", `
 		name text partition_key
 		value text`},
+	{"system_views", "lock_waits", "SQL sessions of all nodes that wait for a lock, and whom they wait for", `
+		node text partition_key
+		number bigint clustering
+		blocker_waits boolean
+		blocking_node text
+		blocking_pid bigint
+		lock text
+		mode text
+		pid bigint
+		waited_ms bigint`},
 	{"system_views", "sql_queries", "SQL queries running on this coordinator, and their progress", `
 		id bigint partition_key
 		age_ms bigint

@@ -54,13 +54,7 @@ func (s *Session) Parse(name, value string) (Change, error) {
 		err = fmt.Errorf("invalid value for parameter %q: %.100q: %w", d.Name, value, err)
 		return Change{}, sqlstate.Default(sqlstate.InvalidParameterValue, err)
 	}
-	change := Change{Name: strings.Clone(d.Name), Value: strings.Clone(parsed)}
-	if strings.HasSuffix(d.Name, Isolation) && parsed == repeatableRead {
-		change.Value = readCommitted
-		change.Warning = "REPEATABLE READ is not supported, so READ COMMITTED is used: " +
-			"statements see writes that are made while the transaction runs"
-	}
-	return change, nil
+	return Change{Name: strings.Clone(d.Name), Value: strings.Clone(parsed)}, nil
 }
 
 // With returns the session with a change. It returns s itself if nothing changes, so that its plans stay current.
@@ -112,6 +106,18 @@ type Backend interface {
 	Set(name string, value *string, local bool) (string, error)
 	// Cancel cancels the running statement of another connection, and reports whether there is such a connection.
 	Cancel(pid int32) (bool, error)
+	// Lock takes an advisory lock, and reports whether it has. It returns false only with Try.
+	Lock(ctx context.Context, l AdvisoryLock) (bool, error)
+	// Unlock releases a session's advisory lock once, and reports whether the session had it. For nil it releases all.
+	Unlock(l *AdvisoryLock) bool
+}
+
+// AdvisoryLock is a lock whose meaning the application decides.
+type AdvisoryLock struct {
+	Key         string
+	Shared      bool
+	Transaction bool // it ends with the transaction, and not with the session
+	Try         bool // it does not wait
 }
 
 type backendKey struct{}

@@ -90,7 +90,7 @@ var All = []Definition{
 	setting("lc_time", "C", "string", only("C"), "The locale of dates and times."),
 	{Name: ListsAsArrays, Default: "off", Type: "bool", Description: "Whether SQL reads all stored lists and sets as arrays.",
 		parse: boolean, changesResults: true},
-	timeout(LockTimeout, "How long a write waits for a table that another transaction's DDL has locked; 0 means 10 seconds."),
+	timeout(LockTimeout, "How long a statement waits for a lock; 0 means no limit."),
 	setting("max_connections", strconv.Itoa(MaxConnections), "integer", nil, "The limit of a node's PostgreSQL port."),
 	setting("max_identifier_length", "63", "integer", nil, "The length of name that PostgreSQL's clients may rely on."),
 	setting("max_index_keys", "32", "integer", nil, "The number of key columns that PostgreSQL's clients may rely on."),

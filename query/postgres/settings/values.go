@@ -141,15 +141,17 @@ func ownRole(none string) func(*Session, string) (string, error) {
 }
 
 const (
-	readCommitted  = "read committed"
-	repeatableRead = "repeatable read"
+	readCommitted = "read committed"
 )
+
+// RepeatableRead is the value of Isolation that gives a transaction one snapshot.
+const RepeatableRead = "repeatable read"
 
 // Serializable is the strictest value of Isolation.
 const Serializable = "serializable"
 
 func isolation(s *Session, value string) (string, error) {
-	return oneOf(readCommitted, "read uncommitted", repeatableRead, Serializable)(s, value)
+	return oneOf(readCommitted, "read uncommitted", RepeatableRead, Serializable)(s, value)
 }
 
 type timeUnit struct {

@@ -52,6 +52,8 @@ const (
 	InvalidColumnReference    = "42P10"
 	WindowingError            = "42P20"
 	ProgramLimitExceeded      = "54000"
+	DeadlockDetected          = "40P01"
+	LockNotAvailable          = "55P03"
 	NotInPrerequisiteState    = "55000"
 	CannotChangeParameter     = "55P02"
 	QueryCanceled             = "57014"

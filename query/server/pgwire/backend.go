@@ -1,10 +1,14 @@
 package pgwire
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
+	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
@@ -17,10 +21,17 @@ const maxBackendWarnings = 16
 type backend struct {
 	server *Server
 	role   string
+	locks  *locks.Owner // nil: the node has none
 
 	mu       sync.Mutex
 	settings sessionSettings
 	warnings []string
+}
+
+// attach gives a connection that has logged in its transaction and its locks.
+func (c *conn) attach() {
+	c.server.Engine.Attach(&c.session, &c.data, c.pid)
+	c.backend.locks = c.session.Locks
 }
 
 // lend gives the backend the settings for the next page.
@@ -71,4 +82,42 @@ func (b *backend) Cancel(pid int32) (bool, error) {
 	}
 	other.interrupt()
 	return true, nil
+}
+
+// advisory returns the lock of a key. As in PostgreSQL, each database has its own.
+func (b *backend) advisory(l *settings.AdvisoryLock) (locks.Lock, locks.Mode) {
+	lock := locks.Advisory(l.Key + " of " + b.Settings().Database)
+	if l.Shared {
+		return lock, locks.Share
+	}
+	return lock, locks.Exclusive
+}
+
+func (b *backend) Lock(ctx context.Context, l settings.AdvisoryLock) (bool, error) {
+	if b.locks == nil {
+		return false, errorf(sqlstate.FeatureNotSupported, "this node has no advisory locks")
+	}
+	lock, mode := b.advisory(&l)
+	r := locks.Request{Locks: []locks.Lock{lock}, Mode: mode, Lasting: !l.Transaction, Timeout: b.Settings().Timeout(settings.LockTimeout)}
+	if l.Try {
+		r.Policy = locks.NoWait
+	}
+	_, err := b.locks.Acquire(ctx, r)
+	if errors.Is(err, locks.ErrTaken) {
+		return false, nil
+	}
+	return err == nil, query.LockError(err, "advisory lock "+l.Key)
+}
+
+func (b *backend) Unlock(l *settings.AdvisoryLock) bool {
+	if b.locks != nil && l == nil {
+		b.locks.UnlockAll()
+	}
+	if l == nil || b.locks != nil && b.locks.Unlock(b.advisory(l)) {
+		return true
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.warn("the session does not have advisory lock " + l.Key)
+	return false
 }

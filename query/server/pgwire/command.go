@@ -35,7 +35,7 @@ func (c *conn) runCommand(ctx context.Context, p *portal) (tag string, err error
 	case "DEALLOCATE ALL":
 		c.forgetAll()
 	case "DECLARE CURSOR":
-		err = c.declare(p)
+		err = c.declare(ctx, p)
 	case "CLOSE CURSOR":
 		if _, err = c.findPortal("cursor", cmd.Name); err == nil {
 			c.closePortal(cmd.Name)
@@ -56,5 +56,6 @@ func (c *conn) discardAll(running *portal) error {
 	}
 	c.closePortalsIf(func(p *portal) bool { return p != running })
 	c.forgetAll()
+	c.backend.Unlock(nil)
 	return c.setOrReset(&syntax.Command{})
 }

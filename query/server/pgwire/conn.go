@@ -127,7 +127,7 @@ func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
 
 func (c *conn) serve() error {
 	defer c.closePortalsIf(func(*portal) bool { return true })
-	defer c.data.RollBack()
+	defer c.data.Detach()
 	var ahead pgproto3.FrontendMessage
 	for failed, idle := false, true; ; { // after an error, messages are skipped up to a Sync
 		m, err := ahead, error(nil)

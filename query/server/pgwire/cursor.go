@@ -30,7 +30,7 @@ func (c *conn) planCursor(ctx context.Context, st *statement) error {
 }
 
 // declare opens a cursor with the values that p was bound to.
-func (c *conn) declare(p *portal) error {
+func (c *conn) declare(ctx context.Context, p *portal) error {
 	cmd := p.command
 	if !cmd.Hold && !c.tx.inBlock() {
 		return errorf(sqlstate.NoActiveTransaction, "DECLARE CURSOR can only be used in transaction blocks")
@@ -40,13 +40,17 @@ func (c *conn) declare(p *portal) error {
 	}
 	cursor := &portal{statement: p.query, params: p.params, retained: p.retained, hold: cmd.Hold, declared: true}
 	c.data.Block, c.data.Alone, c.tx.queried = c.tx.explicit, false, true
-	if err := c.server.Engine.Snapshot(&c.session, cursor.plan, &cursor.params); err != nil {
+	if err := c.server.Engine.Snapshot(ctx, &c.session, cursor.plan, &cursor.params); err != nil {
 		return err
 	}
 	if cmd.Binary {
 		cursor.formats = []int16{pgproto3.BinaryFormat}
 	}
-	return c.open(cmd.Name, cursor)
+	if err := c.open(cmd.Name, cursor); err != nil {
+		return err
+	}
+	cursor.sees = c.data.Hold()
+	return nil
 }
 
 // cursorOf returns the cursor that FETCH or MOVE names.

@@ -64,7 +64,8 @@ var errCannotRun = errorf(sqlstate.NotInPrerequisiteState, "the portal cannot be
 
 // start checks that a portal's plan may run now.
 func (c *conn) start(ctx context.Context, p *portal) error {
-	if err := c.server.Engine.AwaitLocks(ctx, &c.data, c.session.Settings, p.plan); err != nil {
+	c.data.Block, c.data.Alone = c.tx.explicit, c.last && !c.tx.script
+	if err := c.server.Engine.AwaitLocks(ctx, &c.session, p.plan); err != nil {
 		return interrupted(ctx, err)
 	}
 	if err := c.renew(ctx, p.statement); err != nil { // masks, and so the permissions that it needs, may have changed since Bind
@@ -137,6 +138,9 @@ func (c *conn) advance(ctx context.Context, p *portal, most int64, to *portal) (
 		}
 		// Closing the portal now ends the query, also if the rows can't be sent.
 		p.params.PageState, p.drained = res.PageState, res.PageState == nil
+		if !p.drained && p.position == 0 && !p.declared {
+			p.sees = c.data.Hold()
+		}
 		n, p.position = n+int64(res.RowCount), p.position+int64(res.RowCount)
 		if to == nil {
 			continue

@@ -22,9 +22,9 @@ func (c *conn) login(parameters map[string]string) error {
 		}
 	}
 	c.session = *query.NewSession(c.session.Client, login)
-	c.session.Transaction = &c.data
 	c.backend = &backend{server: c.server, role: c.session.Identity}
 	c.server.register(c)
+	c.attach()
 	c.Send(&pgproto3.AuthenticationOk{})
 	c.configure(parameters)
 	c.report()

@@ -21,6 +21,8 @@ type portal struct {
 
 	declared, hold bool // it is a cursor; WITH HOLD
 
+	sees query.Savepoint // keeps the transaction's later writes from a query that has more pages
+
 	started   bool
 	position  int64 // rows that were sent or skipped
 	remaining int64 // of FETCH: rows that it has yet to send
@@ -155,6 +157,7 @@ func (c *conn) closePortal(name string) {
 	if p := c.portals[name]; p != nil {
 		c.server.Engine.Abandon(p.params.PageState)
 		c.kept.Release(p.retained)
+		p.sees.Release()
 	}
 	delete(c.portals, name)
 }

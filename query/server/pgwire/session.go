@@ -54,7 +54,7 @@ func (s *Session) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopTimer()
-	s.c.data.RollBack()
+	s.c.data.Detach()
 	s.c.closePortalsIf(func(*portal) bool { return true })
 	s.c.account.Close()
 	s.c.kept.Close()
@@ -69,7 +69,7 @@ func (s *Session) Query(
 	c, before := s.c, s.state
 	if c.backend == nil { // the client has logged in by now
 		c.session, c.backend = *client, &backend{server: c.server, role: client.Identity}
-		c.session.Transaction = &c.data
+		c.attach()
 		c.configure(nil)
 		c.commit()
 	}

@@ -36,8 +36,7 @@ func (s *sessionSettings) set(name string, value *string, local, fresh bool) (se
 	if change.Name == settings.ReadOnly && change.Value == "off" && s.readOnly() && !fresh {
 		return change, errorf(sqlstate.ActiveTransaction, "transaction read-write mode must be set before any query")
 	}
-	serializable := func(level string) bool { return level == settings.Serializable }
-	if change.Name == settings.Isolation && serializable(change.Value) != serializable(s.current.Value(change.Name)) && !fresh {
+	if change.Name == settings.Isolation && change.Value != s.current.Value(change.Name) && !fresh {
 		return change, errorf(sqlstate.ActiveTransaction, "SET TRANSACTION ISOLATION LEVEL must be called before any query")
 	}
 	current, err := s.current.With(change)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -31,7 +32,7 @@ type savepoint struct {
 	settings sessionSettings
 	portals  int64 // conn.opened: later portals are closed
 	retained int64 // of conn.kept
-	writes   int64 // see query.Transaction.Savepoint
+	writes   query.Savepoint
 }
 
 // inBlock reports whether the transaction lasts longer than one statement.
@@ -243,29 +244,32 @@ func (c *conn) leaveSavepoint(cmd *syntax.Command) error {
 func (c *conn) dropSavepoints(n int) {
 	for _, s := range c.tx.savepoints[n:] {
 		c.kept.Release(s.retained)
+		s.writes.Release()
 	}
 	c.tx.savepoints = slices.Delete(c.tx.savepoints, n, len(c.tx.savepoints))
 }
 
-// lock runs LOCK TABLE, which pg_dump sends. It checks that the tables can be read, and warns that it locks nothing.
+// lock runs LOCK TABLE. pg_dump sends it for all tables, so one without locks gets only a warning.
 func (c *conn) lock(ctx context.Context, cmd *syntax.Command) error {
 	if !c.tx.script {
 		if err := c.tx.require("LOCK TABLE"); err != nil {
 			return err
 		}
 	}
-	if cmd.Mode != "access share" {
-		return errorf(sqlstate.FeatureNotSupported, "LOCK TABLE is accepted only IN ACCESS SHARE MODE")
-	}
 	for _, table := range cmd.Arguments {
-		session := c.sqlSession()
-		if err := c.server.Engine.Allow(ctx, &session, "SELECT 1 FROM "+table); err != nil {
+		session, engine := c.sqlSession(), c.server.Engine
+		p, err := engine.PlanSQL(ctx, &session, "SELECT 1 FROM "+table, nil)
+		if err != nil {
 			return unplaced(err)
 		}
+		locked, err := engine.LockTable(ctx, &session, p, cmd.Mode, cmd.NoWait)
+		if err != nil {
+			return interrupted(ctx, err)
+		}
+		if !locked && !c.tx.warned {
+			c.tx.warned = true
+			c.warn(sqlstate.Warning, "LOCK TABLE takes no lock on a table that is not transactional: other sessions can still alter or drop it")
+		}
 	}
-	if !c.tx.warned {
-		c.warn(sqlstate.Warning, "LOCK TABLE takes no lock: other sessions can still alter or drop the table")
-	}
-	c.tx.warned = true
 	return nil
 }

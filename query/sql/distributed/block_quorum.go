@@ -83,10 +83,15 @@ func (s *scan) quorumOf(t *task) *quorum {
 	view := s.Cluster.View()
 	place, replication := placement(view, s.node)
 	owners, end := place.Run(t.Range.Start)
-	if end < t.Range.End || owners == nil || owners.Moving() || !owners.Contains(s.Self) || s.terms.Level.IsSerial() {
+	level, snapshot := s.terms.Level, s.snapshotOf(s.node)
+	if snapshot != nil {
+		level = consistency.Quorum
+	}
+	if end < t.Range.End || owners == nil || owners.Moving() || !owners.Contains(s.Self) || level.IsSerial() ||
+		snapshot != nil && (!snapshot.Has(s.Self) || snapshot.Ring != view.Ring.Epoch()) {
 		return nil
 	}
-	tracker, err := consistency.NewRead(s.terms.Level, owners, replication, s.DC)
+	tracker, err := consistency.NewRead(level, owners, replication, s.DC)
 	if err != nil {
 		return nil
 	}
@@ -102,7 +107,7 @@ func (s *scan) quorumOf(t *task) *quorum {
 	slices.SortFunc(all, func(a, b *vnodes.Node) int { return slices.Compare(a.ID[:], b.ID[:]) })
 	at := slices.IndexFunc(all, func(n *vnodes.Node) bool { return n.ID == s.Self })
 	q.self, q.others = all[at], slices.DeleteFunc(slices.Concat(all[at+1:], all[:at]), func(n *vnodes.Node) bool {
-		return !tracker.Eligible(n.ID) || !s.reachable(n)
+		return !tracker.Eligible(n.ID) || !s.reachable(n) || snapshot != nil && !snapshot.Has(n.ID)
 	})
 	// Each node has its favourites, so that the sums of a block are kept on no more nodes than necessary.
 	slices.SortStableFunc(q.others, func(a, b *vnodes.Node) int { return cmp.Compare(s.rank(a), s.rank(b)) })
@@ -156,23 +161,15 @@ func (s *scan) cachedPage(ctx context.Context, t *task) (p page, ok bool) {
 	}
 	p.outcome = outcome{next: b.Next, read: b.Rows, cached: kept}
 	p.rows = func(sieves []eval.Sieve) operators.Node { return b.rowsFor(s, sieves) }
-	if q.tracker.Met() {
-		return p, true
+	differing, ok := s.confirmBlock(ctx, q, t, b)
+	if snapshot := s.snapshotOf(s.node); ok && snapshot != nil { // last, so that it covers all that was compared
+		var newer []vnodes.Range
+		newer, ok = s.changedSincePin(snapshot, s.node.Table.Storage, tokensOf(t, b))
+		differing = append(differing, newer...)
 	}
-	differing, confirmed := s.compare(ctx, q, t, b)
-	eval.Check(context.Cause(ctx))
-	switch {
-	case !confirmed:
-		s.compared.Unconfirmed.Add(1)
-		s.stats.Unconfirmed.Add(1)
-		return page{}, false
-	case len(differing) == 0:
-		s.compared.Agreed.Add(1)
-		s.stats.Agreed.Add(1)
-		return p, fault.QuorumColumns.Take()
+	if !ok || len(differing) == 0 {
+		return p, ok
 	}
-	s.compared.Differed.Add(1)
-	s.stats.Differed.Add(1)
 	merged := s.merged(ctx, t, b, differing)
 	if merged == nil {
 		return page{}, false
@@ -180,6 +177,28 @@ func (s *scan) cachedPage(ctx context.Context, t *task) (p page, ok bool) {
 	p = s.pageOf(merged, b.Next)
 	p.cached = kept
 	return p, true
+}
+
+// confirmBlock is compare where the consistency level needs other replicas. It counts the outcome.
+func (s *scan) confirmBlock(ctx context.Context, q *quorum, t *task, b *block) (differing []vnodes.Range, confirmed bool) {
+	if q.tracker.Met() {
+		return nil, true
+	}
+	differing, confirmed = s.compare(ctx, q, t, b)
+	eval.Check(context.Cause(ctx))
+	switch {
+	case !confirmed:
+		s.compared.Unconfirmed.Add(1)
+		s.stats.Unconfirmed.Add(1)
+	case len(differing) == 0:
+		s.compared.Agreed.Add(1)
+		s.stats.Agreed.Add(1)
+		return nil, fault.QuorumColumns.Take()
+	default:
+		s.compared.Differed.Add(1)
+		s.stats.Differed.Add(1)
+	}
+	return differing, confirmed
 }
 
 // tokensOf returns the tokens of which a block may have rows.

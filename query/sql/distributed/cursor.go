@@ -73,7 +73,11 @@ func (r *Runner) open(q *query) (*cursor, error) {
 	if r.life.Err() != nil {
 		return nil, errClosed
 	}
-	if len(r.mu.cursors) >= MaxQueries && !r.evict() {
+	running := len(r.mu.cursors)
+	if r.Waiting != nil { // or they would keep out the session that they wait for
+		running -= int(r.Waiting())
+	}
+	if running >= MaxQueries && !r.evict() {
 		return nil, wire.Errorf(wire.CodeOverloaded, "this node is already running its limit of %d SQL queries; "+
 			"try again later", MaxQueries)
 	}
@@ -87,6 +91,7 @@ func (r *Runner) open(q *query) (*cursor, error) {
 	r.running.Go(func() {
 		err := r.guard(c.serve)
 		c.memory.Close()
+		c.releaseSnapshot()
 		r.mu.Lock()
 		delete(r.mu.cursors, c.id)
 		r.mu.Unlock()
@@ -123,6 +128,9 @@ func (c *cursor) serve() {
 	c.run(c.ctx, func(columns ...*eval.Vector) {
 		for i := range columns[0].Null {
 			if w.rows > 0 && (page.RowCount == w.rows || len(page.Rows) >= pageBytes) {
+				if !c.Writes() {
+					c.requireSnapshot()
+				}
 				page.PageState = eval.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, w.page + 1}))
 				c.idle.Store(time.Now().UnixNano())
 				w.answer <- page
@@ -137,6 +145,9 @@ func (c *cursor) serve() {
 			page.RowCount++
 		}
 	})
+	if !c.Writes() {
+		c.confirmReads(c.ctx)
+	}
 	c.finished.Store(true)
 	w.answer <- page
 }
@@ -175,12 +186,16 @@ func (c *cursor) page(ctx context.Context, number uint32, rows int) (*exec.Resul
 		c.cancel(err)
 		return nil, err
 	}
-	return &exec.Result{Rows: res.Rows, RowCount: res.RowCount, PageState: res.PageState, Warnings: c.warnings.take()}, nil
+	return &exec.Result{Rows: res.Rows, RowCount: res.RowCount, PageState: res.PageState, Warnings: c.takeWarnings()}, nil
+}
+
+func (r *Runner) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, r.Timeout, fmt.Errorf("the query timed out after %v (sql_request_timeout)", r.Timeout))
 }
 
 // ask gives a page. Who stops waiting for it ends the query.
 func (c *cursor) ask(ctx context.Context, page uint32, rows int) (*exec.Result, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout, fmt.Errorf("the query timed out after %v (sql_request_timeout)", c.Timeout))
+	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
 	w := wish{page, rows, make(chan *exec.Result, 1)}
 	for wishes := c.wishes; ; {

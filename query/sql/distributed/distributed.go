@@ -60,6 +60,10 @@ type Options struct {
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *message.ReadMessage, func(*message.ReadReply, error))
 	Changed func(table row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
+	// PinnedVersion returns the version for Changed at which this replica has pinned a snapshot, or 0.
+	PinnedVersion func(message.SnapshotID, row.StorageID) uint64
+	// Waiting returns how many statements wait for a lock. They don't count towards MaxQueries. It may be nil.
+	Waiting func() int64
 	// OpenSeries scans a series table of this node's replica. SeriesPageRows is the size of its pages; 0: the default.
 	OpenSeries     func(context.Context, *storage.SeriesSpec) (storage.SeriesReader, error)
 	SeriesPageRows int
@@ -138,7 +142,10 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 	if len(params.PageState) > 0 {
 		res, err = r.resume(ctx, p, params)
 	} else {
-		res, err = r.begin(ctx, p, params)
+		res, err = r.begin(ctx, p, params, false)
+		if errors.Is(err, errNeedsSnapshot) {
+			res, err = r.begin(ctx, p, params, true)
+		}
 	}
 	if err != nil {
 		return nil, wireError(err)
@@ -147,7 +154,7 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 		Warnings: res.Warnings}, nil
 }
 
-func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error) {
+func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, pinned bool) (*exec.Result, error) {
 	values, seconds, err := r.bind(p, params)
 	if err != nil {
 		return nil, err
@@ -174,11 +181,20 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	if err := q.fixPeriods(ctx); err != nil {
 		return nil, err
 	}
-	c, err := r.open(q)
-	if err != nil {
+	if err := q.readWhole(ctx, pinned); err != nil {
 		return nil, err
 	}
-	return c.page(ctx, 0, params.PageSize)
+	c, err := r.open(q)
+	if err != nil {
+		q.releaseSnapshot()
+		return nil, err
+	}
+	res, err := c.page(ctx, 0, params.PageSize)
+	if err != nil && q.whole != nil && q.whole.failed.Load() {
+		<-c.ended
+		return nil, errNeedsSnapshot
+	}
+	return res, err
 }
 
 // guard calls f, and gives what it fails with. A bug ends the query, not the node.

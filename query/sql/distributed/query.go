@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
@@ -29,6 +30,8 @@ type terms struct {
 
 	Periods []plan.Period `msgpack:",omitempty"` // for each scan, if any reads the past
 
+	Snapshot *snapshotTerms `msgpack:",omitempty"`
+
 	// The coordinator decides what the role may see. Another node may have no authorizer, or older grants.
 	Enforced bool  `msgpack:",omitempty"` // the permissions of Identity count
 	Masked   []int `msgpack:",omitempty"` // the numbers of the scans that read through masks
@@ -41,6 +44,10 @@ type query struct {
 	exec, scans *exec.Executor // those of Runner, on the statement's transaction
 	buffer      exec.Buffered  // of that transaction, or nil
 	private     bool           // only this node has its rows as the transaction sees them
+
+	whole     *wholeReads   // under scans; nil: the query reads no transactional table, or cannot have a snapshot
+	taken     *txn.Snapshot // that it has to release, or nil
+	unbounded bool          // see eval.Run
 
 	plan     *plan.Plan
 	terms    terms
@@ -59,6 +66,7 @@ type query struct {
 	moved    map[*sql.Join]*move // the last of each
 	flows    map[operators.Node]*flow
 	shuffles map[*sql.Shuffle]*shuffled
+	locked   map[int]*lockedScan // by the scan's number
 
 	begun                                 time.Time
 	known                                 atomic.Int64 // pages that are read or are to be
@@ -73,7 +81,7 @@ func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
 		Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(),
 		exec: r.exec, scans: r.scans,
 		reading: map[*sql.Scan]*reading{}, moved: map[*sql.Join]*move{},
-		flows: map[operators.Node]*flow{}, shuffles: map[*sql.Shuffle]*shuffled{},
+		flows: map[operators.Node]*flow{}, shuffles: map[*sql.Shuffle]*shuffled{}, locked: map[int]*lockedScan{},
 	}
 	q.planned, q.header = &sync.Map{}, sync.OnceValues(q.newHeader)
 	return q
@@ -100,7 +108,7 @@ func (q *query) newRun(ctx context.Context) *eval.Run {
 	eval.GrowStack()
 	return &eval.Run{
 		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Session: q.plan.Settings,
-		Backend: q.backend, Source: q, Host: q, Analyze: q.Analyze, Pace: q.workers.newPace(),
+		Backend: q.backend, Source: q, Host: q, Analyze: q.Analyze, Pace: q.workers.newPace(), Unbounded: q.unbounded,
 	}
 }
 

@@ -259,7 +259,7 @@ func (q *query) answer(ctx context.Context, req *request) *answer {
 	}
 	o, columns := s.here(ctx, t), t.gives().List()
 	a := &answer{Next: o.next, Read: o.read, Cached: o.cached, Joined: o.joined, Beside: o.beside, Kept: o.kept}
-	a.Warnings, a.Compared, a.Rolled = q.warnings.take(), q.compared.counts(), q.rolled.Load()
+	a.Warnings, a.Compared, a.Rolled = q.takeWarnings(), q.compared.counts(), q.rolled.Load()
 	for _, b := range o.batches {
 		eval.Check(budget.From(ctx).Charge(3 * int64(b.Bytes()))) // as vectors, as frames, and in the message
 		a.Rows = b.AppendColumns(a.Rows, columns)
@@ -311,6 +311,7 @@ func (r *Runner) queryFor(ctx context.Context, req *request) *query {
 	p := r.planFor(ctx, req)
 	q := r.newQuery(p.Plan, req.Terms)
 	q.planned = &p.planned
+	q.joinSnapshot()
 	return q
 }
 

@@ -60,6 +60,7 @@ type outcome struct {
 // scan is a sql.Scan under way.
 type scan struct {
 	*query
+	scans *exec.Executor // the query's, or that of locked rows
 	node  *sql.Scan
 	reads []sql.Selector
 	cql   *plan.Plan
@@ -70,7 +71,10 @@ type scan struct {
 }
 
 func (q *query) newScan(node *sql.Scan, need eval.Set, where sql.Restriction) *scan {
-	s := &scan{query: q, node: node, reads: node.Reads(need)}
+	s := &scan{query: q, scans: q.scans, node: node, reads: node.Reads(need)}
+	if locked := q.locked[node.Number]; locked != nil {
+		s.scans = locked.scans
+	}
 	s.cql = s.planOf(s.selectors(), where)
 	if node.Table.Series != nil {
 		x := q.newRun(context.Background()) // it only evaluates constants
@@ -254,8 +258,14 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 	if node.Table.Virtual {
 		return []task{{key: [][]byte{}}}, sql.Restriction{}
 	}
+	if locked := q.locked[node.Number]; locked != nil {
+		return locked.tasks(node.Table)
+	}
 	node.CheckExpired(x)
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
+		if len(keys.Values) > maxUnpinnedReads {
+			q.requireSnapshot()
+		}
 		if !node.Sought() {
 			warnings, err := q.exec.GuardPartitions(node.Table.Name, len(keys.Values))
 			eval.Check(err)
@@ -266,7 +276,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 		}
 		return list, keys.Restriction
 	}
-	if !q.exec.Guardrails().AllowFiltering {
+	if q.requireSnapshot(); !q.exec.Guardrails().AllowFiltering {
 		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
 			"restrict the partition key", node.Table.Name)
 	}

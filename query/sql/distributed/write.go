@@ -17,6 +17,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
+// maxLockedFirst is up to how many rows an UPDATE or DELETE locks before it writes any. With more, it has its table.
+const maxLockedFirst = 32768
+
 // writing is the part of a query that writes.
 type writing struct {
 	params   exec.Params // the client's, without values
@@ -54,12 +57,18 @@ func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval
 	input := operators.RowsOf(x, w.Input, w.Input.Columns)
 	if w.Blind != nil && w.Kind != "INSERT" {
 		for b := range input {
+			q.confirmReads(x.Ctx)
 			q.writeByKey(x, w.Blind, b)
 		}
 		return
 	}
-	if count := q.checkRows(x, w, input); q.buffer != nil && !w.Sweep && len(w.Arbiters) == 0 {
-		q.buffer.Expect(count)
+	count := q.checkRows(x, w, input)
+	q.confirmReads(x.Ctx)
+	if q.buffer != nil && (count > 1 || !w.Sweep && len(w.Arbiters) == 0) {
+		x.Pace.Wait(func() { eval.Check(q.buffer.Expect(count)) })
+	}
+	if q.buffer != nil && w.Blind == nil && count > 1 && count <= maxLockedFirst {
+		q.lockChanged(x, w, input)
 	}
 	rows := &rowPicker{Write: w}
 	for b := range input {

@@ -2,6 +2,7 @@ package eval
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
@@ -11,9 +12,9 @@ import (
 
 // This file has the functions that read or change the state of a connection while its statement runs.
 
-// hasEffects reports whether a function must be called for each row, also with constant arguments.
-func hasEffects(name string) bool {
-	return name == "set_config" || name == "pg_cancel_backend" || name == "pg_sleep"
+// HasEffects reports whether a function must be called once for each row, also with constant arguments.
+func HasEffects(name string) bool {
+	return name == "set_config" || name == "pg_cancel_backend" || name == "pg_sleep" || strings.Contains(name, "_advisory_")
 }
 
 func init() {
@@ -80,17 +81,12 @@ func sleep(out *Vector, args []*Vector) {
 		if !(seconds[i] > 0) {
 			return
 		}
-		wait := func() {
+		x.wait(func() {
 			select {
 			case <-time.After(time.Duration(min(seconds[i], longest) * float64(time.Second))):
 			case <-x.Ctx.Done():
 			}
-		}
-		if x.Pace == nil {
-			wait()
-		} else {
-			x.Pace.Wait(wait)
-		}
+		})
 		Check(context.Cause(x.Ctx))
 	})
 }

@@ -68,7 +68,7 @@ func Form(op string, t *types.Type, args ...*Expr) *Expr { return call(op, t, ni
 
 func call(op string, t *types.Type, k kernel, args ...*Expr) *Expr {
 	e := &Expr{Op: op, Type: t, Args: args, kernel: k, columns: ColumnsOf(args...)}
-	e.volatile = op == OpRandom || op == OpClock || op == opRandomUUID || hasEffects(op)
+	e.volatile = op == OpRandom || op == OpClock || op == opRandomUUID || HasEffects(op)
 	for _, a := range args {
 		e.terms += a.terms + 1
 		e.volatile = e.volatile || a.volatile

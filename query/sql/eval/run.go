@@ -36,20 +36,21 @@ func (p *Pool) Used() int64 { return p.used.Load() }
 
 // Run is one execution of a tree. One goroutine at a time drives it.
 type Run struct {
-	Ctx      context.Context
-	Pool     *Pool
-	Params   [][]byte
-	Now      time.Time
-	Session  *settings.Session // nil: the defaults
-	Backend  settings.Backend  // nil: there is no PostgreSQL connection on this node
-	Source   any               // for the caller's own operators
-	Host     any               // for functions that ask about the node; unlike Source, it is the same in every run
-	Analyze  bool              // rows and times are noted
-	MaxPairs int               // of rows that joins may try; 0: any number
-	Pace     Pace              // nil: it never rests
-	Alone    bool              // no other node reads for it, so sieves may be large
-	MaxCores int               // that its operators may use; see Cores
-	NewPace  func() Pace       // makes the pace of a fork; needed if there is a Pace and MaxCores is above 1
+	Ctx       context.Context
+	Pool      *Pool
+	Params    [][]byte
+	Now       time.Time
+	Session   *settings.Session // nil: the defaults
+	Backend   settings.Backend  // nil: there is no PostgreSQL connection on this node
+	Source    any               // for the caller's own operators
+	Host      any               // for functions that ask about the node; unlike Source, it is the same in every run
+	Analyze   bool              // rows and times are noted
+	MaxPairs  int               // of rows that joins may try; 0: any number
+	Pace      Pace              // nil: it never rests
+	Alone     bool              // no other node reads for it, so sieves may be large
+	Unbounded bool              // limits with a slack keep all rows
+	MaxCores  int               // that its operators may use; see Cores
+	NewPace   func() Pace       // makes the pace of a fork; needed if there is a Pace and MaxCores is above 1
 
 	// Operators is what the operators of this run share. Package operators sets it, and Close releases it.
 	Operators interface{ Release() }

@@ -14,6 +14,8 @@ type Limit struct {
 	Count, Offset *eval.Expr
 	Per           []*eval.Expr
 	Ties          []*eval.Expr // rows that have the same values as the last one are given too
+	// Slack is how many more rows a Sort keeps that has this limit as its Top, because some may be left out above it.
+	Slack int
 }
 
 // Shape implements Node.
@@ -51,7 +53,12 @@ func countIn(x *eval.Run, b *eval.Batch, e *eval.Expr, absent int) int {
 	return int(min(v.I[0], unlimited))
 }
 
-func (l *Limit) bounds(x *eval.Run) (from, to int) { return l.boundsIn(x, &eval.Batch{N: 1}) }
+func (l *Limit) bounds(x *eval.Run) (from, to int) {
+	if from, to = l.boundsIn(x, &eval.Batch{N: 1}); l.Slack > 0 && x.Unbounded {
+		return from, unlimited
+	}
+	return from, min(to+l.Slack, unlimited)
+}
 
 func (l *Limit) boundsIn(x *eval.Run, row *eval.Batch) (from, to int) {
 	from = countIn(x, row, l.Offset, 0)

@@ -22,6 +22,7 @@ type Command struct {
 	Count                int64  // of FETCH and MOVE; negative: backward
 	Origin               string // of Count: "absolute", "relative", or "" for a number of rows
 	Mode                 string // of LOCK
+	NoWait               bool   // likewise
 }
 
 // AllRows is the Count of FETCH ALL.
@@ -235,7 +236,7 @@ func (p *parser) lockCommand(c *Command) {
 			"share row exclusive", "share", "exclusive", "access exclusive")
 		p.expect("mode")
 	}
-	p.accept("nowait")
+	c.NoWait = p.accept("nowait")
 }
 
 func (p *parser) beginCommand(c *Command) {

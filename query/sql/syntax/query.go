@@ -51,7 +51,11 @@ func (p *parser) lock(shared bool) Lock {
 	if p.accept("of") {
 		l.Of = list(p, p.tableName)
 	}
-	_ = p.accept("nowait") || p.accept("skip", "locked") // no lock makes anybody wait
+	if p.accept("nowait") {
+		l.Policy = "nowait"
+	} else if p.accept("skip", "locked") {
+		l.Policy = "skip locked"
+	}
 	return l
 }
 

@@ -47,6 +47,7 @@ type Query struct {
 // Lock is FOR UPDATE or FOR SHARE.
 type Lock struct {
 	Shared bool
+	Policy string  // "nowait", "skip locked", or "": it waits
 	Of     []*From // nil: all tables
 }
 

@@ -65,18 +65,29 @@ func (d *Draft) decided(step schema.DraftStep) *schema.Change {
 	return ch
 }
 
-// Commit applies the pending changes, in a transaction whose rows are all in staged tables and committed. It returns a
+// Commit applies the pending changes, in a transaction whose rows are all in staged tables or in layers. It returns a
 // warning for the client, or "". Errors are *wire.Error.
 func (d *Draft) Commit(ctx context.Context) (warning string, err error) {
-	if !d.Pending() {
+	if !d.Pending() && d.layers == nil {
 		return "", nil
 	}
-	commit := d.decided(schema.CommitDraft)
+	ctx = context.WithoutCancel(ctx)
+	commit, now := d.decided(schema.CommitDraft), d.keeper.cluster.Timestamp()
+	for _, l := range d.layers {
+		l.Stamp += now
+		commit.More.Draft.Layers = append(commit.More.Draft.Layers, l)
+	}
 	if d.begun {
 		commit.More.Draft.Owner = d.keeper.cluster.Topology().Self
 	}
-	_, warning, err = d.keeper.cluster.ChangeSchema(context.WithoutCancel(ctx), commit)
+	_, warning, err = d.keeper.cluster.ChangeSchema(ctx, commit)
 	switch {
+	case err == nil && d.layers != nil:
+		if err := d.keeper.finish(ctx, d.id, true, false); err != nil {
+			return "the transaction has committed, but its rows are not all in their tables yet (" + exec.WireError(err).Message +
+				"). The node keeps trying, and statements on those tables wait until then", nil
+		}
+		return warning, nil
 	case err == nil:
 		return warning, nil
 	case isRefusal(err):

@@ -31,13 +31,17 @@ const MaxChanges = 4096
 type Draft struct {
 	keeper *Keeper
 	id     string
+	await  func(context.Context, *schema.Table) error // see Keeper.New
 
 	names      int              // how many temporary names were given
 	begun      bool             // the cluster may know the draft
 	undo       []*schema.Change // what removes each temporary column, index and view
 	savepoints map[int64]pending
-	added      map[storedColumn]bool // by the current statement
+	unclaimed  row.StorageID // see LacksClaims
 	fenced     map[row.StorageID]bool
+
+	layerKeyspaces map[string]string // by the stored keyspace that each is replicated like
+	layers         []schema.Layer    // see CommitLayers
 
 	holdsValues bool // see HoldsValues
 	kept        bool // Keep has changed what a rollback does
@@ -49,11 +53,6 @@ type Draft struct {
 	private *schema.Catalog
 	broken  error // another client's change has made the pending ones impossible
 	closed  bool
-}
-
-type storedColumn struct {
-	table  row.StorageID
-	column row.ColumnID
 }
 
 // pending is the changes that COMMIT applies. Its slices are never changed in place.
@@ -118,8 +117,8 @@ func (d *Draft) Pending() bool { return len(d.pending.first)+len(d.pending.then)
 // set replaces the pending changes, unless they are impossible.
 func (d *Draft) set(p pending) error {
 	if len(p.first)+len(p.then) > MaxChanges {
-		return wire.Errorf(wire.CodeInvalid, "a transaction may make at most %d schema changes after its first DROP, "+
-			"TRUNCATE or RENAME: split it", MaxChanges).WithState(sqlstate.ProgramLimitExceeded)
+		return wire.Errorf(wire.CodeInvalid, "a transaction may make at most %d schema changes: split it",
+			MaxChanges).WithState(sqlstate.ProgramLimitExceeded)
 	}
 	shared := d.keeper.cluster.Catalog()
 	private, err := shared.Preview(d.id, p.all())
@@ -149,9 +148,6 @@ func (d *Draft) RollBackTo(savepoint int64) {
 	defer d.mu.Unlock()
 	d.pending, d.shared = p, nil
 }
-
-// BeginStatement separates the changes of one statement from those before.
-func (d *Draft) BeginStatement() { clear(d.added) }
 
 // stored returns a table of the transaction's catalog as the cluster's has it, or nil.
 func (d *Draft) stored(t *schema.Table) *schema.Table {
@@ -198,8 +194,10 @@ func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target sch
 		err = s.createView()
 	case schema.AlterKeyspace:
 		err = s.alterKeyspace()
-	case schema.CreateKeyspace, schema.CreateType:
-		err = s.createName()
+	case schema.CreateKeyspace:
+		err = s.createKeyspace()
+	case schema.CreateType:
+		err = s.createType()
 	default:
 		err = s.postpone()
 	}

@@ -10,15 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
@@ -27,12 +24,10 @@ const (
 	// recoverTimeout bounds how long the drafts of an earlier process delay a node's start.
 	recoverTimeout = 5 * time.Second
 	// ownerPatience is how long a node may be down before others roll its open drafts back, which frees their locks.
-	ownerPatience = 20 * time.Second
+	ownerPatience = 2 * time.Second
 	// batchPatience is how long a logged batch that commits a draft is given to be replayed. The draft then ends as
 	// after Draft.Keep, so that a later replay loses nothing.
 	batchPatience = 20 * time.Second
-	// loggedRows is how many rows are added to a change log at a time.
-	loggedRows = 256
 )
 
 // Keeper makes the drafts of a node's transactions, and finishes those that a node has abandoned. It is safe for
@@ -50,15 +45,16 @@ func NewKeeper(x *exec.Executor) *Keeper {
 	return &Keeper{cluster: x.Cluster(), x: x.With(x.Cluster(), &guardrails.Settings{}), open: map[string]bool{}}
 }
 
-// New returns an empty draft, or nil while a node of the cluster runs a release without drafts.
-func (k *Keeper) New() *Draft {
+// New returns an empty draft, or nil while a node of the cluster runs a release without drafts. Before the draft locks
+// a transactional table, it calls await, which waits for the table's other writers.
+func (k *Keeper) New(await func(context.Context, *schema.Table) error) *Draft {
 	versioned, ok := k.cluster.(interface{ ProtocolVersion() byte })
 	if !ok || versioned.ProtocolVersion() < schema.DraftVersion {
 		return nil
 	}
 	id := k.x.NewID()
 	d := &Draft{keeper: k, id: fmt.Sprintf("nodedb_draft_%x", id[:8]), savepoints: map[int64]pending{}}
-	d.added, d.fenced = map[storedColumn]bool{}, map[row.StorageID]bool{}
+	d.await, d.fenced, d.layerKeyspaces = await, map[row.StorageID]bool{}, map[string]string{}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.open[d.id] = true
@@ -105,7 +101,7 @@ func (k *Keeper) Run(ctx context.Context, self vnodes.HostID, alive func(vnodes.
 				abandoned[d.ID] = time.Now()
 			}
 			waited := time.Since(abandoned[d.ID])
-			if d.Owner != self && d.Stage() != schema.DraftPrepared && waited < ownerPatience {
+			if d.Owner != self && d.Stage() == schema.DraftOpen && waited < ownerPatience {
 				continue
 			}
 			err := k.finish(ctx, d.ID, false, waited > batchPatience)
@@ -149,50 +145,11 @@ func (k *Keeper) finish(ctx context.Context, id string, batchEnded, overdue bool
 				return errBatchAwaited
 			}
 		}
-		for _, table := range d.Unlogged {
-			if err := k.logRows(ctx, table); err != nil {
-				return err
-			}
+		if err := k.publish(ctx, d); err != nil {
+			return err
 		}
 		if _, _, err := k.cluster.ChangeSchema(ctx, ch); err != nil {
 			return err
-		}
-	}
-}
-
-// logRows writes the rows of a table again, with their own timestamps. That changes no row, and adds each to the
-// table's change log.
-func (k *Keeper) logRows(ctx context.Context, id row.StorageID) error {
-	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
-	for after := (*row.Position)(nil); ; {
-		t, exists := k.cluster.Catalog().TableByStorage(id)
-		if !exists || t.Log == nil {
-			return nil
-		}
-		spec := storage.ReadSpec{Storage: id, Range: everything, After: after, RowLimit: loggedRows, Now: k.cluster.Seconds()}
-		var mutations []row.Mutation
-		done := make(chan error, 1)
-		k.cluster.Read(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: t, Spec: spec}, func(page []byte, err error) {
-			if err == nil {
-				mutations, after, err = row.PageMutations(id, append([]byte{}, page...))
-			}
-			done <- err
-		})
-		if err := <-done; err != nil {
-			return err
-		}
-		write := &coordinator.WriteRequest{Level: consistency.Quorum, Kind: coordinator.WriteUnloggedBatch}
-		for _, m := range mutations {
-			write.Writes = append(write.Writes, coordinator.Write{Table: t, Mutation: m})
-		}
-		if len(write.Writes) > 0 {
-			k.cluster.Write(ctx, write, func(err error) { done <- err })
-			if err := <-done; err != nil {
-				return err
-			}
-		}
-		if after == nil {
-			return nil
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -44,8 +43,34 @@ func (d *Draft) lockFor(ctx context.Context, ch *schema.Change) error {
 // Lock refuses other clients' writes to some tables until the draft ends. With fence, the transaction's later reads see
 // all that they wrote before.
 func (d *Draft) Lock(ctx context.Context, fence bool, keyspace string, names ...string) error {
+	return d.lock(ctx, fence, func() []*schema.Table { return d.lockable(keyspace, names) })
+}
+
+// LockStored is Lock with a fence, for a table of any version of the transaction's schema.
+func (d *Draft) LockStored(ctx context.Context, t *schema.Table) error {
+	err := d.lock(ctx, true, func() []*schema.Table {
+		if stored := d.stored(t); stored != nil && !d.Stages(t) {
+			return []*schema.Table{stored}
+		}
+		return nil
+	})
+	if err == nil && !d.Stages(t) && !d.fenced[t.Storage] {
+		return asConflict(d.keeper.x.Fence(ctx, t))
+	}
+	return err
+}
+
+func (d *Draft) lock(ctx context.Context, fence bool, find func() []*schema.Table) error {
+	for _, t := range find() {
+		if !t.Transactional() || d.holds(t) {
+			continue
+		}
+		if err := d.await(ctx, t); err != nil {
+			return err
+		}
+	}
 	for begun := time.Now(); ; {
-		tables := d.lockable(keyspace, names)
+		tables := find()
 		open := slices.DeleteFunc(slices.Clone(tables), d.holds)
 		switch {
 		case len(open) == 0 && fence:
@@ -61,8 +86,8 @@ func (d *Draft) Lock(ctx context.Context, fence bool, keyspace string, names ...
 			}
 		}
 		if time.Since(begun) > LockPatience {
-			return wire.Errorf(wire.CodeInvalid, "could not serialize access: another transaction that changes the schema has "+
-				"locked %s.%s. Run the transaction again", keyspace, strings.Join(names, " or ")).WithState("40001")
+			return wire.Errorf(wire.CodeInvalid, "could not serialize access: another transaction has "+
+				"locked %s.%s. Run the transaction again", open[0].Keyspace, open[0].Name).WithState("40001")
 		}
 		if err := clock.Sleep(ctx, lockPoll); err != nil {
 			return err
@@ -124,6 +149,9 @@ func (d *Draft) take(ctx context.Context, tables []*schema.Table) error {
 	lock := d.step(schema.LockTables, keyspace.Name, "")
 	for _, t := range tables {
 		lock.More.Draft.Tables = append(lock.More.Draft.Tables, t.Storage)
+		for _, x := range t.Uniques() { // the sweep of claims must not judge them by rows that are about to change
+			lock.More.Draft.Tables = append(lock.More.Draft.Tables, x.Unique.Claims)
+		}
 	}
 	if _, _, err := d.keeper.cluster.ChangeSchema(ctx, lock); err != nil {
 		return err

@@ -113,42 +113,14 @@ func (s *statement) alterTable() error {
 	switch {
 	case setsLog && t.ID != s.table.ID:
 		return s.commitFirst()
-	case len(ch.Dropped) == 1 && s.addedNow(ch.Dropped[0]): // the statement has failed, and undoes itself
-		return s.dropAdded(t)
 	case len(ch.Dropped)+len(ch.Renamed) > 0, ch.More.SQL != nil && ch.More.SQL.RenameTo != "":
 		return s.postpone()
-	case ch.More.SQL != nil && ch.More.SQL.ReadOnly != nil && !t.ReadOnly: // the draft's lock keeps the others out
-		return s.postpone()
-	case s.dropsCheck():
-		return s.postpone()
-	case len(ch.Options) > 0 && s.after.Highest == s.before.Highest && (t.Log != nil || t.Series != nil):
+	case len(ch.Columns) == 0 && s.after.Highest == s.before.Highest: // under the lock, only this transaction needs new rules
 		if now, _ := s.after.Table(ch.Keyspace, ch.Name); now.Transactional() == t.Transactional() {
-			return s.postpone() // it may shorten a retention
+			return s.postpone()
 		}
 	}
 	return s.alterStored(t)
-}
-
-func (s *statement) dropsCheck() bool {
-	return s.ch.More.SetChecks && slices.ContainsFunc(s.ch.More.Rules, func(r schema.ColumnRules) bool {
-		c, ok := s.table.Column(r.Column)
-		return ok && len(r.Rules.Checks) < len(c.Checks)
-	})
-}
-
-func (s *statement) addedNow(column string) bool {
-	c, ok := s.table.Column(column)
-	return ok && s.added[storedColumn{s.table.Storage, c.ID}]
-}
-
-func (s *statement) dropAdded(t *schema.Table) error {
-	name := s.storedNames(t)[s.ch.Dropped[0]]
-	if name != s.ch.Dropped[0] { // a temporary column goes with the draft
-		return s.postpone()
-	}
-	drop := s.ch
-	drop.Keyspace, drop.Name = t.Keyspace, t.Name
-	return s.send(&drop)
 }
 
 // storedNames returns the names that the columns of s.table have in t, which is that table as it is stored.
@@ -167,16 +139,13 @@ func (s *statement) storedNames(t *schema.Table) columnNames {
 	return names
 }
 
-// alterStored alters the stored table. New columns get temporary names if pending changes still use theirs.
+// alterStored alters the stored table. New columns get temporary names.
 func (s *statement) alterStored(t *schema.Table) error {
 	ch, names := s.ch, s.storedNames(t)
 	ch.Columns = slices.DeleteFunc(slices.Clone(ch.Columns), func(c schema.ColumnDef) bool { return names[c.Name] != "" })
 	ch.IfColumn = false
 	alter, p := names.translate(ch, t), s.pending
-	switch agrees := s.agrees(alter, p, s.table); {
-	case !agrees && len(ch.Columns)+len(ch.Options) == 0: // under the lock, only this transaction needs the new rules
-		return s.postpone()
-	case !agrees && len(ch.Columns) > 0:
+	if len(ch.Columns) > 0 {
 		rename := &schema.Change{Op: schema.AlterTable, Keyspace: ch.Keyspace, Name: ch.Name, ID: s.table.ID}
 		undo := &schema.Change{Op: schema.AlterTable, IfExists: true, IfColumn: true, Keyspace: t.Keyspace, Name: t.Name, ID: t.ID}
 		rename.SQL().RenameAny = true
@@ -189,18 +158,10 @@ func (s *statement) alterStored(t *schema.Table) error {
 			return err
 		}
 		alter, p = names.translate(ch, t), p.with(rename)
+	} else if len(ch.Options) == 0 {
+		return s.postpone()
 	}
-	if err := s.stage(alter, p, s.table); err != nil {
-		return err
-	}
-	if now, ok := s.Catalog().TableByStorage(t.Storage); ok {
-		for _, def := range ch.Columns {
-			if c, ok := now.Column(def.Name); ok {
-				s.added[storedColumn{t.Storage, c.ID}] = true
-			}
-		}
-	}
-	return nil
+	return s.stage(alter, p, s.table)
 }
 
 func (s *statement) createIndex() error {
@@ -217,12 +178,19 @@ func (s *statement) createIndex() error {
 	}
 	create := names.translate(s.ch, t)
 	if create.Index.Name = name; create.More.Txn != nil {
-		create.More.Txn.Unique[0].Name = name
+		create.More.Txn.Unique[0].Name, create.More.Txn.Ready = name, !t.MayGetPlainWrites()
 	}
 	if err := s.addUndo(&schema.Change{Op: schema.DropIndex, IfExists: true, Keyspace: t.Keyspace, Name: name}); err != nil {
 		return err
 	}
 	err := s.stage(create, s.pending.with(rename), s.table)
+	if now := s.stored(t); err == nil && now != nil && create.More.Txn != nil && create.More.Txn.Ready {
+		for _, x := range now.Uniques() {
+			if x.Name == name {
+				s.unclaimed = x.Unique.Claims
+			}
+		}
+	}
 	if duplicate, ok := errors.AsType[*exec.DuplicateError](err); ok {
 		shown := *duplicate
 		shown.Table, shown.Index = now, index
@@ -285,13 +253,39 @@ func (s *statement) alterKeyspace() error {
 	return s.send(&s.ch)
 }
 
-// createName creates a keyspace or a user type at once if its name is free, because stored tables may need it.
-func (s *statement) createName() error {
+// LacksClaims reports whether the last change has created a unique index whose claims the transaction has to write.
+func (d *Draft) LacksClaims(x *schema.Index) bool { return x.Unique.Claims == d.unclaimed }
+
+// createKeyspace creates a hidden keyspace, unless a pending change frees its name.
+func (s *statement) createKeyspace() error {
+	k, stored := s.after.Keyspaces[s.ch.Keyspace], s.keeper.cluster.Catalog().Keyspaces[s.ch.Keyspace]
+	publish := s.step(schema.PublishKeyspace, k.Name, "")
+	publish.Owner = s.ch.Owner
+	published := slices.ContainsFunc(s.pending.then, func(ch *schema.Change) bool { return ch.Keyspace == k.Name })
+	switch {
+	case stored == nil:
+		err := s.begin(s.ctx, k)
+		if err == nil {
+			err = s.send(s.keyspaceLike(k, k.Name))
+		}
+		if err != nil {
+			return err
+		}
+	case stored.Draft == nil || published:
+		return s.postpone()
+	case stored.Draft.ID != s.id:
+		return conflict(fmt.Errorf("another transaction is creating %s", k.Name))
+	}
+	return s.set(s.pending.with(publish))
+}
+
+// createType creates a user type at once if its name is free, because stored tables may need it.
+func (s *statement) createType() error {
 	private, ok := s.preview(s.keeper.cluster.Catalog(), &s.ch, s.pending)
 	if !ok {
 		return s.postpone()
 	}
-	if k := private.Keyspaces[s.ch.Keyspace]; k == nil || s.ch.Op == schema.CreateType && k.Types[s.ch.Name] == nil {
+	if k := private.Keyspaces[s.ch.Keyspace]; k == nil || k.Types[s.ch.Name] == nil {
 		return s.postpone()
 	}
 	return s.send(&s.ch)

@@ -1,0 +1,269 @@
+// Package locks makes SQL sessions wait for each other's rows, tables and advisory locks. Locks are kept in memory, under
+// leases. DESIGN.md has the rules.
+//
+// It may import package coordinator and what that imports. Start reading at Owner, then table.go.
+package locks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+const (
+	// Lease is how long a host keeps the locks of a node that it doesn't hear from.
+	Lease = 5 * time.Second
+	// renewEvery is the pause between two renewals, and between two answers to a claim that waits.
+	renewEvery = time.Second
+	// callTimeout bounds a request that a host answers at once.
+	callTimeout = time.Second
+	// advisoryHosts is how many nodes keep an advisory lock.
+	advisoryHosts = 3
+)
+
+// Service is a node's part in locking: it hosts locks, and keeps those of its own sessions alive. It is safe for
+// concurrent use.
+type Service struct {
+	*coordinator.Options
+	Stats Stats
+
+	version func() byte // of the cluster
+	table   *table
+	numbers atomic.Uint64
+	silent  sync.Map // when a host last failed to answer: a time.Time by vnodes.HostID
+	shared  sync.Map // when a table last had a conflict at COMMIT: a time.Time by row.StorageID
+
+	mu     sync.Mutex
+	owners map[ID]*Owner // those with claims on other nodes, or that wait
+}
+
+// Stats counts what became of this node's requests for locks.
+type Stats struct {
+	Waits, Deadlocks, Timeouts atomic.Int64
+	Waiting                    atomic.Int64 // now
+}
+
+// New returns the service of a coordinator's node. The caller must run it.
+func New(o *coordinator.Options, version func() byte) *Service {
+	return &Service{Options: o, version: version, table: newTable(), owners: map[ID]*Owner{}}
+}
+
+func (s *Service) newID() ID { return ID{s.Self, s.Incarnation + s.numbers.Add(1)} }
+
+// request is the body of rpc.VerbLocks, as msgpack with names. It has one of its members.
+type request struct {
+	Claim   *claimRequest `msgpack:",omitempty"`
+	Release []ID          `msgpack:",omitempty"`
+	Renew   []ID          `msgpack:",omitempty"`
+	Edges   bool          `msgpack:",omitempty"`
+}
+
+// answer is the reply to a request.
+type answer struct {
+	Claim   claimAnswer
+	Unknown []ID   `msgpack:",omitempty"`
+	Edges   []Edge `msgpack:",omitempty"`
+
+	err error // instead of all else
+}
+
+var errMalformed = &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "malformed request for locks"}
+
+// Handle is the handler of rpc.VerbLocks.
+func (s *Service) Handle(in *rpc.Inbound) {
+	var r request
+	if msgpack.Unmarshal(in.Body, &r) != nil || r.Claim != nil && r.Claim.Mode >= modes {
+		in.Reply(nil, errMalformed)
+		return
+	}
+	s.serve(&r, func(a answer) { in.Reply(msgpack.Marshal(&a)) })
+}
+
+func (s *Service) serve(r *request, reply func(answer)) {
+	switch {
+	case r.Claim != nil:
+		s.table.acquire(r.Claim, time.Now(), func(a claimAnswer) { reply(answer{Claim: a}) })
+	case r.Edges:
+		reply(answer{Edges: s.table.edges()})
+	default:
+		s.table.release(r.Release)
+		reply(answer{Unknown: s.table.renew(r.Renew, time.Now())})
+	}
+}
+
+// send calls done once with a host's answer. done must not block.
+func (s *Service) send(to *vnodes.Node, r *request, done func(answer)) {
+	if to.ID == s.Self {
+		s.serve(r, done)
+		return
+	}
+	body, err := msgpack.Marshal(r)
+	if err != nil {
+		done(answer{err: err})
+		return
+	}
+	timeout := callTimeout + 2*s.Links.Distance(to)
+	if r.Claim != nil {
+		timeout += renewEvery
+	}
+	s.Transport.Send(&rpc.Call{To: s.Cluster.Peer(to), Verb: rpc.VerbLocks, Body: body, Timeout: timeout, Done: func(body []byte, err error) {
+		var a answer
+		if a.err = err; err == nil {
+			a.err = msgpack.Unmarshal(body, &a)
+		}
+		if a.err == nil {
+			s.silent.Delete(to.ID)
+		} else {
+			s.silent.Store(to.ID, time.Now())
+		}
+		done(a)
+	}})
+}
+
+// ask is send that gives the answer to a channel.
+func (s *Service) ask(to *vnodes.Node, r *request) <-chan answer {
+	answered := make(chan answer, 1)
+	s.send(to, r, func(a answer) { answered <- a })
+	return answered
+}
+
+// usable reports whether a node can be asked. Older releases host no locks.
+func (s *Service) usable(n *vnodes.Node) bool {
+	if n.ID == s.Self {
+		return true
+	}
+	failed, silent := s.silent.Load(n.ID)
+	return s.version() >= rpc.VerbLocks.Since() && s.Reachable(n.ID) && (!silent || time.Since(failed.(time.Time)) > renewEvery)
+}
+
+func (s *Service) self() *vnodes.Node { return &vnodes.Node{ID: s.Self, DC: s.DC} }
+
+// hostsOf returns the nodes that keep a table lock or an advisory lock, in the order in which they are asked, and how
+// many of them must have it.
+func (s *Service) hostsOf(l Lock, mode Mode) (hosts []*vnodes.Node, required int) {
+	if l.name[0] == kindTable && mode.weak() || s.version() < rpc.VerbLocks.Since() && mode == Sole {
+		return []*vnodes.Node{s.self()}, 0
+	}
+	ring := s.Cluster.View().Ring
+	hosts = slices.DeleteFunc(slices.Clone(ring.Nodes()), func(n *vnodes.Node) bool { return !ring.Awaited(n) })
+	rank := func(n *vnodes.Node) uint64 { return xxhash.Sum64String(string(n.ID[:]) + l.name) }
+	slices.SortFunc(hosts, func(a, b *vnodes.Node) int { return cmp.Compare(rank(a), rank(b)) })
+	if l.name[0] == kindAdvisory {
+		hosts = hosts[:min(len(hosts), advisoryHosts)]
+	}
+	if mode == Sole { // the lock in the catalog is what excludes others
+		return hosts, 0
+	}
+	return hosts, len(hosts)/2 + 1
+}
+
+// sharedFor is how long after a conflict the row locks of a table reach across datacenters.
+const sharedFor = time.Minute
+
+// NoteConflict says that a transaction has failed on a table although it had its locks.
+func (s *Service) NoteConflict(table row.StorageID) { s.shared.Store(table, time.Now()) }
+
+// hostOfRow returns the first usable replica of a row: in this datacenter, or else of all. It may return nil.
+func (s *Service) hostOfRow(l *Lock, everywhere bool) *vnodes.Node {
+	place, _, ok := s.Cluster.View().PlacementOf(l.table)
+	if !ok {
+		return nil
+	}
+	owners := place.Replicas(l.token, l.key)
+	if owners == nil {
+		return nil
+	}
+	for _, n := range owners.Datacenters().Counted(owners.Old) {
+		if (everywhere || n.DC == s.DC) && s.usable(n) {
+			return n
+		}
+	}
+	return nil
+}
+
+// Shared reports whether the row locks of a table reach across datacenters.
+func (s *Service) Shared(table row.StorageID) bool {
+	since, ok := s.shared.Load(table)
+	return ok && time.Since(since.(time.Time)) < sharedFor
+}
+
+func (s *Service) register(o *Owner) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.owners[o.session.ID] = o
+}
+
+func (s *Service) unregister(o *Owner) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.owners, o.session.ID)
+}
+
+func (s *Service) sortedOwners() (list []*Owner) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range s.owners {
+		list = append(list, o)
+	}
+	slices.SortFunc(list, func(a, b *Owner) int { return a.session.ID.compare(b.session.ID) })
+	return list
+}
+
+// Run renews leases and looks for deadlocks, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	var detector sync.WaitGroup
+	defer detector.Wait()
+	detector.Go(func() {
+		background.Loop(ctx, background.Job{Name: "deadlock_detection", Pause: deadlockAfter, Step: s.breakDeadlocks})
+	})
+	background.Loop(ctx, background.Job{Name: "lock_renewal", Pause: renewEvery, Step: s.renew})
+}
+
+// renew doesn't wait for answers, so that a silent host delays no other.
+func (s *Service) renew(_ context.Context, run *background.Run) error {
+	s.table.tick(s.Self, time.Now())
+	var parts []*part
+	for _, o := range s.sortedOwners() {
+		parts = append(parts, o.upkeep()...)
+	}
+	if parts == nil {
+		run.Skip()
+	}
+	for _, some := range byHost(parts) {
+		sent := time.Now()
+		s.send(some[0].host, &request{Renew: idsOf(some)}, func(a answer) {
+			for _, p := range some {
+				switch granted := p.confirmed.Load(); {
+				case a.err != nil || granted == 0 || granted > sent.UnixNano():
+				case slices.Contains(a.Unknown, p.id):
+					p.forgotten.Store(true)
+				default:
+					p.confirmed.Store(sent.UnixNano())
+				}
+			}
+		})
+	}
+	return nil
+}
+
+// Errors of Owner's methods.
+var (
+	ErrTaken    = errors.New("the lock is held by another session")
+	ErrTimeout  = errors.New("canceling statement due to lock timeout")
+	ErrDeadlock = errors.New("deadlock detected")
+	ErrNoQuorum = errors.New("the lock requires a majority of the nodes that keep it, and too few of them answer")
+	ErrLost     = errors.New("a lock of this session has expired, because its node could not reach the others")
+)

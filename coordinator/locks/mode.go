@@ -1,0 +1,125 @@
+package locks
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// Mode is how a lock is held. Only append to this list: it is on the wire.
+type Mode uint8
+
+// The first eight modes are PostgreSQL's. Rows and advisory locks use Share and Exclusive.
+const (
+	AccessShare Mode = iota
+	RowShare
+	RowExclusive
+	ShareUpdateExclusive
+	Share
+	ShareRowExclusive
+	Exclusive
+	AccessExclusive
+	// Read is a query's lock on its tables. Unlike AccessShare, it lets the schema change.
+	Read
+	// Sole is the lock of a schema change or a large transaction on a table. Only queries go on beside it.
+	Sole
+	// Atomic is the lock of a statement that writes one row in one Paxos round. Such statements can share rounds.
+	Atomic
+	modes
+)
+
+var modeNames = [modes]string{
+	"access share", "row share", "row exclusive", "share update exclusive", "share", "share row exclusive", "exclusive",
+	"access exclusive", "read", "sole writer", "single write",
+}
+
+func (m Mode) String() string { return modeNames[m] }
+
+// ParseMode returns the mode that LOCK TABLE names in lower case.
+func ParseMode(name string) Mode {
+	m := AccessShare
+	for m < AccessExclusive && modeNames[m] != name {
+		m++
+	}
+	return m
+}
+
+// conflictTable has an x where the modes of the line and of the column conflict.
+var conflictTable = [modes]string{
+	AccessShare:          ".......x.x.",
+	RowShare:             "......xx.x.",
+	RowExclusive:         "....xxxx.x.",
+	ShareUpdateExclusive: "...xxxxx.x.",
+	Share:                "..xx.xxx.xx",
+	ShareRowExclusive:    "..xxxxxx.x.",
+	Exclusive:            ".xxxxxxx.xx",
+	AccessExclusive:      "xxxxxxxxxx.",
+	Read:                 ".......x...",
+	Sole:                 "xxxxxxxx.x.",
+	Atomic:               "....x.x....",
+}
+
+func (m Mode) conflicts(other Mode) bool { return conflictTable[m][other] == 'x' }
+
+// weak reports whether a table lock conflicts with no other weak one. Such a lock is kept only on its session's node.
+func (m Mode) weak() bool { return m <= RowExclusive || m == Read }
+
+// Lock names what is locked.
+type Lock struct {
+	name string
+
+	// Of a row:
+	table *schema.Table
+	token vnodes.Token
+	key   []byte
+}
+
+// The first byte of a lock's name. The rest is, big-endian:
+//
+//	table      | table id 16 |
+//	row        | storage id 4 | token 8 | key length 4 | partition key | clustering key |
+//	advisory   | text |
+const (
+	kindTable    = 't'
+	kindRow      = 'r'
+	kindAdvisory = 'a'
+)
+
+// Table returns the lock of a table.
+func Table(t *schema.Table) Lock { return Lock{name: string(kindTable) + string(t.ID[:])} }
+
+// Row returns the lock of a row, which need not exist.
+func Row(t *schema.Table, token vnodes.Token, key, clustering []byte) Lock {
+	name := append(make([]byte, 0, 17+len(key)+len(clustering)), kindRow)
+	name = binary.BigEndian.AppendUint32(name, uint32(t.Storage))
+	name = binary.BigEndian.AppendUint64(name, uint64(token))
+	name = append(binary.BigEndian.AppendUint32(name, uint32(len(key))), key...)
+	return Lock{name: string(append(name, clustering...)), table: t, token: token, key: key}
+}
+
+// Advisory returns a lock whose meaning the application decides.
+func Advisory(name string) Lock { return Lock{name: string(kindAdvisory) + name} }
+
+// describe says what a lock's name stands for. It leaves out a row's key, which the reader may not be allowed to see.
+func describe(name string, catalog *schema.Catalog) string {
+	switch {
+	case len(name) > 0 && name[0] == kindAdvisory:
+		return "advisory lock " + name[1:]
+	case len(name) > 13 && name[0] == kindRow:
+		if t, ok := catalog.TableByStorage(row.StorageID(binary.BigEndian.Uint32([]byte(name[1:5])))); ok {
+			return fmt.Sprintf("row of %s.%s with token %d", t.Keyspace, t.Name, int64(binary.BigEndian.Uint64([]byte(name[5:13]))))
+		}
+	default:
+		for _, k := range catalog.Keyspaces {
+			for t := range k.Tables.All() {
+				if Table(t).name == name {
+					return "table " + t.Keyspace + "." + t.Name
+				}
+			}
+		}
+	}
+	return "a table that was dropped"
+}

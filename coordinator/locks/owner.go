@@ -1,0 +1,477 @@
+package locks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes"
+)
+
+// Owner is the locks of one session. They never conflict with each other. It is safe for concurrent use.
+type Owner struct {
+	s       *Service
+	session Session
+
+	mu     sync.Mutex
+	grants []*grant
+	held   map[heldLock]int // by how many grants that end with the transaction
+	last   int64            // the number of the last grant
+	waits  map[ID]*wait     // by claim
+}
+
+type heldLock struct {
+	name string
+	mode Mode
+}
+
+// grant is the locks that an owner has got by one request, or is getting.
+type grant struct {
+	number  int64
+	mode    Mode
+	lasting bool     // it outlives the transaction
+	names   []string // empty until the request has succeeded
+	parts   []*part
+}
+
+// part is a grant's claim on one host.
+type part struct {
+	id        ID
+	host      *vnodes.Node
+	confirmed atomic.Int64 // when the host was last known to have granted it, in Unix nanoseconds; 0: never
+	forgotten atomic.Bool  // the host has restarted, or has let the lease end
+}
+
+// wait is a claim that is not granted yet.
+type wait struct {
+	since time.Time
+	abort context.CancelCauseFunc
+}
+
+// Request asks for locks of one kind.
+type Request struct {
+	Locks   []Lock
+	Mode    Mode
+	Policy  Policy
+	Timeout time.Duration // 0: none
+	// Lasting keeps an advisory lock until Unlock, and not only until the transaction ends.
+	Lasting bool
+	// Everywhere makes rows wait for the sessions of other datacenters too.
+	Everywhere bool
+}
+
+// NewOwner returns an owner without locks. The caller must close it.
+func (s *Service) NewOwner(pid int32) *Owner {
+	return &Owner{s: s, session: Session{s.newID(), pid}, held: map[heldLock]int{}, waits: map[ID]*wait{}}
+}
+
+// Service returns the service of the owner's node.
+func (o *Owner) Service() *Service { return o.s }
+
+// Acquire takes locks. With SkipLocked it returns the places of those that others hold. After an error it has taken none
+// of the rows.
+func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err error) {
+	wanted := o.missing(&r)
+	if len(wanted) == 0 {
+		return nil, nil
+	}
+	if r.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, r.Timeout, ErrTimeout)
+		defer cancel()
+	}
+	r.sort(wanted)
+	if r.Locks[0].table != nil {
+		skipped, err = o.acquireRows(ctx, &r, wanted)
+	} else {
+		for i := 0; i < len(wanted) && err == nil; i++ {
+			err = o.acquireOne(ctx, &r, r.Locks[wanted[i]])
+		}
+	}
+	if errors.Is(err, ErrTimeout) {
+		o.s.Stats.Timeouts.Add(1)
+	}
+	return skipped, err
+}
+
+func (r *Request) sort(places []int) {
+	slices.SortFunc(places, func(a, b int) int { return cmp.Compare(r.Locks[a].name, r.Locks[b].name) })
+}
+
+// missing returns the places of the locks that the transaction doesn't have yet.
+func (o *Owner) missing(r *Request) (places []int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for i, l := range r.Locks {
+		has := o.held[heldLock{l.name, r.Mode}] > 0 || l.table != nil && o.held[heldLock{l.name, Exclusive}] > 0
+		if r.Lasting || !has {
+			places = append(places, i)
+		}
+	}
+	return places
+}
+
+func (o *Owner) begin(r *Request) *grant {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.last++
+	g := &grant{number: o.last, mode: r.Mode, lasting: r.Lasting}
+	o.grants = append(o.grants, g)
+	return g
+}
+
+// finish records a grant's locks, or after an error releases what it has.
+func (o *Owner) finish(g *grant, names []string, err error) error {
+	if err != nil {
+		o.releaseIf(func(other *grant) bool { return other == g })
+		return err
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if g.names = names; g.spreads() { // a node may join
+		o.s.register(o)
+	}
+	for i := 0; i < len(names) && !g.lasting; i++ {
+		o.held[heldLock{names[i], g.mode}]++
+	}
+	return nil
+}
+
+// acquireRows asks the hosts of this datacenter, and then those of others. All owners ask the hosts of each step in one
+// order, so two requests never deadlock each other. A row whose replicas are all down gets no lock.
+func (o *Owner) acquireRows(ctx context.Context, r *Request, wanted []int) (skipped []int, err error) {
+	g := o.begin(r)
+	refused := map[int]bool{}
+	for _, everywhere := range []bool{false, true} {
+		for rest, silent := wanted, 0; len(rest) > 0 && err == nil && silent < maxSilent; {
+			var host *vnodes.Node
+			var places []int
+			if host, places, rest = o.nextHost(r, rest, everywhere); host == nil {
+				break
+			}
+			places = slices.DeleteFunc(places, func(i int) bool { return refused[i] })
+			var a claimAnswer
+			a, err = o.claim(ctx, g, host, r, namesOf(r, places))
+			if errors.Is(err, errSilent) {
+				rest, err, silent = append(rest, places...), nil, silent+1
+				r.sort(rest)
+			}
+			for _, at := range a.Refused {
+				refused[places[at]], skipped = true, append(skipped, places[at])
+			}
+		}
+	}
+	got := slices.DeleteFunc(wanted, func(i int) bool { return refused[i] })
+	return skipped, o.finish(g, namesOf(r, got), err)
+}
+
+// nextHost returns the first host of some rows, its rows, and those of later hosts.
+func (o *Owner) nextHost(r *Request, wanted []int, everywhere bool) (first *vnodes.Node, places, rest []int) {
+	hosts := make([]*vnodes.Node, len(wanted))
+	for at, i := range wanted {
+		l := &r.Locks[i]
+		host := o.s.hostOfRow(l, everywhere)
+		if host == nil || everywhere && (host.DC == o.s.DC || !r.Everywhere) {
+			continue
+		}
+		if hosts[at] = host; first == nil || slices.Compare(host.ID[:], first.ID[:]) < 0 {
+			first = host
+		}
+	}
+	for at, host := range hosts {
+		if host != nil && host.ID == first.ID {
+			places = append(places, wanted[at])
+		} else if host != nil {
+			rest = append(rest, wanted[at])
+		}
+	}
+	return first, places, rest
+}
+
+func namesOf(r *Request, places []int) []string {
+	names := make([]string, len(places))
+	for at, i := range places {
+		names[at] = r.Locks[i].name
+	}
+	return names
+}
+
+// acquireOne takes a table lock or an advisory lock. Its first host orders the contenders, and the others follow at once.
+func (o *Owner) acquireOne(ctx context.Context, r *Request, l Lock) error {
+	hosts, required := o.s.hostsOf(l, r.Mode)
+	hosts = slices.DeleteFunc(hosts, func(n *vnodes.Node) bool { return !o.s.usable(n) })
+	g, names := o.begin(r), []string{l.name}
+	var granted atomic.Int64
+	take := func(ctx context.Context, host *vnodes.Node) error {
+		_, err := o.claim(ctx, g, host, r, names)
+		if err == nil {
+			granted.Add(1)
+		}
+		if errors.Is(err, errSilent) {
+			return nil
+		}
+		return err
+	}
+	var err error
+	for ; len(hosts) > 0 && granted.Load() == 0 && err == nil; hosts = hosts[1:] {
+		err = take(ctx, hosts[0])
+	}
+	if err == nil && len(hosts) > 0 {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		var others sync.WaitGroup
+		for _, host := range hosts {
+			others.Go(func() {
+				if err := take(ctx, host); err != nil {
+					cancel(err)
+				}
+			})
+		}
+		others.Wait()
+		err = context.Cause(ctx)
+	}
+	if err == nil && int(granted.Load()) < required {
+		err = ErrNoQuorum
+	}
+	return o.finish(g, names, err)
+}
+
+var errSilent = errors.New("the host does not answer")
+
+// maxSilent is after how many hosts without an answer a request goes on without its row locks.
+const maxSilent = 3
+
+// claim asks one host, and waits until it has decided on all names.
+func (o *Owner) claim(ctx context.Context, g *grant, host *vnodes.Node, r *Request, names []string) (claimAnswer, error) {
+	since, p := time.Now(), &part{id: o.s.newID(), host: host}
+	asked := &request{Claim: &claimRequest{p.id, o.session, r.Mode, r.Policy, names, since.UnixMicro()}}
+	o.mu.Lock()
+	g.parts = append(g.parts, p)
+	o.mu.Unlock()
+	answers := o.s.ask(host, asked)
+	if host.ID != o.s.Self || len(answers) == 0 {
+		var done func()
+		ctx, done = o.waiting(ctx, p.id, since)
+		defer done()
+	}
+	for sent := since; ; sent, answers = time.Now(), o.s.ask(host, asked) {
+		var a answer
+		select {
+		case a = <-answers:
+		default:
+			select {
+			case a = <-answers:
+			case <-ctx.Done():
+				return a.Claim, context.Cause(ctx)
+			}
+		}
+		switch {
+		case a.err != nil:
+			p.forgotten.Store(true)
+			o.s.send(host, &request{Release: []ID{p.id}}, func(answer) {})
+			return claimAnswer{}, errSilent
+		case a.Claim.Waiting:
+			continue
+		case r.Policy == NoWait && len(a.Claim.Refused) > 0:
+			return claimAnswer{}, ErrTaken
+		}
+		p.confirmed.Store(sent.UnixNano())
+		return a.Claim, nil
+	}
+}
+
+// waiting returns a context that the detection of a deadlock can end.
+func (o *Owner) waiting(ctx context.Context, claim ID, since time.Time) (_ context.Context, done func()) {
+	ctx, abort := context.WithCancelCause(ctx)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.waits[claim] = &wait{since, abort}
+	o.s.register(o)
+	o.s.Stats.Waiting.Add(1)
+	return ctx, func() {
+		abort(nil)
+		o.s.Stats.Waiting.Add(-1)
+		if time.Since(since) > countedWait {
+			o.s.Stats.Waits.Add(1)
+		}
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		delete(o.waits, claim)
+	}
+}
+
+// countedWait is how long a claim must take to count as a wait.
+const countedWait = 10 * time.Millisecond
+
+// Mark returns a savepoint. 0 is the beginning of the transaction.
+func (o *Owner) Mark() int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.last
+}
+
+// ReleaseAfter releases the locks that the transaction has taken since a savepoint.
+func (o *Owner) ReleaseAfter(mark int64) {
+	o.releaseIf(func(g *grant) bool { return !g.lasting && g.number > mark })
+}
+
+// Release gives up the transaction's lock of a table in one mode.
+func (o *Owner) Release(l Lock, mode Mode) {
+	o.releaseIf(func(g *grant) bool { return g.is(l, mode, false) })
+}
+
+func (g *grant) is(l Lock, mode Mode, lasting bool) bool {
+	return g.lasting == lasting && g.mode == mode && len(g.names) == 1 && g.names[0] == l.name
+}
+
+// Unlock ends one request for a lasting lock, and reports whether there was any.
+func (o *Owner) Unlock(l Lock, mode Mode) (found bool) {
+	o.releaseIf(func(g *grant) bool {
+		first := !found && g.is(l, mode, true)
+		found = found || first
+		return first
+	})
+	return found
+}
+
+// UnlockAll releases the lasting locks.
+func (o *Owner) UnlockAll() { o.releaseIf(func(g *grant) bool { return g.lasting }) }
+
+// Close releases all locks.
+func (o *Owner) Close() { o.releaseIf(func(*grant) bool { return true }) }
+
+// releasePatience bounds the wait for a host's answer to a release, which lets the next NOWAIT succeed.
+const releasePatience = 100 * time.Millisecond
+
+func (o *Owner) releaseIf(goes func(*grant) bool) {
+	var parts []*part
+	o.mu.Lock()
+	o.grants = slices.DeleteFunc(o.grants, func(g *grant) bool {
+		if !goes(g) {
+			return false
+		}
+		for i := 0; i < len(g.names) && !g.lasting; i++ {
+			l := heldLock{g.names[i], g.mode}
+			if o.held[l]--; o.held[l] == 0 {
+				delete(o.held, l)
+			}
+		}
+		parts = append(parts, g.parts...)
+		return true
+	})
+	if len(o.grants) == 0 && len(parts) > 0 {
+		o.s.unregister(o)
+	}
+	o.mu.Unlock()
+	var awaited []<-chan answer
+	for _, some := range byHost(parts) {
+		host := some[0].host
+		if answered := o.s.ask(host, &request{Release: idsOf(some)}); host.ID != o.s.Self && host.DC == o.s.DC && o.s.usable(host) {
+			awaited = append(awaited, answered)
+		}
+	}
+	for _, answered := range awaited {
+		select {
+		case <-answered:
+		case <-time.After(releasePatience):
+		}
+	}
+}
+
+func byHost(parts []*part) (groups [][]*part) {
+	for _, p := range parts {
+		i := slices.IndexFunc(groups, func(g []*part) bool { return g[0].host.ID == p.host.ID })
+		if i < 0 {
+			i, groups = len(groups), append(groups, nil)
+		}
+		groups[i] = append(groups[i], p)
+	}
+	return groups
+}
+
+func idsOf(parts []*part) []ID {
+	ids := make([]ID, len(parts))
+	for i, p := range parts {
+		ids[i] = p.id
+	}
+	return ids
+}
+
+// spreads reports whether a grant is of a lock that several nodes keep.
+func (g *grant) spreads() bool {
+	return len(g.names) == 1 && (g.names[0][0] == kindAdvisory || g.names[0][0] == kindTable && !g.mode.weak())
+}
+
+// upkeep returns the claims to renew. It also gives table locks and advisory locks to the hosts that lack them.
+func (o *Owner) upkeep() (parts []*part) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, g := range o.grants {
+		var gone []*part
+		g.parts = slices.DeleteFunc(g.parts, func(p *part) bool {
+			forgotten := p.forgotten.Load() && len(g.names) > 0
+			if forgotten {
+				gone = append(gone, p)
+			} else if p.host.ID != o.s.Self && p.confirmed.Load() != 0 { // a claim that waits is sent again
+				parts = append(parts, p)
+			}
+			return forgotten
+		})
+		for _, p := range gone { // a refused claim stays at its host until then
+			o.s.send(p.host, &request{Release: []ID{p.id}}, func(answer) {})
+		}
+		if g.spreads() {
+			o.spread(g)
+		}
+	}
+	return parts
+}
+
+// spread REQUIRES: mu is held.
+func (o *Owner) spread(g *grant) {
+	hosts, _ := o.s.hostsOf(Lock{name: g.names[0]}, g.mode)
+	for _, host := range hosts {
+		if !o.s.usable(host) || slices.ContainsFunc(g.parts, func(p *part) bool { return p.host.ID == host.ID }) {
+			continue
+		}
+		sent, p := time.Now(), &part{id: o.s.newID(), host: host}
+		g.parts = append(g.parts, p)
+		o.s.send(host, &request{Claim: &claimRequest{p.id, o.session, g.mode, NoWait, g.names, sent.UnixMicro()}}, func(a answer) {
+			if a.err == nil && len(a.Claim.Refused) == 0 {
+				p.confirmed.Store(sent.UnixNano())
+			} else {
+				p.forgotten.Store(true)
+			}
+		})
+	}
+}
+
+// Check returns ErrLost if another session may have got a table lock or an advisory lock of this one. The owner then
+// no longer has that lock.
+func (o *Owner) Check() error {
+	var lost error
+	o.releaseIf(func(g *grant) bool {
+		if !g.spreads() {
+			return false
+		}
+		hosts, required := o.s.hostsOf(Lock{name: g.names[0]}, g.mode)
+		sure := 0
+		for _, p := range g.parts {
+			at := p.confirmed.Load()
+			if at != 0 && !p.forgotten.Load() && (p.host.ID == o.s.Self || time.Since(time.Unix(0, at)) < Lease) {
+				sure++
+			}
+		}
+		// A contender needs a majority, and can't get it while this owner has half.
+		if required == 0 || sure > len(hosts)-required {
+			return false
+		}
+		lost = ErrLost
+		return true
+	})
+	return lost
+}

@@ -1,0 +1,253 @@
+package locks
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes"
+)
+
+// ID names an owner or a claim. The numbers of a node differ from process to process.
+type ID struct {
+	Node   vnodes.HostID
+	Number uint64
+}
+
+func (id ID) compare(other ID) int {
+	return cmp.Or(slices.Compare(id.Node[:], other.Node[:]), cmp.Compare(id.Number, other.Number))
+}
+
+// Session is who owns a lock.
+type Session struct {
+	ID  ID
+	PID int32 // of a PostgreSQL connection; 0: none
+}
+
+// Policy says what a request does about a lock that is taken. Only append to this list: it is on the wire.
+type Policy uint8
+
+// The policies.
+const (
+	Wait Policy = iota
+	NoWait
+	SkipLocked
+)
+
+// claimRequest asks a host for some locks, in their order. Sending it again asks how far it has come.
+type claimRequest struct {
+	ID     ID
+	Owner  Session
+	Mode   Mode
+	Policy Policy
+	Names  []string
+	Since  int64 // when the owner began to ask, in microseconds
+}
+
+// claimAnswer is the state of a claim.
+type claimAnswer struct {
+	Waiting bool
+	Refused []int // the places of the names that NoWait or SkipLocked did not get
+}
+
+// claim is a request at its host.
+type claim struct {
+	claimRequest
+	next    int // the names before it are held or refused
+	refused []int
+	renewed time.Time
+	reply   func(claimAnswer) // nil: nobody waits for an answer
+}
+
+func (c *claim) waiting() bool { return c.next < len(c.Names) }
+
+func (c *claim) conflicts(other *claim) bool {
+	return c.Owner.ID != other.Owner.ID && c.Mode.conflicts(other.Mode)
+}
+
+// queue is the state of one lock.
+type queue struct{ holders, waiters []*claim }
+
+// table has the locks that a node hosts. It is safe for concurrent use, and its methods don't block.
+//
+// Invariants:
+//  1. No two holders of a lock conflict.
+//  2. A waiter conflicts with a holder, or with a waiter before it.
+type table struct {
+	mu     sync.Mutex
+	queues map[string]*queue
+	claims map[ID]*claim
+	ready  []func() // answers that unlock sends
+}
+
+func newTable() *table { return &table{queues: map[string]*queue{}, claims: map[ID]*claim{}} }
+
+func (t *table) unlock() {
+	ready := t.ready
+	t.ready = nil
+	t.mu.Unlock()
+	for _, send := range ready {
+		send()
+	}
+}
+
+// answer REQUIRES: mu is held.
+func (t *table) answer(c *claim) {
+	if reply := c.reply; reply != nil {
+		a := claimAnswer{Waiting: c.waiting(), Refused: c.refused}
+		c.reply, t.ready = nil, append(t.ready, func() { reply(a) })
+	}
+}
+
+// acquire calls reply once: when the claim has its locks, or else at the next tick.
+func (t *table) acquire(r *claimRequest, now time.Time, reply func(claimAnswer)) {
+	t.mu.Lock()
+	defer t.unlock()
+	c := t.claims[r.ID]
+	if c == nil {
+		c = &claim{claimRequest: *r}
+		t.claims[r.ID] = c
+		t.advance(c)
+	}
+	t.answer(c)
+	if c.renewed, c.reply = now, reply; !c.waiting() {
+		t.answer(c)
+	}
+}
+
+// advance takes a claim's next locks until it has to wait. REQUIRES: mu is held.
+func (t *table) advance(c *claim) {
+	for ; c.waiting(); c.next++ {
+		q := t.queues[c.Names[c.next]]
+		if q == nil {
+			q = &queue{}
+			t.queues[c.Names[c.next]] = q
+		}
+		place := len(q.waiters)
+		if slices.ContainsFunc(q.holders, func(h *claim) bool { return h.Owner.ID == c.Owner.ID }) {
+			place = 0 // the waiters may be waiting for this owner
+		}
+		switch {
+		case !q.blocks(c, place):
+			q.holders = append(q.holders, c)
+		case c.Policy == Wait:
+			q.waiters = slices.Insert(q.waiters, place, c)
+			return
+		default:
+			c.refused = append(c.refused, c.next)
+		}
+	}
+	t.answer(c)
+}
+
+// blocks reports whether a claim at some place in the queue has to wait.
+func (q *queue) blocks(c *claim, place int) bool {
+	return slices.ContainsFunc(q.holders, c.conflicts) || slices.ContainsFunc(q.waiters[:place], c.conflicts)
+}
+
+// release ends claims, whether they hold or wait. It ignores those that it doesn't know.
+func (t *table) release(ids []ID) {
+	t.mu.Lock()
+	defer t.unlock()
+	for _, id := range ids {
+		if c := t.claims[id]; c != nil {
+			t.remove(c)
+		}
+	}
+}
+
+// remove REQUIRES: mu is held.
+func (t *table) remove(c *claim) {
+	delete(t.claims, c.ID)
+	t.answer(c)
+	same := func(other *claim) bool { return other == c }
+	for _, name := range c.Names[:min(c.next+1, len(c.Names))] {
+		q := t.queues[name]
+		if q == nil {
+			continue
+		}
+		q.holders, q.waiters = slices.DeleteFunc(q.holders, same), slices.DeleteFunc(q.waiters, same)
+		for i := 0; i < len(q.waiters); i++ {
+			if w := q.waiters[i]; !q.blocks(w, i) {
+				q.holders, q.waiters = append(q.holders, w), slices.Delete(q.waiters, i, i+1)
+				w.next++
+				t.advance(w)
+				i--
+			}
+		}
+		if len(q.holders)+len(q.waiters) == 0 {
+			delete(t.queues, name)
+		}
+	}
+}
+
+// renew extends the leases of claims, and returns those that the table doesn't have.
+func (t *table) renew(ids []ID, now time.Time) (unknown []ID) {
+	t.mu.Lock()
+	defer t.unlock()
+	for _, id := range ids {
+		if c := t.claims[id]; c != nil {
+			c.renewed = now
+		} else {
+			unknown = append(unknown, id)
+		}
+	}
+	return unknown
+}
+
+// tick removes the claims of other nodes whose lease has ended, and tells the waiting ones that they still wait.
+func (t *table) tick(self vnodes.HostID, now time.Time) {
+	t.mu.Lock()
+	defer t.unlock()
+	for _, c := range t.sorted(func(c *claim) bool { return c.ID.Node != self }) {
+		if now.Sub(c.renewed) > Lease {
+			t.remove(c)
+		} else {
+			t.answer(c)
+		}
+	}
+}
+
+// sorted REQUIRES: mu is held.
+func (t *table) sorted(wanted func(*claim) bool) (list []*claim) {
+	for _, c := range t.claims {
+		if wanted(c) {
+			list = append(list, c)
+		}
+	}
+	slices.SortFunc(list, func(a, b *claim) int { return a.ID.compare(b.ID) })
+	return list
+}
+
+// Edge says that one session waits for another.
+type Edge struct {
+	Waiter, Blocker Session
+	Claim           ID     // the waiter's
+	Name            string // of the lock
+	Mode            Mode   // that the waiter asks for
+	Since           int64  // microseconds, by the waiter's clock
+	Queued          bool   // the blocker doesn't hold the lock, but is ahead in its queue
+}
+
+// edges returns who waits for whom. Of the conflicting waiters ahead it names only the nearest, which waits for the others.
+func (t *table) edges() (list []Edge) {
+	t.mu.Lock()
+	defer t.unlock()
+	for _, c := range t.sorted((*claim).waiting) {
+		name := c.Names[c.next]
+		q := t.queues[name]
+		for _, h := range q.holders {
+			if c.conflicts(h) {
+				list = append(list, Edge{c.Owner, h.Owner, c.ID, name, c.Mode, c.Since, false})
+			}
+		}
+		for _, w := range slices.Backward(q.waiters[:slices.Index(q.waiters, c)]) {
+			if c.conflicts(w) {
+				list = append(list, Edge{c.Owner, w.Owner, c.ID, name, c.Mode, c.Since, true})
+				break
+			}
+		}
+	}
+	return list
+}

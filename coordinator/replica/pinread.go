@@ -1,0 +1,118 @@
+package replica
+
+import (
+	"context"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// use returns a pin's rows and the commits that belong to them. The caller calls done unless there is an error.
+func (ps *pins) use(id message.SnapshotID) (rows *storage.Pin, kept []keptCommit, done func(), err error) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	p := ps.byID[id]
+	if p == nil || p.rows == nil {
+		return nil, nil, nil, errNoPin
+	}
+	if p.cut { // a cut at 0 includes no commit, so reads don't wait for it
+		kept = p.kept
+	}
+	p.readers++
+	return p.rows, kept, func() {
+		ps.mu.Lock()
+		defer ps.mu.Unlock()
+		p.readers--
+		p.closeIfUnused()
+	}, nil
+}
+
+// PinnedVersion returns the version of a table's change log that is not newer than a snapshot's rows, or 0.
+func (r *Replica) PinnedVersion(id message.SnapshotID, table row.StorageID) uint64 {
+	rows, _, done, err := r.pins.use(id)
+	if err != nil {
+		return 0
+	}
+	defer done()
+	return rows.Version(table)
+}
+
+// readPinned returns a page of a pin's rows, merged with its commits.
+func (r *Replica) readPinned(ctx context.Context, m *message.ReadMessage, buf []byte) ([]byte, error) {
+	rows, kept, done, err := r.pins.use(m.Snapshot)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	spec := m.Spec
+	commits, err := metBy(&spec, kept)
+	if err != nil {
+		return nil, err
+	}
+	if commits == nil {
+		return rows.Read(ctx, &spec, buf)
+	}
+	// These leave out rows or cells that the commits may need.
+	spec.NoRows, spec.Count, spec.Columns, spec.PartitionRows, spec.Also = false, false, nil, 0, nil
+	if slices.ContainsFunc(commits, func(c row.Mutation) bool { return c.Header != nil || len(c.Rows) > limits.Items }) {
+		spec.Match, spec.Between = nil, nil
+	}
+	page, err := rows.Read(ctx, &spec, nil)
+	if err != nil {
+		return nil, err
+	}
+	pages := [][]byte{page, spec.PageOf(commits, nil)}
+	if spec.Match != nil { // the index does not lead to rows that match only with a commit
+		if page, err = beneath(ctx, rows, &spec, commits); err != nil {
+			return nil, err
+		}
+		pages = append(pages, page)
+	}
+	merged, err := readrepair.MergeInOrder(spec.Storage, pages, spec.Reverse, spec.Descending())
+	if err != nil {
+		return nil, err
+	}
+	return append(buf, merged.Page...), nil
+}
+
+// metBy returns what a read meets of some commits, one mutation for each partition.
+func metBy(spec *storage.ReadSpec, kept []keptCommit) (met []row.Mutation, err error) {
+	places := map[string]int{}
+	for i := range kept {
+		part, some := spec.Meets(&kept[i].mutation)
+		if !some {
+			continue
+		}
+		at, known := places[string(part.Key)]
+		if !known {
+			places[string(part.Key)], met = len(met), append(met, part)
+			continue
+		}
+		both, err := row.MergeMutations([]*row.Mutation{&met[at], &part})
+		if err != nil {
+			return nil, err
+		}
+		met[at], _ = spec.Meets(both)
+	}
+	return met, nil
+}
+
+// beneath returns a page of the pinned rows that some commits write, in the order of the commits.
+func beneath(ctx context.Context, rows *storage.Pin, of *storage.ReadSpec, commits []row.Mutation) ([]byte, error) {
+	pages := make([][]byte, len(commits))
+	for i, c := range commits {
+		spec := storage.ReadSpec{Storage: c.Storage, Token: c.Token, Key: c.Key, Reverse: of.Reverse, Now: of.Now, ByteLimit: limits.Message}
+		for _, e := range c.Rows {
+			spec.Slices = append(spec.Slices, storage.Slice{Start: e.Clustering, End: append(slices.Clip(e.Clustering), 0)})
+		}
+		var err error
+		if pages[i], err = rows.Read(ctx, &spec, nil); err != nil {
+			return nil, err
+		}
+	}
+	return row.Concat(pages)
+}

@@ -1,0 +1,259 @@
+package distributed
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// A statement sees whole transactions of transactional tables. A snapshot involves all replicas of its tables, so the
+// statement first tries to do without: one read of a partition is whole by itself, and a few are if a second look finds
+// them unchanged. Otherwise it starts again with a snapshot, before it has returned or written a row.
+
+// maxUnpinnedReads is how many reads by key a statement makes without a snapshot.
+const maxUnpinnedReads = 16
+
+var errNeedsSnapshot = errors.New("the statement requires a snapshot")
+
+// snapshotter is what a node's exec.Cluster has for snapshots.
+type snapshotter interface {
+	exec.Cluster
+	ProtocolVersion() byte
+	TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error)
+	SameOwners(t *schema.Table, after vnodes.Token) vnodes.Token
+	Narrowest(leads []storage.Lead) int
+}
+
+// snapshotTerms tell other nodes the snapshot of a query.
+type snapshotTerms struct {
+	coordinator.Snapshot
+	Fallback coordinator.Fallback
+}
+
+// wholeReads is the cluster on which a statement's scans see whole transactions.
+type wholeReads struct {
+	snapshotter
+	inner      exec.Cluster              // the node's, or the statement's transaction
+	snapshot   *coordinator.SnapshotRead // nil: the statement tries to do without
+	repeatable bool                      // inner applies its transaction's snapshot
+	failed     atomic.Bool               // the statement has to start again
+
+	mu        sync.Mutex
+	reads     []unpinnedRead
+	confirmed int // of reads
+}
+
+type unpinnedRead struct {
+	request coordinator.ReadRequest
+	page    []byte
+}
+
+// Read implements exec.Cluster.
+func (w *wholeReads) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
+	switch {
+	case !coordinator.CanSnapshot(r.Table) || r.Spec.Nearest != nil:
+		w.inner.Read(ctx, r, done)
+	case w.snapshot != nil:
+		at := *r
+		if w.snapshot.Covers(r.Table) {
+			at.Snapshot = w.snapshot
+		}
+		w.inner.Read(ctx, &at, done)
+	case r.Spec.Key == nil:
+		done(nil, w.giveUp())
+	case w.repeatable:
+		w.inner.Read(ctx, r, done)
+	default:
+		w.readUnpinned(ctx, r, done)
+	}
+}
+
+func (w *wholeReads) giveUp() error {
+	w.failed.Store(true)
+	return errNeedsSnapshot
+}
+
+func (w *wholeReads) readUnpinned(ctx context.Context, asked *coordinator.ReadRequest, done func([]byte, error)) {
+	r := *asked
+	r.Room, r.Spec.Count, r.Spec.Columns, r.Spec.Also = nil, false, nil, nil // so that two reads of the same rows are equal
+	w.inner.Read(ctx, &r, func(page []byte, err error) {
+		w.mu.Lock()
+		if err == nil {
+			w.reads = append(w.reads, unpinnedRead{r.Clone(), bytes.Clone(page)})
+		}
+		if len(w.reads) > maxUnpinnedReads {
+			err = w.giveUp()
+		}
+		w.mu.Unlock()
+		done(page, err)
+	})
+}
+
+// confirm fails unless the reads so far held at one moment. Each is repeated after all have ended, and finds no round in
+// progress. So a transaction that one of them has seen was complete by then, and would have changed another.
+func (w *wholeReads) confirm(ctx context.Context) error {
+	w.mu.Lock()
+	reads, fresh := w.reads, len(w.reads) > max(1, w.confirmed)
+	w.confirmed = len(reads)
+	w.mu.Unlock()
+	if !fresh {
+		return nil
+	}
+	var group errgroup.Group
+	for _, first := range reads {
+		group.Go(func() error {
+			r, same := first.request, make(chan bool, 1)
+			r.Level, r.IfSettled = consistency.Serial, true
+			w.inner.Read(ctx, &r, func(page []byte, err error) { same <- err == nil && bytes.Equal(page, first.page) })
+			now, exists := w.Catalog().TableByStorage(r.Table.Storage)
+			if !<-same || !exists || now.Epoch != r.Table.Epoch || w.isLockedByOther(r.Table) { // a large transaction has no round
+				return w.giveUp()
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}
+
+func (w *wholeReads) isLockedByOther(t *schema.Table) bool {
+	holder := w.Catalog().LockOf(t.Storage)
+	return holder != "" && holder != t.Holder
+}
+
+// snapshotTables returns the tables of a query that a snapshot can have, and whether it also reads others.
+func (q *query) snapshotTables() (tables []*schema.Table, others bool) {
+	for _, s := range q.Scans {
+		if t := s.Table; s.Past != nil || !coordinator.CanSnapshot(t) {
+			others = others || !t.Virtual
+		} else if !slices.Contains(tables, t) {
+			tables = append(tables, t)
+		}
+	}
+	return tables, others
+}
+
+// readWhole has the query see whole transactions. With pinned it takes a snapshot at once.
+func (q *query) readWhole(ctx context.Context, pinned bool) error {
+	tables, others := q.snapshotTables()
+	node, ok := q.Runner.exec.Cluster().(snapshotter)
+	repeatable := q.buffer != nil && q.buffer.Repeatable()
+	weak := q.terms.Level == consistency.One || q.terms.Level == consistency.LocalOne
+	if tables == nil || !ok || node.ProtocolVersion() < rpc.VerbSnapshot.Since() || q.Explain && !q.Analyze ||
+		weak && !repeatable && !q.Writes() {
+		return nil
+	}
+	q.whole = &wholeReads{snapshotter: node, inner: q.scans.Cluster(), repeatable: repeatable}
+	q.scans = q.scans.Around(q.whole)
+	publishing := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) }
+	// Starting again would repeat a function's effects, or the scan of another table.
+	if !pinned && !others && !q.Effects && !(q.Locks && len(q.Scans) > 1) && !slices.ContainsFunc(tables, publishing) {
+		return nil
+	}
+	var taken *txn.Snapshot
+	var err error
+	if repeatable {
+		if taken, err = q.buffer.Snapshot(ctx); taken != nil && !taken.Retain() {
+			taken = nil
+		}
+	}
+	if taken == nil && err == nil {
+		limited, cancel := q.withTimeout(ctx) // it waits for a large transaction that is committing
+		defer cancel()
+		taken, err = node.TakeSnapshot(limited, txn.SnapshotRequest{Tables: tables})
+	}
+	if err != nil {
+		return exec.WireError(err)
+	}
+	q.taken, q.whole.repeatable = taken, repeatable
+	q.whole.snapshot = &coordinator.SnapshotRead{Snapshot: &taken.Snapshot, Fallback: q.fallback()}
+	q.terms.Snapshot = &snapshotTerms{taken.Snapshot, q.whole.snapshot.Fallback}
+	// The transaction decides about a table that is newer than its snapshot.
+	q.private = q.private || slices.ContainsFunc(tables, func(t *schema.Table) bool { return !taken.Covers(t) })
+	return nil
+}
+
+func (q *query) fallback() coordinator.Fallback {
+	switch {
+	case q.Writes() || q.Locks && q.buffer != nil || q.whole.repeatable && q.buffer.Serializable():
+		return coordinator.NoFallback
+	case q.whole.repeatable:
+		return coordinator.IfNeverHad
+	}
+	return coordinator.IfUnavailable
+}
+
+// joinSnapshot has a task of another node's query read that query's snapshot.
+func (q *query) joinSnapshot() {
+	t := q.terms.Snapshot
+	if t == nil {
+		return
+	}
+	node, ok := q.Runner.exec.Cluster().(snapshotter)
+	if t.View = q.Cluster.View(); !ok || t.View.Ring.Epoch() != t.Ring {
+		eval.Failf("this node has a different ring than the query's snapshot")
+	}
+	q.whole = &wholeReads{snapshotter: node, inner: node, snapshot: &coordinator.SnapshotRead{Snapshot: &t.Snapshot, Fallback: t.Fallback}}
+	q.scans = q.scans.Around(q.whole)
+}
+
+// snapshotOf returns the snapshot at which a table is read, or nil.
+func (q *query) snapshotOf(node *sql.Scan) *coordinator.SnapshotRead {
+	if q.whole == nil || q.whole.snapshot == nil || node.Past != nil || !q.whole.snapshot.Covers(node.Table) {
+		return nil
+	}
+	return q.whole.snapshot
+}
+
+// requireSnapshot ends a query that has none yet and is about to need one.
+func (q *query) requireSnapshot() {
+	if q.whole != nil && q.whole.snapshot == nil {
+		eval.Fail(q.whole.giveUp())
+	}
+}
+
+// confirmReads ends a query without a snapshot unless its reads so far have seen whole transactions.
+func (q *query) confirmReads(ctx context.Context) {
+	if q.whole != nil {
+		eval.Check(q.whole.confirm(ctx))
+	}
+}
+
+// takeWarnings returns the warnings since the last call.
+func (q *query) takeWarnings() []string {
+	if q.whole != nil && q.whole.snapshot != nil && q.whole.snapshot.Missed.Load() {
+		q.warnings.add([]string{exec.NoSnapshot})
+	}
+	return q.warnings.take()
+}
+
+func (q *query) releaseSnapshot() {
+	if q.taken != nil {
+		q.taken.Release()
+	}
+}
+
+// changedSincePin returns the ranges in which this replica may differ from a snapshot, and whether that is known.
+func (s *scan) changedSincePin(at *coordinator.SnapshotRead, table row.StorageID, in vnodes.Range) (list []vnodes.Range, known bool) {
+	tokens, _, known := s.Changed(table, s.PinnedVersion(at.ID, table), in)
+	for _, token := range tokens {
+		list = append(list, vnodes.Range{Start: token - 1, End: token})
+	}
+	return list, known
+}

@@ -1,0 +1,181 @@
+package draft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// This file keeps the layers of a large transaction (../layers.go), and copies rows from one table to another.
+
+const (
+	// copiedRows is the size of a page that is copied, and copiers how many pages are written at a time.
+	copiedRows, copiers = 2048, 3
+	// A request has at most requestPartitions partitions, and little more than requestBytes.
+	requestPartitions, requestBytes = 512, 1 << 20
+	// writeAttempts is how often a request is sent that a replica was too busy for. The pauses add up to four seconds.
+	writeAttempts = 9
+)
+
+// NewLayer creates a table that is replicated like t, and keeps its rows in the same order. Storage treats keys and cells
+// as bytes, so the layer needs none of t's columns.
+func (d *Draft) NewLayer(ctx context.Context, t *schema.Table) (*schema.Table, error) {
+	cluster, stored := d.keeper.cluster, d.stored(t)
+	if stored == nil {
+		return nil, errChanged
+	}
+	like := cluster.Catalog().Keyspaces[stored.Keyspace]
+	if like == nil {
+		return nil, errChanged
+	}
+	if d.layerKeyspaces[like.Name] == "" {
+		create := d.keyspaceLike(like, d.temporaryName())
+		err := d.begin(ctx, like)
+		if err == nil {
+			_, _, err = cluster.ChangeSchema(ctx, create)
+		}
+		if err != nil {
+			return nil, asConflict(err)
+		}
+		d.layerKeyspaces[like.Name] = create.Keyspace
+	}
+	d.names++
+	create := &schema.Change{Op: schema.CreateTable, Keyspace: d.layerKeyspaces[like.Name], Name: fmt.Sprint("layer_", d.names)}
+	create.ID, create.Columns = d.keeper.x.NewID(), []schema.ColumnDef{
+		{Name: "key", Type: "blob", Kind: schema.PartitionKey}, {Name: "clustering", Type: "blob", Kind: schema.Clustering},
+	}
+	create.Options = map[string]string{schema.OptionTransactionalMode: schema.ModeOff}
+	if t.Ordered != nil {
+		create.Options[schema.OptionOrdered] = `{"shards":"` + strconv.Itoa(t.Ordered.Shards) + `"}`
+	}
+	if _, _, err := cluster.ChangeSchema(ctx, create); err != nil {
+		return nil, asConflict(err)
+	}
+	layer, exists := cluster.Catalog().Table(create.Keyspace, create.Name)
+	if !exists {
+		return nil, errRolledBack
+	}
+	return layer, nil
+}
+
+func asConflict(err error) error {
+	if isRefusal(err) {
+		return conflict(err)
+	}
+	return err
+}
+
+// WriteLayer writes to a layer.
+func (d *Draft) WriteLayer(ctx context.Context, writes []coordinator.Write) error {
+	err := d.keeper.write(ctx, writes)
+	if err != nil && d.keeper.cluster.Catalog().Draft(d.id) == nil {
+		return errRolledBack
+	}
+	return err
+}
+
+// CommitLayers has Commit commit some layers. Their Stamp is added to the time of that commit.
+func (d *Draft) CommitLayers(layers []schema.Layer) { d.layers = layers }
+
+// write sends plain writes at QUORUM. They have their timestamps, so a request can be repeated.
+func (k *Keeper) write(ctx context.Context, writes []coordinator.Write) error {
+	var group errgroup.Group
+	group.SetLimit(copiers)
+	for len(writes) > 0 {
+		n, bytes := 0, 0
+		for ; n < min(len(writes), requestPartitions) && bytes < requestBytes; n++ {
+			bytes += writes[n].Mutation.Size()
+		}
+		some := writes[:n]
+		writes = writes[n:]
+		group.Go(func() error { return k.send(ctx, some) })
+	}
+	return group.Wait()
+}
+
+func (k *Keeper) send(ctx context.Context, writes []coordinator.Write) error {
+	for attempt := 1; ; attempt++ {
+		done := make(chan error, 1)
+		r := &coordinator.WriteRequest{Level: consistency.Quorum, Kind: coordinator.WriteUnloggedBatch, Writes: slices.Clone(writes)}
+		k.cluster.Write(ctx, r, func(err error) { done <- err })
+		err := <-done
+		if busy := errors.As(err, new(*coordinator.Overloaded)) || errors.As(err, new(*coordinator.Timeout)); !busy || attempt == writeAttempts {
+			return err
+		}
+		if err := clock.Sleep(ctx, 8*time.Millisecond<<attempt); err != nil {
+			return err
+		}
+	}
+}
+
+// copyRows writes all rows of one table into another, which the draft may have locked. With a stamp of 0 they keep their
+// timestamps. It stops without an error if a table is gone.
+func (k *Keeper) copyRows(ctx context.Context, draft string, l schema.Layer) error {
+	group, failed := errgroup.WithContext(ctx)
+	group.SetLimit(copiers)
+	spec := storage.ReadSpec{Storage: l.From, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, RowLimit: copiedRows}
+	for more := true; more && failed.Err() == nil; more = spec.After != nil {
+		from, exists := k.cluster.Catalog().TableByStorage(l.From)
+		to, kept := k.cluster.Catalog().TableByStorage(l.To)
+		if !exists || !kept {
+			break
+		}
+		var mutations []row.Mutation
+		done := make(chan error, 1)
+		spec.Now = k.cluster.Seconds()
+		k.cluster.Read(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: from, Spec: spec}, func(page []byte, err error) {
+			if err == nil {
+				mutations, spec.After, err = row.PageMutations(l.To, append([]byte{}, page...))
+			}
+			done <- err
+		})
+		if err := <-done; err != nil {
+			return errors.Join(err, group.Wait())
+		}
+		group.Go(func() error { return k.writeStamped(ctx, to.HeldBy(draft), mutations, l.Stamp) })
+	}
+	return errors.Join(group.Wait(), ctx.Err())
+}
+
+func (k *Keeper) writeStamped(ctx context.Context, t *schema.Table, mutations []row.Mutation, stamp int64) (err error) {
+	writes := make([]coordinator.Write, 0, len(mutations))
+	for _, m := range mutations {
+		if stamp != 0 {
+			if m, err = exec.Restamp(&m, stamp); err != nil {
+				return err
+			}
+		}
+		if m.Header != nil || len(m.Rows) > 0 {
+			writes = append(writes, coordinator.Write{Table: t, Mutation: m})
+		}
+	}
+	return k.write(ctx, writes)
+}
+
+// publish completes a committed draft. Writing a table's rows again changes none, and adds each to its change log.
+func (k *Keeper) publish(ctx context.Context, d *schema.Draft) error {
+	var layers []schema.Layer
+	for _, id := range d.Unlogged {
+		layers = append(layers, schema.Layer{From: id, To: id})
+	}
+	for _, l := range append(layers, d.Unapplied...) {
+		if err := k.copyRows(ctx, d.ID, l); err != nil && k.cluster.Catalog().Draft(d.ID) != nil {
+			return err
+		}
+	}
+	return nil
+}

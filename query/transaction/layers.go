@@ -1,0 +1,400 @@
+package transaction
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// A transaction that outgrows one round is large. It locks the tables that it writes, so that it needs no row locks and
+// nothing to validate there. It empties its buffer into layers, which are hidden tables of its draft.
+
+const (
+	// A large transaction empties its buffer at so many bytes or rows.
+	flushBytes, flushRows = 2 << 20, 4096
+	// maxLayers is how many layers a table gets for savepoints and cursors. Each costs a schema change and a read.
+	maxLayers = 16
+	// surveyRows is the size of a page of the survey, and surveyPace how many rows it reads for each that is looked up.
+	surveyRows, surveyPace = 4096, 8
+)
+
+// layered is what a large transaction keeps of a table.
+type layered struct {
+	layers  []*layer
+	written rowFilter // of the layers
+
+	// The survey of the table's stored rows spares a load the read of each new row.
+	stored              rowFilter
+	next                *row.Position
+	credit              int // rows that it may read
+	surveying, surveyed bool
+}
+
+// layer has the writes from one number to another. A later layer hides an earlier one.
+type layer struct {
+	*schema.Table
+	first, last int64
+	stamp       int64 // of its newest rows
+}
+
+// Large reports whether the transaction has outgrown one round.
+func (b *Buffer) Large() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.large != nil
+}
+
+func (b *Buffer) isTarget(t *schema.Table) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.tables[t.Storage] != nil && b.tables[t.Storage].target
+}
+
+// isOwn reports whether the transaction has created or truncated a table.
+func (b *Buffer) isOwn(t *schema.Table) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.fresh[t.Storage] || b.draft != nil && b.draft.Stages(t)
+}
+
+// isPrivate reports whether no other transaction can write a table.
+func (b *Buffer) isPrivate(t *schema.Table) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.draft != nil && (b.draft.Stages(t) || b.draft.Holding(t).Holder != "")
+}
+
+func (b *Buffer) hasLayers(t *schema.Table) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.tables[t.Storage] != nil && len(b.tables[t.Storage].layers) > 0
+}
+
+// mayGrow reports whether the transaction can become large.
+func (v *View) mayGrow() bool {
+	return v.b.upgraded && v.b.Draft != nil && len(v.s.Writes) > 0 && v.s.Writes[0].Transactional() && !v.Direct()
+}
+
+// unlocked returns those of some tables that the transaction has not locked for being large. REQUIRES: mu is held.
+func (b *Buffer) unlocked(tables []*schema.Table) (list []*schema.Table) {
+	for _, t := range tables {
+		same := func(other *schema.Table) bool { return other.Storage == t.Storage }
+		if !slices.ContainsFunc(b.large, same) && !slices.ContainsFunc(list, same) {
+			list = append(list, t)
+		}
+	}
+	return list
+}
+
+// needsGrowth reports whether a large transaction has to call grow before it writes to some tables.
+func (b *Buffer) needsGrowth(tables []*schema.Table) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.large != nil && (b.isFull() || b.unlocked(tables) != nil)
+}
+
+// isFull REQUIRES: mu is held.
+func (b *Buffer) isFull() bool {
+	return b.bytes >= flushBytes || len(b.log) >= flushRows || b.rows >= flushRows
+}
+
+// grow makes the transaction large unless it is, locks the statement's tables, and empties a full buffer.
+func (v *View) grow(ctx context.Context) error {
+	b := v.b
+	b.gate.Lock()
+	defer b.gate.Unlock()
+	b.mu.Lock()
+	tables := slices.Clone(v.s.Writes)
+	for _, id := range slices.Sorted(maps.Keys(b.tables)) {
+		if t := b.tables[id]; t.target && t.pending() {
+			tables = append(tables, t.Table)
+		}
+	}
+	tables, full := b.unlocked(tables), b.isFull()
+	b.mu.Unlock()
+	if tables != nil {
+		if err := v.lockTables(tables); err != nil {
+			return err
+		}
+	}
+	if !full {
+		return nil
+	}
+	return b.flush(ctx)
+}
+
+// lockTables waits for the other writers of some tables, and keeps out further ones. It then validates the transaction's
+// reads of them for the last time.
+func (v *View) lockTables(tables []*schema.Table) error {
+	b, d := v.b, v.b.Draft()
+	slices.SortFunc(tables, func(a, b *schema.Table) int { return cmp.Compare(a.Storage, b.Storage) })
+	for _, t := range tables {
+		if err := d.LockStored(v.waits, t); err != nil {
+			return err
+		}
+	}
+	b.mu.Lock()
+	o, err := b.outcome()
+	b.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	checks := slices.DeleteFunc(slices.Concat(o.checks, o.early), func(k check) bool { return !b.isPrivate(k.Table) })
+	if err := inParallel(checks, func(k *check) error { return b.reread(v.waits, k, consistency.Quorum) }); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, k := range checks {
+		if p := b.find(k.Spec.Storage, k.Spec.Key); p != nil {
+			clear(p.reads)
+			p.pinnedBy, p.locks = 0, nil
+		}
+	}
+	b.large = append(b.large, tables...)
+	b.recount()
+	return nil
+}
+
+// run is writes to one table that go into one layer.
+type run struct {
+	table       *table
+	first, last int64
+	joins       bool // the table's last layer
+	partitions  []*partition
+}
+
+// runs divides the buffered writes at the marks, as far as maxLayers allows. REQUIRES: mu is held.
+func (b *Buffer) runs() (list []*run) {
+	marks := b.marks
+	if len(marks) > maxLayers/2 { // the oldest and the newest are most likely to be used
+		marks = slices.Concat(marks[:maxLayers/4], marks[len(marks)-maxLayers/4:])
+	}
+	open, added := map[*table]*run{}, map[*table]int{}
+	for _, w := range b.log {
+		t, before := w.partition.table, int64(0)
+		r := open[t]
+		if r != nil {
+			before = r.last
+		} else if len(t.layers) > 0 {
+			before = t.layers[len(t.layers)-1].last
+		}
+		marked := slices.ContainsFunc(marks, func(m int64) bool { return before < m && m < w.number })
+		if parted := before == 0 || marked && len(t.layers)+added[t] < maxLayers; parted || r == nil {
+			r = &run{table: t, first: w.number, joins: !parted}
+			if open[t], list = r, append(list, r); parted {
+				added[t]++
+			}
+		}
+		if r.last = w.number; w.partition.run != r {
+			w.partition.run, r.partitions = r, append(r.partitions, w.partition)
+		}
+	}
+	return list
+}
+
+// flush moves the buffered writes into layers. After a failure the transaction can only roll back, because the layers may
+// have a part of them. REQUIRES: the gate is held exclusively, or no statement runs.
+func (b *Buffer) flush(ctx context.Context) error {
+	b.mu.Lock()
+	runs, err := b.runs(), cmp.Or(b.failedFlush, b.checkSchema())
+	b.mu.Unlock()
+	for i := 0; i < len(runs) && err == nil; i++ {
+		err = b.flushRun(ctx, runs[i])
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if err != nil {
+		b.failedFlush = rolledBack(err)
+		return b.failedFlush
+	}
+	for _, w := range b.log {
+		p := w.partition
+		p.headers, p.table.writes = nil, 0
+		b.memory.Release(cost(&w.mutation))
+		if clear(p.rows); len(p.reads) == 0 && p.table.partitions[string(p.key)] == p {
+			delete(p.table.partitions, string(p.key))
+			b.memory.Release(int64(entryBytes + 2*len(p.key)))
+		}
+	}
+	b.log, b.bytes, b.rows = b.log[:0], 0, 0
+	b.recount()
+	return nil
+}
+
+// rolledBack keeps a timeout of a write to a layer from saying that the outcome is unknown.
+func rolledBack(err error) error {
+	if e := exec.WireError(err); e.Code == wire.CodeWriteTimeout || e.Code == wire.CodeWriteFailure {
+		return wire.Errorf(wire.CodeInvalid, "the transaction's rows could not be staged (%s). Nothing was written; "+
+			"run the transaction again", e.Message).WithState(serializationFailure)
+	}
+	return err
+}
+
+func (b *Buffer) flushRun(ctx context.Context, r *run) error {
+	t, into := r.table, &layer{first: r.first}
+	if r.joins {
+		into = t.layers[len(t.layers)-1]
+	} else {
+		var err error
+		if into.Table, err = b.draft.NewLayer(ctx, t.Table); err != nil {
+			return err
+		}
+	}
+	into.stamp = max(into.stamp+2, b.x.Cluster().Timestamp())
+	writes := make([]coordinator.Write, len(r.partitions))
+	for i, p := range r.partitions {
+		m, err := p.merged(r.last, allRows)
+		if err == nil {
+			m, err = exec.Restamp(&m, into.stamp)
+		}
+		if err != nil {
+			return err
+		}
+		m.Storage = into.Storage
+		writes[i] = coordinator.Write{Table: into.Table, Mutation: m}
+	}
+	if err := b.draft.WriteLayer(ctx, writes); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if into.last = r.last; !r.joins {
+		t.layers = append(t.layers, into)
+	}
+	grown := 0
+	for i := range writes {
+		grown += t.written.add(&writes[i].Mutation)
+	}
+	return b.Charge(grown)
+}
+
+// dropLayers discards the layers after a savepoint. REQUIRES: mu is held.
+func (b *Buffer) dropLayers(mark int64) {
+	for _, t := range b.tables {
+		t.layers = slices.DeleteFunc(slices.Clone(t.layers), func(l *layer) bool { return l.first > mark })
+	}
+}
+
+// handOver empties the buffer, and gives the layers to the draft.
+func (b *Buffer) handOver(ctx context.Context) error {
+	if err := b.flush(ctx); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var list []schema.Layer
+	for _, id := range slices.Sorted(maps.Keys(b.tables)) {
+		stored, exists := b.x.Cluster().Catalog().TableByStorage(id)
+		_, kept := b.catalog().TableByStorage(id)
+		for i, l := range b.tables[id].layers {
+			if exists && kept {
+				list = append(list, schema.Layer{From: l.Storage, To: id, Epoch: stored.Epoch, Stamp: int64(2 * (i + 1))})
+			}
+		}
+	}
+	b.draft.CommitLayers(list)
+	return b.checkSchema() // last, so that the epochs are not newer than what it checks
+}
+
+var errLayersGone = wire.Errorf(wire.CodeInvalid, "the cursor cannot go on, because its transaction has written too many "+
+	"rows to keep them apart: declare it again").WithState(sqlstate.NotInPrerequisiteState)
+
+// layersFor returns the layers with the writes up to a number that a read may meet.
+func (b *Buffer) layersFor(spec *storage.ReadSpec, number int64) (list []*layer, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	t := b.tables[spec.Storage]
+	if t == nil || !t.written.mayMeet(spec) {
+		return nil, nil
+	}
+	for _, l := range t.layers {
+		if l.first <= number && (b.closed || number < l.last) {
+			return nil, errLayersGone
+		} else if l.first <= number {
+			list = append(list, l)
+		}
+	}
+	return list, nil
+}
+
+// withLayers lays the layers up to a number over a page.
+func (v *View) withLayers(ctx context.Context, r *coordinator.ReadRequest, page []byte, number int64) ([]byte, error) {
+	layers, err := v.b.layersFor(&r.Spec, number)
+	for i := 0; i < len(layers) && err == nil; i++ {
+		read := &coordinator.ReadRequest{Level: consistency.Quorum, Table: layers[i].Table, Spec: r.Spec}
+		read.Spec.Storage, read.Spec.Among = layers[i].Storage, nil
+		var own []byte
+		if own, err = v.b.fetch(ctx, read); err != nil {
+			break
+		}
+		writes, stop, failed := row.PageMutations(r.Spec.Storage, own)
+		for j := 0; j < len(writes) && r.Spec.Reverse; j++ {
+			slices.Reverse(writes[j].Rows)
+		}
+		if err = failed; err == nil {
+			page, err = overlay(&r.Spec, [][]byte{page}, writes, stop, v.begun)
+		}
+	}
+	return page, err
+}
+
+// isAbsent reports whether a large transaction knows that a read finds nothing, not even its own writes.
+func (b *Buffer) isAbsent(ctx context.Context, r *txn.Read) (bool, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.large == nil {
+		return false, nil
+	}
+	t := b.tableOf(r.Table)
+	t.credit += surveyPace
+	for !t.surveyed && !t.surveying && t.credit > -surveyRows {
+		if err := b.survey(ctx, t); err != nil {
+			return false, err
+		}
+	}
+	if p := t.partitions[string(r.Spec.Key)]; p != nil {
+		if own, err := p.merged(math.MaxInt64, windowOf(&r.Spec, p.key, nil)); err != nil || own.Header != nil || own.Rows != nil {
+			return false, err
+		}
+	}
+	return t.surveyed && !t.stored.mayMeet(&r.Spec) && !t.written.mayMeet(&r.Spec), nil
+}
+
+// survey reads the next page of a table's stored rows. REQUIRES: mu is held. It is released meanwhile.
+func (b *Buffer) survey(ctx context.Context, t *table) error {
+	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+	r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: t.Table}
+	r.Spec = storage.ReadSpec{Storage: t.Storage, Range: all, After: t.next, RowLimit: surveyRows, Now: b.x.Cluster().Seconds()}
+	t.surveying = true
+	b.mu.Unlock()
+	page, err := b.fetch(ctx, r)
+	b.mu.Lock()
+	if t.surveying = false; err != nil {
+		return err
+	}
+	found, stop, err := row.PageMutations(t.Storage, page)
+	if err != nil {
+		return err
+	}
+	grown := 0
+	for i := range found {
+		grown += t.stored.add(&found[i])
+		t.credit -= len(found[i].Rows)
+	}
+	t.next, t.surveyed, t.credit = stop.Clone(), stop == nil, t.credit-surveyPace
+	return b.Charge(grown)
+}

@@ -1,0 +1,166 @@
+package transaction
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// snapshot is what all statements read under REPEATABLE READ and SERIALIZABLE.
+type snapshot struct {
+	turn   gate // guards the rest
+	taken  *txn.Snapshot
+	read   *coordinator.SnapshotRead
+	ended  bool
+	warned bool
+}
+
+func (s *snapshot) release() {
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	if s.taken != nil && !s.ended {
+		s.taken.Release()
+	}
+	s.ended = true
+}
+
+// Import makes another transaction's snapshot this one's, and takes over one use of it.
+func (b *Buffer) Import(taken *txn.Snapshot, serializable bool) {
+	b.snapshot.turn.Lock()
+	defer b.snapshot.turn.Unlock()
+	b.snapshot.set(taken, serializable)
+}
+
+func (s *snapshot) set(taken *txn.Snapshot, serializable bool) {
+	if s.taken, s.read = taken, (&coordinator.SnapshotRead{Snapshot: &taken.Snapshot}); !serializable {
+		s.read.Fallback = coordinator.IfNeverHad
+	}
+}
+
+// Repeatable implements exec.Buffered.
+func (v *View) Repeatable() bool { return v.s.Repeatable && !v.b.isClosed() }
+
+// Serializable implements exec.Buffered.
+func (v *View) Serializable() bool { return v.s.Serializable }
+
+// Snapshot implements exec.Buffered.
+func (v *View) Snapshot(ctx context.Context) (*txn.Snapshot, error) { return v.takeSnapshot(ctx, nil) }
+
+// takeSnapshot returns the transaction's snapshot, or nil if it needs none. first is the read that needs it, or nil.
+func (v *View) takeSnapshot(ctx context.Context, first *coordinator.ReadRequest) (*txn.Snapshot, error) {
+	if !v.s.Repeatable {
+		return nil, nil
+	}
+	s := &v.b.snapshot
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	switch {
+	case s.ended:
+		return nil, nil
+	case s.taken != nil:
+		return s.taken, nil
+	case v.s.Serializable && first != nil && first.Spec.Key != nil:
+		// The round settles a write whose outcome was unknown, so the snapshot tells for good whether it took effect.
+		if _, err := v.b.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: first.Table, Spec: first.Spec}); err != nil {
+			return nil, err
+		}
+	}
+	taken, err := v.TakeSnapshot(ctx, txn.SnapshotRequest{All: true})
+	if taken != nil {
+		s.set(taken, v.s.Serializable)
+	}
+	return taken, err
+}
+
+// atSnapshot makes a read one of the transaction's snapshot, if it has one.
+func (v *View) atSnapshot(ctx context.Context, r *coordinator.ReadRequest) error {
+	if r.Snapshot != nil || !coordinator.CanSnapshot(r.Table) || r.Spec.Nearest != nil {
+		return nil
+	}
+	taken, err := v.takeSnapshot(ctx, r)
+	switch {
+	case taken == nil, v.b.isOwn(r.Table):
+	case taken.Covers(r.Table):
+		r.Snapshot = v.b.snapshot.read
+	default:
+		return conflict("table %s.%s was created, truncated or made transactional", r.Table.Keyspace, r.Table.Name)
+	}
+	return err
+}
+
+// checkUnchanged fails if a page of the present differs from the transaction's snapshot: the first to commit wins.
+func (v *View) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest, page []byte) error {
+	if !v.s.Repeatable {
+		return nil
+	}
+	old := &coordinator.ReadRequest{Level: consistency.Quorum, Table: r.Table, Spec: r.Spec}
+	if err := v.atSnapshot(ctx, old); err != nil || old.Snapshot == nil {
+		return err
+	}
+	now, err := v.b.partitionContents(&r.Spec, page, r.Table.NextColumn)
+	if err != nil {
+		return err
+	}
+	rows := windowOf(&r.Spec, r.Spec.Key, now.stop)
+	old.Snapshot = &coordinator.SnapshotRead{Snapshot: old.Snapshot.Snapshot} // without a fallback
+	spec := storage.ReadSpec{Storage: r.Spec.Storage, Token: r.Spec.Token, Key: r.Spec.Key, Slices: union(rows), Now: r.Spec.Now}
+	page, err = whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
+		old.Spec = *spec
+		return v.b.fetch(ctx, old)
+	})
+	if err != nil {
+		return err
+	}
+	then, err := v.b.partitionContents(&spec, page, r.Table.NextColumn)
+	if err == nil && !then.ofWindow(rows).agrees(now.ofWindow(rows), versions) {
+		return conflict("another transaction has changed a row of table %s.%s", r.Table.Keyspace, r.Table.Name)
+	}
+	return err
+}
+
+// compareWhole stops remembering a table's reads under SERIALIZABLE. If the transaction writes, COMMIT compares all of the
+// table with the snapshot.
+func (b *Buffer) compareWhole(t *schema.Table) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return s.spec.Storage == t.Storage })
+	all := storage.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
+	b.scans = append(b.scans, scan{table: t, spec: all, whole: true})
+	b.tableOf(t)
+	b.recount()
+	return nil
+}
+
+func (b *Buffer) comparesWhole(t *schema.Table) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.ContainsFunc(b.scans, func(s scan) bool { return s.whole && s.spec.Storage == t.Storage })
+}
+
+// SnapshotWarning says once that a statement has read some tables, but not at the transaction's snapshot. Or it is "".
+func (b *Buffer) SnapshotWarning(tables []*schema.Table) (warning string) {
+	s := &b.snapshot
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	plain := slices.IndexFunc(tables, func(t *schema.Table) bool { return !t.Virtual && !coordinator.CanSnapshot(t) })
+	switch {
+	case s.warned:
+	case !b.upgraded:
+		warning = "there are no snapshots until all nodes are upgraded, so statements see writes that are made while the transaction runs"
+	case s.read != nil && s.read.Missed.Load():
+		warning = exec.NoSnapshot
+	case plain >= 0:
+		warning = fmt.Sprintf("%s.%s is not a transactional table, so statements see writes to it that are made while the transaction runs",
+			tables[plain].Keyspace, tables[plain].Name)
+	}
+	s.warned = s.warned || warning != ""
+	return warning
+}

@@ -1,0 +1,254 @@
+package transaction
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// Expect implements exec.Buffered. A single row is atomic without a buffer, and shares rounds with other clients. A
+// statement that is known to be large locks its table before it locks any row.
+func (v *View) Expect(rows int) error {
+	if rows == 1 && v.s.Alone && !v.s.Serializable && !v.s.Locks && v.mayGoDirect() {
+		v.b.setUnordered(false)
+		v.direct.Store(true)
+	}
+	if rows <= MaxRoundPartitions || rows <= MaxRoundRows && len(v.s.Writes[0].Clustering) > 0 || !v.mayGrow() {
+		return nil
+	}
+	return v.grow(v.waits)
+}
+
+// write runs a request on the buffer or, once the statement writes directly, on the cluster.
+func (v *View) write(ctx context.Context, exclusive bool, buffered, direct func() error) error {
+	try := func() (done bool, err error) {
+		if exclusive {
+			v.b.gate.Lock()
+			defer v.b.gate.Unlock()
+		} else {
+			v.b.gate.RLock()
+			defer v.b.gate.RUnlock()
+		}
+		if v.Direct() {
+			return false, nil
+		}
+		return true, buffered()
+	}
+	if v.b.needsGrowth(v.s.Writes) {
+		if err := v.grow(ctx); err != nil {
+			return err
+		}
+	}
+	done, err := try()
+	if isOverflow(err) && v.mayGrow() {
+		if err = v.grow(ctx); err == nil {
+			done, err = try()
+		}
+	} else if isOverflow(err) && v.maySpill() {
+		done, err = false, v.spill(ctx)
+	}
+	if isOverflow(err) {
+		v.b.refused.Store(true)
+	}
+	if done || err != nil {
+		return err
+	}
+	return direct()
+}
+
+// Write implements exec.Cluster. It returns after done.
+func (v *View) Write(ctx context.Context, r *coordinator.WriteRequest, done func(error)) {
+	done(v.write(ctx, false, func() error { return v.b.add(r.Writes) }, func() error { return v.b.send(ctx, r) }))
+}
+
+// send writes to the cluster.
+func (b *Buffer) send(ctx context.Context, r *coordinator.WriteRequest) error {
+	done := make(chan error, 1)
+	b.x.Cluster().Write(ctx, r, func(err error) { done <- err })
+	return <-done
+}
+
+// decision is the reads from which one request decides its writes.
+type decision struct {
+	*View
+	ctx      context.Context
+	stamp    int64                 // for the writes
+	outdated atomic.Pointer[error] // a row has changed since the transaction's snapshot
+}
+
+// read locks some rows, and returns them as they are then, with all of the transaction's writes.
+func (d *decision) read(reads ...txn.Read) (pages [][]byte, err error) {
+	if _, err := d.Snapshot(d.ctx); err != nil { // it must not include what the wait lets in
+		return nil, err
+	}
+	if err := d.lockReads(reads, locks.Exclusive, locks.Wait); err != nil {
+		return nil, err
+	}
+	pages = make([][]byte, len(reads))
+	var unread []int
+	for i := range reads {
+		absent, err := d.b.isAbsent(d.ctx, &reads[i])
+		if err != nil {
+			return nil, err
+		}
+		if pages[i] = emptyPage; !absent {
+			unread = append(unread, i)
+		}
+	}
+	err = inParallel(unread, func(i *int) (err error) {
+		pages[*i], err = d.current(reads[*i])
+		return err
+	})
+	for _, i := range unread {
+		if err == nil {
+			var latest int64
+			latest, err = row.LatestOf(pages[i])
+			d.stamp = max(d.stamp, latest+1)
+		}
+	}
+	return pages, err
+}
+
+var emptyPage = new(storage.ReadSpec).PageOf(nil, nil)
+
+func (d *decision) current(read txn.Read) ([]byte, error) {
+	t, spec, how := read.Table, read.Spec, changed
+	if d.b.Large() {
+		how = forgotten // nobody else can write the table
+	} else if d.s.Blind {
+		how = overwritten
+	}
+	if spec.RowLimit > 0 && d.b.PendingIn(t) { // the first stored rows may be deleted
+		spec.RowLimit = 0
+	}
+	level := d.levelOfRows(t)
+	return whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
+		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: *spec}
+		page, err := d.stored(d.ctx, r, how)
+		if err == nil && d.b.isTarget(t) {
+			if err = d.checkUnchanged(d.ctx, r, page); IsConflict(err) {
+				d.outdated.Store(new(err))
+				err = nil
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		return d.withOwn(d.ctx, r, page, math.MaxInt64, how)
+	})
+}
+
+// decide reads, and buffers the writes that a round would have made. COMMIT validates the reads. An error of evaluate,
+// such as a duplicate key, comes before a conflict with the snapshot, as in PostgreSQL.
+func (v *View) decide(ctx context.Context, reads []txn.Read, evaluate func(*txn.Transaction) ([]coordinator.Write, error)) error {
+	d := &decision{View: v, ctx: ctx, stamp: v.Timestamp()}
+	tx := &txn.Transaction{}
+	tx.Read = func(reads ...txn.Read) (pages [][]byte, err error) {
+		pages, err = d.read(reads...)
+		tx.Stamp = d.stamp
+		return pages, err
+	}
+	var err error
+	if tx.Pages, err = tx.Read(reads...); err != nil {
+		return err
+	}
+	writes, err := evaluate(tx)
+	if outdated := d.outdated.Load(); err == nil && outdated != nil {
+		return *outdated
+	}
+	for i := 0; i < len(writes) && err == nil; i++ {
+		err = v.readDeleted(ctx, &writes[i])
+	}
+	if err != nil {
+		return err
+	}
+	return v.b.add(writes)
+}
+
+// Conditional reads a row, decides, and buffers the write.
+func (v *View) Conditional(ctx context.Context, r *txn.ConditionalRequest) error {
+	reads := []txn.Read{{Table: r.Table, Spec: r.Spec}}
+	return v.write(ctx, len(r.Table.Statics) > 0, func() error {
+		return v.decide(ctx, reads, func(tx *txn.Transaction) ([]coordinator.Write, error) {
+			m, err := r.Decide(tx.Pages[0], tx.Stamp)
+			if err != nil || m == nil {
+				return nil, err
+			}
+			return []coordinator.Write{{Table: r.Table, Mutation: *m}}, nil
+		})
+	}, func() error {
+		if err := v.lockReads(reads, locks.Atomic, locks.Wait); err != nil {
+			return err
+		}
+		return v.cluster.Conditional(ctx, r)
+	})
+}
+
+// Transact is Conditional for several partitions, such as a row and the claims of its unique values.
+func (v *View) Transact(ctx context.Context, r *txn.Request) error {
+	if v.s.Writes == nil && !v.s.Repeatable && !v.strict() && !v.b.Pending() { // CQL's read-only transaction
+		return v.cluster.Transact(ctx, r)
+	}
+	if v.s.Writes == nil && v.s.Repeatable {
+		return v.transactAtSnapshot(ctx, r)
+	}
+	return v.write(ctx, true, func() error { return v.decide(ctx, r.Reads, r.Evaluate) }, func() error { return v.transactDirectly(ctx, r) })
+}
+
+// transactAtSnapshot evaluates a transaction that only reads.
+func (v *View) transactAtSnapshot(ctx context.Context, r *txn.Request) (err error) {
+	tx := &txn.Transaction{Stamp: v.Timestamp()}
+	tx.Read = func(reads ...txn.Read) (pages [][]byte, err error) {
+		pages = make([][]byte, len(reads))
+		for i := 0; i < len(reads) && err == nil; i++ {
+			pages[i], err = whole(reads[i].Spec, func(spec *storage.ReadSpec) ([]byte, error) {
+				return v.read(ctx, &coordinator.ReadRequest{Level: v.s.Level, Table: reads[i].Table, Spec: *spec})
+			})
+		}
+		return pages, err
+	}
+	if tx.Pages, err = tx.Read(r.Reads...); err == nil {
+		_, err = r.Evaluate(tx)
+	}
+	return err
+}
+
+// lockedRead ends a round that has come to a row which another session has locked.
+type lockedRead struct{ reads []txn.Read }
+
+func (lockedRead) Error() string { return "another session has locked a row" }
+
+// transactDirectly runs a round once no transaction has its rows. It waits between rounds, and never inside one.
+func (v *View) transactDirectly(ctx context.Context, r *txn.Request) error {
+	locking := *r
+	locking.Evaluate = func(tx *txn.Transaction) ([]coordinator.Write, error) {
+		read := tx.Read
+		defer func() { tx.Read = read }()
+		tx.Read = func(reads ...txn.Read) ([][]byte, error) {
+			if err := v.lockReads(reads, locks.Atomic, locks.NoWait); sqlstate.Of(err) == sqlstate.LockNotAvailable {
+				return nil, lockedRead{reads}
+			}
+			return read(reads...)
+		}
+		return r.Evaluate(tx)
+	}
+	for awaited := r.Reads; ; {
+		if err := v.lockReads(awaited, locks.Atomic, locks.Wait); err != nil {
+			return err
+		}
+		err := v.cluster.Transact(ctx, &locking)
+		locked, again := errors.AsType[lockedRead](err)
+		if !again {
+			return err
+		}
+		awaited = locked.reads
+	}
+}

@@ -1,0 +1,81 @@
+package query
+
+import (
+	"context"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/ddl"
+	"github.com/nodedb/nodedb/query/transaction"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// A schema change in a transaction is made of steps: changes of the catalog, and reads and writes of existing rows. The rows
+// of transactional tables go through the transaction's buffer, so a step sees the transaction's writes, and is rolled back.
+
+// runSteps runs a schema change under the transaction's draft.
+func (e *Engine) runSteps(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	inner := *s
+	inner.Transaction, inner.defining = nil, s.Transaction
+	switch planned.Body.(type) {
+	case *ddl.Statement, *sql.Statement:
+		return e.runBody(ctx, &inner, planned, p)
+	}
+	return e.runStep(ctx, &inner, planned, p)
+}
+
+// runStep runs one step of the schema change that s.defining is making.
+func (e *Engine) runStep(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	t, writes := s.defining, writtenBy(planned)
+	if isDefinition(planned) {
+		return e.changeCatalog(ctx, s, planned, p)
+	}
+	if slices.ContainsFunc(writes, func(t *schema.Table) bool { return !t.Transactional() }) {
+		if slices.ContainsFunc(planned.Tables, t.buffer.PendingIn) {
+			return nil, errRowsUnseen(planned)
+		}
+		return e.runBody(ctx, s, planned, p)
+	}
+	if writes == nil && !slices.ContainsFunc(planned.Tables, t.buffer.PendingIn) {
+		return e.runBody(ctx, s, planned, p)
+	}
+	// Constraints have to hold for the newest rows, so the step has a snapshot of its own at every isolation level.
+	about := transaction.Statement{Writes: writes, Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)}
+	t.final = true
+	return e.runBuffered(ctx, t, step{session: *s, plan: planned, about: about}, p)
+}
+
+func errRowsUnseen(p *plan.Plan) error {
+	return wire.Errorf(wire.CodeInvalid, "cannot run this %s on a table that is not transactional, because it would not see "+
+		"the rows that the transaction has written: COMMIT first", p.Kind).WithState("55006")
+}
+
+// changeCatalog runs a change of the schema or the roles, and has the buffer follow it.
+func (e *Engine) changeCatalog(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	t, before := s.defining, e.exec.Catalog()
+	res, err := e.runBody(ctx, s, planned, p)
+	after := e.exec.Catalog()
+	altered := append(namedBy(planned, after), indexedBy(planned, before, after)...)
+	t.buffer.FollowSchema(altered, nil)
+	for _, table := range altered {
+		for _, x := range table.Uniques() {
+			if _, existed := before.TableByStorage(x.Unique.Claims); err == nil && !existed && t.draft.LacksClaims(x) {
+				err = e.buildClaims(ctx, s, table, x, p)
+			}
+		}
+	}
+	return res, err
+}
+
+// buildClaims fills a new unique index from the rows that the transaction sees.
+func (e *Engine) buildClaims(ctx context.Context, s *Session, table *schema.Table, x *schema.Index, p *Params) error {
+	t := s.defining
+	t.final = true
+	view, err := e.view(ctx, t, transaction.Statement{Writes: []*schema.Table{table}, Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)})
+	if err != nil {
+		return err
+	}
+	return e.exec.Within(view).BuildClaims(ctx, p, table, x)
+}
