@@ -70,9 +70,18 @@ func (op *readOp) resolved(n *vnodes.Node, reply *message.ReadReply, err error) 
 	}
 }
 
-// repair merges the pages, writes to each replica what it lacks, and answers once the level's number of them hold the merge; while the range moves, that many
-// of the old owners and of the new. REQUIRES: phase is repairing.
+// repair is mergePages, for a snapshot once its pins are confirmed. REQUIRES: phase is repairing.
 func (op *readOp) repair() {
+	if op.r.Snapshot != nil {
+		op.confirmPins(op.mergePages)
+		return
+	}
+	op.mergePages()
+}
+
+// mergePages merges the pages, writes to each replica what it lacks, and answers once the level's number of them hold the merge; while the range moves, that many
+// of the old owners and of the new. REQUIRES: phase is repairing.
+func (op *readOp) mergePages() {
 	if op.spec.Among != nil {
 		go op.settleView()
 		return

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Snapshot is a state of transactional tables that has whole transactions only. Package txn takes it, and txn/SNAPSHOTS.md
@@ -79,6 +80,8 @@ func (c *Coordinator) readSnapshot(ctx context.Context, r *ReadRequest, until ti
 	c.route(ctx, &at, until, func(page []byte, err error) {
 		_, unavailable := errors.AsType[*Unavailable](err)
 		switch {
+		case errors.Is(err, errPinDropped) && time.Now().Before(until): // that replica now refuses, and another takes its place
+			c.readSnapshot(ctx, r, until, done)
 		case unavailable && (s.Fallback == IfUnavailable || s.Fallback == IfNeverHad && !c.everHad(&at)):
 			present := *r
 			present.Snapshot = nil
@@ -88,12 +91,38 @@ func (c *Coordinator) readSnapshot(ctx context.Context, r *ReadRequest, until ti
 				}
 				done(page, err)
 			})
-		case errors.As(err, new(*Failure)) && c.Cluster.View().Has(r.Spec.Storage), unavailable && c.everHad(&at):
+		case errors.Is(err, errPinDropped), errors.As(err, new(*Failure)) && c.Cluster.View().Has(r.Spec.Storage), unavailable && c.everHad(&at):
 			done(nil, &SnapshotLost{err})
 		default:
 			done(page, err)
 		}
 	})
+}
+
+var errPinDropped = errors.New("a replica has given the snapshot up during a read")
+
+// confirmPins calls then if the replicas that have sent pages still have their pins. Otherwise a later page may have a
+// transaction that an earlier replica has given way to, and that other reads of the snapshot lack.
+func (op *readOp) confirmPins(then func()) {
+	nodes, _ := op.answers()
+	probe := storage.ReadSpec{Storage: op.spec.Storage, Key: []byte{0}, Token: vnodes.PartitionToken([]byte{0}), RowLimit: 1}
+	var left atomic.Int64
+	var dropped atomic.Bool
+	left.Store(int64(len(nodes)))
+	for _, n := range nodes {
+		op.request(n, &probe, true, func(_ *message.ReadReply, err error) {
+			if err != nil {
+				dropped.Store(true)
+			}
+			switch {
+			case left.Add(-1) > 0:
+			case dropped.Load():
+				op.fail(errPinDropped)
+			default:
+				then()
+			}
+		})
+	}
 }
 
 // route sends a read to its global index, or else to its replicas.

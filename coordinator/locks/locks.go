@@ -200,7 +200,9 @@ func (s *Service) Shared(table row.StorageID) bool {
 	return ok && time.Since(since.(time.Time)) < sharedFor
 }
 
+// register REQUIRES: o.mu is held.
 func (s *Service) register(o *Owner) {
+	o.registered = true
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.owners[o.session.ID] = o

@@ -22,6 +22,8 @@ type Owner struct {
 	held   map[heldLock]int // by how many grants that end with the transaction
 	last   int64            // the number of the last grant
 	waits  map[ID]*wait     // by claim
+
+	registered bool // with the service
 }
 
 type heldLock struct {
@@ -56,7 +58,7 @@ type wait struct {
 type Request struct {
 	Locks   []Lock
 	Mode    Mode
-	Policy  Policy
+	Policy  Policy // SkipLocked only for rows
 	Timeout time.Duration // 0: none
 	// Lasting keeps an advisory lock until Unlock, and not only until the transaction ends.
 	Lasting bool
@@ -363,7 +365,8 @@ func (o *Owner) releaseIf(goes func(*grant) bool) {
 		parts = append(parts, g.parts...)
 		return true
 	})
-	if len(o.grants) == 0 && len(parts) > 0 {
+	if len(o.grants) == 0 && o.registered {
+		o.registered = false
 		o.s.unregister(o)
 	}
 	o.mu.Unlock()
@@ -462,7 +465,8 @@ func (o *Owner) Check() error {
 		sure := 0
 		for _, p := range g.parts {
 			at := p.confirmed.Load()
-			if at != 0 && !p.forgotten.Load() && (p.host.ID == o.s.Self || time.Since(time.Unix(0, at)) < Lease) {
+			isHost := slices.ContainsFunc(hosts, func(n *vnodes.Node) bool { return n.ID == p.host.ID })
+			if isHost && at != 0 && !p.forgotten.Load() && (p.host.ID == o.s.Self || time.Since(time.Unix(0, at)) < Lease) {
 				sure++
 			}
 		}

@@ -131,15 +131,17 @@ func (ps *pins) accepts(name string, ballot paxos.Ballot, proposal *message.Prop
 		case !p.sealed || proposal.Stamp > p.at:
 		case proposal.Origin == ballot:
 			return false
-		case !slices.ContainsFunc(p.kept, func(k keptCommit) bool { return k.is(proposal, m) }):
+		case !p.keeps(proposal, m):
 			ps.drop(id)
 		}
 	}
 	return true
 }
 
-func (k *keptCommit) is(p *message.Proposal, m *row.Mutation) bool {
-	return k.origin == p.Origin && k.mutation.Storage == m.Storage && string(k.mutation.Key) == string(m.Key)
+func (p *pin) keeps(proposal *message.Proposal, m *row.Mutation) bool {
+	return slices.ContainsFunc(p.kept, func(k keptCommit) bool {
+		return k.origin == proposal.Origin && k.mutation.Storage == m.Storage && string(k.mutation.Key) == string(m.Key)
+	})
 }
 
 // committed gives a commit to the pins that may lack it. REQUIRES: the store has it, and it is still an open vote.
@@ -154,8 +156,14 @@ func (ps *pins) committed(v *view.View, name string, ballot paxos.Ballot, propos
 	}
 	var own *row.Mutation
 	for id, p := range ps.byID {
+		if !p.has(m.Storage) || p.cut && proposal.Stamp > p.at {
+			continue
+		}
 		// The replicas of a later ring need not meet those of the snapshot, so their commits may be news to all of them.
-		if !p.has(m.Storage) || p.cut && proposal.Stamp > p.at || p.sealed && p.ring != v.Ring.Epoch() {
+		if p.sealed && p.ring != v.Ring.Epoch() {
+			if !p.keeps(proposal, m) {
+				ps.drop(id)
+			}
 			continue
 		}
 		if own == nil {
@@ -323,6 +331,9 @@ func (r *Replica) trySeal(p *pin, patience time.Duration) (sealed bool, err erro
 	defer ps.mu.Unlock()
 	if p.gone {
 		return false, errNoPin
+	}
+	if v := r.Cluster.View(); v.Ring.Epoch() != p.ring { // it may have kept a commit that other replicas have chosen
+		return false, r.notOwner(v)
 	}
 	p.expiry.Reset(PinLease)
 	for _, given := range ps.promises {

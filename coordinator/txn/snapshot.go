@@ -143,7 +143,7 @@ func (s *Snapshot) take(ctx context.Context, r *SnapshotRequest, mayMove bool) e
 	s.mu.Unlock()
 	if at == 0 && r.Pinned == nil { // the pins lack nothing
 		s.tell(message.StepCut)
-	} else if _, err := s.step(ctx, r, s.message(message.StepCut), s.c.core.Timeouts().Range); err != nil {
+	} else if _, err := s.step(ctx, r, s.message(message.StepCut), s.c.core.Timeouts().Range); err != nil && (mayMove || ctx.Err() != nil) {
 		return err
 	}
 	s.keepAlive(message.StepCut)

@@ -74,7 +74,7 @@ func (c *Catalog) KeyspaceAfter(ch *Change) (*Keyspace, Target, error) {
 }
 
 func newEdit(c *Catalog, ch *Change, epoch uint64) *edit {
-	return &edit{next: c.successor(epoch), ch: ch}
+	return &edit{from: c, next: c.successor(epoch), ch: ch}
 }
 
 // applyUnsealed is Apply for a result that need not be sealed yet.
@@ -117,6 +117,7 @@ func IsSystem(keyspace string) bool {
 
 // edit is one change being applied to a shallow copy of the catalog: whatever it alters it copies first.
 type edit struct {
+	from *Catalog // what next was made from
 	next *Catalog
 	ch   *Change
 

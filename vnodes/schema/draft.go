@@ -370,7 +370,7 @@ func (e *edit) commitDraft(d *Draft, step *DraftChange) error {
 	case d != nil && d.Stage() == DraftCommitted:
 		return nil
 	case len(changes)+len(step.Layers) > 0:
-		if err = before.checkLayers(step.Layers); err == nil {
+		if err = e.from.checkLayers(step.Layers); err == nil {
 			e.next, err = before.applyAll(changes, before.Epoch)
 		}
 	case d == nil || len(d.Prepared) == 0: // another node has committed it
@@ -388,7 +388,7 @@ func (e *edit) commitDraft(d *Draft, step *DraftChange) error {
 	home, unlogged := *before.Keyspaces[d.ID], e.next.unlogged(before, d.ID)
 	if e.endDraft(d); len(unlogged)+len(step.Layers) > 0 {
 		home.Tables, home.Draft = TableSet{}, &Draft{ID: d.ID, Owner: d.Owner, Unlogged: unlogged, Unapplied: step.Layers}
-		e.keepLayers(before, home.Draft)
+		e.keepLayers(e.from, home.Draft)
 		e.next.Keyspaces[d.ID] = &home
 	}
 	return nil

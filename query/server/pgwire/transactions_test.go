@@ -28,17 +28,22 @@ func openSchema(t *testing.T) string {
 	return "port=15432 dbname=sq host=" + address
 }
 
-// TestTransactionsAsPostgreSQL compares transactions with those of a real PostgreSQL, message by message.
-func TestTransactionsAsPostgreSQL(t *testing.T) {
-	const file = "testdata/transactions.txt"
+// schemaToCompare is openSchema, or while transcripts are recorded an empty schema of PostgreSQL.
+func schemaToCompare(t *testing.T) string {
 	if *record == "" {
-		replay(t, file, openSchema(t))
-		return
+		return openSchema(t)
 	}
 	server := "dbname=postgres search_path=sq host=" + *record
 	exchange(eval.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable")),
-		"DROP SCHEMA IF EXISTS sq CASCADE; CREATE SCHEMA sq")
-	eval.Check(os.WriteFile(file, []byte(replay(t, file, server)), 0o644))
+		"DROP SCHEMA IF EXISTS sq, sq2 CASCADE; CREATE SCHEMA sq")
+	return server
+}
+
+// TestTransactionsAsPostgreSQL compares transactions with those of a real PostgreSQL, message by message.
+func TestTransactionsAsPostgreSQL(t *testing.T) {
+	for _, name := range []string{"transactions", "waiting", "large", "definitions"} {
+		t.Run(name, func(t *testing.T) { replay(t, "testdata/"+name+".txt", schemaToCompare(t)) })
+	}
 }
 
 func TestConflictsAndLimits(t *testing.T) { replay(t, "testdata/conflicts.txt", openSchema(t)) }
@@ -46,15 +51,18 @@ func TestConflictsAndLimits(t *testing.T) { replay(t, "testdata/conflicts.txt", 
 func TestMigrations(t *testing.T) { replay(t, "testdata/migrations.txt", openSchema(t)) }
 
 func TestHermitage(t *testing.T) {
-	replay(t, "testdata/hermitage.txt", openSchema(t), func(c *pgconn.PgConn, name string, others int) {
-		if others == 0 {
-			exchange(c, "CREATE TABLE IF NOT EXISTS test (id int PRIMARY KEY, value int); DELETE FROM test; "+
-				"INSERT INTO test VALUES (1, 10), (2, 20)")
-		}
-		if name != "" {
-			exchange(c, "BEGIN; SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
-		}
-	})
+	server := schemaToCompare(t)
+	for _, level := range []string{"read committed", "repeatable read", "serializable"} {
+		replay(t, "testdata/hermitage-"+strings.ReplaceAll(level, " ", "-")+".txt", server, func(c *pgconn.PgConn, name string, others int) {
+			if others == 0 {
+				exchange(c, "CREATE TABLE IF NOT EXISTS test (id int PRIMARY KEY, value int); DELETE FROM test; "+
+					"INSERT INTO test VALUES (1, 10), (2, 20)")
+			}
+			if name != "" {
+				exchange(c, "BEGIN; SET TRANSACTION ISOLATION LEVEL "+level)
+			}
+		})
+	}
 }
 
 // threeNodes starts a cluster with the schema sq, and returns two connections to each node.

@@ -1,10 +1,12 @@
 package pgwire_test
 
 import (
-	"context"
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,7 +18,10 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
-var record = flag.String("record", "", "record postgresql.txt and transactions.txt in testdata from the PostgreSQL 15 on this `host` (user postgres)")
+var (
+	record  = flag.String("record", "", "record PostgreSQL's transcripts in testdata from the PostgreSQL 15 on this `host` (user postgres)")
+	rewrite = flag.Bool("rewrite", false, "write nodedb's responses into the transcripts")
+)
 
 // A transcript has one exchange a line: messages with " | " between them, " => ", and a summary of the responses.
 // An empty line begins a new connection. A message is the text of a simple query, or one of:
@@ -24,6 +29,8 @@ var record = flag.String("record", "", "record postgresql.txt and transactions.t
 //	P name text    B portal statement [value …]    D S|P name    E portal rows    C S|P name    S    H
 //
 // The name - is the unnamed one, and H is Flush. A line that begins with "B: " is sent on a second connection, B.
+// A statement that waits for a lock gets the response "waits", and the message "..." later returns its real one.
+// In a transcript of PostgreSQL's, " ~> " precedes nodedb's response where that differs.
 func messageOf(text string) pgproto3.FrontendMessage {
 	f := append(strings.SplitN(text, " ", 3), "", "")
 	name := func(s string) string { return strings.TrimPrefix(s, "-") }
@@ -106,14 +113,57 @@ func exchange(c *pgconn.PgConn, request string) string {
 	}
 }
 
-// replay runs a transcript, and returns it with the responses that it got. opened is called for each new connection,
-// with its name and the number of the others.
-func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, name string, others int)) string {
-	connections := map[string]*pgconn.PgConn{}
+// transcriptConn is a connection of a transcript.
+type transcriptConn struct {
+	*pgconn.PgConn
+	response chan string // of a statement that waits; or nil
+}
+
+// send returns the response to a line, or "waits" once the server reports that the connection waits for a lock.
+func (c *transcriptConn) send(messages string, monitor *pgconn.PgConn) string {
+	if messages == "..." && c.response == nil {
+		return "nothing"
+	}
+	if messages != "..." {
+		response := make(chan string, 1)
+		go func() { response <- exchange(c.PgConn, messages) }()
+		c.response = response
+	}
+	waits := fmt.Sprint("SELECT 1 FROM system_views.lock_waits WHERE pid = ", c.PID(), " LIMIT 1")
+	if *record != "" {
+		waits = fmt.Sprint("SELECT 1 WHERE pg_blocking_pids(", c.PID(), ") <> '{}'")
+	}
+	for tick := time.Tick(5 * time.Millisecond); ; {
+		select {
+		case got := <-c.response:
+			c.response = nil
+			return got
+		case <-tick:
+			if messages != "..." && !strings.Contains(messages, "/*brief*/") && strings.Contains(exchange(monitor, waits), "SELECT 1") {
+				return "waits"
+			}
+		}
+	}
+}
+
+// replay runs a transcript. opened is called for each new connection, with its name and the number of the others.
+func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, name string, others int)) {
+	connect := func() *pgconn.PgConn {
+		return eval.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable"))
+	}
+	connections, monitor := map[string]*transcriptConn{}, connect()
+	hangUp := func() {
+		for _, c := range connections {
+			_ = c.Conn().Close() // the server may have closed it
+		}
+		clear(connections)
+	}
+	defer hangUp()
+	defer monitor.Conn().Close()
 	lines := strings.Split(string(eval.Must(os.ReadFile(file))), "\n")
 	for i, line := range lines {
 		if line == "" || line[0] == '#' {
-			clear(connections)
+			hangUp()
 			continue
 		}
 		request, want, _ := strings.Cut(line, " => ")
@@ -122,19 +172,33 @@ func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, 
 			name, messages = request[:1], request[3:]
 		}
 		if connections[name] == nil {
-			c := eval.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable"))
-			t.Cleanup(func() { _ = c.Close(context.Background()) }) // the server may have closed it
+			c := connect()
 			for _, prepare := range opened {
 				prepare(c, name, len(connections))
 			}
-			connections[name] = c
+			connections[name] = &transcriptConn{PgConn: c}
 		}
-		got := exchange(connections[name], messages)
-		if lines[i] = request + " => " + got; got != want && *record == "" {
-			t.Errorf("%s:%d: %s\n got %s\nwant %s", file, i+1, request, got, want)
+		got := connections[name].send(messages, monitor)
+		theirs, own, differs := strings.Cut(want, " ~> ")
+		switch {
+		case *record != "" && differs:
+			lines[i] = request + " => " + got + " ~> " + own
+		case *rewrite && recorded(file) && got != theirs:
+			lines[i] = request + " => " + theirs + " ~> " + got
+		case *record != "" || *rewrite:
+			lines[i] = request + " => " + got
+		case got != cmp.Or(own, theirs):
+			t.Errorf("%s:%d: %s\n got %s\nwant %s", file, i+1, request, got, cmp.Or(own, theirs))
 		}
 	}
-	return strings.Join(lines, "\n")
+	if *record != "" || *rewrite {
+		eval.Check(os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o644))
+	}
+}
+
+// recorded reports whether a transcript has PostgreSQL's responses.
+func recorded(file string) bool {
+	return !slices.Contains([]string{"conflicts.txt", "locks.txt", "migrations.txt", "nodedb.txt"}, filepath.Base(file))
 }
 
 // TestAsPostgreSQL compares sessions with those of a real PostgreSQL, message by message.
@@ -145,7 +209,7 @@ func TestAsPostgreSQL(t *testing.T) {
 		exchange(eval.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable")),
 			"DROP SCHEMA IF EXISTS ks, other CASCADE; CREATE SCHEMA ks; CREATE SCHEMA other; "+
 				"CREATE TABLE t (k int PRIMARY KEY, v text)")
-		eval.Check(os.WriteFile(file, []byte(replay(t, file, server)), 0o644))
+		replay(t, file, server)
 		return
 	}
 	says(t, open(t), "CREATE KEYSPACE other WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE KEYSPACE")
