@@ -28,9 +28,6 @@ func (c *cluster) TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn
 	return c.txn.TakeSnapshot(ctx, r)
 }
 
-// FindSnapshot is txn.Coordinator.FindSnapshot.
-func (c *cluster) FindSnapshot(number uint64) *txn.Snapshot { return c.txn.FindSnapshot(number) }
-
 // AwaitOpenWrites waits for the writes to some transactional tables that are being committed. Older releases cannot
 // report theirs, so it does nothing until all nodes are upgraded.
 func (c *cluster) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error {

@@ -225,7 +225,7 @@ func (n *Node) serveTransport() error {
 		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
 		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
 		Transactions: n.txn, Entries: n.index, Jobs: n.jobs, Failover: n.failover.Manager,
-		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly,
+		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly, KeptCommits: n.replica.KeptCommits, LockWaits: c.LockWaits,
 		Executor: func() *exec.Executor { return n.Engine().Executor() },
 		Objects:  func() *objectstore.Store { return n.doors.objects },
 	}

@@ -58,7 +58,7 @@ type wait struct {
 type Request struct {
 	Locks   []Lock
 	Mode    Mode
-	Policy  Policy // SkipLocked only for rows
+	Policy  Policy        // SkipLocked only for rows
 	Timeout time.Duration // 0: none
 	// Lasting keeps an advisory lock until Unlock, and not only until the transaction ends.
 	Lasting bool

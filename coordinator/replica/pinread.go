@@ -31,6 +31,19 @@ func (ps *pins) use(id message.SnapshotID) (rows *storage.Pin, kept []keptCommit
 	}, nil
 }
 
+// KeptCommits returns the commits that a snapshot has beside the pinned rows, and whether this replica has the snapshot.
+func (r *Replica) KeptCommits(id message.SnapshotID) (commits []row.Mutation, kept bool) {
+	_, list, done, err := r.pins.use(id)
+	if err != nil {
+		return nil, false
+	}
+	defer done()
+	for i := range list {
+		commits = append(commits, list[i].mutation)
+	}
+	return commits, true
+}
+
 // PinnedVersion returns the version of a table's change log that is not newer than a snapshot's rows, or 0.
 func (r *Replica) PinnedVersion(id message.SnapshotID, table row.StorageID) uint64 {
 	rows, _, done, err := r.pins.use(id)

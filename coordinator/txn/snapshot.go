@@ -147,7 +147,6 @@ func (s *Snapshot) take(ctx context.Context, r *SnapshotRequest, mayMove bool) e
 		return err
 	}
 	s.keepAlive(message.StepCut)
-	s.c.snapshots.Store(s.ID, s)
 	return nil
 }
 
@@ -289,15 +288,6 @@ func (s *Snapshot) Release() {
 	}
 	s.mu.Unlock()
 	if last {
-		s.c.snapshots.Delete(s.ID)
 		s.tell(message.StepRelease)
 	}
-}
-
-// FindSnapshot returns a snapshot of this node that is still in use, or nil. The caller must release it.
-func (c *Coordinator) FindSnapshot(number uint64) *Snapshot {
-	if s, ok := c.snapshots.Load(message.SnapshotID{Node: c.Self, Number: number}); ok && s.(*Snapshot).Retain() {
-		return s.(*Snapshot)
-	}
-	return nil
 }

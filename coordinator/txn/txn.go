@@ -4,7 +4,6 @@ package txn
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -85,7 +84,6 @@ type Coordinator struct {
 	drops      drops
 	recoveries turnqueue.Queues // of large transactions
 	conflicts  conflicts
-	snapshots  sync.Map // *Snapshot by its id, while it is in use
 	stats      Stats
 }
 

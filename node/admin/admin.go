@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/index"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -27,6 +28,7 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
@@ -95,6 +97,10 @@ type API struct {
 	Changes func() *changes.Service
 	// Executor returns the executor of statements.
 	Executor func() *exec.Executor
+	// KeptCommits is replica.Replica.KeptCommits.
+	KeptCommits func(message.SnapshotID) (commits []row.Mutation, kept bool)
+	// LockWaits returns who waits for whom in the cluster.
+	LockWaits func() []systables.LockWait
 	// Objects returns the store of S3's buckets.
 	Objects func() *objectstore.Store
 	// Ready reports whether the node answers requests.
@@ -110,6 +116,8 @@ type API struct {
 
 	ingesting sync.Mutex // one restored file at a time
 	tuning    sync.Mutex // one change of a setting at a time
+
+	cuts sync.Map // *cut by the name of its snapshot
 }
 
 // Register adds the handlers by which the routes of other nodes reach this node.

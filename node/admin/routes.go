@@ -56,6 +56,9 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/take", "takeSnapshot", "Take a snapshot on this node",
 			tables+" With ttl=DURATION, the snapshot expires. With bucket_records=true, it has only the main tables of S3 buckets.",
 			a.takeSnapshot),
+		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/cut", "cutSnapshot", "Complete the transactions in the nodes' snapshots",
+			"nodedb backup sends step=begin to one node before it takes the snapshots, and step=end after. It then sends step=add to "+
+				"each node, with the node and number of that answer. "+tables, a.cutSnapshot),
 		jsonRoute(http.MethodDelete, "/v1/snapshots/{name}", "clearSnapshot", "Delete a snapshot on this node",
 			"nodedb backup adds backed_up=true after a backup of all tables, which resets the backup age.", a.clearSnapshot),
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/snapshots/{name}/files/{file}", ID: "snapshotFile", Summary: "Download a file of a snapshot", Errors: []int{400, 403}},
@@ -83,6 +86,7 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 		jsonRoute(http.MethodGet, "/v1/queries", "queries", "List the queries running on this node", "Simple single-partition reads are not listed.", a.runningQueries),
 		jsonRoute(http.MethodPost, "/v1/queries/{id}/cancel", "cancelQuery", "Cancel a query running on this node", "", a.cancelQuery),
 		jsonRoute(http.MethodGet, "/v1/jobs", "jobs", "List this node's background jobs, their progress and their last errors", "", a.jobs),
+		jsonRoute(http.MethodGet, "/v1/locks", "lockWaits", "List the SQL sessions of all nodes that wait for a lock", "", a.lockWaits),
 		jsonRoute(http.MethodGet, "/v1/slow", "slow", "List this node's slow statements", "", a.slowStatements),
 		jsonRoute(http.MethodGet, "/v1/node/histograms", "histograms", "Show latencies and partition sizes on this node, by table", tables, a.histograms),
 		jsonRoute(http.MethodGet, "/v1/settings", "settings", "List this node's settings, and which of them can be changed while it runs", "", a.listSettings),

@@ -31,6 +31,7 @@ func (a *API) takeSnapshot(r *http.Request) (*snapshot.Snapshot, error) {
 }
 
 func (a *API) clearSnapshot(r *http.Request) (httpapi.Health, error) {
+	a.releaseCut(r.PathValue("name"))
 	err := a.Snapshots.Shelf.Clear(r.PathValue("name"))
 	if err == nil && r.URL.Query().Get("backed_up") == "true" {
 		err = a.BackedUp(time.Now())

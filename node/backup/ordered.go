@@ -25,13 +25,14 @@ var errRingChanged = errors.New("the ring or the set of tables changed while the
 // a datacenter on standby may have made it fail.
 func (t *taking) run(ctx context.Context) (m *manifest, err error) {
 	given := t.snapshot
-	for range snapshotAttempts {
-		t.snapshot = given
+	for i := range snapshotAttempts {
+		t.snapshot, t.last = given, i == snapshotAttempts-1
 		m, err = t.attempt(ctx)
 		if err != nil && ctx.Err() == nil && t.excludeAllStandby(ctx, err) {
 			continue
 		}
-		if err == nil || given != "" || !errors.Is(err, errRingChanged) && !strings.Contains(err.Error(), "the ring changed while") {
+		passing := errors.Is(err, errRingChanged) || errors.Is(err, errUncut)
+		if err == nil || given != "" || !passing && !strings.Contains(err.Error(), "the ring changed while") {
 			break
 		}
 	}

@@ -135,6 +135,9 @@ func (r *reading) walk(ctx context.Context, m *manifest, p *part, dir string) (e
 	if err := e.SetTables(kinds, m.state.Catalog.Highest); err != nil {
 		return err
 	}
+	if err := applyCommits(e, dir, kinds); err != nil {
+		return fmt.Errorf("the commits in the backup of %s: %w", p.Address, err)
+	}
 	for _, t := range tables {
 		for _, span := range rangesOf(m.state, t) {
 			if parts := m.partsWith(p, span.Replicas.Old); slices.Contains(parts, p) {

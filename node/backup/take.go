@@ -46,6 +46,7 @@ type taking struct {
 	down     []string // datacenters that are left out
 	plain    bool     // also where nodes encrypt
 	buckets  bool     // the nodes were asked for snapshots of buckets' records
+	last     bool     // no attempt follows this one
 	meter    *meter
 	notes    []string
 
@@ -66,17 +67,21 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	m := &manifest{Version: Version, ID: time.Now().UTC().Format(idLayout), Without: t.without, WithoutDatacenters: t.down}
 	get, logs := t.findSnapshot, (*archiving)(nil)
 	var records []snapshot.Snapshot
+	var cut api.Cut
 	if t.snapshot == "" {
 		m.Scope, logs = orEverything(t.tables), t.beginLogs(ctx)
 		t.snapshot, get = "backup-"+m.ID, t.takeSnapshot
 		defer func() {
 			t.clearSnapshots(context.WithoutCancel(ctx), hosts, err == nil && len(t.tables) == 0 && !m.Moved && len(t.uncovered) == 0)
 		}()
-		if records, err = t.beginSnapshots(ctx, hosts); err != nil {
+		if records, err = t.beginSnapshots(ctx, hosts); err == nil {
+			cut, err = t.beginCut(ctx, hosts[0])
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
-	snapshots, err := t.fromAll(ctx, hosts, get)
+	snapshots, err := t.wholeFromAll(ctx, &cut, hosts, get)
 	if err != nil {
 		return nil, err
 	}

@@ -99,6 +99,12 @@ interface JobsAnswer {
     last_run?: string; last_error?: string; last_error_at?: string;
   }[];
 }
+interface LocksAnswer {
+  waits: {
+    node: string; pid: number; blocking_node: string; blocking_pid: number; blocker_waits: boolean; lock: string; mode: string; seconds: number;
+  }[];
+}
+
 interface SlowAnswer {
   slow_query_log_timeout: string;
   statements: (Statement & {times: number; most_seconds: number; last: string})[];

@@ -32,19 +32,6 @@ func (s *snapshot) release() {
 	s.ended = true
 }
 
-// Import makes another transaction's snapshot this one's, and takes over one use of it.
-func (b *Buffer) Import(taken *txn.Snapshot, serializable bool) {
-	b.snapshot.turn.Lock()
-	defer b.snapshot.turn.Unlock()
-	b.snapshot.set(taken, serializable)
-}
-
-func (s *snapshot) set(taken *txn.Snapshot, serializable bool) {
-	if s.taken, s.read = taken, (&coordinator.SnapshotRead{Snapshot: &taken.Snapshot}); !serializable {
-		s.read.Fallback = coordinator.IfNeverHad
-	}
-}
-
 // Repeatable implements exec.Buffered.
 func (v *View) Repeatable() bool { return v.s.Repeatable && !v.b.isClosed() }
 
@@ -75,7 +62,9 @@ func (v *View) takeSnapshot(ctx context.Context, first *coordinator.ReadRequest)
 	}
 	taken, err := v.TakeSnapshot(ctx, txn.SnapshotRequest{All: true})
 	if taken != nil {
-		s.set(taken, v.s.Serializable)
+		if s.taken, s.read = taken, (&coordinator.SnapshotRead{Snapshot: &taken.Snapshot}); !v.s.Serializable {
+			s.read.Fallback = coordinator.IfNeverHad
+		}
 	}
 	return taken, err
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"time"
 
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes/base/background"
@@ -69,6 +70,33 @@ type Setting struct {
 // RunningQueries lists the queries that one node is coordinating.
 type RunningQueries struct {
 	Queries []activity.RunningQuery `json:"queries"`
+}
+
+// LockWaits lists who waits for whom in the cluster.
+type LockWaits struct {
+	Waits []LockWait `json:"waits"`
+}
+
+// LockWait says that one SQL session waits for another.
+type LockWait struct {
+	Node         string  `json:"node"`
+	PID          int32   `json:"pid" doc:"pg_backend_pid() of the session; 0 outside the PostgreSQL port"`
+	BlockingNode string  `json:"blocking_node"`
+	BlockingPID  int32   `json:"blocking_pid"`
+	BlockerWaits bool    `json:"blocker_waits" doc:"the other session does not have the lock, but is ahead in its queue"`
+	Lock         string  `json:"lock"`
+	Mode         string  `json:"mode"`
+	Seconds      float64 `json:"seconds"`
+}
+
+// Cut is the answer to a step of the cut of transactions for a backup.
+type Cut struct {
+	Begun  bool              `json:"begun" doc:"false: no table needs a cut; after step=add, this node has no part in it"`
+	Epochs map[string]uint64 `json:"epochs,omitempty" doc:"after step=begin: the version of each pinned table"`
+	Node   string            `json:"node,omitempty" doc:"after step=end: with number, what names the cut"`
+	Number string            `json:"number,omitempty"`
+	Nodes  []string          `json:"nodes,omitempty" doc:"after step=end: the host IDs of the nodes that have taken part"`
+	Files  []snapshot.File   `json:"files,omitempty" doc:"after step=add: all files of the snapshot"`
 }
 
 // Jobs lists the background jobs of one node.

@@ -27,6 +27,9 @@ const Version = 1
 // description is the file that is written last and deleted first: a folder without it is no snapshot.
 const description = "snapshot.json"
 
+// CommitsFile has mutations, one after the other, that complete the transactions in a snapshot's store.
+const CommitsFile = "commits"
+
 // MovedPrefix and the epoch of a ring name the snapshot that keeps the ranges which moved away under that ring.
 const MovedPrefix = "moved-"
 
@@ -103,12 +106,41 @@ func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table) err
 	return nil
 }
 
+// AddCommits writes a snapshot's CommitsFile.
+func (h *Shelf) AddCommits(name string, commits []row.Mutation) (Snapshot, error) {
+	h.changing.Lock()
+	defer h.changing.Unlock()
+	s, err := h.read(name)
+	if err != nil || len(commits) == 0 {
+		return s, err
+	}
+	var data []byte
+	for i := range commits {
+		data = commits[i].Append(data)
+	}
+	dir := h.FS.PathJoin(h.Dir, name)
+	f, err := h.FS.Create(h.FS.PathJoin(dir, CommitsFile), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return s, err
+	}
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return s, err
+	}
+	s.Files = nil
+	err = h.describe(dir, &s)
+	return s, err
+}
+
 func (h *Shelf) describe(dir string, s *Snapshot) error {
 	names, err := h.FS.List(dir)
 	if err != nil {
 		return err
 	}
 	for _, name := range slices.Sorted(slices.Values(names)) {
+		if name == description {
+			continue
+		}
 		info, err := h.FS.Stat(h.FS.PathJoin(dir, name))
 		if err != nil {
 			return err

@@ -5,6 +5,7 @@ export default async function ({page, post, see, open, inspect}) {
   await open('Activity');
   await page.getByRole('cell', {name: 'nyc.flights'}).first().waitFor();
   await page.getByLabel('Background jobs').getByRole('cell', {name: 'hint_delivery'}).waitFor();
+  await see(/No SQL session waits for a lock/);
   const copies = Array.from({length: 10}, (_, i) => `t${i}`);
   const endless = post(`SELECT sum(${copies.map(t => `length(${t}.name)`).join(' + ')})
     FROM ${copies.map(t => `nyc.airlines ${t}`).join(', ')} WHERE t0.name <> 'private'`);

@@ -1,4 +1,4 @@
-// The running queries and slow statements that this node coordinates.
+// The running queries and slow statements that this node coordinates, and the sessions that wait for locks.
 import {html, table, live, note, ask} from './kit.js';
 
 export function statements() {
@@ -9,7 +9,7 @@ export function statements() {
     const query = target instanceof HTMLElement && target.dataset.query;
     if (query) status.textContent = await ask(`v1/queries/${query}/cancel`, {body: {}}).then(() => `Query ${query} was cancelled.`, error => error.message);
   };
-  return [section, live('Slow statements on this node', 'v1/slow', 3, slow)];
+  return [section, live('Waits for locks in the cluster', 'v1/locks', 2, waits), live('Slow statements on this node', 'v1/slow', 3, slow)];
 }
 
 /** @param {number} seconds */
@@ -22,6 +22,14 @@ function running({queries}) {
   if (!queries.length) return note('No query is running. Writes and single-partition reads are not listed.');
   return table('Running queries', ['Query', 'Statement', 'Running for', 'Keyspace', 'Role', 'Client'], queries.map(q => [
     html('button', {'data-query': q.id}, `Cancel ${q.id}`), text(q), time(q.seconds), q.keyspace || '–', q.role || '–', q.client]));
+}
+
+/** @param {LocksAnswer} answer */
+function waits({waits}) {
+  if (!waits.length) return note('No SQL session waits for a lock.');
+  return table('Waits for locks', ['Session', 'Blocked by', 'Lock', 'Mode', 'Waiting for'], waits.map(w => [
+    `${w.pid} on ${w.node}`, `${w.blocking_pid} on ${w.blocking_node}${w.blocker_waits ? ', which is ahead in the queue' : ''}`,
+    w.lock, w.mode, time(w.seconds)]));
 }
 
 /** @param {SlowAnswer} answer */

@@ -30,7 +30,7 @@ func askInTransaction(ctx context.Context, e *query.Engine, script string, p *qu
 		Settings: &settings.Session{Values: map[string]string{settings.Isolation: settings.Serializable}},
 	}
 	defer s.Transaction.RollBack()
-	var savepoint int64
+	var savepoint query.Savepoint
 	for text := range strings.SplitSeq(script, "; ") {
 		switch text {
 		case "SAVEPOINT":

@@ -52,6 +52,7 @@ type Table struct {
 	ID             []byte   // what tells it from a later table of its name
 	Columns        []Column // partition key, clustering, static, regular; the latter two by name
 	Counter        bool
+	Transactional  bool
 	SQL            bool // SELECT * has the declared order; see ReadDeclarations
 	// Ordered is nodedb's option ordered: "true", or a map in JSON. It is empty if a hash orders the partitions.
 	Ordered string
@@ -154,6 +155,8 @@ func Tables(ctx context.Context, s *session.Session, keyspace, only string) ([]*
 	flat := map[string]bool{}
 	for _, r := range rows {
 		t := &Table{Keyspace: keyspace, Name: string(r[0]), ID: r[1], Ordered: extension(r[3], "ordered"), series: extension(r[3], "series")}
+		mode := extension(r[3], "transactional_mode")
+		t.Transactional = mode != "" && mode != "off"
 		flat[t.Name] = !strings.Contains(string(r[2]), "compound") && !strings.Contains(string(r[2]), "dense")
 		byName[t.Name], all = t, append(all, t)
 	}

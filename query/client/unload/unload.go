@@ -67,6 +67,9 @@ type unload struct {
 	documents map[string]bool       // the table's json columns
 	itemKey   []schema.KeyAttribute // of the table, in the format dynamodb
 
+	transactional bool  // the table is
+	second        int64 // at which all pages are read; 0: each has its own
+
 	o       *Options
 	notes   []string
 	s       *session.Session
@@ -164,6 +167,7 @@ func (u *unload) table(ctx context.Context) error {
 		return err
 	}
 	t := tables[0]
+	u.transactional = t.Transactional
 	if err := cells.ReadDeclarations(ctx, u.s, tables); err != nil {
 		return err
 	}
@@ -232,6 +236,10 @@ func (u *unload) ranges(ctx context.Context) error {
 	if after >= through {
 		return fmt.Errorf("%w: the token range (%d, %d] is empty", ErrOptions, after, through)
 	}
+	if query := u.asOneQuery(ctx); query != "" {
+		u.second = time.Now().Unix()
+		return u.read(ctx, &session.Statement{CQL: query, Values: [][]byte{types.AppendInt64(nil, after), types.AppendInt64(nil, through)}})
+	}
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(u.o.Parallel)
 	parts := uint64(u.o.Parallel * partsEach)
@@ -258,7 +266,7 @@ func (u *unload) read(ctx context.Context, st *session.Statement) error {
 	}
 	p := wire.Params{PageSize: firstPage}
 	for {
-		now := time.Now().Unix()
+		now := cmp.Or(u.second, time.Now().Unix())
 		if u.s.TellsNow() {
 			p.HasNow, p.NowInSeconds = true, int32(now)
 		}
