@@ -23,6 +23,7 @@ from statistics import geometric_mean, median
 import clickbench
 import duckdb
 import duckdb_extension_tpch
+import psycopg
 from nodes import Cluster, Duck, Postgres, difference, open_duck, run
 
 Times = dict[str, float]  # milliseconds, by query
@@ -92,6 +93,26 @@ class Benchmark:
         title = f"TPC-H scale {self.args.scale / 10:g}, three nodes"
         self._compare("one", f"{title}, ONE", "3x", ("ONE", at_one), ("DuckDB", duck))
         self._compare("quorum", f"{title}, LOCAL_QUORUM", "1.5x", ("LOCAL_QUORUM", at_quorum), ("DuckDB", duck))
+
+    def transactional(self) -> None:
+        """TPC-H at a tenth of the scale on transactional tables and on plain ones, on one node and on three."""
+        data = self._tpch(self.args.scale / 10)
+        for nodes in 1, 3:
+            folder = self.folder / f"transactional-on-{nodes}"
+            shutil.rmtree(folder, ignore_errors=True)
+            with Cluster(self.args.binary, folder, self.args.net, nodes) as cluster:
+                cluster.load(data.db, "plain", data.keys, nodes)
+                cluster.load(data.db, "bench", data.keys, nodes)
+                with cluster.connect("bench") as ours, cluster.connect("plain") as plain:
+                    for table in data.keys:
+                        ours.execute(f"ALTER TABLE {table} WITH transactional_mode = 'mixed_reads'")
+                    while not all_transactional(ours, list(data.keys)):
+                        time.sleep(1)
+                    check(cluster, data)
+                    self._rounds(cluster, data, plain)
+                    with_snapshots, without = self._rounds(cluster, data, ours, plain)
+            title = f"TPC-H scale {self.args.scale / 10:g} on transactional tables, {nodes} of {nodes} replicas"
+            self._compare(f"transactional-{nodes}", title, "1.3x", ("transactional", with_snapshots), ("plain", without))
 
     def shuffle(self) -> None:
         """Each node's share of the work, in a join of two large tables on columns that are not their partition keys."""
@@ -257,6 +278,19 @@ def check(cluster: Cluster, data: Data, consistency: str = "local_quorum") -> No
         for name, sql in data.queries.items():
             if problem := difference(list(c.execute(sql).fetchall()), list(data.db.execute(sql).fetchall())):
                 sys.exit(f"{name} on {data.name} is wrong: {problem}")
+
+
+def all_transactional(c: Postgres, tables: list[str]) -> bool:
+    """Whether some tables have finished their switch, before which SERIALIZABLE refuses them."""
+    try:
+        c.execute("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
+        for table in tables:
+            c.execute(f"SELECT 1 FROM {table} LIMIT 1")
+        return True
+    except psycopg.errors.FeatureNotSupported:
+        return False
+    finally:
+        c.execute("ROLLBACK")
 
 
 def main() -> None:

@@ -161,7 +161,7 @@ SET language = 'auto';`,
 			"overflows. In SQL the average is a double, and a query needs no ALLOW FILTERING.\n" +
 			"CQL always answers SELECT JSON, PER PARTITION LIMIT and ANN OF. The line below a result names the engine."},
 	{"BEGIN", "a SQL transaction; requires \\language sql",
-		`BEGIN [ISOLATION LEVEL SERIALIZABLE];
+		`BEGIN [ISOLATION LEVEL {REPEATABLE READ | SERIALIZABLE}];
 SAVEPOINT name;  ROLLBACK TO name;  RELEASE name;
 COMMIT;  ROLLBACK;`,
 		`SET language = 'sql';

@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -94,6 +96,9 @@ func (r *request) commit(t *Txn) error {
 	if len(reads) == 0 {
 		return nil
 	}
+	if !t.readOnly && !r.x.buffers() {
+		r.awaitUnlocked(reads)
+	}
 	decide := func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
 		defer budget.Recover(&err, "evaluating a transaction")
 		if t.Decide != nil {
@@ -125,6 +130,22 @@ func (r *request) commit(t *Txn) error {
 		r.params.Effects.Note(nil)
 	}
 	return transactionError(err, cmp.Or(t.TooLargeAdvice, splitAdvice))
+}
+
+// A write waits for lockPatience, which is below the timeouts of drivers, while a SQL transaction has locked its table.
+const lockPatience, lockPoll = 5 * time.Second, 10 * time.Millisecond
+
+// awaitUnlocked gives up without an error. The coordinator then refuses the write.
+func (r *request) awaitUnlocked(reads []TxnRead) {
+	locked := func(read TxnRead) bool {
+		holder := r.x.cluster.Catalog().LockOf(read.Table.Storage)
+		return holder != "" && holder != read.Table.Holder
+	}
+	for waited := time.Duration(0); waited < lockPatience && slices.ContainsFunc(reads, locked); waited += lockPoll {
+		if clock.Sleep(r.ctx, lockPoll) != nil {
+			return
+		}
+	}
 }
 
 // decider is Txn.Decide with the prebuilt writes. It returns one write for each partition.
