@@ -28,7 +28,7 @@ type clock struct{ exec.Cluster }
 func (clock) Seconds() int64 { return second }
 
 func newBuffer() *Buffer {
-	return New(exec.New(clock{}, exec.Options{Guardrails: &guardrails.Settings{BatchSizeFail: 4096}}), nil)
+	return New(exec.New(clock{}, exec.Options{Guardrails: &guardrails.Settings{BatchSizeFail: 4096}}), nil, Host{})
 }
 
 func cell(timestamp int64, value string) row.Cell {
@@ -75,7 +75,7 @@ func seen(t rapid.TB, b *Buffer, stored []byte) map[byte]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := overlay(spec, [][]byte{stored}, own, stamp)
+	page, err := overlay(spec, [][]byte{stored}, own, nil, stamp)
 	if err != nil {
 		t.Fatal(err)
 	}

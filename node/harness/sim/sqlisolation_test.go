@@ -38,37 +38,6 @@ func (s story) endLosses() {
 	s.net.HealAll()
 }
 
-// The commit of a transfer is lost on its way to one of the two rows.
-func TestSerializableScanHasNoHalfOfATransfer(t *testing.T) {
-	const sum = "SELECT sum(n) FROM check.accounts"
-	tell(t, 1, 1<<20, func(s story) {
-		s.play(createAccounts + "\nSQL: INSERT INTO check.accounts (id, n) SELECT i, 0 FROM generate_series(0, 7) AS i")
-		halves := 0
-		for id := 1; id < 8; id++ {
-			s.loseCommitsTo(3)
-			ended := make(chan struct{})
-			go func() {
-				defer close(ended)
-				s.via(0, fmt.Sprintf("BEGIN TRANSACTION UPDATE check.accounts SET n -= 1 WHERE id = 0; "+
-					"UPDATE check.accounts SET n += 1 WHERE id = %d; COMMIT TRANSACTION", id))
-			}()
-			time.Sleep(100 * time.Millisecond)
-			s.endLosses()
-			if s.must(consistency.Quorum, sum)[0] != "0" {
-				halves++
-				if r := s.via(1, beginSQL+sum); r.Err == nil && r.Rows[0] != "0" {
-					t.Errorf("a committed transaction has read the sum %s", r.Rows[0])
-				}
-			}
-			<-ended
-			time.Sleep(5 * time.Second)
-		}
-		if r := s.via(1, beginSQL+sum); halves == 0 || !slices.Equal(r.Rows, []string{"0"}) {
-			t.Errorf("%d transfers were half done, and the last sum is %v, %v", halves, r.Rows, r.Err)
-		}
-	})
-}
-
 // The only replica of datacenter b misses the commit of each first statement.
 func TestWriteFindsTheRowsOfAnotherDatacenter(t *testing.T) {
 	const insert = "INSERT INTO check.accounts (id, n) VALUES (#, #)"

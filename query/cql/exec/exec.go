@@ -152,6 +152,7 @@ const maxReleased = 2 << 20
 // Executor runs plans. Safe for concurrent use.
 type Executor struct {
 	cluster Cluster
+	node    Cluster   // the one that cluster may wrap, for system tables
 	draft   Draft     // nil: schema changes take effect at once
 	now     nowReader // cluster, when it is one
 	system  map[string]*schema.Keyspace
@@ -202,6 +203,7 @@ func New(c Cluster, o Options) *Executor {
 		panic(err)
 	}
 	x := &Executor{
+		node:    c,
 		cluster: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, rooms: new(rooms),
 		authorizes: o.Authorizes, passwords: o.Passwords, readCDC: o.ReadCDC,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},

@@ -10,7 +10,7 @@ import (
 
 // With gives an executor like this one on another cluster and with other guardrails: for the SELECTs that are parts of a query of SQL.
 func (x *Executor) With(c Cluster, g *guardrails.Settings) *Executor {
-	other := &Executor{cluster: c, system: x.system, sources: x.sources, release: x.release, traces: x.traces, authorizes: x.authorizes, memory: x.memory}
+	other := &Executor{cluster: c, node: x.node, system: x.system, sources: x.sources, release: x.release, traces: x.traces, authorizes: x.authorizes, memory: x.memory}
 	other.rooms, other.bulk, other.bulkLines, other.draft = new(rooms), x.bulk, x.bulkLines, x.draft
 	other.SetGuardrails(g)
 	return other

@@ -113,19 +113,19 @@ func masksFor(role *schema.Access, tables []*schema.Table) string {
 func (r *request) sourceOf(t *schema.Table) (systables.Source, error) {
 	jobs := t.Keyspace == "system_views" && t.Name == "jobs"
 	if t.Keyspace != "system_traces" && !jobs {
-		return r.x.cluster, nil
+		return r.x.node, nil
 	}
 	me, err := r.asker()
 	if err != nil {
 		return nil, err
 	}
 	if jobs && !me.superuser() {
-		return systables.WithoutJobErrors(r.x.cluster), nil
+		return systables.WithoutJobErrors(r.x.node), nil
 	}
 	if jobs || me.may(schema.MaySelect, schema.TableResource(t.Keyspace, t.Name)) {
-		return r.x.cluster, nil
+		return r.x.node, nil
 	}
-	return systables.TracesOf(r.x.cluster, me.Name), nil
+	return systables.TracesOf(r.x.node, me.Name), nil
 }
 
 // refuseInternal explains a refusal on an internal keyspace, whose permissions are not inherited. It returns nil for

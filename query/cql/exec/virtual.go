@@ -81,7 +81,7 @@ func (r *request) gather(w *walk) ([]virtualRow, error) {
 	if err != nil {
 		return nil, err
 	}
-	filter := &systables.Filter{Wanted: wanted, Second: w.sel.Where.ClusteringValue(&r.env, 1)}
+	filter := &systables.Filter{Catalog: r.x.Catalog(), Wanted: wanted, Second: w.sel.Where.ClusteringValue(&r.env, 1)}
 	err = systables.Rows(t, source, filter, func(values [][]byte) error {
 		r.env.Row.Values = values
 		ok, err := w.sel.Where.MatchAll(&r.env)

@@ -4,7 +4,7 @@ import "github.com/nodedb/nodedb/vnodes/schema"
 
 // eachRole goes through the roles by name.
 func (e *emitter) eachRole(f func(r *schema.Role) error) error {
-	roles := e.src.Catalog().Roles
+	roles := e.catalog.Roles
 	for _, name := range roles.Names() {
 		one, _ := roles.Role(name)
 		if err := f(one); err != nil {

@@ -36,7 +36,7 @@ func (e *emitter) each(visit func(k *schema.Keyspace) error) error {
 			return err
 		}
 	}
-	for _, k := range e.src.Catalog().Public().Keyspaces {
+	for _, k := range e.catalog.Keyspaces {
 		if err := f(k); err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@
 package systables
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 
@@ -114,15 +115,17 @@ func Rows(t *schema.Table, src Source, filter *Filter, emit func(values [][]byte
 	if !ok {
 		return nil
 	}
-	e := &emitter{table: t, src: src, emit: emit}
+	e := &emitter{table: t, src: src, catalog: src.Catalog().Public(), emit: emit}
 	if filter != nil {
-		e.wanted, e.second = filter.Wanted, filter.Second
+		e.wanted, e.second, e.catalog = filter.Wanted, filter.Second, cmp.Or(filter.Catalog, e.catalog)
 	}
 	return f(e)
 }
 
 // Filter is what a query requires of the first columns of its rows.
 type Filter struct {
+	// Catalog is the schema as the query's transaction has it; nil: the cluster's.
+	Catalog *schema.Catalog
 	// Wanted reports whether a row that begins with some values may match.
 	Wanted func(first [][]byte) (bool, error)
 	// Second is the only value of the second column that matches; nil: there is no such value.
@@ -131,11 +134,12 @@ type Filter struct {
 
 // emitter puts named values into the order of a table's columns.
 type emitter struct {
-	table  *schema.Table
-	src    Source
-	wanted func(first [][]byte) (bool, error)
-	emit   func(values [][]byte) error
-	second []byte
+	table   *schema.Table
+	src     Source
+	catalog *schema.Catalog
+	wanted  func(first [][]byte) (bool, error)
+	emit    func(values [][]byte) error
+	second  []byte
 }
 
 // fields is a row by column name; what is missing is null.

@@ -81,6 +81,7 @@ func TestCharColumnsIgnorePadding(t *testing.T) {
 	)
 }
 
+// A transactional table has locks, so that ALTER TABLE waits instead.
 func TestCopyStopsAtANewDefaultOrConstraint(t *testing.T) {
 	c := open(t)
 	other := another(t, c)
@@ -88,7 +89,7 @@ func TestCopyStopsAtANewDefaultOrConstraint(t *testing.T) {
 	for action, stops := range map[string]bool{
 		"ADD COLUMN z int DEFAULT 4": true, "ALTER COLUMN v SET NOT NULL": true, "ADD COLUMN z int": false, "RENAME COLUMN v TO w": false,
 	} {
-		play(t, c, "DROP TABLE IF EXISTS s.u; CREATE TABLE s.u (k int PRIMARY KEY, v int)", "")
+		play(t, c, "DROP TABLE IF EXISTS s.u; CREATE TABLE s.u (k int PRIMARY KEY, v int) WITH (transactional_mode = 'off')", "")
 		frontend := c.PgConn().Frontend()
 		frontend.Send(&pgproto3.Query{String: "COPY s.u FROM STDIN"})
 		eval.Check(frontend.Flush())

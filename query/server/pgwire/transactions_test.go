@@ -228,31 +228,29 @@ func TestCopyInTransactions(t *testing.T) {
 	load(1, 100, "x\n", "22P02")
 	says(t, c, "SELECT * FROM a", "SELECT 0")
 	load(1, 1000, "", "COPY 1000")
-	load(1001, 1600, "x\n", "600 rows were already written")
+	load(1001, 9000, "x\n", "22P02")
+	load(1001, 9000, "1000\n", "23505")
 	says(t, c, "BEGIN", "BEGIN")
 	load(2001, 2010, "", "COPY 10")
-	load(3001, 4000, "", "load the rows outside a transaction block")
-	says(t, c, "COMMIT", "ROLLBACK")
-	says(t, c, "SELECT * FROM a", "SELECT 1600")
+	load(3001, 13000, "", "COPY 10000")
+	says(t, c, "COMMIT", "COMMIT")
+	says(t, c, "SELECT * FROM a", "SELECT 11010")
 }
 
-// A transaction that has outgrown its limits cannot be undone, and must not seem to be.
+// A transaction that has outgrown the limits of plain tables cannot be undone, and must not seem to be.
 func TestOutgrownTransactionSaysSo(t *testing.T) {
 	c := eval.Must(pgconn.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
-	const load = "CREATE TABLE a (k int PRIMARY KEY); INSERT INTO a SELECT * FROM generate_series(1, 257); "
-	_, err := c.Exec(t.Context(), load+"SELECT 1 / 0").ReadAll()
-	if stateOf(err) != "22012" || !strings.Contains(err.Error(), "not rolled back") {
-		t.Errorf("an error after the load: %v", err)
-	}
-	for _, text := range []string{load + "BEGIN; DELETE FROM a WHERE k = 1; ROLLBACK", "BEGIN; SAVEPOINT s; " + load + "ROLLBACK TO s"} {
-		exchange(c, "DROP TABLE a")
+	const load = "CREATE TABLE ks.a (k int PRIMARY KEY, v text); " +
+		"INSERT INTO ks.a (k, v) SELECT i, repeat('x', 100000) FROM generate_series(1, 200) AS i; "
+	for _, text := range []string{"BEGIN; " + load + "ROLLBACK", "BEGIN; SAVEPOINT s; " + load + "ROLLBACK TO s"} {
+		exchange(c, "DROP TABLE IF EXISTS ks.a")
 		if got := exchange(c, text); !strings.Contains(got, "WARNING 01000, ROLLBACK") {
 			t.Errorf("%s: %s", text, got)
 		}
 	}
 }
 
-// What fits the buffer must fit the round that commits it, or a load fails instead of going on row by row.
+// What fits the buffer must fit the round that commits it.
 func TestLoadOfLongKeys(t *testing.T) {
 	c := eval.Must(pgx.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
 	says(t, c, "CREATE TABLE pages (url text PRIMARY KEY)", "CREATE TABLE")

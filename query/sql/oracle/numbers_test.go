@@ -11,6 +11,10 @@ func init() {
 	excuse("it requires GROUP BY; the handwritten cases compare it", "grouping")
 	excuse("the result describes the server", "version", "pg_backend_pid", "pg_postmaster_start_time")
 	excuse("it is called for its effect", "pg_advisory_unlock_all", "pg_cancel_backend", "pg_sleep")
+	for _, suffix := range []string{"", "_shared"} {
+		excuse("it requires several sessions; pgwire's transcripts compare it", "pg_advisory_lock"+suffix, "pg_advisory_unlock"+suffix,
+			"pg_advisory_xact_lock"+suffix, "pg_try_advisory_lock"+suffix, "pg_try_advisory_xact_lock"+suffix)
+	}
 	approximate("sin", "cos", "tan", "cot", "asin", "acos", "atan", "atan2", "sinh", "cosh", "tanh", "asinh", "acosh",
 		"atanh", "sind", "cosd", "tand", "cotd", "asind", "acosd", "atand", "atan2d", "exp", "ln", "log", "log10", "cbrt",
 		"power", "pow", "^", "||/")
