@@ -443,10 +443,11 @@ func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p
 		if err := e.AwaitLocks(ctx, &own, planned); err != nil {
 			return nil, err
 		}
-	} else {
-		t.lockMark = t.owner.Mark()
-		defer t.RollBack()
 	}
+	if t.owner != nil {
+		t.lockMark = t.owner.Mark()
+	}
+	defer t.RollBack()
 	defer func() { p.Buffer = nil }()
 	if writtenBySQL(planned) == nil && !st.Serializable { // CQL's statements are atomic by themselves
 		st.Direct = true
@@ -456,6 +457,10 @@ func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p
 			if err = e.commitAlone(ctx, t, p.Level, res); err != nil {
 				e.Abandon(res.PageState)
 			}
+		}
+		if sqlstate.Of(err) == sqlstate.DeadlockDetected && !t.final { // without its row locks it is a conflict like any other
+			t.owner.ReleaseAfter(t.lockMark)
+			err = exec.WireError(err).WithState("40001")
 		}
 		t.final = t.final || err != nil && (!e.tablesUnchanged(planned) || e.drafts.Locked(e.draft, st.Writes))
 		return err

@@ -163,7 +163,7 @@ func TestConcurrentClients(t *testing.T) {
 	race(t, clients, 5, func(c *pgx.Conn, number int) error {
 		return transact(t, c, pgx.ReadCommitted, func(tx pgx.Tx) (err error) {
 			for i, by := range []int{-number, number + 1} {
-				key, n := 1+(number+i)%3, 0
+				key, n := 1+number%2+i, 0
 				if err := tx.QueryRow(ctx, "SELECT n FROM a WHERE k = $1", key).Scan(&n); err != nil {
 					return err
 				}

@@ -185,7 +185,7 @@ func (s *lockedScan) tasks(t *schema.Table) (list []task, where sql.Restriction)
 	return list, sql.Restriction{Where: build.Equal(build.Names(slices.Concat(t.PartitionKey, t.Clustering))...)}
 }
 
-// lockChanged locks the rows that an UPDATE or DELETE has found. All statements lock in one order, so two of them
+// lockChanged locks the rows that an UPDATE, DELETE or upsert has found. All statements lock in one order, so two of them
 // don't deadlock each other.
 func (q *query) lockChanged(x *eval.Run, w *sql.Write, input eval.Rows) {
 	var rows []candidate

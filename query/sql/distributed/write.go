@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// maxLockedFirst is up to how many rows an UPDATE or DELETE locks before it writes any. With more, it has its table.
+// maxLockedFirst is up to how many rows a statement that reads them locks before it writes any. With more, it has its table.
 const maxLockedFirst = 32768
 
 // writing is the part of a query that writes.
@@ -67,7 +67,7 @@ func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval
 	if q.buffer != nil && (count > 1 || !w.Sweep && len(w.Arbiters) == 0) {
 		x.Pace.Wait(func() { eval.Check(q.buffer.Expect(count)) })
 	}
-	if q.buffer != nil && w.Blind == nil && count > 1 && count <= maxLockedFirst {
+	if q.buffer != nil && w.Key != nil && count > 1 && count <= maxLockedFirst {
 		q.lockChanged(x, w, input)
 	}
 	rows := &rowPicker{Write: w}
