@@ -144,7 +144,7 @@ def describe(binary: Path) -> Json:
     model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     processor = re.sub(r"\((R|TM)\)| Processor| CPU", "", model[1]) if model else platform.machine()
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / (1 << 30)
-    return {"date": time.strftime("%Y-%m-%d"), "release": json.loads(output_of(binary, "version", "--json"))["release"],
+    return {"date": time.strftime("%Y-%m-%d"), "release": json.loads(output_of(binary, "version", "--json"))["release"].split()[0],
             "commit": output_of("git", "rev-parse", "--short", "HEAD") + (" with changes" if changed else ""),
             "machine": f"{len(os.sched_getaffinity(0))} cores ({processor}) and {memory:.0f} GiB of memory"}
 
