@@ -35,6 +35,14 @@ func (s *snapshot) release() {
 // Repeatable implements exec.Buffered.
 func (v *View) Repeatable() bool { return v.s.Repeatable && !v.b.isClosed() }
 
+// Seconds implements exec.Cluster. For queries, values expire as of the transaction's beginning.
+func (v *View) Seconds() int64 {
+	if v.s.Repeatable && v.s.Writes == nil {
+		return v.b.began
+	}
+	return v.cluster.Seconds()
+}
+
 // Serializable implements exec.Buffered.
 func (v *View) Serializable() bool { return v.s.Serializable }
 

@@ -90,7 +90,7 @@ func (r *productRun) maintain(s productStep) stepOutcome {
 		r.admin(via, "POST /v1/settings/auto_snapshot?value=true")
 		r.admin(via, "GET /v1/settings")
 	case "inspect":
-		for _, path := range strings.Fields("ring schema tables repair node node/tables node/histograms queries slow jobs history") {
+		for _, path := range strings.Fields("ring schema tables repair node node/tables node/histograms queries locks slow jobs history") {
 			r.admin(via, "GET /v1/%s", path)
 		}
 		for _, t := range r.db.Tables() {

@@ -110,12 +110,12 @@ func TestWriteThatTimedOutDoesNotLieInWait(t *testing.T) {
 	})
 }
 
-func TestExpiryFailsASerializableTransaction(t *testing.T) {
+func TestExpiryIsAsOfTheSnapshotUntilAWrite(t *testing.T) {
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(createAccounts)
 		for _, read := range []string{"SELECT * FROM check.accounts WHERE id = 1", "SELECT * FROM check.accounts"} {
-			s.play("INSERT INTO check.accounts (id, n) VALUES (1, 1) USING TTL 4\n" +
-				beginSQL + read + "; SELECT pg_sleep(5); " + read + " !! could not serialize access")
+			twice := "INSERT INTO check.accounts (id, n) VALUES (1, 1) USING TTL 4\n" + beginSQL + read + "; SELECT pg_sleep(5); " + read
+			s.play(twice + " => 1|1\n" + twice + "; INSERT INTO check.accounts (id, n) VALUES (2, 2) !! could not serialize access")
 		}
 	})
 }

@@ -159,6 +159,9 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	if err != nil {
 		return nil, err
 	}
+	if params.Buffer != nil && !params.HasNow {
+		seconds = params.Buffer.Seconds()
+	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
 	q.terms.ID, q.sqlValues = randomID(), params.SQLValues
 	q.params = exec.Params{
