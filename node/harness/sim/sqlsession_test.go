@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // sqlSession is a PostgreSQL connection to a machine, within BEGIN.
@@ -64,27 +65,32 @@ func (c *sqlSession) want(text, result string) {
 	}
 }
 
-// TestLargeStatementIsAtomicUnderKills kills a node at moments all through an UPDATE that has layers. Queries beside it
-// and after it see all rows changed or none, and no lock or layer is left.
+// TestLargeStatementIsAtomicUnderKills kills a node at each stage of an UPDATE that has layers. Queries beside it and
+// after it see all rows changed or none, and no lock or layer is left.
 func TestLargeStatementIsAtomicUnderKills(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	const (
-		moments = 8
-		update  = chooseSQL + "UPDATE pg.t SET n = n + 1, v = repeat('x', 90000)"
-		values  = chooseSQL + "SELECT count(DISTINCT n), min(n) FROM pg.t"
+		update = chooseSQL + "UPDATE pg.t SET n = n + 1, v = repeat('x', 90000)"
+		values = chooseSQL + "SELECT count(DISTINCT n), min(n) FROM pg.t"
 	)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`CREATE SCHEMA pg
 			CREATE TABLE pg.t (k int PRIMARY KEY, n int, v text)
 			SQL: INSERT INTO pg.t (k, n) SELECT i, 0 FROM generate_series(1, 200) AS i`)
-		began := time.Now()
-		s.must(consistency.Quorum, update)
-		took, applied, outcomes := time.Since(began), 1, map[bool]int{}
-		for i := range moments {
+		applied, outcomes := 0, map[bool]int{}
+		for i, kill := range []struct {
+			victim int // 0 runs the statement
+			stage  schema.DraftStage
+		}{{0, schema.DraftOpen}, {0, schema.DraftPrepared}, {0, schema.DraftCommitted}, {1, schema.DraftCommitted}} {
 			done := make(chan error, 1)
 			go func() { done <- s.via(0, update).Err }()
-			time.Sleep(took * time.Duration(moments+i) / (2 * moments))
-			s.machines[i%4/3].crash(disk.Cut{}) // mostly the statement's node
+			for ; len(done) == 0; time.Sleep(100 * time.Microsecond) {
+				drafts := s.machines[0].alive().running().MetadataState().Catalog.Drafts()
+				if drafts != nil && drafts[0].Stage() >= kill.stage {
+					break
+				}
+			}
+			s.machines[kill.victim].crash(disk.Cut{})
 			if r := s.via(2, values); r.Err == nil && !strings.HasPrefix(r.Rows[0], "1|") {
 				t.Fatalf("killed at %d: a query saw %v", i, r.Rows)
 			}
