@@ -25,10 +25,12 @@ type transfer struct {
 	id, from, to, amount int
 }
 
-// audit is a SERIALIZABLE transaction that adds up all accounts.
+// audit is a transaction that adds up all accounts.
 type audit struct {
 	request
-	total int
+	level      string
+	total      int
+	noSnapshot bool
 }
 
 // transfers starts two clients that move money, and one that adds it up.
@@ -57,7 +59,7 @@ func (r *productRun) transfers(s productStep) stepOutcome {
 		}
 		own := make([]*audit, 2*rounds)
 		for i := range own {
-			own[i] = &audit{}
+			own[i] = &audit{level: []string{"SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED"}[i%3]}
 		}
 		a.audits = append(a.audits, own...)
 		r.startClient(s, 2, func(c *appClient) {
@@ -103,17 +105,18 @@ func (c *appClient) number(format string, args ...any) (int, error) {
 
 func (u *audit) run(c *appClient, scans bool) history.Outcome {
 	parts := []string{"true"}
-	if !scans {
+	if !scans && u.level != "READ COMMITTED" { // at which each statement has its own snapshot
 		parts = []string{"id = 0", "id IN (1, 2)"}
 	}
-	return c.transact(serializable+" READ ONLY", func() error {
+	return c.transact("BEGIN READ ONLY ISOLATION LEVEL "+u.level, func() error {
 		for _, part := range parts {
 			c.pause()
-			sum, err := c.number("SELECT sum(n) FROM accounts WHERE %s", part)
-			if err != nil {
-				return err
+			answer := c.run("SELECT coalesce(sum(n), 0) FROM accounts WHERE %s", part)
+			if answer.err != nil {
+				return answer.err
 			}
-			u.total += sum
+			u.total += numbersIn(answer.rows[0])[0]
+			u.noSnapshot = u.noSnapshot || answer.noSnapshot
 		}
 		return nil
 	})
@@ -125,8 +128,8 @@ func (r *productRun) checkTransfers(via int) {
 		return
 	}
 	for _, u := range r.app.audits {
-		if r.countRequest("an audit", &u.request); u.done() && u.total != accountCount*openingBalance {
-			r.failf("not serializable", "a transaction read a total of %d and committed", u.total)
+		if r.countRequest("an audit", &u.request); u.done() && !u.noSnapshot && u.total != accountCount*openingBalance {
+			r.failf("not serializable", "a transaction read a total of %d at %s and committed", u.total, u.level)
 		}
 	}
 	got := r.readApp(via, serializable+"; SELECT id, n FROM accounts; SELECT id FROM ledger; COMMIT")

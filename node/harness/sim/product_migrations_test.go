@@ -266,8 +266,7 @@ func (r *productRun) migrate(s productStep) stepOutcome {
 	})
 }
 
-// checkMigrations requires that a migration has all its effects, or has destroyed nothing and written no row. An empty
-// table that it has created may stay.
+// checkMigrations requires that a migration has all its effects, or none.
 func (r *productRun) checkMigrations(via int) {
 	for _, m := range r.app.migrations {
 		read := func(table string) string {
@@ -279,7 +278,7 @@ func (r *productRun) checkMigrations(via int) {
 		}
 		r.await("half a migration", bound, func() string {
 			got := migrationState{read(m.old), read(m.new)}
-			untouched := got.old == oldPeople && (got.new == "" || got.new == undefined)
+			untouched := got == migrationState{oldPeople, undefined}
 			if untouched && m.allows(false) || got == migrationKinds[m.kind].after && m.allows(true) {
 				return ""
 			}

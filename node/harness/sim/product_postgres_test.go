@@ -37,6 +37,7 @@ type pgAnswer struct {
 	tag           string   // of the last statement
 	err           error
 	wantsPassword bool
+	noSnapshot    bool // the node has warned of that
 }
 
 // pgError is an error that the node has reported.
@@ -102,6 +103,8 @@ func (c *pgConn) receive() {
 			answer.tag = string(m.CommandTag)
 		case *pgproto3.ErrorResponse:
 			answer.err = &pgError{m.Code, strings.TrimSpace(m.Message + " " + m.Detail)}
+		case *pgproto3.NoticeResponse:
+			answer.noSnapshot = answer.noSnapshot || strings.Contains(m.Message, "snapshot")
 		case *pgproto3.AuthenticationCleartextPassword:
 			c.answers <- pgAnswer{wantsPassword: true}
 		case *pgproto3.ReadyForQuery, *pgproto3.CopyInResponse:
