@@ -401,10 +401,12 @@ func TestReaderCannotLockRows(t *testing.T) {
 		"INSERT INTO app.n VALUES (1, 0)").Close())
 	for grant, conflicts := range map[string]bool{"SELECT": false, "SELECT, MODIFY": true} {
 		r.run(r.recreate(grant + " ON ALL KEYSPACES")...)
-		r.must(admin.Exec(t.Context(), "BEGIN; UPDATE app.n SET n = n + 1 WHERE id = 1").Close())
-		r.must(r.sqlAs("ann", "ann").Exec(t.Context(), "BEGIN; SELECT * FROM app.n WHERE id = 1 FOR UPDATE; COMMIT").Close())
-		if err := admin.Exec(t.Context(), "COMMIT").Close(); strings.Contains(fmt.Sprint(err), "40001") != conflicts {
-			t.Errorf("after FOR UPDATE with %s, the writer's COMMIT gave %v", grant, err)
+		ann := r.sqlAs("ann", "ann")
+		r.must(ann.Exec(t.Context(), "BEGIN; SELECT * FROM app.n WHERE id = 1 FOR UPDATE").Close())
+		err := admin.Exec(t.Context(), "SELECT * FROM app.n WHERE id = 1 FOR UPDATE NOWAIT").Close()
+		if strings.Contains(fmt.Sprint(err), "55P03") != conflicts {
+			t.Errorf("after FOR UPDATE with %s, another lock gave %v", grant, err)
 		}
+		r.must(ann.Exec(t.Context(), "COMMIT").Close())
 	}
 }

@@ -102,7 +102,7 @@ func (e *Engine) awaitWriters(ctx context.Context, s *Session, p *plan.Plan) err
 		if !exclusive || !t.Transactional() || e.allow(s, needs) != nil {
 			continue
 		}
-		if err := lockAlone(ctx, s.Locks, t, lockTimeout(s)); err != nil {
+		if err := lockAlone(ctx, s.Locks, t, locks.Sole, lockTimeout(s)); err != nil {
 			return err
 		}
 		if tx := s.Transaction; may == schema.MayAlter && tx != nil && !tx.Block && tx.Alone && tx.buffer == nil {
@@ -113,14 +113,14 @@ func (e *Engine) awaitWriters(ctx context.Context, s *Session, p *plan.Plan) err
 }
 
 // lockAlone makes a session the only one that may write a table. owner may be nil.
-func lockAlone(ctx context.Context, owner *locks.Owner, t *schema.Table, timeout time.Duration) error {
+func lockAlone(ctx context.Context, owner *locks.Owner, t *schema.Table, mode locks.Mode, timeout time.Duration) error {
 	if owner == nil {
 		return nil
 	}
 	// Two sessions that kept their weak locks would wait for each other. COMMIT validates what those have protected.
 	l := locks.Table(t)
 	owner.Release(l, locks.RowExclusive)
-	_, err := owner.Acquire(ctx, locks.Request{Locks: []locks.Lock{l}, Mode: locks.Sole, Timeout: timeout})
+	_, err := owner.Acquire(ctx, locks.Request{Locks: []locks.Lock{l}, Mode: mode, Timeout: timeout})
 	return transaction.LockError(err, `relation "`+t.Name+`"`)
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -150,8 +151,12 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 
 func (e *Engine) beginDraft(t *Transaction) {
 	if t.draft == nil {
-		t.draft = e.drafts.New(func(ctx context.Context, table *schema.Table) error {
-			return lockAlone(ctx, t.owner, table, t.lockTimeout)
+		t.draft = e.drafts.New(func(ctx context.Context, table *schema.Table, drops bool) error {
+			mode := locks.SoleWriter
+			if drops {
+				mode = locks.Sole
+			}
+			return lockAlone(ctx, t.owner, table, mode, t.lockTimeout)
 		})
 		e.bufferOf(t).UseDraft(t.draft)
 	}

@@ -154,7 +154,7 @@ func (s *Service) self() *vnodes.Node { return &vnodes.Node{ID: s.Self, DC: s.DC
 // hostsOf returns the nodes that keep a table lock or an advisory lock, in the order in which they are asked, and how
 // many of them must have it.
 func (s *Service) hostsOf(l Lock, mode Mode) (hosts []*vnodes.Node, required int) {
-	if l.name[0] == kindTable && mode.weak() || s.version() < rpc.VerbLocks.Since() && mode == Sole {
+	if l.name[0] == kindTable && mode.weak() || s.version() < rpc.VerbLocks.Since() && mode.sole() {
 		return []*vnodes.Node{s.self()}, 0
 	}
 	ring := s.Cluster.View().Ring
@@ -164,7 +164,7 @@ func (s *Service) hostsOf(l Lock, mode Mode) (hosts []*vnodes.Node, required int
 	if l.name[0] == kindAdvisory {
 		hosts = hosts[:min(len(hosts), advisoryHosts)]
 	}
-	if mode == Sole { // the lock in the catalog is what excludes others
+	if mode.sole() {
 		return hosts, 0
 	}
 	return hosts, len(hosts)/2 + 1

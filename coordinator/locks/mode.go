@@ -24,16 +24,18 @@ const (
 	AccessExclusive
 	// Read is a query's lock on its tables. Unlike AccessShare, it lets the schema change.
 	Read
-	// Sole is the lock of a schema change or a large transaction on a table. Only queries go on beside it.
+	// Sole is the lock of a schema change on a table. Only queries go on beside it.
 	Sole
 	// Atomic is the lock of a statement that writes one row in one Paxos round. Such statements can share rounds.
 	Atomic
+	// SoleWriter is the lock of a large transaction on a table. It is like Sole, but lets pg_dump go on too.
+	SoleWriter
 	modes
 )
 
 var modeNames = [modes]string{
 	"access share", "row share", "row exclusive", "share update exclusive", "share", "share row exclusive", "exclusive",
-	"access exclusive", "read", "sole writer", "single write",
+	"access exclusive", "read", "schema change", "single write", "sole writer",
 }
 
 func (m Mode) String() string { return modeNames[m] }
@@ -49,23 +51,27 @@ func ParseMode(name string) Mode {
 
 // conflictTable has an x where the modes of the line and of the column conflict.
 var conflictTable = [modes]string{
-	AccessShare:          ".......x.x.",
-	RowShare:             "......xx.x.",
-	RowExclusive:         "....xxxx.x.",
-	ShareUpdateExclusive: "...xxxxx.x.",
-	Share:                "..xx.xxx.xx",
-	ShareRowExclusive:    "..xxxxxx.x.",
-	Exclusive:            ".xxxxxxx.xx",
-	AccessExclusive:      "xxxxxxxxxx.",
-	Read:                 ".......x...",
-	Sole:                 "xxxxxxxx.x.",
-	Atomic:               "....x.x....",
+	AccessShare:          ".......x.x..",
+	RowShare:             "......xx.x.x",
+	RowExclusive:         "....xxxx.x.x",
+	ShareUpdateExclusive: "...xxxxx.x.x",
+	Share:                "..xx.xxx.xxx",
+	ShareRowExclusive:    "..xxxxxx.x.x",
+	Exclusive:            ".xxxxxxx.xxx",
+	AccessExclusive:      "xxxxxxxxxx.x",
+	Read:                 ".......x....",
+	Sole:                 "xxxxxxxx.x.x",
+	Atomic:               "....x.x.....",
+	SoleWriter:           ".xxxxxxx.x.x",
 }
 
 func (m Mode) conflicts(other Mode) bool { return conflictTable[m][other] == 'x' }
 
 // weak reports whether a table lock conflicts with no other weak one. Such a lock is kept only on its session's node.
 func (m Mode) weak() bool { return m <= RowExclusive || m == Read }
+
+// sole reports whether a table lock goes with a lock in the catalog, which is what excludes others.
+func (m Mode) sole() bool { return m == Sole || m == SoleWriter }
 
 // Lock names what is locked.
 type Lock struct {

@@ -20,7 +20,7 @@ func (s *Statement) Origins() []Origin {
 	byIndex := map[int]Origin{}
 	for _, scan := range s.Scans {
 		for _, selector := range scan.Selectors {
-			if c, ok := scan.Table.Column(selector.column()); ok {
+			if c, ok := scan.Table.Column(selector.ColumnName()); ok {
 				byIndex[selector.Index] = Origin{scan.Table, c}
 			}
 		}

@@ -26,11 +26,14 @@ type Lock struct {
 	Shared bool
 	Policy string           // as in syntax.Lock
 	Limit  *operators.Limit // above it, or nil
+	// Order is that of the input if the rows of the scan alone don't decide it, as in a join. The rows that are read again
+	// then have to be sorted again.
+	Order []eval.Order
 }
 
 // Shape implements operators.Node.
 func (l *Lock) Shape() operators.Shape {
-	return operators.Shape{Inputs: []*operators.Node{&l.Input}, Reads: eval.ColumnsOf(l.Key...)}
+	return operators.Shape{Inputs: []*operators.Node{&l.Input}, Exprs: eval.KeysOf(l.Order), Reads: eval.ColumnsOf(l.Key...)}
 }
 
 // Explain implements operators.Explainer.
@@ -38,7 +41,7 @@ func (l *Lock) Explain(*eval.Run, eval.Set) string { return "Lock rows of " + l.
 
 // Wanted returns how many rows the query needs at most.
 func (l *Lock) Wanted(x *eval.Run) int {
-	if l.Limit == nil {
+	if l.Limit == nil || !l.Limit.IsFixed() {
 		return math.MaxInt32
 	}
 	return min(l.Limit.Wanted(x), math.MaxInt32)
@@ -46,11 +49,29 @@ func (l *Lock) Wanted(x *eval.Run) int {
 
 // Rows implements operators.Node.
 func (l *Lock) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
-	if locker, ok := x.Source.(Locker); ok {
-		locker.Lock(x, l, need, yield)
-	} else {
-		operators.RowsOf(x, l.Input, need)(yield)
+	var rows operators.Node = lockedRows{l}
+	if _, locks := x.Source.(Locker); !locks {
+		rows = l.Input
+	} else if l.Order != nil {
+		rows = &operators.Sort{Input: rows, Order: l.Order}
 	}
+	operators.RowsOf(x, rows, need)(yield)
+}
+
+// lockedRows is a Lock without its Order.
+type lockedRows struct{ *Lock }
+
+// Rows implements operators.Node.
+func (l lockedRows) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
+	x.Source.(Locker).Lock(x, l.Lock, need, yield)
+}
+
+// Candidates returns the input without the locks of the query's other tables.
+func (l *Lock) Candidates() operators.Node {
+	if inner, ok := l.Input.(*Lock); ok {
+		return inner.Candidates()
+	}
+	return l.Input
 }
 
 // lock adds a query's locking clauses to its result. from is the relation of its FROM, which reads scans.
@@ -80,15 +101,18 @@ func clauseNames(clause syntax.Lock, from relation, scan *Scan) bool {
 // have changed don't count. It is also below all that computes a row from other rows, since it reads a few at a time.
 func (l *Lock) insert(at *operators.Node) (done bool) {
 	n := *at
-	if eval.ColumnsOf(l.Key...).In(operators.Outputs(n)) && l.isRowByRow(n) {
+	if _, projects := n.(*operators.Project); !projects && eval.ColumnsOf(l.Key...).In(operators.Outputs(n)) && l.isRowByRow(n) {
 		l.Input, *at = n, l
+		if sort, ok := l.Candidates().(*operators.Sort); ok && !isOrderedByScan(sort) {
+			l.Order = sort.Order
+		}
 		l.widenSort()
 		return true
 	}
 	outer := l.Limit
 	switch n := n.(type) {
 	case *operators.Limit:
-		if l.Limit = nil; n.IsFixed() && n.Per == nil {
+		if l.Limit = nil; n.Per == nil {
 			l.Limit = n
 		}
 	case *operators.Project, *Lock:
@@ -106,15 +130,24 @@ func (l *Lock) isRowByRow(n operators.Node) bool {
 	switch n := n.(type) {
 	case *Scan:
 		return n == l.Scan
-	case *operators.Project:
-		if slices.ContainsFunc(n.Exprs, (*eval.Expr).Volatile) {
-			return false
-		}
-	case *operators.Filter, *operators.Sort, *operators.Join, *operators.Apply, *operators.Lateral, *Lock:
+	case *operators.Project, *operators.Filter, *operators.Sort, *operators.Join, *operators.Apply, *operators.Lateral, *Lock:
 	default:
 		return false
 	}
 	return slices.ContainsFunc(n.Shape().Inputs, func(in *operators.Node) bool { return l.isRowByRow(*in) })
+}
+
+// isOrderedByScan reports whether a tree gives at most one row for each of its scan, and the same one every time.
+func isOrderedByScan(n operators.Node) bool {
+	switch n := n.(type) {
+	case *operators.Join, *operators.Lateral:
+		return false
+	case *operators.Project:
+		if slices.ContainsFunc(n.Exprs, (*eval.Expr).Volatile) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(n.Shape().Inputs, func(in *operators.Node) bool { return !isOrderedByScan(*in) })
 }
 
 // widenSort has the sort below the operator keep more rows than the limit above it.

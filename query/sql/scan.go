@@ -48,8 +48,8 @@ func columnSelector(e *eval.Expr, name string) Selector {
 	return Selector{Expr: e, CQL: build.Column(name), ID: quote(name)}
 }
 
-// column returns the name of the column that the selector reads unchanged, or "".
-func (s Selector) column() string {
+// ColumnName returns the name of the column that the selector reads unchanged, or "".
+func (s Selector) ColumnName() string {
 	if c, ok := s.CQL.(*cql.Column); ok {
 		return c.Name
 	}

@@ -23,7 +23,7 @@ func (k *block) tagOf(e *syntax.Expr, scan *Scan) string {
 		e.Args[0].Kind != syntax.Name || e.Args[1].Kind != syntax.String {
 		return ""
 	}
-	if column, ok := k.asCQL(e.Args[0], &scan); !ok || (Selector{CQL: column}).column() != tags.Name {
+	if column, ok := k.asCQL(e.Args[0], &scan); !ok || (Selector{CQL: column}).ColumnName() != tags.Name {
 		return ""
 	}
 	return e.Args[1].Text

@@ -95,7 +95,7 @@ func (b *writeBinder) derived() (places []int) {
 	}
 	walk(b.input)
 	for i, c := range b.t.Columns {
-		isColumn := func(e cql.Expr) bool { return Selector{CQL: e}.column() == c.Name }
+		isColumn := func(e cql.Expr) bool { return Selector{CQL: e}.ColumnName() == c.Name }
 		selected := func(s Selector) bool { return s.Computed && hasPart(s.CQL, isColumn) }
 		if columns.Has(b.w.Current[i].Index) || slices.ContainsFunc(b.scan.Selectors, selected) {
 			places = append(places, i)

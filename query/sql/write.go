@@ -202,7 +202,7 @@ func (b *writeBinder) read() {
 	scan := b.Scans[len(b.Scans)-1]
 	b.scan = scan
 	for _, c := range b.t.Columns {
-		i := slices.IndexFunc(scan.Selectors, func(s Selector) bool { return s.column() == c.Name })
+		i := slices.IndexFunc(scan.Selectors, func(s Selector) bool { return s.ColumnName() == c.Name })
 		if i < 0 { // a hidden key
 			i = len(scan.Selectors)
 			scan.Selectors = append(scan.Selectors, columnSelector(b.column(c.Name, c.Type), c.Name))

@@ -93,6 +93,28 @@ func (v *View) atSnapshot(ctx context.Context, r *coordinator.ReadRequest) error
 	return err
 }
 
+// CheckColumn implements exec.Buffered. Adding a column writes its default to all rows, which an older snapshot lacks.
+func (v *View) CheckColumn(t *schema.Table, name string) error {
+	c, ok := t.Column(name)
+	if !ok || c.Kind < schema.Static || c.Default == "" && !c.NotNull() {
+		return nil
+	}
+	had := func(catalog *schema.Catalog) bool {
+		version, ok := catalog.TableByStorage(t.Storage)
+		if ok {
+			version, ok = catalog.Public().Table(version.Keyspace, version.Name) // without the columns of drafts
+		}
+		return ok && slices.ContainsFunc(version.Columns, func(other *schema.Column) bool { return other.ID == c.ID })
+	}
+	s := &v.b.snapshot
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	if s.taken != nil && s.taken.Covers(t) && !had(s.taken.View.Catalog) && had(v.b.x.Cluster().Catalog()) {
+		return conflict("column %s was added to table %s.%s", name, t.Keyspace, t.Name)
+	}
+	return nil
+}
+
 // checkUnchanged fails if a page of the present differs from the transaction's snapshot: the first to commit wins.
 func (v *View) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest, page []byte) error {
 	if !v.s.Repeatable {

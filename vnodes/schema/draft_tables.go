@@ -216,6 +216,11 @@ func (t *Table) HeldBy(draft string) *Table {
 // ReadsLike reports whether a query that was planned for an older version of the table may go on under this one.
 func (t *Table) ReadsLike(older *Table) bool {
 	kept := func(x *Index) bool { return slices.Contains(t.Indexes, x) }
+	changed := func(was *Column) bool {
+		c, ok := t.Column(was.Name)
+		return !ok || c.ID != was.ID || c.Kind != was.Kind || c.Position != was.Position || !c.Type.Equal(was.Type) ||
+			c.Mask != was.Mask || c.HiddenUpTo != was.HiddenUpTo
+	}
 	return t.Storage == older.Storage && t.Series == older.Series && t.Ordered == older.Ordered && t.Log == older.Log &&
-		slices.Equal(t.Columns, older.Columns) && !slices.ContainsFunc(older.Indexes, func(x *Index) bool { return !kept(x) })
+		!slices.ContainsFunc(older.Columns, changed) && !slices.ContainsFunc(older.Indexes, func(x *Index) bool { return !kept(x) })
 }

@@ -59,6 +59,16 @@ func TestDraftBytes(t *testing.T) {
 	}
 }
 
+func TestRunningQueriesIgnoreOnlyNewColumns(t *testing.T) {
+	of := func(c *Catalog) *Table { return c.Keyspaces["ks"].Tables.Get("t") }
+	first := apply(t, Empty(), simple("ks"), table(pk("k", "int")))
+	added := apply(t, first, Change{Op: AlterTable, Keyspace: "ks", Name: "t", Columns: []ColumnDef{{Name: "v", Type: "int", Kind: Regular}}})
+	dropped := apply(t, added, Change{Op: AlterTable, Keyspace: "ks", Name: "t", Dropped: []string{"v"}})
+	if !of(added).ReadsLike(of(first)) || of(dropped).ReadsLike(of(added)) {
+		t.Error("adding a column must not end a query, and dropping one must")
+	}
+}
+
 func TestDraftExcludesWhatWouldBreakIt(t *testing.T) {
 	steps, publish := truncation("d")
 	open := apply(t, apply(t, Empty(), simple("ks"), table(pk("k", "int"))), steps...)

@@ -33,6 +33,8 @@ type Buffered interface {
 	Serializable() bool
 	// Snapshot returns that snapshot, or nil. The caller retains it if it may outlive the transaction.
 	Snapshot(ctx context.Context) (*txn.Snapshot, error)
+	// CheckColumn fails if that snapshot is too old for a column.
+	CheckColumn(t *schema.Table, name string) error
 	// Lock locks rows until the transaction ends. It returns the places of those that SkipLocked has left out.
 	Lock(ctx context.Context, r *LockRequest) (skipped []int, err error)
 	// Locked returns a cluster for reads by key of rows that Lock has locked. It returns their newest versions.

@@ -29,6 +29,8 @@ type candidate struct {
 	values [][]byte // of its primary key; nil: it is no row of the table, as in an outer join
 }
 
+func (c candidate) name() string { return fmt.Sprintf("%d %s%s", len(c.Key), c.Key, c.Clustering) }
+
 // lockedScan has a scan read only some locked rows.
 type lockedScan struct {
 	rows  []candidate
@@ -41,23 +43,57 @@ func (q *query) Lock(x *eval.Run, l *sql.Lock, need eval.Set, yield func(*eval.B
 		operators.RowsOf(x, l.Input, need)(yield)
 		return
 	}
-	wanted, seen, memory := l.Wanted(x), map[string]bool{}, eval.Account{Run: x}
+	wanted, memory := l.Wanted(x), eval.Account{Run: x}
 	defer memory.Free()
+	r := &locking{query: q, x: x, l: l, need: need, yield: yield, given: map[string]int{}}
 	for most := wanted + sql.LockSlack; ; most *= 8 {
-		rows, more := q.findCandidates(x, l, most, seen, &memory)
-		for len(rows) > 0 {
-			n := min(len(rows), max(1, wanted), lockedAtOnce)
-			given, open := q.giveLocked(x, l, q.lockRows(x, l, rows[:n]), need, yield)
-			if rows, wanted = rows[n:], wanted-given; !open {
-				return
-			}
-		}
-		if !more {
+		rows, more := q.findCandidates(x, l, most, &memory)
+		if !r.walk(rows, wanted) || !more {
 			return
 		}
 		q.requireSnapshot()
 		q.private, q.unbounded, x.Unbounded = true, true, true // other nodes would keep only the first rows
 	}
+}
+
+// locking is a run of a Lock.
+type locking struct {
+	*query
+	x     *eval.Run
+	l     *sql.Lock
+	need  eval.Set
+	yield func(*eval.Batch) bool
+	given map[string]int // how many rows each key that was tried has given
+}
+
+// walk locks and gives candidates in their order, no more at a time than may be wanted. It reports whether more are.
+// In a join one key may stand for several rows. It gives them all at once, but each counts only in its place.
+func (r *locking) walk(rows []candidate, wanted int) (open bool) {
+	for passed, counted := map[string]int{}, 0; len(rows) > 0; {
+		n := min(len(rows), max(1, wanted-counted), lockedAtOnce)
+		if r.l.Limit != nil && !r.l.Limit.IsFixed() {
+			n = min(n, max(1, counted))
+		}
+		var fresh []candidate
+		for _, c := range rows[:n] {
+			if _, tried := r.given[c.name()]; !tried {
+				r.given[c.name()], fresh = 0, append(fresh, c)
+			}
+		}
+		if !r.give(r.lockRows(r.x, r.l, fresh)) {
+			return false
+		}
+		for _, c := range rows[:n] {
+			if name := c.name(); passed[name] < r.given[name] {
+				passed[name]++
+				counted++
+			}
+		}
+		if rows = rows[n:]; r.l.Order != nil && counted >= wanted { // the sort above would take all rows
+			return false
+		}
+	}
+	return true
 }
 
 // mayLock warns if the role must not hold up the table's writers.
@@ -76,24 +112,19 @@ func (q *query) mayLock(x *eval.Run, l *sql.Lock) bool {
 	return true
 }
 
-// findCandidates returns the new keys among the first rows of the input, in their order, and whether it may have more rows.
-func (q *query) findCandidates(
-	x *eval.Run, l *sql.Lock, most int, seen map[string]bool, memory *eval.Account,
-) (list []candidate, more bool) {
-	count := 0
-	for b := range operators.RowsOf(x, l.Input, eval.ColumnsOf(l.Key...)) {
+// findCandidates returns the keys of the first rows of the input, in their order, and whether it may have more rows.
+func (q *query) findCandidates(x *eval.Run, l *sql.Lock, most int, memory *eval.Account) (list []candidate, more bool) {
+	for b := range operators.RowsOf(x, l.Candidates(), eval.ColumnsOf(l.Key...)) {
 		for _, c := range keysOf(l.Scan.Table, columnsOf(b, l.Key)) {
-			if name := fmt.Sprintf("%q%q", c.Key, c.Clustering); !seen[name] {
-				seen[name], list = true, append(list, c)
-				memory.Grow(candidateBytes + 3*len(name))
-			}
+			list = append(list, c)
+			memory.Grow(candidateBytes + 4*(len(c.Key)+len(c.Clustering)))
 		}
-		if count += b.N; count >= most {
+		if len(list) >= most {
 			break
 		}
 	}
 	q.confirmReads(x.Ctx)
-	return list, count >= most
+	return list, len(list) >= most
 }
 
 func columnsOf(b *eval.Batch, columns []*eval.Expr) (list []*eval.Vector) {
@@ -142,39 +173,37 @@ func (q *query) acquire(x *eval.Run, r exec.LockRequest, rows []candidate) (lock
 	return append(locked, slices.DeleteFunc(real, func(c candidate) bool { return c.values == nil })...)
 }
 
-// giveLocked runs the input for some locked rows. It returns how many rows it gave, and whether more are wanted.
-func (q *query) giveLocked(x *eval.Run, l *sql.Lock, rows []candidate, need eval.Set, yield func(*eval.Batch) bool) (given int, open bool) {
-	if len(rows) == 0 {
-		return 0, true
-	}
+// give runs the input for some locked rows. It reports whether more rows are wanted.
+func (r *locking) give(rows []candidate) (open bool) {
 	keyless := func(c candidate) bool { return c.values == nil }
-	if i := slices.IndexFunc(rows, keyless); i >= 0 { // they have nothing to lock or to read again
-		if given, open = q.giveRows(x, l, need, true, yield); !open {
-			return given, false
-		}
-		rows = slices.DeleteFunc(rows, keyless)
+	if slices.ContainsFunc(rows, keyless) && !r.giveRows(true) { // they have nothing to lock or to read again
+		return false
 	}
-	outer := q.locked[l.Scan.Number]
-	defer func() { q.locked[l.Scan.Number] = outer }()
-	q.locked[l.Scan.Number] = &lockedScan{rows, q.scans.Around(q.buffer.Locked(l.Shared))}
-	more, open := q.giveRows(x, l, need, false, yield)
-	return given + more, open
+	if rows = slices.DeleteFunc(rows, keyless); len(rows) == 0 {
+		return true
+	}
+	number := r.l.Scan.Number
+	outer := r.locked[number]
+	defer func() { r.locked[number] = outer }()
+	r.locked[number] = &lockedScan{rows, r.scans.Around(r.buffer.Locked(r.l.Shared))}
+	return r.giveRows(false)
 }
 
 // giveRows yields those rows of the input that have a key of the locked table, or those that have none.
-func (q *query) giveRows(x *eval.Run, l *sql.Lock, need eval.Set, keyless bool, yield func(*eval.Batch) bool) (given int, open bool) {
-	for b := range operators.RowsOf(x, l.Input, need.Or(eval.ColumnsOf(l.Key...))) {
-		key, picked := columnsOf(b, l.Key), []int32{}
-		for i := range b.N {
-			if slices.ContainsFunc(key, func(v *eval.Vector) bool { return v.Null[i] }) == keyless {
+func (r *locking) giveRows(keyless bool) (open bool) {
+	for b := range operators.RowsOf(r.x, r.l.Input, r.need.Or(eval.ColumnsOf(r.l.Key...))) {
+		var picked []int32
+		for i, c := range keysOf(r.l.Scan.Table, columnsOf(b, r.l.Key)) {
+			if (c.values == nil) == keyless {
 				picked = append(picked, int32(i))
+				r.given[c.name()]++
 			}
 		}
-		if given += len(picked); len(picked) > 0 && !yield(b.Pick(picked)) {
-			return given, false
+		if picked != nil && !r.yield(b.Pick(picked)) {
+			return false
 		}
 	}
-	return given, true
+	return true
 }
 
 // tasks returns a task for each row.

@@ -75,6 +75,11 @@ func (q *query) newScan(node *sql.Scan, need eval.Set, where sql.Restriction) *s
 	if locked := q.locked[node.Number]; locked != nil {
 		s.scans = locked.scans
 	}
+	if q.buffer != nil && q.buffer.Repeatable() && node.Past == nil {
+		for _, c := range s.reads {
+			eval.Check(q.buffer.CheckColumn(node.Table, c.ColumnName()))
+		}
+	}
 	s.cql = s.planOf(s.selectors(), where)
 	if node.Table.Series != nil {
 		x := q.newRun(context.Background()) // it only evaluates constants
@@ -392,7 +397,7 @@ func (s *scan) page(ctx context.Context, t *task) page {
 	return p
 }
 
-// readsLikeBefore reports whether the table has changed only in ways that no query notices, such as by a lock.
+// readsLikeBefore reports whether the table has changed only in ways that no query notices, such as by a lock or a new column.
 func (s *scan) readsLikeBefore() bool {
 	t := s.node.Table
 	now, ok := s.exec.Catalog().Table(t.Keyspace, t.Name)

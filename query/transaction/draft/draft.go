@@ -31,7 +31,7 @@ const MaxChanges = 4096
 type Draft struct {
 	keeper *Keeper
 	id     string
-	await  func(context.Context, *schema.Table) error // see Keeper.New
+	await  Await
 
 	names      int              // how many temporary names were given
 	begun      bool             // the cluster may know the draft

@@ -45,9 +45,12 @@ func NewKeeper(x *exec.Executor) *Keeper {
 	return &Keeper{cluster: x.Cluster(), x: x.With(x.Cluster(), &guardrails.Settings{}), open: map[string]bool{}}
 }
 
-// New returns an empty draft, or nil while a node of the cluster runs a release without drafts. Before the draft locks
-// a transactional table, it calls await, which waits for the table's other writers.
-func (k *Keeper) New(await func(context.Context, *schema.Table) error) *Draft {
+// Await waits for the other writers of a transactional table, before a draft locks it. drops says that the table is to be
+// dropped or truncated.
+type Await func(ctx context.Context, t *schema.Table, drops bool) error
+
+// New returns an empty draft, or nil while a node of the cluster runs a release without drafts.
+func (k *Keeper) New(await Await) *Draft {
 	versioned, ok := k.cluster.(interface{ ProtocolVersion() byte })
 	if !ok || versioned.ProtocolVersion() < schema.DraftVersion {
 		return nil

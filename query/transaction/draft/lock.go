@@ -65,7 +65,7 @@ func (d *Draft) lock(ctx context.Context, fence bool, find func() []*schema.Tabl
 		if !t.Transactional() || d.holds(t) {
 			continue
 		}
-		if err := d.await(ctx, t); err != nil {
+		if err := d.await(ctx, t, !fence); err != nil { // rows that stay need a fence
 			return err
 		}
 	}
