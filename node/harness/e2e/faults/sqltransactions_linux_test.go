@@ -126,7 +126,8 @@ func (s *sqlClients) disturb(turn int) {
 		e2e.Pass(8 * time.Second)
 		heal(t, s.c)
 	case 3:
-		members, guest := s.c.Nodes, s.c.Plan()
+		members := s.c.Nodes
+		guest := s.c.Plan()
 		e2e.Start(t, s.c, guest)
 		if err := guest.PostJSON(e2e.Deadline(t, time.Minute), "/v1/ring/"+guest.Address+"/decommission", &node.Status{}); err != nil {
 			t.Fatal(err)
