@@ -159,7 +159,7 @@ func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, 
 		clear(connections)
 	}
 	defer hangUp()
-	defer monitor.Conn().Close()
+	defer func() { _ = monitor.Conn().Close() }()
 	lines := strings.Split(string(eval.Must(os.ReadFile(file))), "\n")
 	for i, line := range lines {
 		if line == "" || line[0] == '#' {

@@ -163,7 +163,8 @@ func (q *query) readWhole(ctx context.Context, pinned bool) error {
 	q.scans = q.scans.Around(q.whole)
 	publishing := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) }
 	// Starting again would repeat a function's effects, or the scan of another table.
-	if !pinned && !others && !q.Effects && !(q.Locks && len(q.Scans) > 1) && !slices.ContainsFunc(tables, publishing) {
+	locksInJoin := q.Locks && len(q.Scans) > 1
+	if !pinned && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, publishing) {
 		return nil
 	}
 	var taken *txn.Snapshot
