@@ -138,6 +138,9 @@ func (s *sqlClients) disturb(turn int) {
 			t.Fatalf("the fourth node has not left: %s", e2e.ReadLog(t, guest))
 		}
 		s.c.Nodes = members
+		if err := os.RemoveAll(guest.Dir); err != nil { // the next guest has the same name
+			t.Fatal(err)
+		}
 	}
 }
 
