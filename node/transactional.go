@@ -66,6 +66,11 @@ func (b barriers) DrainSchema(ctx context.Context, from rpc.Peer, epoch uint64) 
 }
 
 func (b barriers) FinishRounds(ctx context.Context, t *schema.Table) error {
+	for _, f := range t.Constraints.ForeignKeys { // the deletion of a parent writes them, and may write no row of t
+		if err := b.FinishRounds(ctx, t.ReferencesOf(f)); err != nil {
+			return err
+		}
+	}
 	place, _, ok := b.View().PlacementOf(t)
 	for more := ok; more; {
 		open, full, err := b.n.replica.OpenWrites(t.Storage, ownedBy(b.self, place))

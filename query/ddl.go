@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/settings"
@@ -115,8 +116,43 @@ func (d ddlEngine) HasCheckNames() bool { return d.engine.exec.HasCheckNames() }
 
 func (d ddlEngine) HasCompanions() bool { return d.engine.exec.HasCompanions() }
 
-func (d ddlEngine) RestartSequences(ctx context.Context, t *schema.Table) error {
-	return d.engine.exec.RestartSequences(ctx, t)
+func (d ddlEngine) HasConstraints() bool { return d.engine.exec.HasConstraints() }
+
+func (d ddlEngine) Sequences() *exec.Executor { return d.engine.exec }
+
+func (d ddlEngine) CreateTemporary(ctx context.Context, create *plan.Plan) error {
+	if err := d.Allow(create); err != nil {
+		return err
+	}
+	_, err := d.engine.base.exec.Run(ctx, create, &Params{Identity: d.session.Identity, Timestamp: NoTimestamp})
+	return err
+}
+
+func (d ddlEngine) Draft() ddl.Draft {
+	if d.session.defining == nil {
+		return nil
+	}
+	return d
+}
+
+func (d ddlEngine) Lock(ctx context.Context, t *schema.Table) error {
+	if err := d.session.defining.draft.Lock(ctx, true, t.Keyspace, t.Name); err != nil {
+		return exec.WireError(err)
+	}
+	return nil
+}
+
+func (d ddlEngine) BuildReferences(ctx context.Context, p *Params, l *schema.Link, verify bool) error {
+	view, err := d.engine.viewOfStep(ctx, d.session, l.Child, p)
+	if err != nil {
+		return err
+	}
+	p.Identity = d.session.Identity
+	return d.engine.exec.Within(view).BuildReferences(ctx, p, d.engine.exec.Catalog().Link(l.References), verify)
+}
+
+func (d ddlEngine) DropAtCommit(t *schema.Table) {
+	d.session.defining.shortLived = append(d.session.defining.shortLived, t.ID)
 }
 
 func (d ddlEngine) Run(ctx context.Context, p *plan.Plan, params *Params) (*Result, error) {

@@ -181,7 +181,9 @@ func (e *Engine) planCQL(m *budget.Meter, in *settings.Session, text, keyspace s
 		}
 		return nil, wire.Errorf(wire.CodeSyntax, "%v", err)
 	}
-	p, err := plan.Prepare(parsed, e.schemaIn(m, in), keyspace)
+	names := e.schemaIn(m, in)
+	names.Written = true
+	p, err := plan.Prepare(parsed, names, keyspace)
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +249,11 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 	case writtenBySQL(planned) != nil && writtenBySQL(planned).Transactional():
 		return e.runAlone(ctx, s, planned, p)
 	}
-	return e.runBody(ctx, s, planned, p)
+	res, err := e.runBody(ctx, s, planned, p)
+	if errors.Is(err, ddl.ErrNeedsDraft) {
+		return e.defineAlone(ctx, s, planned, p)
+	}
+	return res, err
 }
 
 // runBody hands a plan to the part of the engine that runs it.

@@ -61,8 +61,9 @@ func (e *Engine) AwaitLocks(ctx context.Context, s *Session, p *plan.Plan) error
 	if !e.drafts.AnyLocks() {
 		return nil
 	}
+	written, _ := reachOf(p)
 	// The lock in the catalog outlives the other one for a moment, and for longer if its node has failed.
-	return e.drafts.AwaitLocks(ctx, e.In(s.Transaction).draft, writtenBy(p), cmp.Or(lockTimeout(s), draft.LockPatience))
+	return e.drafts.AwaitLocks(ctx, e.In(s.Transaction).draft, written, cmp.Or(lockTimeout(s), draft.LockPatience))
 }
 
 func (e *Engine) lockTables(ctx context.Context, s *Session, p *plan.Plan) error {
@@ -72,11 +73,15 @@ func (e *Engine) lockTables(ctx context.Context, s *Session, p *plan.Plan) error
 	if !slices.ContainsFunc(p.Tables, (*schema.Table).Transactional) || e.allow(s, p) != nil {
 		return nil
 	}
-	written, read := writtenBy(p), locks.Read
+	written, linked := reachOf(p)
+	read, tables := locks.Read, p.Tables
+	if linked {
+		tables = slices.Concat(tables, written)
+	}
 	if body, ok := p.Body.(*sql.Statement); ok && body.Locks {
 		read = locks.RowShare
 	}
-	for _, t := range p.Tables {
+	for _, t := range tables {
 		mode := read
 		if slices.ContainsFunc(written, func(w *schema.Table) bool { return w.ID == t.ID }) {
 			mode = locks.RowExclusive

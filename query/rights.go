@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -48,9 +49,11 @@ func (e *Engine) allow(s *Session, p *plan.Plan) error {
 // permissions, and have an empty body or none.
 func changesSomething(p *plan.Plan) bool {
 	const writing = schema.MayModify | schema.MayCreate | schema.MayAlter | schema.MayDrop
-	switch p.Body.(type) {
+	switch body := p.Body.(type) {
 	case *plan.Write:
 		return true
+	case *sql.Statement:
+		return body.Draws || body.Writes()
 	case nil, *plan.Nothing:
 		return slices.ContainsFunc(p.Needs, func(n plan.Need) bool { return n.May&writing != 0 })
 	}

@@ -43,6 +43,7 @@ type Transaction struct {
 	lockTimeout time.Duration // of the running statement
 
 	buffer *transaction.Buffer // nil until a statement needs it
+	role   string              // of its statements
 	warned bool                // of schema changes
 	marked bool                // it has had a savepoint
 
@@ -53,6 +54,8 @@ type Transaction struct {
 	overwritten map[row.StorageID]int64
 	// altered has the tables that it has altered without a draft, until it locks them.
 	altered []row.StorageID
+	// shortLived has the ids of its temporary tables with ON COMMIT DROP.
+	shortLived [][16]byte
 	// tied says that its rows and its draft must commit together, although BEGIN has not run: see runBesideDraft.
 	tied bool
 	// untied says that they could not, so it has its draft keep what its rows rely on.
@@ -172,6 +175,9 @@ func (e *Engine) Commit(ctx context.Context, s *Session, level consistency.Level
 			t.Warnings = []string{warning}
 		}
 	}()
+	if err := e.dropShortLived(ctx, s, level); err != nil {
+		return err
+	}
 	warning, err = e.commit(ctx, t, level)
 	return err
 }
@@ -192,7 +198,15 @@ func (e *Engine) commit(ctx context.Context, t *Transaction, level consistency.L
 }
 
 func (e *Engine) commitRows(ctx context.Context, t *Transaction, level consistency.Level) error {
-	return e.persist(ctx, t, func() error { return t.buffer.Commit(ctx, level) })
+	return e.persist(ctx, t, func() error { return e.commitBuffer(ctx, t, level) })
+}
+
+// commitBuffer checks the deferred foreign keys, and commits the rows.
+func (e *Engine) commitBuffer(ctx context.Context, t *Transaction, level consistency.Level) error {
+	if err := e.checkDeferred(ctx, t, level, true); err != nil {
+		return err
+	}
+	return t.buffer.Commit(ctx, level)
 }
 
 // Snapshot fixes which of its transaction's writes a query sees, for a cursor that starts later.
@@ -263,7 +277,8 @@ func DependsOnAlone(p *plan.Plan) bool {
 }
 
 func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statement {
-	st := transaction.Statement{Writes: writtenBy(planned), Level: p.Level}
+	st := transaction.Statement{Level: p.Level}
+	st.Writes, st.Linked = reachOf(planned)
 	st.Block = s.Transaction != nil && (s.Transaction.Block || s.Transaction.tied)
 	st.LockTimeout, st.Blind = lockTimeout(s), overwritesBlindly(planned)
 	if t := s.Transaction; t != nil {
@@ -406,6 +421,11 @@ func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Par
 	outgrown := t.buffer.Outgrown()
 	p.Buffer = view
 	res, err := e.runBody(ctx, &s.session, s.plan, p)
+	if t.role = s.session.Identity; err == nil && s.about.Linked {
+		if err = view.(*transaction.View).Settle(ctx, e.exec, settling(t, p.Level)); err != nil {
+			e.Abandon(res.PageState)
+		}
+	}
 	if err != nil && strings.HasPrefix(sqlstate.Of(err), "23") { // it may stem from rows of different moments
 		err = cmp.Or(t.buffer.Verify(ctx), err)
 	}
@@ -473,7 +493,7 @@ func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p
 
 // commitAlone commits a single statement, which has a draft only if it is large.
 func (e *Engine) commitAlone(ctx context.Context, t *Transaction, level consistency.Level, res *Result) error {
-	if err := t.buffer.Commit(ctx, level); err != nil || t.draft == nil {
+	if err := e.commitBuffer(ctx, t, level); err != nil || t.draft == nil {
 		return err
 	}
 	warning, err := t.draft.Commit(ctx)

@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -77,7 +79,7 @@ func (e *Engine) definesTransactional(p *plan.Plan) bool {
 			return t.MayGetPlainWrites()
 		}
 		k, exists := catalog.Keyspace(name.Keyspace)
-		return !exists || !k.SQL
+		return !dbname.IsTemporary(name.Keyspace) && (!exists || !k.SQL)
 	})
 }
 
@@ -92,11 +94,23 @@ func isAboutPlain(p *plan.Plan, catalog *schema.Catalog) bool {
 
 // define runs a statement for which isDefinition is true.
 func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	t := s.Transaction
-	if !t.Block && t.Alone && t.buffer == nil {
-		return e.runOutside(ctx, s, planned, p)
+	var res *Result
+	var err error
+	if t := s.Transaction; !t.Block && t.Alone && t.buffer == nil {
+		res, err = e.runOutside(ctx, s, planned, p)
+	} else {
+		res, err = e.defineInDraft(ctx, s, planned, p, e.definesTransactional(planned))
 	}
-	outgrown, inRounds := t.Outgrown(), e.definesTransactional(planned)
+	if errors.Is(err, ddl.ErrNeedsDraft) {
+		return e.defineInDraft(ctx, s, planned, p, true)
+	}
+	return res, err
+}
+
+// defineInDraft is define for a statement that is not all of its transaction. inRounds has its steps see the transaction's rows.
+func (e *Engine) defineInDraft(ctx context.Context, s *Session, planned *plan.Plan, p *Params, inRounds bool) (*Result, error) {
+	t := s.Transaction
+	outgrown := t.Outgrown()
 	if inRounds || discards(planned) || !isAboutPlain(planned, e.exec.Catalog()) {
 		e.beginDraft(t)
 	}
@@ -129,7 +143,8 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 	buffer.FollowSchema(altered, fresh)
 	t.noteDefined(planned, altered)
 	buffer.ForgetDropped(before, !t.marked)
-	atOnce := t.draft == nil || planned.Kind == "ALTER KEYSPACE" || planned.Kind == "CREATE TYPE"
+	_, isCQL := planned.Body.(*plan.Change)
+	atOnce := t.draft == nil || planned.Kind == "ALTER KEYSPACE" || planned.Kind == "CREATE TYPE" && isCQL
 	if t.draft != nil && t.draft.Empty() && !buffer.Large() { // such as after DROP TABLE IF EXISTS
 		t.draft.Close(false)
 		t.draft, t.engine = nil, nil
@@ -311,7 +326,7 @@ func (e *Engine) flush(ctx context.Context, s *Session, level consistency.Level)
 		return err
 	}
 	t.buffer.Close()
-	next.draft, next.engine, next.altered = t.draft, t.engine, t.altered
+	next.draft, next.engine, next.altered, next.shortLived = t.draft, t.engine, t.altered, t.shortLived
 	next.untied = t.untied || t.tied
 	*t = next
 	e.bufferOf(t)
@@ -401,7 +416,7 @@ func (e *Engine) commitDraft(ctx context.Context, t *Transaction, level consiste
 			err = t.draft.WriteOutcome(ctx, outcome, v)
 		}
 		if err == nil {
-			err = t.buffer.Commit(ctx, level)
+			err = e.commitBuffer(ctx, t, level)
 		}
 		return err
 	})

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
@@ -42,7 +44,8 @@ func (e *Engine) runStep(ctx context.Context, s *Session, planned *plan.Plan, p 
 		return e.runBody(ctx, s, planned, p)
 	}
 	// Constraints have to hold for the newest rows, so the step has a snapshot of its own at every isolation level.
-	about := transaction.Statement{Writes: writes, Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)}
+	about := transaction.Statement{Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)}
+	about.Writes, about.Linked = reachOf(planned)
 	t.final = true
 	return e.runBuffered(ctx, t, step{session: *s, plan: planned, about: about}, p)
 }
@@ -71,11 +74,32 @@ func (e *Engine) changeCatalog(ctx context.Context, s *Session, planned *plan.Pl
 
 // buildClaims fills a new unique index from the rows that the transaction sees.
 func (e *Engine) buildClaims(ctx context.Context, s *Session, table *schema.Table, x *schema.Index, p *Params) error {
-	t := s.defining
-	t.final = true
-	view, err := e.view(ctx, t, transaction.Statement{Writes: []*schema.Table{table}, Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)})
+	view, err := e.viewOfStep(ctx, s, table, p)
 	if err != nil {
 		return err
 	}
 	return e.exec.Within(view).BuildClaims(ctx, p, table, x)
+}
+
+// viewOfStep begins a step that writes the hidden tables of a table's constraints.
+func (e *Engine) viewOfStep(ctx context.Context, s *Session, table *schema.Table, p *Params) (exec.Buffered, error) {
+	t := s.defining
+	t.final = true
+	return e.view(ctx, t, transaction.Statement{Writes: []*schema.Table{table}, Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)})
+}
+
+// defineAlone runs a schema change of a session without transactions in one of its own.
+func (e *Engine) defineAlone(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	own, t := *s, &Transaction{}
+	e.Attach(&own, t, 0)
+	defer t.Detach()
+	res, err := e.defineInDraft(ctx, &own, planned, p, true)
+	if err == nil {
+		err = e.Commit(ctx, &own, consistency.Quorum)
+	}
+	if err != nil {
+		return nil, err
+	}
+	res.Warnings = append(res.Warnings, t.Warnings...)
+	return res, nil
 }

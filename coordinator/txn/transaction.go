@@ -21,7 +21,19 @@ const MaxReads = limits.Items
 type Read struct {
 	Table *schema.Table
 	Spec  storage.ReadSpec
+	Use   Use
 }
+
+// Use tells a SQL transaction how to lock and validate a Read. A round orders all its reads, and ignores it.
+type Use uint8
+
+// The uses.
+const (
+	ForWrite       Use = iota
+	ForShare           // the first row must not change, but others may read it
+	Unlocked           // it may change, and the answer may be stale
+	UnlockedSerial     // it may change
+)
 
 // Partition names a partition of a table.
 type Partition struct {

@@ -54,6 +54,11 @@ func (c *comparison) keyspace(from *schema.Keyspace) {
 			c.lacks("type %s.%s", name, udt)
 		}
 	}
+	for _, enum := range slices.Sorted(maps.Keys(from.Enums)) {
+		if live.Enums[enum] == nil && earlier.Enums[enum] != nil {
+			c.lacks("type %s.%s", name, enum)
+		}
+	}
 	for _, f := range from.Functions {
 		if live.Function(f.Name, f.Args) == nil && earlier.Function(f.Name, f.Args) != nil {
 			c.lacks("%s %s.%s", strings.ToLower(f.Kind()), name, f.Signature())
@@ -96,6 +101,9 @@ func (c *comparison) table(from *schema.Table) {
 		if !hasIndex(live, name) && !c.violated[createIndex(x, from, live)] {
 			lacks("index %s.%s", to.keyspace, name)
 		}
+	}
+	for _, what := range c.lackingConstraints(from, live) {
+		lacks("%s of %s", what, to)
 	}
 	for _, v := range from.NamedViews() {
 		if name := derivedName(v.Name, from, live); !hasView(live, name) {

@@ -10,6 +10,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -18,7 +19,7 @@ import (
 func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) {
 	planned, err := prepare(catalog, statement)
 	if err != nil {
-		return nil, err
+		return dryRunSQL(catalog, statement, err)
 	}
 	change, ok := planned.Body.(*plan.Change)
 	if !ok {
@@ -32,6 +33,16 @@ func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) 
 	}
 	next, _, err := catalog.Apply(change.WithCompanions(), catalog.Epoch+1)
 	return next, err
+}
+
+// dryRunSQL is dryRun for what CQL has refused.
+func dryRunSQL(catalog *schema.Catalog, statement string, refusal error) (*schema.Catalog, error) {
+	names := &plan.Schema{Catalog: catalog, System: systables.Keyspaces()}
+	parsed, bad := syntax.ParseDDL(statement)
+	if bad != nil || parsed.Kind == "CREATE TABLE" || !ddl.InSQLSchema(parsed, names, "") && parsed.Kind != "CREATE TYPE" {
+		return nil, refusal
+	}
+	return ddl.DryRun(statement, parsed, names)
 }
 
 func prepare(catalog *schema.Catalog, statement string) (*plan.Plan, error) {

@@ -96,9 +96,10 @@ func (r *request) hasOneOwner() bool {
 // (merging.go), so both are schema.Table.Restoring.
 type restorePlan struct {
 	asked         request
-	before, after []string        // the statements to run before and after the rows are written
-	outcome       *schema.Catalog // the cluster's, after the statements
-	violated      map[string]bool // those that have not created their unique index, because of the rows
+	before, after []string          // the statements to run before and after the rows are written
+	outcome       *schema.Catalog   // the cluster's, after the statements
+	violated      map[string]bool   // those that have not created their unique index, because of the rows
+	unchecked     map[string]string // by the statement that adds a constraint, the one that adds it as NOT VALID
 	targets       map[*schema.Table]*target
 	notes         []string
 }
@@ -113,7 +114,7 @@ type planner struct {
 func planRestore(r request) (*restorePlan, error) {
 	p := &planner{catalog: r.live}
 	p.asked, p.targets, p.violated = r, map[*schema.Table]*target{}, map[string]bool{}
-	p.request = &p.asked
+	p.request, p.unchecked = &p.asked, map[string]string{}
 	if err := p.checkNewName(); err != nil {
 		return nil, err
 	}
@@ -122,6 +123,8 @@ func planRestore(r request) (*restorePlan, error) {
 			return nil, err
 		}
 	}
+	p.createSequences()
+	p.addConstraints()
 	p.createSQLViews()
 	err := p.finishTables()
 	p.outcome = p.catalog
@@ -225,6 +228,7 @@ func (k *keyspacePlanner) plan(tables []*schema.Table) error {
 	if err := k.createKeyspace(); err != nil {
 		return err
 	}
+	k.createEnums()
 	cuts, early := cuts{}, map[*schema.Table]bool{}
 	for _, from := range tables {
 		if err := k.chooseTarget(from); err != nil {
@@ -306,6 +310,10 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 			"which keeps its newer writes and deletions", to)
 	}
 	if !to.incomplete {
+		if live.Constraints.Enforced() || k.live.IsLinked(live) {
+			return fmt.Errorf("%s has foreign keys, CHECK constraints or generated columns, which merged rows could violate: "+
+				"restore it under another name with --as, and copy rows with INSERT … SELECT", to)
+		}
 		if others := slices.DeleteFunc(slices.Clone(live.Uniques()), live.IsKeyIndex); len(others) > 0 {
 			return fmt.Errorf("%s has the unique index %s, which merged rows could violate: drop the index, restore, and create it again",
 				to, others[0].Name)
@@ -447,7 +455,9 @@ func derivedName(name string, from, to *schema.Table) string {
 // createIndex returns the statement that gives a restored table an index of the backup's.
 func createIndex(index *schema.Index, from, to *schema.Table) string {
 	x := *index
-	x.Name = derivedName(x.Name, from, to)
+	if x.Name = derivedName(x.Name, from, to); x.Shape != nil { // it has the ids of the backup's columns
+		to = renamed(from, to.Keyspace, to.Name)
+	}
 	return unlessThere("INDEX", x.Create(to))
 }
 
@@ -458,9 +468,9 @@ func (k *keyspacePlanner) createIndexes(from, to *schema.Table) {
 		switch table, other := k.keyspace().Index(x.Name); {
 		case other == nil:
 			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, createIndex(index, from, to))
-		case other.Create(table) != x.Create(to):
+		case unlessThere("INDEX", other.Create(table)) != createIndex(index, from, to):
 			k.note("Index %s.%s is skipped, because an index on %s has the same name. Create it under another name: %s",
-				k.name, x.Name, table.Name, x.Create(to))
+				k.name, x.Name, table.Name, strings.Replace(createIndex(index, from, to), " IF NOT EXISTS", "", 1))
 		}
 	}
 }

@@ -215,6 +215,12 @@ func (r *restoring) count(ctx context.Context, counter *rowCounter) {
 func (r *restoring) execute(ctx context.Context, statements []string) error {
 	for _, cql := range statements {
 		switch err := r.node.Execute(ctx, cql); {
+		case r.unchecked[cql] != "" && isViolation(err):
+			r.missing = append(r.missing, fmt.Sprintf("the check of the restored rows against a constraint, which is NOT VALID now (%v): "+
+				"correct the rows, and run ALTER TABLE … VALIDATE CONSTRAINT", err))
+			if err := r.execute(ctx, []string{r.unchecked[cql]}); err != nil {
+				return err
+			}
 		case r.past != nil && isDuplicate(err): // the definition is from after the time, and so may be the index
 			r.violated[cql] = true
 			r.past.note("A unique index is left out, because the rows at that time violate it (%v): %s", err, cql)

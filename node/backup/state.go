@@ -42,7 +42,7 @@ func (r *restoring) restoreState(ctx context.Context) error {
 		if live, ok := r.asked.live.Table(to.keyspace, to.name); ok {
 			numbered = live
 		}
-		if !slices.ContainsFunc(numbered.Columns, isNumbered) {
+		if !slices.ContainsFunc(numbered.Columns, func(c *schema.Column) bool { return isNumbered(numbered, c) }) {
 			continue
 		}
 		switch err := r.setState(ctx, to, api.TableState{AdvanceSequences: true}); {
@@ -70,9 +70,10 @@ func (p *restorePlan) withCutoffs(c *schema.Catalog) *schema.Catalog {
 	return c
 }
 
-func isNumbered(c *schema.Column) bool {
-	_, ok := plan.SequenceOf(c)
-	return ok
+func isNumbered(t *schema.Table, c *schema.Column) bool {
+	_, isSerial := plan.SequenceOf(c)
+	_, named := plan.NamedSequenceOf(t, c)
+	return isSerial || named != ""
 }
 
 func (r *restoring) setState(ctx context.Context, to *target, state api.TableState) error {

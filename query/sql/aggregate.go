@@ -69,6 +69,9 @@ func (k *block) fold(name string, e *syntax.Expr) *eval.Call {
 	case name == "any_value" && c.Order != nil:
 		eval.FailAs(sqlstate.FeatureNotSupported, "any_value does not accept ORDER BY; use min_by or max_by")
 	}
+	if (name == "min" || name == "max") && len(c.Args) == 1 && c.Args[0].Enum != nil {
+		name, c.Args = name+"_by", append(c.Args, rankOf(c.Args[0]))
+	}
 	name = foldFor(k.ofFractions(name, c.Args), c.Args)
 	c.Name = name
 	given := slices.Clone(c.Args)
@@ -92,7 +95,10 @@ func (k *block) fold(name string, e *syntax.Expr) *eval.Call {
 	} else if t == nil {
 		t = c.Args[0].Type
 	}
-	c.As = k.column(k.title(e), t)
+	c.As, c.Order = k.column(k.title(e), t), byRank(c.Order)
+	if ofFirstValue[name] {
+		c.As.Declared = given[0].Declared
+	}
 	c.As.Reported = k.typeToReport(name, t, given)
 	c.As.Narrow = ofFirstValue[name] && isNarrow(given[0])
 	return c
@@ -126,7 +132,7 @@ func (k *block) window(name string, e *syntax.Expr) *eval.Expr {
 	}
 	defer k.enter(k.enter(overGroups))
 	over := k.based(*e.Over)
-	w := &operators.Window{Order: k.orders(over.Order), Unit: cmp.Or(over.Unit, "range"), Start: operators.Bound{Side: -1}}
+	w := &operators.Window{Order: byRank(k.orders(over.Order)), Unit: cmp.Or(over.Unit, "range"), Start: operators.Bound{Side: -1}}
 	for _, p := range over.Partition {
 		w.Partition = append(w.Partition, k.settle(k.expr(p)))
 	}

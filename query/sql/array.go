@@ -262,8 +262,13 @@ func ElementOID(array uint32) uint32 {
 
 // postgresArrayOf is PostgresTypeOf for an array of scalars, and nil for other types.
 func postgresArrayOf(t *types.Type) *PostgresType {
-	if !t.IsArray() || len(t.Elems[0].Elems) > 0 && !eval.IsRecord(t.Elems[0]) {
+	switch {
+	case t.IsArray() && t.Elems[0].IsArray(): // as array_agg makes it
+		return postgresArrayOf(t.Elems[0])
+	case !t.IsArray() || len(t.Elems[0].Elems) > 0 && !eval.IsRecord(t.Elems[0]):
 		return nil
+	case t.Elems[0] == eval.Name:
+		return &PostgresType{OID: 1003, Name: "_name", Long: "name[]", Of: []*types.Type{t}}
 	}
 	element := PostgresTypeOf(t.Elems[0])
 	if arrayOIDs[element.OID] == 0 {

@@ -22,7 +22,7 @@ func (k *block) assigned(e *syntax.Expr, c *schema.Column) *eval.Expr {
 		return value
 	}
 	// A function that only CQL has, or has for this type: uuid(), or now() for a timeuuid.
-	if e.Kind == syntax.Call && e.Text != strings.ToUpper(e.Text) {
+	if e.Kind == syntax.Call && e.Text != strings.ToUpper(e.Text) && !c.InMicroseconds() && !eval.HasEffects(e.Text) && e.Text != "sql" {
 		term := &schema.Column{Name: c.Name, Kind: schema.Regular, Type: c.Type}
 		term.Default = k.source[e.At:e.End]
 		if x, refused := plan.DefaultOf(term); refused == nil {
@@ -36,15 +36,15 @@ func (k *block) assigned(e *syntax.Expr, c *schema.Column) *eval.Expr {
 func (k *block) tryAssigned(e *syntax.Expr, c *schema.Column) (value *eval.Expr, err error) {
 	defer eval.Catch(&err)
 	x := k.expr(e)
-	if k.at = e.At; !k.loose[x] && x.Op != eval.OpParam && !assignable(x.Type, c.Type) {
+	if k.at = e.At; !k.loose[x] && x.Op != eval.OpParam && !Assignable(x.Type, ColumnType(c)) {
 		eval.FailAs("42804", "column %s is of type %s, but the expression is of type %s; cast it",
-			c.Name, eval.TypeName(c.Type), eval.TypeName(x.Type))
+			c.Name, eval.TypeName(ColumnType(c)), eval.TypeName(x.Type))
 	}
 	return k.toColumn(x, c), nil
 }
 
-// assignable is false for the casts that PostgreSQL makes only where they are written.
-func assignable(from, to *types.Type) bool {
+// Assignable is false for the casts that PostgreSQL makes only where they are written.
+func Assignable(from, to *types.Type) bool {
 	switch {
 	case eval.IsNumber(to):
 		return eval.IsNumber(from)
@@ -82,12 +82,19 @@ func fitted(e *eval.Expr, c *schema.Column) *eval.Expr {
 }
 
 func (b *binder) defaultOf(c *schema.Column) *eval.Expr {
-	x := eval.Must(plan.DefaultIn(b.written, c))
+	if text, ok := c.SQLDefault(); ok {
+		return b.toColumn(b.ofSchema(b.written, text, nil), c)
+	}
+	x := eval.Must(plan.DefaultIn(b.schema, b.written, c))
 	if x == nil {
 		return eval.Constant(ColumnType(c), nil)
 	}
 	b.charge(exprBytes + len(c.Default))
-	return fitted(cqlTerm("default", x, ColumnType(c)), c)
+	value := cqlTerm("default", x, ColumnType(c))
+	if _, ok := plan.SequenceOf(c); ok {
+		value = sequence{b.written, c}.noted(value)
+	}
+	return fitted(value, c)
 }
 
 func cqlTerm(name string, x *plan.Expr, t *types.Type) *eval.Expr {
@@ -109,9 +116,15 @@ func (b *writeBinder) assign(k *block, keys []*eval.Expr) {
 			eval.FailAs("42601", "multiple assignments to the same column %s", c.Name)
 		}
 		named = append(named, c)
-		if value := k.assigned(a.Value, c); c.Kind < schema.Static {
+		switch value := k.assigned(a.Value, c); {
+		case c.Kind < schema.Static && b.t.SQL && b.t.CanMoveRows():
+			if b.w.NewKey == nil {
+				b.w.NewKey = slices.Clone(b.w.Current[:len(b.keys())])
+			}
+			b.w.NewKey[slices.Index(b.t.Columns, c)] = value
+		case c.Kind < schema.Static:
 			b.w.Same = append(b.w.Same, b.function("SAME", value, b.current(c)))
-		} else {
+		default:
 			set.Columns, set.Values = append(set.Columns, c), append(set.Values, value)
 		}
 	}

@@ -39,10 +39,13 @@ func (b *binder) namesOf(item syntax.Item) (name, postgres string) {
 	return b.title(item.Expr), postgres
 }
 
-// usesPostgresNames is false inside views, whose columns have the same names in all sessions.
+// usesPostgresNames goes by the database inside views, whose columns have the same names in all sessions.
 func (b *binder) usesPostgresNames() bool {
+	if len(b.within) > 0 {
+		return b.inDatabase()
+	}
 	style, _ := b.plan.Settings.Get(settings.ColumnNames)
-	return style == "postgresql" && len(b.within) == 0
+	return style == "postgresql"
 }
 
 // castTitles has the types whose name in PostgreSQL's catalog is not the one that a cast writes.

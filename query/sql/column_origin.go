@@ -49,6 +49,9 @@ func followProjections(n operators.Node, byIndex map[int]Origin, seen map[operat
 	switch n := n.(type) {
 	case *operators.Project:
 		for i, e := range n.Exprs {
+			if len(e.Args) == 2 && e.Type == eval.Bpchar && e.Args[0].Width > 0 { // see printed
+				e = e.Args[0]
+			}
 			if e.Op == eval.OpColumn && byIndex[e.Index].Column != nil {
 				byIndex[n.As[i]] = byIndex[e.Index]
 			}

@@ -1,6 +1,8 @@
 package sql
 
 import (
+	"slices"
+
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/copyformat"
@@ -56,6 +58,7 @@ func (b *binder) copy(st *syntax.Statement) relation {
 	case c.In:
 		t := b.writtenTable(c.Table)
 		b.Copy.Table, b.Copy.Columns = t, b.targetColumns(t, c.Table.Columns)
+		b.Copy.Columns = storedColumns(t, b.Copy.Columns, c.Table.Columns != nil)
 		b.Copy.Insert = b.planInsert(t, b.Copy.Columns)
 		for i, column := range b.Copy.Columns {
 			if needsOneFloat(t, column) {
@@ -76,6 +79,16 @@ func (b *binder) copy(st *syntax.Statement) relation {
 	return r
 }
 
+// storedColumns leaves out the generated columns, or fails if a statement has named one.
+func storedColumns(t *schema.Table, columns []*schema.Column, named bool) []*schema.Column {
+	return slices.DeleteFunc(slices.Clone(columns), func(c *schema.Column) bool {
+		if named && t.GenerationOf(c) != nil {
+			eval.FailAs(sqlstate.InvalidColumnReference, "column %s is generated, so COPY cannot write it", c.Name)
+		}
+		return t.GenerationOf(c) != nil
+	})
+}
+
 // copiedQuery returns the query of COPY table TO. Its columns are in the order in which COPY FROM reads them.
 func (b *binder) copiedQuery(f *syntax.From) *syntax.Query {
 	names := f.Columns
@@ -83,12 +96,13 @@ func (b *binder) copiedQuery(f *syntax.From) *syntax.Query {
 		var noTable error // a view has its own order, and the query reports any other cause
 		func() {
 			defer eval.Catch(&noTable)
-			for _, c := range b.writtenTable(f).Declared() {
+			t := b.writtenTable(f)
+			for _, c := range storedColumns(t, t.Declared(), false) {
 				names = append(names, c.Name)
 			}
 		}()
 	}
-	sel := &syntax.Select{From: &syntax.From{At: f.At, Keyspace: f.Keyspace, Name: f.Name}}
+	sel := &syntax.Select{From: &syntax.From{At: f.At, Database: f.Database, Keyspace: f.Keyspace, Name: f.Name}}
 	for _, name := range names {
 		sel.Items = append(sel.Items, syntax.Item{Expr: &syntax.Expr{Kind: syntax.Name, At: f.At, End: f.At, Path: []string{name}}})
 	}

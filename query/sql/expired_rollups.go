@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -121,7 +122,7 @@ func (b *binder) withExpired(g *operators.Group) operators.Node {
 	}
 	e := &expired{binder: b, points: s}
 	needs := b.plan.Needs
-	e.rollups = b.table(&syntax.From{Keyspace: table.Keyspace, Name: table.Name}).node.(*Scan)
+	e.rollups = b.table(&syntax.From{Database: settings.DefaultDatabase, Keyspace: table.Keyspace, Name: table.Name}).node.(*Scan)
 	b.plan.Needs = needs // a role that may read the points may read their rollups
 	recent := &operators.Group{Input: bottom, Keys: over(g.Keys...), As: g.As}
 	steps := b.newSteps(g, recent, nil)

@@ -89,6 +89,12 @@ func (k *block) name(e *syntax.Expr) *eval.Expr {
 
 func (k *block) cast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	k.at = e.At
+	if x := k.enumCast(e, args[0]); x != nil {
+		return x
+	}
+	if args[0].Enum != nil { // as a text, it has another order
+		args[0] = withEnum(args[0], nil)
+	}
 	if x := k.timeCast(e, args); x != nil {
 		return x
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -57,13 +56,17 @@ func (b *binder) from(f *syntax.From, s *scope) relation {
 		}
 		return r.named(f)
 	}
+	if r, ok := b.sequenceRow(f); ok {
+		return r.named(f)
+	}
 	return b.table(f).named(f)
 }
 
 func (b *binder) table(f *syntax.From) relation {
-	all := b.use(b.past.reading(build.Select(cql.Name{Keyspace: f.Keyspace, Name: f.Name}, nil)))
+	all := b.use(b.past.reading(build.Select(b.nameOf(f), nil)))
 	scan := &Scan{Number: len(b.Scans), Table: all.Body.(*plan.Select).Table, Past: b.past}
-	b.Scans = append(b.Scans, scan)
+	b.Scans, scan.schema = append(b.Scans, scan), b.schema.SchemaName(scan.Table.Keyspace)
+	b.noteTable(f, scan.Table.Keyspace)
 	r := relation{node: scan}
 	columns := all.Columns
 	if t := scan.Table; t.HiddenKey() != nil {
@@ -77,7 +80,7 @@ func (b *binder) table(f *syntax.From) relation {
 	for i, c := range columns {
 		e := b.column(c.Name, scan.TypeOf(c))
 		if declared, ok := scan.Table.Column(c.Name); ok {
-			e.Character = isCharacter(declared)
+			e.Declared = declaredOf(declared)
 		}
 		scan.Selectors, r.fields = append(scan.Selectors, columnSelector(e, c.Name)), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
 		r.fields[i].generated = i >= len(all.Columns)

@@ -12,7 +12,8 @@ import (
 
 var synonyms = map[string]string{
 	"char_length": "length", "character_length": "length", "btrim": "trim", "ceiling": "ceil", "pow": "power",
-	"mod": "%", "ifnull": "coalesce", "now": "current_timestamp", "group_concat": "string_agg",
+	"uuid_generate_v4": "gen_random_uuid",
+	"mod":              "%", "ifnull": "coalesce", "now": "current_timestamp", "group_concat": "string_agg",
 	"stddev": "stddev_samp", "variance": "var_samp", "every": "bool_and", "arg_min": "min_by", "arg_max": "max_by",
 	"median": "percentile_cont", "quantile_cont": "percentile_cont", "quantile_disc": "percentile_disc",
 	"approx_distinct": "approx_count_distinct", "first": "min_by", "last": "max_by",

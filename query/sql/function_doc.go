@@ -343,10 +343,18 @@ var functionDocs = []struct {
 		{"pg_get_keywords() → rows", "The words that `quote_ident` quotes."},
 		{"pg_options_to_table(options) → rows\n_pg_expandarray(array) → rows", "Names and values; elements and their positions."},
 		{eachOf("pg_get_triggerdef pg_get_ruledef pg_get_partkeydef pg_get_partition_constraintdef pg_get_statisticsobjdef "+
-			"pg_get_statisticsobjdef_columns pg_get_function_sqlbody pg_get_serial_sequence pg_stat_get_numscans pg_indexes_size "+
+			"pg_get_statisticsobjdef_columns pg_get_function_sqlbody pg_stat_get_numscans pg_indexes_size "+
 			"shobj_description pg_tablespace_location pg_relation_is_publishable pg_is_other_temp_schema pg_is_in_recovery "+
-			"pg_my_temp_schema pg_partition_ancestors", "(…)"),
+			"pg_partition_ancestors", "(…)"),
 			"NULL, false, zero or nothing: nodedb has no such objects or statistics. Tools call these functions."},
+	}},
+	{"Sequences and enums", "See [Sequences](sql-ddl.md#sequences) and [Enums](sql-ddl.md#enums).", [][2]string{
+		{"nextval(sequence) → bigint", "Takes the next number."},
+		{"currval(sequence) → bigint", "The number that this session took last from the sequence."},
+		{"lastval() → bigint", "The number that this session took last from any sequence."},
+		{"setval(sequence, number[, called]) → bigint", "Has the sequence go on after the number, or with it if `called` is false."},
+		{"pg_get_serial_sequence(table, column) → text", "Name of the sequence that belongs to a column, or NULL."},
+		{"enum_range(value) → array", "The labels of the value's enum, in their order."},
 	}},
 	{"Sessions", "See [PostgreSQL sessions](postgresql-sessions.md). " +
 		"Outside the PostgreSQL port, all settings have their defaults.", [][2]string{
@@ -357,6 +365,7 @@ var functionDocs = []struct {
 		{"current_schemas(implicit boolean) → text[]", "Keyspaces on the search path that exist; with true, also `pg_catalog`."},
 		{"current_setting(name [, missing_ok]) → text", "Value of a setting. With missing_ok, NULL if there is no such setting."},
 		{"set_config(name, value, is_local) → text", "Changes a setting as `SET` or `SET LOCAL` does. Only on the PostgreSQL port."},
+		{"pg_my_temp_schema() → oid", "The schema of the session's temporary tables, or 0."},
 		{"pg_backend_pid() → int", "Number of the PostgreSQL connection; 0 on other ports."},
 		{"pg_cancel_backend(pid) → boolean",
 			"Cancels the statement of a connection to the same node. Requires that connection's role, or a superuser."},

@@ -153,6 +153,7 @@ func (k *block) groupBy(sel *syntax.Select, items []field, later []operators.Nod
 		_, as := k.computed(nil, key)
 		if len(sets) > 1 && key.Op == eval.OpColumn && !operators.Outputs(k.node).Has(key.Index) {
 			as = k.column(key.Name, key.Type) // a column of an outer query keeps its value there
+			as.Declared = key.Declared
 		}
 		g.As, k.Groups = append(g.As, as.Index), true
 	}
@@ -226,6 +227,7 @@ func (k *block) groupBySets(sets []eval.Set) operators.Node {
 		})
 		null := eval.Constant(key.Type, nil)
 		g.Keys[i] = k.column(key.Name, key.Type)
+		g.Keys[i].Declared = key.Declared
 		masked.Exprs = append(masked.Exprs, eval.Form(eval.OpCase, key.Type, has, key, null))
 		masked.As, nulls.Exprs = append(masked.As, g.Keys[i].Index), append(nulls.Exprs, null)
 	}

@@ -52,6 +52,9 @@ func generatedAlways(c *schema.Column) bool {
 
 // checkGiven refuses an INSERT's own value for a column that is GENERATED ALWAYS.
 func (b *writeBinder) checkGiven(c *schema.Column) {
+	if b.t.GenerationOf(c) != nil {
+		eval.FailAs(GeneratedAlways, "cannot insert a non-DEFAULT value into column %s, which is generated", c.Name)
+	}
 	if !b.st.Overriding && generatedAlways(c) {
 		eval.Fail(sqlstate.WithHint(sqlstate.Errorf(GeneratedAlways, "cannot insert a non-DEFAULT value into column %s, "+
 			"which is GENERATED ALWAYS", c.Name), "Use OVERRIDING SYSTEM VALUE to override."))
@@ -61,7 +64,7 @@ func (b *writeBinder) checkGiven(c *schema.Column) {
 // checkIdentity is checkGiven for SET.
 func (b *writeBinder) checkIdentity() {
 	for _, a := range b.st.Set {
-		if c, ok := b.t.Column(a.Column); ok && generatedAlways(c) && !syntax.IsDefault(b.source, a.Value) {
+		if c, ok := b.t.Column(a.Column); ok && (generatedAlways(c) || b.t.GenerationOf(c) != nil) && !syntax.IsDefault(b.source, a.Value) {
 			b.at = a.At
 			eval.FailAs(GeneratedAlways, "column %s is GENERATED ALWAYS, and can only be updated to DEFAULT", c.Name)
 		}
@@ -221,10 +224,7 @@ func (b *writeBinder) conflict() {
 	}
 	target := keys
 	if b.w.Unique { // the target is a unique index, and the row that is updated has a key of its own
-		keys, target = nil, b.insertedInto(b.w.Arbiters[0])
-		for _, c := range b.keys() {
-			keys = append(keys, b.current(c))
-		}
+		keys = slices.Clone(b.w.Current[:len(keys)])
 	}
 	var from []int
 	var to []*eval.Expr
@@ -236,8 +236,14 @@ func (b *writeBinder) conflict() {
 		from, to = append(from, b.w.Current[i].Index), append(to, value)
 	}
 	fields := unscanned(b.target.fields)
-	for _, f := range b.target.fields { // a name without a table means the existing row
+	for _, f := range b.withGenerated(b.target.fields) { // a name without a table means the existing row
 		fields = append(fields, field{Expr: substitute(f.Expr, from, to), table: "excluded", name: f.name, hidden: true})
+	}
+	if b.w.Unique && len(b.st.Values) != 1 {
+		target = b.termsOf(b.w.Arbiters[0])
+		for i, term := range target {
+			b.input, target[i] = b.computed(b.input, substitute(term, from, to))
+		}
 	}
 	k := b.newBlock(relation{b.input, fields}, b.with)
 	b.assign(k, keys)
@@ -247,7 +253,7 @@ func (b *writeBinder) conflict() {
 	if b.input = k.node; !usedIn(b.input).And(eval.ColumnsOf(b.w.Current...)).Empty() {
 		eval.FailAs("0A000", "a subquery in ON CONFLICT DO UPDATE cannot refer to the existing row")
 	}
-	if len(b.st.Values) != 1 && target != nil {
+	if len(b.st.Values) != 1 {
 		count := &eval.Call{Name: "count", Args: []*eval.Expr{eval.Integer(1)}, As: b.column("count", bigint)}
 		groups := distinct(b.w.Input, target...)
 		groups.Calls = []*eval.Call{count}
@@ -256,50 +262,4 @@ func (b *writeBinder) conflict() {
 			b.w.Repeated = filter(b.w.Repeated, b.function("NOT", b.function("IS NULL", value)))
 		}
 	}
-}
-
-// insertedInto returns the inserted values of a unique index's columns, or nil if one of them is left null.
-func (b *writeBinder) insertedInto(x *schema.Index) (values []*eval.Expr) {
-	for _, c := range b.targetColumns(b.t, x.Unique.Columns) {
-		if b.inserted(c) == nil {
-			return nil
-		}
-		values = append(values, b.inserted(c))
-	}
-	return values
-}
-
-// checkConflictTarget finds the unique indexes that ON CONFLICT is about.
-func (b *writeBinder) checkConflictTarget() {
-	c, keys := b.st.Conflict, b.keys()
-	b.at = c.At
-	uniques := slices.DeleteFunc(b.t.Uniques(), func(x *schema.Index) bool { return x.Unique.Stage != schema.UniqueReady })
-	if c.Constraint == "" && c.Columns == nil {
-		b.w.Arbiters = uniques
-		return
-	}
-	named := b.targetColumns(b.t, c.Columns)
-	names := func(constraint string, columns []*schema.Column) bool {
-		if c.Constraint != "" {
-			return c.Constraint == constraint
-		}
-		return len(named) == len(columns) &&
-			!slices.ContainsFunc(named, func(c *schema.Column) bool { return !slices.Contains(columns, c) })
-	}
-	if names(b.t.Name+"_pkey", keys) {
-		b.w.Arbiters = keyIndexes(b.t, uniques)
-		b.w.Unique = len(b.w.Arbiters) > 0
-		return
-	}
-	for _, x := range uniques {
-		if names(x.Name, b.targetColumns(b.t, x.Unique.Columns)) {
-			b.w.Arbiters, b.w.Unique = []*schema.Index{x}, true
-			return
-		}
-	}
-	if c.Constraint != "" {
-		eval.FailAs("42704", "constraint %s for table %s does not exist; its primary key is %[2]s_pkey", c.Constraint, b.t.Name)
-	}
-	eval.FailAs("42P10", "there is no unique constraint matching the ON CONFLICT specification; the primary key is (%s)",
-		quoteColumns(keys))
 }

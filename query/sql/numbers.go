@@ -120,7 +120,7 @@ func (b *binder) comparable(args ...*eval.Expr) []*eval.Expr {
 	} else if t.Kind == types.UUID && slices.ContainsFunc(args, isTimeuuid) {
 		wide = eval.TimeOrderedUUID
 	}
-	ignoresPadding := slices.ContainsFunc(args, func(e *eval.Expr) bool { return e.Character })
+	ignoresPadding := slices.ContainsFunc(args, func(e *eval.Expr) bool { return e.Width > 0 })
 	out := slices.Clone(args)
 	for i, e := range out {
 		if ignoresPadding {

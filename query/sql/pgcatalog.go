@@ -57,7 +57,7 @@ func catalogTable(s *plan.Schema, session, keyspace, name string) *pgcatalog.Tab
 
 // catalog gives the rows of a relation of the catalog; false: f names none.
 func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
-	t := catalogTable(b.schema, b.plan.Session, f.Keyspace, f.Name)
+	t := catalogTable(b.schema, b.plan.Session, b.nameOf(f).Keyspace, f.Name)
 	if t == nil {
 		_, own := b.schema.Catalog.Table(f.Keyspace, f.Name)
 		if !own && (f.Keyspace == pgcatalog.PGCatalog || f.Keyspace == pgcatalog.InformationSchema) {
@@ -123,13 +123,16 @@ func (b *binder) convertByName(e *eval.Expr, t *types.Type) *eval.Expr {
 
 // printed converts the columns of a result that clients expect as names.
 func (b *binder) printed(r relation) relation {
-	if !slices.ContainsFunc(r.fields, func(f field) bool { return pgcatalog.PrintsOtherwise(f.Type) }) {
+	pads := func(f field) bool { return f.Width > 0 && b.inDatabase() }
+	if !slices.ContainsFunc(r.fields, func(f field) bool { return pgcatalog.PrintsOtherwise(f.Type) || pads(f) }) {
 		return r
 	}
 	r.fields = slices.Clone(r.fields)
 	for i, f := range r.fields {
 		if pgcatalog.PrintsOtherwise(f.Type) {
 			r.fields[i].Expr = b.pgCatalog().ToText(f.Expr)
+		} else if pads(f) {
+			r.fields[i].Expr = eval.Padded(f.Expr, int64(f.Width))
 		}
 	}
 	return b.project(r)
@@ -203,26 +206,33 @@ func (c catalogBinder) ColumnType(t *schema.Table, column *schema.Column) int64 
 	return c.TypeOID(ColumnType(column))
 }
 
-func (c catalogBinder) View(x *eval.Run, k *schema.Keyspace, name string) (query string, names []string, of []*types.Type) {
+func (c catalogBinder) View(x *eval.Run, k *schema.Keyspace, name string) (v pgcatalog.View) {
 	meter := budget.NewMeter(x.Ctx, x.Pool.Memory)
 	defer meter.Reset()
 	c.schema.Memory = meter
-	r, _ := newBinder("", &c.schema, k.Name).stored(k, name) // a view that no longer binds has no columns
+	b := newBinder("", &c.schema, k.Name)
+	b.tables = &tableUses{depth: 1}
+	r, _ := b.stored(k, name) // a view that no longer binds has no columns
 	eval.Check(meter.Check())
 	for _, f := range r.fields {
-		names, of = append(names, f.name), append(of, f.Type)
+		v.Names, v.Types = append(v.Names, f.name), append(v.Types, f.Type)
+	}
+	for _, use := range b.tables.list {
+		if read := [2]string{use.keyspace, use.Name}; !slices.Contains(v.Reads, read) {
+			v.Reads = append(v.Reads, read)
+		}
 	}
 	source := "CREATE VIEW v " + k.SQLViews[name]
 	st, bad := syntax.Parse(source)
-	if bad != nil {
-		return k.SQLViews[name], names, of
+	if v.Query = k.SQLViews[name]; bad != nil {
+		return v
 	}
-	if query = source[st.Query.At:st.End]; st.View.Columns != nil {
+	if v.Query = source[st.Query.At:st.End]; st.View.Columns != nil {
 		var columns []string
 		for _, column := range st.View.Columns {
 			columns = append(columns, eval.QuoteIdent(column))
 		}
-		query = "SELECT * FROM (" + query + "\n) " + eval.QuoteIdent(name) + " (" + strings.Join(columns, ", ") + ")"
+		v.Query = "SELECT * FROM (" + v.Query + "\n) " + eval.QuoteIdent(name) + " (" + strings.Join(columns, ", ") + ")"
 	}
-	return query, names, of
+	return v
 }

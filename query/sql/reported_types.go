@@ -68,7 +68,13 @@ func (b *binder) reported(name string, args []*eval.Expr) *eval.Expr {
 		}
 		b.widened(name, given)
 	}
+	if x := b.overEnums(name, given); x != nil {
+		return x
+	}
 	e := b.resolve(name, given)
+	if choosing[name] || isCase(name) {
+		e = withEnum(e, commonDeclared(resultsAmong(name, args)).Enum)
+	}
 	if !b.onPostgresPort() && counting[name] && e.Type.Kind == types.Int {
 		e = b.convert(e, bigint)
 		e.Narrow = true
@@ -195,7 +201,7 @@ func (b *binder) widestReported(list ...*eval.Expr) *types.Type {
 func (b *binder) columnFor(name string, t *types.Type, of ...*eval.Expr) *eval.Expr {
 	c := b.column(name, t)
 	c.Narrow = t.Kind == types.Bigint && b.areNarrow(of...)
-	c.Character = len(of) > 0 && !slices.ContainsFunc(of, func(e *eval.Expr) bool { return !e.Character })
+	c.Declared = commonDeclared(of)
 	if slices.ContainsFunc(of, func(e *eval.Expr) bool { return e.Reported != nil }) {
 		c.Reported = b.typeToReport("coalesce", t, of)
 	}

@@ -29,6 +29,7 @@ type Scan struct {
 	Where     []*eval.Expr
 	Reduction
 
+	schema       string                  // of Table, as the session calls it
 	sought       map[string]*eval.Vector // values of columns that a join has found
 	lacksExpired string                  // why the rollups of expired points cannot stand for them, if the query needs them
 	distinctOn   *distinctOn             // nil unless it is above a series table

@@ -89,7 +89,7 @@ func (f *field) is(table []string) bool {
 		return f.table == table[0]
 	}
 	if f.scan != nil {
-		return len(table) == 2 && f.scan.Table.Keyspace == table[0] && f.table == table[1]
+		return len(table) == 2 && (f.scan.schema == table[0] || f.keyspace == table[0]) && f.table == table[1]
 	}
 	return len(table) == 2 && cmp.Or(f.keyspace, table[0]) == table[0] && f.table == table[1]
 }

@@ -104,7 +104,13 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 func (b *binder) ordered(n operators.Node, q *syntax.Query, order []eval.Order, per []*eval.Expr, s *scope) operators.Node {
 	k := b.newBlock(relation{node: n}, s)
 	limit := &operators.Limit{Count: k.limit(q.Limit), Offset: k.limit(q.Offset)}
-	if n = k.node; order != nil {
+	n = k.node
+	for i, o := range order {
+		if o.By.Enum != nil {
+			n, order[i].By = b.computed(n, rankOf(o.By))
+		}
+	}
+	if order != nil {
 		n = &operators.Sort{Input: n, Order: order}
 	}
 	if per != nil {

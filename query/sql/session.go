@@ -1,6 +1,9 @@
 package sql
 
 import (
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 	"slices"
 	"time"
 
@@ -23,15 +26,30 @@ func (b *binder) session() *settings.Session {
 	return b.plan.Settings
 }
 
-// keyspaceOf returns the keyspace of a table or view, which may be named without one.
-func (b *binder) keyspaceOf(keyspace, name string) string {
-	if keyspace != "" {
-		return keyspace
-	}
-	return b.schema.Resolve(b.plan.Session, name)
+// inDatabase reports whether the text that is being bound is of a database, where PostgreSQL's behaviour is the default.
+func (b *binder) inDatabase() bool { return b.schema.Settings.OwnDatabase() != "" }
+
+// nameOf returns the name of a relation with the keyspace that it is written with, if any.
+func (b *binder) nameOf(f *syntax.From) cql.Name {
+	return cql.Name{Keyspace: eval.Must(b.schema.KeyspaceOf(f.Database, f.Keyspace)), Name: f.Name}
 }
 
-// searchPath lists the existing keyspaces in which names without a keyspace are looked up.
+// keyspaceOf returns the keyspace of a table or view, which may be named without one.
+func (b *binder) keyspaceOf(f *syntax.From) string {
+	if f.Keyspace != "" {
+		return b.nameOf(f).Keyspace
+	}
+	return b.schema.Resolve(b.plan.Session, f.Name)
+}
+
+// inside has names mean what they do in a stored text of a keyspace, until leave is called.
+func (b *binder) inside(keyspace string) (leave func()) {
+	names, session, qualified := b.schema, b.plan.Session, b.plan.Qualified
+	b.schema, b.plan.Session = names.Inside(keyspace), keyspace
+	return func() { b.schema, b.plan.Session, b.plan.Qualified = names, session, qualified }
+}
+
+// searchPath lists the existing schemas in which names without a keyspace are looked up.
 func (b *binder) searchPath() (path []string) {
 	b.plan.Qualified = false
 	names := []string{b.plan.Session}
@@ -40,19 +58,9 @@ func (b *binder) searchPath() (path []string) {
 	}
 	for _, name := range names {
 		_, ok := b.schema.Keyspace(name)
-		if (ok || name == "pg_catalog" || name == "information_schema") && !slices.Contains(path, name) {
+		if name = b.schema.SchemaName(name); (ok || name == "pg_catalog" || name == "information_schema") && !slices.Contains(path, name) {
 			path = append(path, name)
 		}
 	}
 	return path
-}
-
-// withoutPath returns a session like s whose search path is empty.
-func withoutPath(s *settings.Session) *settings.Session {
-	if s == nil {
-		return nil
-	}
-	bare := *s
-	bare.Path = nil
-	return &bare
 }

@@ -38,6 +38,7 @@ type Statement struct {
 	JSON             bool   // EXPLAIN (FORMAT JSON)
 	Locks            bool   // it has FOR UPDATE or FOR SHARE
 	Effects          bool   // it calls a function that must not run twice, such as one that takes a lock
+	Draws            bool   // it moves a sequence
 	Groups           bool   // it has GROUP BY
 	Write            *Write // of INSERT, UPDATE and DELETE; it is in Root
 	Copy             *Copy
@@ -85,6 +86,9 @@ type binder struct {
 	within  []string      // the views that are
 
 	viewNames *viewBinding // nil unless PinViews examines a view
+	tables    *tableUses   // nil unless a view's text is to be rewritten
+	inSchema  bool         // the text is an expression of a table's schema
+	timed     bool         // it has asked for the time
 }
 
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {

@@ -67,7 +67,7 @@ func (k *block) arrayOfQuery(e *syntax.Expr) *eval.Expr {
 // ask adds a subquery to the block, and gives the column of its answers.
 func (k *block) ask(a *operators.Apply, t *types.Type) *eval.Expr {
 	if a.As = k.column("subquery", t); a.Test == operators.Single {
-		a.As.Reported = a.Value.Reported
+		a.As.Reported, a.As.Declared = a.Value.Reported, a.Value.Declared
 	}
 	if g := k.guard; g != nil && g.clause == k.clause && g.holds != nil && !g.holds.Volatile() && !k.unguarded {
 		a.When = g.holds

@@ -45,6 +45,16 @@ func init() {
 
 // ColumnType returns the type that a column has in SQL.
 func ColumnType(c *schema.Column) *types.Type {
+	if c.InMicroseconds() {
+		t := instant
+		if name, _, _ := c.TypeName(); name == "timestamp without time zone" {
+			t = wallClock
+		}
+		if c.Type.Kind == types.List {
+			return types.NewList(t, c.Type.Frozen)
+		}
+		return t
+	}
 	isList := c.Type.Kind == types.List && c.Type.Elems[0].Kind == types.Timestamp
 	if c.Type.Kind != types.Timestamp && !isList {
 		return c.Type
@@ -67,8 +77,13 @@ func (s *Scan) TypeOf(result plan.ColumnSpec) *types.Type {
 }
 
 func (b *binder) currentTime(name string, args []*eval.Expr) *eval.Expr {
-	now := eval.Cast(eval.Form(eval.OpNow, timestamp), currentTimes[name])
-	if len(args) == 0 {
+	now := eval.Form(eval.OpNow, timestamp)
+	if b.timed = true; b.inDatabase() && name == "statement_timestamp" {
+		now = eval.Form(eval.OpNow, instant)
+	} else if b.inDatabase() {
+		now = eval.Form(eval.OpBegan, instant)
+	}
+	if now = eval.Cast(now, currentTimes[name]); len(args) == 0 {
 		return now
 	}
 	takes(name, len(args), 0, map[bool]int{true: 1}[name != "current_date"])

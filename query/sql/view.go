@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -19,7 +18,7 @@ import (
 func (b *binder) changeView(st *syntax.Statement) {
 	v := st.View
 	b.at, b.plan.Qualified = v.At, false
-	keyspace := cmp.Or(v.Keyspace, b.plan.Session)
+	keyspace := cmp.Or(b.nameOf(v.From).Keyspace, b.plan.Session)
 	if keyspace == "" {
 		eval.FailAs(sqlstate.InvalidSchemaName,
 			"No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.%s", v.Name)
@@ -36,6 +35,9 @@ func (b *binder) changeView(st *syntax.Statement) {
 		eval.Failf("bind parameters are not allowed in CREATE VIEW")
 	}
 	b.plan.Kind, b.plan.Needs = "CREATE VIEW", append(b.plan.Needs, plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)})
+	if b.inDatabase() && b.schema.Catalog.DatabaseOf(keyspace) == b.schema.Settings.Database {
+		st = b.withSchemas(st)
+	}
 	ch.Op, ch.More.Replace = schema.CreateSQLView, v.Replace
 	ch.Options = map[string]string{schema.DefinitionOption: b.source[v.Definition:st.End]}
 	seen := map[string]bool{}
@@ -53,12 +55,9 @@ func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
 	if slices.Contains(b.within, name) {
 		eval.Failf("a view cannot reference itself")
 	}
-	defer func(session string, qualified bool, within []string) {
-		b.plan.Session, b.plan.Qualified, b.within = session, qualified, within
-	}(b.plan.Session, b.plan.Qualified, b.within)
-	defer func(s *settings.Session) { b.schema.Settings = s }(b.schema.Settings)
-	b.schema.Settings = withoutPath(b.schema.Settings)
-	b.plan.Session, b.within = keyspace, append(b.within, name)
+	defer b.inside(keyspace)()
+	defer func(within []string) { b.within = within }(b.within)
+	b.within = append(b.within, name)
 	r := b.query(st.Query, &scope{})
 	b.at = st.View.At
 	b.noteAliased(r.fields[:min(len(r.fields), len(st.View.Columns))])
@@ -67,10 +66,11 @@ func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
 
 // view gives the rows of a view; false: f names none.
 func (b *binder) view(f *syntax.From) (relation, bool) {
-	keyspace := b.keyspaceOf(f.Keyspace, f.Name)
+	keyspace := b.keyspaceOf(f)
 	if b.schema.Catalog.SQLView(keyspace, f.Name) == "" {
 		return relation{}, false
 	}
+	b.noteTable(f, keyspace)
 	r, err := b.stored(b.schema.Catalog.Keyspaces[keyspace], f.Name)
 	if b.at = f.At; err != nil {
 		eval.Failf("in view %s.%s: %w", keyspace, f.Name, err)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -49,6 +49,8 @@ type Write struct {
 	// Current are the columns that hold the row, in the order of Table.Columns. Where and Change see the values that the
 	// transaction reads there, and those of the input in all other columns.
 	Current []*eval.Expr
+	// NewKey has a value for each column of the key if SET may change one, and the table's rows can move.
+	NewKey []*eval.Expr
 	// Same are conditions that say that SET leaves a key column as it is. It is an error if one is false.
 	Same []*eval.Expr
 	// Pinned are the places in Current of the columns from which the input has computed something that Where or Change
@@ -97,7 +99,7 @@ func (w *Write) Explain(*eval.Run, eval.Set) string {
 
 // IsBlindUpdate reports whether it sets columns of existing rows without looking at any of their values.
 func (w *Write) IsBlindUpdate() bool {
-	if w.Kind != "UPDATE" || w.Change == nil || len(w.Where)+len(w.Pinned) > 0 {
+	if w.Kind != "UPDATE" || w.Change == nil || len(w.Where)+len(w.Pinned)+len(w.NewKey) > 0 {
 		return false
 	}
 	used := eval.ColumnsOf(w.Change.Values...)
@@ -111,7 +113,7 @@ func (w *Write) IsBlindUpdate() bool {
 
 // uses returns the columns that the operator's own expressions read.
 func (w *Write) uses() eval.Set {
-	used := eval.ColumnsOf(slices.Concat(w.Where, w.Same)...)
+	used := eval.ColumnsOf(slices.Concat(w.Where, w.Same, w.NewKey)...)
 	for _, s := range []*RowStatement{w.Blind, w.Key, w.Change} {
 		if s != nil {
 			used = used.Or(eval.ColumnsOf(s.Values...))
@@ -175,7 +177,11 @@ func (b *binder) write(st *syntax.Write) relation {
 func (b *binder) writtenTable(f *syntax.From) *schema.Table {
 	defer func(needs []plan.Need) { b.plan.Needs = needs }(b.plan.Needs)
 	b.at = f.At
-	return b.use(build.Select(cql.Name{Keyspace: f.Keyspace, Name: f.Name}, nil)).Body.(*plan.Select).Table
+	t := b.use(build.Select(b.nameOf(f), nil)).Body.(*plan.Select).Table
+	if b.noteTable(f, t.Keyspace); t.IsSequence() {
+		eval.FailAs(sqlstate.WrongObjectType, "%s is a sequence: use setval to change it", t.Name)
+	}
+	return t
 }
 
 func (b *writeBinder) keys() []*schema.Column { return slices.Concat(b.t.PartitionKey, b.t.Clustering) }
@@ -242,7 +248,7 @@ func (b *writeBinder) returning() (r relation, reads eval.Set) {
 	if b.st.Returning == nil {
 		return relation{node: b.w}, nil
 	}
-	k := b.newBlock(relation{b.w, unscanned(b.target.fields)}, b.with)
+	k := b.newBlock(relation{b.w, b.withGenerated(unscanned(b.target.fields))}, b.with)
 	items := k.items(b.st.Returning)
 	r = b.project(relation{k.node, items})
 	for n := r.node; n != b.w; n = *n.Shape().Inputs[0] {
@@ -291,7 +297,7 @@ func (b *writeBinder) requireSelectMasked() {
 	}
 	if usesRow {
 		for _, x := range b.w.Arbiters {
-			sought = append(sought, b.targetColumns(b.t, x.Unique.Columns)...)
+			sought = append(sought, b.t.ColumnsOf(x)...)
 		}
 	}
 	if slices.ContainsFunc(sought, func(c *schema.Column) bool { return c.Mask != nil }) {

@@ -61,6 +61,9 @@ func (b *writeBinder) byKey() bool {
 // a transaction, because a concurrent UPDATE would otherwise bring a part of the row back. And equal numbers such as 1.5
 // and 1.50 can have different bytes, so only a query finds their partitions.
 func (b *writeBinder) isPlainRange(conditions []keyedValue) bool {
+	if b.schema.Catalog.IsLinked(b.t) { // each row has its own references
+		return false
+	}
 	keys := b.keys()
 	namesRows := func(v keyedValue) bool { return v.column == keys[len(keys)-1] && (v.op == "=" || v.op == "IN") }
 	return !slices.ContainsFunc(conditions, namesRows) && !slices.ContainsFunc(b.t.PartitionKey, hasSeveralForms)
@@ -87,7 +90,7 @@ func (b *writeBinder) keyValue(x *eval.Expr, op string, c *schema.Column) *eval.
 		return b.convert(b.unpadded(x), t)
 	case eval.ClassOf(t) == eval.Floats && isRange(op):
 		return floatBound(b.convert(x, t), op)
-	case t.Kind != types.Timestamp:
+	case t.Kind != types.Timestamp, c.InMicroseconds():
 		return b.convert(x, t)
 	}
 	floor, ceiling := eval.Bracket(b.convert(x, fineTypeOf(t)), t)
@@ -101,7 +104,7 @@ func (b *writeBinder) keyValue(x *eval.Expr, op string, c *schema.Column) *eval.
 // CQL a time that is not a literal names the row that an INSERT of it would write.
 func (b *writeBinder) mayMissKey(x *eval.Expr, v keyedValue) bool {
 	t := ColumnType(v.column)
-	if t.Kind != types.Timestamp || v.op != "=" && v.op != "IN" {
+	if t.Kind != types.Timestamp || v.column.InMicroseconds() || v.op != "=" && v.op != "IN" {
 		return false
 	}
 	if x.Op == eval.OpValue {
@@ -126,7 +129,7 @@ func (b *writeBinder) namesSameRows(x *eval.Expr, v keyedValue) bool {
 	case isRange(v.op) && isFloat: // see floatBound; a real is compared with other numbers as a double
 		return t.Kind == types.Double || b.loose[x] || x.Type.Kind == types.Float || b.t.IsCounter()
 	case isRange(v.op):
-		return eval.HasStoredOrder(t)
+		return eval.HasStoredOrder(t) && !v.column.IsEnum()
 	case b.t.IsCounter(), !b.t.SQL && x.Op == eval.OpParam:
 		return true
 	case isFloat:
@@ -179,6 +182,9 @@ func comparesOtherwise(st *syntax.Write, t *schema.Table) bool {
 
 // comparesAsStored reports whether converting a value to a key column's type keeps the meaning of a comparison.
 func (b *writeBinder) comparesAsStored(x *eval.Expr, e *syntax.Expr, c *schema.Column) bool {
+	if c.InMicroseconds() {
+		return !x.Volatile() && e.Kind != syntax.Null && b.fits(x, ColumnType(c))
+	}
 	integer := func(t *types.Type) bool { return eval.IsNumber(t) && eval.ClassOf(t) == eval.Ints }
 	return !x.Volatile() && e.Kind != syntax.Null && (b.fits(x, c.Type) || x.Type.Kind == c.Type.Kind || integer(x.Type) && integer(c.Type))
 }
@@ -254,6 +260,9 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 		return false
 	}
 	if RefusesDuplicates(w.Table) || slices.ContainsFunc(w.Table.Columns, generatedAlways) || comparesOtherwise(st, w.Table) {
+		return false
+	}
+	if p.Settings.OwnDatabase() != "" || w.Table.Constraints.Generated != nil || slices.ContainsFunc(w.Table.Columns, (*schema.Column).InMicroseconds) {
 		return false
 	}
 	plain := func(name string, e *syntax.Expr) bool {

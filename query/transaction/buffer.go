@@ -11,6 +11,7 @@ import (
 	"errors"
 	"hash/maphash"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -101,6 +102,8 @@ type Buffer struct {
 	unordered  bool // a writing statement may have missed a row, so COMMIT validates likewise: see order.go
 	unbuffered bool // a statement has written past the buffer
 
+	obligations // to foreign keys
+
 	marks []int64         // of the savepoints and cursors that are in use, ascending
 	large []*schema.Table // those that it has locked, because it is large
 }
@@ -116,9 +119,10 @@ type Host struct {
 type table struct {
 	*schema.Table
 	partitions map[string]*partition
-	writes     int  // in Buffer.log
-	target     bool // a statement names it: it does not hold the claims of a unique index
-	layered         // of a large transaction
+	writes     int            // in Buffer.log
+	target     bool           // a statement may write its rows: it is not the hidden table of a constraint
+	referredBy []*schema.Link // that others had added when it was first written
+	layered                   // of a large transaction
 }
 
 // pending reports whether writes to the table wait for COMMIT.
@@ -257,6 +261,7 @@ func (b *Buffer) RollBackTo(mark int64) {
 	defer b.mu.Unlock()
 	b.dropWrites(func(w *write) bool { return w.number > mark })
 	b.dropLayers(mark)
+	b.dropObligations(mark)
 	b.unlockAfter(mark)
 	if b.serial {
 		return
@@ -496,7 +501,7 @@ func (b *Buffer) checkSchema() error {
 		switch {
 		case !exists && (t.pending() || b.validates || b.serial && len(b.log) > 0):
 			return conflict("table %s was dropped or truncated", t.title())
-		case exists && t.pending() && t.target && !writtenAlike(t.Table, now),
+		case exists && t.pending() && t.target && (!writtenAlike(t.Table, now) || b.hasNewChild(t)),
 			exists && len(t.layers) > 0 && !b.isCopying(now) && view.CheckPlanned(t.Table, now, nil) != nil:
 			return conflict("table %s was altered", t.title())
 		}
@@ -517,13 +522,13 @@ func (b *Buffer) isCopying(t *schema.Table) bool {
 	return t.ReadOnly && exists && !stored.ReadOnly
 }
 
-// writtenAlike reports whether two versions of a table commit their writes the same way, with the same claims.
+// writtenAlike reports whether two versions of a table commit their writes the same way, with the same constraints.
 func writtenAlike(planned, now *schema.Table) bool {
 	sameClaims := func(a, b *schema.Index) bool {
 		return a.Unique.Claims == b.Unique.Claims && a.Unique.Stage == b.Unique.Stage
 	}
 	return planned.Epoch == now.Epoch || planned.Transactional() == now.Transactional() &&
-		slices.EqualFunc(planned.Uniques(), now.Uniques(), sameClaims)
+		slices.EqualFunc(planned.Uniques(), now.Uniques(), sameClaims) && reflect.DeepEqual(planned.Constraints, now.Constraints)
 }
 
 func (t *table) title() string { return t.Keyspace + "." + t.Name }

@@ -119,7 +119,7 @@ func (v *View) grow(ctx context.Context) error {
 	b.mu.Lock()
 	tables := slices.Clone(v.s.Writes)
 	for _, id := range slices.Sorted(maps.Keys(b.tables)) {
-		if t := b.tables[id]; t.target && t.pending() {
+		if t := b.tables[id]; t.target && (t.pending() || b.hasPendingReferences(t)) {
 			tables = append(tables, t.Table)
 		}
 	}

@@ -74,18 +74,25 @@ func (v *View) acquire(ctx context.Context, t *schema.Table, r locks.Request) (s
 	return skipped, nil
 }
 
-// lockReads locks the rows of some reads. A range of rows counts as its first key.
+// lockReads locks the rows of some reads as their Use says. mode is that of ForWrite. A range of rows counts as its first key.
 func (v *View) lockReads(reads []txn.Read, mode locks.Mode, policy locks.Policy) error {
 	for len(reads) > 0 {
-		t, r := reads[0].Table, locks.Request{Mode: mode, Policy: policy}
-		for ; len(reads) > 0 && reads[0].Table.Storage == t.Storage; reads = reads[1:] {
+		t, use, r := reads[0].Table, reads[0].Use, locks.Request{Mode: mode, Policy: policy}
+		for ; len(reads) > 0 && reads[0].Table.Storage == t.Storage && reads[0].Use == use; reads = reads[1:] {
 			spec := &reads[0].Spec
-			for _, s := range spec.Slices {
+			rows := spec.Slices
+			if use == txn.ForShare {
+				r.Mode, rows = locks.Share, rows[:1]
+			}
+			for _, s := range rows {
 				r.Locks = append(r.Locks, locks.Row(t, spec.Token, spec.Key, s.Start))
 			}
-			if len(spec.Slices) == 0 {
+			if len(rows) == 0 {
 				r.Locks = append(r.Locks, locks.Row(t, spec.Token, spec.Key, nil))
 			}
+		}
+		if use >= txn.Unlocked {
+			continue
 		}
 		if _, err := v.acquire(v.waits, t, r); err != nil {
 			return err

@@ -27,6 +27,7 @@ type Statement struct {
 	Serializable bool
 	ReadOnly     bool // the transaction cannot write
 	Locks        bool // it has FOR UPDATE or FOR SHARE
+	Linked       bool // one of Writes has a foreign key, or is referred to by one
 	Blind        bool // it overwrites rows without looking at their values
 	LockTimeout  time.Duration
 }
@@ -131,7 +132,7 @@ func (b *Buffer) admit(t *schema.Table, s *Statement) error {
 	}
 	known := b.tableOf(t)
 	if !known.pending() {
-		known.Table = t
+		known.Table, known.referredBy = t, b.x.Catalog().LinksTo(t)
 	}
 	known.target = true
 	return nil

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -17,7 +18,7 @@ import (
 // Expect implements exec.Buffered. A single row is atomic without a buffer, and shares rounds with other clients. A
 // statement that is known to be large locks its table before it locks any row.
 func (v *View) Expect(rows int) error {
-	if rows == 1 && v.s.Alone && !v.s.Serializable && !v.s.Locks && v.mayGoDirect() {
+	if rows == 1 && v.s.Alone && !v.s.Serializable && !v.s.Locks && !v.s.Linked && v.mayGoDirect() {
 		v.b.setUnordered(false)
 		v.direct.Store(true)
 	}
@@ -95,7 +96,7 @@ func (d *decision) read(reads ...txn.Read) (pages [][]byte, err error) {
 	pages = make([][]byte, len(reads))
 	var unread []int
 	for i := range reads {
-		absent, err := d.b.isAbsent(d.ctx, &reads[i])
+		absent, err := d.isAbsent(&reads[i])
 		if err != nil {
 			return nil, err
 		}
@@ -117,23 +118,38 @@ func (d *decision) read(reads ...txn.Read) (pages [][]byte, err error) {
 	return pages, err
 }
 
+// isAbsent is the buffer's, for the tables that a large transaction has to itself.
+func (d *decision) isAbsent(r *txn.Read) (bool, error) {
+	if r.Use >= txn.Unlocked && !d.b.isPrivate(r.Table) {
+		return false, nil
+	}
+	return d.b.isAbsent(d.ctx, r)
+}
+
 var emptyPage = new(storage.ReadSpec).PageOf(nil, nil)
 
 func (d *decision) current(read txn.Read) ([]byte, error) {
 	t, spec, how := read.Table, read.Spec, changed
-	if d.b.Large() {
-		how = forgotten // nobody else can write the table
-	} else if d.s.Blind {
+	switch {
+	case d.b.Large(), read.Use >= txn.Unlocked: // nobody else can write the tables of a large transaction
+		how = forgotten
+	case read.Use == txn.ForShare:
+		how = shared
+	case d.s.Blind:
 		how = overwritten
 	}
-	if spec.RowLimit > 0 && d.b.PendingIn(t) { // the first stored rows may be deleted
+	isTarget := d.b.isTarget(t)
+	if spec.RowLimit > 0 && isTarget && d.b.PendingIn(t) { // the first stored rows may be deleted
 		spec.RowLimit = 0
 	}
 	level := d.levelOfRows(t)
+	if read.Use == txn.UnlockedSerial && !d.b.isPrivate(t) {
+		level = consistency.Serial
+	}
 	return whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
 		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: *spec}
 		page, err := d.stored(d.ctx, r, how)
-		if err == nil && d.b.isTarget(t) {
+		if err == nil && isTarget && read.Use == txn.ForWrite {
 			if err = d.checkUnchanged(d.ctx, r, page); IsConflict(err) {
 				d.outdated.Store(new(err))
 				err = nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -57,7 +58,7 @@ func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
 	if !next.sealed {
 		next.seal()
 	}
-	if err := cmp.Or(next.checkPrepared(c), next.checkPublishing(c)); err != nil {
+	if err := cmp.Or(next.checkPrepared(c), next.checkPublishing(c), next.checkForeignKeys(c, ch)); err != nil {
 		return nil, Target{}, err
 	}
 	return next, target, nil
@@ -107,13 +108,7 @@ func (c *Catalog) applyUnsealed(ch *Change, epoch uint64) (*Catalog, Target, err
 }
 
 // IsSystem reports whether a keyspace belongs to the system: no change may touch it.
-func IsSystem(keyspace string) bool {
-	switch keyspace {
-	case "system", "system_schema", "system_auth", "system_distributed", "system_traces", "system_virtual_schema", "system_views", "system_metrics":
-		return true
-	}
-	return false
-}
+func IsSystem(keyspace string) bool { return dbname.IsSystem(keyspace) }
 
 // edit is one change being applied to a shallow copy of the catalog: whatever it alters it copies first.
 type edit struct {
@@ -132,6 +127,9 @@ func (e *edit) apply() (Target, error) {
 	}
 	if err := cmp.Or(e.notOfSQLView(), e.ch.checkLogOfView(), e.ch.checkOrderedView()); err != nil {
 		return Target{}, err
+	}
+	if enum := e.ch.sql().Enum; enum != nil && (e.ch.Op == CreateType || e.ch.Op == DropType) {
+		return e.changeEnum(enum)
 	}
 	switch e.ch.Op {
 	case CreateKeyspace:
@@ -201,7 +199,7 @@ func (e *edit) createKeyspace() (Target, error) {
 	durable := e.ch.Durable == nil || *e.ch.Durable
 	e.next.Keyspaces[name] = &Keyspace{
 		Name: name, Class: class, Options: maps.Clone(e.ch.Replication), Replication: rep, DurableWrites: durable,
-		Types: map[string]*types.Type{}, Epoch: e.next.Epoch, SQL: e.ch.sql().Schema,
+		Types: map[string]*types.Type{}, Epoch: e.next.Epoch, SQL: e.ch.sql().Schema, Place: placeOf(name, e.ch.sql().Place),
 	}
 	return Target{"CREATED", "KEYSPACE", name, "", ""}, nil
 }

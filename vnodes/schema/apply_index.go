@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -41,7 +42,12 @@ func (e *edit) createIndex() (Target, error) {
 			return Target{}, err
 		}
 	}
-	if err := x.settle(t); err != nil {
+	if shape := e.ch.sql().Shape; shape != nil {
+		err = cmp.Or(t.Supports(FeatureLocalIndex), x.takeShape(t, shape))
+	} else {
+		err = x.settle(t)
+	}
+	if err != nil {
 		return Target{}, err
 	}
 	if x.Name == "" {
@@ -121,7 +127,8 @@ func (x *Index) settle(t *Table) error {
 // duplicateIn finds an index that answers the same queries in the same way.
 func (x *Index) duplicateIn(t *Table) *Index {
 	i := slices.IndexFunc(t.Indexes, func(o *Index) bool {
-		return o.Unique == nil && o.Column == x.Column && o.Target == x.Target && o.Class() == x.Class() && (x.Class() == ClassSAI || maps.Equal(o.Options, x.Options))
+		return o.Unique == nil && o.Shape == nil && x.Shape == nil && o.Column == x.Column && o.Target == x.Target &&
+			o.Class() == x.Class() && (x.Class() == ClassSAI || maps.Equal(o.Options, x.Options))
 	})
 	if i < 0 {
 		return nil

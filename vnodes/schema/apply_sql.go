@@ -2,7 +2,9 @@ package schema
 
 import (
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -21,7 +23,27 @@ type SQLChange struct {
 	RenameTo  string // the table's new name
 	// Replaces is the id of the read-only table that is called RenameTo now. It is dropped, and its permissions stay.
 	Replaces *[16]byte
+
+	// From version 12 on:
+	Constraint   *ConstraintChange `msgpack:",omitempty"`
+	Shape        *Shape            `msgpack:",omitempty"` // CreateIndex
+	Enum         *EnumChange       `msgpack:",omitempty"`
+	Place        *Place            `msgpack:",omitempty"` // CreateKeyspace
+	WithChildren bool              `msgpack:",omitempty"` // TruncateTable: its transaction empties the tables that refer to it
 }
+
+func (s *SQLChange) hasVersion12() bool {
+	return s != nil && (s.Constraint != nil || s.Shape != nil || s.Enum != nil || s.Place != nil || s.WithChildren ||
+		slices.ContainsFunc(s.Edits, func(e ColumnEdit) bool { return e.SQLType != nil || e.Default != nil && isNewDefault(*e.Default) }) ||
+		slices.ContainsFunc(s.Columns, func(c ColumnDeclaration) bool { return c.Declaration.IsEnum() || isNewDefault(c.Declaration.Default) }))
+}
+
+// isNewDefault reports whether a default is a SQL expression or a sequence with a name, which older releases cannot evaluate.
+func isNewDefault(term string) bool {
+	return strings.HasPrefix(term, "sql(") || sequenceWithName.MatchString(term)
+}
+
+var sequenceWithName = regexp.MustCompile(`^(nextval|identity)\(.*'`)
 
 // ColumnDeclaration is the declaration of a column by its name.
 type ColumnDeclaration struct {
@@ -36,6 +58,7 @@ type ColumnEdit struct {
 	Default *string
 	Comment *string
 	NotNull *bool
+	SQLType *string `msgpack:",omitempty"` // from version 12 on
 }
 
 // SQL returns the change's SQLChange for writing, and adds one if there is none.
@@ -67,7 +90,8 @@ func (e *edit) declare(c *Column, order int) error {
 
 func (c *Column) checkDeclaration() error {
 	switch {
-	case max(len(c.Default), len(c.Comment), len(c.SQLType)) > MaxDeclarationBytes:
+	case max(len(c.Default), len(c.Comment)) > MaxDeclarationBytes, len(c.SQLType) > MaxDeclarationBytes && !c.IsEnum(),
+		len(c.SQLType) > MaxEnumBytes:
 		return about(c.Name, invalid("The default and the comment of column %s may have at most %d bytes each", c.Name, MaxDeclarationBytes))
 	case c.Hidden && (c.Kind != PartitionKey || c.Type.Kind != types.UUID || c.Default == ""):
 		return about(c.Name, invalid("HIDDEN column %s must be the PRIMARY KEY, of type uuid, and have a DEFAULT", c.Name))
@@ -124,6 +148,9 @@ func (e *edit) alterDeclared(_ *Keyspace, t tableBuilder) error {
 func (edit *ColumnEdit) apply(c *Column) error {
 	if edit.Default != nil {
 		c.Default = *edit.Default
+	}
+	if edit.SQLType != nil {
+		c.SQLType = *edit.SQLType
 	}
 	if edit.Comment != nil {
 		c.Comment = *edit.Comment
@@ -202,7 +229,7 @@ func (e *rolesEdit) followRename(ch *Change) {
 
 // checkEmpty refuses DROP SCHEMA … RESTRICT of a keyspace that holds something.
 func (e *edit) checkEmpty(k *Keyspace) error {
-	if e.ch.sql().IfEmpty && k.Tables.Len()+len(k.Types)+len(k.Functions)+len(k.SQLViews) > 0 {
+	if e.ch.sql().IfEmpty && k.Tables.Len()+len(k.Types)+len(k.Enums)+len(k.Functions)+len(k.SQLViews) > 0 {
 		return invalid("Cannot drop schema %s because other objects depend on it: use DROP SCHEMA … CASCADE", k.Name)
 	}
 	return nil

@@ -61,7 +61,7 @@ func (e *edit) createTable() (Target, error) {
 		return Target{}, err
 	}
 	t.createOrdered()
-	if err := cmp.Or(e.alterLog(k, t), t.checkTraits(), e.alterItems(k, t), t.checkOrdered()); err != nil {
+	if err := cmp.Or(e.alterConstraints(k, t), e.alterLog(k, t), t.checkTraits(), e.alterItems(k, t), t.checkOrdered()); err != nil {
 		return Target{}, err
 	}
 	e.own(k).put(t.Table)
@@ -231,7 +231,7 @@ func (e *edit) alterTable() (Target, error) {
 	t := tableBuilder{old.rebuilt(e.next.Epoch, func(*Column) {})}
 	t.Options.Extra = maps.Clone(t.Options.Extra)
 	steps := []func(*Keyspace, tableBuilder) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared, e.expire}
-	for _, step := range append(steps, e.alterGlobal, e.alterTransactional, e.alterLog, e.alterItems) {
+	for _, step := range append(steps, e.alterGlobal, e.alterTransactional, e.alterLog, e.alterItems, e.alterConstraints) {
 		if err := step(k, t); err != nil {
 			return Target{}, err
 		}
@@ -423,6 +423,10 @@ func (e *edit) emptied(t *Table) *Table {
 	e.next.Highest++
 	n.Storage = e.next.Highest
 	n.Indexes, n.MigratingSince, n.Provisional = e.truncated(t.Indexes), 0, false
+	n.Constraints.ForeignKeys = nil
+	for _, f := range t.Constraints.ForeignKeys {
+		n.Constraints.ForeignKeys = append(n.Constraints.ForeignKeys, e.withNewReferences(f))
+	}
 	n.forgetExpiry()
 	n.Log = e.truncatedLog(n.Table)
 	n.eachView(func(v *View) {

@@ -76,7 +76,7 @@ func (e *edit) createType() (Target, error) {
 		return Target{}, err
 	}
 	name := e.ch.Name
-	if _, ok := k.Types[name]; ok {
+	if _, isEnum := k.Enums[name]; isEnum || k.Types[name] != nil {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}

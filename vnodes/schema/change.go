@@ -26,7 +26,7 @@ import (
 // So has 10, that of a global index.
 // So has 11, that of More.Log, of ordered tables, of the option dynamodb, and of the options in tablespace.go.
 // So has 12, that of a CHECK with a name, of More.Draft, of More.Companions, of LogChange.Lost, of
-// a rename with More.Log, and of the reports about Table.Provisional.
+// a rename with More.Log, of the reports about Table.Provisional, and of SQLChange.hasVersion12.
 const changeVersion = 12
 
 // Version is the first byte of the change's bytes.
@@ -36,7 +36,7 @@ func (c *Change) Version() byte {
 		return 12
 	case c.More.Companions, c.More.Log != nil && (c.More.Log.Lost != 0 || c.RenamesTable()):
 		return 12
-	case c.txn().Provisional, c.txn().Confirmed != 0:
+	case c.txn().Provisional, c.txn().Confirmed != 0, c.More.SQL.hasVersion12(), c.Options[OptionSequence] != "":
 		return 12
 	case c.More.Log != nil, c.Options[OptionHistory] != "", c.setsItemOption():
 		return 11

@@ -38,9 +38,11 @@ func (c *Column) NotNull() bool {
 
 func isMandatory(k Check) bool { return k.Of == Mandatory }
 
-// TypeName splits SQLType: "character varying(20)[]" is "character varying", [20] and true.
+// TypeName splits SQLType: "character varying(20)[]" is "character varying", [20] and true. An enum is text.
 func (d *Declaration) TypeName() (name string, modifiers []int, array bool) {
-	name, array = strings.CutSuffix(d.SQLType, "[]")
+	if name, array = strings.CutSuffix(d.SQLType, "[]"); d.IsEnum() {
+		return "text", nil, array
+	}
 	before, rest, found := strings.Cut(name, "(")
 	if !found {
 		return name, nil, array
@@ -160,4 +162,9 @@ func (c *Column) InSQLSchema() Declaration {
 		d.SQLType = "timestamp with time zone"
 	}
 	return d
+}
+
+// InMicroseconds reports whether the column is a timestamp of a database, or an array of them. Those are stored as bigints.
+func (c *Column) InMicroseconds() bool {
+	return strings.HasPrefix(c.SQLType, "timestamp") && containsKind(c.Type, types.Bigint)
 }

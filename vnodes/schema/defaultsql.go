@@ -19,6 +19,9 @@ var listElement = regexp.MustCompile(`'(?:[^']|'')*'|[^\[\], ]+`)
 
 // DefaultSQL returns the default as an expression that PostgreSQL accepts, or "". pg_dump copies it into CREATE TABLE.
 func (c *Column) DefaultSQL() string {
+	if text, ok := c.SQLDefault(); ok {
+		return text
+	}
 	if call, ok := sqlFunctions[strings.ToLower(c.Default)]; ok || c.Default == "" {
 		return call
 	}
@@ -26,7 +29,7 @@ func (c *Column) DefaultSQL() string {
 		return "now() " + words[1] + " " + sqlLiteral(types.DurationType, words[2]) + "::interval"
 	}
 	name, _, array := c.TypeName()
-	if array && c.Type.Kind == types.List {
+	if array && c.Type.Kind == types.List && !c.IsEnum() {
 		elements := listElement.FindAllString(c.Default, -1)
 		if len(elements) == 0 {
 			return "'{}'::" + name + "[]"
@@ -39,6 +42,8 @@ func (c *Column) DefaultSQL() string {
 	literal := sqlLiteral(c.Type, c.Default)
 	switch {
 	case !strings.HasPrefix(literal, "'"), c.Type.Kind == types.Float, c.Type.Kind == types.Double:
+		return literal
+	case c.IsEnum():
 		return literal
 	case c.Type.Kind == types.Blob:
 		name = "bytea"
@@ -68,4 +73,16 @@ func sqlLiteral(t *types.Type, term string) string {
 		}
 	}
 	return term
+}
+
+// SQLTerm returns the default that evaluates a SQL expression.
+func SQLTerm(expression string) string { return "sql(" + types.QuoteString(expression) + ")" }
+
+// SQLDefault is the opposite of SQLTerm.
+func (d *Declaration) SQLDefault() (expression string, ok bool) {
+	quoted, ok := strings.CutPrefix(d.Default, "sql('")
+	if !ok || !strings.HasSuffix(quoted, "')") {
+		return "", false
+	}
+	return strings.ReplaceAll(quoted[:len(quoted)-2], "''", "'"), true
 }

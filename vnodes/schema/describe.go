@@ -20,6 +20,9 @@ func (k *Keyspace) Create() string {
 	if k.SQL {
 		b.WriteString(" AND " + SQLSchemaOption + " = true")
 	}
+	if k.Place != (Place{}) {
+		b.WriteString(" AND " + DatabaseOption + " = " + mapLiteral(map[string]string{"name": k.Place.Database, "schema": k.Place.Schema}))
+	}
 	b.WriteString(";")
 	return b.String()
 }
@@ -139,7 +142,7 @@ func (t *tableText) options(internals bool) string {
 		if (name == OptionTablespace || name == optionTablespaceAfter) && t.Options.Extra[name] == "" {
 			continue
 		}
-		if name == OptionDynamoDB && !t.HasItems() {
+		if name == OptionDynamoDB && !t.HasItems() || name == OptionSequence && !t.IsSequence() {
 			continue
 		}
 		if name == "default_time_to_live" && t.View != nil {

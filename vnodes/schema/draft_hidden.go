@@ -37,6 +37,7 @@ func (c *Catalog) hideDrafts() {
 	e.hide(drafts)
 	public := *c
 	public.Keyspaces = e.next.Keyspaces
+	public.link()
 	c.public = &public
 }
 
@@ -77,17 +78,20 @@ func (e *edit) hide(drafts []*Draft) {
 	}
 }
 
-// without returns the table without the columns, indexes and views that have certain names, or t itself if it has none.
+// without returns the table without the columns, indexes, views and foreign keys that have certain names, or t itself if it has none.
 func (t *Table) without(named func(string) bool) *Table {
 	column := func(c *Column) bool { return named(c.Name) }
 	index := func(x *Index) bool { return named(x.Name) }
 	view := func(v *View) bool { return named(v.Name) }
-	if !slices.ContainsFunc(t.Columns, column) && !slices.ContainsFunc(t.Indexes, index) && !slices.ContainsFunc(t.Views, view) {
+	key := func(f *ForeignKey) bool { return named(f.Name) }
+	if !slices.ContainsFunc(t.Columns, column) && !slices.ContainsFunc(t.Indexes, index) && !slices.ContainsFunc(t.Views, view) &&
+		!slices.ContainsFunc(t.Constraints.ForeignKeys, key) {
 		return t
 	}
 	n := t.at(t.Epoch)
 	n.Statics, n.Regulars = slices.DeleteFunc(slices.Clone(t.Statics), column), slices.DeleteFunc(slices.Clone(t.Regulars), column)
 	n.Indexes, n.Views = slices.DeleteFunc(slices.Clone(t.Indexes), index), slices.DeleteFunc(slices.Clone(t.Views), view)
+	n.Constraints.ForeignKeys = without(t.Constraints.ForeignKeys, key)
 	if len(n.Statics)+len(n.Regulars) == len(t.Statics)+len(t.Regulars) {
 		return n
 	}

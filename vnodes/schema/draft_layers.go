@@ -42,7 +42,7 @@ func (c *Catalog) checkLayers(layers []Layer) error {
 // epoch, so that a replica knows of the commit before it takes a row.
 func (e *edit) keepLayers(before *Catalog, d *Draft) {
 	owner := func(t *Table, id row.StorageID) bool {
-		return t.Storage == id || slices.ContainsFunc(t.Uniques(), func(x *Index) bool { return x.Unique.Claims == id })
+		return t.Storage == id || slices.Contains(t.ConstraintStorages(), id)
 	}
 	for _, l := range d.Unapplied {
 		d.Locked = append(d.Locked, l.To)

@@ -19,7 +19,7 @@ var (
 	ErrOverflow = errors.New("numeric field overflow")
 )
 
-// HasLimit reports whether the declared type has a length or a precision, so that values have to pass through Fit.
+// HasLimit reports whether the declared type has a length, a precision or labels, so that values have to pass through Fit.
 func (d *Declaration) HasLimit() bool { return strings.Contains(d.SQLType, "(") }
 
 // Fit returns a value of the column's stored type as its declared type keeps it: rounded to its scale or precision, or
@@ -28,6 +28,9 @@ func (c *Column) Fit(value []byte) ([]byte, error) { return c.Fitter()(value) }
 
 // Fitter returns Fit as a function that has read the declared type once.
 func (c *Column) Fitter() func(value []byte) ([]byte, error) {
+	if enum := c.Enum(); enum != nil {
+		return enum.fitter(c.Type)
+	}
 	name, modifiers, array := c.TypeName()
 	padded := name == "character"
 	return func(value []byte) (fitted []byte, err error) {
@@ -71,6 +74,10 @@ func fit(t *types.Type, modifiers []int, padded bool, value []byte) ([]byte, err
 	case t.Kind == types.Timestamp:
 		if ms := types.Int64(value); ms != math.MaxInt64 && ms != math.MinInt64 { // these are infinity and -infinity
 			return types.AppendInt64(nil, roundToDigits(ms, 3-modifiers[0])), nil
+		}
+	case t.Kind == types.Bigint: // see InMicroseconds
+		if us := types.Int64(value); us != math.MaxInt64 && us != math.MinInt64 {
+			return types.AppendInt64(nil, roundToDigits(us, 6-modifiers[0])), nil
 		}
 	case t.Kind == types.Time:
 		rounded := roundToDigits(types.Int64(value), 9-modifiers[0])

@@ -52,7 +52,7 @@ func (t *Table) EntriesOf(x *Index) *Table {
 	return entries.Index()
 }
 
-// hiddenTables returns the tables of t's change log, and those of the claims and entries of its indexes.
+// hiddenTables returns the tables of t's change log, of the claims and entries of its indexes, and of its references.
 func (c *Catalog) hiddenTables(t *Table) (list []*Table) {
 	for _, id := range t.logStorages() {
 		list = append(list, c.byStorage.Get(id))
@@ -64,6 +64,9 @@ func (c *Catalog) hiddenTables(t *Table) (list []*Table) {
 		case x.IsGlobal():
 			list = append(list, c.byStorage.Get(x.Storage))
 		}
+	}
+	for _, f := range t.Constraints.ForeignKeys {
+		list = append(list, c.byStorage.Get(f.References))
 	}
 	return list
 }

@@ -42,6 +42,7 @@ type Index struct {
 	Using   string            // the class as it was written; "" without
 	Options map[string]string // as they were written
 	Unique  *Unique           // nil: values may repeat
+	Shape   *Shape            // nil: the other members say it all
 	// Building says of a global index that older rows may lack their entries. Writes obey it; reads don't use it.
 	Building bool
 }
@@ -104,6 +105,9 @@ func (x *Index) On() string {
 
 // Create is the CREATE INDEX statement, as DESCRIBE prints it.
 func (x *Index) Create(t *Table) string {
+	if x.Shape != nil {
+		return x.createShaped(t)
+	}
 	var b strings.Builder
 	b.WriteString("CREATE ")
 	if x.Using != "" && !x.IsGlobal() {

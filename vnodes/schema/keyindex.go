@@ -20,7 +20,7 @@ func NeedsKeyIndex(partitionKey []*Column) bool {
 
 // IsOverKey reports whether an index is unique, and has exactly the columns of the primary key.
 func (t *Table) IsOverKey(x *Index) bool {
-	return x.Unique != nil && len(x.Unique.Columns) == len(t.PartitionKey)+len(t.Clustering) &&
+	return x.Unique != nil && !x.IsComputed() && len(x.Unique.Columns) == len(t.PartitionKey)+len(t.Clustering) &&
 		!slices.ContainsFunc(x.Unique.Columns, func(name string) bool { return t.byName[name].Kind >= Static })
 }
 

@@ -60,6 +60,9 @@ type tableMore struct {
 
 	CameWithOwner bool `msgpack:",omitempty"` // only with PartOf
 	Provisional   bool `msgpack:",omitempty"` // from version 13 on
+
+	Constraints *Constraints  `msgpack:",omitempty"` // from version 13 on
+	Shapes      []storedShape `msgpack:",omitempty"` // likewise
 }
 
 func (t *Table) more() (m tableMore, some bool) {
@@ -76,7 +79,15 @@ func (t *Table) more() (m tableMore, some bool) {
 	if t.PartOf != [16]byte{} {
 		m.PartOf, m.CameWithOwner = &t.PartOf, t.CameWithOwner
 	}
-	if m.Ordered = t.Ordered; m.Ordered != nil || m.PartOf != nil || m.Provisional {
+	if !t.Constraints.none() {
+		m.Constraints = &t.Constraints
+	}
+	for _, x := range t.Indexes {
+		if x.Shape != nil {
+			m.Shapes = append(m.Shapes, storedShape{x.Name, *x.Shape})
+		}
+	}
+	if m.Ordered = t.Ordered; m.Ordered != nil || m.PartOf != nil || m.Provisional || m.Constraints != nil || m.Shapes != nil {
 		return m, true
 	}
 	return m, m.Log != nil || m.LogDeleted || m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact ||
@@ -110,7 +121,16 @@ func (r *reader) tableMore(t *Table) {
 	if m.PartOf != nil {
 		t.PartOf, t.CameWithOwner = *m.PartOf, m.CameWithOwner
 	}
+	r.shapes(t, m.Shapes)
 	r.uniques(t, m.Unique)
+	if m.Constraints != nil {
+		t.Constraints = *m.Constraints
+	}
+	own := &t.Constraints
+	if slices.Contains(own.Checks, nil) || slices.Contains(own.Generated, nil) || slices.Contains(own.ForeignKeys, nil) ||
+		t.checkConstraints() != nil {
+		r.fail("constraints of " + t.Name)
+	}
 	r.building(t, m.Building)
 	r.changeLog(t, m.Log)
 	r.ordered(t, m.Ordered)

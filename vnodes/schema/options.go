@@ -66,6 +66,7 @@ var options = map[string]option{
 		example: "false", help: "turn SQL's columnar cache off"},
 	optionSeries: {isMap: true, read: readSeries,
 		example: "{'keep': '30d'}", help: "store points by time; also 'window', 'rollup' and 'keep_rollup'"},
+	OptionSequence: {isMap: true, read: readSequence},
 	OptionTransactionalMode: {fallback: ModeOff, quoted: true, read: readTransactionalMode,
 		example: "'mixed_reads'", help: "allow transactions and unique indexes; also 'full' and 'off'"},
 	optionMigrationFrom: {fallback: "none", quoted: true, read: readMigrationFrom},

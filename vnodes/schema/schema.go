@@ -148,10 +148,11 @@ type Table struct {
 	ReadOnly      bool            // while its rows are copied to a table with another key
 	Series        *Series         // nil unless it was created WITH series
 	Log           *ChangeLog      // nil unless its writes are logged
-	Ordered       *Ordered        // nil unless it was created WITH ordered
-	LogDeleted    bool            // it once had a log that was deleted, so the changes before that of Log have a gap
-	PartOf        [16]byte        // the ID of the table whose companion it is or was; zero: none (companions.go)
-	CameWithOwner bool            // it has chunks, and got its name by a RENAME of their bucket
+	Constraints   Constraints
+	Ordered       *Ordered // nil unless it was created WITH ordered
+	LogDeleted    bool     // it once had a log that was deleted, so the changes before that of Log have a gap
+	PartOf        [16]byte // the ID of the table whose companion it is or was; zero: none (companions.go)
+	CameWithOwner bool     // it has chunks, and got its name by a RENAME of their bucket
 
 	// MigratingSince is the epoch at which ALTER TABLE made the table transactional, while plain writes from before
 	// may still be missing on some replicas; else 0. Transactions refuse such a table.
@@ -269,6 +270,8 @@ type Keyspace struct {
 	Functions     []*Function            // and aggregates, by signature
 	SQL           bool                   // made by CREATE SCHEMA: PostgreSQL's meanings hold
 	SQLViews      map[string]string      // definitions, by name
+	Enums         map[string][]string    // labels, by name
+	Place         Place                  // in a database
 	Epoch         uint64
 	Draft         *Draft // nil unless it belongs to a transaction that has not ended
 }
@@ -300,6 +303,7 @@ type Catalog struct {
 	size      int             // of Append's bytes
 	lacks     Mark            // that no table has
 	wholeHash func() [16]byte // see Version
+	links     func() *links
 }
 
 // Size is the number of bytes that Append writes.

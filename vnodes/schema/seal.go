@@ -26,9 +26,9 @@ type summary struct {
 	byStorage trie.Map[row.StorageID, *Table] // with the hidden tables
 	digest    [16]byte                        // the XOR of the hashes of all parts, in the newest layout
 
-	layout     byte // the catalog version under which bytes was counted, at most lastTableLayout
-	bytes      int  // of the keyspaces, without their drafts
-	draftBytes int
+	layout    byte // the catalog version under which bytes was counted, at most lastTableLayout
+	bytes     int  // of the keyspaces, without what appendMore writes
+	moreBytes int
 
 	tables      int
 	ids         trie.Map[[16]byte, int] // how many tables have each ID
@@ -106,7 +106,7 @@ func (s *summary) countKeyspace(k *Keyspace, sign int) {
 	}
 	s.toggle(k.appendTail(k.appendHead(nil, catalogVersion), catalogVersion))
 	s.bytes += sign * len(k.appendTail(k.appendHead(nil, s.layout), s.layout))
-	s.draftBytes += sign * len(k.appendDraft(nil))
+	s.moreBytes += sign * len(k.appendMore(nil))
 	for _, t := range k.Types {
 		s.countNested(t, sign)
 	}
@@ -127,6 +127,9 @@ func (s *summary) countTable(t *Table, sign int) {
 	stored := append(t.logTables(), t)
 	for _, x := range t.Uniques() {
 		stored = append(stored, t.ClaimsOf(x))
+	}
+	for _, f := range t.Constraints.ForeignKeys {
+		stored = append(stored, t.ReferencesOf(f))
 	}
 	for _, x := range t.Globals() {
 		stored = append(stored, t.EntriesOf(x))
@@ -184,12 +187,13 @@ func (c *Catalog) seal() {
 		c.size += c.Roles.size()
 	}
 	if version >= 13 {
-		c.size += c.summary.draftBytes
+		c.size += c.summary.moreBytes
 	}
 	c.Digest = nameUUID(append(c.appendHeader(nil, 0), c.summary.digest[:]...))
 	if c.wholeHash == nil { // else only the roles have changed
 		c.wholeHash = sync.OnceValue(func() [16]byte { return nameUUID(c.appendKeyspaces(nil, c.version())) })
 	}
+	c.link()
 	c.hideDrafts()
 }
 

@@ -22,8 +22,8 @@ import (
 //	index:    | name | storage id | column | target | using | options map |
 //
 // The first byte is the version: 13 where there is a draft, a CHECK has a name, a log has a Loss, or a table has a PartOf
-// or is Provisional:
-// then a keyspace ends with | 1 | Draft | or | 0 |.
+// or is Provisional, or there is what ConstraintsVersion names:
+// then a keyspace ends with | 0 |, | 1 | Draft | or | 2 | keyspaceMore |.
 // 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
 // 11, laid out as 9, where a table has a global index.
 // 10, laid out as 9, where an aggregate has a combine function or a table has one of optionsOfVersion13.
@@ -84,7 +84,7 @@ func (c *Catalog) version() byte {
 // version is the oldest catalog version that can hold the keyspace without its tables.
 func (k *Keyspace) version() byte {
 	switch {
-	case k.Draft != nil:
+	case k.Draft != nil, k.hasMore():
 		return 13
 	case slices.ContainsFunc(k.Functions, func(f *Function) bool { return f.Combine != "" }):
 		return 10
@@ -102,8 +102,10 @@ func (k *Keyspace) version() byte {
 
 // version is the oldest catalog version that can hold the table.
 func (t *Table) version() byte {
-	_, hasMore := t.more()
+	more, hasMore := t.more()
 	switch options := t.Options.Extra; {
+	case more.Constraints != nil, more.Shapes != nil, t.IsSequence():
+		return 13
 	case t.PartOf != [16]byte{}, t.Provisional, t.hasLogEvents(), slices.ContainsFunc(t.Columns, (*Column).hasCheckName):
 		return 13
 	case t.Log != nil, t.LogDeleted, t.HasItems(), t.Ordered != nil, hasTablespaceOption(options):
@@ -171,14 +173,7 @@ func (k *Keyspace) appendTail(dst []byte, version byte) []byte {
 		dst = types.AppendBool(dst, k.SQL)
 	}
 	if version >= 13 {
-		dst = k.appendDraft(dst)
-	}
-	return dst
-}
-
-func (k *Keyspace) appendDraft(dst []byte) []byte {
-	if dst = types.AppendBool(dst, k.Draft != nil); k.Draft != nil {
-		dst = appendPacked(dst, k.Draft)
+		dst = k.appendMore(dst)
 	}
 	return dst
 }
@@ -298,9 +293,8 @@ func (r *reader) keyspace(version byte) *Keyspace {
 			t.SQL = k.SQL
 		}
 	}
-	if version >= 13 && r.bool("draft") {
-		k.Draft = new(Draft)
-		r.packed("draft", k.Draft)
+	if version >= 13 {
+		r.keyspaceMore(k)
 	}
 	return k
 }

@@ -29,6 +29,8 @@ const (
 	WithSpans
 	WithSeries
 	WithTablespace
+	WithForeignKeys
+	WithSerial // it may have a serial or identity column
 	// InTransition marks a table that is becoming transactional, or whose change log or index is not ready yet
 	// or is provisional.
 	InTransition
@@ -46,6 +48,10 @@ func (t *Table) marks() Mark {
 		}
 	}
 	set(WithViews, len(t.Views) > 0)
+	set(WithForeignKeys, len(t.Constraints.ForeignKeys) > 0)
+	set(WithSerial, slices.ContainsFunc(t.Columns, func(c *Column) bool {
+		return strings.HasPrefix(c.Default, "nextval(") || strings.HasPrefix(c.Default, "identity(")
+	}))
 	set(WithLog, t.Log != nil)
 	set(WithSpans, t.Ordered != nil)
 	set(WithSeries, t.Series != nil)

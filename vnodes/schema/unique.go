@@ -77,12 +77,17 @@ func (t *Table) Uniques() (list []*Index) {
 // ClaimsOf returns the hidden table that maps each value of a unique index to the row that claimed it last. It is
 // replicated, repaired and purged like t, but no statement can name it, and backups leave it out.
 func (t *Table) ClaimsOf(x *Index) *Table {
+	return t.rowPointers(x.Name+"$claims", x.Unique.Claims).Index()
+}
+
+// rowPointers returns a hidden table whose rows name rows of t. The caller calls Index.
+func (t *Table) rowPointers(name string, id row.StorageID) *Table {
 	blob := func(name string, id row.ColumnID) *Column {
 		return &Column{Name: name, ID: id, Kind: Regular, Position: -1, Type: types.BlobType}
 	}
-	claims := &Table{
-		Keyspace: t.Keyspace, Name: x.Name + "$claims", Storage: x.Unique.Claims, Epoch: t.Epoch, Holder: t.Holder,
-		ID:           md5.Sum(binary.BigEndian.AppendUint32(slices.Clone(t.ID[:]), uint32(x.Unique.Claims))),
+	return &Table{
+		Keyspace: t.Keyspace, Name: name, Storage: id, Epoch: t.Epoch, Holder: t.Holder,
+		ID:           md5.Sum(binary.BigEndian.AppendUint32(slices.Clone(t.ID[:]), uint32(id))),
 		PartitionKey: []*Column{{Name: "value", Kind: PartitionKey, Type: types.BlobType}},
 		Regulars:     []*Column{blob("partition", ClaimPartition), blob("clustering", ClaimClustering)},
 		NextColumn:   ClaimClustering + 1,
@@ -91,11 +96,10 @@ func (t *Table) ClaimsOf(x *Index) *Table {
 			Extra:          map[string]string{OptionTransactionalMode: ModeMixedReads},
 		},
 	}
-	return claims.Index()
 }
 
 // UniqueValues returns the values of a unique index's columns in a row at a time (unix seconds). It returns nil if the
-// row does not exist or one of the values is null: such a row claims nothing.
+// row does not exist or one of the values is null: such a row claims nothing. REQUIRES: the index is not computed.
 func (t *Table) UniqueValues(x *Index, key, clustering []byte, v row.View, now int64) [][]byte {
 	r := storedRow{t: t, key: key, clustering: clustering, cells: t.hidden.Visible(v).Index(), now: now}
 	if !r.live() {
@@ -117,11 +121,20 @@ func (t *Table) ClaimKey(x *Index, values [][]byte) []byte {
 	if values == nil {
 		return nil
 	}
+	return HashValues(values, func(i int) *types.Type { return t.byName[x.Unique.Columns[i]].Type })
+}
+
+// HashValues is ClaimKey for any values. A null counts as the length 2^32-1.
+func HashValues(values [][]byte, typeOf func(i int) *types.Type) []byte {
 	sum := sha256.New()
-	for i, name := range x.Unique.Columns {
-		term, err := t.byName[name].Type.AppendKey(nil, values[i], false)
+	for i, value := range values {
+		if value == nil {
+			sum.Write([]byte{0xff, 0xff, 0xff, 0xff})
+			continue
+		}
+		term, err := typeOf(i).AppendKey(nil, value, false)
 		if err != nil {
-			term = values[i]
+			term = value
 		}
 		sum.Write(binary.BigEndian.AppendUint32(nil, uint32(len(term))))
 		sum.Write(term)
@@ -177,7 +190,8 @@ func (e *edit) createdTransactional(k *Keyspace, t tableBuilder) error {
 
 // newUnique returns a unique index for t. It is also a local index on its first column that can have one.
 func (e *edit) newUnique(k *Keyspace, t *Table, def UniqueDef) (*Index, error) {
-	if err := t.checkUniqueColumns(def.Columns); err != nil {
+	shape := e.ch.sql().Shape
+	if err := t.checkUniqueColumns(def.Columns, shape); err != nil {
 		return nil, err
 	}
 	if len(t.Indexes) >= MaxIndexes {
@@ -193,6 +207,11 @@ func (e *edit) newUnique(k *Keyspace, t *Table, def UniqueDef) (*Index, error) {
 	}
 	if t.byName[x.Column].Type.IsCollection() {
 		x.Target = IndexFull
+	}
+	if shape != nil {
+		if err := x.takeShape(t, shape); err != nil {
+			return nil, err
+		}
 	}
 	if def.Constraint {
 		x.Options = map[string]string{OptionConstraint: "true"}
@@ -227,7 +246,7 @@ func (k *Keyspace) uniqueName(t *Table, def UniqueDef) (string, error) {
 	return def.Name, nil
 }
 
-func (t *Table) checkUniqueColumns(names []string) error {
+func (t *Table) checkUniqueColumns(names []string, shape *Shape) error {
 	if len(names) == 0 || len(names) > MaxUniqueColumns {
 		return invalid("A unique index must have between 1 and %d columns", MaxUniqueColumns)
 	}
@@ -241,6 +260,7 @@ func (t *Table) checkUniqueColumns(names []string) error {
 			return about(name, invalid("Column %s appears twice in the unique index", name))
 		case c.Kind == Static:
 			return about(name, invalid("Unique indexes are not supported on static columns such as %s", name))
+		case shape.IsComputed():
 		case c.Type.IsMultiCell():
 			return about(name, invalid("Unique indexes are not supported on the non-frozen column %s: use frozen<%s>", name, c.Type))
 		case containsKind(c.Type, types.JSON), containsKind(c.Type, types.Duration), containsKind(c.Type, types.Vector):
@@ -291,7 +311,7 @@ type storedUnique struct {
 func (r *reader) uniques(t *Table, list []storedUnique) {
 	for _, stored := range list {
 		i := slices.IndexFunc(t.Indexes, func(x *Index) bool { return x.Name == stored.Index })
-		if i < 0 || t.checkUniqueColumns(stored.Unique.Columns) != nil || stored.Unique.Stage >= UniqueFailed {
+		if i < 0 || t.checkUniqueColumns(stored.Unique.Columns, t.Indexes[i].Shape) != nil || stored.Unique.Stage >= UniqueFailed {
 			r.fail("unique index " + stored.Index)
 			return
 		}

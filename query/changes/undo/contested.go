@@ -4,11 +4,13 @@ import (
 	"context"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// A row is contested if another row has the unique value that the undo would give it. That row may be undone too, so
+// A row is contested if a constraint refuses what the undo would give it. The row in its way may be undone too, so
 // contested rows are tried again at the end, each after the rows that it waits for.
 
 const (
@@ -19,23 +21,28 @@ const (
 )
 
 // contest keeps a row for retryContested, or skips it if there is no room.
-func (r *run) contest(u *undoneRow) error {
+func (r *run) contest(u *undoneRow, why error) error {
 	if r.contestedBytes += rowOverhead + u.size(); r.contestedBytes > maxContestedBytes {
-		return r.skipDuplicates(u)
+		return r.skipViolating(why, u)
 	}
 	r.contested = append(r.contested, u)
 	return nil
 }
 
-func (r *run) skipDuplicates(rows ...*undoneRow) error {
+// skipViolating skips rows for an error, which is nil if they were too many to try.
+func (r *run) skipViolating(why error, rows ...*undoneRow) error {
+	reason := "another row has its values in a unique index now"
+	if why != nil && sqlstate.Of(why) != sqlstate.UniqueViolation {
+		reason = exec.WireError(why).Message
+	}
 	for _, u := range rows {
-		u.skip("another row has its values in a unique index now")
+		u.skip(reason)
 	}
 	return r.reportAll(rows, nil)
 }
 
 func (r *run) retryContested(ctx context.Context) error {
-	waits, err := waitsOf(r.access.Table, r.contested, r.Executor.Cluster().Seconds())
+	waits, err := waitsOf(r.Executor, r.access.Table, r.contested, r.Executor.Cluster().Seconds())
 	if err != nil {
 		return err
 	}
@@ -46,9 +53,9 @@ func (r *run) retryContested(ctx context.Context) error {
 			rows[i] = r.contested[at]
 		}
 		if len(rows) > r.mostRows() {
-			err = r.skipDuplicates(rows...)
-		} else if err = r.commit(ctx, rows); isDuplicate(err) {
-			err = r.skipDuplicates(rows...)
+			err = r.skipViolating(nil, rows...)
+		} else if err = r.commit(ctx, rows); isViolation(err) {
+			err = r.skipViolating(err, rows...)
 		} else {
 			err = r.reportAll(rows, err)
 		}
@@ -62,27 +69,54 @@ func (r *run) retryContested(ctx context.Context) error {
 	return nil
 }
 
-// waitsOf returns for each row the positions of the rows that have its unique values now.
-func waitsOf(t *schema.Table, rows []*undoneRow, now int64) ([][]int, error) {
-	waits := make([][]int, len(rows))
-	for _, x := range t.Uniques() {
-		claim := func(u *undoneRow, v row.View) string {
-			return string(t.ClaimKey(x, t.UniqueValues(x, u.key, u.clustering, v, now)))
+// waitsOf returns for each row the positions of the rows that have to be undone first: those that have its unique values
+// now, the parents that it gets, and the children that refer to what it loses.
+func waitsOf(x *exec.Executor, t *schema.Table, rows []*undoneRow, now int64) ([][]int, error) {
+	waits, undone := make([][]int, len(rows)), make([]row.View, len(rows))
+	for i, u := range rows {
+		var err error
+		if undone[i], err = row.Merge(nil, u.current, u.fragment); err != nil {
+			return nil, err
 		}
-		holders := map[string]int{}
-		for i, u := range rows {
-			holders[claim(u, u.current)] = i
+	}
+	// wait has each row wait for those whose key, as had gives it, is the one that needs gives. A row without a key has "".
+	wait := func(needs, had func(i int) string) {
+		holders := map[string][]int{}
+		for i := range rows {
+			holders[had(i)] = append(holders[had(i)], i)
 		}
-		delete(holders, "") // a row with a null claims nothing
-		for i, u := range rows {
-			undone, err := row.Merge(nil, u.current, u.fragment)
-			if err != nil {
-				return nil, err
+		delete(holders, "")
+		for i := range rows {
+			waits[i] = append(waits[i], holders[needs(i)]...)
+		}
+	}
+	keys := func(after bool, of func(u *undoneRow, v row.View) ([]byte, error)) func(int) string {
+		return func(i int) string {
+			v := rows[i].current
+			if after {
+				v = undone[i]
 			}
-			if holder, held := holders[claim(u, undone)]; held {
-				waits[i] = append(waits[i], holder)
+			key, _ := of(rows[i], v) // the row's commit reports the error
+			return string(key)
+		}
+	}
+	for _, index := range t.Uniques() {
+		claim := func(u *undoneRow, v row.View) ([]byte, error) {
+			return x.ClaimKey(t, index, u.key, u.clustering, v, now)
+		}
+		wait(keys(true, claim), keys(false, claim))
+	}
+	for _, l := range x.Catalog().LinksOf(t) {
+		if l.Parent.ID != t.ID {
+			continue
+		}
+		of := func(columns []*schema.Column) func(*undoneRow, row.View) ([]byte, error) {
+			return func(u *undoneRow, v row.View) ([]byte, error) {
+				return exec.ReferenceKey(l, columns, u.key, u.clustering, v, now)
 			}
 		}
+		wait(keys(true, of(l.From)), keys(true, of(l.To)))
+		wait(keys(false, of(l.To)), keys(false, of(l.From)))
 	}
 	return waits, nil
 }

@@ -197,7 +197,7 @@ func (u *undoneRow) fillRequired(access *Access, b *row.Builder, has map[cellID]
 		if !c.NotNull() || c.Type.IsMultiCell() || has[cellID{column: c.ID}] != nil || u.skipped[c.ID] {
 			continue
 		}
-		value, err := access.Default(c)
+		value, err := access.Default(access.Table, c)
 		if err != nil {
 			return fmt.Errorf("the default of column %s: %w", c.Name, err)
 		}

@@ -55,7 +55,7 @@ type Access struct {
 	Masks  map[string]*plan.Expr // by column
 	Checks []plan.Check
 	// Default evaluates a column's default. It returns nil if there is none.
-	Default func(*schema.Column) ([]byte, error)
+	Default func(*schema.Table, *schema.Column) ([]byte, error)
 }
 
 // Table is a table whose changes a role lists or undoes.

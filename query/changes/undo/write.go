@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -45,8 +46,8 @@ func (r *run) add(ctx context.Context, u *undoneRow) error {
 
 // mostRows is how many rows are written at a time.
 func (r *run) mostRows() int {
-	if t := r.access.Table; t.Transactional() { // a row may bring a claim and its holder, for each unique index
-		return max(1, (message.MaxParticipants-1)/(1+2*len(t.Uniques())))
+	if t := r.access.Table; t.Transactional() {
+		return max(1, (message.MaxParticipants-1)/(1+r.Executor.PartitionsPerRow(t)))
 	}
 	return batchRows
 }
@@ -126,14 +127,15 @@ func (r *run) write(ctx context.Context, rows []*undoneRow) error {
 	})
 }
 
-func isDuplicate(err error) bool { return err != nil && sqlstate.Of(err) == sqlstate.UniqueViolation }
+// isViolation reports whether a constraint has refused a write.
+func isViolation(err error) bool { return strings.HasPrefix(sqlstate.Of(err), "23") }
 
-// commitOrDivide writes rows in one transaction, or in smaller ones to find those whose unique values are taken. A later
-// row of the undo may yet give such a value up.
+// commitOrDivide writes rows in one transaction, or in smaller ones to find those that violate a constraint. A later
+// row of the undo may yet give their unique value up, or be their parent.
 func (r *run) commitOrDivide(ctx context.Context, rows []*undoneRow) error {
 	err := r.commit(ctx, rows)
 	switch half := len(rows) / 2; {
-	case !isDuplicate(err):
+	case !isViolation(err):
 		return r.reportAll(rows, err)
 	case half > 0:
 		if err := r.commitOrDivide(ctx, rows[:half]); err != nil {
@@ -141,13 +143,13 @@ func (r *run) commitOrDivide(ctx context.Context, rows []*undoneRow) error {
 		}
 		return r.commitOrDivide(ctx, rows[half:])
 	}
-	return r.contest(rows[0])
+	return r.contest(rows[0], err)
 }
 
 // commit decides again on what the rows hold inside a transaction, and writes that.
 func (r *run) commit(ctx context.Context, rows []*undoneRow) error {
 	t, now := r.access.Table, r.Executor.Cluster().Seconds()
-	txn := &exec.Txn{}
+	txn := &exec.Txn{NoActions: true} // the rows that an action would change are not the undo's
 	known := make([]row.View, len(rows))
 	for i, u := range rows {
 		spec := storage.ReadSpec{Storage: t.Storage, Token: u.token, Key: u.key, Now: now, Slices: []storage.Slice{oneRow(u.clustering)}}

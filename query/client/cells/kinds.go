@@ -44,8 +44,9 @@ func (t *Table) keyIs(names ...string) bool {
 	return slices.EqualFunc(t.Key(true), names, func(c Column, name string) bool { return c.Name == name })
 }
 
-// IsSequence reports whether a column's default is that of a serial or identity column.
+// IsSequence reports whether a column's default is the next number of a sequence.
 func IsSequence(defaultValue string) bool {
+	defaultValue = strings.TrimPrefix(defaultValue, "sql('")
 	return strings.HasPrefix(defaultValue, "nextval(") || strings.HasPrefix(defaultValue, "identity(")
 }
 

@@ -39,6 +39,8 @@ type Buffered interface {
 	Lock(ctx context.Context, r *LockRequest) (skipped []int, err error)
 	// Locked returns a cluster for reads by key of rows that Lock has locked. It returns their newest versions.
 	Locked(shared bool) Cluster
+	// Owe keeps obligations until the statement ends.
+	Owe(list []Obligation) error
 }
 
 // LockRequest names rows of one table.
@@ -100,8 +102,8 @@ func DuplicateKey(t *schema.Table) error {
 	for _, c := range slices.Concat(t.PartitionKey, t.Clustering) {
 		names = append(names, c.Name)
 	}
-	return wire.Errorf(wire.CodeInvalid, `duplicate key value violates unique constraint "%s_pkey": table %s.%[1]s `+
-		"already has a row with this (%[3]s)", t.Name, t.Keyspace, strings.Join(names, ", ")).WithState(sqlstate.UniqueViolation)
+	return violation(sqlstate.UniqueViolation, t.KeyName(), `duplicate key value violates unique constraint "%s": table %s.%s `+
+		"already has a row with this (%s)", t.KeyName(), t.Keyspace, t.Name, strings.Join(names, ", "))
 }
 
 // insertNew writes rows that must not exist, in a round for each partition. It counts them.
@@ -119,10 +121,9 @@ func (w *RowWriter) insertNew(writes []coordinator.Write) error {
 		}
 		partitions[at] = append(partitions[at], write)
 	}
-	// A row may bring a claim and its former holder into the transaction, for each unique index.
 	most := requestRows
-	if uniques := len(w.x.current(writes[0].Table).Uniques()); uniques > 0 {
-		most = max(1, (message.MaxParticipants-1)/(2*uniques))
+	if further := w.x.PartitionsPerRow(writes[0].Table); further > 0 {
+		most = max(1, (message.MaxParticipants-1)/further)
 	}
 	_, err := inParallel(len(partitions), maxRounds, func(i int) error {
 		for rows := range slices.Chunk(partitions[i], most) {

@@ -2,7 +2,6 @@ package exec
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 	"strings"
 
@@ -11,11 +10,11 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A unique index has a hidden table that maps each value to the row that claimed it last (schema.Table.ClaimsOf).
@@ -33,6 +32,14 @@ type rowRef struct {
 
 func (ref rowRef) id() partitionID { return partitionID{ref.table.Storage, string(ref.partition.Key)} }
 
+// rowID is a rowRef as the key of a map.
+type rowID struct {
+	partitionID
+	clustering string
+}
+
+func (ref rowRef) rowID() rowID { return rowID{ref.id(), string(ref.clustering)} }
+
 func (ref rowRef) is(other rowRef) bool {
 	return bytes.Equal(ref.partition.Key, other.partition.Key) && bytes.Equal(ref.clustering, other.clustering)
 }
@@ -42,36 +49,52 @@ type claim struct {
 	row    rowRef
 	index  *schema.Index
 	values [][]byte
+	types  []*types.Type // of values, if the index is computed
 	key    []byte
 }
+
+func (k *claim) duplicate() error { return &DuplicateError{k.row.table, k.index, k.values, k.types} }
 
 // DuplicateError says that two rows have the same values in a unique index.
 type DuplicateError struct {
 	Table  *schema.Table
 	Index  *schema.Index
 	Values [][]byte
+	Types  []*types.Type // of Values, if the index is computed
 }
 
 func (e *DuplicateError) Error() string { return "duplicate key in unique index " + e.Index.Name }
 
-// duplicate returns the error for the client, from a format for the index's name and the key. The key has its values
-// only if the client may read them.
+// duplicate returns the error for the client, from a format for the index's name and the key.
 func (r *request) duplicate(e *DuplicateError, format string) error {
-	me, err := r.asker()
-	if err != nil {
-		return err
-	}
-	on, columns := schema.TableResource(e.Table.Keyspace, e.Table.Name), e.Index.Unique.Columns
-	key := "(" + strings.Join(columns, ", ") + ")"
-	if me.may(schema.MaySelect, on) && (!e.Table.Masked() || me.may(schema.MayUnmask, on)) {
-		texts := make([]string, len(columns))
-		for i, name := range columns {
-			c, _ := e.Table.Column(name)
-			texts[i] = shorten(c.Type.AppendText(nil, e.Values[i]))
+	t, x := e.Table, e.Index
+	names, of := x.Unique.Columns, e.Types
+	if x.IsComputed() {
+		names = nil
+		for i := range x.Shape.Terms {
+			names = append(names, t.SQLOf(&x.Shape.Terms[i].Value))
 		}
-		key += "=(" + strings.Join(texts, ", ") + ")"
+	} else {
+		for _, c := range t.ColumnsOf(x) {
+			of = append(of, c.Type)
+		}
 	}
-	return wire.Errorf(wire.CodeInvalid, format, e.Index.Name, key).WithState(sqlstate.UniqueViolation)
+	return violation(sqlstate.UniqueViolation, x.Name, format, x.Name, r.keyText(t, names, of, e.Values))
+}
+
+// keyText returns (a, b)=(1, 2) for an error. It has the values only if the client may read them.
+func (r *request) keyText(t *schema.Table, names []string, of []*types.Type, values [][]byte) string {
+	key, on := "("+strings.Join(names, ", ")+")", schema.TableResource(t.Keyspace, t.Name)
+	if me, err := r.asker(); err != nil || !me.may(schema.MaySelect, on) || t.Masked() && !me.may(schema.MayUnmask, on) {
+		return key
+	}
+	texts := slices.Repeat([]string{"null"}, len(values))
+	for i, v := range values {
+		if v != nil {
+			texts[i] = shorten(of[i].AppendText(nil, v))
+		}
+	}
+	return key + "=(" + strings.Join(texts, ", ") + ")"
 }
 
 // pageAfter merges complete pages of a partition and some mutations.
@@ -104,20 +127,38 @@ func stateOf(t *schema.Table, pages [][]byte, mutations ...*row.Mutation) (befor
 	return state, err
 }
 
-// claimer adds the claims to one evaluation of a transaction.
+// claimer reads the rows that one evaluation of a transaction needs for its constraints.
 type claimer struct {
 	r          *request
 	tx         *txn.Transaction
 	now        int64
+	wave       int64
+	use        txn.Use // of its reads
 	partitions map[partitionID]*knownPartition
+	written    map[partitionID][]*row.Mutation
 }
 
-// knownPartition is what a transaction has read of a partition, and what it writes there.
+func (r *request) newClaimer(tx *txn.Transaction) *claimer {
+	return &claimer{r: r, tx: tx, now: r.x.cluster.Seconds(),
+		partitions: map[partitionID]*knownPartition{}, written: map[partitionID][]*row.Mutation{}}
+}
+
+// reading returns a claimer that sees the same writes, and reads its rows anew for another use.
+func (c *claimer) reading(use txn.Use) *claimer {
+	other := *c
+	other.use, other.partitions = use, map[partitionID]*knownPartition{}
+	return &other
+}
+
+// stamp is the timestamp of the wave's writes. It may rise with each read.
+func (c *claimer) stamp() int64 { return c.tx.Stamp + 2*c.wave }
+
+// knownPartition is what a transaction has read of a partition.
 type knownPartition struct {
-	rows    map[string]bool // the clustering keys that pages cover
-	pages   [][]byte
-	written []*row.Mutation
-	after   *before // nil: not worked out yet
+	rows   map[string]bool // the clustering keys that pages cover
+	pages  [][]byte
+	after  *before // nil: not worked out yet
+	writes int     // that after includes
 }
 
 func (c *claimer) partition(id partitionID) *knownPartition {
@@ -125,27 +166,6 @@ func (c *claimer) partition(id partitionID) *knownPartition {
 		c.partitions[id] = &knownPartition{rows: map[string]bool{}}
 	}
 	return c.partitions[id]
-}
-
-// withClaims returns a transaction's writes together with the claims that they and the adopted rows need.
-func (r *request) withClaims(tx *txn.Transaction, reads []TxnRead, writes []coordinator.Write,
-	adopt []claim) ([]coordinator.Write, error) {
-	wanted := append(r.wantedClaims(writes), adopt...)
-	if len(wanted) == 0 {
-		return writes, nil
-	}
-	c := &claimer{r: r, tx: tx, now: r.x.cluster.Seconds(), partitions: map[partitionID]*knownPartition{}}
-	c.learn(reads, tx.Pages)
-	for i := range writes {
-		m := &writes[i].Mutation
-		p := c.partition(partitionID{m.Storage, string(m.Key)})
-		p.written = append(p.written, m)
-	}
-	claims, err := c.settle(wanted)
-	if duplicate, ok := errors.AsType[*DuplicateError](err); ok && adopt == nil {
-		return nil, r.duplicate(duplicate, `duplicate key value violates unique constraint "%s": Key %s already exists`)
-	}
-	return append(slices.Clip(writes), claims...), err
 }
 
 // wantedClaims lists the rows that may get new values in a unique index. The values are not known yet.
@@ -166,6 +186,9 @@ func (r *request) wantedClaims(writes []coordinator.Write) (wanted []claim) {
 
 // mayGiveValue reports whether a fragment writes a value of a unique index or, if the index has only key columns, any value.
 func mayGiveValue(t *schema.Table, x *schema.Index, fragment row.View) bool {
+	if x.IsComputed() { // a null may give a value too
+		return len(fragment) > 0
+	}
 	onlyKeys := true
 	for _, name := range x.Unique.Columns {
 		if c, _ := t.Column(name); c.Kind == schema.Regular {
@@ -204,6 +227,7 @@ func (c *claimer) fetch(refs []rowRef) error {
 			p.rows[string(ref.clustering)] = true
 			read := c.r.readRows(ref.table, ref.partition, ref.clustering)
 			read.Spec.Now = 0 // it has no limit, and the same read in a later evaluation is then free
+			read.Use = c.use
 			reads = append(reads, read)
 		}
 	}
@@ -220,12 +244,12 @@ func (c *claimer) fetch(refs []rowRef) error {
 // after returns a fetched row as the transaction leaves it.
 func (c *claimer) after(ref rowRef) (row.View, error) {
 	p := c.partition(ref.id())
-	if p.after == nil {
-		state, err := stateOf(ref.table, p.pages, p.written...)
+	if written := c.written[ref.id()]; p.after == nil || p.writes != len(written) {
+		state, err := stateOf(ref.table, p.pages, written...)
 		if err != nil {
 			return nil, err
 		}
-		p.after = &state
+		p.after, p.writes = &state, len(written)
 	}
 	return p.after.rows[string(ref.clustering)], nil
 }
@@ -233,8 +257,10 @@ func (c *claimer) after(ref rowRef) (row.View, error) {
 // claimOf returns the claim that a fetched row needs after the transaction. Its key is nil if it needs none.
 func (c *claimer) claimOf(ref rowRef, x *schema.Index) (claim, error) {
 	view, err := c.after(ref)
-	values := ref.table.UniqueValues(x, ref.partition.Key, ref.clustering, view, c.now)
-	return claim{ref, x, values, ref.table.ClaimKey(x, values)}, err
+	if err != nil {
+		return claim{index: x}, err
+	}
+	return c.r.x.claimIn(x, ref, view, c.now)
 }
 
 // stored names the claim's own row.
@@ -266,18 +292,18 @@ func (c *claimer) withValues(wanted []claim) (claims []claim, err error) {
 	if err := c.fetch(refs); err != nil {
 		return nil, err
 	}
-	taken := map[partitionID]bool{}
+	taken := map[partitionID]rowRef{}
 	for _, w := range wanted {
 		k, err := c.claimOf(w.row, w.index)
 		id := partitionID{k.index.Unique.Claims, string(k.key)}
 		switch {
 		case err != nil:
 			return nil, err
-		case k.key == nil:
-		case taken[id]:
-			return nil, &DuplicateError{k.row.table, k.index, k.values}
+		case k.key == nil, taken[id].table != nil && taken[id].is(k.row):
+		case taken[id].table != nil:
+			return nil, k.duplicate()
 		default:
-			taken[id], claims = true, append(claims, k)
+			taken[id], claims = k.row, append(claims, k)
 		}
 	}
 	return claims, nil
@@ -310,7 +336,7 @@ func (c *claimer) settle(wanted []claim) (writes []coordinator.Write, err error)
 		if held {
 			holders, contested = append(holders, holder), append(contested, k)
 		}
-		writes = append(writes, claimWrite(stored[i], k.row, c.tx.Stamp))
+		writes = append(writes, claimWrite(stored[i], k.row, c.stamp()))
 	}
 	if err := c.fetch(holders); err != nil {
 		return nil, err
@@ -321,7 +347,7 @@ func (c *claimer) settle(wanted []claim) (writes []coordinator.Write, err error)
 			return nil, err
 		}
 		if bytes.Equal(theirs.key, k.key) {
-			return nil, &DuplicateError{k.row.table, k.index, k.values}
+			return nil, k.duplicate()
 		}
 	}
 	return writes, nil
@@ -329,9 +355,14 @@ func (c *claimer) settle(wanted []claim) (writes []coordinator.Write, err error)
 
 func claimWrite(stored, holder rowRef, stamp int64) coordinator.Write {
 	var b row.Builder
-	b.Add(row.Cell{Column: schema.ClaimPartition, Timestamp: stamp, Value: holder.partition.Key})
-	b.Add(row.Cell{Column: schema.ClaimClustering, Timestamp: stamp, Value: holder.clustering})
+	holder.pointTo(&b, stamp, lifetime{})
 	return stored.write(b.Append(nil))
+}
+
+// pointTo adds the cells that holderIn reads.
+func (ref rowRef) pointTo(b *row.Builder, stamp int64, l lifetime) {
+	b.Add(row.Cell{Column: schema.ClaimPartition, Timestamp: stamp, TTL: l.ttl, Expiry: l.expiry, Value: ref.partition.Key})
+	b.Add(row.Cell{Column: schema.ClaimClustering, Timestamp: stamp, TTL: l.ttl, Expiry: l.expiry, Value: ref.clustering})
 }
 
 // write returns the write of a fragment to the row.

@@ -69,7 +69,7 @@ func (x *Executor) ClaimRows(ctx context.Context, t *schema.Table, index *schema
 	var jobs [][]rowRef // no partition is in two of them, so they don't conflict
 	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 	next, err := r.scanPage(t, everything, after, func(ref rowRef, v row.View) {
-		if t.UniqueValues(index, ref.partition.Key, ref.clustering, v, now) == nil {
+		if k, err := x.claimIn(index, ref, v, now); k.key == nil && err == nil { // the round reports an error
 			return
 		}
 		if n := len(jobs); n == 0 || len(jobs[n-1]) >= atOnce && jobs[n-1][len(jobs[n-1])-1].id() != ref.id() {
@@ -140,8 +140,11 @@ func (r *request) sweepClaim(index *schema.Index, stored, holder rowRef) (swept 
 	t, now := holder.table, r.x.cluster.Seconds()-sweepMargin
 	needed := func(page []byte) (bool, error) {
 		state, err := stateOf(t, [][]byte{page})
-		values := t.UniqueValues(index, holder.partition.Key, holder.clustering, state.rows[string(holder.clustering)], now)
-		return bytes.Equal(t.ClaimKey(index, values), stored.partition.Key), err
+		if err != nil {
+			return false, err
+		}
+		k, err := r.x.claimIn(index, holder, state.rows[string(holder.clustering)], now)
+		return bytes.Equal(k.key, stored.partition.Key), err
 	}
 	reads := []TxnRead{r.readRows(t, holder.partition, holder.clustering), r.readRows(stored.table, stored.partition)}
 	page, err := r.readAtQuorum(reads[0])

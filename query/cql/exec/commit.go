@@ -22,11 +22,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// Every write to a transactional table passes through request.commit, which adds the claims of unique indexes
-// (claims.go) and runs all as one transaction.
+// Every write to a transactional table passes through request.commit, which enforces the table's constraints
+// (enforce.go) and runs all as one transaction.
 //
 // Invariants:
-//  1. The unique indexes that count are those of the catalog inside the round, not those of the plan. The coordinator
+//  1. The constraints that count are those of the catalog inside the round, not those of the plan. The coordinator
 //     has admitted the round by then, so the build of a new index waits for it or is seen by it.
 //  2. A write reads the rows that it names, so the round's timestamp is above theirs.
 
@@ -48,6 +48,8 @@ type Txn struct {
 	Decide func(pages [][]byte, stamp int64) ([]coordinator.Write, error)
 	// TooLargeAdvice, if set, ends the error of a transaction that exceeds a limit. It is for APIs without statements.
 	TooLargeAdvice string
+	// NoActions makes a write fail where a foreign key would delete or change other rows.
+	NoActions bool
 
 	// byKey says that Decide looks its rows up by their keys, so that a page may have those of other requests too.
 	byKey     bool
@@ -55,7 +57,10 @@ type Txn struct {
 	span      int64 // see txn.Request
 	shareable bool  // likewise
 	// adopt are rows that claim their values although they are not written.
-	adopt []claim
+	adopt   []claim
+	refer   *adoption    // likewise for a foreign key
+	settles []Obligation // that it works on
+	owed    []Obligation // that those have left
 }
 
 // CheckTransactional returns nil if transactions may use a table, and otherwise says how to allow it.
@@ -123,7 +128,7 @@ func (r *request) commit(t *Txn) error {
 	if errors.Is(err, errNeedsTransaction) {
 		err = r.transact(t, reads, decide)
 	}
-	if errors.Is(err, txn.ErrTableGone) && t.adopt == nil && r.x.allExist(reads) { // a unique index was dropped
+	if errors.Is(err, txn.ErrTableGone) && t.adopt == nil && r.x.allExist(reads) { // a constraint was dropped
 		err = r.transact(t, reads, decide)
 	}
 	if err == nil && !t.readOnly || mayHaveWritten(err) {
@@ -162,13 +167,13 @@ func (r *request) commitLevel() consistency.Level {
 // commitAlone writes one partition as a lightweight transaction does, in rounds that concurrent writes share.
 func (r *request) commitAlone(read TxnRead, decide decider) error {
 	cluster, ok := r.x.cluster.(conditioner)
-	if !ok || r.x.hasUnique(read.Table) {
+	if !ok || r.x.needsTransaction(read.Table) {
 		return errNeedsTransaction
 	}
 	return cluster.Conditional(r.ctx, &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: r.commitLevel(), Table: read.Table, Spec: read.Spec, Trace: r.trace,
 		Decide: func(page []byte, stamp int64) (*row.Mutation, error) {
-			if r.x.hasUnique(read.Table) || read.Spec.RowLimit == 0 && stopsEarly(page) {
+			if r.x.needsTransaction(read.Table) || read.Spec.RowLimit == 0 && stopsEarly(page) {
 				return nil, errNeedsTransaction
 			}
 			writes, err := decide([][]byte{page}, stamp)
@@ -196,10 +201,6 @@ func asInTransaction(err error) error {
 	return err
 }
 
-func (x *Executor) hasUnique(t *schema.Table) bool {
-	return slices.ContainsFunc(x.current(t).Indexes, func(index *schema.Index) bool { return index.Unique != nil })
-}
-
 func (x *Executor) allExist(reads []TxnRead) bool {
 	return !slices.ContainsFunc(reads, func(read TxnRead) bool {
 		_, ok := x.Catalog().TableByStorage(read.Table.Storage)
@@ -222,16 +223,25 @@ func (r *request) transact(t *Txn, reads []TxnRead, decide decider) error {
 	if !ok {
 		return wire.Errorf(wire.CodeServer, "this node cannot run transactions")
 	}
-	return cluster.Transact(r.ctx, &txn.Request{
-		Level: r.commitLevel(), Reads: reads, ReadOnly: t.readOnly, Span: t.span, Shareable: t.shareable, Trace: r.trace,
+	span := t.span
+	if r.x.Catalog().HasForeignKeys() && !t.readOnly {
+		span += 2 * maxWaves
+	}
+	err := cluster.Transact(r.ctx, &txn.Request{
+		Level: r.commitLevel(), Reads: reads, ReadOnly: t.readOnly, Span: span, Shareable: t.shareable, Trace: r.trace,
 		Evaluate: func(tx *txn.Transaction) ([]coordinator.Write, error) {
 			writes, err := decide(tx.Pages, tx.Stamp)
 			if err != nil {
 				return nil, err
 			}
-			return r.withClaims(tx, reads, writes, t.adopt)
+			writes, t.owed, err = r.enforce(tx, t, reads, writes, span > t.span)
+			return writes, err
 		},
 	})
+	if err == nil && t.owed != nil && t.settles == nil {
+		return r.x.cluster.(Buffered).Owe(t.owed)
+	}
+	return err
 }
 
 // readOf reads the rows that a write names, or else its partition's header.

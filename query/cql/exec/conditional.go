@@ -33,6 +33,7 @@ type guardedWrite struct {
 
 // conditional is a write with conditions, or a batch of one partition in which some statements have them: all are done, or none.
 type conditional struct {
+	moves     bool // see RowChange
 	r         *request
 	batch     bool
 	items     []guardedWrite

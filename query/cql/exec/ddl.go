@@ -106,6 +106,11 @@ func ignoredChange(c *plan.Change, ch schema.Change) (*Result, error) {
 // HasCompanions reports whether all nodes make a table's companions follow it.
 func (x *Executor) HasCompanions() bool { return (&request{x: x}).clusterHas(schema.CompanionsVersion) }
 
+// HasConstraints reports whether all nodes know what schema.ConstraintsVersion names.
+func (x *Executor) HasConstraints() bool {
+	return (&request{x: x}).clusterHas(schema.ConstraintsVersion)
+}
+
 // placed points a judgement on a change at what it is about in the text.
 func placed(c *plan.Change, err error) error {
 	se := (*schema.Error)(nil)

@@ -22,14 +22,15 @@ const partitioner = "org.apache.cassandra.dht.Murmur3Partitioner"
 
 // description gathers the rows of a DESCRIBE.
 type description struct {
-	d      *plan.Describe
-	rows   []byte
-	count  int
-	create bool // with the create_statement column
+	d       *plan.Describe
+	rows    []byte
+	count   int
+	catalog *schema.Catalog
+	create  bool // with the create_statement column
 }
 
 func (r *request) describe(d *plan.Describe) (*Result, error) {
-	out := &description{d: d, create: len(r.plan.Columns) == 4}
+	out := &description{d: d, catalog: r.x.Catalog(), create: len(r.plan.Columns) == 4}
 	if err := out.run(r); err != nil {
 		return nil, err
 	}
@@ -134,10 +135,21 @@ func (o *description) keyspace(ks *schema.Keyspace, only bool) {
 	for _, t := range ks.TypesInOrder() {
 		o.row(ks.Name, "type", t, ks.CreateType(t))
 	}
+	for _, name := range sorted(ks.Enums) {
+		o.row(ks.Name, "type", name, ks.CreateEnum(name))
+	}
 	o.functions(ks, "function", "")
 	o.functions(ks, "aggregate", "")
-	for _, t := range sortedNames(ks.Tables.Names()) {
-		o.table(ks.Tables.Get(t))
+	tables := sortedNames(ks.Tables.Names())
+	for _, sequences := range []bool{true, false} { // defaults and constraints may name them
+		for _, name := range tables {
+			if t := ks.Tables.Get(name); t.IsSequence() == sequences {
+				o.table(t)
+			}
+		}
+	}
+	for _, name := range tables {
+		o.foreignKeys(ks.Tables.Get(name))
 	}
 	seen := map[string]bool{}
 	for _, name := range sorted(ks.SQLViews) {
@@ -164,6 +176,9 @@ func (o *description) sqlView(ks *schema.Keyspace, name string, seen map[string]
 // table describes a table and its indexes.
 func (o *description) table(t *schema.Table) {
 	o.row(t.Keyspace, "table", t.Name, t.Create(o.d.Internals))
+	for _, statement := range t.AddConstraints() {
+		o.row(t.Keyspace, "constraint", t.Name, statement)
+	}
 	indexes := map[string]*schema.Index{}
 	for _, x := range t.Indexes {
 		indexes[x.Name] = x
@@ -173,6 +188,13 @@ func (o *description) table(t *schema.Table) {
 	}
 	for _, v := range t.NamedViews() {
 		o.view(v.Of(t))
+	}
+}
+
+// foreignKeys describes those of a table. They come after all tables that they may refer to.
+func (o *description) foreignKeys(t *schema.Table) {
+	for _, l := range o.catalog.LinksOf(t) {
+		o.row(t.Keyspace, "constraint", l.Name, l.Add())
 	}
 }
 
@@ -219,6 +241,7 @@ func (o *description) named(all map[string]*schema.Keyspace) error {
 	}
 	if t := ks.Tables.Get(n.Name); t != nil && (kind == "table" || kind == "") {
 		o.table(t)
+		o.foreignKeys(t)
 		return nil
 	}
 	if t, x := ks.Index(n.Name); x != nil && (kind == "index" || kind == "") {

@@ -24,7 +24,7 @@ func (x *Executor) Drafting(d Draft) *Executor {
 	}
 	other := x.With(x.cluster, x.Guardrails())
 	other.draft, other.rooms, other.now = d, x.rooms, x.now
-	other.sequences, other.passwords, other.readCDC = x.sequences, x.passwords, x.readCDC
+	other.passwords, other.readCDC = x.passwords, x.readCDC
 	return other
 }
 

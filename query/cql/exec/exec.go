@@ -83,6 +83,8 @@ type Params struct {
 	CountRows bool
 	// RowBytes, if it is known, is the size of the values that a SELECT of one row reads. A large row then gets reused memory.
 	RowBytes int
+	// Began is when the statement's SQL transaction began; zero: now.
+	Began time.Time
 	// Rows returns the values of the next row of COPY FROM, or io.EOF.
 	Rows func() ([][]byte, error)
 
@@ -170,6 +172,7 @@ type Executor struct {
 	guards    atomic.Pointer[guards]
 
 	sequences *sequences
+	formulas  *formulas
 
 	authorizes bool
 	passwords  Passwords
@@ -208,7 +211,7 @@ func New(c Cluster, o Options) *Executor {
 		authorizes: o.Authorizes, passwords: o.Passwords, readCDC: o.ReadCDC,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},
 	}
-	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(turnqueue.Queues)
+	x.bulk, x.bulkLines, x.formulas = make(chan struct{}, maxBulkRounds), new(turnqueue.Queues), new(formulas)
 	x.SetGuardrails(o.Guardrails)
 	x.now, _ = c.(nowReader)
 	if t, ok := c.(systables.Tracer); ok {
@@ -293,6 +296,7 @@ type request struct {
 
 	increments uint64 // of counters; each has a number
 	attempts   *attempts
+	move       *move       // that its last evaluation has decided on; nil: none
 	evaluation *evaluation // nil outside a round on a transactional table
 
 	warnings []string // of guardrails

@@ -38,7 +38,9 @@ func (r *request) guardChange(ch *schema.Change) error {
 	case schema.CreateTable, schema.AlterTable:
 		return r.guardTable(ch, next.Tables.Get(target.Name))
 	case schema.CreateType, schema.AlterType:
-		return r.guardType(ch, next.Types[ch.Name])
+		if t := next.Types[ch.Name]; t != nil { // and not an enum
+			return r.guardType(ch, t)
+		}
 	}
 	return nil
 }

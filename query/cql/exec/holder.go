@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -25,11 +26,18 @@ func (w *RowWriter) Holder(insert Bound, indexes []*schema.Index) (key [][]byte,
 	r := &request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
 	t, m, now := writes[0].Table, &writes[0].Mutation, w.x.cluster.Seconds()
 	ref := rowRef{t, plan.Partition{Token: m.Token, Key: m.Key}, m.Rows[0].Clustering}
+	cells, err := w.x.withGenerated(ref, m.Rows[0].Fragment, now)
+	if err != nil {
+		return nil, WireError(err)
+	}
 	var claims []claim
 	var reads []TxnRead
 	for _, x := range indexes {
-		values := t.UniqueValues(x, m.Key, ref.clustering, m.Rows[0].Fragment, now)
-		if k := (claim{ref, x, values, t.ClaimKey(x, values)}); k.key != nil {
+		k, err := w.x.claimIn(x, ref, cells, now)
+		if err != nil {
+			return nil, WireError(err)
+		}
+		if k.key != nil {
 			stored := (&claimer{r: r}).stored(&k)
 			claims, reads = append(claims, k), append(reads, r.readRows(stored.table, stored.partition, stored.clustering))
 		}
@@ -38,7 +46,7 @@ func (w *RowWriter) Holder(insert Bound, indexes []*schema.Index) (key [][]byte,
 		return nil, nil
 	}
 	evaluate := func(tx *txn.Transaction) (_ []coordinator.Write, err error) {
-		c := &claimer{r: r, tx: tx, now: now, partitions: map[partitionID]*knownPartition{}}
+		c := r.newClaimer(tx)
 		c.learn(reads, tx.Pages)
 		key = nil
 		for i := 0; i < len(claims) && key == nil && err == nil; i++ {
@@ -73,4 +81,25 @@ func (c *claimer) keyOfHolder(k *claim) ([][]byte, error) {
 	}
 	clustering, err := t.SplitClustering(nil, holder.clustering)
 	return append(key, clustering...), err
+}
+
+// withGenerated returns the cells of a new row with those of its generated columns.
+func (x *Executor) withGenerated(ref rowRef, cells row.View, now int64) (row.View, error) {
+	generated := ref.table.Constraints.Generated
+	r, err := ref.decode(cells, now)
+	if r == nil || generated == nil || err != nil {
+		return cells, err
+	}
+	var b row.Builder
+	for _, g := range generated {
+		c := ref.table.ColumnAt(g.Column)
+		value, _, err := x.evaluate(r, &g.Value, c)
+		if err != nil {
+			return nil, err
+		}
+		if value != nil {
+			b.Add(row.Cell{Column: c.ID, Timestamp: row.Never - 1, Value: value})
+		}
+	}
+	return row.Merge(nil, cells, b.Append(nil))
 }

@@ -221,7 +221,7 @@ func (r *request) commitInBulk(t *Txn) error {
 	if r.x.buffers() { // it may wait for a lock
 		return r.commit(t)
 	}
-	if table, key := t.firstPartition(); table != nil && r.x.hasUnique(table) {
+	if table, key := t.firstPartition(); table != nil && r.x.needsTransaction(table) {
 		leave, _, err := r.x.bulkLines.Enter(r.ctx, string(table.ID[:])+string(key), 0)
 		if err != nil {
 			return err
@@ -431,8 +431,8 @@ func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows in
 		return err
 	}
 	most := message.MaxParticipants - 1
-	if uniques := len(w.x.current(writes[0].Table).Uniques()); uniques > 0 {
-		most = max(1, bulkClaims/uniques)
+	if further := w.x.PartitionsPerRow(writes[0].Table); further > 0 {
+		most = max(1, 2*bulkClaims/further)
 	}
 	var written, unknown atomic.Int64
 	_, err := inParallel(len(writes), maxRounds, func(i int) (err error) {
@@ -462,7 +462,7 @@ func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows in
 func (c *conditional) playInRound(decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
 	r := c.r
 	return r.commit(&Txn{
-		Reads: []TxnRead{{Table: c.table, Spec: c.spec()}}, byKey: true,
+		Reads: []TxnRead{{Table: c.table, Spec: c.spec()}}, byKey: !c.moves,
 		Decide: func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
 			r.beginEvaluation(stamp)
 			for i := range c.items {

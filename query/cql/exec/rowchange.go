@@ -30,6 +30,8 @@ type RowChange struct {
 	Decide func(current *plan.Row, exists bool) (Bound, error)
 	// Uncounted leaves the row out of Written.
 	Uncounted bool
+	// Moves allows Decide to return a Bound with NewKey. REQUIRES: the table CanMoveRows.
+	Moves bool
 }
 
 // Change reads and writes a row in one lightweight transaction, and reports whether it wrote.
@@ -70,11 +72,11 @@ func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
 	return c.stamp != 0, nil
 }
 
-// takeTurn waits for the statement's other changes of a partition, if the table has a unique index. Such changes are
+// takeTurn waits for the statement's other changes of a partition, if the table has constraints. Such changes are
 // transactions, which share no rounds and would preempt each other.
 func (w *RowWriter) takeTurn(key Bound) (leave func(), err error) {
 	t := key.Plan.Body.(*plan.Write).Table
-	if !w.x.hasUnique(t) {
+	if !w.x.needsTransaction(t) {
 		return func() {}, nil
 	}
 	name := bytes.Join(key.Values[:len(t.PartitionKey)], nil)
@@ -104,7 +106,7 @@ type rowChange struct {
 func (w *RowWriter) changeOnce(change RowChange) (*rowChange, error) {
 	r := &request{x: w.x, ctx: context.WithoutCancel(w.ctx), plan: change.Key.Plan, params: &w.params}
 	defer r.closeMemory()
-	c := &rowChange{conditional: conditional{r: r}, RowChange: change}
+	c := &rowChange{conditional: conditional{r: r, moves: change.Moves}, RowChange: change}
 	if err := context.Cause(w.ctx); err != nil {
 		return c, err
 	}
@@ -129,7 +131,7 @@ func (w *RowWriter) changeOnce(change RowChange) (*rowChange, error) {
 
 func (c *rowChange) decideRow(page []byte, stamp int64) (_ *row.Mutation, failed error) {
 	defer budget.Recover(&failed, "changing a row") // the round may be another request's too
-	c.stamp = 0
+	c.stamp, c.r.move = 0, nil
 	c.r.closeMemory()
 	if err := c.take(page); err != nil {
 		return nil, err
@@ -144,6 +146,10 @@ func (c *rowChange) decideRow(page []byte, stamp int64) (_ *row.Mutation, failed
 		return nil, err
 	}
 	b, err := c.Decide(&env.Row, exists)
+	if err == nil && b.NewKey != nil {
+		c.r.move, c.stamp = &move{from: rowRef{c.table, c.partition, key}}, stamp
+		c.r.move.to, err = rowWithKey(c.table, b.NewKey)
+	}
 	if err != nil || b.Plan == nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ const (
 type Bound struct {
 	Plan   *plan.Plan
 	Values [][]byte
+	NewKey [][]byte // the primary key that RowChange gives the row; nil: it stays
 }
 
 // RowWriter writes the rows of one SQL statement or COPY, and counts them. Every such row passes through Write, which

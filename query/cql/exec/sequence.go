@@ -2,12 +2,12 @@ package exec
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -23,10 +23,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// This file numbers the rows of serial and identity columns. A node reserves a block of numbers by a lightweight
-// transaction on a row of plan.SequencesTable, and hands them out from memory. So numbers are unique, but they have
-// gaps, and ascend only on each node. A sequence without a row begins above the column's largest value: that serves
-// tables that were restored or loaded with their numbers.
+// This file has sequences. A node reserves a block of numbers by a lightweight transaction on the sequence's row, and hands
+// them out from memory. So numbers are unique, but they have gaps, and ascend only on each node.
+//
+// The sequence of a serial or identity column has its row in plan.SequencesTable. Without one, it begins above the column's
+// largest value: that serves tables that were restored or loaded with their numbers. CREATE SEQUENCE makes a table with the
+// same columns and one row. Functions name that by its table and a nil column.
 
 const (
 	// A block that is used up within fastBlock doubles the next one.
@@ -53,9 +55,10 @@ type sequenceID struct {
 type block struct {
 	turn      chan struct{} // holds a value while the block is in use
 	next, end int64
+	step      int64
 	size      int64
 	reserved  time.Time
-	source    uint64   // the epoch of plan.SequencesTable at the reservation
+	source    uint64   // the epoch that the table with the sequence's row had at the reservation
 	table     [16]byte // the id that the stored table had then
 }
 
@@ -70,10 +73,12 @@ func isSequence(c *schema.Column) bool {
 
 // columnKey names a column in a way that survives RENAME.
 func columnKey(c *schema.Column) string {
-	switch c.Kind {
-	case schema.PartitionKey:
+	switch {
+	case c == nil:
+		return "sequence"
+	case c.Kind == schema.PartitionKey:
 		return fmt.Sprint("partition key ", c.Position)
-	case schema.Clustering:
+	case c.Kind == schema.Clustering:
 		return fmt.Sprint("clustering ", c.Position)
 	}
 	return fmt.Sprint("column ", c.ID)
@@ -93,47 +98,94 @@ func (s *sequences) blockOf(id sequenceID) *block {
 	return s.blocks[id]
 }
 
+// numbersOf returns which numbers a sequence gives.
+func numbersOf(t *schema.Table, c *schema.Column) *schema.Sequence {
+	if c == nil {
+		return t.Sequence()
+	}
+	declared, _ := plan.SequenceOf(c)
+	return &schema.Sequence{Start: declared.Start, Increment: 1, Min: math.MinInt64, Max: math.MaxInt64}
+}
+
 // next implements plan.Sources.Next.
 func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 	b := s.blockOf(sequenceID{t.Storage, columnKey(c)})
 	b.turn <- struct{}{}
 	defer func() { <-b.turn }()
-	// Once the table of sequences is truncated or dropped, other nodes may reserve this block's numbers again. Once it is
-	// altered, rows may have them (AdvanceSequences).
-	source, existed := s.sourceOf(t)
-	stored := s.x.current(t) // the copy that a transaction has truncated has an id of its own until COMMIT
-	if b.next == b.end || b.source != source || b.table != stored.ID {
-		if b.size = min(2*b.size, maxBlock); time.Since(b.reserved) > fastBlock || c.Type.Kind == types.Smallint {
-			b.size = minBlock
-		}
-		b.size = max(b.size, minBlock)
-		ctx, cancel := context.WithTimeout(context.Background(), reserveTimeout)
-		defer cancel()
-		first, err := s.reserve(ctx, t, c, b.size)
-		if err != nil {
+	if !s.holds(b, t, c) || b.next == b.end {
+		if err := s.refill(b, t, c); err != nil {
 			e := *WireError(err)
 			if e.Code == wire.CodeWriteTimeout { // of the reservation: the row was not written
 				e = wire.Error{Code: wire.CodeOverloaded, Message: e.Message}
 			}
+			what := "sequence " + t.Name
+			if c != nil {
+				what = "column " + c.Name
+			}
 			e.Detail = dberr.Detail{} // it is about the reservation, and not about the client's statement
-			e.Message = fmt.Sprintf("cannot get the next number of column %s: %s", c.Name, e.Message)
+			e.Message = fmt.Sprintf("cannot get the next number of %s: %s", what, e.Message)
 			return 0, &e
 		}
-		if !existed {
-			source, _ = s.sourceOf(t)
-		}
-		b.next, b.end, b.reserved, b.source, b.table = first, first+b.size, time.Now(), source, stored.ID
 	}
-	b.next++
-	return b.next - 1, nil
+	b.next += b.step
+	return b.next - b.step, nil
 }
 
-// sourceOf returns the epoch of the table from which a table's numbers are reserved.
-func (s *sequences) sourceOf(t *schema.Table) (epoch uint64, exists bool) {
-	if all, ok := s.x.cluster.Catalog().Table(t.Keyspace, plan.SequencesTable); ok {
-		return all.Epoch, true
+// holds reports whether a block is still this node's. Once the table with the sequence's row is truncated or dropped, other
+// nodes may reserve its numbers again. Once it is altered, rows may have them (see revoke).
+func (s *sequences) holds(b *block, t *schema.Table, c *schema.Column) bool {
+	home := s.homeOf(t, c)
+	// The copy that a transaction has truncated has an id of its own until COMMIT.
+	return home != nil && b.source == home.Epoch && b.table == s.x.current(t).ID
+}
+
+func (s *sequences) refill(b *block, t *schema.Table, c *schema.Column) error {
+	numbers := numbersOf(t, c)
+	if b.size = min(2*b.size, maxBlock); time.Since(b.reserved) > fastBlock || c != nil && c.Type.Kind == types.Smallint {
+		b.size = minBlock
 	}
-	return 0, false
+	if b.size = max(b.size, minBlock); numbers.Cycle || numbers.Left(numbers.Start) < 4*maxBlock { // it has none to waste
+		b.size = 1
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), reserveTimeout)
+	defer cancel()
+	var first, end int64
+	home, err := s.swap(ctx, t, c, func(next *int64) (_ int64, err error) {
+		if next != nil {
+			first = *next
+		} else if first, err = s.start(ctx, t, c); err != nil {
+			return 0, err
+		}
+		if numbers.Left(first) == 0 && numbers.Cycle {
+			first = numbers.First()
+		}
+		if end = first + int64(min(uint64(b.size), numbers.Left(first)))*numbers.Increment; end == first {
+			return 0, wire.Errorf(wire.CodeInvalid, "the sequence has reached its limit").WithState("2200H")
+		}
+		return end, nil
+	})
+	if err == nil {
+		b.next, b.end, b.step, b.reserved, b.source, b.table = first, end, numbers.Increment, time.Now(), home.Epoch, s.x.current(t).ID
+	}
+	return err
+}
+
+// homeOf returns the stored table that has a sequence's row, or nil.
+func (s *sequences) homeOf(t *schema.Table, c *schema.Column) (home *schema.Table) {
+	if catalog := s.x.cluster.Catalog(); c == nil {
+		home, _ = catalog.TableByStorage(t.Storage)
+	} else {
+		home, _ = catalog.Table(t.Keyspace, plan.SequencesTable)
+	}
+	return home
+}
+
+// rowOf returns the key of a sequence's row.
+func rowOf(t *schema.Table, c *schema.Column) (id, column []byte) {
+	if c == nil {
+		return make([]byte, len(t.ID)), []byte(columnKey(c))
+	}
+	return t.ID[:], []byte(columnKey(c))
 }
 
 // run runs a statement, and returns the values of its first row. It has none if there is no row.
@@ -161,62 +213,85 @@ var (
 	sequenceRow    = build.Equal("table_id", "column_id")
 )
 
-func createSequencesTable() cql.Statement {
+// CreateSequenceTable returns the statement that creates a table for the rows of sequences.
+func CreateSequenceTable(name cql.Name, option cql.Property) *cql.CreateTable {
 	key := []cql.ColumnDef{build.Define("table_id", types.UUIDType), build.Define("column_id", types.VarcharType)}
 	others := []cql.ColumnDef{build.Define("next", types.BigintType), build.Define("restart_after", types.BigintType)}
-	st := build.CreateTable(sequencesTable, key, nil, others,
-		build.Option("comment", "The next numbers of serial and identity columns"))
+	st := build.CreateTable(name, key, nil, others, option)
 	st.IfNotExists = true
 	return st
 }
 
-// reserve returns the first of some numbers that nobody else gets.
-func (s *sequences) reserve(ctx context.Context, t *schema.Table, c *schema.Column, size int64) (int64, error) {
-	if _, ok := s.x.cluster.Catalog().Table(t.Keyspace, plan.SequencesTable); !ok {
-		if _, err := s.run(ctx, t.Keyspace, createSequencesTable()); err != nil {
-			return 0, err
+// sequenceState is the row of a sequence.
+type sequenceState struct {
+	id, column []byte
+	stored     [][]byte // next and restart_after
+	next       *int64   // nil: it has not begun, or begins anew
+}
+
+// read returns the row that a sequence goes on from.
+func (s *sequences) read(ctx context.Context, home, t *schema.Table, c *schema.Column) (r sequenceState, err error) {
+	for r.id, r.column = rowOf(t, c); ; {
+		r.stored, err = s.run(ctx, home.Keyspace, build.Select(build.NameOf(home), sequenceRow, "next", "restart_after"), r.id, r.column)
+		r.stored = append(r.stored, nil, nil)
+		if next, restart := r.stored[0], r.stored[1]; next != nil && (restart == nil || bytes.Equal(restart, storageValue(t))) {
+			r.next = new(types.Int64(next))
 		}
+		// A transaction may be rolled back, so the copy that it has truncated must not start the original's sequence anew.
+		staged, _ := rowOf(s.x.current(t), c)
+		if err != nil || r.next != nil || bytes.Equal(r.id, staged) {
+			return r, err
+		}
+		r.id = staged
 	}
-	id, column := t.ID[:], []byte(columnKey(c))
-	read := build.Select(sequencesTable, sequenceRow, "next", "restart_after")
-	swap := build.Update(sequencesTable, sequenceRow, "next", "restart_after")
+}
+
+// swap replaces a sequence's next number, which is nil if it has not begun. It returns the table with its row.
+func (s *sequences) swap(
+	ctx context.Context, t *schema.Table, c *schema.Column, change func(next *int64) (int64, error),
+) (home *schema.Table, err error) {
+	if home = s.homeOf(t, c); home == nil && c != nil {
+		comment := build.Option("comment", "The next numbers of serial and identity columns")
+		_, err = s.run(ctx, t.Keyspace, CreateSequenceTable(sequencesTable, comment))
+		home = s.homeOf(t, c)
+	}
+	if home == nil {
+		return nil, cmp.Or(err, invalid("the sequence was dropped"))
+	}
+	swap := build.Update(build.NameOf(home), sequenceRow, "next", "restart_after")
 	swap.If = build.Equal("next", "restart_after")
-	stored, err := s.run(ctx, t.Keyspace, read, id, column)
-	for err == nil {
-		stored = append(stored, nil, nil)
-		next, restart := stored[0], stored[1]
-		first := int64(0)
-		if next != nil && (restart == nil || bytes.Equal(restart, storageValue(t))) {
-			first = types.Int64(next)
-		} else if staged := s.x.current(t); !bytes.Equal(id, staged.ID[:]) {
-			// The transaction may be rolled back, so it must not start the original's sequence anew.
-			id = staged.ID[:]
-			stored, err = s.run(ctx, t.Keyspace, read, id, column)
-			continue
-		} else if first, err = s.start(ctx, t, c); err != nil {
-			break
-		} else {
+	for {
+		r, err := s.read(ctx, home, t, c)
+		if err != nil {
+			return nil, err
+		}
+		next, err := change(r.next)
+		if err != nil {
+			return nil, err
+		}
+		restart := r.stored[1]
+		if r.next == nil {
 			restart = nil
 		}
-		if first > math.MaxInt64-size {
-			return 0, invalid("the sequence has reached the limit of type bigint")
-		}
-		var answer [][]byte
-		answer, err = s.run(ctx, t.Keyspace, swap, types.AppendInt64(nil, first+size), restart, id, column, stored[0], stored[1])
-		if err == nil && answer[0][0] == 1 {
-			return first, nil
-		} else if err == nil {
-			stored = answer[1:]
+		answer, err := s.run(ctx, home.Keyspace, swap, types.AppendInt64(nil, next), restart, r.id, r.column, r.stored[0], r.stored[1])
+		if err != nil || answer[0][0] == 1 {
+			return home, err
 		}
 	}
-	return 0, err
 }
 
 func storageValue(t *schema.Table) []byte { return types.AppendInt64(nil, int64(t.Storage)) }
 
 // start returns the first number of a sequence.
 func (s *sequences) start(ctx context.Context, t *schema.Table, c *schema.Column) (int64, error) {
-	declared, _ := plan.SequenceOf(c)
+	if c == nil {
+		return t.Sequence().Start, nil
+	}
+	return s.above(ctx, t, c, numbersOf(t, c).Start)
+}
+
+// above returns the lowest number from least on that is above all values of a column.
+func (s *sequences) above(ctx context.Context, t *schema.Table, c *schema.Column, least int64) (int64, error) {
 	t = s.x.current(t) // a transaction may know the table and the column by other names
 	if i := slices.IndexFunc(t.Columns, func(o *schema.Column) bool { return columnKey(o) == columnKey(c) }); i >= 0 {
 		c = t.Columns[i]
@@ -224,108 +299,7 @@ func (s *sequences) start(ctx context.Context, t *schema.Table, c *schema.Column
 	largest := &cql.Cast{Value: build.Call("max", build.Column(c.Name)), Type: build.TypeName(types.BigintType)}
 	found, err := s.run(ctx, t.Keyspace, &cql.Select{Table: build.NameOf(t), Selectors: []cql.Selector{{Expr: largest}}})
 	if err != nil || len(found) == 0 || len(found[0]) != 8 {
-		return declared.Start, err
+		return least, err
 	}
-	return max(declared.Start, min(types.Int64(found[0]), math.MaxInt64-1)+1), nil
-}
-
-// RestartSequences has a table's sequences begin anew once the table is truncated. Until then they go on.
-func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error {
-	if _, ok := x.Catalog().Table(t.Keyspace, plan.SequencesTable); !ok {
-		return nil
-	}
-	for _, c := range t.Columns {
-		if !isSequence(c) {
-			continue
-		}
-		restart := build.Update(sequencesTable, sequenceRow, "restart_after")
-		restart.IfExists = true
-		if _, err := x.sequences.run(ctx, t.Keyspace, restart, storageValue(t), t.ID[:], []byte(columnKey(c))); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// HoldsSequences reports whether a table has the columns that reserve creates.
-func HoldsSequences(t *schema.Table) bool {
-	return slices.EqualFunc(t.Columns, []string{"table_id", "column_id", "next", "restart_after"},
-		func(c *schema.Column, name string) bool { return c.Name == name })
-}
-
-// AdvanceSequences has a table's sequences go on above its rows, after rows were written with numbers of their own.
-func (x *Executor) AdvanceSequences(ctx context.Context, t *schema.Table) error {
-	all, ok := x.Catalog().Table(t.Keyspace, plan.SequencesTable)
-	if !ok {
-		return nil
-	}
-	begun := false
-	for _, c := range t.Columns {
-		if !isSequence(c) {
-			continue
-		}
-		advanced, err := x.sequences.advance(ctx, t, c)
-		if err != nil {
-			return err
-		}
-		begun = begun || advanced
-	}
-	if !begun {
-		return nil
-	}
-	// Nodes give up their blocks when the table of sequences gets a new epoch, which only a real change gives it.
-	const mark = " (advancing)"
-	comment := strings.TrimSuffix(all.Options.Comment, mark)
-	for _, text := range []string{comment + mark, comment} {
-		alter := build.SetOptions(sequencesTable, build.Option("comment", text))
-		if _, err := x.sequences.run(ctx, t.Keyspace, alter); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// advanceSequences runs ALTER TABLE … ADVANCE SEQUENCES.
-func (r *request) advanceSequences(c *plan.Change) (*Result, error) {
-	t, ok := r.x.Catalog().Table(c.Keyspace, c.Name)
-	switch {
-	case ok:
-		return &Result{Kind: ResultVoid}, r.x.AdvanceSequences(r.ctx, t)
-	case c.IfExists:
-		return &Result{Kind: ResultVoid}, nil
-	}
-	return nil, dberr.With(dberr.UndefinedTable,
-		invalid("%s", c.At("", fmt.Sprintf("Table '%s.%s' doesn't exist", c.Keyspace, c.Name))))
-}
-
-// advance raises a sequence above its column's largest value. It reports false if the sequence has not begun.
-func (s *sequences) advance(ctx context.Context, t *schema.Table, c *schema.Column) (begun bool, _ error) {
-	id, column := t.ID[:], []byte(columnKey(c))
-	stored, err := s.run(ctx, t.Keyspace, build.Select(sequencesTable, sequenceRow, "next"), id, column)
-	if err != nil || stored == nil {
-		return false, err
-	}
-	first, err := s.start(ctx, t, c)
-	if err != nil {
-		return true, err
-	}
-	next := types.AppendInt64(nil, first)
-	raise := build.Update(sequencesTable, sequenceRow, "next")
-	raise.If = []cql.Relation{build.Compare("next", cql.Less)}
-	_, err = s.run(ctx, t.Keyspace, raise, next, id, column, next)
-	return true, err
-}
-
-// Default evaluates a column's default outside a statement. It returns nil if there is none, or if it is a sequence.
-func (x *Executor) Default(c *schema.Column) ([]byte, error) {
-	term, err := plan.DefaultOf(c)
-	if term == nil || err != nil || isSequence(c) {
-		return nil, err
-	}
-	sources := x.sources
-	value, err := term.Eval(&plan.Env{Sources: &sources, Now: x.cluster.Seconds()})
-	if err != nil {
-		return nil, err
-	}
-	return c.Fit(value)
+	return max(least, min(types.Int64(found[0]), math.MaxInt64-1)+1), nil
 }

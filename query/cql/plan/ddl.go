@@ -154,7 +154,7 @@ func longestList(st cql.Statement) int {
 
 // named resolves the table or type that a change is about.
 func (c *compiler) named(ch *Change, n cql.Name) error {
-	ch.Keyspace, ch.Name, ch.at = n.Keyspace, n.Name, n.Pos
+	ch.Keyspace, ch.Name, ch.at = c.schema.written(n.Keyspace), n.Name, n.Pos
 	if ch.Keyspace == "" {
 		ch.Keyspace = c.keyspace
 	}
@@ -201,6 +201,12 @@ func (c *compiler) keyspaceOptions(ch *Change, list []cql.Property) error {
 			if v {
 				ch.SQL().Schema = true
 			}
+		case p.Name == schema.DatabaseOption && p.IsMap && ch.Op == schema.CreateKeyspace:
+			place := map[string]string{}
+			for _, pair := range p.Map {
+				place[pair.Key] = pair.Value
+			}
+			ch.SQL().Schema, ch.SQL().Place = true, &schema.Place{Database: place["name"], Schema: place["schema"]}
 		default:
 			return syntax(p, "Unknown property '%s'", p.Name)
 		}

@@ -104,6 +104,9 @@ func (c *compiler) declare(ch *Change, d *cql.ColumnDef) error {
 		if err != nil {
 			return at(d.Name, "%v", err)
 		}
+		if col.InMicroseconds() {
+			stored = strings.Replace(stored, "timestamp", "bigint", 1)
+		}
 		if stored != t.String() {
 			return at(d.Name, "Column %s of type %s cannot have the SQL TYPE %.100q", col.Name, t, d.SQLType)
 		}

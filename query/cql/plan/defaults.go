@@ -27,6 +27,9 @@ func DefaultOf(col *schema.Column) (*Expr, error) {
 	if _, ok := SequenceOf(col); ok {
 		return nextValue(nil, col)
 	}
+	if text, ok := col.SQLDefault(); ok {
+		return sqlDefault(nil, nil, col, text)
+	}
 	term, err := cql.ParseTerm(col.Default)
 	if err != nil {
 		return nil, fmt.Errorf("invalid DEFAULT of column %s: %w", col.Name, err)
@@ -44,6 +47,8 @@ func FitError(err error) error {
 	switch {
 	case errors.Is(err, schema.ErrTooLong):
 		return sqlstate.With(sqlstate.StringTooLong, err)
+	case errors.Is(err, schema.ErrLabel):
+		return sqlstate.With(sqlstate.InvalidTextRepresentation, err)
 	case errors.Is(err, schema.ErrOverflow):
 		return sqlstate.With(sqlstate.NumericValueOutOfRange, err)
 	}
@@ -112,10 +117,12 @@ func (c *compiler) giveDefaults(w *Write, keys []*Relation, given func(*schema.C
 		if err := c.charge(exprBytes + len(col.Default)); err != nil {
 			return nil, err
 		}
-		if _, ok := SequenceOf(col); ok { // like a user's function, it takes time and gives another result each time
+		// Like a user's function, these take time and give another result each time.
+		_, isSQL := col.SQLDefault()
+		if _, ok := SequenceOf(col); ok || isSQL {
 			c.plan.Calls = true
 		}
-		x, err := DefaultIn(w.Table, col)
+		x, err := DefaultIn(c.schema, w.Table, col)
 		if err != nil {
 			return nil, at(place, "%v", err)
 		}

@@ -42,6 +42,8 @@ type Schema struct {
 	Memory  *budget.Meter // what planning is charged to; nil: it has no limit
 
 	Settings *settings.Session // nil: the defaults
+	// Written says that the client has written the statement, so that its tables have the names of the session's database.
+	Written bool
 }
 
 // Keyspace finds a keyspace of either kind.
@@ -114,7 +116,7 @@ func (p *Plan) Valid(s *Schema) bool {
 	if p.Catalog != nil && (p.Catalog.Private || s.Catalog.Private) {
 		return false // a transaction's own changes leave the epochs of tables as they are
 	}
-	if p.Settings != nil && len(p.Settings.Path) > 1 && !p.Qualified {
+	if p.Settings != nil && (len(p.Settings.Path) > 1 || p.Settings.Temporary != "") && !p.Qualified {
 		return false // a new table may hide one that is later on the search path
 	}
 	switch p.Body.(type) {
@@ -269,7 +271,7 @@ type compiler struct {
 
 // lookup finds the table of a statement.
 func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
-	ks := n.Keyspace
+	ks := c.schema.written(n.Keyspace)
 	if ks == "" {
 		ks = c.schema.Resolve(c.keyspace, n.Name)
 	}

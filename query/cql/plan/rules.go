@@ -3,6 +3,7 @@ package plan
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -22,7 +23,7 @@ type Check struct {
 
 // Violated is the error for a value that does not pass.
 func (k *Check) Violated(t *schema.Table, value []byte) error {
-	state := "23514" // check_violation
+	state := sqlstate.CheckViolation
 	if value == nil {
 		state = sqlstate.NotNullViolation
 	}
@@ -31,9 +32,14 @@ func (k *Check) Violated(t *schema.Table, value []byte) error {
 }
 
 // ChecksOf returns the constraints of a table's columns.
-func ChecksOf(t *schema.Table) []Check { return checksOf(t, cql.Pos{}) }
+func ChecksOf(t *schema.Table) []Check { return allChecks(t, cql.Pos{}) }
 
-func checksOf(t *schema.Table, at cql.Pos) (list []Check) {
+// checksOf leaves out those of generated columns, whose values a plan does not know.
+func checksOf(t *schema.Table, at cql.Pos) []Check {
+	return slices.DeleteFunc(allChecks(t, at), func(k Check) bool { return t.GenerationOf(k.Column) != nil })
+}
+
+func allChecks(t *schema.Table, at cql.Pos) (list []Check) {
 	for _, col := range t.Columns {
 		if col.Kind < schema.Static && col.HasLimit() {
 			list = append(list, limitCheck(col, at))

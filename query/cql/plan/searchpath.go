@@ -1,7 +1,44 @@
 package plan
 
-// Resolve returns the keyspace of a table or view that is named without one: the session's keyspace, unless that has
-// none of the name and another keyspace on the search path has.
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
+)
+
+// KeyspaceOf returns the keyspace that the session means by a schema, which may be "", and its database, which may be too.
+func (s *Schema) KeyspaceOf(database, schema string) (string, error) {
+	switch {
+	case schema == "":
+		return "", nil
+	case database == "", s.Settings != nil && database == s.Settings.Database:
+		return s.Settings.Keyspace(schema), nil
+	case database == dbname.Default, s.Catalog.HasDatabase(database):
+		return dbname.Keyspace(database, schema), nil
+	}
+	return "", sqlstate.Errorf("3D000", "database %s does not exist", database)
+}
+
+// SchemaName returns what the session calls a keyspace.
+func (s *Schema) SchemaName(keyspace string) string {
+	if k := s.Catalog.Keyspaces[keyspace]; k != nil && k.Place.Database == s.Settings.OwnDatabase() {
+		return k.SchemaName()
+	}
+	return keyspace
+}
+
+// Inside returns the schema with the names that hold for the stored texts of a keyspace, such as its views.
+func (s *Schema) Inside(keyspace string) *Schema {
+	inside := *s
+	if inside.Settings = s.Settings.Inside(s.Catalog.DatabaseOf(keyspace)); inside.Settings.OwnDatabase() != "" {
+		inside.Settings.Path = slices.Compact(slices.Insert(inside.Settings.Path, 0, keyspace))
+	}
+	return &inside
+}
+
+// Resolve returns the keyspace of a table or view that is named without one: that of the session's temporary tables
+// if it has one of the name, or else the session's keyspace, unless that has none and another on the search path has.
 func (s *Schema) Resolve(keyspace, name string) string {
 	return s.firstOnPath(keyspace, name, s.hasRelation)
 }
@@ -12,6 +49,9 @@ func (s *Schema) ResolveIndex(keyspace, name string) string {
 }
 
 func (s *Schema) firstOnPath(keyspace, name string, has func(keyspace, name string) bool) string {
+	if s.Settings != nil && s.Settings.Temporary != "" && has(s.Settings.Temporary, name) {
+		return s.Settings.Temporary
+	}
 	if s.Settings == nil || len(s.Settings.Path) < 2 || has(keyspace, name) {
 		return keyspace
 	}
@@ -35,4 +75,32 @@ func (s *Schema) hasIndex(keyspace, name string) bool {
 	}
 	_, x := k.Index(name)
 	return x != nil
+}
+
+// written returns the keyspace that stands before the name of a table. See Schema.Written.
+func (s *Schema) written(name string) string {
+	if !s.Written || name == "" {
+		return name
+	}
+	return s.Settings.Keyspace(name)
+}
+
+// ResolveSequence is Resolve for the name of a sequence.
+func (s *Schema) ResolveSequence(keyspace, name string) string {
+	return s.firstOnPath(keyspace, name, func(keyspace, name string) bool {
+		k, ok := s.Keyspace(keyspace)
+		if ok {
+			t, _ := FindSequence(k, name)
+			ok = t != nil
+		}
+		return ok
+	})
+}
+
+// ResolveEnum is Resolve for the name of an enum.
+func (s *Schema) ResolveEnum(keyspace, name string) string {
+	return s.firstOnPath(keyspace, name, func(keyspace, name string) bool {
+		k, ok := s.Keyspace(keyspace)
+		return ok && k.Enums[name] != nil
+	})
 }

@@ -70,6 +70,9 @@ func (s *Session) With(c Change) (*Session, error) {
 	var err error
 	if c.Name == SearchPath {
 		next.Path, err = parsePath(c.Value, next.User)
+		for i, name := range next.Path {
+			next.Path[i] = next.Keyspace(name)
+		}
 	}
 	return next, err
 }
@@ -110,6 +113,9 @@ type Backend interface {
 	Lock(ctx context.Context, l AdvisoryLock) (bool, error)
 	// Unlock releases a session's advisory lock once, and reports whether the session had it. For nil it releases all.
 	Unlock(l *AdvisoryLock) bool
+	// Drew records a number that a sequence has given. Drawn returns the last one of a sequence, or for "" of any.
+	Drew(sequence string, n int64)
+	Drawn(sequence string) (n int64, ok bool)
 }
 
 // AdvisoryLock is a lock whose meaning the application decides.

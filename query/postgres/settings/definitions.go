@@ -16,6 +16,7 @@ const (
 	Consistency          = "consistency"
 	Language             = "language"
 	ApplicationName      = "application_name"
+	ByteaOutput          = "bytea_output"
 	ColumnNames          = "column_names"
 	ClientEncoding       = "client_encoding"
 	ClientMinMessages    = "client_min_messages"
@@ -56,7 +57,7 @@ const noEffect = "Accepted for PostgreSQL's clients; it has no effect."
 var All = []Definition{
 	setting(ApplicationName, "", "string", anyText, "The client's name for itself.").reported(),
 	setting("block_size", "8192", "integer", nil, "PostgreSQL's page size, which some clients compute with."),
-	setting("bytea_output", "hex", "enum", only("hex"), "The text format of bytea."),
+	setting(ByteaOutput, "hex", "enum", oneOf("hex", "escape"), "The text format of bytea in results."),
 	setting("check_function_bodies", "on", "bool", boolean, noEffect),
 	setting(ClientEncoding, "UTF8", "string", encoding, "The client's character set.").reported(),
 	setting(ClientMinMessages, "notice", "enum",
@@ -71,6 +72,7 @@ var All = []Definition{
 	setting("default_"+Deferrable, "off", "bool", boolean, noEffect),
 	setting("default_"+Isolation, readCommitted, "enum", isolation, "The isolation level of new transactions."),
 	setting("default_"+ReadOnly, "off", "bool", boolean, "Whether new transactions refuse all writes.").reported(),
+	setting("default_with_oids", "off", "bool", onlyOff, noEffect),
 	setting("enable_seqscan", "on", "bool", boolean, noEffect),
 	setting("escape_string_warning", "on", "bool", boolean, noEffect),
 	setting("extra_float_digits", "1", "integer", floatDigits, "Floating-point numbers always have their shortest exact text."),
@@ -113,6 +115,7 @@ var All = []Definition{
 	setting(Deferrable, "off", "bool", boolean, noEffect),
 	setting(Isolation, readCommitted, "enum", isolation, "The isolation level of this transaction."),
 	setting(ReadOnly, "off", "bool", boolean, "Whether this transaction refuses all writes."),
+	setting("transaction_timeout", "0", "integer", only("0"), "A transaction has no time limit of its own."),
 	setting("work_mem", "4MB", "string", anyText, noEffect),
 	setting("xmloption", "content", "enum", oneOf("content", "document"), noEffect),
 }

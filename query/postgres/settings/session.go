@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 )
 
 // DefaultDatabase is the database of a session whose login names none.
-const DefaultDatabase = "nodedb"
+const DefaultDatabase = dbname.Default
 
 // Session is what a statement may know of the session that runs it. It is immutable: a change makes a new one, so a
 // plan is current while it has the session's pointer. The methods accept nil, which has the default settings.
@@ -22,6 +24,11 @@ type Session struct {
 	Postgres bool              // the client uses the PostgreSQL port, and so gets PostgreSQL's types for computed numbers
 	Path     []string          // search_path, with $user replaced; some of the keyspaces may not exist
 	Values   map[string]string // by Definition.Name; a setting that is absent has its default
+
+	// InDatabase says that CREATE DATABASE has made Database. Path then has the keyspaces of its schemas.
+	InDatabase bool `msgpack:",omitempty"`
+	// Temporary is the keyspace of the session's temporary tables, which may not exist. "": it can have none.
+	Temporary string `msgpack:",omitempty"`
 }
 
 // Get returns the value of a setting as SHOW reports it. The name's case does not matter.
@@ -75,6 +82,9 @@ func (s *Session) Shared() *Session {
 		return nil
 	}
 	shared := &Session{Postgres: s.Postgres, Path: s.Path, Values: map[string]string{}}
+	if s.InDatabase {
+		shared.InDatabase, shared.Database = true, s.Database
+	}
 	for name, value := range s.Values {
 		if Find(name).changesResults {
 			shared.Values[name] = value
@@ -88,5 +98,35 @@ func (s *Session) AppendKey(b []byte) []byte {
 	if s == nil {
 		return b
 	}
-	return fmt.Appendf(b, "%q %q %d %t %q %q", s.User, s.Database, s.PID, s.Postgres, s.Path, s.Values) // fmt sorts a map's keys
+	return fmt.Appendf(b, "%q %q %d %t %q %q %t %s", s.User, s.Database, s.PID, s.Postgres, s.Path, s.Values, // fmt sorts a map's keys
+		s.InDatabase, s.Temporary)
+}
+
+// OwnDatabase returns the session's database if CREATE DATABASE has made it, and otherwise "".
+func (s *Session) OwnDatabase() string {
+	if s == nil || !s.InDatabase {
+		return ""
+	}
+	return s.Database
+}
+
+// Keyspace returns the keyspace of what the session calls a schema.
+func (s *Session) Keyspace(schema string) string {
+	if schema == dbname.Temporary && s != nil && s.Temporary != "" {
+		return s.Temporary
+	}
+	return dbname.Keyspace(s.OwnDatabase(), schema)
+}
+
+// Inside returns a session like s in which names mean what they do for an object of a keyspace. database may be "".
+func (s *Session) Inside(database string) *Session {
+	if s == nil && database == "" {
+		return nil
+	}
+	inside := s.Clone()
+	if inside.Path, inside.Temporary, inside.InDatabase = nil, "", database != ""; inside.InDatabase {
+		inside.Database = database
+		inside.Path = []string{dbname.Keyspace(database, dbname.Public)}
+	}
+	return inside
 }

@@ -45,6 +45,14 @@ func only(supported string) func(*Session, string) (string, error) {
 	}
 }
 
+func onlyOff(s *Session, value string) (string, error) {
+	value, err := boolean(s, value)
+	if err != nil {
+		return "", err
+	}
+	return only("off")(s, value)
+}
+
 func boolean(_ *Session, value string) (string, error) {
 	value = strings.ToLower(value)
 	abbreviates := func(word string) bool { return value != "" && strings.HasPrefix(word, value) }

@@ -1,7 +1,9 @@
 package pgwire
 
 import (
+	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -40,6 +42,9 @@ func encodeNested(v *eval.Vector, i int, format int16, element elementEncoder) (
 		return v.Type.AppendClientJSON(nil, v.Value(i)), nil
 	}
 	elements := v.ElementsAt(i)
+	if elements.Type.IsArray() {
+		return encodeRows(elements, format, element)
+	}
 	texts := eval.NewVector(types.VarcharType, len(elements.Null))
 	var body []byte
 	var hasNull int32
@@ -62,10 +67,38 @@ func encodeNested(v *eval.Vector, i int, format int16, element elementEncoder) (
 	}
 	n := int32(len(elements.Null))
 	var out []byte
-	for _, word := range []int32{min(n, 1), hasNull, int32(oidOf(elements.Type)), n, 1}[:3+2*min(n, 1)] {
+	for _, word := range []int32{min(n, 1), hasNull, int32(sql.ElementOID(oidOf(v.Type))), n, 1}[:3+2*min(n, 1)] {
 		out = types.AppendInt32(out, word)
 	}
 	return append(out, body...), nil
+}
+
+// encodeRows encodes arrays of one length as one array of two dimensions.
+func encodeRows(rows *eval.Vector, format int16, row elementEncoder) ([]byte, error) {
+	const flagAt, oidAt, boundsAt, elementsAt = 7, 8, 12, 20
+	var encoded [][]byte
+	for j, null := range rows.Null {
+		if length := len(rows.ElementsAt(j).Null); null || length == 0 || length != len(rows.ElementsAt(0).Null) || rows.Type.Elems[0].IsArray() {
+			return nil, sqlstate.Errorf("2202E", "the arrays in an array must have one dimension and the same length, and not be null or empty")
+		}
+		b, err := row(rows, j)
+		if encoded = append(encoded, b); err != nil {
+			return nil, err
+		}
+	}
+	if format == pgproto3.TextFormat {
+		return slices.Concat([]byte("{"), bytes.Join(encoded, []byte(",")), []byte("}")), nil
+	}
+	if encoded == nil {
+		return types.AppendUint32(make([]byte, oidAt), sql.ElementOID(oidOf(rows.Type))), nil
+	}
+	out := append(types.AppendInt32(nil, 2), encoded[0][4:boundsAt]...)
+	out = append(types.AppendInt32(types.AppendInt32(out, int32(len(encoded))), 1), encoded[0][boundsAt:elementsAt]...)
+	for _, b := range encoded {
+		out[flagAt] |= b[flagAt]
+		out = append(out, b[elementsAt:]...)
+	}
+	return out, nil
 }
 
 // decodeNested decodes a parameter that is an array, json or jsonb. ok is false for all others.

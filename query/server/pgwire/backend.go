@@ -26,12 +26,21 @@ type backend struct {
 	mu       sync.Mutex
 	settings sessionSettings
 	warnings []string
+	drawn    map[string]int64 // see Drawn
 }
 
-// attach gives a connection that has logged in its transaction and its locks.
+// attach gives a connection that has logged in its transaction, its locks and the name for its temporary tables.
 func (c *conn) attach() {
 	c.server.Engine.Attach(&c.session, &c.data, c.pid)
 	c.backend.locks = c.session.Locks
+	c.temporary, c.releaseTemporary = c.server.Engine.Drafts().NewTemporary()
+}
+
+// detach ends all that attach has given, if it has run.
+func (c *conn) detach() {
+	if c.data.Detach(); c.releaseTemporary != nil {
+		c.releaseTemporary()
+	}
 }
 
 // lend gives the backend the settings for the next page.
@@ -82,6 +91,28 @@ func (b *backend) Cancel(pid int32) (bool, error) {
 	}
 	other.interrupt()
 	return true, nil
+}
+
+func (b *backend) Drew(sequence string, n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.drawn == nil {
+		b.drawn = map[string]int64{}
+	}
+	b.drawn[sequence], b.drawn[""] = n, n
+}
+
+func (b *backend) Drawn(sequence string) (n int64, ok bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	n, ok = b.drawn[sequence]
+	return n, ok
+}
+
+func (b *backend) forgetDrawn() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.drawn = nil
 }
 
 // advisory returns the lock of a key. As in PostgreSQL, each database has its own.

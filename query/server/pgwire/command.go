@@ -1,6 +1,7 @@
 package pgwire
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -43,19 +44,39 @@ func (c *conn) runCommand(ctx context.Context, p *portal) (tag string, err error
 	case "CLOSE CURSOR ALL":
 		c.closePortalsIf(func(other *portal) bool { return other != p })
 	case "DISCARD ALL":
-		err = c.discardAll(p)
-	default: // UNLISTEN and the other forms of DISCARD: a session has nothing of what they drop
+		err = c.discardAll(ctx, p)
+	case "DISCARD TEMP":
+		err = c.dropTemporary(ctx)
+	case "DISCARD SEQUENCES":
+		c.backend.forgetDrawn()
+	case "SET CONSTRAINTS":
+		err = c.setConstraints(ctx, cmd)
+	default: // UNLISTEN and DISCARD PLANS: a session has nothing of what they drop
 	}
 	return cmd.Verb, err
 }
 
 // discardAll returns the session to its state after the login. Poolers send it between two clients.
-func (c *conn) discardAll(running *portal) error {
+func (c *conn) discardAll(ctx context.Context, running *portal) error {
 	if c.tx.explicit {
 		return errorf(sqlstate.ActiveTransaction, "DISCARD ALL cannot run inside a transaction block")
 	}
 	c.closePortalsIf(func(p *portal) bool { return p != running })
 	c.forgetAll()
 	c.backend.Unlock(nil)
-	return c.setOrReset(&syntax.Command{})
+	c.backend.forgetDrawn()
+	return cmp.Or(c.dropTemporary(ctx), c.setOrReset(&syntax.Command{}))
+}
+
+func (c *conn) dropTemporary(ctx context.Context) error {
+	c.data.Block, c.data.Alone = c.tx.explicit, false
+	return c.server.Engine.DropTemporary(ctx, &c.session, c.level)
+}
+
+func (c *conn) setConstraints(ctx context.Context, cmd *syntax.Command) error {
+	if !c.tx.inBlock() {
+		c.warn(sqlstate.NoActiveTransaction, "SET CONSTRAINTS can only be used in transaction blocks")
+		return nil
+	}
+	return interrupted(ctx, c.server.Engine.SetConstraints(ctx, &c.session, cmd.Constraints, cmd.Mode == "deferred", c.level))
 }

@@ -21,6 +21,9 @@ import (
 
 // conn is one client. Its messages are answered one after the other.
 type conn struct {
+	temporary        string // the keyspace of its temporary tables
+	releaseTemporary func() // nil before the login
+
 	*pgproto3.Backend
 	server  *Server
 	socket  *watchedSocket
@@ -127,7 +130,7 @@ func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
 
 func (c *conn) serve() error {
 	defer c.closePortalsIf(func(*portal) bool { return true })
-	defer c.data.Detach()
+	defer c.detach()
 	var ahead pgproto3.FrontendMessage
 	for failed, idle := false, true; ; { // after an error, messages are skipped up to a Sync
 		m, err := ahead, error(nil)

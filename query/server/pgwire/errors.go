@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 var (
@@ -35,6 +36,12 @@ func (c *conn) complain(severity string, err error) {
 	}
 	if e, ok := errors.AsType[located](err); ok {
 		response.Position = e.position
+	}
+	if detail := dberr.Of(err); detail.Reason == dberr.ViolatedConstraint { // ORMs make their own errors from these fields
+		response.ConstraintName = plain(detail.Name)
+		if _, key, found := strings.Cut(response.Message, ": Key "); found {
+			response.Detail = "Key " + key + "."
+		}
 	}
 	if errors.Is(err, errResultType) {
 		response.Routine = "RevalidateCachedQuery" // JDBC and asyncpg look for it

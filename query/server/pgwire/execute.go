@@ -78,6 +78,7 @@ func (c *conn) start(ctx context.Context, p *portal) error {
 // runPage has the engine run a plan up to the end of the next page, and sends the warnings.
 func (c *conn) runPage(ctx context.Context, p *plan.Plan, params *query.Params) (*query.Result, error) {
 	c.backend.lend(c.settings)
+	params.Began = c.began()
 	c.data.Block, c.data.Alone = c.tx.explicit, c.last && !c.tx.script
 	res, err := c.server.Engine.Run(settings.WithBackend(ctx, c.backend), &c.session, p, params)
 	if dberr.Of(err).RowsWritten || sqlstate.Of(err) == "40003" { // also after a cancellation, the client has to know what was written

@@ -42,8 +42,6 @@ func withHint(err error, statement string) error {
 func hintFor(words []string) string {
 	begins := func(first ...string) bool { return len(words) >= len(first) && slices.Equal(words[:len(first)], first) }
 	switch {
-	case begins("create", "type") && slices.Contains(words, "as"):
-		return "There are no enum types: use text. A composite type is CREATE TYPE name (field type, …), without AS."
 	case begins("create", "materialized", "view"):
 		return "A materialized view is CQL's: one table under another primary key. To store a query's result, use CREATE TABLE … AS."
 	}

@@ -42,7 +42,7 @@ func (c *conn) describe(p *portal) {
 		var number uint16
 		if i < len(origins) && origins[i].Column != nil {
 			oid, modifier = declaredType(origins[i].Column, oid)
-			table, number = pgcatalog.Attribute(p.plan.Catalog, origins[i].Table, origins[i].Column)
+			table, number = pgcatalog.Attribute(p.plan.Catalog, p.plan.Settings, origins[i].Table, origins[i].Column)
 		}
 		d.Fields = append(d.Fields, pgproto3.FieldDescription{
 			Name: []byte(plain(col.Name)), DataTypeOID: oid, DataTypeSize: cmp.Or(typeSizes[oid], -1), TypeModifier: modifier,

@@ -54,7 +54,7 @@ func (s *Session) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopTimer()
-	s.c.data.Detach()
+	s.c.detach()
 	s.c.closePortalsIf(func(*portal) bool { return true })
 	s.c.account.Close()
 	s.c.kept.Close()

@@ -116,8 +116,9 @@ func (c *conn) negotiate(version uint32, body []byte) (map[string]string, error)
 func (c *conn) configure(parameters map[string]string) {
 	s := &settings.Session{
 		User: cmp.Or(c.session.Identity, parameters["user"]), PID: c.pid, Postgres: c.reply == nil,
-		Database: cmp.Or(parameters["database"], settings.DefaultDatabase),
+		Database: cmp.Or(parameters["database"], settings.DefaultDatabase), Temporary: c.temporary,
 	}
+	s.InDatabase = c.server.Engine.Catalog().HasDatabase(s.Database)
 	s.Values = map[string]string{settings.SessionAuthorization: s.User}
 	if c.server.Engine.IsSuperuser(c.session.Identity) {
 		s.Values[settings.IsSuperuser] = "on"
@@ -132,7 +133,9 @@ func (c *conn) configure(parameters map[string]string) {
 	if level := c.server.Consistency; level != 0 {
 		given = slices.Insert(given, 0, [2]string{settings.Consistency, level.String()})
 	}
-	if database := parameters["database"]; database != "" {
+	if s.InDatabase {
+		given = slices.Insert(given, 0, [2]string{settings.SearchPath, `"$user", public`}, [2]string{settings.ColumnNames, "postgresql"})
+	} else if database := parameters["database"]; database != "" {
 		given = slices.Insert(given, 0, [2]string{settings.SearchPath, settings.PathOf(database)})
 	}
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {

@@ -36,6 +36,8 @@ var statesByReason = map[dberr.Reason]string{
 	dberr.InvalidDatetime:   sqlstate.InvalidDatetimeFormat,
 	dberr.InvalidText:       sqlstate.InvalidTextRepresentation,
 	dberr.TypeMismatch:      sqlstate.DatatypeMismatch,
+	dberr.DependentObjects:  sqlstate.DependentObjects,
+	dberr.Referenced:        sqlstate.FeatureNotSupported,
 	dberr.DivisionByZero:    sqlstate.DivisionByZero,
 }
 

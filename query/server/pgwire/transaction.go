@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -21,6 +22,8 @@ type transaction struct {
 	script   bool // the statements of a simple query are running, and there are several
 	queried  bool // a statement has reached the engine
 	warned   bool // of LOCK TABLE
+
+	began time.Time // zero until a statement of a database needs it
 
 	start      savepoint
 	savepoints []savepoint
@@ -71,6 +74,8 @@ func (c *conn) checkWrite(p *plan.Plan) error {
 	body, isSQL := p.Body.(*sql.Statement)
 	switch {
 	case !c.settings.readOnly():
+	case isSQL && body.Draws:
+		return errorf(sqlstate.ReadOnlyTransaction, "cannot execute nextval() or setval() in a read-only transaction")
 	case isSQL && body.Locks && !body.Writes():
 		return errorf(sqlstate.ReadOnlyTransaction, "cannot execute SELECT FOR UPDATE in a read-only transaction")
 	case !nothing && exec.AgainOf(p) != exec.AgainReads:
@@ -166,7 +171,16 @@ func (c *conn) begin(cmd *syntax.Command) error {
 		return err
 	}
 	c.tx.explicit = true
+	c.began()
 	return nil
+}
+
+// began returns the time at which the transaction of a database began, which is now() there.
+func (c *conn) began() time.Time {
+	if c.tx.began.IsZero() && c.settings.current.InDatabase {
+		c.tx.began = time.Now()
+	}
+	return c.tx.began
 }
 
 // end runs COMMIT and ROLLBACK, and returns the command tag.

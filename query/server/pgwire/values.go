@@ -34,11 +34,12 @@ func hintOf(oid uint32) *types.Type {
 type textStyle struct {
 	zone         *time.Location
 	isoIntervals bool
+	escapesBytea bool
 }
 
 func (c *conn) textStyle() textStyle {
 	s := c.session.Settings
-	return textStyle{s.Zone(), s.Values[settings.IntervalStyle] == settings.ISOIntervals}
+	return textStyle{s.Zone(), s.Values[settings.IntervalStyle] == settings.ISOIntervals, s.Values[settings.ByteaOutput] == "escape"}
 }
 
 func encodeIn(v *eval.Vector, i int, format int16, style textStyle) ([]byte, error) {
@@ -54,6 +55,8 @@ func encodeIn(v *eval.Vector, i int, format int16, style textStyle) ([]byte, err
 		return encodeTime(v, i, format, style)
 	case oid == pgtype.JSONOID:
 		return v.Type.AppendClientJSON(nil, v.Value(i)), nil
+	case oid == pgtype.ByteaOID && format == pgproto3.TextFormat && style.escapesBytea:
+		return eval.EscapeBytes(v.S[i]), nil
 	case oid == pgtype.TextOID || format == pgproto3.TextFormat:
 		return []byte(textOf(v, i, style.zone)), nil
 	case oid == pgtype.Int2OID:

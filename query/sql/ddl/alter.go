@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,45 +11,67 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-func (s *script) alterTable() error {
-	return s.eachName(func(keyspace, name string) error {
-		if s.schema.Catalog.SQLView(keyspace, name) != "" && len(s.Actions) == 1 && s.Actions[0].Verb == syntax.SetOwner {
-			s.notice(noOwners) // pg_dump writes ALTER TABLE for a view
+// alterRelation is ALTER TABLE, VIEW, INDEX and SEQUENCE. As in PostgreSQL, the first can rename all of them.
+func (s *script) alterRelation(keyspace, name string) error {
+	k, a := s.schema.Catalog.Keyspaces[keyspace], &s.Actions[0]
+	if k != nil && len(s.Actions) == 1 {
+		sequence, column := plan.FindSequence(k, name)
+		on, index := k.Index(name)
+		isTable := k.Tables.Get(name) != nil && s.Kind == "ALTER TABLE"
+		switch s.at = a.At; {
+		case a.Verb == syntax.SetOwner && !isTable && isTaken(k, name):
+			s.notice(noOwners)
 			return nil
+		case sequence != nil && (!isTable || column == nil) && (a.Verb == syntax.RenameTable || a.Verb == syntax.AlterSequence):
+			return s.alterSequence(sequence, column, a)
+		case isTable || a.Verb != syntax.RenameTable:
+		case k.SQLViews[name] != "":
+			return s.renameView(k, name, a.To)
+		case index != nil && !on.IsKeyIndex(index):
+			return s.renameIndex(on, name, a.To)
+		case keyNamed(k, name) != nil:
+			return s.renameConstraint(keyNamed(k, name), name, a.To)
 		}
-		k := s.schema.Catalog.Keyspaces[keyspace]
-		renamed := k != nil && len(s.Actions) == 1 && s.Actions[0].Verb == syntax.RenameTable && k.MovedWithBucket(name, s.Actions[0].To)
-		t, err := s.table(keyspace, name, s.If || renamed)
-		if t == nil {
-			return err
+	}
+	if s.at = s.Names[0].At; s.Kind != "ALTER TABLE" {
+		what := strings.ToLower(strings.TrimPrefix(s.Kind, "ALTER ")) + " " + name
+		if k != nil && isTaken(k, name) {
+			return s.errorf(sqlstate.FeatureNotSupported, "this %s is not supported for %s", s.Kind, name)
 		}
-		if err := s.need(t, schema.MayAlter); err != nil {
-			return err
-		}
-		for i := range s.Actions {
-			s.at = s.Actions[i].At
-			if err := s.act(s.current(t), &s.Actions[i]); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+		return s.missing(s.If, sqlstate.UndefinedTable, what)
+	}
+	renamed := k != nil && len(s.Actions) == 1 && a.Verb == syntax.RenameTable && k.MovedWithBucket(name, a.To)
+	t, err := s.table(keyspace, name, s.If || renamed)
+	if t == nil {
+		return err
+	}
+	err = s.need(t, schema.MayAlter)
+	for i := 0; i < len(s.Actions) && err == nil; i++ {
+		s.at = s.Actions[i].At
+		err = s.act(s.current(t), &s.Actions[i])
+	}
+	return err
 }
 
 func (s *script) act(t *schema.Table, a *syntax.Action) error {
 	switch a.Verb {
 	case syntax.AddColumn:
-		return s.addColumnWithUnique(t, a)
-	case syntax.AddPrimaryKey:
-		return s.addPrimaryKey(t, a.Table.Key)
-	case syntax.AddUnique:
-		return s.addUnique(t, a.Table.Unique[0], true)
+		return s.addColumn(t, a)
+	case syntax.AddPrimaryKey, syntax.AddUnique, syntax.AddConstraint:
+		return s.addKeyAndConstraints(t, &a.Table)
 	case syntax.DropConstraint:
 		return s.dropConstraint(t, a)
+	case syntax.RenameConstraint:
+		return s.renameConstraint(t, a.Column, a.To)
+	case syntax.ValidateConstraint:
+		return s.validateConstraint(t, a.To)
+	case syntax.AlterConstraint:
+		return s.alterConstraint(t, a.To, &a.Table.Foreign[0])
 	case syntax.RenameTable:
 		return s.renameTable(t, a.To)
 	case syntax.ResetReadOnly:
@@ -65,6 +88,10 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 	if c == nil {
 		return err
 	}
+	return s.alterColumn(t, c, a)
+}
+
+func (s *script) alterColumn(t *schema.Table, c *schema.Column, a *syntax.Action) error {
 	switch a.Verb {
 	case syntax.DropColumn:
 		return s.dropColumn(t, c, a.Cascade)
@@ -72,9 +99,16 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 		return s.renameColumn(t, c, a.To)
 	case syntax.SetNotNull:
 		return s.setNotNull(t, c)
-	case syntax.DropIdentity:
+	case syntax.SetType:
+		return s.setType(t, c, a)
+	case syntax.SetExpression:
+		return s.setGenerated(t, c, a.Default, false)
+	case syntax.AlterSequence, syntax.DropIdentity:
 		if _, ok := plan.SequenceOf(c); !ok {
 			return s.missing(a.If, sqlstate.NotInPrerequisiteState, "the identity of column "+c.Name)
+		}
+		if a.Verb == syntax.AlterSequence {
+			return s.alterSequence(t, c, a)
 		}
 	case syntax.DropNotNull:
 		if c.Kind < schema.Static {
@@ -82,7 +116,10 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 		}
 		return s.add(editPlan(t, c, schema.ColumnEdit{NotNull: new(false)}))
 	}
-	term, err := s.defaultTerm(c, a.Default, a.Identity)
+	if t.GenerationOf(c) != nil {
+		return s.errorf(sqlstate.SyntaxError, "column %s is generated, so it has no default", c.Name)
+	}
+	term, err := s.defaultTerm(t, c, a.Default, a.Identity)
 	if err != nil {
 		return err
 	}
@@ -99,7 +136,7 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 	} else if ok {
 		return s.errorf(sqlstate.DuplicateColumn, "column %s of table %s already exists", a.Column, t.Name)
 	}
-	columns, err := s.columnsOf(s.schema.Catalog.Keyspaces[t.Keyspace], &a.Table)
+	columns, err := s.columnsOf(s.keyspaceOf(t), t.Name, &a.Table)
 	if err != nil {
 		return err
 	}
@@ -110,7 +147,8 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 		return s.errorf(sqlstate.FeatureNotSupported, "log table %s is append-only, so its rows cannot get the DEFAULT of a new column: "+
 			"add the column without DEFAULT, and then use ALTER COLUMN %s SET DEFAULT for later rows", t.Name, c.Name)
 	}
-	definitions, err := s.definitions(&syntax.TableDefinition{Checks: a.Table.Checks}, columns)
+	rest := a.Table
+	definitions, rowChecks, err := s.definitions(s.keyspaceOf(t), &syntax.TableDefinition{Checks: a.Table.Checks}, columns)
 	if err != nil {
 		return err
 	}
@@ -131,16 +169,18 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 			return err
 		}
 		s.addFence(t)
-		if t.Transactional() || a.Table.Columns[0].Identity != nil {
+		if _, isSQL := (&schema.Declaration{Default: term}).SQLDefault(); isSQL || t.Transactional() || a.Table.Columns[0].Identity != nil {
 			s.addUpdate(t, c)
 		} else if err := s.addFill(t, c, term, before); err != nil {
 			return err
 		}
 	}
-	if notNull {
-		return s.setNotNull(t, c)
+	rest.Checks = rowChecks
+	if err := s.addKeyAndConstraints(s.current(t), &rest); err != nil || !notNull {
+		return err
 	}
-	return nil
+	c, _ = s.current(t).Column(c.Name)
+	return s.setNotNull(s.current(t), c)
 }
 
 // setNotNull looks for nulls twice: first so that a statement which will fail disturbs no writer, and again for what
@@ -183,15 +223,20 @@ func (s *script) dropColumn(t *schema.Table, c *schema.Column, cascade bool) err
 	if err := s.dropMaterializedViews(t, cascade); err != nil {
 		return err
 	}
-	for _, x := range t.Indexes {
-		if !indexes(x, c) {
-			continue
-		}
-		if err := s.dropIndex(t.Keyspace, x.Name); err != nil {
+	if c.Kind < schema.Static && s.canRebuild(t) {
+		if err := s.dropPrimaryKey(t, cascade); err != nil {
 			return err
 		}
+		t = s.current(t)
+		c, _ = t.Column(c.Name)
+	}
+	if err := s.dropDependents(t, c, cascade); err != nil {
+		return err
 	}
 	if err := s.addCQL(&cql.AlterTable{Table: build.NameOf(t), Drop: []cql.Ident{{Name: c.Name}}}); err != nil {
+		return err
+	}
+	if err := s.dropOwnedSequences(t, c); err != nil {
 		return err
 	}
 	for _, k := range c.Checks { // a constraint with a name may have terms on other columns
@@ -210,10 +255,14 @@ func (s *script) renameColumn(t *schema.Table, c *schema.Column, to string) erro
 		return s.errorf(sqlstate.DuplicateColumn, "column %s of table %s already exists", to, t.Name)
 	}
 	change := schema.Change{Renamed: [][2]string{{c.Name, to}}}
-	if c.Kind >= schema.Static || slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return indexes(x, c) }) {
+	if c.Kind >= schema.Static || slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Covers(c) }) {
 		change.SQL().RenameAny = true
 	}
-	return s.rename(t, change)
+	before := s.schema
+	if err := s.add(alterPlan(t, change)); err != nil {
+		return err
+	}
+	return s.keepsViews(before)
 }
 
 // renameTable needs what dropping the table and creating another would need.
@@ -227,15 +276,50 @@ func (s *script) renameTable(t *schema.Table, to string) error {
 	if err := s.engine.Allow(changePlan(schema.Change{}, schema.MayCreate, schema.TablesResource(t.Keyspace))); err != nil {
 		return err
 	}
-	return s.rename(t, schema.Change{More: schema.More{SQL: &schema.SQLChange{RenameTo: to}}})
-}
-
-// rename refuses a name that a view reads: views are stored as text, and would not follow.
-func (s *script) rename(t *schema.Table, change schema.Change) error {
+	change := schema.SQLChange{RenameTo: to}
+	if inDatabase(s.keyspaceOf(t)) && t.HiddenKey() == nil { // the key keeps its name
+		change.Constraint = &schema.ConstraintChange{KeyName: t.KeyName()}
+	}
 	before := s.schema
-	if err := s.add(alterPlan(t, change)); err != nil {
+	if err := s.add(sqlPlan(t, change)); err != nil {
 		return err
 	}
+	if err := s.followRename(before, t.Keyspace, t.Name, to); err != nil {
+		return err
+	}
+	return s.keepsViews(before)
+}
+
+// followRename has the views that read a table or a view of a schema read it by its new name.
+func (s *script) followRename(before *plan.Schema, keyspace, from, to string) error {
+	if !before.Catalog.Keyspaces[keyspace].SQL {
+		return nil
+	}
+	for _, change := range sql.FollowRename(before, keyspace, from, to) { // they mean the same, so it requires no permission
+		if err := s.addAll(&plan.Plan{Body: &plan.Change{Change: change}, Kind: "CREATE VIEW"}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *script) renameView(k *schema.Keyspace, from, to string) error {
+	if isTaken(k, to) {
+		return s.errorf(sqlstate.DuplicateTable, "relation %s.%s already exists", k.Name, to)
+	}
+	before, create := s.schema, schema.Change{Op: schema.CreateSQLView, Keyspace: k.Name, Name: to}
+	create.Options = map[string]string{schema.DefinitionOption: k.SQLViews[from]}
+	if err := s.addAll(changePlan(create, schema.MayCreate, schema.TablesResource(k.Name))); err != nil {
+		return err
+	}
+	if err := cmp.Or(s.followRename(before, k.Name, from, to), s.dropView(k.Name, from)); err != nil {
+		return err
+	}
+	return s.keepsViews(before)
+}
+
+// keepsViews refuses the change of a name that a view still reads: views are stored as text.
+func (s *script) keepsViews(before *plan.Schema) error {
 	broken, err := brokenViews(before, s.schema)
 	if len(broken) > 0 {
 		return s.errorf(dependentObjects, "view %s reads the old name: drop the view, rename, and create the view again",

@@ -1,12 +1,12 @@
 package ddl
 
 import (
-	"slices"
-
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
+
+// This file has the CHECK constraints that are rules of columns.
 
 // checkName returns the name that the terms of a CHECK keep.
 func (s *script) checkName(name string) string {
@@ -19,14 +19,27 @@ func (s *script) checkName(name string) string {
 
 // removeCheck removes a CHECK constraint, which may have terms on several columns.
 func (s *script) removeCheck(t *schema.Table, name string) (found bool, err error) {
+	return s.renameCheck(t, name, "")
+}
+
+// renameCheck is removeCheck, unless it has a new name for the constraint.
+func (s *script) renameCheck(t *schema.Table, name, to string) (found bool, err error) {
 	for _, c := range t.Columns {
-		rest := slices.DeleteFunc(slices.Clone(c.Checks), func(k schema.Check) bool { return t.ConstraintOf(c, k) == name })
-		if len(rest) == len(c.Checks) {
+		var rest []schema.Check
+		has := false
+		for _, k := range c.Checks {
+			if t.ConstraintOf(c, k) == name {
+				if has, k.Name = true, to; to == "" {
+					continue
+				}
+			}
+			rest = append(rest, k)
+		}
+		if found = found || has; !has {
 			continue
 		}
-		found = true
 		rules := schema.ColumnRules{Column: c.Name, Type: c.Type.String(),
-			Rules: schema.Rules{Checks: append([]schema.Check(nil), rest...)}}
+			Rules: schema.Rules{Checks: rest}}
 		if err := s.add(alterPlan(t, schema.Change{More: schema.More{SetChecks: true, Rules: []schema.ColumnRules{rules}}})); err != nil {
 			return false, err
 		}

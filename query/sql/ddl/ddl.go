@@ -4,13 +4,13 @@
 //
 // A script is built and checked whole before its first step runs: each change is applied to a copy of the catalog, and
 // its permissions are checked. A statement that is refused therefore changes nothing. The steps are separate entries
-// of the metadata log, so a crash, or a concurrent change, can stop a script halfway.
+// of the metadata log, so a crash, or a concurrent change, can stop a script halfway. A script that must not stop
+// halfway runs in a transaction's draft (ErrNeedsDraft). It may then run its steps while it is still being built.
 //
 // It may import query/sql and what that imports. Start reading at Statement.Run.
 package ddl
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -44,9 +45,30 @@ type Engine interface {
 	HasCheckNames() bool
 	// HasCompanions reports whether all nodes make a table's companions follow it.
 	HasCompanions() bool
-	// RestartSequences has a table's sequences begin anew once it is truncated.
-	RestartSequences(ctx context.Context, t *schema.Table) error
+	// HasConstraints reports whether all nodes know what schema.ConstraintsVersion names.
+	HasConstraints() bool
+	// Sequences returns the executor whose sequences a script reads and sets.
+	Sequences() *exec.Executor
+	// CreateTemporary runs the plan that creates the session's keyspace of temporary tables, outside its transaction.
+	CreateTemporary(ctx context.Context, create *plan.Plan) error
+	// Draft returns the transaction whose draft the steps run in, or nil.
+	Draft() Draft
 }
+
+// Draft is the transaction of a script.
+type Draft interface {
+	// Lock keeps other clients from writing to a table until the transaction ends.
+	Lock(ctx context.Context, t *schema.Table) error
+	// BuildReferences is that of exec.Executor, on the transaction's rows.
+	BuildReferences(ctx context.Context, params *exec.Params, l *schema.Link, verify bool) error
+	// DropAtCommit has a table dropped when the transaction commits.
+	DropAtCommit(t *schema.Table)
+}
+
+// ErrNeedsDraft asks for a statement to be run again in a draft. It has changed nothing. Clients get it only from a cluster
+// that has no drafts.
+var ErrNeedsDraft = wire.Errorf(wire.CodeInvalid, "this statement requires all nodes to run this release: finish the upgrade").
+	WithState(sqlstate.FeatureNotSupported)
 
 // Statement is the Body of a plan. It is only parsed: its names are resolved each time it runs.
 type Statement struct {
@@ -65,6 +87,9 @@ func Prepare(text string, d *syntax.DDL, s *plan.Schema, keyspace string) (*plan
 	st := &Statement{DDL: d, source: text, keyspace: keyspace}
 	p := &plan.Plan{Body: st, Kind: d.Kind, Catalog: s.Catalog, Session: keyspace, Settings: s.Settings, Text: text}
 	for _, name := range d.Names {
+		if _, err := s.KeyspaceOf(name.Database, name.Keyspace); err != nil {
+			return nil, wire.From(wire.CodeInvalid, err)
+		}
 		p.Tables = append(p.Tables, &schema.Table{Keyspace: keyspaceOf(d, name, s, keyspace), Name: name.Name})
 	}
 	p.Hash = p.HashIn(keyspace)
@@ -72,20 +97,37 @@ func Prepare(text string, d *syntax.DDL, s *plan.Schema, keyspace string) (*plan
 }
 
 func keyspaceOf(d *syntax.DDL, name *syntax.From, s *plan.Schema, session string) string {
-	switch d.Kind {
-	case "CREATE TABLE":
-		return cmp.Or(name.Keyspace, session)
-	case "DROP INDEX":
-		return cmp.Or(name.Keyspace, s.ResolveIndex(session, name.Name))
+	switch verb, object, _ := strings.Cut(d.Kind, " "); {
+	case object == "DATABASE":
+		return dbname.Keyspace(name.Database, dbname.Public)
+	case d.Table != nil && d.Table.Temporary:
+		return s.Settings.Keyspace(dbname.Temporary)
+	case name.Keyspace != "":
+		keyspace, _ := s.KeyspaceOf(name.Database, name.Keyspace) // Prepare reports the error
+		return keyspace
+	case verb == "CREATE" && object != "INDEX":
+		return session
+	case object == "SEQUENCE":
+		return s.ResolveSequence(session, name.Name)
+	case object == "TYPE":
+		return s.ResolveEnum(session, name.Name)
+	case object == "INDEX" && verb != "CREATE":
+		return s.ResolveIndex(session, name.Name)
 	}
-	return cmp.Or(name.Keyspace, s.Resolve(session, name.Name))
+	return s.Resolve(session, name.Name)
 }
 
 // InSQLSchema reports whether a statement is about a schema, or about something in a keyspace that CREATE SCHEMA
 // made. PostgreSQL's reading of such a statement comes before CQL's.
 func InSQLSchema(d *syntax.DDL, s *plan.Schema, keyspace string) bool {
-	if strings.HasSuffix(d.Kind, " SCHEMA") {
+	switch _, object, _ := strings.Cut(d.Kind, " "); {
+	case object == "SCHEMA", object == "DATABASE", d.Table != nil && d.Table.Temporary:
 		return true
+	case object == "TYPE" && d.Names != nil: // other types than enums are CQL's
+		k, ok := s.Catalog.Keyspace(keyspaceOf(d, d.Names[0], s, keyspace))
+		if ok && (k.Enums[d.Names[0].Name] != nil || k.Types[d.Names[0].Name] != nil) {
+			return k.Types[d.Names[0].Name] == nil
+		}
 	}
 	if len(d.Names) == 0 {
 		k, ok := s.Catalog.Keyspace(keyspace)
@@ -123,30 +165,46 @@ func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params
 
 func (s *script) build() error {
 	switch s.Kind {
+	case "CREATE DATABASE":
+		return s.eachName(s.createDatabase)
+	case "ALTER DATABASE":
+		return s.eachName(s.alterDatabase)
+	case "DROP DATABASE":
+		return s.dropDatabase()
 	case "CREATE SCHEMA":
-		return s.createSchema()
+		return s.eachName(s.createSchema)
 	case "ALTER SCHEMA":
 		s.notice(noOwners)
-		_, err := s.existingKeyspace(s.Names[0].Keyspace)
-		return err
-	case "DROP SCHEMA":
-		return s.dropAll(s.dropSchema)
+		return s.eachName(func(keyspace, _ string) error {
+			_, err := s.existingKeyspace(keyspace)
+			return err
+		})
 	case "CREATE TABLE":
-		return s.createTable()
-	case "ALTER TABLE":
-		return s.alterTable()
-	case "DROP TABLE":
-		return s.dropAll(s.dropTable)
-	case "DROP VIEW":
-		return s.dropAll(s.dropView)
+		return s.eachName(s.createTable)
+	case "ALTER TABLE", "ALTER VIEW", "ALTER INDEX", "ALTER SEQUENCE":
+		return s.eachName(s.alterRelation)
+	case "CREATE SEQUENCE":
+		return s.eachName(s.createSequence)
+	case "CREATE TYPE":
+		return s.eachName(s.createEnum)
+	case "ALTER TYPE":
+		return s.eachName(s.alterEnum)
+	case "DROP SCHEMA", "DROP TABLE", "DROP VIEW", "DROP SEQUENCE", "DROP TYPE":
+		return s.dropAll()
 	case "DROP INDEX":
-		return s.eachName(s.dropIndex)
+		return s.eachName(func(keyspace, name string) error { return s.dropIndex(keyspace, name, s.Cascade) })
 	case "CREATE INDEX":
 		return s.eachTable(s.createIndex)
 	case "TRUNCATE TABLE":
-		return s.eachTable(s.truncate)
+		return s.truncate()
 	case "COMMENT":
+		if s.Names == nil {
+			s.notice("the comment was not kept: only tables and their columns have comments")
+		}
 		return s.eachTable(s.comment)
+	case "CREATE EXTENSION", "DROP EXTENSION":
+		s.remark("%s changed nothing: there are no extensions. gen_random_uuid(), uuid_generate_v4() and operator classes need none", s.Kind)
+		return nil
 	case "ANALYZE", "VACUUM": // there are no statistics to collect, and compaction runs by itself
 		return s.eachTable(func(*schema.Table) error { return nil })
 	case "CREATE ROLE", "ALTER ROLE":

@@ -7,14 +7,14 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// This file translates DEFAULT and CHECK to CQL, in which they are stored and evaluated.
+// This file translates DEFAULT and CHECK to CQL, where that can express them.
 
 var (
 	// immutable are the calls that a default may have beside casts. They are computed once, so each must always give
@@ -38,18 +38,28 @@ func isConstant(e *syntax.Expr) bool {
 	return false
 }
 
-// defaultTerm returns a default as a CQL term, or "" for NULL.
-func (s *script) defaultTerm(c *schema.Column, e *syntax.Expr, id *syntax.Identity) (term string, err error) {
+// defaultTerm returns the default of a column of a table, which may not exist yet, as a CQL term, or "" for NULL.
+func (s *script) defaultTerm(t *schema.Table, c *schema.Column, e *syntax.Expr, id *syntax.Identity) (term string, err error) {
 	if id != nil {
-		return s.identityTerm(c, id)
+		return s.identityTerm(t, c, id)
 	}
 	if e == nil {
 		return "", nil
 	}
-	if s.at = e.At; isConstant(e) {
+	switch s.at = e.At; {
+	case isConstant(e) && c.InMicroseconds(): // as a number, no other program could read it
+		if term, err = s.evaluateText(e, castNameOf(c)); term != "null" {
+			term = schema.SQLTerm(term + "::" + castNameOf(c))
+		}
+	case isConstant(e):
 		term, err = s.evaluate(e, castNameOf(c))
-	} else {
-		term, err = s.volatileTerm(c, e)
+	case sql.SequenceIn(e) != "":
+		term, err = s.sequenceTerm(t, c, e)
+	default:
+		term, err = s.volatileTerm(t, c, e)
+	}
+	if err == nil && term == "" {
+		term, err = s.expressionTerm(t, c, e)
 	}
 	if err != nil {
 		return "", err
@@ -60,11 +70,26 @@ func (s *script) defaultTerm(c *schema.Column, e *syntax.Expr, id *syntax.Identi
 	return term, nil
 }
 
+// expressionTerm returns the term that evaluates a default as SQL.
+func (s *script) expressionTerm(t *schema.Table, c *schema.Column, e *syntax.Expr) (string, error) {
+	text := s.source[e.At:e.End]
+	_, err := s.bindFormula(&schema.Table{Keyspace: t.Keyspace, Name: t.Name}, text, c) // it must not read a column
+	return schema.SQLTerm(text), err
+}
+
+// evaluateText returns a constant of a type as a string literal.
+func (s *script) evaluateText(e *syntax.Expr, typeName string) (string, error) {
+	return s.literalOf("CAST((" + s.source[e.At:e.End] + ") AS " + typeName + ")::text")
+}
+
 // evaluate returns a constant of a type as a CQL literal.
 func (s *script) evaluate(e *syntax.Expr, typeName string) (string, error) {
+	return s.literalOf("CAST((" + s.source[e.At:e.End] + ") AS " + typeName + ")")
+}
+
+func (s *script) literalOf(expression string) (string, error) {
 	term := "null"
-	query := "SELECT CAST((" + s.source[e.At:e.End] + ") AS " + typeName + ")"
-	err := s.eachRow(query, s.params.Level, func(columns []plan.ColumnSpec, row [][]byte) error {
+	err := s.eachRow("SELECT "+expression, s.params.Level, func(columns []plan.ColumnSpec, row [][]byte) error {
 		if row[0] != nil {
 			term = string(eval.Stored(columns[0].Type).AppendLiteral(nil, row[0]))
 		}
@@ -76,18 +101,20 @@ func (s *script) evaluate(e *syntax.Expr, typeName string) (string, error) {
 	return term, nil
 }
 
-func (s *script) volatileTerm(c *schema.Column, e *syntax.Expr) (string, error) {
+// volatileTerm returns "" for a default that CQL has no term for.
+func (s *script) volatileTerm(t *schema.Table, c *schema.Column, e *syntax.Expr) (string, error) {
 	kind := c.Type.Kind
 	if e.Kind == syntax.Cast && len(e.Args) == 1 && storedAs(e.Text) == c.Type.String() {
 		e = e.Args[0]
 	}
 	switch name := functionOf(e); {
-	case name == "nextval" || name == "identity": // as pg_dump copies it from the catalog
+	case name == "nextval" || name == "identity": // as the catalog of earlier releases has it
 		sequence, ok := plan.SequenceOf(&schema.Column{Declaration: schema.Declaration{Default: s.source[e.At:e.End]}})
 		if !ok {
-			return "", s.errorf(sqlstate.FeatureNotSupported, "sequences are not objects of their own: use a serial or identity column")
+			return "", nil
 		}
-		return s.identityTerm(c, &syntax.Identity{Start: sequence.Start, Always: sequence.Always})
+		return s.identityTerm(t, c, &syntax.Identity{Start: sequence.Start, Always: sequence.Always, Serial: !sequence.Always})
+	case eval.IsTime(c.Type) && inDatabase(s.keyspaceOf(t)): // CQL's clock does not stand still in a transaction
 	case isNow(e) && clocks[kind] != "":
 		return clocks[kind], nil
 	case (name == "current_date" || name == "currentdate") && kind == types.Date,
@@ -106,8 +133,7 @@ func (s *script) volatileTerm(c *schema.Column, e *syntax.Expr) (string, error) 
 		offset, err := s.evaluate(e.Args[1], "interval")
 		return clocks[kind] + " " + name + " " + offset, err
 	}
-	return "", s.errorf(sqlstate.FeatureNotSupported, "this DEFAULT is not supported for column %s of type %s: use a constant, "+
-		"now() with or without an interval, CURRENT_DATE, LOCALTIME or gen_random_uuid()", c.Name, castNameOf(c))
+	return "", nil
 }
 
 // storedAs returns the CQL type that stores the type of a cast.
@@ -158,28 +184,17 @@ func uncast(e *syntax.Expr) *syntax.Expr {
 // comparisons are CQL's operators, by SQL's.
 var comparisons = map[string]string{"=": "=", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 
-// addCheck translates a condition to CHECK terms of columns, which it appends to terms by column name.
-func (s *script) addCheck(e *syntax.Expr, columns []*schema.Column, terms map[string][]cql.Check) error {
-	s.at = e.At
+// asRules translates a condition to CHECK terms of columns, which it appends to terms by column name. It reports whether it could.
+func asRules(e *syntax.Expr, columns []*schema.Column, terms map[string][]cql.Check) bool {
 	switch op := functionOf(e); {
 	case op == "AND":
-		for _, part := range e.Args {
-			if err := s.addCheck(part, columns, terms); err != nil {
-				return err
-			}
-		}
-		return nil
+		return !slices.ContainsFunc(e.Args, func(part *syntax.Expr) bool { return !asRules(part, columns, terms) })
 	case op == "BETWEEN":
-		if addComparison(e.Args[0], ">=", e.Args[1], columns, terms) && addComparison(e.Args[0], "<=", e.Args[2], columns, terms) {
-			return nil
-		}
+		return addComparison(e.Args[0], ">=", e.Args[1], columns, terms) && addComparison(e.Args[0], "<=", e.Args[2], columns, terms)
 	case comparisons[op] != "" && len(e.Args) == 2:
-		if addComparison(e.Args[0], comparisons[op], e.Args[1], columns, terms) {
-			return nil
-		}
+		return addComparison(e.Args[0], comparisons[op], e.Args[1], columns, terms)
 	}
-	return s.errorf(sqlstate.FeatureNotSupported, "this CHECK cannot be enforced: a CHECK may only compare a new column, "+
-		"or its length(), with a number or a string, and join such comparisons with AND. Remove it, and check in the application")
+	return false
 }
 
 func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*schema.Column, terms map[string][]cql.Check) bool {
@@ -194,7 +209,7 @@ func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*
 	i := slices.IndexFunc(columns, func(c *schema.Column) bool {
 		return name.Kind == syntax.Name && slices.Equal(name.Path, []string{c.Name})
 	})
-	if i < 0 || name != left && !columns[i].Type.IsText() {
+	if i < 0 || columns[i].IsEnum() || name != left && !columns[i].Type.IsText() {
 		return false
 	}
 	c, term := columns[i], cql.Check{Of: subject, Op: op}

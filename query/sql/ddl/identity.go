@@ -1,7 +1,9 @@
 package ddl
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/build"
@@ -12,26 +14,75 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// This file has serial and identity columns.
+// This file has serial and identity columns, and TRUNCATE.
 
-// identityTerm returns the default of a serial or identity column.
-func (s *script) identityTerm(c *schema.Column, id *syntax.Identity) (string, error) {
+// identityTerm returns the default of a serial or identity column. In a database its sequence has a name of its own.
+func (s *script) identityTerm(t *schema.Table, c *schema.Column, id *syntax.Identity) (string, error) {
 	if !s.engine.HasTransactions() {
 		return "", s.errorf(sqlstate.FeatureNotSupported, "serial and identity columns require all nodes to run this release: "+
 			"finish the upgrade, or use uuid DEFAULT gen_random_uuid()")
 	}
-	term, err := plan.CheckDefault(c, plan.Sequence{Start: id.Start, Always: id.Always}.Term())
+	sequence := plan.Sequence{Start: id.Start, Always: id.Always, ByDefault: !id.Always && !id.Serial}
+	if k := s.keyspaceOf(t); inDatabase(k) {
+		sequence.Name = freeName(t.Name, []string{c.Name}, "seq", func(name string) bool { return isTaken(k, name) })
+	}
+	if id.Sequence != "" && s.engine.HasConstraints() {
+		sequence.Name = id.Sequence
+	}
+	term, err := plan.CheckDefault(c, sequence.Term())
 	if err != nil {
 		return "", s.errorf(sqlstate.InvalidParameterValue, "%v", err)
 	}
 	return term, nil
 }
 
-func (s *script) truncate(t *schema.Table) error {
-	if s.RestartIdentity {
-		s.addWork(func() error { return s.engine.RestartSequences(s.ctx, t) })
+// truncate empties the named tables, and with CASCADE all that refer to them.
+func (s *script) truncate() error {
+	var tables []*schema.Table
+	err := s.eachTable(func(t *schema.Table) error {
+		tables = append(tables, t)
+		return nil
+	})
+	linked, catalog := false, s.schema.Catalog
+	for i := 0; i < len(tables) && err == nil; i++ {
+		for _, l := range catalog.LinksTo(tables[i]) {
+			if linked = true; slices.Contains(tables, l.Child) {
+				continue
+			}
+			if !s.Cascade {
+				return s.errorf(sqlstate.FeatureNotSupported, "cannot truncate table %s, because table %s refers to it by a foreign "+
+					"key: truncate both in one statement, or use CASCADE", l.Parent.Name, l.Child.Name)
+			}
+			s.remark("truncate cascades to table %s", l.Child.Name)
+			tables = append(tables, l.Child)
+		}
 	}
-	return s.addCQL(&cql.Truncate{Table: build.NameOf(t)})
+	if linked && err == nil {
+		err = s.requireDraft()
+	}
+	for i := 0; i < len(tables) && err == nil; i++ {
+		err = s.truncateOne(tables[i], linked)
+	}
+	return err
+}
+
+func (s *script) truncateOne(t *schema.Table, withChildren bool) error {
+	p, err := planCQL(&cql.Truncate{Table: build.NameOf(t)}, s.schema)
+	if err != nil {
+		return s.placed(err)
+	}
+	if withChildren {
+		p.Body.(*plan.Change).SQL().WithChildren = true
+	}
+	if !s.RestartIdentity {
+		return s.add(p)
+	}
+	s.addWork(func() error { return s.engine.Sequences().RestartSequences(s.ctx, t) })
+	err = s.add(p)
+	for _, sequence := range s.ownedSequences(t, t.Columns) { // without its row, it begins anew
+		err = cmp.Or(err, s.requireDraft(), s.addCQL(&cql.Truncate{Table: build.NameOf(sequence)}))
+	}
+	return err
 }
 
 // addUpdate is addFill for what a write with an old timestamp cannot fill: a transactional table, or an identity column.

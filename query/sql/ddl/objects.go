@@ -1,10 +1,8 @@
 package ddl
 
 import (
-	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/build"
@@ -12,69 +10,39 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// This file has schemas, indexes, comments, and dropping with what depends on it.
+// This file has comments, and dropping with what depends on it.
 
 const (
-	dependentObjects = "2BP01"
+	dependentObjects = sqlstate.DependentObjects
 	noOwners         = "OWNER TO changed nothing: there are no owners. Use GRANT to give a role permissions"
 )
 
-func (s *script) createSchema() error {
-	name := s.Names[0].Keyspace
-	s.at = s.Names[0].At
-	if _, ok := s.schema.Keyspace(name); ok {
-		return s.exists(sqlstate.DuplicateSchema, "schema", name, "")
-	}
-	nodes := s.engine.NodesByDatacenter()
-	replication, advice := "{'class': 'NetworkTopologyStrategy'", ""
-	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
-		replication += fmt.Sprintf(", %s: %d", types.QuoteString(dc), min(nodes[dc], build.Replicas))
-		if nodes[dc] < build.Replicas {
-			advice = ". After adding nodes, raise it to 3 with ALTER KEYSPACE"
-		}
-	}
-	replication += "}"
-	s.notice("schema %s has replication = %s%s", name, replication, advice)
-	create := build.CreateKeyspace(name, nodes)
-	create.IfNotExists = s.If // for a client that races with another
-	create.Options = append(create.Options, build.Option(schema.SQLSchemaOption, true))
-	return s.addCQL(create)
-}
-
-// dropAll drops each named object, and then deals with the views that read one of them.
-func (s *script) dropAll(drop func(keyspace, name string) error) error {
+// dropAll drops each named object, and deals with the foreign keys and the views that depend on one of them.
+func (s *script) dropAll() error {
 	before := s.schema
+	drop := map[string]func(keyspace, name string) error{
+		"DROP SCHEMA": s.dropSchema, "DROP TABLE": s.dropTable, "DROP VIEW": s.dropView, "DROP SEQUENCE": s.dropSequence,
+		"DROP TYPE": s.dropType,
+	}[s.Kind]
 	if err := s.eachName(drop); err != nil {
 		return err
 	}
 	return s.dropBrokenViews(before, s.Cascade)
 }
 
-func (s *script) dropSchema(name, _ string) error {
-	if _, ok := s.schema.Keyspace(name); !ok {
-		return s.missing(s.If, sqlstate.InvalidSchemaName, "schema "+name)
-	}
-	p, err := planCQL(&cql.DropKeyspace{Name: name}, s.schema)
-	if err != nil {
-		return s.placed(err)
-	}
-	change := p.Body.(*plan.Change)
-	if change.IfExists = s.If; s.Cascade {
-		return s.add(p)
-	}
-	if err := s.dropSequences(name); err != nil {
-		return err
-	}
-	change.SQL().IfEmpty = true
-	if _, _, err := s.schema.Catalog.Apply(&change.Change, 0); err != nil {
-		return s.errorf(dependentObjects, "%v", err)
-	}
-	return s.add(p)
+// drops reports whether the statement names a table, or its schema.
+func (s *script) drops(t *schema.Table) bool {
+	return slices.ContainsFunc(s.Names, func(name *syntax.From) bool {
+		if name.Database != "" && name.Keyspace == "" {
+			return s.schema.Catalog.DatabaseOf(t.Keyspace) == name.Database
+		}
+		return keyspaceOf(s.DDL, name, s.schema, s.keyspace) == t.Keyspace && (name.Name == "" || name.Name == t.Name)
+	})
 }
 
 func (s *script) dropTable(keyspace, name string) error {
@@ -86,9 +54,15 @@ func (s *script) dropTable(keyspace, name string) error {
 	if err := s.dropMaterializedViews(t, s.Cascade); err != nil {
 		return err
 	}
+	if err := s.dropLinksTo(t, s.Cascade, func(l *schema.Link) bool { return l.Child != t }); err != nil {
+		return err
+	}
 	p := dropPlan(t)
 	p.Body.(*plan.Change).IfExists = s.If
-	return s.add(p)
+	if err := s.add(p); err != nil {
+		return err
+	}
+	return s.dropOwnedSequences(t, t.Columns...)
 }
 
 func (s *script) dropMaterializedViews(t *schema.Table, cascade bool) error {
@@ -177,80 +151,6 @@ func (s *script) dropBrokenViews(before *plan.Schema, cascade bool) error {
 		return s.dropBrokenViews(before, cascade)
 	}
 	return nil
-}
-
-func (s *script) createIndex(t *schema.Table) error {
-	for _, name := range s.Index.Columns {
-		if _, err := s.column(t, name, false); err != nil {
-			return err
-		}
-	}
-	if _, same := s.schema.Catalog.Keyspaces[t.Keyspace].Index(s.Index.Name); same != nil {
-		return s.exists(sqlstate.DuplicateTable, "index", t.Keyspace, s.Index.Name)
-	}
-	if s.Index.Global {
-		return s.addGlobal(t)
-	}
-	if s.Index.Unique {
-		return s.addUnique(t, *s.Index, false)
-	}
-	// An index only makes queries faster, so less than was asked for is no reason to fail.
-	c, _ := t.Column(s.Index.Columns[0])
-	indexed := slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Column == c.Name && x.Class() == "" })
-	repeats := indexed && s.Index.Name == "" && (s.If || len(s.Index.Columns) == 1)
-	if repeats || c.Kind == schema.PartitionKey && len(t.PartitionKey) == 1 {
-		s.notice("no index was created: rows of %s are already found by column %s", t.Name, c.Name)
-		return s.need(t, schema.MayAlter)
-	}
-	if len(s.Index.Columns) > 1 {
-		s.notice("an index has one column: only %s is indexed", c.Name)
-	}
-	create := build.CreateIndex(build.NameOf(t), s.Index.Name, c.Name)
-	create.IfNotExists, create.Options = s.If, duplicateOption(t, c)
-	if c.Type.IsCollection() && !c.Type.IsMultiCell() {
-		create.Targets[0].Of = "full"
-	}
-	return s.addCQL(create)
-}
-
-// duplicateOption returns the clause that lets a column have a further index, which stays when the others are dropped.
-func duplicateOption(t *schema.Table, c *schema.Column) []cql.Property {
-	taken := map[string]bool{}
-	for _, x := range t.Indexes {
-		if x.Column == c.Name && x.Class() == "" && x.Unique == nil {
-			taken[x.Options[schema.OptionDuplicate]] = true
-		}
-	}
-	if !taken[""] {
-		return nil
-	}
-	n := 1
-	for taken[strconv.Itoa(n)] {
-		n++
-	}
-	return build.IndexOptions(map[string]string{schema.OptionDuplicate: strconv.Itoa(n)})
-}
-
-// addGlobal is CREATE INDEX … USING global.
-func (s *script) addGlobal(t *schema.Table) error {
-	switch {
-	case s.Index.Unique:
-		return s.errorf(sqlstate.FeatureNotSupported, "a unique index cannot be global: create a unique index and a global index")
-	case len(s.Index.Columns) > 1:
-		return s.errorf(sqlstate.FeatureNotSupported, "a global index has one column: index the most selective one")
-	}
-	create := build.CreateIndex(build.NameOf(t), s.Index.Name, s.Index.Columns[0])
-	create.IfNotExists, create.Using = s.If, "global"
-	return s.addCQL(create)
-}
-
-func (s *script) dropIndex(keyspace, name string) error {
-	if k, ok := s.schema.Catalog.Keyspace(keyspace); ok {
-		if _, x := k.Index(name); x != nil {
-			return s.addCQL(&cql.DropIndex{Index: cql.Name{Keyspace: keyspace, Name: name}, IfExists: true})
-		}
-	}
-	return s.missing(s.If, sqlstate.UndefinedObject, "index "+name)
 }
 
 func (s *script) comment(t *schema.Table) error {

@@ -5,8 +5,10 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -77,6 +79,9 @@ func (s *script) grants(giving bool) (list []cql.Grant, err error) {
 	if s.Grant.On == "schema" || s.Grant.On == "database" {
 		return s.schemaGrants(giving)
 	}
+	if s.Grant.On == "sequence" || s.Grant.On == "all sequences" {
+		return s.sequenceGrants()
+	}
 	permissions, err := s.tablePermissions()
 	if err != nil {
 		return nil, err
@@ -98,6 +103,35 @@ func (s *script) grants(giving bool) (list []cql.Grant, err error) {
 		}
 		for _, t := range k.Tables.Sorted() {
 			on(t)
+		}
+		return nil
+	})
+	return list, err
+}
+
+// sequenceGrants leaves out the sequences of columns, which have the permissions of their tables.
+func (s *script) sequenceGrants() (list []cql.Grant, err error) {
+	var permissions []string
+	for _, privilege := range s.Grant.Privileges {
+		given := map[string][]string{"all": {"SELECT", "MODIFY"}, "select": {"SELECT"}, "usage": {"MODIFY"}, "update": {"MODIFY"}}[privilege]
+		if permissions = append(permissions, given...); given == nil {
+			return nil, s.errorf(sqlstate.FeatureNotSupported, "there is no privilege %s on a sequence", strings.ToUpper(privilege))
+		}
+	}
+	err = s.eachName(func(keyspace, name string) error {
+		k, err := s.existingKeyspace(keyspace)
+		if err != nil {
+			return err
+		}
+		if t, c := plan.FindSequence(k, name); t == nil && name != "" {
+			return s.missing(false, sqlstate.UndefinedTable, "sequence "+name)
+		} else if c != nil {
+			s.remark("sequence %s has the permissions of table %s", name, t.Name)
+		}
+		for _, t := range k.Tables.Sorted() {
+			if t.IsSequence() && (name == "" || name == t.Name) {
+				list = append(list, cql.Grant{Permissions: permissions, On: cql.Resource{Kind: cql.OneTable, Name: build.NameOf(t)}})
+			}
 		}
 		return nil
 	})
@@ -127,6 +161,10 @@ func (s *script) tablePermissions() (permissions []string, _ error) {
 	return permissions, nil
 }
 
+func grantCreate(keyspace string) cql.Grant {
+	return cql.Grant{Permissions: []string{"CREATE"}, On: cql.Resource{Kind: cql.AllTables, Name: cql.Name{Keyspace: keyspace}}}
+}
+
 func (s *script) schemaGrants(giving bool) (list []cql.Grant, err error) {
 	for _, privilege := range s.Grant.Privileges {
 		implicit := privilege == "usage" && s.Grant.On == "schema" || privilege == "connect" && s.Grant.On == "database"
@@ -135,9 +173,11 @@ func (s *script) schemaGrants(giving bool) (list []cql.Grant, err error) {
 			s.notice("%s was not recorded: every role that may log in has it", strings.ToUpper(privilege))
 		case s.Grant.On == "schema" && (privilege == "create" || privilege == "all" && giving):
 			for _, name := range s.Names {
-				tables := cql.Resource{Kind: cql.AllTables, Name: cql.Name{Keyspace: name.Keyspace}}
-				list = append(list, cql.Grant{Permissions: []string{"CREATE"}, On: tables})
+				list = append(list, grantCreate(keyspaceOf(s.DDL, name, s.schema, s.keyspace)))
 			}
+		case s.Grant.On == "database" && (privilege == "create" || privilege == "all") && len(s.Grant.Databases) == 1 &&
+			s.schema.Catalog.HasDatabase(s.Grant.Databases[0]):
+			list = append(list, grantCreate(dbname.Keyspace(s.Grant.Databases[0], dbname.Public)))
 		default:
 			return nil, s.errorf(sqlstate.FeatureNotSupported, "%s %s ON %s is not supported: name tables, "+
 				"or use CQL's permissions ON KEYSPACE and ON ALL KEYSPACES", s.Kind, strings.ToUpper(privilege),

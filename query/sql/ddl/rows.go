@@ -31,16 +31,21 @@ const (
 func (s *script) paramsAt(level consistency.Level) *exec.Params {
 	return &exec.Params{
 		Level: level, PageSize: pageRows, Timestamp: exec.NoTimestamp, Effects: s.params.Effects, Operation: s.params.Operation,
+		Began: s.params.Began,
 	}
 }
 
 // planSQL plans a query under the node's newest schema.
 func (s *script) planSQL(text string) (*plan.Plan, error) {
+	return planIn(s.engine.Schema(), s.keyspace, text)
+}
+
+func planIn(names *plan.Schema, keyspace, text string) (*plan.Plan, error) {
 	parsed, bad := syntax.Parse(text)
 	if bad != nil {
 		return nil, wire.From(wire.CodeSyntax, bad)
 	}
-	return sql.Prepare(text, parsed, s.engine.Schema(), s.keyspace, nil)
+	return sql.Prepare(text, parsed, names, keyspace, nil)
 }
 
 type rowFunc func(columns []plan.ColumnSpec, row [][]byte) error

@@ -5,7 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -66,6 +69,52 @@ func (s *script) run() error {
 		if step.undo != nil {
 			s.undo = append(s.undo, step.undo)
 		}
+	}
+	return nil
+}
+
+// requireDraft fails unless the script's steps take effect all together or not at all.
+func (s *script) requireDraft() error {
+	if s.engine.Draft() == nil {
+		return ErrNeedsDraft
+	}
+	return nil
+}
+
+// flush runs the steps so far, for those that have to know the ids of what these create. It requires a draft.
+func (s *script) flush() error {
+	if err := s.requireDraft(); err != nil {
+		return err
+	}
+	err := s.run()
+	s.steps, s.undo, s.schema = nil, nil, s.engine.Schema()
+	return err
+}
+
+// addAll adds steps that must take effect together with the others.
+func (s *script) addAll(plans ...*plan.Plan) error {
+	for _, p := range plans {
+		if err := s.requireDraft(); err != nil {
+			return err
+		}
+		if err := s.add(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withText calls use with an expression that is not a part of the statement.
+func (s *script) withText(text string, use func(e *syntax.Expr) error) error {
+	e, bad := syntax.ParseExpr(text)
+	if bad != nil {
+		return s.placed(bad)
+	}
+	st, at := s.Statement, s.at
+	s.Statement = &Statement{DDL: st.DDL, source: text, keyspace: st.keyspace}
+	err := use(e)
+	if s.Statement, s.at = st, at; err != nil {
+		return s.placed(err)
 	}
 	return nil
 }
@@ -222,6 +271,8 @@ func (s *script) placed(err error) error {
 	return e
 }
 
+func messageOf(err error) string { return dberr.WithoutPosition(exec.WireError(err).Message) }
+
 // unplaced removes the place in a text that no user wrote.
 func unplaced(err error) error {
 	e, ok := errors.AsType[*wire.Error](err)
@@ -260,9 +311,19 @@ func (s *script) existingKeyspace(name string) (*schema.Keyspace, error) {
 	}
 	k, ok := s.schema.Keyspace(name)
 	if !ok {
-		return nil, s.errorf(sqlstate.InvalidSchemaName, "schema %s does not exist: CREATE SCHEMA makes it", name)
+		return nil, s.errorf(sqlstate.InvalidSchemaName, "schema %s does not exist: CREATE SCHEMA makes it", s.shown(name))
 	}
 	return k, nil
+}
+
+// shown returns what the statement calls a keyspace that may not exist.
+func (s *script) shown(keyspace string) string {
+	for _, name := range s.Names {
+		if name.Keyspace != "" && keyspaceOf(s.DDL, name, s.schema, s.keyspace) == keyspace {
+			return name.Keyspace
+		}
+	}
+	return keyspace
 }
 
 // eachName calls do with each name of the statement, in its keyspace.
@@ -337,4 +398,48 @@ func quoteAll(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-func nameOf(t *schema.Table) string { return quote(t.Keyspace, t.Name) }
+// nameOf returns a name that means a table in every session.
+func nameOf(t *schema.Table) string { return quote(dbname.Default, t.Keyspace, t.Name) }
+
+// maxName is the length of PostgreSQL's names.
+const maxName = 63
+
+var notInNames = regexp.MustCompile(`\W`)
+
+// freeName makes a name as PostgreSQL does, such as t_a_b_key, or t_a_b_key1 if that is taken.
+func freeName(table string, columns []string, suffix string, taken func(string) bool) string {
+	for n := 0; ; n++ {
+		first, second, last := table, strings.Join(columns, "_"), "_"+suffix
+		if n > 0 {
+			last += strconv.Itoa(n)
+		}
+		second = notInNames.ReplaceAllString(second, "_")
+		for len(first)+len(second)+min(len(second), 1)+len(last) > maxName {
+			if len(first) > len(second) {
+				first = first[:len(first)-1]
+			} else {
+				second = second[:len(second)-1]
+			}
+		}
+		if second != "" {
+			first += "_" + second
+		}
+		if !taken(first + last) {
+			return first + last
+		}
+	}
+}
+
+// isTaken reports whether a keyspace has a relation of any kind with a name.
+func isTaken(k *schema.Keyspace, name string) bool {
+	_, index := k.Index(name)
+	sequence, _ := plan.FindSequence(k, name)
+	return k.Tables.Get(name) != nil || k.SQLViews[name] != "" || k.View(name) != nil || index != nil || sequence != nil
+}
+
+// keyspaceOf returns the keyspace of a table of the script's schema.
+func (s *script) keyspaceOf(t *schema.Table) *schema.Keyspace {
+	return s.schema.Catalog.Keyspaces[t.Keyspace]
+}
+
+func inDatabase(k *schema.Keyspace) bool { return k.Place.Database != "" }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
@@ -17,37 +18,54 @@ import (
 // HiddenKey is the name of the key of a table that is declared without one.
 const HiddenKey = "nodedb_rowid"
 
-func (s *script) createTable() error {
-	return s.eachName(func(keyspace, name string) error {
-		k, err := s.existingKeyspace(keyspace)
-		if err != nil {
-			return err
+func (s *script) createTable(keyspace, name string) error {
+	if err := s.prepareTemporary(keyspace); err != nil {
+		return err
+	}
+	k, err := s.existingKeyspace(keyspace)
+	switch {
+	case err != nil:
+	case k.Tables.Get(name) != nil || k.SQLViews[name] != "" || k.View(name) != nil:
+		return s.exists(sqlstate.DuplicateTable, "relation", keyspace, name)
+	case s.Table.Query != "":
+		err = s.createTableAs(k, name)
+	default:
+		err = s.createWithColumns(k, name)
+	}
+	if err == nil && s.Table.DropOnCommit {
+		if err = s.flush(); err == nil {
+			s.engine.Draft().DropAtCommit(s.schema.Catalog.Keyspaces[keyspace].Tables.Get(name))
 		}
-		if k.Tables.Get(name) != nil || k.SQLViews[name] != "" || k.View(name) != nil {
-			return s.exists(sqlstate.DuplicateTable, "relation", keyspace, name)
-		}
-		if s.Table.Query != "" {
-			return s.createTableAs(k, name)
-		}
-		at := s.at
-		columns, err := s.columnsOf(k, s.Table)
-		if err != nil {
-			return err
-		}
-		definitions, err := s.definitions(s.Table, columns)
-		if err != nil {
-			return err
-		}
-		s.at = at
-		return s.addCreate(k, columns, &cql.CreateTable{
-			Table: cql.Name{Keyspace: keyspace, Name: name}, Columns: definitions, Unique: uniqueDefinitions(s.Table),
-			IfNotExists: s.If, // for a client that races with another
-		})
+	}
+	return err
+}
+
+func (s *script) createWithColumns(k *schema.Keyspace, name string) error {
+	at := s.at
+	columns, err := s.columnsOf(k, name, s.Table)
+	if err != nil {
+		return err
+	}
+	definitions, rowChecks, err := s.definitions(k, s.Table, columns)
+	if err != nil {
+		return err
+	}
+	s.at = at
+	err = s.addCreate(k, columns, &cql.CreateTable{
+		Table: cql.Name{Keyspace: k.Name, Name: name}, Columns: definitions, Unique: uniqueDefinitions(s.Table),
+		IfNotExists: s.If, // for a client that races with another
 	})
+	if err != nil {
+		return err
+	}
+	rest := *s.Table
+	rest.Checks = rowChecks
+	rest.Unique = slices.DeleteFunc(slices.Clone(rest.Unique), func(u syntax.IndexDefinition) bool { return !u.NullsEqual })
+	return s.addConstraints(s.schema.Catalog.Keyspaces[k.Name].Tables.Get(name), &rest, true)
 }
 
 // columnsOf returns new columns with their types and defaults.
-func (s *script) columnsOf(k *schema.Keyspace, t *syntax.TableDefinition) (columns []*schema.Column, err error) {
+func (s *script) columnsOf(k *schema.Keyspace, table string, t *syntax.TableDefinition) (columns []*schema.Column, err error) {
 	if len(t.Columns) > schema.MaxColumns {
 		return nil, s.errorf(sqlstate.ProgramLimitExceeded, "a table may have at most %d columns", schema.MaxColumns)
 	}
@@ -57,7 +75,7 @@ func (s *script) columnsOf(k *schema.Keyspace, t *syntax.TableDefinition) (colum
 		if err != nil {
 			return nil, err
 		}
-		if c.Default, err = s.defaultTerm(c, d.Default, d.Identity); err != nil {
+		if c.Default, err = s.defaultTerm(&schema.Table{Keyspace: k.Name, Name: table}, c, d.Default, d.Identity); err != nil {
 			return nil, err
 		}
 		columns = append(columns, c)
@@ -65,8 +83,11 @@ func (s *script) columnsOf(k *schema.Keyspace, t *syntax.TableDefinition) (colum
 	return columns, nil
 }
 
-// definitions returns the columns as CQL's CREATE TABLE defines them, with their constraints.
-func (s *script) definitions(t *syntax.TableDefinition, columns []*schema.Column) (list []cql.ColumnDef, err error) {
+// definitions returns the columns as CQL's CREATE TABLE defines them, with their constraints. rowChecks are those that the
+// rules of columns cannot express. In a database that is all of them, since only those have names in their errors.
+func (s *script) definitions(
+	k *schema.Keyspace, t *syntax.TableDefinition, columns []*schema.Column,
+) (list []cql.ColumnDef, rowChecks []syntax.Check, err error) {
 	checks, key := map[string][]cql.Check{}, slices.Concat(t.Key...)
 	for _, d := range t.Columns {
 		if d.NotNull && !slices.Contains(key, d.Name) {
@@ -75,8 +96,9 @@ func (s *script) definitions(t *syntax.TableDefinition, columns []*schema.Column
 	}
 	for _, check := range t.Checks {
 		terms := map[string][]cql.Check{}
-		if err := s.addCheck(check.Condition, columns, terms); err != nil {
-			return nil, err
+		if inDatabase(k) || !asRules(check.Condition, columns, terms) {
+			rowChecks = append(rowChecks, check)
+			continue
 		}
 		name := s.checkName(check.Name)
 		for column, list := range terms {
@@ -89,11 +111,11 @@ func (s *script) definitions(t *syntax.TableDefinition, columns []*schema.Column
 	for _, c := range columns {
 		d, err := definition(c, checks[c.Name])
 		if err != nil {
-			return nil, s.placed(err)
+			return nil, nil, s.placed(err)
 		}
 		list = append(list, d)
 	}
-	return list, nil
+	return list, rowChecks, nil
 }
 
 func definition(c *schema.Column, checks []cql.Check) (d cql.ColumnDef, err error) {
@@ -130,7 +152,14 @@ func (s *script) addCreate(k *schema.Keyspace, columns []*schema.Column, create 
 		addKeyIndex(create, k, t.Name, columns, s.Table.Key)
 	}
 	create.Options = with.Options
-	return s.addCQL(create)
+	p, err := planCQL(create, s.schema)
+	if err != nil {
+		return s.placed(err)
+	}
+	if name := s.Table.KeyName; name != "" && name != t.KeyName() && k.SQL && s.engine.HasConstraints() {
+		p.Body.(*plan.Change).SQL().Constraint = &schema.ConstraintChange{KeyName: name}
+	}
+	return s.add(p)
 }
 
 // addKeyIndex gives a new transactional table a key index, if its key needs one.
@@ -166,7 +195,7 @@ func (s *script) setKey(create *cql.CreateTable, key [][]string) error {
 	}
 	if key != nil {
 		create.PartitionKey, create.Clustering = build.Idents(key[0]), build.Idents(slices.Concat(key[1:]...))
-	} else if !s.Table.With.Has("series") { // a log table has a hidden key of its own
+	} else if !s.With().Has("series") { // a log table has a hidden key of its own
 		hidden := build.Define(HiddenKey, types.UUIDType)
 		hidden.Hidden, hidden.Default = true, build.Call("uuid")
 		create.Columns, create.PartitionKey = append(create.Columns, hidden), []cql.Ident{hidden.Name}
@@ -179,7 +208,7 @@ func (s *script) createTableAs(k *schema.Keyspace, name string) error {
 	if err != nil {
 		return err
 	}
-	definitions, err := s.definitions(&syntax.TableDefinition{}, columns)
+	definitions, _, err := s.definitions(k, &syntax.TableDefinition{}, columns)
 	if err != nil {
 		return err
 	}

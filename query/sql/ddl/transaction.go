@@ -20,8 +20,9 @@ func (st *Statement) ReadsRows() bool {
 		switch a.Verb {
 		case syntax.AddColumn:
 			c := a.Table.Columns[0]
-			return c.NotNull || c.Default != nil || c.Identity != nil || len(a.Table.Unique)+len(a.Table.Checks) > 0
-		case syntax.SetNotNull, syntax.AddPrimaryKey, syntax.AddUnique, syntax.SetOptions:
+			return c.NotNull || c.Default != nil || c.Identity != nil || c.Computed != nil || len(a.Table.Unique)+len(a.Table.Checks) > 0
+		case syntax.SetNotNull, syntax.AddPrimaryKey, syntax.AddUnique, syntax.SetOptions, syntax.AddConstraint, syntax.ValidateConstraint,
+			syntax.SetType, syntax.SetExpression:
 			return true
 		}
 		return false
@@ -32,7 +33,8 @@ func (st *Statement) ReadsRows() bool {
 func (st *Statement) Discards() bool {
 	return slices.ContainsFunc(st.Actions, func(a syntax.Action) bool {
 		switch a.Verb {
-		case syntax.DropColumn, syntax.DropConstraint, syntax.RenameColumn, syntax.RenameTable, syntax.SetOptions:
+		case syntax.DropColumn, syntax.DropConstraint, syntax.RenameColumn, syntax.RenameTable, syntax.SetOptions, syntax.SetType,
+			syntax.RenameConstraint, syntax.RenameLabel:
 			return true
 		}
 		return false

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -43,6 +44,11 @@ func (s *script) typed(k *schema.Keyspace, column string, t syntax.TypeName) (*s
 	if err != nil {
 		return nil, err
 	}
+	if builtIn, _ := plan.StoredType(declared); builtIn == "" && k.Types[name] == nil { // an error comes again below
+		if enum := sql.FindEnum(s.schema, s.keyspace, name); enum != nil {
+			declared = enumType(enum, k.Name)
+		}
+	}
 	if array {
 		declared += "[]"
 	}
@@ -52,6 +58,9 @@ func (s *script) typed(k *schema.Keyspace, column string, t syntax.TypeName) (*s
 	}
 	if stored != "" && (array || saysMore[declared] || strings.Contains(declared, "(")) {
 		c.SQLType = declared
+	}
+	if strings.HasPrefix(declared, "timestamp") && inDatabase(k) && !s.With().Has("series") { // see Column.InMicroseconds
+		c.SQLType, stored = declared, strings.Replace(stored, "timestamp", "bigint", 1)
 	}
 	if stored == "" { // one of CQL's, or a user type
 		if stored = name; !strings.ContainsAny(name, "<.") && k.Types[name] != nil {

@@ -1,14 +1,44 @@
 package distributed
 
 import (
+	"context"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/pgcatalog"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-var _ pgcatalog.Host = (*query)(nil)
+var (
+	_ pgcatalog.Host = (*query)(nil)
+	_ sql.Sequences  = (*query)(nil)
+)
+
+// NextValue implements sql.Sequences.
+func (q *query) NextValue(t *schema.Table, c *schema.Column) (int64, error) {
+	return q.exec.NextValue(t, c)
+}
+
+// SetSequence implements sql.Sequences.
+func (q *query) SetSequence(ctx context.Context, t *schema.Table, c *schema.Column, n int64, called bool) error {
+	return q.exec.SetSequence(ctx, t, c, n, called)
+}
+
+// SequencePosition implements sql.Sequences.
+func (q *query) SequencePosition(ctx context.Context, t *schema.Table, c *schema.Column) (last int64, called bool, err error) {
+	return q.exec.SequencePosition(ctx, t, c)
+}
+
+// Allow implements sql.Sequences.
+func (q *query) Allow(need plan.Need) error {
+	if !q.terms.Enforced {
+		return nil
+	}
+	return q.exec.Allow(q.terms.Identity, &plan.Plan{Needs: []plan.Need{need}})
+}
 
 // Role implements pgcatalog.Host.
 func (q *query) Role() (name string, enforced bool) {

@@ -164,6 +164,11 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
 	q.terms.ID, q.sqlValues = randomID(), params.SQLValues
+	if p.Settings.OwnDatabase() != "" {
+		if q.terms.Micros = r.Now().UnixMicro(); !params.Began.IsZero() {
+			q.terms.Began = params.Began.UnixMicro()
+		}
+	}
 	q.params = exec.Params{
 		Level: params.Level, Serial: params.Serial, Timestamp: params.Timestamp, Identity: params.Identity, Effects: params.Effects,
 	}

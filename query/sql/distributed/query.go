@@ -1,6 +1,7 @@
 package distributed
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -27,6 +28,8 @@ type terms struct {
 	Identity string
 	Seconds  int64 // now, for TTLs
 	Millis   int64 // now, for functions
+	// In a database, Micros replaces Millis, and Began is the start of the transaction.
+	Micros, Began int64 `msgpack:",omitempty"`
 
 	Periods []plan.Period `msgpack:",omitempty"` // for each scan, if any reads the past
 
@@ -106,8 +109,10 @@ func (q *query) within(b exec.Buffered, d exec.Draft) {
 
 func (q *query) newRun(ctx context.Context) *eval.Run {
 	eval.GrowStack()
+	now := cmp.Or(q.terms.Micros, 1000*q.terms.Millis)
 	return &eval.Run{
-		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Session: q.plan.Settings,
+		Now: time.UnixMicro(now), Began: time.UnixMicro(cmp.Or(q.terms.Began, now)),
+		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Session: q.plan.Settings,
 		Backend: q.backend, Source: q, Host: q, Analyze: q.Analyze, Pace: q.workers.newPace(), Unbounded: q.unbounded,
 	}
 }

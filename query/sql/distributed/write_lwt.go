@@ -26,7 +26,7 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 	var lanes [maxTransactions][]int
 	for i, key := range rows.keys {
 		lane := xxhash.Sum64(bytes.Join(key, nil)) % maxTransactions
-		if len(w.Arbiters) > 0 { // rows with different keys may meet in a unique index
+		if len(w.Arbiters) > 0 || w.NewKey != nil && w.Kind == "UPDATE" { // rows may meet in a unique index, or at a new key
 			lane = 0
 		}
 		lanes[lane] = append(lanes[lane], i)
@@ -111,7 +111,7 @@ func (c *rowChange) run(writer *exec.RowWriter, uncounted bool) [][]byte {
 		if c.onlyStatics() {
 			key.Plan = c.Partition.Plan
 		}
-		_, err := writer.Change(exec.RowChange{Key: key, Decide: c.decide, Uncounted: uncounted})
+		_, err := writer.Change(exec.RowChange{Key: key, Decide: c.decide, Uncounted: uncounted, Moves: c.NewKey != nil})
 		// Another client may have taken or given up the values of ON CONFLICT since their holder was looked up.
 		switch {
 		case err == nil && c.gone:
@@ -169,9 +169,14 @@ func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err er
 	}
 	b.Plan = s.Plan
 	c.x.Evaluate(s.Values, row, func(computed []*eval.Vector) { b.Values = valuesAt(computed, 0) })
+	if exists && c.NewKey != nil {
+		b.NewKey = c.newKey(row)
+	}
 	for i, column := range c.Table.Columns {
 		if !c.need.Has(c.Current[i].Index) {
 			values[i] = nil
+		} else if i < len(b.NewKey) {
+			values[i] = b.NewKey[i]
 		} else if at := slices.Index(s.Columns, column); at >= 0 {
 			values[i] = b.Values[at]
 		} else {
@@ -180,6 +185,15 @@ func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err er
 	}
 	c.result = values
 	return b, nil
+}
+
+// newKey returns the key that SET gives a row, or nil if it keeps its own.
+func (c *rowChange) newKey(row *eval.Batch) (key [][]byte) {
+	c.x.Evaluate(c.NewKey, row, func(computed []*eval.Vector) { key = valuesAt(computed, 0) })
+	if eval.Check(sql.CheckKey(c.Table, c.Table.Key(), key)); slices.EqualFunc(key, c.key, bytes.Equal) {
+		return nil
+	}
+	return key
 }
 
 // stillMatches checks a row that exists against WHERE.

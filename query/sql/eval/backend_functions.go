@@ -14,7 +14,8 @@ import (
 
 // HasEffects reports whether a function must be called once for each row, also with constant arguments.
 func HasEffects(name string) bool {
-	return name == "set_config" || name == "pg_cancel_backend" || name == "pg_sleep" || strings.Contains(name, "_advisory_")
+	return name == "set_config" || name == "pg_cancel_backend" || name == "pg_sleep" || strings.Contains(name, "_advisory_") ||
+		name == "nextval" || name == "setval" || name == "currval" || name == "lastval"
 }
 
 func init() {

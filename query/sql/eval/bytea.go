@@ -182,3 +182,19 @@ func convertFrom(s, encoding string) string {
 	textFits(int64(len(out)))
 	return string(out)
 }
+
+// EscapeBytes returns the text of a bytea under bytea_output = escape.
+func EscapeBytes(s string) []byte {
+	out := make([]byte, 0, len(s))
+	for i := range len(s) {
+		switch c := s[i]; {
+		case c < ' ' || c > '~':
+			out = fmt.Appendf(out, `\%03o`, c)
+		case c == '\\':
+			out = append(out, c, c)
+		default:
+			out = append(out, c)
+		}
+	}
+	return out
+}

@@ -27,3 +27,10 @@ func (x *Run) Evaluate(list []*Expr, b *Batch, use func([]*Vector)) {
 	defer x.scratch.ReleaseTo(x.scratch.Used())
 	use(x.EvalAll(list, b))
 }
+
+// EffectFunction is RowFunction for a function of strict arguments that has to be called once for each row.
+func EffectFunction(name string, t *types.Type, f func(x *Run, args []*Vector, i int) any, args ...*Expr) *Expr {
+	e := RowFunction(name, t, len(args), f, args...)
+	e.volatile = true
+	return e
+}

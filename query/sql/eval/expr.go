@@ -17,6 +17,7 @@ const (
 	OpValue    = "value"
 	OpParam    = "parameter"
 	OpNow      = "now"
+	OpBegan    = "transaction_timestamp"
 	OpAnd      = "AND"
 	OpOr       = "OR"
 	OpCase     = "CASE" // condition, result, condition, result, …, else
@@ -38,13 +39,25 @@ type Expr struct {
 	Reported *types.Type
 	// Narrow marks a bigint of CQL and HTTP that is an int on the PostgreSQL port. Only the binder reads it.
 	Narrow bool
-	// Character marks a text column that is declared as char(n). Only the binder reads it.
-	Character bool
+	// Declared is what the type of a text does not say. Only the binder reads it.
+	Declared
 
 	kernel   kernel
 	columns  Set
 	terms    int
 	volatile bool
+}
+
+// Declared is what a column or a cast declares of a text. It is zero for any other.
+type Declared struct {
+	Width int   // the n of char(n)
+	Enum  *Enum // also of an array's elements
+}
+
+// Enum is an enum type.
+type Enum struct {
+	Name   string
+	Labels []string
 }
 
 // kernel fills out, which has zero values.
@@ -153,7 +166,7 @@ func (e *Expr) replace(f func(*Expr) *Expr, done map[*Expr]*Expr) *Expr {
 		args[i] = a.replace(f, done)
 	}
 	out := call(e.Op, e.Type, e.kernel, args...)
-	out.Reported, out.Narrow = e.Reported, e.Narrow
+	out.Reported, out.Narrow, out.Declared = e.Reported, e.Narrow, e.Declared
 	if done != nil {
 		done[e] = out
 	}
@@ -210,7 +223,12 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 		x.Reserve(len(x.Params[e.Index]))
 		return ValueOf(e.Type, x.Params[e.Index])
 	case OpNow:
-		return ValueOf(e.Type, types.AppendTimestamp(nil, x.Now))
+		if InMillis(e.Type) {
+			return ValueOf(e.Type, types.AppendTimestamp(nil, x.Now))
+		}
+		return ValueOf(e.Type, types.AppendInt64(nil, x.Now.UnixMicro()))
+	case OpBegan:
+		return ValueOf(e.Type, types.AppendInt64(nil, x.Began.UnixMicro()))
 	}
 	mark := x.scratch.Used()
 	switch e.Op {

@@ -40,6 +40,7 @@ type Run struct {
 	Pool      *Pool
 	Params    [][]byte
 	Now       time.Time
+	Began     time.Time         // the transaction
 	Session   *settings.Session // nil: the defaults
 	Backend   settings.Backend  // nil: there is no PostgreSQL connection on this node
 	Source    any               // for the caller's own operators

@@ -2,7 +2,6 @@ package pgcatalog
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -10,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// The texts of pg_get_indexdef, pg_get_viewdef and their like.
+// The texts of pg_get_viewdef and its like.
 
 func columnList(columns []*schema.Column) string {
 	var names []string
@@ -20,68 +19,7 @@ func columnList(columns []*schema.Column) string {
 	return strings.Join(names, ", ")
 }
 
-// checksOf returns a table's CHECK constraints, with their SQL conditions.
-func checksOf(t *schema.Table) (list []*constraint) {
-	terms := map[string][]string{}
-	for _, c := range t.Declared() {
-		for _, k := range c.Checks {
-			name := t.ConstraintOf(c, k)
-			if name == "" {
-				continue
-			}
-			if terms[name] == nil {
-				list = append(list, &constraint{name: name})
-			}
-			terms[name] = append(terms[name], termOf(c, k))
-			if in := list[slices.IndexFunc(list, func(o *constraint) bool { return o.name == name })]; !slices.Contains(in.columns, c) {
-				in.columns = append(in.columns, c)
-			}
-		}
-	}
-	for _, c := range list {
-		if c.check = strings.Join(terms[c.name], ") AND ("); len(terms[c.name]) > 1 {
-			c.check = "(" + c.check + ")"
-		}
-	}
-	return list
-}
-
-func termOf(c *schema.Column, k schema.Check) string {
-	name, op := quote(c.Name), strings.Replace(k.Op, "!=", "<>", 1)
-	switch k.Of {
-	case "":
-		return name + " " + op + " " + k.Text
-	case "JSON":
-		return name + " IS NULL OR " + name + "::json IS NOT NULL"
-	case "REGEXP":
-		return name + choose(op == "=", " ~ ", " !~ ") + eval.QuoteLiteral("^(?:"+string(k.Value)+")$")
-	}
-	return fmt.Sprintf("%s(%s) %s %s", strings.ToLower(k.Of), name, op, k.Text)
-}
-
-// kind is the constraint's type as information_schema has it.
-func (c *constraint) kind() string {
-	if c.index == nil {
-		return "CHECK"
-	}
-	return choose(c.index.index == nil, "PRIMARY KEY", "UNIQUE")
-}
-
-func (c *constraint) definition(pretty bool) string {
-	if c.index != nil {
-		return c.kind() + " (" + columnList(c.columns) + ")"
-	}
-	return choose(pretty, "CHECK ("+c.check+")", "CHECK (("+c.check+"))")
-}
-
-func (r *reader) indexDefinition(x *relation, pretty bool) string {
-	columns := columnList(x.key)
-	if x.index != nil && x.index.Target != schema.IndexValue {
-		columns = x.index.On()
-	}
-	return fmt.Sprintf("CREATE %sINDEX %s ON %s USING %s (%s)", choose(x.isUnique(), "UNIQUE ", ""), quote(x.name),
-		choose(pretty, r.shortName(x.on), x.on.qualified()), choose(x.index != nil && x.index.IsGlobal(), "global", "btree"), columns)
-}
+func (r *reader) view(rel *relation) View { return r.Binder.View(r.x, rel.in.keyspace, rel.name) }
 
 // viewDefinition returns NULL for a relation that is no view.
 func (r *reader) viewDefinition(rel *relation) any {
@@ -89,10 +27,9 @@ func (r *reader) viewDefinition(rel *relation) any {
 	case rel.kind == "m":
 		t := rel.table
 		return fmt.Sprintf(" SELECT %s\n   FROM %s\n  WHERE %s;", columnList(t.Declared()),
-			r.shortName(r.byName[[2]string{t.Keyspace, t.Base.Name}]), t.View.WhereText(t.Base))
+			r.shortName(r.byName[[2]string{rel.in.name, t.Base.Name}]), t.View.WhereText(t.Base))
 	case rel.kind == "v" && rel.system == nil:
-		query, _, _ := r.Binder.View(r.x, rel.in.keyspace, rel.name)
-		return " " + query + ";"
+		return " " + r.view(rel).Query + ";"
 	}
 	return nil
 }

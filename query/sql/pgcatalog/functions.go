@@ -1,11 +1,13 @@
 package pgcatalog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -83,12 +85,8 @@ func init() {
 }
 
 func defineNames() {
-	define("format_type", 2, func(_ *reader, a arguments) any {
-		t, modifier := typesByOID[a.number(0)], choose(a.all[1].Null[a.row], -1, a.number(1))
-		if t == nil {
-			return choose(a.number(0) == 0, "-", "???")
-		}
-		return t.format(modifier)
+	define("format_type", 2, func(r *reader, a arguments) any {
+		return cmp.Or(r.typeName(a.number(0), choose(a.all[1].Null[a.row], -1, a.number(1))), choose(a.number(0) == 0, "-", "???"))
 	}, text, oid, bigint)
 	Functions["format_type"][0].strict = 1
 	for _, t := range RegTypes {
@@ -123,7 +121,12 @@ func defineNames() {
 		f, own := r.byOID[a.number(0)].(*function)
 		return !own || len(r.Path) == 0 || r.inPath(f.in.name)
 	}, boolean, oid)
-	define("pg_type_is_visible pg_collation_is_visible pg_operator_is_visible pg_opclass_is_visible pg_conversion_is_visible "+
+	define("pg_type_is_visible", 1, func(r *reader, a arguments) any {
+		e, own := r.byOID[a.number(0)].(*enum)
+		return !own || len(r.Path) == 0 || r.inPath(e.in.name)
+	}, boolean, oid)
+	define("pg_my_temp_schema", 0, func(r *reader, _ arguments) any { return r.namespaceOID(r.Session.Temporary) }, oid)
+	define("pg_collation_is_visible pg_operator_is_visible pg_opclass_is_visible pg_conversion_is_visible "+
 		"pg_statistics_obj_is_visible", 1, always(true), boolean, oid)
 	define("obj_description", 1, of(func(_ *reader, rel *relation, a arguments) any {
 		return choose(len(a.all) == 1 || a.text(len(a.all)-1) == "pg_class", orNull(rel.comment()), nil)
@@ -143,8 +146,8 @@ var RegTypes = []*types.Type{
 
 func defineDefinitions() {
 	define("pg_get_expr", 2, func(_ *reader, a arguments) any { return a.text(0) }, text, text, oid, boolean)
-	define("pg_get_constraintdef", 1, of(func(_ *reader, c *constraint, a arguments) any {
-		return c.definition(a.number(1) != 0)
+	define("pg_get_constraintdef", 1, of(func(r *reader, c *constraint, a arguments) any {
+		return r.constraintDefinition(c, a.number(1) != 0)
 	}), text, oid, boolean)
 	define("pg_get_indexdef", 1, of(func(r *reader, x *relation, a arguments) any {
 		switch n := a.number(1); {
@@ -152,8 +155,8 @@ func defineDefinitions() {
 			return nil
 		case n == 0:
 			return r.indexDefinition(x, a.number(2) != 0)
-		case n > 0 && n <= int64(len(x.key)):
-			return quote(x.key[n-1].Name)
+		case n > 0 && n <= int64(len(x.indexed())):
+			return x.term(int(n - 1))
 		}
 		return ""
 	}), text, oid, bigint, boolean)
@@ -181,10 +184,9 @@ func defineSizes() {
 	define("pg_indexes_size", 1, always(nil), bigint, eval.RegClass)
 	for _, database := range []*types.Type{text, oid} {
 		define("pg_database_size", 1, func(r *reader, a arguments) any {
-			r.checkDatabase(a, 0)
 			total := int64(0)
-			for rel := range r.ofKind("r") {
-				if rel.table != nil {
+			for _, rel := range objectsOf(r.Schema, r.Session.Inside(r.databaseIn(a))).relations {
+				if rel.kind == "r" && rel.table != nil {
 					total += size(r, rel, a).(int64)
 				}
 			}
@@ -197,10 +199,17 @@ func defineSizes() {
 	}, text, types.DecimalType)
 }
 
-func (r *reader) checkDatabase(a arguments, n int) {
-	if a.all[n].Type.IsText() && a.text(n) != r.Session.Database {
-		eval.FailAs("3D000", "database %.200q does not exist", a.text(n))
+// databaseIn returns the database of CREATE DATABASE that the first argument names, or "" for the default one.
+func (r *reader) databaseIn(a arguments) string {
+	if !a.all[0].Type.IsText() {
+		name, _ := r.byOID[a.number(0)].(string)
+		return choose(r.databaseOIDs[name] == a.number(0), name, "")
 	}
+	name := a.text(0)
+	if r.databaseOIDs[name] == 0 && name != r.Session.Database && name != dbname.Default {
+		eval.FailAs("3D000", "database %.200q does not exist", name)
+	}
+	return choose(r.databaseOIDs[name] != 0, name, "")
 }
 
 // defineAbsent defines the functions of things that nodedb does not have. Tools call them on empty catalogs.
@@ -210,11 +219,9 @@ func defineAbsent() {
 		"pg_get_function_sqlbody", 1, always(nil), text, oid)
 	define("pg_stat_get_numscans", 1, always(nil), bigint, oid)
 	define("shobj_description", 2, always(nil), text, oid, text)
-	define("pg_get_serial_sequence", 2, always(nil), text, text, text)
 	define("pg_tablespace_location", 1, always(""), text, oid)
 	define("pg_relation_is_publishable pg_is_other_temp_schema", 1, always(false), boolean, oid)
 	define("pg_is_in_recovery", 0, always(false), boolean)
-	define("pg_my_temp_schema", 0, always(0), oid)
 	define("acldefault", 2, func(_ *reader, a arguments) any {
 		kind := map[string]string{"r": "table", "n": "schema", "f": "function", "d": "database"}[a.text(0)]
 		if kind == "" {
@@ -265,7 +272,7 @@ func definePrivileges() {
 	definePrivilege("has_column_privilege", onTable, eval.RegClass, bigint)
 	definePrivilege("has_function_privilege", func(r *reader, who *schema.Access, a arguments) any {
 		f, own := r.byOID[a.number(0)].(*function)
-		return !own || on("function", who, f.Resource(f.in.name), a)
+		return !own || on("function", who, f.Resource(f.in.keyspace.Name), a)
 	}, eval.RegProcedure)
 	for _, t := range []*types.Type{text, oid} {
 		definePrivilege("has_schema_privilege", func(r *reader, who *schema.Access, a arguments) any {
@@ -276,12 +283,14 @@ func definePrivileges() {
 				eval.FailAs("3F000", "schema %.200q does not exist", a.text(0))
 			}
 			if n, ok := r.byOID[number].(*namespace); ok {
-				return on("schema", who, schema.TablesResource(n.name), a)
+				return on("schema", who, schema.TablesResource(n.keyspaceName()), a)
 			}
 			return nil
 		}, t)
 		definePrivilege("has_database_privilege", func(r *reader, who *schema.Access, a arguments) any {
-			r.checkDatabase(a, 0)
+			if name := r.databaseIn(a); name != "" {
+				return on("database", who, schema.TablesResource(dbname.Keyspace(name, dbname.Public)), a)
+			}
 			return on("database", who, schema.KeyspaceResource(""), a)
 		}, t)
 		definePrivilege("pg_has_role", func(r *reader, who *schema.Access, a arguments) any {

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 )
 
 // The rows of information_schema. As in PostgreSQL, it lists only relations on which the role has some privilege.
@@ -20,7 +22,8 @@ func init() {
 	})
 	fill("tables", tableName+"table_type is_insertable_into is_typed=NO", func(r *reader, emit emit) {
 		r.eachPermitted("rv", func(rel *relation) {
-			emit(r.Session.Database, rel.in.name, rel.name, choose(rel.kind == "v", "VIEW", "BASE TABLE"), yesNo(rel.table != nil))
+			table := choose(dbname.IsTemporary(rel.in.name), "LOCAL TEMPORARY", "BASE TABLE")
+			emit(r.Session.Database, rel.in.name, rel.name, choose(rel.kind == "v", "VIEW", table), yesNo(rel.table != nil))
 		})
 	})
 	fill("views", tableName+"view_definition check_option=NONE is_updatable=NO is_insertable_into=NO is_trigger_updatable=NO "+
@@ -31,9 +34,8 @@ func init() {
 	})
 	fill("columns", tableName+"column_name ordinal_position column_default is_nullable data_type udt_catalog udt_name "+
 		"dtd_identifier is_updatable character_maximum_length character_octet_length numeric_precision numeric_precision_radix "+
-		"numeric_scale datetime_precision udt_schema=pg_catalog is_self_referencing=NO is_identity=NO identity_cycle=NO "+
-		"is_generated=NEVER", (*reader).columnRows)
-	fillConstraints()
+		"numeric_scale datetime_precision udt_schema is_generated generation_expression is_identity identity_generation "+
+		"identity_start identity_increment identity_maximum identity_minimum identity_cycle=NO is_self_referencing=NO", (*reader).columnRows)
 	fillPrivileges()
 	fillRoutines()
 }
@@ -61,12 +63,25 @@ func (r *reader) columnRows(emit emit) {
 		for i, a := range r.attributes(rel) {
 			var initial any
 			if a.column != nil {
-				initial = orNull(a.column.DefaultSQL())
+				initial = orNull(r.defaultOf(rel.table, a.column))
 			}
 			length, octets := a.lengths()
 			precision, radix, scale := a.precision()
-			emit(database, schema, table, a.name, i+1, initial, yesNo(!a.notNull), choose(a.of.element != nil, "ARRAY", a.of.long),
-				database, a.of.name, strconv.Itoa(i+1), yesNo(rel.table != nil), length, octets, precision, radix, scale, a.secondDigits())
+			kind, in, generated := a.of.long, PGCatalog, rel.isGenerated(a.column)
+			if e, ok := r.byOID[a.of.oid].(*enum); ok {
+				kind, in = "USER-DEFINED", e.in.name
+			}
+			row := []any{
+				database, schema, table, a.name, i + 1, choose(generated, nil, initial), yesNo(!a.notNull),
+				choose(a.of.element != nil, "ARRAY", kind), database, a.of.name, strconv.Itoa(i + 1), yesNo(rel.table != nil), length, octets,
+				precision, radix, scale, a.secondDigits(), in, choose(generated, "ALWAYS", "NEVER"), choose(generated, initial, nil),
+			}
+			if identity := identityOf(a.column); identity == "" || r.sequenceOf[a.column] == nil {
+				emit(append(row, "NO", nil, nil, nil, nil, nil)...)
+			} else {
+				q := r.sequenceOf[a.column].sequence
+				emit(append(row, "YES", choose(identity == "a", "ALWAYS", "BY DEFAULT"), digits(q.Start), "1", digits(q.Max), digits(q.Min))...)
+			}
 		}
 	})
 }
@@ -104,41 +119,6 @@ func (a *attribute) secondDigits() any {
 		return nil
 	}
 	return choose(a.modifier < 0, 6, a.modifier)
-}
-
-func fillConstraints() {
-	// each goes through the constraints, with the values of constraintName and tableName.
-	each := func(r *reader, f func(c *constraint, names []any)) {
-		r.eachPermitted("r", func(rel *relation) {
-			for _, c := range rel.constraints {
-				f(c, []any{r.Session.Database, rel.in.name, c.name, r.Session.Database, rel.in.name, rel.name})
-			}
-		})
-	}
-	fill("table_constraints", constraintName+tableName+"constraint_type is_deferrable=NO initially_deferred=NO enforced=YES",
-		func(r *reader, emit emit) {
-			each(r, func(c *constraint, names []any) {
-				emit(append(names, c.kind())...)
-			})
-		})
-	fill("check_constraints", constraintName+"check_clause", func(r *reader, emit emit) {
-		each(r, func(c *constraint, names []any) {
-			if c.index == nil {
-				emit(append(names[:3], "(("+c.check+"))")...)
-			}
-		})
-	})
-	for name, more := range map[string]string{"key_column_usage": " ordinal_position", "constraint_column_usage": ""} {
-		fill(name, constraintName+tableName+"column_name"+more, func(r *reader, emit emit) {
-			each(r, func(c *constraint, names []any) {
-				for i, column := range c.columns {
-					if c.index != nil || name == "constraint_column_usage" {
-						emit(append(names, column.Name, i+1)...)
-					}
-				}
-			})
-		})
-	}
 }
 
 func fillPrivileges() {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -41,11 +42,18 @@ func (r *reader) schemasFor(text string) (schemas []string, name string) {
 	}
 	switch {
 	case rest == "" && len(parts) == 1:
-		return append(slices.Clip(r.Path), PGCatalog), parts[0]
+		return append(r.path(), PGCatalog), parts[0]
+	case rest == "" && len(parts) == 2 && parts[0] == dbname.Temporary:
+		return []string{r.Session.Temporary}, parts[1]
 	case rest == "" && len(parts) == 2:
 		return parts[:1], parts[1]
 	}
 	return nil, ""
+}
+
+// path returns the schemas in which a relation is looked for.
+func (r *reader) path() []string {
+	return slices.Clip(append([]string{r.Session.Temporary}, r.Path...))
 }
 
 func (r *reader) find(schemas []string, name string) *relation {
@@ -59,7 +67,7 @@ func (r *reader) find(schemas []string, name string) *relation {
 
 // visible reports whether a relation's name alone finds it.
 func (r *reader) visible(rel *relation) bool {
-	first := r.find(r.Path, rel.name)
+	first := r.find(r.path(), rel.name)
 	return first == nil && rel.in.name == PGCatalog || first != nil && first.in == rel.in
 }
 
@@ -97,8 +105,8 @@ func (r *reader) nameOf(t *types.Type, oid int64) string {
 	switch io := oid - firstIOFunction; {
 	case oid == 0:
 		return "-"
-	case t.Equal(eval.RegType) && typesByOID[oid] != nil:
-		return typesByOID[oid].long
+	case t.Equal(eval.RegType) && r.typeName(oid, -1) != "":
+		return r.typeName(oid, -1)
 	case t.Equal(eval.RegRole) && r.roleName(oid) != "":
 		return quote(r.roleName(oid))
 	case t.Equal(eval.RegProc) && io >= 0 && io < int64(len(ioFunctions)):
@@ -110,10 +118,7 @@ func (r *reader) nameOf(t *types.Type, oid int64) string {
 // lookup finds the OID of a name of regclass or one of its like. It returns 0 if there is none.
 func (r *reader) lookup(t *types.Type, text string) int64 {
 	if t.Equal(eval.RegType) {
-		if found := typeNamed(text); found != nil {
-			return found.oid
-		}
-		return 0
+		return r.lookupType(text)
 	}
 	if t.Equal(eval.RegProc) || t.Equal(eval.RegProcedure) {
 		return r.lookupFunction(text)

@@ -7,11 +7,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -27,16 +30,21 @@ const (
 	firstOID            = 16384 // of users' objects
 )
 
-// objects are all that has an OID in one version of the schema. Immutable, but for relation.columns.
+// objects are all that has an OID for one database, in one version of the schema. Immutable, but for relation.columns.
 type objects struct {
-	of          *schema.Catalog
-	namespaces  []*namespace
-	relations   []*relation
-	constraints []*constraint
-	functions   []*function
-	roleOIDs    map[string]int64
-	byOID       map[int64]any
-	byName      map[[2]string]*relation
+	of           *schema.Catalog
+	namespaces   []*namespace
+	relations    []*relation
+	constraints  []*constraint
+	functions    []*function
+	enums        []*enum // each is followed by its array type
+	roleOIDs     map[string]int64
+	byOID        map[int64]any
+	byName       map[[2]string]*relation
+	byKeyspace   map[string]*namespace
+	byTable      map[*schema.Table]*relation
+	sequenceOf   map[*schema.Column]*relation
+	databaseOIDs map[string]int64 // of those that CREATE DATABASE has made
 
 	tablespaceOIDs map[string]int64 // of those that have tables
 }
@@ -49,12 +57,14 @@ type namespace struct {
 
 // relation is a row of pg_class.
 type relation struct {
-	oid    int64
-	name   string
-	in     *namespace
-	kind   string        // r: table, v: view, m: materialized view, i: index
-	table  *schema.Table // nil for a SQL view and for the catalog's own
-	system *Table
+	oid      int64
+	name     string
+	in       *namespace
+	kind     string        // r: table, v: view, m: materialized view, i: index, S: sequence
+	table    *schema.Table // of a table or a materialized view, but for the catalog's own
+	system   *Table
+	sequence *sequence
+	rule     int64 // of a SQL view: its OID in pg_rewrite
 
 	indexes     []*relation
 	constraints []*constraint
@@ -62,19 +72,11 @@ type relation struct {
 
 	// Of an index.
 	on    *relation
-	index *schema.Index // nil for the primary key
-	key   []*schema.Column
+	index *schema.Index    // nil for the primary key
+	key   []*schema.Column // nil for an expression
+	shape schema.Shape
 
 	columns [2]atomic.Pointer[[]attribute] // with lists as json, and as arrays: see reader.attributes
-}
-
-type constraint struct {
-	oid     int64
-	name    string
-	on      *relation
-	index   *relation // of a primary key
-	check   string    // otherwise
-	columns []*schema.Column
 }
 
 type function struct {
@@ -96,37 +98,73 @@ func (r *relation) tablespace() string {
 	return choose(after == 0, name, "")
 }
 
-// latest caches the objects of the last schema that was asked for.
-var latest atomic.Pointer[objects]
+// version has the objects of one schema for each scope that was asked for.
+type version struct {
+	of     *schema.Catalog
+	scopes sync.Map // of scope to *objects
+}
 
-func objectsOf(c *schema.Catalog) *objects {
-	if o := latest.Load(); o != nil && o.of == c {
-		return o
+// scope is a database, or "" for all keyspaces, and a keyspace of temporary tables, or "".
+type scope struct{ database, temporary string }
+
+// latest caches the last schema that was asked for.
+var latest atomic.Pointer[version]
+
+func objectsOf(c *schema.Catalog, session *settings.Session) *objects {
+	in, v := scope{database: session.OwnDatabase()}, latest.Load()
+	if session != nil && c.Keyspaces[session.Temporary] != nil {
+		in.temporary = session.Temporary
 	}
-	o := &objects{of: c, byOID: map[int64]any{}, byName: map[[2]string]*relation{}, roleOIDs: map[string]int64{}}
+	if v == nil || v.of != c {
+		v = &version{of: c}
+		latest.Store(v)
+	}
+	o, ok := v.scopes.Load(in)
+	if !ok {
+		o, _ = v.scopes.LoadOrStore(in, newObjects(c, in))
+	}
+	return o.(*objects)
+}
+
+func newObjects(c *schema.Catalog, in scope) *objects {
+	o := &objects{
+		of: c, byOID: map[int64]any{}, byName: map[[2]string]*relation{}, byKeyspace: map[string]*namespace{},
+		byTable: map[*schema.Table]*relation{}, sequenceOf: map[*schema.Column]*relation{}, roleOIDs: map[string]int64{},
+		tablespaceOIDs: map[string]int64{}, databaseOIDs: map[string]int64{},
+	}
 	o.addSystem()
-	var tables []*relation
 	for _, name := range slices.Sorted(maps.Keys(c.Keyspaces)) {
-		tables = append(tables, o.addKeyspace(c.Keyspaces[name])...)
+		switch k := c.Keyspaces[name]; {
+		case dbname.IsTemporary(name) && name != in.temporary:
+		case in.database == "":
+			o.addKeyspace(k, name)
+		case k.Place.Database == in.database:
+			o.addKeyspace(k, k.SchemaName())
+		}
 	}
 	// Older tables come first, so that a new table never takes the OID of an existing one.
-	slices.SortFunc(tables, func(a, b *relation) int { return cmp.Compare(a.table.Storage, b.table.Storage) })
+	tables := slices.SortedFunc(maps.Keys(o.byTable), func(a, b *schema.Table) int {
+		return cmp.Or(cmp.Compare(a.Storage, b.Storage), cmp.Compare(a.Name, b.Name))
+	})
 	for _, t := range tables {
-		t.oid = o.assign(t, "table", string(t.table.ID[:]))
+		o.byTable[t].oid = o.assign(o.byTable[t], "table", string(t.ID[:]))
 	}
 	for _, t := range tables {
-		o.addParts(t)
+		if rel := o.byTable[t]; rel.kind == "r" {
+			o.addParts(rel)
+		}
 	}
 	for _, name := range c.Roles.Names() {
 		o.roleOIDs[name] = o.assign(role(name), "role", name)
 	}
-	o.tablespaceOIDs = map[string]int64{}
+	for _, name := range c.Databases() {
+		o.databaseOIDs[name] = o.assign(name, "database", name)
+	}
 	for _, t := range tables {
-		if name := t.tablespace(); name != "" && o.tablespaceOIDs[name] == 0 {
+		if name := o.byTable[t].tablespace(); name != "" && o.tablespaceOIDs[name] == 0 {
 			o.tablespaceOIDs[name] = o.assign(tablespace(name), "tablespace", name)
 		}
 	}
-	latest.Store(o)
 	return o
 }
 
@@ -153,109 +191,102 @@ func (o *objects) addSystem() {
 	}
 }
 
-// add lists a relation. An index may have the name of a table, which then wins.
+// add lists a relation. An index or a sequence may have the name of a table, which then wins.
 func (o *objects) add(r *relation) *relation {
 	o.relations = append(o.relations, r)
-	if name := [2]string{r.in.name, r.name}; r.kind != "i" || o.byName[name] == nil {
+	if name := [2]string{r.in.name, r.name}; r.kind != "i" && r.kind != "S" || o.byName[name] == nil {
 		o.byName[name] = r
 	}
 	return r
 }
 
-// addKeyspace returns the tables and materialized views, which have no OIDs yet.
-func (o *objects) addKeyspace(k *schema.Keyspace) (tables []*relation) {
-	n := &namespace{name: k.Name, keyspace: k}
+// addKeyspace leaves the relations in byTable without OIDs.
+func (o *objects) addKeyspace(k *schema.Keyspace, as string) {
+	n := &namespace{name: as, keyspace: k}
 	n.oid = o.assign(n, "keyspace", k.Name)
-	o.namespaces = append(o.namespaces, n)
-	for _, name := range k.Tables.Names() {
-		if name == plan.SequencesTable { // tools would take it for one of the application's
-			continue
+	o.namespaces, o.byKeyspace[k.Name] = append(o.namespaces, n), n
+	for _, t := range k.Tables.Sorted() {
+		switch {
+		case t.Name == plan.SequencesTable: // tools would take it for one of the application's
+		case t.IsSequence():
+			o.byTable[t] = o.add(&relation{name: t.Name, in: n, kind: "S", sequence: &sequence{Sequence: *t.Sequence(), stored: t}})
+		default:
+			o.byTable[t] = o.add(&relation{name: t.Name, in: n, kind: "r", table: t})
 		}
-		tables = append(tables, o.add(&relation{name: name, in: n, kind: "r", table: k.Tables.Get(name)}))
 	}
 	for _, t := range k.Views() {
-		tables = append(tables, o.add(&relation{name: t.Name, in: n, kind: "m", table: t}))
+		o.byTable[t] = o.add(&relation{name: t.Name, in: n, kind: "m", table: t})
 	}
 	for _, name := range slices.Sorted(maps.Keys(k.SQLViews)) {
 		view := o.add(&relation{name: name, in: n, kind: "v"})
-		view.oid = o.assign(view, "view", k.Name, name)
+		view.oid, view.rule = o.assign(view, "view", k.Name, name), o.assign(name, "rule", k.Name, name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(k.Enums)) {
+		o.addEnum(n, name)
 	}
 	for _, f := range k.Functions {
 		own := &function{Function: f, in: n}
 		own.oid = o.assign(own, "function", k.Name, f.Signature())
 		o.functions = append(o.functions, own)
 	}
-	return tables
 }
 
-// addParts adds a table's indexes, constraints and defaults.
+// addParts adds a table's indexes, constraints, defaults and sequences.
 func (o *objects) addParts(r *relation) {
 	t, id := r.table, string(r.table.ID[:])
-	addIndex := func(kind, name string, index *schema.Index, key ...*schema.Column) *relation {
-		x := o.add(&relation{name: name, in: r.in, kind: "i", on: r, index: index, key: key})
-		x.oid, r.indexes = o.assign(x, kind, id, name), append(r.indexes, x)
-		return x
-	}
 	addConstraint := func(c *constraint) {
 		c.on, c.oid = r, o.assign(c, "constraint", id, c.name)
 		o.constraints, r.constraints = append(o.constraints, c), append(r.constraints, c)
 	}
-	if r.kind == "m" {
-		return
+	addIndex := func(kind string, index *schema.Index) {
+		if x := newIndex(r, index); x != nil {
+			x.oid, r.indexes = o.assign(o.add(x), kind, id, x.name), append(r.indexes, x)
+			if index == nil || index.IsConstraint() {
+				addConstraint(&constraint{name: x.name, index: x, columns: x.key})
+			}
+		}
 	}
 	if t.HiddenKey() == nil {
-		key := addIndex("key", t.Name+"_pkey", nil, slices.Concat(t.PartitionKey, t.Clustering)...)
-		addConstraint(&constraint{name: key.name, index: key, columns: key.key})
+		addIndex("key", nil)
 	}
 	for _, x := range t.Indexes {
-		if t.IsKeyIndex(x) {
-			continue
-		}
-		if x.Unique != nil {
-			index := addIndex("index", x.Name, x, uniqueColumns(t, x)...)
-			if x.IsConstraint() {
-				addConstraint(&constraint{name: x.Name, index: index, columns: index.key})
-			}
-		} else if c, ok := t.Column(x.Column); ok {
-			addIndex("index", x.Name, x, c)
+		if !t.IsKeyIndex(x) {
+			addIndex("index", x)
 		}
 	}
 	for _, check := range checksOf(t) {
 		addConstraint(check)
 	}
+	for _, l := range o.of.LinksOf(t) {
+		addConstraint(&constraint{name: l.Name, link: l, columns: l.From, notValid: l.NotValid})
+	}
+	r.defaults = map[*schema.Column]int64{}
 	for _, c := range t.Declared() {
 		if c.Default != "" {
-			if r.defaults == nil {
-				r.defaults = map[*schema.Column]int64{}
-			}
+			o.addSequenceOf(r, c)
+		}
+		if c.Default != "" && identityOf(c) == "" || t.GenerationOf(c) != nil {
 			r.defaults[c] = o.assign(c, "default", id, c.Name)
 		}
 	}
 }
 
-func uniqueColumns(t *schema.Table, x *schema.Index) (list []*schema.Column) {
-	for _, name := range x.Unique.Columns {
-		c, _ := t.Column(name)
-		list = append(list, c)
-	}
-	return list
+// number returns the attnum of a table's column, or 0 for nil.
+func (r *relation) number(c *schema.Column) int64 {
+	return int64(1 + slices.Index(r.table.Declared(), c))
 }
 
-// isUnique reports whether an index is the primary key or a unique index.
-func (r *relation) isUnique() bool { return r.index == nil || r.index.Unique != nil }
-
-// numbers returns the attnum of some of a table's columns.
 func (r *relation) numbers(columns []*schema.Column) (list []int64) {
 	for _, c := range columns {
-		list = append(list, int64(1+slices.Index(r.table.Declared(), c)))
+		list = append(list, r.number(c))
 	}
 	return list
 }
 
 // Attribute returns a column's attrelid and attnum, by which a client finds the column of a result in pg_attribute.
 // Both are 0 for a hidden key and for a system table, which the catalog does not list.
-func Attribute(c *schema.Catalog, t *schema.Table, column *schema.Column) (table uint32, number uint16) {
-	rel, i := objectsOf(c).byName[[2]string{t.Keyspace, t.Name}], slices.Index(t.Declared(), column)
+func Attribute(c *schema.Catalog, in *settings.Session, t *schema.Table, column *schema.Column) (table uint32, number uint16) {
+	rel, i := objectsOf(c, in).byTable[t], slices.Index(t.Declared(), column)
 	if rel == nil || rel.table != t || i < 0 || i >= math.MaxInt16 {
 		return 0, 0
 	}

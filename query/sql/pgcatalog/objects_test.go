@@ -37,7 +37,7 @@ func TestANewTableWithTheSameHashGetsAnotherOID(t *testing.T) {
 		seen[hash] = n
 	}
 	oidOf := func(table *schema.Table, among ...*schema.Table) int64 {
-		return objectsOf(catalogOf(among...)).byName[[2]string{"ks", table.Name}].oid
+		return objectsOf(catalogOf(among...), nil).byName[[2]string{"ks", table.Name}].oid
 	}
 	alone := oidOf(older, older)
 	if oidOf(newer, newer) != alone {

@@ -3,12 +3,13 @@
 // query/postgres/settings and lower layers. Start reading at Catalog, then table.go and objects.go.
 //
 // Invariants:
-//  1. An OID is a function of the schema alone, so all nodes agree on it, and no two objects share one (objects.go).
+//  1. An OID is a function of the schema and the database alone, so all nodes agree on it, and no two objects share one (objects.go).
 //  2. Rows are made when a query runs, and only with the columns that it needs. Plans hold none.
 //  3. What a role may see is decided when a query runs, by the role that runs it (roles.go).
 package pgcatalog
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -38,8 +39,15 @@ type Binder interface {
 	ColumnType(t *schema.Table, c *schema.Column) int64
 	// TypeOID returns the OID of the type in which values are sent to clients.
 	TypeOID(t *types.Type) int64
-	// View returns the query of a SQL view, and its columns. A view that can't be bound has no columns.
-	View(x *eval.Run, k *schema.Keyspace, name string) (query string, names []string, of []*types.Type)
+	View(x *eval.Run, k *schema.Keyspace, name string) View
+}
+
+// View is a SQL view. One that can't be bound has no columns.
+type View struct {
+	Query string
+	Names []string
+	Types []*types.Type
+	Reads [][2]string // the keyspaces and names of its tables and views
 }
 
 // Host is what only the node knows. It is in Run.Host.
@@ -49,6 +57,8 @@ type Host interface {
 	// TableBytes estimates the size of this node's replica of a table.
 	TableBytes(t *schema.Table) int64
 	Activity() []Activity
+	// SequencePosition is that of exec.Executor.
+	SequencePosition(ctx context.Context, t *schema.Table, c *schema.Column) (last int64, called bool, err error)
 }
 
 // Activity is a SQL query that runs on this node.
@@ -68,7 +78,7 @@ type reader struct {
 }
 
 func (c *Catalog) reader(x *eval.Run) *reader {
-	r := &reader{Catalog: c, objects: objectsOf(c.Schema), x: x}
+	r := &reader{Catalog: c, objects: objectsOf(c.Schema, c.Session), x: x}
 	if x != nil {
 		r.host, _ = x.Host.(Host)
 	}

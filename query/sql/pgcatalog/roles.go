@@ -143,9 +143,18 @@ func (rel *relation) resource() schema.Resource {
 	case "i":
 		return rel.on.resource()
 	case "m":
-		return schema.TableResource(rel.in.name, rel.table.Base.Name)
+		return schema.TableResource(rel.table.Keyspace, rel.table.Base.Name)
+	case "S":
+		return schema.TableResource(rel.sequence.stored.Keyspace, rel.sequence.stored.Name)
 	}
-	return schema.TableResource(rel.in.name, rel.name)
+	return schema.TableResource(rel.in.keyspaceName(), rel.name)
+}
+
+func (n *namespace) keyspaceName() string {
+	if n.keyspace == nil {
+		return n.name
+	}
+	return n.keyspace.Name
 }
 
 // allows reports whether a role, or everybody if it is nil, has a privilege on a relation. SQL views and the catalog

@@ -1,11 +1,13 @@
 package pgcatalog
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -24,22 +26,22 @@ func fillRelations() {
 			emit(n.oid, n.name)
 		}
 	})
-	fill("pg_class", "oid relname relnamespace relkind relam relhasindex relnatts relchecks relreplident relacl "+
-		"reltablespace relowner=6171 reltuples=-1 relpersistence=p relispopulated=t", (*reader).classRows)
-	fill("pg_attribute", "attrelid attname attnum atttypid atttypmod attlen attndims attbyval attalign attstorage "+
-		"attnotnull atthasdef attcollation attstattarget=-1 attcacheoff=-1 attislocal=t", func(r *reader, emit emit) {
+	fill("pg_class", "oid relname relnamespace relkind relam relhasindex relnatts relchecks relreplident relacl reltablespace "+
+		"relhastriggers relhasrules relpersistence relowner=6171 reltuples=-1 relispopulated=t", (*reader).classRows)
+	fill("pg_attribute", "attrelid attname attnum atttypid atttypmod attlen attndims attbyval attalign attstorage attnotnull "+
+		"atthasdef attcollation attidentity attgenerated attstattarget=-1 attcacheoff=-1 attislocal=t", func(r *reader, emit emit) {
 		for _, rel := range r.relations {
 			for i, a := range r.attributes(rel) {
 				t := a.of
-				emit(rel.oid, a.name, i+1, t.oid, a.modifier, t.length, t.element != nil, t.byValue(), t.alignment(),
-					t.storage(), a.notNull, rel.defaults[a.column] != 0, t.collation())
+				emit(rel.oid, a.name, i+1, t.oid, a.modifier, t.length, t.element != nil, t.byValue(), t.alignment(), t.storage(),
+					a.notNull, rel.defaults[a.column] != 0, t.collation(), identityOf(a.column), choose(rel.isGenerated(a.column), "s", ""))
 			}
 		}
 	})
 	fill("pg_attrdef", "oid adrelid adnum adbin", func(r *reader, emit emit) {
 		r.eachColumn(func(rel *relation, number int, c *schema.Column) {
 			if oid := rel.defaults[c]; oid != 0 {
-				emit(oid, rel.oid, number, c.DefaultSQL())
+				emit(oid, rel.oid, number, r.defaultOf(rel.table, c))
 			}
 		})
 	})
@@ -53,37 +55,28 @@ func fillRelations() {
 			}
 		})
 	})
-	fill("pg_index", "indexrelid indrelid indnatts indnkeyatts indisunique indisprimary indkey indcollation indclass "+
-		"indoption indisvalid indimmediate=t indisready=t indislive=t", func(r *reader, emit emit) {
-		for x := range r.ofKind("i") {
-			n, primary, zeros := len(x.key), x.index == nil, make([]int64, len(x.key))
-			valid := primary || x.index.Unique == nil && !x.index.Building ||
-				x.index.Unique != nil && x.index.Unique.Stage == schema.UniqueReady
-			emit(x.oid, x.on.oid, n, n, x.isUnique(), primary, x.on.numbers(x.key), zeros, zeros, zeros, valid)
-		}
-	})
-	fill("pg_constraint", "oid conname connamespace conrelid conkey contype conindid conbin connoinherit confupdtype "+
-		"confdeltype confmatchtype convalidated=t conislocal=t", func(r *reader, emit emit) {
-		for _, c := range r.constraints {
-			kind, index, check := "c", int64(0), any("("+c.check+")")
-			if c.index != nil {
-				kind, index, check = choose(c.index.index == nil, "p", "u"), c.index.oid, nil
-			}
-			emit(c.oid, c.name, c.on.in.oid, c.on.oid, c.on.numbers(c.columns), kind, index, check, index != 0, " ", " ", " ")
-		}
-	})
+}
+
+func (rel *relation) isGenerated(c *schema.Column) bool {
+	return c != nil && rel.table.GenerationOf(c) != nil
+}
+
+// isLinked is relhastriggers. PostgreSQL enforces foreign keys by triggers, so its tools look for them only if it is set.
+func (r *reader) isLinked(rel *relation) bool {
+	return rel.table != nil && r.Schema.IsLinked(rel.table)
 }
 
 func (r *reader) classRows(emit emit) {
-	methods := map[string]int{"r": heapOID, "m": heapOID, "i": btreeOID}
 	for _, rel := range r.relations {
 		checks := 0
 		for _, c := range rel.constraints {
-			checks += choose(c.index == nil, 1, 0)
+			checks += choose(c.check != "", 1, 0)
 		}
-		emit(rel.oid, rel.name, rel.in.oid, rel.kind, methods[rel.kind], len(rel.indexes) > 0,
+		method := map[string]int{"r": heapOID, "m": heapOID, "i": methods[rel.method()]}[rel.kind]
+		emit(rel.oid, rel.name, rel.in.oid, rel.kind, method, len(rel.indexes) > 0,
 			func() any { return len(r.attributes(rel)) }, checks, choose(rel.table != nil, "d", "n"),
-			func() any { return r.acl(rel) }, r.tablespaceOIDs[rel.tablespace()])
+			func() any { return r.acl(rel) }, r.tablespaceOIDs[rel.tablespace()], r.isLinked(rel), rel.rule != 0,
+			choose(dbname.IsTemporary(rel.in.name), "t", "p"))
 	}
 }
 
@@ -125,14 +118,7 @@ func (r *reader) languages() (names []string) {
 
 func fillTypes() {
 	fill("pg_type", "oid typname typlen typbyval typtype typcategory typelem typarray typinput typoutput typreceive typsend "+
-		"typalign typstorage typcollation typnamespace=11 typowner=6171 typisdefined=t typdelim=, typtypmod=-1",
-		func(_ *reader, emit emit) {
-			for _, t := range pgTypes {
-				io, pseudo := firstIOFunction+slices.Index(ioFunctions, t.io+"in"), strings.Contains("PX", t.scalar().category)
-				emit(t.oid, t.name, t.length, t.byValue(), choose(pseudo, "p", "b"), t.category,
-					choose(t.element != nil, t.scalar().oid, 0), t.array, io, io+1, io+2, io+3, t.alignment(), t.storage(), t.collation())
-			}
-		})
+		"typalign typstorage typcollation typnamespace typowner=6171 typisdefined=t typdelim=, typtypmod=-1", (*reader).typeRows)
 	fill("pg_proc", "oid proname pronamespace prolang prokind proisstrict pronargs prorettype proargtypes proargnames prosrc "+
 		"proowner=6171 procost=100 provolatile=v proparallel=u", (*reader).functionRows)
 	fill("pg_aggregate", "aggfnoid aggtranstype agginitval aggkind=n aggfinalmodify=r aggmfinalmodify=r", func(r *reader, emit emit) {
@@ -157,8 +143,24 @@ func fillTypes() {
 	})
 	fill("pg_am", "oid amname amtype", func(_ *reader, emit emit) {
 		emit(heapOID, "heap", "t")
-		emit(btreeOID, "btree", "i")
+		for _, name := range slices.Sorted(maps.Keys(methods)) {
+			emit(methods[name], name, "i")
+		}
 	})
+}
+
+func (r *reader) typeRows(emit emit) {
+	row := func(t *pgType, in int64) {
+		io, pseudo := firstIOFunction+slices.Index(ioFunctions, t.io+"in"), strings.Contains("PX", t.scalar().category)
+		emit(t.oid, t.name, t.length, t.byValue(), choose(pseudo, "p", choose(t.category == "E", "e", "b")), t.category,
+			choose(t.element != nil, t.scalar().oid, 0), t.array, io, io+1, io+2, io+3, t.alignment(), t.storage(), t.collation(), in)
+	}
+	for _, t := range pgTypes {
+		row(t, pgCatalogOID)
+	}
+	for _, e := range r.enums {
+		row(&e.pgType, e.in.oid)
+	}
 }
 
 func (r *reader) functionRows(emit emit) {
@@ -180,13 +182,13 @@ func (r *reader) functionRows(emit emit) {
 func fillViews() {
 	for name, kind := range map[string]string{"table": "r", "view": "v", "matview": "m"} {
 		columns := map[string]string{
-			"r": "hasindexes tablespace hasrules=f hastriggers=f rowsecurity=f",
+			"r": "hasindexes tablespace hastriggers hasrules=f rowsecurity=f",
 			"v": "definition", "m": "definition hasindexes=f ispopulated=t",
 		}[kind]
 		fill("pg_"+name+"s", "schemaname "+name+"name "+name+"owner="+ownerName+" "+columns, func(r *reader, emit emit) {
 			for rel := range r.ofKind(kind) {
 				if kind == "r" {
-					emit(rel.in.name, rel.name, len(rel.indexes) > 0, orNull(rel.tablespace()))
+					emit(rel.in.name, rel.name, len(rel.indexes) > 0, orNull(rel.tablespace()), r.isLinked(rel))
 				} else {
 					emit(rel.in.name, rel.name, func() any { return r.viewDefinition(rel) })
 				}
@@ -215,7 +217,12 @@ func fillViews() {
 
 func fillServer() {
 	fill("pg_database", "oid datname dattablespace datdba=6171 encoding=6 datlocprovider=c datallowconn=t datconnlimit=-1 "+
-		"datcollate=C.UTF-8 datctype=C.UTF-8", func(r *reader, emit emit) { emit(databaseOID, r.Session.Database, tablespaceOID) })
+		"datcollate=C.UTF-8 datctype=C.UTF-8", func(r *reader, emit emit) {
+		emit(databaseOID, choose(r.databaseOIDs[r.Session.Database] != 0, dbname.Default, r.Session.Database), tablespaceOID)
+		for _, name := range r.Schema.Databases() {
+			emit(r.databaseOIDs[name], name, tablespaceOID)
+		}
+	})
 	fill("pg_tablespace", "oid spcname spcowner=6171", func(r *reader, emit emit) {
 		emit(tablespaceOID, "pg_default")
 		for _, name := range slices.Sorted(maps.Keys(r.tablespaceOIDs)) {
@@ -244,7 +251,7 @@ func (r *reader) activityRows(emit emit) {
 		session := a.Session.Clone()
 		user := choose(a.Role != "", a.Role, session.User)
 		application, _ := session.Get("application_name")
-		emit(databaseOID, session.Database, choose[any](session.PID != 0, int(session.PID), nil), r.roleOID(user), orNull(user),
+		emit(cmp.Or(r.databaseOIDs[session.OwnDatabase()], databaseOID), session.Database, choose[any](session.PID != 0, int(session.PID), nil), r.roleOID(user), orNull(user),
 			application, a.Start, choose[any](a.Waits, "Client", nil), choose[any](a.Waits, "ClientRead", nil),
 			strings.ToValidUTF8(a.Text, "?"), "client backend")
 	}

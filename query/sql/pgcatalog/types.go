@@ -90,6 +90,7 @@ func typeNamed(name string) *pgType {
 		name = before + after
 	}
 	name = strings.TrimPrefix(strings.Join(strings.Fields(strings.ToLower(name)), " "), PGCatalog+".")
+	name = strings.TrimPrefix(name, `"`+PGCatalog+`".`)
 	name, isArray := strings.CutSuffix(name, "[]")
 	if alias, ok := typeAliases[name]; ok {
 		name = alias
@@ -183,16 +184,21 @@ func (r *reader) attributes(rel *relation) []attribute {
 			list = append(list, attribute{c.Name, of, -1, !c.nullable, nil})
 		}
 	case rel.kind == "i":
-		for _, n := range rel.on.numbers(rel.key) {
-			if n > 0 { // not a hidden key
-				a := r.attributes(rel.on)[n-1]
-				list = append(list, attribute{a.name, a.of, a.modifier, false, nil})
+		for _, c := range rel.indexed() {
+			a := attribute{name: "expr", of: typesByOID[textOID], modifier: -1}
+			if n := rel.on.number(c); n > 0 {
+				a = r.attributes(rel.on)[n-1]
 			}
+			list = append(list, attribute{a.name, a.of, a.modifier, false, nil})
+		}
+	case rel.kind == "S":
+		for _, c := range [][2]string{{"last_value", "int8"}, {"log_cnt", "int8"}, {"is_called", "bool"}} {
+			list = append(list, attribute{c[0], typeNamed(c[1]), -1, true, nil})
 		}
 	case rel.kind == "v":
-		_, names, of := r.Binder.View(r.x, rel.in.keyspace, rel.name)
-		for i, name := range names {
-			list = append(list, attribute{name, typeOf(r.Binder.TypeOID(of[i])), -1, false, nil})
+		view := r.view(rel)
+		for i, name := range view.Names {
+			list = append(list, attribute{name, typeOf(r.Binder.TypeOID(view.Types[i])), -1, false, nil})
 		}
 	default:
 		for _, c := range rel.table.Declared() {
@@ -214,7 +220,9 @@ func (r *reader) attributeOf(t *schema.Table, c *schema.Column) attribute {
 	if c.SQLType == "" {
 		return a
 	}
-	if declared := typeNamed(c.SQLType); declared != nil {
+	if e := r.enumOf(t, c); e != nil {
+		a.of = &e.pgType
+	} else if declared := typeNamed(c.SQLType); declared != nil {
 		a.of = declared
 	}
 	switch _, modifiers, _ := c.TypeName(); {

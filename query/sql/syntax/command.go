@@ -21,8 +21,10 @@ type Command struct {
 	Binary, Hold, Scroll bool   // of DECLARE
 	Count                int64  // of FETCH and MOVE; negative: backward
 	Origin               string // of Count: "absolute", "relative", or "" for a number of rows
-	Mode                 string // of LOCK
-	NoWait               bool   // likewise
+	Mode                 string // of LOCK and SET CONSTRAINTS
+	NoWait               bool   // of LOCK
+
+	Constraints []*From // of SET CONSTRAINTS; nil: all
 }
 
 // AllRows is the Count of FETCH ALL.
@@ -97,6 +99,12 @@ func (p *parser) setCommand(c *Command) {
 	}
 	var a Assignment
 	switch {
+	case p.acceptBeforeName("constraints"):
+		if c.Verb = "SET CONSTRAINTS"; !p.accept("all") {
+			c.Constraints = list(p, p.tableName)
+		}
+		c.Mode = p.phrase("deferred", "immediate")
+		return
 	case p.accept("session", "characteristics", "as", "transaction"):
 		c.Assignments = p.transactionModes("default_", true)
 		return
@@ -226,9 +234,7 @@ func (p *parser) lockCommand(c *Command) {
 	c.Arguments = list(p, func() string {
 		p.accept("only")
 		at := p.token.at
-		if p.name(); p.accept(".") {
-			p.name()
-		}
+		p.tableName()
 		return p.source[at:p.last]
 	})
 	if p.accept("in") {

@@ -19,28 +19,23 @@ type DDL struct {
 	// RestartIdentity says that TRUNCATE has serial and identity columns begin anew.
 	RestartIdentity bool
 
-	Table   *TableDefinition // CREATE TABLE
-	Actions []Action         // ALTER TABLE
-	Index   *IndexDefinition // CREATE INDEX
-	Column  string           // COMMENT ON COLUMN
-	Comment string
-	Role    *RoleOptions // CREATE ROLE, ALTER ROLE
-	Grant   *Grant       // GRANT, REVOKE
+	Table    *TableDefinition // CREATE TABLE
+	Actions  []Action         // ALTER TABLE, INDEX, VIEW, SEQUENCE and TYPE
+	Index    *IndexDefinition // CREATE INDEX
+	Sequence *SequenceOptions // CREATE SEQUENCE
+	Labels   []string         // CREATE TYPE
+	Options  [][2]string      // CREATE DATABASE: names and values
+	Column   string           // COMMENT ON COLUMN
+	Comment  string
+	Role     *RoleOptions // CREATE ROLE, ALTER ROLE
+	Grant    *Grant       // GRANT, REVOKE
 
 	// Refusal is set if the statement is valid in PostgreSQL and has something that nodedb lacks. It was read up to there.
 	Refusal *Error
 }
 
-// IndexDefinition is what CREATE INDEX says beside the table, or a UNIQUE constraint.
-type IndexDefinition struct {
-	Name    string
-	Columns []string
-	Unique  bool
-	Global  bool // USING global
-}
-
 // ddlVerbs are the first words of the statements that ParseDDL reads.
-var ddlVerbs = strings.Fields("create alter drop truncate comment analyze analyse vacuum grant revoke")
+var ddlVerbs = strings.Fields("create alter drop truncate comment analyze analyse vacuum grant revoke do call")
 
 // IsDDL reports whether a text begins like a statement that ParseDDL reads. It is cheap.
 func IsDDL(source string) bool {
@@ -102,44 +97,68 @@ func (p *parser) refuseAny(features []lacking) {
 	}
 }
 
-const (
-	noTemporaryTables = "temporary tables are not supported: use WITH in the query, or create a table and drop it afterwards"
-	noSequences       = "sequences are not objects of their own: use a serial or identity column"
-)
+const noTriggers = "triggers are not supported: use a default, a generated column or a foreign key, or follow the table's change log"
 
 var lackingObjects = []lacking{
-	{"temp", noTemporaryTables}, {"temporary", noTemporaryTables}, {"global", noTemporaryTables}, {"local", noTemporaryTables},
-	{"sequence", noSequences},
-	{"database", "a cluster is one database: use CREATE SCHEMA and DROP SCHEMA"},
-	{"extension", "extensions are not supported; gen_random_uuid() needs none"},
+	{"trigger", noTriggers}, {"or replace trigger", noTriggers}, {"constraint trigger", noTriggers}, {"event trigger", noTriggers},
+	{"procedure", noProcedures}, {"or replace procedure", noProcedures},
+	{"rule", "rules are not supported"}, {"policy", "row-level security is not supported"},
+	{"text search", "PostgreSQL's text search is not supported: CQL's CREATE CUSTOM INDEX has indexes of words"},
 	{"tablespace", "tablespaces are directories of each node: name them in the nodes' setting tablespaces"},
 	{"domain", "domains are not supported: use the base type"},
 	{"default privileges", "default privileges are not supported: a permission ON ALL TABLES IN KEYSPACE covers future tables"},
 }
 
-func (p *parser) ddl(d *DDL) {
-	verb := p.oneOf(ddlVerbs...)
-	if verb == "create" || verb == "alter" || verb == "drop" {
-		p.refuseAny(lackingObjects)
-		p.accept("unlogged") // a promise of less durability is kept by more
-		if verb == "create" && p.accept("unique", "index") {
+const noProcedures = "PL/pgSQL and PostgreSQL's functions and procedures are not supported: move the logic to the application"
+
+// verbAndObject reads what follows CREATE, ALTER or DROP up to the name. It returns "" if it has read the whole statement.
+func (p *parser) verbAndObject(d *DDL, verb string) string {
+	p.refuseAny(lackingObjects)
+	p.accept("unlogged") // a promise of less durability is kept by more
+	if verb == "create" {
+		p.refuseFunction()
+		p.oneOf("global", "local")
+		if p.oneOf("temp", "temporary") != "" {
+			p.createTemporary(d)
+			return ""
+		}
+		if p.accept("unique", "index") {
 			d.Kind = "CREATE INDEX"
 			p.createIndex(d)
 			d.Index.Unique = true
+			return ""
+		}
+	}
+	object := p.oneOf("table", "schema", "index", "view", "role", "user", "group", "sequence", "type", "database", "extension")
+	if object == "user" || object == "group" || object == "role" {
+		p.roleStatement(d, verb, object == "user")
+		return ""
+	}
+	return verb + " " + object
+}
+
+func (p *parser) ddl(d *DDL) {
+	verb := p.oneOf(ddlVerbs...)
+	if verb == "create" || verb == "alter" || verb == "drop" {
+		if verb = p.verbAndObject(d, verb); verb == "" {
 			return
 		}
-		object := p.oneOf("table", "schema", "index", "view", "role", "user", "group")
-		if object == "user" || object == "group" || object == "role" {
-			p.roleStatement(d, verb, object == "user")
-			return
-		}
-		verb += " " + object
 	}
 	switch d.Kind = strings.ToUpper(verb); verb {
+	case "do", "call":
+		p.refuse(noProcedures)
 	case "create table":
 		p.createTable(d)
-	case "alter table":
+	case "alter table", "alter index", "alter view":
 		p.alterTable(d)
+	case "create sequence", "alter sequence":
+		p.sequenceStatement(d)
+	case "create type", "alter type":
+		p.typeStatement(d)
+	case "create database", "alter database", "drop database":
+		p.databaseStatement(d)
+	case "create extension", "drop extension":
+		p.extensionStatement(d)
 	case "create schema":
 		d.If, d.Names = p.accept("if", "not", "exists"), []*From{p.schemaName()}
 		p.refuseAny([]lacking{{"authorization", "schemas have no owner: GRANT ALL ON KEYSPACE gives a role all permissions"}})
@@ -152,14 +171,14 @@ func (p *parser) ddl(d *DDL) {
 		p.createIndex(d)
 	case "drop schema":
 		d.If, d.Names, d.Cascade = p.accept("if", "exists"), list(p, p.schemaName), p.cascade()
-	case "drop table", "drop view", "drop index":
+	case "drop table", "drop view", "drop index", "drop sequence", "drop type":
 		p.acceptBeforeName("concurrently")
 		d.If, d.Names, d.Cascade = p.accept("if", "exists"), list(p, p.tableName), p.cascade()
 	case "truncate":
 		p.accept("table")
 		d.Kind, d.Names = "TRUNCATE TABLE", list(p, p.onlyTable)
 		d.RestartIdentity = !p.accept("continue", "identity") && p.accept("restart", "identity")
-		p.cascade()
+		d.Cascade = p.cascade()
 	case "comment":
 		p.comment(d)
 	case "analyze", "analyse", "vacuum":
@@ -195,58 +214,42 @@ func (p *parser) stringConstant() string {
 	return p.next()
 }
 
-func (p *parser) createIndex(d *DDL) {
-	p.acceptBeforeName("concurrently")
-	d.If, d.Index = p.accept("if", "not", "exists"), &IndexDefinition{}
-	if !p.is("on") {
-		d.Index.Name = p.name()
+// skipRest skips to the end of the statement.
+func (p *parser) skipRest() {
+	for p.token.kind != end && !p.is(";") {
+		p.next()
 	}
-	p.expect("on")
-	d.Names = []*From{p.onlyTable()}
-	d.Index.Global = p.accept("using", "global")
-	if !d.Index.Global && p.accept("using") && p.oneOf("btree", "hash") == "" {
-		p.refuse("only the index methods btree, hash and global are supported; CQL's CREATE CUSTOM INDEX has indexes of words and vectors")
-	}
-	const noExpressions = "indexes on expressions are not supported: store the value in a column, and index that"
-	d.Index.Columns = enclosed(p, func() string {
-		if p.is("(") || p.peek().text == "(" {
-			p.refuse(noExpressions)
-		}
-		name := p.name()
-		p.oneOf("text_pattern_ops", "varchar_pattern_ops")
-		p.oneOf("asc", "desc")
-		_ = p.accept("nulls", "first") || p.accept("nulls", "last")
-		return name
-	})
-	p.nullsDistinct()
-	p.refuseAny([]lacking{
-		{"where", "partial indexes are not supported: remove WHERE"},
-		{"tablespace", noIndexTablespace},
-		{"include", "INCLUDE is not supported: remove it"},
-		{"with (", "storage parameters are not supported: remove WITH"},
-	})
 }
 
+// comment reads COMMENT ON. For an object that cannot have a comment, it leaves Names empty.
 func (p *parser) comment(d *DDL) {
 	p.expect("on")
-	object := p.oneOf("table", "column")
-	if object == "" {
-		p.refuse("only tables and their columns can have comments")
-	}
-	table := p.tableName()
-	d.Names = []*From{table}
-	switch {
-	case object == "table":
-	case p.accept("."):
-		d.Column = p.label()
-	case table.Keyspace == "":
-		p.expected("table.column")
+	switch p.oneOf("table", "column") {
+	case "":
+		p.name()
+		p.skipRest()
+		return
+	case "table":
+		d.Names = []*From{p.tableName()}
 	default:
-		table.Keyspace, table.Name, d.Column = "", table.Keyspace, table.Name
+		table := p.tableName()
+		if d.Names = []*From{table}; table.Keyspace == "" {
+			p.expected("table.column")
+		}
+		d.Column = p.lastOf(table)
 	}
 	if p.expect("is"); !p.accept("null") {
 		d.Comment = p.stringConstant()
 	}
+}
+
+// lastOf makes a name that has been read that of a table, and returns the column that ends it or follows it.
+func (p *parser) lastOf(f *From) (column string) {
+	if p.accept(".") {
+		return p.label()
+	}
+	f.Database, f.Keyspace, f.Name, column = "", f.Database, f.Keyspace, f.Name
+	return column
 }
 
 // maintenance reads ANALYZE and VACUUM.

@@ -15,7 +15,8 @@ type RoleOptions struct {
 // Grant is what GRANT and REVOKE give or take. DDL.Roles are the grantees.
 type Grant struct {
 	Privileges []string // in lower case, such as select or all; without On, they are roles
-	On         string   // table, schema, database, "all tables" of schemas, or ""
+	On         string   // table, sequence, schema, database, "all tables" or "all sequences" of schemas, or ""
+	Databases  []string
 }
 
 // hashedPassword matches the passwords that PostgreSQL takes as hashes.
@@ -80,11 +81,14 @@ func (p *parser) grant(d *DDL) {
 		d.Kind += " ROLE"
 	case p.accept("all", "tables", "in", "schema"):
 		g.On, d.Names = "all tables", list(p, p.schemaName)
+	case p.accept("all", "sequences", "in", "schema"):
+		g.On, d.Names = "all sequences", list(p, p.schemaName)
+	case p.acceptBeforeName("sequence"):
+		g.On, d.Names = "sequence", list(p, p.tableName)
 	case p.acceptBeforeName("schema"):
 		g.On, d.Names = "schema", list(p, p.schemaName)
 	case p.acceptBeforeName("database"):
-		g.On = "database"
-		list(p, p.name)
+		g.On, g.Databases = "database", list(p, p.name)
 	default:
 		p.accept("table")
 		g.On, d.Names = "table", list(p, p.tableName)

@@ -6,22 +6,20 @@ import cql "github.com/nodedb/nodedb/query/cql/syntax"
 type TableDefinition struct {
 	Columns []*ColumnDefinition
 	Key     [][]string // the partition key, then each clustering column; nil: none was declared
+	KeyName string     // of its constraint; "": it has none
 	Checks  []Check
+	Foreign []ForeignKey
 	Unique  []IndexDefinition
 	With    cql.With // the options, in either spelling
 	// Tablespace is the name after TABLESPACE; "": there is none.
 	Tablespace string
 
+	Temporary, DropOnCommit bool
+
 	// Of CREATE TABLE … AS:
 	Query  string   // its text
 	Names  []string // of its first columns
 	NoData bool
-}
-
-// Check is a CHECK constraint.
-type Check struct {
-	Name      string // "": it has none
-	Condition *Expr
 }
 
 // ColumnDefinition is a column of CREATE TABLE or ADD COLUMN.
@@ -32,6 +30,7 @@ type ColumnDefinition struct {
 	Default  *Expr // nil: none
 	NotNull  bool
 	Identity *Identity // nil: it is no serial or identity column
+	Computed *Expr     // of GENERATED ALWAYS AS (…) STORED
 }
 
 // Verb says what an action of ALTER TABLE does.
@@ -54,6 +53,16 @@ const (
 	DropConstraint             // To: its name
 	SetOptions                 // Table: the options
 	SetTablespace              // To
+
+	AddConstraint      // Table: a CHECK or a foreign key
+	ValidateConstraint // To: its name
+	AlterConstraint    // To: its name; Table: a foreign key with only its timing
+	RenameConstraint   // Column: its name; To
+	SetType            // Table: the column with its new type; Default: USING
+	SetExpression      // Default; nil is DROP EXPRESSION
+	AlterSequence      // Sequence; for a column, Identity is nil unless SET GENERATED is given
+	AddLabel           // To: the label; Column: its neighbour, if Side is not 0
+	RenameLabel        // Column: the label; To
 )
 
 // Action is one action of ALTER TABLE.
@@ -66,20 +75,17 @@ type Action struct {
 	Default    *Expr
 	Identity   *Identity // in the place of Default
 	Table      TableDefinition
+	Sequence   SequenceOptions
+	Side       int // -1: BEFORE; 1: AFTER
 }
-
-const noForeignKeys = "foreign keys are not supported, because nodedb cannot enforce them: remove the constraint, " +
-	"and check the reference in the application"
 
 const noIndexTablespace = "an index is in the tablespace of its table: remove TABLESPACE, or move the table"
 
 var (
 	lackingConstraints = []lacking{
-		{"references", noForeignKeys}, {"foreign key", noForeignKeys},
 		{"exclude using", "exclusion constraints are not supported"}, {"exclude (", "exclusion constraints are not supported"},
-		{"generated always as (", "generated columns are not supported: compute the value in a view"},
 		{"using index tablespace", noIndexTablespace},
-		{"deferrable", "constraints cannot be deferred: remove DEFERRABLE"},
+		{"deferrable", "only foreign keys can be deferred: remove DEFERRABLE"},
 	}
 	lackingTableClauses = []lacking{
 		{"partition by", "PARTITION BY is not supported: every table is partitioned by the first column of its primary key"},
@@ -90,11 +96,15 @@ var (
 func (p *parser) createTable(d *DDL) {
 	t := &TableDefinition{}
 	d.If, d.Names, d.Table = p.accept("if", "not", "exists"), []*From{p.tableName()}, t
+	if p.accept("(", ")") {
+		p.refuse("a table must have at least one column")
+	}
 	if after := scan(p.source, p.peek().end).text; p.is("(") && after != "," && after != ")" {
 		enclosed(p, func() bool {
 			p.tableElement(t)
 			return true
 		})
+		p.onCommit(t)
 		p.tableClauses(t)
 		return
 	}
@@ -105,6 +115,7 @@ func (p *parser) createTable(d *DDL) {
 		p.setKey(t, p.keyColumns())
 	}
 	p.storageParameters(t)
+	p.onCommit(t)
 	t.Tablespace = p.tablespace()
 	p.expect("as")
 	at := p.token.at
@@ -116,6 +127,20 @@ func (p *parser) createTable(d *DDL) {
 	}
 }
 
+// createTemporary reads what follows CREATE TEMPORARY.
+func (p *parser) createTemporary(d *DDL) {
+	if d.Kind = "CREATE TABLE"; !p.accept("table") {
+		p.refuse("only tables can be temporary")
+	}
+	p.createTable(d)
+	d.Table.Temporary = true
+}
+
+func (p *parser) onCommit(t *TableDefinition) {
+	p.refuseAny([]lacking{{"on commit delete", "ON COMMIT DELETE ROWS is not supported: use ON COMMIT DROP, or TRUNCATE"}})
+	t.DropOnCommit = !p.accept("on", "commit", "preserve", "rows") && p.accept("on", "commit", "drop")
+}
+
 // tablespace reads [TABLESPACE name].
 func (p *parser) tablespace() string {
 	if !p.accept("tablespace") {
@@ -124,51 +149,15 @@ func (p *parser) tablespace() string {
 	return p.name()
 }
 
-func (p *parser) isTableConstraint() bool {
-	return p.is("constraint") || p.is("primary", "key") || p.is("check", "(") || p.is("unique", "(") ||
-		p.is("unique", "nulls") || p.is("foreign", "key") || p.is("exclude", "using") || p.is("exclude", "(")
-}
-
 func (p *parser) tableElement(t *TableDefinition) {
-	name := ""
 	switch {
 	case p.is("like"):
 		p.refuse("(LIKE …) is not supported: CREATE TABLE new LIKE old copies the columns, their defaults and the key")
-	case !p.isTableConstraint():
+	case p.isTableConstraint():
+		p.tableConstraint(t)
+	default:
 		p.columnDefinition(t)
-		return
-	case p.accept("constraint"):
-		name = p.name()
 	}
-	if p.accept("unique") {
-		p.nullsDistinct()
-		t.Unique = append(t.Unique, IndexDefinition{Name: name, Columns: p.names(), Unique: true})
-		p.accept("not", "deferrable")
-		p.refuseAny(lackingConstraints)
-		return
-	}
-	if p.refuseAny(lackingConstraints); p.accept("check") {
-		t.Checks = append(t.Checks, Check{name, p.checkCondition()})
-		return
-	}
-	p.expect("primary", "key")
-	p.setKey(t, p.keyColumns())
-	p.accept("not", "deferrable")
-	p.refuseAny(lackingConstraints)
-}
-
-func (p *parser) nullsDistinct() {
-	if p.is("nulls", "not") {
-		p.refuse("NULLS NOT DISTINCT is not supported: rows with a null never conflict")
-	}
-	p.accept("nulls", "distinct")
-}
-
-func (p *parser) checkCondition() *Expr {
-	p.expect("(")
-	e := p.expr()
-	p.expect(")")
-	return e
 }
 
 // keyColumns reads (a, b), or ((a, b), c) with a partition key of several columns as in CQL.
@@ -195,7 +184,7 @@ func (p *parser) setKey(t *TableDefinition, key [][]string) {
 func (p *parser) columnDefinition(t *TableDefinition) {
 	c := &ColumnDefinition{At: p.token.at, Name: p.name()}
 	if c.Type = p.typeName(); serialTypes[c.Type.Name] != "" {
-		c.Type.Name, c.Identity, c.NotNull = serialTypes[c.Type.Name], &Identity{Start: 1}, true
+		c.Type.Name, c.Identity, c.NotNull = serialTypes[c.Type.Name], &Identity{Start: 1, Serial: true}, true
 	}
 	t.Columns = append(t.Columns, c)
 	for nullable := false; ; {
@@ -208,20 +197,25 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 			c.NotNull = true
 		case p.accept("null"):
 			nullable = true
+		case c.Default == nil && c.Identity == nil && p.accept("generated", "always", "as", "("):
+			c.Computed = p.wholeExpr()
+			p.expect(")", "stored")
 		case c.Default == nil && c.Identity == nil && p.accept("generated"):
 			c.Identity, c.NotNull = p.identity(), true
 		case c.Default == nil && c.Identity == nil && p.accept("default"):
-			c.Default = p.restricted()
+			c.Default = p.spanned(p.restricted)
 		case p.accept("primary", "key"):
 			p.setKey(t, [][]string{{c.Name}})
+			t.KeyName = name
 		case p.accept("check"):
-			t.Checks = append(t.Checks, Check{name, p.checkCondition()})
+			t.Checks = append(t.Checks, p.check(name))
+		case p.is("references"):
+			t.Foreign = append(t.Foreign, p.references(name, []string{c.Name}))
 		case p.accept("collate"):
 			p.columnCollation()
 		case p.accept("not", "deferrable"):
 		case p.accept("unique"):
-			p.nullsDistinct()
-			t.Unique = append(t.Unique, IndexDefinition{Name: name, Columns: []string{c.Name}, Unique: true})
+			t.Unique = append(t.Unique, IndexDefinition{Name: name, NullsEqual: p.nullsEqual(), Columns: []string{c.Name}, Unique: true})
 		case name != "":
 			p.expected("a constraint")
 		default:
@@ -252,8 +246,10 @@ func (p *parser) alterTable(d *DDL) {
 			p.token.at = a.At
 			p.failf("CLUSTERING ORDER and COMPACT STORAGE can be set only in CREATE TABLE")
 		}
-	case p.is("rename", "constraint"):
-		p.refuse("a constraint cannot be renamed: drop it and add it again")
+	case p.accept("rename", "constraint"):
+		a.Verb, a.Column = RenameConstraint, p.name()
+		p.expect("to")
+		a.To = p.name()
 	case p.accept("rename"):
 		p.acceptBeforeName("column")
 		a.Verb, a.Column = RenameColumn, p.name()
@@ -276,6 +272,11 @@ func (p *parser) action() Action {
 	case p.accept("drop"):
 		p.acceptBeforeName("column")
 		a.Verb, a.If, a.Column, a.Cascade = DropColumn, p.accept("if", "exists"), p.name(), p.cascade()
+	case p.accept("validate", "constraint"):
+		a.Verb, a.To = ValidateConstraint, p.name()
+	case p.accept("alter", "constraint"):
+		a.Verb, a.To, a.Table.Foreign = AlterConstraint, p.name(), make([]ForeignKey, 1)
+		p.timing(&a.Table.Foreign[0])
 	case p.accept("alter"):
 		p.acceptBeforeName("column")
 		a.Column = p.name()
@@ -290,6 +291,8 @@ func (p *parser) action() Action {
 		a.Verb, a.Table.With.Options = SetOptions, p.parameters(cql.AsReset)
 	case p.accept("set", "tablespace"):
 		a.Verb, a.To = SetTablespace, p.name()
+	case p.is("enable", "trigger"), p.is("disable", "trigger"):
+		p.refuse(noTriggers)
 	case p.is("set", "schema"):
 		p.refuse("a table cannot move to another schema: copy it with CREATE TABLE … AS")
 	default:
@@ -301,25 +304,23 @@ func (p *parser) action() Action {
 func (p *parser) addition(a *Action) {
 	if p.isTableConstraint() {
 		a.Verb = AddPrimaryKey
-		if p.tableElement(&a.Table); a.Table.Unique != nil {
+		if p.tableConstraint(&a.Table); a.Table.Unique != nil {
 			a.Verb = AddUnique
 		} else if a.Table.Key == nil {
-			p.refuse("a CHECK cannot be added to existing rows: ALTER TABLE t ALTER c CHECK c > 0 checks only later writes")
+			a.Verb = AddConstraint
 		}
 		return
 	}
 	p.acceptBeforeName("column")
 	a.Verb, a.If = AddColumn, p.accept("if", "not", "exists")
-	if p.columnDefinition(&a.Table); a.Table.Key != nil {
-		p.refuse("add the column first, then fill it, and then ADD PRIMARY KEY")
-	}
+	p.columnDefinition(&a.Table)
 	a.Column = a.Table.Columns[0].Name
 }
 
 func (p *parser) columnAction(a *Action) {
 	switch {
 	case p.accept("set", "default"):
-		a.Verb, a.Default = SetDefault, p.expr()
+		a.Verb, a.Default = SetDefault, p.wholeExpr()
 	case p.accept("drop", "default"):
 		a.Verb = SetDefault
 	case p.accept("set", "not", "null"):
@@ -331,8 +332,22 @@ func (p *parser) columnAction(a *Action) {
 	case p.accept("drop", "identity"):
 		a.Verb = DropIdentity
 		a.If = p.accept("if", "exists")
-	case p.is("type"), p.is("set", "data", "type"):
-		p.refuse("the type of a column cannot be changed: add a column, fill it with UPDATE, drop the old one and rename the new one")
+	case p.accept("type"), p.accept("set", "data", "type"):
+		a.Verb, a.Table.Columns = SetType, []*ColumnDefinition{{At: a.At, Name: a.Column, Type: p.typeName()}}
+		if p.accept("collate") {
+			p.columnCollation()
+		}
+		if p.accept("using") {
+			a.Default = p.wholeExpr()
+		}
+	case p.accept("set", "expression", "as", "("):
+		a.Verb, a.Default = SetExpression, p.wholeExpr()
+		p.expect(")")
+	case p.accept("drop", "expression"):
+		a.Verb = SetExpression
+		p.accept("if", "exists")
+	case p.is("restart"), p.is("set", "generated"), p.is("set", "start"):
+		p.alterIdentity(a)
 	default:
 		p.expected("SET or DROP, then DEFAULT or NOT NULL")
 	}

@@ -81,6 +81,10 @@ func (p *parser) tableName() *From {
 	if f.Name = p.name(); p.accept(".") {
 		f.Keyspace, f.Name = f.Name, p.label()
 	}
+	if p.accept(".") {
+		f.Database, f.Keyspace, f.Name = f.Keyspace, f.Name, p.label()
+	}
+	f.End = p.last
 	return f
 }
 

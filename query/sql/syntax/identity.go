@@ -4,8 +4,22 @@ import "strconv"
 
 // Identity is the numbering of a serial or identity column.
 type Identity struct {
-	Start  int64
-	Always bool
+	Start          int64
+	Always, Serial bool
+	Sequence       string // its name; "": none is given
+}
+
+// SequenceOptions are those of CREATE SEQUENCE and ALTER SEQUENCE. What is not given is nil or empty.
+type SequenceOptions struct {
+	Type                       string
+	Start, Increment, Min, Max *int64
+	NoMin, NoMax               bool
+	Cycle                      *bool
+	Restart                    bool
+	RestartAt                  *int64
+	Owner                      *From  // OWNED BY: the table; its Name is "" for NONE
+	Column                     string // of Owner
+	Name                       string // SEQUENCE NAME
 }
 
 // serialTypes are the integer types of the serial ones.
@@ -22,26 +36,85 @@ func (p *parser) identity() *Identity {
 	if p.expect("as", "identity"); !p.accept("(") {
 		return id
 	}
-	const onlyStart = "an identity column counts up by 1 without cycling: only START WITH can be chosen"
-	for !p.accept(")") {
+	var o SequenceOptions
+	if p.sequenceOptions(&o); !o.CountsUp() {
+		p.refuse("an identity column counts up by 1 without cycling: use CREATE SEQUENCE and DEFAULT nextval(…)")
+	}
+	if p.expect(")"); o.Start != nil {
+		id.Start = *o.Start
+	}
+	id.Sequence = o.Name
+	return id
+}
+
+// CountsUp reports whether the options are those that the sequence of every identity column has.
+func (o *SequenceOptions) CountsUp() bool {
+	isOne := func(n *int64) bool { return n == nil || *n == 1 }
+	return isOne(o.Increment) && isOne(o.Min) && o.Max == nil && (o.Cycle == nil || !*o.Cycle)
+}
+
+// alterIdentity reads the options of ALTER COLUMN for an identity column.
+func (p *parser) alterIdentity(a *Action) {
+	for a.Verb = AlterSequence; p.is("restart") || p.accept("set"); p.sequenceOptions(&a.Sequence) {
+		if p.accept("generated") {
+			a.Identity = &Identity{Always: p.phrase("always", "by default") == "always"}
+		}
+	}
+}
+
+func (p *parser) sequenceOptions(o *SequenceOptions) {
+	for {
 		switch {
-		case p.accept("start"):
-			p.accept("with")
-			id.Start = p.integer()
+		case p.accept("as"):
+			o.Type = p.typeName().Name
+		case p.accept("start", "with"), p.accept("start"):
+			o.Start = new(p.integer())
+		case p.accept("restart"):
+			if o.Restart = true; p.accept("with") || p.token.kind == number || p.is("-") {
+				o.RestartAt = new(p.integer())
+			}
+		case p.accept("increment", "by"), p.accept("increment"):
+			o.Increment = new(p.integer())
+		case p.accept("minvalue"):
+			o.Min = new(p.integer())
+		case p.accept("maxvalue"):
+			o.Max = new(p.integer())
+		case p.accept("no", "minvalue"):
+			o.NoMin = true
+		case p.accept("no", "maxvalue"):
+			o.NoMax = true
+		case p.accept("cycle"):
+			o.Cycle = new(true)
+		case p.accept("no", "cycle"):
+			o.Cycle = new(false)
 		case p.accept("cache"):
 			p.integer() // each node chooses how many numbers it reserves
 		case p.accept("sequence", "name"):
-			p.tableName()
-		case p.accept("increment"):
-			if p.accept("by"); p.integer() != 1 {
-				p.refuse(onlyStart)
-			}
-		case p.accept("no", "minvalue"), p.accept("no", "maxvalue"), p.accept("no", "cycle"):
+			o.Name = p.tableName().Name
+		case p.accept("owned", "by", "none"):
+			o.Owner = &From{}
+		case p.accept("owned", "by"):
+			o.Owner = p.tableName()
+			o.Column = p.lastOf(o.Owner)
 		default:
-			p.refuse(onlyStart)
+			return
 		}
 	}
-	return id
+}
+
+// sequenceStatement reads CREATE SEQUENCE and ALTER SEQUENCE.
+func (p *parser) sequenceStatement(d *DDL) {
+	if d.Kind == "CREATE SEQUENCE" {
+		d.If, d.Names, d.Sequence = p.accept("if", "not", "exists"), []*From{p.tableName()}, &SequenceOptions{}
+		p.sequenceOptions(d.Sequence)
+		return
+	}
+	d.If, d.Names = p.accept("if", "exists"), []*From{p.tableName()}
+	a := Action{At: p.token.at, Verb: AlterSequence}
+	if !p.renameOrOwner(&a) {
+		p.sequenceOptions(&a.Sequence)
+	}
+	d.Actions = []Action{a}
 }
 
 func (p *parser) integer() int64 {

@@ -72,8 +72,9 @@ type Item struct {
 
 // From is a table, a Query, Calls, or a Join.
 type From struct {
-	At             int
-	Keyspace, Name string
+	At, End        int // End is that of the name
+	Database       string
+	Keyspace, Name string // Keyspace is a schema as the session calls it
 	Query          *Query
 	Lateral        bool        // Query may refer to the tables before it
 	Calls          []*Expr     // of functions, whose rows are put side by side

@@ -81,7 +81,7 @@ func (p *parser) baseTypeName() string {
 	case isQuoted && name == "char":
 		return `"char"`
 	case p.accept("."):
-		return name + "." + p.name()
+		return name + "." + p.label()
 	case !slices.Contains(generics, name) || !p.is("<"):
 		return name
 	}

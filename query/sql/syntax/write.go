@@ -44,7 +44,8 @@ type Write struct {
 // Conflict is the target of ON CONFLICT. It may be empty.
 type Conflict struct {
 	At         int
-	Columns    []string
+	Terms      []*Expr // columns, or the expressions of an index
+	Where      *Expr   // of a partial index
 	Constraint string
 }
 
@@ -181,12 +182,13 @@ func (p *parser) conflict(w *Write) {
 	if p.accept("on", "constraint") {
 		c.Constraint = p.name()
 	} else if p.is("(") {
-		c.Columns = p.names()
+		c.Terms = enclosed(p, func() *Expr { return p.indexTerm().Expr })
+		c.Where = p.where()
 	}
 	if p.expect("do"); p.accept("nothing") {
 		return
 	}
-	if c.Columns == nil && c.Constraint == "" && p.is("update") {
+	if c.Terms == nil && c.Constraint == "" && p.is("update") {
 		p.failf("ON CONFLICT DO UPDATE requires the primary key's columns: ON CONFLICT (key) DO UPDATE")
 	}
 	p.expect("update", "set")

@@ -38,6 +38,21 @@ func (d *Draft) loosening(t *schema.Table) (changes []*schema.Change) {
 			changes = append(changes, &schema.Change{Op: schema.DropIndex, Keyspace: stored.Keyspace, Name: x.Name})
 		}
 	}
+	drop := func(name string) {
+		ch := &schema.Change{Op: schema.AlterTable, Keyspace: stored.Keyspace, Name: stored.Name, ID: stored.ID}
+		ch.SQL().Constraint = &schema.ConstraintChange{Name: name}
+		changes = append(changes, ch)
+	}
+	for _, k := range stored.Constraints.Checks {
+		if t.RowCheck(k.Name) == nil {
+			drop(k.Name)
+		}
+	}
+	for _, f := range stored.Constraints.ForeignKeys {
+		if !slices.Contains(t.ConstraintStorages(), f.References) {
+			drop(f.Name)
+		}
+	}
 	for _, c := range stored.Regulars {
 		ch := &schema.Change{Op: schema.AlterTable, Keyspace: stored.Keyspace, Name: stored.Name, ID: stored.ID}
 		switch now, kept := t.ColumnByID(c.ID); {

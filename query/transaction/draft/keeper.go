@@ -37,7 +37,7 @@ type Keeper struct {
 	x       *exec.Executor
 
 	mu   sync.Mutex
-	open map[string]bool // the drafts of this process's transactions
+	open map[string]bool // the drafts of this process's transactions, and the temporary keyspaces of its sessions
 }
 
 // NewKeeper returns the keeper of an executor's node.
@@ -116,7 +116,7 @@ func (k *Keeper) Run(ctx context.Context, self vnodes.HostID, alive func(vnodes.
 				logger.Warn("cannot finish the schema changes of an abandoned transaction yet", "draft", d.ID, "why", err)
 			}
 		}
-		return failed
+		return cmp.Or(failed, k.dropTemporary(ctx, self))
 	}
 	background.Loop(ctx, background.Job{Name: "schema_change_recovery", AtStart: true, Pause: sweepInterval, Step: step})
 }

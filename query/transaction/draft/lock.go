@@ -103,7 +103,7 @@ func (d *Draft) lockable(keyspace string, names []string) (tables []*schema.Tabl
 	catalog := d.Catalog()
 	for _, name := range names {
 		t, exists := catalog.Table(keyspace, name)
-		if !exists || name == plan.SequencesTable || d.Stages(t) {
+		if !exists || name == plan.SequencesTable || t.IsSequence() || d.Stages(t) {
 			continue
 		}
 		if stored := d.stored(t); stored != nil {
@@ -149,9 +149,8 @@ func (d *Draft) take(ctx context.Context, tables []*schema.Table) error {
 	lock := d.step(schema.LockTables, keyspace.Name, "")
 	for _, t := range tables {
 		lock.More.Draft.Tables = append(lock.More.Draft.Tables, t.Storage)
-		for _, x := range t.Uniques() { // the sweep of claims must not judge them by rows that are about to change
-			lock.More.Draft.Tables = append(lock.More.Draft.Tables, x.Unique.Claims)
-		}
+		// The sweep of claims must not judge them by rows that are about to change, and nobody may delete their parents.
+		lock.More.Draft.Tables = append(lock.More.Draft.Tables, t.ConstraintStorages()...)
 	}
 	if _, _, err := d.keeper.cluster.ChangeSchema(ctx, lock); err != nil {
 		return err

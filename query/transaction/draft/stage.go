@@ -113,6 +113,8 @@ func (s *statement) alterTable() error {
 	switch {
 	case setsLog && t.ID != s.table.ID:
 		return s.commitFirst()
+	case ch.More.SQL != nil && ch.More.SQL.Constraint != nil && s.after.Highest != s.before.Highest:
+		return s.addForeignKey(t)
 	case len(ch.Dropped)+len(ch.Renamed) > 0, ch.More.SQL != nil && ch.More.SQL.RenameTo != "":
 		return s.postpone()
 	case len(ch.Columns) == 0 && s.after.Highest == s.before.Highest: // under the lock, only this transaction needs new rules
@@ -121,6 +123,31 @@ func (s *statement) alterTable() error {
 		}
 	}
 	return s.alterStored(t)
+}
+
+// addForeignKey adds it to the stored table under a temporary name, because replicas must know its references.
+func (s *statement) addForeignKey(t *schema.Table) error {
+	alter := func(on *schema.Table, change schema.ConstraintChange) *schema.Change {
+		ch := &schema.Change{Op: schema.AlterTable, Keyspace: on.Keyspace, Name: on.Name, ID: on.ID}
+		ch.SQL().Constraint = &change
+		return ch
+	}
+	key := *s.ch.More.SQL.Constraint.ForeignKey
+	name := key.Name
+	key.Name = s.temporaryName()
+	if err := s.addUndo(alter(t, schema.ConstraintChange{Name: key.Name})); err != nil {
+		return err
+	}
+	rename := alter(s.table, schema.ConstraintChange{Name: key.Name, To: name})
+	if err := s.stage(alter(t, schema.ConstraintChange{ForeignKey: &key}), s.pending.with(rename), s.table); err != nil {
+		return err
+	}
+	if now := s.stored(t); now != nil && now.ForeignKey(key.Name) != nil { // no other client knows of its references
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.locked = append(s.locked, now.ForeignKey(key.Name).References)
+	}
+	return nil
 }
 
 // storedNames returns the names that the columns of s.table have in t, which is that table as it is stored.
@@ -205,8 +232,8 @@ func (s *statement) keepIndex(t *schema.Table, column string, index *schema.Inde
 	p = s.pending
 	for _, drop := range p.drops {
 		at := slices.Index(p.then, drop.change)
-		if at >= 0 && index.Unique == nil && slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool {
-			return x.Storage == drop.index && x.Unique == nil && x.Column == column && x.Target == index.Target &&
+		if at >= 0 && index.Unique == nil && index.Shape == nil && slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool {
+			return x.Storage == drop.index && x.Unique == nil && x.Shape == nil && x.Column == column && x.Target == index.Target &&
 				x.Class() == index.Class() && maps.Equal(x.Options, index.Options)
 		}) {
 			p.then = slices.Clone(p.then)
@@ -264,9 +291,13 @@ func (s *statement) createKeyspace() error {
 	published := slices.ContainsFunc(s.pending.then, func(ch *schema.Change) bool { return ch.Keyspace == k.Name })
 	switch {
 	case stored == nil:
+		create := s.keyspaceLike(k, k.Name)
+		if k.Place != (schema.Place{}) {
+			create.SQL().Place = &k.Place
+		}
 		err := s.begin(s.ctx, k)
 		if err == nil {
-			err = s.send(s.keyspaceLike(k, k.Name))
+			err = s.send(create)
 		}
 		if err != nil {
 			return err
@@ -282,7 +313,7 @@ func (s *statement) createKeyspace() error {
 // createType creates a user type at once if its name is free, because stored tables may need it.
 func (s *statement) createType() error {
 	private, ok := s.preview(s.keeper.cluster.Catalog(), &s.ch, s.pending)
-	if !ok {
+	if !ok || s.ch.More.SQL != nil { // tables need no enum
 		return s.postpone()
 	}
 	if k := private.Keyspaces[s.ch.Keyspace]; k == nil || k.Types[s.ch.Name] == nil {

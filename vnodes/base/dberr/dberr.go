@@ -31,6 +31,9 @@ const (
 	UnsupportedClause      // CQL cannot run this GROUP BY, ORDER BY or DISTINCT
 	UnsupportedRestriction // CQL cannot run this LIKE, IS NOT NULL or NOT BETWEEN
 	AlteredConcurrently    // a schema change was based on an outdated revision of its table
+	DependentObjects       // a constraint or an index depends on what would be dropped
+	Referenced             // a foreign key refers to the table that would be truncated
+	ViolatedConstraint     // Detail.Name is the constraint
 )
 
 // Detail is what a program may want to know about an error. An error type embeds it.

@@ -1,0 +1,142 @@
+package backup
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file plans what SQL gives a table beside CREATE TABLE and its indexes: enums, sequences and constraints.
+
+// renamed returns a table of the backup with the name of its target.
+func renamed(from *schema.Table, keyspace, name string) *schema.Table {
+	t := *from
+	t.Keyspace, t.Name = keyspace, name
+	return &t
+}
+
+func (k *keyspacePlanner) createEnums() {
+	as := *k.from
+	as.Name = k.name
+	for _, name := range slices.Sorted(maps.Keys(as.Enums)) {
+		if has := k.keyspace().Enums[name]; has == nil {
+			k.addOrLeaveOut(&k.before, "Type "+k.name+"."+name, as.CreateEnum(name))
+		} else if !slices.Equal(has, as.Enums[name]) {
+			k.note("Type %s.%s has other labels than in the backup. The restored columns have the backup's.", k.name, name)
+		}
+	}
+}
+
+// newTables returns the tables of the backup whose targets this restore creates.
+func (p *planner) newTables() []*schema.Table {
+	return slices.DeleteFunc(slices.Clone(p.tables), func(from *schema.Table) bool { return !p.targets[from].incomplete })
+}
+
+// createSequences creates those that the defaults of restored tables need, and that are not restored themselves.
+func (p *planner) createSequences() {
+	for _, from := range p.newTables() {
+		to := p.targets[from]
+		for _, c := range from.Columns {
+			keyspace, name := plan.NamedSequenceOf(to.definition, c)
+			q, wasThere := p.backup.Table(plan.NamedSequenceOf(from, c))
+			if _, isThere := p.catalog.Table(keyspace, name); wasThere && !isThere {
+				p.addOrLeaveOut(&p.before, "Sequence "+keyspace+"."+name, renamed(q, keyspace, name).CreateInOrder())
+			}
+		}
+	}
+}
+
+// addConstraints follows the indexes, which foreign keys may need. CHECK constraints and generated columns come before the
+// rows, which have obeyed them. In a restore to a time they may be younger than the rows.
+func (p *planner) addConstraints() {
+	list := &p.before
+	if p.earlier != nil {
+		list = &p.after
+	}
+	for _, from := range p.newTables() {
+		to := p.targets[from]
+		live, _ := p.catalog.Table(to.keyspace, to.name)
+		for _, statement := range lackedBy(live, from).AddConstraints() {
+			p.addConstraint(list, to, statement)
+		}
+		for _, f := range from.Constraints.ForeignKeys {
+			switch l := p.linkOf(from, f); {
+			case live.ForeignKey(f.Name) != nil: // made by the restore that was cut off
+			case l == nil:
+				p.note("The foreign key %s of %s is skipped, because the table that it refers to is not there.", f.Name, to)
+			default:
+				p.addConstraint(&p.after, to, l.Add())
+			}
+		}
+	}
+}
+
+func (p *planner) addConstraint(list *[]string, to *target, statement string) {
+	p.addOrLeaveOut(list, "A constraint of "+to.String(), statement)
+	if plain := strings.TrimSuffix(statement, ";"); strings.Contains(plain, " ADD CONSTRAINT ") && !strings.HasSuffix(plain, " NOT VALID") {
+		p.unchecked[statement] = plain + " NOT VALID;"
+	}
+}
+
+// lackedBy returns a table of the backup under the name of its target, with only the constraints that the target lacks.
+func lackedBy(live, from *schema.Table) *schema.Table {
+	t := renamed(from, live.Keyspace, live.Name)
+	own := &t.Constraints
+	if own.KeyName != "" {
+		own.KeyName = derivedName(own.KeyName, from, live)
+	}
+	if live.Constraints.KeyName != "" {
+		own.KeyName = ""
+	}
+	own.Checks = slices.DeleteFunc(slices.Clone(own.Checks), func(k *schema.RowCheck) bool { return live.HasConstraint(k.Name) })
+	own.Generated = slices.DeleteFunc(slices.Clone(own.Generated), func(g *schema.Generated) bool {
+		c, ok := live.Column(from.ColumnAt(g.Column).Name)
+		return ok && live.GenerationOf(c) != nil
+	})
+	return t
+}
+
+// linkOf returns a foreign key between the targets. If its parent is not restored, it refers to the table that has the
+// parent's name. It returns nil if there is none.
+func (p *planner) linkOf(from *schema.Table, f *schema.ForeignKey) *schema.Link {
+	catalog := p.backup
+	if m := p.origins[from]; m != nil {
+		catalog = m.state.Catalog
+	}
+	parent, to := tableWithID(catalog, f.Parent), p.targets[from]
+	if parent == nil {
+		return nil
+	}
+	l := &schema.Link{
+		ForeignKey: f, Child: renamed(from, to.keyspace, to.name), Parent: parent, From: from.ColumnsAt(f.Columns),
+		To: parent.ColumnsAt(f.ParentColumns),
+	}
+	if i := slices.IndexFunc(p.tables, func(t *schema.Table) bool { return t.ID == f.Parent }); i >= 0 {
+		l.Parent = renamed(parent, p.targets[p.tables[i]].keyspace, p.targets[p.tables[i]].name)
+	} else if _, exists := p.catalog.Table(parent.Keyspace, parent.Name); !exists || p.as != "" {
+		return nil // a copy must not hold up the writers of the original's parent
+	}
+	return l
+}
+
+// lackingConstraints describes those of a table of the backup that its target lacks.
+func (c *comparison) lackingConstraints(from, live *schema.Table) (list []string) {
+	own := lackedBy(live, from).Constraints
+	for _, k := range own.Checks {
+		list = append(list, "constraint "+k.Name)
+	}
+	for _, g := range own.Generated {
+		list = append(list, "the expression of column "+from.ColumnAt(g.Column).Name)
+	}
+	for _, f := range own.ForeignKeys {
+		// A copy of one table has no use for the parents of the original. The plan has a note on it.
+		restored := slices.ContainsFunc(c.asked.tables, func(t *schema.Table) bool { return t.ID == f.Parent })
+		if live.ForeignKey(f.Name) == nil && (restored || c.asked.as == "") {
+			list = append(list, "foreign key "+f.Name)
+		}
+	}
+	return list
+}

@@ -1,0 +1,73 @@
+package query
+
+import (
+	"context"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file has what a transaction does for foreign keys.
+
+// reachOf returns the tables that a statement writes, and after them those that the actions of foreign keys may write. linked
+// says that one of them is the child or the parent of a foreign key.
+func reachOf(p *plan.Plan) (tables []*schema.Table, linked bool) {
+	tables = writtenBy(p)
+	for _, t := range tables {
+		if p.Catalog == nil || !p.Catalog.IsLinked(t) {
+			continue
+		}
+		if linked = true; overwrites(p) || writtenBySQL(p) == nil { // a new row has no children
+			tables = append(tables, p.Catalog.Reach(t)[1:]...)
+		}
+	}
+	return tables, linked
+}
+
+// settling returns the parameters of the reads and writes that foreign keys add.
+func settling(t *Transaction, level consistency.Level) *Params {
+	return &Params{Level: level, Identity: t.role, Timestamp: NoTimestamp}
+}
+
+func (e *Engine) checkDeferred(ctx context.Context, t *Transaction, level consistency.Level, all bool) error {
+	x := e.exec
+	if t.draft != nil {
+		x = e.In(t).exec
+	}
+	return t.buffer.CheckDeferred(ctx, x, settling(t, level), all)
+}
+
+// SetConstraints runs SET CONSTRAINTS for some names, or for nil all.
+func (e *Engine) SetConstraints(ctx context.Context, s *Session, names []*syntax.From, deferred bool, level consistency.Level) error {
+	var keys []*schema.ForeignKey
+	e = e.In(s.Transaction)
+	for _, name := range names {
+		path := s.Settings.Path
+		if name.Keyspace != "" {
+			path = []string{s.Settings.Keyspace(name.Keyspace)}
+		}
+		found := false
+		for _, t := range e.exec.Catalog().Having(schema.WithForeignKeys) {
+			key := t.ForeignKey(name.Name)
+			if key == nil || !slices.Contains(path, t.Keyspace) {
+				continue
+			}
+			if found, keys = true, append(keys, key); deferred && !key.Deferrable {
+				return wire.Errorf(wire.CodeInvalid, "constraint %q is not deferrable", name.Name).WithState(sqlstate.WrongObjectType)
+			}
+		}
+		if !found {
+			return wire.Errorf(wire.CodeInvalid, "foreign key %.100q does not exist", name.Name).WithState(sqlstate.UndefinedObject)
+		}
+	}
+	s.Transaction.final = true // it is no step that could run again
+	if err := e.bufferOf(s.Transaction).SetConstraints(keys, deferred); err != nil || deferred {
+		return err
+	}
+	return e.checkDeferred(ctx, s.Transaction, level, false)
+}

@@ -1,0 +1,364 @@
+package exec
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// This file holds the writes of a transaction to the constraints of their tables. docs/developing/constraints.md has the
+// design. The writes come in waves: first the statement's own, and then those of the actions of foreign keys.
+
+// maxWaves bounds the waves of one round. Each has two timestamps.
+const maxWaves = 128
+
+// enforcer adds what constraints require to one evaluation of a transaction.
+type enforcer struct {
+	*claimer
+	txn     *Txn
+	catalog *schema.Catalog
+	writes  []coordinator.Write // of all waves
+	owed    []Obligation        // that the last wave has left
+}
+
+// move gives a row another primary key.
+type move struct{ from, to rowRef }
+
+// change is what a wave does to one row. A view is empty where the row does not exist.
+type change struct {
+	move          // with one row twice, unless it moves
+	before, after row.View
+}
+
+// isConstrained reports whether writes to a table need a look at their rows.
+func isConstrained(catalog *schema.Catalog, t *schema.Table) bool {
+	return t.Constraints.Enforced() || catalog.IsLinked(t)
+}
+
+// needsTransaction reports whether a write to one partition of a table may read or write others.
+func (x *Executor) needsTransaction(t *schema.Table) bool {
+	t = x.current(t)
+	return isConstrained(x.Catalog(), t) || slices.ContainsFunc(t.Indexes, func(index *schema.Index) bool { return index.Unique != nil })
+}
+
+// PartitionsPerRow returns how many further partitions the write of one row may bring into a transaction, apart from
+// those of the actions of foreign keys.
+func (x *Executor) PartitionsPerRow(t *schema.Table) int {
+	t, catalog := x.current(t), x.Catalog()
+	// A claim has its holder. A reference has an old and a new value, and the parent may be found by its claim.
+	return 2*len(t.Uniques()) + 4*len(catalog.LinksOf(t)) + 3*len(catalog.LinksTo(t))
+}
+
+// enforce returns a transaction's writes with those that constraints add. In a SQL transaction it also returns what has to
+// wait for the end of the statement. hasWaves says that the round has reserved timestamps for maxWaves.
+func (r *request) enforce(
+	tx *txn.Transaction, t *Txn, reads []TxnRead, writes []coordinator.Write, hasWaves bool,
+) ([]coordinator.Write, []Obligation, error) {
+	needs := func(w coordinator.Write) bool { return r.x.needsTransaction(w.Table) }
+	if r.move == nil && t.adopt == nil && t.refer == nil && t.settles == nil && !slices.ContainsFunc(writes, needs) {
+		return writes, nil, nil
+	}
+	e := &enforcer{claimer: r.newClaimer(tx), txn: t, catalog: r.x.Catalog()}
+	if e.catalog.HasForeignKeys() && !hasWaves && !r.x.buffers() {
+		return nil, nil, txn.ErrTableGone // the first foreign key has come since the round began, and commit begins another
+	}
+	e.wave = t.span / 2 // the transaction's own writes use those timestamps
+	e.learn(reads, tx.Pages)
+	err := e.begin(writes)
+	if !r.x.buffers() && err == nil {
+		err = e.finish()
+	}
+	if duplicate, ok := errors.AsType[*DuplicateError](err); ok && t.adopt == nil {
+		err = r.duplicate(duplicate, `duplicate key value violates unique constraint "%s": Key %s already exists`)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	writes, err = merge(e.writes)
+	return writes, e.owed, err
+}
+
+// begin runs the first wave.
+func (e *enforcer) begin(writes []coordinator.Write) error {
+	switch t := e.txn; {
+	case t.adopt != nil:
+		claims, err := e.settle(t.adopt)
+		e.record(claims...)
+		return err
+	case t.refer != nil:
+		return e.adoptReferences(t.refer)
+	case t.settles != nil:
+		return e.discharge(t.settles)
+	case e.r.move != nil:
+		return e.apply(writes, []move{*e.r.move}, false)
+	}
+	return e.apply(writes, nil, false)
+}
+
+// finish runs the further waves inside the same round.
+func (e *enforcer) finish() error {
+	var open agenda
+	for {
+		open.add(e.owed)
+		next := open.next()
+		if e.owed = nil; next == nil {
+			return nil
+		}
+		if e.wave++; e.wave-e.txn.span/2 == maxWaves {
+			return wire.Errorf(wire.CodeInvalid, "the actions of foreign keys take more than %d steps: run the statement as SQL, "+
+				"which has no such limit", maxWaves).WithState(sqlstate.ProgramLimitExceeded)
+		}
+		if err := e.discharge(next); err != nil {
+			return err
+		}
+	}
+}
+
+// record makes some writes a part of the transaction.
+func (e *enforcer) record(writes ...coordinator.Write) {
+	e.writes = append(e.writes, writes...)
+	for _, w := range writes {
+		id := partitionID{w.Mutation.Storage, string(w.Mutation.Key)}
+		e.written[id] = append(e.written[id], &w.Mutation)
+	}
+}
+
+// apply runs a wave. derived says that no plan has checked its values against the rules of their columns.
+func (e *enforcer) apply(writes []coordinator.Write, moves []move, derived bool) error {
+	changes, err := e.changesOf(writes, moves)
+	if err != nil {
+		return err
+	}
+	first := len(e.writes)
+	for _, w := range writes {
+		e.record(withoutGenerated(e.r.x.current(w.Table), w))
+	}
+	for _, step := range []func(*change) ([]coordinator.Write, error){e.move, e.generate} {
+		var added []coordinator.Write
+		for i := range changes {
+			more, err := step(&changes[i])
+			if added = append(added, more...); err != nil {
+				return err
+			}
+		}
+		e.record(added...)
+	}
+	for i := 0; i < len(changes) && err == nil; i++ {
+		if changes[i].after, err = e.after(changes[i].to); err == nil {
+			err = e.check(&changes[i], derived)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	claims, err := e.settle(e.r.wantedClaims(e.writes[first:]))
+	if e.record(claims...); err != nil {
+		return err
+	}
+	return e.followReferences(changes)
+}
+
+// changesOf reads the rows that a wave changes in tables with constraints, and those that it moves.
+func (e *enforcer) changesOf(writes []coordinator.Write, moves []move) (changes []change, err error) {
+	var refs []rowRef
+	seen := map[rowID]bool{}
+	add := func(m move) {
+		if !seen[m.from.rowID()] {
+			seen[m.from.rowID()], changes, refs = true, append(changes, change{move: m}), append(refs, m.from, m.to)
+		}
+	}
+	for _, m := range moves {
+		m.from.table = e.r.x.current(m.from.table)
+		m.to.table = m.from.table
+		add(m)
+	}
+	for i := range writes {
+		t, m := e.r.x.current(writes[i].Table), &writes[i].Mutation
+		if !isConstrained(e.catalog, t) {
+			continue
+		}
+		keys, err := e.deletedBy(t, m)
+		if err != nil {
+			return nil, err
+		}
+		for _, entry := range m.Rows {
+			keys = append(keys, entry.Clustering)
+		}
+		for _, key := range keys {
+			ref := rowRef{t, plan.Partition{Token: m.Token, Key: m.Key}, key}
+			add(move{ref, ref})
+		}
+	}
+	err = e.fetch(refs)
+	for i := 0; i < len(changes) && err == nil; i++ {
+		changes[i].before, err = e.after(changes[i].from)
+	}
+	return changes, err
+}
+
+// deletedBy returns the clustering keys of the rows that a mutation deletes without naming them, if foreign keys care.
+func (e *enforcer) deletedBy(t *schema.Table, m *row.Mutation) (keys [][]byte, err error) {
+	header, err := row.DecodeHeader(m.Header)
+	switch {
+	case err != nil, header.Deletion == row.NoDeletion && len(header.Ranges) == 0, !e.catalog.IsLinked(t):
+		return nil, err
+	case len(t.Clustering) == 0:
+		return [][]byte{{}}, nil
+	}
+	spec := storage.ReadSpec{Storage: t.Storage, Token: m.Token, Key: m.Key}
+	for i := 0; header.Deletion == row.NoDeletion && i < len(header.Ranges); i++ {
+		spec.Slices = append(spec.Slices, storage.Slice{Start: header.Ranges[i].Start, End: header.Ranges[i].End})
+	}
+	pages, err := e.tx.Read(TxnRead{Table: t, Spec: spec})
+	if err != nil {
+		return nil, err
+	}
+	found, _, err := row.PageMutations(t.Storage, pages[0])
+	p := e.partition(partitionID{t.Storage, string(m.Key)})
+	p.pages, p.after = append(p.pages, pages[0]), nil
+	for i := range found {
+		for _, entry := range found[i].Rows {
+			keys, p.rows[string(entry.Clustering)] = append(keys, entry.Clustering), true
+		}
+	}
+	return keys, err
+}
+
+// withoutGenerated returns a write without the values that it has for generated columns.
+func withoutGenerated(t *schema.Table, w coordinator.Write) coordinator.Write {
+	if len(t.Constraints.Generated) == 0 {
+		return w
+	}
+	rows := w.Mutation.Rows
+	w.Mutation.Rows = nil
+	for _, entry := range rows {
+		var b row.Builder
+		cells := row.View(entry.Fragment).Index()
+		b.Delete(cells.Deletion())
+		for i := range cells.Len() {
+			cell := cells.At(i)
+			if c, ok := t.ColumnByID(cell.Column); !ok || t.GenerationOf(c) == nil {
+				b.Add(cell)
+			}
+		}
+		if entry.Fragment = b.Append(nil); len(entry.Fragment) > 0 {
+			w.Mutation.Rows = append(w.Mutation.Rows, entry)
+		}
+	}
+	return w
+}
+
+// move returns the writes that bring a row to its new key.
+func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
+	if c.from.is(c.to) {
+		return nil, nil
+	}
+	moved, err := e.after(c.from)
+	if err != nil {
+		return nil, err
+	}
+	if there, err := e.rowAfter(c.to); there != nil || err != nil {
+		return nil, cmp.Or(err, DuplicateKey(c.to.table))
+	}
+	var gone, copied row.Builder
+	gone.Delete(e.stamp())
+	cells := moved.Index()
+	for i := range cells.Len() {
+		if cell := cells.At(i); cell.LiveAt(e.now) {
+			cell.Timestamp = e.stamp()
+			copied.Add(cell)
+		}
+	}
+	return []coordinator.Write{c.from.write(gone.Append(nil)), c.to.write(copied.Append(nil))}, nil
+}
+
+// rowAfter returns a fetched row as the transaction leaves it so far, or nil.
+func (c *claimer) rowAfter(ref rowRef) (*plan.Row, error) {
+	v, err := c.after(ref)
+	if err != nil {
+		return nil, err
+	}
+	return ref.decode(v, c.now)
+}
+
+// cellOf returns a value of a row's column, which lives as long as the row does.
+func (e *enforcer) cellOf(r *plan.Row, column row.ColumnID, value []byte) row.Cell {
+	if value == nil {
+		return row.Cell{Column: column, Kind: row.Tombstone, Timestamp: e.stamp()}
+	}
+	l, _ := longest(&r.Cells, 0, r.Cells.Len(), e.now)
+	return row.Cell{Column: column, Timestamp: e.stamp(), TTL: l.ttl, Expiry: l.expiry, Value: value}
+}
+
+// generate returns the write of a row's generated columns, if their values change.
+func (e *enforcer) generate(c *change) ([]coordinator.Write, error) {
+	t := c.to.table
+	if len(t.Constraints.Generated) == 0 {
+		return nil, nil
+	}
+	r, err := e.rowAfter(c.to)
+	if r == nil || err != nil {
+		return nil, err
+	}
+	var b row.Builder
+	for _, g := range t.Constraints.Generated {
+		column := t.ColumnAt(g.Column)
+		value, _, err := e.r.x.evaluate(r, &g.Value, column)
+		if err != nil {
+			return nil, err
+		}
+		if !sameValue(value, r.Value(0, column)) {
+			b.Add(e.cellOf(r, column.ID, value))
+		}
+	}
+	if fragment := b.Append(nil); len(fragment) > 0 {
+		return []coordinator.Write{c.to.write(fragment)}, nil
+	}
+	return nil, nil
+}
+
+func sameValue(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }
+
+// check holds a changed row to its table's CHECK constraints, and to the rules of the columns that no plan has checked.
+func (e *enforcer) check(c *change, derived bool) error {
+	t := c.to.table
+	r, err := c.to.decode(c.after, e.now)
+	if r == nil || err != nil {
+		return err
+	}
+	if derived = derived || !c.from.is(c.to); derived || len(t.Constraints.Generated) > 0 {
+		for _, k := range plan.ChecksOf(t) {
+			if v := r.Value(0, k.Column); (derived && k.Column.Kind != schema.Static || t.GenerationOf(k.Column) != nil) && !k.Passes(v) {
+				return k.Violated(t, v)
+			}
+		}
+	}
+	for _, k := range t.Constraints.Checks {
+		holds, _, err := e.r.x.evaluate(r, &k.Condition, plan.Truth)
+		if err != nil {
+			return err
+		}
+		if len(holds) > 0 && holds[0] == 0 {
+			return violation(sqlstate.CheckViolation, k.Name, `new row for relation "%s" violates check constraint "%s"`, t.Name, k.Name)
+		}
+	}
+	return nil
+}
+
+// violation is the error of a constraint that has a name.
+func violation(state, constraint, format string, args ...any) error {
+	e := wire.Errorf(wire.CodeInvalid, format, args...).WithState(state)
+	e.Detail = dberr.Detail{Reason: dberr.ViolatedConstraint, Name: constraint}
+	return e
+}

@@ -1,0 +1,346 @@
+package exec
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file finishes what writes owe to foreign keys: it runs their actions, and checks that no child is an orphan.
+
+const (
+	// obligationsAtOnce and childrenAtOnce bound the values, and the children of all of them, that one wave works on.
+	obligationsAtOnce = 32
+	childrenAtOnce    = 512
+
+	childViolates  = `insert or update on table "%s" violates foreign key constraint "%s"`
+	parentViolates = `update or delete on table "%s" violates foreign key constraint "%s" on table "%s"`
+)
+
+// cause is the write that an Obligation stems from.
+type cause uint8
+
+const (
+	inserted cause = iota // a child has got the value
+	deleted
+	updated
+	expiring // the parent has got a TTL
+)
+
+// Obligation is a value of a foreign key that children may have without a parent.
+type Obligation struct {
+	references  row.StorageID // of the foreign key
+	values      [][]byte      // as a reference has them
+	replacement [][]byte      // the new values of an updated parent
+	cause       cause
+	action      schema.Action
+	from        []byte // the first entry that has not been looked at
+}
+
+func owe(f reference, why cause) Obligation {
+	o := Obligation{references: f.link.References, cause: why, from: markerKey}
+	for _, v := range f.values {
+		o.values = append(o.values, bytes.Clone(v)) // and not the page that it is in
+	}
+	return o
+}
+
+// in returns the value. Its link is nil if the foreign key has been dropped.
+func (o *Obligation) in(catalog *schema.Catalog) reference {
+	return reference{catalog.Link(o.references), o.values}
+}
+
+// Deferrable returns the foreign key if its check may wait for COMMIT, and otherwise nil.
+func (o *Obligation) Deferrable(catalog *schema.Catalog) *schema.Link {
+	if l := catalog.Link(o.references); l != nil && l.Deferrable && o.action == schema.NoAction {
+		return l
+	}
+	return nil
+}
+
+// Bytes estimates its memory.
+func (o *Obligation) Bytes() int {
+	n := 128
+	for _, v := range slices.Concat(o.values, o.replacement) {
+		n += 32 + len(v)
+	}
+	return n
+}
+
+// agenda orders obligations. Actions come first, each with all that follows from it: an update of children must not meet
+// those that a later one gives the same value.
+type agenda struct {
+	actions []Obligation // the next one is last
+	checks  []Obligation
+}
+
+func (a *agenda) add(list []Obligation) {
+	for _, o := range slices.Backward(list) {
+		if o.action >= schema.Cascade {
+			a.actions = append(a.actions, o)
+		} else {
+			a.checks = append(a.checks, o)
+		}
+	}
+}
+
+// next returns the obligations of the next wave, or nil.
+func (a *agenda) next() (batch []Obligation) {
+	stack := &a.actions
+	if len(*stack) == 0 {
+		stack = &a.checks
+	}
+	// Several can share a wave unless they give one child different values.
+	shares := func(o Obligation) bool {
+		return o.action <= schema.Restrict || o.action == schema.Cascade && o.cause == deleted
+	}
+	for n := len(*stack) - 1; n >= 0 && len(batch) < obligationsAtOnce; n-- {
+		if batch != nil && (!shares(batch[0]) || !shares((*stack)[n])) {
+			break
+		}
+		batch, *stack = append(batch, (*stack)[n]), (*stack)[:n]
+	}
+	return batch
+}
+
+// Settle finishes obligations on a transaction's buffer, and those that arise from them. It returns those for which defers
+// is true. Errors are *wire.Error.
+func (x *Executor) Settle(ctx context.Context, params *Params, owed []Obligation, defers func(*Obligation) bool) (deferred []Obligation, _ error) {
+	r := &request{x: x, ctx: ctx, params: params}
+	var open agenda
+	for {
+		open.add(slices.DeleteFunc(owed, func(o Obligation) bool {
+			later := defers(&o)
+			if later {
+				deferred = append(deferred, o)
+			}
+			return later
+		}))
+		t := &Txn{settles: open.next()}
+		if t.settles == nil {
+			return deferred, nil
+		}
+		nothing := func([][]byte, int64) ([]coordinator.Write, error) { return nil, nil }
+		if err := cmp.Or(context.Cause(ctx), r.transact(t, nil, nothing)); err != nil {
+			return nil, WireError(err)
+		}
+		owed = t.owed
+	}
+}
+
+// discharge runs the wave of some obligations, which are all actions or all checks.
+func (e *enforcer) discharge(batch []Obligation) error {
+	batch = slices.DeleteFunc(slices.Clone(batch), func(o Obligation) bool { return e.catalog.Link(o.references) == nil })
+	if len(batch) == 0 {
+		return nil
+	}
+	if batch[0].action < schema.Cascade {
+		return e.verify(batch)
+	}
+	lists, err := e.childrenOf(batch, childrenAtOnce/len(batch), txn.ForWrite)
+	if err != nil {
+		return err
+	}
+	var all []rowRef
+	for _, list := range lists {
+		all = append(all, list.children...)
+	}
+	if err := e.fetch(all); err != nil {
+		return err
+	}
+	var w wave
+	var rest []Obligation
+	for i, o := range batch {
+		for _, child := range lists[i].children {
+			if err := e.act(&w, &o, child); err != nil {
+				return err
+			}
+		}
+		if o.from = lists[i].next; o.from == nil && o.action == schema.SetDefault { // the default may be the value that went
+			o.from, o.action = markerKey, schema.NoAction
+		}
+		if o.from != nil {
+			rest = append(rest, o)
+		}
+	}
+	err = e.apply(w.writes, w.moves, true)
+	e.owed = append(e.owed, rest...)
+	return err
+}
+
+// wave is the changes that actions make.
+type wave struct {
+	writes []coordinator.Write
+	moves  []move
+}
+
+// childWith returns a fetched child if it has an obligation's value, and otherwise nil.
+func (c *claimer) childWith(f reference, child rowRef) (*plan.Row, error) {
+	r, err := c.rowAfter(child)
+	if err != nil || !bytes.Equal(reference{f.link, valuesOf(r, f.link.From)}.key(), f.key()) {
+		return nil, err
+	}
+	return r, nil
+}
+
+// act adds an action on one child to a wave.
+func (e *enforcer) act(w *wave, o *Obligation, child rowRef) error {
+	f := o.in(e.catalog)
+	r, err := e.childWith(f, child)
+	if r == nil || err != nil {
+		return err
+	}
+	var b row.Builder
+	if o.action == schema.Cascade && o.cause == deleted {
+		b.Delete(e.stamp())
+		w.writes = append(w.writes, child.write(b.Append(nil)))
+		return nil
+	}
+	key, t := slices.Concat(r.KeyValues, r.Clustering), child.table
+	b.Add(e.cellOf(r, row.Marker, []byte{})) // the row stays, also if it has no other value
+	for i, c := range f.link.From {
+		value, err := e.replacement(o, t, c, i)
+		switch {
+		case err != nil:
+			return err
+		case c.Kind == schema.Regular:
+			b.Add(e.cellOf(r, c.ID, value))
+		case value == nil:
+			return wire.Errorf(wire.CodeInvalid, "null value in primary key column %s of table %s.%s", c.Name, t.Keyspace,
+				t.Name).WithState(sqlstate.NotNullViolation)
+		default:
+			key[slices.Index(t.Columns, c)] = value
+		}
+	}
+	to, err := rowWithKey(t, key)
+	if err == nil && !to.is(child) {
+		err = CheckMovable(t)
+	}
+	w.writes, w.moves = append(w.writes, child.write(b.Append(nil))), append(w.moves, move{child, to})
+	return err
+}
+
+// replacement returns the value that an action gives one column of a child.
+func (e *enforcer) replacement(o *Obligation, t *schema.Table, c *schema.Column, i int) ([]byte, error) {
+	switch {
+	case o.action == schema.SetDefault:
+		term, err := plan.DefaultIn(e.r.x.Schema(), t, c)
+		if term == nil || err != nil {
+			return nil, err
+		}
+		value, err := term.Eval(&plan.Env{Sources: &e.r.x.sources, Now: e.now})
+		if err != nil {
+			return nil, err
+		}
+		value, err = c.Fit(value)
+		return value, plan.FitError(err)
+	case o.action == schema.SetNull, o.replacement[i] == nil:
+		return nil, nil
+	}
+	value, ok := narrow(c, o.replacement[i])
+	if !ok {
+		return nil, wire.Errorf(wire.CodeInvalid, "the new key does not fit column %s of table %s.%s", c.Name, t.Keyspace,
+			t.Name).WithState(sqlstate.NumericValueOutOfRange)
+	}
+	return value, nil
+}
+
+// CheckMovable fails unless the rows of a table can get another primary key.
+func CheckMovable(t *schema.Table) error {
+	if t.CanMoveRows() {
+		return nil
+	}
+	return wire.Errorf(wire.CodeInvalid, "the primary key of a row of table %s.%s cannot be changed: insert a row with the "+
+		"new key, and delete the old row", t.Keyspace, t.Name).WithState(sqlstate.FeatureNotSupported)
+}
+
+// verify fails if one of some values has a child, unless NO ACTION finds a parent for it.
+func (e *enforcer) verify(batch []Obligation) error {
+	batch, err := e.stillOrphaned(batch)
+	if err != nil {
+		return err
+	}
+	for _, o := range batch {
+		use := txn.ForWrite
+		if o.cause == inserted { // only the transaction's own children count, so nobody has to wait
+			use = txn.Unlocked
+		}
+		lists, err := e.childrenOf([]Obligation{o}, obligationsAtOnce, use)
+		if err != nil {
+			return err
+		}
+		children := e.reading(txn.Unlocked)
+		if err := children.fetch(lists[0].children); err != nil {
+			return err
+		}
+		for _, child := range lists[0].children {
+			if r, err := children.childWith(o.in(e.catalog), child); r != nil || err != nil {
+				return cmp.Or(err, e.violated(o))
+			}
+		}
+		if o.from = lists[0].next; o.from != nil {
+			e.owed = append(e.owed, o)
+		}
+	}
+	return nil
+}
+
+// stillOrphaned leaves out the obligations of NO ACTION whose values have a parent now.
+func (e *enforcer) stillOrphaned(batch []Obligation) (open []Obligation, err error) {
+	var reads []TxnRead
+	var sought []search
+	for _, o := range batch {
+		if o.action == schema.NoAction {
+			marker := e.marker(o.in(e.catalog))
+			read := e.r.readRows(marker.table, marker.partition, markerKey)
+			read.Spec.Now, read.Use = 0, txn.ForShare
+			reads, sought = append(reads, read), append(sought, search{reference: o.in(e.catalog)})
+		}
+	}
+	if reads == nil {
+		return batch, nil
+	}
+	pages, err := e.tx.Read(reads...)
+	if err != nil {
+		return nil, err
+	}
+	for i := range sought {
+		sought[i].page = pages[i]
+	}
+	missing, err := e.withoutParent(sought)
+	return slices.DeleteFunc(batch, func(o Obligation) bool {
+		f := o.in(e.catalog)
+		same := func(other reference) bool { return other.link == f.link && bytes.Equal(other.key(), f.key()) }
+		return o.action == schema.NoAction && !slices.ContainsFunc(missing, same)
+	}), err
+}
+
+// violated returns the error of an obligation that cannot be met.
+func (e *enforcer) violated(o Obligation) error {
+	f := o.in(e.catalog)
+	l, of := f.link, make([]*types.Type, len(f.values))
+	for i := range of {
+		of[i] = f.typeOf(i)
+	}
+	if o.cause == inserted {
+		return violation(sqlstate.ForeignKeyViolation, l.Name, childViolates+`: Key %s is not present in table "%s"`, l.Child.Name,
+			l.Name, e.r.keyText(l.Child, build.Names(l.From), of, f.values), l.Parent.Name)
+	}
+	advice := ""
+	if o.cause == expiring {
+		advice = ", so it cannot get a TTL"
+	}
+	return violation(sqlstate.ForeignKeyViolation, l.Name, parentViolates+`: Key %s is still referenced from table "%[3]s"%[5]s`,
+		l.Parent.Name, l.Name, l.Child.Name, e.r.keyText(l.Parent, build.Names(l.To), of, f.values), advice)
+}

@@ -1,0 +1,478 @@
+package exec
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// A foreign key has a hidden table with a partition for each value (schema.Table.ReferencesOf). Its first row is the
+// marker, and each further row is the entry of a child.
+//
+// Invariants:
+//  1. If a child has a value, the value's partition has the child's entry.
+//  2. A transaction that takes a value from a parent reads all of the partition, and writes a new marker.
+//  3. A transaction that gives a child a value reads the marker and writes its entry. So it conflicts with 2, but not with
+//     other children or with other changes of the parent.
+
+// markerSeconds is how long a marker says that a read of the parent below SERIAL may be stale.
+const markerSeconds = schema.DefaultGCGrace
+
+// markerKey is the clustering key of a marker. It is the lowest one.
+var markerKey = entryKey(nil)
+
+func entryKey(hash []byte) []byte {
+	key, _ := types.BlobType.AppendKey(nil, append([]byte{}, hash...), false) // any bytes are a blob
+	return key
+}
+
+// reference is the values of a foreign key in a row. Integers of any width have 8 bytes here.
+type reference struct {
+	link   *schema.Link
+	values [][]byte
+}
+
+func isInteger(t *types.Type) bool {
+	return t.Kind == types.Tinyint || t.Kind == types.Smallint || t.Kind == types.Int || t.Kind == types.Bigint
+}
+
+// valuesOf returns the values of a row as a reference has them, or nil if the row is nil or one of them is null.
+func valuesOf(r *plan.Row, columns []*schema.Column) (values [][]byte) {
+	for i := 0; r != nil && i < len(columns); i++ {
+		v := r.Value(0, columns[i])
+		if v == nil {
+			return nil
+		}
+		if isInteger(columns[i].Type) && len(v) > 0 {
+			v = types.AppendInt64(nil, types.Integer(v))
+		}
+		values = append(values, v)
+	}
+	return values
+}
+
+// narrow returns a value of a reference as a column stores it, and whether the column can have an equal one.
+func narrow(c *schema.Column, value []byte) (_ []byte, ok bool) {
+	if isInteger(c.Type) && len(value) > 0 {
+		width := map[types.Kind]int{types.Tinyint: 1, types.Smallint: 2, types.Int: 4, types.Bigint: 8}[c.Type.Kind]
+		if short := value[8-width:]; types.Integer(short) == types.Integer(value) {
+			value = short
+		} else {
+			return nil, false
+		}
+	}
+	fitted, err := c.Fit(value)
+	return fitted, err == nil && c.Type.Compare(fitted, value) == 0
+}
+
+func (f reference) typeOf(i int) *types.Type {
+	if t := f.link.To[i].Type; !isInteger(t) {
+		return t
+	}
+	return types.BigintType
+}
+
+// key returns the partition key of the value's entries, or nil for no value.
+func (f reference) key() []byte {
+	if f.values == nil {
+		return nil
+	}
+	return schema.HashValues(f.values, f.typeOf)[:16]
+}
+
+// marker names the first row of the value's partition.
+func (e *enforcer) marker(f reference) rowRef {
+	references, ok := e.catalog.TableByStorage(f.link.References)
+	if !ok {
+		references = f.link.Child.ReferencesOf(f.link.ForeignKey)
+	}
+	key := f.key()
+	return rowRef{references, plan.Partition{Token: vnodes.PartitionToken(key), Key: key}, markerKey}
+}
+
+// entry is a child's row in the partition of a value.
+type entry struct {
+	reference
+	child    rowRef
+	lifetime lifetime
+	removed  bool
+}
+
+func (e *enforcer) rowOf(n *entry) rowRef {
+	ref := e.marker(n.reference)
+	key := n.child.partition.Key
+	sum := sha256.Sum256(slices.Concat(binary.AppendUvarint(nil, uint64(len(key))), key, n.child.clustering))
+	ref.clustering = entryKey(sum[:16])
+	return ref
+}
+
+// entryOf returns the entry that a row needs. Its values are nil if it needs none.
+func (e *enforcer) entryOf(l *schema.Link, ref rowRef, v row.View) (entry, error) {
+	r, err := ref.decode(v, e.now)
+	n := entry{reference: reference{l, valuesOf(r, l.From)}, child: ref}
+	if n.values != nil {
+		n.lifetime, _ = longest(&r.Cells, 0, r.Cells.Len(), e.now)
+	}
+	return n, err
+}
+
+// followReferences keeps the entries and markers of a wave's changes, and notes what they owe.
+func (e *enforcer) followReferences(changes []change) error {
+	var entries []entry
+	var gone []Obligation
+	for i := range changes {
+		c := &changes[i]
+		for _, l := range e.catalog.LinksOf(c.to.table) {
+			more, err := e.entriesOf(l, c)
+			if entries = append(entries, more...); err != nil {
+				return err
+			}
+		}
+		for _, l := range e.catalog.LinksTo(c.to.table) {
+			o, err := e.lostBy(l, c)
+			if err != nil {
+				return err
+			}
+			if o != nil {
+				gone = append(gone, *o)
+			}
+		}
+	}
+	orphans, err := e.writeEntries(entries)
+	for _, f := range orphans {
+		e.owed = append(e.owed, owe(f, inserted))
+	}
+	if err != nil {
+		return err
+	}
+	return e.writeMarkers(gone)
+}
+
+// entriesOf returns the entries that a change of a child removes and writes.
+func (e *enforcer) entriesOf(l *schema.Link, c *change) (entries []entry, err error) {
+	was, err := e.entryOf(l, c.from, c.before)
+	if err != nil {
+		return nil, err
+	}
+	is, err := e.entryOf(l, c.to, c.after)
+	if err == nil && is.values == nil && l.Full {
+		err = e.checkFull(l, c.to, c.after)
+	}
+	stays := c.from.is(c.to) && bytes.Equal(was.key(), is.key())
+	if was.removed = true; was.values != nil && !stays {
+		entries = append(entries, was)
+	}
+	if is.values != nil && (!stays || was.lifetime.expiry != is.lifetime.expiry) {
+		entries = append(entries, is)
+	}
+	return entries, err
+}
+
+// checkFull refuses a row that has some values of a foreign key with MATCH FULL. REQUIRES: it does not have all.
+func (e *enforcer) checkFull(l *schema.Link, ref rowRef, v row.View) error {
+	r, err := ref.decode(v, e.now)
+	if r != nil && slices.ContainsFunc(l.From, func(c *schema.Column) bool { return r.Value(0, c) != nil }) {
+		return violation(sqlstate.ForeignKeyViolation, l.Name, childViolates+": MATCH FULL does not allow mixing of null "+
+			"and nonnull key values", l.Child.Name, l.Name)
+	}
+	return err
+}
+
+// writeEntries returns the values of new entries that have no parent.
+func (e *enforcer) writeEntries(entries []entry) (orphans []reference, err error) {
+	if len(entries) == 0 {
+		return nil, nil
+	}
+	rows, reads := make([]rowRef, len(entries)), make([]TxnRead, len(entries))
+	for i := range entries {
+		rows[i] = e.rowOf(&entries[i])
+		reads[i] = e.r.readRows(rows[i].table, rows[i].partition, markerKey, rows[i].clustering)
+		reads[i].Spec.Now, reads[i].Use = 0, txn.ForShare
+	}
+	pages, err := e.tx.Read(reads...)
+	if err != nil {
+		return nil, err
+	}
+	var sought []search
+	seen := map[partitionID]bool{}
+	for i, n := range entries {
+		var b row.Builder
+		if n.removed {
+			b.Delete(e.stamp())
+		} else {
+			n.child.pointTo(&b, e.stamp(), n.lifetime)
+		}
+		if e.record(rows[i].write(b.Append(nil))); !n.removed && !seen[rows[i].id()] {
+			seen[rows[i].id()], sought = true, append(sought, search{reference: n.reference, page: pages[i]})
+		}
+	}
+	return e.withoutParent(sought)
+}
+
+// search is a value whose parent is looked for, with a page that has its marker.
+type search struct {
+	reference
+	page []byte
+}
+
+// withoutParent returns the values that no parent has. Only those with a marker, or that seem to lack their parent, cost a
+// read at SERIAL.
+func (e *enforcer) withoutParent(sought []search) ([]reference, error) {
+	var plain, doubtful []reference
+	for _, s := range sought {
+		marker := e.marker(s.reference)
+		state, err := stateOf(marker.table, [][]byte{s.page})
+		if err != nil {
+			return nil, err
+		}
+		if v := state.rows[string(markerKey)]; len(v) > 0 && v.LiveAt(e.now) {
+			doubtful = append(doubtful, s.reference)
+		} else {
+			plain = append(plain, s.reference)
+		}
+	}
+	missing, err := e.reading(txn.Unlocked).withoutParent(plain)
+	if err != nil {
+		return nil, err
+	}
+	return e.reading(txn.UnlockedSerial).withoutParent(append(doubtful, missing...))
+}
+
+// withoutParent returns the values that no lasting row of their parent table has.
+func (c *claimer) withoutParent(values []reference) (missing []reference, err error) {
+	rows := make([]rowRef, len(values))
+	for i, f := range values {
+		rows[i] = c.firstRowFor(f)
+	}
+	known := func() []rowRef {
+		return slices.DeleteFunc(slices.Clone(rows), func(ref rowRef) bool { return ref.table == nil })
+	}
+	err = c.fetch(known())
+	for i := 0; i < len(rows) && err == nil; i++ {
+		if l := values[i].link; l.Index != nil && rows[i].table != nil {
+			var stored row.View
+			stored, err = c.after(rows[i])
+			rows[i], _ = holderIn(l.Parent, stored)
+		}
+	}
+	if err == nil {
+		err = c.fetch(known())
+	}
+	for i := 0; i < len(rows) && err == nil; i++ {
+		var v row.View
+		var has reference
+		if rows[i].table != nil {
+			if v, err = c.after(rows[i]); err == nil {
+				has, err = offeredBy(values[i].link, rows[i], v, row.Never)
+			}
+		}
+		if !bytes.Equal(has.key(), values[i].key()) {
+			missing = append(missing, values[i])
+		}
+	}
+	return missing, err
+}
+
+// firstRowFor names the parent that may have a value, or its claim. Its table is nil if no row can have the value.
+func (c *claimer) firstRowFor(f reference) (ref rowRef) {
+	l, t := f.link, f.link.Parent
+	columns := t.Key()
+	if l.Index != nil {
+		columns = t.ColumnsOf(l.Index)
+	}
+	values := make([][]byte, len(columns))
+	for i, column := range columns {
+		var ok bool
+		if values[i], ok = narrow(column, f.values[slices.Index(l.To, column)]); !ok {
+			return ref
+		}
+	}
+	if l.Index != nil {
+		return c.stored(&claim{row: rowRef{table: t}, index: l.Index, key: t.ClaimKey(l.Index, values)})
+	}
+	ref, _ = rowWithKey(t, values) // no row has what is no key
+	return ref
+}
+
+// rowWithKey names the row that has some values as its primary key.
+func rowWithKey(t *schema.Table, values [][]byte) (rowRef, error) {
+	key, err := t.PartitionKeyOf(values[:len(t.PartitionKey)])
+	if err != nil {
+		return rowRef{}, err
+	}
+	clustering, err := t.AppendClustering([]byte{}, values[len(t.PartitionKey):])
+	if err != nil {
+		return rowRef{}, err
+	}
+	return rowRef{t, plan.Partition{Token: t.Token(key), Key: key}, clustering}, nil
+}
+
+// offeredBy returns the value that a parent has at a time. Children may refer to one that it has for ever.
+func offeredBy(l *schema.Link, ref rowRef, v row.View, at int64) (reference, error) {
+	r, err := ref.decode(v, at)
+	return reference{l, valuesOf(r, l.To)}, err
+}
+
+// lostBy returns what a change of a parent owes to the children, or nil if it keeps its value.
+func (e *enforcer) lostBy(l *schema.Link, c *change) (*Obligation, error) {
+	was, err := offeredBy(l, c.from, c.before, row.Never)
+	if was.values == nil || err != nil {
+		return nil, err
+	}
+	r, err := c.to.decode(c.after, e.now)
+	is := reference{l, valuesOf(r, l.To)}
+	o := owe(was, deleted)
+	switch lasting, _ := offeredBy(l, c.to, c.after, row.Never); {
+	case err != nil, bytes.Equal(lasting.key(), was.key()):
+		return nil, err
+	case r == nil:
+		o.action = l.OnDelete
+	case bytes.Equal(is.key(), was.key()):
+		o.cause, o.action = expiring, schema.Restrict
+	default:
+		o.cause, o.action, o.replacement = updated, l.OnUpdate, make([][]byte, len(l.To))
+		for i := range l.To {
+			o.replacement[i] = slices.Concat(valuesOf(r, l.To[i:i+1])...)
+		}
+	}
+	if e.txn.NoActions && o.action >= schema.Cascade {
+		o.action = schema.NoAction
+	}
+	return &o, nil
+}
+
+// writeMarkers marks the values that parents have lost. Those that may have children become obligations.
+func (e *enforcer) writeMarkers(gone []Obligation) error {
+	lists, err := e.childrenOf(gone, 2, txn.ForWrite) // the first may be the marker
+	for i := 0; i < len(gone) && err == nil; i++ {
+		var b row.Builder
+		// The value differs from that of any earlier marker, so that a child which has read one notices.
+		b.Add(row.Cell{
+			Column: schema.ClaimClustering, Timestamp: e.stamp(), Value: types.AppendInt64(nil, e.stamp()),
+			TTL: markerSeconds, Expiry: e.now + markerSeconds,
+		})
+		e.record(e.marker(gone[i].in(e.catalog)).write(b.Append(nil)))
+		if lists[i].children != nil || lists[i].next != nil {
+			e.owed = append(e.owed, gone[i])
+		}
+	}
+	return err
+}
+
+// childList is one page of a value's entries.
+type childList struct {
+	children []rowRef
+	next     []byte // where the next page begins; nil: this is the last
+}
+
+// childrenOf reads the next page of entries for each obligation. A child may no longer have the value.
+func (e *enforcer) childrenOf(list []Obligation, rows int, use txn.Use) ([]childList, error) {
+	if len(list) == 0 {
+		return nil, nil
+	}
+	reads := make([]TxnRead, len(list))
+	for i := range list {
+		marker := e.marker(list[i].in(e.catalog))
+		reads[i] = TxnRead{Table: marker.table, Use: use, Spec: storage.ReadSpec{
+			Storage: marker.table.Storage, Token: marker.partition.Token, Key: marker.partition.Key, Now: e.now, RowLimit: rows,
+			Slices: []storage.Slice{{Start: list[i].from}},
+		}}
+	}
+	pages, err := e.tx.Read(reads...)
+	lists := make([]childList, len(list))
+	for i := 0; i < len(list) && err == nil; i++ {
+		lists[i], err = e.listOf(&reads[i], pages[i], list[i].in(e.catalog).link.Child)
+	}
+	return lists, err
+}
+
+func (e *enforcer) listOf(read *TxnRead, page []byte, child *schema.Table) (list childList, err error) {
+	_, stop, err := row.PageMutations(read.Spec.Storage, page)
+	if err != nil {
+		return list, err
+	}
+	start := read.Spec.Slices[0].Start
+	if stop != nil && !stop.Done {
+		if list.next = start; stop.Clustering != nil && !stop.Inclusive {
+			list.next = append(slices.Clone(stop.Clustering), 0)
+		} else if stop.Clustering != nil {
+			list.next = slices.Clone(stop.Clustering)
+		}
+	}
+	state, err := stateOf(read.Table, [][]byte{page}, e.written[partitionID{read.Spec.Storage, string(read.Spec.Key)}]...)
+	for _, key := range slices.Sorted(maps.Keys(state.rows)) {
+		inPage := key >= string(start) && (list.next == nil || key < string(list.next))
+		if ref, ok := holderIn(child, state.rows[key]); ok && inPage && state.rows[key].LiveAt(e.now) {
+			list.children = append(list.children, ref)
+		}
+	}
+	return list, err
+}
+
+// adoption is rows that are older than a foreign key.
+type adoption struct {
+	link   *schema.Link
+	rows   []rowRef
+	verify bool // they must have their parents
+}
+
+// adoptReferences writes the entries of older rows.
+func (e *enforcer) adoptReferences(a *adoption) error {
+	var entries []entry
+	for _, ref := range a.rows {
+		v, err := e.after(ref)
+		if err != nil {
+			return err
+		}
+		link := *a.link
+		link.ForeignKey = new(*link.ForeignKey)
+		link.Full = link.Full && a.verify
+		more, err := e.entriesOf(&link, &change{move: move{ref, ref}, after: v})
+		if entries = append(entries, more...); err != nil {
+			return err
+		}
+	}
+	orphans, err := e.writeEntries(entries)
+	if err == nil && a.verify && orphans != nil {
+		return e.violated(owe(orphans[0], inserted))
+	}
+	return err
+}
+
+// BuildReferences writes the entries of a new foreign key for the rows of its table, in a SQL transaction that has locked
+// both tables. With verify, it fails at a row that has no parent. Errors are *wire.Error.
+func (x *Executor) BuildReferences(ctx context.Context, params *Params, l *schema.Link, verify bool) (err error) {
+	r := &request{x: x, ctx: ctx, params: params}
+	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+	for after, more := (*row.Position)(nil), true; more && err == nil; more = after != nil {
+		t := &Txn{refer: &adoption{link: l, verify: verify}}
+		after, err = r.scanPage(l.Child, everything, after, func(ref rowRef, _ row.View) {
+			t.Reads, t.refer.rows = append(t.Reads, r.readRows(l.Child, ref.partition, ref.clustering)), append(t.refer.rows, ref)
+		})
+		if err == nil {
+			err = r.commit(t)
+		}
+	}
+	if err != nil {
+		return WireError(err)
+	}
+	return nil
+}
+
+// ReferenceKey returns what a child and its parent in one table have in common, for the columns of either, or nil.
+func ReferenceKey(l *schema.Link, columns []*schema.Column, key, clustering []byte, v row.View, now int64) ([]byte, error) {
+	r, err := rowRef{l.Child, plan.Partition{Key: key}, clustering}.decode(v, now)
+	return reference{l, valuesOf(r, columns)}.key(), err
+}

@@ -1,0 +1,175 @@
+package exec
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file reads and moves the positions of sequences. A rollback does not move them back.
+
+// NextValue takes the next number of a sequence.
+func (x *Executor) NextValue(t *schema.Table, c *schema.Column) (int64, error) {
+	return x.sequences.next(t, c)
+}
+
+// SequencePosition returns the arguments of a SetSequence after which no number is given twice.
+func (x *Executor) SequencePosition(ctx context.Context, t *schema.Table, c *schema.Column) (last int64, called bool, err error) {
+	s, r := x.sequences, sequenceState{}
+	if home := s.homeOf(t, c); home != nil {
+		r, err = s.read(ctx, home, t, c)
+	}
+	next := int64(0)
+	if r.next != nil {
+		next = *r.next
+	} else if err == nil {
+		next, err = s.start(ctx, t, c)
+	}
+	b := s.blockOf(sequenceID{t.Storage, columnKey(c)})
+	b.turn <- struct{}{}
+	defer func() { <-b.turn }()
+	if r.next != nil && s.holds(b, t, c) && b.end == next { // no other node has reserved higher numbers
+		next = b.next
+	}
+	numbers := numbersOf(t, c)
+	if last = next - numbers.Increment; next == numbers.Start || last < numbers.Min || last > numbers.Max {
+		return next, false, err
+	}
+	return last, true, err
+}
+
+// SetSequence has a sequence go on with a number, or if it is called, after it.
+func (x *Executor) SetSequence(ctx context.Context, t *schema.Table, c *schema.Column, n int64, called bool) error {
+	numbers := numbersOf(t, c)
+	if n < numbers.Min || n > numbers.Max {
+		return wire.Errorf(wire.CodeInvalid, "value %d is out of the sequence's bounds (%d..%d)", n, numbers.Min,
+			numbers.Max).WithState(sqlstate.NumericValueOutOfRange)
+	}
+	if called && numbers.Left(n) > 0 {
+		n += numbers.Increment
+	}
+	begun := false
+	home, err := x.sequences.swap(ctx, t, c, func(next *int64) (int64, error) {
+		begun = next != nil
+		return n, nil
+	})
+	if err != nil || !begun {
+		return err
+	}
+	return x.sequences.revoke(ctx, home)
+}
+
+// revoke has all nodes give up their blocks of the sequences in a table. They do when it gets a new epoch, which only a
+// real change gives it.
+func (s *sequences) revoke(ctx context.Context, home *schema.Table) error {
+	const mark = " (advancing)"
+	comment := strings.TrimSuffix(home.Options.Comment, mark)
+	for _, text := range []string{comment + mark, comment} {
+		if _, err := s.run(ctx, home.Keyspace, build.SetOptions(build.NameOf(home), build.Option("comment", text))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// RestartSequences has a table's sequences begin anew once the table is truncated. Until then they go on.
+func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error {
+	if _, ok := x.Catalog().Table(t.Keyspace, plan.SequencesTable); !ok {
+		return nil
+	}
+	for _, c := range t.Columns {
+		if !isSequence(c) {
+			continue
+		}
+		restart := build.Update(sequencesTable, sequenceRow, "restart_after")
+		restart.IfExists = true
+		if _, err := x.sequences.run(ctx, t.Keyspace, restart, storageValue(t), t.ID[:], []byte(columnKey(c))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// HoldsSequences reports whether a table has the columns of CreateSequenceTable.
+func HoldsSequences(t *schema.Table) bool {
+	return slices.EqualFunc(t.Columns, []string{"table_id", "column_id", "next", "restart_after"},
+		func(c *schema.Column, name string) bool { return c.Name == name })
+}
+
+// AdvanceSequences has a table's sequences go on above its rows, after rows were written with numbers of their own.
+func (x *Executor) AdvanceSequences(ctx context.Context, t *schema.Table) error {
+	homes := map[[16]byte]*schema.Table{}
+	for _, c := range t.Columns {
+		home, err := x.sequences.advance(ctx, t, c, x.Catalog())
+		if err != nil {
+			return err
+		}
+		if home != nil {
+			homes[home.ID] = home
+		}
+	}
+	for _, home := range homes {
+		if err := x.sequences.revoke(ctx, home); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// advanceSequences runs ALTER TABLE … ADVANCE SEQUENCES.
+func (r *request) advanceSequences(c *plan.Change) (*Result, error) {
+	t, ok := r.x.Catalog().Table(c.Keyspace, c.Name)
+	switch {
+	case ok:
+		return &Result{Kind: ResultVoid}, r.x.AdvanceSequences(r.ctx, t)
+	case c.IfExists:
+		return &Result{Kind: ResultVoid}, nil
+	}
+	return nil, dberr.With(dberr.UndefinedTable,
+		invalid("%s", c.At("", fmt.Sprintf("Table '%s.%s' doesn't exist", c.Keyspace, c.Name))))
+}
+
+// advance raises a column's ascending sequence above its largest value. It returns the table with the sequence's row, or nil
+// if no node can have a block of it.
+func (s *sequences) advance(ctx context.Context, t *schema.Table, c *schema.Column, catalog *schema.Catalog) (*schema.Table, error) {
+	of, column := t, c
+	if named, ok := catalog.Table(plan.NamedSequenceOf(t, c)); ok && named.IsSequence() && named.Sequence().Increment > 0 {
+		of, column = named, nil
+	} else if home := s.homeOf(t, c); !isSequence(c) || home == nil {
+		return nil, nil
+	} else if r, err := s.read(ctx, home, t, c); r.next == nil {
+		return nil, err
+	}
+	first, err := s.above(ctx, t, c, numbersOf(of, column).Start)
+	if err != nil {
+		return nil, err
+	}
+	return s.swap(ctx, of, column, func(next *int64) (int64, error) {
+		if next != nil {
+			return max(*next, first), nil
+		}
+		return first, nil
+	})
+}
+
+// Default evaluates a column's default outside a statement. It returns nil if there is none, or if it is a sequence.
+func (x *Executor) Default(t *schema.Table, c *schema.Column) ([]byte, error) {
+	term, err := plan.DefaultIn(x.Schema(), t, c)
+	if _, named := plan.NamedSequenceOf(t, c); term == nil || err != nil || isSequence(c) || named != "" {
+		return nil, err
+	}
+	sources := x.sources
+	value, err := term.Eval(&plan.Env{Sources: &sources, Now: x.cluster.Seconds()})
+	if err != nil {
+		return nil, err
+	}
+	return c.Fit(value)
+}

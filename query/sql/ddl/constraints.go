@@ -1,0 +1,352 @@
+package ddl
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file has what is common to schema.Constraints, and CHECK constraints and generated columns.
+
+func constraintPlan(t *schema.Table, change schema.ConstraintChange) *plan.Plan {
+	return sqlPlan(t, schema.SQLChange{Constraint: &change})
+}
+
+// flagsPlan gives a constraint the flags of one with its name.
+func flagsPlan(t *schema.Table, change schema.ConstraintChange) *plan.Plan {
+	p := constraintPlan(t, change)
+	p.Body.(*plan.Change).More.Replace = true
+	return p
+}
+
+// mayConstrain fails unless a table can enforce what is named, and the script has a draft.
+func (s *script) mayConstrain(t *schema.Table, what string) error {
+	if !t.SQL || t.MayGetPlainWrites() {
+		return s.errorf(sqlstate.FeatureNotSupported, "%s requires a transactional table of a schema or a database, which %s.%s "+
+			"is not", what, t.Keyspace, t.Name)
+	}
+	return s.requireDraft()
+}
+
+func (s *script) addKeyAndConstraints(t *schema.Table, d *syntax.TableDefinition) error {
+	if d.Key != nil {
+		if err := s.addPrimaryKey(t, d); err != nil {
+			return err
+		}
+	}
+	return s.addConstraints(s.current(t), d, false)
+}
+
+// addConstraints gives a table all that a definition has beside its key. empty says that the statement has created it.
+func (s *script) addConstraints(t *schema.Table, d *syntax.TableDefinition, empty bool) (err error) {
+	for i := 0; i < len(d.Columns) && err == nil; i++ {
+		if c, _ := t.Column(d.Columns[i].Name); d.Columns[i].Computed != nil {
+			err = s.setGenerated(s.current(t), c, d.Columns[i].Computed, empty)
+		}
+	}
+	for i := 0; i < len(d.Checks) && err == nil; i++ {
+		err = s.addRowCheck(s.current(t), &d.Checks[i], empty)
+	}
+	for i := 0; i < len(d.Unique) && err == nil; i++ {
+		if empty {
+			err = s.flush()
+		}
+		if err == nil {
+			err = s.addUnique(s.current(t), d.Unique[i], true)
+		}
+	}
+	for i := 0; i < len(d.Foreign) && err == nil; i++ {
+		err = s.addForeignKey(s.current(t), &d.Foreign[i], empty)
+	}
+	return err
+}
+
+// bindFormula checks an expression that a table's schema is to store.
+func (s *script) bindFormula(t *schema.Table, text string, as *schema.Column) (*sql.Formula, error) {
+	f, err := sql.BindFormula(s.schema, t, text, as)
+	if err != nil {
+		return nil, s.placed(err)
+	}
+	return f, s.engine.Allow(&plan.Plan{Kind: s.Kind, Needs: f.Needs})
+}
+
+// expression returns an expression of the statement as a table stores it.
+func (s *script) expression(t *schema.Table, e *syntax.Expr, as *schema.Column, immutable bool) (stored schema.Expression, _ error) {
+	done := e.At
+	for _, name := range syntax.NamesIn(s.source, e) {
+		c, ok := t.Column(name.Path[len(name.Path)-1])
+		if !ok || len(name.Path) > 1 && name.Path[len(name.Path)-2] != t.Name { // such as current_date
+			continue
+		}
+		if c.Mask != nil { // the expression sees its real values
+			if err := s.need(t, schema.MayUnmask); err != nil {
+				return stored, err
+			}
+		}
+		stored.Parts, stored.Columns, done = append(stored.Parts, s.source[done:name.At]), append(stored.Columns, c.Ref()), name.End
+	}
+	stored.Parts, s.at = append(stored.Parts, s.source[done:e.End]), e.At
+	if e.Kind == syntax.Name && stored.Columns != nil {
+		stored.Parts = []string{"", ""}
+	}
+	if e.End-e.At > maxExpression {
+		return stored, s.errorf(sqlstate.ProgramLimitExceeded, "an expression of a table may have at most %d KiB", maxExpression>>10)
+	}
+	f, err := s.bindFormula(t, t.SQLOf(&stored), as)
+	if err == nil && immutable && !f.Immutable {
+		err = s.errorf("42P17", "this expression must depend on nothing but its row: it cannot use the time, the session or chance")
+	}
+	return stored, err
+}
+
+// maxExpression bounds the bytes of a CHECK, a generated column and a term of an index.
+const maxExpression = 64 << 10
+
+func (s *script) addRowCheck(t *schema.Table, k *syntax.Check, empty bool) (err error) {
+	s.at = k.Condition.At
+	if !t.SQL || t.MayGetPlainWrites() {
+		return s.errorf(sqlstate.FeatureNotSupported, "this CHECK cannot be enforced in %s.%s, which is no transactional table of "+
+			"a schema or a database. There a CHECK may only compare a new column, or its length(), with a number or a string, and "+
+			"join such comparisons with AND", t.Keyspace, t.Name)
+	}
+	check := &schema.RowCheck{Name: k.Name, NotValid: k.NotValid && !empty}
+	if check.Condition, err = s.expression(t, k.Condition, plan.Truth, false); err != nil {
+		return err
+	}
+	if check.Name == "" {
+		columns := slices.Compact(build.Names(t.ColumnsAt(check.Condition.Columns)))
+		check.Name = freeName(t.Name, map[bool][]string{true: columns}[len(columns) == 1], "check", t.HasConstraint)
+	}
+	if err := s.addAll(constraintPlan(t, schema.ConstraintChange{Check: check})); err != nil || empty || check.NotValid {
+		return err
+	}
+	return s.verifyCheck(t, check)
+}
+
+// verifyCheck adds the step that fails if a row violates a constraint.
+func (s *script) verifyCheck(t *schema.Table, check *schema.RowCheck) error {
+	query := fmt.Sprintf("SELECT 1 FROM %s WHERE NOT (%s) LIMIT 1", nameOf(t), t.SQLOf(&check.Condition))
+	s.addWork(func() error {
+		defer s.schema.Memory.ReleaseTo(s.schema.Memory.Used())
+		p, err := planIn(sql.ForFormulas(s.engine.Schema()).Inside(t.Keyspace), t.Keyspace, query)
+		if err != nil {
+			return err
+		}
+		return s.eachRowOf(s.ctx, p, consistency.Quorum, func([]plan.ColumnSpec, [][]byte) error {
+			return s.errorf(sqlstate.CheckViolation, `check constraint "%s" of relation "%s" is violated by some row`, check.Name, t.Name)
+		})
+	})
+	return s.need(t, schema.MaySelect)
+}
+
+// setGenerated makes a column a generated one, or for nil an ordinary one.
+func (s *script) setGenerated(t *schema.Table, c *schema.Column, e *syntax.Expr, empty bool) (err error) {
+	if err := s.mayConstrain(t, "a generated column"); err != nil {
+		return err
+	}
+	g := &schema.Generated{Column: c.Ref()}
+	if e == nil {
+		return s.add(constraintPlan(t, schema.ConstraintChange{Generated: g}))
+	}
+	if g.Value, err = s.expression(t, e, c, true); err != nil {
+		return err
+	}
+	isGenerated := func(o *schema.Column) bool { return o.Name == c.Name || t.GenerationOf(o) != nil }
+	switch {
+	case c.Kind != schema.Regular || c.Default != "" || c.Type.IsMultiCell():
+		return s.errorf(sqlstate.FeatureNotSupported, "column %s cannot be generated, because it is in the key, is a collection or has a default", c.Name)
+	case slices.ContainsFunc(t.ColumnsAt(g.Value.Columns), isGenerated), generatedFrom(t, c) != nil:
+		return s.errorf("42P17", "a generated column cannot depend on another")
+	}
+	if err := s.add(constraintPlan(t, schema.ConstraintChange{Generated: g})); err != nil || empty {
+		return err
+	}
+	s.addWork(func() error {
+		_, err := s.count(fmt.Sprintf("UPDATE %s SET %s = DEFAULT", nameOf(t), quote(c.Name)), consistency.Quorum)
+		return err
+	})
+	return s.need(t, schema.MaySelect, schema.MayModify)
+}
+
+// generatedFrom returns a generated column that depends on a column, or nil.
+func generatedFrom(t *schema.Table, c *schema.Column) *schema.Column {
+	for _, g := range t.Constraints.Generated {
+		if slices.Contains(g.Value.Columns, c.Ref()) {
+			return t.ColumnAt(g.Column)
+		}
+	}
+	return nil
+}
+
+func (s *script) dropConstraint(t *schema.Table, a *syntax.Action) error {
+	switch {
+	case t.RowCheck(a.To) != nil, t.ForeignKey(a.To) != nil:
+		return s.addAll(constraintPlan(t, schema.ConstraintChange{Name: a.To}))
+	case slices.ContainsFunc(t.Uniques(), func(x *schema.Index) bool { return x.Name == a.To && !t.IsKeyIndex(x) }):
+		return s.dropIndex(t.Keyspace, a.To, a.Cascade)
+	case a.To == t.KeyName() && t.HiddenKey() == nil:
+		return s.dropPrimaryKey(t, a.Cascade)
+	}
+	return s.dropCheck(t, a)
+}
+
+func (s *script) missingConstraint(t *schema.Table, name string) error {
+	return s.missing(false, sqlstate.UndefinedObject, "constraint "+name+" of table "+t.Name)
+}
+
+func (s *script) renameConstraint(t *schema.Table, from, to string) error {
+	switch {
+	case !t.HasConstraint(from):
+		return s.missingConstraint(t, from)
+	case t.HasConstraint(to):
+		return s.errorf(sqlstate.DuplicateObject, "constraint %s of table %s already exists", to, t.Name)
+	case from == t.KeyName() && t.HiddenKey() == nil:
+		return s.add(constraintPlan(t, schema.ConstraintChange{KeyName: to}))
+	case t.RowCheck(from) != nil, t.ForeignKey(from) != nil:
+		return s.add(constraintPlan(t, schema.ConstraintChange{Name: from, To: to}))
+	}
+	if found, err := s.renameCheck(t, from, to); found || err != nil {
+		return err
+	}
+	return s.renameIndex(t, from, to)
+}
+
+func (s *script) validateConstraint(t *schema.Table, name string) error {
+	switch check, key := t.RowCheck(name), t.ForeignKey(name); {
+	case check != nil && check.NotValid:
+		return cmp.Or(s.addAll(flagsPlan(t, schema.ConstraintChange{Check: &schema.RowCheck{Name: name}})), s.verifyCheck(t, check))
+	case key != nil && key.NotValid:
+		valid := *key
+		valid.NotValid = false
+		if err := s.addAll(flagsPlan(t, schema.ConstraintChange{ForeignKey: &valid})); err != nil {
+			return err
+		}
+		return s.buildReferences(t, name)
+	case !t.HasConstraint(name):
+		return s.missingConstraint(t, name)
+	}
+	return nil
+}
+
+// dropDependents drops the constraints and indexes that a column is in.
+func (s *script) dropDependents(t *schema.Table, c *schema.Column, cascade bool) error {
+	for g := generatedFrom(t, c); g != nil; g = generatedFrom(t, c) {
+		if !cascade {
+			return s.errorf(dependentObjects, "generated column %s depends on column %s: drop it first, or use CASCADE", g.Name, c.Name)
+		}
+		if err := s.dropColumn(t, g, true); err != nil {
+			return err
+		}
+		t = s.current(t)
+	}
+	var drops []*plan.Plan
+	if t.GenerationOf(c) != nil {
+		drops = append(drops, constraintPlan(t, schema.ConstraintChange{Generated: &schema.Generated{Column: c.Ref()}}))
+	}
+	for _, k := range t.Constraints.Checks {
+		if slices.Contains(k.Condition.Columns, c.Ref()) {
+			drops = append(drops, constraintPlan(t, schema.ConstraintChange{Name: k.Name}))
+		}
+	}
+	for _, f := range t.Constraints.ForeignKeys {
+		if slices.Contains(f.Columns, c.Ref()) {
+			drops = append(drops, constraintPlan(t, schema.ConstraintChange{Name: f.Name}))
+		}
+	}
+	err := s.addAll(drops...)
+	for i := 0; i < len(t.Indexes) && err == nil; i++ {
+		if t.Indexes[i].Covers(c) {
+			err = s.dropIndex(t.Keyspace, t.Indexes[i].Name, cascade)
+		}
+	}
+	return err
+}
+
+// restoreConstraints gives a table that was rebuilt the constraints that it had, and the foreign keys that unlink has dropped.
+func (s *script) restoreConstraints(old *schema.Table, links []*schema.Link) (err error) {
+	t := s.current(old)
+	for _, g := range old.Constraints.Generated {
+		c, _ := t.Column(old.ColumnAt(g.Column).Name)
+		err = cmp.Or(err, s.add(constraintPlan(t, schema.ConstraintChange{Generated: &schema.Generated{Column: c.Ref(), Value: g.Value.In(old, t)}})))
+	}
+	for _, k := range old.Constraints.Checks {
+		check := &schema.RowCheck{Name: k.Name, Condition: k.Condition.In(old, t), NotValid: k.NotValid}
+		if err = cmp.Or(err, s.add(constraintPlan(t, schema.ConstraintChange{Check: check}))); err == nil && !check.NotValid {
+			err = s.verifyCheck(t, check)
+		}
+	}
+	err = cmp.Or(err, s.checkFormulas(s.current(t)))
+	for i := 0; i < len(links) && err == nil; i++ {
+		err = s.relink(links[i])
+	}
+	if err != nil {
+		return err
+	}
+	return s.flush()
+}
+
+// checkFormulas fails if one of a table's expressions cannot be bound any more.
+func (s *script) checkFormulas(t *schema.Table) (err error) {
+	bind := func(text string, as *schema.Column) {
+		if _, failed := sql.BindFormula(s.schema, t, text, as); failed != nil && err == nil {
+			err = s.errorf(dependentObjects, "the expression %s of table %s would stop working (%s): change it first", text, t.Name,
+				messageOf(failed))
+		}
+	}
+	for _, c := range t.Columns {
+		if text, ok := c.SQLDefault(); ok {
+			bind(text, c)
+		} else if e := t.GenerationOf(c); e != nil {
+			bind(t.SQLOf(e), c)
+		}
+	}
+	for _, k := range t.Constraints.Checks {
+		bind(t.SQLOf(&k.Condition), plan.Truth)
+	}
+	for _, x := range t.Indexes {
+		for i := 0; x.IsComputed() && i < len(x.Shape.Terms); i++ {
+			bind(t.SQLOf(&x.Shape.Terms[i].Value), nil)
+		}
+		if x.IsComputed() && x.Shape.Where != nil {
+			bind(t.SQLOf(x.Shape.Where), plan.Truth)
+		}
+	}
+	return err
+}
+
+// allTables returns the tables of all keyspaces, by name.
+func (s *script) allTables() (tables []*schema.Table) {
+	for _, k := range s.schema.Catalog.Keyspaces {
+		tables = slices.AppendSeq(tables, k.Tables.All())
+	}
+	slices.SortFunc(tables, func(a, b *schema.Table) int {
+		return cmp.Or(cmp.Compare(a.Keyspace, b.Keyspace), cmp.Compare(a.Name, b.Name))
+	})
+	return tables
+}
+
+// keepsFormulas refuses to drop or rename a sequence or a type that an expression names.
+func (s *script) keepsFormulas(before *plan.Schema) error {
+	was := *s
+	was.schema = before
+	for _, t := range s.allTables() {
+		old, existed := before.Catalog.Table(t.Keyspace, t.Name)
+		if err := s.checkFormulas(t); err != nil && existed && was.checkFormulas(old) == nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isInteger(c *schema.Column) bool {
+	return !c.InMicroseconds() && slices.Contains([]types.Kind{types.Tinyint, types.Smallint, types.Int, types.Bigint}, c.Type.Kind)
+}

@@ -1,0 +1,51 @@
+package ddl
+
+import (
+	"context"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// DryRun returns the catalog that a statement leads to if all tables are empty.
+// REQUIRES: it creates a type or an index, or adds or renames a constraint.
+func DryRun(text string, d *syntax.DDL, s *plan.Schema) (*schema.Catalog, error) {
+	p, err := Prepare(text, d, s, "")
+	if err != nil {
+		return nil, err
+	}
+	engine := &dryEngine{schema: *s}
+	_, err = p.Body.(*Statement).Run(context.Background(), engine, &exec.Params{})
+	return engine.schema.Catalog, err
+}
+
+// dryEngine is an Engine and a Draft without rows. It lacks the methods that the statements of DryRun do not call.
+type dryEngine struct {
+	Engine
+	schema plan.Schema
+}
+
+func (e *dryEngine) Run(_ context.Context, p *plan.Plan, _ *exec.Params) (*exec.Result, error) {
+	if change, ok := p.Body.(*plan.Change); ok {
+		next, err := applied(e.schema.Catalog, change)
+		if err != nil {
+			return nil, err
+		}
+		e.schema.Catalog = next
+	}
+	return &exec.Result{}, nil
+}
+
+func (e *dryEngine) Schema() *plan.Schema                    { return new(e.schema) }
+func (e *dryEngine) Draft() Draft                            { return e }
+func (*dryEngine) Allow(*plan.Plan) error                    { return nil }
+func (*dryEngine) HasCompanions() bool                       { return true }
+func (*dryEngine) HasConstraints() bool                      { return true }
+func (*dryEngine) Lock(context.Context, *schema.Table) error { return nil }
+func (*dryEngine) DropAtCommit(*schema.Table)                {}
+
+func (*dryEngine) BuildReferences(context.Context, *exec.Params, *schema.Link, bool) error {
+	return nil
+}

@@ -1,0 +1,161 @@
+package ddl
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// enumType returns the declared type of an enum's column in a keyspace.
+func enumType(e *schema.Enum, keyspace string) string {
+	declared := *e
+	if declared.Keyspace == keyspace {
+		declared.Keyspace = ""
+	}
+	return declared.SQLType()
+}
+
+func enumPlan(op schema.Op, e *schema.Enum, may schema.Permissions) *plan.Plan {
+	change := schema.Change{Op: op, Keyspace: e.Keyspace, Name: e.Name}
+	change.SQL().Enum, change.More.Replace = &schema.EnumChange{Labels: e.Labels}, may == schema.MayAlter
+	return changePlan(change, may, schema.TablesResource(e.Keyspace))
+}
+
+func (s *script) createEnum(keyspace, name string) error {
+	if _, err := s.existingKeyspace(keyspace); err != nil {
+		return err
+	}
+	for i, label := range s.Labels {
+		if slices.Contains(s.Labels[:i], label) {
+			return s.errorf(sqlstate.UniqueViolation, "enum label %.100q is given twice", label)
+		}
+	}
+	return s.add(enumPlan(schema.CreateType, &schema.Enum{Keyspace: keyspace, Name: name, Labels: s.Labels}, schema.MayCreate))
+}
+
+// enum returns an enum with its columns, or nil.
+func (s *script) enum(keyspace, name string) (*schema.Enum, []use) {
+	k, ok := s.schema.Catalog.Keyspace(keyspace)
+	if !ok || k.Enums[name] == nil {
+		return nil, nil
+	}
+	return &schema.Enum{Keyspace: keyspace, Name: name, Labels: k.Enums[name]}, s.columnsWith(func(t *schema.Table, c *schema.Column) bool {
+		e := c.Enum()
+		return e != nil && e.Name == name && cmp.Or(e.Keyspace, t.Keyspace) == keyspace
+	})
+}
+
+func (s *script) alterEnum(keyspace, name string) error {
+	e, columns := s.enum(keyspace, name)
+	a, before := &s.Actions[0], s.schema
+	if e == nil {
+		return s.missing(false, sqlstate.UndefinedObject, "type "+name)
+	}
+	at := slices.Index(e.Labels, a.Column)
+	switch s.at = a.At; {
+	case a.Verb == syntax.SetOwner:
+		s.notice(noOwners)
+		return nil
+	case a.Verb == syntax.RenameTable:
+		renamed := &schema.Enum{Keyspace: keyspace, Name: a.To, Labels: e.Labels}
+		err := s.addAll(enumPlan(schema.DropType, e, schema.MayDrop), enumPlan(schema.CreateType, renamed, schema.MayCreate))
+		return cmp.Or(err, s.redeclare(columns, renamed), s.keepsFormulas(before), s.keepsViews(before))
+	case slices.Contains(e.Labels, a.To) && a.If:
+		s.remark("enum label %q already exists, skipping", a.To)
+		return nil
+	case slices.Contains(e.Labels, a.To):
+		return s.errorf(sqlstate.DuplicateObject, "enum label %.100q already exists", a.To)
+	case a.Verb == syntax.AddLabel && a.Side == 0:
+		at = len(e.Labels)
+	case at < 0:
+		return s.errorf(sqlstate.InvalidParameterValue, "%.100q is not an existing enum label", a.Column)
+	}
+	e.Labels = slices.Insert(slices.Clone(e.Labels), at+max(a.Side, 0), a.To)
+	if err := s.relabel(e, columns); err != nil || a.Verb == syntax.AddLabel {
+		return err
+	}
+	if err := s.replaceLabel(columns, a.Column, a.To); err != nil {
+		return err
+	}
+	e.Labels = slices.Delete(slices.Clone(e.Labels), at+1, at+2)
+	return cmp.Or(s.relabel(e, columns), s.keepsFormulas(before), s.keepsViews(before))
+}
+
+func (s *script) relabel(e *schema.Enum, columns []use) error {
+	return cmp.Or(s.add(enumPlan(schema.CreateType, e, schema.MayAlter)), s.redeclare(columns, e))
+}
+
+// redeclare gives the columns of an enum its new name and labels. Whoever may alter the enum may do that.
+func (s *script) redeclare(columns []use, e *schema.Enum) error {
+	for _, u := range columns {
+		declared := enumType(e, u.table.Keyspace)
+		if strings.HasSuffix(u.column.SQLType, "[]") {
+			declared += "[]"
+		}
+		p := editPlan(u.table, u.column, schema.ColumnEdit{SQLType: &declared})
+		p.Needs = nil
+		if err := s.addAll(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replaceLabel rewrites the rows and defaults that have a label, because they store its text.
+func (s *script) replaceLabel(columns []use, from, to string) error {
+	from, to = types.QuoteString(from), types.QuoteString(to)
+	for _, u := range columns {
+		t, c := u.table, u.column
+		if t.MayGetPlainWrites() {
+			return s.errorf(sqlstate.FeatureNotSupported, "a label cannot be renamed while table %s, which is not transactional, uses it", t.Name)
+		}
+		update := "UPDATE %s SET %s = %[4]s WHERE %[2]s = %[3]s"
+		if c.Type.Kind == types.List {
+			update = "UPDATE %s SET %s = array_replace(%[2]s, %[3]s, %[4]s) WHERE %[3]s = ANY (%[2]s)"
+		}
+		s.addWork(func() error {
+			_, err := s.count(fmt.Sprintf(update, nameOf(t), quote(c.Name), from, to), consistency.Quorum)
+			return err
+		})
+		if term := strings.ReplaceAll(c.Default, from, to); term != c.Default && !strings.HasPrefix(term, "sql(") {
+			if err := s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s *script) dropType(keyspace, name string) error {
+	e, columns := s.enum(keyspace, name)
+	if k, ok := s.schema.Catalog.Keyspace(keyspace); ok && k.Types[name] != nil {
+		return s.addCQL(&cql.DropType{Type: cql.Name{Keyspace: keyspace, Name: name}})
+	} else if e == nil {
+		return s.missing(s.If, sqlstate.UndefinedObject, "type "+name)
+	}
+	before := s.schema
+	for _, u := range columns {
+		if !s.Cascade {
+			return s.errorf(dependentObjects, "column %s of table %s depends on type %s: drop it first, or use CASCADE", u.column.Name,
+				u.table.Name, name)
+		}
+		s.remark("drop cascades to column %s of table %s", u.column.Name, u.table.Name)
+		c, _ := s.current(u.table).Column(u.column.Name)
+		if err := s.requireDraft(); err != nil {
+			return err
+		}
+		if err := s.dropColumn(s.current(u.table), c, true); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(s.add(enumPlan(schema.DropType, e, schema.MayDrop)), s.keepsFormulas(before))
+}

@@ -1,0 +1,173 @@
+package ddl
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+const invalidForeignKey = "42830"
+
+func actionNamed(name string) schema.Action {
+	return schema.Action(max(0, slices.Index(schema.ActionNames, strings.ToUpper(name))))
+}
+
+func (s *script) addForeignKey(t *schema.Table, f *syntax.ForeignKey, empty bool) error {
+	s.at = f.Parent.At
+	if err := s.mayConstrain(t, "a foreign key"); err != nil {
+		return err
+	}
+	keyspace, err := s.schema.KeyspaceOf(f.Parent.Database, f.Parent.Keyspace)
+	if err != nil {
+		return s.placed(err)
+	}
+	parent, err := s.table(cmp.Or(keyspace, s.schema.Resolve(s.keyspace, f.Parent.Name)), f.Parent.Name, false)
+	if err != nil {
+		return err
+	}
+	// A foreign key holds up the parent's writers, and tells which keys it has.
+	if err := cmp.Or(s.mayConstrain(parent, "a foreign key"), s.need(parent, schema.MayAlter)); err != nil {
+		return err
+	}
+	to := f.Parent.Columns
+	switch {
+	case dbname.IsTemporary(t.Keyspace) != dbname.IsTemporary(parent.Keyspace):
+		return s.errorf(invalidDefinition, "a foreign key cannot join a temporary table and another")
+	case to == nil && parent.HiddenKey() != nil:
+		return s.errorf(invalidForeignKey, `there is no primary key for referenced table "%s"`, parent.Name)
+	case to == nil:
+		to = build.Names(parent.Key())
+	}
+	key := schema.ForeignKey{
+		Name: cmp.Or(f.Name, freeName(t.Name, f.Columns, "fkey", t.HasConstraint)), Full: f.Full, NotValid: f.NotValid && !empty,
+		OnDelete: actionNamed(f.OnDelete), OnUpdate: actionNamed(f.OnUpdate), Deferrable: f.Deferrable, Deferred: f.Deferred,
+	}
+	if err := s.link(key, t, f.Columns, parent, to); err != nil || empty {
+		return err
+	}
+	return s.buildReferences(t, key.Name)
+}
+
+// link gives a child a foreign key over columns with some names.
+func (s *script) link(key schema.ForeignKey, child *schema.Table, from []string, parent *schema.Table, to []string) error {
+	if err := s.flush(); err != nil { // the parent may have had no id yet
+		return err
+	}
+	child, parent = s.current(child), s.current(parent)
+	if len(from) != len(to) {
+		return s.errorf(invalidForeignKey, "number of referencing and referenced columns for foreign key disagree")
+	}
+	key.Parent, key.Columns, key.ParentColumns, key.References = parent.ID, nil, nil, 0
+	for i := range from {
+		c, err := s.column(child, from[i], false)
+		p, missing := s.column(parent, to[i], false)
+		if err := cmp.Or(err, missing); err != nil {
+			return err
+		}
+		if err := s.checkPair(&key, child, c, p); err != nil {
+			return err
+		}
+		key.Columns, key.ParentColumns = append(key.Columns, c.Ref()), append(key.ParentColumns, p.Ref())
+	}
+	if _, found := parent.KeyOver(parent.ColumnsAt(key.ParentColumns)); !found {
+		return s.errorf(invalidForeignKey, `there is no unique constraint matching given keys for referenced table "%s"`, parent.Name)
+	}
+	if err := s.engine.Draft().Lock(s.ctx, parent); err != nil {
+		return err
+	}
+	return s.add(constraintPlan(child, schema.ConstraintChange{ForeignKey: &key}))
+}
+
+// checkPair fails unless a column of a child can refer to one of a parent.
+func (s *script) checkPair(key *schema.ForeignKey, child *schema.Table, c, p *schema.Column) error {
+	changes := key.OnUpdate >= schema.Cascade || key.OnDelete > schema.Cascade
+	switch {
+	case !sql.ColumnType(c).Equal(sql.ColumnType(p)) && (!isInteger(c) || !isInteger(p)):
+		return s.errorf(sqlstate.DatatypeMismatch, `foreign key constraint "%s" cannot be implemented: columns %s and %s are of `+
+			"incompatible types: %s and %s", key.Name, c.Name, p.Name, castNameOf(c), castNameOf(p))
+	case c.Kind == schema.Static, changes && child.GenerationOf(c) != nil:
+		return s.errorf(sqlstate.FeatureNotSupported, "column %s cannot be in this foreign key, because it is static or generated", c.Name)
+	}
+	return nil
+}
+
+// buildReferences enters a table's rows into one of its foreign keys, and checks them unless that is NOT VALID.
+func (s *script) buildReferences(t *schema.Table, name string) error {
+	if err := s.need(t, schema.MaySelect); err != nil {
+		return err
+	}
+	if err := s.flush(); err != nil {
+		return err
+	}
+	l, draft := s.schema.Catalog.Link(s.current(t).ForeignKey(name).References), s.engine.Draft()
+	if err := draft.Lock(s.ctx, l.Parent); err != nil {
+		return err
+	}
+	return draft.BuildReferences(s.ctx, s.paramsAt(consistency.Quorum), l, !l.NotValid)
+}
+
+func (s *script) alterConstraint(t *schema.Table, name string, timing *syntax.ForeignKey) error {
+	if t.ForeignKey(name) == nil {
+		return s.missing(false, sqlstate.UndefinedObject, "foreign key "+name+" of table "+t.Name)
+	}
+	key := *t.ForeignKey(name)
+	key.Deferrable, key.Deferred = timing.Deferrable, timing.Deferred
+	return s.addAll(flagsPlan(t, schema.ConstraintChange{ForeignKey: &key}))
+}
+
+// dropLinksTo drops some of the foreign keys that refer to a table. Without cascade it fails instead, unless the statement
+// drops their tables too.
+func (s *script) dropLinksTo(t *schema.Table, cascade bool, which func(*schema.Link) bool) error {
+	for _, l := range s.schema.Catalog.LinksTo(t) {
+		switch {
+		case !which(l):
+			continue
+		case strings.HasPrefix(s.Kind, "DROP ") && s.Kind != "DROP INDEX" && s.drops(l.Child):
+		case !cascade:
+			return s.errorf(dependentObjects, "constraint %s on table %s depends on table %s: drop it first, or use CASCADE",
+				l.Name, l.Child.Name, t.Name)
+		default:
+			s.remark("drop cascades to constraint %s on table %s", l.Name, l.Child.Name)
+		}
+		if err := s.dropLink(l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropLink requires no permission on the child: whoever may change the parent may take it away.
+func (s *script) dropLink(l *schema.Link) error {
+	p := constraintPlan(l.Child, schema.ConstraintChange{Name: l.Name})
+	p.Needs = nil
+	return s.addAll(p)
+}
+
+// unlink drops the foreign keys of a table and those that refer to it, and returns them for relink.
+func (s *script) unlink(t *schema.Table) (links []*schema.Link, err error) {
+	if err := s.flush(); err != nil {
+		return nil, err
+	}
+	t = s.current(t)
+	for _, l := range slices.Concat(s.schema.Catalog.LinksOf(t), s.schema.Catalog.LinksTo(t)) {
+		if !slices.Contains(links, l) {
+			links, err = append(links, l), cmp.Or(err, s.dropLink(l))
+		}
+	}
+	return links, err
+}
+
+func (s *script) relink(l *schema.Link) error {
+	if err := s.link(*l.ForeignKey, l.Child, build.Names(l.From), l.Parent, build.Names(l.To)); err != nil {
+		return err
+	}
+	return s.buildReferences(l.Child, l.Name)
+}

@@ -1,0 +1,220 @@
+package ddl
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+func (s *script) createIndex(t *schema.Table) error {
+	for _, name := range s.Index.Columns {
+		if _, err := s.column(t, name, false); err != nil {
+			return err
+		}
+	}
+	if _, same := s.keyspaceOf(t).Index(s.Index.Name); same != nil {
+		return s.exists(sqlstate.DuplicateTable, "index", t.Keyspace, s.Index.Name)
+	}
+	if s.needsShape(t, s.Index) {
+		return s.addShaped(t, s.Index, false)
+	}
+	if s.Index.Global {
+		return s.addGlobal(t)
+	}
+	if s.Index.Unique {
+		return s.addUnique(t, *s.Index, false)
+	}
+	// An index only makes queries faster, so less than was asked for is no reason to fail.
+	c, _ := t.Column(s.Index.Columns[0])
+	indexed := slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Column == c.Name && x.Class() == "" })
+	repeats := indexed && s.Index.Name == "" && (s.If || len(s.Index.Columns) == 1)
+	if repeats || c.Kind == schema.PartitionKey && len(t.PartitionKey) == 1 {
+		s.notice("no index was created: rows of %s are already found by column %s", t.Name, c.Name)
+		return s.need(t, schema.MayAlter)
+	}
+	if len(s.Index.Columns) > 1 {
+		s.notice("an index has one column: only %s is indexed", c.Name)
+	}
+	create := build.CreateIndex(build.NameOf(t), s.Index.Name, c.Name)
+	create.IfNotExists, create.Options = s.If, duplicateOption(t, c)
+	if c.Type.IsCollection() && !c.Type.IsMultiCell() {
+		create.Targets[0].Of = "full"
+	}
+	return s.addCQL(create)
+}
+
+// duplicateOption returns the clause that lets a column have a further index, which stays when the others are dropped.
+func duplicateOption(t *schema.Table, c *schema.Column) []cql.Property {
+	taken := map[string]bool{}
+	for _, x := range t.Indexes {
+		if x.Column == c.Name && x.Class() == "" && x.Unique == nil {
+			taken[x.Options[schema.OptionDuplicate]] = true
+		}
+	}
+	if !taken[""] {
+		return nil
+	}
+	n := 1
+	for taken[strconv.Itoa(n)] {
+		n++
+	}
+	return build.IndexOptions(map[string]string{schema.OptionDuplicate: strconv.Itoa(n)})
+}
+
+// addGlobal is CREATE INDEX … USING global.
+func (s *script) addGlobal(t *schema.Table) error {
+	switch {
+	case s.Index.Unique:
+		return s.errorf(sqlstate.FeatureNotSupported, "a unique index cannot be global: create a unique index and a global index")
+	case len(s.Index.Columns) > 1:
+		return s.errorf(sqlstate.FeatureNotSupported, "a global index has one column: index the most selective one")
+	}
+	create := build.CreateIndex(build.NameOf(t), s.Index.Name, s.Index.Columns[0])
+	create.IfNotExists, create.Using = s.If, "global"
+	return s.addCQL(create)
+}
+
+// needsShape reports whether an index has more than a plain one can have. A database records all that was declared.
+func (s *script) needsShape(t *schema.Table, x *syntax.IndexDefinition) bool {
+	if x.Columns == nil || x.Where != nil || x.Include != nil || x.NullsEqual || x.Method != "" {
+		return true
+	}
+	if !inDatabase(s.keyspaceOf(t)) || x.Global || x.Terms == nil {
+		return false
+	}
+	plain := func(term syntax.IndexTerm) bool { return !term.Desc && !term.NullsFirst && term.Class == "" }
+	return !x.Unique || slices.ContainsFunc(x.Terms, func(term syntax.IndexTerm) bool { return !plain(term) })
+}
+
+// shapeOf returns the shape of an index or of a UNIQUE constraint, and the words for its name.
+func (s *script) shapeOf(t *schema.Table, x *syntax.IndexDefinition) (shape *schema.Shape, words []string, err error) {
+	shape, words = &schema.Shape{NullsEqual: x.NullsEqual && x.Unique, Method: x.Method}, x.Columns
+	for i := 0; x.Terms == nil && i < len(x.Columns); i++ {
+		c, _ := t.Column(x.Columns[i])
+		shape.Terms = append(shape.Terms, schema.Term{Value: schema.ColumnExpression(c)})
+	}
+	for _, term := range x.Terms {
+		value, err := s.expression(t, term.Expr, nil, true)
+		if err != nil {
+			return nil, nil, err
+		}
+		shape.Terms = append(shape.Terms, schema.Term{Value: value, Class: term.Class, Desc: term.Desc, NullsFirst: term.NullsFirst})
+		if x.Columns == nil {
+			words = append(words, wordFor(term.Expr))
+		}
+	}
+	if x.Where != nil {
+		where, err := s.expression(t, x.Where, plan.Truth, true)
+		if shape.Where = &where; err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, name := range x.Include {
+		c, err := s.column(t, name, false)
+		if err != nil {
+			return nil, nil, err
+		}
+		shape.Include = append(shape.Include, c.Ref())
+	}
+	return shape, slices.Concat(words, x.Include), nil
+}
+
+// wordFor returns what stands for a term in the name that PostgreSQL gives an index.
+func wordFor(e *syntax.Expr) string {
+	switch {
+	case e.Kind == syntax.Name:
+		return e.Path[len(e.Path)-1]
+	case e.Kind == syntax.Call && e.Text[0] >= 'a' && e.Text[0] <= 'z':
+		return e.Text
+	}
+	return "expr"
+}
+
+func (s *script) addShaped(t *schema.Table, x *syntax.IndexDefinition, constraint bool) error {
+	switch {
+	case !t.SQL || x.Global:
+		return s.errorf(sqlstate.FeatureNotSupported, "only a local index of a table in a schema or a database can have an expression, "+
+			"WHERE, INCLUDE, NULLS NOT DISTINCT or another method than btree")
+	case x.Unique && x.Method != "":
+		return s.errorf(sqlstate.FeatureNotSupported, "an index USING %s cannot be unique", x.Method)
+	}
+	shape, words, err := s.shapeOf(t, x)
+	if err != nil {
+		return err
+	}
+	if shape.Columns() == nil {
+		return s.errorf(sqlstate.FeatureNotSupported, "an index must depend on a column")
+	}
+	index, suffix := &schema.Index{Name: x.Name, Shape: shape}, "idx"
+	if x.Unique {
+		index.Unique = &schema.Unique{Columns: x.Columns}
+	}
+	if x.Unique && shape.IsComputed() {
+		index.Unique.Columns = build.Names(t.ColumnsAt(shape.Columns()))
+	}
+	if constraint {
+		index.Options, suffix = map[string]string{schema.OptionConstraint: "true"}, "key"
+	}
+	if index.Name == "" {
+		index.Name = freeName(t.Name, words, suffix, func(name string) bool { return isTaken(s.keyspaceOf(t), name) })
+	}
+	if !x.Unique && (x.Method != "" || !shape.Terms[0].Value.IsColumn()) {
+		s.remark("index %s is recorded, but queries do not use it: only btree indexes that begin with a column have entries", index.Name)
+	}
+	return s.add(indexPlan(t, index))
+}
+
+// indexPlan is the plan that gives a table an index like x.
+func indexPlan(t *schema.Table, x *schema.Index) *plan.Plan {
+	change := schema.Change{Op: schema.CreateIndex, Keyspace: t.Keyspace, Name: t.Name}
+	change.Index = schema.IndexDef{Name: x.Name, Column: x.Column, Target: x.Target, Using: x.Using, Options: maps.Clone(x.Options)}
+	if x.Shape != nil {
+		change.SQL().Shape = x.Shape
+	}
+	if x.Unique != nil {
+		change.Index = schema.IndexDef{Name: x.Name, Column: x.Unique.Columns[0]}
+		change.More.Txn = &schema.TxnChange{Unique: []schema.UniqueDef{{Name: x.Name, Columns: x.Unique.Columns, Constraint: x.IsConstraint()}}}
+	}
+	p := changePlan(change, schema.MayAlter, schema.TableResource(t.Keyspace, t.Name))
+	p.Kind = "CREATE INDEX"
+	return p
+}
+
+func (s *script) dropIndex(keyspace, name string, cascade bool) error {
+	if k, ok := s.schema.Catalog.Keyspace(keyspace); ok {
+		if t, x := k.Index(name); x != nil {
+			if err := s.dropLinksTo(t, cascade, func(l *schema.Link) bool { return needsIndex(l, x) }); err != nil {
+				return err
+			}
+			return s.addCQL(&cql.DropIndex{Index: cql.Name{Keyspace: keyspace, Name: name}, IfExists: true})
+		}
+	}
+	return s.missing(s.If, sqlstate.UndefinedObject, "index "+name)
+}
+
+// needsIndex reports whether a foreign key finds its parents by an index, and has no other for that.
+func needsIndex(l *schema.Link, x *schema.Index) bool {
+	others := *l.Parent
+	others.Indexes = slices.DeleteFunc(slices.Clone(others.Indexes), func(o *schema.Index) bool { return o == x })
+	_, found := others.KeyOver(l.To)
+	return !found
+}
+
+func (s *script) renameIndex(t *schema.Table, from, to string) error {
+	if isTaken(s.keyspaceOf(t), to) {
+		return s.errorf(sqlstate.DuplicateTable, "relation %s.%s already exists", t.Keyspace, to)
+	}
+	if notInNames.MatchString(to) || len(to) > schema.MaxTableName {
+		return s.errorf("42602", "the name of an index may have only letters, digits and underscores")
+	}
+	change := schema.Change{Op: schema.ChangeDraft, Keyspace: t.Keyspace, Name: t.Name, Index: schema.IndexDef{Name: from}}
+	change.More.Draft = &schema.DraftChange{Step: schema.RenameIndex, To: to}
+	return s.addAll(changePlan(change, schema.MayAlter, schema.TableResource(t.Keyspace, t.Name)))
+}

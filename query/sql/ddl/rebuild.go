@@ -1,0 +1,268 @@
+package ddl
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file rebuilds a table with another key or other types. They decide how rows are stored, so the rows are copied:
+//
+//  1. The table becomes read-only. A fence waits for the writes in flight, and later ones are refused.
+//  2. A new table is created and filled. A plain table is read at consistency level ALL, so that no acknowledged write is missed.
+//  3. If it has fewer rows than were copied, two of them had the same key.
+//  4. One schema change drops the old table and gives the new one its name.
+//  5. The table stays read-only until it has its indexes again. Then it gets its constraints.
+//
+// A transactional table is rebuilt in a draft. Of a plain one, a failure undoes 1 and 2. After a crash, the old table is whole
+// and read-only, and the statement can be run again.
+
+// layout is what a table is rebuilt as.
+type layout struct {
+	key     [][]string // nil: a hidden one
+	keyName string
+	columns []*schema.Column  // the declared ones
+	using   map[string]string // by column, the SQL of the values that are not copied as they are
+}
+
+// layoutOf returns the layout that a table has.
+func layoutOf(t *schema.Table) layout {
+	l := layout{keyName: t.Constraints.KeyName, columns: slices.Clone(t.Declared()), using: map[string]string{}}
+	if t.HiddenKey() == nil {
+		l.key = append([][]string{build.Names(t.PartitionKey)}, slices.Collect(slices.Chunk(build.Names(t.Clustering), 1))...)
+	}
+	return l
+}
+
+// addPrimaryKey gives a table with a hidden key a declared one, as pg_dump does after it has loaded the rows.
+func (s *script) addPrimaryKey(t *schema.Table, d *syntax.TableDefinition) error {
+	if t.HiddenKey() == nil {
+		return s.errorf(invalidDefinition, "multiple primary keys for table %s are not allowed", t.Name)
+	}
+	to := layoutOf(t)
+	if to.key, to.keyName = d.Key, d.KeyName; d.KeyName == t.Name+schema.KeyIndexSuffix {
+		to.keyName = ""
+	}
+	return s.rebuild(t, to)
+}
+
+func (s *script) dropPrimaryKey(t *schema.Table, cascade bool) error {
+	overKey := func(l *schema.Link) bool { return l.Index == nil || t.IsKeyIndex(l.Index) }
+	if !s.canRebuild(t) {
+		return s.errorf(sqlstate.FeatureNotSupported, "only a transactional table of a schema or a database can lose its primary key")
+	}
+	if err := s.dropLinksTo(t, cascade, overKey); err != nil {
+		return err
+	}
+	to := layoutOf(s.current(t))
+	to.key, to.keyName = nil, ""
+	return s.rebuild(s.current(t), to)
+}
+
+// keyNamed returns the table whose primary key has a name, or nil.
+func keyNamed(k *schema.Keyspace, name string) *schema.Table {
+	for t := range k.Tables.All() {
+		if t.HiddenKey() == nil && t.KeyName() == name {
+			return t
+		}
+	}
+	return nil
+}
+
+// canRebuild reports whether a table is rebuilt in a draft, which keeps all that it has.
+func (s *script) canRebuild(t *schema.Table) bool {
+	return t.SQL && t.CanMoveRows() && s.engine.HasConstraints()
+}
+
+func (s *script) rebuild(t *schema.Table, to layout) (err error) {
+	if err := s.checkRebuild(t); err != nil {
+		return err
+	}
+	inDraft, links := s.canRebuild(t), []*schema.Link(nil)
+	if inDraft {
+		if links, err = s.unlink(t); err != nil {
+			return err
+		}
+	}
+	if err := s.add(sqlPlan(t, schema.SQLChange{ReadOnly: new(true)})); err != nil {
+		return err
+	}
+	s.undoneBy(sqlPlan(t, schema.SQLChange{ReadOnly: new(false)}))
+	s.addFence(t)
+	// The name is new for each attempt, so that two attempts at once share no table.
+	name := fmt.Sprintf("nodedb_copy_%d", s.engine.Timestamp())
+	create, err := s.copyPlan(t, name, to)
+	if err != nil {
+		return err
+	}
+	if err := s.add(create); err != nil {
+		return err
+	}
+	copied, _ := s.schema.Catalog.Table(t.Keyspace, name)
+	s.undoneBy(dropPlan(copied))
+	s.addWork(func() error { return s.copyRows(t, copied, to) })
+	if err := s.swap(t, copied); err != nil || !inDraft {
+		return err
+	}
+	return s.restoreConstraints(t, links)
+}
+
+func (s *script) checkRebuild(t *schema.Table) error {
+	switch {
+	case t.IsLog():
+		return s.errorf(sqlstate.FeatureNotSupported, "log table %s cannot get a primary key or other types: "+
+			"create a new table and fill it with INSERT INTO … SELECT", t.Name)
+	case t.Log != nil:
+		return s.errorf(sqlstate.FeatureNotSupported, "table %s has a change log, whose changes have the old key and types: "+
+			"set cdc = false, run this statement, and enable cdc again", t.Name)
+	case len(t.Views) > 0 || t.Masked() || !s.canRebuild(t) && len(t.Indexes) > len(t.Uniques()):
+		return s.errorf(sqlstate.FeatureNotSupported, "table %s has indexes, materialized views or masks that cannot be copied: "+
+			"drop them, run this statement, and create them again", t.Name)
+	case !s.canRebuild(t) && len(s.Actions) > 1:
+		return s.errorf(sqlstate.FeatureNotSupported, "ADD PRIMARY KEY must be the only action of its ALTER TABLE")
+	}
+	return s.need(t, schema.MaySelect, schema.MayModify)
+}
+
+// swap adds the steps that replace a table with its copy.
+func (s *script) swap(t, copied *schema.Table) error {
+	for _, x := range t.Indexes {
+		if err := s.addCQL(&cql.DropIndex{Index: cql.Name{Keyspace: t.Keyspace, Name: x.Name}, IfExists: true}); err != nil {
+			return err
+		}
+		s.undoneBy(indexPlan(t, x))
+	}
+	indexes := slices.DeleteFunc(slices.Clone(t.Indexes), t.IsKeyIndex)
+	// Until the unique indexes are back, a write could add a duplicate.
+	swap := sqlPlan(copied, schema.SQLChange{RenameTo: t.Name, Replaces: &s.current(t).ID, ReadOnly: new(len(indexes) > 0)})
+	swap.Needs = []plan.Need{{May: schema.MayAlter, On: schema.TableResource(t.Keyspace, t.Name)}}
+	if err := s.add(swap); err != nil || len(indexes) == 0 {
+		return err
+	}
+	unlock, now := sqlPlan(t, schema.SQLChange{ReadOnly: new(false)}), s.current(t)
+	s.addWork(func() error {
+		s.undo = []*plan.Plan{unlock} // the old table is gone
+		return nil
+	})
+	if s.canRebuild(t) { // the draft has the table to itself, and has to write the claims
+		if err := s.add(unlock); err != nil {
+			return err
+		}
+	}
+	for _, x := range indexes {
+		moved := *x
+		if moved.Shape = x.Shape.In(t, now); x.Unique == nil && x.Shape == nil && !x.IsGlobal() && slices.Equal(build.Names(now.PartitionKey), []string{x.Column}) {
+			moved.Shape = &schema.Shape{Terms: []schema.Term{{Value: schema.ColumnExpression(now.PartitionKey[0])}}}
+		}
+		if err := s.add(indexPlan(now, &moved)); err != nil {
+			return err
+		}
+	}
+	return s.add(unlock)
+}
+
+// storedChecks returns the CHECK terms that the catalog has for a column.
+func storedChecks(c *schema.Column) (checks []cql.Check, err error) {
+	for _, k := range c.Checks {
+		check := cql.Check{Of: k.Of, Op: k.Op, Name: k.Name}
+		if k.Op != "" {
+			if check.Value, err = cql.ParseTerm(k.Text); err != nil {
+				return nil, err
+			}
+		}
+		checks = append(checks, check)
+	}
+	return checks, nil
+}
+
+// copyPlan creates a table like t with another layout.
+func (s *script) copyPlan(t *schema.Table, name string, to layout) (*plan.Plan, error) {
+	create := &cql.CreateTable{Table: cql.Name{Keyspace: t.Keyspace, Name: name}}
+	for _, c := range to.columns {
+		checks, err := storedChecks(c)
+		if err != nil {
+			return nil, s.placed(err)
+		}
+		if c.Kind < schema.Static && !slices.Contains(slices.Concat(to.key...), c.Name) {
+			checks = append(checks, cql.Check{Of: schema.Mandatory})
+		}
+		d, err := definition(c, checks)
+		if err != nil {
+			return nil, s.placed(err)
+		}
+		if create.Columns = append(create.Columns, d); c.Kind == schema.Clustering && to.key != nil {
+			create.Order = append(create.Order, cql.Ordering{Column: d.Name, Desc: c.Desc})
+		}
+	}
+	slices.SortFunc(create.Order, func(a, b cql.Ordering) int {
+		names := build.Names(t.Clustering)
+		return slices.Index(names, a.Column.Name) - slices.Index(names, b.Column.Name)
+	})
+	if err := s.setKey(create, to.key); err != nil {
+		return nil, err
+	}
+	if t.Transactional() {
+		addKeyIndex(create, s.keyspaceOf(t), t.Name, to.columns, to.key)
+	}
+	p, err := planCQL(create, s.schema)
+	if err != nil {
+		return nil, s.placed(err)
+	}
+	change := p.Body.(*plan.Change)
+	if change.Options = maps.Clone(t.Options.Given()); to.key != nil && s.canRebuild(t) && (to.keyName != "" || inDatabase(s.keyspaceOf(t))) {
+		change.SQL().Constraint = &schema.ConstraintChange{KeyName: cmp.Or(to.keyName, t.Name+schema.KeyIndexSuffix)}
+	}
+	return p, nil
+}
+
+func (s *script) copyRows(from, copied *schema.Table, to layout) error {
+	level := consistency.All
+	if !from.MayGetPlainWrites() { // the fence has brought its writes to a quorum
+		level = consistency.Quorum
+	}
+	locked, _ := s.engine.Schema().Catalog.Table(from.Keyspace, from.Name)
+	if err := s.eachLastingRow(s.ctx, from, level, func([][]byte) {}); err != nil {
+		return err
+	}
+	for _, column := range slices.Concat(to.key...) {
+		query := fmt.Sprintf("SELECT count(*) FROM %s WHERE %s IS NULL", nameOf(from), quote(column))
+		if nulls, err := s.count(query, level); err != nil {
+			return err
+		} else if nulls > 0 {
+			return s.errorf(sqlstate.NotNullViolation, "column %s of table %s contains null values", column, from.Name)
+		}
+	}
+	var values []string
+	for _, c := range to.columns {
+		values = append(values, cmp.Or(to.using[c.Name], quote(c.Name)))
+	}
+	insert := fmt.Sprintf("INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %s FROM %s", nameOf(copied),
+		quoteAll(build.Names(to.columns)), strings.Join(values, ", "), nameOf(from))
+	written, err := s.count(insert, level)
+	if err != nil {
+		return err
+	}
+	distinct, err := s.count("SELECT count(*) FROM "+nameOf(copied), level)
+	if err != nil {
+		return err
+	}
+	if distinct != written {
+		return s.errorf(sqlstate.UniqueViolation, "could not add the primary key: %d rows of table %s have the key of another row",
+			written-distinct, from.Name)
+	}
+	now, _ := s.engine.Schema().Catalog.Table(from.Keyspace, from.Name)
+	if now == nil || locked == nil || now.Epoch != locked.Epoch || now.NextColumn != from.NextColumn {
+		return s.errorf(sqlstate.NotInPrerequisiteState, "table %s was altered concurrently: try again", from.Name)
+	}
+	return s.copySequences(now, copied)
+}

@@ -1,0 +1,254 @@
+package ddl
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// A sequence is named by its table and a nil column, or by a serial or identity column and its table.
+
+// numbers returns the option of a sequence after CREATE or ALTER SEQUENCE.
+func (s *script) numbers(q schema.Sequence, o *syntax.SequenceOptions) (option cql.Property, err error) {
+	creates, oldLimit := q.Type == "", schema.SequenceLimits[q.Type]
+	q.Type = cmp.Or(longNames[o.Type], o.Type, q.Type, "bigint")
+	q.Increment = *cmp.Or(o.Increment, new(cmp.Or(q.Increment, 1)))
+	least, most := int64(1), schema.SequenceLimits[q.Type]
+	if q.Increment < 0 {
+		least, most = -most-1, -1
+	}
+	if creates || o.NoMin || q.Min == -oldLimit-1 {
+		q.Min = least
+	}
+	if creates || o.NoMax || q.Max == oldLimit {
+		q.Max = most
+	}
+	if q.Min, q.Max, q.Cycle = *cmp.Or(o.Min, &q.Min), *cmp.Or(o.Max, &q.Max), *cmp.Or(o.Cycle, &q.Cycle); creates {
+		q.Start = q.First()
+	}
+	if q.Start = *cmp.Or(o.Start, &q.Start); o.Owner != nil {
+		q.Owned = o.Owner.Name != ""
+	}
+	if err := q.Check(); err != nil {
+		return option, s.errorf(sqlstate.InvalidParameterValue, "%v", err)
+	}
+	option, entries := build.MapOption(schema.OptionSequence), q.Map()
+	for _, key := range slices.Sorted(maps.Keys(entries)) {
+		option.Map = append(option.Map, cql.Pair{Key: key, Value: entries[key]})
+	}
+	return option, nil
+}
+
+func (s *script) createSequence(keyspace, name string) error {
+	k, err := s.existingKeyspace(keyspace)
+	if err != nil {
+		return err
+	}
+	if isTaken(k, name) {
+		return s.exists(sqlstate.DuplicateTable, "relation", keyspace, name)
+	}
+	option, err := s.numbers(schema.Sequence{}, s.Sequence)
+	if err != nil {
+		return err
+	}
+	create := exec.CreateSequenceTable(cql.Name{Keyspace: keyspace, Name: name}, option)
+	create.IfNotExists = s.If
+	return s.addCQL(create)
+}
+
+func (s *script) alterSequence(t *schema.Table, c *schema.Column, a *syntax.Action) error {
+	if err := s.need(t, schema.MayAlter); err != nil {
+		return err
+	}
+	o := &a.Sequence
+	switch {
+	case a.Verb == syntax.RenameTable && isTaken(s.keyspaceOf(t), a.To):
+		return s.errorf(sqlstate.DuplicateTable, "relation %s.%s already exists", t.Keyspace, a.To)
+	case c != nil:
+		return s.alterIdentity(t, c, a)
+	case a.Verb == syntax.RenameTable:
+		return s.renameSequence(t, a.To)
+	}
+	option, err := s.numbers(*t.Sequence(), o)
+	if err != nil {
+		return err
+	}
+	// Its row has the next number, which follows from the last one by the increment.
+	last, called, err := s.engine.Sequences().SequencePosition(s.ctx, t, nil)
+	if err := cmp.Or(err, s.setOptions(t, cql.With{Options: []cql.Property{option}})); err != nil {
+		return err
+	}
+	if now := s.current(t); o.Restart {
+		s.addRestart(now, nil, *cmp.Or(o.RestartAt, &now.Sequence().Start))
+	} else if called && o.Increment != nil || !called && o.Start != nil {
+		s.addWork(func() error { return s.engine.Sequences().SetSequence(s.ctx, now, nil, last, called) })
+	}
+	return nil
+}
+
+func (s *script) addRestart(t *schema.Table, c *schema.Column, at int64) {
+	s.addWork(func() error { return s.engine.Sequences().SetSequence(s.ctx, t, c, at, false) })
+}
+
+// alterIdentity is alterSequence for the sequence of a column, whose type it has.
+func (s *script) alterIdentity(t *schema.Table, c *schema.Column, a *syntax.Action) error {
+	q, _ := plan.SequenceOf(c)
+	o, before := &a.Sequence, s.schema
+	if !o.CountsUp() || o.Owner != nil && o.Column != c.Name {
+		return s.errorf(sqlstate.FeatureNotSupported, "the sequence of column %s belongs to it, and counts up by 1: use CREATE SEQUENCE "+
+			"and SET DEFAULT nextval(…)", c.Name)
+	}
+	if q.Start = *cmp.Or(o.Start, &q.Start); a.Verb == syntax.RenameTable {
+		q.Name = a.To
+	}
+	if a.Identity != nil {
+		q.Always, q.ByDefault = a.Identity.Always, !a.Identity.Always
+	}
+	term, err := plan.CheckDefault(c, q.Term())
+	if err != nil {
+		return s.placed(err)
+	}
+	if term != c.Default {
+		err = cmp.Or(s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})), s.keepsFormulas(before))
+	}
+	if o.Restart {
+		s.addRestart(t, c, *cmp.Or(o.RestartAt, &q.Start))
+	}
+	return err
+}
+
+// use is a column of a table.
+type use struct {
+	table  *schema.Table
+	column *schema.Column
+}
+
+// columnsWith returns the columns of all tables for which a test holds.
+func (s *script) columnsWith(test func(*schema.Table, *schema.Column) bool) (list []use) {
+	for _, t := range s.allTables() {
+		for _, c := range t.Columns {
+			if test(t, c) {
+				list = append(list, use{t, c})
+			}
+		}
+	}
+	return list
+}
+
+// usersOf returns the columns whose default is the next number of a sequence of CREATE SEQUENCE.
+func (s *script) usersOf(sequence *schema.Table) []use {
+	return s.columnsWith(func(t *schema.Table, c *schema.Column) bool {
+		keyspace, name := plan.NamedSequenceOf(t, c)
+		return keyspace == sequence.Keyspace && name == sequence.Name
+	})
+}
+
+func (s *script) renameSequence(t *schema.Table, to string) error {
+	before := s.schema
+	if err := s.add(sqlPlan(t, schema.SQLChange{RenameTo: to})); err != nil {
+		return err
+	}
+	for _, u := range s.usersOf(t) {
+		term := plan.NextOf(u.table.Keyspace, &schema.Table{Keyspace: t.Keyspace, Name: to})
+		if err := s.addAll(editPlan(u.table, u.column, schema.ColumnEdit{Default: &term})); err != nil {
+			return err
+		}
+	}
+	return s.keepsFormulas(before)
+}
+
+func (s *script) dropSequence(keyspace, name string) error {
+	var t *schema.Table
+	var c *schema.Column
+	if k, ok := s.schema.Catalog.Keyspace(keyspace); ok {
+		t, c = plan.FindSequence(k, name)
+	}
+	if t == nil {
+		return s.missing(s.If, sqlstate.UndefinedTable, "sequence "+name)
+	}
+	before, users := s.schema, []use{{t, c}}
+	if c == nil {
+		users = s.usersOf(t)
+	}
+	for _, u := range users {
+		if !s.Cascade {
+			return s.errorf(dependentObjects, "the default of column %s of table %s depends on sequence %s: drop it first, or use CASCADE",
+				u.column.Name, u.table.Name, name)
+		}
+		s.remark("drop cascades to the default of column %s of table %s", u.column.Name, u.table.Name)
+		if err := s.addAll(editPlan(u.table, u.column, schema.ColumnEdit{Default: new("")})); err != nil {
+			return err
+		}
+	}
+	if c == nil {
+		if err := s.add(dropPlan(t)); err != nil {
+			return err
+		}
+	}
+	return s.keepsFormulas(before)
+}
+
+// ownedSequences returns the sequences of CREATE SEQUENCE that belong to some columns.
+func (s *script) ownedSequences(t *schema.Table, columns []*schema.Column) (owned []*schema.Table) {
+	for _, c := range columns {
+		if q, ok := s.schema.Catalog.Table(plan.NamedSequenceOf(t, c)); ok && q.IsSequence() && q.Sequence().Owned && !slices.Contains(owned, q) {
+			owned = append(owned, q)
+		}
+	}
+	return owned
+}
+
+// dropOwnedSequences drops the sequences of columns that are gone, unless another column has one as its default.
+func (s *script) dropOwnedSequences(t *schema.Table, columns ...*schema.Column) error {
+	for _, q := range s.ownedSequences(t, columns) {
+		if s.usersOf(q) != nil || s.drops(q) {
+			continue
+		}
+		if err := s.addAll(dropPlan(q)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sequenceTerm returns the default nextval('name'), or "" if it has to be stored as it is written.
+func (s *script) sequenceTerm(t *schema.Table, c *schema.Column, e *syntax.Expr) (string, error) {
+	name, bad := syntax.ParseName(sql.SequenceIn(e))
+	if bad != nil {
+		return "", nil
+	}
+	switch q, of := sql.FindSequence(s.schema, s.keyspace, name); {
+	case q != nil && of == nil:
+		return plan.NextOf(t.Keyspace, q), s.need(q, schema.MayModify)
+	case of != nil && of == c: // the default that it has
+		return c.Default, nil
+	}
+	return "", nil
+}
+
+// copySequences has the serial and identity columns of a table's copy go on where the table's are.
+func (s *script) copySequences(from, copied *schema.Table) error {
+	to, _ := s.engine.Schema().Catalog.Table(copied.Keyspace, copied.Name)
+	for _, c := range from.Columns {
+		if _, ok := plan.SequenceOf(c); !ok {
+			continue
+		}
+		last, called, err := s.engine.Sequences().SequencePosition(s.ctx, from, c)
+		if column, _ := to.Column(c.Name); err == nil && called {
+			err = s.engine.Sequences().SetSequence(s.ctx, to, column, last, true)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

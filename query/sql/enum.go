@@ -1,0 +1,151 @@
+package sql
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// The value of an enum is its label, a text. Expr.Declared says which enum it is of, and whatever orders it goes by its rank.
+
+func declaredOf(c *schema.Column) (d eval.Declared) {
+	if e := c.Enum(); e != nil {
+		d.Enum = &eval.Enum{Name: e.Name, Labels: e.Labels}
+	} else if _, modifiers, _ := c.TypeName(); isCharacter(c) {
+		d.Width = append(modifiers, 1)[0]
+	}
+	return d
+}
+
+// commonDeclared returns what is declared of a value that is one of some.
+func commonDeclared(list []*eval.Expr) (d eval.Declared) {
+	for _, e := range list {
+		d.Enum, d.Width = cmp.Or(d.Enum, e.Enum), max(d.Width, e.Width)
+	}
+	if slices.ContainsFunc(list, func(e *eval.Expr) bool { return e.Width == 0 }) {
+		d.Width = 0
+	}
+	return d
+}
+
+// withEnum returns a text as a value of an enum, or for nil as a plain text.
+func withEnum(e *eval.Expr, of *eval.Enum) *eval.Expr {
+	if e.Enum == of {
+		return e
+	}
+	e = eval.Form(eval.OpCast, e.Type, e)
+	e.Enum = of
+	return e
+}
+
+func rankIn(of *eval.Enum, label string) int {
+	rank := slices.Index(of.Labels, label)
+	if rank < 0 {
+		eval.FailAs(sqlstate.InvalidTextRepresentation, "invalid input value for enum %s: %.100q", of.Name, label)
+	}
+	return rank
+}
+
+// rankOf returns the position of an enum's value among its labels, and any other expression as it is.
+func rankOf(e *eval.Expr) *eval.Expr {
+	of := e.Enum
+	if of == nil || !e.Type.IsText() {
+		return e
+	}
+	return eval.RowFunction("rank in "+of.Name, bigint, 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
+		return rankIn(of, args[0].S[i])
+	}, e)
+}
+
+func byRank(order []eval.Order) []eval.Order {
+	for i := range order {
+		order[i].By = rankOf(order[i].By)
+	}
+	return order
+}
+
+// overEnums binds the operators that order values of an enum, and returns nil for all else.
+func (b *binder) overEnums(name string, args []*eval.Expr) *eval.Expr {
+	of := commonDeclared(args).Enum
+	if of == nil || slices.ContainsFunc(args, func(e *eval.Expr) bool { return !e.Type.IsText() }) {
+		return nil
+	}
+	switch name {
+	case "=", "<>", "IN":
+		for _, e := range args {
+			if b.isLiteral(e) {
+				rankIn(of, e.Value.S[0])
+			}
+		}
+	case "<", "<=", ">", ">=", "least", "greatest":
+		for i, e := range args {
+			args[i] = rankOf(withEnum(b.convert(e, text), of))
+		}
+		result := b.function(name, args...)
+		if result.Type == boolean {
+			return result
+		}
+		return withEnum(eval.RowFunction("label in "+of.Name, text, 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
+			return of.Labels[args[0].I[i]]
+		}, result), of)
+	}
+	return nil
+}
+
+// FindEnum returns the enum that a type's name stands for in a session whose keyspace is given, or nil.
+func FindEnum(s *plan.Schema, keyspace, name string) *schema.Enum {
+	if qualifier, rest, ok := strings.Cut(name, "."); ok {
+		keyspace, name = s.Settings.Keyspace(qualifier), rest
+	} else {
+		keyspace = s.ResolveEnum(keyspace, name)
+	}
+	if k := s.Catalog.Keyspaces[keyspace]; k != nil && k.Enums[name] != nil {
+		return &schema.Enum{Keyspace: keyspace, Name: name, Labels: k.Enums[name]}
+	}
+	return nil
+}
+
+// enumCast binds a cast to an enum or to an array of one, and returns nil for any other.
+func (b *binder) enumCast(e *syntax.Expr, x *eval.Expr) *eval.Expr {
+	name, array := strings.CutSuffix(e.Text, "[]")
+	found := FindEnum(b.schema, b.plan.Session, name)
+	if found == nil || !eval.Fails(func() { typeNamed(name) }) { // a built-in type comes first
+		return nil
+	}
+	b.plan.Qualified = false
+	of, t := &eval.Enum{Name: found.Name, Labels: found.Labels}, text
+	if array {
+		t = eval.Texts
+	}
+	if !array && b.isLiteral(x) {
+		rankIn(of, x.Value.S[0])
+		return withEnum(b.convert(x, t), of)
+	}
+	return withEnum(eval.RowFunction("cast to "+of.Name, t, 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
+		labels := args[0].Slice(i, i+1)
+		if array {
+			labels = args[0].ElementsAt(i)
+		}
+		for j, label := range labels.S {
+			if !labels.Null[j] {
+				rankIn(of, label)
+			}
+		}
+		return args[0].S[i]
+	}, b.convert(x, t)), of)
+}
+
+func init() {
+	define(1, 1, func(_ *binder, name string, args []*eval.Expr) *eval.Expr {
+		if args[0].Enum == nil {
+			eval.FailAs(sqlstate.UndefinedFunction, "%s requires a value of an enum", name)
+		}
+		return eval.Constant(eval.Texts, []byte(eval.TextArray(args[0].Enum.Labels)))
+	}, "enum_range")
+}

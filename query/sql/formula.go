@@ -1,0 +1,135 @@
+package sql
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file binds the expressions of a table's schema: defaults, CHECK constraints, generated columns and indexes.
+
+func init() {
+	plan.CompileFormula = func(s *plan.Schema, t *schema.Table, text string, as *schema.Column) (*plan.Formula, error) {
+		f, err := BindFormula(s, t, text, as)
+		if err != nil {
+			return nil, err
+		}
+		return &plan.Formula{Type: f.value.Type, Eval: f.eval}, nil
+	}
+}
+
+// Formula is a bound expression of a table's schema. Immutable.
+type Formula struct {
+	Immutable bool        // its value depends on nothing but its row
+	Needs     []plan.Need // of whoever declares it
+
+	value   *eval.Expr
+	columns []*schema.Column // by their numbers in value
+}
+
+// ForFormulas returns a schema with the settings under which the expressions of tables are evaluated, whoever writes.
+func ForFormulas(s *plan.Schema) *plan.Schema {
+	names := *s
+	names.Written, names.Settings = false, &settings.Session{Postgres: true, Database: settings.DefaultDatabase}
+	return &names
+}
+
+// BindFormula is plan.CompileFormula with more results. Errors are *wire.Error.
+func BindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column) (f *Formula, err error) {
+	b := newBinder(text, ForFormulas(s), t.Keyspace)
+	defer func() {
+		if err != nil {
+			err = wire.From(wire.CodeInvalid, err)
+		}
+	}()
+	defer eval.Catch(&err)
+	f, b.written = &Formula{columns: t.Declared()}, t
+	var r relation
+	for _, c := range f.columns {
+		e := b.column(c.Name, ColumnType(c))
+		e.Declared, r.fields = declaredOf(c), append(r.fields, field{Expr: e, name: c.Name})
+	}
+	f.value = b.bindStored(t, text, b.withArrays(r, t).fields)
+	if as != nil && !b.loose[f.value] && !Assignable(f.value.Type, ColumnType(as)) {
+		eval.FailAs(sqlstate.DatatypeMismatch, "%s is of type %s, but %s is required", text, eval.TypeName(f.value.Type),
+			eval.TypeName(ColumnType(as)))
+	}
+	if as != nil {
+		f.Immutable = !f.value.Volatile()
+		f.value = b.toColumn(f.value, as)
+	}
+	f.Immutable, f.Needs = (f.Immutable || !f.value.Volatile()) && !b.timed && !b.Personal, b.plan.Needs
+	return f, nil
+}
+
+// formulaMemory has no limit of its own: a formula works on one row, whose size is limited.
+var formulaMemory = &eval.Pool{Query: math.MaxInt64, Total: math.MaxInt64}
+
+func (f *Formula) eval(r *plan.Row, sources *plan.Sources) (value []byte, err error) {
+	defer func() {
+		if err != nil {
+			err = wire.From(wire.CodeInvalid, sqlstate.Default(sqlstate.DataException, err))
+		}
+	}()
+	defer eval.Catch(&err)
+	now := sources.Now()
+	x := &eval.Run{Ctx: context.Background(), Pool: formulaMemory, Now: now, Began: now, Host: drawsFrom{sources}}
+	defer x.Close()
+	row := &eval.Batch{N: 1}
+	for _, i := range f.value.Columns().List() {
+		row.Put(i, eval.ValueOf(ColumnType(f.columns[i]), r.Value(0, f.columns[i])))
+	}
+	return x.Eval(f.value, row).Value(0), nil
+}
+
+type drawsFrom struct{ sources *plan.Sources }
+
+func (d drawsFrom) NextValue(t *schema.Table, c *schema.Column) (int64, error) {
+	return d.sources.Next(t, c)
+}
+
+// ofSchema is bindStored inside a statement, which requires no permission for it.
+func (b *binder) ofSchema(t *schema.Table, text string, fields []field) *eval.Expr {
+	needs, at := b.plan.Needs, b.at
+	defer func() { b.plan.Needs, b.at = needs, at }()
+	return b.bindStored(t, text, fields)
+}
+
+// bindStored binds an expression of a table's schema. fields begin with the table's columns.
+func (b *binder) bindStored(t *schema.Table, text string, fields []field) *eval.Expr {
+	e, bad := syntax.ParseExpr(text)
+	if bad != nil {
+		eval.FailAs(sqlstate.SyntaxError, "%s", bad.Message)
+	}
+	if e.Has(func(part *syntax.Expr) bool { return part.Query != nil }) {
+		eval.FailAs(sqlstate.FeatureNotSupported, "a default, a constraint or an index cannot have a subquery")
+	}
+	defer b.inside(t.Keyspace)()
+	defer func(source string, inSchema bool) { b.source, b.inSchema = source, inSchema }(b.source, b.inSchema)
+	b.source, b.inSchema = text, true
+	return b.newBlock(relation{&operators.One{}, fields[:min(len(fields), len(t.Declared()))]}, &scope{}).expr(e)
+}
+
+// withGenerated returns the fields of the written row with the expressions of its generated columns, which the transaction
+// computes only after the statement has seen the row.
+func (b *writeBinder) withGenerated(fields []field) []field {
+	if b.t.Constraints.Generated == nil || b.st.Kind == "DELETE" {
+		return fields
+	}
+	computed := slices.Clone(fields)
+	for i, c := range b.t.Star() {
+		if e := b.t.GenerationOf(c); e != nil {
+			computed[i].Expr = b.toColumn(b.ofSchema(b.t, b.t.SQLOf(e), unscanned(fields)), c)
+		}
+	}
+	return computed
+}

@@ -1,0 +1,107 @@
+package pgcatalog
+
+import (
+	"strconv"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// sequence is what a relation of kind S has.
+type sequence struct {
+	schema.Sequence
+	stored *schema.Table  // with column, what package exec knows it by
+	column *schema.Column // nil for one of CREATE SEQUENCE
+
+	owner    *relation // nil if it belongs to no column
+	ownedBy  *schema.Column
+	identity bool
+}
+
+// identityOf returns attidentity.
+func identityOf(c *schema.Column) string {
+	if c == nil {
+		return ""
+	}
+	q, _ := plan.SequenceOf(c)
+	return choose(q.Always, "a", choose(q.ByDefault, "d", ""))
+}
+
+// addSequenceOf records the sequence that gives a column its default, if there is one.
+func (o *objects) addSequenceOf(on *relation, c *schema.Column) {
+	if declared, ok := plan.SequenceOf(c); ok {
+		q := &sequence{stored: on.table, column: c, owner: on, ownedBy: c, identity: identityOf(c) != ""}
+		q.Type = map[types.Kind]string{types.Smallint: "smallint", types.Int: "integer", types.Bigint: "bigint"}[c.Type.Kind]
+		q.Start, q.Increment, q.Min, q.Max = declared.Start, 1, min(1, declared.Start), schema.SequenceLimits[q.Type]
+		rel := o.add(&relation{name: plan.SequenceName(on.table, c), in: on.in, kind: "S", sequence: q})
+		rel.oid, o.sequenceOf[c] = o.assign(rel, "sequence", string(on.table.ID[:]), strconv.Itoa(int(c.Ref()))), rel
+	} else if t, ok := o.of.Table(plan.NamedSequenceOf(on.table, c)); ok && o.byTable[t] != nil && t.IsSequence() {
+		if o.sequenceOf[c] = o.byTable[t]; o.byTable[t].sequence.Owned && o.byTable[t].sequence.owner == nil {
+			o.byTable[t].sequence.owner, o.byTable[t].sequence.ownedBy = on, c
+		}
+	}
+}
+
+// defaultOf returns the default of a column, or its generation expression.
+func (r *reader) defaultOf(t *schema.Table, c *schema.Column) string {
+	if e := t.GenerationOf(c); e != nil {
+		return "(" + unenclosed(t.SQLOf(e)) + ")"
+	}
+	if q := r.sequenceOf[c]; q != nil {
+		return choose(q.sequence.identity, "", "nextval("+eval.QuoteLiteral(r.shortName(q))+"::regclass)")
+	}
+	return c.DefaultSQL()
+}
+
+// lastValue is NULL before the first number, and for a role that may not read the sequence.
+func (r *reader) lastValue(q *sequence) any {
+	if !r.mayRead(q.stored.Keyspace, q.stored.Name) {
+		return nil
+	}
+	last, called, err := r.host.SequencePosition(r.x.Ctx, q.stored, q.column)
+	eval.Check(err)
+	return choose[any](called, last, nil)
+}
+
+func init() {
+	fill("pg_sequence", "seqrelid seqtypid seqstart seqincrement seqmax seqmin seqcycle seqcache=1", func(r *reader, emit emit) {
+		for rel := range r.ofKind("S") {
+			q := rel.sequence
+			emit(rel.oid, typeNamed(q.Type).oid, q.Start, q.Increment, q.Max, q.Min, q.Cycle)
+		}
+	})
+	fill("pg_sequences", "schemaname sequencename data_type start_value increment_by max_value min_value cycle last_value "+
+		"cache_size=1 sequenceowner="+ownerName, func(r *reader, emit emit) {
+		for rel := range r.ofKind("S") {
+			q := rel.sequence
+			emit(rel.in.name, rel.name, typeNamed(q.Type).oid, q.Start, q.Increment, q.Max, q.Min, q.Cycle, func() any { return r.lastValue(q) })
+		}
+	})
+	fill("sequences", "sequence_catalog sequence_schema sequence_name data_type numeric_precision start_value increment "+
+		"maximum_value minimum_value cycle_option numeric_precision_radix=2 numeric_scale=0", func(r *reader, emit emit) {
+		r.eachPermitted("S", func(rel *relation) {
+			if q := rel.sequence; !q.identity {
+				emit(r.Session.Database, rel.in.name, rel.name, q.Type, 8*typeNamed(q.Type).length, digits(q.Start), digits(q.Increment),
+					digits(q.Max), digits(q.Min), yesNo(q.Cycle))
+			}
+		})
+	})
+	define("pg_get_serial_sequence", 2, func(r *reader, a arguments) any {
+		rel, _ := r.byOID[r.parse(eval.RegClass, a.text(0))].(*relation)
+		if rel == nil || rel.table == nil {
+			return nil
+		}
+		c, ok := rel.table.Column(a.text(1))
+		if !ok {
+			eval.FailAs("42703", "column %.200q of relation %q does not exist", a.text(1), rel.name)
+		}
+		if q := r.sequenceOf[c]; q != nil && q.sequence.ownedBy == c {
+			return q.qualified()
+		}
+		return nil
+	}, text, text, text)
+}
+
+func digits(n int64) string { return strconv.FormatInt(n, 10) }

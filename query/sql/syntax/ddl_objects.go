@@ -1,0 +1,95 @@
+package syntax
+
+import "strings"
+
+// This file reads the statements about enums, databases and extensions.
+
+// renameOrOwner reads RENAME TO or OWNER TO, if one comes next.
+func (p *parser) renameOrOwner(a *Action) bool {
+	switch {
+	case p.accept("rename", "to"):
+		a.Verb, a.To = RenameTable, p.name()
+	case p.accept("owner", "to"):
+		a.Verb, a.To = SetOwner, p.name()
+	default:
+		return false
+	}
+	return true
+}
+
+// typeStatement reads CREATE TYPE and ALTER TYPE for an enum. Other user types are CQL's.
+func (p *parser) typeStatement(d *DDL) {
+	if d.Names = []*From{p.tableName()}; d.Kind == "ALTER TYPE" {
+		d.Actions = []Action{p.typeAction()}
+		return
+	}
+	if p.expect("as"); !p.accept("enum") {
+		p.refuse("only enums are created with AS: a composite type is CREATE TYPE name (field type, …)")
+	}
+	if d.Labels = []string{}; !p.accept("(", ")") {
+		d.Labels = enclosed(p, p.stringConstant)
+	}
+}
+
+func (p *parser) typeAction() Action {
+	a := Action{At: p.token.at}
+	switch {
+	case p.renameOrOwner(&a):
+	case p.accept("rename", "value"):
+		a.Verb, a.Column = RenameLabel, p.stringConstant()
+		p.expect("to")
+		a.To = p.stringConstant()
+	default:
+		p.expect("add", "value")
+		a.Verb, a.If, a.To = AddLabel, p.accept("if", "not", "exists"), p.stringConstant()
+		if a.Side = map[string]int{"before": -1, "after": 1}[p.oneOf("before", "after")]; a.Side != 0 {
+			a.Column = p.stringConstant()
+		}
+	}
+	return a
+}
+
+// databaseStatement reads CREATE, ALTER and DROP DATABASE. The name has only its Database.
+func (p *parser) databaseStatement(d *DDL) {
+	d.If = p.accept("if", "exists") || p.accept("if", "not", "exists")
+	d.Names = []*From{{At: p.token.at, Database: p.name()}}
+	switch p.accept("with"); d.Kind {
+	case "DROP DATABASE":
+		p.accept("(", "force", ")")
+	case "ALTER DATABASE":
+		if !p.accept("owner", "to") {
+			p.refuse("a database has no settings, and cannot be renamed: give settings in the options of the connection")
+		}
+		d.Options = [][2]string{{"owner", p.name()}}
+	default:
+		for p.token.kind == word {
+			name := p.next()
+			if p.accept("limit") {
+				name += " limit"
+			}
+			p.accept("=")
+			d.Options = append(d.Options, [2]string{name, p.parameterValue()})
+		}
+	}
+}
+
+// extensionStatement reads CREATE and DROP EXTENSION. It accepts those whose common uses need no extension here.
+func (p *parser) extensionStatement(d *DDL) {
+	d.If = p.accept("if", "exists") || p.accept("if", "not", "exists")
+	if !strings.Contains(" uuid-ossp pgcrypto plpgsql pg_trgm btree_gin btree_gist ", " "+p.token.text+" ") {
+		p.refuse("extensions are not supported")
+	}
+	p.skipRest()
+}
+
+// refuseFunction refuses CREATE FUNCTION in one of PostgreSQL's languages. Others are CQL's.
+func (p *parser) refuseFunction() {
+	if !p.is("function") && !p.is("or", "replace", "function") {
+		return
+	}
+	for before, t := p.token, p.peek(); t.kind != end && t.kind != unclosed; before, t = t, scan(p.source, t.end) {
+		if before.kind == word && before.text == "language" && (t.text == "plpgsql" || t.text == "sql") {
+			p.refuse(noProcedures)
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package syntax
+
+import "slices"
+
+// This file has the expressions that a table's schema stores as text.
+
+// spanned gives the result of read the place of all that it has read.
+func (p *parser) spanned(read func() *Expr) *Expr {
+	at := p.token.at
+	e := read()
+	e.At, e.End = at, p.last
+	return e
+}
+
+func (p *parser) wholeExpr() *Expr { return p.spanned(p.expr) }
+
+// ParseExpr reads one expression without bind parameters.
+func ParseExpr(source string) (*Expr, *Error) { return parseWhole(source, (*parser).wholeExpr) }
+
+// ParseName reads the name of a relation.
+func ParseName(source string) (*From, *Error) { return parseWhole(source, (*parser).tableName) }
+
+func parseWhole[T any](source string, read func(*parser) *T) (e *T, err *Error) {
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case *Error:
+			e, err = nil, r
+		default:
+			panic(r)
+		}
+	}()
+	p := &parser{source: source}
+	p.next()
+	if e = read(p); p.token.kind != end || p.markers != nil {
+		p.expected("the end of the text")
+	}
+	return e, nil
+}
+
+// Has reports whether a test holds for the expression or for one inside it. It does not look into subqueries.
+func (e *Expr) Has(test func(*Expr) bool) bool {
+	return test(e) || slices.ContainsFunc(e.Args, func(arg *Expr) bool { return arg.Has(test) })
+}
+
+// NamesIn returns the names in an expression in the order of its text. Their places leave out parentheses.
+func NamesIn(source string, e *Expr) (names []Expr) {
+	e.Has(func(part *Expr) bool {
+		if part.Kind != Name {
+			return false
+		}
+		name, t := *part, scan(source, part.At)
+		for t.kind == symbol {
+			t = scan(source, t.end)
+		}
+		name.At = t.at
+		for range 2 * (len(name.Path) - 1) {
+			t = scan(source, t.end)
+		}
+		name.End, names = t.end, append(names, name)
+		return false
+	})
+	slices.SortFunc(names, func(a, b Expr) int { return a.At - b.At })
+	return slices.CompactFunc(names, func(a, b Expr) bool { return a.At == b.At })
+}
