@@ -72,6 +72,9 @@ func (c *cluster) Built(view row.StorageID) bool { return c.store.Built(view) }
 // Narrowest takes this node's entries for a sample of the ring's.
 func (c *cluster) Narrowest(leads []storage.Lead) int { return c.store.Narrowest(leads) }
 
+// Entries is that of this node's storage.
+func (c *cluster) Entries(lead storage.Lead) float64 { return c.store.Entries(lead) }
+
 // SameOwners gives the last token up to which what follows a token has the same owners.
 func (c *cluster) SameOwners(t *schema.Table, after vnodes.Token) vnodes.Token {
 	place, _, ok := c.View().PlacementOf(t)

@@ -31,6 +31,9 @@ func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) 
 	if sets, _ := change.LogOptions(); sets && (change.Op == schema.CreateTable || change.Op == schema.AlterTable) {
 		change.More.Log = &schema.LogChange{Time: time.Now().UnixMicro()} // as the node does; views may read the history
 	}
+	if change.Op == schema.CreateIndex && change.More.Txn != nil { // the statement returns when its unique index is built
+		change.More.Txn.Ready = true
+	}
 	next, _, err := catalog.Apply(change.WithCompanions(), catalog.Epoch+1)
 	return next, err
 }

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -60,7 +62,20 @@ func (r *request) keyspaces() []string {
 // keyspaceName returns the name that a keyspace gets.
 func (r *request) keyspaceName(from string) string {
 	name, _, _ := strings.Cut(r.as, ".")
+	if name != "" && r.copiesDatabase() {
+		return dbname.Keyspace(name, r.backup.Keyspaces[from].Place.Schema)
+	}
 	return cmp.Or(name, from)
+}
+
+// copiesDatabase reports whether --as names a copy of a database, which has all its schemas.
+func (r *request) copiesDatabase() bool {
+	if r.as == "" || strings.Contains(r.as, ".") || len(r.whole) == 0 {
+		return false
+	}
+	first := r.backup.Keyspaces[r.whole[0]]
+	return first.Place.Schema == dbname.Public &&
+		!slices.ContainsFunc(r.keyspaces(), func(name string) bool { return r.backup.Keyspaces[name].Principal() != first.Name })
 }
 
 // tableName returns the name that a table gets. A companion follows the new name of its owner.
@@ -133,7 +148,7 @@ func planRestore(r request) (*restorePlan, error) {
 
 // checkNewName refuses an --as that is ambiguous, and narrows the request to what gets the name.
 func (p *planner) checkNewName() error {
-	if p.as == "" {
+	if p.as == "" || p.copiesDatabase() {
 		return nil
 	}
 	_, table, _ := strings.Cut(p.as, ".")
@@ -280,7 +295,9 @@ func (k *keyspacePlanner) createKeyspace() error {
 		return nil
 	}
 	ks := *k.from
-	ks.Name = k.name
+	if ks.Name = k.name; k.copiesDatabase() {
+		ks.Place.Database = k.as
+	}
 	if k.nodes != nil {
 		ks.Options = fitReplication(&ks, k.nodes)
 	}
@@ -365,6 +382,10 @@ func (k *keyspacePlanner) definition(from *schema.Table) *schema.Table {
 			c = k.inCluster(c)
 			if k.keyspace().SQL {
 				c.Declaration = c.InSQLSchema()
+			}
+			if q, ok := plan.SequenceOf(c); ok && q.Name != "" {
+				q.Name = derivedName(q.Name, from, &t)
+				c.Default = q.Term()
 			}
 			(*list)[i] = c
 		}
@@ -456,7 +477,7 @@ func derivedName(name string, from, to *schema.Table) string {
 func createIndex(index *schema.Index, from, to *schema.Table) string {
 	x := *index
 	if x.Name = derivedName(x.Name, from, to); x.Shape != nil { // it has the ids of the backup's columns
-		to = renamed(from, to.Keyspace, to.Name)
+		to = underName(from, to.Keyspace, to.Name)
 	}
 	return unlessThere("INDEX", x.Create(to))
 }

@@ -11,8 +11,8 @@ import (
 
 // This file plans what SQL gives a table beside CREATE TABLE and its indexes: enums, sequences and constraints.
 
-// renamed returns a table of the backup with the name of its target.
-func renamed(from *schema.Table, keyspace, name string) *schema.Table {
+// underName returns a table of the backup with the name of its target.
+func underName(from *schema.Table, keyspace, name string) *schema.Table {
 	t := *from
 	t.Keyspace, t.Name = keyspace, name
 	return &t
@@ -43,7 +43,7 @@ func (p *planner) createSequences() {
 			keyspace, name := plan.NamedSequenceOf(to.definition, c)
 			q, wasThere := p.backup.Table(plan.NamedSequenceOf(from, c))
 			if _, isThere := p.catalog.Table(keyspace, name); wasThere && !isThere {
-				p.addOrLeaveOut(&p.before, "Sequence "+keyspace+"."+name, renamed(q, keyspace, name).CreateInOrder())
+				p.addOrLeaveOut(&p.before, "Sequence "+keyspace+"."+name, underName(q, keyspace, name).CreateInOrder())
 			}
 		}
 	}
@@ -83,7 +83,7 @@ func (p *planner) addConstraint(list *[]string, to *target, statement string) {
 
 // lackedBy returns a table of the backup under the name of its target, with only the constraints that the target lacks.
 func lackedBy(live, from *schema.Table) *schema.Table {
-	t := renamed(from, live.Keyspace, live.Name)
+	t := underName(from, live.Keyspace, live.Name)
 	own := &t.Constraints
 	if own.KeyName != "" {
 		own.KeyName = derivedName(own.KeyName, from, live)
@@ -111,11 +111,11 @@ func (p *planner) linkOf(from *schema.Table, f *schema.ForeignKey) *schema.Link 
 		return nil
 	}
 	l := &schema.Link{
-		ForeignKey: f, Child: renamed(from, to.keyspace, to.name), Parent: parent, From: from.ColumnsAt(f.Columns),
+		ForeignKey: f, Child: underName(from, to.keyspace, to.name), Parent: parent, From: from.ColumnsAt(f.Columns),
 		To: parent.ColumnsAt(f.ParentColumns),
 	}
 	if i := slices.IndexFunc(p.tables, func(t *schema.Table) bool { return t.ID == f.Parent }); i >= 0 {
-		l.Parent = renamed(parent, p.targets[p.tables[i]].keyspace, p.targets[p.tables[i]].name)
+		l.Parent = underName(parent, p.targets[p.tables[i]].keyspace, p.targets[p.tables[i]].name)
 	} else if _, exists := p.catalog.Table(parent.Keyspace, parent.Name); !exists || p.as != "" {
 		return nil // a copy must not hold up the writers of the original's parent
 	}

@@ -46,7 +46,7 @@ func (m *manifest) index() {
 	m.held, m.scope = map[[16]byte]bool{}, m.Scope
 	for _, k := range m.state.Catalog.Keyspaces {
 		for t := range k.Tables.All() {
-			if m.held[t.ID] = listed[nameOf(t)]; !m.held[t.ID] && k.Name != schema.AnswersKeyspace {
+			if m.held[t.ID] = listed[nameOf(t)]; !m.held[t.ID] && !schema.IsTransient(k.Name) {
 				partial[k.Name] = true
 			}
 		}
@@ -55,6 +55,11 @@ func (m *manifest) index() {
 	case m.Moved:
 		m.scope = m.Tables
 	case m.Scope != nil:
+		for _, k := range m.state.Catalog.Keyspaces {
+			if k.Principal() != k.Name && slices.Contains(m.Scope, k.Principal()) {
+				m.scope = append(slices.Clip(m.scope), k.Name)
+			}
+		}
 	case len(partial) == 0:
 		m.scope = []string{everything}
 	default:
@@ -100,7 +105,8 @@ func (m *manifest) tablesNamed(name string) (tables []*schema.Table, all bool) {
 // keyspacesNamed returns the keyspaces that a name stands for, and that were backed up as a whole.
 func (m *manifest) keyspacesNamed(name string) (keyspaces []string) {
 	for _, keyspace := range slices.Sorted(maps.Keys(m.state.Catalog.Keyspaces)) {
-		if (name == keyspace || name == everything && keyspace != schema.AnswersKeyspace) && m.inScope(keyspace) {
+		named := name == keyspace || name == m.state.Catalog.Keyspaces[keyspace].Principal()
+		if (named || name == everything && !schema.IsTransient(keyspace)) && m.inScope(keyspace) {
 			keyspaces = append(keyspaces, keyspace)
 		}
 	}

@@ -47,6 +47,11 @@ func renamedKeyspace(from *schema.Keyspace, name string) *schema.Keyspace {
 	if name == from.Name {
 		return from
 	}
+	if from.Place.Database != "" { // its views have the names of schemas, which stay
+		ks := *from
+		ks.Name = name
+		return &ks
+	}
 	has := func(member string) bool {
 		return from.Tables.Get(member) != nil || from.View(member) != nil || from.SQLViews[member] != "" || from.Types[member] != nil ||
 			slices.ContainsFunc(from.Functions, func(f *schema.Function) bool { return f.Name == member })

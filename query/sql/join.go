@@ -6,6 +6,8 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Cluster is a Source that has whole tables, on nodes that can take a join.
@@ -17,6 +19,9 @@ type Cluster interface {
 	Moved(j *Join) string
 	// Progress estimates a scan that is under way.
 	Progress(s *Scan) Progress
+	// IndexCost estimates the entries of a local index that some leads have. It is +Inf if a scan is cheaper. A query always
+	// gets the same answer.
+	IndexCost(t *schema.Table, leads []storage.Lead) float64
 }
 
 // Progress is what the pages that were read say of a whole table. It is zero before the first.

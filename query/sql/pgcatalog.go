@@ -28,7 +28,10 @@ func init() {
 	define(1, 1, (*binder).typeOf, "pg_typeof")
 	for name, set := range pgcatalog.Sets {
 		defineSet(name, func(b *binder, args []*eval.Expr) *eval.Generator {
-			b.overload(name, [][]*types.Type{set.Args}, args)
+			b.overload(name, [][]*types.Type{accepting(set.Args, args)}, args)
+			for i, t := range set.Args {
+				args[i] = b.convert(args[i], t)
+			}
 			return set.Generator(b.pgCatalog(), args)
 		})
 	}
@@ -76,17 +79,22 @@ func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
 	return r, true
 }
 
-// catalogFunction chooses an overload. A text is accepted for regclass and its like, and so is an OID.
+// accepting returns a signature that accepts a text or an OID for regclass and its like.
+func accepting(signature []*types.Type, args []*eval.Expr) []*types.Type {
+	signature = slices.Clone(signature)
+	for i := range min(len(args), len(signature)) {
+		if t := args[i].Type; eval.IsReg(signature[i]) && (t.IsText() || t.Equal(eval.OID)) {
+			signature[i] = nil
+		}
+	}
+	return signature
+}
+
+// catalogFunction chooses an overload.
 func (b *binder) catalogFunction(name string, args []*eval.Expr) *eval.Expr {
 	var signatures [][]*types.Type
 	for _, f := range pgcatalog.Functions[name] {
-		signature := slices.Clone(f.Args)
-		for i := range min(len(args), len(signature)) {
-			if t := args[i].Type; eval.IsReg(signature[i]) && (t.IsText() || t.Equal(eval.OID)) {
-				signature[i] = nil
-			}
-		}
-		signatures = append(signatures, signature)
+		signatures = append(signatures, accepting(f.Args, args))
 	}
 	f := pgcatalog.Functions[name][b.overload(name, signatures, args)]
 	for i, t := range f.Args {

@@ -45,7 +45,10 @@ func (s *Scan) Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) op
 	narrow := *s
 	narrow.sought = map[string]*eval.Vector{}
 	maps.Copy(narrow.sought, s.sought)
-	for _, c := range s.Table.PartitionKey {
+	for _, c := range s.Table.Columns {
+		if c.Kind != schema.PartitionKey && !s.hasIndex(c) {
+			continue
+		}
 		if i := slices.IndexFunc(columns, func(e *eval.Expr) bool { return s.isColumn(e, c) }); i >= 0 {
 			narrow.sought[c.Name] = values[i]
 		}
@@ -120,49 +123,6 @@ func (k *Keys) add(lists [][][]byte, relations ...cql.Relation) {
 		}
 	}
 	k.Values, k.Where = product, append(k.Where, relations...)
-}
-
-// byGlobalIndex returns a read for each value of the global index that has the fewest to look up, or nil.
-func (s *Scan) byGlobalIndex(x *eval.Run) (best *Keys) {
-	for _, index := range s.Table.Globals() {
-		c, _ := s.Table.Column(index.Column)
-		values, ok := s.valuesOf(x, c, "=")
-		if !ok || index.Building || len(values) > maxPartitions || best != nil && len(best.Values) <= len(values) || s.isAnalysed(c) ||
-			c.Kind == schema.PartitionKey && len(s.Table.Statics) > 0 {
-			continue
-		}
-		best = &Keys{Restriction: Restriction{Where: build.Equal(c.Name)}, Index: index.Name, Global: true}
-		for _, v := range values {
-			best.Values = append(best.Values, [][]byte{v})
-		}
-	}
-	return best
-}
-
-// isAnalysed reports whether an index changes what = means for a column in CQL.
-func (s *Scan) isAnalysed(c *schema.Column) bool {
-	return slices.ContainsFunc(s.Table.Indexes, func(o *schema.Index) bool { return o.Column == c.Name && o.Analyses() })
-}
-
-// byIndex gives the reads by a global index, or the read of one value of a local index that compares as SQL does; nil:
-// there is none.
-func (s *Scan) byIndex(x *eval.Run) *Keys {
-	if s.Past != nil { // indexes have only the present
-		return nil
-	}
-	if k := s.byGlobalIndex(x); k != nil {
-		return k
-	}
-	for _, index := range s.Table.Indexes {
-		c, _ := s.Table.Column(index.Column)
-		if c.Kind != schema.Regular || !s.Table.Keeps(index) || s.isAnalysed(c) {
-			continue
-		}
-		if values, _ := s.valuesOf(x, c, "="); len(values) == 1 && len(values[0]) > 0 {
-			return &Keys{Restriction: Restriction{Where: build.Equal(c.Name)}, Values: [][][]byte{values}, Index: index.Name}
-		}
-	}
-	return nil
 }
 
 // isColumn reports whether an expression is a column whose equal values are equal bytes, and the stored ones.

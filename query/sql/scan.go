@@ -114,6 +114,7 @@ func (s *Scan) Reads(need eval.Set) []Selector {
 // Restriction says which rows a read of a scan returns, and in which order. The values are bind parameters.
 type Restriction struct {
 	ByToken bool // a range of tokens; then the other fields are empty
+	Filters bool // CQL takes Where only with ALLOW FILTERING, though an index serves it
 	Where   []cql.Relation
 	Order   []cql.Ordering
 }
@@ -136,7 +137,7 @@ func (r Restriction) AppendKey(key []byte) []byte {
 // Plan plans a read of the selectors with some IDs, or fails. They may also be any columns of the table, which other
 // statements have put into a cached block. Without IDs, it reads a column of the key.
 func (s *Scan) Plan(ids []string, r Restriction, in *plan.Schema, keyspace string) *plan.Plan {
-	st := s.Past.reading(&cql.Select{Table: build.NameOf(s.Table), Where: r.Where, OrderBy: r.Order})
+	st := s.Past.reading(&cql.Select{Table: build.NameOf(s.Table), Where: r.Where, OrderBy: r.Order, AllowFiltering: r.Filters})
 	if r.ByToken {
 		st.Where = build.TokenRange(s.Table)
 	}
@@ -154,7 +155,11 @@ func (s *Scan) Plan(ids []string, r Restriction, in *plan.Schema, keyspace strin
 	if len(ids) == 0 {
 		st.Selectors = []cql.Selector{{Expr: build.Column(s.Table.PartitionKey[0].Name)}}
 	}
-	return must(build.Plan(st, in, keyspace))
+	p := must(build.Plan(st, in, keyspace))
+	if read, ok := p.Body.(*plan.Select); ok && r.Filters {
+		read.Filtering = false // for the guardrail
+	}
+	return p
 }
 
 // unselected returns the token or the column that has an ID, or fails.

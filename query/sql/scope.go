@@ -15,14 +15,14 @@ import (
 // field is a value with the names that it goes by.
 type field struct {
 	*eval.Expr
-	table, name  string
-	scan         *Scan         // whose column it is; nil: none's
-	postgresName string        // of an expression without an alias; see namesOf
-	keyspace     string        // as FROM names it
-	nullable     *nullableSide // nil outside of outer joins
-	plain        bool          // it is the only column of a function, so the name of its table means it too
-	hidden       bool          // by USING: it goes by table.name only
-	generated    bool          // a hidden key: it can be named, but is not in *
+	table, name        string
+	scan               *Scan         // whose column it is; nil: none's
+	postgresName       string        // of an expression without an alias; see namesOf
+	database, keyspace string        // as FROM names them
+	nullable           *nullableSide // nil outside of outer joins
+	plain              bool          // it is the only column of a function, so the name of its table means it too
+	hidden             bool          // by USING: it goes by table.name only
+	generated          bool          // a hidden key: it can be named, but is not in *
 }
 
 // relation is rows with names.
@@ -44,7 +44,7 @@ func (r relation) named(as *syntax.From) relation {
 	names := as.Columns
 	for i := range r.fields {
 		f := &r.fields[i]
-		f.keyspace, f.table = as.Keyspace, cmp.Or(as.Alias, as.Name)
+		f.database, f.keyspace, f.table = as.Database, as.Keyspace, cmp.Or(as.Alias, as.Name)
 		if len(names) > 0 && !f.generated {
 			f.name, f.postgresName, names = names[0], "", names[1:]
 		}
@@ -80,13 +80,15 @@ type scope struct {
 
 func (s *scope) inner(fields []field) *scope { return &scope{outer: s, fields: fields, with: s.with} }
 
-// is reports whether a field is of a table: t, or keyspace.t.
+// is reports whether a field is of a table: t, keyspace.t or database.keyspace.t.
 func (f *field) is(table []string) bool {
 	switch len(table) {
 	case 0:
 		return !f.hidden
 	case 1:
 		return f.table == table[0]
+	case 3:
+		return f.database == table[0] && f.is(table[1:])
 	}
 	if f.scan != nil {
 		return len(table) == 2 && (f.scan.schema == table[0] || f.keyspace == table[0]) && f.table == table[1]
@@ -123,7 +125,7 @@ func lookup(fields []field, path ...string) (found *field) {
 
 // find gives the field that a path begins with, and the rest: members of a user type.
 func (s *scope) find(path []string) (*field, []string) {
-	for n := min(len(path), 3); n > 0; n-- {
+	for n := min(len(path), 4); n > 0; n-- {
 		for in := s; in != nil; in = in.outer {
 			if f := lookup(in.fields, path[:n]...); f != nil {
 				return f, path[n:]

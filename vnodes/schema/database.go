@@ -31,6 +31,15 @@ func placeOf(keyspace string, asked *Place) Place {
 // SchemaName returns what the keyspace is called in its database.
 func (k *Keyspace) SchemaName() string { return cmp.Or(k.Place.Schema, k.Name) }
 
+// Principal returns the keyspace whose name stands for this one in commands: that of its database's schema public, or else
+// its own.
+func (k *Keyspace) Principal() string {
+	if k.Place.Database == "" || dbname.IsTemporary(k.Name) {
+		return k.Name
+	}
+	return dbname.Keyspace(k.Place.Database, dbname.Public)
+}
+
 // DatabaseOf returns the database that a keyspace is a schema of, or "".
 func (c *Catalog) DatabaseOf(keyspace string) string {
 	if k := c.Keyspaces[keyspace]; k != nil {

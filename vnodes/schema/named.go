@@ -12,6 +12,7 @@ import (
 var ErrNoTable = errors.New("no such table")
 
 // TablesNamed gives the tables that names such as KEYSPACE and KEYSPACE.TABLE stand for, in order; without names all that users made.
+// The name of a database stands for all its schemas.
 func (c *Catalog) TablesNamed(names []string) (tables []*Table, err error) {
 	c = c.Public()
 	named := map[string]bool{}
@@ -23,8 +24,9 @@ func (c *Catalog) TablesNamed(names []string) (tables []*Table, err error) {
 		}
 	}
 	for _, keyspace := range slices.Sorted(maps.Keys(c.Keyspaces)) {
+		whole := named[keyspace] || named[c.Keyspaces[keyspace].Principal()] || len(names) == 0 && !IsTransient(keyspace)
 		for _, t := range c.Keyspaces[keyspace].Tables.Sorted() {
-			if len(names) == 0 && keyspace != AnswersKeyspace || named[keyspace] || named[keyspace+"."+t.Name] {
+			if whole || named[keyspace+"."+t.Name] {
 				tables = append(tables, t)
 			}
 		}

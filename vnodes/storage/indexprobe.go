@@ -40,6 +40,19 @@ func (e *Engine) Narrowest(leads []Lead) (best int) {
 	return best
 }
 
+// Entries estimates how many entries a lead has on this node. It is math.MaxFloat64 for a range that has more than
+// probeRangeEntries, and for an index that is not ready.
+func (e *Engine) Entries(lead Lead) float64 {
+	if e.enter() != nil {
+		return math.MaxFloat64
+	}
+	defer e.leave()
+	if x := e.tables.Load().indexes[lead.Match.Index]; x != nil && x.ready.Load() {
+		return e.indexes.probe(x, lead, math.Inf(1))
+	}
+	return math.MaxFloat64
+}
+
 // probe estimates a lead's entries, if they are fewer than enough.
 func (si *secondaryIndexes) probe(x *index, lead Lead, enough float64) (n float64) {
 	m, most := matcher{index: x}, float64(probeRangeEntries)

@@ -141,7 +141,7 @@ func keepsLess(t, then *schema.Table) bool {
 }
 
 func allowsAutoSnapshot(t *schema.Table) bool {
-	return t.Supports(schema.FeatureSnapshot) == nil && t.Options.Option("allow_auto_snapshot") != "false" && t.Keyspace != schema.AnswersKeyspace
+	return t.Supports(schema.FeatureSnapshot) == nil && t.Options.Option("allow_auto_snapshot") != "false" && !schema.IsTransient(t.Keyspace)
 }
 
 // BeforeCleanup snapshots the tables of which this node is about to delete ranges, under a name that is the same on all

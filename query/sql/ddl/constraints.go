@@ -243,6 +243,7 @@ func (s *script) dropDependents(t *schema.Table, c *schema.Column, cascade bool)
 		if !cascade {
 			return s.errorf(dependentObjects, "generated column %s depends on column %s: drop it first, or use CASCADE", g.Name, c.Name)
 		}
+		s.remark("drop cascades to column %s of table %s", g.Name, t.Name)
 		if err := s.dropColumn(t, g, true); err != nil {
 			return err
 		}

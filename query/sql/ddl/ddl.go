@@ -11,6 +11,7 @@
 package ddl
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -81,10 +82,10 @@ func Prepare(text string, d *syntax.DDL, s *plan.Schema, keyspace string) (*plan
 	if d.Refusal != nil {
 		return nil, wire.Errorf(wire.CodeInvalid, "%v", d.Refusal).WithState(sqlstate.FeatureNotSupported)
 	}
-	if err := checkOptionNames(d, text); err != nil {
+	if err := checkOptionNames(d, cmp.Or(d.Body, text)); err != nil {
 		return nil, err
 	}
-	st := &Statement{DDL: d, source: text, keyspace: keyspace}
+	st := &Statement{DDL: d, source: cmp.Or(d.Body, text), keyspace: keyspace}
 	p := &plan.Plan{Body: st, Kind: d.Kind, Catalog: s.Catalog, Session: keyspace, Settings: s.Settings, Text: text}
 	for _, name := range d.Names {
 		if _, err := s.KeyspaceOf(name.Database, name.Keyspace); err != nil {
@@ -154,10 +155,14 @@ func (st *Statement) Definition() (roles []string, password bool) {
 func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params) (*exec.Result, error) {
 	s := &script{Statement: st, ctx: ctx, engine: engine, params: params, schema: engine.Schema()}
 	s.result = &exec.Result{Kind: exec.ResultVoid}
-	if err := s.build(); err != nil {
-		return nil, err
+	err := s.build()
+	if err == nil {
+		err = s.run()
 	}
-	if err := s.run(); err != nil {
+	if st.Body != "" {
+		s.result.Tag = "DO"
+	}
+	if err != nil && (st.Body == "" || sqlstate.Of(err) != st.Ignored) {
 		return nil, err
 	}
 	return s.result, nil

@@ -6,6 +6,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -17,6 +18,7 @@ func DryRun(text string, d *syntax.DDL, s *plan.Schema) (*schema.Catalog, error)
 		return nil, err
 	}
 	engine := &dryEngine{schema: *s}
+	engine.schema.Memory = budget.NewMeter(context.Background(), nil)
 	_, err = p.Body.(*Statement).Run(context.Background(), engine, &exec.Params{})
 	return engine.schema.Catalog, err
 }
@@ -29,6 +31,9 @@ type dryEngine struct {
 
 func (e *dryEngine) Run(_ context.Context, p *plan.Plan, _ *exec.Params) (*exec.Result, error) {
 	if change, ok := p.Body.(*plan.Change); ok {
+		if change.Op == schema.CreateIndex && change.More.Txn != nil {
+			change.More.Txn.Ready = true
+		}
 		next, err := applied(e.schema.Catalog, change)
 		if err != nil {
 			return nil, err

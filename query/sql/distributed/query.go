@@ -59,6 +59,7 @@ type query struct {
 	warnings warnings
 	planned  *sync.Map               // the CQL of its scans, by planKey
 	header   func() (request, error) // what all its tasks have in common
+	costs    sync.Map                // what IndexCost has answered
 	failed   sync.Map                // of the nodes that didn't answer a task: they get no more
 
 	sqlValues bool // see exec.Params.SQLValues

@@ -46,7 +46,7 @@ func checksOf(t *schema.Table) (list []*constraint) {
 		}
 	}
 	for _, k := range t.Constraints.Checks {
-		c := &constraint{name: k.Name, check: unenclosed(t.SQLOf(&k.Condition)), notValid: k.NotValid}
+		c := &constraint{name: k.Name, check: t.SQLOf(&k.Condition), notValid: k.NotValid}
 		c.reads(t.ColumnsAt(k.Condition.Columns)...)
 		list = append(list, c)
 	}
@@ -59,29 +59,6 @@ func (c *constraint) reads(columns ...*schema.Column) {
 			c.columns = append(c.columns, column)
 		}
 	}
-}
-
-// unenclosed removes the parentheses around a whole expression, or else each dump and restore would add a pair.
-func unenclosed(text string) string {
-	depth, quote := 0, rune(0)
-	for i, r := range text {
-		switch {
-		case quote != 0:
-			quote = choose(r == quote, 0, quote)
-		case r == '\'' || r == '"':
-			quote = r
-		case r == '(':
-			depth++
-		case r == ')':
-			depth--
-		}
-		if depth == 0 && i > 0 && i == len(text)-1 {
-			return unenclosed(text[1:i])
-		} else if depth == 0 {
-			break
-		}
-	}
-	return text
 }
 
 func termOf(c *schema.Column, k schema.Check) string {

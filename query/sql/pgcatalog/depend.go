@@ -3,7 +3,7 @@ package pgcatalog
 // This file has the dependencies by which pg_dump orders its statements, and dbt follows CASCADE.
 
 // The OIDs of the catalog's own tables.
-const classOID, attrdefOID, rewriteOID = 1259, 2604, 2618
+const classOID, attrdefOID, namespaceOID, rewriteOID = 1259, 2604, 2615, 2618
 
 func init() {
 	fill("pg_rewrite", "oid ev_class rulename=_RETURN ev_type=1 ev_enabled=O is_instead=t", func(r *reader, emit emit) {

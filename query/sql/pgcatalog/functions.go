@@ -102,6 +102,13 @@ func defineNames() {
 		}
 		return parts
 	}, textArray, text, boolean)
+	define("oidvectortypes", 1, func(r *reader, a arguments) any {
+		var names []string
+		for _, oid := range a.all[0].ElementsAt(a.row).I {
+			names = append(names, r.typeName(oid, -1))
+		}
+		return strings.Join(names, ", ")
+	}, text, eval.OIDVector)
 	define("pg_get_userbyid", 1, func(r *reader, a arguments) any {
 		name := r.roleName(a.number(0))
 		return choose(name != "", name, fmt.Sprintf("unknown (OID=%d)", a.number(0)))

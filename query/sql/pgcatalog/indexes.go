@@ -60,7 +60,7 @@ func (rel *relation) term(i int) string {
 	if c := rel.indexed()[i]; c != nil {
 		return quote(c.Name)
 	}
-	return unenclosed(rel.on.table.SQLOf(&rel.shape.Terms[i].Value))
+	return rel.on.table.SQLOf(&rel.shape.Terms[i].Value)
 }
 
 func (r *reader) indexDefinition(x *relation, pretty bool) string {
@@ -90,7 +90,7 @@ func (r *reader) indexRows(emit emit) {
 		}
 		var where any
 		if x.shape.Where != nil {
-			where = "(" + unenclosed(x.on.table.SQLOf(x.shape.Where)) + ")"
+			where = "(" + x.on.table.SQLOf(x.shape.Where) + ")"
 		}
 		valid := x.index == nil || x.index.Unique == nil && !x.index.Building ||
 			x.index.Unique != nil && x.index.Unique.Stage == schema.UniqueReady

@@ -24,6 +24,7 @@ const (
 	heapOID, btreeOID                  = 2, 403
 	defaultCollationOID                = 100
 	tablespaceOID                      = 1663
+	publicOID                          = 2200
 	databaseOID                        = 5
 	// ownerOID is a role of PostgreSQL's that nobody can log in as. It owns everything, because nodedb has no owners.
 	ownerOID, ownerName = 6171, "pg_database_owner"
@@ -203,7 +204,11 @@ func (o *objects) add(r *relation) *relation {
 // addKeyspace leaves the relations in byTable without OIDs.
 func (o *objects) addKeyspace(k *schema.Keyspace, as string) {
 	n := &namespace{name: as, keyspace: k}
-	n.oid = o.assign(n, "keyspace", k.Name)
+	if as == dbname.Public && k.Place.Schema == as {
+		n.oid, o.byOID[publicOID] = publicOID, n
+	} else {
+		n.oid = o.assign(n, "keyspace", k.Name)
+	}
 	o.namespaces, o.byKeyspace[k.Name] = append(o.namespaces, n), n
 	for _, t := range k.Tables.Sorted() {
 		switch {

@@ -20,10 +20,13 @@ func init() {
 	fillServer()
 }
 
+// A database's schema public has the privileges and the comment of a new one in PostgreSQL, or pg_dump would dump the difference.
+var publicACL = []string{ownerName + "=UC/" + ownerName, "=U/" + ownerName}
+
 func fillRelations() {
-	fill("pg_namespace", "oid nspname nspowner=6171", func(r *reader, emit emit) {
+	fill("pg_namespace", "oid nspname nspacl nspowner=6171", func(r *reader, emit emit) {
 		for _, n := range r.namespaces {
-			emit(n.oid, n.name)
+			emit(n.oid, n.name, choose[any](n.oid == publicOID, publicACL, nil))
 		}
 	})
 	fill("pg_class", "oid relname relnamespace relkind relam relhasindex relnatts relchecks relreplident relacl reltablespace "+
@@ -45,13 +48,16 @@ func fillRelations() {
 			}
 		})
 	})
-	fill("pg_description", "objoid objsubid description classoid=1259", func(r *reader, emit emit) {
+	fill("pg_description", "objoid objsubid description classoid", func(r *reader, emit emit) {
+		if r.byOID[publicOID] != nil {
+			emit(publicOID, 0, "standard public schema", namespaceOID)
+		}
 		r.eachColumn(func(rel *relation, number int, c *schema.Column) {
 			if number == 1 && rel.comment() != "" {
-				emit(rel.oid, 0, rel.comment())
+				emit(rel.oid, 0, rel.comment(), classOID)
 			}
 			if c.Comment != "" {
-				emit(rel.oid, number, c.Comment)
+				emit(rel.oid, number, c.Comment, classOID)
 			}
 		})
 	})
@@ -201,7 +207,7 @@ func fillViews() {
 		}
 	})
 	// There are no statistics, so the counters are NULL.
-	fill("pg_stat_user_tables pg_stat_all_tables pg_statio_user_tables", "relid schemaname relname", func(r *reader, emit emit) {
+	fill("pg_stat_user_tables pg_stat_all_tables pg_statio_user_tables pg_statio_all_tables", "relid schemaname relname", func(r *reader, emit emit) {
 		for _, rel := range r.relations {
 			if rel.table != nil {
 				emit(rel.oid, rel.in.name, rel.name)

@@ -47,7 +47,7 @@ func (o *objects) addSequenceOf(on *relation, c *schema.Column) {
 // defaultOf returns the default of a column, or its generation expression.
 func (r *reader) defaultOf(t *schema.Table, c *schema.Column) string {
 	if e := t.GenerationOf(c); e != nil {
-		return "(" + unenclosed(t.SQLOf(e)) + ")"
+		return "(" + t.SQLOf(e) + ")"
 	}
 	if q := r.sequenceOf[c]; q != nil {
 		return choose(q.sequence.identity, "", "nextval("+eval.QuoteLiteral(r.shortName(q))+"::regclass)")

@@ -30,6 +30,9 @@ type DDL struct {
 	Role     *RoleOptions // CREATE ROLE, ALTER ROLE
 	Grant    *Grant       // GRANT, REVOKE
 
+	// Of DO, the other fields describe Body. The SQLSTATE Ignored is no error.
+	Body, Ignored string
+
 	// Refusal is set if the statement is valid in PostgreSQL and has something that nodedb lacks. It was read up to there.
 	Refusal *Error
 }
@@ -145,7 +148,9 @@ func (p *parser) ddl(d *DDL) {
 		}
 	}
 	switch d.Kind = strings.ToUpper(verb); verb {
-	case "do", "call":
+	case "do":
+		p.do(d)
+	case "call":
 		p.refuse(noProcedures)
 	case "create table":
 		p.createTable(d)

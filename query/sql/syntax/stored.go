@@ -4,12 +4,34 @@ import "slices"
 
 // This file has the expressions that a table's schema stores as text.
 
-// spanned gives the result of read the place of all that it has read.
+// spanned gives the result of read the place of all that it has read, without parentheses around the whole. Each dump
+// and restore would add a pair of those.
 func (p *parser) spanned(read func() *Expr) *Expr {
 	at := p.token.at
 	e := read()
-	e.At, e.End = at, p.last
+	for e.At, e.End = at, p.last; e.Query == nil; {
+		from, to, enclosed := inside(p.source, e.At, e.End)
+		if !enclosed {
+			break
+		}
+		e.At, e.End = from, to
+	}
 	return e
+}
+
+// inside returns the place of what a pair of parentheses encloses, if the pair is all of a part of a text.
+func inside(source string, at, end int) (from, to int, enclosed bool) {
+	t := scan(source, at)
+	if t.kind != symbol || t.text != "(" {
+		return 0, 0, false
+	}
+	from = scan(source, t.end).at
+	for depth := 1; depth > 0 && t.end < end; {
+		if to, t = t.end, scan(source, t.end); t.kind == symbol {
+			depth += map[string]int{"(": 1, ")": -1}[t.text]
+		}
+	}
+	return from, to, t.end == end
 }
 
 func (p *parser) wholeExpr() *Expr { return p.spanned(p.expr) }
@@ -57,7 +79,8 @@ func NamesIn(source string, e *Expr) (names []Expr) {
 		for range 2 * (len(name.Path) - 1) {
 			t = scan(source, t.end)
 		}
-		name.End, names = t.end, append(names, name)
+		name.End = t.end
+		names = append(names, name)
 		return false
 	})
 	slices.SortFunc(names, func(a, b Expr) int { return a.At - b.At })

@@ -20,8 +20,8 @@ import (
 )
 
 var (
-	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, dynamodb-python, dynamodb-node and dynamodb-go for DynamoDB's, postgres for PostgreSQL's, s3 for S3's, and influx for InfluxDB's; all: every one. "+
-		"smoke: their short form; alone, of those that can be installed here, and the others are skipped, as is spark, of 400 MB")
+	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, dynamodb-python, dynamodb-node and dynamodb-go for DynamoDB's, postgres for PostgreSQL's, applications for programs that are built on those, s3 for S3's, and influx for InfluxDB's; all: every one. "+
+		"smoke: their short form; alone, of those that can be installed here, and the others are skipped, as are spark and applications, of 400 MB")
 	clientsDir = flag.String("clients-dir", filepath.Join(os.TempDir(), "nodedb-clients"), "where drivers are installed and those programs built; kept for the next run")
 )
 
@@ -50,6 +50,7 @@ var clients = []client{
 	},
 	spark(),
 	postgres(),
+	applications(),
 	influx(),
 	s3Clients(),
 	dynamoDBPython(), dynamoDBNode(), dynamoDBGo(),
@@ -62,6 +63,17 @@ const clientsPostgresPort = "15435"
 func postgres() client {
 	c := python("postgres", "postgres_suite.py")
 	c.folder, c.flags = "postgres", map[string]string{"postgres-port": clientsPostgresPort}
+	return c
+}
+
+// applications is the program that runs Django, Alembic, JupyterHub, Flyway, dbt, knex and Sequelize.
+func applications() client {
+	c := influx()
+	c.name, c.folder, c.large, c.flags = "applications", "applications", true, postgres().flags
+	c.tools = append(c.tools, "node", "npm", "java", "mvn")
+	c.pins = append(c.pins, "package.json", "pom.xml")
+	c.install = append(c.install, []string{"npm", "install", "--silent", "--ignore-scripts", "--no-audit", "--no-fund"},
+		[]string{"mvn", "-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory={dir}/lib", "-DincludeScope=runtime"})
 	return c
 }
 

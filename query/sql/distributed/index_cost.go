@@ -1,0 +1,58 @@
+package distributed
+
+import (
+	"math"
+
+	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+const (
+	fewEntries   = 4096 // are read by an index whatever the size of their table
+	rowsPerEntry = 16   // are scanned in the time that a row takes by an index
+	probedLeads  = 8    // stand for all of a list
+	assumedRow   = 128  // bytes of a row, in a table whose partitions have several
+)
+
+// IndexCost implements sql.Cluster. This node's entries are a sample of the ring's.
+func (q *query) IndexCost(t *schema.Table, leads []storage.Lead) float64 {
+	probed := leads[:min(len(leads), probedLeads)]
+	key := types.AppendCount(nil, len(leads))
+	for _, l := range probed {
+		if key = types.AppendElement(types.AppendInt64(key, int64(l.Match.Index)), l.Match.Value); l.Between != nil {
+			key = types.AppendElement(types.AppendElement(key, l.Between.Low), l.Between.High)
+		}
+	}
+	cost, known := q.costs.Load(string(key))
+	if !known {
+		cost, _ = q.costs.LoadOrStore(string(key), q.probe(t, probed, len(leads)))
+	}
+	return cost.(float64)
+}
+
+func (q *query) probe(t *schema.Table, sample []storage.Lead, all int) (entries float64) {
+	node, ok := q.Runner.exec.Cluster().(interface {
+		systables.Estimator
+		Entries(storage.Lead) float64
+	})
+	if !ok {
+		return 0
+	}
+	for _, l := range sample {
+		entries += min(node.Entries(l), math.MaxInt64) * float64(all) / float64(len(sample))
+	}
+	if entries <= fewEntries || !q.exec.Guardrails().AllowFiltering {
+		return entries
+	}
+	rows, mean, err := node.Estimate(t.Storage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken})
+	if len(t.Clustering) > 0 {
+		rows *= max(1, mean/assumedRow)
+	}
+	if err != nil || entries*rowsPerEntry > float64(rows) {
+		return math.Inf(1)
+	}
+	return entries
+}

@@ -1,0 +1,120 @@
+package sql
+
+import (
+	"math"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// entriesPerRead is how many entries of a local index take as long as one more read of it.
+const entriesPerRead = 32
+
+// byIndex returns the reads by a global index, or by the local index that finds the fewest rows. It returns nil if there
+// is none, or if a scan is cheaper.
+func (s *Scan) byIndex(x *eval.Run) (best *Keys) {
+	if s.Past != nil { // indexes have only the present
+		return nil
+	}
+	if k := s.byGlobalIndex(x); k != nil {
+		return k
+	}
+	least := math.Inf(1)
+	for _, index := range s.Table.Indexes {
+		c, _ := s.Table.Column(index.Column)
+		if !s.comparesBy(index, c) {
+			continue
+		}
+		k, leads := s.byValues(x, index, c)
+		if k == nil {
+			k, leads = s.byBounds(x, index, c)
+		}
+		if k == nil {
+			continue
+		}
+		cost := float64(entriesPerRead * len(leads))
+		if cluster, ok := x.Source.(Cluster); ok {
+			cost += cluster.IndexCost(s.Table, leads)
+		}
+		if cost < least {
+			best, least = k, cost
+		}
+	}
+	return best
+}
+
+// comparesBy reports whether a local index has entries for a column, and compares them as SQL does.
+func (s *Scan) comparesBy(index *schema.Index, c *schema.Column) bool {
+	return c.Kind == schema.Regular && index.Column == c.Name && s.Table.Keeps(index) && !s.isAnalysed(c)
+}
+
+func (s *Scan) hasIndex(c *schema.Column) bool {
+	return slices.ContainsFunc(s.Table.Indexes, func(index *schema.Index) bool { return s.comparesBy(index, c) })
+}
+
+// isAnalysed reports whether an index changes what = means for a column in CQL.
+func (s *Scan) isAnalysed(c *schema.Column) bool {
+	return slices.ContainsFunc(s.Table.Indexes, func(o *schema.Index) bool { return o.Column == c.Name && o.Analyses() })
+}
+
+func isEmpty(value []byte) bool { return len(value) == 0 }
+
+// byValues returns a read for each value that a column may have, or nil.
+func (s *Scan) byValues(x *eval.Run, index *schema.Index, c *schema.Column) (_ *Keys, leads []storage.Lead) {
+	values, ok := s.valuesOf(x, c, "=")
+	if !ok || len(values) > operators.MaxSeeks || slices.ContainsFunc(values, isEmpty) {
+		return nil, nil
+	}
+	for _, v := range values {
+		leads = append(leads, storage.Lead{Match: &storage.Match{Index: index.Storage, Value: v}})
+	}
+	return &Keys{Restriction: Restriction{Where: build.Equal(c.Name)}, Values: slices.Collect(slices.Chunk(values, 1)), Index: index.Name}, leads
+}
+
+// rangeKinds are the types whose entries have SQL's order.
+var rangeKinds = []types.Kind{types.Tinyint, types.Smallint, types.Int, types.Bigint, types.Timestamp, types.Date, types.Time}
+
+// byBounds returns the read of a range of a column's values, or nil. It includes its bounds.
+func (s *Scan) byBounds(x *eval.Run, index *schema.Index, c *schema.Column) (*Keys, []storage.Lead) {
+	if s.sought[c.Name] != nil || !slices.Contains(rangeKinds, c.Type.Kind) {
+		return nil, nil
+	}
+	k := &Keys{Restriction: Restriction{Filters: true}, Values: [][][]byte{nil}, Index: index.Name}
+	bound := func(op string, as cql.Operator) []byte {
+		for _, op := range []string{op, op + "="} {
+			if values, _ := s.valuesOf(x, c, op); len(values) == 1 && !isEmpty(values[0]) {
+				k.add([][][]byte{values}, build.Compare(c.Name, as))
+				return values[0]
+			}
+		}
+		return nil
+	}
+	between := &storage.Between{Low: bound(">", cql.GreaterEq), High: bound("<", cql.LessEq)}
+	if k.Where == nil {
+		return nil, nil
+	}
+	return k, []storage.Lead{{Match: &storage.Match{Index: index.Storage}, Between: between}}
+}
+
+// byGlobalIndex returns a read for each value of the global index that has the fewest to look up, or nil.
+func (s *Scan) byGlobalIndex(x *eval.Run) (best *Keys) {
+	for _, index := range s.Table.Globals() {
+		c, _ := s.Table.Column(index.Column)
+		values, ok := s.valuesOf(x, c, "=")
+		if !ok || index.Building || len(values) > maxPartitions || best != nil && len(best.Values) <= len(values) || s.isAnalysed(c) ||
+			c.Kind == schema.PartitionKey && len(s.Table.Statics) > 0 {
+			continue
+		}
+		best = &Keys{Restriction: Restriction{Where: build.Equal(c.Name)}, Index: index.Name, Global: true}
+		for _, v := range values {
+			best.Values = append(best.Values, [][]byte{v})
+		}
+	}
+	return best
+}
