@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -162,10 +163,19 @@ func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params
 	if st.Body != "" {
 		s.result.Tag = "DO"
 	}
-	if err != nil && (st.Body == "" || sqlstate.Of(err) != st.Ignored) {
+	if err != nil && !st.ignores(err) {
 		return nil, err
 	}
 	return s.result, nil
+}
+
+// ignores reports whether the statement is a DO that catches an error.
+func (st *Statement) ignores(err error) bool {
+	state := sqlstate.Of(err)
+	if dberr.Of(err).Reason == dberr.DuplicateObject {
+		state = sqlstate.DuplicateObject
+	}
+	return st.Body != "" && state == st.Ignored
 }
 
 func (s *script) build() error {

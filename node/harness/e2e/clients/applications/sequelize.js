@@ -27,7 +27,7 @@ async function main() {
   await user.destroy();
   assert.equal(await Post.count({ paranoid: false }), 0);
   await db.sync({ force: true });
-  await db.drop();
+  await db.drop({});
 }
 
 main().finally(() => db.close());
