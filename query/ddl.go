@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -126,6 +127,12 @@ func (d ddlEngine) CreateTemporary(ctx context.Context, create *plan.Plan) error
 	}
 	_, err := d.engine.base.exec.Run(ctx, create, &Params{Identity: d.session.Identity, Timestamp: NoTimestamp})
 	return err
+}
+
+func (d ddlEngine) OnRollback(undo func()) {
+	if t := cmp.Or(d.session.defining, d.session.beside); t != nil {
+		t.undo = append(t.undo, undo)
+	}
 }
 
 func (d ddlEngine) Draft() ddl.Draft {

@@ -42,6 +42,7 @@ type Session struct {
 	Locks       *locks.Owner      // likewise; nil: each statement has its own
 
 	defining *Transaction // whose schema change this session runs the steps of, or nil
+	beside   *Transaction // that this session's statement belongs to and runs outside of, or nil
 }
 
 // Params are a request's options: see exec.Params.

@@ -56,6 +56,8 @@ type Transaction struct {
 	altered []row.StorageID
 	// shortLived has the ids of its temporary tables with ON COMMIT DROP.
 	shortLived [][16]byte
+	// undo has what a rollback runs, from the last, for effects that are neither rows nor schema changes.
+	undo []func()
 	// tied says that its rows and its draft must commit together, although BEGIN has not run: see runBesideDraft.
 	tied bool
 	// untied says that they could not, so it has its draft keep what its rows rely on.
@@ -90,7 +92,14 @@ func (t *Transaction) RollBack() {
 	if t.owner != nil {
 		t.owner.ReleaseAfter(t.lockMark)
 	}
+	t.undoAfter(0)
 	*t = Transaction{owner: t.owner, lockMark: t.lockMark}
+}
+
+func (t *Transaction) undoAfter(kept int) {
+	for ; len(t.undo) > kept; t.undo = t.undo[:len(t.undo)-1] {
+		t.undo[len(t.undo)-1]()
+	}
 }
 
 // Outgrown reports whether the transaction has exceeded its limits, and so has written rows that no rollback removes.
@@ -111,11 +120,13 @@ func (t *Transaction) Spilled() bool { return t.Outgrown() || t.buffer != nil &&
 type Savepoint struct {
 	buffer        *transaction.Buffer
 	writes, locks int64
+	undo          int
 }
 
 // Savepoint returns a state that RollBackTo can return to. The caller releases it when it is no longer needed.
 func (t *Transaction) Savepoint() Savepoint {
 	s := t.Hold()
+	s.undo = len(t.undo)
 	if t.marked = true; t.draft != nil {
 		t.draft.Mark(s.writes)
 	}
@@ -143,6 +154,7 @@ func (s Savepoint) Release() {
 // RollBackTo discards the writes, locks and pending schema changes after a savepoint. If that cannot bring back rows, it
 // fails, and the transaction must not commit.
 func (t *Transaction) RollBackTo(to Savepoint) error {
+	defer t.undoAfter(to.undo)
 	if t.owner != nil {
 		t.owner.ReleaseAfter(to.locks)
 	}
@@ -178,7 +190,9 @@ func (e *Engine) Commit(ctx context.Context, s *Session, level consistency.Level
 	if err := e.dropShortLived(ctx, s, level); err != nil {
 		return err
 	}
-	warning, err = e.commit(ctx, t, level)
+	if warning, err = e.commit(ctx, t, level); err == nil {
+		t.undo = nil
+	}
 	return err
 }
 

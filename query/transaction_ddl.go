@@ -224,7 +224,7 @@ func (e *Engine) lockAltered(
 // runOutside runs a statement whose reads and writes are no part of the session's transaction.
 func (e *Engine) runOutside(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	outside := *s
-	outside.Transaction = nil
+	outside.Transaction, outside.beside = nil, s.Transaction
 	return e.In(s.Transaction).runBody(ctx, &outside, planned, p)
 }
 
@@ -327,7 +327,7 @@ func (e *Engine) flush(ctx context.Context, s *Session, level consistency.Level)
 	}
 	t.buffer.Close()
 	next.draft, next.engine, next.altered, next.shortLived = t.draft, t.engine, t.altered, t.shortLived
-	next.untied = t.untied || t.tied
+	next.untied, next.undo = t.untied || t.tied, t.undo
 	*t = next
 	e.bufferOf(t)
 	return nil

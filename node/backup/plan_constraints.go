@@ -66,7 +66,7 @@ func (p *planner) addConstraints() {
 			switch l := p.linkOf(from, f); {
 			case live.ForeignKey(f.Name) != nil: // made by the restore that was cut off
 			case l == nil:
-				p.note("The foreign key %s of %s is skipped, because the table that it refers to is not there.", f.Name, to)
+				p.note("The foreign key %s of %s is skipped, because the table that it refers to is not restored with it.", f.Name, to)
 			default:
 				p.addConstraint(&p.after, to, l.Add())
 			}

@@ -12,6 +12,8 @@ func TestEveryFieldHasAWayBack(t *testing.T) {
 		// CREATE TABLE, CREATE INDEX and CREATE MATERIALIZED VIEW express these.
 		[]string{"Keyspace", "Name", "Columns", "PartitionKey", "Clustering", "Statics", "Regulars", "Options", "Indexes",
 			"Compact", "Views", "SQL", "PartOf"},
+		// ALTER TABLE adds these: see Table.AddConstraints and Link.Add.
+		[]string{"Constraints"},
 		// These follow from an option and from State.
 		[]string{"Series", "Ordered"},
 		// A restored table gets its own: it has a new identity, and a new change log.

@@ -16,7 +16,7 @@ var safeNames = []string{
 	"ArrayLiteralElements", "ArrayValue", "CastValue", "CastValueIn", "DecodeRows", "EncodeRecordText", "ParseTimeValue",
 	"ParseValue", "RecordFields", "StoredRows", "ValueText",
 	// These cannot fail.
-	"BatchRows", "ErrDimensions", "ErrNoCast", "IntervalValue", "IsJSON", "IsRecord", "IsTime", "JoinArray", "NewVector",
+	"BatchRows", "ErrDimensions", "ErrNoCast", "EscapeBytes", "IntervalValue", "IsJSON", "IsRecord", "IsTime", "JoinArray", "NewVector",
 	"Pool", "Texts", "TypeName", "Vector",
 }
 

@@ -76,7 +76,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if target != (schema.Target{}) && !c.Truncate {
 		res.Kind, res.Change = ResultSchemaChange, Change(target)
 	}
-	for _, text := range []string{warning, before.CompanionWarning(&ch, r.x.Catalog())} {
+	for _, text := range []string{warning, before.CompanionWarning(&ch, r.x.Catalog()), unmaskedCopies(before, r.x.Catalog(), &ch)} {
 		if text != "" {
 			res.Warnings = append(res.Warnings, text)
 		}

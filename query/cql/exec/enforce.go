@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// This file holds the writes of a transaction to the constraints of their tables. docs/developing/constraints.md has the
+// This file holds the writes of a transaction to the constraints of their tables. CONSTRAINTS.md has the
 // design. The writes come in waves: first the statement's own, and then those of the actions of foreign keys.
 
 // maxWaves bounds the waves of one round. Each has two timestamps.

@@ -99,3 +99,18 @@ func (x *Executor) ClaimKey(t *schema.Table, index *schema.Index, key, clusterin
 	k, err := x.claimIn(index, rowRef{t, plan.Partition{Key: key}, clustering}, v, now)
 	return k.key, err
 }
+
+// unmaskedCopies returns the warning for a change that masks a column from which one without a mask is generated, or "".
+func unmaskedCopies(before, after *schema.Catalog, ch *schema.Change) string {
+	was, existed := before.Table(ch.Keyspace, ch.Name)
+	t, exists := after.Table(ch.Keyspace, ch.Name)
+	for i := 0; existed && exists && i < len(t.Constraints.Generated); i++ {
+		g := t.Constraints.Generated[i]
+		for _, ref := range g.Value.Columns {
+			if old := was.ColumnAt(ref); old != nil && old.Mask == nil && t.ColumnAt(ref).Mask != nil && t.ColumnAt(g.Column).Mask == nil {
+				return "column " + t.ColumnAt(g.Column).Name + " is generated from the real values of " + old.Name + ", and has no mask"
+			}
+		}
+	}
+	return ""
+}

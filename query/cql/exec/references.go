@@ -344,7 +344,9 @@ func (e *enforcer) lostBy(l *schema.Link, c *change) (*Obligation, error) {
 	default:
 		o.cause, o.action, o.replacement = updated, l.OnUpdate, make([][]byte, len(l.To))
 		for i := range l.To {
-			o.replacement[i] = slices.Concat(valuesOf(r, l.To[i:i+1])...)
+			if values := valuesOf(r, l.To[i:i+1]); values != nil {
+				o.replacement[i] = bytes.Clone(values[0])
+			}
 		}
 	}
 	if e.txn.NoActions && o.action >= schema.Cascade {

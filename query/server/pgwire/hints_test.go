@@ -12,7 +12,7 @@ func TestPostgreSQLHabitsGetAHint(t *testing.T) {
 	c := open(t)
 	for statement, want := range map[string]string{
 		"COPY t FROM '/etc/rows.csv'":                "nodedb load",
-		"CREATE TYPE mood AS ENUM ('ok')":            "no enum types",
+		"CREATE MATERIALIZED VIEW m AS SELECT 1":     "CREATE TABLE … AS",
 		"INSERT INTO missing (k, v) VALUES (1, 'a')": "",
 		"SELECT FROM WHERE":                          "",
 	} {

@@ -22,12 +22,12 @@ func (s *script) alterRelation(keyspace, name string) error {
 	if k != nil && len(s.Actions) == 1 {
 		sequence, column := plan.FindSequence(k, name)
 		on, index := k.Index(name)
-		isTable := k.Tables.Get(name) != nil && s.Kind == "ALTER TABLE"
+		isTable := k.Tables.Get(name) != nil && !k.Tables.Get(name).IsSequence() && s.Kind == "ALTER TABLE"
 		switch s.at = a.At; {
 		case a.Verb == syntax.SetOwner && !isTable && isTaken(k, name):
 			s.notice(noOwners)
 			return nil
-		case sequence != nil && (!isTable || column == nil) && (a.Verb == syntax.RenameTable || a.Verb == syntax.AlterSequence):
+		case sequence != nil && !isTable && (a.Verb == syntax.RenameTable || a.Verb == syntax.AlterSequence):
 			return s.alterSequence(sequence, column, a)
 		case isTable || a.Verb != syntax.RenameTable:
 		case k.SQLViews[name] != "":
@@ -51,9 +51,14 @@ func (s *script) alterRelation(keyspace, name string) error {
 		return err
 	}
 	err = s.need(t, schema.MayAlter)
-	for i := 0; i < len(s.Actions) && err == nil; i++ {
-		s.at = s.Actions[i].At
-		err = s.act(s.current(t), &s.Actions[i])
+	for _, group := range inPasses(s.Actions) {
+		switch s.at = group[0].At; {
+		case err != nil:
+		case group[0].Verb == syntax.SetType:
+			err = s.setTypes(s.current(t), group)
+		default:
+			err = s.act(s.current(t), &group[0])
+		}
 	}
 	return err
 }
@@ -99,8 +104,6 @@ func (s *script) alterColumn(t *schema.Table, c *schema.Column, a *syntax.Action
 		return s.renameColumn(t, c, a.To)
 	case syntax.SetNotNull:
 		return s.setNotNull(t, c)
-	case syntax.SetType:
-		return s.setType(t, c, a)
 	case syntax.SetExpression:
 		return s.setGenerated(t, c, a.Default, false)
 	case syntax.AlterSequence, syntax.DropIdentity:

@@ -53,6 +53,8 @@ type Engine interface {
 	Sequences() *exec.Executor
 	// CreateTemporary runs the plan that creates the session's keyspace of temporary tables, outside its transaction.
 	CreateTemporary(ctx context.Context, create *plan.Plan) error
+	// OnRollback has a function called if the statement's transaction, or a savepoint before it, is rolled back.
+	OnRollback(undo func())
 	// Draft returns the transaction whose draft the steps run in, or nil.
 	Draft() Draft
 }

@@ -11,43 +11,92 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// setType is ALTER COLUMN TYPE. It rebuilds the table, unless all values stay as they are stored.
-func (s *script) setType(t *schema.Table, c *schema.Column, a *syntax.Action) error {
-	typed, err := s.typed(s.keyspaceOf(t), c.Name, a.Table.Columns[0].Type)
-	if err != nil {
-		return err
+// inPasses returns the actions of an ALTER TABLE in groups that run one after the other. As in PostgreSQL, all changes of
+// type see the same old values: they are one group, after the actions that drop something.
+func inPasses(actions []syntax.Action) (groups [][]syntax.Action) {
+	var drops, retypes, others []syntax.Action
+	for _, a := range actions {
+		switch {
+		case a.Verb == syntax.SetType:
+			retypes = append(retypes, a)
+		case a.Verb == syntax.DropColumn, a.Verb == syntax.DropConstraint, a.Verb == syntax.DropNotNull, a.Verb == syntax.DropIdentity,
+			a.Verb == syntax.SetDefault && a.Default == nil && a.Identity == nil:
+			drops = append(drops, a)
+		default:
+			others = append(others, a)
+		}
 	}
-	to, using := *c, a.Default
-	if to.Type, to.SQLType = typed.Type, typed.SQLType; using != nil && isCastOf(using, c, a.Table.Columns[0].Type) {
-		using = nil
+	if len(retypes) < 2 {
+		return slices.Collect(slices.Chunk(actions, 1))
 	}
-	if using == nil && widens(c, &to) {
-		return s.add(editPlan(t, c, schema.ColumnEdit{SQLType: &to.SQLType}))
+	return slices.AppendSeq(append(slices.Collect(slices.Chunk(drops, 1)), retypes), slices.Chunk(others, 1))
+}
+
+// setTypes is ALTER COLUMN TYPE of some columns. It rebuilds the table once, unless all values stay as they are stored.
+func (s *script) setTypes(t *schema.Table, actions []syntax.Action) error {
+	before, to, copies := s.schema, layoutOf(t), false
+	for i, a := range actions {
+		s.at = a.At
+		c, err := s.column(t, a.Column, false)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(actions[:i], func(earlier syntax.Action) bool { return earlier.Column == c.Name }) {
+			return s.errorf(sqlstate.FeatureNotSupported, "cannot alter type of column %s twice", c.Name)
+		}
+		changed, converts, err := s.retyped(t, c, &a)
+		if err != nil {
+			return err
+		}
+		if to.columns[slices.Index(to.columns, c)], copies = changed, copies || converts; converts && a.Default != nil {
+			to.using[c.Name] = "(" + s.source[a.Default.At:a.Default.End] + ")"
+		}
 	}
-	switch g := generatedFrom(t, c); {
-	case !s.canRebuild(t):
-		return s.errorf(sqlstate.FeatureNotSupported, "this change of type has to copy the table, which only a transactional table of "+
-			"a schema or a database can: add a column, fill it with UPDATE, drop the old one and rename the new one")
-	case g != nil:
-		return s.errorf(sqlstate.FeatureNotSupported, "cannot alter the type of column %s, which generated column %s uses", c.Name, g.Name)
-	case a.Default == nil && !sql.Assignable(sql.ColumnType(c), sql.ColumnType(&to)):
-		return s.errorf(sqlstate.DatatypeMismatch, "column %s cannot be cast automatically to type %s: add USING %s::%[2]s", c.Name,
-			castNameOf(&to), schema.QuoteSQL(c.Name))
+	if !copies {
+		return s.redeclareAs(t, to.columns)
 	}
-	if to.Default, err = s.defaultAs(t, &to, c); err != nil {
-		return err
-	}
-	before, layout := s.schema, layoutOf(t)
-	if layout.columns[slices.Index(layout.columns, c)] = &to; a.Default != nil {
-		layout.using[c.Name] = "(" + s.source[a.Default.At:a.Default.End] + ")"
-	}
-	if err := s.rebuild(t, layout); err != nil {
+	if err := s.rebuild(t, to); err != nil {
 		return err
 	}
 	if broken, err := brokenViews(before, s.schema); broken == nil {
 		return err
 	}
-	return s.errorf(sqlstate.FeatureNotSupported, "cannot alter the type of column %s, because a view would stop working", c.Name)
+	return s.errorf(sqlstate.FeatureNotSupported, "cannot alter the type of a column of %s, because a view would stop working", t.Name)
+}
+
+// redeclareAs gives a table's columns the declared types of their changed copies.
+func (s *script) redeclareAs(t *schema.Table, columns []*schema.Column) (err error) {
+	for i, c := range t.Declared() {
+		if columns[i] != c && err == nil {
+			err = s.add(editPlan(t, c, schema.ColumnEdit{SQLType: &columns[i].SQLType}))
+		}
+	}
+	return err
+}
+
+// retyped returns a copy of a column with its new type, and whether its values have to be converted.
+func (s *script) retyped(t *schema.Table, c *schema.Column, a *syntax.Action) (to *schema.Column, converts bool, _ error) {
+	typed, err := s.typed(s.keyspaceOf(t), c.Name, a.Table.Columns[0].Type)
+	if err != nil {
+		return nil, false, err
+	}
+	to = new(*c)
+	to.Type, to.SQLType = typed.Type, typed.SQLType
+	switch g := generatedFrom(t, c); {
+	case (a.Default == nil || isCastOf(a.Default, c, a.Table.Columns[0].Type)) && widens(c, to):
+		return to, false, nil
+	case !s.canRebuild(t):
+		err = s.errorf(sqlstate.FeatureNotSupported, "this change of type has to copy the table, which only a transactional table of "+
+			"a schema or a database can: add a column, fill it with UPDATE, drop the old one and rename the new one")
+	case g != nil:
+		err = s.errorf(sqlstate.FeatureNotSupported, "cannot alter the type of column %s, which generated column %s uses", c.Name, g.Name)
+	case a.Default == nil && !sql.Assignable(sql.ColumnType(c), sql.ColumnType(to)):
+		err = s.errorf(sqlstate.DatatypeMismatch, "column %s cannot be cast automatically to type %s: add USING %s::%[2]s", c.Name,
+			castNameOf(to), schema.QuoteSQL(c.Name))
+	default:
+		to.Default, err = s.defaultAs(t, to, c)
+	}
+	return to, true, err
 }
 
 // isCastOf reports whether an expression is a column, or its cast to its new type.

@@ -134,6 +134,9 @@ func (s *script) runPlan(ctx context.Context, p *plan.Plan) error {
 }
 
 func (s *script) rollBack(cause error) error {
+	if s.engine.Draft() != nil { // the transaction undoes all steps
+		return cause
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), undoTimeout)
 	defer cancel()
 	for _, p := range slices.Backward(s.undo) {
@@ -356,6 +359,8 @@ func (s *script) table(keyspace, name string, ifExists bool) (*schema.Table, err
 	case err != nil:
 	case schema.IsSystem(keyspace):
 		return nil, wire.Errorf(wire.CodeUnauthorized, "%s keyspace is not user-modifiable.", keyspace)
+	case k.Tables.Get(name) != nil && k.Tables.Get(name).IsSequence() && s.Grant == nil:
+		return nil, s.errorf(sqlstate.WrongObjectType, "%s.%s is a sequence, not a table", keyspace, name)
 	case k.Tables.Get(name) != nil:
 		return k.Tables.Get(name), nil
 	case k.SQLViews[name] != "" || k.View(name) != nil:

@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 
@@ -88,15 +89,32 @@ func (s *script) alterSequence(t *schema.Table, c *schema.Column, a *syntax.Acti
 		return err
 	}
 	if now := s.current(t); o.Restart {
-		s.addRestart(now, nil, *cmp.Or(o.RestartAt, &now.Sequence().Start))
+		s.addMove(t, nil, *cmp.Or(o.RestartAt, &now.Sequence().Start), false)
 	} else if called && o.Increment != nil || !called && o.Start != nil {
-		s.addWork(func() error { return s.engine.Sequences().SetSequence(s.ctx, now, nil, last, called) })
+		s.addMove(t, nil, last, called)
 	}
 	return nil
 }
 
-func (s *script) addRestart(t *schema.Table, c *schema.Column, at int64) {
-	s.addWork(func() error { return s.engine.Sequences().SetSequence(s.ctx, t, c, at, false) })
+// addMove adds the step that sets the position of a sequence, which t has as it was before the statement. A rollback puts it
+// back, unless it has come further since.
+func (s *script) addMove(t *schema.Table, c *schema.Column, to int64, called bool) {
+	x, now := s.engine.Sequences(), s.current(t)
+	s.addWork(func() error {
+		was, begun, err := x.SequencePosition(s.ctx, t, c)
+		if err != nil {
+			return err
+		}
+		s.engine.OnRollback(func() {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), undoTimeout)
+			defer cancel()
+			ascends := c != nil || t.Sequence().Increment > 0
+			if is, _, err := x.SequencePosition(ctx, t, c); err == nil && (is == was || is < was == ascends) {
+				_ = x.SetSequence(ctx, t, c, was, begun) // a rollback cannot fail, and the manual says so
+			}
+		})
+		return x.SetSequence(s.ctx, now, c, to, called)
+	})
 }
 
 // alterIdentity is alterSequence for the sequence of a column, whose type it has.
@@ -121,7 +139,7 @@ func (s *script) alterIdentity(t *schema.Table, c *schema.Column, a *syntax.Acti
 		err = cmp.Or(s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})), s.keepsFormulas(before))
 	}
 	if o.Restart {
-		s.addRestart(t, c, *cmp.Or(o.RestartAt, &q.Start))
+		s.addMove(t, c, *cmp.Or(o.RestartAt, &q.Start), false)
 	}
 	return err
 }

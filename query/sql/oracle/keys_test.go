@@ -80,7 +80,8 @@ func TestNumericKeyWithoutKeyIndex(t *testing.T) {
 	s.must("DELETE FROM s.t WHERE v = 3", "ALTER TABLE s.t ADD CONSTRAINT t_pkey UNIQUE (k)",
 		"INSERT INTO s.t VALUES (1, 7) ON CONFLICT (k) DO UPDATE SET v = t.v + excluded.v")
 	s.wantRows("SELECT * FROM s.t", "1.0 | 9")
-	s.wantState("ALTER TABLE s.t DROP CONSTRAINT t_pkey", "0A000")
+	s.must("ALTER TABLE s.t DROP CONSTRAINT t_pkey", "INSERT INTO s.t VALUES (1, 9)")
+	s.wantRows("SELECT count(*) FROM s.t", "2")
 }
 
 func TestDescribeRestoresTheSameTables(t *testing.T) {

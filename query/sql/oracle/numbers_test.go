@@ -6,7 +6,9 @@ func init() {
 		"month", "quantile_cont", "quantile_disc", "quarter", "regexp_extract", "second", "time_bucket",
 		"ts_change_count", "week", "year")
 	own("first", "last", "rate", "increase", "locf", "interpolate", "time_bucket_gapfill")
-	excuse("the result is random", "random", "gen_random_uuid")
+	excuse("the result is random", "random", "gen_random_uuid", "uuid_generate_v4")
+	excuse("the result depends on the schema; pgwire's transcripts compare it", "nextval", "currval", "lastval", "setval", "enum_range",
+		"oidvectortypes")
 	excuse("the result depends on the time or the session", "now", "current_*", "session_user", "user")
 	excuse("it requires GROUP BY; the handwritten cases compare it", "grouping")
 	excuse("the result describes the server", "version", "pg_backend_pid", "pg_postmaster_start_time")
