@@ -67,6 +67,12 @@ func (s *Scan) Expected(x *eval.Run) float64 {
 	return 0
 }
 
+// Seeks implements operators.Seeker.
+func (s *Scan) Seeks(x *eval.Run) bool {
+	_, whole := x.Source.(Cluster)
+	return whole && s.Keys(x) != nil
+}
+
 // Sought reports whether the scan's keys come from the rows of a join, and not from the statement.
 func (s *Scan) Sought() bool { return s.sought != nil }
 

@@ -83,6 +83,10 @@ func (w *Where) leads(x *schema.Index, r *Relation) bool {
 		return false
 	case r.Op == cql.Like:
 		return r.by == x
+	case r.Op >= cql.Less && r.Op <= cql.GreaterEq && x.Class() == "": // it needs ALLOW FILTERING, but its entries are in order too
+		equal := *r
+		equal.Op = cql.Eq
+		return x.Target == schema.IndexValue && hasRanges(schema.ClassSAI, col.Type) && serves(x, &equal, col)
 	default:
 		return !x.Analyses() && serves(x, r, col)
 	}

@@ -17,6 +17,8 @@ type Seeker interface {
 	Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) Node
 	// Expected estimates, from what it has read so far, how many rows it gives in all. 0: it cannot tell.
 	Expected(x *eval.Run) float64
+	// Seeks reports whether it finds its rows by key or index already.
+	Seeks(x *eval.Run) bool
 }
 
 // MaxSeeks is the most rows of one input of a join whose partners are looked up by key.
@@ -31,6 +33,7 @@ type side struct {
 	next    func() (*eval.Batch, bool)
 	stop    func()
 	ended   bool
+	seeks   bool         // see Seeker
 	seen    int          // rows, with those that sieves have removed here
 	sieves  []eval.Sieve // that its rows have to pass
 	tried   *hashJoin    // built to choose the order, and kept while there is room
@@ -41,6 +44,9 @@ func newSide(x *eval.Run, n Node, need eval.Set) *side {
 	if t, ok := n.(*table); ok {
 		s.shared, s.memory, s.n, s.ended, s.stop = t, *t.rows, t.rows.N, true, func() {}
 		return s
+	}
+	if seeker, ok := n.(Seeker); ok {
+		s.seeks = seeker.Seeks(x)
 	}
 	rows := RowsOf(x, n, need)
 	s.next, s.stop = iter.Pull(func(yield func(*eval.Batch) bool) { eval.GrowStack(); rows(yield) })
@@ -123,7 +129,12 @@ func offer(sides []*side, take func([]Input) bool) bool {
 // has no rows. The side that is expected to be the smallest is read first, so that it narrows the larger ones.
 func raceSides(x *eval.Run, sides []*side, on []*eval.Expr, need eval.Set, streams Node, take func([]Input) bool) *side {
 	open := slices.DeleteFunc(slices.Clone(sides), func(s *side) bool { return s.ended })
-	size := func(s *side) int { return s.expected() + unlimited*int(eval.Truth(s.node == streams)) }
+	size := func(s *side) int {
+		if s.seeks && s.n <= MaxSeeks && s.node != streams { // if it ends, the others may not have to begin a scan
+			return -1
+		}
+		return s.expected() + unlimited*int(eval.Truth(s.node == streams))
+	}
 	for !offer(sides, take) {
 		if len(open) == 1 {
 			return open[0]
