@@ -157,7 +157,9 @@ func (s *Scan) Plan(ids []string, r Restriction, in *plan.Schema, keyspace strin
 	}
 	p := must(build.Plan(st, in, keyspace))
 	if read, ok := p.Body.(*plan.Select); ok && r.Filters {
-		read.Filtering = false // for the guardrail
+		if read.Filtering = false; p.Masked != nil { // for the guardrail
+			p.Masked.Select.Filtering = false
+		}
 	}
 	return p
 }

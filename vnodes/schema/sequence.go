@@ -84,6 +84,9 @@ func (s *Sequence) Check() error {
 
 func readSequence(name, value string) (string, error) {
 	var s Sequence
+	if value == "" { // RESET
+		return "", nil
+	}
 	if err := json.Unmarshal([]byte(value), &s); err != nil {
 		return "", badOption("Invalid value for %s: CREATE SEQUENCE sets this option", name)
 	}

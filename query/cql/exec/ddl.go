@@ -65,6 +65,9 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	}
 	// Not checked against the catalog here: it may be behind, and the metadata log judges on the newest.
 	before := r.x.Catalog()
+	if t, ok := before.Table(ch.Keyspace, ch.Name); ok && ch.Options[schema.OptionSequence] != "" && ch.Op == schema.AlterTable && !HoldsSequences(t) {
+		return nil, invalid("table %s cannot become a sequence: use CREATE SEQUENCE", t.Name)
+	}
 	target, warning, err := r.x.changeSchema(r.ctx, &ch)
 	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
 		return nil, r.duplicate(duplicate, duplicatedKey)

@@ -359,7 +359,7 @@ func (s *script) table(keyspace, name string, ifExists bool) (*schema.Table, err
 	case err != nil:
 	case schema.IsSystem(keyspace):
 		return nil, wire.Errorf(wire.CodeUnauthorized, "%s keyspace is not user-modifiable.", keyspace)
-	case k.Tables.Get(name) != nil && k.Tables.Get(name).IsSequence() && s.Grant == nil:
+	case k.Tables.Get(name) != nil && k.Tables.Get(name).IsSequence() && !s.suitsSequence():
 		return nil, s.errorf(sqlstate.WrongObjectType, "%s.%s is a sequence, not a table", keyspace, name)
 	case k.Tables.Get(name) != nil:
 		return k.Tables.Get(name), nil
@@ -370,6 +370,11 @@ func (s *script) table(keyspace, name string, ifExists bool) (*schema.Table, err
 		return nil, s.errorf(sqlstate.UndefinedTable, "table %s.%s does not exist%s", keyspace, name, meant)
 	}
 	return nil, s.missing(true, "", "table "+name)
+}
+
+// suitsSequence reports whether the statement may treat a sequence as the table that stores it.
+func (s *script) suitsSequence() bool {
+	return s.Grant != nil || len(s.Actions) == 1 && s.Actions[0].Verb == syntax.SetOptions
 }
 
 // current returns a table as it will be after the steps so far.
