@@ -36,7 +36,7 @@ func (e *Engine) dropTemporary(ctx context.Context, s *Session, level consistenc
 		if !which(t) {
 			continue
 		}
-		drop := map[bool]string{false: "DROP TABLE ", true: "DROP SEQUENCE IF EXISTS "}[t.IsSequence()] + dbname.Temporary + "." + schema.QuoteSQL(t.Name) + " CASCADE"
+		drop := "DROP TABLE IF EXISTS " + dbname.Temporary + "." + schema.QuoteSQL(t.Name) + " CASCADE"
 		if _, err := e.Query(ctx, &own, drop, &Params{Level: level, Timestamp: NoTimestamp}); err != nil {
 			return err
 		}

@@ -65,8 +65,8 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	}
 	// Not checked against the catalog here: it may be behind, and the metadata log judges on the newest.
 	before := r.x.Catalog()
-	if t, ok := before.Table(ch.Keyspace, ch.Name); ok && ch.Options[schema.OptionSequence] != "" && ch.Op == schema.AlterTable && !HoldsSequences(t) {
-		return nil, invalid("table %s cannot become a sequence: use CREATE SEQUENCE", t.Name)
+	if err := checkSequenceOption(before, &ch); err != nil {
+		return nil, err
 	}
 	target, warning, err := r.x.changeSchema(r.ctx, &ch)
 	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
@@ -79,12 +79,17 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if target != (schema.Target{}) && !c.Truncate {
 		res.Kind, res.Change = ResultSchemaChange, Change(target)
 	}
-	for _, text := range []string{warning, before.CompanionWarning(&ch, r.x.Catalog()), unmaskedCopies(before, r.x.Catalog(), &ch)} {
+	res.Warnings = nonEmpty(warning, before.CompanionWarning(&ch, r.x.Catalog()), unmaskedCopies(before, r.x.Catalog(), &ch))
+	return res, nil
+}
+
+func nonEmpty(texts ...string) (list []string) {
+	for _, text := range texts {
 		if text != "" {
-			res.Warnings = append(res.Warnings, text)
+			list = append(list, text)
 		}
 	}
-	return res, nil
+	return list
 }
 
 // ignoredChange answers ALTER KEYSPACE of a system keyspace. Its options are checked as those of a new keyspace.

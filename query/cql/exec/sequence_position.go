@@ -104,6 +104,14 @@ func HoldsSequences(t *schema.Table) bool {
 		func(c *schema.Column, name string) bool { return c.Name == name })
 }
 
+// checkSequenceOption refuses to make a sequence of a table that has other rows.
+func checkSequenceOption(catalog *schema.Catalog, ch *schema.Change) error {
+	if t, ok := catalog.Table(ch.Keyspace, ch.Name); ok && ch.Op == schema.AlterTable && ch.Options[schema.OptionSequence] != "" && !HoldsSequences(t) {
+		return invalid("table %s cannot become a sequence: use CREATE SEQUENCE", t.Name)
+	}
+	return nil
+}
+
 // AdvanceSequences has a table's sequences go on above its rows, after rows were written with numbers of their own.
 func (x *Executor) AdvanceSequences(ctx context.Context, t *schema.Table) error {
 	homes := map[[16]byte]*schema.Table{}

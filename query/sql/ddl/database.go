@@ -126,11 +126,7 @@ func (s *script) emptyPublic(k *schema.Keyspace) (err error) {
 		err = cmp.Or(err, s.dropView(k.Name, name))
 	}
 	for _, name := range k.Tables.Names() {
-		switch t := k.Tables.Get(name); {
-		case err != nil, name == plan.SequencesTable, s.current(t) == nil: // a sequence goes with its owner
-		case t.IsSequence():
-			err = s.dropSequence(k.Name, name)
-		default:
+		if err == nil && name != plan.SequencesTable && s.current(k.Tables.Get(name)) != nil { // a sequence goes with its owner
 			err = s.dropTable(k.Name, name)
 		}
 		if err == nil { // there may be more than MaxSteps
