@@ -178,5 +178,6 @@ func isDuplicate(err error) bool {
 // isViolation recognizes the refusal of a constraint that existing rows violate.
 func isViolation(err error) bool {
 	refusal, ok := errors.AsType[*remote.Refusal](err)
-	return ok && (strings.Contains(refusal.Detail, "violates foreign key constraint") || strings.Contains(refusal.Detail, "is violated by some row"))
+	return ok && (strings.Contains(refusal.Detail, "violates foreign key constraint") ||
+		strings.Contains(refusal.Detail, "is violated by some row"))
 }

@@ -74,7 +74,8 @@ func (s *Scan) byValues(x *eval.Run, index *schema.Index, c *schema.Column) (_ *
 	for _, v := range values {
 		leads = append(leads, storage.Lead{Match: &storage.Match{Index: index.Storage, Value: v}})
 	}
-	return &Keys{Restriction: Restriction{Where: build.Equal(c.Name)}, Values: slices.Collect(slices.Chunk(values, 1)), Index: index.Name}, leads
+	return &Keys{Restriction: Restriction{Where: build.Equal(c.Name)}, Values: slices.Collect(slices.Chunk(values, 1)),
+		Index: index.Name}, leads
 }
 
 // rangeKinds are the types whose entries have SQL's order.

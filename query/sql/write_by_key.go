@@ -262,7 +262,8 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	if RefusesDuplicates(w.Table) || slices.ContainsFunc(w.Table.Columns, generatedAlways) || comparesOtherwise(st, w.Table) {
 		return false
 	}
-	if p.Settings.OwnDatabase() != "" || w.Table.Constraints.Generated != nil || slices.ContainsFunc(w.Table.Columns, (*schema.Column).InMicroseconds) {
+	if p.Settings.OwnDatabase() != "" || w.Table.Constraints.Generated != nil ||
+		slices.ContainsFunc(w.Table.Columns, (*schema.Column).InMicroseconds) {
 		return false
 	}
 	plain := func(name string, e *syntax.Expr) bool {

@@ -106,7 +106,8 @@ func (c *Catalog) findLinks() *links {
 			byID[t.ID] = t
 		}
 	}
-	all := &links{byReferences: map[row.StorageID]*Link{}, of: map[[16]byte][]*Link{}, to: map[[16]byte][]*Link{}, broken: map[row.StorageID]error{}}
+	all := &links{byReferences: map[row.StorageID]*Link{}, of: map[[16]byte][]*Link{}, to: map[[16]byte][]*Link{},
+		broken: map[row.StorageID]error{}}
 	for _, t := range c.Having(WithForeignKeys) {
 		for _, f := range t.Constraints.ForeignKeys {
 			l := &Link{ForeignKey: f, Child: t, Parent: byID[f.Parent], From: t.ColumnsAt(f.Columns)}
@@ -227,7 +228,8 @@ func (c *Catalog) checkForeignKeys(before *Catalog, ch *Change) error {
 // Definition is the constraint as SQL declares it, given the parent's name.
 func (l *Link) Definition(parent string) string {
 	return "FOREIGN KEY (" + sqlNames(l.From) + ") REFERENCES " + parent + "(" + sqlNames(l.To) + ")" + when(l.Full, " MATCH FULL") +
-		when(l.OnUpdate != NoAction, " ON UPDATE "+ActionNames[l.OnUpdate]) + when(l.OnDelete != NoAction, " ON DELETE "+ActionNames[l.OnDelete]) +
+		when(l.OnUpdate != NoAction, " ON UPDATE "+ActionNames[l.OnUpdate]) +
+		when(l.OnDelete != NoAction, " ON DELETE "+ActionNames[l.OnDelete]) +
 		when(l.Deferrable, " DEFERRABLE") + when(l.Deferred, " INITIALLY DEFERRED") + when(l.NotValid, " NOT VALID")
 }
 

@@ -142,7 +142,8 @@ func (s *Shape) SQL(t *Table) string {
 
 func (x *Index) createShaped(t *Table) string {
 	if x.IsConstraint() { // only NULLS NOT DISTINCT gives one a shape
-		return "ALTER TABLE " + t.sqlName() + " ADD CONSTRAINT " + QuoteSQL(x.Name) + " UNIQUE NULLS NOT DISTINCT (" + sqlNames(t.ColumnsOf(x)) + ");"
+		return "ALTER TABLE " + t.sqlName() + " ADD CONSTRAINT " + QuoteSQL(x.Name) + " UNIQUE NULLS NOT DISTINCT (" +
+			sqlNames(t.ColumnsOf(x)) + ");"
 	}
 	return "CREATE " + when(x.Unique != nil, "UNIQUE ") + "INDEX " + QuoteSQL(x.Name) + " ON " + t.sqlName() +
 		when(x.Shape.Method != "", " USING "+x.Shape.Method) + " " + x.Shape.SQL(t) + ";"

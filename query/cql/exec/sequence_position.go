@@ -106,7 +106,8 @@ func HoldsSequences(t *schema.Table) bool {
 
 // checkSequenceOption refuses to make a sequence of a table that has other rows.
 func checkSequenceOption(catalog *schema.Catalog, ch *schema.Change) error {
-	if t, ok := catalog.Table(ch.Keyspace, ch.Name); ok && ch.Op == schema.AlterTable && ch.Options[schema.OptionSequence] != "" && !HoldsSequences(t) {
+	if t, ok := catalog.Table(ch.Keyspace, ch.Name); ok && ch.Op == schema.AlterTable && ch.Options[schema.OptionSequence] != "" &&
+		!HoldsSequences(t) {
 		return invalid("table %s cannot become a sequence: use CREATE SEQUENCE", t.Name)
 	}
 	return nil

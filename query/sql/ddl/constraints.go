@@ -163,7 +163,8 @@ func (s *script) setGenerated(t *schema.Table, c *schema.Column, e *syntax.Expr,
 	isGenerated := func(o *schema.Column) bool { return o.Name == c.Name || t.GenerationOf(o) != nil }
 	switch {
 	case c.Kind != schema.Regular || c.Default != "" || c.Type.IsMultiCell():
-		return s.errorf(sqlstate.FeatureNotSupported, "column %s cannot be generated, because it is in the key, is a collection or has a default", c.Name)
+		return s.errorf(sqlstate.FeatureNotSupported,
+			"column %s cannot be generated, because it is in the key, is a collection or has a default", c.Name)
 	case slices.ContainsFunc(t.ColumnsAt(g.Value.Columns), isGenerated), generatedFrom(t, c) != nil:
 		return s.errorf("42P17", "a generated column cannot depend on another")
 	}
@@ -277,7 +278,8 @@ func (s *script) restoreConstraints(old *schema.Table, links []*schema.Link) (er
 	t := s.current(old)
 	for _, g := range old.Constraints.Generated {
 		c, _ := t.Column(old.ColumnAt(g.Column).Name)
-		err = cmp.Or(err, s.add(constraintPlan(t, schema.ConstraintChange{Generated: &schema.Generated{Column: c.Ref(), Value: g.Value.In(old, t)}})))
+		err = cmp.Or(err, s.add(constraintPlan(t,
+			schema.ConstraintChange{Generated: &schema.Generated{Column: c.Ref(), Value: g.Value.In(old, t)}})))
 	}
 	for _, k := range old.Constraints.Checks {
 		check := &schema.RowCheck{Name: k.Name, Condition: k.Condition.In(old, t), NotValid: k.NotValid}

@@ -161,7 +161,8 @@ func (s *script) swap(t, copied *schema.Table) error {
 	}
 	for _, x := range indexes {
 		moved := *x
-		if moved.Shape = x.Shape.In(t, now); x.Unique == nil && x.Shape == nil && !x.IsGlobal() && slices.Equal(build.Names(now.PartitionKey), []string{x.Column}) {
+		if moved.Shape = x.Shape.In(t, now); x.Unique == nil && x.Shape == nil && !x.IsGlobal() &&
+			slices.Equal(build.Names(now.PartitionKey), []string{x.Column}) {
 			moved.Shape = &schema.Shape{Terms: []schema.Term{{Value: schema.ColumnExpression(now.PartitionKey[0])}}}
 		}
 		if err := s.add(indexPlan(now, &moved)); err != nil {

@@ -173,17 +173,18 @@ func init() {
 }
 
 func fillColumnUsage() {
-	fill("key_column_usage", constraintName+tableName+"column_name ordinal_position position_in_unique_constraint", func(r *reader, emit emit) {
-		r.eachConstraint(func(c *constraint, names []any) {
-			for i := 0; c.check == "" && i < len(c.columns); i++ {
-				var position any
-				if c.link != nil && r.referenced(c.link) != nil {
-					position = 1 + slices.Index(r.referenced(c.link).key, c.link.To[i])
+	fill("key_column_usage", constraintName+tableName+"column_name ordinal_position position_in_unique_constraint",
+		func(r *reader, emit emit) {
+			r.eachConstraint(func(c *constraint, names []any) {
+				for i := 0; c.check == "" && i < len(c.columns); i++ {
+					var position any
+					if c.link != nil && r.referenced(c.link) != nil {
+						position = 1 + slices.Index(r.referenced(c.link).key, c.link.To[i])
+					}
+					emit(append(names, c.columns[i].Name, i+1, position)...)
 				}
-				emit(append(names, c.columns[i].Name, i+1, position)...)
-			}
+			})
 		})
-	})
 	fill("constraint_column_usage", constraintName+tableName+"column_name", func(r *reader, emit emit) {
 		r.eachConstraint(func(c *constraint, names []any) {
 			columns := c.columns

@@ -44,7 +44,8 @@ func (o *objects) enumOf(t *schema.Table, c *schema.Column) *enum {
 	if e == nil {
 		return nil
 	}
-	return o.findEnum(e.Name, strings.HasSuffix(c.SQLType, "[]"), func(n *namespace) bool { return n.keyspace.Name == cmp.Or(e.Keyspace, t.Keyspace) })
+	return o.findEnum(e.Name, strings.HasSuffix(c.SQLType, "[]"),
+		func(n *namespace) bool { return n.keyspace.Name == cmp.Or(e.Keyspace, t.Keyspace) })
 }
 
 // typeName is format_type. It returns "" if there is no such type.

@@ -207,13 +207,14 @@ func fillViews() {
 		}
 	})
 	// There are no statistics, so the counters are NULL.
-	fill("pg_stat_user_tables pg_stat_all_tables pg_statio_user_tables pg_statio_all_tables", "relid schemaname relname", func(r *reader, emit emit) {
-		for _, rel := range r.relations {
-			if rel.table != nil {
-				emit(rel.oid, rel.in.name, rel.name)
+	fill("pg_stat_user_tables pg_stat_all_tables pg_statio_user_tables pg_statio_all_tables", "relid schemaname relname",
+		func(r *reader, emit emit) {
+			for _, rel := range r.relations {
+				if rel.table != nil {
+					emit(rel.oid, rel.in.name, rel.name)
+				}
 			}
-		}
-	})
+		})
 	fill("pg_stat_user_indexes pg_stat_all_indexes", "relid indexrelid schemaname relname indexrelname", func(r *reader, emit emit) {
 		for x := range r.ofKind("i") {
 			emit(x.on.oid, x.oid, x.in.name, x.on.name, x.name)
@@ -257,7 +258,8 @@ func (r *reader) activityRows(emit emit) {
 		session := a.Session.Clone()
 		user := choose(a.Role != "", a.Role, session.User)
 		application, _ := session.Get("application_name")
-		emit(cmp.Or(r.databaseOIDs[session.OwnDatabase()], databaseOID), session.Database, choose[any](session.PID != 0, int(session.PID), nil), r.roleOID(user), orNull(user),
+		emit(cmp.Or(r.databaseOIDs[session.OwnDatabase()], databaseOID), session.Database,
+			choose[any](session.PID != 0, int(session.PID), nil), r.roleOID(user), orNull(user),
 			application, a.Start, choose[any](a.Waits, "Client", nil), choose[any](a.Waits, "ClientRead", nil),
 			strings.ToValidUTF8(a.Text, "?"), "client backend")
 	}

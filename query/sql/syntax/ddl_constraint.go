@@ -14,7 +14,7 @@ type ForeignKey struct {
 	Name               string // "": it has none
 	Columns            []string
 	Parent             *From  // its Columns are nil for the primary key
-	OnDelete, OnUpdate string // in small letters; "": no action
+	OnDelete, OnUpdate string // in lower case; "": no action
 
 	Full, Deferrable, Deferred, NotValid bool
 }

@@ -8,7 +8,8 @@ import (
 // unlessExists is the one form of DO that is supported. Frameworks write it where PostgreSQL has no IF NOT EXISTS.
 var unlessExists = regexp.MustCompile(`(?is)^\s*BEGIN\s+(.*);\s*EXCEPTION\s+WHEN\s+(duplicate_\w+)\s+THEN\s+NULL\s*;\s*END\s*;?\s*$`)
 
-var duplicates = map[string]string{"duplicate_object": "42710", "duplicate_table": "42P07", "duplicate_column": "42701", "duplicate_schema": "42P06"}
+var duplicates = map[string]string{"duplicate_object": "42710", "duplicate_table": "42P07", "duplicate_column": "42701",
+	"duplicate_schema": "42P06"}
 
 // do reads DO as the statement in its body. That must make one change, which has no effect if it fails as a duplicate.
 func (p *parser) do(d *DDL) {
