@@ -94,6 +94,8 @@ type ReadRequest struct {
 	Snapshot *SnapshotRead
 	// IfSettled makes a SERIAL read fail with ErrUnsettled where it would have to run a Paxos round.
 	IfSettled bool
+	// MayMatch, unless it is nil, is false for the writes that cannot bring a row among those of Spec.Match.
+	MayMatch func(key, clustering []byte, fragment row.View, now int64) bool
 
 	settled   bool // a read at SERIAL since whose beginning all rounds have ended
 	inRound   bool // and no other can begin unnoticed

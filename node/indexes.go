@@ -16,7 +16,7 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 		if options := plan.VectorOptions(t, x); options != nil {
 			list = append(list, storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Vector: options})
 		}
-		if !t.Keeps(x) {
+		if !t.Keeps(x) || x.Sorted {
 			continue
 		}
 		kept := storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Static: c.Kind == schema.Static, Term: t.IndexTerm(x)}
@@ -29,6 +29,11 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 			kept.Static, kept.Values = true, keyValue(t, c)
 		}
 		list = append(list, kept)
+	}
+	for _, x := range t.SortedIndexes() {
+		if sorted := plan.NewSorted(t, x); sorted != nil {
+			list = append(list, sorted.Stored())
+		}
 	}
 	for _, v := range t.Views {
 		list = append(list, storage.Index{ID: v.Storage, Table: t.Storage, Place: v.Of(t).Place})
@@ -73,7 +78,14 @@ func (c *cluster) Built(view row.StorageID) bool { return c.store.Built(view) }
 func (c *cluster) Narrowest(leads []storage.Lead) int { return c.store.Narrowest(leads) }
 
 // Entries is that of this node's storage.
-func (c *cluster) Entries(lead storage.Lead) float64 { return c.store.Entries(lead) }
+func (c *cluster) Entries(lead storage.Lead, most float64) float64 {
+	return c.store.Entries(lead, most)
+}
+
+// Stride is that of this node's storage.
+func (c *cluster) Stride(lead storage.Lead, reverse bool, skip int) (first, next []byte, ok bool) {
+	return c.store.Stride(lead, reverse, skip)
+}
 
 // SameOwners gives the last token up to which what follows a token has the same owners.
 func (c *cluster) SameOwners(t *schema.Table, after vnodes.Token) vnodes.Token {

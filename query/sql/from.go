@@ -85,7 +85,10 @@ func (b *binder) table(f *syntax.From) relation {
 		scan.Selectors, r.fields = append(scan.Selectors, columnSelector(e, c.Name)), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
 		r.fields[i].generated = i >= len(all.Columns)
 	}
-	return b.withArrays(r, scan.Table)
+	if r = b.withArrays(r, scan.Table); b.past == nil { // indexes have only the present
+		scan.sorted = b.sortedIndexes(scan, r.fields)
+	}
+	return r
 }
 
 func (b *binder) join(f *syntax.From, s *scope) relation {

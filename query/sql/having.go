@@ -43,5 +43,5 @@ func havingOfEachPage(f *operators.Filter) {
 
 // hasPartitionsInRuns reports whether the rows of a partition are adjacent, however the scan reads them.
 func (s *Scan) hasPartitionsInRuns() bool {
-	return !s.Table.Virtual && s.Table.View == nil && len(s.Table.Indexes) == 0
+	return !s.Table.Virtual && s.Table.View == nil && len(s.Table.Indexes) == 0 && s.Table.KeyOrder == 0
 }

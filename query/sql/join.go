@@ -22,6 +22,10 @@ type Cluster interface {
 	// IndexCost estimates the entries of a local index that some leads have. It is +Inf if a scan is cheaper. A query always
 	// gets the same answer.
 	IndexCost(t *schema.Table, leads []storage.Lead) float64
+	// InOrder gives the rows of that operator.
+	InOrder(x *eval.Run, n *InOrder, need eval.Set, yield func(*eval.Batch) bool)
+	// Band returns the reads to which InOrder has restricted a scan for now, or nil.
+	Band(s *Scan) *Keys
 }
 
 // Progress is what the pages that were read say of a whole table. It is zero before the first.

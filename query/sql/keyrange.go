@@ -34,15 +34,19 @@ func (s *Scan) byKeyRange(x *eval.Run) *Keys {
 	if k.Where != nil && fixed == len(s.Table.PartitionKey) {
 		return nil // Keys has declined to read these by key
 	}
+	if s.addOrder(x, k, fixed); k.Where == nil && k.Order == nil {
+		return nil
+	}
+	return k
+}
+
+// addOrder has a read end after the rows of s.Best, if it can have their order. The first columns of the key have one value.
+func (s *Scan) addOrder(x *eval.Run, k *Keys, fixed int) {
 	if order := s.keyOrder(fixed); order != nil && len(k.Values) == 1 {
 		if wanted := s.Best.Top.Wanted(x); wanted < math.MaxInt32 {
 			k.Order, k.First = order, max(wanted, 1)
 		}
 	}
-	if k.Where == nil && k.Order == nil {
-		return nil
-	}
-	return k
 }
 
 // addRange adds the scan's bounds on a column to the reads.

@@ -94,9 +94,16 @@ func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operat
 		return b.inTwoSteps(n)
 	case *operators.Limit:
 		noteDistinctOn(n)
+		if n.Count != nil && n.Per == nil && n.IsFixed() {
+			inIndexOrder(&n.Input, n, End{})
+		}
 	case *operators.Sort:
 		bestOfEachPage(n)
-		return computeLate(n)
+		top := computeLate(n)
+		if n.Top != nil && n.Top.Count != nil && n.Top.Per == nil {
+			inIndexOrder(&n.Input, n.Top, End{Order: n.Order})
+		}
+		return top
 	}
 	return n
 }

@@ -37,6 +37,7 @@ func (b *binder) inTwoSteps(g *operators.Group) operators.Node {
 		own.Args, own.Filter = over(c.Args...), over(c.Filter)[0]
 		s.give(c, s.merged(&own))
 	}
+	extremesInIndexOrder(s.final, page.Group)
 	return s.out
 }
 

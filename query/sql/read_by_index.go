@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -17,15 +18,36 @@ import (
 const entriesPerRead = 32
 
 // byIndex returns the reads by a global index, or by the local index that finds the fewest rows. It returns nil if there
-// is none, or if a scan is cheaper.
-func (s *Scan) byIndex(x *eval.Run) (best *Keys) {
+// is none, or if a scan is cheaper. It leaves out the local indexes that use only conditions on some columns.
+func (s *Scan) byIndex(x *eval.Run, except eval.Set) (best *Keys) {
 	if s.Past != nil { // indexes have only the present
 		return nil
 	}
 	if k := s.byGlobalIndex(x); k != nil {
 		return k
 	}
-	least := math.Inf(1)
+	cluster, _ := x.Source.(Cluster)
+	consider := func(k *Keys, leads []storage.Lead, unique bool) {
+		if k.cost = 1 + float64(entriesPerRead*len(leads)); cluster != nil && !unique && (best == nil || k.cost < best.cost) {
+			k.cost += cluster.IndexCost(s.Table, leads)
+		}
+		if !math.IsInf(k.cost, 1) && (best == nil || k.cost < best.cost) {
+			best = k
+		}
+	}
+	accesses := s.accesses(x)
+	slices.SortStableFunc(accesses, func(a, b *access) int { return b.narrowness() - a.narrowness() })
+	for i, a := range accesses {
+		within := func(other *access) bool { return a.uses.In(other.uses) && a.narrowness() < other.narrowness() }
+		if a.uses.In(except) || slices.ContainsFunc(accesses[:i], within) {
+			continue
+		}
+		k, leads := a.keys(), []storage.Lead(nil)
+		for _, terms := range k.Terms {
+			leads = append(leads, terms.Lead())
+		}
+		consider(k, leads, a.findsOne())
+	}
 	for _, index := range s.Table.Indexes {
 		c, _ := s.Table.Column(index.Column)
 		if !s.comparesBy(index, c) {
@@ -35,27 +57,38 @@ func (s *Scan) byIndex(x *eval.Run) (best *Keys) {
 		if k == nil {
 			k, leads = s.byBounds(x, index, c)
 		}
-		if k == nil {
-			continue
-		}
-		cost := float64(entriesPerRead * len(leads))
-		if cluster, ok := x.Source.(Cluster); ok {
-			cost += cluster.IndexCost(s.Table, leads)
-		}
-		if cost < least {
-			best, least = k, cost
+		if k != nil {
+			consider(k, leads, false)
 		}
 	}
 	return best
 }
 
-// comparesBy reports whether a local index has entries for a column, and compares them as SQL does.
+// keys returns the reads of all its spans.
+func (a *access) keys() *Keys {
+	k := &Keys{Index: a.Name, Terms: make([]plan.Terms, len(a.spans))}
+	for i, span := range a.spans {
+		k.Terms[i] = plan.Terms{Index: a.Sorted, Span: span}
+	}
+	return k
+}
+
+// findsOne reports whether each span has at most one row.
+func (a *access) findsOne() bool {
+	return a.Unique != nil && a.fixed == len(a.Table.TermsOf(a.Index)) && !a.hasNull
+}
+
+// comparesBy reports whether a local index has the values of a column as its entries, and compares them as SQL does.
 func (s *Scan) comparesBy(index *schema.Index, c *schema.Column) bool {
-	return c.Kind == schema.Regular && index.Column == c.Name && s.Table.Keeps(index) && !s.isAnalysed(c)
+	return c.Kind == schema.Regular && index.Column == c.Name && !index.Sorted && s.Table.Keeps(index) && !s.isAnalysed(c)
 }
 
 func (s *Scan) hasIndex(c *schema.Column) bool {
-	return slices.ContainsFunc(s.Table.Indexes, func(index *schema.Index) bool { return s.comparesBy(index, c) })
+	hasColumn := func(x *sortedIndex) bool {
+		return slices.ContainsFunc(x.Parts, func(p plan.Part) bool { return p.Column == c })
+	}
+	return slices.ContainsFunc(s.sorted, hasColumn) ||
+		slices.ContainsFunc(s.Table.Indexes, func(index *schema.Index) bool { return s.comparesBy(index, c) })
 }
 
 // isAnalysed reports whether an index changes what = means for a column in CQL.

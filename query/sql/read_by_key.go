@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -31,7 +32,16 @@ type Keys struct {
 	Global bool       // says that Index is a global one
 	Range  bool       // each read is of a range of an ordered table's keys
 	First  int        // if not 0, the rows come in the order of Best, which needs only so many of them
+
+	// Terms are reads of a sorted index, in the place of the others. Few, if not 0, is how many rows of each may be enough.
+	Terms []plan.Terms
+	Few   int
+
+	cost float64 // in entries of an index; 0: not estimated
 }
+
+// MayBeLarge reports whether the reads are not known to have at most so many entries on this node.
+func (k *Keys) MayBeLarge(entries int) bool { return k.cost == 0 || k.cost > float64(entries) }
 
 // Seek implements operators.Seeker.
 func (s *Scan) Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) operators.Node {
@@ -53,7 +63,11 @@ func (s *Scan) Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) op
 			narrow.sought[c.Name] = values[i]
 		}
 	}
-	if s.Keys(x) != nil || narrow.Keys(x) == nil {
+	own := s.Keys(x)
+	if own != nil && own.cost == 0 {
+		return nil
+	}
+	if k := narrow.Keys(x); k == nil || own != nil && own.cost <= k.cost+float64(entriesPerRead*len(k.Values)) {
 		return nil
 	}
 	return &narrow
@@ -81,30 +95,58 @@ func (s *Scan) Keys(x *eval.Run) *Keys {
 	if !fault.KeyLookup.Allowed() {
 		return nil
 	}
-	k := &Keys{Values: [][][]byte{nil}}
-	add := func(c *schema.Column, op string, most int) bool { return s.addRelation(x, k, c, op, most) }
-	for _, c := range s.Table.PartitionKey {
-		if s.Table.Virtual || !add(c, "=", maxPartitions) {
-			if k := s.byIndex(x); k != nil {
-				return k
+	if cluster, ok := x.Source.(Cluster); ok && s.inOrder != nil && cluster.Band(s) != nil {
+		return cluster.Band(s)
+	}
+	k, fixed := s.byKey(x)
+	if k == nil {
+		if k = s.byIndex(x, nil); k == nil {
+			k = s.byKeyRange(x)
+		}
+		return k
+	}
+	if fixed < len(s.Table.Key()) {
+		for _, a := range s.accesses(x) {
+			if s.isWithinPartitions(a) && a.narrowness() > 2*fixed+min(1, len(k.Where)-fixed) {
+				return a.keys()
 			}
-			return s.byKeyRange(x)
 		}
 	}
-	if len(s.Table.PartitionKey) == 1 { // no row has an empty key, and CQL refuses to look
+	return k
+}
+
+// isWithinPartitions reports whether an index is narrowed by all columns of the partition key.
+func (s *Scan) isWithinPartitions(a *access) bool {
+	return !slices.ContainsFunc(s.Table.PartitionKey, func(c *schema.Column) bool {
+		return !slices.ContainsFunc(a.Parts[:a.fixed], func(p plan.Part) bool { return p.Column == c })
+	})
+}
+
+// byKey returns the reads of the partitions that the conditions name, or nil, and how many columns of the key they fix.
+func (s *Scan) byKey(x *eval.Run) (k *Keys, fixed int) {
+	k = &Keys{Values: [][][]byte{nil}}
+	for _, c := range s.Table.PartitionKey {
+		if s.Table.Virtual || !s.addRelation(x, k, c, "=", maxPartitions) {
+			return nil, 0
+		}
+	}
+	if fixed = len(s.Table.PartitionKey); fixed == 1 { // no row has an empty key, and CQL refuses to look
 		empty := func(v [][]byte) bool { return len(v[0]) == 0 }
 		if s.Table.View != nil && slices.ContainsFunc(k.Values, empty) { // but a view may have one, which only a scan finds
-			return nil
+			return nil, 0
 		}
 		k.Values = slices.DeleteFunc(k.Values, empty)
 	}
 	for _, c := range s.Table.Clustering {
-		if !add(c, "=", len(k.Values)) {
-			s.addRange(x, k, c)
+		if !s.addRelation(x, k, c, "=", len(k.Values)) {
+			if s.addRange(x, k, c); s.Table.SQL {
+				s.addOrder(x, k, fixed)
+			}
 			break
 		}
+		fixed++
 	}
-	return k
+	return k, fixed
 }
 
 // addRelation adds a relation on a column to the reads, unless the scan has none or there would be more than most reads.

@@ -31,8 +31,10 @@ type Scan struct {
 
 	schema       string                  // of Table, as the session calls it
 	sought       map[string]*eval.Vector // values of columns that a join has found
-	lacksExpired string                  // why the rollups of expired points cannot stand for them, if the query needs them
-	distinctOn   *distinctOn             // nil unless it is above a series table
+	sorted       []*sortedIndex
+	inOrder      *InOrder    // above it, or nil
+	lacksExpired string      // why the rollups of expired points cannot stand for them, if the query needs them
+	distinctOn   *distinctOn // nil unless it is above a series table
 }
 
 // Selector is a column of a scan, and how CQL asks for it.
@@ -84,7 +86,9 @@ func (s *Scan) Explain(x *eval.Run, need eval.Set) string {
 		names = append(names, c.Name)
 	}
 	line := "Scan " + s.Title() + " (" + strings.Join(names, ", ") + ")" + s.Past.explain()
-	if k := s.Keys(x); k != nil && k.Global {
+	if walks := s.inOrder.Walks(x); walks != nil {
+		line += " in the order of " + walks[0].Index.Name
+	} else if k := s.Keys(x); k != nil && k.Global {
 		line += " by global index " + k.Index
 	} else if k != nil && k.First > 0 {
 		line += " in key order"

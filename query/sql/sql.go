@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -42,10 +44,15 @@ type Statement struct {
 	Groups           bool   // it has GROUP BY
 	Write            *Write // of INSERT, UPDATE and DELETE; it is in Root
 	Copy             *Copy
+	OneRow           *OneRow  // nil unless that is all it reads
 	Steps            []string // of CREATE TABLE … AS: the statements to run in its place
 	Views            []string // the definitions of those that it reads
 	Functions        []string // the definitions of the user-defined aggregates that it calls
 	Personal         bool     // it depends on more of its session than settings.Session.Shared
+
+	// What its runs on a node share: the plans of its reads, and whether they have needed a snapshot.
+	Reads sync.Map
+	Pins  atomic.Bool
 
 	columns []*eval.Expr // all, by their numbers
 }
@@ -155,6 +162,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 		}
 	}
 	b.Root, b.Columns = b.place(b.push(r.node, nil), map[*operators.Shared]bool{}), r.exprs()
+	b.OneRow = b.oneRow()
 	b.findShuffles(b.Root, nil, false, map[operators.Node]bool{})
 	for i, m := range b.markers {
 		b.plan.Markers = append(b.plan.Markers, b.spec(cmp.Or(st.Markers[i], "p"+strconv.Itoa(i+1)), m.Type))

@@ -159,6 +159,9 @@ func (v *View) tracks(t *schema.Table) bool {
 	return v.strict() || v.b.PendingIn(t)
 }
 
+// Unindexed implements exec.Buffered.
+func (v *View) Unindexed(t *schema.Table) bool { return v.b.hasLayers(t) }
+
 // Direct implements exec.Buffered.
 func (v *View) Direct() bool { return v.direct.Load() }
 
@@ -275,9 +278,13 @@ func (v *View) withOwn(ctx context.Context, r *coordinator.ReadRequest, page []b
 	}
 	pages := [][]byte{page}
 	if r.Spec.Match != nil { // the index does not lead to rows that match only with the buffered writes
+		var unread []row.Mutation
+		if own, unread, err = matching(r, page, own); err != nil {
+			return nil, err
+		}
 		var rest [][]byte
-		for i := range own {
-			part, err := v.beneath(ctx, r, &own[i], how)
+		for i := range unread {
+			part, err := v.beneath(ctx, r, &unread[i], how)
 			if err != nil {
 				return nil, err
 			}
@@ -290,6 +297,38 @@ func (v *View) withOwn(ctx context.Context, r *coordinator.ReadRequest, page []b
 		pages = append(pages, all)
 	}
 	return overlay(&r.Spec, pages, own, nil, v.begun)
+}
+
+// matching returns the writes that matter to a page of a read by an index, and those of them whose rows it lacks.
+func matching(r *coordinator.ReadRequest, page []byte, own []row.Mutation) (all, unread []row.Mutation, err error) {
+	if r.MayMatch == nil || len(r.Table.Statics) > 0 {
+		return own, own, nil
+	}
+	stored, _, err := row.PageMutations(r.Spec.Storage, page)
+	found := map[[2]string]bool{}
+	for _, m := range stored {
+		for _, e := range m.Rows {
+			found[[2]string{string(m.Key), string(e.Clustering)}] = true
+		}
+	}
+	for _, m := range own {
+		kept, lacking := m, m
+		kept.Rows, lacking.Rows = nil, nil
+		for _, e := range m.Rows {
+			if found[[2]string{string(m.Key), string(e.Clustering)}] {
+				kept.Rows = append(kept.Rows, e)
+			} else if r.MayMatch(m.Key, e.Clustering, e.Fragment, r.Spec.Now) {
+				kept.Rows, lacking.Rows = append(kept.Rows, e), append(lacking.Rows, e)
+			}
+		}
+		if kept.Rows != nil || kept.Header != nil {
+			all = append(all, kept)
+		}
+		if lacking.Rows != nil {
+			unread = append(unread, lacking)
+		}
+	}
+	return all, unread, err
 }
 
 // beneath reads the stored rows that a mutation writes.

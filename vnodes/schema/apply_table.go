@@ -61,6 +61,7 @@ func (e *edit) createTable() (Target, error) {
 		return Target{}, err
 	}
 	t.createOrdered()
+	e.createKeyOrder(t)
 	if err := cmp.Or(e.alterConstraints(k, t), e.alterLog(k, t), t.checkTraits(), e.alterItems(k, t), t.checkOrdered()); err != nil {
 		return Target{}, err
 	}
@@ -423,6 +424,10 @@ func (e *edit) emptied(t *Table) *Table {
 	e.next.Highest++
 	n.Storage = e.next.Highest
 	n.Indexes, n.MigratingSince, n.Provisional = e.truncated(t.Indexes), 0, false
+	if n.KeyOrder != 0 {
+		e.next.Highest++
+		n.KeyOrder = e.next.Highest
+	}
 	n.Constraints.ForeignKeys = nil
 	for _, f := range t.Constraints.ForeignKeys {
 		n.Constraints.ForeignKeys = append(n.Constraints.ForeignKeys, e.withNewReferences(f))

@@ -25,7 +25,7 @@ import (
 // So has 9, that of an aggregate with a combine function, of an Expiry, of a TxnChange and of optionsOfVersion13.
 // So has 10, that of a global index.
 // So has 11, that of More.Log, of ordered tables, of the option dynamodb, and of the options in tablespace.go.
-// So has 12, that of a CHECK with a name, of More.Draft, of More.Companions, of LogChange.Lost, of
+// So has 12, that of a CHECK with a name, of More.Draft, of More.Companions, Sorted and KeyOrder, of LogChange.Lost, of
 // a rename with More.Log, of the reports about Table.Provisional, and of SQLChange.hasVersion12.
 const changeVersion = 12
 
@@ -34,7 +34,7 @@ func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
 	case c.More.Draft != nil, slices.ContainsFunc(c.More.Rules, func(r ColumnRules) bool { return r.Rules.hasCheckName() }):
 		return 12
-	case c.More.Companions, c.More.Log != nil && (c.More.Log.Lost != 0 || c.RenamesTable()):
+	case c.More.Companions, c.More.Sorted, c.More.KeyOrder, c.More.Log != nil && (c.More.Log.Lost != 0 || c.RenamesTable()):
 		return 12
 	case c.txn().Provisional, c.txn().Confirmed != 0, c.More.SQL.hasVersion12(), c.Options[OptionSequence] != "":
 		return 12

@@ -134,7 +134,7 @@ func (t *Table) logTables() []*Table {
 	for _, h := range t.Log.History {
 		delayed := *t
 		delayed.Name, delayed.ID, delayed.Storage = fmt.Sprint(t.Name, "$copy", h.Copy), t.hiddenID(h.Copy), h.Copy
-		delayed.Log, delayed.Indexes, delayed.Views, delayed.MigratingSince = nil, nil, nil, 0
+		delayed.Log, delayed.Indexes, delayed.Views, delayed.MigratingSince, delayed.KeyOrder = nil, nil, nil, 0, 0
 		// Writes reach the copy up to a retention and an aging period late.
 		grace := min(int64(t.Options.GCGraceSeconds)+2*t.Log.Keep+logGCGrace, math.MaxInt32)
 		delayed.Options = TableOptions{GCGraceSeconds: int32(grace)}

@@ -170,7 +170,7 @@ func (t *Table) checkConstraints() error {
 		}
 	}
 	for _, x := range t.Indexes {
-		if x.Shape != nil && !x.Shape.fits(t) {
+		if x.Shape != nil && !x.Shape.Fits(t) {
 			return depends("index " + x.Name)
 		}
 	}

@@ -43,6 +43,7 @@ type Index struct {
 	Options map[string]string // as they were written
 	Unique  *Unique           // nil: values may repeat
 	Shape   *Shape            // nil: the other members say it all
+	Sorted  bool              // its entries have all its terms: see sorted.go
 	// Building says of a global index that older rows may lack their entries. Writes obey it; reads don't use it.
 	Building bool
 }
@@ -139,5 +140,5 @@ func (t *Table) withIndexes(epoch uint64, list []*Index) *Table {
 // The entries of a global index are a table of their own.
 func (t *Table) Keeps(x *Index) bool {
 	c, ok := t.Column(x.Column)
-	return ok && !x.IsGlobal() && c.Type.Kind != types.Vector && !t.Options.Memory && !t.isWholePartitionKey(x.Column)
+	return x.Sorted || ok && !x.IsGlobal() && c.Type.Kind != types.Vector && !t.Options.Memory && !t.isWholePartitionKey(x.Column)
 }

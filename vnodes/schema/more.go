@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Changes from version 4 on, and catalogs from version 5 on, have parts in MessagePack, behind their length: maps by the names of the Go fields. So the
@@ -31,6 +33,8 @@ type More struct {
 	// Companions has a change of a table keep the invariants of companions.go. Without it, the change has the effect that
 	// it had in earlier releases. From version 12 on.
 	Companions bool `msgpack:",omitempty"`
+	// Sorted makes new indexes sorted where they can be, and KeyOrder gives a new table its Table.KeyOrder. From version 12 on.
+	Sorted, KeyOrder bool `msgpack:",omitempty"`
 }
 
 // ColumnRules are the rules of a column by its name.
@@ -63,6 +67,8 @@ type tableMore struct {
 
 	Constraints *Constraints  `msgpack:",omitempty"` // from version 13 on
 	Shapes      []storedShape `msgpack:",omitempty"` // likewise
+	Sorted      []string      `msgpack:",omitempty"` // likewise: names of indexes
+	KeyOrder    row.StorageID `msgpack:",omitempty"` // likewise
 }
 
 func (t *Table) more() (m tableMore, some bool) {
@@ -86,12 +92,19 @@ func (t *Table) more() (m tableMore, some bool) {
 		if x.Shape != nil {
 			m.Shapes = append(m.Shapes, storedShape{x.Name, *x.Shape})
 		}
+		if x.Sorted {
+			m.Sorted = append(m.Sorted, x.Name)
+		}
 	}
-	if m.Ordered = t.Ordered; m.Ordered != nil || m.PartOf != nil || m.Provisional || m.Constraints != nil || m.Shapes != nil {
+	if m.Ordered, m.KeyOrder = t.Ordered, t.KeyOrder; m.Ordered != nil || m.PartOf != nil || m.Provisional || m.hasVersion13() {
 		return m, true
 	}
 	return m, m.Log != nil || m.LogDeleted || m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact ||
 		len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
+}
+
+func (m *tableMore) hasVersion13() bool {
+	return m.Constraints != nil || m.Shapes != nil || m.Sorted != nil || m.KeyOrder != 0
 }
 
 func appendPacked(dst []byte, v any) []byte {
@@ -123,6 +136,8 @@ func (r *reader) tableMore(t *Table) {
 	}
 	r.shapes(t, m.Shapes)
 	r.uniques(t, m.Unique)
+	r.sorted(t, m.Sorted)
+	t.KeyOrder = m.KeyOrder
 	if m.Constraints != nil {
 		t.Constraints = *m.Constraints
 	}

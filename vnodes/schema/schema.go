@@ -149,10 +149,11 @@ type Table struct {
 	Series        *Series         // nil unless it was created WITH series
 	Log           *ChangeLog      // nil unless its writes are logged
 	Constraints   Constraints
-	Ordered       *Ordered // nil unless it was created WITH ordered
-	LogDeleted    bool     // it once had a log that was deleted, so the changes before that of Log have a gap
-	PartOf        [16]byte // the ID of the table whose companion it is or was; zero: none (companions.go)
-	CameWithOwner bool     // it has chunks, and got its name by a RENAME of their bucket
+	Ordered       *Ordered      // nil unless it was created WITH ordered
+	KeyOrder      row.StorageID // of a sorted index over the primary key, which is not among Indexes; 0: it has none
+	LogDeleted    bool          // it once had a log that was deleted, so the changes before that of Log have a gap
+	PartOf        [16]byte      // the ID of the table whose companion it is or was; zero: none (companions.go)
+	CameWithOwner bool          // it has chunks, and got its name by a RENAME of their bucket
 
 	// MigratingSince is the epoch at which ALTER TABLE made the table transactional, while plain writes from before
 	// may still be missing on some replicas; else 0. Transactions refuse such a table.

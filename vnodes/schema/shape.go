@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Shape is an index as SQL has declared it, if one column or a list of unique ones does not say it all. Its local entries
-// are those of its first term, if that is a column. Immutable. The field names are stored.
+// Shape is an index as SQL has declared it, if one column or a list of unique ones does not say it all. Unless the index
+// is sorted, its entries are those of its first term, if that is a column. Immutable. The field names are stored.
 type Shape struct {
 	Terms      []Term
 	Where      *Expression `msgpack:",omitempty"`
@@ -57,7 +57,8 @@ func (s *Shape) In(from, to *Table) *Shape {
 	return &moved
 }
 
-func (s *Shape) fits(t *Table) bool {
+// Fits reports whether a table has all that the shape depends on.
+func (s *Shape) Fits(t *Table) bool {
 	return len(s.Terms) > 0 && t.hasColumns(s.Include) && (s.Where == nil || t.canEvaluate(s.Where)) &&
 		!slices.ContainsFunc(s.Terms, func(term Term) bool { return !t.canEvaluate(&term.Value) })
 }
@@ -92,7 +93,7 @@ func (x *Index) Covers(c *Column) bool {
 // takeShape gives a new index a shape, and the column of its entries. An index without one names a column of the partition
 // key, which cannot be dropped: see Keeps.
 func (x *Index) takeShape(t *Table, s *Shape) error {
-	if !s.fits(t) {
+	if !s.Fits(t) {
 		return invalid("A column of index %s was dropped concurrently", x.Name)
 	}
 	x.Shape, x.Column, x.Target = s, t.PartitionKey[0].Name, IndexValue

@@ -104,7 +104,7 @@ func (k *Keyspace) version() byte {
 func (t *Table) version() byte {
 	more, hasMore := t.more()
 	switch options := t.Options.Extra; {
-	case more.Constraints != nil, more.Shapes != nil, t.IsSequence():
+	case more.hasVersion13(), t.IsSequence():
 		return 13
 	case t.PartOf != [16]byte{}, t.Provisional, t.hasLogEvents(), slices.ContainsFunc(t.Columns, (*Column).hasCheckName):
 		return 13

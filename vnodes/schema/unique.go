@@ -217,6 +217,7 @@ func (e *edit) newUnique(k *Keyspace, t *Table, def UniqueDef) (*Index, error) {
 		x.Options = map[string]string{OptionConstraint: "true"}
 	}
 	e.next.Highest += 2
+	x.Sorted = e.ch.More.Sorted && t.CanSort(x)
 	x.Storage, x.Unique.Claims = e.next.Highest-1, e.next.Highest
 	return x, nil
 }

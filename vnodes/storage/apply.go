@@ -1,7 +1,10 @@
 package storage
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/cespare/xxhash/v2"
@@ -46,9 +49,10 @@ type write struct {
 	batch   *pebble.Batch // nil: nothing for the disk
 	tables  *tableSet
 	stripes stripeSet
-	slots   []uint16 // of the partitions that hold a doubt until the sync (indoubt.go)
-	ended   []uint16 // those of them whose rows the row cache can't follow
-	rows    []rowRef // that it can (rowfollow.go)
+	turns   stripeSet // that it holds (indexrows.go)
+	slots   []uint16  // of the partitions that hold a doubt until the sync (indoubt.go)
+	ended   []uint16  // those of them whose rows the row cache can't follow
+	rows    []rowRef  // that it can (rowfollow.go)
 	follow  follower
 	prefix  []byte
 	hot     []hotKey
@@ -230,9 +234,10 @@ func (e *Engine) merge(w *write, marker byte, clustering, fragment []byte) {
 
 // commit makes the write visible, in its order with whoever rewrites the same keys, and sees to done.
 func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
-	err := beforeCommit.Hit()
+	err := cmp.Or(beforeCommit.Hit(), e.indexes.readRows(w, ms))
 	e.doubt.begin(w.slots, w.ended)
 	if leases := e.leasing.leases.Load(); leases != nil && err == nil && !(*leases).Permit(ms) {
+		e.indexes.endTurns(w)
 		e.doubt.end(w.slots)
 		e.commitLater(*leases, w, ms, done)
 		return
@@ -260,13 +265,9 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 		w.tables.followRuns(w.batch, ms)
 	}
 	e.hot.unlock(&w.stripes, w.blobs)
-	if err != nil {
+	if e.indexes.endTurns(w); err != nil {
 		e.order.RUnlock()
-		e.doubt.endEntries(w.slots) // lest Pebble failed when it was visible
-		e.doubt.end(w.slots)
-		w.drop()
-		e.leave()
-		done(e.verdict(err))
+		e.failCommit(w, ms, err, done)
 		return
 	}
 	if w.memory {
@@ -289,6 +290,18 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	err = e.verdict(nil)
 	e.leave()
 	done(err)
+}
+
+// failCommit ends a commit that has failed, or begins it again.
+func (e *Engine) failCommit(w *write, ms []row.Mutation, err error, done func(error)) {
+	e.doubt.endEntries(w.slots) // lest Pebble failed when it was visible
+	if e.doubt.end(w.slots); errors.Is(err, errIndexedMeanwhile) {
+		e.commit(w, ms, done)
+		return
+	}
+	w.drop()
+	e.leave()
+	done(e.verdict(err))
 }
 
 // afterVisible does what may wait until the write is visible, and gives the keys to collapse once it is queued.
@@ -340,6 +353,10 @@ func (e *Engine) admitAgain(w *write, ms []row.Mutation) error {
 	}
 	if w.batch != nil && len(now.indexes) > 0 { // one may be new, and its build may have passed this write's rows already
 		w.addEntries(now, ms)
+		if slices.ContainsFunc(ms, func(m row.Mutation) bool { return now.readingRows(m.Storage) != nil }) {
+			w.indexed = true
+			return errIndexedMeanwhile
+		}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,8 @@ type Index struct {
 	Term func(dst, value []byte) []byte
 	// Values gives what a row is found by at a time, where that is not the one cell of Column.
 	Values func(key, clustering []byte, v row.View, now int64) [][]byte
+	// ReadsRows says that Values needs the whole row, and not only what a write has of it (indexrows.go).
+	ReadsRows bool
 	// Place makes it a view: where a row stands in it at a time; false: nowhere.
 	Place func(key, clustering []byte, v row.View, now int64) (row.Position, bool)
 	// Vector makes it a vector index (vectorindex.go), which has neither Term nor Values.
@@ -48,6 +51,7 @@ type secondaryIndexes struct {
 	rows    pageReader
 	vectors *vectorIndexes
 
+	turns   rowTurns
 	look    chan struct{} // asks the builder to look, capacity 1
 	stale   chan *matcher // what reads leave to the sweeper
 	doubted chan struct{} // wakes the sweeper for them, capacity 1
@@ -128,11 +132,16 @@ func (x *index) entries(key, prefix, partition, clustering []byte, v row.View, f
 	}
 	var one [1][]byte
 	for _, value := range x.values(one[:0], partition, clustering, v, ever) {
-		key = append(x.appendTerm(key[:0], value), markerRow)
-		key = append(append(key, prefix[storageBytes:]...), clustering...)
+		key = x.appendEntry(key[:0], value, prefix, clustering)
 		f(key, nil)
 	}
 	return key
+}
+
+// appendEntry appends the key of a value's entry for a row. prefix is that of the row's partition.
+func (x *index) appendEntry(dst, value, prefix, clustering []byte) []byte {
+	dst = append(x.appendTerm(dst, value), markerRow)
+	return append(append(dst, prefix[storageBytes:]...), clustering...)
 }
 
 // addEntries adds the entries of what is in the batch.
@@ -144,6 +153,9 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 		indexes := tables.kinds.get(m.Storage).indexes.Load()
 		if indexes == nil {
 			continue
+		}
+		if readsRows := func(x *index) bool { return x.ReadsRows }; slices.ContainsFunc(*indexes, readsRows) {
+			indexes = new(slices.DeleteFunc(slices.Clone(*indexes), readsRows))
 		}
 		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
 		if len(m.Header) > 0 {

@@ -32,7 +32,7 @@ func (e *Engine) Narrowest(leads []Lead) (best int) {
 	fewest := math.Inf(1)
 	for i := 0; i < len(leads) && fewest > 1; i++ {
 		if x := e.tables.Load().indexes[leads[i].Match.Index]; x != nil && x.ready.Load() {
-			if n := e.indexes.probe(x, leads[i], fewest); n < fewest {
+			if n := e.indexes.probe(x, leads[i], probeRangeEntries, fewest); n < fewest {
 				best, fewest = i, n
 			}
 		}
@@ -40,22 +40,57 @@ func (e *Engine) Narrowest(leads []Lead) (best int) {
 	return best
 }
 
-// Entries estimates how many entries a lead has on this node. It is math.MaxFloat64 for a range that has more than
-// probeRangeEntries, and for an index that is not ready.
-func (e *Engine) Entries(lead Lead) float64 {
+// Entries estimates how many entries a lead has on this node. It is math.MaxFloat64 for a range that has more than most,
+// and for an index that is not ready.
+func (e *Engine) Entries(lead Lead, most float64) float64 {
 	if e.enter() != nil {
 		return math.MaxFloat64
 	}
 	defer e.leave()
 	if x := e.tables.Load().indexes[lead.Match.Index]; x != nil && x.ready.Load() {
-		return e.indexes.probe(x, lead, math.Inf(1))
+		return e.indexes.probe(x, lead, most, math.Inf(1))
 	}
 	return math.MaxFloat64
 }
 
-// probe estimates a lead's entries, if they are fewer than enough.
-func (si *secondaryIndexes) probe(x *index, lead Lead, enough float64) (n float64) {
-	m, most := matcher{index: x}, float64(probeRangeEntries)
+// Stride skips some of this node's entries in a range of terms, from its start or its end. It returns the term of the
+// first entry and of the one after those skipped. Each is nil if there is none. ok is false unless the index is ready.
+func (e *Engine) Stride(lead Lead, reverse bool, skip int) (first, next []byte, ok bool) {
+	if e.enter() != nil {
+		return nil, nil, false
+	}
+	defer e.leave()
+	m := matcher{index: e.tables.Load().indexes[lead.Match.Index]}
+	if m.index == nil || !m.index.ready.Load() {
+		return nil, nil, false
+	}
+	if lead.Between == nil {
+		return nil, nil, true
+	}
+	m.between(lead.Between)
+	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: m.term, UpperBound: m.end})
+	if err != nil {
+		return nil, nil, false
+	}
+	begin, step := it.First, it.Next
+	if reverse {
+		begin, step = it.Last, it.Prev
+	}
+	if begin() {
+		_, first, _ = parseKey(nil, it.Key())
+	}
+	for ; skip > 0 && it.Valid(); skip-- {
+		step()
+	}
+	if it.Valid() {
+		_, next, _ = parseKey(nil, it.Key())
+	}
+	return first, next, it.Close() == nil
+}
+
+// probe estimates a lead's entries, if they are fewer than enough. It counts at most so many of a range.
+func (si *secondaryIndexes) probe(x *index, lead Lead, most, enough float64) (n float64) {
+	m := matcher{index: x}
 	if lead.Between != nil {
 		m.between(lead.Between)
 	} else {

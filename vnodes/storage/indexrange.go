@@ -48,10 +48,11 @@ func (r *reader) readTerms(from source, t *table) error {
 	if r.resumed && !m.index.Static && bytes.Equal(r.lower, r.resumePrefix) {
 		first = slices.Concat(first, r.from)
 	}
-	var places [][]byte
+	var entries [][]byte
+	placeOf := func(entry []byte) []byte { return entry[splitKey(entry)+1:] }
 	for ok, n := it.First(), 0; ok && n < maxRangeEntries; ok, n = it.Next(), n+1 {
-		if place := it.Key()[splitKey(it.Key())+1:]; bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
-			places = append(places, bytes.Clone(place))
+		if place := placeOf(it.Key()); bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
+			entries = append(entries, bytes.Clone(it.Key()))
 		}
 	}
 	m.walks = !it.Valid()
@@ -61,11 +62,17 @@ func (r *reader) readTerms(from source, t *table) error {
 	if !m.walks {
 		return r.readRange()
 	}
-	slices.SortFunc(places, bytes.Compare)
+	slices.SortFunc(entries, func(a, b []byte) int { return bytes.Compare(placeOf(a), placeOf(b)) })
 	r.prefix = r.prefix[:0]
-	for _, place := range slices.CompactFunc(places, bytes.Equal) {
-		if err := cmp.Or(r.ctx.Err(), r.readEntry(t, place)); err != nil || r.stopped {
+	for i, entry := range entries {
+		found, again := m.found, i > 0 && bytes.Equal(placeOf(entry), placeOf(entries[i-1]))
+		if again {
+			m.doubt(entries[i-1], nil)
+		} else if err := cmp.Or(r.ctx.Err(), r.readEntry(t, placeOf(entry))); err != nil || r.stopped {
 			return err
+		}
+		if m.found == found && len(r.spec.Slices) == 0 {
+			m.doubt(entry, nil)
 		}
 	}
 	return nil

@@ -136,9 +136,7 @@ func (e *Engine) read(ctx context.Context, from source, spec *ReadSpec, buf []by
 		if found != nil || !e.doubt.spares(spec, page) {
 			err = e.durable(ctx, spec, t, found)
 		}
-		if from == e.db {
-			e.indexes.sweepSoon(found)
-		}
+		e.indexes.sweepSoon(found)
 	}
 	if f := e.failed.Load(); f != nil {
 		return nil, *f // what was read may be from files that never were

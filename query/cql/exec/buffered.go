@@ -23,6 +23,8 @@ type Buffered interface {
 	Cluster
 	// Private reports whether a table has to be read through this cluster, and not on other nodes or from a cache.
 	Private(t *schema.Table) bool
+	// Unindexed reports whether it has written so much to a table that each read by an index takes a scan.
+	Unindexed(t *schema.Table) bool
 	// Expect announces how many rows the statement will write at most.
 	Expect(rows int) error
 	// Direct reports whether the statement's writes take effect at once after all.

@@ -26,6 +26,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		}
 	}
 	r.recordOrder(&ch)
+	r.askForSorted(&ch)
 	if c.AssignID {
 		ch.ID = r.x.sources.Timeuuid()
 	}
@@ -75,6 +76,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if err != nil {
 		return nil, placed(c, err)
 	}
+	r.awaitSorted(before, &ch)
 	res := &Result{Kind: ResultVoid}
 	if target != (schema.Target{}) && !c.Truncate {
 		res.Kind, res.Change = ResultSchemaChange, Change(target)

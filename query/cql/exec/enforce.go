@@ -43,7 +43,7 @@ type change struct {
 
 // isConstrained reports whether writes to a table need a look at their rows.
 func isConstrained(catalog *schema.Catalog, t *schema.Table) bool {
-	return t.Constraints.Enforced() || catalog.IsLinked(t)
+	return t.Constraints.Enforced() || catalog.IsLinked(t) || hasSortedIndex(t)
 }
 
 // needsTransaction reports whether a write to one partition of a table may read or write others.
@@ -144,7 +144,7 @@ func (e *enforcer) apply(writes []coordinator.Write, moves []move, derived bool)
 	for _, w := range writes {
 		e.record(withoutGenerated(e.r.x.current(w.Table), w))
 	}
-	for _, step := range []func(*change) ([]coordinator.Write, error){e.move, e.generate} {
+	for _, step := range []func(*change) ([]coordinator.Write, error){e.move, e.generate, e.restate} {
 		var added []coordinator.Write
 		for i := range changes {
 			more, err := step(&changes[i])

@@ -404,6 +404,11 @@ func (w *walk) shape(spec *storage.ReadSpec) {
 
 // lead says what replicas may look for by an index.
 func (w *walk) lead(spec *storage.ReadSpec) error {
+	if terms := w.r.params.Terms; terms != nil && fault.Index.Allowed() {
+		lead := terms.Lead()
+		spec.Match, spec.Between = lead.Match, lead.Between
+		return nil
+	}
 	if len(w.sel.Where.Filters) == 0 && w.sel.Where.Keys != nil || w.sel.Distinct || !fault.Index.Allowed() {
 		return nil
 	}
@@ -445,8 +450,11 @@ func (w *walk) found(spec *storage.ReadSpec) (most int) {
 
 // everyRow reports whether each live row that is read is a row of the result, in this order.
 func (w *walk) everyRow() bool {
-	return !w.sel.Grouped && len(w.sel.Where.Filters) == 0 && !w.dropped && w.sel.Sort == nil
+	return !w.sel.Grouped && !w.filters() && !w.dropped && w.sel.Sort == nil
 }
+
+// filters reports whether rows that are read may fail a condition.
+func (w *walk) filters() bool { return len(w.sel.Where.Filters) > 0 || w.r.params.Terms != nil }
 
 // fetch reads the next page.
 func (w *walk) fetch(spec *storage.ReadSpec) ([]byte, error) {
@@ -478,6 +486,9 @@ type reading struct {
 // begin asks for a page.
 func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
 	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
+	if terms := w.r.params.Terms; terms != nil {
+		req.MayMatch = terms.MayAdd
+	}
 	if w.sel.Sort == nil { // else the rows' keys are looked at when all pages were read
 		if r.in = w.r.x.rooms.take(spec, w.r.params.RowBytes); r.in != nil {
 			req.Room = r.in.bytes
@@ -619,6 +630,9 @@ func (w *walk) row() (full bool, err error) {
 		return false, w.buried(1)
 	}
 	w.sawRow = true
+	if terms := w.r.params.Terms; terms != nil && !terms.Has(w.key, w.reader.Clustering, w.reader.Row, w.r.env.Now) {
+		return false, nil
+	}
 	if w.sel.Distinct || w.o.skipsPartition() {
 		return false, nil
 	}
@@ -658,7 +672,7 @@ func (w *walk) row() (full bool, err error) {
 // endsFull reports whether the client's page ends with the row just given, whatever follows. Where rows are filtered, the next one that passes may lie at the end
 // of the table: nobody waits for it only to learn that there is one.
 func (w *walk) endsFull() bool {
-	return len(w.sel.Where.Filters) > 0 && !w.sel.Grouped && w.o.left != 0 && w.o.full()
+	return w.filters() && !w.sel.Grouped && w.o.left != 0 && w.o.full()
 }
 
 // endBeforeRow ends the client's page in front of the row at hand, which is beyond it.

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"unicode"
 
@@ -40,7 +41,23 @@ func (w *Where) Leads(env *Env) ([]storage.Lead, error) {
 			ranges[same].Between.High = high
 		}
 	}
-	return append(terms, ranges...), nil
+	return w.withSorted(append(terms, ranges...)), nil
+}
+
+// withSorted replaces the values in the leads of sorted indexes by terms.
+func (w *Where) withSorted(leads []storage.Lead) []storage.Lead {
+	out := leads[:0]
+	for _, l := range leads {
+		x := w.Table.Indexes[slices.IndexFunc(w.Table.Indexes, func(x *schema.Index) bool { return x.Storage == l.Match.Index })]
+		ok := true
+		if bounds := cmp.Or(l.Between, &storage.Between{}); x.Sorted {
+			l, ok = sortedLead(w.Table, x, l.Match.Value, bounds.Low, bounds.High)
+		}
+		if ok {
+			out = append(out, l)
+		}
+	}
+	return out
 }
 
 // GlobalLead returns the lookup in a global index that finds all rows, or nil. Of several, it is the first with the
@@ -75,7 +92,7 @@ func (w *Where) GlobalLead(env *Env) (best *storage.Match, err error) {
 // leads reports whether all that satisfies a relation has an entry in an index.
 func (w *Where) leads(x *schema.Index, r *Relation) bool {
 	switch col := r.Columns[0]; {
-	case len(r.Columns) != 1 || !w.Table.Keeps(x):
+	case len(r.Columns) != 1 || !w.Table.Keeps(x) || x.Sorted && !w.Table.BeginsWith(x, col):
 		return false
 	case col.Kind == schema.PartitionKey && len(w.Table.Statics) > 0: // statics without rows have no entry
 		return false

@@ -32,6 +32,7 @@ type conn struct {
 	backend *backend
 	cancel  atomic.Pointer[context.CancelCauseFunc] // of the message at hand
 	broken  error                                   // of a write
+	unsent  int                                     // about the bytes that wait for a flush
 	reply   *reply                                  // of a Session, which has no socket and no Backend; nil on the PostgreSQL port
 
 	settings sessionSettings
@@ -78,6 +79,9 @@ func (c *conn) interrupt() {
 	}
 }
 
+// As in PostgreSQL, answers wait for Sync or Flush until there are sendBytes of them. Each counts as messageBytes beside its values.
+const sendBytes, messageBytes = 8 << 10, 64
+
 // Send queues a message for the client.
 func (c *conn) Send(m pgproto3.BackendMessage) {
 	if c.reply != nil {
@@ -85,12 +89,21 @@ func (c *conn) Send(m pgproto3.BackendMessage) {
 		return
 	}
 	c.Backend.Send(m)
+	c.unsent += messageBytes
+	switch m := m.(type) {
+	case *pgproto3.DataRow:
+		for _, value := range m.Values {
+			c.unsent += len(value)
+		}
+	case *pgproto3.NoticeResponse:
+		c.unsent += sendBytes
+	}
 }
 
 func (c *conn) flush() error {
 	if c.broken == nil && c.reply == nil {
 		_ = c.socket.SetWriteDeadline(time.Now().Add(writeTimeout)) // of a closed socket the write tells
-		c.broken = c.Flush()
+		c.broken, c.unsent = c.Flush(), 0
 	}
 	return c.broken
 }
@@ -163,9 +176,9 @@ func (c *conn) serve() error {
 			c.abort()
 			failed = true
 		}
-		if idle {
+		if _, asked := m.(*pgproto3.Flush); idle {
 			failed, err = false, c.ready()
-		} else {
+		} else if asked || failed || c.unsent >= sendBytes {
 			err = c.flush()
 		}
 		if err != nil {
@@ -201,6 +214,10 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {
 	ctx, cancel := context.WithCancelCause(budget.With(c.server.ctx, c.account))
 	defer cancel(nil)
 	c.cancel.Store(&cancel)
-	defer c.socket.watch(cancel)()
+	switch m.(type) {
+	case *pgproto3.Bind, *pgproto3.Describe: // they wait for nothing
+	default:
+		defer c.socket.watch(cancel)()
+	}
 	return c.answer(ctx, m)
 }

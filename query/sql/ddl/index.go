@@ -86,8 +86,13 @@ func (s *script) needsShape(t *schema.Table, x *syntax.IndexDefinition) bool {
 	if x.Columns == nil || x.Where != nil || x.Include != nil || x.NullsEqual || x.Method != "" {
 		return true
 	}
-	if !inDatabase(s.keyspaceOf(t)) || x.Global || x.Terms == nil {
+	if x.Global || x.Terms == nil {
 		return false
+	}
+	if !inDatabase(s.keyspaceOf(t)) {
+		c, _ := t.Column(x.Columns[0])
+		sorts := s.engine.HasConstraints() && t.CanSort(&schema.Index{Column: c.Name})
+		return sorts && !x.Unique && (len(x.Columns) > 1 || c.Kind == schema.PartitionKey)
 	}
 	plain := func(term syntax.IndexTerm) bool { return !term.Desc && !term.NullsFirst && term.Class == "" }
 	return !x.Unique || slices.ContainsFunc(x.Terms, func(term syntax.IndexTerm) bool { return !plain(term) })
@@ -165,8 +170,9 @@ func (s *script) addShaped(t *schema.Table, x *syntax.IndexDefinition, constrain
 	if index.Name == "" {
 		index.Name = freeName(t.Name, words, suffix, func(name string) bool { return isTaken(s.keyspaceOf(t), name) })
 	}
-	if !x.Unique && (x.Method != "" || !shape.Terms[0].Value.IsColumn()) {
-		s.remark("index %s is recorded, but queries do not use it: only btree indexes that begin with a column have entries", index.Name)
+	if !x.Unique && (x.Method != "" || !shape.Terms[0].Value.IsColumn() && !plan.CanSort(t, shape)) {
+		s.remark("index %s is recorded, but queries do not use it: it has entries only as a btree of numbers, texts, times, "+
+			"uuids or booleans, whose expressions name no type or function of the schema", index.Name)
 	}
 	return s.add(indexPlan(t, index))
 }

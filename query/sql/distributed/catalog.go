@@ -61,9 +61,6 @@ func (q *query) Activity() (list []pgcatalog.Activity) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, c := range q.mu.cursors {
-		if c.finished.Load() { // its client may already run the next statement
-			continue
-		}
 		list = append(list, pgcatalog.Activity{
 			Role: c.terms.Identity, Text: c.plan.Text, Session: c.plan.Settings, Start: c.begun, Waits: c.idle.Load() != 0,
 		})

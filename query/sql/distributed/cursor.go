@@ -1,6 +1,7 @@
 package distributed
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -45,26 +46,22 @@ var (
 	errState = wire.Errorf(wire.CodeProtocol, "Invalid value for the paging state: it belongs to another statement")
 )
 
-// cursor is a query on a goroutine of its own, which stands still between pages.
+// cursor is a query on a coroutine, which stands still between pages.
 type cursor struct {
 	*query
 	id     cursorID
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	wishes chan wish
 	memory *budget.Account // of the query, on this node
 	idle   atomic.Int64    // since when it waits for its client, in ns; 0: it works
 
-	finished atomic.Bool   // the last page is ready
-	ended    chan struct{} // closed when the goroutine has ended
-	failure  error         // with which it has
-}
-
-// wish is for a page.
-type wish struct {
-	page   uint32
-	rows   int
-	answer chan *exec.Result // nil is sent where the page isn't there
+	turn    chan struct{} // whoever has put a value into it may resume the query, and use the rest
+	worker  *coroutine    // nil once it has ended
+	next    uint32        // the number of the next page
+	wanted  int           // rows that the next page may have; 0: any number
+	last    *exec.Result  // the page before that
+	failure error         // with which it has ended
+	unwatch func()        // ends the wait for its client; or nil
 }
 
 func (r *Runner) open(q *query) (*cursor, error) {
@@ -84,25 +81,48 @@ func (r *Runner) open(q *query) (*cursor, error) {
 	if r.Pool.Used() > r.Pool.Total-r.Pool.Total/4 {
 		r.evict()
 	}
-	c := &cursor{query: q, wishes: make(chan wish), ended: make(chan struct{}), memory: r.Pool.Memory.Open()}
+	c := &cursor{query: q, turn: make(chan struct{}, 1), memory: r.Pool.Memory.Open(), worker: r.takeCoroutine()}
 	_, _ = rand.Read(c.id[:]) // it never fails
 	c.ctx, c.cancel = context.WithCancelCause(budget.With(r.life, c.memory))
+	c.worker.job = func() { c.failure = r.guard(c.serve) }
 	r.mu.cursors[c.id] = c
-	r.running.Go(func() {
-		err := r.guard(c.serve)
-		c.memory.Close()
-		c.releaseSnapshot()
-		r.mu.Lock()
-		delete(r.mu.cursors, c.id)
-		r.mu.Unlock()
-		if err == nil {
-			err = errGone
-		}
-		c.cancel(err)
-		c.failure = err
-		close(c.ended)
-	})
+	r.running.Add(1)
 	return c, nil
+}
+
+// resume runs the query to the end of a page or to its own. REQUIRES: the turn is held, and the query has not ended.
+func (c *cursor) resume() {
+	if c.unwatch != nil {
+		c.unwatch()
+	}
+	c.idle.Store(0)
+	if ended := c.worker.resume(); !ended {
+		c.idle.Store(time.Now().UnixNano())
+		expiry, stop := time.AfterFunc(MaxIdle, func() { c.cancel(errGone) }), context.AfterFunc(c.ctx, c.unwind)
+		c.unwatch = func() {
+			expiry.Stop()
+			stop()
+		}
+		return
+	}
+	c.memory.Close()
+	c.releaseSnapshot()
+	c.cancel(cmp.Or[error](c.failure, errGone))
+	c.mu.Lock()
+	delete(c.mu.cursors, c.id)
+	c.leaveCoroutine(c.worker)
+	c.mu.Unlock()
+	c.worker = nil
+	c.running.Done()
+}
+
+// unwind ends a query that was cancelled between two pages.
+func (c *cursor) unwind() {
+	c.turn <- struct{}{}
+	defer func() { <-c.turn }()
+	if c.worker != nil {
+		c.resume()
+	}
 }
 
 // evict ends the cursor that has been idle longest; false: all work. REQUIRES: mu is held.
@@ -122,19 +142,20 @@ func (r *Runner) evict() bool {
 }
 
 func (c *cursor) serve() {
-	w, page := c.await(0, nil), &exec.Result{}
+	page := &exec.Result{}
+	eval.Check(context.Cause(c.ctx))
 	c.chargeStatement()
 	rows := budget.NewMeter(c.ctx, nil) // twice the largest page: it is copied when it grows
 	c.run(c.ctx, func(columns ...*eval.Vector) {
 		for i := range columns[0].Null {
-			if w.rows > 0 && (page.RowCount == w.rows || len(page.Rows) >= pageBytes) {
+			if c.wanted > 0 && (page.RowCount == c.wanted || len(page.Rows) >= pageBytes) {
 				if !c.Writes() {
 					c.requireSnapshot()
 				}
-				page.PageState = eval.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, w.page + 1}))
-				c.idle.Store(time.Now().UnixNano())
-				w.answer <- page
-				w, page = c.await(w.page+1, page), &exec.Result{}
+				page.PageState = eval.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, c.next + 1}))
+				c.last, c.next, page = page, c.next+1, &exec.Result{}
+				c.worker.pause()
+				eval.Check(context.Cause(c.ctx))
 			}
 			for _, v := range columns {
 				if page.Rows = v.AppendElement(page.Rows, i); len(page.Rows) > exec.MaxResult {
@@ -148,30 +169,7 @@ func (c *cursor) serve() {
 	if !c.Writes() {
 		c.confirmReads(c.ctx)
 	}
-	c.finished.Store(true)
-	w.answer <- page
-}
-
-// await waits until a page is wished for. The one before is given again to a client that has lost it.
-func (c *cursor) await(page uint32, before *exec.Result) wish {
-	for expired := time.After(MaxIdle); ; {
-		select {
-		case w := <-c.wishes:
-			switch w.page {
-			case page:
-				c.idle.Store(0)
-				return w
-			case page - 1:
-				w.answer <- before
-			default:
-				w.answer <- nil
-			}
-		case <-expired:
-			eval.Fail(errGone)
-		case <-c.ctx.Done():
-			eval.Fail(context.Cause(c.ctx))
-		}
-	}
+	c.last, c.next = page, c.next+1
 }
 
 // page returns a page, unless the role's rights have changed since the query began. That ends the query: the rows that
@@ -189,37 +187,37 @@ func (c *cursor) page(ctx context.Context, number uint32, rows int) (*exec.Resul
 	return &exec.Result{Rows: res.Rows, RowCount: res.RowCount, PageState: res.PageState, Warnings: c.takeWarnings()}, nil
 }
 
-func (r *Runner) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, r.Timeout, fmt.Errorf("the query timed out after %v (sql_request_timeout)", r.Timeout))
+// timedOut is the error of a page that takes longer than Timeout.
+type timedOut time.Duration
+
+func (t timedOut) Error() string {
+	return fmt.Sprintf("the query timed out after %v (sql_request_timeout)", time.Duration(t))
 }
 
-// ask gives a page. Who stops waiting for it ends the query.
+func (r *Runner) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, r.Timeout, timedOut(r.Timeout))
+}
+
+// ask gives a page. Who stops waiting for it ends the query. The page before is given again to a client that has lost it.
 func (c *cursor) ask(ctx context.Context, page uint32, rows int) (*exec.Result, error) {
-	ctx, cancel := c.withTimeout(ctx)
-	defer cancel()
-	w := wish{page, rows, make(chan *exec.Result, 1)}
-	for wishes := c.wishes; ; {
-		select {
-		case wishes <- w:
-			wishes = nil
-		case res := <-w.answer:
-			if res == nil {
-				return nil, errGone
-			}
-			return res, nil
-		case <-ctx.Done():
-			if c.cancel(context.Cause(ctx)); c.Writes() {
-				return c.endOfWrite(w)
-			}
-			return nil, context.Cause(ctx)
-		case <-c.ctx.Done():
-			if c.Writes() {
-				return c.endOfWrite(w)
-			}
-			if len(w.answer) == 0 {
-				return nil, context.Cause(c.ctx)
-			}
-		}
+	defer time.AfterFunc(c.Timeout, func() { c.cancel(timedOut(c.Timeout)) }).Stop()
+	defer context.AfterFunc(ctx, func() { c.cancel(context.Cause(ctx)) })()
+	if err := context.Cause(ctx); err != nil {
+		c.cancel(err)
+	}
+	c.turn <- struct{}{}
+	defer func() { <-c.turn }()
+	if c.worker != nil && page == c.next {
+		c.wanted = rows
+		c.resume()
+	}
+	switch cause := context.Cause(c.ctx); {
+	case c.failure == nil && page+1 == c.next && (c.worker == nil || cause == nil):
+		return c.last, nil
+	case c.failure != nil && c.Writes(): // it says how far the write has come
+		return nil, c.failure
+	default:
+		return nil, cmp.Or[error](cause, errGone)
 	}
 }
 

@@ -101,6 +101,7 @@ type Runner struct {
 	mu struct {
 		sync.Mutex
 		cursors map[cursorID]*cursor
+		spare   []*coroutine
 		plans   map[uint64]*guestPlan // of other nodes' statements, by their fingerprints
 	}
 }
@@ -132,6 +133,7 @@ func (r *Runner) Close() {
 	r.end(errClosed)
 	r.mu.Unlock()
 	r.running.Wait()
+	r.stopCoroutines()
 	r.blocks.Clear()
 	r.hosted.clear()
 	r.leases.clear()
@@ -141,7 +143,7 @@ func (r *Runner) Close() {
 func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (res *exec.Result, err error) {
 	if len(params.PageState) > 0 {
 		res, err = r.resume(ctx, p, params)
-	} else {
+	} else if res, err = r.readRow(ctx, p, params); res == nil && err == nil {
 		res, err = r.begin(ctx, p, params, false)
 		if errors.Is(err, errNeedsSnapshot) {
 			res, err = r.begin(ctx, p, params, true)
@@ -199,7 +201,6 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	}
 	res, err := c.page(ctx, 0, params.PageSize)
 	if err != nil && q.whole != nil && q.whole.failed.Load() {
-		<-c.ended
 		return nil, errNeedsSnapshot
 	}
 	return res, err

@@ -33,26 +33,46 @@ func (q *query) IndexCost(t *schema.Table, leads []storage.Lead) float64 {
 	return cost.(float64)
 }
 
-func (q *query) probe(t *schema.Table, sample []storage.Lead, all int) (entries float64) {
-	node, ok := q.Runner.exec.Cluster().(interface {
-		systables.Estimator
-		Entries(storage.Lead) float64
-	})
+// indexed is a Cluster with local indexes.
+type indexed interface {
+	systables.Estimator
+	Entries(lead storage.Lead, most float64) float64
+	Stride(lead storage.Lead, reverse bool, skip int) (first, next []byte, ok bool)
+}
+
+func (q *query) probe(t *schema.Table, sample []storage.Lead, all int) float64 {
+	node, ok := q.Runner.exec.Cluster().(indexed)
 	if !ok {
 		return 0
 	}
-	for _, l := range sample {
-		entries += min(node.Entries(l), math.MaxInt64) * float64(all) / float64(len(sample))
+	count := func(most float64) (entries float64) {
+		for _, l := range sample {
+			entries += min(node.Entries(l, most), math.MaxInt64) * float64(all) / float64(len(sample))
+		}
+		return entries
 	}
+	entries := count(fewEntries)
 	if entries <= fewEntries || !q.exec.Guardrails().AllowFiltering {
 		return entries
 	}
-	rows, mean, err := node.Estimate(t.Storage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken})
-	if len(t.Clustering) > 0 {
-		rows *= max(1, mean/assumedRow)
+	most := rowsOf(node, t) / rowsPerEntry
+	if entries >= math.MaxInt64 && most > fewEntries {
+		entries = count(most)
 	}
-	if err != nil || entries*rowsPerEntry > float64(rows) {
+	if entries > most {
 		return math.Inf(1)
 	}
 	return entries
+}
+
+// rowsOf estimates the rows of a table on this node.
+func rowsOf(node indexed, t *schema.Table) float64 {
+	rows, mean, err := node.Estimate(t.Storage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken})
+	if err != nil {
+		return 0
+	}
+	if len(t.Clustering) > 0 {
+		rows *= max(1, mean/assumedRow)
+	}
+	return float64(rows)
 }

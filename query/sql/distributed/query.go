@@ -57,7 +57,6 @@ type query struct {
 	rights   exec.Rights      // zero on a node that runs a task for another
 	backend  settings.Backend // nil there too, and outside the PostgreSQL port
 	warnings warnings
-	planned  *sync.Map               // the CQL of its scans, by planKey
 	header   func() (request, error) // what all its tasks have in common
 	costs    sync.Map                // what IndexCost has answered
 	failed   sync.Map                // of the nodes that didn't answer a task: they get no more
@@ -71,6 +70,7 @@ type query struct {
 	flows    map[operators.Node]*flow
 	shuffles map[*sql.Shuffle]*shuffled
 	locked   map[int]*lockedScan // by the scan's number
+	bands    map[int]*sql.Keys   // likewise
 
 	begun                                 time.Time
 	known                                 atomic.Int64 // pages that are read or are to be
@@ -87,7 +87,7 @@ func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
 		reading: map[*sql.Scan]*reading{}, moved: map[*sql.Join]*move{},
 		flows: map[operators.Node]*flow{}, shuffles: map[*sql.Shuffle]*shuffled{}, locked: map[int]*lockedScan{},
 	}
-	q.planned, q.header = &sync.Map{}, sync.OnceValues(q.newHeader)
+	q.header = sync.OnceValues(q.newHeader)
 	return q
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -303,14 +302,12 @@ func (q *query) check(t *task) error {
 // guestPlan is the plan of another node's statement.
 type guestPlan struct {
 	*plan.Plan
-	planned sync.Map // as in query
 }
 
 // queryFor returns the query that a request is a part of.
 func (r *Runner) queryFor(ctx context.Context, req *request) *query {
 	p := r.planFor(ctx, req)
 	q := r.newQuery(p.Plan, req.Terms)
-	q.planned = &p.planned
 	q.joinSnapshot()
 	return q
 }

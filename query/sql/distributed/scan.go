@@ -39,9 +39,11 @@ type task struct {
 	Join   *joinTask // that the page goes through; or nil
 	Into   *target   // the shuffle that keeps its rows, on a node that takes part; or nil
 
-	key    [][]byte // of a partition, in the place of Range; such tasks don't travel
-	first  int      // if not 0, the scan ends once so many rows have met its conditions
-	nearby bool     // it is too little work to be sent elsewhere, if this node is an owner
+	key    [][]byte    // of a partition, in the place of Range; such tasks don't travel
+	terms  *plan.Terms // of a sorted index; then key is empty
+	few    int         // if not 0, the size of the first page
+	first  int         // if not 0, the scan ends once so many rows have met its conditions
+	nearby bool        // it is too little work to be sent elsewhere, if this node is an owner
 }
 
 // outcome of a task.
@@ -111,7 +113,7 @@ func (s *scan) planOf(selectors []string, where sql.Restriction) *plan.Plan {
 		read = append(append(read, ';'), id...)
 	}
 	key := planKey{s.node.Number, string(read), slices.Contains(s.terms.Masked, s.node.Number)}
-	if p, ok := s.planned.Load(key); ok {
+	if p, ok := s.Reads.Load(key); ok {
 		return p.(*plan.Plan)
 	}
 	p := s.node.Plan(selectors, where, &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
@@ -119,7 +121,7 @@ func (s *scan) planOf(selectors []string, where sql.Restriction) *plan.Plan {
 		p.Body = p.Masked.Select
 	}
 	p.Masked = nil // SELECT_MASKED is not required: a scan's WHERE clause has its own token ranges, or unmasked columns
-	s.planned.Store(key, p)
+	s.Reads.Store(key, p)
 	return p
 }
 
@@ -268,8 +270,13 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 	}
 	node.CheckExpired(x)
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
-		if len(keys.Values) > maxUnpinnedReads {
+		if keys.Index != "" || keys.Range {
+			q.alwaysPin()
+		} else if len(keys.Values) > maxUnpinnedReads {
 			q.requireSnapshot()
+		}
+		if keys.Terms != nil {
+			return q.termTasks(keys), sql.Restriction{}
 		}
 		if !node.Sought() {
 			warnings, err := q.exec.GuardPartitions(node.Table.Name, len(keys.Values))
@@ -277,11 +284,11 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 			q.warnings.add(warnings)
 		}
 		for _, key := range keys.Values {
-			list = append(list, task{key: append([][]byte{}, key...), first: keys.First})
+			list = append(list, task{key: append([][]byte{}, key...), first: keys.First, few: keys.First})
 		}
 		return list, keys.Restriction
 	}
-	if q.requireSnapshot(); !q.exec.Guardrails().AllowFiltering {
+	if q.alwaysPin(); !q.exec.Guardrails().AllowFiltering {
 		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
 			"restrict the partition key", node.Table.Name)
 	}
@@ -385,9 +392,9 @@ func (s *scan) page(ctx context.Context, t *task) page {
 		if t.key == nil {
 			values = bounds(t.Range)
 		}
-		params := &exec.Params{Values: values, PageSize: pageRows, PageState: t.After, Keys: s.keys}
-		if t.first > 0 && t.After == nil {
-			params.PageSize = min(t.first, pageRows)
+		params := &exec.Params{Values: values, PageSize: pageRows, PageState: t.After, Keys: s.keys, Terms: t.terms}
+		if t.few > 0 && t.After == nil {
+			params.PageSize = min(t.few, pageRows)
 		}
 		p = s.pageOf(s.readPage(ctx, s.scans, s.cql, params))
 	}

@@ -164,7 +164,7 @@ func (q *query) readWhole(ctx context.Context, pinned bool) error {
 	publishing := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) }
 	// Starting again would repeat a function's effects, or the scan of another table.
 	locksInJoin := q.Locks && len(q.Scans) > 1
-	if !pinned && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, publishing) {
+	if !pinned && !q.Pins.Load() && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, publishing) {
 		return nil
 	}
 	var taken *txn.Snapshot
@@ -227,6 +227,14 @@ func (q *query) requireSnapshot() {
 	if q.whole != nil && q.whole.snapshot == nil {
 		eval.Fail(q.whole.giveUp())
 	}
+}
+
+// alwaysPin is requireSnapshot for what later runs of the statement will do too. They take their snapshot at once.
+func (q *query) alwaysPin() {
+	if q.whole != nil && q.whole.snapshot == nil {
+		q.Pins.Store(true)
+	}
+	q.requireSnapshot()
 }
 
 // confirmReads ends a query without a snapshot unless its reads so far have seen whole transactions.

@@ -37,18 +37,6 @@ func (q *query) runWrite(ctx context.Context, x *eval.Run, run func()) {
 	}
 }
 
-// endOfWrite waits for a write that has ended or was cancelled. It returns the last page if the write has succeeded all
-// the same, and otherwise an error that says how far it came.
-func (c *cursor) endOfWrite(w wish) (*exec.Result, error) {
-	<-c.ended
-	if len(w.answer) > 0 {
-		if res := <-w.answer; res != nil && res.PageState == nil {
-			return res, nil
-		}
-	}
-	return nil, c.failure
-}
-
 // Default implements sql.Writer.
 func (q *query) Default(e *plan.Expr) []byte { return eval.Must(q.writer.Default(e)) }
 

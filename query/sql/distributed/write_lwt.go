@@ -34,14 +34,13 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 	results := make([][][]byte, rows.N) // the needed values of sql.Write.Current; nil: the row was not written
 	var all sync.WaitGroup
 	var failure atomic.Pointer[error]
-	var memory [maxTransactions]budget.Meter
-	for n, lane := range lanes {
+	for _, lane := range lanes {
 		if lane == nil {
 			continue
 		}
-		memory[n].Open(x.Ctx, nil)
-		defer memory[n].Reset()
-		all.Go(func() {
+		memory := budget.NewMeter(x.Ctx, nil)
+		defer memory.Reset()
+		run := func() {
 			own := q.newRun(x.Ctx)
 			own.Pace = nil // it must not rest inside a Paxos round
 			defer own.Close()
@@ -51,14 +50,19 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 					c := &rowChange{Write: w, x: own, input: rows.Slice(i, i+1), key: rows.keys[i], need: need}
 					results[i] = c.run(q.writer, rows.sweeping)
 					for _, v := range results[i] {
-						eval.Check(memory[n].Charge(2 * len(v)))
+						eval.Check(memory.Charge(2 * len(v)))
 					}
 				}
 			})
 			if err != nil {
 				failure.CompareAndSwap(nil, &err)
 			}
-		})
+		}
+		if len(lane) == rows.N { // nothing would run beside it
+			x.Pace.Wait(run)
+		} else {
+			all.Go(run)
+		}
 	}
 	x.Pace.Wait(all.Wait)
 	if err := failure.Load(); err != nil {

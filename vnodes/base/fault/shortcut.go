@@ -50,6 +50,8 @@ var (
 	JoinPushdown      = newShortcut("join-pushdown")      // a join runs on the replicas of its largest table
 	Shuffle           = newShortcut("shuffle")            // a join, group or window runs on partitions, on all nodes
 	KeyLookup         = newShortcut("key-lookup")         // a scan reads by primary key or index
+	IndexOrder        = newShortcut("index-order")        // the first rows of an order are found by a sorted index
+	OneRow            = newShortcut("one-row")            // a query of one row by its key runs without operators
 	HashJoin          = newShortcut("hash-join")          // a join hashes its keys instead of comparing all pairs
 	IntegerKeys       = newShortcut("integer-keys")       // a join finds integer keys in an array or a bitmap
 	SemiJoin          = newShortcut("semi-join")          // [NOT] EXISTS is planned as a semi or anti join

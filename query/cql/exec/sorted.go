@@ -1,0 +1,109 @@
+package exec
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// A replica that has missed writes to a row makes the row's entry of a mix of old and new values. So a write that changes
+// one column of a sorted index writes all of them, NULLs too. Every quorum then has a replica with the right entry.
+
+// askForSorted has a change make its indexes sorted where they can be.
+func (r *request) askForSorted(ch *schema.Change) {
+	k, ok := r.x.Catalog().Keyspace(ch.Keyspace)
+	if !ok || !k.SQL || !r.clusterHas(schema.ConstraintsVersion) {
+		return
+	}
+	switch t := k.Tables.Get(ch.Name); {
+	case ch.Op == schema.CreateTable:
+		ch.More.Sorted, ch.More.KeyOrder = true, k.Place.Database != ""
+	case ch.Op == schema.CreateIndex && t != nil:
+		ch.More.Sorted = ch.More.SQL == nil || ch.More.SQL.Shape == nil || plan.CanSort(t, ch.More.SQL.Shape)
+	}
+}
+
+// CREATE INDEX waits up to buildPatience for this node's entries of a sorted index, so that the next query can use them.
+const buildPatience, buildPoll = 8 * time.Second, time.Millisecond
+
+func (r *request) awaitSorted(before *schema.Catalog, ch *schema.Change) {
+	node, knows := r.x.cluster.(interface{ Built(row.StorageID) bool })
+	t, exists := r.x.Catalog().Table(ch.Keyspace, ch.Name)
+	if !knows || !exists || ch.Op != schema.CreateIndex {
+		return
+	}
+	building := func(x *schema.Index) bool { return x.Sorted && x.Storage > before.Highest && !node.Built(x.Storage) }
+	for begun := time.Now(); slices.ContainsFunc(t.Indexes, building) && time.Since(begun) < buildPatience; {
+		if clock.Sleep(r.ctx, buildPoll+time.Since(begun)/16) != nil {
+			return
+		}
+	}
+}
+
+func hasSortedIndex(t *schema.Table) bool {
+	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Sorted }) && t.Transactional()
+}
+
+// restate returns the write of the columns that a change leaves as they are, and that share an index with those that it changes.
+func (e *enforcer) restate(c *change) ([]coordinator.Write, error) {
+	t := c.to.table
+	if !hasSortedIndex(t) {
+		return nil, nil
+	}
+	after, err := e.after(c.to)
+	if err != nil || len(after) == 0 || !after.LiveAt(e.now) {
+		return nil, err
+	}
+	isNew := !c.from.is(c.to) || len(c.before) == 0 || !c.before.LiveAt(e.now)
+	changed := func(column *schema.Column) bool {
+		was, is := e.cellIn(c.before, column), e.cellIn(after, column)
+		return isNew || was.Kind != is.Kind || was.Expiry != is.Expiry || !bytes.Equal(was.Value, is.Value)
+	}
+	var b row.Builder
+	var done []*schema.Column
+	for _, x := range t.Indexes {
+		if !x.Sorted {
+			continue
+		}
+		columns := slices.DeleteFunc(t.SortedBy(x), func(column *schema.Column) bool { return column.Kind != schema.Regular })
+		if !slices.ContainsFunc(columns, changed) {
+			continue
+		}
+		if err := e.checkTerms(x, c.to, after); err != nil {
+			return nil, err
+		}
+		for _, column := range columns {
+			if cell := e.cellIn(after, column); cell.Timestamp < e.tx.Stamp && !slices.Contains(done, column) {
+				cell.Timestamp, done = e.stamp(), append(done, column)
+				b.Add(cell)
+			}
+		}
+	}
+	if done == nil {
+		return nil, nil
+	}
+	return []coordinator.Write{c.to.write(b.Append(nil))}, nil
+}
+
+// cellIn returns a column's cell if it is live, and otherwise a tombstone.
+func (e *enforcer) cellIn(v row.View, c *schema.Column) row.Cell {
+	cell, ok := v.Find(c.ID)
+	if ok && (cell.LiveAt(e.now) || cell.Kind == row.Tombstone) {
+		return cell
+	}
+	return row.Cell{Column: c.ID, Kind: row.Tombstone}
+}
+
+// checkTerms fails if an expression of an index does for a row. The claims of a unique index see to that themselves.
+func (e *enforcer) checkTerms(x *schema.Index, ref rowRef, v row.View) (err error) {
+	if x.Unique == nil && x.IsComputed() {
+		_, err = e.r.x.claimIn(x, ref, v, e.now)
+	}
+	return err
+}

@@ -1,0 +1,278 @@
+package plan
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// A row's term in a sorted index has a part for each column or expression, and is cut at storage.MaxTermBytes:
+//
+//	NULL      | 01 | if NULLs come first, else | FE |
+//	a value   | its encoding as a clustering key, which begins with a byte between those two |
+//
+// A uuid is encoded as a blob, and -0 as 0. So terms are in SQL's order, and no part begins with 00 or FF.
+const (
+	nullsFirst, nullsLast = 0x01, 0xFE
+	// AfterParts sorts after all parts, so a term that begins with some bytes is below those bytes and it.
+	AfterParts = 0xFF
+)
+
+// Sorted is a sorted index, ready to give the terms of rows. It is safe for concurrent use.
+type Sorted struct {
+	*schema.Index
+	Table *schema.Table
+	Parts []Part // those before the first whose type is not sortable
+
+	where    *Formula
+	regulars []*schema.Column // that it reads
+	readsKey bool
+}
+
+// Part is a column or an expression of a sorted index.
+type Part struct {
+	schema.Term
+	Type    *types.Type
+	Column  *schema.Column // nil: it is an expression
+	formula *Formula
+}
+
+// NewSorted compiles an index. It returns nil if the index cannot have entries. Its expressions must compile without the
+// catalog, because a replica has to get the same terms whatever it knows of other objects.
+func NewSorted(t *schema.Table, x *schema.Index) *Sorted {
+	s, alone := &Sorted{Index: x, Table: t}, &Schema{Catalog: noCatalog}
+	var err error
+	for _, term := range t.TermsOf(x) {
+		p := Part{Term: term}
+		if term.Value.IsColumn() {
+			p.Column = t.ColumnAt(term.Value.Columns[0])
+			p.Type = p.Column.Type
+		} else if p.formula, err = CompileFormula(alone, t, t.SQLOf(&term.Value), nil); err == nil {
+			p.Type = p.formula.Type
+		}
+		if err != nil || !schema.IsSortable(p.Type) {
+			break
+		}
+		s.Parts = append(s.Parts, p)
+	}
+	if x.Shape != nil && x.Shape.Where != nil {
+		if s.where, err = CompileFormula(alone, t, t.SQLOf(x.Shape.Where), Truth); err != nil {
+			return nil
+		}
+	}
+	if s.Parts == nil {
+		return nil
+	}
+	all := t.SortedBy(x)
+	s.regulars = slices.DeleteFunc(slices.Clone(all), func(c *schema.Column) bool { return c.Kind != schema.Regular })
+	s.readsKey = len(s.regulars) < len(all)
+	return s
+}
+
+// CanSort reports whether an index with a shape would have sorted entries.
+func CanSort(t *schema.Table, shape *schema.Shape) bool {
+	x := &schema.Index{Shape: shape}
+	return shape.Fits(t) && t.CanSort(x) && NewSorted(t, x) != nil
+}
+
+var (
+	noCatalog = schema.Empty()
+	noSources = &Sources{Now: func() time.Time { return time.Time{} }} // the expressions of an index are immutable
+)
+
+// Append appends the encoding of a value.
+func (p *Part) Append(dst, value []byte) []byte {
+	t := p.Type
+	switch {
+	case value == nil || len(value) == 0 && !t.IsText() && t.Kind != types.Blob: // SQL takes CQL's empty value for NULL
+		if p.NullsFirst {
+			return append(dst, nullsFirst)
+		}
+		return append(dst, nullsLast)
+	case t.Kind == types.UUID:
+		t = types.BlobType
+	case t.Kind == types.Float && types.Float32(value) == 0, t.Kind == types.Double && types.Float64(value) == 0:
+		value = make([]byte, len(value))
+	}
+	dst, _ = t.AppendKey(dst, value, p.Desc) // stored values are valid
+	return dst
+}
+
+// Between returns the encodings of the values from low to high, which are included unless they are open. A nil bound is none.
+func (p *Part) Between(low, high []byte, lowOpen, highOpen bool) Span {
+	if p.Desc {
+		low, high, lowOpen, highOpen = high, low, highOpen, lowOpen
+	}
+	s := Span{[]byte{nullsFirst + 1}, []byte{nullsLast}}
+	if low != nil {
+		if s.From = p.Append(nil, low); lowOpen {
+			s.From = append(s.From, AfterParts)
+		}
+	}
+	if high != nil {
+		if s.To = p.Append(nil, high); !highOpen {
+			s.To = append(s.To, AfterParts)
+		}
+	}
+	return s
+}
+
+// Span is the terms from From up to To, which is not among them.
+type Span struct{ From, To []byte }
+
+// IsEmpty reports whether the span has no term.
+func (s Span) IsEmpty() bool { return bytes.Compare(s.From, s.To) >= 0 }
+
+// IsOneTerm reports whether From is its only term.
+func (s Span) IsOneTerm() bool {
+	return len(s.To) == len(s.From)+1 && s.To[len(s.From)] == 0 && bytes.HasPrefix(s.To, s.From)
+}
+
+// After returns the first term after one.
+func After(term []byte) []byte { return append(slices.Clip(term), 0) }
+
+// Stored returns the span of what the terms of s are cut to.
+func (s Span) Stored() Span {
+	if s.From = s.From[:min(len(s.From), storage.MaxTermBytes)]; len(s.To) > storage.MaxTermBytes {
+		s.To = After(s.To[:storage.MaxTermBytes])
+	}
+	return s
+}
+
+// Terms is the rows that have an entry in a span of a sorted index.
+type Terms struct {
+	Index *Sorted
+	Span
+}
+
+// Lead returns how replicas find the rows. REQUIRES: the span is not empty.
+func (t *Terms) Lead() storage.Lead {
+	if t.IsOneTerm() {
+		return storage.Lead{Match: &storage.Match{Index: t.Index.Storage, Value: t.From}}
+	}
+	last := len(t.To) - 1
+	high := t.To[:last]
+	if t.To[last] == AfterParts {
+		high = t.To
+	} else if t.To[last] > 0 { // the last term before To
+		high = slices.Concat(high, []byte{t.To[last] - 1}, bytes.Repeat([]byte{0xFF}, storage.MaxTermBytes-len(t.To)))
+	}
+	return storage.Lead{Match: &storage.Match{Index: t.Index.Storage}, Between: &storage.Between{Low: t.From, High: high}}
+}
+
+// Has reports whether a row is among them at a time.
+func (t *Terms) Has(key, clustering []byte, v row.View, now int64) bool {
+	term := t.Index.termAt(key, clustering, v, now)
+	return term != nil && bytes.Compare(term, t.From) >= 0 && bytes.Compare(term, t.To) < 0
+}
+
+// MayAdd reports whether writing a fragment may bring a row among them.
+func (t *Terms) MayAdd(key, clustering []byte, fragment row.View, now int64) bool {
+	written := t.Index.columnsIn(fragment)
+	return written > 0 && written < len(t.Index.regulars) || t.Has(key, clustering, fragment, now)
+}
+
+// columnsIn counts the index's columns that have a cell, live or not.
+func (s *Sorted) columnsIn(v row.View) (n int) {
+	for _, c := range s.regulars {
+		if _, ok := v.Find(c.ID); ok {
+			n++
+		}
+	}
+	return n
+}
+
+// Stored returns the index as storage keeps it.
+func (s *Sorted) Stored() storage.Index {
+	same := func(dst, term []byte) []byte { return append(dst, term...) }
+	return storage.Index{ID: s.Storage, Table: s.Table.Storage, Term: same, Values: s.termsAt, ReadsRows: len(s.regulars) > 0}
+}
+
+// termsAt returns a row's term at a time, if it has one. For row.Ever it returns all that it has while its values expire.
+func (s *Sorted) termsAt(key, clustering []byte, v row.View, now int64) (terms [][]byte) {
+	add := func(now int64) {
+		if term := s.termAt(key, clustering, v, now); term != nil {
+			terms = append(terms, term)
+		}
+	}
+	add(now)
+	for i := 0; now == row.Ever && len(v) > 0 && i < len(s.regulars); i++ {
+		if cell, ok := v.Find(s.regulars[i].ID); ok && cell.Kind == row.Live && cell.Expiry != row.NoExpiry {
+			add(cell.Expiry)
+		}
+	}
+	return terms
+}
+
+// termAt returns a row's term at a time, or nil. A value that cannot be computed counts as NULL.
+func (s *Sorted) termAt(key, clustering []byte, v row.View, now int64) []byte {
+	if len(v) == 0 {
+		return nil
+	}
+	if v = s.Table.Hidden().Visible(v); !v.LiveAt(now) {
+		// A replica that has only some of a row's writes may have its NULLs, and nothing that is live.
+		if _, marked := v.Find(row.Marker); marked || s.columnsIn(v) == 0 {
+			return nil
+		}
+	}
+	r := Row{Table: s.Table, Key: key, Cells: v.Index(), Now: now}
+	if s.readsKey {
+		var err error
+		if r.KeyValues, err = s.Table.SplitPartitionKey(nil, key); err == nil {
+			r.Clustering, err = s.Table.SplitClustering(nil, clustering)
+		}
+		if err != nil {
+			return nil
+		}
+	}
+	term, _ := s.TermOf(&r)
+	return term
+}
+
+// TermOf returns a row's term, or nil if it has no entry. It also returns the first error of an expression.
+func (s *Sorted) TermOf(r *Row) (term []byte, failed error) {
+	if s.where != nil {
+		if holds, err := s.where.Eval(new(*r), noSources); err != nil || len(holds) == 0 || holds[0] == 0 {
+			return nil, err
+		}
+	}
+	term = make([]byte, 0, 32)
+	for i := range s.Parts {
+		p := &s.Parts[i]
+		if p.Column != nil {
+			term = p.Append(term, r.Value(0, p.Column))
+			continue
+		}
+		value, err := p.formula.Eval(new(*r), noSources)
+		if term = p.Append(term, value); failed == nil {
+			failed = err
+		}
+	}
+	return term[:min(len(term), storage.MaxTermBytes)], failed
+}
+
+// sortedLead returns the lead of a CQL relation on the first column of a sorted index, from what Relation.sought returns.
+// Empty values lie with the NULLs, so it has none for what may be one.
+func sortedLead(t *schema.Table, x *schema.Index, one, low, high []byte) (_ storage.Lead, ok bool) {
+	if one != nil {
+		low, high = one, one
+	}
+	first := t.TermsOf(x)[0]
+	p := Part{Term: first, Type: t.ColumnAt(first.Value.Columns[0]).Type}
+	if len(low) == 0 || high != nil && len(high) == 0 {
+		return storage.Lead{}, false
+	}
+	terms := Terms{&Sorted{Index: x}, p.Between(low, high, false, false)}
+	if one != nil && len(t.TermsOf(x)) == 1 {
+		terms.To = After(terms.From)
+	}
+	if terms.Span = terms.Stored(); terms.IsEmpty() {
+		return storage.Lead{}, false
+	}
+	return terms.Lead(), true
+}

@@ -1,0 +1,166 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// The term of an index with ReadsRows depends on cells that a write may not have. So the write reads its rows, and adds
+// the entries of what it makes of them. It holds the turns of its partitions from that read until it is visible.
+
+// errIndexedMeanwhile says that a write has to read its rows after all.
+var errIndexedMeanwhile = errors.New("storage: a table has got an index since the write read its rows")
+
+// rowTurns are taken in ascending order, before any other lock.
+type rowTurns [stripeCount]sync.Mutex
+
+func (t *rowTurns) each(s *stripeSet, do func(*sync.Mutex)) {
+	for i := range t {
+		if s.has(uint64(i)) {
+			do(&t[i])
+		}
+	}
+}
+
+// readingRows returns a table's indexes with ReadsRows.
+func (s *tableSet) readingRows(id row.StorageID) (list []*index) {
+	if indexes := s.kinds.get(id).indexes.Load(); indexes != nil {
+		for _, x := range *indexes {
+			if x.ReadsRows {
+				list = append(list, x)
+			}
+		}
+	}
+	return list
+}
+
+// readRows adds the entries of indexes with ReadsRows to a write. The caller calls endTurns, also after an error.
+func (si *secondaryIndexes) readRows(w *write, ms []row.Mutation) (err error) {
+	if !w.indexed {
+		return nil
+	}
+	defer budget.Recover(&err, "indexing a write")
+	var list []*row.Mutation
+	for i := range ms {
+		if m := &ms[i]; w.tables.readingRows(m.Storage) != nil {
+			list = append(list, m)
+			w.turns.add(partitionHash(m.Storage, m.Token))
+		}
+	}
+	if list == nil {
+		return nil
+	}
+	si.turns.each(&w.turns, (*sync.Mutex).Lock)
+	compare := func(a, b *row.Mutation) int {
+		return cmp.Or(cmp.Compare(a.Storage, b.Storage), bytes.Compare(a.Key, b.Key))
+	}
+	slices.SortFunc(list, compare)
+	r := rowIndexer{owner: si, w: w}
+	for same := 0; len(list) > 0 && err == nil; list = list[same:] {
+		for same = 1; same < len(list) && compare(list[0], list[same]) == 0; {
+			same++
+		}
+		if r.m = list[0]; same > 1 {
+			r.m, err = row.MergeMutations(list[:same])
+		}
+		if err == nil {
+			err = r.addPartition()
+		}
+	}
+	return err
+}
+
+func (si *secondaryIndexes) endTurns(w *write) {
+	if w.turns != (stripeSet{}) {
+		si.turns.each(&w.turns, (*sync.Mutex).Unlock)
+		w.turns = stripeSet{}
+	}
+}
+
+// rowIndexer adds the entries of one partition after the other.
+type rowIndexer struct {
+	owner   *secondaryIndexes
+	w       *write
+	m       *row.Mutation
+	indexes []*index
+	header  row.Header // of m
+
+	page, key, merged, shadowed []byte // scratch
+}
+
+func (r *rowIndexer) addPartition() (err error) {
+	m := r.m
+	if r.header, err = row.DecodeHeader(m.Header); err != nil {
+		return err
+	}
+	r.indexes, r.w.prefix = r.w.tables.readingRows(m.Storage), appendPrefix(r.w.prefix[:0], m.Storage, m.Token, m.Key)
+	for _, written := range m.Rows {
+		var before row.View
+		only := Slice{written.Clustering, append(slices.Clip(written.Clustering), 0)}
+		stored, err := r.each(only, func(_ []byte, v row.View) { before = v })
+		if err == nil {
+			r.merged, err = row.Merge(r.merged[:0], before, written.Fragment)
+		}
+		if err != nil {
+			return err
+		}
+		r.add(written.Clustering, before, r.merged, stored.Covering(written.Clustering))
+	}
+	// A deletion that comes late leaves the newer cells of a row.
+	deleted := r.header.Ranges
+	if r.header.Deletion != row.NoDeletion {
+		deleted = []row.RangeDeletion{{}}
+	}
+	for i := 0; i < len(deleted) && err == nil; i++ {
+		_, err = r.each(Slice{deleted[i].Start, deleted[i].End}, func(clustering []byte, v row.View) {
+			r.add(clustering, v, v, row.NoDeletion)
+		})
+	}
+	return err
+}
+
+// each reads the stored rows of a slice, and returns the header of their partition. Both are valid until the next call.
+func (r *rowIndexer) each(rows Slice, take func(clustering []byte, v row.View)) (header row.Header, err error) {
+	spec := ReadSpec{Storage: r.m.Storage, Token: r.m.Token, Key: r.m.Key, Slices: []Slice{rows}}
+	for header = row.EmptyHeader; ; {
+		r.page, _, err = r.owner.rows.readWhole(context.Background(), r.owner.db, r.w.tables.kinds.get(spec.Storage), &spec, r.page)
+		if err != nil {
+			return header, err
+		}
+		var page row.PageReader
+		page.Reset(r.page)
+		for event := row.PagePartition; event != row.PageEnd; {
+			if event, err = page.Next(); err != nil {
+				return header, err
+			} else if event == row.PagePartition {
+				header = page.Header
+			} else if event == row.PageRow {
+				take(page.Clustering, page.Row)
+			}
+		}
+		if spec.After = page.Stop().Clone(); spec.After == nil || rows.point() {
+			return header, nil
+		}
+	}
+}
+
+// add adds the entries that a row has after the write, and did not have before.
+func (r *rowIndexer) add(clustering []byte, before, merged row.View, storedDeletion int64) {
+	r.shadowed = row.Shadow(r.shadowed[:0], merged, max(storedDeletion, r.header.Covering(clustering)))
+	for _, x := range r.indexes {
+		had := x.Values(r.m.Key, clustering, before, ever)
+		for _, term := range x.Values(r.m.Key, clustering, r.shadowed, ever) {
+			if !slices.ContainsFunc(had, func(old []byte) bool { return bytes.Equal(old, term) }) {
+				r.key = x.appendEntry(r.key[:0], term, r.w.prefix, clustering)
+				_ = r.w.batch.Set(r.key, nil, nil) // fails only for indexed batches
+			}
+		}
+	}
+}
