@@ -94,6 +94,9 @@ type ReadRequest struct {
 	Snapshot *SnapshotRead
 	// IfSettled makes a SERIAL read fail with ErrUnsettled where it would have to run a Paxos round.
 	IfSettled bool
+	// Waits lets the caller's goroutine do the read if this node is the only replica. It then waits for a stalled disk
+	// beyond the timeout, and otherwise saves waking two threads.
+	Waits bool
 	// MayMatch, unless it is nil, is false for the writes that cannot bring a row among those of Spec.Match.
 	MayMatch func(key, clustering []byte, fragment row.View, now int64) bool
 

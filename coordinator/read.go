@@ -48,6 +48,7 @@ type readOp struct {
 	memory   budget.Account // of the large pages that wait for other replicas' answers
 	// single says that one answer is enough for the level: there is nothing to compare, so pages need no digest. Set before anybody is asked.
 	single        bool
+	here          bool            // the caller's goroutine reads. Set likewise
 	fewCandidates [3]*vnodes.Node // room of mu.candidates
 	room          []byte          // r.Room; a late answer must not look at r, which its caller may reuse
 	roomTaken     atomic.Bool
@@ -279,7 +280,7 @@ func (op *readOp) ask() {
 		op.spec.Count, op.spec.Columns, op.spec.Also = false, nil, nil // what differs between replicas is seen in rows only
 	}
 	op.mu.Lock()
-	op.mu.next = enough
+	op.mu.next, op.here = enough, op.r.Waits && op.attempt == 1 && op.single && len(op.owners.Old) == 1
 	first := op.mu.candidates[:op.mu.next]
 	if op.mu.next < len(op.mu.candidates) {
 		op.mu.hurries = true
@@ -433,7 +434,7 @@ func (r *replicaRead) own(spec *storage.ReadSpec) {
 	}
 	r.begun = time.Now()
 	m := &message.ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Trace: op.span.On("replica")}
-	m.Until, m.Room, m.Snapshot = op.until, r.room(), op.snapshotID()
+	m.Until, m.Room, m.Snapshot, m.Here = op.until, r.room(), op.snapshotID(), op.here
 	op.c.Local.Read(op.ctx, m, r.finish)
 }
 

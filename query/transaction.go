@@ -102,6 +102,9 @@ func (t *Transaction) undoAfter(kept int) {
 	}
 }
 
+// HasBuffer is false if the transaction has nothing to commit.
+func (t *Transaction) HasBuffer() bool { return t.buffer != nil }
+
 // Outgrown reports whether the transaction has exceeded its limits, and so has written rows that no rollback removes.
 func (t *Transaction) Outgrown() bool { return t.split || t.buffer != nil && t.buffer.Outgrown() }
 

@@ -34,6 +34,7 @@ type SnapshotMessage struct {
 	Schema uint64          // the epoch of the sender's schema
 	At     int64           // of StepCut
 	Tables []row.StorageID // of StepPin; none: all
+	Here   bool            // the sender is the only replica, and lends its goroutine. It does not travel
 }
 
 func (e *encoder) snapshot(id SnapshotID) {

@@ -244,8 +244,12 @@ func (r *Replica) handleSnapshot(in *rpc.Inbound) {
 	})
 }
 
-// Snapshot runs a step of a snapshot. It doesn't block. highest is the answer of StepAsk.
+// Snapshot runs a step of a snapshot. It doesn't block unless the message has Here. highest is the answer of StepAsk.
 func (r *Replica) Snapshot(m *message.SnapshotMessage, until time.Time, done func(highest int64, err error)) {
+	if m.Step == message.StepPin && m.Here {
+		done(0, r.pin(m))
+		return
+	}
 	if m.Step == message.StepPin {
 		if err := r.readers.push(readJob{turn: func() { done(0, r.pin(m)) }}); err != nil {
 			done(0, err)
@@ -265,9 +269,11 @@ func (r *Replica) Snapshot(m *message.SnapshotMessage, until time.Time, done fun
 	case m.Step == message.StepCut && !p.cut:
 		p.cut, p.at = true, m.At
 		p.kept = slices.DeleteFunc(slices.Clone(p.kept), func(k keptCommit) bool { return k.stamp > m.At })
-		ps.cutting.Go(func() { done(0, r.seal(m.ID, p, until)) })
-		ps.mu.Unlock()
-		return
+		if sealed, _ := r.sealNow(p); !sealed {
+			ps.cutting.Go(func() { done(0, r.seal(m.ID, p, until)) })
+			ps.mu.Unlock()
+			return
+		}
 	default:
 		p.expiry.Reset(PinLease)
 		highest = p.highest
@@ -313,9 +319,10 @@ func (r *Replica) pin(m *message.SnapshotMessage) error {
 func (r *Replica) seal(id message.SnapshotID, p *pin, until time.Time) error {
 	ctx, cancel := context.WithDeadline(context.Background(), until)
 	defer cancel()
-	patience := promisePatience + 3*r.open.distance()
 	for pause := minCutPoll; ; pause = min(2*pause, maxCutPoll) {
-		if sealed, err := r.trySeal(p, patience); sealed || err != nil {
+		r.pins.mu.Lock()
+		sealed, err := r.sealNow(p)
+		if r.pins.mu.Unlock(); sealed || err != nil {
 			return err
 		}
 		if err := clock.Sleep(ctx, pause); err != nil {
@@ -325,10 +332,9 @@ func (r *Replica) seal(id message.SnapshotID, p *pin, until time.Time) error {
 	}
 }
 
-func (r *Replica) trySeal(p *pin, patience time.Duration) (sealed bool, err error) {
+// sealNow seals a pin unless it has to wait. REQUIRES: pins.mu is held.
+func (r *Replica) sealNow(p *pin) (sealed bool, err error) {
 	ps := &r.pins
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
 	if p.gone {
 		return false, errNoPin
 	}
@@ -337,7 +343,7 @@ func (r *Replica) trySeal(p *pin, patience time.Duration) (sealed bool, err erro
 	}
 	p.expiry.Reset(PinLease)
 	for _, given := range ps.promises {
-		if given.floor < p.at && p.has(given.table) && time.Since(given.given) < patience {
+		if given.floor < p.at && p.has(given.table) && time.Since(given.given) < promisePatience+3*r.open.distance() {
 			return false, nil
 		}
 	}

@@ -411,7 +411,11 @@ func dropped(id row.StorageID, epoch uint64) error {
 // Read answers a message of this node's own coordinator, on a reader: a disk that stalls must hold up neither the coordinator's caller nor the connection
 // on whose reader an answer came. The page is the caller's to keep.
 func (r *Replica) Read(ctx context.Context, m *message.ReadMessage, done func(*message.ReadReply, error)) {
-	if err := r.push(readJob{m: m, spec: &m.Spec, ctx: ctx, done: done}); err != nil {
+	j := readJob{m: m, spec: &m.Spec, ctx: ctx, done: done}
+	if m.Here && r.readers.memoryOf(&j) == 0 {
+		r.Pacer.Touch()
+		r.run(new(j))
+	} else if err := r.push(j); err != nil {
 		done(nil, err)
 	}
 }

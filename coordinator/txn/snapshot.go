@@ -174,13 +174,17 @@ func snapshotMessage(v *view.View, id message.SnapshotID, step message.SnapshotS
 func (s *Snapshot) step(ctx context.Context, r *SnapshotRequest, m *message.SnapshotMessage, timeout time.Duration) (highest int64, err error) {
 	to := slices.DeleteFunc(slices.Clone(s.asked), func(n *vnodes.Node) bool { return !s.Has(n.ID) })
 	distance := s.c.Links.Farthest(s.View.Ring, to)
+	m.Here = len(to) == 1 && to[0].ID == s.c.Self
 	answers := make(chan roundAnswer[int64], len(to))
 	for _, n := range to {
 		s.c.sendSnapshot(n, m, timeout+timeoutTrips*distance, func(stamp int64, err error) { answers <- roundAnswer[int64]{n, stamp, err} })
 	}
 	s.Nodes = nil
-	patience, late := time.NewTimer(stragglerPatience+2*distance), false
-	defer patience.Stop()
+	var patience <-chan time.Time
+	late := false
+	if len(answers) < len(to) {
+		patience = time.After(stragglerPatience + 2*distance)
+	}
 	for waiting := len(to); waiting > 0; {
 		select {
 		case a := <-answers:
@@ -189,7 +193,7 @@ func (s *Snapshot) step(ctx context.Context, r *SnapshotRequest, m *message.Snap
 			} else if epoch, ok := message.Moved(a.err); ok {
 				err = &ringMoved{a.from, epoch}
 			}
-		case <-patience.C:
+		case <-patience:
 			late = true
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)

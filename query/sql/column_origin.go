@@ -14,6 +14,11 @@ type Origin struct {
 
 // Origins returns the origin of each result column, or nil if all are computed.
 func (s *Statement) Origins() []Origin {
+	s.origins.Do(func() { s.origins.list = s.findOrigins() })
+	return s.origins.list
+}
+
+func (s *Statement) findOrigins() []Origin {
 	if s.Explain || s.Writes() {
 		return nil
 	}

@@ -59,6 +59,9 @@ func (n *InOrder) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 	}
 }
 
+// Seeks tells a join whether it finds its rows by key or index.
+func (n *InOrder) Seeks(x *eval.Run) bool { return n.Walks(x) != nil || n.Scan.Seeks(x) }
+
 // inIndexOrder puts an InOrder above a tree, if the tree gives for each row of some scan what it gives whatever the others are.
 func inIndexOrder(at *operators.Node, top *operators.Limit, end End) {
 	n := *at

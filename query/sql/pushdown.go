@@ -6,6 +6,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 func filter(n operators.Node, where ...*eval.Expr) operators.Node {
@@ -178,6 +179,9 @@ func (b *binder) pushApply(n *operators.Apply, where []*eval.Expr) operators.Nod
 	if semi := semiJoin(n, where); semi != nil {
 		return semi
 	}
+	if lookup := lookupByValue(n, where); lookup != nil {
+		return lookup
+	}
 	join, ok := n.Input.(*operators.Join)
 	tests, rest := within(where, eval.ColumnsOf(n.As))
 	if ok && tests != nil && n.Domain == nil && n.When == nil && n.Left != nil && n.Left.Relabelled().Op == eval.OpColumn {
@@ -189,6 +193,24 @@ func (b *binder) pushApply(n *operators.Apply, where []*eval.Expr) operators.Nod
 		}
 	}
 	return filter(n, where...)
+}
+
+// lookupByValue returns column = (SELECT …) as a join, if a key or an index finds rows by that column. Otherwise it returns nil.
+func lookupByValue(n *operators.Apply, where []*eval.Expr) operators.Node {
+	s, ok := n.Input.(*Scan)
+	if !ok || !s.Table.SQL || n.Test != operators.Single || n.Domain != nil || n.When != nil {
+		return nil
+	}
+	for i, e := range where {
+		finds := func(c *schema.Column) bool {
+			return (c.Kind == schema.PartitionKey || s.hasIndex(c)) && s.isColumn(e.Args[0], c)
+		}
+		if e.Op == "=" && e.Args[1].Relabelled() == n.As && slices.ContainsFunc(s.Table.Columns, finds) {
+			n.Input = &operators.One{}
+			return filter(&operators.Join{Inputs: []operators.Node{n, s}, On: []*eval.Expr{e}}, slices.Delete(slices.Clone(where), i, i+1)...)
+		}
+	}
+	return nil
 }
 
 // pushJoin makes one join of all inner joins that touch, whose order is chosen when it runs.

@@ -61,8 +61,8 @@ func summed(s *distributed.Stats) *atomic.Int64      { return &s.SummedBytes }
 func (c *client) stored(table string, k int) (all []row.Mutation) {
 	r := c.Engine().SQL()
 	view := r.Cluster.View()
-	from, _ := view.Catalog.Table("ks", table)
-	to, _ := view.Catalog.Table("ks", "t")
+	from, _ := view.Catalog.Table(c.session.Keyspace, table)
+	to, _ := view.Catalog.Table(c.session.Keyspace, "t")
 	key := types.AppendInt32(nil, int32(k))
 	spec := storage.ReadSpec{Storage: from.Storage, Token: vnodes.PartitionToken(key), Key: key, ByteLimit: 1 << 24}
 	done := make(chan error)
@@ -85,8 +85,13 @@ func (nodes replicas) write(statement string, k int, to ...int) {
 	nodes[0].params.Timestamp++
 	writer.params.Level, writer.params.Timestamp = consistency.All, nodes[0].params.Timestamp
 	writer.must("%s", statement)
+	nodes.deliver(writer.stored("truth", k), to...)
+}
+
+// deliver writes to some replicas alone.
+func (nodes replicas) deliver(list []row.Mutation, to ...int) {
 	var mutations [][]byte
-	for _, m := range writer.stored("truth", k) {
+	for _, m := range list {
 		mutations = append(mutations, m.Append(nil))
 	}
 	for _, i := range to {
@@ -102,7 +107,7 @@ func (nodes replicas) write(statement string, k int, to ...int) {
 			Done: func(_ []byte, err error) { done <- err },
 		})
 		if err := <-done; err != nil {
-			writer.t.Fatal(err)
+			nodes[0].t.Fatal(err)
 		}
 	}
 }
@@ -315,5 +320,36 @@ func TestACancelledQueryLeavesNoBlockUnconfirmed(t *testing.T) {
 	}
 	if c.stop(); len(calls) == 0 || unconfirmed(c.Engine().SQL().Stats()).Load() > 0 {
 		t.Errorf("%d requests for sums, and %d unconfirmed blocks", len(calls), nodes.count(unconfirmed))
+	}
+}
+
+// Two replicas have each missed the update of another column, and the third is down.
+func TestIndexOfSeveralColumnsFindsRowThatNoReplicaHas(t *testing.T) {
+	nodes := replicas(start(t, 3, 3))
+	c := nodes[0]
+	c.must("CREATE SCHEMA app")
+	c.session.Keyspace, c.params.Level = "app", consistency.All
+	for _, name := range []string{"truth", "t"} {
+		c.must("CREATE TABLE %s (k int PRIMARY KEY, a int, b int)", name)
+		c.must("CREATE INDEX ON %s (a, b)", name)
+	}
+	for _, step := range []struct {
+		statement string
+		to        []int
+	}{
+		{"INSERT INTO truth (k, a, b) VALUES (1, 0, 0)", []int{0, 1, 2}},
+		{"UPDATE truth SET a = 1 WHERE k = 1", []int{0, 2}},
+		{"UPDATE truth SET b = 1 WHERE k = 1", []int{1, 2}},
+	} {
+		c.must("%s", step.statement)
+		written := c.stored("truth", 1)
+		last := &written[0].Rows[0].Fragment
+		*last = row.Shadow(nil, *last, row.View(*last).MaxTimestamp()-1)
+		nodes.deliver(written, step.to...)
+	}
+	nodes[2].stop()
+	c.params.Level = consistency.Quorum
+	if got := c.must("SELECT k FROM t x WHERE a = 1 AND b = 1"); got != "1" {
+		t.Errorf("the index finds %q, want row 1", got)
 	}
 }

@@ -55,6 +55,10 @@ type Statement struct {
 	Pins  atomic.Bool
 
 	columns []*eval.Expr // all, by their numbers
+	origins struct {
+		sync.Once
+		list []Origin
+	}
 }
 
 // TypesOf gives those of some columns, or fails.

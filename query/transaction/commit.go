@@ -332,13 +332,17 @@ func (b *Buffer) Verify(ctx context.Context) error {
 }
 
 func inParallel[T any](items []T, do func(*T) error) error {
+	safely := func(i int) (err error) {
+		defer budget.Recover(&err, "validating a transaction's reads")
+		return do(&items[i])
+	}
+	if len(items) == 1 {
+		return safely(0)
+	}
 	var group errgroup.Group
 	group.SetLimit(parallelReads)
 	for i := range items {
-		group.Go(func() (err error) {
-			defer budget.Recover(&err, "validating a transaction's reads")
-			return do(&items[i])
-		})
+		group.Go(func() error { return safely(i) })
 	}
 	return group.Wait()
 }

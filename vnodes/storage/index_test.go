@@ -177,3 +177,33 @@ func TestIndexAgainstTwin(t *testing.T) {
 		})
 	})
 }
+
+// pairIndex finds a row that exists by the values of both its columns.
+var pairIndex = Index{ID: 22, Table: testTable, ReadsRows: true,
+	Term: func(dst, value []byte) []byte { return append(dst, value...) },
+	Values: func(_, _ []byte, v row.View, now int64) [][]byte {
+		if len(v) == 0 || !v.LiveAt(now) {
+			return nil
+		}
+		first, _ := v.Find(1)
+		second, _ := v.Find(2)
+		return [][]byte{slices.Concat(first.Value, []byte("/"), second.Value)}
+	}}
+
+// Whatever the order of its writes and deletions, a row has the entry of what they add up to.
+func TestIndexOfWholeRows(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		fs := disk.Crashable()
+		s := &twinState{t: t, fs: fs, e: openRapid(t, fs), disk: twin{}, memory: twin{}}
+		defer func() { failRapid(t, s.e.Close()) }()
+		s.write(t)
+		failRapid(t, setIndexes(s.e, pairIndex))
+		t.Repeat(map[string]func(*rapid.T){"write": s.write, "": func(t *rapid.T) {
+			failRapid(t, s.e.Audit(context.Background(), pairIndex.ID, false, func(found Audited) {
+				if found.Missing != nil {
+					t.Fatalf("rows without their entry: %v", found.Missing)
+				}
+			}))
+		}})
+	})
+}

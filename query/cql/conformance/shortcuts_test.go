@@ -58,6 +58,7 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.nodes = three
 	c.taggedSeries()
 	c.pointBatches()
+	c.sortedIndexes()
 	c.seriesScans(0)
 	c.nodes = single
 	c.seriesScans(1)
@@ -143,6 +144,7 @@ type trial struct {
 	role      string // "": a superuser
 	level     consistency.Level
 	node      int
+	sqlValues bool // as on the PostgreSQL port
 }
 
 // comparison is the test's state.
@@ -191,6 +193,24 @@ func (c *comparison) table() {
 	c.must("DROP MATERIALIZED VIEW IF EXISTS mv")
 	c.must("DROP TABLE t")
 	c.must("DROP TYPE u")
+}
+
+// sortedIndexes asks a table of a schema. Package sql/oracle has random queries of such tables.
+func (c *comparison) sortedIndexes() {
+	c.schema = []string{
+		"CREATE SCHEMA app", "CREATE TABLE app.t (id int PRIMARY KEY, a int, b text)", "CREATE INDEX ON app.t (a, b DESC)",
+		"INSERT INTO app.t SELECT g, nullif(g % 7, 3), 'b' || g FROM generate_series(1, 300) g",
+	}
+	for _, statement := range c.schema {
+		c.must(statement)
+	}
+	for i, text := range []string{
+		"SELECT b, a FROM app.t WHERE id = 10 LIMIT 2 OFFSET 0", "SELECT b AS x, a FROM app.t t WHERE t.id = 11",
+		"SELECT b FROM app.t t WHERE a = 2 ORDER BY b LIMIT 5", "SELECT a, b FROM app.t t ORDER BY a DESC, b LIMIT 50",
+	} {
+		s := trial{Step: Step{Statement: text}, sql: true, sqlValues: true, node: i % len(c.nodes), level: consistency.Quorum}
+		c.compare(&s, rand.New(rand.NewPCG(c.seed, 1)))
+	}
 }
 
 // compare asks a query with the shortcuts first, so that the slow path can't refresh a stale cache before it is read.
@@ -271,7 +291,7 @@ func (c *comparison) ask(s *trial) (rows []string, err error) {
 		c.t.Fatal(err)
 	}
 	p := query.Params{Level: s.level, PageSize: int(o.params.PageSize), Timestamp: query.NoTimestamp,
-		HasNow: o.params.HasNow, NowSeconds: int64(o.params.NowInSeconds)}
+		SQLValues: s.sqlValues, HasNow: o.params.HasNow, NowSeconds: int64(o.params.NowInSeconds)}
 	if o.params.HasTimestamp {
 		p.Timestamp = o.params.Timestamp
 	}

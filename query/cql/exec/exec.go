@@ -73,6 +73,8 @@ type Params struct {
 
 	// Keys lets a SELECT that is part of an SQL query skip the series that the query has no use for.
 	Keys *keyfilter.Filter
+	// Waits is coordinator.ReadRequest.Waits for such a SELECT.
+	Waits bool
 	// Terms, unless it is nil, are the only rows that such a SELECT returns.
 	Terms *plan.Terms
 	// Period, unless it is zero, replaces the times of a SELECT that reads the past as a part of an SQL query.

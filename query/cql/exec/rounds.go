@@ -402,20 +402,22 @@ func inParallel(n, most int, job func(i int) error) (int, error) {
 		defer budget.Recover(&err, "writing rows")
 		return job(i)
 	}
-	var workers sync.WaitGroup
-	for range min(n, most) {
-		workers.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n && failure.Load() == nil; i = int(next.Add(1)) - 1 {
-				err := safely(i)
-				if err == nil || mayHaveWritten(err) {
-					done.Add(1)
-				}
-				if err != nil {
-					failure.CompareAndSwap(nil, &err)
-				}
+	work := func() {
+		for i := int(next.Add(1)) - 1; i < n && failure.Load() == nil; i = int(next.Add(1)) - 1 {
+			err := safely(i)
+			if err == nil || mayHaveWritten(err) {
+				done.Add(1)
 			}
-		})
+			if err != nil {
+				failure.CompareAndSwap(nil, &err)
+			}
+		}
 	}
+	var workers sync.WaitGroup
+	for range min(n, most) - 1 {
+		workers.Go(work)
+	}
+	work()
 	workers.Wait()
 	if failed := failure.Load(); failed != nil {
 		return int(done.Load()), *failed

@@ -151,7 +151,10 @@ func (w *RowWriter) err() error {
 }
 
 // flush starts a request for the pending rows.
-func (w *RowWriter) flush() error {
+func (w *RowWriter) flush() error { return w.flushOn(w.sending.Go) }
+
+// flushOn is flush that has start run the request.
+func (w *RowWriter) flushOn(start func(func())) error {
 	writes, rows, bytes := w.pending, int64(w.rows), w.bytes
 	w.pending, w.rows, w.bytes = make([]coordinator.Write, 0, rows), 0, 0
 	if err := w.err(); err != nil || rows == 0 {
@@ -176,7 +179,7 @@ func (w *RowWriter) flush() error {
 		}
 	}
 	statement := w.builder.statement()
-	w.sending.Go(func() {
+	start(func() {
 		defer func() { <-w.slots }()
 		if err := w.send(writes, rows, bytes, statement); err != nil {
 			w.failure.CompareAndSwap(nil, new(w.rowsError(err)))
@@ -264,7 +267,7 @@ func (w *RowWriter) count(rows int64, err error) {
 
 // Close sends the pending rows, waits for all requests, and returns the first error among them.
 func (w *RowWriter) Close() error {
-	err := w.flush()
+	err := w.flushOn(func(send func()) { send() })
 	w.sending.Wait()
 	if failed := w.err(); failed != nil {
 		return failed

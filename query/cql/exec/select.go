@@ -486,6 +486,7 @@ type reading struct {
 // begin asks for a page.
 func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
 	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
+	req.Waits = w.r.params.Waits && w.ahead == nil && w.shards == nil
 	if terms := w.r.params.Terms; terms != nil {
 		req.MayMatch = terms.MayAdd
 	}

@@ -214,10 +214,19 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {
 	ctx, cancel := context.WithCancelCause(budget.With(c.server.ctx, c.account))
 	defer cancel(nil)
 	c.cancel.Store(&cancel)
-	switch m.(type) {
-	case *pgproto3.Bind, *pgproto3.Describe: // they wait for nothing
-	default:
+	if c.mayWait(m) {
 		defer c.socket.watch(cancel)()
 	}
 	return c.answer(ctx, m)
+}
+
+// mayWait reports whether answering a message can take long.
+func (c *conn) mayWait(m pgproto3.FrontendMessage) bool {
+	switch m.(type) {
+	case *pgproto3.Bind, *pgproto3.Describe:
+		return false
+	case *pgproto3.Sync:
+		return !c.tx.explicit && c.data.HasBuffer()
+	}
+	return true
 }

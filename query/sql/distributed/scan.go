@@ -392,7 +392,7 @@ func (s *scan) page(ctx context.Context, t *task) page {
 		if t.key == nil {
 			values = bounds(t.Range)
 		}
-		params := &exec.Params{Values: values, PageSize: pageRows, PageState: t.After, Keys: s.keys, Terms: t.terms}
+		params := &exec.Params{Values: values, PageSize: pageRows, PageState: t.After, Keys: s.keys, Terms: t.terms, Waits: t.key != nil}
 		if t.few > 0 && t.After == nil {
 			params.PageSize = min(t.few, pageRows)
 		}

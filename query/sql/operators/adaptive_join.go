@@ -45,12 +45,21 @@ func newSide(x *eval.Run, n Node, need eval.Set) *side {
 		s.shared, s.memory, s.n, s.ended, s.stop = t, *t.rows, t.rows.N, true, func() {}
 		return s
 	}
-	if seeker, ok := n.(Seeker); ok {
-		s.seeks = seeker.Seeks(x)
-	}
+	s.seeks = seeks(x, n)
 	rows := RowsOf(x, n, need)
 	s.next, s.stop = iter.Pull(func(yield func(*eval.Batch) bool) { eval.GrowStack(); rows(yield) })
 	return s
+}
+
+// seeks reports whether a tree begins with rows that take no scan.
+func seeks(x *eval.Run, n Node) bool {
+	switch n := n.(type) {
+	case interface{ Seeks(*eval.Run) bool }:
+		return n.Seeks(x)
+	case *Given, *One:
+		return true
+	}
+	return slices.ContainsFunc(n.Shape().Inputs, func(in *Node) bool { return seeks(x, *in) })
 }
 
 func (s *side) close() {
@@ -183,11 +192,33 @@ func narrowSides(x *eval.Run, sides []*side, from *side, on []*eval.Expr, need e
 
 // sought returns an operator that reads by key the partners of another side's rows, or nil.
 func (s *side) sought(m matching, from *side) Node {
-	seeker, ok := s.node.(Seeker)
-	if !ok || s.ended || from.onDisk || from.n > MaxSeeks {
+	if s.ended || from.onDisk || from.n > MaxSeeks {
 		return nil
 	}
-	return seeker.Seek(s.Run, m.build[:m.strict], s.Run.EvalAll(m.probe[:m.strict], &from.memory))
+	return seek(s.Run, s.node, m.build[:m.strict], s.Run.EvalAll(m.probe[:m.strict], &from.memory))
+}
+
+// seek is Seeker.Seek for a Seeker, or for one below projections and filters.
+func seek(x *eval.Run, n Node, columns []*eval.Expr, values []*eval.Vector) Node {
+	switch n := n.(type) {
+	case Seeker:
+		return n.Seek(x, columns, values)
+	case *Filter:
+		if input := seek(x, n.Input, columns, values); input != nil {
+			return &Filter{Input: input, Where: n.Where}
+		}
+	case *Project:
+		columns = slices.Clone(columns)
+		for i, e := range columns {
+			if at := slices.Index(n.As, e.Relabelled().Index); at >= 0 && e.Relabelled().Op == eval.OpColumn {
+				columns[i] = n.Exprs[at]
+			}
+		}
+		if input := seek(x, n.Input, columns, values); input != nil {
+			return &Project{Input: input, Exprs: n.Exprs, As: n.As, Hides: n.Hides}
+		}
+	}
+	return nil
 }
 
 // sift applies more sieves, to the rows that were read and to those that will be. They replace those of the same keys.

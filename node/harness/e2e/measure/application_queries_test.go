@@ -121,7 +121,7 @@ func BenchmarkApplicationQueries(b *testing.B) {
 		}
 		return used
 	}
-	e2e.Operate(b, 0, "", "compact", e2e.HostFlag(c.Nodes[0])) // or the load's compactions would count
+	e2e.Operate(b, 0, "", "compact", e2e.HostFlag(c.Nodes[0]), "measured_shop") // or the load's compactions would count
 	for _, q := range applicationQueries {
 		if got, want := ours.ask(b, q.text, 4242), theirs.ask(b, q.text, 4242); got != want {
 			b.Errorf("%s returns %s, and in PostgreSQL %s", q.name, got, want)
