@@ -17,7 +17,7 @@ func TestEveryFieldHasAWayBack(t *testing.T) {
 		// These follow from an option and from State.
 		[]string{"Series", "Ordered"},
 		// A restored table gets its own: it has a new identity, and a new change log.
-		[]string{"ID", "Storage", "Epoch", "NextColumn", "Dropped", "Log", "LogDeleted", "CameWithOwner"},
+		[]string{"ID", "Storage", "Epoch", "NextColumn", "Dropped", "Log", "LogDeleted", "CameWithOwner", "KeyOrder"},
 		// These last only as long as a schema change or a query.
 		[]string{"ReadOnly", "MigratingSince", "Provisional", "Holder", "AsOf", "VersionsFrom", "Virtual", "Base", "View"},
 	)

@@ -30,6 +30,8 @@ var laterFields = map[string]*Change{
 	"More.Spans":       {Op: AlterTable, More: More{Spans: &SpanChange{}}},
 	"More.Draft":       {Op: ChangeDraft, More: More{Draft: &DraftChange{}}},
 	"More.Companions":  {Op: AlterTable, More: More{Companions: true}},
+	"More.Sorted":      {Op: CreateIndex, More: More{Sorted: true}},
+	"More.KeyOrder":    {Op: CreateTable, More: More{KeyOrder: true}},
 	"More.Drop":        {Op: AlterTable, More: More{Drop: &Drop{}}},
 	"More.Expiry":      {Op: AlterTable, More: More{Expiry: &Expiry{}}},
 	"More.Log":         {Op: AlterTable, More: More{Log: &LogChange{}}},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -134,6 +135,14 @@ func same(a, b *row.Cell) bool {
 	return a.Expiry == b.Expiry && bytes.Equal(a.Value, b.Value)
 }
 
+// sharesIndex reports whether a change of another column writes a column again, with the value that it has.
+func sharesIndex(t *schema.Table, id row.ColumnID) bool {
+	c, _ := t.ColumnByID(id)
+	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool {
+		return x.Sorted && len(t.SortedBy(x)) > 1 && slices.Contains(t.SortedBy(x), c)
+	})
+}
+
 // decide works out what to write at a timestamp. Values that have expired by now do not come back.
 func (u *undoneRow) decide(access *Access, stamp, now int64) error {
 	t := access.Table
@@ -148,7 +157,8 @@ func (u *undoneRow) decide(access *Access, stamp, now int64) error {
 		if same(old, after.live[id]) || same(old, current.live[id]) {
 			continue
 		}
-		if u.truncated || last != after.lastWrite(id) || !same(after.live[id], current.live[id]) {
+		restated := current.deletion == after.deletion && sharesIndex(t, id.column)
+		if u.truncated || last != after.lastWrite(id) && !restated || !same(after.live[id], current.live[id]) {
 			u.skipped[id.column], u.reason = true, writtenSince
 			continue
 		}

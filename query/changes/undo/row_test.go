@@ -104,6 +104,21 @@ func TestUndoOfOneRow(t *testing.T) {
 	}
 }
 
+// An update of b writes a too, because they share an index.
+func TestUndoSeesThroughRestatedValues(t *testing.T) {
+	table := newTable(t)
+	table.Indexes = []*schema.Index{{Sorted: true, Unique: &schema.Unique{Columns: []string{"a", "b"}}}}
+	u := &undoneRow{clustering: []byte{}}
+	for i, text := range []string{"insert a=1 b=1", "update a=2 b=1", "update a=2 b=3"} {
+		if err := u.take(stepOf(table, text, int64(100+i)), &selection{from: 101, to: 101}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := u.decide(&Access{Table: table}, 1, 1); err != nil || u.action != ActionUpdate || u.reason != "" || len(u.changed) != 1 {
+		t.Errorf("%s of %v (%s): %v", u.action, u.changed, u.reason, err)
+	}
+}
+
 func TestANameSelectsItsChangeOrBurst(t *testing.T) {
 	for _, c := range []struct {
 		name          string

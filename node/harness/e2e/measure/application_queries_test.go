@@ -52,8 +52,8 @@ var applicationQueries = []struct{ name, text string }{
 		ORDER BY o.created DESC LIMIT 10`},
 }
 
-// peer is a connection, and the CPU time of what answers it.
-type peer struct {
+// server is a connection, and the CPU time of what answers it.
+type server struct {
 	*pgx.Conn
 	cpu func() time.Duration
 }
@@ -80,7 +80,7 @@ func openShop(b *testing.B, settings string) *pgx.Conn {
 	return conn
 }
 
-func (p peer) ask(b *testing.B, text string, customer int) string {
+func (p server) ask(b *testing.B, text string, customer int) string {
 	rows, _ := p.Query(b.Context(), text, customer) // CollectRows returns the error
 	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (string, error) {
 		values, err := r.Values()
@@ -93,7 +93,7 @@ func (p peer) ask(b *testing.B, text string, customer int) string {
 }
 
 // cost returns the CPU time of a query, from half a second of them.
-func (p peer) cost(b *testing.B, text string) time.Duration {
+func (p server) cost(b *testing.B, text string) time.Duration {
 	before, runs := p.cpu(), 0
 	for begun := time.Now(); time.Since(begun) < time.Second/2; runs++ {
 		p.ask(b, text, 1+rand.N(*orderRows/10))
@@ -110,10 +110,10 @@ func BenchmarkApplicationQueries(b *testing.B) {
 	const port = "15439"
 	c := e2e.NewCluster(b, 1, map[string]string{"postgres-port": port})
 	e2e.Start(b, c, c.Nodes...)
-	ours := peer{openShop(b, "port="+port+" host="+c.Nodes[0].IP), func() time.Duration {
+	ours := server{openShop(b, "port="+port+" host="+c.Nodes[0].IP), func() time.Duration {
 		return time.Duration(e2e.Counter(b, c, "process_cpu_seconds_total") * float64(time.Second))
 	}}
-	theirs := peer{Conn: openShop(b, "host="+*postgresHost)}
+	theirs := server{Conn: openShop(b, "host="+*postgresHost)}
 	theirs.cpu = func() (used time.Duration) {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/schedstat", theirs.PgConn().PID()))
 		if _, bad := fmt.Sscan(string(stat), (*int64)(&used)); err != nil || bad != nil {
