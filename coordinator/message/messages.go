@@ -198,7 +198,7 @@ func (e *encoder) later(m *ReadMessage) {
 	e.bool(s.Count)
 	e.bool(m.Serial)
 	e.uint(0)
-	e.bytes(nil)
+	e.bytes(packParts(s.Between))
 	e.uint(uint64(s.Base))
 	e.array(len(s.Among))
 	for _, r := range s.Among {
@@ -434,14 +434,16 @@ func decodePlainRead(body []byte) (*ReadMessage, error) {
 	if d.err == nil && d.r.Len() > 0 {
 		s.Match = &storage.Match{Index: row.StorageID(d.uint()), Value: d.bytes()}
 	}
+	var parts []byte
 	if d.err == nil && d.r.Len() > 0 {
-		s.Match, s.Base = nil, row.StorageID(d.uint())
+		parts, s.Match, s.Base = s.Match.Value, nil, row.StorageID(d.uint())
 		for n := d.array(); n > 0 && d.err == nil; n-- {
 			s.Among = append(s.Among, vnodes.Range{Start: vnodes.Token(d.int()), End: vnodes.Token(d.int())})
 		}
 	}
 	if d.err == nil && d.r.Len() > 0 {
 		s.Match, s.Between = &storage.Match{Index: row.StorageID(d.uint())}, &storage.Between{Low: d.bytes(), High: d.bytes()}
+		s.Between.Parts = unpackParts(parts)
 	}
 	if d.err == nil && d.r.Len() > 0 {
 		s.Match, s.Between = nil, nil

@@ -12,6 +12,8 @@ func TestLaterReadsTravel(t *testing.T) {
 	for _, spec := range []storage.ReadSpec{
 		{Storage: 2, Base: 1, Among: []vnodes.Range{{Start: -5, End: 1}, {Start: 7, End: 9}}},
 		{Storage: 1, Match: &storage.Match{Index: 3}, Between: &storage.Between{High: []byte{}}},
+		{Storage: 1, Match: &storage.Match{Index: 3}, Between: &storage.Between{Low: []byte{1}, High: []byte{9},
+			Parts: []storage.Between{{Low: []byte{1}, High: []byte{2}}, {Low: []byte{8, 0}, High: []byte{9}}}}},
 	} {
 		encode((&ReadMessage{Spec: spec}).encodeTo, func(body []byte) {
 			if m, err := DecodeRead(body); err != nil || !reflect.DeepEqual(m.Spec, spec) {

@@ -41,7 +41,9 @@ func (k *block) expr(e *syntax.Expr) *eval.Expr {
 		return k.number(e.Text)
 	case syntax.String, syntax.Null:
 		x := constant(text, e.Text)
-		x.Value.Null[0], k.loose[x] = e.Kind == syntax.Null, true
+		if x.Value.Null[0], k.loose[x] = e.Kind == syntax.Null, true; k.literals != nil {
+			k.literals[x] = &Literal{At: e.At, End: e.End}
+		}
 		return x
 	case syntax.Marker:
 		return k.markers[e.Index]

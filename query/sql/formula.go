@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
@@ -13,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file binds the expressions of a table's schema: defaults, CHECK constraints, generated columns and indexes.
@@ -31,9 +33,17 @@ func init() {
 type Formula struct {
 	Immutable bool        // its value depends on nothing but its row
 	Needs     []plan.Need // of whoever declares it
+	Times     []Literal   // whose values depend on the session that declares it, in their order
 
 	value   *eval.Expr
 	columns []*schema.Column // by their numbers in value
+}
+
+// Literal is a string in an expression that stands for a time.
+type Literal struct {
+	At, End  int
+	Type     *types.Type
+	Relative bool // such as 'today'
 }
 
 // ForFormulas returns a schema with the settings under which the expressions of tables are evaluated, whoever writes.
@@ -52,7 +62,7 @@ func BindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 		}
 	}()
 	defer eval.Catch(&err)
-	f, b.written = &Formula{columns: t.Declared()}, t
+	f, b.written, b.literals = &Formula{columns: t.Declared()}, t, map[*eval.Expr]*Literal{}
 	var r relation
 	for _, c := range f.columns {
 		e := b.column(c.Name, ColumnType(c))
@@ -63,11 +73,17 @@ func BindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 		eval.FailAs(sqlstate.DatatypeMismatch, "%s is of type %s, but %s is required", text, eval.TypeName(f.value.Type),
 			eval.TypeName(ColumnType(as)))
 	}
-	if as != nil {
-		f.Immutable = !f.value.Volatile()
+	if f.Immutable = !f.value.Volatile(); as != nil {
 		f.value = b.toColumn(f.value, as)
 	}
-	f.Immutable, f.Needs = (f.Immutable || !f.value.Volatile()) && !b.timed && !b.Personal, b.plan.Needs
+	f.Immutable, f.Needs = f.Immutable && !b.timed && !b.Personal && !dependsOnZone(f.value), b.plan.Needs
+	for _, l := range b.literals {
+		if l.Relative || l.Type != nil && isInstant(l.Type) && s.Settings.Zone() != time.UTC {
+			f.Times = append(f.Times, *l)
+		}
+	}
+	slices.SortFunc(f.Times, func(a, b Literal) int { return a.At - b.At })
+	f.Times = slices.CompactFunc(f.Times, func(a, b Literal) bool { return a.At == b.At })
 	return f, nil
 }
 

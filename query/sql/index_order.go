@@ -160,9 +160,24 @@ func (n *InOrder) Walks(x *eval.Run) (walks []Walk) {
 		if w.Rival <= float64(len(w.Spans)*(2*entriesPerRead+4*w.Wanted)) {
 			return nil
 		}
+		if n.hasNarrowPartner(n.Input) { // the join is likely to leave few rows, and to find them from its other side
+			w.Rival = min(w.Rival, float64(len(w.Spans)*(4*entriesPerRead+8*w.Wanted)))
+		}
 		walks = append(walks, w)
 	}
 	return walks
+}
+
+// hasNarrowPartner reports whether a tree has another scan that compares a key or an indexed column with a value.
+func (n *InOrder) hasNarrowPartner(tree operators.Node) bool {
+	if s, ok := tree.(*Scan); ok && s != n.Scan {
+		return slices.ContainsFunc(s.Where, func(e *eval.Expr) bool {
+			return (e.Op == "=" || e.Op == eval.OpIn) && e.Args[1].Fixed() && slices.ContainsFunc(s.Table.Columns, func(c *schema.Column) bool {
+				return s.isColumn(e.Args[0], c) && (c.Kind == schema.PartitionKey || s.hasIndex(c))
+			})
+		})
+	}
+	return slices.ContainsFunc(tree.Shape().Inputs, func(in *operators.Node) bool { return n.hasNarrowPartner(*in) })
 }
 
 // walkOf returns the walk of the index that has an order and uses the most conditions, or nil.

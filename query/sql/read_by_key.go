@@ -43,6 +43,23 @@ type Keys struct {
 // MayBeLarge reports whether the reads are not known to have at most so many entries on this node.
 func (k *Keys) MayBeLarge(entries int) bool { return k.cost == 0 || k.cost > float64(entries) }
 
+// Together returns Terms with the small ones joined, so that each is expected to have up to so many entries on this node.
+// A read goes around the ring once, however many spans it has.
+func (k *Keys) Together(entries int) (list []plan.Terms) {
+	each := k.cost/float64(len(k.Terms)) - entriesPerRead
+	if len(k.Terms) < 2 || k.cost == 0 || each > float64(entries) {
+		return k.Terms
+	}
+	for some := range slices.Chunk(k.Terms, int(float64(entries)/max(1, each))) {
+		joined := some[0]
+		for i := 0; i < len(some) && len(some) > 1; i++ {
+			joined.To, joined.Parts = some[i].To, append(joined.Parts, some[i].Span)
+		}
+		list = append(list, joined)
+	}
+	return list
+}
+
 // Seek implements operators.Seeker.
 func (s *Scan) Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) operators.Node {
 	cluster, whole := x.Source.(Cluster)

@@ -15,7 +15,12 @@ import (
 const Semantics = 3
 
 // zone returns the session's time zone.
-func (b *binder) zone() *time.Location { return b.plan.Settings.Zone() }
+func (b *binder) zone() *time.Location {
+	if b.inSchema {
+		return time.UTC
+	}
+	return b.plan.Settings.Zone()
+}
 
 // session returns the session that the statement is planned for. Other sessions can then not share the plan.
 func (b *binder) session() *settings.Session {

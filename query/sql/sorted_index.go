@@ -54,6 +54,9 @@ func (b *binder) bindParts(x *sortedIndex, fields []field) (err error) {
 	if x.Shape != nil && x.Shape.Where != nil {
 		x.where = b.conjuncts(b.ofSchema(t, t.SQLOf(x.Shape.Where), fields))
 	}
+	if slices.ContainsFunc(slices.Concat(x.parts, x.where), dependsOnZone) { // a column's type has changed
+		eval.Failf("index %s has its values in UTC", x.Name)
+	}
 	return nil
 }
 
@@ -91,12 +94,33 @@ func (s *Scan) accesses(x *eval.Run, further ...*eval.Expr) (list []*access) {
 	for _, index := range s.sorted {
 		if !slices.ContainsFunc(index.where, func(e *eval.Expr) bool { return !follows(x, e, where) }) {
 			if a := s.accessBy(x, index, where); !index.weak || a.notNull {
+				s.narrowByBranches(x, a, where)
 				list = append(list, a)
 			}
 		}
 	}
 	return list
 }
+
+// narrowByBranches leaves of an access what some branch of each OR can have, if that has several parts of the index.
+// So (a, b) > (1, 2) begins within the entries of a = 1.
+func (s *Scan) narrowByBranches(x *eval.Run, a *access, where []*eval.Expr) {
+	if a.weak || !a.bounded || a.fixed+1 >= len(a.parts) || len(a.spans) > maxBranches {
+		return
+	}
+	for i, e := range where {
+		if e.Op != eval.OpOr || len(e.Args) > maxBranches || !eval.ColumnsOf(a.parts[a.fixed:a.fixed+2]...).In(e.Columns()) {
+			continue
+		}
+		var spans []plan.Span
+		for _, branch := range e.Args {
+			spans = append(spans, s.accessBy(x, a.sortedIndex, slices.Concat(where[:i], where[i+1:], []*eval.Expr{branch})).spans...)
+		}
+		a.spans = intersect(a.spans, true, unite(spans))
+	}
+}
+
+const maxBranches = 8
 
 func (s *Scan) accessBy(x *eval.Run, index *sortedIndex, where []*eval.Expr) *access {
 	a, prefixes := &access{sortedIndex: index, uses: eval.ColumnsOf(index.where...)}, [][]byte{nil}

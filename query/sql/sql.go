@@ -50,7 +50,7 @@ type Statement struct {
 	Functions        []string // the definitions of the user-defined aggregates that it calls
 	Personal         bool     // it depends on more of its session than settings.Session.Shared
 
-	// What its runs on a node share: the plans of its reads, and whether they have needed a snapshot.
+	// What its runs on a node share: the plans of its reads, and whether the last has needed a snapshot.
 	Reads sync.Map
 	Pins  atomic.Bool
 
@@ -96,10 +96,11 @@ type binder struct {
 	past    *Past         // the time at which tables are read here; nil: the present
 	within  []string      // the views that are
 
-	viewNames *viewBinding // nil unless PinViews examines a view
-	tables    *tableUses   // nil unless a view's text is to be rewritten
-	inSchema  bool         // the text is an expression of a table's schema
-	timed     bool         // it has asked for the time
+	viewNames *viewBinding            // nil unless PinViews examines a view
+	tables    *tableUses              // nil unless a view's text is to be rewritten
+	literals  map[*eval.Expr]*Literal // the strings of a formula
+	inSchema  bool                    // the text is an expression of a table's schema
+	timed     bool                    // it has asked for the time
 }
 
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {

@@ -100,6 +100,33 @@ func precisionOf(e *eval.Expr) int64 {
 	return e.Value.I[0]
 }
 
+// isInstant reports a timestamp with time zone, or an array or list of them.
+func isInstant(t *types.Type) bool {
+	if isSequence(t) {
+		return isInstant(t.Elems[0])
+	}
+	return eval.IsTime(t) && !eval.IsWallClock(t) && !slices.Contains([]types.Kind{types.Date, types.Time, types.Duration}, t.Kind)
+}
+
+// zoneless are the operations on instants that are the same in all time zones, apart from tests.
+var zoneless = []string{"timezone", "greatest", "least", "nullif", eval.OpCase, eval.OpCoalesce}
+
+// dependsOnZone reports whether an expression may have another value in another time zone.
+func dependsOnZone(e *eval.Expr) bool {
+	instant := func(e *eval.Expr) bool { return isInstant(e.Type) }
+	switch {
+	case slices.ContainsFunc(e.Args, dependsOnZone):
+		return true
+	case len(e.Args) == 0 || slices.Contains(zoneless, e.Op) || e.Type.Kind == types.Boolean:
+		return false
+	case e.Op == eval.OpCast:
+		return instant(e) != instant(e.Args[0])
+	case e.Op == "-" && len(e.Args) == 2 && instant(e.Args[0]) && instant(e.Args[1]), e.Op == "to_timestamp" && len(e.Args) == 1:
+		return false
+	}
+	return instant(e) || slices.ContainsFunc(e.Args, instant)
+}
+
 // holdsTimes reports a type of time, or an array or list of one.
 func holdsTimes(t *types.Type) bool {
 	return eval.IsTime(t) || isSequence(t) && eval.IsTime(t.Elems[0])
@@ -116,6 +143,9 @@ func (b *binder) timeLiteral(e *eval.Expr, t *types.Type) *eval.Expr {
 		return eval.Cast(constant(eval.Texts, s), t)
 	}
 	v := eval.ParseTime(t, s, b.zone(), time.Time{})
+	if l := b.literals[e]; l != nil {
+		l.Type, l.Relative = t, datetime.IsRelative(s)
+	}
 	if datetime.IsRelative(s) {
 		return eval.Cast(constant(text, s), t)
 	}

@@ -10,7 +10,11 @@ import (
 )
 
 // Between asks for the rows whose indexed column lies from one value to another, both included; nil: there is no such bound. The index's terms have to be in the order of its values.
-type Between struct{ Low, High []byte }
+type Between struct {
+	Low, High []byte
+	// Parts, unless it is nil, are the only ranges within it that are needed. They ascend, and have both bounds.
+	Parts []Between
+}
 
 // maxRangeEntries bounds the entries that a read sorts into the table's order. Where more rows match, a scan finds a page of them as soon.
 const maxRangeEntries = 20_000
@@ -50,12 +54,21 @@ func (r *reader) readTerms(from source, t *table) error {
 	}
 	var entries [][]byte
 	placeOf := func(entry []byte) []byte { return entry[splitKey(entry)+1:] }
-	for ok, n := it.First(), 0; ok && n < maxRangeEntries; ok, n = it.Next(), n+1 {
-		if place := placeOf(it.Key()); bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
-			entries = append(entries, bytes.Clone(it.Key()))
+	seen, parts := 0, r.spec.Between.Parts
+	if parts == nil {
+		parts = []Between{*r.spec.Between}
+	}
+	for i := 0; i < len(parts) && seen < maxRangeEntries && it.Error() == nil; i++ {
+		part := matcher{index: m.index}
+		part.between(&parts[i])
+		for ok := it.SeekGE(part.term); ok && seen < maxRangeEntries && bytes.Compare(it.Key(), part.end) < 0; ok = it.Next() {
+			if place := placeOf(it.Key()); bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
+				entries = append(entries, bytes.Clone(it.Key()))
+			}
+			seen++
 		}
 	}
-	m.walks = !it.Valid()
+	m.walks = seen < maxRangeEntries
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package plan
 import (
 	"bytes"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -148,6 +149,8 @@ func (s Span) Stored() Span {
 type Terms struct {
 	Index *Sorted
 	Span
+	// Parts, unless it is nil, are the only spans within it that count. They ascend, and none is empty.
+	Parts []Span
 }
 
 // Lead returns how replicas find the rows. REQUIRES: the span is not empty.
@@ -155,20 +158,35 @@ func (t *Terms) Lead() storage.Lead {
 	if t.IsOneTerm() {
 		return storage.Lead{Match: &storage.Match{Index: t.Index.Storage, Value: t.From}}
 	}
-	last := len(t.To) - 1
-	high := t.To[:last]
-	if t.To[last] == AfterParts {
-		high = t.To
-	} else if t.To[last] > 0 { // the last term before To
-		high = slices.Concat(high, []byte{t.To[last] - 1}, bytes.Repeat([]byte{0xFF}, storage.MaxTermBytes-len(t.To)))
+	between := t.between()
+	for _, part := range t.Parts {
+		between.Parts = append(between.Parts, part.between())
 	}
-	return storage.Lead{Match: &storage.Match{Index: t.Index.Storage}, Between: &storage.Between{Low: t.From, High: high}}
+	return storage.Lead{Match: &storage.Match{Index: t.Index.Storage}, Between: &between}
 }
+
+// between returns the first and the last term of a span that is not empty.
+func (s Span) between() storage.Between {
+	last := len(s.To) - 1
+	high := s.To[:last]
+	if s.To[last] == AfterParts {
+		high = s.To
+	} else if s.To[last] > 0 {
+		high = slices.Concat(high, []byte{s.To[last] - 1}, bytes.Repeat([]byte{0xFF}, storage.MaxTermBytes-len(s.To)))
+	}
+	return storage.Between{Low: s.From, High: high}
+}
+
+func (s Span) has(term []byte) bool { return bytes.Compare(term, s.From) >= 0 && bytes.Compare(term, s.To) < 0 }
 
 // Has reports whether a row is among them at a time.
 func (t *Terms) Has(key, clustering []byte, v row.View, now int64) bool {
 	term := t.Index.termAt(key, clustering, v, now)
-	return term != nil && bytes.Compare(term, t.From) >= 0 && bytes.Compare(term, t.To) < 0
+	if term == nil || t.Parts == nil {
+		return term != nil && t.has(term)
+	}
+	i := sort.Search(len(t.Parts), func(i int) bool { return bytes.Compare(term, t.Parts[i].To) < 0 })
+	return i < len(t.Parts) && t.Parts[i].has(term)
 }
 
 // MayAdd reports whether writing a fragment may bring a row among them.
@@ -267,7 +285,7 @@ func sortedLead(t *schema.Table, x *schema.Index, one, low, high []byte) (_ stor
 	if len(low) == 0 || high != nil && len(high) == 0 {
 		return storage.Lead{}, false
 	}
-	terms := Terms{&Sorted{Index: x}, p.Between(low, high, false, false)}
+	terms := Terms{Index: &Sorted{Index: x}, Span: p.Between(low, high, false, false)}
 	if one != nil && len(t.TermsOf(x)) == 1 {
 		terms.To = After(terms.From)
 	}

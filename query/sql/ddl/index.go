@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -174,7 +175,25 @@ func (s *script) addShaped(t *schema.Table, x *syntax.IndexDefinition, constrain
 		s.remark("index %s is recorded, but queries do not use it: it has entries only as a btree of numbers, texts, times, "+
 			"uuids or booleans, whose expressions name no type or function of the schema", index.Name)
 	}
+	if !x.Unique && shape.IsComputed() {
+		if err := s.verifyTerms(t, shape); err != nil {
+			return err
+		}
+	}
 	return s.add(indexPlan(t, index))
+}
+
+// verifyTerms adds the step that fails if an expression of an index does for some row.
+func (s *script) verifyTerms(t *schema.Table, shape *schema.Shape) error {
+	var counts []string
+	for _, term := range shape.Terms {
+		counts = append(counts, "count("+t.SQLOf(&term.Value)+")")
+	}
+	query := "SELECT " + strings.Join(counts, ", ") + " FROM " + nameOf(t)
+	if shape.Where != nil {
+		query += " WHERE " + t.SQLOf(shape.Where)
+	}
+	return s.verify(t, query, func() error { return nil })
 }
 
 // indexPlan is the plan that gives a table an index like x.

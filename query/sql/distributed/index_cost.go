@@ -2,6 +2,7 @@ package distributed
 
 import (
 	"math"
+	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes"
@@ -15,6 +16,9 @@ const (
 	rowsPerEntry = 16   // are scanned in the time that a row takes by an index
 	probedLeads  = 8    // stand for all of a list
 	assumedRow   = 128  // bytes of a row, in a table whose partitions have several
+
+	fewWalks        = 2 // around the ring are made whatever the size of the table
+	entriesPerRange = 8 // take as long as a read of a range of the ring that finds nothing
 )
 
 // IndexCost implements sql.Cluster. This node's entries are a sample of the ring's.
@@ -52,6 +56,12 @@ func (q *query) probe(t *schema.Table, sample []storage.Lead, all int) float64 {
 		return entries
 	}
 	entries := count(fewEntries)
+	if all > fewWalks && q.exec.Guardrails().AllowFiltering && !isSorted(t, sample[0]) {
+		// Each value is looked for in each range of the ring that has other owners, which a scan reads once.
+		if ranges := q.rangesOf(t); ranges > 1 && float64((all-fewWalks)*ranges*entriesPerRange) > rowsOf(node, t)/rowsPerEntry {
+			return math.Inf(1)
+		}
+	}
 	if entries <= fewEntries || !q.exec.Guardrails().AllowFiltering {
 		return entries
 	}
@@ -63,6 +73,19 @@ func (q *query) probe(t *schema.Table, sample []storage.Lead, all int) float64 {
 		return math.Inf(1)
 	}
 	return entries
+}
+
+func isSorted(t *schema.Table, l storage.Lead) bool {
+	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Sorted && x.Storage == l.Match.Index })
+}
+
+// rangesOf counts the reads that it takes to go around the ring.
+func (q *query) rangesOf(t *schema.Table) (n int) {
+	node, ok := q.Runner.exec.Cluster().(snapshotter)
+	for at := vnodes.MinToken; ok && at < vnodes.MaxToken; n++ {
+		at = node.SameOwners(t, at)
+	}
+	return n
 }
 
 // rowsOf estimates the rows of a table on this node.

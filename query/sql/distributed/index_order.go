@@ -46,10 +46,10 @@ func (q *query) cut(t plan.Terms, reverse bool, entries int) (band, rest plan.Sp
 
 // termTasks returns the first tasks of reads by a sorted index.
 func (q *query) termTasks(keys *sql.Keys) (list []task) {
-	for _, rest := range keys.Terms {
+	for _, rest := range keys.Together(bandEntries / 2) {
 		for !rest.IsEmpty() {
 			band := rest
-			if keys.Few == 0 && keys.MayBeLarge(bandEntries) {
+			if keys.Few == 0 && rest.Parts == nil && keys.MayBeLarge(bandEntries) {
 				band.Span, rest.Span, _ = q.cut(rest, false, bandEntries)
 			} else {
 				rest.Span = plan.Span{}

@@ -50,6 +50,7 @@ type query struct {
 
 	whole     *wholeReads   // under scans; nil: the query reads no transactional table, or cannot have a snapshot
 	taken     *txn.Snapshot // that it has to release, or nil
+	neededPin atomic.Bool   // it has scanned, or read by an index
 	unbounded bool          // see eval.Run
 
 	plan     *plan.Plan

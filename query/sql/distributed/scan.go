@@ -271,7 +271,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 	node.CheckExpired(x)
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
 		if keys.Index != "" || keys.Range {
-			q.alwaysPin()
+			q.pinNextToo()
 		} else if len(keys.Values) > maxUnpinnedReads {
 			q.requireSnapshot()
 		}
@@ -288,7 +288,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 		}
 		return list, keys.Restriction
 	}
-	if q.alwaysPin(); !q.exec.Guardrails().AllowFiltering {
+	if q.pinNextToo(); !q.exec.Guardrails().AllowFiltering {
 		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
 			"restrict the partition key", node.Table.Name)
 	}

@@ -229,8 +229,9 @@ func (q *query) requireSnapshot() {
 	}
 }
 
-// alwaysPin is requireSnapshot for what later runs of the statement will do too. They take their snapshot at once.
-func (q *query) alwaysPin() {
+// pinNextToo is requireSnapshot for what the next run of the statement is likely to do too. It takes its snapshot at once.
+func (q *query) pinNextToo() {
+	q.neededPin.Store(true)
 	if q.whole != nil && q.whole.snapshot == nil {
 		q.Pins.Store(true)
 	}
@@ -255,6 +256,7 @@ func (q *query) takeWarnings() []string {
 func (q *query) releaseSnapshot() {
 	if q.taken != nil {
 		q.taken.Release()
+		q.Pins.Store(q.neededPin.Load())
 	}
 }
 

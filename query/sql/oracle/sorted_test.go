@@ -198,7 +198,7 @@ func TestQueriesByIndexReadFewRows(t *testing.T) {
 		`INSERT INTO orders SELECT g, g / 10, CASE WHEN g % 1000 = 0 THEN 'new' ELSE 'paid' END, 'C' || g, nullif(g, 77), g
 			FROM generate_series(1, 10000) g`,
 		"CREATE INDEX ON orders (status, at DESC)", "CREATE INDEX ON orders (customer)", "CREATE UNIQUE INDEX ON orders (lower(code))",
-		"CREATE INDEX ON orders (note) WHERE status = 'new'", "CREATE INDEX ON orders (at)")
+		"CREATE INDEX ON orders (note) WHERE status = 'new'", "CREATE INDEX ON orders (at)", "CREATE INDEX ON orders (status, id)")
 	cases := []struct{ query, first string }{
 		{"SELECT id FROM orders WHERE status = 'paid' ORDER BY at DESC NULLS FIRST LIMIT 10", "77"},
 		{"SELECT id FROM orders WHERE status = 'paid' ORDER BY at LIMIT 10", "1"},
@@ -223,6 +223,8 @@ func TestQueriesByIndexReadFewRows(t *testing.T) {
 		{"SELECT v.x FROM (SELECT id AS k, note + 1 AS x FROM orders) v JOIN orders a ON v.k = a.customer WHERE a.id = 50", "6"},
 		{"SELECT b.id FROM (SELECT customer FROM orders ORDER BY id DESC LIMIT 1) a JOIN orders b ON b.id = a.customer", "1000"},
 		{"SELECT id FROM orders WHERE id = (SELECT max(at) FROM orders)", "10000"},
+		{"SELECT id FROM orders WHERE (status, id) > ('paid', 9000) ORDER BY status, id LIMIT 2", "9001"},
+		{"SELECT count(*) FROM orders WHERE customer IN (3, 300, 600, 2000)", "30"},
 		{"SELECT n FROM lines WHERE of = 1 ORDER BY n DESC LIMIT 2", "1999"},
 	}
 	for _, before := range []string{"SELECT 1", "BEGIN; UPDATE orders SET note = -note WHERE id BETWEEN 3001 AND 3300"} {
@@ -236,6 +238,10 @@ func TestQueriesByIndexReadFewRows(t *testing.T) {
 				t.Errorf("after %s, %s reads %d rows: %s", before, c.query, rows, plan)
 			}
 		}
+	}
+	joined := s.ask("EXPLAIN ANALYZE SELECT a.id FROM orders a JOIN orders b ON b.id = a.customer WHERE b.at = 900 ORDER BY a.id LIMIT 5").String()
+	if rows, _ := strconv.Atoi(rowsRead.FindStringSubmatch(joined)[1]); rows > 300 {
+		t.Errorf("a join with one row reads %d rows: %s", rows, joined)
 	}
 	// The index has the order, but these rows are at its other end.
 	s.wantRows("SELECT id FROM orders WHERE note + 0 = 2 ORDER BY id DESC LIMIT 1", "2")
