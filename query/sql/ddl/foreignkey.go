@@ -157,7 +157,13 @@ func (s *script) unlink(t *schema.Table) (links []*schema.Link, err error) {
 		return nil, err
 	}
 	t = s.current(t)
-	for _, l := range slices.Concat(s.schema.Catalog.LinksOf(t), s.schema.Catalog.LinksTo(t)) {
+	all := slices.Concat(s.schema.Catalog.LinksOf(t), s.schema.Catalog.LinksTo(t))
+	for _, l := range all { // a writer locks a parent before its children, and another order would deadlock
+		if err := s.engine.Draft().Lock(s.ctx, l.Parent); err != nil {
+			return nil, err
+		}
+	}
+	for _, l := range all {
 		if !slices.Contains(links, l) {
 			links, err = append(links, l), cmp.Or(err, s.dropLink(l))
 		}
