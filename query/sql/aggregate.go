@@ -98,6 +98,8 @@ func (k *block) fold(name string, e *syntax.Expr) *eval.Call {
 	c.As, c.Order = k.column(k.title(e), t), byRank(c.Order)
 	if ofFirstValue[name] {
 		c.As.Declared = given[0].Declared
+	} else if name == "array_agg" {
+		c.As.Enum = given[0].Enum
 	}
 	c.As.Reported = k.typeToReport(name, t, given)
 	c.As.Narrow = ofFirstValue[name] && isNarrow(given[0])

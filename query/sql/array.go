@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -81,6 +82,7 @@ func (b *binder) withArrays(r relation, t *schema.Table) relation {
 		}
 		if array := b.storedArray(t, c); array != nil {
 			r.fields[i].Expr = b.convert(f.Expr, array)
+			r.fields[i].Declared = f.Declared
 			r.fields[i].Name = f.Name // for CQL's functions of a column, such as ttl
 		}
 	}
@@ -196,6 +198,7 @@ func (k *block) subscript(e *syntax.Expr) *eval.Expr {
 func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 	value, array, all := k.expr(e.Args[0]), k.expr(e.Args[1]), e.Text == "ALL"
 	k.at = e.At
+	of := cmp.Or(value.Enum, array.Enum)
 	array = k.fineArray(value, array)
 	if x := k.inTimes(e, value, array); x != nil {
 		return x
@@ -222,7 +225,7 @@ func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 	}
 	defer func(s *scope) { k.scope = s }(k.scope)
 	k.scope = k.scope.inner([]field{
-		{Expr: eval.Column(0, "value", value.Type), name: "value"},
+		{Expr: withEnum(eval.Column(0, "value", value.Type), of), name: "value"},
 		{Expr: eval.Column(1, "element", array.Type.Elems[0]), name: "element"},
 	})
 	name := func(name string) *syntax.Expr {

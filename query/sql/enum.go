@@ -10,9 +10,11 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // The value of an enum is its label, a text. Expr.Declared says which enum it is of, and whatever orders it goes by its rank.
+// An array of an enum is an array of texts with the same Declared.
 
 func declaredOf(c *schema.Column) (d eval.Declared) {
 	if e := c.Enum(); e != nil {
@@ -52,15 +54,53 @@ func rankIn(of *eval.Enum, label string) int {
 	return rank
 }
 
-// rankOf returns the position of an enum's value among its labels, and any other expression as it is.
+func isTexts(t *types.Type) bool { return t.Kind == types.List && t.Elems[0].IsText() }
+
+// rankOf returns the position of an enum's value among its labels, or an array of those. It returns any other expression as it is.
 func rankOf(e *eval.Expr) *eval.Expr {
 	of := e.Enum
+	if of != nil && isTexts(e.Type) {
+		return eval.RowFunction("ranks in "+of.Name, types.NewArray(bigint), 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
+			labels := args[0].ElementsAt(i)
+			ranks := &eval.Vector{Type: bigint, Null: labels.Null, I: make([]int64, len(labels.Null))}
+			for j, label := range labels.S {
+				if !labels.Null[j] {
+					ranks.I[j] = int64(rankIn(of, label))
+				}
+			}
+			return eval.ArrayOf(ranks)
+		}, e)
+	}
 	if of == nil || !e.Type.IsText() {
 		return e
 	}
 	return eval.RowFunction("rank in "+of.Name, bigint, 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
 		return rankIn(of, args[0].S[i])
 	}, e)
+}
+
+// labelOf is the inverse of rankOf.
+func labelOf(e *eval.Expr, of *eval.Enum) *eval.Expr {
+	if !e.Type.IsArray() {
+		return withEnum(eval.RowFunction("label in "+of.Name, text, 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
+			return of.Labels[args[0].I[i]]
+		}, e), of)
+	}
+	return withEnum(eval.RowFunction("labels in "+of.Name, eval.Texts, 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
+		ranks := args[0].ElementsAt(i)
+		labels := &eval.Vector{Type: text, Null: ranks.Null, S: make([]string, len(ranks.Null))}
+		for j, rank := range ranks.I {
+			if !ranks.Null[j] {
+				labels.S[j] = of.Labels[rank]
+			}
+		}
+		return eval.ArrayOf(labels)
+	}, e), of)
+}
+
+// keepsElements reports whether the result of a function is an element of its array, or an array of its arguments' elements.
+func keepsElements(name string, result *types.Type) bool {
+	return name == "[]" || isTexts(result) && (name == "ARRAY" || name == "||" || eval.ArrayFunctions[name] != nil)
 }
 
 func byRank(order []eval.Order) []eval.Order {
@@ -72,28 +112,33 @@ func byRank(order []eval.Order) []eval.Order {
 
 // overEnums binds the operators that order values of an enum, and returns nil for all else.
 func (b *binder) overEnums(name string, args []*eval.Expr) *eval.Expr {
-	of := commonDeclared(args).Enum
-	if of == nil || slices.ContainsFunc(args, func(e *eval.Expr) bool { return !e.Type.IsText() }) {
+	of, t := commonDeclared(args).Enum, text
+	if of == nil {
+		return nil
+	}
+	other := func(e *eval.Expr) bool { return !e.Type.IsText() }
+	if slices.ContainsFunc(args, other) {
+		t, other = eval.Texts, func(e *eval.Expr) bool { return !isTexts(e.Type) && !b.loose[e] }
+	}
+	if slices.ContainsFunc(args, other) {
 		return nil
 	}
 	switch name {
 	case "=", "<>", "IN":
 		for _, e := range args {
-			if b.isLiteral(e) {
+			if t == text && b.isLiteral(e) {
 				rankIn(of, e.Value.S[0])
 			}
 		}
 	case "<", "<=", ">", ">=", "least", "greatest":
 		for i, e := range args {
-			args[i] = rankOf(withEnum(b.convert(e, text), of))
+			args[i] = rankOf(withEnum(b.convert(e, t), of))
 		}
 		result := b.function(name, args...)
 		if result.Type == boolean {
 			return result
 		}
-		return withEnum(eval.RowFunction("label in "+of.Name, text, 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
-			return of.Labels[args[0].I[i]]
-		}, result), of)
+		return labelOf(result, of)
 	}
 	return nil
 }
@@ -146,6 +191,6 @@ func init() {
 		if args[0].Enum == nil {
 			eval.FailAs(sqlstate.UndefinedFunction, "%s requires a value of an enum", name)
 		}
-		return eval.Constant(eval.Texts, []byte(eval.TextArray(args[0].Enum.Labels)))
+		return withEnum(eval.Constant(eval.Texts, []byte(eval.TextArray(args[0].Enum.Labels))), args[0].Enum)
 	}, "enum_range")
 }

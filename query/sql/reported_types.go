@@ -72,7 +72,7 @@ func (b *binder) reported(name string, args []*eval.Expr) *eval.Expr {
 		return x
 	}
 	e := b.resolve(name, given)
-	if choosing[name] || isCase(name) {
+	if choosing[name] || isCase(name) || keepsElements(name, e.Type) {
 		e = withEnum(e, commonDeclared(resultsAmong(name, args)).Enum)
 	}
 	if !b.onPostgresPort() && counting[name] && e.Type.Kind == types.Int {

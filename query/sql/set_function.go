@@ -69,6 +69,9 @@ func (k *block) generator(e *syntax.Expr, name string) *eval.Generator {
 			}
 			g.As = append(g.As, k.column(name, t))
 		}
+		if e.Text == "unnest" {
+			g.As[0].Enum = args[0].Enum
+		}
 		return g
 	}
 	var given []*types.Type

@@ -61,7 +61,7 @@ func (k *block) arrayOfQuery(e *syntax.Expr) *eval.Expr {
 	all := &syntax.Expr{Kind: syntax.Call, At: e.At, End: e.End, Text: "array_agg", Args: []*syntax.Expr{element}}
 	r = k.selection(&syntax.Query{}, &syntax.Select{Items: []syntax.Item{{Expr: all, Alias: "array"}}}, r, k.scope)
 	array := k.ask(&operators.Apply{Sub: r.node, Test: operators.Single, Value: r.only()}, r.only().Type)
-	return eval.Form(eval.OpCoalesce, array.Type, array, eval.Constant(array.Type, types.AppendInt32(nil, 0)))
+	return withEnum(eval.Form(eval.OpCoalesce, array.Type, array, eval.Constant(array.Type, types.AppendInt32(nil, 0))), array.Enum)
 }
 
 // ask adds a subquery to the block, and gives the column of its answers.

@@ -17,8 +17,9 @@ type Sequence struct {
 	Min       int64  `json:"min,string"`
 	Max       int64  `json:"max,string"`
 	Cycle     bool   `json:"cycle,string"`
-	// Owned says that it is dropped with the column whose default it is.
-	Owned bool `json:"owned,string"`
+	// Table and Column name the column of OWNED BY, which is in the same keyspace. They are empty if there is none.
+	Table  string `json:"table"`
+	Column string `json:"column"`
 }
 
 // SequenceLimits are the largest numbers of the types of sequences.
@@ -41,7 +42,7 @@ func (s *Sequence) Map() map[string]string {
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	return map[string]string{
 		"type": s.Type, "start": number(s.Start), "increment": number(s.Increment), "min": number(s.Min), "max": number(s.Max),
-		"cycle": strconv.FormatBool(s.Cycle), "owned": strconv.FormatBool(s.Owned),
+		"cycle": strconv.FormatBool(s.Cycle), "table": s.Table, "column": s.Column,
 	}
 }
 

@@ -265,6 +265,11 @@ func (s *script) renameColumn(t *schema.Table, c *schema.Column, to string) erro
 	if err := s.add(alterPlan(t, change)); err != nil {
 		return err
 	}
+	for _, q := range s.ownedSequences(t, []*schema.Column{c}) {
+		if err := s.setOwner(q, t.Name, to); err != nil {
+			return err
+		}
+	}
 	return s.keepsViews(before)
 }
 
@@ -286,6 +291,11 @@ func (s *script) renameTable(t *schema.Table, to string) error {
 	before := s.schema
 	if err := s.add(sqlPlan(t, change)); err != nil {
 		return err
+	}
+	for _, q := range s.ownedSequences(t, t.Columns) {
+		if err := s.setOwner(q, to, q.Sequence().Column); err != nil {
+			return err
+		}
 	}
 	if err := s.followRename(before, t.Keyspace, t.Name, to); err != nil {
 		return err

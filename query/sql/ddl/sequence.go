@@ -19,7 +19,7 @@ import (
 // A sequence is named by its table and a nil column, or by a serial or identity column and its table.
 
 // numbers returns the option of a sequence after CREATE or ALTER SEQUENCE.
-func (s *script) numbers(q schema.Sequence, o *syntax.SequenceOptions) (option cql.Property, err error) {
+func (s *script) numbers(keyspace string, q schema.Sequence, o *syntax.SequenceOptions) (option cql.Property, err error) {
 	creates, oldLimit := q.Type == "", schema.SequenceLimits[q.Type]
 	q.Type = cmp.Or(longNames[o.Type], o.Type, q.Type, "bigint")
 	q.Increment = *cmp.Or(o.Increment, new(cmp.Or(q.Increment, 1)))
@@ -37,16 +37,51 @@ func (s *script) numbers(q schema.Sequence, o *syntax.SequenceOptions) (option c
 		q.Start = q.First()
 	}
 	if q.Start = *cmp.Or(o.Start, &q.Start); o.Owner != nil {
-		q.Owned = o.Owner.Name != ""
+		if err := s.checkOwner(keyspace, o); err != nil {
+			return option, err
+		}
+		q.Table, q.Column = o.Owner.Name, o.Column
 	}
 	if err := q.Check(); err != nil {
 		return option, s.errorf(sqlstate.InvalidParameterValue, "%v", err)
 	}
+	return sequenceOption(&q), nil
+}
+
+func sequenceOption(q *schema.Sequence) cql.Property {
 	option, entries := build.MapOption(schema.OptionSequence), q.Map()
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
 		option.Map = append(option.Map, cql.Pair{Key: key, Value: entries[key]})
 	}
-	return option, nil
+	return option
+}
+
+// checkOwner checks the column of OWNED BY, for a sequence of a keyspace.
+func (s *script) checkOwner(keyspace string, o *syntax.SequenceOptions) error {
+	if o.Owner.Name == "" {
+		return nil
+	}
+	t, err := s.table(keyspaceOf(s.DDL, o.Owner, s.schema, s.keyspace), o.Owner.Name, false)
+	if err != nil {
+		return err
+	}
+	if t.Keyspace != keyspace {
+		return s.errorf(sqlstate.NotInPrerequisiteState, "a sequence must be in the same schema as table %s, which owns it", t.Name)
+	}
+	_, err = s.column(t, o.Column, false)
+	return cmp.Or(err, s.need(t, schema.MayAlter))
+}
+
+// setOwner gives a sequence to another column, or for empty names to none. Whoever may change the column may do that.
+func (s *script) setOwner(sequence *schema.Table, table, column string) error {
+	q := sequence.Sequence()
+	q.Table, q.Column = table, column
+	p, err := planCQL(build.SetOptions(build.NameOf(sequence), sequenceOption(q)), s.schema)
+	if err != nil {
+		return s.placed(err)
+	}
+	p.Needs = nil
+	return s.addAll(p)
 }
 
 func (s *script) createSequence(keyspace, name string) error {
@@ -57,7 +92,7 @@ func (s *script) createSequence(keyspace, name string) error {
 	if isTaken(k, name) {
 		return s.exists(sqlstate.DuplicateTable, "relation", keyspace, name)
 	}
-	option, err := s.numbers(schema.Sequence{}, s.Sequence)
+	option, err := s.numbers(keyspace, schema.Sequence{}, s.Sequence)
 	if err != nil {
 		return err
 	}
@@ -79,7 +114,7 @@ func (s *script) alterSequence(t *schema.Table, c *schema.Column, a *syntax.Acti
 	case a.Verb == syntax.RenameTable:
 		return s.renameSequence(t, a.To)
 	}
-	option, err := s.numbers(*t.Sequence(), o)
+	option, err := s.numbers(t.Keyspace, *t.Sequence(), o)
 	if err != nil {
 		return err
 	}
@@ -217,25 +252,27 @@ func (s *script) dropSequence(keyspace, name string) error {
 
 // ownedSequences returns the sequences of CREATE SEQUENCE that belong to some columns.
 func (s *script) ownedSequences(t *schema.Table, columns []*schema.Column) (owned []*schema.Table) {
-	for _, c := range columns {
-		if q, ok := s.schema.Catalog.Table(plan.NamedSequenceOf(t, c)); ok && q.IsSequence() && q.Sequence().Owned && !slices.Contains(owned, q) {
-			owned = append(owned, q)
+	names := build.Names(columns)
+	for _, other := range s.keyspaceOf(t).Tables.Sorted() {
+		if other.IsSequence() && other.Sequence().Table == t.Name && slices.Contains(names, other.Sequence().Column) {
+			owned = append(owned, other)
 		}
 	}
 	return owned
 }
 
 // dropOwnedSequences drops the sequences of columns that are gone, unless another column has one as its default.
-func (s *script) dropOwnedSequences(t *schema.Table, columns ...*schema.Column) error {
+func (s *script) dropOwnedSequences(t *schema.Table, columns ...*schema.Column) (err error) {
 	for _, q := range s.ownedSequences(t, columns) {
-		if s.usersOf(q) != nil || s.drops(q) {
-			continue
-		}
-		if err := s.addAll(dropPlan(q)); err != nil {
-			return err
+		switch {
+		case err != nil, s.drops(q):
+		case slices.ContainsFunc(s.usersOf(q), func(u use) bool { return s.Kind != "DROP TABLE" || !s.drops(u.table) }):
+			err = s.setOwner(q, "", "")
+		default:
+			err = s.addAll(dropPlan(q))
 		}
 	}
-	return nil
+	return err
 }
 
 // sequenceTerm returns the default nextval('name'), or "" if it has to be stored as it is written.

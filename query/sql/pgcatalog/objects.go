@@ -219,6 +219,7 @@ func (o *objects) addKeyspace(k *schema.Keyspace, as string) {
 			o.byTable[t] = o.add(&relation{name: t.Name, in: n, kind: "r", table: t})
 		}
 	}
+	o.findOwners(k)
 	for _, t := range k.Views() {
 		o.byTable[t] = o.add(&relation{name: t.Name, in: n, kind: "m", table: t})
 	}

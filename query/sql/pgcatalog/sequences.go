@@ -38,8 +38,21 @@ func (o *objects) addSequenceOf(on *relation, c *schema.Column) {
 		rel := o.add(&relation{name: plan.SequenceName(on.table, c), in: on.in, kind: "S", sequence: q})
 		rel.oid, o.sequenceOf[c] = o.assign(rel, "sequence", string(on.table.ID[:]), strconv.Itoa(int(c.Ref()))), rel
 	} else if t, ok := o.of.Table(plan.NamedSequenceOf(on.table, c)); ok && o.byTable[t] != nil && t.IsSequence() {
-		if o.sequenceOf[c] = o.byTable[t]; o.byTable[t].sequence.Owned && o.byTable[t].sequence.owner == nil {
-			o.byTable[t].sequence.owner, o.byTable[t].sequence.ownedBy = on, c
+		o.sequenceOf[c] = o.byTable[t]
+	}
+}
+
+// findOwners links the sequences of a keyspace to their columns of OWNED BY.
+func (o *objects) findOwners(k *schema.Keyspace) {
+	for t := range k.Tables.All() {
+		if !t.IsSequence() {
+			continue
+		}
+		q := o.byTable[t].sequence
+		if on := k.Tables.Get(q.Table); on != nil {
+			if c, ok := on.Column(q.Column); ok {
+				q.owner, q.ownedBy = o.byTable[on], c
+			}
 		}
 	}
 }
@@ -97,8 +110,10 @@ func init() {
 		if !ok {
 			eval.FailAs("42703", "column %.200q of relation %q does not exist", a.text(1), rel.name)
 		}
-		if q := r.sequenceOf[c]; q != nil && q.sequence.ownedBy == c {
-			return q.qualified()
+		for q := range r.ofKind("S") {
+			if q.sequence.ownedBy == c {
+				return q.qualified()
+			}
 		}
 		return nil
 	}, text, text, text)
