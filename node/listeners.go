@@ -86,6 +86,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	}
 	limitMemory(&o, n.memory, n.Config, n.metrics)
 	engine := query.NewEngine(n.cluster, o)
+	measureConstraints(n.metrics, engine.ConstraintCounts())
 	if engine.SQL() != nil {
 		engine.Memory().Reclaim = engine.SQL().Reclaim
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -69,5 +70,10 @@ func (e *Engine) SetConstraints(ctx context.Context, s *Session, names []*syntax
 	if err := e.bufferOf(s.Transaction).SetConstraints(keys, deferred); err != nil || deferred {
 		return err
 	}
-	return e.checkDeferred(ctx, s.Transaction, level, false)
+	err := e.checkDeferred(ctx, s.Transaction, level, false)
+	e.ConstraintCounts().Count(err)
+	return err
 }
+
+// ConstraintCounts returns what constraints have done since the node started.
+func (e *Engine) ConstraintCounts() *exec.ConstraintCounts { return e.exec.ConstraintCounts() }

@@ -226,6 +226,9 @@ func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Par
 		return e.sample(s, planned.Text, p, func() (*Result, error) { return e.run(ctx, s, planned, p) })
 	}
 	res, err := e.runWatched(ctx, s, planned, p)
+	if err != nil && !isDefinition(planned) {
+		e.ConstraintCounts().Count(err)
+	}
 	if e.audited(s) {
 		e.audit.Ran(s, err, planned)
 	}
@@ -444,6 +447,7 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 	if err == nil {
 		p.Identity = s.Identity
 		res, err = e.exec.Batch(ctx, k, items, p)
+		e.ConstraintCounts().Count(err)
 	}
 	if e.audited(s) {
 		plans := make([]*plan.Plan, 0, len(items))

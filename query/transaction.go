@@ -193,6 +193,7 @@ func (e *Engine) Commit(ctx context.Context, s *Session, level consistency.Level
 	if warning, err = e.commit(ctx, t, level); err == nil {
 		t.undo = nil
 	}
+	e.ConstraintCounts().Count(err)
 	return err
 }
 

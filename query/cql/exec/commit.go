@@ -61,6 +61,8 @@ type Txn struct {
 	refer   *adoption    // likewise for a foreign key
 	settles []Obligation // that it works on
 	owed    []Obligation // that those have left
+
+	deleted, updated int64 // rows, by the actions of foreign keys in its last evaluation
 }
 
 // CheckTransactional returns nil if transactions may use a table, and otherwise says how to allow it.
@@ -230,6 +232,7 @@ func (r *request) transact(t *Txn, reads []TxnRead, decide decider) error {
 	err := cluster.Transact(r.ctx, &txn.Request{
 		Level: r.commitLevel(), Reads: reads, ReadOnly: t.readOnly, Span: span, Shareable: t.shareable, Trace: r.trace,
 		Evaluate: func(tx *txn.Transaction) ([]coordinator.Write, error) {
+			t.deleted, t.updated = 0, 0
 			writes, err := decide(tx.Pages, tx.Stamp)
 			if err != nil {
 				return nil, err
@@ -238,6 +241,10 @@ func (r *request) transact(t *Txn, reads []TxnRead, decide decider) error {
 			return writes, err
 		},
 	})
+	if err == nil && t.deleted+t.updated > 0 {
+		r.x.counts.Deleted.Add(t.deleted)
+		r.x.counts.Updated.Add(t.updated)
+	}
 	if err == nil && t.owed != nil && t.settles == nil {
 		return r.x.cluster.(Buffered).Owe(t.owed)
 	}

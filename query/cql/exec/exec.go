@@ -173,6 +173,7 @@ type Executor struct {
 
 	sequences *sequences
 	formulas  *formulas
+	counts    *ConstraintCounts
 
 	authorizes bool
 	passwords  Passwords
@@ -217,7 +218,7 @@ func New(c Cluster, o Options) *Executor {
 	if t, ok := c.(systables.Tracer); ok {
 		x.traces = t.Traces()
 	}
-	x.sequences = newSequences(x)
+	x.sequences, x.counts = newSequences(x), new(ConstraintCounts)
 	x.sources.Next = x.sequences.next
 	return x
 }

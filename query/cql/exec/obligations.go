@@ -188,7 +188,7 @@ type wave struct {
 // childWith returns a fetched child if it has an obligation's value, and otherwise nil.
 func (c *claimer) childWith(f reference, child rowRef) (*plan.Row, error) {
 	r, err := c.rowAfter(child)
-	if err != nil || !bytes.Equal(reference{f.link, valuesOf(r, f.link.From)}.key(), f.key()) {
+	if err != nil || !bytes.Equal(referenceIn(r, f.link).key(), f.key()) {
 		return nil, err
 	}
 	return r, nil
@@ -203,10 +203,12 @@ func (e *enforcer) act(w *wave, o *Obligation, child rowRef) error {
 	}
 	var b row.Builder
 	if o.action == schema.Cascade && o.cause == deleted {
+		e.txn.deleted++
 		b.Delete(e.stamp())
 		w.writes = append(w.writes, child.write(b.Append(nil)))
 		return nil
 	}
+	e.txn.updated++
 	key, t := slices.Concat(r.KeyValues, r.Clustering), child.table
 	b.Add(e.cellOf(r, row.Marker, []byte{})) // the row stays, also if it has no other value
 	for i, c := range f.link.From {

@@ -63,6 +63,18 @@ func valuesOf(r *plan.Row, columns []*schema.Column) (values [][]byte) {
 	return values
 }
 
+// referenceIn returns the reference that a child has. A float -0 refers to 0, which is what SQL writes to a key.
+func referenceIn(child *plan.Row, l *schema.Link) reference {
+	values := valuesOf(child, l.From)
+	for i, v := range values {
+		kind := l.From[i].Type.Kind
+		if kind == types.Float && len(v) > 0 && types.Float32(v) == 0 || kind == types.Double && len(v) > 0 && types.Float64(v) == 0 {
+			values[i] = make([]byte, len(v))
+		}
+	}
+	return reference{l, values}
+}
+
 // narrow returns a value of a reference as a column stores it, and whether the column can have an equal one.
 func narrow(c *schema.Column, value []byte) (_ []byte, ok bool) {
 	if isInteger(c.Type) && len(value) > 0 {
@@ -121,7 +133,7 @@ func (e *enforcer) rowOf(n *entry) rowRef {
 // entryOf returns the entry that a row needs. Its values are nil if it needs none.
 func (e *enforcer) entryOf(l *schema.Link, ref rowRef, v row.View) (entry, error) {
 	r, err := ref.decode(v, e.now)
-	n := entry{reference: reference{l, valuesOf(r, l.From)}, child: ref}
+	n := entry{reference: referenceIn(r, l), child: ref}
 	if n.values != nil {
 		n.lifetime, _ = longest(&r.Cells, 0, r.Cells.Len(), e.now)
 	}

@@ -1,0 +1,33 @@
+package exec
+
+import (
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+)
+
+// ConstraintCounts are what constraints have done since the node started, for its metrics.
+type ConstraintCounts struct {
+	NotNull, Check, Unique, ForeignKey atomic.Int64 // writes that a constraint of this kind has refused
+	Deleted, Updated                   atomic.Int64 // rows, by the actions of foreign keys
+}
+
+// ConstraintCounts returns those of the node.
+func (x *Executor) ConstraintCounts() *ConstraintCounts { return x.counts }
+
+// Count counts the error that a client gets for a write, if a constraint is its reason. err may be nil.
+func (c *ConstraintCounts) Count(err error) {
+	if err == nil {
+		return
+	}
+	switch sqlstate.Of(err) {
+	case sqlstate.NotNullViolation:
+		c.NotNull.Add(1)
+	case sqlstate.CheckViolation:
+		c.Check.Add(1)
+	case sqlstate.UniqueViolation:
+		c.Unique.Add(1)
+	case sqlstate.ForeignKeyViolation:
+		c.ForeignKey.Add(1)
+	}
+}
