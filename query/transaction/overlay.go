@@ -32,10 +32,8 @@ func (p *partition) merged(number int64, in window) (m row.Mutation, err error) 
 			return m, err
 		}
 	}
-	var keys []string
-	if key, ok := in.point(); ok {
-		keys = append(keys, string(key))
-	} else {
+	keys, ok := in.points() // a foreign key reads two rows of a partition that may have many
+	if !ok {
 		for key := range p.rows {
 			if in.contains([]byte(key)) {
 				keys = append(keys, key)
@@ -180,6 +178,18 @@ func (w window) point() ([]byte, bool) {
 		return nil, false
 	}
 	return w[0].Start, true
+}
+
+// points returns the keys of a window whose slices have one row each.
+func (w window) points() (keys []string, ok bool) {
+	for i := range w {
+		key, ok := w[i : i+1].point()
+		if !ok {
+			return nil, false
+		}
+		keys = append(keys, string(key))
+	}
+	return keys, true
 }
 
 func (w window) contains(key []byte) bool {
