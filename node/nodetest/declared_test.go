@@ -117,3 +117,45 @@ func TestLoadKeepsRowsOfNullsInATableWithoutKey(t *testing.T) {
 		}
 	}
 }
+
+func TestTimestampsOfADatabaseAreDatesInFiles(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE DATABASE d; CREATE TABLE d.t (k int PRIMARY KEY, at timestamptz, plain timestamp);")
+	const file = "k,at,plain\n1,2024-01-01 02:00:00.123456+02,1969-12-31 23:59:59.999999\n" +
+		"2,infinity,-infinity\n3,,12345-01-01 00:00:00.000001\n"
+	const want = "k,at,plain 1,1704067200123456,-1 2,9223372036854775807,-9223372036854775808 3,,327403382400000001"
+	into := load.Options{Hosts: db.Hosts(), Table: "d.t", Name: "t.csv", Input: strings.NewReader(file), Rejects: t.TempDir() + "/rejects"}
+	for _, format := range []formats.Format{formats.CSV, formats.NDJSON, formats.Parquet, formats.Workbook, formats.CSV} {
+		db.Exec("TRUNCATE d.t;")
+		if summary, err := load.Run(t.Context(), into); err != nil || summary.Rounded > 0 {
+			t.Fatalf("%s: %+v, %v", into.Name, summary, err)
+		}
+		stored := unloaded(t, db, unload.Options{Query: "SELECT k, at, plain FROM d.t"})
+		if stored != want {
+			t.Errorf("from %s, the table has %s", into.Name, stored)
+		}
+		var out bytes.Buffer
+		from := unload.Options{To: session.Options{Hosts: db.Hosts()}, Keyspace: "d", Table: "t", Format: format}
+		if summary, err := unload.Run(t.Context(), from, &out); err != nil || summary.Note != "" {
+			t.Fatalf("%+v, %v", summary, err)
+		}
+		if format == formats.CSV && !strings.Contains(out.String(), "2024-01-01 00:00:00.123456+0000") {
+			t.Errorf("the file has %s", &out)
+		}
+		into.Name, into.Input = "t."+string(format), &out
+	}
+}
+
+func TestLoadWritesChildrenThatComeBeforeTheirParents(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec(`CREATE SCHEMA s; CREATE TABLE s."Tree" (id int PRIMARY KEY, up int REFERENCES s."Tree");`)
+	var rejected []load.Reject
+	o := load.Options{
+		Hosts: db.Hosts(), Table: `s."Tree"`, Name: "t.csv", Input: strings.NewReader("id,up\n4,3\n9,8\n3,2\n2,1\n1,\n"), InFlight: 1,
+		Rejected: func(r load.Reject) { rejected = append(rejected, r) },
+	}
+	summary, err := load.Run(t.Context(), o)
+	if err != nil || summary.Rows != 4 || len(rejected) != 1 || !strings.Contains(rejected[0].Reason, "(up)=(8)") {
+		t.Errorf("%+v, %v, %+v", summary, err, rejected)
+	}
+}

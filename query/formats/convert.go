@@ -243,6 +243,10 @@ func momentOf(t *types.Type, v []byte) time.Time {
 }
 
 func (c *conversion) appendMoment(dst []byte, to *types.Type, t time.Time) ([]byte, error) {
+	if to == Microseconds {
+		c.lost = c.lost || t.Nanosecond()%1e3 != 0
+		return appendMicroseconds(dst, t)
+	}
 	if to.Kind == types.Timestamp {
 		c.lost = c.lost || t.Nanosecond()%1e6 != 0
 		return types.AppendTimestamp(dst, t), nil

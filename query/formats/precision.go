@@ -27,7 +27,7 @@ func (f *File) Lost(column string, line int64, value string, t *types.Type, stor
 			f.losses = map[string]*loss{}
 		}
 		first := Example{line, strings.Clone(clip(value))}
-		l = &loss{column: column, first: first, stored: clip(string(t.AppendText(nil, stored)))}
+		l = &loss{column: column, first: first, stored: clip(string(AppendField(nil, t, stored)))}
 		f.losses[column] = l
 	}
 	l.count++
@@ -76,6 +76,9 @@ func Counted(n int64, noun string) string {
 // Rounded reports whether stored, which was read from text, lacks digits that the text has. Only timestamps, floats
 // and doubles can, alone or inside other values: all other types refuse what they cannot hold.
 func (r *Reading) Rounded(text string, stored []byte) bool {
+	if r.Type == Microseconds {
+		return len(fractionOf(text)) > 6
+	}
 	switch r.Type.Kind {
 	case types.Timestamp:
 		return r.belowMillisecond(strings.TrimSpace(text))
@@ -103,14 +106,19 @@ func (r *Reading) belowMillisecond(text string) bool {
 		t, _ := r.Count.at(text)
 		return t.Nanosecond()%1e6 != 0 || r.Count == Millis && strings.Trim(fraction, "0") != ""
 	}
+	return len(fractionOf(text)) > 3
+}
+
+// fractionOf returns the digits after the seconds of a time, without trailing zeros.
+func fractionOf(text string) string {
 	colon := strings.IndexByte(text, ':')
 	point := strings.IndexAny(text[colon+1:], ".,")
 	if colon < 0 || point < 0 {
-		return false
+		return ""
 	}
 	fraction := text[colon+point+2:]
 	fraction = fraction[:len(fraction)-len(strings.TrimLeft(fraction, "0123456789"))]
-	return len(strings.TrimRight(fraction, "0")) > 3
+	return strings.TrimRight(fraction, "0")
 }
 
 // roundedFloat reports whether a number, printed with as many digits as its text has, differs from that text.

@@ -38,6 +38,9 @@ func (r *Reading) Parse(text string, quoted bool) ([]byte, error) {
 	if r.null != nil && text == *r.null || text == "" {
 		return nil, nil
 	}
+	if r.Type == Microseconds {
+		return r.parseMicroseconds(text, quoted)
+	}
 	if r.plain(text) {
 		if v, err := r.Type.ParseText(text); err == nil {
 			return v, nil

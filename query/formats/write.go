@@ -95,6 +95,9 @@ func AppendField(dst []byte, t *types.Type, v []byte) []byte {
 	if t.Kind != types.Timestamp || len(v) != 8 {
 		return t.AppendText(dst, v)
 	}
+	if t == Microseconds {
+		return appendMicrosecondsText(dst, v)
+	}
 	if m := types.DecodeTimestamp(v); m.Year() < 1 || m.Year() > 9999 {
 		return m.AppendFormat(dst, "2006-01-02 15:04:05.000-0700")
 	}
@@ -153,7 +156,7 @@ func appendJSON(dst []byte, t *types.Type, v []byte) []byte {
 		return appendDocument(dst, v)
 	}
 	if t.Kind == types.Timestamp && len(v) == 8 {
-		if year := types.DecodeTimestamp(v).Year(); year < 1 || year > 9999 {
+		if year := types.DecodeTimestamp(v).Year(); t == Microseconds || year < 1 || year > 9999 {
 			return append(AppendField(append(dst, '"'), t, v), '"')
 		}
 	}

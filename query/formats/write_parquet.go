@@ -107,6 +107,9 @@ func nodeOf(t *types.Type) parquet.Node {
 	case types.Double:
 		return parquet.Leaf(parquet.DoubleType)
 	case types.Timestamp:
+		if t == Microseconds {
+			return parquet.Timestamp(parquet.Microsecond)
+		}
 		return parquet.Timestamp(parquet.Millisecond)
 	case types.Date:
 		return parquet.Date()

@@ -62,7 +62,7 @@ func (w *sheetWriter) typed(t *types.Type, v []byte) bool {
 		days := int64(types.Uint32(v)) - types.DateCenter
 		return w.w.Date(time.Unix(days*86400, 0))
 	case types.Timestamp:
-		return w.w.Timestamp(types.DecodeTimestamp(v))
+		return t != Microseconds && w.w.Timestamp(types.DecodeTimestamp(v)) // a workbook's dates end at milliseconds
 	case types.Time:
 		return w.w.Clock(time.Duration(types.Int64(v)))
 	}

@@ -49,6 +49,8 @@ type loader struct {
 	log      *logKey // nil unless the loader draws the key of a log table
 	drawsKey bool    // the key is hidden: see hiddenkey.go
 
+	refersToItself bool // by a foreign key: see postpone.go
+
 	generated []string // the serial and identity columns: see sequences.go
 }
 
@@ -63,6 +65,7 @@ func (l *loader) run(ctx context.Context) error {
 	stopping := context.AfterFunc(ctx, func() {
 		time.AfterFunc(stopGrace, l.hosts.stop)
 	})
+	l.sender.postpones = l.refersToItself
 	l.sender.start(ctx)
 	l.bar = startBar(l)
 	if l.apart != nil {
@@ -72,6 +75,7 @@ func (l *loader) run(ctx context.Context) error {
 	if l.apart != nil {
 		l.apart.close()
 	}
+	l.sender.sendPostponed(ctx)
 	l.sender.drain()
 	stopping()
 	connected := l.hosts.connected()
@@ -229,6 +233,9 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	if err = l.readOptions(ctx, conn); err != nil {
 		return nil, "", err
 	}
+	if err = l.readForeignKeys(ctx, conn); err != nil {
+		return nil, "", err
+	}
 	if l.series = l.series && l.o.BatchRows > 1; l.series {
 		l.o.InFlight = min(l.o.InFlight, seriesInFlight)
 	}
@@ -343,6 +350,12 @@ func (l *loader) useTypes(ctx context.Context, conn Conn) error {
 	for i, c := range l.stmt.columns {
 		if documents[c.name] {
 			of[i] = formats.JSONText
+		}
+		inMicroseconds := func(r [][]byte) bool {
+			return len(r) == 2 && string(r[0]) == c.name && cells.InMicroseconds(string(r[1]), of[i])
+		}
+		if (l.apart == nil || !l.apart.times) && slices.ContainsFunc(rows, inMicroseconds) { // a file with write times has numbers
+			of[i] = formats.Microseconds
 		}
 	}
 	l.sourceTypes = of

@@ -60,6 +60,10 @@ type sender struct {
 	owned   sync.WaitGroup
 	waiting jobHeap // settle's
 
+	postpones      bool      // refused rows get further attempts: see postpone.go
+	postponed      []refusal // settle's, unless all slots are free
+	postponedBytes int64
+
 	rows, requests, retries atomic.Int64
 }
 
@@ -116,11 +120,19 @@ func (s *sender) free(j *job) {
 	}
 }
 
-// drain waits until every job is settled, and ends settle.
-func (s *sender) drain() {
+// await waits until every job is settled.
+func (s *sender) await() {
 	for range cap(s.slots) {
 		s.slots <- struct{}{}
 	}
+	for range cap(s.slots) {
+		<-s.slots
+	}
+}
+
+// drain waits until every job is settled, and ends settle.
+func (s *sender) drain() {
+	s.await()
 	close(s.done)
 	s.owned.Wait()
 }
@@ -220,7 +232,9 @@ func (s *sender) decide(ctx context.Context, r result) {
 		j.single, j.attempts = 1, 0
 		s.send(j)
 	case !session.Passing(r.err):
-		s.rejectAll(j.part(), r.err)
+		if !s.postpone(j.part()[0], r.err) {
+			s.rejectAll(j.part(), r.err)
+		}
 		s.advance(j)
 	case ctx.Err() != nil:
 		s.giveUp(j, r.err)

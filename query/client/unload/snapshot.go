@@ -2,9 +2,12 @@ package unload
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // asOneQuery returns a SQL query of the whole table, which has one snapshot for all its pages. It returns "" if the table
@@ -13,7 +16,7 @@ func (u *unload) asOneQuery(ctx context.Context) string {
 	if !u.transactional {
 		return ""
 	}
-	query := "SELECT * FROM (" + u.cql + ") AS unloaded" // CQL has no subqueries
+	query := "SELECT " + u.selectList() + " FROM (" + u.cql + ") AS unloaded" // CQL has no subqueries
 	p, err := u.s.Prepare(ctx, query)
 	if err == nil && slices.EqualFunc(p.Columns, u.columns, func(a, b wire.Column) bool { return a.Type.String() == b.Type.String() }) {
 		return query
@@ -21,4 +24,23 @@ func (u *unload) asOneQuery(ctx context.Context) string {
 	u.notes = append(u.notes, "The table could not be read by one SQL query, so the file may have parts of transactions "+
 		"that committed meanwhile")
 	return ""
+}
+
+// inMicroseconds turns a timestamp into the number that CQL shows. The CQL protocol would cut it to milliseconds.
+const inMicroseconds = "CASE WHEN isfinite(%[1]s) THEN (extract(epoch FROM %[1]s) * 1000000)::bigint " +
+	"WHEN %[1]s > 'epoch' THEN 9223372036854775807 WHEN %[1]s < 'epoch' THEN -9223372036854775808 END"
+
+func (u *unload) selectList() string {
+	if u.o.Times || !slices.ContainsFunc(u.columns, func(c wire.Column) bool { return u.moments[c.Name] }) {
+		return "*"
+	}
+	var items []string
+	for _, c := range u.columns {
+		item := schema.QuoteSQL(c.Name)
+		if u.moments[c.Name] {
+			item = fmt.Sprintf(inMicroseconds, item)
+		}
+		items = append(items, item)
+	}
+	return strings.Join(items, ", ")
 }

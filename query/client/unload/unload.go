@@ -65,6 +65,7 @@ type Summary struct {
 // unload is one Run.
 type unload struct {
 	documents map[string]bool       // the table's json columns
+	moments   map[string]bool       // its timestamps in microseconds
 	itemKey   []schema.KeyAttribute // of the table, in the format dynamodb
 
 	transactional bool  // the table is
@@ -143,6 +144,8 @@ func (u *unload) begin(ctx context.Context) error {
 		column := formats.Column{Name: c.Name, Type: c.Type}
 		if u.documents[c.Name] {
 			column.Type = formats.JSONText
+		} else if u.moments[c.Name] && !u.o.Times {
+			column.Type = formats.Microseconds
 		}
 		if u.o.Times && i >= u.keys {
 			switch of := p.Columns[i-(i-u.keys)%3].Name; (i - u.keys) % 3 {
@@ -178,9 +181,9 @@ func (u *unload) table(ctx context.Context) error {
 		})
 	}
 	var names []string
-	u.documents = map[string]bool{}
+	u.documents, u.moments = map[string]bool{}, map[string]bool{}
 	for i, c := range columns {
-		u.documents[c.Name] = c.JSON
+		u.documents[c.Name], u.moments[c.Name] = c.JSON, cells.InMicroseconds(c.Declared.SQLType, c.Type)
 		name := types.QuoteName(c.Name)
 		if names = append(names, name); i >= len(t.Key(true)) && u.o.Times {
 			names = append(names, "writetime("+name+")", "ttl("+name+")")

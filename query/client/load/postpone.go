@@ -1,0 +1,72 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// In a table with a foreign key to itself, a row may come before its parent. So the rows that the server refuses are sent
+// again after the last row, for as long as that writes some of them. CQL's errors don't say which constraint has failed.
+
+// refusal is a row that waits for another attempt, with the error of its last one.
+type refusal struct {
+	row *row
+	why error
+}
+
+// readForeignKeys learns whether the table refers to itself.
+func (l *loader) readForeignKeys(ctx context.Context, conn Conn) error {
+	var rows [][][]byte
+	res, err := conn.Query(ctx, cells.DescribeTable(l.keyspace, l.table), &wire.Params{Consistency: 1})
+	if err == nil {
+		rows, err = res.All()
+	}
+	if err != nil && session.Passing(err) {
+		return fmt.Errorf("%w %s.%s: reading its foreign keys: %w", ErrTable, l.keyspace, l.table, err)
+	}
+	itself := " REFERENCES " + types.QuoteName(l.keyspace) + "." + types.QuoteName(l.table) + "("
+	l.refersToItself = slices.ContainsFunc(rows, func(r [][]byte) bool {
+		return len(r) == 4 && string(r[1]) == "constraint" && strings.Contains(unquoted(string(r[3])), unquoted(itself))
+	})
+	return nil
+}
+
+// unquoted removes the quotes of names, because SQL and CQL quote different ones.
+func unquoted(text string) string { return strings.ReplaceAll(text, `"`, "") }
+
+// postpone keeps a refused row, and reports whether it has room for it.
+func (s *sender) postpone(w *row, why error) bool {
+	size := int64(w.memory())
+	if !s.postpones || s.postponedBytes+size > int64(s.o.Bytes) || s.o.account.Charge(size) != nil {
+		return false
+	}
+	s.postponed, s.postponedBytes = append(s.postponed, refusal{w, why}), s.postponedBytes+size
+	return true
+}
+
+// sendPostponed writes or rejects all postponed rows.
+func (s *sender) sendPostponed(ctx context.Context) {
+	for written := int64(0); s.postpones; {
+		s.await()
+		list, bytes := s.postponed, s.postponedBytes
+		s.postponed, s.postponedBytes = nil, 0
+		s.postpones = list != nil && s.rows.Load() > written && ctx.Err() == nil
+		written = s.rows.Load()
+		s.o.account.Release(bytes)
+		slices.SortFunc(list, func(a, b refusal) int { return int(a.row.number - b.row.number) })
+		for _, r := range list {
+			if s.postpones {
+				s.submit(ctx, []*row{r.row})
+			} else {
+				s.rejectAll([]*row{r.row}, r.why)
+			}
+		}
+	}
+}
