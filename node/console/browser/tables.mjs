@@ -5,7 +5,15 @@ export default async function ({page, errors, execute, see, open, inspect}) {
   const markup = '<img src=x onerror=alert(1)>';
   await execute(`ALTER TABLE nyc.bookings ADD "${markup}" text`);
   await execute(`ALTER TABLE nyc.bookings WITH comment = '<b>Seats</b> that were sold'`);
+  for (const statement of ['CREATE DATABASE press', 'CREATE TABLE press.staff (id int PRIMARY KEY, boss int REFERENCES press.staff)']) {
+    await execute(statement);
+  }
   await open('Tables');
+  const hidden = page.getByRole('row', {name: 'press.staff_boss_fkey$references'});
+  await hidden.waitFor();
+  assert.equal(await hidden.getByRole('link', {name: 'Browse'}).count(), 0);
+  await execute('DROP DATABASE press');
+  await hidden.waitFor({state: 'detached'});
   await page.getByRole('link', {name: 'nyc.bookings'}).waitFor();
   await page.getByRole('row', {name: 'nyc.bookings plain the defaults'}).waitFor();
   await inspect('tables');

@@ -38,6 +38,9 @@ export function oneTable(parameters) {
 
 /** @param {TableName} t */
 const nameOf = t => `${t.keyspace}.${t.table}`;
+// A hidden table holds an index, a foreign key or a change log. No statement can name it.
+/** @param {string} name */
+const isHidden = name => name.includes('$');
 /** @param {TableName} t */
 export const tableLink = t => link('table', {name: nameOf(t)}, nameOf(t));
 /** @type {(keyspace: string, name: string, text: string, columns?: string) => HTMLElement} */
@@ -81,7 +84,7 @@ function space({now, tables, held_by}) {
   if (!tables.length) return note('There are no tables yet. Create one on the Query page.');
   const rows = tables.map(t => [
     tableLink(t), ...sizes(t.nodes ?? [], t.unreported), measuredAt(now, t.nodes), t.waits_for || '–',
-    browse(t.keyspace, t.table, 'Browse'),
+    isHidden(t.table) ? '–' : browse(t.keyspace, t.table, 'Browse'),
   ]);
   return [
     table('Tables', ['Table', ...sizeHeads, 'Measured', 'Tombstone purge waits for', 'Rows'], rows), note(sizeNote),
@@ -132,6 +135,7 @@ function spansOf(name, {ordered}) {
 function definition(name, {keyspaces}) {
   const keyspace = keyspaces.find(k => name.startsWith(`${k.name}.`));
   const t = keyspace?.tables.find(t => `${keyspace.name}.${t.name}` === name);
+  if (keyspace && isHidden(name)) return note('This hidden table holds an index, a foreign key or a change log of another table.');
   if (!keyspace || !t) return note('This table does not exist.');
   const factors = Object.entries(keyspace.replication).filter(([key]) => key !== 'class')
     .map(([dc, factor]) => dc === 'replication_factor' ? factor : `${factor} in ${dc}`);
