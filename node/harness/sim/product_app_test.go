@@ -17,6 +17,8 @@ import (
 
 const (
 	appSchema = "app"
+	// appDatabase is a database of CREATE DATABASE. It is replicated like appSchema, and dropped with it.
+	appDatabase = "press"
 	// plainWrites ends a CREATE TABLE of a table that is not transactional.
 	plainWrites = " WITH transactional_mode = 'off'"
 
@@ -33,6 +35,7 @@ const (
 type productApp struct {
 	replication model.Replication
 	tables      []string
+	hasDatabase bool
 	lostDisk    bool // one was destroyed. No step repairs these tables, so a second one may lose data
 
 	clients  []*appClient // since the last check
@@ -49,6 +52,7 @@ type productApp struct {
 	loads      []*load
 	alters     []*alteration
 	migrations []*migration
+	authors    []*author
 }
 
 // needApp returns the application, and creates its schema unless it exists. It is nil while the schema has no quorum.
@@ -105,7 +109,8 @@ type appClient struct {
 	pauses  string // see argClients
 	noSteps <-chan struct{}
 
-	defaultLevel bool // it leaves the consistency level at LOCAL_QUORUM
+	database     string // "": appSchema
+	defaultLevel bool   // it leaves the consistency level at LOCAL_QUORUM
 	conn         *pgConn
 	accepted     []string // statements
 	mistake      error    // a statement has a syntax error, so the client tests nothing
@@ -166,7 +171,8 @@ func (c *appClient) connect() (err error) {
 	if c.conn != nil {
 		return nil
 	}
-	if c.conn, err = connectPostgres(c.node.machine, ownerRole, testPassword); err != nil || c.defaultLevel {
+	c.conn, err = connectPostgres(c.node.machine, cmp.Or(c.database, appSchema), ownerRole, testPassword)
+	if err != nil || c.defaultLevel {
 		return err
 	}
 	return c.run("SET consistency = quorum").err
@@ -232,7 +238,12 @@ const undefined = "undefined"
 
 // readApp runs a query string that has to succeed, and returns its rows in the order of their texts.
 func (r *productRun) readApp(via int, format string, args ...any) []string {
-	c := &appClient{node: r.nodes.all[via]}
+	return r.readIn(appSchema, via, format, args...)
+}
+
+// readIn is readApp on a connection to some database.
+func (r *productRun) readIn(database string, via int, format string, args ...any) []string {
+	c := &appClient{node: r.nodes.all[via], database: database}
 	defer c.disconnect()
 	var answer pgAnswer
 	r.await("unavailable", retryBound, func() string {
@@ -282,6 +293,7 @@ func (r *productRun) checkApp(via int) {
 	r.checkCarts(via)
 	r.checkLoads(via)
 	r.checkMigrations(via)
+	r.checkAuthors(via)
 }
 
 // dropApp checks and drops the application's schema, before a step that may lose its data by design.
@@ -289,6 +301,9 @@ func (r *productRun) dropApp() {
 	if r.app != nil {
 		r.checkApp(r.usable()[0])
 		r.ddl(model.Accept, "DROP KEYSPACE %s", appSchema)
+		if r.app.hasDatabase {
+			r.dropDatabase()
+		}
 		r.app = nil
 	}
 }
@@ -334,6 +349,7 @@ func (q *request) String() string {
 // make its check pass for nothing.
 var clientRequests = []string{
 	"a transfer", "an audit", "a lock", "an item", "a deletion", "a claim", "a load", "an alteration", "a migration",
+	"a book", "a cascade",
 }
 
 // countRequest counts a request once. An unknown outcome counts as skipped.

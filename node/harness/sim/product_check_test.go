@@ -70,7 +70,7 @@ func (r *productRun) checkAll(via int) {
 func (r *productRun) checkKeyspaces(via int) {
 	got, want := r.replications(via), map[string]model.Replication{}
 	maps.DeleteFunc(got, func(name string, _ model.Replication) bool {
-		return strings.HasPrefix(name, "system") || strings.HasPrefix(name, "nodedb_") || name == appSchema
+		return strings.HasPrefix(name, "system") || strings.HasPrefix(name, "nodedb_") || name == appSchema || name == appDatabase
 	})
 	for name, k := range r.db {
 		want[name] = k.Replication

@@ -53,8 +53,6 @@ var excused = map[string]string{
 	"GET /v1/recovery":                   "see POST /v1/recovery/run",
 	"POST /v1/recovery/run":              "it gives up acknowledged writes by design, so the model could require nothing",
 	"GET /v1/replica/{keyspace}/{table}": "the final check compares replicas with repair?verify=true instead",
-
-	"POST /v1/restore/{keyspace}/{table}/state": "no restored table has sequences or expired points; node/backup tests both",
 }
 
 // tourOf returns a script that runs each action of a group with each value that the generator can draw for its

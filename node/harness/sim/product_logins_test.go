@@ -86,11 +86,11 @@ func (r *productRun) needPatients() {
 // checkMasks queries a node that requires logins.
 func (r *productRun) checkMasks(via int) {
 	m := r.nodes.all[via].machine
-	if conn, err := connectPostgres(m, clerkRole, "wrong"); err == nil {
+	if conn, err := connectPostgres(m, appSchema, clerkRole, "wrong"); err == nil {
 		conn.close()
 		r.failf("login", "node %d accepts a wrong password", via)
 	}
-	conn, err := connectPostgres(m, clerkRole, testPassword)
+	conn, err := connectPostgres(m, appSchema, clerkRole, testPassword)
 	if err != nil {
 		r.failf("login", "node %d: %v", via, err)
 	}

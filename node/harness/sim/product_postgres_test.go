@@ -54,7 +54,7 @@ func stateOf(err error) string {
 }
 
 // connectPostgres logs in. A node without authentication accepts any role.
-func connectPostgres(m *machine, role, password string) (*pgConn, error) {
+func connectPostgres(m *machine, database, role, password string) (*pgConn, error) {
 	l := m.alive()
 	if l == nil || l.running() == nil {
 		return nil, errRefused
@@ -66,7 +66,7 @@ func connectPostgres(m *machine, role, password string) (*pgConn, error) {
 	c := &pgConn{life: l, socket: socket, frontend: pgproto3.NewFrontend(socket, socket), answers: make(chan pgAnswer, 2)}
 	go c.receive()
 	answer := c.exchange(&pgproto3.StartupMessage{
-		ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": role, "database": appSchema},
+		ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": role, "database": database},
 	})
 	if answer.wantsPassword {
 		answer = c.exchange(&pgproto3.PasswordMessage{Password: password})

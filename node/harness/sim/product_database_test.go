@@ -1,0 +1,189 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
+)
+
+// pressTables is one transaction, which may run twice.
+const pressTables = `DROP TABLE IF EXISTS books, authors; DROP TYPE IF EXISTS stage;
+CREATE TYPE stage AS ENUM ('draft', 'printed', 'archived');
+CREATE SEQUENCE numbers START 100 INCREMENT 10;
+CREATE TABLE authors (id int PRIMARY KEY);
+CREATE TABLE books (
+  id serial PRIMARY KEY, number bigint DEFAULT nextval('numbers'), author int REFERENCES authors ON DELETE CASCADE, price int,
+  gross int GENERATED ALWAYS AS (price * 2) STORED, stage stage DEFAULT 'draft', CHECK (price < author));
+ALTER SEQUENCE numbers OWNED BY books.number`
+
+// badBooks has the values (author, price, stage) of rows that must be refused, with the SQLSTATE. %d is an author.
+var badBooks = []struct{ values, state string }{
+	{"%d + 1, 1, 'draft'", "23503"}, {"%[1]d, %[1]d, 'draft'", "23514"}, {"%d, 1, 'lost'", "22P02"},
+}
+
+// pressViolations finds the books that break a rule of their table. Its sums keep the planner from relying on those rules.
+const pressViolations = `SELECT * FROM books WHERE author + 0 NOT IN (SELECT id FROM authors) OR price + 0 >= author
+OR gross + 0 IS DISTINCT FROM price * 2 OR stage::text NOT IN ('draft', 'printed')
+OR number + 0 IN (SELECT number FROM books GROUP BY 1 HAVING count(*) > 1)`
+
+// author is a parent row. One client gives it books, whose prices are their indexes, while another one may delete it.
+type author struct {
+	id       int
+	books    [3]request
+	deletion request
+	accepted []string // of badBooks
+}
+
+// needDatabase returns the application with its database, or nil.
+func (r *productRun) needDatabase() *productApp {
+	a := r.needApp()
+	if a == nil || a.hasDatabase {
+		return a
+	}
+	r.ddl(model.Accept, chooseSQL+"CREATE DATABASE %s", appDatabase)
+	if a.hasDatabase = true; !r.databaseFits() { // members have come or gone since the schema was created
+		r.dropApp()
+		return r.needDatabase()
+	}
+	r.heal()
+	r.readIn(appDatabase, r.usable()[0], "%s", pressTables)
+	r.awaitContact()
+	return a
+}
+
+func (r *productRun) databaseFits() bool {
+	return maps.Equal(r.replications(r.usable()[0])[appDatabase], r.app.replication)
+}
+
+func (r *productRun) dropDatabase() {
+	r.ddl(model.Accept, chooseSQL+"DROP DATABASE %s", appDatabase)
+}
+
+// publish starts the clients of a new author.
+func (r *productRun) publish(s productStep) stepOutcome {
+	if r.needDatabase() == nil {
+		return stepSkipped
+	}
+	return r.onApp(func(app *productApp) {
+		a, inBlock := &author{id: 10 * r.next()}, s.is("block")
+		app.authors = append(app.authors, a)
+		inserted := make(chan struct{})
+		r.startClient(s, 0, func(c *appClient) {
+			c.database = appDatabase
+			c.run("INSERT INTO authors VALUES (%d)", a.id)
+			close(inserted)
+			a.write(c, inBlock)
+		})
+		if !s.is("delete") {
+			return
+		}
+		r.startClient(s, 1, func(c *appClient) {
+			c.database = appDatabase
+			<-inserted
+			c.pause()
+			a.deletion.do(func() history.Outcome {
+				answer := c.run("DELETE FROM authors WHERE id = %d", a.id)
+				if answer.tag == "DELETE 0" {
+					return history.Refused
+				}
+				return outcomeOf(answer)
+			})
+		})
+	})
+}
+
+func insertBook(values string, args ...any) string {
+	return "INSERT INTO books (author, price, stage) VALUES (" + fmt.Sprintf(values, args...) + ")"
+}
+
+func (a *author) write(c *appClient, inBlock bool) {
+	for i := range a.books {
+		insert := insertBook("%d, %d, 'printed'", a.id, i)
+		a.books[i].do(func() history.Outcome {
+			if inBlock {
+				return c.transact("BEGIN", func() error { return c.runAll(insert) })
+			}
+			return outcomeOf(c.run("%s", insert))
+		})
+		c.pause()
+	}
+	for _, bad := range badBooks {
+		if insert := insertBook(bad.values, a.id); c.run("%s", insert).err == nil {
+			a.accepted = append(a.accepted, insert)
+		}
+	}
+}
+
+// checkAuthors requires that the constraints hold, and that an acknowledged book is there for as long as its author is.
+func (r *productRun) checkAuthors(via int) {
+	if !r.app.hasDatabase {
+		return
+	}
+	if got := r.readIn(appDatabase, via, "%s", pressViolations); len(got) > 0 {
+		r.failf("broken constraint", "books has %q", got)
+	}
+	rows := r.readIn(appDatabase, via, "SELECT a.id, price FROM authors a LEFT JOIN books ON author = a.id")
+	for _, a := range r.app.authors {
+		if a.accepted != nil {
+			r.failf("accepted", "%q has to be refused", a.accepted)
+		}
+		exists := slices.ContainsFunc(rows, func(row string) bool { return strings.HasPrefix(row, fmt.Sprint(a.id, "|")) })
+		if r.countRequest("a cascade", &a.deletion); exists && a.deletion.done() {
+			r.failf("wrong rows", "author %d was deleted, and the database has %q", a.id, rows)
+		}
+		for i := range a.books {
+			r.countRequest("a book", &a.books[i])
+			if (exists || a.deletion.refused()) && !a.books[i].allows(slices.Contains(rows, fmt.Sprint(a.id, "|", i))) {
+				r.failf("lost row", "book %d of author %d was %v, and the database has %q", i, a.id, &a.books[i], rows)
+			}
+		}
+	}
+}
+
+// restoreDatabase backs the database up, drops it and restores it. Later steps go on with the restored one.
+func (r *productRun) restoreDatabase(s productStep) stepOutcome {
+	a := r.needDatabase()
+	if a == nil || r.ring.Replicas(a.replication) < a.replication.Factor() { // a restore writes at ALL
+		return stepSkipped
+	}
+	r.checkApp(r.coordinator(s))
+	r.deliverHints()
+	via, id := r.coordinator(s), 10*r.next()
+	read := func(format string, args ...any) []string { return r.readIn(appDatabase, via, format, args...) }
+	addBook := func(price int) {
+		read("INSERT INTO authors VALUES (%d) ON CONFLICT DO NOTHING; %s", id, insertBook("%d, %d, DEFAULT", id, price))
+	}
+	const everything = "SELECT *, stage < 'archived' FROM authors a LEFT JOIN books ON author = a.id"
+	addBook(1)
+	want, destination := read(everything), filepath.Join(r.folder, fmt.Sprint("press-", id))
+	_, err := r.command("backup", "--host", ip(via), "--plain", destination, appDatabase)
+	r.judge(model.Accept, "the backup of a database", err)
+	r.dropDatabase()
+	_, err = r.command("restore", "--host", ip(via), "--scratch", r.folder, destination, appDatabase)
+	r.judge(model.Accept, "the restore of a database", err)
+	r.awaitContact()
+	if got := read(everything); !slices.Equal(got, want) {
+		r.failf("wrong rows", "the database was restored to %q, want %q", got, want)
+	}
+	c := &appClient{node: r.nodes.all[via], database: appDatabase}
+	defer c.disconnect()
+	for _, bad := range badBooks {
+		if insert := insertBook(bad.values, id); stateOf(c.run("%s", insert).err) != bad.state {
+			r.failf("broken constraint", "after a restore, %s does not fail with %s", insert, bad.state)
+		}
+	}
+	addBook(2) // with numbers that no restored row has
+	r.checkAuthors(via)
+	if got := read("DELETE FROM authors WHERE id = %d; SELECT * FROM books WHERE author = %[1]d", id); len(got) > 0 {
+		r.failf("broken constraint", "after a restore, a cascade leaves %q", got)
+	}
+	if !r.databaseFits() {
+		r.dropApp()
+	}
+	return stepRan
+}
