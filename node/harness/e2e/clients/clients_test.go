@@ -66,7 +66,7 @@ func postgres() client {
 	return c
 }
 
-// applications is the program that runs Django, Alembic, JupyterHub, Flyway, dbt, knex and Sequelize.
+// applications is the program that runs Django, Alembic, JupyterHub, Flyway, dbt, knex, Sequelize and TypeORM.
 func applications() client {
 	c := influx()
 	c.name, c.folder, c.large, c.flags = "applications", "applications", true, postgres().flags

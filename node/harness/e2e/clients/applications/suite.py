@@ -35,6 +35,13 @@ def query(text: str) -> list[tuple[object, ...]]:
         return cursor.fetchall() if cursor.description else []
 
 
+def status_of(request: urllib.request.Request) -> int:
+    try:
+        return int(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).status)
+    except urllib.error.URLError as e:
+        return int(getattr(e, "code", 0))
+
+
 def new_database(name: str) -> None:
     os.environ["PGDATABASE"] = "postgres"
     query(f"DROP DATABASE IF EXISTS {name}")
@@ -50,11 +57,25 @@ def django() -> None:
     with (site / "site1/settings.py").open("a") as settings:
         settings.write('DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "django"}}\n')
         settings.write('INSTALLED_APPS += ["django.contrib.sites", "django.contrib.flatpages", "library"]\nSITE_ID = 1\n')
+        settings.write(f'ALLOWED_HOSTS = ["{sys.argv[1]}"]\n')
     for command in "makemigrations library", "migrate", "test --noinput", "inspectdb", "dumpdata -o all.json", "flush --noinput":
         sh(sys.executable, "manage.py", *command.split(), cwd=site)
     query("DELETE FROM auth_permission; DELETE FROM django_content_type")
     for command in "loaddata all.json", "migrate auth zero", "migrate":
         sh(sys.executable, "manage.py", *command.split(), cwd=site)
+    if chromium := shutil.which("chromium"):
+        admin_in_browser(chromium, site)
+
+
+def admin_in_browser(chromium: str, site: pathlib.Path) -> None:
+    os.environ["DJANGO_SUPERUSER_PASSWORD"], host = "only-for-tests", os.environ["PGHOST"]
+    sh(sys.executable, "manage.py", "createsuperuser", "--noinput", "--username=root", "--email=root@example.com", cwd=site)
+    with subprocess.Popen([sys.executable, "manage.py", "runserver", "--noreload", f"{host}:18002"], cwd=site, stdout=sys.stderr) as server:
+        try:
+            eventually(lambda: status_of(urllib.request.Request(f"http://{host}:18002/admin/login/")) == 200, "Django answers")
+            sh("node", HERE / "admin.js", chromium, f"http://{host}:18002")
+        finally:
+            server.terminate()
 
 
 def kill_a_node() -> None:
@@ -86,10 +107,7 @@ c.ConfigurableHTTPProxy.command = ["{HERE}/node_modules/.bin/configurable-http-p
 
     def call(method: str, path: str, body: bytes | None = None) -> int:
         request = urllib.request.Request(f"http://{host}:18081/hub/api/{path}", body, {"Authorization": "token " + token}, method=method)
-        try:
-            return int(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).status)
-        except urllib.error.URLError as e:
-            return int(getattr(e, "code", 0))
+        return status_of(request)
 
     for user in "first", "second":  # the second start finds the tables
         with subprocess.Popen([BIN / "jupyterhub"], cwd=WORK, stdout=sys.stderr) as hub:
@@ -129,7 +147,12 @@ def sequelize() -> None:
     sh("node", HERE / "sequelize.js")
 
 
-CHECKS = django, kill_a_node, alembic, knex, start_it_again, sequelize, jupyterhub, flyway, dbt
+def typeorm() -> None:
+    new_database("typeorm")
+    sh("node", HERE / "typeorm.js")
+
+
+CHECKS = django, kill_a_node, alembic, knex, start_it_again, sequelize, typeorm, jupyterhub, flyway, dbt
 try:
     run([check for check in CHECKS if check.__name__ in sys.argv[3:] or not sys.argv[3:]])
 finally:
