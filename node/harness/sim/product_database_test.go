@@ -46,10 +46,12 @@ func (r *productRun) needDatabase() *productApp {
 		return a
 	}
 	r.ddl(model.Accept, chooseSQL+"CREATE DATABASE %s", appDatabase)
-	if a.hasDatabase = true; !r.databaseFits() { // members have come or gone since the schema was created
+	if !r.databaseFits() { // members have come or gone since the schema was created
+		r.dropDatabase()
 		r.dropApp()
 		return r.needDatabase()
 	}
+	a.hasDatabase = true
 	r.heal()
 	r.readIn(appDatabase, r.usable()[0], "%s", pressTables)
 	r.awaitContact()
