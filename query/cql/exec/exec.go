@@ -177,6 +177,7 @@ type Executor struct {
 
 	sequences *sequences
 	formulas  *formulas
+	counts    *ConstraintCounts
 
 	authorizes bool
 	passwords  Passwords
@@ -221,7 +222,7 @@ func New(c Cluster, o Options) *Executor {
 	if t, ok := c.(systables.Tracer); ok {
 		x.traces = t.Traces()
 	}
-	x.sequences = newSequences(x)
+	x.sequences, x.counts = newSequences(x), new(ConstraintCounts)
 	x.sources.Next = x.sequences.next
 	return x
 }
