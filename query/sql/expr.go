@@ -42,7 +42,8 @@ func (k *block) expr(e *syntax.Expr) *eval.Expr {
 	case syntax.String, syntax.Null:
 		x := constant(text, e.Text)
 		if x.Value.Null[0], k.loose[x] = e.Kind == syntax.Null, true; k.literals != nil {
-			k.literals[x] = &Literal{At: e.At, End: e.End}
+			at, end := syntax.StringIn(k.source, e)
+			k.literals[x] = &Literal{At: at, End: end}
 		}
 		return x
 	case syntax.Marker:

@@ -81,6 +81,9 @@ func (b *binder) resolve(name string, args []*eval.Expr) *eval.Expr {
 	if x := b.timeCall(name, args); x != nil {
 		return x
 	}
+	if (name == "like" || name == "ilike") && len(args) > 0 && args[0].Width > 0 && b.inDatabase() { // the padding counts
+		args[0] = b.function("rpad", args[0], b.convert(eval.Integer(int64(args[0].Width)), types.IntType))
+	}
 	if f, ok := forms[name]; ok {
 		takes(name, len(args), f.least, f.most)
 		return f.bind(b, name, args)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -351,5 +352,28 @@ func TestIndexOfSeveralColumnsFindsRowThatNoReplicaHas(t *testing.T) {
 	c.params.Level = consistency.Quorum
 	if got := c.must("SELECT k FROM t x WHERE a = 1 AND b = 1"); got != "1" {
 		t.Errorf("the index finds %q, want row 1", got)
+	}
+}
+
+func TestManyValuesOfIndexGoAroundRingOnce(t *testing.T) {
+	c := replicas(start(t, 3, 2))[0]
+	c.must("CREATE SCHEMA app")
+	c.must("ALTER KEYSPACE app WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}")
+	c.must("CREATE KEYSPACE plain WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}")
+	var values []string
+	for i := range 100 {
+		values = append(values, strconv.Itoa(3*i))
+	}
+	for table, want := range map[string]string{"app.t": "100 rows in 1 page", "plain.t": "300 rows in"} {
+		c.must("CREATE TABLE %s (k int PRIMARY KEY, v int)", table)
+		c.must("CREATE INDEX ON %s (v)", table)
+		c.must("INSERT INTO %s (k, v) SELECT g, g FROM generate_series(0, 299) g", table)
+		query := fmt.Sprintf("SELECT sum(k) FROM %s x WHERE v IN (%s)", table, strings.Join(values, ", "))
+		if got := c.must("%s", query); got != "14850" {
+			t.Errorf("%s: the sum is %s", table, got)
+		}
+		if plan := c.must("EXPLAIN ANALYZE %s", query); !strings.Contains(plan, want) {
+			t.Errorf("want %q in %s", want, plan)
+		}
 	}
 }

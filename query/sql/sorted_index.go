@@ -113,14 +113,28 @@ func (s *Scan) narrowByBranches(x *eval.Run, a *access, where []*eval.Expr) {
 			continue
 		}
 		var spans []plan.Span
+		others := slices.Concat(where[:i], where[i+1:])
 		for _, branch := range e.Args {
-			spans = append(spans, s.accessBy(x, a.sortedIndex, slices.Concat(where[:i], where[i+1:], []*eval.Expr{branch})).spans...)
+			spans = append(spans, s.accessBy(x, a.sortedIndex, append(slices.Clip(others), branch)).spans...)
+			if rest := failing(x, branch); rest != nil {
+				others = append(others, rest)
+			}
 		}
 		a.spans = intersect(a.spans, true, unite(spans))
 	}
 }
 
 const maxBranches = 8
+
+// failing returns a condition for partBounds that holds wherever a < or a > does not, or nil.
+func failing(x *eval.Run, e *eval.Expr) *eval.Expr {
+	defer eval.Catch(new(error))
+	opposite := map[string]string{"<": ">=", ">": "<="}[e.Op]
+	if opposite == "" || !e.Args[1].Fixed() || x.Scalar(e.Args[1]).Null[0] {
+		return nil
+	}
+	return eval.Form(eval.OpOr, boolean, eval.Form(opposite, boolean, e.Args...), eval.IsNull(e.Args[0]))
+}
 
 func (s *Scan) accessBy(x *eval.Run, index *sortedIndex, where []*eval.Expr) *access {
 	a, prefixes := &access{sortedIndex: index, uses: eval.ColumnsOf(index.where...)}, [][]byte{nil}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"sort"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -28,12 +29,22 @@ func (m *matcher) between(b *Between) {
 	if b.High != nil {
 		m.end = appendPrefixEnd(nil, m.index.appendTerm(nil, b.High))
 	}
+	for _, part := range b.Parts {
+		m.parts = append(m.parts, termSpan{m.index.appendTerm(nil, part.Low), appendPrefixEnd(nil, m.index.appendTerm(nil, part.High))})
+	}
 }
+
+// termSpan is the keys of entries from one up to another.
+type termSpan struct{ from, end []byte }
 
 // wants reports whether a term is one that is looked for.
 func (m *matcher) wants(term []byte) bool {
 	if m.end == nil {
 		return bytes.Equal(term, m.term)
+	}
+	if m.parts != nil {
+		i := sort.Search(len(m.parts), func(i int) bool { return bytes.Compare(term, m.parts[i].end) < 0 })
+		return i < len(m.parts) && bytes.Compare(term, m.parts[i].from) >= 0
 	}
 	return bytes.Compare(term, m.term) >= 0 && bytes.Compare(term, m.end) < 0
 }
@@ -54,14 +65,12 @@ func (r *reader) readTerms(from source, t *table) error {
 	}
 	var entries [][]byte
 	placeOf := func(entry []byte) []byte { return entry[splitKey(entry)+1:] }
-	seen, parts := 0, r.spec.Between.Parts
+	seen, parts := 0, m.parts
 	if parts == nil {
-		parts = []Between{*r.spec.Between}
+		parts = []termSpan{{m.term, m.end}}
 	}
 	for i := 0; i < len(parts) && seen < maxRangeEntries && it.Error() == nil; i++ {
-		part := matcher{index: m.index}
-		part.between(&parts[i])
-		for ok := it.SeekGE(part.term); ok && seen < maxRangeEntries && bytes.Compare(it.Key(), part.end) < 0; ok = it.Next() {
+		for ok := it.SeekGE(parts[i].from); ok && seen < maxRangeEntries && bytes.Compare(it.Key(), parts[i].end) < 0; ok = it.Next() {
 			if place := placeOf(it.Key()); bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
 				entries = append(entries, bytes.Clone(it.Key()))
 			}

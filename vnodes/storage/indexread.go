@@ -26,6 +26,8 @@ const entryWork = 20
 
 // matcher leaves rows out of a page, and the headers of partitions without others.
 type matcher struct {
+	parts []termSpan // of a range of terms; nil: all of it
+
 	index  *index
 	term   []byte   // the prefix of the entries that are looked for
 	end    []byte   // of a range of terms, which begins at term; nil: there is one

@@ -96,6 +96,11 @@ func (w *twins) query() string {
 	if w.IntN(4) == 0 {
 		where = append(where, w.condition(w.term()))
 	}
+	if rest := terms[fixed:]; len(rest) > 1 && w.IntN(2) == 0 {
+		a, b, op := rest[0], rest[1], pickOf(w.Rand, "<", ">", "<=", ">=")
+		where = append(where, pickOf(w.Rand, fmt.Sprintf("(%s, %s) %s (%s, %s)", a, b, op, w.value(a), w.value(b)),
+			fmt.Sprintf("%s IS NOT NULL AND (%[1]s %s %s OR %s)", a, op, w.value(a), w.condition(b))))
+	}
 	if w.where != nil && w.IntN(3) == 0 {
 		where = append(where, pickOf(w.Rand, w.where...))
 	}

@@ -86,3 +86,12 @@ func NamesIn(source string, e *Expr) (names []Expr) {
 	slices.SortFunc(names, func(a, b Expr) int { return a.At - b.At })
 	return slices.CompactFunc(names, func(a, b Expr) bool { return a.At == b.At })
 }
+
+// StringIn returns where the text of a string lies, without the parentheses or the type that belong to its expression.
+func StringIn(source string, e *Expr) (from, to int) {
+	t := scan(source, e.At)
+	for t.kind == symbol || t.kind == word || t.kind == number {
+		t = scan(source, t.end)
+	}
+	return t.at, t.end
+}
