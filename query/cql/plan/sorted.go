@@ -177,7 +177,9 @@ func (s Span) between() storage.Between {
 	return storage.Between{Low: s.From, High: high}
 }
 
-func (s Span) has(term []byte) bool { return bytes.Compare(term, s.From) >= 0 && bytes.Compare(term, s.To) < 0 }
+func (s Span) has(term []byte) bool {
+	return bytes.Compare(term, s.From) >= 0 && bytes.Compare(term, s.To) < 0
+}
 
 // Has reports whether a row is among them at a time.
 func (t *Terms) Has(key, clustering []byte, v row.View, now int64) bool {
