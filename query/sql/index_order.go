@@ -63,28 +63,48 @@ func (n *InOrder) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 func (n *InOrder) Seeks(x *eval.Run) bool { return n.Walks(x) != nil || n.Scan.Seeks(x) }
 
 // inIndexOrder puts an InOrder above a tree, if the tree gives for each row of some scan what it gives whatever the others are.
+// A group does so if it has the scan's primary key among its keys.
 func inIndexOrder(at *operators.Node, top *operators.Limit, end End) {
-	n := *at
-	for end.Order = slices.Clone(end.Order); ; {
-		if volatile(n.Shape().Exprs...) {
-			return
+	var groupings [][]*eval.Expr
+	through := func(as []int, values []*eval.Expr) {
+		for i := range end.Order {
+			end.Order[i].By = substitute(end.Order[i].By, as, values)
 		}
-		if r := reductionOf(n); r != nil && r.Group != nil {
-			return
+		for _, keys := range groupings {
+			for i := range keys {
+				keys[i] = substitute(keys[i], as, values)
+			}
+		}
+	}
+	end.Order = slices.Clone(end.Order)
+	for n := *at; n != nil && !volatile(n.Shape().Exprs...); n = leadingInput(n, end.Order) {
+		g, _ := n.(*operators.Group)
+		if r := reductionOf(n); r != nil {
+			g = r.Group
+		}
+		if g != nil {
+			if through(g.As, g.Keys); g.Seed != nil || volatile(g.Keys...) {
+				return
+			}
+			groupings = append(groupings, slices.Clone(g.Keys))
 		}
 		switch p := n.(type) {
 		case *Scan:
-			p.readInOrder(at, top, end)
+			if !slices.ContainsFunc(groupings, p.lacksKey) {
+				p.readInOrder(at, top, end)
+			}
 			return
 		case *operators.Project:
-			for i := range end.Order {
-				end.Order[i].By = substitute(end.Order[i].By, p.As, p.Exprs)
-			}
-		}
-		if n = leadingInput(n, end.Order); n == nil {
-			return
+			through(p.As, p.Exprs)
 		}
 	}
+}
+
+// lacksKey reports whether a column of the primary key is not among some expressions.
+func (s *Scan) lacksKey(list []*eval.Expr) bool {
+	return slices.ContainsFunc(s.Table.Key(), func(c *schema.Column) bool {
+		return !slices.ContainsFunc(list, func(e *eval.Expr) bool { return s.isColumn(e, c) })
+	})
 }
 
 // leadingInput returns the input that has the first key of an order, if each row of the operator has one row of it.
@@ -94,7 +114,7 @@ func leadingInput(n operators.Node, order []eval.Order) operators.Node {
 		n = j.Of
 	}
 	switch n := n.(type) {
-	case *operators.Project, *operators.Filter, *operators.Apply, *operators.Lateral:
+	case *operators.Project, *operators.Filter, *operators.Apply, *operators.Lateral, *operators.Group:
 	case *operators.Join:
 		if order == nil {
 			return nil

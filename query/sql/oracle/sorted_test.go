@@ -104,7 +104,8 @@ func (w *twins) query() string {
 	if w.where != nil && w.IntN(3) == 0 {
 		where = append(where, pickOf(w.Rand, w.where...))
 	}
-	from := pickOf(w.Rand, "@", "@", "@", "@ JOIN few ON k = id % 5", "@ LEFT JOIN few ON k = a") + " WHERE " + strings.Join(where, " AND ")
+	from := pickOf(w.Rand, "@", "@", "@", "@ JOIN few ON k = id % 5", "@ LEFT JOIN few ON k = a", "@ LEFT JOIN few ON k <= a")
+	from += " WHERE " + strings.Join(where, " AND ")
 	keys := slices.Concat(terms[max(0, fixed-w.IntN(2)):], []string{w.term()})
 	keys = keys[:1+w.IntN(len(keys))]
 	var shown, order []string
@@ -115,13 +116,17 @@ func (w *twins) query() string {
 			shown[len(shown)-1] = key
 		}
 	}
-	switch limit := 1 + w.IntN(30); w.IntN(6) {
+	switch limit := 1 + w.IntN(30); w.IntN(7) {
 	case 0:
 		return "SELECT * FROM " + from
 	case 1:
 		return fmt.Sprintf("SELECT count(*) FROM (SELECT 1 FROM %s LIMIT %d) first", from, limit)
 	case 2:
 		return fmt.Sprintf("SELECT min(%s), max(%[1]s) FROM %s", pickOf(w.Rand, "a", "b", "f", "id", "lower(b)"), from)
+	case 3:
+		by := strings.Join(keys, ", ") + pickOf(w.Rand, ", id, n", ", id, n", ", id", "")
+		return fmt.Sprintf("SELECT %s, count(*) FROM %s GROUP BY %s ORDER BY %s, count(*) LIMIT %d",
+			strings.Join(shown, ", "), from, by, strings.Join(order, ", "), limit)
 	default:
 		return fmt.Sprintf("SELECT %s FROM %s ORDER BY %s LIMIT %d OFFSET %d",
 			strings.Join(shown, ", "), from, strings.Join(order, ", "), limit, w.IntN(3))
@@ -230,6 +235,7 @@ func TestQueriesByIndexReadFewRows(t *testing.T) {
 		{"SELECT id FROM orders WHERE id = (SELECT max(at) FROM orders)", "10000"},
 		{"SELECT id FROM orders WHERE (status, id) > ('paid', 9000) ORDER BY status, id LIMIT 2", "9001"},
 		{"SELECT count(*) FROM orders WHERE customer IN (3, 300, 600, 2000)", "30"},
+		{"SELECT count(b.id) FROM orders a LEFT JOIN orders b ON b.customer = a.id GROUP BY a.id ORDER BY a.id LIMIT 2", "10"},
 		{"SELECT n FROM lines WHERE of = 1 ORDER BY n DESC LIMIT 2", "1999"},
 	}
 	for _, before := range []string{"SELECT 1", "BEGIN; UPDATE orders SET note = -note WHERE id BETWEEN 3001 AND 3300"} {
