@@ -192,9 +192,8 @@ func (n *InOrder) Walks(x *eval.Run) (walks []Walk) {
 func (n *InOrder) hasNarrowPartner(tree operators.Node) bool {
 	if s, ok := tree.(*Scan); ok && s != n.Scan {
 		return slices.ContainsFunc(s.Where, func(e *eval.Expr) bool {
-			return (e.Op == "=" || e.Op == eval.OpIn) && e.Args[1].Fixed() && slices.ContainsFunc(s.Table.Columns, func(c *schema.Column) bool {
-				return s.isColumn(e.Args[0], c) && (c.Kind == schema.PartitionKey || s.hasIndex(c))
-			})
+			finds := func(c *schema.Column) bool { return s.isColumn(e.Args[0], c) && (c.Kind == schema.PartitionKey || s.hasIndex(c)) }
+			return (e.Op == "=" || e.Op == eval.OpIn) && e.Args[1].Fixed() && slices.ContainsFunc(s.Table.Columns, finds)
 		})
 	}
 	return slices.ContainsFunc(tree.Shape().Inputs, func(in *operators.Node) bool { return n.hasNarrowPartner(*in) })

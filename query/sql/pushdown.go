@@ -207,7 +207,8 @@ func lookupByValue(n *operators.Apply, where []*eval.Expr) operators.Node {
 		}
 		if e.Op == "=" && e.Args[1].Relabelled() == n.As && slices.ContainsFunc(s.Table.Columns, finds) {
 			n.Input = &operators.One{}
-			return filter(&operators.Join{Inputs: []operators.Node{n, s}, On: []*eval.Expr{e}}, slices.Delete(slices.Clone(where), i, i+1)...)
+			join := &operators.Join{Inputs: []operators.Node{n, s}, On: []*eval.Expr{e}}
+			return filter(join, slices.Delete(slices.Clone(where), i, i+1)...)
 		}
 	}
 	return nil

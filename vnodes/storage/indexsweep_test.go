@@ -129,7 +129,12 @@ func TestRangesOfEntries(t *testing.T) {
 		ms = append(ms, insert(testTable, strconv.Itoa(i%7), strconv.Itoa(i), 1, fmt.Sprintf("%05d", i)))
 	}
 	apply(t, e, ms...)
-	for want, b := range map[int]*Between{11: {[]byte("00010"), []byte("00020")}, rows - 10: {Low: []byte("00010")}, 0: {[]byte("2"), []byte("1")}} {
+	for want, b := range map[int]*Between{
+		11: {Low: []byte("00010"), High: []byte("00020")}, rows - 10: {Low: []byte("00010")}, 0: {Low: []byte("2"), High: []byte("1")},
+		5: {Low: []byte("00010"), High: []byte("00020"), Parts: []Between{
+			{Low: []byte("00010"), High: []byte("00012")}, {Low: []byte("00019"), High: []byte("00020")},
+		}},
+	} {
 		before := e.counts.entries.Load()
 		got, err := findAll(func(s *ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
 			ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: plainIndex.ID}, Between: b, RowLimit: want / 3})

@@ -216,7 +216,7 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 	defer cancel()
 	s.known.Add(int64(len(todo)))
 	defer func() { s.known.Add(-int64(len(todo) + len(queue))) }()
-	most := min(maxAhead, 2*cap(s.workers.all)*len(s.Cluster.View().Ring.Nodes()))
+	most := s.mostAhead(todo)
 	for ahead := 1; len(todo)+len(queue) > 0; ahead = min(2*ahead, most) { // a LIMIT may need no more than the first
 		for ; len(todo) > 0 && len(queue) < ahead; todo = todo[1:] {
 			b := &begun{task: todo[0], done: make(chan error, 1)}
@@ -251,6 +251,15 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 		}
 	}
 	return true
+}
+
+// mostAhead returns how many tasks may be under way. A few reads by key on a sole node take less time than their goroutines.
+func (s *scan) mostAhead(todo []task) int {
+	nodes := len(s.Cluster.View().Ring.Nodes())
+	if nodes == 1 && len(todo) > 0 && len(todo) <= 2*maxAhead && len(todo[0].key) > 0 {
+		return 1
+	}
+	return min(maxAhead, 2*cap(s.workers.all)*nodes)
 }
 
 func (q *query) count(o outcome) {

@@ -250,8 +250,8 @@ func TestQueriesByIndexReadFewRows(t *testing.T) {
 			}
 		}
 	}
-	joined := s.ask("EXPLAIN ANALYZE SELECT a.id FROM orders a JOIN orders b ON b.id = a.customer WHERE b.at = 900 ORDER BY a.id LIMIT 5").String()
-	if rows, _ := strconv.Atoi(rowsRead.FindStringSubmatch(joined)[1]); rows > 300 {
+	joined := s.ask("EXPLAIN ANALYZE SELECT a.id FROM orders a JOIN orders b ON b.id = a.customer WHERE b.at = 900 ORDER BY a.id LIMIT 5")
+	if rows, _ := strconv.Atoi(rowsRead.FindStringSubmatch(joined.String())[1]); rows > 300 {
 		t.Errorf("a join with one row reads %d rows: %s", rows, joined)
 	}
 	// The index has the order, but these rows are at its other end.

@@ -44,7 +44,8 @@ var applicationQueries = []struct{ name, text string }{
 	{"latest ten paid", `SELECT id, total FROM orders WHERE status = 'paid' AND id <> $1 ORDER BY created DESC LIMIT 10`},
 	{"next page by key", `SELECT id, total FROM orders WHERE id > $1 ORDER BY id LIMIT 20`},
 	{"next pending", `SELECT id FROM orders WHERE status = 'pending' AND id > $1 ORDER BY id LIMIT 1`},
-	{"an hour's sum", `SELECT count(*), sum(total) FROM orders WHERE created >= timestamptz '2025-01-01 00:00+00' + $1::int * interval '1 min'
+	{"an hour's sum", `SELECT count(*), sum(total) FROM orders
+		WHERE created >= timestamptz '2025-01-01 00:00+00' + $1::int * interval '1 min'
 		AND created < timestamptz '2025-01-01 01:00+00' + $1::int * interval '1 min'`},
 	{"join by email", `SELECT o.id, o.total FROM customers c JOIN orders o ON o.customer = c.id
 		WHERE c.email = 'User' || $1::int || '@example.com' ORDER BY o.id`},
@@ -128,7 +129,8 @@ func BenchmarkApplicationQueries(b *testing.B) {
 		}
 		own, other := ours.cost(b, q.text), theirs.cost(b, q.text)
 		own, other = min(own, ours.cost(b, q.text)), min(other, theirs.cost(b, q.text))
-		b.Logf("%-22s %5d µs; PostgreSQL %4d µs; ratio %.1f", q.name, own.Microseconds(), other.Microseconds(), float64(own)/float64(other))
+		b.Logf("%-22s %5d µs; PostgreSQL %4d µs; ratio %.1f", q.name,
+			own.Microseconds(), other.Microseconds(), float64(own)/float64(other))
 		if own > 3*other {
 			b.Fail()
 		}
