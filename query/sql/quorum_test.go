@@ -377,3 +377,30 @@ func TestManyValuesOfIndexGoAroundRingOnce(t *testing.T) {
 		}
 	}
 }
+
+// A deleted row is inserted again, and then gets a NULL. One replica misses each of the two writes.
+func TestIndexFindsNullThatFollowsDeletion(t *testing.T) {
+	nodes := replicas(start(t, 3, 3))
+	c := nodes[0]
+	c.must("CREATE SCHEMA app")
+	c.session.Keyspace, c.params.Level = "app", consistency.All
+	for _, name := range []string{"truth", "t"} {
+		c.must("CREATE TABLE %s (k int, n int, a int, PRIMARY KEY (k, n))", name)
+		c.must("CREATE INDEX ON %s (a)", name)
+	}
+	c.must("INSERT INTO t (k, n, a) VALUES (1, 1, 0)")
+	c.must("DELETE FROM t WHERE k = 1 AND n = 1")
+	c.must("INSERT INTO truth (k, n, a) VALUES (1, 1, 5)")
+	inserted := c.stored("truth", 1)
+	c.must("UPDATE truth SET a = NULL WHERE k = 1 AND n = 1")
+	updated := c.stored("truth", 1)
+	last := &updated[0].Rows[0].Fragment
+	*last = row.Shadow(nil, *last, row.View(*last).MaxTimestamp()-1)
+	nodes.deliver(inserted, 0, 2)
+	nodes.deliver(updated, 1, 2)
+	nodes[2].stop()
+	c.params.Level = consistency.Quorum
+	if got := c.must("SELECT k FROM t x WHERE a IS NULL"); got != "1" {
+		t.Errorf("the index finds %q, want row 1", got)
+	}
+}

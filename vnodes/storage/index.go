@@ -28,6 +28,8 @@ type Index struct {
 	Values func(key, clustering []byte, v row.View, now int64) [][]byte
 	// ReadsRows says that Values needs the whole row, and not only what a write has of it (indexrows.go).
 	ReadsRows bool
+	// Decides, unless it is nil, reports a write that leaves its row with the write's own term, or one that has its entry already.
+	Decides func(fragment row.View) bool
 	// Place makes it a view: where a row stands in it at a time; false: nowhere.
 	Place func(key, clustering []byte, v row.View, now int64) (row.Position, bool)
 	// Vector makes it a vector index (vectorindex.go), which has neither Term nor Values.

@@ -102,6 +102,10 @@ func (r *rowIndexer) addPartition() (err error) {
 	}
 	r.indexes, r.w.prefix = r.w.tables.readingRows(m.Storage), appendPrefix(r.w.prefix[:0], m.Storage, m.Token, m.Key)
 	for _, written := range m.Rows {
+		if !slices.ContainsFunc(r.indexes, func(x *index) bool { return x.Decides == nil || !x.Decides(written.Fragment) }) {
+			r.add(written.Clustering, nil, written.Fragment, row.NoDeletion)
+			continue
+		}
 		var before row.View
 		only := Slice{written.Clustering, append(slices.Clip(written.Clustering), 0)}
 		stored, err := r.each(only, func(_ []byte, v row.View) { before = v })

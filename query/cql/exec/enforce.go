@@ -43,13 +43,14 @@ type change struct {
 
 // isConstrained reports whether writes to a table need a look at their rows.
 func isConstrained(catalog *schema.Catalog, t *schema.Table) bool {
-	return t.Constraints.Enforced() || catalog.IsLinked(t) || hasSortedIndex(t)
+	return t.Constraints.Enforced() || catalog.IsLinked(t)
 }
 
 // needsTransaction reports whether a write to one partition of a table may read or write others.
 func (x *Executor) needsTransaction(t *schema.Table) bool {
 	t = x.current(t)
-	return isConstrained(x.Catalog(), t) || slices.ContainsFunc(t.Indexes, func(index *schema.Index) bool { return index.Unique != nil })
+	return isConstrained(x.Catalog(), t) || hasSortedIndex(t) ||
+		slices.ContainsFunc(t.Indexes, func(index *schema.Index) bool { return index.Unique != nil })
 }
 
 // PartitionsPerRow returns how many further partitions the write of one row may bring into a transaction, apart from
@@ -185,7 +186,7 @@ func (e *enforcer) changesOf(writes []coordinator.Write, moves []move) (changes 
 	}
 	for i := range writes {
 		t, m := e.r.x.current(writes[i].Table), &writes[i].Mutation
-		if !isConstrained(e.catalog, t) {
+		if !isConstrained(e.catalog, t) && !e.mayRestate(t, m) {
 			continue
 		}
 		keys, err := e.deletedBy(t, m)

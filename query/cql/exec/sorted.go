@@ -50,6 +50,19 @@ func hasSortedIndex(t *schema.Table) bool {
 	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Sorted }) && t.Transactional()
 }
 
+// mayRestate is false if a mutation writes all columns of its table's sorted indexes, and they have no expression to check.
+func (e *enforcer) mayRestate(t *schema.Table, m *row.Mutation) bool {
+	lacks := func(c *schema.Column) bool {
+		return c.Kind == schema.Regular && slices.ContainsFunc(m.Rows, func(written row.Entry) bool {
+			cell, ok := row.View(written.Fragment).Find(c.ID)
+			return !ok || cell.Timestamp < e.tx.Stamp
+		})
+	}
+	return t.Transactional() && slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool {
+		return x.Sorted && (x.IsComputed() || slices.ContainsFunc(t.SortedBy(x), lacks))
+	})
+}
+
 // restate returns the write of the columns that a change leaves as they are, and that share an index with those that it changes.
 func (e *enforcer) restate(c *change) ([]coordinator.Write, error) {
 	t := c.to.table

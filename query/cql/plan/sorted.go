@@ -210,7 +210,18 @@ func (s *Sorted) columnsIn(v row.View) (n int) {
 // Stored returns the index as storage keeps it.
 func (s *Sorted) Stored() storage.Index {
 	same := func(dst, term []byte) []byte { return append(dst, term...) }
-	return storage.Index{ID: s.Storage, Table: s.Table.Storage, Term: same, Values: s.termsAt, ReadsRows: len(s.regulars) > 0}
+	return storage.Index{
+		ID: s.Storage, Table: s.Table.Storage, Term: same, Values: s.termsAt, ReadsRows: len(s.regulars) > 0, Decides: s.decides,
+	}
+}
+
+// decides reports whether a fragment has a lasting value of the index's only column. Whichever cell wins has its entry.
+func (s *Sorted) decides(fragment row.View) bool {
+	if len(s.regulars) != 1 {
+		return false
+	}
+	cell, ok := fragment.Find(s.regulars[0].ID)
+	return ok && cell.Kind == row.Live && cell.Expiry == row.NoExpiry
 }
 
 // termsAt returns a row's term at a time, if it has one. For row.Ever it returns all that it has while its values expire.
@@ -236,7 +247,11 @@ func (s *Sorted) termAt(key, clustering []byte, v row.View, now int64) []byte {
 	}
 	if v = s.Table.Hidden().Visible(v); !v.LiveAt(now) {
 		// A replica that has only some of a row's writes may have its NULLs, and nothing that is live.
-		if _, marked := v.Find(row.Marker); marked || s.columnsIn(v) == 0 {
+		marker, marked := v.Find(row.Marker)
+		if !slices.ContainsFunc(s.regulars, func(c *schema.Column) bool {
+			cell, ok := v.Find(c.ID)
+			return ok && (!marked || marker.Kind != row.Tombstone || cell.Timestamp > marker.Timestamp)
+		}) {
 			return nil
 		}
 	}
