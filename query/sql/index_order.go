@@ -192,7 +192,9 @@ func (n *InOrder) Walks(x *eval.Run) (walks []Walk) {
 func (n *InOrder) hasNarrowPartner(tree operators.Node) bool {
 	if s, ok := tree.(*Scan); ok && s != n.Scan {
 		return slices.ContainsFunc(s.Where, func(e *eval.Expr) bool {
-			finds := func(c *schema.Column) bool { return s.isColumn(e.Args[0], c) && (c.Kind == schema.PartitionKey || s.hasIndex(c)) }
+			finds := func(c *schema.Column) bool {
+				return s.isColumn(e.Args[0], c) && (c.Kind == schema.PartitionKey || s.hasIndex(c))
+			}
 			return (e.Op == "=" || e.Op == eval.OpIn) && e.Args[1].Fixed() && slices.ContainsFunc(s.Table.Columns, finds)
 		})
 	}

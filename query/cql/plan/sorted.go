@@ -245,15 +245,9 @@ func (s *Sorted) termAt(key, clustering []byte, v row.View, now int64) []byte {
 	if len(v) == 0 {
 		return nil
 	}
-	if v = s.Table.Hidden().Visible(v); !v.LiveAt(now) {
-		// A replica that has only some of a row's writes may have its NULLs, and nothing that is live.
-		marker, marked := v.Find(row.Marker)
-		if !slices.ContainsFunc(s.regulars, func(c *schema.Column) bool {
-			cell, ok := v.Find(c.ID)
-			return ok && (!marked || marker.Kind != row.Tombstone || cell.Timestamp > marker.Timestamp)
-		}) {
-			return nil
-		}
+	// A replica that has only some of a row's writes may have its NULLs, and nothing that is live.
+	if v = s.Table.Hidden().Visible(v); !v.LiveAt(now) && s.columnsIn(v) == 0 {
+		return nil
 	}
 	r := Row{Table: s.Table, Key: key, Cells: v.Index(), Now: now}
 	if s.readsKey {
