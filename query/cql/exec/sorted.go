@@ -78,6 +78,7 @@ func (e *enforcer) restate(c *change) ([]coordinator.Write, error) {
 		was, is := e.cellIn(c.before, column), e.cellIn(after, column)
 		return isNew || was.Kind != is.Kind || was.Expiry != is.Expiry || !bytes.Equal(was.Value, is.Value)
 	}
+	backdated := after.MaxTimestamp() < e.tx.Stamp // a write with USING TIMESTAMP must not shadow those that follow it
 	var b row.Builder
 	var done []*schema.Column
 	for _, x := range t.Indexes {
@@ -92,7 +93,7 @@ func (e *enforcer) restate(c *change) ([]coordinator.Write, error) {
 			return nil, err
 		}
 		for _, column := range columns {
-			if cell := e.cellIn(after, column); cell.Timestamp < e.tx.Stamp && !slices.Contains(done, column) {
+			if cell := e.cellIn(after, column); !backdated && cell.Timestamp < e.tx.Stamp && !slices.Contains(done, column) {
 				cell.Timestamp, done = e.stamp(), append(done, column)
 				b.Add(cell)
 			}

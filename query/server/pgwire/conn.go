@@ -33,6 +33,7 @@ type conn struct {
 	cancel  atomic.Pointer[context.CancelCauseFunc] // of the message at hand
 	broken  error                                   // of a write
 	unsent  int                                     // about the bytes that wait for a flush
+	between bool                                    // it is receiving its next request
 	reply   *reply                                  // of a Session, which has no socket and no Backend; nil on the PostgreSQL port
 
 	settings sessionSettings
@@ -69,7 +70,7 @@ func newConn(s *Server, client string) *conn {
 
 func (c *conn) useSocket(socket net.Conn) {
 	c.socket = &watchedSocket{Conn: socket}
-	c.Backend = pgproto3.NewBackend(meteredReader{c.socket, &c.message}, socket)
+	c.Backend = pgproto3.NewBackend(meteredReader{flushingReader{c.socket, c}, &c.message}, socket)
 	c.SetMaxBodyLen(maxLogin)
 }
 
@@ -79,7 +80,22 @@ func (c *conn) interrupt() {
 	}
 }
 
-// As in PostgreSQL, answers wait for Sync or Flush until there are sendBytes of them. Each counts as messageBytes beside its values.
+// flushingReader sends the answers so far before it waits for a client's next request.
+type flushingReader struct {
+	net.Conn
+	c *conn
+}
+
+func (r flushingReader) Read(p []byte) (int, error) {
+	if r.c.between && r.c.unsent > 0 {
+		if err := r.c.flush(); err != nil {
+			return 0, err
+		}
+	}
+	return r.Conn.Read(p)
+}
+
+// The answers to requests that have arrived together are sent together, up to sendBytes. Each counts as messageBytes beside its values.
 const sendBytes, messageBytes = 8 << 10, 64
 
 // Send queues a message for the client.
@@ -130,7 +146,9 @@ func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
 		defer func() { _ = c.socket.SetReadDeadline(time.Time{}) }()
 	}
 	c.message.Reset()
+	c.between = true
 	m, err := c.Receive()
+	c.between = false
 	c.arrived = metrics.Now()
 	if failed := c.message.Err(); failed != nil {
 		return nil, plan.MemoryError(failed)
