@@ -146,6 +146,12 @@ func raceSides(x *eval.Run, sides []*side, on []*eval.Expr, need eval.Set, strea
 	}
 	for !offer(sides, take) {
 		if len(open) == 1 {
+			// A scan that was put off for a seek has to begin before its join can move.
+			if last := open[0]; take != nil && streams == nil && last.seen == 0 && !last.seeks {
+				if last.advance(); !last.ended && offer(sides, take) {
+					return nil
+				}
+			}
 			return open[0]
 		}
 		least := slices.MinFunc(open, func(a, b *side) int { return size(a) - size(b) })
