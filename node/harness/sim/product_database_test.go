@@ -18,7 +18,8 @@ CREATE SEQUENCE numbers START 100 INCREMENT 10;
 CREATE TABLE authors (id int PRIMARY KEY);
 CREATE TABLE books (
   id serial PRIMARY KEY, number bigint DEFAULT nextval('numbers'), author int REFERENCES authors ON DELETE CASCADE, price int,
-  gross int GENERATED ALWAYS AS (price * 2) STORED, stage stage DEFAULT 'draft', CHECK (price < author));
+  gross int GENERATED ALWAYS AS (price * 2) STORED, stage stage DEFAULT 'draft', copies int, CHECK (price < author));
+CREATE INDEX books_in_stock ON books (copies, price DESC);
 ALTER SEQUENCE numbers OWNED BY books.number`
 
 // badBooks has the values (author, price, stage) of rows that must be refused, with the SQLSTATE. %d is an author.
@@ -30,6 +31,9 @@ var badBooks = []struct{ values, state string }{
 const pressViolations = `SELECT * FROM books WHERE author + 0 NOT IN (SELECT id FROM authors) OR price + 0 >= author
 OR gross + 0 IS DISTINCT FROM price * 2 OR stage::text NOT IN ('draft', 'printed')
 OR number + 0 IN (SELECT number FROM books GROUP BY 1 HAVING count(*) > 1)`
+
+// booksInStock reads a sorted index, whose first column is written apart from the second.
+const booksInStock = "SELECT id FROM books WHERE copies = 1 ORDER BY price DESC LIMIT 100"
 
 // author is a parent row. One client gives it books, whose prices are their indexes, while another one may delete it.
 type author struct {
@@ -55,6 +59,9 @@ func (r *productRun) needDatabase() *productApp {
 	r.heal()
 	r.readIn(appDatabase, r.usable()[0], "%s", pressTables)
 	r.awaitContact()
+	if plan := r.readIn(appDatabase, r.usable()[0], "EXPLAIN %s", booksInStock); !strings.Contains(fmt.Sprint(plan), "books_in_stock") {
+		r.failf("wrong plan", "%s does not use its index: %q", booksInStock, plan)
+	}
 	return a
 }
 
@@ -114,6 +121,7 @@ func (a *author) write(c *appClient, inBlock bool) {
 		})
 		c.pause()
 	}
+	c.run("UPDATE books SET copies = 1 WHERE author = %d AND price > 0", a.id)
 	for _, bad := range badBooks {
 		if insert := insertBook(bad.values, a.id); c.run("%s", insert).err == nil {
 			a.accepted = append(a.accepted, insert)
@@ -128,6 +136,9 @@ func (r *productRun) checkAuthors(via int) {
 	}
 	if got := r.readIn(appDatabase, via, "%s", pressViolations); len(got) > 0 {
 		r.failf("broken constraint", "books has %q", got)
+	}
+	if got := r.readIn(appDatabase, via, "SELECT id FROM books WHERE copies + 0 = 1 EXCEPT (%s)", booksInStock); len(got) > 0 {
+		r.failf("wrong rows", "the index of books lacks %q", got)
 	}
 	rows := r.readIn(appDatabase, via, "SELECT a.id, price FROM authors a LEFT JOIN books ON author = a.id")
 	for _, a := range r.app.authors {

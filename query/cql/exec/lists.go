@@ -23,6 +23,7 @@ const MaxBefore = limits.Before
 
 // before is what a partition held when it was read.
 type before struct {
+	header row.Header
 	static row.View
 	rows   map[string]row.View // by clustering key
 }
@@ -74,7 +75,7 @@ func (b *before) take(t *schema.Table, page []byte) (stop *row.Position, err err
 		}
 		switch event {
 		case row.PagePartition:
-			b.static = unreadable.Visible(reader.Header.Static)
+			b.header, b.static = reader.Header, unreadable.Visible(reader.Header.Static)
 		case row.PageRow:
 			b.rows[string(reader.Clustering)] = unreadable.Visible(reader.Row)
 		case row.PageEnd:

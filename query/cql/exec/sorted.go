@@ -78,7 +78,6 @@ func (e *enforcer) restate(c *change) ([]coordinator.Write, error) {
 		was, is := e.cellIn(c.before, column), e.cellIn(after, column)
 		return isNew || was.Kind != is.Kind || was.Expiry != is.Expiry || !bytes.Equal(was.Value, is.Value)
 	}
-	backdated := after.MaxTimestamp() < e.tx.Stamp // a write with USING TIMESTAMP must not shadow those that follow it
 	var b row.Builder
 	var done []*schema.Column
 	for _, x := range t.Indexes {
@@ -93,8 +92,8 @@ func (e *enforcer) restate(c *change) ([]coordinator.Write, error) {
 			return nil, err
 		}
 		for _, column := range columns {
-			if cell := e.cellIn(after, column); !backdated && cell.Timestamp < e.tx.Stamp && !slices.Contains(done, column) {
-				cell.Timestamp, done = e.stamp(), append(done, column)
+			if cell, ok := e.restated(c, after, column); ok && !slices.Contains(done, column) {
+				done = append(done, column)
 				b.Add(cell)
 			}
 		}
@@ -103,6 +102,27 @@ func (e *enforcer) restate(c *change) ([]coordinator.Write, error) {
 		return nil, nil
 	}
 	return []coordinator.Write{c.to.write(b.Append(nil))}, nil
+}
+
+// restated returns the cell that writes a column again; false: the change needs none.
+func (e *enforcer) restated(c *change, after row.View, column *schema.Column) (row.Cell, bool) {
+	if after.MaxTimestamp() >= e.tx.Stamp {
+		cell := e.cellIn(after, column)
+		older := cell.Timestamp < e.tx.Stamp
+		cell.Timestamp = e.stamp()
+		return cell, older
+	}
+	// A write with USING TIMESTAMP must not shadow those that follow it, so the cell keeps its own.
+	cell, stored := after.Find(column.ID)
+	if !stored {
+		deletion := max(after.Deletion(), e.partition(c.to.id()).after.header.Covering(c.to.clustering))
+		cell = row.Cell{Column: column.ID, Kind: row.Tombstone, Timestamp: deletion}
+	} else if was, ok := c.before.Find(column.ID); !ok || was.Timestamp != cell.Timestamp {
+		return cell, false // the change writes it
+	}
+	// What lies below the table's purge horizon is left to the repair that comes before a purge.
+	cluster, purges := e.r.x.cluster.(pastAdmitter)
+	return cell, cell.Timestamp != row.NoDeletion && (!purges || cluster.AdmitPast(c.to.table, cell.Timestamp, false) == nil)
 }
 
 // cellIn returns a column's cell if it is live, and otherwise a tombstone.

@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -80,66 +79,6 @@ func (s *script) bindFormula(t *schema.Table, text string, as *schema.Column) (*
 	return f, s.engine.Allow(&plan.Plan{Kind: s.Kind, Needs: f.Needs})
 }
 
-// expression returns an expression of the statement as a table stores it.
-func (s *script) expression(t *schema.Table, e *syntax.Expr, as *schema.Column, immutable bool) (schema.Expression, error) {
-	stored := storedExpression(t, s.source, e)
-	s.at = e.At
-	if slices.ContainsFunc(t.ColumnsAt(stored.Columns), func(c *schema.Column) bool { return c.Mask != nil }) {
-		if err := s.need(t, schema.MayUnmask); err != nil { // the expression sees the real values
-			return stored, err
-		}
-	}
-	if e.End-e.At > maxExpression {
-		return stored, s.errorf(sqlstate.ProgramLimitExceeded, "an expression of a table may have at most %d KiB", maxExpression>>10)
-	}
-	f, err := s.bindFormula(t, t.SQLOf(&stored), as)
-	if err == nil && f.Times != nil {
-		if stored, err = s.withFixedTimes(t, t.SQLOf(&stored), f.Times); err == nil {
-			f, err = s.bindFormula(t, t.SQLOf(&stored), as)
-		}
-	}
-	if err == nil && immutable && !f.Immutable {
-		err = s.errorf("42P17", "this expression must depend on nothing but its row: it cannot use the time, the session, "+
-			"its time zone or chance. Use AT TIME ZONE to take a timestamp with time zone apart")
-	}
-	return stored, err
-}
-
-// storedExpression cuts the text of an expression at the names of a table's columns.
-func storedExpression(t *schema.Table, source string, e *syntax.Expr) (stored schema.Expression) {
-	done := e.At
-	for _, name := range syntax.NamesIn(source, e) {
-		c, ok := t.Column(name.Path[len(name.Path)-1])
-		if !ok || len(name.Path) > 1 && name.Path[len(name.Path)-2] != t.Name { // such as current_date
-			continue
-		}
-		stored.Parts, stored.Columns, done = append(stored.Parts, source[done:name.At]), append(stored.Columns, c.Ref()), name.End
-	}
-	if stored.Parts = append(stored.Parts, source[done:e.End]); e.Kind == syntax.Name && stored.Columns != nil {
-		stored.Parts = []string{"", ""}
-	}
-	return stored
-}
-
-// withFixedTimes writes the times in an expression as this session reads them now, so that they mean the same to all writers.
-func (s *script) withFixedTimes(t *schema.Table, text string, times []sql.Literal) (schema.Expression, error) {
-	for _, l := range slices.Backward(times) {
-		fixed, err := s.literalOf("CAST(" + text[l.At:l.End] + " AS " + eval.TypeName(l.Type) + ")::text")
-		if err != nil {
-			return schema.Expression{}, err
-		}
-		text = text[:l.At] + fixed + text[l.End:]
-	}
-	e, bad := syntax.ParseExpr(text)
-	if bad != nil {
-		return schema.Expression{}, s.errorf(sqlstate.SyntaxError, "%s", bad.Message)
-	}
-	return storedExpression(t, text, e), nil
-}
-
-// maxExpression bounds the bytes of a CHECK, a generated column and a term of an index.
-const maxExpression = 64 << 10
-
 func (s *script) addRowCheck(t *schema.Table, k *syntax.Check, empty bool) (err error) {
 	s.at = k.Condition.At
 	if !t.SQL || t.MayGetPlainWrites() {
@@ -148,7 +87,7 @@ func (s *script) addRowCheck(t *schema.Table, k *syntax.Check, empty bool) (err 
 			"join such comparisons with AND", t.Keyspace, t.Name)
 	}
 	check := &schema.RowCheck{Name: k.Name, NotValid: k.NotValid && !empty}
-	if check.Condition, err = s.expression(t, k.Condition, plan.Truth, false); err != nil {
+	if check.Condition, err = (expressions{s, t}).store(k.Condition, plan.Truth, false); err != nil {
 		return err
 	}
 	if check.Name == "" {
@@ -158,27 +97,7 @@ func (s *script) addRowCheck(t *schema.Table, k *syntax.Check, empty bool) (err 
 	if err := s.addAll(constraintPlan(t, schema.ConstraintChange{Check: check})); err != nil || empty || check.NotValid {
 		return err
 	}
-	return s.verifyCheck(t, check)
-}
-
-// verifyCheck adds the step that fails if a row violates a constraint.
-func (s *script) verifyCheck(t *schema.Table, check *schema.RowCheck) error {
-	return s.verify(t, fmt.Sprintf("SELECT 1 FROM %s WHERE NOT (%s) LIMIT 1", nameOf(t), t.SQLOf(&check.Condition)), func() error {
-		return s.errorf(sqlstate.CheckViolation, `check constraint "%s" of relation "%s" is violated by some row`, check.Name, t.Name)
-	})
-}
-
-// verify adds the step that runs a query over a table's expressions, and calls a function for each of its rows.
-func (s *script) verify(t *schema.Table, query string, found func() error) error {
-	s.addWork(func() error {
-		defer s.schema.Memory.ReleaseTo(s.schema.Memory.Used())
-		p, err := planIn(sql.ForFormulas(s.engine.Schema()).Inside(t.Keyspace), t.Keyspace, query)
-		if err != nil {
-			return err
-		}
-		return s.eachRowOf(s.ctx, p, consistency.Quorum, func([]plan.ColumnSpec, [][]byte) error { return found() })
-	})
-	return s.need(t, schema.MaySelect)
+	return (expressions{s, t}).verifyCheck(check)
 }
 
 // setGenerated makes a column a generated one, or for nil an ordinary one.
@@ -190,7 +109,7 @@ func (s *script) setGenerated(t *schema.Table, c *schema.Column, e *syntax.Expr,
 	if e == nil {
 		return s.add(constraintPlan(t, schema.ConstraintChange{Generated: g}))
 	}
-	if g.Value, err = s.expression(t, e, c, true); err != nil {
+	if g.Value, err = (expressions{s, t}).store(e, c, true); err != nil {
 		return err
 	}
 	isGenerated := func(o *schema.Column) bool { return o.Name == c.Name || t.GenerationOf(o) != nil }
@@ -257,7 +176,7 @@ func (s *script) renameConstraint(t *schema.Table, from, to string) error {
 func (s *script) validateConstraint(t *schema.Table, name string) error {
 	switch check, key := t.RowCheck(name), t.ForeignKey(name); {
 	case check != nil && check.NotValid:
-		return cmp.Or(s.addAll(flagsPlan(t, schema.ConstraintChange{Check: &schema.RowCheck{Name: name}})), s.verifyCheck(t, check))
+		return cmp.Or(s.addAll(flagsPlan(t, schema.ConstraintChange{Check: &schema.RowCheck{Name: name}})), (expressions{s, t}).verifyCheck(check))
 	case key != nil && key.NotValid:
 		valid := *key
 		valid.NotValid = false
@@ -317,7 +236,7 @@ func (s *script) restoreConstraints(old *schema.Table, links []*schema.Link) (er
 	for _, k := range old.Constraints.Checks {
 		check := &schema.RowCheck{Name: k.Name, Condition: k.Condition.In(old, t), NotValid: k.NotValid}
 		if err = cmp.Or(err, s.add(constraintPlan(t, schema.ConstraintChange{Check: check}))); err == nil && !check.NotValid {
-			err = s.verifyCheck(t, check)
+			err = (expressions{s, t}).verifyCheck(check)
 		}
 	}
 	err = cmp.Or(err, s.checkFormulas(s.current(t)))

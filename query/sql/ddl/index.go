@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -107,7 +106,7 @@ func (s *script) shapeOf(t *schema.Table, x *syntax.IndexDefinition) (shape *sch
 		shape.Terms = append(shape.Terms, schema.Term{Value: schema.ColumnExpression(c)})
 	}
 	for _, term := range x.Terms {
-		value, err := s.expression(t, term.Expr, nil, true)
+		value, err := (expressions{s, t}).store(term.Expr, nil, true)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -117,7 +116,7 @@ func (s *script) shapeOf(t *schema.Table, x *syntax.IndexDefinition) (shape *sch
 		}
 	}
 	if x.Where != nil {
-		where, err := s.expression(t, x.Where, plan.Truth, true)
+		where, err := (expressions{s, t}).store(x.Where, plan.Truth, true)
 		if shape.Where = &where; err != nil {
 			return nil, nil, err
 		}
@@ -176,24 +175,11 @@ func (s *script) addShaped(t *schema.Table, x *syntax.IndexDefinition, constrain
 			"uuids or booleans, whose expressions name no type or function of the schema", index.Name)
 	}
 	if !x.Unique && shape.IsComputed() {
-		if err := s.verifyTerms(t, shape); err != nil {
+		if err := (expressions{s, t}).verifyTerms(shape); err != nil {
 			return err
 		}
 	}
 	return s.add(indexPlan(t, index))
-}
-
-// verifyTerms adds the step that fails if an expression of an index does for some row.
-func (s *script) verifyTerms(t *schema.Table, shape *schema.Shape) error {
-	var counts []string
-	for _, term := range shape.Terms {
-		counts = append(counts, "count("+t.SQLOf(&term.Value)+")")
-	}
-	query := "SELECT " + strings.Join(counts, ", ") + " FROM " + nameOf(t)
-	if shape.Where != nil {
-		query += " WHERE " + t.SQLOf(shape.Where)
-	}
-	return s.verify(t, query, func() error { return nil })
 }
 
 // indexPlan is the plan that gives a table an index like x.

@@ -1,0 +1,119 @@
+package ddl
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// maxExpression bounds the bytes of a CHECK, a generated column and a term of an index.
+const maxExpression = 64 << 10
+
+// expressions turns the expressions of a statement into those that a table stores, and tries them on its rows.
+type expressions struct {
+	script *script
+	table  *schema.Table
+}
+
+// store returns an expression of the statement as a table stores it.
+func (x expressions) store(e *syntax.Expr, as *schema.Column, immutable bool) (schema.Expression, error) {
+	s, t := x.script, x.table
+	stored := storedExpression(t, s.source, e)
+	s.at = e.At
+	if slices.ContainsFunc(t.ColumnsAt(stored.Columns), func(c *schema.Column) bool { return c.Mask != nil }) {
+		if err := s.need(t, schema.MayUnmask); err != nil { // the expression sees the real values
+			return stored, err
+		}
+	}
+	if e.End-e.At > maxExpression {
+		return stored, s.errorf(sqlstate.ProgramLimitExceeded, "an expression of a table may have at most %d KiB", maxExpression>>10)
+	}
+	f, err := s.bindFormula(t, t.SQLOf(&stored), as)
+	if err == nil && f.Times != nil {
+		if stored, err = x.withFixedTimes(t.SQLOf(&stored), f.Times); err == nil {
+			f, err = s.bindFormula(t, t.SQLOf(&stored), as)
+		}
+	}
+	if err == nil && immutable && !f.Immutable {
+		err = s.errorf("42P17", "this expression must depend on nothing but its row: it cannot use the time, the session, "+
+			"its time zone or chance. Use AT TIME ZONE to take a timestamp with time zone apart")
+	}
+	return stored, err
+}
+
+// withFixedTimes writes the times in an expression as this session reads them now, so that they mean the same to all writers.
+func (x expressions) withFixedTimes(text string, times []sql.Literal) (schema.Expression, error) {
+	s, t := x.script, x.table
+	for _, l := range slices.Backward(times) {
+		fixed, err := s.literalOf("CAST(" + text[l.At:l.End] + " AS " + eval.TypeName(l.Type) + ")::text")
+		if err != nil {
+			return schema.Expression{}, err
+		}
+		text = text[:l.At] + fixed + text[l.End:]
+	}
+	e, bad := syntax.ParseExpr(text)
+	if bad != nil {
+		return schema.Expression{}, s.errorf(sqlstate.SyntaxError, "%s", bad.Message)
+	}
+	return storedExpression(t, text, e), nil
+}
+
+// verifyCheck adds the step that fails if a row violates a constraint.
+func (x expressions) verifyCheck(check *schema.RowCheck) error {
+	s, t := x.script, x.table
+	return x.verify(fmt.Sprintf("SELECT 1 FROM %s WHERE NOT (%s) LIMIT 1", nameOf(t), t.SQLOf(&check.Condition)), func() error {
+		return s.errorf(sqlstate.CheckViolation, `check constraint "%s" of relation "%s" is violated by some row`, check.Name, t.Name)
+	})
+}
+
+// verify adds the step that runs a query over a table's expressions, and calls a function for each of its rows.
+func (x expressions) verify(query string, found func() error) error {
+	s, t := x.script, x.table
+	s.addWork(func() error {
+		defer s.schema.Memory.ReleaseTo(s.schema.Memory.Used())
+		p, err := planIn(sql.ForFormulas(s.engine.Schema()).Inside(t.Keyspace), t.Keyspace, query)
+		if err != nil {
+			return err
+		}
+		return s.eachRowOf(s.ctx, p, consistency.Quorum, func([]plan.ColumnSpec, [][]byte) error { return found() })
+	})
+	return s.need(t, schema.MaySelect)
+}
+
+// verifyTerms adds the step that fails if an expression of an index does for some row.
+func (x expressions) verifyTerms(shape *schema.Shape) error {
+	t := x.table
+	var counts []string
+	for _, term := range shape.Terms {
+		counts = append(counts, "count("+t.SQLOf(&term.Value)+")")
+	}
+	query := "SELECT " + strings.Join(counts, ", ") + " FROM " + nameOf(t)
+	if shape.Where != nil {
+		query += " WHERE " + t.SQLOf(shape.Where)
+	}
+	return x.verify(query, func() error { return nil })
+}
+
+// storedExpression cuts the text of an expression at the names of a table's columns.
+func storedExpression(t *schema.Table, source string, e *syntax.Expr) (stored schema.Expression) {
+	done := e.At
+	for _, name := range syntax.NamesIn(source, e) {
+		c, ok := t.Column(name.Path[len(name.Path)-1])
+		if !ok || len(name.Path) > 1 && name.Path[len(name.Path)-2] != t.Name { // such as current_date
+			continue
+		}
+		stored.Parts, stored.Columns, done = append(stored.Parts, source[done:name.At]), append(stored.Columns, c.Ref()), name.End
+	}
+	if stored.Parts = append(stored.Parts, source[done:e.End]); e.Kind == syntax.Name && stored.Columns != nil {
+		stored.Parts = []string{"", ""}
+	}
+	return stored
+}
