@@ -34,6 +34,9 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	}
 	n.cluster.published = st
 	n.cluster.version.Store(uint32(st.Version))
+	if st.Version >= schema.ConstraintsVersion { // no earlier release can come back
+		n.engine.AllowLongChunks()
+	}
 	if err := changeTables(n.engine, last.Catalog, st.Catalog); err != nil {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
 		return

@@ -281,6 +281,9 @@ func (r *HeadRows) run(name uint64) (previous uint64, latest int64, rows Rows) {
 	return binary.LittleEndian.Uint64(b), int64(binary.LittleEndian.Uint64(b[8:])), rows
 }
 
+// Earliest is at most the time of the earliest row.
+func (r *HeadRows) Earliest() int64 { return r.earliest }
+
 // Latest is the time of the latest row. It reports false if there is no row.
 func (r *HeadRows) Latest() (time int64, ok bool) {
 	if r.newest == 0 {

@@ -16,9 +16,9 @@ import (
 // If that is an untouched chunk which ends before any other source begins, it is a piece by itself. Otherwise some of
 // its rows are decoded, which makes its near key exact, and decoded rows are merged until a source has none left.
 type Merger struct {
-	// NextFull gives the series' next full chunk in the order of the walk, and its last key. Both stay valid until the
-	// next call. A nil chunk is the end.
-	NextFull func() (chunk, last []byte, err error)
+	// NextFull gives the next full chunk of one of the series' runs in the order of the walk, and its last key. Both stay
+	// valid until the next call for that run. A nil chunk is the end. The chunks of one run don't overlap.
+	NextFull func(run int) (chunk, last []byte, err error)
 	// Whole reports whether a chunk between two keys may be passed on without being decoded. Nil: none may.
 	Whole func(c *Chunk, first, last []byte) bool
 
@@ -30,10 +30,13 @@ type Merger struct {
 	sources  []*source // those that may have more rows
 	all      []*source // for reuse
 	taken    int       // of all
-	full     *source
-	needFull bool
+	full     [FullRuns]*source
+	needFull [FullRuns]bool
 	out      []row.Entry
 }
+
+// FullRuns is the number of a series' runs of full chunks.
+const FullRuns = 2
 
 // source is one input of a Merger.
 type source struct {
@@ -64,7 +67,9 @@ func (m *Merger) Reset(d *Definition, in Span, reverse, few bool) {
 		m.step = 1
 	}
 	m.sources, m.taken = m.sources[:0], 0
-	m.full, m.needFull = m.newSource(), !in.IsEmpty()
+	for run := range FullRuns {
+		m.full[run], m.needFull[run] = m.newSource(), !in.IsEmpty()
+	}
 }
 
 // Forget lets go of the head and of large buffers.
@@ -211,7 +216,7 @@ func (m *Merger) touch(s *source) (err error) {
 	return err
 }
 
-// prepare leaves the sources that are closed or have decoded rows, with the next full chunk among them.
+// prepare leaves the sources that are closed or have decoded rows, with the next full chunk of each run among them.
 func (m *Merger) prepare() error {
 	for i := 0; i < len(m.sources); {
 		s := m.sources[i]
@@ -224,18 +229,23 @@ func (m *Merger) prepare() error {
 			i++
 			continue
 		}
-		m.sources, m.needFull = slices.Delete(m.sources, i, i+1), m.needFull || s == m.full
+		m.sources = slices.Delete(m.sources, i, i+1)
+		if run := slices.Index(m.full[:], s); run >= 0 {
+			m.needFull[run] = true
+		}
 	}
-	for m.needFull {
-		chunk, last, err := m.NextFull()
-		if m.needFull = false; chunk == nil || err != nil {
-			return err
+	for run, s := range m.full {
+		for m.needFull[run] {
+			chunk, last, err := m.NextFull(run)
+			if m.needFull[run] = false; chunk != nil && err == nil {
+				err = m.addChunk(s, chunk, last)
+				// A chunk that the walk has passed is skipped. One that lies beyond the span ends the run.
+				m.needFull[run] = m.reverse && !m.span.Reaches(s.first) || !m.reverse && bytes.Compare(last, m.span.Start) < 0
+			}
+			if err != nil {
+				return err
+			}
 		}
-		if err := m.addChunk(m.full, chunk, last); err != nil {
-			return err
-		}
-		// A chunk that the walk has passed is skipped. One that lies beyond the span ends the full chunks.
-		m.needFull = m.reverse && !m.span.Reaches(m.full.first) || !m.reverse && bytes.Compare(last, m.span.Start) < 0
 	}
 	return nil
 }

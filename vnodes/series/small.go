@@ -2,6 +2,7 @@ package series
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -61,6 +62,21 @@ func CountSmall(stored []byte, c *Chunk) (n int, err error) {
 		_, rows = rows.Next()
 	}
 	return n, err
+}
+
+// TimesOfSmall returns the least and the greatest time in a small chunk. c is scratch.
+func (d *Definition) TimesOfSmall(stored []byte, c *Chunk) (first, last int64, err error) {
+	rows, chunk, _, err := splitSmall(stored)
+	if chunk != nil {
+		err = c.Open(chunk)
+		return c.MinTime, c.MaxTime, err
+	}
+	for first, last = math.MaxInt64, math.MinInt64; len(rows) > 0; {
+		var e row.Entry
+		e, rows = rows.Next()
+		first, last = min(first, d.TimeAt(e.Clustering)), max(last, d.TimeAt(e.Clustering))
+	}
+	return first, last, err
 }
 
 // VerifySmall checks all bytes of a small chunk.

@@ -73,7 +73,7 @@ func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 		format = seriesFormat
 	}
 	if e.blobs.enabled() { // Pebble's format is that of the whole store
-		format = blobFormat
+		format = int(e.format.Load())
 	}
 	return errors.Join(e.verdict(nil), writeFormat(e.fs.FS, dir, format))
 }
@@ -102,4 +102,4 @@ func (e *Engine) Backlog() (running int64, debt uint64) {
 }
 
 // Format is the newest version of the directories that this release writes. Those without series tables or blob files keep version 1.
-const Format = blobFormat
+const Format = longFormat

@@ -131,7 +131,7 @@ func (c *compression) seriesSpan(s *tableSet, id row.StorageID, start []byte) (e
 	codec := s.codecs[id]
 	if end = appendArea(nil, id, areaLog+1); bytes.Compare(start, end) < 0 {
 		codec = block.NoCompression
-	} else if end = appendArea(nil, id, firstWindow); bytes.Compare(start, end) >= 0 {
+	} else if end = appendArea(nil, id, firstPeriod); bytes.Compare(start, end) >= 0 {
 		_, end = tableSpan(id)
 	}
 	c.writing.Store(goroutine(), codec)

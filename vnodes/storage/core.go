@@ -16,14 +16,15 @@ import (
 // engineCore is what the engine shares with its parts: Pebble, the tables, the locks that order writes, admission, and
 // the state of closing and failure. Its methods call no part, and not the Engine. Engine lists the invariants.
 type engineCore struct {
-	db      *pebble.DB
-	fs      *guardFS
-	dir     string
-	logger  *slog.Logger
-	fatal   func(error)
-	mode    SyncMode
-	format  atomic.Int32          // what the format file says; raised under Engine.mu
-	reading sstable.ReaderOptions // of files, for scrubs
+	db       *pebble.DB
+	fs       *guardFS
+	dir      string
+	logger   *slog.Logger
+	fatal    func(error)
+	mode     SyncMode
+	format   atomic.Int32          // what the format file says; raised under Engine.mu
+	formatMu sync.Mutex            // held while it is raised
+	reading  sstable.ReaderOptions // of files, for scrubs
 
 	failed  atomic.Pointer[error] // why nothing goes on; set once
 	closing atomic.Bool
@@ -46,8 +47,13 @@ type engineCore struct {
 	stop <-chan struct{}    // closed when they are to end
 }
 
-// raiseFormat stores a new format version, which older releases refuse. REQUIRES: Engine.mu.
+// raiseFormat stores a new format version, which older releases refuse, unless the store has it or a later one.
 func (e *engineCore) raiseFormat(version int) error {
+	e.formatMu.Lock()
+	defer e.formatMu.Unlock()
+	if int(e.format.Load()) >= version {
+		return nil
+	}
 	if err := writeFormat(e.fs, e.dir, version); err != nil {
 		return err
 	}

@@ -186,14 +186,15 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 //
 //	nodedb storage 1\n
 //
-// It is raised to seriesFormat before the first series table is stored, whose keys older releases would misread, and to
-// blobFormat before the first table with blob files.
+// It is raised to seriesFormat before the first series table is stored, whose keys older releases would misread, to
+// blobFormat before the first table with blob files, and to longFormat before the first long chunk of a series.
 const (
 	formatFile    = "nodedb-format"
 	formatPrefix  = "nodedb storage "
 	formatVersion = 1
 	seriesFormat  = 2
 	blobFormat    = 3
+	longFormat    = 4
 )
 
 // checkFormat refuses a directory of a newer format and marks a new one with ours.

@@ -109,8 +109,9 @@ func (m *mover) layOut(wanted map[row.StorageID]Placement) *layout {
 			whole(id, w.Tablespace)
 			l.guards[id] = guard
 		case t.series != nil:
-			lower, upper := windowsBefore(id, t.series.def.Load(), w.Before())
-			l.spans = append(l.spans, placedSpan{lower, upper, w.Tablespace})
+			for _, old := range areasBefore(id, t.series.def.Load(), w.Before()) {
+				l.spans = append(l.spans, placedSpan{old.Start, old.End, w.Tablespace})
+			}
 		}
 	}
 	for id, x := range tables.indexes {

@@ -25,11 +25,12 @@ import (
 //
 // A write is one entry in the table's log, and its rows are also added to the head in memory (seriesapply.go). The packer
 // freezes the head, writes its rows as chunks, and then deletes its entries (seriespack.go). A read merges the heads,
-// the small chunks and the full chunks (serieswalk.go).
+// the small chunks, the full chunks and the long chunks (serieswalk.go).
 //
 // Invariants:
 //  1. Every row is in a chunk, or in both the log and a head. It may be in all three: merging a row twice changes nothing.
-//  2. The full chunks of a series don't overlap, and each lies in one window. Small chunks may overlap anything.
+//  2. The full chunks of a series don't overlap, and each lies in one window. Nor do its long chunks overlap, and each
+//     lies in one period. The rows of one window are not in both kinds. Small chunks may overlap anything.
 //  3. Whoever changes the log, the heads or chunks holds mu until the change is visible. A reader holds mu shared while
 //     it takes its views of the heads and of Pebble, so it sees one moment, and no flush hides a chunk (published.go).
 //  4. Only the holder of turn changes chunks. Its batches are not synced: Pebble's log keeps their order, so a crash
@@ -37,8 +38,8 @@ import (
 //
 // Locks are taken in this order: turn, stripes, Engine.order, mu of tables by ascending id.
 //
-// Rejected: a directory of each series' windows. It would make packing read before it writes, and retention visit every
-// series. Without it, listing series costs one seek for each series and window.
+// Rejected: a stored directory of each series' windows. It would make packing read before it writes, and retention visit
+// every series. Without it, listing series costs one seek for each window in which a series has rows.
 type seriesStore struct {
 	id   row.StorageID
 	def  atomic.Pointer[series.Definition]
@@ -49,6 +50,7 @@ type seriesStore struct {
 	// since one found no small chunk. The holder of turn has it.
 	passes uint64
 
+	long atomic.Bool                // it may have long chunks
 	list atomic.Pointer[seriesList] // nil until series are sought by their tags
 
 	mu        sync.RWMutex
@@ -73,6 +75,7 @@ type seriesTables struct {
 	headLimit int64                                          // writers wait from here on
 	look      chan struct{}                                  // wakes the packer, capacity 1
 	round     atomic.Pointer[packRound]                      // the packer's next
+	allowLong atomic.Bool                                    // see AllowLongChunks
 
 	points, packs, small, full, chunkBytes, waits, drops atomic.Uint64
 }
@@ -172,6 +175,9 @@ func (st *seriesTables) load(o *Options) (err error) {
 		}
 		return err == nil
 	})
+	for _, s := range stores {
+		s.long.Store(st.format.Load() >= longFormat)
+	}
 	if err = errors.Join(scan, err); err != nil || o.scrubbing {
 		return err
 	}
@@ -215,10 +221,8 @@ func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) error 
 	defer e.leave()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.format.Load() < seriesFormat {
-		if err := e.raiseFormat(seriesFormat); err != nil {
-			return err
-		}
+	if err := e.raiseFormat(seriesFormat); err != nil {
+		return err
 	}
 	defer e.series.wake()
 	for _, id := range slices.Sorted(maps.Keys(tables)) {

@@ -60,8 +60,11 @@ func TestSeriesGoldens(t *testing.T) {
 			apply(t, e, insert(seriesTable, "k\x00", string(d.AppendTime(nil, time)), 9, "12345678"))
 		}
 	}
-	write(-1, 10_000)
-	check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], true))
+	for _, times := range [][]int64{{-1, 10_000}, {20_000, 30_000}} {
+		e.series.allowLong.Store(times[0] > 0)
+		write(times...)
+		check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], true))
+	}
 	for _, rows := range []int64{1, 40} {
 		for time := range rows {
 			write(time + 1)
@@ -71,12 +74,12 @@ func TestSeriesGoldens(t *testing.T) {
 	write(2)
 	apply(t, e, headerMutation(seriesTable, "k\x00", row.Header{Deletion: 1}))
 	var b strings.Builder
-	fmt.Fprintf(&b, "format %d\n%x: %x\n", seriesFormat, seriesKey(seriesTable), seriesEntry(&d))
+	fmt.Fprintf(&b, "format %d\n%x: %x\n", e.format.Load(), seriesKey(seriesTable), seriesEntry(&d))
 	eachSeriesEntry(t, e, func(key, value []byte) {
 		check(t, checkSeriesEntry(key, value))
 		if areaOf(key) == areaSmall && value[0] == 2 {
 			value = value[:11] // vnodes/series holds the bytes of chunks
-		} else if areaOf(key) >= firstWindow {
+		} else if areaOf(key) >= firstPeriod {
 			value = nil
 		}
 		fmt.Fprintf(&b, "%x: %x\n", key, value)
@@ -417,4 +420,39 @@ func gaugeBatches(d *series.Definition, count, width, rows int) (batches []serie
 		}
 	}
 	return batches
+}
+
+// A point in each window, written one at a time, ends in one chunk for each period. A window that fills up gets its own.
+func TestSparseSeriesGetLongChunks(t *testing.T) {
+	d, fs := gauges(), disk.Crashable()
+	e := openSeriesTest(t, fs, d, 0)
+	defer func() { check(t, e.Close()) }()
+	write := func(from, to int64) {
+		check(t, applySeries(e, points(from, to, "a")))
+		check(t, e.CompactTable(context.Background(), seriesTable))
+	}
+	want := func(long, inWindows, rows int) {
+		t.Helper()
+		chunks := map[bool]int{}
+		eachSeriesEntry(t, e, func(key, _ []byte) { chunks[areaOf(key) < firstWindow]++ })
+		if n := countPoints(t, e); chunks[true] != long || chunks[false] != inWindows || n != rows {
+			t.Fatalf("%d long chunks, %d others and %d points; want %d, %d and %d", chunks[true], chunks[false], n, long, inWindows, rows)
+		}
+	}
+	for window := range int64(40) {
+		write(window*d.Window, window*d.Window+1)
+	}
+	want(2, 0, 40)
+	write(5*d.Window, 5*d.Window+101)
+	want(2, 1, 140)
+	check(t, e.Close())
+	e = openSeriesTest(t, fs, d, 0)
+	want(2, 1, 140)
+	d.Cutoff = 35 * d.Window
+	check(t, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
+	check(t, e.CompactTable(context.Background(), seriesTable))
+	want(1, 0, 5)
+	if format := must(checkFormat(fs, "data")); format != longFormat {
+		t.Errorf("a store with long chunks has format %d", format)
+	}
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -18,15 +20,20 @@ import (
 //	areaLog      none  4       sequence u64         a head entry: series.Batch.AppendEntry
 //	areaHeaders  yes   1       none                 the partition's header, as merge operands
 //	areaSmall    yes   4       number u64           a small chunk: series.Encoder.AppendSmall
+//	a period     yes   4       last clustering key  a long chunk: series.Chunk
 //	a window     yes   4       last clustering key  a full chunk: series.Chunk
 //
 // A window's area is its number, negated if the time descends. So a series' full chunks are in clustering order, and
-// the windows that retention drops are one span of keys.
+// the windows that retention drops are one span of keys. The same holds for periods, which have 32 windows each.
 const (
 	markerValue = 0x04
 
 	firstWindow area = -1 << 62
 	lastWindow  area = 1 << 62
+
+	periodBits       = 5
+	periodZero  area = -3 << 61
+	firstPeriod      = periodZero + firstWindow>>periodBits
 
 	areaLog     area = math.MinInt64 + 1
 	areaHeaders area = math.MinInt64 + 2
@@ -45,6 +52,9 @@ func windowAt(d *series.Definition, time int64) area {
 	return window
 }
 
+// period is the area of a window's period.
+func (a area) period() area { return periodZero + a>>periodBits }
+
 // windowsOf returns the first and the last area that may have rows of a span.
 func windowsOf(d *series.Definition, in series.Span) (first, last area) {
 	if in.End == nil {
@@ -53,13 +63,16 @@ func windowsOf(d *series.Definition, in series.Span) (first, last area) {
 	return windowAt(d, d.TimeAt(in.Start)), windowAt(d, d.TimeAt(in.End))
 }
 
-// windowsBefore returns the bounds of the keys of all windows that end by a time.
-func windowsBefore(id row.StorageID, d *series.Definition, time int64) (lower, upper []byte) {
+// areasBefore returns the bounds of the keys of all periods, and of all windows, that end by a time.
+func areasBefore(id row.StorageID, d *series.Definition, time int64) [2]pebble.KeyRange {
+	between := func(first, end area) pebble.KeyRange {
+		return pebble.KeyRange{Start: appendArea(nil, id, first), End: appendArea(nil, id, end)}
+	}
 	later := windowAt(d, time)
 	if d.Desc {
-		return appendArea(nil, id, later+1), appendArea(nil, id, lastWindow+1)
+		return [2]pebble.KeyRange{between(later.period()+1, lastWindow.period()+1), between(later+1, lastWindow+1)}
 	}
-	return appendArea(nil, id, firstWindow), appendArea(nil, id, later)
+	return [2]pebble.KeyRange{between(firstPeriod, later.period()), between(firstWindow, later)}
 }
 
 // appendArea appends what all keys of an area begin with.

@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"maps"
+	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -17,178 +18,307 @@ import (
 )
 
 const (
-	// maxListBytes bounds the list of one table: some 1.5 million series. Beyond it, series are listed from their chunks.
+	// maxListBytes bounds the list of one table: over a million series. Beyond it, series are listed from their chunks.
 	maxListBytes = 256 << 20
-	// listedBytes is what a name takes beside its key.
-	listedBytes = 40
+	// listedBytes is what a series takes beside its key.
+	listedBytes = 56
 	// listRetry is how long a table goes without a list after its list has overflowed.
 	listRetry = 10 * time.Minute
 )
 
-// seriesList has the names of a table's series in memory, for reads that find series by their tags. Listing them from
-// Pebble would load every block of chunks. The first such read makes the list, and each adds the windows that it needs.
+// timeSpan is some ticks, with both ends.
+type timeSpan struct{ first, last int64 }
+
+var allTimes, noTimes = timeSpan{math.MinInt64, math.MaxInt64}, timeSpan{math.MaxInt64, math.MinInt64}
+
+func (s timeSpan) with(o timeSpan) timeSpan {
+	return timeSpan{min(s.first, o.first), max(s.last, o.last)}
+}
+func (s timeSpan) meets(o timeSpan) bool { return s.first <= o.last && o.first <= s.last }
+
+// growingSpan is a timeSpan that is read while it grows.
+type growingSpan struct{ first, last atomic.Int64 }
+
+func (g *growingSpan) load() timeSpan { return timeSpan{g.first.Load(), g.last.Load()} }
+
+func (g *growingSpan) store(s timeSpan) {
+	g.first.Store(s.first)
+	g.last.Store(s.last)
+}
+
+// seriesList has the names of a table's series in memory, each with the times of its first and last row. It serves
+// reads that find series by their tags: listing them from Pebble would load every block of chunks. The first such read
+// makes the list, and each adds the windows that it needs.
 //
-// Invariant: names has every series with a chunk in a covered area, and maybe others. That holds because
-//  1. the small chunks are covered first, together with the head that is being packed;
-//  2. all later chunks are made of small chunks or of a head, and the packer adds a head's names before it writes.
+// Invariant: the list has the series and the time of every stored row of a covered window, and maybe others. That holds because
+//  1. the head that is being packed and the small chunks are covered first, and a window together with its period;
+//  2. all later chunks are made of those rows or of a head, and the packer adds a head's series before it writes.
 //
-// Names are never taken out. The list is replaced when retention drops windows.
+// Only retention takes series out.
 type seriesList struct {
-	cutoff   int64         // of the table when the list was made
-	covering chan struct{} // a lock, held while an area's series are added
+	covering chan struct{} // a lock, held while windows are covered
 	hashes   [3]tagHashes  // of names, and of the names in the two heads
 
-	mu         sync.Mutex
-	names      []series.Name // ascending; replaced, never changed
-	covered    map[area]bool // replaced, never changed
-	bytes      int
-	overflowed time.Time // zero: it has not
+	mu sync.Mutex
+	listState
+	bytes int
+}
+
+// listState is a list at one moment. Its slices are replaced, and never changed, but for the times.
+type listState struct {
+	names      []series.Name // ascending
+	times      []growingSpan // for each name
+	covered    []windowSpan  // which neither overlap nor touch
+	cutoff     int64         // series that end before it may be missing
+	overflowed time.Time     // zero: it has not
+}
+
+// windowSpan is the areas of some windows, with both ends.
+type windowSpan struct{ first, last area }
+
+func (s *listState) covers(first, last area) bool {
+	return slices.ContainsFunc(s.covered, func(c windowSpan) bool { return c.first <= first && last <= c.last })
 }
 
 // currentList returns the table's list, or nil if the table has too many series.
 func (s *seriesStore) currentList() *seriesList {
 	l, cutoff := s.list.Load(), s.def.Load().Cutoff
-	if l != nil && l.cutoff == cutoff {
-		l.mu.Lock()
-		overflowed := l.overflowed
-		l.mu.Unlock()
-		if overflowed.IsZero() {
+	if l != nil {
+		switch st := l.state(); {
+		case st.overflowed.IsZero():
+			l.expire(cutoff)
 			return l
-		}
-		if time.Since(overflowed) < listRetry {
+		case st.cutoff == cutoff && time.Since(st.overflowed) < listRetry:
 			return nil
 		}
 	}
-	s.list.CompareAndSwap(l, &seriesList{cutoff: cutoff, covering: make(chan struct{}, 1), covered: map[area]bool{}})
+	s.list.CompareAndSwap(l, &seriesList{listState: listState{cutoff: cutoff}, covering: make(chan struct{}, 1)})
 	return s.list.Load()
 }
 
-// state returns the list as it is now. It reports false if it has overflowed.
-func (l *seriesList) state() (names []series.Name, covered map[area]bool, ok bool) {
+func (l *seriesList) state() listState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.names, l.covered, l.overflowed.IsZero()
+	return l.listState
 }
 
-// add copies the names that the list lacks. They ascend. A nil list takes none.
-func (l *seriesList) add(names []series.Name) {
-	if l == nil {
-		return
-	}
+// listedSeries is a series with the times of some of its rows.
+type listedSeries struct {
+	series.Name
+	timeSpan
+}
+
+// expire takes out the series that end before a cut-off.
+func (l *seriesList) expire(cutoff int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.overflowed.IsZero() {
-		return
+	if cutoff > l.cutoff {
+		l.cutoff = cutoff
+		l.rebuild(nil)
 	}
-	var all []series.Name
-	copied, i := 0, 0 // in l.names
-	for _, name := range names {
-		for i < len(l.names) && l.names[i].Compare(name) < 0 {
-			i++
+}
+
+// rebuild replaces the names by those that have not expired, and some new ones, which ascend. REQUIRES: mu.
+func (l *seriesList) rebuild(added []listedSeries) {
+	names, times := make([]series.Name, 0, len(l.names)+len(added)), make([]growingSpan, len(l.names)+len(added))
+	l.bytes = 0
+	for i := 0; i < len(l.names) || len(added) > 0; {
+		var s listedSeries
+		if len(added) == 0 || i < len(l.names) && l.names[i].Compare(added[0].Name) < 0 {
+			s, i = listedSeries{l.names[i], l.times[i].load()}, i+1
+		} else {
+			s, added = added[0], added[1:]
+			s.Key = bytes.Clone(s.Key)
 		}
-		if i < len(l.names) && l.names[i].Compare(name) == 0 {
+		if s.last < l.cutoff {
 			continue
 		}
-		all, copied = append(all, l.names[copied:i]...), i
-		all = append(all, series.Name{Token: name.Token, Key: bytes.Clone(name.Key)})
-		if l.bytes += listedBytes + len(name.Key); l.bytes > maxListBytes {
-			l.names, l.overflowed = nil, time.Now()
+		times[len(names)].store(s.timeSpan)
+		names = append(names, s.Name)
+		if l.bytes += listedBytes + len(s.Key); l.bytes > maxListBytes {
+			l.names, l.times, l.overflowed = nil, nil, time.Now()
 			return
 		}
 	}
-	if all != nil {
-		l.names = append(all, l.names[copied:]...)
+	l.names, l.times = names, times[:len(names)]
+}
+
+// add notes some series, which ascend. It copies their keys, and changes the slice.
+func (l *seriesList) add(some []listedSeries) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := 0
+	some = slices.DeleteFunc(some, func(s listedSeries) bool {
+		for i < len(l.names) && l.names[i].Compare(s.Name) < 0 {
+			i++
+		}
+		known := i < len(l.names) && l.names[i].Compare(s.Name) == 0
+		if known {
+			l.times[i].store(l.times[i].load().with(s.timeSpan))
+		}
+		return known
+	})
+	if len(some) > 0 && l.overflowed.IsZero() {
+		l.rebuild(some)
 	}
 }
 
-// cover adds the series of an area, unless another reader has.
-func (l *seriesList) cover(ctx context.Context, db *pebble.DB, t *table, a area) (err error) {
+// addHead notes the series of a frozen head. A nil list takes none.
+func (l *seriesList) addHead(view series.HeadView) {
+	if l == nil {
+		return
+	}
+	some := make([]listedSeries, 0, len(view.Names()))
+	for _, name := range view.Names() {
+		rows := view.Of(name)
+		latest, _ := rows.Latest()
+		some = append(some, listedSeries{name, timeSpan{rows.Earliest(), latest}})
+	}
+	l.add(some)
+}
+
+// cover adds the series of some windows, unless another reader has.
+func (l *seriesList) cover(ctx context.Context, db *pebble.DB, t *table, in windowSpan) error {
 	select {
 	case l.covering <- struct{}{}:
 		defer func() { <-l.covering }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	known, covered, ok := l.state()
-	if !ok || covered[a] {
+	st := l.state()
+	if st.covers(in.first, in.last) {
 		return nil
 	}
-	w, err := walkSeries(db, t, series.Span{})
+	w, err := walkSeries(db, t, series.Span{}) // one moment, so no row moves meanwhile
 	if err != nil {
 		return err
 	}
-	l.add(w.heads[0].Names())
-	var found []series.Name
-	w.target = w.target[:0]
-	for at, size := (listedArea{area: a}), 0; size <= maxListBytes && w.err == nil; w.err = errors.Join(w.err, ctx.Err()) {
-		if w.advance(&at); at.ended || w.err != nil {
-			break
-		}
-		if _, has := slices.BinarySearchFunc(known, at.next, series.Name.Compare); !has {
-			found = append(found, series.Name{Token: at.next.Token, Key: bytes.Clone(at.next.Key)})
-			size += listedBytes + len(at.next.Key)
-		}
-		w.target = appendName(w.target[:0], series.Name{Token: at.next.Token, Key: append(at.next.Key, 0)})
+	if st.covered == nil {
+		l.addHead(w.heads[0])
+		l.addArea(ctx, w, areaSmall)
 	}
-	l.add(found)
-	if err := w.close(); err != nil {
-		return err
+	w.eachArea(in.first.period(), in.last.period(), func(a area) { l.addArea(ctx, w, a) })
+	w.eachArea(in.first, in.last, func(a area) {
+		if !st.covers(a, a) {
+			l.addArea(ctx, w, a)
+			l.noteCovered(windowSpan{in.first, a}, w.err) // so that a query which times out leaves less to the next
+		}
+	})
+	err = w.close()
+	l.noteCovered(in, err)
+	return err
+}
+
+func (l *seriesList) noteCovered(in windowSpan, failed error) {
+	if failed != nil {
+		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.covered = maps.Clone(l.covered)
-	l.covered[a] = true
-	return nil
+	var apart []windowSpan
+	for _, c := range l.covered {
+		if c.last+1 < in.first || in.last+1 < c.first {
+			apart = append(apart, c)
+		} else {
+			in = windowSpan{min(in.first, c.first), max(in.last, c.last)}
+		}
+	}
+	l.covered = append(apart, in)
+}
+
+// addArea adds the series of an area, and leaves an error in the walk.
+func (l *seriesList) addArea(ctx context.Context, w *seriesWalk, a area) {
+	var found []listedSeries
+	var c series.Chunk
+	var prefix []byte
+	it, size := w.iteratorOf(a), 0
+	if !l.state().overflowed.IsZero() {
+		return
+	}
+	for ok := it.SeekGE(appendArea(nil, w.t.id, a)); w.valid(it, ok) && areaOf(it.Key()) == a && size <= maxListBytes; ok = it.Next() {
+		if key := it.Key(); prefix == nil || !bytes.HasPrefix(key, prefix) {
+			name, _, ok := parseName(nil, key)
+			if w.err = ctx.Err(); !ok {
+				w.err = unknownMarker(key)
+			}
+			found, prefix = append(found, listedSeries{name, noTimes}), append(prefix[:0], key[:splitKey(key)]...)
+			size += listedBytes + len(name.Key)
+		}
+		var times timeSpan
+		var err error
+		if a == areaSmall {
+			times.first, times.last, err = w.def.TimesOfSmall(w.value(it), &c)
+		} else {
+			err = openAt(it, &c)
+			times = timeSpan{c.MinTime, c.MaxTime}
+		}
+		if w.err = errors.Join(w.err, err); w.err != nil {
+			return
+		}
+		found[len(found)-1].timeSpan = found[len(found)-1].with(times)
+	}
+	if l.add(found); size > maxListBytes { // even if some of them have expired
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.names, l.times, l.overflowed = nil, nil, time.Now()
+	}
 }
 
 // tagSearch is what a walk looks for in the list and in the heads.
 type tagSearch struct {
-	ctx   context.Context
-	keys  *keyfilter.Filter
-	until vnodes.Token // no later series is wanted
-	lists [3]hashedNames
-	at    [3]int // in each list: the name that passed last
+	ctx    context.Context
+	keys   *keyfilter.Filter
+	until  vnodes.Token // no later series is wanted
+	wanted timeSpan
+	lists  [3]hashedNames
+	times  []growingSpan // of the first list
+	at     [3]int        // in each list: the name that passed last
 }
 
 // walkByTags is walkSeries for a read that wants only the series that pass a filter, up to a token. The walk may still
-// list others.
+// list others, but without their rows.
 func walkByTags(ctx context.Context, from source, t *table, in series.Span, keys *keyfilter.Filter,
 	until vnodes.Token,
 ) (*seriesWalk, error) {
 	db, now := from.(*pebble.DB) // a snapshot may have series that were gone when the list was made
-	for keys != nil && now {
+	for keys != nil && now && !in.IsEmpty() {
 		l := t.series.currentList()
 		if l == nil {
 			break
 		}
-		_, covered, _ := l.state() // before the view, for the same reason
+		var windows windowSpan
+		windows.first, windows.last = windowsOf(t.series.def.Load(), in)
+		if st := l.state(); !st.covers(windows.first, windows.last) { // before the view, for the same reason
+			if err := l.cover(ctx, db, t, windows); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		w, err := walkSeries(db, t, in)
 		if err != nil {
 			return nil, err
 		}
-		w.findAreas()
-		missing := slices.IndexFunc(w.areas, func(a listedArea) bool { return a.area != areaHeaders && !covered[a.area] })
-		if names, _, ok := l.state(); ok && missing < 0 && t.series.list.Load() == l {
-			w.search = &tagSearch{ctx: ctx, keys: keys, until: until}
-			for k, list := range [3][]series.Name{names, w.names[0], w.names[1]} {
+		if st := l.state(); st.overflowed.IsZero() && st.cutoff <= w.def.Cutoff && t.series.list.Load() == l {
+			w.search = &tagSearch{ctx: ctx, keys: keys, until: until, times: st.times}
+			w.search.wanted.first, w.search.wanted.last = w.def.TimesOf(w.span)
+			for k, list := range [3][]series.Name{st.names, w.heads[0].Names(), w.heads[1].Names()} {
 				w.search.lists[k] = l.hashes[k].search(list, keys)
 			}
-			w.names = [2][]series.Name{}
-			w.areas = slices.DeleteFunc(w.areas, func(a listedArea) bool { return a.area != areaHeaders })
 			return w, nil
 		}
-		areas := slices.Clone(w.areas)
-		err = w.close()
-		for _, a := range areas { // the small chunks come first
-			if err == nil && a.area != areaHeaders {
-				err = l.cover(ctx, db, t, a.area)
-			}
-		}
-		if err != nil {
+		if err := w.close(); err != nil {
 			return nil, err
 		}
 	}
 	return walkSeries(from, t, in)
+}
+
+// storedTimes returns the times at which the series that next has returned may have wanted rows in chunks.
+func (s *tagSearch) storedTimes(name series.Name) timeSpan {
+	if names, i := s.lists[0].names, s.at[0]; i < len(names) && names[i].Compare(name) == 0 {
+		return s.times[i].load()
+	}
+	return noTimes
 }
 
 // next returns the first series at or after a name that passes, if that is before best. Otherwise it returns best.
@@ -210,7 +340,7 @@ func (s *tagSearch) next(from series.Name, back bool, best *series.Name) (*serie
 			}
 			if next := list.skip(i); next > i {
 				i = next - 1
-			} else if s.keys.Passes(names[i].Key) {
+			} else if (k > 0 || s.times[i].load().meets(s.wanted)) && s.keys.Passes(names[i].Key) {
 				break
 			}
 		}

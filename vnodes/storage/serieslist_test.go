@@ -32,7 +32,7 @@ func TestReadsByTagsEqualFilteredReads(t *testing.T) {
 		mix, d := rand.New(rand.NewPCG(seed, 1)), gauges()
 		e := openSeriesTest(t, disk.Crashable(), d, 0)
 		for range 60 {
-			from := mix.Int64N(5 * d.Window)
+			from := mix.Int64N(5*d.Window) + 30*d.Window*int64(seed%2) // in one period, or in two
 			switch key := hostKey(mix.IntN(60)); mix.IntN(12) {
 			case 0, 1, 2:
 				check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], mix.IntN(2) == 0))
@@ -40,13 +40,13 @@ func TestReadsByTagsEqualFilteredReads(t *testing.T) {
 				apply(t, e, headerMutation(seriesTable, key, row.Header{Deletion: 1 + mix.Int64N(1000)}))
 			case 4:
 				if mix.IntN(3) == 0 {
-					d.Cutoff = max(d.Cutoff, mix.Int64N(3)*d.Window)
+					d.Cutoff = max(d.Cutoff, (from/d.Window-2)*d.Window)
 					check(t, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
 				}
 			case 5, 6:
 				compareByTags(t, e, mix, from)
 			default:
-				check(t, applySeries(e, points(from, from+3, key, hostKey(mix.IntN(60)))))
+				check(t, applySeries(e, points(from, from+3+20*mix.Int64N(2), key, hostKey(mix.IntN(60)))))
 			}
 		}
 		if compareByTags(t, e, mix, 0); e.series.all()[seriesTable].list.Load() == nil {
@@ -145,6 +145,33 @@ func TestHashesRuleOutOnlySeriesThatFail(t *testing.T) {
 			if test.few && left > 30 {
 				t.Errorf("%v: %d keys are left to be parsed", test.terms, left)
 			}
+		}
+	}
+}
+
+// Each series lives for one window. Reading them all by their tags must not look for each in every window.
+func TestChurnCostsSeeksOnlyWhereSeriesHaveRows(t *testing.T) {
+	const windows = 200
+	d := gauges()
+	e := openSeriesTest(t, disk.Crashable(), d, 0)
+	defer func() { check(t, e.Close()) }()
+	for n := range int64(windows) {
+		check(t, applySeries(e, points(n*d.Window, n*d.Window+3+20*(n%2), hostKey(int(n)))))
+	}
+	check(t, e.CompactTable(context.Background(), seriesTable))
+	for _, keys := range []*keyfilter.Filter{nil, must(keyfilter.New(keyfilter.Term{Op: keyfilter.NotEqual, Name: "host"}))} {
+		scan := must(e.OpenSeries(context.Background(), &SeriesSpec{
+			Storage: seriesTable, Range: everything, Keys: keys, MinTime: math.MinInt64, MaxTime: math.MaxInt64,
+		}))
+		pieces := 0
+		for scan.NextSeries() {
+			for scan.NextPiece() {
+				pieces++
+			}
+		}
+		seeks := scan.w.fulls.Stats().ForwardSeekCount[0] + scan.w.longs.Stats().ForwardSeekCount[0]
+		if check(t, scan.Close()); pieces != windows || seeks > 4*windows {
+			t.Errorf("by tags %v: %d seeks for %d chunks", keys != nil, seeks, pieces)
 		}
 	}
 }

@@ -65,7 +65,7 @@ type packScratch struct {
 	room                        []byte
 	small                       []smallChunk
 	smallBytes                  []byte
-	rows, old                   []row.Entry
+	rows, old, loose            []row.Entry
 	arena, oldArena             []byte
 }
 
@@ -80,11 +80,12 @@ var packers = sync.Pool{New: func() any { return new(packer) }}
 
 func (p *packer) release() {
 	_ = p.batch.Close() // of a batch that was never applied: cannot fail
-	if cap(p.arena)+cap(p.oldArena)+cap(p.smallBytes)+cap(p.value) > 8*maxChunkBytes || cap(p.rows)+cap(p.old) > 4*ripeRows {
+	if cap(p.arena)+cap(p.oldArena)+cap(p.smallBytes)+cap(p.value) > 8*maxChunkBytes || cap(p.rows)+cap(p.old)+cap(p.loose) > 4*ripeRows {
 		return
 	}
 	clear(p.rows[:cap(p.rows)]) // they point into a head
 	clear(p.old[:cap(p.old)])
+	clear(p.loose[:cap(p.loose)])
 	*p = packer{packScratch: p.packScratch}
 	packers.Put(p)
 }
@@ -156,7 +157,7 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 	}
 	defer func() { err = errors.Join(err, p.smalls.Close(), p.closeFulls()) }()
 	p.settle, p.tookSmalls = settle, false
-	p.s.list.Load().add(view.Names())
+	p.s.list.Load().addHead(view)
 	if !p.smalls.First() && p.smalls.Error() == nil {
 		p.s.passes = 0
 	}
@@ -190,7 +191,7 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 func (p *packer) openFulls() (err error) {
 	if id := p.s.id; p.fulls == nil {
 		p.fulls, err = p.owner.db.NewIter(&pebble.IterOptions{
-			LowerBound: appendArea(nil, id, firstWindow), UpperBound: appendArea(nil, id, lastWindow+1),
+			LowerBound: appendArea(nil, id, firstPeriod), UpperBound: appendArea(nil, id, lastWindow+1),
 		})
 	}
 	return err
@@ -349,29 +350,49 @@ func upTo(rows []row.Entry, passes func(clustering []byte) bool) int {
 	return sort.Search(len(rows), func(i int) bool { return !passes(rows[i].Clustering) })
 }
 
-// mergeIntoFulls writes merged, ascending rows of the series as full chunks.
+// mergeIntoFulls writes merged, ascending rows of the series as full chunks or long ones.
 func (p *packer) mergeIntoFulls(rows []row.Entry) error {
 	if err := p.openFulls(); err != nil {
 		return err
 	}
-	window := func(clustering []byte) area { return windowAt(p.def, p.def.TimeAt(clustering)) }
-	for len(rows) > 0 {
-		a := window(rows[0].Clustering)
-		n := upTo(rows, func(clustering []byte) bool { return window(clustering) == a })
-		p.prefix = append(appendArea(p.prefix[:0], p.s.id, a), p.escaped...)
-		if err := p.mergeIntoWindow(rows[:n]); err != nil {
+	for p.loose = p.loose[:0]; len(rows) > 0; {
+		a, some := p.firstWindowOf(rows)
+		rows = rows[len(some):]
+		var err error
+		if p.seekIn(a) {
+			err = p.mergeIntoWindow(some)
+		} else if err = p.fulls.Error(); err == nil {
+			p.loose = append(p.loose, some...)
+		}
+		if err == nil && len(p.loose) > 0 && (len(rows) == 0 || p.windowOf(rows[0]).period() != a.period()) {
+			err, p.loose = p.mergeIntoPeriod(p.loose), p.loose[:0]
+		}
+		if err != nil {
 			return err
 		}
-		rows = rows[n:]
 	}
 	return nil
 }
 
-// mergeIntoWindow is mergeIntoFulls for the window under prefix.
+func (p *packer) windowOf(e row.Entry) area { return windowAt(p.def, p.def.TimeAt(e.Clustering)) }
+
+// firstWindowOf returns the window of the first of some ascending rows, and the rows in it.
+func (p *packer) firstWindowOf(rows []row.Entry) (area, []row.Entry) {
+	a := p.windowOf(rows[0])
+	return a, rows[:upTo(rows, func(clustering []byte) bool { return p.windowOf(row.Entry{Clustering: clustering}) == a })]
+}
+
+// enter sets prefix to that of the series in an area.
+func (p *packer) enter(a area) { p.prefix = append(appendArea(p.prefix[:0], p.s.id, a), p.escaped...) }
+
+// seekIn enters an area, and goes to the series' first chunk there. It reports false if there is none.
+func (p *packer) seekIn(a area) bool {
+	p.enter(a)
+	return p.fulls.SeekGE(p.prefix) && bytes.HasPrefix(p.fulls.Key(), p.prefix)
+}
+
+// mergeIntoWindow is mergeIntoFulls for the window under prefix, in which the series has chunks.
 func (p *packer) mergeIntoWindow(rows []row.Entry) error {
-	if it := p.fulls; !it.SeekGE(p.prefix) || !bytes.HasPrefix(it.Key(), p.prefix) { // spares a seek backward
-		return errors.Join(it.Error(), p.putFulls(rows, p.def.Desc))
-	}
 	for first := true; len(rows) > 0; first = false {
 		taken, err := p.mergeIntoNext(rows, first)
 		if err != nil {
@@ -403,7 +424,7 @@ func (p *packer) mergeIntoNext(rows []row.Entry, mayJoinLast bool) (taken int, e
 	}
 	p.key = p.def.AppendFirst(p.key[:0], &p.chunk)
 	overlaps := found && bytes.Compare(rows[len(rows)-1].Clustering, p.key) >= 0
-	if short := p.chunk.Rows < series.FullRows && p.chunk.RowBytes < maxChunkBytes/2; !overlaps && !short {
+	if !overlaps && !isShort(&p.chunk) {
 		return len(rows), p.putFulls(rows, p.def.Desc)
 	}
 	p.old = p.old[:0]
@@ -427,7 +448,10 @@ func (p *packer) mergeIntoNext(rows []row.Entry, mayJoinLast bool) (taken int, e
 	return len(rows), p.putFulls(p.old, p.def.Desc)
 }
 
-// putFulls writes rows of the window under prefix as chunks. The short one is the last, or the first: where newer rows go.
+// isShort reports whether a chunk has room for more rows.
+func isShort(c *series.Chunk) bool { return c.Rows < series.FullRows && c.RowBytes < maxChunkBytes/2 }
+
+// putFulls writes rows of the area under prefix as chunks. The short one is the last, or the first: where newer rows go.
 func (p *packer) putFulls(rows []row.Entry, shortFirst bool) (err error) {
 	for len(rows) > 0 {
 		most := min(len(rows), series.FullRows)

@@ -158,24 +158,35 @@ func (st *seriesTables) dropWindows(ctx context.Context, s *seriesStore) error {
 		return nil
 	}
 	return st.withTurn(ctx, s, func(p *packer) error {
-		lower, upper := windowsBefore(s.id, p.def, p.def.Cutoff)
-		it, err := st.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-		if err != nil {
-			return err
-		}
-		some := it.First()
-		if err = it.Close(); err == nil && some {
-			_ = p.batch.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
-			if err = p.commit(nil); err == nil {
-				st.drops.Add(1)
-				st.jobs.Go(func() { _ = st.freeSpan(ctx, lower, upper) }) // a courtesy: compactions free it too
+		for _, span := range areasBefore(s.id, p.def, p.def.Cutoff) {
+			if err := p.dropSpan(span); err != nil {
+				return err
 			}
 		}
-		if err == nil {
-			s.dropped.Store(p.def.Cutoff)
+		if err := p.trimPeriod(); err != nil {
+			return err
 		}
-		return err
+		s.dropped.Store(p.def.Cutoff)
+		return nil
 	})
+}
+
+func (p *packer) dropSpan(span pebble.KeyRange) error {
+	st, ctx := p.owner, p.ctx
+	it, err := st.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End})
+	if err != nil {
+		return err
+	}
+	some := it.First()
+	if err = it.Close(); err != nil || !some {
+		return err
+	}
+	_ = p.batch.DeleteRange(span.Start, span.End, nil) // batches that are not indexed take anything
+	if err = p.commit(nil); err == nil {
+		st.drops.Add(1)
+		st.jobs.Go(func() { _ = st.freeSpan(ctx, span.Start, span.End) }) // a courtesy: compactions free it too
+	}
+	return err
 }
 
 // bounds returns the bounds of a token range, which doesn't wrap, in each area of a series table that has keys.

@@ -111,7 +111,7 @@ func (s *sweep) rewriteSeries(ctx context.Context, pace pacer) error {
 	if err := s.e.series.pack(ctx, store, true); err != nil {
 		return err
 	}
-	for from := appendArea(nil, store.id, firstWindow); from != nil; {
+	for from := appendArea(nil, store.id, firstPeriod); from != nil; {
 		begun, read := time.Now(), 0
 		err := errors.Join(s.e.space.admit(), sweepLooked.Hit())
 		if err == nil {

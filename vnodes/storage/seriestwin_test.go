@@ -31,6 +31,7 @@ func openSeriesTest(tb testing.TB, fs disk.FS, d series.Definition, headBytes in
 	})
 	check(tb, err)
 	check(tb, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
+	e.AllowLongChunks()
 	check(tb, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, seriesTable: OnDisk}, 10))
 	return e
 }
@@ -412,6 +413,7 @@ func (h *history) scan() {
 func (h *history) checkChunks() {
 	check(h.t, h.e.CompactTable(context.Background(), seriesTable))
 	var last []byte
+	areas := map[string]area{}
 	eachSeriesEntry(h.t, h.e, func(key, value []byte) {
 		check(h.t, checkSeriesEntry(key, value))
 		if areaOf(key) == areaHeaders {
@@ -422,11 +424,20 @@ func (h *history) checkChunks() {
 		rows, _, err := c.AppendRows(nil, nil, 0, c.Rows, row.NoDeletion)
 		check(h.t, err)
 		first := append(slices.Clone(key[:splitKey(key)+1]), rows[0].Clustering...)
-		if a := areaOf(key); a != windowAt(&h.def, c.MinTime) || a != windowAt(&h.def, c.MaxTime) || bytes.Compare(first, last) <= 0 {
-			h.t.Fatalf("the chunk from %x to %x is in the wrong window, or overlaps the one up to %x", first, key, last)
+		a := areaOf(key)
+		for _, e := range rows {
+			window := windowAt(&h.def, h.def.TimeAt(e.Clustering))
+			place := fmt.Sprint(key[fixedBytes:splitKey(key)], window)
+			if other, seen := areas[place]; seen && other != a || a != window && a != window.period() {
+				h.t.Fatalf("the chunk %x has a row of window %d, which belongs elsewhere", key, window)
+			}
+			areas[place] = a
 		}
-		if h.def.WindowOf(c.MaxTime) < h.def.WindowOf(h.def.Cutoff) {
-			h.t.Fatalf("the chunk %x is in a window before the cut-off", key)
+		if bytes.Compare(first, last) <= 0 {
+			h.t.Fatalf("the chunk from %x to %x overlaps the one up to %x", first, key, last)
+		}
+		if h.def.WindowOf(c.MinTime) < h.def.WindowOf(h.def.Cutoff) {
+			h.t.Fatalf("the chunk %x has rows of a window before the cut-off", key)
 		}
 		last = slices.Clone(key)
 	})

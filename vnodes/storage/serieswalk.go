@@ -21,12 +21,14 @@ type seriesWalk struct {
 	heads  heads
 	fulls  *pebble.Iterator
 	others *pebble.Iterator // for headers and small chunks; a clone of fulls
+	longs  *pebble.Iterator // another clone, made for the first walk over long chunks
 	err    error
 
 	bounds, otherBounds pebble.IterOptions
 
 	// The listing of series.
-	areas   []listedArea // those with keys, ascending; empty until the first listing
+	areas   []listedArea  // those with keys, ascending; empty until the first listing
+	order   []*listedArea // those that have not ended, by their next series, and then ascending
 	names   [2][]series.Name
 	listed  series.Name // each area's next is the first one at or after this name
 	hasList bool
@@ -34,26 +36,33 @@ type seriesWalk struct {
 
 	// The series.
 	name    series.Name
-	escaped []byte // appendName of it
-	inList  bool   // areas say where it has keys
+	escaped []byte        // appendName of it
+	inList  bool          // held says where it has keys
+	held    []*listedArea // the first of order
+	stored  timeSpan      // its chunks have no rows at other times of the span
 	merger  series.Merger
 
-	// The walk over its full chunks.
-	reverse   bool
-	in        series.Span
-	at, until area
-	prefix    []byte // of the chunk under fulls; empty: it stands on none
+	// The walk over its chunks.
+	reverse bool
+	in      series.Span
+	runs    [series.FullRuns]chunkRun
 
 	seek, target []byte
 }
 
+// chunkRun is the walk over a series' chunks in windows, or over those in periods.
+type chunkRun struct {
+	at, until area
+	prefix    []byte // of the chunk under the run's iterator; empty: it stands on none
+}
+
+const inWindows, inPeriods = 0, 1
+
 // listedArea is an area with its next series.
 type listedArea struct {
-	area  area
-	next  series.Name
-	room  []byte
-	known bool // next and ended are set
-	ended bool
+	area area
+	next series.Name
+	room []byte
 }
 
 var seriesWalks = sync.Pool{New: func() any {
@@ -65,7 +74,7 @@ var seriesWalks = sync.Pool{New: func() any {
 // walkSeries begins a walk over the rows of a span. The caller closes it.
 func walkSeries(from source, t *table, in series.Span) (_ *seriesWalk, err error) {
 	w := seriesWalks.Get().(*seriesWalk)
-	w.bounds.LowerBound = appendArea(w.bounds.LowerBound[:0], t.id, firstWindow)
+	w.bounds.LowerBound = appendArea(w.bounds.LowerBound[:0], t.id, firstPeriod)
 	w.bounds.UpperBound = appendArea(w.bounds.UpperBound[:0], t.id, lastWindow+1)
 	w.otherBounds.LowerBound = appendArea(w.otherBounds.LowerBound[:0], t.id, areaHeaders)
 	w.otherBounds.UpperBound = appendArea(w.otherBounds.UpperBound[:0], t.id, areaSmall+1)
@@ -83,9 +92,12 @@ func walkSeries(from source, t *table, in series.Span) (_ *seriesWalk, err error
 // close returns the first error that ended the walk early.
 func (w *seriesWalk) close() error {
 	err := errors.Join(w.err, w.fulls.Close(), w.others.Close())
+	if w.longs != nil {
+		err = errors.Join(err, w.longs.Close())
+	}
 	w.merger.Forget()
 	w.merger.Whole = nil
-	w.t, w.heads, w.fulls, w.others, w.err = nil, heads{}, nil, nil, nil
+	w.t, w.heads, w.fulls, w.others, w.longs, w.err = nil, heads{}, nil, nil, nil, nil
 	w.areas, w.names, w.hasList, w.search = w.areas[:0], [2][]series.Name{}, false, nil
 	seriesWalks.Put(w)
 	return err
@@ -107,44 +119,41 @@ func (w *seriesWalk) addArea(a area) {
 
 // findAreas begins the listing. A series that has only a header is listed whatever the span is.
 func (w *seriesWalk) findAreas() {
-	w.hasList = true
 	if w.t.headers.Load() {
 		w.addArea(areaHeaders)
 	}
-	if w.span.IsEmpty() {
+	if w.span.IsEmpty() || w.search != nil {
 		return
 	}
 	w.names = [2][]series.Name{w.heads[0].Names(), w.heads[1].Names()}
 	w.addArea(areaSmall)
-	for a, last := windowsOf(w.def, w.span); a <= last; a++ {
+	first, last := windowsOf(w.def, w.span)
+	w.eachArea(first.period(), last.period(), w.addArea)
+	w.eachArea(first, last, w.addArea)
+}
+
+// eachArea visits those of some periods or windows that have keys.
+func (w *seriesWalk) eachArea(first, last area, visit func(area)) {
+	for a := first; a <= last && w.err == nil; a++ {
 		w.seek = appendArea(w.seek[:0], w.t.id, a)
 		if !w.valid(w.fulls, w.fulls.SeekGE(w.seek)) {
 			return
 		}
 		if a = areaOf(w.fulls.Key()); a <= last {
-			w.addArea(a)
+			visit(a)
 		}
 	}
 }
 
 // seekSeries goes to the first series at or after a name. It reports false if there is none.
 func (w *seriesWalk) seekSeries(from series.Name) bool {
+	back := !w.hasList || from.Compare(w.listed) < 0
 	if !w.hasList {
+		w.hasList = true
 		w.findAreas()
 	}
-	back := from.Compare(w.listed) < 0
 	w.listed = series.Name{Token: from.Token, Key: append(w.listed.Key[:0], from.Key...)}
-	w.target = appendName(w.target[:0], from)
-	var first *series.Name
-	for i := range w.areas {
-		a := &w.areas[i]
-		if back || !a.known || !a.ended && a.next.Compare(from) < 0 {
-			w.advance(a)
-		}
-		if !a.ended && (first == nil || a.next.Compare(*first) < 0) {
-			first = &a.next
-		}
-	}
+	first := w.seekAreas(back)
 	for _, names := range w.names {
 		i, _ := slices.BinarySearchFunc(names, from, series.Name.Compare)
 		if i < len(names) && (first == nil || names[i].Compare(*first) < 0) {
@@ -157,26 +166,60 @@ func (w *seriesWalk) seekSeries(from series.Name) bool {
 	if first == nil || w.err != nil {
 		return false
 	}
-	w.goTo(*first)
-	w.inList = w.search == nil
+	if w.goTo(*first); w.search != nil {
+		w.stored = w.search.storedTimes(w.name)
+		return true
+	}
+	n := 0
+	for n < len(w.order) && w.order[n].next.Compare(w.name) == 0 {
+		n++
+	}
+	w.inList, w.held = true, w.order[:n]
 	return true
 }
 
-// advance finds an area's first series at or after the target.
-func (w *seriesWalk) advance(a *listedArea) {
-	it := w.fulls
-	if a.area < firstWindow {
-		it = w.others
+// seekAreas advances the areas to the listed name, and returns the first series that any has from there on, or nil.
+func (w *seriesWalk) seekAreas(anew bool) *series.Name {
+	if w.target = appendName(w.target[:0], w.listed); anew {
+		w.order = w.order[:0]
+		for i := range w.areas {
+			w.advance(&w.areas[i])
+		}
 	}
+	for len(w.order) > 0 && w.order[0].next.Compare(w.listed) < 0 {
+		a := w.order[0]
+		w.order = slices.Delete(w.order, 0, 1)
+		w.advance(a)
+	}
+	if len(w.order) == 0 {
+		return nil
+	}
+	return &w.order[0].next
+}
+
+func (w *seriesWalk) iteratorOf(a area) *pebble.Iterator {
+	if a < firstPeriod {
+		return w.others
+	}
+	return w.fulls
+}
+
+// advance finds an area's first series at or after the target. If there is one, the area gets its place in the order.
+func (w *seriesWalk) advance(a *listedArea) {
+	it := w.iteratorOf(a.area)
 	w.seek = append(appendArea(w.seek[:0], w.t.id, a.area), w.target...)
-	a.known, a.ended = true, !w.valid(it, it.SeekGE(w.seek)) || areaOf(it.Key()) != a.area
-	if a.ended {
+	if !w.valid(it, it.SeekGE(w.seek)) || areaOf(it.Key()) != a.area {
 		return
 	}
 	var ok bool
 	if a.next, a.room, ok = parseName(a.room, it.Key()); !ok {
 		w.err = unknownMarker(it.Key())
+		return
 	}
+	i, _ := slices.BinarySearchFunc(w.order, a, func(x, y *listedArea) int {
+		return cmp.Or(x.next.Compare(y.next), cmp.Compare(x.area, y.area))
+	})
+	w.order = slices.Insert(w.order, i, a)
 }
 
 // nextSeries goes to the series after the current one.
@@ -188,7 +231,7 @@ func (w *seriesWalk) nextSeries() bool {
 // goTo goes to a series, which need not exist.
 func (w *seriesWalk) goTo(name series.Name) {
 	w.name = series.Name{Token: name.Token, Key: append(w.name.Key[:0], name.Key...)}
-	w.escaped, w.inList = w.escaped[:0], false
+	w.escaped, w.inList, w.stored = w.escaped[:0], false, allTimes
 }
 
 // prefixIn appends the prefix of the series' keys in an area.
@@ -204,15 +247,13 @@ func (w *seriesWalk) lacks(a area) bool {
 	if !w.inList {
 		return false
 	}
-	i, found := w.placeOf(a)
-	return !found || !w.holds(&w.areas[i])
+	_, found := w.placeOf(a)
+	return !found
 }
 
 func (w *seriesWalk) placeOf(a area) (int, bool) {
-	return slices.BinarySearchFunc(w.areas, a, func(l listedArea, a area) int { return cmp.Compare(l.area, a) })
+	return slices.BinarySearchFunc(w.held, a, func(l *listedArea, a area) int { return cmp.Compare(l.area, a) })
 }
-
-func (w *seriesWalk) holds(a *listedArea) bool { return !a.ended && a.next.Compare(w.name) == 0 }
 
 // header returns the series' header, or nil. It is valid until the next call of any method.
 func (w *seriesWalk) header() []byte {
@@ -236,16 +277,14 @@ func (w *seriesWalk) value(it *pebble.Iterator) []byte {
 
 // beginRows begins the series' rows in a span, whose bytes must stay as they are. See series.Merger.Reset.
 func (w *seriesWalk) beginRows(in series.Span, reverse, few bool) {
-	w.in, w.reverse, w.prefix = in.Within(w.span), reverse, w.prefix[:0]
+	w.in, w.reverse = in.Within(w.span), reverse
 	w.merger.Reset(w.def, w.in, reverse, few)
 	if w.in.IsEmpty() {
 		return
 	}
-	if w.at, w.until = windowsOf(w.def, w.in); reverse {
-		w.at, w.until = w.until, w.at
-	}
+	w.beginRuns()
 	w.merger.AddHead(w.heads[0].Of(w.name), w.heads[1].Of(w.name))
-	if w.lacks(areaSmall) {
+	if w.lacks(areaSmall) || w.stored == noTimes {
 		return
 	}
 	it := w.others
@@ -265,73 +304,96 @@ func (w *seriesWalk) next() (p series.Piece) {
 	return p
 }
 
-// nextFull is series.Merger.NextFull. It seeks once in each window, and skips windows without any key.
-func (w *seriesWalk) nextFull() (chunk, last []byte, err error) {
-	it, step := w.fulls, area(1)
+// beginRuns sets the areas in which the series may have chunks with wanted rows.
+func (w *seriesWalk) beginRuns() {
+	first, last := windowsOf(w.def, w.in)
+	a, b := windowAt(w.def, w.stored.first), windowAt(w.def, w.stored.last)
+	first, last = max(first, min(a, b)), min(last, max(a, b))
+	if w.stored == noTimes || first > last {
+		first, last = lastWindow, firstWindow
+	}
+	if w.reverse {
+		first, last = last, first
+	}
+	w.runs[inWindows] = chunkRun{first, last, w.runs[inWindows].prefix[:0]}
+	w.runs[inPeriods] = chunkRun{first.period(), last.period(), w.runs[inPeriods].prefix[:0]}
+}
+
+// nextFull is series.Merger.NextFull. It seeks once in each area, and skips those without any key.
+func (w *seriesWalk) nextFull(run int) (chunk, last []byte, err error) {
+	r, it, step := &w.runs[run], w.fulls, area(1)
 	if w.reverse {
 		step = -1
+	}
+	if run == inPeriods {
+		if !w.t.series.long.Load() || len(r.prefix) == 0 && !w.findArea(r) {
+			return nil, nil, nil
+		}
+		if w.longs == nil {
+			if w.longs, err = it.Clone(pebble.CloneOptions{}); err != nil {
+				return nil, nil, err
+			}
+		}
+		it = w.longs
 	}
 	for {
 		var found bool
 		switch {
-		case len(w.prefix) > 0 && w.reverse:
+		case len(r.prefix) > 0 && w.reverse:
 			found = it.Prev()
-		case len(w.prefix) > 0:
+		case len(r.prefix) > 0:
 			found = it.Next()
-		case !w.findWindow(step):
+		case !w.findArea(r):
 			return nil, nil, nil
 		default:
-			found = w.seekFull()
+			found = w.seekFull(r, it)
 		}
 		if !found {
 			return nil, nil, it.Error()
 		}
-		if key := it.Key(); bytes.HasPrefix(key, w.prefix) {
+		if key := it.Key(); bytes.HasPrefix(key, r.prefix) {
 			chunk, err = it.ValueAndErr()
-			return chunk, key[len(w.prefix):], err
+			return chunk, key[len(r.prefix):], err
 		}
-		if a := areaOf(it.Key()); a != w.at {
-			w.at = a
+		if a := areaOf(it.Key()); a != r.at {
+			r.at = a
 		} else {
-			w.at += step
+			r.at += step
 		}
-		w.prefix = w.prefix[:0]
+		r.prefix = r.prefix[:0]
 	}
 }
 
-// findWindow goes on to the first window, from the current one on, that may have chunks of the series.
-func (w *seriesWalk) findWindow(step area) bool {
+// findArea goes on to the run's first area, from the current one on, that may have chunks of the series.
+func (w *seriesWalk) findArea(r *chunkRun) bool {
 	if w.inList {
-		i, found := w.placeOf(w.at)
+		i, found := w.placeOf(r.at)
 		if !found && w.reverse {
 			i--
 		}
-		for i >= 0 && i < len(w.areas) && !w.holds(&w.areas[i]) {
-			i += int(step)
-		}
-		if i < 0 || i == len(w.areas) {
+		if i < 0 || i == len(w.held) {
 			return false
 		}
-		w.at = w.areas[i].area
+		r.at = w.held[i].area
 	}
-	return w.reverse && w.at >= w.until || !w.reverse && w.at <= w.until
+	return w.reverse && r.at >= r.until || !w.reverse && r.at <= r.until
 }
 
-// seekFull goes to the series' first chunk of the walk in the current window, or else beyond its chunks there.
-func (w *seriesWalk) seekFull() bool {
-	it := w.fulls
-	w.prefix = append(w.prefixIn(w.prefix[:0], w.at), markerValue)
-	w.seek = append(w.seek[:0], w.prefix...)
+// seekFull goes to the series' first chunk of the walk in the run's area, or else beyond its chunks there.
+func (w *seriesWalk) seekFull(r *chunkRun, it *pebble.Iterator) bool {
+	r.prefix = append(w.prefixIn(r.prefix[:0], r.at), markerValue)
+	w.seek = append(w.seek[:0], r.prefix...)
 	if !w.reverse {
 		w.seek = append(w.seek, w.in.Start...)
 		return it.SeekGE(w.seek)
 	}
-	if w.in.End != nil && w.at == windowAt(w.def, w.def.TimeAt(w.in.End)) { // a chunk may reach beyond the span's end
+	_, end := windowsOf(w.def, w.in)
+	if w.in.End != nil && (r.at == end || r.at == end.period()) { // a chunk may reach beyond the span's end
 		w.seek = append(w.seek, w.in.End...)
-		if it.SeekGE(w.seek) && bytes.HasPrefix(it.Key(), w.prefix) || it.Error() != nil {
+		if it.SeekGE(w.seek) && bytes.HasPrefix(it.Key(), r.prefix) || it.Error() != nil {
 			return it.Valid()
 		}
 	}
-	w.seek = append(w.seek[:len(w.prefix)-1], markerValue+1)
+	w.seek = append(w.seek[:len(r.prefix)-1], markerValue+1)
 	return it.SeekLT(w.seek)
 }
