@@ -22,6 +22,7 @@ func (k *block) aggregate(name string, e *syntax.Expr) *eval.Expr {
 	}
 	defer k.enter(k.enter(overRows))
 	c := k.fold(name, e)
+	k.orderByNanos(c)
 	of := eval.ColumnsOf(c.Args...).Or(eval.ColumnsOf(c.Filter))
 	for _, o := range c.Order {
 		of = of.Or(eval.ColumnsOf(o.By))

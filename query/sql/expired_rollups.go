@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -15,8 +17,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// This file reads the expired part of a table with 'keep_rollup' from its rollup table. A GROUP BY of time buckets is
-// about all times that its conditions allow: it gets the rollups, or fails. Any other query is about the kept points.
+// This file reads the expired part of a table with 'keep_rollup' from its rollup table. A GROUP BY of a function of the
+// time gets the rollups, or fails. Another aggregate with a condition on the time gets them, or a warning. One without
+// is about the kept points, and says so in a warning.
 
 // hasExpired reports whether some of a table's points may be left only as rollups.
 func (s *Scan) hasExpired() bool {
@@ -41,8 +44,30 @@ func (b *binder) noteBuckets(keys []*eval.Expr) {
 	}
 }
 
+// times returns the columns that have the time, or a CQL function of it.
+func (s *Scan) times() (columns eval.Set) {
+	isTime := func(e cql.Expr) bool {
+		c, ok := e.(*cql.Column)
+		return ok && c.Name == s.Table.Clustering[0].Name
+	}
+	for _, sel := range s.Selectors {
+		if sel.Expr == s.time() || sel.Computed && hasPart(sel.CQL, isTime) {
+			columns = columns.Or(eval.SetOf(sel.Index))
+		}
+	}
+	return columns
+}
+
+// groupsByTime reports whether a key is a function of the time, other than the time itself or a test of it.
+func (s *Scan) groupsByTime(keys []*eval.Expr) bool {
+	return s.time() != nil && slices.ContainsFunc(keys, func(key *eval.Expr) bool {
+		return operators.HasTimeBucket(s.time(), key) ||
+			key.Relabelled() != s.time() && key.Type.Kind != types.Boolean && !key.Columns().And(s.times()).Empty()
+	})
+}
+
 func (s *Scan) noteBuckets(keys []*eval.Expr) {
-	if s.hasExpired() && s.time() != nil && operators.HasTimeBucket(s.time(), keys...) {
+	if s.hasExpired() && s.groupsByTime(keys) {
 		s.lacksExpired = "they are used only by a plain GROUP BY of the table itself, without joins, grouping sets, " +
 			"unions or a WITH query that is read twice"
 	}
@@ -55,6 +80,7 @@ func (b *binder) noteBucketsBelow(n operators.Node, keys []*eval.Expr) {
 	keys = over(keys...)
 	switch n := n.(type) {
 	case *Scan:
+		n.aggregated = true
 		n.noteBuckets(keys)
 	case *operators.Group: // it is rewritten or noted by itself
 	case *operators.Shared:
@@ -66,19 +92,29 @@ func (b *binder) noteBucketsBelow(n operators.Node, keys []*eval.Expr) {
 	}
 }
 
-// CheckExpired fails if a query needs the expired points of the scan's table, and their rollups can't stand for them.
-func (s *Scan) CheckExpired(x *eval.Run) {
-	if s.lacksExpired == "" {
-		return
+// CheckExpired fails if a query needs the expired points of the scan's table, and their rollups can't stand for them. It
+// returns a warning for an aggregate that leaves some of them out.
+func (s *Scan) CheckExpired(x *eval.Run) (warnings []string) {
+	series := s.Table.Series
+	if series == nil || series.Oldest == math.MinInt64 || s.lacksExpired == "" && !s.aggregated {
+		return nil
 	}
 	r := SeriesRead{First: math.MinInt64, Last: math.MaxInt64}
 	r.Time = s.time()
 	for _, e := range s.Where {
 		r.narrow(x, e)
 	}
-	if r.First < s.Table.Series.Cutoff() && r.First <= r.Last {
+	switch step := series.Ticks(series.Rollup); {
+	case r.First >= series.Cutoff() || r.First > r.Last:
+	case s.lacksExpired != "":
 		eval.FailAs(sqlstate.FeatureNotSupported, "%s", s.expiredMessage(s.lacksExpired))
+	case !s.withRollups:
+		return plan.ExpiredWarning(s.Table, r.First, r.Last)
+	case r.First != math.MinInt64 && r.First%step != 0, r.Last < series.Cutoff() && (r.Last+1)%step != 0:
+		return []string{fmt.Sprintf("a bound of the time divides a step of the rollups of %s, whose points have expired; "+
+			"that step may be left out. Put the bounds on multiples of %s", s.Title(), s.Table.Options.Map("series")["rollup"])}
 	}
+	return nil
 }
 
 func (s *Scan) expiredMessage(why string) string {
@@ -98,17 +134,24 @@ type expired struct {
 	points, rollups *Scan
 	why             string   // the rollups can't answer
 	masked          []string // the masked columns whose summaries the query reads
+	numbers         string   // only the points count in which this column is not NaN; "": all do
 }
 
 // withExpired returns a Group, or operators that give the same with the expired points. Its conditions were pushed.
 func (b *binder) withExpired(g *operators.Group) operators.Node {
-	if !slices.ContainsFunc(b.Scans, (*Scan).hasExpired) {
+	if !slices.ContainsFunc(b.Scans, func(s *Scan) bool { return s.Table.Series != nil }) {
 		return g
 	}
 	bottom, over := below(g.Input)
-	b.noteBucketsBelow(g.Input, g.Keys)
 	s, ok := bottom.(*Scan)
-	if !ok || !s.hasExpired() || g.Seed != nil || !operators.HasTimeBucket(s.time(), over(g.Keys...)...) {
+	if ok && s.deleted {
+		return g
+	}
+	byTime := ok && s.hasExpired() && s.groupsByTime(over(g.Keys...))
+	if len(g.Calls) > 0 || !ok || byTime {
+		b.noteBucketsBelow(g.Input, g.Keys)
+	}
+	if !ok || !s.hasExpired() || g.Seed != nil && len(g.Keys) > 0 || !byTime && !s.isAboutAPeriod(g, over(g.Keys...)) {
 		return g
 	}
 	table := b.plan.Catalog.Keyspaces[s.Table.Keyspace].Companion(s.Table)
@@ -117,7 +160,9 @@ func (b *binder) withExpired(g *operators.Group) operators.Node {
 		return g
 	}
 	if i := slices.IndexFunc(g.Calls, func(c *eval.Call) bool { return unmergeable(c) || c.User != nil }); i >= 0 {
-		s.lacksExpired = "they have nothing for " + g.Calls[i].As.Name
+		if byTime {
+			s.lacksExpired = "they have nothing for " + g.Calls[i].As.Name
+		}
 		return g
 	}
 	e := &expired{binder: b, points: s}
@@ -132,11 +177,31 @@ func (b *binder) withExpired(g *operators.Group) operators.Node {
 		steps.give(c, steps.merged(&own))
 	}
 	old := e.group(recent)
-	if s.lacksExpired = e.why; e.why != "" {
+	if byTime {
+		s.lacksExpired = e.why
+	}
+	if e.why != "" || !byTime && e.masked != nil {
 		return g
 	}
+	s.withRollups, e.rollups.aggregated = true, true
 	steps.final.Input = &operators.Union{Inputs: []operators.Node{old, recent}, Columns: recent.Shape().Makes}
 	return steps.out
+}
+
+// isAboutAPeriod reports whether a Group aggregates the points that meet a condition on the time, and has no key with it.
+func (s *Scan) isAboutAPeriod(g *operators.Group, keys []*eval.Expr) bool {
+	return len(g.Calls) > 0 && !eval.ColumnsOf(s.Where...).And(s.times()).Empty() && eval.ColumnsOf(keys...).And(s.times()).Empty()
+}
+
+// skipsNaN returns the column of a condition `column <> 'NaN'`, if its rollups leave NaN out anyway; or "".
+func (e *expired) skipsNaN(c *eval.Expr) string {
+	if c.Op != "<>" || c.Args[1].Op != eval.OpValue || c.Args[1].Value.Class != eval.Floats || !math.IsNaN(c.Args[1].Value.F[0]) {
+		return ""
+	}
+	if column, ok := e.points.Table.Column(e.fieldOf(c.Args[0])); ok && plan.MayHaveStaleMarks(e.points.Table, column) {
+		return column.Name
+	}
+	return ""
 }
 
 // group returns the operators that give from the rollup table what a Group would give of the expired points.
@@ -147,6 +212,11 @@ func (e *expired) group(like *operators.Group) operators.Node {
 	cutoff := eval.Constant(at.Type, types.AppendInt64(nil, e.points.Table.Series.Cutoff()))
 	where := []*eval.Expr{eval.Compare("<", at, cutoff)}
 	for _, c := range e.points.Where { // a step counts if all of it meets the conditions
+		if name := e.skipsNaN(c); name != "" && e.numbers == "" {
+			e.numbers = name
+			where = append(where, eval.Compare(">", e.stored(name+schema.RollupCount, eval.Integer(0)), eval.Constant(bigint, make([]byte, 8))))
+			continue
+		}
 		if where = append(where, e.at(c, start)); !eval.ColumnsOf(c).Has(e.points.time().Index) {
 			continue
 		}
@@ -180,7 +250,9 @@ func (e *expired) group(like *operators.Group) operators.Node {
 		g.Calls = append(g.Calls, merge)
 		give(merge.As, c.As.Index)
 	}
-	g.Keys[0] = e.requireSummaries(g.Keys[0])
+	if len(g.Keys) > 0 {
+		g.Keys[0] = e.requireSummaries(g.Keys[0])
+	}
 	out.Hides = g.Shape().Makes
 	return out
 }
@@ -234,7 +306,7 @@ func (e *expired) fieldOf(x *eval.Expr) string {
 		x = x.Args[0].Relabelled()
 	}
 	c, ok := e.points.Table.Column(x.Name)
-	if !ok || x != e.points.selectorOf(x.Name) || !slices.Contains(e.points.Table.RolledUp(), c) {
+	if !ok || x != e.points.selectorOf(x.Name) || !slices.Contains(e.points.Table.RolledUp(), c) || e.numbers != "" && e.numbers != c.Name {
 		return ""
 	}
 	if c.Mask != nil && !slices.Contains(e.masked, c.Name) {
@@ -264,7 +336,7 @@ func (e *expired) merge(c *eval.Call) *eval.Call {
 		}
 		return &eval.Call{Name: name, Args: args, As: e.column(c.As.Name, t)}
 	}
-	isTime := func(i int) bool { return c.Args[i].Relabelled() == time }
+	isTime := func(i int) bool { return operators.WithoutNanos(c.Args[i]) == time }
 	end := map[string][3]string{ // of the values, of the first or last point, and of its time
 		"min": {schema.RollupMin, schema.RollupFirst, schema.RollupFirstAt},
 		"max": {schema.RollupMax, schema.RollupLast, schema.RollupLastAt},
@@ -274,9 +346,17 @@ func (e *expired) merge(c *eval.Call) *eval.Call {
 		if !extreme || !isTime(0) || f.Op != "NOT" || f.Args[0].Op != "is_null" || e.fieldOf(f.Args[0].Args[0]) == "" {
 			return nil
 		}
-		return call(c.Name, e.stored(e.fieldOf(f.Args[0].Args[0])+suffixes[2], time))
+		at := e.stored(e.fieldOf(f.Args[0].Args[0])+suffixes[2], time)
+		if c.Args[0].Op == eval.OpWithNanos {
+			at = eval.CallWithNanos(at, eval.Integer(0))
+		}
+		return call(c.Name, at)
 	}
 	switch {
+	case e.numbers != "" && c.Name == "count" && (len(c.Args) == 0 || isTime(0)):
+		return call("sum", e.stored(e.numbers+schema.RollupCount, c.As))
+	case e.numbers != "" && extreme && isTime(0):
+		return call(c.Name, e.stored(e.numbers+suffixes[2], time))
 	case c.Name == "count" && (len(c.Args) == 0 || isTime(0)):
 		return call("sum", e.stored(timeName+schema.RollupCount, c.As))
 	case extreme && isTime(0):

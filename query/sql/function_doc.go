@@ -226,8 +226,8 @@ var functionDocs = []struct {
 		{"date(timestamp) → date", "Date of a timestamp."},
 		{"date_trunc(unit, timestamp[, zone]) → timestamp", "Start of the unit that contains the timestamp. It also truncates intervals."},
 		{"date_bin(stride, timestamp, origin) → timestamp", "Start of the stride that contains the timestamp, counted from `origin`."},
-		{"time_bucket(width, timestamp) → timestamp", "Start of the bucket that contains the timestamp. Buckets are aligned in UTC. " +
-			"With two integers, it rounds the second down to a multiple of the first."},
+		{"time_bucket(width, timestamp[, zone]) → timestamp", "Start of the bucket that contains the timestamp. " +
+			"Buckets are aligned in the time zone, or else in UTC. With two integers, it rounds the second down to a multiple of the first."},
 		{"date_diff(unit, start, end) → bigint", "Number of unit boundaries between two timestamps."},
 		{"age(end, start) → interval", "Difference in years, months, days and time. With one argument, `end` is today."},
 		{"overlaps(start1, end1, start2, end2) → boolean",
@@ -249,7 +249,7 @@ var functionDocs = []struct {
 	}},
 	{"Time series", "[SQL for time series](sql-time-series.md) has examples. `first(value, time)` and `last(value, time)` are " +
 		"synonyms of `min_by` and `max_by`.", [][2]string{
-		{"time_bucket_gapfill(width, time[, start[, finish]]) → timestamp",
+		{"time_bucket_gapfill(width, time[, zone][, start[, finish]]) → timestamp",
 			"Like `time_bucket`. In GROUP BY, it adds a row of NULLs for each bucket that a series lacks."},
 		{"locf(value[, before]) → same type", "Replaces a NULL by the last value before it, or else by `before`."},
 		{"interpolate(number) → double", "Replaces a NULL by the point on the straight line between the values around it."},

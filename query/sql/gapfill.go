@@ -2,6 +2,9 @@ package sql
 
 import (
 	"slices"
+	"strings"
+	"time"
+	"unicode"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -24,27 +27,45 @@ func init() {
 }
 
 func (k *block) bucketWithoutGaps(e *syntax.Expr) *eval.Expr {
-	if takes(e.Text, len(e.Args), 2, 4); e.Over != nil || e.Distinct || e.Order != nil || e.Filter != nil {
+	if takes(e.Text, len(e.Args), 2, 5); e.Over != nil || e.Distinct || e.Order != nil || e.Filter != nil {
 		eval.FailAs(sqlstate.WrongObjectType, "%s does not accept OVER, DISTINCT, ORDER BY or FILTER", e.Text)
 	}
 	args := k.exprs(e.Args)
 	k.at = e.At
-	g := &gapfill{bucket: k.function("time_bucket", args[0], args[1])}
-	for i, limit := range args[2:] {
+	n := 2
+	if len(args) == 5 || len(args) > 2 && k.isZone(args[2]) {
+		n = 3
+	}
+	g := &gapfill{bucket: k.function("time_bucket", slices.Clone(args[:n])...)}
+	for i, limit := range args[n:] {
 		if !k.fits(limit, g.bucket.Type) {
 			eval.FailAs(sqlstate.DatatypeMismatch, "the start and finish of %s must be of type %s",
 				e.Text, eval.TypeName(g.bucket.Type))
 		}
 		g.limits = append(g.limits, eval.Compare([]string{">=", "<"}[i], g.bucket.Args[1], k.convert(limit, g.bucket.Type)))
 	}
-	if !g.bucket.Args[0].Fixed() || slices.ContainsFunc(g.limits, func(l *eval.Expr) bool { return !l.Args[1].Fixed() }) {
-		eval.FailAs(sqlstate.FeatureNotSupported, "the width, start and finish of %s must be the same for all rows", e.Text)
+	if !g.bucket.Args[0].Fixed() || n == 3 && !g.bucket.Args[2].Fixed() ||
+		slices.ContainsFunc(g.limits, func(l *eval.Expr) bool { return !l.Args[1].Fixed() }) {
+		eval.FailAs(sqlstate.FeatureNotSupported, "the width, time zone, start and finish of %s must be the same for all rows", e.Text)
 	}
 	if was := k.gapfill; was != nil && (!was.bucket.Equal(g.bucket) || !slices.EqualFunc(was.limits, g.limits, (*eval.Expr).Equal)) {
 		eval.FailAs(sqlstate.FeatureNotSupported, "all calls of %s in a SELECT must have the same arguments", e.Text)
 	}
 	k.gapfill = g
 	return g.bucket
+}
+
+// isZone tells a time zone from a start, which is also written as a string. A parameter without a type is a start.
+func (k *block) isZone(e *eval.Expr) bool {
+	if !k.loose[e] {
+		return e.Type.IsText()
+	}
+	if e.Op != eval.OpValue || e.Value.Null[0] {
+		return false
+	}
+	name := e.Value.S[0]
+	isTime := !eval.Fails(func() { eval.ParseTime(eval.Timestamptz, name, time.UTC, time.Time{}) })
+	return !isTime && strings.IndexFunc(name, unicode.IsLetter) == 0
 }
 
 // fill binds locf and interpolate. They are window functions, whose window is the series of time_bucket_gapfill unless
@@ -112,6 +133,9 @@ func (k *block) fillGaps(keys []*eval.Expr, sets int) {
 		eval.FailAs(sqlstate.GroupingError, "%s must be an item of GROUP BY, without grouping sets", gapfillName)
 	}
 	n := &operators.GapFill{Input: k.node, Bucket: k.columns[k.group.As[at]], Width: g.bucket.Args[0], Column: k.columnAt}
+	if len(g.bucket.Args) > 2 {
+		n.Zone = g.bucket.Args[2]
+	}
 	n.Limits = append(k.limitsOf(g.bucket.Args[1]), g.limits...)
 	for i := range keys {
 		if i != at {

@@ -34,6 +34,9 @@ type Scan struct {
 	sorted       []*sortedIndex
 	inOrder      *InOrder    // above it, or nil
 	lacksExpired string      // why the rollups of expired points cannot stand for them, if the query needs them
+	deleted      bool        // its rows are counted only to be deleted
+	aggregated   bool        // its rows go into an aggregate
+	withRollups  bool        // and so do the rollups of its expired points
 	distinctOn   *distinctOn // nil unless it is above a series table
 }
 

@@ -163,6 +163,22 @@ func (r *SeriesRead) endOfOrder(order []eval.Order, rows int) *SeriesEnd {
 	return nil
 }
 
+// orderByNanos lets first and last tell apart the points of one millisecond, in a table that has their nanoseconds.
+func (k *block) orderByNanos(c *eval.Call) {
+	if extremeOf[c.Name] == "" || c.User != nil {
+		return
+	}
+	at := c.Args[1].Relabelled()
+	for _, s := range k.Scans {
+		if !s.Table.HasNanos() || s.time() != at {
+			continue
+		}
+		if nanos := s.selectorOf(schema.NanosColumn); nanos != nil && operators.Outputs(k.node).Has(nanos.Index) {
+			c.Args[1] = eval.CallWithNanos(at, nanos)
+		}
+	}
+}
+
 // distinctOn is a DISTINCT ON right above a scan: only the first row for each value of Per is used.
 type distinctOn struct {
 	Per   []*eval.Expr

@@ -10,11 +10,27 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxTagBytes bounds the values of one condition on a tag that are sent to the replicas. A longer condition is applied
 // to the rows alone.
 const maxTagBytes = 64 << 10
+
+func init() { constructs["->>"] = (*block).tagByArrow }
+
+// tagByArrow binds tags->>'name', as users of jsonb write it, as tags['name']. For anything but a map of texts it returns nil.
+func (k *block) tagByArrow(e *syntax.Expr) *eval.Expr {
+	if len(e.Args) != 2 || e.Args[0].Kind != syntax.Name {
+		return nil
+	}
+	if t := k.expr(e.Args[0]).Type; t.Kind != types.Map || !t.Elems[0].IsText() || !t.Elems[1].IsText() {
+		return nil
+	}
+	element := *e
+	element.Text = "[]"
+	return k.selector(&element)
+}
 
 // tagOf returns the name in tags['name'], or "" if a selector is anything else. A masked tag is not the stored one.
 func (k *block) tagOf(e *syntax.Expr, scan *Scan) string {

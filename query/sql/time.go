@@ -204,9 +204,11 @@ func (b *binder) timeCall(name string, args []*eval.Expr) *eval.Expr {
 		if len(args) > 1 && (name == "date_trunc" || name == "timezone" || b.loose[args[1]]) {
 			b.preferInstants(args[1:2])
 		}
-	case "date_bin", "date_diff", "time_bucket":
-		if len(args) > 1 && (name != "time_bucket" || b.loose[args[1]]) {
-			b.preferInstants(args[1:])
+	case "date_bin", "date_diff":
+		b.preferInstants(args[min(1, len(args)):])
+	case "time_bucket":
+		if len(args) > 1 && b.loose[args[1]] {
+			b.preferInstants(args[1:2])
 		}
 	case "year", "quarter", "month", "week", "day", "hour", "minute", "second":
 		if len(args) == 1 && b.loose[args[0]] {

@@ -21,7 +21,9 @@ func (b *writeBinder) change() {
 	}
 	b.target.fields = r.fields // RETURNING sees the other tables too
 	k := b.newBlock(r, b.with)
-	b.conditions(k)
+	if b.conditions(k); b.deleteBySeries(k) {
+		return
+	}
 	var keys []*eval.Expr
 	for _, c := range b.keys() {
 		keys = append(keys, b.current(c))

@@ -31,6 +31,8 @@ type Write struct {
 
 	// Blind writes a row without reading it. With Key, it writes only a row that does not exist.
 	Blind *RowStatement
+	// Counts, if not nil, is the column that says how many rows a Blind DELETE removes for a row of the input.
+	Counts *eval.Expr
 	// Ordered makes the last of several rows with one key win.
 	Ordered bool
 	// Unique makes it an error that the row with an inserted key exists.
@@ -91,7 +93,9 @@ func (w *Write) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 // Explain implements operators.Explainer.
 func (w *Write) Explain(*eval.Run, eval.Set) string {
 	line := w.Kind[:1] + strings.ToLower(w.Kind[1:]) + " " + w.Table.Keyspace + "." + w.Table.Name
-	if w.Key != nil {
+	if w.Counts != nil {
+		line += " by one deletion for each series"
+	} else if w.Key != nil {
 		line += " by a lightweight transaction for each row"
 	}
 	return line
@@ -113,7 +117,7 @@ func (w *Write) IsBlindUpdate() bool {
 
 // uses returns the columns that the operator's own expressions read.
 func (w *Write) uses() eval.Set {
-	used := eval.ColumnsOf(slices.Concat(w.Where, w.Same, w.NewKey)...)
+	used := eval.ColumnsOf(slices.Concat(w.Where, w.Same, w.NewKey)...).Or(eval.ColumnsOf(w.Counts))
 	for _, s := range []*RowStatement{w.Blind, w.Key, w.Change} {
 		if s != nil {
 			used = used.Or(eval.ColumnsOf(s.Values...))

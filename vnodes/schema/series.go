@@ -110,6 +110,15 @@ func (t *Table) PointTime(clustering []byte) (tick int64, ok bool) {
 	return int64(bits ^ 1<<63), marker == hasValue
 }
 
+// NanosColumn may follow the timestamp in the key of a series table. It has the nanoseconds within the millisecond.
+const NanosColumn = "time_nanos"
+
+// HasNanos reports whether the table is a series table whose clustering columns are a timestamp and NanosColumn.
+func (t *Table) HasNanos() bool {
+	return t.Series != nil && len(t.Clustering) == 2 && t.Clustering[0].Type.Kind == types.Timestamp &&
+		t.Clustering[1].Name == NanosColumn && t.Clustering[1].Type.Kind == types.Int
+}
+
 // IsLog reports whether the table is a log table.
 func (t *Table) IsLog() bool { return t.Series != nil && t.Series.Log }
 

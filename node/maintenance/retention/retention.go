@@ -40,6 +40,9 @@ type Options struct {
 	// BeforeDrop, if not nil, is called before the windows [from, to) of a table expire, and they expire only if it
 	// returns nil. It may be called again for the same windows, also on another node.
 	BeforeDrop func(ctx context.Context, t *schema.Table, from, to int64) error
+	// Ending, if not nil, is called likewise. It finds the series whose last points are in the windows before to, and
+	// returns what removes the rest of them once those have expired.
+	Ending func(ctx context.Context, t *schema.Table, to int64) (remove func() error, err error)
 	// HasRows, if not nil, reports whether a rollup table has any row.
 	HasRows func(ctx context.Context, rollups *schema.Table) (bool, error)
 	Logger  *slog.Logger
@@ -198,6 +201,15 @@ func (k *Keeper) expire(ctx context.Context, c *schema.Catalog, t *schema.Table,
 			return err
 		}
 	}
+	var err error
+	remove := func() error { return nil }
+	if k.Ending != nil {
+		if remove, err = k.Ending(ctx, t, due); err != nil { // replicas that are down must not keep disks from being freed
+			k.Logger.Warn("cannot find the series that expire whole; their static columns stay",
+				"keyspace", t.Keyspace, "table", t.Name, "why", err)
+			remove = func() error { return nil }
+		}
+	}
 	target, err := k.propose(ctx, t.Expire(due))
 	if err == nil && target.Kind != "" {
 		k.expired()
@@ -206,6 +218,9 @@ func (k *Keeper) expire(ctx context.Context, c *schema.Catalog, t *schema.Table,
 		if why := k.Log.State().Ring.RequireAwaited(c.Keyspaces[t.Keyspace].Replication); why != nil && t.Series.KeepRollup != 0 {
 			k.Logger.Warn("the rollups of the expired points lack those that only a datacenter on standby has",
 				"keyspace", t.Keyspace, "table", t.Name, "why", why)
+		}
+		if err := remove(); err != nil {
+			k.Logger.Warn("cannot delete the static columns of expired series", "keyspace", t.Keyspace, "table", t.Name, "why", err)
 		}
 	}
 	return err

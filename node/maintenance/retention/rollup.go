@@ -86,6 +86,9 @@ func summariesOf(t *schema.Table, c *schema.Column) []summary {
 			of(schema.RollupLast, "max("+v+")"),
 		}
 	}
+	if plan.MayHaveStaleMarks(t, c) {
+		v = "nullif(" + v + ", 'NaN')"
+	}
 	sum := of(schema.RollupSum, "sum(CAST("+v+" AS decimal))")
 	switch sum.typ.Kind {
 	case types.Double:
@@ -237,8 +240,8 @@ func (s *Summariser) summarise(ctx context.Context, t *schema.Table, window int6
 	return err
 }
 
-// write inserts rows at QUORUM, and leaves out their NULLs.
-func (s *Summariser) write(ctx context.Context, insert *plan.Plan, rows [][][]byte, written int64) error {
+// write runs a statement for some rows at QUORUM, and leaves out their NULLs.
+func (s *Summariser) write(ctx context.Context, statement *plan.Plan, rows [][][]byte, written int64) error {
 	var batch []exec.BatchItem
 	size := 0
 	for i, values := range rows {
@@ -246,7 +249,7 @@ func (s *Summariser) write(ctx context.Context, insert *plan.Plan, rows [][][]by
 		for k, v := range values {
 			unset[k], size = v == nil, size+4+len(v)
 		}
-		batch = append(batch, exec.BatchItem{Plan: insert, Values: values, Unset: unset})
+		batch = append(batch, exec.BatchItem{Plan: statement, Values: values, Unset: unset})
 		if size < bytesABatch && i < len(rows)-1 {
 			continue
 		}

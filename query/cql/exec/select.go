@@ -48,6 +48,7 @@ func (r *request) selectRows(sel *plan.Select) (*Result, error) {
 		return nil, err
 	}
 	w.warnOfTombstones()
+	w.warnOfExpired()
 	res := &Result{}
 	w.result(res)
 	res.home, res.lent = &r.x.results, w.lent

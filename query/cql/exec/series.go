@@ -3,6 +3,7 @@ package exec
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
 )
 
 // checkPoints refuses the rows of a statement that a series table cannot keep. A DELETE may name any time.
@@ -25,4 +26,23 @@ func (m *mutator) checkPoints(rows []row.Entry) error {
 		}
 	}
 	return nil
+}
+
+// warnOfExpired tells the client of an aggregate that reaches into the expired time of a series table.
+func (w *walk) warnOfExpired() {
+	t := w.sel.Table
+	if t.Series == nil || !w.sel.Grouped {
+		return
+	}
+	slices, empty, err := w.sel.Where.Slices(&w.r.env)
+	if err != nil || empty {
+		return
+	}
+	var in series.Span
+	if n := len(slices); n > 0 {
+		in = series.Span{Start: slices[0].Start, End: slices[n-1].End}
+	}
+	d := series.Definition{Layout: series.Layout{Time: t.Clustering[0].Type.Kind, Desc: t.Clustering[0].Desc}}
+	first, last := d.TimesOf(in)
+	w.r.warnings = append(w.r.warnings, plan.ExpiredWarning(t, first, last)...)
 }

@@ -2,8 +2,11 @@ package plan
 
 import (
 	"encoding/binary"
+	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -59,4 +62,25 @@ func (c *compiler) changed(n cql.Name, kind string) error {
 		return err
 	}
 	return at(n, "%s", AppendOnly(c.table, kind))
+}
+
+// MayHaveStaleMarks reports whether a column is like the values of Prometheus' samples, where a NaN marks the end of a
+// series or a failed scrape. The rollup table leaves NaN out of such a column.
+func MayHaveStaleMarks(t *schema.Table, c *schema.Column) bool {
+	return TagsOf(t) != nil && c.Type.Kind == types.Double
+}
+
+// ExpiredWarning is about an aggregate of the ticks from first to last, which sees only a series table's kept points. It is
+// nil if nothing of that time has expired, or if the aggregate names no such time and no rollups are left of it.
+func ExpiredWarning(t *schema.Table, first, last int64) []string {
+	s := t.Series
+	if s.Oldest == math.MinInt64 || first >= s.Cutoff() || s.KeepRollup == 0 && first == math.MinInt64 && last >= s.Cutoff() {
+		return nil
+	}
+	text := fmt.Sprintf("the points of %s.%s before %s have expired, and this result leaves them out",
+		t.Keyspace, t.Name, s.TimeOf(s.Cutoff()).Format(time.RFC3339))
+	if s.KeepRollup > 0 {
+		text += ". SQL uses their rollups for count, sum, avg, min, max, first and last, if it groups by time_bucket or bounds the time"
+	}
+	return []string{text}
 }

@@ -277,7 +277,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 	if locked := q.locked[node.Number]; locked != nil {
 		return locked.tasks(node.Table)
 	}
-	node.CheckExpired(x)
+	q.warnings.add(node.CheckExpired(x))
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
 		if keys.Index != "" || keys.Range {
 			q.pinNextToo()

@@ -43,6 +43,10 @@ func (q *query) Default(e *plan.Expr) []byte { return eval.Must(q.writer.Default
 // Write implements sql.Writer.
 func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval.Batch) bool) {
 	input := operators.RowsOf(x, w.Input, w.Input.Columns)
+	if w.Counts != nil {
+		q.deleteSeries(x, w, input)
+		return
+	}
 	if w.Blind != nil && w.Kind != "INSERT" {
 		for b := range input {
 			q.confirmReads(x.Ctx)
@@ -75,6 +79,19 @@ func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval
 		rows = &rowPicker{Write: w, sweeping: true}
 		for b := range input {
 			q.change(x, w, rows.pick(b), nil)
+		}
+	}
+	x.Pace.Wait(func() { eval.Check(q.writer.Close()) })
+}
+
+// deleteSeries writes a deletion for each row of the input. That is a GROUP BY, so it has read all points before its first row.
+func (q *query) deleteSeries(x *eval.Run, w *sql.Write, input eval.Rows) {
+	for b := range input {
+		q.confirmReads(x.Ctx)
+		eval.Check(q.exec.CheckRights(q.rights))
+		q.insert(x, w, b)
+		for _, rows := range b.Cols[w.Counts.Index].I[:b.N] {
+			q.affected += rows
 		}
 	}
 	x.Pace.Wait(func() { eval.Check(q.writer.Close()) })

@@ -118,6 +118,10 @@ func defineTimeBuckets() {
 		define("date_bin", bin, t, Interval, t, t)
 		define("time_bucket", start, t, Interval, t)
 	}
+	define("time_bucket", func(out *Vector, args []*Vector) {
+		zone := remembering(datetime.ZoneOf)
+		strict(out, args, func(i int) { out.I[i] = zonedBucket(intervalOf(args[0].S[i]), args[1].I[i], zone(args[2].S[i])) })
+	}, Timestamptz, Interval, Timestamptz, text)
 	define("time_bucket", of2(integerBucket), bigint, bigint, bigint)
 	defineStamped("date_diff", func(zone *time.Location) kernel {
 		unit := remembering(datetime.UnitOf)
@@ -131,63 +135,4 @@ func defineTimeBuckets() {
 			return subtractInts(to, from)
 		})
 	}, bigint, text, nil, nil)
-}
-
-// firstMonday is 1970-01-05. Buckets without months are counted from it.
-const firstMonday = 4 * datetime.Day
-
-// bucket numbers the stretch of a width that a time is in, and gives its start.
-func bucket(width datetime.Interval, t int64) (number, start int64) {
-	if !datetime.IsFinite(t) {
-		FailAs(sqlstate.DatetimeFieldOverflow, "an infinite timestamp is in no bucket")
-	}
-	micros := AddInts(multiplyInts(width.Days, datetime.Day), width.Micros)
-	if width.Months > 0 && micros == 0 {
-		c := datetime.CivilOf(t)
-		number = floorDiv(c.Year*12+c.Month-1, width.Months)
-		return number, bucketStart(width, number)
-	}
-	if width.Months != 0 || micros <= 0 {
-		Failf("a bucket width must be either a whole number of months, or a positive length with no months")
-	}
-	number = floorDiv(t-firstMonday, micros)
-	return number, number*micros + firstMonday
-}
-
-// bucketStart is the start of the bucket with a number. REQUIRES: bucket accepts the width.
-func bucketStart(width datetime.Interval, number int64) int64 {
-	if width.Months > 0 {
-		return Must(datetime.Civil{Month: number*width.Months + 1, Day: 1}.Wall())
-	}
-	return number*(width.Days*datetime.Day+width.Micros) + firstMonday
-}
-
-// integerBucket is the largest multiple of a width that is not above n.
-func integerBucket(width, n int64) int64 {
-	if width <= 0 {
-		FailAs(sqlstate.InvalidParameterValue, "a bucket width must be positive")
-	}
-	return multiplyInts(floorDiv(n, width), width)
-}
-
-// Buckets numbers the stretches of one width.
-type Buckets struct {
-	Number func(time int64) int64
-	Start  func(number int64) int64
-}
-
-// BucketsOf returns the buckets of time_bucket_gapfill for a width, which is an interval or an integer.
-func BucketsOf(width *Vector) Buckets {
-	if width.Null[0] {
-		FailAs(sqlstate.InvalidParameterValue, "the width of time_bucket_gapfill must not be NULL")
-	}
-	if width.Class == Ints {
-		n := width.I[0]
-		return Buckets{func(t int64) int64 { return integerBucket(n, t) / n }, func(i int64) int64 { return multiplyInts(i, n) }}
-	}
-	w := width.Interval(0)
-	return Buckets{
-		func(t int64) int64 { number, _ := bucket(w, t); return number },
-		func(number int64) int64 { return bucketStart(w, number) },
-	}
 }

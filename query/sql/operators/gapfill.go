@@ -16,6 +16,7 @@ type GapFill struct {
 	Series []*eval.Expr // columns
 	Bucket *eval.Expr   // a column of timestamps in microseconds, or of bigints
 	Width  *eval.Expr   // fixed
+	Zone   *eval.Expr   // fixed; nil: UTC
 	// Limits are comparisons of the time with a fixed value, which is their second argument. That has the time's type,
 	// or is a whole number of another type. On a side without a limit, each series ends with its own rows.
 	Limits []*eval.Expr
@@ -27,7 +28,7 @@ func (g *GapFill) Shape() Shape {
 	return Shape{Name: "Fill gaps of", Inputs: []*Node{&g.Input}, Exprs: append(slices.Clip(g.Series), g.Bucket)}
 }
 
-// span is the first and the last bucket to give.
+// span has the starts of the first and the last bucket to give.
 type span struct {
 	first, last       int64
 	hasFirst, hasLast bool
@@ -48,10 +49,10 @@ func (g *GapFill) span(x *eval.Run, of eval.Buckets) span {
 			t = eval.AddInts(t, 2*eval.Truth(limit.Op == ">")-1)
 		}
 		if limit.Op[0] != '<' {
-			s.first, s.hasFirst = max(s.first, of.Number(t)), true
+			s.first, s.hasFirst = max(s.first, of.Start(t)), true
 		}
 		if limit.Op[0] != '>' {
-			s.last, s.hasLast = min(s.last, of.Number(t)), true
+			s.last, s.hasLast = min(s.last, of.Start(t)), true
 		}
 	}
 	return s
@@ -60,7 +61,11 @@ func (g *GapFill) span(x *eval.Run, of eval.Buckets) span {
 // Rows implements Node.
 func (g *GapFill) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	need = below(g, need).And(Outputs(g))
-	f := &filler{GapFill: g, columns: need.List(), buckets: eval.BucketsOf(x.Scalar(g.Width)), yield: yield}
+	var zone *eval.Vector
+	if g.Zone != nil {
+		zone = x.Scalar(g.Zone)
+	}
+	f := &filler{GapFill: g, columns: need.List(), buckets: eval.BucketsOf(x.Scalar(g.Width), zone), yield: yield}
 	f.span = g.span(x, f.buckets)
 	var order []eval.Order
 	for _, e := range g.Shape().Exprs {
@@ -96,7 +101,7 @@ type filler struct {
 	out     *eval.Batch
 
 	series []*eval.Vector // of one row; nil before the first series
-	next   int64          // the first bucket that the series has not been given
+	next   int64          // the series has not been given the buckets that start from here on
 	begun  bool           // next is known
 }
 
@@ -115,9 +120,9 @@ func (f *filler) take(b *eval.Batch, i int) {
 	if bucket := b.Cols[f.Bucket.Index]; bucket.Null[i] {
 		f.end()
 	} else {
-		number := f.buckets.Number(bucket.I[i])
-		f.fillTo(min(number-1, f.span.last))
-		f.next, f.begun = max(f.next, eval.AddInts(number, 1)), true
+		start := bucket.I[i]
+		f.fillTo(min(start-1, f.span.last))
+		f.next, f.begun = max(f.next, eval.AddInts(start, 1)), true
 	}
 	at := f.add()
 	for _, c := range f.columns {
@@ -127,12 +132,15 @@ func (f *filler) take(b *eval.Batch, i int) {
 
 func (f *filler) fillTo(last int64) {
 	for ; f.begun && f.next <= last && !f.stopped; f.next = eval.AddInts(f.next, 1) {
+		if f.next = f.buckets.From(f.next); f.next > last {
+			return
+		}
 		at := f.add()
 		for k, column := range f.Series {
 			f.out.Cols[column.Index].Set(at, f.series[k], 0)
 		}
 		bucket := f.out.Cols[f.Bucket.Index]
-		bucket.I[at], bucket.Null[at] = f.buckets.Start(f.next), false
+		bucket.I[at], bucket.Null[at] = f.next, false
 	}
 }
 

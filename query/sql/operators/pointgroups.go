@@ -60,7 +60,7 @@ func (p *Points) Grouped(g *Group) Node {
 // RunCall reports whether rollups can compute an aggregate. It returns the place in Fields of the field that the
 // aggregate looks at, or -1, and whether it looks for the first or the last point.
 func (p *Points) RunCall(c *eval.Call) (field int, timed, ok bool) {
-	isTime := func(e *eval.Expr) bool { return p.Time != nil && e.Relabelled() == p.Time }
+	isTime := func(e *eval.Expr) bool { return p.Time != nil && WithoutNanos(e) == p.Time }
 	if c.Distinct || c.User != nil || c.Order != nil {
 		return -1, false, false
 	}
@@ -90,12 +90,21 @@ func (p *Points) RunCall(c *eval.Call) (field int, timed, ok bool) {
 	return -1, false, false
 }
 
+// WithoutNanos returns the time that the key of first or last is made of, and any other expression as it is.
+func WithoutNanos(e *eval.Expr) *eval.Expr {
+	if e.Op == eval.OpWithNanos {
+		e = e.Args[0]
+	}
+	return e.Relabelled()
+}
+
 // Shape implements Node.
 func (g *pointGroups) Shape() Shape { return Shape{Makes: g.group.Shape().Makes} }
 
 // runs are the runs of a page.
 type runs struct {
 	series            []int32
+	parts             []int32
 	rows, first, last []int64
 	rollups           []series.Summary // for each run, one for each of the fields; First and Last go by the time
 	rest              []pointSpan      // that are in no run
@@ -165,7 +174,7 @@ func (g *pointGroups) runsOf(x *eval.Run, m *pointMemory, o *outline) *runs {
 		case timed && !distinctTimes: // which of the points of one time is the first is up to the Group
 			r.rest = append(r.rest, s)
 		case stored:
-			r.add(part.Series, s.rows(), s.first, s.last, rollups, timed && c.Descending())
+			r.add(s.part, part.Series, s.rows(), s.first, s.last, rollups, timed && c.Descending())
 			rolled += s.rows()
 		case !s.open:
 			g.addDecoded(x, c, r, terms, s, nil)
@@ -207,12 +216,13 @@ func (g *pointGroups) usable(rollups []series.Summary, rows int64) bool {
 	return true
 }
 
-func (r *runs) add(of int32, rows, first, last int64, rollups []series.Summary, descending bool) {
+func (r *runs) add(part, of int32, rows, first, last int64, rollups []series.Summary, descending bool) {
 	if k := len(r.series) - 1; r.counting && k >= 0 && r.series[k] == of {
 		r.rows[k], r.first[k], r.last[k] = r.rows[k]+rows, min(r.first[k], first), max(r.last[k], last)
 		return
 	}
 	r.series, r.rows, r.first, r.last = append(r.series, of), append(r.rows, rows), append(r.first, first), append(r.last, last)
+	r.parts = append(r.parts, part)
 	for _, s := range rollups {
 		if descending {
 			s.First, s.Last = s.Last, s.First
@@ -243,7 +253,7 @@ func (g *pointGroups) addDecoded(x *eval.Run, c *series.Chunk, r *runs, terms *t
 			rollups[k] = r.summarise(c, g.points.Fields[field], int(s.from), rows[from:to])
 		}
 		if first, last := r.ticks[from], r.ticks[to-1]; g.usable(rollups, int64(to-from)) {
-			r.add(g.points.Parts[s.part].Series, int64(to-from), min(first, last), max(first, last), rollups, c.Descending())
+			r.add(s.part, g.points.Parts[s.part].Series, int64(to-from), min(first, last), max(first, last), rollups, c.Descending())
 		} else {
 			r.rest = append(r.rest, pointSpan{part: s.part, from: s.from + rows[from], to: s.from + rows[to-1] + 1})
 		}
@@ -291,14 +301,26 @@ func (g *pointGroups) merging(r *runs, where []*eval.Expr) Node {
 		case "count":
 			whole.Name = "sum"
 		case "min_by":
-			whole.Args = append(whole.Args, put(intsOf(c.Args[1].Type, r.first)))
+			whole.Args = append(whole.Args, put(intsOf(c.Args[1].Type, g.keys(r, c.Args[1], r.first))))
 		case "max_by":
-			whole.Args = append(whole.Args, put(intsOf(c.Args[1].Type, r.last)))
+			whole.Args = append(whole.Args, put(intsOf(c.Args[1].Type, g.keys(r, c.Args[1], r.last))))
 		}
 		merge.Calls = append(merge.Calls, whole)
 	}
 	merge.Input = &Filter{Input: &Constants{Batch: b}, Where: where}
 	return merge
+}
+
+// keys returns the values that a time, with or without its nanoseconds, has at a tick of each run.
+func (g *pointGroups) keys(r *runs, time *eval.Expr, ticks []int64) []int64 {
+	if time.Op != eval.OpWithNanos {
+		return ticks
+	}
+	keys := make([]int64, len(ticks))
+	for i, part := range r.parts {
+		keys[i] = eval.WithNanos(ticks[i], g.points.Parts[part].Further.Cols[time.Args[1].Index].I[0])
+	}
+	return keys
 }
 
 // partial returns a call's result for each run.
@@ -321,7 +343,9 @@ func (g *pointGroups) partial(r *runs, c runCall) *eval.Vector {
 		return vectorOfWords(types.BigintType, series.Int64, words, nulls)
 	}
 	t, form := c.Args[0].Type, series.Int64
-	if !ofTime {
+	if ofTime {
+		words = g.keys(r, c.Args[0], words)
+	} else {
 		form = series.FormOf(g.points.Fields[g.fields[c.field]].Type.Kind)
 	}
 	if c.Name == "sum" {

@@ -16,6 +16,7 @@ type timeTerms struct {
 	terms  []*eval.Expr
 	zoned  bool         // one is monotone only while the session's zone keeps its offset
 	zones  []*eval.Expr // the names of other zones of which that holds
+	inUTC  bool         // one is monotone only if the session's zone is UTC
 }
 
 func (t *timeTerms) add(list ...*eval.Expr) {
@@ -54,16 +55,17 @@ func (t *timeTerms) monotone(e *eval.Expr) bool {
 	switch e.Op {
 	case "<", "<=", ">", ">=":
 		applies = true
-	case "time_bucket", "date_bin":
+	case "date_bin":
 		applies = varies == 1
-	case "date_trunc":
+	case "timezone":
+		return varies == 1 && from.Equal(eval.Timestamptz) && e.Args[0].Type.IsText() && t.inZone(arg, e.Args[0])
+	case "time_bucket", "date_trunc":
 		if len(e.Args) == 3 {
-			if applies = varies == 1 && t.isTime(arg); applies {
-				t.zones = append(t.zones, e.Args[2])
-			}
-			return applies
+			return varies == 1 && t.inZone(arg, e.Args[2])
 		}
-		applies, zoned = varies == 1, from.Equal(eval.Timestamptz)
+		applies, zoned = varies == 1, e.Op == "date_trunc" && from.Equal(eval.Timestamptz)
+	case "+", "-":
+		applies = varies == 0 && len(e.Args) == 2 && from.Kind == types.Timestamp && t.shifts(from, e.Args[1])
 	case "/":
 		applies = varies == 0 && from.Kind == types.Bigint
 	case eval.OpCast:
@@ -71,11 +73,31 @@ func (t *timeTerms) monotone(e *eval.Expr) bool {
 		applies = zoned || from.Kind == types.Timestamp && eval.InMillis(from) && e.Type.Kind == types.Bigint ||
 			from.Equal(eval.Timestamp) && e.Type.Kind == types.Date
 	}
-	if zoned {
-		applies = applies && t.isTime(arg)
+	if zoned && !t.isTime(arg) {
+		t.inUTC = t.inUTC || applies
+	} else if zoned {
 		t.zoned = t.zoned || applies
 	}
 	return applies && t.monotone(arg)
+}
+
+// inZone is monotone for a function of the time itself on the clocks of a zone.
+func (t *timeTerms) inZone(arg, zone *eval.Expr) bool {
+	if !t.isTime(arg) {
+		return false
+	}
+	t.zones = append(t.zones, zone)
+	return true
+}
+
+// shifts reports whether adding an interval keeps the order of timestamps. Adding a month to the last days of one does not.
+func (t *timeTerms) shifts(of *types.Type, by *eval.Expr) bool {
+	if by.Op != eval.OpValue || !by.Type.Equal(eval.Interval) || by.Value.Null[0] {
+		return false
+	}
+	v := by.Value.Interval(0)
+	t.inUTC = t.inUTC || v.Days != 0 && !eval.IsWallClock(of)
+	return v.Months == 0
 }
 
 // changes reports for each tick but the last whether a term may have more than one value from it to the next tick.
@@ -91,9 +113,10 @@ func (t *timeTerms) changes(x *eval.Run, ticks []int64) []bool {
 	if zone := x.Session.Zone(); t.zoned && zone != time.UTC {
 		zones = append(zones, zone)
 	}
-	if eval.Fails(func() { // only the rows that meet the conditions may cause an error
+	if t.inUTC && x.Session.Zone() != time.UTC || eval.Fails(func() { // only the rows that meet the conditions may cause an error
 		for _, name := range t.zones {
-			zones = append(zones, eval.Must(datetime.TruncationZoneOf(x.Scalar(name).S[0])))
+			name := x.Scalar(name).S[0]
+			zones = append(zones, eval.Must(datetime.ZoneOf(name)), eval.Must(datetime.TruncationZoneOf(name)))
 		}
 		for _, e := range t.terms {
 			v := x.Eval(e, b)
@@ -157,4 +180,11 @@ func HasTimeBucket(column *eval.Expr, list ...*eval.Expr) bool {
 	t := timeTerms{column: column}
 	t.add(list...)
 	return slices.ContainsFunc(t.terms, func(e *eval.Expr) bool { return !t.isTime(e) && e.Type.Kind != types.Boolean })
+}
+
+// BoundsTime reports whether a condition compares a time column with a fixed value, so that it holds for one period.
+func BoundsTime(column, e *eval.Expr) bool {
+	t := timeTerms{column: column}
+	return slices.Contains([]string{"<", "<=", "=", ">=", ">"}, e.Op) &&
+		(t.isTime(e.Args[0]) && e.Args[1].Fixed() || t.isTime(e.Args[1]) && e.Args[0].Fixed())
 }

@@ -1,0 +1,74 @@
+package sql
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// deleteBySeries binds a DELETE of whole series, or of one period of them, as one deletion for each series. A tombstone
+// for each point would be many times larger than the points. It reports false for any other statement.
+func (b *writeBinder) deleteBySeries(k *block) bool {
+	if b.st.Kind != "DELETE" || b.t.Series == nil || b.st.From != nil || b.st.Returning != nil || b.t.Masked() {
+		return false
+	}
+	bounded, ok := b.selectsSeries(k.node)
+	at := b.t.Clustering[0]
+	if !ok || bounded && (len(b.t.Statics) > 0 || at.Type.Kind == types.Timeuuid) {
+		return false
+	}
+	g, s := &operators.Group{Input: k.node}, &RowStatement{Columns: b.t.PartitionKey}
+	for _, c := range b.t.PartitionKey {
+		key := b.column(c.Name, b.current(c).Type)
+		g.Keys, g.As, s.Values = append(g.Keys, b.current(c)), append(g.As, key.Index), append(s.Values, key)
+	}
+	call := func(name string, of *types.Type, args ...*eval.Expr) *eval.Expr {
+		g.Calls = append(g.Calls, &eval.Call{Name: name, Args: args, As: b.column(name, of)})
+		return g.Calls[len(g.Calls)-1].As
+	}
+	where := build.Equal(build.Names(b.t.PartitionKey)...)
+	if time := b.current(at); bounded {
+		where, s.Columns = b.scan.BySeries(true).Where, slices.Concat(s.Columns, []*schema.Column{at, at})
+		s.Values = append(s.Values, call("min", time.Type, time), call("max", time.Type, time))
+	}
+	s.Plan = b.use(build.Delete(build.NameOf(b.t), where))
+	b.w.Blind, b.w.Counts, b.input = s, call("count", bigint), g
+	b.scan.deleted = true
+	return true
+}
+
+// selectsSeries reports whether all conditions on the scan either look at nothing but a series' key, or bound the time.
+func (b *writeBinder) selectsSeries(n operators.Node) (bounded, ok bool) {
+	if slices.ContainsFunc(b.t.PartitionKey, hasSeveralForms) { // GROUP BY would join series that are stored apart
+		return false, false
+	}
+	var others eval.Set
+	for _, s := range b.scan.Selectors {
+		if c, isColumn := b.t.Column(s.Name); s.Tag == "" && (s.Computed || !isColumn || c.Kind != schema.PartitionKey) {
+			others = others.Or(eval.SetOf(s.Index))
+		}
+	}
+	for n != b.scan {
+		f, isFilter := n.(*operators.Filter)
+		if !isFilter {
+			return false, false
+		}
+		for _, e := range f.Where {
+			switch {
+			case e.Volatile():
+				return false, false
+			case e.Columns().And(others).Empty():
+			case operators.BoundsTime(b.scan.time(), e):
+				bounded = true
+			default:
+				return false, false
+			}
+		}
+		n = f.Input
+	}
+	return bounded, true
+}

@@ -1,0 +1,154 @@
+package sql_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/sql"
+)
+
+const taggedPoints = "CREATE TABLE t (tags frozen<map<text, text>>, at timestamp, v double, PRIMARY KEY (tags, at))"
+
+// warns checks a statement's warnings: one with a text, or for "" none.
+func (c *client) warns(statement, want string) {
+	c.t.Helper()
+	res, err := c.Engine().Query(c.t.Context(), &c.session, statement, &c.params)
+	if err != nil {
+		c.t.Fatalf("%s: %v", statement, err)
+	}
+	if got := strings.Join(res.Warnings, "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+		c.t.Errorf("%s warns of %q, want %q", statement, got, want)
+	}
+}
+
+func TestNoAggregateLeavesOutExpiredPointsSilently(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must(taggedPoints + keepsRollups)
+	first := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -10)
+	c.must("INSERT INTO t (tags, at, v) VALUES ({'host': 'a'}, %d, NaN)", first.UnixMilli()+1)
+	c.must(`INSERT INTO t (tags, at, v) SELECT tags, to_timestamp(%d + 1800 * n), 5 FROM t, generate_series(0, 479) n`, first.Unix())
+	c.expireBefore(first)
+	since := func(d time.Duration) string { return fmt.Sprintf("at >= '%s'", first.Add(d).Format(time.RFC3339)) }
+	for _, key := range []string{
+		"date_trunc('day', at AT TIME ZONE 'Europe/Berlin')", "(at AT TIME ZONE 'UTC')::date", "time_bucket('1 day', at, 'America/Lima')",
+		"time_bucket('1 day', at - interval '6 hours')", "date_trunc('week', at + interval '1 day') - interval '1 day'",
+	} {
+		c.gives(fmt.Sprintf("SELECT sum(n) FROM (SELECT count(*) AS n FROM t GROUP BY %s) days", key), "481")
+	}
+	for _, key := range []string{"todate(at)", "extract(hour FROM at)", "time_bucket('1 day', at, 'Asia/Kolkata')"} {
+		c.refuses("SELECT count(*) FROM t x GROUP BY "+key, nil, "their rollups cannot answer")
+		c.warns("SELECT count(*) FROM t x WHERE at > now() - interval '1 day' GROUP BY "+key, "")
+	}
+	all := "SELECT concat_ws(' ', count(*), avg(v), max(v), last(v, at)) FROM t WHERE " + since(0)
+	c.gives(all, "481 5 5 5")
+	c.gives(all+" AND v <> 'NaN'", "480 5 5 5")
+	c.gives(all+" AND at < '2000-01-01'", "0")
+	c.gives("SELECT (SELECT count(*) FROM t WHERE "+since(0)+")", "481")
+	correlated := "SELECT (SELECT count(*) FROM t WHERE tags['host'] = h AND " + since(0) + ") FROM (VALUES ('a')) hosts (h)"
+	c.gives(correlated, "96")
+	for statement, want := range map[string]string{
+		correlated:                 "this result leaves them out",
+		all:                        "",
+		"SELECT count(*) FROM t x": "this result leaves them out",
+		"SELECT count(*) FROM t":   "this result leaves them out",
+		"SELECT median(v) FROM t WHERE " + since(0):                                    "this result leaves them out",
+		"SELECT avg(v) FROM t x WHERE v > 1 AND " + since(0):                           "this result leaves them out",
+		"SELECT avg(v) FROM t WHERE tags = {'host': 'a'} AND " + since(0):              "this result leaves them out",
+		"SELECT avg(v) FROM t WHERE tags = {'host': 'a'} AND " + since(9*24*time.Hour): "",
+		"SELECT avg(v) FROM t x WHERE " + since(time.Minute):                           "divides a step",
+		"SELECT median(v) FROM t WHERE " + since(9*24*time.Hour):                       "",
+		"SELECT v FROM t x WHERE " + since(0):                                          "",
+	} {
+		c.warns(statement, want)
+	}
+	c.must("ALTER TABLE t WITH series = {'keep_rollup': 'none'}")
+	c.warns(all, "this result leaves them out")
+	c.warns("SELECT count(*) FROM t x", "")
+}
+
+func TestSeriesExpireWithTheirStaticColumns(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must("CREATE TABLE t (k text, at timestamp, v int, rack text STATIC, PRIMARY KEY (k, at)) WITH series = {}")
+	old := time.Now().AddDate(0, 0, -8)
+	for _, k := range []string{"gone", "lives"} {
+		c.must("INSERT INTO t (k, at, v, rack) VALUES ('%s', %d, 1, 'r')", k, old.UnixMilli())
+	}
+	c.runAll("INSERT INTO t (k, at, v) VALUES ('lives', currentTimestamp(), 2)", "INSERT INTO t (k, rack) VALUES ('planned', 'r')")
+	c.expireBefore(old)
+	const rows = "SELECT string_agg(concat_ws(':', k, v, rack), ' ' ORDER BY k) FROM t"
+	deadline := time.Now().Add(time.Minute)
+	for tick := time.Tick(5 * time.Millisecond); strings.Contains(c.must(rows), "gone") && (<-tick).Before(deadline); {
+	}
+	c.gives(rows, "lives:2:r planned:r")
+}
+
+func TestFirstAndLastSeeNanoseconds(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must("CREATE TABLE t (k int, time timestamp, time_nanos int, v int, PRIMARY KEY (k, time, time_nanos))" +
+		" WITH series = {'rollup': '1h'}")
+	// Series 1 to 3 have the same milliseconds. Series 4 has several points in each.
+	c.must(`INSERT INTO t (k, time, time_nanos, v) SELECT least(k, 4), to_timestamp(1700000000 + n), (ARRAY[5, 9, 1, 4, 6, 3])[k], 1000 * k + n
+		FROM generate_series(1, 6) k, generate_series(100, 199) n`)
+	for range 2 {
+		c.gives("SELECT concat_ws(' ', first(v, time), last(v, time)) FROM t", "3100 2199")
+		c.gives("SELECT concat_ws(' ', first(v, time), last(v, time), count(*)) FROM t WHERE k = 4", "6100 5199 300")
+		c.gives("SELECT last(v, time) FROM t WHERE k IN (1, 4)", "5199")
+		c.gives("SELECT last(v, time) FROM t GROUP BY time_bucket('1 day', time)", "2199")
+		c.settle("t")
+	}
+	if plan := c.must("EXPLAIN SELECT last(v, time) FROM t GROUP BY k"); !strings.Contains(plan, "from the last 1 of each series") {
+		t.Errorf("last reads more than the end: %s", plan)
+	}
+}
+
+func TestBucketsInATimeZone(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	for _, test := range []struct{ width, zone, from, to, want string }{
+		{"1 day", "Europe/Berlin", "2026-03-28 12:00Z", "2026-03-30 12:00Z", "27 23:00,28 23:00,29 22:00"},
+		{"1 month", "Europe/Berlin", "2026-03-28 12:00Z", "2026-05-01 12:00Z", "28 23:00,31 22:00,30 22:00"},
+		{"1 hour", "Europe/Berlin", "2026-10-24 23:30Z", "2026-10-25 02:30Z", "24 23:00,25 00:00,25 01:00,25 02:00"},
+		{"2 hours", "Europe/Berlin", "2026-10-24 23:30Z", "2026-10-25 03:30Z", "24 22:00,25 00:00,25 03:00"},
+		{"2 hours", "Europe/Berlin", "2026-03-29 00:30Z", "2026-03-29 02:30Z", "28 23:00,29 01:00,29 02:00"},
+		{"1 hour", "Asia/Kolkata", "2026-01-01 00:00Z", "2026-01-01 01:00Z", "31 23:30,01 00:30"},
+		{"1 day", "America/Santiago", "2026-09-05 12:00Z", "2026-09-07 12:00Z", "05 04:00,06 04:00,07 03:00"}, // which skips a midnight
+	} {
+		list := func(bucket, every string) string {
+			return fmt.Sprintf(`SELECT string_agg(to_char(b, 'DD HH24:MI'), ',' ORDER BY b) FROM (SELECT %s AS b
+				FROM generate_series(timestamptz '%s', '%s', '%s') at GROUP BY 1) buckets`, bucket, test.from, test.to, every)
+		}
+		c.gives(list(fmt.Sprintf("time_bucket('%s', at, '%s')", test.width, test.zone), "10 minutes"), test.want)
+		c.gives(list(fmt.Sprintf("time_bucket_gapfill('%s', at, '%s', '%s', '%s')", test.width, test.zone, test.from, test.to), "1 year"),
+			test.want)
+	}
+	c.refuses("SELECT time_bucket('1 day', now(), 'Nowhere/Town')", nil, "Nowhere/Town")
+}
+
+func TestDeleteByTagsWritesOneDeletionForEachSeries(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must(taggedPoints + " WITH series = {}")
+	for _, tags := range []string{"'name': 'junk', 'host': 'a'", "'name': 'junk', 'host': 'b'", "'name': 'up', 'host': 'a'"} {
+		c.must("INSERT INTO t (tags, at, v) VALUES ({%s}, 0, 0)", tags)
+	}
+	c.must("INSERT INTO t (tags, at, v) SELECT tags, to_timestamp(n), n FROM t, generate_series(1, 99) n")
+	c.session.Language = query.LanguageSQL
+	for _, test := range []struct {
+		where    string
+		bySeries bool
+		left     string
+	}{
+		{"tags->>'host' = 'a' AND at >= to_timestamp(10) AND at < to_timestamp(20)", true, "280"},
+		{"tags['host'] = 'b' AND v = 50", false, "279"},
+		{"tags['name'] = 'up' AND (at < to_timestamp(5) OR at > to_timestamp(94))", false, "269"},
+		{"tags['name'] LIKE 'j%'", true, "80"},
+	} {
+		plan, err := c.Engine().PlanOnlySQL(t.Context(), nil, "DELETE FROM t WHERE "+test.where, "ks", nil)
+		if err != nil || (plan.Body.(*sql.Statement).Write.Counts != nil) != test.bySeries {
+			t.Errorf("%s: %v, or not by series: %v", test.where, err, test.bySeries)
+		}
+		c.must("DELETE FROM t WHERE %s", test.where)
+		c.gives("SELECT count(*) FROM t", test.left)
+	}
+}
