@@ -30,6 +30,7 @@ func (w *walk) skipSeries(spec *storage.ReadSpec) (err error) {
 // ReadPages reads what spec asks for in the whole ring, for a query language that needs no CQL results. It checks no
 // permission. Ranges with different replicas are read at the same time, and visit gets their pages in token order. It
 // has to read a page to its end, and return the page's stop. A spec.Range that ends with the ring skips the tokens before it.
+// With spec.Key, it reads that partition alone.
 func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *schema.Table, spec storage.ReadSpec,
 	visit func(page []byte) (*row.Position, error)) error {
 	if err := x.checkRingLevel(level); err != nil {
@@ -54,7 +55,9 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 		}
 	}()
 	next, afterKey := vnodes.MinToken, ""
-	if spec.Range.End == vnodes.MaxToken {
+	if spec.Key != nil {
+		next, queue = vnodes.MaxToken, []pending{begin(vnodes.Range{}, nil)}
+	} else if spec.Range.End == vnodes.MaxToken {
 		next, afterKey = spec.Range.Start, spec.Range.After
 	}
 	for {

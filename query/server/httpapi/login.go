@@ -46,7 +46,7 @@ func (s *Server) refuseUnread(w http.ResponseWriter, p *Problem) {
 
 // isOpen says which routes need no login: what watches over nodes has none, and learns nothing but that they are there.
 func isOpen(path string) bool {
-	return path == "/livez" || path == "/readyz" || path == "/ping" || path == "/health"
+	return path == "/livez" || path == "/readyz" || path == "/ping" || path == "/health" || path == "/-/healthy" || path == "/-/ready"
 }
 
 // authenticated asks for a name and a password, as Basic authentication has them.

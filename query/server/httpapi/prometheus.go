@@ -26,6 +26,7 @@ import (
 
 const (
 	remoteWritePath = "/api/v1/write"
+	plainType       = "text/plain; charset=utf-8"
 	protobufType    = "application/x-protobuf"
 	// maxFormBytes bounds the posted parameters of a query, in which a character may take three bytes.
 	maxFormBytes = 4 * prometheus.MaxQueryBytes
@@ -47,6 +48,16 @@ func isPromQL(path string) bool {
 
 func (s *Server) handlePrometheus(mux *http.ServeMux) {
 	mux.Handle(remoteWritePath, only(s.limited(s.remoteWrite), http.MethodPost))
+	mux.Handle("/-/healthy", get(func(w http.ResponseWriter, _ *http.Request) {
+		answer(w, http.StatusOK, plainType, []byte("nodedb is Healthy.\n"))
+	}))
+	mux.Handle("/-/ready", get(func(w http.ResponseWriter, _ *http.Request) {
+		if err := s.unready(); err != nil {
+			answer(w, http.StatusServiceUnavailable, plainType, []byte("nodedb is not ready: "+err.Error()+"\n"))
+			return
+		}
+		answer(w, http.StatusOK, plainType, []byte("nodedb is Ready.\n"))
+	}))
 	for i := range prometheus.Endpoints {
 		e := &prometheus.Endpoints[i]
 		mux.Handle(e.Path, only(s.limited(func(w http.ResponseWriter, r *http.Request) { s.promQL(w, r, e) }), methodsOf(e)...))
@@ -81,6 +92,12 @@ func describePrometheus(doc *huma.OpenAPI, registry huma.Registry) {
 	delete(write.Responses, "200")
 	write.Responses["204"] = &huma.Response{Description: "Success"}
 	doc.AddOperation(write)
+	for _, probe := range []Route{
+		{Method: http.MethodGet, Path: "/-/healthy", ID: "promHealthy", Summary: "Liveness probe of Prometheus' clients"},
+		{Method: http.MethodGet, Path: "/-/ready", ID: "promReady", Summary: "Readiness probe of Prometheus' clients"},
+	} {
+		doc.AddOperation(probe.operation(registry))
+	}
 	for _, e := range prometheus.Endpoints {
 		r := Route{Method: http.MethodGet, Path: e.Path, ID: e.ID, Summary: e.Summary, Answer: PrometheusResponse{},
 			Errors: []int{400, 403, 422, 503}}
@@ -146,7 +163,7 @@ func (s *Server) remoteWrite(w http.ResponseWriter, r *http.Request) {
 	if p.Status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", retryAfter)
 	}
-	answer(w, p.Status, "text/plain; charset=utf-8", []byte(p.Detail+"\n"))
+	answer(w, p.Status, plainType, []byte(p.Detail+"\n"))
 }
 
 func (s *Server) takeSamples(w http.ResponseWriter, r *http.Request) *Problem {

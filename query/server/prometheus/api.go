@@ -34,7 +34,7 @@ const (
 const (
 	// MaxSeries bounds the series that a query reads.
 	MaxSeries = 1_000_000
-	// MaxSamples bounds the samples that a query reads, and those that the engine holds at one time.
+	// MaxSamples bounds the samples that a query reads before it runs, and those that the engine holds at one time.
 	MaxSamples = 50_000_000
 	// MaxSteps bounds the points of one series in a range query's result, as in Prometheus.
 	MaxSteps = 11_000
@@ -98,6 +98,14 @@ var Endpoints = []Endpoint{
 	{"/api/v1/status/buildinfo", "promBuildInfo", "Get the version of the PromQL engine", nil, false, "", fixed(buildInfo)},
 	{"/api/v1/rules", "promRules", "List rules; there are none", nil, false, "", fixed(`{"groups":[]}`)},
 	{"/api/v1/alerts", "promAlerts", "List alerts; there are none", nil, false, "", fixed(`{"alerts":[]}`)},
+	{"/api/v1/targets", "promTargets", "List scrape targets; there are none", nil, false, "",
+		fixed(`{"activeTargets":[],"droppedTargets":[],"droppedTargetCounts":{}}`)},
+	{"/api/v1/targets/metadata", "promTargetMetadata", "List the metrics of scrape targets; there are none", nil, false, "", fixed(`[]`)},
+	{"/api/v1/scrape_pools", "promScrapePools", "List scrape pools; there are none", nil, false, "", fixed(`{"scrapePools":[]}`)},
+	{"/api/v1/alertmanagers", "promAlertmanagers", "List Alertmanagers; there are none", nil, false, "",
+		fixed(`{"activeAlertmanagers":[],"droppedAlertmanagers":[]}`)},
+	{"/api/v1/status/flags", "promFlags", "List Prometheus' flags; there are none", nil, false, "", fixed(`{}`)},
+	{"/api/v1/status/config", "promConfig", "Get Prometheus' configuration, which is empty", nil, false, "", fixed(`{"yaml":"{}\n"}`)},
 	{"/api/v1/query_exemplars", "promExemplars", "List exemplars; none are stored", nil, true, "", fixed(`[]`)},
 }
 

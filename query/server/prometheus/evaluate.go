@@ -19,6 +19,8 @@ import (
 const (
 	// subqueryStep is the step of a subquery that names none, as with Prometheus' default evaluation interval.
 	subqueryStep = time.Minute
+	// defaultLookback is how old the sample of a step may be.
+	defaultLookback = 5 * time.Minute
 	// maxNotes bounds the warnings of a response, and its infos.
 	maxNotes = 10
 	// heldSampleBytes is charged for each sample that the engine may hold: a point, in a slice that grows.
@@ -74,6 +76,9 @@ func (c *call) ranged(ctx context.Context) error {
 	if err = cmp.Or(err, badStep); err != nil {
 		return err
 	}
+	if end < start {
+		return badData("end", "end timestamp must not be before start time")
+	}
 	if (end-start)/step.Milliseconds() > MaxSteps {
 		return wire.Errorf(wire.CodeSyntax, "exceeded maximum resolution of %d points per timeseries; use a larger step", MaxSteps)
 	}
@@ -84,12 +89,12 @@ func (c *call) ranged(ctx context.Context) error {
 
 func (c *call) evaluate(ctx context.Context, plan planner) error {
 	limit, badLimit := c.limit("limit")
-	lookback, badLookback := c.duration("lookback_delta", 0)
+	lookback, badLookback := c.duration("lookback_delta", defaultLookback)
 	expr, err := c.expression()
 	if err = cmp.Or(badLimit, badLookback, err); err != nil {
 		return err
 	}
-	from := &source{call: c, expr: expr, selected: map[string][]*series{}, consumers: consumersOf(expr)}
+	from := &source{call: c, expr: expr, selected: map[string][]*series{}, consumers: consumersOf(expr), lookback: lookback}
 	perSample := sampleBytes(expr)
 	if text := c.form.Get("query"); strings.Contains(text, "absent") || strings.Contains(text, "count_values") {
 		from.longestLabel = max(len(text), numberBytes) // these make labels of matchers and of numbers

@@ -104,7 +104,12 @@ func (c client) writeBody(parameters string, body []byte) string {
 
 func (c client) write(series ...prompb.TimeSeries) string {
 	c.t.Helper()
-	return c.writeBody("", c.encode(&prompb.WriteRequest{Timeseries: series}))
+	return c.writeTo("", series...)
+}
+
+func (c client) writeTo(keyspace string, series ...prompb.TimeSeries) string {
+	c.t.Helper()
+	return c.writeBody("?keyspace="+keyspace, c.encode(&prompb.WriteRequest{Timeseries: series}))
 }
 
 // want checks that an answer has some parts, in order. An ellipsis separates them.

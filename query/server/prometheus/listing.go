@@ -36,14 +36,14 @@ func (c *call) note(set texts, text []byte) error {
 // in the period. also narrows each selector.
 func (c *call) collect(ctx context.Context, pick func(set texts, key []byte) error, also ...*labels.Matcher) (texts, int, error) {
 	limit, badLimit := c.limit("limit")
-	start, end, badPeriod := c.period()
+	start, end, badPeriod := c.period() // if it is empty, so is the result
 	selectors, err := c.selectors()
 	if err = cmp.Or(badLimit, badPeriod, err); err != nil {
 		return nil, 0, err
 	}
 	set := texts{}
 	for _, matchers := range selectors {
-		what := selection{matchers: slices.Concat(matchers, also), start: start, end: end, firstOnly: true}
+		what := selection{matchers: slices.Concat(matchers, also), start: start, end: end, most: 1}
 		if err := c.scan(ctx, what, func(p *point) error { return pick(set, p.key) }); err != nil {
 			return nil, 0, unprocessable(err)
 		}
@@ -107,8 +107,8 @@ type description struct {
 }
 
 func (c *call) metadata(ctx context.Context) error {
-	limit, badLimit := c.limit("limit")
-	each, badEach := c.limit("limit_per_metric")
+	limit, badLimit := c.limitOfMetadata("limit")
+	each, badEach := c.limitOfMetadata("limit_per_metric")
 	help, err := c.column(helpColumn, types.Varchar)
 	if err = cmp.Or(badLimit, badEach, err); err != nil {
 		return err

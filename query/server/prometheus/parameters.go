@@ -44,10 +44,7 @@ func (c *call) moment(name string, absent int64) (int64, error) {
 func (c *call) period() (start, end int64, err error) {
 	start, early := c.moment("start", -farthest)
 	end, late := c.moment("end", farthest)
-	if err = errors.Join(early, late); err == nil && end < start {
-		err = badData("end", "end timestamp must not be before start time")
-	}
-	return start, end, err
+	return start, end, errors.Join(early, late)
 }
 
 // duration reads a positive parameter in seconds, or with units as in 1h30m.
@@ -63,6 +60,8 @@ func (c *call) duration(name string, absent time.Duration) (time.Duration, error
 	switch {
 	case err != nil:
 		return 0, badData(name, fmt.Sprintf("cannot parse %.100q to a valid duration", text))
+	case d == 0 && name == "lookback_delta":
+		return absent, nil
 	case time.Duration(d) < time.Millisecond:
 		return 0, badData(name, "it must be at least 1ms")
 	}
@@ -80,6 +79,14 @@ func (c *call) limit(name string) (int, error) {
 		return 0, badData(name, fmt.Sprintf("%.100q is not a number from 0 up", text))
 	}
 	return n, nil
+}
+
+// limitOfMetadata is limit for the endpoint at which a negative number asks for all.
+func (c *call) limitOfMetadata(name string) (int, error) {
+	if n, err := strconv.Atoi(c.form.Get(name)); err == nil && n < 0 {
+		return math.MaxInt, nil
+	}
+	return c.limit(name)
 }
 
 // truncated cuts a list to a limit, and warns if that left something out.

@@ -2,12 +2,15 @@ package prometheus
 
 import (
 	"context"
+	"iter"
+	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
@@ -18,8 +21,11 @@ import (
 // selection is the points of some series in a period.
 type selection struct {
 	matchers   []*labels.Matcher
-	start, end int64 // milliseconds, inclusive
-	firstOnly  bool  // one point of each series is enough
+	key        []byte // of the only series; nil: the matchers decide
+	start, end int64  // milliseconds, inclusive
+	// With a step, only the first width milliseconds of each count. The steps begin at origin, which is not after start.
+	origin, step, width int64
+	most                int // points of each series are enough; 0: all are wanted
 }
 
 // point is a live row. It aliases a page.
@@ -54,22 +60,33 @@ func (c *call) scan(ctx context.Context, s selection, visit func(*point) error) 
 	if err != nil {
 		return unprocessable(err)
 	}
+	if len(spec.Slices) == 0 {
+		return nil
+	}
 	var page row.PageReader
 	var p point
 	var last []byte // the key of the last point
-	passes := false
+	passes, count := false, 0
 	return c.table.Pages(ctx, spec, func(b []byte) (*row.Position, error) {
 		for page.Reset(b); ctx.Err() == nil; {
 			event, err := page.Next()
 			switch {
 			case err != nil:
 				return nil, err
+			case event == row.PageEnd && s.key != nil && count >= s.most:
+				return nil, nil
 			case event == row.PageEnd:
 				return page.Stop(), nil
 			case event == row.PagePartition:
 				p.key, p.first = page.Key, string(page.Key) != string(last)
 				passes = spec.Keys.Passes(p.key) // replicas are allowed to skip series, but not obliged
 			case passes && page.Row.LiveAt(row.Ever):
+				if p.first {
+					count = 0
+				}
+				if count++; s.most > 0 && count > s.most { // replicas that differ send more
+					continue
+				}
 				tick, _ := t.PointTime(page.Clustering)
 				p.at = millisecondsOf(t.Series, tick)
 				p.cells.Reset(page.Row)
@@ -97,29 +114,59 @@ func specOf(t *schema.Table, s selection) (spec storage.ReadSpec, err error) {
 		return spec, wire.Errorf(wire.CodeInvalid, "PromQL cannot read %s.%s: it requires a series table whose partition key "+
 			"is a frozen<map<text, text>>, and whose time is a timestamp or a bigint", t.Keyspace, t.Name)
 	}
-	terms := make([]keyfilter.Term, len(s.matchers))
-	for i, m := range s.matchers {
-		terms[i] = keyfilter.Term{Op: operators[m.Type], Name: m.Name, Value: m.Value}
-	}
-	if spec.Keys, err = keyfilter.New(terms...); err != nil {
-		return spec, err
-	}
-	if s.firstOnly {
-		spec.PartitionRows = 1
-	}
-	first := t.Series.TickOf(time.UnixMilli(s.start))
-	last := t.Series.TickOf(time.UnixMilli(s.end).Add(time.Millisecond - 1))
-	if t.Clustering[0].Desc {
-		first, last = last, first
-	}
-	var bounds [2][]byte
-	for i, tick := range []int64{first, last} {
-		if bounds[i], err = t.Clustering[0].Type.AppendKey(nil, types.AppendInt64(nil, tick), t.Clustering[0].Desc); err != nil {
+	desc := t.Clustering[0].Desc
+	if s.key != nil {
+		spec = storage.ReadSpec{Key: s.key, Token: vnodes.PartitionToken(s.key), RowLimit: s.most, Reverse: desc}
+	} else {
+		spec.PartitionRows = s.most
+		if spec.Keys, err = filterOf(s.matchers); err != nil {
 			return spec, err
 		}
 	}
-	spec.Slices = []storage.Slice{{Start: bounds[0], End: behindPrefix(bounds[1])}}
+	for first, last := range s.periods() {
+		first, last = t.Series.TickOf(time.UnixMilli(first)), t.Series.TickOf(time.UnixMilli(last).Add(time.Millisecond-1))
+		if desc {
+			first, last = last, first
+		}
+		var bounds [2][]byte
+		for i, tick := range []int64{first, last} {
+			if bounds[i], err = t.Clustering[0].Type.AppendKey(nil, types.AppendInt64(nil, tick), desc); err != nil {
+				return spec, err
+			}
+		}
+		spec.Slices = append(spec.Slices, storage.Slice{Start: bounds[0], End: behindPrefix(bounds[1])})
+	}
+	if desc {
+		slices.Reverse(spec.Slices)
+	}
 	return spec, nil
+}
+
+// filterOf always has a term, because replicas then find the series in memory.
+func filterOf(matchers []*labels.Matcher) (*keyfilter.Filter, error) {
+	var terms []keyfilter.Term
+	for _, m := range matchers {
+		terms = append(terms, keyfilter.Term{Op: operators[m.Type], Name: m.Name, Value: m.Value})
+	}
+	if terms == nil {
+		terms = []keyfilter.Term{{Op: keyfilter.NotEqual, Value: "\xff"}} // which is no text
+	}
+	return keyfilter.New(terms...)
+}
+
+// periods yields the first and the last millisecond of each period that counts.
+func (s *selection) periods() iter.Seq2[int64, int64] {
+	return func(yield func(first, last int64) bool) {
+		if s.step == 0 {
+			yield(s.start, s.end)
+			return
+		}
+		for first := s.start - (s.start-s.origin)%s.step; first <= s.end; first += s.step {
+			if last := min(first+s.width, s.end); last >= s.start && !yield(max(first, s.start), last) {
+				return
+			}
+		}
+	}
 }
 
 // behindPrefix returns the first key that follows all keys with a prefix, or nil if there is none. It changes prefix.

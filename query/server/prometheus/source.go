@@ -4,18 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
+	"time"
 
-	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
-	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -30,12 +27,15 @@ const (
 	histogramCopies = 10
 )
 
-// source is the storage of one query, as Prometheus' engine sees it. It reads each selector once, and whole.
+// source is the storage of one query, as Prometheus' engine sees it. It reads the first samples of all series of
+// a selector at once. The others are read while the engine goes through them, so their number takes no memory.
 type source struct {
 	storage.LabelQuerier // nil: the engine asks for no labels
 
 	*call
 	expr            parser.Expr
+	lookback        time.Duration
+	ctx             context.Context      // of the engine's present run
 	selected        map[string][]*series // by selection
 	series, samples int                  // read so far
 	longestLabel    int                  // no label value that the query begins with has more bytes
@@ -53,11 +53,13 @@ func (s *source) Close() error { return nil }
 
 // Select implements storage.Querier. Series are always sorted, so that sums don't depend on tokens.
 func (s *source) Select(ctx context.Context, _ bool, hints *storage.SelectHints, matchers ...*labels.Matcher) storage.SeriesSet {
-	name := fmt.Sprint(hints.Start, hints.End, matchers)
+	what := s.selectionOf(hints, matchers)
+	name := fmt.Sprint(what.start, what.end, what.step, what.width, matchers)
+	s.ctx = ctx
 	list, repeated := s.selected[name]
 	if !repeated {
 		var err error
-		if list, err = s.read(ctx, selection{matchers: matchers, start: hints.Start, end: hints.End}); err != nil {
+		if list, err = s.read(what); err != nil {
 			return storage.ErrSeriesSet(err)
 		}
 		s.selected[name] = list
@@ -65,7 +67,37 @@ func (s *source) Select(ctx context.Context, _ bool, hints *storage.SelectHints,
 	if err := s.chargeUse(list, hints, repeated); err != nil {
 		return storage.ErrSeriesSet(err)
 	}
-	return &seriesSet{rest: list}
+	return &seriesSet{rest: list, windows: windowsOf(hints)}
+}
+
+// selectionOf leaves out the samples between the steps, if those are far apart and the hints say where they are.
+func (s *source) selectionOf(hints *storage.SelectHints, matchers []*labels.Matcher) selection {
+	what := selection{matchers: matchers, start: hints.Start, end: hints.End}
+	width := cmp.Or(hints.Range, s.lookback.Milliseconds())
+	if hints.Step > 2*width && hints.Step > 2*time.Second.Milliseconds() && !movesSteps(s.expr) {
+		what.origin, what.step, what.width = hints.Start, hints.Step, width
+	}
+	return what
+}
+
+// movesSteps reports whether some selector is evaluated at other times than the query's steps, apart from an offset.
+func movesSteps(node parser.Node) bool {
+	switch n := node.(type) {
+	case *parser.SubqueryExpr:
+		return true
+	case *parser.VectorSelector:
+		return n.Timestamp != nil || n.StartOrEnd != 0
+	}
+	for child := range parser.ChildrenIter(node) {
+		if movesSteps(child) {
+			return true
+		}
+	}
+	return false
+}
+
+func windowsOf(hints *storage.SelectHints) float64 {
+	return windowsOfSample(float64(hints.Range), float64(hints.End-hints.Start-hints.Range), float64(hints.Step))
 }
 
 // chargeUse charges for what the engine makes of a selector's series, unless an earlier run of the query has.
@@ -74,12 +106,6 @@ func (s *source) chargeUse(list []*series, hints *storage.SelectHints, repeated 
 		return nil
 	}
 	s.charged = s.asked
-	windows := windowsOfSample(float64(hints.Range), float64(hints.End-hints.Start-hints.Range), float64(hints.Step))
-	for _, one := range list {
-		if err := checkVisits(float64(len(one.samples)) * windows); err != nil {
-			return err
-		}
-	}
 	bytes := emptyRoom(s.consumers[s.asked-1], list, hints)
 	if repeated {
 		bytes += seriesBytes * len(list)
@@ -87,14 +113,19 @@ func (s *source) chargeUse(list []*series, hints *storage.SelectHints, repeated 
 	return cmp.Or(s.memory.Charge(bytes), s.chargeEstimates())
 }
 
-func (s *source) read(ctx context.Context, what selection) (list []*series, err error) {
-	floats, badFloats := s.column(valueColumn, types.Double)
-	histograms, badHistograms := s.column(histogramColumn, types.Blob)
+// read returns the series of a selection, each with its first samples.
+func (s *source) read(what selection) (list []*series, err error) {
+	from := &reader{source: s, what: what}
+	var badFloats, badHistograms error
+	from.floats, badFloats = s.column(valueColumn, types.Double)
+	from.histograms, badHistograms = s.column(histogramColumn, types.Blob)
 	if err = cmp.Or(badFloats, badHistograms); err != nil {
 		return nil, err
 	}
 	var builder labels.ScratchBuilder
-	err = s.scan(ctx, what, func(p *point) error {
+	what.most = firstSamples
+	points := 0
+	err = s.scan(s.ctx, what, func(p *point) error {
 		if p.first {
 			if s.series++; s.series > MaxSeries {
 				return tooManySeries()
@@ -102,16 +133,27 @@ func (s *source) read(ctx context.Context, what selection) (list []*series, err 
 			if err := s.memory.Charge(seriesBytes + labelCopies*len(p.key)); err != nil {
 				return err
 			}
-			list = append(list, &series{labels: labelsOf(&builder, p.key)})
+			list, points = append(list, &series{labels: labelsOf(&builder, p.key), from: from}), 0
 			s.longestLabel = max(s.longestLabel, len(p.key))
 		}
-		return s.add(list[len(list)-1], p, floats, histograms)
+		if s.samples++; s.samples > MaxSamples {
+			return tooManySamples()
+		}
+		one := list[len(list)-1]
+		if points++; points == firstSamples {
+			one.key, one.next = slices.Clone(p.key), p.at+1
+		}
+		return from.add(&one.batch, p, s.memory.Charge)
 	})
 	if err != nil {
 		return nil, err
 	}
 	for _, one := range list {
-		one.order(s.table.Table.Clustering[0].Desc)
+		if desc := s.table.Table.Clustering[0].Desc; desc && one.key != nil { // these are its last samples
+			one.batch, one.next = batch{}, what.start
+		} else {
+			one.order(desc)
+		}
 	}
 	slices.SortFunc(list, func(a, b *series) int { return labels.Compare(a.labels, b.labels) })
 	return list, nil
@@ -129,117 +171,11 @@ func tooManySeries() error {
 	return wire.Errorf(wire.CodeInvalid, "the query selects more than the limit of %d series; narrow its selectors", MaxSeries)
 }
 
-// add appends a point's sample. If both a float and a histogram were written for its time, the later write counts.
-func (s *source) add(to *series, p *point, floats, histograms *schema.Column) error {
-	if s.samples++; s.samples > MaxSamples {
-		return tooManySamples()
-	}
-	number, isNumber := p.value(floats)
-	stored, isHistogram := p.value(histograms)
-	switch {
-	case isHistogram && (!isNumber || stored.Timestamp > number.Timestamp):
-		if err := s.memory.Charge(seriesBytes + histogramCopies*len(stored.Value)); err != nil {
-			return err
-		}
-		h, _, err := decodeHistogram(stored.Value)
-		if err != nil {
-			return fmt.Errorf("the histogram of %s at %d: %w", to.labels, p.at, err)
-		}
-		if to.histograms == nil {
-			to.histograms = map[int64]*histogram.FloatHistogram{}
-		}
-		to.samples, to.histograms[p.at] = append(to.samples, sample{at: p.at}), h
-	case isNumber && len(number.Value) == 8:
-		to.samples = append(to.samples, sample{p.at, math.Float64frombits(uint64(types.Int64(number.Value)))})
-	}
-	return s.memory.Charge(readSampleBytes)
-}
-
-type sample struct {
-	at    int64
-	value float64
-}
-
-// series implements storage.Series.
-type series struct {
-	labels     labels.Labels
-	samples    []sample                            // one for each histogram too
-	histograms map[int64]*histogram.FloatHistogram // by time
-}
-
-// order makes the times ascend strictly. A table with a finer unit may have several points in a millisecond, of which
-// the first is kept.
-func (s *series) order(descending bool) {
-	if descending {
-		slices.Reverse(s.samples)
-	}
-	s.samples = slices.CompactFunc(s.samples, func(a, b sample) bool { return a.at == b.at })
-}
-
-func (s *series) Labels() labels.Labels { return s.labels }
-
-func (s *series) Iterator(reuse chunkenc.Iterator) chunkenc.Iterator {
-	it, ok := reuse.(*iterator)
-	if !ok {
-		it = new(iterator)
-	}
-	*it = iterator{series: s, i: -1}
-	return it
-}
-
-// iterator implements chunkenc.Iterator. All its histograms have float counts.
-type iterator struct {
-	*series
-	i int
-}
-
-func (it *iterator) kind() chunkenc.ValueType {
-	switch {
-	case it.i >= len(it.samples):
-		return chunkenc.ValNone
-	case it.histograms != nil && it.histograms[it.AtT()] != nil:
-		return chunkenc.ValFloatHistogram
-	}
-	return chunkenc.ValFloat
-}
-
-func (it *iterator) Next() chunkenc.ValueType {
-	it.i = min(it.i+1, len(it.samples))
-	return it.kind()
-}
-
-// millis is a time. By this name, go vet doesn't take Seek for a mistyped io.Seeker.
-type millis = int64
-
-func (it *iterator) Seek(at millis) chunkenc.ValueType {
-	it.i = max(it.i, 0)
-	skipped, _ := slices.BinarySearchFunc(it.samples[it.i:], at, func(s sample, at int64) int { return cmp.Compare(s.at, at) })
-	it.i += skipped
-	return it.kind()
-}
-
-func (it *iterator) At() (int64, float64) { return it.AtT(), it.samples[it.i].value }
-func (it *iterator) AtT() int64           { return it.samples[it.i].at }
-func (it *iterator) AtST() int64          { return 0 }
-func (it *iterator) Err() error           { return nil }
-
-func (it *iterator) AtHistogram(*histogram.Histogram) (int64, *histogram.Histogram) {
-	panic("prometheus: an integer histogram was requested of an iterator that announced none")
-}
-
-// AtFloatHistogram returns a copy, since the engine changes it.
-func (it *iterator) AtFloatHistogram(reuse *histogram.FloatHistogram) (int64, *histogram.FloatHistogram) {
-	if reuse == nil {
-		reuse = new(histogram.FloatHistogram)
-	}
-	it.histograms[it.AtT()].CopyTo(reuse)
-	return it.AtT(), reuse
-}
-
 // seriesSet implements storage.SeriesSet.
 type seriesSet struct {
 	current *series
 	rest    []*series
+	windows float64 // of a function, that have the same sample
 }
 
 func (s *seriesSet) Next() bool {
@@ -250,6 +186,6 @@ func (s *seriesSet) Next() bool {
 	return true
 }
 
-func (s *seriesSet) At() storage.Series                { return s.current }
+func (s *seriesSet) At() storage.Series                { return usedSeries{s.current, s.windows} }
 func (s *seriesSet) Err() error                        { return nil }
 func (s *seriesSet) Warnings() annotations.Annotations { return nil }

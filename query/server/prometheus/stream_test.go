@@ -1,0 +1,57 @@
+package prometheus_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/nodedb/nodedb/node/nodetest"
+)
+
+// The samples take several times the request's memory, and each series several reads.
+func TestLongSeriesAreStreamed(t *testing.T) {
+	const samples, hosts = 20_000, 12
+	cluster, c := start(t, nodetest.Setting("request_memory_limit", "4MiB"))
+	cluster.Exec("CREATE KEYSPACE down WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	cluster.Exec("CREATE TABLE down.samples (tags frozen<map<text, text>>, time timestamp, value double, PRIMARY KEY (tags, time)) " +
+		"WITH CLUSTERING ORDER BY (time DESC) AND series = {}")
+	values := make([]float64, samples)
+	for i := range values {
+		values[i] = float64(i)
+	}
+	for _, keyspace := range []string{"prometheus", "down"} {
+		for host := range hosts {
+			c.want(c.writeTo(keyspace, seriesOf(fmt.Sprint("n host=", host), values...)), "204")
+		}
+		for _, step := range []int{1000, 41_230} {
+			for query, value := range map[string]func(i int) int{ // of the step at sample i
+				"sum(n)":                                func(i int) int { return hosts * i },
+				"max(n offset 10m)":                     func(i int) int { return i - 60 },
+				"max(n @ end())":                        func(int) int { return samples - 1 },
+				"min(timestamp(n))":                     func(i int) int { return epoch + 10*i },
+				"min(sum_over_time(n[30s]))":            func(i int) int { return 3*i - 3 },
+				"min(count_over_time(n[1000s]))":        func(int) int { return 100 },
+				`min_over_time(n{host="0"}[100s:10s])`:  func(i int) int { return i - 9 },
+				"min(n) + min(count_over_time(n[40s]))": func(i int) int { return i + 4 },
+			} {
+				want := ""
+				for i := 200; i < samples; i += step / 10 {
+					want += fmt.Sprintf(`,[%d,"%d"]`, epoch+10*i, value(i))
+				}
+				c.want(c.get("query_range", "keyspace", keyspace, "query", query, "start", fmt.Sprint(epoch+2000),
+					"end", fmt.Sprint(epoch+10*(samples-1)), "step", fmt.Sprint(step)), `200…"values":[`+want[1:]+"]")
+			}
+		}
+	}
+}
+
+func TestWhatPrometheusAnswers(t *testing.T) {
+	_, c := start(t)
+	c.want(c.write(seriesOf("up", 1)), "204")
+	c.want(c.send(http.MethodGet, "/-/healthy", nil), "200 nodedb is Healthy.")
+	c.want(c.send(http.MethodGet, "/-/ready", nil), "200 nodedb is Ready.")
+	c.want(c.get("metadata", "limit", "-1", "limit_per_metric", "-1"), `200 {"status":"success"`)
+	c.want(c.get("query", "query", "up", "time", fmt.Sprint(epoch+200), "lookback_delta", "0"), `200…"1"]`)
+	c.want(c.get("labels", "start", "2", "end", "1"), `200…"data":[]`)
+	c.want(c.get("targets"), `200…"activeTargets":[]`)
+}
