@@ -76,7 +76,7 @@ func (s sender) rows(query, want string) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	_, text := s.with("Content-Type", "application/json").post("/v1/query", string(body))
+	status, text := s.with("Content-Type", "application/json").post("/v1/query", string(body))
 	var answer struct {
 		Columns []struct{ Name string }
 		Rows    []map[string]json.RawMessage
@@ -90,7 +90,7 @@ func (s sender) rows(query, want string) {
 		}
 		rows = append(rows, "["+strings.Join(values, ",")+"]")
 	}
-	if err != nil || "["+strings.Join(rows, ",")+"]" != want {
+	if err != nil || status != http.StatusOK || "["+strings.Join(rows, ",")+"]" != want {
 		s.t.Errorf("%s\n got %.600s\nwant %s", query, text, want)
 	}
 }
@@ -117,9 +117,9 @@ func TestLineProtocolCreatesTablesAndColumns(t *testing.T) {
 		`[[3,true,"a \"b\""]]`)
 	s.rows(`SELECT tags['host'], tags['zone'], sum(n) FROM my_db.cpu GROUP BY tags ORDER BY 1`, `[["a","z",3],["b",null,3]]`)
 
-	s.expect(204, "/write?db=new&rp=week", "a.b v=1 -1\na_b v=2 -1\nnow v=1")
+	s.expect(204, "/write?db=new&rp=week", "a.b v=1 -1\nnow v=1")
 	s.rows(`SELECT tags['_measurement'], time, time_nanos, v FROM new_week.a_b ORDER BY v`,
-		`[["a.b","1969-12-31 23:59:59.999Z",999999,1],[null,"1969-12-31 23:59:59.999Z",999999,2]]`)
+		`[["a.b","1969-12-31 23:59:59.999Z",999999,1]]`)
 	s.rows(`SELECT count(*) FROM new_week.now WHERE time > now() - interval '1 hour'`, `[[1]]`)
 }
 
@@ -350,4 +350,32 @@ func basic(user, password string) string {
 	r := http.Request{Header: http.Header{}}
 	r.SetBasicAuth(user, password)
 	return r.Header.Get("Authorization")
+}
+
+func TestSourcesWithTheSameNameStayApart(t *testing.T) {
+	s := sender{t: t, url: nodetest.Start(t).URL()}
+	s.rows("CREATE KEYSPACE old_db WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "[]")
+	s.rows("CREATE TABLE old_db.a_b (tags frozen<map<text, text>>, time timestamp, PRIMARY KEY (tags, time)) WITH series = {}", "[]")
+	for range 2 {
+		for _, db := range []string{"m&rp=week", "m_week", "m-week", url.QueryEscape("温度"), url.QueryEscape("湿度"), "old-db", "old.db"} {
+			s.expect(204, "/write?db="+db, "\uFEFFa.b v=1 1700000000000000000")
+		}
+		s.expect(204, "/write?db=d", "温度 v=1 1700000000000000000\n湿度 v=\"wet\" 1700000000000000000")
+		s.expect(204, "/write?keyspace=m_week", "a.b v=1 1700000001000000000")
+	}
+	s.rows(`SELECT count(*), count(DISTINCT keyspace_name) FROM system_schema.tables WHERE table_name LIKE 'a\_b%'`, "[[6,6]]")
+	s.rows(`SELECT count(*) FROM m_week.a_b`, "[[2]]")
+	s.rows(`SELECT tags->>'_measurement', v FROM d."__"`, `[["温度",1]]`)
+	s.rows(`SELECT comment FROM system_schema.tables t WHERE keyspace_name = 'd' AND table_name <> '__'`,
+		`[["Line protocol: database \"d\", measurement \"湿度\""]]`)
+}
+
+func TestDeletedSeriesMakeRoomOnEveryNode(t *testing.T) {
+	cluster := nodetest.Start(t, nodetest.Nodes(2), nodetest.Setting("max_active_series", "2"))
+	s, other := sender{t: t, url: cluster.URL()}, sender{t: t, url: "http://" + cluster.Nodes[1].Endpoints().HTTP}
+	s.expect(204, "/write?db=d", "m,id=1 v=1\nm,id=2 v=1")
+	other.rows("DELETE FROM d.m WHERE tags = {'id': '1'}", "[]")
+	s.expect(400, "/write?db=d", "m,id=2 v=1\nm,id=3 v=1\nm,id=4 v=1", "dropped=1 written=2")
+	s.rows("TRUNCATE d.m", "[]")
+	s.expect(204, "/write?db=d", "m,id=5 v=1\nm,id=6 v=1")
 }

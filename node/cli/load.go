@@ -67,7 +67,7 @@ Examples:
 			&cli.StringFlag{Name: "decimal", Usage: "decimal `SEPARATOR`: a point or a comma"},
 			&cli.StringFlag{Name: "sheet", Usage: "`NAME` of the sheet in an Excel workbook"},
 			&cli.StringFlag{Name: "format", Usage: "file `FORMAT`: csv, tsv, ndjson, lp or dynamodb (default: detected, except for dynamodb)"},
-			&cli.StringFlag{Name: "keyspace", Usage: "`NAME` of the keyspace for line protocol"},
+			&cli.StringFlag{Name: "keyspace", Usage: "`NAME` of the keyspace for line protocol; an export file of InfluxDB names its own"},
 			&cli.StringFlag{Name: "precision", Usage: "`UNIT` of the times in line protocol: ns, us, ms or s (default: ns)"},
 			&cli.StringFlag{Name: "delimiter", Usage: "`CHARACTER` between fields (default: detected)"},
 			&cli.StringFlag{Name: "encoding", Usage: "`NAME` of the text encoding, such as windows-1251"},

@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -45,14 +46,35 @@ func isLineProtocol(c *cli.Context, files []string) bool {
 
 // linesLoad is a load of line protocol.
 type linesLoad struct {
-	address, query string
-	maxRejects     int64
-	summary        load.Summary
+	address, precision string
+	keyspace           string           // from --keyspace, or ""
+	database           string           // the one of an export file that goes there
+	source             lineproto.Source // of the next points
+	maxRejects         int64
+	summary            load.Summary
+}
+
+// query returns the parameters that say where the next points go.
+func (l *linesLoad) query() (string, error) {
+	q := url.Values{"db": {cmp.Or(l.keyspace, l.source.Database)}, "rp": {l.source.Policy}, "precision": {l.precision}}
+	l.database = cmp.Or(l.database, l.source.Database)
+	switch {
+	case q.Get("db") == "":
+		return "", errors.New("the file does not name the database of these points; pass --keyspace NAME")
+	case l.keyspace != "" && l.source.Database != "" && l.source.Database != l.database:
+		return "", fmt.Errorf("the points of database %q follow those of %q, and would be mixed with them; "+
+			"without --keyspace, each database gets its own", l.source.Database, l.database)
+	case l.keyspace != "" && lineproto.IsDefaultPolicy(l.source.Policy):
+		q.Set("keyspace", l.keyspace)
+	}
+	l.summary.Table = cmp.Or(l.keyspace, l.database)
+	return q.Encode(), nil
 }
 
 func loadLines(ctx context.Context, c *cli.Context, files []string, host string) (load.Summary, error) {
-	if len(files) == 0 || c.String("keyspace") == "" || c.IsSet("table") {
-		return load.Summary{}, fmt.Errorf("%w: line protocol names its own tables, and requires a FILE (or -) and --keyspace NAME",
+	if len(files) == 0 || c.IsSet("table") {
+		return load.Summary{}, fmt.Errorf("%w: line protocol names its own tables, and requires a FILE (or -). "+
+			"Pass --keyspace NAME, unless it is an export file of InfluxDB",
 			load.ErrOptions)
 	}
 	for _, name := range load.OptionNames {
@@ -62,7 +84,7 @@ func loadLines(ctx context.Context, c *cli.Context, files []string, host string)
 	}
 	l := linesLoad{address: nodeAddress(c, host), maxRejects: c.Int64("max-rejects")}
 	l.summary = load.Summary{Table: c.String("keyspace"), Hosts: 1}
-	l.query = url.Values{"db": {c.String("keyspace")}, "precision": {c.String("precision")}}.Encode()
+	l.keyspace, l.precision = c.String("keyspace"), c.String("precision")
 	var err error
 	begun := time.Now()
 	for i := 0; i < len(files) && err == nil; i++ {
@@ -100,9 +122,13 @@ func (l *linesLoad) file(ctx context.Context, name string) error {
 		}
 		return n, data[:n], nil
 	})
-	for err == nil && parts.Scan() {
-		if err = l.send(ctx, parts.Bytes(), in.Name, before); err == nil {
-			before += bytes.Count(parts.Bytes(), []byte{'\n'})
+	for l.source = (lineproto.Source{}); err == nil && parts.Scan(); {
+		for part := parts.Bytes(); err == nil && len(part) > 0; {
+			points, rest, next := l.source.Cut(part)
+			if err = l.send(ctx, points, in.Name, before); err == nil {
+				before += bytes.Count(part[:len(part)-len(rest)], []byte{'\n'})
+			}
+			part, l.source = rest, next
 		}
 	}
 	if err = cmp.Or(err, parts.Err()); errors.Is(err, bufio.ErrTooLong) {
@@ -121,14 +147,22 @@ var (
 
 // send writes a part of a file, which follows so many lines.
 func (l *linesLoad) send(ctx context.Context, part []byte, file string, before int) error {
-	status, problem, err := l.post(ctx, part)
+	var p lineproto.Parser
+	if p.Reset(part); !p.Next() {
+		return nil
+	}
+	query, err := l.query()
+	if err != nil {
+		return err
+	}
+	status, problem, err := l.post(ctx, query, part)
 	for attempt := 1; attempt < load.DefaultAttempts &&
 		(status >= http.StatusInternalServerError || err != nil && l.summary.Rows > 0); attempt++ {
 		if err := clock.Sleep(ctx, linesBackoff<<min(attempt, 7)); err != nil {
 			return err
 		}
 		l.summary.Retries++
-		status, problem, err = l.post(ctx, part)
+		status, problem, err = l.post(ctx, query, part)
 	}
 	partial := droppedPoints.FindStringSubmatch(problem)
 	switch {
@@ -158,11 +192,11 @@ func (l *linesLoad) send(ctx context.Context, part []byte, file string, before i
 	return nil
 }
 
-func (l *linesLoad) post(ctx context.Context, part []byte) (status int, problem string, err error) {
+func (l *linesLoad) post(ctx context.Context, query string, part []byte) (status int, problem string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, linesTimeout)
 	defer cancel()
 	// The transport may still read the body after an early answer, when the scanner has reused its buffer.
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+l.address+"/write?"+l.query, bytes.NewReader(bytes.Clone(part)))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+l.address+"/write?"+query, bytes.NewReader(bytes.Clone(part)))
 	if err != nil {
 		return 0, "", err
 	}
@@ -172,6 +206,9 @@ func (l *linesLoad) post(ctx context.Context, part []byte) (status int, problem 
 		return 0, "", requestError(l.address, err)
 	}
 	defer func() { _ = answer.Body.Close() }()
+	if warning := answer.Header.Get(httpapi.WarningHeader); warning != "" && !slices.Contains(l.summary.Notes, warning) {
+		l.summary.Notes = append(l.summary.Notes, warning)
+	}
 	var refusal httpapi.InfluxError
 	_ = json.NewDecoder(io.LimitReader(answer.Body, maxProblem)).Decode(&refusal) // then the status says it
 	return answer.StatusCode, cmp.Or(refusal.Error, answer.Status), nil

@@ -113,11 +113,17 @@ func (p *Parser) skipBlank() (more bool) {
 				p.at++
 			}
 		default:
-			return true
+			if p.text[p.at] != byteOrderMark[0] || !bytes.HasPrefix(p.text[p.at:], []byte(byteOrderMark)) {
+				return true
+			}
+			p.at += len(byteOrderMark) - 1
 		}
 	}
 	return false
 }
+
+// byteOrderMark begins the files of some editors, and so any line of files that were joined.
+const byteOrderMark = "\uFEFF"
 
 // endOfLine returns where the line after a malformed one begins. It follows quotes, so that the content of a string is
 // never taken for a point.

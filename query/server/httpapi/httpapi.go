@@ -165,6 +165,8 @@ type Server struct {
 	spooled     atomic.Int64 // bytes in the temporary files of uploads
 
 	undos, rowsUndone atomic.Int64
+
+	warnedOfTimes atomic.Int64 // the last minute in which the log did: senders repeat their mistake with each batch
 }
 
 // New makes a server. Nil Catalog, Ring and Metrics leave their routes out.

@@ -31,6 +31,8 @@ const (
 	maxPooledLines = 8 << 20
 	// influxVersion is the release of InfluxDB that has the same routes for writes. Clients parse it.
 	influxVersion = "1.8.10"
+	// WarningHeader says what looks wrong about points that were written. The response has no body for that.
+	WarningHeader = "Nodedb-Warning"
 )
 
 // InfluxError is an error as InfluxDB's clients read it: those of version 1 read Error, and later ones the other two.
@@ -62,7 +64,7 @@ var influxRoutes = []Route{
 
 // describeInflux adds the routes to the OpenAPI document.
 func describeInflux(doc *huma.OpenAPI, registry huma.Registry) {
-	parameters := map[string][]string{"/write": {"db", "rp", "precision", "consistency"},
+	parameters := map[string][]string{"/write": {"db", "rp", "keyspace", "precision", "consistency"},
 		"/api/v2/write": {"bucket", "precision", "consistency"}, "/query": {"q"}}
 	for i := range influxRoutes {
 		r := &influxRoutes[i]
@@ -168,17 +170,16 @@ func (s *Server) linesTarget(r *http.Request) (target ingest.Target, precision t
 		parameter = "bucket"
 		database, policy, _ = strings.Cut(q.Get("bucket"), "/")
 	}
-	if database == "" {
+	if database == "" && q.Get("keyspace") == "" {
 		return target, 0, invalidf("database is required: name a keyspace in the parameter %s", parameter)
-	}
-	if policy != "" && policy != "autogen" && policy != "default" {
-		database += "_" + policy
 	}
 	precision, ok := precisions[q.Get("precision")]
 	if !ok {
 		return target, 0, invalidf("invalid precision %q: use ns, us, ms, s, m or h", q.Get("precision"))
 	}
-	target = ingest.Target{Keyspace: ingest.Name(database), Unit: time.Nanosecond}
+	if target = (ingest.Target{Keyspace: ingest.Name(q.Get("keyspace")), Unit: time.Nanosecond}); target.Keyspace == "" {
+		target.Keyspace, target.Claim = s.opts.Ingest.KeyspaceOf(database, policy)
+	}
 	target.Level, p = s.levelOfPoints(r)
 	return target, precision, p
 }
@@ -217,6 +218,12 @@ func (s *Server) takeLines(w http.ResponseWriter, r *http.Request) *Problem {
 		return ingestProblem(err)
 	}
 	res, err := points.Commit()
+	if res.Warning != "" && res.Written > 0 {
+		w.Header().Set(WarningHeader, res.Warning)
+		if minute := time.Now().Unix() / 60; s.warnedOfTimes.Swap(minute) != minute {
+			s.opts.Logger.Warn("points of line protocol look wrong", "why", res.Warning, "keyspace", target.Keyspace, "client", r.RemoteAddr)
+		}
+	}
 	switch {
 	case err != nil:
 		return ingestProblem(err)
@@ -287,7 +294,8 @@ func (s *Server) influxQuery(w http.ResponseWriter, r *http.Request) {
 			"Query with SQL at /v1/query, and set retention with ALTER TABLE … WITH series = {'keep': '30d'}"))
 		return
 	}
-	if err := s.opts.Ingest.CreateKeyspace(r.Context(), session(r, ""), ingest.Name(names[1]+names[2])); err != nil {
+	keyspace, _ := s.opts.Ingest.KeyspaceOf(names[1]+names[2], "")
+	if err := s.opts.Ingest.CreateKeyspace(r.Context(), session(r, ""), keyspace); err != nil {
 		s.refuseInflux(w, ingestProblem(err))
 		return
 	}

@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 func TestQuietSeriesMakeRoomAfterAnHour(t *testing.T) {
-	a, start := activeSeries{limit: 2}, time.Unix(1_700_000_000, 0)
+	a, start := activeSeries{limit: 2, tables: map[row.StorageID]*index{}}, time.Unix(1_700_000_000, 0)
 	for _, step := range []struct {
 		minute  time.Duration
 		token   vnodes.Token
@@ -24,15 +25,15 @@ func TestQuietSeriesMakeRoomAfterAnHour(t *testing.T) {
 }
 
 func TestEachSeriesIsCountedOnce(t *testing.T) {
-	a, start := activeSeries{limit: 900}, time.Unix(1_700_000_000, 0)
+	a, start := activeSeries{limit: 900, tables: map[row.StorageID]*index{}}, time.Unix(1_700_000_000, 0)
 	for round := range 10 {
 		table := &Table{w: &Writer{buffers: &buffers{}}, schema: &schema.Table{Storage: 1}}
 		for i := range 100 * (round + 1) {
 			table.series, table.w.series = append(table.series, int32(i)), append(table.w.series, seriesState{token: vnodes.Token(i), points: 1})
 		}
 		now := start.Add(time.Duration(round) * 4 * time.Minute)
-		if refused := a.admit(now, table); refused != round/9*100 || a.count(now) != len(table.series)-refused {
-			t.Errorf("of %d series, %d are refused and %d are active", len(table.series), refused, a.count(now))
+		if refused := a.admit(now, table); refused != round/9*100 || a.used != len(table.series)-refused {
+			t.Errorf("of %d series, %d are refused and %d are active", len(table.series), refused, a.used)
 		}
 	}
 }

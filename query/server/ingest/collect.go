@@ -72,6 +72,7 @@ type Table struct {
 	w       *Writer
 	index   int32
 	name    string
+	source  string        // the quoted measurement; "": the protocol has none
 	refusal error         // why it takes no points
 	schema  *schema.Table // nil until it exists
 	layout  layout

@@ -60,6 +60,9 @@ func (t *Table) prepare() (exists bool, err error) {
 	if refused != nil && !lasting(refused) {
 		return false, refused
 	}
+	if now := t.newest(); now != nil && t.isTaken(now) {
+		return false, errSchemaChanged
+	}
 	before := t.schema
 	if t.schema = t.newest(); t.schema == nil {
 		if refused == nil {
@@ -84,6 +87,9 @@ func (t *Table) prepare() (exists bool, err error) {
 				return false, s.refusal
 			}
 		}
+	}
+	if w.service.active.lacksRoom(w.now, len(t.series)) {
+		w.service.freeDeleted(w.ctx, w.now)
 	}
 	if n := w.service.active.admit(w.now, t); n > 0 {
 		w.Reject(n, fmt.Errorf("max series exceeded: %d series were written through this node in the last hour "+

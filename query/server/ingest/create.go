@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -82,7 +83,7 @@ func (t *Table) create() error {
 		}
 	}
 	table := t.newest()
-	if table == nil {
+	if table == nil || t.isTaken(table) {
 		return errSchemaChanged
 	}
 	if l, err := layoutOf(table); err != nil || !l.equal(&t.layout) {
@@ -114,7 +115,9 @@ func (t *Table) createTable(name cql.Name) error {
 		times = append(times, build.Define(NanosColumn, types.IntType))
 	}
 	create := build.CreateTable(name, tags, times, t.missing(nil), build.MapOption("series"))
-	create.IfNotExists = true
+	if create.IfNotExists = true; t.source != "" {
+		create.Options = append(create.Options, build.Option("comment", cmp.Or(w.target.Claim, ofMeasurement)+t.source))
+	}
 	err := t.change(create)
 	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeInvalid && !s.exec.HasSeriesTables() {
 		return wire.Errorf(wire.CodeOverloaded, "cannot create the table %s yet; send the points again later. %s", t.name, e.Message)

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Limits of what senders write and create. Statements are not bound by them.
@@ -78,14 +79,14 @@ type Service struct {
 // New returns a service.
 func New(o Options) *Service {
 	s := &Service{engine: o.Engine, exec: o.Engine.Executor(), now: o.Now, changing: make(chan struct{}, 1)}
-	s.active.limit = o.MaxSeries
+	s.active.limit, s.active.tables = o.MaxSeries, map[row.StorageID]*index{}
 	if m := o.Metrics; m != nil {
 		m.CounterFunc("nodedb_ingest_points_total", "Points written through this node by line protocol or remote write.",
 			func() float64 { return float64(s.written.Load()) })
 		m.CounterFunc("nodedb_ingest_rejected_points_total", "Points of line protocol or remote write that were malformed, "+
 			"not permitted, or beyond a limit.", func() float64 { return float64(s.rejected.Load()) })
 		m.GaugeFunc("nodedb_ingest_active_series", "Series written through this node in the last hour, which max_active_series limits.",
-			func() float64 { return float64(s.active.count(s.now())) })
+			func() float64 { return float64(s.active.count(s.now(), s.exec.Catalog())) })
 	}
 	return s
 }
@@ -93,6 +94,7 @@ func New(o Options) *Service {
 // Target says where a request writes, and how.
 type Target struct {
 	Keyspace string
+	Claim    string // begins the comments of new tables: see KeyspaceOf
 	Table    string // the request's only table, if it is known beforehand
 	Level    consistency.Level
 	// Unit is that of the times given to Add. Tables that are created for a unit below a millisecond get time_nanos.
@@ -123,6 +125,7 @@ type Writer struct {
 type Result struct {
 	Written, Rejected int
 	Reasons           []string // of the first rejections
+	Warning           string   // about points that were written
 	Denied            bool     // some points were rejected for a missing permission
 }
 

@@ -16,7 +16,7 @@ import (
 const (
 	TagsColumn  = "tags"
 	TimeColumn  = "time"
-	NanosColumn = "time_nanos" // the nanoseconds within the millisecond
+	NanosColumn = schema.NanosColumn
 )
 
 // layout says how tags and times become the key of a table.

@@ -12,24 +12,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// MeasurementTag keeps the name of a measurement that a table cannot have, so that a.b and a_b stay apart.
+// MeasurementTag keeps the name of a measurement that a table cannot have. It tells a.b from a_b where they share a table.
 const MeasurementTag = "_measurement"
 
 // maxQuotedBytes is how much of a malformed line an error shows.
 const maxQuotedBytes = 120
-
-// Name returns the name of the keyspace or table for a database or measurement: all characters but ASCII letters and
-// digits become underscores.
-func Name(given string) string {
-	name := make([]byte, 0, len(given))
-	for _, c := range given {
-		if ('a' > c|0x20 || c|0x20 > 'z') && ('0' > c || c > '9') {
-			c = '_'
-		}
-		name = append(name, byte(c))
-	}
-	return string(name)
-}
 
 // lines is the state of one text in line protocol.
 type lines struct {
@@ -37,7 +24,9 @@ type lines struct {
 	w         *Writer
 	precision int64
 	now       int64
-	last      int // the last line's place in known
+	last      int  // the last line's place in known
+	early     int  // times that are in 1970, after its first moment
+	later     bool // some time is not in 1970
 
 	measurement string // of the last new series
 	table       *Table
@@ -75,6 +64,9 @@ func (w *Writer) AddLines(text []byte, precision time.Duration) error {
 				return err
 			}
 		}
+	}
+	if l.early > 0 && !l.later {
+		w.result.Warning = fmt.Sprintf("all times are in 1970 with the precision %v; check the parameter precision", precision)
 	}
 	return nil
 }
@@ -141,9 +133,8 @@ func (l *lines) newSeries() (knownSeries, error) {
 			return knownSeries{}, fmt.Errorf("the name of a measurement has %d bytes; the limit is %d", len(measurement), schema.MaxTableName)
 		}
 		l.measurement = string(measurement)
-		name := Name(l.measurement)
-		l.renamed = name != l.measurement
-		if l.table, err = l.w.Table([]byte(name)); err != nil {
+		l.renamed = Name(l.measurement) != l.measurement
+		if l.table, err = l.w.measurement(l.measurement); err != nil {
 			l.measurement = "" // which no line has
 			return knownSeries{}, err
 		}
@@ -167,6 +158,11 @@ func (l *lines) time() (int64, error) {
 		return 0, fmt.Errorf("time outside range: %d is not between the years 1678 and 2262; check the parameter precision", l.Time)
 	}
 	at := l.Time * l.precision
+	if at < 0 || at >= int64(365*24*time.Hour) {
+		l.later = true
+	} else if at > 0 {
+		l.early++
+	}
 	if at > 0 && at < l.now/500 {
 		return at, l.checkUnit(at)
 	}

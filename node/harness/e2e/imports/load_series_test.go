@@ -35,6 +35,26 @@ func TestLoadSeries(t *testing.T) {
 		e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT count(*), sum(v) FROM l.s"), []string{"20000|39999"})
 	})
 
+	t.Run("an export file", func(t *testing.T) {
+		file := "# DDL\nCREATE DATABASE one WITH NAME autogen\n# DML\n"
+		for i, source := range [][2]string{{"one", "autogen"}, {"one", "week"}, {"two", "autogen"}} {
+			file += fmt.Sprintf("# CONTEXT-DATABASE:%s\r\n# CONTEXT-RETENTION-POLICY:%s\n", source[0], source[1])
+			file += fmt.Sprintf("m v=%di,s=\"\n# CONTEXT-DATABASE:quoted\n\" 1400000000\n", i)
+		}
+		load := func(flags ...string) (string, error) {
+			args := append([]string{"load", e2e.WriteFile(t, "export.lp", []byte(file)), n.Address}, flags...)
+			out, err := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary, args...).CombinedOutput()
+			return string(out), err
+		}
+		if out, err := load(); err != nil || !strings.Contains(out, "all times are in 1970") {
+			t.Errorf("%v: %s", err, out)
+		}
+		e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT a.v, b.v, c.v FROM one.m a, one_week.m b, two.m c"), []string{"0|1|2"})
+		if out, err := load("--keyspace", "mixed"); err == nil || !strings.Contains(out, `database "two" follow those of "one"`) {
+			t.Errorf("%v: %s", err, out)
+		}
+	})
+
 	t.Run("line protocol", func(t *testing.T) {
 		var file strings.Builder
 		file.WriteString("# a comment\n")
