@@ -35,7 +35,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	n.cluster.published = st
 	n.cluster.version.Store(uint32(st.Version))
 	if st.Version >= schema.ConstraintsVersion { // no earlier release can come back
-		n.engine.AllowLongChunks()
+		n.engine.AllowSeriesFormat4()
 	}
 	if err := changeTables(n.engine, last.Catalog, st.Catalog); err != nil {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))

@@ -20,6 +20,7 @@ import (
 //	          bit 1  there is a step, else it is 1
 //	          bit 2  there are codes, else all are 0
 //	          bit 3  there are outliers
+//	          bit 4  in place of codes and outliers there are classes (sequenceclasses.go)
 //	codes     packed as in bits.go; or with width 0: | length uvarint | a huff0 block of one byte for each item |
 //	outliers  | n uvarint | n × (items since the previous outlier uvarint | code varint) |
 //
@@ -29,6 +30,7 @@ const (
 	modeStep
 	modeCodes
 	modeOutliers
+	modeClasses
 	modesKnown = 1<<iota - 1
 
 	minHuffman  = 48 // items
@@ -40,10 +42,14 @@ const (
 type Sequencer struct {
 	// Dense spends more time for fewer bytes.
 	Dense bool
+	// Extended lets it use classes, corrections and dictionaries too, which releases before 0.6.0 cannot read.
+	Extended bool
 
-	plain, deltas plan
-	scaled        []int64
-	bytes         []byte
+	plain, deltas      plan
+	scaled             []int64
+	bytes              []byte
+	corrections, spare []int64
+	other              []byte
 }
 
 // plan is one way to write some items: each is centre + step × its quotient.
@@ -110,10 +116,27 @@ func (s *Sequencer) AppendInts(dst []byte, values []int64) []byte {
 	if len(values) == 0 {
 		return dst
 	}
+	at := len(dst)
+	if dst = s.appendCodes(dst, values); s.Extended && len(values) >= minHuffman && 8*(len(dst)-at) >= worthClasses*len(values) {
+		end := len(dst)
+		dst = smallerOf(s.appendClasses(dst, values), at, end)
+	}
+	return dst
+}
+
+// smallerOf keeps one of the two encodings b[at:middle] and b[middle:]. The second has to save enough for being slower.
+func smallerOf(b []byte, at, middle int) []byte {
+	if first, second := middle-at, len(b)-middle; second == 0 || second > first-first/32 {
+		return b[:middle]
+	}
+	return append(b[:at], b[middle:]...)
+}
+
+func (s *Sequencer) appendCodes(dst []byte, values []int64) []byte {
 	p, at := &s.plain, len(dst)
 	p.quotients = append(p.quotients[:0], values...)
 	p.choose()
-	dst = append(dst, 0)
+	dst, s.deltas.quotients = append(dst, 0), s.deltas.quotients[:0]
 	if d := &s.deltas; p.bits > 0 && len(values) > 1 {
 		d.quotients = append(d.quotients[:0], values[1:]...)
 		for i := range d.quotients {
@@ -144,17 +167,13 @@ func (s *Sequencer) clamped(p *plan, least, most int64, outliers int) []int64 {
 	if outliers == 0 {
 		return p.quotients
 	}
-	spare := &s.plain
-	if p == spare {
-		spare = &s.deltas
-	}
-	spare.quotients = append(spare.quotients[:0], p.quotients...)
-	for i, q := range spare.quotients {
+	s.spare = append(s.spare[:0], p.quotients...)
+	for i, q := range s.spare {
 		if q < least || q > most {
-			spare.quotients[i] = 0
+			s.spare[i] = 0
 		}
 	}
-	return spare.quotients
+	return s.spare
 }
 
 func (p *plan) appendBase(dst []byte, mode int, least int64) []byte {
@@ -193,6 +212,16 @@ var (
 	huffmanReaders = sync.Pool{New: func() any { return new(huffman) }}
 )
 
+func (h *huffman) compress(codes []byte) (block []byte, err error) {
+	h.Reuse = huff0.ReusePolicyNone
+	compress := huff0.Compress1X
+	if len(codes) >= fourStreams {
+		compress = huff0.Compress4X
+	}
+	block, _, err = compress(codes, &h.Scratch)
+	return block, err
+}
+
 // appendHuffman writes nothing unless it saves a sixteenth.
 func (s *Sequencer) appendHuffman(dst []byte, mode int, p *plan) ([]byte, bool) {
 	least, most, outliers := p.frame(min(8, p.width+2))
@@ -202,12 +231,7 @@ func (s *Sequencer) appendHuffman(dst []byte, mode int, p *plan) ([]byte, bool) 
 	}
 	h := huffmanWriters.Get().(*huffman)
 	defer huffmanWriters.Put(h)
-	h.Reuse = huff0.ReusePolicyNone
-	compress := huff0.Compress1X
-	if len(s.bytes) >= fourStreams {
-		compress = huff0.Compress4X
-	}
-	block, _, err := compress(s.bytes, &h.Scratch)
+	block, err := h.compress(s.bytes)
 	if err != nil || 8*len(block)+outliers*(outlierBits+8) > p.bits-p.bits/16 {
 		return dst, false
 	}
@@ -292,7 +316,9 @@ func (c *Cursor) Ints(dst []int64) {
 	if mode&modeStep != 0 {
 		step = int64(c.Uvarint())
 	}
-	if mode&modeCodes == 0 {
+	if mode&modeClasses != 0 {
+		c.classes(items, base, step)
+	} else if mode&modeCodes == 0 {
 		for i := range items {
 			items[i] = base
 		}

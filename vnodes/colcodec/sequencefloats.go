@@ -41,13 +41,15 @@ func (p Precision) scale(bits int64, unit float64) (int64, bool) {
 	return n, p.bits(float64(n)/unit) == bits
 }
 
-// exponentOf returns the least exponent that fits nearly all values of a sample that any fits.
-func (p Precision) exponentOf(values []int64) int {
+// exponentOf returns the least exponent that fits nearly all values of a sample that any fits, but for so many units in
+// their last place.
+func (p Precision) exponentOf(values []int64, tolerance int64) int {
 	var least [maxExponent + 1]int
 	fitting := 0
 	for i := 0; i < len(values); i += 1 + len(values)/32 {
 		for exponent := range least {
-			if _, exact := p.scale(values[i], math.Pow10(exponent)); exact {
+			n, exact := p.scale(values[i], math.Pow10(exponent))
+			if off := values[i] - p.bits(float64(n)/math.Pow10(exponent)); exact || -tolerance <= off && off <= tolerance {
 				least[exponent]++
 				fitting++
 				break
@@ -62,8 +64,14 @@ func (p Precision) exponentOf(values []int64) int {
 }
 
 const (
-	unscaled    = 0xFF // in place of an exponent
-	worthTrying = 12   // bits a scaled value, from which on compressing the raw values may be better
+	// In place of an exponent:
+	unscaled     = 0xFF
+	corrected    = 0xFE
+	inDictionary = 0xFD
+
+	nearDecimal     = 8  // units in the last place, by which sums and products of decimal numbers miss one
+	worthDictionary = 2  // bits a value
+	worthTrying     = 12 // bits a scaled value, from which on compressing the raw values may be better
 )
 
 // AppendFloats writes floating-point values, which are given as their bits. Every bit is kept. The bits of a Single
@@ -71,14 +79,65 @@ const (
 //
 //	| exponent u8 | sequence of the scaled values | n uvarint | sequence of n rows | sequence of their bits |
 //	| 0xFF | length uvarint | compressed (compress.go): the little-endian bytes of the values |
+//	| 0xFE | exponent u8 | sequence of the scaled values | sequence of what their bits lack |
+//	| 0xFD | n uvarint | n distinct values, in another of these forms | sequence of each value's place among them |
 //
-// Writer.Floats explains the scaling and its n exceptions.
+// Writer.Floats explains the scaling and its n exceptions. The third form is for numbers such as 0.30000000000000004.
 func (s *Sequencer) AppendFloats(dst []byte, values []int64, p Precision) []byte {
 	if len(values) == 0 {
 		return dst
 	}
 	at := len(dst)
-	dst, scaled := s.appendScaled(dst, values, p)
+	if dst = s.appendEachFloat(dst, values, p); s.Extended && len(values) >= minHuffman && 8*(len(dst)-at) >= worthDictionary*len(values) {
+		end := len(dst)
+		dst = smallerOf(s.appendDictionary(dst, values, p), at, end)
+	}
+	return dst
+}
+
+// appendDictionary appends nothing if most values differ.
+func (s *Sequencer) appendDictionary(dst []byte, values []int64, p Precision) []byte {
+	var seen [256]uint64 // a quick count, which collisions make a little low
+	count := 0
+	for _, v := range values {
+		hash := uint64(v) * 0x9E3779B97F4A7C15 >> 50
+		count += int(^seen[hash/64] >> (hash % 64) & 1)
+		seen[hash/64] |= 1 << (hash % 64)
+	}
+	if 2*count > len(values) {
+		return dst
+	}
+	distinct, places := slices.Compact(slices.Sorted(slices.Values(values))), make([]int64, len(values))
+	for i, v := range values {
+		place, _ := slices.BinarySearch(distinct, v)
+		places[i] = int64(place)
+	}
+	dst = binary.AppendUvarint(append(dst, inDictionary), uint64(len(distinct)))
+	return s.AppendInts(s.appendEachFloat(dst, distinct, p), places)
+}
+
+func (s *Sequencer) appendCorrected(dst []byte, values []int64, p Precision) []byte {
+	exponent := p.exponentOf(values, nearDecimal)
+	unit, previous := math.Pow10(exponent), int64(0)
+	s.scaled, s.corrections = s.scaled[:0], s.corrections[:0]
+	for _, bits := range values {
+		if n, exact := p.scale(bits, unit); exact || n != 0 {
+			previous = n
+		}
+		s.scaled, s.corrections = append(s.scaled, previous), append(s.corrections, bits-p.bits(float64(previous)/unit))
+	}
+	return s.AppendInts(s.AppendInts(append(dst, corrected, byte(exponent)), s.scaled), s.corrections)
+}
+
+func (s *Sequencer) appendEachFloat(dst []byte, values []int64, p Precision) []byte {
+	at := len(dst)
+	dst, exceptions := s.appendScaled(dst, values, p)
+	if end := len(dst); s.Extended && end == at {
+		dst = s.appendCorrected(dst, values, p)
+	} else if s.Extended && exceptions > 0 {
+		dst = smallerOf(s.appendCorrected(dst, values, p), at, end)
+	}
+	scaled := len(dst) > at
 	if scaled && (!s.Dense || 8*(len(dst)-at) < worthTrying*len(values)) {
 		return dst
 	}
@@ -97,8 +156,9 @@ func (s *Sequencer) AppendFloats(dst []byte, values []int64, p Precision) []byte
 	return append(binary.AppendUvarint(append(dst[:at], unscaled), uint64(len(raw))), raw...)
 }
 
-func (s *Sequencer) appendScaled(dst []byte, values []int64, p Precision) (_ []byte, written bool) {
-	exponent := p.exponentOf(values)
+// appendScaled also counts the exceptions. It appends nothing if those are most values.
+func (s *Sequencer) appendScaled(dst []byte, values []int64, p Precision) ([]byte, int) {
+	exponent := p.exponentOf(values, 0)
 	unit, previous := math.Pow10(exponent), int64(0)
 	s.scaled = s.scaled[:0]
 	var rows, exceptions []int64
@@ -106,12 +166,12 @@ func (s *Sequencer) appendScaled(dst []byte, values []int64, p Precision) (_ []b
 		if n, exact := p.scale(bits, unit); exact {
 			previous = n
 		} else if rows, exceptions = append(rows, int64(i)), append(exceptions, bits); 2*len(rows) > len(values) {
-			return dst, false
+			return dst, len(rows)
 		}
 		s.scaled = append(s.scaled, previous)
 	}
 	dst = s.AppendInts(append(dst, byte(exponent)), s.scaled)
-	return s.AppendInts(s.AppendInts(binary.AppendUvarint(dst, uint64(len(rows))), rows), exceptions), true
+	return s.AppendInts(s.AppendInts(binary.AppendUvarint(dst, uint64(len(rows))), rows), exceptions), len(rows)
 }
 
 // Floats reads the bits of len(dst) values.
@@ -119,10 +179,30 @@ func (c *Cursor) Floats(dst []int64, p Precision) {
 	if len(dst) == 0 {
 		return
 	}
-	exponent := c.Byte()
-	if exponent == unscaled {
+	if len(c.Rest) == 0 || c.Rest[0] != inDictionary {
+		c.eachFloat(dst, p)
+		return
+	}
+	c.Byte()
+	distinct := make([]int64, max(1, c.Count(len(dst))))
+	c.eachFloat(distinct, p)
+	c.Ints(dst)
+	for i, place := range dst {
+		if !c.Require(uint64(place) < uint64(len(distinct))) {
+			return
+		}
+		dst[i] = distinct[place]
+	}
+}
+
+func (c *Cursor) eachFloat(dst []int64, p Precision) {
+	form := c.Byte()
+	exponent := form
+	if form == unscaled {
 		c.rawFloats(dst, p)
 		return
+	} else if form == corrected {
+		exponent = c.Byte()
 	}
 	c.Require(exponent <= maxExponent)
 	c.Ints(dst)
@@ -135,6 +215,14 @@ func (c *Cursor) Floats(dst []int64, p Precision) {
 		for i, n := range dst {
 			dst[i] = p.bits(float64(n) / unit)
 		}
+	}
+	if form == corrected {
+		corrections := make([]int64, len(dst))
+		c.Ints(corrections)
+		for i, by := range corrections {
+			dst[i] += by
+		}
+		return
 	}
 	n := c.Count(len(dst))
 	exceptions := make([]int64, 2*n)

@@ -17,11 +17,12 @@ import (
 // The bytes of a chunk. «x» is x behind its length as a uvarint. Package colcodec has the diagrams of sequences, floats
 // and texts.
 //
-//	| version u8 = 1 | flags u8 | rows uvarint | bytes of the rows uvarint | irregular rows uvarint |
+//	| version u8 | flags u8 | rows uvarint | bytes of the rows uvarint | irregular rows uvarint |
 //	| least tick varint | greatest - least uvarint | least write time varint | greatest - least uvarint |
 //	| [sum without write times u64 | [sum with them u64, if they differ]] |
 //	| «times» | «suffixes» | «write times» | «irregular» | «steps» | column … |
 //
+//	version      1; or 2, whose sequences and floats may have the forms of colcodec.Sequencer.Extended
 //	flags        bit 0 full, bit 1 descending, bit 2 the time is a timeuuid, bit 3 there are sums and rollups,
 //	             bit 4 the suffixes differ
 //	times        a sequence: each row's time word (layout.go) minus the least tick
@@ -36,7 +37,8 @@ import (
 // The columns ascend. They hold the plain rows (row/plain.go). Any other row is irregular, and is stored as its bytes.
 // A full chunk without irregular rows has sums and rollups.
 const (
-	chunkVersion = 1
+	firstVersion = 1
+	chunkVersion = 2
 
 	flagFull       = 1 << 0
 	flagDesc       = 1 << 1
@@ -103,7 +105,7 @@ const (
 // Open reads the head of a chunk, and keeps b.
 func (c *Chunk) Open(b []byte) error {
 	in := colcodec.Cursor{Rest: b}
-	if version := in.Byte(); version != chunkVersion && !in.Damaged {
+	if version := in.Byte(); (version < firstVersion || version > chunkVersion) && !in.Damaged {
 		return fmt.Errorf("%w %d of a chunk, this nodedb knows %d", row.ErrVersion, version, chunkVersion)
 	}
 	flags := in.Byte()

@@ -61,7 +61,7 @@ func randomWords(r *rand.Rand, form Form) func() int64 {
 
 func randomChunkRows(r *rand.Rand, n int) (*Layout, []row.Entry) {
 	l := &Layout{Time: []types.Kind{types.Timestamp, types.Bigint, types.Timeuuid}[r.IntN(3)], Desc: r.IntN(2) == 0,
-		Columns: testKinds, Step: r.Int64N(3) * 500}
+		Columns: testKinds, Step: r.Int64N(3) * 500, Extended: n%2 == 0}
 	ids := slices.DeleteFunc([]row.ColumnID{1, 2, 3, 4, 5, 6, 7, 8, 300}, func(row.ColumnID) bool { return r.IntN(3) == 0 })
 	sources := map[row.ColumnID]func() int64{}
 	for _, id := range ids {

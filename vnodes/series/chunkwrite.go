@@ -66,10 +66,14 @@ func (e *Encoder) Append(dst []byte, l *Layout, rows []row.Entry, full bool) ([]
 	if err := e.gather(l, l.order(), rows); err != nil {
 		return dst, err
 	}
-	e.sequencer.Dense = full
+	e.sequencer.Dense, e.sequencer.Extended = full, full && l.Extended
+	version := byte(firstVersion)
+	if e.sequencer.Extended {
+		version = chunkVersion
+	}
 	summarised := full && len(e.numbers) == 0
 	flags := flagIf(full, flagFull) | flagIf(l.Desc, flagDesc) | flagIf(l.order().timeuuid, flagTimeuuid)
-	dst = append(dst, chunkVersion, flags|flagIf(summarised, flagSummarised)|flagIf(len(e.suffixes) > 1, flagSuffixes))
+	dst = append(dst, version, flags|flagIf(summarised, flagSummarised)|flagIf(len(e.suffixes) > 1, flagSuffixes))
 	for _, n := range []int{len(rows), e.rowBytes, len(e.numbers)} {
 		dst = binary.AppendUvarint(dst, uint64(n))
 	}

@@ -14,6 +14,8 @@ type Layout struct {
 	// Columns is a hint for the encoding. The values of other columns are kept as bytes, and have no rollups.
 	Columns map[row.ColumnID]types.Kind
 	Step    int64 // of the rollups, in ticks; 0: one rollup for each chunk
+	// Extended gives full chunks version 2, which is smaller.
+	Extended bool
 }
 
 // Piece is some consecutive rows of one series: a chunk's bytes, or else rows.

@@ -187,7 +187,7 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 //	nodedb storage 1\n
 //
 // It is raised to seriesFormat before the first series table is stored, whose keys older releases would misread, to
-// blobFormat before the first table with blob files, and to longFormat before the first long chunk of a series.
+// blobFormat before the first table with blob files, and to longFormat before the first long chunk, or chunk of version 2.
 const (
 	formatFile    = "nodedb-format"
 	formatPrefix  = "nodedb storage "

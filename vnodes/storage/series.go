@@ -70,12 +70,12 @@ type seriesTables struct {
 	seals    *seals
 	freeSpan spanFreer
 
-	stores    atomic.Pointer[map[row.StorageID]*seriesStore] // replaced under Engine.mu, never changed
-	headBytes atomic.Int64                                   // of all heads, frozen ones too
-	headLimit int64                                          // writers wait from here on
-	look      chan struct{}                                  // wakes the packer, capacity 1
-	round     atomic.Pointer[packRound]                      // the packer's next
-	allowLong atomic.Bool                                    // see AllowLongChunks
+	stores       atomic.Pointer[map[row.StorageID]*seriesStore] // replaced under Engine.mu, never changed
+	headBytes    atomic.Int64                                   // of all heads, frozen ones too
+	headLimit    int64                                          // writers wait from here on
+	look         chan struct{}                                  // wakes the packer, capacity 1
+	round        atomic.Pointer[packRound]                      // the packer's next
+	allowFormat4 atomic.Bool                                    // see AllowSeriesFormat4
 
 	points, packs, small, full, chunkBytes, waits, drops atomic.Uint64
 }
@@ -176,13 +176,13 @@ func (st *seriesTables) load(o *Options) (err error) {
 		return err == nil
 	})
 	for _, s := range stores {
-		s.long.Store(st.format.Load() >= longFormat)
+		s.long.Store(true) // until it is known
 	}
 	if err = errors.Join(scan, err); err != nil || o.scrubbing {
 		return err
 	}
 	for _, s := range stores {
-		if err := st.replay(s); err != nil {
+		if err := errors.Join(st.replay(s), st.findLongChunks(s)); err != nil {
 			return st.readError(fmt.Sprintf("read the head of storage id %d", s.id), err)
 		}
 	}

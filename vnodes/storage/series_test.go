@@ -61,7 +61,7 @@ func TestSeriesGoldens(t *testing.T) {
 		}
 	}
 	for _, times := range [][]int64{{-1, 10_000}, {20_000, 30_000}} {
-		e.series.allowLong.Store(times[0] > 0)
+		e.series.allowFormat4.Store(times[0] > 0)
 		write(times...)
 		check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], true))
 	}

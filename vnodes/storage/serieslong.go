@@ -20,14 +20,26 @@ const (
 	sparseBytes = 64 << 10
 )
 
-// AllowLongChunks lets the store write long chunks. From the first on, releases before storage format 4 refuse it.
-func (e *Engine) AllowLongChunks() { e.series.allowLong.Store(true) }
+// AllowSeriesFormat4 lets the store write long chunks, and chunks of version 2. From the first on, earlier releases refuse it.
+func (e *Engine) AllowSeriesFormat4() { e.series.allowFormat4.Store(true) }
+
+// findLongChunks notes whether a table that is being opened has any.
+func (st *seriesTables) findLongChunks(s *seriesStore) error {
+	it, err := st.db.NewIter(&pebble.IterOptions{
+		LowerBound: appendArea(nil, s.id, firstPeriod), UpperBound: appendArea(nil, s.id, firstWindow),
+	})
+	if err != nil {
+		return err
+	}
+	s.long.Store(it.First())
+	return it.Close()
+}
 
 // isSparse is about all rows that a series has in a window.
 func (p *packer) isSparse(rows []row.Entry) bool {
 	a, b := p.def.TimeAt(rows[0].Clustering), p.def.TimeAt(rows[len(rows)-1].Clustering)
 	share := float64(max(a, b)-min(a, b)) / float64(p.def.Window)
-	return len(rows) <= sparseRows+int(share*sparseRate) && series.RowBytes(rows) <= sparseBytes && p.owner.allowLong.Load()
+	return len(rows) <= sparseRows+int(share*sparseRate) && series.RowBytes(rows) <= sparseBytes && p.def.Extended
 }
 
 // mergeIntoPeriod writes ascending rows of one period. The series has no chunks in their windows, but for long ones.
@@ -52,9 +64,6 @@ func (p *packer) mergeIntoPeriod(rows []row.Entry) (err error) {
 	}
 	if len(sparse) == 0 {
 		return nil
-	}
-	if err := p.owner.raiseFormat(longFormat); err != nil {
-		return err
 	}
 	p.s.long.Store(true)
 	p.enter(first.period())

@@ -453,6 +453,11 @@ func isShort(c *series.Chunk) bool { return c.Rows < series.FullRows && c.RowByt
 
 // putFulls writes rows of the area under prefix as chunks. The short one is the last, or the first: where newer rows go.
 func (p *packer) putFulls(rows []row.Entry, shortFirst bool) (err error) {
+	if p.def.Extended {
+		if err := p.owner.raiseFormat(longFormat); err != nil {
+			return err
+		}
+	}
 	for len(rows) > 0 {
 		most := min(len(rows), series.FullRows)
 		if shortFirst {

@@ -118,7 +118,9 @@ func (st *seriesTables) withTurn(ctx context.Context, s *seriesStore, f func(p *
 	}
 	defer func() { <-s.turn }()
 	p := packers.Get().(*packer)
-	p.owner, p.ctx, p.s, p.def, p.batch = st, ctx, s, s.def.Load(), st.db.NewBatch()
+	def := *s.def.Load()
+	def.Extended = st.allowFormat4.Load()
+	p.owner, p.ctx, p.s, p.def, p.batch = st, ctx, s, &def, st.db.NewBatch()
 	defer p.release()
 	defer budget.Recover(&err, "packing a series table")
 	switch err = f(p); {

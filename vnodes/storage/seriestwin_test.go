@@ -31,7 +31,7 @@ func openSeriesTest(tb testing.TB, fs disk.FS, d series.Definition, headBytes in
 	})
 	check(tb, err)
 	check(tb, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
-	e.AllowLongChunks()
+	e.AllowSeriesFormat4()
 	check(tb, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, seriesTable: OnDisk}, 10))
 	return e
 }
