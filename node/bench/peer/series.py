@@ -113,7 +113,7 @@ class Benchmark:
                 with self._profiled(nodedb, query):
                     figures.milliseconds[query] = timed(nodedb, query)
             if age and not self.args.young:
-                if not nodedb.drop_write_times():
+                if not nodedb.drop_write_times("bench.cpu", "f0"):
                     progress("nodedb has kept its write times")
                 figures.bytes = nodedb.stored_bytes() / data.values
         return figures
@@ -122,7 +122,7 @@ class Benchmark:
         all_figures = {}
         for kind in (PEERS[name] for name in self.args.peers):
             if only in (None, kind):
-                with kind(self.folder, self.args.net, data) as peer:
+                with kind(self.folder, self.args.net).having(data) as peer:
                     all_figures[kind.name] = ingest(peer)
                     all_figures[kind.name].milliseconds = {query: timed(peer, query) for query in queries}
         return all_figures

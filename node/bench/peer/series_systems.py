@@ -1,13 +1,7 @@
-"""The systems of the series benchmark. Each listens on loopback only, with its telemetry off."""
-import contextlib
-import http.client
+"""What the systems of the series benchmark are sent and asked."""
 import json
 import os
-import shutil
-import subprocess
-import sys
-import time
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from datetime import datetime
 from pathlib import Path
@@ -15,25 +9,7 @@ from typing import Any, Self
 from urllib.parse import urlencode
 
 from series_data import START, THRESHOLD, Answer, Data
-
-
-def cpu_seconds(pid: int) -> float:
-    """User and system time of all threads of a process, by Linux's clock for it."""
-    return time.clock_gettime((~pid << 3) | 2)
-
-
-def size_of(files: Sequence[Path]) -> int:
-    return sum(min(s.st_size, s.st_blocks * 512) for s in (f.stat() for f in files if f.is_file()))
-
-
-def until(check: Callable[[], object], what: str, seconds: float = 120) -> None:
-    end = time.time() + seconds
-    while time.time() < end:
-        with contextlib.suppress(OSError, AssertionError, http.client.HTTPException):
-            if check():
-                return
-        time.sleep(0.1)
-    sys.exit(f"gave up waiting for {what}")
+from series_servers import NodedbServer, QuestDBServer, Server, VictoriaServer, cpu_seconds, until
 
 
 def host_number(name: str) -> int:
@@ -55,85 +31,18 @@ def answer_of(query: str, rows: list[list[Any]], when: Callable[[Any], int]) -> 
     return {(host_number(host), 0): float(v) for host, v in rows}
 
 
-class System(ABC):
-    """A running system with one data set. It runs inside a with block, which removes its folder at the end."""
+class System(Server):
+    """A running system with the points of one Data, which is set before it starts."""
 
-    name: str
-    port: int
+    data: Data
 
-    def __init__(self, folder: Path, net: str, data: Data) -> None:
-        self.folder, self.net, self.host, self.data = folder / self.name, net, f"{net}1", data
-        self.idle_share = 0.0
-        self.processes: list[subprocess.Popen[bytes]] = []
-        self.connection: http.client.HTTPConnection | None = None
-
-    def __enter__(self) -> Self:
-        self.folder.mkdir(parents=True)
-        try:
-            self.start()
-        except BaseException:
-            self.stop()
-            raise
+    def having(self, data: Data) -> Self:
+        self.data = data
         return self
-
-    def __exit__(self, failure: object, *_: object) -> None:
-        self.stop()
-        if failure:
-            print(*(log.read_text()[-2000:] for log in self.folder.glob("*.log")), file=sys.stderr)
-        shutil.rmtree(self.folder)
-
-    def stop(self) -> None:
-        for process in self.processes:
-            process.terminate()
-        while self.processes:
-            self.processes.pop().wait()
-
-    def spawn(self, *command: object) -> None:
-        with open(self.folder / f"{len(self.processes)}.log", "w") as log:
-            self.processes.append(subprocess.Popen([str(c) for c in command], stdout=log, stderr=subprocess.STDOUT))
-
-    def request(self, path: str, body: bytes | None = None, kind: str = "text/plain") -> bytes:
-        connection, self.connection = self.connection or http.client.HTTPConnection(self.host, self.port, timeout=300), None
-        connection.request("GET" if body is None else "POST", path, body, {"Content-Type": kind})
-        response = connection.getresponse()
-        text = response.read()
-        assert response.status < 300, (self.name, path, response.status, text[:500])
-        self.connection = connection
-        return text
-
-    def cpu(self) -> float:
-        return sum(cpu_seconds(p.pid) for p in self.processes)
-
-    def peak_mib(self) -> int:
-        return int(Path(f"/proc/{self.processes[0].pid}/status").read_text().partition("VmHWM:")[2].split()[0]) >> 10
-
-    def busy(self) -> float:
-        """CPU seconds beyond what the system takes when it is idle. Only differences have a meaning."""
-        return self.cpu() - self.idle_share * time.monotonic()
-
-    def wait_until_idle(self) -> float:
-        """Waits for a second with under 5% of a core for each process, and returns the share of a core in it."""
-        for _ in range(120):
-            before, clock = self.cpu(), time.monotonic()
-            time.sleep(1)
-            if (share := (self.cpu() - before) / (time.monotonic() - clock)) < 0.05 * max(1, len(self.processes)):
-                return share
-        sys.exit(f"{self.name} is still busy two minutes after its last write")
 
     def write(self) -> None:
         for body in self.data.lines:
             self.request("/write?db=bench", body)
-
-    @abstractmethod
-    def start(self) -> None:
-        """Does all that is not measured."""
-
-    @abstractmethod
-    def settle(self) -> None:
-        """Brings the written points into their final form."""
-
-    @abstractmethod
-    def stored_bytes(self) -> int: ...
 
     @abstractmethod
     def ask(self, query: str, n: int) -> bytes: ...
@@ -142,22 +51,16 @@ class System(ABC):
     def read(self, query: str, text: bytes) -> Answer: ...
 
 
-class Nodedb(System):
+class Nodedb(NodedbServer, System):
     """The table is the one that line protocol creates, with rollups. For a file to load, its key is the host and the time."""
-
-    name, port = "nodedb", 8181
 
     def __init__(self, folder: Path, net: str, data: Data, binary: str, flags: Sequence[str], size: int = 1,
                  file: Path | None = None) -> None:
-        super().__init__(folder, net, data)
-        self.binary, self.flags, self.file = binary, flags, file
-        self.hosts = [f"{net}{i + 1}" for i in range(size)]
+        super().__init__(folder, net, binary, flags, size)
+        self.data, self.file = data, file
 
     def start(self) -> None:
-        join = ["--join", ",".join(self.hosts)] if len(self.hosts) > 1 else []
-        for host in self.hosts:  # a short grace period lets the write times go within the run, as they would after a day
-            self.spawn(self.binary, "start", "--listen", host, "--data", self.folder / host, "--purge-interval", "2s", *join, *self.flags)
-        until(lambda: [n["state"] for n in json.loads(self.request("/v1/ring"))["nodes"]] == ["up"] * len(self.hosts), "nodedb to start")
+        super().start()
         until(lambda: self.request("/query?q=CREATE+DATABASE+bench", b""), "the keyspace")
         columns = ", ".join(f"{c} bigint" for c in self.data.columns)
         key = ("host text, time timestamp, PRIMARY KEY (host, time)" if self.file else
@@ -169,35 +72,6 @@ class Nodedb(System):
             self.run("load", self.file, "--table", "bench.cpu", "--dates", "time=seconds", self.host)
         else:
             super().write()
-
-    def sql(self, text: str) -> bytes:
-        return self.request("/v1/query", json.dumps({"cql": text, "language": "sql", "page_size": 10_000}).encode(), "application/json")
-
-    def run(self, *arguments: object) -> str:
-        return subprocess.run([self.binary, *map(str, arguments)], check=True, stdout=subprocess.PIPE, text=True).stdout
-
-    def settle(self) -> None:
-        for verb in "flush", "compact":
-            for host in self.hosts:
-                self.run("nodetool", "-h", host, verb)
-
-    def drop_write_times(self) -> bool:
-        """Lets the table age as if gc_grace_seconds had passed. Reports whether that happened in time."""
-        def write_time() -> Any:
-            return json.loads(self.sql("SELECT writetime(f0) FROM bench.cpu LIMIT 1"))["rows"]
-
-        before, end = write_time(), time.time() + 40
-        self.sql("ALTER TABLE bench.cpu WITH gc_grace_seconds = 0")
-        while write_time() == before and time.time() < end:
-            time.sleep(0.5)
-        time.sleep(5)  # the sweep follows the horizon
-        self.wait_until_idle()
-        self.settle()
-        return bool(write_time() != before)
-
-    def stored_bytes(self) -> int:
-        self.wait_until_idle()  # replaced files are deleted in the background
-        return size_of([f for f in (self.folder / self.host).rglob("*") if f.suffix in (".sst", ".blob") and "snapshots" not in f.parts])
 
     def count_and_sum(self) -> list[int]:
         return list(json.loads(self.sql("SELECT count(*), sum(f0) FROM bench.cpu c"))["rows"][0].values())
@@ -216,23 +90,8 @@ class Nodedb(System):
         return answer_of(query, [list(row.values()) for row in json.loads(text)["rows"]], seconds_of)
 
 
-class Victoria(System):
+class Victoria(VictoriaServer, System):
     """Its windows end at their time and leave their start out, so queries ask for the second before a bucket's end."""
-
-    name, port = "VictoriaMetrics", 8428
-
-    def start(self) -> None:
-        self.spawn("victoria-metrics", f"-httpListenAddr={self.host}:{self.port}", f"-storageDataPath={self.folder}/data",
-                   "-retentionPeriod=100y", "-search.disableCache", "-memory.allowedBytes=1GB")
-        until(lambda: self.request("/health"), "VictoriaMetrics to start")
-
-    def settle(self) -> None:
-        self.request("/internal/force_flush")
-        self.wait_until_idle()
-        self.request("/internal/force_merge")
-
-    def stored_bytes(self) -> int:
-        return size_of([f for f in (self.folder / "data").rglob("*") if "cache" not in f.parts])
 
     def ask(self, query: str, n: int) -> bytes:
         def over(expression: str, begin: int, end: int, step: int) -> str:
@@ -263,23 +122,11 @@ class Victoria(System):
         return answer
 
 
-class QuestDB(System):
+class QuestDB(QuestDBServer, System):
     """Its table removes duplicates, as the others do. Its columns are not compressed."""
 
-    name, port = "QuestDB", 9000
-    pools = "shared", "shared.network", "shared.query", "shared.write", "wal.apply", "mat.view.refresh", "export", "view.compiler"
-
     def start(self) -> None:
-        settings = [f"http.net.bind.to={self.host}:{self.port}", "http.min.enabled=false", "pg.enabled=false",
-                    "line.tcp.enabled=false", "line.udp.enabled=false", "telemetry.enabled=false"]
-        for pool in self.pools:  # workers sleep instead of spinning, so that waiting is not counted as work
-            settings += [f"{pool}.worker.{s}" for s in ("yield.threshold=1", "nap.threshold=2", "sleep.threshold=30")]
-        (self.folder / "conf").mkdir()
-        (self.folder / "conf/server.conf").write_text("\n".join(settings) + "\n")
-        (self.folder / "conf/log.conf").write_text("writers=stdout\nw.stdout.class=io.questdb.log.LogConsoleWriter\nw.stdout.level=ERROR\n")
-        self.spawn("java", "-Xmx1g", "-XX:+UseParallelGC", "-p", os.environ["QUESTDB_JAR"], "-m", "io.questdb/io.questdb.ServerMain",
-                   "-d", self.folder)
-        until(lambda: self.sql("SELECT 1"), "QuestDB to start")
+        super().start()
         columns = ", ".join(f"{c} LONG" for c in self.data.columns)
         for table in "warm", "cpu":
             self.sql(f"CREATE TABLE {table} (host SYMBOL CAPACITY {max(4096, self.data.hosts)}, {columns}, ts TIMESTAMP) "
@@ -289,12 +136,6 @@ class QuestDB(System):
             self.request("/write", body.replace(b"cpu,", b"warm,"))
             rows += body.count(b"\n")
         self.wait_for("warm", rows)
-
-    def sql(self, text: str) -> bytes:
-        return self.request("/exec?" + urlencode({"query": text}))
-
-    def wait_for(self, table: str, rows: int) -> None:
-        until(lambda: json.loads(self.sql(f"SELECT count() FROM {table}"))["dataset"] == [[rows]], "QuestDB to apply its log")
 
     def settle(self) -> None:
         self.wait_for("cpu", self.data.rows)
