@@ -78,7 +78,7 @@ func (h *hotPartitions) mayWait(ctx context.Context, inFlight int32, begun time.
 // Shareable reports whether a read of one partition is described completely by its message to the replicas.
 func (r *ReadRequest) Shareable() bool {
 	s := &r.Spec
-	searches := s.Match != nil || s.Also != nil || s.Nearest != nil || s.Keys != nil || s.Among != nil
+	searches := s.Match != nil || s.Also != nil || s.Nearest != nil || s.Keys != nil || s.Among != nil || s.Samples != 0
 	return !searches && s.Until == nil && r.Trace == [16]byte{} && !r.settled && r.Extra == 0
 }
 

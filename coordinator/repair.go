@@ -31,7 +31,7 @@ func (op *readOp) resolve() {
 	candidates := op.mu.candidates
 	op.mu.Unlock()
 	full := op.spec
-	full.PartitionRows, full.NoRows = 0, false
+	full.PartitionRows, full.NoRows, full.Samples = 0, false, 0
 	for _, remote := range []bool{true, false} {
 		for _, n := range candidates {
 			if (n.ID != op.c.Self) == remote {

@@ -176,7 +176,7 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	e.uint(uint64(s.PartitionRows))
 	e.uint(uint64(s.ByteLimit))
 	e.uint(uint64(s.WorkLimit))
-	if s.Among != nil || s.Between != nil || s.Nearest != nil || s.Keys != nil || s.Within != nil {
+	if s.Among != nil || s.Between != nil || s.Nearest != nil || s.Keys != nil || s.Within != nil || s.Samples != 0 {
 		e.later(m)
 		return
 	}
@@ -220,6 +220,9 @@ func (e *encoder) later(m *ReadMessage) {
 		if n.Approximate { // older nodes ignore it, and search exactly
 			e.bool(true)
 		}
+	} else if s.Samples != 0 { // from protocol version 16 on
+		e.keys(s.Keys)
+		e.uint(uint64(s.Samples))
 	} else if s.Keys != nil {
 		e.keys(s.Keys)
 	} else if s.Within != nil {
@@ -454,7 +457,7 @@ func decodePlainRead(body []byte) (*ReadMessage, error) {
 		s.Nearest, s.Keys = nil, d.keys()
 	}
 	if d.err == nil && d.r.Len() > 0 {
-		s.Keys, s.Within = nil, d.within()
+		d.afterKeys(s)
 	}
 	return m, d.err
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -36,6 +37,15 @@ func (e *encoder) within(w *storage.Within) {
 			e.int(int64(b.Token))
 			e.bytes(b.Key)
 		}
+	}
+}
+
+// afterKeys reads what may follow a read's keys: bounds, which begin with a boolean, or the column of samples.
+func (d *decoder) afterKeys(s *storage.ReadSpec) {
+	if code, _ := d.dec.PeekCode(); code == msgpcode.True || code == msgpcode.False {
+		s.Keys, s.Within = nil, d.within()
+	} else {
+		s.Samples = row.ColumnID(d.uint())
 	}
 }
 

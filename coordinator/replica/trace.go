@@ -61,7 +61,7 @@ func traceRead(m *message.ReadMessage, page []byte) {
 			partitions++
 		case event == row.PageRow:
 			rows++
-		case event == row.PageCount, event == row.PagePicked:
+		case event == row.PageCount, event == row.PagePicked, event == row.PageSamples:
 			rows += r.Count
 		}
 	}

@@ -19,6 +19,7 @@ import (
 //	count      | 4 u8 | live rows uvarint, above 0 |      of the partition before it, where a count was asked for instead of rows
 //	picked     | 5 u8 | rows u32, above 0 | length u32, values of these rows | clustering length uvarint, clustering of the last of them |
 //	                                       of the partition before it, where some columns of plain rows were asked for (Picker)
+//	samples    | 6 u8 | length uvarint, above 0 | for each sample: tick i64, value i64 |      of the series before it, where they were asked for
 //	end        | 0 u8 |  everything asked for was read, or
 //	           | 3 u8 | position |
 //
@@ -32,6 +33,10 @@ const (
 	tagStop      = 3
 	tagCount     = 4
 	tagPicked    = 5
+	tagSamples   = 6
+
+	// SampleBytes is the size of a sample in a page.
+	SampleBytes = 16
 )
 
 // PageWriter appends a page's bytes. Reset and reuse it.
@@ -114,6 +119,14 @@ func (w *PageWriter) endRun() {
 	w.buf, w.run = appendBytes(w.buf, w.last), 0
 }
 
+// Samples appends some samples of the current partition, if there are any.
+func (w *PageWriter) Samples(samples []byte) {
+	if len(samples) > 0 {
+		w.endRun()
+		w.empty, w.buf = 0, appendBytes(append(w.buf, tagSamples), samples)
+	}
+}
+
 // Count appends how many rows the current partition has; of none it says nothing.
 func (w *PageWriter) Count(rows int) {
 	if rows > 0 {
@@ -157,6 +170,8 @@ const (
 	PageCount
 	// PagePicked: some of its rows, as a Picker gives them: Count and Values are set, and Clustering is that of the last one. Only where that was asked for.
 	PagePicked
+	// PageSamples stands for some rows that have one number each: Count and Values are set.
+	PageSamples
 )
 
 // PageReader walks a page in place; what it gives aliases the page's bytes. No allocation a row. It checks lengths, order of entries and
@@ -220,6 +235,8 @@ func (r *PageReader) Next() (Event, error) {
 		return r.count()
 	case tag == tagPicked && r.state == wantAny:
 		return r.picked()
+	case tag == tagSamples && r.state == wantAny:
+		return r.samples()
 	}
 	return r.fail(corrupt("tag %d in a page", tag))
 }
@@ -281,6 +298,16 @@ func (r *PageReader) picked() (Event, error) {
 		return r.fail(err)
 	}
 	return PagePicked, nil
+}
+
+func (r *PageReader) samples() (_ Event, err error) {
+	if r.Values, r.rest, err = takeBytes(r.rest, len(r.rest), "samples"); err != nil {
+		return r.fail(err)
+	}
+	if r.Count, r.Row = len(r.Values)/SampleBytes, nil; r.Count == 0 || len(r.Values)%SampleBytes != 0 {
+		return r.fail(corrupt("samples of %d bytes", len(r.Values)))
+	}
+	return PageSamples, nil
 }
 
 func (r *PageReader) partition() (Event, error) {

@@ -146,6 +146,22 @@ func (c *Chunk) Columns() []row.ColumnID {
 	return ids
 }
 
+// HasOnly reports whether all plain rows have eight bytes in a column, and nothing else but their markers.
+func (c *Chunk) HasOnly(id row.ColumnID) bool {
+	if c.list(lastColumn) != nil {
+		return false
+	}
+	others := c.columns
+	if len(others) > 0 && others[0].id == row.Marker {
+		others = others[1:]
+	}
+	if len(others) != 1 || others[0].id != id || formWidths[others[0].Form] != 8 {
+		return false
+	}
+	_, missing, _, _ := others[0].head(c.Rows)
+	return missing == 0
+}
+
 // Column decodes a column. It returns nil if no plain row has a value in it.
 func (c *Chunk) Column(id row.ColumnID) (*Column, error) {
 	s, err := c.find(id)

@@ -52,6 +52,9 @@ type ReadSpec struct {
 	// whole, and so is the one that RowLimit ends with, so that who has enough without it knows where the row before it lies. For who asks one replica: values
 	// can't be merged. It doesn't travel.
 	Columns []row.ColumnID
+	// Samples, if not 0, is leave to give only what is live of a series table, and a row that has only this column, of eight bytes, as a sample
+	// (seriessamples.go). Such pages can be compared, but not merged.
+	Samples row.ColumnID
 	Match   *Match   // rows that an index finds; nil: all
 	Between *Between // in the place of Match's value
 	Nearest *Nearest // without Match
@@ -95,6 +98,9 @@ func (e *Engine) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, 
 	}
 	if spec.Nearest != nil {
 		return e.vectors.readNearest(ctx, spec, buf)
+	}
+	if spec.Samples != 0 && e.series.hasSamples(spec) {
+		return e.readSamples(ctx, spec, buf)
 	}
 	look, ok := e.look(spec)
 	if !ok || !look.atRest() {

@@ -51,7 +51,8 @@ type history struct {
 	fs        *disk.MemFS
 	e         *Engine
 	def       series.Definition
-	suffixes  int // of the clustering keys of one time; 0: the time is all of the key
+	suffixes  int  // of the clustering keys of one time; 0: the time is all of the key
+	narrow    bool // plain rows have one column
 	headBytes int64
 	keys      []string
 	latest    int64 // time
@@ -71,13 +72,16 @@ func TestSeriesTableEqualsOrdinaryTable(t *testing.T) {
 			if h.suffixes = pickOf(h, 0, 0, 3, 1500); seed%3 == 2 {
 				h.def.Time = types.Timeuuid
 			}
+			if h.narrow = seed%6 == 0; h.narrow {
+				h.suffixes = 0
+			}
 			h.headBytes, h.keys = pickOf[int64](h, 32<<10, 64<<20), twinKeys[:pickOf(h, 1, 3, len(twinKeys))]
 			h.latest, h.purge.Horizon = -300, row.NoDeletion
 			h.open()
 			defer func() { check(t, h.e.Close()) }()
 			steps := []func(){
 				h.write, h.write, h.write, h.write, h.writeFew, h.writeFew, h.writeFew, h.pack, h.pack, h.pack, h.rare, h.rare,
-				h.read, h.read, h.read, h.scan,
+				h.read, h.read, h.read, h.scan, h.samples,
 			}
 			for range 120 {
 				pickOf(h, steps...)()
@@ -133,7 +137,7 @@ func (h *history) fragment(plain bool) []byte {
 		if !plain {
 			c.Timestamp, c.Kind = h.writeTime(), pickOf(h, row.Live, row.Live, row.Tombstone)
 		}
-		if plain && column < 3 || h.IntN(2) == 0 {
+		if plain && column < 2 || (!plain || !h.narrow) && (plain && column < 3 || h.IntN(2) == 0) {
 			b.Add(c)
 		}
 	}
@@ -407,6 +411,49 @@ func (h *history) scan() {
 	}
 	check(h.t, s.Close())
 	h.same(got, h.compare(h.e.Read, read), spec)
+}
+
+// samples compares a read of samples with one of rows. Its pages must not change when the rows are stored otherwise.
+func (h *history) samples() {
+	spec := h.spec()
+	spec = ReadSpec{
+		Storage: seriesTable, Range: everything, Key: spec.Key, Token: spec.Token, Slices: spec.Slices, Now: testNow, Samples: 1,
+		RowLimit: pickOf(h, 0, 300), ByteLimit: pickOf(h, 0, 3000),
+	}
+	if !h.e.series.hasSamples(&spec) {
+		return
+	}
+	read := func(spec ReadSpec) (rows []readRow, pages []byte) {
+		for more := true; more; more = spec.After != nil {
+			var r row.PageReader
+			page := must(h.e.Read(context.Background(), &spec, nil))
+			pages = append(pages, page...)
+			r.Reset(page)
+			for event := must(r.Next()); event != row.PageEnd; event = must(r.Next()) {
+				for i := 0; event == row.PageSamples && i < r.Count; i++ {
+					at, value := binary.LittleEndian.Uint64(r.Values[16*i:]), binary.LittleEndian.Uint64(r.Values[16*i+8:])
+					rows = append(rows, readRow{key: string(r.Key), clustering: string(h.def.AppendTime(nil, int64(at))), row: fmt.Sprint(value)})
+				}
+				if event != row.PageRow || !r.Row.LiveAt(testNow) {
+					continue
+				}
+				rows = append(rows, readRow{key: string(r.Key), clustering: string(r.Clustering), row: string(r.Row)})
+				if value := onlyValue(r.Row, 1); value != nil && h.suffixes == 0 {
+					rows[len(rows)-1].row = fmt.Sprint(binary.BigEndian.Uint64(value))
+				}
+			}
+			spec.After = r.Stop().Clone()
+		}
+		return rows, pages
+	}
+	got, before := read(spec)
+	h.pack()
+	if _, after := read(spec); !bytes.Equal(before, after) {
+		h.t.Fatalf("%+v: packing has changed the pages of samples", spec)
+	}
+	spec.Samples = 0
+	want, _ := read(spec)
+	h.same(got, want, spec)
 }
 
 // checkChunks settles the table: then it has only headers and sound full chunks, which don't overlap.

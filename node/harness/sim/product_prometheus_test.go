@@ -11,11 +11,13 @@ import (
 	"github.com/klauspost/compress/snappy"
 	"github.com/prometheus/prometheus/prompb"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
 // prometheus sends two remote writes to the cluster as the script has left it, and finds their series by labels. Between
-// the two a node restarts, or the keyspace is backed up and restored. Then it is dropped.
+// the two a node restarts, or the keyspace is backed up and restored. Then some series are deleted, and it is dropped.
 func (r *productRun) prometheus(s productStep) stepOutcome {
 	r.withdrawWish()
 	r.settle()
@@ -48,6 +50,17 @@ func (r *productRun) prometheus(s productStep) stepOutcome {
 		if body := r.insistOnHTTP(via, "GET /api/v1/"+q[0]+"&consistency=quorum", nil); !strings.Contains(body, q[1]) {
 			r.failf("wrong rows", "%s gave %s, which lacks %s", q[0], body, q[1])
 		}
+	}
+	r.await("unavailable", retryBound, func() string {
+		deletion := history.Statement{CQL: chooseSQL + "DELETE FROM prometheus.samples WHERE tags->>'host' LIKE '1%'", Level: consistency.Quorum}
+		if _, err := r.send(r.coordinator(s), deletion); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	left := r.insistOnHTTP(r.coordinator(s), "GET /api/v1/label/host/values?consistency=quorum", nil)
+	if !strings.Contains(left, `"data":["0","2","20","3",`) {
+		r.failf("wrong rows", "after the deletion of the hosts that begin with 1, these are left: %s", left)
 	}
 	return r.ddl(model.Accept, "DROP KEYSPACE prometheus")
 }

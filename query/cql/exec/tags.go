@@ -27,6 +27,9 @@ func (w *walk) skipSeries(spec *storage.ReadSpec) (err error) {
 	return err
 }
 
+// samplesVersion is the protocol version from which replicas know storage.ReadSpec.Samples.
+const samplesVersion = 16
+
 // ReadPages reads what spec asks for in the whole ring, for a query language that needs no CQL results. It checks no
 // permission. Ranges with different replicas are read at the same time, and visit gets their pages in token order. It
 // has to read a page to its end, and return the page's stop. A spec.Range that ends with the ring skips the tokens before it.
@@ -37,6 +40,9 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 		return err
 	}
 	spec.Storage, spec.Now = t.Storage, x.cluster.Seconds()
+	if c, ok := x.cluster.(versioned); !ok || c.ProtocolVersion() < samplesVersion {
+		spec.Samples = 0
+	}
 	type pending struct {
 		tokens vnodes.Range
 		*waiter

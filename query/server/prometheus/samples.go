@@ -2,6 +2,7 @@ package prometheus
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"math"
 	"slices"
@@ -10,14 +11,17 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // How many samples of one series are read together with other series, and then by each request for it alone.
 const (
-	firstSamples = 1024
-	laterSamples = 8192
+	firstSamples = 2048
+	laterSamples = 16384
+	// fewSamples are kept of the first ones, once those of other series take a quarter of the request's memory.
+	fewSamples = 64
 )
 
 type sample struct {
@@ -43,13 +47,21 @@ func (b *batch) order(descending bool) {
 // reader reads the samples of one selection.
 type reader struct {
 	*source
-	what               selection
-	floats, histograms *schema.Column
+	what       selection
+	histograms *schema.Column
 }
 
 // add appends a point's sample. If both a float and a histogram were written for its time, the later write counts.
 func (r *reader) add(to *batch, p *point, charge func(bytes int) error) error {
-	number, isNumber := p.value(r.floats)
+	if p.samples != nil {
+		to.samples = slices.Grow(to.samples, p.count())
+		for rest := p.samples; len(rest) >= row.SampleBytes; rest = rest[row.SampleBytes:] {
+			at, bits := binary.LittleEndian.Uint64(rest), binary.LittleEndian.Uint64(rest[8:])
+			to.samples = append(to.samples, sample{int64(at), math.Float64frombits(bits)})
+		}
+		return charge(p.count() * readSampleBytes)
+	}
+	number, isNumber := p.value(r.what.floats)
 	stored, isHistogram := p.value(r.histograms)
 	switch {
 	case isHistogram && (!isNumber || stored.Timestamp > number.Timestamp):
@@ -127,7 +139,7 @@ func (it *iterator) readFrom(at int64) {
 	}
 	it.batch, it.i = batch{samples: it.room[:0]}, 0
 	it.err = it.from.scan(it.from.ctx, what, func(p *point) error {
-		points, it.next = points+1, p.at+1
+		points, it.next = points+p.count(), p.at+1
 		return it.from.add(&it.batch, p, charge)
 	})
 	if it.room = it.samples; points < laterSamples {

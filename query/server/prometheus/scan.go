@@ -1,8 +1,11 @@
 package prometheus
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -25,15 +28,28 @@ type selection struct {
 	start, end int64  // milliseconds, inclusive
 	// With a step, only the first width milliseconds of each count. The steps begin at origin, which is not after start.
 	origin, step, width int64
-	most                int // points of each series are enough; 0: all are wanted
+	most                int            // points of each series are enough; 0: all are wanted
+	floats              *schema.Column // if not nil, points that have only this column may come as samples
 }
 
-// point is a live row. It aliases a page.
+// point is a live row, or stands for some samples. It aliases a page.
 type point struct {
 	key   []byte
 	first bool  // the point before it was of another series
 	at    int64 // milliseconds
 	cells row.Index
+	// samples, if not nil, are in place of the cells, in the form of row.PageSamples. Then at is the time of the last one.
+	samples []byte
+}
+
+func (p *point) count() int { return max(1, len(p.samples)/row.SampleBytes) }
+
+// cut leaves at most so many samples.
+func (p *point) cut(most int) {
+	if p.samples != nil {
+		p.samples = p.samples[:min(p.count(), most)*row.SampleBytes]
+		p.at = int64(binary.LittleEndian.Uint64(p.samples[len(p.samples)-row.SampleBytes:]))
+	}
 }
 
 // value returns a column's cell, if it has a value. A nil column has none.
@@ -66,30 +82,36 @@ func (c *call) scan(ctx context.Context, s selection, visit func(*point) error) 
 	var page row.PageReader
 	var p point
 	var last []byte // the key of the last point
-	passes, count := false, 0
+	passes, count, most := false, 0, cmp.Or(s.most, math.MaxInt)
 	return c.table.Pages(ctx, spec, func(b []byte) (*row.Position, error) {
 		for page.Reset(b); ctx.Err() == nil; {
 			event, err := page.Next()
 			switch {
 			case err != nil:
 				return nil, err
-			case event == row.PageEnd && s.key != nil && count >= s.most:
+			case event == row.PageEnd && s.key != nil && count >= most:
 				return nil, nil
 			case event == row.PageEnd:
 				return page.Stop(), nil
 			case event == row.PagePartition:
 				p.key, p.first = page.Key, string(page.Key) != string(last)
 				passes = spec.Keys.Passes(p.key) // replicas are allowed to skip series, but not obliged
-			case passes && page.Row.LiveAt(row.Ever):
+			case passes && (event == row.PageSamples || page.Row.LiveAt(row.Ever)):
 				if p.first {
 					count = 0
 				}
-				if count++; s.most > 0 && count > s.most { // replicas that differ send more
+				if count >= most { // replicas that differ send more
 					continue
 				}
-				tick, _ := t.PointTime(page.Clustering)
-				p.at = millisecondsOf(t.Series, tick)
-				p.cells.Reset(page.Row)
+				if p.samples = nil; event == row.PageSamples {
+					p.samples = page.Values
+					p.cut(most - count)
+				} else {
+					tick, _ := t.PointTime(page.Clustering)
+					p.at = millisecondsOf(t.Series, tick)
+					p.cells.Reset(page.Row)
+				}
+				count += p.count()
 				if err := visit(&p); err != nil {
 					return nil, err
 				}
@@ -122,6 +144,9 @@ func specOf(t *schema.Table, s selection) (spec storage.ReadSpec, err error) {
 		if spec.Keys, err = filterOf(s.matchers); err != nil {
 			return spec, err
 		}
+	}
+	if s.floats != nil && t.Series.Unit == time.Millisecond {
+		spec.Samples = s.floats.ID
 	}
 	for first, last := range s.periods() {
 		first, last = t.Series.TickOf(time.UnixMilli(first)), t.Series.TickOf(time.UnixMilli(last).Add(time.Millisecond-1))

@@ -117,14 +117,14 @@ func (s *source) chargeUse(list []*series, hints *storage.SelectHints, repeated 
 func (s *source) read(what selection) (list []*series, err error) {
 	from := &reader{source: s, what: what}
 	var badFloats, badHistograms error
-	from.floats, badFloats = s.column(valueColumn, types.Double)
+	from.what.floats, badFloats = s.column(valueColumn, types.Double)
 	from.histograms, badHistograms = s.column(histogramColumn, types.Blob)
 	if err = cmp.Or(badFloats, badHistograms); err != nil {
 		return nil, err
 	}
 	var builder labels.ScratchBuilder
-	what.most = firstSamples
-	points := 0
+	what.most, what.floats = firstSamples, from.what.floats
+	room := 0 // for samples of the last series
 	err = s.scan(s.ctx, what, func(p *point) error {
 		if p.first {
 			if s.series++; s.series > MaxSeries {
@@ -133,14 +133,21 @@ func (s *source) read(what selection) (list []*series, err error) {
 			if err := s.memory.Charge(seriesBytes + labelCopies*len(p.key)); err != nil {
 				return err
 			}
-			list, points = append(list, &series{labels: labelsOf(&builder, p.key), from: from}), 0
+			list, room = append(list, &series{labels: labelsOf(&builder, p.key), from: from}), firstSamples
+			if int64(s.samples)*readSampleBytes > s.memory.Limit()/4 {
+				room = fewSamples
+			}
 			s.longestLabel = max(s.longestLabel, len(p.key))
 		}
-		if s.samples++; s.samples > MaxSamples {
+		if room == 0 {
+			return nil
+		}
+		p.cut(room)
+		if s.samples += p.count(); s.samples > MaxSamples {
 			return tooManySamples()
 		}
 		one := list[len(list)-1]
-		if points++; points == firstSamples {
+		if room -= p.count(); room == 0 {
 			one.key, one.next = slices.Clone(p.key), p.at+1
 		}
 		return from.add(&one.batch, p, s.memory.Charge)

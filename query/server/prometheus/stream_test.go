@@ -3,6 +3,7 @@ package prometheus_test
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"testing"
 
 	"github.com/nodedb/nodedb/node/nodetest"
@@ -43,6 +44,14 @@ func TestLongSeriesAreStreamed(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestManyShortSeriesAreStreamed(t *testing.T) {
+	_, c := start(t, nodetest.Nodes(3), nodetest.Setting("request_memory_limit", "4MiB"))
+	for host := range 300 {
+		c.want(c.write(seriesOf(fmt.Sprint("n host=", host), slices.Repeat([]float64{2}, 1000)...)), "204")
+	}
+	c.want(c.instant("sum(sum_over_time(n[1d]))", 20_000), `200…"600000"]`)
 }
 
 func TestWhatPrometheusAnswers(t *testing.T) {

@@ -116,6 +116,9 @@ func (m *Meter) Used() int {
 	return int(m.used)
 }
 
+// Limit returns the bytes that the meter's account may hold.
+func (m *Meter) Limit() int64 { return m.account.Limit() }
+
 // ReleaseTo releases what was charged since Used returned mark.
 func (m *Meter) ReleaseTo(mark int) {
 	if m == nil || int64(mark) >= m.used {
