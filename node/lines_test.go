@@ -367,7 +367,33 @@ func TestSourcesWithTheSameNameStayApart(t *testing.T) {
 	s.rows(`SELECT count(*) FROM m_week.a_b`, "[[2]]")
 	s.rows(`SELECT tags->>'_measurement', v FROM d."__"`, `[["温度",1]]`)
 	s.rows(`SELECT comment FROM system_schema.tables t WHERE keyspace_name = 'd' AND table_name <> '__'`,
-		`[["Line protocol: database \"d\", measurement \"湿度\""]]`)
+		`[["Line protocol: database \"d\", policy \"\", measurement \"湿度\""]]`)
+}
+
+// The comments are those that a restore under another name, and a rename, leave.
+func TestCommentsOfOtherNamesDivertNoPoints(t *testing.T) {
+	s := sender{t: t, url: nodetest.Start(t).URL()}
+	s.expect(204, "/write?keyspace=copy", "cpu2 v=1 1")
+	s.rows(`ALTER TABLE copy.cpu2 WITH comment = 'Line protocol: database "prod", policy "", measurement "cpu"'`, "[]")
+	s.expect(204, "/write?db=copy", "cpu2 v=1 2")
+	s.rows("SELECT count(*) FROM copy.cpu2", "[[2]]")
+}
+
+func TestSourcesRaceForAKeyspace(t *testing.T) {
+	c := nodetest.Start(t, nodetest.Nodes(2), nodetest.Setting("write_request_timeout", "1m"))
+	var all sync.WaitGroup
+	for i, db := range []string{"r-1", "r.1", "r_1"} {
+		all.Go(func() {
+			s, line := sender{t: t, url: "http://" + c.Nodes[i%2].Endpoints().HTTP}, fmt.Sprintf("m%d v=1 1", i)
+			if status, _ := s.post("/write?db="+db, line); status == http.StatusServiceUnavailable { // it has lost
+				s.expect(204, "/write?db="+db, line)
+			}
+			s.expect(204, "/write?db="+db, "same v=1 1")
+		})
+	}
+	all.Wait()
+	c.Exec("CREATE KEYSPACE caught_up WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	sender{t: t, url: c.URL()}.rows("SELECT count(*) FROM system_schema.tables t WHERE table_name = 'same'", "[[3]]")
 }
 
 func TestDeletedSeriesMakeRoomOnEveryNode(t *testing.T) {

@@ -25,6 +25,7 @@ import (
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/formats/lineproto"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/ingest"
 )
 
 // Files in line protocol name their tables themselves, so they go to the node's /write, one part after the other.
@@ -48,7 +49,7 @@ func isLineProtocol(c *cli.Context, files []string) bool {
 type linesLoad struct {
 	address, precision string
 	keyspace           string           // from --keyspace, or ""
-	database           string           // the one of an export file that goes there
+	first              lineproto.Source // of an export file's first points, which go there
 	source             lineproto.Source // of the next points
 	maxRejects         int64
 	summary            load.Summary
@@ -57,18 +58,33 @@ type linesLoad struct {
 // query returns the parameters that say where the next points go.
 func (l *linesLoad) query() (string, error) {
 	q := url.Values{"db": {cmp.Or(l.keyspace, l.source.Database)}, "rp": {l.source.Policy}, "precision": {l.precision}}
-	l.database = cmp.Or(l.database, l.source.Database)
+	if l.first.Database == "" {
+		l.first = l.source
+	}
 	switch {
 	case q.Get("db") == "":
 		return "", errors.New("the file does not name the database of these points; pass --keyspace NAME")
-	case l.keyspace != "" && l.source.Database != "" && l.source.Database != l.database:
-		return "", fmt.Errorf("the points of database %q follow those of %q, and would be mixed with them; "+
-			"without --keyspace, each database gets its own", l.source.Database, l.database)
-	case l.keyspace != "" && lineproto.IsDefaultPolicy(l.source.Policy):
+	case l.keyspace == "":
+	case l.source.Database == "" || l.source == l.first:
 		q.Set("keyspace", l.keyspace)
+	case l.source.Database != l.first.Database:
+		return "", fmt.Errorf("the points of database %q follow those of %q, and would be mixed with them; "+
+			"without --keyspace, each database gets its own", l.source.Database, l.first.Database)
+	default:
+		q.Set("keyspace", ingest.Name(l.keyspace+"_"+l.source.Policy))
+		l.noteOnce(fmt.Sprintf("the points of retention policy %q go to the keyspace %s", l.source.Policy, q.Get("keyspace")))
 	}
-	l.summary.Table = cmp.Or(l.keyspace, l.database)
+	if l.keyspace == "" && (l.source != l.first || !lineproto.IsDefaultPolicy(l.source.Policy)) {
+		l.noteOnce(fmt.Sprintf("the points of database %q, retention policy %q have a keyspace of their own", l.source.Database, l.source.Policy))
+	}
+	l.summary.Table = cmp.Or(l.keyspace, l.first.Database)
 	return q.Encode(), nil
+}
+
+func (l *linesLoad) noteOnce(text string) {
+	if !slices.Contains(l.summary.Notes, text) {
+		l.summary.Notes = append(l.summary.Notes, text)
+	}
 }
 
 func loadLines(ctx context.Context, c *cli.Context, files []string, host string) (load.Summary, error) {
@@ -206,8 +222,8 @@ func (l *linesLoad) post(ctx context.Context, query string, part []byte) (status
 		return 0, "", requestError(l.address, err)
 	}
 	defer func() { _ = answer.Body.Close() }()
-	if warning := answer.Header.Get(httpapi.WarningHeader); warning != "" && !slices.Contains(l.summary.Notes, warning) {
-		l.summary.Notes = append(l.summary.Notes, warning)
+	if warning := answer.Header.Get(httpapi.WarningHeader); warning != "" {
+		l.noteOnce(warning)
 	}
 	var refusal httpapi.InfluxError
 	_ = json.NewDecoder(io.LimitReader(answer.Body, maxProblem)).Decode(&refusal) // then the status says it

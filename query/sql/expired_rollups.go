@@ -21,6 +21,9 @@ import (
 // time gets the rollups, or fails. Another aggregate with a condition on the time gets them, or a warning. One without
 // is about the kept points, and says so in a warning.
 
+// longestKeep is how far before the cut-off a bound of the time is looked for.
+const longestKeep = 100 * 366 * 24 * time.Hour
+
 // hasExpired reports whether some of a table's points may be left only as rollups.
 func (s *Scan) hasExpired() bool {
 	series := s.Table.Series
@@ -102,7 +105,10 @@ func (s *Scan) CheckExpired(x *eval.Run) (warnings []string) {
 	r := SeriesRead{First: math.MinInt64, Last: math.MaxInt64}
 	r.Time = s.time()
 	for _, e := range s.Where {
-		r.narrow(x, e)
+		if !r.narrow(x, e) && r.Time != nil {
+			first, last := operators.PeriodOf(x, r.Time, e, series.Cutoff()-series.Ticks(longestKeep), series.Cutoff())
+			r.First, r.Last = max(r.First, first), min(r.Last, last)
+		}
 	}
 	switch step := series.Ticks(series.Rollup); {
 	case r.First >= series.Cutoff() || r.First > r.Last:
@@ -331,6 +337,11 @@ func (e *expired) merge(c *eval.Call) *eval.Call {
 	time, timeName := e.points.time(), e.points.Table.Clustering[0].Name
 	call := func(name string, args ...*eval.Expr) *eval.Call {
 		t := args[0].Type
+		if e.numbers != "" { // releases before 0.6.0 summarised NaN too
+			most := e.stored(e.numbers+schema.RollupMax, e.points.selectorOf(e.numbers))
+			args[0] = eval.Required(args[0], eval.Compare("<>", most, constant(double, "NaN")), sqlstate.FeatureNotSupported,
+				e.points.expiredMessage("some of them include NaN"))
+		}
 		if name == "sum" && eval.ClassOf(t) != eval.Floats {
 			t = decimal
 		}
@@ -375,4 +386,11 @@ func (e *expired) merge(c *eval.Call) *eval.Call {
 		return call(c.Name, e.stored(field+suffixes[1], c.As), e.stored(field+suffixes[2], time))
 	}
 	return nil
+}
+
+// noteWindow has an aggregate over a window warn of expired points, as one of a group does.
+func (b *binder) noteWindow(w *operators.Window) {
+	if eval.FoldOf(w.Call.Name) != nil && slices.ContainsFunc(b.Scans, func(s *Scan) bool { return s.Table.Series != nil }) {
+		b.noteBucketsBelow(w.Input, nil)
+	}
 }

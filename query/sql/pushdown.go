@@ -151,6 +151,8 @@ func (b *binder) push(n operators.Node, where []*eval.Expr) operators.Node {
 		}
 		n.Input = b.push(n.Input, down)
 		return filter(b.withExpired(n), where...)
+	case *operators.Window:
+		b.noteWindow(n)
 	case *operators.Project:
 		down, where = b.substituted(where, n.Input, n.As, n.Exprs)
 	case *operators.Apply:

@@ -49,11 +49,16 @@ func TestNoAggregateLeavesOutExpiredPointsSilently(t *testing.T) {
 	c.gives("SELECT (SELECT count(*) FROM t WHERE "+since(0)+")", "481")
 	correlated := "SELECT (SELECT count(*) FROM t WHERE tags['host'] = h AND " + since(0) + ") FROM (VALUES ('a')) hosts (h)"
 	c.gives(correlated, "96")
+	day := first.Format("'2006-01-02'")
 	for statement, want := range map[string]string{
-		correlated:                 "this result leaves them out",
-		all:                        "",
-		"SELECT count(*) FROM t x": "this result leaves them out",
-		"SELECT count(*) FROM t":   "this result leaves them out",
+		correlated: "this result leaves them out",
+		all:        "",
+		"SELECT sum(v) OVER () FROM t WHERE " + since(0):                                       "this result leaves them out",
+		"SELECT count(*) FROM t WHERE at AT TIME ZONE 'Asia/Kolkata' >= " + day:                "divides a step",
+		"SELECT count(*) FROM t WHERE at AT TIME ZONE 'Europe/Berlin' >= " + day:               "",
+		"SELECT median(v) FROM t WHERE at::date = current_date GROUP BY extract(hour FROM at)": "",
+		"SELECT count(*) FROM t x":                                                     "this result leaves them out",
+		"SELECT count(*) FROM t":                                                       "this result leaves them out",
 		"SELECT median(v) FROM t WHERE " + since(0):                                    "this result leaves them out",
 		"SELECT avg(v) FROM t x WHERE v > 1 AND " + since(0):                           "this result leaves them out",
 		"SELECT avg(v) FROM t WHERE tags = {'host': 'a'} AND " + since(0):              "this result leaves them out",
@@ -64,7 +69,10 @@ func TestNoAggregateLeavesOutExpiredPointsSilently(t *testing.T) {
 	} {
 		c.warns(statement, want)
 	}
+	c.must("UPDATE t_1h SET v_max = NaN WHERE tags = {'host': 'a'} AND at = %d", first.UnixMilli()) // as an earlier release left it
+	c.refuses(all+" AND v <> 'NaN'", nil, "some of them include NaN")
 	c.must("ALTER TABLE t WITH series = {'keep_rollup': 'none'}")
+	c.warns("SELECT count(*) FROM t WHERE at::date >= "+day, "this result leaves them out")
 	c.warns(all, "this result leaves them out")
 	c.warns("SELECT count(*) FROM t x", "")
 }

@@ -54,9 +54,9 @@ def extended(name: str, scraped: NDArray[np.float64], count: int, random: np.ran
     """A counter rises by steps that it took, in random order. A gauge goes through random stretches of ten of its values."""
     if not name.endswith("_total"):
         starts = random.integers(len(scraped) - 9, size=count // 10)
-        return scraped[(starts[:, None] + np.arange(10)).ravel()]
+        return np.asarray(scraped[(starts[:, None] + np.arange(10)).ravel()])
     decimals = next((n for n in range(9) if np.array_equal(np.round(scraped, n), scraped)), 9)
-    return np.round(scraped[0] + np.cumsum(random.choice(np.diff(scraped), count)), decimals)
+    return np.asarray(np.round(scraped[0] + np.cumsum(random.choice(np.diff(scraped), count)), decimals))
 
 
 class Year:

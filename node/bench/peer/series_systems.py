@@ -9,7 +9,14 @@ from typing import Any, Self
 from urllib.parse import urlencode
 
 from series_data import START, THRESHOLD, Answer, Data
-from series_servers import NodedbServer, QuestDBServer, Server, VictoriaServer, cpu_seconds, until
+from series_servers import (
+    NodedbServer,
+    QuestDBServer,
+    Server,
+    VictoriaServer,
+    cpu_seconds,
+    until,
+)
 
 
 def host_number(name: str) -> int:

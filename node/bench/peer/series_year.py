@@ -19,7 +19,17 @@ from urllib.parse import urlencode
 import duckdb
 import numpy as np
 from series import installed, names, number, progress
-from series_scrapes import DAY, END, INTERVAL, PODS, Run, Year, labels_of, remote_writes, samples_of
+from series_scrapes import (
+    DAY,
+    END,
+    INTERVAL,
+    PODS,
+    Run,
+    Year,
+    labels_of,
+    remote_writes,
+    samples_of,
+)
 from series_servers import NodedbServer, QuestDBServer, Server, VictoriaServer
 
 STEPS = 360

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
@@ -201,14 +202,9 @@ func (k *Keeper) expire(ctx context.Context, c *schema.Catalog, t *schema.Table,
 			return err
 		}
 	}
-	var err error
-	remove := func() error { return nil }
-	if k.Ending != nil {
-		if remove, err = k.Ending(ctx, t, due); err != nil { // replicas that are down must not keep disks from being freed
-			k.Logger.Warn("cannot find the series that expire whole; their static columns stay",
-				"keyspace", t.Keyspace, "table", t.Name, "why", err)
-			remove = func() error { return nil }
-		}
+	remove, err := k.ending(ctx, t, due)
+	if err != nil {
+		return err
 	}
 	target, err := k.propose(ctx, t.Expire(due))
 	if err == nil && target.Kind != "" {
@@ -224,6 +220,18 @@ func (k *Keeper) expire(ctx context.Context, c *schema.Catalog, t *schema.Table,
 		}
 	}
 	return err
+}
+
+// ending calls Options.Ending. Replicas that are down must not keep the disks of the others from being freed.
+func (k *Keeper) ending(ctx context.Context, t *schema.Table, due int64) (func() error, error) {
+	if k.Ending == nil {
+		return func() error { return nil }, nil
+	}
+	remove, err := k.Ending(ctx, t, due)
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeUnavailable {
+		return func() error { return e }, nil
+	}
+	return remove, err
 }
 
 // seriesTables lists the series tables by their storage ids.

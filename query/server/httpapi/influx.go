@@ -178,7 +178,10 @@ func (s *Server) linesTarget(r *http.Request) (target ingest.Target, precision t
 		return target, 0, invalidf("invalid precision %q: use ns, us, ms, s, m or h", q.Get("precision"))
 	}
 	if target = (ingest.Target{Keyspace: ingest.Name(q.Get("keyspace")), Unit: time.Nanosecond}); target.Keyspace == "" {
-		target.Keyspace, target.Claim = s.opts.Ingest.KeyspaceOf(database, policy)
+		source, claims := ingest.SourceOf(database, policy), false
+		if target.Keyspace, claims = s.opts.Ingest.KeyspaceOf(source); claims {
+			target.Source = source
+		}
 	}
 	target.Level, p = s.levelOfPoints(r)
 	return target, precision, p
@@ -294,7 +297,7 @@ func (s *Server) influxQuery(w http.ResponseWriter, r *http.Request) {
 			"Query with SQL at /v1/query, and set retention with ALTER TABLE … WITH series = {'keep': '30d'}"))
 		return
 	}
-	keyspace, _ := s.opts.Ingest.KeyspaceOf(names[1]+names[2], "")
+	keyspace, _ := s.opts.Ingest.KeyspaceOf(ingest.Source{Database: names[1] + names[2]})
 	if err := s.opts.Ingest.CreateKeyspace(r.Context(), session(r, ""), keyspace); err != nil {
 		s.refuseInflux(w, ingestProblem(err))
 		return

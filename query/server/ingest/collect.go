@@ -69,13 +69,13 @@ type point struct {
 
 // Table collects a request's points for one table, which may not exist yet.
 type Table struct {
-	w       *Writer
-	index   int32
-	name    string
-	source  string        // the quoted measurement; "": the protocol has none
-	refusal error         // why it takes no points
-	schema  *schema.Table // nil until it exists
-	layout  layout
+	w           *Writer
+	index       int32
+	name        string
+	measurement string        // "": the protocol has none
+	refusal     error         // why it takes no points
+	schema      *schema.Table // nil until it exists
+	layout      layout
 	// The ticks that may be written.
 	first, last int64
 

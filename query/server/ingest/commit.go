@@ -60,8 +60,9 @@ func (t *Table) prepare() (exists bool, err error) {
 	if refused != nil && !lasting(refused) {
 		return false, refused
 	}
-	if now := t.newest(); now != nil && t.isTaken(now) {
-		return false, errSchemaChanged
+	if refused != nil && t.checkNames() != nil { // the points must not go to the other source's table
+		w.Reject(t.points, refused)
+		return false, nil
 	}
 	before := t.schema
 	if t.schema = t.newest(); t.schema == nil {

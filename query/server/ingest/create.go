@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -68,7 +67,7 @@ func (t *Table) newest() *schema.Table {
 func (t *Table) create() error {
 	w, s := t.w, t.w.service
 	if len(t.missing(t.newest())) == 0 {
-		return nil
+		return t.checkNames()
 	}
 	select { // many senders start at once, and need the same change
 	case s.changing <- struct{}{}:
@@ -77,13 +76,19 @@ func (t *Table) create() error {
 		return wire.Errorf(wire.CodeServer, "the request ended while it waited to change the schema: %v", w.ctx.Err())
 	}
 	name := cql.Name{Keyspace: w.target.Keyspace, Name: t.name}
+	if err := t.checkNames(); err != nil {
+		return err
+	}
 	if t.newest() == nil {
 		if err := t.createTable(name); err != nil {
 			return err
 		}
+		if err := t.checkNames(); err != nil { // another node may have been first
+			return err
+		}
 	}
 	table := t.newest()
-	if table == nil || t.isTaken(table) {
+	if table == nil {
 		return errSchemaChanged
 	}
 	if l, err := layoutOf(table); err != nil || !l.equal(&t.layout) {
@@ -115,8 +120,8 @@ func (t *Table) createTable(name cql.Name) error {
 		times = append(times, build.Define(NanosColumn, types.IntType))
 	}
 	create := build.CreateTable(name, tags, times, t.missing(nil), build.MapOption("series"))
-	if create.IfNotExists = true; t.source != "" {
-		create.Options = append(create.Options, build.Option("comment", cmp.Or(w.target.Claim, ofMeasurement)+t.source))
+	if create.IfNotExists = true; t.measurement != "" {
+		create.Options = append(create.Options, build.Option("comment", w.target.Source.comment(t.measurement)))
 	}
 	err := t.change(create)
 	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeInvalid && !s.exec.HasSeriesTables() {

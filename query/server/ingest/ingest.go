@@ -94,7 +94,7 @@ func New(o Options) *Service {
 // Target says where a request writes, and how.
 type Target struct {
 	Keyspace string
-	Claim    string // begins the comments of new tables: see KeyspaceOf
+	Source   Source // that the comments of new tables name; none: the keyspace is not its alone
 	Table    string // the request's only table, if it is known beforehand
 	Level    consistency.Level
 	// Unit is that of the times given to Add. Tables that are created for a unit below a millisecond get time_nanos.

@@ -1,7 +1,11 @@
 package ingest
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -13,8 +17,8 @@ import (
 // Different databases or measurements can have the same Name. The first to be written gets it, and the comments of its
 // tables say so. The others get a suffix. A keyspace or table without such a comment takes the points of all.
 const (
-	ofDatabase    = "Line protocol: database "
-	ofMeasurement = "Line protocol: measurement "
+	commentStart  = "Line protocol: "
+	commentFormat = commentStart + "database %q, policy %q, measurement %q"
 )
 
 // Name returns the name of the keyspace or table for a database or measurement: all characters but ASCII letters and
@@ -36,60 +40,123 @@ func withSuffix(name, source string, most int) string {
 	return name[:min(len(name), most-len(suffix))] + suffix
 }
 
-// KeyspaceOf returns the keyspace of a database's retention policy, and the Target.Claim of the tables that it creates there.
-func (s *Service) KeyspaceOf(database, policy string) (name, claim string) {
-	name, claim = Name(database), fmt.Sprintf("%s%q, ", ofDatabase, database)
-	if !lineproto.IsDefaultPolicy(policy) {
-		name, claim = name+"_"+Name(policy), fmt.Sprintf("%spolicy %q, ", claim, policy)
+// Source is a database's retention policy. The default policy is "".
+type Source struct{ Database, Policy string }
+
+// SourceOf returns the source of a request's parameters.
+func SourceOf(database, policy string) Source {
+	if lineproto.IsDefaultPolicy(policy) {
+		policy = ""
 	}
-	claim += "measurement "
-	keyspaces, own := s.exec.Catalog().Keyspaces, withSuffix(name, claim, schema.MaxName)
-	k := keyspaces[name]
-	switch {
-	case keyspaces[own] != nil || len(name) > schema.MaxName:
-		return own, claim
-	case k == nil || k.Tables.Len() == 0:
-		return name, claim
+	return Source{database, policy}
+}
+
+// keyspaces returns the name of the source's keyspace, and the one that it has if that is taken.
+func (s Source) keyspaces() (name, own string) {
+	if name = Name(s.Database); s.Policy != "" {
+		name += "_" + Name(s.Policy)
 	}
-	taken := false
+	return name, withSuffix(name, fmt.Sprintf("%q %q", s.Database, s.Policy), schema.MaxName)
+}
+
+// comment says where a table's points come from. The database is "" if they may come from any.
+func (s Source) comment(measurement string) string {
+	return fmt.Sprintf(commentFormat, s.Database, s.Policy, measurement)
+}
+
+// sourceIn reads a table's comment. It leaves out what doesn't suit the table's present name, after a restore or a rename.
+func sourceIn(t *schema.Table) (s Source, measurement string) {
+	if !strings.HasPrefix(t.Options.Comment, commentStart) {
+		return s, ""
+	}
+	if _, err := fmt.Sscanf(t.Options.Comment, commentFormat, &s.Database, &s.Policy, &measurement); err != nil {
+		return Source{}, ""
+	}
+	if name, own := s.keyspaces(); t.Keyspace != name && t.Keyspace != own {
+		s = Source{}
+	}
+	if Name(measurement) != t.Name {
+		measurement = ""
+	}
+	return s, measurement
+}
+
+// ownerOf returns the source that was the first to create a table in a keyspace, and has stayed there; or none.
+func ownerOf(c *schema.Catalog, k *schema.Keyspace) Source {
+	first := map[string]*schema.Table{} // by the source in its comment
 	for t := range k.Tables.All() {
-		if strings.HasPrefix(t.Options.Comment, claim) {
-			return name, claim
+		if source, _, ok := strings.Cut(t.Options.Comment, " measurement "); ok && (first[source] == nil || t.Storage < first[source].Storage) {
+			first[source] = t
 		}
-		taken = taken || strings.HasPrefix(t.Options.Comment, ofDatabase)
 	}
-	if taken {
-		return own, claim
+	for _, t := range slices.SortedFunc(maps.Values(first), func(a, b *schema.Table) int { return cmp.Compare(a.Storage, b.Storage) }) {
+		s, _ := sourceIn(t)
+		if _, own := s.keyspaces(); s.Database != "" && (own == k.Name || c.Keyspaces[own] == nil) {
+			return s
+		}
 	}
-	return name, "" // others may have been writing to it
+	return Source{}
+}
+
+// KeyspaceOf returns a source's keyspace. claims is false if other sources may have been writing to it too.
+func (s *Service) KeyspaceOf(source Source) (name string, claims bool) {
+	c := s.exec.Catalog()
+	name, own := source.keyspaces()
+	k := c.Keyspaces[name]
+	switch {
+	case c.Keyspaces[own] != nil || len(name) > schema.MaxName:
+		return own, true
+	case k == nil || k.Tables.Len() == 0:
+		return name, true
+	}
+	if owner := ownerOf(c, k); owner.Database == "" || owner == source {
+		return name, owner == source
+	}
+	return own, true
 }
 
 // measurement returns the table of a measurement.
 func (w *Writer) measurement(given string) (*Table, error) {
-	name, quoted := Name(given), fmt.Sprintf("%q", given)
-	catalog, own := w.service.exec.Catalog(), withSuffix(name, given, schema.MaxTableName)
+	name, catalog := Name(given), w.service.exec.Catalog()
+	own := withSuffix(name, given, schema.MaxTableName)
 	stored, exists := catalog.Table(w.target.Keyspace, name)
 	_, moved := catalog.Table(w.target.Keyspace, own)
-	if first := w.byName[name]; moved || exists && isOfAnother(stored, quoted) || !exists && first != nil && first.source != quoted {
+	if first := w.byName[name]; moved || exists && isOfAnother(stored, given) || !exists && first != nil && first.measurement != given {
 		name = own
 	}
 	t, err := w.Table([]byte(name))
-	if t != nil && t.source == "" {
-		t.source = quoted
+	if t != nil && t.measurement == "" {
+		t.measurement = given
 	}
 	return t, err
 }
 
-// isOfAnother reports whether a table's comment names another measurement than a quoted one.
-func isOfAnother(t *schema.Table, quoted string) bool {
-	comment := t.Options.Comment
-	return quoted != "" && (strings.HasPrefix(comment, ofDatabase) || strings.HasPrefix(comment, ofMeasurement)) &&
-		!strings.HasSuffix(comment, " measurement "+quoted)
+func isOfAnother(t *schema.Table, measurement string) bool {
+	if measurement == "" || strings.HasSuffix(t.Options.Comment, " measurement "+strconv.Quote(measurement)) {
+		return false
+	}
+	_, other := sourceIn(t)
+	return other != ""
 }
 
-// isTaken reports whether another source has created the table since the request began.
-func (t *Table) isTaken(now *schema.Table) bool {
-	comment, claim := now.Options.Comment, t.w.target.Claim
-	return t.schema == nil &&
-		(isOfAnother(now, t.source) || claim != "" && strings.HasPrefix(comment, ofDatabase) && !strings.HasPrefix(comment, claim))
+// checkNames fails if another source has taken the name of a new table, or of its keyspace, since the request began. The
+// next attempt gets a name of its own.
+func (t *Table) checkNames() error {
+	w, c := t.w, t.w.service.exec.Catalog()
+	k := c.Keyspaces[w.target.Keyspace]
+	if t.schema != nil || k == nil {
+		return nil
+	}
+	table, source := k.Tables.Get(t.name), w.target.Source
+	if table != nil && isOfAnother(table, t.measurement) {
+		return errSchemaChanged
+	}
+	if source.Database == "" {
+		return nil
+	}
+	if owner := ownerOf(c, k); owner.Database == "" || owner == source {
+		return nil
+	}
+	_, own := source.keyspaces()
+	return cmp.Or(w.service.CreateKeyspace(w.ctx, w.session, own), error(errSchemaChanged))
 }

@@ -149,7 +149,10 @@ func specOf(t *schema.Table, s selection) (spec storage.ReadSpec, err error) {
 		spec.Samples = s.floats.ID
 	}
 	for first, last := range s.periods() {
-		first, last = t.Series.TickOf(time.UnixMilli(first)), t.Series.TickOf(time.UnixMilli(last).Add(time.Millisecond-1))
+		first = t.Series.TickOf(time.UnixMilli(first).Add(t.Series.Unit - 1)) // no tick that begins earlier
+		if last = t.Series.TickOf(time.UnixMilli(last).Add(time.Millisecond - 1)); last < first {
+			continue
+		}
 		if desc {
 			first, last = last, first
 		}

@@ -16,14 +16,19 @@ func TestLongSeriesAreStreamed(t *testing.T) {
 	cluster.Exec("CREATE KEYSPACE down WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
 	cluster.Exec("CREATE TABLE down.samples (tags frozen<map<text, text>>, time timestamp, value double, PRIMARY KEY (tags, time)) " +
 		"WITH CLUSTERING ORDER BY (time DESC) AND series = {}")
+	cluster.Exec("CREATE KEYSPACE coarse WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	cluster.Exec("CREATE TABLE coarse.samples (tags frozen<map<text, text>>, time bigint, value double, PRIMARY KEY (tags, time)) " +
+		"WITH series = {'unit': 's'}")
 	values := make([]float64, samples)
 	for i := range values {
 		values[i] = float64(i)
 	}
-	for _, keyspace := range []string{"prometheus", "down"} {
+	for _, keyspace := range []string{"prometheus", "down", "coarse"} {
 		for host := range hosts {
 			c.want(c.writeTo(keyspace, seriesOf(fmt.Sprint("n host=", host), values...)), "204")
 		}
+		c.want(c.get("query", "keyspace", keyspace, "query", `count_over_time(n{host="0"}[3d])`, "time", fmt.Sprint(epoch+10*samples)),
+			fmt.Sprintf(`"%d"]`, samples))
 		for _, step := range []int{1000, 41_230} {
 			for query, value := range map[string]func(i int) int{ // of the step at sample i
 				"sum(n)":                                func(i int) int { return hosts * i },

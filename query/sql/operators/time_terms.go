@@ -1,6 +1,7 @@
 package operators
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -187,4 +188,45 @@ func BoundsTime(column, e *eval.Expr) bool {
 	t := timeTerms{column: column}
 	return slices.Contains([]string{"<", "<=", "=", ">=", ">"}, e.Op) &&
 		(t.isTime(e.Args[0]) && e.Args[1].Fixed() || t.isTime(e.Args[1]) && e.Args[0].Fixed())
+}
+
+// PeriodOf returns the ticks outside which a condition on a monotone function of a time column is false. It looks for
+// bounds only from one tick to another. Where it knows none, they are those of an int64.
+func PeriodOf(x *eval.Run, column, e *eval.Expr, from, to int64) (first, last int64) {
+	first, last = math.MinInt64, math.MaxInt64
+	if e.Op == "=" {
+		first, last = PeriodOf(x, column, eval.Compare(">=", e.Args[0], e.Args[1]), from, to)
+		after, before := PeriodOf(x, column, eval.Compare("<=", e.Args[0], e.Args[1]), from, to)
+		return max(first, after), min(last, before)
+	}
+	if t := (timeTerms{column: column}); !t.monotone(e) {
+		return first, last
+	}
+	holds := func(tick int64) bool {
+		b := &eval.Batch{N: 1}
+		b.Put(column.Index, intsOf(column.Type, []int64{tick}))
+		return len(x.Passing([]*eval.Expr{e}, b)) > 0
+	}
+	eval.Fails(func() { // then no bound is known
+		early := holds(from)
+		if early == holds(to) {
+			if !early {
+				first = to
+			}
+			return
+		}
+		for to-from > 1 {
+			if middle := from + (to-from)/2; holds(middle) == early {
+				from = middle
+			} else {
+				to = middle
+			}
+		}
+		if early {
+			last = from
+		} else {
+			first = to
+		}
+	})
+	return first, last
 }

@@ -53,6 +53,7 @@ func TestLoadSeries(t *testing.T) {
 		if out, err := load("--keyspace", "mixed"); err == nil || !strings.Contains(out, `database "two" follow those of "one"`) {
 			t.Errorf("%v: %s", err, out)
 		}
+		e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT a.v, b.v FROM mixed.m a, mixed_week.m b"), []string{"0|1"})
 	})
 
 	t.Run("line protocol", func(t *testing.T) {
