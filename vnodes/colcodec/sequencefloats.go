@@ -201,7 +201,8 @@ func (c *Cursor) eachFloat(dst []int64, p Precision) {
 	if form == unscaled {
 		c.rawFloats(dst, p)
 		return
-	} else if form == corrected {
+	}
+	if form == corrected {
 		exponent = c.Byte()
 	}
 	c.Require(exponent <= maxExponent)

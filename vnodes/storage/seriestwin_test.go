@@ -474,7 +474,7 @@ func (h *history) checkChunks() {
 		a := areaOf(key)
 		for _, e := range rows {
 			window := windowAt(&h.def, h.def.TimeAt(e.Clustering))
-			place := fmt.Sprint(key[fixedBytes:splitKey(key)], window)
+			place := fmt.Sprintf("%x %d", key[fixedBytes:splitKey(key)], window)
 			if other, seen := areas[place]; seen && other != a || a != window && a != window.period() {
 				h.t.Fatalf("the chunk %x has a row of window %d, which belongs elsewhere", key, window)
 			}
