@@ -19,7 +19,9 @@ var shapes = []struct {
 	{"sums of decimals", 12.5, func(r *rand.Rand) float64 { return float64(r.IntN(500))/10 + float64(r.IntN(500))/10 }},
 	{"a few readings", 4.5, func(r *rand.Rand) float64 { return math.Sqrt(float64(r.IntN(8))) }},
 	{"mostly small counts", 16.5, func(r *rand.Rand) float64 { return math.Floor(math.Exp(14 * r.Float64())) }},
-	{"any bits", 65, func(r *rand.Rand) float64 { return math.Float64frombits(r.Uint64() >> r.IntN(2) >> (r.IntN(3) / 2 * r.IntN(64))) }},
+	{"any bits", 65, func(r *rand.Rand) float64 {
+		return math.Float64frombits(r.Uint64() >> r.IntN(2) >> (r.IntN(3) / 2 * r.IntN(64)))
+	}},
 }
 
 func drawFloats(r *rand.Rand, n int, draw func(*rand.Rand) float64, p Precision) (values []int64) {
