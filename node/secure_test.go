@@ -77,6 +77,8 @@ var who = map[string]string{
 	"promWrite": "grants", "promQuery": "grants", "promQueryRange": "grants", "promSeries": "grants", "promLabels": "grants",
 	"promLabelValues": "grants", "promMetadata": "grants",
 	"promFormat": "logins", "promBuildInfo": "logins", "promRules": "logins", "promAlerts": "logins", "promExemplars": "logins",
+	"promTargets": "logins", "promTargetMetadata": "logins", "promScrapePools": "logins", "promAlertmanagers": "logins",
+	"promFlags": "logins", "promConfig": "logins", "promHealthy": "everybody", "promReady": "everybody",
 	"ringPlan": "logins", "planRecovery": "logins", "repairStatus": "logins", "tables": "logins", "history": "logins", "token": "logins",
 	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers", "scrub": "superusers", "hot": "superusers",
 	"tablespaces": "superusers", "planFailover": "logins", "failover": "superusers", "failback": "superusers",
