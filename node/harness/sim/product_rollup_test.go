@@ -96,7 +96,7 @@ func (r *productRun) checkRolled(x *productSeries, via int) {
 	for _, row := range r.seriesRows(via, t, query) {
 		got = append(got, fmt.Sprint(numbersIn(row)))
 	}
-	since := r.seriesRows(via, t, chooseSQL+"SELECT count(v) FROM TABLE WHERE at >= '2000-01-01'")
+	since := r.seriesRows(via, t, chooseSQL+"SELECT count(v) FROM TABLE WHERE at >= '1990-01-01'")
 	got, want = append(got, fmt.Sprint(numbersIn(since[0]))), append(want, fmt.Sprint([]int{len(x.rolled)}))
 	slices.Sort(got)
 	if slices.Sort(want); !slices.Equal(got, want) {
