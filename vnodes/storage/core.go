@@ -22,7 +22,7 @@ type engineCore struct {
 	logger   *slog.Logger
 	fatal    func(error)
 	mode     SyncMode
-	format   atomic.Int32          // what the format file says; raised under Engine.mu
+	format   atomic.Int32          // what the format file says
 	formatMu sync.Mutex            // held while it is raised
 	reading  sstable.ReaderOptions // of files, for scrubs
 
