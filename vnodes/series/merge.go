@@ -32,6 +32,7 @@ type Merger struct {
 	taken    int       // of all
 	full     [FullRuns]*source
 	needFull [FullRuns]bool
+	plain    []byte // the Rows of plain small chunks, until the walk begins
 	out      []row.Entry
 }
 
@@ -66,7 +67,7 @@ func (m *Merger) Reset(d *Definition, in Span, reverse, few bool) {
 	if few {
 		m.step = 1
 	}
-	m.sources, m.taken = m.sources[:0], 0
+	m.sources, m.taken, m.plain = m.sources[:0], 0, m.plain[:0]
 	for run := range FullRuns {
 		m.full[run], m.needFull[run] = m.newSource(), !in.IsEmpty()
 	}
@@ -125,16 +126,23 @@ func (m *Merger) AddHead(a, b HeadRows) {
 
 // AddSmall adds a copy of a small chunk, as AppendSmall wrote it.
 func (m *Merger) AddSmall(stored []byte) error {
-	s := m.newSource()
-	s.kept = append(s.kept[:0], stored...)
-	rows, chunk, last, err := splitSmall(s.kept)
-	if err != nil {
+	rows, chunk, last, err := splitSmall(stored)
+	if chunk == nil {
+		m.plain = append(m.plain, rows...)
 		return err
 	}
-	if chunk != nil {
-		return m.addChunk(s, chunk, last)
+	s := m.newSource()
+	s.kept = append(append(s.kept[:0], last...), chunk...)
+	return m.addChunk(s, s.kept[len(last):], s.kept[:len(last)])
+}
+
+// addPlain makes one source of the plain small chunks, of which a series may have hundreds.
+func (m *Merger) addPlain() (err error) {
+	s := m.newSource()
+	s.kept, m.plain = m.plain, s.kept[:0]
+	if s.buffer, err = Merged(Rows(s.kept).AppendTo(s.buffer[:0])); err != nil {
+		return err
 	}
-	s.buffer = rows.AppendTo(s.buffer[:0])
 	m.take(s)
 	m.sources = append(m.sources, s)
 	return nil
@@ -218,6 +226,11 @@ func (m *Merger) touch(s *source) (err error) {
 
 // prepare leaves the sources that are closed or have decoded rows, with the next full chunk of each run among them.
 func (m *Merger) prepare() error {
+	if len(m.plain) > 0 {
+		if err := m.addPlain(); err != nil {
+			return err
+		}
+	}
 	for i := 0; i < len(m.sources); {
 		s := m.sources[i]
 		if !s.isClosed() {

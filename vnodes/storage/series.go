@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,10 +46,13 @@ type seriesStore struct {
 	def  atomic.Pointer[series.Definition]
 	turn chan struct{} // capacity 1
 
+	closing *atomic.Bool // of the engine
+
 	dropped atomic.Int64 // the cut-off up to which windows were dropped
-	// passes bounds the number of each series' small chunks, and is above their numbers. It counts the packer's passes
-	// since one found no small chunk. The holder of turn has it.
-	passes uint64
+	// passes bounds the number of each series' small chunks, and none of them has it as its number. It counts the packer's
+	// passes since one found no small chunk. The holder of turn has it, and settledTo.
+	passes    uint64
+	settledTo vnodes.Token // where settleNextPart goes on
 
 	long atomic.Bool                // it may have long chunks
 	list atomic.Pointer[seriesList] // nil until series are sought by their tags
@@ -59,7 +63,7 @@ type seriesStore struct {
 	frozenEnd uint64       // its entries lie below this sequence
 	sequence  uint64       // of the next entry
 	written   time.Time    // when the last write came
-	unsettled time.Time    // since when there may be rows outside full chunks; zero: there are none
+	unsettled time.Time    // since when there may be rows outside full chunks, or since settleNextPart; zero: there are none
 	fresh     int          // rows that were written since then
 	widest    int          // the most series that a head had since then
 }
@@ -71,11 +75,9 @@ type seriesTables struct {
 	freeSpan spanFreer
 
 	stores       atomic.Pointer[map[row.StorageID]*seriesStore] // replaced under Engine.mu, never changed
-	headBytes    atomic.Int64                                   // of all heads, frozen ones too
-	headLimit    int64                                          // writers wait from here on
-	look         chan struct{}                                  // wakes the packer, capacity 1
-	round        atomic.Pointer[packRound]                      // the packer's next
-	allowFormat4 atomic.Bool                                    // see AllowSeriesFormat4
+	room         headRoom
+	look         chan struct{} // wakes the packer, capacity 1
+	allowFormat4 atomic.Bool   // see AllowSeriesFormat4
 
 	points, packs, small, full, chunkBytes, waits, drops atomic.Uint64
 }
@@ -98,8 +100,8 @@ func (st *seriesTables) wake() {
 func (st *seriesTables) init(core *engineCore, seals *seals, freeSpan spanFreer, headLimit int64) {
 	st.engineCore, st.seals, st.freeSpan = core, seals, freeSpan
 	st.stores.Store(&map[row.StorageID]*seriesStore{})
-	st.headLimit, st.look = headLimit, make(chan struct{}, 1)
-	st.round.Store(&packRound{done: make(chan struct{})})
+	st.room.init(headLimit)
+	st.look = make(chan struct{}, 1)
 }
 
 func (st *seriesTables) start() { st.jobs.Start(st.packer()) }
@@ -109,7 +111,7 @@ func (st *seriesTables) show(r *metrics.Registry) {
 		r.CounterFunc(name, help, func() float64 { return float64(v.Load()) })
 	}
 	r.GaugeFunc("nodedb_series_head_bytes", "Memory used by the rows of series tables that are not packed into chunks yet.",
-		func() float64 { return float64(st.headBytes.Load()) })
+		func() float64 { return float64(st.room.bytes.Load()) })
 	count("nodedb_series_rows_total", "Rows written to series tables on this node.", &st.points)
 	count("nodedb_series_head_waits_total", "Writes to series tables that waited for the head to be packed.", &st.waits)
 	count("nodedb_series_packs_total", "Times that the head of a series table was packed into chunks.", &st.packs)
@@ -156,8 +158,9 @@ func parseSeriesEntry(b []byte) (*series.Definition, error) {
 	return d, nil
 }
 
-func newSeriesStore(id row.StorageID, d *series.Definition) *seriesStore {
-	s := &seriesStore{id: id, turn: make(chan struct{}, 1), passes: unknownPasses}
+func (st *seriesTables) newStore(id row.StorageID, d *series.Definition) *seriesStore {
+	s := &seriesStore{id: id, turn: make(chan struct{}, 1), passes: unknownPasses + rand.Uint64N(unknownPasses)}
+	s.closing, s.settledTo = &st.closing, vnodes.MinToken
 	s.dropped.Store(series.NoCutoff)
 	s.def.Store(d)
 	return s
@@ -171,7 +174,7 @@ func (st *seriesTables) load(o *Options) (err error) {
 		var d *series.Definition
 		if d, err = parseSeriesEntry(value); err == nil {
 			id := tableOf([]byte(name[len(seriesPrefix):]))
-			stores[id] = newSeriesStore(id, d)
+			stores[id] = st.newStore(id, d)
 		}
 		return err == nil
 	})
@@ -241,7 +244,7 @@ func (st *seriesTables) define(id row.StorageID, d series.Definition) error {
 			return errors.New("it is an ordinary table, or has no window")
 		}
 		stores := maps.Clone(st.all())
-		stores[id] = newSeriesStore(id, &d)
+		stores[id] = st.newStore(id, &d)
 		st.stores.Store(&stores)
 		return st.verdict(st.db.Set(seriesKey(id), seriesEntry(&d), pebble.NoSync)) // its rows come later in the log
 	}
@@ -298,7 +301,7 @@ func (st *seriesTables) forget(id row.StorageID) {
 // releaseHead requires the mu of the head's table.
 func (st *seriesTables) releaseHead(h **series.Head) {
 	if *h != nil {
-		st.headBytes.Add(-int64((*h).Bytes()))
+		st.room.bytes.Add(-int64((*h).Bytes()))
 		*h = nil
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -124,7 +125,7 @@ func TestHeadIsBoundedAndLosesNothing(t *testing.T) {
 				if err := applySeries(e, points(i*each, (i+1)*each, key)); err != nil {
 					t.Error(err)
 				}
-				if n := e.series.headBytes.Load(); n > 2*limit {
+				if n := e.series.room.bytes.Load(); n > 2*limit {
 					t.Errorf("the heads take %d bytes", n)
 				}
 				if n := len(values(readAll(t, e, partition(seriesTable, key)))); n != int(i+1)*each {
@@ -140,6 +141,54 @@ func TestHeadIsBoundedAndLosesNothing(t *testing.T) {
 	if n := countPoints(t, e); n != writers*batches*each {
 		t.Errorf("%d points after a power loss", n)
 	}
+	check(t, e.Close())
+}
+
+// A pack of many series may take longer than a write's timeout.
+func TestWritersAdvanceWithThePacker(t *testing.T) {
+	const limit = 16 << 20
+	e := openSeriesTest(t, disk.Crashable(), gauges(), limit)
+	arrived, proceed := make(chan struct{}), make(chan struct{})
+	disable := must(fault.Enable("storage/pack-commit", func() error {
+		select {
+		case arrived <- struct{}{}:
+			<-proceed
+		case <-proceed: // it is closed
+		}
+		return nil
+	}))
+	written := 0
+	write := func() error {
+		var keys []string
+		for range 100 {
+			keys, written = append(keys, fmt.Sprintf("%0200d", written)), written+1
+		}
+		return applySeries(e, points(0, 1, keys...))
+	}
+	for !e.series.room.isHalfFull() {
+		check(t, write())
+	}
+	<-arrived
+	for !e.series.room.isFull() {
+		check(t, write())
+	}
+	waiting := make(chan error, 1)
+	go func() { waiting <- write() }()
+	for range 10 { // of about twenty batches
+		proceed <- struct{}{}
+		<-arrived
+	}
+	select {
+	case err := <-waiting:
+		check(t, err)
+	case <-time.After(time.Minute):
+		t.Error("a write waits for the end of the pack")
+	}
+	if packs := e.series.packs.Load(); packs != 0 {
+		t.Errorf("%d packs have ended", packs)
+	}
+	disable()
+	close(proceed)
 	check(t, e.Close())
 }
 
@@ -171,7 +220,7 @@ func TestDroppedSeriesTableLeavesNothing(t *testing.T) {
 	}
 	check(t, e.dropper.dropAbsent())
 	eachSeriesEntry(t, e, func(key, _ []byte) { t.Errorf("%x is left", key) })
-	if n := e.series.headBytes.Load(); n != 0 {
+	if n := e.series.room.bytes.Load(); n != 0 {
 		t.Errorf("the heads take %d bytes", n)
 	}
 	check(t, e.Close())
@@ -341,6 +390,51 @@ func TestSmallChunksAreMergedInTiers(t *testing.T) {
 	}
 	if rewritten > 8*packs {
 		t.Errorf("%d rows were written for %d", rewritten, packs)
+	}
+	check(t, e.Close())
+}
+
+// A restart must not reuse the numbers of small chunks, and a failed pack must lose nothing.
+func TestWideHeadsAreSettledInTurns(t *testing.T) {
+	fs := disk.Crashable()
+	e := openSeriesTest(t, fs, gauges(), 0)
+	var keys []string
+	for i := range wideSeries {
+		keys = append(keys, fmt.Sprint(i))
+	}
+	const packs = 40
+	for n := range int64(packs) {
+		s := e.series.all()[seriesTable]
+		check(t, applySeries(e, points(n, n+1, keys...)))
+		s.mu.Lock()
+		s.unsettled = time.Now().Add(-settleEvery / 10)
+		s.mu.Unlock()
+		commits := 0
+		disable := must(fault.Enable("storage/pack-commit", func() error {
+			if commits++; n%7 == 3 && commits == 1+int(n%2) {
+				return errPackStopped
+			}
+			return nil
+		}))
+		if err := e.series.pack(context.Background(), s, false); !errors.Is(err, errPackStopped) {
+			check(t, err)
+		}
+		if disable(); n == 2 || n == 5 {
+			check(t, e.Close())
+			e = openSeriesTest(t, fs, gauges(), 0)
+		}
+		if got := countPoints(t, e); got != int(n+1)*len(keys) {
+			t.Fatalf("%d points after pack %d", got, n)
+		}
+	}
+	small := 0
+	eachSeriesEntry(t, e, func(key, _ []byte) {
+		if areaOf(key) == areaSmall {
+			small++
+		}
+	})
+	if written := int(e.series.small.Load()); small > 8*len(keys) || small < 2*len(keys) || written > packs*len(keys) {
+		t.Errorf("%d small chunks are left of %d", small, written)
 	}
 	check(t, e.Close())
 }

@@ -156,21 +156,6 @@ func (st *seriesTables) prepareHeads(w *write, points []series.Batch) error {
 	return st.awaitHeadRoom()
 }
 
-// awaitHeadRoom is the back-pressure of series tables. It fails if the packer does.
-func (st *seriesTables) awaitHeadRoom() error {
-	for waited := false; st.headBytes.Load() >= st.headLimit; waited = true {
-		if !waited {
-			st.waits.Add(1)
-		}
-		round := st.round.Load()
-		st.wake()
-		if <-round.done; round.err != nil {
-			return round.err
-		}
-	}
-	return nil
-}
-
 // admitHeads is admitAgain and unseal for the tables of batches, which have no mutations.
 func (st *seriesTables) admitHeads(w *write) error {
 	for i := range w.heads.list {
@@ -219,11 +204,11 @@ func (st *seriesTables) addToHead(s *seriesStore, b *series.Batch) (rows int) {
 	s.head.Add(s.def.Load(), b)
 	rows = s.head.Rows() - before
 	s.sequence, s.fresh, s.widest, s.written = s.sequence+1, s.fresh+rows, max(s.widest, s.head.Series()), time.Now()
-	total := st.headBytes.Add(int64(s.head.Bytes() - bytes))
+	st.room.bytes.Add(int64(s.head.Bytes() - bytes))
 	if s.unsettled.IsZero() {
 		s.unsettled = s.written
 		st.wake() // it sets its timer
-	} else if total >= st.headLimit/2 || isRipe(s.head) {
+	} else if st.room.isHalfFull() || isRipe(s.head) {
 		st.wake()
 	}
 	return rows

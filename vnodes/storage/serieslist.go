@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -68,6 +69,7 @@ type seriesList struct {
 type listState struct {
 	names      []series.Name // ascending
 	times      []growingSpan // for each name
+	hasSmall   bool          // the small chunks are covered
 	covered    []windowSpan  // which neither overlap nor touch
 	cutoff     int64         // series that end before it may be missing
 	overflowed time.Time     // zero: it has not
@@ -177,7 +179,8 @@ func (l *seriesList) addHead(view series.HeadView) {
 	l.add(some)
 }
 
-// cover adds the series of some windows, unless another reader has.
+// cover adds the series of some windows, unless another reader has. An area of a million series may take longer than
+// any read may, so a read that has timed out still finishes the area, and leaves less to the next.
 func (l *seriesList) cover(ctx context.Context, db *pebble.DB, t *table, in windowSpan) error {
 	select {
 	case l.covering <- struct{}{}:
@@ -193,20 +196,34 @@ func (l *seriesList) cover(ctx context.Context, db *pebble.DB, t *table, in wind
 	if err != nil {
 		return err
 	}
-	if st.covered == nil {
+	if !st.hasSmall {
 		l.addHead(w.heads[0])
-		l.addArea(ctx, w, areaSmall)
+		l.addArea(w, areaSmall)
+		l.mu.Lock()
+		l.hasSmall = w.err == nil
+		l.mu.Unlock()
 	}
-	w.eachArea(in.first.period(), in.last.period(), func(a area) { l.addArea(ctx, w, a) })
+	w.eachArea(in.first.period(), in.last.period(), func(a area) {
+		if !st.covers(a, a) && w.goesOn(ctx) {
+			l.addArea(w, a)
+			l.noteCovered(windowSpan{a, a}, w.err)
+		}
+	})
 	w.eachArea(in.first, in.last, func(a area) {
-		if !st.covers(a, a) {
-			l.addArea(ctx, w, a)
-			l.noteCovered(windowSpan{in.first, a}, w.err) // so that a query which times out leaves less to the next
+		if !st.covers(a, a) && w.goesOn(ctx) {
+			l.addArea(w, a)
+			l.noteCovered(windowSpan{in.first, a}, w.err)
 		}
 	})
 	err = w.close()
 	l.noteCovered(in, err)
 	return err
+}
+
+// goesOn ends the walk with the error of a context, if it has one.
+func (w *seriesWalk) goesOn(ctx context.Context) bool {
+	w.err = cmp.Or(w.err, ctx.Err())
+	return w.err == nil
 }
 
 func (l *seriesList) noteCovered(in windowSpan, failed error) {
@@ -227,7 +244,7 @@ func (l *seriesList) noteCovered(in windowSpan, failed error) {
 }
 
 // addArea adds the series of an area, and leaves an error in the walk.
-func (l *seriesList) addArea(ctx context.Context, w *seriesWalk, a area) {
+func (l *seriesList) addArea(w *seriesWalk, a area) {
 	var found []listedSeries
 	var c series.Chunk
 	var prefix []byte
@@ -238,8 +255,10 @@ func (l *seriesList) addArea(ctx context.Context, w *seriesWalk, a area) {
 	for ok := it.SeekGE(appendArea(nil, w.t.id, a)); w.valid(it, ok) && areaOf(it.Key()) == a && size <= maxListBytes; ok = it.Next() {
 		if key := it.Key(); prefix == nil || !bytes.HasPrefix(key, prefix) {
 			name, _, ok := parseName(nil, key)
-			if w.err = ctx.Err(); !ok {
+			if !ok {
 				w.err = unknownMarker(key)
+			} else if w.t.series.closing.Load() {
+				w.err = ErrClosed
 			}
 			found, prefix = append(found, listedSeries{name, noTimes}), append(prefix[:0], key[:splitKey(key)]...)
 			size += listedBytes + len(name.Key)

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -75,6 +76,30 @@ func compareByTags(t *testing.T, e *Engine, mix *rand.Rand, from int64) {
 	spec.Keys = keys
 	if got := values(readAll(t, e, spec)); !slices.Equal(got, want) {
 		t.Fatalf("by tags %q\nfiltered %q", got, want)
+	}
+}
+
+// timingOut is a context that ends as soon as anyone asks.
+type timingOut struct{ context.Context }
+
+func (timingOut) Err() error { return context.DeadlineExceeded }
+
+func TestAReadThatTimesOutLeavesLessToTheNext(t *testing.T) {
+	e := openSeriesTest(t, disk.Crashable(), gauges(), 0)
+	defer func() { check(t, e.Close()) }()
+	table := e.tables.Load().kinds.get(seriesTable)
+	check(t, applySeries(e, points(0, 2000, hostKey(1))))
+	check(t, applySeries(e, points(0, 1, hostKey(2), hostKey(3))))
+	check(t, e.series.pack(context.Background(), table.series, false))
+	l, all := table.series.currentList(), windowSpan{firstWindow, lastWindow}
+	if err := l.cover(timingOut{context.Background()}, e.db, table, all); !errors.Is(err, context.DeadlineExceeded) {
+		t.Error(err)
+	}
+	if st := l.state(); !st.hasSmall || len(st.names) != 2 || st.covers(all.first, all.last) {
+		t.Errorf("after a timeout: %+v", st)
+	}
+	if check(t, l.cover(context.Background(), e.db, table, all)); len(l.state().names) != 3 {
+		t.Errorf("%d series", len(l.state().names))
 	}
 }
 

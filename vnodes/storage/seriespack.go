@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -30,7 +31,8 @@ const (
 	blindRows, blindBytes = series.FullRows / maxSmallChunks, maxChunkBytes / 4 / maxSmallChunks
 	// packBytes of chunks are written as one batch, unless one series has more.
 	packBytes = 256 << 10
-	// unknownPasses is seriesStore.passes while there may be small chunks of an earlier process.
+	// seriesStore.passes is at least unknownPasses while there may be small chunks of an earlier process. It begins at
+	// random, so that it doesn't repeat their numbers.
 	unknownPasses = 1 << 62
 )
 
@@ -51,6 +53,7 @@ type packer struct {
 	smalls     *pebble.Iterator // only moves forward
 	fulls      *pebble.Iterator // ends with each batch; nil: not open
 	settle     bool
+	wide       bool // see serieswide.go
 	tookSmalls bool
 
 	packScratch
@@ -122,15 +125,17 @@ func (p *packer) packFrozen(settle bool) (err error) {
 	s := p.s
 	s.mu.RLock()
 	view, end, some := s.frozen.View(), s.frozenEnd, s.frozen != nil
+	p.wide = !settle && isWide(s.frozen)
 	s.mu.RUnlock()
 	if !some && !settle {
 		return nil
 	}
-	if err := p.pass(view, settle); err != nil {
-		return err
+	var settled *vnodes.Range
+	if settle {
+		settled = &allTokens
 	}
-	if settle && p.tookSmalls {
-		_ = p.batch.DeleteRange(appendArea(nil, s.id, areaSmall), appendArea(nil, s.id, areaSmall+1), nil)
+	if err := p.pass(view, settled); err != nil {
+		return err
 	}
 	if some {
 		_ = p.batch.DeleteRange(appendLogKey(nil, s.id, 0), appendLogKey(nil, s.id, end), nil)
@@ -138,30 +143,46 @@ func (p *packer) packFrozen(settle bool) (err error) {
 	if t := p.owner.tables.Load().kinds.get(s.id); t != nil {
 		defer t.counted.Store(nil) // other chunks have other write times to lose
 	}
-	return p.commit(func() {
+	err = p.commit(func() {
 		if some {
 			p.owner.releaseHead(&s.frozen)
 			p.owner.packs.Add(1)
 		}
 	})
+	if err != nil || !p.wide {
+		return err
+	}
+	return p.settleNextPart()
 }
 
-// pass goes through the series of a head and, to settle, those with small chunks.
-func (p *packer) pass(view series.HeadView, settle bool) (err error) {
-	id := p.s.id
-	p.smalls, err = p.owner.db.NewIter(&pebble.IterOptions{
-		LowerBound: appendArea(nil, id, areaSmall), UpperBound: appendArea(nil, id, areaSmall+1),
-	})
-	if err != nil {
+// pass packs the series of a head. If some tokens are to be settled, which must include the head's, it leaves them no
+// small chunks. The caller commits its last batch.
+func (p *packer) pass(view series.HeadView, settled *vnodes.Range) (err error) {
+	lower, upper := appendArea(nil, p.s.id, areaSmall), appendArea(nil, p.s.id, areaSmall+1)
+	whole := settled == nil || *settled == allTokens
+	if !whole {
+		lower, upper = areaBounds(p.s.id, areaSmall, *settled)
+	}
+	if p.smalls, err = p.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.smalls.Close(), p.closeFulls()) }()
-	p.settle, p.tookSmalls = settle, false
+	p.owner.room.packedUpTo(vnodes.MinToken)
+	defer p.owner.room.packedUpTo(vnodes.MaxToken)
+	p.settle, p.tookSmalls = settled != nil, false
 	p.s.list.Load().addHead(view)
-	if !p.smalls.First() && p.smalls.Error() == nil {
+	if !p.smalls.First() && p.smalls.Error() == nil && whole {
 		p.s.passes = 0
 	}
 	p.s.passes++
+	if err = p.packEach(view); err == nil && p.settle && p.tookSmalls {
+		_ = p.batch.DeleteRange(lower, upper, nil)
+	}
+	return err
+}
+
+// packEach goes through the series of a head and, to settle, those with small chunks.
+func (p *packer) packEach(view series.HeadView) (err error) {
 	var room [16]series.HeadRows
 	var ahead []series.HeadRows // of the first names
 	for names := view.Names(); err == nil; {
@@ -171,7 +192,7 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 		var name series.Name
 		var head series.HeadRows
 		ok := false
-		if settle && p.smalls.Valid() {
+		if p.settle && p.smalls.Valid() {
 			if name, p.room, ok = parseName(p.room, p.smalls.Key()); !ok {
 				return unknownMarker(p.smalls.Key())
 			}
@@ -183,6 +204,7 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 		}
 		if err = p.packSeries(name, head); err == nil && p.batch.Len() >= packBytes {
 			err = errors.Join(p.closeFulls(), p.commit(nil))
+			p.owner.room.packedUpTo(name.Token)
 		}
 	}
 	return err
@@ -265,7 +287,8 @@ func (p *packer) packSeries(name series.Name, head series.HeadRows) error {
 	p.prefix = append(appendArea(p.prefix[:0], p.s.id, areaSmall), p.escaped...)
 	kept := p.def.Kept()
 	p.rows, p.arena = head.AppendTo(p.rows[:0], p.def, kept), p.arena[:0]
-	if !p.settle && p.s.passes <= maxSmallChunks && len(p.rows) < blindRows && series.RowBytes(p.rows) < blindBytes {
+	few := p.wide && len(p.rows) <= wideRows || p.s.passes <= maxSmallChunks && len(p.rows) < blindRows
+	if !p.settle && few && series.RowBytes(p.rows) < blindBytes {
 		var err error
 		if p.rows, err = series.Merged(p.rows); err != nil || len(p.rows) == 0 {
 			return err

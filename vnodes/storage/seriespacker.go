@@ -34,25 +34,17 @@ func isRipe(h *series.Head) bool {
 	return h != nil && (h.Rows() >= max(ripeRows, h.Series()*series.FullRows) || h.Longest() >= 4*ripeRows)
 }
 
-// packRound is one look of the packer at all tables. Writers that lack room wait for one.
-type packRound struct {
-	done chan struct{}
-	err  error // set before done is closed
-}
-
 // packer returns the job that packs heads.
 func (st *seriesTables) packer() background.Job {
 	failing := false
 	step := func(ctx context.Context, run *background.Run) error {
-		round := st.round.Swap(&packRound{done: make(chan struct{})})
-		var wait time.Duration
-		wait, round.err = st.packDue(ctx)
-		close(round.done)
-		err := st.unlessEnding(round.err)
+		wait, failure := st.packDue(ctx)
+		st.room.announce(failure)
+		err := st.unlessEnding(failure)
 		if err != nil && !failing {
 			st.logger.Warn("storage: cannot pack the rows of a series table; retrying", "err", err)
 		}
-		if failing = round.err != nil; failing {
+		if failing = failure != nil; failing {
 			wait = packRetry
 		}
 		if wait > 0 {
@@ -75,7 +67,7 @@ func (st *seriesTables) packDue(ctx context.Context) (wait time.Duration, err er
 	for _, s := range st.sortedStores() {
 		pack, settleIn, bytes := s.due(time.Now())
 		switch {
-		case st.tables.Load().kinds.get(s.id) == nil && st.headBytes.Load() < st.headLimit:
+		case st.tables.Load().kinds.get(s.id) == nil && !st.room.isFull():
 			continue // the kinds of its columns are not known yet
 		case pack || settleIn == 0:
 			errs = append(errs, st.packIfDue(ctx, s))
@@ -86,7 +78,7 @@ func (st *seriesTables) packDue(ctx context.Context) (wait time.Duration, err er
 			wait = shortPause
 		}
 	}
-	if largest != nil && st.headBytes.Load() >= st.headLimit/2 {
+	if largest != nil && st.room.isHalfFull() {
 		errs = append(errs, st.pack(ctx, largest, false))
 	}
 	return wait, errors.Join(errs...)

@@ -488,7 +488,7 @@ func (h *history) checkChunks() {
 		}
 		last = slices.Clone(key)
 	})
-	if n := h.e.series.headBytes.Load(); n != 0 {
+	if n := h.e.series.room.bytes.Load(); n != 0 {
 		h.t.Fatalf("the heads of a settled table take %d bytes", n)
 	}
 }
