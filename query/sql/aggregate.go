@@ -144,7 +144,9 @@ func (k *block) window(name string, e *syntax.Expr) *eval.Expr {
 		w.End = k.bound(w, over.End)
 	}
 	if eval.FoldOf(name) != nil {
-		w.Call = k.fold(name, e)
+		if w.Call = k.fold(name, e); !k.hasGroupBy {
+			k.orderByNanos(w.Call)
+		}
 	} else {
 		w.Call = k.positional(name, e)
 	}

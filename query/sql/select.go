@@ -27,6 +27,7 @@ type block struct {
 	guard        *guard // nil outside of conditional expressions
 	inOuterJoin  bool   // the block is its ON
 	unguarded    bool   // its subqueries run for all rows, as those of a FULL JOIN must
+	hasGroupBy   bool
 	groupings    []groupingCall
 	groupedParts map[string]*eval.Expr // see bindGroupedParts
 	allowsSets   bool                  // set-returning functions may be called before the groups
@@ -61,7 +62,7 @@ func (k *block) enter(c clause) (before clause) {
 
 func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s *scope) relation {
 	k := b.newBlock(from, s)
-	k.windows = sel.Windows
+	k.windows, k.hasGroupBy = sel.Windows, len(sel.Group) > 0
 	k.where(sel.Where)
 	k.groupedParts = map[string]*eval.Expr{}
 	k.bindGroupedParts(sel.Group, sel.Items)

@@ -165,18 +165,55 @@ func (r *SeriesRead) endOfOrder(order []eval.Order, rows int) *SeriesEnd {
 
 // orderByNanos lets first and last tell apart the points of one millisecond, in a table that has their nanoseconds.
 func (k *block) orderByNanos(c *eval.Call) {
-	if extremeOf[c.Name] == "" || c.User != nil {
+	if extremeOf[c.Name] == "" || c.User != nil || !slices.ContainsFunc(k.Scans, func(s *Scan) bool { return s.Table.HasNanos() }) {
 		return
 	}
 	at := c.Args[1].Relabelled()
-	for _, s := range k.Scans {
-		if !s.Table.HasNanos() || s.time() != at {
-			continue
+	if nanos := k.nanosOf(k.node, at); nanos != nil {
+		c.Args[1] = eval.CallWithNanos(at, nanos)
+	}
+}
+
+// nanosOf returns the column of a node that has the nanoseconds of a series table's time, or nil. It makes subqueries
+// pass them on beside the time.
+func (b *binder) nanosOf(n operators.Node, at *eval.Expr) (nanos *eval.Expr) {
+	if at.Op != eval.OpColumn || !operators.Outputs(n).Has(at.Index) {
+		return nil
+	}
+	switch n := n.(type) {
+	case *Scan:
+		if n.Table.HasNanos() && n.time() == at {
+			return n.selectorOf(schema.NanosColumn)
 		}
-		if nanos := s.selectorOf(schema.NanosColumn); nanos != nil && operators.Outputs(k.node).Has(nanos.Index) {
-			c.Args[1] = eval.CallWithNanos(at, nanos)
+	case *operators.Shared:
+		if nanos = b.nanosOf(n.Input, at); nanos != nil {
+			n.Columns = n.Columns.Or(eval.SetOf(nanos.Index))
+		}
+		return nanos
+	case *operators.Project:
+		if i := slices.Index(n.As, at.Index); i >= 0 {
+			return b.passOn(n, b.nanosOf(n.Input, n.Exprs[i].Relabelled()))
 		}
 	}
+	for _, input := range n.Shape().Inputs {
+		if nanos = b.nanosOf(*input, at); nanos != nil && operators.Outputs(n).Has(nanos.Index) {
+			return nanos
+		}
+	}
+	return nil
+}
+
+// passOn returns a projection's copy of a column, which it makes once. nil gives nil.
+func (b *binder) passOn(p *operators.Project, column *eval.Expr) *eval.Expr {
+	if column == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(p.Exprs, column.Equal); i >= 0 {
+		return b.columns[p.As[i]]
+	}
+	copied := b.columnFor(schema.NanosColumn, column.Type, column)
+	p.Exprs, p.As = append(slices.Clip(p.Exprs), column), append(slices.Clip(p.As), copied.Index)
+	return copied
 }
 
 // distinctOn is a DISTINCT ON right above a scan: only the first row for each value of Per is used.

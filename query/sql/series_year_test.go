@@ -105,6 +105,16 @@ func TestFirstAndLastSeeNanoseconds(t *testing.T) {
 		c.gives("SELECT concat_ws(' ', first(v, time), last(v, time), count(*)) FROM t WHERE k = 4", "6100 5199 300")
 		c.gives("SELECT last(v, time) FROM t WHERE k IN (1, 4)", "5199")
 		c.gives("SELECT last(v, time) FROM t GROUP BY time_bucket('1 day', time)", "2199")
+		const ends = "concat_ws(' ', first(v, at), last(v, at))"
+		c.gives("SELECT "+ends+" FROM (SELECT v, time AS at FROM t) s", "3100 2199")
+		c.gives("WITH s AS (SELECT v, time AS at FROM (SELECT * FROM t WHERE k < 4) u) SELECT "+ends+" FROM s", "3100 2199")
+		c.gives("WITH s AS (SELECT k, v, time FROM t) SELECT concat_ws(' ', first(a.v, a.time), last(b.v, b.time)) "+
+			"FROM s a JOIN s b ON a.time = b.time AND a.k < 3 AND b.k > 2", "1100 5199")
+		c.gives("SELECT DISTINCT last(v, time) FROM (SELECT * FROM t) s ORDER BY last(v, time)", "2199")
+		c.gives("SELECT DISTINCT concat_ws(' ', first(v, time) OVER (), last(v, time) OVER ()) FROM t", "3100 2199")
+		c.gives("SELECT DISTINCT last(count(*), time) OVER () FROM t GROUP BY time", "6")
+		c.gives("SELECT last(n, time) FROM (SELECT time, count(*) AS n FROM t GROUP BY 1) s", "6")
+		c.gives("SELECT last(n, time) FROM (SELECT DISTINCT time, v % 1000 AS n FROM t) s", "199")
 		c.settle("t")
 	}
 	if plan := c.must("EXPLAIN SELECT last(v, time) FROM t GROUP BY k"); !strings.Contains(plan, "from the last 1 of each series") {
