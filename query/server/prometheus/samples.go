@@ -94,7 +94,13 @@ type series struct {
 // usedSeries implements storage.Series for one selector.
 type usedSeries struct {
 	*series
-	windows float64
+	use
+}
+
+// use is how the engine goes through a selector's samples.
+type use struct {
+	windows float64  // of a function, that have the same sample
+	thinner *thinner // nil: it requires all
 }
 
 func (s usedSeries) Labels() labels.Labels { return s.labels }
@@ -104,20 +110,24 @@ func (s usedSeries) Iterator(reuse chunkenc.Iterator) chunkenc.Iterator {
 	if !ok {
 		it = new(iterator)
 	}
-	*it = iterator{series: *s.series, windows: s.windows, i: -1, room: it.room, charged: it.charged}
-	it.visit()
+	*it = iterator{series: *s.series, use: s.use, i: -1, room: it.room, charged: it.charged}
+	if it.visit(); it.thinner.pays(it.batch) {
+		it.room = append(it.room[:0], it.samples...) // other selectors share the first samples
+		it.samples = it.thinner.thin(it.room)
+	}
 	return it
 }
 
 // iterator implements chunkenc.Iterator. All its histograms have float counts.
 type iterator struct {
 	series // a copy, whose batch is replaced
-	i      int
-	err    error
+	use
+	i   int
+	err error
 
-	windows, visits float64
-	room            []sample // for later batches
-	charged         int      // bytes of the largest of them
+	visits  float64
+	room    []sample // for later batches
+	charged int      // bytes of the largest of them
 }
 
 // visit counts the samples of a new batch.
@@ -146,7 +156,9 @@ func (it *iterator) readFrom(at int64) {
 		it.key = nil
 	}
 	it.order(false)
-	it.visit()
+	if it.visit(); it.thinner.pays(it.batch) {
+		it.samples = it.thinner.thin(it.samples)
+	}
 }
 
 // settle reads on until the iterator stands on a sample or at the end, and returns which.

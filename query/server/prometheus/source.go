@@ -67,7 +67,11 @@ func (s *source) Select(ctx context.Context, _ bool, hints *storage.SelectHints,
 	if err := s.chargeUse(list, hints, repeated); err != nil {
 		return storage.ErrSeriesSet(err)
 	}
-	return &seriesSet{rest: list, windows: windowsOf(hints)}
+	set := &seriesSet{rest: list, use: use{windows: windowsOf(hints)}}
+	if !movesSteps(s.expr) {
+		set.thinner = thinnerOf(hints)
+	}
+	return set
 }
 
 // selectionOf leaves out the samples between the steps, if those are far apart and the hints say where they are.
@@ -182,7 +186,7 @@ func tooManySeries() error {
 type seriesSet struct {
 	current *series
 	rest    []*series
-	windows float64 // of a function, that have the same sample
+	use
 }
 
 func (s *seriesSet) Next() bool {
@@ -193,6 +197,6 @@ func (s *seriesSet) Next() bool {
 	return true
 }
 
-func (s *seriesSet) At() storage.Series                { return usedSeries{s.current, s.windows} }
+func (s *seriesSet) At() storage.Series                { return usedSeries{s.current, s.use} }
 func (s *seriesSet) Err() error                        { return nil }
 func (s *seriesSet) Warnings() annotations.Annotations { return nil }

@@ -2,9 +2,15 @@ package prometheus_test
 
 import (
 	"fmt"
+	"math"
+	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/prompb"
 
 	"github.com/nodedb/nodedb/node/nodetest"
 )
@@ -47,6 +53,46 @@ func TestLongSeriesAreStreamed(t *testing.T) {
 				c.want(c.get("query_range", "keyspace", keyspace, "query", query, "start", fmt.Sprint(epoch+2000),
 					"end", fmt.Sprint(epoch+10*(samples-1)), "step", fmt.Sprint(step)), `200…"values":[`+want[1:]+"]")
 			}
+		}
+	}
+}
+
+// The modifier @ anywhere in a query turns thinning off.
+func TestThinningChangesNoAnswer(t *testing.T) {
+	_, c := start(t)
+	r := rand.New(rand.NewPCG(71, 1))
+	const samples = 30_000
+	for host, rarity := range []int{10, 300, 5000} { // of each kind of irregularity
+		s, at, v := seriesOf(fmt.Sprint("n host=", host)), int64(epoch*1000), 0.0
+		for range samples {
+			at, v = at+9990+r.Int64N(20), v+r.Float64()
+			sample := prompb.Sample{Timestamp: at, Value: v}
+			switch r.IntN(6 * rarity) {
+			case 0:
+				v = 0
+			case 1:
+				at += r.Int64N(100_000)
+			case 2:
+				at += r.Int64N(10_000_000) / 10_000 * 1000
+			case 3:
+				sample.Value = math.Float64frombits(value.StaleNaN)
+			case 4:
+				sample.Value = []float64{math.NaN(), math.Inf(1), 0, math.Copysign(0, -1)}[r.IntN(4)]
+			}
+			s.Samples = append(s.Samples, sample)
+		}
+		c.want(c.write(s), "204")
+	}
+	for range 60 {
+		step := 200 + r.IntN(5000)
+		width := []int{step, step + 15, 4 * step, step / 3}[r.IntN(4)]
+		function := []string{"rate", "increase", "max_over_time", "min_over_time"}[r.IntN(4)]
+		query, from := fmt.Sprintf("%s(n[%ds] offset %dms)", function, width, r.IntN(100_000)), fmt.Sprint(epoch+r.IntN(10_000))
+		ask := func(query string) string {
+			return c.get("query_range", "query", query, "start", from, "end", fmt.Sprint(epoch+11*samples), "step", fmt.Sprint(step))
+		}
+		if got, want := ask(query+" or none"), ask(query+" or none @ 1"); got != want || !strings.Contains(got, `"values"`) {
+			t.Fatalf("%s from %s by %d:\ngot  %.2000s\nwant %.2000s", query, from, step, got, want)
 		}
 	}
 }
