@@ -370,6 +370,28 @@ func TestSourcesWithTheSameNameStayApart(t *testing.T) {
 		`[["Line protocol: database \"d\", policy \"\", measurement \"湿度\""]]`)
 }
 
+func TestSourcesThatShareAKeyspaceGetAWarning(t *testing.T) {
+	s := sender{t: t, url: nodetest.Start(t).URL()}
+	warning := func(db string) string {
+		r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/write?db="+db, strings.NewReader("m v=1"))
+		answer, err := http.DefaultClient.Do(r)
+		if err != nil || answer.Body.Close() != nil || answer.StatusCode != http.StatusNoContent {
+			t.Fatal(answer, err)
+		}
+		return answer.Header.Get("Nodedb-Warning")
+	}
+	s.expect(204, "/write?keyspace=old_db", "m v=1")
+	if text := warning("old-db") + warning("old-db"); text != "" {
+		t.Errorf("the only source: %s", text)
+	}
+	_, own, _ := strings.Cut(warning("old.db"), "create the keyspace ")
+	s.rows("CREATE KEYSPACE "+own+" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "[]")
+	if text := warning("old.db") + warning("old-db"); text != "" {
+		t.Errorf("after the separation: %s", text)
+	}
+	s.rows("SELECT count(*) FROM "+own+".m", "[[1]]")
+}
+
 // The comments are those that a restore under another name, and a rename, leave.
 func TestCommentsOfOtherNamesDivertNoPoints(t *testing.T) {
 	s := sender{t: t, url: nodetest.Start(t).URL()}

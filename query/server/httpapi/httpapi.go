@@ -166,7 +166,7 @@ type Server struct {
 
 	undos, rowsUndone atomic.Int64
 
-	warnedOfTimes atomic.Int64 // the last minute in which the log did: senders repeat their mistake with each batch
+	warnedOfPoints atomic.Int64 // the last minute in which the log did: senders repeat their mistake with each batch
 }
 
 // New makes a server. Nil Catalog, Ring and Metrics leave their routes out.

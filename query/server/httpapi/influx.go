@@ -181,6 +181,8 @@ func (s *Server) linesTarget(r *http.Request) (target ingest.Target, precision t
 		source, claims := ingest.SourceOf(database, policy), false
 		if target.Keyspace, claims = s.opts.Ingest.KeyspaceOf(source); claims {
 			target.Source = source
+		} else {
+			target.Sharer = source
 		}
 	}
 	target.Level, p = s.levelOfPoints(r)
@@ -223,7 +225,7 @@ func (s *Server) takeLines(w http.ResponseWriter, r *http.Request) *Problem {
 	res, err := points.Commit()
 	if res.Warning != "" && res.Written > 0 {
 		w.Header().Set(WarningHeader, res.Warning)
-		if minute := time.Now().Unix() / 60; s.warnedOfTimes.Swap(minute) != minute {
+		if minute := time.Now().Unix() / 60; s.warnedOfPoints.Swap(minute) != minute {
 			s.opts.Logger.Warn("points of line protocol look wrong", "why", res.Warning, "keyspace", target.Keyspace, "client", r.RemoteAddr)
 		}
 	}

@@ -119,7 +119,7 @@ func (a *activeSeries) lacksRoom(now time.Time, series int) bool {
 	return a.limit > 0 && a.used+series > a.limit
 }
 
-// freeDeleted forgets the series that were deleted, through whichever node. It goes through the recent series, so it runs
+// freeDeleted forgets the series that were deleted, through whichever node. It goes through their deletions, so it runs
 // only near the limit, and for at most a twentieth of the time.
 func (s *Service) freeDeleted(ctx context.Context, now time.Time) {
 	a := &s.active
@@ -154,7 +154,7 @@ func (s *Service) freeDeleted(ctx context.Context, now time.Time) {
 // deletedSeries returns the hashes of a table's series that were deleted whole since a write time.
 func (s *Service) deletedSeries(ctx context.Context, t *schema.Table, since int64) (map[uint64]bool, error) {
 	deleted := map[uint64]bool{}
-	onlyHeaders := storage.ReadSpec{Slices: []storage.Slice{{Start: []byte{0xFF}}}} // behind all times
+	onlyHeaders := storage.ReadSpec{Slices: []storage.Slice{{Start: []byte{0xFF}, End: []byte{0xFF}}}} // so no rows are sought
 	var page row.PageReader
 	err := s.exec.ReadPages(ctx, consistency.LocalQuorum, t, onlyHeaders, func(b []byte) (*row.Position, error) {
 		for page.Reset(b); ; {

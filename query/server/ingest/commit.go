@@ -21,6 +21,9 @@ import (
 func (w *Writer) Commit() (Result, error) {
 	err := w.commit()
 	w.service.written.Add(int64(w.result.Written))
+	if w.result.Written > 0 && w.target.Sharer != (Source{}) {
+		w.result.Warning = cmp.Or(w.result.Warning, w.service.warnOfSharing(w.target.Sharer))
+	}
 	if err == nil { // else the sender repeats them
 		w.service.rejected.Add(int64(w.result.Rejected))
 	}

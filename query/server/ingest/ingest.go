@@ -72,6 +72,7 @@ type Service struct {
 	active   activeSeries
 	changing chan struct{} // held while a request changes the schema
 	buffers  sync.Pool     // of *buffers
+	sharers  sync.Map      // the first Target.Sharer that has written to each keyspace
 
 	written, rejected atomic.Int64 // points
 }
@@ -95,6 +96,7 @@ func New(o Options) *Service {
 type Target struct {
 	Keyspace string
 	Source   Source // that the comments of new tables name; none: the keyspace is not its alone
+	Sharer   Source // in place of Source, if the keyspace takes the points of all sources with its name
 	Table    string // the request's only table, if it is known beforehand
 	Level    consistency.Level
 	// Unit is that of the times given to Add. Tables that are created for a unit below a millisecond get time_nanos.

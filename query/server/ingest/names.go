@@ -51,6 +51,14 @@ func SourceOf(database, policy string) Source {
 	return Source{database, policy}
 }
 
+// String names the source in ASCII, which an HTTP header requires.
+func (s Source) String() string {
+	if s.Policy == "" {
+		return fmt.Sprintf("database %+q", s.Database)
+	}
+	return fmt.Sprintf("database %+q with policy %+q", s.Database, s.Policy)
+}
+
 // keyspaces returns the name of the source's keyspace, and the one that it has if that is taken.
 func (s Source) keyspaces() (name, own string) {
 	if name = Name(s.Database); s.Policy != "" {
@@ -113,6 +121,18 @@ func (s *Service) KeyspaceOf(source Source) (name string, claims bool) {
 		return name, owner == source
 	}
 	return own, true
+}
+
+// warnOfSharing returns a warning if another source has written to the same keyspace through this node. Nothing says
+// which of them the keyspace was made for, so both keep it.
+func (s *Service) warnOfSharing(source Source) string {
+	name, own := source.keyspaces()
+	first, _ := s.sharers.LoadOrStore(name, source)
+	if first == source {
+		return ""
+	}
+	return fmt.Sprintf("the points of %v and of %v mix in the keyspace %s; to separate the latter's from now on, "+
+		"create the keyspace %s", first, source, name, own)
 }
 
 // measurement returns the table of a measurement.
