@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"runtime"
 	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -43,6 +45,8 @@ const (
 	FileBytes = 2 << 20
 	// maxExports is how many files a node makes at once.
 	maxExports = 4
+	// minYielding is the bytes a second below which requests don't slow a source down, so that a topology change ends.
+	minYielding = 8 << 20
 	// pausePoll is how often a target asks whether its pause still holds.
 	pausePoll = time.Second
 )
@@ -178,12 +182,12 @@ func (f *File) ask(t rpc.Transport, from rpc.Peer, request []byte, timeout time.
 
 // FileSource answers requests for files.
 type FileSource struct {
-	Export   func(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error)
-	Await    func(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
-	Ring     func() uint64   // the epoch of the ring that is applied here
-	Now      func() int64    // unix seconds
-	Throttle *throttle.Limit // bytes a second to all targets together; 0: no bound
-	Gave     func(bytes int)
+	Export func(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error)
+	Await  func(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
+	Ring   func() uint64     // the epoch of the ring that is applied here
+	Now    func() int64      // unix seconds
+	Pacer  *background.Pacer // its throttle of streaming holds for all targets together
+	Gave   func(bytes int)
 
 	turns   chan struct{}
 	running sync.WaitGroup
@@ -210,7 +214,7 @@ func (g *FileSource) Close() { g.running.Wait() }
 
 func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 	if len(in.Body) == 1 && in.Body[0] == pauseVersion {
-		return (&File{Bytes: buf, Pause: g.pause(0)}).encode(in.Body), nil
+		return (&File{Bytes: buf, Pause: g.pause(0, 0)}).encode(in.Body), nil
 	}
 	var r FileRequest
 	if err := r.decode(in.Body); err != nil {
@@ -229,9 +233,10 @@ func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 	case <-ctx.Done():
 		return nil, &rpc.RemoteError{Code: rpc.CodeExpired, Message: "stream: the request timed out in the queue"}
 	}
-	if rate, _ := g.Throttle.Rate(); rate > 0 {
+	if rate, _ := g.Pacer.Streaming.Rate(); rate > 0 {
 		r.Bytes = int(min(int64(r.Bytes), rate)) // no burst of more than a second
 	}
+	begun := time.Now()
 	file, stop, err := g.Export(ctx, &storage.ReadSpec{Storage: r.Table, Range: r.Range, After: r.After, Now: g.Now(), ByteLimit: r.Bytes, WorkLimit: r.Bytes}, buf)
 	if err != nil {
 		return nil, err
@@ -240,11 +245,18 @@ func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 		return nil, &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: ring, Message: fmt.Sprintf("stream: this node has the ring of epoch %d", ring)}
 	}
 	g.Gave(len(file))
-	return (&File{Bytes: file, Stop: stop, Pause: g.pause(len(file))}).encode(in.Body), nil
+	return (&File{Bytes: file, Stop: stop, Pause: g.pause(len(file), time.Since(begun))}).encode(in.Body), nil
 }
 
-// pause accounts for bytes that are given now. Pauses that aren't worth a timer add up.
-func (g *FileSource) pause(n int) time.Duration {
-	owed, _ := g.Throttle.Book(time.Now(), 0, func(perSecond float64) time.Duration { return throttle.Cost(n, perSecond) })
+// pause accounts for bytes that are given now, and took so long to export. Pauses that aren't worth a timer add up.
+// Beside requests, exports get a twentieth of the cores. took includes the waits for the disk, so a busy disk slows them too.
+func (g *FileSource) pause(n int, took time.Duration) time.Duration {
+	var yielded time.Duration
+	if g.Pacer.Requested() {
+		yielded = min(took*(1+background.RestFactor)/time.Duration(runtime.GOMAXPROCS(0)), throttle.Cost(n, minYielding))
+	}
+	owed, _ := g.Pacer.Streaming.Book(time.Now(), 0, func(perSecond float64) time.Duration {
+		return max(yielded, throttle.Cost(n, perSecond))
+	})
 	return owed.Truncate(leastWait)
 }

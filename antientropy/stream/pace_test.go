@@ -3,6 +3,7 @@ package stream
 import (
 	"context"
 	"errors"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,7 +12,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -240,9 +240,9 @@ func TestChangedThrottleEndsAPause(t *testing.T) {
 // A target waits on another node than the one whose throttle changes.
 func TestChangedThrottleEndsAStreamingPause(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, k *kit) {
-		var limit throttle.Limit
+		g := &FileSource{Pacer: new(background.Pacer)}
+		limit := &g.Pacer.Streaming
 		limit.Set(1)
-		g := &FileSource{Throttle: &limit}
 		s, peers := k.session()
 		g.Register(k.nodes[1].net)
 		defer g.Close()
@@ -251,7 +251,7 @@ func TestChangedThrottleEndsAStreamingPause(t *testing.T) {
 			change, want time.Duration
 		}{{5, time.Hour, 5 * time.Second}, {3600, 2500 * time.Millisecond, 3 * time.Second}} {
 			change, began := time.AfterFunc(c.change, func() { limit.Set(1 << 20) }), time.Now()
-			if err := AwaitTurn(t.Context(), s.Transport, peers[0].Addr, began.Add(g.pause(c.bytes))); err != nil {
+			if err := AwaitTurn(t.Context(), s.Transport, peers[0].Addr, began.Add(g.pause(c.bytes, 0))); err != nil {
 				t.Fatal(err)
 			}
 			if got := time.Since(began).Round(time.Second); got != c.want {
@@ -260,6 +260,31 @@ func TestChangedThrottleEndsAStreamingPause(t *testing.T) {
 			change.Stop()
 		}
 	})
+}
+
+func TestStreamingYieldsToRequests(t *testing.T) {
+	cores := time.Duration(runtime.GOMAXPROCS(0))
+	for _, c := range []struct {
+		name       string
+		rate       int64
+		busy       bool
+		took, want time.Duration
+	}{
+		{"idle", 100 * minYielding, false, 10 * time.Millisecond * cores, 10 * time.Millisecond},
+		{"busy", 100 * minYielding, true, 10 * time.Millisecond * cores, 200 * time.Millisecond},
+		{"overloaded", 100 * minYielding, true, time.Minute * cores, time.Second},
+		{"unlimited", 0, true, time.Minute, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := &FileSource{Pacer: new(background.Pacer)}
+			if g.Pacer.Streaming.Set(c.rate); c.busy {
+				g.Pacer.Touch()
+			}
+			if got := g.pause(minYielding, c.took); got != c.want {
+				t.Errorf("%s: a pause of %v, want %v", c.name, got, c.want)
+			}
+		})
+	}
 }
 
 // Pages take long on a busy machine, which must not stop a repair.

@@ -37,7 +37,7 @@ func (tm *Manager) openStreaming() error {
 	tm.received = tm.Metrics.Counter("nodedb_stream_received_bytes_total",
 		"Bytes of SSTables streamed from other nodes.")
 	tm.source = &stream.FileSource{
-		Export: tm.export, Await: tm.Cluster.Await, Now: tm.Clock.Seconds, Throttle: &tm.Pacer.Streaming,
+		Export: tm.export, Await: tm.Cluster.Await, Now: tm.Clock.Seconds, Pacer: tm.Pacer,
 		Ring: func() uint64 { return tm.Cluster.View().Ring.Epoch() },
 		Gave: func(bytes int) { sent.Add(float64(bytes)) },
 	}
