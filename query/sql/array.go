@@ -190,6 +190,8 @@ func (k *block) subscript(e *syntax.Expr) *eval.Expr {
 		return k.function("[]", x, at)
 	case x.Type.Kind == types.JSON:
 		return k.function("#>", x, k.function("ARRAY", k.convert(k.expr(e.Args[1]), text)))
+	case x.Type.Kind == types.Map && !k.isStoredElement(e):
+		return eval.ValueOfKey(x, k.as(e.Args[1], x.Type.Elems[0]))
 	}
 	return k.selector(e)
 }

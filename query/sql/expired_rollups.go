@@ -70,13 +70,13 @@ func (s *Scan) groupsByTime(keys []*eval.Expr) bool {
 }
 
 func (s *Scan) noteBuckets(keys []*eval.Expr) {
-	if s.hasExpired() && s.groupsByTime(keys) {
+	if s.hasExpired() && !s.withRollups && s.groupsByTime(keys) {
 		s.lacksExpired = "they are used only by a plain GROUP BY of the table itself, without joins, grouping sets, " +
-			"unions or a WITH query that is read twice"
+			"DISTINCT, unions or a WITH query that is read twice"
 	}
 }
 
-// noteBucketsBelow is noteBuckets for the scans whose time has another column above a UNION ALL or a shared WITH query.
+// noteBucketsBelow is noteBuckets for the scans whose time has another column above a subquery, a union or a shared WITH query.
 func (b *binder) noteBucketsBelow(n operators.Node, keys []*eval.Expr) {
 	b.check()
 	n, over := below(n)
@@ -85,7 +85,17 @@ func (b *binder) noteBucketsBelow(n operators.Node, keys []*eval.Expr) {
 	case *Scan:
 		n.aggregated = true
 		n.noteBuckets(keys)
-	case *operators.Group: // it is rewritten or noted by itself
+	case *operators.Group:
+		if len(n.Calls) == 0 { // as for DISTINCT; another is rewritten or noted by itself
+			var inner []*eval.Expr
+			for _, key := range keys {
+				inner = append(inner, substitute(key, n.As, n.Keys))
+			}
+			b.noteBucketsBelow(n.Input, inner)
+		}
+	case *operators.Lateral:
+		b.noteBucketsBelow(n.Input, keys)
+		b.noteBucketsBelow(n.Sub, keys)
 	case *operators.Shared:
 		b.noteBucketsBelow(n.Input, keys)
 	default:

@@ -54,6 +54,14 @@ func (k *block) selector(e *syntax.Expr) *eval.Expr {
 	return c
 }
 
+// isStoredElement reports whether m[key] is of a table's own column, with a constant key. A scan can compute that.
+func (k *block) isStoredElement(e *syntax.Expr) bool {
+	var scan *Scan
+	_, stored := k.asCQL(e.Args[0], &scan)
+	key, ok := k.asCQL(e.Args[1], &scan)
+	return stored && ok && !hasPart(key, isCQLColumn)
+}
+
 // asCQL translates an expression over the columns of one scan.
 func (k *block) asCQL(e *syntax.Expr, scan **Scan) (cql.Expr, bool) {
 	var args []cql.Expr

@@ -169,6 +169,9 @@ func (k *block) orderByNanos(c *eval.Call) {
 		return
 	}
 	at := c.Args[1].Relabelled()
+	if at.Op == eval.OpCast && at.Type.Equal(eval.Timestamptz) && at.Args[0].Type.Equal(types.TimestampType) {
+		at = at.Args[0]
+	}
 	if nanos := k.nanosOf(k.node, at); nanos != nil {
 		c.Args[1] = eval.CallWithNanos(at, nanos)
 	}
@@ -190,6 +193,10 @@ func (b *binder) nanosOf(n operators.Node, at *eval.Expr) (nanos *eval.Expr) {
 			n.Columns = n.Columns.Or(eval.SetOf(nanos.Index))
 		}
 		return nanos
+	case *operators.Lateral:
+		if nanos = b.nanosOf(n.Sub, at); nanos != nil {
+			return nanos
+		}
 	case *operators.Project:
 		if i := slices.Index(n.As, at.Index); i >= 0 {
 			return b.passOn(n, b.nanosOf(n.Input, n.Exprs[i].Relabelled()))

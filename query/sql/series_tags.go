@@ -29,7 +29,7 @@ func (k *block) tagByArrow(e *syntax.Expr) *eval.Expr {
 	}
 	element := *e
 	element.Text = "[]"
-	return k.selector(&element)
+	return k.subscript(&element)
 }
 
 // tagOf returns the name in tags['name'], or "" if a selector is anything else. A masked tag is not the stored one.

@@ -42,6 +42,14 @@ func TestNoAggregateLeavesOutExpiredPointsSilently(t *testing.T) {
 		c.refuses("SELECT count(*) FROM t x GROUP BY "+key, nil, "their rollups cannot answer")
 		c.warns("SELECT count(*) FROM t x WHERE at > now() - interval '1 day' GROUP BY "+key, "")
 	}
+	for _, from := range []string{
+		"(VALUES ('a')) hosts (h), LATERAL (SELECT at FROM t WHERE tags['host'] = h) s", "(SELECT DISTINCT at, v FROM t) s",
+	} {
+		c.refuses("SELECT count(*) FROM "+from+" GROUP BY time_bucket('1 day', at)", nil, "their rollups cannot answer")
+		c.warns("SELECT count(*) FROM "+from+" WHERE "+since(0), "this result leaves them out")
+	}
+	c.gives("SELECT sum(n) FROM (SELECT count(*) AS n FROM (SELECT DISTINCT time_bucket('1 day', at) AS d FROM t) s "+
+		"GROUP BY date_trunc('month', d)) months", "10")
 	all := "SELECT concat_ws(' ', count(*), avg(v), max(v), last(v, at)) FROM t WHERE " + since(0)
 	c.gives(all, "481 5 5 5")
 	c.gives(all+" AND v <> 'NaN'", "480 5 5 5")
@@ -111,6 +119,8 @@ func TestFirstAndLastSeeNanoseconds(t *testing.T) {
 		c.gives("WITH s AS (SELECT k, v, time FROM t) SELECT concat_ws(' ', first(a.v, a.time), last(b.v, b.time)) "+
 			"FROM s a JOIN s b ON a.time = b.time AND a.k < 3 AND b.k > 2", "1100 5199")
 		c.gives("SELECT DISTINCT last(v, time) FROM (SELECT * FROM t) s ORDER BY last(v, time)", "2199")
+		c.gives("SELECT "+ends+" FROM generate_series(1, 3) n, LATERAL (SELECT v, time AS at FROM t WHERE k = n) s", "3100 2199")
+		c.gives("SELECT last(v, time::timestamptz) FROM t", "2199")
 		c.gives("SELECT DISTINCT concat_ws(' ', first(v, time) OVER (), last(v, time) OVER ()) FROM t", "3100 2199")
 		c.gives("SELECT DISTINCT last(count(*), time) OVER () FROM t GROUP BY time", "6")
 		c.gives("SELECT last(n, time) FROM (SELECT time, count(*) AS n FROM t GROUP BY 1) s", "6")
@@ -120,6 +130,24 @@ func TestFirstAndLastSeeNanoseconds(t *testing.T) {
 	if plan := c.must("EXPLAIN SELECT last(v, time) FROM t GROUP BY k"); !strings.Contains(plan, "from the last 1 of each series") {
 		t.Errorf("last reads more than the end: %s", plan)
 	}
+}
+
+func TestMaskedNanosecondsCountAsZero(t *testing.T) {
+	c := start(t, 1, 1, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
+	c.runAll("CREATE TABLE t (k int, time timestamp, time_nanos int MASKED WITH mask_null(), v int, PRIMARY KEY (k, time, time_nanos))"+
+		" WITH series = {}", "CREATE ROLE masked", "GRANT SELECT ON t TO masked",
+		"INSERT INTO t (k, time, time_nanos, v) VALUES (1, 1, 9, 1)", "INSERT INTO t (k, time, time_nanos, v) VALUES (1, 2, 0, 2)")
+	c.session = query.Session{Keyspace: "ks", Identity: "masked"}
+	c.gives("SELECT concat_ws(' ', first(v, time), last(v, time), max(time_nanos)) FROM t", "1 2")
+}
+
+func TestTagsOfViewsAndSubqueries(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.runAll(taggedPoints+" WITH series = {}", "CREATE VIEW vw AS SELECT * FROM t",
+		"INSERT INTO t (tags, at, v) VALUES ({'host': 'a', 'rack': 'r'}, 1, 1)", "INSERT INTO t (tags, at, v) VALUES ({'host': 'b'}, 1, 2)")
+	c.gives("SELECT v FROM vw WHERE tags->>'host' = 'b'", "2")
+	c.gives("WITH s AS (SELECT tags, max(v) FROM t GROUP BY tags) SELECT string_agg(coalesce(tags['rack'], '-'), '' ORDER BY max) FROM s", "r-")
+	c.gives("SELECT string_agg(tags->>n, '' ORDER BY v, n) FROM t, (VALUES ('host'), ('rack'), (NULL)) names (n)", "arb")
 }
 
 func TestBucketsInATimeZone(t *testing.T) {

@@ -160,7 +160,7 @@ func parseSeriesEntry(b []byte) (*series.Definition, error) {
 
 func (st *seriesTables) newStore(id row.StorageID, d *series.Definition) *seriesStore {
 	s := &seriesStore{id: id, turn: make(chan struct{}, 1), passes: unknownPasses + rand.Uint64N(unknownPasses)}
-	s.closing, s.settledTo = &st.closing, vnodes.MinToken
+	s.closing, s.settledTo = &st.closing, vnodes.Token(rand.Uint64()&^1) // any but MaxToken: restarts must starve no tokens
 	s.dropped.Store(series.NoCutoff)
 	s.def.Store(d)
 	return s
@@ -303,6 +303,7 @@ func (st *seriesTables) releaseHead(h **series.Head) {
 	if *h != nil {
 		st.room.bytes.Add(-int64((*h).Bytes()))
 		*h = nil
+		st.room.announce(nil)
 	}
 }
 

@@ -203,8 +203,10 @@ func (p *packer) packEach(view series.HeadView) (err error) {
 			return p.smalls.Error()
 		}
 		if err = p.packSeries(name, head); err == nil && p.batch.Len() >= packBytes {
-			err = errors.Join(p.closeFulls(), p.commit(nil))
-			p.owner.room.packedUpTo(name.Token)
+			if err = errors.Join(p.closeFulls(), p.commit(nil)); err == nil {
+				p.owner.room.packedUpTo(name.Token)
+				p.owner.room.announce(nil)
+			}
 		}
 	}
 	return err

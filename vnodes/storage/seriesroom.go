@@ -44,7 +44,6 @@ func (r *headRoom) announce(err error) {
 func (r *headRoom) packedUpTo(token vnodes.Token) {
 	left := (math.MaxInt64 - float64(token)) / math.MaxUint64
 	r.withheld.Store(int64(left * float64(r.limit/4)))
-	r.announce(nil)
 }
 
 // awaitHeadRoom waits until a write may add to the heads. It fails if the packer does.

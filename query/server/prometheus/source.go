@@ -84,13 +84,14 @@ func (s *source) selectionOf(hints *storage.SelectHints, matchers []*labels.Matc
 	return what
 }
 
-// movesSteps reports whether some selector is evaluated at other times than the query's steps, apart from an offset.
+// movesSteps reports whether some selector is evaluated at other times than the query's steps, apart from an offset, or
+// looks beyond its range.
 func movesSteps(node parser.Node) bool {
 	switch n := node.(type) {
 	case *parser.SubqueryExpr:
 		return true
 	case *parser.VectorSelector:
-		return n.Timestamp != nil || n.StartOrEnd != 0
+		return n.Timestamp != nil || n.StartOrEnd != 0 || n.Anchored || n.Smoothed
 	}
 	for child := range parser.ChildrenIter(node) {
 		if movesSteps(child) {

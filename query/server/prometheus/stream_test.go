@@ -87,7 +87,12 @@ func TestThinningChangesNoAnswer(t *testing.T) {
 		step := 200 + r.IntN(5000)
 		width := []int{step, step + 15, 4 * step, step / 3}[r.IntN(4)]
 		function := []string{"rate", "increase", "max_over_time", "min_over_time"}[r.IntN(4)]
-		query, from := fmt.Sprintf("%s(n[%ds] offset %dms)", function, width, r.IntN(100_000)), fmt.Sprint(epoch+r.IntN(10_000))
+		modifier := ""
+		if !strings.HasSuffix(function, "_time") {
+			modifier = []string{"", "", "", "anchored", "smoothed"}[r.IntN(5)]
+		}
+		query := fmt.Sprintf("%s(n[%ds] %s offset %dms)", function, width, modifier, r.IntN(100_000))
+		from := fmt.Sprint(epoch + r.IntN(10_000))
 		ask := func(query string) string {
 			return c.get("query_range", "query", query, "start", from, "end", fmt.Sprint(epoch+11*samples), "step", fmt.Sprint(step))
 		}

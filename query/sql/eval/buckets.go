@@ -5,7 +5,6 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // firstMonday is 1970-01-05. Buckets without months are counted from it.
@@ -107,8 +106,11 @@ func WithNanos(ms, nanos int64) int64 {
 	return ms*1e6 + min(max(nanos, 0), 1e6-1)
 }
 
-// CallWithNanos applies WithNanos to a timestamp in milliseconds and an int.
+// CallWithNanos applies WithNanos to a timestamp in milliseconds and an int. A mask may have made that NULL.
 func CallWithNanos(ms, nanos *Expr) *Expr {
-	f := &Function{OpWithNanos, []*types.Type{ms.Type, nanos.Type}, bigint, of2(WithNanos)}
-	return f.Call(ms, nanos)
+	return call(OpWithNanos, bigint, byRow(1, func(out *Vector, args []*Vector, i int) {
+		if out.I[i] = WithNanos(args[0].I[i], 0); !args[1].Null[i] {
+			out.I[i] = WithNanos(args[0].I[i], args[1].I[i])
+		}
+	}), ms, nanos)
 }

@@ -205,6 +205,21 @@ func Elements(v *Vector) *Vector {
 	return elementsOf(v, 0)[last]
 }
 
+// ValueOfKey gives a map's value for a key, or NULL.
+func ValueOfKey(of, key *Expr) *Expr {
+	return call("[]", of.Type.Elems[1], byRow(2, func(out *Vector, args []*Vector, i int) {
+		out.needs(elementsBytes(args[0], i))
+		entries := elementsOf(args[0], i)
+		for k := range entries[0].Null {
+			if compare(entries[0], k, args[1], i) == 0 {
+				out.Set(i, entries[1], k)
+				return
+			}
+		}
+		out.Null[i] = true
+	}), of, key)
+}
+
 // Contains says whether a value is among a collection's elements of the type Elems[part].
 func Contains(op string, collection, element *Expr, part int) *Expr {
 	return call(op, boolean, func(out *Vector, args []*Vector) {
