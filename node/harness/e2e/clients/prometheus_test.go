@@ -25,7 +25,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
-var prometheusBinary = flag.String("prometheus", "", "`BINARY` of Prometheus 3, for TestPrometheus; it takes a minute")
+var prometheusBinary = flag.String("prometheus", "", "`BINARY` of Prometheus 3.9 or later, for TestPrometheus; it takes a minute")
 
 const (
 	scrapeEvery = 200 * time.Millisecond
@@ -37,6 +37,7 @@ const prometheusConfig = `
 global: {scrape_interval: %v, scrape_timeout: %[1]v}
 scrape_configs:
   - job_name: shop
+    scrape_native_histograms: true
     always_scrape_classic_histograms: true
     static_configs: [{targets: ["%s"]}]
 remote_write:
@@ -205,7 +206,7 @@ func startPrometheus(t *testing.T, target *shop, writeTo string) string {
 		t.Fatal(err)
 	}
 	process := exec.CommandContext(t.Context(), *prometheusBinary, "--config.file", config, "--storage.tsdb.path", dir,
-		"--web.listen-address", address+":9090", "--enable-feature", "native-histograms", "--log.level", "warn")
+		"--web.listen-address", address+":9090", "--log.level", "warn")
 	process.Stderr = t.Output()
 	if err := process.Start(); err != nil {
 		t.Fatal(err)
