@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -196,6 +197,30 @@ func TestStartIsBounded(t *testing.T) {
 	p.Values = [][]byte{[]byte(strings.Repeat("x", 1<<20))}
 	if err != nil || e.Start(context.Background(), s, large.ID, p, nil) {
 		t.Error(err, "a large write was started")
+	}
+}
+
+// A burst of slices may all turn out large.
+func TestFewSlicesAreStarted(t *testing.T) {
+	_, n, _ := smallTable(t)
+	silent := &silentNode{oneNode: n}
+	e, s := NewEngine(silent, plainOptions()), &Session{Keyspace: "ks"}
+	prepared, err := e.Prepare(context.Background(), s, "SELECT * FROM t WHERE k = 1", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	prepared.Plan.Body.(*plan.Select).LargestPage.Store(1)
+	for range 2 {
+		started := 0
+		for started < 512 && e.Start(context.Background(), s, prepared.ID, testParams(), func(*Result, error) {}) {
+			started++
+		}
+		for _, end := range silent.waiting {
+			end()
+		}
+		if silent.waiting = nil; started != 64 {
+			t.Errorf("%d slices were started", started)
+		}
 	}
 }
 

@@ -18,6 +18,8 @@ import (
 const (
 	maxStartedWrites = 4096
 	maxStartedReads  = 512
+	// maxStartedSlices of the reads may be of slices. Any of those may turn out large, and it is not shed as on a worker.
+	maxStartedSlices = 64
 	// maxStartedBytes bounds the values of a write that is started, which is one of one partition: together such writes stay below half of the replica's queue.
 	maxStartedBytes = 16 << 10
 	// maxStartedMemory bounds what such a write is charged: literals and functions add to its values.
@@ -34,7 +36,7 @@ type Panicked struct {
 func (p *Panicked) Error() string { return fmt.Sprintf("internal error: %v", p.Value) }
 
 // starts counts what is started and not ended.
-type starts struct{ reads, writes atomic.Int64 }
+type starts struct{ reads, slices, writes atomic.Int64 }
 
 // Start begins a plain write, or a read of one row or a small slice, without a goroutine that waits for it. done is called once, with what Run would have given, from whichever
 // goroutine brought the last answer; params are Start's until then, and the result is Start's again when done returns. False: not this plan, or not now, or it is refused: ask Run, done is not called.
@@ -193,19 +195,28 @@ func (x *Executor) startRead(ctx context.Context, p *plan.Plan, sel *plan.Select
 	if x.started.reads.Load() >= maxStartedReads || sel.AsOf.Versions() || checkReadLevel(params.Level) != nil || ctx.Err() != nil {
 		return false
 	}
+	if !sel.OneRow() && x.started.slices.Load() >= maxStartedSlices {
+		return false
+	}
 	s := newStartedRead()
 	s.x, s.ctx, s.plan, s.params, s.done = x, ctx, p, params, done // the rest of the request is zero
 	if !s.open(sel) {
 		s.release()
 		return false
 	}
-	x.started.reads.Add(1)
+	s.count(1)
 	if page, ok := s.atHand(); ok {
 		s.take(page, nil)
 		return true
 	}
 	s.fetch()
 	return true
+}
+
+func (s *startedRead) count(n int64) {
+	if s.x.started.reads.Add(n); !s.walk.sel.OneRow() {
+		s.x.started.slices.Add(n)
+	}
 }
 
 // atHand gives the first page where the cluster needs no time for it.
@@ -261,7 +272,7 @@ func (s *startedRead) take(page []byte, err error) {
 		s.fetch()
 		return
 	}
-	s.x.started.reads.Add(-1)
+	s.count(-1)
 	s.done(res, err)
 	s.release()
 }
