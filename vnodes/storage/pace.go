@@ -24,6 +24,8 @@ type pace struct {
 	next  atomic.Int64  // when what was admitted so far is through, ns
 	look  chan struct{} // there may be more or less to flush or compact, capacity 1
 	slept atomic.Uint64
+
+	sleeping atomic.Int64 // callers of await
 }
 
 // changed is called when memtables or L0 have changed. It must not block.
@@ -79,11 +81,13 @@ func (p *pace) reserve(size int, now time.Time) time.Duration {
 		return 0
 	}
 	cost := int64(float64(size) / float64(rate) * float64(time.Second))
+	// The debt beyond the longest wait is forgiven. That bound grows with the writers, or each would add to the rate.
+	most := paceMostWait * time.Duration(1+p.sleeping.Load())
 	for {
 		next := p.next.Load()
 		begin := max(next, now.UnixNano())
-		if p.next.CompareAndSwap(next, min(begin+cost, now.UnixNano()+int64(paceMostWait))) {
-			return min(time.Duration(begin-now.UnixNano()), paceMostWait)
+		if p.next.CompareAndSwap(next, min(begin+cost, now.UnixNano()+int64(most))) {
+			return min(time.Duration(begin-now.UnixNano()), most)
 		}
 	}
 }
@@ -95,6 +99,8 @@ func (p *pace) await(size int) {
 	}
 	if wait := p.reserve(size, time.Now()); wait > 0 {
 		p.slept.Add(1)
+		p.sleeping.Add(1)
+		defer p.sleeping.Add(-1)
 		time.Sleep(wait)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -42,6 +43,27 @@ func TestReserve(t *testing.T) {
 	if got := fmt.Sprint(waits); got != "[0s 250ms 500ms 750ms 1s 0s]" {
 		t.Errorf("waits: %s", got)
 	}
+}
+
+func TestSeveralWritersShareThePace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const writers, batches = 8, 10
+		var p pace
+		var all sync.WaitGroup
+		p.rate.Store(paceSlowest)
+		begun := time.Now()
+		for i := range writers {
+			all.Go(func() {
+				time.Sleep(time.Duration(i) * time.Millisecond)
+				for range batches {
+					p.await(paceSlowest)
+				}
+			})
+		}
+		if all.Wait(); time.Since(begun) < writers*batches/2*time.Second {
+			t.Errorf("what takes %d s was written in %v", writers*batches, time.Since(begun))
+		}
+	})
 }
 
 // starved is a disk on which compactions make no table until they may; flushes do.
