@@ -6,7 +6,6 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
-	"runtime"
 	"unique"
 
 	"github.com/nodedb/nodedb/query/sql"
@@ -127,11 +126,8 @@ func writeBlockFile(fs disk.FS, name string, header []byte, columns []Column) er
 	for _, c := range columns {
 		parts = append(parts, c.Data)
 	}
-	n, err := f.Write(bytes.Join(parts, nil))
-	if err == nil && runtime.GOOS == "linux" { // elsewhere, SyncTo waits for the disk
-		// This starts the writeback. Left to the kernel, it comes a gigabyte at a time, and stalls the commit log's syncs.
-		_, err = f.SyncTo(int64(n))
-	}
+	_, err = f.Write(bytes.Join(parts, nil))
+	startWriteback(f.Fd())
 	return errors.Join(err, f.Close())
 }
 
