@@ -12,7 +12,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -143,14 +142,19 @@ func TestStartedSlices(t *testing.T) {
 // silentNode answers when it is told to.
 type silentNode struct {
 	*oneNode
-	waiting []func()
+	waiting     []func()
+	readsAtOnce bool
 }
 
 func (n *silentNode) Write(_ context.Context, _ *coordinator.WriteRequest, done func(error)) {
 	n.waiting = append(n.waiting, func() { done(nil) })
 }
 
-func (n *silentNode) Read(_ context.Context, _ *coordinator.ReadRequest, done func([]byte, error)) {
+func (n *silentNode) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
+	if n.readsAtOnce {
+		n.oneNode.Read(ctx, r, done)
+		return
+	}
 	n.waiting = append(n.waiting, func() { done(nil, nil) })
 }
 
@@ -202,14 +206,19 @@ func TestStartIsBounded(t *testing.T) {
 
 // A burst of slices may all turn out large.
 func TestFewSlicesAreStarted(t *testing.T) {
-	_, n, _ := smallTable(t)
+	writer, n, s := smallTable(t)
+	must(t, writer, s, "INSERT INTO t (k, c, v) VALUES (1, 0, 'small')")
 	silent := &silentNode{oneNode: n}
-	e, s := NewEngine(silent, plainOptions()), &Session{Keyspace: "ks"}
+	e := NewEngine(silent, plainOptions())
 	prepared, err := e.Prepare(context.Background(), s, "SELECT * FROM t WHERE k = 1", "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	prepared.Plan.Body.(*plan.Select).LargestPage.Store(1)
+	silent.readsAtOnce = true
+	if _, err := e.Execute(context.Background(), s, prepared.ID, testParams()); err != nil { // its pages are small
+		t.Fatal(err)
+	}
+	silent.readsAtOnce = false
 	for range 2 {
 		started := 0
 		for started < 512 && e.Start(context.Background(), s, prepared.ID, testParams(), func(*Result, error) {}) {
