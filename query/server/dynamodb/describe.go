@@ -68,6 +68,9 @@ func describeThroughput(units [2]int64) fields {
 	return fields{"ReadCapacityUnits": units[0], "WriteCapacityUnits": units[1], "NumberOfDecreasesToday": 0}
 }
 
+// warmThroughput is that of a new table in DynamoDB. Terraform waits until it is active.
+var warmThroughput = fields{"ReadUnitsPerSecond": 12_000, "WriteUnitsPerSecond": 4000, "Status": "ACTIVE"}
+
 func describeKey(key []schema.KeyAttribute) (elements []keyElement) {
 	for i, a := range key {
 		elements = append(elements, keyElement{a.Name, keyTypes[i]})
@@ -96,6 +99,7 @@ func (t *table) summary(status string, sizes estimates) fields {
 func (c *call) describe(t *table) fields {
 	s, sizes := &t.settings, c.estimate(t)
 	d := t.summary("ACTIVE", sizes)
+	d["WarmThroughput"] = warmThroughput
 	var attributes []attributeDefinition
 	for _, a := range s.keyAttributes() {
 		attributes = append(attributes, attributeDefinition{&a.Name, &a.Type})
@@ -128,6 +132,7 @@ func (c *call) describeIndex(s *source, sizes estimates) fields {
 	if sizes.addTo(d, s, "IndexSizeBytes"); x.Local {
 		return d
 	}
+	d["WarmThroughput"] = warmThroughput
 	if d["ProvisionedThroughput"], d["IndexStatus"] = describeThroughput(x.Throughput), "ACTIVE"; !c.isBuilt(s) {
 		d["IndexStatus"], d["Backfilling"] = "CREATING", true
 	}

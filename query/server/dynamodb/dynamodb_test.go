@@ -231,6 +231,26 @@ func TestABatchEndsWhenItsTextIsLong(t *testing.T) {
 	}
 }
 
+func TestAnIndexPageCountsProjectedBytes(t *testing.T) {
+	s := start(t)
+	s.create("things", "S", "S", `,"GlobalSecondaryIndexes":[{"IndexName":"by_c","KeySchema":[{"AttributeName":"c","KeyType":"HASH"}],`+
+		`"Projection":{"ProjectionType":"KEYS_ONLY"}}]`)
+	for i := range 8 {
+		s.do(nil, "PutItem", `{"TableName":"things","Item":{"p":{"S":"%d"},"c":{"S":"x"},"v":{"S":%q}}}`, i, strings.Repeat("v", 300_000))
+	}
+	var page struct {
+		Count            int
+		ConsumedCapacity struct{ CapacityUnits float64 }
+	}
+	if s.do(&page, "Scan", `{"TableName":"things","IndexName":"by_c","ReturnConsumedCapacity":"TOTAL"}`); page.Count != 8 ||
+		page.ConsumedCapacity.CapacityUnits != 0.5 {
+		t.Errorf("a page of the index: %+v", page)
+	}
+	if s.do(&page, "Scan", `{"TableName":"things"}`); page.Count != 4 {
+		t.Errorf("a page of the table: %+v", page)
+	}
+}
+
 // A restore under another name creates a table in this way. ListTables shows it, so other requests have to find it.
 func TestATableWithAShortNameCanBeUsed(t *testing.T) {
 	s := start(t)

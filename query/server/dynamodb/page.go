@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/formats/attribute"
+	"github.com/nodedb/nodedb/query/server/dynamodb/expression"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -24,6 +25,8 @@ type pager struct {
 	spec  storage.ReadSpec // a partition or a range of tokens; After is where the page begins
 	level consistency.Level
 	limit int
+	// counted are the attributes that count towards the page's size; nil: all.
+	counted *expression.Paths
 
 	// The outcome:
 	count, bytes int
@@ -75,7 +78,7 @@ func (p *pager) take(page []byte, visit func(*row.Position, attribute.Value)) (*
 			continue
 		}
 		visit(inTable, item)
-		p.count, p.bytes = p.count+1, p.bytes+attribute.ItemSize(item)
+		p.count, p.bytes = p.count+1, p.bytes+attribute.ItemSize(p.counted.Project(item))
 		if (p.count >= p.limit || p.bytes >= pageBytes) && p.endAt(at) {
 			return nil, nil
 		}

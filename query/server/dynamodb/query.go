@@ -110,6 +110,9 @@ func (s *search) parseSelect(r *searchRequest) error {
 		selected = projected
 	}
 	partial := s.projected != nil && !s.index.Local // a local index also returns the attributes that it does not project
+	if partial || selected == projected || selected == count {
+		s.counted = s.projected
+	}
 	switch s.counts = selected == count; {
 	case err != nil:
 		return err
