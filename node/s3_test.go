@@ -42,9 +42,9 @@ type s3Reply struct {
 }
 
 // openS3 starts a node without logins that has the bucket b-1.
-func openS3(t *testing.T) (*s3Client, *nodetest.Cluster) {
+func openS3(t *testing.T, with ...nodetest.Option) (*s3Client, *nodetest.Cluster) {
 	port := fmt.Sprint(loopback.Ports())
-	db := nodetest.Start(t, nodetest.Setting("s3_port", port), nodetest.Setting("log_level", "error"))
+	db := nodetest.Start(t, append(with, nodetest.Setting("s3_port", port), nodetest.Setting("log_level", "error"))...)
 	c := &s3Client{t: t, host: "127.0.0.1:" + port}
 	c.want("200", "PUT /b-1", "")
 	return c, db
@@ -164,6 +164,11 @@ func TestS3Keys(t *testing.T) {
 	}
 	if got := c.list(url.Values{}); !slices.Equal(got, slices.Sorted(slices.Values(keys))) {
 		t.Errorf("the listing is %q", got)
+	}
+	c.want("200", "PUT /b-1/a%20b%20c%3Fd%23e", "spaces")
+	for source, content := range map[string]string{"a+b+c%3Fd%23e": "spaces", "a%2Bb%20c%3Fd%23e": "a+b c?d#e"} {
+		c.want("200", "PUT /b-1/copy", "", "X-Amz-Copy-Source: b-1/"+source)
+		c.wantObject("/b-1/copy", content)
 	}
 	c.want("400 KeyTooLongError", "PUT /b-1/"+strings.Repeat("k", 1025), "")
 	c.want("400 InvalidURI", "PUT /b-1/%FF", "")
@@ -305,7 +310,11 @@ func TestS3MultipartUploadIsCompletedOnce(t *testing.T) {
 	c.want("404 NoSuchKey", "GET /b-1/k", "")
 	var all sync.WaitGroup
 	for range 4 {
-		all.Go(func() { c.want("200", "POST "+upload, list) })
+		all.Go(func() {
+			if at := xmlText(c.want("200", "POST "+upload, list).body, "Location"); at != "http://"+c.host+"/b-1/k" {
+				t.Errorf("the location is %s", at)
+			}
+		})
 	}
 	all.Wait()
 	c.wantObject("/b-1/k", strings.Join(parts, ""))
@@ -463,4 +472,27 @@ func TestS3ReadIgnoresAMalformedDate(t *testing.T) {
 	c.want("200", "GET /b-1/k", "", "If-Unmodified-Since: yesterday")
 	c.want("412 PreconditionFailed", "GET /b-1/k", "", "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT")
 	c.want("412 PreconditionFailed", "PUT /b-1/k", "new", "If-Unmodified-Since: yesterday")
+}
+
+func TestS3SlowDownloadsLeaveMemoryForQueries(t *testing.T) {
+	c, db := openS3(t, nodetest.Setting("request_memory", "64MiB"), nodetest.Setting("request_memory_limit", "32MiB"))
+	c.want("200", "PUT /b-1/film", noise(24<<20))
+	c.want("200", "PUT /b-1/small", "small")
+	served := 0
+	for range 10 {
+		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.host+"/b-1/film", nil)
+		unread, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = unread.Body.Close() })
+		if unread.StatusCode == http.StatusOK {
+			served++
+		}
+	}
+	if served != 6 {
+		t.Errorf("%d downloads of 8 MiB are served", served)
+	}
+	c.wantObject("/b-1/small", "small")
+	wantS3Rows(t, db, "SELECT count(DISTINCT n) AS n FROM generate_series(1, 20000) n", `"n":20000`)
 }

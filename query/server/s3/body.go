@@ -73,7 +73,7 @@ func (r *request) openUpload() (*body, error) {
 	if b.size > objectstore.MaxPart {
 		return nil, objectstore.ErrTooLarge
 	}
-	return b, r.charge(r.server.opts.Store.TransferBytes(b.size))
+	return b, r.chargeTransfer(r.server.opts.Store.TransferBytes(b.size))
 }
 
 func (b *body) declareFraming() error {

@@ -87,13 +87,16 @@ func (r *request) completeUpload() error {
 	if err != nil {
 		return err
 	}
-	sum := checksumOf(object)
+	sum, location := checksumOf(object), "http://"+r.Host+sigv4.Escape(r.URL.Path, true)
+	if r.TLS != nil {
+		location = "https" + location[len("http"):]
+	}
 	return r.reply("CompleteMultipartUploadResult", struct {
 		Location, Bucket string
 		Key              string
 		ETag             string
 		typedChecksum
-	}{sigv4.Escape(r.URL.Path, true), r.bucketName, r.key, quoted(object.ETag), typedChecksum{sum, sum.kind}})
+	}{location, r.bucketName, r.key, quoted(object.ETag), typedChecksum{sum, sum.kind}})
 }
 
 // etag returns the ETag of the object: the MD5 of its parts' MD5s, and their number.

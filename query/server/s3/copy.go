@@ -24,7 +24,7 @@ type source struct {
 // openSource finds the source, and checks the role's permission and the conditions on it.
 func (r *request) openSource() (s source, err error) {
 	escaped, version, versioned := strings.Cut(r.Header.Get("X-Amz-Copy-Source"), "?versionId=")
-	path, err := url.PathUnescape(escaped)
+	path, err := url.QueryUnescape(escaped) // as in S3, + is a space
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	if err != nil || key == "" || !utf8.ValidString(key) {
 		return s, errorf(invalidArgument, "x-amz-copy-source must be BUCKET/KEY, URL-encoded")
@@ -52,7 +52,7 @@ func (r *request) copyFrom(s source, part byteRange, store func(*body) error) er
 	if part.length > objectstore.MaxPart {
 		return errorf(invalidRequest, "one request may copy at most 5 GiB; use a multipart upload with UploadPartCopy")
 	}
-	if err := r.charge(2 * r.server.opts.Store.TransferBytes(s.object.Size)); err != nil {
+	if err := r.chargeTransfer(2 * r.server.opts.Store.TransferBytes(s.object.Size)); err != nil {
 		return err
 	}
 	reader := s.bucket.NewReader(r.ctx, s.object, part.offset, part.length)

@@ -150,6 +150,21 @@ func (r *request) charge(bytes int64) error {
 	return nil
 }
 
+// smallTransfer is the memory up to which a transfer counts as an ordinary request.
+const smallTransfer = 64 << 10
+
+// chargeTransfer is charge for a transfer, which lasts as long as its client likes. Transfers leave a quarter of the
+// requests' memory to all other requests.
+func (r *request) chargeTransfer(bytes int64) error {
+	if pool := r.server.opts.Engine.Memory(); pool != nil && bytes > smallTransfer {
+		all := r.server.transferring.Add(bytes)
+		if r.transferring += bytes; all > r.transferring && all > pool.Total/4*3 {
+			return errorf(slowDown, "transfers hold three quarters of this node's request_memory already; try again later")
+		}
+	}
+	return r.charge(bytes)
+}
+
 // discardTimeout bounds how long net/http may wait for the rest of a body that was refused.
 const discardTimeout = 5 * time.Second
 

@@ -92,7 +92,7 @@ func (r *request) getObject() error {
 	if r.Method == http.MethodHead {
 		return r.sendHeaders(object, s)
 	}
-	if err := r.charge(r.server.opts.Store.TransferBytes(object.Size)); err != nil {
+	if err := r.chargeTransfer(r.server.opts.Store.TransferBytes(object.Size)); err != nil {
 		return err
 	}
 	reader := r.bucket.NewReader(r.ctx, object, s.offset, s.length)

@@ -30,6 +30,8 @@ type request struct {
 	id      string
 	memory  *budget.Account
 
+	transferring int64 // its part of Server.transferring
+
 	bucketName, key string // empty where the request is about no bucket or no object
 	query           url.Values
 	signed          *sigv4.Signed

@@ -57,6 +57,8 @@ type Server struct {
 	http     http.Server
 	running  atomic.Int64
 	counters *counters
+
+	transferring atomic.Int64 // bytes of memory; see chargeTransfer
 }
 
 // New returns a server, and registers its metrics.
@@ -96,6 +98,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		id: hex.EncodeToString(id[8:]), memory: s.opts.Engine.Memory().Open(),
 	}
 	defer r.memory.Close()
+	defer func() { s.transferring.Add(-r.transferring) }()
 	defer s.running.Add(-1)
 	w.Header().Set("X-Amz-Request-Id", r.id)
 	s.protect(w.Header())
