@@ -288,21 +288,25 @@ func (c *call) answer(s *search) (any, error) {
 		return nil, invalid("Cannot read from backfilling global secondary index: %s", s.index.Name)
 	}
 	var items []attribute.Value
+	matched := 0
 	err := s.read(c.ctx, c.Service, func(_ *row.Position, item attribute.Value) {
 		if s.index != nil && !s.index.Local {
 			item = s.projected.Project(item)
 		}
-		if s.filter.Holds(item) {
+		if !s.filter.Holds(item) {
+			return
+		}
+		if matched++; !s.counts { // the items of a local index may be far larger than the page that counts them
 			items = append(items, s.projection.Project(item))
 		}
 	})
-	for i := 0; i < len(items) && err == nil && !s.counts; i++ {
+	for i := 0; i < len(items) && err == nil; i++ {
 		_, err = c.chargeItem(items[i])
 	}
 	if err != nil {
 		return nil, err
 	}
-	o := object{}.number("Count", len(items)).number("ScannedCount", s.count).item("LastEvaluatedKey", s.lastKey)
+	o := object{}.number("Count", matched).number("ScannedCount", s.count).item("LastEvaluatedKey", s.lastKey)
 	if !s.counts {
 		o = o.items("Items", items)
 	}
