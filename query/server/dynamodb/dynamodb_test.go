@@ -249,6 +249,11 @@ func TestAnIndexPageCountsProjectedBytes(t *testing.T) {
 	if s.do(&page, "Scan", `{"TableName":"things"}`); page.Count != 4 {
 		t.Errorf("a page of the table: %+v", page)
 	}
+	s.do(&page, "Scan", `{"TableName":"things","IndexName":"by_c","Select":"COUNT","FilterExpression":"p < :p",`+
+		`"ExpressionAttributeValues":{":p":{"S":"3"}}}`)
+	if page.Count != 3 {
+		t.Errorf("a count with a filter: %+v", page)
+	}
 }
 
 // A restore under another name creates a table in this way. ListTables shows it, so other requests have to find it.
