@@ -66,6 +66,8 @@ type ItemIndex struct {
 	Projection string         `json:"projection,omitempty"`
 	Include    []string       `json:"include,omitempty"`
 	Throughput [2]int64       `json:"throughput,omitzero"` // read and write capacity units
+	OnDemand   [2]int64       `json:"on_demand,omitzero"`  // the most request units, likewise; 0: no limit
+	Warm       [2]int64       `json:"warm,omitzero"`       // 0: DynamoDB's default
 	Added      bool           `json:"added,omitempty"`     // to a table that existed already
 }
 

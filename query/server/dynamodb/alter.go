@@ -2,7 +2,6 @@ package dynamodb
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -54,7 +53,6 @@ type indexUpdate struct{ Create, Update, Delete *indexDefinition }
 type updateRequest struct {
 	tableOptions
 	GlobalSecondaryIndexUpdates []indexUpdate
-	ReplicaUpdates              []json.RawMessage
 }
 
 func (c *call) updateTable(r *updateRequest) (any, error) {
@@ -95,15 +93,15 @@ func (r *updateRequest) check() error {
 			rebuilds++
 		}
 	}
-	switch {
-	case len(r.ReplicaUpdates) > 0:
-		return invalid("ReplicaUpdates is not supported: add a datacenter to the replication of the keyspace %s instead", Keyspace)
+	switch err := r.refuseOthers(); {
+	case err != nil:
+		return err
 	case rebuilds > 1:
 		return failf(limitExceeded, "One UpdateTable can create or delete only one index")
 	case len(r.GlobalSecondaryIndexUpdates) == 0 && r.BillingMode == nil && r.ProvisionedThroughput == nil && r.TableClass == nil &&
-		r.StreamSpecification == nil && r.DeletionProtectionEnabled == nil && r.SSESpecification == nil:
+		r.StreamSpecification == nil && r.DeletionProtectionEnabled == nil && r.SSESpecification == nil && !r.given():
 		return invalid("UpdateTable requires at least one of BillingMode, ProvisionedThroughput, GlobalSecondaryIndexUpdates, " +
-			"StreamSpecification, DeletionProtectionEnabled and TableClass")
+			"StreamSpecification, DeletionProtectionEnabled, TableClass, OnDemandThroughput and WarmThroughput")
 	}
 	return nil
 }
@@ -118,7 +116,10 @@ func (u *indexUpdate) apply(s *settings, given []attributeDefinition) (err error
 	case x == nil || x.Local:
 		return failf(notFound, "Requested resource not found: the table has no global secondary index %.255s", name)
 	case u.Update != nil:
-		x.Throughput, err = u.Update.ProvisionedThroughput.parse()
+		if u.Update.ProvisionedThroughput != nil || !u.Update.given() {
+			x.Throughput, err = u.Update.ProvisionedThroughput.parse()
+		}
+		return cmp.Or(err, u.Update.set(&x.OnDemand, &x.Warm))
 	default:
 		s.Indexes = slices.DeleteFunc(s.Indexes, func(x schema.ItemIndex) bool { return x.Name == name })
 	}

@@ -13,14 +13,24 @@ type capacity struct {
 
 // consumed is DynamoDB's ConsumedCapacity.
 type consumed struct {
-	TableName              string
-	CapacityUnits          float64
+	TableName string
+	units
 	Table                  *units            `json:",omitempty"`
 	GlobalSecondaryIndexes map[string]*units `json:",omitempty"`
 	LocalSecondaryIndexes  map[string]*units `json:",omitempty"`
 }
 
-type units struct{ CapacityUnits float64 }
+// units has reads and writes apart only in a transaction, as in DynamoDB.
+type units struct {
+	CapacityUnits                         float64
+	ReadCapacityUnits, WriteCapacityUnits float64 `json:",omitempty"`
+}
+
+func (u *units) add(o units) {
+	u.CapacityUnits += o.CapacityUnits
+	u.ReadCapacityUnits += o.ReadCapacityUnits
+	u.WriteCapacityUnits += o.WriteCapacityUnits
+}
 
 // The bytes that one unit reads and writes.
 const (
@@ -51,13 +61,13 @@ func (c *capacity) of(t *table) *consumed {
 	return used
 }
 
-func (c *capacity) add(s *source, n float64) {
+func (c *capacity) add(s *source, n units) {
 	used := c.of(s.t)
-	if used.CapacityUnits += n; !c.byIndex {
+	if used.add(n); !c.byIndex {
 		return
 	}
 	if s.index == nil {
-		used.Table.CapacityUnits += n
+		used.Table.add(n)
 		return
 	}
 	indexes := used.GlobalSecondaryIndexes
@@ -67,7 +77,7 @@ func (c *capacity) add(s *source, n float64) {
 	if indexes[s.index.Name] == nil {
 		indexes[s.index.Name] = new(units)
 	}
-	indexes[s.index.Name].CapacityUnits += n
+	indexes[s.index.Name].add(n)
 }
 
 // readFactor is the price of a read, relative to a consistent one.
@@ -82,9 +92,14 @@ func readFactor(consistent bool) float64 {
 const transactionFactor = 2
 
 func (c *capacity) addRead(s *source, bytes int, factor float64) {
-	if c != nil {
-		c.add(s, factor*unitsOf(bytes, readUnitBytes))
+	if c == nil {
+		return
 	}
+	n := units{CapacityUnits: factor * unitsOf(bytes, readUnitBytes)}
+	if factor == transactionFactor {
+		n.ReadCapacityUnits = n.CapacityUnits
+	}
+	c.add(s, n)
 }
 
 // addWrite counts a write. The item as it was counts only for a role that may read it.
@@ -103,15 +118,22 @@ func (c *capacity) addWrite(asker *call, w *write, factor float64) {
 		}
 		return unitsOf(largest, writeUnitBytes)
 	}
-	c.add(w.t.own, factor*price(before, w.after))
+	add := func(s *source, price float64) {
+		n := units{CapacityUnits: price}
+		if factor == transactionFactor {
+			n.WriteCapacityUnits = price
+		}
+		c.add(s, n)
+	}
+	add(w.t.own, factor*price(before, w.after))
 	for _, x := range w.t.settings.Indexes {
 		s := w.t.indexes[x.Name]
 		switch old, entry := s.entryOf(before), s.entryOf(w.after); {
 		case old == entry:
 		case old != "" && entry != "" && !s.sameKey(old, entry):
-			c.add(s, price(old)+price(entry))
+			add(s, price(old)+price(entry))
 		default:
-			c.add(s, price(old, entry))
+			add(s, price(old, entry))
 		}
 	}
 }

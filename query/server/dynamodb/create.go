@@ -2,6 +2,7 @@ package dynamodb
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/build"
@@ -49,6 +50,36 @@ type indexDefinition struct {
 	KeySchema             []keyElement
 	Projection            projection
 	ProvisionedThroughput *throughput
+	unitLimits
+}
+
+// unitLimits are parameters of a table or a global index that are kept only to be described again.
+type unitLimits struct {
+	OnDemandThroughput *struct{ MaxReadRequestUnits, MaxWriteRequestUnits *int64 }
+	WarmThroughput     *struct{ ReadUnitsPerSecond, WriteUnitsPerSecond *int64 }
+}
+
+func (u *unitLimits) given() bool { return u.OnDemandThroughput != nil || u.WarmThroughput != nil }
+
+// set changes the units that are given. -1 removes a limit.
+func (u *unitLimits) set(onDemand, warm *[2]int64) error {
+	var given [4]*int64
+	if o := u.OnDemandThroughput; o != nil {
+		given[0], given[1] = o.MaxReadRequestUnits, o.MaxWriteRequestUnits
+	}
+	if w := u.WarmThroughput; w != nil {
+		given[2], given[3] = w.ReadUnitsPerSecond, w.WriteUnitsPerSecond
+	}
+	for i, kept := range []*int64{&onDemand[0], &onDemand[1], &warm[0], &warm[1]} {
+		if given[i] == nil {
+			continue
+		}
+		if *given[i] < 1 && (*given[i] != -1 || i > 1) {
+			return invalidParameter("The units of OnDemandThroughput and WarmThroughput must be at least 1; -1 removes a limit of the former")
+		}
+		*kept = max(*given[i], 0)
+	}
+	return nil
 }
 
 // tableOptions are the parameters that CreateTable and UpdateTable share.
@@ -60,6 +91,28 @@ type tableOptions struct {
 	StreamSpecification       *streamSpecification
 	DeletionProtectionEnabled *bool
 	SSESpecification          *struct{ Enabled bool }
+	unitLimits
+
+	// These are refused.
+	GlobalTableSourceArn, GlobalTableSettingsReplicationMode, MultiRegionConsistency *string
+	DisassociationProtectionEnabled                                                  bool
+	ReplicaUpdates, GlobalTableWitnessUpdates, VectorIndexes, VectorIndexUpdates     []json.RawMessage
+}
+
+// refuseOthers refuses the parameters of features that nodedb has in another form.
+func (o *tableOptions) refuseOthers() error {
+	switch {
+	case len(o.ReplicaUpdates) > 0:
+		return invalid("ReplicaUpdates is not supported: add a datacenter to the replication of the keyspace %s instead", Keyspace)
+	case cmp.Or(o.GlobalTableSourceArn, o.GlobalTableSettingsReplicationMode, o.MultiRegionConsistency) != nil,
+		o.DisassociationProtectionEnabled, len(o.GlobalTableWitnessUpdates) > 0:
+		return invalid("The parameters of global tables are not supported: add a datacenter to the replication of the keyspace %s instead", Keyspace)
+	case len(o.VectorIndexes)+len(o.VectorIndexUpdates) > 0:
+		return invalid("Vector indexes are not supported in this API: use a vector column of a CQL table")
+	case o.SSESpecification != nil && o.SSESpecification.Enabled:
+		return invalid("SSESpecification is not supported: nodedb encrypts whole data directories; see encryption at rest in its manual")
+	}
+	return nil
 }
 
 type createRequest struct {
@@ -205,7 +258,7 @@ func (s *settings) addIndex(d *indexDefinition, defined definitions, local bool)
 	x.Key, errs[0] = defined.key(d.KeySchema)
 	x.Projection, errs[1] = d.Projection.parse()
 	x.Throughput, errs[2] = d.ProvisionedThroughput.parse()
-	if err := cmp.Or(checkName("IndexName", x.Name), cmp.Or(errs[:]...)); err != nil {
+	if err := cmp.Or(checkName("IndexName", x.Name), cmp.Or(errs[:]...), d.set(&x.OnDemand, &x.Warm)); err != nil {
 		return err
 	}
 	alike := len(slices.DeleteFunc(slices.Clone(s.Indexes), func(o schema.ItemIndex) bool { return o.Local != local }))
@@ -256,11 +309,9 @@ func (o *tableOptions) apply(s *settings) (err error) {
 	if o.BillingMode == nil && !isNew && s.Throughput[0] == 0 {
 		mode = payPerRequest
 	}
-	switch {
+	switch err = cmp.Or(err, o.refuseOthers(), o.set(&s.OnDemand, &s.Warm)); {
 	case err != nil:
 		return err
-	case o.SSESpecification != nil && o.SSESpecification.Enabled:
-		return invalid("SSESpecification is not supported: nodedb encrypts whole data directories; see encryption at rest in its manual")
 	case mode == payPerRequest && o.ProvisionedThroughput != nil:
 		return invalidParameter("ProvisionedThroughput cannot be specified when BillingMode is %s", payPerRequest)
 	case mode == provisioned && o.ProvisionedThroughput == nil && s.Throughput[0] == 0:

@@ -1,6 +1,7 @@
 package dynamodb
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -68,8 +69,13 @@ func describeThroughput(units [2]int64) fields {
 	return fields{"ReadCapacityUnits": units[0], "WriteCapacityUnits": units[1], "NumberOfDecreasesToday": 0}
 }
 
-// warmThroughput is that of a new table in DynamoDB. Terraform waits until it is active.
-var warmThroughput = fields{"ReadUnitsPerSecond": 12_000, "WriteUnitsPerSecond": 4000, "Status": "ACTIVE"}
+// describeUnits adds what unitLimits has set. The defaults are DynamoDB's. Terraform waits until WarmThroughput is active.
+func describeUnits(d fields, onDemand, warm [2]int64) {
+	d["WarmThroughput"] = fields{"ReadUnitsPerSecond": cmp.Or(warm[0], 12_000), "WriteUnitsPerSecond": cmp.Or(warm[1], 4000), "Status": "ACTIVE"}
+	if onDemand != [2]int64{} {
+		d["OnDemandThroughput"] = fields{"MaxReadRequestUnits": cmp.Or(onDemand[0], -1), "MaxWriteRequestUnits": cmp.Or(onDemand[1], -1)}
+	}
+}
 
 func describeKey(key []schema.KeyAttribute) (elements []keyElement) {
 	for i, a := range key {
@@ -99,7 +105,7 @@ func (t *table) summary(status string, sizes estimates) fields {
 func (c *call) describe(t *table) fields {
 	s, sizes := &t.settings, c.estimate(t)
 	d := t.summary("ACTIVE", sizes)
-	d["WarmThroughput"] = warmThroughput
+	describeUnits(d, s.OnDemand, s.Warm)
 	var attributes []attributeDefinition
 	for _, a := range s.keyAttributes() {
 		attributes = append(attributes, attributeDefinition{&a.Name, &a.Type})
@@ -132,7 +138,7 @@ func (c *call) describeIndex(s *source, sizes estimates) fields {
 	if sizes.addTo(d, s, "IndexSizeBytes"); x.Local {
 		return d
 	}
-	d["WarmThroughput"] = warmThroughput
+	describeUnits(d, x.OnDemand, x.Warm)
 	if d["ProvisionedThroughput"], d["IndexStatus"] = describeThroughput(x.Throughput), "ACTIVE"; !c.isBuilt(s) {
 		d["IndexStatus"], d["Backfilling"] = "CREATING", true
 	}

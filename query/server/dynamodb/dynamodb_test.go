@@ -324,3 +324,20 @@ func TestATableThatAViewReadsIsNotDeleted(t *testing.T) {
 	s.Exec("DROP VIEW dynamo.v")
 	s.do(nil, "DeleteTable", `{"TableName":"things"}`)
 }
+
+// An archive or a consumer may follow the log that a stream began.
+func TestTheLogOutlastsTheLastStream(t *testing.T) {
+	s := start(t)
+	s.create("things", "N", "N", `,"StreamSpecification":{"StreamEnabled":true,"StreamViewType":"KEYS_ONLY"}`)
+	s.statement(`ALTER TABLE dynamo.things WITH dynamodb = '{"version":1,"key":[{"name":"p","type":"N"},{"name":"c","type":"N"}],` +
+		`"streams":[{"view":"KEYS_ONLY","began":1,"ended":2,"first":true}],"owns_log":true}'`)
+	poll, end := time.NewTicker(50*time.Millisecond), time.Now().Add(time.Minute)
+	defer poll.Stop()
+	described := s.statement("DESCRIBE TABLE dynamo.things")
+	for ; bytes.Contains(described, []byte("KEYS_ONLY")) && time.Now().Before(end); <-poll.C {
+		described = s.statement("DESCRIBE TABLE dynamo.things")
+	}
+	if bytes.Contains(described, []byte("KEYS_ONLY")) || !bytes.Contains(described, []byte("'enabled': 'true'")) {
+		t.Errorf("after its stream has expired, the table is %s", described)
+	}
+}

@@ -107,13 +107,18 @@ func (c *call) newIterator(arn, shardID string) (it iterator, err error) {
 type iteratorRequest struct {
 	StreamArn, ShardID                string
 	ShardIteratorType, SequenceNumber *string
+	Timestamp                         *float64 // Unix seconds
 }
 
 func (c *call) getShardIterator(r *iteratorRequest) (any, error) {
 	const horizon, latest, at, after = "TRIM_HORIZON", "LATEST", "AT_SEQUENCE_NUMBER", "AFTER_SEQUENCE_NUMBER"
-	kind, err := required("ShardIteratorType", r.ShardIteratorType, horizon, latest, at, after)
+	const atTime = "AT_TIMESTAMP"
+	kind, err := required("ShardIteratorType", r.ShardIteratorType, horizon, latest, at, after, atTime)
 	if err != nil {
 		return nil, err
+	}
+	if (kind == atTime) != (r.Timestamp != nil) {
+		return nil, invalid("Timestamp must be specified for %s, and only for that", atTime)
 	}
 	if (kind == at || kind == after) != (r.SequenceNumber != nil) {
 		return nil, invalid("SequenceNumber must be specified for %s and %s, and only for those", at, after)
@@ -125,6 +130,17 @@ func (c *call) getShardIterator(r *iteratorRequest) (any, error) {
 	switch now := c.streamTime(it.t); kind {
 	case latest:
 		it.from = behind(now)
+	case atTime:
+		if *r.Timestamp*1e6 > float64(now+schema.ClockMargin.Microseconds()) {
+			return nil, invalid("Invalid Timestamp: it is in the future")
+		}
+		oldest, err := c.exec.Cluster().(logged).Changes().Oldest(c.ctx, it.t.Log, []int{it.shard})
+		if err != nil {
+			return nil, logError(err)
+		}
+		if from := int64(max(*r.Timestamp, 0) * 1e6); from > oldest.Time { // else it is the trim horizon
+			it.from = sequence{time: from}
+		}
 	case at, after:
 		n, ok := parseSequence(*r.SequenceNumber)
 		if !ok || n.time > now+schema.ClockMargin.Microseconds() {

@@ -14,7 +14,7 @@ import (
 )
 
 // A stream is a period of its table's change log, and its shards are the log's streams. So a disabled stream stays
-// readable, and the log is deleted only when the last stream has been disabled for streamRetention.
+// readable. The log outlasts its streams, because no node knows whether an archive or a consumer still follows it.
 
 const (
 	streamRetention = 24 * time.Hour
@@ -78,7 +78,7 @@ func (c *call) enableStream(t *table, s *settings, spec *streamSpecification) (o
 		return nil, t.notTransactional("streams")
 	case added.First:
 		shards := min(max(len(c.exec.Cluster().Topology().Nodes), minShards), maxShards)
-		s.Streams, s.OwnsLog = nil, true
+		s.Streams = nil
 		options = []cql.Property{build.MapOption("cdc", cql.Pair{Key: "enabled", Value: "true"},
 			cql.Pair{Key: "streams", Value: strconv.Itoa(shards)}, cql.Pair{Key: "ttl", Value: strconv.Itoa(int(streamRetention.Seconds()))})}
 	case len(s.Streams) == maxStreams:
@@ -250,21 +250,15 @@ func (c *call) describeStream(r *describeStreamRequest) (any, error) {
 	return fields{"StreamDescription": d}, nil
 }
 
-// dropOldStreams removes the streams that were disabled before the retention, and the log with the last of them.
+// dropOldStreams removes the streams that were disabled before the retention.
 func (c *call) dropOldStreams(t *table) error {
 	oldest := c.exec.Cluster().Timestamp() - streamRetention.Microseconds()
 	isOld := func(s stream) bool { return s.Ended != 0 && s.Ended < oldest }
 	if !slices.ContainsFunc(t.settings.Streams, isOld) {
 		return nil
 	}
-	return c.alter(t.name, func(t *table, s *settings) (options []cql.Property, _ error) {
-		if s.Streams = slices.DeleteFunc(s.Streams, isOld); len(s.Streams) > 0 {
-			return nil, nil
-		}
-		if s.OwnsLog && t.Log != nil && t.Log.Keep == 0 {
-			options = []cql.Property{build.Option("cdc", false)}
-		}
-		s.OwnsLog = false
-		return options, nil
+	return c.alter(t.name, func(_ *table, s *settings) ([]cql.Property, error) {
+		s.Streams = slices.DeleteFunc(s.Streams, isOld)
+		return nil, nil
 	})
 }

@@ -19,11 +19,12 @@ type settings struct {
 	Name       string            `json:"name,omitempty"`      // in the API, if the table has another one in CQL
 	Created    int64             `json:"created,omitempty"`   // microseconds
 	Throughput [2]int64          `json:"throughput,omitzero"` // read and write capacity units; zero: PAY_PER_REQUEST
+	OnDemand   [2]int64          `json:"on_demand,omitzero"`  // as in schema.ItemIndex
+	Warm       [2]int64          `json:"warm,omitzero"`
 	Class      string            `json:"class,omitempty"`
 	Protected  bool              `json:"deletion_protection,omitempty"`
 	Tags       map[string]string `json:"tags,omitempty"`
-	Streams    []stream          `json:"streams,omitempty"`  // oldest first; only the last may be enabled
-	OwnsLog    bool              `json:"owns_log,omitempty"` // cdc was set for the streams, and ends with them
+	Streams    []stream          `json:"streams,omitempty"` // oldest first; only the last may be enabled
 }
 
 func parseSettings(t *schema.Table) (s settings) {
