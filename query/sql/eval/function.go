@@ -3,6 +3,7 @@ package eval
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -212,7 +213,9 @@ func ValueOfKey(of, key *Expr) *Expr {
 		entries := elementsOf(args[0], i)
 		for k := range entries[0].Null {
 			if compare(entries[0], k, args[1], i) == 0 {
-				out.Set(i, entries[1], k)
+				if out.Set(i, entries[1], k); out.Class == Strings {
+					out.S[i] = strings.Clone(out.S[i]) // so that it doesn't keep the map in memory
+				}
 				return
 			}
 		}
