@@ -115,7 +115,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.security.ClientListener(n.files.GuardClients(cql), security.PlainCQL)))
 	})
 	n.jobs.Go(func() {
-		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardClients(web), security.PlainHTTP)))
+		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardHTTP(web), security.PlainHTTP)))
 	})
 	return errors.Join(n.serveTLSPort(), n.servePostgres(ask), serveS3(n), serveDynamoDB(life, n))
 }

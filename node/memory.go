@@ -40,6 +40,10 @@ func limitMemory(o *query.Options, pool *budget.Pool, c *config.Config, r *metri
 		func() float64 { return float64(pool.Used()) })
 	r.CounterFunc("nodedb_request_memory_refusals_total", "Times that a request was refused memory.",
 		func() float64 { return float64(pool.Refused()) })
+	r.GaugeFunc("nodedb_slow_clients_bytes", "Memory that S3 transfers and slow clients hold; at most 3/4 of request_memory.",
+		func() float64 { return float64(pool.SlowBytes()) })
+	r.CounterFunc("nodedb_slow_clients_disconnected_total", "Slow clients that were disconnected because they would exceed that.",
+		func() float64 { return float64(pool.HungUp()) })
 	r.CounterFunc("nodedb_request_panics_total", "Requests that failed with a panic, which is a bug. The log has the stack trace.",
 		func() float64 { return float64(budget.Panics()) })
 }

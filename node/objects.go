@@ -22,7 +22,7 @@ func newObjectStore(n *Node, engine *query.Engine) *objectstore.Store {
 	}
 	return objectstore.New(objectstore.Options{
 		Executor: engine.Executor(), Collects: collects, NewID: n.Host.NewID, Logger: n.logger,
-		Pacer: n.jobs.Pacer, Metrics: n.metrics, ChunkBytes: n.Host.ObjectChunkBytes,
+		Steady: n.purger.Load().SteadyTime, Pacer: n.jobs.Pacer, Metrics: n.metrics, ChunkBytes: n.Host.ObjectChunkBytes,
 	})
 }
 
@@ -44,7 +44,7 @@ func serveS3(n *Node) error {
 	}
 	server := s3.New(s3.Options{
 		Engine: n.doors.engine, Store: n.doors.objects, Signatures: n.security.Signatures("s3"), Bearer: n.security.Bearer(),
-		Names: n.webNames(), NewID: n.Host.NewID, Logger: n.logger, Metrics: n.metrics,
+		Names: n.webNames(), NewID: n.Host.NewID, Logger: n.logger, Metrics: n.metrics, MaxConnections: n.files.ConnectionsOfPort(),
 	})
 	n.doors.s3 = server
 	n.jobs.Go(func() {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -74,9 +75,9 @@ func (s *securedS3) signing(key httpapi.AccessKey, skew time.Duration) *s3Client
 var whoMayUseS3 = []struct{ route, header, needs string }{
 	{"GET /", "", ""},
 	{"PUT /b-1", "", "MODIFY"}, // it exists
-	{"HEAD /b-1", "", "SELECT|MODIFY"},
-	{"GET /b-1?location", "", "SELECT|MODIFY"},
-	{"GET /b-1?versioning", "", "SELECT|MODIFY"},
+	{"HEAD /b-1", "", "SELECT|MODIFY|ALTER"},
+	{"GET /b-1?location", "", "SELECT|MODIFY|ALTER"},
+	{"GET /b-1?versioning", "", "SELECT|MODIFY|ALTER"},
 	{"GET /b-1", "", "SELECT"},
 	{"GET /b-1?list-type=2", "", "SELECT"},
 	{"GET /b-1?versions", "", "SELECT"},
@@ -97,6 +98,12 @@ var whoMayUseS3 = []struct{ route, header, needs string }{
 	{"GET /b-1/k?uploadId=UPLOAD", "", "MODIFY"},
 	{"POST /b-1/k?uploadId=UPLOAD", "", "MODIFY"},
 	{"DELETE /b-1/k?uploadId=none", "", "MODIFY"},
+	{"GET /b-1?cors", "", "SELECT|MODIFY|ALTER"},
+	{"GET /b-1?lifecycle", "", "SELECT|MODIFY|ALTER"},
+	{"PUT /b-1?cors", "", "ALTER"},
+	{"PUT /b-1?lifecycle", "", "ALTER"},
+	{"DELETE /b-1?cors", "", "ALTER"},
+	{"DELETE /b-1?lifecycle", "", "ALTER"},
 	{"DELETE /b-1", "", "DROP"},
 	{"PUT /b-2", "", "CREATE"}, // on the keyspace
 }
@@ -110,7 +117,7 @@ func TestWhoMayUseS3(t *testing.T) {
 	owner.want("200", "PUT /b-1", "")
 	owner.want("200", "PUT /b-1/k", noise(20<<10))
 	upload := xmlText(owner.want("200", "POST /b-1/k?uploads", "").body, "UploadId")
-	for _, granted := range []string{"", "SELECT", "MODIFY", "DROP", "SELECT MODIFY"} {
+	for _, granted := range []string{"", "SELECT", "MODIFY", "DROP", "ALTER", "SELECT MODIFY"} {
 		s.run("REVOKE ALL ON s3.b_1 FROM ann")
 		for _, permission := range strings.Fields(granted) {
 			s.run("GRANT " + permission + " ON s3.b_1 TO ann")
@@ -120,8 +127,7 @@ func TestWhoMayUseS3(t *testing.T) {
 			if c.header != "" {
 				headers = append(headers, c.header)
 			}
-			first, second, either := strings.Cut(c.needs, "|")
-			want := strings.Contains(granted, first) || either && strings.Contains(granted, second)
+			want := slices.ContainsFunc(strings.Split(c.needs, "|"), func(need string) bool { return strings.Contains(granted, need) })
 			got := ann.stream(route, strings.NewReader(""), headers...).outcome
 			if refused := strings.HasPrefix(got, "403") || got == "409 BucketAlreadyExists"; refused == want || got[0] == '5' {
 				t.Errorf("%s %s with %q: %s", c.route, c.header, granted, got)
@@ -130,7 +136,7 @@ func TestWhoMayUseS3(t *testing.T) {
 				t.Errorf("%s without a signature: %s", c.route, got)
 			}
 		}
-		if listed := strings.Contains(ann.want("200", "GET /", "").body, "b-1"); listed != (granted != "" && granted != "DROP") {
+		if listed := strings.Contains(ann.want("200", "GET /", "").body, "b-1"); listed != (granted != "" && granted != "DROP" && granted != "ALTER") {
 			t.Errorf("with %q, the bucket is listed: %v", granted, listed)
 		}
 	}

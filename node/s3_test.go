@@ -270,7 +270,7 @@ func TestS3RefusesBadAndUnsupportedWrites(t *testing.T) {
 	}
 	for _, route := range []string{
 		"PUT /b-1/k?acl", "PUT /b-1/k?retention", "PUT /b-1/k?tagging", "DELETE /b-1/k?tagging", "DELETE /b-1/k?versionId=1",
-		"PUT /b-1/k?x-amz-server-side-encryption=AES256", "PUT /b-1?versioning", "DELETE /b-1?policy", "GET /b-1?lifecycle", "POST /b-1",
+		"PUT /b-1/k?x-amz-server-side-encryption=AES256", "PUT /b-1?versioning", "DELETE /b-1?policy", "GET /b-1?website", "POST /b-1",
 	} {
 		c.want("501 NotImplemented", route, "")
 	}

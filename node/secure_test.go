@@ -64,7 +64,7 @@ func secured(t *testing.T, address string, settings ...string) (password string)
 // who may use the operations of the HTTP API: everybody, whoever may log in, roles with grants on the table, or superusers. What the statements of a query need is another matter.
 var who = map[string]string{
 	"influx-ping": "everybody", "influx-health": "everybody", "influx-write": "grants", "influx-write-v2": "grants", "influx-query": "grants",
-	"livez": "everybody", "readyz": "everybody", "accessKey": "logins",
+	"livez": "everybody", "readyz": "everybody", "accessKey": "logins", "accessKeys": "logins", "revokeAccessKey": "logins",
 	"queries": "superusers", "cancelQuery": "superusers", "slow": "superusers", "histograms": "superusers", "settings": "superusers", "changeSetting": "superusers",
 	"jobs": "superusers", "moveSpan": "superusers", "splitSpans": "superusers",
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",

@@ -44,6 +44,7 @@ func openSpool(fs disk.FS, data string, room func() error) (formats.Spool, error
 
 // newWeb makes the HTTP door.
 func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator, spool formats.Spool) *httpapi.Server {
+	keys := httpapi.AccessKeys{Checker: n.security.Passwords, Engine: engine, Stamp: n.cluster.Timestamp, Audit: n.security.Issued}
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
 		Consistency:  n.cluster.defaultLevel(),
@@ -76,8 +77,9 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		},
 		Copies: n.cluster.nodesOf, Stamp: n.cluster.Timestamp,
 		Names: n.webNames(), Console: console.Serve, Requests: n.metrics.Requests(),
-		Extra: append(n.admin.Routes(), httpapi.TokenRoute(n.security.Passwords.Token, n.security.Issued),
-			httpapi.AccessKeyRoute(n.security.Passwords.AccessKey, n.security.Issued), s3.CheckRoute(n.doors.objects)),
+		Extra: slices.Concat(n.admin.Routes(), []httpapi.Extra{httpapi.TokenRoute(n.security.Passwords.Token, n.security.Issued)},
+			keys.Routes(), []httpapi.Extra{s3.CheckRoute(n.doors.objects)}),
+		MaxConns: n.files.ConnectionsOfPort(),
 	})
 }
 

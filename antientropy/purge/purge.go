@@ -127,7 +127,9 @@ func (p *Purger) Run(ctx context.Context) {
 // Of says what a table's rows lose under a state.
 func Of(st *metalog.State, t *schema.Table) row.Purge {
 	p := row.Purge{Horizon: st.Horizons.Of(t.Storage).Agreed, Loose: t.LooseKeys()}
-	p.Dropped, p.Hidden = t.Purgeable()
+	if !t.KeepsDropped(p.Horizon) {
+		p.Dropped, p.Hidden = t.Purgeable()
+	}
 	return p
 }
 

@@ -28,6 +28,8 @@ const (
 	stepDelete                 // delete IDs from the outbox
 	stepCopy                   // return the outbox after Watermark, to a node that takes a range over
 	stepClock                  // report the clock
+	stepWatch                  // send Watcher a notice once the watermark is above Watermark (idle.go); earlier releases refuse it
+	stepRisen                  // that notice
 )
 
 // request is the body of rpc.VerbChanges, in MessagePack. The field names are on the wire.
@@ -42,6 +44,8 @@ type request struct {
 	IDs       []byte // row.ChangeIDs
 	Bytes     int64  // of the entries with these ids
 	Brief     bool   `msgpack:",omitempty"` // stepRead may abbreviate its reply (brief.go)
+
+	Watcher *vnodes.HostID `msgpack:",omitempty"`
 }
 
 // reply answers a request.
@@ -54,6 +58,7 @@ type reply struct {
 	Largest    int                // the size of the largest entry that stepRead may return
 	Old, New   replica.OutboxPage // up to the watermark, and after it
 	Sizes      []int              `msgpack:",omitempty"` // of the entries of Old and New, if those are abbreviated
+	Risen      bool               `msgpack:",omitempty"` // stepWatch came too late
 }
 
 const (
@@ -250,6 +255,10 @@ func (s *Service) answer(r *request) (out *reply, err error) {
 		out.New, err = s.Outbox.Read(r.Stream, r.Watermark, endOfLog.ID, maxBatchBytes)
 	case stepClock:
 		out.Clock = s.Clock.Tentative()
+	case stepWatch:
+		out.Risen = r.Watcher == nil || s.addWatcher(r.Stream, *r.Watcher, r.Watermark)
+	case stepRisen:
+		s.wakeReaders(r.Stream)
 	default:
 		err = fmt.Errorf("unknown step %d of a change log", r.Step)
 	}

@@ -107,6 +107,9 @@ const (
 	cursorBytes   = 1 + 8 + positionBytes + 4 + 4
 )
 
+// CursorLength is the length of a cursor's text.
+const CursorLength = (8*cursorBytes + 4) / 5
+
 var cursorText = base32.NewEncoding("0123456789abcdefghijklmnopqrstuv").WithPadding(base32.NoPadding)
 
 // Errors of ParseCursor.

@@ -137,7 +137,7 @@ const maxRowSlices = 256
 func readOfRows(partition *row.Mutation, keys [][]byte) *storage.ReadSpec {
 	list := make([]storage.Slice, len(keys))
 	for i, key := range keys {
-		list[i] = storage.Slice{Start: key, End: append(slices.Clone(key), 0)}
+		list[i] = sliceOfRow(key)
 	}
 	if list = JoinSlices(list); len(list) > maxRowSlices { // the first may be that of the static row
 		list = []storage.Slice{list[0], {Start: list[1].Start, End: list[len(list)-1].End}}

@@ -61,6 +61,8 @@ type streamReader struct {
 	beforeLarge bool // the last one did
 	woken       time.Time
 	wanted      int64
+	watch       *watch // nil unless the reader is idle
+	overdue     bool   // its publisher has not raised the watermark in time, so another node may have
 	// extra is added to the timeout of reads. A page's size is not known before, so it grows with each timeout.
 	extra time.Duration
 }
@@ -73,6 +75,7 @@ func (r *streamReader) load(ctx context.Context, s *Service) error {
 		return err
 	}
 	p.extra = r.extra
+	s.streamReads.Add(1)
 	for _, level := range []consistency.Level{consistency.Quorum, consistency.Serial} {
 		page, err := p.read(ctx, level, rowsBetween(kindBatch, r.through, endOfLog), nil)
 		if _, slow := errors.AsType[*coordinator.Timeout](err); slow {
@@ -139,12 +142,15 @@ type Reader struct {
 	at      Position
 	until   Position
 	storage row.StorageID
+	active  time.Time     // when it began, or last had changes
+	news    chan struct{} // a watch has ended
 }
 
 // Read returns a reader of the changes after from and up to the end of a time, or without end if that is 0. streams
 // lists the streams to read; nil: all.
 func (s *Service) Read(log *schema.ChangeLog, streams []int, from Position, until int64) *Reader {
-	r := &Reader{s: s, log: log.Storage, indexes: streams, at: from, until: endOfLog}
+	r := &Reader{s: s, log: log.Storage, indexes: streams, at: from, until: endOfLog, active: time.Now()}
+	r.news = make(chan struct{}, 1)
 	if until != 0 {
 		r.until = EndOf(until)
 	}
@@ -171,6 +177,7 @@ type Event struct {
 	Change
 	// Truncates says that the table was truncated before the change. Its mutation may be empty.
 	Truncates bool
+	Former    row.StorageID // the table's storage before the change
 }
 
 // Page is what a reader returns at a time.
@@ -209,12 +216,31 @@ func (r *Reader) Next(ctx context.Context) (Page, error) {
 	}
 	page.Resolved, page.Done = r.at, !r.until.after(r.at)
 	if len(page.Events) > 0 || page.Done {
+		r.active = time.Now()
 		return page, nil
 	}
 	if r.wakeLagging(); advanced {
 		return page, nil
 	}
-	return page, clock.Sleep(ctx, pollPause)
+	return page, r.pause(ctx)
+}
+
+const (
+	// Patience is how long Persist repeats a read, retryReadAfter apart.
+	Patience       = 30 * time.Second
+	retryReadAfter = 200 * time.Millisecond
+)
+
+// Persist repeats a read while it fails for lack of replicas.
+func Persist(ctx context.Context, read func() error) error {
+	for begun := time.Now(); ; {
+		err := read()
+		passes := errors.As(err, new(*coordinator.Unavailable)) || errors.As(err, new(*coordinator.Timeout)) ||
+			errors.As(err, new(*coordinator.Overloaded)) || errors.As(err, new(*coordinator.Failure))
+		if !passes || time.Since(begun) > Patience || clock.Sleep(ctx, retryReadAfter) != nil {
+			return err
+		}
+	}
 }
 
 // load reads the streams that have no changes waiting.
@@ -226,7 +252,13 @@ func (r *Reader) load(ctx context.Context) error {
 		if len(stream.changes) > 0 || !r.until.after(stream.through) || stream.beforeLarge && !due {
 			continue
 		}
-		stream.skipsLarge = !due
+		if stream.watch != nil && stream.watch.isOver() {
+			stream.watch = nil
+		}
+		if stream.watch != nil && !stream.overdue {
+			continue
+		}
+		stream.skipsLarge, stream.overdue = !due, false
 		reads.Go(func() error {
 			select {
 			case r.s.reading <- struct{}{}:
@@ -259,7 +291,7 @@ func (r *Reader) takeUpTo(limit Position) (events []Event) {
 	events = make([]Event, 0, len(changes))
 	for i := range changes {
 		if storage := changes[i].storage(); storage >= r.storage {
-			events = append(events, Event{changes[i], storage > r.storage})
+			events = append(events, Event{changes[i], storage > r.storage, r.storage})
 			r.storage = max(r.storage, storage)
 		}
 	}
@@ -270,25 +302,29 @@ func (r *Reader) takeUpTo(limit Position) (events []Event) {
 // end, or for a heartbeat.
 func (r *Reader) wakeLagging() {
 	now := r.s.Clock.Tentative()
-	wanted := now - heartbeat.Microseconds()
-	if wanted > r.at.Time {
-		wanted = now - lag.Microseconds()
+	stale := now - heartbeat.Microseconds()
+	if time.Since(r.active) > quietAfter {
+		stale = now - quietHeartbeat.Microseconds()
 	}
+	var needed int64
 	if r.until.Time <= now {
-		wanted = r.until.Time
+		needed, stale = r.until.Time, 0
 	}
 	for _, stream := range r.streams {
 		if n := len(stream.changes); n > 0 {
-			wanted = max(wanted, stream.changes[n-1].Time)
+			needed = max(needed, stream.changes[n-1].Time)
 		}
 		if stream.beforeLarge {
-			wanted = max(wanted, stream.through.Time)
+			needed = max(needed, stream.through.Time)
 		}
 	}
 	for _, stream := range r.streams {
-		served := stream.through.Complete() >= stream.wanted
+		wanted, served := needed, stream.through.Complete() >= stream.wanted
+		if stream.through.Complete() < stale {
+			wanted = max(wanted, now-lag.Microseconds())
+		}
 		if !stream.beforeLarge && stream.through.Complete() < wanted && (served || time.Since(stream.woken) > remindAfter) {
-			stream.woken, stream.wanted = time.Now(), wanted
+			stream.woken, stream.wanted, stream.overdue = time.Now(), wanted, !served
 			r.s.wake(stream.stream, wanted)
 		}
 	}

@@ -391,7 +391,9 @@ func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error)
 		next = r.head
 	}
 	if err == nil && next != r.head {
-		err = r.swap(ctx, r.head, next, b, encoded)
+		if err = r.swap(ctx, r.head, next, b, encoded); err == nil {
+			p.s.tellWatchers(r.partition, next.Watermark)
+		}
 	}
 	if err != nil {
 		return nil, err

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
@@ -60,7 +61,7 @@ type Service struct {
 	answering                     atomic.Int64
 	reading                       chan struct{} // has an element for each page that readers are loading
 
-	published, late, writtenBack, failedRounds atomic.Int64
+	published, late, writtenBack, failedRounds, streamReads atomic.Int64
 
 	mu      sync.Mutex
 	life    context.Context // nil unless Run is running
@@ -79,6 +80,8 @@ type streamState struct {
 	again     bool  // it was woken since the current round began
 	wanted    int64 // the time that its watermark should reach
 	failing   bool
+	appended  row.ChangeID    // the watermark that this node has written last
+	watchers  []vnodes.HostID // the nodes to tell when that rises
 
 	// As one of its replicas.
 	told      time.Time // when a publisher was woken, or came and had reason to return; zero: none is expected
@@ -87,7 +90,8 @@ type streamState struct {
 	watermark int64     // the highest that a publisher has named
 	ending    bool      // stuck Paxos rounds are being ended
 
-	// As a reader of its history.
+	// As a reader of the stream, or of its history.
+	readers []*watch
 	indexed int64
 }
 
@@ -103,6 +107,7 @@ func New(o Options) *Service {
 	counter("nodedb_changes_late_total", "Published writes that reached their replicas after the watermark had passed them.", &s.late)
 	counter("nodedb_changes_written_back_total", "Writes that this node brought to a quorum before it published them.", &s.writtenBack)
 	counter("nodedb_changes_failed_rounds_total", "Attempts to publish a stream of a change log that failed.", &s.failedRounds)
+	counter("nodedb_changes_stream_reads_total", "Pages of change logs that this node has read, also empty ones.", &s.streamReads)
 	o.Metrics.GaugeFunc("nodedb_changes_outbox_bytes", "Size of the writes on this replica that are not in their change log yet.",
 		func() float64 { return float64(o.Outbox.Bytes()) })
 	o.Metrics.GaugeFunc("nodedb_changes_outbox_age_seconds", "Age of the oldest write on this replica that is not in its change log yet.",

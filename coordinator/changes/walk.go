@@ -52,6 +52,7 @@ type Walk struct {
 	until   int64
 	trace   [16]byte
 	sources []*source
+	headers storage.Slice // the versions of a partition's header that it reads
 
 	at          place
 	headerBytes int
@@ -136,7 +137,7 @@ func (s *Service) OpenWalk(t *schema.Table, from, until int64) (*Walk, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Walk{s: s, read: s.readHidden, table: t, from: from, until: until}
+	w := &Walk{s: s, read: s.readHidden, table: t, from: from, until: until, headers: headerVersions}
 	for _, h := range t.Log.History {
 		if h.Until != 0 && h.Until <= earliest || h.Since > until {
 			continue
@@ -178,7 +179,9 @@ func (s *Service) walkOf(t *schema.Table, h schema.History) (*Walk, error) {
 	if src.copied.table, _ = catalog.TableByStorage(h.Copy); src.copied.table == nil {
 		return nil, invalid("The history of %s was deleted", nameOf(t))
 	}
-	return &Walk{s: s, read: s.readHidden, table: t, from: row.Never, until: s.Clock.Stamp(), sources: []*source{src}}, nil
+	return &Walk{
+		s: s, read: s.readHidden, table: t, from: row.Never, until: s.Clock.Stamp(), sources: []*source{src}, headers: headerVersions,
+	}, nil
 }
 
 // rows is Rows, without waiting for versions.
@@ -187,7 +190,7 @@ func (w *Walk) rows(ctx context.Context, spec *storage.ReadSpec, visit func(*Row
 	for _, src := range w.sources {
 		read := storage.ReadSpec{Token: spec.Token, Key: spec.Key, Range: spec.Range, After: spec.After, ByteLimit: pageBytes}
 		src.versions, src.copied = cursor{table: src.versions.table, spec: read}, cursor{table: src.copied.table, spec: read}
-		src.versions.spec.Slices = append([]storage.Slice{headerVersions}, versionSlices(spec.Slices)...)
+		src.versions.spec.Slices = append([]storage.Slice{w.headers}, versionSlices(spec.Slices)...)
 		src.copied.spec.Slices = spec.Slices
 	}
 	for {

@@ -117,6 +117,9 @@ func (c *Conn) WriteSome(b []byte) int {
 	return 0
 }
 
+// NetConn returns the socket, as tls.Conn's method does.
+func (c *Conn) NetConn() net.Conn { return c.Conn }
+
 // Close implements net.Conn.
 func (c *Conn) Close() error {
 	if t := c.in.Load(); t != nil {

@@ -376,6 +376,10 @@ func (k *keyspacePlanner) definition(from *schema.Table) *schema.Table {
 		delete(t.Options.Extra, schema.OptionCDC)
 		delete(t.Options.Extra, schema.OptionHistory)
 	}
+	if rules, changed := schema.WithoutExpiry(t.Options.Option(schema.OptionLifecycle)); changed {
+		t.Options.Extra = maps.Clone(t.Options.Extra)
+		t.Options.Extra[schema.OptionLifecycle] = rules
+	}
 	for _, list := range []*[]*schema.Column{&t.PartitionKey, &t.Clustering, &t.Statics, &t.Regulars} {
 		*list = slices.Clone(*list)
 		for i, c := range *list {
@@ -438,6 +442,7 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		k.note("%s keeps its points for %s: older ones in the backup expire. To keep them, create the table with a longer 'keep', "+
 			"and restore with --merge.", to, live.Options.Map("series")["keep"])
 	}
+	k.noteExpiry(from, live)
 	for _, d := range from.Dropped {
 		if _, added := from.ColumnByID(d.ID); d.ID != 0 && !added {
 			k.note("Column %s of %s was dropped USING TIMESTAMP before the backup. The newer values that it kept are not restored.", d.Name, to)
@@ -463,6 +468,19 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		return nil
 	}
 	return k.planMerge(from, live)
+}
+
+// noteExpiry says what becomes of restored objects that are old enough for a lifecycle rule.
+func (k *keyspacePlanner) noteExpiry(from, live *schema.Table) {
+	to := k.targets[from]
+	if _, expires := schema.WithoutExpiry(from.Options.Option(schema.OptionLifecycle)); expires && to.incomplete {
+		k.note("The lifecycle rules that delete objects of %s are disabled, so that the restored objects stay. "+
+			"Enable them with PutBucketLifecycleConfiguration.", to)
+	}
+	if _, expires := schema.WithoutExpiry(live.Options.Option(schema.OptionLifecycle)); expires && !to.incomplete {
+		k.note("%s has lifecycle rules, which also delete merged objects once they are old enough. "+
+			"To keep those, restore the bucket under another name with --as.", to)
+	}
 }
 
 // derivedName is the name that an index or a view gets. It follows its table's, since it has to be unique in the keyspace.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
@@ -22,7 +23,7 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 		who := types.QuoteString(name)
 		create := fmt.Sprintf("CREATE ROLE IF NOT EXISTS %s WITH LOGIN = %t AND SUPERUSER = %t", who, role.Login, role.Superuser)
 		if role.Hash != "" {
-			create += " AND HASHED PASSWORD = " + types.QuoteString(role.Hash)
+			create += " AND HASHED PASSWORD = " + types.QuoteString(role.Hash) + keyOptions(role.AccessKeys())
 		}
 		creates = append(creates, create)
 		for _, other := range role.MemberOf {
@@ -50,6 +51,26 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// keyOptions returns the clause of CREATE ROLE that gives a role some access keys, so that revoked ones stay revoked.
+func keyOptions(keys []int64) string {
+	var added, options []string
+	for _, key := range keys {
+		if key != schema.FirstAccessKey {
+			added = append(added, strconv.FormatInt(key, 10))
+		}
+	}
+	if added != nil {
+		options = append(options, fmt.Sprintf("'%s': '%s'", schema.OptionAddKeys, strings.Join(added, ",")))
+	}
+	if len(added) == len(keys) {
+		options = append(options, fmt.Sprintf("'%s': '%d'", schema.OptionRevokeKeys, schema.FirstAccessKey))
+	}
+	if options == nil {
+		return ""
+	}
+	return " AND OPTIONS = {" + strings.Join(options, ", ") + "}"
 }
 
 // restoredResource follows a table of the backup to the name that it had at the restored time. It reports false if the

@@ -14,10 +14,12 @@
 package consumer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,7 +48,7 @@ const (
 	saveTimeout = 10 * time.Second
 	// The progress is reported every reportEvery, during a snapshot and while the consumer lags by more than farBehind.
 	reportEvery = 10 * time.Second
-	farBehind   = 30 * time.Second
+	farBehind   = time.Minute
 )
 
 // Options of Run.
@@ -71,6 +73,17 @@ type Event struct {
 	Position     string // "" in a snapshot
 	Key          []byte // a JSON object; nil for TRUNCATE
 	PartitionKey []byte // the same, without the clustering columns
+	Schema       []byte // the table's columns, as a JSON object
+	WholeRow     bool
+}
+
+// following returns the event's JSON for a receiver that knows a schema. If that is another one, the event carries its
+// own in the member table_schema. A record of its own would be no event in Debezium's envelope.
+func (e *Event) following(known []byte) []byte {
+	if bytes.Equal(known, e.Schema) {
+		return e.JSON
+	}
+	return slices.Concat(e.JSON[:len(e.JSON)-1], []byte(`,"table_schema":`), e.Schema, []byte{'}'})
 }
 
 // Sink receives events. Its String has no secrets.

@@ -245,7 +245,7 @@ func TestKafkaRecordsOfAPartitionStayTogether(t *testing.T) {
 		}
 	}
 	k := &kafka{maxRecord: 1000}
-	records, err := k.records(s.pending.events, 7)
+	records, err := k.records(s.pending.events, 7, map[int][]byte{})
 	if err != nil || len(records) != 7+21 {
 		t.Fatalf("got %d records and the error %v", len(records), err)
 	}
@@ -254,8 +254,37 @@ func TestKafkaRecordsOfAPartitionStayTogether(t *testing.T) {
 			t.Errorf("record %d has the key %s and the partition %d", i, r.Key, r.Partition)
 		}
 	}
-	if _, err := k.records([]Event{{Key: []byte("{}"), JSON: make([]byte, 900)}}, 7); !isPermanent(err) {
+	if _, err := k.records([]Event{{Key: []byte("{}"), JSON: make([]byte, 900)}}, 7, map[int][]byte{}); !isPermanent(err) {
 		t.Errorf("a large record gives the error %v", err)
+	}
+}
+
+func TestEachKafkaPartitionLearnsOfColumnsAndGetsTombstones(t *testing.T) {
+	s := &source{}
+	for _, text := range []string{
+		`{"schema":{"columns":[1],"whole_rows":true}}`, `{"op":"c","key":{"p":1}}`, `{"op":"d","key":{"p":1}}`,
+		`{"schema":{"columns":[2]}}`, `{"op":"d","key":{"p":1}}`, `{"op":"t"}`,
+	} {
+		text = strings.NewReplacer("[1]", `[{"id":1}]`, "[2]", `[{"id":2}]`).Replace(text)
+		if _, err := s.take(remote.Node{}, []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	records, err := (&kafka{maxRecord: 1000}).records(s.pending.events, 2, map[int][]byte{})
+	var got []string
+	for _, r := range records {
+		var e struct {
+			Op     string
+			Schema struct{ Columns []struct{ ID int } } `json:"table_schema"`
+		}
+		if r.Value != nil && err == nil {
+			err = json.Unmarshal(r.Value, &e)
+		}
+		got = append(got, fmt.Sprint(e.Op, e.Schema.Columns, r.Partition == records[0].Partition))
+	}
+	slices.Sort(got[4:])
+	if want := "c[{1}] true,d[] true,[] true,d[{2}] true,t[] true,t[{2}] false"; err != nil || strings.Join(got, ",") != want {
+		t.Errorf("got %q and the error %v", got, err)
 	}
 }
 

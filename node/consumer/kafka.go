@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,11 +33,13 @@ var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
 //
 // A record's key is the primary key, but its Kafka partition follows from the partition key alone. The deletion of a
 // partition or a range thus stays in order with the rows that it covers. A TRUNCATE goes to every Kafka partition.
+// The deletion of a whole row is followed by a tombstone, so that compaction removes its key.
 type kafka struct {
 	brokers, topic string
 	maxRecord      int
 	options        []kgo.Opt
-	client         *kgo.Client // nil before the first attempt, and after one that failed
+	client         *kgo.Client    // nil before the first attempt, and after one that failed
+	schemas        map[int][]byte // by Kafka partition: that of the last event which the brokers have acknowledged
 }
 
 func newKafka(o SinkOptions, secure bool, address string) (NamedSink, error) {
@@ -126,11 +129,16 @@ func (k *kafka) produce(ctx context.Context, events []Event) error {
 	if err != nil {
 		return err
 	}
-	records, err := k.records(events, partitions)
-	if err != nil {
-		return err
+	schemas := map[int][]byte{}
+	maps.Copy(schemas, k.schemas)
+	records, err := k.records(events, partitions, schemas)
+	if err == nil {
+		err = k.client.ProduceSync(ctx, records...).FirstErr()
 	}
-	return k.client.ProduceSync(ctx, records...).FirstErr()
+	if err == nil {
+		k.schemas = schemas
+	}
+	return err
 }
 
 // partitions returns the topic's number of partitions. The broker creates the topic, if its settings allow that.
@@ -150,26 +158,28 @@ func (k *kafka) partitions(ctx context.Context) (int, error) {
 }
 
 // records refuses the whole batch if one event is too large. The client would send the events behind that one, and
-// a reader that skips repeated positions would then never take it.
-func (k *kafka) records(events []Event, partitions int) (records []*kgo.Record, _ error) {
+// a reader that skips repeated positions would then never take it. It updates schemas.
+func (k *kafka) records(events []Event, partitions int, schemas map[int][]byte) (records []*kgo.Record, _ error) {
 	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(k.topic) // murmur2, as in Kafka's own clients
 	for i := range events {
 		e := &events[i]
-		if size := len(e.Key) + len(e.JSON) + recordOverhead; size > k.maxRecord {
-			return nil, permanent{fmt.Errorf("a change requires a record of %d bytes, and the limit is %d. "+
-				"Raise the topic's max.message.bytes and --max-record-size, and run the command again to resume", size, k.maxRecord)}
-		}
 		first, last := 0, partitions-1
 		if e.Key != nil {
 			first = byKey.Partition(&kgo.Record{Key: e.PartitionKey}, partitions)
 			last = first
 		}
 		for partition := first; partition <= last; partition++ {
-			record := &kgo.Record{Key: e.Key, Value: e.JSON, Partition: int32(partition)}
+			record := &kgo.Record{Key: e.Key, Value: e.following(schemas[partition]), Partition: int32(partition)}
+			if size := len(record.Key) + len(record.Value) + recordOverhead; size > k.maxRecord {
+				return nil, permanent{fmt.Errorf("a change requires a record of %d bytes, and the limit is %d. "+
+					"Raise the topic's max.message.bytes and --max-record-size, and run the command again to resume", size, k.maxRecord)}
+			}
 			if e.Position != "" {
 				record.Headers = []kgo.RecordHeader{{Key: "position", Value: []byte(e.Position)}}
 			}
-			records = append(records, record)
+			if records, schemas[partition] = append(records, record), e.Schema; e.WholeRow && e.Op == "d" {
+				records = append(records, &kgo.Record{Key: e.Key, Partition: record.Partition, Headers: record.Headers})
+			}
 		}
 	}
 	return records, nil

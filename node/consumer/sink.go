@@ -55,6 +55,8 @@ func OpenSink(o SinkOptions) (NamedSink, error) {
 type Printer struct {
 	Out  io.Writer
 	JSON bool // the whole envelope, not a summary
+
+	schema []byte // of the last event
 }
 
 func (*Printer) String() string { return "standard output" }
@@ -70,7 +72,8 @@ func (p *Printer) Send(ctx context.Context, events []Event) error {
 	var text bytes.Buffer
 	for i := range events {
 		if p.JSON {
-			text.Write(events[i].JSON)
+			text.Write(events[i].following(p.schema))
+			p.schema = events[i].Schema
 		} else {
 			summarize(&text, &events[i])
 		}

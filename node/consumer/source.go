@@ -34,6 +34,8 @@ type source struct {
 	pending      batch
 	partitionKey int  // the number of its columns
 	clustered    bool // the table has clustering columns
+	wholeRows    bool
+	schema       []byte
 	lines        int64
 	answered     bool // some node has answered
 }
@@ -177,8 +179,9 @@ type line struct {
 		Done     float64
 	}
 	Schema *struct {
-		Table   string
-		Columns []changefeed.Column
+		Table     string
+		Columns   []changefeed.Column
+		WholeRows bool `json:"whole_rows"`
 	}
 	Error *struct {
 		Status int
@@ -197,6 +200,9 @@ func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
 	case l.Error != nil:
 		return false, &remote.Refusal{Host: node.Host, Detail: l.Error.Detail, Status: l.Error.Status}
 	case l.Schema != nil:
+		var raw struct{ Schema json.RawMessage }
+		_ = json.Unmarshal(text, &raw) // it was parsed above
+		s.schema, s.wholeRows = raw.Schema, l.Schema.WholeRows
 		s.noteKey(l.Schema.Columns)
 		s.noteName(l.Schema.Table)
 	case l.Progress != nil:
@@ -204,7 +210,7 @@ func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
 			b.complete = time.Now()
 		}
 	case l.Op != "":
-		e := Event{JSON: text, Op: l.Op, Position: l.Position}
+		e := Event{JSON: text, Op: l.Op, Position: l.Position, Schema: s.schema, WholeRow: s.wholeRows}
 		if l.Op != "t" {
 			if e.Key, e.PartitionKey = l.Key, l.Key; s.clustered {
 				e.PartitionKey = firstMembers(l.Key, s.partitionKey)

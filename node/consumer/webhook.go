@@ -27,6 +27,7 @@ type webhook struct {
 	SinkOptions
 	url    *url.URL
 	client *http.Client
+	schema []byte // of the last event that the receiver has acknowledged
 }
 
 // busyError is a failure that asks for a pause.
@@ -45,7 +46,7 @@ func newWebhook(o SinkOptions) (NamedSink, error) {
 	case o.Username == "" && strings.ContainsFunc(o.Secret, unicode.IsControl):
 		return nil, errors.New("the webhook's token contains a line break or another control character")
 	}
-	return &webhook{o, u, &http.Client{
+	return &webhook{SinkOptions: o, url: u, client: &http.Client{
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.TLS, IdleConnTimeout: time.Minute},
 		// A redirect would turn the POST into a GET, whose success acknowledges nothing.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -66,8 +67,12 @@ func (w *webhook) Close() { w.client.CloseIdleConnections() }
 // Send implements Sink.
 func (w *webhook) Send(ctx context.Context, events []Event) error {
 	status, header, err := w.post(ctx, events)
-	if err != nil || status/100 == 2 {
+	if err != nil {
 		return err
+	}
+	if status/100 == 2 {
+		w.schema = events[len(events)-1].Schema
+		return nil
 	}
 	err = fmt.Errorf("it responded with %d %s", status, http.StatusText(status))
 	if status == http.StatusRequestEntityTooLarge {
@@ -89,9 +94,9 @@ func retryAfter(value string) time.Duration {
 }
 
 func (w *webhook) post(ctx context.Context, events []Event) (status int, _ http.Header, _ error) {
-	body := []byte{'['}
+	body, known := []byte{'['}, w.schema
 	for i := range events {
-		body = append(append(body, events[i].JSON...), ',')
+		body, known = append(append(body, events[i].following(known)...), ','), events[i].Schema
 	}
 	body[len(body)-1] = ']'
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, w.URL, bytes.NewReader(body))

@@ -6,6 +6,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
+func firstKey(c *Checker, role string) (AccessKey, bool, error) {
+	keys, shared, err := c.AccessKeys(role)
+	return append(keys, AccessKey{})[0], shared, err
+}
+
 func TestAccessKeys(t *testing.T) {
 	c := newCluster(t)
 	here, there := New(c.roles), New(c.roles)
@@ -17,7 +22,7 @@ func TestAccessKeys(t *testing.T) {
 		}
 	}
 	here.NodeSecret = []byte("own")
-	own, shared, err := here.AccessKey("ann")
+	own, shared, err := firstKey(here, "ann")
 	if shared || err != nil {
 		t.Fatal(shared, err)
 	}
@@ -28,7 +33,7 @@ func TestAccessKeys(t *testing.T) {
 
 	here.Secrets = func() [][]byte { return [][]byte{[]byte("shared")} }
 	there.Secrets = func() [][]byte { return [][]byte{[]byte("newer"), []byte("shared")} }
-	key, shared, err := here.AccessKey("ann")
+	key, shared, err := firstKey(here, "ann")
 	if !shared || err != nil {
 		t.Fatal(shared, err)
 	}
@@ -38,12 +43,16 @@ func TestAccessKeys(t *testing.T) {
 		accepts(here, AccessKey{ID: key.ID[:i] + string(key.ID[i]^1) + key.ID[i+1:]}, false, "changed")
 		accepts(here, AccessKey{ID: key.ID[:i]}, false, "cut short")
 	}
+	_, transfer, _ := here.SecretOfKey(key.ID)
 	c.set(t, schema.AlterRole, "ann", "another", true)
+	if transfer.Check() == nil {
+		t.Error("a running transfer outlasts its key")
+	}
 	accepts(here, key, false, "after a new password")
 	c.set(t, schema.AlterRole, "ann", "another", false)
-	key, _, _ = here.AccessKey("ann")
+	key, _, _ = firstKey(here, "ann")
 	accepts(here, key, false, "of a role that may not log in")
-	if _, _, err := here.AccessKey("nobody"); err == nil {
+	if _, _, err := firstKey(here, "nobody"); err == nil {
 		t.Error("a role that does not exist got a key")
 	}
 }
@@ -51,8 +60,8 @@ func TestAccessKeys(t *testing.T) {
 // Clients keep their keys, so the derivation must never change.
 func TestAccessKeyDerivationIsStable(t *testing.T) {
 	role := &schema.Role{Name: "a.b/c ~é", Hash: "hash"}
-	key := deriveKey([]byte("secret"), role)
-	if want := (AccessKey{"a~2Eb~2Fc~20~7E~C3~A9.31ebc21a7dd0a88e", "f044a056a86f0d06809fdcd29816a6de6d2dd920"}); key != want {
+	key := deriveKey([]byte("secret"), role, schema.FirstAccessKey)
+	if want := (AccessKey{"a~2Eb~2Fc~20~7E~C3~A9.31ebc21a7dd0a88e", "f044a056a86f0d06809fdcd29816a6de6d2dd920", 0}); key != want {
 		t.Errorf("got %v, want %v", key, want)
 	}
 	if name := RoleOfKey(key.ID); name != role.Name {

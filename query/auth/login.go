@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/query/wire"
@@ -16,7 +17,10 @@ type Login struct {
 	identity schema.RoleIdentity
 	// A login by token also ends with the token.
 	expires time.Time // zero for other logins
-	hash    string    // the password hash that the token was signed with
+	hash    string    // the password hash that the token or the access key was derived from
+	// So does a login by an access key, which has a number.
+	byKey bool
+	key   int64
 }
 
 func (c *Checker) login(role *schema.Role) *Login {
@@ -33,8 +37,8 @@ func (c *Checker) Certified(name string) *Login {
 	return c.login(role)
 }
 
-// Check returns a *wire.Error if the login has ended: its role was dropped or may no longer log in, or its token is no
-// longer valid. A nil Login passes. Check costs one map lookup and allocates nothing.
+// Check returns a *wire.Error if the login has ended: its role was dropped or may no longer log in, or its token or key
+// is no longer valid. A nil Login passes. Check costs one map lookup and allocates nothing.
 func (l *Login) Check() error {
 	if l == nil || l.roles == nil {
 		return nil
@@ -47,6 +51,8 @@ func (l *Login) Check() error {
 		return wire.Errorf(wire.CodeUnauthorized, "The role %s was dropped and created again; log in again", l.Role)
 	case !role.Login:
 		return wire.Errorf(wire.CodeUnauthorized, "%s is not permitted to log in any more", l.Role)
+	case l.byKey && (role.Hash != l.hash || !slices.Contains(role.AccessKeys(), l.key)):
+		return wire.Errorf(wire.CodeUnauthorized, "The access key was revoked")
 	case l.expires.IsZero():
 		return nil
 	case role.Hash != l.hash:

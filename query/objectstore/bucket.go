@@ -32,6 +32,9 @@ type Bucket struct {
 	Table  *schema.Table // the records
 	Chunks *schema.Table // nil if it is missing
 
+	CORS      []schema.CORSRule
+	Lifecycle []schema.LifecycleRule
+
 	store   *Store
 	catalog *schema.Catalog
 	plans   sync.Map // of *plan.Plan, by form

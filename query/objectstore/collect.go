@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -26,6 +27,7 @@ const (
 func (s *Store) Run(ctx context.Context, pause time.Duration) {
 	step := func(ctx context.Context, _ *background.Run) (failed error) {
 		buckets := s.Buckets()
+		maps.DeleteFunc(s.passes, func(_ shardID, pass expiryPass) bool { return s.now().Sub(pass.day) > 2*day })
 		for i, b := range buckets {
 			background.Progress(ctx, int64(i), int64(len(buckets)), "buckets")
 			if err := b.collect(ctx, s.now()); err != nil && ctx.Err() == nil && !errors.Is(err, ErrNoBucket) {
@@ -47,7 +49,7 @@ func (b *Bucket) collect(ctx context.Context, now time.Time) (failed error) {
 		if !b.store.opts.Collects(b.Table, vnodes.PartitionToken(integer(shard))) {
 			continue
 		}
-		failed = cmp.Or(failed,
+		failed = cmp.Or(failed, b.expire(ctx, shard),
 			b.sweep(ctx, shard, kindWriting, now.Add(-AbandonedAfter), b.abandon),
 			b.sweep(ctx, shard, kindUpload, now.Add(-AbandonedAfter), b.abandon),
 			b.sweep(ctx, shard, kindGarbage, now.Add(-ReaderGrace), b.erase))

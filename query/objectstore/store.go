@@ -71,6 +71,8 @@ type Options struct {
 	Executor *exec.Executor
 	// Collects reports whether this node is the one that collects the garbage of a partition.
 	Collects func(t *schema.Table, token vnodes.Token) bool
+	// Steady is the time by which objects expire, in microseconds. It follows no large jump of the clock at once.
+	Steady func() int64
 	// Pacer counts the requests of the node's other protocols. Transfers make way for them.
 	Pacer *background.Pacer
 	// NewID returns a random UUID.
@@ -90,7 +92,9 @@ type Store struct {
 	// quorumUntil is when writes of chunks wait for all replicas again, in nanoseconds since 1970.
 	quorumUntil atomic.Int64
 
-	collected, abandoned, reread, missing metrics.Counter
+	collected, abandoned, expired, reread, missing metrics.Counter
+
+	passes map[shardID]expiryPass // the last of each shard; only Run uses it
 
 	mu      sync.Mutex
 	catalog *schema.Catalog
@@ -111,7 +115,9 @@ func New(o Options) *Store {
 		pace: pacer{requests: watchRequests(o.Pacer), waited: m.Counter("nodedb_s3_yield_seconds_total",
 			"Time that chunks have waited to make way for the requests of other protocols.")},
 		collected: m.Counter("nodedb_s3_collected_chunks_total", "Chunks of deleted, replaced and abandoned data that this node has deleted."),
-		abandoned: m.Counter("nodedb_s3_abandoned_uploads_total", "Uploads that this node has aborted because they were idle for a day."),
+		abandoned: m.Counter("nodedb_s3_abandoned_uploads_total", "Uploads that this node has aborted because they were idle for a day, or by a lifecycle rule."),
+		expired:   m.Counter("nodedb_s3_expired_objects_total", "Objects that this node has deleted because of a lifecycle rule."),
+		passes:    map[shardID]expiryPass{},
 		reread:    m.Counter("nodedb_s3_chunk_rereads_total", "Reads of a chunk that were repeated on more replicas."),
 		missing:   m.Counter("nodedb_s3_missing_chunks_total", "Reads of a chunk that no replica had intact."),
 	}
@@ -155,6 +161,8 @@ func (s *Store) Open(keyspace, table string) (*Bucket, error) {
 		return nil, ErrNoBucket
 	}
 	b := &Bucket{Name: bucketName(table), Table: t, Chunks: catalog.Keyspaces[keyspace].Companion(t), store: s, catalog: catalog}
+	b.CORS, _ = schema.ParseCORS(t.Options.Option(schema.OptionCORS)) // both were checked when they were set
+	b.Lifecycle, _ = schema.ParseLifecycle(t.Options.Option(schema.OptionLifecycle))
 	s.opened[t] = b
 	return b, nil
 }

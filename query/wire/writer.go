@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // keepBufferBytes is the largest buffer that a Writer keeps for the next burst.
@@ -28,6 +29,7 @@ type Writer struct {
 	raw     wake.Eager // nil: only Run writes
 	timeout time.Duration
 	drained func()
+	client  *budget.Client
 	wake    wake.Bell // there is something to do
 
 	// Room of whoever writes.
@@ -52,14 +54,15 @@ type Writer struct {
 
 // WriterOptions of NewWriter. The zero value waits for ever for a reader that doesn't read.
 type WriterOptions struct {
-	Timeout time.Duration // for one write; one that takes longer ends the connection. 0: none
-	Drained func()        // called after every write
-	Cork    *wake.Cork    // held while bursts of answers are appended; nil: never
+	Timeout time.Duration  // for one write; one that takes longer ends the connection. 0: none
+	Drained func()         // called after every write
+	Cork    *wake.Cork     // held while bursts of answers are appended; nil: never
+	Client  *budget.Client // is told of the writes that may wait; nil: nobody is
 }
 
 // NewWriter writes to conn. The caller runs Run in a goroutine that it waits for.
 func NewWriter(conn net.Conn, o WriterOptions) *Writer {
-	return &Writer{conn: conn, raw: wake.EagerOf(conn), timeout: o.Timeout, drained: o.Drained, cork: o.Cork, wake: wake.NewBell()}
+	return &Writer{conn: conn, raw: wake.EagerOf(conn), timeout: o.Timeout, drained: o.Drained, cork: o.Cork, client: o.Client, wake: wake.NewBell()}
 }
 
 // Compress says that STARTUP agreed on a compression: frames that are begun from now on may be compressed.
@@ -278,6 +281,10 @@ func (w *Writer) write(b []byte) error {
 			return fmt.Errorf("write: %w", err)
 		}
 		w.bounded = now
+	}
+	if w.client != nil {
+		w.client.Wait()
+		defer w.client.Resume()
 	}
 	_, err := w.conn.Write(b)
 	return err

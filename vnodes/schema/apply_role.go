@@ -19,6 +19,9 @@ const (
 	maxHash     = 128
 )
 
+// flagKeys is a flag of a RoleDef's bytes.
+const flagKeys = 1 << 5
+
 // RoleDef is what a change does to the role that it names.
 type RoleDef struct {
 	Hash             *string // CreateRole, AlterRole; nil: as it was, or none
@@ -26,11 +29,15 @@ type RoleDef struct {
 	Member           string      // GrantRole, RevokeRole: who becomes a member of the role, or is none any more
 	Resource         string      // Grant, Revoke
 	Permissions      Permissions // of these
+	// AddKeys and RevokeKeys are numbers of access keys, for CreateRole and AlterRole; from version 12 on.
+	AddKeys, RevokeKeys []int64
 }
 
 // Bytes of a RoleDef, and of the change's Owner before it:
 //
 //	| owner | flags: bit 0 hash, 1 login is set, 2 login, 3 superuser is set, 4 superuser | hash | member | resource | permissions |
+//
+// With bit 5 of the flags, the access keys to add and those to revoke follow the hash.
 func (c *Change) appendRole(dst []byte) []byte {
 	d := &c.Role
 	var flags byte
@@ -46,7 +53,12 @@ func (c *Change) appendRole(dst []byte) []byte {
 			}
 		}
 	}
-	dst = appendString(append(appendString(dst, c.Owner), flags), hash)
+	if d.changesKeys() {
+		flags |= flagKeys
+	}
+	if dst = appendString(append(appendString(dst, c.Owner), flags), hash); d.changesKeys() {
+		dst = appendKeys(appendKeys(dst, d.AddKeys), d.RevokeKeys)
+	}
 	return appendNumber(appendString(appendString(dst, d.Member), d.Resource), int(d.Permissions))
 }
 
@@ -61,6 +73,9 @@ func (r *reader) role(c *Change) {
 			set := flags&(4<<(2*i)) != 0
 			*v = &set
 		}
+	}
+	if flags&flagKeys != 0 {
+		c.Role.AddKeys, c.Role.RevokeKeys = r.keys(nil), r.keys(nil)
 	}
 	c.Role.Member, c.Role.Resource = r.string("member"), r.string("resource")
 	c.Role.Permissions = Permissions(r.number("permissions", math.MaxUint16))
@@ -130,7 +145,7 @@ func (e *rolesEdit) apply(ch *Change) error {
 	case CreateRole:
 		return e.create(ch)
 	case AlterRole:
-		e.own(ch.Name).set(&ch.Role)
+		return e.own(ch.Name).set(&ch.Role)
 	case DropRole:
 		e.drop(ch.Name)
 	case GrantRole, RevokeRole:
@@ -160,15 +175,17 @@ func (e *rolesEdit) create(ch *Change) error {
 		return invalid("Cannot create the role: the limit of %d roles is reached", MaxRoles)
 	}
 	one := &Role{Name: ch.Name, Granted: map[string]Permissions{}, origin: &roleOrigin{}}
-	one.set(&ch.Role)
+	if err := one.set(&ch.Role); err != nil {
+		return err
+	}
 	e.byName[ch.Name], e.changed = one, true
 	e.grant(ch.Owner, RoleResource(ch.Name)[0], RoleResource(ch.Name).Applicable())
 	return nil
 }
 
-func (r *Role) set(d *RoleDef) {
-	if d.Hash != nil {
-		r.Hash = *d.Hash
+func (r *Role) set(d *RoleDef) error {
+	if d.Hash != nil && *d.Hash != r.Hash {
+		r.Hash, r.keys = *d.Hash, nil
 	}
 	if d.Login != nil {
 		r.Login = *d.Login
@@ -176,6 +193,7 @@ func (r *Role) set(d *RoleDef) {
 	if d.Superuser != nil {
 		r.Superuser = *d.Superuser
 	}
+	return r.changeKeys(d)
 }
 
 // grant gives a role permissions; nobody, if it isn't there.

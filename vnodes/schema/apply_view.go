@@ -93,6 +93,9 @@ func (v *View) check(base *Table) error {
 	if o.Extra[optionSeries] != "" {
 		return about("WITH series", invalid("A materialized view cannot be a series table"))
 	}
+	if hasBucketOption(o.Extra) {
+		return invalid("%s and %s are options of buckets, not of materialized views", OptionCORS, OptionLifecycle)
+	}
 	if o.Extra[OptionDynamoDB] != "" || v.OfItems() {
 		return invalid("%s is an option of tables, not of materialized views", OptionDynamoDB)
 	}

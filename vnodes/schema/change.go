@@ -38,6 +38,8 @@ func (c *Change) Version() byte {
 		return 12
 	case c.txn().Provisional, c.txn().Confirmed != 0, c.More.SQL.hasVersion12(), c.Options[OptionSequence] != "":
 		return 12
+	case parseCDC(c.Options[OptionCDC]).wholeRows != "", hasBucketOption(c.Options), c.Role.changesKeys():
+		return 12
 	case c.More.Log != nil, c.Options[OptionHistory] != "", c.setsItemOption():
 		return 11
 	case c.More.Spans != nil, c.Options[OptionOrdered] != "":

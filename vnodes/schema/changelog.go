@@ -46,6 +46,8 @@ type ChangeLog struct {
 	Loss *Loss `msgpack:",omitempty"` // from catalog version 13 on
 	// FormerNames are the table's last names, oldest first; from catalog version 13 on.
 	FormerNames []FormerName `msgpack:",omitempty"`
+	// KeyNames are set if events have whole rows: the names of the key columns when that began. From catalog version 13 on.
+	KeyNames []string `msgpack:",omitempty"`
 }
 
 // FormerName is a name under which consumers read a table before it was renamed. The field names are stored.
@@ -137,7 +139,7 @@ func (t *Table) logTables() []*Table {
 		delayed.Log, delayed.Indexes, delayed.Views, delayed.MigratingSince, delayed.KeyOrder = nil, nil, nil, 0, 0
 		// Writes reach the copy up to a retention and an aging period late.
 		grace := min(int64(t.Options.GCGraceSeconds)+2*t.Log.Keep+logGCGrace, math.MaxInt32)
-		delayed.Options = TableOptions{GCGraceSeconds: int32(grace)}
+		delayed.Options, delayed.servesWholeRows = TableOptions{GCGraceSeconds: int32(grace)}, t.Log.WholeRows()
 		list = append(list, t.sequenceTable(fmt.Sprint("$history", h.Changes), h.Changes), &delayed)
 	}
 	return list
@@ -247,6 +249,10 @@ func (e *edit) followLogOptions(t *Table, setsCDC bool) error {
 	}
 	if want.ttl != 0 {
 		next.TTL = want.ttl
+	}
+	keep, err := e.followWholeRows(t, &next, want.wholeRows, keep)
+	if err != nil {
+		return err
 	}
 	e.setKeep(t, &next, keep)
 	t.Log = &next
@@ -358,14 +364,15 @@ func (r *reader) changeLog(t *Table, l *ChangeLog) {
 		return
 	}
 	if l.Streams < 1 || l.Streams > maxStreams || (l.Keep > 0) != (len(l.History) > 0) ||
-		l.Loss != nil && len(l.Loss.Times) != l.Streams {
+		l.Loss != nil && len(l.Loss.Times) != l.Streams ||
+		l.WholeRows() && (l.Keep == 0 || len(l.KeyNames) != len(t.PartitionKey)+len(t.Clustering)) {
 		r.fail("change log of " + t.Name)
 	}
 }
 
-// hasLogEvents reports whether the table's change log records a loss or a former name.
+// hasLogEvents reports whether the table's change log records a loss, a former name or the names of its key.
 func (t *Table) hasLogEvents() bool {
-	return t.Log != nil && (t.Log.Loss != nil || len(t.Log.FormerNames) > 0)
+	return t.Log != nil && (t.Log.Loss != nil || len(t.Log.FormerNames) > 0 || t.Log.WholeRows())
 }
 
 // StreamOf returns the stream that has the changes of a token. Streams divide the ring evenly.

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,7 +28,12 @@ type cdcOption struct {
 	enabled bool
 	streams int
 	ttl     int64
+	// wholeRows is "true", "false", or "" if it is left out.
+	wholeRows string
 }
+
+// keyWholeRows is the sub-option of cdc for events with whole rows. It requires protocol version 16.
+const keyWholeRows = "whole_rows"
 
 func isMapText(value string) bool { return strings.HasPrefix(value, "{") }
 
@@ -39,12 +45,15 @@ func parseCDC(value string) cdcOption {
 	}
 	streams, _ := strconv.Atoi(m["streams"]) // they were checked, or are absent
 	ttl, _ := strconv.ParseInt(m["ttl"], 10, 64)
-	return cdcOption{true, streams, ttl}
+	return cdcOption{true, streams, ttl, m[keyWholeRows]}
 }
 
 // option returns the value of cdc that describes the log.
 func (l *ChangeLog) option() string {
 	m := map[string]string{"enabled": "true", "streams": strconv.Itoa(l.Streams), "ttl": strconv.FormatInt(l.TTL, 10)}
+	if l.WholeRows() {
+		m[keyWholeRows] = "true"
+	}
 	text, _ := encodeMap(m) // a map of strings always encodes
 	return text
 }
@@ -57,8 +66,8 @@ func readCDC(name, value string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if unknown := keysBut(m, "enabled", "ttl", "streams", "delta", "preimage", "postimage"); unknown != nil {
-		return "", badOption("Invalid cdc sub-options %s: only 'enabled', 'ttl' and 'streams' are allowed", listed(unknown))
+	if unknown := keysBut(m, "enabled", "ttl", "streams", keyWholeRows, "delta", "preimage", "postimage"); unknown != nil {
+		return "", badOption("Invalid cdc sub-options %s: only 'enabled', 'ttl', 'streams' and 'whole_rows' are allowed", listed(unknown))
 	}
 	if _, given := m["enabled"]; !given {
 		return "", badOption("Missing sub-option 'enabled' for the 'cdc' option")
@@ -73,8 +82,11 @@ func readCDC(name, value string) (string, error) {
 			out[key], err = readInt(minLogTTL, MaxTTL)("the ttl of cdc", value)
 		case key == "streams":
 			out[key], err = readInt(1, maxStreams)("the streams of cdc", value)
+		case key == keyWholeRows:
+			out[key], err = readBool(key, value)
 		case key == "delta" && value != "full", key != "delta" && value != "false":
-			err = badOption("The cdc sub-option '%s': '%s' is not supported: the log has the written cells of each change", key, m[key])
+			err = badOption("The cdc sub-option '%s': '%s' is not supported: the CDC table has the written cells of each change. "+
+				"For change events with whole rows, set 'whole_rows': true", key, m[key])
 		}
 		if err != nil {
 			return "", err
@@ -108,4 +120,39 @@ func (c *Change) checkLogOfView() error {
 		return badOption("A change log is not supported on materialized views: set the option on the base table")
 	}
 	return nil
+}
+
+// WholeRows reports whether the log's events have whole rows.
+func (l *ChangeLog) WholeRows() bool { return len(l.KeyNames) > 0 }
+
+// followWholeRows sets KeyNames, and returns the seconds of history that the table is to have. Whole rows are read from
+// the history, so it has to reach as far back as the log.
+func (e *edit) followWholeRows(t *Table, l *ChangeLog, want string, keep int64) (int64, error) {
+	switch {
+	case want == "false":
+		l.KeyNames = nil
+	case want == "true" && !l.WholeRows():
+		for _, c := range slices.Concat(t.PartitionKey, t.Clustering) {
+			l.KeyNames = append(l.KeyNames, c.Name)
+		}
+	}
+	if !l.WholeRows() || keep >= l.TTL {
+		return keep, nil
+	}
+	if t.Has(TraitOrdered) {
+		return 0, about("WITH cdc", badOption("whole_rows requires a history, which ordered tables cannot have"))
+	}
+	least := formatSpan(time.Duration(l.TTL) * time.Second)
+	if _, setsHistory := e.ch.Options[OptionHistory]; keep > 0 || setsHistory {
+		return 0, about("WITH cdc", badOption("whole_rows requires a history that is as long as the ttl of cdc: "+
+			"set history = '%s' or more, or a shorter ttl, or 'whole_rows': false", least))
+	}
+	t.Options.take(OptionHistory, least)
+	return l.TTL, nil
+}
+
+// KeepsDropped reports whether the cells of dropped columns must outlast a purge up to a timestamp. A history's copy
+// keeps them for a while, so that a consumer of whole rows learns which rows have gone with a column.
+func (t *Table) KeepsDropped(horizon int64) bool {
+	return t.servesWholeRows && slices.ContainsFunc(t.Dropped, func(d DroppedColumn) bool { return d.Timestamp > horizon })
 }

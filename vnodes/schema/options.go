@@ -66,7 +66,9 @@ var options = map[string]option{
 		example: "false", help: "turn SQL's columnar cache off"},
 	optionSeries: {isMap: true, read: readSeries,
 		example: "{'keep': '30d'}", help: "store points by time; also 'window', 'rollup' and 'keep_rollup'"},
-	OptionSequence: {isMap: true, read: readSequence},
+	OptionCORS:      {quoted: true, read: readRules(ParseCORS)},
+	OptionLifecycle: {quoted: true, read: readRules(ParseLifecycle)},
+	OptionSequence:  {isMap: true, read: readSequence},
 	OptionTransactionalMode: {fallback: ModeOff, quoted: true, read: readTransactionalMode,
 		example: "'mixed_reads'", help: "allow transactions and unique indexes; also 'full' and 'off'"},
 	optionMigrationFrom: {fallback: "none", quoted: true, read: readMigrationFrom},
@@ -89,11 +91,12 @@ func OptionNames() []string { return slices.Sorted(maps.Keys(options)) }
 // OptionHelp returns a typical value of an option and its effect, or "" for an option that users need not know.
 func OptionHelp(name string) (example, help string) { return options[name].example, options[name].help }
 
-// Chosen returns the options that do not have their default, as name = value in CQL, sorted. The comment and the
-// definition of an item table are left out, because they are long.
+// Chosen returns the options that do not have their default, as name = value in CQL, sorted. The comment, the
+// definition of an item table and the rules of a bucket are left out, because they are long.
 func (o *TableOptions) Chosen() (list []string) {
 	for _, name := range printed {
-		if name != "comment" && name != OptionDynamoDB && o.Option(name) != options[name].fallback {
+		long := slices.Contains([]string{"comment", OptionDynamoDB, OptionCORS, OptionLifecycle}, name)
+		if !long && o.Option(name) != options[name].fallback {
 			list = append(list, name+" = "+o.literal(name))
 		}
 	}

@@ -131,6 +131,7 @@ type Role struct {
 	Granted   map[string]Permissions // by the name of the resource
 
 	origin *roleOrigin // see RoleIdentity
+	keys   []int64     // see AccessKeys; nil: only FirstAccessKey
 }
 
 // Roles are all roles by name. Immutable.
@@ -232,13 +233,15 @@ func (a *Access) May(p Permissions, r Resource) bool {
 
 // Bytes of roles, behind a catalog's keyspaces from version 4 on: a count, and by name
 //
-//	| name | hash | flags: bit 0 login, 1 superuser | member of: count, names | granted: count, then by name | resource | permissions | |
+//	| name | hash | flags: bit 0 login, 1 superuser, 2 keys | member of: count, names | granted: count, then by name | resource | permissions | |
+//
+// With bit 2, which requires version 13, the numbers of the role's access keys follow the flags.
 func (r *Roles) append(dst []byte) []byte {
 	dst = appendNumber(dst, len(r.all()))
 	for _, name := range r.Names() {
 		one := r.byName[name]
 		dst = appendString(appendString(dst, name), one.Hash)
-		dst = append(dst, flagsOf(one.Login, one.Superuser))
+		dst = one.appendKeyList(append(dst, one.flags()))
 		dst = appendNumber(dst, len(one.MemberOf))
 		for _, m := range one.MemberOf {
 			dst = appendString(dst, m)
@@ -257,7 +260,7 @@ func (r *Roles) size() int {
 	scratch := appendNumber(nil, len(r.all()))
 	size := len(scratch)
 	for name, one := range r.all() {
-		scratch = append(appendString(appendString(scratch[:0], name), one.Hash), 0)
+		scratch = one.appendKeyList(append(appendString(appendString(scratch[:0], name), one.Hash), 0))
 		scratch = appendNumber(appendNumber(scratch, len(one.MemberOf)), len(one.Granted))
 		for _, m := range one.MemberOf {
 			scratch = appendString(scratch, m)
@@ -278,6 +281,9 @@ func (r *reader) roles() *Roles {
 		one.origin = &roleOrigin{decoded: true, hash: one.Hash}
 		flags := r.byte("flags")
 		one.Login, one.Superuser = flags&1 != 0, flags&2 != 0
+		if flags&4 != 0 {
+			one.keys = r.keys([]int64{})
+		}
 		for m := r.count("roles"); m > 0 && r.err == nil; m-- {
 			one.MemberOf = append(one.MemberOf, r.string("role"))
 		}
@@ -294,12 +300,15 @@ func (r *reader) roles() *Roles {
 	return newRoles(byName, nil)
 }
 
-func flagsOf(login, superuser bool) (flags byte) {
-	if login {
+func (r *Role) flags() (flags byte) {
+	if r.Login {
 		flags |= 1
 	}
-	if superuser {
+	if r.Superuser {
 		flags |= 2
+	}
+	if r.keys != nil {
+		flags |= 4
 	}
 	return flags
 }

@@ -170,6 +170,8 @@ type Table struct {
 	// VersionsFrom is not 0 in the table that Versions returns. It has the versions from this time up to AsOf.
 	VersionsFrom int64
 
+	servesWholeRows bool // it is the copy in the history of a table with whole_rows
+
 	// Of a view, which is in no keyspace's Tables (View.Of); else nil.
 	Base *Table
 	View *View

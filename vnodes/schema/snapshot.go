@@ -22,7 +22,7 @@ import (
 //	index:    | name | storage id | column | target | using | options map |
 //
 // The first byte is the version: 13 where there is a draft, a CHECK has a name, a log has a Loss, or a table has a PartOf
-// or is Provisional, or there is what ConstraintsVersion names:
+// or is Provisional, or a bucket has rules, or a role has a list of access keys, or there is what ConstraintsVersion names:
 // then a keyspace ends with | 0 |, | 1 | Draft | or | 2 | keyspaceMore |.
 // 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
 // 11, laid out as 9, where a table has a global index.
@@ -75,6 +75,9 @@ func (c *Catalog) version() byte {
 	if c.Roles.hasVerifier() {
 		version = 9
 	}
+	if c.Roles.hasKeyLists() {
+		version = 13
+	}
 	for _, k := range c.Keyspaces {
 		version = max(version, k.version(), k.Tables.version())
 	}
@@ -104,7 +107,7 @@ func (k *Keyspace) version() byte {
 func (t *Table) version() byte {
 	more, hasMore := t.more()
 	switch options := t.Options.Extra; {
-	case more.hasVersion13(), t.IsSequence():
+	case more.hasVersion13(), t.IsSequence(), hasBucketOption(options):
 		return 13
 	case t.PartOf != [16]byte{}, t.Provisional, t.hasLogEvents(), slices.ContainsFunc(t.Columns, (*Column).hasCheckName):
 		return 13

@@ -218,6 +218,7 @@ var productActions = []*productAction{
 	{"consume", groupChanges, 4, argTable + argNode, "fill down", (*productRun).consumeStep},
 	{"remember", groupChanges, 6, argTable + argNode, "fill delete truncate", (*productRun).remember},
 	{"undo", groupChanges, 3, argTable + argNode, "check consume", (*productRun).undoStep},
+	{"whole-rows", groupChanges, 1, argNode + " then=alter|restart|truncate", "", (*productRun).wholeRowsStep},
 	{"change-log-off", groupChanges, 1, argTable + argNode, "change-log", (*productRun).disableChangeLog},
 
 	{"restart", groupUpkeep, 3, argNode + " set=nothing|auto_snapshot|purge|accept_outdated_data drain=no|no|yes", "", (*productRun).restart},

@@ -58,6 +58,8 @@ var excused = map[string]string{
 	"POST /v1/queries/{id}/cancel":       "it needs a second client while a query runs",
 	"POST /v1/token":                     "only the PostgreSQL port is used with logins; node/harness/e2e tests tokens",
 	"POST /v1/access-key":                "only the PostgreSQL port is used with logins; package node tests access keys",
+	"GET /v1/access-keys":                "see POST /v1/access-key",
+	"DELETE /v1/access-keys/{id}":        "see POST /v1/access-key",
 	"GET /v1/recovery":                   "see POST /v1/recovery/run",
 	"POST /v1/recovery/run":              "it gives up acknowledged writes by design, so the model could require nothing",
 	"GET /v1/replica/{keyspace}/{table}": "the final check compares replicas with repair?verify=true instead",

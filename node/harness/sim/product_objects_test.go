@@ -38,6 +38,9 @@ func (r *productRun) objects(s productStep) stepOutcome {
 		r.insistOnS3(via, "PUT /b-1/"+key, objectContent(4, 600))
 		r.insistOnS3(via, "PUT /b-1/"+key, want[key])
 	}
+	r.insistOnS3(via, "PUT /b-1?lifecycle", expiryRules)
+	r.insistOnS3(via, "PUT /b-1?cors", "<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin>"+
+		"<AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>")
 	r.admin(via, "POST /v1/flush") // so that this node has chunks in blob files
 	r.insistOnS3(via, "DELETE /b-1/deleted", "")
 	upload := "/b-1/parts?uploadId=" + between(r.insistOnS3(via, "POST /b-1/parts?uploads", "").body, "<UploadId>", "<")
@@ -59,6 +62,11 @@ func (r *productRun) objects(s productStep) stepOutcome {
 	}
 	if got := r.insistOnS3(via, "GET /"+bucket+"?list-type=2", "").body; between(got, "<KeyCount>", "<") != "3" {
 		r.failf("wrong rows", "the listing is %s", got)
+	}
+	for rules, text := range map[string]string{"cors": "<AllowedOrigin>*", "lifecycle": "<Prefix>tmp/"} {
+		if got := r.insistOnS3(via, "GET /"+bucket+"?"+rules, "").body; !strings.Contains(got, text) {
+			r.failf("wrong schema", "the bucket's rules are %s", got)
+		}
 	}
 	table := "s3/" + strings.ReplaceAll(bucket, "-", "_")
 	if got := r.insistOnHTTP(via, "GET /v1/check-bucket/"+table, nil); !strings.Contains(got, `"objects":3,"bytes":2750,"damaged":0,"ended":true`) {

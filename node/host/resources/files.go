@@ -131,6 +131,18 @@ func (f *Files) GuardClients(l net.Listener) net.Listener {
 	return &guardedListener{l, f.guard(f.clients, "clients")}
 }
 
+// GuardHTTP is GuardClients for the HTTP port, which has a few files more, so that health checks get through.
+func (f *Files) GuardHTTP(l net.Listener) net.Listener {
+	return &guardedListener{l, f.guard((f.clients+f.nodes)/2, "clients")}
+}
+
+// maxOfPort bounds the connections of the HTTP port, of S3's and of DynamoDB's.
+const maxOfPort = 4096
+
+// ConnectionsOfPort returns how many connections each of those ports keeps open. Slow clients of one port thus leave
+// files to the others.
+func (f *Files) ConnectionsOfPort() int { return min(f.clients/2, maxOfPort) }
+
 // GuardNodes wraps the listener for other nodes in the same way.
 func (f *Files) GuardNodes(l net.Listener) net.Listener {
 	return &guardedListener{l, f.guard(f.nodes, "nodes")}

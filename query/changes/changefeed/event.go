@@ -18,14 +18,15 @@ type Event struct {
 	Op        string              `json:"op" enum:"c,u,d,t,r" doc:"c: INSERT, u: UPDATE, d: DELETE, t: TRUNCATE, r: a row of the snapshot"`
 	Scope     string              `json:"scope" enum:"row,static,range,partition,table"`
 	Key       map[string]any      `json:"key" doc:"the primary key; only the partition key unless the scope is row"`
-	Before    map[string]any      `json:"before" doc:"the key of what was deleted; else null"`
-	After     map[string]any      `json:"after" doc:"the key and the written columns, not the whole row; null is a deleted value"`
+	Before    map[string]any      `json:"before" doc:"the key of what was deleted, else null; with whole_rows, the row before the change"`
+	After     map[string]any      `json:"after" doc:"the key and the written columns, where null is a deleted value; with whole_rows, the whole row"`
 	Elements  map[string]Elements `json:"elements,omitempty" doc:"what was written to non-frozen collections and user types"`
 	Range     *Range              `json:"range,omitempty" doc:"the deleted rows, in clustering order"`
 	Inserted  bool                `json:"inserted,omitempty" doc:"snapshot: an INSERT wrote the row, so it exists also without values"`
 	Timestamp int64               `json:"timestamp,omitempty" doc:"the write timestamp in microseconds; the highest wins, whatever the order of events"`
 	TTL       int32               `json:"ttl,omitempty" doc:"seconds"`
 	ExpiresAt int64               `json:"expires_at,omitempty" doc:"Unix seconds; no event marks the expiry"`
+	Expiring  map[string]int64    `json:"expiring,omitempty" doc:"with whole_rows: by column, when its value or first element expires"`
 	Source    Source              `json:"source"`
 	TsMs      int64               `json:"ts_ms" doc:"the time of the change in the log"`
 	Position  string              `json:"position,omitempty" doc:"resume after this event with from=; absent in the snapshot"`
@@ -71,7 +72,10 @@ type encoder struct {
 	table *schema.Table
 	masks map[string]*plan.Expr // by column
 	log   changes.Identity
-	emit  func(Line) error
+	// suffix follows the cursor in a position.
+	suffix     string
+	unreadable row.Hidden
+	emit       func(Line) error
 
 	format format
 
@@ -95,7 +99,7 @@ type encoder struct {
 }
 
 func newEncoder(t *schema.Table, masks map[string]*plan.Expr, emit func(Line) error) *encoder {
-	e := &encoder{table: t, masks: masks, log: changes.IdentityOf(t), emit: emit}
+	e := &encoder{table: t, masks: masks, log: changes.IdentityOf(t), emit: emit, unreadable: t.Unreadable()}
 	e.names, e.index = map[*schema.Column][]byte{}, map[*schema.Column]int{}
 	for i, c := range t.Columns {
 		e.names[c], e.index[c] = append(types.AppendJSONString(nil, []byte(c.Name)), ':'), i
@@ -164,7 +168,10 @@ func (e *encoder) appendColumn(dst []byte, c *schema.Column) []byte {
 	if dst[len(dst)-1] != '{' {
 		dst = append(dst, ',')
 	}
-	dst = append(dst, e.names[c]...)
+	return e.appendValue(append(dst, e.names[c]...), c)
+}
+
+func (e *encoder) appendValue(dst []byte, c *schema.Column) []byte {
 	mask := e.masks[c.Name]
 	if mask == nil {
 		return c.Type.AppendClientJSON(dst, e.env.Row.Value(e.index[c], c))
@@ -448,7 +455,7 @@ func (e *encoder) release(part uint32) {
 	line := e.held
 	line = append(line, `,"position":"`...)
 	from := len(line)
-	line = changes.Cursor{Position: e.change.Position, Part: part}.AppendText(line, e.log)
+	line = append(changes.Cursor{Position: e.change.Position, Part: part}.AppendText(line, e.log), e.suffix...)
 	to := len(line)
 	line = append(line, `"}`...)
 	e.held = line[:0]

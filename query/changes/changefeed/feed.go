@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
@@ -67,6 +66,8 @@ type Schema struct {
 		Table    string   `json:"table"`
 		Streams  int      `json:"streams"`
 		Columns  []Column `json:"columns"`
+		// WholeRows says that each event has a whole row.
+		WholeRows bool `json:"whole_rows,omitempty"`
 	} `json:"schema"`
 }
 
@@ -110,6 +111,9 @@ type Feed struct {
 	reader *changes.Reader
 	first  changes.Page
 	schema []byte // the last Schema line
+
+	follower *changes.Follower // nil unless events have whole rows
+	layout   layout            // of the rows that the consumer has then
 }
 
 // GoneError says that a feed cannot begin or go on without a gap.
@@ -128,6 +132,12 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 	f.scanned, f.progress = vnodes.FirstBoundary, r.Progress
 	if n := len(f.streams); n > 0 && (f.streams[0] < 0 || f.streams[n-1] >= t.Log.Streams) {
 		return nil, invalid("stream: the log of %s.%s has the streams 0 to %d", t.Keyspace, t.Name, t.Log.Streams-1)
+	}
+	if t.Log.WholeRows() {
+		if t.Log.Starting || t.Log.Filling() != nil {
+			return nil, notBegun(t, "whole rows")
+		}
+		f.follower, f.layout = service.Follow(t.Log), layoutOf(t, t.NextColumn)
 	}
 	now := service.Now(ctx, t.Log)
 	err := f.parseFrom(ctx, r.From, now)
@@ -174,10 +184,11 @@ func (f *Feed) parseFrom(ctx context.Context, text string, now int64) (err error
 	case text == "":
 	case text == "earliest":
 		f.from.Position, err = f.service.Oldest(ctx, t.Log, f.streams)
+		if f.follower != nil && f.from.Compare(f.service.EarliestImage(t.Log)) < 0 {
+			f.from.Position = f.service.EarliestImage(t.Log)
+		}
 	case text == "snapshot" && t.Log.Starting:
-		err = wire.Errorf(wire.CodeOverloaded, "The change log of %s.%s has no snapshots yet: it waits until all nodes are up, "+
-			"their hints are delivered and the table is repaired. nodedb doctor names the nodes that are down or on standby",
-			t.Keyspace, t.Name)
+		err = notBegun(t, "snapshots")
 	case text == "snapshot":
 		f.snapshot = true
 	case notTime == nil && at < t.Log.Began:
@@ -197,6 +208,12 @@ func (f *Feed) parseFrom(ctx context.Context, text string, now int64) (err error
 	return err
 }
 
+func notBegun(t *schema.Table, what string) error {
+	return wire.Errorf(wire.CodeOverloaded, "The change log of %s.%s has no %s yet: it waits until all nodes are up, "+
+		"their hints are delivered and the table is repaired. nodedb doctor names the nodes that are down or on standby",
+		t.Keyspace, t.Name, what)
+}
+
 func clientError(err error) error {
 	_, expired := errors.AsType[*changes.ExpiredError](err)
 	if expired || errors.Is(err, changes.ErrOtherLog) || errors.Is(err, changes.ErrLogGone) || errors.Is(err, changes.ErrGap) {
@@ -212,9 +229,6 @@ const (
 	// resolvedEvery is the least time between two Resolved lines, and keepAlive the most.
 	resolvedEvery = time.Second
 	keepAlive     = 10 * time.Second
-	// patience is how long a feed repeats reads that fail for lack of replicas, retryPause apart.
-	patience   = 30 * time.Second
-	retryPause = 200 * time.Millisecond
 )
 
 // Run delivers the feed until it reaches its end, fails, or ctx ends.
@@ -223,7 +237,11 @@ func (f *Feed) Run(ctx context.Context, sink Sink) error {
 		return clientError(err)
 	}
 	if f.snapshot {
-		if err := f.sendSnapshot(ctx, sink); err != nil {
+		send := f.sendSnapshot
+		if f.follower != nil {
+			send = f.sendRows
+		}
+		if err := send(ctx, sink); err != nil {
 			return clientError(err)
 		}
 	}
@@ -232,7 +250,9 @@ func (f *Feed) Run(ctx context.Context, sink Sink) error {
 	page := f.first
 	for f.first = (changes.Page{}); ; {
 		err := f.sendPage(ctx, &page, sink)
-		page.Events = nil
+		if page.Events = nil; err == nil {
+			err = f.resendRows(ctx, page.Resolved, sink)
+		}
 		quiet := time.Since(toldAt)
 		if err == nil && (page.Done || quiet >= keepAlive || quiet >= resolvedEvery && page.Resolved != told) {
 			told, toldAt = page.Resolved, time.Now()
@@ -254,15 +274,12 @@ func (f *Feed) Run(ctx context.Context, sink Sink) error {
 	}
 }
 
-func (f *Feed) next(ctx context.Context) (changes.Page, error) {
-	for begun := time.Now(); ; {
-		page, err := f.reader.Next(ctx)
-		passes := errors.As(err, new(*coordinator.Unavailable)) || errors.As(err, new(*coordinator.Timeout)) ||
-			errors.As(err, new(*coordinator.Overloaded)) || errors.As(err, new(*coordinator.Failure))
-		if !passes || time.Since(begun) > patience || clock.Sleep(ctx, retryPause) != nil {
-			return page, err
-		}
-	}
+func (f *Feed) next(ctx context.Context) (page changes.Page, err error) {
+	err = changes.Persist(ctx, func() (err error) {
+		page, err = f.reader.Next(ctx)
+		return err
+	})
+	return page, err
 }
 
 // encoder checks the consumer's rights again, and sends the schema if it has changed.
@@ -274,8 +291,12 @@ func (f *Feed) encoder(t *schema.Table, sink Sink) (*encoder, error) {
 	if now.Log == nil || changes.IdentityOf(now) != changes.IdentityOf(f.table) {
 		return nil, changes.ErrLogGone
 	}
+	if now.Log.WholeRows() != (f.follower != nil) {
+		return nil, errOtherFormat
+	}
 	if f.schema == nil || now != f.table {
 		var line Schema
+		f.layout, line.Schema.WholeRows = f.layout.in(now), now.Log.WholeRows()
 		line.Schema.Keyspace, line.Schema.Table, line.Schema.Streams = now.Keyspace, now.Name, now.Log.Streams
 		for _, c := range now.Columns {
 			line.Schema.Columns = append(line.Schema.Columns, Column{c.Name, c.Type.String(), c.Kind.String(), uint32(c.ID), c.HiddenUpTo})
@@ -289,7 +310,9 @@ func (f *Feed) encoder(t *schema.Table, sink Sink) (*encoder, error) {
 		f.scanned, f.keyMasked = vnodes.FirstBoundary, true
 	}
 	f.table = now
-	return newEncoder(now, masks, sink.Write), err
+	e := newEncoder(now, masks, sink.Write)
+	e.suffix = f.suffix()
+	return e, err
 }
 
 // largeCopies is about how many times its size a large change takes until it is sent: as a page, as JSON, and in a sink.
@@ -308,6 +331,9 @@ func (f *Feed) sendPage(ctx context.Context, page *changes.Page, sink Sink) erro
 	defer meter.Reset()
 	if err := meter.Charge(size + largeCopies*largest); err != nil {
 		return plan.MemoryError(err)
+	}
+	if f.follower != nil {
+		return f.sendRowChanges(ctx, e, page.Events, sink)
 	}
 	var m row.Mutation
 	for i := 0; i < len(page.Events) && e.err == nil; i++ {
@@ -332,7 +358,7 @@ func (f *Feed) sendResolved(page *changes.Page, sink Sink) error {
 	if at.Compare(f.from.Position) < 0 {
 		at = f.from
 	}
-	position := at.AppendText(nil, changes.IdentityOf(f.table))
+	position := f.position(at)
 	text, _ := json.Marshal(Resolved{time.UnixMicro(at.Complete()).UTC(), string(position), page.Done}) // plain values
 	return sink.Write(Line{Kind: KindResolved, Position: position, JSON: text})
 }
@@ -340,7 +366,7 @@ func (f *Feed) sendResolved(page *changes.Page, sink Sink) error {
 // sendSnapshot sends the table's rows, with their timestamps and tombstones. They include all changes up to the feed's
 // start. They may include later ones, which the log then repeats with the same timestamps.
 func (f *Feed) sendSnapshot(ctx context.Context, sink Sink) error {
-	settling, cancel := context.WithTimeout(ctx, patience)
+	settling, cancel := context.WithTimeout(ctx, changes.Patience)
 	defer cancel()
 	if err := f.service.Settle(settling, f.table.Log, f.from.Time); err != nil {
 		return err

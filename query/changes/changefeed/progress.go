@@ -3,6 +3,7 @@ package changefeed
 import (
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"strconv"
@@ -68,14 +69,33 @@ func (f *Feed) parsePosition(text string) (err error) {
 		}
 		text = parts[1]
 	}
-	f.from, err = changes.ParseCursor(text, changes.IdentityOf(f.table))
+	var whole bool
+	text, f.layout, whole = cutLayout(text)
+	if f.from, err = changes.ParseCursor(text, changes.IdentityOf(f.table)); err == nil && whole != f.table.Log.WholeRows() {
+		return errOtherFormat
+	}
 	return err
+}
+
+var errOtherFormat = &GoneError{errors.New("the table's events have another format now, because its option whole_rows was changed")}
+
+// suffix returns what follows the cursor in the feed's positions.
+func (f *Feed) suffix() string {
+	if f.follower == nil {
+		return ""
+	}
+	return f.layout.String()
+}
+
+func (f *Feed) position(at changes.Cursor) []byte {
+	return append(at.AppendText(nil, changes.IdentityOf(f.table)), f.suffix()...)
 }
 
 // SameLog reports whether two positions, each of the log or within a snapshot, are of one change log.
 func SameLog(a, b string) bool {
 	logOf := func(position string) (changes.Identity, error) {
 		cursor, _, _ := strings.Cut(strings.TrimPrefix(position, snapshotPrefix), "-")
+		cursor, _, _ = cutLayout(cursor)
 		_, log, err := changes.SplitCursor(cursor)
 		return log, err
 	}
@@ -89,7 +109,7 @@ func (f *Feed) sendProgress(sink Sink) error {
 	if !f.progress {
 		return nil
 	}
-	line := Progress{Position: string(f.from.AppendText(nil, changes.IdentityOf(f.table)))}
+	line := Progress{Position: string(f.position(f.from))}
 	if f.snapshot {
 		line.Progress.Snapshot, line.Progress.Done = true, float64(f.scanned.Token)/(1<<64)+0.5
 		line.Position = snapshotPosition(line.Position, f.scanned)

@@ -14,9 +14,9 @@ import (
 // This file imports what a table of nodedb has beside its columns and rows: options, companions and sequences.
 
 // localOptions are the options that an import reports and does not set, each with the value that means off. A change
-// log would record the import as new writes, and a tablespace is a directory of the source's nodes.
+// log would record the import as new writes, lifecycle rules would delete imported objects, and a tablespace is a directory of the source's nodes.
 var localOptions = map[string]string{
-	schema.OptionCDC: "false", schema.OptionHistory: "off",
+	schema.OptionCDC: "false", schema.OptionHistory: "off", schema.OptionLifecycle: "",
 	schema.OptionTablespace: schema.DefaultTablespace, "tablespace_after": "off",
 }
 

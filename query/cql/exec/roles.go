@@ -3,6 +3,7 @@ package exec
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/auth"
@@ -140,13 +141,13 @@ func (r *roleRequest) roleOptions(ch *schema.Change, o *cql.RoleOptions, user bo
 	if user {
 		d.Login = &user
 	}
-	switch {
-	case o.Custom != nil:
-		return invalid("Role OPTIONS are not supported")
+	switch err := keyOptions(d, o.Custom); {
+	case err != nil:
+		return err
 	case o.Datacenters != nil || o.CIDRs != nil:
 		return invalid("Restricting a role to datacenters or addresses is not supported; " +
 			"only ACCESS TO ALL DATACENTERS and ACCESS FROM ALL CIDRS are accepted")
-	case ch.Op == schema.AlterRole && o.Password == nil && o.Hashed == nil && o.Login == nil && o.Superuser == nil && !o.Access:
+	case ch.Op == schema.AlterRole && o.Password == nil && o.Hashed == nil && o.Login == nil && o.Superuser == nil && !o.Access && o.Custom == nil:
 		return invalid("ALTER [ROLE|USER] can't be empty")
 	case o.Hashed != nil:
 		d.Hash = o.Hashed
@@ -159,6 +160,27 @@ func (r *roleRequest) roleOptions(ch *schema.Change, o *cql.RoleOptions, user bo
 	hash, err := r.x.passwords.Hash(r.ctx, *o.Password)
 	d.Hash = &hash
 	return err
+}
+
+// keyOptions reads a role's OPTIONS, which may be nil.
+func keyOptions(d *schema.RoleDef, options *cql.Property) error {
+	if options == nil {
+		return nil
+	}
+	lists := map[string]*[]int64{schema.OptionAddKeys: &d.AddKeys, schema.OptionRevokeKeys: &d.RevokeKeys}
+	if len(options.Map) == 0 || slices.ContainsFunc(options.Map, func(p cql.Pair) bool { return lists[p.Key] == nil }) {
+		return invalid("Role OPTIONS are not supported, except those that nodedb access-key sets")
+	}
+	for _, p := range options.Map {
+		for text := range strings.SplitSeq(p.Value, ",") {
+			key, err := strconv.ParseUint(text, 10, 63)
+			if err != nil || len(*lists[p.Key]) == schema.MaxAccessKeys {
+				return invalid("%s requires up to %d numbers, separated by commas", p.Key, schema.MaxAccessKeys)
+			}
+			*lists[p.Key] = append(*lists[p.Key], int64(key))
+		}
+	}
+	return nil
 }
 
 // exists refuses a resource that isn't there.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
@@ -38,6 +39,7 @@ type Server struct {
 	cancel  context.CancelFunc
 	closing atomic.Bool
 	running sync.WaitGroup
+	limit   *connlimit.Limit
 
 	mu          sync.Mutex
 	listener    net.Listener
@@ -45,9 +47,9 @@ type Server struct {
 }
 
 // NewServer returns a server for the service.
-func (s *Service) NewServer() *Server {
+func (s *Service) NewServer(maxConnections int) *Server {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Server{service: s, ctx: ctx, cancel: cancel, connections: map[*connection]struct{}{}}
+	return &Server{service: s, ctx: ctx, cancel: cancel, limit: connlimit.New(maxConnections), connections: map[*connection]struct{}{}}
 }
 
 // Serve accepts connections. After Shutdown it returns http.ErrServerClosed.
@@ -80,9 +82,14 @@ func (s *Server) start(c *connection) {
 		return
 	}
 	s.connections[c] = struct{}{}
+	c.client.Pool, c.client.Holds, c.client.HangUp = s.service.Engine.Memory(), c.holds.Load, func() { connlimit.HangUp(c.Conn) }
+	c.client.Slow = func() { s.limit.Track(c.Conn, http.StateIdle) }
+	s.limit.Track(c.Conn, http.StateNew)
 	s.running.Go(func() {
 		_ = c.serve(s) // it has logged its panic
 		_ = c.Close()  // nothing is left to send
+		c.client.Done()
+		s.limit.Track(c.Conn, http.StateClosed)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.connections, c)
@@ -127,6 +134,9 @@ type connection struct {
 	armed time.Time   // when the deadline was set
 	date  []byte      // that time, for the header Date
 	body  requestBody
+
+	client budget.Client
+	holds  atomic.Int64 // bytes of the request or the response that waits for the client
 
 	header  http.Header
 	status  int
@@ -180,7 +190,8 @@ func (c *connection) serve(s *Server) (panicked error) {
 			return nil
 		}
 		limited.N = math.MaxInt64 // the service limits the body
-		c.body = requestBody{ReadCloser: r.Body, ended: r.Body == http.NoBody}
+		c.body = requestBody{ReadCloser: r.Body, ended: r.Body == http.NoBody, c: c, limit: s.limit}
+		c.holds.Store(0)
 		if r.ProtoMinor > 0 && strings.EqualFold(r.Header.Get("Expect"), "100-continue") {
 			c.body.waiting = c.Conn
 		}
@@ -193,6 +204,8 @@ func (c *connection) serve(s *Server) (panicked error) {
 		if c.send(r.Method != http.MethodHead) != nil {
 			return nil
 		}
+		c.client.Done()
+		s.limit.Track(c.Conn, http.StateIdle)
 		c.busy.Store(false)
 	}
 	return nil
@@ -229,6 +242,9 @@ func (c *connection) send(withContent bool) error {
 	}
 	_, err := c.Conn.Write(c.out)
 	if err == nil && content != nil {
+		c.holds.Store(int64(len(content)))
+		c.client.Wait()
+		defer c.client.Resume()
 		_, err = c.Conn.Write(content)
 	}
 	return err
@@ -254,6 +270,8 @@ type requestBody struct {
 	io.ReadCloser
 	waiting io.Writer
 	ended   bool
+	c       *connection
+	limit   *connlimit.Limit // the connection counts as waiting until the body has ended
 }
 
 // Read implements io.Reader.
@@ -264,7 +282,11 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		}
 		b.waiting = nil
 	}
-	n, err := b.ReadCloser.Read(p)
-	b.ended = b.ended || err == io.EOF
+	n, err := b.c.client.Read(b.ReadCloser, p)
+	if b.c.holds.Add(2 * int64(n)); err == io.EOF && !b.ended { // readAll's buffer doubles
+		b.ended = true
+		b.c.client.Done()
+		b.limit.Track(b.c.Conn, http.StateActive)
+	}
 	return n, err
 }

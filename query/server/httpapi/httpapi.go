@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/server/prometheus"
@@ -105,7 +106,8 @@ type Options struct {
 	// MaxConcurrent bounds the queries and batches that run at a time; beyond it they are answered 503 at once. Default
 	// 256.
 	MaxConcurrent int
-	// MaxConns bounds the open connections; beyond it clients wait in the kernel's backlog. Default 4096.
+	// MaxConns bounds the open connections; beyond it the one that has waited longest for its client is closed.
+	// Default 4096.
 	MaxConns int
 	// HeaderTimeout and BodyTimeout bound how long a client may take to send; WriteTimeout how long it may take to read
 	// what is sent at a time (a page of a stream). Defaults 5 s, 30 s, 30 s.
@@ -161,6 +163,8 @@ type Server struct {
 	answers answers
 	feeds   atomic.Int64 // consumers of change logs
 
+	connections *connlimit.Limit
+
 	changesSent atomic.Int64
 	spooled     atomic.Int64 // bytes in the temporary files of uploads
 
@@ -173,11 +177,12 @@ type Server struct {
 func New(o Options) *Server {
 	o.setDefaults()
 	s := &Server{opts: o, slots: make(chan struct{}, o.MaxConcurrent), closing: make(chan struct{}), origins: http.NewCrossOriginProtection()}
+	s.connections = connlimit.New(o.MaxConns)
 	s.openapi = sync.OnceValues(func() ([]byte, error) { return json.Marshal(openAPI(&s.opts)) }) // few ask, and it costs 3 ms
 	s.http = http.Server{
 		Handler: s.Handler(), ReadHeaderTimeout: o.HeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog:    slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
+		ConnContext: connlimit.WithConn, ConnState: s.connections.Track,
 	}
 	if o.Registry != nil {
 		s.registerFeedMetrics(o.Registry)
@@ -187,7 +192,7 @@ func New(o Options) *Server {
 
 // Serve accepts until Shutdown; then it gives http.ErrServerClosed, at once.
 func (s *Server) Serve(l net.Listener) error {
-	return s.http.Serve(newLimitListener(l, s.opts.MaxConns))
+	return s.http.Serve(l)
 }
 
 // Shutdown stops accepting and waits for the requests in flight until ctx ends; then it cuts them off. Streams end
@@ -316,12 +321,14 @@ func (s *Server) checkOrigin(r *http.Request) error {
 	return nil
 }
 
-// limited sheds queries beyond MaxConcurrent.
+// limited sheds queries beyond MaxConcurrent. Those of slow clients don't count.
 func (s *Server) limited(h http.HandlerFunc) http.HandlerFunc {
 	return s.ownPages(func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case s.slots <- struct{}{}:
-			defer func() { <-s.slots }()
+			client := clientOf(r)
+			client.hasSlot.Store(true)
+			defer client.leaveSlot()
 			h(w, r)
 		default:
 			refuse(w, problemf(http.StatusServiceUnavailable, wire.CodeOverloaded, "the limit of %d concurrent HTTP "+
@@ -380,47 +387,3 @@ func (w *begunWriter) ReadFrom(r io.Reader) (int64, error) {
 
 // Unwrap is for http.ResponseController.
 func (w *begunWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
-
-// limitListener bounds the open connections.
-type limitListener struct {
-	net.Listener
-	open chan struct{}
-	done chan struct{}
-	once sync.Once
-}
-
-func newLimitListener(l net.Listener, n int) *limitListener {
-	return &limitListener{Listener: l, open: make(chan struct{}, n), done: make(chan struct{})}
-}
-
-// Accept implements net.Listener.
-func (l *limitListener) Accept() (net.Conn, error) {
-	select {
-	case l.open <- struct{}{}:
-	case <-l.done:
-		return nil, net.ErrClosed
-	}
-	c, err := l.Listener.Accept()
-	if err != nil {
-		<-l.open
-		return nil, err
-	}
-	return &limitConn{Conn: c, release: sync.OnceFunc(func() { <-l.open })}, nil
-}
-
-// Close implements net.Listener.
-func (l *limitListener) Close() error {
-	l.once.Do(func() { close(l.done) })
-	return l.Listener.Close()
-}
-
-type limitConn struct {
-	net.Conn
-	release func()
-}
-
-// Close implements net.Conn.
-func (c *limitConn) Close() error {
-	defer c.release()
-	return c.Conn.Close()
-}

@@ -553,33 +553,29 @@ func TestSlowClientsAreCutOff(t *testing.T) {
 	}
 }
 
-// Connections beyond the limit wait; one that closes lets the next in.
+// A connection beyond the limit replaces an idle one, so a health check gets through.
 func TestConnectionLimit(t *testing.T) {
-	s := newServer(t, &fake{}, func(o *Options) { o.MaxConns = 1 })
+	s := newServer(t, &fake{}, func(o *Options) { o.MaxConns, o.HeaderTimeout = 1, time.Hour })
 	addr := serve(t, s)
 	first, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer first.Close()
 	live := "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"
-	io.WriteString(first, live)
-	if _, err := http.ReadResponse(bufio.NewReader(first), nil); err != nil {
-		t.Fatal(err)
-	}
 	second, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer second.Close()
 	io.WriteString(second, live)
-	second.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
-	if _, err := second.Read(make([]byte, 1)); err == nil {
-		t.Fatal("the second was served beside the first")
-	}
-	first.Close()
 	second.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := http.ReadResponse(bufio.NewReader(second), nil); err != nil {
 		t.Fatal(err)
+	}
+	first.SetReadDeadline(time.Now().Add(time.Minute))
+	if _, err := first.Read(make([]byte, 1)); err != io.EOF {
+		t.Fatalf("the first connection stays open: %v", err)
 	}
 }
 

@@ -7,14 +7,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
 // identityKey is the key of a request's login in its context.
 type identityKey struct{}
-
-// connKey is that of its connection.
-type connKey struct{}
 
 // loginOf returns a request's login, or nil where none is required.
 func loginOf(r *http.Request) *query.Login {
@@ -81,8 +79,8 @@ func (s *Server) login(r *http.Request) (*query.Login, error) {
 		return s.opts.Bearer(from, token)
 	}
 	user, password, ok := r.BasicAuth()
-	if c, known := r.Context().Value(connKey{}).(*limitConn); !ok && known && s.opts.Certified != nil {
-		if login := s.opts.Certified(c.Conn); login != nil {
+	if c := connlimit.ConnOf(r.Context()); !ok && c != nil && s.opts.Certified != nil {
+		if login := s.opts.Certified(c); login != nil {
 			return login, nil
 		}
 	}

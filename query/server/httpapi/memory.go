@@ -18,18 +18,6 @@ const (
 	smallValue = 4 << 10
 )
 
-// accounted gives each request a memory account, in its context.
-func (s *Server) accounted(h http.Handler) http.Handler {
-	if s.opts.Memory == nil {
-		return h
-	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		account := s.opts.Memory.Open()
-		defer account.Close()
-		h.ServeHTTP(w, r.WithContext(budget.With(r.Context(), account)))
-	})
-}
-
 // meterOf returns a meter of the request's account, which releases what remains when the request ends.
 func meterOf(r *http.Request) *budget.Meter { return budget.NewMeter(r.Context(), nil) }
 

@@ -61,6 +61,7 @@ type conn struct {
 	burst   []*request
 
 	arriving, unsent *budget.Account // the frame that is being read; large answers that the client has not taken
+	sending, reading budget.Client   // the client's part in these two
 }
 
 // errHangUp ends a connection once its answers are out: the client has been told why.
@@ -78,13 +79,14 @@ func newConn(s *Server, nc net.Conn) *conn {
 	// Each request has a memory account of its own. Saying so here ends its search through the context early.
 	c.ctx, c.cancel = context.WithCancelCause(budget.With(pressure.WithClient(s.ctx, c), nil))
 	c.socket = newSocketReader(nc)
-	c.reader = wire.NewFrameReader(c.socket, s.o.MaxRequestBytes)
+	c.reader = wire.NewFrameReader(waitingReader{c}, s.o.MaxRequestBytes)
 	if s.o.Authenticate != nil {
 		c.reader.SetLimit(min(maxLoginBytes, s.o.MaxRequestBytes))
 	}
-	c.writer = wire.NewWriter(nc, wire.WriterOptions{Timeout: s.o.WriteTimeout, Cork: s.o.Cork, Drained: c.drained})
+	c.writer = wire.NewWriter(nc, wire.WriterOptions{Timeout: s.o.WriteTimeout, Cork: s.o.Cork, Drained: c.drained, Client: &c.reading})
 	c.arriving, c.unsent = s.o.Memory.Open(), s.o.Memory.Open()
 	c.reader.ChargeTo(c.arriving)
+	c.watchClient()
 	c.session.Store(&query.Session{Client: nc.RemoteAddr().String()})
 	return c
 }
@@ -94,6 +96,8 @@ func (c *conn) serve() {
 	defer c.server.forget(c)
 	defer c.arriving.Close()
 	defer c.unsent.Close()
+	defer c.sending.Done()
+	defer c.reading.Done()
 	writerEnded := make(chan struct{})
 	go func() {
 		defer close(writerEnded)

@@ -2,6 +2,7 @@ package native
 
 import (
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -22,8 +23,23 @@ func (c *conn) chargeAnswer(res *query.Result) error {
 
 // drained is called after each write to the socket.
 func (c *conn) drained() {
-	if held := c.unsent.Held(); held > 0 {
-		c.unsent.Release(held - int64(c.writer.Pending()))
+	pending := int64(c.writer.Pending())
+	c.unsent.Release(c.unsent.Held() - pending)
+	if pending == 0 {
+		c.reading.Done()
 	}
 	c.server.pool.unstall(c)
 }
+
+// watchClient has a slow client's frames and answers counted.
+func (c *conn) watchClient() {
+	hangUp := func() { connlimit.HangUp(c.nc) }
+	c.sending.Pool, c.sending.Holds, c.sending.HangUp = c.server.o.Memory, c.arriving.Held, hangUp
+	c.reading.Pool, c.reading.HangUp = c.server.o.Memory, hangUp
+	c.reading.Holds = func() int64 { return int64(c.writer.Pending()) }
+}
+
+// waitingReader reads the connection's socket.
+type waitingReader struct{ c *conn }
+
+func (r waitingReader) Read(p []byte) (int, error) { return r.c.sending.Read(r.c.socket, p) }

@@ -54,6 +54,7 @@ type conn struct {
 	account *budget.Account // of the message at hand
 	message budget.Meter    // of account: the message itself, and the rows that answer it
 	kept    *budget.Account // of statements and portals
+	client  budget.Client   // holds account
 }
 
 // newConn returns a connection without a socket.
@@ -63,6 +64,7 @@ func newConn(s *Server, client string) *conn {
 		statements: map[string]*statement{}, portals: map[string]*portal{},
 	}
 	c.account, c.kept = s.Engine.Memory().Open(), s.Engine.Memory().Open()
+	c.client.Pool, c.client.Holds = s.Engine.Memory(), c.account.Held
 	c.message.Open(budget.With(s.ctx, c.account), nil)
 	c.arrived = metrics.Now()
 	return c
@@ -70,6 +72,9 @@ func newConn(s *Server, client string) *conn {
 
 func (c *conn) useSocket(socket net.Conn) {
 	c.socket = &watchedSocket{Conn: socket}
+	if c.client.HangUp == nil { // TLS brings a second socket
+		c.client.HangUp = func() { _ = socket.Close() } // the connection's goroutine then fails to read or write
+	}
 	c.Backend = pgproto3.NewBackend(meteredReader{flushingReader{c.socket, c}, &c.message}, socket)
 	c.SetMaxBodyLen(maxLogin)
 }
@@ -92,7 +97,7 @@ func (r flushingReader) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	return r.Conn.Read(p)
+	return r.c.client.Read(r.Conn, p)
 }
 
 // The answers to requests that have arrived together are sent together, up to sendBytes. Each counts as messageBytes beside its values.
@@ -119,6 +124,9 @@ func (c *conn) Send(m pgproto3.BackendMessage) {
 func (c *conn) flush() error {
 	if c.broken == nil && c.reply == nil {
 		_ = c.socket.SetWriteDeadline(time.Now().Add(writeTimeout)) // of a closed socket the write tells
+		if c.client.WaitIfLarge() {
+			defer c.client.Resume()
+		}
 		c.broken, c.unsent = c.Flush(), 0
 	}
 	return c.broken

@@ -111,6 +111,7 @@ func (s *Server) answer(socket net.Conn) {
 	defer func() { _ = c.socket.Close() }() // with TLS, it sends the closing alert that libpq waits for after a CancelRequest
 	defer c.kept.Close()
 	defer c.account.Close()
+	defer c.client.Done()
 	defer func() { s.conns.Delete(c.pid) }()
 	if err := s.admit(c); err != nil && !errors.Is(err, errDone) {
 		c.complain("FATAL", err)

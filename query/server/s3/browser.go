@@ -6,6 +6,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/nodedb/nodedb/query/objectstore"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Two things must not happen in a browser. An object must not run as a page, with access to the console or to other
@@ -21,22 +24,38 @@ func (s *Server) protect(h http.Header) {
 	}
 }
 
-// refuseWebPages refuses what a page has a browser send to a node without logins. Following a link is allowed, because
-// the page doesn't see the response. With logins there is nothing to refuse: this port accepts no credential that a
-// browser sends by itself.
-func (r *request) refuseWebPages() error {
-	s := r.server
-	if s.opts.Signatures.Keys != nil {
-		return nil
-	}
-	if host := hostName(r.Host); !s.answersTo(host) { // a page can point its own name at this address
+// checkHost refuses a name that the node doesn't know, because a page can point its own name at this address.
+func (r *request) checkHost() error {
+	if host := hostName(r.Host); r.server.opts.Signatures.Keys == nil && !r.server.answersTo(host) {
 		return errorf(accessDenied, "the host name %.80q is not allowed: connect by IP address or localhost, or add the "+
 			"name to this node's http_allowed_hosts setting", host)
 	}
+	return nil
+}
+
+// checkOrigin refuses what a page has a browser send to a node without logins, unless a CORS rule allows it. Following
+// a link is allowed, because the page doesn't see the response. With logins there is nothing to refuse: this port
+// accepts no credential that a browser sends by itself.
+func (r *request) checkOrigin() error {
+	allowed := r.allowOrigin(r.Method, nil)
+	if r.server.opts.Signatures.Keys != nil {
+		return nil
+	}
 	site := r.Header.Get("Sec-Fetch-Site")
 	link := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Dest") == "document"
-	if r.Header.Get("Origin") != "" || site != "" && site != "none" && site != "same-origin" && !link {
-		return errorf(accessDenied, "this node requires no login, so it refuses requests from web pages")
+	r.anonymousPage = r.Header.Get("Origin") != "" || site != "" && site != "none" && site != "same-origin" && !link
+	if r.anonymousPage && !allowed {
+		return errorf(accessDenied, "this node requires no login, so it refuses requests from web pages, unless a CORS rule "+
+			"of the bucket allows them")
+	}
+	return nil
+}
+
+// confinePage keeps a page that only a CORS rule has admitted to the objects of that bucket.
+func (r *request) confinePage(b *objectstore.Bucket, may schema.Permissions) error {
+	if r.anonymousPage && (b.Name != r.bucketName || may != mayRead && may != mayWrite) {
+		return errorf(accessDenied, "this node requires no login, so a web page may only use the objects of the bucket whose "+
+			"CORS rule allows it")
 	}
 	return nil
 }

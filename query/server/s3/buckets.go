@@ -42,14 +42,28 @@ func (r *request) readBucketConfiguration() error {
 		LocationConstraint string
 		Unknown            unknown `xml:",any"`
 	}
-	b, err := r.openBody()
-	if err != nil {
-		return err
-	}
-	if _, err := r.readXML(b, &configuration); err != nil {
+	if err := r.readConfiguration(&configuration); err != nil {
 		return err
 	}
 	return configuration.Unknown.refuse()
+}
+
+// readConfiguration parses the request's body, unless that is empty.
+func (r *request) readConfiguration(into any) error {
+	b, err := r.openBody()
+	if err == nil {
+		_, err = r.readXML(b, into)
+	}
+	return err
+}
+
+// setRules sets an option of the bucket's table, and answers with a status.
+func (r *request) setRules(option, text string, status int) error {
+	alter := build.SetOptions(build.NameOf(r.bucket.Table), build.Option(option, text))
+	if err := r.server.opts.Engine.ChangeSchema(r.ctx, r.session, alter); err != nil {
+		return err
+	}
+	return r.sendStatus(status)
 }
 
 // createBucket succeeds also if the bucket exists and the role may write to it, as in S3's default region. It completes
@@ -164,16 +178,17 @@ func otherColumns(table string) string {
 		"column, undo that or restore the table", objectstore.Keyspace, table)
 }
 
-// findBucket opens the bucket for a role that may read it or write to it.
-func (r *request) findBucket() error {
-	b, err := r.server.bucket(r.bucketName)
-	if err != nil {
+// findBucket opens the bucket for a role that may read it, write to it or alter it.
+func (r *request) findBucket() (err error) {
+	if r.bucket, err = r.server.bucket(r.bucketName); err != nil {
 		return err
 	}
-	if r.may(b, mayWrite) {
-		return r.require(b, mayWrite)
+	for _, may := range []schema.Permissions{mayWrite, mayAlter} {
+		if r.may(r.bucket, may) {
+			return r.require(r.bucket, may)
+		}
 	}
-	return r.require(b, mayRead)
+	return r.require(r.bucket, mayRead)
 }
 
 func (r *request) headBucket() error {

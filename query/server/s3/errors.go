@@ -22,6 +22,8 @@ type code struct {
 
 var (
 	accessDenied        = code{"AccessDenied", 403}
+	accessForbidden     = code{"AccessForbidden", 403}
+	badRequest          = code{"BadRequest", 400}
 	badDigest           = code{"BadDigest", 400}
 	bucketAlreadyExists = code{"BucketAlreadyExists", 409}
 	entityTooLarge      = code{"EntityTooLarge", 400}
@@ -41,6 +43,8 @@ var (
 	messageTooLong      = code{"MaxMessageLengthExceeded", 400}
 	metadataTooLarge    = code{"MetadataTooLarge", 400}
 	missingLength       = code{"MissingContentLength", 411}
+	noSuchCORS          = code{"NoSuchCORSConfiguration", 404}
+	noSuchLifecycle     = code{"NoSuchLifecycleConfiguration", 404}
 	noSuchKey           = code{"NoSuchKey", 404}
 	notImplemented      = code{"NotImplemented", 501}
 	operationAborted    = code{"OperationAborted", 409}
@@ -150,19 +154,17 @@ func (r *request) charge(bytes int64) error {
 	return nil
 }
 
-// smallTransfer is the memory up to which a transfer counts as an ordinary request.
-const smallTransfer = 64 << 10
-
-// chargeTransfer is charge for a transfer, which lasts as long as its client likes. Transfers leave a quarter of the
-// requests' memory to all other requests.
+// chargeTransfer is charge for a transfer, which lasts as long as its client likes. So it counts as slow from the start,
+// while a refusal can still be told.
 func (r *request) chargeTransfer(bytes int64) error {
-	if pool := r.server.opts.Engine.Memory(); pool != nil && bytes > smallTransfer {
-		all := r.server.transferring.Add(bytes)
-		if r.transferring += bytes; all > r.transferring && all > pool.Total/4*3 {
-			return errorf(slowDown, "transfers hold three quarters of this node's request_memory already; try again later")
-		}
+	if err := r.charge(bytes); err != nil {
+		return err
 	}
-	return r.charge(bytes)
+	err := r.client.Admit()
+	if err != nil {
+		r.memory.Release(bytes) // or the refusal could not be sent
+	}
+	return plan.MemoryError(err)
 }
 
 // discardTimeout bounds how long net/http may wait for the rest of a body that was refused.

@@ -122,6 +122,7 @@ func (r *request) getObject() error {
 func (r *request) describe(object *objectstore.Record) {
 	h := r.w.Header()
 	setETag(h, object.ETag)
+	r.announceExpiry(object)
 	h.Set("Last-Modified", object.Modified.Format(http.TimeFormat))
 	h.Set("Content-Type", cmp.Or(r.query.Get("response-content-type"), object.ContentType, defaultContentType))
 	for _, header := range storedHeaders {

@@ -69,6 +69,7 @@ func (r *request) putObject() error {
 		return err
 	}
 	setETag(r.w.Header(), object.ETag)
+	r.announceExpiry(object)
 	b.checksum().setHeaders(r.w.Header())
 	return r.sendStatus(http.StatusOK)
 }

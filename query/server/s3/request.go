@@ -29,14 +29,14 @@ type request struct {
 	ctx     context.Context
 	id      string
 	memory  *budget.Account
-
-	transferring int64 // its part of Server.transferring
+	client  budget.Client
 
 	bucketName, key string // empty where the request is about no bucket or no object
 	query           url.Values
 	signed          *sigv4.Signed
 	payloadHash     string // what the client says about the body: a SHA-256 in hex, or one of S3's keywords
 	lacksHash       bool   // it has a body, but not the header x-amz-content-sha256 that its signature requires
+	anonymousPage   bool   // a web page has sent it to a node without logins
 	session         *query.Session
 	operation       *operation
 	bucket          *objectstore.Bucket
@@ -62,7 +62,7 @@ func (r *request) extendWrite() {
 func (r *request) write(data []byte) (sent int, _ error) {
 	for piece := range slices.Chunk(data, maxWrite) {
 		r.extendWrite()
-		n, err := r.w.Write(piece)
+		n, err := r.client.Write(r.w, piece)
 		sent += n
 		if err != nil {
 			return sent, err
@@ -185,7 +185,7 @@ func needsOf(b *objectstore.Bucket, may schema.Permissions) []plan.Need {
 // require adds a permission to those that the request needs, and checks them.
 func (r *request) require(b *objectstore.Bucket, may schema.Permissions) error {
 	r.plan.Tables, r.plan.Needs = append(r.plan.Tables, b.Table), append(r.plan.Needs, needsOf(b, may)...)
-	return r.allowed()
+	return cmp.Or(r.confinePage(b, may), r.allowed())
 }
 
 // allowed checks the request's permissions. Transfers call it as they go, so that a revocation ends them.

@@ -44,6 +44,7 @@ const (
 const (
 	mayRead  = schema.MaySelect
 	mayWrite = schema.MayModify
+	mayAlter = schema.MayAlter
 
 	listParameters = "prefix delimiter encoding-type "
 	getParameters  = "versionId partNumber response-cache-control response-content-disposition response-content-encoding " +
@@ -54,6 +55,13 @@ const (
 // parameters: PUT /bucket/key?retention must not overwrite the object.
 var operations = []*operation{
 	{"ListBuckets", "GET", onService, "", "prefix max-buckets continuation-token bucket-region", 0, 0, (*request).listBuckets},
+
+	{"PutBucketCors", "PUT", onBucket, "cors", "", 0, mayAlter, (*request).putBucketCORS},
+	{"GetBucketCors", "GET", onBucket, "cors", "", 0, 0, (*request).getBucketCORS},
+	{"DeleteBucketCors", "DELETE", onBucket, "cors", "", 0, mayAlter, (*request).deleteBucketCORS},
+	{"PutBucketLifecycleConfiguration", "PUT", onBucket, "lifecycle", "", 0, mayAlter, (*request).putBucketLifecycle},
+	{"GetBucketLifecycleConfiguration", "GET", onBucket, "lifecycle", "", 0, 0, (*request).getBucketLifecycle},
+	{"DeleteBucketLifecycle", "DELETE", onBucket, "lifecycle", "", 0, mayAlter, (*request).deleteBucketLifecycle},
 
 	{"CreateBucket", "PUT", onBucket, "", "", 0, 0, (*request).createBucket},
 	{"DeleteBucket", "DELETE", onBucket, "", "", 0, schema.MayDrop, (*request).deleteBucket},
@@ -145,6 +153,8 @@ var amzHeaders = map[string][]string{
 	"storage-class":              {"", "STANDARD"},
 	"object-ownership":           {"BucketOwnerEnforced"},
 	"bucket-object-lock-enabled": {"false", "False"},
+
+	"transition-default-minimum-object-size": {transitionDefault},
 }
 
 var conditionHeaders = []string{

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/objectstore"
+	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
@@ -45,6 +46,8 @@ type Options struct {
 	// Names are the node's host names beside localhost. BUCKET.NAME addresses a bucket. A node without logins answers to no
 	// other names, unless Names is nil.
 	Names []string
+	// MaxConnections bounds the open connections.
+	MaxConnections int
 	// NewID returns a random UUID.
 	NewID   func() [16]byte
 	Logger  *slog.Logger
@@ -57,8 +60,6 @@ type Server struct {
 	http     http.Server
 	running  atomic.Int64
 	counters *counters
-
-	transferring atomic.Int64 // bytes of memory; see chargeTransfer
 }
 
 // New returns a server, and registers its metrics.
@@ -67,7 +68,8 @@ func New(o Options) *Server {
 	s.counters = newCounters(o.Metrics, &s.running)
 	s.http = http.Server{
 		Handler: s, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog: slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
+		ErrorLog:  slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
+		ConnState: connlimit.New(o.MaxConnections).Track, ConnContext: connlimit.WithConn,
 	}
 	return s
 }
@@ -98,7 +100,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		id: hex.EncodeToString(id[8:]), memory: s.opts.Engine.Memory().Open(),
 	}
 	defer r.memory.Close()
-	defer func() { s.transferring.Add(-r.transferring) }()
+	r.client.Pool, r.client.Holds = s.opts.Engine.Memory(), r.memory.Held
+	r.client.HangUp = func() { connlimit.HangUp(connlimit.ConnOf(req.Context())) }
+	defer r.client.Done()
 	defer s.running.Add(-1)
 	w.Header().Set("X-Amz-Request-Id", r.id)
 	s.protect(w.Header())
@@ -123,7 +127,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 // serve runs a request up to its response, or to an error.
 func (r *request) serve() (err error) {
 	defer budget.Recover(&err, "serving an S3 request")
-	for _, step := range []func() error{r.parseTarget, r.refuseWebPages, r.authenticate, r.route, r.checkHeaders, r.openBucket} {
+	steps := []func() error{r.parseTarget, r.checkHost, r.checkOrigin, r.authenticate, r.route, r.checkHeaders, r.openBucket}
+	if r.Method == http.MethodOptions {
+		steps, r.operation = steps[:2], preflight
+	}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
 		}

@@ -43,6 +43,8 @@ var (
 	stateHead = [2]byte{'S', 1}
 	errGone   = wire.Errorf(wire.CodeInvalid, "The paging state has expired: the pages of a result must be fetched once, "+
 		"in order, at most %v apart; run the query again", MaxIdle)
+	errSlow = wire.Errorf(wire.CodeOverloaded, "The result was closed, because slow clients hold three quarters of this node's "+
+		"request_memory; run the query again later, or fetch its pages faster")
 	errState = wire.Errorf(wire.CodeProtocol, "Invalid value for the paging state: it belongs to another statement")
 )
 
@@ -54,6 +56,7 @@ type cursor struct {
 	cancel context.CancelCauseFunc
 	memory *budget.Account // of the query, on this node
 	idle   atomic.Int64    // since when it waits for its client, in ns; 0: it works
+	client budget.Client   // holds memory between two pages
 
 	turn    chan struct{} // whoever has put a value into it may resume the query, and use the rest
 	worker  *coroutine    // nil once it has ended
@@ -84,6 +87,7 @@ func (r *Runner) open(q *query) (*cursor, error) {
 	c := &cursor{query: q, turn: make(chan struct{}, 1), memory: r.Pool.Memory.Open(), worker: r.takeCoroutine()}
 	_, _ = rand.Read(c.id[:]) // it never fails
 	c.ctx, c.cancel = context.WithCancelCause(budget.With(r.life, c.memory))
+	c.client.Pool, c.client.Holds, c.client.HangUp = r.Pool.Memory, c.memory.Held, func() { c.cancel(errSlow) }
 	c.worker.job = func() { c.failure = r.guard(c.serve) }
 	r.mu.cursors[c.id] = c
 	r.running.Add(1)
@@ -99,12 +103,15 @@ func (c *cursor) resume() {
 	if ended := c.worker.resume(); !ended {
 		c.idle.Store(time.Now().UnixNano())
 		expiry, stop := time.AfterFunc(MaxIdle, func() { c.cancel(errGone) }), context.AfterFunc(c.ctx, c.unwind)
+		c.client.Wait()
 		c.unwatch = func() {
+			c.client.Resume()
 			expiry.Stop()
 			stop()
 		}
 		return
 	}
+	c.client.Done()
 	c.memory.Close()
 	c.releaseSnapshot()
 	c.cancel(cmp.Or[error](c.failure, errGone))

@@ -42,6 +42,7 @@ type Pool struct {
 	Reclaim func()
 
 	used, refused atomic.Int64
+	slow, hungUp  atomic.Int64 // see Client
 }
 
 // Open returns an empty account, which the caller must close. A nil pool returns a nil account.

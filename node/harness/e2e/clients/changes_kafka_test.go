@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
-var kafkaFlag = flag.Bool("kafka", false, "run TestKafkaReceivesTheStream, which installs a Kafka broker with Maven")
+var kafkaFlag = flag.Bool("kafka", false, "run the tests that install Kafka and Flink with Maven")
 
 const (
 	kafkaPartitions = 4

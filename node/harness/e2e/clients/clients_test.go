@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, dynamodb-python, dynamodb-node and dynamodb-go for DynamoDB's, postgres for PostgreSQL's, applications for programs that are built on those, s3 for S3's, and influx for InfluxDB's; all: every one. "+
+	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, dynamodb-python, dynamodb-node and dynamodb-go for DynamoDB's, postgres for PostgreSQL's, applications for programs that are built on those, s3 for S3's, aws-tools for Chromium, OpenTofu, s5cmd and botocore's model, and influx for InfluxDB's; all: every one. "+
 		"smoke: their short form; alone, of those that can be installed here, and the others are skipped, as are spark and applications, of 400 MB")
 	clientsDir = flag.String("clients-dir", filepath.Join(os.TempDir(), "nodedb-clients"), "where drivers are installed and those programs built; kept for the next run")
 )
@@ -52,7 +52,7 @@ var clients = []client{
 	postgres(),
 	applications(),
 	influx(),
-	s3Clients(),
+	s3Clients(), awsTools(),
 	dynamoDBPython(), dynamoDBNode(), dynamoDBGo(),
 }
 

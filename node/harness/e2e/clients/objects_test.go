@@ -27,6 +27,19 @@ func s3Clients() client {
 	return c
 }
 
+// awsTools is the program that compares the DynamoDB port with botocore's model and with the manual. In its long form it
+// also uses Chromium, OpenTofu and s5cmd, if they are installed.
+func awsTools() client {
+	manual, err := filepath.Abs("../../../../docs/developing/dynamodb.md")
+	if err != nil {
+		panic(err)
+	}
+	c := influx()
+	c.name, c.folder, c.env = "aws-tools", "aws-tools", append(c.env, "MANUAL="+manual)
+	c.flags = map[string]string{"s3-port": e2e.S3Port, "dynamodb-port": e2e.DynamoDBPort}
+	return c
+}
+
 // TestBackupIntoNodedb backs a cluster up into the S3 port of another one, which requires TLS and a login, and restores it.
 // The source has a bucket whose object lacks a chunk, and the restore has to say so.
 func TestBackupIntoNodedb(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os/exec"
@@ -17,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // changeCost is the length of each measurement, in seconds.
@@ -27,6 +29,8 @@ func BenchmarkChangeLogCost(b *testing.B) {
 	long := time.Duration(changeCost) * time.Second
 	c := e2e.StartCluster(b, 3)
 	e2e.Exec(b, e2e.Dial(b, c.Nodes[0]), "CREATE KEYSPACE cost"+e2e.SimpleRF3)
+	b.Run("idle", func(b *testing.B) { measureIdleConsumer(b, c) })
+	b.Run("whole-rows", func(b *testing.B) { measureWholeRows(b, c) })
 	b.Run("past", func(b *testing.B) { measureReadsOfThePast(b, c, long) })
 	b.Run("delay", func(b *testing.B) { measureDelay(b, c, "steady", long, func() {}) })
 	b.Run("inserts", func(b *testing.B) {
@@ -193,4 +197,62 @@ func measureReadsOfThePast(b *testing.B, c *localcluster.Cluster, long time.Dura
 		b.Logf("%d in flight: AS OF takes %.2fx the time of a QUORUM read, and %v of CPU against %v (%.2fx)", clients,
 			float64(reads[0])/float64(reads[1]), past, now, float64(past)/float64(now))
 	}
+}
+
+// measureIdleConsumer compares the nodes' CPU time in quiet periods without and with a consumer.
+func measureIdleConsumer(b *testing.B, c *localcluster.Cluster) {
+	const quiet = 50 * time.Second
+	e2e.Exec(b, e2e.Dial(b, c.Nodes[0]), "CREATE TABLE cost.idle (k int PRIMARY KEY) WITH cdc = true")
+	share := func() float64 {
+		e2e.Pass(12 * time.Second)
+		before := cpuOf(b, c)
+		e2e.Pass(quiet)
+		return 100 * (cpuOf(b, c) - before).Seconds() / quiet.Seconds() / float64(len(c.Nodes))
+	}
+	without := share()
+	ctx, stop := context.WithCancel(b.Context())
+	ended := make(chan error)
+	go func() {
+		ended <- followFeed(ctx, c.Nodes[0].URL("/v1/changes/cost.idle"), func([]byte) bool { return true })
+	}()
+	with := share()
+	if stop(); !errors.Is(<-ended, context.Canceled) {
+		b.Error("the feed has ended by itself")
+	}
+	b.Logf("a node takes %.2f%% of a core without a consumer, and %.2f%% with an idle one", without, with)
+}
+
+// measureWholeRows reads inserts, a snapshot, and updates of a few rows.
+func measureWholeRows(b *testing.B, c *localcluster.Cluster) {
+	const rows = 50_000
+	n := c.Nodes[0]
+	e2e.Exec(b, e2e.Dial(b, n), "CREATE TABLE cost.whole (k int PRIMARY KEY, v int) WITH cdc = {'enabled': true, 'whole_rows': true}")
+	read := func(what, from string) {
+		e2e.Pass(2 * time.Second)
+		begun, count := time.Now(), 0
+		if err := followFeed(b.Context(), n.URL("/v1/changes/cost.whole?to=now&from="+from), func([]byte) bool { count++; return true }); err != nil {
+			b.Fatal(err)
+		}
+		b.Logf("%s: %d events at %.0f/s", what, count, float64(count)/time.Since(begun).Seconds())
+	}
+	write := func(keys int) {
+		update := e2e.AtQuorum(b, n, "UPDATE cost.whole SET v = ? WHERE k = ?")
+		var writers sync.WaitGroup
+		for w := range 50 {
+			writers.Go(func() {
+				for i := w; i < rows; i += 50 {
+					if _, err := update(types.AppendInt32(nil, int32(i)), types.AppendInt32(nil, int32(i%keys))); err != nil {
+						b.Error(err)
+					}
+				}
+			})
+		}
+		writers.Wait()
+	}
+	write(rows)
+	read("new rows", "earliest")
+	read("snapshot", "snapshot")
+	from := time.Now().UTC().Format(time.RFC3339Nano)
+	write(50)
+	read("updates of 50 rows", from)
 }

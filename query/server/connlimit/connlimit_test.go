@@ -1,0 +1,48 @@
+package connlimit
+
+import (
+	"net"
+	"net/http"
+	"testing"
+)
+
+type conn struct {
+	net.Conn
+	closed bool
+}
+
+func (c *conn) Close() error {
+	c.closed = true
+	return nil
+}
+
+func TestANewConnectionReplacesTheOneThatHasWaitedLongest(t *testing.T) {
+	l := New(3)
+	var c [7]conn
+	want := func(closed string) {
+		t.Helper()
+		for i := range c {
+			if c[i].closed != (closed[i] == 'x') {
+				t.Fatalf("connection %d: closed is %v, want %s", i, c[i].closed, closed)
+			}
+		}
+	}
+	for i := range 3 {
+		l.Track(&c[i], http.StateNew)
+	}
+	l.Track(&c[0], http.StateActive)
+	l.Track(&c[1], http.StateIdle)
+	l.Track(&c[3], http.StateNew)
+	want("..x....")
+	l.Track(&c[2], http.StateActive) // its request had just arrived
+	l.Track(&c[2], http.StateClosed)
+	l.Track(&c[4], http.StateNew)
+	want(".xx....")
+	l.Track(&c[3], http.StateActive)
+	l.Track(&c[4], http.StateActive)
+	l.Track(&c[5], http.StateNew)
+	want(".xx..x.")
+	l.Track(&c[0], http.StateClosed)
+	l.Track(&c[6], http.StateNew)
+	want(".xx..x.")
+}
