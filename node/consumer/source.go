@@ -35,6 +35,7 @@ type source struct {
 	partitionKey int  // the number of its columns
 	clustered    bool // the table has clustering columns
 	wholeRows    bool
+	expires      bool // the user knows that whole rows expire
 	schema       []byte
 	lines        int64
 	answered     bool // some node has answered
@@ -171,6 +172,9 @@ type line struct {
 	Key  json.RawMessage
 	TsMs int64 `json:"ts_ms"`
 
+	ExpiresAt int64 `json:"expires_at"`
+	Expiring  json.RawMessage
+
 	Resolved time.Time
 	End      bool
 
@@ -211,7 +215,7 @@ func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
 		}
 	case l.Op != "":
 		e := Event{JSON: text, Op: l.Op, Position: l.Position, Schema: s.schema, WholeRow: s.wholeRows}
-		if l.Op != "t" {
+		if s.noteExpiry(&l); l.Op != "t" {
 			if e.Key, e.PartitionKey = l.Key, l.Key; s.clustered {
 				e.PartitionKey = firstMembers(l.Key, s.partitionKey)
 			}
@@ -235,6 +239,14 @@ func (s *source) noteName(table string) {
 	if table != "" && table != s.table {
 		s.Say("%s.%s was renamed to %s; following it under that name", s.Keyspace, s.table, table)
 		s.table = table
+	}
+}
+
+// noteExpiry warns once, because consumers of Debezium's format know no TTL.
+func (s *source) noteExpiry(l *line) {
+	if s.wholeRows && !s.expires && (l.ExpiresAt != 0 || l.Expiring != nil) {
+		s.expires = true
+		s.Say("%s.%s has values with a TTL. Their expiry has no event: a copy must delete them by expires_at and expiring", s.Keyspace, s.table)
 	}
 }
 
