@@ -25,7 +25,7 @@ func serveDynamoDB(life context.Context, n *Node) error {
 	if err != nil {
 		return busy("dynamodb_port", err)
 	}
-	server := service.NewServer(n.files.ConnectionsOfPort())
+	server := service.NewServer(n.doors.connections)
 	n.doors.dynamodb = server
 	n.jobs.Go(func() {
 		n.ended("DynamoDB", http.ErrServerClosed, server.Serve(n.security.ClientListener(n.files.GuardClients(l), security.PlainHTTP)))

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/objectstore"
+	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/query/server/dynamodb"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/native"
@@ -30,6 +31,8 @@ type listeners struct {
 	dynamodb *dynamodb.Server // likewise
 	s3       *s3.Server       // likewise
 	objects  *objectstore.Store
+	// connections are those of the ports that speak HTTP.
+	connections *connlimit.Limit
 	// early holds the listeners on ports that were chosen at startup, until they are served. Other ports are bound only
 	// then, so that a starting node refuses connections.
 	early map[int]net.Listener
@@ -110,12 +113,13 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: resources.QueuedBytes(), MaxWorkers: resources.Workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
 		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory(), OpenSQLSession: sqlSessions(n)})
 	n.cluster.door.Store(n.doors.native)
+	n.doors.connections = connlimit.New(n.files.HTTPConnections())
 	n.doors.http = n.newWeb(engine, askWeb, spool)
 	n.jobs.Go(func() {
 		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.security.ClientListener(n.files.GuardClients(cql), security.PlainCQL)))
 	})
 	n.jobs.Go(func() {
-		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardHTTP(web), security.PlainHTTP)))
+		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardHTTP(web, n.doors.connections.MakeRoom), security.PlainHTTP)))
 	})
 	return errors.Join(n.serveTLSPort(), n.servePostgres(ask), serveS3(n), serveDynamoDB(life, n))
 }

@@ -44,7 +44,7 @@ func serveS3(n *Node) error {
 	}
 	server := s3.New(s3.Options{
 		Engine: n.doors.engine, Store: n.doors.objects, Signatures: n.security.Signatures("s3"), Bearer: n.security.Bearer(),
-		Names: n.webNames(), NewID: n.Host.NewID, Logger: n.logger, Metrics: n.metrics, MaxConnections: n.files.ConnectionsOfPort(),
+		Names: n.webNames(), NewID: n.Host.NewID, Logger: n.logger, Metrics: n.metrics, Connections: n.doors.connections,
 	})
 	n.doors.s3 = server
 	n.jobs.Go(func() {

@@ -49,7 +49,7 @@ func TestS3CORS(t *testing.T) {
 			t.Errorf("%s gets %v", hostile, h)
 		}
 	}
-	for _, route := range []string{"GET /", "GET /b-2/secret", "DELETE /b-1", "DELETE /b-1?cors", "PUT /b-1?lifecycle", "PUT /b-3"} {
+	for _, route := range []string{"GET /", "GET /b-2/secret", "DELETE /b-1", "DELETE /b-1?cors", "PUT /b-1?lifecycle", "PUT /b-1", "PUT /b-3"} {
 		c.want("403 AccessDenied", route, "", origin)
 	}
 	c.want("403 AccessDenied", "PUT /b-1/k", "", origin, "X-Amz-Copy-Source: b-2/secret")
@@ -95,6 +95,22 @@ func TestS3LifecycleRulesAreKeptOrRefused(t *testing.T) {
 	c.want("404 NoSuchLifecycleConfiguration", "GET /b-1?lifecycle", "")
 }
 
+func TestS3BucketsKeepTheirTags(t *testing.T) {
+	c, _ := openS3(t)
+	const tag = "<Tag><Key>team</Key><Value>it&#39;s é</Value></Tag>"
+	c.want("404 NoSuchTagSet", "GET /b-1?tagging", "")
+	c.want("400 InvalidTag", "PUT /b-1?tagging", "<Tagging><TagSet>"+tag+tag+"</TagSet></Tagging>")
+	c.want("204", "PUT /b-1?tagging", "<Tagging><TagSet>"+tag+"</TagSet></Tagging>")
+	c.want("200", "PUT /b-2", "<CreateBucketConfiguration><Tags>"+tag+"</Tags></CreateBucketConfiguration>")
+	for _, bucket := range []string{"/b-1", "/b-2"} {
+		if got := c.want("200", "GET "+bucket+"?tagging", "").body; !strings.Contains(got, "<TagSet>"+tag+"</TagSet>") {
+			t.Errorf("%s has the tags %s", bucket, got)
+		}
+		c.want("204", "DELETE "+bucket+"?tagging", "")
+		c.want("404 NoSuchTagSet", "GET "+bucket+"?tagging", "")
+	}
+}
+
 func TestAccessKeysAreRotated(t *testing.T) {
 	s := startSecuredS3(t, "127.72.1.1")
 	s.run("CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true")
@@ -114,6 +130,7 @@ func TestAccessKeysAreRotated(t *testing.T) {
 	web.want("403", "DELETE /v1/access-keys/"+first.ID, "", as("ann"))
 	web.want("200", "DELETE /v1/access-keys/"+first.ID, "", as("owner"))
 	web.want("400", "DELETE /v1/access-keys/"+first.ID, "", as("owner"))
+	web.want("400", "POST /v1/query", `{"cql": "ALTER ROLE owner WITH OPTIONS = {'add_access_keys': '0'}"}`, as("owner"))
 	old.want("403 InvalidAccessKeyId", "GET /b-1/k", "")
 	current.want("200", "GET /b-1/k", "")
 	for range 9 {

@@ -490,7 +490,7 @@ func TestS3SlowDownloadsLeaveMemoryForQueries(t *testing.T) {
 			served++
 		}
 	}
-	if served != 6 {
+	if served != 5 {
 		t.Errorf("%d downloads of 8 MiB are served", served)
 	}
 	c.wantObject("/b-1/small", "small")

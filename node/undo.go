@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/nodedb/nodedb/query"
@@ -44,6 +45,9 @@ func (u undoer) guardRecord(ctx context.Context, undone *plan.Row, dryRun bool) 
 	column := func(name string) []byte {
 		at := slices.IndexFunc(t.Columns, func(c *schema.Column) bool { return c.Name == name })
 		return undone.Value(at, t.Columns[at])
+	}
+	if rule := b.DueRule(column); rule != nil {
+		return fmt.Sprintf("the lifecycle rule %q would delete the object again: disable that rule first", rule.ID), nil
 	}
 	whole, err := b.CanRevive(ctx, column)
 	if whole && !dryRun {

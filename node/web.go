@@ -79,7 +79,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		Names: n.webNames(), Console: console.Serve, Requests: n.metrics.Requests(),
 		Extra: slices.Concat(n.admin.Routes(), []httpapi.Extra{httpapi.TokenRoute(n.security.Passwords.Token, n.security.Issued)},
 			keys.Routes(), []httpapi.Extra{s3.CheckRoute(n.doors.objects)}),
-		MaxConns: n.files.ConnectionsOfPort(),
+		Connections: n.doors.connections,
 	})
 }
 

@@ -3,10 +3,11 @@ package changes
 import (
 	"bytes"
 	"context"
-	"maps"
 	"slices"
+	"sort"
 	"sync/atomic"
 
+	"github.com/google/btree"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -16,11 +17,10 @@ import (
 )
 
 const (
-	// followerBytes bounds the rows that a Follower remembers, and wholePartitionBytes a partition that it reads whole.
-	followerBytes       = 8 << 20
-	wholePartitionBytes = 1 << 20
-	// entryOverhead is about the memory of a remembered row or partition beside its bytes.
-	entryOverhead = 96
+	// followerBytes bounds the rows that a Follower remembers. It forgets them all when they are half of that.
+	followerBytes = 8 << 20
+	// entryOverhead is about the memory of a remembered row or slice beside its bytes.
+	entryOverhead = 64
 	// PrefetchChanges is how many changes Prefetch should get at a time. It reads prefetchReads partitions at once.
 	PrefetchChanges = 256
 	prefetchReads   = 128
@@ -28,7 +28,7 @@ const (
 
 // Follower gives the images of the rows that each change of a log touches. Reading a row's history costs all its
 // versions and two round trips. So a Follower reads many rows at once, remembers them, and merges later changes itself.
-// What it doesn't remember, it reads from the history while it visits.
+// What is too large to remember, it reads from the history while it visits.
 //
 // Invariant: a remembered row is the image at the position of the last Apply. So Apply must get every change of the
 // reader's streams, in order.
@@ -36,6 +36,7 @@ type Follower struct {
 	s          *Service
 	log        row.StorageID
 	partitions map[partitionID]*knownPartition
+	nodes      *btree.FreeListG[row.Entry]
 	bytes      atomic.Int64
 	charged    int64
 }
@@ -47,17 +48,29 @@ type partitionID struct {
 
 // knownPartition is what a Follower remembers of a partition.
 type knownPartition struct {
+	known []storage.Slice // the rows that it has, ascending and apart
+	// rows have the deletions that cover them. A known row that is missing has only those.
+	rows    *btree.BTreeG[row.Entry]
 	header  row.Header // only its deletions count
+	encoded []byte     // the header
 	statics row.View
-	rows    map[string]row.View // by clustering key, with the deletions that cover them
-	whole   bool                // any other row has only those deletions
-	large   bool                // it is not worth reading whole
-	bytes   int64
+	// plain says that header and statics have been read, and that the table has purged none of their deletions.
+	plain bool
+	bytes int64
 }
 
 // Follow returns a follower of a log whose table has a history. Its memory is charged to the account of its calls.
 func (s *Service) Follow(log *schema.ChangeLog) *Follower {
-	return &Follower{s: s, log: log.Storage, partitions: map[partitionID]*knownPartition{}}
+	return &Follower{s: s, log: log.Storage, partitions: map[partitionID]*knownPartition{}, nodes: btree.NewFreeListG[row.Entry](0)}
+}
+
+func (f *Follower) newPartition(id partitionID) *knownPartition {
+	const degree = 16
+	less := func(a, b row.Entry) bool { return bytes.Compare(a.Clustering, b.Clustering) < 0 }
+	p := &knownPartition{header: row.EmptyHeader, rows: btree.NewWithFreeListG(degree, less, f.nodes)}
+	f.partitions[id] = p
+	f.grow(p, len(id.key)+5*entryOverhead)
+	return p
 }
 
 func (f *Follower) grow(p *knownPartition, bytes int) {
@@ -66,13 +79,19 @@ func (f *Follower) grow(p *knownPartition, bytes int) {
 }
 
 func (f *Follower) remember(p *knownPartition, clustering []byte, cells row.View) {
-	if old, known := p.rows[string(clustering)]; known {
-		f.grow(p, -len(clustering)-len(old)-entryOverhead)
-		delete(p.rows, string(clustering))
+	if old, had := p.rows.Delete(row.Entry{Clustering: clustering}); had {
+		f.grow(p, -len(clustering)-len(old.Fragment)-entryOverhead)
 	}
-	if !p.whole || !bytes.Equal(cells, tombstone(p.header.Covering(clustering))) {
+	if !bytes.Equal(cells, tombstone(p.header.Covering(clustering))) {
 		f.grow(p, len(clustering)+len(cells)+entryOverhead)
-		p.rows[string(clustering)] = cells
+		p.rows.ReplaceOrInsert(row.Entry{Clustering: append([]byte{}, clustering...), Fragment: cells})
+	}
+}
+
+func (f *Follower) forget(id partitionID) {
+	if p := f.partitions[id]; p != nil {
+		f.bytes.Add(-p.bytes)
+		delete(f.partitions, id)
 	}
 }
 
@@ -81,13 +100,34 @@ func (f *Follower) forgetAll() {
 	f.bytes.Store(0)
 }
 
+// unknown returns the parts of some slices that the partition lacks. REQUIRES: they are ascending and apart.
+func (p *knownPartition) unknown(wanted []storage.Slice) (missing []storage.Slice) {
+	endsAfter := func(s storage.Slice, key []byte) bool { return s.End == nil || bytes.Compare(s.End, key) > 0 }
+	for _, s := range wanted {
+		open := true
+		at := sort.Search(len(p.known), func(i int) bool { return endsAfter(p.known[i], s.Start) })
+		for ; open && at < len(p.known) && endsAfter(s, p.known[at].Start); at++ {
+			has := p.known[at]
+			if bytes.Compare(s.Start, has.Start) < 0 {
+				missing = append(missing, storage.Slice{Start: s.Start, End: has.Start})
+			}
+			s.Start, open = has.End, has.End != nil && endsAfter(s, has.End)
+		}
+		if open {
+			missing = append(missing, s)
+		}
+	}
+	return missing
+}
+
 // fetch is what some changes require of a partition.
 type fetch struct {
 	*knownPartition
-	first row.Mutation
-	at    Position
-	wide  bool // a change has a header
-	keys  [][]byte
+	id     partitionID
+	first  row.Mutation
+	at     Position
+	wanted []storage.Slice
+	failed bool // the rows did not fit
 }
 
 // Prefetch reads the rows of the next changes.
@@ -108,6 +148,11 @@ func (f *Follower) Prefetch(ctx context.Context, events []Event) error {
 		})
 	}
 	err = reads.Wait()
+	for _, wanted := range fetches {
+		if wanted.failed {
+			f.forget(wanted.id)
+		}
+	}
 	account := budget.From(ctx)
 	account.Release(f.charged)
 	if f.charged = f.bytes.Load(); err != nil || account.Charge(f.charged) != nil {
@@ -120,85 +165,73 @@ func (f *Follower) Prefetch(ctx context.Context, events []Event) error {
 func (f *Follower) plan(events []Event) (fetches []*fetch, _ error) {
 	byID := map[partitionID]*fetch{}
 	for i := range events {
-		m, _, err := row.DecodeMutation(events[i].Mutation)
+		m, _, rows, err := decodeChange(&events[i].Change)
 		if err != nil {
 			return nil, err
 		}
 		id := partitionID{m.Storage, string(m.Key)}
-		p := f.partitions[id]
-		if len(m.Key) == 0 || p != nil && p.whole {
+		if rows == nil {
 			continue
 		}
-		if p == nil {
-			p = &knownPartition{header: row.EmptyHeader, rows: map[string]row.View{}}
-			f.partitions[id] = p
-			f.grow(p, len(m.Key)+entryOverhead)
-		}
 		if byID[id] == nil {
-			byID[id] = &fetch{knownPartition: p, first: m, at: events[i].Position}
+			byID[id] = &fetch{knownPartition: f.partitions[id], id: id, first: m, at: events[i].Position}
 			fetches = append(fetches, byID[id])
 		}
-		wanted := byID[id]
-		wanted.wide = wanted.wide || m.Header != nil
-		for _, e := range m.Rows[:min(len(m.Rows), maxRowSlices)] {
-			if _, known := p.rows[string(e.Clustering)]; !known {
-				wanted.keys = append(wanted.keys, e.Clustering)
-			}
+		if byID[id].wanted = append(byID[id].wanted, rows...); byID[id].knownPartition == nil {
+			byID[id].knownPartition = f.newPartition(id)
 		}
 	}
 	return fetches, nil
 }
 
+// fetch remembers the rows that a partition lacks, as they were before the first change.
 func (f *Follower) fetch(ctx context.Context, p *fetch) error {
-	if !p.wide && len(p.keys) == 0 {
+	missing := p.unknown(JoinSlices(p.wanted))
+	if missing == nil {
 		return nil
 	}
 	w, err := f.s.openImages(f.log, p.first.Storage, p.at)
 	if err != nil {
 		return err
 	}
-	if len(w.table.Clustering) == 0 || p.wide && !p.large {
-		p.whole = true // so that deleted rows take no room
-		if p.whole, err = f.read(ctx, w, p, nil); p.whole || err != nil {
-			return err
+	if len(w.table.Clustering) == 0 {
+		missing = []storage.Slice{{}}
+	}
+	hasHeader, begun := p.plain, p.bytes
+	if p.plain = true; hasHeader { // a queue's header has a version for each deletion
+		w.headers.End = rowKey(kindHeader, Position{})
+	}
+	err = w.each(ctx, storage.ReadSpec{Token: p.first.Token, Key: p.first.Key, Slices: missing}, func(r *RowImages) (_ bool, err error) {
+		switch cells := r.Before.Cells; {
+		case r.Clustering == nil && !hasHeader:
+			err = f.takeHeader(p.knownPartition, w, r.Before.Statics)
+		case r.Clustering != nil && hasHeader:
+			cells, err = row.Merge(nil, cells, tombstone(p.header.Covering(r.Clustering)))
+			fallthrough
+		case r.Clustering != nil:
+			f.remember(p.knownPartition, r.Clustering, cells)
 		}
-		p.large = true
+		p.failed = f.bytes.Load() > followerBytes || p.bytes-begun > followerBytes/4
+		return !p.failed, err
+	})
+	had := len(p.known)
+	for _, s := range missing { // they alias a page of the log
+		p.known = append(p.known, storage.Slice{Start: bytes.Clone(s.Start), End: bytes.Clone(s.End)})
 	}
-	if len(p.keys) == 0 {
-		return nil
-	}
-	list := make([]storage.Slice, len(p.keys))
-	for i, key := range p.keys {
-		list[i] = sliceOfRow(key)
-	}
-	all, err := f.read(ctx, w, p, JoinSlices(list))
-	for _, key := range p.keys {
-		if _, found := p.rows[string(key)]; all && !found {
-			f.remember(p.knownPartition, key, tombstone(p.header.Covering(key)))
-		}
-	}
+	p.known = JoinSlices(p.known)
+	f.grow(p.knownPartition, (len(p.known)-had)*(entryOverhead+2*len(missing[0].End)))
 	return err
 }
 
-// read remembers some slices of a partition as they were before the walk's position. It reports whether all rows fit.
-func (f *Follower) read(ctx context.Context, w *imageWalk, p *fetch, list []storage.Slice) (all bool, err error) {
-	all = true
-	spec, begun := storage.ReadSpec{Token: p.first.Token, Key: p.first.Key, Slices: list}, p.bytes
-	err = w.each(ctx, spec, func(r *RowImages) (bool, error) {
-		if r.Clustering != nil {
-			f.remember(p.knownPartition, r.Clustering, r.Before.Cells)
-			all = f.bytes.Load() < followerBytes && (list != nil || p.bytes-begun < wholePartitionBytes)
-			return all, nil
+// takeHeader remembers the header of a walk's current partition.
+func (f *Follower) takeHeader(p *knownPartition, w *imageWalk, statics row.View) error {
+	var fragments [][]byte
+	for _, step := range w.sources[0].headers {
+		if w.position.after(step.Position) {
+			fragments, p.plain = append(fragments, step.Append(nil)), p.plain && step.purged.gone.isEmpty()
 		}
-		var headers [][]byte
-		for _, step := range w.sources[0].headers {
-			if w.position.after(step.Position) {
-				headers = append(headers, step.Header.Append(nil))
-			}
-		}
-		return true, f.setHeader(p.knownPartition, r.Before.Statics, headers...)
-	})
-	return all && err == nil, err
+	}
+	return f.setHeader(p, statics, fragments...)
 }
 
 func (f *Follower) setHeader(p *knownPartition, statics row.View, fragments ...[]byte) error {
@@ -206,84 +239,66 @@ func (f *Follower) setHeader(p *knownPartition, statics row.View, fragments ...[
 	if err != nil {
 		return err
 	}
-	f.grow(p, len(merged)+len(statics)-len(p.header.Append(nil))-len(p.statics))
-	p.statics = statics
+	f.grow(p, len(merged)+len(statics)-len(p.encoded)-len(p.statics))
+	p.encoded, p.statics = merged, statics
 	p.header, err = row.DecodeHeader(merged)
 	return err
 }
 
 // Apply visits the rows that a change may have changed, in the order of their keys.
 func (f *Follower) Apply(ctx context.Context, c *Change, visit func(*RowImages) error) error {
-	m, _, err := row.DecodeMutation(c.Mutation)
-	if err != nil || len(m.Key) == 0 {
-		return err
-	}
-	header, err := row.DecodeHeader(m.Header)
-	if err != nil {
+	m, header, rows, err := decodeChange(c)
+	if err != nil || rows == nil {
 		return err
 	}
 	id := partitionID{m.Storage, string(m.Key)}
-	if m.Admitted != 0 { // only the history knows which tombstones the table had purged (purged.go)
-		delete(f.partitions, id)
+	// Only the history knows which tombstones the table had purged before an admitted write (purged.go).
+	if p := f.partitions[id]; p != nil && m.Admitted == 0 && p.unknown(rows) == nil {
+		return f.merge(p, &m, &header, rows, visit)
 	}
-	p := f.partitions[id]
-	if p != nil && p.knowsRowsOf(&m) {
-		return f.merge(p, &m, &header, visit)
-	}
+	f.forget(id)
 	w, err := f.s.openImages(f.log, m.Storage, c.Position)
-	if err == nil {
-		err = w.eachRow(ctx, storage.ReadSpec{Token: m.Token, Key: m.Key, Slices: reach(&m, &header)}, visit)
-	}
-	if err != nil || p == nil {
+	if err != nil {
 		return err
 	}
-	return f.merge(p, &m, &header, func(*RowImages) error { return nil })
-}
-
-func (p *knownPartition) knowsRowsOf(m *row.Mutation) bool {
-	unknown := func(e row.Entry) bool {
-		_, known := p.rows[string(e.Clustering)]
-		return !known
-	}
-	return p.whole || m.Header == nil && !slices.ContainsFunc(m.Rows, unknown)
+	return w.eachRow(ctx, storage.ReadSpec{Token: m.Token, Key: m.Key, Slices: rows}, visit)
 }
 
 // merge applies a mutation to the remembered rows, and visits them.
-func (f *Follower) merge(p *knownPartition, m *row.Mutation, header *row.Header, visit func(*RowImages) error) error {
-	written := make(map[string]row.View, len(m.Rows))
-	for _, e := range m.Rows {
-		if _, known := p.rows[string(e.Clustering)]; known || p.whole {
-			written[string(e.Clustering)] = e.Fragment
-		}
-	}
+func (f *Follower) merge(p *knownPartition, m *row.Mutation, header *row.Header, reach []storage.Slice, visit func(*RowImages) error) error {
+	touched := slices.Clone(m.Rows)
 	earlier, statics := p.header, p.statics
 	if m.Header != nil {
-		for key := range p.rows {
-			if written[key] == nil && (len(header.Static) > 0 || header.Covering([]byte(key)) != row.NoDeletion) {
-				written[key] = nil
-			}
+		for _, s := range reach {
+			p.rows.AscendGreaterOrEqual(row.Entry{Clustering: s.Start}, func(e row.Entry) bool {
+				inside := s.End == nil || bytes.Compare(e.Clustering, s.End) < 0
+				if inside {
+					touched = append(touched, row.Entry{Clustering: e.Clustering})
+				}
+				return inside
+			})
 		}
+		slices.SortStableFunc(touched, func(a, b row.Entry) int { return bytes.Compare(a.Clustering, b.Clustering) })
+		touched = slices.CompactFunc(touched, func(a, b row.Entry) bool { return bytes.Equal(a.Clustering, b.Clustering) })
 		merged, err := row.Merge(nil, statics, header.Static, tombstone(header.Deletion))
 		if err == nil {
-			err = f.setHeader(p, merged, earlier.Append(nil), m.Header)
+			err = f.setHeader(p, merged, p.encoded, m.Header)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(written)) {
-		r := RowImages{Token: m.Token, Key: m.Key, Clustering: append([]byte{}, key...)}
-		before, known := p.rows[key]
-		if !known {
-			before = tombstone(earlier.Covering(r.Clustering))
+	for _, e := range touched {
+		before, had := p.rows.Get(e)
+		if !had {
+			before.Fragment = tombstone(earlier.Covering(e.Clustering))
 		}
-		after, err := row.Merge(nil, before, written[key], tombstone(header.Covering(r.Clustering)))
+		after, err := row.Merge(nil, before.Fragment, e.Fragment, tombstone(header.Covering(e.Clustering)))
 		if err != nil {
 			return err
 		}
-		f.remember(p, r.Clustering, after)
-		r.Before, r.After = Image{before, statics}, Image{after, p.statics}
-		if err := visit(&r); err != nil {
+		f.remember(p, e.Clustering, after)
+		if err := visit(&RowImages{m.Token, m.Key, e.Clustering, Image{before.Fragment, statics}, Image{after, p.statics}}); err != nil {
 			return err
 		}
 	}

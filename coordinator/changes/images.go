@@ -81,6 +81,7 @@ func (s *Service) openImages(log, base row.StorageID, at Position) (*imageWalk, 
 	w.headers.End = append(rowKey(kindHeader, at), 0)
 	w.read = func(ctx context.Context, r coordinator.ReadRequest) (page []byte, err error) {
 		err = Persist(ctx, func() (err error) {
+			s.imageReads.Add(1)
 			page, err = s.readHidden(ctx, r)
 			return err
 		})
@@ -194,22 +195,28 @@ func (s *Service) Truncated(ctx context.Context, log *schema.ChangeLog, streams 
 	})
 }
 
-// reach returns the slices of the rows that a mutation may change; nil: all rows of its partition.
-func reach(m *row.Mutation, header *row.Header) (list []storage.Slice) {
-	if header.Deletion != row.NoDeletion || len(header.Static) > 0 {
-		return nil
+// decodeChange also returns the slices of the rows that a change may touch. The marker of a TRUNCATE has none.
+func decodeChange(c *Change) (m row.Mutation, header row.Header, reach []storage.Slice, err error) {
+	if m, _, err = row.DecodeMutation(c.Mutation); err == nil {
+		header, err = row.DecodeHeader(m.Header)
+	}
+	switch {
+	case err != nil || len(m.Key) == 0:
+		return m, header, nil, err
+	case header.Deletion != row.NoDeletion || len(header.Static) > 0:
+		return m, header, []storage.Slice{{}}, nil
 	}
 	for _, r := range header.Ranges {
 		s := storage.Slice{Start: r.Start}
 		if len(r.End) > 0 {
 			s.End = r.End
 		}
-		list = append(list, s)
+		reach = append(reach, s)
 	}
 	for _, e := range m.Rows {
-		list = append(list, sliceOfRow(e.Clustering))
+		reach = append(reach, sliceOfRow(e.Clustering))
 	}
-	return JoinSlices(list)
+	return m, header, JoinSlices(reach), nil
 }
 
 func sliceOfRow(clustering []byte) storage.Slice {

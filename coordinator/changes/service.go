@@ -61,7 +61,7 @@ type Service struct {
 	answering                     atomic.Int64
 	reading                       chan struct{} // has an element for each page that readers are loading
 
-	published, late, writtenBack, failedRounds, streamReads atomic.Int64
+	published, late, writtenBack, failedRounds, streamReads, imageReads atomic.Int64
 
 	mu      sync.Mutex
 	life    context.Context // nil unless Run is running
@@ -108,6 +108,7 @@ func New(o Options) *Service {
 	counter("nodedb_changes_written_back_total", "Writes that this node brought to a quorum before it published them.", &s.writtenBack)
 	counter("nodedb_changes_failed_rounds_total", "Attempts to publish a stream of a change log that failed.", &s.failedRounds)
 	counter("nodedb_changes_stream_reads_total", "Pages of change logs that this node has read, also empty ones.", &s.streamReads)
+	counter("nodedb_changes_image_reads_total", "Pages of histories that this node has read for events with whole rows.", &s.imageReads)
 	o.Metrics.GaugeFunc("nodedb_changes_outbox_bytes", "Size of the writes on this replica that are not in their change log yet.",
 		func() float64 { return float64(o.Outbox.Bytes()) })
 	o.Metrics.GaugeFunc("nodedb_changes_outbox_age_seconds", "Age of the oldest write on this replica that is not in its change log yet.",

@@ -9,6 +9,8 @@
 //  2. The first position is saved before the first event is delivered. "now" therefore means the same after a crash.
 //  3. A batch is repeated until the sink takes it, or refuses it permanently. No event is ever skipped.
 //  4. A sink that waits stops the source after maxQueued batches. The backlog stays in the log.
+//  5. The end of a snapshot of whole rows is saved before the next event is delivered. A sink would apply repeated rows,
+//     and drop the later events as repeats.
 //
 // Start reading at Run.
 package consumer
@@ -143,6 +145,8 @@ type batch struct {
 	mark
 	events []Event
 	bytes  int
+	// checkpoint has the position saved before the next batch is delivered.
+	checkpoint bool
 }
 
 func (b *batch) full() bool { return len(b.events) >= maxBatchEvents || b.bytes >= maxBatchBytes }
@@ -217,22 +221,20 @@ func (r *run) start(ctx context.Context) (from string, err error) {
 
 // deliver sends batches until the channel is closed. It joins those that have queued up.
 func (r *run) deliver(ctx context.Context, batches <-chan batch) error {
-	first := true
 	for b := range batches {
-		for !first && len(batches) > 0 && !b.full() {
+		for !b.checkpoint && len(batches) > 0 && !b.full() {
 			next := <-batches
-			b = batch{next.mark, append(b.events, next.events...), b.bytes + next.bytes}
+			b = batch{next.mark, append(b.events, next.events...), b.bytes + next.bytes, next.checkpoint}
 		}
 		if err := r.sendAll(ctx, b.events); err != nil {
 			return err
 		}
 		r.acked.Store(&b.mark)
-		if first { // it has only the position of the start
+		if b.checkpoint {
 			if err := r.retry(ctx, func() error { return r.save(ctx) }); err != nil {
 				return err
 			}
 		}
-		first = false
 	}
 	return nil
 }

@@ -288,6 +288,27 @@ func TestEachKafkaPartitionLearnsOfColumnsAndGetsTombstones(t *testing.T) {
 	}
 }
 
+// Otherwise a crash would repeat the rows, and the sink would drop the later changes as repeats.
+func TestTheEndOfWholeRowsIsSavedBeforeLaterChangesAreSent(t *testing.T) {
+	s := newScene(t)
+	s.db.Exec(`INSERT INTO k.t (p, v) VALUES (1, 'a'); ALTER TABLE k.t WITH cdc = {'enabled': true, 'whole_rows': true};`)
+	s.o.From, s.o.Until = "snapshot", ""
+	requests := 0
+	got, _ := s.run(s.Context(), func(int) int {
+		if requests++; requests == 1 {
+			s.db.Exec("DELETE FROM k.t WHERE p = 1")
+			return http.StatusOK
+		}
+		if saved, err := s.o.Store.Load(s.Context()); err != nil || strings.HasPrefix(saved, "0-") {
+			t.Errorf("the deletion is sent while the saved position is %q (%v)", saved, err)
+		}
+		return http.StatusForbidden
+	})
+	if got != "r1" {
+		t.Errorf("the webhook got %q", got)
+	}
+}
+
 func TestAConsumerFollowsARenamedTable(t *testing.T) {
 	s := newScene(t)
 	s.db.Exec("INSERT INTO k.t (p) VALUES (1);")

@@ -35,6 +35,7 @@ type source struct {
 	partitionKey int  // the number of its columns
 	clustered    bool // the table has clustering columns
 	wholeRows    bool
+	inSnapshot   bool
 	expires      bool // the user knows that whole rows expire
 	schema       []byte
 	lines        int64
@@ -126,12 +127,11 @@ func (s *source) read(ctx context.Context, node remote.Node, out chan<- batch) (
 		if err != nil {
 			return fmt.Errorf("the connection to %s has ended: %w", node.Address(), err)
 		}
-		first := s.pending.position == ""
 		if end, err := s.take(node, text[:len(text)-1]); err != nil || end {
 			return err
 		}
 		buffered, _ := lines.Peek(lines.Buffered()) // these bytes are there
-		if first || s.pending.full() || bytes.IndexByte(buffered, '\n') < 0 {
+		if s.pending.checkpoint || s.pending.full() || bytes.IndexByte(buffered, '\n') < 0 {
 			if err := s.flush(ctx, out); err != nil {
 				return err
 			}
@@ -210,6 +210,7 @@ func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
 		s.noteKey(l.Schema.Columns)
 		s.noteName(l.Schema.Table)
 	case l.Progress != nil:
+		b.checkpoint, s.inSnapshot = b.checkpoint || s.inSnapshot && !l.Progress.Snapshot, l.Progress.Snapshot
 		if b.scanned = l.Progress.Done; !l.Progress.Snapshot && b.complete.IsZero() {
 			b.complete = time.Now()
 		}
@@ -229,7 +230,7 @@ func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
 		s.lines++
 	}
 	if l.Position != "" {
-		b.position = l.Position
+		b.checkpoint, b.position = b.checkpoint || b.position == "", l.Position
 	}
 	return l.End, nil
 }

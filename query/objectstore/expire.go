@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file applies a bucket's lifecycle rules. As in S3, they take effect at midnight UTC. So a shard's objects are
@@ -44,9 +45,22 @@ func (b *Bucket) Expiry(r *Record) (at time.Time, by *schema.LifecycleRule) {
 	return at, by
 }
 
-// expiryPass is a complete application of some rules to a shard.
+// DueRule returns the rule that would delete a record at once if it were written again, or nil. column returns its values.
+func (b *Bucket) DueRule(column func(name string) []byte) *schema.LifecycleRule {
+	size, modified := column("size"), column("modified")
+	if string(column("kind")) != kindObject || len(size) == 0 || len(modified) == 0 {
+		return nil
+	}
+	at, rule := b.Expiry(&Record{Key: string(column("key")), Size: types.Integer(size), Modified: time.UnixMilli(types.Integer(modified))})
+	if at.After(b.store.now()) {
+		return nil
+	}
+	return rule
+}
+
+// expiryPass is a complete application of the rules to a shard.
 type expiryPass struct {
-	rules string
+	epoch uint64 // of the table
 	day   time.Time
 }
 
@@ -64,7 +78,7 @@ func (b *Bucket) expire(ctx context.Context, shard int) error {
 		return nil
 	}
 	now, id := time.UnixMicro(b.store.opts.Steady()).UTC(), shardID{b.Table.ID, shard}
-	pass := expiryPass{b.Table.Options.Option(schema.OptionLifecycle), now.Truncate(day)}
+	pass := expiryPass{b.Table.Epoch, now.Truncate(day)}
 	if b.store.passes[id] == pass {
 		return nil
 	}

@@ -94,7 +94,7 @@ func (v *View) check(base *Table) error {
 		return about("WITH series", invalid("A materialized view cannot be a series table"))
 	}
 	if hasBucketOption(o.Extra) {
-		return invalid("%s and %s are options of buckets, not of materialized views", OptionCORS, OptionLifecycle)
+		return invalid("A materialized view cannot have the options of a bucket")
 	}
 	if o.Extra[OptionDynamoDB] != "" || v.OfItems() {
 		return invalid("%s is an option of tables, not of materialized views", OptionDynamoDB)

@@ -7,20 +7,27 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
-// The rules of an S3 bucket are options of its main table, so backups, renames and the audit log cover them. Each is a
+// The rules and tags of an S3 bucket are options of its main table, so backups, renames and the audit log cover them. Each is a
 // JSON array, or empty for none. They require protocol version 16, and have no effect on other tables.
 const (
 	OptionCORS      = "s3_cors"
 	OptionLifecycle = "s3_lifecycle"
+	OptionTags      = "s3_tags"
 )
 
-// Limits of a bucket's rules. The first three are S3's.
+var bucketOptions = []string{OptionCORS, OptionLifecycle, OptionTags}
+
+// Limits of a bucket's rules. All but the last are S3's.
 const (
 	maxCORSRules      = 100
 	maxLifecycleRules = 1000
 	maxRuleID         = 255
+	maxTags           = 50
+	maxTagKey         = 128 // characters
+	maxTagValue       = 256
 	maxRulesBytes     = 256 << 10
 )
 
@@ -49,6 +56,12 @@ type LifecycleRule struct {
 	Days       int       `json:"days,omitempty"` // after an object was written
 	Date       time.Time `json:"date,omitzero"`
 	UploadDays int       `json:"upload_days,omitempty"` // after a multipart upload began
+}
+
+// BucketTag is only kept. The names of its JSON members are stored.
+type BucketTag struct {
+	Key   string `json:"key"`
+	Value string `json:"value"`
 }
 
 func (r *CORSRule) check() error {
@@ -107,7 +120,7 @@ func parseRules[R any](text string, most int, check func(*R) error) (rules []R, 
 		return nil, fmt.Errorf("expected a JSON array of rules, as S3's API writes it: %w", err)
 	}
 	if len(rules) == 0 || len(rules) > most || strings.TrimSpace(text[in.InputOffset():]) != "" {
-		return nil, fmt.Errorf("expected 1 to %d rules", most)
+		return nil, fmt.Errorf("expected 1 to %d entries", most)
 	}
 	for i := range rules {
 		if err := check(&rules[i]); err != nil {
@@ -134,8 +147,20 @@ func ParseLifecycle(text string) ([]LifecycleRule, error) {
 	})
 }
 
-// FormatRules returns a value of OptionCORS or OptionLifecycle.
-func FormatRules[R CORSRule | LifecycleRule](rules []R) string {
+// ParseTags reads a value of OptionTags.
+func ParseTags(text string) ([]BucketTag, error) {
+	seen := map[string]bool{"": true}
+	return parseRules(text, maxTags, func(tag *BucketTag) error {
+		if seen[tag.Key] || utf8.RuneCountInString(tag.Key) > maxTagKey || utf8.RuneCountInString(tag.Value) > maxTagValue {
+			return fmt.Errorf("each tag requires a key of its own with 1 to %d characters, and a value of up to %d", maxTagKey, maxTagValue)
+		}
+		seen[tag.Key] = true
+		return nil
+	})
+}
+
+// FormatRules returns a value of one of a bucket's options.
+func FormatRules[R CORSRule | LifecycleRule | BucketTag](rules []R) string {
 	text, _ := json.Marshal(rules) // plain values
 	return string(text)
 }
@@ -165,7 +190,8 @@ func readRules[R any](parse func(string) ([]R, error)) func(name, value string) 
 }
 
 func hasBucketOption(options map[string]string) bool {
-	_, cors := options[OptionCORS]
-	_, lifecycle := options[OptionLifecycle]
-	return cors || lifecycle
+	return slices.ContainsFunc(bucketOptions, func(name string) bool {
+		_, given := options[name]
+		return given
+	})
 }

@@ -143,7 +143,8 @@ func (e *edit) followWholeRows(t *Table, l *ChangeLog, want string, keep int64) 
 		return 0, about("WITH cdc", badOption("whole_rows requires a history, which ordered tables cannot have"))
 	}
 	least := formatSpan(time.Duration(l.TTL) * time.Second)
-	if _, setsHistory := e.ch.Options[OptionHistory]; keep > 0 || setsHistory {
+	follows := t.Log != nil && t.Log.WholeRows() && keep == t.Log.TTL // the history grows with the ttl
+	if _, setsHistory := e.ch.Options[OptionHistory]; keep > 0 && !follows || setsHistory {
 		return 0, about("WITH cdc", badOption("whole_rows requires a history that is as long as the ttl of cdc: "+
 			"set history = '%s' or more, or a shorter ttl, or 'whole_rows': false", least))
 	}

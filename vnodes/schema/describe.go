@@ -139,7 +139,7 @@ func (t *tableText) options(internals bool) string {
 		if (slices.Contains(optionsOfVersion13, name) || name == OptionHistory || name == OptionOrdered) && t.Options.Extra[name] == "" {
 			continue
 		}
-		if slices.Contains([]string{OptionTablespace, optionTablespaceAfter, OptionCORS, OptionLifecycle}, name) && t.Options.Extra[name] == "" {
+		if (name == OptionTablespace || name == optionTablespaceAfter || slices.Contains(bucketOptions, name)) && t.Options.Extra[name] == "" {
 			continue
 		}
 		if name == OptionDynamoDB && !t.HasItems() || name == OptionSequence && !t.IsSequence() {

@@ -67,6 +67,7 @@ var options = map[string]option{
 	optionSeries: {isMap: true, read: readSeries,
 		example: "{'keep': '30d'}", help: "store points by time; also 'window', 'rollup' and 'keep_rollup'"},
 	OptionCORS:      {quoted: true, read: readRules(ParseCORS)},
+	OptionTags:      {quoted: true, read: readRules(ParseTags)},
 	OptionLifecycle: {quoted: true, read: readRules(ParseLifecycle)},
 	OptionSequence:  {isMap: true, read: readSequence},
 	OptionTransactionalMode: {fallback: ModeOff, quoted: true, read: readTransactionalMode,
@@ -95,7 +96,7 @@ func OptionHelp(name string) (example, help string) { return options[name].examp
 // definition of an item table and the rules of a bucket are left out, because they are long.
 func (o *TableOptions) Chosen() (list []string) {
 	for _, name := range printed {
-		long := slices.Contains([]string{"comment", OptionDynamoDB, OptionCORS, OptionLifecycle}, name)
+		long := name == "comment" || name == OptionDynamoDB || slices.Contains(bucketOptions, name)
 		if !long && o.Option(name) != options[name].fallback {
 			list = append(list, name+" = "+o.literal(name))
 		}

@@ -52,6 +52,17 @@ func TestExpiryMeetsARestoreAndAnUpload(t *testing.T) {
 		s.mustOperate("backup", "--plain", backup, "s3.b_1")
 		s.play("ALTER TABLE s3.b_1 WITH comment = ''")
 		s.wantObjects("b_1", "kept", "tmp/a")
+		s.mustS3("DELETE /b-1?lifecycle", "")
+		s.play("ALTER TABLE s3.b_1 WITH history = '1h'")
+		s.mustS3("PUT /b-1/logs/b", "small")
+		time.Sleep(time.Second)
+		from := time.Now().UTC().Format(time.RFC3339Nano)
+		s.mustS3("PUT /b-1?lifecycle", expiryRules)
+		s.wantObjects("b_1", "kept", "tmp/a")
+		undo := map[string]any{"from": from, "deletions": true}
+		if body := s.request(s.ports.dial, 1, "POST /v1/undo/s3.b_1", undo, "").body; !strings.Contains(body, "disable that rule first") {
+			t.Errorf("the undo of an expiry answers %s", body)
+		}
 
 		if out := s.mustOperate("restore", "--scratch", t.TempDir(), "--as", "s3.b_2", backup, "s3.b_1"); !strings.Contains(out, "are disabled") {
 			t.Errorf("the restore says %s", out)

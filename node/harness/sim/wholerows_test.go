@@ -145,9 +145,18 @@ func TestWholeRowsAreSentAgainAfterAColumnHasChanged(t *testing.T) {
 		c.wantRowCopy(3, false)
 		s.play("ALTER TABLE check.e RENAME c TO d\nUPDATE check.e SET v = 5 WHERE p = 1 AND d = 1")
 		c.wantRowCopy(1, false)
-		if last := c.events[len(c.events)-1]; jsonText(last.Key) != `{"c":1,"p":1}` || last.After["d"] == nil {
-			t.Errorf("after the rename comes %s", jsonText(last))
+		renamed := func(e changefeed.Event) bool { return jsonText(e.Key) == `{"c":1,"p":1}` && e.After["d"] != nil }
+		if !slices.ContainsFunc(c.events, renamed) {
+			t.Errorf("no event has the old key and the new column: %s", jsonText(c.events))
 		}
+		(&consumer{s: s, table: c.table, position: "snapshot"}).wantRowCopy(2, true) // it has no deletions
+
+		s.play("CREATE TYPE check.u (x int)\nALTER TABLE check.e ADD u frozen<u>\nUPDATE check.e SET u = {x: 1} WHERE p = 1 AND d = 1")
+		c.wantRowCopy(1, false)
+		s.play("ALTER TYPE check.u RENAME x TO y")
+		c.wantRowCopy(1, false)
+		s.play("ALTER TABLE check.e WITH cdc = {'enabled': true, 'whole_rows': false}\nALTER TABLE check.e WITH " + wholeRows)
+		s.wantFeedStatus("check.e?from="+c.position, 410, "other keys")
 	})
 }
 
@@ -165,7 +174,8 @@ func TestWholeRowsBadInput(t *testing.T) {
 		s.fill(consistency.Quorum, 3)
 		s.play("ALTER TABLE check.t WITH " + wholeRows + `
 			ALTER TABLE check.t WITH history = 'off' !! whole_rows requires a history
-			ALTER TABLE check.t WITH cdc = {'enabled': true, 'ttl': 700} !! whole_rows requires a history`)
+			ALTER TABLE check.t WITH cdc = {'enabled': true, 'ttl': 700}
+			ALTER TABLE check.t WITH history = '10m' !! whole_rows requires a history`)
 		s.wantFeedStatus("check.t?from="+partial.position, 410, "whole_rows was changed")
 		s.wantFeedStatus("check.t?to=now&from="+early, 200, `"status":410`)
 		whole := &consumer{s: s, table: "check.t", position: "earliest"}
@@ -191,7 +201,7 @@ func TestWholeRowsKeepAnExactCopy(t *testing.T) {
 		tell(t, 3, 1<<20, func(s story) {
 			s.play("CREATE TABLE check.e (p int, c int, s int STATIC, v int, l list<int>, pad text, PRIMARY KEY (p, c)) " +
 				"WITH gc_grace_seconds = 1 AND " + wholeRows)
-			s.must(consistency.All, fmt.Sprintf("INSERT INTO check.e (p, c, pad) VALUES (0, -1, '%s')", strings.Repeat("x", 1<<20)))
+			s.must(consistency.All, fmt.Sprintf("INSERT INTO check.e (p, c, pad) VALUES (0, -1, '%s')", strings.Repeat("x", 2<<20)))
 			random, c := rand.New(rand.NewPCG(seed, 72)), &consumer{s: s, table: "check.e", position: "earliest"}
 			for i := range 25 {
 				for j := range 12 {
@@ -219,6 +229,27 @@ func TestWholeRowsKeepAnExactCopy(t *testing.T) {
 			(&consumer{s: s, table: "check.e", position: "snapshot"}).wantRowCopy(2, true)
 		})
 	}
+}
+
+// Reading a queue's history for each deletion would take time by the square of their number.
+func TestWholeRowsOfAQueueTakeFewReads(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		const rows = 600
+		s.play("CREATE TABLE check.e (p int, c int, pad text, PRIMARY KEY (p, c)) WITH " + wholeRows)
+		for i := range rows {
+			s.must(consistency.Quorum, fmt.Sprintf("INSERT INTO check.e (p, c, pad) VALUES (1, %d, '%s')", i, strings.Repeat("x", 4000)))
+		}
+		c := &consumer{s: s, table: "check.e", position: "earliest"}
+		c.wantRowCopy(1, true)
+		for i := range rows - 1 {
+			s.must(consistency.Quorum, fmt.Sprintf("DELETE FROM check.e WHERE p = 1 AND c <= %d", i))
+		}
+		before := s.metric(1, "changes_image_reads_total")
+		c.wantRowCopy(1, true)
+		if reads := s.metric(1, "changes_image_reads_total") - before; reads > rows/10 {
+			t.Errorf("%d deletions take %d reads", rows, reads)
+		}
+	})
 }
 
 // A write that only a hint delivers is late, and loses to the later one that the consumer has.

@@ -31,6 +31,8 @@ const (
 // fileGuard refuses connections while too many files are open. Safe for concurrent use.
 type fileGuard struct {
 	below, limit int
+	crowded      int // a connection with this number or a higher one calls makeRoom, if that is not nil
+	makeRoom     func()
 	whose        string
 	logger       *slog.Logger
 	refused      metrics.Counter
@@ -43,7 +45,11 @@ type fileGuard struct {
 
 // admits reports whether a connection may stay, and closes one that may not.
 func (g *fileGuard) admits(c net.Conn) bool {
-	if fileNumber(c) < g.below {
+	number := fileNumber(c)
+	if g.makeRoom != nil && number >= g.crowded {
+		g.makeRoom()
+	}
+	if number < g.below {
 		return true
 	}
 	from := c.RemoteAddr()
@@ -131,17 +137,19 @@ func (f *Files) GuardClients(l net.Listener) net.Listener {
 	return &guardedListener{l, f.guard(f.clients, "clients")}
 }
 
-// GuardHTTP is GuardClients for the HTTP port, which has a few files more, so that health checks get through.
-func (f *Files) GuardHTTP(l net.Listener) net.Listener {
-	return &guardedListener{l, f.guard((f.clients+f.nodes)/2, "clients")}
+// GuardHTTP is GuardClients for the HTTP port, which has a few files more, so that health checks get through. It calls
+// makeRoom for each connection that needs one of them.
+func (f *Files) GuardHTTP(l net.Listener, makeRoom func()) net.Listener {
+	g := f.guard((f.clients+f.nodes)/2, "clients")
+	g.crowded, g.makeRoom = f.clients, makeRoom
+	return &guardedListener{l, g}
 }
 
-// maxOfPort bounds the connections of the HTTP port, of S3's and of DynamoDB's.
-const maxOfPort = 4096
+// maxHTTPConnections bounds the connections of the HTTP port, of S3's and of DynamoDB's together.
+const maxHTTPConnections = 8192
 
-// ConnectionsOfPort returns how many connections each of those ports keeps open. Slow clients of one port thus leave
-// files to the others.
-func (f *Files) ConnectionsOfPort() int { return min(f.clients/2, maxOfPort) }
+// HTTPConnections returns how many connections those ports keep open. They leave files to the other ports.
+func (f *Files) HTTPConnections() int { return min(f.clients/2, maxHTTPConnections) }
 
 // GuardNodes wraps the listener for other nodes in the same way.
 func (f *Files) GuardNodes(l net.Listener) net.Listener {

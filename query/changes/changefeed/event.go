@@ -73,9 +73,11 @@ type encoder struct {
 	masks map[string]*plan.Expr // by column
 	log   changes.Identity
 	// suffix follows the cursor in a position.
-	suffix     string
-	unreadable row.Hidden
-	emit       func(Line) error
+	suffix string
+	// earlierLayout says that the consumer's whole rows have other columns.
+	earlierLayout bool
+	unreadable    row.Hidden
+	emit          func(Line) error
 
 	format format
 

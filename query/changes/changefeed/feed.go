@@ -4,6 +4,7 @@
 package changefeed
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -101,6 +102,7 @@ type Feed struct {
 	streams []int
 
 	from     changes.Cursor
+	opened   int64
 	until    int64
 	snapshot bool
 	scanned  vnodes.Boundary // the snapshot has been delivered up to here
@@ -134,12 +136,12 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 		return nil, invalid("stream: the log of %s.%s has the streams 0 to %d", t.Keyspace, t.Name, t.Log.Streams-1)
 	}
 	if t.Log.WholeRows() {
-		if t.Log.Starting || t.Log.Filling() != nil {
-			return nil, notBegun(t, "whole rows")
+		if err := f.followRows(); err != nil {
+			return nil, clientError(err)
 		}
-		f.follower, f.layout = service.Follow(t.Log), layoutOf(t, t.NextColumn)
 	}
 	now := service.Now(ctx, t.Log)
+	f.opened = now
 	err := f.parseFrom(ctx, r.From, now)
 	if err == nil && r.To != "" {
 		// The position may come from a node whose clock is ahead.
@@ -251,7 +253,7 @@ func (f *Feed) Run(ctx context.Context, sink Sink) error {
 	for f.first = (changes.Page{}); ; {
 		err := f.sendPage(ctx, &page, sink)
 		if page.Events = nil; err == nil {
-			err = f.resendRows(ctx, page.Resolved, sink)
+			err = f.resendRows(ctx, &page, sink)
 		}
 		quiet := time.Since(toldAt)
 		if err == nil && (page.Done || quiet >= keepAlive || quiet >= resolvedEvery && page.Resolved != told) {
@@ -294,9 +296,14 @@ func (f *Feed) encoder(t *schema.Table, sink Sink) (*encoder, error) {
 	if now.Log.WholeRows() != (f.follower != nil) {
 		return nil, errOtherFormat
 	}
+	if f.follower != nil {
+		if err := cmp.Or(checkKeyMasks(now, masks), f.layout.follow(now, masks)); err != nil {
+			return nil, err
+		}
+	}
 	if f.schema == nil || now != f.table {
 		var line Schema
-		f.layout, line.Schema.WholeRows = f.layout.in(now), now.Log.WholeRows()
+		line.Schema.WholeRows = now.Log.WholeRows()
 		line.Schema.Keyspace, line.Schema.Table, line.Schema.Streams = now.Keyspace, now.Name, now.Log.Streams
 		for _, c := range now.Columns {
 			line.Schema.Columns = append(line.Schema.Columns, Column{c.Name, c.Type.String(), c.Kind.String(), uint32(c.ID), c.HiddenUpTo})
@@ -311,7 +318,7 @@ func (f *Feed) encoder(t *schema.Table, sink Sink) (*encoder, error) {
 	}
 	f.table = now
 	e := newEncoder(now, masks, sink.Write)
-	e.suffix = f.suffix()
+	e.suffix, e.earlierLayout = f.suffix(), f.layout.isStale() || f.layout.resent
 	return e, err
 }
 

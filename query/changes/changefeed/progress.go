@@ -3,7 +3,6 @@ package changefeed
 import (
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"strconv"
@@ -69,15 +68,18 @@ func (f *Feed) parsePosition(text string) (err error) {
 		}
 		text = parts[1]
 	}
-	var whole bool
-	text, f.layout, whole = cutLayout(text)
-	if f.from, err = changes.ParseCursor(text, changes.IdentityOf(f.table)); err == nil && whole != f.table.Log.WholeRows() {
+	text, had, whole := cutLayout(text)
+	switch f.from, err = changes.ParseCursor(text, changes.IdentityOf(f.table)); {
+	case err != nil:
+		return err
+	case whole != f.table.Log.WholeRows():
 		return errOtherFormat
+	case had.keys != f.layout.keys:
+		return errOtherKeys
 	}
-	return err
+	f.layout = had
+	return nil
 }
-
-var errOtherFormat = &GoneError{errors.New("the table's events have another format now, because its option whole_rows was changed")}
 
 // suffix returns what follows the cursor in the feed's positions.
 func (f *Feed) suffix() string {

@@ -3,13 +3,13 @@ package changefeed
 import (
 	"bytes"
 	"context"
-	"fmt"
-	"hash/crc32"
+	"errors"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -18,50 +18,38 @@ import (
 )
 
 // This file has the events of a table with whole_rows. Each is about one row, and a consumer applies them in order.
-//
-// Dropping or renaming a column changes all rows without a write. So a position also has the layout of the rows that
-// the consumer has, and a feed sends all rows again when the table's differs.
 
-// layout identifies the names and types of the columns whose ids are below next. Adding a column doesn't change it.
-// The zero layout is that of no table.
-type layout struct{ next, sum uint32 }
+var (
+	errOtherFormat = &GoneError{errors.New("the table's events have another format now, because its option whole_rows was changed")}
+	errOtherKeys   = &GoneError{errors.New("the table's events have other keys now, because whole_rows was set again, " +
+		"or a user type in the primary key was altered")}
+	errAltered = wire.Errorf(wire.CodeOverloaded, "The table or its masks were altered during a large change; resume from the last position")
+)
 
-// layoutDigits is the length of a layout's text, which follows that of a cursor.
-const layoutDigits = 16
-
-func layoutOf(t *schema.Table, next row.ColumnID) layout {
-	var text []byte
-	for _, c := range t.Columns {
-		if c.ID >= next {
-			continue
-		}
-		if text = fmt.Appendf(text, "%d %q %s,", c.ID, c.Name, c.Type); c.HiddenUpTo != nil {
-			text = strconv.AppendInt(text, *c.HiddenUpTo, 10)
+// checkKeyMasks refuses a masked key, under which several rows would be one.
+func checkKeyMasks(t *schema.Table, masks map[string]*plan.Expr) error {
+	for _, c := range t.Columns[:len(t.Log.KeyNames)] {
+		if masks[c.Name] != nil {
+			return wire.Errorf(wire.CodeUnauthorized, "Reading whole rows of %s.%s requires UNMASK, because its key column %s is masked",
+				t.Keyspace, t.Name, c.Name)
 		}
 	}
-	return layout{uint32(next), crc32.ChecksumIEEE(text) | 1}
+	return nil
 }
 
-// in returns the layout of a consumer's rows once it gets the events of a version of the table.
-func (l layout) in(t *schema.Table) layout {
-	if l != layoutOf(t, row.ColumnID(l.next)) {
-		return layout{}
+// followRows prepares a feed of whole rows.
+func (f *Feed) followRows() error {
+	t, masks, err := f.access(f.table)
+	switch {
+	case err != nil:
+		return err
+	case t.Log == nil || !t.Log.WholeRows():
+		return errOtherFormat
+	case t.Log.Starting || t.Log.Filling() != nil:
+		return notBegun(t, "whole rows")
 	}
-	return layoutOf(t, t.NextColumn)
-}
-
-func (l layout) String() string { return fmt.Sprintf("%08x%08x", l.next, l.sum) }
-
-// cutLayout splits the text of a position in the log.
-func cutLayout(position string) (cursor string, l layout, found bool) {
-	if len(position) != changes.CursorLength+layoutDigits {
-		return position, l, false
-	}
-	n, err := strconv.ParseUint(position[changes.CursorLength:], 16, 64)
-	if err != nil {
-		return position, l, false
-	}
-	return position[:changes.CursorLength], layout{uint32(n >> 32), uint32(n)}, true
+	f.table, f.follower, f.layout = t, f.service.Follow(t.Log), layoutOf(t, masks)
+	return checkKeyMasks(t, masks)
 }
 
 // rowsPerCheck is how many rows a snapshot or a change visits between two checks of the consumer's rights.
@@ -87,7 +75,7 @@ func (f *Feed) sendRowChanges(ctx context.Context, e *encoder, events []changes.
 		for i := 0; i < len(some) && e.err == nil; i++ {
 			event := &some[i]
 			// Under another layout, other rows of a change may have events.
-			if e.change, e.part, e.skip = event.Change, 1, 0; event.Position == f.from.Position && f.layout != (layout{}) {
+			if e.change, e.part, e.skip = event.Change, 1, 0; event.Position == f.from.Position && !f.layout.isStale() {
 				e.skip = f.from.Part + 1
 			}
 			if event.Truncates {
@@ -105,15 +93,12 @@ func (f *Feed) sendRowChanges(ctx context.Context, e *encoder, events []changes.
 	return e.err
 }
 
-var errAltered = wire.Errorf(wire.CodeOverloaded, "The table was altered during a large change; resume from the last position")
-
 // checkAgain checks the consumer's rights within a change.
 func (f *Feed) checkAgain(e *encoder) error {
 	now, masks, err := f.access(e.table)
-	if err == nil && now.Epoch != e.table.Epoch {
+	if err == nil && (now.Epoch != e.table.Epoch || len(masks) != len(e.masks)) {
 		err = errAltered
 	}
-	e.masks = masks
 	return err
 }
 
@@ -129,14 +114,15 @@ func (f *Feed) sendRows(ctx context.Context, sink Sink) error {
 	if err := begin(); err != nil {
 		return err
 	}
-	if f.layout == (layout{}) {
-		f.scanned, f.layout = vnodes.FirstBoundary, layoutOf(f.table, f.table.NextColumn)
+	if f.layout.isStale() {
+		f.scanned, f.layout = vnodes.FirstBoundary, layoutOf(f.table, e.masks)
+		f.layout.resent = true
 	}
 	if err := f.sendProgress(sink); err != nil {
 		return err
 	}
 	visited, told := 0, time.Now()
-	return f.service.Snapshot(ctx, f.table.Log, f.streams, f.from.Position, f.scanned.Token, func(r *changes.RowImages) error {
+	err := f.service.Snapshot(ctx, f.table.Log, f.streams, f.from.Position, f.scanned.Token, func(r *changes.RowImages) error {
 		if visited == 0 { // this node may have learned of a column while the log settled
 			if err := begin(); err != nil {
 				return err
@@ -146,9 +132,7 @@ func (f *Feed) sendRows(ctx context.Context, sink Sink) error {
 		if visited++; e.err != nil || visited%rowsPerCheck != 0 && time.Since(told) < resolvedEvery {
 			return e.err
 		}
-		if told = time.Now(); !f.keyMasked {
-			f.scanned = vnodes.Later(f.scanned, before(f.table, &row.Mutation{Token: r.Token, Key: r.Key}))
-		}
+		told, f.scanned = time.Now(), vnodes.Later(f.scanned, before(f.table, &row.Mutation{Token: r.Token, Key: r.Key}))
 		if err := f.sendProgress(sink); err != nil {
 			return err
 		}
@@ -157,11 +141,19 @@ func (f *Feed) sendRows(ctx context.Context, sink Sink) error {
 		}
 		return sink.Flush()
 	})
+	if err != nil {
+		return err
+	}
+	f.snapshot, f.layout.resent = false, false
+	return f.sendProgress(sink)
 }
 
-// resendRows sends the rows again if their layout has changed. The feed has delivered all changes up to a position.
-func (f *Feed) resendRows(ctx context.Context, at changes.Position, sink Sink) error {
-	for f.follower != nil && f.layout == (layout{}) && at.Compare(f.from.Position) >= 0 {
+// resendRows follows a page, and sends the rows again if their layout has changed. It waits for the time at which the
+// feed was opened: the consumer may have had the changes before that, and would drop them as repeats after older rows.
+func (f *Feed) resendRows(ctx context.Context, page *changes.Page, sink Sink) error {
+	at := page.Resolved
+	due := at.Compare(f.from.Position) >= 0 && (at.Time >= f.opened || page.Done)
+	for due && f.follower != nil && f.layout.isStale() {
 		f.from, f.snapshot = changes.Cursor{Position: at, Part: changes.WholeChange}, true
 		if err := f.sendRows(ctx, sink); err != nil {
 			return err
@@ -185,11 +177,14 @@ func liveCells(v row.View, now int64) row.View {
 	return b.Append(nil)
 }
 
-// wholeRow emits the event of a row, if it has one. A row that has values only in dropped columns doesn't exist, but
-// the consumer may have it, and so gets its deletion.
+// wholeRow emits the event of a row, if it has one. A row that has values only in dropped columns doesn't exist. A consumer
+// with an earlier layout may have it, and so gets its deletion.
 func (e *encoder) wholeRow(r *changes.RowImages) {
 	now, hidden := e.change.Time/1e6, e.unreadable
 	was, is := liveCells(r.Before.Cells, now), liveCells(r.After.Cells, now)
+	if !e.earlierLayout {
+		was, is = hidden.Visible(was), hidden.Visible(is)
+	}
 	if e.snapshot {
 		was = is
 	}
@@ -197,7 +192,7 @@ func (e *encoder) wholeRow(r *changes.RowImages) {
 	unchanged := bytes.Equal(was, is) && bytes.Equal(liveCells(r.Before.Statics, now), liveCells(r.After.Statics, now))
 	op := "c"
 	switch {
-	case unchanged && !e.snapshot, len(was) == 0 && !exists:
+	case unchanged && !e.snapshot, !was.LiveAt(now) && !exists:
 		return
 	case !exists:
 		op = "d"

@@ -141,7 +141,7 @@ func (r *roleRequest) roleOptions(ch *schema.Change, o *cql.RoleOptions, user bo
 	if user {
 		d.Login = &user
 	}
-	switch err := keyOptions(d, o.Custom); {
+	switch err := r.keyOptions(ch, o.Custom); {
 	case err != nil:
 		return err
 	case o.Datacenters != nil || o.CIDRs != nil:
@@ -163,10 +163,11 @@ func (r *roleRequest) roleOptions(ch *schema.Change, o *cql.RoleOptions, user bo
 }
 
 // keyOptions reads a role's OPTIONS, which may be nil.
-func keyOptions(d *schema.RoleDef, options *cql.Property) error {
+func (r *roleRequest) keyOptions(ch *schema.Change, options *cql.Property) error {
 	if options == nil {
 		return nil
 	}
+	d := &ch.Role
 	lists := map[string]*[]int64{schema.OptionAddKeys: &d.AddKeys, schema.OptionRevokeKeys: &d.RevokeKeys}
 	if len(options.Map) == 0 || slices.ContainsFunc(options.Map, func(p cql.Pair) bool { return lists[p.Key] == nil }) {
 		return invalid("Role OPTIONS are not supported, except those that nodedb access-key sets")
@@ -179,6 +180,13 @@ func keyOptions(d *schema.RoleDef, options *cql.Property) error {
 			}
 			*lists[p.Key] = append(*lists[p.Key], int64(key))
 		}
+	}
+	// A key's number is the time of its creation. Only a role that is restored gets old ones, so no revoked key comes back.
+	now, margin := r.x.Cluster().Timestamp(), schema.ClockMargin.Microseconds()
+	if slices.ContainsFunc(d.AddKeys, func(key int64) bool {
+		return key > 2*now || ch.Op == schema.AlterRole && (key < now-margin || key > now)
+	}) {
+		return invalid("%s cannot add that key; create one with nodedb access-key --new", schema.OptionAddKeys)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-// Package connlimit bounds the connections of a port that speaks HTTP. A full port stays open: each new connection
+// Package connlimit bounds the connections of the ports that speak HTTP. A full port stays open: each new connection
 // replaces the one that has waited longest for its client. So idle and slow clients can't keep out a health check.
 // Start reading at Limit.
 package connlimit
@@ -11,50 +11,67 @@ import (
 	"sync"
 )
 
-// Limit is the connections of one port. It is safe for concurrent use.
+// Limit is the connections of some ports. A connection waits for its client unless Mark has said otherwise. So the
+// time in which net/http reads headers, or discards a body, counts as waiting. A Limit is safe for concurrent use.
 type Limit struct {
 	most int
 
 	mu      sync.Mutex
-	open    map[net.Conn]*list.Element // nil while the connection's request runs
+	open    map[net.Conn]*list.Element // nil while the connection doesn't wait
 	waiting list.List                  // of net.Conn, from the one that has waited longest
 }
 
 // New returns a limit of some connections.
 func New(most int) *Limit { return &Limit{most: most, open: map[net.Conn]*list.Element{}} }
 
-// Track is an http.Server's ConnState. StateIdle also suits a connection whose request waits for a slow client.
+// Track is an http.Server's ConnState. It only needs to hear when a connection begins and ends.
 func (l *Limit) Track(c net.Conn, state http.ConnState) {
-	if oldest := l.move(c, state); oldest != nil {
-		HangUp(oldest)
+	switch state {
+	case http.StateNew:
+		l.closeOldest(l.most)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.open[c] = l.waiting.PushBack(c)
+	case http.StateClosed, http.StateHijacked:
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.remove(c)
 	}
 }
 
-// move returns the connection to close, if there are too many. That is c itself if no other one waits.
-func (l *Limit) move(c net.Conn, state http.ConnState) net.Conn {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	place, known := l.open[c]
-	if !known && state != http.StateNew {
-		return nil
-	}
-	if place != nil {
+func (l *Limit) remove(c net.Conn) {
+	if place := l.open[c]; place != nil {
 		l.waiting.Remove(place)
 	}
-	switch state {
-	case http.StateNew, http.StateIdle:
+	delete(l.open, c)
+}
+
+// Mark says whether a connection waits for its client.
+func (l *Limit) Mark(c net.Conn, waiting bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch place, known := l.open[c]; {
+	case known && waiting && place == nil:
 		l.open[c] = l.waiting.PushBack(c)
-	case http.StateActive:
+	case !waiting && place != nil:
+		l.waiting.Remove(place)
 		l.open[c] = nil
-	default:
-		delete(l.open, c)
 	}
-	if len(l.open) <= l.most {
-		return nil
+}
+
+// MakeRoom closes the connection that has waited longest, if any waits.
+func (l *Limit) MakeRoom() { l.closeOldest(0) }
+
+// closeOldest is MakeRoom if at least some connections are open.
+func (l *Limit) closeOldest(least int) {
+	var oldest net.Conn
+	l.mu.Lock()
+	if len(l.open) >= least && l.waiting.Len() > 0 {
+		oldest = l.waiting.Front().Value.(net.Conn)
+		l.remove(oldest)
 	}
-	oldest := l.waiting.Remove(l.waiting.Front()).(net.Conn)
-	delete(l.open, oldest)
-	return oldest
+	l.mu.Unlock()
+	HangUp(oldest)
 }
 
 // HangUp closes a connection at once, without TLS's closing alert, which might wait for the client. c may be nil.

@@ -30,19 +30,24 @@ func TestANewConnectionReplacesTheOneThatHasWaitedLongest(t *testing.T) {
 	for i := range 3 {
 		l.Track(&c[i], http.StateNew)
 	}
-	l.Track(&c[0], http.StateActive)
-	l.Track(&c[1], http.StateIdle)
+	l.Mark(&c[0], false)
+	l.Mark(&c[1], false)
+	l.Mark(&c[1], true)
+	l.Mark(&c[2], true) // it has waited all the time
+	l.Track(&c[2], http.StateActive)
 	l.Track(&c[3], http.StateNew)
 	want("..x....")
-	l.Track(&c[2], http.StateActive) // its request had just arrived
+	l.Mark(&c[2], true)
 	l.Track(&c[2], http.StateClosed)
 	l.Track(&c[4], http.StateNew)
 	want(".xx....")
-	l.Track(&c[3], http.StateActive)
-	l.Track(&c[4], http.StateActive)
-	l.Track(&c[5], http.StateNew)
-	want(".xx..x.")
+	l.Mark(&c[3], false)
+	l.Mark(&c[4], false)
+	l.Track(&c[5], http.StateNew) // none waits
 	l.Track(&c[0], http.StateClosed)
+	l.Track(&c[3], http.StateClosed)
 	l.Track(&c[6], http.StateNew)
+	want(".xx....")
+	l.MakeRoom()
 	want(".xx..x.")
 }

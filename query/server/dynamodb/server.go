@@ -47,9 +47,9 @@ type Server struct {
 }
 
 // NewServer returns a server for the service.
-func (s *Service) NewServer(maxConnections int) *Server {
+func (s *Service) NewServer(limit *connlimit.Limit) *Server {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Server{service: s, ctx: ctx, cancel: cancel, limit: connlimit.New(maxConnections), connections: map[*connection]struct{}{}}
+	return &Server{service: s, ctx: ctx, cancel: cancel, limit: limit, connections: map[*connection]struct{}{}}
 }
 
 // Serve accepts connections. After Shutdown it returns http.ErrServerClosed.
@@ -83,7 +83,7 @@ func (s *Server) start(c *connection) {
 	}
 	s.connections[c] = struct{}{}
 	c.client.Pool, c.client.Holds, c.client.HangUp = s.service.Engine.Memory(), c.holds.Load, func() { connlimit.HangUp(c.Conn) }
-	c.client.Slow = func() { s.limit.Track(c.Conn, http.StateIdle) }
+	c.client.Slow = func(waiting bool) { s.limit.Mark(c.Conn, waiting) }
 	s.limit.Track(c.Conn, http.StateNew)
 	s.running.Go(func() {
 		_ = c.serve(s) // it has logged its panic
@@ -205,7 +205,7 @@ func (c *connection) serve(s *Server) (panicked error) {
 			return nil
 		}
 		c.client.Done()
-		s.limit.Track(c.Conn, http.StateIdle)
+		s.limit.Mark(c.Conn, true)
 		c.busy.Store(false)
 	}
 	return nil
@@ -240,11 +240,11 @@ func (c *connection) send(withContent bool) error {
 	if c.out = append(out, "\r\n\r\n"...); len(content) <= bufferBytes {
 		c.out, content = append(c.out, content...), nil
 	}
+	c.holds.Store(int64(len(content)))
+	c.client.Wait()
+	defer c.client.Resume()
 	_, err := c.Conn.Write(c.out)
 	if err == nil && content != nil {
-		c.holds.Store(int64(len(content)))
-		c.client.Wait()
-		defer c.client.Resume()
 		_, err = c.Conn.Write(content)
 	}
 	return err
@@ -286,7 +286,7 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	if b.c.holds.Add(2 * int64(n)); err == io.EOF && !b.ended { // readAll's buffer doubles
 		b.ended = true
 		b.c.client.Done()
-		b.limit.Track(b.c.Conn, http.StateActive)
+		b.limit.Mark(b.c.Conn, false)
 	}
 	return n, err
 }

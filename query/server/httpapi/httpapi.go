@@ -106,9 +106,8 @@ type Options struct {
 	// MaxConcurrent bounds the queries and batches that run at a time; beyond it they are answered 503 at once. Default
 	// 256.
 	MaxConcurrent int
-	// MaxConns bounds the open connections; beyond it the one that has waited longest for its client is closed.
-	// Default 4096.
-	MaxConns int
+	// Connections bounds the open connections. Default 4096.
+	Connections *connlimit.Limit
 	// HeaderTimeout and BodyTimeout bound how long a client may take to send; WriteTimeout how long it may take to read
 	// what is sent at a time (a page of a stream). Defaults 5 s, 30 s, 30 s.
 	HeaderTimeout, BodyTimeout, WriteTimeout time.Duration
@@ -139,7 +138,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.MaxBody, 16<<20)
 	setDefault(&o.MaxSpool, 2*maxUpload)
 	setDefault(&o.MaxConcurrent, 256)
-	setDefault(&o.MaxConns, 4096)
+	setDefault(&o.Connections, connlimit.New(4096))
 	setDefault(&o.HeaderTimeout, 5*time.Second)
 	setDefault(&o.BodyTimeout, 30*time.Second)
 	setDefault(&o.WriteTimeout, 30*time.Second)
@@ -163,8 +162,6 @@ type Server struct {
 	answers answers
 	feeds   atomic.Int64 // consumers of change logs
 
-	connections *connlimit.Limit
-
 	changesSent atomic.Int64
 	spooled     atomic.Int64 // bytes in the temporary files of uploads
 
@@ -177,12 +174,11 @@ type Server struct {
 func New(o Options) *Server {
 	o.setDefaults()
 	s := &Server{opts: o, slots: make(chan struct{}, o.MaxConcurrent), closing: make(chan struct{}), origins: http.NewCrossOriginProtection()}
-	s.connections = connlimit.New(o.MaxConns)
 	s.openapi = sync.OnceValues(func() ([]byte, error) { return json.Marshal(openAPI(&s.opts)) }) // few ask, and it costs 3 ms
 	s.http = http.Server{
 		Handler: s.Handler(), ReadHeaderTimeout: o.HeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog:    slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
-		ConnContext: connlimit.WithConn, ConnState: s.connections.Track,
+		ConnContext: connlimit.WithConn, ConnState: o.Connections.Track,
 	}
 	if o.Registry != nil {
 		s.registerFeedMetrics(o.Registry)

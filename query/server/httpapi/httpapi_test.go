@@ -20,6 +20,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/upload"
 	"github.com/nodedb/nodedb/query/wire"
@@ -555,13 +556,13 @@ func TestSlowClientsAreCutOff(t *testing.T) {
 
 // A connection beyond the limit replaces an idle one, so a health check gets through.
 func TestConnectionLimit(t *testing.T) {
-	s := newServer(t, &fake{}, func(o *Options) { o.MaxConns, o.HeaderTimeout = 1, time.Hour })
+	s := newServer(t, &fake{}, func(o *Options) { o.Connections, o.HeaderTimeout = connlimit.New(1), time.Hour })
 	addr := serve(t, s)
 	first, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer first.Close()
+	defer func() { _ = first.Close() }()
 	live := "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"
 	second, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -573,9 +574,40 @@ func TestConnectionLimit(t *testing.T) {
 	if _, err := http.ReadResponse(bufio.NewReader(second), nil); err != nil {
 		t.Fatal(err)
 	}
-	first.SetReadDeadline(time.Now().Add(time.Minute))
+	_ = first.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := first.Read(make([]byte, 1)); err != io.EOF {
 		t.Fatalf("the first connection stays open: %v", err)
+	}
+}
+
+// net/http waits for the rest of a body after the handler has returned.
+func TestAnUnreadBodyKeepsOutNoHealthCheck(t *testing.T) {
+	addr := serve(t, newServer(t, &fake{}, func(o *Options) { o.Connections = connlimit.New(1) }))
+	stalled, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = stalled.Close() }()
+	_, _ = io.WriteString(stalled, "GET /livez HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nx")
+	closed := make(chan struct{})
+	go func() {
+		_, _ = io.Copy(io.Discard, stalled)
+		close(closed)
+	}()
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	for end := time.After(time.Minute); ; {
+		response, err := client.Get("http://" + addr + "/livez")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = response.Body.Close()
+		select {
+		case <-closed:
+			return
+		case <-end:
+			t.Fatal("the stalled connection keeps its place")
+		default:
+		}
 	}
 }
 

@@ -31,10 +31,12 @@ func (s *Server) accounted(h http.Handler) http.Handler {
 		defer account.Close()
 		c := &client{ResponseWriter: w, body: r.Body, server: s}
 		c.watch.Pool, c.watch.Holds, c.watch.HangUp = s.opts.Memory, account.Held, func() { connlimit.HangUp(conn) }
-		c.watch.Slow = func() {
+		c.watch.Slow = func(waiting bool) {
 			c.leaveSlot()
-			s.connections.Track(conn, http.StateIdle)
+			s.opts.Connections.Mark(conn, waiting)
 		}
+		s.opts.Connections.Mark(conn, false)
+		defer s.opts.Connections.Mark(conn, true)
 		defer c.watch.Done()
 		r = r.WithContext(context.WithValue(budget.With(r.Context(), account), clientKey{}, c))
 		if r.Body != nil && r.Body != http.NoBody {

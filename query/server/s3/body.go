@@ -202,7 +202,9 @@ func (c *connection) Read(p []byte) (int, error) {
 	}
 	// Setting a deadline fails only if the connection is closed. One that stays set would cancel the request's context.
 	_ = c.r.control.SetReadDeadline(time.Now().Add(stallTimeout))
-	n, err := c.r.client.Read(c.r.Body, p)
+	c.r.client.Wait()
+	n, err := c.r.Body.Read(p)
+	c.r.client.Resume()
 	c.r.server.counters.received.Add(float64(n))
 	switch {
 	case err == io.EOF:

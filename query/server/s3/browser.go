@@ -51,11 +51,13 @@ func (r *request) checkOrigin() error {
 	return nil
 }
 
+var errConfined = errorf(accessDenied, "this node requires no login, so a web page may only use the objects of the bucket whose "+
+	"CORS rule allows it")
+
 // confinePage keeps a page that only a CORS rule has admitted to the objects of that bucket.
 func (r *request) confinePage(b *objectstore.Bucket, may schema.Permissions) error {
 	if r.anonymousPage && (b.Name != r.bucketName || may != mayRead && may != mayWrite) {
-		return errorf(accessDenied, "this node requires no login, so a web page may only use the objects of the bucket whose "+
-			"CORS rule allows it")
+		return errConfined
 	}
 	return nil
 }

@@ -32,20 +32,25 @@ func (r *request) createTable(statement cql.Statement) error {
 	return err
 }
 
-func (r *request) readBucketConfiguration() error {
+// readBucketConfiguration returns the value of the new bucket's schema.OptionTags.
+func (r *request) readBucketConfiguration() (tags string, _ error) {
 	if !objectstore.IsBucketName(r.bucketName) {
-		return errorf(invalidBucketName, "a bucket's name has 3 to 63 lower-case letters, digits, dashes and dots, begins "+
+		return "", errorf(invalidBucketName, "a bucket's name has 3 to 63 lower-case letters, digits, dashes and dots, begins "+
 			"and ends with a letter or digit, is no IP address, and does not end with --chunks")
 	}
 	var configuration struct {
 		XMLName            xml.Name `xml:"CreateBucketConfiguration"`
 		LocationConstraint string
+		Tags               tagSet
 		Unknown            unknown `xml:",any"`
 	}
 	if err := r.readConfiguration(&configuration); err != nil {
-		return err
+		return "", err
 	}
-	return configuration.Unknown.refuse()
+	if err := configuration.Unknown.refuse(); err != nil {
+		return "", err
+	}
+	return configuration.Tags.option()
 }
 
 // readConfiguration parses the request's body, unless that is empty.
@@ -69,8 +74,12 @@ func (r *request) setRules(option, text string, status int) error {
 // createBucket succeeds also if the bucket exists and the role may write to it, as in S3's default region. It completes
 // a bucket whose creation or deletion was interrupted.
 func (r *request) createBucket() error {
-	if err := r.readBucketConfiguration(); err != nil {
+	tags, err := r.readBucketConfiguration()
+	if err != nil {
 		return err
+	}
+	if r.anonymousPage {
+		return errConfined
 	}
 	opts, table := &r.server.opts, objectstore.TableName(r.bucketName)
 	r.plan.Tables = []*schema.Table{{Keyspace: objectstore.Keyspace, Name: table}}
@@ -101,7 +110,10 @@ func (r *request) createBucket() error {
 			return err
 		}
 	}
-	r.w.Header().Set("Location", "/"+r.bucketName)
+	if r.w.Header().Set("Location", "/"+r.bucketName); tags != "" {
+		r.bucket = b
+		return r.setRules(schema.OptionTags, tags, http.StatusOK)
+	}
 	return r.sendStatus(http.StatusOK)
 }
 

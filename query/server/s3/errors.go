@@ -45,6 +45,8 @@ var (
 	missingLength       = code{"MissingContentLength", 411}
 	noSuchCORS          = code{"NoSuchCORSConfiguration", 404}
 	noSuchLifecycle     = code{"NoSuchLifecycleConfiguration", 404}
+	invalidTag          = code{"InvalidTag", 400}
+	noSuchTagSet        = code{"NoSuchTagSet", 404}
 	noSuchKey           = code{"NoSuchKey", 404}
 	notImplemented      = code{"NotImplemented", 501}
 	operationAborted    = code{"OperationAborted", 409}

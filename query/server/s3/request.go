@@ -62,7 +62,9 @@ func (r *request) extendWrite() {
 func (r *request) write(data []byte) (sent int, _ error) {
 	for piece := range slices.Chunk(data, maxWrite) {
 		r.extendWrite()
-		n, err := r.client.Write(r.w, piece)
+		r.client.Wait()
+		n, err := r.w.Write(piece)
+		r.client.Resume()
 		sent += n
 		if err != nil {
 			return sent, err

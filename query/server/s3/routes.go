@@ -62,6 +62,9 @@ var operations = []*operation{
 	{"PutBucketLifecycleConfiguration", "PUT", onBucket, "lifecycle", "", 0, mayAlter, (*request).putBucketLifecycle},
 	{"GetBucketLifecycleConfiguration", "GET", onBucket, "lifecycle", "", 0, 0, (*request).getBucketLifecycle},
 	{"DeleteBucketLifecycle", "DELETE", onBucket, "lifecycle", "", 0, mayAlter, (*request).deleteBucketLifecycle},
+	{"PutBucketTagging", "PUT", onBucket, "tagging", "", 0, mayAlter, (*request).putBucketTagging},
+	{"GetBucketTagging", "GET", onBucket, "tagging", "", 0, 0, (*request).getBucketTagging},
+	{"DeleteBucketTagging", "DELETE", onBucket, "tagging", "", 0, mayAlter, (*request).deleteBucketTagging},
 
 	{"CreateBucket", "PUT", onBucket, "", "", 0, 0, (*request).createBucket},
 	{"DeleteBucket", "DELETE", onBucket, "", "", 0, schema.MayDrop, (*request).deleteBucket},

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// maxRequests bounds the requests that run at a time. Further ones get SlowDown.
+	// maxRequests bounds the requests that run at a time, without those of slow clients. Further ones get SlowDown.
 	maxRequests = 1024
 	// maxHeader bounds a request's line and headers, in bytes.
 	maxHeader = 64 << 10
@@ -46,8 +46,8 @@ type Options struct {
 	// Names are the node's host names beside localhost. BUCKET.NAME addresses a bucket. A node without logins answers to no
 	// other names, unless Names is nil.
 	Names []string
-	// MaxConnections bounds the open connections.
-	MaxConnections int
+	// Connections bounds the open connections.
+	Connections *connlimit.Limit
 	// NewID returns a random UUID.
 	NewID   func() [16]byte
 	Logger  *slog.Logger
@@ -59,6 +59,7 @@ type Server struct {
 	opts     Options
 	http     http.Server
 	running  atomic.Int64
+	slow     atomic.Int64 // those of running whose clients have been slow
 	counters *counters
 }
 
@@ -69,7 +70,7 @@ func New(o Options) *Server {
 	s.http = http.Server{
 		Handler: s, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog:  slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
-		ConnState: connlimit.New(o.MaxConnections).Track, ConnContext: connlimit.WithConn,
+		ConnState: o.Connections.Track, ConnContext: connlimit.WithConn,
 	}
 	return s
 }
@@ -100,16 +101,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		id: hex.EncodeToString(id[8:]), memory: s.opts.Engine.Memory().Open(),
 	}
 	defer r.memory.Close()
-	r.client.Pool, r.client.Holds = s.opts.Engine.Memory(), r.memory.Held
-	r.client.HangUp = func() { connlimit.HangUp(connlimit.ConnOf(req.Context())) }
-	defer r.client.Done()
 	defer s.running.Add(-1)
+	defer r.watchClient()()
 	w.Header().Set("X-Amz-Request-Id", r.id)
 	s.protect(w.Header())
 	r.extendWrite()
 
 	var err error
-	if s.running.Add(1) > maxRequests {
+	if s.running.Add(1)-s.slow.Load() > maxRequests {
 		err = errorf(slowDown, "this node runs %d S3 requests already; try again later", maxRequests)
 	} else {
 		err = r.serve()
@@ -121,6 +120,25 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	s.counters.count(r.operation, failure)
 	if failure != nil {
 		r.fail(failure)
+	}
+}
+
+// watchClient has the request's waits for its client counted, until the returned function is called.
+func (r *request) watchClient() (stop func()) {
+	s, conn, slow := r.server, connlimit.ConnOf(r.ctx), false
+	r.client.Pool, r.client.Holds, r.client.HangUp = s.opts.Engine.Memory(), r.memory.Held, func() { connlimit.HangUp(conn) }
+	r.client.Slow = func(waiting bool) {
+		if s.opts.Connections.Mark(conn, waiting); !slow {
+			slow = true
+			s.slow.Add(1)
+		}
+	}
+	s.opts.Connections.Mark(conn, false)
+	return func() {
+		if r.client.Done(); slow {
+			s.slow.Add(-1)
+		}
+		s.opts.Connections.Mark(conn, true)
 	}
 }
 

@@ -42,9 +42,7 @@ type pageState struct {
 var (
 	stateHead = [2]byte{'S', 1}
 	errGone   = wire.Errorf(wire.CodeInvalid, "The paging state has expired: the pages of a result must be fetched once, "+
-		"in order, at most %v apart; run the query again", MaxIdle)
-	errSlow = wire.Errorf(wire.CodeOverloaded, "The result was closed, because slow clients hold three quarters of this node's "+
-		"request_memory; run the query again later, or fetch its pages faster")
+		"in order, at most %v apart, and a node that is short of memory closes results that wait; run the query again", MaxIdle)
 	errState = wire.Errorf(wire.CodeProtocol, "Invalid value for the paging state: it belongs to another statement")
 )
 
@@ -87,7 +85,7 @@ func (r *Runner) open(q *query) (*cursor, error) {
 	c := &cursor{query: q, turn: make(chan struct{}, 1), memory: r.Pool.Memory.Open(), worker: r.takeCoroutine()}
 	_, _ = rand.Read(c.id[:]) // it never fails
 	c.ctx, c.cancel = context.WithCancelCause(budget.With(r.life, c.memory))
-	c.client.Pool, c.client.Holds, c.client.HangUp = r.Pool.Memory, c.memory.Held, func() { c.cancel(errSlow) }
+	c.client.Pool, c.client.Holds, c.client.HangUp = r.Pool.Memory, c.memory.Held, func() { c.cancel(errGone) }
 	c.worker.job = func() { c.failure = r.guard(c.serve) }
 	r.mu.cursors[c.id] = c
 	r.running.Add(1)

@@ -11,8 +11,17 @@ import (
 // slowAfter is how long a node waits for a client, in all, before it counts the client as slow.
 const slowAfter = time.Second
 
-// SlowShare returns the memory that the slow clients of all ports may hold together. The rest is for other requests.
-func (p *Pool) SlowShare() int64 { return p.Total / 4 * 3 }
+// smallClient is the most memory of a client that may use all of the share.
+const smallClient = 4 << 20
+
+// slowShare returns the memory that the slow clients of all ports may hold together when one more comes. The rest is for
+// other requests. Large clients leave a part of the share to small ones.
+func (p *Pool) slowShare(small bool) int64 {
+	if small {
+		return p.Total / 4 * 3
+	}
+	return p.Total / 8 * 5
+}
 
 // SlowBytes returns the memory that slow clients hold.
 func (p *Pool) SlowBytes() int64 { return p.slow.Load() }
@@ -21,7 +30,7 @@ func (p *Pool) SlowBytes() int64 { return p.slow.Load() }
 func (p *Pool) HungUp() int64 { return p.hungUp.Load() }
 
 // Client watches the memory that a node holds while it waits for one client to send or to read. A slow client's memory
-// counts towards the pool's SlowShare. A client that would exceed the share is disconnected, unless it is the only one.
+// counts towards a share of the pool. A client that would exceed the share is disconnected, unless it is the only one.
 // Those that have their place keep it.
 //
 // The exported fields don't change after the first use. A Client is safe for concurrent use.
@@ -29,7 +38,8 @@ type Client struct {
 	Pool   *Pool        // nil: there is no limit
 	Holds  func() int64 // the bytes that the node holds for the client now
 	HangUp func()       // it must not wait
-	Slow   func()       // if not nil, it is called when the client becomes slow
+	// Slow, if not nil, hears when a slow client begins and ends to make the node wait. It may hear either repeatedly.
+	Slow func(waiting bool)
 
 	engaged atomic.Bool // there was a Wait or Admit since Done
 
@@ -72,7 +82,9 @@ func (c *Client) Resume() {
 	}
 	if c.waits--; c.waits == 0 {
 		c.timer.Stop()
-		c.waited += time.Since(c.since)
+		if c.waited += time.Since(c.since); c.slow && c.Slow != nil {
+			c.Slow(false)
+		}
 	}
 }
 
@@ -90,7 +102,10 @@ func (c *Client) stillWaiting() {
 
 // judge counts a slow client, or hangs up. REQUIRES: mu is held.
 func (c *Client) judge() {
-	if c.counted >= 0 && !c.count() {
+	if c.slow = true; c.Slow != nil {
+		c.Slow(true)
+	}
+	if c.counted >= 0 && !c.count(smallClient) {
 		c.Pool.hungUp.Add(1)
 		c.Pool.slow.Add(-c.counted)
 		c.counted = -1
@@ -99,16 +114,13 @@ func (c *Client) judge() {
 }
 
 // count reports whether what the client holds fits into the share. REQUIRES: mu is held, and counted is not negative.
-func (c *Client) count() bool {
-	if !c.slow && c.Slow != nil {
-		c.Slow()
-	}
-	if c.slow = true; c.Pool == nil {
+func (c *Client) count(small int64) bool {
+	if c.Pool == nil {
 		return true
 	}
 	holds := drawn(c.Holds())
 	more := holds - c.counted
-	if all := c.Pool.slow.Add(more); more > 0 && all > holds && all > c.Pool.SlowShare() {
+	if all := c.Pool.slow.Add(more); more > 0 && all > holds && all > c.Pool.slowShare(holds <= small) {
 		c.Pool.slow.Add(-more)
 		return false
 	}
@@ -116,14 +128,17 @@ func (c *Client) count() bool {
 	return true
 }
 
-// Admit counts the client as slow from now on, or returns an ErrBusy in place of hanging up.
+// Admit counts the client as slow and large from now on, or returns an ErrBusy in place of hanging up.
 func (c *Client) Admit() error {
+	if c.Holds() <= step {
+		return nil
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.engaged.Store(true)
-	if c.waited = slowAfter; c.counted < 0 || !c.count() {
+	if c.waited = slowAfter; c.counted < 0 || !c.count(0) {
 		c.Pool.refused.Add(1)
-		return fmt.Errorf("%w: transfers and slow clients hold three quarters of it (%s); try again later",
+		return fmt.Errorf("%w: transfers and slow clients hold their share of it (%s); try again later",
 			ErrBusy, describe(c.Pool.TotalSetting, c.Pool.Total))
 	}
 	return nil
@@ -156,18 +171,10 @@ func (c *Client) WaitIfLarge() bool {
 	return true
 }
 
-// Read reads from the client.
+// Read reads from the client, and waits only if it is large.
 func (c *Client) Read(r io.Reader, p []byte) (int, error) {
 	if c.WaitIfLarge() {
 		defer c.Resume()
 	}
 	return r.Read(p)
-}
-
-// Write writes to the client.
-func (c *Client) Write(w io.Writer, p []byte) (int, error) {
-	if c.WaitIfLarge() {
-		defer c.Resume()
-	}
-	return w.Write(p)
 }

@@ -39,6 +39,9 @@ func TestSlowClientsHoldAShare(t *testing.T) {
 		if clients[3].Done(); !errors.Is(clients[3].Admit(), ErrBusy) {
 			t.Error("a transfer was admitted beyond the share")
 		}
+		if clients[2].Done(); !errors.Is(clients[2].Admit(), ErrBusy) {
+			t.Error("a transfer has taken the part of small clients")
+		}
 		for i := range clients {
 			clients[i].Done()
 		}

@@ -11,6 +11,9 @@ provider "aws" {
   skip_credentials_validation = true
   skip_metadata_api_check     = true
   skip_requesting_account_id  = true
+  default_tags {
+    tags = { stage = "test-${var.limit}" }
+  }
 }
 
 resource "aws_dynamodb_table" "orders" {
@@ -86,4 +89,9 @@ resource "aws_s3_object" "readme" {
   bucket  = aws_s3_bucket.uploads.id
   key     = "read me.txt"
   content = "hello"
+  override_provider {
+    default_tags {
+      tags = {}
+    }
+  }
 }
