@@ -11,8 +11,11 @@ import (
 // slowAfter is how long a node waits for a client, in all, before it counts the client as slow.
 const slowAfter = time.Second
 
-// smallClient is the most memory of a client that may use all of the share.
-const smallClient = 4 << 20
+// The most memory of a client that may use all of the share. Admit has the lower bound, because it can refuse politely.
+const (
+	smallClient   = 8 << 20
+	smallAdmitted = 1 << 20
+)
 
 // slowShare returns the memory that the slow clients of all ports may hold together when one more comes. The rest is for
 // other requests. Large clients leave a part of the share to small ones.
@@ -128,7 +131,7 @@ func (c *Client) count(small int64) bool {
 	return true
 }
 
-// Admit counts the client as slow and large from now on, or returns an ErrBusy in place of hanging up.
+// Admit counts the client as slow from now on, or returns an ErrBusy in place of hanging up.
 func (c *Client) Admit() error {
 	if c.Holds() <= step {
 		return nil
@@ -136,7 +139,7 @@ func (c *Client) Admit() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.engaged.Store(true)
-	if c.waited = slowAfter; c.counted < 0 || !c.count(0) {
+	if c.waited = slowAfter; c.counted < 0 || !c.count(smallAdmitted) {
 		c.Pool.refused.Add(1)
 		return fmt.Errorf("%w: transfers and slow clients hold their share of it (%s); try again later",
 			ErrBusy, describe(c.Pool.TotalSetting, c.Pool.Total))
