@@ -37,6 +37,9 @@ var laterFields = map[string]*Change{
 	"More.Log":         {Op: AlterTable, More: More{Log: &LogChange{}}},
 	"More.SQL":         {Op: CreateTable, More: More{SQL: &SQLChange{}}},
 	"More.Txn":         {Op: AlterTable, More: More{Txn: &TxnChange{}}},
+
+	"RoleDef.AddKeys":    {Op: AlterRole, Role: RoleDef{AddKeys: []int64{1}}},
+	"RoleDef.RevokeKeys": {Op: AlterRole, Role: RoleDef{RevokeKeys: []int64{1}}},
 }
 
 func TestNewSchemaFeaturesHaveANewVersion(t *testing.T) {

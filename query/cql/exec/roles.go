@@ -170,7 +170,7 @@ func (r *roleRequest) keyOptions(ch *schema.Change, options *cql.Property) error
 	d := &ch.Role
 	lists := map[string]*[]int64{schema.OptionAddKeys: &d.AddKeys, schema.OptionRevokeKeys: &d.RevokeKeys}
 	if len(options.Map) == 0 || slices.ContainsFunc(options.Map, func(p cql.Pair) bool { return lists[p.Key] == nil }) {
-		return invalid("Role OPTIONS are not supported, except those that nodedb access-key sets")
+		return invalid("Role OPTIONS are not supported")
 	}
 	for _, p := range options.Map {
 		for text := range strings.SplitSeq(p.Value, ",") {
