@@ -29,6 +29,7 @@ import (
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
 	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/node/monitor/peers"
+	"github.com/nodedb/nodedb/node/monitor/timeline"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/objectstore"
@@ -58,6 +59,7 @@ func (n *Node) openStore() error {
 		FS: n.FS, Dir: filepath.Join(n.Config.Data, "store"), Sync: mode, SyncPeriod: time.Duration(n.Config.CommitlogSyncPeriod),
 		OpenTables: n.files.Tables, CacheBytes: int64(n.Config.CacheSize), RowBytes: int64(n.Config.RowCacheSize), Logger: n.logger, Fatal: n.fatal, Metrics: n.metrics, Room: n.roomAgain,
 		HeadBytes: n.Host.HeadBytes, Jobs: n.jobs,
+		Siblings: []string{"hints", "snapshots", timeline.Folder, security.ColumnsFolder},
 	})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", n.Config.Data, err)

@@ -24,7 +24,7 @@ import (
 // Sentinel errors; operations wrap them with what they did.
 var (
 	ErrClosed   = errors.New("storage: closed")
-	ErrCorrupt  = errors.New("storage: corrupt data")
+	ErrCorrupt  = disk.ErrCorrupt
 	ErrDiskFull = errors.New("storage: disk full, writes are refused until space is free")
 	ErrLocked   = errors.New("storage: data directory is in use by another process")
 	ErrTooNew   = errors.New("storage: data directory was written by a newer nodedb")
@@ -61,6 +61,10 @@ type Options struct {
 	// Fatal is called once, from any goroutine, when the engine can't go on (corruption, failed fsync): the process
 	// must stop. It names the file.
 	Fatal func(error)
+
+	// Siblings names folders beside Dir that get files only once the store exists. If one of them has a file, a missing
+	// store is ErrCorrupt.
+	Siblings []string
 
 	// Room is called when a disk that was too full for writes has room again; nil: nobody is told.
 	Room func()
@@ -127,8 +131,6 @@ type Engine struct {
 	cacheRoom cacheRoom
 	direct    *direct.Reader
 	cuts      atomic.Uint64 // how often damaged data was removed, which snapshots lose too
-
-	manifest manifestWitness
 
 	mu engineState
 }
@@ -214,7 +216,7 @@ func Open(o Options) (*Engine, error) {
 // open prepares the directory and opens Pebble in it.
 func (e *Engine) open(o *Options) (err error) {
 	fs := &guardFS{FS: o.FS, e: e}
-	e.fs = fs
+	e.fs, fs.witness = fs, newWitness(fs)
 	if err := disk.MakeDir(fs, o.Dir); err != nil {
 		return err
 	}
@@ -223,27 +225,20 @@ func (e *Engine) open(o *Options) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, e.manifest.close(), e.lock.Close())
+			err = errors.Join(err, e.fs.witness.close(), e.lock.Close())
 		}
 	}()
-	format, err := checkFormat(fs, o.Dir)
-	if err != nil {
-		return err
-	}
-	if err = e.placement.open(o); err != nil {
-		return err
-	}
-	e.format.Store(int32(format))
-	if err = checkLogTail(fs, o.Dir); err != nil {
-		return err
-	}
-	if err = checkManifest(fs, o.Dir); err != nil {
-		return err
-	}
-	kept := sealsWereKept(fs, o.Dir)
 	e.cache = e.cacheRoom.newCache(o.CacheBytes, o.memTable)
 	defer e.cache.Unref()
 	options := e.pebbleOptions(o, fs)
+	if fs.witness.values, err = inspect(o, options); err != nil {
+		return err
+	}
+	e.format.Store(int32(fs.witness.values[subject{magic: formatMagic}]))
+	if err = e.placement.open(o); err != nil {
+		return err
+	}
+	kept := sealsWereKept(fs, o.Dir)
 	e.direct = direct.New(options, o.CacheBytes)
 	if e.db, err = pebble.Open(o.Dir, options); err != nil {
 		if f := e.failed.Load(); f != nil {
@@ -252,6 +247,7 @@ func (e *Engine) open(o *Options) (err error) {
 		return e.openError(err)
 	}
 	fs.opened.Store(true)
+	fs.witness.sync()
 	e.direct.Attach(e.db)
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
@@ -273,7 +269,7 @@ func lockError(dir string, err error) error {
 
 // openError says what is wrong with the directory.
 func (e *engineCore) openError(err error) error {
-	if pebble.IsCorruptionError(err) {
+	if pebble.IsCorruptionError(err) || errors.Is(err, pebble.ErrDBNotPristine) {
 		return fmt.Errorf("%w: open %s: %w; the files can't be trusted: run nodedb scrub --data to inspect them, "+
 			"replace this node, or restore its directory", ErrCorrupt, e.dir, err)
 	}
@@ -311,7 +307,7 @@ func (e *Engine) Close() error {
 	if flushed && errors.Join(errs...) == nil {
 		errs = append(errs, e.removeLogs())
 	}
-	errs = append(errs, e.manifest.close(), e.lock.Close())
+	errs = append(errs, e.fs.witness.close(), e.lock.Close())
 	if f := e.failed.Load(); f != nil {
 		return *f
 	}
