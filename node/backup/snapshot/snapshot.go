@@ -96,14 +96,17 @@ func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table) err
 	for _, t := range tables {
 		ids, s.Tables = append(ids, t.Storage), append(s.Tables, t.Keyspace+"."+t.Name)
 	}
+	if err := h.markUnfinished(s.Name); err != nil {
+		return err
+	}
 	err := h.Store.Checkpoint(dir, ids)
 	if err == nil {
 		err = h.describe(dir, s)
 	}
 	if err != nil {
-		return errors.Join(err, h.FS.RemoveAll(dir))
+		return errors.Join(err, h.remove(s.Name))
 	}
-	return nil
+	return h.unmark(s.Name)
 }
 
 // AddCommits writes a snapshot's CommitsFile.
@@ -223,10 +226,14 @@ func (h *Shelf) Clear(name string) error {
 }
 
 func (h *Shelf) remove(name string) error {
+	_ = h.markUnfinished(name) // a full disk must not prevent the removal; only a crash would miss the mark
 	if err := h.FS.Remove(h.FS.PathJoin(h.Dir, name, description)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return h.FS.RemoveAll(h.FS.PathJoin(h.Dir, name))
+	if err := h.FS.RemoveAll(h.FS.PathJoin(h.Dir, name)); err != nil {
+		return err
+	}
+	return h.unmark(name)
 }
 
 // Expire deletes the snapshots whose time is up, and what a crash left of one.
@@ -235,7 +242,9 @@ func (h *Shelf) Expire(now time.Time) error {
 	defer h.changing.Unlock()
 	names, err := h.names()
 	for _, name := range names {
-		if s, bad := h.read(name); errors.Is(bad, ErrInvalid) || bad == nil && !s.Expires.IsZero() && s.Expires.Before(now) {
+		if s, bad := h.read(name); errors.Is(bad, ErrInvalid) {
+			err = errors.Join(err, h.removeUnfinished(name))
+		} else if bad == nil && !s.Expires.IsZero() && s.Expires.Before(now) {
 			err = errors.Join(err, h.remove(name))
 		}
 	}
