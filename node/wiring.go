@@ -141,7 +141,7 @@ func (n *Node) openCluster() (err error) {
 		Book: c.book, Seeds: n.seeds, OnAddress: n.readdressed,
 		Node:    vnodes.Node{ID: c.self, Address: n.network.Peer.String(), DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
 		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces,
-		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal,
+		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal, HoldUpgrade: n.Config.HoldUpgrade,
 	})
 	if err != nil {
 		return err

@@ -63,7 +63,7 @@ func (a *API) Status() api.Status {
 		d := st.Datacenters.Get(s.Datacenters[i].Name)
 		s.Datacenters[i].AwaitsFailback, s.Datacenters[i].Paused = d.AwaitsFailback(), d.Paused
 	}
-	s.ClusterVersion = int(st.Version)
+	s.ClusterVersion, s.UpgradeHeld = int(st.Version), a.Log.UpgradeHeld()
 	if len(st.Ring.Nodes()) > 1 {
 		s.Unreplicated = unreplicated(st.Catalog)
 	}

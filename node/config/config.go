@@ -65,6 +65,8 @@ type Config struct {
 	Weight string `key:"weight" default:"" help:"ownership relative to other nodes: 1 is normal, 2 is twice the data, 0 is a coordinator without data; if empty, it is derived from CPU cores and memory when the node joins"`
 	// NumTokens is Weight in tokens: UsualTokens are one.
 	NumTokens int `key:"num_tokens" default:"0" help:"number of tokens (vnodes), 1 to 1024, where 16 equals a weight of 1; overrides weight unless it is 0"`
+	// HoldUpgrade is best given as a variable: 0.6.0 ignores an unknown variable, but refuses an unknown key or flag.
+	HoldUpgrade bool `key:"hold_upgrade" default:"false" help:"hold the cluster's upgrade to this release until nodedb upgrade finish, so that nodes can go back; set it as NODEDB_HOLD_UPGRADE, because 0.6.0 refuses the key and the flag"`
 
 	// InternodeCompression: a connection is compressed if the settings of both its nodes include it.
 	InternodeCompression string `key:"internode_compression" default:"dc" one:"none dc all" topic:"Network" help:"which traffic between nodes is compressed: that between datacenters (dc), all, or none"`

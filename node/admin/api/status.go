@@ -78,6 +78,9 @@ func PrintStatusWithin(w io.Writer, s *Status, width int) {
 		fmt.Fprintf(&notes, "Warning: keyspaces with a replication factor of 1: %s. Each of their rows is unavailable while "+
 			"its node is down, and lost with its disk. Raise the factor with ALTER KEYSPACE.\n", ListNames(s.Unreplicated))
 	}
+	if s.UpgradeHeld {
+		fmt.Fprintln(&notes, Upgrade{Held: true, ClusterVersion: s.ClusterVersion})
+	}
 	if layout.shortIDs {
 		notes.WriteString("Host IDs are shortened; nodedb status --json has them in full.\n")
 	}

@@ -16,7 +16,7 @@ var otherCommands = map[string][]string{
 	},
 	"only reports": {"status", "hot", "tombstones", "verify", "check-bucket", "changes digest"},
 	"copies stored rows between replicas, whatever their kind": {
-		"ring", "decommission", "remove", "recover", "failover", "failback", "repair", "scrub",
+		"ring", "decommission", "remove", "recover", "failover", "failback", "upgrade", "repair", "scrub",
 	},
 	"sends the user's statements, or uses tables of its own": {"shell", "bench"},
 }

@@ -57,6 +57,8 @@ type Cluster struct {
 	Catalog  *schema.Catalog
 	Voters   []vnodes.HostID
 	Network  ringstatus.Network
+
+	UpgradeHeld bool
 }
 
 // Member is one that was asked.
@@ -108,6 +110,9 @@ func Diagnose(c *Cluster) Diagnosis {
 			d.keyspace(c.Ring, ks, gone)
 		}
 	}
+	d.check("upgrade-held", c.UpgradeHeld, Warning, "The cluster",
+		"has an upgrade that is held: features and formats that the previous release lacks are off",
+		"When all nodes run the new release and need not go back, run: nodedb upgrade finish")
 	d.hotPartitions(c)
 	d.tablespaces(c)
 	d.restores(c.Catalog)

@@ -12,6 +12,8 @@ type Ring struct {
 
 	ClusterVersion int `json:"cluster_version,omitempty" doc:"the protocol version that all members understand; missing while any runs a release before version 10"`
 
+	UpgradeHeld bool `json:"upgrade_held,omitempty" doc:"the upgrade to the release of the node that answers waits for nodedb upgrade finish"`
+
 	Losses []LostKeyspace `json:"losses,omitempty" doc:"data lost with the nodes that are being removed or replaced"`
 
 	Unreplicated []string `json:"unreplicated_keyspaces,omitempty" doc:"user keyspaces with a replication factor of 1, in a cluster of several nodes"`
