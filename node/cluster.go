@@ -288,6 +288,9 @@ func (c *cluster) Traces() *trace.Recorder { return c.traces }
 // Timestamp stamps a write, µs. The timestamp is tentative until the coordinator sends the write.
 func (c *cluster) Timestamp() int64 { return c.clock.Tentative() }
 
+// TimestampsAheadUntil is when the wall clock will have caught up with Timestamp, µs; 0 unless it was set back.
+func (c *cluster) TimestampsAheadUntil() int64 { return c.clock.AheadUntil() }
+
 // Seconds is now for TTLs.
 func (c *cluster) Seconds() int64 { return c.clock.Seconds() }
 

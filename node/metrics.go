@@ -75,6 +75,9 @@ func (n *Node) measure() {
 	n.metrics.GaugeFunc("nodedb_clock_distrust", "1 while the node refuses writes because its clock differs from the other nodes' clocks, otherwise 0.", func() float64 {
 		return oneIf(n.clock.Trusted() != nil)
 	})
+	n.metrics.GaugeFunc("nodedb_clock_timestamps_ahead_seconds",
+		"How far the node's timestamps are ahead of its clock since a clock was set back, otherwise 0.",
+		func() float64 { return float64(max(0, n.clock.AheadUntil()-n.clock.Time())) / 1e6 })
 	n.metrics.GaugeFunc("nodedb_cluster_version", "Internode protocol version that all nodes support, or 0 until all have reached version 10.", func() float64 {
 		return float64(n.cluster.protocolVersion())
 	})

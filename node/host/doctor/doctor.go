@@ -204,6 +204,10 @@ func (d *Diagnosis) machine(at string, v *Vitals) {
 	d.check("file-system", slices.Contains([]string{"tmpfs", "ramfs", "overlay", "nfs", "nfs4", "cifs"}, v.FileSystem), Warning, at,
 		"stores its data on "+v.FileSystem+", which is not a persistent local file system",
 		"Set data to a directory on a local ext4 or XFS volume.")
+	d.check("timestamps-ahead", v.TimestampsAhead != 0, Warning, at,
+		"assigns timestamps that are ahead of its clock until "+time.UnixMicro(v.TimestampsAhead).UTC().Format(time.RFC3339)+
+			", because a clock was set back: a write with a driver's own timestamp cannot overwrite or delete such data",
+		"Check that the clock is right now. Until that time, turn off client-side timestamps in the drivers.")
 	d.check("certificate", !v.CertificateEnds.IsZero() && time.Until(v.CertificateEnds) < 30*24*time.Hour, Warning, at,
 		"has a TLS certificate that expires on "+v.CertificateEnds.Format(time.DateOnly),
 		"Create a new certificate with nodedb cert; the node loads it without a restart.")

@@ -35,6 +35,7 @@ type Vitals struct {
 	FileSystem          string
 	CompactionDebt      uint64
 	ClockRefused        bool
+	TimestampsAhead     int64 // until when, µs (clock.HLC.AheadUntil)
 	CertificateEnds     time.Time
 	PlainPasswords      bool
 	MoveWaits           string
