@@ -12,11 +12,11 @@ import (
 var otherCommands = map[string][]string{
 	"takes no table": {
 		"start", "demo", "doctor", "health", "tablespaces", "settings", "cert", "access-key", "generate", "version",
-		"jobs", "backup list",
+		"jobs", "backup list", "upgrade",
 	},
 	"only reports": {"status", "hot", "tombstones", "verify", "check-bucket", "changes digest"},
 	"copies stored rows between replicas, whatever their kind": {
-		"ring", "decommission", "remove", "recover", "failover", "failback", "upgrade", "repair", "scrub",
+		"ring", "decommission", "remove", "recover", "failover", "failback", "repair", "scrub",
 	},
 	"sends the user's statements, or uses tables of its own": {"shell", "bench"},
 }
