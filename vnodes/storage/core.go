@@ -40,6 +40,9 @@ type engineCore struct {
 	placement placement
 	log       atomic.Pointer[logState] // the newest log
 
+	suspects suspects
+	losses   losses
+
 	counts counters
 	order  sync.RWMutex // shared from before a write is visible until it is in syncer.syncing
 

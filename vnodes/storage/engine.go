@@ -66,6 +66,12 @@ type Options struct {
 	// store is ErrCorrupt.
 	Siblings []string
 
+	// Heal keeps the engine running when an SSTable or a blob file of rows is damaged. The caller must then watch
+	// Suspected, and cut the damage out or stop.
+	Heal bool
+	// SalvageDir is where a cut keeps the files of its spans, as hard links (salvage.go); "": they are not kept.
+	SalvageDir string
+
 	// Room is called when a disk that was too full for writes has room again; nil: nobody is told.
 	Room func()
 
@@ -130,7 +136,6 @@ type Engine struct {
 
 	cacheRoom cacheRoom
 	direct    *direct.Reader
-	cuts      atomic.Uint64 // how often damaged data was removed, which snapshots lose too
 
 	mu engineState
 }
@@ -161,6 +166,8 @@ func Open(o Options) (*Engine, error) {
 	e.mu.snapshots = make(map[*Snapshot]struct{})
 	e.doubt.wake = make(chan struct{}, 1)
 	e.pace.look = make(chan struct{}, 1)
+	e.suspects = suspects{heal: o.Heal, added: make(chan struct{}, 1), files: map[uint64]bool{}}
+	e.losses.init(o.SalvageDir)
 	core := &e.engineCore
 	e.leasing.engineCore = core
 	e.syncer = syncer{part: part{engineCore: core}, rows: e.rows, syncing: make(chan pendingSync, maxInFlight)}
@@ -194,7 +201,9 @@ func Open(o Options) (*Engine, error) {
 	}
 	jobs.Go(e.syncer.waitForSyncs)
 	jobs.Go(e.syncer.settleDoubts)
-	jobs.Start(background.Job{Name: "table_drop", Wake: e.dropper.drop, Step: e.dropper.dropTables})
+	if !o.Still {
+		jobs.Start(background.Job{Name: "table_drop", Wake: e.dropper.drop, Step: e.dropper.dropTables})
+	}
 	e.compression.start()
 	e.indexes.start()
 	e.vectors.start()
@@ -252,7 +261,8 @@ func (e *Engine) open(o *Options) (err error) {
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}
-	err = errors.Join(e.blobs.checkExist(o), e.loadHeaderFlags(), e.loadRowSizes(), e.seals.load(o, kept), e.series.load(o))
+	err = errors.Join(e.blobs.checkExist(o), e.loadHeaderFlags(), e.loadRowSizes(), e.seals.load(o, kept), e.series.load(o),
+		e.loadLoss(o))
 	if err != nil {
 		return errors.Join(err, e.db.Close())
 	}
@@ -269,7 +279,7 @@ func lockError(dir string, err error) error {
 
 // openError says what is wrong with the directory.
 func (e *engineCore) openError(err error) error {
-	if pebble.IsCorruptionError(err) || errors.Is(err, pebble.ErrDBNotPristine) {
+	if pebble.IsCorruptionError(err) || errors.Is(err, pebble.ErrDBNotPristine) || lacksSSTable(err) {
 		return fmt.Errorf("%w: open %s: %w; the files can't be trusted: run nodedb scrub --data to inspect them, "+
 			"replace this node, or restore its directory", ErrCorrupt, e.dir, err)
 	}
@@ -386,10 +396,13 @@ func (e *engineCore) fail(err error) {
 	e.fatal(err)
 }
 
-// readError turns an error of a read into what callers see; corruption stops the engine.
+// readError turns an error of a read into what callers see; corruption that can't be healed stops the engine.
 func (e *engineCore) readError(op string, err error) error {
 	if f := e.failed.Load(); f != nil {
 		return *f
+	}
+	if damage := e.asDamage(err); damage != nil {
+		return damage
 	}
 	if !isCorruption(err) {
 		return fmt.Errorf("storage: %s: %w", op, err)

@@ -406,6 +406,11 @@ func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error)
 		return g.openBlob(name, options...)
 	}
 	f, err := g.FS.Open(name, options...)
+	if err == nil && len(options) > 0 { // Pebble's reads, and not a scrub's
+		f = g.e.suspectOnError(name, f)
+	} else if len(options) > 0 && isDataFile(name) && errors.Is(err, ErrCorrupt) { // its encryption header
+		err = g.e.metDamage(name, err)
+	}
 	digits, isTable := strings.CutSuffix(g.PathBase(name), ".sst")
 	number, notNumber := strconv.ParseUint(digits, 10, 64)
 	if err != nil || !isTable || notNumber != nil || !slices.Contains(options, vfs.RandomReadsOption) ||

@@ -166,6 +166,14 @@ func (w *witness) recordManifest(number uint64, synced int64) {
 	}
 }
 
+// manifest returns the number and the synced length of the current manifest.
+func (w *witness) manifest() (number uint64, synced int64) {
+	w.writing.lock()
+	defer w.writing.unlock()
+	number = w.values.newestManifest()
+	return number, w.values[subject{manifestMagic, number}]
+}
+
 // recordMarker records a durable marker, whose file is named marker.KIND.SEQUENCE.VALUE.
 func (w *witness) recordMarker(base string) {
 	if w.values == nil { // the inspection writes a marker again that the file already has

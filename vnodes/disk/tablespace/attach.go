@@ -14,8 +14,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -86,7 +84,7 @@ func Attach(fs disk.FS, data string, configured []Tablespace) error {
 				return err
 			}
 			r.Version, r.ID = recordVersion, rand.Text()
-			if err := writeJSON(fs, data, recordFile, r); err != nil {
+			if err := disk.WriteJSON(fs, data, recordFile, r); err != nil {
 				return err
 			}
 		}
@@ -99,7 +97,7 @@ func Attach(fs disk.FS, data string, configured []Tablespace) error {
 			return nil
 		}
 		r.Tablespaces = configured
-		return writeJSON(fs, data, recordFile, r)
+		return disk.WriteJSON(fs, data, recordFile, r)
 	})
 }
 
@@ -126,7 +124,7 @@ func Forget(fs disk.FS, data, name string) error {
 		return fmt.Errorf("tablespace %s is not lost: it is in %s", name, r.Tablespaces[i].Dir)
 	}
 	r.Tablespaces = slices.Delete(r.Tablespaces, i, i+1)
-	return whileLocked(fs, data, func() error { return writeJSON(fs, data, recordFile, r) })
+	return whileLocked(fs, data, func() error { return disk.WriteJSON(fs, data, recordFile, r) })
 }
 
 func indexOf(list []Tablespace, name string) int {
@@ -232,7 +230,7 @@ func (r *record) claim(fs disk.FS, data string, t Tablespace) (err error) {
 		err = fmt.Errorf("%s has the files of another node, tablespace or data directory: choose an empty directory", t.Dir)
 	}
 	if err == nil && has != own {
-		err = writeJSON(fs, t.Dir, labelFile, own)
+		err = disk.WriteJSON(fs, t.Dir, labelFile, own)
 	}
 	if err != nil {
 		return err
@@ -267,19 +265,4 @@ func readJSON(fs disk.FS, dir, name string, into any) error {
 		return fmt.Errorf("%w: %s is not valid JSON: %w", disk.ErrCorrupt, path, err)
 	}
 	return nil
-}
-
-func writeJSON(fs disk.FS, dir, name string, value any) error {
-	path := fs.PathJoin(dir, name)
-	f, err := fs.Create(path+".tmp", vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(json.NewEncoder(f).Encode(value), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := fs.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return disk.SyncDir(fs, dir)
 }
