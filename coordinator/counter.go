@@ -270,7 +270,8 @@ func isUnrun(err error) bool {
 		return errors.Is(err, rpc.ErrNotSent) || errors.Is(err, rpc.ErrOverloaded)
 	}
 	switch re.Code {
-	case rpc.CodeOverloaded, rpc.CodeStale, rpc.CodeDiskFull, rpc.CodeNotReady, rpc.CodeNoHandler, rpc.CodeExpired, rpc.CodeClock, rpc.CodeOtherLife:
+	case rpc.CodeOverloaded, rpc.CodeStale, rpc.CodeDiskFull, rpc.CodeNotReady, rpc.CodeNoHandler, rpc.CodeExpired, rpc.CodeClock, rpc.CodeOtherLife,
+		rpc.CodeDamaged:
 		return true
 	}
 	return false

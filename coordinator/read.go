@@ -70,7 +70,8 @@ type readOp struct {
 		reason      error
 		broken      []string // addresses of the replicas that failed
 		timedOut    bool
-		overloads   int // replicas that shed the request
+		damaged     bool // some replica's rows are
+		overloads   int  // replicas that shed the request
 		done        func([]byte, error)
 		hurries     bool // patience is set
 	}
@@ -553,6 +554,7 @@ func (op *readOp) note(n *vnodes.Node, err error) {
 		op.mu.reason = err
 	}
 	op.mu.timedOut = op.mu.timedOut || message.IsTimeout(err)
+	op.mu.damaged = op.mu.damaged || isDamaged(err)
 	if message.IsOverload(err) {
 		op.mu.overloads++
 	}
@@ -577,9 +579,12 @@ func (op *readOp) finish(page []byte, err error) {
 		op.mu.Unlock()
 		return
 	}
-	done := op.end()
+	done, damaged := op.end(), op.mu.damaged
 	op.mu.Unlock()
 	op.admitted.Leave()
+	if damaged && op.awaitHealing(err, done) {
+		return
+	}
 	if err == nil {
 		page, err = op.endOfRange(page)
 	}

@@ -131,6 +131,7 @@ func (c *cluster) gossipAddresses() map[vnodes.HostID]string {
 // readdressed takes the news that a node advertises other endpoints. NEW_NODE makes drivers read system.peers again.
 // There is no REMOVED_NODE for the former address, because another member may have that by now.
 func (n *Node) readdressed(id vnodes.HostID) {
+	n.directory.MembersChanged()
 	m, ok := n.cluster.View().Ring.Node(id)
 	if !ok || !n.ready.Load() {
 		return

@@ -50,6 +50,8 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.Hot, v.Ends = n.hot.Relieved(doctor.MaxHot), n.coordinator.WrittenEnds(doctor.MaxHot)
 	v.Tablespaces = n.engine.Tablespaces()
 	v.MoveWaits = n.topology.WaitsFor()
+	v.Damage = n.healer.Vitals()
+	v.Damage.RebuildWaits = n.topology.RebuildWaitsFor()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {
 		if s.Expires.IsZero() && time.Since(s.Taken) > doctor.OldSnapshot {

@@ -55,11 +55,16 @@ func (n *Node) openStore() error {
 	if n.Config.CommitlogSync == "periodic" {
 		mode = storage.SyncPeriodic
 	}
+	siblings := []string{"hints", "snapshots", timeline.Folder, security.ColumnsFolder}
+	if n.Config.Replace != "" { // a new store is meant, and takes over the hints and snapshots of the old one
+		siblings = nil
+	}
 	engine, err := storage.Open(storage.Options{
+		Heal: n.directory.Heals(), SalvageDir: filepath.Join(n.Config.Data, "snapshots"),
 		FS: n.FS, Dir: filepath.Join(n.Config.Data, "store"), Sync: mode, SyncPeriod: time.Duration(n.Config.CommitlogSyncPeriod),
 		OpenTables: n.files.Tables, CacheBytes: int64(n.Config.CacheSize), RowBytes: int64(n.Config.RowCacheSize), Logger: n.logger, Fatal: n.fatal, Metrics: n.metrics, Room: n.roomAgain,
 		HeadBytes: n.Host.HeadBytes, Jobs: n.jobs,
-		Siblings: []string{"hints", "snapshots", timeline.Folder, security.ColumnsFolder},
+		Siblings: siblings,
 	})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", n.Config.Data, err)
@@ -108,7 +113,7 @@ func (n *Node) openTransport() error {
 }
 
 // openTopology builds the parts that the metadata log calls as soon as it applies a state.
-func (n *Node) openTopology() (err error) {
+func (n *Node) openTopology() error {
 	c := n.cluster
 	n.history = openHistory(n)
 	n.peers = &peers.Client{
@@ -122,15 +127,15 @@ func (n *Node) openTopology() (err error) {
 		Self: c.self, Store: n.engine, Clock: n.clock, Cluster: c, Logger: n.logger,
 		Shelf: &snapshot.Shelf{FS: n.FS, Dir: filepath.Join(n.Config.Data, "snapshots"), Store: n.engine},
 	}
-	n.topology, err = topology.Open(topology.Options{
+	n.topology = topology.New(topology.Options{
 		Self: c.self, Config: n.Config, Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport,
 		Peers: n.peers, Snapshots: n.snapshots, Logger: n.logger, Metrics: n.metrics, NewID: n.Host.NewID,
-		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal,
+		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal, Rebuilt: ownEvent(n, timeline.DamageHealed),
 		Outdated: func() bool { return n.outdated.Load() != nil },
 	})
 	n.snapshots.Incomplete = n.topology.Incomplete
 	c.fits = n.topology.CheckReplication
-	return err
+	return nil
 }
 
 // openCluster loads the metadata log and wires the request path; then the transport serves.
@@ -173,7 +178,7 @@ func (n *Node) openCluster() (err error) {
 	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Unreadable, Lost: n.topology.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine, Pacer: n.jobs.Pacer,
-		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), NewPin: n.engine.NewPin, Incomplete: n.topology.LacksRows})
+		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated})
 	if n.Config.CommitlogSync == "periodic" {
 		n.replica.Sync = n.engine.Sync
 	}
@@ -198,6 +203,7 @@ func (n *Node) openCluster() (err error) {
 	if err := errors.Join(n.openRepair(incarnation), n.openPurge(incarnation)); err != nil {
 		return err
 	}
+	n.healer = openHealer(n)
 	return n.serveTransport()
 }
 

@@ -177,6 +177,10 @@ type Config struct {
 	// AcceptOutdatedData is for a disaster in which an old copy of a directory is all there is.
 	AcceptOutdatedData bool `key:"accept_outdated_data" default:"false" help:"allow a start from an old copy of the data directory; writes may be missing until a repair, and deleted rows may reappear"`
 
+	DiskFailurePolicy string   `key:"disk_failure_policy" default:"heal" one:"heal stop" help:"what a node does about a damaged file: fetch its data from other replicas where that is safe, or stop"`
+	DiskFailureLimit  int      `key:"disk_failure_limit" default:"100" help:"how often a node heals damage within a week before it takes itself out of service; replacing itself counts 5 times; 0 means unlimited"`
+	ScrubInterval     Duration `key:"scrub_interval" default:"168h" help:"period within which a node verifies the checksums of all of its files"`
+
 	MaxConnections int `key:"native_transport_max_concurrent_connections" default:"4096" topic:"Requests" help:"maximum number of open CQL connections"`
 	// MaxFrameSize of a request, uncompressed, in 4KiB to 256MiB. A node keeps up to 32MiB of one connection's requests and of all a 32nd of its memory, at most 256MiB, or one more.
 	MaxFrameSize       Size     `key:"native_transport_max_frame_size" default:"16MiB" help:"maximum uncompressed size of a CQL request, 4KiB to 256MiB"`
@@ -425,6 +429,8 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("%w: authorizer: CassandraAuthorizer requires authentication; set authenticator to PasswordAuthenticator", ErrConfig)
 	case c.MaxFrameSize < 4<<10 || c.MaxFrameSize > 256<<20:
 		return fmt.Errorf("%w: native_transport_max_frame_size: expected 4KiB to 256MiB, got %d bytes", ErrConfig, c.MaxFrameSize)
+	case c.DiskFailureLimit < 0:
+		return fmt.Errorf("%w: disk_failure_limit: expected 0 or more, got %d", ErrConfig, c.DiskFailureLimit)
 	case c.MaxActiveSeries < 0:
 		return fmt.Errorf("%w: max_active_series: expected 0 or more, got %d", ErrConfig, c.MaxActiveSeries)
 	case c.BatchSizeFail < 1 || c.BatchSizeFail > 16<<20:

@@ -42,6 +42,8 @@ const (
 	SnapshotMetadata Kind = "snapshot-metadata"
 	SnapshotFile     Kind = "snapshot-file"
 	Certificate      Kind = "certificate"
+	HealingRecord    Kind = "healing-record"
+	SetAside         Kind = "set-aside"
 	Temporary        Kind = "temporary"
 )
 
@@ -71,6 +73,8 @@ var patterns = []struct {
 	{ColumnarCache, regexp.MustCompile(`^columns/\d+$`)},
 	{SnapshotMetadata, regexp.MustCompile(`^snapshots/[^/]+/snapshot\.json$`)},
 	{SnapshotFile, regexp.MustCompile(`^snapshots/[^/]+/`)},
+	{HealingRecord, regexp.MustCompile(`^healing\.json$`)},
+	{SetAside, regexp.MustCompile(`^damaged/`)},
 	{Certificate, regexp.MustCompile(`^tls/`)},
 }
 

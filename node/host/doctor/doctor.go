@@ -115,6 +115,7 @@ func Diagnose(c *Cluster) Diagnosis {
 		"When all nodes run the new release and need not go back, run: nodedb upgrade finish")
 	d.hotPartitions(c)
 	d.tablespaces(c)
+	d.damage(c)
 	d.restores(c.Catalog)
 	d.datacenters(c)
 	d.transitions(c)

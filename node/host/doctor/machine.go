@@ -39,6 +39,7 @@ type Vitals struct {
 	CertificateEnds     time.Time
 	PlainPasswords      bool
 	MoveWaits           string
+	Damage              Damage
 	OldSnapshots        []string
 	BuiltViews          []row.StorageID
 	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups, or used a copy
