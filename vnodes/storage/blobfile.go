@@ -67,7 +67,7 @@ func (g *guardFS) openBlob(path string, options ...vfs.OpenOption) (vfs.File, er
 	if err != nil {
 		return nil, g.e.blobs.blobError(path, err)
 	}
-	return g.e.suspectOnError(path, f), nil
+	return g.e.slow.watchReads(path, g.e.suspectOnError(path, f)), nil
 }
 
 // inBlobFile reports whether an iterator's value is a reference to a blob file.

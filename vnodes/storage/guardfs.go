@@ -417,5 +417,5 @@ func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error)
 		name != g.PathJoin(g.e.dir, g.PathBase(name)) {
 		return f, err
 	}
-	return g.e.direct.Share(number, f), nil
+	return g.e.direct.Share(number, g.e.slow.watchReads(name, f)), nil
 }
