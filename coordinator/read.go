@@ -52,6 +52,7 @@ type readOp struct {
 	fewCandidates [3]*vnodes.Node // room of mu.candidates
 	room          []byte          // r.Room; a late answer must not look at r, which its caller may reuse
 	roomTaken     atomic.Bool
+	excluded      []vnodes.HostID // see WithoutReplicas
 
 	mu struct {
 		sync.Mutex
@@ -139,13 +140,14 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		c.route(ctx, r, EndOf(ctx, begun, timeout), answer)
 		return
 	}
-	if r.Spec.Key != nil {
+	mayShare := r.Spec.Key != nil && excludedReplicas(ctx) == nil
+	if mayShare {
 		if page, ok := c.Relief.ReadCopy(r, begun); ok {
 			answer(page, nil)
 			return
 		}
 	}
-	if r.Spec.Key != nil && c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.Shareable() {
+	if mayShare && c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.Shareable() {
 		c.Relief.ShareRead(WaitingRead{ctx, r, begun.Add(timeout), answer})
 		return
 	}
@@ -164,6 +166,7 @@ func (c *Coordinator) startRead(ctx context.Context, r *ReadRequest, until time.
 		op.view = r.Snapshot.View
 	}
 	op.mu.done, op.room = done, r.Room
+	op.excluded = excludedReplicas(ctx)
 	op.memory.Init(c.Memory)
 	if err := op.plan(); err != nil {
 		op.admitted.Leave()

@@ -107,6 +107,7 @@ func (n *Node) startGossip(ctx context.Context) error {
 	n.gossip = g
 	n.cluster.members.Store(&g)
 	g.SetEpoch(n.log.State().Epoch)
+	watchHealth(n)
 	n.log.Announce(ctx)
 	return nil
 }

@@ -237,12 +237,12 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 		return nil, err
 	}
 	goWriters(life, n, n.retention.Load().Run, func(ctx context.Context) { collectObjects(ctx, n) }) // they run statements
-	n.jobs.Go(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.Alive, n.logger) })
+	n.jobs.Go(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.healthy, n.logger) })
 	if n.security.RequiresLogin() {
 		n.jobs.Go(func() { n.security.EnsureAdministrator(life) })
 	}
 	n.ready.Store(true)
-	return n, nil
+	return awaitSnapshots(ctx, n)
 }
 
 // catchUpTimeout is how long a node that restarts asks for what was decided meanwhile before it opens its doors anyway: without a majority of the

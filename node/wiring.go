@@ -92,6 +92,7 @@ func (n *Node) openTransport() error {
 		self: id, name: n.Config.ClusterName, release: cassandraRelease, clock: n.clock, store: n.engine,
 		book: book, jobs: n.jobs,
 	}
+	n.cluster.health = peers.Health{Self: id, Cluster: n.cluster, Disk: n.engine.SampleDisk, Logger: n.logger}
 	n.transport = transport // for Close, if the directory is refused
 	n.witness, err = peers.OpenWitness(peers.WitnessOptions{
 		Self: id, Config: n.Config, Store: n.engine, Clock: n.clock, Cluster: n.cluster, Logger: n.logger,
@@ -118,7 +119,7 @@ func (n *Node) openTopology() error {
 	n.history = openHistory(n)
 	n.peers = &peers.Client{
 		Self: c.self, Cluster: c, Transport: n.transport, Own: n.report, OwnVitals: n.vitals,
-		OwnHistory: n.history.Excerpt, Go: c.waits.Go,
+		OwnHistory: n.history.Excerpt, Go: c.waits.Go, Health: &c.health,
 		HintLag: func() map[vnodes.HostID]time.Duration { return n.hints.Lag() },
 	}
 	c.peers = n.peers

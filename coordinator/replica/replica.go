@@ -127,6 +127,7 @@ func New(o Options) *Replica {
 	r.shards.Store(o.Incarnation)
 	r.open.init(o.Self, o.Cluster)
 	r.pins.byID, r.pins.promises = map[message.SnapshotID]*pin{}, map[string]promise{}
+	r.pins.allowed = make(chan struct{})
 	r.Outbox = Outbox{
 		store: o.Store, cluster: o.Cluster, clock: o.Clock, loadRound: r.loadRound, arrived: make(chan struct{}, 1),
 	}

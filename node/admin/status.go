@@ -27,6 +27,7 @@ func (a *API) Status() api.Status {
 			HostID: m.ID.String(), Address: m.Address, DC: m.DC, Rack: m.Rack, State: a.Peers.StateOf(&m.Node), Tokens: len(m.Tokens),
 			PeerAddress: at.Peer, CQLAddress: at.CQL, HTTPAddress: at.HTTP,
 			Voter: st.IsVoter(m.ID), Diverged: m.State != vnodes.StateRemoving && a.Log.HasDiverged(m.ID),
+			DiskStalled: a.Peers.Health.Stalled(m.ID), Unhealthy: a.Cluster.Unhealthy(m.ID),
 		}
 		all.Add(1)
 		a.Peers.AskWithLinks(&m.Node, func(r peers.Report, err error) {

@@ -210,6 +210,9 @@ func printClusterNotes(w io.Writer, nodes []RingNode) {
 	}
 	note("SPLIT BRAIN: the metadata of %s has diverged from this node's, so no data is exchanged with them. "+
 		SplitBrainAdvice+"\n", func(n *RingNode) bool { return n.Diverged })
+	note("UNHEALTHY: the disk of %s hangs or is very slow, so requests use other replicas where they can.\n",
+		func(n *RingNode) bool { return n.Unhealthy })
+	note("The disk of %s hangs or is very slow.\n", func(n *RingNode) bool { return n.DiskStalled && !n.Unhealthy })
 	note("No response from %s: sizes are unknown (?), and hint counts may be too low.\n",
 		func(n *RingNode) bool { return n.Unreported })
 	note("DATA includes the commit log for %s (reported by an older release).\n", reportsOnlyLoad)

@@ -332,6 +332,7 @@ func (m *machine) crashed(l *life, cut disk.Cut) bool {
 
 // off stops the node as an operator does, and waits.
 func (m *machine) off() error {
+	m.disk.endHang()
 	m.mu.Lock()
 	l := m.mu.life
 	m.mu.life, m.mu.ended = nil, time.Now()

@@ -150,7 +150,7 @@ var productActions = []*productAction{
 	{"miss-writes", groupTopology, 3, argTable + argNode + " how=deaf|isolate|crash level=quorum|any",
 		"replication replication decommission decommission destroy join weight", (*productRun).missWrites},
 
-	{"down", groupFaults, 5, argNode + argSecond + " how=crash|stop|isolate|isolate-unnoticed|deaf|clock",
+	{"down", groupFaults, 5, argNode + argSecond + " how=crash|stop|isolate|isolate-unnoticed|deaf|clock|hang",
 		"fill delete lwt insert-select down down lossy", (*productRun).down},
 	{"cached-quorum", groupFaults, 3, argRow + " what=fill|row|range|partition|column|static count=no|yes", "cached-quorum", (*productRun).cachedQuorum},
 	{"lossy", groupFaults, 1, argSecond, "fill down", (*productRun).lossy},

@@ -144,6 +144,8 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 		return
 	}
 	d.check("down", m.State == "down" && c.expected(m), Fault, at, "is down", fix)
+	d.check("disk-stalled", m.DiskStalled, Fault, at, "has a disk that hangs or is very slow",
+		"Check the device and the kernel's log. The node recovers by itself when its disk does; otherwise stop and replace it.")
 	d.check("silent", m.Silent && c.expected(m), Fault, at,
 		"is up according to gossip, but does not respond to "+c.Address,
 		"If the node is running, open storage_port between the nodes and check its load.")

@@ -91,6 +91,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"voters":        func(p *patient) { p.State, p.Members[2].State = "down", "down" },
 		"moved":         func(p *patient) { p.State, p.Stranded = "down", true },
 		"silent":        func(p *patient) { p.Silent = true },
+		"disk-stalled":  func(p *patient) { p.DiskStalled = true },
 		"clock":         func(p *patient) { p.Skew = time.Second },
 		"hints":         func(p *patient) { p.PendingHints = 1e6 },
 		"open":          func(p *patient) { p.Open = true },

@@ -330,13 +330,13 @@ func (tm *Manager) takePart(ctx context.Context, st *metalog.State) error {
 	return tm.finishChange(ctx, st)
 }
 
-// rank returns how many live members precede this node. The first member proposes what any member may propose.
+// rank returns how many healthy members precede this node. The first member proposes what any member may propose.
 func (tm *Manager) rank(st *metalog.State) (before int) {
 	for i := range st.Members {
 		switch m := &st.Members[i]; {
 		case m.ID == tm.Self:
 			return before
-		case m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving && tm.Cluster.Alive(m.ID):
+		case m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving && tm.healthy(m.ID):
 			before++
 		}
 	}

@@ -99,6 +99,9 @@ type RingNode struct {
 	Voter    bool `json:"voter,omitempty" doc:"the node is a metadata voter"`
 	Diverged bool `json:"diverged,omitempty" doc:"split brain: its metadata has diverged from that of the node that answers"`
 
+	DiskStalled bool `json:"disk_stalled,omitempty" doc:"the node reports that its disk hangs or is very slow"`
+	Unhealthy   bool `json:"unhealthy,omitempty" doc:"requests avoid the node, because its disk is stalled and at least half of the disks are not"`
+
 	PeerAddress string `json:"peer_address,omitempty" doc:"IP:PORT that it advertises to other nodes"`
 	CQLAddress  string `json:"cql_address,omitempty" doc:"IP:PORT that it advertises to drivers"`
 	HTTPAddress string `json:"http_address,omitempty" doc:"IP:PORT of its HTTP API"`
