@@ -134,7 +134,7 @@ func (n *Node) openTopology() error {
 		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal, Rebuilt: ownEvent(n, timeline.DamageHealed),
 		Outdated: func() bool { return n.outdated.Load() != nil },
 	})
-	n.snapshots.Incomplete = n.topology.Incomplete
+	n.snapshots.Incomplete, n.snapshots.Unreadable = n.topology.Incomplete, n.topology.Unreadable
 	c.fits = n.topology.CheckReplication
 	return nil
 }

@@ -148,10 +148,12 @@ type Config struct {
 	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"false" topic:"Backup" help:"take a snapshot of a table before it is dropped or truncated"`
 	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long an automatic snapshot is kept"`
 
-	// BackupPlace is for one node of a cluster: each that has it copies all.
-	BackupPlace string   `key:"backup_destination" alias:"backup_place" default:"" help:"directory or s3://BUCKET/PREFIX for scheduled backups of the whole cluster; set it on one node only; empty disables them"`
+	// BackupPlace gets one backup of the whole cluster at each time, however many nodes share it.
+	BackupPlace string   `key:"backup_destination" alias:"backup_place" default:"" help:"directory or s3://BUCKET/PREFIX for scheduled backups of the whole cluster; nodes that share it take turns; empty disables them"`
 	BackupAt    []string `key:"backup_at" live:"yes" default:"03:00" help:"times of day for scheduled backups, as HH:MM in UTC"`
 	BackupKeep  int      `key:"backup_keep" live:"yes" default:"7" help:"number of scheduled backups to keep; 0 keeps all"`
+	// BackupTrustDestination passes --trust-destination to scheduled backups.
+	BackupTrustDestination bool `key:"backup_trust_destination" live:"yes" default:"false" help:"scheduled backups reuse the files of earlier backups without reading them again"`
 	// BackupLogInterval bounds what a restore to a time can lack.
 	BackupLogInterval Duration `key:"backup_log_interval" live:"yes" default:"5m" help:"how often the change logs are archived in backup_destination, for nodedb restore --to; 0s: only with each backup"`
 

@@ -76,8 +76,15 @@ func (e *Engine) checkpoint(dir string, parts []Span) error {
 		}
 		spans = append(spans, pebble.CheckpointSpan(s.keys()))
 	}
+	manifest, synced := e.fs.witness.manifest()
+	name := manifestName(manifest)
 	if err := e.db.Checkpoint(dir, pebble.WithRestrictToSpans(spans)); err != nil {
 		return fmt.Errorf("storage: checkpoint in %s: %w", dir, err)
+	}
+	// Pebble copies a manifest that was truncated between two records without an error.
+	if copied, err := e.fs.Stat(e.fs.PathJoin(dir, name)); err == nil && copied.Size() < synced {
+		e.Suspect(name)
+		return fmt.Errorf("%w: %s has %d bytes, yet %d were synced", ErrCorrupt, name, copied.Size(), synced)
 	}
 	format := formatVersion
 	if slices.ContainsFunc(parts, func(s Span) bool { return e.IsSeries(s.Storage) }) {

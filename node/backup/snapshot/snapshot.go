@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"regexp"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -51,6 +53,7 @@ type Snapshot struct {
 	Encrypted bool      `json:"encrypted" doc:"the snapshot is encrypted on the node's disk; its files are served decrypted"`
 	Moved     bool      `json:"moved,omitempty" doc:"the snapshot keeps ranges that moved to other nodes; a backup of it has only those"`
 	Logs      []uint32  `json:"logs,omitempty" doc:"the deleted change logs that the snapshot keeps for the next archive run"`
+	Lost      []Span    `json:"lost,omitempty" doc:"the tokens whose rows are incomplete, because the node was healing damage"`
 	Files     []File    `json:"files"`
 	State     []byte    `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
 }
@@ -60,6 +63,22 @@ type File struct {
 	Name    string `json:"name"`
 	Bytes   int64  `json:"bytes"`
 	Written int64  `json:"written" doc:"ns since 1970"`
+	CRC32   uint32 `json:"crc32,omitempty" doc:"the checksum of a file whose format has none"`
+}
+
+// Span is a storage.Span in JSON.
+type Span struct {
+	Storage row.StorageID `json:"storage"`
+	First   vnodes.Token  `json:"first"`
+	Last    vnodes.Token  `json:"last"`
+}
+
+// SpansOf converts spans.
+func SpansOf(spans []storage.Span) (list []Span) {
+	for _, s := range spans {
+		list = append(list, Span(s))
+	}
+	return list
 }
 
 // Bytes is what the files take; those that the store still has take it only once.
@@ -80,7 +99,7 @@ type Shelf struct {
 }
 
 // Take links what is flushed of some tables, and completes s. REQUIRES: st stays the node's state meanwhile.
-func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table) error {
+func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table, flushed storage.Flushed) error {
 	if !IsName(s.Name) {
 		return fmt.Errorf("%w %q: a name must have at most 128 characters, all of them letters, digits, _, . or -",
 			ErrInvalid, s.Name)
@@ -101,7 +120,8 @@ func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table) err
 	}
 	err := h.Store.Checkpoint(dir, ids)
 	if err == nil {
-		err = h.describe(dir, s)
+		s.Lost = SpansOf(flushed.Lost(ids))
+		err = h.describe(dir, s, nil)
 	}
 	if err != nil {
 		return errors.Join(err, h.remove(s.Name))
@@ -131,11 +151,11 @@ func (h *Shelf) AddCommits(name string, commits []row.Mutation) (Snapshot, error
 		return s, err
 	}
 	s.Files = nil
-	err = h.describe(dir, &s)
+	err = h.describe(dir, &s, map[string]uint32{CommitsFile: crc32.ChecksumIEEE(data)})
 	return s, err
 }
 
-func (h *Shelf) describe(dir string, s *Snapshot) error {
+func (h *Shelf) describe(dir string, s *Snapshot, sums map[string]uint32) error {
 	names, err := h.FS.List(dir)
 	if err != nil {
 		return err
@@ -148,7 +168,7 @@ func (h *Shelf) describe(dir string, s *Snapshot) error {
 		if err != nil {
 			return err
 		}
-		s.Files = append(s.Files, File{name, info.Size(), info.ModTime().UnixNano()})
+		s.Files = append(s.Files, File{name, info.Size(), info.ModTime().UnixNano(), sums[name]})
 	}
 	path := h.FS.PathJoin(dir, description)
 	f, err := h.FS.Create(path+".tmp", vfs.WriteCategoryUnspecified)

@@ -23,9 +23,11 @@ func TestWhatOutlastsAPowerLossAndItsTime(t *testing.T) {
 	store, err := storage.Open(storage.Options{FS: fs, Dir: "/store"})
 	must(err)
 	defer func() { must(store.Close()) }()
+	flushed, err := store.FlushForCheckpoint(t.Context())
+	must(err)
 	h := &Shelf{FS: fs, Dir: "/snapshots", Store: store}
 	for name, expires := range map[string]time.Time{"always": {}, "later": now.Add(time.Second), "over": now.Add(-time.Second)} {
-		must(h.Take(&Snapshot{Name: name, Expires: expires}, &metalog.State{Catalog: schema.Empty()}, nil))
+		must(h.Take(&Snapshot{Name: name, Expires: expires}, &metalog.State{Catalog: schema.Empty()}, nil, flushed))
 	}
 	h.FS, err = disk.Cut{}.Clone(fs)
 	must(err)
