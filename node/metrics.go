@@ -69,6 +69,10 @@ func (n *Node) measure() {
 		}
 		return float64(sum)
 	})
+	measureClockAndVersions(n)
+}
+
+func measureClockAndVersions(n *Node) {
 	n.metrics.GaugeFunc("nodedb_clock_doubt", "1 while the node ignores a jump of the machine's wall clock, otherwise 0.", func() float64 {
 		return oneIf(n.clock.Doubt() != nil)
 	})

@@ -42,7 +42,7 @@ func (m *manifest) coverageOf(t *schema.Table) (c coverage) {
 			continue
 		}
 		parts[p.HostID] = p
-		lost := map[snapshot.Span]bool{}
+		lost := map[snapshot.LostSpan]bool{}
 		for _, s := range p.Lost {
 			if s.Storage == t.Storage {
 				lost[s] = true
@@ -76,7 +76,7 @@ func (m *manifest) coverageOf(t *schema.Table) (c coverage) {
 func (c *coverage) addPiece(m *manifest, piece storage.Span, parts map[string]*part, ranges []vnodes.RangeReplicas) {
 	sound := map[string]bool{}
 	for host, p := range parts {
-		sound[host] = !slices.ContainsFunc(p.Lost, func(s snapshot.Span) bool {
+		sound[host] = !slices.ContainsFunc(p.Lost, func(s snapshot.LostSpan) bool {
 			return s.Storage == piece.Storage && s.First <= piece.First && piece.First <= s.Last
 		})
 	}

@@ -65,7 +65,7 @@ type part struct {
 	// Records is set in a node's earlier snapshot, from which these main tables of S3 buckets are read (buckets.go).
 	Records []string `json:"records,omitempty"`
 	// Lost has the tokens of which the part lacks rows, because damage was cut out (coverage.go).
-	Lost []snapshot.Span `json:"lost,omitempty"`
+	Lost []snapshot.LostSpan `json:"lost,omitempty"`
 	// Uncut says that the node missed the cut of transactions (cut.go).
 	Uncut bool `json:"uncut,omitempty"`
 }

@@ -115,7 +115,7 @@ func (r *reading) readPart(ctx context.Context, m *manifest, u *unpacked) error 
 	}
 	r.fallbacks = append(r.fallbacks, fmt.Sprintf("The backup of %s cannot be used: %v.", p.Address, unusable))
 	for _, t := range r.tablesOf(m) {
-		p.Lost = append(p.Lost, snapshot.Span{Storage: t.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken})
+		p.Lost = append(p.Lost, snapshot.LostSpan{Storage: t.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken})
 	}
 	return context.Cause(ctx)
 }

@@ -196,6 +196,13 @@ func Open(o Options) (*Engine, error) {
 	e.vectors.show(o.Metrics)
 	e.series.show(o.Metrics)
 	e.showTablespaces(o.Metrics)
+	e.startJobs(&o)
+	return e, nil
+}
+
+// startJobs starts the goroutines of all parts.
+func (e *Engine) startJobs(o *Options) {
+	jobs := e.jobs
 	if !o.Still && !o.scrubbing {
 		e.mover.start()
 	}
@@ -219,7 +226,6 @@ func Open(o Options) (*Engine, error) {
 	if o.Sync == SyncPeriodic {
 		jobs.Go(func() { e.syncer.syncPeriodically(o.SyncPeriod) })
 	}
-	return e, nil
 }
 
 // open prepares the directory and opens Pebble in it.

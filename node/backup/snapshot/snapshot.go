@@ -43,19 +43,19 @@ var IsName = regexp.MustCompile(`^\w[\w.-]{0,127}$`).MatchString
 
 // Snapshot describes one.
 type Snapshot struct {
-	Version   int       `json:"version"`
-	Name      string    `json:"name"`
-	HostID    string    `json:"host_id"`
-	Address   string    `json:"address"`
-	Taken     time.Time `json:"taken"`
-	Expires   time.Time `json:"expires,omitzero" required:"false"`
-	Tables    []string  `json:"tables" doc:"KEYSPACE.TABLE"`
-	Encrypted bool      `json:"encrypted" doc:"the snapshot is encrypted on the node's disk; its files are served decrypted"`
-	Moved     bool      `json:"moved,omitempty" doc:"the snapshot keeps ranges that moved to other nodes; a backup of it has only those"`
-	Logs      []uint32  `json:"logs,omitempty" doc:"the deleted change logs that the snapshot keeps for the next archive run"`
-	Lost      []Span    `json:"lost,omitempty" doc:"the tokens whose rows are incomplete, because the node was healing damage"`
-	Files     []File    `json:"files"`
-	State     []byte    `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
+	Version   int        `json:"version"`
+	Name      string     `json:"name"`
+	HostID    string     `json:"host_id"`
+	Address   string     `json:"address"`
+	Taken     time.Time  `json:"taken"`
+	Expires   time.Time  `json:"expires,omitzero" required:"false"`
+	Tables    []string   `json:"tables" doc:"KEYSPACE.TABLE"`
+	Encrypted bool       `json:"encrypted" doc:"the snapshot is encrypted on the node's disk; its files are served decrypted"`
+	Moved     bool       `json:"moved,omitempty" doc:"the snapshot keeps ranges that moved to other nodes; a backup of it has only those"`
+	Logs      []uint32   `json:"logs,omitempty" doc:"the deleted change logs that the snapshot keeps for the next archive run"`
+	Lost      []LostSpan `json:"lost,omitempty" doc:"the tokens whose rows are incomplete, because the node was healing damage"`
+	Files     []File     `json:"files"`
+	State     []byte     `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
 }
 
 // File is one of a snapshot. Equal Files of one node have the same content.
@@ -66,17 +66,17 @@ type File struct {
 	CRC32   uint32 `json:"crc32,omitempty" doc:"the checksum of a file whose format has none"`
 }
 
-// Span is a storage.Span in JSON.
-type Span struct {
+// LostSpan is a storage.Span in JSON.
+type LostSpan struct {
 	Storage row.StorageID `json:"storage"`
 	First   vnodes.Token  `json:"first"`
 	Last    vnodes.Token  `json:"last"`
 }
 
 // SpansOf converts spans.
-func SpansOf(spans []storage.Span) (list []Span) {
+func SpansOf(spans []storage.Span) (list []LostSpan) {
 	for _, s := range spans {
-		list = append(list, Span(s))
+		list = append(list, LostSpan(s))
 	}
 	return list
 }

@@ -158,7 +158,7 @@ func (h *Healer) act(ctx context.Context, damage []storage.Damage) error {
 	st := h.State()
 	refusal := mayCutOut(st, h.Self, damage)
 	if i := slices.IndexFunc(damage, func(d storage.Damage) bool { return d.HasSystem }); i >= 0 && refusal == nil {
-		if refusal = mayReplace(st, h.Self, h.Cluster.Alive); refusal == nil {
+		if refusal = mayReplace(st, h.Self, h.isHealthy); refusal == nil {
 			h.Fatal(corrupt(damage[i]))
 			return ErrRestart
 		}
@@ -182,6 +182,10 @@ func (h *Healer) act(ctx context.Context, damage []storage.Damage) error {
 		h.Fatal(over)
 	}
 	return err
+}
+
+func (h *Healer) isHealthy(id vnodes.HostID) bool {
+	return h.Cluster.Alive(id) && !h.Cluster.Unhealthy(id)
 }
 
 func corrupt(d storage.Damage) error {
