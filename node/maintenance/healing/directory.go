@@ -110,6 +110,7 @@ func (d *Directory) Settings() *config.Config {
 	}
 	c := *d.config
 	c.Replace, c.Join, c.Rebalance = r.Host, slices.Concat(c.Join, r.Peers), "auto"
+	c.HoldUpgrade = true // the old store may have had the only record of a hold, and a finished upgrade can't be undone
 	return &c
 }
 
