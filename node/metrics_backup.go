@@ -11,9 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-const keyBackupsEnabled = "node/backups_enabled"
-
-// The values of keyLastBackup, keyLastFullBackup and keyBackupsEnabled:
+// The values of keyLastBackup and keyLastFullBackup:
 //
 //	| version u8 = 1 | Unix seconds i64, big-endian |
 const (
@@ -25,15 +23,13 @@ const (
 type backupTimes struct {
 	scheduled lastBackup // one that this node ran
 	full      lastBackup // one of all tables that included this node, whoever ran it
-	enabled   lastBackup // no backup, but the first start with backup_destination
 }
 
 // open reads the stored times. One that cannot be read counts as none.
 func (b *backupTimes) open(store *storage.Engine) error {
 	b.scheduled.store, b.scheduled.key = store, keyLastBackup
 	b.full.store, b.full.key = store, keyLastFullBackup
-	b.enabled.store, b.enabled.key = store, keyBackupsEnabled
-	return errors.Join(b.scheduled.load(), b.full.load(), b.enabled.load())
+	return errors.Join(b.scheduled.load(), b.full.load())
 }
 
 // lastBackup is the time of a backup. It is stored, since otherwise each restart would make an old backup look recent.

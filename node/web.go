@@ -66,10 +66,8 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		Ring:           func(context.Context) (ringstatus.Ring, error) { return n.Status(), nil },
 		Ready: func() error {
 			switch {
-			case !n.ready.Load(), !snapshotsWork(n):
+			case !n.ready.Load():
 				return admin.ErrStarting
-			case n.cluster.Unhealthy(n.cluster.self):
-				return errUnhealthy
 			case n.clock.Trusted() != nil:
 				return errClock
 			case n.Refilling() && !n.topology.RefillBlocked():

@@ -168,7 +168,8 @@ func (tm *Manager) refillRange(ctx context.Context, t *schema.Table, rr vnodes.R
 		}
 		ready, down := tm.readyReplicas(t, tm.withoutDownStandby(rr.Replicas.All()))
 		if len(ready) > 0 && down == 0 && rr.Replicas.Datacenters() != nil { // a quorum may require this very node
-			return 0, tm.fetchFromAll(ctx, streamJob{table: t, span: rr.Range, tries: 1}, ready)
+			_, err = tm.fetchFromAll(ctx, streamJob{table: t, span: rr.Range, tries: 1}, ready)
+			return 0, err
 		}
 		switch insteadOfQuorum(len(ready), down, len(tm.withoutDownStandby(rr.Replicas.Old))) {
 		case refillLater:
