@@ -130,7 +130,11 @@ func (b *batchOp) step() {
 	for !b.mu.exhausted && b.count(holderKeeps)+b.count(holderAwaited) < batchCopies {
 		n := b.mu.walk.next()
 		if b.mu.exhausted = n == nil; n != nil {
-			b.mu.asked = append(b.mu.asked, holderAsk{node: n})
+			holder := holderAsk{node: n}
+			if b.c.Cluster.Unhealthy(n.ID) { // it is waited for only if no other node keeps the entry
+				holder.state = holderSlow
+			}
+			b.mu.asked = append(b.mu.asked, holder)
 		}
 	}
 	ask := b.mu.asked[first:len(b.mu.asked):len(b.mu.asked)]

@@ -238,7 +238,7 @@ type Stats struct {
 func New(o Options) *Coordinator {
 	o.setDefaults()
 	c := &Coordinator{Options: o, gate: pressure.Gate{Most: o.MaxInFlight, Wait: o.WriteTimeout / 4}}
-	c.Links = latency.Links{Self: o.Self, DC: o.DC, Network: o.Transport}
+	c.Links = latency.Links{Self: o.Self, DC: o.DC, Network: o.Transport, Health: o.Cluster}
 	c.latency.Links = &c.Links
 	c.used.Store(&usedTables{})
 	c.SetTimeouts(Timeouts{o.WriteTimeout, o.ReadTimeout, o.RangeTimeout})

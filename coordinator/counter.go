@@ -155,6 +155,7 @@ func (op *countOp) plan() error {
 
 // order puts the best leader first: while the range moves one that owns it before and after, whose copy counts twice; then oneself, the own datacenter, the nearest.
 // A replica on standby that doesn't count for the level comes last, as does one behind a broken link.
+// An unhealthy replica comes just before those.
 func (op *countOp) order(owners *vnodes.Replicas, tracker *consistency.Tracker) {
 	rank := func(n *vnodes.Node) int64 {
 		us := max(op.c.latency.Micros(n.ID)+1, op.c.Links.Distance(n).Microseconds())
@@ -167,9 +168,12 @@ func (op *countOp) order(owners *vnodes.Replicas, tracker *consistency.Tracker) 
 		if owners.Moving() && (!slices.Contains(owners.Old, n) || !slices.Contains(owners.New, n)) {
 			us += 1 << 41
 		}
+		if op.c.Cluster.Unhealthy(n.ID) {
+			us += 1 << 42
+		}
 		uncounted := (op.r.Level.Local() || !op.view.Ring.Awaited(n)) && !tracker.Eligible(n.ID)
 		if uncounted || op.c.Links.Broken(n.ID) {
-			us += 1 << 42
+			us += 1 << 43
 		}
 		return us
 	}
@@ -270,7 +274,8 @@ func isUnrun(err error) bool {
 		return errors.Is(err, rpc.ErrNotSent) || errors.Is(err, rpc.ErrOverloaded)
 	}
 	switch re.Code {
-	case rpc.CodeOverloaded, rpc.CodeStale, rpc.CodeDiskFull, rpc.CodeNotReady, rpc.CodeNoHandler, rpc.CodeExpired, rpc.CodeClock, rpc.CodeOtherLife:
+	case rpc.CodeOverloaded, rpc.CodeStale, rpc.CodeDiskFull, rpc.CodeNotReady, rpc.CodeNoHandler, rpc.CodeExpired, rpc.CodeClock, rpc.CodeOtherLife,
+		rpc.CodeDamaged:
 		return true
 	}
 	return false

@@ -52,6 +52,7 @@ type readOp struct {
 	fewCandidates [3]*vnodes.Node // room of mu.candidates
 	room          []byte          // r.Room; a late answer must not look at r, which its caller may reuse
 	roomTaken     atomic.Bool
+	excluded      []vnodes.HostID // see WithoutReplicas
 
 	mu struct {
 		sync.Mutex
@@ -70,7 +71,8 @@ type readOp struct {
 		reason      error
 		broken      []string // addresses of the replicas that failed
 		timedOut    bool
-		overloads   int // replicas that shed the request
+		damaged     bool // some replica's rows are
+		overloads   int  // replicas that shed the request
 		done        func([]byte, error)
 		hurries     bool // patience is set
 	}
@@ -138,13 +140,14 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		c.route(ctx, r, EndOf(ctx, begun, timeout), answer)
 		return
 	}
-	if r.Spec.Key != nil {
+	mayShare := r.Spec.Key != nil && excludedReplicas(ctx) == nil
+	if mayShare {
 		if page, ok := c.Relief.ReadCopy(r, begun); ok {
 			answer(page, nil)
 			return
 		}
 	}
-	if r.Spec.Key != nil && c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.Shareable() {
+	if mayShare && c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.Shareable() {
 		c.Relief.ShareRead(WaitingRead{ctx, r, begun.Add(timeout), answer})
 		return
 	}
@@ -163,6 +166,7 @@ func (c *Coordinator) startRead(ctx context.Context, r *ReadRequest, until time.
 		op.view = r.Snapshot.View
 	}
 	op.mu.done, op.room = done, r.Room
+	op.excluded = excludedReplicas(ctx)
 	op.memory.Init(c.Memory)
 	if err := op.plan(); err != nil {
 		op.admitted.Leave()
@@ -553,6 +557,7 @@ func (op *readOp) note(n *vnodes.Node, err error) {
 		op.mu.reason = err
 	}
 	op.mu.timedOut = op.mu.timedOut || message.IsTimeout(err)
+	op.mu.damaged = op.mu.damaged || isDamaged(err)
 	if message.IsOverload(err) {
 		op.mu.overloads++
 	}
@@ -577,9 +582,12 @@ func (op *readOp) finish(page []byte, err error) {
 		op.mu.Unlock()
 		return
 	}
-	done := op.end()
+	done, damaged := op.end(), op.mu.damaged
 	op.mu.Unlock()
 	op.admitted.Leave()
+	if damaged && op.awaitHealing(err, done) {
+		return
+	}
 	if err == nil {
 		page, err = op.endOfRange(page)
 	}

@@ -13,8 +13,12 @@ import (
 func (c *Coordinator) ReadFrom(n *vnodes.Node, r *ReadRequest, done func(page []byte, err error)) {
 	view, admitted := c.Admission.Enter(c.Cluster)
 	m := message.ReadMessage{Fence: c.ReadFence(view, r.Table), Spec: r.Spec}
+	verb := rpc.VerbRead
+	if r.Spec.Remains {
+		verb = rpc.VerbReadRemains
+	}
 	m.Encode(func(body []byte) {
-		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbRead, Body: body, Timeout: c.timeouts.Load().Range, Done: func(body []byte, err error) {
+		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: verb, Body: body, Timeout: c.timeouts.Load().Range, Done: func(body []byte, err error) {
 			admitted.Leave()
 			var reply message.ReadReply
 			if err == nil {

@@ -178,7 +178,7 @@ func leavesHint(err error) bool {
 		return true
 	}
 	switch re.Code {
-	case rpc.CodeExpired, rpc.CodeDiskFull, rpc.CodeNotReady, rpc.CodeInternal, rpc.CodeInvalid:
+	case rpc.CodeExpired, rpc.CodeDiskFull, rpc.CodeNotReady, rpc.CodeInternal, rpc.CodeInvalid, rpc.CodeDamaged:
 		return true
 	}
 	return false

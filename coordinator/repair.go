@@ -110,8 +110,12 @@ func (op *readOp) mergePages() {
 		op.fail(err)
 		return
 	}
+	spread := false // an unhealthy replica may answer reads, and never acknowledge their repair
+	for i, n := range nodes {
+		spread = spread || len(merged.Repairs[i]) > 0 && op.c.Cluster.Unhealthy(n.ID)
+	}
 	op.mu.Lock()
-	op.mu.tracker, op.mu.merged = tracker, merged.Page
+	op.mu.tracker, op.mu.merged, op.mu.spread = tracker, merged.Page, spread
 	op.mu.Unlock()
 	for i, n := range nodes {
 		if len(merged.Repairs[i]) == 0 {
@@ -120,6 +124,9 @@ func (op *readOp) mergePages() {
 		}
 		op.c.stats.Repaired.Add(1)
 		op.sendRepair(n, merged.Repairs[i])
+	}
+	if spread {
+		op.spread()
 	}
 }
 

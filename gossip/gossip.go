@@ -203,6 +203,20 @@ func (m *Members) Load(id vnodes.HostID) (bytes uint64, ok bool) {
 	return n.load, ok
 }
 
+// SetStalled tells the other nodes at once whether this node's disk hangs or is very slow.
+func (m *Members) SetStalled(stalled bool) {
+	m.news.update(func(n *news) {
+		flags := n.flags() &^ flagStalled
+		if stalled {
+			flags |= flagStalled
+		}
+		n.extra = []byte{flags}
+	}, true)
+}
+
+// Stalled returns the other nodes that last reported a stalled disk, in no order. They may be down by now.
+func (m *Members) Stalled() []vnodes.HostID { return m.news.stalled() }
+
 // Port is the gossip port, also when 0 was asked for.
 func (m *Members) Port() int { return int(m.list.LocalNode().Port) }
 

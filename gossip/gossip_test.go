@@ -296,3 +296,21 @@ func TestSockets(t *testing.T) {
 		t.Fatal("two nodes share a port")
 	}
 }
+
+func TestStallSpreadsAndEnds(t *testing.T) {
+	inBubble(t, 3, func(b *bench) {
+		known := func(count int) func() bool {
+			return func() bool { return len(b.nodes[1].Stalled()) == count && len(b.nodes[2].Stalled()) == count }
+		}
+		for _, count := range []int{1, 0, 1} {
+			b.nodes[3].SetStalled(count == 1)
+			b.await(time.Second, "the flag to spread", known(count))
+		}
+		if !b.nodes[1].Alive(hostID(3)) {
+			t.Error("a stalled node counts as down")
+		}
+		b.kill(3)
+		b.start(3, nil).SetEpoch(1)
+		b.await(5*time.Second, "the restart to clear the flag", known(0))
+	})
+}

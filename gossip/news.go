@@ -21,7 +21,7 @@ import (
 //	entry   0            16        24          32         40          42
 //	        | host id    | seq u64 | epoch u64 | load u64 | n u16     | flags u8, if n > 0 | n-1 bytes for later versions |
 //
-// Flags: 1, the node is leaving.
+// Flags: 1, the node is leaving; 2, its disk is stalled. A node passes on the flags that it does not know.
 //
 // Of two entries of one node the larger seq is the newer. A node that hears of itself with a seq that it has not
 // reached (its wall clock went back across a restart) goes on above it.
@@ -40,10 +40,18 @@ const (
 	maxExtra = 512
 
 	flagLeaving = 1
+	flagStalled = 2
 )
 
 // leaving reports whether the node says goodbye.
-func (n *news) leaving() bool { return len(n.extra) > 0 && n.extra[0]&flagLeaving != 0 }
+func (n *news) leaving() bool { return n.flags()&flagLeaving != 0 }
+
+func (n *news) flags() byte {
+	if len(n.extra) == 0 {
+		return 0
+	}
+	return n.extra[0]
+}
 
 var errNews = errors.New("gossip: malformed state message")
 
@@ -144,6 +152,18 @@ func (r *newsroom) of(id vnodes.HostID) (news, bool) {
 	}
 	n, ok := r.mu.others[id]
 	return n, ok
+}
+
+// stalled returns the other nodes whose newest news has flagStalled.
+func (r *newsroom) stalled() (ids []vnodes.HostID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, n := range r.mu.others {
+		if n.flags()&flagStalled != 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // urgent reports whether news is passed on at once. The rest travels in exchanges of states. REQUIRES: mu.

@@ -290,9 +290,6 @@ func TestAnyFlippedBit(t *testing.T) {
 				writeAll(t, fs, name, damaged)
 				p.set(func() { clear(p.got) })
 				s, err := Open(o)
-				if errors.Is(err, ErrVersion) && at == 7 {
-					continue
-				}
 				if err != nil {
 					t.Fatalf("byte %d bit %d: %v", at, bit, err)
 				}
@@ -512,14 +509,14 @@ func (fs *refusing) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) 
 func TestNewerFilesAreRefused(t *testing.T) {
 	fs, _, o, name, content := prepared(t)
 	newer := slices.Clone(content)
-	newer[7] = 9
+	newer[7] = 2
 	writeAll(t, fs, name, newer)
 	if _, err := Open(o); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), name) {
 		t.Errorf("segment: %v, want ErrVersion and the file's name", err)
 	}
 	writeAll(t, fs, name, content)
 	progress := fs.PathJoin("hints", host(1).String()+progressSuffix)
-	writeAll(t, fs, progress, append([]byte{9}, make([]byte, progressBytes-1)...))
+	writeAll(t, fs, progress, append([]byte{2}, make([]byte, progressBytes-1)...))
 	if _, err := Open(o); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), progress) {
 		t.Errorf("progress: %v, want ErrVersion and the file's name", err)
 	}

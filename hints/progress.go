@@ -34,13 +34,13 @@ func (p position) append(dst []byte) []byte {
 
 // decodeProgress reads a progress file. Damage gives an error; the caller then begins at the start: hints may be delivered twice.
 func decodeProgress(b []byte) (position, error) {
-	if len(b) > 0 && b[0] != progressVersion {
+	if len(b) > 0 && b[0] != progressVersion && !flipped(b[0], progressVersion) {
 		return position{}, fmt.Errorf("%w: progress version %d, this nodedb knows %d", ErrVersion, b[0], progressVersion)
 	}
 	if len(b) != progressBytes {
 		return position{}, fmt.Errorf("progress of %d bytes, expected %d", len(b), progressBytes)
 	}
-	if crc32.Checksum(b[:17], castagnoli) != binary.LittleEndian.Uint32(b[17:]) {
+	if b[0] != progressVersion || crc32.Checksum(b[:17], castagnoli) != binary.LittleEndian.Uint32(b[17:]) {
 		return position{}, errChecksum
 	}
 	p := position{binary.LittleEndian.Uint64(b[1:]), int64(binary.LittleEndian.Uint64(b[9:]))}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math/bits"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -92,13 +93,17 @@ func checkHeader(b []byte, peer vnodes.HostID) error {
 	switch {
 	case len(b) < headerBytes:
 		return errShort
-	case string(b[:len(segmentMagic)]) != segmentMagic || vnodes.HostID(b[8:headerBytes]) != peer:
+	case string(b[:len(segmentMagic)]) != segmentMagic || vnodes.HostID(b[8:headerBytes]) != peer || flipped(b[7], segmentVersion):
 		return errHeader
 	case b[7] != segmentVersion:
 		return fmt.Errorf("%w: segment version %d, this nodedb knows %d", ErrVersion, b[7], segmentVersion)
 	}
 	return nil
 }
+
+// flipped reports whether a version differs in one bit from the known one, and so counts as damage. A new format must
+// not take such a number: 2, 4 and 7 are the next free ones.
+func flipped(version, known byte) bool { return bits.OnesCount8(version^known) == 1 }
 
 // span is where a record lies in its segment.
 type span struct {

@@ -107,6 +107,7 @@ func (n *Node) startGossip(ctx context.Context) error {
 	n.gossip = g
 	n.cluster.members.Store(&g)
 	g.SetEpoch(n.log.State().Epoch)
+	watchHealth(n)
 	n.log.Announce(ctx)
 	return nil
 }
@@ -131,6 +132,7 @@ func (c *cluster) gossipAddresses() map[vnodes.HostID]string {
 // readdressed takes the news that a node advertises other endpoints. NEW_NODE makes drivers read system.peers again.
 // There is no REMOVED_NODE for the former address, because another member may have that by now.
 func (n *Node) readdressed(id vnodes.HostID) {
+	n.directory.MembersChanged()
 	m, ok := n.cluster.View().Ring.Node(id)
 	if !ok || !n.ready.Load() {
 		return

@@ -69,43 +69,6 @@ func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 	return forgetMarkers(ctx, n.replica, n.txn, t.Storage)
 }
 
-// keepBackups calls Options.Backup at the times in backup_at. It skips a time that passes while the node is down or
-// another backup is running.
-func (n *Node) keepBackups(ctx context.Context) {
-	failing := n.metrics.Gauge("nodedb_backup_failed", "1 if the last scheduled backup failed, otherwise 0.")
-	n.backups.register(n.metrics, n.Config.BackupPlace != "")
-	if n.Config.BackupPlace == "" {
-		return
-	}
-	if n.Backup == nil {
-		failing.Set(1)
-		n.logger.Error("backup_destination is set, but the program that embeds this node does not support scheduled backups")
-		return
-	}
-	looked := time.Now()
-	step := func(ctx context.Context, run *background.Run) error {
-		now := time.Now()
-		due, _ := n.cluster.Config().NextBackup(looked) // they were validated
-		if looked = now; now.Before(due) {
-			run.Skip()
-			return nil
-		}
-		summary, err := n.Backup(ctx, n.cluster.Config())
-		if looked = time.Now(); err != nil {
-			failing.Set(1)
-			n.logger.Error("scheduled backup failed", "why", err)
-			return err
-		}
-		failing.Set(0)
-		if err := n.backups.scheduled.set(time.Now()); err != nil {
-			n.logger.Warn("cannot store the time of the scheduled backup; its age will be wrong after a restart", "why", err)
-		}
-		n.logger.Info("scheduled backup completed", "what", summary)
-		return nil
-	}
-	background.Loop(ctx, background.Job{Name: "backup", Pause: time.Second, Step: step}) // the times may change, and so may the clock
-}
-
 // exportTraces sends traced requests to a collector, if one is set. REQUIRES: the client ports are not open yet.
 func (n *Node) exportTraces(life context.Context) {
 	c := n.Config

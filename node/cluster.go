@@ -51,6 +51,7 @@ type cluster struct {
 	log           *metalog.Log
 	transport     rpc.Transport
 	peers         *peers.Client
+	health        peers.Health
 	clock         *clock.HLC
 	coordinator   *coordinator.Coordinator
 	txn           *txn.Coordinator
@@ -163,13 +164,13 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 	if ch, err = c.beforeUniqueIndex(ch); err != nil {
 		return schema.Target{}, "", err
 	}
-	st, target, err := c.ProposeSchema(ctx, ch)
+	st, target, err := c.proposeWhileHealthy(ctx, ch)
 	if err != nil {
 		return schema.Target{}, "", unavailableVoters(err)
 	}
 	wait, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
-	slow, down := c.agree(wait, st)
+	slow, down := c.agree(wait, st, len(doomed) > 0)
 	warning = strings.TrimSpace(disagreement(effectOf(ch, doomed), slow, down) + " " + standbyWarning(st.Ring, doomed))
 	if unfinished != nil {
 		warning = strings.TrimSpace(fmt.Sprintf("%s Transactions that were in progress may still commit on other tables (%v).",
@@ -221,8 +222,8 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 }
 
 // agree waits until the live, awaited members have applied a state's epoch. It gives the addresses of those that have not, and of those that are not asked because they are
-// believed down.
-func (c *cluster) agree(ctx context.Context, st *metalog.State) (slow, down []string) {
+// believed down. It waits for an unhealthy member only if the change destroys data.
+func (c *cluster) agree(ctx context.Context, st *metalog.State, destroys bool) (slow, down []string) {
 	var all sync.WaitGroup
 	failed := make([]bool, len(st.Members))
 	for i := range st.Members {
@@ -231,6 +232,8 @@ func (c *cluster) agree(ctx context.Context, st *metalog.State) (slow, down []st
 		case n.ID == c.self, !st.Ring.Awaited(n):
 		case !c.Alive(n.ID):
 			down = append(down, n.Address)
+		case c.Unhealthy(n.ID) && !destroys:
+			failed[i] = true
 		default:
 			all.Add(1)
 			c.AskApplied(ctx, n, st.Epoch, func(err error) {
@@ -287,6 +290,9 @@ func (c *cluster) Traces() *trace.Recorder { return c.traces }
 
 // Timestamp stamps a write, µs. The timestamp is tentative until the coordinator sends the write.
 func (c *cluster) Timestamp() int64 { return c.clock.Tentative() }
+
+// TimestampsAheadUntil is when the wall clock will have caught up with Timestamp, µs; 0 unless it was set back.
+func (c *cluster) TimestampsAheadUntil() int64 { return c.clock.AheadUntil() }
 
 // Seconds is now for TTLs.
 func (c *cluster) Seconds() int64 { return c.clock.Seconds() }

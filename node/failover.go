@@ -9,8 +9,8 @@ func openFailover(n *Node) *failover.Watcher {
 	n.metrics.GaugeFunc("nodedb_members_diverged", "Nodes whose metadata has diverged from this node's. Above 0 means split brain.",
 		func() float64 { return float64(len(n.log.Diverged())) })
 	return &failover.Watcher{
-		Manager: &failover.Manager{Log: n.log, Logger: n.logger},
-		Self:    n.cluster.self, Cluster: n.cluster, Transport: n.transport, Peers: n.peers,
+		Manager:   &failover.Manager{Self: n.cluster.self, Log: n.log, Logger: n.logger, Cluster: n.cluster},
+		Transport: n.transport, Peers: n.peers,
 		Enabled: func() bool { return n.cluster.Config().AutoFailover },
 	}
 }

@@ -6,13 +6,14 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Keys in the system key space; packages topology and peers have more. Only append to this list: they are on disk.
 const (
-	keyHostID  = "node/host_id"
+	keyHostID  = admin.KeyHostID
 	keyCeiling = "node/clock_ceiling"
 	keyPeers   = "gossip/peers"
 

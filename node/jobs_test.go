@@ -22,11 +22,11 @@ import (
 func TestJobsAreListed(t *testing.T) {
 	n := startAlone(t)
 	missing := strings.Fields(`auto_failover batchlog_replay blob_reclaim datacenter_status deadlock_detection dynamodb_expiry lock_renewal
-		global_index_sweep hint_delivery
+		disk_probe global_index_sweep health_check hint_delivery
 		index_build index_sweep memory_table_refill paxos_purge recompression repair s3_garbage_collection
 		schema_change_recovery series_compaction series_retention snapshot_expiry span_balancing table_drop
 		table_seal table_transition tombstone_purge tombstone_purge_rounds topology transaction_recovery
-		unique_index_sweep vector_index_build`)
+		unique_index_sweep vector_index_build healing rebuild scheduled_scrub`)
 	for tick, began := time.Tick(time.Millisecond), time.Now(); len(missing) > 0; <-tick {
 		for _, j := range n.jobs.Jobs() {
 			missing = slices.DeleteFunc(missing, func(name string) bool { return name == j.Name })

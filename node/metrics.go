@@ -69,16 +69,26 @@ func (n *Node) measure() {
 		}
 		return float64(sum)
 	})
+	measureClockAndVersions(n)
+}
+
+func measureClockAndVersions(n *Node) {
 	n.metrics.GaugeFunc("nodedb_clock_doubt", "1 while the node ignores a jump of the machine's wall clock, otherwise 0.", func() float64 {
 		return oneIf(n.clock.Doubt() != nil)
 	})
 	n.metrics.GaugeFunc("nodedb_clock_distrust", "1 while the node refuses writes because its clock differs from the other nodes' clocks, otherwise 0.", func() float64 {
 		return oneIf(n.clock.Trusted() != nil)
 	})
+	n.metrics.GaugeFunc("nodedb_clock_timestamps_ahead_seconds",
+		"How far the node's timestamps are ahead of its clock since a clock was set back, otherwise 0.",
+		func() float64 { return float64(max(0, n.clock.AheadUntil()-n.clock.Time())) / 1e6 })
 	n.metrics.GaugeFunc("nodedb_cluster_version", "Internode protocol version that all nodes support, or 0 until all have reached version 10.", func() float64 {
 		return float64(n.cluster.protocolVersion())
 	})
 	n.metrics.GaugeFunc("nodedb_protocol_version", "Internode protocol version of this node's release.", func() float64 { return rpc.Version })
+	n.metrics.GaugeFunc("nodedb_upgrade_held", "1 while the upgrade to this node's release is held, otherwise 0.", func() float64 {
+		return oneIf(n.log.UpgradeHeld())
+	})
 	n.metrics.GaugeFunc("nodedb_metadata_epoch", "Number of the newest metadata log entry that this node has applied.", func() float64 { return float64(n.cluster.View().Epoch) })
 }
 

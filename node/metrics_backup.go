@@ -11,7 +11,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// The values of keyLastBackup and keyLastFullBackup:
+const keyBackupsEnabled = "node/backups_enabled"
+
+// The values of keyLastBackup, keyLastFullBackup and keyBackupsEnabled:
 //
 //	| version u8 = 1 | Unix seconds i64, big-endian |
 const (
@@ -23,13 +25,15 @@ const (
 type backupTimes struct {
 	scheduled lastBackup // one that this node ran
 	full      lastBackup // one of all tables that included this node, whoever ran it
+	enabled   lastBackup // no backup, but the first start with backup_destination
 }
 
 // open reads the stored times. One that cannot be read counts as none.
 func (b *backupTimes) open(store *storage.Engine) error {
 	b.scheduled.store, b.scheduled.key = store, keyLastBackup
 	b.full.store, b.full.key = store, keyLastFullBackup
-	return errors.Join(b.scheduled.load(), b.full.load())
+	b.enabled.store, b.enabled.key = store, keyBackupsEnabled
+	return errors.Join(b.scheduled.load(), b.full.load(), b.enabled.load())
 }
 
 // lastBackup is the time of a backup. It is stored, since otherwise each restart would make an old backup look recent.

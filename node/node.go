@@ -37,6 +37,7 @@ import (
 	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/maintenance/failover"
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
+	"github.com/nodedb/nodedb/node/maintenance/healing"
 	"github.com/nodedb/nodedb/node/maintenance/initscripts"
 	"github.com/nodedb/nodedb/node/maintenance/retention"
 	"github.com/nodedb/nodedb/node/maintenance/spans"
@@ -75,7 +76,7 @@ type Options struct {
 	Mounted bool
 	// Administrator gets the first administrator's name and password, if this node made one; nil: nobody does. Nothing else has the password.
 	Administrator func(name, password string)
-	// Fatal is called once when the node can't go on: the process must end.
+	// Fatal is called once when the node can't go on: the process must end, unless the error is ErrRestart.
 	Fatal func(error)
 	// LogLevel is the one that Logger goes by; nil: log_level can't be changed while the node runs.
 	LogLevel *slog.LevelVar
@@ -116,6 +117,8 @@ type Node struct {
 	topology    *topology.Manager
 	failover    *failover.Watcher
 	handoff     *handoff.Deliverer
+	directory   *healing.Directory
+	healer      *healing.Healer
 	admin       *admin.API
 	security    *security.Guard
 	cluster     *cluster
@@ -148,11 +151,33 @@ func (o Options) withDefaults() Options {
 
 // Start opens the node's data, founds or joins its cluster, and opens the doors. It returns once requests are answered, or with the reason why not;
 // then nothing is left running. ctx bounds the start (waiting for other founders, too), not the node's life.
-func Start(ctx context.Context, o Options) (_ *Node, err error) {
+// After ErrRestart, it first heals the store.
+func Start(ctx context.Context, o Options) (*Node, error) {
 	o = o.withDefaults()
-	n := &Node{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), skew: peers.NewClockWatcher(o.Logger)}
+	dir := healing.OpenDirectory(o.FS, o.Config, o.Host.Wall, o.Logger)
+	if err := dir.CheckLimit(); err != nil {
+		return nil, err
+	}
+	if !dir.Damaged() {
+		n, err := start(ctx, newNode(o, dir))
+		return n, dir.Stopping(err)
+	}
+	if err := errors.Join(healStore(ctx, o, dir), dir.Checked()); err != nil {
+		return nil, err
+	}
+	return start(ctx, newNode(o, dir))
+}
+
+func newNode(o Options, dir *healing.Directory) *Node {
+	o.Config = dir.Settings()
+	n := &Node{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), skew: peers.NewClockWatcher(o.Logger), directory: dir}
 	n.files = resources.ShareFiles(n.logger, n.metrics)
 	n.jobs, n.started = newRunner(n.metrics, n.Config), time.Now()
+	return n
+}
+
+// start is Start on a store that is not known to be damaged.
+func start(ctx context.Context, n *Node) (_ *Node, err error) {
 	life := n.jobs.Context()
 	defer func() {
 		if err != nil {
@@ -198,6 +223,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	} {
 		n.jobs.Go(func() { run(life) })
 	}
+	n.healer.Start(n.jobs)
 	goWriters(life, n, n.batches.Run, n.forgetRounds)
 	if restarted {
 		n.catchUp(ctx)
@@ -211,12 +237,12 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	goWriters(life, n, n.retention.Load().Run, func(ctx context.Context) { collectObjects(ctx, n) }) // they run statements
-	n.jobs.Go(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.Alive, n.logger) })
+	n.jobs.Go(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.healthy, n.logger) })
 	if n.security.RequiresLogin() {
 		n.jobs.Go(func() { n.security.EnsureAdministrator(life) })
 	}
 	n.ready.Store(true)
-	return n, nil
+	return awaitSnapshots(ctx, n)
 }
 
 // catchUpTimeout is how long a node that restarts asks for what was decided meanwhile before it opens its doors anyway: without a majority of the
@@ -249,7 +275,7 @@ func (n *Node) fatal(err error) {
 		if !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) {
 			n.logger.Error("fatal error; the node is stopping", "why", err)
 		}
-		n.Fatal(err)
+		n.Fatal(n.directory.Stopping(err))
 	})
 }
 

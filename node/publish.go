@@ -65,6 +65,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	n.notify(before, st, target)
 	n.notifyMoved(before.Ring, st)
 	if before.Ring.Epoch() != st.RingEpoch {
+		n.directory.MembersChanged()
 		n.topology.RingChanged(st, st.Epoch == before.Epoch+1)
 	} else if len(before.Catalog.Keyspaces) != len(st.Catalog.Keyspaces) {
 		n.topology.KeyspacesChanged()

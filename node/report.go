@@ -44,11 +44,14 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.Schema = n.cluster.Catalog().Version(n.cluster.protocolVersion())
 	v.Release, v.OpenFiles, v.Memory = n.Release, int64(resources.OpenFileLimit()), storage.MemoryBytes()
 	v.DiskFull, v.ClockRefused = n.engine.Room() != nil, n.clock.Trusted() != nil
+	v.TimestampsAhead = n.clock.AheadUntil()
 	_, v.CompactionDebt = n.engine.Backlog()
 	v.BuiltViews = n.cluster.ownBuiltViews()
 	v.Hot, v.Ends = n.hot.Relieved(doctor.MaxHot), n.coordinator.WrittenEnds(doctor.MaxHot)
 	v.Tablespaces = n.engine.Tablespaces()
 	v.MoveWaits = n.topology.WaitsFor()
+	v.Damage = n.healer.Vitals()
+	v.Damage.RebuildWaits = n.topology.RebuildWaitsFor()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {
 		if s.Expires.IsZero() && time.Since(s.Taken) > doctor.OldSnapshot {

@@ -13,7 +13,7 @@ func openRetention(n *Node) {
 	rollups := &retention.Summariser{Engine: n.Engine, Log: n.log, Now: n.Host.Wall}
 	n.retention.Store(retention.New(retention.Options{
 		BeforeDrop: rollups.BeforeDrop, Ending: rollups.Ending, HasRows: rollups.HasRows,
-		Self: n.cluster.self, Log: n.log, Alive: n.cluster.Alive, Interval: purger.Interval, Logger: n.logger, Metrics: n.metrics,
+		Self: n.cluster.self, Log: n.log, Alive: n.cluster.healthy, Interval: purger.Interval, Logger: n.logger, Metrics: n.metrics,
 		Now: func() (time.Time, error) { return time.UnixMicro(purger.SteadyTime()), n.clock.Trusted() },
 	}))
 }

@@ -82,6 +82,7 @@ var who = map[string]string{
 	"ringPlan": "logins", "planRecovery": "logins", "repairStatus": "logins", "tables": "logins", "history": "logins", "token": "logins",
 	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers", "scrub": "superusers", "hot": "superusers",
 	"tablespaces": "superusers", "planFailover": "logins", "failover": "superusers", "failback": "superusers",
+	"holdUpgrade": "superusers", "finishUpgrade": "superusers",
 }
 
 // TestWhoMayUseHTTP asks every route that the API's own description has, as nobody and as a role without any permission.

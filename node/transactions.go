@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -29,10 +30,10 @@ func (c *cluster) TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn
 }
 
 // AwaitOpenWrites waits for the writes to some transactional tables that are being committed. Older releases cannot
-// report theirs, so it does nothing until all nodes are upgraded.
-func (c *cluster) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error {
+// report theirs, so it does nothing until all nodes are upgraded. Later scans must use the returned context.
+func (c *cluster) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) (context.Context, error) {
 	if c.protocolVersion() < rpc.VerbOpenWrites.Since() {
-		return nil
+		return ctx, nil
 	}
 	return c.txn.AwaitOpenWrites(ctx, tables)
 }
@@ -56,9 +57,12 @@ func (c *cluster) finishTransactions(ctx context.Context, tables []*schema.Table
 	return c.txn.FinishTransactions(ctx, doomed)
 }
 
+var findVotes = fault.New("node/find-votes")
+
 // watchVotes recovers the transactions whose votes stay open on this node, also those from before its start.
 func watchVotes(ctx context.Context, n *Node) {
 	n.jobs.Go(func() { n.replica.WatchVotes(ctx, n.txn.Recover) })
+	_ = findVotes.Hit() // a test can only delay the search
 	for _, t := range n.cluster.Catalog().Stored() {
 		if !replica.RecoversWrites(t) {
 			continue

@@ -66,8 +66,10 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		Ring:           func(context.Context) (ringstatus.Ring, error) { return n.Status(), nil },
 		Ready: func() error {
 			switch {
-			case !n.ready.Load():
+			case !n.ready.Load(), !snapshotsWork(n):
 				return admin.ErrStarting
+			case n.cluster.Unhealthy(n.cluster.self):
+				return errUnhealthy
 			case n.clock.Trusted() != nil:
 				return errClock
 			case n.Refilling() && !n.topology.RefillBlocked():

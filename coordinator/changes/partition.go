@@ -68,10 +68,15 @@ func (o *Options) openPartition(s replica.Stream) (*partition, error) {
 	return p, nil
 }
 
-// publisher returns the first live replica of the partition, or nil.
+// publisher returns the first healthy replica of the partition, or else the first live one, or nil.
 func (p *partition) publisher() *vnodes.Node {
 	place, _, _ := p.view.PlacementOf(p.hidden)
-	return p.view.Ring.Leader(place.Replicas(p.token, nil).All(), p.c.Cluster.Alive)
+	replicas, cluster := place.Replicas(p.token, nil).All(), p.c.Cluster
+	healthy := func(id vnodes.HostID) bool { return cluster.Alive(id) && !cluster.Unhealthy(id) }
+	if n := p.view.Ring.Leader(replicas, healthy); n != nil && p.view.Ring.Awaited(n) {
+		return n
+	}
+	return p.view.Ring.Leader(replicas, cluster.Alive)
 }
 
 func (p *partition) spec() storage.ReadSpec {

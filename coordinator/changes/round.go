@@ -67,7 +67,7 @@ func (s *Service) lagging(now int64) int64 {
 func (r *round) gather(ctx context.Context, patience time.Duration) error {
 	ask := r.request(stepClose)
 	ask.Watermark, ask.Bound = r.head.Watermark.lastID(), r.s.lagging(ask.Clock)
-	closed, err := r.askQuorums(ctx, r.liveReplicas(), ask, patience)
+	closed, err := r.askQuorums(ctx, r.preferHealthy(r.liveReplicas()), ask, patience)
 	if err != nil {
 		return err
 	}
@@ -122,6 +122,16 @@ func (r *round) liveReplicas() (nodes []*vnodes.Node) {
 		add(self)
 	}
 	return nodes
+}
+
+// preferHealthy leaves out the unhealthy nodes, unless a quorum requires one of them.
+func (r *round) preferHealthy(nodes []*vnodes.Node) []*vnodes.Node {
+	healthy := slices.DeleteFunc(slices.Clone(nodes), func(n *vnodes.Node) bool { return r.c.Cluster.Unhealthy(n.ID) })
+	lacksQuorum := func(set *vnodes.Replicas) bool { return !r.isQuorum(set, healthy) }
+	if len(healthy) == len(nodes) || slices.ContainsFunc(r.replicaSets(), lacksQuorum) {
+		return nodes
+	}
+	return healthy
 }
 
 // isQuorum reports whether some nodes include a quorum of a range's old replicas and one of its new replicas.

@@ -49,8 +49,8 @@ func (l *Averages) Observe(id vnodes.HostID, took time.Duration) {
 	a.Store(old + (took.Microseconds()-old)/latencyWeight)
 }
 
-// Order sorts replicas best first: oneself, unless it is much slower, then by latency, and last those behind a broken
-// link. Now and then it shuffles the replicas that are about equally far.
+// Order sorts replicas best first: oneself, unless it is much slower, then by latency, then the unhealthy ones, and
+// last those behind a broken link. Now and then it shuffles the replicas that are about equally far.
 func (l *Averages) Order(nodes []*vnodes.Node, random func(n int) int) {
 	if len(nodes) < 2 {
 		return
@@ -66,7 +66,7 @@ func (l *Averages) Order(nodes []*vnodes.Node, random func(n int) int) {
 	l.NearestFirst(nodes)
 }
 
-// NearestFirst is Order by the links alone. Replicas that are about equally far keep their order.
+// NearestFirst is Order by links and health alone. Replicas that are about equally far keep their order.
 func (l *Averages) NearestFirst(nodes []*vnodes.Node) {
 	l.sort(nodes, func(n *vnodes.Node) time.Duration { return (l.Links.Distance(n) + equallyFar - 1).Truncate(equallyFar) })
 }
@@ -87,6 +87,8 @@ func (l *Averages) sort(nodes []*vnodes.Node, costOf func(*vnodes.Node) time.Dur
 		cost := costOf(n)
 		if l.Links.Broken(n.ID) {
 			cost += time.Hour
+		} else if l.Links.Health.Unhealthy(n.ID) {
+			cost += time.Hour / 2
 		}
 		for costs = append(costs, cost); i > 0 && costs[i-1] > cost; i-- {
 			nodes[i], costs[i] = nodes[i-1], costs[i-1]

@@ -17,6 +17,8 @@ type Links struct {
 	Self    vnodes.HostID
 	DC      string
 	Network Network
+	// Health is required for ordering replicas.
+	Health interface{ Unhealthy(vnodes.HostID) bool }
 }
 
 // minDistance keeps a node of another datacenter behind the local ones until its delay is measured.

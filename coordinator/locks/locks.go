@@ -176,8 +176,9 @@ const sharedFor = time.Minute
 // NoteConflict says that a transaction has failed on a table although it had its locks.
 func (s *Service) NoteConflict(table row.StorageID) { s.shared.Store(table, time.Now()) }
 
-// hostOfRow returns the first usable replica of a row: in this datacenter, or else of all. It may return nil.
-func (s *Service) hostOfRow(l *Lock, everywhere bool) *vnodes.Node {
+// hostOfRow returns the first usable replica of a row: in this datacenter, or else of all. An unhealthy replica comes
+// last. It may return nil.
+func (s *Service) hostOfRow(l *Lock, everywhere bool) (host *vnodes.Node) {
 	place, _, ok := s.Cluster.View().PlacementOf(l.table)
 	if !ok {
 		return nil
@@ -188,10 +189,13 @@ func (s *Service) hostOfRow(l *Lock, everywhere bool) *vnodes.Node {
 	}
 	for _, n := range owners.Datacenters().Counted(owners.Old) {
 		if (everywhere || n.DC == s.DC) && s.usable(n) {
-			return n
+			if !s.Cluster.Unhealthy(n.ID) {
+				return n
+			}
+			host = cmp.Or(host, n)
 		}
 	}
-	return nil
+	return host
 }
 
 // Shared reports whether the row locks of a table reach across datacenters.

@@ -414,6 +414,10 @@ func (o *Owner) upkeep() (parts []*part) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, g := range o.grants {
+		// A session that waits for a hung disk must not keep rows from the others. COMMIT validates them anyway.
+		if len(g.names) > 0 && g.names[0][0] == kindRow && o.s.Cluster.Unhealthy(o.s.Self) {
+			continue
+		}
 		var gone []*part
 		g.parts = slices.DeleteFunc(g.parts, func(p *part) bool {
 			forgotten := p.forgotten.Load() && len(g.names) > 0

@@ -42,13 +42,14 @@ type testCluster struct {
 
 	mu struct {
 		sync.Mutex
-		dead   map[vnodes.HostID]bool        // believed dead by all
-		drop   func(from, to, verb int) bool // messages that get lost; nodes from 0
-		sent   map[string]int                // messages by verb and receiver
-		wait   func(to int) time.Duration    // latency
-		mute   func(from, to, verb int) bool // requests that are run, and whose connection ends before the answer
-		copy   func(from, to, verb int) bool // requests that come twice
-		broken func(from, to int) bool       // links that are known not to work
+		unhealthy vnodes.HostID
+		dead      map[vnodes.HostID]bool        // believed dead by all
+		drop      func(from, to, verb int) bool // messages that get lost; nodes from 0
+		sent      map[string]int                // messages by verb and receiver
+		wait      func(to int) time.Duration    // latency
+		mute      func(from, to, verb int) bool // requests that are run, and whose connection ends before the answer
+		copy      func(from, to, verb int) bool // requests that come twice
+		broken    func(from, to int) bool       // links that are known not to work
 	}
 }
 
@@ -188,6 +189,12 @@ func (m *testNode) Alive(id vnodes.HostID) bool {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
 	return !m.c.mu.dead[id]
+}
+
+func (m *testNode) Unhealthy(id vnodes.HostID) bool {
+	m.c.mu.Lock()
+	defer m.c.mu.Unlock()
+	return m.c.mu.unhealthy == id
 }
 
 func (m *testNode) Peer(n *vnodes.Node) rpc.Peer { return rpc.Peer{ID: n.ID, Addr: n.Address} }

@@ -39,6 +39,7 @@ type pins struct {
 	promises map[string]promise // by partition
 	sweepAt  int                // the number of promises at which the abandoned ones are removed
 	ready    bool               // the open votes on disk were found
+	allowed  chan struct{}      // closed when ready is set
 	closed   bool
 	cutting  sync.WaitGroup
 }
@@ -214,8 +215,14 @@ func (ps *pins) close() {
 func (r *Replica) AllowPins() {
 	r.pins.mu.Lock()
 	defer r.pins.mu.Unlock()
+	if !r.pins.ready {
+		close(r.pins.allowed)
+	}
 	r.pins.ready = true
 }
+
+// PinsAllowed returns a channel that AllowPins closes.
+func (r *Replica) PinsAllowed() <-chan struct{} { return r.pins.allowed }
 
 // Pins is the number of snapshots that this replica has a part of.
 func (r *Replica) Pins() int {

@@ -55,7 +55,8 @@ type Options struct {
 	Admission *view.Admission
 	// Pending reports whether a memory table's rows are not back yet after a restart: its reads are refused. nil: never.
 	Pending func(row.StorageID) bool
-	// Lost reports whether a read asks for damaged rows that are not rebuilt yet: it is refused by ErrLost. nil: never.
+	// Lost reports whether a read asks for damaged rows that are not rebuilt yet. Store refuses such reads by itself, and
+	// Readable does for caches. nil: never.
 	Lost func(*storage.ReadSpec) bool
 	// QueuedBytes bounds the mutations that wait for the store; default, and at most, 128 MiB.
 	QueuedBytes int
@@ -126,6 +127,7 @@ func New(o Options) *Replica {
 	r.shards.Store(o.Incarnation)
 	r.open.init(o.Self, o.Cluster)
 	r.pins.byID, r.pins.promises = map[message.SnapshotID]*pin{}, map[string]promise{}
+	r.pins.allowed = make(chan struct{})
 	r.Outbox = Outbox{
 		store: o.Store, cluster: o.Cluster, clock: o.Clock, loadRound: r.loadRound, arrived: make(chan struct{}, 1),
 	}
@@ -153,6 +155,7 @@ func (r *Replica) Register(t rpc.Transport) {
 	t.Handle(rpc.VerbWrite, r.handleWrite)
 	t.Handle(rpc.VerbPoints, r.handlePoints)
 	t.Handle(rpc.VerbRead, r.handleRead)
+	t.Handle(rpc.VerbReadRemains, r.handleRead)
 	t.Handle(rpc.VerbLease, r.handleRead)
 	t.Handle(rpc.VerbPaxosPrepare, r.handlePrepare)
 	t.Handle(rpc.VerbPaxosAccept, r.handleAccept)
@@ -186,6 +189,7 @@ func (r *Replica) handleRead(in *rpc.Inbound) {
 		return
 	}
 	m.Trace = r.collect(in, "READ")
+	m.Spec.Remains = in.Verb == rpc.VerbReadRemains
 	if in.Verb == rpc.VerbLease {
 		m.Holder = new(in.From)
 	}
@@ -475,16 +479,13 @@ func readReply(m *message.ReadMessage, page []byte, err error) (*message.ReadRep
 }
 
 // ErrLost refuses a read: see Options.Lost.
-var ErrLost = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica is rebuilding damaged rows"}
+var ErrLost = &rpc.RemoteError{Code: rpc.CodeDamaged, Message: "the replica is rebuilding damaged rows"}
 
 // answersReads checks that a read was sent under a ring as new as this node's, and that what it asks for is here.
 func (r *Replica) answersReads(ring uint64, spec *storage.ReadSpec) error {
 	if r.Pending != nil && r.Pending(spec.Storage) {
 		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and is still reloading the " +
 			"memory table's rows"}
-	}
-	if r.Lost != nil && r.Lost(spec) {
-		return ErrLost
 	}
 	if view := r.Cluster.View(); view.Ring.Epoch() > ring {
 		return r.notOwner(view)
@@ -501,6 +502,10 @@ func asRemote(err error) error {
 	switch {
 	case errors.As(err, &re):
 		return re
+	case errors.Is(err, storage.ErrLost):
+		return ErrLost
+	case errors.Is(err, storage.ErrDamaged):
+		return &rpc.RemoteError{Code: rpc.CodeDamaged, Message: err.Error()}
 	case errors.Is(err, storage.ErrDropped):
 		return &rpc.RemoteError{Code: rpc.CodeDropped, Message: err.Error()}
 	case errors.Is(err, storage.ErrDiskFull):

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (
@@ -28,11 +29,44 @@ const (
 //
 // A write that was decided before the call is accepted on a quorum. Each of those replicas then has its rows, or knows
 // that a quorum has them. So a later scan at QUORUM sees all of the write.
+//
+// Unhealthy nodes are not waited for if the others have a quorum of every range. The scan must not count them then, so
+// it has to use the returned context.
 // REQUIRES: the cluster version covers rpc.VerbOpenWrites.
-func (c *Coordinator) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error {
+func (c *Coordinator) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) (context.Context, error) {
+	spared := c.dispensable(tables)
+	return coordinator.WithoutReplicas(ctx, spared), c.awaitOpenWrites(ctx, tables, spared)
+}
+
+// dispensable returns the unhealthy nodes, or nil if a quorum of some tables requires one of them.
+func (c *Coordinator) dispensable(tables []row.StorageID) (unhealthy []vnodes.HostID) {
+	rest := coordinator.Snapshot{View: c.Cluster.View()}
+	for _, n := range rest.View.Ring.Nodes() {
+		if c.Cluster.Unhealthy(n.ID) {
+			unhealthy = append(unhealthy, n.ID)
+		} else if c.Reachable(n.ID) {
+			rest.Nodes = append(rest.Nodes, n.ID)
+		}
+	}
+	for _, id := range tables {
+		t, ok := rest.View.Catalog.TableByStorage(id)
+		if !ok || unhealthy == nil {
+			return nil
+		}
+		if all, _ := rest.Coverage([]*schema.Table{t}, c.DC); !all {
+			return nil
+		}
+	}
+	return unhealthy
+}
+
+func (c *Coordinator) awaitOpenWrites(ctx context.Context, tables []row.StorageID, spared []vnodes.HostID) error {
 	limited, cancel := context.WithTimeout(ctx, c.core.Timeouts().Range)
 	defer cancel()
 	err := eachAtOnce(countingFor(c.Cluster.View(), tables), func(n *vnodes.Node) error {
+		if slices.Contains(spared, n.ID) {
+			return nil
+		}
 		return c.awaitOpenWritesOn(limited, n, tables)
 	})
 	if err != nil && ctx.Err() == nil {
@@ -59,7 +93,7 @@ func (c *Coordinator) AwaitOverlap(ctx context.Context, table row.StorageID) err
 	if len(c.Cluster.View().Ring.Datacenters()) == 0 {
 		return nil
 	}
-	return c.AwaitOpenWrites(ctx, []row.StorageID{table})
+	return c.awaitOpenWrites(ctx, []row.StorageID{table}, nil)
 }
 
 func (c *Coordinator) awaitOpenWritesOn(ctx context.Context, n *vnodes.Node, tables []row.StorageID) error {

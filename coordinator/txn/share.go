@@ -35,7 +35,7 @@ var errShare = errors.New("the lightweight transaction continues on another node
 
 var errNotAGuest = &rpc.RemoteError{Code: rpc.CodeExpired, Message: "the lightweight transaction no longer awaits this round"}
 
-// hostOf returns the first reachable replica in this datacenter, or nil if the request has to run here.
+// hostOf returns the first healthy replica in this datacenter, or nil if the request has to run here.
 func (c *Coordinator) hostOf(r *ConditionalRequest, distance time.Duration) *vnodes.Node {
 	if distance < minFar || !r.shares(r) || r.Extra > 0 || r.Trace != [16]byte{} {
 		return nil
@@ -44,7 +44,7 @@ func (c *Coordinator) hostOf(r *ConditionalRequest, distance time.Duration) *vno
 		switch {
 		case n.ID == c.Self:
 			return nil
-		case n.DC == c.DC && c.Reachable(n.ID):
+		case n.DC == c.DC && c.Reachable(n.ID) && !c.Cluster.Unhealthy(n.ID):
 			return n
 		}
 	}

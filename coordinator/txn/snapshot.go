@@ -55,7 +55,8 @@ type Snapshot struct {
 }
 
 // TakeSnapshot returns a snapshot that has every transaction that was acknowledged before the call. The caller must
-// release it. It lacks the ranges of which no quorum answers in time. The only errors are those of ctx and of Pinned.
+// release it. It lacks the ranges of which no quorum answers in time. The only errors are those of ctx, of Pinned
+// and of followForSnapshot.
 // REQUIRES: the cluster version covers rpc.VerbSnapshot.
 func (c *Coordinator) TakeSnapshot(ctx context.Context, r SnapshotRequest) (*Snapshot, error) {
 	for giveUp := time.Now().Add(c.core.Timeouts().Range); ; {
@@ -77,8 +78,25 @@ func (c *Coordinator) TakeSnapshot(ctx context.Context, r SnapshotRequest) (*Sna
 		if !ok {
 			return nil, err
 		}
-		_ = (&proposer{c: c, ctx: ctx}).follow(moved) // if it fails, so does the next attempt, until giveUp
+		if err := c.followForSnapshot(ctx, moved); err != nil {
+			return nil, err
+		}
 	}
+}
+
+// followForSnapshot applies a replica's newer metadata. It fails only on an unhealthy node, which may be unable to store
+// that. On any other node the next attempt tries again.
+func (c *Coordinator) followForSnapshot(ctx context.Context, moved *ringMoved) error {
+	if !c.Cluster.Unhealthy(c.Self) {
+		_ = (&proposer{c: c, ctx: ctx}).follow(moved)
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stragglerPatience)
+	defer cancel()
+	if _ = (&proposer{c: c, ctx: ctx}).follow(moved); c.Cluster.View().Epoch < moved.epoch {
+		return &coordinator.Overloaded{What: "this node's disk is too slow to store the current schema; connect to another node"}
+	}
+	return nil
 }
 
 // newSnapshot returns a snapshot whose Nodes are those that will be asked.
@@ -185,10 +203,12 @@ func (s *Snapshot) step(ctx context.Context, r *SnapshotRequest, m *message.Snap
 	if len(answers) < len(to) {
 		patience = time.After(stragglerPatience + 2*distance)
 	}
-	for waiting := len(to); waiting > 0; {
+	healthy := func(n *vnodes.Node) bool { return !s.c.Cluster.Unhealthy(n.ID) }
+	for len(to) > 0 {
 		select {
 		case a := <-answers:
-			if waiting--; a.err == nil {
+			to = slices.DeleteFunc(to, func(n *vnodes.Node) bool { return n == a.from })
+			if a.err == nil {
 				s.Nodes, highest = append(s.Nodes, a.from.ID), max(highest, a.reply)
 			} else if epoch, ok := message.Moved(a.err); ok {
 				err = &ringMoved{a.from, epoch}
@@ -198,7 +218,7 @@ func (s *Snapshot) step(ctx context.Context, r *SnapshotRequest, m *message.Snap
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
 		}
-		if late && s.suffices(r) {
+		if len(to) > 0 && (late || !slices.ContainsFunc(to, healthy)) && s.suffices(r) {
 			break
 		}
 	}

@@ -92,6 +92,9 @@ type Cluster interface {
 	View() *View
 	// Alive reports whether a node is believed up. Lock-free.
 	Alive(vnodes.HostID) bool
+	// Unhealthy reports whether a node, which may be this one, is up but unable to serve. It is chosen last, and still
+	// counts as available and as running. Lock-free.
+	Unhealthy(vnodes.HostID) bool
 	// Peer gives a node's RPC address.
 	Peer(*vnodes.Node) rpc.Peer
 	// Await calls done once epoch is applied here, pulling it from a peer if need be, or with ctx's error. It does not block.

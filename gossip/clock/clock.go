@@ -190,6 +190,15 @@ func (c *HLC) Stamp() int64 {
 	return atLeast(&c.floor, c.last.Load()) // each timestamp is a microsecond further
 }
 
+// AheadUntil returns where timestamps stand since the wall clock was set back, µs, or 0 once it has caught up.
+func (c *HLC) AheadUntil() int64 {
+	floor := c.floor.Load()
+	if floor == 0 || c.ownTime() >= floor {
+		return 0
+	}
+	return max(floor, c.last.Load())
+}
+
 // standAt says that timestamps stand at a moment that time lies far behind: the wall clock was set back since.
 func (c *HLC) standAt(us int64) {
 	if us-c.ownTime() > c.maxSkew.Microseconds() {

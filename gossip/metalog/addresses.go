@@ -239,6 +239,7 @@ func (l *Log) greet(ctx context.Context, addresses []string) (answered []vnodes.
 	for i := range answers {
 		if h := &answers[i]; h.Cluster == own.Cluster && ctx.Err() == nil {
 			l.learnAddresses(h)
+			l.learnHold(h)
 			answered = append(answered, h.Host)
 		}
 	}

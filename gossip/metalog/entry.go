@@ -70,6 +70,10 @@ type Entry struct {
 	Upgrade byte
 	// Datacenter is what an EntryDatacenter records.
 	Datacenter vnodes.Datacenter
+
+	// byOperator marks the EntryUpgrade of HoldUpgrade or FinishUpgrade for its proposer, and is not encoded. A hold
+	// doesn't stop such an entry, and it is written even if it changes nothing.
+	byOperator bool
 }
 
 // Step is a member's in a move. Tokens are those that a joining member gets; Propose chooses them if there are none.
@@ -91,7 +95,7 @@ type Founding struct {
 // EntryVersion is the newest version of an entry, its first byte: who knows an older one stops at it, rather than take it otherwise than the others do.
 //
 //	offset  bytes  what
-//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, 10 of later kinds, 11 of a DROP with its timestamp, 12 of schema.SQLChange, 13 of a schema change of version 9, 14 of one of version 10, 15 of one of version 11, 16 of later ones and of "datacenter", the cluster version of "found" and "upgrade", else 1
+//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, 10 of later kinds, 11 of a DROP with its timestamp, 12 of schema.SQLChange, 13 of a schema change of version 9, 14 of one of version 10, 15 of one of version 11, 16 of one of version 12 and of "datacenter", 17 of later changes and kinds, the cluster version of "found" and "upgrade", else 1
 //	     1      1  kind
 //	     2     16  proposal id
 //	    18         by kind:
@@ -120,6 +124,8 @@ func (e *Entry) Version() byte {
 	switch {
 	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
 		return max(e.Upgrade, firstClusterVersion)
+	case e.Kind > EntryDatacenter, len(e.Change) > 0 && e.Change[0] > 12: // all that version 16 lacks
+		return 17
 	case e.Kind == EntryDatacenter:
 		return DatacenterVersion
 	case len(e.Change) > 0 && e.Change[0] > 11:

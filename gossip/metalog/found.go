@@ -200,6 +200,7 @@ func (l *Log) hello() *hello {
 	h := &hello{Host: l.o.Self, Address: n.Address, DC: n.DC, Rack: n.Rack, Weight: n.Weight, Name: l.o.Name, Version: l.o.Version}
 	if st := l.state.Load(); st != nil {
 		h.Cluster, h.Epoch, h.Name, h.Generation = st.ClusterID, st.Epoch, st.Name, st.Generation
+		h.Hold = l.currentHold()
 	} else if f := l.founder.Load(); f != nil {
 		h.Set, h.Bound = f.set, f.bound
 	}
@@ -220,6 +221,7 @@ func (l *Log) handleHello(in *rpc.Inbound) {
 		f.hand(heardHello{address: l.addressOf(h), hello: h})
 	}
 	l.learnAddresses(h)
+	l.learnHold(h)
 	l.noticeGeneration(h)
 	answer := l.hello()
 	if h.Peer != "" && h.Digest != answer.Digest {

@@ -36,6 +36,7 @@ type Log struct {
 	state    atomic.Pointer[State]
 	founder  atomic.Pointer[founder] // while FoundOrJoin runs
 	versions memberVersions
+	hold     upgradeHold
 	greeter  greeter
 
 	histories histories
@@ -105,7 +106,7 @@ func Open(o Options) (*Log, error) {
 	if err := l.load(); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(l.loadAddresses(), l.loadRecovery()); err != nil {
+	if err := errors.Join(l.loadAddresses(), l.loadRecovery(), l.loadHold()); err != nil {
 		return nil, err
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())

@@ -133,6 +133,7 @@ type hello struct {
 	Records []address.Record `msgpack:",omitempty"`
 
 	Generation uint64 `msgpack:",omitempty"` // from version 16 on
+	Hold       byte   `msgpack:",omitempty"` // the cluster version at which an upgrade is held; from version 17 on
 }
 
 func (h *hello) clustered() bool { return h.Cluster != [16]byte{} }

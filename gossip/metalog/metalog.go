@@ -101,6 +101,8 @@ type Options struct {
 	MaxSchema int
 	// Version is the protocol version that this node reports. Default EntryVersion; tests lower it.
 	Version byte
+	// HoldUpgrade holds the upgrade to Version, unless it has finished (hold.go).
+	HoldUpgrade bool
 	// Jitter gives a random number below n for the pauses of contending proposers; nil: made from NewID.
 	Jitter func(n int64) int64
 	Logger *slog.Logger

@@ -240,7 +240,7 @@ func (p *proposer) round(ctx context.Context, st *State) (ending, error) {
 		}
 	}
 	p.verdict = invalid
-	return p.play(ctx, st, e.Append(nil), func() bool { return invalid == nil && effect(st, next) })
+	return p.play(ctx, st, e.Append(nil), func() bool { return invalid == nil && (e.byOperator || effect(st, next)) })
 }
 
 // try returns the state that the entry would make of st. A change whose types would expand too far is refused before

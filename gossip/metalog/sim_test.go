@@ -139,6 +139,7 @@ type machine struct {
 	host    vnodes.HostID
 	name    string // cluster_name
 	version byte   // the protocol version that it reports; 0: this release's
+	holds   bool   // Options.HoldUpgrade
 	dc      string // default "dc"
 	store   *memStore
 	net     *simnet.Node
@@ -229,7 +230,7 @@ func (m *machine) on(join ...int) {
 	m.log, err = Open(Options{
 		Self: m.host, Name: m.name, Store: m.store, Transport: m.net, Book: bookAt(m.host, m.net.Addr()), Now: time.Now, NewID: m.newID,
 		Node:   vnodes.Node{ID: m.host, Address: ip(m.i), DC: cmp.Or(m.dc, "dc"), Rack: fmt.Sprint("rack", m.i%3), Weight: 4},
-		Jitter: m.jitter, MaxSchema: m.w.maxSchema, Version: m.version,
+		Jitter: m.jitter, MaxSchema: m.w.maxSchema, Version: m.version, HoldUpgrade: m.holds,
 		OnApply: func(s *State, _ schema.Target) { m.mu.Lock(); m.epochs = append(m.epochs, s.Epoch); m.mu.Unlock() },
 		Fatal:   func(error) { die() },
 	})

@@ -18,6 +18,7 @@ import (
 //	metalog/founding/<set>      this node's vote in the founding of a set (found_store.go)
 //	metalog/addresses           where the members were last reached (addresses.go)
 //	metalog/recovery            this node's vote in a recovery (recover_round.go)
+//	metalog/hold                the cluster version at which an upgrade was last held (hold.go)
 const (
 	keySnapshot    = "metalog/snapshot"
 	prefixEntry    = "metalog/entry/"
@@ -25,6 +26,7 @@ const (
 	keyAddresses   = "metalog/addresses"
 	prefixFounding = "metalog/founding/"
 	keyRecovery    = "metalog/recovery"
+	keyHold        = "metalog/hold"
 )
 
 func keyEntry(epoch uint64) string    { return fmt.Sprintf("%s%016x", prefixEntry, epoch) }

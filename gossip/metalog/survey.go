@@ -29,7 +29,10 @@ type Survey struct {
 }
 
 // Survey asks all members for their states and votes.
-func (l *Log) Survey(ctx context.Context) (*Survey, error) {
+func (l *Log) Survey(ctx context.Context) (*Survey, error) { return l.SurveyWithout(ctx, nil) }
+
+// SurveyWithout is Survey as if some datacenters were unreachable.
+func (l *Log) SurveyWithout(ctx context.Context, datacenters []string) (*Survey, error) {
 	for caughtUp := false; ; caughtUp = true {
 		st := l.state.Load()
 		if st == nil {
@@ -38,7 +41,9 @@ func (l *Log) Survey(ctx context.Context) (*Survey, error) {
 		pages := make([]page, len(st.Members))
 		var all sync.WaitGroup
 		for i := range st.Members {
-			all.Go(func() { pages[i] = l.askWhole(ctx, &st.Members[i].Node) })
+			if !slices.Contains(datacenters, st.Members[i].DC) {
+				all.Go(func() { pages[i] = l.askWhole(ctx, &st.Members[i].Node) })
+			}
 		}
 		all.Wait()
 		if err := ctx.Err(); err != nil {

@@ -21,6 +21,7 @@ import (
 //	    entry would follow, so callers of Propose need no check of their own.
 //	V2  The cluster version only rises, and a node of a lower version is not added as a member.
 //	V3  No verb newer than the cluster version is sent (rpc.Gate).
+//	V4  While an upgrade is held, only FinishUpgrade raises the cluster version (hold.go).
 //
 // Once the cluster version covers an entry, no member is asked, and it doesn't matter which members are down.
 
@@ -60,6 +61,12 @@ func (v *memberVersions) set(id vnodes.HostID, version byte) {
 	v.last[id] = version
 }
 
+func (v *memberVersions) forget() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	clear(v.last)
+}
+
 // get returns 0 for a member that has not answered since this process started.
 func (v *memberVersions) get(id vnodes.HostID) byte {
 	v.mu.Lock()
@@ -76,7 +83,7 @@ func (l *Log) ClusterVersion() byte {
 }
 
 // Require returns nil if the cluster version is at least version, and raises it first if all members allow that.
-// Otherwise the error names the members to upgrade, after what: a subject such as "Reopening a table".
+// Otherwise the error names the hold or the members to upgrade, after what: a subject such as "Reopening a table".
 // REQUIRES: version is at least rpc.FirstGatedVersion.
 func (l *Log) Require(ctx context.Context, version byte, what string) error {
 	st := l.state.Load()
@@ -93,7 +100,7 @@ func (l *Log) Require(ctx context.Context, version byte, what string) error {
 	return err
 }
 
-// keepVersion raises the cluster version to this release's as soon as all members run it.
+// keepVersion raises the cluster version to this release's as soon as all members run it, unless the upgrade is held.
 func (l *Log) keepVersion() {
 	for _, changed := l.applied(); l.state.Load() == nil; _, changed = l.applied() {
 		select {
@@ -105,8 +112,14 @@ func (l *Log) keepVersion() {
 	if l.o.Version < firstClusterVersion || l.ClusterVersion() >= l.o.Version {
 		return
 	}
+	l.adoptHold(l.currentHold()) // that of Options.HoldUpgrade
 	told := ""
 	for pause := minUpgradePause; l.sleep(l.ctx, pause); pause = min(2*pause, maxUpgradePause) {
+		if l.UpgradeHeld() {
+			l.adoptHold(l.currentHold())
+			pause = minUpgradePause // no member is asked, and the finish is logged soon after it happens
+			continue
+		}
 		err := l.Require(l.ctx, l.o.Version, "Finishing the upgrade")
 		if err == nil {
 			l.logger.Info("the upgrade is finished: all members run this release", "cluster_version", l.o.Version)
@@ -125,6 +138,8 @@ type need struct {
 	version byte
 	// skipSilent lets the change go ahead although some members have never answered.
 	skipSilent bool
+	// endsHold lets the change go ahead although the upgrade is held.
+	endsHold bool
 }
 
 // gate refuses an entry that takes st to next if a member would not understand it (V1, V2).
@@ -139,6 +154,9 @@ func (l *Log) gate(ctx context.Context, st, next *State, e *Entry) error {
 	// Topology changes are how a dead member is removed or replaced, so dead members must not block them.
 	topology := version < firstClusterVersion && (e.Kind == EntryMove || e.Kind == EntrySettle || e.Kind == EntryAddMember)
 	n := need{what: "This change", version: version, skipSilent: topology || version <= versionInUse(st.Catalog)}
+	if e.byOperator {
+		n.what, n.endsHold = "Finishing the upgrade", true
+	}
 	return l.checkMembers(ctx, n, next.Members)
 }
 
@@ -162,11 +180,12 @@ func (l *Log) checkJoiner(ctx context.Context, joiner *vnodes.Node, version byte
 // checkMembers asks the members for their versions, and judges each by its latest answer.
 func (l *Log) checkMembers(ctx context.Context, n need, members []Member) error {
 	members = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.State == vnodes.StateRemoving })
-	var asking sync.WaitGroup
-	for i := range members {
-		asking.Go(func() { l.askVersion(ctx, &members[i].Node) })
+	if l.checkHold(n) == nil {
+		l.askVersions(ctx, members) // an answer may bring a hold
 	}
-	asking.Wait()
+	if err := l.checkHold(n); err != nil {
+		return err
+	}
 	var older, silent []string
 	for i := range members {
 		switch has := l.versions.get(members[i].ID); {
@@ -189,6 +208,15 @@ func (l *Log) checkMembers(ctx context.Context, n need, members []Member) error 
 	return &versionError{message}
 }
 
+// askVersions greets all members at once, which also exchanges holds with them.
+func (l *Log) askVersions(ctx context.Context, members []Member) {
+	var asking sync.WaitGroup
+	for i := range members {
+		asking.Go(func() { l.askVersion(ctx, &members[i].Node) })
+	}
+	asking.Wait()
+}
+
 // askVersion updates what is remembered of a node's version. If the node doesn't answer, its last answer stays.
 func (l *Log) askVersion(ctx context.Context, n *vnodes.Node) {
 	if n.ID == l.o.Self {
@@ -199,6 +227,7 @@ func (l *Log) askVersion(ctx context.Context, n *vnodes.Node) {
 	if l.call(ctx, l.peer(n), rpc.VerbHello, callTimeout, encode(l.hello()), &h) != nil {
 		return
 	}
+	l.learnHold(&h)
 	if h.Version > 0 {
 		l.versions.set(n.ID, h.Version)
 		return

@@ -7,8 +7,9 @@ import (
 
 // Protocol versions. They also number the formats of metadata entries (gossip/metalog/version.go).
 const (
-	// Version is the protocol version of this release.
-	Version = 16
+	// Version is the protocol version of this release. Features compare the cluster version with a constant of their
+	// own, because this one rises with each release.
+	Version = 17
 	// FirstGatedVersion is the first version whose verbs wait for the cluster version. An older verb is always sent,
 	// and a node that lacks it answers CodeNoHandler.
 	FirstGatedVersion = 10
@@ -26,6 +27,7 @@ var lastVerbs = []struct {
 	{13, VerbBundle},
 	{14, VerbBundle},
 	{15, VerbRevoke},
+	{16, VerbSnapshot},
 }
 
 // Since is the protocol version that a node needs to serve the verb.

@@ -15,6 +15,9 @@ func TestNewVerbsWaitForTheClusterVersion(t *testing.T) {
 		{VerbIngest, 0, true},
 		{VerbIngest + 1, 0, false},
 		{VerbIngest + 1, Version, true},
+		{VerbSnapshot, 15, false},
+		{VerbSnapshot, 16, true},
+		{VerbSnapshot + 1, 16, false},
 		{255, Version - 1, false},
 	} {
 		var ended error

@@ -103,6 +103,8 @@ const (
 	VerbLocks
 	// VerbSnapshot pins, cuts, renews and releases a snapshot of transactional tables.
 	VerbSnapshot
+	// VerbReadRemains is VerbRead for the rows that a replica still has of a damaged range.
+	VerbReadRemains
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.
@@ -158,6 +160,8 @@ const (
 	CodeOtherLife
 	// CodeNoPayload: the payload of a forwarded request did not arrive; the request was not run.
 	CodeNoPayload
+	// CodeDamaged: the rows are damaged on this replica, which is healing them; the request changed nothing.
+	CodeDamaged
 )
 
 // RemoteError is a handler's failure as the caller sees it.

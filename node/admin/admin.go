@@ -131,6 +131,7 @@ func (a *API) Routes() []httpapi.Extra {
 	routes := append(append(a.adminRoutes(), a.operatorRoutes()...), a.historyRoute())
 	routes = append(routes, a.logRoutes()...)
 	routes = append(routes, failoverRoutes(a.Failover)...)
+	routes = append(routes, upgradeRoutes(a.Log)...)
 	for i := range routes {
 		if x := &routes[i]; a.ReadOnly != "" && x.Method != http.MethodGet && x.ID != "cancelQuery" {
 			x.Handler = func(w http.ResponseWriter, _ *http.Request) {

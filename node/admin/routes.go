@@ -54,13 +54,15 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 	return []httpapi.Extra{
 		jsonRoute(http.MethodGet, "/v1/snapshots", "snapshots", "List this node's snapshots", "", a.listSnapshots),
 		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/take", "takeSnapshot", "Take a snapshot on this node",
-			tables+" With ttl=DURATION, the snapshot expires. With bucket_records=true, it has only the main tables of S3 buckets.",
+			tables+" With ttl=DURATION, the snapshot expires. With bucket_records=true, it has only the main tables of S3 buckets. "+
+				"With allow_lost=true, a node that is healing damage takes it too, and lists the tokens that it lacks.",
 			a.takeSnapshot),
 		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/cut", "cutSnapshot", "Complete the transactions in the nodes' snapshots",
 			"nodedb backup sends step=begin to one node before it takes the snapshots, and step=end after. It then sends step=add to "+
 				"each node, with the node and number of that answer. "+tables, a.cutSnapshot),
 		jsonRoute(http.MethodDelete, "/v1/snapshots/{name}", "clearSnapshot", "Delete a snapshot on this node",
-			"nodedb backup adds backed_up=true after a backup of all tables, which resets the backup age.", a.clearSnapshot),
+			"nodedb backup adds backed_up=true after a backup of all tables, which resets the backup age. "+
+				"With damaged=FILE, the node verifies that file of its store, and heals it.", a.clearSnapshot),
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/snapshots/{name}/files/{file}", ID: "snapshotFile", Summary: "Download a file of a snapshot", Errors: []int{400, 403}},
 			Handler: a.snapshotFile},
 		jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}", "restore", "Write rows of a backup to all replicas", "Used by nodedb restore.", a.restore),

@@ -13,19 +13,21 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/maintenance/healing"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // scrubOf names damage by its tables. Indexes are left out: they are built anew.
-func scrubOf(so *storage.Scrubbed, st *metalog.State) (s api.Scrub, onlyCopy bool) {
+func scrubOf(so *storage.Scrubbed, st *metalog.State, self vnodes.HostID) (s api.Scrub, onlyCopy bool) {
 	s = api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes, Ended: true, Damaged: []api.DamagedFile{}}
 	for _, d := range so.Damage {
 		f := api.DamagedFile{File: d.File, Why: strings.TrimPrefix(d.Why.Error(), "pebble: file 000000: "), System: d.System, Ranges: []api.DamagedRange{}}
 		for _, span := range d.Spans {
 			if t, ok := st.Catalog.TableByStorage(span.Storage); ok {
-				alone := len(st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Replicas(span.Last, nil).Old) < 2
+				alone := healing.IsOnlyCopy(st, self, span)
 				f.Ranges = append(f.Ranges, api.DamagedRange{
 					Table: t.Keyspace + "." + t.Name, First: token(span.First), Last: token(span.Last),
 					Share: (float64(span.Last) - float64(span.First)) / (1 << 64), OnlyCopy: alone,
@@ -57,16 +59,16 @@ func (a *API) scrub(w http.ResponseWriter, r *http.Request) {
 		})
 		return err
 	})
-	for _, d := range so.Damage {
-		a.Logger.Error("a file is corrupt: stop the node and run nodedb scrub --data DIR --repair", "file", d.File, "why", d.Why)
-	}
 	if err == nil {
-		s, _ := scrubOf(&so, a.Log.State())
+		s, _ := scrubOf(&so, a.Log.State(), a.Self)
 		_ = say(s) // who has gone needs no answer
 	} else {
 		_ = say(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes, Error: err.Error()}) // likewise
 	}
 }
+
+// KeyHostID is the system entry of a node's host id.
+const KeyHostID = "node/host_id"
 
 // ScrubOptions are the options of ScrubData.
 type ScrubOptions struct {
@@ -75,6 +77,7 @@ type ScrubOptions struct {
 	Repair   bool    // cut the damage out
 	Lose     bool    // also where no other node has a copy
 	Progress func(api.Scrub)
+	FailFast bool // stop at the first damage that no repair can cut out
 }
 
 // ScrubData checks the files of a stopped node. If repairing them fails, it returns its findings along with the error.
@@ -89,7 +92,7 @@ func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 				"restore a backup", err, o.Data)
 		}
 	}()
-	e, err := storage.OpenToScrub(storage.Options{FS: o.FS, Dir: filepath.Join(o.Data, "store")})
+	e, err := storage.OpenToScrub(storage.Options{FS: o.FS, Dir: filepath.Join(o.Data, "store"), SalvageDir: filepath.Join(o.Data, "snapshots")})
 	if err != nil {
 		return s, err
 	}
@@ -98,7 +101,15 @@ func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 	if err != nil || st == nil {
 		return s, cmp.Or(err, fmt.Errorf("%s has never been part of a cluster", o.Data))
 	}
+	var self vnodes.HostID
+	id, err := e.GetSystem(KeyHostID)
+	if copy(self[:], id); err != nil {
+		return s, err
+	}
 	so, err := e.Scrub(ctx, func(so *storage.Scrubbed, _ int, _ time.Duration) error {
+		if n := len(so.Damage); o.FailFast && n > 0 && so.Damage[n-1].System {
+			return fmt.Errorf("%w: %s: %w", storage.ErrCorrupt, so.Damage[n-1].File, so.Damage[n-1].Why)
+		}
 		if o.Progress != nil {
 			o.Progress(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes})
 		}
@@ -107,15 +118,18 @@ func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 	if err != nil {
 		return s, err
 	}
-	s, onlyCopy := scrubOf(&so, st)
+	s, onlyCopy := scrubOf(&so, st, self)
 	switch {
-	case !o.Repair || len(so.Damage) == 0:
+	case !o.Repair:
 		return s, nil
 	case onlyCopy && !o.Lose:
 		return s, errors.New("nothing was removed, because no other node has the corrupt rows: restore a backup, or " +
 			"discard them with --accept-data-loss")
 	}
 	err = e.CutOutDamage(ctx, so.Damage)
-	s.Repaired = err == nil
+	if err == nil && o.Lose { // also what a running node has cut out, and no replica can supply
+		err = e.AcceptLoss()
+	}
+	s.Repaired = err == nil && len(so.Damage) > 0
 	return s, err
 }

@@ -24,14 +24,17 @@ func (a *API) takeSnapshot(r *http.Request) (*snapshot.Snapshot, error) {
 	if err != nil || ttl < 0 {
 		return nil, wire.Errorf(wire.CodeInvalid, "ttl: expected a duration such as 24h, got %q", q.Get("ttl"))
 	}
-	if q.Get("bucket_records") == "true" {
-		return a.Snapshots.TakeRecords(r.Context(), r.PathValue("name"), ttl, q["table"]...)
-	}
-	return a.Snapshots.Take(r.Context(), r.PathValue("name"), ttl, q["table"]...)
+	return a.Snapshots.TakeRequested(r.Context(), snapshot.Request{
+		Name: r.PathValue("name"), TTL: ttl, Tables: q["table"],
+		Records: q.Get("bucket_records") == "true", AllowLost: q.Get("allow_lost") == "true",
+	})
 }
 
 func (a *API) clearSnapshot(r *http.Request) (httpapi.Health, error) {
 	a.releaseCut(r.PathValue("name"))
+	for _, file := range r.URL.Query()["damaged"] {
+		a.Store.Suspect(file)
+	}
 	err := a.Snapshots.Shelf.Clear(r.PathValue("name"))
 	if err == nil && r.URL.Query().Get("backed_up") == "true" {
 		err = a.BackedUp(time.Now())

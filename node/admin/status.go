@@ -27,6 +27,7 @@ func (a *API) Status() api.Status {
 			HostID: m.ID.String(), Address: m.Address, DC: m.DC, Rack: m.Rack, State: a.Peers.StateOf(&m.Node), Tokens: len(m.Tokens),
 			PeerAddress: at.Peer, CQLAddress: at.CQL, HTTPAddress: at.HTTP,
 			Voter: st.IsVoter(m.ID), Diverged: m.State != vnodes.StateRemoving && a.Log.HasDiverged(m.ID),
+			DiskStalled: a.Peers.Health.Stalled(m.ID), Unhealthy: a.Cluster.Unhealthy(m.ID),
 		}
 		all.Add(1)
 		a.Peers.AskWithLinks(&m.Node, func(r peers.Report, err error) {
@@ -63,7 +64,7 @@ func (a *API) Status() api.Status {
 		d := st.Datacenters.Get(s.Datacenters[i].Name)
 		s.Datacenters[i].AwaitsFailback, s.Datacenters[i].Paused = d.AwaitsFailback(), d.Paused
 	}
-	s.ClusterVersion = int(st.Version)
+	s.ClusterVersion, s.UpgradeHeld = int(st.Version), a.Log.UpgradeHeld()
 	if len(st.Ring.Nodes()) > 1 {
 		s.Unreplicated = unreplicated(st.Catalog)
 	}

@@ -156,7 +156,14 @@ func (a *auditing) loadBackup(ctx context.Context, m *manifest) error {
 		}
 		return err
 	}
-	return errors.Join(m.complete(ctx, r.store), r.run(ctx))
+	err := errors.Join(m.checkPresent(ctx, r.store), r.run(ctx))
+	for _, name := range r.damaged {
+		a.unchecked("%s in the backup is damaged, so its rows were read from other replicas", name)
+	}
+	for _, what := range r.atRisk {
+		a.unchecked("the backup lacks %s", what)
+	}
+	return err
 }
 
 // catchUp replays the cluster's log up to now, and shows each change to watch, which may be nil.

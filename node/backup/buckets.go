@@ -31,8 +31,10 @@ func (t *taking) snapshotRecords(ctx context.Context, hosts []string, tables []*
 	if t.buckets = slices.ContainsFunc(tables, func(t *schema.Table) bool { return t.Has(schema.TraitBucket) }); !t.buckets {
 		return nil, nil
 	}
-	query := url.Values{"ttl": {longest.String()}, "table": t.tables, "bucket_records": {"true"}}
+	query := url.Values{"ttl": {longest.String()}, "table": t.tables, "bucket_records": {"true"}, "allow_lost": {"true"}}
 	return t.fromAll(ctx, hosts, func(ctx context.Context, n remote.Node, s *snapshot.Snapshot) error {
+		ctx, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
 		return n.Call(ctx, http.MethodPost, t.path()+recordsSuffix+"/take?"+query.Encode(), nil, s)
 	})
 }

@@ -30,9 +30,10 @@ import (
 //
 // The claim of a command that crashed holds back the files that it names until it expires, and blocks nothing else.
 type claim struct {
-	Backup  string   `json:"backup,omitempty"` // the ID of the backup that is being taken
-	Reuses  []string `json:"reuses,omitempty"`
-	Deletes []string `json:"deletes,omitempty"`
+	Backup  string    `json:"backup,omitempty"` // the ID of the backup that is being taken
+	Reuses  []string  `json:"reuses,omitempty"`
+	Deletes []string  `json:"deletes,omitempty"`
+	Turn    time.Time `json:"turn,omitzero"` // when a turn was taken or renewed (turn.go)
 }
 
 // clockSlack is how far the clocks of the machines that share a destination may differ. A command stops this long

@@ -28,7 +28,7 @@ func (t *taking) cutStep(ctx context.Context, host string, query url.Values) (cu
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	err = t.members[host].Call(ctx, http.MethodPost, t.path()+"/cut?"+query.Encode(), nil, &cut)
-	return cut, err
+	return cut, failureOf(host, err)
 }
 
 // beginCut precedes the nodes' snapshots.
@@ -79,7 +79,7 @@ func (t *taking) endCut(ctx context.Context, begun *api.Cut, hosts []string, sna
 	}
 	complete := map[string]bool{}
 	for i := range snapshots {
-		if added[i].Begun {
+		if t.uncut[snapshots[i].HostID] = !added[i].Begun; added[i].Begun {
 			complete[snapshots[i].HostID], snapshots[i].Files = true, added[i].Files
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/destination"
@@ -40,13 +41,36 @@ type TakeOptions struct {
 	WithoutDatacenters []string
 	Plain              bool  // allow an unencrypted backup of nodes that encrypt their data
 	Throttle           int64 // bytes a second; 0: no limit
+
+	Scratch          string    // a folder with room for the files of a damaged node; "": the temporary folder
+	ExcludeDown      bool      // leave out the nodes that are down or stop answering
+	TrustDestination bool      // reuse verified files without reading them again
+	UnlessSince      time.Time // take no backup if the destination has one that began since then (turn.go)
 }
 
-// Take backs up the cluster that n is a member of.
+// Take backs up the cluster that n is a member of. The backup is complete only if the summary has nothing Missing.
 func (d Destination) Take(ctx context.Context, n remote.Node, o TakeOptions) (Summary, error) {
 	t := taking{
 		node: n, store: d.store, meter: &meter{rate: o.Throttle},
 		tables: o.Tables, snapshot: o.Snapshot, without: slices.Clone(o.Without), down: o.WithoutDatacenters, plain: o.Plain,
+		scratch: o.Scratch, excludeDown: o.ExcludeDown, trusting: o.TrustDestination,
+		leftOut: map[string]string{}, damaged: map[string][]string{}, uncut: map[string]bool{},
+	}
+	if !o.UnlessSince.IsZero() {
+		end, err := awaitTurn(ctx, d.store)
+		if err != nil {
+			return Summary{}, err
+		}
+		defer end()
+		done, err := t.findSince(ctx, o.UnlessSince)
+		if err != nil {
+			return Summary{}, err
+		}
+		if done != nil {
+			s := done.summary()
+			s.Notes = []string{"The destination has a recent backup already, so no other is taken."}
+			return s, nil
+		}
 	}
 	m, err := t.run(ctx)
 	if err != nil {
@@ -61,6 +85,7 @@ func (d Destination) Take(ctx context.Context, n remote.Node, o TakeOptions) (Su
 		s.Notes = append(s.Notes, fmt.Sprintf("These tables have rows that only the excluded datacenters hold, and are not backed up: %s.",
 			strings.Join(t.uncovered, ", ")))
 	}
+	t.reportFallbacks(m, &s)
 	return s, nil
 }
 
@@ -131,6 +156,7 @@ func (d Destination) Verify(ctx context.Context, o ReadOptions) (Summary, error)
 	if len(o.Tables) == 0 && slices.ContainsFunc(r.backups(), func(m *manifest) bool { return m.inScope(everything) }) {
 		s.Missing, _ = planned.compare(planned.withCutoffs(planned.outcome)) // a part of a cluster may rely on the rest
 	}
+	s.Damaged, s.Missing = r.damaged, append(s.Missing, r.atRisk...)
 	s.Times, err = r.checkArchive(ctx)
 	return s, err
 }

@@ -46,6 +46,8 @@ type manifest struct {
 	Scope []string `json:"scope,omitempty"`
 	// WithoutDatacenters were down. Tables lacks the tables that had rows only there.
 	WithoutDatacenters []string `json:"without_datacenters,omitempty"`
+	// Unsound has the tables that are left out of Tables, because too many of their replicas were down or damaged.
+	Unsound []string `json:"unsound,omitempty"`
 	// Moved says that the backup holds the ranges that its nodes did not own any more (moved.go), and no others.
 	Moved bool `json:"moved,omitempty"`
 	// Logs is set if the archived change logs can be replayed on top of the backup.
@@ -62,12 +64,18 @@ type part struct {
 	Files   []object `json:"files"`
 	// Records is set in a node's earlier snapshot, from which these main tables of S3 buckets are read (buckets.go).
 	Records []string `json:"records,omitempty"`
+	// Lost has the tokens of which the part lacks rows, because damage was cut out (coverage.go).
+	Lost []snapshot.LostSpan `json:"lost,omitempty"`
+	// Uncut says that the node missed the cut of transactions (cut.go).
+	Uncut bool `json:"uncut,omitempty"`
 }
 
 type object struct {
 	snapshot.File
 	Backup string `json:"backup"` // that stored it
 	SHA256 string `json:"sha256"`
+	// Verified says that the bytes with this checksum are an SSTable or a blob file whose blocks are all sound.
+	Verified bool `json:"verified,omitempty"`
 }
 
 // prefix tells the files of a part from those of the backup's other parts.
@@ -210,6 +218,22 @@ func (m *manifest) complete(ctx context.Context, s destination.Store) error {
 	return nil
 }
 
+// checkPresent refuses an incomplete backup before it is read, unless other replicas may make up for the missing files.
+func (m *manifest) checkPresent(ctx context.Context, s destination.Store) error {
+	if m.summary().Nodes > 1 {
+		stored, err := s.List(ctx, "files")
+		if err != nil {
+			return err
+		}
+		for name := range m.objects() {
+			if stored[name] > 0 {
+				return nil
+			}
+		}
+	}
+	return m.complete(ctx, s)
+}
+
 // fetch copies a file out of the store, and holds it against its checksum.
 func (p *part) fetch(ctx context.Context, s destination.Store, o *object, to io.Writer) error {
 	if o.Bytes == 0 { // a marker: its name is all
@@ -222,7 +246,7 @@ func (p *part) fetch(ctx context.Context, s destination.Store, o *object, to io.
 	sum := sha256.New()
 	_, err = io.Copy(io.MultiWriter(to, sum), r)
 	if err = cmp.Or(err, r.Close(), ctx.Err()); err == nil && fmt.Sprintf("%x", sum.Sum(nil)) != o.SHA256 {
-		return fmt.Errorf("%s is damaged: checksum mismatch. Delete the file, so that later backups do not reuse it", p.nameOf(o))
+		return fmt.Errorf("%s is damaged: %w", p.nameOf(o), errChanged)
 	}
 	return err
 }

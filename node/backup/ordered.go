@@ -22,17 +22,25 @@ const snapshotAttempts = 4
 var errRingChanged = errors.New("the ring or the set of tables changed while the nodes took their snapshots; try again")
 
 // run takes the backup. It begins again if the ring changes while the nodes take their snapshots, or if
-// a datacenter on standby may have made it fail.
+// a datacenter on standby may have made it fail, or without a node that cannot take its snapshot.
 func (t *taking) run(ctx context.Context) (m *manifest, err error) {
 	given := t.snapshot
-	for i := range snapshotAttempts {
+	for i := 0; i < snapshotAttempts; i++ {
 		t.snapshot, t.last = given, i == snapshotAttempts-1
 		m, err = t.attempt(ctx)
 		if err != nil && ctx.Err() == nil && t.excludeAllStandby(ctx, err) {
 			continue
 		}
-		passing := errors.Is(err, errRingChanged) || errors.Is(err, errUncut)
-		if err == nil || given != "" || !passing && !strings.Contains(err.Error(), "the ring changed while") {
+		if err == nil || ctx.Err() != nil {
+			break
+		}
+		passing := errors.Is(err, errRingChanged) || errors.Is(err, errUncut) || strings.Contains(err.Error(), "the ring changed while")
+		if f, ok := errors.AsType[*nodeFailure](err); ok && !passing && t.leftOut[f.address] == "" && t.mayLeaveOut(f) {
+			t.leaveOut(f.address, f)
+			i-- // the number of nodes bounds these attempts
+			continue
+		}
+		if given != "" || !passing {
 			break
 		}
 	}

@@ -340,7 +340,7 @@ func (r *restoring) openAt(ctx context.Context, s destination.Store, o RestoreOp
 		return request{}, err
 	}
 	r.manifest, r.past = from.manifest, &pastState{archive: l.archive, at: at}
-	if err := r.complete(ctx, s); err != nil {
+	if err := r.checkPresent(ctx, s); err != nil {
 		return request{}, err
 	}
 	if err := r.preparePast(ctx, l, from.tables, from.unlogged); err != nil {

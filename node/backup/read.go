@@ -5,14 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -38,6 +38,10 @@ type reading struct {
 
 	page []byte // scratch
 	rows int64  // of all replicas, deleted ones too
+
+	damaged   []string // see Summary
+	fallbacks []string // notes on what was read from fewer replicas
+	atRisk    []string // for Summary.Missing
 }
 
 // source is one replica's rows in one token range of a table. Its pages are read one after the other, in order.
@@ -77,56 +81,58 @@ func (r *reading) readBackup(ctx context.Context, m *manifest) error {
 		if err != nil {
 			return err
 		}
+		u := &unpacked{part: &m.Nodes[i], store: r.store, fs: disk.Real(), dir: dir}
 		which := fmt.Sprintf("part %d of %d", i+1, len(m.Nodes))
 		r.meter.begin(which+", files", 0)
-		if err = r.unpack(ctx, &m.Nodes[i], dir); err == nil {
+		if err = u.fetchAll(ctx, r.meter); err == nil {
 			r.meter.begin(which+", rows", 0)
-			err = r.walk(ctx, m, &m.Nodes[i], dir)
+			err = r.readPart(ctx, m, u)
 		}
 		if err = errors.Join(err, os.RemoveAll(dir)); err != nil {
 			return err
 		}
 	}
-	return nil
+	return r.judge(m)
 }
 
-func (r *reading) unpack(ctx context.Context, p *part, dir string) error {
-	paced := destination.Tally(func(n int) error { return r.meter.pass(ctx, n) })
-	for _, o := range p.Files {
-		if r.link(p, &o, dir) {
-			if err := p.fetch(ctx, r.store, &o, paced); err != nil {
-				return err
-			}
-			continue
-		}
-		f, err := os.Create(filepath.Join(dir, o.Name))
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(p.fetch(ctx, r.store, &o, io.MultiWriter(f, paced)), f.Close()); err != nil {
-			return err
-		}
+// readPart reads the sound rows of a part, and adds the other tokens to the part's lost spans.
+func (r *reading) readPart(ctx context.Context, m *manifest, u *unpacked) error {
+	p, dir := u.part, u.storeDir()
+	for _, d := range u.damage {
+		r.damaged = append(r.damaged, p.nameOf(&d.file))
+		r.fallbacks = append(r.fallbacks, fmt.Sprintf("The backup of %s has a damaged %s: %v.", p.Address, d.file.Name, d.why))
 	}
-	return nil
-}
-
-// link has an SSTable read where it lies, if it can be: no store writes to one.
-func (r *reading) link(p *part, o *object, dir string) bool {
-	f, ok := r.store.(destination.Folder)
-	if !ok || filepath.Ext(o.Name) != ".sst" && filepath.Ext(o.Name) != ".blob" {
-		return false
+	unusable := p.checkMetadata(func(o *object) ([]byte, error) { return os.ReadFile(u.path(o)) })
+	if unusable == nil && len(u.damage) > 0 {
+		dir = u.salvagedDir()
+		_, unusable = u.salvage(ctx, m)
 	}
-	path, err := filepath.Abs(f.Path(p.nameOf(o)))
-	return err == nil && os.Symlink(path, filepath.Join(dir, o.Name)) == nil
+	if unusable == nil {
+		return r.walk(ctx, m, u, dir)
+	}
+	if len(u.damage) == 0 {
+		r.damaged = append(r.damaged, "the metadata of "+p.Address)
+	}
+	r.fallbacks = append(r.fallbacks, fmt.Sprintf("The backup of %s cannot be used: %v.", p.Address, unusable))
+	for _, t := range r.tablesOf(m) {
+		p.Lost = append(p.Lost, snapshot.LostSpan{Storage: t.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken})
+	}
+	return context.Cause(ctx)
 }
 
 // walk reads the ranges that a node owned. What else it held is incomplete or outdated.
-func (r *reading) walk(ctx context.Context, m *manifest, p *part, dir string) (err error) {
+func (r *reading) walk(ctx context.Context, m *manifest, u *unpacked, dir string) (err error) {
 	e, err := storage.Open(storage.Options{Dir: dir, Still: true, CacheBytes: 8 << 20, Fatal: func(error) {}}) // reads fail with the reason
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
+	lost, err := e.Lost()
+	if err != nil {
+		return err
+	}
+	p := u.part
+	p.Lost = append(p.Lost, snapshot.SpansOf(lost)...)
 	kinds := map[row.StorageID]storage.TableKind{}
 	tables := slices.DeleteFunc(r.tablesOf(m), func(t *schema.Table) bool { return r.skipped[t] || !m.supplies(p, t) })
 	for _, t := range tables {
@@ -135,7 +141,7 @@ func (r *reading) walk(ctx context.Context, m *manifest, p *part, dir string) (e
 	if err := e.SetTables(kinds, m.state.Catalog.Highest); err != nil {
 		return err
 	}
-	if err := applyCommits(e, dir, kinds); err != nil {
+	if err := applyCommits(e, u.storeDir(), kinds); err != nil {
 		return fmt.Errorf("the commits in the backup of %s: %w", p.Address, err)
 	}
 	for _, t := range tables {

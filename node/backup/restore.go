@@ -104,6 +104,7 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 func (r *restoring) fill(ctx context.Context, counter *rowCounter) error {
 	r.splitAhead(ctx)
 	err := r.writeAll(ctx, counter)
+	r.missing = append(r.missing, r.atRisk...)
 	if err == nil && r.past != nil {
 		err = r.replay(ctx)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"time"
 
@@ -13,8 +14,27 @@ import (
 
 // Scheduled is node.Options.Backup for nodedb's own binary. It runs the command as a process of its own, which yields to the node and can't take its memory.
 func Scheduled(ctx context.Context, c *config.Config) (summary string, err error) {
-	return runScheduled(ctx, c, "--keep", fmt.Sprint(c.BackupKeep))
+	return runScheduled(ctx, c, "--keep", fmt.Sprint(c.BackupKeep), "--exclude-down",
+		"--unless-since", lastDue(c, time.Now()).Format(time.RFC3339),
+		fmt.Sprintf("--trust-destination=%t", c.BackupTrustDestination))
 }
+
+// lastDue returns the latest time of backup_at that has passed.
+func lastDue(c *config.Config, now time.Time) time.Time {
+	for due := now.Add(-24 * time.Hour); ; {
+		next, _ := c.NextBackup(due) // the times were validated
+		if next.IsZero() || next.After(now) {
+			return due
+		}
+		due = next
+	}
+}
+
+// maxSummary bounds the characters of a command's output that the node logs.
+const maxSummary = 8000
+
+// progressLine matches what a meter prints.
+var progressLine = regexp.MustCompile(`(?m)^.*: [\d.]+ \w*B( of [\d.]+ \w*B)?\n`)
 
 // ScheduledLogs is node.Options.ArchiveLogs, as Scheduled is node.Options.Backup.
 func ScheduledLogs(ctx context.Context, c *config.Config) (summary string, err error) {
@@ -33,8 +53,11 @@ func runScheduled(ctx context.Context, c *config.Config, flags ...string) (summa
 		cmd.Env = append(os.Environ(), "NODEDB_TLS_CA="+c.TLSCA, "NODEDB_TLS_CERT="+c.TLSCert, "NODEDB_TLS_KEY="+c.TLSKey)
 	}
 	out, err := cmd.CombinedOutput()
-	summary = strings.TrimSpace(string(out))
-	if summary = summary[strings.LastIndexByte(summary, '\n')+1:]; err != nil { // progress comes before it
+	summary = strings.Join(strings.Fields(progressLine.ReplaceAllString(string(out), "")), " ")
+	if text := []rune(summary); len(text) > maxSummary {
+		summary = string(text[:maxSummary/2]) + " … " + string(text[len(text)-maxSummary/2:])
+	}
+	if err != nil {
 		return "", fmt.Errorf("%s (%w)", summary, err)
 	}
 	return summary, nil

@@ -155,7 +155,7 @@ func selectBackups(ctx context.Context, s destination.Store, id string, names []
 		}
 	}
 	for _, m := range c.backups() {
-		if err := m.complete(ctx, s); err != nil {
+		if err := m.checkPresent(ctx, s); err != nil {
 			return nil, err
 		}
 	}

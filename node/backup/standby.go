@@ -54,9 +54,15 @@ func (r *reading) lackNotes() (notes []string) {
 		if len(m.WithoutDatacenters) > 0 {
 			notes = append(notes, fmt.Sprintf("Backup %s lacks the writes that had reached only %s, even if they were acknowledged.",
 				m.ID, strings.Join(m.WithoutDatacenters, ", ")))
+		} else if len(m.Without) > 0 {
+			notes = append(notes, fmt.Sprintf("Backup %s was taken without %s.", m.ID, strings.Join(m.Without, ", ")))
+		}
+		if len(m.Unsound) > 0 {
+			notes = append(notes, fmt.Sprintf("Backup %s lacks these tables, whose replicas were down or damaged: %s.",
+				m.ID, strings.Join(m.Unsound, ", ")))
 		}
 	}
-	return notes
+	return append(notes, r.fallbacks...)
 }
 
 // checkStandby refuses counters while a datacenter is on standby: one of its replicas that lacked its own shard would

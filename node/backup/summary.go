@@ -29,7 +29,11 @@ type Summary struct {
 	// WithoutDatacenters were left out: the backup lacks the writes that had reached only them.
 	WithoutDatacenters []string `json:"without_datacenters,omitempty"`
 
+	// Damaged has the files that the command found damaged. The notes say what it used instead.
+	Damaged []string `json:"damaged,omitempty"`
+
 	// Missing is what the backup has, and the cluster lacks after the restore. For Verify, that is an empty cluster.
+	// For Take, it is what the cluster has and the backup lacks.
 	Missing []string `json:"missing,omitempty"`
 
 	// Times are those to which each table with a change log can be restored from this backup.
@@ -87,6 +91,7 @@ func (r *reading) olderNotes() (notes []string) {
 // report sums up a restore, and says for each table with hidden rows how to get them back with a repeated command.
 func (r *restoring) report(command string) (s Summary, advice []string) {
 	s = r.summary()
+	s.Damaged = r.damaged
 	s.Rows, s.Notes, s.Tables, s.Missing = r.rows, slices.Concat(r.olderNotes(), r.lackNotes(), r.notes), nil, r.missing
 	if r.past != nil {
 		s.AsOf, s.Replayed = time.UnixMicro(r.past.at).UTC(), r.past.replayed

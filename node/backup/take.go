@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -51,6 +50,14 @@ type taking struct {
 	notes    []string
 
 	uncovered []string // tables that are left out with the datacenters
+
+	scratch      string              // see TakeOptions
+	excludeDown  bool                // see TakeOptions
+	trusting     bool                // see TakeOptions.TrustDestination
+	allOrNothing bool                // the backup fails if it would leave out a table (turn.go)
+	leftOut      map[string]string   // by address, a note on each node that the backup has given up (fallback.go)
+	damaged      map[string][]string // by address, the files that are damaged on a node
+	uncut        map[string]bool     // by host id, see part.Uncut
 }
 
 func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
@@ -72,7 +79,8 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 		m.Scope, logs = orEverything(t.tables), t.beginLogs(ctx)
 		t.snapshot, get = "backup-"+m.ID, t.takeSnapshot
 		defer func() {
-			t.clearSnapshots(context.WithoutCancel(ctx), hosts, err == nil && len(t.tables) == 0 && !m.Moved && len(t.uncovered) == 0)
+			all := len(t.tables) == 0 && !m.Moved && len(t.uncovered) == 0 && len(m.Unsound) == 0
+			t.clearSnapshots(context.WithoutCancel(ctx), hosts, err == nil && all)
 		}()
 		if records, err = t.beginSnapshots(ctx, hosts); err == nil {
 			cut, err = t.beginCut(ctx, hosts[0])
@@ -93,7 +101,10 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	if err := m.gather(snapshots); err != nil {
 		return nil, err
 	}
-	if t.uncovered, err = m.checkCoverage(); err != nil {
+	for i := range m.Nodes {
+		m.Nodes[i].Uncut = t.uncut[m.Nodes[i].HostID]
+	}
+	if t.uncovered, err = m.checkCoverage(t.isLeftOut); err != nil {
 		return nil, err
 	}
 	if err := m.addRecords(records); err != nil {
@@ -108,6 +119,9 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	}
 	if logs != nil {
 		m.Logs = t.finishLogs(ctx, logs, snapshots)
+	}
+	if err := t.dropUnsound(m); err != nil { // before anything is copied in vain
+		return nil, err
 	}
 	return m, m.write(ctx, t.store, earlier, func() error { return t.copyAll(ctx, m) })
 }
@@ -155,7 +169,9 @@ func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 	}
 	for _, m := range ring.Nodes {
 		switch {
-		case slices.Contains(t.without, m.Address) || m.State == "removing" || m.Tokens == 0:
+		case slices.Contains(t.without, m.Address) || m.State == "removing" || m.Tokens == 0 || t.leftOut[m.Address] != "":
+		case m.State == "down" && t.excludeDown:
+			t.leaveOut(m.Address, errors.New("it is down"))
 		case m.State == "down":
 			return nil, fmt.Errorf("%s is down: start it, or pass --exclude-node %[1]s to skip the "+
 				"data that only this node has", m.Address)
@@ -164,7 +180,7 @@ func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 		}
 	}
 	if len(hosts) == 0 {
-		return nil, errors.New("no node is left to back up")
+		return nil, t.refusal("no node is left to back up")
 	}
 	return hosts, nil
 }
@@ -187,8 +203,6 @@ func (t *taking) excludeDatacenters(ring *api.Status) error {
 
 // beginSnapshots names the companions of the named tables too, and takes the first round of snapshots (buckets.go).
 func (t *taking) beginSnapshots(ctx context.Context, hosts []string) ([]snapshot.Snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	stored, err := remote.Get[api.StoredCatalog](ctx, t.node, "/v1/restore/catalog")
 	if lacksRoute(err) {
 		return nil, nil // a release without companions
@@ -216,7 +230,7 @@ func (t *taking) fromAll(
 	snapshots := make([]snapshot.Snapshot, len(hosts))
 	var all errgroup.Group
 	for i, host := range hosts {
-		all.Go(func() error { return get(ctx, t.members[host], &snapshots[i]) })
+		all.Go(func() error { return failureOf(host, get(ctx, t.members[host], &snapshots[i])) })
 	}
 	if err := all.Wait(); err != nil {
 		return nil, err
@@ -239,7 +253,8 @@ func (t *taking) path() string { return "/v1/snapshots/" + url.PathEscape(t.snap
 func (t *taking) takeSnapshot(ctx context.Context, n remote.Node, s *snapshot.Snapshot) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	return n.Call(ctx, http.MethodPost, t.path()+"/take?"+url.Values{"ttl": {longest.String()}, "table": t.tables}.Encode(), nil, s)
+	query := url.Values{"ttl": {longest.String()}, "table": t.tables, "allow_lost": {"true"}}
+	return n.Call(ctx, http.MethodPost, t.path()+"/take?"+query.Encode(), nil, s)
 }
 
 func (t *taking) findSnapshot(ctx context.Context, n remote.Node, s *snapshot.Snapshot) error {
@@ -255,13 +270,14 @@ func (t *taking) findSnapshot(ctx context.Context, n remote.Node, s *snapshot.Sn
 	return fmt.Errorf("%s has no snapshot %q: see nodedb listsnapshots, or pass --exclude-node %[1]s", n.Host, t.snapshot)
 }
 
-// clearSnapshots also tells the nodes, for their metrics, whether all tables were backed up. Older releases ignore that.
+// clearSnapshots also tells the nodes, for their metrics, whether all tables were backed up, and which of their files
+// are damaged. Older releases ignore that.
 func (t *taking) clearSnapshots(ctx context.Context, hosts []string, backedUp bool) {
-	path := fmt.Sprintf("%s?backed_up=%t", t.path(), backedUp)
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, host := range hosts {
+		path := t.path() + "?" + url.Values{"backed_up": {fmt.Sprint(backedUp)}, "damaged": t.damaged[host]}.Encode()
 		all.Go(func() { _ = t.members[host].Call(ctx, http.MethodDelete, path, nil, nil) }) // else it expires
 		if t.buckets {
 			all.Go(func() { _ = t.members[host].Call(ctx, http.MethodDelete, t.path()+recordsSuffix, nil, nil) })
@@ -293,7 +309,7 @@ func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 }
 
 func (m *manifest) addPart(s *snapshot.Snapshot, records []string) {
-	p := part{HostID: s.HostID, Address: s.Address, Records: records}
+	p := part{HostID: s.HostID, Address: s.Address, Records: records, Lost: s.Lost}
 	for _, f := range s.Files {
 		p.Files = append(p.Files, object{File: f, Backup: m.ID})
 	}
@@ -302,7 +318,8 @@ func (m *manifest) addPart(s *snapshot.Snapshot, records []string) {
 
 // checkCoverage refuses a backup that could lack a write that was acknowledged at QUORUM or LOCAL_QUORUM, except in a
 // datacenter that is left out. It removes and returns the tables that have ranges only in such datacenters.
-func (m *manifest) checkCoverage() (uncovered []string, _ error) {
+// It judges only what the operator has excluded, and leaves the nodes that were given up to dropUnsound.
+func (m *manifest) checkCoverage(givenUp func(hostID string) bool) (uncovered []string, _ error) {
 	if m.Moved {
 		return nil, nil
 	}
@@ -311,6 +328,9 @@ func (m *manifest) checkCoverage() (uncovered []string, _ error) {
 		return nil, err
 	}
 	there := map[string]bool{}
+	for _, n := range m.state.Ring.Nodes() {
+		there[n.ID.String()] = givenUp(n.ID.String())
+	}
 	for _, p := range m.Nodes {
 		there[p.HostID] = true
 	}
@@ -423,41 +443,6 @@ func (m *manifest) earlierCopies(earlier []*manifest) map[string]earlierCopy {
 		}
 	}
 	return copies
-}
-
-func (t *taking) copyAll(ctx context.Context, m *manifest) error {
-	t.meter.begin("copying", m.summary().NewBytes)
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(workers)
-	for _, p := range m.Nodes {
-		all.Go(func() error {
-			for i := range p.Files {
-				if err := t.copyFile(ctx, &p, &p.Files[i]); err != nil {
-					return fmt.Errorf("no backup was made: %s of %s: %w", p.Files[i].Name, p.Address, err)
-				}
-			}
-			return nil
-		})
-	}
-	return all.Wait()
-}
-
-// copyFile stores a file, unless it is there, and reads it back.
-func (t *taking) copyFile(ctx context.Context, p *part, o *object) error {
-	if err := p.check(o); err != nil || o.SHA256 != "" {
-		return err
-	}
-	from, err := t.openFile(ctx, p, o)
-	if err != nil {
-		return err
-	}
-	sum, paced := sha256.New(), destination.Tally(func(n int) error { return t.meter.pass(ctx, n) })
-	err = t.store.Put(ctx, p.nameOf(o), io.TeeReader(from, io.MultiWriter(sum, paced)), o.Bytes)
-	if err := errors.Join(err, from.Close()); err != nil {
-		return err
-	}
-	o.SHA256 = fmt.Sprintf("%x", sum.Sum(nil))
-	return p.fetch(ctx, t.store, o, io.Discard)
 }
 
 // openFile reads a file of a node's snapshot. Only the node's silence ends it: the store may take longer, when it retries.

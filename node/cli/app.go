@@ -26,7 +26,7 @@ const (
 	exitFailed  = 1
 	exitRejects = 2 // load: some rows went to the rejects file; undo: some cells were skipped
 	exitDiffers = 3 // repair --verify and import --verify found a difference
-	exitMissing = 3 // restore and backup verify: something of the backup is not restored
+	exitMissing = 3 // restore and backup verify: something of the backup is not restored; backup: a table is left out
 	exitDamaged = 3 // scrub found damage
 	exitFault   = 3 // doctor found a fault
 	exitGap     = 3 // changes: the log no longer has the changes after the position

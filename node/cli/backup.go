@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
@@ -54,7 +55,8 @@ func BackupCommand(p Program) *cli.Command {
 	return p.nodeCommand(&cli.Command{
 		Name: "backup", Usage: "back up a running cluster to a directory or S3; list, verify and mount backups", ArgsUsage: backupArguments + " [HOST]",
 		Description: `Every node takes a snapshot. The command copies the files that the destination does not have yet,
-and reads them back to verify them. An interrupted backup is discarded.
+and verifies all files of the backup. Rows that are damaged on one replica come from the others. A table
+with too few sound replicas is left out, and the exit status is 3. An interrupted backup is discarded.
 
 The change logs of tables with cdc are archived too, for nodedb restore --to. With --log-only, the
 command copies only what those logs have gained, which is cheap enough to run every few minutes.
@@ -63,13 +65,17 @@ command copies only what those logs have gained, which is cheap enough to run ev
   nodedb backup /mnt/backups 127.0.0.2 --keep 7
   nodedb backup s3://acme-backups/nodedb shop --key-file backup.key
   nodedb backup /mnt/backups --log-only`,
-		Flags: []cli.Flag{keyFileFlag(), throttleFlag(),
+		Flags: []cli.Flag{keyFileFlag(), throttleFlag(), scratchFlag(),
 			&cli.BoolFlag{Name: "no-encryption", Aliases: []string{"plain"},
 				Usage: "allow an unencrypted backup of nodes that use encryption at rest"},
 			&cli.UintFlag{Name: "keep",
 				Usage: "after the backup, delete all but the newest `N` backups of each table", DefaultText: "keep all"},
 			&cli.BoolFlag{Name: "log-only", Usage: "take no backup, and only archive the new entries of the change logs"},
 			&cli.StringFlag{Name: "snapshot", Usage: "copy the existing snapshot `NAME` instead of taking a new one"},
+			&cli.BoolFlag{Name: "trust-destination", Usage: "reuse the files of earlier backups without reading them again"},
+			&cli.StringFlag{Name: "unless-since",
+				Usage: "take no backup if one that began since `TIME`, such as 2026-01-31T03:00:00Z, is complete"},
+			&cli.BoolFlag{Name: "exclude-down", Usage: "skip the nodes that are down or stop answering"},
 			&cli.StringSliceFlag{Name: "exclude-node", Aliases: []string{"without"},
 				Usage: "skip the node at `ADDRESS`, which is down; can be repeated"},
 			&cli.StringSliceFlag{Name: "exclude-datacenter",
@@ -141,6 +147,15 @@ func takeBackup(c *cli.Context, n remote.Node) error {
 	o := backup.TakeOptions{
 		Tables: names, Snapshot: c.String("snapshot"), Without: c.StringSlice("exclude-node"),
 		WithoutDatacenters: c.StringSlice("exclude-datacenter"), Plain: c.Bool("no-encryption"), Throttle: throttle,
+		Scratch: c.String("temp-dir"), ExcludeDown: c.Bool("exclude-down"), TrustDestination: c.Bool("trust-destination"),
+	}
+	if text := c.String("unless-since"); text != "" {
+		if o.UnlessSince, err = time.Parse(time.RFC3339, text); err != nil {
+			return usageWithHelp(c, "--unless-since: expected a time such as 2026-01-31T03:00:00Z, got %q", text)
+		}
+		if c.IsSet("snapshot") || c.Bool("log-only") {
+			return usageWithHelp(c, "--unless-since cannot be combined with --snapshot or --log-only")
+		}
 	}
 	if c.Bool("log-only") {
 		return archiveLogs(c, n, d, o)
@@ -149,10 +164,11 @@ func takeBackup(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
-	if err := printResult(c, s, func() { printLines(append(s.Notes, "Backup "+s.String())) }); err != nil || c.Uint("keep") == 0 {
-		return err
+	err = printResult(c, s, func() { printLines(append(s.Notes, "Backup "+s.String())) })
+	if err == nil && c.Uint("keep") > 0 {
+		err = d.Prune(c.Context, int(min(c.Uint("keep"), 1<<30)), s.ID)
 	}
-	return d.Prune(c.Context, int(min(c.Uint("keep"), 1<<30)), s.ID)
+	return cmp.Or(err, failIfMissing(&s, "the backup is incomplete; it lacks"))
 }
 
 func archiveLogs(c *cli.Context, n remote.Node, d backup.Destination, o backup.TakeOptions) error {
@@ -214,10 +230,14 @@ func verifyBackup(c *cli.Context) error {
 	}
 	verdict := "The schema can be restored."
 	if len(s.Missing) > 0 {
-		verdict = "A part of the schema cannot be restored."
+		verdict = "A part of the backup cannot be restored."
+	}
+	files := "All files are intact"
+	if len(s.Damaged) > 0 {
+		files = "Some files are damaged"
 	}
 	err = printResult(c, s, func() {
-		fmt.Printf("Backup %s\nAll files are intact; %s rows were read, counting every replica. %s\n", s, humanize.Comma(s.Rows), verdict)
+		fmt.Printf("Backup %s\n%s; %s rows were read, counting every replica. %s\n", s, files, humanize.Comma(s.Rows), verdict)
 		printTimes(&s)
 		printLines(s.Notes)
 	})

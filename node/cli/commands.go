@@ -20,7 +20,8 @@ func Commands(flights fs.FS) []*cli.Command {
 		group("Add and remove nodes", login(RingCommand()), login(DecommissionCommand()), login(RemoveCommand()),
 			login(RecoverCommand()), login(FailoverCommand()), login(FailbackCommand())),
 		group("Maintain a cluster", login(RepairCommand()), login(ScrubCommand()), login(VerifyCommand(p)),
-			login(CheckBucketCommand()), login(SettingsCommand(p)), CertCommand(), login(AccessKeyCommand()), NodetoolCommand(p)),
+			login(CheckBucketCommand()), login(SettingsCommand(p)), CertCommand(), login(AccessKeyCommand()),
+			login(UpgradeCommand()), NodetoolCommand(p)),
 		group("Tools", login(withHostFlag(BenchCommand(flights), 0, anyNode)), GenerateCommand(), VersionCommand(p)),
 	)
 }

@@ -28,7 +28,7 @@ func TestEveryCommandThatConnectsAcceptsHost(t *testing.T) {
 			if slices.Contains(withoutNode, name) || cmd.SkipFlagParsing {
 				continue
 			}
-			if walk(name+" ", cmd.Subcommands); name == "ring" {
+			if walk(name+" ", cmd.Subcommands); name == "ring" || name == "upgrade" { // only their subcommands connect
 				continue
 			}
 			if c, err := parse(t, strings.Fields("nodedb "+name+" --host h")...); err != nil || c.String("host") != "h" {

@@ -27,9 +27,9 @@ func ScrubCommand() *cli.Command {
 		Description: `A running node checks its own files, at a limited rate. To check a stopped node, pass its data
 directory with --data. The exit status is 3 if damage is found.
 
+A running node heals the damage by itself, unless it has the only copy or disk_failure_policy is stop.
 --repair removes the damaged token ranges from a stopped node. At its next start, the node streams
-them from the other replicas, which serve those ranges until then. Data that only this node had in
-those ranges is lost.
+them from the other replicas, which serve those ranges until then.
 
 Examples:
   nodedb scrub 127.0.0.2
@@ -52,7 +52,7 @@ Examples:
 			if !s.Ended {
 				return err
 			}
-			if err = cmp.Or(err, printResult(c, s, func() { printScrub(&s, c.Bool("repair")) })); err == nil && len(s.Damaged) > 0 && !s.Repaired {
+			if err = cmp.Or(err, printResult(c, s, func() { printScrub(&s, c.Bool("repair"), !c.IsSet("data")) })); err == nil && len(s.Damaged) > 0 && !s.Repaired {
 				return cli.Exit("", exitDamaged)
 			}
 			return err
@@ -111,7 +111,7 @@ func scrubProgress(s api.Scrub) {
 	}
 }
 
-func printScrub(s *api.Scrub, mending bool) {
+func printScrub(s *api.Scrub, mending, running bool) {
 	fmt.Printf("%d files, %.1f MiB: %d damaged\n", s.Files, float64(s.Bytes)/(1<<20), len(s.Damaged))
 	for _, f := range s.Damaged {
 		fmt.Printf("DAMAGED %s: %s\n", f.File, f.Why)
@@ -126,6 +126,8 @@ func printScrub(s *api.Scrub, mending bool) {
 	case s.Repaired:
 		fmt.Println("The damaged ranges were removed. Start the node to stream them from the other replicas.")
 	case mending || len(s.Damaged) == 0:
+	case running:
+		fmt.Println("The node heals this by itself where that is safe. Run nodedb doctor to see whether it needs help.")
 	case slices.ContainsFunc(s.Damaged, func(f api.DamagedFile) bool { return f.System }):
 		fmt.Println("The node's identity or metadata log is damaged. Move its data directory away, and start it with --replace and its own address.")
 	default:

@@ -139,17 +139,29 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 	signal.Ignore(syscall.SIGPIPE) // who read the log has gone: no reason to end
 	ctx, cancel := interruptible()
 	defer cancel()
-	failed := make(chan error, 1)
-	begun := time.Now()
 	node.BoundGarbage()
 	resting := node.RestAfterLoad(ctx)
 	defer func() { cancel(); <-resting }()
-	n, err := node.Start(ctx, node.Options{
+	o := node.Options{
 		Config: cfg, FS: fs, Logger: logger, LogLevel: level, Release: version(), Backup: backup.Scheduled, ArchiveLogs: backup.ScheduledLogs,
 		Progress:      func(line string) { logger.Info(line) },
-		Fatal:         func(err error) { failed <- err },
 		Administrator: func(name, password string) { showAdministrator(cfg, name, password) },
-	})
+	}
+	for {
+		err := serveNode(ctx, cancel, o, printPorts)
+		if !errors.Is(err, node.ErrRestart) {
+			return err
+		}
+		logger.Warn("restarting", "why", err)
+	}
+}
+
+// serveNode starts a node, and returns once it has stopped. cancel ends ctx, and the handling of signals.
+func serveNode(ctx context.Context, cancel func(), o node.Options, printPorts bool) error {
+	cfg, logger, begun := o.Config, o.Logger, time.Now()
+	failed := make(chan error, 1)
+	o.Fatal = func(err error) { failed <- err }
+	n, err := node.Start(ctx, o)
 	if err != nil {
 		if ctx.Err() != nil {
 			return cli.Exit("stopped before the node was up", exitFailed)
@@ -172,6 +184,10 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 			cancel()
 			logger.Info(err.Error())
 			return n.Close(context.Background())
+		}
+		if errors.Is(err, node.ErrRestart) {
+			_ = n.Close(context.Background()) // it repeats the damage
+			return err
 		}
 		return fmt.Errorf("the node stopped itself: %w", err)
 	case <-ctx.Done():

@@ -65,6 +65,8 @@ type Config struct {
 	Weight string `key:"weight" default:"" help:"ownership relative to other nodes: 1 is normal, 2 is twice the data, 0 is a coordinator without data; if empty, it is derived from CPU cores and memory when the node joins"`
 	// NumTokens is Weight in tokens: UsualTokens are one.
 	NumTokens int `key:"num_tokens" default:"0" help:"number of tokens (vnodes), 1 to 1024, where 16 equals a weight of 1; overrides weight unless it is 0"`
+	// HoldUpgrade is best given as a variable: 0.6.0 ignores an unknown variable, but refuses an unknown key or flag.
+	HoldUpgrade bool `key:"hold_upgrade" default:"false" help:"hold the cluster's upgrade to this release until nodedb upgrade finish, so that nodes can go back; set it as NODEDB_HOLD_UPGRADE, because 0.6.0 refuses the key and the flag"`
 
 	// InternodeCompression: a connection is compressed if the settings of both its nodes include it.
 	InternodeCompression string `key:"internode_compression" default:"dc" one:"none dc all" topic:"Network" help:"which traffic between nodes is compressed: that between datacenters (dc), all, or none"`
@@ -146,10 +148,12 @@ type Config struct {
 	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"false" topic:"Backup" help:"take a snapshot of a table before it is dropped or truncated"`
 	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long an automatic snapshot is kept"`
 
-	// BackupPlace is for one node of a cluster: each that has it copies all.
-	BackupPlace string   `key:"backup_destination" alias:"backup_place" default:"" help:"directory or s3://BUCKET/PREFIX for scheduled backups of the whole cluster; set it on one node only; empty disables them"`
+	// BackupPlace gets one backup of the whole cluster at each time, however many nodes share it.
+	BackupPlace string   `key:"backup_destination" alias:"backup_place" default:"" help:"directory or s3://BUCKET/PREFIX for scheduled backups of the whole cluster; nodes that share it take turns; empty disables them"`
 	BackupAt    []string `key:"backup_at" live:"yes" default:"03:00" help:"times of day for scheduled backups, as HH:MM in UTC"`
 	BackupKeep  int      `key:"backup_keep" live:"yes" default:"7" help:"number of scheduled backups to keep; 0 keeps all"`
+	// BackupTrustDestination passes --trust-destination to scheduled backups.
+	BackupTrustDestination bool `key:"backup_trust_destination" live:"yes" default:"false" help:"scheduled backups reuse the files of earlier backups without reading them again"`
 	// BackupLogInterval bounds what a restore to a time can lack.
 	BackupLogInterval Duration `key:"backup_log_interval" live:"yes" default:"5m" help:"how often the change logs are archived in backup_destination, for nodedb restore --to; 0s: only with each backup"`
 
@@ -174,6 +178,10 @@ type Config struct {
 	PurgeInterval Duration `key:"purge_interval" default:"1m" help:"how often tables are checked for data to purge; also the minimum effective gc_grace_seconds"`
 	// AcceptOutdatedData is for a disaster in which an old copy of a directory is all there is.
 	AcceptOutdatedData bool `key:"accept_outdated_data" default:"false" help:"allow a start from an old copy of the data directory; writes may be missing until a repair, and deleted rows may reappear"`
+
+	DiskFailurePolicy string   `key:"disk_failure_policy" default:"heal" one:"heal stop" help:"what a node does about a damaged file: fetch its data from other replicas where that is safe, or stop"`
+	DiskFailureLimit  int      `key:"disk_failure_limit" default:"100" help:"how often a node heals damage within a week before it takes itself out of service; replacing itself counts 5 times; 0 means unlimited"`
+	ScrubInterval     Duration `key:"scrub_interval" default:"168h" help:"period within which a node verifies the checksums of all of its files"`
 
 	MaxConnections int `key:"native_transport_max_concurrent_connections" default:"4096" topic:"Requests" help:"maximum number of open CQL connections"`
 	// MaxFrameSize of a request, uncompressed, in 4KiB to 256MiB. A node keeps up to 32MiB of one connection's requests and of all a 32nd of its memory, at most 256MiB, or one more.
@@ -423,6 +431,8 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("%w: authorizer: CassandraAuthorizer requires authentication; set authenticator to PasswordAuthenticator", ErrConfig)
 	case c.MaxFrameSize < 4<<10 || c.MaxFrameSize > 256<<20:
 		return fmt.Errorf("%w: native_transport_max_frame_size: expected 4KiB to 256MiB, got %d bytes", ErrConfig, c.MaxFrameSize)
+	case c.DiskFailureLimit < 0:
+		return fmt.Errorf("%w: disk_failure_limit: expected 0 or more, got %d", ErrConfig, c.DiskFailureLimit)
 	case c.MaxActiveSeries < 0:
 		return fmt.Errorf("%w: max_active_series: expected 0 or more, got %d", ErrConfig, c.MaxActiveSeries)
 	case c.BatchSizeFail < 1 || c.BatchSizeFail > 16<<20:

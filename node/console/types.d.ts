@@ -21,6 +21,8 @@ interface RingNode {
   commit_log_bytes: number;
   has_load_parts?: boolean;
   unreported?: boolean;
+  disk_stalled?: boolean;
+  unhealthy?: boolean;
   pending_hints: number;
   ranges_copied: number;
   ranges_to_copy?: number;

@@ -39,6 +39,8 @@ func (d *demo) story(ctx context.Context) error {
 		{"kill -9 a node, and keep it down until its hints overflow", func(ctx context.Context) error { return d.outlastHints(ctx, w, lostHints) }},
 		{"restart the node, and wait for automatic repair", d.healed},
 		{"check that the replicas are identical again", d.compareReplicas},
+		{"damage a file of a running node during writes", func(ctx context.Context) error { return d.damageUnderLoad(ctx, w) }},
+		{"check that the healed replica is identical to the others", d.compareReplicas},
 		{"replace a permanently lost node during writes", func(ctx context.Context) error { return d.replaceUnderLoad(ctx, w) }},
 		{"check that the new node's replicas are identical too", d.compareReplicas},
 		{"kill -9 a node in the middle of its transactions", d.killDuringTransfers},

@@ -46,6 +46,9 @@ func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logg
 	fs, err = crypt.Open(ctx, crypt.Options{
 		FS: fs, Dir: c.Data, Folders: []string{"store", "hints", "snapshots", "history"}, Lock: fs.PathJoin(c.Data, "store", "LOCK"), Keys: keys,
 		Caches: []string{ColumnsFolder}, Others: others,
+		Restored: func(path string) {
+			logger.Warn("a file is missing, damaged or outdated; writing it again, with no loss of data", "file", path)
+		},
 		Rewritten: func(string) {
 			if files++; time.Since(said) > progressEvery {
 				said = time.Now()

@@ -259,7 +259,8 @@ func (b *Buffer) validateScans(ctx context.Context, scans []scan) error {
 	if tables == nil {
 		return nil
 	}
-	if err := b.x.Cluster().(cluster).AwaitOpenWrites(ctx, tables); err != nil {
+	ctx, err := b.x.Cluster().(cluster).AwaitOpenWrites(ctx, tables)
+	if err != nil {
 		return err
 	}
 	return inParallel(scans, func(s *scan) error { return b.rescan(ctx, s) })

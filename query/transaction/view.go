@@ -38,7 +38,7 @@ type cluster interface {
 	Conditional(ctx context.Context, r *txn.ConditionalRequest) error
 	Transact(ctx context.Context, r *txn.Request) error
 	TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error)
-	AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error
+	AwaitOpenWrites(ctx context.Context, tables []row.StorageID) (context.Context, error)
 	ProtocolVersion() byte
 }
 

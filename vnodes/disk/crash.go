@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -34,10 +35,27 @@ func (c Cut) Clone(fs *MemFS) (*MemFS, error) {
 	if c.Keep >= 100 {
 		return all, nil
 	}
+	// Both clones must be of one moment, or the result could have a write without the sync that preceded it.
+	if !sameFiles(synced, fs.CrashClone(vfs.CrashCloneCfg{}), "/") {
+		return c.Clone(fs)
+	}
 	if err := c.merge(synced, all, "/"); err != nil {
 		return nil, fmt.Errorf("disk: crash clone: %w", err)
 	}
 	return synced.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))}), nil
+}
+
+// sameFiles reports whether a file or a directory is equal in two file systems.
+func sameFiles(a, b *MemFS, path string) bool {
+	if info, err := a.Stat(path); err != nil || !info.IsDir() {
+		first, errFirst := read(a, path)
+		second, errSecond := read(b, path)
+		return errFirst == nil && errSecond == nil && bytes.Equal(first, second)
+	}
+	first, errFirst := a.List(path)
+	second, errSecond := b.List(path)
+	return errFirst == nil && errSecond == nil && len(first) == len(second) &&
+		!slices.ContainsFunc(first, func(name string) bool { return !sameFiles(a, b, a.PathJoin(path, name)) })
 }
 
 // merge adds to a directory of synced, in order of names, a share of what all has more.

@@ -1,9 +1,12 @@
 package disk
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // MakeDir makes a directory, durably: a crash must not take a new one away with what was synced inside it.
@@ -31,4 +34,20 @@ func SyncDir(fs FS, dir string) error {
 		return err
 	}
 	return errors.Join(d.Sync(), d.Close())
+}
+
+// WriteJSON replaces a file of a directory, atomically and durably.
+func WriteJSON(fs FS, dir, name string, value any) error {
+	path := fs.PathJoin(dir, name)
+	f, err := fs.Create(path+".tmp", vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(json.NewEncoder(f).Encode(value), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := fs.Rename(path+".tmp", path); err != nil {
+		return err
+	}
+	return SyncDir(fs, dir)
 }

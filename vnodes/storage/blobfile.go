@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -50,16 +51,13 @@ func (bs *blobs) read(r *direct.BlobReader, v pebble.LazyValue) ([]byte, error) 
 	return value, nil
 }
 
-// blobError stops the engine if an error says that a blob file is damaged or missing. The result doesn't wrap such an
-// error, because Pebble 2.1.7 panics when it meets one while it opens a blob file.
+// blobError reports a blob file that an error shows to be damaged or missing.
 func (bs *blobs) blobError(path string, err error) error {
 	if !isCorruption(err) && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, io.EOF) &&
-		!errors.Is(err, direct.ErrWrongBlob) {
+		!errors.Is(err, direct.ErrWrongBlob) && !errors.Is(err, syscall.EIO) && !errors.Is(err, ErrCorrupt) {
 		return err
 	}
-	err = fmt.Errorf("%w: %s: %s", ErrCorrupt, bs.placement.realPath(path), err.Error())
-	bs.fail(err)
-	return err
+	return bs.metDamage(path, err)
 }
 
 // openBlob opens a blob file for Pebble, which reads one where it merges a later write into a row.
@@ -69,7 +67,7 @@ func (g *guardFS) openBlob(path string, options ...vfs.OpenOption) (vfs.File, er
 	if err != nil {
 		return nil, g.e.blobs.blobError(path, err)
 	}
-	return f, nil
+	return g.e.slow.watchReads(path, g.e.suspectOnError(path, f)), nil
 }
 
 // inBlobFile reports whether an iterator's value is a reference to a blob file.

@@ -354,7 +354,7 @@ func TestRepairOfBlobFilesLosesOnlyWhatItNames(t *testing.T) {
 		if err := errors.Join(e.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != hit || err != nil {
 			t.Fatalf("seed %d: %d damaged files, want %d: %v", seed, len(damage), hit, err)
 		}
-		e = openBlobs(t, fs)
+		e = openBlobs(t, fs, func(o *Options) { o.Still = true }) // which shows what is left of the lost spans
 		lost := must(e.Lost())
 		want := slices.DeleteFunc(before, func(r readRow) bool {
 			token := vnodes.PartitionToken([]byte(r.key))

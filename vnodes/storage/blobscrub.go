@@ -29,6 +29,8 @@ type damagedBlob struct {
 	number uint64
 	whole  map[blob.BlockID]bool
 	intact [][]byte // the keys of the rows in its whole blocks
+
+	unreadable [][]byte // the keys of its other rows
 }
 
 // referrers returns the damaged blob files by their numbers, and the SSTables that refer to any of them.
@@ -92,8 +94,11 @@ func (bs *blobs) trace(ctx context.Context, damage []Damage, spansOf func(first,
 			case d == nil:
 			case d.blob.whole[in]:
 				d.blob.intact = append(d.blob.intact, bytes.Clone(key))
-			case !slices.Contains(d.Spans, span):
-				d.Spans = append(d.Spans, span)
+			default:
+				d.blob.unreadable = append(d.blob.unreadable, bytes.Clone(key))
+				if !slices.Contains(d.Spans, span) {
+					d.Spans = append(d.Spans, span)
+				}
 			}
 		})
 	}

@@ -60,16 +60,34 @@ func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 		return err
 	}
 	defer e.leave()
-	var spans []pebble.CheckpointSpan
-	for _, id := range append([]row.StorageID{0}, tables...) { // the engine's own entries say which tables have headers
-		lower, upper := tableSpan(id)
-		spans = append(spans, pebble.CheckpointSpan{Start: lower, End: upper})
+	var whole []Span
+	for _, id := range tables {
+		whole = append(whole, wholeTable(id))
 	}
+	return e.checkpoint(dir, whole)
+}
+
+// checkpoint is Checkpoint for parts of tables. It takes all of a series table, whose keys are not in token order.
+func (e *Engine) checkpoint(dir string, parts []Span) error {
+	var spans []pebble.CheckpointSpan
+	for _, s := range append([]Span{wholeTable(0)}, parts...) { // the engine's own entries say which tables have headers
+		if e.IsSeries(s.Storage) {
+			s = wholeTable(s.Storage)
+		}
+		spans = append(spans, pebble.CheckpointSpan(s.keys()))
+	}
+	manifest, synced := e.fs.witness.manifest()
+	name := manifestName(manifest)
 	if err := e.db.Checkpoint(dir, pebble.WithRestrictToSpans(spans)); err != nil {
 		return fmt.Errorf("storage: checkpoint in %s: %w", dir, err)
 	}
+	// Pebble copies a manifest that was truncated between two records without an error.
+	if copied, err := e.fs.Stat(e.fs.PathJoin(dir, name)); err == nil && copied.Size() < synced {
+		e.Suspect(name)
+		return fmt.Errorf("%w: %s has %d bytes, yet %d were synced", ErrCorrupt, name, copied.Size(), synced)
+	}
 	format := formatVersion
-	if slices.ContainsFunc(tables, e.IsSeries) {
+	if slices.ContainsFunc(parts, func(s Span) bool { return e.IsSeries(s.Storage) }) {
 		format = seriesFormat
 	}
 	if e.blobs.enabled() { // Pebble's format is that of the whole store

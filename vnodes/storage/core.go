@@ -40,6 +40,9 @@ type engineCore struct {
 	placement placement
 	log       atomic.Pointer[logState] // the newest log
 
+	suspects suspects
+	losses   losses
+
 	counts counters
 	order  sync.RWMutex // shared from before a write is visible until it is in syncer.syncing
 
@@ -57,6 +60,7 @@ func (e *engineCore) raiseFormat(version int) error {
 	if err := writeFormat(e.fs, e.dir, version); err != nil {
 		return err
 	}
+	e.fs.witness.recordFormat(version)
 	e.format.Store(int32(version))
 	return nil
 }

@@ -30,7 +30,7 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 	show("nodedb_storage_blob_relocated_bytes_total", "Bytes of chunks rewritten into new blob files, so that older files can be deleted.",
 		&e.blobs.relocated)
 	show("nodedb_storage_entries_total", "Rows and partition headers examined by reads, including tombstones and expired rows.", &c.entries)
-	show("nodedb_storage_slow_disk_total", "Disk writes and syncs that took one second or longer.", &e.slow.slow)
+	show("nodedb_storage_slow_disk_total", "Disk reads, writes and syncs that took one second or longer.", &e.slow.slow)
 	r.GaugeFunc("nodedb_storage_indexes_building", "Secondary indexes that are still being built. Queries that need one scan all rows meanwhile.", func() float64 { return float64(e.indexes.building()) })
 	show("nodedb_storage_reads_in_doubt_total", "Reads that waited for the rows they return to be synced to disk.", &c.doubts)
 }

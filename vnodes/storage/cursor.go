@@ -33,15 +33,25 @@ type pebbleCursor struct {
 	it    *pebble.Iterator
 	blobs *blobs             // reads the rows in blob files; nil: Pebble does
 	blob  *direct.BlobReader // nil until there is such a row
+	err   error              // of the first move that failed
 }
 
-func (c *pebbleCursor) seekPrefixGE(key []byte) bool { return c.it.SeekPrefixGE(key) }
-func (c *pebbleCursor) seekGE(key []byte) bool       { return c.it.SeekGE(key) }
-func (c *pebbleCursor) seekLT(key []byte) bool       { return c.it.SeekLT(key) }
-func (c *pebbleCursor) next() bool                   { return c.it.Next() }
-func (c *pebbleCursor) prev() bool                   { return c.it.Prev() }
-func (c *pebbleCursor) nextPrefix() bool             { return c.it.NextPrefix() }
+func (c *pebbleCursor) seekPrefixGE(key []byte) bool { return c.it.SeekPrefixGE(key) || c.ended() }
+func (c *pebbleCursor) seekGE(key []byte) bool       { return c.it.SeekGE(key) || c.ended() }
+func (c *pebbleCursor) seekLT(key []byte) bool       { return c.it.SeekLT(key) || c.ended() }
+func (c *pebbleCursor) next() bool                   { return c.it.Next() || c.ended() }
+func (c *pebbleCursor) prev() bool                   { return c.it.Prev() || c.ended() }
+func (c *pebbleCursor) nextPrefix() bool             { return c.it.NextPrefix() || c.ended() }
 func (c *pebbleCursor) key() []byte                  { return c.it.Key() }
+
+// ended keeps the error of a move that found no entry, and returns false. The next seek would clear that error, and a
+// damaged block would read as an empty one.
+func (c *pebbleCursor) ended() bool {
+	if c.err == nil {
+		c.err = c.it.Error()
+	}
+	return false
+}
 
 func (c *pebbleCursor) value() ([]byte, error) {
 	v := c.it.LazyValue()
@@ -61,8 +71,9 @@ func (c *pebbleCursor) close() error {
 	if c.blob != nil && c.blob.Reusable() {
 		blobReaders.Put(c.blob)
 	}
-	c.blob = nil
-	err := c.it.Error()
+	c.ended()
+	err := c.err
+	c.blob, c.err = nil, nil
 	if closed := c.it.Close(); err == nil {
 		err = closed
 	}

@@ -1,11 +1,7 @@
 package storage
 
 import (
-	"bytes"
-	"context"
 	"encoding/binary"
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -20,6 +16,8 @@ type Span struct {
 	First, Last vnodes.Token
 }
 
+func wholeTable(id row.StorageID) Span { return Span{id, vnodes.MinToken, vnodes.MaxToken} }
+
 // spansOf gives the whole tokens from one key to another, without the system key space. Of a series table it gives all
 // tokens: its keys are ordered by window first, and its log not by token at all.
 func (e *Engine) spansOf(first, last []byte) (spans []Span) {
@@ -29,7 +27,7 @@ func (e *Engine) spansOf(first, last []byte) (spans []Span) {
 		return vnodes.Token(binary.BigEndian.Uint64(padded[storageBytes:]) ^ signBit)
 	}
 	for id := max(1, tableOf(first)); id <= tableOf(last); id++ {
-		s := Span{id, vnodes.MinToken, vnodes.MaxToken}
+		s := wholeTable(id)
 		if id == tableOf(first) && !e.IsSeries(id) {
 			s.First = token(first)
 		}
@@ -74,113 +72,7 @@ func (s Span) Meets(spec *ReadSpec) bool {
 	return spec.Storage == s.Storage && len(s.Within(spec.Range)) > 0
 }
 
-// A span that was cut out is a system entry until it is back; its value is the version, 1:
-//
-//	lost/STORAGE/FIRST/LAST
-const (
-	lostPrefix = "lost/"
-	lostName   = lostPrefix + "%d/%d/%d"
-)
-
-func (s Span) name() string { return fmt.Sprintf(lostName, s.Storage, s.First, s.Last) }
-
-// Lost gives the spans that CutOutDamage cut out, and that are not Regained. Nobody may be shown what is here of them.
-func (e *Engine) Lost() (spans []Span, err error) {
-	scan := e.ScanSystem(lostPrefix, func(name string, _ []byte) bool {
-		var s Span
-		_, err = fmt.Sscanf(name, lostName, &s.Storage, &s.First, &s.Last)
-		spans = append(spans, s)
-		return err == nil
-	})
-	return spans, errors.Join(scan, err)
-}
-
-// Regained notes that a span's rows are back, and syncs them.
-func (e *Engine) Regained(s Span) error { return e.PutSystem(Pair{Key: s.name()}) }
-
-// CutOutDamage cuts out what can't be read, and writes the rest of the damaged files anew. It cuts through all files: what an unreadable deletion covers goes with it. Indexes that lose
-// entries are built again. If it is interrupted, the next scrub finds the same. REQUIRES: OpenToScrub.
-func (e *Engine) CutOutDamage(ctx context.Context, damage []Damage) error {
-	var spans []Span
-	var cuts []pebble.KeyRange
-	for _, d := range damage {
-		if d.System {
-			return fmt.Errorf("%w: %s held this node's identity or votes, which no other node can restore", ErrCorrupt, d.File)
-		}
-		spans, cuts = append(spans, d.Spans...), append(cuts, d.cuts()...)
-	}
-	b := e.db.NewBatch()
-	for _, s := range spans {
-		_ = b.Set(appendSystemKey(nil, spaceSystem, s.name()), []byte{1}, nil) // batches that are not indexed take anything
-		_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(s.Storage)), nil)
-	}
-	if err := e.rewrite(b); err != nil {
-		return err
-	}
-	e.cuts.Add(1)
-	for _, cut := range joined(cuts) {
-		if err := e.db.Excise(ctx, cut); err != nil {
-			return fmt.Errorf("storage: remove damaged data: %w", err)
-		}
-	}
-	if err := e.series.cutOtherAreas(damage); err != nil {
-		return e.verdict(err)
-	}
-	files, err := e.files()
-	for i := 0; err == nil && i < len(files); i++ {
-		if slices.ContainsFunc(damage, func(d Damage) bool { return e.fs.PathBase(d.File) == e.fs.PathBase(e.pathOf(&files[i])) }) {
-			err = e.renew(ctx, &files[i])
-		}
-	}
-	if err == nil {
-		err = e.blobs.abandon(ctx, damage)
-	}
-	return e.verdict(err)
-}
-
-// cuts returns the keys that have to go before anything else can be read.
-func (d *Damage) cuts() (cuts []pebble.KeyRange) {
-	if d.inArea != nil {
-		return []pebble.KeyRange{*d.inArea}
-	}
-	for _, s := range d.Spans {
-		cuts = append(cuts, s.keys())
-	}
-	return cuts
-}
-
-// joined makes one of cuts that touch: a cut reads the blocks at its ends, which may be another's damage.
-func joined(all []pebble.KeyRange) (cuts []pebble.KeyRange) {
-	slices.SortFunc(all, func(a, b pebble.KeyRange) int { return bytes.Compare(a.Start, b.Start) })
-	for _, r := range all {
-		switch n := len(cuts) - 1; {
-		case n < 0 || bytes.Compare(cuts[n].End, r.Start) < 0:
-			cuts = append(cuts, r)
-		case bytes.Compare(cuts[n].End, r.End) < 0:
-			cuts[n].End = r.End
-		}
-	}
-	return cuts
-}
-
-// renew has a file written anew. Pebble compacts none that nothing lies above, so its first key is written again as it is.
-func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
-	key := f.Smallest.UserKey
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(bytes.Clone(key), 0)})
-	if err != nil {
-		return err
-	}
-	b := e.db.NewBatch()
-	if it.First() {
-		_ = b.Set(key, it.Value(), nil)
-	} else {
-		_ = b.Delete(key, nil)
-	}
-	if err := it.Close(); err != nil {
-		return errors.Join(err, b.Close())
-	}
-	if err := e.rewrite(b); err != nil {
-		return err
-	}
-	return e.db.Compact(ctx, key, append(bytes.Clone(f.Largest.UserKey), 0), false)
+// Range returns the tokens of the span. No partition has MinToken.
+func (s Span) Range() vnodes.Range {
+	return vnodes.Range{Start: max(s.First, vnodes.MinToken+1) - 1, End: s.Last}
 }

@@ -60,6 +60,7 @@ func TestLockAndFormat(t *testing.T) {
 		t.Errorf("a second Open gave %v", err)
 	}
 	check(t, e.Close())
+	check(t, os.Remove(filepath.Join(dir, witnessFile))) // or a damaged format file is written again
 	path := filepath.Join(dir, formatFile)
 	for text, want := range map[string]error{"nodedb storage 5\n": ErrTooNew, "nodedb storage x": ErrCorrupt, "": ErrCorrupt, "storage": ErrCorrupt} {
 		check(t, os.WriteFile(path, []byte(text), 0o644))

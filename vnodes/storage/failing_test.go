@@ -109,7 +109,7 @@ func TestNoSpaceForAManifestWitnessWaits(t *testing.T) {
 	const tries = 3
 	var met, full atomic.Int64
 	e := openTest(t, disk.Watch(disk.Crashable(), func(op disk.Op) error {
-		if full.Load() == 1 && (op.Kind == "create" || op.Kind == "write") && strings.Contains(op.Name, manifestWitnessFile) && met.Add(1) <= tries {
+		if full.Load() == 1 && (op.Kind == "create" || op.Kind == "write") && strings.Contains(op.Name, witnessFile) && met.Add(1) <= tries {
 			return syscall.ENOSPC
 		}
 		return nil

@@ -44,19 +44,20 @@ const (
 // While Pebble opens the store it gets the errors: it gives them back.
 type guardFS struct {
 	vfs.FS
-	e      *Engine
-	opened atomic.Bool
+	e       *Engine
+	opened  atomic.Bool
+	witness *witness
 }
 
 // frozen reports whether nothing may reach the disk any more.
 func (g *guardFS) frozen() bool { return g.e.failed.Load() != nil }
 
-// vital reports whether Pebble can't go on without this file's writes, or the engine without a witness (manifest.go)
+// vital reports whether Pebble can't go on without this file's writes, or the engine without a witness (witness.go)
 // or the format that a new table requires.
 func vital(g vfs.FS, name string) bool {
 	base := g.PathBase(name)
 	return strings.HasSuffix(base, ".log") || strings.HasPrefix(base, "MANIFEST-") || strings.HasPrefix(base, "marker.") ||
-		strings.HasPrefix(base, manifestWitnessFile) || strings.HasPrefix(base, formatFile)
+		strings.HasPrefix(base, witnessFile) || strings.HasPrefix(base, formatFile)
 }
 
 // file makes a file, and wraps it.
@@ -78,7 +79,6 @@ func (g *guardFS) file(name string, open func() (vfs.File, error)) (f vfs.File, 
 	}
 	if number, ok := manifestNumber(g.FS.PathBase(name)); ok {
 		w.state = &logState{number: number}
-		g.e.manifest.current.Store(w.state)
 	}
 	return w, nil
 }
@@ -170,6 +170,7 @@ func (g *guardFS) createMarker(name string, c vfs.DiskWriteCategory) (f vfs.File
 	if err := dir.Sync(); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
+	g.witness.recordMarker(g.PathBase(name))
 	return f, nil
 }
 
@@ -180,7 +181,7 @@ func (g *guardFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.O
 
 // ReuseForWrite implements vfs.FS.
 func (g *guardFS) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	g.witnessManifest()
+	g.witness.release(oldname)
 	return g.file(newname, func() (vfs.File, error) { return g.FS.ReuseForWrite(oldname, newname, c) })
 }
 
@@ -195,9 +196,7 @@ func (g *guardFS) OpenDir(name string) (vfs.File, error) {
 
 // Remove implements vfs.FS.
 func (g *guardFS) Remove(name string) error {
-	if superfluous(g.FS.PathBase(name)) {
-		g.witnessManifest()
-	}
+	g.witness.release(name)
 	if g.frozen() {
 		return nil
 	}
@@ -241,6 +240,7 @@ type guardFile struct {
 	ahead   logAhead     // of a log
 	state   *logState    // of a log or manifest
 	written atomic.Int64 // bytes, of a log or manifest
+	whole   atomic.Int64 // written, without the first part of a write that waits for space
 }
 
 // Write implements vfs.File.
@@ -253,6 +253,7 @@ func (f *guardFile) Write(p []byte) (n int, err error) {
 		wrote, err = f.write(p[n:])
 		n += wrote
 		if err == nil || (isNoSpace(err) && !f.vital) {
+			f.whole.Store(f.written.Load())
 			return n, err
 		}
 		if isNoSpace(err) && try < noSpaceTries {
@@ -293,7 +294,7 @@ func (f *guardFile) sync(full bool, do func() error) error {
 	if f.g.frozen() {
 		return nil
 	}
-	point, written := fileSync, f.written.Load()
+	point, written := fileSync, f.whole.Load()
 	if f.log {
 		point = walSync
 	}
@@ -309,6 +310,11 @@ func (f *guardFile) sync(full bool, do func() error) error {
 	}
 	if f.state != nil && full {
 		f.state.synced.Store(written)
+		if f.log {
+			f.g.witness.record(subject{logMagic, f.state.number}, written)
+		} else {
+			f.g.witness.recordManifest(f.state.number, written)
+		}
 	}
 	return nil
 }
@@ -400,11 +406,16 @@ func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error)
 		return g.openBlob(name, options...)
 	}
 	f, err := g.FS.Open(name, options...)
+	if err == nil && len(options) > 0 { // Pebble's reads, and not a scrub's
+		f = g.e.suspectOnError(name, f)
+	} else if len(options) > 0 && isDataFile(name) && errors.Is(err, ErrCorrupt) { // its encryption header
+		err = g.e.metDamage(name, err)
+	}
 	digits, isTable := strings.CutSuffix(g.PathBase(name), ".sst")
 	number, notNumber := strconv.ParseUint(digits, 10, 64)
 	if err != nil || !isTable || notNumber != nil || !slices.Contains(options, vfs.RandomReadsOption) ||
 		name != g.PathJoin(g.e.dir, g.PathBase(name)) {
 		return f, err
 	}
-	return g.e.direct.Share(number, f), nil
+	return g.e.direct.Share(number, g.e.slow.watchReads(name, f)), nil
 }

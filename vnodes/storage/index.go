@@ -189,7 +189,7 @@ func (si *secondaryIndexes) setTables(old, next *tableSet, change *TableChange, 
 			continue // memory tables and series tables are scanned
 		}
 		kept := &index{x, &indexState{since: time.Now()}}
-		if was := old.indexes[x.ID]; was != nil && was.Table == x.Table && was.Column == x.Column {
+		if was := old.indexes[x.ID]; was != nil && was.Table == x.Table && was.Column == x.Column && !was.gone.Load() {
 			kept.indexState = was.indexState
 		} else if x.Vector != nil {
 			if err := si.vectors.open(kept); err != nil {

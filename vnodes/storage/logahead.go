@@ -49,6 +49,7 @@ func (a *logAhead) reach(f vfs.File, end int64) {
 // memtable, to write over; but it never writes over those of an earlier process, only removes them, at its start. The manifest's edit that made them
 // superfluous is synced, and witnessed (guardFS.Remove). A log that comes back in a power loss is an old one, which Pebble removes, or the last, which is empty.
 func (e *Engine) removeLogs() error {
+	e.fs.witness.releaseLogs()
 	names, err := e.fs.List(e.dir)
 	if err != nil {
 		return err

@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"hash/crc32"
 	"io"
 	"strconv"
@@ -18,17 +17,10 @@ import (
 // was acknowledged behind would be lost in silence. Pebble v2.1.7 decides by synced offsets in later chunks, but counts
 // only the last, partial block of each write into them (LogWriter.flushLoop), so that under load they lag far behind,
 // and looks only in later blocks. So the log gets witnesses of our own: after a sync, an entry (Pebble's LogData, which
-// it skips) that says up to where the file has been synced:
-//
-//	| magic 8 bytes | log number u64 | synced bytes u64 | crc32c of the 24 bytes before, u32 |        (little-endian)
-//
-// Before Pebble opens a store, checkLogTail looks where the newest log's records end. A witness anywhere behind, of the
-// same log, that vouches for bytes beyond that place is proof of corruption. What stays unknowable is the last group
-// commit: nothing behind it tells that it was synced.
+// it skips) with the same record as the witness file gets (witness.go). The next commit syncs that entry, so it outlasts
+// a power loss that takes the end of the witness file. A witness behind the end of a log's records that vouches for
+// bytes beyond that end is proof of corruption.
 const (
-	witnessMagic = "nodedbW1"
-	witnessBytes = len(witnessMagic) + 8 + 8 + 4
-
 	logBlockBytes = 32 << 10 // of Pebble's record format, like the numbers below
 	legacyHeader  = 7        // | crc32c u32 | length u16 | encoding u8 |
 	recycleHeader = 11       // ... | log number u32 |
@@ -44,28 +36,17 @@ type logState struct {
 	log    *guardFile   // nil: of a manifest
 }
 
-// appendWitness appends a witness entry.
-func appendWitness(dst []byte, number uint64, synced int64) []byte {
-	start := len(dst)
-	dst = append(dst, witnessMagic...)
-	dst = binary.LittleEndian.AppendUint64(dst, number)
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(synced))
-	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
-}
-
 // furthestWitness gives the largest synced offset that witnesses in b vouch for, of one log.
 func furthestWitness(b []byte, number uint64) (synced int64) {
 	for {
-		i := bytes.Index(b, []byte(witnessMagic))
-		if i < 0 || len(b)-i < witnessBytes {
+		i := bytes.Index(b, []byte(logMagic))
+		if i < 0 {
 			return synced
 		}
-		w := b[i : i+witnessBytes]
-		body, sum := w[:witnessBytes-4], binary.LittleEndian.Uint32(w[witnessBytes-4:])
-		if crc32.Checksum(body, castagnoli) == sum && binary.LittleEndian.Uint64(body[8:]) == number {
-			synced = max(synced, int64(binary.LittleEndian.Uint64(body[16:])))
+		if s, value, ok := decodeWitness(b[i:]); ok && s.number == number {
+			synced = max(synced, value)
 		}
-		b = b[i+len(witnessMagic):]
+		b = b[i+len(logMagic):]
 	}
 }
 
@@ -82,7 +63,7 @@ func (s *syncer) witnessSync() {
 		return
 	}
 	var buf [witnessBytes]byte
-	if err := s.db.LogData(appendWitness(buf[:0], state.number, synced), pebble.NoSync); err != nil {
+	if err := s.db.LogData(appendWitness(buf[:0], subject{logMagic, state.number}, synced), pebble.NoSync); err != nil {
 		s.logger.Warn("storage: cannot record the synced position in the commit log", "err", err)
 	}
 }
@@ -97,33 +78,14 @@ func logNumber(name string) (number uint64, ok bool) {
 	return number, err == nil
 }
 
-// checkLogTail gives ErrCorrupt where the newest log of a store ends before bytes that were synced. Older logs were
-// closed; Pebble is strict with them.
-func checkLogTail(fs vfs.FS, dir string) error {
-	names, err := fs.List(dir)
-	if err != nil {
-		return fmt.Errorf("storage: %w", err)
+// logEnd is recordsEnd, but includes the trailer of a closed log: an empty chunk with the next log's number.
+func logEnd(b []byte, number uint32) int {
+	end := recordsEnd(b, number)
+	trailer := binary.LittleEndian.AppendUint32([]byte{legacyHeader - 1: 5}, number+1)
+	if bytes.HasPrefix(b[end:], trailer) {
+		end += len(trailer)
 	}
-	newest, name := uint64(0), ""
-	for _, n := range names {
-		if number, ok := logNumber(n); ok && number >= newest {
-			newest, name = number, n
-		}
-	}
-	if name == "" {
-		return nil
-	}
-	path := fs.PathJoin(dir, name)
-	b, err := readWhole(fs, path)
-	if err != nil {
-		return fmt.Errorf("storage: read %s: %w", path, err)
-	}
-	end := recordsEnd(b, uint32(newest))
-	if synced := furthestWitness(b[end:], newest); synced > int64(end) {
-		return fmt.Errorf("%w: %s: no valid record at byte %d, yet %d bytes were synced: acknowledged writes are lost here; "+
-			"replace this node, or restore its directory", ErrCorrupt, path, end, synced)
-	}
-	return nil
+	return end
 }
 
 // readWhole reads a file, a log of at most a few memtables.

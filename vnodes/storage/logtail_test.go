@@ -53,16 +53,16 @@ func TestLogTail(t *testing.T) {
 
 func TestWitness(t *testing.T) {
 	var b []byte
-	b = append(b, "junk "+witnessMagic...)
-	b = appendWitness(b, 7, 100)
-	b = append(appendWitness(b, 8, 900), witnessMagic...)
-	b = appendWitness(b, 7, 300)
-	b = appendWitness(b, 7, 200)
+	b = append(b, "junk "+logMagic...)
+	b = appendWitness(b, subject{logMagic, 7}, 100)
+	b = append(appendWitness(b, subject{logMagic, 8}, 900), logMagic...)
+	b = appendWitness(b, subject{logMagic, 7}, 300)
+	b = appendWitness(b, subject{logMagic, 7}, 200)
 	if got := furthestWitness(b, 7); got != 300 {
 		t.Errorf("got %d", got)
 	}
 	flipped := bytes.Clone(b)
-	flipped[bytes.LastIndex(b, appendWitness(nil, 7, 300))+20] ^= 1
+	flipped[bytes.LastIndex(b, appendWitness(nil, subject{logMagic, 7}, 300))+20] ^= 1
 	if got := furthestWitness(flipped, 7); got != 200 {
 		t.Errorf("a flipped witness counts: %d", got)
 	}
@@ -76,7 +76,7 @@ func FuzzLogTail(f *testing.F) {
 	b, number := logOf(f)
 	f.Add(b[:200], uint32(number))
 	f.Add(b[len(b)-300:], uint32(number))
-	f.Add(appendWitness(nil, 3, 1<<62), uint32(3))
+	f.Add(appendWitness(nil, subject{logMagic, 3}, 1<<62), uint32(3))
 	f.Add(make([]byte, 40), uint32(0))
 	f.Fuzz(func(t *testing.T, b []byte, number uint32) {
 		if end := recordsEnd(b, number); end < 0 || end > len(b) {

@@ -121,7 +121,7 @@ func flipBit(b []byte, i int) []byte {
 // TestDamagedManifestWitness: what is damaged there vouches for nothing, and does no harm.
 func TestDamagedManifestWitness(t *testing.T) {
 	base, want := generations(t)
-	path := named(t, base, manifestWitnessFile)
+	path := named(t, base, witnessFile)
 	sound := readFile(t, base, path)
 	for i := range sound {
 		for _, damaged := range [][]byte{flipBit(sound, i), sound[:i]} {
@@ -136,15 +136,15 @@ func TestDamagedManifestWitness(t *testing.T) {
 
 func TestManifestWitnesses(t *testing.T) {
 	var b []byte
-	b = appendManifestWitness(b, 7, 100)
-	b = appendManifestWitness(b, 7, 300)
-	b = appendManifestWitness(b, 8, 900)
+	b = appendWitness(b, subject{manifestMagic, 7}, 100)
+	b = appendWitness(b, subject{manifestMagic, 7}, 300)
+	b = appendWitness(b, subject{manifestMagic, 8}, 900)
 	for number, want := range map[uint64]int64{7: 300, 8: 900, 9: 0} {
-		if got := furthestManifestWitness(b, number); got != want {
+		if got := decodeWitnessFile(b)[subject{manifestMagic, number}]; got != want {
 			t.Errorf("manifest %d: %d, want %d", number, got, want)
 		}
 	}
-	if got := furthestManifestWitness(b[:len(b)-1], 8); got != 0 {
+	if got := decodeWitnessFile(b[:len(b)-1])[subject{manifestMagic, 8}]; got != 0 {
 		t.Errorf("a torn witness counts: %d", got)
 	}
 }

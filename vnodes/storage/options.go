@@ -129,10 +129,11 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 func (e *Engine) eventListener() *pebble.EventListener {
 	return &pebble.EventListener{
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
-			e.fail(fmt.Errorf("%w: %s: %w", ErrCorrupt, e.placement.realPath(info.Path), info.Details))
+			_ = e.metDamage(info.Path, info.Details) // Pebble returns its own error
 		},
 		BackgroundError: func(err error) {
 			switch {
+			case e.asDamage(err) != nil: // Pebble tries again, and succeeds once the damage is cut out
 			case isCorruption(err):
 				e.fail(fmt.Errorf("%w: background work in %s: %w", ErrCorrupt, corruptPath(err, e.dir), err))
 			case isNoSpace(err):

@@ -16,7 +16,6 @@ import (
 type Pin struct {
 	*Snapshot
 	tables map[row.StorageID]pinnedTable
-	cuts   uint64 // Engine.cuts
 }
 
 type pinnedTable struct {
@@ -36,7 +35,7 @@ var ErrPinLost = errors.New("the snapshot does not have the table's rows")
 
 // NewPin pins some tables on disk, or all for nil. The caller must close it.
 func (e *Engine) NewPin(ids []row.StorageID) *Pin {
-	p := &Pin{tables: map[row.StorageID]pinnedTable{}, cuts: e.cuts.Load()}
+	p, loss := &Pin{tables: map[row.StorageID]pinnedTable{}}, e.Loss()
 	set := e.tables.Load()
 	note := func(id row.StorageID, t *table) bool {
 		if t == nil || t.memory != nil || t.series != nil {
@@ -68,6 +67,7 @@ func (e *Engine) NewPin(ids []row.StorageID) *Pin {
 		set.kinds.all(note)
 	}
 	p.Snapshot = e.NewSnapshot() // last: all that was noted is older
+	p.loss = loss
 	return p
 }
 
@@ -78,10 +78,7 @@ func (p *Pin) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, err
 		return nil, ErrPinLost
 	}
 	page, err := p.e.read(ctx, &pinSource{p.snap, t}, spec, buf)
-	if err == nil && p.e.cuts.Load() != p.cuts {
-		return nil, ErrPinLost
-	}
-	return page, err
+	return p.e.ifWhole(p.loss, spec, page, err)
 }
 
 // Version returns a version for Engine.Changed, which then reports at least what has changed since the pin.

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -214,4 +215,12 @@ func (p *placement) realPath(name string) string {
 		return name
 	}
 	return p.fs.Path(name)
+}
+
+// checkPresent returns an error if the disk of a tablespace is not mounted.
+func (p *placement) checkPresent() (err error) {
+	for _, g := range p.guards {
+		err = errors.Join(err, p.fs.CheckPresent(g.dir))
+	}
+	return err
 }

@@ -73,6 +73,9 @@ type ReadSpec struct {
 	// travel.
 	Until *row.Position
 
+	// Remains accepts a range that lacks damaged rows, once all of its readable rows are salvaged. It travels as its own verb.
+	Remains bool
+
 	Now           int64 // unix seconds: which cells are live, for the limits
 	RowLimit      int   // stop after so many live rows; 0: none. A partition with a live static and no live rows counts as one
 	PartitionRows int   // PER PARTITION LIMIT; 0: no limit
@@ -91,8 +94,15 @@ type ReadSpec struct {
 //
 // A page shows only what is durable, as the mode has it, when Read returns.
 //
-// Errors: ErrClosed, ErrFailStop, ErrDropped, ErrCorrupt (the engine has stopped), ctx.Err().
+// Errors: ErrClosed, ErrFailStop, ErrDropped, ErrLost, ErrDamaged, any other ErrCorrupt (the engine has stopped), ctx.Err().
 func (e *Engine) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
+	since := e.Loss()
+	page, err := e.readStored(ctx, spec, buf)
+	return e.ifWhole(since, spec, page, err)
+}
+
+// readStored is Read without regard to lost spans.
+func (e *Engine) readStored(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
 	if spec.Among != nil {
 		return e.indexes.readView(ctx, spec, buf)
 	}

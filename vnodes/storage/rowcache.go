@@ -163,10 +163,12 @@ func (e *Engine) locate(spec *ReadSpec, l *rowLook) bool {
 // shown them. So who reads in order to write must use Read.
 func (e *Engine) ReadCached(spec *ReadSpec, buf []byte) (page []byte, ok bool) {
 	var l rowLook
+	since := e.Loss()
 	if !e.locate(spec, &l) {
 		return nil, false
 	}
-	return e.cached(&l, buf)
+	page, ok = e.cached(&l, buf)
+	return page, ok && e.checkWhole(since, spec, nil) == nil
 }
 
 // cached answers a look. False also where Read has to say what is wrong.

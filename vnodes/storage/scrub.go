@@ -12,7 +12,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
@@ -25,9 +24,14 @@ type Damage struct {
 	Spans []Span
 	// System says that the node's own entries can't be read: votes, its identity. Nobody has a copy of them.
 	System bool
+	// HasSystem says that the file has such entries, readable or not. Only a store that is not serving can rewrite it.
+	HasSystem bool
+	// Met says that a read or a compaction has failed on the file. Only Examine sets it.
+	Met bool
 
-	inArea *pebble.KeyRange // the damaged keys, if they are in one area of a series table; Spans then has one span
-	blob   *damagedBlob     // nil: the file is an SSTable
+	inArea   *pebble.KeyRange  // the damaged keys, if they are in one area of a series table; Spans then has one span
+	allAreas []pebble.KeyRange // the keys of that span in every area
+	blob     *damagedBlob      // nil: the file is an SSTable
 }
 
 // inaccessible reports whether the file could not be opened for a reason that says nothing about its content. CutOutDamage would
@@ -49,7 +53,7 @@ type Scrubbed struct {
 
 // OpenToScrub opens a store that exists, and reads no table's file by itself: damage doesn't stop it. Logs and the manifest are checked as at each start.
 func OpenToScrub(o Options) (*Engine, error) {
-	o.scrubbing, o.Fatal = true, func(error) {} // whoever asks is told
+	o.scrubbing, o.Heal, o.Fatal = true, true, func(error) {} // whoever asks is told
 	o = o.withDefaults()
 	if _, err := o.FS.Stat(o.FS.PathJoin(o.Dir, formatFile)); err != nil {
 		return nil, fmt.Errorf("storage: %s is not a node's data store: %w", o.Dir, err)
@@ -59,8 +63,9 @@ func OpenToScrub(o Options) (*Engine, error) {
 		if err != nil {
 			return nil, err
 		}
-		if _, err = e.files(); err == nil {
-			return e, nil
+		files, err := e.files()
+		if err == nil {
+			return e.withAllBlobs(o, files)
 		}
 		// Pebble lists no files while one is missing, and names that in words alone. An empty one stands for it.
 		var missing string
@@ -68,20 +73,72 @@ func OpenToScrub(o Options) (*Engine, error) {
 			return nil, errors.Join(err, e.Close())
 		}
 		last = missing
-		f, err := o.FS.Create(o.FS.PathJoin(o.Dir, missing+".sst"), vfs.WriteCategoryUnspecified)
-		if err == nil {
-			err = f.Close()
-		}
-		if err = errors.Join(err, e.Close()); err != nil {
+		if err = errors.Join(standIn(o.FS, o.FS.PathJoin(o.Dir, missing+".sst")), e.Close()); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// Scrub reads all files past the block cache and checks all their checksums. What it finds doesn't stop the engine. step is called behind each file, and may wait.
-func (e *Engine) Scrub(ctx context.Context, step func(so *Scrubbed, bytes int, took time.Duration) error) (so Scrubbed, err error) {
+// withAllBlobs returns the engine if no blob file is missing. Otherwise empty files stand in, and it opens the store again.
+func (e *Engine) withAllBlobs(o Options, files []pebble.SSTableInfo) (_ *Engine, err error) {
+	missing := false
+	for _, number := range allBlobs(files) {
+		if _, absent := o.FS.Stat(e.blobPath(number)); errors.Is(absent, os.ErrNotExist) {
+			missing, err = true, errors.Join(err, standIn(o.FS, e.blobPath(number)))
+		}
+	}
+	if !missing {
+		return e, nil
+	}
+	if err := errors.Join(err, e.Close()); err != nil {
+		return nil, err
+	}
+	return Open(o)
+}
+
+// ScrubStep is called after each file of a scrub, and may wait.
+type ScrubStep = func(so *Scrubbed, bytes int, took time.Duration) error
+
+// DataFiles returns the numbers of all SSTables and blob files, and of the manifest, oldest first.
+func (e *Engine) DataFiles() ([]uint64, error) {
 	files, err := e.files()
-	blobs := allBlobs(files)
+	manifest, _ := e.fs.witness.manifest()
+	return slices.Sorted(slices.Values(slices.Concat(numbersOf(files), allBlobs(files), []uint64{manifest}))), err
+}
+
+// Scrub reads all files past the block cache and checks all their checksums. Damaged files become suspects, and don't stop the engine.
+func (e *Engine) Scrub(ctx context.Context, step ScrubStep) (Scrubbed, error) {
+	all, err := e.DataFiles()
+	if err != nil {
+		return Scrubbed{}, err
+	}
+	return e.ScrubFiles(ctx, all, step)
+}
+
+// ScrubFiles is Scrub for some files, whose numbers ascend. It skips those that are no longer in use.
+func (e *Engine) ScrubFiles(ctx context.Context, numbers []uint64, step ScrubStep) (so Scrubbed, err error) {
+	defer func() {
+		for _, d := range so.Damage {
+			e.Suspect(d.File)
+		}
+	}()
+	skipped := func(number uint64) bool {
+		_, found := slices.BinarySearch(numbers, number)
+		return !found
+	}
+	if manifest, synced := e.fs.witness.manifest(); !skipped(manifest) {
+		if d := e.scrubManifest(manifest, synced); d.inaccessible() {
+			return so, d.accessError()
+		} else if d != nil {
+			so.Damage = append(so.Damage, *d)
+		}
+	}
+	files, err := e.files()
+	blobs := slices.DeleteFunc(allBlobs(files), skipped)
+	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return skipped(uint64(f.BackingSSTNum)) })
+	slices.SortStableFunc(files, func(a, b pebble.SSTableInfo) int { // system entries first: their damage is final
+		return cmp.Compare(tableOf(a.Smallest.UserKey), tableOf(b.Smallest.UserKey))
+	})
 	so.Files = len(files) + len(blobs)
 	for i := 0; err == nil && i < len(files); i++ {
 		f, begun := &files[i], time.Now()
@@ -124,6 +181,20 @@ func (e *engineCore) pathOf(f *pebble.SSTableInfo) string {
 	return e.fs.PathJoin(e.dir, f.BackingSSTNum.String()+".sst")
 }
 
+// scrubManifest returns nil if a manifest has all that was synced, or was replaced meanwhile. Only the next start would
+// read it otherwise.
+func (e *Engine) scrubManifest(number uint64, synced int64) *Damage {
+	path := e.fs.PathJoin(e.dir, manifestName(number))
+	b, err := readWhole(e.fs, path)
+	if end, _ := scanManifest(b); err == nil && end < synced {
+		err = fmt.Errorf("it has no valid record at byte %d, yet %d bytes were synced", end, synced)
+	}
+	if current, _ := e.fs.witness.manifest(); err == nil || current != number {
+		return nil
+	}
+	return &Damage{File: path, Why: err, System: true, HasSystem: true}
+}
+
 // scrubFile gives nil for a file that is whole, or was compacted away meanwhile.
 func (e *Engine) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
 	d, first, last := &Damage{File: e.pathOf(f)}, f.Smallest.UserKey, f.Largest.UserKey
@@ -141,7 +212,9 @@ func (e *Engine) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
 			return nil
 		}
 	}
-	if d.File = e.placement.realPath(d.File); first != nil {
+	d.File, d.HasSystem = e.placement.realPath(d.File), tableOf(f.Smallest.UserKey) == 0
+	// The damage of a virtual SSTable's file may lie outside of its bounds.
+	if first != nil && bytes.Compare(first, f.Largest.UserKey) <= 0 && bytes.Compare(f.Smallest.UserKey, last) <= 0 {
 		d.Spans, d.System = e.spansOf(first, last), tableOf(first) == 0
 		e.series.narrowToSeries(d, first, last)
 	}

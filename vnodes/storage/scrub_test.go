@@ -77,7 +77,7 @@ func TestMendLosesWhatItNamesAndNothingElse(t *testing.T) {
 		if err := errors.Join(e.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != len(hit) || err != nil {
 			t.Fatalf("seed %d: of %d: %v: %v", seed, len(hit), damage, err)
 		}
-		e = openTest(t, fs)
+		e = openTest(t, fs, func(o *Options) { o.Still = true })
 		lost := must(e.Lost())
 		want := slices.DeleteFunc(slices.Clone(before), func(r readRow) bool {
 			return slices.ContainsFunc(lost, func(s Span) bool { return s.Meets(new(partition(testTable, r.key))) })

@@ -74,9 +74,14 @@ func (e *Engine) OpenSeries(ctx context.Context, spec *SeriesSpec) (*SeriesScan,
 		return nil, err
 	}
 	s := &SeriesScan{core: &e.engineCore, ctx: ctx, spec: *spec, SeriesPiece: SeriesPiece{Floor: row.NoDeletion}}
+	since := e.Loss()
 	if err := s.open(); err != nil {
 		e.leave()
 		return nil, err
+	}
+	asRead := ReadSpec{Storage: spec.Storage, Token: spec.Token, Key: spec.Key, Range: spec.Range}
+	if err := e.checkWhole(since, &asRead, nil); err != nil { // a later cut leaves open iterators their rows
+		return nil, errors.Join(err, s.Close())
 	}
 	e.counts.reads.Add(1)
 	return s, nil

@@ -61,29 +61,26 @@ func (st *seriesTables) narrowToSeries(d *Damage, first, last []byte) {
 	if !st.has(id) || tableOf(last) != id || !okFirst || !okLast || areaOf(first) != areaOf(last) || from.Token == vnodes.MinToken {
 		return
 	}
-	d.Spans, d.inArea = []Span{{id, from.Token, to.Token}}, new(pebble.KeyRange)
-	d.inArea.Start, d.inArea.End = areaBounds(id, areaOf(first), vnodes.Range{Start: from.Token - 1, End: to.Token})
+	if st.enter() != nil {
+		return
+	}
+	defer st.leave()
+	span := Span{id, from.Token, to.Token}
+	areas, err := st.bounds(id, span.Range())
+	if err != nil { // further damage hides the other areas
+		return
+	}
+	d.Spans, d.inArea, d.allAreas = []Span{span}, new(pebble.KeyRange), areas
+	d.inArea.Start, d.inArea.End = areaBounds(id, areaOf(first), span.Range())
 }
 
 // cutOtherAreas removes the lost tokens from all areas of their series tables: the damage may have held a deletion of
-// what they have there. REQUIRES: the damage itself was cut out, so that the areas can be listed.
-func (st *seriesTables) cutOtherAreas(damage []Damage) error {
-	b := st.db.NewBatch()
+// what they have there. REQUIRES: all stripes, and the turns of these tables.
+func (st *seriesTables) cutOtherAreas(damage []Damage) (err error) {
 	for _, d := range damage {
-		if d.inArea == nil {
-			continue
-		}
-		s := d.Spans[0]
-		cuts, err := st.bounds(s.Storage, vnodes.Range{Start: s.First - 1, End: s.Last})
-		if err != nil {
-			return errors.Join(err, b.Close())
-		}
-		for _, cut := range cuts {
-			_ = b.DeleteRange(cut.Start, cut.End, nil) // batches that are not indexed take anything
+		for _, cut := range d.allAreas {
+			err = errors.Join(err, st.db.DeleteRange(cut.Start, cut.End, pebble.NoSync))
 		}
 	}
-	if b.Empty() {
-		return b.Close()
-	}
-	return st.rewrite(b)
+	return err
 }

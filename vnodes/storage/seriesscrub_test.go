@@ -39,7 +39,8 @@ func repairSeries(t *testing.T, fs disk.FS, dir string, before []readRow) (left 
 	want := slices.DeleteFunc(slices.Clone(before), func(r readRow) bool {
 		return slices.ContainsFunc(lost, func(s Span) bool { return s.Meets(new(partition(seriesTable, r.key))) })
 	})
-	got := readAll(t, e, ReadSpec{Storage: seriesTable, Range: everything})
+	must(e.Salvage(t.Context(), nil))
+	got := readAll(t, e, ReadSpec{Storage: seriesTable, Range: everything, Remains: true})
 	if again := scrubbed(t, e); !slices.Equal(values(got), values(want)) || len(want) == len(before) || len(again) > 0 {
 		t.Fatalf("%d of %d rows, want %d; lost %v; %v", len(got), len(before), len(want), lost, again)
 	}

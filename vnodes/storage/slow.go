@@ -2,74 +2,176 @@ package storage
 
 import (
 	"log/slog"
+	"math/bits"
+	"runtime"
 	"sync/atomic"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 const (
-	// slowDiskAfter is how long a write or a sync of a file takes at least that the log tells of.
+	// slowDiskAfter is the duration from which a read, write or sync is logged and counted.
 	slowDiskAfter = time.Second
-	// slowCalls bounds those that are watched at a time; Pebble has a log, a manifest and some tables that it writes.
-	slowCalls = 32
+	// slowCalls bounds the calls that are watched at a time. A disk that has more is judged by these.
+	slowCalls = 64
+
+	// DiskSamplePause is the pause between two calls of Engine.SampleDisk.
+	DiskSamplePause = 500 * time.Millisecond
+	// slowSamples is how many samples must find the same call for it to be slow.
+	slowSamples = 2
+	// A disk is stalled once stallSamples of the last windowSamples have found a slow call.
+	stallSamples, windowSamples = 8, 12
+	// A stalled disk has recovered after minRecovery without a slow call. That time doubles, up to maxRecovery, for a
+	// stall within relapseWithin of the last recovery: a disk may be fast only because its node is avoided.
+	minRecovery, maxRecovery = 10 * time.Second, 5 * time.Minute
+	relapseWithin            = 10 * time.Minute
 )
 
-// slowDisk watches the store's writes and syncs, so that a disk that stalls is seen as what it is. (Pebble's own watch is part of the file system that guardFS stands for,
-// and costs a goroutine a file.)
+// slowDisk watches the store's reads, writes and syncs, and decides whether the disk is stalled. Pebble's own watch
+// costs a goroutine for each file, and does not see reads.
+//
+// A call's age is counted in samples, and not in time. A process without CPU takes no samples, so its calls do not age.
 type slowDisk struct {
 	logger *slog.Logger
 	opened time.Time
 	calls  [slowCalls]diskCall
-	slow   atomic.Uint64 // that have ended
+	slow   atomic.Uint64 // slow calls that have ended
+
+	// These belong to the goroutine that samples.
+	sampled   time.Time
+	history   uint64 // a bit for each sample, the newest lowest: it found a slow call
+	stalled   bool
+	recovery  time.Duration
+	lastSlow  time.Time
+	recovered time.Time
 }
 
-// diskCall is a write or sync under way.
+// diskCall is a read, write or sync in progress.
 type diskCall struct {
 	since atomic.Int64 // after opened, ns; 0: none
-	file  atomic.Pointer[guardFile]
-	told  atomic.Int64 // since, of the last one that the log told of before its end
+	file  atomic.Pointer[string]
+	bulk  atomic.Bool // a flush or compaction writes, so no request waits for the call
+
+	// These belong to the goroutine that samples.
+	seen    int64 // since, at the last sample
+	samples int
+
+	_ [24]byte // keeps concurrent reads off each other's cache lines
 }
 
 func (s *slowDisk) start(logger *slog.Logger) { s.logger, s.opened = logger, time.Now() }
 
-// begin notes a call; nil: there are too many to watch.
-func (s *slowDisk) begin(f *guardFile) *diskCall {
+// begin notes a write or sync.
+func (s *slowDisk) begin(f *guardFile) *diskCall { return s.watch(&f.name, !f.vital) }
+
+// watch notes a call. It returns nil if there are too many to watch.
+func (s *slowDisk) watch(file *string, bulk bool) *diskCall {
 	now := s.now()
-	for i := range s.calls {
-		if c := &s.calls[i]; c.since.Load() == 0 && c.since.CompareAndSwap(0, now) {
-			c.file.Store(f)
+	for i := range int64(slowCalls) {
+		if c := &s.calls[(now+i)%slowCalls]; c.since.Load() == 0 && c.since.CompareAndSwap(0, now) {
+			c.file.Store(file)
+			c.bulk.Store(bulk)
 			return c
 		}
 	}
 	return nil
 }
 
-// end tells of a call that took long.
+// end logs a call that took long.
 func (s *slowDisk) end(c *diskCall) {
 	if c == nil {
 		return
 	}
-	if took := time.Duration(s.now() - c.since.Load()); took >= slowDiskAfter {
+	file := c.file.Load()
+	if took := time.Duration(s.now() - c.since.Swap(0)); took >= slowDiskAfter {
 		s.slow.Add(1)
-		s.logger.Warn("storage: slow disk", "file", c.file.Load().name, "took", took.Round(time.Millisecond))
+		s.logger.Warn("storage: slow disk", "file", *file, "took", took.Round(time.Millisecond))
 	}
-	c.since.Store(0)
 }
 
 // now is never 0.
 func (s *slowDisk) now() int64 { return int64(time.Since(s.opened)) + 1 }
 
-// look tells of calls that have not ended yet, each once.
-func (s *slowDisk) look() {
+// DiskState is the result of a sample.
+type DiskState struct {
+	// Stalled says that the disk hangs or is very slow, or has not been fast again for long enough.
+	Stalled bool
+	// File is the file of the oldest slow call, if there is one, and Waited is that call's age.
+	File   string
+	Waited time.Duration
+}
+
+// SampleDisk judges the disk by the calls in progress. It takes no lock, and neither touches the disk nor logs. One
+// goroutine must call it, with DiskSamplePause between the calls.
+func (e *Engine) SampleDisk() DiskState { return e.slow.sample() }
+
+func (s *slowDisk) sample() (state DiskState) {
+	s.yieldToCalls()
+	starved := time.Since(s.sampled) > DiskSamplePause*3/2
+	s.sampled = time.Now()
+	oldest := 0
 	for i := range s.calls {
 		c := &s.calls[i]
-		since := c.since.Load()
-		age := time.Duration(s.now() - since)
-		if since == 0 || age < slowDiskAfter || c.told.Swap(since) == since {
+		since, file := c.since.Load(), c.file.Load()
+		if since != c.seen {
+			c.seen, c.samples = since, 0
+		}
+		if since == 0 || file == nil {
 			continue
 		}
-		if f := c.file.Load(); f != nil {
-			s.logger.Warn("storage: the disk is not responding; "+
-				"writes are stalled", "file", f.name, "since", age.Round(time.Millisecond))
+		required := slowSamples
+		if starved || c.bulk.Load() { // only a call that hangs is evidence
+			required = stallSamples
+		}
+		if c.samples++; c.samples >= required && c.samples > oldest {
+			oldest, state.File, state.Waited = c.samples, *file, time.Duration(s.now()-since)
 		}
 	}
+	s.judge(oldest)
+	state.Stalled = s.stalled
+	return state
+}
+
+// yieldToCalls queues behind the goroutines whose calls have returned, and which only wait for a processor. A timer
+// wakes the sampler ahead of them.
+func (s *slowDisk) yieldToCalls() {
+	for i := range s.calls {
+		if since := s.calls[i].since.Load(); since != 0 && since == s.calls[i].seen {
+			runtime.Gosched()
+			return
+		}
+	}
+}
+
+// judge records a sample. oldest is the number of samples that have found its oldest slow call, or 0.
+func (s *slowDisk) judge(oldest int) {
+	s.history = (s.history<<1 | (1<<min(oldest, windowSamples) - 1)) & (1<<windowSamples - 1)
+	if oldest > 0 {
+		s.lastSlow = s.sampled
+	}
+	switch {
+	case !s.stalled && bits.OnesCount64(s.history) >= stallSamples:
+		s.stalled, s.recovery = true, min(2*s.recovery, maxRecovery)
+		if time.Since(s.recovered) > relapseWithin {
+			s.recovery = minRecovery
+		}
+	case s.stalled && s.history == 0 && time.Since(s.lastSlow) >= s.recovery:
+		s.stalled, s.recovered = false, s.sampled
+	}
+}
+
+// watchedReads is an SSTable or blob file that requests read.
+type watchedReads struct {
+	vfs.File
+	disk *slowDisk
+	name string
+}
+
+func (s *slowDisk) watchReads(name string, f vfs.File) vfs.File { return &watchedReads{f, s, name} }
+
+// ReadAt implements vfs.File.
+func (f *watchedReads) ReadAt(p []byte, offset int64) (int, error) {
+	defer f.disk.end(f.disk.watch(&f.name, false))
+	return f.File.ReadAt(p, offset)
 }

@@ -6,12 +6,13 @@ import "context"
 type Snapshot struct {
 	e    *Engine
 	snap *pinned // nil: the engine was closed already
+	loss *Loss   // from before snap; a later cut removes rows from snapshots too
 }
 
 // NewSnapshot pins the current state (tables on disk; memory tables are read live). Of a closed engine it gives one
 // whose reads fail.
 func (e *Engine) NewSnapshot() *Snapshot {
-	s := &Snapshot{e: e}
+	s := &Snapshot{e: e, loss: e.Loss()}
 	if e.enter() != nil {
 		return s
 	}
@@ -35,7 +36,8 @@ func (s *Snapshot) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte
 	if s.snap == nil {
 		return nil, ErrClosed
 	}
-	return s.e.read(ctx, s.snap, spec, buf)
+	page, err := s.e.read(ctx, s.snap, spec, buf)
+	return s.e.ifWhole(s.loss, spec, page, err)
 }
 
 // Close lets the snapshot go. Closing it twice, or after the engine, does nothing. No Read may be under way.

@@ -57,7 +57,6 @@ func (s *spaceGuard) watch(e *Engine) {
 		case <-e.stop:
 			return
 		case <-ticker.C:
-			e.slow.look() // first: a disk that hangs may not tell its free space either
 			idle.look(e)
 		case <-s.look:
 		}

@@ -168,7 +168,7 @@ func (e *Engine) Ends(id row.StorageID, r vnodes.Range) (first, last vnodes.Boun
 	if it.First() {
 		first = here()
 	}
-	if it.Last() {
+	if it.Valid() && it.Last() {
 		last = here()
 	}
 	if err := it.Close(); err != nil {

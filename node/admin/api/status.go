@@ -78,6 +78,9 @@ func PrintStatusWithin(w io.Writer, s *Status, width int) {
 		fmt.Fprintf(&notes, "Warning: keyspaces with a replication factor of 1: %s. Each of their rows is unavailable while "+
 			"its node is down, and lost with its disk. Raise the factor with ALTER KEYSPACE.\n", ListNames(s.Unreplicated))
 	}
+	if s.UpgradeHeld {
+		fmt.Fprintln(&notes, Upgrade{Held: true, ClusterVersion: s.ClusterVersion})
+	}
 	if layout.shortIDs {
 		notes.WriteString("Host IDs are shortened; nodedb status --json has them in full.\n")
 	}
@@ -207,6 +210,9 @@ func printClusterNotes(w io.Writer, nodes []RingNode) {
 	}
 	note("SPLIT BRAIN: the metadata of %s has diverged from this node's, so no data is exchanged with them. "+
 		SplitBrainAdvice+"\n", func(n *RingNode) bool { return n.Diverged })
+	note("UNHEALTHY: the disk of %s hangs or is very slow, so requests use other replicas where they can.\n",
+		func(n *RingNode) bool { return n.Unhealthy })
+	note("The disk of %s hangs or is very slow.\n", func(n *RingNode) bool { return n.DiskStalled && !n.Unhealthy })
 	note("No response from %s: sizes are unknown (?), and hint counts may be too low.\n",
 		func(n *RingNode) bool { return n.Unreported })
 	note("DATA includes the commit log for %s (reported by an older release).\n", reportsOnlyLoad)

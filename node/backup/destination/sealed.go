@@ -5,6 +5,7 @@ import (
 	"crypto/hkdf"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -14,6 +15,9 @@ import (
 )
 
 const keyBytes = 32
+
+// ErrNotAuthentic means that an object cannot be decrypted.
+var ErrNotAuthentic = errors.New("was not encrypted with this key, or is damaged")
 
 // sealed is a store whose objects are encrypted and authenticated (DARE 2.0), each by a key that follows from the secret and its name.
 type sealed struct {
@@ -68,7 +72,7 @@ type unsealed struct {
 func (u unsealed) Read(p []byte) (int, error) {
 	n, err := u.plain.Read(p)
 	if _, ok := err.(sio.Error); ok {
-		err = fmt.Errorf("%s was not encrypted with this key, or is damaged: %w", u.name, err)
+		err = fmt.Errorf("%s %w: %w", u.name, ErrNotAuthentic, err)
 	}
 	return n, err
 }

@@ -49,25 +49,31 @@ type Keeper struct {
 	Logger  *slog.Logger
 	// Incomplete reports whether this node lacks rows of a table that other replicas have yet to refill.
 	Incomplete func(row.StorageID) bool
+	// Unreadable reports whether a table is incomplete as a whole, and not only in the store's lost spans.
+	Unreadable func(row.StorageID) bool
+}
+
+// Request describes a snapshot to take.
+type Request struct {
+	Name   string
+	TTL    time.Duration // 0: the snapshot never expires
+	Tables []string
+	// Records selects only the main tables of the S3 buckets among the named tables, without their chunks.
+	Records bool
+	// AllowLost accepts tables that are being healed. The caller must heed Snapshot.Lost.
+	AllowLost bool
 }
 
 // Take snapshots this node's data of some tables. The snapshot expires after ttl, or never if ttl is 0.
 func (k *Keeper) Take(ctx context.Context, name string, ttl time.Duration, names ...string) (*Snapshot, error) {
-	return k.take(ctx, name, ttl, names, (*schema.Catalog).WithCompanions)
+	return k.TakeRequested(ctx, Request{Name: name, TTL: ttl, Tables: names})
 }
 
-// TakeRecords is Take for the main tables of the S3 buckets among the named tables, without their chunks.
-func (k *Keeper) TakeRecords(ctx context.Context, name string, ttl time.Duration, names ...string) (*Snapshot, error) {
-	return k.take(ctx, name, ttl, names, func(_ *schema.Catalog, named []*schema.Table) []*schema.Table {
-		return slices.DeleteFunc(named, func(t *schema.Table) bool { return !t.Has(schema.TraitBucket) })
-	})
-}
-
-func (k *Keeper) take(
-	ctx context.Context, name string, ttl time.Duration, names []string, choose func(*schema.Catalog, []*schema.Table) []*schema.Table,
-) (*Snapshot, error) {
+// TakeRequested is Take with all options.
+func (k *Keeper) TakeRequested(ctx context.Context, r Request) (*Snapshot, error) {
 	ring := k.Cluster.View().Ring.Epoch()
-	if err := k.Store.Flush(ctx); err != nil {
+	flushed, err := k.Store.FlushForCheckpoint(ctx)
+	if err != nil {
 		return nil, err
 	}
 	st, release := k.Cluster.Pin()
@@ -75,21 +81,32 @@ func (k *Keeper) take(
 	if st.RingEpoch != ring { // what this node took over may not be flushed
 		return nil, wire.Errorf(wire.CodeOverloaded, "the ring changed while the snapshot was taken; try again")
 	}
-	tables, err := st.Catalog.TablesNamed(names)
+	tables, err := st.Catalog.TablesNamed(r.Tables)
 	if err != nil {
 		return nil, err
 	}
-	tables = choose(st.Catalog, tables)
+	if r.Records {
+		tables = slices.DeleteFunc(tables, func(t *schema.Table) bool { return !t.Has(schema.TraitBucket) })
+	} else {
+		tables = st.Catalog.WithCompanions(tables)
+	}
 	for _, t := range tables {
-		if !t.Options.Memory && k.Incomplete(t.Storage) {
+		if !t.Options.Memory && k.Incomplete(t.Storage) && (!r.AllowLost || k.Unreadable(t.Storage)) {
 			return nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s.%s are incomplete until the other replicas have refilled them", t.Keyspace, t.Name)
 		}
 	}
-	return k.shelve(st, &Snapshot{Name: name}, ttl, tables)
+	s, err := k.shelve(st, &Snapshot{Name: r.Name}, r.TTL, tables, flushed)
+	if err == nil && len(s.Lost) > 0 && !r.AllowLost {
+		refusal := wire.Errorf(wire.CodeBootstrapping, "this node healed damage while the snapshot was taken; try again")
+		return nil, errors.Join(refusal, k.Shelf.Clear(r.Name))
+	}
+	return s, err
 }
 
 // shelve takes a snapshot under the state st, which the caller has pinned.
-func (k *Keeper) shelve(st *metalog.State, s *Snapshot, ttl time.Duration, tables []*schema.Table) (*Snapshot, error) {
+func (k *Keeper) shelve(
+	st *metalog.State, s *Snapshot, ttl time.Duration, tables []*schema.Table, flushed storage.Flushed,
+) (*Snapshot, error) {
 	s.HostID, s.Address, s.Taken = k.Self.String(), k.Cluster.Config().Listen, time.UnixMicro(k.Clock.Time()).UTC()
 	if m, ok := k.Cluster.View().Ring.Node(k.Self); ok {
 		s.Address = m.Address
@@ -98,7 +115,7 @@ func (k *Keeper) shelve(st *metalog.State, s *Snapshot, ttl time.Duration, table
 	if ttl > 0 {
 		s.Expires = s.Taken.Add(ttl)
 	}
-	return s, k.Shelf.Take(s, st, tables)
+	return s, k.Shelf.Take(s, st, tables, flushed)
 }
 
 // BeforeDrop snapshots the tables that the next state drops or truncates, under a name that is the same on all nodes.
@@ -124,9 +141,9 @@ func (k *Keeper) BeforeDrop(st, next *metalog.State) {
 	if _, stays := next.Catalog.TableByStorage(gone[0].Storage); stays {
 		name = fmt.Sprintf("shortened-%s-%d", gone[0].Keyspace, next.Epoch)
 	}
-	err := k.Store.Flush(ctx)
+	flushed, err := k.Store.FlushForCheckpoint(ctx)
 	if err == nil {
-		_, err = k.shelve(st, &Snapshot{Name: name}, time.Duration(k.Cluster.Config().AutoSnapshotTTL), gone)
+		_, err = k.shelve(st, &Snapshot{Name: name}, time.Duration(k.Cluster.Config().AutoSnapshotTTL), gone, flushed)
 	}
 	if err != nil {
 		k.Logger.Error("automatic snapshot failed; the tables are dropped or truncated without a snapshot", "why", err)
@@ -166,7 +183,8 @@ func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*sc
 	if len(tables) == 0 {
 		return nil
 	}
-	if err := k.Store.Flush(ctx); err != nil {
+	flushed, err := k.Store.FlushForCheckpoint(ctx)
+	if err != nil {
 		return err
 	}
 	now, release := k.Cluster.Pin()
@@ -178,7 +196,7 @@ func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*sc
 		return err
 	}
 	ttl := time.Duration(k.Cluster.Config().AutoSnapshotTTL)
-	if _, err := k.shelve(now, &Snapshot{Name: name, Moved: true}, ttl, tables); err != nil {
+	if _, err := k.shelve(now, &Snapshot{Name: name, Moved: true}, ttl, tables, flushed); err != nil {
 		return err
 	}
 	k.Logger.Info("took an automatic snapshot of the ranges that moved to other nodes", "name", name)

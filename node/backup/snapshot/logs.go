@@ -54,9 +54,9 @@ func (k *Keeper) keepLogs(st, next *metalog.State) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), autoSnapshotTimeout)
 	defer cancel()
-	err := k.Store.Flush(ctx)
+	flushed, err := k.Store.FlushForCheckpoint(ctx)
 	if err == nil {
-		_, err = k.shelve(st, s, ttl, hidden)
+		_, err = k.shelve(st, s, ttl, hidden, flushed)
 	}
 	if err != nil {
 		k.Logger.Error("cannot keep a deleted change log in a snapshot; its last changes may not be archived", "name", s.Name, "why", err)

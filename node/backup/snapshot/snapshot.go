@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"regexp"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -41,18 +43,19 @@ var IsName = regexp.MustCompile(`^\w[\w.-]{0,127}$`).MatchString
 
 // Snapshot describes one.
 type Snapshot struct {
-	Version   int       `json:"version"`
-	Name      string    `json:"name"`
-	HostID    string    `json:"host_id"`
-	Address   string    `json:"address"`
-	Taken     time.Time `json:"taken"`
-	Expires   time.Time `json:"expires,omitzero" required:"false"`
-	Tables    []string  `json:"tables" doc:"KEYSPACE.TABLE"`
-	Encrypted bool      `json:"encrypted" doc:"the snapshot is encrypted on the node's disk; its files are served decrypted"`
-	Moved     bool      `json:"moved,omitempty" doc:"the snapshot keeps ranges that moved to other nodes; a backup of it has only those"`
-	Logs      []uint32  `json:"logs,omitempty" doc:"the deleted change logs that the snapshot keeps for the next archive run"`
-	Files     []File    `json:"files"`
-	State     []byte    `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
+	Version   int        `json:"version"`
+	Name      string     `json:"name"`
+	HostID    string     `json:"host_id"`
+	Address   string     `json:"address"`
+	Taken     time.Time  `json:"taken"`
+	Expires   time.Time  `json:"expires,omitzero" required:"false"`
+	Tables    []string   `json:"tables" doc:"KEYSPACE.TABLE"`
+	Encrypted bool       `json:"encrypted" doc:"the snapshot is encrypted on the node's disk; its files are served decrypted"`
+	Moved     bool       `json:"moved,omitempty" doc:"the snapshot keeps ranges that moved to other nodes; a backup of it has only those"`
+	Logs      []uint32   `json:"logs,omitempty" doc:"the deleted change logs that the snapshot keeps for the next archive run"`
+	Lost      []LostSpan `json:"lost,omitempty" doc:"the tokens whose rows are incomplete, because the node was healing damage"`
+	Files     []File     `json:"files"`
+	State     []byte     `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
 }
 
 // File is one of a snapshot. Equal Files of one node have the same content.
@@ -60,6 +63,22 @@ type File struct {
 	Name    string `json:"name"`
 	Bytes   int64  `json:"bytes"`
 	Written int64  `json:"written" doc:"ns since 1970"`
+	CRC32   uint32 `json:"crc32,omitempty" doc:"the checksum of a file whose format has none"`
+}
+
+// LostSpan is a storage.Span in JSON.
+type LostSpan struct {
+	Storage row.StorageID `json:"storage"`
+	First   vnodes.Token  `json:"first"`
+	Last    vnodes.Token  `json:"last"`
+}
+
+// SpansOf converts spans.
+func SpansOf(spans []storage.Span) (list []LostSpan) {
+	for _, s := range spans {
+		list = append(list, LostSpan(s))
+	}
+	return list
 }
 
 // Bytes is what the files take; those that the store still has take it only once.
@@ -80,7 +99,7 @@ type Shelf struct {
 }
 
 // Take links what is flushed of some tables, and completes s. REQUIRES: st stays the node's state meanwhile.
-func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table) error {
+func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table, flushed storage.Flushed) error {
 	if !IsName(s.Name) {
 		return fmt.Errorf("%w %q: a name must have at most 128 characters, all of them letters, digits, _, . or -",
 			ErrInvalid, s.Name)
@@ -96,14 +115,18 @@ func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table) err
 	for _, t := range tables {
 		ids, s.Tables = append(ids, t.Storage), append(s.Tables, t.Keyspace+"."+t.Name)
 	}
+	if err := h.markUnfinished(s.Name); err != nil {
+		return err
+	}
 	err := h.Store.Checkpoint(dir, ids)
 	if err == nil {
-		err = h.describe(dir, s)
+		s.Lost = SpansOf(flushed.Lost(ids))
+		err = h.describe(dir, s, nil)
 	}
 	if err != nil {
-		return errors.Join(err, h.FS.RemoveAll(dir))
+		return errors.Join(err, h.remove(s.Name))
 	}
-	return nil
+	return h.unmark(s.Name)
 }
 
 // AddCommits writes a snapshot's CommitsFile.
@@ -128,11 +151,11 @@ func (h *Shelf) AddCommits(name string, commits []row.Mutation) (Snapshot, error
 		return s, err
 	}
 	s.Files = nil
-	err = h.describe(dir, &s)
+	err = h.describe(dir, &s, map[string]uint32{CommitsFile: crc32.ChecksumIEEE(data)})
 	return s, err
 }
 
-func (h *Shelf) describe(dir string, s *Snapshot) error {
+func (h *Shelf) describe(dir string, s *Snapshot, sums map[string]uint32) error {
 	names, err := h.FS.List(dir)
 	if err != nil {
 		return err
@@ -145,7 +168,7 @@ func (h *Shelf) describe(dir string, s *Snapshot) error {
 		if err != nil {
 			return err
 		}
-		s.Files = append(s.Files, File{name, info.Size(), info.ModTime().UnixNano()})
+		s.Files = append(s.Files, File{name, info.Size(), info.ModTime().UnixNano(), sums[name]})
 	}
 	path := h.FS.PathJoin(dir, description)
 	f, err := h.FS.Create(path+".tmp", vfs.WriteCategoryUnspecified)
@@ -223,10 +246,14 @@ func (h *Shelf) Clear(name string) error {
 }
 
 func (h *Shelf) remove(name string) error {
+	_ = h.markUnfinished(name) // a full disk must not prevent the removal; only a crash would miss the mark
 	if err := h.FS.Remove(h.FS.PathJoin(h.Dir, name, description)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return h.FS.RemoveAll(h.FS.PathJoin(h.Dir, name))
+	if err := h.FS.RemoveAll(h.FS.PathJoin(h.Dir, name)); err != nil {
+		return err
+	}
+	return h.unmark(name)
 }
 
 // Expire deletes the snapshots whose time is up, and what a crash left of one.
@@ -235,7 +262,9 @@ func (h *Shelf) Expire(now time.Time) error {
 	defer h.changing.Unlock()
 	names, err := h.names()
 	for _, name := range names {
-		if s, bad := h.read(name); errors.Is(bad, ErrInvalid) || bad == nil && !s.Expires.IsZero() && s.Expires.Before(now) {
+		if s, bad := h.read(name); errors.Is(bad, ErrInvalid) {
+			err = errors.Join(err, h.removeUnfinished(name))
+		} else if bad == nil && !s.Expires.IsZero() && s.Expires.Before(now) {
 			err = errors.Join(err, h.remove(name))
 		}
 	}

@@ -22,7 +22,9 @@ const place = m => `${m.dc} ${m.rack} ${m.address}`;
 /** @param {{state: string}} m */
 const gone = m => m.state === 'down' || m.state === 'removing';
 /** @param {Member} m */
-const state = m => html('strong', {class: `state ${m.state}`}, m.state);
+const state = m => m.disk_stalled
+  ? html('strong', {class: `state ${m.unhealthy ? 'fault' : 'warning'}`}, `${m.state}, disk stalled`)
+  : html('strong', {class: `state ${m.state}`}, m.state);
 /** @param {Member} m */
 const ownership = m => `${(100 * m.owns).toFixed(1)}%`;
 /** @type {(m: Member, size: number) => string} */

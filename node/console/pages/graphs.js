@@ -154,6 +154,8 @@ const looks = {
   start: {text: 'started for the first time', color: 'good', style: 'up'},
   restart: {text: 'restarted', color: 'warn', style: 'warning'},
   join: {text: 'joined the cluster', color: 'good', style: 'up'},
+  damage: {text: 'found a damaged file', color: 'bad', style: 'down'},
+  healed: {text: 'rebuilt its damaged rows from other replicas', color: 'good', style: 'up'},
   leave: {text: 'left the cluster', color: 'warn', style: 'warning'},
 };
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -12,8 +13,9 @@ import (
 
 // simDisk is a machine's disk. It outlives incarnations; what a crash leaves is the next one's.
 type simDisk struct {
-	m  *machine
-	mu struct {
+	m    *machine
+	hung atomic.Pointer[diskHang]
+	mu   struct {
 		sync.Mutex
 		mem  *disk.MemFS
 		plan *diskPlan
@@ -51,6 +53,7 @@ func (d *simDisk) crash(cut disk.Cut) {
 		panic(err) // memory does not fail
 	}
 	d.mu.mem, d.mu.plan = clone, nil
+	d.endHang()
 }
 
 // arm plans something for the n-th operation from now.
@@ -71,6 +74,7 @@ func (d *simDisk) disarm(p *diskPlan) {
 
 // hit counts an operation of an incarnation.
 func (d *simDisk) hit(l *life, op, name string) error {
+	d.awaitHang(name)
 	d.mu.Lock()
 	p := d.mu.plan
 	if p == nil || !vital(name) || l.deadBy() != nil || p.only != nil && !p.only(op, name) {

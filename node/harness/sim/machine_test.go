@@ -29,6 +29,7 @@ type machine struct {
 	i        int // from 1
 	disk     *simDisk
 	skew     atomic.Int64 // ns that its wall clock is ahead
+	damaged  atomic.Bool  // a test has damaged its files, so its node may restart itself
 	replaces *machine     // whose place it takes
 
 	mu struct {
@@ -290,7 +291,7 @@ func (l *life) fatal(err error) {
 		l.m.exited(l)
 		return
 	}
-	if !l.m.fails(l) {
+	if !l.m.fails(l) && (!errors.Is(err, node.ErrRestart) || !l.m.damaged.Load()) {
 		w.fail("machine %d stopped by itself: %v", l.m.i, err)
 	}
 	l.m.exited(l)
@@ -331,6 +332,7 @@ func (m *machine) crashed(l *life, cut disk.Cut) bool {
 
 // off stops the node as an operator does, and waits.
 func (m *machine) off() error {
+	m.disk.endHang()
 	m.mu.Lock()
 	l := m.mu.life
 	m.mu.life, m.mu.ended = nil, time.Now()

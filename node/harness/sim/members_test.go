@@ -33,10 +33,11 @@ type members struct {
 	wg   sync.WaitGroup
 	mu   struct {
 		sync.Mutex
-		closed bool
-		epoch  uint64
-		known  map[vnodes.HostID]*heard
-		news   []func() // to be told, in order
+		closed  bool
+		stalled bool
+		epoch   uint64
+		known   map[vnodes.HostID]*heard
+		news    []func() // to be told, in order
 	}
 }
 
@@ -45,6 +46,7 @@ type heard struct {
 	address string
 	at      time.Time
 	up      bool
+	stalled bool
 	epoch   uint64
 }
 
@@ -95,11 +97,15 @@ func (m *members) send() {
 	}
 }
 
-// message tells of oneself: | host id 16 B | epoch u64 | address |. REQUIRES: mu.
+// message tells of oneself: | host id 16 B | epoch u64 | address | "!" if the disk is stalled |. REQUIRES: mu.
 func (m *members) message() []byte {
 	b := append([]byte(nil), m.o.Self[:]...)
 	b = binary.BigEndian.AppendUint64(b, m.mu.epoch)
-	return append(b, config.WithPort(m.o.Address, m.o.Port)...)
+	b = append(b, config.WithPort(m.o.Address, m.o.Port)...)
+	if m.mu.stalled {
+		b = append(b, '!')
+	}
+	return b
 }
 
 func (m *members) handle(in *rpc.Inbound) {
@@ -112,6 +118,7 @@ func (m *members) handle(in *rpc.Inbound) {
 
 func (m *members) hear(b []byte) {
 	id, epoch, from := vnodes.HostID(b[:16]), binary.BigEndian.Uint64(b[16:]), string(b[24:])
+	from, stalled := strings.CutSuffix(from, "!")
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mu.closed {
@@ -122,7 +129,7 @@ func (m *members) hear(b []byte) {
 		h = &heard{}
 		m.mu.known[id] = h
 	}
-	h.at, h.address = time.Now(), from
+	h.at, h.address, h.stalled = time.Now(), from, stalled
 	if !h.up {
 		h.up = true
 		m.news1(func() { m.o.OnChange(id, from, true) })
@@ -198,6 +205,26 @@ func (m *members) SetEpoch(epoch uint64) {
 	if changed {
 		m.send()
 	}
+}
+
+// SetStalled implements peers.StallGossip.
+func (m *members) SetStalled(stalled bool) {
+	m.mu.Lock()
+	m.mu.stalled = stalled
+	m.mu.Unlock()
+	m.send()
+}
+
+// Stalled implements peers.StallGossip.
+func (m *members) Stalled() (ids []vnodes.HostID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, h := range m.mu.known {
+		if h.stalled {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // Leave implements node.Membership. There is no goodbye: others find out by the silence.

@@ -150,7 +150,7 @@ var productActions = []*productAction{
 	{"miss-writes", groupTopology, 3, argTable + argNode + " how=deaf|isolate|crash level=quorum|any",
 		"replication replication decommission decommission destroy join weight", (*productRun).missWrites},
 
-	{"down", groupFaults, 5, argNode + argSecond + " how=crash|stop|isolate|isolate-unnoticed|deaf|clock",
+	{"down", groupFaults, 5, argNode + argSecond + " how=crash|stop|isolate|isolate-unnoticed|deaf|clock|hang",
 		"fill delete lwt insert-select down down lossy", (*productRun).down},
 	{"cached-quorum", groupFaults, 3, argRow + " what=fill|row|range|partition|column|static count=no|yes", "cached-quorum", (*productRun).cachedQuorum},
 	{"lossy", groupFaults, 1, argSecond, "fill down", (*productRun).lossy},
@@ -225,6 +225,7 @@ var productActions = []*productAction{
 	{"tablespace", groupUpkeep, 3, argTable + argNode + " to=cold|cold|default wait=yes|no", "fill tablespace backup restart power-loss",
 		(*productRun).tablespace},
 	{"repair", groupUpkeep, 1, argTable + argNode, "", (*productRun).repairStep},
+	{"flip-bit", groupUpkeep, 3, argNode + " file=newest|newest|older", "", (*productRun).flipBit},
 	{"maintain", groupUpkeep, 4, argNode + " what=flush|compact|scrub|setting|inspect", "", (*productRun).maintain},
 }
 

@@ -3,6 +3,7 @@ package sim
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,6 +38,33 @@ func (r *productRun) takeBackup(via int, args ...string) (id string, err error) 
 	return summary.ID, err
 }
 
+// takeBackupBesideDamage is takeBackup while an SSTable of an earlier backup has a flipped bit. The new backup must
+// not rely on that file.
+func (r *productRun) takeBackupBesideDamage(via int, args ...string) (id string, err error) {
+	stored, _ := filepath.Glob(filepath.Join(r.destination(), "files", "*", "*.sst"))
+	if len(stored) == 0 {
+		return r.takeBackup(via, args...)
+	}
+	flip := func() {
+		path := stored[len(stored)-1]
+		if content, err := os.ReadFile(path); err == nil { // else it was pruned
+			content[len(content)/2] ^= 1
+			if err := os.WriteFile(path, content, 0o600); err != nil {
+				r.failf("backup", "%v", err)
+			}
+		}
+	}
+	flip()
+	defer flip()
+	if id, err = r.takeBackup(via, args...); err == nil {
+		out, err := r.command("backup verify", "--scratch", r.folder, "--id", id, r.destination())
+		if err != nil || strings.Contains(out, `"damaged"`) {
+			r.failf("backup", "%s relies on a damaged file: %v %s", id, err, out)
+		}
+	}
+	return id, err
+}
+
 // backup takes a backup, also while ranges move or a node is down. It may be refused then, but not be incomplete.
 func (r *productRun) backup(s productStep) stepOutcome {
 	if len(r.db.Tables()) == 0 {
@@ -56,7 +84,7 @@ func (r *productRun) backup(s productStep) stepOutcome {
 	if snapshot := r.backups.snapshot; s.is("snapshot") && snapshot != nil {
 		args, source = append(args, "--snapshot", snapshot.id), snapshot.db
 	}
-	id, err := r.takeBackup(r.coordinator(s), args...)
+	id, err := r.takeBackupBesideDamage(r.coordinator(s), args...)
 	if r.judge(verdict, "backup", err) == stepRefused {
 		return stepRefused
 	}

@@ -309,6 +309,9 @@ func (r *productRun) checkChangeLog(via int, t *model.Table) {
 	}
 	r.awaitLog(via, t)
 	begun := time.Now()
+	if r.hasFault("hang") && !r.tolerates(t) {
+		r.heal() // the feed would wait for a quorum
+	}
 	r.await("unavailable", retryBound, func() string {
 		why := r.consume(via, t)
 		if why != "" && !r.tolerates(t) {

@@ -84,7 +84,8 @@ func (r *productRun) tolerates(t *model.Table) bool {
 	if lost := r.fault.failover.datacenter; lost != "" {
 		return t != nil && r.failedOver() && r.ring.Holds(r.placed(t)) == model.Accept && r.placed(t)[opposite(lost)] > 0
 	}
-	return t != nil && r.seenDown() && !r.moves.running && r.ring.Replicas(r.placed(t)) > r.placed(t).Quorum()
+	avoided := r.seenDown() || len(r.fault.active) == 1 && r.hasFault("hang")
+	return t != nil && avoided && !r.moves.running && r.ring.Replicas(r.placed(t)) > r.placed(t).Quorum()
 }
 
 // placed returns the replication of a table.

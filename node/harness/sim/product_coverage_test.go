@@ -33,6 +33,9 @@ var excused = map[string]string{
 	"SQL.Into":    "see SQL.Key",
 	"SQL.Key":     "CREATE TABLE ... AS runs as CREATE TABLE and INSERT ... SELECT, which are drawn",
 
+	"POST /v1/upgrade/hold":   "all simulated nodes run one release; TestRollingUpgrade holds an upgrade of real ones",
+	"POST /v1/upgrade/finish": "see POST /v1/upgrade/hold",
+
 	"GET /livez":                         "it reads no data",
 	"GET /readyz":                        "it reads no data",
 	"GET /ping":                          "it reads no data",

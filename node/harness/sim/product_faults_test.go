@@ -18,6 +18,8 @@ type productFault struct {
 	active   []activeFault
 	failover productFailover
 
+	recovering time.Duration // spent in awaitHealth, which a request that heals the faults does not count
+
 	hinted bool // a write at ANY may exist only as a hint
 	leapt  bool // all clocks were a year ahead, so the nodes' own timestamps are
 
@@ -48,10 +50,14 @@ func (r *productRun) heal() {
 	if r.healthy() {
 		return
 	}
+	hung := r.hasFault("hang")
 	if off := r.endFaults(); len(off) > 0 {
 		r.start(off...)
 	}
 	r.awaitContact()
+	if hung {
+		r.awaitHealth()
+	}
 	r.awaitReturn()
 }
 
@@ -66,6 +72,8 @@ func (r *productRun) endFaults() (off []int) {
 			off = append(off, f.node)
 		case "clock":
 			r.nodes.all[f.node].skew.Store(0)
+		case "hang":
+			r.nodes.all[f.node].disk.endHang()
 		}
 	}
 	r.fault.active = nil
@@ -144,6 +152,9 @@ func (r *productRun) down(s productStep) stepOutcome {
 				r.w.net.Partition([]string{ip(i)}, []string{ip(other)})
 			}
 		}
+	case "hang":
+		r.nodes.all[i].hangDisk()
+		r.sleep(avoided)
 	case "deaf":
 		r.w.net.Deafen(ip(i), rpc.VerbWrite)
 	case "clock":

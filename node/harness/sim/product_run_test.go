@@ -175,9 +175,9 @@ func (r *productRun) sleep(d time.Duration) {
 
 // await polls until why returns "". After the bound, the last reason is a failure.
 func (r *productRun) await(kind string, bound time.Duration, why func() string) {
-	begun := time.Now()
+	begun, recovering := time.Now(), r.fault.recovering
 	for reason := why(); reason != ""; reason = why() {
-		if time.Since(begun) > bound {
+		if time.Since(begun)-(r.fault.recovering-recovering) > bound {
 			r.failf(kind, "after %v: %s", bound, reason)
 		}
 		r.sleep(min(10*time.Millisecond+time.Since(begun)/4, time.Second))

@@ -57,6 +57,8 @@ type Cluster struct {
 	Catalog  *schema.Catalog
 	Voters   []vnodes.HostID
 	Network  ringstatus.Network
+
+	UpgradeHeld bool
 }
 
 // Member is one that was asked.
@@ -108,8 +110,12 @@ func Diagnose(c *Cluster) Diagnosis {
 			d.keyspace(c.Ring, ks, gone)
 		}
 	}
+	d.check("upgrade-held", c.UpgradeHeld, Warning, "The cluster",
+		"has an upgrade that is held: features and formats that the previous release lacks are off",
+		"When all nodes run the new release and need not go back, run: nodedb upgrade finish")
 	d.hotPartitions(c)
 	d.tablespaces(c)
+	d.damage(c)
 	d.restores(c.Catalog)
 	d.datacenters(c)
 	d.transitions(c)
@@ -138,6 +144,8 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 		return
 	}
 	d.check("down", m.State == "down" && c.expected(m), Fault, at, "is down", fix)
+	d.check("disk-stalled", m.DiskStalled, Fault, at, "has a disk that hangs or is very slow",
+		"Check the device and the kernel's log. The node recovers by itself when its disk does; otherwise stop and replace it.")
 	d.check("silent", m.Silent && c.expected(m), Fault, at,
 		"is up according to gossip, but does not respond to "+c.Address,
 		"If the node is running, open storage_port between the nodes and check its load.")
@@ -199,6 +207,10 @@ func (d *Diagnosis) machine(at string, v *Vitals) {
 	d.check("file-system", slices.Contains([]string{"tmpfs", "ramfs", "overlay", "nfs", "nfs4", "cifs"}, v.FileSystem), Warning, at,
 		"stores its data on "+v.FileSystem+", which is not a persistent local file system",
 		"Set data to a directory on a local ext4 or XFS volume.")
+	d.check("timestamps-ahead", v.TimestampsAhead != 0, Warning, at,
+		"assigns timestamps that are ahead of its clock until "+time.UnixMicro(v.TimestampsAhead).UTC().Format(time.RFC3339)+
+			", because a clock was set back: a write with a driver's own timestamp cannot overwrite or delete such data",
+		"Check that the clock is right now. Until that time, turn off client-side timestamps in the drivers.")
 	d.check("certificate", !v.CertificateEnds.IsZero() && time.Until(v.CertificateEnds) < 30*24*time.Hour, Warning, at,
 		"has a TLS certificate that expires on "+v.CertificateEnds.Format(time.DateOnly),
 		"Create a new certificate with nodedb cert; the node loads it without a restart.")

@@ -91,6 +91,12 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"voters":        func(p *patient) { p.State, p.Members[2].State = "down", "down" },
 		"moved":         func(p *patient) { p.State, p.Stranded = "down", true },
 		"silent":        func(p *patient) { p.Silent = true },
+		"disk-stalled":  func(p *patient) { p.DiskStalled = true },
+		"damage":        func(p *patient) { p.Vitals.Damage.Unhealed = "no room" },
+		"rebuild":       func(p *patient) { p.Vitals.Damage.Rebuilding = []string{"k.t"} },
+		"damage-recent": func(p *patient) { p.Vitals.Damage.Incidents = 1 },
+		"set-aside":     func(p *patient) { p.Vitals.Damage.SetAside = []string{"damaged/1"} },
+		"scrub-overdue": func(p *patient) { p.Vitals.Damage.ScrubOverdue = true },
 		"clock":         func(p *patient) { p.Skew = time.Second },
 		"hints":         func(p *patient) { p.PendingHints = 1e6 },
 		"open":          func(p *patient) { p.Open = true },
@@ -109,9 +115,11 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"file-system": func(p *patient) {
 			p.Vitals.FileSystem = fileSystemOf("/mnt/db", "a / ext4\nb /mnt nfs\nc /mnt/d xfs\n")
 		},
-		"certificate":     func(p *patient) { p.Vitals.CertificateEnds = time.Now() },
-		"plain-passwords": func(p *patient) { p.Vitals.PlainPasswords = true },
-		"hot-partition":   func(p *patient) { p.Vitals.Hot = hot(pressure.Requests{Reads: 1e6, Shared: 9e5}) },
+		"certificate":      func(p *patient) { p.Vitals.CertificateEnds = time.Now() },
+		"timestamps-ahead": func(p *patient) { p.Vitals.TimestampsAhead = 1 },
+		"upgrade-held":     func(p *patient) { p.UpgradeHeld = true },
+		"plain-passwords":  func(p *patient) { p.Vitals.PlainPasswords = true },
+		"hot-partition":    func(p *patient) { p.Vitals.Hot = hot(pressure.Requests{Reads: 1e6, Shared: 9e5}) },
 		"growing-partition": func(p *patient) {
 			p.Vitals.Hot = hot(pressure.Requests{Writes: 1e6, Combined: 9e5, Appends: 8e5})
 		},

@@ -35,9 +35,11 @@ type Vitals struct {
 	FileSystem          string
 	CompactionDebt      uint64
 	ClockRefused        bool
+	TimestampsAhead     int64 // until when, µs (clock.HLC.AheadUntil)
 	CertificateEnds     time.Time
 	PlainPasswords      bool
 	MoveWaits           string
+	Damage              Damage
 	OldSnapshots        []string
 	BuiltViews          []row.StorageID
 	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups, or used a copy

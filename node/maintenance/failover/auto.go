@@ -29,15 +29,13 @@ const (
 // Watcher is auto_failover. Each node probes the other datacenters itself: gossip considers a node up while anybody
 // reaches it, and a tie-breaker may reach both sides of a cut. A datacenter is withdrawn only if all of these hold:
 //
-//  1. None of its nodes has answered for outageDelay. More than half of this datacenter's nodes say so, and none that
-//     answers disagrees.
+//  1. No healthy node of it has answered for outageDelay. More than half of this datacenter's nodes say so, and none
+//     that answers disagrees.
 //  2. A majority of the metadata voters is reachable, and no acknowledged write can be lost.
 //  3. This node's datacenter is active in the state that the entry follows. So of two datacenters that try to withdraw
 //     each other, exactly one succeeds.
 type Watcher struct {
 	*Manager
-	Self      vnodes.HostID
-	Cluster   peers.Cluster
 	Transport rpc.Transport
 	Peers     *peers.Client
 	Enabled   func() bool
@@ -120,12 +118,12 @@ func (w *Watcher) probe(st *metalog.State, own string) (silent []string) {
 	return silent
 }
 
-// ping returns a node of a datacenter that answers, or the zero id. Unless only is zero, it asks only that node.
+// ping returns a healthy node of a datacenter that answers, or the zero id. Unless only is zero, it asks only that node.
 func (w *Watcher) ping(st *metalog.State, dc string, only vnodes.HostID) (answered vnodes.HostID) {
 	answers, asked := make(chan vnodes.HostID, len(st.Members)), 0
 	for i := range st.Members {
 		n := &st.Members[i].Node
-		if n.DC != dc || !only.IsZero() && n.ID != only {
+		if n.DC != dc || !only.IsZero() && n.ID != only || w.Cluster.Unhealthy(n.ID) {
 			continue
 		}
 		asked++
@@ -175,7 +173,7 @@ func (w *Watcher) failOver(ctx context.Context, own string, silent []string) err
 	return err
 }
 
-// confirm asks the nodes of this datacenter whether they agree. Of those that do, only the first goes on.
+// confirm asks the nodes of this datacenter whether they agree. Of those that do, only the first healthy one goes on.
 func (w *Watcher) confirm(own string, silent []string) (first bool, err error) {
 	nodes := slices.DeleteFunc(slices.Clone(w.Log.State().Ring.Nodes()), func(n *vnodes.Node) bool {
 		return n.DC != own || len(n.Tokens) == 0 || n.State == vnodes.StateRemoving
@@ -192,7 +190,7 @@ func (w *Watcher) confirm(own string, silent []string) (first bool, err error) {
 		})
 	}
 	all.Wait()
-	agree := 0
+	agree, chosen := 0, false
 	for i, r := range reports {
 		if r == nil {
 			continue
@@ -202,7 +200,9 @@ func (w *Watcher) confirm(own string, silent []string) (first bool, err error) {
 				nodes[i].Address, strings.Join(silent, " or "))
 		}
 		agree++
-		first = first || agree == 1 && nodes[i].ID == w.Self
+		if !chosen && !w.Cluster.Unhealthy(nodes[i].ID) {
+			chosen, first = true, nodes[i].ID == w.Self
+		}
 	}
 	if 2*agree <= len(nodes) {
 		return false, fmt.Errorf("only %d of the %d nodes of %s answer", agree, len(nodes), own)

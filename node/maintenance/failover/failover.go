@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -25,8 +26,10 @@ import (
 //  2. An entry withdraws each datacenter. The risk of loss is judged again at the state that the entry follows.
 //  3. The voters move to the active datacenters.
 type Manager struct {
-	Log    *metalog.Log
-	Logger *slog.Logger
+	Self    vnodes.HostID
+	Cluster peers.Cluster
+	Log     *metalog.Log
+	Logger  *slog.Logger
 }
 
 // Request is what an operator asks for.
@@ -56,11 +59,29 @@ func (m *Manager) plan(ctx context.Context, from []string) (*plan, error) {
 		}
 		return nil, err
 	}
-	s, err := m.Log.Survey(ctx)
+	s, err := m.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return newPlan(s, from)
+}
+
+// survey treats a datacenter as unreachable if all its live nodes are unhealthy: they may answer, but cannot vote. They
+// are asked all the same if the other voters may have missed an entry.
+func (m *Manager) survey(ctx context.Context) (*metalog.Survey, error) {
+	st := m.Log.State()
+	serving := datacenters(st, func(n *metalog.Member) bool { return m.Cluster.Alive(n.ID) && !m.Cluster.Unhealthy(n.ID) })
+	stalled := datacenters(st, func(n *metalog.Member) bool {
+		return m.Cluster.Unhealthy(n.ID) && !slices.Contains(serving, n.DC)
+	})
+	if self, ok := st.Member(m.Self); ok && slices.Contains(stalled, self.DC) {
+		return nil, invalid("the disks of datacenter %s hang or are very slow: run the command on a node of another datacenter", self.DC)
+	}
+	s, err := m.Log.SurveyWithout(ctx, stalled)
+	if err == nil && !s.Complete && len(stalled) > 0 {
+		return m.Log.Survey(ctx)
+	}
+	return s, err
 }
 
 // Plan says what a failover would do. It changes nothing.

@@ -147,14 +147,19 @@ func (tm *Manager) dropRange(
 	if tm.Cluster.View().Ring.Epoch() != st.RingEpoch {
 		return true, nil
 	}
-	if t.IsCounter() {
-		id := tm.NewID()
-		tm.Replica.Renew(binary.BigEndian.Uint64(id[:])) // this node's shards of these counters are about to be deleted
-	}
+	tm.renewShards(t) // this node's shards of these counters are about to be deleted
 	tm.Logger.Info("cleanup: deleting a range that this node no longer owns", "table", t.Keyspace+"."+t.Name,
 		"range", struct{ Start, End vnodes.Token }{r.Start, r.End})
 	if err := tm.Store.DeleteRange(t.Storage, r); err != nil && !errors.Is(err, storage.ErrDropped) {
 		return false, err
 	}
 	return false, nil
+}
+
+// renewShards makes this node count in new shards if a table has counters.
+func (tm *Manager) renewShards(t *schema.Table) {
+	if t.IsCounter() {
+		id := tm.NewID()
+		tm.Replica.Renew(binary.BigEndian.Uint64(id[:]))
+	}
 }

@@ -79,6 +79,8 @@ type Options struct {
 	FileBytes int
 	// Outdated reports whether the data directory is so old that none of its rows may be read.
 	Outdated func() bool
+	// Rebuilt is called when all damaged rows have been fetched again.
+	Rebuilt func()
 	// Fatal stops the node.
 	Fatal func(error)
 }
@@ -112,8 +114,8 @@ type Parts struct {
 //     Otherwise it is streamed again or, if a checkpoint of the older ring remains, compared with the source.
 //  4. Cleanup deletes a range only while no change is under way in the newest ring that this node has applied, and this
 //     node is no replica of the range in that ring. A node whose datacenter is not active hands the rows over first.
-//  5. Rows that are known to be missing (cut out by a scrub, or lost with memory) are neither read nor streamed. The
-//     Manager checks that for SSTables; the read path and repair call Unreadable, HasLost and Incomplete.
+//  5. Rows that are known to be missing (damaged, or lost with memory) are neither read nor streamed. The store
+//     refuses damaged ranges; the read path, caches and repair call Unreadable, HasLost and Incomplete.
 //  6. A change that has begun resumes after a restart at any point, from the metadata log and the store. Two requests of
 //     an operator are kept in memory only: the permission to join, and the cancellation of this node's own change. After
 //     a restart the settings decide again.
@@ -132,7 +134,7 @@ type Manager struct {
 	streamedRanges streamedRanges
 	statusWatch    atomic.Pointer[statusWatch] // of what Run is doing
 	pending        pendingTables
-	lost           atomic.Pointer[[]storage.Span] // what a scrub has cut out, and Rebuild has yet to fetch
+	rebuildWaits   atomic.Pointer[string] // why Rebuild's last attempt failed; nil if it did not
 
 	// The remaining fields belong to the goroutine of Run.
 	warnedRing    uint64 // the ring whose losses were logged
@@ -158,14 +160,11 @@ type Progress struct {
 	Ranges, Done int
 }
 
-// Open returns a Manager that knows which rows a scrub has cut out. It can follow rings and say which rows are missing;
-// everything else requires Attach.
-func Open(o Options) (*Manager, error) {
+// New returns a Manager that can follow rings and say which rows are missing. Everything else requires Attach.
+func New(o Options) *Manager {
 	tm := &Manager{Options: o, wakeup: make(chan struct{}, 1), watchWakeup: make(chan struct{}, 1)}
 	tm.progress.Store(&Progress{})
-	spans, err := o.Store.Lost()
-	tm.lost.Store(&spans)
-	return tm, err
+	return tm
 }
 
 // Attach completes the Manager and registers its RPC handlers. It must be called before the transport serves.
@@ -331,13 +330,13 @@ func (tm *Manager) takePart(ctx context.Context, st *metalog.State) error {
 	return tm.finishChange(ctx, st)
 }
 
-// rank returns how many live members precede this node. The first member proposes what any member may propose.
+// rank returns how many healthy members precede this node. The first member proposes what any member may propose.
 func (tm *Manager) rank(st *metalog.State) (before int) {
 	for i := range st.Members {
 		switch m := &st.Members[i]; {
 		case m.ID == tm.Self:
 			return before
-		case m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving && tm.Cluster.Alive(m.ID):
+		case m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving && tm.healthy(m.ID):
 			before++
 		}
 	}

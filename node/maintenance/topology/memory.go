@@ -168,8 +168,7 @@ func (tm *Manager) refillRange(ctx context.Context, t *schema.Table, rr vnodes.R
 		}
 		ready, down := tm.readyReplicas(t, tm.withoutDownStandby(rr.Replicas.All()))
 		if len(ready) > 0 && down == 0 && rr.Replicas.Datacenters() != nil { // a quorum may require this very node
-			_, err = tm.fetchFromAll(ctx, streamJob{table: t, span: rr.Range, tries: 1}, ready)
-			return 0, err
+			return 0, tm.fetchFromAll(ctx, streamJob{table: t, span: rr.Range, tries: 1}, ready)
 		}
 		switch insteadOfQuorum(len(ready), down, len(tm.withoutDownStandby(rr.Replicas.Old))) {
 		case refillLater:

@@ -166,6 +166,9 @@ func (tm *Manager) presentReplicas(r *vnodes.Replicas) []*vnodes.Node {
 
 // reachable reports whether this node can exchange data with a member.
 func (tm *Manager) reachable(n *vnodes.Node) bool {
+	if n.ID != tm.Self && tm.Cluster.Unhealthy(n.ID) && tm.Cluster.View().Ring.Status(n.DC) != vnodes.Active {
+		return false // or a datacenter would return while its disks are still stalled
+	}
 	return n.ID == tm.Self || tm.Cluster.Alive(n.ID) && !tm.Transport.Broken(n.ID) && !tm.Log.HasDiverged(n.ID)
 }
 

@@ -19,6 +19,8 @@ type streamJob struct {
 	from  *vnodes.Node // the source, or nil to read at level
 	level consistency.Level
 	tries int // attempts for each page
+	// remains accepts a source that has lost rows of the range.
+	remains bool
 	// noPaxosState is set if a survey found no state of lightweight transactions on the source, so none is requested.
 	noPaxosState bool
 	// hasPaxosState is set if the source has state of lightweight transactions in the range.
@@ -28,7 +30,7 @@ type streamJob struct {
 // fetch reads one range page by page and applies it here.
 func (tm *Manager) fetch(ctx context.Context, j streamJob) error {
 	request := coordinator.ReadRequest{Level: j.level, Table: j.table, Spec: storage.ReadSpec{
-		Storage: j.table.Storage, Range: j.span, Now: tm.Clock.Seconds(), ByteLimit: streamPage,
+		Storage: j.table.Storage, Range: j.span, Now: tm.Clock.Seconds(), ByteLimit: streamPage, Remains: j.remains,
 	}}
 	for failed := 0; ctx.Err() == nil; {
 		page, err := tm.readPage(ctx, j.from, &request)

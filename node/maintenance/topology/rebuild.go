@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,13 +17,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// HasLost reports whether a read covers rows that a scrub has cut out and that are not rebuilt yet.
+// HasLost reports whether a read covers damaged rows that were cut out and are not rebuilt yet.
 func (tm *Manager) HasLost(spec *storage.ReadSpec) bool {
-	return slices.ContainsFunc(*tm.lost.Load(), func(s storage.Span) bool { return s.Meets(spec) })
+	return slices.ContainsFunc(tm.Store.Loss().Spans, func(s storage.Span) bool { return s.Meets(spec) })
 }
-
-// LacksRows reports whether this node has lost rows of any table.
-func (tm *Manager) LacksRows() bool { return len(*tm.lost.Load()) > 0 || tm.Outdated() }
 
 // Incomplete reports whether this node lacks rows of a table. Such a table is neither compared nor streamed.
 func (tm *Manager) Incomplete(id row.StorageID) bool {
@@ -32,67 +30,130 @@ func (tm *Manager) Incomplete(id row.StorageID) bool {
 // Unreadable reports whether none of this node's rows of a table may be read.
 func (tm *Manager) Unreadable(id row.StorageID) bool { return tm.pending.Contains(id) || tm.Outdated() }
 
-// Rebuild fetches the rows that a scrub has cut out. The node accepts writes meanwhile.
+// maxRebuildPause bounds the pause after a failed rebuild, which doubles from retryInterval on.
+const maxRebuildPause = 5 * time.Second
+
+var errNoSoundReplica = errors.New("no replica of the range is free of damage: restore a backup, or stop this node and " +
+	"give the damaged rows up with nodedb scrub --data DIR --repair --accept-data-loss")
+
+// Rebuild fetches the damaged rows that the store has cut out, until ctx ends. The node accepts writes meanwhile.
 func (tm *Manager) Rebuild(ctx context.Context) {
-	if len(*tm.lost.Load()) == 0 {
-		return
-	}
 	var loggedAt time.Time
-	step := func(ctx context.Context, run *background.Run) (failed error) {
-		lost := *tm.lost.Load()
-		for i, s := range lost {
-			background.Progress(ctx, int64(i), int64(len(lost)), "ranges")
-			err := tm.Regain(ctx, s)
-			if err == nil {
-				rest := slices.DeleteFunc(slices.Clone(*tm.lost.Load()), func(o storage.Span) bool { return o == s })
-				tm.lost.Store(&rest)
-				tm.Repairer.LostHints(tm.Self)
-			} else if failed = err; time.Since(loggedAt) > sayAgain {
-				loggedAt = time.Now()
-				tm.Logger.Warn("corrupt rows have not been rebuilt yet; other replicas serve reads of them", "why", err)
-			}
+	pause := retryInterval
+	step := func(ctx context.Context, run *background.Run) error {
+		if len(tm.Store.Loss().Spans) == 0 {
+			run.Skip()
 		}
-		if len(*tm.lost.Load()) == 0 {
-			run.Finish()
+		err := tm.rebuildAll(ctx)
+		if err == nil {
+			tm.rebuildWaits.Store(nil)
+			pause = retryInterval
+			return nil
 		}
+		tm.rebuildWaits.Store(new(err.Error()))
+		if time.Since(loggedAt) > sayAgain && ctx.Err() == nil {
+			loggedAt = time.Now()
+			tm.Logger.Warn("corrupt rows have not been rebuilt yet; other replicas serve reads of them", "why", err)
+		}
+		run.After(pause)
+		pause = min(2*pause, maxRebuildPause)
+		return err
+	}
+	background.Loop(ctx, background.Job{Name: "rebuild", AtStart: true, Wake: tm.Store.LossChanged(), Step: step})
+}
+
+// RebuildWaitsFor says why damaged rows are not rebuilt, or returns "".
+func (tm *Manager) RebuildWaitsFor() string {
+	if why := tm.rebuildWaits.Load(); why != nil {
+		return *why
+	}
+	return ""
+}
+
+// rebuildAll is one attempt at all lost spans.
+func (tm *Manager) rebuildAll(ctx context.Context) error {
+	loss, failed := tm.Store.Salvage(ctx, salvager{tm})
+	if failed != nil || len(loss.Spans) == 0 {
 		return failed
 	}
-	background.Loop(ctx, background.Job{Name: "rebuild", Pause: retryInterval, Step: step})
+	for i, s := range loss.Spans {
+		background.Progress(ctx, int64(i), int64(len(loss.Spans)), "ranges")
+		err := tm.Regain(ctx, s)
+		if err == nil {
+			err = tm.Store.Regained(loss, s)
+		}
+		failed = cmp.Or(failed, err)
+	}
+	if failed != nil {
+		return failed
+	}
+	tm.Repairer.LostHints(tm.Self)
+	tm.Rebuilt()
+	return tm.rebuildAll(ctx) // which deletes the files that were kept for the salvage
 }
+
+// ownParts returns the table of a span, and the parts of the span of which this node is a replica. The span of an index or
+// of a dropped table has none.
+func (tm *Manager) ownParts(s storage.Span) (t *schema.Table, parts []vnodes.RangeReplicas) {
+	view := tm.Cluster.View()
+	t, ok := view.Catalog.TableByStorage(s.Storage)
+	if !ok || t.Options.Memory {
+		return nil, nil
+	}
+	placement, _, _ := view.PlacementOf(t)
+	for _, rr := range placement.Ranges() {
+		if rr.Replicas.Contains(tm.Self) {
+			for _, part := range s.Within(rr.Range) {
+				parts = append(parts, vnodes.RangeReplicas{Range: part, Replicas: rr.Replicas})
+			}
+		}
+	}
+	return t, parts
+}
+
+// salvager implements storage.Salvager.
+type salvager struct{ *Manager }
+
+// Wanted leaves out the ranges without another replica. Nothing would correct the old values that the damage had covered.
+func (s salvager) Wanted(lost storage.Span) (ranges []vnodes.Range) {
+	_, parts := s.ownParts(lost)
+	for _, part := range parts {
+		if len(part.Replicas.All()) > 1 {
+			ranges = append(ranges, part.Range)
+		}
+	}
+	return ranges
+}
+
+func (s salvager) Restore(ms []row.Mutation) error { return s.Replica.Restore(ms, s.ApplyLocally) }
 
 // Regain fetches a span from every other replica, because any of them may be the only other member of a write's quorum.
 func (tm *Manager) Regain(ctx context.Context, s storage.Span) error {
-	view := tm.Cluster.View()
-	t, ok := view.Catalog.TableByStorage(s.Storage)
-	if !ok {
-		return tm.Store.Regained(s) // the span belongs to an index or a dropped table
+	ring := tm.Cluster.View().Ring.Epoch()
+	t, parts := tm.ownParts(s)
+	if t == nil {
+		return nil
 	}
 	name := t.Keyspace + "." + t.Name
-	placement, _, _ := view.PlacementOf(t)
-	for _, rr := range placement.Ranges() {
-		if !rr.Replicas.Contains(tm.Self) {
-			continue
+	for _, part := range parts {
+		err := tm.redoCommits(t, part.Range, part.Replicas)
+		if err == nil {
+			err = tm.fetchFromAll(ctx, streamJob{table: t, span: part.Range, tries: 1}, tm.presentReplicas(part.Replicas))
 		}
-		for _, part := range s.Within(rr.Range) {
-			if err := tm.redoCommits(t, part, rr.Replicas); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			sources, err := tm.fetchFromAll(ctx, streamJob{table: t, span: part, tries: 1}, tm.presentReplicas(rr.Replicas))
-			if err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			if sources == 0 {
-				tm.Logger.Error("corrupt rows are LOST: no other replica could supply them",
-					"table", name, "after_token", part.Start, "to_token", part.End)
-			}
+		if errors.Is(err, errNoSoundReplica) && tm.Store.LossAccepted(s) {
+			tm.Logger.Error("corrupt rows are LOST: no other replica could supply them",
+				"table", name, "after_token", part.Range.Start, "to_token", part.Range.End)
+		} else if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	if tm.Cluster.View().Ring.Epoch() != view.Ring.Epoch() {
+	if tm.Cluster.View().Ring.Epoch() != ring {
 		return fmt.Errorf("%s: the ring changed during the rebuild", name)
 	}
+	tm.renewShards(t) // the newest sums of this node's shards may have been in the damage, and in a hint
 	tm.Logger.Warn("rebuilt corrupt rows from all replicas that have them",
 		"table", name, "from_token", s.First, "to_token", s.Last)
-	return tm.Store.Regained(s)
+	return nil
 }
 
 // redoCommits restores lightweight transactions that only this replica had committed when it lost a range's rows. It
@@ -127,20 +188,28 @@ func (tm *Manager) redoCommits(t *schema.Table, span vnodes.Range, owners *vnode
 	return nil
 }
 
-// fetchFromAll fetches a range from the other replicas, and returns how many supplied it. It skips replicas that are
-// being removed. It also skips those that have lost rows of the range, because two such replicas would wait for each
-// other.
-func (tm *Manager) fetchFromAll(ctx context.Context, j streamJob, replicas []*vnodes.Node) (sources int, err error) {
-	for _, j.from = range replicas {
-		if j.from.ID == tm.Self || j.from.State == vnodes.StateRemoving {
-			continue
+// fetchFromAll fetches a range from the other replicas, without those that are being removed. A replica that has lost rows
+// of the range sends what remains, because two such replicas would wait for each other. At least one must be whole.
+func (tm *Manager) fetchFromAll(ctx context.Context, j streamJob, replicas []*vnodes.Node) error {
+	sources := slices.DeleteFunc(slices.Clone(replicas), func(n *vnodes.Node) bool {
+		return n.ID == tm.Self || n.State == vnodes.StateRemoving
+	})
+	if i := slices.IndexFunc(sources, func(n *vnodes.Node) bool { return !tm.Cluster.Alive(n.ID) }); i >= 0 {
+		return fmt.Errorf("%s is down", sources[i].Address)
+	}
+	result := errNoSoundReplica
+	for _, j.from = range sources {
+		j.remains = false
+		err := tm.fetch(ctx, j)
+		if err == nil {
+			result = nil
+		} else if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Message == replica.ErrLost.Message {
+			j.remains = true
+			err = tm.fetch(ctx, j)
 		}
-		var remote *rpc.RemoteError
-		if err := tm.fetch(ctx, j); err == nil {
-			sources++
-		} else if !errors.As(err, &remote) || remote.Message != replica.ErrLost.Message {
-			return 0, fmt.Errorf("from %s: %w", j.from.Address, err)
+		if err != nil && !errors.Is(err, rpc.ErrUpgrading) { // until the upgrade is finished, repair brings the remains
+			return fmt.Errorf("from %s: %w", j.from.Address, err)
 		}
 	}
-	return sources, nil
+	return result
 }

@@ -47,7 +47,7 @@ func (tm *Manager) openStreaming() error {
 
 // export returns an SSTable for a target, unless this node's rows of the table are incomplete or outdated.
 func (tm *Manager) export(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error) {
-	if tm.Unreadable(spec.Storage) || tm.HasLost(spec) {
+	if tm.Unreadable(spec.Storage) {
 		return nil, nil, errors.New("this node's rows of the table are incomplete or outdated")
 	}
 	return tm.Store.Export(ctx, spec, dst)

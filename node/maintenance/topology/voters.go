@@ -18,15 +18,15 @@ func (tm *Manager) maintainVoters(ctx context.Context, st *metalog.State) error 
 }
 
 // voterHealth returns a function that reports whether a member is up, down, or a voter that has been down for
-// voterDownTimeout.
+// voterDownTimeout. An unhealthy member cannot store its votes, so it counts as down.
 func (tm *Manager) voterHealth(st *metalog.State) func(vnodes.HostID) metalog.Health {
 	for id := range tm.down {
-		if tm.Cluster.Alive(id) {
+		if tm.healthy(id) {
 			delete(tm.down, id)
 		}
 	}
 	for _, id := range st.Voters {
-		if !tm.Cluster.Alive(id) && tm.down[id].IsZero() {
+		if !tm.healthy(id) && tm.down[id].IsZero() {
 			tm.down[id] = time.Now()
 		}
 	}
@@ -34,11 +34,16 @@ func (tm *Manager) voterHealth(st *metalog.State) func(vnodes.HostID) metalog.He
 		switch since, down := tm.down[id]; {
 		case down && time.Since(since) > voterDownTimeout:
 			return metalog.LongDown
-		case !tm.Cluster.Alive(id) || tm.Transport.Broken(id):
+		case !tm.healthy(id) || tm.Transport.Broken(id):
 			return metalog.Down
 		}
 		return metalog.Up
 	}
+}
+
+// healthy reports whether a member is up, and able to serve.
+func (tm *Manager) healthy(id vnodes.HostID) bool {
+	return tm.Cluster.Alive(id) && !tm.Cluster.Unhealthy(id)
 }
 
 // KeyspacesChanged must be called when keyspaces were created or dropped, since the voters follow their replicas.

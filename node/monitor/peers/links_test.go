@@ -12,6 +12,7 @@ import (
 // farPeers are as many milliseconds away as their number says. Calls to 4 and 5 fail, and 5 is down.
 type farPeers struct{ onePeer }
 
+func (farPeers) Unhealthy(vnodes.HostID) bool { return false }
 func (farPeers) Alive(id vnodes.HostID) bool  { return id[0] != 5 }
 func (farPeers) Broken(id vnodes.HostID) bool { return id[0] >= 4 }
 func (farPeers) RoundTrip(id vnodes.HostID) time.Duration {

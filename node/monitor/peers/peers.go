@@ -1,5 +1,5 @@
 // Package peers is what a node learns by querying the other members: their status reports, whether its own clock agrees
-// with theirs, and whether its data directory is an old copy. Start reading at Client.
+// with theirs, whether its data directory is an old copy, and which members are unhealthy. Start reading at Client.
 package peers
 
 import (
@@ -36,6 +36,7 @@ const withLinks = "links"
 type Cluster interface {
 	View() *view.View
 	Alive(id vnodes.HostID) bool
+	Unhealthy(id vnodes.HostID) bool
 	Peer(n *vnodes.Node) rpc.Peer
 }
 
@@ -92,6 +93,7 @@ type Client struct {
 	Self      vnodes.HostID
 	Cluster   Cluster
 	Transport rpc.Transport
+	Health    *Health
 	// Own and OwnVitals describe this node.
 	Own       func() Report
 	OwnVitals func() *doctor.Vitals

@@ -17,12 +17,15 @@ const (
 	SchemaChange  = "schema"
 	// DatacenterStatus has the new status as its detail.
 	DatacenterStatus = "datacenter"
+	// DamageFound and DamageHealed are about the files of one node.
+	DamageFound  = "damage"
+	DamageHealed = "healed"
 )
 
 // Event is something that a node observed. Its msgpack names are on disk and on the wire.
 type Event struct {
 	Time    time.Time `json:"time" msgpack:"t"`
-	Kind    string    `json:"kind" msgpack:"k" enum:"down,up,start,restart,join,leave,schema,datacenter"`
+	Kind    string    `json:"kind" msgpack:"k" enum:"down,up,start,restart,join,leave,schema,datacenter,damage,healed"`
 	Subject string    `json:"subject" msgpack:"s" doc:"a node's address, a datacenter, a KEYSPACE, or KEYSPACE.NAME"`
 	Detail  string    `json:"detail,omitempty" msgpack:"d,omitempty" doc:"of a schema change, such as: table created; of a datacenter, its new status"`
 	Epoch   uint64    `json:"epoch,omitempty" msgpack:"e,omitempty" doc:"the metadata entry of a join, leave or schema change"`

@@ -117,7 +117,7 @@ func newStartedWrite() *startedWrite {
 	return s
 }
 
-// open works out what to write. False: the statement is refused.
+// open works out what to write. False: the statement is refused, or has a warning, which only Run returns.
 func (s *startedWrite) open(w *plan.Write) bool {
 	defer s.closeMemory()
 	if s.bind(s.plan, s.params.Values, s.params.Unset, s.params.Names) != nil {
@@ -127,7 +127,7 @@ func (s *startedWrite) open(w *plan.Write) bool {
 	var err error
 	s.req.Writes, err = s.mutations(s.one[:0], w, s.timestamp())
 	s.room = s.env.Room
-	return err == nil && s.retained.Used() <= maxStartedMemory
+	return err == nil && len(s.warnings) == 0 && s.retained.Used() <= maxStartedMemory
 }
 
 func (s *startedWrite) release() {

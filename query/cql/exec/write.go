@@ -231,6 +231,7 @@ func (m *mutator) checkStamp() error {
 	if m.stamp == math.MinInt64 {
 		return m.badTimestamp("Timestamp %d is out of range: it must be greater than this value", m.stamp)
 	}
+	m.r.warnIfBehindNode(m.stamp)
 	return nil
 }
 

@@ -92,7 +92,7 @@ func (s *scan) quorumOf(t *task) *quorum {
 		return nil
 	}
 	tracker, err := consistency.NewRead(level, owners, replication, s.DC)
-	if err != nil {
+	if err != nil || s.Cluster.Unhealthy(s.Self) {
 		return nil
 	}
 	q := &quorum{view: view, tracker: tracker}
@@ -117,9 +117,10 @@ func (s *scan) quorumOf(t *task) *quorum {
 	return q
 }
 
-// reachable reports whether another node is up, and the link to it is not broken.
+// reachable reports whether another node is up and healthy, and the link to it is not broken. Work that finds no such
+// node goes through the coordinator, which uses unhealthy replicas where it must.
 func (r *Runner) reachable(n *vnodes.Node) bool {
-	return r.Cluster.Alive(n.ID) && !r.Transport.Broken(n.ID)
+	return r.Cluster.Alive(n.ID) && !r.Cluster.Unhealthy(n.ID) && !r.Transport.Broken(n.ID)
 }
 
 // rank is lower for a replica that is likely to answer sooner.

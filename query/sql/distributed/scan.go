@@ -320,6 +320,9 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 // anywhere runs a task on an owner of its range, or the next; at last here, by the coordinator, whose error is the query's.
 func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 	for _, n := range s.owners(t) {
+		if s.Cluster.Unhealthy(n.ID) {
+			continue
+		}
 		if n.ID == s.Self {
 			break
 		}

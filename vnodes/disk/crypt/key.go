@@ -13,12 +13,14 @@ import (
 	"fmt"
 	"hash/crc32"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // Errors of opening.
 var (
 	ErrKey    = errors.New("it is encrypted with a key that was not provided")
-	ErrHeader = errors.New("its encryption header is damaged")
+	ErrHeader = fmt.Errorf("%w: its encryption header is damaged", disk.ErrCorrupt)
 )
 
 // leastKey is how many characters a key has at least. It is not stretched: it has to be random, not a password.

@@ -34,13 +34,15 @@ type Options struct {
 	AsItIs bool
 	// Rewritten is told of each file that was.
 	Rewritten func(path string)
+	// Restored is called if the state file is missing, damaged or outdated, and is written again.
+	Restored func(path string)
 }
 
 // Open gives the file system by which a directory is used. Files that are not under the first key are written anew first, one by one: that is how encryption is turned on, gets
 // another key, and is turned off. If that is interrupted, the next Open goes on.
 func Open(ctx context.Context, o Options) (disk.FS, error) {
 	o.Keys = append(slices.Clone(o.Keys), None)
-	had, err := o.state()
+	had, sound, err := o.checkedState()
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +57,10 @@ func Open(ctx context.Context, o Options) (disk.FS, error) {
 	if o.AsItIs {
 		return nil, fmt.Errorf("%s has an unfinished encryption key rotation: start its node to finish the rotation", o.Dir)
 	}
-	if !slices.Equal(had, []string{o.Keys[0].String()}) {
+	if !sound && o.Restored != nil {
+		o.Restored(o.FS.PathJoin(o.Dir, stateFile))
+	}
+	if !sound || !slices.Equal(had, []string{o.Keys[0].String()}) {
 		err = o.change(ctx, had)
 	}
 	return o.Keys[0].over(o.FS), err
@@ -159,6 +164,9 @@ func (w *walk) rewrite(path string) (err error) {
 		return replace(w.FS, path, strings.NewReader(""))
 	}
 	key, err := h.key(w.Keys...)
+	if errors.Is(err, ErrHeader) { // no key reads the file; its reader finds the damage, and knows what that costs
+		return nil
+	}
 	if err != nil || key == w.Keys[0] {
 		return err
 	}

@@ -1,18 +1,18 @@
 package tablespace
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -80,8 +80,11 @@ func Attach(fs disk.FS, data string, configured []Tablespace) error {
 	}
 	return whileLocked(fs, data, func() error {
 		if r.ID == "" {
+			if err := checkNeverAttached(fs, data, configured); err != nil {
+				return err
+			}
 			r.Version, r.ID = recordVersion, rand.Text()
-			if err := writeJSON(fs, data, recordFile, r); err != nil {
+			if err := disk.WriteJSON(fs, data, recordFile, r); err != nil {
 				return err
 			}
 		}
@@ -94,7 +97,7 @@ func Attach(fs disk.FS, data string, configured []Tablespace) error {
 			return nil
 		}
 		r.Tablespaces = configured
-		return writeJSON(fs, data, recordFile, r)
+		return disk.WriteJSON(fs, data, recordFile, r)
 	})
 }
 
@@ -121,7 +124,7 @@ func Forget(fs disk.FS, data, name string) error {
 		return fmt.Errorf("tablespace %s is not lost: it is in %s", name, r.Tablespaces[i].Dir)
 	}
 	r.Tablespaces = slices.Delete(r.Tablespaces, i, i+1)
-	return whileLocked(fs, data, func() error { return writeJSON(fs, data, recordFile, r) })
+	return whileLocked(fs, data, func() error { return disk.WriteJSON(fs, data, recordFile, r) })
 }
 
 func indexOf(list []Tablespace, name string) int {
@@ -131,6 +134,13 @@ func indexOf(list []Tablespace, name string) int {
 func readRecord(fs disk.FS, data string) (r record, err error) {
 	if err = readJSON(fs, data, recordFile, &r); errors.Is(err, os.ErrNotExist) {
 		return r, nil
+	}
+	if err == nil && (r.Version < recordVersion || r.Version == recordVersion && r.ID == "") {
+		err = fmt.Errorf("%w: %s lacks its version or id", disk.ErrCorrupt, fs.PathJoin(data, recordFile))
+	}
+	if errors.Is(err, disk.ErrCorrupt) {
+		return r, fmt.Errorf(`%w; write {"version":%d,"id":"ID"} into it, with the id from a tablespace's %s`,
+			err, recordVersion, labelFile)
 	}
 	if err == nil && r.Version != recordVersion {
 		err = fmt.Errorf("%s has version %d, and this release reads version %d: start the newer release",
@@ -143,6 +153,15 @@ func readRecord(fs disk.FS, data string) (r record, err error) {
 func (r *record) checkPresent(fs disk.FS, data string, t Tablespace) error {
 	var l label
 	err := readJSON(fs, t.Dir, labelFile, &l)
+	if errors.Is(err, os.ErrNotExist) {
+		if names, _ := sstablesIn(fs, fs.PathJoin(t.Dir, storeFolder)); len(names) > 0 { // so its disk is mounted
+			err = fmt.Errorf("%w: %s is missing", disk.ErrCorrupt, fs.PathJoin(t.Dir, labelFile))
+		}
+	}
+	if errors.Is(err, disk.ErrCorrupt) {
+		return fmt.Errorf(`%w; if the directory is this node's tablespace, write {"id":%q,"name":%q} into that file`,
+			err, r.ID, t.Name)
+	}
 	if err == nil && (l.ID != r.ID || l.Name != t.Name) {
 		err = fmt.Errorf("the directory belongs to another node or tablespace (%s)", l.Name)
 	}
@@ -151,6 +170,20 @@ func (r *record) checkPresent(fs disk.FS, data string, t Tablespace) error {
 			"permanently lost, run: nodedb scrub --data %s --repair --lost-tablespace %[1]s", t.Name, t.Dir, err, data)
 	}
 	return checkNotCopy(fs, data, t, l)
+}
+
+// checkNeverAttached refuses a data directory without a record if a tablespace's label names it. The record may be lost,
+// or the tablespace may be that of an earlier node at the same path. Only the operator knows which.
+func checkNeverAttached(fs disk.FS, data string, configured []Tablespace) error {
+	for _, t := range configured {
+		var l label
+		if readJSON(fs, t.Dir, labelFile, &l) == nil && l.Data != "" && sameDir(l.Data, data) {
+			return fmt.Errorf(`tablespace %s: %s has the files of another node, or %s is missing: choose an empty directory, `+
+				`or, if they are this node's, write {"version":%d,"id":%q} into that file`,
+				t.Name, t.Dir, fs.PathJoin(data, recordFile), recordVersion, l.ID)
+		}
+	}
+	return nil
 }
 
 // checkEmpty refuses to leave files behind in a tablespace.
@@ -197,7 +230,7 @@ func (r *record) claim(fs disk.FS, data string, t Tablespace) (err error) {
 		err = fmt.Errorf("%s has the files of another node, tablespace or data directory: choose an empty directory", t.Dir)
 	}
 	if err == nil && has != own {
-		err = writeJSON(fs, t.Dir, labelFile, own)
+		err = disk.WriteJSON(fs, t.Dir, labelFile, own)
 	}
 	if err != nil {
 		return err
@@ -224,23 +257,12 @@ func readJSON(fs disk.FS, dir, name string, into any) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(json.NewDecoder(f).Decode(into), f.Close()); err != nil {
+	text, err := io.ReadAll(f)
+	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
+	if err := json.NewDecoder(bytes.NewReader(text)).Decode(into); err != nil {
+		return fmt.Errorf("%w: %s is not valid JSON: %w", disk.ErrCorrupt, path, err)
+	}
 	return nil
-}
-
-func writeJSON(fs disk.FS, dir, name string, value any) error {
-	path := fs.PathJoin(dir, name)
-	f, err := fs.Create(path+".tmp", vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(json.NewEncoder(f).Encode(value), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := fs.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return disk.SyncDir(fs, dir)
 }

@@ -36,7 +36,7 @@ func TestAttach(t *testing.T) {
 	want(attach("/other", "cold=/cold"), "another node")
 	want(Forget(fs, "/data", "cold"), "is not lost")
 
-	want(writeJSON(fs, "/cold/store", "000001.sst", 1), "")
+	want(disk.WriteJSON(fs, "/cold/store", "000001.sst", 1), "")
 	want(attach("/data"), "still has 1 of its files")
 
 	// The disk is mounted elsewhere, and leaves an empty mount point.

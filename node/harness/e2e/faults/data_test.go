@@ -110,6 +110,10 @@ func TestDataOfANewerVersionIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// With its witness file, the node would write a damaged format file again.
+	if err := os.Remove(filepath.Join(filepath.Dir(file), "nodedb-manifest")); err != nil {
+		t.Fatal(err)
+	}
 	for _, tc := range []struct{ text, want string }{
 		{"nodedb storage 99\n", "start the newer binary"},
 		{"something else\n", "corrupt"},

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"context"
 	"flag"
 	"os/exec"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
@@ -59,64 +61,122 @@ func mergeCountersDuringUpgrade(t *testing.T, through *localcluster.Node) {
 	}
 }
 
-// While clients write at QUORUM, three nodes of an earlier release get this one, one after the other, and the schema
-// changes after each; a fourth joins; a backup is taken. No node stops, no acknowledged write is lost, and the backup
-// has all that were acknowledged before it.
-func TestRollingUpgrade(t *testing.T) {
+// upgrade is a cluster that began with the earlier release, and the workloads that have run on it.
+type upgrade struct {
+	*localcluster.Cluster
+	t     *testing.T
+	ctx   context.Context
+	from  int // the cluster version of the earlier release
+	loads []*localcluster.Workload
+}
+
+func startUpgrade(t *testing.T, nodes int) *upgrade {
+	t.Helper()
 	if *upgradeFrom == "" {
 		t.Skip("needs -upgrade-from")
 	}
-	c, ctx, place := e2e.NewCluster(t, 3, nil), e2e.Deadline(t, 2*time.Minute), t.TempDir()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	u := &upgrade{Cluster: e2e.NewCluster(t, nodes, nil), t: t, ctx: e2e.Deadline(t, 3*time.Minute)}
+	u.Binary = *upgradeFrom
+	e2e.Start(t, u.Cluster, u.Nodes...)
+	status, err := u.Nodes[0].Status(u.ctx)
+	u.must(err)
+	u.from = status.ClusterVersion
+	return u
+}
+
+func (u *upgrade) must(err error) {
+	u.t.Helper()
+	if err != nil {
+		u.t.Fatal(err)
+	}
+}
+
+func (u *upgrade) restart(n *localcluster.Node, binary string) {
+	u.t.Helper()
+	u.Binary = binary
+	u.must(n.Drain())
+	u.must(n.Start(u.ctx))
+}
+
+// during writes to a new table through a node while do runs. No write may fail.
+func (u *upgrade) during(through *localcluster.Node, do func()) {
+	w := &localcluster.Workload{
+		Table: "chaos.t" + e2e.Itoa(len(u.loads)), Nodes: []*localcluster.Node{through},
+		Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50,
+	}
+	u.must(w.Setup(u.ctx, e2e.Dial(u.t, through)))
+	w.Start(u.ctx)
+	defer w.Stop()
+	u.must(w.AwaitAcked(u.ctx, 500))
+	do()
+	unsettled := func(r node.RingNode) bool { return r.State != "up" || r.PendingHints > 0 }
+	for _, n := range u.Nodes {
+		u.must(n.Await(u.ctx, func(s node.Status) bool {
+			return len(s.Nodes) == len(u.Nodes) && !slices.ContainsFunc(s.Nodes, unsettled)
+		}))
+	}
+	u.must(w.AwaitAcked(u.ctx, 500))
+	acked, failed := w.Counts()
+	if u.t.Logf("%s: %d acknowledged, %d failed", w.Table, acked, failed); failed > 0 {
+		u.t.Fail()
+	}
+	u.loads = append(u.loads, w)
+}
+
+// roll restarts one node after the other with a binary, under load.
+func (u *upgrade) roll(binary string) {
+	for i, n := range u.Nodes {
+		u.during(u.Nodes[(i+1)%len(u.Nodes)], func() { u.restart(n, binary) })
+	}
+}
+
+func (u *upgrade) wantRows(n *localcluster.Node, loads []*localcluster.Workload) {
+	u.t.Helper()
+	for _, w := range loads {
+		if lost, examples, err := w.Verify(u.ctx, n); lost > 0 || err != nil {
+			u.t.Errorf("%s on %s: %d lost: %v %v", w.Table, n.Address, lost, examples, err)
 		}
 	}
-	c.Binary = *upgradeFrom
-	e2e.Start(t, c, c.Nodes...)
-	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE chaos"+e2e.SimpleRF3)
-	var loads []*localcluster.Workload
-	during := func(through *localcluster.Node, do func()) {
-		w := &localcluster.Workload{Table: "chaos.t" + e2e.Itoa(len(loads)), Nodes: []*localcluster.Node{through}, Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
-		must(w.Setup(ctx, e2e.Dial(t, through)))
-		w.Start(ctx)
-		defer w.Stop()
-		must(w.AwaitAcked(ctx, 500))
-		do()
-		for _, n := range c.Nodes {
-			must(n.Await(ctx, func(s node.Status) bool {
-				return len(s.Nodes) == len(c.Nodes) && !slices.ContainsFunc(s.Nodes, func(r node.RingNode) bool { return r.State != "up" || r.PendingHints > 0 })
-			}))
-		}
-		must(w.AwaitAcked(ctx, 500))
-		acked, failed := w.Counts()
-		if t.Logf("%s: %d acknowledged, %d failed", w.Table, acked, failed); failed > 0 {
-			t.Fail()
-		}
-		loads = append(loads, w)
-	}
-	hasBackups := exec.CommandContext(ctx, *upgradeFrom, "help", "backup").Run() == nil // the first release has none
-	c.Binary = e2e.Binary
-	for i, n := range c.Nodes {
-		during(c.Nodes[(i+1)%3], func() {
-			must(n.Drain())
-			must(n.Start(ctx))
-			changeSchemaDuringUpgrade(t, n, "step"+e2e.Itoa(i), i == len(c.Nodes)-1)
+}
+
+// While clients write at QUORUM, three nodes of an earlier release get this one, one after the other, and the schema
+// changes after each; a fourth joins; a backup is taken. An upgrade from the last release is held meanwhile: all four
+// nodes then go back, are upgraded again, and the upgrade is finished. No node stops, no acknowledged write is lost, and
+// both releases restore from the backup all writes that were acknowledged before it.
+func TestRollingUpgrade(t *testing.T) {
+	u, destination := startUpgrade(t, 3), t.TempDir()
+	first, held := u.Nodes[0], u.from == rpc.Version-1
+	e2e.Exec(t, e2e.Dial(t, first), "CREATE KEYSPACE chaos"+e2e.SimpleRF3)
+	hasBackups := exec.CommandContext(u.ctx, *upgradeFrom, "help", "backup").Run() == nil // the first release has none
+	for i, n := range u.Nodes {
+		u.during(u.Nodes[(i+1)%3], func() {
+			u.restart(n, e2e.Binary)
+			changeSchemaDuringUpgrade(t, n, "step"+e2e.Itoa(i), i == len(u.Nodes)-1)
 		})
+		if i == 0 && held {
+			e2e.Operate(t, 1, "NODEDB_HOLD_UPGRADE", "upgrade", "hold", e2e.HostFlag(u.Nodes[1]))
+			e2e.Operate(t, 0, "is held", "upgrade", "hold", e2e.HostFlag(n))
+			e2e.Operate(t, 1, "Upgrade these nodes first", "upgrade", "finish", e2e.HostFlag(n))
+		}
 		if i == 0 && hasBackups {
 			mergeCountersDuringUpgrade(t, n)
 		}
 	}
-	during(c.Nodes[0], func() { must(c.Plan().Start(ctx)) })
-	during(c.Nodes[0], func() { e2e.Operate(t, 0, "4 nodes", "backup", place, e2e.HostFlag(c.Nodes[0])) })
-	other := e2e.StartCluster(t, 2).Nodes[0]
-	e2e.Operate(t, 0, "Restored", "restore", place, e2e.HostFlag(other))
-	for n, all := range map[*localcluster.Node][]*localcluster.Workload{c.Nodes[3]: loads, other: loads[:len(loads)-1]} {
-		for _, w := range all {
-			if lost, examples, err := w.Verify(ctx, n); lost > 0 || err != nil {
-				t.Errorf("%s on %s: %d lost: %v %v", w.Table, n.Address, lost, examples, err)
-			}
-		}
+	u.during(first, func() { u.must(u.Plan().Start(u.ctx)) })
+	backedUp, joined := u.loads, u.Nodes[3]
+	u.during(first, func() { e2e.Operate(t, 0, "4 nodes", "backup", destination, e2e.HostFlag(first)) })
+	if held {
+		u.wantHeld(u.from)
+		u.roll(*upgradeFrom)
+		u.wantRows(joined, u.loads)
+		u.wantRestored(*upgradeFrom, destination, backedUp)
+		u.roll(e2e.Binary)
+		u.wantHeld(u.from)
+		u.during(first, func() { e2e.Operate(t, 0, "is finished", "upgrade", "finish", e2e.HostFlag(joined)) })
 	}
+	for _, n := range u.Nodes {
+		u.must(n.Await(u.ctx, func(s node.Status) bool { return s.ClusterVersion == rpc.Version && !s.UpgradeHeld }))
+	}
+	u.wantRows(joined, u.loads)
+	u.wantRestored(e2e.Binary, destination, backedUp)
 }

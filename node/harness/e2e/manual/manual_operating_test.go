@@ -63,7 +63,7 @@ func init() {
 			"openssl":              func(p *e2e.Typist) { p.Exports = "" },
 		},
 	}
-	scenes["docs/operating/troubleshooting.md"] = scene{
+	scenes["docs/operating/disk-failures.md"] = scene{
 		replace: []string{"/var/lib/nodedb", "1"},
 		before:  events{"--repair": func(p *e2e.Typist) { p.Kill("1") }},
 	}

@@ -12,6 +12,8 @@ type Ring struct {
 
 	ClusterVersion int `json:"cluster_version,omitempty" doc:"the protocol version that all members understand; missing while any runs a release before version 10"`
 
+	UpgradeHeld bool `json:"upgrade_held,omitempty" doc:"the upgrade to the release of the node that answers waits for nodedb upgrade finish"`
+
 	Losses []LostKeyspace `json:"losses,omitempty" doc:"data lost with the nodes that are being removed or replaced"`
 
 	Unreplicated []string `json:"unreplicated_keyspaces,omitempty" doc:"user keyspaces with a replication factor of 1, in a cluster of several nodes"`
@@ -96,6 +98,9 @@ type RingNode struct {
 
 	Voter    bool `json:"voter,omitempty" doc:"the node is a metadata voter"`
 	Diverged bool `json:"diverged,omitempty" doc:"split brain: its metadata has diverged from that of the node that answers"`
+
+	DiskStalled bool `json:"disk_stalled,omitempty" doc:"the node reports that its disk hangs or is very slow"`
+	Unhealthy   bool `json:"unhealthy,omitempty" doc:"requests avoid the node, because its disk is stalled and at least half of the disks are not"`
 
 	PeerAddress string `json:"peer_address,omitempty" doc:"IP:PORT that it advertises to other nodes"`
 	CQLAddress  string `json:"cql_address,omitempty" doc:"IP:PORT that it advertises to drivers"`

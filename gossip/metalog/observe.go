@@ -1,0 +1,66 @@
+package metalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+)
+
+// Observe looks at a cluster from outside, for a node that can't open its own log. It greets some addresses, and then the
+// members that those know of. It returns the newest state, and the members that answered. It changes nothing.
+func Observe(ctx context.Context, t rpc.Transport, addresses []string) (st *State, up map[vnodes.HostID]bool, err error) {
+	l, answers := &Log{o: Options{Transport: t}}, map[string]*hello{}
+	l.greetOnce(ctx, addresses, answers)
+	var further []string
+	for _, h := range answers {
+		for _, r := range h.Records {
+			further = append(further, r.Endpoints.Peer)
+		}
+	}
+	l.greetOnce(ctx, further, answers)
+	var from rpc.Peer
+	newest := &hello{}
+	for address, h := range answers {
+		if h.Epoch > newest.Epoch || h.Epoch == newest.Epoch && address < from.Addr {
+			newest, from = h, rpc.Peer{ID: h.Host, Addr: address}
+		}
+	}
+	if !newest.clustered() {
+		return nil, nil, errors.New("no member answers")
+	}
+	var p page
+	if err := l.call(ctx, from, rpc.VerbMetaPull, joinTimeout, encode(&pull{Whole: true}), &p); err != nil {
+		return nil, nil, fmt.Errorf("the state of %s: %w", from.Addr, err)
+	}
+	up = map[vnodes.HostID]bool{}
+	for _, h := range answers {
+		up[h.Host] = h.Cluster == newest.Cluster && h.Generation == newest.Generation
+	}
+	st, err = DecodeState(p.Snapshot)
+	return st, up, err
+}
+
+// greetOnce adds the answers of the addresses that have none yet. An address that is silent gets an empty one.
+func (l *Log) greetOnce(ctx context.Context, addresses []string, answers map[string]*hello) {
+	// A hello with any address and no digest is answered with the addresses of all members.
+	body := encode(&hello{Peer: "0.0.0.0:0"})
+	var asking sync.WaitGroup
+	for _, address := range addresses {
+		if answers[address] != nil {
+			continue
+		}
+		answer := &hello{}
+		answers[address] = answer
+		asking.Go(func() {
+			var h hello
+			if l.call(ctx, rpc.Peer{Addr: address}, rpc.VerbHello, callTimeout, body, &h) == nil {
+				*answer = h
+			}
+		})
+	}
+	asking.Wait()
+}

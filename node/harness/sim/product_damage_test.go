@@ -1,0 +1,80 @@
+package sim
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/damage"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+// flipBit damages an SSTable of a running node, and waits until the node has healed by itself.
+func (r *productRun) flipBit(s productStep) stepOutcome {
+	r.deliverHints()
+	r.withdrawWish()
+	r.settle()
+	i := chooseNode(s, "node", r.joined())
+	if !r.survivesLossOf(i) {
+		return stepSkipped
+	}
+	m := r.nodes.all[i].machine
+	r.admin(i, "POST /v1/flush")
+	kept := m.files(damage.SnapshotFile) // hard links, which the model expects to stay sound
+	files := slices.DeleteFunc(m.files(damage.SSTable), func(f damage.File) bool {
+		return slices.ContainsFunc(kept, func(k damage.File) bool { return path.Base(k.Path) == path.Base(f.Path) })
+	})
+	if len(files) < 2 {
+		return stepSkipped
+	}
+	file := files[len(files)-1] // a flush writes the system entries first, and then the rows
+	if s.text("file") == "older" {
+		file = files[len(files)-2]
+	}
+	r.repairAll() // a write at LOCAL_QUORUM may be on one node only
+	r.loseAppDisk()
+	m.damaged.Store(true)
+	defer m.damaged.Store(false)
+	before := memberOf(r.metadata(i), i).ID
+	if disk.FlipBit(m.disk.mu.mem, file.Path, float64(r.next()%10)/9) != nil {
+		return stepSkipped // a compaction has deleted it
+	}
+	r.request(i, "POST /v1/scrub", nil, "")
+	r.sleep(noticed)
+	r.await("healing", moveLimit, func() string { return r.unhealed(i) })
+	if memberOf(r.metadata(i), i).ID != before { // it has replaced itself, so copies of its old disk are another node's
+		r.backups.snapshot, r.fault.diskOf = nil, 0
+	}
+	r.awaitContact()
+	return stepRan
+}
+
+// survivesLossOf reports whether other nodes have all ranges of a node, and a majority of the metadata voters.
+func (r *productRun) survivesLossOf(i int) bool {
+	st := r.metadata(i)
+	for _, ks := range st.Catalog.Placed(st.Ring) {
+		single := func(rr vnodes.RangeReplicas) bool {
+			return len(rr.Replicas.Old) == 1 && rr.Replicas.Old[0].Address == ip(i)
+		}
+		if ks.Tables.Len() > 0 && slices.ContainsFunc(st.Ring.Place(ks.Replication).Ranges(), single) {
+			return false
+		}
+	}
+	return len(st.Voters) >= 3 && r.ring[i].Tokens > 0
+}
+
+// unhealed says what a damaged node has yet to do.
+func (r *productRun) unhealed(i int) string {
+	if st := r.metadata(i); st == nil || st.Moving() || memberOf(st, i).State != vnodes.StateNormal {
+		return fmt.Sprintf("node %d is replacing itself", i)
+	}
+	var scrub node.Scrub
+	r.lastLine(r.admin(i, "POST /v1/scrub"), &scrub)
+	if findings := r.admin(i, "GET /v1/doctor"); len(scrub.Damaged) > 0 || strings.Contains(findings, `"check":"rebuild"`) {
+		return fmt.Sprintf("node %d: %+v: %s", i, scrub.Damaged, findings)
+	}
+	return ""
+}

@@ -1,0 +1,76 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nodedb/nodedb/node/admin"
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/maintenance/healing"
+	"github.com/nodedb/nodedb/node/monitor/timeline"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// ErrRestart is in the error of Start or Options.Fatal if the node's store is damaged, and the next Start will try to
+// heal it. Close the node, and start it again with the same options.
+var ErrRestart = healing.ErrRestart
+
+// scrubProgressEvery is how often the log shows the progress of a scrub before the start.
+const scrubProgressEvery = 10 * time.Second
+
+// healStore repairs a damaged store before the node starts, or else sets it aside.
+func healStore(ctx context.Context, o Options, dir *healing.Directory) (err error) {
+	n := newNode(o, dir)
+	defer func() { err = errors.Join(err, n.Close(context.Background())) }()
+	if err := n.prepare(ctx); err != nil {
+		return err
+	}
+	var logged time.Time
+	found, damage := admin.ScrubData(ctx, admin.ScrubOptions{
+		Data: o.Config.Data, FS: n.FS, Repair: true, FailFast: true,
+		Progress: func(s api.Scrub) {
+			if time.Since(logged) >= scrubProgressEvery {
+				logged = time.Now()
+				n.logger.Info("the store is damaged; verifying all files before the start", "done", s.Done, "files", s.Files)
+			}
+		},
+	})
+	for _, f := range found.Damaged {
+		n.logger.Error("a file is damaged", "file", f.File, "why", f.Why, "cut_out", found.Repaired)
+	}
+	switch {
+	case found.Repaired:
+		return errors.Join(dir.CountIncident(), dir.CheckLimit())
+	case damage != nil && !errors.Is(damage, storage.ErrCorrupt):
+		return fmt.Errorf("the store is damaged, and nodedb scrub --data %s --repair fails: %w", o.Config.Data, damage)
+	case damage == nil:
+		return nil
+	}
+	if err := n.openSecurity(); err != nil {
+		return err
+	}
+	if n.transport, _, err = n.bindTransport(n.Host.NewID()); err != nil {
+		return err
+	}
+	n.transport.Serve() // without handlers, so that other nodes don't wait for this one
+	seeds := func() []string { return n.network.Seeds(ctx, n.network.Endpoints(n.Config).Peer).Addresses }
+	if err := dir.Replace(ctx, n.transport, seeds); err != nil {
+		return errors.Join(err, damage)
+	}
+	return nil
+}
+
+// openHealer wires the healing of a running node.
+func openHealer(n *Node) *healing.Healer {
+	return healing.New(healing.Options{
+		Self: n.cluster.self, Dir: n.directory, Store: n.engine, Cluster: n.cluster, State: n.log.State,
+		Metrics: n.metrics, Pace: n.repairer.Pace, Found: ownEvent(n, timeline.DamageFound), Fatal: n.fatal,
+	})
+}
+
+// ownEvent returns a function that adds an event about this node to the timeline.
+func ownEvent(n *Node, kind string) func() {
+	return func() { n.history.Note(timeline.Event{Kind: kind, Subject: nameIn(n.log.State(), n.cluster.self)}) }
+}

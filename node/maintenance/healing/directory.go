@@ -1,0 +1,210 @@
+package healing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+const (
+	// AsideFolder has the stores that a node has set aside, in the data directory and in each tablespace.
+	AsideFolder = "damaged"
+	// surveyPause is the wait between two looks at a cluster in which a replacement is not safe yet.
+	surveyPause = time.Second
+	// repeatWarning is how often the log repeats what a damaged node waits for.
+	repeatWarning = time.Minute
+)
+
+var (
+	// ErrRestart is in the error of a node that has stopped in order to heal its store. Its next start does that.
+	ErrRestart = errors.New("the node must restart to heal its store")
+	// errUnhealable is in the error of a node that has stopped because it needs an operator.
+	errUnhealable = errors.New("the node cannot heal this by itself")
+)
+
+// Directory is a node's data directory, as far as healing needs it without a store. It is safe for concurrent use.
+type Directory struct {
+	config *config.Config
+	logger *slog.Logger
+	now    func() time.Time
+	record recordFile
+	moved  chan struct{} // see MembersChanged; capacity 1
+}
+
+// OpenDirectory reads the record of a data directory, which need not exist. fs is without encryption and tablespaces.
+func OpenDirectory(fs disk.FS, c *config.Config, now func() time.Time, logger *slog.Logger) *Directory {
+	d := &Directory{config: c, logger: logger, now: now, record: recordFile{fs: fs, dir: c.Data}, moved: make(chan struct{}, 1)}
+	if err := d.record.load(); err != nil {
+		logger.Warn("a file cannot be read, and will be written again; no data is lost", "file", d.record.path(), "why", err)
+	}
+	return d
+}
+
+// MembersChanged has the Healer record the members and their addresses again. It does not block.
+func (d *Directory) MembersChanged() {
+	select {
+	case d.moved <- struct{}{}:
+	default:
+	}
+}
+
+// Heals reports whether the settings let the node heal damage.
+func (d *Directory) Heals() bool { return d.config.DiskFailurePolicy != "stop" }
+
+// CheckLimit returns an error if repeated damage has taken the node out of service.
+func (d *Directory) CheckLimit() error {
+	r, limit := d.record.get(), d.config.DiskFailureLimit
+	if !d.Heals() || limit == 0 || r.weight(d.now()) <= limit {
+		return nil
+	}
+	return fmt.Errorf("the node is out of service, because its disk has damaged files %d times within a week: replace "+
+		"the disk, and start the node with --replace and its own address; or raise disk_failure_limit above %d",
+		len(r.recent(d.now())), r.weight(d.now()))
+}
+
+// CountIncident records that damage is healed in place.
+func (d *Directory) CountIncident() error {
+	return d.record.update(func(r *record) { r.Incidents = append(r.recent(d.now()), incident{Time: d.now()}) })
+}
+
+// Stopping takes the reason for which a node stops or fails to start. If the next start may heal it, the result is an
+// ErrRestart.
+func (d *Directory) Stopping(why error) error {
+	if !errors.Is(why, storage.ErrCorrupt) || errors.Is(why, errUnhealable) || !d.Heals() || len(d.record.get().Peers) == 0 {
+		return why
+	}
+	if err := d.record.update(func(r *record) { r.Damaged = true }); err != nil {
+		return errors.Join(why, err)
+	}
+	return fmt.Errorf("%w: %w", ErrRestart, why)
+}
+
+// Damaged reports whether the last process ended with ErrRestart.
+func (d *Directory) Damaged() bool { return d.Heals() && d.record.get().Damaged }
+
+// Checked ends Damaged.
+func (d *Directory) Checked() error { return d.record.update(func(r *record) { r.Damaged = false }) }
+
+// Settings returns the settings to start with. After Replace, they make the new store take the place of the old one.
+func (d *Directory) Settings() *config.Config {
+	r := d.record.get()
+	if !r.Replacing {
+		return d.config
+	}
+	c := *d.config
+	c.Replace, c.Join, c.Rebalance = r.Host, slices.Concat(c.Join, r.Peers), "auto"
+	c.HoldUpgrade = true // the old store may have had the only record of a hold, and a finished upgrade can't be undone
+	return &c
+}
+
+// Replace waits until the other members make it safe to give up the store, and sets the store aside. t is a transport
+// that belongs to no cluster, and seeds resolves the join list. If the store is the only copy of anything, it stays, and
+// the error says what to do.
+func (d *Directory) Replace(ctx context.Context, t rpc.Transport, seeds func() []string) error {
+	r := d.record.get()
+	id, err := uuid.Parse(r.Host)
+	if err != nil {
+		return fmt.Errorf("%w, because %s has no valid host id", errUnhealable, d.record.path())
+	}
+	var warned time.Time
+	for {
+		err := survey(ctx, t, vnodes.HostID(id), slices.Concat(r.Peers, seeds()))
+		if err == nil {
+			return d.setAside()
+		}
+		if !errors.Is(err, errNotYet) {
+			return fmt.Errorf("%w, because %w; no file was deleted", errUnhealable, err)
+		}
+		if time.Since(warned) >= repeatWarning {
+			warned = time.Now()
+			d.logger.Warn("the store is damaged, and the node will replace itself as soon as that is safe", "why", err)
+		}
+		if stopped := clock.Sleep(ctx, surveyPause); stopped != nil {
+			return errors.Join(err, stopped)
+		}
+	}
+}
+
+// survey asks the cluster whether a member may be replaced now.
+func survey(ctx context.Context, t rpc.Transport, self vnodes.HostID, addresses []string) error {
+	st, up, err := metalog.Observe(ctx, t, addresses)
+	if err != nil {
+		return fmt.Errorf("%w for the other nodes: %w", errNotYet, err)
+	}
+	if up[self] {
+		return errors.New("another process is running as this node")
+	}
+	return mayReplace(st, self, func(id vnodes.HostID) bool { return up[id] })
+}
+
+// setAside moves the store out of the way. Hints and snapshots stay: hints may be the only copy of a write, and the new
+// node delivers them. The data directory's store moves last, so that a crash leaves it to be found damaged again.
+func (d *Directory) setAside() error {
+	tablespaces, err := tablespace.Parse(d.config.Tablespaces)
+	if err != nil {
+		return err
+	}
+	err = d.record.update(func(r *record) {
+		r.Replacing, r.Damaged = true, false
+		r.Incidents = append(r.recent(d.now()), incident{Time: d.now(), Replaced: true})
+	})
+	if err := errors.Join(err, d.CheckLimit()); err != nil {
+		return err
+	}
+	aside := filepath.Join(AsideFolder, d.now().UTC().Format("20060102T150405.000Z"))
+	for _, t := range append(tablespaces, tablespace.Tablespace{Dir: d.config.Data}) {
+		if err := moveStore(d.record.fs, t.Dir, filepath.Join(t.Dir, aside)); err != nil {
+			return fmt.Errorf("set the damaged store aside: %w", err)
+		}
+	}
+	d.logger.Warn("the damaged store was set aside; the node now replaces itself, and streams its data from the other replicas",
+		"kept_in", filepath.Join(d.config.Data, aside))
+	return nil
+}
+
+// moveStore moves the store of a data directory or a tablespace, with the checkpoints of its cuts.
+func moveStore(fs disk.FS, from, to string) error {
+	var paths []string
+	snapshots, _ := fs.List(filepath.Join(from, "snapshots")) // there may be none
+	for _, name := range snapshots {
+		if strings.HasPrefix(name, storage.SalvagePrefix) {
+			paths = append(paths, filepath.Join(from, "snapshots", name))
+		}
+	}
+	if err := disk.MakeDir(fs, to); err != nil {
+		return err
+	}
+	for _, path := range append(paths, filepath.Join(from, "store")) {
+		if err := fs.Rename(path, filepath.Join(to, filepath.Base(path))); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return errors.Join(disk.SyncDir(fs, to), disk.SyncDir(fs, from))
+}
+
+// aside returns the paths of the stores that were set aside.
+func (d *Directory) aside() (paths []string) {
+	dir := filepath.Join(d.config.Data, AsideFolder)
+	names, _ := d.record.fs.List(dir) // usually there is no such folder
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		paths = append(paths, filepath.Join(dir, name))
+	}
+	return paths
+}

@@ -1,0 +1,77 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+func TestCopyWithADamagedBlobFile(t *testing.T) {
+	fs, tables := disk.Crashable(), []row.StorageID{testTable}
+	e := openBlobs(t, fs)
+	writeBlobs(t, e, 20)
+	all := len(readAll(t, e, allBlobRows))
+	check(t, errors.Join(e.Checkpoint("copy", tables), e.Close()))
+	inspect := func(dir string) (files map[string][]byte, damaged []string) {
+		files = map[string][]byte{}
+		for _, name := range must(fs.List(dir)) {
+			content := must(readWhole(fs, dir+"/"+name))
+			if files[name] = nil; !HasBlocks(name) {
+				files[name] = content
+			} else if CheckBlocks(t.Context(), name, bytes.NewReader(content), int64(len(content))) != nil {
+				damaged = append(damaged, name)
+			}
+		}
+		check(t, CheckMetadata(files))
+		return files, damaged
+	}
+	names := must(fs.List("copy"))
+	for _, name := range names {
+		files, _ := inspect("copy")
+		if delete(files, name); CheckMetadata(files) == nil && !strings.HasPrefix(name, "OPTIONS") {
+			t.Errorf("the lack of %s is not noticed", name)
+		}
+	}
+	blob := names[slices.IndexFunc(names, func(name string) bool { return strings.HasSuffix(name, blobSuffix) })]
+	spoil(t, fs, "copy/"+blob, func(b []byte) []byte { b[len(b)/2] ^= 1; return b })
+	if _, damaged := inspect("copy"); !slices.Equal(damaged, []string{blob}) {
+		t.Fatalf("damaged: %q", damaged)
+	}
+	lost := must(SalvageCopy(t.Context(), fs, "copy", "salvaged", tables))
+	_, damaged := inspect("salvaged")
+	e = openBlobs(t, fs, func(o *Options) { o.Dir, o.Still = "salvaged", true })
+	defer func() { check(t, e.Close()) }()
+	if rows := len(readAll(t, e, allBlobRows)); len(damaged) > 0 || len(lost) != 1 || rows != all-len(lost)*all/20 {
+		t.Errorf("%d rows are left, %v is lost, and %q is damaged", rows, lost, damaged)
+	}
+}
+
+func TestCheckpointKnowsWhatItLacks(t *testing.T) {
+	fs, tables := disk.Crashable(), []row.StorageID{testTable}
+	e := layered(t, fs)
+	defer func() { check(t, e.Close()) }()
+	before, cut := must(e.FlushForCheckpoint(t.Context())), Span{testTable, 1, 2}
+	check(t, e.CutOutDamage(t.Context(), []Damage{{Spans: []Span{cut}}}))
+	during := must(e.FlushForCheckpoint(t.Context()))
+	check(t, e.Regained(e.Loss(), cut))
+	got := slices.Concat(before.Lost(tables), during.Lost(tables), must(e.FlushForCheckpoint(t.Context())).Lost(tables))
+	if !slices.Equal(got, []Span{cut, cut}) {
+		t.Errorf("lost: %v", got)
+	}
+	for _, name := range must(fs.List(e.dir)) {
+		if _, ok := manifestNumber(name); ok {
+			spoil(t, fs, e.dir+"/"+name, func(b []byte) []byte {
+				end, _ := scanManifest(b[:len(b)-1])
+				return b[:end]
+			})
+		}
+	}
+	if err := e.Checkpoint("copy", tables); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("a checkpoint of a truncated manifest: %v", err)
+	}
+}

@@ -1,0 +1,197 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+)
+
+// cutStep is hit between the steps of a cut. An error ends the cut there.
+var cutStep = fault.New("storage/cut-step")
+
+// CutOutDamage removes the spans that can't be read, and rewrites the rest of the damaged files. The engine may be
+// serving. damage is the result of Scrub or Examine.
+//
+//  1. The spans are recorded as lost. From here on, reads of them are refused.
+//  2. While writers wait, a checkpoint keeps all files of the spans (salvage.go), and the spans are excised from all
+//     levels: an unreadable block may have held the purge of older data below it.
+//  3. What is left of the damaged files is compacted, so that Pebble deletes them.
+//
+// After an interruption, the next scrub finds what remains to be done.
+func (e *Engine) CutOutDamage(ctx context.Context, damage []Damage) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	var spans []Span
+	for _, d := range damage {
+		if d.System {
+			return fmt.Errorf("%w: %s held this node's identity or votes, which no other node can restore", ErrCorrupt, d.File)
+		}
+		spans = append(spans, d.Spans...)
+	}
+	if len(spans) > 0 {
+		if err := e.cutOut(ctx, damage, spans); err != nil {
+			return fmt.Errorf("storage: remove damaged data: %w", err)
+		}
+	}
+	files, err := e.files()
+	for i := 0; err == nil && i < len(files); i++ {
+		if isAmong(uint64(files[i].BackingSSTNum), damage) {
+			err = e.renew(ctx, &files[i])
+		}
+	}
+	if err == nil {
+		err = e.blobs.abandon(ctx, damage)
+	}
+	return e.verdict(err)
+}
+
+// cutOut is the first two steps of CutOutDamage.
+func (e *Engine) cutOut(ctx context.Context, damage []Damage, spans []Span) error {
+	e.losses.mu.Lock()
+	defer e.losses.mu.Unlock()
+	defer signal(e.losses.changed)
+	if err := e.recordLoss(spans); err != nil {
+		return err
+	}
+	for _, s := range e.series.sortedStores() {
+		if slices.ContainsFunc(spans, func(lost Span) bool { return lost.Storage == s.id }) {
+			s.turn <- struct{}{}
+			defer func() { <-s.turn }()
+		}
+	}
+	for _, s := range spans {
+		if t := e.tables.Load().kinds.get(s.Storage); t != nil {
+			defer e.seals.beginReplacing(t, s.Range())()
+		}
+	}
+	// This flush leaves little to the one that writers have to wait for.
+	if err := errors.Join(cutStep.Hit(), e.Flush(ctx)); err != nil {
+		return err
+	}
+	unseen, err := e.excise(ctx, damage, spans)
+	if len(unseen) > 0 {
+		err = errors.Join(err, e.recordLoss(unseen))
+	}
+	return err
+}
+
+// excise is the second step of CutOutDamage. If Pebble 2.1.7 can't read the block at which it splits a file, it silently
+// drops that side of the file. unseen is the spans of such files, which were damaged after they were verified.
+func (e *Engine) excise(ctx context.Context, damage []Damage, spans []Span) (unseen []Span, err error) {
+	e.doubt.beginAll()
+	defer e.doubt.endAll()
+	defer e.blobs.flush.hurry()()
+	defer e.hot.lockAll()()
+	e.hot.large.rewrites++
+	if err := e.keepForSalvage(ctx, damage, spans); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(cutStep.Hit(), e.series.cutOtherAreas(damage), e.Flush(ctx)); err != nil {
+		return nil, err
+	}
+	cuts := cutsOf(damage)
+	split, err := e.splitBy(cuts)
+	for i := 0; err == nil && i < len(cuts); i++ {
+		err = errors.Join(e.db.Excise(ctx, cuts[i]), cutStep.Hit())
+	}
+	met := e.suspects.all()
+	for _, f := range split {
+		if number := uint64(f.BackingSSTNum); met[number] && !isAmong(number, damage) {
+			unseen = append(unseen, e.spansOf(f.Smallest.UserKey, f.Largest.UserKey)...)
+		}
+	}
+	return unseen, err
+}
+
+// splitBy returns the SSTables in which one of some cuts begins or ends.
+func (e *engineCore) splitBy(cuts []pebble.KeyRange) ([]pebble.SSTableInfo, error) {
+	files, err := e.files()
+	return slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool {
+		splits := func(key []byte) bool {
+			return bytes.Compare(f.Smallest.UserKey, key) < 0 && bytes.Compare(key, f.Largest.UserKey) <= 0
+		}
+		return !slices.ContainsFunc(cuts, func(c pebble.KeyRange) bool { return splits(c.Start) || splits(c.End) })
+	}), err
+}
+
+// cutsOf returns the keys to excise. It joins cuts that touch, because a cut reads the blocks at its ends, which may be
+// another's damage.
+func cutsOf(damage []Damage) (cuts []pebble.KeyRange) {
+	var all []pebble.KeyRange
+	for _, d := range damage {
+		if d.inArea != nil {
+			all = append(all, *d.inArea)
+			continue
+		}
+		for _, s := range d.Spans {
+			all = append(all, s.keys())
+		}
+	}
+	slices.SortFunc(all, func(a, b pebble.KeyRange) int { return bytes.Compare(a.Start, b.Start) })
+	for _, r := range all {
+		switch n := len(cuts) - 1; {
+		case n < 0 || bytes.Compare(cuts[n].End, r.Start) < 0:
+			cuts = append(cuts, r)
+		case bytes.Compare(cuts[n].End, r.End) < 0:
+			cuts[n].End = r.End
+		}
+	}
+	return cuts
+}
+
+// renew has a file rewritten. Pebble compacts no file without a newer key above it, so the file's first key is written
+// again as it is. REQUIRES: the file has no system entries, or nobody writes any.
+func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
+	first := pebble.KeyRange{Start: f.Smallest.UserKey, End: append(bytes.Clone(f.Smallest.UserKey), 0)}
+	if err := e.writeUnchanged(first); err != nil {
+		return err
+	}
+	return e.db.Compact(ctx, first.Start, first.End, false)
+}
+
+// writeUnchanged writes the only key of a range again, or its deletion. It reads no Bloom filter, which may be damaged.
+func (e *engineCore) writeUnchanged(only pebble.KeyRange) error {
+	e.doubt.beginAll()
+	defer e.doubt.endAll()
+	defer e.hot.lockAll()()
+	if s := e.tables.Load().kinds.get(tableOf(only.Start)); s != nil && s.series != nil {
+		s.series.mu.Lock()
+		defer s.series.mu.Unlock()
+	}
+	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: only.Start, UpperBound: only.End})
+	if err != nil {
+		return err
+	}
+	b := e.db.NewBatch()
+	if it.First() {
+		_ = b.Set(only.Start, it.Value(), nil) // fails only for indexed batches
+	} else {
+		_ = b.Delete(only.Start, nil)
+	}
+	if err = it.Close(); err == nil {
+		err = e.db.Apply(b, pebble.NoSync)
+	}
+	return errors.Join(err, b.Close())
+}
+
+// standIn creates an empty file in the place of a missing one. Pebble neither lists nor checkpoints a store without it.
+func standIn(fs vfs.FS, path string) error {
+	if _, err := fs.Stat(path); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package storage
+
+import "github.com/cockroachdb/pebble/v2/vfs"
+
+// dropCachedPages does nothing, because only Linux has a call for it.
+func dropCachedPages(vfs.File) {}

@@ -1,0 +1,258 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
+)
+
+// The kinds of Pebble's markers: empty files whose names hold a value.
+const (
+	manifestMarker = "manifest"
+	formatMarker   = "format-version"
+)
+
+// inspection compares a locked directory with its witness file, before Pebble opens it. It changes nothing unless all
+// checks pass. SSTables and blob files are not its concern: the manifest lists them, and they have checksums.
+type inspection struct {
+	*Options
+	fs     vfs.FS   // the guardFS
+	names  []string // of the directory, sorted
+	desc   *pebble.DBDesc
+	values witnessed // of the witness file; the checks bring them up to date
+
+	firstLog uint64 // older WALs are obsolete
+	fixes    []fix
+}
+
+// fix writes a file again whose content is known.
+type fix struct {
+	file string
+	do   func() error
+}
+
+// inspect returns ErrCorrupt if a store is damaged or incomplete, and otherwise what its witness file is to say.
+func inspect(o *Options, p *pebble.Options) (_ witnessed, err error) {
+	in := &inspection{Options: o, fs: p.FS}
+	if in.names, err = in.fs.List(o.Dir); err != nil {
+		return nil, fmt.Errorf("storage: %w", err)
+	}
+	slices.Sort(in.names)
+	records, err := in.read(witnessFile)
+	if err != nil && !errors.Is(err, ErrCorrupt) {
+		return nil, err
+	}
+	in.values = decodeWitnessFile(records)
+	if !slices.ContainsFunc(in.names, followsFirstMarker) {
+		return in.begin()
+	}
+	unwitnessed, exact := in.values.newestManifest() == 0, in.values[subject{magic: formatMagic}] > 0
+	if err := in.checkFormat(); err != nil {
+		return nil, err
+	}
+	if in.desc, err = pebble.Peek(o.Dir, in.fs); err != nil {
+		return nil, fmt.Errorf("storage: read the markers in %s: %w", o.Dir, err)
+	}
+	if err := in.checkManifest(exact); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(in.checkLogs(), in.checkFormatMarker(), in.checkOptions(p)); err != nil {
+		return nil, err
+	}
+	if unwitnessed && in.desc.OptionsFilename != "" && !o.Still {
+		o.Logger.Warn("storage: the witness file is missing or damaged, so this start cannot verify that the commit log "+
+			"is complete; writing the file again", "file", in.path(witnessFile))
+	}
+	for _, f := range in.fixes {
+		o.Logger.Warn("storage: a file is missing, damaged or outdated; writing it again, with no loss of data",
+			"file", in.path(f.file))
+		if err := f.do(); err != nil {
+			return nil, fmt.Errorf("storage: write %s: %w", in.path(f.file), err)
+		}
+	}
+	return in.values, nil
+}
+
+// followsFirstMarker reports whether a file proves that the directory has had a durable manifest marker.
+func followsFirstMarker(name string) bool {
+	_, logOrManifest := subjectOf(name)
+	return logOrManifest && name != manifestName(1) || isDataFile(name) || name == witnessFile || name == sealKeeperFile ||
+		strings.HasPrefix(name, "marker.") || strings.HasPrefix(name, "OPTIONS-")
+}
+
+// begin prepares a directory that is new, or whose first start crashed before it could store anything.
+func (in *inspection) begin() (witnessed, error) {
+	for _, sibling := range in.Siblings {
+		dir := in.fs.PathJoin(in.fs.PathDir(in.Dir), sibling)
+		names, err := in.fs.List(dir)
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, fmt.Errorf("storage: %w", err)
+		}
+		if slices.ContainsFunc(names, func(name string) bool { return name != "lost+found" && name[0] != '.' }) {
+			return nil, in.corrupt("", "is missing or empty, but the files in %s show that a node has run here", dir)
+		}
+	}
+	format, err := checkFormat(in.fs, in.Dir)
+	return witnessed{{magic: formatMagic}: int64(format)}, err
+}
+
+func (in *inspection) path(name string) string { return in.fs.PathJoin(in.Dir, name) }
+
+func (in *inspection) corrupt(name, format string, args ...any) error {
+	return fmt.Errorf("%w: %s %s; replace this node, or restore its directory",
+		ErrCorrupt, in.path(name), fmt.Sprintf(format, args...))
+}
+
+// read returns a file's content. The error is ErrCorrupt if the file is missing, or its encryption header is damaged.
+func (in *inspection) read(name string) ([]byte, error) {
+	b, err := readWhole(in.fs, in.path(name))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, in.corrupt(name, "is missing")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("storage: read %s: %w", in.path(name), err)
+	}
+	return b, nil
+}
+
+// newest returns the highest number among the directory's WALs or manifests, or 0.
+func (in *inspection) newest(magic string) (number uint64) {
+	for _, name := range in.names {
+		if s, ok := subjectOf(name); ok && s.magic == magic {
+			number = max(number, s.number)
+		}
+	}
+	return number
+}
+
+// checkFormat comes first, because the other checks may misread the directory of a newer release.
+func (in *inspection) checkFormat() error {
+	s, version := subject{magic: formatMagic}, 0
+	text, err := in.read(formatFile)
+	if err == nil {
+		version, err = checkVersion(in.path(formatFile), text)
+	}
+	if known := int(in.values[s]); version < known && (err == nil || errors.Is(err, ErrCorrupt)) {
+		version, err = checkVersion(in.path(witnessFile), fmt.Append(nil, formatPrefix, known))
+		in.fixes = append(in.fixes, fix{formatFile, func() error { return writeFormat(in.fs, in.Dir, known) }})
+	}
+	in.values[s] = int64(version)
+	return err
+}
+
+// checkManifest finds the current manifest, and checks that it has all that was synced. exact is false for a witness
+// file of release 0.6, which may name a manifest that never became the current one.
+func (in *inspection) checkManifest(exact bool) error {
+	marked, _ := manifestNumber(in.fs.PathBase(in.desc.ManifestFilename)) // 0 without a marker
+	number := marked
+	if exact {
+		number = max(marked, in.values.newestManifest())
+	}
+	if number == 0 || number != marked && number < in.newest(manifestMagic) {
+		return in.corrupt("marker."+manifestMarker+".*", "is missing or outdated, so the current manifest is unknown")
+	}
+	current, name := subject{manifestMagic, number}, manifestName(number)
+	if number != marked {
+		in.fixMarker(manifestMarker, name)
+	}
+	b, err := in.read(name)
+	if err != nil {
+		return err
+	}
+	synced := in.values[current]
+	if in.newest(logMagic) == 0 { // a clean stop or a checkpoint, which tear nothing
+		synced = max(synced, int64(len(b)))
+	}
+	end, firstLog := scanManifest(b)
+	if end < synced || end == 0 {
+		return in.endsEarly(name, end, synced)
+	}
+	maps.DeleteFunc(in.values, func(s subject, _ int64) bool {
+		return s.magic == manifestMagic || s.magic == logMagic && s.number < firstLog
+	})
+	in.values[current], in.firstLog = synced, firstLog
+	return nil
+}
+
+func (in *inspection) endsEarly(name string, end, synced int64) error {
+	return in.corrupt(name, "has no valid record at byte %d, yet %d bytes were synced: acknowledged writes may be lost",
+		end, synced)
+}
+
+// checkLogs checks that each WAL with unflushed writes is there, and has all that was synced.
+func (in *inspection) checkLogs() error {
+	logs := maps.Clone(in.values)
+	for _, name := range in.names {
+		if s, ok := subjectOf(name); ok {
+			logs[s] = in.values[s]
+		}
+	}
+	for _, s := range logs.subjects() {
+		if s.magic != logMagic || s.number < in.firstLog {
+			continue
+		}
+		name := fmt.Sprintf("%06d.log", s.number)
+		b, err := in.read(name)
+		if err != nil {
+			return err
+		}
+		end := logEnd(b, uint32(s.number))
+		if synced := max(logs[s], furthestWitness(b[end:], s.number)); synced > int64(end) {
+			return in.endsEarly(name, int64(end), synced)
+		}
+	}
+	return nil
+}
+
+// checkFormatMarker checks Pebble's format version. A first start writes it before the OPTIONS file.
+func (in *inspection) checkFormatMarker() error {
+	s := subject{magic: pebbleMagic}
+	switch version := int64(in.desc.FormatMajorVersion); {
+	case version < in.values[s]:
+		in.fixMarker(formatMarker, pebble.FormatMajorVersion(in.values[s]).String())
+	case version == 0 && (in.desc.OptionsFilename != "" || slices.ContainsFunc(in.names, isDataFile)):
+		return in.corrupt("marker."+formatMarker+".*", "is missing")
+	default:
+		in.values[s] = version
+	}
+	return nil
+}
+
+func (in *inspection) fixMarker(kind, value string) {
+	in.fixes = append(in.fixes, fix{"marker." + kind + ".*", func() error {
+		marker, _, err := atomicfs.LocateMarker(in.fs, in.Dir, kind)
+		if err != nil {
+			return err
+		}
+		return errors.Join(marker.Move(value), marker.Close())
+	}})
+}
+
+// checkOptions empties an OPTIONS file that Pebble would refuse. Pebble writes a new one at each start.
+func (in *inspection) checkOptions(p *pebble.Options) error {
+	if in.desc.OptionsFilename == "" {
+		return nil
+	}
+	name := in.fs.PathBase(in.desc.OptionsFilename)
+	text, err := in.read(name)
+	if err != nil && !errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	if err != nil || p.CheckCompatibility(in.Dir, string(text)) != nil {
+		in.fixes = append(in.fixes, fix{name, func() error {
+			f, err := in.fs.Create(in.path(name), vfs.WriteCategoryUnspecified)
+			if err != nil {
+				return err
+			}
+			return f.Close()
+		}})
+	}
+	return nil
+}

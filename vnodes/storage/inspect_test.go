@@ -1,0 +1,154 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// afterKill returns what a killed process leaves.
+func afterKill(fs *disk.MemFS) *disk.MemFS { return must(disk.Cut{Keep: 100}.Clone(fs)) }
+
+func wantRefused(t *testing.T, fs disk.FS, file string) {
+	t.Helper()
+	if rows, err := answer(t, fs); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), file) {
+		t.Fatalf("got %d rows and the error %v, want ErrCorrupt about %s", len(rows), err, file)
+	}
+}
+
+func wantAnswer(t *testing.T, fs disk.FS, rows int) {
+	t.Helper()
+	if got, err := answer(t, fs); err != nil || len(got) != rows {
+		t.Fatalf("got %d rows and the error %v, want %d rows", len(got), err, rows)
+	}
+}
+
+func TestEveryByteOfTheLastCommitIsWitnessed(t *testing.T) {
+	fs := disk.Crashable()
+	e := openTest(t, fs)
+	acknowledged := make(chan *disk.MemFS)
+	e.Apply([]row.Mutation{insert(testTable, "k", "a", 1, "last")}, func(error) { acknowledged <- afterKill(fs) })
+	killed, log := <-acknowledged, e.log.Load().log.name
+	check(t, e.Close())
+	sound := readFile(t, killed, log)
+	for at := range bytes.Index(sound, []byte("last")) + len("last") {
+		for _, damaged := range [][]byte{flipBit(sound, at), sound[:at]} {
+			writeFile(t, killed, log, damaged)
+			wantRefused(t, killed, log)
+		}
+	}
+	writeFile(t, killed, log, sound)
+	wantAnswer(t, killed, 1)
+}
+
+func TestNoFalseAlarmAtAnyStepOfTheFirstStarts(t *testing.T) {
+	var mu sync.Mutex
+	var crashes []crash
+	mem, rng := disk.Crashable(), rand.New(rand.NewPCG(*seed, 1))
+	fs := disk.Watch(mem, func(op disk.Op) error {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, keep := range []int{0, 50, 100} {
+			if op.Phase != disk.Before && (keep > 0 || op.Kind == "sync") {
+				clone := mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keep, RNG: rng})
+				crashes = append(crashes, crash{place: fmt.Sprint(op, keep), fs: clone})
+			}
+		}
+		return nil
+	})
+	check(t, openTest(t, fs).Close())
+	check(t, openBlobs(t, fs).Close()) // raises both formats
+	for _, c := range crashes {
+		if _, err := answer(t, c.fs); err != nil {
+			t.Errorf("a crash at %s: %v", c.place, err)
+		}
+	}
+}
+
+func TestACommitCostsOneSyncAndTheWitnessFileIsBounded(t *testing.T) {
+	var syncs atomic.Int64
+	mem := disk.Crashable()
+	e := openTest(t, disk.Watch(mem, func(op disk.Op) error {
+		syncs.Add(int64(b2i(op.Kind == "sync" && op.Phase == disk.Before && strings.Contains(op.Name, witnessFile))))
+		return nil
+	}))
+	e.fs.witness.writing.lock()
+	e.fs.witness.records = maxWitnessRecords - 50
+	e.fs.witness.writing.unlock()
+	syncs.Store(0)
+	for i := range 100 {
+		apply(t, e, insert(testTable, "k", fmt.Sprint(i), 1, "v"))
+	}
+	if records := len(readFile(t, mem, "data/"+witnessFile)) / witnessBytes; syncs.Load() != 1 || records > 70 {
+		t.Errorf("the witness file has %d records after %d syncs, want it replaced once", records, syncs.Load())
+	}
+	killed, log := afterKill(mem), e.log.Load().log.name
+	check(t, errors.Join(e.Close(), killed.Remove(log)))
+	wantRefused(t, killed, log)
+}
+
+func TestAnOutdatedWitnessFileGivesNoFalseAlarm(t *testing.T) {
+	fs := disk.Crashable()
+	var copies [][]byte
+	for i := range 3 {
+		e := openTest(t, fs)
+		apply(t, e, insert(testTable, "k", fmt.Sprint(i), 1, "v"))
+		copies = append(copies, readFile(t, fs, "data/"+witnessFile))
+		check(t, e.Close())
+	}
+	unmarked := appendWitness(nil, subject{manifestMagic, 999}, 50) // as release 0.6 may leave it
+	for _, records := range append(copies, unmarked) {
+		clone := afterKill(fs)
+		writeFile(t, clone, "data/"+witnessFile, records)
+		wantAnswer(t, clone, 3)
+	}
+}
+
+func TestWithoutAWitnessAMissingFileIsRefused(t *testing.T) {
+	base, _ := generations(t)
+	check(t, errors.Join(base.Remove("data/"+witnessFile), disk.SyncDir(base, "data")))
+	for _, prefix := range []string{"marker.manifest", "marker.format-version", "MANIFEST-", formatFile} {
+		fs := afterKill(base)
+		check(t, fs.Remove(named(t, fs, prefix)))
+		before := slices.Sorted(slices.Values(must(fs.List("data"))))
+		wantRefused(t, fs, prefix)
+		if after := slices.Sorted(slices.Values(must(fs.List("data")))); !slices.Equal(before, after) {
+			t.Errorf("without %s, the files %q became %q", prefix, before, after)
+		}
+	}
+}
+
+func TestAnObsoleteLogIsNotRequired(t *testing.T) {
+	fs := disk.Crashable()
+	e := openTest(t, fs)
+	apply(t, e, insert(testTable, "k", "a", 1, "v"))
+	log := e.log.Load().log.name
+	check(t, e.db.Flush())
+	killed := afterKill(fs)
+	check(t, errors.Join(e.Close(), killed.Remove(log))) // Pebble has kept it for reuse
+	wantAnswer(t, killed, 1)
+}
+
+func TestARaisedFormatIsRestored(t *testing.T) {
+	fs := disk.Crashable()
+	e := openBlobs(t, fs)
+	want := e.db.FormatMajorVersion()
+	fs = crashed(t, fs, e)
+	check(t, errors.Join(writeFormat(fs, "data", formatVersion), fs.Remove(named(t, fs, "marker.format-version"))))
+	e = openTest(t, fs)
+	if got := must(checkFormat(fs, "data")); got != blobFormat || e.db.FormatMajorVersion() != want {
+		t.Errorf("the formats are %d and %v, want %d and %v", got, e.db.FormatMajorVersion(), blobFormat, want)
+	}
+	check(t, e.Close())
+}

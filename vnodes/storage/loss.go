@@ -1,0 +1,247 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// A span that was cut out is a system entry until it is regained:
+//
+//	lost/STORAGE/FIRST/LAST | lossAccepted or lossUnaccepted, u8 |
+//
+// Releases before 0.7.0 write lossAccepted, and ignore the value.
+const (
+	lostPrefix = "lost/"
+	lostName   = lostPrefix + "%d/%d/%d"
+
+	lossAccepted   = 1 // the span is served again even if no replica can supply its rows
+	lossUnaccepted = 2
+)
+
+// ErrLost refuses a read of a span that was cut out and is not regained yet.
+var ErrLost = errors.New("storage: damaged rows are being rebuilt")
+
+var errCutAgain = errors.New("storage: further damage was cut out during the rebuild")
+
+func (s Span) name() string { return fmt.Sprintf(lostName, s.Storage, s.First, s.Last) }
+
+// Loss is what a store lacks at one moment. Each Loss leads to the next, so a read or a pin that keeps the Loss of its
+// beginning can tell at its end whether its rows were missing at any time since. That takes no lock.
+type Loss struct {
+	Spans []Span
+
+	cut      []Span // the spans whose cut began this Loss
+	salvaged bool   // all readable rows of Spans are back in the store (salvage.go)
+	next     atomic.Pointer[Loss]
+}
+
+// losses is the end of the list of Loss values.
+type losses struct {
+	// mu is held during a cut, and while a span is regained. It is taken before all other locks.
+	mu         sync.Mutex
+	now        atomic.Pointer[Loss]
+	changed    chan struct{} // signals a cut, capacity 1
+	salvageDir string        // Options.SalvageDir
+}
+
+func (ls *losses) init(salvageDir string) {
+	ls.salvageDir, ls.changed = salvageDir, make(chan struct{}, 1)
+	ls.now.Store(&Loss{})
+}
+
+// publish requires mu.
+func (ls *losses) publish(next *Loss) {
+	ls.now.Load().next.Store(next)
+	ls.now.Store(next)
+}
+
+// cutSince returns the spans that were cut after this Loss began.
+func (l *Loss) cutSince() (spans []Span) {
+	for l = l.next.Load(); l != nil; l = l.next.Load() {
+		spans = append(spans, l.cut...)
+	}
+	return spans
+}
+
+// checkWhole returns ErrLost if a read may have missed rows. since is the Loss from before the read. page is its result,
+// or nil if there is none.
+func (e *engineCore) checkWhole(since *Loss, spec *ReadSpec, page []byte) error {
+	if len(since.Spans) == 0 && since.next.Load() == nil {
+		return nil
+	}
+	missing := since.cutSince()
+	if !spec.Remains || !since.salvaged {
+		missing = append(missing, since.Spans...)
+	}
+	indexes := e.tables.Load().indexes
+	for _, s := range missing {
+		if x := indexes[s.Storage]; x != nil && x.mayServe(spec) || s.Meets(spec) && s.Meets(covered(spec, page)) {
+			return ErrLost
+		}
+	}
+	return nil
+}
+
+// ifWhole returns the result of a read that passes checkWhole.
+func (e *engineCore) ifWhole(since *Loss, spec *ReadSpec, page []byte, err error) ([]byte, error) {
+	if lost := e.checkWhole(since, spec, page); lost != nil {
+		return nil, lost
+	}
+	return page, err
+}
+
+func (x *index) mayServe(spec *ReadSpec) bool {
+	return x.ID == spec.Storage || x.Table == spec.Storage && (spec.Match != nil || spec.Nearest != nil)
+}
+
+// covered narrows a scan to the tokens that one of its pages covers. Replicas that are damaged in different places can
+// then each serve the rest of the scan.
+func covered(spec *ReadSpec, page []byte) *ReadSpec {
+	inTokenOrder := spec.Key == nil && spec.Among == nil && spec.Nearest == nil && !spec.Descending()
+	if !inTokenOrder || page == nil || spec.Range.Start >= spec.Range.End {
+		return spec
+	}
+	var r row.PageReader
+	r.Reset(page)
+	for event := row.PagePartition; event != row.PageEnd; {
+		var err error
+		if event, err = r.Next(); err != nil {
+			return spec
+		}
+	}
+	part := &ReadSpec{Storage: spec.Storage, Range: spec.Range}
+	if after := spec.After; after != nil && after.Token > vnodes.MinToken {
+		part.Range.Start = max(part.Range.Start, after.Token-1)
+	}
+	if stop := r.Stop(); stop != nil {
+		part.Range.End = min(part.Range.End, stop.Token)
+	}
+	return part
+}
+
+// loadLoss makes reads refuse the stored spans. A store that is only inspected shows whatever it has.
+func (e *Engine) loadLoss(o *Options) error {
+	if o.Still {
+		return nil
+	}
+	spans, err := e.Lost()
+	e.losses.now.Store(&Loss{Spans: spans})
+	return err
+}
+
+// Loss returns what the store lacks now.
+func (e *Engine) Loss() *Loss { return e.losses.now.Load() }
+
+// LossChanged signals that spans were cut out. It has one receiver.
+func (e *Engine) LossChanged() <-chan struct{} { return e.losses.changed }
+
+// Lost reads the spans that CutOutDamage has recorded, and that are not regained.
+func (e *Engine) Lost() (spans []Span, err error) {
+	scan := e.ScanSystem(lostPrefix, func(name string, _ []byte) bool {
+		var s Span
+		_, err = fmt.Sscanf(name, lostName, &s.Storage, &s.First, &s.Last)
+		spans = append(spans, s)
+		return err == nil
+	})
+	return spans, errors.Join(scan, err)
+}
+
+// recordLoss makes reads refuse some spans, also after a restart. REQUIRES: losses.mu.
+func (e *Engine) recordLoss(spans []Span) error {
+	next := &Loss{Spans: slices.Clone(e.Loss().Spans), cut: spans}
+	b := e.db.NewBatch()
+	for _, s := range spans {
+		if !slices.Contains(next.Spans, s) {
+			next.Spans = append(next.Spans, s)
+		}
+		_ = b.Set(appendSystemKey(nil, spaceSystem, s.name()), []byte{lossUnaccepted}, nil) // fails only if indexed
+		_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(s.Storage)), nil)
+	}
+	e.losses.publish(next)
+	return e.rewrite(b)
+}
+
+// AcceptLoss records that the spans which are lost now may be served again even if no replica can supply their rows.
+func (e *Engine) AcceptLoss() error {
+	var pairs []Pair
+	for _, s := range e.Loss().Spans {
+		pairs = append(pairs, Pair{Key: s.name(), Value: []byte{lossAccepted}})
+	}
+	if len(pairs) == 0 {
+		return nil
+	}
+	return e.PutSystem(pairs...)
+}
+
+// LossAccepted reports whether AcceptLoss covers a span.
+func (e *Engine) LossAccepted(s Span) bool {
+	value, _ := e.GetSystem(s.name()) // after an error, nothing is given up
+	return slices.Equal(value, []byte{lossAccepted})
+}
+
+// Regained syncs the rows of a span, which were all written after a Loss began, and serves them again. The span of an
+// index needs no rows: the index is built again.
+func (e *Engine) Regained(since *Loss, s Span) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	e.losses.mu.Lock()
+	defer e.losses.mu.Unlock()
+	if slices.Contains(since.cutSince(), s) {
+		return errCutAgain
+	}
+	if err := e.rebuildIndex(s.Storage); err != nil {
+		return err
+	}
+	if err := e.PutSystem(Pair{Key: s.name()}); err != nil {
+		return err
+	}
+	now := e.Loss()
+	rest := slices.DeleteFunc(slices.Clone(now.Spans), func(o Span) bool { return o == s })
+	e.losses.publish(&Loss{Spans: rest, salvaged: now.salvaged})
+	return nil
+}
+
+// rebuildIndex starts the build of an index from the beginning. It ignores the ids of tables.
+func (e *Engine) rebuildIndex(id row.StorageID) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	old := e.tables.Load()
+	x := old.indexes[id]
+	if x == nil {
+		return nil
+	}
+	x.gone.Store(true) // a build that is under way stores no further progress
+	b := e.db.NewBatch()
+	_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(id)), nil) // fails only for indexed batches
+	if err := e.rewrite(b); err != nil {
+		return err
+	}
+	next, change := *old, &TableChange{Tables: map[row.StorageID]TableKind{x.Table: OnDisk}}
+	former := old.indexesOf(change)
+	for _, each := range former {
+		change.Indexes = append(change.Indexes, each.Index)
+	}
+	if err := e.indexes.setTables(old, &next, change, former); err != nil {
+		return err
+	}
+	e.tables.Store(&next)
+	signal(e.indexes.look)
+	signal(e.vectors.look)
+	return nil
+}
+
+// signal wakes the receiver of a channel of capacity 1, unless a signal is waiting already.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,241 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// A cut removes much more than the damaged block: the same tokens in all other files, and in the memtable. This node may
+// have the only copy of some of those rows, such as a write at ONE, or one that is still on its way to the other replicas.
+// So a cut first takes a checkpoint of its spans, and Salvage reads back from it whatever is readable. The checkpoints
+// stay until every span is regained.
+
+const (
+	// SalvagePrefix begins the names of these checkpoints in Options.SalvageDir. A number follows.
+	SalvagePrefix = ".salvage-"
+	// salvageCacheBytes is the block cache of a checkpoint that is being read.
+	salvageCacheBytes = 1 << 20
+)
+
+// keepForSalvage takes the checkpoint of a cut. REQUIRES: losses.mu and all stripes.
+func (e *Engine) keepForSalvage(ctx context.Context, damage []Damage, spans []Span) error {
+	if e.losses.salvageDir == "" {
+		return nil
+	}
+	earlier, err := e.salvageCheckpoints()
+	for _, d := range damage {
+		if d.File != "" {
+			err = errors.Join(err, standIn(e.fs.FS, e.fs.PathJoin(e.dir, e.fs.PathBase(d.File))))
+		}
+	}
+	if err := errors.Join(err, disk.MakeDir(e.fs.FS, e.losses.salvageDir), e.Flush(ctx)); err != nil {
+		return err
+	}
+	var dir string
+	for n := 1; dir == "" || slices.Contains(earlier, dir); n++ {
+		dir = e.fs.PathJoin(e.losses.salvageDir, SalvagePrefix+strconv.Itoa(n))
+	}
+	if err = e.checkpoint(dir, spans); err != nil { // it needs the manifest, and every file of the spans
+		manifest, _ := e.fs.witness.manifest()
+		e.suspects.add(manifestName(manifest), false)
+	}
+	if link, ok := errors.AsType[*os.LinkError](err); ok {
+		e.suspects.add(link.Old, false)
+	}
+	return err
+}
+
+func (e *Engine) salvageCheckpoints() (dirs []string, err error) {
+	if e.losses.salvageDir == "" {
+		return nil, nil
+	}
+	names, err := e.fs.List(e.losses.salvageDir)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		if strings.HasPrefix(name, SalvagePrefix) {
+			dirs = append(dirs, e.fs.PathJoin(e.losses.salvageDir, name))
+		}
+	}
+	return dirs, err
+}
+
+// Salvager decides which salvaged rows return to the store.
+type Salvager interface {
+	// Wanted returns the parts of a lost span to salvage, as ranges that don't wrap.
+	Wanted(Span) []vnodes.Range
+	// Restore writes salvaged rows. They may include purged ones, so it must treat them like a late hint.
+	Restore([]row.Mutation) error
+}
+
+// Salvage restores the readable rows of all lost spans, unless that is done, and returns the Loss that this holds for.
+// If nothing is lost any more, it deletes the checkpoints. Calls must not overlap.
+func (e *Engine) Salvage(ctx context.Context, to Salvager) (*Loss, error) {
+	if err := e.enter(); err != nil {
+		return nil, err
+	}
+	defer e.leave()
+	e.losses.mu.Lock() // no cut is under way
+	loss := e.Loss()
+	dirs, err := e.salvageCheckpoints()
+	e.losses.mu.Unlock()
+	for i := 0; err == nil && i < len(dirs); i++ {
+		if len(loss.Spans) == 0 {
+			err = e.fs.RemoveAll(dirs[i])
+		} else if !loss.salvaged {
+			err = e.salvageFrom(ctx, dirs[i], loss.Spans, to)
+		}
+	}
+	if err != nil || loss.salvaged || len(loss.Spans) == 0 {
+		return loss, err
+	}
+	e.losses.mu.Lock()
+	defer e.losses.mu.Unlock()
+	if e.Loss() != loss {
+		return nil, errCutAgain
+	}
+	e.losses.publish(&Loss{Spans: loss.Spans, salvaged: true})
+	return e.Loss(), nil
+}
+
+// salvageFrom restores the rows that one checkpoint has of some spans.
+func (e *Engine) salvageFrom(ctx context.Context, dir string, spans []Span, to Salvager) error {
+	if _, err := e.fs.Stat(e.fs.PathJoin(dir, formatFile)); errors.Is(err, os.ErrNotExist) {
+		return nil // the checkpoint is incomplete, so its cut never happened
+	}
+	// What is damaged beyond this is left to the other replicas.
+	skipDamage := func(err error) error {
+		if !errors.Is(err, ErrCorrupt) {
+			return err
+		}
+		e.logger.Warn("storage: some rows beside a damaged block cannot be salvaged", "dir", dir, "why", err)
+		return nil
+	}
+	from, err := openReadable(ctx, Options{FS: e.fs.FS, Dir: dir, CacheBytes: salvageCacheBytes, RowBytes: 1})
+	if err != nil {
+		return skipDamage(err)
+	}
+	defer func() { _ = from.Close() }() // its rows were only read
+	kinds := map[row.StorageID]TableKind{}
+	for _, s := range spans {
+		kinds[s.Storage] = OnDisk
+	}
+	if err := from.SetTables(kinds, maxStorageID); err != nil {
+		return skipDamage(err)
+	}
+	for _, s := range spans {
+		for _, r := range to.Wanted(s) {
+			unread, err := from.passRows(ctx, &ReadSpec{Storage: s.Storage, Range: r}, to)
+			if err := errors.Join(err, skipDamage(unread)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// passRows gives all rows of a scan to a Salvager.
+func (e *Engine) passRows(ctx context.Context, spec *ReadSpec, to Salvager) (readErr, restoreErr error) {
+	for {
+		page, err := e.Read(ctx, spec, nil)
+		if err != nil {
+			return err, nil
+		}
+		ms, stop, err := row.PageMutations(spec.Storage, page)
+		if err != nil {
+			return err, nil
+		}
+		if err := to.Restore(ms); err != nil || stop == nil {
+			return nil, err
+		}
+		spec.After = stop
+	}
+}
+
+// openReadable takes the unreadable entries out of a checkpoint, and opens it.
+func openReadable(ctx context.Context, o Options) (*Engine, error) {
+	e, err := OpenToScrub(o)
+	if err != nil {
+		return nil, err
+	}
+	so, err := e.Scrub(ctx, func(*Scrubbed, int, time.Duration) error { return nil })
+	for i := 0; err == nil && i < len(so.Damage); i++ {
+		err = e.dropUnreadable(ctx, &so.Damage[i])
+	}
+	if err := errors.Join(err, e.Close()); err != nil {
+		return nil, err
+	}
+	o.Still, o.Heal, o.Fatal = true, true, func(error) {}
+	return Open(o)
+}
+
+// dropUnreadable replaces a checkpoint's link to a damaged SSTable by a file with its readable entries. The rows of a
+// blob file's damaged blocks are deleted.
+func (e *Engine) dropUnreadable(ctx context.Context, d *Damage) (err error) {
+	if d.blob != nil {
+		for _, key := range d.blob.unreadable {
+			err = errors.Join(err, e.db.Delete(key, pebble.NoSync))
+		}
+		return err
+	}
+	fs, path := e.fs.FS, e.fs.PathJoin(e.dir, e.fs.PathBase(d.File))
+	f, err := fs.Create(path+".tmp", vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	w := sstable.NewRawWriter(objstorageprovider.NewFileWritable(f), sstable.WriterOptions{
+		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(),
+		DisableValueBlocks: true,
+	})
+	if r, unopened := e.openFile(ctx, path); unopened == nil {
+		err = errors.Join(copyReadable(ctx, r, w), r.Close())
+	}
+	if err := errors.Join(err, w.Close()); err != nil {
+		return fmt.Errorf("storage: copy the readable part of %s: %w", d.File, err)
+	}
+	return fs.Rename(path+".tmp", path)
+}
+
+// copyReadable copies the entries before an SSTable's first unreadable block, and those after its last. It leaves out
+// an SSTable that refers to blob files, because those references are only valid with the manifest.
+func copyReadable(ctx context.Context, r *sstable.Reader, w sstable.RawWriter) (err error) {
+	if r.Attributes.Has(sstable.AttributeBlobValues) {
+		return nil
+	}
+	it, unopened := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if unopened != nil {
+		return nil
+	}
+	defer func() { _ = it.Close() }() // it reports the damage again
+	var copied []byte
+	copyFrom := func(start []byte) {
+		for kv := it.SeekGE(start, 0); kv != nil && err == nil; kv = it.Next() {
+			if value, _, unread := kv.Value(nil); unread == nil {
+				copied, err = append(copied[:0], kv.K.UserKey...), w.Add(kv.K, value, false)
+			}
+		}
+	}
+	copyFrom([]byte{0})
+	if _, resume := unreadable(ctx, r, []byte{}, []byte{}); bytes.Compare(resume, copied) > 0 {
+		copyFrom(resume)
+	}
+	return err
+}

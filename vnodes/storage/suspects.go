@@ -1,0 +1,210 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// ErrDamaged is the ErrCorrupt of an operation that met a damaged SSTable or blob file, and changed nothing. The engine
+// goes on (Options.Heal).
+var ErrDamaged = fmt.Errorf("%w in one file", ErrCorrupt)
+
+// suspects are the SSTables and blob files that may be damaged. A file stays a suspect until Examine finds it sound, or
+// no longer in use.
+type suspects struct {
+	heal  bool          // Options.Heal
+	added chan struct{} // capacity 1
+
+	mu    sync.Mutex
+	files map[uint64]bool // by number; true if a read or a compaction has failed on the file
+}
+
+// fileNumber returns the number of an SSTable, a blob file or a manifest. No two files of a store have the same.
+func fileNumber(path string) (number uint64, ok bool) {
+	if number, ok := manifestNumber(filepath.Base(path)); ok {
+		return number, true
+	}
+	digits, _, _ := strings.Cut(filepath.Base(path), ".")
+	number, err := strconv.ParseUint(digits, 10, 64)
+	return number, err == nil && isDataFile(path)
+}
+
+// add reports whether it has changed anything.
+func (s *suspects) add(path string, met bool) bool {
+	number, ok := fileNumber(path)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wasMet, known := s.files[number]
+	if !ok || known && (wasMet || !met) {
+		return false
+	}
+	s.files[number] = met
+	return true
+}
+
+// report is add that asks for an examination at once.
+func (s *suspects) report(path string, met bool) {
+	if s.add(path, met) {
+		signal(s.added)
+	}
+}
+
+func (s *suspects) all() map[uint64]bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.files)
+}
+
+func (s *suspects) clear(number uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.files, number)
+}
+
+// Suspect has the next Examine verify the SSTable or blob file with the base name of a path. It does not block.
+func (e *Engine) Suspect(path string) { e.suspects.report(path, false) }
+
+// Suspected signals that Examine has something new to verify. It has one receiver.
+func (e *Engine) Suspected() <-chan struct{} { return e.suspects.added }
+
+// metDamage reports that a data file can't be read. Unless the engine heals, it stops. The result does not wrap the
+// cause, because Pebble 2.1.7 panics when it meets corruption while it opens a blob file.
+func (e *engineCore) metDamage(path string, cause error) error {
+	if pebbleWillRetry() {
+		defer time.Sleep(retryPause)
+	}
+	if e.suspects.heal {
+		e.suspects.report(path, true)
+		return fmt.Errorf("%w: %s: %s", ErrDamaged, e.placement.realPath(path), cause.Error())
+	}
+	err := fmt.Errorf("%w: %s: %s", ErrCorrupt, e.placement.realPath(path), cause.Error())
+	e.fail(err)
+	return err
+}
+
+// retryPause keeps Pebble's retries from taking a whole CPU while damage stays in place.
+const retryPause = 100 * time.Millisecond
+
+// pebbleWillRetry reports whether the caller is in a compaction, or loads the statistics of SSTables. Pebble 2.1.7 repeats
+// either at once after an error, and has no option for a pause. Neither of these functions holds Pebble's mutex.
+func pebbleWillRetry() bool {
+	stack := string(debug.Stack())
+	return strings.Contains(stack, "(*DB).compactAndWrite(") || strings.Contains(stack, "(*DB).scanReadStateTableStats(")
+}
+
+// asDamage returns an error as an ErrDamaged if metDamage was told of its cause, and otherwise nil.
+func (e *engineCore) asDamage(err error) error {
+	if errors.Is(err, ErrDamaged) {
+		return err
+	}
+	if info := pebble.ExtractDataCorruptionInfo(err); info != nil && e.suspects.heal {
+		return e.metDamage(info.Path, info.Details)
+	}
+	return nil
+}
+
+// lacksSSTable reports whether Pebble refuses to open a store because an SSTable is missing or has the wrong size. It says
+// that only in words.
+func lacksSSTable(err error) bool {
+	text := err.Error()
+	return strings.Contains(text, "object size mismatch") || strings.Contains(text, "unknown to the objstorage provider")
+}
+
+// systemError is readError for system entries. No other node has them, so any damage stops the engine.
+func (e *engineCore) systemError(op string, err error) error {
+	if damage := e.asDamage(err); damage != nil {
+		e.fail(fmt.Errorf("%w: %s: %s", ErrCorrupt, op, damage.Error()))
+	}
+	return e.readError(op, err)
+}
+
+// suspectOnError wraps a data file that Pebble reads. Pebble reports a wrong checksum, but neither an unreadable sector
+// nor a file that has become shorter.
+func (e *engineCore) suspectOnError(path string, f vfs.File) vfs.File {
+	if !e.suspects.heal || !isDataFile(path) {
+		return f
+	}
+	return &suspectedFile{File: f, core: e, path: path}
+}
+
+type suspectedFile struct {
+	vfs.File
+	core *engineCore
+	path string
+}
+
+// ReadAt implements vfs.File.
+func (f *suspectedFile) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := f.File.ReadAt(p, offset)
+	if n < len(p) && !errors.Is(err, os.ErrClosed) {
+		err = f.core.metDamage(f.path, err)
+	}
+	return n, err
+}
+
+// Examine verifies the suspected files, and returns their damage. It also verifies the files that CutOutDamage would
+// have to split, so that the result can be passed to it.
+func (e *Engine) Examine(ctx context.Context) (damage []Damage, err error) {
+	if err := e.enter(); err != nil {
+		return nil, err
+	}
+	defer e.leave()
+	suspected, seen := e.suspects.all(), map[uint64]bool{}
+	for next := slices.Sorted(maps.Keys(suspected)); len(next) > 0; {
+		so, err := e.ScrubFiles(ctx, next, func(*Scrubbed, int, time.Duration) error { return nil })
+		if err != nil {
+			return nil, err
+		}
+		damage = append(damage, so.Damage...)
+		for _, number := range next {
+			if seen[number] = true; !isAmong(number, so.Damage) {
+				e.suspects.clear(number)
+			}
+		}
+		split, err := e.splitBy(cutsOf(damage))
+		if err != nil {
+			return nil, err
+		}
+		next = slices.DeleteFunc(numbersOf(split), func(number uint64) bool { return seen[number] })
+	}
+	if len(damage) > 0 {
+		if err := e.placement.checkPresent(); err != nil { // its files are not damaged, and will be back
+			return nil, err
+		}
+	}
+	for i := range damage {
+		number, _ := fileNumber(damage[i].File)
+		damage[i].Met = suspected[number]
+	}
+	return damage, nil
+}
+
+// isAmong reports whether a file is one of the damaged ones.
+func isAmong(number uint64, damage []Damage) bool {
+	return slices.ContainsFunc(damage, func(d Damage) bool {
+		damaged, ok := fileNumber(d.File)
+		return ok && damaged == number
+	})
+}
+
+// numbersOf returns the numbers of the files that hold some SSTables, ascending.
+func numbersOf(files []pebble.SSTableInfo) (numbers []uint64) {
+	for i := range files {
+		numbers = append(numbers, uint64(files[i].BackingSSTNum))
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
+}
