@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
 
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
@@ -114,43 +113,13 @@ func (bs *blobs) trace(ctx context.Context, damage []Damage, spansOf func(first,
 func (bs *blobs) eachReference(
 	ctx context.Context, f *pebble.SSTableInfo, do func(key []byte, number uint64, in blob.BlockID),
 ) {
-	r, err := bs.openFile(ctx, bs.pathOf(f))
-	if err != nil {
-		return
-	}
-	defer func() { _ = r.Close() }() // it was only read
-	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.TableBlobContext{References: referencesOf(f.GetBlobReferenceFiles())})
-	if err != nil {
-		return
-	}
-	defer func() { _ = it.Close() }()
-	visit := func(key []byte, v pebble.LazyValue) {
+	bs.eachReadable(ctx, f, func(k pebble.InternalKey, v pebble.LazyValue) {
+		key := k.UserKey
 		inBounds := bytes.Compare(key, f.Smallest.UserKey) >= 0 && bytes.Compare(key, f.Largest.UserKey) <= 0 // of a virtual SSTable
 		if inBounds && inBlobFile(v) {
 			do(key, uint64(v.Fetcher.BlobFileID), blob.DecodeHandleSuffix(v.ValueOrHandle).BlockID)
 		}
-	}
-	for kv := it.First(); kv != nil; kv = it.Next() {
-		visit(kv.K.UserKey, kv.V.LazyValue())
-	}
-	if it.Error() == nil {
-		return
-	}
-	for kv := it.Last(); kv != nil; kv = it.Prev() {
-		visit(kv.K.UserKey, kv.V.LazyValue())
-	}
-}
-
-// references implements sstable.BlobReferences. It is generic because Pebble doesn't export the type of its ids.
-type references[ID comparable] []ID
-
-func referencesOf[ID comparable](ids []ID) references[ID] { return ids }
-
-func (r references[ID]) BlobFileIDByID(i blob.ReferenceID) ID { return r[i] }
-
-func (r references[ID]) IDByBlobFileID(id ID) (blob.ReferenceID, bool) {
-	i := slices.Index(r, id)
-	return blob.ReferenceID(i), i >= 0
+	})
 }
 
 // abandon saves the intact rows of damaged blob files, and compacts the SSTables that refer to them. Pebble then

@@ -37,7 +37,7 @@ func CheckBlocks(ctx context.Context, name string, content io.ReaderAt, size int
 		}
 		return err
 	}
-	readable, err := sstable.NewSimpleReadable(f)
+	readable, err := sstable.NewSimpleReadable(blockChecker{f})
 	if err != nil {
 		return err
 	}

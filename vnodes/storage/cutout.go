@@ -55,6 +55,26 @@ func (e *Engine) CutOutDamage(ctx context.Context, damage []Damage) error {
 	return e.verdict(err)
 }
 
+// Separable divides a result of Examine into what CutOutDamage can remove, and what has to stay. A cut can't split a
+// damaged file that stays, so more may stay than mustStay selects.
+func (e *Engine) Separable(damage []Damage, mustStay func(Damage) bool) (cut, stays []Damage, err error) {
+	cut = slices.Clone(damage)
+	for before := -1; before != len(stays); {
+		before = len(stays)
+		cut = slices.DeleteFunc(cut, func(d Damage) bool {
+			split, failed := e.splitBy(cutsOf([]Damage{d}))
+			err = errors.Join(err, failed)
+			own, _ := fileNumber(d.File) // two virtual SSTables may share a file
+			if !mustStay(d) && !slices.ContainsFunc(append(numbersOf(split), own), func(n uint64) bool { return isAmong(n, stays) }) {
+				return false
+			}
+			stays = append(stays, d)
+			return true
+		})
+	}
+	return cut, stays, err
+}
+
 // cutOut is the first two steps of CutOutDamage.
 func (e *Engine) cutOut(ctx context.Context, damage []Damage, spans []Span) error {
 	e.losses.mu.Lock()

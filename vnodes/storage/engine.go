@@ -62,7 +62,7 @@ type Options struct {
 	// must stop. It names the file.
 	Fatal func(error)
 
-	// Siblings names folders beside Dir that get files only once the store exists. If one of them has a file, a missing
+	// Siblings names files and folders beside Dir that are written only once the store exists. After that, a missing
 	// store is ErrCorrupt.
 	Siblings []string
 

@@ -159,6 +159,68 @@ func TestACutLosesOnlyTheDamagedBlock(t *testing.T) {
 	}
 }
 
+func TestRowsBetweenTwoDamagedBlocksAreSalvaged(t *testing.T) {
+	fs, all := disk.Crashable(), ReadSpec{Storage: testTable, Range: everything, ByteLimit: 1 << 30}
+	e := openBlobs(t, fs, healing, uncompacted)
+	const rows, keyBytes = 200, 2000
+	random := rand.NewChaCha8([32]byte{})
+	for i := range rows {
+		key := make([]byte, keyBytes)
+		must(random.Read(key))
+		m := insert(testTable, "", "", 1, "small")
+		if i%2 == 0 {
+			m = blobRow(i)
+		}
+		m.Key, m.Token = key, vnodes.PartitionToken(key)
+		apply(t, e, m)
+	}
+	check(t, errors.Join(e.Flush(t.Context()), e.db.Compact(t.Context(), []byte{0}, []byte{1}, false)))
+	if len(allBlobs(must(e.files()))) == 0 {
+		t.Fatal("no row is in a blob file")
+	}
+	check(t, errors.Join(disk.FlipBit(fs, largestFile(e), 0.1), disk.FlipBit(fs, largestFile(e), 0.8)))
+	check(t, e.CutOutDamage(t.Context(), scrubbed(t, e)))
+	regainFrom(t, e, nil)
+	if missing := rows - len(values(readAll(t, e, all))); missing == 0 || missing > 2*(blockBytes/keyBytes+1) {
+		t.Errorf("%d of %d rows are missing", missing, rows)
+	}
+	check(t, e.Close())
+}
+
+func TestDamageIsCutOutBesideDamageThatStays(t *testing.T) {
+	fs := disk.Crashable()
+	e := layered(t, fs)
+	largest := largestFile(e)
+	for _, f := range must(e.files()) {
+		check(t, disk.FlipBit(fs, e.pathOf(&f), 0.5))
+	}
+	damage := scrubbed(t, e)
+	cut, stays, err := e.Separable(damage, func(d Damage) bool { return d.HasSystem })
+	if err != nil || len(cut) == 0 || slices.ContainsFunc(stays, func(d Damage) bool { return !d.HasSystem }) {
+		t.Errorf("beside system entries: %d are cut, %d stay: %v", len(cut), len(stays), err)
+	}
+	if cut, _, err = e.Separable(cut, func(d Damage) bool { return d.File == largest }); err != nil || len(cut) > 0 {
+		t.Errorf("%d cuts would split a damaged file: %v", len(cut), err)
+	}
+	check(t, e.Close())
+}
+
+func TestPebbleDoesNotSearchALargeBlockForItsFlippedBit(t *testing.T) {
+	fs, value := disk.Crashable(), make([]byte, 2*largeBlock)
+	e := openTest(t, fs, healing, uncompacted)
+	must(rand.NewChaCha8([32]byte{}).Read(value))
+	name := TableEntry(testTable, "accepted")
+	check(t, errors.Join(e.PutSystem(Pair{Key: name, Value: value}), e.Flush(t.Context())))
+	check(t, disk.FlipBit(fs, largestFile(e), 0.5))
+	_, read := e.GetSystem(name)
+	for _, err := range []error{read, scrubbed(t, e)[0].Why} {
+		if !strings.Contains(fmt.Sprint(err), "has a wrong checksum") {
+			t.Error(err)
+		}
+	}
+	check(t, e.Close())
+}
+
 func TestASpanThatIsCutAgainIsNotRegained(t *testing.T) {
 	e := openTest(t, disk.Crashable(), healing)
 	damage := []Damage{{Spans: []Span{wholeTable(testTable)}}}

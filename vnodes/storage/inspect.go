@@ -91,6 +91,9 @@ func followsFirstMarker(name string) bool {
 func (in *inspection) begin() (witnessed, error) {
 	for _, sibling := range in.Siblings {
 		dir := in.fs.PathJoin(in.fs.PathDir(in.Dir), sibling)
+		if info, err := in.fs.Stat(dir); err == nil && !info.IsDir() {
+			return nil, in.corrupt("", "is missing or empty, but %s shows that a node has run here", dir)
+		}
 		names, err := in.fs.List(dir)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, fmt.Errorf("storage: %w", err)

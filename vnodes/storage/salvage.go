@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // A cut removes much more than the damaged block: the same tokens in all other files, and in the memtable. This node may
@@ -129,7 +130,7 @@ func (e *Engine) salvageFrom(ctx context.Context, dir string, spans []Span, to S
 		e.logger.Warn("storage: some rows beside a damaged block cannot be salvaged", "dir", dir, "why", err)
 		return nil
 	}
-	from, err := openReadable(ctx, Options{FS: e.fs.FS, Dir: dir, CacheBytes: salvageCacheBytes, RowBytes: 1})
+	from, err := openReadable(ctx, Options{FS: e.fs.FS, Dir: dir, CacheBytes: salvageCacheBytes, RowBytes: 1}, spans)
 	if err != nil {
 		return skipDamage(err)
 	}
@@ -170,15 +171,15 @@ func (e *Engine) passRows(ctx context.Context, spec *ReadSpec, to Salvager) (rea
 	}
 }
 
-// openReadable takes the unreadable entries out of a checkpoint, and opens it.
-func openReadable(ctx context.Context, o Options) (*Engine, error) {
+// openReadable takes the unreadable entries out of a checkpoint, and opens it for reads of some spans.
+func openReadable(ctx context.Context, o Options, spans []Span) (*Engine, error) {
 	e, err := OpenToScrub(o)
 	if err != nil {
 		return nil, err
 	}
 	so, err := e.Scrub(ctx, func(*Scrubbed, int, time.Duration) error { return nil })
 	for i := 0; err == nil && i < len(so.Damage); i++ {
-		err = e.dropUnreadable(ctx, &so.Damage[i])
+		err = e.dropUnreadable(ctx, &so.Damage[i], spans)
 	}
 	if err := errors.Join(err, e.Close()); err != nil {
 		return nil, err
@@ -189,14 +190,17 @@ func openReadable(ctx context.Context, o Options) (*Engine, error) {
 
 // dropUnreadable replaces a checkpoint's link to a damaged SSTable by a file with its readable entries. The rows of a
 // blob file's damaged blocks are deleted.
-func (e *Engine) dropUnreadable(ctx context.Context, d *Damage) (err error) {
+func (e *Engine) dropUnreadable(ctx context.Context, d *Damage, spans []Span) (err error) {
 	if d.blob != nil {
 		for _, key := range d.blob.unreadable {
 			err = errors.Join(err, e.db.Delete(key, pebble.NoSync))
 		}
 		return err
 	}
-	fs, path := e.fs.FS, e.fs.PathJoin(e.dir, e.fs.PathBase(d.File))
+	if d.table == nil {
+		return fmt.Errorf("%w: %s: %w", ErrCorrupt, d.File, d.Why)
+	}
+	fs, path := e.fs.FS, e.pathOf(d.table)
 	f, err := fs.Create(path+".tmp", vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
@@ -205,37 +209,38 @@ func (e *Engine) dropUnreadable(ctx context.Context, d *Damage) (err error) {
 		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(),
 		DisableValueBlocks: true,
 	})
-	if r, unopened := e.openFile(ctx, path); unopened == nil {
-		err = errors.Join(copyReadable(ctx, r, w), r.Close())
-	}
-	if err := errors.Join(err, w.Close()); err != nil {
+	if err := errors.Join(e.copyReadable(ctx, d.table, spans, w), w.Close()); err != nil {
 		return fmt.Errorf("storage: copy the readable part of %s: %w", d.File, err)
 	}
 	return fs.Rename(path+".tmp", path)
 }
 
-// copyReadable copies the entries before an SSTable's first unreadable block, and those after its last. It leaves out
-// an SSTable that refers to blob files, because those references are only valid with the manifest.
-func copyReadable(ctx context.Context, r *sstable.Reader, w sstable.RawWriter) (err error) {
-	if r.Attributes.Has(sstable.AttributeBlobValues) {
-		return nil
-	}
-	it, unopened := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
-	if unopened != nil {
-		return nil
-	}
-	defer func() { _ = it.Close() }() // it reports the damage again
-	var copied []byte
-	copyFrom := func(start []byte) {
-		for kv := it.SeekGE(start, 0); kv != nil && err == nil; kv = it.Next() {
-			if value, _, unread := kv.Value(nil); unread == nil {
-				copied, err = append(copied[:0], kv.K.UserKey...), w.Add(kv.K, value, false)
-			}
+// copyReadable copies the entries of an SSTable's sound blocks. The copy can't refer to blob files, so it gets their
+// values, for the keys of some spans.
+func (e *Engine) copyReadable(ctx context.Context, f *pebble.SSTableInfo, spans []Span, w sstable.RawWriter) (err error) {
+	var blobs direct.BlobReader
+	valueOf := func(v pebble.LazyValue) ([]byte, error) {
+		if !inBlobFile(v) {
+			value, _, err := v.Value(nil)
+			return value, err
 		}
+		file, err := blobs.Open(e.fs.FS, e.blobPath(uint64(v.Fetcher.BlobFileID)))
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = file.Close() }() // it was only read
+		return blobs.Value(v)
 	}
-	copyFrom([]byte{0})
-	if _, resume := unreadable(ctx, r, []byte{}, []byte{}); bytes.Compare(resume, copied) > 0 {
-		copyFrom(resume)
-	}
+	e.eachReadable(ctx, f, func(key pebble.InternalKey, v pebble.LazyValue) {
+		has := func(s Span) bool { return new(s.keys()).Contains(bytes.Compare, key) }
+		if err != nil || inBlobFile(v) && !slices.ContainsFunc(spans, has) {
+			return
+		}
+		if value, unread := valueOf(v); unread == nil {
+			err = w.Add(key, value, false)
+		} else if isNoFile(unread) {
+			err = unread
+		}
+	})
 	return err
 }

@@ -29,9 +29,10 @@ type Damage struct {
 	// Met says that a read or a compaction has failed on the file. Only Examine sets it.
 	Met bool
 
-	inArea   *pebble.KeyRange  // the damaged keys, if they are in one area of a series table; Spans then has one span
-	allAreas []pebble.KeyRange // the keys of that span in every area
-	blob     *damagedBlob      // nil: the file is an SSTable
+	inArea   *pebble.KeyRange    // the damaged keys, if they are in one area of a series table; Spans then has one span
+	allAreas []pebble.KeyRange   // the keys of that span in every area
+	blob     *damagedBlob        // if the file is a blob file
+	table    *pebble.SSTableInfo // if it is an SSTable
 }
 
 // inaccessible reports whether the file could not be opened for a reason that says nothing about its content. CutOutDamage would
@@ -51,12 +52,17 @@ type Scrubbed struct {
 	Damage      []Damage
 }
 
+// ErrNoStore is the error of OpenToScrub for a directory that lacks a store.
+var ErrNoStore = errors.New("not a node's data store")
+
 // OpenToScrub opens a store that exists, and reads no table's file by itself: damage doesn't stop it. Logs and the manifest are checked as at each start.
 func OpenToScrub(o Options) (*Engine, error) {
 	o.scrubbing, o.Heal, o.Fatal = true, true, func(error) {} // whoever asks is told
 	o = o.withDefaults()
-	if _, err := o.FS.Stat(o.FS.PathJoin(o.Dir, formatFile)); err != nil {
-		return nil, fmt.Errorf("storage: %s is not a node's data store: %w", o.Dir, err)
+	if _, err := o.FS.Stat(o.FS.PathJoin(o.Dir, formatFile)); errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("storage: %s is %w: %w", o.Dir, ErrNoStore, err)
+	} else if err != nil {
+		return nil, fmt.Errorf("storage: %w", err)
 	}
 	for last := ""; ; {
 		e, err := Open(o)
@@ -197,7 +203,7 @@ func (e *Engine) scrubManifest(number uint64, synced int64) *Damage {
 
 // scrubFile gives nil for a file that is whole, or was compacted away meanwhile.
 func (e *Engine) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
-	d, first, last := &Damage{File: e.pathOf(f)}, f.Smallest.UserKey, f.Largest.UserKey
+	d, first, last := &Damage{File: e.pathOf(f), table: f}, f.Smallest.UserKey, f.Largest.UserKey
 	r, err := e.openFile(ctx, d.File)
 	if errors.Is(err, os.ErrNotExist) {
 		if now, _ := e.files(); !slices.ContainsFunc(now, func(o pebble.SSTableInfo) bool { return o.BackingSSTNum == f.BackingSSTNum }) {
@@ -226,7 +232,7 @@ func (e *engineCore) openFile(ctx context.Context, path string) (*sstable.Reader
 	if err != nil {
 		return nil, err
 	}
-	readable, err := sstable.NewSimpleReadable(f)
+	readable, err := sstable.NewSimpleReadable(blockChecker{f})
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -77,6 +78,17 @@ func (s *suspects) clear(number uint64) {
 // Suspect has the next Examine verify the SSTable or blob file with the base name of a path. It does not block.
 func (e *Engine) Suspect(path string) { e.suspects.report(path, false) }
 
+// SuspectSystemFiles has the next Examine verify all files with system entries.
+func (e *Engine) SuspectSystemFiles() error {
+	files, err := e.files()
+	for i := range files {
+		if tableOf(files[i].Smallest.UserKey) == 0 {
+			e.suspects.add(e.pathOf(&files[i]), false)
+		}
+	}
+	return err
+}
+
 // Suspected signals that Examine has something new to verify. It has one receiver.
 func (e *Engine) Suspected() <-chan struct{} { return e.suspects.added }
 
@@ -123,9 +135,11 @@ func lacksSSTable(err error) bool {
 	return strings.Contains(text, "object size mismatch") || strings.Contains(text, "unknown to the objstorage provider")
 }
 
-// systemError is readError for system entries. No other node has them, so any damage stops the engine.
-func (e *engineCore) systemError(op string, err error) error {
-	if damage := e.asDamage(err); damage != nil {
+// systemError is readError for the system entries at a key. Damage to Paxos state only fails the read, because the
+// other replicas can form a majority. The node can't run without its other entries, so their damage stops the engine.
+func (e *engineCore) systemError(op string, key []byte, err error) error {
+	isPaxos := bytes.HasPrefix(key, appendSystemKey(nil, spaceSystem, TableEntries))
+	if damage := e.asDamage(err); damage != nil && !isPaxos {
 		e.fail(fmt.Errorf("%w: %s: %s", ErrCorrupt, op, damage.Error()))
 	}
 	return e.readError(op, err)
@@ -137,7 +151,7 @@ func (e *engineCore) suspectOnError(path string, f vfs.File) vfs.File {
 	if !e.suspects.heal || !isDataFile(path) {
 		return f
 	}
-	return &suspectedFile{File: f, core: e, path: path}
+	return &suspectedFile{File: blockChecker{f}, core: e, path: path}
 }
 
 type suspectedFile struct {

@@ -54,7 +54,7 @@ func (e *Engine) getSystem(key string) ([]byte, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, e.systemError("read the system entry "+key, err)
+		return nil, e.systemError("read the system entry "+key, appendSystemKey(nil, spaceSystem, key), err)
 	}
 	return append([]byte{}, value...), closer.Close()
 }
@@ -176,7 +176,7 @@ func (e *Engine) ScanSystemRange(start, end string, f func(key string, value []b
 func (e *engineCore) scanBetween(all, lower, upper []byte, f func(name string, value []byte) bool) error {
 	it, err := e.systemIterator(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
-		return e.systemError("scan system entries", err)
+		return e.systemError("scan system entries", lower, err)
 	}
 	for ok := it.First(); ok && bytes.HasPrefix(it.Key(), all); ok = it.Next() {
 		value, err := it.ValueAndErr()
@@ -188,7 +188,7 @@ func (e *engineCore) scanBetween(all, lower, upper []byte, f func(name string, v
 		}
 	}
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
-		return e.systemError("scan system entries", err)
+		return e.systemError("scan system entries", lower, err)
 	}
 	return nil
 }
