@@ -43,7 +43,7 @@ func healStore(ctx context.Context, o Options, dir *healing.Directory) (err erro
 	switch {
 	case found.Repaired:
 		return errors.Join(dir.CountIncident(), dir.CheckLimit())
-	case damage != nil && !errors.Is(damage, storage.ErrCorrupt):
+	case damage != nil && !errors.Is(damage, storage.ErrCorrupt) && !errors.Is(damage, storage.ErrNoStore):
 		return fmt.Errorf("the store is damaged, and nodedb scrub --data %s --repair fails: %w", o.Config.Data, damage)
 	case damage == nil:
 		return nil
@@ -65,7 +65,7 @@ func healStore(ctx context.Context, o Options, dir *healing.Directory) (err erro
 // openHealer wires the healing of a running node.
 func openHealer(n *Node) *healing.Healer {
 	return healing.New(healing.Options{
-		Self: n.cluster.self, Dir: n.directory, Store: n.engine, Cluster: n.cluster, State: n.log.State,
+		Self: n.cluster.self, Dir: n.directory, Store: n.engine, Cluster: n.cluster, Transport: n.transport, State: n.log.State,
 		Metrics: n.metrics, Pace: n.repairer.Pace, Found: ownEvent(n, timeline.DamageFound), Fatal: n.fatal,
 	})
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator/replica"
@@ -11,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Transact runs a transaction over several partitions. Older releases would take its votes for corrupt proposals.
@@ -59,8 +61,11 @@ func (c *cluster) finishTransactions(ctx context.Context, tables []*schema.Table
 
 var findVotes = fault.New("node/find-votes")
 
-// watchVotes recovers the transactions whose votes stay open on this node, also those from before its start.
-func watchVotes(ctx context.Context, n *Node) {
+// watchVotes recovers the transactions whose votes stay open on this node, also those from before its start. It
+// closes searched when it has looked for those.
+func watchVotes(ctx context.Context, n *Node, searched chan<- struct{}) {
+	defer close(searched)
+	damaged := false
 	n.jobs.Go(func() { n.replica.WatchVotes(ctx, n.txn.Recover) })
 	_ = findVotes.Hit() // a test can only delay the search
 	for _, t := range n.cluster.Catalog().Stored() {
@@ -68,11 +73,14 @@ func watchVotes(ctx context.Context, n *Node) {
 			continue
 		}
 		if err := n.replica.FindVotes(ctx, t.Storage); err != nil && ctx.Err() == nil {
+			damaged = damaged || errors.Is(err, storage.ErrCorrupt)
 			n.logger.Warn("cannot look for unfinished transactions; each is finished when its partition is next used",
 				"keyspace", t.Keyspace, "table", t.Name, "why", err)
 		}
 	}
-	n.replica.AllowPins()
+	if !damaged { // a snapshot would miss the unreadable votes
+		n.replica.AllowPins()
+	}
 }
 
 // forgetMarkers sweeps a table's commit markers that their coordinators left behind. Those that have to wait, because a

@@ -27,6 +27,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
+	"github.com/nodedb/nodedb/node/maintenance/healing"
 	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/node/monitor/timeline"
@@ -55,7 +56,7 @@ func (n *Node) openStore() error {
 	if n.Config.CommitlogSync == "periodic" {
 		mode = storage.SyncPeriodic
 	}
-	siblings := []string{"hints", "snapshots", timeline.Folder, security.ColumnsFolder}
+	siblings := []string{"hints", "snapshots", timeline.Folder, security.ColumnsFolder, healing.RecordFile}
 	if n.Config.Replace != "" { // a new store is meant, and takes over the hints and snapshots of the old one
 		siblings = nil
 	}
@@ -144,7 +145,7 @@ func (n *Node) openCluster() (err error) {
 	c := n.cluster
 	n.log, err = metalog.Open(metalog.Options{
 		Self: c.self, Name: c.name, Store: system{n.engine}, Transport: n.transport, Logger: n.logger,
-		Book: c.book, Seeds: n.seeds, OnAddress: n.readdressed,
+		Book: c.book, Seeds: n.seeds, OnAddress: n.readdressed, Damage: func() string { return n.healer.Damage() },
 		Node:    vnodes.Node{ID: c.self, Address: n.network.Peer.String(), DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
 		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces,
 		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal, HoldUpgrade: n.Config.HoldUpgrade,

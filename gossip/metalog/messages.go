@@ -134,6 +134,10 @@ type hello struct {
 
 	Generation uint64 `msgpack:",omitempty"` // from version 16 on
 	Hold       byte   `msgpack:",omitempty"` // the cluster version at which an upgrade is held; from version 17 on
+
+	// Verify asks for Options.Damage, and Damage is the answer. From version 17 on.
+	Verify bool   `msgpack:",omitempty"`
+	Damage string `msgpack:",omitempty"`
 }
 
 func (h *hello) clustered() bool { return h.Cluster != [16]byte{} }

@@ -11,17 +11,22 @@ import (
 )
 
 // Observe looks at a cluster from outside, for a node that can't open its own log. It greets some addresses, and then the
-// members that those know of. It returns the newest state, and the members that answered. It changes nothing.
-func Observe(ctx context.Context, t rpc.Transport, addresses []string) (st *State, up map[vnodes.HostID]bool, err error) {
+// members that those know of. It returns the newest state, and an entry for each member that answered: with verify, its
+// Options.Damage. It changes nothing.
+func Observe(
+	ctx context.Context, t rpc.Transport, addresses []string, verify bool,
+) (st *State, damage map[vnodes.HostID]string, err error) {
 	l, answers := &Log{o: Options{Transport: t}}, map[string]*hello{}
-	l.greetOnce(ctx, addresses, answers)
+	// A hello with any address and no digest is answered with the addresses of all members.
+	body := encode(&hello{Peer: "0.0.0.0:0", Verify: verify})
+	l.greetOnce(ctx, body, addresses, answers)
 	var further []string
 	for _, h := range answers {
 		for _, r := range h.Records {
 			further = append(further, r.Endpoints.Peer)
 		}
 	}
-	l.greetOnce(ctx, further, answers)
+	l.greetOnce(ctx, body, further, answers)
 	var from rpc.Peer
 	newest := &hello{}
 	for address, h := range answers {
@@ -36,18 +41,18 @@ func Observe(ctx context.Context, t rpc.Transport, addresses []string) (st *Stat
 	if err := l.call(ctx, from, rpc.VerbMetaPull, joinTimeout, encode(&pull{Whole: true}), &p); err != nil {
 		return nil, nil, fmt.Errorf("the state of %s: %w", from.Addr, err)
 	}
-	up = map[vnodes.HostID]bool{}
+	damage = map[vnodes.HostID]string{}
 	for _, h := range answers {
-		up[h.Host] = h.Cluster == newest.Cluster && h.Generation == newest.Generation
+		if h.Cluster == newest.Cluster && h.Generation == newest.Generation {
+			damage[h.Host] = h.Damage
+		}
 	}
 	st, err = DecodeState(p.Snapshot)
-	return st, up, err
+	return st, damage, err
 }
 
 // greetOnce adds the answers of the addresses that have none yet. An address that is silent gets an empty one.
-func (l *Log) greetOnce(ctx context.Context, addresses []string, answers map[string]*hello) {
-	// A hello with any address and no digest is answered with the addresses of all members.
-	body := encode(&hello{Peer: "0.0.0.0:0"})
+func (l *Log) greetOnce(ctx context.Context, body []byte, addresses []string, answers map[string]*hello) {
 	var asking sync.WaitGroup
 	for _, address := range addresses {
 		if answers[address] != nil {

@@ -47,7 +47,8 @@ var ErrUpgrading = errors.New("rpc: not all nodes have been upgraded yet")
 // ErrUpgrading.
 func Gate(c *Call, clusterVersion func() byte) bool {
 	since := c.Verb.Since()
-	if since < FirstGatedVersion || since <= clusterVersion() {
+	// Healing can't wait for a held upgrade. A node that lacks this verb answers CodeNoHandler.
+	if c.Verb == VerbReadRemains || since < FirstGatedVersion || since <= clusterVersion() {
 		return true
 	}
 	c.Done(nil, unsent{fmt.Errorf("%w: %s requires protocol version %d", ErrUpgrading, c.Verb, since)})

@@ -17,7 +17,8 @@ func TestNewVerbsWaitForTheClusterVersion(t *testing.T) {
 		{VerbIngest + 1, Version, true},
 		{VerbSnapshot, 15, false},
 		{VerbSnapshot, 16, true},
-		{VerbSnapshot + 1, 16, false},
+		{VerbReadRemains, 16, true},
+		{VerbReadRemains + 1, 16, false},
 		{255, Version - 1, false},
 	} {
 		var ended error

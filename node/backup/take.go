@@ -172,6 +172,8 @@ func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 		case slices.Contains(t.without, m.Address) || m.State == "removing" || m.Tokens == 0 || t.leftOut[m.Address] != "":
 		case m.State == "down" && t.excludeDown:
 			t.leaveOut(m.Address, errors.New("it is down"))
+		case m.Unhealthy && t.excludeDown:
+			t.leaveOut(m.Address, errors.New("its disk hangs or is very slow"))
 		case m.State == "down":
 			return nil, fmt.Errorf("%s is down: start it, or pass --exclude-node %[1]s to skip the "+
 				"data that only this node has", m.Address)

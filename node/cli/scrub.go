@@ -115,6 +115,9 @@ func printScrub(s *api.Scrub, mending, running bool) {
 	fmt.Printf("%d files, %.1f MiB: %d damaged\n", s.Files, float64(s.Bytes)/(1<<20), len(s.Damaged))
 	for _, f := range s.Damaged {
 		fmt.Printf("DAMAGED %s: %s\n", f.File, f.Why)
+		if f.System {
+			fmt.Println("  this node's Paxos state or metadata")
+		}
 		for _, r := range f.Ranges {
 			fmt.Printf("  %s, tokens %s to %s, %.3g%% of the ring\n", r.Table, r.First, r.Last, 100*r.Share)
 			if r.OnlyCopy {

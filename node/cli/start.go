@@ -152,7 +152,7 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 		if !errors.Is(err, node.ErrRestart) {
 			return err
 		}
-		logger.Warn("restarting", "why", err)
+		logger.Warn("restarting to heal the store; no operator is needed unless the node stops", "why", err)
 	}
 }
 

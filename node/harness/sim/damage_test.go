@@ -4,6 +4,7 @@ import (
 	"crypto/sha512"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/damage"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -25,6 +27,13 @@ const (
 	// healedIn is ample for a node to restart and replace itself.
 	healedIn = 20 * time.Second
 )
+
+// startZstd creates the channels of colcodec's shared encoder and decoder. Those of one bubble can't be used in the next.
+func startZstd() {
+	w := colcodec.NewWriter([]bool{false}, colcodec.Zstd)
+	w.Texts([]string{strings.Repeat("compressible", 100)})
+	colcodec.NewReader(w.Bytes()).Texts()
+}
 
 func (s story) succeed(err error) {
 	s.t.Helper()
@@ -284,6 +293,62 @@ func TestANodeReplacesItselfOnlyWhenThatIsSafe(t *testing.T) {
 		time.Sleep(healedIn)
 		s.wantFinding(2, "has replaced itself")
 		s.aloneHas(1, "SELECT * FROM check.t", 10)
+	})
+}
+
+func TestANodeWithoutItsStoreReplacesItself(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.fill(consistency.All, 5)
+		s.kill(1)
+		s.succeed(s.machines[0].disk.mu.mem.RemoveAll("/data/store"))
+		s.machines[0].turnOn()
+		time.Sleep(healedIn)
+		s.aloneHas(1, "SELECT * FROM check.t", 10)
+	})
+}
+
+func TestANodeKeepsItsStoreBesideAReplicaThatLacksRows(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.fill(consistency.All, 5)
+		s.kill(1)
+		s.flipLargest(1, damage.Manifest, 0.5)
+		s.cutOut(2, vnodes.MinToken, vnodes.MaxToken)
+		s.machines[0].turnOn()
+		s.machines[1].turnOn()
+		if time.Sleep(healedIn); len(s.machines[0].files(damage.SetAside)) > 0 {
+			s.t.Fatal("the store was set aside while another replica waited for its rows")
+		}
+	})
+}
+
+func TestTwoNodesWithDamagedPaxosStateKeepServing(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		const entries = 400
+		for _, m := range s.machines[:2] {
+			s.kill(m.i)
+			e, err := storage.OpenToScrub(storage.Options{FS: m.disk.mu.mem, Dir: "/data/store"})
+			s.succeed(err)
+			var pairs []storage.Pair
+			for n := range entries {
+				value := make([]byte, 1000)
+				_, _ = rand.NewChaCha8(sha512.Sum512_256(fmt.Append(nil, n))).Read(value)
+				pairs = append(pairs, storage.Pair{Key: storage.TableEntry(99, fmt.Sprintf("%20d", n)), Value: value})
+			}
+			s.succeed(errors.Join(e.PutSystem(pairs...), e.Flush(s.t.Context()), e.Close()))
+			s.allOn()
+		}
+		time.Sleep(noticed)
+		s.flipLargest(1, damage.SSTable, 0.4)
+		second := s.flipLargest(2, damage.SSTable, 0.8)
+		s.mustPost(1, "/v1/scrub")
+		time.Sleep(healedIn)
+		s.wantFinding(3, "has damaged files too")
+		s.must(consistency.Quorum, "INSERT INTO check.t (p, c, v) VALUES (9, 9, 9) IF NOT EXISTS")
+		s.fill(consistency.All, 5)
+		s.machines[0].damaged.Store(true)
+		s.succeed(disk.FlipBit(s.machines[1].disk.mu.mem, second, 0.8))
+		time.Sleep(2 * time.Minute)
+		s.wantFinding(3, "has replaced itself")
 	})
 }
 

@@ -49,6 +49,7 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, "sim: the parent is gone:", err)
 			os.Exit(1)
 		}
+		startZstd()
 		debug.SetGCPercent(-1) // see world.settle
 		os.Exit(m.Run())
 	case *productSeeds > 0:

@@ -14,7 +14,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
@@ -45,12 +44,12 @@ type Directory struct {
 	logger *slog.Logger
 	now    func() time.Time
 	record recordFile
-	moved  chan struct{} // see MembersChanged; capacity 1
+	wake   chan struct{} // wakes the Healer; capacity 1
 }
 
 // OpenDirectory reads the record of a data directory, which need not exist. fs is without encryption and tablespaces.
 func OpenDirectory(fs disk.FS, c *config.Config, now func() time.Time, logger *slog.Logger) *Directory {
-	d := &Directory{config: c, logger: logger, now: now, record: recordFile{fs: fs, dir: c.Data}, moved: make(chan struct{}, 1)}
+	d := &Directory{config: c, logger: logger, now: now, record: recordFile{fs: fs, dir: c.Data}, wake: make(chan struct{}, 1)}
 	if err := d.record.load(); err != nil {
 		logger.Warn("a file cannot be read, and will be written again; no data is lost", "file", d.record.path(), "why", err)
 	}
@@ -58,9 +57,11 @@ func OpenDirectory(fs disk.FS, c *config.Config, now func() time.Time, logger *s
 }
 
 // MembersChanged has the Healer record the members and their addresses again. It does not block.
-func (d *Directory) MembersChanged() {
+func (d *Directory) MembersChanged() { d.wakeHealer() }
+
+func (d *Directory) wakeHealer() {
 	select {
-	case d.moved <- struct{}{}:
+	case d.wake <- struct{}{}:
 	default:
 	}
 }
@@ -125,7 +126,7 @@ func (d *Directory) Replace(ctx context.Context, t rpc.Transport, seeds func() [
 	}
 	var warned time.Time
 	for {
-		err := survey(ctx, t, vnodes.HostID(id), slices.Concat(r.Peers, seeds()))
+		err := survey(ctx, t, vnodes.HostID(id), slices.Concat(r.Peers, seeds()), false)
 		if err == nil {
 			return d.setAside()
 		}
@@ -134,24 +135,14 @@ func (d *Directory) Replace(ctx context.Context, t rpc.Transport, seeds func() [
 		}
 		if time.Since(warned) >= repeatWarning {
 			warned = time.Now()
-			d.logger.Warn("the store is damaged, and the node will replace itself as soon as that is safe", "why", err)
+			d.logger.Warn("the store is damaged, and the node will replace itself as soon as that is safe", "why", err,
+				"if_this_lasts", "move the data directory away, and start with --replace and this node's address; "+
+					"that gives up the writes which only damaged nodes have")
 		}
 		if stopped := clock.Sleep(ctx, surveyPause); stopped != nil {
 			return errors.Join(err, stopped)
 		}
 	}
-}
-
-// survey asks the cluster whether a member may be replaced now.
-func survey(ctx context.Context, t rpc.Transport, self vnodes.HostID, addresses []string) error {
-	st, up, err := metalog.Observe(ctx, t, addresses)
-	if err != nil {
-		return fmt.Errorf("%w for the other nodes: %w", errNotYet, err)
-	}
-	if up[self] {
-		return errors.New("another process is running as this node")
-	}
-	return mayReplace(st, self, func(id vnodes.HostID) bool { return up[id] })
 }
 
 // setAside moves the store out of the way. Hints and snapshots stay: hints may be the only copy of a write, and the new

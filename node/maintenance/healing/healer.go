@@ -4,14 +4,17 @@
 package healing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/host/doctor"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
@@ -29,12 +32,13 @@ const (
 
 // Options are the parts of a running node that a Healer uses.
 type Options struct {
-	Self    vnodes.HostID
-	Dir     *Directory
-	Store   *storage.Engine
-	Cluster peers.Cluster
-	State   func() *metalog.State
-	Metrics *metrics.Registry
+	Self      vnodes.HostID
+	Dir       *Directory
+	Store     *storage.Engine
+	Cluster   peers.Cluster
+	Transport rpc.Transport
+	State     func() *metalog.State
+	Metrics   *metrics.Registry
 	// Pace waits until background work may have read some bytes.
 	Pace func(ctx context.Context, bytes int, took time.Duration) error
 	// Found is called when new damage is found.
@@ -50,16 +54,18 @@ type Options struct {
 //	the only copy of anything       stays; the node stops when a read or a compaction needs it
 type Healer struct {
 	Options
-	scrubber scrubber
-	found    metrics.Counter
-	unhealed atomic.Pointer[unhealed]
-	retry    time.Duration // only step uses it
+	scrubber     scrubber
+	verification verification
+	found        metrics.Counter
+	unhealed     atomic.Pointer[unhealed]
+	retry        time.Duration // only step uses it
 }
 
 // unhealed is the damage that is still in place.
 type unhealed struct {
-	files []string
-	why   string
+	files      []string
+	why        string
+	unreadable bool // rows or system entries are, and not only a filter
 }
 
 // New returns a Healer, and registers its metrics.
@@ -105,9 +111,9 @@ func (h *Healer) recordMembers() error {
 
 // step heals whatever is suspected.
 func (h *Healer) step(ctx context.Context, run *background.Run) error {
-	run.WakeOn(h.Dir.moved)
-	damage, err := h.Store.Examine(ctx)
-	if err == nil {
+	run.WakeOn(h.Dir.wake)
+	damage, err := h.examine(ctx)
+	if len(damage) > 0 {
 		err = h.heal(ctx, damage)
 	}
 	if err = errors.Join(err, h.recordMembers()); err != nil {
@@ -122,70 +128,117 @@ func (h *Healer) step(ctx context.Context, run *background.Run) error {
 	return nil
 }
 
-func (h *Healer) heal(ctx context.Context, damage []storage.Damage) (err error) {
-	before, now := h.unhealed.Load(), unhealed{}
-	isNew := false
-	for _, d := range damage {
-		if now.files = append(now.files, d.File); !slices.Contains(before.files, d.File) {
-			isNew = true
-			h.found.Inc()
-			h.Dir.logger.Error("a file is damaged", "file", d.File, "why", d.Why)
+// examine returns the damage of the suspected files, and reports what is new.
+func (h *Healer) examine(ctx context.Context) ([]storage.Damage, error) {
+	verifies := h.verification.wanted.Load()
+	if verifies {
+		if err := h.Store.SuspectSystemFiles(); err != nil {
+			return nil, err
 		}
 	}
-	if isNew {
-		h.Found()
-		h.unhealed.Store(&unhealed{files: now.files})
+	damage, err := h.Store.Examine(ctx)
+	if err != nil {
+		return nil, err
 	}
-	if len(damage) > 0 {
-		err = h.act(ctx, damage)
+	before, isNew := h.unhealed.Load(), false
+	for _, d := range damage {
+		if !slices.Contains(before.files, d.File) {
+			isNew = true
+			h.found.Inc()
+			h.Dir.logger.Error("a file is damaged", "file", d.File, "why", d.Why.Error())
+		}
+	}
+	if h.setUnhealed(damage, before.why); isNew {
+		h.Found()
+	}
+	if verifies {
+		h.verification.ended.Store(new(time.Now()))
+		h.verification.wanted.Store(false)
+	}
+	return damage, nil
+}
+
+func (h *Healer) setUnhealed(damage []storage.Damage, why string) {
+	var u unhealed
+	for _, d := range damage {
+		u = unhealed{files: append(u.files, d.File), why: why, unreadable: u.unreadable || d.System || len(d.Spans) > 0}
+	}
+	h.unhealed.Store(&u)
+}
+
+// heal deals with each damaged file, and returns why some stay in place.
+func (h *Healer) heal(ctx context.Context, damage []storage.Damage) error {
+	stays, err := damage, errors.New("disk_failure_policy is stop") // the store stops by itself when it needs the file
+	if h.Dir.Heals() {
+		stays, err = h.cutOut(ctx, damage)
+		err = errors.Join(err, h.escalate(ctx, stays))
 	}
 	if err == nil {
-		h.unhealed.Store(&unhealed{})
+		h.setUnhealed(nil, "")
 		return nil
 	}
-	if now.why = err.Error(); now.why != before.why && ctx.Err() == nil {
-		h.Dir.logger.Warn("damaged files are not healed", "files", now.files, "why", err)
+	before := h.unhealed.Load()
+	if h.setUnhealed(stays, err.Error()); err.Error() != before.why && ctx.Err() == nil && !errors.Is(err, ErrRestart) {
+		h.Dir.logger.Warn("damaged files are not healed", "files", h.unhealed.Load().files, "why", err)
 	}
-	h.unhealed.Store(&now)
 	return err
 }
 
-// act cuts damage out or stops the node, or returns why it does neither.
-func (h *Healer) act(ctx context.Context, damage []storage.Damage) error {
-	if !h.Dir.Heals() { // the store stops by itself when it needs the file
-		return errors.New("disk_failure_policy is stop")
-	}
+// cutOut removes the damaged rows that other replicas have, and returns the remaining damage.
+func (h *Healer) cutOut(ctx context.Context, damage []storage.Damage) (stays []storage.Damage, err error) {
 	st := h.State()
-	refusal := mayCutOut(st, h.Self, damage)
-	if i := slices.IndexFunc(damage, func(d storage.Damage) bool { return d.HasSystem }); i >= 0 && refusal == nil {
-		if refusal = mayReplace(st, h.Self, h.isHealthy); refusal == nil {
-			h.Fatal(corrupt(damage[i]))
-			return ErrRestart
-		}
-	}
-	if i := slices.IndexFunc(damage, func(d storage.Damage) bool { return d.Met }); i >= 0 && refusal != nil && !errors.Is(refusal, errNotYet) {
-		h.Fatal(fmt.Errorf("%w: %w, because %w. No file was deleted. Restore a backup, or see what is lost with: "+
-			"nodedb scrub --data %s --repair", corrupt(damage[i]), errUnhealable, refusal, h.Dir.config.Data))
-	}
-	if refusal != nil {
-		return refusal
+	cut, stays, err := h.Store.Separable(damage, func(d storage.Damage) bool {
+		return d.HasSystem || mayCutOut(st, h.Self, d) != nil
+	})
+	if err != nil || len(cut) == 0 {
+		return damage, err
 	}
 	if err := h.Store.Room(); err != nil { // a cut has to flush
-		return err
+		return damage, err
 	}
-	if err := h.Store.CutOutDamage(ctx, damage); err != nil {
-		return err
+	if err := h.Store.CutOutDamage(ctx, cut); err != nil {
+		return damage, err
 	}
 	h.Dir.logger.Warn("the damage was cut out; other replicas serve its ranges until they are rebuilt")
-	err := h.Dir.CountIncident()
+	err = h.Dir.CountIncident()
 	if over := h.Dir.CheckLimit(); over != nil {
 		h.Fatal(over)
 	}
-	return err
+	return stays, err
 }
 
-func (h *Healer) isHealthy(id vnodes.HostID) bool {
-	return h.Cluster.Alive(id) && !h.Cluster.Unhealthy(id)
+// escalate restarts or stops the node for damage that can't be cut out, or returns why it does neither.
+func (h *Healer) escalate(ctx context.Context, damage []storage.Damage) (why error) {
+	st := h.State()
+	refuseReplacement := sync.OnceValue(func() error {
+		if err := mayReplace(st, h.Self, h.faultOf); err != nil {
+			return err
+		}
+		return survey(ctx, h.Transport, h.Self, h.Dir.record.get().Peers, true)
+	})
+	for _, d := range damage {
+		refusal := mayCutOut(st, h.Self, d)
+		advice := "Restore a backup, or see what is lost with: nodedb scrub --data " + h.Dir.config.Data + " --repair"
+		if refusal == nil && d.HasSystem {
+			advice = "Replace this node with --replace, or restore a backup if no other node has its data"
+			if refusal = refuseReplacement(); refusal == nil {
+				h.Fatal(corrupt(d))
+				return ErrRestart
+			}
+		}
+		if d.Met && refusal != nil && !errors.Is(refusal, errNotYet) {
+			h.Fatal(fmt.Errorf("%w: %w, because %w. No file was deleted. %s", corrupt(d), errUnhealable, refusal, advice))
+		}
+		why = cmp.Or(why, refusal)
+	}
+	return why
+}
+
+func (h *Healer) faultOf(id vnodes.HostID) string {
+	if !h.Cluster.Alive(id) || h.Cluster.Unhealthy(id) {
+		return isDown
+	}
+	return ""
 }
 
 func corrupt(d storage.Damage) error {

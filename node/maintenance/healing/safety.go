@@ -33,22 +33,21 @@ func isAlone(self vnodes.HostID, r *vnodes.Replicas) bool {
 	return vnodes.Includes(r.Old, self) && !slices.ContainsFunc(r.Old, other)
 }
 
-// mayCutOut returns why some damage must stay in place.
-func mayCutOut(st *metalog.State, self vnodes.HostID, damage []storage.Damage) error {
-	for _, d := range damage {
-		for _, s := range d.Spans {
-			if IsOnlyCopy(st, self, s) {
-				t, _ := st.Catalog.TableByStorage(s.Storage)
-				return fmt.Errorf("no other node has these rows of %s.%s", t.Keyspace, t.Name)
-			}
+// mayCutOut returns why the damaged rows of a file must stay in place.
+func mayCutOut(st *metalog.State, self vnodes.HostID, d storage.Damage) error {
+	for _, s := range d.Spans {
+		if IsOnlyCopy(st, self, s) {
+			t, _ := st.Catalog.TableByStorage(s.Storage)
+			return fmt.Errorf("no other node has these rows of %s.%s", t.Keyspace, t.Name)
 		}
 	}
 	return nil
 }
 
 // mayReplace returns why a member must not give up its whole store. It requires every other replica of the member's
-// ranges, because any of them may be the only other one that has a write or a Paxos vote.
-func mayReplace(st *metalog.State, self vnodes.HostID, up func(vnodes.HostID) bool) error {
+// ranges, because any of them may be the only other one that has a write or a Paxos vote. faultOf says what is wrong
+// with another member, or returns "".
+func mayReplace(st *metalog.State, self vnodes.HostID, faultOf func(vnodes.HostID) string) error {
 	switch m, ok := st.Member(self); {
 	case !ok:
 		return errors.New("this node is no longer a member of the cluster")
@@ -71,11 +70,17 @@ func mayReplace(st *metalog.State, self vnodes.HostID, up func(vnodes.HostID) bo
 		return errors.New("the other nodes are no majority of the metadata voters")
 	}
 	for _, n := range needed {
-		if n.ID != self && (n.State == vnodes.StateRemoving || !up(n.ID) && st.Ring.Awaited(n)) {
-			return fmt.Errorf("%w for %s, which shares ranges with this node and is down", errNotYet, n.Address)
+		fault := faultOf(n.ID)
+		if n.State == vnodes.StateRemoving {
+			fault = "is being removed"
+		} else if fault == isDown && !st.Ring.Awaited(n) {
+			continue
+		}
+		if n.ID != self && fault != "" {
+			return fmt.Errorf("%w for %s, which shares ranges with this node and %s", errNotYet, n.Address, fault)
 		}
 	}
-	if 2*len(slices.DeleteFunc(voters, func(id vnodes.HostID) bool { return !up(id) })) <= len(st.Voters) {
+	if 2*len(slices.DeleteFunc(voters, func(id vnodes.HostID) bool { return faultOf(id) == isDown })) <= len(st.Voters) {
 		return fmt.Errorf("%w for a majority of the metadata voters", errNotYet)
 	}
 	return nil

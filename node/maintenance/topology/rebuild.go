@@ -198,18 +198,23 @@ func (tm *Manager) fetchFromAll(ctx context.Context, j streamJob, replicas []*vn
 		return fmt.Errorf("%s is down", sources[i].Address)
 	}
 	result := errNoSoundReplica
+	var damaged []string
 	for _, j.from = range sources {
 		j.remains = false
 		err := tm.fetch(ctx, j)
 		if err == nil {
 			result = nil
 		} else if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Message == replica.ErrLost.Message {
-			j.remains = true
+			j.remains, damaged = true, append(damaged, j.from.Address)
 			err = tm.fetch(ctx, j)
 		}
-		if err != nil && !errors.Is(err, rpc.ErrUpgrading) { // until the upgrade is finished, repair brings the remains
+		if err != nil {
 			return fmt.Errorf("from %s: %w", j.from.Address, err)
 		}
+	}
+	if result == nil && damaged != nil {
+		tm.Logger.Warn("a range was damaged on several replicas; a write is lost if all its copies were in damaged blocks",
+			"table", j.table.Keyspace+"."+j.table.Name, "after_token", j.span.Start, "to_token", j.span.End, "also_on", damaged)
 	}
 	return result
 }

@@ -38,7 +38,7 @@ func (c *healingClient) run(ctx context.Context, t *testing.T) {
 	if c.failure = err; err != nil {
 		return
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	ask := func(cql string, want ...string) bool {
 		if c.failure != nil {
 			return false
