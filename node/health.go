@@ -33,11 +33,10 @@ func watchHealth(n *Node) {
 	n.jobs.Go(func() { n.cluster.health.Run(life, gossip) })
 }
 
-// awaitSnapshots returns the node once its replica takes part in snapshots, or is too damaged to. The ports answer
-// meanwhile.
-func awaitSnapshots(ctx context.Context, n *Node, searched <-chan struct{}) (*Node, error) {
+// awaitSnapshots returns the node once its replica takes part in snapshots. The ports answer meanwhile.
+func awaitSnapshots(ctx context.Context, n *Node) (*Node, error) {
 	select {
-	case <-searched:
+	case <-n.replica.PinsAllowed():
 		return n, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("looking for unfinished transactions: %w", context.Cause(ctx))

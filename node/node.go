@@ -215,11 +215,10 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 	if err := n.startGossip(ctx); err != nil {
 		return nil, err
 	}
-	searched := make(chan struct{})
 	for _, run := range []func(context.Context){
 		n.hints.Run, n.topology.Run, n.topology.WatchDatacenters, n.topology.Refill, n.topology.Rebuild,
 		n.skew.Run, n.repairer.Run, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
-		func(ctx context.Context) { watchVotes(ctx, n, searched) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
+		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 		func(ctx context.Context) { keepLogArchive(ctx, n) }, n.failover.Run, n.cluster.locks.Run,
 	} {
 		n.jobs.Go(func() { run(life) })
@@ -243,7 +242,7 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 		n.jobs.Go(func() { n.security.EnsureAdministrator(life) })
 	}
 	n.ready.Store(true)
-	return awaitSnapshots(ctx, n, searched)
+	return awaitSnapshots(ctx, n)
 }
 
 // catchUpTimeout is how long a node that restarts asks for what was decided meanwhile before it opens its doors anyway: without a majority of the

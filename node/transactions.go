@@ -61,11 +61,9 @@ func (c *cluster) finishTransactions(ctx context.Context, tables []*schema.Table
 
 var findVotes = fault.New("node/find-votes")
 
-// watchVotes recovers the transactions whose votes stay open on this node, also those from before its start. It
-// closes searched when it has looked for those.
-func watchVotes(ctx context.Context, n *Node, searched chan<- struct{}) {
-	defer close(searched)
-	damaged := false
+// watchVotes recovers the transactions whose votes stay open on this node, also those from before its start.
+func watchVotes(ctx context.Context, n *Node) {
+	var damaged []row.StorageID
 	n.jobs.Go(func() { n.replica.WatchVotes(ctx, n.txn.Recover) })
 	_ = findVotes.Hit() // a test can only delay the search
 	for _, t := range n.cluster.Catalog().Stored() {
@@ -73,14 +71,14 @@ func watchVotes(ctx context.Context, n *Node, searched chan<- struct{}) {
 			continue
 		}
 		if err := n.replica.FindVotes(ctx, t.Storage); err != nil && ctx.Err() == nil {
-			damaged = damaged || errors.Is(err, storage.ErrCorrupt)
+			if errors.Is(err, storage.ErrCorrupt) {
+				damaged = append(damaged, t.Storage)
+			}
 			n.logger.Warn("cannot look for unfinished transactions; each is finished when its partition is next used",
 				"keyspace", t.Keyspace, "table", t.Name, "why", err)
 		}
 	}
-	if !damaged { // a snapshot would miss the unreadable votes
-		n.replica.AllowPins()
-	}
+	n.replica.AllowPins(damaged...)
 }
 
 // forgetMarkers sweeps a table's commit markers that their coordinators left behind. Those that have to wait, because a

@@ -145,7 +145,8 @@ func (n *Node) openCluster() (err error) {
 	c := n.cluster
 	n.log, err = metalog.Open(metalog.Options{
 		Self: c.self, Name: c.name, Store: system{n.engine}, Transport: n.transport, Logger: n.logger,
-		Book: c.book, Seeds: n.seeds, OnAddress: n.readdressed, Damage: func() string { return n.healer.Damage() },
+		Book: c.book, Seeds: n.seeds, OnAddress: n.readdressed,
+		Damage:  func(maxAge time.Duration) string { return n.healer.Damage(maxAge) },
 		Node:    vnodes.Node{ID: c.self, Address: n.network.Peer.String(), DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
 		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces,
 		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal, HoldUpgrade: n.Config.HoldUpgrade,

@@ -39,6 +39,7 @@ type pins struct {
 	promises map[string]promise // by partition
 	sweepAt  int                // the number of promises at which the abandoned ones are removed
 	ready    bool               // the open votes on disk were found
+	damaged  []row.StorageID    // see AllowPins
 	allowed  chan struct{}      // closed when ready is set
 	closed   bool
 	cutting  sync.WaitGroup
@@ -212,13 +213,14 @@ func (ps *pins) close() {
 }
 
 // AllowPins says that FindVotes has run for all tables. Until then a cut would miss the votes that are only on disk.
-func (r *Replica) AllowPins() {
+// The same holds for good for the tables whose Paxos state is damaged.
+func (r *Replica) AllowPins(damaged ...row.StorageID) {
 	r.pins.mu.Lock()
 	defer r.pins.mu.Unlock()
 	if !r.pins.ready {
 		close(r.pins.allowed)
 	}
-	r.pins.ready = true
+	r.pins.ready, r.pins.damaged = true, damaged
 }
 
 // PinsAllowed returns a channel that AllowPins closes.
@@ -293,7 +295,8 @@ func (r *Replica) Snapshot(m *message.SnapshotMessage, until time.Time, done fun
 func (r *Replica) pin(m *message.SnapshotMessage) error {
 	ps := &r.pins
 	ps.mu.Lock()
-	if ps.closed || !ps.ready || r.NewPin == nil || len(ps.byID) >= maxPins || ps.byID[m.ID] != nil {
+	damaged := slices.ContainsFunc(ps.damaged, (&pin{tables: m.Tables}).has)
+	if ps.closed || !ps.ready || damaged || r.NewPin == nil || len(ps.byID) >= maxPins || ps.byID[m.ID] != nil {
 		ps.mu.Unlock()
 		return errNoPins
 	}

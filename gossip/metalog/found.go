@@ -224,8 +224,8 @@ func (l *Log) handleHello(in *rpc.Inbound) {
 	l.learnHold(h)
 	l.noticeGeneration(h)
 	answer := l.hello()
-	if h.Verify && l.o.Damage != nil {
-		answer.Damage = l.o.Damage()
+	if h.Verify > 0 && l.o.Damage != nil {
+		answer.Damage = l.o.Damage(h.Verify)
 	}
 	if h.Peer != "" && h.Digest != answer.Digest {
 		answer.Records = append(answer.Records, l.memberRecords()...)

@@ -3,6 +3,7 @@ package metalog
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/paxos"
@@ -136,8 +137,8 @@ type hello struct {
 	Hold       byte   `msgpack:",omitempty"` // the cluster version at which an upgrade is held; from version 17 on
 
 	// Verify asks for Options.Damage, and Damage is the answer. From version 17 on.
-	Verify bool   `msgpack:",omitempty"`
-	Damage string `msgpack:",omitempty"`
+	Verify time.Duration `msgpack:",omitempty"`
+	Damage string        `msgpack:",omitempty"`
 }
 
 func (h *hello) clustered() bool { return h.Cluster != [16]byte{} }

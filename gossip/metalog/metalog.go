@@ -103,8 +103,8 @@ type Options struct {
 	Version byte
 	// HoldUpgrade holds the upgrade to Version, unless it has finished (hold.go).
 	HoldUpgrade bool
-	// Damage says what is wrong with this node's store, for Observe. It must not block.
-	Damage func() string
+	// Damage says what is wrong with this node's store, by a verification of at most some age. It must not block.
+	Damage func(maxAge time.Duration) string
 	// Jitter gives a random number below n for the pauses of contending proposers; nil: made from NewID.
 	Jitter func(n int64) int64
 	Logger *slog.Logger

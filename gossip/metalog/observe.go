@@ -5,16 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Observe looks at a cluster from outside, for a node that can't open its own log. It greets some addresses, and then the
-// members that those know of. It returns the newest state, and an entry for each member that answered: with verify, its
-// Options.Damage. It changes nothing.
+// members that those know of. It returns the newest state, and an entry for each member that answered: its
+// Options.Damage, unless verify is 0. It changes nothing.
 func Observe(
-	ctx context.Context, t rpc.Transport, addresses []string, verify bool,
+	ctx context.Context, t rpc.Transport, addresses []string, verify time.Duration,
 ) (st *State, damage map[vnodes.HostID]string, err error) {
 	l, answers := &Log{o: Options{Transport: t}}, map[string]*hello{}
 	// A hello with any address and no digest is answered with the addresses of all members.

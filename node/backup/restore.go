@@ -146,6 +146,9 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 		if (n.State == "down" || n.State == "removing") && ring.Awaits(n.DC) {
 			return fmt.Errorf("a restore must write to all replicas, but %s is %s", n.Address, n.State)
 		}
+		if n.Unhealthy && ring.Awaits(n.DC) {
+			return fmt.Errorf("a restore must write to all replicas, but the disk of %s hangs or is very slow", n.Address)
+		}
 		if n.Tokens > 0 {
 			asked.nodes[n.DC]++
 		}

@@ -43,6 +43,8 @@ func (e *Engine) CutOutDamage(ctx context.Context, damage []Damage) error {
 			return fmt.Errorf("storage: remove damaged data: %w", err)
 		}
 	}
+	ctx, stop := e.suspects.untilStarved(ctx)
+	defer stop()
 	files, err := e.files()
 	for i := 0; err == nil && i < len(files); i++ {
 		if isAmong(uint64(files[i].BackingSSTNum), damage) {
@@ -51,6 +53,9 @@ func (e *Engine) CutOutDamage(ctx context.Context, damage []Damage) error {
 	}
 	if err == nil {
 		err = e.blobs.abandon(ctx, damage)
+	}
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
 	return e.verdict(err)
 }

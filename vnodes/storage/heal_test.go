@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -219,6 +221,29 @@ func TestPebbleDoesNotSearchALargeBlockForItsFlippedBit(t *testing.T) {
 		}
 	}
 	check(t, e.Close())
+}
+
+func TestACutDoesNotWaitForCompactionsThatFailOnFurtherDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := disk.Crashable()
+		e := layered(t, fs)
+		for i := range 12 { // enough for a compaction of level 0
+			check(t, errors.Join(e.PutSystem(Pair{Key: TableEntry(testTable, "vote"), Value: []byte{byte(i)}}), e.db.Flush()))
+		}
+		check(t, disk.FlipBit(fs, largestFile(e), 0.5))
+		damage := scrubbed(t, e)
+		newest := slices.MaxFunc(must(e.files()), func(a, b pebble.SSTableInfo) int { return int(a.FileNum) - int(b.FileNum) })
+		check(t, errors.Join(disk.FlipBit(fs, e.pathOf(&newest), 0.01), e.Close()))
+		e = openTest(t, fs, healing)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := e.CutOutDamage(ctx, damage); err != nil && !errors.Is(err, errStarved) {
+			t.Error(err)
+		} else {
+			t.Log(err)
+		}
+		check(t, e.Close())
+	})
 }
 
 func TestASpanThatIsCutAgainIsNotRegained(t *testing.T) {

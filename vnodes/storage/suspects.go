@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -28,6 +29,8 @@ var ErrDamaged = fmt.Errorf("%w in one file", ErrCorrupt)
 type suspects struct {
 	heal  bool          // Options.Heal
 	added chan struct{} // capacity 1
+	// onRetry is called for each compaction that fails on damage, while a cut waits for compactions.
+	onRetry atomic.Pointer[func()]
 
 	mu    sync.Mutex
 	files map[uint64]bool // by number; true if a read or a compaction has failed on the file
@@ -78,17 +81,6 @@ func (s *suspects) clear(number uint64) {
 // Suspect has the next Examine verify the SSTable or blob file with the base name of a path. It does not block.
 func (e *Engine) Suspect(path string) { e.suspects.report(path, false) }
 
-// SuspectSystemFiles has the next Examine verify all files with system entries.
-func (e *Engine) SuspectSystemFiles() error {
-	files, err := e.files()
-	for i := range files {
-		if tableOf(files[i].Smallest.UserKey) == 0 {
-			e.suspects.add(e.pathOf(&files[i]), false)
-		}
-	}
-	return err
-}
-
 // Suspected signals that Examine has something new to verify. It has one receiver.
 func (e *Engine) Suspected() <-chan struct{} { return e.suspects.added }
 
@@ -97,6 +89,9 @@ func (e *Engine) Suspected() <-chan struct{} { return e.suspects.added }
 func (e *engineCore) metDamage(path string, cause error) error {
 	if pebbleWillRetry() {
 		defer time.Sleep(retryPause)
+		if notify := e.suspects.onRetry.Load(); notify != nil {
+			(*notify)()
+		}
 	}
 	if e.suspects.heal {
 		e.suspects.report(path, true)
@@ -109,6 +104,27 @@ func (e *engineCore) metDamage(path string, cause error) error {
 
 // retryPause keeps Pebble's retries from taking a whole CPU while damage stays in place.
 const retryPause = 100 * time.Millisecond
+
+// starvingRetries is how many failed compactions show that a manual one will not get its turn.
+const starvingRetries = 20
+
+var errStarved = fmt.Errorf("%w, on which compactions keep failing", ErrDamaged)
+
+// untilStarved returns a context that ends with errStarved. Pebble prefers its own compactions to manual ones, and
+// repeats them until their damage is cut out. Calls must not overlap.
+func (s *suspects) untilStarved(ctx context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var retries atomic.Int64
+	s.onRetry.Store(new(func() {
+		if retries.Add(1) == starvingRetries {
+			cancel(errStarved)
+		}
+	}))
+	return ctx, func() {
+		s.onRetry.Store(nil)
+		cancel(nil)
+	}
+}
 
 // pebbleWillRetry reports whether the caller is in a compaction, or loads the statistics of SSTables. Pebble 2.1.7 repeats
 // either at once after an error, and has no option for a pause. Neither of these functions holds Pebble's mutex.

@@ -307,14 +307,17 @@ func TestANodeWithoutItsStoreReplacesItself(t *testing.T) {
 	})
 }
 
-func TestANodeKeepsItsStoreBesideAReplicaThatLacksRows(t *testing.T) {
+func TestANodeKeepsItsStoreBesideDamageThatNobodyHasRead(t *testing.T) {
 	tell(t, 3, 1, func(s story) {
-		s.fill(consistency.All, 5)
+		s.fillCold()
+		s.reconfigure(func(c *config.Config) {
+			withoutRepair(c)
+			c.PurgeInterval = config.Duration(time.Hour)
+		})
 		s.kill(1)
 		s.flipLargest(1, damage.Manifest, 0.5)
-		s.cutOut(2, vnodes.MinToken, vnodes.MaxToken)
+		s.flipLargest(2, damage.SSTable, 0.5)
 		s.machines[0].turnOn()
-		s.machines[1].turnOn()
 		if time.Sleep(healedIn); len(s.machines[0].files(damage.SetAside)) > 0 {
 			s.t.Fatal("the store was set aside while another replica waited for its rows")
 		}

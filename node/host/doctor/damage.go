@@ -24,12 +24,16 @@ func (d *Diagnosis) damage(c *Cluster) {
 		}
 		d.check("damage", v.Unhealed != "", Fault, m.Address,
 			fmt.Sprintf("has not healed the damage in %s: %s", strings.Join(v.Files, ", "), v.Unhealed),
-			"If the node waits for another node or for disk space, provide that. Otherwise stop it, and run: nodedb scrub --data DIR --repair")
+			"If the node waits for a node that is down, or for disk space, provide that. Otherwise see \"The only copy\" and "+
+				"\"Two damaged replicas\" in the manual's page on disk failures.")
+		d.check("damage", v.Files != nil && v.Unhealed == "", Warning, m.Address,
+			"is removing the damage in "+strings.Join(v.Files, ", "), "No action is required. nodedb jobs shows the progress.")
 		rebuilding := "is fetching damaged ranges of " + strings.Join(v.Rebuilding, ", ") + " from the other replicas"
 		d.check("rebuild", v.Rebuilding != nil && v.RebuildWaits == "", Warning, m.Address, rebuilding,
 			"No action is required. nodedb jobs shows the progress.")
 		d.check("rebuild", v.Rebuilding != nil && v.RebuildWaits != "", Fault, m.Address, rebuilding+", and cannot finish: "+v.RebuildWaits,
-			"The rebuild requires all other replicas of these ranges. Start, replace or remove those that are down.")
+			"The rebuild requires all other replicas of these ranges. Start, replace or remove those that are down. "+
+				"If such a node's process runs, its store may be damaged too: read its log.")
 		times := fmt.Sprintf("%d times", v.Incidents)
 		if v.Incidents == 1 {
 			times = "once"

@@ -57,11 +57,12 @@ func OpenDirectory(fs disk.FS, c *config.Config, now func() time.Time, logger *s
 }
 
 // MembersChanged has the Healer record the members and their addresses again. It does not block.
-func (d *Directory) MembersChanged() { d.wakeHealer() }
+func (d *Directory) MembersChanged() { signal(d.wake) }
 
-func (d *Directory) wakeHealer() {
+// signal wakes the receiver of a channel of capacity 1, unless a signal is waiting already.
+func signal(c chan<- struct{}) {
 	select {
-	case d.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -125,19 +126,20 @@ func (d *Directory) Replace(ctx context.Context, t rpc.Transport, seeds func() [
 		return fmt.Errorf("%w, because %s has no valid host id", errUnhealable, d.record.path())
 	}
 	var warned time.Time
+	var reason string
+	others := survey{transport: t, self: vnodes.HostID(id)}
 	for {
-		err := survey(ctx, t, vnodes.HostID(id), slices.Concat(r.Peers, seeds()), false)
+		err := others.ask(ctx, slices.Concat(r.Peers, seeds()))
 		if err == nil {
 			return d.setAside()
 		}
 		if !errors.Is(err, errNotYet) {
 			return fmt.Errorf("%w, because %w; no file was deleted", errUnhealable, err)
 		}
-		if time.Since(warned) >= repeatWarning {
-			warned = time.Now()
+		if time.Since(warned) >= repeatWarning || err.Error() != reason {
+			warned, reason = time.Now(), err.Error()
 			d.logger.Warn("the store is damaged, and the node will replace itself as soon as that is safe", "why", err,
-				"if_this_lasts", "move the data directory away, and start with --replace and this node's address; "+
-					"that gives up the writes which only damaged nodes have")
+				"if_this_lasts", "see \"Two damaged replicas\" in the manual's page on disk failures")
 		}
 		if stopped := clock.Sleep(ctx, surveyPause); stopped != nil {
 			return errors.Join(err, stopped)

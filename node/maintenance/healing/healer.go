@@ -59,6 +59,7 @@ type Healer struct {
 	found        metrics.Counter
 	unhealed     atomic.Pointer[unhealed]
 	retry        time.Duration // only step uses it
+	others       survey        // likewise
 }
 
 // unhealed is the damage that is still in place.
@@ -70,7 +71,8 @@ type unhealed struct {
 
 // New returns a Healer, and registers its metrics.
 func New(o Options) *Healer {
-	h := &Healer{Options: o}
+	h := &Healer{Options: o, others: survey{transport: o.Transport, self: o.Self, running: true}}
+	h.verification.wake = make(chan struct{}, 1)
 	h.unhealed.Store(&unhealed{})
 	h.scrubber.init(&h.Options)
 	h.found = o.Metrics.Counter("nodedb_damage_files_total", "Damaged SSTables and blob files that this process has found.")
@@ -88,6 +90,7 @@ func (h *Healer) Start(jobs *background.Runner) {
 	_ = h.recordMembers() // the job tries again, and reports a failure
 	jobs.Start(background.Job{Name: "healing", AtStart: true, Wake: h.Store.Suspected(), Step: h.step})
 	jobs.Start(background.Job{Name: "scheduled_scrub", AtStart: true, Step: h.scrubber.step})
+	jobs.Start(background.Job{Name: "scrub_for_replacement", AtStart: true, Wake: h.verification.wake, Step: h.verify})
 }
 
 // recordMembers keeps the record up to date.
@@ -130,12 +133,6 @@ func (h *Healer) step(ctx context.Context, run *background.Run) error {
 
 // examine returns the damage of the suspected files, and reports what is new.
 func (h *Healer) examine(ctx context.Context) ([]storage.Damage, error) {
-	verifies := h.verification.wanted.Load()
-	if verifies {
-		if err := h.Store.SuspectSystemFiles(); err != nil {
-			return nil, err
-		}
-	}
 	damage, err := h.Store.Examine(ctx)
 	if err != nil {
 		return nil, err
@@ -151,17 +148,13 @@ func (h *Healer) examine(ctx context.Context) ([]storage.Damage, error) {
 	if h.setUnhealed(damage, before.why); isNew {
 		h.Found()
 	}
-	if verifies {
-		h.verification.ended.Store(new(time.Now()))
-		h.verification.wanted.Store(false)
-	}
 	return damage, nil
 }
 
 func (h *Healer) setUnhealed(damage []storage.Damage, why string) {
 	var u unhealed
 	for _, d := range damage {
-		u = unhealed{files: append(u.files, d.File), why: why, unreadable: u.unreadable || d.System || len(d.Spans) > 0}
+		u = unhealed{files: append(u.files, d.File), why: why, unreadable: u.unreadable || isUnreadable(d)}
 	}
 	h.unhealed.Store(&u)
 }
@@ -214,7 +207,7 @@ func (h *Healer) escalate(ctx context.Context, damage []storage.Damage) (why err
 		if err := mayReplace(st, h.Self, h.faultOf); err != nil {
 			return err
 		}
-		return survey(ctx, h.Transport, h.Self, h.Dir.record.get().Peers, true)
+		return h.others.ask(ctx, h.Dir.record.get().Peers)
 	})
 	for _, d := range damage {
 		refusal := mayCutOut(st, h.Self, d)
