@@ -228,7 +228,8 @@ func TestACutDoesNotWaitForCompactionsThatFailOnFurtherDamage(t *testing.T) {
 		fs := disk.Crashable()
 		e := layered(t, fs)
 		for i := range 12 { // enough for a compaction of level 0
-			check(t, errors.Join(e.PutSystem(Pair{Key: TableEntry(testTable, "vote"), Value: []byte{byte(i)}}), e.db.Flush()))
+			apply(t, e, insert(testTable+1, "k", "c", int64(i+1), "v"))
+			check(t, e.db.Flush())
 		}
 		check(t, disk.FlipBit(fs, largestFile(e), 0.5))
 		damage := scrubbed(t, e)
@@ -237,10 +238,8 @@ func TestACutDoesNotWaitForCompactionsThatFailOnFurtherDamage(t *testing.T) {
 		e = openTest(t, fs, healing)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := e.CutOutDamage(ctx, damage); err != nil && !errors.Is(err, errStarved) {
-			t.Error(err)
-		} else {
-			t.Log(err)
+		if err := e.CutOutDamage(ctx, damage); !errors.Is(err, errStarved) {
+			t.Errorf("the cut ends with %v", err)
 		}
 		check(t, e.Close())
 	})
