@@ -117,6 +117,7 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.tablespaces(c)
 	d.damage(c)
 	d.restores(c.Catalog)
+	d.frozenDefaults(c.Catalog)
 	d.datacenters(c)
 	d.transitions(c)
 	d.Exposures = Exposures(c.Ring, c.Catalog, c.Voters)

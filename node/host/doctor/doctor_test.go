@@ -21,13 +21,14 @@ type patient struct {
 	nodes       []vnodes.Node
 	replication vnodes.Replication
 	comment     string
+	day         string // the default of a date column
 	statuses    []vnodes.Datacenter
 	alter       *schema.Change // of the table
 }
 
 // diagnose has something befall three healthy nodes.
 func diagnose(befall func(*patient)) Diagnosis {
-	p := patient{Cluster: Cluster{Self: &Vitals{}}, replication: vnodes.Replication{Factor: 2}}
+	p := patient{Cluster: Cluster{Self: &Vitals{}}, replication: vnodes.Replication{Factor: 2}, day: "'1970-01-01'"}
 	for i := range 3 {
 		n := vnodes.Node{ID: vnodes.HostID{byte(i + 1)}, State: vnodes.StateNormal, Weight: 1, Tokens: []vnodes.Token{vnodes.Token(i-1) * 6e18}}
 		p.nodes = append(p.nodes, n)
@@ -41,13 +42,14 @@ func diagnose(befall func(*patient)) Diagnosis {
 	for i, change := range []*schema.Change{
 		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "1"}},
 		{Op: schema.CreateTable, Keyspace: "k", Name: "t", ID: [16]byte{1}, Options: map[string]string{"tablespace": "cold", "comment": p.comment},
-			Columns: []schema.ColumnDef{{Name: "k", Type: "int", Kind: schema.PartitionKey}}},
+			Columns: []schema.ColumnDef{{Name: "k", Type: "int", Kind: schema.PartitionKey}, {Name: "day", Type: "date", Kind: schema.Regular}}},
 	} {
 		var err error
 		if p.Catalog, _, err = p.Catalog.Apply(change, uint64(i+1)); err != nil {
 			panic(err)
 		}
 	}
+	p.Catalog.Keyspaces["k"].Tables.Get("t").Regulars[0].Default = p.day
 	p.Catalog.Keyspaces["k"].Replication = p.replication
 	if p.alter != nil {
 		p.alter.Op, p.alter.Keyspace, p.alter.Name = schema.AlterTable, "k", "t"
@@ -129,6 +131,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"tablespace-disk":    func(p *patient) { p.Vitals.Tablespaces[0].Total = 100 },
 		"tablespace-move":    func(p *patient) { p.Vitals.Tablespaces[0].Error = "permission denied" },
 		"restore":            func(p *patient) { p.comment = schema.RestoringComment + "k.t" },
+		"frozen-default":     func(p *patient) { p.day = "'2026-12-01'" },
 		"too-few-nodes":      func(p *patient) { p.replication.Factor = 5 },
 		"one-copy":           func(p *patient) { p.replication.Factor = 1 },
 		"racks":              func(p *patient) { p.nodes[0].Rack = "other" },

@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -32,10 +33,19 @@ func isConstant(e *syntax.Expr) bool {
 	case syntax.Number, syntax.String, syntax.Null:
 		return true
 	case syntax.Cast, syntax.Call:
-		allowed := e.Kind == syntax.Cast || slices.Contains(immutable, e.Text)
+		allowed := e.Kind == syntax.Cast && !e.Args[0].Has(isRelativeText) || slices.Contains(immutable, e.Text)
 		return allowed && !slices.ContainsFunc(e.Args, func(arg *syntax.Expr) bool { return !isConstant(arg) })
 	}
 	return false
+}
+
+// isRelativeText reports whether an expression is a text such as 'now'::text. A cast of it reads the clock for each row.
+// As in PostgreSQL, an untyped 'now' is read only once.
+func isRelativeText(e *syntax.Expr) bool {
+	isText := e.Kind == syntax.Cast && storedAs(e.Text) == "text" || e.Kind == syntax.Call && e.Text != "ARRAY"
+	return isText && slices.ContainsFunc(e.Args, func(arg *syntax.Expr) bool {
+		return arg.Kind == syntax.String && datetime.IsRelative(arg.Text)
+	})
 }
 
 // defaultTerm returns the default of a column of a table, which may not exist yet, as a CQL term, or "" for NULL.
