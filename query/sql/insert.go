@@ -239,10 +239,11 @@ func (b *writeBinder) conflict() {
 	for _, f := range b.withGenerated(b.target.fields) { // a name without a table means the existing row
 		fields = append(fields, field{Expr: substitute(f.Expr, from, to), table: "excluded", name: f.name, hidden: true})
 	}
+	proposed := operators.Node(b.w.Input)
 	if b.w.Unique && len(b.st.Values) != 1 {
 		target = b.termsOf(b.w.Arbiters[0])
 		for i, term := range target {
-			b.input, target[i] = b.computed(b.input, substitute(term, from, to))
+			proposed, target[i] = b.computed(proposed, substitute(term, from, to))
 		}
 	}
 	k := b.newBlock(relation{b.input, fields}, b.with)
@@ -255,7 +256,7 @@ func (b *writeBinder) conflict() {
 	}
 	if len(b.st.Values) != 1 {
 		count := &eval.Call{Name: "count", Args: []*eval.Expr{eval.Integer(1)}, As: b.column("count", bigint)}
-		groups := distinct(b.w.Input, target...)
+		groups := distinct(proposed, target...)
 		groups.Calls = []*eval.Call{count}
 		b.w.Repeated = filter(groups, eval.Compare(">", count.As, eval.Integer(1)))
 		for _, value := range target { // nulls never conflict
