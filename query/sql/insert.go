@@ -20,9 +20,12 @@ func (b *writeBinder) insert() {
 	}
 	for _, c := range b.t.Columns {
 		if !slices.Contains(s.Columns, c) && (c.Default != "" || b.st.Table.Columns == nil && b.st.Query == nil && c.Kind < schema.Static) {
-			var value *eval.Expr
-			b.input, value = b.computed(b.input, b.defaultOf(c))
-			s.Columns, s.Values = append(s.Columns, c), append(s.Values, value)
+			s.Columns, s.Values = append(s.Columns, c), append(s.Values, b.defaultOf(c))
+		}
+	}
+	for _, c := range slices.Concat(b.t.Declared(), s.Columns) { // side effects happen in the declared order
+		if i := slices.Index(s.Columns, c); i >= 0 {
+			b.input, s.Values[i] = b.computed(b.input, s.Values[i])
 		}
 	}
 	b.at = b.st.Table.At
@@ -121,6 +124,10 @@ func (b *writeBinder) insertValues(s *RowStatement) {
 				b.checkGiven(s.Columns[i])
 			}
 			values[i] = k.assigned(e, s.Columns[i])
+		}
+		if len(b.st.Values) == 1 && eval.AnyEffects(values...) { // currval sees the default of an earlier column
+			b.input, s.Values = k.node, values
+			return
 		}
 		if k.node != one { // it has a subquery
 			p := &operators.Project{Input: k.node, Exprs: values}

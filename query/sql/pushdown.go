@@ -122,8 +122,16 @@ func (b *binder) push(n operators.Node, where []*eval.Expr) operators.Node {
 	var down []*eval.Expr
 	switch n := n.(type) {
 	case *Scan:
-		n.Where = where
-		return n
+		var effects []*eval.Expr // a scan would evaluate them for whole pages
+		n.Where = nil
+		for _, e := range where {
+			if eval.AnyEffects(e) {
+				effects = append(effects, e)
+			} else {
+				n.Where = append(n.Where, e)
+			}
+		}
+		return filter(n, effects...)
 	case *operators.Filter:
 		return b.push(n.Input, slices.Concat(n.Where, where))
 	case *operators.Join:

@@ -84,6 +84,7 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 	lift.order(order)
 	lift.list(per)
 	r := b.project(relation{k.node, items})
+	list := r.node.(*operators.Project)
 	for i, o := range order {
 		if at := slices.IndexFunc(items, func(f field) bool { return f.Equal(o.By) }); at >= 0 {
 			order[i].By = r.fields[at].Expr
@@ -97,8 +98,29 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 	if sel.Distinct {
 		r.node = distinct(r.node, r.exprs()...)
 	}
+	keys := eval.ColumnsOf(eval.KeysOf(order)...)
 	r.node = b.ordered(r.node, q, order, per, s)
+	if order != nil && per == nil && !sel.Distinct {
+		r.node = postponeEffects(list, r.node, keys)
+	}
 	return r
+}
+
+// postponeEffects moves the side effects of a select list above its sorted and limited rows, except for the sort keys.
+func postponeEffects(list *operators.Project, sorted operators.Node, keys eval.Set) operators.Node {
+	all, late := *list, &operators.Project{Input: sorted}
+	list.Exprs, list.As = nil, nil
+	for i, e := range all.Exprs {
+		to := list
+		if eval.AnyEffects(e) && !keys.Has(all.As[i]) {
+			to = late
+		}
+		to.Exprs, to.As = append(to.Exprs, e), append(to.As, all.As[i])
+	}
+	if late.Exprs == nil {
+		return sorted
+	}
+	return late
 }
 
 // ordered adds ORDER BY, DISTINCT ON (per), OFFSET and LIMIT.

@@ -103,7 +103,7 @@ func (q sequence) note(x *eval.Run, n int64) int64 {
 
 // noted has the session remember the numbers that a column's default takes.
 func (q sequence) noted(number *eval.Expr) *eval.Expr {
-	return eval.Custom("default", number.Type, number, func(x *eval.Run, v []byte) []byte {
+	return eval.Custom("nextval", number.Type, number, func(x *eval.Run, v []byte) []byte {
 		q.note(x, types.Integer(v))
 		return v
 	})

@@ -34,6 +34,7 @@ const (
 type Bound struct {
 	Plan   *plan.Plan
 	Values [][]byte
+	Unset  []bool   // only for Check: nil, or for each value whether it is left out
 	NewKey [][]byte // the primary key that RowChange gives the row; nil: it stays
 }
 
@@ -99,7 +100,7 @@ func (w *RowWriter) build(dst []coordinator.Write, b Bound) ([]coordinator.Write
 	r, write := &w.builder, b.Plan.Body.(*plan.Write)
 	defer r.closeMemory()
 	r.plan, r.warnings = b.Plan, nil
-	err := r.bind(b.Plan, b.Values, nil, nil)
+	err := r.bind(b.Plan, b.Values, b.Unset, nil)
 	if err == nil {
 		err = checkWriteLevel(write, w.params.Level)
 	}

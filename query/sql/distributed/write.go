@@ -141,7 +141,8 @@ func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows) (count int
 			s, b = w.Change, rows.pick(b).Batch
 			checkSame(x, w, b)
 		}
-		x.Evaluate(s.Values, b, func(values []*eval.Vector) {
+		checked, unset := withoutEffects(s.Values)
+		x.Evaluate(checked, b, func(values []*eval.Vector) {
 			for i := 0; i < b.N && s.Plan != nil; i++ {
 				row := valuesAt(values, i)
 				if w.Blind != nil {
@@ -149,11 +150,25 @@ func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows) (count int
 				} else if w.Kind == "DELETE" && w.Statics != nil && row[len(w.Table.PartitionKey)] == nil {
 					continue // static values without a row
 				}
-				eval.Check(unplaced(q.writer.Check(exec.Bound{Plan: s.Plan, Values: row})))
+				eval.Check(unplaced(q.writer.Check(exec.Bound{Plan: s.Plan, Values: row, Unset: unset})))
 			}
 		})
 	}
 	return count
+}
+
+// withoutEffects leaves the values unset that have side effects. They are evaluated only when their row is written.
+func withoutEffects(values []*eval.Expr) (rest []*eval.Expr, unset []bool) {
+	if !eval.AnyEffects(values...) {
+		return values, nil
+	}
+	rest, unset = slices.Clone(values), make([]bool, len(values))
+	for i, e := range values {
+		if eval.AnyEffects(e) {
+			rest[i], unset[i] = eval.Constant(e.Type, nil), true
+		}
+	}
+	return rest, unset
 }
 
 func checkSame(x *eval.Run, w *sql.Write, b *eval.Batch) {

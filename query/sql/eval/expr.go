@@ -46,6 +46,7 @@ type Expr struct {
 	columns  Set
 	terms    int
 	volatile bool
+	effects  bool
 }
 
 // Declared is what a column or a cast declares of a text. It is zero for any other.
@@ -81,10 +82,12 @@ func Form(op string, t *types.Type, args ...*Expr) *Expr { return call(op, t, ni
 
 func call(op string, t *types.Type, k kernel, args ...*Expr) *Expr {
 	e := &Expr{Op: op, Type: t, Args: args, kernel: k, columns: ColumnsOf(args...)}
-	e.volatile = op == OpRandom || op == OpClock || op == opRandomUUID || HasEffects(op)
+	e.effects = HasEffects(op)
+	e.volatile = op == OpRandom || op == OpClock || op == opRandomUUID || e.effects
 	for _, a := range args {
 		e.terms += a.terms + 1
 		e.volatile = e.volatile || a.volatile
+		e.effects = e.effects || a.effects
 	}
 	if op == opLet {
 		e.hideVariable()
@@ -123,6 +126,11 @@ func (e *Expr) Fixed() bool { return e.columns == nil && !e.volatile }
 
 // Volatile reports whether each evaluation may give another value.
 func (e *Expr) Volatile() bool { return e.volatile }
+
+// AnyEffects reports whether one of some expressions calls a function for which HasEffects holds.
+func AnyEffects(list ...*Expr) bool {
+	return slices.ContainsFunc(list, func(e *Expr) bool { return e.effects })
+}
 
 // Equal reports whether two expressions are written alike.
 func (e *Expr) Equal(o *Expr) bool {

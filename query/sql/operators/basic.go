@@ -28,7 +28,8 @@ func (f *Filter) Shape() Shape {
 
 // Rows implements Node.
 func (f *Filter) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
-	RowsOf(x, f.Input, below(f, need))(func(b *eval.Batch) bool { return yield(x.Where(f.Where, b, need)) })
+	rows := inStepsFor(x, f.Where, RowsOf(x, f.Input, below(f, need)))
+	rows(func(b *eval.Batch) bool { return yield(x.Where(f.Where, b, need)) })
 }
 
 // Project adds a column for each expression.
@@ -65,7 +66,7 @@ func (p *Project) below(need eval.Set) eval.Set {
 
 // Rows implements Node.
 func (p *Project) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
-	RowsOf(x, p.Input, p.below(need))(func(b *eval.Batch) bool {
+	inStepsFor(x, p.Exprs, RowsOf(x, p.Input, p.below(need)))(func(b *eval.Batch) bool {
 		out := b.Only(need)
 		x.ReserveSlots(len(p.Exprs), b.N)
 		for i, e := range p.Exprs {
@@ -121,7 +122,7 @@ func (s *Shared) Shape() Shape {
 // Rows implements Node.
 func (s *Shared) Rows(x *eval.Run, _ eval.Set, yield func(*eval.Batch) bool) {
 	if stateOf(x).kept[s] == nil {
-		stateOf(x).kept[s] = collect(x, RowsOf(x, s.Input, s.Columns))
+		stateOf(x).kept[s] = collect(x, rebatched(x, RowsOf(x, s.Input, s.Columns)))
 	}
 	stateOf(x).kept[s].rows(yield)
 }
@@ -208,8 +209,12 @@ func (v *Values) Shape() Shape { return Shape{Name: "Values", Makes: eval.Column
 
 // Rows implements Node.
 func (v *Values) Rows(x *eval.Run, _ eval.Set, yield func(*eval.Batch) bool) {
+	step := eval.BatchRows
+	if slices.ContainsFunc(v.List, func(row []*eval.Expr) bool { return eval.AnyEffects(row...) }) {
+		step = 1 // see inStepsFor
+	}
 	for rest := v.List; len(rest) > 0; {
-		b := &eval.Batch{N: min(len(rest), eval.BatchRows)}
+		b := &eval.Batch{N: min(len(rest), step)}
 		for c, column := range v.Columns {
 			values := eval.NewVector(column.Type, b.N)
 			for i, row := range rest[:b.N] {
