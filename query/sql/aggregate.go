@@ -200,6 +200,7 @@ func (k *block) positional(name string, e *syntax.Expr) *eval.Call {
 			"OVER requires an aggregate, or a window function without FILTER or ORDER BY; "+
 				"this call of %s is neither", name)
 	}
+	var declared eval.Declared
 	switch takes(name, len(args), counts[0], counts[1]); name {
 	case "percent_rank", "cume_dist":
 		t = double
@@ -209,13 +210,14 @@ func (k *block) positional(name string, e *syntax.Expr) *eval.Call {
 		}
 	case "lag", "lead":
 		args = append(args, []*eval.Expr{nil, eval.Integer(1), eval.Constant(args[0].Type, nil)}[len(args):]...)
-		t = k.common(args[0], args[2])
+		t, declared = k.common(args[0], args[2]), args[0].Declared
 		k.overload(name, [][]*types.Type{{t, bigint, t}}, args)
 	case "first_value", "last_value", "nth_value":
 		k.overload(name, [][]*types.Type{{nil}, {nil, bigint}}, args)
-		t = args[0].Type
+		t, declared = args[0].Type, args[0].Declared
 	}
 	as := k.column(name, t)
+	as.Declared = declared
 	as.Reported = k.typeToReport(name, t, args)
 	return &eval.Call{Name: name, Args: args, As: as}
 }

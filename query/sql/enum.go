@@ -16,9 +16,9 @@ import (
 // The value of an enum is its label, a text. Expr.Declared says which enum it is of, and whatever orders it goes by its rank.
 // An array of an enum is an array of texts with the same Declared.
 
-func declaredOf(c *schema.Column) (d eval.Declared) {
+func declaredOf(t *schema.Table, c *schema.Column) (d eval.Declared) {
 	if e := c.Enum(); e != nil {
-		d.Enum = &eval.Enum{Name: e.Name, Labels: e.Labels}
+		d.Enum = &eval.Enum{Keyspace: cmp.Or(e.Keyspace, t.Keyspace), Name: e.Name, Labels: e.Labels}
 	} else if _, modifiers, _ := c.TypeName(); isCharacter(c) {
 		d.Width = append(modifiers, 1)[0]
 	}
@@ -164,7 +164,7 @@ func (b *binder) enumCast(e *syntax.Expr, x *eval.Expr) *eval.Expr {
 		return nil
 	}
 	b.plan.Qualified = false
-	of, t := &eval.Enum{Name: found.Name, Labels: found.Labels}, text
+	of, t := &eval.Enum{Keyspace: found.Keyspace, Name: found.Name, Labels: found.Labels}, text
 	if array {
 		t = eval.Texts
 	}

@@ -66,7 +66,7 @@ func BindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 	var r relation
 	for _, c := range f.columns {
 		e := b.column(c.Name, ColumnType(c))
-		e.Declared, r.fields = declaredOf(c), append(r.fields, field{Expr: e, name: c.Name})
+		e.Declared, r.fields = declaredOf(t, c), append(r.fields, field{Expr: e, name: c.Name})
 	}
 	f.value = b.bindStored(t, text, b.withArrays(r, t).fields)
 	if as != nil && !b.loose[f.value] && !Assignable(f.value.Type, ColumnType(as)) {

@@ -80,7 +80,7 @@ func (b *binder) table(f *syntax.From) relation {
 	for i, c := range columns {
 		e := b.column(c.Name, scan.TypeOf(c))
 		if declared, ok := scan.Table.Column(c.Name); ok {
-			e.Declared = declaredOf(declared)
+			e.Declared = declaredOf(scan.Table, declared)
 		}
 		scan.Selectors, r.fields = append(scan.Selectors, columnSelector(e, c.Name)), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
 		r.fields[i].generated = i >= len(all.Columns)

@@ -26,6 +26,9 @@ func (k *block) subquery(e *syntax.Expr) *eval.Expr {
 	if k.at = e.At; a.Test != operators.Exists {
 		both := k.comparable(left[0], r.only())
 		a.Left, a.Value = both[0], both[1]
+		if of := cmp.Or(left[0].Enum, r.only().Enum); of != nil && a.Test != "=" && a.Test != "<>" {
+			a.Left, a.Value = rankOf(withEnum(a.Left, of)), rankOf(withEnum(a.Value, of))
+		}
 	}
 	return k.ask(a, boolean)
 }

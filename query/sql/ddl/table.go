@@ -253,6 +253,9 @@ func (s *script) columnsOfQuery(k *schema.Keyspace) (columns []*schema.Column, e
 		if err != nil {
 			return nil, err
 		}
+		if inDatabase(k) {
+			keepDeclaredType(k, c, p.Body.(*sql.Statement), i)
+		}
 		columns = append(columns, c)
 	}
 	return columns, nil

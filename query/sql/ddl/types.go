@@ -182,3 +182,17 @@ func (s *script) columnFor(k *schema.Keyspace, name string, t *types.Type) (*sch
 	}
 	return &schema.Column{Name: name, Kind: schema.Regular, Type: eval.Stored(t)}, nil
 }
+
+// keepDeclaredType gives a new column of a keyspace the enum, length or precision of the query's column that fills it.
+func keepDeclaredType(k *schema.Keyspace, c *schema.Column, query *sql.Statement, i int) {
+	if of := query.Columns[i].Enum; of != nil {
+		c.SQLType = enumType(&schema.Enum{Keyspace: of.Keyspace, Name: of.Name, Labels: of.Labels}, k.Name)
+		if !c.Type.IsText() {
+			c.SQLType += "[]"
+		}
+	} else if origins := query.Origins(); origins != nil {
+		if from := origins[i].Column; from != nil && from.HasLimit() && !from.IsEnum() && from.Type.Equal(c.Type) {
+			c.SQLType = from.SQLType
+		}
+	}
+}

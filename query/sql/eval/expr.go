@@ -57,8 +57,9 @@ type Declared struct {
 
 // Enum is an enum type.
 type Enum struct {
-	Name   string
-	Labels []string
+	Keyspace string
+	Name     string
+	Labels   []string
 }
 
 // kernel fills out, which has zero values.
