@@ -6,13 +6,15 @@ import (
 	"net/http"
 
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // maxStateBody bounds an api.TableState.
-const maxStateBody = 4 << 10
+const maxStateBody = 1 << 20
 
 // restoreState sets what a restored table has beside its rows and its definition. Repeating it does no harm.
 func (a *API) restoreState(r *http.Request) (httpapi.Health, error) {
@@ -32,8 +34,17 @@ func (a *API) restoreState(r *http.Request) (httpapi.Health, error) {
 			return wellDone, err
 		}
 	}
-	if state.AdvanceSequences {
-		return wellDone, a.Executor().AdvanceSequences(r.Context(), t)
+	if !state.AdvanceSequences {
+		return wellDone, nil
 	}
-	return wellDone, nil
+	for _, q := range state.Sequences {
+		original := exec.SequenceKey{Storage: row.StorageID(q.Storage), Column: q.ColumnID}
+		copy(original.Table[:], q.TableID)
+		if c, ok := t.Column(q.Column); ok {
+			if err := a.Executor().InheritSequence(r.Context(), t, c, original); err != nil {
+				return wellDone, err
+			}
+		}
+	}
+	return wellDone, a.Executor().AdvanceSequences(r.Context(), t)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -45,7 +46,7 @@ func (r *restoring) restoreState(ctx context.Context) error {
 		if !slices.ContainsFunc(numbered.Columns, func(c *schema.Column) bool { return isNumbered(numbered, c) }) {
 			continue
 		}
-		switch err := r.setState(ctx, to, api.TableState{AdvanceSequences: true}); {
+		switch err := r.setState(ctx, to, api.TableState{AdvanceSequences: true, Sequences: sequencesOf(from)}); {
 		case err == nil, lacksRoute(err) && to.incomplete: // a new table's sequences begin above its rows
 		case lacksRoute(err):
 			r.missing = append(r.missing, fmt.Sprintf("the advance of the sequences of %s past the restored rows: "+
@@ -68,6 +69,19 @@ func (p *restorePlan) withCutoffs(c *schema.Catalog) *schema.Catalog {
 		}
 	}
 	return c
+}
+
+// sequencesOf locates the positions of a table's serial and identity columns. A restored table has other ids.
+func sequencesOf(t *schema.Table) (list []api.OriginalSequence) {
+	for _, c := range t.Columns {
+		if _, ok := plan.SequenceOf(c); ok {
+			key := exec.SequenceKeyOf(t, c)
+			list = append(list, api.OriginalSequence{
+				Column: c.Name, TableID: key.Table[:], Storage: uint64(key.Storage), ColumnID: key.Column,
+			})
+		}
+	}
+	return list
 }
 
 func isNumbered(t *schema.Table, c *schema.Column) bool {

@@ -142,3 +142,20 @@ func TestMergeDoesNotAdviseTurningSequencesBack(t *testing.T) {
 		t.Errorf("%d rows are hidden: %q", s.Hidden, advice)
 	}
 }
+
+func TestRestoreKeepsThePositionsOfSerialColumns(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec("CREATE SCHEMA app", "CREATE TABLE app.t (id bigserial PRIMARY KEY, gone int, n bigserial, v int)",
+		"ALTER TABLE app.t DROP gone", "SELECT setval('app.t_id_seq', 500), setval('app.t_n_seq', 700)")
+	c.mustCommand("backup", place)
+	c.exec("DROP SCHEMA app CASCADE")
+	c.mustCommand("restore", place)
+	c.mustCommand("restore", "--as", "other", place)
+	for _, table := range []string{"app.t", "other.t"} {
+		c.exec("INSERT INTO " + table + " (v) VALUES (1)")
+		if id, n := c.number("SELECT id FROM "+table), c.number("SELECT n FROM "+table); id != 501 || n != 701 {
+			t.Errorf("%s goes on with %d and %d", table, id, n)
+		}
+	}
+}

@@ -27,4 +27,14 @@ type TableState struct {
 	OldestWindow *int64 `json:"oldest_window,omitempty"`
 	// AdvanceSequences has the serial and identity columns go on above their largest values.
 	AdvanceSequences bool `json:"advance_sequences,omitempty"`
+	// Sequences has, with AdvanceSequences, those columns also go on where their originals were.
+	Sequences []OriginalSequence `json:"sequences,omitempty"`
+}
+
+// OriginalSequence locates the position that a column's sequence has in the restored table nodedb_sequences.
+type OriginalSequence struct {
+	Column   string `json:"column"`
+	TableID  []byte `json:"table_id"`
+	Storage  uint64 `json:"storage"`
+	ColumnID string `json:"column_id"`
 }

@@ -1,7 +1,6 @@
 package exec
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -60,6 +59,7 @@ type block struct {
 	reserved  time.Time
 	source    uint64   // the epoch that the table with the sequence's row had at the reservation
 	table     [16]byte // the id that the stored table had then
+	lasts     bool     // the reservation holds after COMMIT has changed that id
 }
 
 func newSequences(x *Executor) *sequences {
@@ -136,7 +136,7 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 func (s *sequences) holds(b *block, t *schema.Table, c *schema.Column) bool {
 	home := s.homeOf(t, c)
 	// The copy that a transaction has truncated has an id of its own until COMMIT.
-	return home != nil && b.source == home.Epoch && b.table == s.x.current(t).ID
+	return home != nil && b.source == home.Epoch && (b.lasts || b.table == s.x.current(t).ID)
 }
 
 func (s *sequences) refill(b *block, t *schema.Table, c *schema.Column) error {
@@ -150,6 +150,7 @@ func (s *sequences) refill(b *block, t *schema.Table, c *schema.Column) error {
 	ctx, cancel := context.WithTimeout(context.Background(), reserveTimeout)
 	defer cancel()
 	var first, end int64
+	lasts := s.hasStagedRows()
 	home, err := s.swap(ctx, t, c, func(next *int64) (_ int64, err error) {
 		if next != nil {
 			first = *next
@@ -166,6 +167,7 @@ func (s *sequences) refill(b *block, t *schema.Table, c *schema.Column) error {
 	})
 	if err == nil {
 		b.next, b.end, b.step, b.reserved, b.source, b.table = first, end, numbers.Increment, time.Now(), home.Epoch, s.x.current(t).ID
+		b.lasts = lasts
 	}
 	return err
 }
@@ -180,12 +182,34 @@ func (s *sequences) homeOf(t *schema.Table, c *schema.Column) (home *schema.Tabl
 	return home
 }
 
-// rowOf returns the key of a sequence's row.
-func rowOf(t *schema.Table, c *schema.Column) (id, column []byte) {
+// SequenceKey locates the position of a sequence in the table that has its row.
+type SequenceKey struct {
+	Table   [16]byte
+	Storage row.StorageID
+	Column  string
+}
+
+// SequenceKeyOf returns the key of a sequence.
+func SequenceKeyOf(t *schema.Table, c *schema.Column) SequenceKey {
 	if c == nil {
-		return make([]byte, len(t.ID)), []byte(columnKey(c))
+		return SequenceKey{Storage: t.Storage, Column: columnKey(c)}
 	}
-	return t.ID[:], []byte(columnKey(c))
+	return SequenceKey{Table: t.ID, Storage: t.Storage, Column: columnKey(c)}
+}
+
+// staged returns the key of the row in which a transaction begins the sequence of a table that it has truncated. The key
+// depends on the storage, which the table keeps after COMMIT.
+func (k SequenceKey) staged() SequenceKey {
+	k.Column += fmt.Sprint(" of storage ", uint64(k.Storage))
+	return k
+}
+
+// stagedRowsSince is the cluster version from which all nodes go on from the row of SequenceKey.staged.
+const stagedRowsSince = 17
+
+func (s *sequences) hasStagedRows() bool {
+	node, ok := s.x.cluster.(interface{ ProtocolVersion() byte })
+	return ok && node.ProtocolVersion() >= stagedRowsSince
 }
 
 // run runs a statement, and returns the values of its first row. It has none if there is no row.
@@ -227,23 +251,52 @@ type sequenceState struct {
 	id, column []byte
 	stored     [][]byte // next and restart_after
 	next       *int64   // nil: it has not begun, or begins anew
+	inherited  bool     // next is that of the staged row
 }
 
 // read returns the row that a sequence goes on from.
-func (s *sequences) read(ctx context.Context, home, t *schema.Table, c *schema.Column) (r sequenceState, err error) {
-	for r.id, r.column = rowOf(t, c); ; {
-		r.stored, err = s.run(ctx, home.Keyspace, build.Select(build.NameOf(home), sequenceRow, "next", "restart_after"), r.id, r.column)
-		r.stored = append(r.stored, nil, nil)
-		if next, restart := r.stored[0], r.stored[1]; next != nil && (restart == nil || bytes.Equal(restart, storageValue(t))) {
-			r.next = new(types.Int64(next))
-		}
-		// A transaction may be rolled back, so the copy that it has truncated must not start the original's sequence anew.
-		staged, _ := rowOf(s.x.current(t), c)
-		if err != nil || r.next != nil || bytes.Equal(r.id, staged) {
-			return r, err
-		}
-		r.id = staged
+func (s *sequences) read(ctx context.Context, home, t *schema.Table, c *schema.Column) (sequenceState, error) {
+	key, stored := SequenceKeyOf(t, c), SequenceKeyOf(s.x.current(t), c)
+	if key == stored {
+		return s.readCommitted(ctx, home, key)
 	}
+	if r, err := s.readRow(ctx, home, key); err != nil || r.next != nil {
+		return r, err
+	}
+	// A transaction may be rolled back, so the copy that it has truncated must not start the original's sequence anew.
+	if s.hasStagedRows() {
+		stored = key.staged()
+	}
+	return s.readRow(ctx, home, stored)
+}
+
+// readCommitted is read for a table that no open transaction has truncated.
+func (s *sequences) readCommitted(ctx context.Context, home *schema.Table, key SequenceKey) (sequenceState, error) {
+	r, err := s.readRow(ctx, home, key)
+	if err != nil || r.next != nil {
+		return r, err
+	}
+	staged, err := s.readRow(ctx, home, key.staged())
+	r.next, r.inherited = staged.next, staged.next != nil
+	return r, err
+}
+
+func (s *sequences) readRow(ctx context.Context, home *schema.Table, key SequenceKey) (r sequenceState, err error) {
+	r.id, r.column = key.Table[:], []byte(key.Column)
+	r.stored, err = s.run(ctx, home.Keyspace, build.Select(build.NameOf(home), sequenceRow, "next", "restart_after"), r.id, r.column)
+	r.stored = append(r.stored, nil, nil)
+	if next, restart := r.stored[0], r.stored[1]; next != nil && (restart == nil || types.Int64(restart) == int64(key.Storage)) {
+		r.next = new(types.Int64(next))
+	}
+	return r, err
+}
+
+// replace writes a row unless it has changed since it was read.
+func (s *sequences) replace(ctx context.Context, home *schema.Table, r sequenceState, next int64, restart []byte) (bool, error) {
+	swap := build.Update(build.NameOf(home), sequenceRow, "next", "restart_after")
+	swap.If = build.Equal("next", "restart_after")
+	answer, err := s.run(ctx, home.Keyspace, swap, types.AppendInt64(nil, next), restart, r.id, r.column, r.stored[0], r.stored[1])
+	return err == nil && answer[0][0] == 1, err
 }
 
 // swap replaces a sequence's next number, which is nil if it has not begun. It returns the table with its row.
@@ -258,8 +311,6 @@ func (s *sequences) swap(
 	if home == nil {
 		return nil, cmp.Or(err, invalid("the sequence was dropped"))
 	}
-	swap := build.Update(build.NameOf(home), sequenceRow, "next", "restart_after")
-	swap.If = build.Equal("next", "restart_after")
 	for {
 		r, err := s.read(ctx, home, t, c)
 		if err != nil {
@@ -270,11 +321,10 @@ func (s *sequences) swap(
 			return nil, err
 		}
 		restart := r.stored[1]
-		if r.next == nil {
+		if r.next == nil || r.inherited {
 			restart = nil
 		}
-		answer, err := s.run(ctx, home.Keyspace, swap, types.AppendInt64(nil, next), restart, r.id, r.column, r.stored[0], r.stored[1])
-		if err != nil || answer[0][0] == 1 {
+		if done, err := s.replace(ctx, home, r, next, restart); err != nil || done {
 			return home, err
 		}
 	}

@@ -80,10 +80,49 @@ func (s *sequences) revoke(ctx context.Context, home *schema.Table) error {
 	return nil
 }
 
+// RaiseSequence has a column's sequence give no number below least, if the sequence has begun.
+func (x *Executor) RaiseSequence(ctx context.Context, t *schema.Table, c *schema.Column, least int64) error {
+	home := x.sequences.homeOf(t, c)
+	if home == nil {
+		return nil
+	}
+	if r, err := x.sequences.read(ctx, home, t, c); err != nil || r.next == nil {
+		return err
+	}
+	if _, err := x.sequences.raise(ctx, t, c, least); err != nil {
+		return err
+	}
+	return x.sequences.revoke(ctx, home)
+}
+
+// KeepSequences has a table's sequences go on after the table is truncated. It cancels a restart that was rolled back, and
+// adopts the position of a staged row.
+func (x *Executor) KeepSequences(ctx context.Context, t *schema.Table) error {
+	for _, c := range t.Columns {
+		home := x.sequences.homeOf(t, c)
+		for done := home == nil || !isSequence(c); !done; {
+			r, err := x.sequences.read(ctx, home, t, c)
+			if done = r.next == nil || r.stored[1] == nil && !r.inherited; err == nil && !done {
+				done, err = x.sequences.replace(ctx, home, r, *r.next, nil)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // RestartSequences has a table's sequences begin anew once the table is truncated. Until then they go on.
 func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error {
-	if _, ok := x.Catalog().Table(t.Keyspace, plan.SequencesTable); !ok {
+	catalog, committed := x.sequences.x.Catalog(), t
+	if _, ok := catalog.Table(t.Keyspace, plan.SequencesTable); !ok {
 		return nil
+	}
+	for stored := range catalog.Keyspaces[t.Keyspace].Tables.Having(schema.WithSerial) {
+		if stored.ID == t.ID { // t has another storage if its transaction has truncated it before
+			committed = stored
+		}
 	}
 	for _, c := range t.Columns {
 		if !isSequence(c) {
@@ -91,7 +130,7 @@ func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error 
 		}
 		restart := build.Update(sequencesTable, sequenceRow, "restart_after")
 		restart.IfExists = true
-		if _, err := x.sequences.run(ctx, t.Keyspace, restart, storageValue(t), t.ID[:], []byte(columnKey(c))); err != nil {
+		if _, err := x.sequences.run(ctx, t.Keyspace, restart, storageValue(committed), t.ID[:], []byte(columnKey(c))); err != nil {
 			return err
 		}
 	}
@@ -161,12 +200,31 @@ func (s *sequences) advance(ctx context.Context, t *schema.Table, c *schema.Colu
 	if err != nil {
 		return nil, err
 	}
-	return s.swap(ctx, of, column, func(next *int64) (int64, error) {
+	return s.raise(ctx, of, column, first)
+}
+
+// raise moves a sequence up to a number, and never back. It returns the table with the sequence's row.
+func (s *sequences) raise(ctx context.Context, t *schema.Table, c *schema.Column, least int64) (*schema.Table, error) {
+	return s.swap(ctx, t, c, func(next *int64) (int64, error) {
 		if next != nil {
-			return max(*next, first), nil
+			return max(*next, least), nil
 		}
-		return first, nil
+		return least, nil
 	})
+}
+
+// InheritSequence has a restored column's sequence go on where its original's was, if the keyspace has the original's
+// row. AdvanceSequences must follow.
+func (x *Executor) InheritSequence(ctx context.Context, t *schema.Table, c *schema.Column, original SequenceKey) error {
+	home := x.sequences.homeOf(t, c)
+	if home == nil || !isSequence(c) {
+		return nil
+	}
+	r, err := x.sequences.readCommitted(ctx, home, original)
+	if err == nil && r.next != nil {
+		_, err = x.sequences.raise(ctx, t, c, *r.next)
+	}
+	return err
 }
 
 // Default evaluates a column's default outside a statement. It returns nil if there is none, or if it is a sequence.

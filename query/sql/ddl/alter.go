@@ -126,6 +126,9 @@ func (s *script) alterColumn(t *schema.Table, c *schema.Column, a *syntax.Action
 	if err != nil {
 		return err
 	}
+	if a.Identity != nil { // the column may have the position of an earlier identity
+		s.addWork(func() error { return s.engine.Sequences().RaiseSequence(s.ctx, t, c, a.Identity.Start) })
+	}
 	return s.add(editPlan(t, c, schema.ColumnEdit{Default: &term}))
 }
 

@@ -106,12 +106,19 @@ func (s *script) dropSchema(name, _ string) error {
 	return s.add(p)
 }
 
-// dropKeyspace drops a keyspace with all in it, and the foreign keys that refer into it.
+// dropKeyspace drops a keyspace with all in it, and the foreign keys and defaults that refer into it.
 func (s *script) dropKeyspace(k *schema.Keyspace) error {
 	for _, t := range k.Tables.Sorted() {
 		if err := s.dropLinksTo(t, true, func(l *schema.Link) bool { return l.Child.Keyspace != k.Name }); err != nil {
 			return err
 		}
+	}
+	users := s.columnsWith(func(t *schema.Table, c *schema.Column) bool {
+		keyspace, name := plan.NamedSequenceOf(t, c)
+		return name != "" && keyspace == k.Name && t.Keyspace != k.Name
+	})
+	if err := s.dropDefaults(users); err != nil {
+		return err
 	}
 	return s.addCQL(&cql.DropKeyspace{Name: k.Name, IfExists: s.If})
 }

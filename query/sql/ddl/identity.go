@@ -60,6 +60,14 @@ func (s *script) truncate() error {
 	if linked && err == nil {
 		err = s.requireDraft()
 	}
+	s.addWork(func() (err error) {
+		for i := 0; i < len(tables) && err == nil; i++ {
+			if err = s.engine.Sequences().KeepSequences(s.ctx, tables[i]); err == nil && s.RestartIdentity {
+				err = s.engine.Sequences().RestartSequences(s.ctx, tables[i])
+			}
+		}
+		return err
+	})
 	for i := 0; i < len(tables) && err == nil; i++ {
 		err = s.truncateOne(tables[i], linked)
 	}
@@ -77,7 +85,6 @@ func (s *script) truncateOne(t *schema.Table, withChildren bool) error {
 	if !s.RestartIdentity {
 		return s.add(p)
 	}
-	s.addWork(func() error { return s.engine.Sequences().RestartSequences(s.ctx, t) })
 	err = s.add(p)
 	for _, sequence := range s.ownedSequences(t, t.Columns) { // without its row, it begins anew
 		err = cmp.Or(err, s.requireDraft(), s.addCQL(&cql.Truncate{Table: build.NameOf(sequence)}))

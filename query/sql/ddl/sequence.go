@@ -156,7 +156,7 @@ func (s *script) addMove(t *schema.Table, c *schema.Column, to int64, called boo
 func (s *script) alterIdentity(t *schema.Table, c *schema.Column, a *syntax.Action) error {
 	q, _ := plan.SequenceOf(c)
 	o, before := &a.Sequence, s.schema
-	if !o.CountsUp() || o.Owner != nil && o.Column != c.Name {
+	if !o.CountsUp() || o.Owner != nil && (o.Column != c.Name || o.Owner.Name != t.Name) {
 		return s.errorf(sqlstate.FeatureNotSupported, "the sequence of column %s belongs to it, and counts up by 1: use CREATE SEQUENCE "+
 			"and SET DEFAULT nextval(…)", c.Name)
 	}
@@ -232,15 +232,12 @@ func (s *script) dropSequence(keyspace, name string) error {
 	if c == nil {
 		users = s.usersOf(t)
 	}
-	for _, u := range users {
-		if !s.Cascade {
-			return s.errorf(dependentObjects, "the default of column %s of table %s depends on sequence %s: drop it first, or use CASCADE",
-				u.column.Name, u.table.Name, name)
-		}
-		s.remark("drop cascades to the default of column %s of table %s", u.column.Name, u.table.Name)
-		if err := s.addAll(editPlan(u.table, u.column, schema.ColumnEdit{Default: new("")})); err != nil {
-			return err
-		}
+	if len(users) > 0 && !s.Cascade {
+		return s.errorf(dependentObjects, "the default of column %s of table %s depends on sequence %s: drop it first, or use CASCADE",
+			users[0].column.Name, users[0].table.Name, name)
+	}
+	if err := s.dropDefaults(users); err != nil {
+		return err
 	}
 	if c == nil {
 		if err := s.add(dropPlan(t)); err != nil {
@@ -248,6 +245,17 @@ func (s *script) dropSequence(keyspace, name string) error {
 		}
 	}
 	return s.keepsFormulas(before)
+}
+
+// dropDefaults drops the defaults of the columns that use a sequence which is being dropped.
+func (s *script) dropDefaults(users []use) error {
+	for _, u := range users {
+		s.remark("drop cascades to the default of column %s of table %s", u.column.Name, u.table.Name)
+		if err := s.addAll(editPlan(u.table, u.column, schema.ColumnEdit{Default: new("")})); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ownedSequences returns the sequences of CREATE SEQUENCE that belong to some columns.
