@@ -2,13 +2,16 @@ package pgwire
 
 import (
 	"context"
+	"slices"
 	"strconv"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // A cursor is a portal that DECLARE has made. FETCH and MOVE work on any portal of a query, as in PostgreSQL.
@@ -50,7 +53,43 @@ func (c *conn) declare(ctx context.Context, p *portal) error {
 		return err
 	}
 	cursor.sees = c.data.Hold()
+	err := c.readAhead(ctx, cursor)
+	if err != nil {
+		c.closePortal(cmd.Name)
+	}
+	return err
+}
+
+// readAhead starts the query of a cursor WITH HOLD, so that its snapshot precedes the writes of later transactions.
+func (c *conn) readAhead(ctx context.Context, cursor *portal) error {
+	if !cursor.hold || !slices.ContainsFunc(cursor.plan.Tables, (*schema.Table).Transactional) {
+		return nil
+	}
+	if err := c.start(ctx, cursor); err != nil {
+		return err
+	}
+	cursor.params.PageSize = 1
+	res, err := c.runPage(ctx, cursor.plan, &cursor.params)
+	if err != nil {
+		return err
+	}
+	cursor.params.PageState = res.PageState
+	if err := c.retain(int64(len(res.Rows))); err != nil {
+		return err
+	}
+	cursor.retained += int64(len(res.Rows))
+	cursor.ahead = new(*res)
+	cursor.ahead.Rows = slices.Clone(res.Rows)
 	return nil
+}
+
+// nextPage returns the page that was read ahead, or runs the query for another.
+func (c *conn) nextPage(ctx context.Context, p *portal) (*query.Result, error) {
+	if res := p.ahead; res != nil {
+		p.ahead = nil
+		return res, c.server.Engine.AllowPlan(&c.session, p.plan)
+	}
+	return c.runPage(ctx, p.plan, &p.params)
 }
 
 // cursorOf returns the cursor that FETCH or MOVE names.

@@ -133,7 +133,7 @@ func (c *conn) advance(ctx context.Context, p *portal, most int64, to *portal) (
 	}
 	for n < most && !p.drained {
 		p.params.PageSize = int(min(most-n, eval.BatchRows))
-		res, err := c.runPage(ctx, p.plan, &p.params)
+		res, err := c.nextPage(ctx, p)
 		if err != nil {
 			return n, err
 		}

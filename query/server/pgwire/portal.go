@@ -23,6 +23,8 @@ type portal struct {
 
 	sees query.Savepoint // keeps the transaction's later writes from a query that has more pages
 
+	ahead *query.Result // the first page of a cursor WITH HOLD, until it is fetched
+
 	started   bool
 	position  int64 // rows that were sent or skipped
 	remaining int64 // of FETCH: rows that it has yet to send
