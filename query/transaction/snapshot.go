@@ -94,9 +94,10 @@ func (v *View) atSnapshot(ctx context.Context, r *coordinator.ReadRequest) error
 }
 
 // CheckColumn implements exec.Buffered. Adding a column writes its default to all rows, which an older snapshot lacks.
+// The snapshot also lacks the values of a column that has replaced another of the same name.
 func (v *View) CheckColumn(t *schema.Table, name string) error {
 	c, ok := t.Column(name)
-	if !ok || c.Kind < schema.Static || c.Default == "" && !c.NotNull() {
+	if !ok || c.Kind < schema.Static {
 		return nil
 	}
 	had := func(catalog *schema.Catalog) bool {
@@ -109,7 +110,11 @@ func (v *View) CheckColumn(t *schema.Table, name string) error {
 	s := &v.b.snapshot
 	s.turn.Lock()
 	defer s.turn.Unlock()
-	if s.taken != nil && s.taken.Covers(t) && !had(s.taken.View.Catalog) && had(v.b.x.Cluster().Catalog()) {
+	if s.taken == nil || !s.taken.Covers(t) || had(s.taken.View.Catalog) || !had(v.b.x.Cluster().Catalog()) {
+		return nil
+	}
+	then, _ := s.taken.View.Catalog.TableByStorage(t.Storage)
+	if old, ok := then.Column(name); ok && old.ID != c.ID || c.Default != "" || c.NotNull() {
 		return conflict("column %s was added to table %s.%s", name, t.Keyspace, t.Name)
 	}
 	return nil
