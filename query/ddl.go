@@ -6,12 +6,14 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -89,12 +91,41 @@ type ddlEngine struct {
 	engine  *Engine
 	session *Session
 	meter   *budget.Meter
+	owner   *locks.Owner // nil: the node has no locks
 }
 
 func (e *Engine) runDDL(ctx context.Context, s *Session, body *ddl.Statement, p *Params) (*Result, error) {
 	m := e.meter(ctx)
 	defer m.Reset()
-	return body.Run(ctx, ddlEngine{e, s, m}, p)
+	owner := s.Locks
+	if owner == nil {
+		if owner = e.NewOwner(0); owner != nil {
+			defer owner.Close()
+		}
+	}
+	return body.Run(ctx, ddlEngine{e, s, m, owner}, p)
+}
+
+func (d ddlEngine) TakeLocks(ctx context.Context, l ddl.Locks) error {
+	for i := 0; d.engine.draft != nil && i < len(l.Changes); i++ {
+		if err := d.engine.draft.LockFor(ctx, l.Changes[i]); err != nil {
+			return exec.WireError(err)
+		}
+	}
+	if err := lockObjects(ctx, d.owner, l.Changed, locks.Sole, lockTimeout(d.session)); err != nil {
+		return err
+	}
+	return lockObjects(ctx, d.owner, l.Used, locks.AccessShare, lockTimeout(d.session))
+}
+
+func (d ddlEngine) LocksTaken() (count int64) {
+	if d.owner != nil {
+		count = d.owner.Mark()
+	}
+	if d.engine.draft != nil {
+		count += int64(d.engine.draft.LocksTaken())
+	}
+	return count
 }
 
 func (d ddlEngine) Schema() *plan.Schema { return d.engine.schemaIn(d.meter, d.session.Settings) }
@@ -143,7 +174,7 @@ func (d ddlEngine) Draft() ddl.Draft {
 }
 
 func (d ddlEngine) Lock(ctx context.Context, t *schema.Table) error {
-	if err := d.session.defining.draft.Lock(ctx, true, t.Keyspace, t.Name); err != nil {
+	if err := d.session.defining.draft.Lock(ctx, draft.ToAlter, t.Keyspace, t.Name); err != nil {
 		return exec.WireError(err)
 	}
 	return nil

@@ -3,6 +3,8 @@ package query
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
@@ -67,6 +70,9 @@ func (e *Engine) AwaitLocks(ctx context.Context, s *Session, p *plan.Plan) error
 }
 
 func (e *Engine) lockTables(ctx context.Context, s *Session, p *plan.Plan) error {
+	if change, ok := p.Body.(*plan.Change); ok && change.Op == schema.CreateSQLView {
+		return e.lockView(ctx, s, p, ddl.Object{Keyspace: change.Keyspace, Name: change.Name})
+	}
 	if isDefinition(p) {
 		return e.awaitWriters(ctx, s, p)
 	}
@@ -98,35 +104,72 @@ var exclusiveKinds = map[string]schema.Permissions{
 	"ALTER TABLE": schema.MayAlter, "DROP TABLE": schema.MayDrop, "TRUNCATE TABLE": schema.MayModify, "TRUNCATE": schema.MayModify,
 }
 
-// awaitWriters waits for the transactions that a schema change would make fail. ALTER TABLE then lets others write beside it,
-// unless its draft locks the table.
+// awaitWriters waits for the transactions that a schema change would make fail. An ALTER TABLE or CREATE UNIQUE INDEX
+// that is all of its transaction then lets others write beside it. If it requires a draft, it locks and plans anew.
 func (e *Engine) awaitWriters(ctx context.Context, s *Session, p *plan.Plan) error {
 	may, exclusive := exclusiveKinds[p.Kind]
+	mode := locks.Sole
+	if _, unique := readsRows(p); unique && p.Kind == "CREATE INDEX" {
+		may, exclusive, mode = schema.MayAlter, true, locks.SoleWriter
+	}
 	for _, t := range namedBy(p, e.exec.Catalog()) {
 		needs := &plan.Plan{Kind: p.Kind, Needs: []plan.Need{{May: may, On: schema.TableResource(t.Keyspace, t.Name)}}}
 		if !exclusive || !t.Transactional() || e.allow(s, needs) != nil {
 			continue
 		}
-		if err := lockAlone(ctx, s.Locks, t, locks.Sole, lockTimeout(s)); err != nil {
+		if err := lockTable(ctx, s, t, mode, locks.Wait); err != nil {
 			return err
 		}
 		if tx := s.Transaction; may == schema.MayAlter && tx != nil && !tx.Block && tx.Alone && tx.buffer == nil {
-			s.Locks.Release(locks.Table(t), locks.Sole)
+			s.Locks.Release(locks.Table(t), mode)
 		}
 	}
 	return nil
 }
 
-// lockAlone makes a session the only one that may write a table. owner may be nil.
-func lockAlone(ctx context.Context, owner *locks.Owner, t *schema.Table, mode locks.Mode, timeout time.Duration) error {
+// lockView locks a view that is being defined, and keeps the tables that it reads from being altered or dropped.
+func (e *Engine) lockView(ctx context.Context, s *Session, p *plan.Plan, view ddl.Object) error {
+	if permitted := e.allow(s, p) == nil; !permitted { // the statement reports that
+		return nil
+	}
+	for _, t := range p.Tables {
+		if err := lockTable(ctx, s, t, locks.AccessShare, locks.Wait); err != nil {
+			return err
+		}
+	}
+	return lockObjects(ctx, s.Locks, []ddl.Object{view}, locks.Sole, lockTimeout(s))
+}
+
+// lockObjects locks enums, sequences and views, each like a table whose id is a hash of its name. owner may be nil.
+func lockObjects(ctx context.Context, owner *locks.Owner, objects []ddl.Object, mode locks.Mode, timeout time.Duration) error {
 	if owner == nil {
 		return nil
 	}
-	// Two sessions that kept their weak locks would wait for each other. COMMIT validates what those have protected.
-	l := locks.Table(t)
-	owner.Release(l, locks.RowExclusive)
-	_, err := owner.Acquire(ctx, locks.Request{Locks: []locks.Lock{l}, Mode: mode, Timeout: timeout})
-	return transaction.LockError(err, `relation "`+t.Name+`"`)
+	for _, o := range objects {
+		hash := sha256.Sum256(fmt.Appendf(nil, "%q %q %t", o.Keyspace, o.Name, o.IsType))
+		l := locks.Table(&schema.Table{ID: [16]byte(hash[:16])})
+		if _, err := owner.Acquire(ctx, locks.Request{Locks: []locks.Lock{l}, Mode: mode, Timeout: timeout}); err != nil {
+			return transaction.LockError(err, `"`+o.Name+`"`)
+		}
+	}
+	return nil
+}
+
+// awaitTable implements draft.Await. A schema change keeps the locks that the transaction has, so no other overtakes it.
+func (t *Transaction) awaitTable(ctx context.Context, table *schema.Table, purpose draft.Purpose) error {
+	if t.owner == nil {
+		return nil
+	}
+	l, mode := locks.Table(table), locks.SoleWriter
+	if purpose == draft.ToDrop {
+		mode = locks.Sole
+	}
+	if purpose == draft.ToWrite {
+		// Two loads into one table would deadlock otherwise. The buffer validates its reads and its schema after the wait.
+		t.owner.Release(l, locks.RowExclusive)
+	}
+	_, err := t.owner.Acquire(ctx, locks.Request{Locks: []locks.Lock{l}, Mode: mode, Timeout: t.lockTimeout})
+	return transaction.LockError(err, `relation "`+table.Name+`"`)
 }
 
 func lockTable(ctx context.Context, s *Session, t *schema.Table, mode locks.Mode, policy locks.Policy) error {

@@ -1,13 +1,13 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -131,18 +131,25 @@ func (e *Engine) defineInDraft(ctx context.Context, s *Session, planned *plan.Pl
 	if inRounds && t.draft != nil {
 		run = e.runSteps
 	}
-	res, err := run(ctx, s, planned, p)
-	var fresh []*schema.Table
-	altered := append(namedBy(planned, e.exec.Catalog()), indexedBy(planned, before, e.exec.Catalog())...)
-	if err == nil && (strings.HasPrefix(planned.Kind, "CREATE TABLE") || strings.HasPrefix(planned.Kind, "TRUNCATE")) {
-		fresh = slices.DeleteFunc(slices.Clone(altered), func(t *schema.Table) bool {
-			_, existed := before.TableByStorage(t.Storage)
-			return existed
-		})
+	var res *Result
+	var altered []*schema.Table
+	err := buffer.FollowSchema(func() (_ []*schema.Table, err error) {
+		res, err = run(ctx, s, planned, p)
+		altered = alteredBy(planned, before, e.exec.Catalog())
+		return altered, err
+	})
+	empties := strings.HasPrefix(planned.Kind, "CREATE TABLE") || strings.HasPrefix(planned.Kind, "TRUNCATE")
+	for _, table := range altered {
+		if _, existed := before.TableByStorage(table.Storage); err == nil && empties && !existed {
+			buffer.NoteFresh(table)
+		}
 	}
-	buffer.FollowSchema(altered, fresh)
 	t.noteDefined(planned, altered)
-	buffer.ForgetDropped(before, !t.marked)
+	if t.draft == nil && discards(planned) {
+		buffer.ForgetDroppedSince(before)
+	} else if !t.marked { // otherwise ROLLBACK TO may bring the tables back
+		buffer.ForgetDropped()
+	}
 	_, isCQL := planned.Body.(*plan.Change)
 	atOnce := t.draft == nil || planned.Kind == "ALTER KEYSPACE" || planned.Kind == "CREATE TYPE" && isCQL
 	if t.draft != nil && t.draft.Empty() && !buffer.Large() { // such as after DROP TABLE IF EXISTS
@@ -166,13 +173,7 @@ func (e *Engine) defineInDraft(ctx context.Context, s *Session, planned *plan.Pl
 
 func (e *Engine) beginDraft(t *Transaction) {
 	if t.draft == nil {
-		t.draft = e.drafts.New(func(ctx context.Context, table *schema.Table, drops bool) error {
-			mode := locks.SoleWriter
-			if drops {
-				mode = locks.Sole
-			}
-			return lockAlone(ctx, t.owner, table, mode, t.lockTimeout)
-		})
+		t.draft = e.drafts.New(t.awaitTable)
 		e.bufferOf(t).UseDraft(t.draft)
 	}
 }
@@ -212,7 +213,7 @@ func (e *Engine) lockAltered(
 		if e.beginDraft(t); t.draft == nil {
 			break
 		}
-		if err := t.draft.Lock(ctx, true, table.Keyspace, table.Name); err != nil {
+		if err := t.draft.Lock(ctx, draft.ToAlter, table.Keyspace, table.Name); err != nil {
 			return nil, nil, exec.WireError(err)
 		}
 	}
@@ -236,17 +237,20 @@ func namesIn(p *plan.Plan) []*schema.Table {
 	return p.Tables
 }
 
-// indexedBy returns the new versions of the tables from which a DROP INDEX has dropped an index.
-func indexedBy(p *plan.Plan, before, after *schema.Catalog) (tables []*schema.Table) {
+// alteredBy returns the new versions of the tables that a schema change names, has renamed, or has dropped an index of.
+func alteredBy(p *plan.Plan, before, after *schema.Catalog) []*schema.Table {
+	tables, old := namedBy(p, after), namedBy(p, before)
 	for _, name := range namesIn(p) {
-		k := before.Keyspaces[name.Keyspace]
-		if k == nil || p.Kind != "DROP INDEX" {
-			continue
-		}
-		if was, x := k.Index(name.Name); x != nil {
-			if now, ok := after.TableByStorage(was.Storage); ok {
-				tables = append(tables, now)
+		if k := before.Keyspaces[name.Keyspace]; k != nil && p.Kind == "DROP INDEX" {
+			if t, x := k.Index(name.Name); x != nil {
+				old = append(old, t)
 			}
+		}
+	}
+	for _, was := range old {
+		named := slices.ContainsFunc(tables, func(t *schema.Table) bool { return t.Storage == was.Storage })
+		if now, exists := after.TableByStorage(was.Storage); exists && !named {
+			tables = append(tables, now)
 		}
 	}
 	return tables
@@ -316,7 +320,7 @@ func (e *Engine) flush(ctx context.Context, s *Session, level consistency.Level)
 		return err
 	}
 	next := Transaction{lockTimeout: t.lockTimeout, owner: t.owner, lockMark: t.lockMark, Alone: t.Alone, split: t.Outgrown() || t.buffer.Pending()}
-	t.buffer.ForgetDropped(e.exec.Catalog(), true)
+	t.buffer.ForgetDropped()
 	if t.tied {
 		if err := t.draft.Keep(ctx, t.buffer.Tables()); err != nil {
 			return err
@@ -395,10 +399,10 @@ func (e *Engine) runBesideDraft(ctx context.Context, s *Session, planned *plan.P
 
 // commitDraft commits a transaction's rows and schema changes, all or none.
 func (e *Engine) commitDraft(ctx context.Context, t *Transaction, level consistency.Level) (warning string, err error) {
-	if err := t.draft.Check(); err != nil {
+	if err := cmp.Or(t.draft.Check(), t.draft.CheckEnums()); err != nil {
 		return "", err
 	}
-	t.buffer.ForgetDropped(e.exec.Catalog(), true)
+	t.buffer.ForgetDropped()
 	visible := t.buffer.Written(func(table *schema.Table) bool { return !t.draft.Stages(table) })
 	if visible == nil || !t.draft.Pending() || t.buffer.Large() {
 		if err := e.commitRows(ctx, t, level); err != nil {

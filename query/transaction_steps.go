@@ -58,10 +58,13 @@ func errRowsUnseen(p *plan.Plan) error {
 // changeCatalog runs a change of the schema or the roles, and has the buffer follow it.
 func (e *Engine) changeCatalog(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	t, before := s.defining, e.exec.Catalog()
-	res, err := e.runBody(ctx, s, planned, p)
-	after := e.exec.Catalog()
-	altered := append(namedBy(planned, after), indexedBy(planned, before, after)...)
-	t.buffer.FollowSchema(altered, nil)
+	var res *Result
+	var altered []*schema.Table
+	err := t.buffer.FollowSchema(func() (_ []*schema.Table, err error) {
+		res, err = e.runBody(ctx, s, planned, p)
+		altered = alteredBy(planned, before, e.exec.Catalog())
+		return altered, err
+	})
 	for _, table := range altered {
 		for _, x := range table.Uniques() {
 			if _, existed := before.TableByStorage(x.Unique.Claims); err == nil && !existed && t.draft.LacksClaims(x) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -36,11 +37,19 @@ func (b *Buffer) current(id row.StorageID) (t *schema.Table, exists bool) {
 	return b.x.Catalog().TableByStorage(id)
 }
 
-// FollowSchema accepts a schema change of the transaction's own. altered are the tables that the change names, and
-// fresh those that it has created or truncated.
-func (b *Buffer) FollowSchema(altered, fresh []*schema.Table) {
+// FollowSchema runs a schema change of the transaction's own, and accepts the versions of the tables that it returns,
+// also with an error. Such a version includes other sessions' changes, so the buffered writes are checked against those.
+func (b *Buffer) FollowSchema(change func() (altered []*schema.Table, err error)) error {
+	shared := b.x.Catalog()
+	if err := b.CheckSchema(); err != nil {
+		return err
+	}
+	altered, err := change()
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if overtaken := b.checkSharedSince(shared); overtaken != nil {
+		return overtaken
+	}
 	for _, now := range altered {
 		t := b.tables[now.Storage]
 		if t == nil {
@@ -53,26 +62,65 @@ func (b *Buffer) FollowSchema(altered, fresh []*schema.Table) {
 			}
 		}
 	}
-	for _, t := range fresh {
-		b.fresh[t.Storage] = true
-	}
+	return err
 }
 
-// ForgetDropped forgets the tables that the transaction has dropped or truncated. Unless final, it keeps those that a
-// savepoint could bring back. A table that is missing from before is another session's doing, and stays a conflict.
-func (b *Buffer) ForgetDropped(before *schema.Catalog, final bool) {
+// checkSharedSince fails if a written table is gone or has other constraints than in an earlier public catalog. A draft's
+// constraints are not public, so that is another session's doing. REQUIRES: mu is held.
+func (b *Buffer) checkSharedSince(before *schema.Catalog) error {
+	shared := b.x.Catalog()
+	for id, t := range b.tables {
+		was, now := publicTable(before, id), publicTable(shared, id)
+		switch {
+		case b.draft == nil || was == now || was == nil || !t.target || !t.pending():
+		case now == nil:
+			return conflict("table %s was dropped or truncated", t.title())
+		case !sameConstraints(was, now) || view.CheckPlanned(was, now, nil) != nil:
+			return conflict("table %s was altered", t.title())
+		}
+	}
+	return nil
+}
+
+// publicTable returns a table without what drafts have staged in it, or nil.
+func publicTable(c *schema.Catalog, id row.StorageID) (t *schema.Table) {
+	if stored, exists := c.TableByStorage(id); exists {
+		t, _ = c.Table(stored.Keyspace, stored.Name)
+	}
+	return t
+}
+
+// NoteFresh records a table that the transaction has created or truncated.
+func (b *Buffer) NoteFresh(t *schema.Table) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	catalog := b.catalog()
-	maps.DeleteFunc(b.tables, func(id row.StorageID, _ *table) bool {
-		_, exists := b.current(id)
-		_, visible := catalog.TableByStorage(id)
-		if exists {
-			return final && !visible
-		}
-		_, existed := before.TableByStorage(id)
-		return existed
+	b.fresh[t.Storage] = true
+}
+
+// ForgetDropped forgets the tables that the draft drops or truncates. The cluster has those until COMMIT, so a table that
+// it lacks is another session's doing, and stays a conflict.
+func (b *Buffer) ForgetDropped() {
+	b.forget(func(id row.StorageID) bool {
+		dropped := b.isDropped(id) // first, because another session may drop the table between the two reads
+		_, stored := b.x.Cluster().Catalog().TableByStorage(id)
+		return dropped && stored
 	})
+}
+
+// ForgetDroppedSince forgets the tables that a statement has dropped or truncated at once, in a cluster without drafts.
+func (b *Buffer) ForgetDroppedSince(before *schema.Catalog) {
+	b.forget(func(id row.StorageID) bool {
+		_, existed := before.TableByStorage(id)
+		_, exists := b.current(id)
+		return existed && !exists
+	})
+}
+
+// forget discards the writes and reads of some tables. It calls goes with mu held.
+func (b *Buffer) forget(goes func(row.StorageID) bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.tables, func(id row.StorageID, _ *table) bool { return goes(id) })
 	b.dropWrites(func(w *write) bool { return b.tables[w.mutation.Storage] == nil })
 	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return b.tables[s.spec.Storage] == nil })
 	b.recount()
@@ -92,9 +140,8 @@ func (b *Buffer) forgetSaved() {
 			b.forgotten[id] = w.number
 		}
 	}
-	catalog := b.catalog()
 	b.mu.Unlock()
-	b.ForgetDropped(catalog, true)
+	b.ForgetDropped()
 }
 
 // Forgot returns a table of the transaction's schema whose writes cannot be as they were at a savepoint any more.

@@ -55,6 +55,10 @@ type Engine interface {
 	CreateTemporary(ctx context.Context, create *plan.Plan) error
 	// OnRollback has a function called if the statement's transaction, or a savepoint before it, is rolled back.
 	OnRollback(undo func())
+	// TakeLocks waits for the locks of some steps.
+	TakeLocks(ctx context.Context, l Locks) error
+	// LocksTaken returns a number that grows whenever the session gets a lock that it did not have.
+	LocksTaken() int64
 	// Draft returns the transaction whose draft the steps run in, or nil.
 	Draft() Draft
 }
@@ -156,11 +160,17 @@ func (st *Statement) Definition() (roles []string, password bool) {
 
 // Run builds the statement's script and runs it. The result is that of its last schema change.
 func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params) (*exec.Result, error) {
-	s := &script{Statement: st, ctx: ctx, engine: engine, params: params, schema: engine.Schema()}
-	s.result = &exec.Result{Kind: exec.ResultVoid}
+	s := &script{Statement: st, ctx: ctx, engine: engine, params: params, locksAtStart: engine.LocksTaken()}
+	s.schema, s.result = engine.Schema(), &exec.Result{Kind: exec.ResultVoid}
+	s.catalogAtStart = s.schema.Catalog
+	memory := s.schema.Memory.Used()
 	err := s.build()
 	if err == nil {
 		err = s.run()
+	}
+	if s.outdated { // each further attempt has more locks
+		s.schema.Memory.ReleaseTo(memory)
+		return st.Run(ctx, engine, params)
 	}
 	if st.Body != "" {
 		s.result.Tag = "DO"

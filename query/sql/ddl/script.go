@@ -43,6 +43,12 @@ type script struct {
 	steps  []step
 	// undo is run backwards if a step fails. It removes what the steps so far have added.
 	undo []*plan.Plan
+
+	locks          Locks // that steps requires
+	locksAtStart   int64 // Engine.LocksTaken before catalogAtStart was read
+	catalogAtStart *schema.Catalog
+	started        bool // a step may have run
+	outdated       bool // see errOutdated
 }
 
 // step is a plan to run or, if there is none, work on rows.
@@ -56,6 +62,9 @@ func (s *script) run() error {
 	// The limit on planning time would count the work on rows too. What the steps still plan was planned once already.
 	var unwatched context.Context
 	s.schema.Memory.Watch(unwatched)
+	if err := s.lock(); err != nil {
+		return err
+	}
 	for _, step := range s.steps {
 		var err error
 		if step.plan != nil {
@@ -170,6 +179,7 @@ func (s *script) add(p *plan.Plan) error {
 		if err != nil {
 			return s.placed(err)
 		}
+		s.locks.add(&planned.Change, s.schema.Catalog, next)
 		after := *s.schema
 		after.Catalog = next
 		s.schema = &after

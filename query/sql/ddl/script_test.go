@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,7 +15,7 @@ func TestWorkOnRowsIsNotPlanningTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		meter := budget.NewMeter(t.Context(), nil)
 		meter.Watch(t.Context())
-		s := &script{schema: &plan.Schema{Memory: meter}}
+		s := &script{engine: lockless{}, schema: &plan.Schema{Memory: meter}}
 		s.addWork(meter.Check)
 		s.addWork(func() error {
 			time.Sleep(2 * budget.MaxPlanning) // in virtual time
@@ -25,3 +26,10 @@ func TestWorkOnRowsIsNotPlanningTime(t *testing.T) {
 		}
 	})
 }
+
+// lockless is an engine that has nothing to lock.
+type lockless struct{ Engine }
+
+func (lockless) TakeLocks(context.Context, Locks) error { return nil }
+
+func (lockless) LocksTaken() int64 { return 0 }

@@ -62,7 +62,8 @@ type pending struct {
 	first []*schema.Change
 	then  []*schema.Change // in the order of the statements
 	drops []indexDrop
-	undo  int // the length of Draft.undo at a savepoint
+	enums []schema.Enum // those that are changed, as other clients saw them then
+	undo  int           // the length of Draft.undo at a savepoint
 }
 
 // indexDrop is a pending DROP INDEX.
@@ -166,7 +167,7 @@ func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target sch
 	if err := d.Check(); err != nil {
 		return target, "", err
 	}
-	if err := d.lockFor(ctx, ch); err != nil {
+	if err := d.LockFor(ctx, ch); err != nil {
 		return target, "", err
 	}
 	if err := d.Catalog().CheckCompanionChange(ch); err != nil {
@@ -222,6 +223,8 @@ func (s *statement) postpone() error {
 		ch.ID = s.table.ID
 	case schema.DropKeyspace: // the node may create this table for a schema that replaces the dropped one
 		p = p.with(&schema.Change{Op: schema.DropTable, IfExists: true, Keyspace: ch.Keyspace, Name: plan.SequencesTable})
+	case schema.CreateType, schema.DropType:
+		p.enums = append(slices.Clip(p.enums), s.publicEnum(ch.Keyspace, ch.Name))
 	case schema.DropIndex:
 		t, x := s.before.Keyspaces[ch.Keyspace].Index(ch.Name)
 		p.drops = append(slices.Clip(p.drops), indexDrop{ch, x.Storage, t.Name})

@@ -45,9 +45,18 @@ func NewKeeper(x *exec.Executor) *Keeper {
 	return &Keeper{cluster: x.Cluster(), x: x.With(x.Cluster(), &guardrails.Settings{}), open: map[string]bool{}}
 }
 
-// Await waits for the other writers of a transactional table, before a draft locks it. drops says that the table is to be
-// dropped or truncated.
-type Await func(ctx context.Context, t *schema.Table, drops bool) error
+// Await waits for the other writers of a transactional table, before a draft locks it.
+type Await func(ctx context.Context, t *schema.Table, purpose Purpose) error
+
+// Purpose is why a draft locks a table.
+type Purpose int
+
+// The purposes.
+const (
+	ToAlter Purpose = iota
+	ToDrop          // or to truncate
+	ToWrite         // in a large transaction
+)
 
 // New returns an empty draft, or nil while a node of the cluster runs a release without drafts.
 func (k *Keeper) New(await Await) *Draft {

@@ -21,34 +21,34 @@ const (
 	lockPoll = 10 * time.Millisecond
 )
 
-// lockFor locks the tables that a change drops, truncates or alters, as PostgreSQL does.
-func (d *Draft) lockFor(ctx context.Context, ch *schema.Change) error {
+// LockFor locks the tables that a change drops, truncates or alters, as PostgreSQL does.
+func (d *Draft) LockFor(ctx context.Context, ch *schema.Change) error {
 	k := d.Catalog().Keyspaces[ch.Keyspace]
 	switch {
 	case k == nil:
 	case ch.Op == schema.DropKeyspace:
-		return d.Lock(ctx, false, k.Name, k.Tables.Names()...)
+		return d.Lock(ctx, ToDrop, k.Name, k.Tables.Names()...)
 	case ch.Op == schema.DropTable, ch.Op == schema.TruncateTable:
-		return d.Lock(ctx, false, k.Name, ch.Name)
+		return d.Lock(ctx, ToDrop, k.Name, ch.Name)
 	case ch.Op == schema.AlterTable, ch.Op == schema.CreateIndex && ch.More.Txn != nil:
-		return d.Lock(ctx, true, k.Name, ch.Name)
+		return d.Lock(ctx, ToAlter, k.Name, ch.Name)
 	case ch.Op == schema.DropIndex:
 		if t, x := k.Index(ch.Name); x != nil {
-			return d.Lock(ctx, true, k.Name, t.Name)
+			return d.Lock(ctx, ToAlter, k.Name, t.Name)
 		}
 	}
 	return nil
 }
 
-// Lock refuses other clients' writes to some tables until the draft ends. With fence, the transaction's later reads see
-// all that they wrote before.
-func (d *Draft) Lock(ctx context.Context, fence bool, keyspace string, names ...string) error {
-	return d.lock(ctx, fence, func() []*schema.Table { return d.lockable(keyspace, names) })
+// Lock refuses other clients' writes to some tables until the draft ends. Except with ToDrop, the transaction's later
+// reads see all that they wrote before.
+func (d *Draft) Lock(ctx context.Context, purpose Purpose, keyspace string, names ...string) error {
+	return d.lock(ctx, purpose, func() []*schema.Table { return d.lockable(keyspace, names) })
 }
 
-// LockStored is Lock with a fence, for a table of any version of the transaction's schema.
+// LockStored is Lock with ToWrite, for a table of any version of the transaction's schema.
 func (d *Draft) LockStored(ctx context.Context, t *schema.Table) error {
-	err := d.lock(ctx, true, func() []*schema.Table {
+	err := d.lock(ctx, ToWrite, func() []*schema.Table {
 		if stored := d.stored(t); stored != nil && !d.Stages(t) {
 			return []*schema.Table{stored}
 		}
@@ -60,12 +60,12 @@ func (d *Draft) LockStored(ctx context.Context, t *schema.Table) error {
 	return err
 }
 
-func (d *Draft) lock(ctx context.Context, fence bool, find func() []*schema.Table) error {
+func (d *Draft) lock(ctx context.Context, purpose Purpose, find func() []*schema.Table) error {
 	for _, t := range find() {
 		if !t.Transactional() || d.holds(t) {
 			continue
 		}
-		if err := d.await(ctx, t, !fence); err != nil { // rows that stay need a fence
+		if err := d.await(ctx, t, purpose); err != nil {
 			return err
 		}
 	}
@@ -73,7 +73,7 @@ func (d *Draft) lock(ctx context.Context, fence bool, find func() []*schema.Tabl
 		tables := find()
 		open := slices.DeleteFunc(slices.Clone(tables), d.holds)
 		switch {
-		case len(open) == 0 && fence:
+		case len(open) == 0 && purpose != ToDrop: // rows that stay need a fence
 			return d.fence(ctx, tables)
 		case len(open) == 0:
 			return nil
@@ -174,6 +174,13 @@ func (d *Draft) fence(ctx context.Context, tables []*schema.Table) error {
 		d.fenced[t.Storage] = err == nil
 	}
 	return nil
+}
+
+// LocksTaken counts the stored tables that the draft has locked.
+func (d *Draft) LocksTaken() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.locked)
 }
 
 func (d *Draft) holds(t *schema.Table) bool {

@@ -1,0 +1,150 @@
+package sim
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+)
+
+// ddlRace is two transactions. The first begins, the second runs until it waits or commits, and the first ends. Statements
+// are separated by semicolons, and @ is the schema.
+type ddlRace struct {
+	name, setUp       string
+	begin, other, end string
+	// The first loses its locks before the second runs. The second is one statement without BEGIN.
+	losesLocks, alone bool
+	want              string // the outcomes of both
+	check             string // a line for play
+}
+
+// outcomeOf runs statements, and returns "ok" or the SQLSTATE that has ended the transaction.
+func (c *sqlSession) outcomeOf(statements string) string {
+	for text := range strings.SplitSeq(statements, "; ") {
+		if _, err := c.run(text); err != nil {
+			c.s.t.Logf("%s: %v", text, err)
+			c.close()
+			return sqlstate.Of(err)
+		}
+	}
+	return "ok"
+}
+
+func (r ddlRace) run(s story) {
+	in := strings.NewReplacer("@", r.name+".").Replace
+	s.play("CREATE SCHEMA " + r.name)
+	for text := range strings.SplitSeq(in(cmp.Or(r.setUp, "CREATE TABLE @t (k int PRIMARY KEY, v int)")), "; ") {
+		s.play("SQL: " + text)
+	}
+	first, second := s.begin(0, "read committed"), s.begin(len(s.machines)-1, "read committed")
+	defer first.close()
+	defer second.close()
+	if r.alone {
+		second.engine.Attach(second.session, &query.Transaction{Alone: true}, 0)
+	}
+	if got := first.outcomeOf(in(r.begin)); got != "ok" {
+		s.t.Fatalf("%s: the first transaction begins with %s", r.name, got)
+	}
+	if r.losesLocks {
+		first.session.Locks.Close()
+	}
+	other := make(chan string)
+	go func() { other <- second.outcomeOf(in(r.other) + "; COMMIT") }()
+	time.Sleep(5 * time.Second)
+	if got := first.outcomeOf(in(cmp.Or(r.end, "SELECT 1"))+"; COMMIT") + " " + <-other; got != r.want {
+		s.t.Errorf("%s: the transactions end with %s, want %s", r.name, got, r.want)
+	}
+	time.Sleep(time.Second) // a failed index is dropped on the other nodes a moment later
+	s.play("SQL: " + in(r.check))
+}
+
+func runDDLRaces(t *testing.T, races []ddlRace) {
+	tell(t, 3, 1<<20, func(s story) {
+		for _, r := range races {
+			r.run(s)
+		}
+	})
+}
+
+const (
+	raceInsert    = "INSERT INTO @t VALUES (1, -1), (2, -1)"
+	raceRetype    = "ALTER TABLE @t ALTER v TYPE bigint"
+	raceCount     = "SELECT count(*) FROM @t => "
+	raceEnum      = "CREATE TYPE @e AS ENUM ('a')"
+	raceEnumTable = "CREATE TABLE @t (k int PRIMARY KEY, v @e)"
+)
+
+func TestOwnSchemaChangeHidesNoOther(t *testing.T) {
+	const addColumn = "ALTER TABLE @t ADD z int"
+	races := []ddlRace{
+		{name: "uniq", other: "CREATE UNIQUE INDEX ON @t (v)", end: "ANALYZE @t"},
+		{name: "rule", other: "ALTER TABLE @t ADD CHECK (v > 0)", end: addColumn},
+		{name: "row_check", other: "ALTER TABLE @t ADD CHECK (v > k)", end: "CREATE INDEX ON @t (v)"},
+		{name: "link", other: "ALTER TABLE @t ADD FOREIGN KEY (v) REFERENCES @t", end: addColumn},
+		// These commit while the first transaction's statement waits for its lock.
+		{name: "late_check", other: "ALTER TABLE @t ADD CHECK (v > k); SELECT pg_sleep(7)", end: "COMMENT ON TABLE @t IS 'x'"},
+		{name: "late_type", other: raceRetype + "; SELECT pg_sleep(7)", end: "COMMENT ON TABLE @t IS 'x'"},
+		{
+			name: "label", setUp: raceEnum + "; " + raceEnumTable,
+			begin: "INSERT INTO @t VALUES (1, 'a')", other: "ALTER TYPE @e RENAME VALUE 'a' TO 'z'",
+		},
+	}
+	for i := range races {
+		r := &races[i]
+		r.begin, r.losesLocks, r.want, r.check = cmp.Or(r.begin, raceInsert), true, "40001 ok", raceCount+"0"
+	}
+	runDDLRaces(t, append(races, ddlRace{
+		name: "own", begin: "INSERT INTO @t VALUES (1, 1)", other: "SELECT 1",
+		end:  "ALTER TABLE @t ADD FOREIGN KEY (v) REFERENCES @t; ALTER TABLE @t ADD UNIQUE (v); ALTER TABLE @t RENAME TO n",
+		want: "ok ok", check: "SELECT count(*) FROM @n => 1",
+	}))
+}
+
+func TestWaitingSchemaChangeOvertakesNoWriter(t *testing.T) {
+	const index = "CREATE UNIQUE INDEX ON @t (k, v)"
+	tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
+		ddlRace{name: "pg", begin: raceInsert, other: raceRetype, end: index, want: "ok ok", check: raceCount + "2"}.run(s.story)
+	})
+	// In a cluster, the waiter may have the lock already on other nodes. The two then deadlock.
+	tell(t, 3, 1<<20, func(s story) {
+		s.play("CREATE SCHEMA pg\nCREATE TABLE pg.t (k int PRIMARY KEY, v int)")
+		for machine := range s.machines {
+			writer, waiter := s.begin(machine, "read committed"), s.begin(0, "read committed")
+			writer.want("INSERT INTO pg.t VALUES (1, 1)", "1")
+			other := make(chan string)
+			go func() { other <- waiter.outcomeOf("ALTER TABLE pg.t ALTER v TYPE bigint USING v + 1; COMMIT") }()
+			time.Sleep(5 * time.Second)
+			got := writer.outcomeOf("COMMENT ON TABLE pg.t IS 'x'; COMMIT") + " " + <-other
+			rows, allowed := map[string]string{"ok ok": "1", "40P01 ok": "0"}[got]
+			if !allowed {
+				t.Fatalf("on machine %d, the transactions end with %s", machine, got)
+			}
+			s.play("SQL: DELETE FROM pg.t WHERE k > 0 => " + rows)
+		}
+	})
+}
+
+func TestSchemaChangesPlanUnderTheirLocks(t *testing.T) {
+	const addB, addC = "ALTER TYPE @e ADD VALUE 'b'", "ALTER TYPE @e ADD VALUE 'c'"
+	const insertB = "INSERT INTO @t VALUES (1, 'b') => 1"
+	runDDLRaces(t, []ddlRace{
+		{name: "uniq", begin: raceInsert, other: "CREATE UNIQUE INDEX ON @t (v)", alone: true, want: "ok 23505", check: raceCount + "2"},
+		{name: "viewed", begin: "CREATE VIEW @w AS SELECT * FROM @t", other: "DROP TABLE @t", want: "ok 2BP01", check: raceCount + "0"},
+		{name: "labels", setUp: raceEnum + "; " + raceEnumTable, begin: addB, other: addC, want: "ok ok", check: insertB},
+		{name: "new_column", setUp: raceEnum, begin: raceEnumTable, other: addB, alone: true, want: "ok ok", check: insertB},
+		{name: "new_label", setUp: raceEnum, begin: addB, other: raceEnumTable, alone: true, want: "ok ok", check: insertB},
+		{name: "lost_label", setUp: raceEnum, begin: addB, other: addC, losesLocks: true, want: "40001 ok", check: "SELECT 'c'::@e"},
+		{name: "lost_column", setUp: raceEnum, begin: addB, other: raceEnumTable, losesLocks: true, want: "40001 ok", check: raceCount + "0"},
+		{
+			name: "used", setUp: "CREATE SEQUENCE @q", begin: "CREATE TABLE @t (k int PRIMARY KEY, v int DEFAULT nextval('@q'))",
+			other: "DROP SEQUENCE @q", want: "ok 2BP01", check: "INSERT INTO @t (k) VALUES (1) RETURNING v => 1",
+		},
+		{
+			name: "options", setUp: "CREATE SEQUENCE @q", begin: "ALTER SEQUENCE @q INCREMENT 5",
+			other: "ALTER SEQUENCE @q MAXVALUE 5 CYCLE", want: "ok ok", check: "SELECT nextval('@q') + nextval('@q') => 2",
+		},
+	})
+}

@@ -1,0 +1,73 @@
+package ddl
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// A script must be built from a catalog that was read under its locks, but only the script tells which locks it requires.
+// So it takes them before its first step, and is built again if one is new and the catalog has changed.
+
+// Object is an enum, a sequence or a view. It is locked by its name.
+type Object struct {
+	Keyspace, Name string
+	IsType         bool // types and relations may have equal names
+}
+
+// Locks is what a script locks until its transaction ends.
+type Locks struct {
+	Changes []*schema.Change // a draft locks their tables
+	Changed []Object         // others may neither change these nor begin to use them
+	Used    []Object         // others may not change these
+}
+
+// errOutdated ends a script that has to be built again. It has changed nothing.
+var errOutdated = errors.New("the schema has changed while the statement took its locks")
+
+// add adds the locks of a change that leads from one catalog to another.
+func (l *Locks) add(ch *schema.Change, before, after *schema.Catalog) {
+	l.Changes = append(l.Changes, ch)
+	was, existed := before.Table(ch.Keyspace, ch.Name)
+	now, _ := after.Table(ch.Keyspace, ch.Name)
+	isEnum := ch.More.SQL != nil && ch.More.SQL.Enum != nil
+	if isEnum || ch.Op == schema.CreateSQLView || ch.Op == schema.DropSQLView || existed && was.IsSequence() {
+		l.Changed = append(l.Changed, Object{ch.Keyspace, ch.Name, isEnum})
+		return
+	}
+	known := objectsOf(was) // whoever changes one of these finds the table, and locks it
+	l.Used = append(l.Used, slices.DeleteFunc(objectsOf(now), func(o Object) bool { return slices.Contains(known, o) })...)
+}
+
+// objectsOf returns the enums and sequences of a table's columns. t may be nil.
+func objectsOf(t *schema.Table) (objects []Object) {
+	if t == nil {
+		return nil
+	}
+	for _, c := range t.Columns {
+		if e := c.Enum(); e != nil {
+			objects = append(objects, Object{cmp.Or(e.Keyspace, t.Keyspace), e.Name, true})
+		}
+		if keyspace, name := plan.NamedSequenceOf(t, c); name != "" {
+			objects = append(objects, Object{keyspace, name, false})
+		}
+	}
+	return objects
+}
+
+// lock takes the locks of the steps so far. Once a step has run, the script cannot be built again.
+func (s *script) lock() error {
+	if err := s.engine.TakeLocks(s.ctx, s.locks); err != nil {
+		return err
+	}
+	s.locks = Locks{}
+	if !s.started && s.engine.LocksTaken() != s.locksAtStart && s.engine.Schema().Catalog != s.catalogAtStart {
+		s.outdated = true
+		return errOutdated
+	}
+	s.started = s.started || len(s.steps) > 0
+	return nil
+}
