@@ -46,6 +46,8 @@ func (e *dryEngine) Run(_ context.Context, p *plan.Plan, _ *exec.Params) (*exec.
 func (e *dryEngine) Schema() *plan.Schema                    { return new(e.schema) }
 func (e *dryEngine) Draft() Draft                            { return e }
 func (*dryEngine) Allow(*plan.Plan) error                    { return nil }
+func (*dryEngine) TakeLocks(context.Context, Locks) error    { return nil }
+func (*dryEngine) LocksTaken() int64                         { return 0 }
 func (*dryEngine) HasCompanions() bool                       { return true }
 func (*dryEngine) HasConstraints() bool                      { return true }
 func (*dryEngine) Lock(context.Context, *schema.Table) error { return nil }
