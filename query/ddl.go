@@ -128,6 +128,13 @@ func (d ddlEngine) LocksTaken() (count int64) {
 	return count
 }
 
+func (d ddlEngine) Expect(step *schema.Change) error {
+	if d.engine.draft == nil {
+		return nil
+	}
+	return d.engine.draft.Expect(step)
+}
+
 func (d ddlEngine) Schema() *plan.Schema { return d.engine.schemaIn(d.meter, d.session.Settings) }
 
 func (d ddlEngine) NodesByDatacenter() map[string]int { return d.engine.exec.NodesByDatacenter() }

@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -399,7 +398,7 @@ func (e *Engine) runBesideDraft(ctx context.Context, s *Session, planned *plan.P
 
 // commitDraft commits a transaction's rows and schema changes, all or none.
 func (e *Engine) commitDraft(ctx context.Context, t *Transaction, level consistency.Level) (warning string, err error) {
-	if err := cmp.Or(t.draft.Check(), t.draft.CheckEnums()); err != nil {
+	if err := t.draft.Check(); err != nil {
 		return "", err
 	}
 	t.buffer.ForgetDropped()

@@ -27,11 +27,14 @@ import (
 // So has 11, that of More.Log, of ordered tables, of the option dynamodb, and of the options in tablespace.go.
 // So has 12, that of a CHECK with a name, of More.Draft, of More.Companions, Sorted and KeyOrder, of LogChange.Lost, of
 // a rename with More.Log, of the reports about Table.Provisional, and of SQLChange.hasVersion12.
-const changeVersion = 12
+// So has 13, that of the step ExpectEnum, and of the steps that carry it.
+const changeVersion = 13
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
+	case c.More.Draft.hasVersion13():
+		return 13
 	case c.More.Draft != nil, slices.ContainsFunc(c.More.Rules, func(r ColumnRules) bool { return r.Rules.hasCheckName() }):
 		return 12
 	case c.More.Companions, c.More.Sorted, c.More.KeyOrder, c.More.Log != nil && (c.More.Log.Lost != 0 || c.RenamesTable()):

@@ -93,7 +93,13 @@ const (
 	RenameIndex
 	// PublishKeyspace makes the change's keyspace, which BeginDraft has created, an ordinary one.
 	PublishKeyspace
+	// ExpectEnum changes nothing. It fails unless the change's enum has the labels of SQLChange.Enum, or for nil does not
+	// exist. With Values, the enum's columns must agree.
+	ExpectEnum
 )
+
+// ExpectEnumVersion is the protocol version from which nodes know ExpectEnum.
+const ExpectEnumVersion = 17
 
 // DraftChange is the part of a change of the Op ChangeDraft. The field names are stored.
 type DraftChange struct {
@@ -110,6 +116,11 @@ type DraftChange struct {
 	To      string          `msgpack:",omitempty"`
 	Alone   bool            `msgpack:",omitempty"`
 	Layers  []Layer         `msgpack:",omitempty"`
+}
+
+func (d *DraftChange) hasVersion13() bool {
+	isNew := func(ch EncodedChange) bool { return len(ch) > 0 && ch[0] >= 13 }
+	return d != nil && (d.Step == ExpectEnum || slices.ContainsFunc(d.Changes, isNew))
 }
 
 // Drafts returns the drafts that have not ended, by ID.
@@ -311,6 +322,8 @@ func (e *edit) changeDraft() error {
 		return e.publishKeyspace(step)
 	case RenameIndex:
 		return e.renameIndex(step.To)
+	case ExpectEnum:
+		return e.expectEnum(step.Values)
 	}
 	return invalid("Unknown step %d of a transaction: upgrade nodedb on this node", step.Step)
 }

@@ -103,3 +103,25 @@ func TestDraftExcludesWhatWouldBreakIt(t *testing.T) {
 		}
 	}
 }
+
+func TestDraftCommitsOnlyWithTheEnumThatItExpects(t *testing.T) {
+	enum := func(labels ...string) Change {
+		return Change{Op: CreateType, Keyspace: "ks", Name: "e", More: More{Replace: len(labels) > 1, SQL: &SQLChange{Enum: &EnumChange{labels}}}}
+	}
+	column := table(pk("k", "text"))
+	column.SQL().Columns = []ColumnDeclaration{{Column: "k", Declaration: Declaration{SQLType: "enum e('a')"}}}
+	before := apply(t, Empty(), simple("ks"), enum("a"), beginStep("d", "d"))
+	pending := []Change{*before.ExpectEnum("ks", "e", false), enum("a", "b"), *apply(t, before, enum("a", "b")).ExpectEnum("ks", "e", true)}
+	commit, prepare := draftStep("d", CommitDraft, "d", "", pending...), draftStep("d", PrepareDraft, "d", "", pending...)
+	if apply(t, before, commit); commit.Version() != 13 {
+		t.Errorf("older releases would get the step in a change of version %d", commit.Version())
+	}
+	for i, other := range []Change{enum("a", "c"), column} {
+		if _, _, err := apply(t, before, other).Apply(&commit, 99); err == nil {
+			t.Errorf("the draft commits after change %d", i)
+		}
+		if _, _, err := apply(t, before, prepare).Apply(&other, 99); err == nil {
+			t.Errorf("change %d gets past the prepared draft", i)
+		}
+	}
+}

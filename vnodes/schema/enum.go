@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -130,4 +131,41 @@ func (e *edit) changeEnum(change *EnumChange) (Target, error) {
 	}
 	e.own(k).Enums = enums
 	return Target{"UPDATED", "KEYSPACE", k.Name, "", ""}, nil // drivers know no such object
+}
+
+// ExpectEnum returns the step that fails unless an enum is as this catalog has it, and if asked, so are its columns.
+func (c *Catalog) ExpectEnum(keyspace, name string, withColumns bool) *Change {
+	ch := &Change{Op: ChangeDraft, Keyspace: keyspace, Name: name}
+	ch.More.Draft = &DraftChange{Step: ExpectEnum, Values: withColumns}
+	if k := c.Keyspaces[keyspace]; k != nil && k.Enums[name] != nil {
+		ch.SQL().Enum = &EnumChange{Labels: k.Enums[name]}
+	}
+	return ch
+}
+
+// expectEnum skips what drafts have staged, because each draft expects the enums of its own new columns.
+func (e *edit) expectEnum(withColumns bool) error {
+	keyspace, name, want := e.ch.Keyspace, e.ch.Name, e.ch.sql().Enum
+	has := e.next.ExpectEnum(keyspace, name, false).sql().Enum
+	if (has == nil) != (want == nil) || has != nil && !slices.Equal(has.Labels, want.Labels) {
+		return invalid("Type '%s.%s' was altered concurrently", keyspace, name)
+	}
+	drafts := e.next.allDrafts()
+	for _, k := range e.next.Keyspaces {
+		if !withColumns || k.Draft != nil {
+			continue
+		}
+		differs := func(c *Column) bool {
+			of := c.Enum()
+			return of != nil && of.Name == name && cmp.Or(of.Keyspace, k.Name) == keyspace &&
+				(want == nil || !slices.Equal(of.Labels, want.Labels)) &&
+				!slices.ContainsFunc(drafts, func(d *Draft) bool { return strings.HasPrefix(c.Name, d.ID) })
+		}
+		for t := range k.Tables.All() {
+			if slices.ContainsFunc(t.Columns, differs) {
+				return invalid("Type '%s.%s' got a new column concurrently", keyspace, name)
+			}
+		}
+	}
+	return nil
 }

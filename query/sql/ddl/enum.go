@@ -68,7 +68,9 @@ func (s *script) alterEnum(keyspace, name string) error {
 	case a.Verb == syntax.RenameTable:
 		renamed := &schema.Enum{Keyspace: keyspace, Name: a.To, Labels: e.Labels}
 		err := s.addAll(enumPlan(schema.DropType, e, schema.MayDrop), enumPlan(schema.CreateType, renamed, schema.MayCreate))
-		return cmp.Or(err, s.redeclare(columns, renamed), s.keepsFormulas(before), s.keepsViews(before))
+		err = cmp.Or(err, s.redeclare(columns, renamed))
+		s.expectEnum(keyspace, name, true)
+		return cmp.Or(err, s.keepsFormulas(before), s.keepsViews(before))
 	case slices.Contains(e.Labels, a.To) && a.If:
 		s.remark("enum label %q already exists, skipping", a.To)
 		return nil
@@ -91,7 +93,9 @@ func (s *script) alterEnum(keyspace, name string) error {
 }
 
 func (s *script) relabel(e *schema.Enum, columns []use) error {
-	return cmp.Or(s.add(enumPlan(schema.CreateType, e, schema.MayAlter)), s.redeclare(columns, e))
+	err := cmp.Or(s.addAll(enumPlan(schema.CreateType, e, schema.MayAlter)), s.redeclare(columns, e))
+	s.expectEnum(e.Keyspace, e.Name, true)
+	return err
 }
 
 // redeclare gives the columns of an enum its new name and labels. Whoever may alter the enum may do that.
@@ -157,5 +161,7 @@ func (s *script) dropType(keyspace, name string) error {
 			return err
 		}
 	}
-	return cmp.Or(s.add(enumPlan(schema.DropType, e, schema.MayDrop)), s.keepsFormulas(before))
+	err := s.addAll(enumPlan(schema.DropType, e, schema.MayDrop))
+	s.expectEnum(keyspace, name, true)
+	return cmp.Or(err, s.keepsFormulas(before))
 }

@@ -28,18 +28,35 @@ type Locks struct {
 // errOutdated ends a script that has to be built again. It has changed nothing.
 var errOutdated = errors.New("the schema has changed while the statement took its locks")
 
-// add adds the locks of a change that leads from one catalog to another.
-func (l *Locks) add(ch *schema.Change, before, after *schema.Catalog) {
+// addLocks adds the locks of a change that leads from the script's catalog to another.
+func (s *script) addLocks(ch *schema.Change, after *schema.Catalog) {
+	l, before := &s.locks, s.schema.Catalog
 	l.Changes = append(l.Changes, ch)
 	was, existed := before.Table(ch.Keyspace, ch.Name)
 	now, _ := after.Table(ch.Keyspace, ch.Name)
 	isEnum := ch.More.SQL != nil && ch.More.SQL.Enum != nil
 	if isEnum || ch.Op == schema.CreateSQLView || ch.Op == schema.DropSQLView || existed && was.IsSequence() {
 		l.Changed = append(l.Changed, Object{ch.Keyspace, ch.Name, isEnum})
+		if isEnum {
+			s.expectEnum(ch.Keyspace, ch.Name, false)
+		}
 		return
 	}
 	known := objectsOf(was) // whoever changes one of these finds the table, and locks it
-	l.Used = append(l.Used, slices.DeleteFunc(objectsOf(now), func(o Object) bool { return slices.Contains(known, o) })...)
+	for _, o := range objectsOf(now) {
+		if slices.Contains(known, o) {
+			continue
+		}
+		if known, l.Used = append(known, o), append(l.Used, o); o.IsType {
+			s.expectEnum(o.Keyspace, o.Name, false)
+		}
+	}
+}
+
+// expectEnum has COMMIT fail unless an enum is as the steps so far leave it. Its lock is only in memory, and can be lost.
+func (s *script) expectEnum(keyspace, name string, withColumns bool) {
+	step := s.schema.Catalog.ExpectEnum(keyspace, name, withColumns)
+	s.addWork(func() error { return s.engine.Expect(step) })
 }
 
 // objectsOf returns the enums and sequences of a table's columns. t may be nil.

@@ -158,7 +158,7 @@ func (s *script) rollBack(cause error) error {
 
 // add appends a step, after checking its permissions and applying its change to the script's catalog.
 func (s *script) add(p *plan.Plan) error {
-	if len(s.steps) == MaxSteps {
+	if len(s.steps) >= MaxSteps {
 		return s.errorf(sqlstate.ProgramLimitExceeded, "a statement may make at most %d changes: split it", MaxSteps)
 	}
 	if err := context.Cause(s.ctx); err != nil {
@@ -179,7 +179,7 @@ func (s *script) add(p *plan.Plan) error {
 		if err != nil {
 			return s.placed(err)
 		}
-		s.locks.add(&planned.Change, s.schema.Catalog, next)
+		s.addLocks(&planned.Change, next)
 		after := *s.schema
 		after.Catalog = next
 		s.schema = &after

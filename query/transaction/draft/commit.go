@@ -3,6 +3,7 @@ package draft
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -55,6 +56,11 @@ func (d *Draft) begin(ctx context.Context, k *schema.Keyspace) error {
 // decided returns a step that carries the pending changes.
 func (d *Draft) decided(step schema.DraftStep) *schema.Change {
 	ch, changes := d.step(step, d.id, ""), d.pending.all()
+	if !d.keeper.clusterHas(schema.ExpectEnumVersion) { // then only Check has tested them
+		changes = slices.DeleteFunc(changes, func(c *schema.Change) bool {
+			return c.Op == schema.ChangeDraft && c.More.Draft.Step == schema.ExpectEnum
+		})
+	}
 	for i, pending := range changes {
 		if pending.More.Log != nil || pending.Op == schema.ChangeDraft { // a change log gets the time of COMMIT
 			timed := *pending

@@ -62,8 +62,7 @@ type pending struct {
 	first []*schema.Change
 	then  []*schema.Change // in the order of the statements
 	drops []indexDrop
-	enums []schema.Enum // those that are changed, as other clients saw them then
-	undo  int           // the length of Draft.undo at a savepoint
+	undo  int // the length of Draft.undo at a savepoint
 }
 
 // indexDrop is a pending DROP INDEX.
@@ -131,6 +130,9 @@ func (d *Draft) set(p pending) error {
 	d.pending, d.shared, d.private, d.broken = p, shared, private, nil
 	return nil
 }
+
+// Expect adds a step of schema.ExpectEnum. The draft commits only if that holds after the changes so far.
+func (d *Draft) Expect(step *schema.Change) error { return d.set(d.pending.with(step)) }
 
 // Mark remembers the draft's state as a savepoint.
 func (d *Draft) Mark(savepoint int64) {
@@ -223,8 +225,6 @@ func (s *statement) postpone() error {
 		ch.ID = s.table.ID
 	case schema.DropKeyspace: // the node may create this table for a schema that replaces the dropped one
 		p = p.with(&schema.Change{Op: schema.DropTable, IfExists: true, Keyspace: ch.Keyspace, Name: plan.SequencesTable})
-	case schema.CreateType, schema.DropType:
-		p.enums = append(slices.Clip(p.enums), s.publicEnum(ch.Keyspace, ch.Name))
 	case schema.DropIndex:
 		t, x := s.before.Keyspaces[ch.Keyspace].Index(ch.Name)
 		p.drops = append(slices.Clip(p.drops), indexDrop{ch, x.Storage, t.Name})

@@ -60,8 +60,7 @@ const (
 
 // New returns an empty draft, or nil while a node of the cluster runs a release without drafts.
 func (k *Keeper) New(await Await) *Draft {
-	versioned, ok := k.cluster.(interface{ ProtocolVersion() byte })
-	if !ok || versioned.ProtocolVersion() < schema.DraftVersion {
+	if !k.clusterHas(schema.DraftVersion) {
 		return nil
 	}
 	id := k.x.NewID()
@@ -71,6 +70,11 @@ func (k *Keeper) New(await Await) *Draft {
 	defer k.mu.Unlock()
 	k.open[d.id] = true
 	return d
+}
+
+func (k *Keeper) clusterHas(version byte) bool {
+	versioned, ok := k.cluster.(interface{ ProtocolVersion() byte })
+	return ok && versioned.ProtocolVersion() >= version
 }
 
 func (k *Keeper) release(id string) {
