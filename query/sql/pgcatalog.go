@@ -230,9 +230,10 @@ func (c catalogBinder) View(x *eval.Run, k *schema.Keyspace, name string) (v pgc
 			v.Reads = append(v.Reads, read)
 		}
 	}
-	source := "CREATE VIEW v " + k.SQLViews[name]
+	v.Query = syntax.WithoutComments(k.SQLViews[name])
+	source := "CREATE VIEW v " + v.Query
 	st, bad := syntax.Parse(source)
-	if v.Query = k.SQLViews[name]; bad != nil {
+	if bad != nil {
 		return v
 	}
 	if v.Query = source[st.Query.At:st.End]; st.View.Columns != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -46,7 +47,7 @@ func checksOf(t *schema.Table) (list []*constraint) {
 		}
 	}
 	for _, k := range t.Constraints.Checks {
-		c := &constraint{name: k.Name, check: t.SQLOf(&k.Condition), notValid: k.NotValid}
+		c := &constraint{name: k.Name, check: syntax.WithoutComments(t.SQLOf(&k.Condition)), notValid: k.NotValid}
 		c.reads(t.ColumnsAt(k.Condition.Columns)...)
 		list = append(list, c)
 	}

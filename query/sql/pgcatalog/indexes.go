@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -60,7 +61,7 @@ func (rel *relation) term(i int) string {
 	if c := rel.indexed()[i]; c != nil {
 		return quote(c.Name)
 	}
-	return rel.on.table.SQLOf(&rel.shape.Terms[i].Value)
+	return syntax.WithoutComments(rel.on.table.SQLOf(&rel.shape.Terms[i].Value))
 }
 
 func (r *reader) indexDefinition(x *relation, pretty bool) string {
@@ -68,7 +69,7 @@ func (r *reader) indexDefinition(x *relation, pretty bool) string {
 	switch {
 	case x.index == nil:
 	case x.index.Shape != nil:
-		terms = x.shape.SQL(x.on.table)
+		terms = syntax.WithoutComments(x.shape.SQL(x.on.table))
 	case x.index.Target != schema.IndexValue:
 		terms = "(" + x.index.On() + ")"
 	case x.index.IsGlobal():
@@ -90,7 +91,7 @@ func (r *reader) indexRows(emit emit) {
 		}
 		var where any
 		if x.shape.Where != nil {
-			where = "(" + x.on.table.SQLOf(x.shape.Where) + ")"
+			where = "(" + syntax.WithoutComments(x.on.table.SQLOf(x.shape.Where)) + ")"
 		}
 		valid := x.index == nil || x.index.Unique == nil && !x.index.Building ||
 			x.index.Unique != nil && x.index.Unique.Stage == schema.UniqueReady

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -60,12 +61,12 @@ func (o *objects) findOwners(k *schema.Keyspace) {
 // defaultOf returns the default of a column, or its generation expression.
 func (r *reader) defaultOf(t *schema.Table, c *schema.Column) string {
 	if e := t.GenerationOf(c); e != nil {
-		return "(" + t.SQLOf(e) + ")"
+		return "(" + syntax.WithoutComments(t.SQLOf(e)) + ")"
 	}
 	if q := r.sequenceOf[c]; q != nil {
 		return choose(q.sequence.identity, "", "nextval("+eval.QuoteLiteral(r.shortName(q))+"::regclass)")
 	}
-	return c.DefaultSQL()
+	return syntax.WithoutComments(c.DefaultSQL())
 }
 
 // lastValue is NULL before the first number, and for a role that may not read the sequence.

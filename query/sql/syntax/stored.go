@@ -1,6 +1,9 @@
 package syntax
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // This file has the expressions that a table's schema stores as text.
 
@@ -94,4 +97,18 @@ func StringIn(source string, e *Expr) (from, to int) {
 		t = scan(source, t.end)
 	}
 	return t.at, t.end
+}
+
+// WithoutComments returns a stored text as it is shown to PostgreSQL's tools. They would take a comment that begins with //,
+// has a carriage return or is not balanced for statements.
+func WithoutComments(source string) string {
+	var out strings.Builder
+	for done, t := 0, scan(source, 0); t.kind != end; done, t = t.end, scan(source, t.end) {
+		gap := source[done:t.at]
+		if strings.TrimSpace(gap) != "" {
+			gap = " "
+		}
+		out.WriteString(gap + source[t.at:t.end])
+	}
+	return out.String()
 }
