@@ -37,6 +37,8 @@ type block struct {
 	conditions []*eval.Expr        // of WHERE
 	gapfill    *gapfill            // nil unless time_bucket_gapfill is called
 	fills      []*operators.Window // of locf and interpolate without OVER
+
+	returns *writeBinder // the write whose RETURNING it is, or nil
 }
 
 // clause says what an expression may hold.

@@ -3,6 +3,7 @@ package sql
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -37,9 +38,10 @@ func init() {
 	for _, name := range []string{"nextval", "currval", "setval"} {
 		constructs[name] = (*block).sequenceCall
 	}
-	define(0, 0, func(*binder, string, []*eval.Expr) *eval.Expr {
-		return eval.EffectFunction("lastval", bigint, func(x *eval.Run, _ []*eval.Vector, _ int) any { return drawn(x, "") })
-	}, "lastval")
+	constructs["lastval"] = func(k *block, e *syntax.Expr) *eval.Expr {
+		takes(e.Text, len(e.Args), 0, 0)
+		return k.lastDrawn(e.Text, func(*eval.Run, []*eval.Vector, int) string { return "" })
+	}
 }
 
 // FindSequence returns the sequence with a name in a session whose keyspace is given. The table is nil if there is none.
@@ -109,14 +111,31 @@ func (q sequence) noted(number *eval.Expr) *eval.Expr {
 	})
 }
 
-func drawn(x *eval.Run, id string) int64 {
-	if x.Backend != nil {
-		if n, ok := x.Backend.Drawn(id); ok {
-			return n
-		}
+// lastDrawn binds currval or lastval. id returns what the session remembers the number by.
+func (k *block) lastDrawn(name string, id func(*eval.Run, []*eval.Vector, int) string, args ...*eval.Expr) *eval.Expr {
+	read := func(required bool) *eval.Expr {
+		return eval.EffectFunction(name, bigint, func(x *eval.Run, args []*eval.Vector, i int) any {
+			if x.Backend != nil {
+				if n, ok := x.Backend.Drawn(id(x, args, i)); ok {
+					return n
+				}
+			}
+			if required {
+				eval.FailAs(sqlstate.NotInPrerequisiteState, "the sequence has not given a number in this session yet")
+			}
+			return nil
+		}, args...)
 	}
-	eval.FailAs(sqlstate.NotInPrerequisiteState, "the sequence has not given a number in this session yet")
-	return 0
+	switch w := k.returns; {
+	case w == nil:
+	case w.w.Change != nil && eval.AnyEffects(slices.Concat(w.w.Change.Values, w.w.NewKey)...):
+		w.w.InSteps = true
+	case w.w.Kind == "INSERT" && eval.ColumnsOf(args...).Empty(): // all its rows have their numbers before the first is written
+		var ofRow *eval.Expr
+		w.input, ofRow = k.computed(w.input, read(false))
+		return eval.Form(eval.OpCoalesce, bigint, ofRow, read(true))
+	}
+	return read(true)
 }
 
 // sequenceCall binds nextval, currval and setval.
@@ -132,11 +151,12 @@ func (k *block) sequenceCall(e *syntax.Expr) *eval.Expr {
 	args := append([]*eval.Expr{name}, k.exprs(e.Args[1:])...)
 	k.at = e.At
 	k.overload(e.Text, signatures, args)
-	k.Effects, k.Draws = true, k.Draws || e.Text != "currval"
+	if k.Effects = true; e.Text == "currval" {
+		return k.lastDrawn(e.Text, func(x *eval.Run, args []*eval.Vector, i int) string { return find(x, args[0].S[i]).id() }, args...)
+	}
+	k.Draws, k.returns = true, nil // the rest of RETURNING sees this number
 	return eval.EffectFunction(e.Text, bigint, func(x *eval.Run, args []*eval.Vector, i int) any {
 		switch q := find(x, args[0].S[i]); e.Text {
-		case "currval":
-			return drawn(x, q.id())
 		case "nextval":
 			return q.note(x, eval.Must(x.Host.(drawer).NextValue(q.table, q.column)))
 		default:

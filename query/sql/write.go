@@ -67,6 +67,7 @@ type Write struct {
 	Sweep bool
 
 	Returns bool // the statement has RETURNING
+	InSteps bool // RETURNING sees the side effects of Change, so each row is returned before the next is written
 }
 
 // RowStatement is a CQL write with an expression for each of its bind parameters.
@@ -253,6 +254,7 @@ func (b *writeBinder) returning() (r relation, reads eval.Set) {
 		return relation{node: b.w}, nil
 	}
 	k := b.newBlock(relation{b.w, b.withGenerated(unscanned(b.target.fields))}, b.with)
+	k.returns = b
 	items := k.items(b.st.Returning)
 	r = b.project(relation{k.node, items})
 	for n := r.node; n != b.w; n = *n.Shape().Inputs[0] {

@@ -281,7 +281,8 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 			copied.Add(cell)
 		}
 	}
-	return []coordinator.Write{c.from.write(gone.Append(nil)), c.to.write(copied.Append(nil))}, nil
+	// A generated value may depend on the key. Its copy would have the timestamp of its replacement, and could win.
+	return []coordinator.Write{c.from.write(gone.Append(nil)), withoutGenerated(c.to.table, c.to.write(copied.Append(nil)))}, nil
 }
 
 // rowAfter returns a fetched row as the transaction leaves it so far, or nil.

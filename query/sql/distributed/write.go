@@ -62,6 +62,9 @@ func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval
 	if q.buffer != nil && w.Key != nil && count > 1 && count <= maxLockedFirst {
 		q.lockChanged(x, w, input)
 	}
+	if w.InSteps {
+		input = operators.InSteps(x, input)
+	}
 	rows := &rowPicker{Write: w}
 	for b := range input {
 		eval.Check(q.exec.CheckRights(q.rights))
@@ -182,7 +185,7 @@ func checkSame(x *eval.Run, w *sql.Write, b *eval.Batch) {
 
 // insert writes rows without reading them.
 func (q *query) insert(x *eval.Run, w *sql.Write, b *eval.Batch) *eval.Batch {
-	written := &eval.Batch{N: b.N}
+	written := b.Only(w.Input.Columns)
 	x.Evaluate(w.Blind.Values, b, func(values []*eval.Vector) {
 		x.Pace.Wait(func() {
 			for i := range b.N {

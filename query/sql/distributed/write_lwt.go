@@ -33,7 +33,7 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 	}
 	results := make([][][]byte, rows.N) // the needed values of sql.Write.Current; nil: the row was not written
 	var all sync.WaitGroup
-	var effects sync.Mutex
+	effects := make(chan struct{}, 1)
 	var failure atomic.Pointer[error]
 	for _, lane := range lanes {
 		if lane == nil {
@@ -48,7 +48,7 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 			err := q.guard(func() {
 				for j := 0; j < len(lane) && failure.Load() == nil; j++ {
 					i := lane[j]
-					c := &rowChange{Write: w, x: own, input: rows.Slice(i, i+1), key: rows.keys[i], need: need, effects: &effects}
+					c := &rowChange{Write: w, x: own, input: rows.Slice(i, i+1), key: rows.keys[i], need: need, effects: effects}
 					results[i] = c.run(q.writer, rows.sweeping)
 					for _, v := range results[i] {
 						eval.Check(memory.Charge(2 * len(v)))
@@ -103,7 +103,8 @@ type rowChange struct {
 	held  bool // key is that of the row that has the inserted values in a unique index
 	gone  bool // that row was deleted before the last decision
 
-	effects *sync.Mutex // keeps the side effects of two rows from interleaving
+	// effects keeps the side effects of two rows from interleaving. The wait for a mutex would stop a simulation's clock.
+	effects chan struct{}
 
 	result [][]byte // of the last decision: the needed values of Current; nil: the row is left as it is
 }
@@ -176,8 +177,8 @@ func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err er
 	}
 	b.Plan = s.Plan
 	if eval.AnyEffects(s.Values...) || eval.AnyEffects(c.NewKey...) {
-		c.effects.Lock()
-		defer c.effects.Unlock()
+		c.effects <- struct{}{}
+		defer func() { <-c.effects }()
 	}
 	if exists && c.NewKey != nil {
 		b.NewKey = c.newKey(row)

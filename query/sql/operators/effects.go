@@ -8,6 +8,11 @@ func inStepsFor(x *eval.Run, exprs []*eval.Expr, rows eval.Rows) eval.Rows {
 	if !eval.AnyEffects(exprs...) {
 		return rows
 	}
+	return InSteps(x, rows)
+}
+
+// InSteps returns the rows one at a time.
+func InSteps(x *eval.Run, rows eval.Rows) eval.Rows {
 	return func(yield func(*eval.Batch) bool) {
 		for b := range rows {
 			for i := range b.N {
