@@ -98,6 +98,7 @@ func elementType(array *eval.Expr) *types.Type {
 
 // commonElement is the type that some values, and the elements of some arrays, can all stand for.
 func (b *binder) commonElement(values, arrays []*eval.Expr) *types.Type {
+	b.labels.noteAlike(values, arrays)
 	for _, a := range arrays {
 		switch {
 		case b.loose[a]:

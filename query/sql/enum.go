@@ -56,11 +56,14 @@ func rankIn(of *eval.Enum, label string) int {
 
 func isTexts(t *types.Type) bool { return t.Kind == types.List && t.Elems[0].IsText() }
 
+// The functions of rankOf have these names, followed by that of the enum.
+const opRank, opRanks = "rank in ", "ranks in "
+
 // rankOf returns the position of an enum's value among its labels, or an array of those. It returns any other expression as it is.
 func rankOf(e *eval.Expr) *eval.Expr {
 	of := e.Enum
 	if of != nil && isTexts(e.Type) {
-		return eval.RowFunction("ranks in "+of.Name, types.NewArray(bigint), 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
+		return eval.RowFunction(opRanks+of.Name, types.NewArray(bigint), 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
 			labels := args[0].ElementsAt(i)
 			ranks := &eval.Vector{Type: bigint, Null: labels.Null, I: make([]int64, len(labels.Null))}
 			for j, label := range labels.S {
@@ -74,7 +77,7 @@ func rankOf(e *eval.Expr) *eval.Expr {
 	if of == nil || !e.Type.IsText() {
 		return e
 	}
-	return eval.RowFunction("rank in "+of.Name, bigint, 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
+	return eval.RowFunction(opRank+of.Name, bigint, 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
 		return rankIn(of, args[0].S[i])
 	}, e)
 }
@@ -131,6 +134,7 @@ func (b *binder) overEnums(name string, args []*eval.Expr) *eval.Expr {
 			}
 		}
 	case "<", "<=", ">", ">=", "least", "greatest":
+		b.labels.noteValues(of, args...)
 		for i, e := range args {
 			args[i] = rankOf(withEnum(b.convert(e, t), of))
 		}
@@ -165,7 +169,7 @@ func (b *binder) enumCast(e *syntax.Expr, x *eval.Expr) *eval.Expr {
 	}
 	b.plan.Qualified = false
 	of, t := &eval.Enum{Keyspace: found.Keyspace, Name: found.Name, Labels: found.Labels}, text
-	if array {
+	if b.labels.noteValues(of, x); array {
 		t = eval.Texts
 	}
 	if !array && b.isLiteral(x) {

@@ -45,6 +45,7 @@ func (k *block) expr(e *syntax.Expr) *eval.Expr {
 			at, end := syntax.StringIn(k.source, e)
 			k.literals[x] = &Literal{At: at, End: end}
 		}
+		k.labels.noteString(k.binder, e, x)
 		return x
 	case syntax.Marker:
 		return k.markers[e.Index]

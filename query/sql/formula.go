@@ -54,8 +54,13 @@ func ForFormulas(s *plan.Schema) *plan.Schema {
 }
 
 // BindFormula is plan.CompileFormula with more results. Errors are *wire.Error.
-func BindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column) (f *Formula, err error) {
+func BindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column) (*Formula, error) {
+	return bindFormula(s, t, text, as, nil)
+}
+
+func bindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column, labels *labelFinder) (f *Formula, err error) {
 	b := newBinder(text, ForFormulas(s), t.Keyspace)
+	b.labels = labels
 	defer func() {
 		if err != nil {
 			err = wire.From(wire.CodeInvalid, err)
@@ -74,6 +79,7 @@ func BindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 			eval.TypeName(ColumnType(as)))
 	}
 	if f.Immutable = !f.value.Volatile(); as != nil {
+		labels.noteValues(declaredOf(t, as).Enum, f.value)
 		f.value = b.toColumn(f.value, as)
 	}
 	f.Immutable, f.Needs = f.Immutable && !b.timed && !b.Personal && !dependsOnZone(f.value), b.plan.Needs

@@ -202,6 +202,7 @@ func (b *binder) columnFor(name string, t *types.Type, of ...*eval.Expr) *eval.E
 	c := b.column(name, t)
 	c.Narrow = t.Kind == types.Bigint && b.areNarrow(of...)
 	c.Declared = commonDeclared(of)
+	b.labels.noteColumn(c, of)
 	if slices.ContainsFunc(of, func(e *eval.Expr) bool { return e.Reported != nil }) {
 		c.Reported = b.typeToReport("coalesce", t, of)
 	}

@@ -98,6 +98,7 @@ type binder struct {
 
 	viewNames *viewBinding            // nil unless PinViews examines a view
 	tables    *tableUses              // nil unless a view's text is to be rewritten
+	labels    *labelFinder            // nil unless a label of an enum is to be renamed
 	literals  map[*eval.Expr]*Literal // the strings of a formula
 	inSchema  bool                    // the text is an expression of a table's schema
 	timed     bool                    // it has asked for the time

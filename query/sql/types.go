@@ -80,7 +80,9 @@ func (b *binder) convert(e *eval.Expr, t *types.Type) *eval.Expr {
 			size = types.ParseBytes(t, e.Value.S[0])
 		}
 		b.charge(size)
-		return constant(t, e.Value.S[0])
+		converted := constant(t, e.Value.S[0])
+		b.labels.noteConverted(e, converted)
+		return converted
 	}
 	cast := eval.Cast(e, t)
 	if cast == nil {
@@ -96,6 +98,7 @@ func (b *binder) fits(e *eval.Expr, t *types.Type) bool {
 
 // common is the type that all can stand for.
 func (b *binder) common(list ...*eval.Expr) (t *types.Type) {
+	b.labels.noteAlike(list, nil)
 	for _, e := range list {
 		switch {
 		case b.loose[e]:

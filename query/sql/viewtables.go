@@ -66,18 +66,27 @@ func (b *binder) withSchemas(st *syntax.Statement) *syntax.Statement {
 }
 
 // FollowRename returns the changes with which the views that read a table or a view read it by another name.
-func FollowRename(s *plan.Schema, keyspace, from, to string) (changes []schema.Change) {
+func FollowRename(s *plan.Schema, keyspace, from, to string) []schema.Change {
+	renamed := func(use tableUse) string {
+		if use.keyspace != keyspace || use.Name != from {
+			return ""
+		}
+		return quote(use.Database, use.Keyspace, to) + map[bool]string{true: " AS " + quote(from)}[use.Alias == ""]
+	}
+	return rewriteViews(s, func(b *binder) func(string) string {
+		b.tables = &tableUses{depth: 1}
+		return func(source string) string { return b.tables.rewrite(source, renamed) }
+	})
+}
+
+// rewriteViews binds each view, and returns the changes of those that get another text. watch is called before the binding.
+func rewriteViews(s *plan.Schema, watch func(*binder) (rewrite func(source string) string)) (changes []schema.Change) {
 	for _, v := range viewsInBoth(s.Catalog, s.Catalog) {
 		b, k, mark := newBinder("", s, v.keyspace), s.Catalog.Keyspaces[v.keyspace], s.Memory.Used()
-		b.tables = &tableUses{depth: 1}
+		rewrite := watch(b)
 		_, err := b.stored(k, v.name)
 		source := viewSource(v.name, k.SQLViews[v.name])
-		rewritten := b.tables.rewrite(source, func(use tableUse) string {
-			if use.keyspace != keyspace || use.Name != from {
-				return ""
-			}
-			return quote(use.Database, use.Keyspace, to) + map[bool]string{true: " AS " + quote(from)}[use.Alias == ""]
-		})
+		rewritten := rewrite(source)
 		if s.Memory.ReleaseTo(mark); err == nil && rewritten != source {
 			definition := strings.TrimPrefix(rewritten, viewSource(v.name, ""))
 			changes = append(changes, schema.Change{

@@ -176,8 +176,11 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 		}
 		s.addFence(t)
 		if _, isSQL := (&schema.Declaration{Default: term}).SQLDefault(); isSQL || t.Transactional() || a.Table.Columns[0].Identity != nil {
-			s.addUpdate(t, c)
-		} else if err := s.addFill(t, c, term, before); err != nil {
+			err = s.addUpdate(t, c)
+		} else {
+			err = s.addFill(t, c, term, before)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -311,7 +314,12 @@ func (s *script) followRename(before *plan.Schema, keyspace, from, to string) er
 	if !before.Catalog.Keyspaces[keyspace].SQL {
 		return nil
 	}
-	for _, change := range sql.FollowRename(before, keyspace, from, to) { // they mean the same, so it requires no permission
+	return s.replaceViews(sql.FollowRename(before, keyspace, from, to))
+}
+
+// replaceViews gives views texts that mean the same, which requires no permission.
+func (s *script) replaceViews(changes []schema.Change) error {
+	for _, change := range changes {
 		if err := s.addAll(&plan.Plan{Body: &plan.Change{Change: change}, Kind: "CREATE VIEW"}); err != nil {
 			return err
 		}

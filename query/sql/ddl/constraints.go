@@ -123,11 +123,28 @@ func (s *script) setGenerated(t *schema.Table, c *schema.Column, e *syntax.Expr,
 	if err := s.add(constraintPlan(t, schema.ConstraintChange{Generated: g})); err != nil || empty {
 		return err
 	}
-	s.addWork(func() error {
+	err = s.addWorkWithout(t, unvalidated(t), func() error {
 		_, err := s.count(fmt.Sprintf("UPDATE %s SET %s = DEFAULT", nameOf(t), quote(c.Name)), consistency.Quorum)
 		return err
 	})
-	return s.need(t, schema.MaySelect, schema.MayModify)
+	return cmp.Or(err, s.need(t, schema.MaySelect, schema.MayModify))
+}
+
+// unvalidated returns the CHECK constraints that the rows of a table may violate.
+func unvalidated(t *schema.Table) []*schema.RowCheck {
+	return slices.DeleteFunc(slices.Clone(t.Constraints.Checks), func(k *schema.RowCheck) bool { return !k.NotValid })
+}
+
+// addWorkWithout adds work on rows. It drops some CHECK constraints by their names before, and adds them afterwards.
+func (s *script) addWorkWithout(t *schema.Table, checks []*schema.RowCheck, work func() error) (err error) {
+	for _, k := range checks {
+		err = cmp.Or(err, s.addImplied(constraintPlan(t, schema.ConstraintChange{Name: k.Name})))
+	}
+	s.addWork(work)
+	for _, k := range checks {
+		err = cmp.Or(err, s.addImplied(constraintPlan(t, schema.ConstraintChange{Check: k})))
+	}
+	return err
 }
 
 // generatedFrom returns a generated column that depends on a column, or nil.

@@ -2,17 +2,15 @@ package ddl
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // enumType returns the declared type of an enum's column in a keyspace.
@@ -49,9 +47,13 @@ func (s *script) enum(keyspace, name string) (*schema.Enum, []use) {
 		return nil, nil
 	}
 	return &schema.Enum{Keyspace: keyspace, Name: name, Labels: k.Enums[name]}, s.columnsWith(func(t *schema.Table, c *schema.Column) bool {
-		e := c.Enum()
-		return e != nil && e.Name == name && cmp.Or(e.Keyspace, t.Keyspace) == keyspace
+		return isOfEnum(t, c, keyspace, name)
 	})
+}
+
+func isOfEnum(t *schema.Table, c *schema.Column, keyspace, name string) bool {
+	e := c.Enum()
+	return e != nil && e.Name == name && cmp.Or(e.Keyspace, t.Keyspace) == keyspace
 }
 
 func (s *script) alterEnum(keyspace, name string) error {
@@ -85,7 +87,8 @@ func (s *script) alterEnum(keyspace, name string) error {
 	if err := s.relabel(e, columns); err != nil || a.Verb == syntax.AddLabel {
 		return err
 	}
-	if err := s.replaceLabel(columns, a.Column, a.To); err != nil {
+	rename := labelRename{sql.LabelRename{Keyspace: keyspace, Enum: name, From: a.Column, To: a.To}, s}
+	if err := rename.run(); err != nil {
 		return err
 	}
 	e.Labels = slices.Delete(slices.Clone(e.Labels), at+1, at+2)
@@ -109,31 +112,6 @@ func (s *script) redeclare(columns []use, e *schema.Enum) error {
 		p.Needs = nil
 		if err := s.addAll(p); err != nil {
 			return err
-		}
-	}
-	return nil
-}
-
-// replaceLabel rewrites the rows and defaults that have a label, because they store its text.
-func (s *script) replaceLabel(columns []use, from, to string) error {
-	from, to = types.QuoteString(from), types.QuoteString(to)
-	for _, u := range columns {
-		t, c := u.table, u.column
-		if t.MayGetPlainWrites() {
-			return s.errorf(sqlstate.FeatureNotSupported, "a label cannot be renamed while table %s, which is not transactional, uses it", t.Name)
-		}
-		update := "UPDATE %s SET %s = %[4]s WHERE %[2]s = %[3]s"
-		if c.Type.Kind == types.List {
-			update = "UPDATE %s SET %s = array_replace(%[2]s, %[3]s, %[4]s) WHERE %[3]s = ANY (%[2]s)"
-		}
-		s.addWork(func() error {
-			_, err := s.count(fmt.Sprintf(update, nameOf(t), quote(c.Name), from, to), consistency.Quorum)
-			return err
-		})
-		if term := strings.ReplaceAll(c.Default, from, to); term != c.Default && !strings.HasPrefix(term, "sql(") {
-			if err := s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})); err != nil {
-				return err
-			}
 		}
 	}
 	return nil

@@ -93,12 +93,12 @@ func (s *script) truncateOne(t *schema.Table, withChildren bool) error {
 }
 
 // addUpdate is addFill for what a write with an old timestamp cannot fill: a transactional table, or an identity column.
-func (s *script) addUpdate(t *schema.Table, c *schema.Column) {
+func (s *script) addUpdate(t *schema.Table, c *schema.Column) error {
 	fill := func(level consistency.Level) error {
 		_, err := s.count(fmt.Sprintf("UPDATE %s SET %s = DEFAULT WHERE %[2]s IS NULL", nameOf(t), quote(c.Name)), level)
 		return err
 	}
-	s.addWork(func() error { return s.scanFenced(t, fill) })
+	return s.addWorkWithout(t, unvalidated(t), func() error { return s.scanFenced(t, fill) })
 }
 
 // dropSequences drops the table of a keyspace's sequences if it is the only one left, as it would keep DROP SCHEMA from

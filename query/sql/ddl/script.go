@@ -113,6 +113,14 @@ func (s *script) addAll(plans ...*plan.Plan) error {
 	return nil
 }
 
+// addImplied is addAll for steps that follow from what the role may do, and so require no permission.
+func (s *script) addImplied(plans ...*plan.Plan) error {
+	for _, p := range plans {
+		p.Needs = nil
+	}
+	return s.addAll(plans...)
+}
+
 // withText calls use with an expression that is not a part of the statement.
 func (s *script) withText(text string, use func(e *syntax.Expr) error) error {
 	e, bad := syntax.ParseExpr(text)
