@@ -107,6 +107,11 @@ func (e *Engine) runDDL(ctx context.Context, s *Session, body *ddl.Statement, p 
 }
 
 func (d ddlEngine) TakeLocks(ctx context.Context, l ddl.Locks) error {
+	for _, t := range l.Renumbered {
+		if err := lockTable(ctx, d.session, t, locks.Sole, locks.Wait); err != nil {
+			return err
+		}
+	}
 	for i := 0; d.engine.draft != nil && i < len(l.Changes); i++ {
 		if err := d.engine.draft.LockFor(ctx, l.Changes[i]); err != nil {
 			return exec.WireError(err)

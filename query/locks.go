@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
@@ -57,7 +56,8 @@ func (e *Engine) AwaitLocks(ctx context.Context, s *Session, p *plan.Plan) error
 		if err := s.Locks.Check(); err != nil {
 			return transaction.LockError(err, "")
 		}
-		if err := e.In(s.Transaction).lockTables(ctx, s, p); err != nil {
+		var err error
+		if p, err = e.In(s.Transaction).lockCurrentTables(ctx, s, p); err != nil {
 			return err
 		}
 	}
@@ -69,9 +69,34 @@ func (e *Engine) AwaitLocks(ctx context.Context, s *Session, p *plan.Plan) error
 	return e.drafts.AwaitLocks(ctx, e.In(s.Transaction).draft, written, cmp.Or(lockTimeout(s), draft.LockPatience))
 }
 
+// lockCurrentTables locks again if the catalog has changed during the wait, because a name may mean another table by then.
+// It returns the plan whose tables it has locked.
+func (e *Engine) lockCurrentTables(ctx context.Context, s *Session, p *plan.Plan) (*plan.Plan, error) {
+	for range maxRelocks {
+		catalog := e.exec.Catalog()
+		if err := e.lockTables(ctx, s, p); err != nil || e.exec.Catalog() == catalog {
+			return p, err
+		}
+		renewed, err := e.Renew(ctx, p)
+		if err != nil {
+			break // the caller's own renewal reports it
+		}
+		p = renewed
+	}
+	return p, nil
+}
+
+// maxRelocks bounds the attempts of lockCurrentTables. COMMIT validates a statement that lacks a lock.
+const maxRelocks = 4
+
 func (e *Engine) lockTables(ctx context.Context, s *Session, p *plan.Plan) error {
+	for i := 0; i < len(p.Numbered) && e.allow(s, p) == nil; i++ { // a schema change may be moving their sequences
+		if err := lockTable(ctx, s, p.Numbered[i], locks.AccessShare, locks.Wait); err != nil {
+			return err
+		}
+	}
 	if change, ok := p.Body.(*plan.Change); ok && change.Op == schema.CreateSQLView {
-		return e.lockView(ctx, s, p, ddl.Object{Keyspace: change.Keyspace, Name: change.Name})
+		return e.lockView(ctx, s, p, plan.Object{Keyspace: change.Keyspace, Name: change.Name})
 	}
 	if isDefinition(p) {
 		return e.awaitWriters(ctx, s, p)
@@ -104,31 +129,41 @@ var exclusiveKinds = map[string]schema.Permissions{
 	"ALTER TABLE": schema.MayAlter, "DROP TABLE": schema.MayDrop, "TRUNCATE TABLE": schema.MayModify, "TRUNCATE": schema.MayModify,
 }
 
-// awaitWriters waits for the transactions that a schema change would make fail. An ALTER TABLE or CREATE UNIQUE INDEX
-// that is all of its transaction then lets others write beside it. If it requires a draft, it locks and plans anew.
+// awaitWriters waits for the transactions that a schema change would make fail. An ALTER TABLE or CREATE INDEX
+// that is all of its transaction then lets others write beside it, but not alter the table.
 func (e *Engine) awaitWriters(ctx context.Context, s *Session, p *plan.Plan) error {
 	may, exclusive := exclusiveKinds[p.Kind]
 	mode := locks.Sole
 	if _, unique := readsRows(p); unique && p.Kind == "CREATE INDEX" {
 		may, exclusive, mode = schema.MayAlter, true, locks.SoleWriter
+	} else if p.Kind == "CREATE INDEX" { // it takes turns with schema changes, but not with writers
+		may, exclusive, mode = schema.MayAlter, true, locks.RowShare
 	}
 	for _, t := range namedBy(p, e.exec.Catalog()) {
 		needs := &plan.Plan{Kind: p.Kind, Needs: []plan.Need{{May: may, On: schema.TableResource(t.Keyspace, t.Name)}}}
 		if !exclusive || !t.Transactional() || e.allow(s, needs) != nil {
 			continue
 		}
+		tx := s.Transaction
+		online := may == schema.MayAlter && tx != nil && !tx.Block && tx.Alone && tx.buffer == nil
+		if online { // that of an earlier attempt of lockCurrentTables
+			s.Locks.Release(locks.Table(t), locks.AccessShare)
+		}
 		if err := lockTable(ctx, s, t, mode, locks.Wait); err != nil {
 			return err
 		}
-		if tx := s.Transaction; may == schema.MayAlter && tx != nil && !tx.Block && tx.Alone && tx.buffer == nil {
+		if online {
+			if err := lockTable(ctx, s, t, locks.AccessShare, locks.Wait); err != nil {
+				return err
+			}
 			s.Locks.Release(locks.Table(t), mode)
 		}
 	}
 	return nil
 }
 
-// lockView locks a view that is being defined, and keeps the tables that it reads from being altered or dropped.
-func (e *Engine) lockView(ctx context.Context, s *Session, p *plan.Plan, view ddl.Object) error {
+// lockView locks a view that is being defined, and keeps all that it uses from being altered or dropped.
+func (e *Engine) lockView(ctx context.Context, s *Session, p *plan.Plan, view plan.Object) error {
 	if permitted := e.allow(s, p) == nil; !permitted { // the statement reports that
 		return nil
 	}
@@ -137,11 +172,14 @@ func (e *Engine) lockView(ctx context.Context, s *Session, p *plan.Plan, view dd
 			return err
 		}
 	}
-	return lockObjects(ctx, s.Locks, []ddl.Object{view}, locks.Sole, lockTimeout(s))
+	if err := lockObjects(ctx, s.Locks, p.Objects, locks.AccessShare, lockTimeout(s)); err != nil {
+		return err
+	}
+	return lockObjects(ctx, s.Locks, []plan.Object{view}, locks.Sole, lockTimeout(s))
 }
 
 // lockObjects locks enums, sequences and views, each like a table whose id is a hash of its name. owner may be nil.
-func lockObjects(ctx context.Context, owner *locks.Owner, objects []ddl.Object, mode locks.Mode, timeout time.Duration) error {
+func lockObjects(ctx context.Context, owner *locks.Owner, objects []plan.Object, mode locks.Mode, timeout time.Duration) error {
 	if owner == nil {
 		return nil
 	}

@@ -83,6 +83,7 @@ func digestOf(res *Result) [sha256.Size]byte { return sha256.Sum256(res.Rows) }
 
 // RollBack discards the transaction's writes, releases its locks, and leaves an empty transaction.
 func (t *Transaction) RollBack() {
+	t.undoAfter(0) // while it has its locks and staged tables
 	if t.buffer != nil {
 		t.buffer.Close()
 	}
@@ -92,7 +93,6 @@ func (t *Transaction) RollBack() {
 	if t.owner != nil {
 		t.owner.ReleaseAfter(t.lockMark)
 	}
-	t.undoAfter(0)
 	*t = Transaction{owner: t.owner, lockMark: t.lockMark}
 }
 
@@ -157,16 +157,16 @@ func (s Savepoint) Release() {
 // RollBackTo discards the writes, locks and pending schema changes after a savepoint. If that cannot bring back rows, it
 // fails, and the transaction must not commit.
 func (t *Transaction) RollBackTo(to Savepoint) error {
-	defer t.undoAfter(to.undo)
+	t.undoAfter(to.undo)
 	if t.owner != nil {
-		t.owner.ReleaseAfter(to.locks)
+		defer t.owner.ReleaseAfter(to.locks)
 	}
 	if t.buffer == nil {
 		return nil
 	}
 	savepoint := to.writes
 	if t.buffer.RollBackTo(savepoint); t.draft != nil {
-		t.draft.RollBackTo(savepoint)
+		t.rollBackDraft(savepoint)
 	}
 	lost := t.buffer.Forgot(savepoint)
 	for id, last := range t.overwritten {

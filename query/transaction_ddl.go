@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -96,7 +97,11 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 	var res *Result
 	var err error
 	if t := s.Transaction; !t.Block && t.Alone && t.buffer == nil {
-		res, err = e.runOutside(ctx, s, planned, p)
+		if res, err = e.runOutside(ctx, s, planned, p); errors.Is(err, ddl.ErrNeedsDraft) && t.owner != nil {
+			for _, table := range namedBy(planned, e.exec.Catalog()) { // nothing has run, and it locks and plans anew
+				t.owner.Release(locks.Table(table), locks.AccessShare)
+			}
+		}
 	} else {
 		res, err = e.defineInDraft(ctx, s, planned, p, e.definesTransactional(planned))
 	}
@@ -152,9 +157,7 @@ func (e *Engine) defineInDraft(ctx context.Context, s *Session, planned *plan.Pl
 	_, isCQL := planned.Body.(*plan.Change)
 	atOnce := t.draft == nil || planned.Kind == "ALTER KEYSPACE" || planned.Kind == "CREATE TYPE" && isCQL
 	if t.draft != nil && t.draft.Empty() && !buffer.Large() { // such as after DROP TABLE IF EXISTS
-		t.draft.Close(false)
-		t.draft, t.engine = nil, nil
-		buffer.UseDraft(nil)
+		t.endDraft()
 	}
 	if err != nil {
 		return nil, err
@@ -174,6 +177,24 @@ func (e *Engine) beginDraft(t *Transaction) {
 	if t.draft == nil {
 		t.draft = e.drafts.New(t.awaitTable)
 		e.bufferOf(t).UseDraft(t.draft)
+	}
+}
+
+// endDraft rolls the draft back, which unlocks its tables. The transaction goes on.
+func (t *Transaction) endDraft() {
+	t.draft.Close(false)
+	t.draft, t.engine = nil, nil
+	t.buffer.UseDraft(nil)
+}
+
+// rollBackDraft discards the schema changes after a savepoint. If those are all, the draft ends, unless the transaction
+// has rows that rely on it.
+func (t *Transaction) rollBackDraft(savepoint int64) {
+	t.draft.RollBackTo(savepoint)
+	held := func(table *schema.Table) bool { return t.draft.Holding(table).Holder != "" }
+	if t.draft.IsNewerThan(savepoint) && t.draft.Check() == nil && !t.buffer.Large() && !t.Spilled() && t.buffer.Written(held) == nil {
+		t.buffer.ForgetDropped()
+		t.endDraft()
 	}
 }
 

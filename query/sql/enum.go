@@ -168,6 +168,7 @@ func (b *binder) enumCast(e *syntax.Expr, x *eval.Expr) *eval.Expr {
 		return nil
 	}
 	b.plan.Qualified = false
+	b.noteObject(plan.Object{Keyspace: found.Keyspace, Name: found.Name, IsType: true})
 	of, t := &eval.Enum{Keyspace: found.Keyspace, Name: found.Name, Labels: found.Labels}, text
 	if b.labels.noteValues(of, x); array {
 		t = eval.Texts

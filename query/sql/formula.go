@@ -31,9 +31,10 @@ func init() {
 
 // Formula is a bound expression of a table's schema. Immutable.
 type Formula struct {
-	Immutable bool        // its value depends on nothing but its row
-	Needs     []plan.Need // of whoever declares it
-	Times     []Literal   // whose values depend on the session that declares it, in their order
+	Immutable bool          // its value depends on nothing but its row
+	Needs     []plan.Need   // of whoever declares it
+	Objects   []plan.Object // that it names
+	Times     []Literal     // whose values depend on the session that declares it, in their order
 
 	value   *eval.Expr
 	columns []*schema.Column // by their numbers in value
@@ -83,6 +84,7 @@ func bindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 		f.value = b.toColumn(f.value, as)
 	}
 	f.Immutable, f.Needs = f.Immutable && !b.timed && !b.Personal && !dependsOnZone(f.value), b.plan.Needs
+	f.Objects = b.plan.Objects
 	for _, l := range b.literals {
 		if l.Relative || l.Type != nil && isInstant(l.Type) && s.Settings.Zone() != time.UTC {
 			f.Times = append(f.Times, *l)

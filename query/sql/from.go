@@ -82,6 +82,9 @@ func (b *binder) table(f *syntax.From) relation {
 		if declared, ok := scan.Table.Column(c.Name); ok {
 			e.Declared = declaredOf(scan.Table, declared)
 		}
+		if e.Enum != nil {
+			b.noteObject(plan.Object{Keyspace: e.Enum.Keyspace, Name: e.Enum.Name, IsType: true})
+		}
 		scan.Selectors, r.fields = append(scan.Selectors, columnSelector(e, c.Name)), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
 		r.fields[i].generated = i >= len(all.Columns)
 	}

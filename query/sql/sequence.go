@@ -178,6 +178,7 @@ func (k *block) findSequence(e *syntax.Expr) (find func(x *eval.Run, name string
 	if literal != "" {
 		q := sequenceNamed(&names, session, literal)
 		k.plan.Needs = append(k.plan.Needs, q.need(schema.MayModify))
+		k.noteSequence(q)
 		return func(*eval.Run, string) sequence { return q }, constant(text, literal)
 	}
 	if name = k.expr(e.Args[0]); !name.Type.IsText() {
@@ -189,6 +190,14 @@ func (k *block) findSequence(e *syntax.Expr) (find func(x *eval.Run, name string
 		eval.Check(x.Host.(Sequences).Allow(q.need(schema.MayModify)))
 		return q
 	}, k.convert(name, text)
+}
+
+func (b *binder) noteSequence(q sequence) {
+	if q.column == nil {
+		b.noteObject(plan.Object{Keyspace: q.table.Keyspace, Name: q.table.Name})
+	} else if !slices.Contains(b.plan.Numbered, q.table) {
+		b.plan.Numbered = append(b.plan.Numbered, q.table)
+	}
 }
 
 // sequenceRow gives the one row of a sequence; false: f names none.

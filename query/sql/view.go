@@ -71,6 +71,7 @@ func (b *binder) view(f *syntax.From) (relation, bool) {
 		return relation{}, false
 	}
 	b.noteTable(f, keyspace)
+	b.noteObject(plan.Object{Keyspace: keyspace, Name: f.Name})
 	r, err := b.stored(b.schema.Catalog.Keyspaces[keyspace], f.Name)
 	if b.at = f.At; err != nil {
 		eval.Failf("in view %s.%s: %w", keyspace, f.Name, err)

@@ -32,6 +32,12 @@ func (b *binder) noteTable(f *syntax.From, keyspace string) {
 	}
 }
 
+func (b *binder) noteObject(o plan.Object) {
+	if !slices.Contains(b.plan.Objects, o) {
+		b.plan.Objects = append(b.plan.Objects, o)
+	}
+}
+
 // rewrite replaces the names for which with returns a text.
 func (uses *tableUses) rewrite(source string, with func(tableUse) string) string {
 	slices.SortFunc(uses.list, func(a, b tableUse) int { return a.At - b.At })

@@ -40,14 +40,14 @@ func (b *Buffer) current(id row.StorageID) (t *schema.Table, exists bool) {
 // FollowSchema runs a schema change of the transaction's own, and accepts the versions of the tables that it returns,
 // also with an error. Such a version includes other sessions' changes, so the buffered writes are checked against those.
 func (b *Buffer) FollowSchema(change func() (altered []*schema.Table, err error)) error {
-	shared := b.x.Catalog()
+	shared, written := b.x.Catalog(), b.Tables() // the change writes further tables only once it has locked them
 	if err := b.CheckSchema(); err != nil {
 		return err
 	}
 	altered, err := change()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if overtaken := b.checkSharedSince(shared); overtaken != nil {
+	if overtaken := b.checkSharedSince(shared, written); overtaken != nil {
 		return overtaken
 	}
 	for _, now := range altered {
@@ -67,16 +67,16 @@ func (b *Buffer) FollowSchema(change func() (altered []*schema.Table, err error)
 
 // checkSharedSince fails if a written table is gone or has other constraints than in an earlier public catalog. A draft's
 // constraints are not public, so that is another session's doing. REQUIRES: mu is held.
-func (b *Buffer) checkSharedSince(before *schema.Catalog) error {
+func (b *Buffer) checkSharedSince(before *schema.Catalog, written []*schema.Table) error {
 	shared := b.x.Catalog()
-	for id, t := range b.tables {
-		was, now := publicTable(before, id), publicTable(shared, id)
+	for _, t := range written {
+		was, now := publicTable(before, t.Storage), publicTable(shared, t.Storage)
 		switch {
-		case b.draft == nil || was == now || was == nil || !t.target || !t.pending():
+		case b.draft == nil || was == now || was == nil:
 		case now == nil:
-			return conflict("table %s was dropped or truncated", t.title())
+			return conflict("table %s.%s was dropped or truncated", t.Keyspace, t.Name)
 		case !sameConstraints(was, now) || view.CheckPlanned(was, now, nil) != nil:
-			return conflict("table %s was altered", t.title())
+			return conflict("table %s.%s was altered", t.Keyspace, t.Name)
 		}
 	}
 	return nil

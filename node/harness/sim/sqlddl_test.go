@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
@@ -15,6 +16,7 @@ import (
 type ddlRace struct {
 	name, setUp       string
 	begin, other, end string
+	level             string // of the second, if it is not READ COMMITTED
 	// The first loses its locks before the second runs. The second is one statement without BEGIN.
 	losesLocks, alone bool
 	want              string // the outcomes of both
@@ -39,7 +41,7 @@ func (r ddlRace) run(s story) {
 	for text := range strings.SplitSeq(in(cmp.Or(r.setUp, "CREATE TABLE @t (k int PRIMARY KEY, v int)")), "; ") {
 		s.play("SQL: " + text)
 	}
-	first, second := s.begin(0, "read committed"), s.begin(len(s.machines)-1, "read committed")
+	first, second := s.begin(0, "read committed"), s.begin(len(s.machines)-1, cmp.Or(r.level, "read committed"))
 	defer first.close()
 	defer second.close()
 	if r.alone {
@@ -146,5 +148,45 @@ func TestSchemaChangesPlanUnderTheirLocks(t *testing.T) {
 			name: "options", setUp: "CREATE SEQUENCE @q", begin: "ALTER SEQUENCE @q INCREMENT 5",
 			other: "ALTER SEQUENCE @q MAXVALUE 5 CYCLE", want: "ok ok", check: "SELECT nextval('@q') + nextval('@q') => 2",
 		},
+	})
+}
+
+func TestStatementsLockWhatTheyUse(t *testing.T) {
+	const (
+		serial     = "CREATE TABLE @t (k serial PRIMARY KEY, v int); CREATE TABLE @drawn (n bigint PRIMARY KEY)"
+		draw       = "INSERT INTO @drawn SELECT nextval('@t_k_seq')"
+		view, read = "CREATE VIEW @w AS SELECT ", "SELECT * FROM @w"
+	)
+	runDDLRaces(t, []ddlRace{
+		{name: "drawn", setUp: serial, begin: raceRetype, other: draw, want: "ok ok", check: draw},
+		{name: "lost_draw", setUp: serial, begin: raceRetype, other: draw, losesLocks: true, want: "ok 40001", check: draw},
+		{name: "of_view", setUp: "CREATE VIEW @v AS SELECT 1 AS n", begin: view + "n FROM @v", other: "DROP VIEW @v", want: "ok 2BP01", check: read},
+		{name: "of_sequence", setUp: "CREATE SEQUENCE @q", begin: view + "nextval('@q')", other: "DROP SEQUENCE @q", want: "ok 2BP01", check: read},
+		{
+			name: "of_enum", setUp: raceEnum + "; " + raceEnumTable, begin: view + "k FROM @t WHERE v = 'a'",
+			other: "ALTER TYPE @e RENAME VALUE 'a' TO 'z'", want: "ok ok", check: read,
+		},
+		{name: "indexed", begin: raceRetype, other: "CREATE INDEX ON @t (v)", want: "ok ok", check: raceCount + "0"},
+		{
+			name: "filled", setUp: raceEnum + "; " + raceEnumTable + "; INSERT INTO @t VALUES (1, 'a')", begin: "ALTER TABLE @t ADD n int DEFAULT 1",
+			other: "ALTER TYPE @e RENAME VALUE 'a' TO 'z'", want: "ok ok", check: "SELECT v, n FROM @t => z|1",
+		},
+	})
+}
+
+func TestRollbackToASavepointUnlocksTheTable(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play("CREATE SCHEMA pg\nCREATE TABLE pg.t (k int PRIMARY KEY)\nCREATE TABLE pg.other (k int PRIMARY KEY)")
+		c := s.begin(0, settings.Serializable)
+		defer c.close()
+		c.want("INSERT INTO pg.other VALUES (1)", "1")
+		savepoint := c.session.Transaction.Savepoint()
+		c.want("ALTER TABLE pg.t ADD z int", "")
+		if err := c.session.Transaction.RollBackTo(savepoint); err != nil {
+			t.Fatal(err)
+		}
+		s.play("SQL: INSERT INTO pg.t VALUES (1)")
+		c.want("COMMIT", "")
+		s.play("SQL: SELECT * FROM pg.t, pg.other => 1|1")
 	})
 }

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -127,8 +129,37 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 			return 0, &e
 		}
 	}
+	if c != nil && s.isMoving(t, c) { // after the reservation, which the other session may have missed
+		return 0, wire.Errorf(wire.CodeOverloaded, "cannot get the next number of column %s, because another transaction is "+
+			"changing table %s: run the statement again", c.Name, t.Name).WithState("40001")
+	}
 	b.next += b.step
 	return b.next - b.step, nil
+}
+
+// CopyPrefix begins the name of the copy that is to replace a table.
+func CopyPrefix(t *schema.Table) string {
+	return fmt.Sprintf("nodedb_copy_%08x_", crc32.ChecksumIEEE(t.ID[:]))
+}
+
+// isMoving reports whether another transaction may have copied the position of a column's sequence. That transaction stages
+// the table which gets the position before it reads it. A statement that has its locks has waited for it instead.
+func (s *sequences) isMoving(t *schema.Table, c *schema.Column) bool {
+	catalog := s.x.cluster.Catalog()
+	holder := catalog.LockOf(t.Storage)
+	if holder == "" || holder == t.Holder {
+		_, exists := catalog.TableByStorage(t.Storage)
+		return !exists && t.Transactional()
+	}
+	succeeds := func(name string) bool {
+		return strings.HasPrefix(name, CopyPrefix(t)) || name == plan.SequenceName(t, c)
+	}
+	for _, k := range catalog.Keyspaces {
+		if k.Draft != nil && k.Draft.ID == holder && slices.ContainsFunc(k.Tables.Names(), succeeds) {
+			return true
+		}
+	}
+	return false
 }
 
 // holds reports whether a block is still this node's. Once the table with the sequence's row is truncated or dropped, other

@@ -80,16 +80,38 @@ func (s *sequences) revoke(ctx context.Context, home *schema.Table) error {
 	return nil
 }
 
-// RaiseSequence has a column's sequence give no number below least, if the sequence has begun.
-func (x *Executor) RaiseSequence(ctx context.Context, t *schema.Table, c *schema.Column, least int64) error {
+// SequencesOf returns a table's serial and identity columns, or for a table of CREATE SEQUENCE one nil column.
+func SequencesOf(t *schema.Table) (columns []*schema.Column) {
+	if t.IsSequence() {
+		return []*schema.Column{nil}
+	}
+	for _, c := range t.Columns {
+		if isSequence(c) {
+			columns = append(columns, c)
+		}
+	}
+	return columns
+}
+
+// FirstUnreserved returns the first number that no node has reserved, or nil if the sequence has not begun.
+func (x *Executor) FirstUnreserved(ctx context.Context, t *schema.Table, c *schema.Column) (*int64, error) {
 	home := x.sequences.homeOf(t, c)
 	if home == nil {
-		return nil
+		return nil, nil
 	}
-	if r, err := x.sequences.read(ctx, home, t, c); err != nil || r.next == nil {
-		return err
-	}
-	if _, err := x.sequences.raise(ctx, t, c, least); err != nil {
+	r, err := x.sequences.read(ctx, home, t, c)
+	return r.next, err
+}
+
+// IsBehind reports whether a sequence gives one number before another.
+func IsBehind(t *schema.Table, c *schema.Column, n, other int64) bool {
+	return n != other && n < other == (numbersOf(t, c).Increment > 0)
+}
+
+// RaiseSequence has a sequence give no number that comes before least.
+func (x *Executor) RaiseSequence(ctx context.Context, t *schema.Table, c *schema.Column, least int64) error {
+	home, err := x.sequences.raise(ctx, t, c, least)
+	if err != nil {
 		return err
 	}
 	return x.sequences.revoke(ctx, home)
@@ -206,8 +228,8 @@ func (s *sequences) advance(ctx context.Context, t *schema.Table, c *schema.Colu
 // raise moves a sequence up to a number, and never back. It returns the table with the sequence's row.
 func (s *sequences) raise(ctx context.Context, t *schema.Table, c *schema.Column, least int64) (*schema.Table, error) {
 	return s.swap(ctx, t, c, func(next *int64) (int64, error) {
-		if next != nil {
-			return max(*next, least), nil
+		if next != nil && IsBehind(t, c, least, *next) {
+			return *next, nil
 		}
 		return least, nil
 	})

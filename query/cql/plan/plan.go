@@ -55,6 +55,12 @@ func (s *Schema) Keyspace(name string) (*schema.Keyspace, bool) {
 	return k, ok
 }
 
+// Object is an enum, a sequence or a view. It is locked by its name.
+type Object struct {
+	Keyspace, Name string
+	IsType         bool // types and relations may have equal names
+}
+
 // Plan is a prepared statement. It is immutable: any number of requests run it at the same time.
 type Plan struct {
 	// Body is one of *Select, *Write, *Batch, *Transaction, *Change, *Use, *Describe, *Access, *Nothing, SQL.
@@ -78,6 +84,10 @@ type Plan struct {
 	Masked *Masked
 	// Tables the plan was made for: it holds while they are what the catalog has.
 	Tables []*schema.Table
+	// Objects are the views, enums and sequences that a SQL statement names.
+	Objects []Object
+	// Numbered are the tables of the serial and identity columns whose sequences it names.
+	Numbered []*schema.Table
 	// Catalog the plan was made under: while it is the newest one, Tables needs no look.
 	Catalog *schema.Catalog
 	// Session is the keyspace the names were resolved in.

@@ -127,7 +127,16 @@ func (s *script) alterColumn(t *schema.Table, c *schema.Column, a *syntax.Action
 		return err
 	}
 	if a.Identity != nil { // the column may have the position of an earlier identity
-		s.addWork(func() error { return s.engine.Sequences().RaiseSequence(s.ctx, t, c, a.Identity.Start) })
+		s.addWork(func() error {
+			if next, err := s.engine.Sequences().FirstUnreserved(s.ctx, t, c); next == nil {
+				return err
+			}
+			return s.engine.Sequences().RaiseSequence(s.ctx, t, c, a.Identity.Start)
+		})
+	} else if a.Verb == syntax.SetDefault && term != c.Default && s.canDetach(t, c) { // its sequence stays
+		if _, err := s.detach(t, c); err != nil {
+			return err
+		}
 	}
 	return s.add(editPlan(t, c, schema.ColumnEdit{Default: &term}))
 }

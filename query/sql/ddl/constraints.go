@@ -76,6 +76,7 @@ func (s *script) bindFormula(t *schema.Table, text string, as *schema.Column) (*
 	if err != nil {
 		return nil, s.placed(err)
 	}
+	s.locks.Used = append(s.locks.Used, f.Objects...)
 	return f, s.engine.Allow(&plan.Plan{Kind: s.Kind, Needs: f.Needs})
 }
 

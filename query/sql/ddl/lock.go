@@ -12,17 +12,12 @@ import (
 // A script must be built from a catalog that was read under its locks, but only the script tells which locks it requires.
 // So it takes them before its first step, and is built again if one is new and the catalog has changed.
 
-// Object is an enum, a sequence or a view. It is locked by its name.
-type Object struct {
-	Keyspace, Name string
-	IsType         bool // types and relations may have equal names
-}
-
 // Locks is what a script locks until its transaction ends.
 type Locks struct {
-	Changes []*schema.Change // a draft locks their tables
-	Changed []Object         // others may neither change these nor begin to use them
-	Used    []Object         // others may not change these
+	Renumbered []*schema.Table  // others may not draw from the sequences of their columns
+	Changes    []*schema.Change // a draft locks their tables
+	Changed    []plan.Object    // others may neither change these nor begin to use them
+	Used       []plan.Object    // others may not change these
 }
 
 // errOutdated ends a script that has to be built again. It has changed nothing.
@@ -36,7 +31,7 @@ func (s *script) addLocks(ch *schema.Change, after *schema.Catalog) {
 	now, _ := after.Table(ch.Keyspace, ch.Name)
 	isEnum := ch.More.SQL != nil && ch.More.SQL.Enum != nil
 	if isEnum || ch.Op == schema.CreateSQLView || ch.Op == schema.DropSQLView || existed && was.IsSequence() {
-		l.Changed = append(l.Changed, Object{ch.Keyspace, ch.Name, isEnum})
+		l.Changed = append(l.Changed, plan.Object{Keyspace: ch.Keyspace, Name: ch.Name, IsType: isEnum})
 		if isEnum {
 			s.expectEnum(ch.Keyspace, ch.Name, false)
 		}
@@ -60,16 +55,16 @@ func (s *script) expectEnum(keyspace, name string, withColumns bool) {
 }
 
 // objectsOf returns the enums and sequences of a table's columns. t may be nil.
-func objectsOf(t *schema.Table) (objects []Object) {
+func objectsOf(t *schema.Table) (objects []plan.Object) {
 	if t == nil {
 		return nil
 	}
 	for _, c := range t.Columns {
 		if e := c.Enum(); e != nil {
-			objects = append(objects, Object{cmp.Or(e.Keyspace, t.Keyspace), e.Name, true})
+			objects = append(objects, plan.Object{Keyspace: cmp.Or(e.Keyspace, t.Keyspace), Name: e.Name, IsType: true})
 		}
 		if keyspace, name := plan.NamedSequenceOf(t, c); name != "" {
-			objects = append(objects, Object{keyspace, name, false})
+			objects = append(objects, plan.Object{Keyspace: keyspace, Name: name})
 		}
 	}
 	return objects

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -90,6 +91,9 @@ func (s *script) rebuild(t *schema.Table, to layout) (err error) {
 	}
 	inDraft, links := s.canRebuild(t), []*schema.Link(nil)
 	if inDraft {
+		if exec.SequencesOf(t) != nil {
+			s.locks.Renumbered = append(s.locks.Renumbered, t)
+		}
 		if links, err = s.unlink(t); err != nil {
 			return err
 		}
@@ -100,7 +104,7 @@ func (s *script) rebuild(t *schema.Table, to layout) (err error) {
 	s.undoneBy(sqlPlan(t, schema.SQLChange{ReadOnly: new(false)}))
 	s.addFence(t)
 	// The name is new for each attempt, so that two attempts at once share no table.
-	name := fmt.Sprintf("nodedb_copy_%d", s.engine.Timestamp())
+	name := fmt.Sprint(exec.CopyPrefix(t), s.engine.Timestamp())
 	create, err := s.copyPlan(t, name, to)
 	if err != nil {
 		return err

@@ -157,6 +157,13 @@ func (s *script) alterIdentity(t *schema.Table, c *schema.Column, a *syntax.Acti
 	q, _ := plan.SequenceOf(c)
 	o, before := &a.Sequence, s.schema
 	if !o.CountsUp() || o.Owner != nil && (o.Column != c.Name || o.Owner.Name != t.Name) {
+		if s.canDetach(t, c) && s.Kind == "ALTER SEQUENCE" {
+			detached, err := s.detach(t, c)
+			if err != nil {
+				return err
+			}
+			return s.alterSequence(detached, nil, a)
+		}
 		return s.errorf(sqlstate.FeatureNotSupported, "the sequence of column %s belongs to it, and counts up by 1: use CREATE SEQUENCE "+
 			"and SET DEFAULT nextval(…)", c.Name)
 	}
@@ -296,22 +303,4 @@ func (s *script) sequenceTerm(t *schema.Table, c *schema.Column, e *syntax.Expr)
 		return c.Default, nil
 	}
 	return "", nil
-}
-
-// copySequences has the serial and identity columns of a table's copy go on where the table's are.
-func (s *script) copySequences(from, copied *schema.Table) error {
-	to, _ := s.engine.Schema().Catalog.Table(copied.Keyspace, copied.Name)
-	for _, c := range from.Columns {
-		if _, ok := plan.SequenceOf(c); !ok {
-			continue
-		}
-		last, called, err := s.engine.Sequences().SequencePosition(s.ctx, from, c)
-		if column, _ := to.Column(c.Name); err == nil && called {
-			err = s.engine.Sequences().SetSequence(s.ctx, to, column, last, true)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -152,6 +152,12 @@ func (d *Draft) RollBackTo(savepoint int64) {
 	d.pending, d.shared = p, nil
 }
 
+// IsNewerThan reports whether the draft has begun after a savepoint.
+func (d *Draft) IsNewerThan(savepoint int64) bool {
+	_, marked := d.savepoints[savepoint]
+	return !marked
+}
+
 // stored returns a table of the transaction's catalog as the cluster's has it, or nil.
 func (d *Draft) stored(t *schema.Table) *schema.Table {
 	stored, _ := d.keeper.cluster.Catalog().TableByStorage(t.Storage)

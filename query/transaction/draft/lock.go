@@ -61,18 +61,18 @@ func (d *Draft) LockStored(ctx context.Context, t *schema.Table) error {
 }
 
 func (d *Draft) lock(ctx context.Context, purpose Purpose, find func() []*schema.Table) error {
-	for _, t := range find() {
-		if !t.Transactional() || d.holds(t) {
-			continue
-		}
-		if err := d.await(ctx, t, purpose); err != nil {
-			return err
-		}
-	}
+	awaited := map[[16]byte]bool{}
 	for begun := time.Now(); ; {
 		tables := find()
 		open := slices.DeleteFunc(slices.Clone(tables), d.holds)
+		next := slices.IndexFunc(open, func(t *schema.Table) bool { return t.Transactional() && !awaited[t.ID] })
 		switch {
+		case next >= 0: // after the wait, its name may mean another table
+			if err := d.await(ctx, open[next], purpose); err != nil {
+				return err
+			}
+			awaited[open[next].ID], begun = true, time.Now()
+			continue
 		case len(open) == 0 && purpose != ToDrop: // rows that stay need a fence
 			return d.fence(ctx, tables)
 		case len(open) == 0:

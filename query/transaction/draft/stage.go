@@ -336,6 +336,9 @@ func (s *statement) addUndo(undo *schema.Change) error {
 // stage makes a change of the stored table, and then p the pending changes.
 func (s *statement) stage(stored *schema.Change, p pending, t *schema.Table) error {
 	if !s.agrees(stored, p, t) {
+		if now := s.stored(t); now == nil || now.Epoch != t.Epoch || !s.Pending() {
+			return conflict(fmt.Errorf("another client is changing table %s", t.Name))
+		}
 		return s.commitFirst()
 	}
 	sent := *stored
