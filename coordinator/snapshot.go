@@ -31,10 +31,10 @@ func (s *Snapshot) Has(id vnodes.HostID) bool { return slices.Contains(s.Nodes, 
 // CanSnapshot reports whether all writes to a table are Paxos rounds, which is what a snapshot orders.
 func CanSnapshot(t *schema.Table) bool { return !t.MayGetPlainWrites() && t.AsOf == 0 && t.Base == nil }
 
-// Covers reports whether the snapshot has the rows of a table.
+// Covers reports whether the snapshot has the rows of a table. A table that a draft was staging got its rows later.
 func (s *Snapshot) Covers(t *schema.Table) bool {
 	then, ok := s.View.Catalog.TableByStorage(t.Storage)
-	return ok && CanSnapshot(then) && CanSnapshot(t)
+	return ok && CanSnapshot(then) && CanSnapshot(t) && s.View.Catalog.Public().Keyspaces[then.Keyspace] != nil
 }
 
 // Fallback says when a read may return the present instead of a snapshot.

@@ -2,11 +2,13 @@ package query
 
 import (
 	"context"
+	"errors"
 	"reflect"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -41,4 +43,20 @@ func (e *Engine) planForRerun(ctx context.Context, old *plan.Plan) *plan.Plan {
 		return nil
 	}
 	return fresh
+}
+
+// explainFailedRead reports a conflict if replicas have failed because a transactional table is gone. Queries don't hold up
+// schema changes. err may be nil.
+func (e *Engine) explainFailedRead(p *plan.Plan, err error) error {
+	failed, ok := errors.AsType[*wire.Error](err)
+	if !ok || failed.Code != wire.CodeReadFailure || writtenBy(p) != nil {
+		return err
+	}
+	for _, t := range p.Tables {
+		if _, exists := e.exec.Catalog().TableByStorage(t.Storage); !exists && t.Transactional() {
+			return wire.Errorf(wire.CodeInvalid, "could not serialize access: table %s.%s was dropped, truncated or rewritten "+
+				"while it was read. Run the transaction again", t.Keyspace, t.Name).WithState("40001")
+		}
+	}
+	return err
 }

@@ -35,7 +35,8 @@ func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, bod
 		return e.copyIn(ctx, s, planned, p)
 	}
 	if body.Steps == nil {
-		return e.runOrRerun(ctx, planned, p)
+		res, err = e.runOrRerun(ctx, planned, p)
+		return res, e.explainFailedRead(planned, err)
 	}
 	p.Keyspace = planned.Session
 	if res, err = e.Query(ctx, s, body.Steps[0], p); err != nil {

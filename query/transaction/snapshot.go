@@ -94,10 +94,10 @@ func (v *View) atSnapshot(ctx context.Context, r *coordinator.ReadRequest) error
 }
 
 // CheckColumn implements exec.Buffered. Adding a column writes its default to all rows, which an older snapshot lacks.
-// The snapshot also lacks the values of a column that has replaced another of the same name.
+// The snapshot also lacks the values of a column that has replaced another of the same name, and a renamed label.
 func (v *View) CheckColumn(t *schema.Table, name string) error {
 	c, ok := t.Column(name)
-	if !ok || c.Kind < schema.Static {
+	if !ok {
 		return nil
 	}
 	had := func(catalog *schema.Catalog) bool {
@@ -105,16 +105,22 @@ func (v *View) CheckColumn(t *schema.Table, name string) error {
 		if ok {
 			version, ok = catalog.Public().Table(version.Keyspace, version.Name) // without the columns of drafts
 		}
-		return ok && slices.ContainsFunc(version.Columns, func(other *schema.Column) bool { return other.ID == c.ID })
+		return ok && slices.ContainsFunc(version.Columns, func(other *schema.Column) bool { return other.Ref() == c.Ref() })
 	}
 	s := &v.b.snapshot
 	s.turn.Lock()
 	defer s.turn.Unlock()
-	if s.taken == nil || !s.taken.Covers(t) || had(s.taken.View.Catalog) || !had(v.b.x.Cluster().Catalog()) {
+	if s.taken == nil || !s.taken.Covers(t) {
 		return nil
 	}
 	then, _ := s.taken.View.Catalog.TableByStorage(t.Storage)
-	if old, ok := then.Column(name); ok && old.ID != c.ID || c.Default != "" || c.NotNull() {
+	if now := publicTable(v.b.x.Catalog(), t.Storage); c.IsEnum() && now != nil && !keepsLabels(then, now) {
+		return conflict("a label of an enum of table %s.%s was renamed", t.Keyspace, t.Name)
+	}
+	if had(s.taken.View.Catalog) || !had(v.b.x.Cluster().Catalog()) {
+		return nil
+	}
+	if old, ok := then.Column(name); ok && old.ID != c.ID || c.Default != "" || c.NotNull() || t.GenerationOf(c) != nil {
 		return conflict("column %s was added to table %s.%s", name, t.Keyspace, t.Name)
 	}
 	return nil

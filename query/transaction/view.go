@@ -251,6 +251,7 @@ func (v *View) stored(ctx context.Context, r *coordinator.ReadRequest, how need)
 	page, err := v.b.fetch(ctx, r)
 	switch {
 	case err != nil, how == forgotten, how == strict && v.b.comparesWhole(r.Table):
+	case how == strict && v.b.isOwn(r.Table) && v.b.isPrivate(r.Table): // nobody else has ever seen the table
 	case r.Spec.Key == nil:
 		err = v.b.noteScan(r.Table, &r.Spec, page)
 	default:

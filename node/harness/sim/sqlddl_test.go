@@ -190,3 +190,23 @@ func TestRollbackToASavepointUnlocksTheTable(t *testing.T) {
 		s.play("SQL: SELECT * FROM pg.t, pg.other => 1|1")
 	})
 }
+
+func TestSnapshotsBesideRewrittenRows(t *testing.T) {
+	const later = "SELECT pg_sleep(7); SELECT * FROM @t"
+	races := []ddlRace{
+		{name: "copied", begin: "ALTER TABLE @t ALTER k TYPE bigint", other: later},
+		{name: "label", begin: "ALTER TYPE @e RENAME VALUE 'a' TO 'z'", other: later},
+		{name: "computed", begin: "ALTER TABLE @t ADD g int GENERATED ALWAYS AS (k) STORED", other: later},
+		{name: "running", begin: "TRUNCATE @t", other: "SELECT (SELECT sum(k) FROM @t WHERE k > length(x)) FROM (SELECT pg_sleep(7)::text x) s"},
+		{
+			name: "own", begin: "SELECT 1", want: "ok ok",
+			other: "CREATE TABLE @n (k int PRIMARY KEY); INSERT INTO @n SELECT generate_series(1, 2048); SELECT * FROM @n WHERE k = 0; DROP TABLE @n",
+		},
+	}
+	for i := range races {
+		r := &races[i]
+		r.setUp, r.other = raceEnum+"; "+raceEnumTable+"; INSERT INTO @t VALUES (1, 'a')", "SELECT 1; "+r.other
+		r.level, r.want, r.check = settings.Serializable, cmp.Or(r.want, "ok 40001"), "SELECT 1"
+	}
+	runDDLRaces(t, races)
+}

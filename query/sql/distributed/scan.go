@@ -411,7 +411,11 @@ func (s *scan) page(ctx context.Context, t *task) page {
 		p = s.pageOf(s.readPage(ctx, s.scans, s.cql, params))
 	}
 	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) && !s.readsLikeBefore() {
-		eval.Failf("%s was altered, truncated or dropped while it was read; run the query again", s.node.Title())
+		const changed = "%s was altered, truncated or dropped while it was read; run the query again"
+		if s.node.Table.Transactional() {
+			eval.FailAs("40001", changed, s.node.Title())
+		}
+		eval.Failf(changed, s.node.Title())
 	}
 	return p
 }
