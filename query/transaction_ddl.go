@@ -374,6 +374,7 @@ func (t *Transaction) noteOverwritten(tables []*schema.Table) {
 	}
 	for _, table := range tables {
 		t.overwritten[table.Storage] = t.buffer.Mark()
+		t.buffer.Unmark(t.overwritten[table.Storage]) // it is only compared, and must not begin a layer
 	}
 }
 

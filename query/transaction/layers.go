@@ -210,7 +210,13 @@ func (b *Buffer) runs() (list []*run) {
 // have a part of them. REQUIRES: the gate is held exclusively, or no statement runs.
 func (b *Buffer) flush(ctx context.Context) error {
 	b.mu.Lock()
-	runs, err := b.runs(), cmp.Or(b.failedFlush, b.checkSchema())
+	err := cmp.Or(b.failedFlush, b.checkSchema())
+	for _, t := range slices.Collect(maps.Values(b.tables)) {
+		if err == nil {
+			err = b.makeRoom(ctx, t)
+		}
+	}
+	runs := b.runs()
 	b.mu.Unlock()
 	for i := 0; i < len(runs) && err == nil; i++ {
 		err = b.flushRun(ctx, runs[i])
@@ -233,6 +239,25 @@ func (b *Buffer) flush(ctx context.Context) error {
 	b.log, b.bytes, b.rows = b.log[:0], 0, 0
 	b.recount()
 	return nil
+}
+
+// makeRoom merges a table's last two layers if a savepoint requires one too many, and the savepoint between them is released.
+// REQUIRES: mu is held. It is released meanwhile.
+func (b *Buffer) makeRoom(ctx context.Context, t *table) error {
+	n := len(t.layers)
+	if n < maxLayers || t.writes == 0 {
+		return nil
+	}
+	into, from := *t.layers[n-2], t.layers[n-1]
+	if next, _ := slices.BinarySearch(b.marks, into.last); next == len(b.marks) || b.marks[next] < from.last {
+		return nil
+	}
+	into.last, into.stamp = from.last, max(into.stamp, from.stamp)+2
+	b.mu.Unlock()
+	err := b.draft.MergeLayer(ctx, from.Table, into.Table, into.stamp)
+	b.mu.Lock()
+	t.layers = append(slices.Clone(t.layers[:n-2]), &into)
+	return err
 }
 
 // rolledBack keeps a timeout of a write to a layer from saying that the outcome is unknown.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,7 +38,10 @@ func (c *sqlSession) close() { c.session.Transaction.Detach() }
 
 // run returns a statement's warnings after its rows, or its error.
 func (c *sqlSession) run(text string) (string, error) {
-	ctx := c.s.t.Context()
+	return c.runIn(c.s.t.Context(), text)
+}
+
+func (c *sqlSession) runIn(ctx context.Context, text string) (string, error) {
 	if text == "COMMIT" {
 		return "", c.engine.Commit(ctx, c.session, consistency.LocalQuorum)
 	}
@@ -222,5 +226,25 @@ func TestSnapshotOutlivesOneReplicaAndAMove(t *testing.T) {
 		if pins := s.metric(1, "transactions_open_snapshots"); pins != 0 {
 			t.Errorf("%d pins are left", pins)
 		}
+	})
+}
+
+func TestLargeTransactionHasASavepointForEachBatch(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
+		s.play("CREATE SCHEMA pg\nCREATE TABLE pg.t (k int PRIMARY KEY, v text)")
+		c, savepoint := s.begin(0, "read committed"), query.Savepoint{}
+		defer c.close()
+		for i := range 25 {
+			savepoint.Release()
+			savepoint = c.session.Transaction.Savepoint()
+			c.want(fmt.Sprintf("DELETE FROM pg.t WHERE k = %d", 100*i-100), fmt.Sprint(min(i, 1)))
+			c.want(fmt.Sprintf("INSERT INTO pg.t SELECT %d + i, repeat('x', 100000) FROM generate_series(0, 24) i", 100*i), "25")
+		}
+		if err := c.session.Transaction.RollBackTo(savepoint); err != nil {
+			t.Fatal(err)
+		}
+		c.want("COMMIT", "")
+		s.play(fmt.Sprint("SQL: SELECT count(*), max(k) FROM pg.t => ", 24*25-23, "|2324"))
 	})
 }

@@ -88,6 +88,15 @@ func (d *Draft) WriteLayer(ctx context.Context, writes []coordinator.Write) erro
 	return err
 }
 
+// MergeLayer writes the rows of a layer into another with a timestamp, and drops the layer.
+func (d *Draft) MergeLayer(ctx context.Context, from, into *schema.Table, stamp int64) error {
+	err := d.keeper.copyRows(ctx, d.id, schema.Layer{From: from.Storage, To: into.Storage, Stamp: stamp})
+	if err == nil {
+		_, _, err = d.keeper.cluster.ChangeSchema(ctx, &schema.Change{Op: schema.DropTable, Keyspace: from.Keyspace, Name: from.Name})
+	}
+	return asConflict(err)
+}
+
 // CommitLayers has Commit commit some layers. Their Stamp is added to the time of that commit.
 func (d *Draft) CommitLayers(layers []schema.Layer) { d.layers = layers }
 
