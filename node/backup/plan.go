@@ -391,6 +391,7 @@ func (k *keyspacePlanner) definition(from *schema.Table) *schema.Table {
 				q.Name = derivedName(q.Name, from, &t)
 				c.Default = q.Term()
 			}
+			k.referToCopies(from, c)
 			(*list)[i] = c
 		}
 	}

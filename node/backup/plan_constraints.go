@@ -30,6 +30,18 @@ func (k *keyspacePlanner) createEnums() {
 	}
 }
 
+// referToCopies gives a column of a table the enum and the sequence of the keyspaces that are restored with it.
+func (k *keyspacePlanner) referToCopies(from *schema.Table, c *schema.Column) {
+	if e := c.Enum(); e != nil && e.Keyspace != "" && slices.Contains(k.keyspaces(), e.Keyspace) {
+		brackets := strings.TrimPrefix(c.SQLType, e.SQLType())
+		e.Keyspace = k.keyspaceName(e.Keyspace)
+		c.SQLType = e.SQLType() + brackets
+	}
+	if keyspace, name := plan.NamedSequenceOf(from, c); name != "" && slices.Contains(k.keyspaces(), keyspace) {
+		c.Default = plan.NextOf(k.name, &schema.Table{Keyspace: k.keyspaceName(keyspace), Name: name})
+	}
+}
+
 // newTables returns the tables of the backup whose targets this restore creates.
 func (p *planner) newTables() []*schema.Table {
 	return slices.DeleteFunc(slices.Clone(p.tables), func(from *schema.Table) bool { return !p.targets[from].incomplete })

@@ -159,3 +159,16 @@ func TestRestoreKeepsThePositionsOfSerialColumns(t *testing.T) {
 		}
 	}
 }
+
+func TestCopyOfADatabaseHasItsOwnEnumsAndSequences(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec("CREATE DATABASE app", "CREATE KEYSPACE app__billing WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} AND "+
+		schema.SQLSchemaOption+" = true AND "+schema.DatabaseOption+" = {'name': 'app', 'schema': 'billing'}",
+		"CREATE SEQUENCE app.ids", "CREATE TYPE app.state AS ENUM ('open')",
+		"CREATE TABLE app.billing.t (id int PRIMARY KEY DEFAULT nextval('app.ids'), s app.state, list app.state[])")
+	c.mustCommand("backup", place)
+	c.mustCommand("restore", "--as", "saved", place, "app")
+	c.exec("ALTER TYPE app.state RENAME VALUE 'open' TO 'void'", "DROP DATABASE app", "ALTER TYPE saved.state ADD VALUE 'paid'",
+		"INSERT INTO saved__billing.t (s, list) VALUES ('open', ['paid'])")
+}

@@ -54,7 +54,7 @@ func renamedKeyspace(from *schema.Keyspace, name string) *schema.Keyspace {
 	}
 	has := func(member string) bool {
 		return from.Tables.Get(member) != nil || from.View(member) != nil || from.SQLViews[member] != "" || from.Types[member] != nil ||
-			slices.ContainsFunc(from.Functions, func(f *schema.Function) bool { return f.Name == member })
+			from.Enums[member] != nil || slices.ContainsFunc(from.Functions, func(f *schema.Function) bool { return f.Name == member })
 	}
 	ks := *from
 	ks.Name, ks.SQLViews = name, map[string]string{}
