@@ -88,6 +88,9 @@ func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
 		})
 	}
 	_ = all.Wait() // each log has its own error
+	if r.URL.Query().Has("sequences") && a.Log.ClusterVersion() >= archivedSequencesVersion {
+		answer.Sequences = a.sequencePositions(ctx, current, tables)
+	}
 	a.describeLogs(&answer, a.Log.State())
 	return answer, nil
 }

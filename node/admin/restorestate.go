@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -42,6 +43,13 @@ func (a *API) restoreState(r *http.Request) (httpapi.Health, error) {
 		copy(original.Table[:], q.TableID)
 		if c, ok := t.Column(q.Column); ok {
 			if err := a.Executor().InheritSequence(r.Context(), t, c, original); err != nil {
+				return wellDone, err
+			}
+		}
+	}
+	for _, floor := range state.Floors {
+		if c, _ := t.Column(floor.Column); slices.Contains(exec.SequencesOf(t), c) {
+			if err := a.Executor().RaiseSequence(r.Context(), t, c, floor.Next); err != nil {
 				return wellDone, err
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -49,6 +50,8 @@ type run struct {
 	ClusterID string    `json:"cluster_id"`
 	Catalog   []byte    `json:"catalog"`
 	Segments  []segment `json:"segments"`
+
+	Sequences []*api.SequencePosition `json:"sequences,omitempty"` // see past_sequences.go
 
 	catalog *schema.Catalog
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"slices"
 	"time"
 
@@ -104,7 +105,7 @@ func (d Destination) ArchiveLogs(ctx context.Context, n remote.Node, o TakeOptio
 // fetchWithout is fetch for the names that are not those of dropped tables or keyspaces. It returns refusal if another
 // name is unknown.
 func (a *archiving) fetchWithout(ctx context.Context, dropped []*schema.Table, refusal error) (*liveLogs, error) {
-	live, err := fetchLogs(ctx, a.node, nil)
+	live, err := askLogs(ctx, a.node, url.Values{"sequences": {"true"}})
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +178,7 @@ func (a *archiving) fetch(ctx context.Context) (*liveLogs, error) {
 		return nil, err
 	}
 	a.earlier = runIDs(names)
-	return fetchLogs(ctx, a.node, a.tables)
+	return askLogs(ctx, a.node, url.Values{"table": a.tables, "sequences": {"true"}})
 }
 
 // fetchAfterArchive is fetch, but waits if the cluster's clock is a little behind the archive, as after a node was
@@ -235,7 +236,12 @@ func (a *archiving) add(ctx context.Context, live *liveLogs) error {
 	}
 	a.meter.begin("archiving change logs", 0)
 	a.failures = append(a.failures, live.stuck...)
-	a.run = run{Version: archiveVersion, Time: live.Time, ClusterID: live.ClusterID, Catalog: live.Catalog}
+	a.run = run{Version: archiveVersion, Time: live.Time, ClusterID: live.ClusterID, Catalog: live.Catalog, Sequences: live.Sequences}
+	for _, p := range live.Sequences {
+		if p.Error != "" {
+			a.notes = append(a.notes, "Warning: "+p.Error+".")
+		}
+	}
 	for _, l := range live.logs {
 		s, err := a.continueLog(ctx, l, previous[logID(l.table)])
 		if ctx.Err() != nil {

@@ -52,6 +52,10 @@ func (m *manifest) tableOfLog(log string) *schema.Table {
 	return nil
 }
 
+func (m *manifest) hasTableIn(keyspace string) bool {
+	return slices.ContainsFunc(m.Tables, func(name string) bool { return strings.HasPrefix(name, keyspace+".") })
+}
+
 // replayFrom returns the time after which a table's changes are replayed on the backup, which may be nil. A table that
 // was created with its log needs nothing of a backup.
 func (m *manifest) replayFrom(t *schema.Table) (from int64, usable bool) {
@@ -189,7 +193,7 @@ func (l *timeline) tablesAt(at int64, names []string, base *manifest) (tables, l
 				byID[t.ID] = t
 			}
 			named := slices.ContainsFunc(names, func(name string) bool { return isNamed(t, name) })
-			wanted[t.ID] = wanted[t.ID] || named || len(names) == 0 && s.holds(t)
+			wanted[t.ID] = wanted[t.ID] || named || len(names) == 0 && (s.holds(t) || l.hasSequence(t) && base.hasTableIn(t.Keyspace))
 		}
 	}
 	byName := map[string]*schema.Table{}
@@ -432,9 +436,11 @@ func (r *restoring) preparePast(ctx context.Context, l *timeline, tables []*sche
 	maps.Copy(p.catalog.Keyspaces, l.schemas[after].catalog.Keyspaces)
 	r.meter.begin("checking the archive", 0)
 	for _, seen := range tables {
-		if fromBase[seen] {
-			r.tables = append(r.tables, seen)
-			p.note("%s had no change log, and is restored as backup %s has it.", nameOf(seen), r.ID)
+		if p.noteSequences(seen); fromBase[seen] {
+			r.tables, r.skipped[seen] = append(r.tables, seen), !r.held[seen.ID]
+			if !seen.IsSequence() {
+				p.note("%s had no change log, and is restored as backup %s has it.", nameOf(seen), r.ID)
+			}
 			continue
 		}
 		t := p.withDroppedColumns(seen, l.schemas[:after+1])

@@ -16,7 +16,7 @@ func isBookkeeping(t *schema.Table) bool {
 
 // withUnlogged replaces the tables that had no change log at a time by their versions in a backup from before it, which
 // are also in unlogged. It does so for bookkeeping, and on request for all tables. Bookkeeping that the backup lacks is
-// left out.
+// left out, except for the sequences that the archive has.
 func (l *timeline) withUnlogged(at int64, seen []*schema.Table, base *manifest) (tables []*schema.Table, unlogged map[*schema.Table]bool) {
 	unlogged = map[*schema.Table]bool{}
 	for _, t := range seen {
@@ -27,6 +27,8 @@ func (l *timeline) withUnlogged(at int64, seen []*schema.Table, base *manifest) 
 			old := *tableWithID(base.state.Catalog, t.ID)
 			old.Name = t.Name
 			tables, unlogged[&old] = append(tables, &old), true
+		case l.hasSequence(t):
+			tables, unlogged[t] = append(tables, t), true
 		case !isBookkeeping(t):
 			tables = append(tables, t)
 		}

@@ -45,3 +45,19 @@ func TestRestoreToATimeWithTablesWithoutALog(t *testing.T) {
 	c.mustCommand("restore", "--to", "latest", "--unlogged-from-backup", "--as", "fourth", place)
 	c.wantValues("fourth.plain", "k=1")
 }
+
+func TestRestoreToATimeRewindsNoSequence(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec("CREATE SCHEMA app", "CREATE SEQUENCE app.down INCREMENT -1", "SELECT nextval('app.down')",
+		"CREATE TABLE app.t (id serial PRIMARY KEY) WITH (cdc = true)")
+	c.mustCommand("backup", place)
+	c.exec("CREATE SEQUENCE app.later", "SELECT setval('app.down', -500), setval('app.later', 600), setval('app.t_id_seq', 700)")
+	c.archive(Destination{destination.Folder(place)})
+	c.mustCommand("restore", "--to", "latest", "--as", "past", place)
+	for name, want := range map[string]int64{"down": -501, "later": 601, "t_id_seq": 701} {
+		if got := c.number("SELECT nextval('past." + name + "')"); got != want {
+			t.Errorf("%s goes on with %d, want %d", name, got, want)
+		}
+	}
+}

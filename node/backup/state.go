@@ -43,10 +43,11 @@ func (r *restoring) restoreState(ctx context.Context) error {
 		if live, ok := r.asked.live.Table(to.keyspace, to.name); ok {
 			numbered = live
 		}
-		if !slices.ContainsFunc(numbered.Columns, func(c *schema.Column) bool { return isNumbered(numbered, c) }) {
+		floors := r.past.floorsOf(from)
+		if floors == nil && !slices.ContainsFunc(numbered.Columns, func(c *schema.Column) bool { return isNumbered(numbered, c) }) {
 			continue
 		}
-		switch err := r.setState(ctx, to, api.TableState{AdvanceSequences: true, Sequences: sequencesOf(from)}); {
+		switch err := r.setState(ctx, to, api.TableState{AdvanceSequences: true, Sequences: sequencesOf(from), Floors: floors}); {
 		case err == nil, lacksRoute(err) && to.incomplete: // a new table's sequences begin above its rows
 		case lacksRoute(err):
 			r.missing = append(r.missing, fmt.Sprintf("the advance of the sequences of %s past the restored rows: "+

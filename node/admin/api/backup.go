@@ -29,6 +29,14 @@ type TableState struct {
 	AdvanceSequences bool `json:"advance_sequences,omitempty"`
 	// Sequences has, with AdvanceSequences, those columns also go on where their originals were.
 	Sequences []OriginalSequence `json:"sequences,omitempty"`
+	// Floors has, with AdvanceSequences, sequences also skip all numbers before these.
+	Floors []SequenceFloor `json:"floors,omitempty"`
+}
+
+// SequenceFloor is the first number that a restored sequence may give.
+type SequenceFloor struct {
+	Column string `json:"column,omitempty"` // "": the table is a sequence
+	Next   int64  `json:"next"`
 }
 
 // OriginalSequence locates the position that a column's sequence has in the restored table nodedb_sequences.

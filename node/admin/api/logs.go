@@ -17,6 +17,16 @@ type LogHeads struct {
 	Encrypted bool      `json:"encrypted" doc:"the node uses encryption at rest"`
 	Catalog   []byte    `json:"catalog" doc:"the schema in its stored form, with all columns of those changes"`
 	Logs      []LogHead `json:"logs"`
+
+	Sequences []*SequencePosition `json:"sequences,omitempty" doc:"with sequences=true: those in the databases of the logs, as of after time"`
+}
+
+// SequencePosition is how far a sequence has come.
+type SequencePosition struct {
+	TableID  []byte `json:"table_id"`
+	ColumnID string `json:"column_id"`
+	Next     *int64 `json:"next,omitempty" doc:"the first number that no node has reserved; absent if the sequence has not begun"`
+	Error    string `json:"error,omitempty" doc:"why the position is unknown"`
 }
 
 // LogHead is the end of each stream's hash chain in one change log.

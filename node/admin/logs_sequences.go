@@ -1,0 +1,43 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// archivedSequencesVersion is the cluster version from which the archive of the change logs has the positions of sequences.
+const archivedSequencesVersion = 17
+
+// sequencePositions reads the sequences in the databases of some tables.
+func (a *API) sequencePositions(ctx context.Context, catalog *schema.Catalog, tables []*schema.Table) (list []*api.SequencePosition) {
+	wanted := map[string]bool{}
+	for _, t := range tables {
+		wanted[catalog.DatabaseOf(t.Keyspace)] = true
+	}
+	var all errgroup.Group
+	all.SetLimit(maxSettling)
+	candidates, _ := catalog.Public().TablesNamed(nil) // it fails only for a name
+	for _, t := range candidates {
+		if !wanted[catalog.DatabaseOf(t.Keyspace)] {
+			continue
+		}
+		for _, c := range exec.SequencesOf(t) {
+			p := &api.SequencePosition{TableID: t.ID[:], ColumnID: exec.SequenceKeyOf(t, c).Column}
+			list = append(list, p)
+			all.Go(func() (err error) {
+				if p.Next, err = a.Executor().FirstUnreserved(ctx, t, c); err != nil {
+					p.Error = fmt.Sprintf("the position of a sequence of %s.%s cannot be read: %v", t.Keyspace, t.Name, err)
+				}
+				return nil
+			})
+		}
+	}
+	_ = all.Wait() // each sequence has its own error
+	return list
+}
