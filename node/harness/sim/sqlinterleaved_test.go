@@ -1,0 +1,341 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+var interleavings = flag.Uint64("interleavings", 0, "run so many seeds of TestInterleavedSchemaChanges, from -seed on")
+
+// TestInterleavedSchemaChanges has three clients run DDL, DML and savepoints while they lose their locks and a node is
+// killed. Afterwards every transaction is whole or absent, every constraint holds, and every index equals its table.
+func TestInterleavedSchemaChanges(t *testing.T) {
+	for i := range cmp.Or(*interleavings, testscale.Count[uint64](3, 10, 5000)) {
+		t.Run(fmt.Sprint(*seed+i), func(t *testing.T) {
+			tell(t, 3, 1<<20, func(s story) { (&interleaving{story: s}).run(*seed + i) })
+		})
+	}
+}
+
+// interleaving is one seed. Clients delete only the rows up to sharedRows, so any other row proves its INSERT.
+type interleaving struct {
+	story
+	statements [][2]string   // a few, so that they meet often
+	pace       time.Duration // the longest pause before a statement
+	losesLocks bool
+
+	mu           sync.Mutex
+	log          []string
+	transactions []*interleavedTransaction
+}
+
+const sharedRows = 4
+
+// interleavedTransaction has a probe for each of its lasting effects: a query that returns 1 if the effect is there.
+type interleavedTransaction struct {
+	kept, undone       []string // undone: by ROLLBACK TO
+	drawn              []string // the results of nextval
+	committed, unknown bool
+}
+
+func (r *interleaving) note(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.log = append(r.log, time.Now().Format("04:05.000 ")+fmt.Sprintf(format, args...))
+}
+
+func (r *interleaving) run(seed uint64) {
+	defer func() {
+		if r.t.Failed() || testing.Verbose() {
+			r.t.Log("\n" + strings.Join(r.log, "\n"))
+		}
+	}()
+	r.play("CREATE SCHEMA pg\nSQL: CREATE TYPE pg.e AS ENUM ('a')")
+	for _, table := range []string{"a", "b"} {
+		r.play(strings.ReplaceAll(`SQL: CREATE TABLE @ (k int PRIMARY KEY, u int, v int, parent int, e pg.e, trail text, n serial)
+			SQL: INSERT INTO @ (k, u, v, e, trail) SELECT i, i, 1, 'a', '' FROM generate_series(0, 3) i`, "@", "pg."+table))
+	}
+	random := rand.New(rand.NewPCG(seed, 3))
+	r.pace, r.losesLocks = 2*time.Millisecond<<random.IntN(7), random.IntN(4) > 0
+	for range 4 {
+		r.statements = append(r.statements, interleavedDML[random.IntN(len(interleavedDML))],
+			interleavedDDL[random.IntN(len(interleavedDDL))])
+	}
+	r.note("pauses up to %v, losing locks: %t", r.pace, r.losesLocks)
+	var clients sync.WaitGroup
+	for i := range r.machines {
+		c := &interleavedClient{interleaving: r, Rand: rand.New(rand.NewPCG(seed, uint64(i))), machine: i, id: 1000 * (i + 1)}
+		clients.Go(func() {
+			for range 4 {
+				c.transact()
+			}
+		})
+	}
+	if random.IntN(3) == 0 {
+		time.Sleep(time.Duration(random.Int64N(int64(200*time.Millisecond + 8*r.pace))))
+		victim := random.IntN(len(r.machines))
+		r.note("%d is killed", victim)
+		r.machines[victim].crash(disk.Cut{})
+		time.Sleep(time.Duration(random.IntN(8000)) * time.Millisecond)
+		r.allOn()
+	}
+	clients.Wait()
+	time.Sleep(10 * time.Second) // abandoned drafts and locks end
+	r.checkTransactions()
+	r.checkTable("a")
+	r.checkTable("b")
+}
+
+// interleavedClient runs the transactions of one machine.
+type interleavedClient struct {
+	*interleaving
+	*rand.Rand
+	machine int
+	life    *life    // of the machine, when the transaction began
+	id      int      // of its last statement; no other client has the same
+	drawn   []string // by its transaction, since the last ROLLBACK TO
+}
+
+// findFirstRow begins the queries that count the row which is never deleted.
+const findFirstRow = "SELECT count(*) FROM pg.@ WHERE "
+
+// In these statements and their probes, @ is a table, # is the statement's id, and each ? is a small number.
+var (
+	interleavedDML = [][2]string{
+		{"INSERT INTO pg.@ (k, u, v, parent) VALUES (#, #, ?, ?)", "SELECT count(*) FROM pg.@ WHERE k = #"},
+		{"INSERT INTO pg.@ (k, u, v, e) VALUES (#, ?, ?, 'a')", "SELECT count(*) FROM pg.@ WHERE k = #"},
+		{"INSERT INTO pg.@ (k, u, v, parent) VALUES (#, #, nullif(-?, -1), ?)", "SELECT count(*) FROM pg.@ WHERE k = #"},
+		{"UPDATE pg.@ SET trail = trail || ' #' WHERE k = 0", "SELECT count(*) FROM pg.@ WHERE trail LIKE '% #%'"},
+		{"UPDATE pg.@ SET v = ?, parent = ? WHERE v = ?"},
+		{"INSERT INTO pg.@ (k, u, v) VALUES (?, #, ?) ON CONFLICT (k) DO UPDATE SET u = ?"},
+		{"DELETE FROM pg.@ WHERE k = ?"},
+		{"SELECT nextval('pg.a_n_seq')"},
+		{findFirstRow + "u = 0"},
+		{findFirstRow + "v = (SELECT v FROM pg.@ WHERE k = 0) AND k + 0 = 0 AND e = ANY (enum_range(e))"},
+	}
+	interleavedDDL = [][2]string{
+		{"ALTER TABLE pg.@ ADD c# int DEFAULT 1", "SELECT min(coalesce(c#, -1)) FROM pg.@"},
+		{"ALTER TABLE pg.@ ADD c# pg.e", "SELECT count(c#) + 1 FROM pg.@"},
+		{"ALTER TABLE pg.@ ADD c# int GENERATED ALWAYS AS (u + 1) STORED", "SELECT min(coalesce(c# - u, -1)) FROM pg.@"},
+		{"CREATE TABLE pg.t# AS SELECT k FROM pg.@ WHERE k = 0", "SELECT count(*) FROM pg.t#"},
+		{"ALTER TYPE pg.e ADD VALUE 'l#'", "SELECT count('l#'::pg.e)"},
+		{"ALTER TYPE pg.e RENAME VALUE 'a' TO 'l#'", "SELECT count('l#'::pg.e)"},
+		{"ALTER TABLE pg.@ ALTER v TYPE bigint USING v + 0"},
+		{"ALTER TABLE pg.@ ALTER k TYPE bigint"},
+		{"ALTER TABLE pg.@ ALTER v SET NOT NULL"},
+		{"ALTER TABLE pg.@ ADD CONSTRAINT positive CHECK (v > 0)"},
+		{"ALTER TABLE pg.@ ADD CONSTRAINT link FOREIGN KEY (parent) REFERENCES pg.a"},
+		{"ALTER TABLE pg.@ DROP CONSTRAINT IF EXISTS positive, DROP CONSTRAINT IF EXISTS link"},
+		{"CREATE UNIQUE INDEX IF NOT EXISTS @_u ON pg.@ (u)"},
+		{"CREATE INDEX IF NOT EXISTS @_v ON pg.@ (v)"},
+		{"DROP INDEX IF EXISTS pg.@_u, pg.@_v"},
+		{"COMMENT ON TABLE pg.@ IS '#'"},
+	}
+)
+
+func (c *interleavedClient) statement() (text, probe string) {
+	c.id++
+	pair, fill := c.statements[c.IntN(len(c.statements))], strings.NewReplacer("@", []string{"a", "b"}[c.IntN(2)], "#", fmt.Sprint(c.id))
+	for text = fill.Replace(pair[0]); strings.Contains(text, "?"); {
+		text = strings.Replace(text, "?", fmt.Sprint(1+c.IntN(sharedRows)), 1)
+	}
+	return text, fill.Replace(pair[1])
+}
+
+// send runs a statement after a pause, before which the session may lose its locks.
+func (c *interleavedClient) send(session *sqlSession, text string) error {
+	if c.losesLocks && c.IntN(3) == 0 && session.session.Locks != nil {
+		c.note("%d loses its locks", c.machine)
+		session.session.Locks.Close()
+	}
+	time.Sleep(time.Duration(c.Int64N(int64(c.pace))))
+	ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Minute)
+	defer cancel()
+	go func(gone <-chan struct{}) { // nothing else ends a wait on a killed node
+		select {
+		case <-gone:
+			cancel()
+		case <-ctx.Done():
+		}
+	}(c.life.gone)
+	begun := time.Now()
+	got, err := session.runIn(ctx, text)
+	if ctx.Err() != nil && !c.killed() {
+		c.t.Errorf("%s hangs", text)
+	}
+	c.note("%d: %s => %s %v (%v)", c.machine, text, got, err, time.Since(begun).Round(time.Millisecond))
+	if err == nil && strings.HasPrefix(text, "SELECT count") && !strings.HasPrefix(got, "1") {
+		c.t.Errorf("%s gives %s", text, got)
+	}
+	if err == nil && strings.Contains(text, "nextval") {
+		c.drawn = append(c.drawn, got)
+	}
+	return err
+}
+
+func (c *interleavedClient) killed() bool { return c.life != c.machines[c.machine].alive() }
+
+func (c *interleavedClient) transact() {
+	c.life = c.machines[c.machine].alive()
+	for ; c.life == nil || c.life.running() == nil; c.life = c.machines[c.machine].alive() {
+		time.Sleep(time.Second)
+	}
+	level := []string{"read committed", "read committed", settings.RepeatableRead, settings.Serializable}[c.IntN(4)]
+	session, t, alone := c.begin(c.machine, level), &interleavedTransaction{}, c.IntN(4) == 0
+	defer session.close()
+	c.mu.Lock()
+	c.transactions = append(c.transactions, t)
+	c.mu.Unlock()
+	c.note("%d begins: %s, alone: %t", c.machine, level, alone)
+	if c.drawn = nil; c.losesLocks && c.IntN(4) == 0 {
+		c.note("%d loses each lock at once", c.machine)
+		session.session.Transaction, session.session.Locks = &query.Transaction{Block: true}, nil
+	}
+	var err error
+	if alone {
+		session.session.Transaction.Block, session.session.Transaction.Alone = false, true
+		text, probe := c.statement()
+		t.kept, err = []string{probe}, c.send(session, text)
+	} else if !c.runBlock(session, t) {
+		c.note("%d: ROLLBACK", c.machine)
+		return
+	}
+	if err == nil {
+		err = c.send(session, "COMMIT")
+	}
+	if err == nil {
+		t.drawn = c.drawn
+	}
+	state := sqlstate.Of(err)
+	refused := slices.Contains([]string{"40001", "40P01"}, state) || strings.HasPrefix(state, "2")
+	t.committed, t.unknown = err == nil, err != nil && (!refused || c.killed())
+}
+
+// runBlock runs the statements after BEGIN, and reports whether COMMIT is to follow.
+func (c *interleavedClient) runBlock(session *sqlSession, t *interleavedTransaction) bool {
+	var savepoint *query.Savepoint
+	var saved int // the length of t.kept then
+	for range 1 + c.IntN(5) {
+		if c.IntN(4) == 0 {
+			c.note("%d: SAVEPOINT", c.machine)
+			savepoint, saved = new(session.session.Transaction.Savepoint()), len(t.kept)
+		}
+		text, probe := c.statement()
+		t.kept = append(t.kept, probe)
+		if c.send(session, text) == nil && (savepoint == nil || c.IntN(4) > 0) {
+			continue
+		}
+		if savepoint == nil || session.session.Transaction.RollBackTo(*savepoint) != nil {
+			return false
+		}
+		c.note("%d: ROLLBACK TO", c.machine)
+		t.kept, t.undone, c.drawn = t.kept[:saved], append(t.undone, t.kept[saved:]...), nil
+	}
+	return c.IntN(10) > 0
+}
+
+// ask returns the rows of a statement or its error, and rolls it back.
+func (r *interleaving) ask(text string) string {
+	session := r.begin(0, "read committed")
+	defer session.close()
+	got, err := session.run(text)
+	if err != nil {
+		return sqlstate.Of(err) + " " + err.Error()
+	}
+	return got
+}
+
+func (r *interleaving) expect(text, want string) {
+	if got := r.ask(text); got != want && !strings.HasPrefix(got, want+" ") {
+		r.t.Errorf("%s: got %q, want %q", text, got, want)
+	}
+}
+
+// sortProbes tells the effects that are there from those that are not.
+func (r *interleaving) sortProbes(probes []string) (present, absent []string) {
+	for _, probe := range slices.DeleteFunc(probes, func(probe string) bool { return probe == "" }) {
+		switch got := r.ask(probe); {
+		case got == "1":
+			present = append(present, probe)
+		case got == "0", strings.Contains(got, "does not exist"), strings.HasPrefix(got, sqlstate.UndefinedColumn),
+			strings.HasPrefix(got, sqlstate.InvalidTextRepresentation):
+			absent = append(absent, probe)
+		default:
+			r.t.Errorf("a statement is applied in part: %s gives %s", probe, got)
+		}
+	}
+	return present, absent
+}
+
+func (r *interleaving) checkTransactions() {
+	numbers := strings.Split(r.ask("SELECT n FROM pg.a UNION ALL SELECT nextval('pg.a_n_seq')"), ", ")
+	for _, t := range r.transactions {
+		numbers = append(numbers, t.drawn...)
+		present, absent := r.sortProbes(t.kept)
+		if absent != nil && (t.committed || present != nil) || present != nil && !t.committed && !t.unknown {
+			r.t.Errorf("a transaction (committed: %t) has %q and lacks %q", t.committed, present, absent)
+		}
+		if present, _ := r.sortProbes(t.undone); present != nil {
+			r.t.Errorf("ROLLBACK TO has left %q", present)
+		}
+	}
+	if slices.Sort(numbers); len(slices.Compact(slices.Clone(numbers))) < len(numbers) {
+		r.t.Errorf("the sequence has given a number twice: %v", numbers)
+	}
+}
+
+func (r *interleaving) checkTable(name string) {
+	catalog := r.machines[0].alive().running().MetadataState().Catalog
+	if catalog.Drafts() != nil {
+		r.t.Fatal("a draft is left")
+	}
+	t, _ := catalog.Table("pg", name)
+	count := "SELECT count(*) FROM pg." + name + " WHERE "
+	values := func(column string) []string {
+		return strings.Fields(strings.ReplaceAll(r.ask(fmt.Sprintf("SELECT DISTINCT %s FROM pg.%s WHERE %[1]s + 0 IS NOT NULL", column, name)), ",", ""))
+	}
+	for _, c := range t.Columns {
+		if e, labels := c.Enum(), catalog.Keyspaces["pg"].Enums["e"]; e != nil && !slices.Equal(e.Labels, labels) {
+			r.t.Errorf("column %s.%s has the labels %v, and its enum %v", name, c.Name, e.Labels, labels)
+		}
+		if c.NotNull() {
+			r.expect(count+c.Name+" IS NULL", "0")
+		}
+	}
+	r.expect(count+"e <> ALL (enum_range(e))", "0")
+	if t.HasConstraint("positive") {
+		r.expect(count+"v + 0 <= 0", "0")
+	}
+	if t.HasConstraint("link") {
+		r.expect(count+"parent NOT IN (SELECT k FROM pg.a)", "0")
+		for _, parent := range values("nullif(parent, k)") {
+			r.expect("DELETE FROM pg.a WHERE k = "+parent, sqlstate.ForeignKeyViolation)
+		}
+	}
+	if _, x := catalog.Keyspaces["pg"].Index(name + "_u"); x != nil {
+		for _, u := range values("u") {
+			r.expect(count+"u + 0 = "+u, "1")
+			r.expect(count+"u = "+u, "1")
+			r.expect("INSERT INTO pg."+name+" (k, v, u) VALUES (-1, 1, "+u+")", sqlstate.UniqueViolation)
+		}
+	}
+	if _, x := catalog.Keyspaces["pg"].Index(name + "_v"); x != nil {
+		for _, v := range values("v") {
+			r.expect(count+"v = "+v, r.ask(count+"v + 0 = "+v))
+		}
+	}
+}
