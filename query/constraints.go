@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -23,11 +25,31 @@ func reachOf(p *plan.Plan) (tables []*schema.Table, linked bool) {
 		if p.Catalog == nil || !p.Catalog.IsLinked(t) {
 			continue
 		}
-		if linked = true; overwrites(p) || writtenBySQL(p) == nil { // a new row has no children
+		if linked = true; overwrites(p) && !keepsReferencedValues(p) || writtenBySQL(p) == nil { // a new row has no children
 			tables = append(tables, p.Catalog.Reach(t)[1:]...)
 		}
 	}
 	return tables, linked
+}
+
+// keepsReferencedValues reports whether a statement is SQL's UPDATE of columns that no foreign key refers to.
+func keepsReferencedValues(p *plan.Plan) bool {
+	body, ok := p.Body.(*sql.Statement)
+	if !ok || body.Write == nil || body.Write.Kind != "UPDATE" || body.Write.NewKey != nil {
+		return false
+	}
+	t, set := body.Write.Table, cmp.Or(body.Write.Change, body.Write.Blind)
+	if set == nil || set.Plan == nil || t.Options.DefaultTTL > 0 {
+		return false
+	}
+	written := map[string]bool{}
+	for _, w := range cqlWrites(set.Plan) {
+		for _, cell := range slices.Concat(w.Cells, w.Statics) {
+			written[cell.Column.Name] = true
+		}
+	}
+	changes := func(c *schema.Column) bool { return written[c.Name] || t.GenerationOf(c) != nil }
+	return !slices.ContainsFunc(p.Catalog.LinksTo(t), func(l *schema.Link) bool { return slices.ContainsFunc(l.To, changes) })
 }
 
 // settling returns the parameters of the reads and writes that foreign keys add.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -209,4 +210,24 @@ func TestSnapshotsBesideRewrittenRows(t *testing.T) {
 		r.level, r.want, r.check = settings.Serializable, cmp.Or(r.want, "ok 40001"), "SELECT 1"
 	}
 	runDDLRaces(t, races)
+}
+
+func TestParentOfALockedTableStaysWritable(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`CREATE SCHEMA pg
+			CREATE TABLE pg.parent (k int PRIMARY KEY, v int)
+			CREATE TABLE pg.child (k int REFERENCES pg.parent)
+			SQL: INSERT INTO pg.parent VALUES (1, 1)`)
+		c := s.begin(0, "read committed")
+		defer c.close()
+		c.want("ALTER TABLE pg.child ADD z int", "")
+		ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
+		defer cancel()
+		writer := s.begin(1, "read committed")
+		defer writer.close()
+		if _, err := writer.runIn(ctx, "UPDATE pg.parent SET v = 2 WHERE k = 1"); err != nil {
+			s.t.Fatal(err)
+		}
+		writer.want("COMMIT", "")
+	})
 }
