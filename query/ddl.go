@@ -133,11 +133,14 @@ func (d ddlEngine) LocksTaken() (count int64) {
 	return count
 }
 
-func (d ddlEngine) Expect(step *schema.Change) error {
-	if d.engine.draft == nil {
-		return nil
+func (d ddlEngine) Expect(step, next *schema.Change) error {
+	if d.engine.draft != nil {
+		return d.engine.draft.Expect(step)
 	}
-	return d.engine.draft.Expect(step)
+	if next != nil && d.engine.drafts.ClusterHas(schema.ExpectVersion) {
+		next.SQL().Expects = append(next.SQL().Expects, step.Append(nil))
+	}
+	return nil
 }
 
 func (d ddlEngine) Schema() *plan.Schema { return d.engine.schemaIn(d.meter, d.session.Settings) }

@@ -42,6 +42,9 @@ func CheckPlanned(planned, now *schema.Table, m *row.Mutation) error {
 	if planned.Epoch >= now.Epoch {
 		return nil
 	}
+	if planned.Holder == "" && !schema.KeepsLabels(planned, now) { // a draft has labels that the cluster lacks
+		return schemaChanged(now, "a label of an enum was renamed")
+	}
 	for _, c := range now.Columns {
 		if c.Default == "" && len(c.Checks) == 0 {
 			continue

@@ -533,26 +533,7 @@ func sameConstraints(planned, now *schema.Table) bool {
 		return a.Unique.Claims == b.Unique.Claims && a.Unique.Stage == b.Unique.Stage
 	}
 	return slices.EqualFunc(planned.Uniques(), now.Uniques(), sameClaims) &&
-		reflect.DeepEqual(planned.Constraints, now.Constraints) && keepsLabels(planned, now)
-}
-
-// keepsLabels reports whether the enums of a table's columns still have all labels that they had.
-func keepsLabels(planned, now *schema.Table) bool {
-	for _, c := range planned.Columns {
-		was := c.Enum()
-		if was == nil {
-			continue
-		}
-		at := slices.IndexFunc(now.Columns, func(other *schema.Column) bool { return other.Ref() == c.Ref() })
-		if at < 0 || now.Columns[at].SQLType == c.SQLType {
-			continue
-		}
-		is := now.Columns[at].Enum()
-		if is != nil && slices.ContainsFunc(was.Labels, func(label string) bool { return is.Check(label) != nil }) {
-			return false
-		}
-	}
-	return true
+		reflect.DeepEqual(planned.Constraints, now.Constraints) && schema.KeepsLabels(planned, now)
 }
 
 func (t *table) title() string { return t.Keyspace + "." + t.Name }

@@ -114,7 +114,7 @@ func (v *View) CheckColumn(t *schema.Table, name string) error {
 		return nil
 	}
 	then, _ := s.taken.View.Catalog.TableByStorage(t.Storage)
-	if now := publicTable(v.b.x.Catalog(), t.Storage); c.IsEnum() && now != nil && !keepsLabels(then, now) {
+	if now := publicTable(v.b.x.Catalog(), t.Storage); c.IsEnum() && now != nil && !schema.KeepsLabels(then, now) {
 		return conflict("a label of an enum of table %s.%s was renamed", t.Keyspace, t.Name)
 	}
 	if had(s.taken.View.Catalog) || !had(v.b.x.Cluster().Catalog()) {

@@ -125,7 +125,7 @@ func (e *edit) apply() (Target, error) {
 			return Target{}, invalid("%s", why)
 		}
 	}
-	if err := cmp.Or(e.notOfSQLView(), e.ch.checkLogOfView(), e.ch.checkOrderedView()); err != nil {
+	if err := cmp.Or(e.checkExpected(), e.notOfSQLView(), e.ch.checkLogOfView(), e.ch.checkOrderedView()); err != nil {
 		return Target{}, err
 	}
 	if enum := e.ch.sql().Enum; enum != nil && (e.ch.Op == CreateType || e.ch.Op == DropType) {

@@ -30,6 +30,9 @@ type SQLChange struct {
 	Enum         *EnumChange       `msgpack:",omitempty"`
 	Place        *Place            `msgpack:",omitempty"` // CreateKeyspace
 	WithChildren bool              `msgpack:",omitempty"` // TruncateTable: its transaction empties the tables that refer to it
+
+	// Expects has the steps of ExpectEnum that must hold for a change outside a draft. From version 13 on.
+	Expects []EncodedChange `msgpack:",omitempty"`
 }
 
 func (s *SQLChange) hasVersion12() bool {

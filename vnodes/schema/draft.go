@@ -96,10 +96,12 @@ const (
 	// ExpectEnum changes nothing. It fails unless the change's enum has the labels of SQLChange.Enum, or for nil does not
 	// exist. With Values, the enum's columns must agree.
 	ExpectEnum
+	// ExpectTable changes nothing. It fails unless the change's table has Epoch, if that is not 0.
+	ExpectTable
 )
 
-// ExpectEnumVersion is the protocol version from which nodes know ExpectEnum.
-const ExpectEnumVersion = 17
+// ExpectVersion is the protocol version from which nodes know ExpectEnum, ExpectTable and SQLChange.Expects.
+const ExpectVersion = 17
 
 // DraftChange is the part of a change of the Op ChangeDraft. The field names are stored.
 type DraftChange struct {
@@ -120,7 +122,7 @@ type DraftChange struct {
 
 func (d *DraftChange) hasVersion13() bool {
 	isNew := func(ch EncodedChange) bool { return len(ch) > 0 && ch[0] >= 13 }
-	return d != nil && (d.Step == ExpectEnum || slices.ContainsFunc(d.Changes, isNew))
+	return d != nil && (d.Step == ExpectEnum || d.Step == ExpectTable || slices.ContainsFunc(d.Changes, isNew))
 }
 
 // Drafts returns the drafts that have not ended, by ID.
@@ -215,6 +217,15 @@ func (c *Catalog) applyAll(changes []*Change, epoch uint64) (*Catalog, error) {
 		}
 	}
 	return c, nil
+}
+
+// checkExpected tests SQLChange.Expects.
+func (e *edit) checkExpected() error {
+	steps, err := DecodeChanges(e.ch.sql().Expects)
+	if err == nil {
+		_, err = e.next.applyAll(steps, e.next.Epoch)
+	}
+	return err
 }
 
 func alteredMeanwhile(t *Table) error {
@@ -324,6 +335,12 @@ func (e *edit) changeDraft() error {
 		return e.renameIndex(step.To)
 	case ExpectEnum:
 		return e.expectEnum(step.Values)
+	case ExpectTable:
+		_, t, err := e.table()
+		if t != nil && step.Epoch != 0 && t.Epoch != step.Epoch {
+			return alteredMeanwhile(t)
+		}
+		return err
 	}
 	return invalid("Unknown step %d of a transaction: upgrade nodedb on this node", step.Step)
 }

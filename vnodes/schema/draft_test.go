@@ -116,6 +116,10 @@ func TestDraftCommitsOnlyWithTheEnumThatItExpects(t *testing.T) {
 	if apply(t, before, commit); commit.Version() != 13 {
 		t.Errorf("older releases would get the step in a change of version %d", commit.Version())
 	}
+	column.SQL().Expects = []EncodedChange{pending[0].Append(nil)}
+	if _, _, err := apply(t, before, commit).Apply(&column, 99); err == nil || column.Version() != 13 {
+		t.Errorf("a column with the old labels, of version %d, gets %v", column.Version(), err)
+	}
 	for i, other := range []Change{enum("a", "c"), column} {
 		if _, _, err := apply(t, before, other).Apply(&commit, 99); err == nil {
 			t.Errorf("the draft commits after change %d", i)

@@ -169,3 +169,22 @@ func (e *edit) expectEnum(withColumns bool) error {
 	}
 	return nil
 }
+
+// KeepsLabels reports whether the enums of a table's columns still have all labels that they had.
+func KeepsLabels(planned, now *Table) bool {
+	for _, c := range planned.Columns {
+		was := c.Enum()
+		if was == nil {
+			continue
+		}
+		at := slices.IndexFunc(now.Columns, func(other *Column) bool { return other.Ref() == c.Ref() })
+		if at < 0 || now.Columns[at].SQLType == c.SQLType {
+			continue
+		}
+		is := now.Columns[at].Enum()
+		if is != nil && slices.ContainsFunc(was.Labels, func(label string) bool { return is.Check(label) != nil }) {
+			return false
+		}
+	}
+	return true
+}

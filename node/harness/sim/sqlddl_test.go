@@ -20,6 +20,7 @@ type ddlRace struct {
 	level             string // of the second, if it is not READ COMMITTED
 	// The first loses its locks before the second runs. The second is one statement without BEGIN.
 	losesLocks, alone bool
+	otherLosesLocks   bool   // before the first ends
 	want              string // the outcomes of both
 	check             string // a line for play
 }
@@ -57,6 +58,9 @@ func (r ddlRace) run(s story) {
 	other := make(chan string)
 	go func() { other <- second.outcomeOf(in(r.other) + "; COMMIT") }()
 	time.Sleep(5 * time.Second)
+	if r.otherLosesLocks {
+		second.session.Locks.Close()
+	}
 	if got := first.outcomeOf(in(cmp.Or(r.end, "SELECT 1"))+"; COMMIT") + " " + <-other; got != r.want {
 		s.t.Errorf("%s: the transactions end with %s, want %s", r.name, got, r.want)
 	}
@@ -167,6 +171,10 @@ func TestStatementsLockWhatTheyUse(t *testing.T) {
 			name: "of_enum", setUp: raceEnum + "; " + raceEnumTable, begin: view + "k FROM @t WHERE v = 'a'",
 			other: "ALTER TYPE @e RENAME VALUE 'a' TO 'z'", want: "ok ok", check: read,
 		},
+		{
+			name: "lost_copy", begin: raceRetype, other: "ALTER TABLE @t ADD z int", losesLocks: true, alone: true,
+			want: "40001 ok", check: "SELECT z FROM @t",
+		},
 		{name: "indexed", begin: raceRetype, other: "CREATE INDEX ON @t (v)", want: "ok ok", check: raceCount + "0"},
 		{
 			name: "filled", setUp: raceEnum + "; " + raceEnumTable + "; INSERT INTO @t VALUES (1, 'a')", begin: "ALTER TABLE @t ADD n int DEFAULT 1",
@@ -210,6 +218,14 @@ func TestSnapshotsBesideRewrittenRows(t *testing.T) {
 		r.level, r.want, r.check = settings.Serializable, cmp.Or(r.want, "ok 40001"), "SELECT 1"
 	}
 	runDDLRaces(t, races)
+}
+
+func TestOlderPlanWritesNoRenamedLabel(t *testing.T) {
+	runDDLRaces(t, []ddlRace{{
+		name: "pg", setUp: raceEnum + "; " + raceEnumTable, begin: "SELECT 1", end: "ALTER TYPE @e RENAME VALUE 'a' TO 'z'",
+		other: "INSERT INTO @t SELECT length(pg_sleep(7)::text), 'a'", alone: true, otherLosesLocks: true,
+		want: "ok 55000", check: raceCount + "0",
+	}})
 }
 
 func TestParentOfALockedTableStaysWritable(t *testing.T) {

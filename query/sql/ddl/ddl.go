@@ -59,8 +59,8 @@ type Engine interface {
 	TakeLocks(ctx context.Context, l Locks) error
 	// LocksTaken returns a number that grows whenever the session gets a lock that it did not have.
 	LocksTaken() int64
-	// Expect makes a step of schema.ExpectEnum a condition of COMMIT, if the transaction has a draft.
-	Expect(step *schema.Change) error
+	// Expect makes a step of schema.ExpectEnum a condition of COMMIT, or without a draft of the next change, which may be nil.
+	Expect(step, next *schema.Change) error
 	// Draft returns the transaction whose draft the steps run in, or nil.
 	Draft() Draft
 }

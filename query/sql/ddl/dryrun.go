@@ -48,7 +48,7 @@ func (e *dryEngine) Draft() Draft                            { return e }
 func (*dryEngine) Allow(*plan.Plan) error                    { return nil }
 func (*dryEngine) TakeLocks(context.Context, Locks) error    { return nil }
 func (*dryEngine) LocksTaken() int64                         { return 0 }
-func (*dryEngine) Expect(*schema.Change) error               { return nil }
+func (*dryEngine) Expect(_, _ *schema.Change) error          { return nil }
 func (*dryEngine) HasCompanions() bool                       { return true }
 func (*dryEngine) HasConstraints() bool                      { return true }
 func (*dryEngine) Lock(context.Context, *schema.Table) error { return nil }

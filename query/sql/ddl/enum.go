@@ -71,7 +71,7 @@ func (s *script) alterEnum(keyspace, name string) error {
 		renamed := &schema.Enum{Keyspace: keyspace, Name: a.To, Labels: e.Labels}
 		err := s.addAll(enumPlan(schema.DropType, e, schema.MayDrop), enumPlan(schema.CreateType, renamed, schema.MayCreate))
 		err = cmp.Or(err, s.redeclare(columns, renamed))
-		s.expectEnum(keyspace, name, true)
+		s.expectEnum(keyspace, name, nil)
 		return cmp.Or(err, s.keepsFormulas(before), s.keepsViews(before))
 	case slices.Contains(e.Labels, a.To) && a.If:
 		s.remark("enum label %q already exists, skipping", a.To)
@@ -97,7 +97,7 @@ func (s *script) alterEnum(keyspace, name string) error {
 
 func (s *script) relabel(e *schema.Enum, columns []use) error {
 	err := cmp.Or(s.addAll(enumPlan(schema.CreateType, e, schema.MayAlter)), s.redeclare(columns, e))
-	s.expectEnum(e.Keyspace, e.Name, true)
+	s.expectEnum(e.Keyspace, e.Name, nil)
 	return err
 }
 
@@ -140,6 +140,6 @@ func (s *script) dropType(keyspace, name string) error {
 		}
 	}
 	err := s.addAll(enumPlan(schema.DropType, e, schema.MayDrop))
-	s.expectEnum(keyspace, name, true)
+	s.expectEnum(keyspace, name, nil)
 	return cmp.Or(err, s.keepsFormulas(before))
 }

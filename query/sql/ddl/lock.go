@@ -33,7 +33,7 @@ func (s *script) addLocks(ch *schema.Change, after *schema.Catalog) {
 	if isEnum || ch.Op == schema.CreateSQLView || ch.Op == schema.DropSQLView || existed && was.IsSequence() {
 		l.Changed = append(l.Changed, plan.Object{Keyspace: ch.Keyspace, Name: ch.Name, IsType: isEnum})
 		if isEnum {
-			s.expectEnum(ch.Keyspace, ch.Name, false)
+			s.expectEnum(ch.Keyspace, ch.Name, ch)
 		}
 		return
 	}
@@ -43,15 +43,16 @@ func (s *script) addLocks(ch *schema.Change, after *schema.Catalog) {
 			continue
 		}
 		if known, l.Used = append(known, o), append(l.Used, o); o.IsType {
-			s.expectEnum(o.Keyspace, o.Name, false)
+			s.expectEnum(o.Keyspace, o.Name, ch)
 		}
 	}
 }
 
 // expectEnum has COMMIT fail unless an enum is as the steps so far leave it. Its lock is only in memory, and can be lost.
-func (s *script) expectEnum(keyspace, name string, withColumns bool) {
-	step := s.schema.Catalog.ExpectEnum(keyspace, name, withColumns)
-	s.addWork(func() error { return s.engine.Expect(step) })
+// next is the change that relies on that. nil ends a change of the enum, whose columns must then agree.
+func (s *script) expectEnum(keyspace, name string, next *schema.Change) {
+	step := s.schema.Catalog.ExpectEnum(keyspace, name, next == nil)
+	s.addWork(func() error { return s.engine.Expect(step, next) })
 }
 
 // objectsOf returns the enums and sequences of a table's columns. t may be nil.

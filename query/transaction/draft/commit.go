@@ -1,8 +1,10 @@
 package draft
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -54,11 +56,20 @@ func (d *Draft) begin(ctx context.Context, k *schema.Keyspace) error {
 }
 
 // decided returns a step that carries the pending changes.
-func (d *Draft) decided(step schema.DraftStep) *schema.Change {
+func (d *Draft) decided(step schema.DraftStep) (*schema.Change, error) {
 	ch, changes := d.step(step, d.id, ""), d.pending.all()
-	if !d.keeper.clusterHas(schema.ExpectEnumVersion) { // then only Check has tested them
+	for _, was := range d.pending.copied { // the catalog's lock does not keep out an ALTER TABLE, which the copy would undo
+		now := d.stored(was)
+		if now == nil || definition(now) != definition(was) {
+			return nil, conflict(fmt.Errorf("table %s was altered", was.Name))
+		}
+		expect := d.step(schema.ExpectTable, now.Keyspace, now.Name)
+		expect.More.Draft.Epoch = now.Epoch
+		changes = slices.Insert(changes, 0, expect)
+	}
+	if !d.keeper.ClusterHas(schema.ExpectVersion) { // then only this node has tested them
 		changes = slices.DeleteFunc(changes, func(c *schema.Change) bool {
-			return c.Op == schema.ChangeDraft && c.More.Draft.Step == schema.ExpectEnum
+			return c.Op == schema.ChangeDraft && (c.More.Draft.Step == schema.ExpectEnum || c.More.Draft.Step == schema.ExpectTable)
 		})
 	}
 	for i, pending := range changes {
@@ -68,7 +79,7 @@ func (d *Draft) decided(step schema.DraftStep) *schema.Change {
 		}
 	}
 	ch.More.Draft.Changes = encode(changes)
-	return ch
+	return ch, nil
 }
 
 // Commit applies the pending changes, in a transaction whose rows are all in staged tables or in layers. It returns a
@@ -78,7 +89,11 @@ func (d *Draft) Commit(ctx context.Context) (warning string, err error) {
 		return "", nil
 	}
 	ctx = context.WithoutCancel(ctx)
-	commit, now := d.decided(schema.CommitDraft), d.keeper.cluster.Timestamp()
+	commit, err := d.decided(schema.CommitDraft)
+	if err != nil {
+		return "", err
+	}
+	now := d.keeper.cluster.Timestamp()
 	for _, l := range d.layers {
 		l.Stamp += now
 		commit.More.Draft.Layers = append(commit.More.Draft.Layers, l)
@@ -126,8 +141,9 @@ func (d *Draft) Prepare(ctx context.Context, written *schema.Table) (outcome *sc
 	if err = d.begin(ctx, cluster.Catalog().Keyspaces[stored.Keyspace]); err == nil {
 		_, _, err = cluster.ChangeSchema(ctx, create)
 	}
-	if err == nil {
-		_, _, err = cluster.ChangeSchema(ctx, d.decided(schema.PrepareDraft))
+	prepare, overtaken := d.decided(schema.PrepareDraft)
+	if err = cmp.Or(err, overtaken); err == nil {
+		_, _, err = cluster.ChangeSchema(ctx, prepare)
 	}
 	outcome, exists := cluster.Catalog().Table(d.id, outcomeTable)
 	switch {

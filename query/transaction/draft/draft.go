@@ -59,10 +59,11 @@ type Draft struct {
 type pending struct {
 	// first names tables as they are stored, so it comes before all else. It replaces truncated tables with their
 	// copies, and removes what ROLLBACK TO has left behind.
-	first []*schema.Change
-	then  []*schema.Change // in the order of the statements
-	drops []indexDrop
-	undo  int // the length of Draft.undo at a savepoint
+	first  []*schema.Change
+	then   []*schema.Change // in the order of the statements
+	drops  []indexDrop
+	copied []*schema.Table // the stored tables that a copy replaces, as they were when it was made
+	undo   int             // the length of Draft.undo at a savepoint
 }
 
 // indexDrop is a pending DROP INDEX.
@@ -229,6 +230,10 @@ func (s *statement) postpone() error {
 	switch ch.Op {
 	case schema.AlterTable, schema.DropTable:
 		ch.ID = s.table.ID
+		copies := ch.More.SQL != nil && ch.More.SQL.ReadOnly != nil && *ch.More.SQL.ReadOnly
+		if stored := s.stored(s.table); copies && stored != nil && !s.Stages(stored) {
+			p.copied = append(slices.Clip(p.copied), stored)
+		}
 	case schema.DropKeyspace: // the node may create this table for a schema that replaces the dropped one
 		p = p.with(&schema.Change{Op: schema.DropTable, IfExists: true, Keyspace: ch.Keyspace, Name: plan.SequencesTable})
 	case schema.DropIndex:

@@ -60,7 +60,7 @@ const (
 
 // New returns an empty draft, or nil while a node of the cluster runs a release without drafts.
 func (k *Keeper) New(await Await) *Draft {
-	if !k.clusterHas(schema.DraftVersion) {
+	if !k.ClusterHas(schema.DraftVersion) {
 		return nil
 	}
 	id := k.x.NewID()
@@ -72,7 +72,8 @@ func (k *Keeper) New(await Await) *Draft {
 	return d
 }
 
-func (k *Keeper) clusterHas(version byte) bool {
+// ClusterHas reports whether the cluster version has reached a protocol version.
+func (k *Keeper) ClusterHas(version byte) bool {
 	versioned, ok := k.cluster.(interface{ ProtocolVersion() byte })
 	return ok && versioned.ProtocolVersion() >= version
 }
