@@ -3,8 +3,6 @@ package query
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"slices"
 	"time"
 
@@ -178,14 +176,13 @@ func (e *Engine) lockView(ctx context.Context, s *Session, p *plan.Plan, view pl
 	return lockObjects(ctx, s.Locks, []plan.Object{view}, locks.Sole, lockTimeout(s))
 }
 
-// lockObjects locks enums, sequences and views, each like a table whose id is a hash of its name. owner may be nil.
+// lockObjects locks enums, sequences and views by their names. owner may be nil.
 func lockObjects(ctx context.Context, owner *locks.Owner, objects []plan.Object, mode locks.Mode, timeout time.Duration) error {
 	if owner == nil {
 		return nil
 	}
 	for _, o := range objects {
-		hash := sha256.Sum256(fmt.Appendf(nil, "%q %q %t", o.Keyspace, o.Name, o.IsType))
-		l := locks.Table(&schema.Table{ID: [16]byte(hash[:16])})
+		l := locks.Object(o.Keyspace, o.Name, o.IsType)
 		if _, err := owner.Acquire(ctx, locks.Request{Locks: []locks.Lock{l}, Mode: mode, Timeout: timeout}); err != nil {
 			return transaction.LockError(err, `"`+o.Name+`"`)
 		}

@@ -97,3 +97,37 @@ func TestVictimsEndEveryDeadlock(t *testing.T) {
 		t.Error("no seed has a deadlock")
 	}
 }
+
+// Unless holders wait for each other, yielding alone lets all sessions finish.
+func TestYieldingEndsCyclesThroughQueues(t *testing.T) {
+	total := 0
+	for seed := range uint64(3000) {
+		r, h := rand.New(rand.NewPCG(seed, 0)), newTestHost()
+		for range 20 {
+			if owner := r.IntN(7); graphOf(h.edges())[session(owner).ID] == nil {
+				h.lock(owner, Mode(r.IntN(int(Sole)+1)), fmt.Sprint("table ", r.IntN(3)))
+			}
+		}
+		for look := 0; len(h.claims) > 0; look++ {
+			if look == maxYields {
+				t.Fatalf("seed %d: these still wait: %+v", seed, h.edges())
+			}
+			g := graphOf(h.edges())
+			for _, id := range victims(slices.DeleteFunc(h.edges(), g.isSoft), anyClaim) {
+				delete(g, h.claims[id].Owner.ID)
+			}
+			for _, id := range yielders(h.edges(), anyClaim) {
+				again := h.claims[id].claimRequest
+				h.release([]ID{id})
+				h.send(&again)
+				total++
+			}
+			for _, c := range h.sorted(func(c *claim) bool { return g[c.Owner.ID] == nil }) {
+				h.release([]ID{c.ID})
+			}
+		}
+	}
+	if total == 0 {
+		t.Error("no request has yielded")
+	}
+}

@@ -3,6 +3,7 @@ package locks
 import (
 	"encoding/binary"
 	"fmt"
+	"strings"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -86,6 +87,7 @@ type Lock struct {
 // The first byte of a lock's name. The rest is, big-endian:
 //
 //	table      | table id 16 |
+//	object     | zeros 16 | description |
 //	row        | storage id 4 | token 8 | key length 4 | partition key | clustering key |
 //	advisory   | text |
 const (
@@ -96,6 +98,20 @@ const (
 
 // Table returns the lock of a table.
 func Table(t *schema.Table) Lock { return Lock{name: string(kindTable) + string(t.ID[:])} }
+
+// objectPrefix begins the name of an object's lock. No table has its id.
+var objectPrefix = Table(&schema.Table{}).name
+
+// Object returns the lock of a type, a sequence or a view, which need not exist. It is held like that of a table.
+func Object(keyspace, name string, isType bool) Lock {
+	kind := "relation "
+	if isType {
+		kind = "type "
+	}
+	return Lock{name: objectPrefix + kind + schema.QuoteSQL(keyspace) + "." + schema.QuoteSQL(name)}
+}
+
+func isRow(name string) bool { return name != "" && name[0] == kindRow }
 
 // Row returns the lock of a row, which need not exist.
 func Row(t *schema.Table, token vnodes.Token, key, clustering []byte) Lock {
@@ -114,6 +130,8 @@ func describe(name string, catalog *schema.Catalog) string {
 	switch {
 	case len(name) > 0 && name[0] == kindAdvisory:
 		return "advisory lock " + name[1:]
+	case strings.HasPrefix(name, objectPrefix):
+		return name[len(objectPrefix):]
 	case len(name) > 13 && name[0] == kindRow:
 		if t, ok := catalog.TableByStorage(row.StorageID(binary.BigEndian.Uint32([]byte(name[1:5])))); ok {
 			return fmt.Sprintf("row of %s.%s with token %d", t.Keyspace, t.Name, int64(binary.BigEndian.Uint64([]byte(name[5:13]))))

@@ -3,6 +3,8 @@ package locks
 import (
 	"slices"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 func TestConflictsAreSymmetric(t *testing.T) {
@@ -50,6 +52,14 @@ func TestWeakModesDoNotConflict(t *testing.T) {
 			if a.weak() && b.weak() && a.conflicts(b) {
 				t.Errorf("%s and %s are weak, and conflict", a, b)
 			}
+		}
+	}
+}
+
+func TestObjectsAreDescribedByName(t *testing.T) {
+	for want, l := range map[string]Lock{"type app.mood": Object("app", "mood", true), `relation app."a.b"`: Object("app", "a.b", false)} {
+		if got := describe(l.name, &schema.Catalog{}); got != want {
+			t.Errorf("the lock of %s is described as %s", want, got)
 		}
 	}
 }

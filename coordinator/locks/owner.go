@@ -21,6 +21,7 @@ type Owner struct {
 	grants []*grant
 	held   map[heldLock]int // by how many grants that end with the transaction
 	last   int64            // the number of the last grant
+	since  int64            // of the last request
 	waits  map[ID]*wait     // by claim
 
 	registered bool // with the service
@@ -64,6 +65,8 @@ type Request struct {
 	Lasting bool
 	// Everywhere makes rows wait for the sessions of other datacenters too.
 	Everywhere bool
+
+	since int64 // see claimRequest.Since
 }
 
 // NewOwner returns an owner without locks. The caller must close it.
@@ -91,7 +94,7 @@ func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err erro
 		skipped, err = o.acquireRows(ctx, &r, wanted)
 	} else {
 		for i := 0; i < len(wanted) && err == nil; i++ {
-			err = o.acquireOne(ctx, &r, r.Locks[wanted[i]])
+			err = o.acquireOne(ctx, r, r.Locks[wanted[i]])
 		}
 	}
 	if errors.Is(err, ErrTimeout) {
@@ -120,6 +123,10 @@ func (o *Owner) missing(r *Request) (places []int) {
 func (o *Owner) begin(r *Request) *grant {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if r.since == 0 {
+		o.since = max(o.since+1, time.Now().UnixMicro())
+		r.since = o.since
+	}
 	o.last++
 	g := &grant{number: o.last, mode: r.Mode, lasting: r.Lasting}
 	o.grants = append(o.grants, g)
@@ -202,19 +209,46 @@ func namesOf(r *Request, places []int) []string {
 	return names
 }
 
-// acquireOne takes a table lock or an advisory lock. Its first host orders the contenders, and the others follow at once.
-func (o *Owner) acquireOne(ctx context.Context, r *Request, l Lock) error {
+// acquireOne takes a table lock or an advisory lock. After it has yielded, it begins at the host where it waited, so
+// that it has no claim on the others until that wait is over.
+func (o *Owner) acquireOne(ctx context.Context, r Request, l Lock) error {
+	var first vnodes.HostID
+	for range maxYields {
+		err := o.acquireFrom(ctx, &r, l, first)
+		at, again := errors.AsType[yielded](err)
+		if !again {
+			return err
+		}
+		first = at.host
+	}
+	o.s.Stats.Deadlocks.Add(1)
+	return ErrDeadlock
+}
+
+// yielded is errYield with the host of the claim that waited.
+type yielded struct {
+	error
+	host vnodes.HostID
+}
+
+// acquireFrom asks one host, which orders the contenders, and then the others at once. first may be no host of the lock.
+func (o *Owner) acquireFrom(ctx context.Context, r *Request, l Lock, first vnodes.HostID) error {
 	hosts, required := o.s.hostsOf(l, r.Mode)
+	if i := slices.IndexFunc(hosts, func(n *vnodes.Node) bool { return n.ID == first }); i > 0 {
+		hosts[0], hosts[i] = hosts[i], hosts[0]
+	}
 	hosts = slices.DeleteFunc(hosts, func(n *vnodes.Node) bool { return !o.s.usable(n) })
 	g, names := o.begin(r), []string{l.name}
 	var granted atomic.Int64
 	take := func(ctx context.Context, host *vnodes.Node) error {
 		_, err := o.claim(ctx, g, host, r, names)
-		if err == nil {
+		switch {
+		case err == nil:
 			granted.Add(1)
-		}
-		if errors.Is(err, errSilent) {
+		case errors.Is(err, errSilent):
 			return nil
+		case errors.Is(err, errYield):
+			return yielded{err, host.ID}
 		}
 		return err
 	}
@@ -250,7 +284,7 @@ const maxSilent = 3
 // claim asks one host, and waits until it has decided on all names.
 func (o *Owner) claim(ctx context.Context, g *grant, host *vnodes.Node, r *Request, names []string) (claimAnswer, error) {
 	since, p := time.Now(), &part{id: o.s.newID(), host: host}
-	asked := &request{Claim: &claimRequest{p.id, o.session, r.Mode, r.Policy, names, since.UnixMicro()}}
+	asked := &request{Claim: &claimRequest{p.id, o.session, r.Mode, r.Policy, names, r.since}}
 	o.mu.Lock()
 	g.parts = append(g.parts, p)
 	o.mu.Unlock()

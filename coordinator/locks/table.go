@@ -42,7 +42,7 @@ type claimRequest struct {
 	Mode   Mode
 	Policy Policy
 	Names  []string
-	Since  int64 // when the owner began to ask, in microseconds
+	Since  int64 // when the owner began the request, in microseconds; it differs for each of its requests
 }
 
 // claimAnswer is the state of a claim.
@@ -228,6 +228,7 @@ type Edge struct {
 	Mode            Mode   // that the waiter asks for
 	Since           int64  // microseconds, by the waiter's clock
 	Queued          bool   // the blocker doesn't hold the lock, but is ahead in its queue
+	BlockerSince    int64  // the Since of the blocker's claim
 }
 
 // edges returns who waits for whom. Of the conflicting waiters ahead it names only the nearest, which waits for the others.
@@ -239,12 +240,12 @@ func (t *table) edges() (list []Edge) {
 		q := t.queues[name]
 		for _, h := range q.holders {
 			if c.conflicts(h) {
-				list = append(list, Edge{c.Owner, h.Owner, c.ID, name, c.Mode, c.Since, false})
+				list = append(list, Edge{c.Owner, h.Owner, c.ID, name, c.Mode, c.Since, false, h.Since})
 			}
 		}
 		for _, w := range slices.Backward(q.waiters[:slices.Index(q.waiters, c)]) {
 			if c.conflicts(w) {
-				list = append(list, Edge{c.Owner, w.Owner, c.ID, name, c.Mode, c.Since, true})
+				list = append(list, Edge{c.Owner, w.Owner, c.ID, name, c.Mode, c.Since, true, w.Since})
 				break
 			}
 		}

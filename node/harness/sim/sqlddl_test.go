@@ -115,21 +115,32 @@ func TestWaitingSchemaChangeOvertakesNoWriter(t *testing.T) {
 	tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
 		ddlRace{name: "pg", begin: raceInsert, other: raceRetype, end: index, want: "ok ok", check: raceCount + "2"}.run(s.story)
 	})
-	// In a cluster, the waiter may have the lock already on other nodes. The two then deadlock.
+	// In a cluster, a waiter may have the lock already on other nodes.
 	tell(t, 3, 1<<20, func(s story) {
 		s.play("CREATE SCHEMA pg\nCREATE TABLE pg.t (k int PRIMARY KEY, v int)")
 		for machine := range s.machines {
-			writer, waiter := s.begin(machine, "read committed"), s.begin(0, "read committed")
+			writer, other := s.begin(machine, "read committed"), make(chan string)
 			writer.want("INSERT INTO pg.t VALUES (1, 1)", "1")
-			other := make(chan string)
-			go func() { other <- waiter.outcomeOf("ALTER TABLE pg.t ALTER v TYPE bigint USING v + 1; COMMIT") }()
+			for i := range 2 {
+				waiter := s.begin(i, "read committed")
+				go func() { other <- waiter.outcomeOf("ALTER TABLE pg.t ALTER v TYPE bigint USING v + 1; COMMIT") }()
+			}
 			time.Sleep(5 * time.Second)
-			got := writer.outcomeOf("COMMENT ON TABLE pg.t IS 'x'; COMMIT") + " " + <-other
-			rows, allowed := map[string]string{"ok ok": "1", "40P01 ok": "0"}[got]
-			if !allowed {
+			const alter = "COMMENT ON TABLE pg.t IS 'x'; COMMIT"
+			if got := writer.outcomeOf(alter) + " " + <-other + " " + <-other; got != "ok ok ok" {
 				t.Fatalf("on machine %d, the transactions end with %s", machine, got)
 			}
-			s.play("SQL: DELETE FROM pg.t WHERE k > 0 => " + rows)
+			s.play("SQL: DELETE FROM pg.t WHERE v = 3 => 1")
+
+			// Two writers that both alter the table do deadlock.
+			first, second := s.begin(machine, "read committed"), s.begin((machine+1)%3, "read committed")
+			first.want("DELETE FROM pg.t WHERE k = 1", "0")
+			second.want("DELETE FROM pg.t WHERE k = 2", "0")
+			go func() { other <- first.outcomeOf(alter) }()
+			time.Sleep(time.Second)
+			if got := second.outcomeOf(alter) + " " + <-other; got != "40P01 ok" {
+				t.Fatalf("on machine %d, two writers end with %s", machine, got)
+			}
 		}
 	})
 }
