@@ -298,7 +298,8 @@ func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statemen
 	st := transaction.Statement{Level: p.Level}
 	st.Writes, st.Linked = reachOf(planned)
 	st.Block = s.Transaction != nil && (s.Transaction.Block || s.Transaction.tied)
-	st.LockTimeout, st.Blind = lockTimeout(s), overwritesBlindly(planned)
+	st.LockTimeout, st.Overwrites = lockTimeout(s), overwrittenBlindly(planned)
+	st.Deletes = planned.Kind == "DELETE" && st.Writes != nil
 	if t := s.Transaction; t != nil {
 		level := s.Settings.Value(settings.Isolation)
 		st.Serializable = level == settings.Serializable
@@ -313,12 +314,22 @@ func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statemen
 	return st
 }
 
-// overwritesBlindly reports whether a statement sets columns of existing rows without looking at any of their values.
-func overwritesBlindly(p *plan.Plan) bool {
+// overwrittenBlindly returns the columns that a statement sets in existing rows without looking at any of their values.
+func overwrittenBlindly(p *plan.Plan) (columns []row.ColumnID) {
 	if body, ok := p.Body.(*sql.Statement); ok {
-		return body.Write != nil && body.Write.IsBlindUpdate()
+		if body.Write == nil || !body.Write.IsBlindUpdate() || body.Write.Change.Plan == nil {
+			return nil
+		}
+		p = body.Write.Change.Plan
 	}
-	return slices.ContainsFunc(cqlWrites(p), func(w *plan.Write) bool { return w.If == nil && !w.ReadsRow && len(w.Cells) > 0 })
+	for _, w := range cqlWrites(p) {
+		if w.If == nil && !w.ReadsRow {
+			for _, cell := range slices.Concat(w.Cells, w.Statics) {
+				columns = append(columns, cell.Column.ID)
+			}
+		}
+	}
+	return columns
 }
 
 // needsBuffer is false for the statements that run as they would without a transaction.

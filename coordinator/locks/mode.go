@@ -13,7 +13,7 @@ import (
 // Mode is how a lock is held. Only append to this list: it is on the wire.
 type Mode uint8
 
-// The first eight modes are PostgreSQL's. Rows and advisory locks use Share and Exclusive.
+// The first eight modes are PostgreSQL's. Advisory locks use Share and Exclusive.
 const (
 	AccessShare Mode = iota
 	RowShare
@@ -31,12 +31,31 @@ const (
 	Atomic
 	// SoleWriter is the lock of a large transaction on a table. It is like Sole, but lets pg_dump go on too.
 	SoleWriter
+	// KeyShare is FOR KEY SHARE of a row.
+	KeyShare
+	// KeyChange is like Atomic, but also waits for KeyShare. A write takes it to delete a row or to change a unique value.
+	KeyChange
 	modes
 )
 
+// The other modes of rows, beside Share.
+const (
+	// Reference is the lock of a new child on its parent. The foreign key's marker keeps the key that it refers to.
+	Reference = AccessShare
+	// NoKeyUpdate is FOR NO KEY UPDATE, and the lock of INSERT and UPDATE.
+	NoKeyUpdate = Exclusive
+	// Update is FOR UPDATE, and the lock of DELETE.
+	Update = AccessExclusive
+)
+
+// rowModesSince is the cluster version from which all hosts know the modes of rows. Until then, formerModes stand in.
+const rowModesSince = 17
+
+var formerModes = map[Mode]Mode{KeyShare: Share, KeyChange: Atomic, Update: NoKeyUpdate}
+
 var modeNames = [modes]string{
 	"access share", "row share", "row exclusive", "share update exclusive", "share", "share row exclusive", "exclusive",
-	"access exclusive", "read", "schema change", "single write", "sole writer",
+	"access exclusive", "read", "schema change", "single write", "sole writer", "key share", "key change",
 }
 
 func (m Mode) String() string { return modeNames[m] }
@@ -52,21 +71,26 @@ func ParseMode(name string) Mode {
 
 // conflictTable has an x where the modes of the line and of the column conflict.
 var conflictTable = [modes]string{
-	AccessShare:          ".......x.x..",
-	RowShare:             "......xx.x.x",
-	RowExclusive:         "....xxxx.x.x",
-	ShareUpdateExclusive: "...xxxxx.x.x",
-	Share:                "..xx.xxx.xxx",
-	ShareRowExclusive:    "..xxxxxx.x.x",
-	Exclusive:            ".xxxxxxx.xxx",
-	AccessExclusive:      "xxxxxxxxxx.x",
-	Read:                 ".......x....",
-	Sole:                 "xxxxxxxx.x.x",
-	Atomic:               "....x.x.....",
-	SoleWriter:           ".xxxxxxx.x.x",
+	AccessShare:          ".......x.x....",
+	RowShare:             "......xx.x.x..",
+	RowExclusive:         "....xxxx.x.x..",
+	ShareUpdateExclusive: "...xxxxx.x.x..",
+	Share:                "..xx.xxx.xxx.x",
+	ShareRowExclusive:    "..xxxxxx.x.x..",
+	Exclusive:            ".xxxxxxx.xxx.x",
+	AccessExclusive:      "xxxxxxxxxxxxxx",
+	Read:                 ".......x......",
+	Sole:                 "xxxxxxxx.x.x..",
+	Atomic:               "....x.xx......",
+	SoleWriter:           ".xxxxxxx.x.x..",
+	KeyShare:             ".......x.....x",
+	KeyChange:            "....x.xx....x.",
 }
 
 func (m Mode) conflicts(other Mode) bool { return conflictTable[m][other] == 'x' }
+
+// keepsOnlyKeys reports whether a row lock lets others update the row.
+func (m Mode) keepsOnlyKeys() bool { return m == KeyShare || m == Reference }
 
 // weak reports whether a table lock conflicts with no other weak one. Such a lock is kept only on its session's node.
 func (m Mode) weak() bool { return m <= RowExclusive || m == Read }

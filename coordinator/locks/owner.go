@@ -80,6 +80,9 @@ func (o *Owner) Service() *Service { return o.s }
 // Acquire takes locks. With SkipLocked it returns the places of those that others hold. After an error it has taken none
 // of the rows.
 func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err error) {
+	if former, ok := formerModes[r.Mode]; ok && len(r.Locks) > 0 && r.Locks[0].table != nil && o.s.version() < rowModesSince {
+		r.Mode = former
+	}
 	wanted := o.missing(&r)
 	if len(wanted) == 0 {
 		return nil, nil
@@ -112,8 +115,9 @@ func (o *Owner) missing(r *Request) (places []int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for i, l := range r.Locks {
-		has := o.held[heldLock{l.name, r.Mode}] > 0 || l.table != nil && o.held[heldLock{l.name, Exclusive}] > 0
-		if r.Lasting || !has {
+		has := func(m Mode) bool { return o.held[heldLock{l.name, m}] > 0 }
+		hasStronger := l.table != nil && (has(Update) || has(NoKeyUpdate) && r.Mode != Update && r.Mode != KeyChange)
+		if r.Lasting || !has(r.Mode) && !hasStronger {
 			places = append(places, i)
 		}
 	}

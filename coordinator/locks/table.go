@@ -124,10 +124,7 @@ func (t *table) advance(c *claim) {
 			q = &queue{}
 			t.queues[c.Names[c.next]] = q
 		}
-		place := len(q.waiters)
-		if slices.ContainsFunc(q.holders, func(h *claim) bool { return h.Owner.ID == c.Owner.ID }) {
-			place = 0 // the waiters may be waiting for this owner
-		}
+		place := q.placeOf(c)
 		switch {
 		case !q.blocks(c, place):
 			q.holders = append(q.holders, c)
@@ -139,6 +136,28 @@ func (t *table) advance(c *claim) {
 		}
 	}
 	t.answer(c)
+}
+
+// placeOf returns where a claim enters the queue: before the waiters that may be waiting for its owner.
+func (q *queue) placeOf(c *claim) int {
+	onlyKeys := func(other *claim) bool { return isRow(c.Names[c.next]) && other.Mode.keepsOnlyKeys() }
+	place, free := len(q.waiters), true
+	for _, h := range q.holders {
+		free = free && onlyKeys(h) && !c.conflicts(h)
+		if h.Owner.ID != c.Owner.ID {
+			continue
+		}
+		if !onlyKeys(h) {
+			return 0
+		}
+		if i := slices.IndexFunc(q.waiters[:place], h.conflicts); i >= 0 { // the many children of a row update it in turn
+			place = i
+		}
+	}
+	if free && len(q.holders) > 0 || onlyKeys(c) && !q.blocks(c, 0) { // as in PostgreSQL, children and updates never hold each other up
+		return 0
+	}
+	return place
 }
 
 // blocks reports whether a claim at some place in the queue has to wait.

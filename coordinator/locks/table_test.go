@@ -13,7 +13,7 @@ import (
 
 var thisNode, otherNode = vnodes.HostID{1}, vnodes.HostID{2}
 
-var rowModes = []Mode{Share, Exclusive, Atomic}
+var rowModes = []Mode{Reference, KeyShare, Share, NoKeyUpdate, Update, Atomic, KeyChange}
 
 // testHost is a table with a clock that the test moves. It records the answers to each claim.
 type testHost struct {
@@ -264,5 +264,24 @@ func TestManyWaitersGetALockInOrder(t *testing.T) {
 	}
 	if len(h.queues)+len(h.claims) > 0 {
 		t.Errorf("%d queues and %d claims are left", len(h.queues), len(h.claims))
+	}
+}
+
+func TestChildrenUpdateTheirParentInTurn(t *testing.T) {
+	h := newTestHost()
+	h.lock(1, Reference, "row")
+	deletion := h.lock(9, Update, "row")
+	updates := []ID{h.lock(2, NoKeyUpdate, "row")}
+	for owner := 3; owner < 6; owner++ {
+		if !h.granted(h.lock(owner, Reference, "row")) {
+			t.Fatal("a child waits behind a waiting deletion")
+		}
+		updates = append(updates, h.lock(owner, NoKeyUpdate, "row"))
+	}
+	for i, id := range updates {
+		if !h.granted(id) || h.granted(deletion) {
+			t.Fatalf("update %d is not the next holder", i)
+		}
+		h.release([]ID{id})
 	}
 }

@@ -22,8 +22,8 @@ type Locker interface {
 type Lock struct {
 	Input  operators.Node
 	Scan   *Scan
-	Key    []*eval.Expr // the columns of the primary key
-	Shared bool
+	Key    []*eval.Expr     // the columns of the primary key
+	Mode   string           // as in syntax.Lock
 	Policy string           // as in syntax.Lock
 	Limit  *operators.Limit // above it, or nil
 	// Order is that of the input if the rows of the scan alone don't decide it, as in a join. The rows that are read again
@@ -79,7 +79,7 @@ func lock(result relation, clauses []syntax.Lock, from relation, scans []*Scan) 
 	for _, clause := range clauses {
 		for _, scan := range scans {
 			if key := scan.primaryKey(); key != nil && scan.Past == nil && clauseNames(clause, from, scan) {
-				(&Lock{Scan: scan, Key: key, Shared: clause.Shared, Policy: clause.Policy}).insert(&result.node)
+				(&Lock{Scan: scan, Key: key, Mode: clause.Mode, Policy: clause.Policy}).insert(&result.node)
 			}
 		}
 	}
@@ -130,6 +130,8 @@ func (l *Lock) isRowByRow(n operators.Node) bool {
 	switch n := n.(type) {
 	case *Scan:
 		return n == l.Scan
+	case *operators.OuterJoin:
+		return !n.Full && l.isRowByRow(n.Left)
 	case *operators.Project, *operators.Filter, *operators.Sort, *operators.Join, *operators.Apply, *operators.Lateral, *Lock:
 	default:
 		return false
@@ -140,7 +142,7 @@ func (l *Lock) isRowByRow(n operators.Node) bool {
 // isOrderedByScan reports whether a tree gives at most one row for each of its scan, and the same one every time.
 func isOrderedByScan(n operators.Node) bool {
 	switch n := n.(type) {
-	case *operators.Join, *operators.Lateral:
+	case *operators.Join, *operators.OuterJoin, *operators.Lateral:
 		return false
 	case *operators.Project:
 		if slices.ContainsFunc(n.Exprs, (*eval.Expr).Volatile) {

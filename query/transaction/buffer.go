@@ -135,7 +135,7 @@ type partition struct {
 	headers []fragment
 	rows    map[string][]fragment // by clustering key
 	reads   map[string]*keyRead   // by windowKey
-	locks   map[rowLock]int64     // the number of the next write when each was taken
+	locks   map[rowLock]lockTime  // the number of the next write when each was taken
 	// pinnedBy is the number of the next write when the partition was pinned; 0: it is not.
 	pinnedBy int64
 	run      *run // the last one of a flush that has it

@@ -175,3 +175,37 @@ func (c *contents) ofWindow(w window) digest {
 	}
 	return sum
 }
+
+// columnDigests has a hash of the live values of each column. That of row.Marker says which rows exist.
+type columnDigests map[row.ColumnID]uint64
+
+// columnBytes is the memory of one of them.
+const columnBytes = 32
+
+// columnsOf returns the digests of a window in a page of one partition.
+func (b *Buffer) columnsOf(page []byte, w window) (columnDigests, error) {
+	sums, now := columnDigests{}, b.x.Cluster().Seconds()
+	hash := func(part []byte) uint64 { return maphash.Bytes(b.seed, part) }
+	add := func(name uint64, v row.View) {
+		cells := v.Index()
+		for i := range cells.Len() {
+			if c := cells.At(i); c.Column != row.Marker && c.LiveAt(now) {
+				sums[c.Column] += maphash.Comparable(b.seed, [3]uint64{name, hash(c.Path), hash(c.Value)})
+			}
+		}
+	}
+	var r row.PageReader
+	for r.Reset(page); ; {
+		switch event, err := r.Next(); {
+		case err != nil, event == row.PageEnd:
+			return sums, err
+		case event == row.PageRow:
+			if w.contains(r.Clustering) && len(r.Row) > 0 && r.Row.LiveAt(now) {
+				sums[row.Marker] += hash(r.Clustering) | 1
+				add(hash(r.Clustering), r.Row)
+			}
+		case len(r.Header.Static) > 0:
+			add(0, r.Header.Static)
+		}
+	}
+}

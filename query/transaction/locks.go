@@ -34,7 +34,13 @@ const (
 // rowLock is a lock of a row in some partition.
 type rowLock struct {
 	clustering string
-	shared     bool
+	mode       locks.Mode
+}
+
+// lockTime is when a row was locked.
+type lockTime struct {
+	number    int64 // of the next write
+	timestamp int64
 }
 
 // LockError gives an error of package locks its SQLSTATE. what names the lock. err may be nil.
@@ -61,23 +67,48 @@ func (v *View) locksEverywhere(t *schema.Table) bool {
 	return b.Locks != nil && t.Transactional() && (v.s.Locks || b.retried || b.Locks.Service().Shared(t.Storage))
 }
 
+// LocksRows implements exec.Buffered.
+func (v *View) LocksRows(t *schema.Table) bool {
+	return v.b.Locks != nil && t.Transactional() && !v.b.isPrivate(t)
+}
+
+func locksOf(t *schema.Table, rows []exec.RowKey) (list []locks.Lock) {
+	for _, at := range rows {
+		list = append(list, locks.Row(t, t.Token(at.Key), at.Key, at.Clustering))
+	}
+	return list
+}
+
+// writeMode returns the mode in which the statement locks the rows that it writes in a table.
+func (v *View) writeMode(t *schema.Table) locks.Mode {
+	switch deletes := v.s.Deletes && t.Storage == v.s.Writes[0].Storage; {
+	case v.Direct() && deletes:
+		return locks.KeyChange
+	case v.Direct():
+		return locks.Atomic
+	case deletes:
+		return locks.Update
+	}
+	return locks.NoKeyUpdate
+}
+
 // acquire locks rows of a table, unless the transaction has all of the table to itself.
 func (v *View) acquire(ctx context.Context, t *schema.Table, r locks.Request) (skipped []int, err error) {
 	b := v.b
-	if b.Locks == nil || !t.Transactional() || b.isPrivate(t) {
+	if len(r.Locks) == 0 || !v.LocksRows(t) {
 		return nil, nil
 	}
-	r.Timeout, r.Everywhere = v.s.LockTimeout, v.locksEverywhere(t)
+	r.Timeout, r.Everywhere = v.s.LockTimeout, r.Everywhere || v.locksEverywhere(t)
 	if skipped, err = b.Locks.Acquire(ctx, r); err != nil {
 		return nil, LockError(err, `row in relation "`+t.Name+`"`)
 	}
 	return skipped, nil
 }
 
-// lockReads locks the rows of some reads as their Use says. mode is that of ForWrite. A range of rows counts as its first key.
-func (v *View) lockReads(reads []txn.Read, mode locks.Mode, policy locks.Policy) error {
+// lockReads locks the rows of some reads as their Use says. A range of rows counts as its first key.
+func (v *View) lockReads(reads []txn.Read, policy locks.Policy) error {
 	for len(reads) > 0 {
-		t, use, r := reads[0].Table, reads[0].Use, locks.Request{Mode: mode, Policy: policy}
+		t, use, r := reads[0].Table, reads[0].Use, locks.Request{Mode: v.writeMode(reads[0].Table), Policy: policy}
 		for ; len(reads) > 0 && reads[0].Table.Storage == t.Storage && reads[0].Use == use; reads = reads[1:] {
 			spec := &reads[0].Spec
 			rows := spec.Slices
@@ -110,31 +141,28 @@ func (v *View) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, er
 	if err != nil || v.Direct() || len(r.Rows) == 0 {
 		return nil, err
 	}
+	mode := r.Mode
+	if r.Writing {
+		ctx, mode = v.waits, v.writeMode(t)
+	}
 	if v.locked.Add(int64(len(r.Rows))) > MaxLockedRows && r.Policy == locks.Wait && v.b.Locks != nil {
 		whole := locks.Request{Locks: []locks.Lock{locks.Table(t)}, Mode: locks.Exclusive, Timeout: v.s.LockTimeout}
 		_, err := v.b.Locks.Acquire(ctx, whole)
 		return nil, LockError(err, `relation "`+t.Name+`"`)
 	}
-	request := locks.Request{Mode: locks.Exclusive, Policy: r.Policy}
-	if r.Shared {
-		request.Mode = locks.Share
-	}
-	for _, at := range r.Rows {
-		request.Locks = append(request.Locks, locks.Row(t, t.Token(at.Key), at.Key, at.Clustering))
-	}
 	if err := v.b.Charge(entryBytes * len(r.Rows)); err != nil {
 		return nil, err
 	}
-	return v.acquire(ctx, t, request)
+	return v.acquire(ctx, t, locks.Request{Locks: locksOf(t, r.Rows), Mode: mode, Policy: r.Policy})
 }
 
 // Locked implements exec.Buffered.
-func (v *View) Locked(shared bool) exec.Cluster { return lockedRows{v, shared} }
+func (v *View) Locked(mode locks.Mode) exec.Cluster { return lockedRows{v, mode} }
 
 // lockedRows reads rows that a query has locked.
 type lockedRows struct {
 	*View
-	shared bool
+	mode locks.Mode
 }
 
 // Read implements exec.Cluster.
@@ -144,7 +172,10 @@ func (l lockedRows) Read(ctx context.Context, r *coordinator.ReadRequest, done f
 
 func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([]byte, error) {
 	r, how := &coordinator.ReadRequest{Level: l.levelOfRows(asked.Table), Table: asked.Table, Spec: asked.Spec}, changed
-	if l.widen(r); l.shared {
+	if l.widen(r); l.mode == locks.KeyShare {
+		return l.readKeyShared(ctx, r)
+	}
+	if l.mode == locks.Share {
 		how = shared
 	}
 	if !l.fences(r) {
@@ -158,7 +189,7 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 		err = l.checkUnchanged(ctx, r, page)
 	}
 	if err == nil && how != forgotten {
-		err = l.b.addLocks(r, page, l.shared)
+		err = l.b.addLocks(r, page, l.mode)
 	}
 	if err != nil {
 		return nil, err
@@ -179,7 +210,7 @@ func (v *View) fences(r *coordinator.ReadRequest) bool {
 }
 
 // addLocks has COMMIT leave a tombstone in the live rows of a page.
-func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, shared bool) error {
+func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, mode locks.Mode) error {
 	c, err := b.partitionContents(&r.Spec, page, r.Table.NextColumn)
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -191,14 +222,14 @@ func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, shared bool) 
 		return nil
 	}
 	for _, found := range c.rows {
-		l := rowLock{string(found.clustering), shared}
-		if found.digest[values] == 0 || p.locks[l] != 0 {
+		l := rowLock{string(found.clustering), mode}
+		if found.digest[values] == 0 || p.locks[l].number != 0 {
 			continue
 		}
 		if p.locks == nil {
-			p.locks = map[rowLock]int64{}
+			p.locks = map[rowLock]lockTime{}
 		}
-		p.locks[l], b.lockBytes = b.last+1, b.lockBytes+lockBytes+len(l.clustering)
+		p.locks[l], b.lockBytes = lockTime{b.last + 1, b.x.Cluster().Timestamp()}, b.lockBytes+lockBytes+len(l.clustering)
 	}
 	return nil
 }
@@ -206,11 +237,11 @@ func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, shared bool) 
 // unlockAfter drops the locks that were taken after a savepoint. REQUIRES: mu is held.
 func (b *Buffer) unlockAfter(mark int64) {
 	for p := range b.partitions {
-		maps.DeleteFunc(p.locks, func(l rowLock, number int64) bool {
-			if number > mark {
+		maps.DeleteFunc(p.locks, func(l rowLock, at lockTime) bool {
+			if at.number > mark {
 				b.lockBytes -= lockBytes + len(l.clustering)
 			}
-			return number > mark
+			return at.number > mark
 		})
 	}
 }
@@ -221,7 +252,7 @@ func (p *partition) lockWrite() (w coordinator.Write, needed bool) {
 	for l := range p.locks {
 		switch {
 		case p.rows[l.clustering] != nil:
-		case !l.shared:
+		case l.mode != locks.Share:
 			columns[l.clustering] = schema.UpdateLockColumn
 		case columns[l.clustering] == 0:
 			columns[l.clustering] = schema.ShareLockColumn

@@ -17,6 +17,7 @@ type obligations struct {
 	owed []exec.Obligation // by the running statement
 	// deferred are checked at COMMIT, also if SET CONSTRAINTS has checked them: a savepoint may undo what has met them.
 	deferred []deferral
+	parents  []parentLock
 	modes    []mode
 }
 
@@ -50,9 +51,16 @@ func bytesOf(list []exec.Obligation) (n int) {
 // defers reports whether an obligation waits for COMMIT.
 func (b *Buffer) defers(o *exec.Obligation) bool {
 	b.mu.Lock()
-	defer b.mu.Unlock()
 	l := o.Deferrable(b.catalog())
-	if l == nil {
+	b.mu.Unlock()
+	return l != nil && b.isDeferred(l)
+}
+
+// isDeferred reports whether the checks of a foreign key wait for COMMIT.
+func (b *Buffer) isDeferred(l *schema.Link) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !l.Deferrable {
 		return false
 	}
 	for _, m := range slices.Backward(b.modes) {
@@ -105,6 +113,9 @@ func (b *Buffer) SetConstraints(keys []*schema.ForeignKey, deferred bool) error 
 
 // CheckDeferred checks the deferred obligations: all of them, or those that SetConstraints has made immediate.
 func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *exec.Params, all bool) error {
+	if err := b.lockDeferred(ctx, all); err != nil {
+		return err
+	}
 	b.mu.Lock()
 	var owed []exec.Obligation
 	for _, d := range b.deferred {
@@ -126,6 +137,7 @@ func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *ex
 func (b *Buffer) dropObligations(mark int64) {
 	b.owed = nil
 	b.deferred = slices.DeleteFunc(b.deferred, func(d deferral) bool { return d.number > mark })
+	b.parents = slices.DeleteFunc(b.parents, func(p parentLock) bool { return p.number > mark })
 	b.modes = slices.DeleteFunc(b.modes, func(m mode) bool { return m.number > mark })
 }
 

@@ -37,8 +37,10 @@ type keyRead struct {
 	bytes    int
 	pinnedBy int64 // as partition.pinnedBy
 	need     need  // the highest so far
-	shown    bool  // the digest is of what the client has seen
 	early    bool  // it is too large for the round of COMMIT, and is validated just before
+
+	columns columnDigests  // what the client has seen, or nil
+	only    []row.ColumnID // if not nil, COMMIT compares these of columns instead of digest
 }
 
 // scan is one page of a read of a token range.
@@ -79,7 +81,7 @@ const (
 	shared
 	// changed is the read of the rows that a write is decided from, or under FOR UPDATE.
 	changed
-	// overwritten is changed for a write that doesn't look at the row. It fails if the client was shown other values.
+	// overwritten is changed for a write that doesn't look at the row. See checkShown.
 	overwritten
 	// deleted is changed for a range of rows, which may be of any size.
 	deleted
@@ -112,6 +114,12 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 	}
 	w := windowOf(spec, spec.Key, c.stop)
 	key, found := windowKey(w), c.ofWindow(w)
+	var columns columnDigests
+	if how == shown {
+		if columns, err = b.columnsOf(page, w); err != nil {
+			return err
+		}
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed || !how.pins() && b.optional >= maxOptionalReads && b.find(t.Storage, spec.Key) == nil {
@@ -126,14 +134,14 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 	case r == nil && !how.pins() && len(p.reads) >= maxOptionalReads:
 		return nil
 	case r == nil:
-		if err := b.Charge(entryBytes + 2*len(key)); err != nil {
+		if err := b.Charge(entryBytes + 2*len(key) + columnBytes*len(columns)); err != nil {
 			return err
 		}
 		r = &keyRead{window: w, bytes: len(page)}
 		p.reads[key] = r
 	case r.need >= strict && how <= strict, r.need == shown && how == sought:
 		return b.pinRead(p, r, how)
-	case r.need >= strict || r.shown && how == overwritten:
+	case r.need >= strict:
 		then, err := b.partitionContents(spec, page, r.unknown)
 		if err != nil {
 			return err
@@ -143,8 +151,36 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 		}
 	}
 	b.reads++
-	r.digest, r.unknown, r.number, r.shown = found, t.NextColumn, b.reads, how == shown
+	if how != overwritten || r.unknown != t.NextColumn { // otherwise the next statement may overwrite other columns
+		r.columns = columns
+	}
+	r.digest, r.unknown, r.number = found, t.NextColumn, b.reads
 	return b.pinRead(p, r, how)
+}
+
+// checkShown fails if the client was shown other values than a page has in some columns.
+func (b *Buffer) checkShown(r *coordinator.ReadRequest, page []byte, columns []row.ColumnID) error {
+	var read keyRead
+	key := windowKey(windowOf(&r.Spec, r.Spec.Key, nil))
+	b.mu.Lock()
+	if p := b.find(r.Table.Storage, r.Spec.Key); p != nil && p.reads[key] != nil {
+		read = *p.reads[key]
+	}
+	b.mu.Unlock()
+	if read.columns == nil {
+		return nil
+	}
+	known := slices.DeleteFunc(slices.Clone(columns), func(c row.ColumnID) bool { return c >= read.unknown })
+	return b.checkColumns(r.Table, &read, page, append(known, row.Marker))
+}
+
+// checkColumns fails unless a page has what a read has found in some columns.
+func (b *Buffer) checkColumns(t *schema.Table, r *keyRead, page []byte, columns []row.ColumnID) error {
+	now, err := b.columnsOf(page, r.window)
+	if err == nil && slices.ContainsFunc(columns, func(c row.ColumnID) bool { return now[c] != r.columns[c] }) {
+		return conflict("a row of table %s.%s that was read has changed", t.Keyspace, t.Name)
+	}
+	return err
 }
 
 // pinRead makes a read one that COMMIT must validate, if its need says so. REQUIRES: mu is held.
@@ -308,6 +344,12 @@ type check struct {
 func (b *Buffer) holds(k *check, page []byte) error {
 	second, byColumns := b.x.Cluster().Seconds(), map[row.ColumnID]*contents{}
 	for _, r := range k.reads {
+		if r.only != nil {
+			if err := b.checkColumns(k.Table, &r, page, r.only); err != nil {
+				return err
+			}
+			continue
+		}
 		c := byColumns[r.unknown]
 		if c == nil {
 			read, err := b.contentsOf(page, nil, second, r.unknown)

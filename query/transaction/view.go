@@ -28,8 +28,10 @@ type Statement struct {
 	ReadOnly     bool // the transaction cannot write
 	Locks        bool // it has FOR UPDATE or FOR SHARE
 	Linked       bool // one of Writes has a foreign key, or is referred to by one
-	Blind        bool // it overwrites rows without looking at their values
+	Deletes      bool // it is a DELETE from the first of Writes
 	LockTimeout  time.Duration
+	// Overwrites has the columns that it sets, if it does not look at the values of their rows.
+	Overwrites []row.ColumnID
 }
 
 // cluster is what a node's exec.Cluster has beside that interface.
@@ -254,6 +256,10 @@ func (v *View) stored(ctx context.Context, r *coordinator.ReadRequest, how need)
 	case how == strict && v.b.isOwn(r.Table) && v.b.isPrivate(r.Table): // nobody else has ever seen the table
 	case r.Spec.Key == nil:
 		err = v.b.noteScan(r.Table, &r.Spec, page)
+	case how == overwritten:
+		if err = v.b.checkShown(r, page, v.s.Overwrites); err == nil {
+			err = v.b.noteRead(r.Table, &r.Spec, page, how)
+		}
 	default:
 		err = v.b.noteRead(r.Table, &r.Spec, page, how)
 	}

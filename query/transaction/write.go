@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -90,7 +89,7 @@ func (d *decision) read(reads ...txn.Read) (pages [][]byte, err error) {
 	if _, err := d.Snapshot(d.ctx); err != nil { // it must not include what the wait lets in
 		return nil, err
 	}
-	if err := d.lockReads(reads, locks.Exclusive, locks.Wait); err != nil {
+	if err := d.lockReads(reads, locks.Wait); err != nil {
 		return nil, err
 	}
 	pages = make([][]byte, len(reads))
@@ -135,7 +134,7 @@ func (d *decision) current(read txn.Read) ([]byte, error) {
 		how = forgotten
 	case read.Use == txn.ForShare:
 		how = shared
-	case d.s.Blind:
+	case d.s.Overwrites != nil:
 		how = overwritten
 	}
 	isTarget := d.b.isTarget(t)
@@ -149,6 +148,9 @@ func (d *decision) current(read txn.Read) ([]byte, error) {
 	return whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
 		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: *spec}
 		page, err := d.stored(d.ctx, r, how)
+		if err == nil && read.LockedAt != 0 {
+			err = checkChildren(&read, page)
+		}
 		if err == nil && isTarget && read.Use == txn.ForWrite {
 			if err = d.checkUnchanged(d.ctx, r, page); IsConflict(err) {
 				d.outdated.Store(new(err))
@@ -201,7 +203,7 @@ func (v *View) Conditional(ctx context.Context, r *txn.ConditionalRequest) error
 			return []coordinator.Write{{Table: r.Table, Mutation: *m}}, nil
 		})
 	}, func() error {
-		if err := v.lockReads(reads, locks.Atomic, locks.Wait); err != nil {
+		if err := v.lockReads(reads, locks.Wait); err != nil {
 			return err
 		}
 		return v.cluster.Conditional(ctx, r)
@@ -237,10 +239,10 @@ func (v *View) transactAtSnapshot(ctx context.Context, r *txn.Request) (err erro
 	return err
 }
 
-// lockedRead ends a round that has come to a row which another session has locked.
-type lockedRead struct{ reads []txn.Read }
+// lockedRow ends a round that has come to a row which another session has locked.
+type lockedRow struct{ lock func(locks.Policy) error }
 
-func (lockedRead) Error() string { return "another session has locked a row" }
+func (lockedRow) Error() string { return "another session has locked a row" }
 
 // transactDirectly runs a round once no transaction has its rows. It waits between rounds, and never inside one.
 func (v *View) transactDirectly(ctx context.Context, r *txn.Request) error {
@@ -249,22 +251,23 @@ func (v *View) transactDirectly(ctx context.Context, r *txn.Request) error {
 		read := tx.Read
 		defer func() { tx.Read = read }()
 		tx.Read = func(reads ...txn.Read) ([][]byte, error) {
-			if err := v.lockReads(reads, locks.Atomic, locks.NoWait); sqlstate.Of(err) == sqlstate.LockNotAvailable {
-				return nil, lockedRead{reads}
+			if err := lockInRound(func(p locks.Policy) error { return v.lockReads(reads, p) }); err != nil {
+				return nil, err
 			}
 			return read(reads...)
 		}
 		return r.Evaluate(tx)
 	}
-	for awaited := r.Reads; ; {
-		if err := v.lockReads(awaited, locks.Atomic, locks.Wait); err != nil {
+	lock := func(p locks.Policy) error { return v.lockReads(r.Reads, p) }
+	for {
+		if err := lock(locks.Wait); err != nil {
 			return err
 		}
 		err := v.cluster.Transact(ctx, &locking)
-		locked, again := errors.AsType[lockedRead](err)
+		locked, again := errors.AsType[lockedRow](err)
 		if !again {
 			return err
 		}
-		awaited = locked.reads
+		lock = locked.lock
 	}
 }

@@ -40,7 +40,15 @@ type Buffered interface {
 	// Lock locks rows until the transaction ends. It returns the places of those that SkipLocked has left out.
 	Lock(ctx context.Context, r *LockRequest) (skipped []int, err error)
 	// Locked returns a cluster for reads by key of rows that Lock has locked. It returns their newest versions.
-	Locked(shared bool) Cluster
+	Locked(mode locks.Mode) Cluster
+	// LocksRows is false if a table has no locks, or if the transaction has all of it to itself.
+	LocksRows(t *schema.Table) bool
+	// LockParents locks the rows that new children refer to, while their write is decided or at a deferred check.
+	LockParents(l *schema.Link, rows []RowKey) error
+	// LockKeys waits for FOR KEY SHARE of some rows, while their write is decided.
+	LockKeys(t *schema.Table, rows []RowKey) error
+	// LockedAt returns the timestamp at which a row was selected FOR UPDATE, or 0.
+	LockedAt(t *schema.Table, at RowKey) int64
 	// Owe keeps obligations until the statement ends.
 	Owe(list []Obligation) error
 }
@@ -49,8 +57,8 @@ type Buffered interface {
 type LockRequest struct {
 	Table   *schema.Table
 	Rows    []RowKey
-	Shared  bool
-	Writing bool // the statement writes them, and has not selected them FOR UPDATE
+	Mode    locks.Mode // unless Writing
+	Writing bool       // the statement writes them, and has not selected them FOR UPDATE
 	Policy  locks.Policy
 }
 

@@ -160,6 +160,9 @@ func (e *enforcer) apply(writes []coordinator.Write, moves []move, derived bool)
 			err = e.check(&changes[i], derived)
 		}
 	}
+	if err == nil {
+		err = e.lockLostKeys(changes)
+	}
 	if err != nil {
 		return err
 	}
@@ -186,7 +189,7 @@ func (e *enforcer) changesOf(writes []coordinator.Write, moves []move) (changes 
 	}
 	for i := range writes {
 		t, m := e.r.x.current(writes[i].Table), &writes[i].Mutation
-		if !isConstrained(e.catalog, t) && !e.mayRestate(t, m) {
+		if !isConstrained(e.catalog, t) && !e.mayRestate(t, m) && !e.mayChangeKeys(t, m) {
 			continue
 		}
 		keys, err := e.deletedBy(t, m)

@@ -46,6 +46,7 @@ type Obligation struct {
 	cause       cause
 	action      schema.Action
 	from        []byte // the first entry that has not been looked at
+	lockedAt    int64  // see txn.Read.LockedAt
 }
 
 func owe(f reference, why cause) Obligation {

@@ -208,10 +208,17 @@ func (e *enforcer) writeEntries(entries []entry) (orphans []reference, err error
 		return nil, nil
 	}
 	rows, reads := make([]rowRef, len(entries)), make([]TxnRead, len(entries))
+	var added []reference
 	for i := range entries {
+		if !entries[i].removed {
+			added = append(added, entries[i].reference)
+		}
 		rows[i] = e.rowOf(&entries[i])
 		reads[i] = e.r.readRows(rows[i].table, rows[i].partition, markerKey, rows[i].clustering)
 		reads[i].Spec.Now, reads[i].Use = 0, txn.ForShare
+	}
+	if err := e.lockParents(added); err != nil {
+		return nil, err
 	}
 	pages, err := e.tx.Read(reads...)
 	if err != nil {
@@ -262,16 +269,16 @@ func (e *enforcer) withoutParent(sought []search) ([]reference, error) {
 	return e.reading(txn.UnlockedSerial).withoutParent(append(doubtful, missing...))
 }
 
-// withoutParent returns the values that no lasting row of their parent table has.
-func (c *claimer) withoutParent(values []reference) (missing []reference, err error) {
+// parentsOf names for each value the only row that may have it. The row's table is nil if there is none.
+func (c *claimer) parentsOf(values []reference) ([]rowRef, error) {
 	rows := make([]rowRef, len(values))
+	var claims []rowRef
 	for i, f := range values {
-		rows[i] = c.firstRowFor(f)
+		if rows[i] = c.firstRowFor(f); f.link.Index != nil && rows[i].table != nil {
+			claims = append(claims, rows[i])
+		}
 	}
-	known := func() []rowRef {
-		return slices.DeleteFunc(slices.Clone(rows), func(ref rowRef) bool { return ref.table == nil })
-	}
-	err = c.fetch(known())
+	err := c.fetch(claims)
 	for i := 0; i < len(rows) && err == nil; i++ {
 		if l := values[i].link; l.Index != nil && rows[i].table != nil {
 			var stored row.View
@@ -279,8 +286,14 @@ func (c *claimer) withoutParent(values []reference) (missing []reference, err er
 			rows[i], _ = holderIn(l.Parent, stored)
 		}
 	}
+	return rows, err
+}
+
+// withoutParent returns the values that no lasting row of their parent table has.
+func (c *claimer) withoutParent(values []reference) (missing []reference, err error) {
+	rows, err := c.parentsOf(values)
 	if err == nil {
-		err = c.fetch(known())
+		err = c.fetch(slices.DeleteFunc(slices.Clone(rows), func(ref rowRef) bool { return ref.table == nil }))
 	}
 	for i := 0; i < len(rows) && err == nil; i++ {
 		var v row.View
@@ -351,6 +364,9 @@ func (e *enforcer) lostBy(l *schema.Link, c *change) (*Obligation, error) {
 		return nil, err
 	case r == nil:
 		o.action = l.OnDelete
+		if b, ok := e.r.x.cluster.(Buffered); ok && o.action >= schema.Cascade {
+			o.lockedAt = b.LockedAt(c.from.table, c.from.key())
+		}
 	case bytes.Equal(is.key(), was.key()):
 		o.cause, o.action = expiring, schema.Restrict
 	default:
@@ -399,7 +415,7 @@ func (e *enforcer) childrenOf(list []Obligation, rows int, use txn.Use) ([]child
 	reads := make([]TxnRead, len(list))
 	for i := range list {
 		marker := e.marker(list[i].in(e.catalog))
-		reads[i] = TxnRead{Table: marker.table, Use: use, Spec: storage.ReadSpec{
+		reads[i] = TxnRead{Table: marker.table, Use: use, LockedAt: list[i].lockedAt, Spec: storage.ReadSpec{
 			Storage: marker.table.Storage, Token: marker.partition.Token, Key: marker.partition.Key, Now: e.now, RowLimit: rows,
 			Slices: []storage.Slice{{Start: list[i].from}},
 		}}

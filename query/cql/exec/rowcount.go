@@ -20,11 +20,14 @@ func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Re
 		rows += int64(max(1, len(req.Writes[i].Mutation.Rows)))
 	}
 	me, err := r.asker()
+	if err == nil {
+		err = r.lockDeleted(w, req.Writes)
+	}
 	if err != nil {
 		return nil, err
 	}
 	if w.Remove != plan.RemoveNothing && me.mayLookUp(w.Table) {
-		live, err := r.liveRows(w, req.Writes)
+		live, err := r.liveRows(w, req.Writes, nil)
 		switch {
 		case r.ctx.Err() != nil:
 			return nil, r.ctx.Err()
@@ -59,8 +62,8 @@ func (a asker) mayLookUp(t *schema.Table) bool {
 	return a.may(schema.MaySelect, on)
 }
 
-// liveRows counts the rows that a DELETE's mutations cover.
-func (r *request) liveRows(w *plan.Write, writes []coordinator.Write) (rows int64, err error) {
+// liveRows counts the rows that a DELETE's mutations cover. Unless visit is nil, it gets those of each page.
+func (r *request) liveRows(w *plan.Write, writes []coordinator.Write, visit func([]RowKey) error) (rows int64, err error) {
 	slices, _, err := w.Where.Slices(&r.env)
 	if len(w.Table.Clustering) == 0 {
 		slices = onlyRow
@@ -68,13 +71,13 @@ func (r *request) liveRows(w *plan.Write, writes []coordinator.Write) (rows int6
 	for i := 0; i < len(writes) && err == nil; i++ {
 		m := &writes[i].Mutation
 		var n int64
-		n, err = r.liveRowsIn(w, storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: slices, Now: r.env.Now})
+		n, err = r.liveRowsIn(w, storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: slices, Now: r.env.Now}, visit)
 		rows += n
 	}
 	return rows, err
 }
 
-func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec) (rows int64, err error) {
+func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec, visit func([]RowKey) error) (rows int64, err error) {
 	level := r.params.Level
 	if level == consistency.Any {
 		level = consistency.One
@@ -91,9 +94,15 @@ func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec) (rows int64, 
 		if spec.After, err = found.take(w.Table, page); err != nil {
 			return 0, err
 		}
-		for _, v := range found.rows {
+		var keys []RowKey
+		for clustering, v := range found.rows {
 			if live(v) {
-				rows++
+				keys = append(keys, RowKey{spec.Key, []byte(clustering)})
+			}
+		}
+		if rows += int64(len(keys)); visit != nil {
+			if err := visit(keys); err != nil {
+				return 0, err
 			}
 		}
 		static = static || live(found.static)

@@ -149,11 +149,15 @@ func keysOf(t *schema.Table, columns []*eval.Vector) []candidate {
 	return list
 }
 
+var lockModes = map[string]locks.Mode{
+	"key share": locks.KeyShare, "share": locks.Share, "no key update": locks.NoKeyUpdate, "update": locks.Update,
+}
+
 var lockPolicies = map[string]locks.Policy{"": locks.Wait, "nowait": locks.NoWait, "skip locked": locks.SkipLocked}
 
 // lockRows returns the candidates that were not skipped.
 func (q *query) lockRows(x *eval.Run, l *sql.Lock, rows []candidate) []candidate {
-	return q.acquire(x, exec.LockRequest{Table: l.Scan.Table, Shared: l.Shared, Policy: lockPolicies[l.Policy]}, rows)
+	return q.acquire(x, exec.LockRequest{Table: l.Scan.Table, Mode: lockModes[l.Mode], Policy: lockPolicies[l.Policy]}, rows)
 }
 
 func (q *query) acquire(x *eval.Run, r exec.LockRequest, rows []candidate) (locked []candidate) {
@@ -185,7 +189,7 @@ func (r *locking) give(rows []candidate) (open bool) {
 	number := r.l.Scan.Number
 	outer := r.locked[number]
 	defer func() { r.locked[number] = outer }()
-	r.locked[number] = &lockedScan{rows, r.scans.Around(r.buffer.Locked(r.l.Shared))}
+	r.locked[number] = &lockedScan{rows, r.scans.Around(r.buffer.Locked(lockModes[r.l.Mode]))}
 	return r.giveRows(false)
 }
 

@@ -34,10 +34,14 @@ func (p *parser) queryAfter(at int, with []*From, recursive bool) *Query {
 		case q.Offset == nil && p.accept("offset"):
 			q.Offset = p.expr()
 			p.oneOf("row", "rows")
-		case p.accept("for", "update"), p.accept("for", "no", "key", "update"):
-			q.Locks = append(q.Locks, p.lock(false))
-		case p.accept("for", "share"), p.accept("for", "key", "share"):
-			q.Locks = append(q.Locks, p.lock(true))
+		case p.accept("for", "update"):
+			q.Locks = append(q.Locks, p.lock("update"))
+		case p.accept("for", "no", "key", "update"):
+			q.Locks = append(q.Locks, p.lock("no key update"))
+		case p.accept("for", "share"):
+			q.Locks = append(q.Locks, p.lock("share"))
+		case p.accept("for", "key", "share"):
+			q.Locks = append(q.Locks, p.lock("key share"))
 		default:
 			return q
 		}
@@ -45,8 +49,8 @@ func (p *parser) queryAfter(at int, with []*From, recursive bool) *Query {
 }
 
 // lock reads the rest of a locking clause.
-func (p *parser) lock(shared bool) Lock {
-	l := Lock{Shared: shared}
+func (p *parser) lock(mode string) Lock {
+	l := Lock{Mode: mode}
 	p.evident, p.locks = true, true
 	if p.accept("of") {
 		l.Of = list(p, p.tableName)

@@ -46,7 +46,7 @@ type Query struct {
 
 // Lock is FOR UPDATE or FOR SHARE.
 type Lock struct {
-	Shared bool
+	Mode   string  // "update", "no key update", "share" or "key share"
 	Policy string  // "nowait", "skip locked", or "": it waits
 	Of     []*From // nil: all tables
 }

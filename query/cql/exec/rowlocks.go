@@ -1,0 +1,106 @@
+package exec
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// A SQL transaction locks the rows that a write reads. This file takes the row locks that those reads don't imply.
+
+func (ref rowRef) key() RowKey { return RowKey{ref.partition.Key, ref.clustering} }
+
+// lockParents keeps FOR UPDATE and DELETE from the parents of some values. It comes before the read of their markers,
+// which the holder of a parent may still have to write.
+func (e *enforcer) lockParents(values []reference) error {
+	b, ok := e.r.x.cluster.(Buffered)
+	if !ok {
+		return nil
+	}
+	values = slices.DeleteFunc(values, func(f reference) bool { return !b.LocksRows(f.link.Child) })
+	parents, err := e.reading(txn.Unlocked).parentsOf(values)
+	var links []*schema.Link
+	rows := map[*schema.Link][]RowKey{}
+	for i := 0; i < len(values) && err == nil; i++ {
+		if l := values[i].link; parents[i].table != nil {
+			if rows[l] == nil {
+				links = append(links, l)
+			}
+			rows[l] = append(rows[l], parents[i].key())
+		}
+	}
+	for i := 0; i < len(links) && err == nil; i++ {
+		err = b.LockParents(links[i], rows[links[i]])
+	}
+	return err
+}
+
+// KeyColumns returns the columns outside the primary key that a foreign key could refer to. FOR KEY SHARE keeps their values.
+func KeyColumns(t *schema.Table) (columns []row.ColumnID) {
+	for _, x := range t.Uniques() {
+		for _, c := range t.ColumnsOf(x) {
+			if !x.IsComputed() && c.Kind == schema.Regular {
+				columns = append(columns, c.ID)
+			}
+		}
+	}
+	return columns
+}
+
+// mayChangeKeys reports whether lockLostKeys has to see the rows of a mutation.
+func (e *enforcer) mayChangeKeys(t *schema.Table, m *row.Mutation) bool {
+	b, ok := e.r.x.cluster.(Buffered)
+	return ok && slices.ContainsFunc(KeyColumns(t), func(column row.ColumnID) bool {
+		return slices.ContainsFunc(m.Rows, func(written row.Entry) bool {
+			_, has := row.View(written.Fragment).Find(column)
+			return has
+		})
+	}) && b.LocksRows(t)
+}
+
+// lockLostKeys waits for FOR KEY SHARE of the rows that are deleted or get another key.
+func (e *enforcer) lockLostKeys(changes []change) error {
+	b, ok := e.r.x.cluster.(Buffered)
+	for ok && len(changes) > 0 {
+		t := changes[0].from.table
+		var rows []RowKey
+		for ; len(changes) > 0 && changes[0].from.table == t; changes = changes[1:] {
+			if e.losesKey(&changes[0]) {
+				rows = append(rows, changes[0].from.key())
+			}
+		}
+		if err := b.LockKeys(t, rows); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *enforcer) losesKey(c *change) bool {
+	live := func(v row.View) bool { return len(v) > 0 && v.LiveAt(e.now) }
+	differs := func(column row.ColumnID) bool {
+		was, _ := c.before.Find(column)
+		is, _ := c.after.Find(column)
+		return !bytes.Equal(was.Value, is.Value)
+	}
+	return live(c.before) && (!live(c.after) || !c.from.is(c.to) || slices.ContainsFunc(KeyColumns(c.from.table), differs))
+}
+
+// lockDeleted locks the rows that a DELETE of partitions or ranges covers.
+func (r *request) lockDeleted(w *plan.Write, writes []coordinator.Write) error {
+	isRange := func(w coordinator.Write) bool { return w.Mutation.Header != nil && len(w.Table.Clustering) > 0 }
+	b, ok := r.x.cluster.(Buffered)
+	if !ok || b.Direct() || !b.LocksRows(w.Table) || w.Remove == plan.RemoveNothing || !slices.ContainsFunc(writes, isRange) {
+		return nil
+	}
+	_, err := r.liveRows(w, writes, func(rows []RowKey) error {
+		_, err := b.Lock(r.ctx, &LockRequest{Table: w.Table, Rows: rows, Writing: true})
+		return err
+	})
+	return err
+}

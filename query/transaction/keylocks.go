@@ -1,0 +1,152 @@
+package transaction
+
+import (
+	"context"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file has the locks that keep only the keys of a row: FOR KEY SHARE, and that of a child on its parent.
+
+// parentLock is a lock that waits for the check of a deferred foreign key.
+type parentLock struct {
+	view    *View
+	link    *schema.Link
+	request locks.Request
+	number  int64 // of the next write
+}
+
+// LockParents implements exec.Buffered.
+func (v *View) LockParents(l *schema.Link, rows []exec.RowKey) error {
+	// FOR UPDATE in another datacenter must not miss a child that a deletion of the parent would change.
+	r := locks.Request{Locks: locksOf(l.Parent, rows), Mode: locks.Reference, Everywhere: l.OnDelete >= schema.Cascade}
+	b := v.b
+	if v.Direct() || !b.isDeferred(l) {
+		return v.lockInDecision(l.Parent, r)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.parents = append(b.parents, parentLock{v, l, r, b.last + 1})
+	return b.Charge(entryBytes * len(rows))
+}
+
+// lockDeferred takes the deferred locks: all of them, or those that SetConstraints has made immediate.
+func (b *Buffer) lockDeferred(ctx context.Context, all bool) error {
+	b.mu.Lock()
+	parents := slices.Clone(b.parents)
+	b.mu.Unlock()
+	for _, p := range parents {
+		if !all && b.isDeferred(p.link) {
+			continue
+		}
+		if _, err := p.view.acquire(ctx, p.link.Parent, p.request); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// LockKeys implements exec.Buffered.
+func (v *View) LockKeys(t *schema.Table, rows []exec.RowKey) error {
+	return v.lockInDecision(t, locks.Request{Locks: locksOf(t, rows), Mode: locks.KeyChange})
+}
+
+// lockInDecision locks rows while a write is being decided.
+func (v *View) lockInDecision(t *schema.Table, r locks.Request) error {
+	lock := func(policy locks.Policy) error {
+		r.Policy = policy
+		_, err := v.acquire(v.waits, t, r)
+		return err
+	}
+	if v.Direct() {
+		return lockInRound(lock)
+	}
+	return lock(locks.Wait)
+}
+
+// lockInRound returns a lockedRow instead of waiting.
+func lockInRound(lock func(locks.Policy) error) error {
+	if sqlstate.Of(lock(locks.NoWait)) == sqlstate.LockNotAvailable {
+		return lockedRow{lock}
+	}
+	return nil
+}
+
+// LockedAt implements exec.Buffered.
+func (v *View) LockedAt(t *schema.Table, at exec.RowKey) int64 {
+	v.b.mu.Lock()
+	defer v.b.mu.Unlock()
+	if p := v.b.find(t.Storage, at.Key); p != nil {
+		return p.locks[rowLock{string(at.Clustering), locks.Update}].timestamp
+	}
+	return 0
+}
+
+// checkChildren fails if a page has the entry of a child that FOR UPDATE of its parent has not kept out.
+func checkChildren(r *txn.Read, page []byte) error {
+	parts, _, err := row.PageMutations(r.Spec.Storage, page)
+	for _, m := range parts {
+		for _, e := range m.Rows {
+			if c, ok := row.View(e.Fragment).Find(schema.ClaimPartition); ok && c.Kind == row.Live && c.Timestamp > r.LockedAt {
+				return conflict("another client has referred to a row that was selected FOR UPDATE")
+			}
+		}
+	}
+	return err
+}
+
+// readKeyShared reads a row under FOR KEY SHARE. Only its keys must be those of the snapshot, and stay so until COMMIT.
+func (v *View) readKeyShared(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
+	b, t := v.b, r.Table
+	page, err := b.fetch(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	read := &keyRead{window: windowOf(&r.Spec, r.Spec.Key, nil), bytes: len(page), only: append(exec.KeyColumns(t), row.Marker)}
+	if read.columns, err = b.columnsOf(page, read.window); err != nil {
+		return nil, err
+	}
+	old := *r
+	old.Level = consistency.Quorum
+	if err = v.atSnapshot(ctx, &old); err == nil && old.Snapshot != nil {
+		if page, err = b.fetch(ctx, &old); err == nil {
+			err = b.checkColumns(t, read, page, read.only)
+		}
+	}
+	if err == nil && read.columns[row.Marker] != 0 && v.fences(r) {
+		if err = b.pinKeys(r, read); isOverflow(err) {
+			err = nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return v.withOwn(ctx, r, page, v.snapshot, forgotten)
+}
+
+// pinKeys has COMMIT validate a read under FOR KEY SHARE. It stays apart from other reads of the row, which may be newer.
+func (b *Buffer) pinKeys(r *coordinator.ReadRequest, read *keyRead) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed {
+		return nil
+	}
+	key := "keys of " + windowKey(read.window)
+	p, err := b.touch(r.Table, r.Spec.Token, r.Spec.Key)
+	if err != nil || p.reads[key] != nil || len(p.reads) >= maxOptionalReads {
+		return err
+	}
+	if err := b.Charge(entryBytes + 2*len(key) + columnBytes*len(read.columns)); err != nil {
+		return err
+	}
+	p.reads[key], b.validates = read, true
+	return b.pinRead(p, read, shared)
+}
