@@ -300,6 +300,9 @@ func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statemen
 	st.Block = s.Transaction != nil && (s.Transaction.Block || s.Transaction.tied)
 	st.LockTimeout, st.Overwrites = lockTimeout(s), overwrittenBlindly(planned)
 	st.Deletes = planned.Kind == "DELETE" && st.Writes != nil
+	if body, ok := planned.Body.(*sql.Statement); ok && body.Write != nil {
+		st.Skips = body.Write.Key != nil && body.Write.Change == nil
+	}
 	if t := s.Transaction; t != nil {
 		level := s.Settings.Value(settings.Isolation)
 		st.Serializable = level == settings.Serializable
@@ -461,6 +464,7 @@ func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Par
 	if err != nil {
 		return nil, err
 	}
+	view.(*transaction.View).UnlockSkipped()
 	if s.about.Block && !outgrown && t.buffer.Outgrown() {
 		res.Warnings = append(res.Warnings, "the transaction has outgrown its limits, so its rows were written at once to "+
 			"the tables that it has created: ROLLBACK does not remove them")

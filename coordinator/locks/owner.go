@@ -359,6 +359,36 @@ func (o *Owner) ReleaseAfter(mark int64) {
 	o.releaseIf(func(g *grant) bool { return !g.lasting && g.number > mark })
 }
 
+// ReleaseRows releases the rows that the transaction has locked in one mode since a savepoint, except for some.
+func (o *Owner) ReleaseRows(ctx context.Context, mark int64, mode Mode, except []Lock) {
+	kept := map[string]Lock{}
+	for _, l := range except {
+		kept[l.name] = l
+	}
+	isFreed := func(name string) bool { return isRow(name) && kept[name].name == "" }
+	ending, again := map[*grant]bool{}, Request{Mode: mode, Policy: NoWait}
+	var places []int
+	o.mu.Lock()
+	for _, g := range o.grants {
+		if g.number <= mark || g.mode != mode || !slices.ContainsFunc(g.names, isFreed) {
+			continue
+		}
+		ending[g] = true
+		for _, name := range g.names {
+			if !isFreed(name) {
+				places, again.Locks = append(places, len(places)), append(again.Locks, kept[name])
+			}
+		}
+	}
+	o.mu.Unlock()
+	if places != nil { // a host releases only whole claims
+		if _, err := o.acquireRows(ctx, &again, places); err != nil {
+			return // all rows stay locked
+		}
+	}
+	o.releaseIf(func(g *grant) bool { return ending[g] })
+}
+
 // Release gives up the transaction's lock of a table in one mode.
 func (o *Owner) Release(l Lock, mode Mode) {
 	o.releaseIf(func(g *grant) bool { return g.is(l, mode, false) })

@@ -139,6 +139,14 @@ func (s *Scan) isWithinPartitions(a *access) bool {
 	})
 }
 
+// NamesOneRow reports whether the conditions allow only one primary key.
+func (s *Scan) NamesOneRow(x *eval.Run) bool {
+	return !slices.ContainsFunc(s.Table.Key(), func(c *schema.Column) bool {
+		values, ok := s.valuesOf(x, c, "=")
+		return !ok || len(values) > 1
+	})
+}
+
 // byKey returns the reads of the partitions that the conditions name, or nil, and how many columns of the key they fix.
 func (s *Scan) byKey(x *eval.Run) (k *Keys, fixed int) {
 	k = &Keys{Values: [][][]byte{nil}}

@@ -28,6 +28,7 @@ type Write struct {
 	Kind  string
 	Table *schema.Table
 	Input *operators.Shared
+	Scan  *Scan // that finds the rows of an UPDATE or DELETE, or nil
 
 	// Blind writes a row without reading it. With Key, it writes only a row that does not exist.
 	Blind *RowStatement
@@ -159,6 +160,7 @@ func (b *binder) write(st *syntax.Write) relation {
 		eval.FailAs("0A000", "%s", plan.AppendOnly(wb.t, st.Kind))
 	case !wb.byKey():
 		wb.change()
+		wb.w.Scan = wb.scan
 	}
 	r, returned := wb.returning()
 	if wb.w.Key != nil && wb.w.Blind == nil {

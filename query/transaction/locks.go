@@ -105,22 +105,30 @@ func (v *View) acquire(ctx context.Context, t *schema.Table, r locks.Request) (s
 	return skipped, nil
 }
 
-// lockReads locks the rows of some reads as their Use says. A range of rows counts as its first key.
+// appendLocks appends the locks of a read's rows. A range of rows counts as its first key.
+func appendLocks(list []locks.Lock, r *txn.Read) []locks.Lock {
+	rows := r.Spec.Slices
+	if len(rows) == 0 {
+		return append(list, locks.Row(r.Table, r.Spec.Token, r.Spec.Key, nil))
+	}
+	if r.Use == txn.ForShare {
+		rows = rows[:1]
+	}
+	for _, s := range rows {
+		list = append(list, locks.Row(r.Table, r.Spec.Token, r.Spec.Key, s.Start))
+	}
+	return list
+}
+
+// lockReads locks the rows of some reads as their Use says.
 func (v *View) lockReads(reads []txn.Read, policy locks.Policy) error {
 	for len(reads) > 0 {
 		t, use, r := reads[0].Table, reads[0].Use, locks.Request{Mode: v.writeMode(reads[0].Table), Policy: policy}
 		for ; len(reads) > 0 && reads[0].Table.Storage == t.Storage && reads[0].Use == use; reads = reads[1:] {
-			spec := &reads[0].Spec
-			rows := spec.Slices
-			if use == txn.ForShare {
-				r.Mode, rows = locks.Share, rows[:1]
-			}
-			for _, s := range rows {
-				r.Locks = append(r.Locks, locks.Row(t, spec.Token, spec.Key, s.Start))
-			}
-			if len(rows) == 0 {
-				r.Locks = append(r.Locks, locks.Row(t, spec.Token, spec.Key, nil))
-			}
+			r.Locks = appendLocks(r.Locks, &reads[0])
+		}
+		if use == txn.ForShare {
+			r.Mode = locks.Share
 		}
 		if use >= txn.Unlocked {
 			continue
@@ -157,17 +165,22 @@ func (v *View) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, er
 }
 
 // Locked implements exec.Buffered.
-func (v *View) Locked(mode locks.Mode) exec.Cluster { return lockedRows{v, mode} }
+func (v *View) Locked(mode locks.Mode, sought bool) exec.Cluster { return lockedRows{v, mode, sought} }
 
 // lockedRows reads rows that a query has locked.
 type lockedRows struct {
 	*View
-	mode locks.Mode
+	mode   locks.Mode
+	sought bool
 }
 
 // Read implements exec.Cluster.
 func (l lockedRows) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
-	done(l.read(ctx, r))
+	page, err := l.read(ctx, r)
+	if err == nil && l.sought {
+		err = exec.CheckUnmoved(r.Table, page, l.Seconds())
+	}
+	done(page, err)
 }
 
 func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([]byte, error) {

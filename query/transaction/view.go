@@ -29,6 +29,7 @@ type Statement struct {
 	Locks        bool // it has FOR UPDATE or FOR SHARE
 	Linked       bool // one of Writes has a foreign key, or is referred to by one
 	Deletes      bool // it is a DELETE from the first of Writes
+	Skips        bool // it has ON CONFLICT DO NOTHING
 	LockTimeout  time.Duration
 	// Overwrites has the columns that it sets, if it does not look at the values of their rows.
 	Overwrites []row.ColumnID
@@ -54,6 +55,7 @@ type View struct {
 	begun    int64        // the timestamp that earlier writes seem to have
 	direct   atomic.Bool  // its writes go past the buffer
 	finder   *finder      // nil unless its consistency level may miss a write
+	skipping *skipping    // nil unless it may forget the rows that it skips
 	hasRead  atomic.Bool  // before the transaction ended
 	locked   atomic.Int64 // rows that Lock was asked for
 
@@ -75,6 +77,9 @@ func (b *Buffer) View(ctx context.Context, s Statement) (*View, error) {
 	v.s.Repeatable = s.Repeatable && b.upgraded
 	if mayMiss(b.catalog(), &s) {
 		v.finder = &finder{}
+	}
+	if s.Skips && !s.Alone && !s.Serializable && !s.Locks && v.finder == nil && b.Locks != nil && s.Writes[0].Transactional() {
+		v.skipping = &skipping{mark: b.Locks.Mark()}
 	}
 	if s.Block && !b.block { // what the statements before BEGIN have given up does not hold for the block
 		b.block, b.spilled = true, false

@@ -82,6 +82,10 @@ type decision struct {
 	ctx      context.Context
 	stamp    int64                 // for the writes
 	outdated atomic.Pointer[error] // a row has changed since the transaction's snapshot
+
+	// With skipping, whose mutex guards pending:
+	reads   []txn.Read
+	pending []pendingRead
 }
 
 // read locks some rows, and returns them as they are then, with all of the transaction's writes.
@@ -91,6 +95,9 @@ func (d *decision) read(reads ...txn.Read) (pages [][]byte, err error) {
 	}
 	if err := d.lockReads(reads, locks.Wait); err != nil {
 		return nil, err
+	}
+	if d.skipping != nil {
+		d.reads = append(d.reads, reads...)
 	}
 	pages = make([][]byte, len(reads))
 	var unread []int
@@ -147,7 +154,7 @@ func (d *decision) current(read txn.Read) ([]byte, error) {
 	}
 	return whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
 		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: *spec}
-		page, err := d.stored(d.ctx, r, how)
+		page, err := d.storedRows(r, how)
 		if err == nil && read.LockedAt != 0 {
 			err = checkChildren(&read, page)
 		}
@@ -181,6 +188,9 @@ func (v *View) decide(ctx context.Context, reads []txn.Read, evaluate func(*txn.
 	writes, err := evaluate(tx)
 	if outdated := d.outdated.Load(); err == nil && outdated != nil {
 		return *outdated
+	}
+	if err == nil && len(writes) > 0 {
+		err = d.keep()
 	}
 	for i := 0; i < len(writes) && err == nil; i++ {
 		err = v.readDeleted(ctx, &writes[i])

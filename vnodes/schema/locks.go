@@ -8,3 +8,6 @@ const (
 	UpdateLockColumn row.ColumnID = ItemChangeColumn + 1
 	ShareLockColumn  row.ColumnID = ItemChangeColumn + 2
 )
+
+// MovedColumn is the id of the tombstone that a row leaves behind when it gets another primary key.
+const MovedColumn row.ColumnID = ItemChangeColumn + 3

@@ -40,7 +40,8 @@ type Buffered interface {
 	// Lock locks rows until the transaction ends. It returns the places of those that SkipLocked has left out.
 	Lock(ctx context.Context, r *LockRequest) (skipped []int, err error)
 	// Locked returns a cluster for reads by key of rows that Lock has locked. It returns their newest versions.
-	Locked(mode locks.Mode) Cluster
+	// sought is as in RowChange.
+	Locked(mode locks.Mode, sought bool) Cluster
 	// LocksRows is false if a table has no locks, or if the transaction has all of it to itself.
 	LocksRows(t *schema.Table) bool
 	// LockParents locks the rows that new children refer to, while their write is decided or at a deferred check.

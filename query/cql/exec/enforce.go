@@ -277,6 +277,9 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 	}
 	var gone, copied row.Builder
 	gone.Delete(e.stamp())
+	if e.r.clusterHas(movedSince) {
+		gone.Add(row.Cell{Column: schema.MovedColumn, Kind: row.Tombstone, Timestamp: e.stamp() + 1})
+	}
 	cells := moved.Index()
 	for i := range cells.Len() {
 		if cell := cells.At(i); cell.LiveAt(e.now) {

@@ -32,6 +32,8 @@ type RowChange struct {
 	Uncounted bool
 	// Moves allows Decide to return a Bound with NewKey. REQUIRES: the table CanMoveRows.
 	Moves bool
+	// Sought says that the row was found by conditions that it could also meet under another primary key.
+	Sought bool
 }
 
 // Change reads and writes a row in one lightweight transaction, and reports whether it wrote.
@@ -141,6 +143,11 @@ func (c *rowChange) decideRow(page []byte, stamp int64) (_ *row.Mutation, failed
 	exists := len(view) > 0 && view.LiveAt(env.Now)
 	if key == nil {
 		view, exists = nil, len(c.order) == 0 && len(c.before.static) > 0 && c.before.static.LiveAt(env.Now)
+	}
+	if !exists && c.Sought {
+		if err := CheckUnmoved(c.table, page, env.Now); err != nil {
+			return nil, err
+		}
 	}
 	if err := c.look(env, key, view); err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -102,5 +103,24 @@ func (r *request) lockDeleted(w *plan.Write, writes []coordinator.Write) error {
 		_, err := b.Lock(r.ctx, &LockRequest{Table: w.Table, Rows: rows, Writing: true})
 		return err
 	})
+	return err
+}
+
+// movedSince is the cluster version from which moved rows leave a schema.MovedColumn.
+const movedSince = 17
+
+// CheckUnmoved fails if a row of a page is gone because it has got another primary key. The statement that has found
+// the row would miss it.
+func CheckUnmoved(t *schema.Table, page []byte, now int64) error {
+	parts, _, err := row.PageMutations(t.Storage, page)
+	for _, m := range parts {
+		for _, entry := range m.Rows {
+			v := row.View(entry.Fragment)
+			if _, moved := v.Find(schema.MovedColumn); moved && !v.LiveAt(now) {
+				return wire.Errorf(wire.CodeInvalid, "could not serialize access: another transaction has changed the primary "+
+					"key of a row of table %s.%s. Run the transaction again", t.Keyspace, t.Name).WithState("40001")
+			}
+		}
+	}
 	return err
 }

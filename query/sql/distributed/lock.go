@@ -189,7 +189,8 @@ func (r *locking) give(rows []candidate) (open bool) {
 	number := r.l.Scan.Number
 	outer := r.locked[number]
 	defer func() { r.locked[number] = outer }()
-	r.locked[number] = &lockedScan{rows, r.scans.Around(r.buffer.Locked(lockModes[r.l.Mode]))}
+	sought := lockPolicies[r.l.Policy] != locks.SkipLocked && !r.l.Scan.NamesOneRow(r.x)
+	r.locked[number] = &lockedScan{rows, r.scans.Around(r.buffer.Locked(lockModes[r.l.Mode], sought))}
 	return r.giveRows(false)
 }
 

@@ -32,6 +32,7 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 		lanes[lane] = append(lanes[lane], i)
 	}
 	results := make([][][]byte, rows.N) // the needed values of sql.Write.Current; nil: the row was not written
+	sought := w.Scan != nil && !w.Scan.NamesOneRow(x)
 	var all sync.WaitGroup
 	effects := make(chan struct{}, 1)
 	var failure atomic.Pointer[error]
@@ -49,7 +50,7 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 				for j := 0; j < len(lane) && failure.Load() == nil; j++ {
 					i := lane[j]
 					c := &rowChange{Write: w, x: own, input: rows.Slice(i, i+1), key: rows.keys[i], need: need, effects: effects}
-					results[i] = c.run(q.writer, rows.sweeping)
+					results[i] = c.run(q.writer, rows.sweeping, sought)
 					for _, v := range results[i] {
 						eval.Check(memory.Charge(2 * len(v)))
 					}
@@ -111,7 +112,7 @@ type rowChange struct {
 
 func (c *rowChange) onlyStatics() bool { return len(c.key) < len(c.Key.Values) }
 
-func (c *rowChange) run(writer *exec.RowWriter, uncounted bool) [][]byte {
+func (c *rowChange) run(writer *exec.RowWriter, uncounted, sought bool) [][]byte {
 	own := c.key
 	c.findHolder(writer, own)
 	for {
@@ -119,7 +120,7 @@ func (c *rowChange) run(writer *exec.RowWriter, uncounted bool) [][]byte {
 		if c.onlyStatics() {
 			key.Plan = c.Partition.Plan
 		}
-		_, err := writer.Change(exec.RowChange{Key: key, Decide: c.decide, Uncounted: uncounted, Moves: c.NewKey != nil})
+		_, err := writer.Change(exec.RowChange{Key: key, Decide: c.decide, Uncounted: uncounted, Moves: c.NewKey != nil, Sought: sought})
 		// Another client may have taken or given up the values of ON CONFLICT since their holder was looked up.
 		switch {
 		case err == nil && c.gone:
