@@ -9,7 +9,9 @@ func openFailover(n *Node) *failover.Watcher {
 	n.metrics.GaugeFunc("nodedb_members_diverged", "Nodes whose metadata has diverged from this node's. Above 0 means split brain.",
 		func() float64 { return float64(len(n.log.Diverged())) })
 	return &failover.Watcher{
-		Manager:   &failover.Manager{Self: n.cluster.self, Log: n.log, Logger: n.logger, Cluster: n.cluster},
+		Manager: &failover.Manager{
+			Self: n.cluster.self, Log: n.log, Logger: n.logger, Cluster: n.cluster, RecordLoss: n.topology.RecordAcceptedLoss,
+		},
 		Transport: n.transport, Peers: n.peers,
 		Enabled: func() bool { return n.cluster.Config().AutoFailover },
 	}

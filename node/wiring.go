@@ -218,7 +218,7 @@ func (n *Node) extendCoordinator() {
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
 	n.replica.Revoke = n.hot.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn
-	n.cluster.locks = locks.New(&core.Options, n.cluster.protocolVersion)
+	n.cluster.locks = locks.New(&core.Options, n.cluster.protocolVersion, func() []vnodes.HostID { return n.log.State().Voters })
 	n.jobs.Pacer.Connect(background.Coordinated, n.cluster.foreground)
 }
 

@@ -224,6 +224,11 @@ func (e *Engine) commitBuffer(ctx context.Context, t *Transaction, level consist
 	if err := e.checkDeferred(ctx, t, level, true); err != nil {
 		return err
 	}
+	if t.owner != nil && t.buffer.Pending() { // the writes may rely on an advisory lock
+		if err := t.owner.Check(); err != nil {
+			return transaction.LockError(err, "")
+		}
+	}
 	return t.buffer.Commit(ctx, level)
 }
 

@@ -40,7 +40,8 @@ type Service struct {
 	*coordinator.Options
 	Stats Stats
 
-	version func() byte // of the cluster
+	version func() byte            // of the cluster
+	voters  func() []vnodes.HostID // of the metadata
 	table   *table
 	numbers atomic.Uint64
 	silent  sync.Map // when a host last failed to answer: a time.Time by vnodes.HostID
@@ -57,8 +58,8 @@ type Stats struct {
 }
 
 // New returns the service of a coordinator's node. The caller must run it.
-func New(o *coordinator.Options, version func() byte) *Service {
-	return &Service{Options: o, version: version, table: newTable(), owners: map[ID]*Owner{}}
+func New(o *coordinator.Options, version func() byte, voters func() []vnodes.HostID) *Service {
+	return &Service{Options: o, version: version, voters: voters, table: newTable(), owners: map[ID]*Owner{}}
 }
 
 func (s *Service) newID() ID { return ID{s.Self, s.Incarnation + s.numbers.Add(1)} }

@@ -39,6 +39,10 @@ type grant struct {
 	lasting bool     // it outlives the transaction
 	names   []string // empty until the request has succeeded
 	parts   []*part
+
+	// If it spreads:
+	safeAt int64 // when a quorum last had it, in Unix nanoseconds
+	lapsed bool  // that was once longer ago than the lease
 }
 
 // part is a grant's claim on one host.
@@ -147,6 +151,7 @@ func (o *Owner) finish(g *grant, names []string, err error) error {
 	defer o.mu.Unlock()
 	if g.names = names; g.spreads() { // a node may join
 		o.s.register(o)
+		o.isLost(g) // its lease begins
 	}
 	for i := 0; i < len(names) && !g.lasting; i++ {
 		o.held[heldLock{names[i], g.mode}]++
@@ -237,7 +242,9 @@ type yielded struct {
 
 // acquireFrom asks one host, which orders the contenders, and then the others at once. first may be no host of the lock.
 func (o *Owner) acquireFrom(ctx context.Context, r *Request, l Lock, first vnodes.HostID) error {
-	hosts, required := o.s.hostsOf(l, r.Mode)
+	keepers, required := o.s.hostsOf(l, r.Mode)
+	voters := o.s.votersOf(l)
+	hosts := withVoters(keepers, voters)
 	if i := slices.IndexFunc(hosts, func(n *vnodes.Node) bool { return n.ID == first }); i > 0 {
 		hosts[0], hosts[i] = hosts[i], hosts[0]
 	}
@@ -274,7 +281,7 @@ func (o *Owner) acquireFrom(ctx context.Context, r *Request, l Lock, first vnode
 		others.Wait()
 		err = context.Cause(ctx)
 	}
-	if err == nil && int(granted.Load()) < required {
+	if err == nil && !o.hasQuorum(g, keepers, required, voters) {
 		err = ErrNoQuorum
 	}
 	return o.finish(g, names, err)
@@ -500,6 +507,7 @@ func (o *Owner) upkeep() (parts []*part) {
 			o.s.send(p.host, &request{Release: []ID{p.id}}, func(answer) {})
 		}
 		if g.spreads() {
+			o.isLost(g) // new claims must not hide a lapse
 			o.spread(g)
 		}
 	}
@@ -508,8 +516,9 @@ func (o *Owner) upkeep() (parts []*part) {
 
 // spread REQUIRES: mu is held.
 func (o *Owner) spread(g *grant) {
-	hosts, _ := o.s.hostsOf(Lock{name: g.names[0]}, g.mode)
-	for _, host := range hosts {
+	l := Lock{name: g.names[0]}
+	hosts, _ := o.s.hostsOf(l, g.mode)
+	for _, host := range withVoters(hosts, o.s.votersOf(l)) {
 		if !o.s.usable(host) || slices.ContainsFunc(g.parts, func(p *part) bool { return p.host.ID == host.ID }) {
 			continue
 		}
@@ -523,31 +532,4 @@ func (o *Owner) spread(g *grant) {
 			}
 		})
 	}
-}
-
-// Check returns ErrLost if another session may have got a table lock or an advisory lock of this one. The owner then
-// no longer has that lock.
-func (o *Owner) Check() error {
-	var lost error
-	o.releaseIf(func(g *grant) bool {
-		if !g.spreads() {
-			return false
-		}
-		hosts, required := o.s.hostsOf(Lock{name: g.names[0]}, g.mode)
-		sure := 0
-		for _, p := range g.parts {
-			at := p.confirmed.Load()
-			isHost := slices.ContainsFunc(hosts, func(n *vnodes.Node) bool { return n.ID == p.host.ID })
-			if isHost && at != 0 && !p.forgotten.Load() && (p.host.ID == o.s.Self || time.Since(time.Unix(0, at)) < Lease) {
-				sure++
-			}
-		}
-		// A contender needs a majority, and can't get it while this owner has half.
-		if required == 0 || sure > len(hosts)-required {
-			return false
-		}
-		lost = ErrLost
-		return true
-	})
-	return lost
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -119,10 +120,19 @@ func (v *View) levelOfRows(t *schema.Table) consistency.Level {
 			return consistency.Quorum
 		}
 	}
-	if v.s.Level == consistency.LocalQuorum {
+	if v.s.Level == consistency.LocalQuorum && !v.isBehind() {
 		return consistency.LocalQuorum
 	}
 	return consistency.Quorum // a stale row would fail each attempt
+}
+
+// isBehind reports whether this node's datacenter has not caught up after a failover.
+func (v *View) isBehind() bool {
+	if v.b.Locks == nil {
+		return false
+	}
+	node := v.b.Locks.Service()
+	return node.Cluster.View().Ring.Status(node.DC) != vnodes.Active
 }
 
 func (b *Buffer) setUnordered(unordered bool) {

@@ -56,10 +56,12 @@ type FormerName struct {
 	Until int64 // in microseconds
 }
 
-// Loss records that a quorum of the replicas of a part of a table or of its log was removed. The field names are stored.
+// Loss records that a quorum of the replicas of a part of a table or of its log was lost. The field names are stored.
 type Loss struct {
 	Ring  uint64  // the epoch of the ring in which that last happened
 	Times []int64 // by stream, in microseconds: the stream is complete only after that; 0: it has lost nothing
+	// MayReturn says that a datacenter on standby has the lost writes, which reach the table but not its log.
+	MayReturn bool `msgpack:",omitempty"`
 }
 
 // History is the past of one storage of a table. The table at a time is the merge of Copy and of Changes up to then.
@@ -87,6 +89,8 @@ type LogChange struct {
 	Lost    uint64        `msgpack:",omitempty"` // the Loss.Ring of a loss at Time; from change version 12 on
 	// LostStreams are the streams that the loss concerns; none: all.
 	LostStreams []int `msgpack:",omitempty"`
+	// MayReturn is that of the Loss; from cluster version 17 on.
+	MayReturn bool `msgpack:",omitempty"`
 }
 
 // The columns of the hidden tables.
@@ -300,7 +304,7 @@ func (l *ChangeLog) reported(report *LogChange) *ChangeLog {
 		h.Since = report.Time
 	}
 	if report.Lost != 0 && !l.KnowsLoss(report.Lost) {
-		next.Loss = &Loss{Ring: report.Lost, Times: make([]int64, l.Streams)}
+		next.Loss = &Loss{Ring: report.Lost, Times: make([]int64, l.Streams), MayReturn: report.MayReturn}
 		for i := range next.Loss.Times {
 			if next.Loss.Times[i] = l.LostUpTo(i); len(report.LostStreams) == 0 || slices.Contains(report.LostStreams, i) {
 				next.Loss.Times[i] = max(report.Time, l.LostUpTo(i))

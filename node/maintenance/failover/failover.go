@@ -30,6 +30,8 @@ type Manager struct {
 	Cluster peers.Cluster
 	Log     *metalog.Log
 	Logger  *slog.Logger
+	// RecordLoss gives the change feeds a gap for the ranges whose replicas pass a test.
+	RecordLoss func(ctx context.Context, st *metalog.State, mayLose func([]*vnodes.Node) bool) error
 }
 
 // Request is what an operator asks for.
@@ -112,6 +114,16 @@ func (m *Manager) Run(ctx context.Context, r Request) (*api.Failover, error) {
 		if err := m.Log.RegainMajority(ctx, p.survey, force); errors.Is(err, metalog.ErrIncomplete) {
 			return nil, errRisk
 		} else if err != nil {
+			return nil, err
+		}
+	}
+	if !out.Guaranteed {
+		st := m.Log.State()
+		after := p.statuses(st)
+		mayLose := func(old []*vnodes.Node) bool {
+			return len(after.Among(old, vnodes.Active)) > 0 && p.mayLose(st, after, old)
+		}
+		if err := m.RecordLoss(ctx, st, mayLose); err != nil {
 			return nil, err
 		}
 	}

@@ -36,18 +36,56 @@ func (tm *Manager) recordLostChanges(ctx context.Context, st *metalog.State) err
 	if !slices.ContainsFunc(st.Members, func(m metalog.Member) bool { return m.State == vnodes.StateRemoving }) {
 		return nil
 	}
+	return tm.recordGaps(ctx, st, false, func(t *schema.Table) []int { return lostStreams(st, t, lostRanges) })
+}
+
+// RecordAcceptedLoss records a schema.Loss in each change log that a failover may lose changes of. It precedes the
+// failover, which lets the readers go on.
+func (tm *Manager) RecordAcceptedLoss(ctx context.Context, st *metalog.State, mayLose func([]*vnodes.Node) bool) error {
+	atRisk := func(st *metalog.State, t *schema.Table) (ranges []vnodes.Range) {
+		for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges() {
+			if mayLose(r.Replicas.Old) {
+				ranges = append(ranges, r.Range)
+			}
+		}
+		return ranges
+	}
+	return tm.recordGaps(ctx, st, true, func(t *schema.Table) []int { return lostStreams(st, t, atRisk) })
+}
+
+// recordReturnedWrites records another schema.Loss once the writes that a failover has lost are back in their tables.
+func (tm *Manager) recordReturnedWrites(ctx context.Context, st *metalog.State) error {
+	return tm.recordGaps(ctx, st, false, func(t *schema.Table) (streams []int) {
+		for i := range t.Log.Streams {
+			if t.Log.LostUpTo(i) != 0 && t.Log.Loss.MayReturn {
+				streams = append(streams, i)
+			}
+		}
+		return streams
+	})
+}
+
+// mayReturnSince is the cluster version from which nodes know schema.Loss.MayReturn.
+const mayReturnSince = 17
+
+// recordGaps records a schema.Loss in some streams of each change log.
+func (tm *Manager) recordGaps(ctx context.Context, st *metalog.State, failover bool, streamsOf func(*schema.Table) []int) error {
+	anyAway := st.Ring.RequireAwaited(vnodes.Replication{}) != nil
 	for _, t := range st.Catalog.Stored() {
 		if t.Log == nil || t.Log.KnowsLoss(st.RingEpoch) {
 			continue
 		}
-		streams := lostStreams(st, t)
+		streams := streamsOf(t)
 		if len(streams) == 0 {
 			continue
 		}
-		if err := tm.Clock.AwaitCheck(ctx); err != nil {
-			return err
+		if !failover { // a lone survivor has no node that could check its clock
+			if err := tm.Clock.AwaitCheck(ctx); err != nil {
+				return err
+			}
 		}
 		report := schema.More{Log: &schema.LogChange{Lost: st.RingEpoch, LostStreams: streams, Time: tm.Clock.Now()}}
+		report.Log.MayReturn = failover && st.Version >= mayReturnSince || anyAway && t.Log.Loss != nil && t.Log.Loss.MayReturn
 		change := &schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: report}
 		_, target, err := tm.Cluster.ProposeSchema(ctx, change)
 		if err == nil && target == (schema.Target{}) {
@@ -64,9 +102,9 @@ func (tm *Manager) recordLostChanges(ctx context.Context, st *metalog.State) err
 }
 
 // lostStreams returns the streams of a table's log whose rows, or whose own partition, lose a quorum of replicas.
-func lostStreams(st *metalog.State, t *schema.Table) (streams []int) {
+func lostStreams(st *metalog.State, t *schema.Table, lost func(*metalog.State, *schema.Table) []vnodes.Range) (streams []int) {
 	log, _ := st.Catalog.TableByStorage(t.Log.Storage)
-	lostRows, lostPartitions := lostRanges(st, t), lostRanges(st, log)
+	lostRows, lostPartitions := lost(st, t), lost(st, log)
 	for i := range t.Log.Streams {
 		key := t.Log.StreamKey(i)
 		hasRows := func(r vnodes.Range) bool {

@@ -93,6 +93,9 @@ func (tm *Manager) settleStatus(ctx context.Context, st *metalog.State) error {
 		to.Status = vnodes.Standby
 	} else {
 		to = vnodes.Datacenter{Name: to.Name}
+		if err := tm.recordReturnedWrites(ctx, st); err != nil {
+			return err
+		}
 	}
 	entry := &metalog.Entry{Kind: metalog.EntryDatacenter, Datacenter: to}
 	return tm.proposeAt(ctx, st, entry, fmt.Sprintf("datacenter %s is %s: the replicas have merged their data", to.Name, to.Status))

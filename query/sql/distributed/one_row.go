@@ -18,7 +18,7 @@ func (r *Runner) readRow(ctx context.Context, p *plan.Plan, params *exec.Params)
 	st := p.Body.(*sql.Statement)
 	one := st.OneRow
 	if one == nil || !params.SQLValues || params.Draft != nil || params.Buffer != nil && params.Buffer.Repeatable() ||
-		r.exec.Cluster().Catalog().Publishing(one.Scan.Table.Storage) || !fault.OneRow.Allowed() {
+		r.exec.Cluster().Catalog().Publishing(one.Scan.Table.Storage) || r.isBehind(params.Level) || !fault.OneRow.Allowed() {
 		return nil, nil
 	}
 	known, ok := st.Reads.Load(oneRowKey{})

@@ -164,6 +164,7 @@ func (q *query) readWhole(ctx context.Context, pinned bool) error {
 	publishing := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) }
 	// Starting again would repeat a function's effects, or the scan of another table.
 	locksInJoin := q.Locks && len(q.Scans) > 1
+	pinned = pinned || q.isBehind(q.terms.Level)
 	if !pinned && !q.Pins.Load() && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, publishing) {
 		return nil
 	}
@@ -188,6 +189,11 @@ func (q *query) readWhole(ctx context.Context, pinned bool) error {
 	// The transaction decides about a table that is newer than its snapshot.
 	q.private = q.private || slices.ContainsFunc(tables, func(t *schema.Table) bool { return !taken.Covers(t) })
 	return nil
+}
+
+// isBehind reports whether reads at a level go to a datacenter that has not caught up after a failover.
+func (r *Runner) isBehind(level consistency.Level) bool {
+	return level == consistency.LocalQuorum && r.Cluster.View().Ring.Status(r.DC) != vnodes.Active
 }
 
 func (q *query) fallback() coordinator.Fallback {

@@ -2,6 +2,7 @@ package draft
 
 import (
 	"context"
+	"encoding/hex"
 	"math/rand/v2"
 	"strings"
 
@@ -11,7 +12,7 @@ import (
 )
 
 // NewTemporary returns the name for the keyspace of a session's temporary tables. The keeper drops that keyspace after release
-// is called, or after the node has restarted.
+// is called, or after the node has restarted or was removed.
 func (k *Keeper) NewTemporary() (keyspace string, release func()) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -22,11 +23,11 @@ func (k *Keeper) NewTemporary() (keyspace string, release func()) {
 	return keyspace, func() { k.release(keyspace) }
 }
 
-// dropTemporary drops the keyspaces of this node's sessions that have ended.
+// dropTemporary drops the keyspaces of this node's sessions that have ended, and those of nodes that are no longer members.
 func (k *Keeper) dropTemporary(ctx context.Context, self vnodes.HostID) error {
 	prefix := dbname.TemporaryPrefix(self)
 	for name := range k.cluster.Catalog().Keyspaces {
-		if !strings.HasPrefix(name, prefix) || k.isOpen(name) {
+		if !strings.HasPrefix(name, prefix) && !k.isOrphan(name) || k.isOpen(name) {
 			continue
 		}
 		if _, _, err := k.cluster.ChangeSchema(ctx, &schema.Change{Op: schema.DropKeyspace, Keyspace: name, IfExists: true}); err != nil {
@@ -34,4 +35,14 @@ func (k *Keeper) dropTemporary(ctx context.Context, self vnodes.HostID) error {
 		}
 	}
 	return nil
+}
+
+// isOrphan reports whether a keyspace has the temporary tables of a node that is not a member.
+func (k *Keeper) isOrphan(keyspace string) bool {
+	if !dbname.IsTemporary(keyspace) {
+		return false
+	}
+	digits, _, _ := strings.Cut(strings.TrimPrefix(keyspace, dbname.Temporary+"_"), "_")
+	id, err := hex.DecodeString(digits)
+	return err == nil && len(id) == len(vnodes.HostID{}) && !vnodes.Includes(k.cluster.Topology().Ring.Nodes(), vnodes.HostID(id))
 }
