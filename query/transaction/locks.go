@@ -149,6 +149,9 @@ func (v *View) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, er
 	if err != nil || v.Direct() || len(r.Rows) == 0 {
 		return nil, err
 	}
+	if _, err := v.Snapshot(ctx); err != nil { // it must not include what the wait lets in
+		return nil, err
+	}
 	mode := r.Mode
 	if r.Writing {
 		ctx, mode = v.waits, v.writeMode(t)
