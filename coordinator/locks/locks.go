@@ -42,6 +42,7 @@ type Service struct {
 
 	version func() byte            // of the cluster
 	voters  func() []vnodes.HostID // of the metadata
+	started time.Time
 	table   *table
 	numbers atomic.Uint64
 	silent  sync.Map // when a host last failed to answer: a time.Time by vnodes.HostID
@@ -59,7 +60,7 @@ type Stats struct {
 
 // New returns the service of a coordinator's node. The caller must run it.
 func New(o *coordinator.Options, version func() byte, voters func() []vnodes.HostID) *Service {
-	return &Service{Options: o, version: version, voters: voters, table: newTable(), owners: map[ID]*Owner{}}
+	return &Service{Options: o, version: version, voters: voters, started: time.Now(), table: newTable(), owners: map[ID]*Owner{}}
 }
 
 func (s *Service) newID() ID { return ID{s.Self, s.Incarnation + s.numbers.Add(1)} }
@@ -77,6 +78,8 @@ type answer struct {
 	Claim   claimAnswer
 	Unknown []ID   `msgpack:",omitempty"`
 	Edges   []Edge `msgpack:",omitempty"`
+	// JustStarted says that the host has run for less than a lease. Older releases neither send nor read it.
+	JustStarted bool `msgpack:",omitempty"`
 
 	err error // instead of all else
 }
@@ -96,7 +99,9 @@ func (s *Service) Handle(in *rpc.Inbound) {
 func (s *Service) serve(r *request, reply func(answer)) {
 	switch {
 	case r.Claim != nil:
-		s.table.acquire(r.Claim, time.Now(), func(a claimAnswer) { reply(answer{Claim: a}) })
+		s.table.acquire(r.Claim, time.Now(), func(a claimAnswer) {
+			reply(answer{Claim: a, JustStarted: time.Since(s.started) < Lease})
+		})
 	case r.Edges:
 		reply(answer{Edges: s.table.edges()})
 	default:

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -51,6 +52,8 @@ type part struct {
 	host      *vnodes.Node
 	confirmed atomic.Int64 // when the host was last known to have granted it, in Unix nanoseconds; 0: never
 	forgotten atomic.Bool  // the host has restarted, or has let the lease end
+
+	justStarted atomic.Bool // as in the answer that granted it
 }
 
 // wait is a claim that is not granted yet.
@@ -222,8 +225,23 @@ func namesOf(r *Request, places []int) []string {
 // that it has no claim on the others until that wait is over.
 func (o *Owner) acquireOne(ctx context.Context, r Request, l Lock) error {
 	var first vnodes.HostID
+	if r.Mode.sole() && r.Policy == Wait && o.s.version() < yieldSince {
+		// No waiter yields, so a session that waited with its weak locks would deadlock. COMMIT validates its writes.
+		attempt := r
+		attempt.Policy = NoWait
+		if err := o.acquireFrom(ctx, &attempt, l, first); !errors.Is(err, ErrTaken) {
+			return err
+		}
+		o.releaseIf(func(g *grant) bool { return g.mode <= RowExclusive && g.is(l, g.mode, false) })
+	}
 	for range maxYields {
 		err := o.acquireFrom(ctx, &r, l, first)
+		for errors.Is(err, errTooSoon) { // meanwhile a holder claims the lock again, or its lease ends
+			if clock.Sleep(ctx, renewEvery/2) != nil {
+				return context.Cause(ctx)
+			}
+			err = o.acquireFrom(ctx, &r, l, first)
+		}
 		at, again := errors.AsType[yielded](err)
 		if !again {
 			return err
@@ -281,8 +299,8 @@ func (o *Owner) acquireFrom(ctx context.Context, r *Request, l Lock, first vnode
 		others.Wait()
 		err = context.Cause(ctx)
 	}
-	if err == nil && !o.hasQuorum(g, keepers, required, voters) {
-		err = ErrNoQuorum
+	if err == nil && required > 0 {
+		err = o.checkQuorum(g, l, keepers, voters)
 	}
 	return o.finish(g, names, err)
 }
@@ -326,6 +344,7 @@ func (o *Owner) claim(ctx context.Context, g *grant, host *vnodes.Node, r *Reque
 		case r.Policy == NoWait && len(a.Claim.Refused) > 0:
 			return claimAnswer{}, ErrTaken
 		}
+		p.justStarted.Store(a.JustStarted)
 		p.confirmed.Store(sent.UnixNano())
 		return a.Claim, nil
 	}

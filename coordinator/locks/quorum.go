@@ -1,24 +1,55 @@
 package locks
 
 import (
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// votersOf returns the metadata voters, if a lock also requires a majority of them: an advisory lock in a cluster with
-// several datacenters. A failover requires half of the voters, so the side that it leaves behind has no such majority.
+// votersSufficeSince is the cluster version from which all nodes ask the metadata voters for an advisory lock.
+const votersSufficeSince = 17
+
+// errTooSoon says that a majority for an advisory lock rests on hosts that may have forgotten its holder.
+var errTooSoon = errors.New("a host of the lock has just started")
+
+// votersOf returns the metadata voters if a lock requires a majority of them, and otherwise nil. That is an advisory lock
+// in a cluster that can fail over. A failover requires half of the voters, so the side that it leaves has no majority.
 func (s *Service) votersOf(l Lock) []*vnodes.Node {
 	if l.name[0] != kindAdvisory {
 		return nil
 	}
-	nodes := s.Cluster.View().Ring.Nodes()
-	if !slices.ContainsFunc(nodes, func(n *vnodes.Node) bool { return n.DC != s.DC }) {
-		return nil
+	ring := s.Cluster.View().Ring
+	return votersAmong(ring.Nodes(), s.voters(), ring.Awaited)
+}
+
+func votersAmong(nodes []*vnodes.Node, ids []vnodes.HostID, isAwaited func(*vnodes.Node) bool) []*vnodes.Node {
+	var voters, awaited []*vnodes.Node
+	withData := map[string]bool{}
+	for _, n := range nodes {
+		if len(n.Tokens) > 0 {
+			withData[n.DC] = true
+		}
+		if !slices.Contains(ids, n.ID) {
+			continue
+		}
+		if voters = append(voters, n); isAwaited(n) {
+			awaited = append(awaited, n)
+		}
 	}
-	ring, voters := s.Cluster.View().Ring, s.voters()
-	return slices.DeleteFunc(slices.Clone(nodes), func(n *vnodes.Node) bool { return !slices.Contains(voters, n.ID) || !ring.Awaited(n) })
+	switch {
+	case len(withData) < 2:
+		return nil
+	case awaited == nil: // the voters have withdrawn their own datacenter, and have not moved yet
+		return voters
+	}
+	return awaited
+}
+
+// requiresHosts reports whether a lock requires a majority of its hosts, given the result of votersOf.
+func (s *Service) requiresHosts(voters []*vnodes.Node) bool {
+	return voters == nil || s.version() < votersSufficeSince
 }
 
 // withVoters returns all nodes that are asked for a lock.
@@ -53,11 +84,41 @@ func (o *Owner) confirmedBy(g *grant, nodes []*vnodes.Node, count int) int64 {
 	return times[len(times)-count]
 }
 
-// hasQuorum reports whether enough nodes have granted a new lock.
-func (o *Owner) hasQuorum(g *grant, hosts []*vnodes.Node, required int, voters []*vnodes.Node) bool {
+// checkQuorum fails unless enough nodes have granted a new lock.
+func (o *Owner) checkQuorum(g *grant, l Lock, hosts, voters []*vnodes.Node) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return required == 0 || o.confirmedBy(g, hosts, required) != 0 && (voters == nil || o.confirmedBy(g, voters, len(voters)/2+1) != 0)
+	var granted, remembering []*vnodes.Node
+	for _, p := range g.parts {
+		if p.confirmed.Load() == 0 || p.forgotten.Load() {
+			continue
+		}
+		if granted = append(granted, p.host); !p.justStarted.Load() {
+			remembering = append(remembering, p.host)
+		}
+	}
+	suffice := func(some []*vnodes.Node) bool {
+		return (voters == nil || isMajority(some, voters)) && (!o.s.requiresHosts(voters) || isMajority(some, hosts))
+	}
+	// If all nodes have granted the lock, those include the node of any holder, which cannot have forgotten it.
+	byAll := len(granted) == len(o.s.Cluster.View().Ring.Nodes())
+	switch {
+	case !suffice(granted):
+		return ErrNoQuorum
+	case l.name[0] == kindAdvisory && !byAll && !suffice(remembering):
+		return errTooSoon
+	}
+	return nil
+}
+
+func isMajority(some, all []*vnodes.Node) bool {
+	count := 0
+	for _, n := range some {
+		if vnodes.Includes(all, n.ID) {
+			count++
+		}
+	}
+	return count > len(all)/2
 }
 
 // isLost reports whether another session may have a grant's lock, or may have had it. REQUIRES: mu is held, and g spreads.
@@ -70,13 +131,13 @@ func (o *Owner) isLost(g *grant) bool {
 	expired := func(at int64) bool { return time.Since(time.Unix(0, at)) >= Lease }
 	// A contender needs a majority, and can't get it while this owner has half.
 	byHosts := o.confirmedBy(g, hosts, max(1, len(hosts)-required+1))
-	safe := byHosts
-	if voters := o.s.votersOf(l); voters != nil {
+	safe, voters := byHosts, o.s.votersOf(l)
+	if voters != nil {
 		safe = o.confirmedBy(g, voters, len(voters)/2+1)
 	}
 	g.safeAt = max(g.safeAt, safe) // new voters get the lock at the next renewal
 	g.lapsed = g.lapsed || expired(g.safeAt)
-	return g.lapsed || expired(byHosts)
+	return g.lapsed || o.s.requiresHosts(voters) && expired(byHosts)
 }
 
 // Check returns ErrLost if another session may have got a table lock or an advisory lock of this one. The owner then

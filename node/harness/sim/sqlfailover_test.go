@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 func (c *sqlSession) tryAdvisory(key int) error {
@@ -138,5 +139,73 @@ func TestAcceptedLossIsAGapInFeeds(t *testing.T) {
 		standbyStory{s}.rejoinWest()
 		wantGap() // the lost write is back in the table
 		c.wantCopy()
+	})
+}
+
+func TestRestartedHostsGiveAnAdvisoryLockNoSecondHolder(t *testing.T) {
+	tellTopology(t, "a a a", 0, "'a': 3", func(s topologyStory) {
+		holder := s.begin(0, "read committed")
+		defer holder.close()
+		s.setLinks([]int{1}, []int{3}, false)
+		s.ok(holder.tryAdvisory(1))
+		s.sever(true, 1)
+		s.machines[1].crash(disk.Cut{Keep: 100})
+		s.machines[1].turnOn()
+		contender := s.begin(2, "read committed")
+		defer contender.close()
+		s.await(time.Minute, "no lock", func() string {
+			if err := contender.tryAdvisory(1); err != nil {
+				return err.Error()
+			}
+			return ""
+		})
+		if holder.session.Locks.Check() == nil {
+			t.Error("the lock has two holders")
+		}
+	})
+}
+
+func TestAdvisoryLocksOutliveAMinorityOfTheVoters(t *testing.T) {
+	tellTopology(t, "east east east west west", 0, "'east': 3, 'west': 2", func(s topologyStory) {
+		time.Sleep(aMove)
+		holder, other := s.begin(0, "read committed"), s.begin(1, "read committed")
+		defer holder.close()
+		defer other.close()
+		for key := range 16 {
+			s.ok(holder.tryAdvisory(key))
+		}
+		s.sever(true, 4, 5)
+		time.Sleep(noticed)
+		s.ok(holder.session.Locks.Check())
+		for key := range 16 {
+			s.ok(other.tryAdvisory(100 + key))
+			if err := other.tryAdvisory(key); !errors.Is(err, locks.ErrTaken) {
+				t.Errorf("a lock that is held answers %v", err)
+			}
+		}
+	})
+}
+
+func TestWritersUpgradeTheirLocksAtClusterVersion16(t *testing.T) {
+	tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
+		c := s.begin(0, "read committed")
+		defer c.close()
+		service := locks.New(c.session.Locks.Service().Options, func() byte { return 16 }, nil)
+		take := func(o *locks.Owner, mode locks.Mode) error {
+			r := locks.Request{Locks: []locks.Lock{locks.Object("pg", "t", false)}, Mode: mode, Timeout: time.Minute}
+			_, err := o.Acquire(s.t.Context(), r)
+			return err
+		}
+		writers, ended := []*locks.Owner{service.NewOwner(1), service.NewOwner(2)}, make(chan error)
+		for _, o := range writers {
+			s.ok(take(o, locks.RowExclusive))
+		}
+		for _, o := range writers {
+			go func() {
+				defer o.Close()
+				ended <- take(o, locks.Sole)
+			}()
+		}
+		s.ok(errors.Join(<-ended, <-ended))
 	})
 }
