@@ -253,6 +253,9 @@ func (e *Engine) bufferOf(t *Transaction) *transaction.Buffer {
 
 func (e *Engine) view(ctx context.Context, t *Transaction, st transaction.Statement) (exec.Buffered, error) {
 	v, err := e.bufferOf(t).View(ctx, st)
+	if err == nil {
+		err = v.ObserveChildren(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -302,6 +305,11 @@ func DependsOnAlone(p *plan.Plan) bool {
 func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statement {
 	st := transaction.Statement{Level: p.Level}
 	st.Writes, st.Linked = reachOf(planned)
+	for _, t := range planned.Tables {
+		if readBy(planned)(t) {
+			st.Reads = append(st.Reads, t)
+		}
+	}
 	st.Block = s.Transaction != nil && (s.Transaction.Block || s.Transaction.tied)
 	st.LockTimeout, st.Overwrites = lockTimeout(s), overwrittenBlindly(planned)
 	st.Deletes = planned.Kind == "DELETE" && st.Writes != nil

@@ -22,8 +22,6 @@ type Read struct {
 	Table *schema.Table
 	Spec  storage.ReadSpec
 	Use   Use
-	// LockedAt is when a SQL transaction selected FOR UPDATE the parent whose children it reads, or 0. A newer child is a conflict.
-	LockedAt int64
 }
 
 // Use tells a SQL transaction how to lock and validate a Read. A round orders all its reads, and ignores it.

@@ -103,6 +103,7 @@ type Buffer struct {
 	unbuffered bool // a statement has written past the buffer
 
 	obligations // to foreign keys
+	families    families
 
 	marks []int64         // of the savepoints and cursors that are in use, ascending
 	large []*schema.Table // those that it has locked, because it is large
@@ -135,7 +136,7 @@ type partition struct {
 	headers []fragment
 	rows    map[string][]fragment // by clustering key
 	reads   map[string]*keyRead   // by windowKey
-	locks   map[rowLock]lockTime  // the number of the next write when each was taken
+	locks   map[rowLock]int64     // the number of the next write when each was taken
 	// pinnedBy is the number of the next write when the partition was pinned; 0: it is not.
 	pinnedBy int64
 	run      *run // the last one of a flush that has it

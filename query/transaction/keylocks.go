@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/locks"
-	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -78,29 +77,6 @@ func lockInRound(lock func(locks.Policy) error) error {
 		return lockedRow{lock}
 	}
 	return nil
-}
-
-// LockedAt implements exec.Buffered.
-func (v *View) LockedAt(t *schema.Table, at exec.RowKey) int64 {
-	v.b.mu.Lock()
-	defer v.b.mu.Unlock()
-	if p := v.b.find(t.Storage, at.Key); p != nil {
-		return p.locks[rowLock{string(at.Clustering), locks.Update}].timestamp
-	}
-	return 0
-}
-
-// checkChildren fails if a page has the entry of a child that FOR UPDATE of its parent has not kept out.
-func checkChildren(r *txn.Read, page []byte) error {
-	parts, _, err := row.PageMutations(r.Spec.Storage, page)
-	for _, m := range parts {
-		for _, e := range m.Rows {
-			if c, ok := row.View(e.Fragment).Find(schema.ClaimPartition); ok && c.Kind == row.Live && c.Timestamp > r.LockedAt {
-				return conflict("another client has referred to a row that was selected FOR UPDATE")
-			}
-		}
-	}
-	return err
 }
 
 // readKeyShared reads a row under FOR KEY SHARE. Only its keys must be those of the snapshot, and stay so until COMMIT.

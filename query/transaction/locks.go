@@ -37,12 +37,6 @@ type rowLock struct {
 	mode       locks.Mode
 }
 
-// lockTime is when a row was locked.
-type lockTime struct {
-	number    int64 // of the next write
-	timestamp int64
-}
-
 // LockError gives an error of package locks its SQLSTATE. what names the lock. err may be nil.
 func LockError(err error, what string) error {
 	switch {
@@ -204,6 +198,9 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 	if err == nil {
 		err = l.checkUnchanged(ctx, r, page)
 	}
+	if err == nil && l.mode == locks.Update {
+		err = l.watchChildren(r.Table, page)
+	}
 	if err == nil && how != forgotten {
 		err = l.b.addLocks(r, page, l.mode)
 	}
@@ -239,25 +236,26 @@ func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, mode locks.Mo
 	}
 	for _, found := range c.rows {
 		l := rowLock{string(found.clustering), mode}
-		if found.digest[values] == 0 || p.locks[l].number != 0 {
+		if found.digest[values] == 0 || p.locks[l] != 0 {
 			continue
 		}
 		if p.locks == nil {
-			p.locks = map[rowLock]lockTime{}
+			p.locks = map[rowLock]int64{}
 		}
-		p.locks[l], b.lockBytes = lockTime{b.last + 1, b.x.Cluster().Timestamp()}, b.lockBytes+lockBytes+len(l.clustering)
+		p.locks[l], b.lockBytes = b.last+1, b.lockBytes+lockBytes+len(l.clustering)
 	}
 	return nil
 }
 
 // unlockAfter drops the locks that were taken after a savepoint. REQUIRES: mu is held.
 func (b *Buffer) unlockAfter(mark int64) {
+	maps.DeleteFunc(b.families.watched, func(_ familyKey, f *family) bool { return f.number > mark })
 	for p := range b.partitions {
-		maps.DeleteFunc(p.locks, func(l rowLock, at lockTime) bool {
-			if at.number > mark {
+		maps.DeleteFunc(p.locks, func(l rowLock, number int64) bool {
+			if number > mark {
 				b.lockBytes -= lockBytes + len(l.clustering)
 			}
-			return at.number > mark
+			return number > mark
 		})
 	}
 }

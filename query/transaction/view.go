@@ -18,6 +18,7 @@ import (
 // Statement is what a transaction has to know of a statement before it runs.
 type Statement struct {
 	Writes       []*schema.Table
+	Reads        []*schema.Table // whose rows it looks at
 	Level        consistency.Level
 	Block        bool // it is between BEGIN and COMMIT
 	Alone        bool // it is the whole transaction
@@ -189,10 +190,14 @@ func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest) ([]byte
 	if err := v.atSnapshot(ctx, r); err != nil {
 		return nil, err
 	}
-	if how == forgotten && !v.Private(t) {
+	seeksChildren := r.Snapshot == nil && r.Spec.Key != nil && v.b.hasLockedParents(t)
+	if how == forgotten && !v.Private(t) && !seeksChildren {
 		return v.b.fetch(ctx, r)
 	}
 	v.widen(r)
+	if seeksChildren { // it must see every child whose entry ObserveChildren has seen
+		r.Level = consistency.Serial
+	}
 	if v.strict() && !r.Level.IsSerial() {
 		r.Level = consistency.Quorum
 	}

@@ -155,8 +155,8 @@ func (d *decision) current(read txn.Read) ([]byte, error) {
 	return whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
 		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: *spec}
 		page, err := d.storedRows(r, how)
-		if err == nil && read.LockedAt != 0 {
-			err = checkChildren(&read, page)
+		if err == nil && read.Use == txn.ForWrite {
+			err = d.b.checkChildren(spec, page)
 		}
 		if err == nil && isTarget && read.Use == txn.ForWrite {
 			if err = d.checkUnchanged(d.ctx, r, page); IsConflict(err) {

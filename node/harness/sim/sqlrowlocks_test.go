@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+	"time"
+)
 
 func TestLostRowLocksLoseNoRows(t *testing.T) {
 	const (
@@ -24,4 +28,31 @@ func TestLostRowLocksLoseNoRows(t *testing.T) {
 		races[i].setUp = family
 	}
 	runDDLRaces(t, races)
+}
+
+// The child has lost its lock, and its COMMIT is at another stage each time that the parent is locked.
+func TestChildThatIsCommittingIsSeenOrKept(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`CREATE SCHEMA pg
+			CREATE TABLE pg.p (k int PRIMARY KEY)
+			SQL: CREATE TABLE pg.c (p int PRIMARY KEY REFERENCES pg.p ON DELETE CASCADE)
+			SQL: INSERT INTO pg.p SELECT generate_series(0, 59)`)
+		s.net.SetDistance(ip(1), ip(2), 80*time.Millisecond)
+		s.net.SetDistance(ip(3), ip(2), 80*time.Millisecond)
+		for k := range 60 {
+			parent := s.begin(0, []string{"read committed", "read committed", "repeatable read"}[k%3])
+			child, inserted := s.begin(1, "read committed"), make(chan string, 1)
+			child.want(fmt.Sprintf("INSERT INTO pg.c VALUES (%d)", k), "1")
+			child.session.Locks.Close()
+			go func() { inserted <- child.outcomeOf("COMMIT") }()
+			time.Sleep(time.Duration(k) * 4 * time.Millisecond)
+			parent.want(fmt.Sprintf("SELECT 1 FROM pg.p WHERE k = %d FOR UPDATE", k), "1")
+			seen, err := parent.run(fmt.Sprint("SELECT count(*) FROM pg.c WHERE p = ", k))
+			s.succeed(err)
+			got := seen + " " + <-inserted + " " + parent.outcomeOf(fmt.Sprintf("DELETE FROM pg.p WHERE k = %d; COMMIT", k))
+			if got != "0 ok 40001" && got != "1 ok ok" {
+				t.Errorf("parent %d: the count, the INSERT and the DELETE give %s", k, got)
+			}
+		}
+	})
 }

@@ -48,8 +48,6 @@ type Buffered interface {
 	LockParents(l *schema.Link, rows []RowKey) error
 	// LockKeys waits for FOR KEY SHARE of some rows, while their write is decided.
 	LockKeys(t *schema.Table, rows []RowKey) error
-	// LockedAt returns the timestamp at which a row was selected FOR UPDATE, or 0.
-	LockedAt(t *schema.Table, at RowKey) int64
 	// Owe keeps obligations until the statement ends.
 	Owe(list []Obligation) error
 }

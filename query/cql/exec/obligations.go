@@ -46,7 +46,6 @@ type Obligation struct {
 	cause       cause
 	action      schema.Action
 	from        []byte // the first entry that has not been looked at
-	lockedAt    int64  // see txn.Read.LockedAt
 }
 
 func owe(f reference, why cause) Obligation {

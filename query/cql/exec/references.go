@@ -364,9 +364,6 @@ func (e *enforcer) lostBy(l *schema.Link, c *change) (*Obligation, error) {
 		return nil, err
 	case r == nil:
 		o.action = l.OnDelete
-		if b, ok := e.r.x.cluster.(Buffered); ok && o.action >= schema.Cascade {
-			o.lockedAt = b.LockedAt(c.from.table, c.from.key())
-		}
 	case bytes.Equal(is.key(), was.key()):
 		o.cause, o.action = expiring, schema.Restrict
 	default:
@@ -415,7 +412,7 @@ func (e *enforcer) childrenOf(list []Obligation, rows int, use txn.Use) ([]child
 	reads := make([]TxnRead, len(list))
 	for i := range list {
 		marker := e.marker(list[i].in(e.catalog))
-		reads[i] = TxnRead{Table: marker.table, Use: use, LockedAt: list[i].lockedAt, Spec: storage.ReadSpec{
+		reads[i] = TxnRead{Table: marker.table, Use: use, Spec: storage.ReadSpec{
 			Storage: marker.table.Storage, Token: marker.partition.Token, Key: marker.partition.Key, Now: e.now, RowLimit: rows,
 			Slices: []storage.Slice{{Start: list[i].from}},
 		}}

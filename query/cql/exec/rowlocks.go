@@ -124,3 +124,9 @@ func CheckUnmoved(t *schema.Table, page []byte, now int64) error {
 	}
 	return err
 }
+
+// ChildrenKey returns the partition key of the entries of a parent's children, or nil if it can have none.
+func ChildrenKey(l *schema.Link, parent RowKey, v row.View) ([]byte, error) {
+	f, err := offeredBy(l, rowRef{l.Parent, plan.Partition{Key: parent.Key}, parent.Clustering}, v, row.Never)
+	return f.key(), err
+}
