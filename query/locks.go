@@ -99,6 +99,9 @@ func (e *Engine) lockTables(ctx context.Context, s *Session, p *plan.Plan) error
 	if isDefinition(p) {
 		return e.awaitWriters(ctx, s, p)
 	}
+	if err := e.lockSequences(ctx, s, p); err != nil {
+		return err
+	}
 	if !slices.ContainsFunc(p.Tables, (*schema.Table).Transactional) || e.allow(s, p) != nil {
 		return nil
 	}
@@ -120,6 +123,19 @@ func (e *Engine) lockTables(ctx context.Context, s *Session, p *plan.Plan) error
 		}
 	}
 	return nil
+}
+
+// lockSequences keeps the sequences that a statement draws from as they are, until its transaction ends.
+func (e *Engine) lockSequences(ctx context.Context, s *Session, p *plan.Plan) error {
+	body, isSQL := p.Body.(*sql.Statement)
+	if draws := isSQL && body.Draws && e.allow(s, p) == nil; !draws {
+		return nil
+	}
+	sequences := slices.DeleteFunc(slices.Clone(p.Objects), func(o plan.Object) bool {
+		t, exists := e.exec.Catalog().Table(o.Keyspace, o.Name)
+		return o.IsType || !exists || !t.IsSequence()
+	})
+	return lockObjects(ctx, s.Locks, sequences, locks.AccessShare, lockTimeout(s))
 }
 
 // exclusiveKinds has the schema changes that wait for the writers of their tables, with the permission that each requires.

@@ -28,6 +28,8 @@ const (
 	MaxRetryTime = 10 * time.Second
 	// maxRetryPause bounds the random pause before an attempt.
 	maxRetryPause = 64 * time.Millisecond
+	// maxRestarts is how often a locking query starts again because a row has got another primary key.
+	maxRestarts = 16
 )
 
 // Transaction is the data side of a PostgreSQL connection's current transaction. The zero value is an empty one. It is
@@ -466,6 +468,16 @@ func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Par
 	outgrown := t.buffer.Outgrown()
 	p.Buffer = view
 	res, err := e.runBody(ctx, &s.session, s.plan, p)
+	for range maxRestarts {
+		if !transaction.IsConflict(err) || !view.(*transaction.View).MissedMovedRow() {
+			break
+		}
+		if view, err = e.view(ctx, t, s.about); err != nil {
+			return nil, err
+		}
+		p.Buffer = view
+		res, err = e.runBody(ctx, &s.session, s.plan, p)
+	}
 	if t.role = s.session.Identity; err == nil && s.about.Linked {
 		if err = view.(*transaction.View).Settle(ctx, e.exec, settling(t, p.Level)); err != nil {
 			e.Abandon(res.PageState)

@@ -48,8 +48,8 @@ const (
 	Update = AccessExclusive
 )
 
-// rowModesSince is the cluster version from which all hosts know the modes of rows. Until then, formerModes stand in.
-const rowModesSince = 17
+// RowModesSince is the cluster version from which all hosts know the modes of rows. Until then, formerModes stand in.
+const RowModesSince = 17
 
 var formerModes = map[Mode]Mode{KeyShare: Share, KeyChange: Atomic, Update: NoKeyUpdate}
 

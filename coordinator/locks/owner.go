@@ -87,7 +87,7 @@ func (o *Owner) Service() *Service { return o.s }
 // Acquire takes locks. With SkipLocked it returns the places of those that others hold. After an error it has taken none
 // of the rows.
 func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err error) {
-	if former, ok := formerModes[r.Mode]; ok && len(r.Locks) > 0 && r.Locks[0].table != nil && o.s.version() < rowModesSince {
+	if former, ok := formerModes[r.Mode]; ok && len(r.Locks) > 0 && r.Locks[0].table != nil && o.s.version() < RowModesSince {
 		r.Mode = former
 	}
 	wanted := o.missing(&r)
@@ -129,6 +129,13 @@ func (o *Owner) missing(r *Request) (places []int) {
 		}
 	}
 	return places
+}
+
+// Holds reports whether the transaction has a lock in the given mode.
+func (o *Owner) Holds(l Lock, mode Mode) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.held[heldLock{l.name, mode}] > 0
 }
 
 func (o *Owner) begin(r *Request) *grant {

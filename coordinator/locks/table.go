@@ -154,10 +154,21 @@ func (q *queue) placeOf(c *claim) int {
 			place = i
 		}
 	}
-	if free && len(q.holders) > 0 || onlyKeys(c) && !q.blocks(c, 0) { // as in PostgreSQL, children and updates never hold each other up
+	// As in PostgreSQL, children and updates never hold each other up, and a shared row lock waits only for holders.
+	ofRow := isRow(c.Names[c.next])
+	if free && len(q.holders) > 0 || (onlyKeys(c) || ofRow && c.Mode == Share) && !q.blocks(c, 0) {
 		return 0
 	}
+	for !ofRow && place > 0 && c.Policy == Wait && q.passes(c, q.waiters[place-1]) { // requests that yield keep their order
+		place--
+	}
 	return place
+}
+
+// passes reports whether a claim for one lock goes before a waiter: a newer one in the same mode, which holds nothing.
+func (q *queue) passes(c, waiter *claim) bool {
+	holds := slices.ContainsFunc(q.holders, func(h *claim) bool { return h.Owner.ID == waiter.Owner.ID })
+	return len(c.Names) == 1 && c.Mode == waiter.Mode && c.Since < waiter.Since && !holds
 }
 
 // blocks reports whether a claim at some place in the queue has to wait.

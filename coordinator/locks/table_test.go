@@ -233,10 +233,10 @@ func (x *tableTest) checkOrder(before map[string]queue) {
 
 func TestHolderGoesBeforeItsWaiters(t *testing.T) {
 	h := newTestHost()
-	h.lock(1, Share, "row")
-	writer := h.lock(2, Exclusive, "row")
-	reader := h.lock(3, Share, "row")
-	upgrade := h.lock(1, Exclusive, "row")
+	h.lock(1, Share, "table")
+	writer := h.lock(2, Exclusive, "table")
+	reader := h.lock(3, Share, "table")
+	upgrade := h.lock(1, Exclusive, "table")
 	if h.granted(writer) || h.granted(reader) || !h.granted(upgrade) {
 		t.Errorf("granted: writer %t, reader %t, upgrade %t; want only the upgrade", h.granted(writer), h.granted(reader), h.granted(upgrade))
 	}
@@ -283,5 +283,16 @@ func TestChildrenUpdateTheirParentInTurn(t *testing.T) {
 			t.Fatalf("update %d is not the next holder", i)
 		}
 		h.release([]ID{id})
+	}
+}
+
+func TestRequestThatHasYieldedKeepsItsOrder(t *testing.T) {
+	h := newTestHost()
+	holder, older := h.lock(1, Share, "table"), h.newRequest(2, Exclusive, Wait, "table")
+	newer := h.lock(3, Exclusive, "table")
+	h.send(older)
+	h.release([]ID{holder})
+	if !h.granted(older.ID) || h.granted(newer) {
+		t.Error("the newer request has got the lock first")
 	}
 }

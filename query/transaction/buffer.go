@@ -100,6 +100,7 @@ type Buffer struct {
 	serial     bool // a statement was SERIALIZABLE
 	validates  bool // COMMIT validates even if nothing is written
 	unordered  bool // a writing statement may have missed a row, so COMMIT validates likewise: see order.go
+	forUpdate  bool // a row was selected FOR UPDATE
 	unbuffered bool // a statement has written past the buffer
 
 	obligations // to foreign keys

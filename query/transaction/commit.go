@@ -65,7 +65,7 @@ func (b *Buffer) outcome() (*outcome, error) {
 			continue
 		}
 		o.addChecks(p)
-		if w, needed := p.lockWrite(); needed {
+		if w, needed := b.lockWrite(p); needed {
 			o.writes = append(o.writes, w)
 		}
 	}

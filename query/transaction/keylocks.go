@@ -79,8 +79,8 @@ func lockInRound(lock func(locks.Policy) error) error {
 	return nil
 }
 
-// readKeyShared reads a row under FOR KEY SHARE. Only its keys must be those of the snapshot, and stay so until COMMIT.
-func (v *View) readKeyShared(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
+// readKeyShared reads a row under FOR KEY SHARE. Its keys must stay as they are until COMMIT.
+func (v *View) readKeyShared(ctx context.Context, r *coordinator.ReadRequest, at *coordinator.SnapshotRead) ([]byte, error) {
 	b, t := v.b, r.Table
 	page, err := b.fetch(ctx, r)
 	if err != nil {
@@ -92,9 +92,12 @@ func (v *View) readKeyShared(ctx context.Context, r *coordinator.ReadRequest) ([
 	}
 	old := *r
 	old.Level = consistency.Quorum
+	if !v.s.Repeatable && v.ProtocolVersion() >= locks.RowModesSince {
+		old.Snapshot = at
+	}
 	if err = v.atSnapshot(ctx, &old); err == nil && old.Snapshot != nil {
-		if page, err = b.fetch(ctx, &old); err == nil {
-			err = b.checkColumns(t, read, page, read.only)
+		if then, failed := b.olderVersion(ctx, &old, read, page); v.s.Repeatable || !IsConflict(failed) {
+			page, err = then, failed
 		}
 	}
 	if err == nil && read.columns[row.Marker] != 0 && v.fences(r) {
@@ -106,6 +109,27 @@ func (v *View) readKeyShared(ctx context.Context, r *coordinator.ReadRequest) ([
 		return nil, err
 	}
 	return v.withOwn(ctx, r, page, v.snapshot, forgotten)
+}
+
+// olderVersion reads a row at a snapshot. It fails if the row has changed since under a lock that FOR KEY SHARE waits for.
+func (b *Buffer) olderVersion(ctx context.Context, r *coordinator.ReadRequest, read *keyRead, newest []byte) ([]byte, error) {
+	t := r.Table
+	page, err := b.fetch(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	var digests [2]digest
+	for i, version := range [][]byte{page, newest} {
+		c, err := b.partitionContents(&r.Spec, version, t.NextColumn)
+		if err != nil {
+			return nil, err
+		}
+		digests[i] = c.ofWindow(read.window)
+	}
+	if then, now := digests[0], digests[1]; then[values] != now[values] && then[updateLocks] != now[updateLocks] {
+		return nil, conflict("another transaction has changed a row of table %s.%s", t.Keyspace, t.Name)
+	}
+	return page, b.checkColumns(t, read, page, read.only)
 }
 
 // pinKeys has COMMIT validate a read under FOR KEY SHARE. It stays apart from other reads of the row, which may be newer.

@@ -137,6 +137,9 @@ func (v *View) lockReads(reads []txn.Read, policy locks.Policy) error {
 // Lock implements exec.Buffered.
 func (v *View) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, err error) {
 	t := r.Table
+	if r.KeysOnly {
+		v.keysOnly.Store(true)
+	}
 	if v.s.Locks && !r.Writing {
 		err = checkTransactional(t)
 	}
@@ -162,20 +165,32 @@ func (v *View) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, er
 }
 
 // Locked implements exec.Buffered.
-func (v *View) Locked(mode locks.Mode, sought bool) exec.Cluster { return lockedRows{v, mode, sought} }
+func (v *View) Locked(mode locks.Mode, sought bool, at *coordinator.SnapshotRead) exec.Cluster {
+	v.b.mu.Lock()
+	defer v.b.mu.Unlock()
+	v.b.forUpdate = v.b.forUpdate || mode == locks.Update && v.b.Locks != nil
+	return lockedRows{v, mode, sought, at}
+}
+
+// MissedMovedRow reports whether a query has failed because a row that it locked has got another primary key, and can
+// find that row by running again.
+func (v *View) MissedMovedRow() bool { return v.moved.Load() && v.s.Writes == nil && !v.s.Repeatable }
 
 // lockedRows reads rows that a query has locked.
 type lockedRows struct {
 	*View
 	mode   locks.Mode
 	sought bool
+	at     *coordinator.SnapshotRead
 }
 
 // Read implements exec.Cluster.
 func (l lockedRows) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
 	page, err := l.read(ctx, r)
 	if err == nil && l.sought {
-		err = exec.CheckUnmoved(r.Table, page, l.Seconds())
+		if err = exec.CheckUnmoved(r.Table, page, l.Seconds()); IsConflict(err) {
+			l.moved.Store(true)
+		}
 	}
 	done(page, err)
 }
@@ -183,7 +198,7 @@ func (l lockedRows) Read(ctx context.Context, r *coordinator.ReadRequest, done f
 func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([]byte, error) {
 	r, how := &coordinator.ReadRequest{Level: l.levelOfRows(asked.Table), Table: asked.Table, Spec: asked.Spec}, changed
 	if l.widen(r); l.mode == locks.KeyShare {
-		return l.readKeyShared(ctx, r)
+		return l.readKeyShared(ctx, r, l.at)
 	}
 	if l.mode == locks.Share {
 		how = shared
@@ -260,8 +275,9 @@ func (b *Buffer) unlockAfter(mark int64) {
 	}
 }
 
-// lockWrite returns the tombstones of a partition's locks. A row that the transaction writes needs none.
-func (p *partition) lockWrite() (w coordinator.Write, needed bool) {
+// lockWrite returns the tombstones of a partition's locks. A row that the transaction writes needs one only after FOR
+// UPDATE, to tell FOR KEY SHARE that its older version no longer counts. REQUIRES: mu is held.
+func (b *Buffer) lockWrite(p *partition) (w coordinator.Write, needed bool) {
 	columns := map[string]row.ColumnID{}
 	for l := range p.locks {
 		switch {
@@ -270,6 +286,14 @@ func (p *partition) lockWrite() (w coordinator.Write, needed bool) {
 			columns[l.clustering] = schema.UpdateLockColumn
 		case columns[l.clustering] == 0:
 			columns[l.clustering] = schema.ShareLockColumn
+		}
+	}
+	for clustering, writes := range p.rows {
+		if !b.forUpdate || !b.Locks.Holds(locks.Row(p.table.Table, p.token, p.key, []byte(clustering)), locks.Update) {
+			continue
+		}
+		if last := row.View(writes[len(writes)-1].bytes).Index(); last.Len() > 0 { // otherwise the row is deleted
+			columns[clustering] = schema.UpdateLockColumn
 		}
 	}
 	m := row.Mutation{Storage: p.table.Storage, Token: p.token, Key: p.key}

@@ -58,6 +58,8 @@ type View struct {
 	finder   *finder      // nil unless its consistency level may miss a write
 	skipping *skipping    // nil unless it may forget the rows that it skips
 	hasRead  atomic.Bool  // before the transaction ended
+	keysOnly atomic.Bool  // see exec.LockRequest
+	moved    atomic.Bool  // see MissedMovedRow
 	locked   atomic.Int64 // rows that Lock was asked for
 
 	// waits ends the waits for locks. The executor's requests cannot be cancelled, because they may have written.
@@ -214,7 +216,7 @@ func (v *View) needOf(r *coordinator.ReadRequest) need {
 	case r.IfSettled: // it repeats an earlier one
 	case v.strict():
 		return strict
-	case v.s.Writes == nil && !v.s.Repeatable && r.Spec.Key != nil && r.Table.Transactional():
+	case v.s.Writes == nil && !v.s.Repeatable && r.Spec.Key != nil && r.Table.Transactional() && !v.keysOnly.Load():
 		return shown
 	}
 	return forgotten

@@ -40,8 +40,8 @@ type Buffered interface {
 	// Lock locks rows until the transaction ends. It returns the places of those that SkipLocked has left out.
 	Lock(ctx context.Context, r *LockRequest) (skipped []int, err error)
 	// Locked returns a cluster for reads by key of rows that Lock has locked. It returns their newest versions.
-	// sought is as in RowChange.
-	Locked(mode locks.Mode, sought bool) Cluster
+	// sought is as in RowChange. FOR KEY SHARE prefers the versions at the statement's snapshot, unless that is nil.
+	Locked(mode locks.Mode, sought bool, at *coordinator.SnapshotRead) Cluster
 	// LocksRows is false if a table has no locks, or if the transaction has all of it to itself.
 	LocksRows(t *schema.Table) bool
 	// LockParents locks the rows that new children refer to, while their write is decided or at a deferred check.
@@ -59,6 +59,8 @@ type LockRequest struct {
 	Mode    locks.Mode // unless Writing
 	Writing bool       // the statement writes them, and has not selected them FOR UPDATE
 	Policy  locks.Policy
+	// KeysOnly says that the statement loads nothing but primary keys, so it has no values that a later UPDATE could save.
+	KeysOnly bool
 }
 
 // RowKey is a serialized primary key.

@@ -39,7 +39,7 @@ type lockedScan struct {
 
 // Lock implements sql.Locker.
 func (q *query) Lock(x *eval.Run, l *sql.Lock, need eval.Set, yield func(*eval.Batch) bool) {
-	if !q.mayLock(x, l) {
+	if !q.mayLock(x, l, need) {
 		operators.RowsOf(x, l.Input, need)(yield)
 		return
 	}
@@ -97,12 +97,14 @@ func (r *locking) walk(rows []candidate, wanted int) (open bool) {
 }
 
 // mayLock warns if the role must not hold up the table's writers.
-func (q *query) mayLock(x *eval.Run, l *sql.Lock) bool {
+func (q *query) mayLock(x *eval.Run, l *sql.Lock, need eval.Set) bool {
 	t := l.Scan.Table
 	if q.buffer == nil {
 		return false
 	}
-	eval.Must(q.buffer.Lock(x.Ctx, &exec.LockRequest{Table: t}))
+	isValue := func(c sql.Selector) bool { return !eval.ColumnsOf(l.Key...).Has(c.Index) }
+	keysOnly := len(q.Scans) == 1 && l.Input == l.Scan && !slices.ContainsFunc(l.Scan.Reads(need), isValue)
+	eval.Must(q.buffer.Lock(x.Ctx, &exec.LockRequest{Table: t, KeysOnly: keysOnly}))
 	masked := slices.ContainsFunc(t.Columns, func(c *schema.Column) bool { return c.Kind < schema.Static && c.Mask != nil })
 	if masked || !q.rights.MayModify(t) {
 		q.warnings.add([]string{fmt.Sprintf("the selected rows of %s.%s are not locked, because the role may not MODIFY the table, "+
@@ -190,7 +192,11 @@ func (r *locking) give(rows []candidate) (open bool) {
 	outer := r.locked[number]
 	defer func() { r.locked[number] = outer }()
 	sought := lockPolicies[r.l.Policy] != locks.SkipLocked && !r.l.Scan.NamesOneRow(r.x)
-	r.locked[number] = &lockedScan{rows, r.scans.Around(r.buffer.Locked(lockModes[r.l.Mode], sought))}
+	at := r.snapshotOf(r.l.Scan)
+	if outer != nil { // another clause has locked the rows, and may require their newest versions
+		at = nil
+	}
+	r.locked[number] = &lockedScan{rows, r.scans.Around(r.buffer.Locked(lockModes[r.l.Mode], sought, at))}
 	return r.giveRows(false)
 }
 
