@@ -196,12 +196,21 @@ func (d ddlEngine) Lock(ctx context.Context, t *schema.Table) error {
 }
 
 func (d ddlEngine) BuildReferences(ctx context.Context, p *Params, l *schema.Link, verify bool) error {
+	l = d.engine.exec.Catalog().Link(l.References) // its tables may have been locked since
 	view, err := d.engine.viewOfStep(ctx, d.session, l.Child, p)
 	if err != nil {
 		return err
 	}
 	p.Identity = d.session.Identity
-	return d.engine.exec.Within(view).BuildReferences(ctx, p, d.engine.exec.Catalog().Link(l.References), verify)
+	return d.engine.exec.Within(view).BuildReferences(ctx, p, l, verify)
+}
+
+func (d ddlEngine) CheckReferences(ctx context.Context, p *Params, l *schema.Link) error {
+	view, err := d.engine.viewOfStep(ctx, d.session, l.Child, p)
+	if err != nil {
+		return err
+	}
+	return d.engine.exec.Within(view).CheckReferences(ctx, p, l)
 }
 
 func (d ddlEngine) DropAtCommit(t *schema.Table) {

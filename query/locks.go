@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
@@ -158,6 +160,9 @@ func (e *Engine) awaitWriters(ctx context.Context, s *Session, p *plan.Plan) err
 		if !exclusive || !t.Transactional() || e.allow(s, needs) != nil {
 			continue
 		}
+		if body, ok := p.Body.(*ddl.Statement); ok && body.OnlyValidates(t) { // its draft takes a weaker lock
+			continue
+		}
 		tx := s.Transaction
 		online := may == schema.MayAlter && tx != nil && !tx.Block && tx.Alone && tx.buffer == nil
 		if online { // that of an earlier attempt of lockCurrentTables
@@ -212,6 +217,12 @@ func (t *Transaction) awaitTable(ctx context.Context, table *schema.Table, purpo
 		return nil
 	}
 	l, mode := locks.Table(table), locks.SoleWriter
+	if purpose == draft.ToValidate {
+		r := locks.Request{Locks: []locks.Lock{l}, Mode: locks.ShareUpdateExclusive, Timeout: t.lockTimeout}
+		if _, err := t.owner.Acquire(ctx, r); !errors.Is(err, locks.ErrNoQuorum) { // SoleWriter requires no majority
+			return transaction.LockError(err, `relation "`+table.Name+`"`)
+		}
+	}
 	if purpose == draft.ToDrop {
 		mode = locks.Sole
 	}

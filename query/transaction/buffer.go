@@ -535,7 +535,19 @@ func sameConstraints(planned, now *schema.Table) bool {
 		return a.Unique.Claims == b.Unique.Claims && a.Unique.Stage == b.Unique.Stage
 	}
 	return slices.EqualFunc(planned.Uniques(), now.Uniques(), sameClaims) &&
-		reflect.DeepEqual(planned.Constraints, now.Constraints) && schema.KeepsLabels(planned, now)
+		reflect.DeepEqual(enforced(planned), enforced(now)) && schema.KeepsLabels(planned, now)
+}
+
+// enforced returns a table's constraints as writers see them, who obey a foreign key whether or not it is validated.
+func enforced(t *schema.Table) schema.Constraints {
+	c := t.Constraints
+	c.ForeignKeys = nil
+	for _, f := range t.Constraints.ForeignKeys {
+		key := *f
+		key.NotValid = false
+		c.ForeignKeys = append(c.ForeignKeys, &key)
+	}
+	return c
 }
 
 func (t *table) title() string { return t.Keyspace + "." + t.Name }

@@ -56,3 +56,18 @@ func TestChildThatIsCommittingIsSeenOrKept(t *testing.T) {
 		}
 	})
 }
+
+func TestValidationMarksOnlyTheKeyThatItChecked(t *testing.T) {
+	const (
+		add      = "ALTER TABLE @t ADD CONSTRAINT f FOREIGN KEY (v) REFERENCES @t NOT VALID"
+		setUp    = "CREATE TABLE @t (k int PRIMARY KEY, v int); INSERT INTO @t VALUES (1, 1); " + add
+		validate = "ALTER TABLE @t VALIDATE CONSTRAINT f"
+		replace  = "ALTER TABLE @t DROP CONSTRAINT f; INSERT INTO @t VALUES (2, 9); " + add
+	)
+	runDDLRaces(t, []ddlRace{
+		{name: "held", setUp: setUp, begin: validate, other: replace, end: "ALTER TABLE @t ADD z int", want: "ok ok", check: raceCount + "2"},
+		{name: "lost", setUp: setUp, begin: validate, losesLocks: true, other: replace, want: "40001 ok", check: raceCount + "2"},
+		{name: "emptied", setUp: setUp, begin: validate, other: "SELECT 1", end: "TRUNCATE @t", want: "ok ok", check: raceCount + "0"},
+		{name: "copied", setUp: setUp, begin: validate, other: "INSERT INTO @t VALUES (2, 1)", end: raceRetype, want: "ok ok", check: raceCount + "2"},
+	})
+}

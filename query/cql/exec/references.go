@@ -453,6 +453,7 @@ type adoption struct {
 	link   *schema.Link
 	rows   []rowRef
 	verify bool // they must have their parents
+	built  bool // they have their entries, so nothing is locked or written
 }
 
 // adoptReferences writes the entries of older rows.
@@ -471,22 +472,50 @@ func (e *enforcer) adoptReferences(a *adoption) error {
 			return err
 		}
 	}
-	orphans, err := e.writeEntries(entries)
+	findOrphans := e.writeEntries
+	if a.built {
+		findOrphans = e.orphansAmong
+	}
+	orphans, err := findOrphans(entries)
 	if err == nil && a.verify && orphans != nil {
 		return e.violated(owe(orphans[0], inserted))
 	}
 	return err
 }
 
+// orphansAmong returns the values of entries that seem to have no parent.
+func (e *enforcer) orphansAmong(entries []entry) ([]reference, error) {
+	values := make([]reference, len(entries))
+	for i := range entries {
+		values[i] = entries[i].reference
+	}
+	return e.reading(txn.Unlocked).withoutParent(values)
+}
+
 // BuildReferences writes the entries of a new foreign key for the rows of its table, in a SQL transaction that has locked
 // both tables. With verify, it fails at a row that has no parent. Errors are *wire.Error.
-func (x *Executor) BuildReferences(ctx context.Context, params *Params, l *schema.Link, verify bool) (err error) {
+func (x *Executor) BuildReferences(ctx context.Context, params *Params, l *schema.Link, verify bool) error {
+	return x.adoptAll(ctx, params, adoption{link: l, verify: verify})
+}
+
+// CheckReferences looks for the parents of a table's rows beside other writers, who can add no orphan. It may also fail
+// at a row that is being deleted with its parent.
+func (x *Executor) CheckReferences(ctx context.Context, params *Params, l *schema.Link) error {
+	return x.adoptAll(ctx, params, adoption{link: l, verify: true, built: true})
+}
+
+func (x *Executor) adoptAll(ctx context.Context, params *Params, a adoption) (err error) {
+	l := a.link
 	r := &request{x: x, ctx: ctx, params: params}
 	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 	for after, more := (*row.Position)(nil), true; more && err == nil; more = after != nil {
-		t := &Txn{refer: &adoption{link: l, verify: verify}}
+		t := &Txn{refer: new(a)}
 		after, err = r.scanPage(l.Child, everything, after, func(ref rowRef, _ row.View) {
-			t.Reads, t.refer.rows = append(t.Reads, r.readRows(l.Child, ref.partition, ref.clustering)), append(t.refer.rows, ref)
+			read := r.readRows(l.Child, ref.partition, ref.clustering)
+			if a.built {
+				read.Use = txn.Unlocked
+			}
+			t.Reads, t.refer.rows = append(t.Reads, read), append(t.refer.rows, ref)
 		})
 		if err == nil {
 			err = r.commit(t)

@@ -201,7 +201,7 @@ func (s *script) validateConstraint(t *schema.Table, name string) error {
 		if err := s.addAll(flagsPlan(t, schema.ConstraintChange{ForeignKey: &valid})); err != nil {
 			return err
 		}
-		return s.buildReferences(t, name)
+		return s.validateReferences(t, name)
 	case !t.HasConstraint(name):
 		return s.missingConstraint(t, name)
 	}

@@ -71,6 +71,8 @@ type Draft interface {
 	Lock(ctx context.Context, t *schema.Table) error
 	// BuildReferences is that of exec.Executor, on the transaction's rows.
 	BuildReferences(ctx context.Context, params *exec.Params, l *schema.Link, verify bool) error
+	// CheckReferences is likewise that of exec.Executor.
+	CheckReferences(ctx context.Context, params *exec.Params, l *schema.Link) error
 	// DropAtCommit has a table dropped when the transaction commits.
 	DropAtCommit(t *schema.Table)
 }

@@ -54,6 +54,8 @@ func (*dryEngine) HasConstraints() bool                      { return true }
 func (*dryEngine) Lock(context.Context, *schema.Table) error { return nil }
 func (*dryEngine) DropAtCommit(*schema.Table)                {}
 
+func (*dryEngine) CheckReferences(context.Context, *exec.Params, *schema.Link) error { return nil }
+
 func (*dryEngine) BuildReferences(context.Context, *exec.Params, *schema.Link, bool) error {
 	return nil
 }

@@ -114,6 +114,24 @@ func (s *script) buildReferences(t *schema.Table, name string) error {
 	return draft.BuildReferences(s.ctx, s.paramsAt(consistency.Quorum), l, !l.NotValid)
 }
 
+// validateReferences checks a foreign key beside other writers. It locks the tables only to make sure of a violation.
+func (s *script) validateReferences(t *schema.Table, name string) error {
+	if err := s.need(t, schema.MaySelect); err != nil {
+		return err
+	}
+	if err := s.flush(); err != nil {
+		return err
+	}
+	l, draft := s.schema.Catalog.Link(s.current(t).ForeignKey(name).References), s.engine.Draft()
+	if err := draft.CheckReferences(s.ctx, s.paramsAt(consistency.Quorum), l); sqlstate.Of(err) != sqlstate.ForeignKeyViolation {
+		return err
+	}
+	if err := draft.Lock(s.ctx, t); err != nil {
+		return err
+	}
+	return s.buildReferences(t, name)
+}
+
 func (s *script) alterConstraint(t *schema.Table, name string, timing *syntax.ForeignKey) error {
 	if t.ForeignKey(name) == nil {
 		return s.missing(false, sqlstate.UndefinedObject, "foreign key "+name+" of table "+t.Name)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // This file tells a transaction what a statement will do.
@@ -26,6 +27,13 @@ func (st *Statement) ReadsRows() bool {
 			return true
 		}
 		return false
+	})
+}
+
+// OnlyValidates reports whether an ALTER TABLE does nothing but validate foreign keys of a table.
+func (st *Statement) OnlyValidates(t *schema.Table) bool {
+	return len(st.Actions) > 0 && !slices.ContainsFunc(st.Actions, func(a syntax.Action) bool {
+		return a.Verb != syntax.ValidateConstraint || t.ForeignKey(a.To) == nil || !t.ForeignKey(a.To).NotValid
 	})
 }
 

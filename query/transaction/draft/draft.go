@@ -64,6 +64,8 @@ type pending struct {
 	drops  []indexDrop
 	copied []*schema.Table // the stored tables that a copy replaces, as they were when it was made
 	undo   int             // the length of Draft.undo at a savepoint
+
+	validated []*schema.Link // see validatedBy
 }
 
 // indexDrop is a pending DROP INDEX.
@@ -230,6 +232,9 @@ func (s *statement) postpone() error {
 	switch ch.Op {
 	case schema.AlterTable, schema.DropTable:
 		ch.ID = s.table.ID
+		if l := s.validatedBy(ch); l != nil {
+			p.validated = append(slices.Clip(p.validated), l)
+		}
 		copies := ch.More.SQL != nil && ch.More.SQL.ReadOnly != nil && *ch.More.SQL.ReadOnly
 		if stored := s.stored(s.table); copies && stored != nil && !s.Stages(stored) {
 			p.copied = append(slices.Clip(p.copied), stored)

@@ -53,9 +53,10 @@ type Purpose int
 
 // The purposes.
 const (
-	ToAlter Purpose = iota
-	ToDrop          // or to truncate
-	ToWrite         // in a large transaction
+	ToAlter    Purpose = iota
+	ToDrop             // or to truncate
+	ToWrite            // in a large transaction
+	ToValidate         // a foreign key, which lets others write
 )
 
 // New returns an empty draft, or nil while a node of the cluster runs a release without drafts.

@@ -23,6 +23,9 @@ const (
 
 // LockFor locks the tables that a change drops, truncates or alters, as PostgreSQL does.
 func (d *Draft) LockFor(ctx context.Context, ch *schema.Change) error {
+	if l := d.validatedBy(ch); l != nil {
+		return d.await(ctx, l.Child, ToValidate)
+	}
 	k := d.Catalog().Keyspaces[ch.Keyspace]
 	switch {
 	case k == nil:
@@ -38,6 +41,23 @@ func (d *Draft) LockFor(ctx context.Context, ch *schema.Change) error {
 		}
 	}
 	return nil
+}
+
+// validatedBy returns the stored foreign key that a change only marks as valid, in a table that the draft has not locked.
+// Otherwise it returns nil. Writers obey such a key already, so they can go on.
+func (d *Draft) validatedBy(ch *schema.Change) *schema.Link {
+	if !ch.More.Replace || ch.More.SQL == nil || ch.More.SQL.Constraint == nil || !d.keeper.ClusterHas(schema.ExpectVersion) {
+		return nil
+	}
+	key := ch.More.SQL.Constraint.ForeignKey
+	if key == nil || key.NotValid {
+		return nil
+	}
+	l := d.keeper.cluster.Catalog().Link(key.References)
+	if l == nil || !l.NotValid || l.Deferrable != key.Deferrable || l.Deferred != key.Deferred || d.holds(l.Child) || d.Stages(l.Child) {
+		return nil
+	}
+	return l
 }
 
 // Lock refuses other clients' writes to some tables until the draft ends. Except with ToDrop, the transaction's later
