@@ -172,6 +172,7 @@ var productActions = []*productAction{
 	{"transfers", groupClients, 2, argClients + " how=string|block|serializable|for-update scan=yes|no", meetClients,
 		(*productRun).transfers},
 	{"lock-row", groupClients, 2, argClients + " room=0|1 clients=1|2|3", "lock-row lock-row" + meetClients, (*productRun).lockRow},
+	{"prune", groupClients, 2, argClients + " scan=yes|no", meetClients, (*productRun).prune},
 	{"shop", groupClients, 2, argClients + " what=partition|row", meetClients, (*productRun).shop},
 	{"claim", groupClients, 1, argClients + " clients=1|3", "outage outage" + meetClients, (*productRun).claimKey},
 	{"load", groupClients, 4, argClients + argEvents + " how=copy|update|insert|transaction flaw=none|null|null|duplicate " +

@@ -47,6 +47,7 @@ type productApp struct {
 	transfers  []*transfer
 	audits     []*audit
 	locks      []*rowLock
+	folders    []*folder
 	carts      []*cart
 	claims     []*claim
 	loads      []*load
@@ -291,6 +292,7 @@ func (r *productRun) checkApp(via int) {
 	r.checkClaims(via)
 	r.checkTransfers(via)
 	r.checkCarts(via)
+	r.checkFolders(via)
 	r.checkLoads(via)
 	r.checkMigrations(via)
 	r.checkAuthors(via)
@@ -349,7 +351,7 @@ func (q *request) String() string {
 // make its check pass for nothing.
 var clientRequests = []string{
 	"a transfer", "an audit", "a lock", "an item", "a deletion", "a claim", "a load", "an alteration", "a migration",
-	"a book", "a cascade",
+	"a book", "a cascade", "a file", "a pruning",
 }
 
 // countRequest counts a request once. An unknown outcome counts as skipped.
