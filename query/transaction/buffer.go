@@ -100,6 +100,7 @@ type Buffer struct {
 	serial     bool // a statement was SERIALIZABLE
 	validates  bool // COMMIT validates even if nothing is written
 	unordered  bool // a writing statement may have missed a row, so COMMIT validates likewise: see order.go
+	keyShared  bool // COMMIT validates the keys of rows under FOR KEY SHARE, even if nothing is written
 	forUpdate  bool // a row was selected FOR UPDATE
 	unbuffered bool // a statement has written past the buffer
 
@@ -501,7 +502,7 @@ func (b *Buffer) checkSchema() error {
 	for id, t := range b.tables {
 		now, exists := b.current(id)
 		switch {
-		case !exists && (t.pending() || b.validates || b.serial && len(b.log) > 0):
+		case !exists && (t.pending() || b.validates || b.keyShared || b.serial && len(b.log) > 0):
 			return conflict("table %s was dropped or truncated", t.title())
 		case exists && t.pending() && t.target && (!writtenAlike(t.Table, now) || b.hasNewChild(t)),
 			exists && len(t.layers) > 0 && !b.isCopying(now) && view.CheckPlanned(t.Table, now, nil) != nil:

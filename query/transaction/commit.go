@@ -141,12 +141,16 @@ func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
 		}
 	}
 	b.mu.Lock()
-	if len(b.log)+len(b.large) == 0 && !b.validates && !b.unordered {
+	onlyReads := len(b.log)+len(b.large) == 0 && !b.validates && !b.unordered
+	if onlyReads && !b.keyShared {
 		b.mu.Unlock()
 		return nil
 	}
 	o, err := b.outcome()
 	b.mu.Unlock()
+	if err == nil && onlyReads {
+		o.keepOnlyKeys()
+	}
 	ctx = context.WithoutCancel(ctx) // the cluster's timeouts bound it, and the client has to learn the outcome
 	if err == nil {
 		err = inParallel(o.early, func(k *check) error { return b.reread(ctx, k, consistency.Serial) })

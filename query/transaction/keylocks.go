@@ -147,6 +147,15 @@ func (b *Buffer) pinKeys(r *coordinator.ReadRequest, read *keyRead) error {
 	if err := b.Charge(entryBytes + 2*len(key) + columnBytes*len(read.columns)); err != nil {
 		return err
 	}
-	p.reads[key], b.validates = read, true
+	p.reads[key], b.keyShared = read, true
 	return b.pinRead(p, read, shared)
+}
+
+// keepOnlyKeys drops all checks but those of FOR KEY SHARE. A transaction that only reads is serializable at its snapshot.
+func (o *outcome) keepOnlyKeys() {
+	o.scans, o.guards, o.early = nil, nil, nil
+	for i := range o.checks {
+		o.checks[i].reads = slices.DeleteFunc(o.checks[i].reads, func(r keyRead) bool { return r.only == nil })
+	}
+	o.checks = slices.DeleteFunc(o.checks, func(k check) bool { return len(k.reads) == 0 })
 }
