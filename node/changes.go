@@ -79,7 +79,8 @@ const (
 func (c *cluster) publishDoomedLogs(ctx context.Context, ch *schema.Change) string {
 	view := c.View()
 	sets, _ := ch.LogOptions()
-	if len(view.Logged()) == 0 || !sets && ch.Op != schema.DropTable && ch.Op != schema.DropKeyspace && ch.Op != schema.ChangeDraft {
+	drops := ch.Op == schema.DropTable || ch.Op == schema.DropKeyspace || ch.Op == schema.ChangeDraft
+	if len(view.Logged()) == 0 || !sets && !drops && !view.Catalog.ConcernsRecovery(ch) {
 		return ""
 	}
 	trial := *ch

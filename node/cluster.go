@@ -179,6 +179,7 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 	warning = strings.TrimSpace(warning + " " + unpublished)
 	waiting, err := c.awaitTransactional(ctx, ch, st.Catalog)
 	waiting = strings.TrimSpace(waiting + " " + c.awaitChangeLog(ctx, ch, st.Catalog))
+	waiting = strings.TrimSpace(waiting + " " + c.awaitRecovery(ctx, ch))
 	waiting = strings.TrimSpace(waiting + " " + c.tablespaceWarning(ch, st))
 	return target, strings.TrimSpace(warning + " " + waiting), err
 }
@@ -192,7 +193,7 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 	if ch.More.Spans != nil {
 		return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)})
 	}
-	ch = c.withLogChange(ctx, ch)
+	ch = c.withRecoveryTime(ctx, c.withLogChange(ctx, ch))
 	if c.log.ClusterVersion() >= schema.CompanionsVersion {
 		ch = ch.WithCompanions()
 	}
@@ -203,7 +204,7 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 		c.clock.Keep()
 	}
 	inPlace := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
-	if ch.Op != schema.AlterKeyspace {
+	if ch.Op != schema.AlterKeyspace || ch.Recovery().Enable != nil {
 		return c.log.Propose(ctx, inPlace)
 	}
 	if err := c.fits(ch); err != nil {

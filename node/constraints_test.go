@@ -25,6 +25,7 @@ func TestRightsOfConstraints(t *testing.T) {
 	r := newPress(t, "127.52.1.1")
 	for _, c := range []struct{ statement, grants string }{
 		{"CREATE DATABASE blog", "CREATE ON ALL KEYSPACES"},
+		{"ALTER DATABASE blog SET point_in_time_recovery = on", "ALTER ON KEYSPACE blog"},
 		{"DROP DATABASE blog", "DROP ON KEYSPACE blog"},
 		{"CREATE TYPE press.colour AS ENUM ('red')", "CREATE ON KEYSPACE press"},
 		{"ALTER TYPE press.colour ADD VALUE 'blue'", "ALTER ON KEYSPACE press"},

@@ -13,6 +13,9 @@ func keepLogArchive(ctx context.Context, n *Node) {
 	failing := n.metrics.Gauge("nodedb_backup_log_failed", "1 if the last scheduled archiving of change logs failed, otherwise 0.")
 	done := n.metrics.Gauge("nodedb_backup_log_done_timestamp_seconds",
 		"Unix time at which the last successful scheduled archiving of change logs began, or 0 if there was none since the node started.")
+	n.metrics.GaugeFunc("nodedb_backup_schema_history_bytes",
+		"Former definitions that point-in-time recovery keeps, in the database that has the most. The limit is at most 1 MiB.",
+		func() float64 { return float64(largestSchemaHistory(n.cluster.Catalog())) })
 	if n.Config.BackupPlace == "" || n.ArchiveLogs == nil || n.clock.AwaitCheck(ctx) != nil {
 		return
 	}

@@ -36,7 +36,7 @@ func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (schema.T
 
 // hasTimestamp reports whether a schema change, or one in a transaction's list of them, has a timestamp of this node.
 func hasTimestamp(ch *schema.Change) bool {
-	if ch.More.Drop != nil || ch.More.Log != nil && ch.More.Log.Time != 0 {
+	if ch.More.Drop != nil || ch.More.Log != nil && ch.More.Log.Time != 0 || ch.Recovery().Time != 0 {
 		return true
 	}
 	if ch.Op != schema.ChangeDraft || ch.More.Draft.Step == schema.AddUndo {

@@ -147,10 +147,10 @@ func (a *archiving) covers(t *schema.Table) bool {
 	return slices.ContainsFunc(orEverything(a.tables), func(name string) bool { return isNamed(t, name) })
 }
 
-// coversIn is covers, but also for the companion of a table that is named.
+// coversIn is covers, but also for the companion of a table that is named, and for all schemas of a database.
 func (a *archiving) coversIn(c *schema.Catalog, t *schema.Table) bool {
 	owner := c.Keyspaces[t.Keyspace].Owner(t)
-	return a.covers(t) || owner != nil && a.covers(owner)
+	return a.covers(t) || owner != nil && a.covers(owner) || slices.Contains(a.tables, c.Keyspaces[t.Keyspace].Principal())
 }
 
 // fromAllNodes returns the snapshots that have some logs, and why there may be more.

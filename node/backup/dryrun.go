@@ -2,6 +2,7 @@ package backup
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -24,6 +25,11 @@ func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) 
 	change, ok := planned.Body.(*plan.Change)
 	if !ok {
 		return nil, fmt.Errorf("%s does not change the schema", planned.Kind)
+	}
+	if change.Op == schema.CreateIndex && change.More.Txn == nil { // in a schema, it may repeat the key or another index
+		if next, err := dryRunSQL(catalog, statement, errors.ErrUnsupported); err == nil {
+			return next, nil
+		}
 	}
 	if change.AssignID {
 		binary.BigEndian.PutUint64(change.ID[8:], catalog.Epoch+1) // unlike any UUID that a node gives

@@ -32,7 +32,8 @@ func exceedsLog(t *schema.Table, page []byte) bool {
 // mustDeferLog reports whether a page fits its target only without the change log that this restore has given it.
 func (r *restoring) mustDeferLog(from *schema.Table, page []byte) bool {
 	to := r.targets[from]
-	return to.incomplete && !to.logDeferred && from.Log != nil && !r.asked.unlogged && exceedsLog(from, page)
+	logged := from.Log != nil && !from.LogsOnlyForRecovery() && !r.asked.unlogged
+	return to.incomplete && !to.logDeferred && logged && exceedsLog(from, page)
 }
 
 // deferLog deletes the log of a new table, and plans another for the end. REQUIRES: no page is under way.

@@ -115,11 +115,14 @@ type timeline struct {
 	backups []*manifest
 	schemas []schemaAt // the oldest first
 
+	principals map[string]string           // by keyspace; see schema.Keyspace.Principal
+	exact      map[string]*schema.Keyspace // the keyspaces whose definitions at the time are known; see rewind
+
 	acceptsUnlogged bool // see RestoreOptions.Unlogged
 }
 
 func loadTimeline(ctx context.Context, s destination.Store) (_ *timeline, err error) {
-	l := &timeline{}
+	l := &timeline{principals: map[string]string{}, exact: map[string]*schema.Keyspace{}}
 	if l.backups, err = loadAll(ctx, s); err != nil {
 		return nil, err
 	}
@@ -141,6 +144,9 @@ func loadTimeline(ctx context.Context, s destination.Store) (_ *timeline, err er
 		l.schemas = append(l.schemas, schemaAt{r.Time, r.catalog, holds})
 	}
 	slices.SortStableFunc(l.schemas, func(a, b schemaAt) int { return cmp.Compare(a.time, b.time) })
+	for _, s := range l.schemas {
+		l.learnPrincipals(s.catalog.Keyspaces)
+	}
 	return l, nil
 }
 
@@ -159,10 +165,10 @@ func (l *timeline) parseTime(text string, names []string) (int64, error) {
 	for _, r := range slices.Backward(l.runs) {
 		archived := slices.DeleteFunc(allTables(r.catalog), func(t *schema.Table) bool { return r.segment(logID(t)) == nil })
 		lacks := func(name string) bool {
-			return !slices.ContainsFunc(archived, func(t *schema.Table) bool { return isNamed(t, name) })
+			return !slices.ContainsFunc(archived, func(t *schema.Table) bool { return l.isNamed(t, name) })
 		}
 		if !slices.ContainsFunc(names, lacks) {
-			return r.Time, nil
+			return l.settled(r.Time, names), nil
 		}
 	}
 	return l.schemas[len(l.schemas)-1].time, nil // the refusal will say why
@@ -192,7 +198,7 @@ func (l *timeline) tablesAt(at int64, names []string, base *manifest) (tables, l
 			if earlier := byID[t.ID]; earlier == nil || earlier.Log == nil || logID(earlier) == logID(t) {
 				byID[t.ID] = t
 			}
-			named := slices.ContainsFunc(names, func(name string) bool { return isNamed(t, name) })
+			named := slices.ContainsFunc(names, func(name string) bool { return l.isNamed(t, name) })
 			wanted[t.ID] = wanted[t.ID] || named || len(names) == 0 && (s.holds(t) || l.hasSequence(t) && base.hasTableIn(t.Keyspace))
 		}
 	}
@@ -233,7 +239,7 @@ func (l *timeline) possible(name string) string {
 			continue
 		}
 		for _, t := range allTables(s.catalog) {
-			if isNamed(t, name) && t.Log != nil {
+			if l.isNamed(t, name) && t.Log != nil {
 				logs[logID(t)] = t
 			}
 		}
@@ -272,7 +278,7 @@ func (l *timeline) whyNot(at int64, tables []*schema.Table, fromBase map[*schema
 		return fmt.Errorf("cannot restore to %s. Nothing was written.\n%s", timeText(at), reason)
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(tables, func(t *schema.Table) bool { return isNamed(t, name) }) {
+		if !slices.ContainsFunc(tables, func(t *schema.Table) bool { return l.isNamed(t, name) }) {
 			reasons = append(reasons, fmt.Sprintf("%s did not exist then; %s.", name, l.possible(name)))
 		}
 	}
@@ -308,7 +314,8 @@ func (l *timeline) whyNot(at int64, tables []*schema.Table, fromBase map[*schema
 type pastState struct {
 	*archive
 	at       int64
-	catalog  *schema.Catalog // has the keyspaces of the tables
+	catalog  *schema.Catalog             // has the keyspaces of the tables
+	exact    map[string]*schema.Keyspace // see timeline
 	logs     map[*schema.Table]*pastLog
 	notes    []string
 	replayed int64
@@ -339,11 +346,14 @@ func (r *restoring) openAt(ctx context.Context, s destination.Store, o RestoreOp
 	if err != nil {
 		return request{}, err
 	}
+	if err := l.rewind(at, o.Tables); err != nil {
+		return request{}, fmt.Errorf("cannot restore to %s: %w. Nothing was written", timeText(at), err)
+	}
 	from, err := l.chooseBase(at, o.Tables)
 	if err != nil {
 		return request{}, err
 	}
-	r.manifest, r.past = from.manifest, &pastState{archive: l.archive, at: at}
+	r.manifest, r.past = from.manifest, &pastState{archive: l.archive, at: at, exact: l.exact}
 	if err := r.checkPresent(ctx, s); err != nil {
 		return request{}, err
 	}
@@ -397,6 +407,12 @@ func (r *restoring) pastRequest(l *timeline, names []string, left []*schema.Tabl
 	for _, name := range orEverything(names) {
 		asked.whole = append(asked.whole, r.keyspacesNamed(name)...)
 	}
+	for _, name := range slices.Sorted(maps.Keys(l.exact)) { // also the schemas that are younger than the backup
+		named := len(names) == 0 || slices.Contains(names, name) || slices.Contains(names, l.principals[name])
+		if named && !slices.Contains(asked.whole, name) {
+			asked.whole = append(asked.whole, name)
+		}
+	}
 	asked.whole = slices.DeleteFunc(asked.whole, func(name string) bool {
 		return asked.earlier.Keyspaces[name] == nil || l.schemas[after].catalog.Keyspaces[name] == nil
 	})
@@ -443,13 +459,19 @@ func (r *restoring) preparePast(ctx context.Context, l *timeline, tables []*sche
 			}
 			continue
 		}
-		t := p.withDroppedColumns(seen, l.schemas[:after+1])
+		t, isExact := new(*seen), p.exact[seen.Keyspace] != nil
+		if !isExact {
+			t = p.withDroppedColumns(seen, l.schemas[:after+1])
+		}
 		log, base := &pastLog{storage: t.Log.Base}, r.tableOfLog(logID(t))
 		if base != nil {
 			log.from, log.storage = r.Logs.Begun, base.Storage
 		}
 		if err := p.survey(ctx, t, log, r.meter); err != nil {
 			return fmt.Errorf("%w. Nothing was written", err)
+		}
+		if isExact {
+			log.storage = seen.Storage
 		}
 		t.Storage, r.skipped[t] = log.storage, base == nil || base.Storage != log.storage
 		r.tables, p.logs[t] = append(r.tables, t), log

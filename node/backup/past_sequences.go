@@ -9,7 +9,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// Sequences have no change log. Each run of the archive has their positions, which were read after its time.
+// Without point-in-time recovery, sequences have no change log. Each run of the archive has their positions, which were
+// read after its time.
 
 // position returns nil if the run lacks a sequence.
 func (r *run) position(t *schema.Table, c *schema.Column) *api.SequencePosition {
@@ -41,7 +42,7 @@ func (p *pastState) positionsAround(t *schema.Table, c *schema.Column) (before, 
 
 // floorsOf returns the numbers that a table's sequences must not go on below. p may be nil.
 func (p *pastState) floorsOf(t *schema.Table) (floors []api.SequenceFloor) {
-	if p == nil {
+	if p == nil || p.exact[t.Keyspace] != nil {
 		return nil
 	}
 	for _, c := range exec.SequencesOf(t) {
@@ -62,6 +63,9 @@ func (p *pastState) floorsOf(t *schema.Table) (floors []api.SequenceFloor) {
 
 // noteSequences warns if the archive does not tell how far a table's sequences had come.
 func (p *pastState) noteSequences(t *schema.Table) {
+	if p.exact[t.Keyspace] != nil {
+		return
+	}
 	for _, c := range exec.SequencesOf(t) {
 		before, after := p.positionsAround(t, c)
 		restarted := after != nil && before != nil && before.Next != nil &&

@@ -141,6 +141,7 @@ func planRestore(r request) (*restorePlan, error) {
 	p.createSequences()
 	p.addConstraints()
 	p.createSQLViews()
+	p.enableRecovery()
 	err := p.finishTables()
 	p.outcome = p.catalog
 	return &p.restorePlan, err
@@ -295,6 +296,7 @@ func (k *keyspacePlanner) createKeyspace() error {
 		return nil
 	}
 	ks := *k.from
+	ks.Recovery = nil // see enableRecovery
 	if ks.Name = k.name; k.copiesDatabase() {
 		ks.Place.Database = k.as
 	}
@@ -399,7 +401,7 @@ func (k *keyspacePlanner) definition(from *schema.Table) *schema.Table {
 }
 
 func hasIgnoredCDC(t *schema.Table) bool {
-	return t.Log == nil && t.Options.Option(schema.OptionCDC) == "true"
+	return (t.Log == nil || t.LogsOnlyForRecovery()) && t.Options.Option(schema.OptionCDC) == "true"
 }
 
 // createTable creates the target, unless it is there.
@@ -413,7 +415,7 @@ func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error 
 	case hasIgnoredCDC(from):
 		k.note("The option cdc of %s had no effect when the backup was taken, and is left out. "+
 			"To begin a change log, run ALTER TABLE %[1]s WITH cdc = true.", to)
-	case from.Log != nil && k.nodes != nil:
+	case from.Log != nil && !from.LogsOnlyForRecovery() && k.nodes != nil:
 		k.note("%s has a new change log, which begins with the restored rows. "+
 			"Positions in the former log are not valid in it, and backups contain no history.", to)
 	}

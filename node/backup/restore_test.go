@@ -36,11 +36,14 @@ type cluster struct {
 	node *node.Node
 }
 
-func startCluster(t *testing.T) *cluster {
+func startCluster(t *testing.T, settings ...func(*config.Config)) *cluster {
 	c := config.Default()
 	c.Listen, c.Data = loopback.Or(fmt.Sprintf("127.0.53.%d", 101+os.Getpid()%150)), "data"
 	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 0, 0
 	must(t, c.Set("num_tokens", "4"))
+	for _, set := range settings {
+		set(c)
+	}
 	n, err := node.Start(t.Context(), node.Options{
 		Config:   c,
 		FS:       disk.Crashable(),

@@ -58,6 +58,7 @@ func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
 	if !next.sealed {
 		next.seal()
 	}
+	next = next.followRecovery(c, ch)
 	if err := cmp.Or(next.checkPrepared(c), next.checkPublishing(c), next.checkForeignKeys(c, ch)); err != nil {
 		return nil, Target{}, err
 	}
@@ -201,7 +202,8 @@ func (e *edit) createKeyspace() (Target, error) {
 		Name: name, Class: class, Options: maps.Clone(e.ch.Replication), Replication: rep, DurableWrites: durable,
 		Types: map[string]*types.Type{}, Epoch: e.next.Epoch, SQL: e.ch.sql().Schema, Place: placeOf(name, e.ch.sql().Place),
 	}
-	return Target{"CREATED", "KEYSPACE", name, "", ""}, nil
+	_, err = e.switchRecovery(e.next.Keyspaces[name])
+	return Target{"CREATED", "KEYSPACE", name, "", ""}, err
 }
 
 // replication checks a strategy and its options.
@@ -272,6 +274,9 @@ func (e *edit) alterKeyspace() (Target, error) {
 			return Target{}, nil
 		}
 		return Target{}, dberr.With(dberr.UndefinedKeyspace, missing("Keyspace '%s' doesn't exist", name))
+	}
+	if e.ch.Recovery().Enable != nil {
+		return e.switchRecovery(old)
 	}
 	class, options := old.Class, old.Options
 	if e.ch.Class != "" || len(e.ch.Replication) > 0 {

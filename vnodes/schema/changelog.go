@@ -231,6 +231,11 @@ func (e *edit) followLogOptions(t *Table, setsCDC bool) error {
 	switch {
 	case !want.enabled && setsCDC && keep > 0:
 		return about("WITH cdc", badOption("History requires the change log: set history = 'off' too"))
+	case keep == 0 && !want.enabled && t.Log != nil && e.next.RecoveryOf(t.Keyspace) != nil: // recovery still requires the log
+		kept := *t.Log
+		e.setKeep(t, &kept, 0)
+		kept.KeyNames, kept.TTL, t.Log = nil, defaultLogTTL, &kept
+		return nil
 	case keep == 0 && (!want.enabled || t.Log == nil && !setsCDC):
 		t.Log, t.LogDeleted = nil, t.LogDeleted || t.Log != nil
 		return nil

@@ -9,7 +9,7 @@ import (
 )
 
 // The table options of the change log. The value of cdc is a boolean, as in Cassandra, or a map, as in ScyllaDB. A table
-// that has a log always shows the map.
+// that has a log shows the map, unless the log is only for point-in-time recovery.
 const (
 	OptionCDC     = "cdc"
 	OptionHistory = "history"

@@ -69,6 +69,8 @@ type keyspaceMore struct {
 	Draft *Draft
 	Place Place
 	Enums []storedEnum
+
+	Recovery *Recovery `msgpack:",omitempty"` // from cluster version 17 on
 }
 
 type storedEnum struct {
@@ -76,7 +78,7 @@ type storedEnum struct {
 	Labels []string
 }
 
-func (k *Keyspace) hasMore() bool { return k.Place != Place{} || len(k.Enums) > 0 }
+func (k *Keyspace) hasMore() bool { return k.Place != Place{} || len(k.Enums) > 0 || k.Recovery != nil }
 
 // What follows a keyspace in a catalog of version 13.
 const (
@@ -88,7 +90,7 @@ const (
 func (k *Keyspace) appendMore(dst []byte) []byte {
 	switch {
 	case k.hasMore():
-		more := keyspaceMore{Draft: k.Draft, Place: k.Place}
+		more := keyspaceMore{Draft: k.Draft, Place: k.Place, Recovery: k.Recovery}
 		for _, name := range slices.Sorted(maps.Keys(k.Enums)) {
 			more.Enums = append(more.Enums, storedEnum{name, k.Enums[name]})
 		}
@@ -108,7 +110,7 @@ func (r *reader) keyspaceMore(k *Keyspace) {
 	case tailMore:
 		var more keyspaceMore
 		r.packed("database and enums", &more)
-		k.Draft, k.Place, k.Enums = more.Draft, more.Place, map[string][]string{}
+		k.Draft, k.Place, k.Recovery, k.Enums = more.Draft, more.Place, more.Recovery, map[string][]string{}
 		for _, e := range more.Enums {
 			k.Enums[e.Name] = append([]string{}, e.Labels...)
 		}

@@ -23,6 +23,9 @@ func (k *Keyspace) Create() string {
 	if k.Place != (Place{}) {
 		b.WriteString(" AND " + DatabaseOption + " = " + mapLiteral(map[string]string{"name": k.Place.Database, "schema": k.Place.Schema}))
 	}
+	if k.Recovery != nil {
+		b.WriteString(" AND " + RecoveryOption + " = true")
+	}
 	b.WriteString(";")
 	return b.String()
 }

@@ -35,6 +35,8 @@ type More struct {
 	Companions bool `msgpack:",omitempty"`
 	// Sorted makes new indexes sorted where they can be, and KeyOrder gives a new table its Table.KeyOrder. From version 12 on.
 	Sorted, KeyOrder bool `msgpack:",omitempty"`
+
+	Recovery *RecoveryChange `msgpack:",omitempty"` // from version 13 on
 }
 
 // ColumnRules are the rules of a column by its name.

@@ -275,6 +275,7 @@ type Keyspace struct {
 	SQLViews      map[string]string      // definitions, by name
 	Enums         map[string][]string    // labels, by name
 	Place         Place                  // in a database
+	Recovery      *Recovery              // nil unless it has point-in-time recovery; see RecoveryOf
 	Epoch         uint64
 	Draft         *Draft // nil unless it belongs to a transaction that has not ended
 }

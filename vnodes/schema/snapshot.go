@@ -270,19 +270,7 @@ func (r *reader) keyspace(version byte) *Keyspace {
 	}
 	r.types(k)
 	for n := r.count("tables"); n > 0 && r.err == nil; n-- {
-		t := r.table(k)
-		if version >= 2 {
-			r.indexes(t)
-		}
-		if version >= 5 {
-			r.tableMore(t)
-		}
-		if version >= 9 {
-			r.declared(t)
-		}
-		if r.err == nil {
-			k.put(t)
-		}
+		r.putTable(k, version)
 	}
 	if version >= 5 {
 		r.functions(k)
@@ -300,6 +288,24 @@ func (r *reader) keyspace(version byte) *Keyspace {
 		r.keyspaceMore(k)
 	}
 	return k
+}
+
+// putTable reads a table into its keyspace.
+func (r *reader) putTable(k *Keyspace, version byte) {
+	t := r.table(k)
+	if version >= 2 {
+		r.indexes(t)
+	}
+	if version >= 5 {
+		r.tableMore(t)
+	}
+	if version >= 9 {
+		r.declared(t)
+	}
+	if r.err == nil {
+		t.SQL = k.SQL
+		k.put(t)
+	}
 }
 
 // rawType is a user type whose fields are still text: they may name types that stand later.

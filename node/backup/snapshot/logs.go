@@ -32,7 +32,9 @@ func LosingLogs(c, next *schema.Catalog) []*schema.Table {
 
 // replaced returns the tables of users that the next catalog has altered, truncated or dropped.
 func replaced(c, next *schema.Catalog) []*schema.Table {
-	return slices.DeleteFunc(c.Public().ReplacedIn(next), func(t *schema.Table) bool { return schema.IsTransient(t.Keyspace) })
+	return slices.DeleteFunc(c.ReplacedIn(next), func(t *schema.Table) bool {
+		return schema.IsTransient(t.Keyspace) || c.Keyspaces[t.Keyspace].Draft != nil
+	})
 }
 
 // keepLogs snapshots the change logs that the next state deletes.

@@ -195,7 +195,7 @@ var productActions = []*productAction{
 	{"two-backups", groupBackup, 2, argTable + argNode + " time=now level=quorum", "restore", (*productRun).twoBackups},
 	{"restore", groupBackup, 5, argTable + argNode + " how=merge|merge|new|as|as-merge as=k1.c|k2.c|k1.b age=0|0|1", "",
 		(*productRun).restore},
-	{"point-in-time", groupBackup, 1, argNode + " mistake=delete|truncate then=nothing|restart", "", (*productRun).pointInTime},
+	{"point-in-time", groupBackup, 1, argNode + " mistake=delete|truncate|migration then=nothing|restart", "", (*productRun).pointInTime},
 	{"snapshot", groupBackup, 1, "", "backup", (*productRun).snapshot},
 
 	{"source-write", groupImport, 4, "to=src.o|src.f p=0|1|2|3|4|5 c=0|0|1|2 what=insert|insert|keys|delete", "import purge",

@@ -32,6 +32,10 @@ func (r *productRun) pointInTime(s productStep) stepOutcome {
 	r.ddl(model.Accept, "CREATE SCHEMA ledger")
 	r.ddl(model.Accept, "CREATE TABLE ledger.a (id int PRIMARY KEY, v text) WITH transactional_mode = 'off' AND cdc = {'enabled': true, 'streams': 2}")
 	send("UPDATE ledger.a SET v = 'backed up' WHERE id = 1")
+	migrates := s.text("mistake") == "migration"
+	if migrates {
+		r.ddl(model.Accept, "ALTER KEYSPACE ledger WITH point_in_time_recovery = true")
+	}
 	run("backup", "--plain", destination, "ledger")
 	send("UPDATE ledger.a SET v = 'logged' WHERE id = 2")
 	if err := os.WriteFile(destination+".json", []byte(run("changes digest", "ledger")), 0o600); err != nil {
@@ -43,12 +47,19 @@ func (r *productRun) pointInTime(s productStep) stepOutcome {
 	}
 	r.deliverHints()
 	run("verify", "--digest", destination+".json", "--archive", destination, "--temp-dir", r.folder)
+	if migrates {
+		r.ddl(model.Accept, "CREATE TABLE ledger.b (id int PRIMARY KEY, v int)")
+		send("INSERT INTO ledger.b VALUES (1, 2) ON CONFLICT DO NOTHING")
+	}
 	// The cluster's clocks may differ from the test's, so the moment is that of an archive.
 	before := run("backup", "--log-only", "--plain", destination, "ledger")
 	time.Sleep(time.Second)
 	send("DELETE FROM ledger.a WHERE id = 1")
 	if s.text("mistake") == "truncate" {
 		r.ddl(model.Accept, "TRUNCATE ledger.a")
+	}
+	if migrates {
+		r.ddl(model.Accept, "ALTER TABLE ledger.b ALTER v TYPE text USING 'lost'")
 	}
 	run("backup", "--log-only", "--plain", destination, "ledger")
 	r.ddl(model.Accept, "DROP TABLE ledger.a")
@@ -57,6 +68,13 @@ func (r *productRun) pointInTime(s productStep) stepOutcome {
 	got := send("SELECT id, v FROM ledger.a")
 	if slices.Sort(got); !slices.Equal(got, []string{"1|backed up", "2|logged"}) {
 		r.failf("wrong rows", "ledger.a was restored to %q", got)
+	}
+	if migrates {
+		run("restore", "--scratch", r.folder, "--to", archivedUpTo(before), "--as", "ledger.c", destination, "ledger.b")
+		r.awaitContact()
+		if got := send("SELECT id, v FROM ledger.c"); !slices.Equal(got, []string{"1|2"}) {
+			r.failf("wrong rows", "ledger.b was restored to %q", got)
+		}
 	}
 	return r.ddl(model.Accept, "DROP KEYSPACE ledger")
 }

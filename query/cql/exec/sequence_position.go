@@ -70,7 +70,7 @@ func (x *Executor) SetSequence(ctx context.Context, t *schema.Table, c *schema.C
 // revoke has all nodes give up their blocks of the sequences in a table. They do when it gets a new epoch, which only a
 // real change gives it.
 func (s *sequences) revoke(ctx context.Context, home *schema.Table) error {
-	const mark = " (advancing)"
+	const mark = schema.AdvancingMark
 	comment := strings.TrimSuffix(home.Options.Comment, mark)
 	for _, text := range []string{comment + mark, comment} {
 		if _, err := s.run(ctx, home.Keyspace, build.SetOptions(build.NameOf(home), build.Option("comment", text))); err != nil {

@@ -193,6 +193,12 @@ func (c *compiler) keyspaceOptions(ch *Change, list []cql.Property) error {
 				return syntax(p, "%v", err)
 			}
 			ch.Durable = &v
+		case p.Name == schema.RecoveryOption && !p.IsMap:
+			v, err := schema.ParseBool(p.Name, p.Text)
+			if err != nil {
+				return syntax(p, "%v", err)
+			}
+			ch.More.Recovery = &schema.RecoveryChange{Enable: &v}
 		case p.Name == schema.SQLSchemaOption && !p.IsMap && ch.Op == schema.CreateKeyspace:
 			v, err := schema.ParseBool(p.Name, p.Text)
 			if err != nil {

@@ -186,6 +186,10 @@ func (s *script) alterDatabase(keyspace, _ string) error {
 			if err := s.addCQL(&cql.Grant{On: all, Role: cql.Ident{Name: option[1]}}); err != nil {
 				return err
 			}
+		case name == schema.RecoveryOption:
+			if err := s.setRecovery(keyspace, value); err != nil {
+				return err
+			}
 		case name == "encoding" && (value == "utf8" || value == "utf-8" || value == "unicode"), value == "default",
 			name == "template" && (value == "template0" || value == "template1"), name == "locale_provider",
 			name == "connection limit" && value == "-1", name == "tablespace" && isDataDirectory(value):
@@ -198,6 +202,14 @@ func (s *script) alterDatabase(keyspace, _ string) error {
 		}
 	}
 	return nil
+}
+
+func (s *script) setRecovery(keyspace, value string) error {
+	enable, valid := map[string]bool{"on": true, "true": true, "off": false, "false": false, "default": false}[value]
+	if !valid {
+		return s.errorf(sqlstate.InvalidParameterValue, "%s must be on or off", schema.RecoveryOption)
+	}
+	return s.addCQL(&cql.AlterKeyspace{Name: keyspace, Options: []cql.Property{build.Option(schema.RecoveryOption, enable)}})
 }
 
 func (s *script) dropDatabase() error {

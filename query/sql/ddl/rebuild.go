@@ -126,7 +126,7 @@ func (s *script) checkRebuild(t *schema.Table) error {
 	case t.IsLog():
 		return s.errorf(sqlstate.FeatureNotSupported, "log table %s cannot get a primary key or other types: "+
 			"create a new table and fill it with INSERT INTO … SELECT", t.Name)
-	case t.Log != nil:
+	case t.Log != nil && !t.LogsOnlyForRecovery(): // for recovery, the copy has a log of its own
 		return s.errorf(sqlstate.FeatureNotSupported, "table %s has a change log, whose changes have the old key and types: "+
 			"set cdc = false, run this statement, and enable cdc again", t.Name)
 	case len(t.Views) > 0 || t.Masked() || !s.canRebuild(t) && len(t.Indexes) > len(t.Uniques()):

@@ -51,16 +51,23 @@ func (p *parser) typeAction() Action {
 
 // databaseStatement reads CREATE, ALTER and DROP DATABASE. The name has only its Database.
 func (p *parser) databaseStatement(d *DDL) {
+	const recovery = "point_in_time_recovery"
 	d.If = p.accept("if", "exists") || p.accept("if", "not", "exists")
 	d.Names = []*From{{At: p.token.at, Database: p.name()}}
 	switch p.accept("with"); d.Kind {
 	case "DROP DATABASE":
 		p.accept("(", "force", ")")
 	case "ALTER DATABASE":
-		if !p.accept("owner", "to") {
-			p.refuse("a database has no settings, and cannot be renamed: give settings in the options of the connection")
+		switch {
+		case p.accept("owner", "to"):
+			d.Options = [][2]string{{"owner", p.name()}}
+		case p.accept("set", recovery, "="), p.accept("set", recovery, "to"):
+			d.Options = [][2]string{{recovery, p.parameterValue()}}
+		case p.accept("reset", recovery):
+			d.Options = [][2]string{{recovery, "off"}}
+		default:
+			p.refuse("a database has no settings but " + recovery + ", and cannot be renamed: give settings in the options of the connection")
 		}
-		d.Options = [][2]string{{"owner", p.name()}}
 	default:
 		for p.token.kind == word {
 			name := p.next()

@@ -38,6 +38,9 @@ func (s *statement) createTable() error {
 	}
 	create := s.ch
 	create.Keyspace, create.Owner = staging, ""
+	if s.before.RecoveryOf(s.ch.Keyspace) != nil {
+		create.More.Recovery = &schema.RecoveryChange{Staged: true}
+	}
 	if create.More.Txn != nil { // generated names must be free in the table's own keyspace
 		t, _ := s.after.Table(s.ch.Keyspace, s.ch.Name)
 		txn, uniques := *create.More.Txn, t.Uniques()
@@ -292,6 +295,7 @@ func (s *statement) createKeyspace() error {
 	switch {
 	case stored == nil:
 		create := s.keyspaceLike(k, k.Name)
+		create.More.Recovery = s.ch.More.Recovery
 		if k.Place != (schema.Place{}) {
 			create.SQL().Place = &k.Place
 		}
