@@ -98,7 +98,7 @@ func (c *comparison) table(from *schema.Table) {
 	for _, x := range from.Indexes {
 		name := derivedName(x.Name, from, live)
 		// An index that the rows of a restore to a time violate was created after that time.
-		if !hasIndex(live, name) && !c.violated[createIndex(x, from, live)] {
+		if !hasIndex(live, name) && !c.violated[c.asked.createIndex(x, from, live)] {
 			lacks("index %s.%s", to.keyspace, name)
 		}
 	}

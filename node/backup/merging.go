@@ -24,7 +24,7 @@ func (k *keyspacePlanner) planMerge(from, live *schema.Table) error {
 		drop = "DROP INDEX IF EXISTS " + types.QuoteName(live.Keyspace) + "." + types.QuoteName(x.Name)
 		create = unlessThere("INDEX", x.Create(live))
 	} else if i := slices.IndexFunc(from.Indexes, from.IsKeyIndex); i >= 0 && live.Transactional() {
-		create = createIndex(from.Indexes[i], from, live)
+		create = k.createIndex(from.Indexes[i], from, live)
 	}
 	to, mark := k.targets[from], k.incompleteComment(from)
 	if to.keyIndex, to.comment = create, live.OwnComment(); create != "" {

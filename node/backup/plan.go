@@ -133,6 +133,13 @@ func planRestore(r request) (*restorePlan, error) {
 	if err := p.checkNewName(); err != nil {
 		return nil, err
 	}
+	for _, name := range p.keyspaces() { // first, because an index may name the enum of another schema
+		k := keyspacePlanner{planner: p, from: r.backup.Keyspaces[name], name: p.keyspaceName(name)}
+		if err := k.createKeyspace(); err != nil {
+			return nil, err
+		}
+		k.createEnums()
+	}
 	for _, name := range p.keyspaces() {
 		if err := p.planKeyspace(r.backup.Keyspaces[name]); err != nil {
 			return nil, err
@@ -241,10 +248,9 @@ type keyspacePlanner struct {
 func (k *keyspacePlanner) keyspace() *schema.Keyspace { return k.catalog.Keyspaces[k.name] }
 
 func (k *keyspacePlanner) plan(tables []*schema.Table) error {
-	if err := k.createKeyspace(); err != nil {
-		return err
+	if k.from != k.backup.Keyspaces[k.from.Name] { // an older backup may have more
+		k.createEnums()
 	}
-	k.createEnums()
 	cuts, early := cuts{}, map[*schema.Table]bool{}
 	for _, from := range tables {
 		if err := k.chooseTarget(from); err != nil {
@@ -495,12 +501,12 @@ func derivedName(name string, from, to *schema.Table) string {
 }
 
 // createIndex returns the statement that gives a restored table an index of the backup's.
-func createIndex(index *schema.Index, from, to *schema.Table) string {
+func (r *request) createIndex(index *schema.Index, from, to *schema.Table) string {
 	x := *index
 	if x.Name = derivedName(x.Name, from, to); x.Shape != nil { // it has the ids of the backup's columns
 		to = underName(from, to.Keyspace, to.Name)
 	}
-	return unlessThere("INDEX", x.Create(to))
+	return unlessThere("INDEX", r.inCopy(from, x.Create(to)))
 }
 
 func (k *keyspacePlanner) createIndexes(from, to *schema.Table) {
@@ -509,10 +515,10 @@ func (k *keyspacePlanner) createIndexes(from, to *schema.Table) {
 		x.Name = derivedName(x.Name, from, to)
 		switch table, other := k.keyspace().Index(x.Name); {
 		case other == nil:
-			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, createIndex(index, from, to))
-		case unlessThere("INDEX", other.Create(table)) != createIndex(index, from, to):
+			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, k.createIndex(index, from, to))
+		case unlessThere("INDEX", other.Create(table)) != k.createIndex(index, from, to):
 			k.note("Index %s.%s is skipped, because an index on %s has the same name. Create it under another name: %s",
-				k.name, x.Name, table.Name, strings.Replace(createIndex(index, from, to), " IF NOT EXISTS", "", 1))
+				k.name, x.Name, table.Name, strings.Replace(k.createIndex(index, from, to), " IF NOT EXISTS", "", 1))
 		}
 	}
 }

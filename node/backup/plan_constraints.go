@@ -39,6 +39,8 @@ func (k *keyspacePlanner) referToCopies(from *schema.Table, c *schema.Column) {
 	}
 	if keyspace, name := plan.NamedSequenceOf(from, c); name != "" && slices.Contains(k.keyspaces(), keyspace) {
 		c.Default = plan.NextOf(k.name, &schema.Table{Keyspace: k.keyspaceName(keyspace), Name: name})
+	} else if text, ok := c.SQLDefault(); ok {
+		c.Default = schema.SQLTerm(k.inCopy(from, text))
 	}
 }
 
@@ -72,7 +74,7 @@ func (p *planner) addConstraints() {
 		to := p.targets[from]
 		live, _ := p.catalog.Table(to.keyspace, to.name)
 		for _, statement := range lackedBy(live, from).AddConstraints() {
-			p.addConstraint(list, to, statement)
+			p.addConstraint(list, to, p.inCopy(from, statement))
 		}
 		for _, f := range from.Constraints.ForeignKeys {
 			switch l := p.linkOf(from, f); {

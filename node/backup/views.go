@@ -6,7 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -17,7 +19,7 @@ var errOriginalNames = errors.New("with --as, views are restored only together w
 func (p *planner) createSQLViews() {
 	left := map[string]error{} // by statement
 	for _, from := range p.keyspaces() {
-		ks := renamedKeyspace(p.backup.Keyspaces[from], p.keyspaceName(from))
+		ks := p.renamedKeyspace(from)
 		for _, name := range slices.Sorted(maps.Keys(ks.SQLViews)) {
 			switch live := p.live.SQLView(ks.Name, name); {
 			case live == "":
@@ -41,27 +43,44 @@ func (p *planner) createSQLViews() {
 	}
 }
 
-// renamedKeyspace returns a keyspace under a name, with views that use this name for its tables, views, functions and
-// types. If an alias is taken for the keyspace, the query no longer works, and createSQLView refuses it.
-func renamedKeyspace(from *schema.Keyspace, name string) *schema.Keyspace {
-	if name == from.Name {
-		return from
-	}
-	if from.Place.Database != "" { // its views have the names of schemas, which stay
-		ks := *from
-		ks.Name = name
-		return &ks
-	}
-	has := func(member string) bool {
-		return from.Tables.Get(member) != nil || from.View(member) != nil || from.SQLViews[member] != "" || from.Types[member] != nil ||
-			from.Enums[member] != nil || slices.ContainsFunc(from.Functions, func(f *schema.Function) bool { return f.Name == member })
-	}
-	ks := *from
-	ks.Name, ks.SQLViews = name, map[string]string{}
-	for view, definition := range from.SQLViews {
-		ks.SQLViews[view] = syntax.ReplaceQualifier(definition, from.Name, name, has)
+// renamedKeyspace returns a keyspace under its new name, with views that read the copy. If an alias is taken for the
+// keyspace, the query no longer works, and createSQLView refuses it.
+func (r *request) renamedKeyspace(from string) *schema.Keyspace {
+	ks := *r.backup.Keyspaces[from]
+	ks.Name, ks.SQLViews = r.keyspaceName(from), maps.Clone(ks.SQLViews)
+	for view, definition := range ks.SQLViews {
+		ks.SQLViews[view] = syntax.RewriteReferences(definition, func(name syntax.Reference) []string { return r.pathInCopy(from, name.Path) })
 	}
 	return &ks
+}
+
+// inCopy returns an expression of a table, or a statement with one, that names the enums and sequences of the copy.
+func (r *request) inCopy(from *schema.Table, text string) string {
+	return syntax.RewriteReferences(text, func(name syntax.Reference) []string {
+		if name.Kind == syntax.OtherReference || name.Kind == syntax.RelationReference && len(r.whole) == 0 {
+			return nil
+		}
+		return r.pathInCopy(from.Keyspace, name.Path)
+	})
+}
+
+// pathInCopy returns what a qualified name in a text of a keyspace becomes with --as, or nil if it stays.
+func (r *request) pathInCopy(keyspace string, path []string) []string {
+	has := func(k *schema.Keyspace, member string) bool {
+		sequence, _ := plan.FindSequence(k, member)
+		return sequence != nil || k.Tables.Get(member) != nil || k.View(member) != nil || k.SQLViews[member] != "" || k.Types[member] != nil ||
+			k.Enums[member] != nil || slices.ContainsFunc(k.Functions, func(f *schema.Function) bool { return f.Name == member })
+	}
+	switch from := r.backup.Keyspaces[keyspace]; {
+	case len(path) < 2 || r.keyspaceName(keyspace) == keyspace:
+	case from.Place.Database == "" && path[0] == keyspace && has(from, path[1]):
+		return slices.Concat([]string{r.keyspaceName(keyspace)}, path[1:])
+	case len(path) > 2 && path[0] == from.Place.Database && r.copiesDatabase(): // the names of schemas stay
+		if k := r.backup.Keyspaces[dbname.Keyspace(path[0], path[1])]; k != nil && has(k, path[2]) {
+			return path[1:]
+		}
+	}
+	return nil
 }
 
 // createSQLView plans a view, unless it would be in a copy of a keyspace and read the original.

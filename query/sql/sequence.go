@@ -209,6 +209,7 @@ func (b *binder) sequenceRow(f *syntax.From) (relation, bool) {
 	if q.table, q.column = FindSequence(b.schema, b.plan.Session, f); q.table == nil {
 		return relation{}, false
 	}
+	b.noteTable(f, q.table.Keyspace)
 	b.plan.Needs, b.plan.Qualified = append(b.plan.Needs, q.need(schema.MaySelect)), false
 	position := eval.Custom("position", types.BlobType, nil, func(x *eval.Run, _ []byte) []byte {
 		last, called, err := x.Host.(Sequences).SequencePosition(x.Ctx, q.table, q.column)

@@ -36,7 +36,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 	}
 	b.plan.Kind, b.plan.Needs = "CREATE VIEW", append(b.plan.Needs, plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)})
 	if b.inDatabase() && b.schema.Catalog.DatabaseOf(keyspace) == b.schema.Settings.Database {
-		st = b.withSchemas(st)
+		st = b.withSchemas(st, keyspace)
 	}
 	ch.Op, ch.More.Replace = schema.CreateSQLView, v.Replace
 	ch.Options = map[string]string{schema.DefinitionOption: b.source[v.Definition:st.End]}

@@ -53,7 +53,7 @@ func (uses *tableUses) rewrite(source string, with func(tableUse) string) string
 }
 
 // withSchemas makes the binder's statement a CREATE VIEW that names the schemas which the search path has chosen.
-func (b *binder) withSchemas(st *syntax.Statement) *syntax.Statement {
+func (b *binder) withSchemas(st *syntax.Statement, keyspace string) *syntax.Statement {
 	trial := newBinder(b.source, b.schema, b.plan.Session)
 	trial.tables = &tableUses{}
 	defer func() { b.at = trial.at }()
@@ -64,6 +64,7 @@ func (b *binder) withSchemas(st *syntax.Statement) *syntax.Statement {
 		}
 		return schema.QuoteSQL(b.schema.SchemaName(use.keyspace)) + "." + b.source[use.At:use.End]
 	})
+	b.source = QualifyReferences(b.schema, b.plan.Session, keyspace, b.source)
 	st, bad := syntax.Parse(b.source)
 	if trial.at = 0; bad != nil {
 		eval.Fail(bad)
@@ -95,11 +96,16 @@ func rewriteViews(s *plan.Schema, watch func(*binder) (rewrite func(source strin
 		rewritten := rewrite(source)
 		if s.Memory.ReleaseTo(mark); err == nil && rewritten != source {
 			definition := strings.TrimPrefix(rewritten, viewSource(v.name, ""))
-			changes = append(changes, schema.Change{
-				Op: schema.CreateSQLView, Keyspace: v.keyspace, Name: v.name, More: schema.More{Replace: true},
-				Options: map[string]string{schema.DefinitionOption: definition},
-			})
+			changes = append(changes, ReplaceView(v.keyspace, v.name, definition))
 		}
 	}
 	return changes
+}
+
+// ReplaceView returns the change that gives a view another definition.
+func ReplaceView(keyspace, name, definition string) schema.Change {
+	return schema.Change{
+		Op: schema.CreateSQLView, Keyspace: keyspace, Name: name, More: schema.More{Replace: true},
+		Options: map[string]string{schema.DefinitionOption: definition},
+	}
 }

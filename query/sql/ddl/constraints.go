@@ -307,7 +307,7 @@ func (s *script) allTables() (tables []*schema.Table) {
 	return tables
 }
 
-// keepsFormulas refuses to drop or rename a sequence or a type that an expression names.
+// keepsFormulas refuses a rename after which an expression does not work.
 func (s *script) keepsFormulas(before *plan.Schema) error {
 	was := *s
 	was.schema = before

@@ -89,6 +89,12 @@ func (s *script) dropSchema(name, _ string) error {
 	case k.Place.Schema == dbname.Public && s.schema.Settings.OwnDatabase() != "":
 		return s.emptyPublic(k)
 	case s.Cascade:
+		for _, enum := range slices.Sorted(maps.Keys(k.Enums)) {
+			_, columns := s.enum(name, enum)
+			if err := s.dropEnumColumns(enum, slices.DeleteFunc(columns, func(u use) bool { return s.drops(u.table) })); err != nil {
+				return err
+			}
+		}
 		return s.dropKeyspace(k)
 	}
 	p, err := planCQL(&cql.DropKeyspace{Name: name}, s.schema)

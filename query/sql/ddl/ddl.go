@@ -84,6 +84,7 @@ var ErrNeedsDraft = wire.Errorf(wire.CodeInvalid, "this statement requires all n
 type Statement struct {
 	*syntax.DDL
 	source, keyspace string
+	isStored         bool // source is a text of the catalog, and not of the client
 }
 
 // Prepare makes the plan of a parsed statement. Its Tables only name what the statement is about, for the audit log.
@@ -165,8 +166,11 @@ func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params
 	s := &script{Statement: st, ctx: ctx, engine: engine, params: params, locksAtStart: engine.LocksTaken()}
 	s.schema, s.result = engine.Schema(), &exec.Result{Kind: exec.ResultVoid}
 	s.catalogAtStart = s.schema.Catalog
-	memory := s.schema.Memory.Used()
+	memory, names := s.schema.Memory.Used(), references{script: s, before: s.schema}
 	err := s.build()
+	if err == nil {
+		err = names.keep()
+	}
 	if err == nil {
 		err = s.run()
 	}

@@ -82,7 +82,7 @@ func (s *script) defaultTerm(t *schema.Table, c *schema.Column, e *syntax.Expr, 
 
 // expressionTerm returns the term that evaluates a default as SQL.
 func (s *script) expressionTerm(t *schema.Table, c *schema.Column, e *syntax.Expr) (string, error) {
-	text := s.source[e.At:e.End]
+	text := s.qualified(t, s.source[e.At:e.End])
 	_, err := s.bindFormula(&schema.Table{Keyspace: t.Keyspace, Name: t.Name}, text, c) // it must not read a column
 	return schema.SQLTerm(text), err
 }

@@ -72,7 +72,8 @@ func (s *script) alterEnum(keyspace, name string) error {
 		err := s.addAll(enumPlan(schema.DropType, e, schema.MayDrop), enumPlan(schema.CreateType, renamed, schema.MayCreate))
 		err = cmp.Or(err, s.redeclare(columns, renamed))
 		s.expectEnum(keyspace, name, nil)
-		return cmp.Or(err, s.keepsFormulas(before), s.keepsViews(before))
+		names := references{s, before, map[plan.Object]string{{Keyspace: keyspace, Name: name, IsType: true}: a.To}}
+		return cmp.Or(err, names.keep(), s.keepsFormulas(before), s.keepsViews(before))
 	case slices.Contains(e.Labels, a.To) && a.If:
 		s.remark("enum label %q already exists, skipping", a.To)
 		return nil
@@ -124,14 +125,25 @@ func (s *script) dropType(keyspace, name string) error {
 	} else if e == nil {
 		return s.missing(s.If, sqlstate.UndefinedObject, "type "+name)
 	}
-	before := s.schema
+	if err := s.dropEnumColumns(name, columns); err != nil {
+		return err
+	}
+	err := s.addAll(enumPlan(schema.DropType, e, schema.MayDrop))
+	s.expectEnum(keyspace, name, nil)
+	return err
+}
+
+func (s *script) dropEnumColumns(name string, columns []use) error {
 	for _, u := range columns {
 		if !s.Cascade {
 			return s.errorf(dependentObjects, "column %s of table %s depends on type %s: drop it first, or use CASCADE", u.column.Name,
 				u.table.Name, name)
 		}
 		s.remark("drop cascades to column %s of table %s", u.column.Name, u.table.Name)
-		c, _ := s.current(u.table).Column(u.column.Name)
+		c, exists := s.current(u.table).Column(u.column.Name)
+		if !exists { // it was generated from another of the columns
+			continue
+		}
 		if err := s.requireDraft(); err != nil {
 			return err
 		}
@@ -139,7 +151,5 @@ func (s *script) dropType(keyspace, name string) error {
 			return err
 		}
 	}
-	err := s.addAll(enumPlan(schema.DropType, e, schema.MayDrop))
-	s.expectEnum(keyspace, name, nil)
-	return cmp.Or(err, s.keepsFormulas(before))
+	return nil
 }

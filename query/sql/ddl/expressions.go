@@ -27,6 +27,11 @@ type expressions struct {
 func (x expressions) store(e *syntax.Expr, as *schema.Column, immutable bool) (schema.Expression, error) {
 	s, t := x.script, x.table
 	stored := storedExpression(t, s.source, e)
+	if text := s.qualified(t, t.SQLOf(&stored)); text != t.SQLOf(&stored) {
+		if qualified, bad := syntax.ParseExpr(text); bad == nil {
+			stored = storedExpression(t, text, qualified)
+		}
+	}
 	s.at = e.At
 	if slices.ContainsFunc(t.ColumnsAt(stored.Columns), func(c *schema.Column) bool { return c.Mask != nil }) {
 		if err := s.need(t, schema.MayUnmask); err != nil { // the expression sees the real values

@@ -128,7 +128,7 @@ func (s *script) withText(text string, use func(e *syntax.Expr) error) error {
 		return s.placed(bad)
 	}
 	st, at := s.Statement, s.at
-	s.Statement = &Statement{DDL: st.DDL, source: text, keyspace: st.keyspace}
+	s.Statement = &Statement{DDL: st.DDL, source: text, keyspace: st.keyspace, isStored: true}
 	err := use(e)
 	if s.Statement, s.at = st, at; err != nil {
 		return s.placed(err)

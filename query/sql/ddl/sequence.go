@@ -178,7 +178,7 @@ func (s *script) alterIdentity(t *schema.Table, c *schema.Column, a *syntax.Acti
 		return s.placed(err)
 	}
 	if term != c.Default {
-		err = cmp.Or(s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})), s.keepsFormulas(before))
+		err = cmp.Or(s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})), s.keepsNames(before))
 	}
 	if o.Restart {
 		s.addMove(t, c, *cmp.Or(o.RestartAt, &q.Start), false)
@@ -223,7 +223,12 @@ func (s *script) renameSequence(t *schema.Table, to string) error {
 			return err
 		}
 	}
-	return s.keepsFormulas(before)
+	return cmp.Or(s.followRename(before, t.Keyspace, t.Name, to), s.keepsNames(before))
+}
+
+// keepsNames ends the renaming of a sequence. A view may also read one as a table.
+func (s *script) keepsNames(before *plan.Schema) error {
+	return cmp.Or(references{script: s, before: before}.keep(), s.keepsFormulas(before), s.keepsViews(before))
 }
 
 func (s *script) dropSequence(keyspace, name string) error {
@@ -235,7 +240,7 @@ func (s *script) dropSequence(keyspace, name string) error {
 	if t == nil {
 		return s.missing(s.If, sqlstate.UndefinedTable, "sequence "+name)
 	}
-	before, users := s.schema, []use{{t, c}}
+	users := []use{{t, c}}
 	if c == nil {
 		users = s.usersOf(t)
 	}
@@ -247,11 +252,9 @@ func (s *script) dropSequence(keyspace, name string) error {
 		return err
 	}
 	if c == nil {
-		if err := s.add(dropPlan(t)); err != nil {
-			return err
-		}
+		return s.add(dropPlan(t))
 	}
-	return s.keepsFormulas(before)
+	return nil
 }
 
 // dropDefaults drops the defaults of the columns that use a sequence which is being dropped.
@@ -293,7 +296,7 @@ func (s *script) dropOwnedSequences(t *schema.Table, columns ...*schema.Column) 
 // sequenceTerm returns the default nextval('name'), or "" if it has to be stored as it is written.
 func (s *script) sequenceTerm(t *schema.Table, c *schema.Column, e *syntax.Expr) (string, error) {
 	name, bad := syntax.ParseName(sql.SequenceIn(e))
-	if bad != nil {
+	if bad != nil || s.isStored {
 		return "", nil
 	}
 	switch q, of := sql.FindSequence(s.schema, s.keyspace, name); {
