@@ -70,6 +70,8 @@ func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.
 const (
 	// publishTimeout is how long a statement that deletes change logs waits for their last changes.
 	publishTimeout = 3 * time.Second
+	// recoveryPublishTimeout replaces it with point-in-time recovery, where the time before a migration matters most.
+	recoveryPublishTimeout = 20 * time.Second
 	// maxPublishing bounds the logs that it awaits at a time.
 	maxPublishing = 16
 )
@@ -95,7 +97,11 @@ func (c *cluster) publishDoomedLogs(ctx context.Context, ch *schema.Change) stri
 	if len(tables) == 0 {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	timeout := publishTimeout
+	if view.Catalog.RecoveryOf(tables[0].Keyspace) != nil {
+		timeout = recoveryPublishTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	now := c.Changes().Now(ctx, tables[0].Log)
 	var all errgroup.Group

@@ -114,6 +114,7 @@ type timeline struct {
 	*archive
 	backups []*manifest
 	schemas []schemaAt // the oldest first
+	stored  []schemaAt // the same, but rewind does not change them
 
 	principals map[string]string           // by keyspace; see schema.Keyspace.Principal
 	exact      map[string]*schema.Keyspace // the keyspaces whose definitions at the time are known; see rewind
@@ -144,6 +145,7 @@ func loadTimeline(ctx context.Context, s destination.Store) (_ *timeline, err er
 		l.schemas = append(l.schemas, schemaAt{r.Time, r.catalog, holds})
 	}
 	slices.SortStableFunc(l.schemas, func(a, b schemaAt) int { return cmp.Compare(a.time, b.time) })
+	l.stored = slices.Clone(l.schemas)
 	for _, s := range l.schemas {
 		l.learnPrincipals(s.catalog.Keyspaces)
 	}
@@ -234,8 +236,8 @@ func createdWithLog(t *schema.Table) bool { return t.Log != nil && t.Log.Created
 // possible says to which times the tables with a name can be restored.
 func (l *timeline) possible(name string) string {
 	logs := map[string]*schema.Table{}
-	for i, s := range l.schemas {
-		if i > 0 && s.catalog == l.schemas[i-1].catalog {
+	for i, s := range l.stored {
+		if i > 0 && s.catalog == l.stored[i-1].catalog {
 			continue
 		}
 		for _, t := range allTables(s.catalog) {
