@@ -26,6 +26,9 @@ var storedNames = []struct{ create, probe, result string }{
 	{"CREATE VIEW $t_v AS SELECT nextval('ids') > 0 AS v", "SELECT v FROM $t_v", "t"},
 	{"CREATE VIEW $t_v AS SELECT id AS v FROM $db.lib.base", "SELECT v FROM $t_v", "1"},
 	{"CREATE VIEW $t_v AS SELECT last_value > 0 AS v FROM ids", "SELECT v FROM $t_v", "t"},
+	{"CREATE VIEW $t_v AS SELECT relnatts AS v FROM pg_class WHERE oid = 'base'::regclass", "SELECT v > 1 FROM $t_v", "t"},
+	{"CREATE VIEW $t_v AS SELECT enumlabel AS v FROM pg_enum WHERE enumtypid = 'mood'::regtype AND enumsortorder = 2", "SELECT v FROM $t_v", "high"},
+	{"ALTER TABLE $t ADD CONSTRAINT v CHECK (k > 0 AND mood 'low' < 'high')", "INSERT INTO $t (k) VALUES (1) RETURNING k", "1"},
 	{"CREATE UNIQUE INDEX ON $t (s) WHERE s::mood > 'low'", "INSERT INTO $t (k) VALUES (1), (2) ON CONFLICT DO NOTHING RETURNING k", "1"},
 	{"CREATE INDEX ON $t ((s::mood > 'low'))", "INSERT INTO $t (k) VALUES (1) RETURNING k", "1"},
 }
@@ -70,7 +73,7 @@ func meetChange(c *cluster, change string, from, to int) bool {
 		return strings.NewReplacer("$t", fmt.Sprint("app.t", i), "$db", "shop").Replace(text)
 	}
 	s.do("CREATE SCHEMA lib", "CREATE SCHEMA app", "SET search_path = lib", "CREATE TYPE mood AS ENUM ('low', 'high')",
-		"CREATE SEQUENCE ids", "CREATE TABLE base (id serial PRIMARY KEY, v int)", "INSERT INTO base (v) VALUES (1)")
+		"CREATE SEQUENCE ids", "CREATE TABLE base (id serial PRIMARY KEY, v int, w int)", "INSERT INTO base (v) VALUES (1)")
 	for i := from; i < to; i++ {
 		s.do(fill("CREATE TABLE $t (k int PRIMARY KEY, s text DEFAULT 'high')", i), fill(storedNames[i].create, i))
 	}

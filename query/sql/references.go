@@ -12,10 +12,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// Referent is the enum or the sequence that a name stands for.
+// Referent is the enum, sequence or table that a name stands for.
 type Referent struct {
 	plan.Object
-	Table  *schema.Table  // of a sequence
+	Table  *schema.Table  // nil for an enum
 	Column *schema.Column // of the sequence of a serial or identity column
 }
 
@@ -28,7 +28,11 @@ func Resolve(s *plan.Schema, keyspace string, r syntax.Reference) *Referent {
 		}
 	case syntax.RelationReference:
 		full := slices.Concat([]string{"", ""}, r.Path)[len(r.Path)-1:]
-		if t, c := FindSequence(s, keyspace, &syntax.From{Database: full[0], Keyspace: full[1], Name: full[2]}); t != nil {
+		t, c := FindSequence(s, keyspace, &syntax.From{Database: full[0], Keyspace: full[1], Name: full[2]})
+		if named, err := s.KeyspaceOf(full[0], full[1]); t == nil && err == nil {
+			t, _ = s.Catalog.Table(cmp.Or(named, s.Resolve(keyspace, full[2])), full[2])
+		}
+		if t != nil {
 			return &Referent{plan.Object{Keyspace: t.Keyspace, Name: full[2]}, t, c}
 		}
 	case syntax.OtherReference:

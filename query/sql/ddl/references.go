@@ -12,9 +12,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// references keeps this invariant at the end of every script: each name of an enum or a sequence in a stored expression
-// or view means the object that it meant before. If the object has another name now, or another object hides it, the
-// text is rewritten. If the object is gone, CASCADE drops what has the text. Otherwise the statement is refused.
+// references keeps this invariant at the end of every script: each name of an enum, a sequence or a regclass in a stored
+// expression or view means the object that it meant before. If the object has another name now, or another object hides it,
+// the text is rewritten. If the object is gone, CASCADE drops what has the text. Otherwise the statement is refused.
 type references struct {
 	script  *script
 	before  *plan.Schema
@@ -56,7 +56,7 @@ func (r references) keep() error {
 	return nil
 }
 
-// namesChange reports whether the name of any enum or sequence has lost its meaning. It looks only at what has changed.
+// namesChange reports whether the name of any such object has lost its meaning. It looks only at what has changed.
 func (r references) namesChange() bool {
 	before, now := r.before.Catalog, r.script.schema.Catalog
 	changes := func(keyspace string, kind syntax.ReferenceKind, was, is []string) bool {
@@ -72,25 +72,24 @@ func (r references) namesChange() bool {
 		}
 	}
 	for was, is := range now.ChangesSince(before) {
-		if changes(cmp.Or(was, is).Keyspace, syntax.RelationReference, sequenceNames(was), sequenceNames(is)) {
+		if changes(cmp.Or(was, is).Keyspace, syntax.RelationReference, relationNames(was), relationNames(is)) {
 			return true
 		}
 	}
 	return false
 }
 
-// sequenceNames returns those of exec.SequencesOf. t may be nil.
-func sequenceNames(t *schema.Table) (names []string) {
+// relationNames returns the names of a table and of its sequences. t may be nil.
+func relationNames(t *schema.Table) (names []string) {
 	if t == nil {
 		return nil
 	}
 	for _, c := range exec.SequencesOf(t) {
-		if c == nil {
-			return []string{t.Name}
+		if c != nil {
+			names = append(names, plan.SequenceName(t, c))
 		}
-		names = append(names, plan.SequenceName(t, c))
 	}
-	return names
+	return append(names, t.Name)
 }
 
 // lost returns what a name meant before the script, or nil if it still means that.
@@ -180,6 +179,9 @@ func (r references) texts() (list []storedText) {
 func (r references) ofColumns(t *schema.Table) (list []storedText) {
 	s := r.script
 	for _, c := range t.Columns {
+		if c.Default == "" && t.GenerationOf(c) == nil {
+			continue
+		}
 		owner := "column " + c.Name + " of table " + t.Name
 		named, _ := s.schema.Catalog.Table(plan.NamedSequenceOf(t, c)) // renameSequence has given the default its new name
 		if text, ok := c.SQLDefault(); ok && named == nil {
