@@ -142,6 +142,9 @@ func (e *Engine) defineInDraft(ctx context.Context, s *Session, planned *plan.Pl
 		altered = alteredBy(planned, before, e.exec.Catalog())
 		return altered, err
 	})
+	if err == nil {
+		err = buffer.ValidateDropped(ctx, before)
+	}
 	empties := strings.HasPrefix(planned.Kind, "CREATE TABLE") || strings.HasPrefix(planned.Kind, "TRUNCATE")
 	for _, table := range altered {
 		if _, existed := before.TableByStorage(table.Storage); err == nil && empties && !existed {

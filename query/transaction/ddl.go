@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -95,6 +96,42 @@ func (b *Buffer) NoteFresh(t *schema.Table) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.fresh[t.Storage] = true
+}
+
+// ValidateDropped validates the reads of the tables that the draft has dropped, truncated or rebuilt since an earlier
+// catalog. COMMIT forgets those reads, although what was decided from them may live on in a copy. The draft has locked the
+// tables, so the result lasts.
+func (b *Buffer) ValidateDropped(ctx context.Context, before *schema.Catalog) error {
+	b.mu.Lock()
+	dropped, o := map[row.StorageID]*schema.Table{}, &outcome{now: b.x.Cluster().Seconds()}
+	for id, t := range b.tables {
+		_, existed := before.TableByStorage(id)
+		if !existed || !b.isDropped(id) || !t.Transactional() || publicTable(b.x.Catalog(), id) == nil {
+			continue
+		}
+		dropped[id] = t.Table
+		for _, p := range t.partitions {
+			o.addChecks(p)
+		}
+	}
+	scans := slices.DeleteFunc(slices.Clone(b.scans), func(s scan) bool { return dropped[s.spec.Storage] == nil })
+	b.mu.Unlock()
+	if len(o.checks)+len(o.early)+len(scans) == 0 {
+		return nil
+	}
+	for _, t := range dropped {
+		if err := b.x.Fence(ctx, t); err != nil { // DROP and TRUNCATE have not waited for the writes in flight
+			return err
+		}
+	}
+	err := inParallel(slices.Concat(o.checks, o.early), func(k *check) error { return b.reread(ctx, k, consistency.Quorum) })
+	if err == nil {
+		err = inParallel(scans, func(s *scan) error { return b.rescan(ctx, s) })
+	}
+	if err != nil {
+		return exec.WireError(err)
+	}
+	return nil
 }
 
 // ForgetDropped forgets the tables that the draft drops or truncates. The cluster has those until COMMIT, so a table that

@@ -258,3 +258,26 @@ func TestParentOfALockedTableStaysWritable(t *testing.T) {
 		writer.want("COMMIT", "")
 	})
 }
+
+func TestReadsOfADroppedTableAreValidated(t *testing.T) {
+	const add, sum = "UPDATE @t SET v = v + 1 WHERE k = 1", "SELECT sum(v) FROM @t => "
+	races := []ddlRace{
+		{name: "rebuilt", begin: add, other: add, losesLocks: true, end: raceRetype, want: "40001 ok", check: sum + "1"},
+		{
+			name: "copied", begin: add, other: add, losesLocks: true, end: "CREATE TABLE @n AS SELECT * FROM @t; DROP TABLE @t",
+			want: "40001 ok", check: sum + "1",
+		},
+		{
+			name: "scanned", begin: add, level: settings.Serializable, other: "SELECT * FROM @t; TRUNCATE @t",
+			want: "ok 40001", check: sum + "1",
+		},
+		{
+			name: "unchanged", begin: "SELECT 1", level: settings.Serializable, other: add + "; SELECT * FROM @t; " + raceRetype,
+			want: "ok ok", check: sum + "1",
+		},
+	}
+	for i := range races {
+		races[i].setUp = "CREATE TABLE @t (k int PRIMARY KEY, v int); INSERT INTO @t VALUES (1, 0)"
+	}
+	runDDLRaces(t, races)
+}
