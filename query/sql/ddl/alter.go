@@ -177,7 +177,7 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 			"add the column without DEFAULT and NOT NULL, and set them afterwards", t.Name)
 	}
 	if term != "" {
-		if err := s.need(t, schema.MaySelect, schema.MayModify); err != nil {
+		if err := cmp.Or(s.need(t, schema.MaySelect, schema.MayModify), s.requireDraftFor(t)); err != nil {
 			return err
 		}
 		if err := s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})); err != nil {
@@ -211,7 +211,7 @@ func (s *script) setNotNull(t *schema.Table, c *schema.Column) error {
 	if c.Mask != nil {
 		needs = append(needs, schema.MayUnmask)
 	}
-	if err := s.need(t, needs...); err != nil {
+	if err := cmp.Or(s.need(t, needs...), s.requireDraftFor(t)); err != nil {
 		return err
 	}
 	var nulls int64

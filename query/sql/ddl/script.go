@@ -90,6 +90,16 @@ func (s *script) requireDraft() error {
 	return nil
 }
 
+// requireDraftFor is requireDraft for a script that fills or validates the rows of a table, which a crash would leave half
+// done. Plain tables go without a draft, and so do options, which may have to take effect at once.
+func (s *script) requireDraftFor(t *schema.Table) error {
+	setsOptions := func(a syntax.Action) bool { return a.Verb == syntax.SetOptions || a.Verb == syntax.SetTablespace }
+	if !s.canRebuild(t) || dbname.IsTemporary(t.Keyspace) || slices.ContainsFunc(s.Actions, setsOptions) {
+		return nil
+	}
+	return s.requireDraft()
+}
+
 // flush runs the steps so far, for those that have to know the ids of what these create. It requires a draft.
 func (s *script) flush() error {
 	if err := s.requireDraft(); err != nil {

@@ -230,7 +230,7 @@ func (s *script) createTableAs(k *schema.Keyspace, name string) error {
 		}
 		return err
 	})
-	return nil
+	return s.requireDraftFor(t)
 }
 
 func (s *script) columnsOfQuery(k *schema.Keyspace) (columns []*schema.Column, err error) {
