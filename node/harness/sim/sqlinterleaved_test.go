@@ -71,7 +71,7 @@ func (r *interleaving) run(seed uint64) {
 	}
 	random := rand.New(rand.NewPCG(seed, 3))
 	r.pace, r.losesLocks = 2*time.Millisecond<<random.IntN(7), random.IntN(4) > 0
-	for range 4 {
+	for range 2 + random.IntN(3) {
 		r.statements = append(r.statements, interleavedDML[random.IntN(len(interleavedDML))],
 			interleavedDDL[random.IntN(len(interleavedDDL))])
 	}
@@ -90,14 +90,25 @@ func (r *interleaving) run(seed uint64) {
 		victim := random.IntN(len(r.machines))
 		r.note("%d is killed", victim)
 		r.machines[victim].crash(disk.Cut{})
-		time.Sleep(time.Duration(random.IntN(8000)) * time.Millisecond)
+		time.Sleep(time.Duration(random.IntN(1000)<<random.IntN(4)) * time.Millisecond)
 		r.allOn()
 	}
 	clients.Wait()
-	time.Sleep(10 * time.Second) // abandoned drafts and locks end
+	r.awaitDrafts()
 	r.checkTransactions()
 	r.checkTable("a")
 	r.checkTable("b")
+}
+
+// awaitDrafts gives the nodes ten seconds to finish abandoned drafts. Idle time is much of the cost of a seed.
+func (r *interleaving) awaitDrafts() {
+	hasDraft := func(m *machine) bool { return m.alive().running().MetadataState().Catalog.Drafts() != nil }
+	for range 20 {
+		if time.Sleep(time.Second / 2); !slices.ContainsFunc(r.machines, hasDraft) {
+			return
+		}
+	}
+	r.t.Fatal("a draft is left")
 }
 
 // interleavedClient runs the transactions of one machine.
@@ -131,13 +142,14 @@ var (
 		{"ALTER TABLE pg.@ ADD c# int DEFAULT 1", "SELECT min(coalesce(c#, -1)) FROM pg.@"},
 		{"ALTER TABLE pg.@ ADD c# pg.e", "SELECT count(c#) + 1 FROM pg.@"},
 		{"ALTER TABLE pg.@ ADD c# int GENERATED ALWAYS AS (u + 1) STORED", "SELECT min(coalesce(c# - u, -1)) FROM pg.@"},
-		{"CREATE TABLE pg.t# AS SELECT k FROM pg.@ WHERE k = 0", "SELECT count(*) FROM pg.t#"},
+		{"CREATE TABLE pg.t# AS SELECT k FROM pg.@ WHERE k = 0", "SELECT 2 * count(*) - 1 FROM pg.t#"},
 		{"ALTER TYPE pg.e ADD VALUE 'l#'", "SELECT count('l#'::pg.e)"},
 		{"ALTER TYPE pg.e RENAME VALUE 'a' TO 'l#'", "SELECT count('l#'::pg.e)"},
 		{"ALTER TABLE pg.@ ALTER v TYPE bigint USING v + 0"},
 		{"ALTER TABLE pg.@ ALTER k TYPE bigint"},
 		{"ALTER TABLE pg.@ ALTER v SET NOT NULL"},
 		{"ALTER TABLE pg.@ ADD CONSTRAINT positive CHECK (v > 0)"},
+		{"ALTER TABLE pg.@ ADD CONSTRAINT positive CHECK (v + k > k)"},
 		{"ALTER TABLE pg.@ ADD CONSTRAINT link FOREIGN KEY (parent) REFERENCES pg.a"},
 		{"ALTER TABLE pg.@ DROP CONSTRAINT IF EXISTS positive, DROP CONSTRAINT IF EXISTS link"},
 		{"CREATE UNIQUE INDEX IF NOT EXISTS @_u ON pg.@ (u)"},
@@ -300,9 +312,6 @@ func (r *interleaving) checkTransactions() {
 
 func (r *interleaving) checkTable(name string) {
 	catalog := r.machines[0].alive().running().MetadataState().Catalog
-	if catalog.Drafts() != nil {
-		r.t.Fatal("a draft is left")
-	}
 	t, _ := catalog.Table("pg", name)
 	count := "SELECT count(*) FROM pg." + name + " WHERE "
 	values := func(column string) []string {
