@@ -107,6 +107,10 @@ func TestOwnSchemaChangeHidesNoOther(t *testing.T) {
 		name: "own", begin: "INSERT INTO @t VALUES (1, 1)", other: "SELECT 1",
 		end:  "ALTER TABLE @t ADD FOREIGN KEY (v) REFERENCES @t; ALTER TABLE @t ADD UNIQUE (v); ALTER TABLE @t RENAME TO n",
 		want: "ok ok", check: "SELECT count(*) FROM @n => 1",
+	}, ddlRace{
+		name: "child", setUp: "CREATE TABLE @t (k int PRIMARY KEY, v int); " + raceInsert, begin: "DELETE FROM @t WHERE k = 1",
+		other:      "CREATE TABLE @child (k int REFERENCES @t); INSERT INTO @child VALUES (1)",
+		losesLocks: true, want: "40001 ok", check: raceCount + "2",
 	}))
 }
 
@@ -280,4 +284,21 @@ func TestReadsOfADroppedTableAreValidated(t *testing.T) {
 		races[i].setUp = "CREATE TABLE @t (k int PRIMARY KEY, v int); INSERT INTO @t VALUES (1, 0)"
 	}
 	runDDLRaces(t, races)
+}
+
+func TestNodesReserveDifferentNumbers(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play("CREATE SCHEMA pg\nSQL: CREATE SEQUENCE pg.q\nCREATE TABLE pg.t (k int PRIMARY KEY)")
+		outcomes := make(chan string)
+		for machine := range s.machines {
+			c := s.begin(machine, "read committed")
+			defer c.close()
+			go func() {
+				outcomes <- c.outcomeOf("INSERT INTO pg.t SELECT nextval('pg.q') FROM generate_series(1, 40); COMMIT")
+			}()
+		}
+		if got := <-outcomes + " " + <-outcomes + " " + <-outcomes; got != "ok ok ok" {
+			s.t.Errorf("the transactions end with %s", got)
+		}
+	})
 }
