@@ -107,6 +107,10 @@ func TestOwnSchemaChangeHidesNoOther(t *testing.T) {
 		name: "own", begin: "INSERT INTO @t VALUES (1, 1)", other: "SELECT 1",
 		end:  "ALTER TABLE @t ADD FOREIGN KEY (v) REFERENCES @t; ALTER TABLE @t ADD UNIQUE (v); ALTER TABLE @t RENAME TO n",
 		want: "ok ok", check: "SELECT count(*) FROM @n => 1",
+	}, ddlRace{
+		name: "child", setUp: "CREATE TABLE @t (k int PRIMARY KEY, v int); " + raceInsert, begin: "DELETE FROM @t WHERE k = 1",
+		other:      "CREATE TABLE @child (k int REFERENCES @t); INSERT INTO @child VALUES (1)",
+		losesLocks: true, want: "40001 ok", check: raceCount + "2",
 	}))
 }
 
@@ -256,5 +260,45 @@ func TestParentOfALockedTableStaysWritable(t *testing.T) {
 			s.t.Fatal(err)
 		}
 		writer.want("COMMIT", "")
+	})
+}
+
+func TestReadsOfADroppedTableAreValidated(t *testing.T) {
+	const add, sum = "UPDATE @t SET v = v + 1 WHERE k = 1", "SELECT sum(v) FROM @t => "
+	races := []ddlRace{
+		{name: "rebuilt", begin: add, other: add, losesLocks: true, end: raceRetype, want: "40001 ok", check: sum + "1"},
+		{
+			name: "copied", begin: add, other: add, losesLocks: true, end: "CREATE TABLE @n AS SELECT * FROM @t; DROP TABLE @t",
+			want: "40001 ok", check: sum + "1",
+		},
+		{
+			name: "scanned", begin: add, level: settings.Serializable, other: "SELECT * FROM @t; TRUNCATE @t",
+			want: "ok 40001", check: sum + "1",
+		},
+		{
+			name: "unchanged", begin: "SELECT 1", level: settings.Serializable, other: add + "; SELECT * FROM @t; " + raceRetype,
+			want: "ok ok", check: sum + "1",
+		},
+	}
+	for i := range races {
+		races[i].setUp = "CREATE TABLE @t (k int PRIMARY KEY, v int); INSERT INTO @t VALUES (1, 0)"
+	}
+	runDDLRaces(t, races)
+}
+
+func TestNodesReserveDifferentNumbers(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play("CREATE SCHEMA pg\nSQL: CREATE SEQUENCE pg.q\nCREATE TABLE pg.t (k int PRIMARY KEY)")
+		outcomes := make(chan string)
+		for machine := range s.machines {
+			c := s.begin(machine, "read committed")
+			defer c.close()
+			go func() {
+				outcomes <- c.outcomeOf("INSERT INTO pg.t SELECT nextval('pg.q') FROM generate_series(1, 40); COMMIT")
+			}()
+		}
+		if got := <-outcomes + " " + <-outcomes + " " + <-outcomes; got != "ok ok ok" {
+			s.t.Errorf("the transactions end with %s", got)
+		}
 	})
 }
