@@ -231,6 +231,19 @@ func TestHungDiskEndsASchemaChange(t *testing.T) {
 	})
 }
 
+func TestHungDiskRefusesARestoreBeforeItBegins(t *testing.T) {
+	destination := t.TempDir()
+	tell(t, 3, 1<<20, func(s story) {
+		s.mustOperate("backup", destination)
+		s.play("DROP TABLE check.t")
+		s.machines[2].disk.hang()
+		time.Sleep(avoided)
+		if _, err := s.operate("restore", destination, "check.t"); err == nil || !strings.Contains(err.Error(), "10.0.0.3 hangs") {
+			t.Errorf("the restore ends with %v", err)
+		}
+	})
+}
+
 func TestHungDisksOfADatacenterCauseAFailover(t *testing.T) {
 	tellTopology(t, "east east west", 0, "'east': 2, 'west': 1", func(s topologyStory) {
 		for i := 1; i <= 2; i++ {
