@@ -51,7 +51,7 @@ func (d *demo) flipBit(ctx context.Context, n *localcluster.Node) error {
 		d.say("  flipped one bit in %s of node %d, which keeps running", filepath.Base(path), n.Index)
 		for _, f := range found.Damaged {
 			for _, r := range f.Ranges {
-				d.say("  a scrub finds %.3g%% of the tokens of %s unreadable there", 100*r.Share, r.Table)
+				d.say("  a scrub finds a part of %s unreadable there", r.Table)
 			}
 		}
 		return nil
