@@ -245,6 +245,27 @@ func TestACutDoesNotWaitForCompactionsThatFailOnFurtherDamage(t *testing.T) {
 	})
 }
 
+func TestASeekDoesNotClearTheErrorOfADamagedBlock(t *testing.T) {
+	fs := disk.Crashable()
+	check(t, layered(t, fs).Close())
+	e := openTest(t, fs, healing, uncompacted)
+	check(t, disk.FlipBit(fs, largestFile(e), 0.5))
+	apply(t, e, insert(testTable+1, "k", "c", 1, "v"))
+	c := &pebbleCursor{it: must(e.db.NewIter(nil))}
+	c.it.Last()
+	last := slices.Clone(c.key())
+	for more := c.it.First(); more; {
+		more = c.next()
+	}
+	if !c.seekGE(last) {
+		t.Errorf("the row behind the damaged file: %v", c.it.Error())
+	}
+	if err := c.close(); e.asDamage(err) == nil {
+		t.Errorf("the walk ends with %v", err)
+	}
+	check(t, e.Close())
+}
+
 func TestASpanThatIsCutAgainIsNotRegained(t *testing.T) {
 	e := openTest(t, disk.Crashable(), healing)
 	damage := []Damage{{Spans: []Span{wholeTable(testTable)}}}
