@@ -35,6 +35,7 @@ var laterFields = map[string]*Change{
 	"More.Drop":        {Op: AlterTable, More: More{Drop: &Drop{}}},
 	"More.Expiry":      {Op: AlterTable, More: More{Expiry: &Expiry{}}},
 	"More.Log":         {Op: AlterTable, More: More{Log: &LogChange{}}},
+	"More.Recovery":    {Op: AlterKeyspace, More: More{Recovery: &RecoveryChange{}}},
 	"More.SQL":         {Op: CreateTable, More: More{SQL: &SQLChange{}}},
 	"More.Txn":         {Op: AlterTable, More: More{Txn: &TxnChange{}}},
 

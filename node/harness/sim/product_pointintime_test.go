@@ -49,7 +49,7 @@ func (r *productRun) pointInTime(s productStep) stepOutcome {
 	run("verify", "--digest", destination+".json", "--archive", destination, "--temp-dir", r.folder)
 	if migrates {
 		r.ddl(model.Accept, "CREATE TABLE ledger.b (id int PRIMARY KEY, v int)")
-		send("INSERT INTO ledger.b VALUES (1, 2) ON CONFLICT DO NOTHING")
+		send("INSERT INTO ledger.b (id, v) VALUES (1, 2)")
 	}
 	// The cluster's clocks may differ from the test's, so the moment is that of an archive.
 	before := run("backup", "--log-only", "--plain", destination, "ledger")
@@ -59,7 +59,7 @@ func (r *productRun) pointInTime(s productStep) stepOutcome {
 		r.ddl(model.Accept, "TRUNCATE ledger.a")
 	}
 	if migrates {
-		r.ddl(model.Accept, "ALTER TABLE ledger.b ALTER v TYPE text USING 'lost'")
+		r.ddl(model.Accept, chooseSQL+"ALTER TABLE ledger.b ALTER v TYPE text USING 'lost'")
 	}
 	run("backup", "--log-only", "--plain", destination, "ledger")
 	r.ddl(model.Accept, "DROP TABLE ledger.a")
