@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
@@ -62,9 +63,14 @@ func (e *Engine) AwaitLocks(ctx context.Context, s *Session, p *plan.Plan) error
 	if !e.drafts.AnyLocks() {
 		return nil
 	}
-	written, _ := reachOf(p)
+	awaited, _ := reachOf(p)
+	for _, t := range p.Tables {
+		if distributed.Relabeled(e.exec.Cluster().Catalog(), t) { // reading it would fail
+			awaited = append(slices.Clip(awaited), t)
+		}
+	}
 	// The lock in the catalog outlives the other one for a moment, and for longer if its node has failed.
-	return e.drafts.AwaitLocks(ctx, e.In(s.Transaction).draft, written, cmp.Or(lockTimeout(s), draft.LockPatience))
+	return e.drafts.AwaitLocks(ctx, e.In(s.Transaction).draft, awaited, cmp.Or(lockTimeout(s), draft.LockPatience))
 }
 
 // lockCurrentTables locks again if the catalog has changed during the wait, because a name may mean another table by then.

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -299,6 +300,32 @@ func TestNodesReserveDifferentNumbers(t *testing.T) {
 		}
 		if got := <-outcomes + " " + <-outcomes + " " + <-outcomes; got != "ok ok ok" {
 			s.t.Errorf("the transactions end with %s", got)
+		}
+	})
+}
+
+func TestQueriesBesideTheCommitOfARenamedLabel(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`CREATE SCHEMA pg
+			SQL: CREATE TYPE pg.e AS ENUM ('l0')
+			SQL: CREATE TABLE pg.t (k int PRIMARY KEY, v pg.e)
+			SQL: INSERT INTO pg.t VALUES (1, 'l0')`)
+		for i := range 12 {
+			text := "SELECT count(*) FROM pg.t WHERE v = ANY (enum_range(v))" + []string{"", " AND k = 1"}[i%2]
+			renamer, outcome := s.begin(0, "read committed"), make(chan string, 1)
+			renamer.want(fmt.Sprintf("ALTER TYPE pg.e RENAME VALUE 'l%d' TO 'l%d'", i, i+1), "")
+			go func() { outcome <- renamer.outcomeOf("COMMIT") }()
+			for len(outcome) == 0 {
+				reader := s.begin(i%3, "read committed")
+				if got, err := reader.run(text); got != "1" && sqlstate.Of(err) != "40001" {
+					s.t.Errorf("%s gives %s, %v", text, got, err)
+				}
+				reader.close()
+				time.Sleep(100 * time.Microsecond)
+			}
+			if renamer.close(); <-outcome != "ok" {
+				s.t.Fatal("the label was not renamed")
+			}
 		}
 	})
 }

@@ -188,7 +188,10 @@ func (q *query) readWhole(ctx context.Context, pinned bool) error {
 	q.terms.Snapshot = &snapshotTerms{taken.Snapshot, q.whole.snapshot.Fallback}
 	// The transaction decides about a table that is newer than its snapshot.
 	q.private = q.private || slices.ContainsFunc(tables, func(t *schema.Table) bool { return !taken.Covers(t) })
-	return nil
+	if err = q.checkLabels(); err != nil {
+		q.releaseSnapshot()
+	}
+	return err
 }
 
 // isBehind reports whether reads at a level go to a datacenter that has not caught up after a failover.
@@ -248,6 +251,9 @@ func (q *query) pinNextToo() {
 func (q *query) confirmReads(ctx context.Context) {
 	if q.whole != nil {
 		eval.Check(q.whole.confirm(ctx))
+	}
+	if q.whole != nil && q.whole.snapshot == nil {
+		eval.Check(q.checkLabels())
 	}
 }
 
