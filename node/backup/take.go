@@ -305,7 +305,7 @@ func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 		m.addPart(&s, nil)
 	}
 	if len(m.Tables) == 0 {
-		return errors.New("there is no table to back up")
+		return errors.New("there is no table to back up: create one, and run the backup again")
 	}
 	return nil
 }
