@@ -67,7 +67,7 @@ func (e *Engine) AwaitLocks(ctx context.Context, s *Session, p *plan.Plan) error
 	}
 	awaited, _ := reachOf(p)
 	for _, t := range p.Tables {
-		if distributed.Relabeled(e.exec.Cluster().Catalog(), t) { // reading it would fail
+		if distributed.Rewritten(e.exec.Cluster().Catalog(), t) { // reading it would fail
 			awaited = append(slices.Clip(awaited), t)
 		}
 	}

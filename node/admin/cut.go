@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -29,7 +28,9 @@ const cutPatience = 5 * time.Minute
 // cut is one that this node coordinates.
 type cut struct {
 	tables  []*schema.Table
-	resume  chan struct{} // closed to end it
+	scope   cutScope
+	catalog *schema.Catalog // from before the pins
+	resume  chan struct{}   // closed to end it
 	resumed sync.Once
 	ended   chan struct{}
 	cancel  context.CancelFunc // releases the pins
@@ -57,13 +58,16 @@ func (a *API) cutSnapshot(r *http.Request) (api.Cut, error) {
 }
 
 func (a *API) beginCut(ctx context.Context, name string, names []string) (api.Cut, error) {
-	tables, _ := a.Cluster.Catalog().Public().TablesNamed(names) // taking the snapshots reports a wrong name
-	tables = slices.DeleteFunc(tables, func(t *schema.Table) bool { return !coordinator.CanSnapshot(t) })
+	catalog := a.awaitMigrations(ctx, names)
+	tables := tablesToCut(catalog, names)
 	if len(tables) == 0 || a.Log.State().Version < rpc.VerbSnapshot.Since() {
 		return api.Cut{}, nil
 	}
 	life, cancel := context.WithTimeout(a.Jobs.Context(), cutPatience)
-	c := &cut{tables: tables, resume: make(chan struct{}), ended: make(chan struct{}), cancel: cancel}
+	c := &cut{
+		tables: tables, scope: scopeOf(catalog, names), catalog: catalog,
+		resume: make(chan struct{}), ended: make(chan struct{}), cancel: cancel,
+	}
 	if _, exists := a.cuts.LoadOrStore(name, c); exists {
 		cancel()
 		return api.Cut{}, wire.Errorf(wire.CodeInvalid, "the cut of snapshot %.130q has begun already", name)
@@ -127,6 +131,7 @@ func (a *API) endCut(ctx context.Context, name string) (api.Cut, error) {
 		return api.Cut{}, fmt.Errorf("cut transactions: %w", c.err)
 	}
 	answer := api.Cut{Begun: true, Node: a.Self.String(), Number: strconv.FormatUint(c.taken.ID.Number, 10)}
+	answer.Migrated = c.scope.migrated(c.catalog, a.Cluster.Catalog())
 	for _, id := range c.taken.Nodes {
 		answer.Nodes = append(answer.Nodes, id.String())
 	}

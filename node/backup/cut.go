@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"os"
@@ -23,6 +24,8 @@ import (
 
 var errUncut = errors.New("transactions could not be cut, because too few nodes took part, or a table was altered or " +
 	"written by a large transaction meanwhile")
+
+var errMigrated = fmt.Errorf("a migration is running: %w", errUncut)
 
 func (t *taking) cutStep(ctx context.Context, host string, query url.Values) (cut api.Cut, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -82,6 +85,9 @@ func (t *taking) endCut(ctx context.Context, begun *api.Cut, hosts []string, sna
 		if t.uncut[snapshots[i].HostID] = !added[i].Begun; added[i].Begun {
 			complete[snapshots[i].HostID], snapshots[i].Files = true, added[i].Files
 		}
+	}
+	if cut.Migrated {
+		return errMigrated
 	}
 	return checkCut(begun.Epochs, complete, snapshots)
 }

@@ -9,7 +9,9 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
@@ -41,6 +43,9 @@ func (t *taking) run(ctx context.Context) (m *manifest, err error) {
 			continue
 		}
 		if given != "" || !passing {
+			break
+		}
+		if errors.Is(err, errMigrated) && clock.Sleep(ctx, time.Second<<(2*i)) != nil { // migrations come in runs
 			break
 		}
 	}

@@ -97,6 +97,8 @@ type Cut struct {
 	Number string            `json:"number,omitempty"`
 	Nodes  []string          `json:"nodes,omitempty" doc:"after step=end: the host IDs of the nodes that have taken part"`
 	Files  []snapshot.File   `json:"files,omitempty" doc:"after step=add: all files of the snapshot"`
+
+	Migrated bool `json:"migrated,omitempty" doc:"after step=end: a schema change has committed meanwhile, or is committing"`
 }
 
 // Jobs lists the background jobs of one node.

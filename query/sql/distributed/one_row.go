@@ -49,7 +49,7 @@ func (r *Runner) readRow(ctx context.Context, p *plan.Plan, params *exec.Params)
 	if now, ok := r.exec.Catalog().TableByStorage(one.Scan.Table.Storage); !ok || now != one.Scan.Table && !now.ReadsLike(one.Scan.Table) {
 		return nil, nil
 	}
-	if Relabeled(r.exec.Cluster().Catalog(), one.Scan.Table) {
+	if Rewritten(r.exec.Cluster().Catalog(), one.Scan.Table) {
 		return nil, nil
 	}
 	return &exec.Result{Rows: res.Rows, RowCount: res.RowCount, Warnings: warnings}, nil

@@ -188,7 +188,7 @@ func (q *query) readWhole(ctx context.Context, pinned bool) error {
 	q.terms.Snapshot = &snapshotTerms{taken.Snapshot, q.whole.snapshot.Fallback}
 	// The transaction decides about a table that is newer than its snapshot.
 	q.private = q.private || slices.ContainsFunc(tables, func(t *schema.Table) bool { return !taken.Covers(t) })
-	if err = q.checkLabels(); err != nil {
+	if err = q.checkRewritten(); err != nil {
 		q.releaseSnapshot()
 	}
 	return err
@@ -253,7 +253,7 @@ func (q *query) confirmReads(ctx context.Context) {
 		eval.Check(q.whole.confirm(ctx))
 	}
 	if q.whole != nil && q.whole.snapshot == nil {
-		eval.Check(q.checkLabels())
+		eval.Check(q.checkRewritten())
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -201,9 +202,12 @@ func decide(ctx context.Context, x *exec.Executor, outcome *schema.Table, commit
 	return res.Rows[len(res.Rows)-1] == 1, nil // the last column is committed
 }
 
+var rowsCommitted = fault.New("draft/rows-committed")
+
 // CommitPrepared applies the changes of a prepared draft whose rows are committed. It returns a warning for the client,
 // or "". Errors are *wire.Error.
 func (d *Draft) CommitPrepared(ctx context.Context) (warning string, err error) {
+	_ = rowsCommitted.Hit() // a test can only delay the commit
 	_, warning, err = d.keeper.cluster.ChangeSchema(context.WithoutCancel(ctx), d.step(schema.CommitDraft, d.id, ""))
 	if err != nil {
 		return "", unknownOutcome(err, "The transaction has committed, and its schema changes take effect once the metadata voters answer")
