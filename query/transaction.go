@@ -214,7 +214,11 @@ func (e *Engine) commit(ctx context.Context, t *Transaction, level consistency.L
 	if t.draft == nil {
 		return "", e.base.commitRows(ctx, t, level)
 	}
-	return e.In(t).commitDraft(ctx, t, level)
+	catalog := t.draft.Catalog()
+	if warning, err = e.In(t).commitDraft(ctx, t, level); err != nil {
+		return warning, err
+	}
+	return strings.TrimSpace(warning + " " + e.In(t).exec.CommitRewinds(ctx, catalog)), nil
 }
 
 func (e *Engine) commitRows(ctx context.Context, t *Transaction, level consistency.Level) error {

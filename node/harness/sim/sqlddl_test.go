@@ -172,6 +172,42 @@ func TestSchemaChangesPlanUnderTheirLocks(t *testing.T) {
 	})
 }
 
+func TestSequenceGoesBackOnlyAtCommit(t *testing.T) {
+	const (
+		insert   = "INSERT INTO @t (v) VALUES (0)"
+		fill     = " PRIMARY KEY, v int); " + insert + ", (0), (0)"
+		serial   = "CREATE TABLE @t (k serial" + fill
+		identity = "CREATE TABLE @t (k int GENERATED ALWAYS AS IDENTITY" + fill
+		named    = "CREATE SEQUENCE @t_k_seq; CREATE TABLE @t (k int DEFAULT nextval('@t_k_seq')" + fill
+		restart  = "ALTER SEQUENCE @t_k_seq RESTART"
+		refill   = "DELETE FROM @t; " + restart + "; " + insert
+		computed = "INSERT INTO @t VALUES (nextval('@t_k_seq' || ''))"
+		sum      = "SELECT sum(k) FROM @t => "
+		fail     = "SELECT 1/0"
+	)
+	races := []ddlRace{
+		{name: "serial", setUp: serial, begin: restart, other: insert},
+		{name: "lost", setUp: serial, begin: restart, other: insert, losesLocks: true},
+		{name: "identity", setUp: identity, begin: "ALTER TABLE @t ALTER k RESTART", other: insert, losesLocks: true},
+		{name: "computed", setUp: named, begin: restart, other: computed},
+		{name: "reversed", setUp: named, begin: "ALTER SEQUENCE @t_k_seq INCREMENT -1 MAXVALUE 9", other: computed},
+	}
+	for i := range races {
+		races[i].end, races[i].want, races[i].check = fail, "22012 ok", raceCount+"4"
+	}
+	runDDLRaces(t, append(races, []ddlRace{
+		{name: "commits", setUp: serial, begin: refill, other: insert, want: "ok ok", check: sum + "3"},
+		{name: "named", setUp: named, begin: refill, other: insert, want: "ok ok", check: sum + "3"},
+		{name: "passes", setUp: serial, begin: refill + ", (0), (0), (0), (0)", other: "SELECT 1", want: "ok ok", check: sum + "15"},
+		{name: "kept", setUp: serial, begin: restart + " 2; TRUNCATE @t", other: insert, want: "ok ok", check: sum + "2"},
+		{name: "anew", setUp: serial, begin: restart + " 2; TRUNCATE @t RESTART IDENTITY", other: insert, want: "ok ok", check: sum + "1"},
+		{
+			name: "setval", setUp: serial, begin: raceRetype, other: "SELECT setval('@t_k_seq' || '', 9000)",
+			want: "ok 40001", check: insert,
+		},
+	}...))
+}
+
 func TestStatementsLockWhatTheyUse(t *testing.T) {
 	const (
 		serial     = "CREATE TABLE @t (k serial PRIMARY KEY, v int); CREATE TABLE @drawn (n bigint PRIMARY KEY)"

@@ -11,6 +11,7 @@ import (
 
 // Draft is the schema changes of a SQL transaction, which others see only after its COMMIT.
 type Draft interface {
+	Rewinds() *Rewinds
 	// Catalog is the newest schema with the transaction's changes.
 	Catalog() *schema.Catalog
 	// ChangeSchema is like Cluster.ChangeSchema.
@@ -25,6 +26,7 @@ func (x *Executor) Drafting(d Draft) *Executor {
 	other := x.With(x.cluster, x.Guardrails())
 	other.draft, other.rooms, other.now = d, x.rooms, x.now
 	other.passwords, other.readCDC = x.passwords, x.readCDC
+	other.sources.Next = other.NextValue
 	return other
 }
 

@@ -130,11 +130,26 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 		}
 	}
 	if c != nil && s.isMoving(t, c) { // after the reservation, which the other session may have missed
-		return 0, wire.Errorf(wire.CodeOverloaded, "cannot get the next number of column %s, because another transaction is "+
-			"changing table %s: run the statement again", c.Name, t.Name).WithState("40001")
+		return 0, errMoving("get", t, c)
 	}
 	b.next += b.step
 	return b.next - b.step, nil
+}
+
+func errMoving(verb string, t *schema.Table, c *schema.Column) error {
+	return wire.Errorf(wire.CodeOverloaded, "cannot %s the next number of column %s, because another transaction is "+
+		"changing table %s: run the statement again", verb, c.Name, t.Name).WithState("40001")
+}
+
+// take returns up to count numbers of a sequence that goes on with next.
+func take(numbers *schema.Sequence, next, count int64) (first, end int64, err error) {
+	if first = next; numbers.Left(first) == 0 && numbers.Cycle {
+		first = numbers.First()
+	}
+	if end = first + int64(min(uint64(count), numbers.Left(first)))*numbers.Increment; end == first {
+		return 0, 0, wire.Errorf(wire.CodeInvalid, "the sequence has reached its limit").WithState("2200H")
+	}
+	return first, end, nil
 }
 
 // CopyPrefix begins the name of the copy that is to replace a table.
@@ -188,13 +203,8 @@ func (s *sequences) refill(b *block, t *schema.Table, c *schema.Column) error {
 		} else if first, err = s.start(ctx, t, c); err != nil {
 			return 0, err
 		}
-		if numbers.Left(first) == 0 && numbers.Cycle {
-			first = numbers.First()
-		}
-		if end = first + int64(min(uint64(b.size), numbers.Left(first)))*numbers.Increment; end == first {
-			return 0, wire.Errorf(wire.CodeInvalid, "the sequence has reached its limit").WithState("2200H")
-		}
-		return end, nil
+		first, end, err = take(numbers, first, b.size)
+		return end, err
 	})
 	if err == nil {
 		b.next, b.end, b.step, b.reserved, b.source, b.table = first, end, numbers.Increment, time.Now(), home.Epoch, s.x.current(t).ID

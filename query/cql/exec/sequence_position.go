@@ -17,7 +17,15 @@ import (
 // This file reads and moves the positions of sequences. A rollback does not move them back.
 
 // NextValue takes the next number of a sequence.
-func (x *Executor) NextValue(t *schema.Table, c *schema.Column) (int64, error) {
+func (x *Executor) NextValue(t *schema.Table, c *schema.Column) (n int64, err error) {
+	if x.ifRewound(t, c, func(r *rewind) {
+		var end int64
+		if n, end, err = take(numbersOf(t, c), r.next, 1); err == nil {
+			err = x.moveRewound(context.Background(), t, c, r, end)
+		}
+	}) {
+		return n, err
+	}
 	return x.sequences.next(t, c)
 }
 
@@ -35,10 +43,11 @@ func (x *Executor) SequencePosition(ctx context.Context, t *schema.Table, c *sch
 	}
 	b := s.blockOf(sequenceID{t.Storage, columnKey(c)})
 	b.turn <- struct{}{}
-	defer func() { <-b.turn }()
 	if r.next != nil && s.holds(b, t, c) && b.end == next { // no other node has reserved higher numbers
 		next = b.next
 	}
+	<-b.turn
+	x.ifRewound(t, c, func(r *rewind) { next = r.next })
 	numbers := numbersOf(t, c)
 	if last = next - numbers.Increment; next == numbers.Start || last < numbers.Min || last > numbers.Max {
 		return next, false, err
@@ -56,15 +65,30 @@ func (x *Executor) SetSequence(ctx context.Context, t *schema.Table, c *schema.C
 	if called && numbers.Left(n) > 0 {
 		n += numbers.Increment
 	}
+	var err error
+	if x.ifRewound(t, c, func(r *rewind) { err = x.moveRewound(ctx, t, c, r, n) }) {
+		return err
+	}
+	if c == nil || !x.sequences.isMoving(t, c) {
+		err = x.sequences.set(ctx, t, c, n)
+		if c == nil || !x.sequences.isMoving(t, c) { // otherwise the other session may have missed the write
+			return err
+		}
+	}
+	return errMoving("set", t, c)
+}
+
+// set has all nodes go on with a number.
+func (s *sequences) set(ctx context.Context, t *schema.Table, c *schema.Column, n int64) error {
 	begun := false
-	home, err := x.sequences.swap(ctx, t, c, func(next *int64) (int64, error) {
+	home, err := s.swap(ctx, t, c, func(next *int64) (int64, error) {
 		begun = next != nil
 		return n, nil
 	})
 	if err != nil || !begun {
 		return err
 	}
-	return x.sequences.revoke(ctx, home)
+	return s.revoke(ctx, home)
 }
 
 // revoke has all nodes give up their blocks of the sequences in a table. They do when it gets a new epoch, which only a
@@ -121,6 +145,7 @@ func (x *Executor) RaiseSequence(ctx context.Context, t *schema.Table, c *schema
 // adopts the position of a staged row.
 func (x *Executor) KeepSequences(ctx context.Context, t *schema.Table) error {
 	for _, c := range t.Columns {
+		x.ifRewound(t, c, func(r *rewind) { r.storage = 0 })
 		home := x.sequences.homeOf(t, c)
 		for done := home == nil || !isSequence(c); !done; {
 			r, err := x.sequences.read(ctx, home, t, c)
@@ -150,6 +175,7 @@ func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error 
 		if !isSequence(c) {
 			continue
 		}
+		x.ifRewound(t, c, func(r *rewind) { r.storage = t.Storage })
 		restart := build.Update(sequencesTable, sequenceRow, "restart_after")
 		restart.IfExists = true
 		if _, err := x.sequences.run(ctx, t.Keyspace, restart, storageValue(committed), t.ID[:], []byte(columnKey(c))); err != nil {
@@ -178,7 +204,7 @@ func checkSequenceOption(catalog *schema.Catalog, ch *schema.Change) error {
 func (x *Executor) AdvanceSequences(ctx context.Context, t *schema.Table) error {
 	homes := map[[16]byte]*schema.Table{}
 	for _, c := range t.Columns {
-		home, err := x.sequences.advance(ctx, t, c, x.Catalog())
+		home, err := x.advance(ctx, t, c)
 		if err != nil {
 			return err
 		}
@@ -209,7 +235,8 @@ func (r *request) advanceSequences(c *plan.Change) (*Result, error) {
 
 // advance raises a column's ascending sequence above its largest value. It returns the table with the sequence's row, or nil
 // if no node can have a block of it.
-func (s *sequences) advance(ctx context.Context, t *schema.Table, c *schema.Column, catalog *schema.Catalog) (*schema.Table, error) {
+func (x *Executor) advance(ctx context.Context, t *schema.Table, c *schema.Column) (*schema.Table, error) {
+	s, catalog := x.sequences, x.Catalog()
 	of, column := t, c
 	if named, ok := catalog.Table(plan.NamedSequenceOf(t, c)); ok && named.IsSequence() && named.Sequence().Increment > 0 {
 		of, column = named, nil
@@ -219,6 +246,10 @@ func (s *sequences) advance(ctx context.Context, t *schema.Table, c *schema.Colu
 		return nil, err
 	}
 	first, err := s.above(ctx, t, c, numbersOf(of, column).Start)
+	if err != nil {
+		return nil, err
+	}
+	x.ifRewound(of, column, func(r *rewind) { err = x.moveRewound(ctx, of, column, r, max(r.next, first)) })
 	if err != nil {
 		return nil, err
 	}

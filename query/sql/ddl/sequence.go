@@ -124,17 +124,20 @@ func (s *script) alterSequence(t *schema.Table, c *schema.Column, a *syntax.Acti
 		return err
 	}
 	if now := s.current(t); o.Restart {
-		s.addMove(t, nil, *cmp.Or(o.RestartAt, &now.Sequence().Start), false)
+		s.addMove(t, nil, *cmp.Or(o.RestartAt, &now.Sequence().Start), false, true)
 	} else if called && o.Increment != nil || !called && o.Start != nil {
-		s.addMove(t, nil, last, called)
+		s.addMove(t, nil, last, called, now.Sequence().Increment > 0 != (t.Sequence().Increment > 0))
 	}
 	return nil
 }
 
 // addMove adds the step that sets the position of a sequence, which t has as it was before the statement. A rollback puts it
-// back, unless it has come further since.
-func (s *script) addMove(t *schema.Table, c *schema.Column, to int64, called bool) {
+// back, unless it has come further since. If it may rewind, other sessions see that only after COMMIT.
+func (s *script) addMove(t *schema.Table, c *schema.Column, to int64, called, rewinds bool) {
 	x, now := s.engine.Sequences(), s.current(t)
+	if c != nil && s.engine.Draft() != nil {
+		s.locks.Renumbered = append(s.locks.Renumbered, t)
+	}
 	s.addWork(func() error {
 		was, begun, err := x.SequencePosition(s.ctx, t, c)
 		if err != nil {
@@ -143,11 +146,17 @@ func (s *script) addMove(t *schema.Table, c *schema.Column, to int64, called boo
 		s.engine.OnRollback(func() {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), undoTimeout)
 			defer cancel()
-			ascends := c != nil || t.Sequence().Increment > 0
-			if is, _, err := x.SequencePosition(ctx, t, c); err == nil && (is == was || is < was == ascends) {
+			is, used, err := x.SequencePosition(ctx, t, c)
+			if err == nil && (exec.IsBehind(t, c, is, was) || is == was && begun && !used) {
 				_ = x.SetSequence(ctx, t, c, was, begun) // a rollback cannot fail, and the manual says so
 			}
 		})
+		if rewinds {
+			undo, err := x.Rewind(s.ctx, now, c)
+			if s.engine.OnRollback(undo); err != nil {
+				return err
+			}
+		}
 		return x.SetSequence(s.ctx, now, c, to, called)
 	})
 }
@@ -181,7 +190,7 @@ func (s *script) alterIdentity(t *schema.Table, c *schema.Column, a *syntax.Acti
 		err = cmp.Or(s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})), s.keepsNames(before))
 	}
 	if o.Restart {
-		s.addMove(t, c, *cmp.Or(o.RestartAt, &q.Start), false)
+		s.addMove(t, c, *cmp.Or(o.RestartAt, &q.Start), false, true)
 	}
 	return err
 }

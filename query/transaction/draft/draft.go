@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -39,6 +40,7 @@ type Draft struct {
 	savepoints map[int64]pending
 	unclaimed  row.StorageID // see LacksClaims
 	fenced     map[row.StorageID]bool
+	rewinds    exec.Rewinds
 
 	layerKeyspaces map[string]string // by the stored keyspace that each is replicated like
 	layers         []schema.Layer    // see CommitLayers
@@ -112,7 +114,10 @@ func (d *Draft) Check() error {
 }
 
 // Empty reports whether the draft has nothing to commit or to undo.
-func (d *Draft) Empty() bool { return !d.begun && !d.Pending() }
+func (d *Draft) Empty() bool { return !d.begun && !d.Pending() && d.rewinds.Empty() }
+
+// Rewinds implements exec.Draft.
+func (d *Draft) Rewinds() *exec.Rewinds { return &d.rewinds }
 
 // Pending reports whether changes wait for COMMIT.
 func (d *Draft) Pending() bool { return len(d.pending.first)+len(d.pending.then) > 0 }
