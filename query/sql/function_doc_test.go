@@ -10,7 +10,7 @@ import (
 )
 
 func TestEveryFunctionIsDocumented(t *testing.T) {
-	known := append(functionNames(), "unnest", "generate_series", "nextval", "currval", "setval")
+	known := append(functionNames(), "unnest", "generate_series", "nextval", "currval", "setval", "lastval")
 	documented := []string{"like", "ilike"} // operators
 	for _, topic := range FunctionDocs() {
 		for _, f := range topic.Functions {
