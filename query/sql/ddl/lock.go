@@ -37,12 +37,19 @@ func (s *script) addLocks(ch *schema.Change, after *schema.Catalog) {
 		}
 		return
 	}
-	known := objectsOf(was) // whoever changes one of these finds the table, and locks it
-	for _, o := range objectsOf(now) {
-		if slices.Contains(known, o) {
+	known, uses := objectsOf(was), objectsOf(now)
+	added := map[plan.Object]int{} // how many more columns have each object
+	for _, o := range known {
+		added[o]--
+	}
+	for _, o := range uses {
+		if added[o]++; added[o] != 1 {
 			continue
 		}
-		if known, l.Used = append(known, o), append(l.Used, o); o.IsType {
+		if !slices.Contains(known, o) { // otherwise whoever changes it finds the table, and locks that
+			l.Used = append(l.Used, o)
+		}
+		if o.IsType {
 			s.expectEnum(o.Keyspace, o.Name, ch)
 		}
 	}

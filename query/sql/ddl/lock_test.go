@@ -127,8 +127,9 @@ func TestScriptIsBuiltUnderItsLocks(t *testing.T) {
 }
 
 func TestCommitNoticesALostEnumLock(t *testing.T) {
-	for _, text := range []string{"ALTER TABLE t ADD c e", "ALTER TYPE e ADD VALUE 'c'"} {
+	for _, text := range []string{"ALTER TABLE t ADD c e", "ALTER TABLE has_one ADD second e", "ALTER TYPE e ADD VALUE 'c'"} {
 		e := newEngine(t)
+		e.must("CREATE TABLE has_one (k int PRIMARY KEY, c e)")
 		planned, overtaken := e.schema.Catalog, e.after("ALTER TYPE e ADD VALUE 'b'")
 		if e.must(text); e.expected == nil {
 			t.Fatalf("%s expects nothing", text)
