@@ -258,7 +258,7 @@ func (e *Engine) bufferOf(t *Transaction) *transaction.Buffer {
 }
 
 func (e *Engine) view(ctx context.Context, t *Transaction, st transaction.Statement) (exec.Buffered, error) {
-	v, err := e.bufferOf(t).View(ctx, st)
+	v, err := e.bufferOf(t).Overlay(ctx, st)
 	if err == nil {
 		err = v.ObserveChildren(ctx)
 	}
@@ -473,7 +473,7 @@ func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Par
 	p.Buffer = view
 	res, err := e.runBody(ctx, &s.session, s.plan, p)
 	for range maxRestarts {
-		if !transaction.IsConflict(err) || !view.(*transaction.View).MissedMovedRow() {
+		if !transaction.IsConflict(err) || !view.(*transaction.Overlay).MissedMovedRow() {
 			break
 		}
 		if view, err = e.view(ctx, t, s.about); err != nil {
@@ -483,7 +483,7 @@ func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Par
 		res, err = e.runBody(ctx, &s.session, s.plan, p)
 	}
 	if t.role = s.session.Identity; err == nil && s.about.Linked {
-		if err = view.(*transaction.View).Settle(ctx, e.exec, settling(t, p.Level)); err != nil {
+		if err = view.(*transaction.Overlay).Settle(ctx, e.exec, settling(t, p.Level)); err != nil {
 			e.Abandon(res.PageState)
 		}
 	}
@@ -493,7 +493,7 @@ func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Par
 	if err != nil {
 		return nil, err
 	}
-	view.(*transaction.View).UnlockSkipped()
+	view.(*transaction.Overlay).UnlockSkipped()
 	if s.about.Block && !outgrown && t.buffer.Outgrown() {
 		res.Warnings = append(res.Warnings, "the transaction has outgrown its limits, so its rows were written at once to "+
 			"the tables that it has created: ROLLBACK does not remove them")

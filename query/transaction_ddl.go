@@ -439,7 +439,7 @@ func (e *Engine) commitDraft(ctx context.Context, t *Transaction, level consiste
 		return "", err
 	}
 	err = e.persist(ctx, t, func() error {
-		v, err := t.buffer.View(ctx, transaction.Statement{Writes: []*schema.Table{outcome}, Level: consistency.Quorum, Block: true})
+		v, err := t.buffer.Overlay(ctx, transaction.Statement{Writes: []*schema.Table{outcome}, Level: consistency.Quorum, Block: true})
 		if err == nil {
 			err = t.draft.WriteOutcome(ctx, outcome, v)
 		}

@@ -1,6 +1,6 @@
 // Package transaction keeps the state of a SQL transaction between its statements: the writes that wait for COMMIT,
 // digests of what was read, and its snapshot.
-// Statements run on a View, which looks like the cluster with the transaction's writes applied. DESIGN.md has the rules.
+// Statements run on an Overlay, which looks like the cluster with the transaction's writes applied. DESIGN.md has the rules.
 //
 // It may import query/transaction/draft, query/cql, query/wire, query/postgres/sqlstate and lower layers. Start reading at Buffer, then
 // view.go, write.go and commit.go.
@@ -50,7 +50,7 @@ const (
 // entryBytes is the memory of a partition, row or read beside its keys and values.
 const entryBytes = 256
 
-// Buffer is one transaction. Its views are safe for concurrent use. Its own methods belong to the connection, which
+// Buffer is one transaction. Its overlays are safe for concurrent use. Its own methods belong to the connection, which
 // calls them while no statement of the transaction writes.
 //
 // Invariants:

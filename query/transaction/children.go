@@ -38,7 +38,7 @@ type families struct {
 }
 
 // watchChildren records the families of a page of locked rows. With a snapshot, any newer child is a conflict anyway.
-func (v *View) watchChildren(t *schema.Table, page []byte) error {
+func (v *Overlay) watchChildren(t *schema.Table, page []byte) error {
 	b := v.b
 	if v.s.Repeatable || b.isPrivate(t) {
 		return nil
@@ -86,7 +86,7 @@ func (b *Buffer) hasLockedParents(child *schema.Table) bool {
 
 // ObserveChildren begins a statement that may be the first to look for the children of locked rows. It reads their
 // entries at SERIAL, which ends the commits in flight. So the statement sees each child that is no conflict later.
-func (v *View) ObserveChildren(ctx context.Context) error {
+func (v *Overlay) ObserveChildren(ctx context.Context) error {
 	b := v.b
 	for _, t := range v.s.Reads {
 		b.mu.Lock()
@@ -105,7 +105,7 @@ func (v *View) ObserveChildren(ctx context.Context) error {
 	return nil
 }
 
-func (v *View) observe(ctx context.Context, f *family) error {
+func (v *Overlay) observe(ctx context.Context, f *family) error {
 	t, exists := v.Catalog().TableByStorage(f.references)
 	if !exists {
 		return nil

@@ -224,7 +224,7 @@ func (b *Buffer) Written(matches func(*schema.Table) bool) *schema.Table {
 
 // Spill writes the buffered rows of a transaction block at once, if all are in tables that it has created or truncated.
 func (b *Buffer) Spill(ctx context.Context, level consistency.Level) (spilled bool, err error) {
-	v, err := b.View(ctx, Statement{Level: level, Block: true})
+	v, err := b.Overlay(ctx, Statement{Level: level, Block: true})
 	if err != nil || !v.maySpill() {
 		return false, err
 	}

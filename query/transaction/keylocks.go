@@ -17,14 +17,14 @@ import (
 
 // parentLock is a lock that waits for the check of a deferred foreign key.
 type parentLock struct {
-	view    *View
+	overlay *Overlay
 	link    *schema.Link
 	request locks.Request
 	number  int64 // of the next write
 }
 
 // LockParents implements exec.Buffered.
-func (v *View) LockParents(l *schema.Link, rows []exec.RowKey) error {
+func (v *Overlay) LockParents(l *schema.Link, rows []exec.RowKey) error {
 	// FOR UPDATE in another datacenter must not miss a child that a deletion of the parent would change.
 	r := locks.Request{Locks: locksOf(l.Parent, rows), Mode: locks.Reference, Everywhere: l.OnDelete >= schema.Cascade}
 	b := v.b
@@ -46,7 +46,7 @@ func (b *Buffer) lockDeferred(ctx context.Context, all bool) error {
 		if !all && b.isDeferred(p.link) {
 			continue
 		}
-		if _, err := p.view.acquire(ctx, p.link.Parent, p.request); err != nil {
+		if _, err := p.overlay.acquire(ctx, p.link.Parent, p.request); err != nil {
 			return err
 		}
 	}
@@ -54,12 +54,12 @@ func (b *Buffer) lockDeferred(ctx context.Context, all bool) error {
 }
 
 // LockKeys implements exec.Buffered.
-func (v *View) LockKeys(t *schema.Table, rows []exec.RowKey) error {
+func (v *Overlay) LockKeys(t *schema.Table, rows []exec.RowKey) error {
 	return v.lockInDecision(t, locks.Request{Locks: locksOf(t, rows), Mode: locks.KeyChange})
 }
 
 // lockInDecision locks rows while a write is being decided.
-func (v *View) lockInDecision(t *schema.Table, r locks.Request) error {
+func (v *Overlay) lockInDecision(t *schema.Table, r locks.Request) error {
 	lock := func(policy locks.Policy) error {
 		r.Policy = policy
 		_, err := v.acquire(v.waits, t, r)
@@ -80,7 +80,7 @@ func lockInRound(lock func(locks.Policy) error) error {
 }
 
 // readKeyShared reads a row under FOR KEY SHARE. Its keys must stay as they are until COMMIT.
-func (v *View) readKeyShared(ctx context.Context, r *coordinator.ReadRequest, at *coordinator.SnapshotRead) ([]byte, error) {
+func (v *Overlay) readKeyShared(ctx context.Context, r *coordinator.ReadRequest, at *coordinator.SnapshotRead) ([]byte, error) {
 	b, t := v.b, r.Table
 	page, err := b.fetch(ctx, r)
 	if err != nil {

@@ -84,7 +84,7 @@ func (b *Buffer) hasLayers(t *schema.Table) bool {
 }
 
 // mayGrow reports whether the transaction can become large.
-func (v *View) mayGrow() bool {
+func (v *Overlay) mayGrow() bool {
 	return v.b.upgraded && v.b.Draft != nil && len(v.s.Writes) > 0 && v.s.Writes[0].Transactional() && !v.Direct()
 }
 
@@ -112,7 +112,7 @@ func (b *Buffer) isFull() bool {
 }
 
 // grow makes the transaction large unless it is, locks the statement's tables, and empties a full buffer.
-func (v *View) grow(ctx context.Context) error {
+func (v *Overlay) grow(ctx context.Context) error {
 	b := v.b
 	b.gate.Lock()
 	defer b.gate.Unlock()
@@ -138,7 +138,7 @@ func (v *View) grow(ctx context.Context) error {
 
 // lockTables waits for the other writers of some tables, and keeps out further ones. It then validates the transaction's
 // reads of them for the last time.
-func (v *View) lockTables(tables []*schema.Table) error {
+func (v *Overlay) lockTables(tables []*schema.Table) error {
 	b, d := v.b, v.b.Draft()
 	slices.SortFunc(tables, func(a, b *schema.Table) int { return cmp.Compare(a.Storage, b.Storage) })
 	for _, t := range tables {
@@ -357,7 +357,7 @@ func (b *Buffer) layersFor(spec *storage.ReadSpec, number int64) (list []*layer,
 }
 
 // withLayers lays the layers up to a number over a page.
-func (v *View) withLayers(ctx context.Context, r *coordinator.ReadRequest, page []byte, number int64) ([]byte, error) {
+func (v *Overlay) withLayers(ctx context.Context, r *coordinator.ReadRequest, page []byte, number int64) ([]byte, error) {
 	layers, err := v.b.layersFor(&r.Spec, number)
 	for i := 0; i < len(layers) && err == nil; i++ {
 		read := &coordinator.ReadRequest{Level: consistency.Quorum, Table: layers[i].Table, Spec: r.Spec}

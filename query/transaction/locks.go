@@ -56,13 +56,13 @@ func LockError(err error, what string) error {
 }
 
 // locksEverywhere reports whether the statement waits for sessions of other datacenters too. That costs a trip there.
-func (v *View) locksEverywhere(t *schema.Table) bool {
+func (v *Overlay) locksEverywhere(t *schema.Table) bool {
 	b := v.b
 	return b.Locks != nil && t.Transactional() && (v.s.Locks || b.retried || b.Locks.Service().Shared(t.Storage))
 }
 
 // LocksRows implements exec.Buffered.
-func (v *View) LocksRows(t *schema.Table) bool {
+func (v *Overlay) LocksRows(t *schema.Table) bool {
 	return v.b.Locks != nil && t.Transactional() && !v.b.isPrivate(t)
 }
 
@@ -74,7 +74,7 @@ func locksOf(t *schema.Table, rows []exec.RowKey) (list []locks.Lock) {
 }
 
 // writeMode returns the mode in which the statement locks the rows that it writes in a table.
-func (v *View) writeMode(t *schema.Table) locks.Mode {
+func (v *Overlay) writeMode(t *schema.Table) locks.Mode {
 	switch deletes := v.s.Deletes && t.Storage == v.s.Writes[0].Storage; {
 	case v.Direct() && deletes:
 		return locks.KeyChange
@@ -87,7 +87,7 @@ func (v *View) writeMode(t *schema.Table) locks.Mode {
 }
 
 // acquire locks rows of a table, unless the transaction has all of the table to itself.
-func (v *View) acquire(ctx context.Context, t *schema.Table, r locks.Request) (skipped []int, err error) {
+func (v *Overlay) acquire(ctx context.Context, t *schema.Table, r locks.Request) (skipped []int, err error) {
 	b := v.b
 	if len(r.Locks) == 0 || !v.LocksRows(t) {
 		return nil, nil
@@ -115,7 +115,7 @@ func appendLocks(list []locks.Lock, r *txn.Read) []locks.Lock {
 }
 
 // lockReads locks the rows of some reads as their Use says.
-func (v *View) lockReads(reads []txn.Read, policy locks.Policy) error {
+func (v *Overlay) lockReads(reads []txn.Read, policy locks.Policy) error {
 	for len(reads) > 0 {
 		t, use, r := reads[0].Table, reads[0].Use, locks.Request{Mode: v.writeMode(reads[0].Table), Policy: policy}
 		for ; len(reads) > 0 && reads[0].Table.Storage == t.Storage && reads[0].Use == use; reads = reads[1:] {
@@ -135,7 +135,7 @@ func (v *View) lockReads(reads []txn.Read, policy locks.Policy) error {
 }
 
 // Lock implements exec.Buffered.
-func (v *View) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, err error) {
+func (v *Overlay) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, err error) {
 	t := r.Table
 	if r.KeysOnly {
 		v.keysOnly.Store(true)
@@ -165,7 +165,7 @@ func (v *View) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, er
 }
 
 // Locked implements exec.Buffered.
-func (v *View) Locked(mode locks.Mode, sought bool, at *coordinator.SnapshotRead) exec.Cluster {
+func (v *Overlay) Locked(mode locks.Mode, sought bool, at *coordinator.SnapshotRead) exec.Cluster {
 	v.b.mu.Lock()
 	defer v.b.mu.Unlock()
 	v.b.forUpdate = v.b.forUpdate || mode == locks.Update && v.b.Locks != nil
@@ -174,11 +174,11 @@ func (v *View) Locked(mode locks.Mode, sought bool, at *coordinator.SnapshotRead
 
 // MissedMovedRow reports whether a query has failed because a row that it locked has got another primary key, and can
 // find that row by running again.
-func (v *View) MissedMovedRow() bool { return v.moved.Load() && v.s.Writes == nil && !v.s.Repeatable }
+func (v *Overlay) MissedMovedRow() bool { return v.moved.Load() && v.s.Writes == nil && !v.s.Repeatable }
 
 // lockedRows reads rows that a query has locked.
 type lockedRows struct {
-	*View
+	*Overlay
 	mode   locks.Mode
 	sought bool
 	at     *coordinator.SnapshotRead
@@ -226,7 +226,7 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 }
 
 // fences reports whether COMMIT is to validate a locked row.
-func (v *View) fences(r *coordinator.ReadRequest) bool {
+func (v *Overlay) fences(r *coordinator.ReadRequest) bool {
 	b, t := v.b, r.Table
 	if v.s.Alone && v.s.Writes == nil || t.ReadOnly || b.isPrivate(t) { // nobody can commit to such a table
 		return false

@@ -34,7 +34,7 @@ type mode struct {
 }
 
 // Owe implements exec.Buffered.
-func (v *View) Owe(list []exec.Obligation) error {
+func (v *Overlay) Owe(list []exec.Obligation) error {
 	v.b.mu.Lock()
 	defer v.b.mu.Unlock()
 	v.b.owed = append(v.b.owed, list...)
@@ -73,7 +73,7 @@ func (b *Buffer) isDeferred(l *schema.Link) bool {
 
 // Settle ends a statement: it runs the actions of foreign keys, and checks those that are not deferred. x has the
 // transaction's schema.
-func (v *View) Settle(ctx context.Context, x *exec.Executor, params *exec.Params) error {
+func (v *Overlay) Settle(ctx context.Context, x *exec.Executor, params *exec.Params) error {
 	b := v.b
 	b.mu.Lock()
 	owed := b.owed
@@ -126,7 +126,7 @@ func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *ex
 	if owed == nil {
 		return nil
 	}
-	v, err := b.View(ctx, Statement{Level: params.Level, Block: block})
+	v, err := b.Overlay(ctx, Statement{Level: params.Level, Block: block})
 	if err == nil {
 		_, err = x.Within(v).Settle(ctx, params, owed, func(o *exec.Obligation) bool { return !all && b.defers(o) })
 	}

@@ -45,7 +45,7 @@ func spansDatacenters(catalog *schema.Catalog, t *schema.Table) bool {
 }
 
 // finds reports whether the statement's reads of a table have to be ordered.
-func (v *View) finds(t *schema.Table) bool {
+func (v *Overlay) finds(t *schema.Table) bool {
 	written := func(w *schema.Table) bool { return w.Storage == t.Storage }
 	return v.finder != nil && t.Transactional() && slices.ContainsFunc(v.s.Writes, written)
 }
@@ -55,7 +55,7 @@ const maxNearbyReads = 64
 
 // findNearby reads one row at the statement's own consistency level, which spares a trip to other datacenters. If the
 // row is there, COMMIT validates it. Otherwise the page is nil, and the read has to be ordered.
-func (v *View) findNearby(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
+func (v *Overlay) findNearby(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
 	b := v.b
 	b.mu.Lock()
 	full := b.pinned >= maxNearbyReads
@@ -80,7 +80,7 @@ func (v *View) findNearby(ctx context.Context, r *coordinator.ReadRequest) ([]by
 //
 // A statement that is the whole transaction reads its first row as it would anyway. It mostly finds the row, whose
 // round then orders it without another trip to other datacenters. Otherwise COMMIT validates the read.
-func (v *View) order(r *coordinator.ReadRequest) (ordered bool) {
+func (v *Overlay) order(r *coordinator.ReadRequest) (ordered bool) {
 	f := v.finder
 	first := f.reads.Add(1) == 1
 	switch {
@@ -102,12 +102,12 @@ func isOneRow(r *coordinator.ReadRequest) bool {
 }
 
 // mayGoDirect reports whether the round of the one row that a statement writes orders all that the statement has read.
-func (v *View) mayGoDirect() bool {
+func (v *Overlay) mayGoDirect() bool {
 	return v.finder == nil || v.finder.reads.Load() <= 1 || !v.b.isUnordered()
 }
 
 // levelOfRows returns the consistency level at which writes read the rows that they depend on.
-func (v *View) levelOfRows(t *schema.Table) consistency.Level {
+func (v *Overlay) levelOfRows(t *schema.Table) consistency.Level {
 	if v.b.isPrivate(t) {
 		return consistency.Quorum
 	}
@@ -127,7 +127,7 @@ func (v *View) levelOfRows(t *schema.Table) consistency.Level {
 }
 
 // isBehind reports whether this node's datacenter has not caught up after a failover.
-func (v *View) isBehind() bool {
+func (v *Overlay) isBehind() bool {
 	if v.b.Locks == nil {
 		return false
 	}
@@ -149,7 +149,7 @@ func (b *Buffer) isUnordered() bool {
 
 // readDeleted pins the rows that a write deletes without naming them. The deletion gets the timestamp of COMMIT, and
 // would otherwise remove the rows that others insert until then.
-func (v *View) readDeleted(ctx context.Context, w *coordinator.Write) error {
+func (v *Overlay) readDeleted(ctx context.Context, w *coordinator.Write) error {
 	m := &w.Mutation
 	if m.Header == nil || v.s.Alone || !w.Table.Transactional() || v.b.Large() {
 		return nil

@@ -23,7 +23,7 @@ type pendingRead struct {
 	page []byte
 }
 
-// storedRows is View.stored for a decision. The reads of foreign keys are remembered in any case.
+// storedRows is Overlay.stored for a decision. The reads of foreign keys are remembered in any case.
 func (d *decision) storedRows(r *coordinator.ReadRequest, how need) ([]byte, error) {
 	if d.skipping == nil || how != changed {
 		return d.stored(d.ctx, r, how)
@@ -52,7 +52,7 @@ func (d *decision) keep() error {
 }
 
 // UnlockSkipped ends a statement: it releases the rows that ON CONFLICT DO NOTHING has left as they are.
-func (v *View) UnlockSkipped() {
+func (v *Overlay) UnlockSkipped() {
 	if v.skipping == nil || v.b.Large() {
 		return
 	}

@@ -33,10 +33,10 @@ func (s *snapshot) release() {
 }
 
 // Repeatable implements exec.Buffered.
-func (v *View) Repeatable() bool { return v.s.Repeatable && !v.b.isClosed() }
+func (v *Overlay) Repeatable() bool { return v.s.Repeatable && !v.b.isClosed() }
 
 // Seconds implements exec.Cluster. For queries, values expire as of the transaction's beginning.
-func (v *View) Seconds() int64 {
+func (v *Overlay) Seconds() int64 {
 	if v.s.Repeatable && v.s.Writes == nil {
 		return v.b.began
 	}
@@ -44,13 +44,13 @@ func (v *View) Seconds() int64 {
 }
 
 // Serializable implements exec.Buffered.
-func (v *View) Serializable() bool { return v.s.Serializable }
+func (v *Overlay) Serializable() bool { return v.s.Serializable }
 
 // Snapshot implements exec.Buffered.
-func (v *View) Snapshot(ctx context.Context) (*txn.Snapshot, error) { return v.takeSnapshot(ctx, nil) }
+func (v *Overlay) Snapshot(ctx context.Context) (*txn.Snapshot, error) { return v.takeSnapshot(ctx, nil) }
 
 // takeSnapshot returns the transaction's snapshot, or nil if it needs none. first is the read that needs it, or nil.
-func (v *View) takeSnapshot(ctx context.Context, first *coordinator.ReadRequest) (*txn.Snapshot, error) {
+func (v *Overlay) takeSnapshot(ctx context.Context, first *coordinator.ReadRequest) (*txn.Snapshot, error) {
 	if !v.s.Repeatable {
 		return nil, nil
 	}
@@ -78,7 +78,7 @@ func (v *View) takeSnapshot(ctx context.Context, first *coordinator.ReadRequest)
 }
 
 // atSnapshot makes a read one of the transaction's snapshot, if it has one.
-func (v *View) atSnapshot(ctx context.Context, r *coordinator.ReadRequest) error {
+func (v *Overlay) atSnapshot(ctx context.Context, r *coordinator.ReadRequest) error {
 	if r.Snapshot != nil || !coordinator.CanSnapshot(r.Table) || r.Spec.Nearest != nil {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (v *View) atSnapshot(ctx context.Context, r *coordinator.ReadRequest) error
 
 // CheckColumn implements exec.Buffered. Adding a column writes its default to all rows, which an older snapshot lacks.
 // The snapshot also lacks the values of a column that has replaced another of the same name, and a renamed label.
-func (v *View) CheckColumn(t *schema.Table, name string) error {
+func (v *Overlay) CheckColumn(t *schema.Table, name string) error {
 	c, ok := t.Column(name)
 	if !ok {
 		return nil
@@ -127,7 +127,7 @@ func (v *View) CheckColumn(t *schema.Table, name string) error {
 }
 
 // checkUnchanged fails if a page of the present differs from the transaction's snapshot: the first to commit wins.
-func (v *View) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest, page []byte) error {
+func (v *Overlay) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest, page []byte) error {
 	if !v.s.Repeatable {
 		return nil
 	}

@@ -7,7 +7,7 @@ import "context"
 
 // maySpill reports whether the statement may give up being atomic. In a block, that requires that the transaction has
 // written only tables that it has created or truncated, where no row is lost.
-func (v *View) maySpill() bool {
+func (v *Overlay) maySpill() bool {
 	if v.s.Serializable || v.s.Locks || v.s.Repeated {
 		return false
 	}
@@ -31,7 +31,7 @@ func (v *View) maySpill() bool {
 }
 
 // spill commits what is buffered. The rest of the statement then writes directly.
-func (v *View) spill(ctx context.Context) error {
+func (v *Overlay) spill(ctx context.Context) error {
 	b := v.b
 	b.gate.Lock()
 	defer b.gate.Unlock()

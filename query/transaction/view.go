@@ -46,9 +46,9 @@ type cluster interface {
 	ProtocolVersion() byte
 }
 
-// View is the cluster as one statement sees it. Its queries see the writes of earlier statements. A write that reads
+// Overlay is the cluster as one statement sees it. Its queries see the writes of earlier statements. A write that reads
 // its row first also sees those of its own statement.
-type View struct {
+type Overlay struct {
 	cluster
 	b        *Buffer
 	s        Statement
@@ -66,17 +66,17 @@ type View struct {
 	waits context.Context
 }
 
-var _ exec.Buffered = (*View)(nil)
+var _ exec.Buffered = (*Overlay)(nil)
 
-// View begins a statement, or refuses it.
-func (b *Buffer) View(ctx context.Context, s Statement) (*View, error) {
+// Overlay begins a statement, or refuses it.
+func (b *Buffer) Overlay(ctx context.Context, s Statement) (*Overlay, error) {
 	c, ok := b.x.Cluster().(cluster)
 	if !ok {
 		return nil, unsupported("this node cannot run transactions")
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	v := &View{cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp(), waits: ctx}
+	v := &Overlay{cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp(), waits: ctx}
 	v.s.Repeatable = s.Repeatable && b.upgraded
 	if mayMiss(b.catalog(), &s) {
 		v.finder = &finder{}
@@ -156,13 +156,13 @@ func checkTransactional(t *schema.Table) error {
 }
 
 // strict reports whether all that the statement reads must be validated, if the transaction writes.
-func (v *View) strict() bool { return v.s.Serializable && (!v.s.ReadOnly || !v.s.Repeatable) }
+func (v *Overlay) strict() bool { return v.s.Serializable && (!v.s.ReadOnly || !v.s.Repeatable) }
 
 // Private implements exec.Buffered.
-func (v *View) Private(t *schema.Table) bool { return v.tracks(t) || v.finds(t) }
+func (v *Overlay) Private(t *schema.Table) bool { return v.tracks(t) || v.finds(t) }
 
 // tracks reports whether all reads of a table are validated, or merged with buffered writes.
-func (v *View) tracks(t *schema.Table) bool {
+func (v *Overlay) tracks(t *schema.Table) bool {
 	if t.Base != nil {
 		t = t.Base
 	}
@@ -170,17 +170,17 @@ func (v *View) tracks(t *schema.Table) bool {
 }
 
 // Unindexed implements exec.Buffered.
-func (v *View) Unindexed(t *schema.Table) bool { return v.b.hasLayers(t) }
+func (v *Overlay) Unindexed(t *schema.Table) bool { return v.b.hasLayers(t) }
 
 // Direct implements exec.Buffered.
-func (v *View) Direct() bool { return v.direct.Load() }
+func (v *Overlay) Direct() bool { return v.direct.Load() }
 
 // Read implements exec.Cluster. It returns after done.
-func (v *View) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
+func (v *Overlay) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
 	done(v.read(ctx, r))
 }
 
-func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest) ([]byte, error) {
+func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]byte, error) {
 	t := asked.Table
 	if t.AsOf != 0 { // the past does not change
 		return v.b.fetch(ctx, asked)
@@ -211,7 +211,7 @@ func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest) ([]byte
 }
 
 // needOf says what becomes of a read of the statement itself.
-func (v *View) needOf(r *coordinator.ReadRequest) need {
+func (v *Overlay) needOf(r *coordinator.ReadRequest) need {
 	switch {
 	case r.IfSettled: // it repeats an earlier one
 	case v.strict():
@@ -223,7 +223,7 @@ func (v *View) needOf(r *coordinator.ReadRequest) need {
 }
 
 // widen removes from a read what lets a replica leave out rows or cells that the transaction's writes may need.
-func (v *View) widen(r *coordinator.ReadRequest) {
+func (v *Overlay) widen(r *coordinator.ReadRequest) {
 	r.Room = nil
 	r.Spec.NoRows, r.Spec.Count, r.Spec.Columns, r.Spec.PartitionRows, r.Spec.Also = false, false, nil, 0, nil
 	if r.Spec.Key != nil || v.b.hasLayers(r.Table) { // layers have no indexes
@@ -232,7 +232,7 @@ func (v *View) widen(r *coordinator.ReadRequest) {
 }
 
 // find is stored for the reads of a statement itself.
-func (v *View) find(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
+func (v *Overlay) find(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
 	switch {
 	case !v.finds(r.Table) || r.Snapshot != nil || r.IfSettled: // a snapshot has all acknowledged writes
 	case v.b.isPrivate(r.Table):
@@ -248,7 +248,7 @@ func (v *View) find(ctx context.Context, r *coordinator.ReadRequest, how need) (
 	return v.stored(ctx, r, how)
 }
 
-func (v *View) checkRead(r *coordinator.ReadRequest) error {
+func (v *Overlay) checkRead(r *coordinator.ReadRequest) error {
 	t := r.Table
 	if (t.Base != nil || r.Spec.Nearest != nil) && (v.s.Serializable || v.tracks(t)) {
 		return unsupported("a materialized view or a vector search of %s.%s cannot be used under SERIALIZABLE, "+
@@ -261,7 +261,7 @@ func (v *View) checkRead(r *coordinator.ReadRequest) error {
 }
 
 // stored reads a page from the cluster, and remembers it.
-func (v *View) stored(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
+func (v *Overlay) stored(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
 	page, err := v.b.fetch(ctx, r)
 	switch {
 	case err != nil, how == forgotten, how == strict && v.b.comparesWhole(r.Table):
@@ -282,7 +282,7 @@ func (v *View) stored(ctx context.Context, r *coordinator.ReadRequest, how need)
 }
 
 // withOwn lays the writes up to a number over a page.
-func (v *View) withOwn(ctx context.Context, r *coordinator.ReadRequest, page []byte, number int64, how need) ([]byte, error) {
+func (v *Overlay) withOwn(ctx context.Context, r *coordinator.ReadRequest, page []byte, number int64, how need) ([]byte, error) {
 	if v.b.isClosed() && !v.hasRead.Load() { // a cursor that begins after COMMIT finds the writes in the cluster
 		return page, nil
 	}
@@ -351,7 +351,7 @@ func matching(r *coordinator.ReadRequest, page []byte, own []row.Mutation) (all,
 }
 
 // beneath reads the stored rows that a mutation writes.
-func (v *View) beneath(ctx context.Context, r *coordinator.ReadRequest, m *row.Mutation, how need) ([]byte, error) {
+func (v *Overlay) beneath(ctx context.Context, r *coordinator.ReadRequest, m *row.Mutation, how need) ([]byte, error) {
 	var rows window
 	for _, e := range m.Rows {
 		rows = append(rows, storage.Slice{Start: e.Clustering, End: successor(e.Clustering)})

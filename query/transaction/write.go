@@ -16,7 +16,7 @@ import (
 
 // Expect implements exec.Buffered. A single row is atomic without a buffer, and shares rounds with other clients. A
 // statement that is known to be large locks its table before it locks any row.
-func (v *View) Expect(rows int) error {
+func (v *Overlay) Expect(rows int) error {
 	if rows == 1 && v.s.Alone && !v.s.Serializable && !v.s.Locks && !v.s.Linked && v.mayGoDirect() {
 		v.b.setUnordered(false)
 		v.direct.Store(true)
@@ -28,7 +28,7 @@ func (v *View) Expect(rows int) error {
 }
 
 // write runs a request on the buffer or, once the statement writes directly, on the cluster.
-func (v *View) write(ctx context.Context, exclusive bool, buffered, direct func() error) error {
+func (v *Overlay) write(ctx context.Context, exclusive bool, buffered, direct func() error) error {
 	try := func() (done bool, err error) {
 		if exclusive {
 			v.b.gate.Lock()
@@ -65,7 +65,7 @@ func (v *View) write(ctx context.Context, exclusive bool, buffered, direct func(
 }
 
 // Write implements exec.Cluster. It returns after done.
-func (v *View) Write(ctx context.Context, r *coordinator.WriteRequest, done func(error)) {
+func (v *Overlay) Write(ctx context.Context, r *coordinator.WriteRequest, done func(error)) {
 	done(v.write(ctx, false, func() error { return v.b.add(r.Writes) }, func() error { return v.b.send(ctx, r) }))
 }
 
@@ -78,7 +78,7 @@ func (b *Buffer) send(ctx context.Context, r *coordinator.WriteRequest) error {
 
 // decision is the reads from which one request decides its writes.
 type decision struct {
-	*View
+	*Overlay
 	ctx      context.Context
 	stamp    int64                 // for the writes
 	outdated atomic.Pointer[error] // a row has changed since the transaction's snapshot
@@ -173,8 +173,8 @@ func (d *decision) current(read txn.Read) ([]byte, error) {
 
 // decide reads, and buffers the writes that a round would have made. COMMIT validates the reads. An error of evaluate,
 // such as a duplicate key, comes before a conflict with the snapshot, as in PostgreSQL.
-func (v *View) decide(ctx context.Context, reads []txn.Read, evaluate func(*txn.Transaction) ([]coordinator.Write, error)) error {
-	d := &decision{View: v, ctx: ctx, stamp: v.Timestamp()}
+func (v *Overlay) decide(ctx context.Context, reads []txn.Read, evaluate func(*txn.Transaction) ([]coordinator.Write, error)) error {
+	d := &decision{Overlay: v, ctx: ctx, stamp: v.Timestamp()}
 	tx := &txn.Transaction{}
 	tx.Read = func(reads ...txn.Read) (pages [][]byte, err error) {
 		pages, err = d.read(reads...)
@@ -202,7 +202,7 @@ func (v *View) decide(ctx context.Context, reads []txn.Read, evaluate func(*txn.
 }
 
 // Conditional reads a row, decides, and buffers the write.
-func (v *View) Conditional(ctx context.Context, r *txn.ConditionalRequest) error {
+func (v *Overlay) Conditional(ctx context.Context, r *txn.ConditionalRequest) error {
 	reads := []txn.Read{{Table: r.Table, Spec: r.Spec}}
 	return v.write(ctx, len(r.Table.Statics) > 0, func() error {
 		return v.decide(ctx, reads, func(tx *txn.Transaction) ([]coordinator.Write, error) {
@@ -221,7 +221,7 @@ func (v *View) Conditional(ctx context.Context, r *txn.ConditionalRequest) error
 }
 
 // Transact is Conditional for several partitions, such as a row and the claims of its unique values.
-func (v *View) Transact(ctx context.Context, r *txn.Request) error {
+func (v *Overlay) Transact(ctx context.Context, r *txn.Request) error {
 	if v.s.Writes == nil && !v.s.Repeatable && !v.strict() && !v.b.Pending() { // CQL's read-only transaction
 		return v.cluster.Transact(ctx, r)
 	}
@@ -232,7 +232,7 @@ func (v *View) Transact(ctx context.Context, r *txn.Request) error {
 }
 
 // transactAtSnapshot evaluates a transaction that only reads.
-func (v *View) transactAtSnapshot(ctx context.Context, r *txn.Request) (err error) {
+func (v *Overlay) transactAtSnapshot(ctx context.Context, r *txn.Request) (err error) {
 	tx := &txn.Transaction{Stamp: v.Timestamp()}
 	tx.Read = func(reads ...txn.Read) (pages [][]byte, err error) {
 		pages = make([][]byte, len(reads))
@@ -255,7 +255,7 @@ type lockedRow struct{ lock func(locks.Policy) error }
 func (lockedRow) Error() string { return "another session has locked a row" }
 
 // transactDirectly runs a round once no transaction has its rows. It waits between rounds, and never inside one.
-func (v *View) transactDirectly(ctx context.Context, r *txn.Request) error {
+func (v *Overlay) transactDirectly(ctx context.Context, r *txn.Request) error {
 	locking := *r
 	locking.Evaluate = func(tx *txn.Transaction) ([]coordinator.Write, error) {
 		read := tx.Read
