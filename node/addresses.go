@@ -108,12 +108,12 @@ func (n *Node) startGossip(ctx context.Context) error {
 	n.cluster.members.Store(&g)
 	g.SetEpoch(n.log.State().Epoch)
 	watchHealth(n)
-	n.log.Announce(ctx)
+	n.log.Addresses.Announce(ctx)
 	return nil
 }
 
 // keepAddresses looks for members that may have moved, until ctx ends.
-func (c *cluster) keepAddresses(ctx context.Context) { c.log.KeepAddresses(ctx, c.Alive) }
+func (c *cluster) keepAddresses(ctx context.Context) { c.log.Addresses.Run(ctx, c.Alive) }
 
 // gossipAddresses returns where the members gossip. An address has a port only if that differs from this node's.
 func (c *cluster) gossipAddresses() map[vnodes.HostID]string {
@@ -170,7 +170,7 @@ func (c *cluster) checkContact() error {
 	if ring.RequireAwaited(vnodes.Replication{}) != nil {
 		members = slices.DeleteFunc(slices.Clone(members), func(n *vnodes.Node) bool { return n.DC != dc && !ring.Awaited(n) })
 	}
-	return contactProblem(members, dc, c.Alive, c.log.Stranded())
+	return contactProblem(members, dc, c.Alive, c.log.Addresses.Stranded())
 }
 
 // contactProblem requires half of the nodes that own tokens in a datacenter to be up, or of all such nodes if it has

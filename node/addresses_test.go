@@ -59,7 +59,7 @@ func TestTwoNodesOnFreePortsOfOneAddress(t *testing.T) {
 		}
 		join, last = []string{at.Peer}, n
 	}
-	if _, ok := last.log.MemberNamed(last.Endpoints().Peer); !ok || len(last.Status().Nodes) != 2 {
+	if _, ok := last.log.Addresses.MemberNamed(last.Endpoints().Peer); !ok || len(last.Status().Nodes) != 2 {
 		t.Errorf("members: %+v", last.Status().Nodes)
 	}
 }

@@ -87,7 +87,7 @@ func measureClockAndVersions(n *Node) {
 	})
 	n.metrics.GaugeFunc("nodedb_protocol_version", "Internode protocol version of this node's release.", func() float64 { return rpc.Version })
 	n.metrics.GaugeFunc("nodedb_upgrade_held", "1 while the upgrade to this node's release is held, otherwise 0.", func() float64 {
-		return oneIf(n.log.UpgradeHeld())
+		return oneIf(n.log.Gate.UpgradeHeld())
 	})
 	n.metrics.GaugeFunc("nodedb_metadata_epoch", "Number of the newest metadata log entry that this node has applied.", func() float64 { return float64(n.cluster.View().Epoch) })
 }

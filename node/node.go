@@ -340,7 +340,7 @@ func (n *Node) enter(ctx context.Context) error {
 	}
 	err := n.transport.SetIdentity(rpc.Identity{HostID: n.cluster.self, ClusterName: st.Name, ClusterID: st.ClusterID})
 	if err == nil {
-		n.log.Locate(ctx)
+		n.log.Addresses.Locate(ctx)
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -43,12 +44,19 @@ type storedBook struct {
 	Stranded bool
 }
 
-// greeter is the state of the exchange of addresses.
-type greeter struct {
-	public   atomic.Bool // this node's record may be sent
-	stranded atomic.Bool // see Log.Stranded
+// Addresses exchanges the members' addresses and stores them. It reads the log's state, and proposes nothing.
+type Addresses struct {
+	o        *Options
+	logger   *slog.Logger
+	state    func() *State
+	hello    func() *hello // returns this node's greeting
+	onAnswer func(*hello)  // is called with each answer from this cluster
+	sleep    func(context.Context, time.Duration) bool
 
-	// The rest belongs to Locate, Announce and KeepAddresses, which run one after the other.
+	public   atomic.Bool // this node's record may be sent
+	stranded atomic.Bool // see Stranded
+
+	// The rest belongs to Locate, Announce and Run, which run one after the other.
 	told   map[vnodes.HostID]bool // members that have this node's present record
 	stored string                 // the last value of keyAddresses
 	round  int
@@ -66,11 +74,11 @@ type Seeds struct {
 	OnlySelf bool
 }
 
-// loadAddresses reads the stored book. A node without a cluster advertises itself at once; a member waits for Announce.
-func (l *Log) loadAddresses() error {
-	g, book := &l.greeter, l.o.Book
-	g.told = map[vnodes.HostID]bool{}
-	raw, err := l.o.Store.GetSystem(keyAddresses)
+// load reads the stored book. A node without a cluster advertises itself at once; a member waits for Announce.
+func (a *Addresses) load() error {
+	book := a.o.Book
+	a.told = map[vnodes.HostID]bool{}
+	raw, err := a.o.Store.GetSystem(keyAddresses)
 	stored := storedBook{Version: 1}
 	if err == nil && raw != nil {
 		err = decode(raw, &stored)
@@ -81,116 +89,115 @@ func (l *Log) loadAddresses() error {
 	if err != nil {
 		return fmt.Errorf("metadata log: read the members' addresses: %w", err)
 	}
-	g.stored = string(raw)
+	a.stored = string(raw)
 	book.Merge(stored.Records)
-	st := l.state.Load()
+	st := a.state()
 	if st == nil {
-		l.publishOwn()
+		a.publishOwn()
 		return nil
 	}
 	moved := false
-	if r, ok := book.Record(l.o.Self); ok {
+	if r, ok := book.Record(a.o.Self); ok {
 		moved = r.Endpoints.Peer != book.Own().Peer
-	} else if m, ok := st.Member(l.o.Self); ok {
+	} else if m, ok := st.Member(a.o.Self); ok {
 		moved = vnodes.ParseAddress(m.Address).Addr() != vnodes.ParseAddress(book.Own().Peer).Addr()
 	}
-	g.stranded.Store(moved || stored.Stranded)
+	a.stranded.Store(moved || stored.Stranded)
 	return nil
 }
 
 // Stranded reports whether this node's address has changed, and no majority of the voters has answered it since. The
 // members that seem down may then be running at addresses that this node doesn't know.
-func (l *Log) Stranded() bool { return l.greeter.stranded.Load() }
+func (a *Addresses) Stranded() bool { return a.stranded.Load() }
 
 // Book returns the address book.
-func (l *Log) Book() *address.Book { return l.o.Book }
+func (a *Addresses) Book() *address.Book { return a.o.Book }
 
 // Locate asks where the members are, without advertising this node: a data directory that turns out to be an old copy
 // must not divert the traffic of the real node. REQUIRES: this node is a member.
-func (l *Log) Locate(ctx context.Context) {
-	if l.Stranded() {
-		l.greet(ctx, l.greetTargets(ctx, func(vnodes.HostID) bool { return false }))
+func (a *Addresses) Locate(ctx context.Context) {
+	if a.Stranded() {
+		a.greet(ctx, a.greetTargets(ctx, func(vnodes.HostID) bool { return false }))
 	}
 	// A node that has just joined may stop before Announce. Its next start has to reach the members for its checks, and
 	// the log doesn't say which ports they have.
-	port := vnodes.ParseAddress(l.o.Book.Own().Peer).Port()
+	port := vnodes.ParseAddress(a.o.Book.Own().Peer).Port()
 	otherPort := func(r address.Record) bool { return vnodes.ParseAddress(r.Endpoints.Peer).Port() != port }
-	if l.greeter.stored == "" && slices.ContainsFunc(l.memberRecords(), otherPort) {
-		l.storeBook(l.encodeBook())
+	if a.stored == "" && slices.ContainsFunc(a.memberRecords(), otherPort) {
+		a.storeBook(a.encodeBook())
 	}
 }
 
-func (l *Log) encodeBook() []byte {
-	return encode(&storedBook{Version: 1, Records: l.memberRecords(), Stranded: l.Stranded()})
+func (a *Addresses) encodeBook() []byte {
+	return encode(&storedBook{Version: 1, Records: a.memberRecords(), Stranded: a.Stranded()})
 }
 
 // storeBook reports whether it has succeeded. If not, the next round of greetings tries again.
-func (l *Log) storeBook(raw []byte) bool {
-	err := l.o.Store.PutSystemMeta(map[string][]byte{keyAddresses: raw})
+func (a *Addresses) storeBook(raw []byte) bool {
+	err := a.o.Store.PutSystemMeta(map[string][]byte{keyAddresses: raw})
 	if err != nil {
-		l.logger.Warn("cannot store the members' addresses; retrying", "why", err)
+		a.logger.Warn("cannot store the members' addresses; retrying", "why", err)
 	}
 	return err == nil
 }
 
 // Announce tells the members where this node is, and waits for their answers if that is news to them.
 // REQUIRES: this node is a member.
-func (l *Log) Announce(ctx context.Context) {
-	if l.publishOwn() || l.greeter.stored == "" {
-		l.greetMembers(ctx, func(vnodes.HostID) bool { return true })
+func (a *Addresses) Announce(ctx context.Context) {
+	if a.publishOwn() || a.stored == "" {
+		a.greetMembers(ctx, func(vnodes.HostID) bool { return true })
 	}
 }
 
-// KeepAddresses exchanges addresses and looks for the members that are not alive, until ctx ends.
+// Run exchanges addresses and looks for the members that are not alive, until ctx ends.
 // REQUIRES: Announce has returned.
-func (l *Log) KeepAddresses(ctx context.Context, alive func(vnodes.HostID) bool) {
+func (a *Addresses) Run(ctx context.Context, alive func(vnodes.HostID) bool) {
 	for pause := minGreetPause; ; pause = min(2*pause, maxGreetPause) {
-		l.publishOwn()
-		l.greetMembers(ctx, alive)
-		if !l.sleep(ctx, pause+time.Duration(l.o.Self[15])*time.Microsecond) { // not all nodes at one instant
+		a.publishOwn()
+		a.greetMembers(ctx, alive)
+		if !a.sleep(ctx, pause+time.Duration(a.o.Self[15])*time.Microsecond) { // not all nodes at one instant
 			return
 		}
 	}
 }
 
 // publishOwn makes this node's record public, and reports whether the record is new.
-func (l *Log) publishOwn() bool {
-	isNew := l.o.Book.Publish(uint64(l.o.Now().UnixMicro()))
+func (a *Addresses) publishOwn() bool {
+	isNew := a.o.Book.Publish(uint64(a.o.Now().UnixMicro()))
 	if isNew {
-		clear(l.greeter.told)
+		clear(a.told)
 	}
-	l.greeter.public.Store(true)
+	a.public.Store(true)
 	return isNew
 }
 
 // greetMembers plays one round of greetings, and stores what it has brought.
-func (l *Log) greetMembers(ctx context.Context, alive func(vnodes.HostID) bool) {
-	g := &l.greeter
-	for _, id := range l.greet(ctx, l.greetTargets(ctx, alive)) {
-		g.told[id] = true
+func (a *Addresses) greetMembers(ctx context.Context, alive func(vnodes.HostID) bool) {
+	for _, id := range a.greet(ctx, a.greetTargets(ctx, alive)) {
+		a.told[id] = true
 	}
-	st := l.state.Load()
+	st := a.state()
 	reached := 0
 	for _, id := range st.Voters {
-		if g.told[id] || id == l.o.Self {
+		if a.told[id] || id == a.o.Self {
 			reached++
 		}
 	}
 	if reached > len(st.Voters)/2 {
-		g.stranded.Store(false)
+		a.stranded.Store(false)
 	}
-	l.o.Book.Retain(func(id vnodes.HostID) bool { return !slices.Contains(st.Removed, id) })
-	if raw := l.encodeBook(); string(raw) != g.stored && ctx.Err() == nil && l.storeBook(raw) {
-		g.stored = string(raw)
+	a.o.Book.Retain(func(id vnodes.HostID) bool { return !slices.Contains(st.Removed, id) })
+	if raw := a.encodeBook(); string(raw) != a.stored && ctx.Err() == nil && a.storeBook(raw) {
+		a.stored = string(raw)
 	}
 }
 
 // greetTargets returns the addresses to greet in this round, sorted.
-func (l *Log) greetTargets(ctx context.Context, alive func(vnodes.HostID) bool) []string {
-	g, targets := &l.greeter, map[string]bool{}
+func (a *Addresses) greetTargets(ctx context.Context, alive func(vnodes.HostID) bool) []string {
+	targets := map[string]bool{}
 	var live []string
-	for _, n := range l.state.Load().others(l.o.Self) {
-		if at := l.peer(n).Addr; g.told[n.ID] && alive(n.ID) {
+	for _, n := range a.state().others(a.o.Self) {
+		if at := a.o.Book.Of(n).Peer; a.told[n.ID] && alive(n.ID) {
 			live = append(live, at)
 		} else {
 			targets[at] = true
@@ -200,32 +207,32 @@ func (l *Log) greetTargets(ctx context.Context, alive func(vnodes.HostID) bool) 
 	if !missing && len(live) == 0 {
 		return nil
 	}
-	if g.round++; len(live) > 0 {
-		targets[live[g.round%len(live)]] = true
+	if a.round++; len(live) > 0 {
+		targets[live[a.round%len(live)]] = true
 	}
 	// A slow name server must not delay an ordinary start.
-	if missing && l.o.Seeds != nil && (g.round > 1 || l.Stranded()) {
+	if missing && a.o.Seeds != nil && (a.round > 1 || a.Stranded()) {
 		lookup, cancel := context.WithTimeout(ctx, greetTimeout)
 		defer cancel()
-		for _, at := range l.o.Seeds(lookup).Addresses {
+		for _, at := range a.o.Seeds(lookup).Addresses {
 			targets[at] = true
 		}
 	}
-	delete(targets, l.o.Book.Own().Peer)
+	delete(targets, a.o.Book.Own().Peer)
 	return slices.Sorted(maps.Keys(targets))
 }
 
 // greet says hello at all addresses at once, and returns the nodes of this cluster that answered.
-func (l *Log) greet(ctx context.Context, addresses []string) (answered []vnodes.HostID) {
+func (a *Addresses) greet(ctx context.Context, addresses []string) (answered []vnodes.HostID) {
 	if len(addresses) == 0 {
 		return nil
 	}
-	own := l.hello()
+	own := a.hello()
 	body, answers := encode(own), make([]hello, len(addresses))
 	var all sync.WaitGroup
 	for i, at := range addresses {
 		all.Add(1)
-		l.o.Transport.Send(&rpc.Call{
+		a.o.Transport.Send(&rpc.Call{
 			To: rpc.Peer{Addr: at}, Verb: rpc.VerbHello, Body: body, Timeout: greetTimeout,
 			Done: func(raw []byte, err error) {
 				defer all.Done()
@@ -238,31 +245,31 @@ func (l *Log) greet(ctx context.Context, addresses []string) (answered []vnodes.
 	all.Wait()
 	for i := range answers {
 		if h := &answers[i]; h.Cluster == own.Cluster && ctx.Err() == nil {
-			l.learnAddresses(h)
-			l.learnHold(h)
+			a.learn(h)
+			a.onAnswer(h)
 			answered = append(answered, h.Host)
 		}
 	}
 	return answered
 }
 
-// learnAddresses takes the records in a hello of this cluster. A node without a cluster goes by the cluster's name.
-func (l *Log) learnAddresses(h *hello) {
-	st := l.state.Load()
-	if h.Name != l.o.Name || st != nil && h.Cluster != st.ClusterID {
+// learn takes the records in a hello of this cluster. A node without a cluster goes by the cluster's name.
+func (a *Addresses) learn(h *hello) {
+	st := a.state()
+	if h.Name != a.o.Name || st != nil && h.Cluster != st.ClusterID {
 		return
 	}
-	for _, id := range l.o.Book.Merge(h.Records) {
-		if id != l.o.Self && l.o.OnAddress != nil {
-			l.o.OnAddress(id)
+	for _, id := range a.o.Book.Merge(h.Records) {
+		if id != a.o.Self && a.o.OnAddress != nil {
+			a.o.OnAddress(id)
 		}
 	}
 }
 
 // memberRecords returns the records of the members.
-func (l *Log) memberRecords() []address.Record {
-	st := l.state.Load()
-	return slices.DeleteFunc(l.o.Book.Records(), func(r address.Record) bool {
+func (a *Addresses) memberRecords() []address.Record {
+	st := a.state()
+	return slices.DeleteFunc(a.o.Book.Records(), func(r address.Record) bool {
 		if st == nil {
 			return true
 		}
@@ -288,8 +295,8 @@ func (s *State) others(except ...vnodes.HostID) (nodes []*vnodes.Node) {
 }
 
 // MemberNamed finds a member that is not being removed by its address or host id (address.Book.Find).
-func (l *Log) MemberNamed(text string) (*vnodes.Node, bool) {
-	return l.o.Book.Find(l.state.Load().others(), text)
+func (a *Addresses) MemberNamed(text string) (*vnodes.Node, bool) {
+	return a.o.Book.Find(a.state().others(), text)
 }
 
 // keepAddress lists this node under its present address in the log. Only operators depend on that: requests go by the
@@ -337,14 +344,14 @@ func isIP(name string) bool {
 }
 
 // joiningName chooses the address under which this node asks to be added. via is the member that it asks.
-func (l *Log) joiningName(st *State, replaces vnodes.HostID, via rpc.Peer) (string, error) {
-	own, others := l.o.Book.Own().Peer, st.others(replaces)
+func (a *Addresses) joiningName(st *State, replaces vnodes.HostID, via rpc.Peer) (string, error) {
+	own, others := a.o.Book.Own().Peer, st.others(replaces)
 	for _, n := range others {
-		if l.peer(n).Addr == own {
+		if a.o.Book.Of(n).Peer == own {
 			return n.Address, nil // refused with ErrAddressUsed: this may be that member with an emptied directory
 		}
 	}
-	name, _ := l.o.Book.Name("", others)
+	name, _ := a.o.Book.Name("", others)
 	samePort := vnodes.ParseAddress(own).Port() == vnodes.ParseAddress(via.Addr).Port()
 	if st.Version < endpointsVersion && (!isIP(name) || !samePort) {
 		return "", fmt.Errorf("this node is at %s, but until all members run a release of protocol version %d, "+

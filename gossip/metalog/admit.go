@@ -58,7 +58,7 @@ func (l *Log) admit(ctx context.Context, st, next *State, e *Entry) error {
 	for _, name := range unsafeInVersion9(next) {
 		if !slices.Contains(before, name) {
 			what := fmt.Sprintf("Removing replicas of keyspace %s from one of its datacenters", name)
-			return l.checkMembers(ctx, need{what: what, version: streamingVersion}, next.Members)
+			return l.Gate.checkMembers(ctx, need{what: what, version: streamingVersion}, next.Members)
 		}
 	}
 	return nil

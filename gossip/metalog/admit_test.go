@@ -146,6 +146,7 @@ func TestNoOrderOfChangesLeavesARangeWithoutAReplica(t *testing.T) {
 func TestDroppingADatacenterRequiresVersion10(t *testing.T) {
 	s := modelStart(t)
 	l := &Log{o: Options{Self: host(1), Version: streamingVersion - 1}}
+	l.Gate = VersionGate{o: &l.o, state: l.State}
 	propose := func(e Entry) error {
 		e.ID = proposalID(int(s.Epoch))
 		next, _, err := Apply(s, &e)

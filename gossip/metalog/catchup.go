@@ -138,7 +138,7 @@ func (l *Log) pullFrom(ctx context.Context, from rpc.Peer) error {
 		return ErrNoCluster
 	}
 	p := &page{}
-	if err := l.call(ctx, from, rpc.VerbMetaPull, callTimeout, encode(&pull{Generation: st.Generation, From: st.Epoch + 1}), p); err != nil {
+	if err := call(ctx, l.o.Transport, from, rpc.VerbMetaPull, callTimeout, encode(&pull{Generation: st.Generation, From: st.Epoch + 1}), p); err != nil {
 		return err
 	}
 	if p.Newest <= st.Epoch {

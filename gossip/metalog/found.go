@@ -190,7 +190,7 @@ func (f *founder) note(h heardHello) {
 	v.err = h.err
 	if h.err == nil {
 		v.hello, v.heard = h.hello, time.Now()
-		f.log.learnAddresses(h.hello)
+		f.log.Addresses.learn(h.hello)
 	}
 }
 
@@ -200,12 +200,12 @@ func (l *Log) hello() *hello {
 	h := &hello{Host: l.o.Self, Address: n.Address, DC: n.DC, Rack: n.Rack, Weight: n.Weight, Name: l.o.Name, Version: l.o.Version}
 	if st := l.state.Load(); st != nil {
 		h.Cluster, h.Epoch, h.Name, h.Generation = st.ClusterID, st.Epoch, st.Name, st.Generation
-		h.Hold = l.currentHold()
+		h.Hold = l.Gate.currentHold()
 	} else if f := l.founder.Load(); f != nil {
 		h.Set, h.Bound = f.set, f.bound
 	}
-	h.Peer, h.Digest = l.o.Book.Own().Peer, digest(l.memberRecords())
-	if own, ok := l.o.Book.Record(l.o.Self); ok && l.greeter.public.Load() {
+	h.Peer, h.Digest = l.o.Book.Own().Peer, digest(l.Addresses.memberRecords())
+	if own, ok := l.o.Book.Record(l.o.Self); ok && l.Addresses.public.Load() {
 		h.Records = append(h.Records, own)
 	}
 	return h
@@ -220,15 +220,15 @@ func (l *Log) handleHello(in *rpc.Inbound) {
 	if f := l.founder.Load(); f != nil {
 		f.hand(heardHello{address: l.addressOf(h), hello: h})
 	}
-	l.learnAddresses(h)
-	l.learnHold(h)
+	l.Addresses.learn(h)
+	l.Gate.learnHold(h)
 	l.noticeGeneration(h)
 	answer := l.hello()
 	if h.Verify > 0 && l.o.Damage != nil {
 		answer.Damage = l.o.Damage(h.Verify)
 	}
 	if h.Peer != "" && h.Digest != answer.Digest {
-		answer.Records = append(answer.Records, l.memberRecords()...)
+		answer.Records = append(answer.Records, l.Addresses.memberRecords()...)
 	}
 	in.Reply(encode(answer), nil)
 }

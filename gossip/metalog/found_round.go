@@ -222,11 +222,11 @@ func (f *founder) joinVia(ctx context.Context, to rpc.Peer) error {
 			}
 			f.addition = &Entry{Kind: EntryAddMember, ID: f.log.o.NewID(), Node: f.log.o.Node, Host: replaced}
 		}
-		if f.addition.Node.Address, err = f.log.joiningName(st, f.addition.Host, to); err != nil {
+		if f.addition.Node.Address, err = f.log.Addresses.joiningName(st, f.addition.Host, to); err != nil {
 			return err
 		}
 		v := verdict{}
-		if err := f.log.call(ctx, to, rpc.VerbMetaPropose, joinTimeout, f.addition.Append(nil), &v); err != nil {
+		if err := call(ctx, f.log.o.Transport, to, rpc.VerbMetaPropose, joinTimeout, f.addition.Append(nil), &v); err != nil {
 			return err
 		}
 		switch v.Code {
@@ -249,7 +249,7 @@ func (f *founder) joinVia(ctx context.Context, to rpc.Peer) error {
 // fetch gets a member's whole state, and whether this node is in it.
 func (f *founder) fetch(ctx context.Context, from rpc.Peer) (raw []byte, joined bool, err error) {
 	p := &page{}
-	if err := f.log.call(ctx, from, rpc.VerbMetaPull, joinTimeout, encode(&pull{Whole: true}), p); err != nil {
+	if err := call(ctx, f.log.o.Transport, from, rpc.VerbMetaPull, joinTimeout, encode(&pull{Whole: true}), p); err != nil {
 		return nil, false, err
 	}
 	st, err := DecodeState(p.Snapshot)
@@ -286,7 +286,7 @@ func (f *founder) replaced(ctx context.Context, st *State) (id vnodes.HostID, er
 			"start this node with the same datacenter and rack", ErrReplace, o.Replace, m.DC, m.Rack)
 	}
 	h := &hello{}
-	if f.log.call(ctx, f.log.peer(m), rpc.VerbHello, callTimeout, encode(f.log.hello()), h) == nil && h.Host == m.ID {
+	if call(ctx, f.log.o.Transport, f.log.peer(m), rpc.VerbHello, callTimeout, encode(f.log.hello()), h) == nil && h.Host == m.ID {
 		return id, fmt.Errorf("%w %s: it is up; stop it first, or remove it with nodedb decommission", ErrReplace, o.Replace)
 	}
 	return m.ID, o.Replaces(m.ID)

@@ -35,22 +35,24 @@ func (h *upgradeHold) raise(version byte) {
 func holdAt(st *State) byte { return max(st.Version, 1) }
 
 // currentHold returns the hold that is in force, or 0.
-func (l *Log) currentHold() byte {
-	st := l.state.Load()
+func (g *VersionGate) currentHold() byte {
+	st := g.state()
 	if st == nil {
 		return 0
 	}
-	if held := byte(l.hold.version.Load()); held >= holdAt(st) {
+	if held := byte(g.hold.version.Load()); held >= holdAt(st) {
 		return held
 	}
-	if l.o.HoldUpgrade && st.Version < l.o.Version {
+	if g.o.HoldUpgrade && st.Version < g.o.Version {
 		return holdAt(st)
 	}
 	return 0
 }
 
 // UpgradeHeld reports whether the upgrade to this node's release waits for FinishUpgrade.
-func (l *Log) UpgradeHeld() bool { return l.currentHold() != 0 && l.ClusterVersion() < l.o.Version }
+func (g *VersionGate) UpgradeHeld() bool {
+	return g.currentHold() != 0 && g.state().Version < g.o.Version
+}
 
 // HoldUpgrade keeps the upgrade to this node's release from finishing by itself. It fails if the upgrade has finished.
 func (l *Log) HoldUpgrade(ctx context.Context) error {
@@ -63,7 +65,7 @@ func (l *Log) HoldUpgrade(ctx context.Context) error {
 			return fmt.Errorf("the hold is not confirmed, so try again: %w", err)
 		}
 	}
-	if !l.UpgradeHeld() {
+	if !l.Gate.UpgradeHeld() {
 		return invalid("there is no upgrade to hold: the cluster is already at protocol version %d. "+
 			"To hold the next upgrade, start its nodes with NODEDB_HOLD_UPGRADE=true", l.ClusterVersion())
 	}
@@ -71,11 +73,11 @@ func (l *Log) HoldUpgrade(ctx context.Context) error {
 }
 
 func (l *Log) spreadHold(ctx context.Context, st *State) error {
-	l.hold.raise(holdAt(st))
-	if err := l.own(l.storeHold); err != nil {
+	l.Gate.hold.raise(holdAt(st))
+	if err := l.own(l.Gate.storeHold); err != nil {
 		return err
 	}
-	l.askVersions(ctx, st.Members)
+	l.Gate.askVersions(ctx, st.Members)
 	if st.Version < firstClusterVersion { // the older members can't read an EntryUpgrade
 		return nil
 	}
@@ -91,57 +93,57 @@ func (l *Log) FinishUpgrade(ctx context.Context) error {
 	if l.ClusterVersion() >= l.o.Version {
 		return nil
 	}
-	l.versions.forget()
+	l.Gate.versions.forget()
 	_, _, err := l.Propose(ctx, &Entry{Kind: EntryUpgrade, Upgrade: l.o.Version, byOperator: true})
 	return err
 }
 
 // checkHold refuses a change that would finish a held upgrade as a side effect.
-func (l *Log) checkHold(n need) error {
-	if n.endsHold || n.version < firstClusterVersion || !l.UpgradeHeld() {
+func (g *VersionGate) checkHold(n need) error {
+	if n.endsHold || n.version < firstClusterVersion || !g.UpgradeHeld() {
 		return nil
 	}
 	return &versionError{fmt.Sprintf("%s requires protocol version %d, but the upgrade is held at version %d. "+
 		"When all nodes run the new release and need not go back, run: nodedb upgrade finish",
-		n.what, n.version, l.ClusterVersion())}
+		n.what, n.version, g.state().Version)}
 }
 
 // learnHold adopts the hold in a hello of this cluster. It doesn't block.
-func (l *Log) learnHold(h *hello) {
-	if st := l.state.Load(); st != nil && h.Cluster == st.ClusterID {
-		l.adoptHold(h.Hold)
+func (g *VersionGate) learnHold(h *hello) {
+	if st := g.state(); st != nil && h.Cluster == st.ClusterID {
+		g.adoptHold(h.Hold)
 	}
 }
 
 // adoptHold puts a hold in force, and has it stored. If storing fails, the next hello or keepVersion tries again.
-func (l *Log) adoptHold(version byte) {
-	if uint32(version) <= l.hold.stored.Load() {
+func (g *VersionGate) adoptHold(version byte) {
+	if uint32(version) <= g.hold.stored.Load() {
 		return
 	}
-	l.hold.raise(version)
-	_ = l.do(func() {
-		if err := l.storeHold(); err != nil {
-			l.logger.Warn("cannot store that the upgrade is held; retrying", "why", err)
+	g.hold.raise(version)
+	_ = g.queue(func() {
+		if err := g.storeHold(); err != nil {
+			g.logger.Warn("cannot store that the upgrade is held; retrying", "why", err)
 		}
 	})
 }
 
 // storeHold is run by the log's goroutine.
-func (l *Log) storeHold() error {
-	version := l.hold.version.Load()
-	if version == l.hold.stored.Load() {
+func (g *VersionGate) storeHold() error {
+	version := g.hold.version.Load()
+	if version == g.hold.stored.Load() {
 		return nil
 	}
-	if err := l.o.Store.PutSystemMeta(map[string][]byte{keyHold: {byte(version)}}); err != nil {
+	if err := g.o.Store.PutSystemMeta(map[string][]byte{keyHold: {byte(version)}}); err != nil {
 		return err
 	}
-	l.hold.stored.Store(version)
-	l.logger.Info("the upgrade is held until nodedb upgrade finish is run", "cluster_version", l.ClusterVersion())
+	g.hold.stored.Store(version)
+	g.logger.Info("the upgrade is held until nodedb upgrade finish is run", "cluster_version", g.state().Version)
 	return nil
 }
 
-func (l *Log) loadHold() error {
-	raw, err := l.o.Store.GetSystem(keyHold)
+func (g *VersionGate) loadHold() error {
+	raw, err := g.o.Store.GetSystem(keyHold)
 	switch {
 	case err != nil:
 		return fmt.Errorf("metadata log: read the hold of the upgrade: %w", err)
@@ -150,7 +152,7 @@ func (l *Log) loadHold() error {
 	case len(raw) != 1:
 		return fmt.Errorf("%w: the hold of the upgrade has %d bytes", ErrCorrupt, len(raw))
 	}
-	l.hold.raise(raw[0])
-	l.hold.stored.Store(uint32(raw[0]))
+	g.hold.raise(raw[0])
+	g.hold.stored.Store(uint32(raw[0]))
 	return nil
 }

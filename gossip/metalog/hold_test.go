@@ -66,7 +66,7 @@ func TestHeldUpgradeWaitsForTheOperator(t *testing.T) {
 		w.wantVersion(EntryVersion, "after the finish")
 		w.wantSuccess(first.log.FinishUpgrade(ctx))
 		w.wantError(first.log.HoldUpgrade(ctx), "no upgrade to hold")
-		if first.restartAs(EntryVersion + 1); first.log.UpgradeHeld() {
+		if first.restartAs(EntryVersion + 1); first.log.Gate.UpgradeHeld() {
 			t.Error("the hold applies to the next upgrade too")
 		}
 	})
@@ -89,7 +89,7 @@ func TestHoldOutlivesItsHolder(t *testing.T) {
 		joiner.on(2)
 		w.wantSuccess(joiner.in())
 		w.wantVersion(previousVersion, "after another node took the holder's place")
-		if !joiner.log.UpgradeHeld() {
+		if !joiner.log.Gate.UpgradeHeld() {
 			t.Error("the new node has not learned of the hold")
 		}
 	})
@@ -104,7 +104,7 @@ func TestHoldOptionIsStored(t *testing.T) {
 			w.wantVersion(previousVersion, "after a restart")
 		}
 		w.wantSuccess(m.log.FinishUpgrade(w.t.Context()))
-		if m.restartAs(EntryVersion); m.log.UpgradeHeld() {
+		if m.restartAs(EntryVersion); m.log.Gate.UpgradeHeld() {
 			t.Error("the option holds an upgrade that has finished")
 		}
 	})

@@ -188,7 +188,7 @@ func (l *Log) compare(ctx context.Context, peer rpc.Peer) error {
 	defer cancel()
 	for pause := minBackoff; ; pause *= 2 {
 		own, theirs := l.hello(), &hello{}
-		if err := l.call(ctx, peer, rpc.VerbHello, greetTimeout, encode(own), theirs); err != nil {
+		if err := call(ctx, l.o.Transport, peer, rpc.VerbHello, greetTimeout, encode(own), theirs); err != nil {
 			return err
 		}
 		at, known := l.histories.divergedAt(peer.ID)
@@ -215,7 +215,7 @@ func (l *Log) compare(ctx context.Context, peer rpc.Peer) error {
 // follow fetches a peer's state, and installs it if it is of a later generation.
 func (l *Log) follow(ctx context.Context, peer rpc.Peer) error {
 	p := &page{}
-	if err := l.call(ctx, peer, rpc.VerbMetaPull, callTimeout, encode(&pull{Whole: true}), p); err != nil {
+	if err := call(ctx, l.o.Transport, peer, rpc.VerbMetaPull, callTimeout, encode(&pull{Whole: true}), p); err != nil {
 		return err
 	}
 	theirs, err := DecodeState(p.Snapshot)

@@ -31,13 +31,13 @@ import (
 // Proposers (propose.go) run in the caller's goroutine, one at a time a node; the puller (catchup.go) fetches what
 // others know; the finisher (finish.go) has decided what others began; founding (found.go) brings the first state.
 type Log struct {
-	o        Options
-	logger   *slog.Logger
-	state    atomic.Pointer[State]
-	founder  atomic.Pointer[founder] // while FoundOrJoin runs
-	versions memberVersions
-	hold     upgradeHold
-	greeter  greeter
+	o       Options
+	logger  *slog.Logger
+	state   atomic.Pointer[State]
+	founder atomic.Pointer[founder] // while FoundOrJoin runs
+
+	Addresses Addresses
+	Gate      VersionGate
 
 	histories histories
 
@@ -100,13 +100,17 @@ func Open(o Options) (*Log, error) {
 			return int64(binary.BigEndian.Uint64(id[8:])>>2) % n
 		}
 	}
+	l.Gate = VersionGate{o: &l.o, logger: l.logger, state: l.State, hello: l.hello, queue: l.do}
+	l.Addresses = Addresses{
+		o: &l.o, logger: l.logger, state: l.State, hello: l.hello, onAnswer: l.Gate.learnHold, sleep: l.sleep,
+	}
 	l.core.acceptors = map[uint64]*paxos.Acceptor{}
 	l.mu.changed = make(chan struct{})
 	l.mu.waiting = map[[16]byte]chan outcome{}
 	if err := l.load(); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(l.loadAddresses(), l.loadRecovery(), l.loadHold()); err != nil {
+	if err := errors.Join(l.Addresses.load(), l.loadRecovery(), l.Gate.loadHold()); err != nil {
 		return nil, err
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
@@ -309,9 +313,11 @@ func (l *Log) peer(n *vnodes.Node) rpc.Peer {
 }
 
 // call sends a request and waits for the answer.
-func (l *Log) call(ctx context.Context, to rpc.Peer, verb rpc.Verb, timeout time.Duration, body []byte, reply any) error {
+func call(
+	ctx context.Context, t rpc.Transport, to rpc.Peer, verb rpc.Verb, timeout time.Duration, body []byte, reply any,
+) error {
 	done := make(chan error, 1)
-	l.o.Transport.Send(&rpc.Call{To: to, Verb: verb, Body: body, Timeout: timeout, Done: func(b []byte, err error) {
+	t.Send(&rpc.Call{To: to, Verb: verb, Body: body, Timeout: timeout, Done: func(b []byte, err error) {
 		if err == nil && reply != nil {
 			err = decode(b, reply)
 		}

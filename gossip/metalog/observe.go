@@ -17,17 +17,17 @@ import (
 func Observe(
 	ctx context.Context, t rpc.Transport, addresses []string, verify time.Duration,
 ) (st *State, damage map[vnodes.HostID]string, err error) {
-	l, answers := &Log{o: Options{Transport: t}}, map[string]*hello{}
+	answers := map[string]*hello{}
 	// A hello with any address and no digest is answered with the addresses of all members.
 	body := encode(&hello{Peer: "0.0.0.0:0", Verify: verify})
-	l.greetOnce(ctx, body, addresses, answers)
+	greetOnce(ctx, t, body, addresses, answers)
 	var further []string
 	for _, h := range answers {
 		for _, r := range h.Records {
 			further = append(further, r.Endpoints.Peer)
 		}
 	}
-	l.greetOnce(ctx, body, further, answers)
+	greetOnce(ctx, t, body, further, answers)
 	var from rpc.Peer
 	newest := &hello{}
 	for address, h := range answers {
@@ -39,7 +39,7 @@ func Observe(
 		return nil, nil, errors.New("no member answers")
 	}
 	var p page
-	if err := l.call(ctx, from, rpc.VerbMetaPull, joinTimeout, encode(&pull{Whole: true}), &p); err != nil {
+	if err := call(ctx, t, from, rpc.VerbMetaPull, joinTimeout, encode(&pull{Whole: true}), &p); err != nil {
 		return nil, nil, fmt.Errorf("the state of %s: %w", from.Addr, err)
 	}
 	damage = map[vnodes.HostID]string{}
@@ -53,7 +53,7 @@ func Observe(
 }
 
 // greetOnce adds the answers of the addresses that have none yet. An address that is silent gets an empty one.
-func (l *Log) greetOnce(ctx context.Context, body []byte, addresses []string, answers map[string]*hello) {
+func greetOnce(ctx context.Context, t rpc.Transport, body []byte, addresses []string, answers map[string]*hello) {
 	var asking sync.WaitGroup
 	for _, address := range addresses {
 		if answers[address] != nil {
@@ -63,7 +63,7 @@ func (l *Log) greetOnce(ctx context.Context, body []byte, addresses []string, an
 		answers[address] = answer
 		asking.Go(func() {
 			var h hello
-			if l.call(ctx, rpc.Peer{Addr: address}, rpc.VerbHello, callTimeout, body, &h) == nil {
+			if call(ctx, t, rpc.Peer{Addr: address}, rpc.VerbHello, callTimeout, body, &h) == nil {
 				*answer = h
 			}
 		})

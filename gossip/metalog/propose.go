@@ -232,7 +232,7 @@ func (p *proposer) round(ctx context.Context, st *State) (ending, error) {
 		invalid = p.log.admit(ctx, st, next, e)
 	}
 	if next != nil && invalid == nil && effect(st, next) {
-		invalid = p.log.gate(ctx, st, next, e)
+		invalid = p.log.Gate.checkEntry(ctx, st, next, e)
 	}
 	if next != nil && invalid == nil {
 		if err := p.heardResult(ctx, st, next); err != nil {

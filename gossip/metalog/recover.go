@@ -190,7 +190,7 @@ func (l *Log) proclaim(ctx context.Context, raw []byte, survivors []vnodes.HostI
 			continue
 		}
 		all.Go(func() {
-			if err := l.call(ctx, l.peer(n), rpc.VerbMetaLearn, callTimeout, body, nil); err != nil {
+			if err := call(ctx, l.o.Transport, l.peer(n), rpc.VerbMetaLearn, callTimeout, body, nil); err != nil {
 				l.logger.Warn("cannot notify a node of the recovery; it will find out on its own", "address", n.Address, "why", err)
 			}
 		})

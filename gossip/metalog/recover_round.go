@@ -220,7 +220,7 @@ func (r *recoveryRound) ask(ctx context.Context, n *vnodes.Node, verb rpc.Verb, 
 		return v, err
 	}
 	v = &vote{}
-	err = l.call(ctx, l.peer(n), verb, callTimeout, encode(m), v)
+	err = call(ctx, l.o.Transport, l.peer(n), verb, callTimeout, encode(m), v)
 	if _, refused := errors.AsType[*rpc.RemoteError](err); refused { // its generation may have ended already
 		err = errors.Join(err, l.compare(ctx, l.peer(n)))
 	}

@@ -80,7 +80,7 @@ func (l *Log) askWhole(ctx context.Context, n *vnodes.Node) page {
 			return err
 		})
 	} else {
-		err = l.call(ctx, l.peer(n), rpc.VerbMetaPull, callTimeout, encode(&pull{Whole: true}), p)
+		err = call(ctx, l.o.Transport, l.peer(n), rpc.VerbMetaPull, callTimeout, encode(&pull{Whole: true}), p)
 	}
 	if err != nil {
 		return page{}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -44,6 +45,19 @@ func (e *versionError) Error() string { return e.message }
 
 func (e *versionError) Unwrap() []error {
 	return []error{ErrOlderMember, ErrInvalid, &schema.Error{Kind: schema.ErrInvalid, Msg: e.message}}
+}
+
+// VersionGate knows the members' releases and whether the upgrade is held, and refuses what these don't allow. It
+// proposes nothing: the Log raises the cluster version.
+type VersionGate struct {
+	o      *Options
+	logger *slog.Logger
+	state  func() *State
+	hello  func() *hello           // returns this node's greeting
+	queue  func(task func()) error // hands a task to the log's goroutine
+
+	versions memberVersions
+	hold     upgradeHold
 }
 
 // memberVersions remembers what each member answered last, for the time in which it is down.
@@ -93,7 +107,7 @@ func (l *Log) Require(ctx context.Context, version byte, what string) error {
 	if st.Version >= version {
 		return nil
 	}
-	if err := l.checkMembers(ctx, need{what: what, version: version}, st.Members); err != nil {
+	if err := l.Gate.checkMembers(ctx, need{what: what, version: version}, st.Members); err != nil {
 		return err
 	}
 	_, _, err := l.Propose(ctx, &Entry{Kind: EntryUpgrade, Upgrade: version})
@@ -112,11 +126,11 @@ func (l *Log) keepVersion() {
 	if l.o.Version < firstClusterVersion || l.ClusterVersion() >= l.o.Version {
 		return
 	}
-	l.adoptHold(l.currentHold()) // that of Options.HoldUpgrade
+	l.Gate.adoptHold(l.Gate.currentHold()) // that of Options.HoldUpgrade
 	told := ""
 	for pause := minUpgradePause; l.sleep(l.ctx, pause); pause = min(2*pause, maxUpgradePause) {
-		if l.UpgradeHeld() {
-			l.adoptHold(l.currentHold())
+		if l.Gate.UpgradeHeld() {
+			l.Gate.adoptHold(l.Gate.currentHold())
 			pause = minUpgradePause // no member is asked, and the finish is logged soon after it happens
 			continue
 		}
@@ -142,10 +156,10 @@ type need struct {
 	endsHold bool
 }
 
-// gate refuses an entry that takes st to next if a member would not understand it (V1, V2).
-func (l *Log) gate(ctx context.Context, st, next *State, e *Entry) error {
+// checkEntry refuses an entry that takes st to next if a member would not understand it (V1, V2).
+func (g *VersionGate) checkEntry(ctx context.Context, st, next *State, e *Entry) error {
 	if e.Kind == EntryAddMember && st.Version > 0 {
-		return l.checkJoiner(ctx, &e.Node, st.Version)
+		return g.checkJoiner(ctx, &e.Node, st.Version)
 	}
 	version := e.Version()
 	if version <= max(st.Version, 1) {
@@ -157,7 +171,7 @@ func (l *Log) gate(ctx context.Context, st, next *State, e *Entry) error {
 	if e.byOperator {
 		n.what, n.endsHold = "Finishing the upgrade", true
 	}
-	return l.checkMembers(ctx, n, next.Members)
+	return g.checkMembers(ctx, n, next.Members)
 }
 
 // versionInUse is the entry version that a member already needs to follow the schema. One more entry of that version
@@ -168,9 +182,9 @@ func versionInUse(c *schema.Catalog) byte {
 }
 
 // checkJoiner refuses a node that could not read the cluster's metadata.
-func (l *Log) checkJoiner(ctx context.Context, joiner *vnodes.Node, version byte) error {
-	l.askVersion(ctx, joiner)
-	if has := l.versions.get(joiner.ID); has != 0 && has < version {
+func (g *VersionGate) checkJoiner(ctx context.Context, joiner *vnodes.Node, version byte) error {
+	g.askVersion(ctx, joiner)
+	if has := g.versions.get(joiner.ID); has != 0 && has < version {
 		return &versionError{fmt.Sprintf("%s runs a release of protocol version %d, and the cluster is at version %d: upgrade the node before it joins",
 			joiner.Address, has, version)}
 	}
@@ -178,17 +192,17 @@ func (l *Log) checkJoiner(ctx context.Context, joiner *vnodes.Node, version byte
 }
 
 // checkMembers asks the members for their versions, and judges each by its latest answer.
-func (l *Log) checkMembers(ctx context.Context, n need, members []Member) error {
+func (g *VersionGate) checkMembers(ctx context.Context, n need, members []Member) error {
 	members = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.State == vnodes.StateRemoving })
-	if l.checkHold(n) == nil {
-		l.askVersions(ctx, members) // an answer may bring a hold
+	if g.checkHold(n) == nil {
+		g.askVersions(ctx, members) // an answer may bring a hold
 	}
-	if err := l.checkHold(n); err != nil {
+	if err := g.checkHold(n); err != nil {
 		return err
 	}
 	var older, silent []string
 	for i := range members {
-		switch has := l.versions.get(members[i].ID); {
+		switch has := g.versions.get(members[i].ID); {
 		case has == 0 && !n.skipSilent:
 			silent = append(silent, members[i].Address)
 		case has != 0 && has < n.version:
@@ -209,43 +223,44 @@ func (l *Log) checkMembers(ctx context.Context, n need, members []Member) error 
 }
 
 // askVersions greets all members at once, which also exchanges holds with them.
-func (l *Log) askVersions(ctx context.Context, members []Member) {
+func (g *VersionGate) askVersions(ctx context.Context, members []Member) {
 	var asking sync.WaitGroup
 	for i := range members {
-		asking.Go(func() { l.askVersion(ctx, &members[i].Node) })
+		asking.Go(func() { g.askVersion(ctx, &members[i].Node) })
 	}
 	asking.Wait()
 }
 
 // askVersion updates what is remembered of a node's version. If the node doesn't answer, its last answer stays.
-func (l *Log) askVersion(ctx context.Context, n *vnodes.Node) {
-	if n.ID == l.o.Self {
-		l.versions.set(n.ID, l.o.Version)
+func (g *VersionGate) askVersion(ctx context.Context, n *vnodes.Node) {
+	if n.ID == g.o.Self {
+		g.versions.set(n.ID, g.o.Version)
 		return
 	}
 	var h hello
-	if l.call(ctx, l.peer(n), rpc.VerbHello, callTimeout, encode(l.hello()), &h) != nil {
+	peer := rpc.Peer{ID: n.ID, Addr: g.o.Book.Of(n).Peer}
+	if call(ctx, g.o.Transport, peer, rpc.VerbHello, callTimeout, encode(g.hello()), &h) != nil {
 		return
 	}
-	l.learnHold(&h)
+	g.learnHold(&h)
 	if h.Version > 0 {
-		l.versions.set(n.ID, h.Version)
+		g.versions.set(n.ID, h.Version)
 		return
 	}
 	// Releases before version 10 report it only in their answer to VerbApplied. The first release answers nothing,
 	// and neither does a node that is no member yet.
 	if !h.clustered() {
-		l.versions.set(n.ID, firstClusterVersion-1)
+		g.versions.set(n.ID, firstClusterVersion-1)
 		return
 	}
 	done := make(chan struct{})
-	l.o.Transport.Send(&rpc.Call{To: l.peer(n), Verb: rpc.VerbApplied, Body: make([]byte, 8), Timeout: callTimeout, Done: func(body []byte, err error) {
+	g.o.Transport.Send(&rpc.Call{To: peer, Verb: rpc.VerbApplied, Body: make([]byte, 8), Timeout: callTimeout, Done: func(body []byte, err error) {
 		defer close(done)
 		switch {
 		case err == nil && len(body) > 0:
-			l.versions.set(n.ID, body[0])
+			g.versions.set(n.ID, body[0])
 		case err == nil:
-			l.versions.set(n.ID, 1)
+			g.versions.set(n.ID, 1)
 		}
 	}})
 	select {

@@ -41,9 +41,9 @@ func (a *API) examine(status api.Status) []doctor.Member {
 
 func (a *API) diagnose(*http.Request) (doctor.Diagnosis, error) {
 	status, st := a.Status(), a.Log.State()
-	own := a.Log.Book().Own()
+	own := a.Log.Addresses.Book().Own()
 	c := &doctor.Cluster{
-		Self: a.Peers.OwnVitals(), Address: own.Peer, Peer: own.Peer, HTTP: own.HTTP, Stranded: a.Log.Stranded(),
+		Self: a.Peers.OwnVitals(), Address: own.Peer, Peer: own.Peer, HTTP: own.HTTP, Stranded: a.Log.Addresses.Stranded(),
 		Members: a.examine(status), Ring: st.Ring, Catalog: st.Catalog, Network: status.Network, Voters: st.Voters,
 		UpgradeHeld: status.UpgradeHeld,
 	}

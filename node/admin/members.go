@@ -72,7 +72,7 @@ func changeRefusal(err error) error {
 
 // memberNamed finds a member by its host id or its address. An id that nobody has is the caller's to refuse.
 func (a *API) memberNamed(name string) (vnodes.HostID, error) {
-	if m, ok := a.Log.MemberNamed(name); ok {
+	if m, ok := a.Log.Addresses.MemberNamed(name); ok {
 		return m.ID, nil
 	}
 	if vnodes.ParseAddress(name).Addr().IsValid() {

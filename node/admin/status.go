@@ -22,7 +22,7 @@ func (a *API) Status() api.Status {
 	var all sync.WaitGroup
 	for i := range st.Members {
 		m := &st.Members[i]
-		at := a.Log.Book().Of(&m.Node)
+		at := a.Log.Addresses.Book().Of(&m.Node)
 		s.Nodes[i] = ringstatus.RingNode{
 			HostID: m.ID.String(), Address: m.Address, DC: m.DC, Rack: m.Rack, State: a.Peers.StateOf(&m.Node), Tokens: len(m.Tokens),
 			PeerAddress: at.Peer, CQLAddress: at.CQL, HTTPAddress: at.HTTP,
@@ -64,7 +64,7 @@ func (a *API) Status() api.Status {
 		d := st.Datacenters.Get(s.Datacenters[i].Name)
 		s.Datacenters[i].AwaitsFailback, s.Datacenters[i].Paused = d.AwaitsFailback(), d.Paused
 	}
-	s.ClusterVersion, s.UpgradeHeld = int(st.Version), a.Log.UpgradeHeld()
+	s.ClusterVersion, s.UpgradeHeld = int(st.Version), a.Log.Gate.UpgradeHeld()
 	if len(st.Ring.Nodes()) > 1 {
 		s.Unreplicated = unreplicated(st.Catalog)
 	}

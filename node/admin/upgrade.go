@@ -16,7 +16,7 @@ func upgradeRoutes(log *metalog.Log) []httpapi.Extra {
 			if err := change(ctx); err != nil {
 				return nil, err
 			}
-			return &api.Upgrade{Held: log.UpgradeHeld(), ClusterVersion: int(log.ClusterVersion())}, nil
+			return &api.Upgrade{Held: log.Gate.UpgradeHeld(), ClusterVersion: int(log.ClusterVersion())}, nil
 		})
 	}
 	return []httpapi.Extra{
