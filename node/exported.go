@@ -103,7 +103,7 @@ func (n *Node) Remove(ctx context.Context, id vnodes.HostID) error {
 }
 
 // Refilling reports whether memory tables of this node wait for their rows.
-func (n *Node) Refilling() bool { return n.topology.Refilling() }
+func (n *Node) Refilling() bool { return n.topology.Rebuilder.Refilling() }
 
 // Hot returns the partitions that clients request most during a period.
 func (n *Node) Hot(ctx context.Context, long time.Duration, top int) Hot {

@@ -80,8 +80,8 @@ func TestAMemoryTableIsRefilledFromAQuorum(t *testing.T) {
 		}
 	}
 	last := nodes[2]
-	last.topology.MarkPending(last.cluster.Catalog())
-	last.topology.Refill(t.Context())
+	last.topology.Rebuilder.MarkPending(last.cluster.Catalog())
+	last.topology.Rebuilder.Refill(t.Context())
 	if sum, err := last.Checksum(t.Context(), "k", "t"); err != nil || sum.Rows != 2 {
 		t.Errorf("refilled with %d rows, %v; want 2", sum.Rows, err)
 	}

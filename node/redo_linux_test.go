@@ -49,10 +49,10 @@ func TestACommitOutlivesTheLossOfItsRow(t *testing.T) {
 		n.replica.Commit(proposal("committed", now-1), func(err error) { done <- err }) // the round as it was, with an older row
 		must(<-done)
 		if memory {
-			n.topology.MarkPending(n.cluster.Catalog())
-			n.topology.Refill(t.Context())
+			n.topology.Rebuilder.MarkPending(n.cluster.Catalog())
+			n.topology.Rebuilder.Refill(t.Context())
 		} else {
-			must(n.topology.Regain(t.Context(), storage.Span{Storage: table.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken}))
+			must(n.topology.Rebuilder.Regain(t.Context(), storage.Span{Storage: table.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken}))
 		}
 		for key, want := range map[string]bool{"committed": true, "open": false} {
 			page, err := n.engine.Read(t.Context(), &storage.ReadSpec{Storage: table.Storage, Token: vnodes.PartitionToken([]byte(key)), Key: []byte(key), Now: 1}, nil)

@@ -14,7 +14,7 @@ import (
 func (n *Node) openRepair(life uint64) (err error) {
 	c := n.cluster
 	n.repairer, err = antientropy.New(antientropy.Options{
-		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.topology.Incomplete,
+		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.topology.Rebuilder.Incomplete,
 		Pacer:         n.jobs.Pacer,
 		Hinted:        n.replica.Hinted,
 		HasPaxosState: n.replica.HasRounds,

@@ -13,7 +13,7 @@ import (
 
 func (n *Node) report() peers.Report {
 	usage := n.engine.Usage()
-	r := peers.Report{Load: usage.Total, Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.topology.PendingTables(),
+	r := peers.Report{Load: usage.Total, Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.topology.Rebuilder.PendingTables(),
 		Open: security.IsOpen(n.Config), Login: n.security.RequiresLogin(), Size: topology.MachineSize()}
 	r.SilentDatacenters = n.failover.Silent()
 	r.Wall, r.Stamp = n.clock.Report()
@@ -51,7 +51,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.Tablespaces = n.engine.Tablespaces()
 	v.MoveWaits = n.topology.WaitsFor()
 	v.Damage = n.healer.Vitals()
-	v.Damage.RebuildWaits = n.topology.RebuildWaitsFor()
+	v.Damage.RebuildWaits = n.topology.Rebuilder.WaitsFor()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {
 		if s.Expires.IsZero() && time.Since(s.Taken) > doctor.OldSnapshot {

@@ -72,7 +72,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 				return errUnhealthy
 			case n.clock.Trusted() != nil:
 				return errClock
-			case n.Refilling() && !n.topology.RefillBlocked():
+			case n.Refilling() && !n.topology.Rebuilder.RefillBlocked():
 				return errRefilling
 			}
 			return n.cluster.checkContact()

@@ -135,7 +135,7 @@ func (n *Node) openTopology() error {
 		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal, Rebuilt: ownEvent(n, timeline.DamageHealed),
 		Outdated: func() bool { return n.outdated.Load() != nil },
 	})
-	n.snapshots.Incomplete, n.snapshots.Unreadable = n.topology.Incomplete, n.topology.Unreadable
+	n.snapshots.Incomplete, n.snapshots.Unreadable = n.topology.Rebuilder.Incomplete, n.topology.Rebuilder.Unreadable
 	c.fits = n.topology.CheckReplication
 	return nil
 }
@@ -160,7 +160,7 @@ func (n *Node) openCluster() (err error) {
 			return fmt.Errorf("%w: %s holds data of cluster %q, but cluster_name is %q", ErrOtherCluster, n.Config.Data, st.Name, n.Config.ClusterName)
 		}
 		n.applied(st, schema.Target{})
-		n.topology.MarkPending(st.Catalog)
+		n.topology.Rebuilder.MarkPending(st.Catalog)
 	}
 	n.handoff = &handoff.Deliverer{Self: c.self, Cluster: c, Log: n.log, Forwarded: n.metrics.Counter("nodedb_hints_forwarded_total",
 		"Hints delivered to a partition's current replicas in place of their target.")}
@@ -178,7 +178,7 @@ func (n *Node) openCluster() (err error) {
 	id := n.Host.NewID()
 	incarnation := binary.BigEndian.Uint64(id[:])
 	n.memory = requestPool(n.Config, storage.MemoryBytes())
-	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Unreadable, Lost: n.topology.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
+	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine, Pacer: n.jobs.Pacer,
 		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated})

@@ -49,7 +49,7 @@ type Options struct {
 
 // Healer decides what a running node does about each damaged file:
 //
-//	rows that other replicas have   are cut out, and topology.Manager.Rebuild fetches them
+//	rows that other replicas have   are cut out, and topology.Rebuilder fetches them
 //	system entries                  restart the node, which then replaces itself (Directory), once that is safe
 //	the only copy of anything       stays; the node stops when a read or a compaction needs it
 type Healer struct {

@@ -44,7 +44,7 @@ func (tm *Manager) cleanUp(ctx context.Context, st *metalog.State) error {
 			}
 		}
 	}
-	if err := tm.dropCheckpoints(); err != nil {
+	if err := tm.sstables.dropCheckpoints(); err != nil {
 		return err
 	}
 	tm.cleanedRing.Store(st.RingEpoch)

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy"
-	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/batchlog"
 	"github.com/nodedb/nodedb/coordinator/changes"
@@ -115,26 +114,24 @@ type Parts struct {
 //  4. Cleanup deletes a range only while no change is under way in the newest ring that this node has applied, and this
 //     node is no replica of the range in that ring. A node whose datacenter is not active hands the rows over first.
 //  5. Rows that are known to be missing (damaged, or lost with memory) are neither read nor streamed. The store
-//     refuses damaged ranges; the read path, caches and repair call Unreadable, HasLost and Incomplete.
+//     refuses damaged ranges; the read path, caches and repair query the Rebuilder.
 //  6. A change that has begun resumes after a restart at any point, from the metadata log and the store. Two requests of
 //     an operator are kept in memory only: the permission to join, and the cancellation of this node's own change. After
 //     a restart the settings decide again.
 type Manager struct {
 	Options
 	Parts
+	Rebuilder Rebuilder
 
-	source         *stream.FileSource // sends SSTables to other nodes
-	received       metrics.Counter    // bytes of SSTables received
-	wakeup         chan struct{}      // wakes Run
-	watchWakeup    chan struct{}      // wakes WatchDatacenters
-	mayJoin        atomic.Bool        // an operator told this node to join, despite its settings or a cancellation
-	cleanedRing    atomic.Uint64      // the newest ring under which cleanup has finished
+	sstables       sstableStreamer
+	wakeup         chan struct{} // wakes Run
+	watchWakeup    chan struct{} // wakes WatchDatacenters
+	mayJoin        atomic.Bool   // an operator told this node to join, despite its settings or a cancellation
+	cleanedRing    atomic.Uint64 // the newest ring under which cleanup has finished
 	progress       atomic.Pointer[Progress]
 	waitsFor       atomic.Pointer[string] // why the last step did not finish; nil if it did
 	streamedRanges streamedRanges
 	statusWatch    atomic.Pointer[statusWatch] // of what Run is doing
-	pending        pendingTables
-	rebuildWaits   atomic.Pointer[string] // why Rebuild's last attempt failed; nil if it did not
 
 	// The remaining fields belong to the goroutine of Run.
 	warnedRing    uint64 // the ring whose losses were logged
@@ -163,6 +160,8 @@ type Progress struct {
 // New returns a Manager that can follow rings and say which rows are missing. Everything else requires Attach.
 func New(o Options) *Manager {
 	tm := &Manager{Options: o, wakeup: make(chan struct{}, 1), watchWakeup: make(chan struct{}, 1)}
+	tm.Rebuilder = Rebuilder{Options: &tm.Options, Parts: &tm.Parts, ranges: tm}
+	tm.sstables = sstableStreamer{Options: &tm.Options, unreadable: tm.Rebuilder.Unreadable}
 	tm.progress.Store(&Progress{})
 	return tm
 }
@@ -174,13 +173,13 @@ func (tm *Manager) Attach(p Parts) error {
 		tm.JoinNow()
 		in.Reply(nil, nil)
 	})
-	return tm.openStreaming()
+	return tm.sstables.open()
 }
 
 // Close waits for the SSTables that are being sent to other nodes.
 func (tm *Manager) Close() {
-	if tm.source != nil {
-		tm.source.Close()
+	if tm.sstables.source != nil {
+		tm.sstables.source.Close()
 	}
 }
 

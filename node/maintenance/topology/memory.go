@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
@@ -17,15 +18,16 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// pendingTables are the memory tables whose rows a restart took from this replica: it takes their writes but answers no reads of them until it is
-// refilled from the others.
+// pendingTables are the memory tables whose rows this replica lost in a restart. The replica accepts their writes, but
+// refuses their reads until it has refilled them from the other replicas.
 type pendingTables struct {
 	mu struct {
 		sync.Mutex
 		ids map[row.StorageID]bool
 	}
 	count atomic.Int64 // len(mu.ids). Every read asks, and it is almost always 0.
-	// blocked: replicas that may hold rows are down. Who waits for this node to be ready (an ordered start of a whole cluster, say) must not wait for them.
+	// blocked is set while replicas that may hold rows are down. The readiness check then doesn't wait for the refill,
+	// because those replicas may be started only after this node is ready.
 	blocked atomic.Bool
 }
 
@@ -64,23 +66,23 @@ func (p *pendingTables) list() []uint32 {
 	return out
 }
 
-// MarkPending takes note of all memory tables when a node with data starts.
-func (tm *Manager) MarkPending(c *schema.Catalog) {
+// MarkPending marks all memory tables as pending. It is called when a node with data starts.
+func (rb *Rebuilder) MarkPending(c *schema.Catalog) {
 	for _, ks := range c.Keyspaces {
 		for t := range ks.Tables.All() {
 			if t.Options.Memory {
-				tm.pending.set(t.Storage, true)
+				rb.pending.set(t.Storage, true)
 			}
 		}
 	}
 }
 
 // Refill fetches the pending tables from the other replicas, until none is left.
-func (tm *Manager) Refill(ctx context.Context) {
+func (rb *Rebuilder) Refill(ctx context.Context) {
 	var said time.Time
 	filled, begun := map[uint32]*refilled{}, time.Now()
 	step := func(ctx context.Context, run *background.Run) (failed error) {
-		ids := tm.pending.list()
+		ids := rb.pending.list()
 		if len(ids) == 0 {
 			run.Finish()
 			return nil
@@ -88,25 +90,25 @@ func (tm *Manager) Refill(ctx context.Context) {
 		down := false
 		for i, id := range ids {
 			background.Progress(ctx, int64(i), int64(len(ids)), "tables")
-			t, ok := tm.Cluster.Catalog().TableByStorage(row.StorageID(id))
+			t, ok := rb.Cluster.Catalog().TableByStorage(row.StorageID(id))
 			if !ok {
-				tm.pending.set(row.StorageID(id), false) // dropped meanwhile
+				rb.pending.set(row.StorageID(id), false) // dropped meanwhile
 				continue
 			}
 			if filled[id] == nil {
 				filled[id] = &refilled{ranges: map[vnodes.Range]bool{}}
 			}
-			err := tm.refillTable(ctx, t, filled[id])
+			err := rb.refillTable(ctx, t, filled[id])
 			down = down || errors.Is(err, errReplicasDown)
 			if err == nil {
-				tm.pending.set(t.Storage, false)
+				rb.pending.set(t.Storage, false)
 			} else if failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err); time.Since(said) > sayAgain {
 				said = time.Now()
-				tm.Logger.Info("memory table has not been refilled from other replicas yet",
+				rb.Logger.Info("memory table has not been refilled from other replicas yet",
 					"table", t.Keyspace+"."+t.Name, "why", err)
 			}
 		}
-		tm.pending.blocked.Store(down && time.Since(begun) > refillGrace)
+		rb.pending.blocked.Store(down && time.Since(begun) > refillGrace)
 		return failed
 	}
 	background.Loop(ctx, background.Job{Name: "memory_table_refill", AtStart: true, Pause: retryInterval, Step: step})
@@ -122,7 +124,7 @@ var errReplicasDown = errors.New("waiting for replicas that are down")
 const sayAgain = 30 * time.Second
 
 // Refilling reports whether memory tables of this node wait for their rows.
-func (tm *Manager) Refilling() bool { return len(tm.pending.list()) > 0 }
+func (rb *Rebuilder) Refilling() bool { return len(rb.pending.list()) > 0 }
 
 // refilled is what a table has got back so far: a range that failed is tried again, those before it are not.
 type refilled struct {
@@ -130,18 +132,18 @@ type refilled struct {
 	empty  int // of these, that nobody had rows of
 }
 
-// refillTable fetches the ranges of one table that this node owns, each from a read quorum. Where too many of a range's replicas restarted for one, it takes
-// what is left; with none left the range starts empty, which is all that memory tables promise.
-func (tm *Manager) refillTable(ctx context.Context, t *schema.Table, so *refilled) error {
-	place, _, ok := tm.Cluster.View().PlacementOf(t)
+// refillTable fetches this node's ranges of one table, each from a read quorum. If too many replicas of a range have
+// restarted, it fetches from those that remain. If none remains, the range starts empty.
+func (rb *Rebuilder) refillTable(ctx context.Context, t *schema.Table, so *refilled) error {
+	place, _, ok := rb.Cluster.View().PlacementOf(t)
 	if !ok {
 		return nil
 	}
 	for _, rr := range place.Ranges() {
-		if so.ranges[rr.Range] || !rr.Replicas.Contains(tm.Self) {
+		if so.ranges[rr.Range] || !rr.Replicas.Contains(rb.Self) {
 			continue
 		}
-		lost, err := tm.refillRange(ctx, t, rr)
+		lost, err := rb.refillRange(ctx, t, rr)
 		if err != nil {
 			return err
 		}
@@ -149,47 +151,45 @@ func (tm *Manager) refillTable(ctx context.Context, t *schema.Table, so *refille
 		so.empty += lost
 	}
 	if so.empty > 0 {
-		tm.Logger.Warn("memory table is EMPTY in the ranges whose replicas were all restarted",
+		rb.Logger.Warn("memory table is EMPTY in the ranges whose replicas were all restarted",
 			"table", t.Keyspace+"."+t.Name, "ranges", so.empty)
 	}
 	return nil
 }
 
-// refillRange fetches one range; lost is 1 when there is nobody left to fetch it from. As long as a read quorum has its rows it asks for that again: who
-// takes one replica's word after a lost message lacks what that one missed.
-func (tm *Manager) refillRange(ctx context.Context, t *schema.Table, rr vnodes.RangeReplicas) (lost int, err error) {
+// refillRange fetches one range; lost is 1 if no replica has its rows. It retries at QUORUM as long as a quorum has the
+// rows, because a single replica may have missed writes.
+func (rb *Rebuilder) refillRange(ctx context.Context, t *schema.Table, rr vnodes.RangeReplicas) (lost int, err error) {
 	level := consistency.Quorum
 	for {
-		if err = tm.redoCommits(t, rr.Range, rr.Replicas); err == nil {
-			err = tm.fetch(ctx, streamJob{table: t, span: rr.Range, level: level, tries: 1})
+		if err = rb.redoCommits(t, rr.Range, rr.Replicas); err == nil {
+			err = rb.ranges.fetch(ctx, streamJob{table: t, span: rr.Range, level: level, tries: 1})
 		}
 		if err == nil {
 			return 0, nil
 		}
-		ready, down := tm.readyReplicas(t, tm.withoutDownStandby(rr.Replicas.All()))
+		ready, down := rb.readyReplicas(t, rb.withoutDownStandby(rr.Replicas.All()))
 		if len(ready) > 0 && down == 0 && rr.Replicas.Datacenters() != nil { // a quorum may require this very node
-			return 0, tm.fetchFromAll(ctx, streamJob{table: t, span: rr.Range, tries: 1}, ready)
+			return 0, rb.fetchFromAll(ctx, streamJob{table: t, span: rr.Range, tries: 1}, ready)
 		}
-		switch insteadOfQuorum(len(ready), down, len(tm.withoutDownStandby(rr.Replicas.Old))) {
+		switch insteadOfQuorum(len(ready), down, len(rb.withoutDownStandby(rr.Replicas.Old))) {
 		case refillLater:
 			return 0, fmt.Errorf("%w; %w: %d", err, errReplicasDown, down)
 		case refillEmpty:
 			return 1, nil
 		case refillFromRest:
-			return 0, tm.fetch(ctx, streamJob{table: t, span: rr.Range, level: consistency.One, tries: 1})
+			return 0, rb.ranges.fetch(ctx, streamJob{table: t, span: rr.Range, level: consistency.One, tries: 1})
 		}
-		select {
-		case <-ctx.Done():
-			return 0, ctx.Err()
-		case <-time.After(retryInterval):
+		if err := clock.Sleep(ctx, retryInterval); err != nil {
+			return 0, err
 		}
 	}
 }
 
 // withoutDownStandby leaves out the replicas that are down and not awaited. Repair brings their rows when they return.
-func (tm *Manager) withoutDownStandby(replicas []*vnodes.Node) []*vnodes.Node {
-	ring := tm.Cluster.View().Ring
-	return slices.DeleteFunc(slices.Clone(replicas), func(n *vnodes.Node) bool { return !ring.Awaited(n) && !tm.Cluster.Alive(n.ID) })
+func (rb *Rebuilder) withoutDownStandby(replicas []*vnodes.Node) []*vnodes.Node {
+	ring := rb.Cluster.View().Ring
+	return slices.DeleteFunc(slices.Clone(replicas), func(n *vnodes.Node) bool { return !ring.Awaited(n) && !rb.Cluster.Alive(n.ID) })
 }
 
 // refillStep is what to do about a range that no read quorum gave.
@@ -216,15 +216,15 @@ func insteadOfQuorum(ready, down, owners int) refillStep {
 }
 
 // readyReplicas asks the other owners of a range whether they hold a memory table's rows.
-func (tm *Manager) readyReplicas(t *schema.Table, owners []*vnodes.Node) (ready []*vnodes.Node, down int) {
+func (rb *Rebuilder) readyReplicas(t *schema.Table, owners []*vnodes.Node) (ready []*vnodes.Node, down int) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for _, m := range owners {
-		if m.ID == tm.Self {
+		if m.ID == rb.Self {
 			continue
 		}
 		all.Add(1)
-		tm.Peers.Ask(m, peers.Timeout, func(r peers.Report, err error) {
+		rb.Peers.Ask(m, peers.Timeout, func(r peers.Report, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			defer all.Done()
@@ -242,7 +242,7 @@ func (tm *Manager) readyReplicas(t *schema.Table, owners []*vnodes.Node) (ready 
 }
 
 // RefillBlocked reports whether the refill waits for replicas that are down.
-func (tm *Manager) RefillBlocked() bool { return tm.pending.blocked.Load() }
+func (rb *Rebuilder) RefillBlocked() bool { return rb.pending.blocked.Load() }
 
 // PendingTables returns the storage ids of the memory tables that wait for their rows.
-func (tm *Manager) PendingTables() []uint32 { return tm.pending.list() }
+func (rb *Rebuilder) PendingTables() []uint32 { return rb.pending.list() }

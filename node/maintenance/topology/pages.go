@@ -2,10 +2,10 @@ package topology
 
 import (
 	"context"
-	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -38,10 +38,7 @@ func (tm *Manager) fetch(ctx context.Context, j streamJob) error {
 			if failed++; failed >= j.tries {
 				return err
 			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(retryInterval):
-			}
+			_ = clock.Sleep(ctx, retryInterval) // the loop checks ctx
 			continue
 		}
 		failed = 0

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/replica"
@@ -17,18 +18,39 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
+// Rebuilder knows which rows this replica has lost, by damage or with its memory (memory.go), and fetches them from the
+// other replicas. It works independently of topology changes.
+type Rebuilder struct {
+	*Options
+	*Parts
+	ranges rangeFetcher
+
+	pending  pendingTables
+	waitsFor atomic.Pointer[string] // why Rebuild's last attempt failed; nil if it did not
+}
+
+// rangeFetcher is what a rebuild shares with streaming.
+type rangeFetcher interface {
+	presentReplicas(*vnodes.Replicas) []*vnodes.Node
+	fetch(context.Context, streamJob) error
+	ApplyLocally([]row.Mutation) error
+	renewShards(*schema.Table)
+}
+
 // HasLost reports whether a read covers damaged rows that were cut out and are not rebuilt yet.
-func (tm *Manager) HasLost(spec *storage.ReadSpec) bool {
-	return slices.ContainsFunc(tm.Store.Loss().Spans, func(s storage.Span) bool { return s.Meets(spec) })
+func (rb *Rebuilder) HasLost(spec *storage.ReadSpec) bool {
+	return slices.ContainsFunc(rb.Store.Loss().Spans, func(s storage.Span) bool { return s.Meets(spec) })
 }
 
 // Incomplete reports whether this node lacks rows of a table. Such a table is neither compared nor streamed.
-func (tm *Manager) Incomplete(id row.StorageID) bool {
-	return tm.Unreadable(id) || tm.HasLost(&storage.ReadSpec{Storage: id})
+func (rb *Rebuilder) Incomplete(id row.StorageID) bool {
+	return rb.Unreadable(id) || rb.HasLost(&storage.ReadSpec{Storage: id})
 }
 
 // Unreadable reports whether none of this node's rows of a table may be read.
-func (tm *Manager) Unreadable(id row.StorageID) bool { return tm.pending.Contains(id) || tm.Outdated() }
+func (rb *Rebuilder) Unreadable(id row.StorageID) bool {
+	return rb.pending.Contains(id) || rb.Outdated()
+}
 
 // maxRebuildPause bounds the pause after a failed rebuild, which doubles from retryInterval on.
 const maxRebuildPause = 5 * time.Second
@@ -37,72 +59,72 @@ var errNoSoundReplica = errors.New("no replica of the range is free of damage: r
 	"give the damaged rows up with nodedb scrub --data DIR --repair --accept-data-loss")
 
 // Rebuild fetches the damaged rows that the store has cut out, until ctx ends. The node accepts writes meanwhile.
-func (tm *Manager) Rebuild(ctx context.Context) {
+func (rb *Rebuilder) Rebuild(ctx context.Context) {
 	var loggedAt time.Time
 	pause := retryInterval
 	step := func(ctx context.Context, run *background.Run) error {
-		if len(tm.Store.Loss().Spans) == 0 {
+		if len(rb.Store.Loss().Spans) == 0 {
 			run.Skip()
 		}
-		err := tm.rebuildAll(ctx)
+		err := rb.rebuildAll(ctx)
 		if err == nil {
-			tm.rebuildWaits.Store(nil)
+			rb.waitsFor.Store(nil)
 			pause = retryInterval
 			return nil
 		}
-		tm.rebuildWaits.Store(new(err.Error()))
+		rb.waitsFor.Store(new(err.Error()))
 		if time.Since(loggedAt) > sayAgain && ctx.Err() == nil {
 			loggedAt = time.Now()
-			tm.Logger.Warn("corrupt rows have not been rebuilt yet; other replicas serve reads of them", "why", err)
+			rb.Logger.Warn("corrupt rows have not been rebuilt yet; other replicas serve reads of them", "why", err)
 		}
 		run.After(pause)
 		pause = min(2*pause, maxRebuildPause)
 		return err
 	}
-	background.Loop(ctx, background.Job{Name: "rebuild", AtStart: true, Wake: tm.Store.LossChanged(), Step: step})
+	background.Loop(ctx, background.Job{Name: "rebuild", AtStart: true, Wake: rb.Store.LossChanged(), Step: step})
 }
 
-// RebuildWaitsFor says why damaged rows are not rebuilt, or returns "".
-func (tm *Manager) RebuildWaitsFor() string {
-	if why := tm.rebuildWaits.Load(); why != nil {
+// WaitsFor says why damaged rows are not rebuilt, or returns "".
+func (rb *Rebuilder) WaitsFor() string {
+	if why := rb.waitsFor.Load(); why != nil {
 		return *why
 	}
 	return ""
 }
 
 // rebuildAll is one attempt at all lost spans.
-func (tm *Manager) rebuildAll(ctx context.Context) error {
-	loss, failed := tm.Store.Salvage(ctx, salvager{tm})
+func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
+	loss, failed := rb.Store.Salvage(ctx, salvager{rb})
 	if failed != nil || len(loss.Spans) == 0 {
 		return failed
 	}
 	for i, s := range loss.Spans {
 		background.Progress(ctx, int64(i), int64(len(loss.Spans)), "ranges")
-		err := tm.Regain(ctx, s)
+		err := rb.Regain(ctx, s)
 		if err == nil {
-			err = tm.Store.Regained(loss, s)
+			err = rb.Store.Regained(loss, s)
 		}
 		failed = cmp.Or(failed, err)
 	}
 	if failed != nil {
 		return failed
 	}
-	tm.Repairer.LostHints(tm.Self)
-	tm.Rebuilt()
-	return tm.rebuildAll(ctx) // which deletes the files that were kept for the salvage
+	rb.Repairer.LostHints(rb.Self)
+	rb.Rebuilt()
+	return rb.rebuildAll(ctx) // which deletes the files that were kept for the salvage
 }
 
 // ownParts returns the table of a span, and the parts of the span of which this node is a replica. The span of an index or
 // of a dropped table has none.
-func (tm *Manager) ownParts(s storage.Span) (t *schema.Table, parts []vnodes.RangeReplicas) {
-	view := tm.Cluster.View()
+func (rb *Rebuilder) ownParts(s storage.Span) (t *schema.Table, parts []vnodes.RangeReplicas) {
+	view := rb.Cluster.View()
 	t, ok := view.Catalog.TableByStorage(s.Storage)
 	if !ok || t.Options.Memory {
 		return nil, nil
 	}
 	placement, _, _ := view.PlacementOf(t)
 	for _, rr := range placement.Ranges() {
-		if rr.Replicas.Contains(tm.Self) {
+		if rr.Replicas.Contains(rb.Self) {
 			for _, part := range s.Within(rr.Range) {
 				parts = append(parts, vnodes.RangeReplicas{Range: part, Replicas: rr.Replicas})
 			}
@@ -112,7 +134,7 @@ func (tm *Manager) ownParts(s storage.Span) (t *schema.Table, parts []vnodes.Ran
 }
 
 // salvager implements storage.Salvager.
-type salvager struct{ *Manager }
+type salvager struct{ *Rebuilder }
 
 // Wanted leaves out the ranges without another replica. Nothing would correct the old values that the damage had covered.
 func (s salvager) Wanted(lost storage.Span) (ranges []vnodes.Range) {
@@ -125,58 +147,60 @@ func (s salvager) Wanted(lost storage.Span) (ranges []vnodes.Range) {
 	return ranges
 }
 
-func (s salvager) Restore(ms []row.Mutation) error { return s.Replica.Restore(ms, s.ApplyLocally) }
+func (s salvager) Restore(ms []row.Mutation) error {
+	return s.Replica.Restore(ms, s.ranges.ApplyLocally)
+}
 
 // Regain fetches a span from every other replica, because any of them may be the only other member of a write's quorum.
-func (tm *Manager) Regain(ctx context.Context, s storage.Span) error {
-	ring := tm.Cluster.View().Ring.Epoch()
-	t, parts := tm.ownParts(s)
+func (rb *Rebuilder) Regain(ctx context.Context, s storage.Span) error {
+	ring := rb.Cluster.View().Ring.Epoch()
+	t, parts := rb.ownParts(s)
 	if t == nil {
 		return nil
 	}
 	name := t.Keyspace + "." + t.Name
 	for _, part := range parts {
-		err := tm.redoCommits(t, part.Range, part.Replicas)
+		err := rb.redoCommits(t, part.Range, part.Replicas)
 		if err == nil {
-			err = tm.fetchFromAll(ctx, streamJob{table: t, span: part.Range, tries: 1}, tm.presentReplicas(part.Replicas))
+			err = rb.fetchFromAll(ctx, streamJob{table: t, span: part.Range, tries: 1}, rb.ranges.presentReplicas(part.Replicas))
 		}
-		if errors.Is(err, errNoSoundReplica) && tm.Store.LossAccepted(s) {
-			tm.Logger.Error("corrupt rows are LOST: no other replica could supply them",
+		if errors.Is(err, errNoSoundReplica) && rb.Store.LossAccepted(s) {
+			rb.Logger.Error("corrupt rows are LOST: no other replica could supply them",
 				"table", name, "after_token", part.Range.Start, "to_token", part.Range.End)
 		} else if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	if tm.Cluster.View().Ring.Epoch() != ring {
+	if rb.Cluster.View().Ring.Epoch() != ring {
 		return fmt.Errorf("%s: the ring changed during the rebuild", name)
 	}
-	tm.renewShards(t) // the newest sums of this node's shards may have been in the damage, and in a hint
-	tm.Logger.Warn("rebuilt corrupt rows from all replicas that have them",
+	rb.ranges.renewShards(t) // the newest sums of this node's shards may have been in the damage, and in a hint
+	rb.Logger.Warn("rebuilt corrupt rows from all replicas that have them",
 		"table", name, "from_token", s.First, "to_token", s.Last)
 	return nil
 }
 
 // redoCommits restores lightweight transactions that only this replica had committed when it lost a range's rows. It
 // must run before the rows are fetched, so that those include what other replicas commit in between.
-func (tm *Manager) redoCommits(t *schema.Table, span vnodes.Range, owners *vnodes.Replicas) error {
+func (rb *Rebuilder) redoCommits(t *schema.Table, span vnodes.Range, owners *vnodes.Replicas) error {
 	replicas := owners.Datacenters().Counted(owners.Old)
 	for _, part := range (storage.Span{First: vnodes.MinToken, Last: vnodes.MaxToken}).Within(span) {
-		has, err := tm.Replica.HasRounds(t.Storage, part)
+		has, err := rb.Replica.HasRounds(t.Storage, part)
 		if err != nil {
 			return err
 		}
 		// A majority accepted each value, so one of the other replicas that answer has it if at most this many fail.
 		tolerated := len(replicas)/2 - 1
 		for _, from := range replicas {
-			if !has || from.ID == tm.Self || from.State == vnodes.StateRemoving {
+			if !has || from.ID == rb.Self || from.State == vnodes.StateRemoving {
 				continue
 			}
 			paxosState, err := []storage.Pair(nil), errReplicasDown
-			if tm.Cluster.Alive(from.ID) {
-				paxosState, err = tm.Coordinator.RoundsFrom(from, t, part)
+			if rb.Cluster.Alive(from.ID) {
+				paxosState, err = rb.Coordinator.RoundsFrom(from, t, part)
 			}
 			if err == nil {
-				err = tm.Replica.Redo(paxosState)
+				err = rb.Replica.Redo(paxosState)
 			} else if tolerated--; tolerated >= 0 {
 				continue
 			}
@@ -190,30 +214,30 @@ func (tm *Manager) redoCommits(t *schema.Table, span vnodes.Range, owners *vnode
 
 // fetchFromAll fetches a range from the other replicas, without those that are being removed. A replica that has lost rows
 // of the range sends what remains, because two such replicas would wait for each other. At least one must be whole.
-func (tm *Manager) fetchFromAll(ctx context.Context, j streamJob, replicas []*vnodes.Node) error {
+func (rb *Rebuilder) fetchFromAll(ctx context.Context, j streamJob, replicas []*vnodes.Node) error {
 	sources := slices.DeleteFunc(slices.Clone(replicas), func(n *vnodes.Node) bool {
-		return n.ID == tm.Self || n.State == vnodes.StateRemoving
+		return n.ID == rb.Self || n.State == vnodes.StateRemoving
 	})
-	if i := slices.IndexFunc(sources, func(n *vnodes.Node) bool { return !tm.Cluster.Alive(n.ID) }); i >= 0 {
+	if i := slices.IndexFunc(sources, func(n *vnodes.Node) bool { return !rb.Cluster.Alive(n.ID) }); i >= 0 {
 		return fmt.Errorf("%s is down", sources[i].Address)
 	}
 	result := errNoSoundReplica
 	var damaged []string
 	for _, j.from = range sources {
 		j.remains = false
-		err := tm.fetch(ctx, j)
+		err := rb.ranges.fetch(ctx, j)
 		if err == nil {
 			result = nil
 		} else if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Message == replica.ErrLost.Message {
 			j.remains, damaged = true, append(damaged, j.from.Address)
-			err = tm.fetch(ctx, j)
+			err = rb.ranges.fetch(ctx, j)
 		}
 		if err != nil {
 			return fmt.Errorf("from %s: %w", j.from.Address, err)
 		}
 	}
 	if result == nil && damaged != nil {
-		tm.Logger.Warn("a range was damaged on several replicas; a write is lost if all its copies were in damaged blocks",
+		rb.Logger.Warn("a range was damaged on several replicas; a write is lost if all its copies were in damaged blocks",
 			"table", j.table.Keyspace+"."+j.table.Name, "after_token", j.span.Start, "to_token", j.span.End, "also_on", damaged)
 	}
 	return result

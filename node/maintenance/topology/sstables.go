@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -30,27 +31,36 @@ const keyCheckpoints = "node/bookmarks/"
 // errNewRing ends a stream that its source would refuse, because the ring has changed.
 var errNewRing = errors.New("another topology change has started")
 
-// openStreaming prepares this node to send and receive SSTables.
-func (tm *Manager) openStreaming() error {
-	sent := tm.Metrics.Counter("nodedb_stream_sent_bytes_total",
+// sstableStreamer sends and receives ranges as SSTables, and keeps the checkpoints of those that it receives.
+type sstableStreamer struct {
+	*Options
+	unreadable func(row.StorageID) bool
+
+	source   *stream.FileSource // sends SSTables to other nodes
+	received metrics.Counter    // bytes of SSTables received
+}
+
+// open prepares this node to send and receive SSTables.
+func (s *sstableStreamer) open() error {
+	sent := s.Metrics.Counter("nodedb_stream_sent_bytes_total",
 		"Bytes of SSTables streamed to other nodes.")
-	tm.received = tm.Metrics.Counter("nodedb_stream_received_bytes_total",
+	s.received = s.Metrics.Counter("nodedb_stream_received_bytes_total",
 		"Bytes of SSTables streamed from other nodes.")
-	tm.source = &stream.FileSource{
-		Export: tm.export, Await: tm.Cluster.Await, Now: tm.Clock.Seconds, Pacer: tm.Pacer,
-		Ring: func() uint64 { return tm.Cluster.View().Ring.Epoch() },
+	s.source = &stream.FileSource{
+		Export: s.export, Await: s.Cluster.Await, Now: s.Clock.Seconds, Pacer: s.Pacer,
+		Ring: func() uint64 { return s.Cluster.View().Ring.Epoch() },
 		Gave: func(bytes int) { sent.Add(float64(bytes)) },
 	}
-	tm.source.Register(tm.Transport)
-	return tm.Store.DiscardStaged()
+	s.source.Register(s.Transport)
+	return s.Store.DiscardStaged()
 }
 
 // export returns an SSTable for a target, unless this node's rows of the table are incomplete or outdated.
-func (tm *Manager) export(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error) {
-	if tm.Unreadable(spec.Storage) {
+func (s *sstableStreamer) export(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error) {
+	if s.unreadable(spec.Storage) {
 		return nil, nil, errors.New("this node's rows of the table are incomplete or outdated")
 	}
-	return tm.Store.Export(ctx, spec, dst)
+	return s.Store.Export(ctx, spec, dst)
 }
 
 // checkpoint records durably how far a range was streamed from one source.
@@ -66,8 +76,8 @@ func checkpointKey(job *streamJob) string {
 }
 
 // checkpoint reads a checkpoint. One that this release can't decode counts as absent, so the range is streamed again.
-func (tm *Manager) checkpoint(key string) (b checkpoint, found bool, err error) {
-	raw, err := tm.Store.GetSystem(key)
+func (s *sstableStreamer) checkpoint(key string) (b checkpoint, found bool, err error) {
+	raw, err := s.Store.GetSystem(key)
 	if err != nil || len(raw) < 9 || raw[0] != 1 {
 		return b, false, err
 	}
@@ -79,40 +89,40 @@ func (tm *Manager) checkpoint(key string) (b checkpoint, found bool, err error) 
 	return b, bad == nil, nil
 }
 
-func (tm *Manager) putCheckpoint(key string, b checkpoint) error {
+func (s *sstableStreamer) putCheckpoint(key string, b checkpoint) error {
 	raw := binary.BigEndian.AppendUint64([]byte{1}, b.ring)
 	if b.after != nil {
 		raw = b.after.Append(raw)
 	}
-	return tm.Store.PutSystem(storage.Pair{Key: key, Value: raw})
+	return s.Store.PutSystem(storage.Pair{Key: key, Value: raw})
 }
 
 // dropCheckpoints deletes all checkpoints. It is called when no change is under way.
-func (tm *Manager) dropCheckpoints() error {
+func (s *sstableStreamer) dropCheckpoints() error {
 	var all []storage.Pair
-	err := tm.Store.ScanSystem(keyCheckpoints, func(key string, _ []byte) bool {
+	err := s.Store.ScanSystem(keyCheckpoints, func(key string, _ []byte) bool {
 		all = append(all, storage.Pair{Key: key})
 		return true
 	})
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	return tm.Store.PutSystem(all...)
+	return s.Store.PutSystem(all...)
 }
 
 // streamSSTables streams a range as SSTables, and resumes at the checkpoint of an earlier attempt. After resuming, it
 // compares the range with the source in two cases. If the earlier attempt ran under another ring, this node may have
 // missed writes. If the range has Paxos state, that state may refer to commits that are newer than the streamed rows.
 func (tm *Manager) streamSSTables(ctx context.Context, ring uint64, job *streamJob) error {
-	mark, found, err := tm.checkpoint(checkpointKey(job))
+	mark, found, err := tm.sstables.checkpoint(checkpointKey(job))
 	if err != nil {
 		return err
 	}
 	if !found {
-		return tm.streamSSTablesFrom(ctx, ring, job, checkpoint{ring: ring})
+		return tm.sstables.streamFrom(ctx, ring, job, checkpoint{ring: ring})
 	}
 	if mark.after != nil {
-		if err := tm.streamSSTablesFrom(ctx, ring, job, mark); err != nil {
+		if err := tm.sstables.streamFrom(ctx, ring, job, mark); err != nil {
 			return err
 		}
 	}
@@ -122,17 +132,17 @@ func (tm *Manager) streamSSTables(ctx context.Context, ring uint64, job *streamJ
 	return tm.exchange(ctx, ring, job)
 }
 
-// streamSSTablesFrom streams the part of a range that follows a checkpoint.
-func (tm *Manager) streamSSTablesFrom(ctx context.Context, ring uint64, job *streamJob, mark checkpoint) error {
+// streamFrom streams the part of a range that follows a checkpoint.
+func (s *sstableStreamer) streamFrom(ctx context.Context, ring uint64, job *streamJob, mark checkpoint) error {
 	r := stream.FileRequest{
 		Ring: ring, Needs: max(ring, job.table.Epoch), Table: job.table.Storage, Range: job.span,
-		After: mark.after, Bytes: cmp.Or(tm.FileBytes, stream.FileBytes),
+		After: mark.after, Bytes: cmp.Or(s.FileBytes, stream.FileBytes),
 	}
-	in := tm.Store.NewIngest(r.Table, r.Range, r.Bytes/smallFileDivisor)
+	in := s.Store.NewIngest(r.Table, r.Range, r.Bytes/smallFileDivisor)
 	defer in.Discard()
 	var f stream.File
 	for files, committed := 1, time.Now(); ; files++ {
-		if err := tm.fetchSSTable(ctx, job, &r, &f, in); err != nil {
+		if err := s.fetchSSTable(ctx, job, &r, &f, in); err != nil {
 			return err
 		}
 		if r.After == nil && f.Stop == nil && len(f.Bytes) == 0 {
@@ -144,12 +154,12 @@ func (tm *Manager) streamSSTablesFrom(ctx context.Context, ring uint64, job *str
 			if err := in.Commit(); err != nil {
 				return err
 			}
-			if err := tm.putCheckpoint(checkpointKey(job), mark); err != nil {
+			if err := s.putCheckpoint(checkpointKey(job), mark); err != nil {
 				return err
 			}
 			committed = time.Now()
 		}
-		if err := stream.AwaitTurn(ctx, tm.Transport, tm.Cluster.Peer(job.from), due); err != nil || f.Stop == nil {
+		if err := stream.AwaitTurn(ctx, s.Transport, s.Cluster.Peer(job.from), due); err != nil || f.Stop == nil {
 			return err
 		}
 	}
@@ -157,28 +167,28 @@ func (tm *Manager) streamSSTablesFrom(ctx context.Context, ring uint64, job *str
 
 // fetchSSTable fetches the next SSTable and adds it to the ingest. It retries if the file is lost or damaged, and
 // requests a smaller file after a timeout.
-func (tm *Manager) fetchSSTable(
+func (s *sstableStreamer) fetchSSTable(
 	ctx context.Context, job *streamJob, r *stream.FileRequest, f *stream.File, in *storage.Ingest,
 ) error {
 	for tries := job.tries; ; tries-- {
-		if view := tm.Cluster.View(); view.Ring.Epoch() != r.Ring {
+		if view := s.Cluster.View(); view.Ring.Epoch() != r.Ring {
 			return errNewRing
 		} else if _, ok := view.Catalog.TableByStorage(r.Table); !ok {
 			return storage.ErrDropped
 		}
-		timeout := time.Duration(tm.Cluster.Config().RangeRequestTimeout)
-		err := stream.InWindow(ctx, tm.Transport, job.from.ID, func() error {
-			return f.Fetch(tm.Transport, tm.Cluster.Peer(job.from), r, timeout)
+		timeout := time.Duration(s.Cluster.Config().RangeRequestTimeout)
+		err := stream.InWindow(ctx, s.Transport, job.from.ID, func() error {
+			return f.Fetch(s.Transport, s.Cluster.Peer(job.from), r, timeout)
 		})
 		if err == nil {
-			tm.received.Add(float64(len(f.Bytes)))
+			s.received.Add(float64(len(f.Bytes)))
 			if err = in.Add(f.Bytes); !errors.Is(err, storage.ErrBadFile) {
 				return err
 			}
 		}
 		switch {
 		case errors.Is(err, storage.ErrBadFile):
-			tm.Logger.Warn("discarded a streamed SSTable that was corrupt", "from", job.from.Address, "why", err)
+			s.Logger.Warn("discarded a streamed SSTable that was corrupt", "from", job.from.Address, "why", err)
 		case errors.Is(err, rpc.ErrTimeout) && r.Bytes > streamPage:
 			r.Bytes /= 2
 		}

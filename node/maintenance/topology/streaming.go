@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -66,9 +65,7 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 		return nil // a new change began
 	}
 	tm.streamedRing = st.RingEpoch
-	p := *tm.progress.Load()
-	p.Streamed = st.RingEpoch
-	tm.progress.Store(&p)
+	tm.updateProgress(func(p *Progress) { p.Streamed = st.RingEpoch })
 	return nil
 }
 
@@ -294,9 +291,6 @@ func (tm *Manager) exchange(ctx context.Context, ring uint64, job *streamJob) er
 		if err == nil || tries <= 1 || ctx.Err() != nil || tm.Cluster.View().Ring.Epoch() != ring {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryInterval):
-		}
+		_ = clock.Sleep(ctx, retryInterval) // the loop checks ctx
 	}
 }
