@@ -18,7 +18,7 @@ const (
 )
 
 // changes is a table's change log: the tokens that were last written to, for code that keeps copies of rows. A write is
-// noted once it is visible, and before it is acknowledged. seal.go keeps the log across restarts.
+// noted once it is visible, and before it is acknowledged. written_tokens_saved.go keeps the log across restarts.
 //
 // A position counts the entries before it. A version names a position, and no other state of any table, process or copy
 // of the data directory: each process that appends to the log begins an era, whose versions start at a random number.
@@ -110,7 +110,7 @@ func overlap(a, b vnodes.Range) bool {
 // Changed returns the tokens of a range that were written to since a version, in order and each once, and the current
 // version. known is false if the log cannot tell, as for version 0. A table's writes are noted from the first call on.
 //
-// Versions are opaque. They stay known across a restart if the table was sealed (seal.go).
+// Versions are opaque. They stay known across a restart if the table was sealed (written_tokens_saved.go).
 func (e *Engine) Changed(id row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool) {
 	t, err := e.tables.Load().find(id)
 	if err != nil || e.failed.Load() != nil {
