@@ -54,7 +54,7 @@ func (op *readOp) readInRound(done func([]byte, error)) {
 // serialLevel returns the level at which a read of a transactional table runs. Its rounds are all at SERIAL, which a
 // quorum of one datacenter may miss.
 func (r *ReadRequest) serialLevel() consistency.Level {
-	if r.Spec.Key != nil && (r.Table.SerialReads() || r.Level == consistency.LocalSerial && r.Table.Transactional()) {
+	if r.Spec.Key != nil && (r.Table.Options.SerialReads() || r.Level == consistency.LocalSerial && r.Table.Transactional()) {
 		return consistency.Serial
 	}
 	return r.Level

@@ -10,7 +10,7 @@ import (
 // awaitGlobalIndex waits a while for the build of the global index that a decided change has created, if it has.
 func (c *cluster) awaitGlobalIndex(ctx context.Context, ch *schema.Change, t *schema.Table) (warning string, err error) {
 	keeper := c.transactional.Load()
-	for _, x := range t.Globals() {
+	for _, x := range t.Indexes.Global() {
 		if !x.Building || x.Column != ch.Index.Column {
 			continue
 		}

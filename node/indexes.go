@@ -1,12 +1,13 @@
 package node
 
 import (
+	"strings"
+
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
-	"strings"
 )
 
 // indexesOf gives the indexes and views of a table as storage keeps them.
@@ -16,13 +17,13 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 		if options := plan.VectorOptions(t, x); options != nil {
 			list = append(list, storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Vector: options})
 		}
-		if !t.Keeps(x) || x.Sorted {
+		if !x.IsKept(t) || x.Sorted {
 			continue
 		}
-		kept := storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Static: c.Kind == schema.Static, Term: t.IndexTerm(x)}
+		kept := storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Static: c.Kind == schema.Static, Term: x.TermEncoder(t)}
 		if c.Kind != schema.Regular || c.Type.IsMultiCell() || x.Cuts() {
 			kept.Values = func(key, clustering []byte, v row.View, now int64) [][]byte {
-				return t.IndexValues(x, key, clustering, v, now)
+				return x.Values(t, key, clustering, v, now)
 			}
 		}
 		if t.Series != nil && c.Kind == schema.PartitionKey {
@@ -59,7 +60,7 @@ func kindOf(t *schema.Table) storage.TableKind {
 	}
 	switch t.Options.Compressor() {
 	case "", "NoopCompressor":
-		if strings.HasSuffix(t.Name, schema.ChunksSuffix) && t.HasChunkLayout() {
+		if strings.HasSuffix(t.Name, schema.ChunksSuffix) && schema.BucketChunks.Fits(t) {
 			return storage.InBlobFiles
 		}
 		return storage.Uncompressed

@@ -18,7 +18,7 @@ import (
 // its S3 port is open or not.
 func newObjectStore(n *Node, engine *query.Engine) *objectstore.Store {
 	collects := func(t *schema.Table, token vnodes.Token) bool { // a restore may yet bring the chunks of garbage
-		return !t.Restoring() && n.cluster.isFirstLiveReplica(t, token)
+		return !t.Options.Restoring() && n.cluster.isFirstLiveReplica(t, token)
 	}
 	return objectstore.New(objectstore.Options{
 		Executor: engine.Executor(), Collects: collects, NewID: n.Host.NewID, Logger: n.logger,

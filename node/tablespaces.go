@@ -17,7 +17,7 @@ import (
 func placementsOf(c *schema.Catalog, clock *clock.HLC) map[row.StorageID]storage.Placement {
 	all := map[row.StorageID]storage.Placement{}
 	for _, t := range c.Having(schema.WithTablespace) {
-		name, after := t.Tablespace()
+		name, after := t.Options.Tablespace()
 		p := storage.Placement{Tablespace: name}
 		if after > 0 {
 			p.Before = func() int64 { return t.Series.TickOf(time.UnixMicro(clock.Steady()).Add(-after)) }

@@ -67,7 +67,7 @@ func (b barriers) DrainSchema(ctx context.Context, from rpc.Peer, epoch uint64) 
 
 func (b barriers) FinishRounds(ctx context.Context, t *schema.Table) error {
 	for _, f := range t.Constraints.ForeignKeys { // the deletion of a parent writes them, and may write no row of t
-		if err := b.FinishRounds(ctx, t.ReferencesOf(f)); err != nil {
+		if err := b.FinishRounds(ctx, f.ReferencesTable(t)); err != nil {
 			return err
 		}
 	}
@@ -171,7 +171,7 @@ func (c *cluster) awaitTransactional(ctx context.Context, ch *schema.Change, aft
 		return c.awaitGlobalIndex(ctx, ch, t)
 	case ch.Op == schema.CreateIndex && ch.More.Txn != nil:
 		def := ch.More.Txn.Unique[0]
-		for _, x := range t.Uniques() {
+		for _, x := range t.Indexes.Unique() {
 			if x.Name == def.Name || def.Name == "" && slices.Equal(x.Unique.Columns, def.Columns) {
 				err = cmp.Or(err, indexOutcome(x, keeper.AwaitIndex(ctx, t, x)))
 			}

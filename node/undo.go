@@ -28,7 +28,7 @@ func (u undoer) Undo(
 		guard = func(ctx context.Context, _ string, undone *plan.Row) (string, error) {
 			return u.guardRecord(ctx, undone, r.DryRun)
 		}
-	case ok && t.HasChunkLayout() && u.Executor().Catalog().Keyspaces[keyspace].Owner(t) != nil:
+	case ok && schema.BucketChunks.Fits(t) && u.Executor().Catalog().Keyspaces[keyspace].Owner(t) != nil:
 		guard = guardChunk
 	}
 	return u.UndoWith(ctx, s, keyspace, table, r, guard, emit)

@@ -48,7 +48,7 @@ func keepsReferencedValues(p *plan.Plan) bool {
 			written[cell.Column.Name] = true
 		}
 	}
-	changes := func(c *schema.Column) bool { return written[c.Name] || t.GenerationOf(c) != nil }
+	changes := func(c *schema.Column) bool { return written[c.Name] || t.Constraints.GenerationOf(c) != nil }
 	return !slices.ContainsFunc(p.Catalog.LinksTo(t), func(l *schema.Link) bool { return slices.ContainsFunc(l.To, changes) })
 }
 
@@ -76,7 +76,7 @@ func (e *Engine) SetConstraints(ctx context.Context, s *Session, names []*syntax
 		}
 		found := false
 		for _, t := range e.exec.Catalog().Having(schema.WithForeignKeys) {
-			key := t.ForeignKey(name.Name)
+			key := t.Constraints.ForeignKey(name.Name)
 			if key == nil || !slices.Contains(path, t.Keyspace) {
 				continue
 			}

@@ -141,7 +141,7 @@ func (e *Engine) lockSequences(ctx context.Context, s *Session, p *plan.Plan) er
 	}
 	sequences := slices.DeleteFunc(slices.Clone(p.Objects), func(o plan.Object) bool {
 		t, exists := e.exec.Catalog().Table(o.Keyspace, o.Name)
-		return o.IsType || !exists || !t.IsSequence()
+		return o.IsType || !exists || !t.Options.IsSequence()
 	})
 	return lockObjects(ctx, s.Locks, sequences, locks.AccessShare, lockTimeout(s))
 }

@@ -66,7 +66,7 @@ func (e *Engine) changeCatalog(ctx context.Context, s *Session, planned *plan.Pl
 		return altered, err
 	})
 	for _, table := range altered {
-		for _, x := range table.Uniques() {
+		for _, x := range table.Indexes.Unique() {
 			if _, existed := before.TableByStorage(x.Unique.Claims); err == nil && !existed && t.draft.LacksClaims(x) {
 				err = e.buildClaims(ctx, s, table, x, p)
 			}

@@ -100,7 +100,7 @@ func (p *Purger) ready(ctx context.Context, st *metalog.State, q question) ([]me
 
 // next says to which timestamp a round would take a table's horizon, or what it waits for.
 func (p *Purger) next(t *schema.Table, h row.Horizon, reports []report) (to int64, why string) {
-	if t.Restoring() { // one replica's tombstone has to be there when another's older row comes
+	if t.Options.Restoring() { // one replica's tombstone has to be there when another's older row comes
 		return 0, "the end of a restore"
 	}
 	to, due, step := row.Never, row.Never, p.grace(t)/marksPerGrace

@@ -186,7 +186,7 @@ func (l *lookup) run() (_ []byte, failed error) {
 	l.memory.Init(l.c.Memory)
 	defer l.memory.Close()
 	for _, value := range l.spec.Match.Global {
-		l.keys = append(l.keys, l.table.EntryKey(l.index, value))
+		l.keys = append(l.keys, l.index.EntryKey(l.table, value))
 	}
 	slices.SortFunc(l.keys, bytes.Compare)
 	l.keys = slices.CompactFunc(l.keys, bytes.Equal)
@@ -379,7 +379,7 @@ func (l *lookup) keepMatches(page []byte) (*row.Position, error) {
 		if event != row.PageRow {
 			continue
 		}
-		key := l.table.EntryKeyOf(l.index, reader.Key, reader.Clustering, reader.Row, l.now)
+		key := l.index.EntryKeyOf(l.table, reader.Key, reader.Clustering, reader.Row, l.now)
 		if _, sought := slices.BinarySearchFunc(l.keys, key, bytes.Compare); !sought {
 			continue
 		}

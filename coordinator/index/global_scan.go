@@ -35,7 +35,7 @@ type EntryScan struct {
 
 // ScanEntries begins a scan of a token range: of the table for Build and Check, and of the entries for the others.
 func (c *Coordinator) ScanEntries(t *schema.Table, x *schema.Index, span vnodes.Range) *EntryScan {
-	return &EntryScan{r: indexRead{c: c, table: t, index: x, entries: t.EntriesOf(x)}, span: span}
+	return &EntryScan{r: indexRead{c: c, table: t, index: x, entries: x.EntriesTable(t)}, span: span}
 }
 
 // page prepares the reads of one page.
@@ -58,7 +58,7 @@ func (r *indexRead) required(level consistency.Level, spec storage.ReadSpec) (li
 		case err != nil || event == row.PageEnd:
 			return list, reader.Stop(), err
 		case event == row.PageRow:
-			if key := r.table.EntryKeyOf(r.index, reader.Key, reader.Clustering, reader.Row, r.now); key != nil {
+			if key := r.index.EntryKeyOf(r.table, reader.Key, reader.Clustering, reader.Row, r.now); key != nil {
 				list = append(list, entry{key: key, row: row.Position{Token: reader.Token, Key: reader.Key, Clustering: reader.Clustering}})
 			}
 		}

@@ -21,7 +21,7 @@ import (
 )
 
 // A global index has an entry for each row, in a hidden table that is partitioned by the indexed value
-// (schema.Table.EntriesOf). This file writes entries, global_read.go reads them, and global_scan.go builds, checks
+// (schema.Index.EntriesTable). This file writes entries, global_read.go reads them, and global_scan.go builds, checks
 // and sweeps them.
 //
 // Invariants:
@@ -113,10 +113,10 @@ func (b *entryBatch) addRows(view *view.View, writes []coordinator.Write) error 
 		if t == nil {
 			continue
 		}
-		for _, x := range t.Globals() {
+		for _, x := range t.Indexes.Global() {
 			entries, _ := view.Catalog.TableByStorage(x.Storage)
 			for _, r := range m.Rows {
-				key := t.EntryKeyOf(x, m.Key, r.Clustering, r.Fragment, row.Ever)
+				key := x.EntryKeyOf(t, m.Key, r.Clustering, r.Fragment, row.Ever)
 				if key == nil {
 					continue
 				}

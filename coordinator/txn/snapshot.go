@@ -116,7 +116,7 @@ func (c *Coordinator) newSnapshot(r *SnapshotRequest) *Snapshot {
 func storagesOf(tables []*schema.Table) (ids []row.StorageID) {
 	for _, t := range tables {
 		ids = append(ids, t.Storage)
-		for _, x := range t.Globals() {
+		for _, x := range t.Indexes.Global() {
 			ids = append(ids, x.Storage)
 		}
 	}

@@ -71,11 +71,11 @@ func (s cutScope) differs(c, other *schema.Catalog) bool {
 			return true
 		}
 		for t := range k.Tables.All() {
-			if !t.Transactional() && !t.IsSequence() || t.Name == plan.SequencesTable {
+			if !t.Transactional() && !t.Options.IsSequence() || t.Name == plan.SequencesTable {
 				continue
 			}
 			// setval gives a sequence a new epoch.
-			if version := same.Tables.Get(t.Name); version == nil || version.Epoch != t.Epoch && !t.IsSequence() {
+			if version := same.Tables.Get(t.Name); version == nil || version.Epoch != t.Epoch && !t.Options.IsSequence() {
 				return true
 			}
 		}

@@ -102,7 +102,7 @@ func repaired(c *schema.Catalog, keyspace, name string) (t *schema.Table, entrie
 		return v.Base, v.Storage, true
 	}
 	t, x := k.Index(name)
-	if x != nil && t.Keeps(x) && t.Series == nil { // an index of a series table has no entries
+	if x != nil && x.IsKept(t) && t.Series == nil { // an index of a series table has no entries
 		entries = x.Storage
 	}
 	return t, entries, x != nil

@@ -18,7 +18,7 @@ const maxMissingRows = 1000
 // globalsNamed returns the global indexes that the repair of a name checks: the one of that name, or all of a table
 // that are built.
 func globalsNamed(t *schema.Table, name string) []*schema.Index {
-	return slices.DeleteFunc(t.Globals(), func(x *schema.Index) bool { return name != x.Name && (name != t.Name || x.Building) })
+	return slices.DeleteFunc(t.Indexes.Global(), func(x *schema.Index) bool { return name != x.Name && (name != t.Name || x.Building) })
 }
 
 // repairGlobals compares the replicas of a table and of its global indexes, and then the entries with the rows.

@@ -42,7 +42,7 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 	if err != nil {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
-	for i := 0; i < len(ms) && t.Has(schema.TraitBucket) && (t.Merging() || !t.Restoring()); i++ {
+	for i := 0; i < len(ms) && t.Has(schema.TraitBucket) && (t.Options.Merging() || !t.Options.Restoring()); i++ {
 		if err := a.reconcileRecords(r.Context(), t, &ms[i]); err != nil {
 			return wellDone, restoreFailure(t, err)
 		}

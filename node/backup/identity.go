@@ -41,7 +41,7 @@ func (r *restoring) checkIdentities(ctx context.Context) error {
 			return fmt.Errorf("%s was dropped during the restore", to)
 		case nameOf(t) != to.String():
 			return fmt.Errorf("%s was renamed to %s during the restore: give it its name back", to, nameOf(t))
-		case !to.incomplete && !t.Merging():
+		case !to.incomplete && !t.Options.Merging():
 			end := to.setComment(to.comment)
 			r.after = slices.DeleteFunc(r.after, func(statement string) bool { return statement == end })
 		}

@@ -11,7 +11,7 @@ import (
 func (c *cluster) restoreDuring(place string, o RestoreOptions, table string, f func()) error {
 	var once sync.Once
 	return c.restoreWatched(Destination{destination.Folder(place)}, o, table, func() error {
-		if c.table(table).Restoring() {
+		if c.table(table).Options.Restoring() {
 			once.Do(f)
 		}
 		return nil

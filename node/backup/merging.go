@@ -27,7 +27,7 @@ func (k *keyspacePlanner) planMerge(from, live *schema.Table) error {
 		create = k.createIndex(from.Indexes[i], from, live)
 	}
 	to, mark := k.targets[from], k.incompleteComment(from)
-	if to.keyIndex, to.comment = create, live.OwnComment(); create != "" {
+	if to.keyIndex, to.comment = create, live.Options.OwnComment(); create != "" {
 		mark += " (it lacks its key index until then, and accepts equal keys)"
 	}
 	if err := k.add(&k.before, to.setComment(mark+schema.MergingComment+to.comment)); err != nil {

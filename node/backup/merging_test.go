@@ -53,7 +53,7 @@ func (c *cluster) wantRows(table string, want int64) {
 // cutOff runs a restore that ends before the first rows of a table.
 func (c *cluster) cutOff(d Destination, o RestoreOptions, table string) error {
 	return c.restoreWatched(d, o, table, func() error {
-		if c.table(table).Restoring() {
+		if c.table(table).Options.Restoring() {
 			return errors.New("cut off")
 		}
 		return nil
@@ -136,7 +136,7 @@ func TestAnotherBackupDoesNotCompleteARestore(t *testing.T) {
 		wantError(t, err, "of backup "+first, "--id")
 	}
 	c.mustCommand("restore", "--as", "copy", "--id", first, place)
-	if table := c.table("copy.t"); table.Restoring() || len(table.Indexes) != 1 {
+	if table := c.table("copy.t"); table.Options.Restoring() || len(table.Indexes) != 1 {
 		t.Errorf("the table is %s", table.Create(false))
 	}
 }

@@ -115,7 +115,7 @@ func (m *migrator) objects() map[string][]string {
 			add("view", prefix+view)
 		}
 		for _, t := range k.Tables.Without(plan.SequencesTable).Sorted() {
-			add(map[bool]string{false: "table", true: "sequence"}[t.IsSequence()], prefix+t.Name)
+			add(map[bool]string{false: "table", true: "sequence"}[t.Options.IsSequence()], prefix+t.Name)
 			for _, x := range t.Indexes {
 				add("index", prefix+x.Name)
 			}

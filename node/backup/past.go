@@ -456,7 +456,7 @@ func (r *restoring) preparePast(ctx context.Context, l *timeline, tables []*sche
 	for _, seen := range tables {
 		if p.noteSequences(seen); fromBase[seen] {
 			r.tables, r.skipped[seen] = append(r.tables, seen), !r.held[seen.ID]
-			if !seen.IsSequence() {
+			if !seen.Options.IsSequence() {
 				p.note("%s had no change log, and is restored as backup %s has it.", nameOf(seen), r.ID)
 			}
 			continue

@@ -25,7 +25,7 @@ func (r *run) position(t *schema.Table, c *schema.Column) *api.SequencePosition 
 
 // hasSequence reports whether a table is a sequence whose position is in the archive.
 func (a *archive) hasSequence(t *schema.Table) bool {
-	return t.IsSequence() && slices.ContainsFunc(a.runs, func(r *run) bool { return r.position(t, nil) != nil })
+	return t.Options.IsSequence() && slices.ContainsFunc(a.runs, func(r *run) bool { return r.position(t, nil) != nil })
 }
 
 // positionsAround returns the last position of a sequence before the time, and the first from then on. Either may be nil.

@@ -108,7 +108,7 @@ func (r *request) hasOneOwner() bool {
 //
 // Until the end a new table has a comment by which the same restore knows it again, and a grace in which nothing is purged:
 // one replica's deletion has to be there when another's older row comes. A table that existed has such a comment too
-// (merging.go), so both are schema.Table.Restoring.
+// (merging.go), so both are schema.TableOptions.Restoring.
 type restorePlan struct {
 	asked         request
 	before, after []string          // the statements to run before and after the rows are written
@@ -326,7 +326,7 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 		to.id = live.ID
 	}
 	to.incomplete = live == nil || live.Options.Comment == k.incompleteComment(from)
-	if !to.incomplete && live.Restoring() && !live.Merging() && live.Options.Comment != from.Options.Comment {
+	if !to.incomplete && live.Options.Restoring() && !live.Options.Merging() && live.Options.Comment != from.Options.Comment {
 		return fmt.Errorf("%s is %s, but this restore is of backup %s: complete it with that --id and --to, or drop the table",
 			to, live.Options.Comment, k.idOf(from))
 	}
@@ -339,7 +339,7 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 			return fmt.Errorf("%s has foreign keys, CHECK constraints or generated columns, which merged rows could violate: "+
 				"restore it under another name with --as, and copy rows with INSERT … SELECT", to)
 		}
-		if others := slices.DeleteFunc(slices.Clone(live.Uniques()), live.IsKeyIndex); len(others) > 0 {
+		if others := slices.DeleteFunc(slices.Clone(live.Indexes.Unique()), live.IsKeyIndex); len(others) > 0 {
 			return fmt.Errorf("%s has the unique index %s, which merged rows could violate: drop the index, restore, and create it again",
 				to, others[0].Name)
 		}
@@ -347,7 +347,7 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 	if renamed := tableWithID(k.live, from.ID); renamed != nil && !to.incomplete && live.ID != from.ID && k.as == "" {
 		k.note("The backup's %s has been renamed to %s. Its rows are merged into the table that has its name now.", to, nameOf(renamed))
 	}
-	if from.Restoring() {
+	if from.Options.Restoring() {
 		k.note("%s may lack rows, because a restore had not completed it when backup %s was taken.", to, k.idOf(from))
 	}
 	if from.Supports(schema.FeatureBackup) != nil {
@@ -470,7 +470,7 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		}
 	}
 	if to.incomplete {
-		to.definition, to.comment = k.definition(from), from.OwnComment()
+		to.definition, to.comment = k.definition(from), from.Options.OwnComment()
 		to.definition.Options.Comment = to.comment
 		k.createIndexes(from, live)
 		k.createViews(from, live)

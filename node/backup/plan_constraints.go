@@ -78,7 +78,7 @@ func (p *planner) addConstraints() {
 		}
 		for _, f := range from.Constraints.ForeignKeys {
 			switch l := p.linkOf(from, f); {
-			case live.ForeignKey(f.Name) != nil: // made by the restore that was cut off
+			case live.Constraints.ForeignKey(f.Name) != nil: // made by the restore that was cut off
 			case l == nil:
 				p.note("The foreign key %s of %s is skipped, because the table that it refers to is not restored with it.", f.Name, to)
 			default:
@@ -108,7 +108,7 @@ func lackedBy(live, from *schema.Table) *schema.Table {
 	own.Checks = slices.DeleteFunc(slices.Clone(own.Checks), func(k *schema.RowCheck) bool { return live.HasConstraint(k.Name) })
 	own.Generated = slices.DeleteFunc(slices.Clone(own.Generated), func(g *schema.Generated) bool {
 		c, ok := live.Column(from.ColumnAt(g.Column).Name)
-		return ok && live.GenerationOf(c) != nil
+		return ok && live.Constraints.GenerationOf(c) != nil
 	})
 	return t
 }
@@ -148,7 +148,7 @@ func (c *comparison) lackingConstraints(from, live *schema.Table) (list []string
 	for _, f := range own.ForeignKeys {
 		// A copy of one table has no use for the parents of the original. The plan has a note on it.
 		restored := slices.ContainsFunc(c.asked.tables, func(t *schema.Table) bool { return t.ID == f.Parent })
-		if live.ForeignKey(f.Name) == nil && (restored || c.asked.as == "") {
+		if live.Constraints.ForeignKey(f.Name) == nil && (restored || c.asked.as == "") {
 			list = append(list, "foreign key "+f.Name)
 		}
 	}

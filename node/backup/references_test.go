@@ -117,7 +117,7 @@ func hasStoredName(s *session, i int) bool {
 	k := s.catalog().Keyspaces[dbname.Keyspace(s.database, "app")]
 	t := k.Tables.Get(fmt.Sprint("t", i))
 	v, ok := t.Column("v")
-	return ok && (v.Default != "" || t.GenerationOf(v) != nil) || t.HasConstraint("v") || len(t.Indexes) > 0 || k.SQLViews[t.Name+"_v"] != ""
+	return ok && (v.Default != "" || t.Constraints.GenerationOf(v) != nil) || t.HasConstraint("v") || len(t.Indexes) > 0 || k.SQLViews[t.Name+"_v"] != ""
 }
 
 // Without public on the search path, a text is stored unqualified, as all were in earlier releases.

@@ -127,7 +127,7 @@ func TestRestoreOfAValueThatIsTooLargeForTheLog(t *testing.T) {
 	}
 	_, err := c.command("restore", "--merge", place)
 	wantError(t, err, "restore under another name")
-	if c.table("ks.t").Restoring() {
+	if c.table("ks.t").Options.Restoring() {
 		t.Error("the merge that was refused has left its mark")
 	}
 }

@@ -135,7 +135,7 @@ func (b *Bucket) expireRecords(ctx context.Context, c *cursor, now time.Time) er
 // remove deletes an object or aborts an upload, unless it was written since it was read.
 func (b *Bucket) remove(ctx context.Context, r *Record) error {
 	now, ok := b.store.exec.Catalog().Table(b.Table.Keyspace, b.Table.Name)
-	if !ok || now.Restoring() || now.Options.Option(schema.OptionLifecycle) != b.Table.Options.Option(schema.OptionLifecycle) {
+	if !ok || now.Options.Restoring() || now.Options.Option(schema.OptionLifecycle) != b.Table.Options.Option(schema.OptionLifecycle) {
 		return errRulesChanged
 	}
 	if r.kind == kindUpload {

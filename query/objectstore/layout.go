@@ -104,7 +104,7 @@ func (s *Store) Definitions(bucket string) (records, chunks cql.Statement) {
 
 // Created returns when a bucket was created, or the start of 1970 if its table's comment was changed.
 func (b *Bucket) Created() time.Time {
-	created, err := time.Parse(time.RFC3339, strings.TrimPrefix(b.Table.OwnComment(), createdComment))
+	created, err := time.Parse(time.RFC3339, strings.TrimPrefix(b.Table.Options.OwnComment(), createdComment))
 	if err != nil {
 		return time.Unix(0, 0).UTC()
 	}

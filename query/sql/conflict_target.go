@@ -21,16 +21,16 @@ func (b *writeBinder) termsOf(x *schema.Index) []*eval.Expr {
 func (b *writeBinder) indexTerms(x *schema.Index) (terms []*eval.Expr, where *eval.Expr) {
 	fields := b.withGenerated(unscanned(b.target.fields))
 	if !x.IsComputed() {
-		for _, c := range b.t.ColumnsOf(x) {
+		for _, c := range x.Columns(b.t) {
 			terms = append(terms, lookup(fields, c.Name).Expr)
 		}
 		return terms, nil
 	}
 	for i := range x.Shape.Terms {
-		terms = append(terms, b.ofSchema(b.t, b.t.SQLOf(&x.Shape.Terms[i].Value), fields))
+		terms = append(terms, b.ofSchema(b.t, x.Shape.Terms[i].Value.SQL(b.t), fields))
 	}
 	if x.Shape.Where != nil {
-		where = b.convert(b.ofSchema(b.t, b.t.SQLOf(x.Shape.Where), fields), boolean)
+		where = b.convert(b.ofSchema(b.t, x.Shape.Where.SQL(b.t), fields), boolean)
 	}
 	return terms, where
 }
@@ -38,7 +38,7 @@ func (b *writeBinder) indexTerms(x *schema.Index) (terms []*eval.Expr, where *ev
 // checkConflictTarget finds the unique indexes that ON CONFLICT is about.
 func (b *writeBinder) checkConflictTarget() {
 	c := b.st.Conflict
-	uniques := slices.DeleteFunc(b.t.Uniques(), func(x *schema.Index) bool { return x.Unique.Stage != schema.UniqueReady })
+	uniques := slices.DeleteFunc(b.t.Indexes.Unique(), func(x *schema.Index) bool { return x.Unique.Stage != schema.UniqueReady })
 	if c.Constraint == "" && c.Terms == nil {
 		b.w.Arbiters = uniques
 		return

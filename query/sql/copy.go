@@ -82,10 +82,10 @@ func (b *binder) copy(st *syntax.Statement) relation {
 // storedColumns leaves out the generated columns, or fails if a statement has named one.
 func storedColumns(t *schema.Table, columns []*schema.Column, named bool) []*schema.Column {
 	return slices.DeleteFunc(slices.Clone(columns), func(c *schema.Column) bool {
-		if named && t.GenerationOf(c) != nil {
+		if named && t.Constraints.GenerationOf(c) != nil {
 			eval.FailAs(sqlstate.InvalidColumnReference, "column %s is generated, so COPY cannot write it", c.Name)
 		}
-		return t.GenerationOf(c) != nil
+		return t.Constraints.GenerationOf(c) != nil
 	})
 }
 

@@ -151,8 +151,8 @@ func (b *writeBinder) withGenerated(fields []field) []field {
 	}
 	computed := slices.Clone(fields)
 	for i, c := range b.t.Star() {
-		if e := b.t.GenerationOf(c); e != nil {
-			computed[i].Expr = b.toColumn(b.ofSchema(b.t, b.t.SQLOf(e), unscanned(fields)), c)
+		if e := b.t.Constraints.GenerationOf(c); e != nil {
+			computed[i].Expr = b.toColumn(b.ofSchema(b.t, e.SQL(b.t), unscanned(fields)), c)
 		}
 	}
 	return computed

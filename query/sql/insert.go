@@ -55,7 +55,7 @@ func generatedAlways(c *schema.Column) bool {
 
 // checkGiven refuses an INSERT's own value for a column that is GENERATED ALWAYS.
 func (b *writeBinder) checkGiven(c *schema.Column) {
-	if b.t.GenerationOf(c) != nil {
+	if b.t.Constraints.GenerationOf(c) != nil {
 		eval.FailAs(GeneratedAlways, "cannot insert a non-DEFAULT value into column %s, which is generated", c.Name)
 	}
 	if !b.st.Overriding && generatedAlways(c) {
@@ -67,7 +67,7 @@ func (b *writeBinder) checkGiven(c *schema.Column) {
 // checkIdentity is checkGiven for SET.
 func (b *writeBinder) checkIdentity() {
 	for _, a := range b.st.Set {
-		if c, ok := b.t.Column(a.Column); ok && (generatedAlways(c) || b.t.GenerationOf(c) != nil) && !syntax.IsDefault(b.source, a.Value) {
+		if c, ok := b.t.Column(a.Column); ok && (generatedAlways(c) || b.t.Constraints.GenerationOf(c) != nil) && !syntax.IsDefault(b.source, a.Value) {
 			b.at = a.At
 			eval.FailAs(GeneratedAlways, "column %s is GENERATED ALWAYS, and can only be updated to DEFAULT", c.Name)
 		}

@@ -25,7 +25,7 @@ func needsOneFloat(t *schema.Table, c *schema.Column) bool {
 		return false
 	}
 	covers := func(x *schema.Index) bool { return slices.Contains(x.Unique.Columns, c.Name) }
-	return t.SQL && c.Kind < schema.Static || slices.ContainsFunc(t.Uniques(), covers)
+	return t.SQL && c.Kind < schema.Static || slices.ContainsFunc(t.Indexes.Unique(), covers)
 }
 
 // oneFloat returns a float, or a list of floats, with 0 for -0 and with the NaN of the literal 'NaN'.
@@ -75,7 +75,7 @@ func keyIndexes(t *schema.Table, uniques []*schema.Index) []*schema.Index {
 	if !schema.NeedsKeyIndex(t.PartitionKey) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(uniques), func(x *schema.Index) bool { return !t.IsOverKey(x) })
+	return slices.DeleteFunc(slices.Clone(uniques), func(x *schema.Index) bool { return !x.IsOverKey(t) })
 }
 
 // isCharacter reports whether a column is declared as char(n). Its values are stored without trailing spaces.

@@ -75,12 +75,12 @@ func (a *access) keys() *Keys {
 
 // findsOne reports whether each span has at most one row.
 func (a *access) findsOne() bool {
-	return a.Unique != nil && a.fixed == len(a.Table.TermsOf(a.Index)) && !a.hasNull
+	return a.Unique != nil && a.fixed == len(a.Index.KeyTerms(a.Table)) && !a.hasNull
 }
 
 // comparesBy reports whether a local index has the values of a column as its entries, and compares them as SQL does.
 func (s *Scan) comparesBy(index *schema.Index, c *schema.Column) bool {
-	return c.Kind == schema.Regular && index.Column == c.Name && !index.Sorted && s.Table.Keeps(index) && !s.isAnalysed(c)
+	return c.Kind == schema.Regular && index.Column == c.Name && !index.Sorted && index.IsKept(s.Table) && !s.isAnalysed(c)
 }
 
 func (s *Scan) hasIndex(c *schema.Column) bool {
@@ -138,7 +138,7 @@ func (s *Scan) byBounds(x *eval.Run, index *schema.Index, c *schema.Column) (*Ke
 
 // byGlobalIndex returns a read for each value of the global index that has the fewest to look up, or nil.
 func (s *Scan) byGlobalIndex(x *eval.Run) (best *Keys) {
-	for _, index := range s.Table.Globals() {
+	for _, index := range s.Table.Indexes.Global() {
 		c, _ := s.Table.Column(index.Column)
 		values, ok := s.valuesOf(x, c, "=")
 		if !ok || index.Building || len(values) > maxPartitions || best != nil && len(best.Values) <= len(values) || s.isAnalysed(c) ||

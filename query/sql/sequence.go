@@ -202,7 +202,7 @@ func (b *binder) noteSequence(q sequence) {
 
 // sequenceRow gives the one row of a sequence; false: f names none.
 func (b *binder) sequenceRow(f *syntax.From) (relation, bool) {
-	if t, ok := b.schema.Catalog.Table(b.keyspaceOf(f), f.Name); ok && !t.IsSequence() {
+	if t, ok := b.schema.Catalog.Table(b.keyspaceOf(f), f.Name); ok && !t.Options.IsSequence() {
 		return relation{}, false
 	}
 	var q sequence

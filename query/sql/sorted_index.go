@@ -26,7 +26,7 @@ type sortedIndex struct {
 func (b *binder) sortedIndexes(s *Scan, fields []field) (list []*sortedIndex) {
 	t := s.Table
 	for _, index := range t.SortedIndexes() {
-		masked := slices.ContainsFunc(t.SortedBy(index), func(c *schema.Column) bool { return c.Mask != nil })
+		masked := slices.ContainsFunc(index.SortedBy(t), func(c *schema.Column) bool { return c.Mask != nil })
 		if x := (&sortedIndex{Sorted: plan.NewSorted(t, index)}); x.Sorted != nil && !masked && b.bindParts(x, fields) == nil {
 			list = append(list, x)
 		}
@@ -38,21 +38,21 @@ func (b *binder) bindParts(x *sortedIndex, fields []field) (err error) {
 	defer eval.Catch(&err)
 	t := x.Table
 	if x.weak = t.MayGetPlainWrites() || len(t.Statics) > 0; x.weak {
-		if c := x.Parts[0].Column; c == nil || c.Kind != schema.Regular || !t.BeginsWith(x.Index, c) {
+		if c := x.Parts[0].Column; c == nil || c.Kind != schema.Regular || !x.Index.BeginsWith(t, c) {
 			eval.Failf("index %s cannot be used", x.Name)
 		}
 	}
 	for _, p := range x.Parts {
 		if p.Column != nil {
 			x.parts = append(x.parts, lookup(fields, p.Column.Name).Relabelled())
-		} else if e := b.ofSchema(t, t.SQLOf(&p.Value), fields); e.Type.Equal(p.Type) {
+		} else if e := b.ofSchema(t, p.Value.SQL(t), fields); e.Type.Equal(p.Type) {
 			x.parts = append(x.parts, e)
 		} else {
 			eval.Failf("index %s has another type in this session", x.Name)
 		}
 	}
 	if x.Shape != nil && x.Shape.Where != nil {
-		x.where = b.conjuncts(b.ofSchema(t, t.SQLOf(x.Shape.Where), fields))
+		x.where = b.conjuncts(b.ofSchema(t, x.Shape.Where.SQL(t), fields))
 	}
 	if slices.ContainsFunc(slices.Concat(x.parts, x.where), dependsOnZone) { // a column's type has changed
 		eval.Failf("index %s has its values in UTC", x.Name)

@@ -185,7 +185,7 @@ func (b *binder) writtenTable(f *syntax.From) *schema.Table {
 	defer func(needs []plan.Need) { b.plan.Needs = needs }(b.plan.Needs)
 	b.at = f.At
 	t := b.use(build.Select(b.nameOf(f), nil)).Body.(*plan.Select).Table
-	if b.noteTable(f, t.Keyspace); t.IsSequence() {
+	if b.noteTable(f, t.Keyspace); t.Options.IsSequence() {
 		eval.FailAs(sqlstate.WrongObjectType, "%s is a sequence: use setval to change it", t.Name)
 	}
 	return t
@@ -305,7 +305,7 @@ func (b *writeBinder) requireSelectMasked() {
 	}
 	if usesRow {
 		for _, x := range b.w.Arbiters {
-			sought = append(sought, b.t.ColumnsOf(x)...)
+			sought = append(sought, x.Columns(b.t)...)
 		}
 	}
 	if slices.ContainsFunc(sought, func(c *schema.Column) bool { return c.Mask != nil }) {

@@ -535,7 +535,7 @@ func sameConstraints(planned, now *schema.Table) bool {
 	sameClaims := func(a, b *schema.Index) bool {
 		return a.Unique.Claims == b.Unique.Claims && a.Unique.Stage == b.Unique.Stage
 	}
-	return slices.EqualFunc(planned.Uniques(), now.Uniques(), sameClaims) &&
+	return slices.EqualFunc(planned.Indexes.Unique(), now.Indexes.Unique(), sameClaims) &&
 		reflect.DeepEqual(enforced(planned), enforced(now)) && schema.KeepsLabels(planned, now)
 }
 

@@ -47,7 +47,9 @@ func (v *Overlay) Seconds() int64 {
 func (v *Overlay) Serializable() bool { return v.s.Serializable }
 
 // Snapshot implements exec.Buffered.
-func (v *Overlay) Snapshot(ctx context.Context) (*txn.Snapshot, error) { return v.takeSnapshot(ctx, nil) }
+func (v *Overlay) Snapshot(ctx context.Context) (*txn.Snapshot, error) {
+	return v.takeSnapshot(ctx, nil)
+}
 
 // takeSnapshot returns the transaction's snapshot, or nil if it needs none. first is the read that needs it, or nil.
 func (v *Overlay) takeSnapshot(ctx context.Context, first *coordinator.ReadRequest) (*txn.Snapshot, error) {
@@ -120,7 +122,7 @@ func (v *Overlay) CheckColumn(t *schema.Table, name string) error {
 	if had(s.taken.View.Catalog) || !had(v.b.x.Cluster().Catalog()) {
 		return nil
 	}
-	if old, ok := then.Column(name); ok && old.ID != c.ID || c.Default != "" || c.NotNull() || t.GenerationOf(c) != nil {
+	if old, ok := then.Column(name); ok && old.ID != c.ID || c.Default != "" || c.NotNull() || t.Constraints.GenerationOf(c) != nil {
 		return conflict("column %s was added to table %s.%s", name, t.Keyspace, t.Name)
 	}
 	return nil

@@ -65,7 +65,7 @@ func (e *edit) createIndex() (Target, error) {
 		return Target{}, invalid("Table '%s.%s' has %d indexes already, which is the limit", k.Name, t.Name, MaxIndexes)
 	}
 	e.next.Highest++
-	x.Storage, x.Sorted = e.next.Highest, e.ch.More.Sorted && t.CanSort(x)
+	x.Storage, x.Sorted = e.next.Highest, e.ch.More.Sorted && x.CanSort(t)
 	e.own(k).put(t.withIndexes(e.next.Epoch, append(slices.Clone(t.Indexes), x)))
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }

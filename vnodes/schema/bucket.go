@@ -13,8 +13,11 @@ const ChunksSuffix = "__chunks"
 
 const textMap = "frozen<map<text, text>>"
 
-// BucketRecords are the columns of a bucket's main table, with its primary key first.
-var BucketRecords = []ColumnDef{
+// A Layout lists the columns that a table requires, with its primary key first.
+type Layout []ColumnDef
+
+// BucketRecords are the columns of a bucket's main table.
+var BucketRecords = Layout{
 	{Name: "shard", Type: "int", Kind: PartitionKey},
 	{Name: "kind", Type: "text", Kind: Clustering},
 	{Name: "key", Type: "text", Kind: Clustering},
@@ -35,16 +38,16 @@ var BucketRecords = []ColumnDef{
 	{Name: "data", Type: "blob", Kind: Regular},
 }
 
-// BucketChunks are the columns of a bucket's table of chunks, with its primary key first.
-var BucketChunks = []ColumnDef{
+// BucketChunks are the columns of a bucket's table of chunks.
+var BucketChunks = Layout{
 	{Name: "part", Type: "blob", Kind: PartitionKey},
 	{Name: "number", Type: "int", Kind: PartitionKey}, // from 0
 	{Name: "crc32c", Type: "int", Kind: Regular},
 	{Name: "data", Type: "blob", Kind: Regular},
 }
 
-// hasLayout reports whether the table has some columns, and the same primary key. It may have more columns.
-func (t *Table) hasLayout(layout []ColumnDef) bool {
+// Fits reports whether a table has the layout's columns and primary key. It may have more columns.
+func (layout Layout) Fits(t *Table) bool {
 	if len(t.Columns) < len(layout) || t.Columns[0].Name != layout[0].Name {
 		return false
 	}
@@ -57,6 +60,3 @@ func (t *Table) hasLayout(layout []ColumnDef) bool {
 	}
 	return true
 }
-
-// HasChunkLayout reports whether the table has the columns of a bucket's chunks, even if no bucket owns it yet.
-func (t *Table) HasChunkLayout() bool { return t.hasLayout(BucketChunks) }

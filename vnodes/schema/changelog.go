@@ -131,31 +131,31 @@ func (t *Table) hiddenID(id row.StorageID) [16]byte {
 	return md5.Sum(binary.BigEndian.AppendUint32(slices.Clone(t.ID[:]), uint32(id)))
 }
 
-// logTables returns the hidden tables of t's change log and history.
-func (t *Table) logTables() []*Table {
-	if t.Log == nil {
+// tables returns the hidden tables of t's change log and history. The log may be nil.
+func (l *ChangeLog) tables(t *Table) []*Table {
+	if l == nil {
 		return nil
 	}
-	list := []*Table{t.sequenceTable("$log", t.Log.Storage)}
-	for _, h := range t.Log.History {
+	list := []*Table{t.sequenceTable("$log", l.Storage)}
+	for _, h := range l.History {
 		delayed := *t
 		delayed.Name, delayed.ID, delayed.Storage = fmt.Sprint(t.Name, "$copy", h.Copy), t.hiddenID(h.Copy), h.Copy
 		delayed.Log, delayed.Indexes, delayed.Views, delayed.MigratingSince, delayed.KeyOrder = nil, nil, nil, 0, 0
 		// Writes reach the copy up to a retention and an aging period late.
-		grace := min(int64(t.Options.GCGraceSeconds)+2*t.Log.Keep+logGCGrace, math.MaxInt32)
-		delayed.Options, delayed.servesWholeRows = TableOptions{GCGraceSeconds: int32(grace)}, t.Log.WholeRows()
+		grace := min(int64(t.Options.GCGraceSeconds)+2*l.Keep+logGCGrace, math.MaxInt32)
+		delayed.Options, delayed.servesWholeRows = TableOptions{GCGraceSeconds: int32(grace)}, l.WholeRows()
 		list = append(list, t.sequenceTable(fmt.Sprint("$history", h.Changes), h.Changes), &delayed)
 	}
 	return list
 }
 
-// logStorages returns the storage ids of logTables.
-func (t *Table) logStorages() []row.StorageID {
-	if t.Log == nil {
+// storages returns the storage ids of the log's hidden tables. The log may be nil.
+func (l *ChangeLog) storages() []row.StorageID {
+	if l == nil {
 		return nil
 	}
-	list := []row.StorageID{t.Log.Storage}
-	for _, h := range t.Log.History {
+	list := []row.StorageID{l.Storage}
+	for _, h := range l.History {
 		list = append(list, h.Changes, h.Copy)
 	}
 	return list
@@ -379,9 +379,9 @@ func (r *reader) changeLog(t *Table, l *ChangeLog) {
 	}
 }
 
-// hasLogEvents reports whether the table's change log records a loss, a former name or the names of its key.
-func (t *Table) hasLogEvents() bool {
-	return t.Log != nil && (t.Log.Loss != nil || len(t.Log.FormerNames) > 0 || t.Log.WholeRows())
+// hasEvents reports whether the log, which may be nil, records a loss, a former name or the names of the key.
+func (l *ChangeLog) hasEvents() bool {
+	return l != nil && (l.Loss != nil || len(l.FormerNames) > 0 || l.WholeRows())
 }
 
 // StreamOf returns the stream that has the changes of a token. Streams divide the ring evenly.

@@ -64,9 +64,9 @@ func (t *Table) Owns(c *Table) bool {
 	case c.PartOf != t.ID && c.PartOf != [16]byte{}, c.Keyspace != t.Keyspace, c.Name != t.CompanionName():
 		return false
 	case t.Series != nil:
-		return t.fitsRollups(c)
+		return RollupPair{t, c}.fits()
 	}
-	return c.HasChunkLayout()
+	return BucketChunks.Fits(c)
 }
 
 // Owner returns the table whose companion c is, or nil.

@@ -21,12 +21,13 @@ func (c *Catalog) CheckCompanionChange(ch *Change) error {
 	k := c.Keyspaces[t.Keyspace]
 	switch owner := k.Owner(t); {
 	case owner != nil && owner.Series != nil:
-		return cmp.Or(owner.checkSummariesKept(t, ch), owner.checkSummariesAdded(k, t, ch), owner.checkSummaryMasks(t, ch))
+		pair := RollupPair{owner, t}
+		return cmp.Or(pair.checkKept(ch), pair.checkAdded(k, ch), pair.checkMasks(ch))
 	case t.Keyspace != BucketKeyspace: // a restored copy, which S3's API doesn't serve
 	case owner != nil:
-		return cmp.Or(owner.checkLayoutKept(t, BucketChunks, ch), owner.checkChunksDeletable(t, ch))
+		return cmp.Or(BucketChunks.checkKept(owner, t, ch), BucketChunks.checkDeletable(t, ch))
 	case t.Has(TraitBucket):
-		return t.checkLayoutKept(t, BucketRecords, ch)
+		return BucketRecords.checkKept(t, t, ch)
 	}
 	return nil
 }
@@ -49,101 +50,101 @@ func (c *Change) requiresValue(column string) bool {
 	return slices.ContainsFunc(c.sql().Edits, inSQL) || c.More.SetChecks && slices.ContainsFunc(c.More.Rules, inCQL)
 }
 
-// checkLayoutKept checks a change of one of the bucket's two tables.
-func (t *Table) checkLayoutKept(altered *Table, layout []ColumnDef, ch *Change) error {
+// checkKept refuses a change that takes one of the layout's columns from one of a bucket's two tables.
+func (layout Layout) checkKept(bucket, altered *Table, ch *Change) error {
 	for _, name := range ch.takenNames() {
 		if slices.ContainsFunc(layout, func(d ColumnDef) bool { return d.Name == name }) {
 			return invalid("Cannot drop or rename column %s of %s.%s, because an S3 bucket stores its objects in it. "+
-				"To delete the bucket, drop %[2]s.%[4]s", name, t.Keyspace, altered.Name, t.Name)
+				"To delete the bucket, drop %[2]s.%[4]s", name, bucket.Keyspace, altered.Name, bucket.Name)
 		}
 	}
 	return nil
 }
 
-// checkChunksDeletable refuses NOT NULL on the cells that the bucket deletes to free an object's space.
-func (t *Table) checkChunksDeletable(chunks *Table, ch *Change) error {
-	for _, d := range BucketChunks {
+// checkDeletable refuses NOT NULL on the cells that the bucket deletes to free an object's space.
+func (layout Layout) checkDeletable(chunks *Table, ch *Change) error {
+	for _, d := range layout {
 		if d.Kind == Regular && ch.requiresValue(d.Name) {
 			return invalid("Column %s of %s.%s cannot be NOT NULL, because an S3 bucket sets it to null when it deletes an object",
-				d.Name, t.Keyspace, chunks.Name)
+				d.Name, chunks.Keyspace, chunks.Name)
 		}
 	}
 	return nil
 }
 
-// summaryNamed returns the table's column that a column of its rollup table stands for, and the type that this
+// summaryNamed returns the source's column that a column of its rollup table stands for, and the type that this
 // requires. The source is nil for any other name.
-func (t *Table) summaryNamed(name string) (source *Column, want *types.Type) {
-	for _, c := range t.Columns {
+func (p RollupPair) summaryNamed(name string) (source *Column, want *types.Type) {
+	for _, c := range p.Source.Columns {
 		if suffix, ok := strings.CutPrefix(name, c.Name); ok && slices.Contains(c.rollupSuffixes(), suffix) {
-			return c, t.SummaryType(c, suffix)
+			return c, p.Source.SummaryType(c, suffix)
 		}
 	}
 	return nil, nil
 }
 
-// checkSummariesKept refuses to drop or rename a summary. A field's summary of the wrong type may go, since it is of no use.
-func (t *Table) checkSummariesKept(rollups *Table, ch *Change) error {
+// checkKept refuses to drop or rename a summary. A field's summary of the wrong type may go, since it is of no use.
+func (p RollupPair) checkKept(ch *Change) error {
 	for _, name := range ch.takenNames() {
-		source, want := t.summaryNamed(name)
-		c, exists := rollups.Column(name)
+		source, want := p.summaryNamed(name)
+		c, exists := p.Rollups.Column(name)
 		if exists && source != nil && (source.Kind != Regular || c.Type.Kind == want.Kind) {
 			return about(name, invalid("Cannot drop or rename column %s of %s.%s, which holds %s: alter that table instead",
-				name, t.Keyspace, rollups.Name, t.holds()))
+				name, p.Source.Keyspace, p.Rollups.Name, p.Source.holds()))
 		}
 	}
 	return nil
 }
 
-// checkSummariesAdded refuses to give a summary's name to a column of another type.
-func (t *Table) checkSummariesAdded(k *Keyspace, rollups *Table, ch *Change) error {
+// checkAdded refuses to give a summary's name to a column of another type.
+func (p RollupPair) checkAdded(k *Keyspace, ch *Change) error {
 	var failed error
 	for _, d := range ch.Columns {
-		if of, err := k.parse(d.Name, d.Type); err == nil && rollups.byName[d.Name] == nil { // Apply reports the other cases
-			failed = cmp.Or(failed, t.checkSummaryType(d.Name, of))
+		if of, err := k.parse(d.Name, d.Type); err == nil && p.Rollups.byName[d.Name] == nil { // Apply reports the other cases
+			failed = cmp.Or(failed, p.checkType(d.Name, of))
 		}
 	}
 	for _, pair := range ch.Renamed {
-		if c, ok := rollups.Column(pair[0]); ok {
-			failed = cmp.Or(failed, t.checkSummaryType(pair[1], c.Type))
+		if c, ok := p.Rollups.Column(pair[0]); ok {
+			failed = cmp.Or(failed, p.checkType(pair[1], c.Type))
 		}
 	}
 	return failed
 }
 
-// CheckSummaryTypes fails if a column of the table's rollup table has a summary's name and another type. A user may have
+// CheckTypes fails if a column of the rollup table has a summary's name and another type. A user may have
 // created that column before the table had its source.
-func (t *Table) CheckSummaryTypes(rollups *Table) error {
-	for _, c := range rollups.Regulars {
-		if err := t.checkSummaryType(c.Name, c.Type); err != nil {
+func (p RollupPair) CheckTypes() error {
+	for _, c := range p.Rollups.Regulars {
+		if err := p.checkType(c.Name, c.Type); err != nil {
 			return fmt.Errorf("%w: drop or rename it", err)
 		}
 	}
 	return nil
 }
 
-func (t *Table) checkSummaryType(name string, of *types.Type) error {
-	if source, want := t.summaryNamed(name); source != nil && of.Kind != want.Kind {
+func (p RollupPair) checkType(name string, of *types.Type) error {
+	if source, want := p.summaryNamed(name); source != nil && of.Kind != want.Kind {
 		return about(name, invalid("Column %s of %s.%s holds a summary of %s.%s, so its type must be %s, not %s",
-			name, t.Keyspace, t.CompanionName(), t.Name, source.Name, want, of))
+			name, p.Source.Keyspace, p.Source.CompanionName(), p.Source.Name, source.Name, want, of))
 	}
 	return nil
 }
 
-// checkSummaryMasks refuses to unmask the summary of a masked column. Another mask may replace that of a summary, except
+// checkMasks refuses to unmask the summary of a masked column. Another mask may replace that of a summary, except
 // of the count: a query tells by a null count that it cannot see the summaries.
-func (t *Table) checkSummaryMasks(rollups *Table, ch *Change) error {
+func (p RollupPair) checkMasks(ch *Change) error {
 	if !ch.More.SetMask {
 		return nil
 	}
 	for _, r := range ch.More.Rules {
-		source, _ := t.summaryNamed(r.Column)
+		source, _ := p.summaryNamed(r.Column)
 		if source == nil || source.Mask == nil {
 			continue
 		}
 		if mask := r.Rules.Mask; mask == nil || r.Column == source.Name+RollupCount && mask.Function != "mask_null" {
 			return about(r.Column, invalid("Column %s of %s.%s has its mask from column %s of %[2]s.%[5]s: alter that column instead",
-				r.Column, t.Keyspace, rollups.Name, source.Name, t.Name))
+				r.Column, p.Source.Keyspace, p.Rollups.Name, source.Name, p.Source.Name))
 		}
 	}
 	return nil
@@ -198,7 +199,7 @@ func (t *Table) restrictedBy(was, now *Table) string {
 		if t.Series == nil || c.Mask == nil || old.Mask != nil {
 			continue
 		}
-		if source, _ := t.summaryNamed(c.Name); source != nil && source.Mask == nil {
+		if source, _ := (RollupPair{t, now}).summaryNamed(c.Name); source != nil && source.Mask == nil {
 			return fmt.Sprintf("Table %s holds %s, so the mask of %s also applies to queries of %s that reach expired points.",
 				now.Name, t.holds(), c.Name, t.Name)
 		}

@@ -195,7 +195,7 @@ func TestSummaryOfTheWrongTypeIsReportedAndMayBeDropped(t *testing.T) {
 	hours := rollupTable("9d")
 	hours.Columns = append(hours.Columns, reg("v_sum", "bigint"))
 	c := current(t, Empty(), simple("ks"), seriesTable(keptRollups), hours)
-	if tables := c.Keyspaces["ks"].Tables; tables.Get("t").CheckSummaryTypes(tables.Get("t_1h")) == nil {
+	if tables := c.Keyspaces["ks"].Tables; (RollupPair{Source: tables.Get("t"), Rollups: tables.Get("t_1h")}).CheckTypes() == nil {
 		t.Error("the bytes of a double would be stored as a bigint")
 	}
 	drop := on(AlterTable, "t_1h")

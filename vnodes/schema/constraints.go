@@ -60,19 +60,19 @@ func (t *Table) KeyName() string {
 }
 
 // GenerationOf returns the value of a generated column, or nil.
-func (t *Table) GenerationOf(c *Column) *Expression {
-	for _, g := range t.Constraints.Generated {
-		if g.Column == c.Ref() {
+func (c *Constraints) GenerationOf(column *Column) *Expression {
+	for _, g := range c.Generated {
+		if g.Column == column.Ref() {
 			return &g.Value
 		}
 	}
 	return nil
 }
 
-// RowCheck returns the one with a name, or nil.
-func (t *Table) RowCheck(name string) *RowCheck {
-	if i := slices.IndexFunc(t.Constraints.Checks, func(k *RowCheck) bool { return k.Name == name }); i >= 0 {
-		return t.Constraints.Checks[i]
+// RowCheck returns the CHECK constraint with a name, or nil.
+func (c *Constraints) RowCheck(name string) *RowCheck {
+	if i := slices.IndexFunc(c.Checks, func(k *RowCheck) bool { return k.Name == name }); i >= 0 {
+		return c.Checks[i]
 	}
 	return nil
 }
@@ -80,9 +80,9 @@ func (t *Table) RowCheck(name string) *RowCheck {
 // HasConstraint reports whether one of the table's constraints of any kind has a name.
 func (t *Table) HasConstraint(name string) bool {
 	inColumn := func(c *Column) bool {
-		return slices.ContainsFunc(c.Checks, func(k Check) bool { return t.ConstraintOf(c, k) == name })
+		return slices.ContainsFunc(c.Checks, func(k Check) bool { return k.ConstraintName(t, c) == name })
 	}
-	return t.RowCheck(name) != nil || t.ForeignKey(name) != nil || t.HiddenKey() == nil && t.KeyName() == name ||
+	return t.Constraints.RowCheck(name) != nil || t.Constraints.ForeignKey(name) != nil || t.HiddenKey() == nil && t.KeyName() == name ||
 		slices.ContainsFunc(t.Indexes, func(x *Index) bool { return x.Name == name && x.IsConstraint() }) ||
 		slices.ContainsFunc(t.Columns, inColumn)
 }
@@ -103,7 +103,7 @@ func (e *edit) alterConstraints(_ *Keyspace, t tableBuilder) error {
 		if err := e.addConstraint(t, change); err != nil {
 			return err
 		}
-	case t.RowCheck(change.Name) == nil && t.ForeignKey(change.Name) == nil:
+	case t.Constraints.RowCheck(change.Name) == nil && t.Constraints.ForeignKey(change.Name) == nil:
 		return dberr.With(dberr.UndefinedObject, missing("constraint %s of table %s does not exist", change.Name, t.Name))
 	case change.To == "":
 		own.Checks = without(own.Checks, func(k *RowCheck) bool { return k.Name == change.Name })
@@ -111,8 +111,8 @@ func (e *edit) alterConstraints(_ *Keyspace, t tableBuilder) error {
 	case t.HasConstraint(change.To):
 		return t.constraintExists(change.To)
 	default:
-		own.Checks = changed(own.Checks, t.RowCheck(change.Name), func(k *RowCheck) { k.Name = change.To })
-		own.ForeignKeys = changed(own.ForeignKeys, t.ForeignKey(change.Name), func(f *ForeignKey) { f.Name = change.To })
+		own.Checks = changed(own.Checks, t.Constraints.RowCheck(change.Name), func(k *RowCheck) { k.Name = change.To })
+		own.ForeignKeys = changed(own.ForeignKeys, t.Constraints.ForeignKey(change.Name), func(f *ForeignKey) { f.Name = change.To })
 	}
 	return t.checkConstraints()
 }
@@ -121,9 +121,9 @@ func (e *edit) addConstraint(t tableBuilder, change *ConstraintChange) error {
 	own, check, key := &t.Constraints, change.Check, change.ForeignKey
 	switch {
 	case e.ch.More.Replace && check != nil:
-		own.Checks = changed(own.Checks, t.RowCheck(check.Name), func(k *RowCheck) { k.NotValid = check.NotValid })
+		own.Checks = changed(own.Checks, t.Constraints.RowCheck(check.Name), func(k *RowCheck) { k.NotValid = check.NotValid })
 	case e.ch.More.Replace:
-		own.ForeignKeys = changed(own.ForeignKeys, t.ForeignKey(key.Name), func(f *ForeignKey) {
+		own.ForeignKeys = changed(own.ForeignKeys, t.Constraints.ForeignKey(key.Name), func(f *ForeignKey) {
 			f.NotValid, f.Deferrable, f.Deferred = key.NotValid, key.Deferrable, key.Deferred
 		})
 	case max(len(own.Checks), len(own.ForeignKeys)) >= MaxConstraints:
@@ -155,12 +155,12 @@ func (t *Table) checkConstraints() error {
 		return dberr.With(dberr.DependentObjects, invalid("Cannot drop a column of table %s, because %s depends on it", t.Name, what))
 	}
 	for _, k := range own.Checks {
-		if !t.canEvaluate(&k.Condition) {
+		if !k.Condition.fits(t) {
 			return depends("constraint " + k.Name)
 		}
 	}
 	for _, g := range own.Generated {
-		if !t.canEvaluate(&g.Value) || g.Column < 0 || t.ColumnAt(g.Column) == nil {
+		if !g.Value.fits(t) || g.Column < 0 || t.ColumnAt(g.Column) == nil {
 			return depends("a generation expression")
 		}
 	}
@@ -202,7 +202,7 @@ func (t *Table) AddConstraints() (statements []string) {
 		statements = append(statements, alter+" RENAME CONSTRAINT "+QuoteSQL(plain)+" TO "+QuoteSQL(t.KeyName())+";")
 	}
 	for _, g := range t.Constraints.Generated {
-		statements = append(statements, alter+" ALTER COLUMN "+QuoteSQL(t.ColumnAt(g.Column).Name)+" SET EXPRESSION AS ("+t.SQLOf(&g.Value)+");")
+		statements = append(statements, alter+" ALTER COLUMN "+QuoteSQL(t.ColumnAt(g.Column).Name)+" SET EXPRESSION AS ("+g.Value.SQL(t)+");")
 	}
 	for _, k := range t.Constraints.Checks {
 		statements = append(statements, alter+" ADD CONSTRAINT "+QuoteSQL(k.Name)+" "+k.Definition(t)+";")
@@ -212,7 +212,7 @@ func (t *Table) AddConstraints() (statements []string) {
 
 // Definition is the constraint as SQL declares it.
 func (k *RowCheck) Definition(t *Table) string {
-	return "CHECK (" + t.SQLOf(&k.Condition) + ")" + when(k.NotValid, " NOT VALID")
+	return "CHECK (" + k.Condition.SQL(t) + ")" + when(k.NotValid, " NOT VALID")
 }
 
 func when(condition bool, text string) string {

@@ -90,13 +90,6 @@ func (t *Table) inOrder() []*Column {
 	return list
 }
 
-func (t *Table) indexDeclared() {
-	t.declared = nil
-	if t.hasDeclared() {
-		t.declared = slices.DeleteFunc(t.inOrder(), func(c *Column) bool { return c.Hidden })
-	}
-}
-
 // hasDeclared reports whether the table needs a catalog of version 9.
 func (t *Table) hasDeclared() bool {
 	return t.ReadOnly || slices.ContainsFunc(t.Columns, func(c *Column) bool {

@@ -145,7 +145,7 @@ func (t *tableText) options(internals bool) string {
 		if (name == OptionTablespace || name == optionTablespaceAfter || slices.Contains(bucketOptions, name)) && t.Options.Extra[name] == "" {
 			continue
 		}
-		if name == OptionDynamoDB && !t.HasItems() || name == OptionSequence && !t.IsSequence() {
+		if name == OptionDynamoDB && !t.Options.HasItems() || name == OptionSequence && !t.Options.IsSequence() {
 			continue
 		}
 		if name == "default_time_to_live" && t.View != nil {

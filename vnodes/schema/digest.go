@@ -124,15 +124,15 @@ func (s *summary) countTable(t *Table, sign int) {
 	if t.Ordered != nil && t.Ordered.Spans.Moving() {
 		s.movingSpans += sign
 	}
-	stored := append(t.logTables(), t)
-	for _, x := range t.Uniques() {
-		stored = append(stored, t.ClaimsOf(x))
+	stored := append(t.Log.tables(t), t)
+	for _, x := range t.Indexes.Unique() {
+		stored = append(stored, x.ClaimsTable(t))
 	}
 	for _, f := range t.Constraints.ForeignKeys {
-		stored = append(stored, t.ReferencesOf(f))
+		stored = append(stored, f.ReferencesTable(t))
 	}
-	for _, x := range t.Globals() {
-		stored = append(stored, t.EntriesOf(x))
+	for _, x := range t.Indexes.Global() {
+		stored = append(stored, x.EntriesTable(t))
 	}
 	for _, one := range stored {
 		if sign > 0 {

@@ -67,8 +67,8 @@ func ColumnExpression(c *Column) Expression {
 // IsColumn reports whether the expression is only a column.
 func (e *Expression) IsColumn() bool { return slices.Equal(e.Parts, []string{"", ""}) }
 
-// SQLOf returns an expression's text, with the present names of its columns.
-func (t *Table) SQLOf(e *Expression) string {
+// SQL returns an expression's text, with the present names of its columns.
+func (e *Expression) SQL(t *Table) string {
 	var b strings.Builder
 	for i, c := range t.ColumnsAt(e.Columns) {
 		b.WriteString(e.Parts[i] + QuoteSQL(c.Name))
@@ -89,7 +89,7 @@ func (e *Expression) In(from, to *Table) Expression {
 	return Expression{Parts: e.Parts, Columns: refsIn(e.Columns, from, to)}
 }
 
-func (t *Table) canEvaluate(e *Expression) bool {
+func (e *Expression) fits(t *Table) bool {
 	return len(e.Parts) == len(e.Columns)+1 && t.hasColumns(e.Columns)
 }
 

@@ -32,7 +32,7 @@ type ForeignKey struct {
 	Columns       []ColumnRef
 	Parent        [16]byte // the ID of the table that it refers to
 	ParentColumns []ColumnRef
-	References    row.StorageID // of its hidden table (Table.ReferencesOf); new after TRUNCATE
+	References    row.StorageID // of its hidden table (ForeignKey.ReferencesTable); new after TRUNCATE
 
 	OnDelete, OnUpdate   Action
 	Full                 bool // MATCH FULL
@@ -40,17 +40,17 @@ type ForeignKey struct {
 	NotValid             bool // older rows may lack their parent
 }
 
-// ForeignKey returns the one with a name, or nil.
-func (t *Table) ForeignKey(name string) *ForeignKey {
-	if i := slices.IndexFunc(t.Constraints.ForeignKeys, func(f *ForeignKey) bool { return f.Name == name }); i >= 0 {
-		return t.Constraints.ForeignKeys[i]
+// ForeignKey returns the foreign key with a name, or nil.
+func (c *Constraints) ForeignKey(name string) *ForeignKey {
+	if i := slices.IndexFunc(c.ForeignKeys, func(f *ForeignKey) bool { return f.Name == name }); i >= 0 {
+		return c.ForeignKeys[i]
 	}
 	return nil
 }
 
-// ReferencesOf returns the hidden table of a foreign key. A partition lists the rows that refer to one value, with the
-// columns of a claim. Like ClaimsOf, it is kept like t, but no statement can name it, and backups leave it out.
-func (t *Table) ReferencesOf(f *ForeignKey) *Table {
+// ReferencesTable returns the hidden table of a foreign key. A partition lists the rows that refer to one value, with the
+// columns of a claim. Like ClaimsTable, it is kept like t, but no statement can name it, and backups leave it out.
+func (f *ForeignKey) ReferencesTable(t *Table) *Table {
 	references := t.rowPointers(f.Name+"$references", f.References)
 	references.Clustering = []*Column{{Name: "row", Kind: Clustering, Type: types.BlobType}}
 	return references.Index()
@@ -58,7 +58,7 @@ func (t *Table) ReferencesOf(f *ForeignKey) *Table {
 
 // ConstraintStorages returns the ids of the table's claims and references, which its rounds write along with it.
 func (t *Table) ConstraintStorages() (ids []row.StorageID) {
-	for _, x := range t.Uniques() {
+	for _, x := range t.Indexes.Unique() {
 		ids = append(ids, x.Unique.Claims)
 	}
 	for _, f := range t.Constraints.ForeignKeys {
@@ -152,8 +152,8 @@ func (t *Table) KeyOver(columns []*Column) (_ *Index, found bool) {
 	if are(t.Key()) && !NeedsKeyIndex(t.PartitionKey) {
 		return nil, true
 	}
-	for _, x := range t.Uniques() {
-		if !x.IsComputed() && x.Unique.Stage == UniqueReady && are(t.ColumnsOf(x)) {
+	for _, x := range t.Indexes.Unique() {
+		if !x.IsComputed() && x.Unique.Stage == UniqueReady && are(x.Columns(t)) {
 			return x, true
 		}
 	}

@@ -1,9 +1,7 @@
 package schema
 
 import (
-	"crypto/md5"
 	"crypto/sha256"
-	"encoding/binary"
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -24,9 +22,9 @@ const (
 // IsGlobal reports whether the index is of ClassGlobal.
 func (x *Index) IsGlobal() bool { return x.Using == ClassGlobal }
 
-// Globals returns the table's global indexes, by name.
-func (t *Table) Globals() (list []*Index) {
-	for _, x := range t.Indexes {
+// Global returns the global indexes, by name.
+func (all Indexes) Global() (list []*Index) {
+	for _, x := range all {
 		if x.IsGlobal() {
 			list = append(list, x)
 		}
@@ -34,12 +32,12 @@ func (t *Table) Globals() (list []*Index) {
 	return list
 }
 
-// EntriesOf returns the hidden table of a global index. A partition has the entries of one value, in the order of t's
+// EntriesTable returns the hidden table of a global index. A partition has the entries of one value, in the order of t's
 // rows. It is replicated, repaired and purged like t, but no statement can name it, and backups leave it out.
-func (t *Table) EntriesOf(x *Index) *Table {
+func (x *Index) EntriesTable(t *Table) *Table {
 	entries := &Table{
 		Keyspace: t.Keyspace, Name: x.Name + "$entries", Storage: x.Storage, Epoch: t.Epoch,
-		ID:           md5.Sum(binary.BigEndian.AppendUint32(slices.Clone(t.ID[:]), uint32(x.Storage))),
+		ID:           t.hiddenID(x.Storage),
 		PartitionKey: []*Column{{Name: "value", Kind: PartitionKey, Type: types.BlobType}},
 		Clustering: []*Column{
 			{Name: "token", Kind: Clustering, Type: types.BigintType},
@@ -54,7 +52,7 @@ func (t *Table) EntriesOf(x *Index) *Table {
 
 // hiddenTables returns the tables of t's change log, of the claims and entries of its indexes, and of its references.
 func (c *Catalog) hiddenTables(t *Table) (list []*Table) {
-	for _, id := range t.logStorages() {
+	for _, id := range t.Log.storages() {
 		list = append(list, c.byStorage.Get(id))
 	}
 	for _, x := range t.Indexes {
@@ -73,7 +71,7 @@ func (c *Catalog) hiddenTables(t *Table) (list []*Table) {
 
 // EntryKey returns the partition key of a value's entries in a global index: the start of the SHA-256 of its encoding
 // as a clustering key. So values that are equal, such as 1.0 and 1.00, have one key, and values of any size fit.
-func (t *Table) EntryKey(x *Index, value []byte) []byte {
+func (x *Index) EntryKey(t *Table, value []byte) []byte {
 	term, err := t.byName[x.Column].Type.AppendKey(nil, value, false)
 	if err != nil {
 		term = value
@@ -84,13 +82,13 @@ func (t *Table) EntryKey(x *Index, value []byte) []byte {
 
 // EntryKeyOf returns the EntryKey that a row, or a fragment of one, requires at a time (unix seconds), or nil. Cells
 // that a dropped column hides count too, because they may come back without a write.
-func (t *Table) EntryKeyOf(x *Index, key, clustering []byte, v row.View, now int64) []byte {
+func (x *Index) EntryKeyOf(t *Table, key, clustering []byte, v row.View, now int64) []byte {
 	r := storedRow{t: t, key: key, clustering: clustering, cells: v.Index(), now: now}
 	value := r.value(t.byName[x.Column])
 	if value == nil || !r.cells.LiveAt(now) {
 		return nil
 	}
-	return t.EntryKey(x, value)
+	return x.EntryKey(t, value)
 }
 
 // checkGlobal refuses what a global index cannot be on.
@@ -115,7 +113,7 @@ func (x *Index) checkGlobal(t *Table) error {
 // global indexes rule out.
 func (e *edit) alterGlobal(_ *Keyspace, t tableBuilder) error {
 	report := e.ch.txn().Advance
-	for _, x := range t.Globals() {
+	for _, x := range t.Indexes.Global() {
 		if err := t.Supports(FeatureGlobalIndex); err != nil {
 			return invalid("%v: drop the index %s first", err, x.Name)
 		}
@@ -133,8 +131,8 @@ func (e *edit) alterGlobal(_ *Keyspace, t tableBuilder) error {
 }
 
 // building returns the names of the global indexes that are being built.
-func (t *Table) building() (names []string) {
-	for _, x := range t.Indexes {
+func (all Indexes) building() (names []string) {
+	for _, x := range all {
 		if x.Building {
 			names = append(names, x.Name)
 		}
@@ -143,10 +141,10 @@ func (t *Table) building() (names []string) {
 }
 
 func (r *reader) building(t *Table, names []string) {
-	for _, x := range t.Globals() {
+	for _, x := range t.Indexes.Global() {
 		x.Building = slices.Contains(names, x.Name)
 	}
-	if !slices.Equal(t.building(), names) {
+	if !slices.Equal(t.Indexes.building(), names) {
 		r.fail("global indexes of " + t.Name)
 	}
 }

@@ -34,6 +34,7 @@ const (
 const OptionDuplicate = "duplicate"
 
 // Index is one version of an index. Immutable. All are kept alike; its class says which queries need no ALLOW FILTERING.
+// Versions of a table share an index, so the methods that need its columns take the table as an argument.
 type Index struct {
 	Name    string        // unique in the keyspace
 	Storage row.StorageID // of its entries: from the same numbers as tables' ids, and new after TRUNCATE, too
@@ -47,6 +48,9 @@ type Index struct {
 	// Building says of a global index that older rows may lack their entries. Writes obey it; reads don't use it.
 	Building bool
 }
+
+// Indexes are the indexes of one table, sorted by name.
+type Indexes []*Index
 
 // Class is what an index was made as: "", ClassSAI, ClassSASI or ClassGlobal.
 func (x *Index) Class() string {
@@ -136,9 +140,9 @@ func (t *Table) withIndexes(epoch uint64, list []*Index) *Table {
 	return n
 }
 
-// Keeps reports whether nodes keep entries of an index. For the others they look at all rows: those of memory tables and vectors.
+// IsKept reports whether nodes keep entries of the index. For the others they look at all rows: those of memory tables and vectors.
 // The entries of a global index are a table of their own.
-func (t *Table) Keeps(x *Index) bool {
+func (x *Index) IsKept(t *Table) bool {
 	c, ok := t.Column(x.Column)
 	return x.Sorted || ok && !x.IsGlobal() && c.Type.Kind != types.Vector && !t.Options.Memory && !t.isWholePartitionKey(x.Column)
 }

@@ -179,7 +179,7 @@ func isItemKey(key []KeyAttribute) bool {
 }
 
 // HasItems reports whether the table is an item table.
-func (t *Table) HasItems() bool { return t.Options.Extra[OptionDynamoDB] != "" }
+func (o *TableOptions) HasItems() bool { return o.Extra[OptionDynamoDB] != "" }
 
 // OfItems reports whether the view is an item view.
 func (v *View) OfItems() bool { return len(v.Attributes) > 0 }
@@ -218,7 +218,7 @@ func (c *Change) setsItemOption() bool {
 
 // alterItems is a step of CREATE TABLE and of ALTER TABLE. It makes the table's item views follow its option.
 func (e *edit) alterItems(k *Keyspace, t tableBuilder) error {
-	if !t.HasItems() && !e.ch.setsItemOption() {
+	if !t.Options.HasItems() && !e.ch.setsItemOption() {
 		return nil
 	}
 	layout, _ := parseItemLayout(t.Options.Option(OptionDynamoDB)) // checked when it was set
@@ -228,7 +228,7 @@ func (e *edit) alterItems(k *Keyspace, t tableBuilder) error {
 				"has the revision %d, so the next must be %d", was.Revision, was.Revision+1))
 		}
 	}
-	if t.HasItems() && !t.fitsItems(&layout) {
+	if t.Options.HasItems() && !t.fitsItems(&layout) {
 		return about("WITH dynamodb", invalid("Table '%s.%s' has the option dynamodb. So it must be a plain table with the columns of "+
 			"that key in ascending order and the column item json, without other columns, checks or a default TTL", t.Keyspace, t.Name))
 	}

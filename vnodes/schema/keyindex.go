@@ -18,13 +18,13 @@ func NeedsKeyIndex(partitionKey []*Column) bool {
 	return slices.ContainsFunc(partitionKey, func(c *Column) bool { return containsKind(c.Type, types.Decimal) && !c.HasLimit() })
 }
 
-// IsOverKey reports whether an index is unique, and has exactly the columns of the primary key.
-func (t *Table) IsOverKey(x *Index) bool {
+// IsOverKey reports whether the index is unique, and has exactly the columns of the primary key.
+func (x *Index) IsOverKey(t *Table) bool {
 	return x.Unique != nil && !x.IsComputed() && len(x.Unique.Columns) == len(t.PartitionKey)+len(t.Clustering) &&
 		!slices.ContainsFunc(x.Unique.Columns, func(name string) bool { return t.byName[name].Kind >= Static })
 }
 
 // IsKeyIndex reports whether an index is a part of the primary key for SQL, and no object of its own.
 func (t *Table) IsKeyIndex(x *Index) bool {
-	return x.IsConstraint() && strings.HasSuffix(x.Name, KeyIndexSuffix) && t.IsOverKey(x)
+	return x.IsConstraint() && strings.HasSuffix(x.Name, KeyIndexSuffix) && x.IsOverKey(t)
 }

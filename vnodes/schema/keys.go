@@ -70,7 +70,7 @@ func (t *Table) SplitPartitionKey(dst [][]byte, key []byte) ([][]byte, error) {
 		return t.splitOrderedKey(dst, key)
 	}
 	if len(t.PartitionKey) == 1 {
-		if t.isEmptyViewKey(key) {
+		if string(key) == emptyViewKey && t.hasTextViewKey() {
 			key = key[:0]
 		}
 		return append(dst, key), nil
@@ -100,10 +100,6 @@ const emptyViewKey = "\xff"
 func (t *Table) hasTextViewKey() bool {
 	kind := t.PartitionKey[0].Type.Kind
 	return t.View != nil && len(t.PartitionKey) == 1 && (kind == types.Varchar || kind == types.Ascii)
-}
-
-func (t *Table) isEmptyViewKey(key []byte) bool {
-	return string(key) == emptyViewKey && t.hasTextViewKey()
 }
 
 func (t *Table) badKey(key []byte) error {

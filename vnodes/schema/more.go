@@ -80,10 +80,10 @@ func (t *Table) more() (m tableMore, some bool) {
 			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: c.Rules})
 		}
 	}
-	for _, x := range t.Uniques() {
+	for _, x := range t.Indexes.Unique() {
 		m.Unique = append(m.Unique, storedUnique{x.Name, *x.Unique})
 	}
-	m.MigratingSince, m.Building, m.Provisional = t.MigratingSince, t.building(), t.Provisional
+	m.MigratingSince, m.Building, m.Provisional = t.MigratingSince, t.Indexes.building(), t.Provisional
 	if t.PartOf != [16]byte{} {
 		m.PartOf, m.CameWithOwner = &t.PartOf, t.CameWithOwner
 	}

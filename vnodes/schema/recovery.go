@@ -130,7 +130,7 @@ func (e *edit) followRecoveryLog(t *Table) {
 		if n.Log.Began == 0 && recovery != nil { // the proposer had not learned of the recovery yet
 			n.Log.Began = recovery.Began
 		}
-		if t.Transactional() || t.IsSequence() {
+		if t.Transactional() || t.Options.IsSequence() {
 			n.Log.Streams = recoveryStreams
 		}
 	case !wanted && k.Draft == nil && t.LogsOnlyForRecovery():

@@ -13,18 +13,18 @@ const (
 
 // Restoring reports whether a restore writes to the table, or was cut off. Rows arrive in any order, so no background job
 // may delete or summarise data because of what the table has or lacks now.
-func (t *Table) Restoring() bool { return strings.HasPrefix(t.Options.Comment, RestoringComment) }
+func (o *TableOptions) Restoring() bool { return strings.HasPrefix(o.Comment, RestoringComment) }
 
 // Merging reports whether the table is Restoring, and existed before that restore.
-func (t *Table) Merging() bool {
-	return t.Restoring() && strings.Contains(t.Options.Comment, MergingComment)
+func (o *TableOptions) Merging() bool {
+	return o.Restoring() && strings.Contains(o.Comment, MergingComment)
 }
 
 // OwnComment returns the table's comment without the mark of a merge.
-func (t *Table) OwnComment() string {
-	if !t.Merging() {
-		return t.Options.Comment
+func (o *TableOptions) OwnComment() string {
+	if !o.Merging() {
+		return o.Comment
 	}
-	_, own, _ := strings.Cut(t.Options.Comment, MergingComment)
+	_, own, _ := strings.Cut(o.Comment, MergingComment)
 	return own
 }

@@ -47,8 +47,8 @@ func (r *Rules) hasCheckName() bool {
 	return slices.ContainsFunc(r.Checks, func(k Check) bool { return k.Name != "" })
 }
 
-// ConstraintOf returns the name that SQL has for a term of a column's CHECK. NOT NULL has none.
-func (t *Table) ConstraintOf(c *Column, k Check) string {
+// ConstraintName returns the name that SQL has for a term of a column's CHECK. NOT NULL has none.
+func (k Check) ConstraintName(t *Table, c *Column) string {
 	if k.Of == Mandatory {
 		return ""
 	}

@@ -138,8 +138,8 @@ type Table struct {
 	Statics       []*Column // by name
 	Regulars      []*Column // by name
 	Options       TableOptions
-	Indexes       []*Index // by name
-	Virtual       bool     // system tables computed on the fly
+	Indexes       Indexes
+	Virtual       bool // system tables computed on the fly
 	NextColumn    row.ColumnID
 	Compact       bool            // WITH COMPACT STORAGE: a row is there as long as one of its values is
 	Views         []*View         // by name
@@ -243,7 +243,10 @@ func (t *Table) Index() *Table {
 	t.Columns = slices.Concat(t.PartitionKey, t.Clustering, t.Statics, t.Regulars)
 	t.byName = make(map[string]*Column, len(t.Columns))
 	t.byID = nil
-	t.indexDeclared()
+	t.declared = nil
+	if t.hasDeclared() {
+		t.declared = slices.DeleteFunc(t.inOrder(), func(c *Column) bool { return c.Hidden })
+	}
 	t.indexSeries()
 	t.hidden = HiddenOf(t.Columns)
 	t.spellings = slices.ContainsFunc(t.Clustering, func(c *Column) bool { return hasSpellings(c.Type) })

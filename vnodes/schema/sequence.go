@@ -26,16 +26,16 @@ type Sequence struct {
 var SequenceLimits = map[string]int64{"smallint": math.MaxInt16, "integer": math.MaxInt32, "bigint": math.MaxInt64}
 
 // Sequence returns the sequence that the table stands for, or nil.
-func (t *Table) Sequence() *Sequence {
+func (o *TableOptions) Sequence() *Sequence {
 	s := new(Sequence)
-	if text := t.Options.Extra[OptionSequence]; text == "" || json.Unmarshal([]byte(text), s) != nil {
+	if text := o.Extra[OptionSequence]; text == "" || json.Unmarshal([]byte(text), s) != nil {
 		return nil
 	}
 	return s
 }
 
 // IsSequence reports whether CREATE SEQUENCE has made the table.
-func (t *Table) IsSequence() bool { return t.Options.Extra[OptionSequence] != "" }
+func (o *TableOptions) IsSequence() bool { return o.Extra[OptionSequence] != "" }
 
 // Map returns the sequence as the option's map.
 func (s *Sequence) Map() map[string]string {

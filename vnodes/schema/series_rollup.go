@@ -71,22 +71,16 @@ func (c *Column) isNumberField() bool {
 	}, c.Type.Kind)
 }
 
-// fitsRollups reports whether r has the key and the columns of the table's rollup table.
-func (t *Table) fitsRollups(r *Table) bool {
-	same := func(a, b *Column) bool { return a.Name == b.Name && a.Type.Equal(b.Type) }
-	lacks := func(name string) bool { return r.byName[name] == nil }
-	return r.Series != nil && r.Series.Unit == t.Series.Unit && slices.EqualFunc(r.PartitionKey, t.PartitionKey, same) &&
-		slices.EqualFunc(r.Clustering, t.Clustering[:1], same) && !slices.ContainsFunc(t.rollupKeyColumns(), lacks)
-}
+// A RollupPair is a series table with 'keep_rollup', and the table that has the name of its rollup table.
+type RollupPair struct{ Source, Rollups *Table }
 
-// rollupKeyColumns returns the columns that the table's partition key and time have in its rollup table.
-func (t *Table) rollupKeyColumns() (names []string) {
-	for _, c := range slices.Concat(t.PartitionKey, t.Clustering[:1]) {
-		for _, suffix := range c.rollupSuffixes() {
-			names = append(names, c.Name+suffix)
-		}
-	}
-	return names
+// fits reports whether the rollup table has the source's key, and the summaries of its time.
+func (p RollupPair) fits() bool {
+	t, r := p.Source, p.Rollups
+	same := func(a, b *Column) bool { return a.Name == b.Name && a.Type.Equal(b.Type) }
+	lacks := func(suffix string) bool { return r.byName[t.Clustering[0].Name+suffix] == nil }
+	return r.Series != nil && r.Series.Unit == t.Series.Unit && slices.EqualFunc(r.PartitionKey, t.PartitionKey, same) &&
+		slices.EqualFunc(r.Clustering, t.Clustering[:1], same) && !slices.ContainsFunc(t.Clustering[0].rollupSuffixes(), lacks)
 }
 
 // checkKeepRollup refuses a table whose rollup table could not be made.

@@ -59,8 +59,8 @@ func (s *Shape) In(from, to *Table) *Shape {
 
 // Fits reports whether a table has all that the shape depends on.
 func (s *Shape) Fits(t *Table) bool {
-	return len(s.Terms) > 0 && t.hasColumns(s.Include) && (s.Where == nil || t.canEvaluate(s.Where)) &&
-		!slices.ContainsFunc(s.Terms, func(term Term) bool { return !t.canEvaluate(&term.Value) })
+	return len(s.Terms) > 0 && t.hasColumns(s.Include) && (s.Where == nil || s.Where.fits(t)) &&
+		!slices.ContainsFunc(s.Terms, func(term Term) bool { return !term.Value.fits(t) })
 }
 
 // IsComputed reports whether the values of an index, or the rows that have some, take SQL to work out.
@@ -71,8 +71,8 @@ func (s *Shape) IsComputed() bool {
 // IsComputed is that of its Shape. Unique.Columns then only lists what the index depends on.
 func (x *Index) IsComputed() bool { return x.Shape.IsComputed() }
 
-// ColumnsOf returns the columns of an index that is not computed, in its order. Of any other it returns all that it reads.
-func (t *Table) ColumnsOf(x *Index) (columns []*Column) {
+// Columns returns the columns of the index that is not computed, in its order. Of any other it returns all that it reads.
+func (x *Index) Columns(t *Table) (columns []*Column) {
 	switch {
 	case x.Unique != nil:
 		for _, name := range x.Unique.Columns {
@@ -117,9 +117,9 @@ func (x *Index) takeShape(t *Table, s *Shape) error {
 	return nil
 }
 
-// TermSQL returns a term as CREATE INDEX has it.
-func (t *Table) TermSQL(term *Term) string {
-	text := t.SQLOf(&term.Value)
+// SQL returns a term as CREATE INDEX has it.
+func (term *Term) SQL(t *Table) string {
+	text := term.Value.SQL(t)
 	if !term.Value.IsColumn() {
 		text = "(" + text + ")"
 	}
@@ -131,12 +131,12 @@ func (t *Table) TermSQL(term *Term) string {
 func (s *Shape) SQL(t *Table) string {
 	terms := make([]string, len(s.Terms))
 	for i := range s.Terms {
-		terms[i] = t.TermSQL(&s.Terms[i])
+		terms[i] = s.Terms[i].SQL(t)
 	}
 	text := "(" + strings.Join(terms, ", ") + ")" + when(s.Include != nil, " INCLUDE ("+sqlNames(t.ColumnsAt(s.Include))+")") +
 		when(s.NullsEqual, " NULLS NOT DISTINCT")
 	if s.Where != nil {
-		text += " WHERE (" + t.SQLOf(s.Where) + ")"
+		text += " WHERE (" + s.Where.SQL(t) + ")"
 	}
 	return text
 }
@@ -144,7 +144,7 @@ func (s *Shape) SQL(t *Table) string {
 func (x *Index) createShaped(t *Table) string {
 	if x.IsConstraint() { // only NULLS NOT DISTINCT gives one a shape
 		return "ALTER TABLE " + t.sqlName() + " ADD CONSTRAINT " + QuoteSQL(x.Name) + " UNIQUE NULLS NOT DISTINCT (" +
-			sqlNames(t.ColumnsOf(x)) + ");"
+			sqlNames(x.Columns(t)) + ");"
 	}
 	return "CREATE " + when(x.Unique != nil, "UNIQUE ") + "INDEX " + QuoteSQL(x.Name) + " ON " + t.sqlName() +
 		when(x.Shape.Method != "", " USING "+x.Shape.Method) + " " + x.Shape.SQL(t) + ";"

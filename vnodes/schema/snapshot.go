@@ -107,11 +107,11 @@ func (k *Keyspace) version() byte {
 func (t *Table) version() byte {
 	more, hasMore := t.more()
 	switch options := t.Options.Extra; {
-	case more.hasVersion13(), t.IsSequence(), hasBucketOption(options):
+	case more.hasVersion13(), t.Options.IsSequence(), hasBucketOption(options):
 		return 13
-	case t.PartOf != [16]byte{}, t.Provisional, t.hasLogEvents(), slices.ContainsFunc(t.Columns, (*Column).hasCheckName):
+	case t.PartOf != [16]byte{}, t.Provisional, t.Log.hasEvents(), slices.ContainsFunc(t.Columns, (*Column).hasCheckName):
 		return 13
-	case t.Log != nil, t.LogDeleted, t.HasItems(), t.Ordered != nil, hasTablespaceOption(options):
+	case t.Log != nil, t.LogDeleted, t.Options.HasItems(), t.Ordered != nil, hasTablespaceOption(options):
 		return 12
 	case slices.ContainsFunc(t.Indexes, (*Index).IsGlobal):
 		return 11

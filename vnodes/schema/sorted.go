@@ -19,40 +19,40 @@ func IsSortable(t *types.Type) bool {
 	return false
 }
 
-// TermsOf returns the columns and expressions of an index, in its order.
-func (t *Table) TermsOf(x *Index) (terms []Term) {
+// KeyTerms returns the columns and expressions of the index, in its order.
+func (x *Index) KeyTerms(t *Table) (terms []Term) {
 	if x.Shape != nil {
 		return x.Shape.Terms
 	}
-	for _, c := range t.ColumnsOf(x) {
+	for _, c := range x.Columns(t) {
 		terms = append(terms, Term{Value: ColumnExpression(c)})
 	}
 	return terms
 }
 
 // SortedBy returns the columns that decide a row's entry in a sorted index.
-func (t *Table) SortedBy(x *Index) []*Column {
+func (x *Index) SortedBy(t *Table) []*Column {
 	if x.Shape == nil {
-		return t.ColumnsOf(x)
+		return x.Columns(t)
 	}
 	return t.ColumnsAt((&Shape{Terms: x.Shape.Terms, Where: x.Shape.Where}).Columns())
 }
 
 // BeginsWith reports whether a sorted index has all rows, in the order of a column.
-func (t *Table) BeginsWith(x *Index, c *Column) bool {
-	first := t.TermsOf(x)[0].Value
+func (x *Index) BeginsWith(t *Table, c *Column) bool {
+	first := x.KeyTerms(t)[0].Value
 	return first.IsColumn() && first.Columns[0] == c.Ref() && (x.Shape == nil || x.Shape.Where == nil)
 }
 
-// CanSort reports whether an index of the table can be sorted, as far as that is known without compiling it.
-func (t *Table) CanSort(x *Index) bool {
+// CanSort reports whether the index of the table can be sorted, as far as that is known without compiling it.
+func (x *Index) CanSort(t *Table) bool {
 	if !t.SQL || !t.Transactional() || t.Options.Memory || t.Series != nil || x.Class() != "" || x.Shape != nil && x.Shape.Method != "" {
 		return false
 	}
-	if first := t.TermsOf(x)[0].Value; first.IsColumn() && !IsSortable(t.ColumnAt(first.Columns[0]).Type) {
+	if first := x.KeyTerms(t)[0].Value; first.IsColumn() && !IsSortable(t.ColumnAt(first.Columns[0]).Type) {
 		return false
 	}
-	return !slices.ContainsFunc(t.SortedBy(x), func(c *Column) bool { return c.Kind == Static || c.Type.IsMultiCell() })
+	return !slices.ContainsFunc(x.SortedBy(t), func(c *Column) bool { return c.Kind == Static || c.Type.IsMultiCell() })
 }
 
 // keyOrder returns the index that has Table.KeyOrder.
@@ -66,7 +66,7 @@ func (t *Table) keyOrder() *Index {
 
 // createKeyOrder gives a new table of a database the index of its primary key.
 func (e *edit) createKeyOrder(t tableBuilder) {
-	if e.ch.More.KeyOrder && t.HiddenKey() == nil && t.Ordered == nil && !t.IsSequence() && t.CanSort(t.keyOrder()) {
+	if e.ch.More.KeyOrder && t.HiddenKey() == nil && t.Ordered == nil && !t.Options.IsSequence() && t.keyOrder().CanSort(t.Table) {
 		e.next.Highest++
 		t.KeyOrder = e.next.Highest
 	}

@@ -77,8 +77,8 @@ func (r *storedRow) fails(c Condition) bool {
 	})
 }
 
-// IndexValues gives what an index finds a row by at a time (unix seconds). An entry of a map is found by its value: its key is looked at on the row.
-func (t *Table) IndexValues(x *Index, key, clustering []byte, v row.View, now int64) (values [][]byte) {
+// Values gives what the index finds a row by at a time (unix seconds). An entry of a map is found by its value: its key is looked at on the row.
+func (x *Index) Values(t *Table, key, clustering []byte, v row.View, now int64) (values [][]byte) {
 	r := storedRow{t: t, key: key, clustering: clustering, cells: t.hidden.Visible(v).Index(), now: now}
 	c := t.byName[x.Column]
 	if x.Cuts() {
@@ -105,8 +105,8 @@ func (t *Table) IndexValues(x *Index, key, clustering []byte, v row.View, now in
 	return values
 }
 
-// IndexTerm gives the function that appends the term of such a value. A term is a clustering key's encoding: one for all values that are equal.
-func (t *Table) IndexTerm(x *Index) func(dst, value []byte) []byte {
+// TermEncoder gives the function that appends the term of such a value. A term is a clustering key's encoding: one for all values that are equal.
+func (x *Index) TermEncoder(t *Table) func(dst, value []byte) []byte {
 	if x.HasWords() { // its values are terms already, and the stem of a stem may be another
 		return func(dst, value []byte) []byte { return append(dst, value...) }
 	}

@@ -58,7 +58,7 @@ func (t *Table) marks() Mark {
 	set(WithTablespace, hasTablespaceOption(t.Options.Extra))
 	set(InTransition, t.MigratingSince != 0 || t.Provisional || t.Log != nil && t.Log.Starting)
 	set(mayOwnCompanion, t.CompanionName() != "")
-	set(withChunkLayout, t.HasChunkLayout())
+	set(withChunkLayout, BucketChunks.Fits(t))
 	set(linkedToOwner, t.PartOf != [16]byte{})
 	set(onAllNodes, t.Options.Everywhere())
 	for _, x := range t.Indexes {

@@ -43,21 +43,21 @@ func hasTablespaceOption(options map[string]string) bool {
 
 // Tablespace returns the tablespace of a table, or "" for the data directory. If after is not 0, only the windows of a
 // series table that are at least so old are placed there.
-func (t *Table) Tablespace() (name string, after time.Duration) {
-	return t.Options.Extra[OptionTablespace], parseSpan(t.Options.Extra[optionTablespaceAfter])
+func (o *TableOptions) Tablespace() (name string, after time.Duration) {
+	return o.Extra[OptionTablespace], parseSpan(o.Extra[optionTablespaceAfter])
 }
 
 // PlacedWith returns the hidden tables that follow t to its tablespace: those of its global and unique indexes, its change
 // log and its history.
 func (c *Catalog) PlacedWith(t *Table) []*Table {
-	if _, after := t.Tablespace(); after > 0 {
+	if _, after := t.Options.Tablespace(); after > 0 {
 		return nil
 	}
 	return c.hiddenTables(t)
 }
 
 func (t tableBuilder) checkTablespace() error {
-	switch name, after := t.Tablespace(); {
+	switch name, after := t.Options.Tablespace(); {
 	case name != "" && t.Options.Memory:
 		return about("WITH "+OptionTablespace, badOption("A memory table has no files to place in a tablespace"))
 	case after > 0 && t.Series == nil:

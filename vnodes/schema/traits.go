@@ -189,9 +189,9 @@ func (t *Table) Has(trait Feature) bool {
 	case TraitCompact:
 		return t.Compact
 	case TraitItems:
-		return t.HasItems()
+		return t.Options.HasItems()
 	case TraitBucket:
-		return t.hasLayout(BucketRecords)
+		return BucketRecords.Fits(t)
 	case TraitTransactional:
 		return t.Transactional()
 	case TraitChangeLog:

@@ -67,13 +67,13 @@ func (t *Table) Transactional() bool {
 func (t *Table) MayGetPlainWrites() bool { return !t.Transactional() || t.MigratingSince != 0 }
 
 // SerialReads reports whether every read of one of the table's partitions is at SERIAL.
-func (t *Table) SerialReads() bool {
-	return len(t.Options.Extra) > 0 && t.Options.Extra[OptionTransactionalMode] == ModeFull
+func (o *TableOptions) SerialReads() bool {
+	return len(o.Extra) > 0 && o.Extra[OptionTransactionalMode] == ModeFull
 }
 
 // checkTransactional is what has to hold after CREATE TABLE and after ALTER TABLE.
 func (t tableBuilder) checkTransactional() error {
-	if list := t.Uniques(); len(list) > 0 && !t.Transactional() {
+	if list := t.Indexes.Unique(); len(list) > 0 && !t.Transactional() {
 		return about("WITH "+OptionTransactionalMode, invalid("Table '%s.%s' must stay transactional while it has the unique index %s",
 			t.Keyspace, t.Name, list[0].Name))
 	}

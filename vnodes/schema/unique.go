@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"crypto/md5"
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
@@ -36,7 +35,7 @@ const (
 // Unique makes an Index unique. Immutable. The field names are stored.
 type Unique struct {
 	Columns []string
-	Claims  row.StorageID // of the hidden table (Table.ClaimsOf); new after TRUNCATE
+	Claims  row.StorageID // of the hidden table (Index.ClaimsTable); new after TRUNCATE
 	Stage   UniqueStage
 	Builder [16]byte // see TxnChange
 }
@@ -55,7 +54,7 @@ type UniqueProgress struct {
 	Stage  UniqueStage
 }
 
-// The columns of a table of claims. Its partition key is Table.ClaimKey.
+// The columns of a table of claims. Its partition key is Index.ClaimKey.
 const (
 	ClaimPartition  row.ColumnID = 1 // the serialized partition key of the row that claimed the value last
 	ClaimClustering row.ColumnID = 2 // its encoded clustering key
@@ -64,9 +63,9 @@ const (
 // IsConstraint reports whether a unique index was declared as a UNIQUE constraint.
 func (x *Index) IsConstraint() bool { return x.Unique != nil && x.Options[OptionConstraint] == "true" }
 
-// Uniques returns the table's unique indexes, by name.
-func (t *Table) Uniques() (list []*Index) {
-	for _, x := range t.Indexes {
+// Unique returns the unique indexes, by name.
+func (all Indexes) Unique() (list []*Index) {
+	for _, x := range all {
 		if x.Unique != nil {
 			list = append(list, x)
 		}
@@ -74,9 +73,9 @@ func (t *Table) Uniques() (list []*Index) {
 	return list
 }
 
-// ClaimsOf returns the hidden table that maps each value of a unique index to the row that claimed it last. It is
+// ClaimsTable returns the hidden table that maps each value of a unique index to the row that claimed it last. It is
 // replicated, repaired and purged like t, but no statement can name it, and backups leave it out.
-func (t *Table) ClaimsOf(x *Index) *Table {
+func (x *Index) ClaimsTable(t *Table) *Table {
 	return t.rowPointers(x.Name+"$claims", x.Unique.Claims).Index()
 }
 
@@ -87,7 +86,7 @@ func (t *Table) rowPointers(name string, id row.StorageID) *Table {
 	}
 	return &Table{
 		Keyspace: t.Keyspace, Name: name, Storage: id, Epoch: t.Epoch, Holder: t.Holder,
-		ID:           md5.Sum(binary.BigEndian.AppendUint32(slices.Clone(t.ID[:]), uint32(id))),
+		ID:           t.hiddenID(id),
 		PartitionKey: []*Column{{Name: "value", Kind: PartitionKey, Type: types.BlobType}},
 		Regulars:     []*Column{blob("partition", ClaimPartition), blob("clustering", ClaimClustering)},
 		NextColumn:   ClaimClustering + 1,
@@ -100,7 +99,7 @@ func (t *Table) rowPointers(name string, id row.StorageID) *Table {
 
 // UniqueValues returns the values of a unique index's columns in a row at a time (unix seconds). It returns nil if the
 // row does not exist or one of the values is null: such a row claims nothing. REQUIRES: the index is not computed.
-func (t *Table) UniqueValues(x *Index, key, clustering []byte, v row.View, now int64) [][]byte {
+func (x *Index) UniqueValues(t *Table, key, clustering []byte, v row.View, now int64) [][]byte {
 	r := storedRow{t: t, key: key, clustering: clustering, cells: t.hidden.Visible(v).Index(), now: now}
 	if !r.live() {
 		return nil
@@ -117,7 +116,7 @@ func (t *Table) UniqueValues(x *Index, key, clustering []byte, v row.View, now i
 // ClaimKey returns the partition key of the claim for some UniqueValues: the SHA-256 of each value's length (4 bytes,
 // big-endian) and its encoding as a clustering key. So values that are equal, such as 1.0 and 1.00, have one claim, and
 // values of any size fit. Nil values give nil.
-func (t *Table) ClaimKey(x *Index, values [][]byte) []byte {
+func (x *Index) ClaimKey(t *Table, values [][]byte) []byte {
 	if values == nil {
 		return nil
 	}
@@ -155,7 +154,7 @@ func (e *edit) createUnique(k *Keyspace, t *Table, def UniqueDef) (Target, error
 			types.QuoteName(t.Keyspace), types.QuoteName(t.Name), OptionTransactionalMode, ModeMixedReads)
 	}
 	same := func(x *Index) bool { return slices.Equal(x.Unique.Columns, def.Columns) }
-	if e.ch.IfExists && def.Name == "" && slices.ContainsFunc(t.Uniques(), same) {
+	if e.ch.IfExists && def.Name == "" && slices.ContainsFunc(t.Indexes.Unique(), same) {
 		return Target{}, nil
 	}
 	x, err := e.newUnique(k, t, def)
@@ -217,7 +216,7 @@ func (e *edit) newUnique(k *Keyspace, t *Table, def UniqueDef) (*Index, error) {
 		x.Options = map[string]string{OptionConstraint: "true"}
 	}
 	e.next.Highest += 2
-	x.Sorted = e.ch.More.Sorted && t.CanSort(x)
+	x.Sorted = e.ch.More.Sorted && x.CanSort(t)
 	x.Storage, x.Unique.Claims = e.next.Highest-1, e.next.Highest
 	return x, nil
 }

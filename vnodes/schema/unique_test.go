@@ -39,7 +39,7 @@ func afterCodec(t *testing.T, c *Catalog, changes ...Change) (*Catalog, *Table) 
 func TestTransactionalModeMigrates(t *testing.T) {
 	on, off := onT(AlterTable, nil, OptionTransactionalMode, "FULL"), onT(AlterTable, nil, OptionTransactionalMode, "off")
 	c, first := afterCodec(t, Empty(), simple("ks"), table(pk("k", "int"), reg("a", "int")), on)
-	if !first.SerialReads() || first.MigratingSince != c.Epoch || on.Version() != 9 || c.Append(nil)[0] != 10 {
+	if !first.Options.SerialReads() || first.MigratingSince != c.Epoch || on.Version() != 9 || c.Append(nil)[0] != 10 {
 		t.Fatalf("after switching on: %+v", first)
 	}
 	late := onT(AlterTable, &TxnChange{Migrated: first.MigratingSince})
@@ -56,7 +56,7 @@ func TestTransactionalModeMigrates(t *testing.T) {
 func TestUniqueIndexLifecycle(t *testing.T) {
 	create := with(table(pk("k", "int"), reg("a", "decimal"), reg("b", "text")), OptionTransactionalMode, ModeMixedReads)
 	c, tb := afterCodec(t, Empty(), simple("ks"), create, uniqueOn("a", "b"))
-	x := tb.Uniques()[0]
+	x := tb.Indexes.Unique()[0]
 	if got, want := x.Create(tb), "CREATE UNIQUE INDEX t_a_b_idx ON ks.t (a, b);"; got != want || x.Unique.Stage != UniqueDraining {
 		t.Fatalf("%s at stage %d, want %s", got, x.Unique.Stage, want)
 	}
@@ -65,7 +65,7 @@ func TestUniqueIndexLifecycle(t *testing.T) {
 	}
 	key := func(number string) []byte {
 		v, _ := types.DecimalType.ParseText(number)
-		return tb.ClaimKey(x, [][]byte{v, []byte("b")})
+		return x.ClaimKey(tb, [][]byte{v, []byte("b")})
 	}
 	if !bytes.Equal(key("1.0"), key("1.00")) || bytes.Equal(key("1.0"), key("1.1")) {
 		t.Error("claims must be equal exactly if their values are")
@@ -80,7 +80,7 @@ func TestUniqueIndexLifecycle(t *testing.T) {
 		t.Error("a late report dropped a finished index")
 	}
 	_, emptied := afterCodec(t, c, onT(TruncateTable, nil), report(UniqueFailed))
-	if u := emptied.Uniques()[0].Unique; u.Claims == x.Unique.Claims || u.Stage != UniqueReady {
+	if u := emptied.Indexes.Unique()[0].Unique; u.Claims == x.Unique.Claims || u.Stage != UniqueReady {
 		t.Errorf("after TRUNCATE: %+v", u)
 	}
 	drop := onT(AlterTable, nil)

@@ -222,7 +222,7 @@ func awaitBackgroundWork(t *testing.T, d *database, tb *table) {
 			return fmt.Errorf("%s has no cut-off, so queries leave its rollups out", tb)
 		}
 		for _, view := range own.Views {
-			if !own.HasItems() {
+			if !own.Options.HasItems() {
 				err = errors.Join(err, d.admin.cql(fmt.Sprintf("SELECT * FROM %s.%s", own.Keyspace, view.Name)))
 			}
 		}

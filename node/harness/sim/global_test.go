@@ -337,10 +337,10 @@ func (s story) deleteEntries(v int32) {
 	n := s.machines[0].alive().running()
 	cluster := n.Engine().Executor().Cluster()
 	table, x := n.MetadataState().Catalog.Keyspaces["check"].Index("by_v")
-	key, header := table.EntryKey(x, types.AppendInt32(nil, v)), row.Header{Deletion: cluster.Timestamp()}
+	key, header := x.EntryKey(table, types.AppendInt32(nil, v)), row.Header{Deletion: cluster.Timestamp()}
 	m := row.Mutation{Storage: x.Storage, Token: vnodes.PartitionToken(key), Key: key, Header: header.Append(nil)}
 	done := make(chan error, 1)
-	request := &coordinator.WriteRequest{Level: consistency.All, Writes: []coordinator.Write{{Table: table.EntriesOf(x), Mutation: m}}}
+	request := &coordinator.WriteRequest{Level: consistency.All, Writes: []coordinator.Write{{Table: x.EntriesTable(table), Mutation: m}}}
 	cluster.Write(s.t.Context(), request, func(err error) { done <- err })
 	if err := <-done; err != nil {
 		s.t.Fatal(err)

@@ -215,7 +215,7 @@ func TestDeadClaimsAreSwept(t *testing.T) {
 func (s story) liveClaims() (live int) {
 	n := s.machines[0].alive().running()
 	table := n.MetadataState().Catalog.Keyspaces["check"].Tables.Get("u")
-	request := &coordinator.ReadRequest{Level: consistency.All, Table: table.ClaimsOf(table.Uniques()[0])}
+	request := &coordinator.ReadRequest{Level: consistency.All, Table: table.Indexes.Unique()[0].ClaimsTable(table)}
 	request.Spec = storage.ReadSpec{Storage: request.Table.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
 	for {
 		pages := make(chan []byte, 1)

@@ -6,7 +6,7 @@ func (d *Diagnosis) restores(c *schema.Catalog) {
 	d.Checks = append(d.Checks, "restore")
 	tables, _ := c.TablesNamed(nil) // it fails only for a name
 	for _, t := range tables {
-		if t.Restoring() {
+		if t.Options.Restoring() {
 			d.check("restore", true, Warning, t.Keyspace+"."+t.Name,
 				"keeps its expired data and tombstones, because it is "+t.Options.Comment,
 				"If no restore is running, repeat it with the same options and --id. "+

@@ -17,7 +17,7 @@ func PlacedTables(c *schema.Catalog) map[string][]string {
 	placed := map[string][]string{}
 	for _, ks := range c.Keyspaces {
 		for t := range ks.Tables.All() {
-			if name, _ := t.Tablespace(); name != "" {
+			if name, _ := t.Options.Tablespace(); name != "" {
 				placed[name] = append(placed[name], t.Keyspace+"."+t.Name)
 			}
 		}

@@ -98,7 +98,7 @@ func (k *Keeper) Observe(c *schema.Catalog) {
 			first, young = math.MaxInt64, true
 		}
 		// A restored table does not count as new: queries find its rollups only once it has a cut-off.
-		if young && !t.Restoring() && untrusted == nil && t.Series.Oldest == math.MinInt64 {
+		if young && !t.Options.Restoring() && untrusted == nil && t.Series.Oldest == math.MinInt64 {
 			earliest[t.Storage] = min(first, t.Series.Due(now))
 		}
 	}
@@ -133,7 +133,7 @@ func (k *Keeper) pass(ctx context.Context, _ *background.Run) (failed error) {
 			k.Logger.Debug("the retention of series tables waits for a trusted clock", "why", err)
 			return err
 		}
-		if t.Restoring() { // its rollups would lack the points that are still to come
+		if t.Options.Restoring() { // its rollups would lack the points that are still to come
 			continue
 		}
 		if k.Log.State().Catalog.LockOf(t.Storage) != "" { // a new cut-off would abort the transaction that has the lock

@@ -281,7 +281,7 @@ func (s *Summariser) prepareTable(ctx context.Context, t *schema.Table) (*schema
 		}
 	}
 	if _, rollups := find(); rollups != nil {
-		return rollups, t.CheckSummaryTypes(rollups)
+		return rollups, (schema.RollupPair{Source: t, Rollups: rollups}).CheckTypes()
 	}
 	return nil, errors.New("another table has that name: rename or drop it, or remove 'keep_rollup'")
 }

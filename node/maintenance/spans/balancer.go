@@ -259,7 +259,7 @@ func (b *Balancer) survey(st *metalog.State, t *schema.Table, reports []*report,
 	spanSize, _ := b.Settings()
 	s := survey{
 		ordered: t.Ordered, ring: st.Ring.Place(st.Catalog.Keyspaces[t.Keyspace].Replication),
-		spanSize: float64(spanSize), spare: map[vnodes.HostID]float64{}, awaits: t.Restoring(),
+		spanSize: float64(spanSize), spare: map[vnodes.HostID]float64{}, awaits: t.Options.Restoring(),
 	}
 	var total weight
 	samples := 0

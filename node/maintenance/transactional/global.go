@@ -74,10 +74,10 @@ func (k *Keeper) sweepGlobals(ctx context.Context, run *background.Run) (failed 
 		return nil
 	}
 	for _, t := range k.Node.View().Catalog.Stored() {
-		if t.Restoring() {
+		if t.Options.Restoring() {
 			continue
 		}
-		for _, x := range t.Globals() {
+		for _, x := range t.Indexes.Global() {
 			if _, err := k.sweepEntries(ctx, t, x, k.ownRanges(t), restPerPage); err != nil && ctx.Err() == nil {
 				k.Logger.Info("the sweep of a global index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
 				failed = fmt.Errorf("%s.%s: %w", t.Keyspace, x.Name, err)

@@ -163,7 +163,7 @@ func (k *Keeper) startDrivers(ctx context.Context, run *background.Run) error {
 
 // building returns the first unique index of a table that is not ready, or nil.
 func building(t *schema.Table) *schema.Index {
-	for _, x := range t.Uniques() {
+	for _, x := range t.Indexes.Unique() {
 		if x.Unique.Stage != schema.UniqueReady {
 			return x
 		}

@@ -104,12 +104,12 @@ func (k *Keeper) confirm(ctx context.Context, t *schema.Table, c *confirmation) 
 		}
 		*c = confirmation{fenced: true, done: map[row.StorageID]bool{}}
 	}
-	for _, x := range t.Globals() {
+	for _, x := range t.Indexes.Global() {
 		if !c.done[x.Storage] {
 			return k.confirmGlobal(ctx, t, x, c)
 		}
 	}
-	for _, x := range t.Uniques() {
+	for _, x := range t.Indexes.Unique() {
 		if !c.done[x.Unique.Claims] {
 			return k.confirmUnique(ctx, t, x, c)
 		}

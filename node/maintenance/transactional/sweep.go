@@ -24,7 +24,7 @@ func (k *Keeper) sweep(ctx context.Context, _ *background.Run) (failed error) {
 		return !ok || t.MigratingSince < r.since && t.Epoch > r.since && !startingLog(t)
 	})
 	for _, t := range catalog.Stored() {
-		for _, x := range t.Uniques() {
+		for _, x := range t.Indexes.Unique() {
 			if err := k.sweepIndex(ctx, t, x); err != nil && ctx.Err() == nil {
 				k.Logger.Debug("the sweep of a unique index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
 				failed = fmt.Errorf("%s.%s: %w", t.Keyspace, x.Name, err)
@@ -36,7 +36,7 @@ func (k *Keeper) sweep(ctx context.Context, _ *background.Run) (failed error) {
 
 func (k *Keeper) sweepIndex(ctx context.Context, t *schema.Table, x *schema.Index) (err error) {
 	defer budget.Recover(&err, "sweeping claims")
-	if x.Unique.Stage != schema.UniqueReady || t.Restoring() {
+	if x.Unique.Stage != schema.UniqueReady || t.Options.Restoring() {
 		return nil
 	}
 	for _, r := range k.ownRanges(t) {

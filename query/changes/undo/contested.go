@@ -100,7 +100,7 @@ func waitsOf(x *exec.Executor, t *schema.Table, rows []*undoneRow, now int64) ([
 			return string(key)
 		}
 	}
-	for _, index := range t.Uniques() {
+	for _, index := range t.Indexes.Unique() {
 		claim := func(u *undoneRow, v row.View) ([]byte, error) {
 			return x.ClaimKey(t, index, u.key, u.clustering, v, now)
 		}

@@ -139,7 +139,7 @@ func same(a, b *row.Cell) bool {
 func sharesIndex(t *schema.Table, id row.ColumnID) bool {
 	c, _ := t.ColumnByID(id)
 	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool {
-		return x.Sorted && len(t.SortedBy(x)) > 1 && slices.Contains(t.SortedBy(x), c)
+		return x.Sorted && len(x.SortedBy(t)) > 1 && slices.Contains(x.SortedBy(t), c)
 	})
 }
 

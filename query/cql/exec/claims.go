@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// A unique index has a hidden table that maps each value to the row that claimed it last (schema.Table.ClaimsOf).
+// A unique index has a hidden table that maps each value to the row that claimed it last (schema.Index.ClaimsTable).
 //
 // Invariant: if a row has a value, the value's claim names that row. The converse does not hold, so deletions and TTLs
 // need no work. A write that gives a row a value reads the claim in its transaction. If the claim names another row,
@@ -72,10 +72,10 @@ func (r *request) duplicate(e *DuplicateError, format string) error {
 	if x.IsComputed() {
 		names = nil
 		for i := range x.Shape.Terms {
-			names = append(names, t.SQLOf(&x.Shape.Terms[i].Value))
+			names = append(names, x.Shape.Terms[i].Value.SQL(t))
 		}
 	} else {
-		for _, c := range t.ColumnsOf(x) {
+		for _, c := range x.Columns(t) {
 			of = append(of, c.Type)
 		}
 	}
@@ -172,7 +172,7 @@ func (c *claimer) partition(id partitionID) *knownPartition {
 func (r *request) wantedClaims(writes []coordinator.Write) (wanted []claim) {
 	for i := range writes {
 		t, m := r.x.current(writes[i].Table), &writes[i].Mutation
-		for _, x := range t.Uniques() {
+		for _, x := range t.Indexes.Unique() {
 			for _, entry := range m.Rows {
 				if mayGiveValue(t, x, entry.Fragment) {
 					ref := rowRef{t, plan.Partition{Token: m.Token, Key: m.Key}, entry.Clustering}
@@ -267,7 +267,7 @@ func (c *claimer) claimOf(ref rowRef, x *schema.Index) (claim, error) {
 func (c *claimer) stored(k *claim) rowRef {
 	claims, ok := c.r.x.Catalog().TableByStorage(k.index.Unique.Claims)
 	if !ok { // the index was dropped a moment ago, and the read will say so
-		claims = k.row.table.ClaimsOf(k.index)
+		claims = k.index.ClaimsTable(k.row.table)
 	}
 	return rowRef{claims, plan.Partition{Token: vnodes.PartitionToken(k.key), Key: k.key}, []byte{}}
 }

@@ -118,7 +118,7 @@ func (x *Executor) SweepClaims(ctx context.Context, t *schema.Table, index *sche
 	after *row.Position, pace func() error) (next *row.Position, removed int, err error) {
 	r := x.background(ctx)
 	var found [][2]rowRef // a claim, and the row that it names
-	next, err = r.scanPage(t.ClaimsOf(index), span, after, func(stored rowRef, v row.View) {
+	next, err = r.scanPage(index.ClaimsTable(t), span, after, func(stored rowRef, v row.View) {
 		if holder, ok := holderIn(t, v); ok {
 			found = append(found, [2]rowRef{stored, holder})
 		}

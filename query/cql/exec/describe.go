@@ -143,7 +143,7 @@ func (o *description) keyspace(ks *schema.Keyspace, only bool) {
 	tables := sortedNames(ks.Tables.Names())
 	for _, sequences := range []bool{true, false} { // defaults and constraints may name them
 		for _, name := range tables {
-			if t := ks.Tables.Get(name); t.IsSequence() == sequences {
+			if t := ks.Tables.Get(name); t.Options.IsSequence() == sequences {
 				o.table(t)
 			}
 		}

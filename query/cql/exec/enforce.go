@@ -58,7 +58,7 @@ func (x *Executor) needsTransaction(t *schema.Table) bool {
 func (x *Executor) PartitionsPerRow(t *schema.Table) int {
 	t, catalog := x.current(t), x.Catalog()
 	// A claim has its holder. A reference has an old and a new value, and the parent may be found by its claim.
-	return 2*len(t.Uniques()) + 4*len(catalog.LinksOf(t)) + 3*len(catalog.LinksTo(t))
+	return 2*len(t.Indexes.Unique()) + 4*len(catalog.LinksOf(t)) + 3*len(catalog.LinksTo(t))
 }
 
 // enforce returns a transaction's writes with those that constraints add. In a SQL transaction it also returns what has to
@@ -252,7 +252,7 @@ func withoutGenerated(t *schema.Table, w coordinator.Write) coordinator.Write {
 		b.Delete(cells.Deletion())
 		for i := range cells.Len() {
 			cell := cells.At(i)
-			if c, ok := t.ColumnByID(cell.Column); !ok || t.GenerationOf(c) == nil {
+			if c, ok := t.ColumnByID(cell.Column); !ok || t.Constraints.GenerationOf(c) == nil {
 				b.Add(cell)
 			}
 		}
@@ -347,7 +347,7 @@ func (e *enforcer) check(c *change, derived bool) error {
 	}
 	if derived = derived || !c.from.is(c.to); derived || len(t.Constraints.Generated) > 0 {
 		for _, k := range plan.ChecksOf(t) {
-			if v := r.Value(0, k.Column); (derived && k.Column.Kind != schema.Static || t.GenerationOf(k.Column) != nil) && !k.Passes(v) {
+			if v := r.Value(0, k.Column); (derived && k.Column.Kind != schema.Static || t.Constraints.GenerationOf(k.Column) != nil) && !k.Passes(v) {
 				return k.Violated(t, v)
 			}
 		}

@@ -33,7 +33,7 @@ func (x *Executor) formula(t *schema.Table, e *schema.Expression, as *schema.Col
 	if f := all.compiled[id]; f != nil {
 		return f, nil
 	}
-	f, err := plan.CompileFormula(names, t, t.SQLOf(e), as)
+	f, err := plan.CompileFormula(names, t, e.SQL(t), as)
 	if err != nil {
 		return nil, err
 	}
@@ -70,8 +70,8 @@ func (ref rowRef) decode(v row.View, now int64) (r *plan.Row, err error) {
 func (x *Executor) claimIn(index *schema.Index, ref rowRef, v row.View, now int64) (claim, error) {
 	t, k := ref.table, claim{row: ref, index: index}
 	if !index.IsComputed() {
-		k.values = t.UniqueValues(index, ref.partition.Key, ref.clustering, v, now)
-		k.key = t.ClaimKey(index, k.values)
+		k.values = index.UniqueValues(t, ref.partition.Key, ref.clustering, v, now)
+		k.key = index.ClaimKey(t, k.values)
 		return k, nil
 	}
 	r, err := ref.decode(t.Unreadable().Visible(v), now)

@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// A foreign key has a hidden table with a partition for each value (schema.Table.ReferencesOf). Its first row is the
+// A foreign key has a hidden table with a partition for each value (schema.ForeignKey.ReferencesTable). Its first row is the
 // marker, and each further row is the entry of a child.
 //
 // Invariants:
@@ -108,7 +108,7 @@ func (f reference) key() []byte {
 func (e *enforcer) marker(f reference) rowRef {
 	references, ok := e.catalog.TableByStorage(f.link.References)
 	if !ok {
-		references = f.link.Child.ReferencesOf(f.link.ForeignKey)
+		references = f.link.ForeignKey.ReferencesTable(f.link.Child)
 	}
 	key := f.key()
 	return rowRef{references, plan.Partition{Token: vnodes.PartitionToken(key), Key: key}, markerKey}
@@ -315,7 +315,7 @@ func (c *claimer) firstRowFor(f reference) (ref rowRef) {
 	l, t := f.link, f.link.Parent
 	columns := t.Key()
 	if l.Index != nil {
-		columns = t.ColumnsOf(l.Index)
+		columns = l.Index.Columns(t)
 	}
 	values := make([][]byte, len(columns))
 	for i, column := range columns {
@@ -325,7 +325,7 @@ func (c *claimer) firstRowFor(f reference) (ref rowRef) {
 		}
 	}
 	if l.Index != nil {
-		return c.stored(&claim{row: rowRef{table: t}, index: l.Index, key: t.ClaimKey(l.Index, values)})
+		return c.stored(&claim{row: rowRef{table: t}, index: l.Index, key: l.Index.ClaimKey(t, values)})
 	}
 	ref, _ = rowWithKey(t, values) // no row has what is no key
 	return ref

@@ -43,8 +43,8 @@ func (e *enforcer) lockParents(values []reference) error {
 
 // KeyColumns returns the columns outside the primary key that a foreign key could refer to. FOR KEY SHARE keeps their values.
 func KeyColumns(t *schema.Table) (columns []row.ColumnID) {
-	for _, x := range t.Uniques() {
-		for _, c := range t.ColumnsOf(x) {
+	for _, x := range t.Indexes.Unique() {
+		for _, c := range x.Columns(t) {
 			if !x.IsComputed() && c.Kind == schema.Regular {
 				columns = append(columns, c.ID)
 			}

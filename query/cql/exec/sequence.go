@@ -103,7 +103,7 @@ func (s *sequences) blockOf(id sequenceID) *block {
 // numbersOf returns which numbers a sequence gives.
 func numbersOf(t *schema.Table, c *schema.Column) *schema.Sequence {
 	if c == nil {
-		return t.Sequence()
+		return t.Options.Sequence()
 	}
 	declared, _ := plan.SequenceOf(c)
 	return &schema.Sequence{Start: declared.Start, Increment: 1, Min: math.MinInt64, Max: math.MaxInt64}
@@ -376,7 +376,7 @@ func storageValue(t *schema.Table) []byte { return types.AppendInt64(nil, int64(
 // start returns the first number of a sequence.
 func (s *sequences) start(ctx context.Context, t *schema.Table, c *schema.Column) (int64, error) {
 	if c == nil {
-		return t.Sequence().Start, nil
+		return t.Options.Sequence().Start, nil
 	}
 	return s.above(ctx, t, c, numbersOf(t, c).Start)
 }

@@ -106,7 +106,7 @@ func (s *sequences) revoke(ctx context.Context, home *schema.Table) error {
 
 // SequencesOf returns a table's serial and identity columns, or for a table of CREATE SEQUENCE one nil column.
 func SequencesOf(t *schema.Table) (columns []*schema.Column) {
-	if t.IsSequence() {
+	if t.Options.IsSequence() {
 		return []*schema.Column{nil}
 	}
 	for _, c := range t.Columns {
@@ -238,7 +238,7 @@ func (r *request) advanceSequences(c *plan.Change) (*Result, error) {
 func (x *Executor) advance(ctx context.Context, t *schema.Table, c *schema.Column) (*schema.Table, error) {
 	s, catalog := x.sequences, x.Catalog()
 	of, column := t, c
-	if named, ok := catalog.Table(plan.NamedSequenceOf(t, c)); ok && named.IsSequence() && named.Sequence().Increment > 0 {
+	if named, ok := catalog.Table(plan.NamedSequenceOf(t, c)); ok && named.Options.IsSequence() && named.Options.Sequence().Increment > 0 {
 		of, column = named, nil
 	} else if home := s.homeOf(t, c); !isSequence(c) || home == nil {
 		return nil, nil

@@ -59,7 +59,7 @@ func (e *enforcer) mayRestate(t *schema.Table, m *row.Mutation) bool {
 		})
 	}
 	return t.Transactional() && slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool {
-		return x.Sorted && (x.IsComputed() || slices.ContainsFunc(t.SortedBy(x), lacks))
+		return x.Sorted && (x.IsComputed() || slices.ContainsFunc(x.SortedBy(t), lacks))
 	})
 }
 
@@ -84,7 +84,7 @@ func (e *enforcer) restate(c *change) ([]coordinator.Write, error) {
 		if !x.Sorted {
 			continue
 		}
-		columns := slices.DeleteFunc(t.SortedBy(x), func(column *schema.Column) bool { return column.Kind != schema.Regular })
+		columns := slices.DeleteFunc(x.SortedBy(t), func(column *schema.Column) bool { return column.Kind != schema.Regular })
 		if !slices.ContainsFunc(columns, changed) {
 			continue
 		}

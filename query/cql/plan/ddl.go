@@ -311,9 +311,9 @@ func (c *compiler) copyTable(ch *Change, from cql.Name) error {
 		}
 	}
 	options := t.Options.Given()
-	if t.Merging() { // a restore's mark would keep background jobs away from the copy for good
-		options["comment"] = t.OwnComment()
-	} else if t.Restoring() {
+	if t.Options.Merging() { // a restore's mark would keep background jobs away from the copy for good
+		options["comment"] = t.Options.OwnComment()
+	} else if t.Options.Restoring() {
 		delete(options, "comment")
 		delete(options, "gc_grace_seconds")
 	}

@@ -66,7 +66,7 @@ func (w *Where) GlobalLead(env *Env) (best *storage.Match, err error) {
 	if w.Keys != nil {
 		return nil, nil
 	}
-	for _, x := range w.Table.Globals() {
+	for _, x := range w.Table.Indexes.Global() {
 		for _, r := range w.unkeyed() {
 			col := r.Columns[0]
 			staticsAlone := col.Kind == schema.PartitionKey && len(w.Table.Statics) > 0 // they have no entry
@@ -92,7 +92,7 @@ func (w *Where) GlobalLead(env *Env) (best *storage.Match, err error) {
 // leads reports whether all that satisfies a relation has an entry in an index.
 func (w *Where) leads(x *schema.Index, r *Relation) bool {
 	switch col := r.Columns[0]; {
-	case len(r.Columns) != 1 || !w.Table.Keeps(x) || x.Sorted && !w.Table.BeginsWith(x, col):
+	case len(r.Columns) != 1 || !x.IsKept(w.Table) || x.Sorted && !x.BeginsWith(w.Table, col):
 		return false
 	case col.Kind == schema.PartitionKey && len(w.Table.Statics) > 0: // statics without rows have no entry
 		return false

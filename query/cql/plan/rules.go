@@ -36,7 +36,7 @@ func ChecksOf(t *schema.Table) []Check { return allChecks(t, cql.Pos{}) }
 
 // checksOf leaves out those of generated columns, whose values a plan does not know.
 func checksOf(t *schema.Table, at cql.Pos) []Check {
-	return slices.DeleteFunc(allChecks(t, at), func(k Check) bool { return t.GenerationOf(k.Column) != nil })
+	return slices.DeleteFunc(allChecks(t, at), func(k Check) bool { return t.Constraints.GenerationOf(k.Column) != nil })
 }
 
 func allChecks(t *schema.Table, at cql.Pos) (list []Check) {

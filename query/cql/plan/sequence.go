@@ -104,7 +104,7 @@ func SequenceName(t *schema.Table, col *schema.Column) string {
 // FindSequence returns the sequence that has a name in a keyspace, or nil: a table of CREATE SEQUENCE without a column, or
 // a serial or identity column with its table.
 func FindSequence(k *schema.Keyspace, name string) (*schema.Table, *schema.Column) {
-	if t := k.Tables.Get(name); t != nil && t.IsSequence() {
+	if t := k.Tables.Get(name); t != nil && t.Options.IsSequence() {
 		return t, nil
 	}
 	for t := range k.Tables.Having(schema.WithSerial) {

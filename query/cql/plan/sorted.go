@@ -48,12 +48,12 @@ type Part struct {
 func NewSorted(t *schema.Table, x *schema.Index) *Sorted {
 	s, alone := &Sorted{Index: x, Table: t}, &Schema{Catalog: noCatalog}
 	var err error
-	for _, term := range t.TermsOf(x) {
+	for _, term := range x.KeyTerms(t) {
 		p := Part{Term: term}
 		if term.Value.IsColumn() {
 			p.Column = t.ColumnAt(term.Value.Columns[0])
 			p.Type = p.Column.Type
-		} else if p.formula, err = CompileFormula(alone, t, t.SQLOf(&term.Value), nil); err == nil {
+		} else if p.formula, err = CompileFormula(alone, t, term.Value.SQL(t), nil); err == nil {
 			p.Type = p.formula.Type
 		}
 		if err != nil || !schema.IsSortable(p.Type) {
@@ -62,14 +62,14 @@ func NewSorted(t *schema.Table, x *schema.Index) *Sorted {
 		s.Parts = append(s.Parts, p)
 	}
 	if x.Shape != nil && x.Shape.Where != nil {
-		if s.where, err = CompileFormula(alone, t, t.SQLOf(x.Shape.Where), Truth); err != nil {
+		if s.where, err = CompileFormula(alone, t, x.Shape.Where.SQL(t), Truth); err != nil {
 			return nil
 		}
 	}
 	if s.Parts == nil {
 		return nil
 	}
-	all := t.SortedBy(x)
+	all := x.SortedBy(t)
 	s.regulars = slices.DeleteFunc(slices.Clone(all), func(c *schema.Column) bool { return c.Kind != schema.Regular })
 	s.readsKey = len(s.regulars) < len(all)
 	return s
@@ -78,7 +78,7 @@ func NewSorted(t *schema.Table, x *schema.Index) *Sorted {
 // CanSort reports whether an index with a shape would have sorted entries.
 func CanSort(t *schema.Table, shape *schema.Shape) bool {
 	x := &schema.Index{Shape: shape}
-	return shape.Fits(t) && t.CanSort(x) && NewSorted(t, x) != nil
+	return shape.Fits(t) && x.CanSort(t) && NewSorted(t, x) != nil
 }
 
 var (
@@ -291,13 +291,13 @@ func sortedLead(t *schema.Table, x *schema.Index, one, low, high []byte) (_ stor
 	if one != nil {
 		low, high = one, one
 	}
-	first := t.TermsOf(x)[0]
+	first := x.KeyTerms(t)[0]
 	p := Part{Term: first, Type: t.ColumnAt(first.Value.Columns[0]).Type}
 	if len(low) == 0 || high != nil && len(high) == 0 {
 		return storage.Lead{}, false
 	}
 	terms := Terms{Index: &Sorted{Index: x}, Span: p.Between(low, high, false, false)}
-	if one != nil && len(t.TermsOf(x)) == 1 {
+	if one != nil && len(x.KeyTerms(t)) == 1 {
 		terms.To = After(terms.From)
 	}
 	if terms.Span = terms.Stored(); terms.IsEmpty() {

@@ -346,7 +346,7 @@ func indexBuildRows(e *emitter) error {
 			}
 		}
 		for _, x := range t.Indexes {
-			add("index", x.Name, x.Storage, t.Keeps(x) || plan.VectorOptions(t, x) != nil)
+			add("index", x.Name, x.Storage, x.IsKept(t) || plan.VectorOptions(t, x) != nil)
 		}
 		for _, v := range t.Views {
 			add("view", v.Of(t).Name, v.Storage, true)

@@ -8,7 +8,7 @@ func transactionalRows(e *emitter) error {
 			return nil
 		}
 		var ready, building []string
-		for _, x := range t.Uniques() {
+		for _, x := range t.Indexes.Unique() {
 			if x.Unique.Stage == schema.UniqueReady {
 				ready = append(ready, x.Name)
 			} else {

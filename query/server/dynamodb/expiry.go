@@ -60,7 +60,7 @@ func (s *Service) ownTables() (own []*table) {
 	var self vnodes.HostID
 	var live []vnodes.HostID
 	for _, t := range s.allTables() {
-		if t.settings.TTL == "" && len(t.settings.Streams) == 0 || t.Restoring() { // a restore may yet renew an item
+		if t.settings.TTL == "" && len(t.settings.Streams) == 0 || t.Options.Restoring() { // a restore may yet renew an item
 			continue
 		}
 		if live == nil {

@@ -111,7 +111,7 @@ func (s *Service) stored(name string) *table {
 		return t.(*table)
 	}
 	stored, ok := cache.catalog.Table(Keyspace, name)
-	if !ok || !stored.HasItems() {
+	if !ok || !stored.Options.HasItems() {
 		return nil
 	}
 	t := newTable(stored)

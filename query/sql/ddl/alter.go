@@ -22,7 +22,7 @@ func (s *script) alterRelation(keyspace, name string) error {
 	if k != nil && len(s.Actions) == 1 {
 		sequence, column := plan.FindSequence(k, name)
 		on, index := k.Index(name)
-		isTable := k.Tables.Get(name) != nil && !k.Tables.Get(name).IsSequence() && s.Kind == "ALTER TABLE"
+		isTable := k.Tables.Get(name) != nil && !k.Tables.Get(name).Options.IsSequence() && s.Kind == "ALTER TABLE"
 		switch s.at = a.At; {
 		case a.Verb == syntax.SetOwner && !isTable && isTaken(k, name):
 			s.notice(noOwners)
@@ -119,7 +119,7 @@ func (s *script) alterColumn(t *schema.Table, c *schema.Column, a *syntax.Action
 		}
 		return s.add(editPlan(t, c, schema.ColumnEdit{NotNull: new(false)}))
 	}
-	if t.GenerationOf(c) != nil {
+	if t.Constraints.GenerationOf(c) != nil {
 		return s.errorf(sqlstate.SyntaxError, "column %s is generated, so it has no default", c.Name)
 	}
 	term, err := s.defaultTerm(t, c, a.Default, a.Identity)
@@ -308,7 +308,7 @@ func (s *script) renameTable(t *schema.Table, to string) error {
 		return err
 	}
 	for _, q := range s.ownedSequences(t, t.Columns) {
-		if err := s.setOwner(q, to, q.Sequence().Column); err != nil {
+		if err := s.setOwner(q, to, q.Options.Sequence().Column); err != nil {
 			return err
 		}
 	}

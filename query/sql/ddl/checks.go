@@ -28,7 +28,7 @@ func (s *script) renameCheck(t *schema.Table, name, to string) (found bool, err 
 		var rest []schema.Check
 		has := false
 		for _, k := range c.Checks {
-			if t.ConstraintOf(c, k) == name {
+			if k.ConstraintName(t, c) == name {
 				if has, k.Name = true, to; to == "" {
 					continue
 				}
@@ -55,7 +55,7 @@ func (s *script) dropCheck(t *schema.Table, a *syntax.Action) error {
 	for _, c := range t.Declared() { // earlier releases did not keep the name that a CHECK was given
 		for _, k := range c.Checks {
 			if k.Name == "" && k.Of != schema.Mandatory {
-				s.notice("the CHECK of column %s still applies: its name is %s", c.Name, t.ConstraintOf(c, k))
+				s.notice("the CHECK of column %s still applies: its name is %s", c.Name, k.ConstraintName(t, c))
 			}
 		}
 	}

@@ -113,7 +113,7 @@ func (s *script) setGenerated(t *schema.Table, c *schema.Column, e *syntax.Expr,
 	if g.Value, err = (expressions{s, t}).store(e, c, true); err != nil {
 		return err
 	}
-	isGenerated := func(o *schema.Column) bool { return o.Name == c.Name || t.GenerationOf(o) != nil }
+	isGenerated := func(o *schema.Column) bool { return o.Name == c.Name || t.Constraints.GenerationOf(o) != nil }
 	switch {
 	case c.Kind != schema.Regular || c.Default != "" || c.Type.IsMultiCell():
 		return s.errorf(sqlstate.FeatureNotSupported,
@@ -160,9 +160,9 @@ func generatedFrom(t *schema.Table, c *schema.Column) *schema.Column {
 
 func (s *script) dropConstraint(t *schema.Table, a *syntax.Action) error {
 	switch {
-	case t.RowCheck(a.To) != nil, t.ForeignKey(a.To) != nil:
+	case t.Constraints.RowCheck(a.To) != nil, t.Constraints.ForeignKey(a.To) != nil:
 		return s.addAll(constraintPlan(t, schema.ConstraintChange{Name: a.To}))
-	case slices.ContainsFunc(t.Uniques(), func(x *schema.Index) bool { return x.Name == a.To && !t.IsKeyIndex(x) }):
+	case slices.ContainsFunc(t.Indexes.Unique(), func(x *schema.Index) bool { return x.Name == a.To && !t.IsKeyIndex(x) }):
 		return s.dropIndex(t.Keyspace, a.To, a.Cascade)
 	case a.To == t.KeyName() && t.HiddenKey() == nil:
 		return s.dropPrimaryKey(t, a.Cascade)
@@ -182,7 +182,7 @@ func (s *script) renameConstraint(t *schema.Table, from, to string) error {
 		return s.errorf(sqlstate.DuplicateObject, "constraint %s of table %s already exists", to, t.Name)
 	case from == t.KeyName() && t.HiddenKey() == nil:
 		return s.add(constraintPlan(t, schema.ConstraintChange{KeyName: to}))
-	case t.RowCheck(from) != nil, t.ForeignKey(from) != nil:
+	case t.Constraints.RowCheck(from) != nil, t.Constraints.ForeignKey(from) != nil:
 		return s.add(constraintPlan(t, schema.ConstraintChange{Name: from, To: to}))
 	}
 	if found, err := s.renameCheck(t, from, to); found || err != nil {
@@ -192,7 +192,7 @@ func (s *script) renameConstraint(t *schema.Table, from, to string) error {
 }
 
 func (s *script) validateConstraint(t *schema.Table, name string) error {
-	switch check, key := t.RowCheck(name), t.ForeignKey(name); {
+	switch check, key := t.Constraints.RowCheck(name), t.Constraints.ForeignKey(name); {
 	case check != nil && check.NotValid:
 		return cmp.Or(s.addAll(flagsPlan(t, schema.ConstraintChange{Check: &schema.RowCheck{Name: name}})), (expressions{s, t}).verifyCheck(check))
 	case key != nil && key.NotValid:
@@ -221,7 +221,7 @@ func (s *script) dropDependents(t *schema.Table, c *schema.Column, cascade bool)
 		t = s.current(t)
 	}
 	var drops []*plan.Plan
-	if t.GenerationOf(c) != nil {
+	if t.Constraints.GenerationOf(c) != nil {
 		drops = append(drops, constraintPlan(t, schema.ConstraintChange{Generated: &schema.Generated{Column: c.Ref()}}))
 	}
 	for _, k := range t.Constraints.Checks {
@@ -278,19 +278,19 @@ func (s *script) checkFormulas(t *schema.Table) (err error) {
 	for _, c := range t.Columns {
 		if text, ok := c.SQLDefault(); ok {
 			bind(text, c)
-		} else if e := t.GenerationOf(c); e != nil {
-			bind(t.SQLOf(e), c)
+		} else if e := t.Constraints.GenerationOf(c); e != nil {
+			bind(e.SQL(t), c)
 		}
 	}
 	for _, k := range t.Constraints.Checks {
-		bind(t.SQLOf(&k.Condition), plan.Truth)
+		bind(k.Condition.SQL(t), plan.Truth)
 	}
 	for _, x := range t.Indexes {
 		for i := 0; x.IsComputed() && i < len(x.Shape.Terms); i++ {
-			bind(t.SQLOf(&x.Shape.Terms[i].Value), nil)
+			bind(x.Shape.Terms[i].Value.SQL(t), nil)
 		}
 		if x.IsComputed() && x.Shape.Where != nil {
-			bind(t.SQLOf(x.Shape.Where), plan.Truth)
+			bind(x.Shape.Where.SQL(t), plan.Truth)
 		}
 	}
 	return err

@@ -53,8 +53,8 @@ func (r labelRename) among(t *schema.Table, columns []*schema.Column) []*schema.
 
 // inExpression is sql.LabelRename.InFormula for a stored expression.
 func (r labelRename) inExpression(t *schema.Table, e schema.Expression, as *schema.Column) (_ schema.Expression, orders bool) {
-	text, orders := r.InFormula(r.script.schema, t, t.SQLOf(&e), as)
-	if parsed, bad := syntax.ParseExpr(text); bad == nil && text != t.SQLOf(&e) {
+	text, orders := r.InFormula(r.script.schema, t, e.SQL(t), as)
+	if parsed, bad := syntax.ParseExpr(text); bad == nil && text != e.SQL(t) {
 		return storedExpression(t, text, parsed), orders
 	}
 	return e, orders
@@ -144,7 +144,7 @@ func (r labelRename) inRows(t *schema.Table, columns []*schema.Column) (err erro
 		if c.Type.Kind == types.List {
 			value, has = "array_replace($c, $from, $to)", "$from = ANY ($c)"
 		}
-		if t.GenerationOf(c) != nil {
+		if t.Constraints.GenerationOf(c) != nil {
 			value = "DEFAULT"
 		}
 		fill := strings.NewReplacer("$c", quote(c.Name), "$from", types.QuoteString(r.From), "$to", types.QuoteString(r.To)).Replace

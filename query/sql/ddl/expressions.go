@@ -27,7 +27,7 @@ type expressions struct {
 func (x expressions) store(e *syntax.Expr, as *schema.Column, immutable bool) (schema.Expression, error) {
 	s, t := x.script, x.table
 	stored := storedExpression(t, s.source, e)
-	if text := s.qualified(t, t.SQLOf(&stored)); text != t.SQLOf(&stored) {
+	if text := s.qualified(t, stored.SQL(t)); text != stored.SQL(t) {
 		if qualified, bad := syntax.ParseExpr(text); bad == nil {
 			stored = storedExpression(t, text, qualified)
 		}
@@ -41,10 +41,10 @@ func (x expressions) store(e *syntax.Expr, as *schema.Column, immutable bool) (s
 	if e.End-e.At > maxExpression {
 		return stored, s.errorf(sqlstate.ProgramLimitExceeded, "an expression of a table may have at most %d KiB", maxExpression>>10)
 	}
-	f, err := s.bindFormula(t, t.SQLOf(&stored), as)
+	f, err := s.bindFormula(t, stored.SQL(t), as)
 	if err == nil && f.Times != nil {
-		if stored, err = x.withFixedTimes(t.SQLOf(&stored), f.Times); err == nil {
-			f, err = s.bindFormula(t, t.SQLOf(&stored), as)
+		if stored, err = x.withFixedTimes(stored.SQL(t), f.Times); err == nil {
+			f, err = s.bindFormula(t, stored.SQL(t), as)
 		}
 	}
 	if err == nil && immutable && !f.Immutable {
@@ -74,7 +74,7 @@ func (x expressions) withFixedTimes(text string, times []sql.Literal) (schema.Ex
 // verifyCheck adds the step that fails if a row violates a constraint.
 func (x expressions) verifyCheck(check *schema.RowCheck) error {
 	s, t := x.script, x.table
-	return x.verify(fmt.Sprintf("SELECT 1 FROM %s WHERE NOT (%s) LIMIT 1", nameOf(t), t.SQLOf(&check.Condition)), func() error {
+	return x.verify(fmt.Sprintf("SELECT 1 FROM %s WHERE NOT (%s) LIMIT 1", nameOf(t), check.Condition.SQL(t)), func() error {
 		return s.errorf(sqlstate.CheckViolation, `check constraint "%s" of relation "%s" is violated by some row`, check.Name, t.Name)
 	})
 }
@@ -98,11 +98,11 @@ func (x expressions) verifyTerms(shape *schema.Shape) error {
 	t := x.table
 	var counts []string
 	for _, term := range shape.Terms {
-		counts = append(counts, "count("+t.SQLOf(&term.Value)+")")
+		counts = append(counts, "count("+term.Value.SQL(t)+")")
 	}
 	query := "SELECT " + strings.Join(counts, ", ") + " FROM " + nameOf(t)
 	if shape.Where != nil {
-		query += " WHERE " + t.SQLOf(shape.Where)
+		query += " WHERE " + shape.Where.SQL(t)
 	}
 	return x.verify(query, func() error { return nil })
 }

@@ -93,7 +93,7 @@ func (s *script) checkPair(key *schema.ForeignKey, child *schema.Table, c, p *sc
 	case !sql.ColumnType(c).Equal(sql.ColumnType(p)) && (!isInteger(c) || !isInteger(p)):
 		return s.errorf(sqlstate.DatatypeMismatch, `foreign key constraint "%s" cannot be implemented: columns %s and %s are of `+
 			"incompatible types: %s and %s", key.Name, c.Name, p.Name, castNameOf(c), castNameOf(p))
-	case c.Kind == schema.Static, changes && child.GenerationOf(c) != nil:
+	case c.Kind == schema.Static, changes && child.Constraints.GenerationOf(c) != nil:
 		return s.errorf(sqlstate.FeatureNotSupported, "column %s cannot be in this foreign key, because it is static or generated", c.Name)
 	}
 	return nil
@@ -107,7 +107,7 @@ func (s *script) buildReferences(t *schema.Table, name string) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	l, draft := s.schema.Catalog.Link(s.current(t).ForeignKey(name).References), s.engine.Draft()
+	l, draft := s.schema.Catalog.Link(s.current(t).Constraints.ForeignKey(name).References), s.engine.Draft()
 	if err := draft.Lock(s.ctx, l.Parent); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (s *script) validateReferences(t *schema.Table, name string) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	l, draft := s.schema.Catalog.Link(s.current(t).ForeignKey(name).References), s.engine.Draft()
+	l, draft := s.schema.Catalog.Link(s.current(t).Constraints.ForeignKey(name).References), s.engine.Draft()
 	if err := draft.CheckReferences(s.ctx, s.paramsAt(consistency.Quorum), l); sqlstate.Of(err) != sqlstate.ForeignKeyViolation {
 		return err
 	}
@@ -133,10 +133,10 @@ func (s *script) validateReferences(t *schema.Table, name string) error {
 }
 
 func (s *script) alterConstraint(t *schema.Table, name string, timing *syntax.ForeignKey) error {
-	if t.ForeignKey(name) == nil {
+	if t.Constraints.ForeignKey(name) == nil {
 		return s.missing(false, sqlstate.UndefinedObject, "foreign key "+name+" of table "+t.Name)
 	}
-	key := *t.ForeignKey(name)
+	key := *t.Constraints.ForeignKey(name)
 	key.Deferrable, key.Deferred = timing.Deferrable, timing.Deferred
 	return s.addAll(flagsPlan(t, schema.ConstraintChange{ForeignKey: &key}))
 }

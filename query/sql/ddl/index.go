@@ -91,7 +91,7 @@ func (s *script) needsShape(t *schema.Table, x *syntax.IndexDefinition) bool {
 	}
 	if !inDatabase(s.keyspaceOf(t)) {
 		c, _ := t.Column(x.Columns[0])
-		sorts := s.engine.HasConstraints() && t.CanSort(&schema.Index{Column: c.Name})
+		sorts := s.engine.HasConstraints() && (&schema.Index{Column: c.Name}).CanSort(t)
 		return sorts && !x.Unique && (len(x.Columns) > 1 || c.Kind == schema.PartitionKey)
 	}
 	plain := func(term syntax.IndexTerm) bool { return !term.Desc && !term.NullsFirst && term.Class == "" }

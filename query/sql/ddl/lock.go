@@ -30,7 +30,7 @@ func (s *script) addLocks(ch *schema.Change, after *schema.Catalog) {
 	was, existed := before.Table(ch.Keyspace, ch.Name)
 	now, _ := after.Table(ch.Keyspace, ch.Name)
 	isEnum := ch.More.SQL != nil && ch.More.SQL.Enum != nil
-	if isEnum || ch.Op == schema.CreateSQLView || ch.Op == schema.DropSQLView || existed && was.IsSequence() {
+	if isEnum || ch.Op == schema.CreateSQLView || ch.Op == schema.DropSQLView || existed && was.Options.IsSequence() {
 		l.Changed = append(l.Changed, plan.Object{Keyspace: ch.Keyspace, Name: ch.Name, IsType: isEnum})
 		if isEnum {
 			s.expectEnum(ch.Keyspace, ch.Name, ch)

@@ -47,7 +47,7 @@ func (s *script) drops(t *schema.Table) bool {
 
 func (s *script) dropTable(keyspace, name string) error {
 	k := s.schema.Catalog.Keyspaces[keyspace]
-	if t, ok := s.schema.Catalog.Table(keyspace, name); ok && t.IsSequence() { // CQL knows it as a table
+	if t, ok := s.schema.Catalog.Table(keyspace, name); ok && t.Options.IsSequence() { // CQL knows it as a table
 		return s.dropSequence(keyspace, name)
 	}
 	t, err := s.table(keyspace, name, s.If || k != nil && k.WentWithBucket(name))

@@ -129,7 +129,7 @@ func (s *script) checkRebuild(t *schema.Table) error {
 	case t.Log != nil && !t.LogsOnlyForRecovery(): // for recovery, the copy has a log of its own
 		return s.errorf(sqlstate.FeatureNotSupported, "table %s has a change log, whose changes have the old key and types: "+
 			"set cdc = false, run this statement, and enable cdc again", t.Name)
-	case len(t.Views) > 0 || t.Masked() || !s.canRebuild(t) && len(t.Indexes) > len(t.Uniques()):
+	case len(t.Views) > 0 || t.Masked() || !s.canRebuild(t) && len(t.Indexes) > len(t.Indexes.Unique()):
 		return s.errorf(sqlstate.FeatureNotSupported, "table %s has indexes, materialized views or masks that cannot be copied: "+
 			"drop them, run this statement, and create them again", t.Name)
 	case !s.canRebuild(t) && len(s.Actions) > 1:

@@ -33,7 +33,7 @@ type storedText struct {
 type rewrite func(text string) string
 
 func (with rewrite) expression(t *schema.Table, e *schema.Expression) schema.Expression {
-	text := with(t.SQLOf(e))
+	text := with(e.SQL(t))
 	if parsed, bad := syntax.ParseExpr(text); bad == nil {
 		return storedExpression(t, text, parsed)
 	}
@@ -179,7 +179,7 @@ func (r references) texts() (list []storedText) {
 func (r references) ofColumns(t *schema.Table) (list []storedText) {
 	s := r.script
 	for _, c := range t.Columns {
-		if c.Default == "" && t.GenerationOf(c) == nil {
+		if c.Default == "" && t.Constraints.GenerationOf(c) == nil {
 			continue
 		}
 		owner := "column " + c.Name + " of table " + t.Name
@@ -191,12 +191,12 @@ func (r references) ofColumns(t *schema.Table) (list []storedText) {
 			drop := func() error { return s.addAll(editPlan(t, c, schema.ColumnEdit{Default: new("")})) }
 			list = append(list, storedText{t.Keyspace, text, "the default of " + owner, replace, drop})
 		}
-		if e := t.GenerationOf(c); e != nil {
+		if e := t.Constraints.GenerationOf(c); e != nil {
 			replace := func(with rewrite) error {
 				generated := &schema.Generated{Column: c.Ref(), Value: with.expression(t, e)}
 				return s.addImplied(constraintPlan(t, schema.ConstraintChange{Generated: generated}))
 			}
-			list = append(list, storedText{t.Keyspace, t.SQLOf(e), owner, replace, func() error { return s.dropColumn(t, c, true) }})
+			list = append(list, storedText{t.Keyspace, e.SQL(t), owner, replace, func() error { return s.dropColumn(t, c, true) }})
 		}
 	}
 	return list
@@ -212,7 +212,7 @@ func (r references) ofConstraints(t *schema.Table) (list []storedText) {
 			return s.addImplied(remove(), constraintPlan(t, schema.ConstraintChange{Check: check}))
 		}
 		drop := func() error { return s.addAll(remove()) }
-		list = append(list, storedText{t.Keyspace, t.SQLOf(&k.Condition), "constraint " + k.Name + " of table " + t.Name, replace, drop})
+		list = append(list, storedText{t.Keyspace, k.Condition.SQL(t), "constraint " + k.Name + " of table " + t.Name, replace, drop})
 	}
 	for _, x := range t.Indexes {
 		if x.IsComputed() {

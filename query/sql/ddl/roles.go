@@ -129,7 +129,7 @@ func (s *script) sequenceGrants() (list []cql.Grant, err error) {
 			s.remark("sequence %s has the permissions of table %s", name, t.Name)
 		}
 		for _, t := range k.Tables.Sorted() {
-			if t.IsSequence() && (name == "" || name == t.Name) {
+			if t.Options.IsSequence() && (name == "" || name == t.Name) {
 				list = append(list, cql.Grant{Permissions: permissions, On: cql.Resource{Kind: cql.OneTable, Name: build.NameOf(t)}})
 			}
 		}

@@ -387,7 +387,7 @@ func (s *script) table(keyspace, name string, ifExists bool) (*schema.Table, err
 	case err != nil:
 	case schema.IsSystem(keyspace):
 		return nil, wire.Errorf(wire.CodeUnauthorized, "%s keyspace is not user-modifiable.", keyspace)
-	case k.Tables.Get(name) != nil && k.Tables.Get(name).IsSequence() && !s.suitsSequence():
+	case k.Tables.Get(name) != nil && k.Tables.Get(name).Options.IsSequence() && !s.suitsSequence():
 		return nil, s.errorf(sqlstate.WrongObjectType, "%s.%s is a sequence, not a table", keyspace, name)
 	case k.Tables.Get(name) != nil:
 		return k.Tables.Get(name), nil

@@ -74,7 +74,7 @@ func (s *script) checkOwner(keyspace string, o *syntax.SequenceOptions) error {
 
 // setOwner gives a sequence to another column, or for empty names to none. Whoever may change the column may do that.
 func (s *script) setOwner(sequence *schema.Table, table, column string) error {
-	q := sequence.Sequence()
+	q := sequence.Options.Sequence()
 	q.Table, q.Column = table, column
 	p, err := planCQL(build.SetOptions(build.NameOf(sequence), sequenceOption(q)), s.schema)
 	if err != nil {
@@ -114,7 +114,7 @@ func (s *script) alterSequence(t *schema.Table, c *schema.Column, a *syntax.Acti
 	case a.Verb == syntax.RenameTable:
 		return s.renameSequence(t, a.To)
 	}
-	option, err := s.numbers(t.Keyspace, *t.Sequence(), o)
+	option, err := s.numbers(t.Keyspace, *t.Options.Sequence(), o)
 	if err != nil {
 		return err
 	}
@@ -124,9 +124,9 @@ func (s *script) alterSequence(t *schema.Table, c *schema.Column, a *syntax.Acti
 		return err
 	}
 	if now := s.current(t); o.Restart {
-		s.addMove(t, nil, *cmp.Or(o.RestartAt, &now.Sequence().Start), false, true)
+		s.addMove(t, nil, *cmp.Or(o.RestartAt, &now.Options.Sequence().Start), false, true)
 	} else if called && o.Increment != nil || !called && o.Start != nil {
-		s.addMove(t, nil, last, called, now.Sequence().Increment > 0 != (t.Sequence().Increment > 0))
+		s.addMove(t, nil, last, called, now.Options.Sequence().Increment > 0 != (t.Options.Sequence().Increment > 0))
 	}
 	return nil
 }
@@ -281,7 +281,7 @@ func (s *script) dropDefaults(users []use) error {
 func (s *script) ownedSequences(t *schema.Table, columns []*schema.Column) (owned []*schema.Table) {
 	names := build.Names(columns)
 	for _, other := range s.keyspaceOf(t).Tables.Sorted() {
-		if other.IsSequence() && other.Sequence().Table == t.Name && slices.Contains(names, other.Sequence().Column) {
+		if other.Options.IsSequence() && other.Options.Sequence().Table == t.Name && slices.Contains(names, other.Options.Sequence().Column) {
 			owned = append(owned, other)
 		}
 	}

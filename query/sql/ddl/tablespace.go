@@ -42,7 +42,7 @@ func (s *script) takesDefaultTablespace(t *schema.Table, with cql.With) bool {
 
 func (s *script) setTablespace(t *schema.Table, name string) error {
 	if isDataDirectory(name) {
-		if current, _ := t.Tablespace(); current == "" {
+		if current, _ := t.Options.Tablespace(); current == "" {
 			return nil
 		}
 		name = schema.DefaultTablespace

@@ -33,7 +33,7 @@ func (st *Statement) ReadsRows() bool {
 // OnlyValidates reports whether an ALTER TABLE does nothing but validate foreign keys of a table.
 func (st *Statement) OnlyValidates(t *schema.Table) bool {
 	return len(st.Actions) > 0 && !slices.ContainsFunc(st.Actions, func(a syntax.Action) bool {
-		return a.Verb != syntax.ValidateConstraint || t.ForeignKey(a.To) == nil || !t.ForeignKey(a.To).NotValid
+		return a.Verb != syntax.ValidateConstraint || t.Constraints.ForeignKey(a.To) == nil || !t.Constraints.ForeignKey(a.To).NotValid
 	})
 }
 

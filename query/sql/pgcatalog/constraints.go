@@ -30,7 +30,7 @@ func checksOf(t *schema.Table) (list []*constraint) {
 	terms := map[string][]string{}
 	for _, c := range t.Declared() {
 		for _, k := range c.Checks {
-			name := t.ConstraintOf(c, k)
+			name := k.ConstraintName(t, c)
 			if name == "" {
 				continue
 			}
@@ -47,7 +47,7 @@ func checksOf(t *schema.Table) (list []*constraint) {
 		}
 	}
 	for _, k := range t.Constraints.Checks {
-		c := &constraint{name: k.Name, check: syntax.WithoutComments(t.SQLOf(&k.Condition)), notValid: k.NotValid}
+		c := &constraint{name: k.Name, check: syntax.WithoutComments(k.Condition.SQL(t)), notValid: k.NotValid}
 		c.reads(t.ColumnsAt(k.Condition.Columns)...)
 		list = append(list, c)
 	}

@@ -24,7 +24,7 @@ func newIndex(on *relation, x *schema.Index) *relation {
 	t := on.table
 	rel := &relation{name: t.KeyName(), in: on.in, kind: "i", on: on, index: x, key: t.Key()}
 	if x != nil {
-		rel.name, rel.key = x.Name, t.ColumnsOf(x)
+		rel.name, rel.key = x.Name, x.Columns(t)
 	}
 	if x != nil && x.Shape != nil {
 		rel.shape, rel.key = *x.Shape, nil
@@ -61,7 +61,7 @@ func (rel *relation) term(i int) string {
 	if c := rel.indexed()[i]; c != nil {
 		return quote(c.Name)
 	}
-	return syntax.WithoutComments(rel.on.table.SQLOf(&rel.shape.Terms[i].Value))
+	return syntax.WithoutComments(rel.shape.Terms[i].Value.SQL(rel.on.table))
 }
 
 func (r *reader) indexDefinition(x *relation, pretty bool) string {
@@ -91,7 +91,7 @@ func (r *reader) indexRows(emit emit) {
 		}
 		var where any
 		if x.shape.Where != nil {
-			where = "(" + syntax.WithoutComments(x.on.table.SQLOf(x.shape.Where)) + ")"
+			where = "(" + syntax.WithoutComments(x.shape.Where.SQL(x.on.table)) + ")"
 		}
 		valid := x.index == nil || x.index.Unique == nil && !x.index.Building ||
 			x.index.Unique != nil && x.index.Unique.Stage == schema.UniqueReady

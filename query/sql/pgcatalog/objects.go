@@ -95,7 +95,7 @@ func (r *relation) tablespace() string {
 	if r.kind != "r" || r.table == nil {
 		return ""
 	}
-	name, after := r.table.Tablespace()
+	name, after := r.table.Options.Tablespace()
 	return choose(after == 0, name, "")
 }
 
@@ -213,8 +213,8 @@ func (o *objects) addKeyspace(k *schema.Keyspace, as string) {
 	for _, t := range k.Tables.Sorted() {
 		switch {
 		case t.Name == plan.SequencesTable: // tools would take it for one of the application's
-		case t.IsSequence():
-			o.byTable[t] = o.add(&relation{name: t.Name, in: n, kind: "S", sequence: &sequence{Sequence: *t.Sequence(), stored: t}})
+		case t.Options.IsSequence():
+			o.byTable[t] = o.add(&relation{name: t.Name, in: n, kind: "S", sequence: &sequence{Sequence: *t.Options.Sequence(), stored: t}})
 		default:
 			o.byTable[t] = o.add(&relation{name: t.Name, in: n, kind: "r", table: t})
 		}
@@ -271,7 +271,7 @@ func (o *objects) addParts(r *relation) {
 		if c.Default != "" {
 			o.addSequenceOf(r, c)
 		}
-		if c.Default != "" && identityOf(c) == "" || t.GenerationOf(c) != nil {
+		if c.Default != "" && identityOf(c) == "" || t.Constraints.GenerationOf(c) != nil {
 			r.defaults[c] = o.assign(c, "default", id, c.Name)
 		}
 	}

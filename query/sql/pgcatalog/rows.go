@@ -64,7 +64,7 @@ func fillRelations() {
 }
 
 func (rel *relation) isGenerated(c *schema.Column) bool {
-	return c != nil && rel.table.GenerationOf(c) != nil
+	return c != nil && rel.table.Constraints.GenerationOf(c) != nil
 }
 
 // isLinked is relhastriggers. PostgreSQL enforces foreign keys by triggers, so its tools look for them only if it is set.

@@ -38,7 +38,7 @@ func (o *objects) addSequenceOf(on *relation, c *schema.Column) {
 		q.Start, q.Increment, q.Min, q.Max = declared.Start, 1, min(1, declared.Start), schema.SequenceLimits[q.Type]
 		rel := o.add(&relation{name: plan.SequenceName(on.table, c), in: on.in, kind: "S", sequence: q})
 		rel.oid, o.sequenceOf[c] = o.assign(rel, "sequence", string(on.table.ID[:]), strconv.Itoa(int(c.Ref()))), rel
-	} else if t, ok := o.of.Table(plan.NamedSequenceOf(on.table, c)); ok && o.byTable[t] != nil && t.IsSequence() {
+	} else if t, ok := o.of.Table(plan.NamedSequenceOf(on.table, c)); ok && o.byTable[t] != nil && t.Options.IsSequence() {
 		o.sequenceOf[c] = o.byTable[t]
 	}
 }
@@ -46,7 +46,7 @@ func (o *objects) addSequenceOf(on *relation, c *schema.Column) {
 // findOwners links the sequences of a keyspace to their columns of OWNED BY.
 func (o *objects) findOwners(k *schema.Keyspace) {
 	for t := range k.Tables.All() {
-		if !t.IsSequence() {
+		if !t.Options.IsSequence() {
 			continue
 		}
 		q := o.byTable[t].sequence
@@ -60,8 +60,8 @@ func (o *objects) findOwners(k *schema.Keyspace) {
 
 // defaultOf returns the default of a column, or its generation expression.
 func (r *reader) defaultOf(t *schema.Table, c *schema.Column) string {
-	if e := t.GenerationOf(c); e != nil {
-		return "(" + syntax.WithoutComments(t.SQLOf(e)) + ")"
+	if e := t.Constraints.GenerationOf(c); e != nil {
+		return "(" + syntax.WithoutComments(e.SQL(t)) + ")"
 	}
 	if q := r.sequenceOf[c]; q != nil {
 		return choose(q.sequence.identity, "", "nextval("+eval.QuoteLiteral(r.shortName(q))+"::regclass)")

@@ -33,8 +33,8 @@ func (d *Draft) loosening(t *schema.Table) (changes []*schema.Change) {
 	if stored == nil {
 		return nil
 	}
-	for _, x := range stored.Uniques() {
-		if !slices.ContainsFunc(t.Uniques(), func(kept *schema.Index) bool { return kept.Storage == x.Storage }) {
+	for _, x := range stored.Indexes.Unique() {
+		if !slices.ContainsFunc(t.Indexes.Unique(), func(kept *schema.Index) bool { return kept.Storage == x.Storage }) {
 			changes = append(changes, &schema.Change{Op: schema.DropIndex, Keyspace: stored.Keyspace, Name: x.Name})
 		}
 	}
@@ -44,7 +44,7 @@ func (d *Draft) loosening(t *schema.Table) (changes []*schema.Change) {
 		changes = append(changes, ch)
 	}
 	for _, k := range stored.Constraints.Checks {
-		if t.RowCheck(k.Name) == nil {
+		if t.Constraints.RowCheck(k.Name) == nil {
 			drop(k.Name)
 		}
 	}

@@ -123,7 +123,7 @@ func (d *Draft) lockable(keyspace string, names []string) (tables []*schema.Tabl
 	catalog := d.Catalog()
 	for _, name := range names {
 		t, exists := catalog.Table(keyspace, name)
-		if !exists || name == plan.SequencesTable || t.IsSequence() || d.Stages(t) {
+		if !exists || name == plan.SequencesTable || t.Options.IsSequence() || d.Stages(t) {
 			continue
 		}
 		if stored := d.stored(t); stored != nil {

@@ -43,7 +43,7 @@ func (s *statement) createTable() error {
 	}
 	if create.More.Txn != nil { // generated names must be free in the table's own keyspace
 		t, _ := s.after.Table(s.ch.Keyspace, s.ch.Name)
-		txn, uniques := *create.More.Txn, t.Uniques()
+		txn, uniques := *create.More.Txn, t.Indexes.Unique()
 		slices.SortFunc(uniques, func(a, b *schema.Index) int { return int(a.Storage) - int(b.Storage) })
 		txn.Unique, create.More.Txn = slices.Clone(txn.Unique), &txn
 		for i := range txn.Unique {
@@ -145,10 +145,10 @@ func (s *statement) addForeignKey(t *schema.Table) error {
 	if err := s.stage(alter(t, schema.ConstraintChange{ForeignKey: &key}), s.pending.with(rename), s.table); err != nil {
 		return err
 	}
-	if now := s.stored(t); now != nil && now.ForeignKey(key.Name) != nil { // no other client knows of its references
+	if now := s.stored(t); now != nil && now.Constraints.ForeignKey(key.Name) != nil { // no other client knows of its references
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.locked = append(s.locked, now.ForeignKey(key.Name).References)
+		s.locked = append(s.locked, now.Constraints.ForeignKey(key.Name).References)
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func (s *statement) createIndex() error {
 	}
 	err := s.stage(create, s.pending.with(rename), s.table)
 	if now := s.stored(t); err == nil && now != nil && create.More.Txn != nil && create.More.Txn.Ready {
-		for _, x := range now.Uniques() {
+		for _, x := range now.Indexes.Unique() {
 			if x.Name == name {
 				s.unclaimed = x.Unique.Claims
 			}
