@@ -15,9 +15,9 @@ import (
 // perHistory is how many statements FAULTS.md's histories of conditional writes have.
 const perHistory = 100_000
 
-// TestRow19Conditions: registers, sets and unique names that are changed by statements with conditions, while nodes are killed and stand still: each thing did one change at a time, and
+// TestLWTsUnderKillsAndPauses: registers, sets and unique names that are changed by statements with conditions, while nodes are killed and stand still: each thing did one change at a time, and
 // who was told the outcome of a statement that had timed out is never contradicted.
-func TestRow19Conditions(t *testing.T) {
+func TestLWTsUnderKillsAndPauses(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began, histories, statements := begins(), count(1, 50), count(3000, perHistory)
@@ -61,8 +61,8 @@ func disturb(t *testing.T, s *suite, n *localcluster.Node, turn int) {
 	awaitStatements(t, s, 200)
 }
 
-// TestRow28Counters: each node is killed and started again while all sessions count, and every counter ends within what was acknowledged and what is unknown.
-func TestRow28Counters(t *testing.T) {
+// TestCountersUnderKills: each node is killed and started again while all sessions count, and every counter ends within what was acknowledged and what is unknown.
+func TestCountersUnderKills(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began, rounds := begins(), count(1, 100)

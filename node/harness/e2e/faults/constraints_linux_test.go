@@ -26,9 +26,9 @@ var races = []string{
 	"INSERT INTO kept VALUES ($1, $1)", "DELETE FROM kept WHERE id = $1", "UPDATE kept SET code = $1 + 1 WHERE id = $1",
 }
 
-// TestRow39ForeignKeys: no query sees a child without its parent, while clients insert and delete both. A million
+// TestForeignKeysUnderFaults: no query sees a child without its parent, while clients insert and delete both. A million
 // statements at the full scale.
-func TestRow39ForeignKeys(t *testing.T) {
+func TestForeignKeysUnderFaults(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	if !isolated(t) {
 		return

@@ -108,8 +108,8 @@ func TestRow7FullDisk(t *testing.T) {
 	report(t, 7, began, "filled by others: refused with the directory's name, reads go on, writes go on once there is space")
 }
 
-// TestRow7WhatAFullDiskMissed: a node coordinates writes that its own disk has no room for. It gets them as soon as there is room, by itself.
-func TestRow7WhatAFullDiskMissed(t *testing.T) {
+// TestFullDiskGetsMissedWrites: a node coordinates writes that its own disk has no room for. It gets them as soon as there is room, by itself.
+func TestFullDiskGetsMissedWrites(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began := begins()

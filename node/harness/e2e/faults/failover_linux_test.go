@@ -23,10 +23,10 @@ const (
 
 var datacenters = [2]string{"east", "west"}
 
-// TestRow36Failover loses one of two distant datacenters, fails over, and lets it return, while both sides run
+// TestDatacenterFailoverAndReturn loses one of two distant datacenters, fails over, and lets it return, while both sides run
 // transfers, unique inserts, LWTs and local writes. The datacenters take turns. The loss is a cut, a cut in one
 // direction, or kill -9 of all nodes.
-func TestRow36Failover(t *testing.T) {
+func TestDatacenterFailoverAndReturn(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	if !isolated(t) {

@@ -35,10 +35,10 @@ type joining struct {
 	kills, joiners, sources int
 }
 
-// TestRow4Joins: kill -9 again and again while nodes join one after the other, also of who joins and of whom it copies. What was acknowledged is found at the level
+// TestJoinsUnderKills: kill -9 again and again while nodes join one after the other, also of who joins and of whom it copies. What was acknowledged is found at the level
 // that has to see it: ONE at ALL, QUORUM at QUORUM, ALL at ONE. Nothing makes replicas equal meanwhile: no hint is kept and anti-entropy doesn't run, so a write at
 // ONE may be on one replica alone, and only what nodes have on disk and copy as they join can keep it.
-func TestRow4Joins(t *testing.T) {
+func TestJoinsUnderKills(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	began := begins()
 	var figures []string

@@ -87,8 +87,8 @@ func flood(t testing.TB, clients []*wire.Client, st *wire.Prepared, rate int, mo
 	return f
 }
 
-// TestRow31Overload offers a node that is told of 512 MB ten times what it takes: reads that cost it much more than the client beside it, then writes to a slow disk.
-func TestRow31Overload(t *testing.T) {
+// TestTenfoldOverload offers a node that is told of 512 MB ten times what it takes: reads that cost it much more than the client beside it, then writes to a slow disk.
+func TestTenfoldOverload(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	t.Setenv("GOMEMLIMIT", "512MiB")
 	began := begins()

@@ -203,8 +203,8 @@ func (l *listClients) step(conn *pgx.Conn, random *rand.Rand) error {
 	return err
 }
 
-// TestRow38SQLLists: histories of appends to lists have no anomaly that their isolation level forbids.
-func TestRow38SQLLists(t *testing.T) {
+// TestSQLIsolationUnderFaults: histories of appends to lists have no anomaly that their isolation level forbids.
+func TestSQLIsolationUnderFaults(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	if !isolated(t) {
 		return

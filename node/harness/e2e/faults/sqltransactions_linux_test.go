@@ -161,9 +161,9 @@ func (s *sqlClients) until(done *atomic.Int64, wanted int) (faults int) {
 	return faults
 }
 
-// TestRow37SQLTransfers: while clients transfer money, every query sees all of it. Only acknowledged transfers count: a
+// TestSQLTransfersUnderFaults: while clients transfer money, every query sees all of it. Only acknowledged transfers count: a
 // million at the full scale.
-func TestRow37SQLTransfers(t *testing.T) {
+func TestSQLTransfersUnderFaults(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	if !isolated(t) {
 		return

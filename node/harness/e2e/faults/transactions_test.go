@@ -18,9 +18,9 @@ import (
 // faultEvery is the number of transactions for each kill or pause.
 const faultEvery = 20_000
 
-// TestRow35Transactions: transactions, lightweight transactions and SERIAL reads stay strictly serializable while one
+// TestTransactionsUnderKills: transactions, lightweight transactions and SERIAL reads stay strictly serializable while one
 // node after another is killed or stands still. Only acknowledged transactions count: a million at the full scale.
-func TestRow35Transactions(t *testing.T) {
+func TestTransactionsUnderKills(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	began, wanted := begins(), count(3000, 1_000_000)
 	c := e2e.StartCluster(t, 3)
