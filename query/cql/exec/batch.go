@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
-	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -207,7 +207,7 @@ func (r *request) checkBatchLevel(planned []*plan.Write) error {
 
 // checkBatch holds a batch to its limits, and returns one mutation for each partition.
 func (r *request) checkBatch(kind cql.BatchKind, writes []coordinator.Write) ([]coordinator.Write, error) {
-	writes, err := merge(writes)
+	writes, err := txn.MergeWrites(writes)
 	if err != nil {
 		return nil, err
 	}
@@ -222,42 +222,4 @@ func (r *request) checkBatch(kind cql.BatchKind, writes []coordinator.Write) ([]
 		return nil, wire.Errorf(wire.CodeInvalid, "Batch too large: it has %d bytes, the limit is %d", size, plan.MaxBatchSize)
 	}
 	return writes, r.guardBatch(kind, tables, len(writes), size)
-}
-
-// partitionID is what makes two mutations one.
-type partitionID struct {
-	storage row.StorageID
-	key     string
-}
-
-// merge puts the mutations of one partition together.
-func merge(writes []coordinator.Write) ([]coordinator.Write, error) {
-	if len(writes) < 2 {
-		return writes, nil
-	}
-	first := make(map[partitionID]int, len(writes))
-	out := writes[:0:0]
-	groups := make([][]*row.Mutation, 0, len(writes))
-	for i := range writes {
-		m := &writes[i].Mutation
-		id := partitionID{m.Storage, string(m.Key)}
-		at, ok := first[id]
-		if !ok {
-			at = len(out)
-			first[id] = at
-			out, groups = append(out, writes[i]), append(groups, nil)
-		}
-		groups[at] = append(groups[at], m)
-	}
-	for i, g := range groups {
-		if len(g) == 1 {
-			continue
-		}
-		m, err := row.MergeMutations(g)
-		if err != nil {
-			return nil, err
-		}
-		out[i].Mutation = *m
-	}
-	return out, nil
 }

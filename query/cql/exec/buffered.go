@@ -136,7 +136,7 @@ func (w *RowWriter) insertNew(writes []coordinator.Write) error {
 	if further := w.x.PartitionsPerRow(writes[0].Table); further > 0 {
 		most = max(1, (message.MaxParticipants-1)/further)
 	}
-	_, err := inParallel(len(partitions), maxRounds, func(i int) error {
+	_, err := txn.InParallel(len(partitions), maxRounds, func(i int) error {
 		for rows := range slices.Chunk(partitions[i], most) {
 			if err := w.insertRows(rows); err != nil {
 				return err
@@ -150,7 +150,7 @@ func (w *RowWriter) insertNew(writes []coordinator.Write) error {
 // insertRows writes rows that must not exist, in one transaction.
 func (w *RowWriter) insertRows(writes []coordinator.Write) error {
 	t, count, rows := writes[0].Table, int64(len(writes)), countRows(writes)
-	writes, err := merge(writes)
+	writes, err := txn.MergeWrites(writes)
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (w *RowWriter) insertRows(writes []coordinator.Write) error {
 	switch {
 	case err == nil:
 		w.written.Add(count)
-	case mayHaveWritten(err):
+	case txn.MayHaveWritten(err):
 		w.unknown.Add(count)
 	default:
 		return err
@@ -200,12 +200,12 @@ func checkNew(t *schema.Table, m *row.Mutation, page []byte, now int64) error {
 	if event, err := reader.Next(); err != nil || event == row.PageEnd {
 		return err
 	}
-	found := before{rows: map[string]row.View{}}
-	if _, err := found.take(t, page); err != nil {
+	found := txn.Contents{Rows: map[string]row.View{}}
+	if _, err := found.Add(t, page); err != nil {
 		return err
 	}
 	for _, entry := range m.Rows {
-		if v := found.rows[string(entry.Clustering)]; len(v) > 0 && v.LiveAt(now) {
+		if v := found.Rows[string(entry.Clustering)]; len(v) > 0 && v.LiveAt(now) {
 			return DuplicateKey(t)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -30,11 +29,13 @@ type rowRef struct {
 	clustering []byte
 }
 
-func (ref rowRef) id() partitionID { return partitionID{ref.table.Storage, string(ref.partition.Key)} }
+func (ref rowRef) id() txn.PartitionID {
+	return txn.PartitionID{Storage: ref.table.Storage, Key: string(ref.partition.Key)}
+}
 
 // rowID is a rowRef as the key of a map.
 type rowID struct {
-	partitionID
+	txn.PartitionID
 	clustering string
 }
 
@@ -91,40 +92,10 @@ func (r *request) keyText(t *schema.Table, names []string, of []*types.Type, val
 	texts := slices.Repeat([]string{"null"}, len(values))
 	for i, v := range values {
 		if v != nil {
-			texts[i] = shorten(of[i].AppendText(nil, v))
+			texts[i] = plan.Shorten(of[i].AppendText(nil, v))
 		}
 	}
 	return key + "=(" + strings.Join(texts, ", ") + ")"
-}
-
-// pageAfter merges complete pages of a partition and some mutations.
-func pageAfter(t *schema.Table, pages [][]byte, mutations ...*row.Mutation) ([]byte, error) {
-	pages = slices.Clip(pages)
-	for _, m := range mutations {
-		page, err := m.Page()
-		if err != nil {
-			return nil, err
-		}
-		pages = append(pages, page)
-	}
-	if len(pages) == 1 {
-		return pages[0], nil
-	}
-	merged, err := readrepair.Merge(t.Storage, pages, false)
-	if err != nil {
-		return nil, err
-	}
-	return merged.Page, nil
-}
-
-// stateOf returns the rows of pageAfter.
-func stateOf(t *schema.Table, pages [][]byte, mutations ...*row.Mutation) (before, error) {
-	state := before{rows: map[string]row.View{}}
-	page, err := pageAfter(t, pages, mutations...)
-	if err == nil {
-		_, err = state.take(t, page)
-	}
-	return state, err
 }
 
 // claimer reads the rows that one evaluation of a transaction needs for its constraints.
@@ -134,19 +105,19 @@ type claimer struct {
 	now        int64
 	wave       int64
 	use        txn.Use // of its reads
-	partitions map[partitionID]*knownPartition
-	written    map[partitionID][]*row.Mutation
+	partitions map[txn.PartitionID]*knownPartition
+	written    map[txn.PartitionID][]*row.Mutation
 }
 
 func (r *request) newClaimer(tx *txn.Transaction) *claimer {
 	return &claimer{r: r, tx: tx, now: r.x.cluster.Seconds(),
-		partitions: map[partitionID]*knownPartition{}, written: map[partitionID][]*row.Mutation{}}
+		partitions: map[txn.PartitionID]*knownPartition{}, written: map[txn.PartitionID][]*row.Mutation{}}
 }
 
 // reading returns a claimer that sees the same writes, and reads its rows anew for another use.
 func (c *claimer) reading(use txn.Use) *claimer {
 	other := *c
-	other.use, other.partitions = use, map[partitionID]*knownPartition{}
+	other.use, other.partitions = use, map[txn.PartitionID]*knownPartition{}
 	return &other
 }
 
@@ -157,11 +128,11 @@ func (c *claimer) stamp() int64 { return c.tx.Stamp + 2*c.wave }
 type knownPartition struct {
 	rows   map[string]bool // the clustering keys that pages cover
 	pages  [][]byte
-	after  *before // nil: not worked out yet
-	writes int     // that after includes
+	after  *txn.Contents // nil: not worked out yet
+	writes int           // that after includes
 }
 
-func (c *claimer) partition(id partitionID) *knownPartition {
+func (c *claimer) partition(id txn.PartitionID) *knownPartition {
 	if c.partitions[id] == nil {
 		c.partitions[id] = &knownPartition{rows: map[string]bool{}}
 	}
@@ -211,7 +182,7 @@ func (c *claimer) learn(reads []TxnRead, pages [][]byte) {
 		if spec.RowLimit > 0 || spec.NoRows || spec.Reverse || len(spec.Slices) == 0 || slices.ContainsFunc(spec.Slices, isRange) {
 			continue
 		}
-		p := c.partition(partitionID{spec.Storage, string(spec.Key)})
+		p := c.partition(txn.PartitionID{Storage: spec.Storage, Key: string(spec.Key)})
 		p.pages, p.after = append(p.pages, pages[i]), nil
 		for _, s := range spec.Slices {
 			p.rows[string(s.Start)] = true
@@ -245,13 +216,13 @@ func (c *claimer) fetch(refs []rowRef) error {
 func (c *claimer) after(ref rowRef) (row.View, error) {
 	p := c.partition(ref.id())
 	if written := c.written[ref.id()]; p.after == nil || p.writes != len(written) {
-		state, err := stateOf(ref.table, p.pages, written...)
+		state, err := txn.ContentsOf(ref.table, p.pages, written...)
 		if err != nil {
 			return nil, err
 		}
 		p.after, p.writes = &state, len(written)
 	}
-	return p.after.rows[string(ref.clustering)], nil
+	return p.after.Rows[string(ref.clustering)], nil
 }
 
 // claimOf returns the claim that a fetched row needs after the transaction. Its key is nil if it needs none.
@@ -292,10 +263,10 @@ func (c *claimer) withValues(wanted []claim) (claims []claim, err error) {
 	if err := c.fetch(refs); err != nil {
 		return nil, err
 	}
-	taken := map[partitionID]rowRef{}
+	taken := map[txn.PartitionID]rowRef{}
 	for _, w := range wanted {
 		k, err := c.claimOf(w.row, w.index)
-		id := partitionID{k.index.Unique.Claims, string(k.key)}
+		id := txn.PartitionID{Storage: k.index.Unique.Claims, Key: string(k.key)}
 		switch {
 		case err != nil:
 			return nil, err
@@ -355,14 +326,14 @@ func (c *claimer) settle(wanted []claim) (writes []coordinator.Write, err error)
 
 func claimWrite(stored, holder rowRef, stamp int64) coordinator.Write {
 	var b row.Builder
-	holder.pointTo(&b, stamp, lifetime{})
+	holder.pointTo(&b, stamp, row.Lifetime{})
 	return stored.write(b.Append(nil))
 }
 
 // pointTo adds the cells that holderIn reads.
-func (ref rowRef) pointTo(b *row.Builder, stamp int64, l lifetime) {
-	b.Add(row.Cell{Column: schema.ClaimPartition, Timestamp: stamp, TTL: l.ttl, Expiry: l.expiry, Value: ref.partition.Key})
-	b.Add(row.Cell{Column: schema.ClaimClustering, Timestamp: stamp, TTL: l.ttl, Expiry: l.expiry, Value: ref.clustering})
+func (ref rowRef) pointTo(b *row.Builder, stamp int64, l row.Lifetime) {
+	b.Add(row.Cell{Column: schema.ClaimPartition, Timestamp: stamp, TTL: l.TTL, Expiry: l.Expiry, Value: ref.partition.Key})
+	b.Add(row.Cell{Column: schema.ClaimClustering, Timestamp: stamp, TTL: l.TTL, Expiry: l.Expiry, Value: ref.clustering})
 }
 
 // write returns the write of a fragment to the row.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -80,14 +81,14 @@ func (x *Executor) ClaimRows(ctx context.Context, t *schema.Table, index *schema
 	if err != nil {
 		return nil, err
 	}
-	_, err = inParallel(len(jobs), buildRounds, func(i int) error {
+	_, err = txn.InParallel(len(jobs), buildRounds, func(i int) error {
 		for rows := range slices.Chunk(jobs[i], atOnce) {
-			txn := &Txn{}
+			round := &Txn{}
 			for _, ref := range rows {
-				txn.Reads = append(txn.Reads, r.readRows(t, ref.partition, ref.clustering))
-				txn.adopt = append(txn.adopt, claim{row: ref, index: index})
+				round.Reads = append(round.Reads, r.readRows(t, ref.partition, ref.clustering))
+				round.adopt = append(round.adopt, claim{row: ref, index: index})
 			}
-			if err := r.commit(txn); err != nil {
+			if err := r.commit(round); err != nil {
 				return err
 			}
 		}
@@ -139,11 +140,11 @@ func (x *Executor) SweepClaims(ctx context.Context, t *schema.Table, index *sche
 func (r *request) sweepClaim(index *schema.Index, stored, holder rowRef) (swept bool, err error) {
 	t, now := holder.table, r.x.cluster.Seconds()-sweepMargin
 	needed := func(page []byte) (bool, error) {
-		state, err := stateOf(t, [][]byte{page})
+		state, err := txn.ContentsOf(t, [][]byte{page})
 		if err != nil {
 			return false, err
 		}
-		k, err := r.x.claimIn(index, holder, state.rows[string(holder.clustering)], now)
+		k, err := r.x.claimIn(index, holder, state.Rows[string(holder.clustering)], now)
 		return bytes.Equal(k.key, stored.partition.Key), err
 	}
 	reads := []TxnRead{r.readRows(t, holder.partition, holder.clustering), r.readRows(stored.table, stored.partition)}
@@ -156,8 +157,8 @@ func (r *request) sweepClaim(index *schema.Index, stored, holder rowRef) (swept 
 	}
 	err = r.commit(&Txn{Reads: reads, Decide: func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
 		swept = false
-		state, err := stateOf(stored.table, pages[1:])
-		if now, ok := holderIn(t, state.rows[""]); err != nil || !ok || !now.is(holder) {
+		state, err := txn.ContentsOf(stored.table, pages[1:])
+		if now, ok := holderIn(t, state.Rows[""]); err != nil || !ok || !now.is(holder) {
 			return nil, err
 		}
 		if keep, err := needed(pages[0]); keep || err != nil {

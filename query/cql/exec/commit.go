@@ -1,7 +1,6 @@
 package exec
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -19,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Every write to a transactional table passes through request.commit, which enforces the table's constraints
@@ -92,7 +90,7 @@ func (x *Executor) current(t *schema.Table) *schema.Table {
 var errNeedsTransaction = errors.New("the write requires a transaction")
 
 func (r *request) commit(t *Txn) error {
-	prebuilt, err := merge(t.Writes)
+	prebuilt, err := txn.MergeWrites(t.Writes)
 	if err != nil {
 		return err
 	}
@@ -119,7 +117,7 @@ func (r *request) commit(t *Txn) error {
 			}
 			writes = append(writes, w)
 		}
-		return merge(writes)
+		return txn.MergeWrites(writes)
 	}
 	err = errNeedsTransaction
 	if len(reads) == 1 && (t.byKey || len(t.Reads) == 0) {
@@ -133,7 +131,7 @@ func (r *request) commit(t *Txn) error {
 	if errors.Is(err, txn.ErrTableGone) && t.adopt == nil && r.x.allExist(reads) { // a constraint was dropped
 		err = r.transact(t, reads, decide)
 	}
-	if err == nil && !t.readOnly || mayHaveWritten(err) {
+	if err == nil && !t.readOnly || txn.MayHaveWritten(err) {
 		r.params.Effects.Note(nil)
 	}
 	return transactionError(err, cmp.Or(t.TooLargeAdvice, splitAdvice))
@@ -262,22 +260,7 @@ func (r *request) readOf(w *coordinator.Write) TxnRead {
 
 // readRows reads a partition's header and the rows with some clustering keys.
 func (r *request) readRows(t *schema.Table, p plan.Partition, keys ...[]byte) TxnRead {
-	spec := storage.ReadSpec{Storage: t.Storage, Token: p.Token, Key: p.Key, Now: r.x.cluster.Seconds(), Slices: onlyRow}
-	if len(keys) > 0 {
-		keys = slices.CompactFunc(slices.SortedFunc(slices.Values(keys), bytes.Compare), bytes.Equal)
-		spec.Slices = make([]storage.Slice, len(keys))
-		for i, key := range keys {
-			end := append(slices.Clone(key), 0)
-			spec.Slices[i] = storage.Slice{Start: end[:len(key):len(key)], End: end}
-		}
-	}
-	return TxnRead{Table: t, Spec: spec}
-}
-
-// mayHaveWritten reports whether a round's error leaves its outcome open.
-func mayHaveWritten(err error) bool {
-	failure, failed := errors.AsType[*coordinator.Failure](err)
-	return txn.OutcomeUnknown(err) || failed && failure.Write
+	return txn.Partition{Table: t, Token: p.Token, Key: p.Key}.ReadRows(r.x.cluster.Seconds(), keys...)
 }
 
 const splitAdvice = "split it into several transactions, or load the rows with COPY or an UNLOGGED batch " +

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -21,7 +22,7 @@ func TestOnlyAWriteTimeoutLeavesTheOutcomeOpen(t *testing.T) {
 	} {
 		err := asInTransaction(test.err)
 		got, _ := errors.AsType[*wire.Error](wireError(err))
-		if !mayHaveWritten(err) || got.Code != wire.CodeWriteTimeout || !strings.Contains(got.Message, test.want) {
+		if !txn.MayHaveWritten(err) || got.Code != wire.CodeWriteTimeout || !strings.Contains(got.Message, test.want) {
 			t.Errorf("%v became %v", test.err, got)
 		}
 	}

@@ -47,8 +47,8 @@ type conditional struct {
 	marks  [2]int // of the request's meters before the first round: a round discards what the last one made
 
 	// What the last round found.
-	before  before
-	order   []string // keys of before.rows, in their order
+	before  txn.Contents
+	order   []string // keys of before.Rows, in their order
 	applied bool
 }
 
@@ -100,7 +100,7 @@ func (c *conditional) add(w *plan.Write) error {
 		return err
 	}
 	if len(w.Table.Clustering) == 0 {
-		item.rows = onlyRow
+		item.rows = txn.OnlyRow
 	}
 	if err := item.place(what); err != nil {
 		return err
@@ -249,7 +249,7 @@ func (c *conditional) decide(page []byte, stamp int64) (_ *row.Mutation, failed 
 	for i := range c.items {
 		g := &c.items[i]
 		c.r.env = g.env
-		if err := c.look(&c.r.env, g.row, c.before.rows[string(g.row)]); err != nil {
+		if err := c.look(&c.r.env, g.row, c.before.Rows[string(g.row)]); err != nil {
 			return nil, err
 		}
 		m := mutator{r: c.r, w: g.w, stamp: stamp, b: builders.Get().(*row.Builder), given: &c.before}
@@ -262,7 +262,7 @@ func (c *conditional) decide(page []byte, stamp int64) (_ *row.Mutation, failed 
 			return nil, err
 		}
 	}
-	writes, err := merge(writes)
+	writes, err := txn.MergeWrites(writes)
 	if err != nil || len(writes) == 0 {
 		return nil, err
 	}
@@ -273,19 +273,19 @@ var errRowsTooLarge = invalid("The rows that the IF conditions reference are too
 
 // take keeps what a round found.
 func (c *conditional) take(page []byte) error {
-	c.before, c.order = before{rows: map[string]row.View{}}, nil
-	stop, err := c.before.take(c.table, page)
+	c.before, c.order = txn.Contents{Rows: map[string]row.View{}}, nil
+	stop, err := c.before.Add(c.table, page)
 	if err != nil {
 		return err
 	}
 	asked := c.spec().Slices
 	if stop != nil && len(asked) > 0 {
 		// A page that ends early has whole rows, so it is enough that it reaches the last one.
-		if _, reached := c.before.rows[string(asked[len(asked)-1].Start)]; !reached {
+		if _, reached := c.before.Rows[string(asked[len(asked)-1].Start)]; !reached {
 			return errRowsTooLarge
 		}
 	}
-	for key, v := range c.before.rows {
+	for key, v := range c.before.Rows {
 		_, found := slices.BinarySearchFunc(asked, []byte(key), func(s storage.Slice, key []byte) int {
 			return bytes.Compare(s.Start, key)
 		})
@@ -305,9 +305,9 @@ func (c *conditional) holds(g *guardedWrite) (bool, error) {
 	if g.w.If == nil {
 		return true, nil
 	}
-	view, there := c.before.static, len(c.before.static) > 0 && c.before.static.LiveAt(g.env.Now)
+	view, there := c.before.Static, len(c.before.Static) > 0 && c.before.Static.LiveAt(g.env.Now)
 	if g.row != nil {
-		view = c.before.rows[string(g.row)]
+		view = c.before.Rows[string(g.row)]
 		there = len(view) > 0 && view.LiveAt(g.env.Now)
 	}
 	switch {
@@ -325,7 +325,7 @@ func (c *conditional) holds(g *guardedWrite) (bool, error) {
 // look makes a row the one that env looks at; clustering nil: the statics alone.
 func (c *conditional) look(env *plan.Env, clustering []byte, view row.View) (err error) {
 	at := &env.Row
-	*at = plan.Row{Table: c.table, Token: c.partition.Token, Key: c.partition.Key, Now: env.Now, Static: c.before.static.Index()}
+	*at = plan.Row{Table: c.table, Token: c.partition.Token, Key: c.partition.Key, Now: env.Now, Static: c.before.Static.Index()}
 	if clustering == nil {
 		at.Cells = row.View(nil).Index()
 	} else {
@@ -381,11 +381,11 @@ func (c *conditional) result() (*Result, error) {
 		return nil
 	}
 	for _, key := range c.order {
-		if err := emit([]byte(key), c.before.rows[key]); err != nil {
+		if err := emit([]byte(key), c.before.Rows[key]); err != nil {
 			return nil, err
 		}
 	}
-	if res.RowCount == 0 && len(c.before.static) > 0 && c.before.static.LiveAt(env.Now) {
+	if res.RowCount == 0 && len(c.before.Static) > 0 && c.before.Static.LiveAt(env.Now) {
 		if err := emit(nil, nil); err != nil {
 			return nil, err
 		}

@@ -86,7 +86,7 @@ func (r *request) enforce(
 	if err != nil {
 		return nil, nil, err
 	}
-	writes, err = merge(e.writes)
+	writes, err = txn.MergeWrites(e.writes)
 	return writes, e.owed, err
 }
 
@@ -130,7 +130,7 @@ func (e *enforcer) finish() error {
 func (e *enforcer) record(writes ...coordinator.Write) {
 	e.writes = append(e.writes, writes...)
 	for _, w := range writes {
-		id := partitionID{w.Mutation.Storage, string(w.Mutation.Key)}
+		id := txn.PartitionID{Storage: w.Mutation.Storage, Key: string(w.Mutation.Key)}
 		e.written[id] = append(e.written[id], &w.Mutation)
 	}
 }
@@ -229,7 +229,7 @@ func (e *enforcer) deletedBy(t *schema.Table, m *row.Mutation) (keys [][]byte, e
 		return nil, err
 	}
 	found, _, err := row.PageMutations(t.Storage, pages[0])
-	p := e.partition(partitionID{t.Storage, string(m.Key)})
+	p := e.partition(txn.PartitionID{Storage: t.Storage, Key: string(m.Key)})
 	p.pages, p.after = append(p.pages, pages[0]), nil
 	for i := range found {
 		for _, entry := range found[i].Rows {
@@ -305,8 +305,8 @@ func (e *enforcer) cellOf(r *plan.Row, column row.ColumnID, value []byte) row.Ce
 	if value == nil {
 		return row.Cell{Column: column, Kind: row.Tombstone, Timestamp: e.stamp()}
 	}
-	l, _ := longest(&r.Cells, 0, r.Cells.Len(), e.now)
-	return row.Cell{Column: column, Timestamp: e.stamp(), TTL: l.ttl, Expiry: l.expiry, Value: value}
+	l, _ := r.Cells.Longest(0, r.Cells.Len(), e.now)
+	return row.Cell{Column: column, Timestamp: e.stamp(), TTL: l.TTL, Expiry: l.Expiry, Value: value}
 }
 
 // generate returns the write of a row's generated columns, if their values change.

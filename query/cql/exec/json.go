@@ -25,7 +25,7 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 	}
 	var doc map[string]json.RawMessage
 	if err := json.Unmarshal(v, &doc); err != nil {
-		return nil, w.JSON.Errorf("Could not decode JSON string as a map: %s. (String was: %s)", jsonProblem(err), shorten(v))
+		return nil, w.JSON.Errorf("Could not decode JSON string as a map: %s. (String was: %s)", jsonProblem(err), plan.Shorten(v))
 	}
 	values := map[*schema.Column][]byte{}
 	for name, raw := range doc {
@@ -59,16 +59,6 @@ func jsonProblem(err error) string {
 		return "an object such as {\"column\": value} is expected, not " + wrong.Value
 	}
 	return err.Error()
-}
-
-// maxShown is how many bytes of a document an error shows.
-const maxShown = 200
-
-func shorten(v []byte) string {
-	if len(v) <= maxShown {
-		return string(v)
-	}
-	return strings.ToValidUTF8(string(v[:maxShown]), "") + "…"
 }
 
 // jsonName folds a member's name as CQL folds identifiers: "\"Name\"" keeps its case.

@@ -3,6 +3,7 @@ package exec
 import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
@@ -21,13 +22,6 @@ import (
 // MaxBefore bounds what a statement reads of one partition before it writes, in bytes.
 const MaxBefore = limits.Before
 
-// before is what a partition held when it was read.
-type before struct {
-	header row.Header
-	static row.View
-	rows   map[string]row.View // by clustering key
-}
-
 // read takes what the statement's rows and statics hold in one partition.
 func (m *mutator) read(p plan.Partition) error {
 	if m.r.params.Level == consistency.Any {
@@ -39,9 +33,9 @@ func (m *mutator) read(p plan.Partition) error {
 		return err
 	}
 	if len(t.Clustering) == 0 {
-		slices = onlyRow
+		slices = txn.OnlyRow
 	}
-	m.before = before{rows: map[string]row.View{}}
+	m.before = txn.Contents{Rows: map[string]row.View{}}
 	spec := storage.ReadSpec{Storage: t.Storage, Token: p.Token, Key: p.Key, Slices: slices, NoRows: empty || len(m.w.Cells) == 0, Now: m.r.env.Now}
 	for size := 0; ; {
 		if err := m.r.ctx.Err(); err != nil {
@@ -57,29 +51,8 @@ func (m *mutator) read(p plan.Partition) error {
 			return invalid("The rows whose lists this statement modifies exceed %d bytes: "+
 				"modify fewer rows per statement", MaxBefore)
 		}
-		if spec.After, err = m.before.take(t, page); err != nil || spec.After == nil {
+		if spec.After, err = m.before.Add(t, page); err != nil || spec.After == nil {
 			return err
-		}
-	}
-}
-
-// take keeps what a page has, and gives where it stopped early; nil: nowhere. The page is nobody else's.
-func (b *before) take(t *schema.Table, page []byte) (stop *row.Position, err error) {
-	var reader row.PageReader
-	reader.Reset(page)
-	unreadable := t.Unreadable() // such cells make no row exist for a condition
-	for {
-		event, err := reader.Next()
-		if err != nil {
-			return nil, err
-		}
-		switch event {
-		case row.PagePartition:
-			b.header, b.static = reader.Header, unreadable.Visible(reader.Header.Static)
-		case row.PageRow:
-			b.rows[string(reader.Clustering)] = unreadable.Visible(reader.Row)
-		case row.PageEnd:
-			return reader.Stop(), nil
 		}
 	}
 }
@@ -87,11 +60,11 @@ func (b *before) take(t *schema.Table, page []byte) (stop *row.Position, err err
 // eachRow gives the entries of rows that are not all written alike, because each has lists of its own.
 func (m *mutator) eachRow(slices []storage.Slice) ([]row.Entry, error) {
 	if len(slices) == 0 {
-		slices = onlyRow
+		slices = txn.OnlyRow
 	}
 	var entries []row.Entry
 	for _, s := range slices {
-		m.now = m.before.rows[string(s.Start)]
+		m.now = m.before.Rows[string(s.Start)]
 		fragment, err := m.fragment(m.w.Cells, m.w.Marker)
 		if err != nil {
 			return nil, err

@@ -118,7 +118,7 @@ func (e *enforcer) marker(f reference) rowRef {
 type entry struct {
 	reference
 	child    rowRef
-	lifetime lifetime
+	lifetime row.Lifetime
 	removed  bool
 }
 
@@ -135,7 +135,7 @@ func (e *enforcer) entryOf(l *schema.Link, ref rowRef, v row.View) (entry, error
 	r, err := ref.decode(v, e.now)
 	n := entry{reference: referenceIn(r, l), child: ref}
 	if n.values != nil {
-		n.lifetime, _ = longest(&r.Cells, 0, r.Cells.Len(), e.now)
+		n.lifetime, _ = r.Cells.Longest(0, r.Cells.Len(), e.now)
 	}
 	return n, err
 }
@@ -186,7 +186,7 @@ func (e *enforcer) entriesOf(l *schema.Link, c *change) (entries []entry, err er
 	if was.removed = true; was.values != nil && !stays {
 		entries = append(entries, was)
 	}
-	if is.values != nil && (!stays || was.lifetime.expiry != is.lifetime.expiry) {
+	if is.values != nil && (!stays || was.lifetime.Expiry != is.lifetime.Expiry) {
 		entries = append(entries, is)
 	}
 	return entries, err
@@ -225,7 +225,7 @@ func (e *enforcer) writeEntries(entries []entry) (orphans []reference, err error
 		return nil, err
 	}
 	var sought []search
-	seen := map[partitionID]bool{}
+	seen := map[txn.PartitionID]bool{}
 	for i, n := range entries {
 		var b row.Builder
 		if n.removed {
@@ -252,11 +252,11 @@ func (e *enforcer) withoutParent(sought []search) ([]reference, error) {
 	var plain, doubtful []reference
 	for _, s := range sought {
 		marker := e.marker(s.reference)
-		state, err := stateOf(marker.table, [][]byte{s.page})
+		state, err := txn.ContentsOf(marker.table, [][]byte{s.page})
 		if err != nil {
 			return nil, err
 		}
-		if v := state.rows[string(markerKey)]; len(v) > 0 && v.LiveAt(e.now) {
+		if v := state.Rows[string(markerKey)]; len(v) > 0 && v.LiveAt(e.now) {
 			doubtful = append(doubtful, s.reference)
 		} else {
 			plain = append(plain, s.reference)
@@ -438,10 +438,10 @@ func (e *enforcer) listOf(read *TxnRead, page []byte, child *schema.Table) (list
 			list.next = slices.Clone(stop.Clustering)
 		}
 	}
-	state, err := stateOf(read.Table, [][]byte{page}, e.written[partitionID{read.Spec.Storage, string(read.Spec.Key)}]...)
-	for _, key := range slices.Sorted(maps.Keys(state.rows)) {
+	state, err := txn.ContentsOf(read.Table, [][]byte{page}, e.written[txn.PartitionID{Storage: read.Spec.Storage, Key: string(read.Spec.Key)}]...)
+	for _, key := range slices.Sorted(maps.Keys(state.Rows)) {
 		inPage := key >= string(start) && (list.next == nil || key < string(list.next))
-		if ref, ok := holderIn(child, state.rows[key]); ok && inPage && state.rows[key].LiveAt(e.now) {
+		if ref, ok := holderIn(child, state.Rows[key]); ok && inPage && state.Rows[key].LiveAt(e.now) {
 			list.children = append(list.children, ref)
 		}
 	}

@@ -8,11 +8,11 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -46,7 +46,9 @@ type step struct {
 	own       int64    // USING TIMESTAMP, or NoTimestamp
 }
 
-func (s *step) id() partitionID { return partitionID{s.w.Table.Storage, string(s.partition.Key)} }
+func (s *step) id() txn.PartitionID {
+	return txn.PartitionID{Storage: s.w.Table.Storage, Key: string(s.partition.Key)}
+}
 
 // steps appends those of a statement whose values are bound in the request's env. own is its batch's USING TIMESTAMP.
 func (r *request) steps(dst []step, w *plan.Write, own int64) ([]step, error) {
@@ -105,8 +107,8 @@ func (r *request) rowsNamed(w *plan.Write) (keys [][]byte, err error) {
 }
 
 // readsOf returns one read for each partition of some steps, and each partition's place among them.
-func (r *request) readsOf(steps []step) (reads []TxnRead, place map[partitionID]int) {
-	place = map[partitionID]int{}
+func (r *request) readsOf(steps []step) (reads []TxnRead, place map[txn.PartitionID]int) {
+	place = map[txn.PartitionID]int{}
 	var firsts []*step
 	var keys [][][]byte
 	for i := range steps {
@@ -164,7 +166,7 @@ func (e *evaluation) remember(from *plan.Sources) {
 }
 
 // build appends a step's mutation. state is its partition, if the statement reads it.
-func (r *request) build(dst []coordinator.Write, s *step, stamp int64, state *before) ([]coordinator.Write, error) {
+func (r *request) build(dst []coordinator.Write, s *step, stamp int64, state *txn.Contents) ([]coordinator.Write, error) {
 	references := r.env.References
 	r.env, r.stamp = s.env, stamp
 	r.env.Sources, r.env.References = &r.evaluation.sources, references
@@ -174,7 +176,7 @@ func (r *request) build(dst []coordinator.Write, s *step, stamp int64, state *be
 		if len(s.rows) > 0 {
 			key = s.rows[0]
 		}
-		if err := at.look(&r.env, key, state.rows[string(key)]); err != nil {
+		if err := at.look(&r.env, key, state.Rows[string(key)]); err != nil {
 			return nil, err
 		}
 	}
@@ -265,9 +267,9 @@ func (r *request) commitSteps(steps []step, bulk bool) error {
 	return commit(&Txn{Reads: reads, byKey: true, Decide: func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
 		r.beginEvaluation(stamp)
 		for i := 0; i < len(steps) && err == nil; i++ {
-			s, state := &steps[i], before{}
+			s, state := &steps[i], txn.Contents{}
 			if s.w.ListReads > 0 {
-				if state, err = stateOf(s.w.Table, pages[place[s.id()]:][:1]); err != nil {
+				if state, err = txn.ContentsOf(s.w.Table, pages[place[s.id()]:][:1]); err != nil {
 					return nil, err
 				}
 			}
@@ -347,7 +349,7 @@ func (b *batchInRounds) run() (*Result, error) {
 
 func (b *batchInRounds) runUnlogged(plain []coordinator.Write) error {
 	var groups [][]step
-	place := map[partitionID]int{}
+	place := map[txn.PartitionID]int{}
 	for _, s := range b.steps {
 		at, ok := place[s.id()]
 		if !ok {
@@ -357,7 +359,7 @@ func (b *batchInRounds) runUnlogged(plain []coordinator.Write) error {
 	}
 	parts := len(groups) + min(len(plain), 1)
 	var warnings sync.Mutex
-	done, err := inParallel(parts, maxRounds, func(i int) error {
+	done, err := txn.InParallel(parts, maxRounds, func(i int) error {
 		r := &request{x: b.r.x, ctx: b.r.ctx, params: b.r.params, trace: b.r.trace}
 		if i == len(groups) {
 			return r.send(&coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteUnloggedBatch, Writes: plain, Trace: r.trace})
@@ -393,38 +395,6 @@ func partlyWritten(err error, params *Params) error {
 	return &e
 }
 
-// inParallel runs jobs 0 to n-1, at most so many at a time, and starts none after one has failed. It returns how many
-// succeeded or may have, and the first error.
-func inParallel(n, most int, job func(i int) error) (int, error) {
-	var next, done atomic.Int64
-	var failure atomic.Pointer[error]
-	safely := func(i int) (err error) {
-		defer budget.Recover(&err, "writing rows")
-		return job(i)
-	}
-	work := func() {
-		for i := int(next.Add(1)) - 1; i < n && failure.Load() == nil; i = int(next.Add(1)) - 1 {
-			err := safely(i)
-			if err == nil || mayHaveWritten(err) {
-				done.Add(1)
-			}
-			if err != nil {
-				failure.CompareAndSwap(nil, &err)
-			}
-		}
-	}
-	var workers sync.WaitGroup
-	for range min(n, most) - 1 {
-		workers.Go(work)
-	}
-	work()
-	workers.Wait()
-	if failed := failure.Load(); failed != nil {
-		return int(done.Load()), *failed
-	}
-	return n, nil
-}
-
 // sendInRounds writes a RowWriter's request to a transactional table: a round for each partition.
 func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows int64) error {
 	if w.x.buffersAll() {
@@ -437,14 +407,14 @@ func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows in
 		most = max(1, 2*bulkClaims/further)
 	}
 	var written, unknown atomic.Int64
-	_, err := inParallel(len(writes), maxRounds, func(i int) (err error) {
+	_, err := txn.InParallel(len(writes), maxRounds, func(i int) (err error) {
 		for part, rest := writes[i], writes[i].Mutation.Rows; ; part.Mutation.Header = nil {
 			n := min(most, len(rest))
 			part.Mutation.Rows, rest = rest[:n], rest[n:]
 			err = w.whileOverloaded(func() error { return r.commitInBulk(&Txn{Writes: []coordinator.Write{part}}) })
 			if err == nil {
 				written.Add(int64(max(n, 1)))
-			} else if mayHaveWritten(err) {
+			} else if txn.MayHaveWritten(err) {
 				unknown.Add(int64(max(n, 1)))
 			}
 			if err != nil || len(rest) == 0 {

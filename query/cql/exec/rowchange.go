@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -124,7 +125,7 @@ func (w *RowWriter) changeOnce(change RowChange) (*rowChange, error) {
 	}
 	err := c.play(c.decideRow)
 	refused := errors.As(err, new(*view.SchemaChanged))
-	if refused || err != nil && c.table.Transactional() && !mayHaveWritten(err) { // such as a duplicate in a unique index
+	if refused || err != nil && c.table.Transactional() && !txn.MayHaveWritten(err) { // such as a duplicate in a unique index
 		c.stamp = 0
 	}
 	w.warn(r.warnings)
@@ -139,10 +140,10 @@ func (c *rowChange) decideRow(page []byte, stamp int64) (_ *row.Mutation, failed
 		return nil, err
 	}
 	env, key := &c.r.env, c.items[0].row
-	view := c.before.rows[string(key)]
+	view := c.before.Rows[string(key)]
 	exists := len(view) > 0 && view.LiveAt(env.Now)
 	if key == nil {
-		view, exists = nil, len(c.order) == 0 && len(c.before.static) > 0 && c.before.static.LiveAt(env.Now)
+		view, exists = nil, len(c.order) == 0 && len(c.before.Static) > 0 && c.before.Static.LiveAt(env.Now)
 	}
 	if !exists && c.Sought {
 		if err := CheckUnmoved(c.table, page, env.Now); err != nil {
@@ -167,7 +168,7 @@ func (c *rowChange) decideRow(page []byte, stamp int64) (_ *row.Mutation, failed
 	c.r.stamp = stamp
 	writes, err := c.mutate(b)
 	if err == nil {
-		writes, err = merge(writes)
+		writes, err = txn.MergeWrites(writes)
 	}
 	if err != nil || len(writes) == 0 {
 		return nil, err
@@ -185,7 +186,7 @@ func (c *rowChange) mutate(b Bound) (writes []coordinator.Write, err error) {
 	m := mutator{r: c.r, stamp: c.r.stamp, b: builders.Get().(*row.Builder), given: &c.before}
 	defer m.release()
 	for _, part := range c.partsOf(w, b.Values) {
-		m.w, m.ttl, m.expiry = part.write, part.ttl, part.expiry
+		m.w, m.ttl, m.expiry = part.write, part.TTL, part.Expiry
 		if writes, err = m.append(writes, c.partition); err != nil {
 			return nil, err
 		}
@@ -193,15 +194,9 @@ func (c *rowChange) mutate(b Bound) (writes []coordinator.Write, err error) {
 	return writes, nil
 }
 
-// lifetime is when cells expire.
-type lifetime struct {
-	ttl    int32
-	expiry int64
-}
-
 // updatePart is the cells of an UPDATE that have one lifetime.
 type updatePart struct {
-	lifetime
+	row.Lifetime
 	write *plan.Write
 }
 
@@ -209,8 +204,8 @@ type updatePart struct {
 // the value that it replaces. If it replaces a null, it expires with the row.
 func (c *rowChange) partsOf(w *plan.Write, values [][]byte) (parts []updatePart) {
 	current := &c.r.env.Row
-	partFor := func(l lifetime) *plan.Write {
-		i := slices.IndexFunc(parts, func(p updatePart) bool { return p.lifetime == l })
+	partFor := func(l row.Lifetime) *plan.Write {
+		i := slices.IndexFunc(parts, func(p updatePart) bool { return p.Lifetime == l })
 		if i < 0 {
 			empty := *w
 			empty.Cells, empty.Statics = nil, nil
@@ -218,9 +213,9 @@ func (c *rowChange) partsOf(w *plan.Write, values [][]byte) (parts []updatePart)
 		}
 		return parts[i].write
 	}
-	whole, exists := longest(&current.Cells, 0, current.Cells.Len(), current.Now)
+	whole, exists := current.Cells.Longest(0, current.Cells.Len(), current.Now)
 	if !exists {
-		whole, _ = longest(&current.Static, 0, current.Static.Len(), current.Now)
+		whole, _ = current.Static.Longest(0, current.Static.Len(), current.Now)
 	}
 	mayVanish := slices.ContainsFunc(values, func(v []byte) bool { return v == nil })
 	for _, cell := range slices.Concat(w.Cells, w.Statics) {
@@ -229,7 +224,7 @@ func (c *rowChange) partsOf(w *plan.Write, values [][]byte) (parts []updatePart)
 			cells = &current.Static
 		}
 		from, to := cells.Span(cell.Column.ID)
-		l, live := longest(cells, from, to, current.Now)
+		l, live := cells.Longest(from, to, current.Now)
 		if !live {
 			l = whole
 		}
@@ -242,23 +237,9 @@ func (c *rowChange) partsOf(w *plan.Write, values [][]byte) (parts []updatePart)
 	}
 	// A row that CQL's UPDATE created has no marker, and exists only through its values.
 	from, to := current.Cells.Span(row.Marker)
-	marker, marked := longest(&current.Cells, from, to, current.Now)
-	if mayVanish && len(w.Cells) > 0 && !w.Table.Compact && (!marked || marker.expiry != whole.expiry) {
+	marker, marked := current.Cells.Longest(from, to, current.Now)
+	if mayVanish && len(w.Cells) > 0 && !w.Table.Compact && (!marked || marker.Expiry != whole.Expiry) {
 		parts = append(parts, updatePart{whole, &plan.Write{Table: w.Table, Where: w.Where, Marker: true}})
 	}
 	return parts
-}
-
-// longest returns the lifetime of the live cell in a span that expires last, and whether there is one.
-func longest(cells *row.Index, from, to int, now int64) (l lifetime, found bool) {
-	for i := from; i < to; i++ {
-		switch cell := cells.At(i); {
-		case !cell.LiveAt(now):
-		case cell.Expiry == row.NoExpiry:
-			return lifetime{}, true
-		case cell.Expiry > l.expiry:
-			l, found = lifetime{cell.TTL, cell.Expiry}, true
-		}
-	}
-	return l, found
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -66,7 +67,7 @@ func (a asker) mayLookUp(t *schema.Table) bool {
 func (r *request) liveRows(w *plan.Write, writes []coordinator.Write, visit func([]RowKey) error) (rows int64, err error) {
 	slices, _, err := w.Where.Slices(&r.env)
 	if len(w.Table.Clustering) == 0 {
-		slices = onlyRow
+		slices = txn.OnlyRow
 	}
 	for i := 0; i < len(writes) && err == nil; i++ {
 		m := &writes[i].Mutation
@@ -90,12 +91,12 @@ func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec, visit func([]
 		if err != nil {
 			return 0, err
 		}
-		found := before{rows: map[string]row.View{}}
-		if spec.After, err = found.take(w.Table, page); err != nil {
+		found := txn.Contents{Rows: map[string]row.View{}}
+		if spec.After, err = found.Add(w.Table, page); err != nil {
 			return 0, err
 		}
 		var keys []RowKey
-		for clustering, v := range found.rows {
+		for clustering, v := range found.Rows {
 			if live(v) {
 				keys = append(keys, RowKey{spec.Key, []byte(clustering)})
 			}
@@ -105,7 +106,7 @@ func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec, visit func([]
 				return 0, err
 			}
 		}
-		static = static || live(found.static)
+		static = static || live(found.Static)
 		if spec.After == nil && rows == 0 && static && w.Remove == plan.RemovePartition {
 			return 1, nil // SELECT shows static columns alone as a row
 		}

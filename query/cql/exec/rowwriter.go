@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/turnqueue"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -220,7 +221,7 @@ func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, stat
 	if w.Unique && len(writes) > 0 {
 		return w.insertNew(writes)
 	}
-	if writes, err = merge(writes); err != nil {
+	if writes, err = txn.MergeWrites(writes); err != nil {
 		return err
 	}
 	r := request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
@@ -164,9 +165,6 @@ func (w *walk) resume(s *pageState) {
 	w.sawRow, w.o.emitted = s.sawRow, s.emitted
 }
 
-// onlyRow is the slice of the one row that a partition without clustering columns has.
-var onlyRow = []storage.Slice{{Start: []byte{}, End: []byte{0}}}
-
 const oneAtATime = "SERIAL/LOCAL_SERIAL consistency may only be requested for one partition at a time"
 
 func (w *walk) run() error {
@@ -257,7 +255,7 @@ func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
 		return false, err
 	}
 	if spec.Slices, empty, err = w.sel.Where.Slices(&w.r.env); err == nil && w.sel.Where.Keys != nil && len(t.Clustering) == 0 {
-		spec.Slices = onlyRow
+		spec.Slices = txn.OnlyRow
 	}
 	return empty, err
 }

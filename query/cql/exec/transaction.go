@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -21,7 +22,7 @@ type transaction struct {
 	reads  []TxnRead
 	bounds []int // the reads of LET i, and then of the SELECT, end at bounds[i]
 	steps  []step
-	place  map[partitionID]int // of each written partition, among the reads that follow
+	place  map[txn.PartitionID]int // of each written partition, among the reads that follow
 	result Result
 }
 
@@ -33,13 +34,13 @@ func (r *request) transaction(p *plan.Transaction) (*Result, error) {
 	if err := t.prepare(); err != nil {
 		return nil, err
 	}
-	txn := &Txn{Reads: t.reads, Decide: t.evaluate, readOnly: len(p.Writes) == 0, span: 2 * int64(len(t.steps)),
+	round := &Txn{Reads: t.reads, Decide: t.evaluate, readOnly: len(p.Writes) == 0, span: 2 * int64(len(t.steps)),
 		shareable: true}
 	var err error
 	if len(t.reads) == 0 { // IN () names no partition
 		_, err = t.evaluate(nil, 0)
 	} else {
-		err = r.commit(txn)
+		err = r.commit(round)
 	}
 	return &t.result, err
 }
@@ -213,14 +214,14 @@ func (t *transaction) write(pages [][]byte, stamp int64) (writes []coordinator.W
 	pages = slices.Clone(pages)
 	unseen := make([][]*row.Mutation, len(pages))
 	for i := range t.steps {
-		s, state := &t.steps[i], before{}
+		s, state := &t.steps[i], txn.Contents{}
 		at := t.place[s.id()]
 		if s.w.ReadsRow || s.w.ListReads > 0 {
-			if pages[at], err = pageAfter(s.w.Table, pages[at:at+1], unseen[at]...); err != nil {
+			if pages[at], err = txn.PageAfter(s.w.Table, pages[at:at+1], unseen[at]...); err != nil {
 				return nil, err
 			}
-			state.rows, unseen[at] = map[string]row.View{}, nil
-			if _, err := state.take(s.w.Table, pages[at]); err != nil {
+			state.Rows, unseen[at] = map[string]row.View{}, nil
+			if _, err := state.Add(s.w.Table, pages[at]); err != nil {
 				return nil, err
 			}
 		}

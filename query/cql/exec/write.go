@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
@@ -159,12 +160,12 @@ type mutator struct {
 	earlier   int   // list elements of the round's earlier statements
 	arrival   int64 // µs by the cluster's clock: the place of list elements
 	b         *row.Builder
-	repeats   int      // how many more times counters and lists are written (staticFragment)
-	collected int      // bytes of the collection that is being written, for the guardrails
-	refused   error    // by a guardrail of values
-	before    before   // of the partition, where lists are looked into
-	given     *before  // what it is, where it was read already
-	now       row.View // the row, or the statics, being written: of before
+	repeats   int           // how many more times counters and lists are written (staticFragment)
+	collected int           // bytes of the collection that is being written, for the guardrails
+	refused   error         // by a guardrail of values
+	before    txn.Contents  // of the partition, where lists are looked into
+	given     *txn.Contents // what it is, where it was read already
+	now       row.View      // the row, or the statics, being written: of before
 }
 
 // builders are used again: a builder keeps the room of its cells.
@@ -262,7 +263,7 @@ func (m *mutator) partition(p plan.Partition) (row.Mutation, error) {
 	}
 	h := row.EmptyHeader
 	if len(m.w.Statics) > 0 {
-		m.now = m.before.static
+		m.now = m.before.Static
 		static, err := m.staticFragment()
 		if err != nil {
 			return out, err

@@ -153,7 +153,7 @@ func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Ex
 	}
 	if !ok {
 		return nil, refuse(wrongKind(e), e, "Invalid %s constant (%s) for \"%s\" of type %s%s",
-			constantNames[e.Type], shorten(e.Text), name, want, expected(want))
+			constantNames[e.Type], Shorten(e.Text), name, want, expected(want))
 	}
 	if err := c.charge(constantBytes(want, e.Text)); err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Ex
 	v, err := want.ParseText(e.Text)
 	if err != nil {
 		return nil, refuse(wrongValue(e, want), e, "Invalid %s constant (%s) for \"%s\" of type %s: %v",
-			constantNames[e.Type], shorten(e.Text), name, want, err)
+			constantNames[e.Type], Shorten(e.Text), name, want, err)
 	}
 	x.Value = notNil(v)
 	return x, nil
@@ -218,11 +218,12 @@ func expected(t *types.Type) string {
 // maxShown is how many bytes of a literal an error shows.
 const maxShown = 200
 
-func shorten(s string) string {
-	if len(s) <= maxShown {
-		return s
+// Shorten cuts a value to the length that an error message shows.
+func Shorten[T string | []byte](v T) string {
+	if len(v) <= maxShown {
+		return string(v)
 	}
-	return strings.ToValidUTF8(s[:maxShown], "") + "…"
+	return strings.ToValidUTF8(string(v[:maxShown]), "") + "…"
 }
 
 // preferred is the type of a literal where nothing else tells: the narrowest of int, bigint and varint that holds an
@@ -282,7 +283,7 @@ func (c *compiler) typeHint(e *cql.TypeHint, want *types.Type, name string) (*Ex
 		return nil, err
 	}
 	if want != nil && !assignable(want, t) {
-		return nil, at(e, "Cannot assign value %s to %s of type %s", shorten(e.String()), name, want)
+		return nil, at(e, "Cannot assign value %s to %s of type %s", Shorten(e.String()), name, want)
 	}
 	if want != nil {
 		t = want

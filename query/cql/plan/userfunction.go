@@ -163,7 +163,7 @@ func callable(k *schema.Keyspace, f *schema.Function) (fn *Function, err error) 
 			v, err = env.FromJSON(fn.Result, v)
 		}
 		if err != nil {
-			failed := wire.Errorf(wire.CodeFunctionFailure, "%sexecution of %s failed: %s", where(e.at), code.Name, shorten(err.Error()))
+			failed := wire.Errorf(wire.CodeFunctionFailure, "%sexecution of %s failed: %s", where(e.at), code.Name, Shorten(err.Error()))
 			failed.Keyspace, failed.Function, failed.ArgTypes = k.Name, f.Name, f.Args
 			return nil, withMathReason(failed, err)
 		}
