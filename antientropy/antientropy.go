@@ -42,7 +42,7 @@ type Options struct {
 	Life    uint64
 	// Apply writes mutations on this node's own replica as the request path does; done: durably.
 	Apply func(needs, ring uint64, mutations [][]byte, done func(error))
-	// AuditEntries is storage.Engine.Audit.
+	// AuditEntries is storage.Indexes.Audit.
 	AuditEntries func(ctx context.Context, index row.StorageID, mend bool, report func(storage.Audited)) error
 	// Pending reports whether a memory table's rows are not back yet after a restart.
 	Pending func(row.StorageID) bool

@@ -160,7 +160,7 @@ func (m *testNode) start() {
 		Self: m.id, View: func() stream.View { return *c.view.Load() }, Alive: func(id vnodes.HostID) bool { return id == m.id || c.alive(id) },
 		Peer:      func(n *vnodes.Node) rpc.Peer { return rpc.Peer{ID: n.ID, Addr: n.Address + ":7000"} },
 		Await:     func(_ context.Context, _ rpc.Peer, _ uint64, done func(error)) { done(context.DeadlineExceeded) },
-		Transport: m.net, Store: m, Version: m.versionIn(engine), Life: m.lives, AuditEntries: engine.Audit, System: engine, Apply: m.apply, Pending: func(row.StorageID) bool { return m.pending.Load() },
+		Transport: m.net, Store: m, Version: m.versionIn(engine), Life: m.lives, AuditEntries: engine.Indexes.Audit, System: engine, Apply: m.apply, Pending: func(row.StorageID) bool { return m.pending.Load() },
 		Hinted: m.hinted.Load, Now: time.Now, Target: target, Pacer: throttled(1 << 30),
 	})
 	if err != nil {

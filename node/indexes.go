@@ -73,19 +73,19 @@ func kindOf(t *schema.Table) storage.TableKind {
 }
 
 // Built is for system.built_views.
-func (c *cluster) Built(view row.StorageID) bool { return c.store.Built(view) }
+func (c *cluster) Built(view row.StorageID) bool { return c.store.Indexes.Built(view) }
 
 // Narrowest takes this node's entries for a sample of the ring's.
-func (c *cluster) Narrowest(leads []storage.Lead) int { return c.store.Narrowest(leads) }
+func (c *cluster) Narrowest(leads []storage.Lead) int { return c.store.Indexes.Narrowest(leads) }
 
 // Entries is that of this node's storage.
 func (c *cluster) Entries(lead storage.Lead, most float64) float64 {
-	return c.store.Entries(lead, most)
+	return c.store.Indexes.Entries(lead, most)
 }
 
 // Stride is that of this node's storage.
 func (c *cluster) Stride(lead storage.Lead, reverse bool, skip int) (first, next []byte, ok bool) {
-	return c.store.Stride(lead, reverse, skip)
+	return c.store.Indexes.Stride(lead, reverse, skip)
 }
 
 // SameOwners gives the last token up to which what follows a token has the same owners.
@@ -99,4 +99,4 @@ func (c *cluster) SameOwners(t *schema.Table, after vnodes.Token) vnodes.Token {
 }
 
 // BuiltShare is for system_views.index_builds.
-func (c *cluster) BuiltShare(id row.StorageID) float64 { return c.store.BuiltShare(id) }
+func (c *cluster) BuiltShare(id row.StorageID) float64 { return c.store.Indexes.BuiltShare(id) }

@@ -41,7 +41,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
 		return
 	}
-	n.engine.Place(placementsOf(st.Catalog, n.clock))
+	n.engine.Tablespaces.Place(placementsOf(st.Catalog, n.clock))
 	n.followHorizons(last, st)
 	before := n.cluster.View()
 	view := before.Next(st.Epoch, st.Ring, st.Catalog)

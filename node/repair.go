@@ -19,7 +19,7 @@ func (n *Node) openRepair(life uint64) (err error) {
 		Hinted:        n.replica.Hinted,
 		HasPaxosState: n.replica.HasRounds,
 		Live:          n.livePart,
-		AuditEntries:  n.engine.Audit,
+		AuditEntries:  n.engine.Indexes.Audit,
 		Version:       n.engine.Version,
 		Life:          life,
 		View: func() stream.View {

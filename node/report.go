@@ -22,7 +22,7 @@ func (n *Node) report() peers.Report {
 	if spare, known := n.engine.Spare(); known {
 		r.Disk = &peers.Disk{Data: n.engine.FileBytes(), Spare: spare}
 	}
-	for _, t := range n.engine.TablespaceRoom() {
+	for _, t := range n.engine.Tablespaces.Room() {
 		if r.Tablespaces = append(r.Tablespaces, t.Name); r.Disk != nil {
 			r.Disk.Spare += t.Spare
 		}
@@ -48,7 +48,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	_, v.CompactionDebt = n.engine.Backlog()
 	v.BuiltViews = n.cluster.ownBuiltViews()
 	v.Hot, v.Ends = n.hot.Relieved(doctor.MaxHot), n.coordinator.WrittenEnds(doctor.MaxHot)
-	v.Tablespaces = n.engine.Tablespaces()
+	v.Tablespaces = n.engine.Tablespaces.Usage()
 	v.MoveWaits = n.topology.WaitsFor()
 	v.Damage = n.healer.Vitals()
 	v.Damage.RebuildWaits = n.topology.Rebuilder.WaitsFor()

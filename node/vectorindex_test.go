@@ -17,7 +17,7 @@ import (
 func awaitBuilt(t *testing.T, nodes []*Node, index row.StorageID) {
 	look, late := time.Tick(time.Millisecond), time.After(time.Minute)
 	for _, n := range nodes {
-		for !n.engine.Built(index) {
+		for !n.engine.Indexes.Built(index) {
 			select {
 			case <-look:
 			case <-late:

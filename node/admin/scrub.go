@@ -50,7 +50,7 @@ func (a *API) scrub(w http.ResponseWriter, r *http.Request) {
 	}
 	var so storage.Scrubbed
 	err := a.Jobs.Do(r.Context(), "scrub", func(ctx context.Context) (err error) {
-		so, err = a.Store.Scrub(ctx, func(so *storage.Scrubbed, bytes int, took time.Duration) error {
+		so, err = a.Store.Integrity.Scrub(ctx, func(so *storage.Scrubbed, bytes int, took time.Duration) error {
 			if !a.Ready() {
 				return ErrStarting
 			}
@@ -106,7 +106,7 @@ func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 	if copy(self[:], id); err != nil {
 		return s, err
 	}
-	so, err := e.Scrub(ctx, func(so *storage.Scrubbed, _ int, _ time.Duration) error {
+	so, err := e.Integrity.Scrub(ctx, func(so *storage.Scrubbed, _ int, _ time.Duration) error {
 		if n := len(so.Damage); o.FailFast && n > 0 && so.Damage[n-1].System {
 			return fmt.Errorf("%w: %s: %w", storage.ErrCorrupt, so.Damage[n-1].File, so.Damage[n-1].Why)
 		}
@@ -126,9 +126,9 @@ func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 		return s, errors.New("nothing was removed, because no other node has the corrupt rows: restore a backup, or " +
 			"discard them with --accept-data-loss")
 	}
-	err = e.CutOutDamage(ctx, so.Damage)
+	err = e.Integrity.CutOutDamage(ctx, so.Damage)
 	if err == nil && o.Lose { // also what a running node has cut out, and no replica can supply
-		err = e.AcceptLoss()
+		err = e.Integrity.AcceptLoss()
 	}
 	s.Repaired = err == nil && len(so.Damage) > 0
 	return s, err

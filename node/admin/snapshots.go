@@ -33,7 +33,7 @@ func (a *API) takeSnapshot(r *http.Request) (*snapshot.Snapshot, error) {
 func (a *API) clearSnapshot(r *http.Request) (httpapi.Health, error) {
 	a.releaseCut(r.PathValue("name"))
 	for _, file := range r.URL.Query()["damaged"] {
-		a.Store.Suspect(file)
+		a.Store.Integrity.Suspect(file)
 	}
 	err := a.Snapshots.Shelf.Clear(r.PathValue("name"))
 	if err == nil && r.URL.Query().Get("backed_up") == "true" {

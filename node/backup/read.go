@@ -127,7 +127,7 @@ func (r *reading) walk(ctx context.Context, m *manifest, u *unpacked, dir string
 		return err
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
-	lost, err := e.Lost()
+	lost, err := e.Integrity.Lost()
 	if err != nil {
 		return err
 	}

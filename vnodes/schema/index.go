@@ -140,8 +140,8 @@ func (t *Table) withIndexes(epoch uint64, list []*Index) *Table {
 	return n
 }
 
-// IsKept reports whether nodes keep entries of the index. For the others they look at all rows: those of memory tables and vectors.
-// The entries of a global index are a table of their own.
+// IsKept reports whether replicas store entries of the index beside t's rows. For memory tables and vectors they scan
+// all rows instead. The entries of a global index are a table of their own.
 func (x *Index) IsKept(t *Table) bool {
 	c, ok := t.Column(x.Column)
 	return x.Sorted || ok && !x.IsGlobal() && c.Type.Kind != types.Vector && !t.Options.Memory && !t.isWholePartitionKey(x.Column)

@@ -71,7 +71,7 @@ func (s *Shape) IsComputed() bool {
 // IsComputed is that of its Shape. Unique.Columns then only lists what the index depends on.
 func (x *Index) IsComputed() bool { return x.Shape.IsComputed() }
 
-// Columns returns the columns of the index that is not computed, in its order. Of any other it returns all that it reads.
+// Columns returns the columns of an index that is not computed, in its order. Of any other it returns all that it reads.
 func (x *Index) Columns(t *Table) (columns []*Column) {
 	switch {
 	case x.Unique != nil:

@@ -44,7 +44,7 @@ func (x *Index) BeginsWith(t *Table, c *Column) bool {
 	return first.IsColumn() && first.Columns[0] == c.Ref() && (x.Shape == nil || x.Shape.Where == nil)
 }
 
-// CanSort reports whether the index of the table can be sorted, as far as that is known without compiling it.
+// CanSort reports whether the index can be sorted, as far as that is known without compiling it.
 func (x *Index) CanSort(t *Table) bool {
 	if !t.SQL || !t.Transactional() || t.Options.Memory || t.Series != nil || x.Class() != "" || x.Shape != nil && x.Shape.Method != "" {
 		return false

@@ -77,7 +77,8 @@ func (r *storedRow) fails(c Condition) bool {
 	})
 }
 
-// Values gives what the index finds a row by at a time (unix seconds). An entry of a map is found by its value: its key is looked at on the row.
+// Values returns the values by which the index finds a row at a time (unix seconds). An entry of a map is found by its
+// value, and its key is checked on the row.
 func (x *Index) Values(t *Table, key, clustering []byte, v row.View, now int64) (values [][]byte) {
 	r := storedRow{t: t, key: key, clustering: clustering, cells: t.hidden.Visible(v).Index(), now: now}
 	c := t.byName[x.Column]
@@ -105,7 +106,8 @@ func (x *Index) Values(t *Table, key, clustering []byte, v row.View, now int64) 
 	return values
 }
 
-// TermEncoder gives the function that appends the term of such a value. A term is a clustering key's encoding: one for all values that are equal.
+// TermEncoder returns the function that appends the term of one of Values. A term is a clustering key's encoding, so
+// equal values have the same term.
 func (x *Index) TermEncoder(t *Table) func(dst, value []byte) []byte {
 	if x.HasWords() { // its values are terms already, and the stem of a stem may be another
 		return func(dst, value []byte) []byte { return append(dst, value...) }

@@ -234,10 +234,10 @@ func (e *Engine) merge(w *write, marker byte, clustering, fragment []byte) {
 
 // commit makes the write visible, in its order with whoever rewrites the same keys, and sees to done.
 func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
-	err := cmp.Or(beforeCommit.Hit(), e.indexes.readRows(w, ms))
+	err := cmp.Or(beforeCommit.Hit(), e.Indexes.readRows(w, ms))
 	e.doubt.begin(w.slots, w.ended)
 	if leases := e.leasing.leases.Load(); leases != nil && err == nil && !(*leases).Permit(ms) {
-		e.indexes.endTurns(w)
+		e.Indexes.endTurns(w)
 		e.doubt.end(w.slots)
 		e.commitLater(*leases, w, ms, done)
 		return
@@ -265,7 +265,7 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 		w.tables.followRuns(w.batch, ms)
 	}
 	e.hot.unlock(&w.stripes, w.blobs)
-	if e.indexes.endTurns(w); err != nil {
+	if e.Indexes.endTurns(w); err != nil {
 		e.order.RUnlock()
 		e.failCommit(w, ms, err, done)
 		return

@@ -229,9 +229,9 @@ func TestBlobFilesMoveToTheirTablespace(t *testing.T) {
 		writeBlobs(t, e, 40)
 		want := readAll(t, e, allBlobRows)
 		for i, placed := range []map[row.StorageID]Placement{toCold, nil} {
-			e.Place(placed)
+			e.Tablespaces.Place(placed)
 			settleMoves()
-			u := e.Tablespaces()
+			u := e.Tablespaces.Usage()
 			if u[1-i].Bytes < 40*blobRowBytes || u[i].Bytes > blobRowBytes || !slices.Equal(readAll(t, e, allBlobRows), want) {
 				t.Errorf("the usage is %+v, or the rows have changed", u)
 			}
@@ -351,11 +351,11 @@ func TestRepairOfBlobFilesLosesOnlyWhatItNames(t *testing.T) {
 		}
 		e = must(OpenToScrub(Options{FS: fs, Dir: e.dir}))
 		damage := scrubbed(t, e)
-		if err := errors.Join(e.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != hit || err != nil {
+		if err := errors.Join(e.Integrity.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != hit || err != nil {
 			t.Fatalf("seed %d: %d damaged files, want %d: %v", seed, len(damage), hit, err)
 		}
 		e = openBlobs(t, fs, func(o *Options) { o.Still = true }) // which shows what is left of the lost spans
-		lost := must(e.Lost())
+		lost := must(e.Integrity.Lost())
 		want := slices.DeleteFunc(before, func(r readRow) bool {
 			token := vnodes.PartitionToken([]byte(r.key))
 			return slices.ContainsFunc(lost, func(s Span) bool { return s.First <= token && token <= s.Last })

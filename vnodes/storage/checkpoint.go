@@ -71,7 +71,7 @@ func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 func (e *Engine) checkpoint(dir string, parts []Span) error {
 	var spans []pebble.CheckpointSpan
 	for _, s := range append([]Span{wholeTable(0)}, parts...) { // the engine's own entries say which tables have headers
-		if e.IsSeries(s.Storage) {
+		if e.series.has(s.Storage) {
 			s = wholeTable(s.Storage)
 		}
 		spans = append(spans, pebble.CheckpointSpan(s.keys()))
@@ -83,11 +83,11 @@ func (e *Engine) checkpoint(dir string, parts []Span) error {
 	}
 	// Pebble copies a manifest that was truncated between two records without an error.
 	if copied, err := e.fs.Stat(e.fs.PathJoin(dir, name)); err == nil && copied.Size() < synced {
-		e.Suspect(name)
+		e.Integrity.Suspect(name)
 		return fmt.Errorf("%w: %s has %d bytes, yet %d were synced", ErrCorrupt, name, copied.Size(), synced)
 	}
 	format := formatVersion
-	if slices.ContainsFunc(parts, func(s Span) bool { return e.IsSeries(s.Storage) }) {
+	if slices.ContainsFunc(parts, func(s Span) bool { return e.series.has(s.Storage) }) {
 		format = seriesFormat
 	}
 	if e.blobs.enabled() { // Pebble's format is that of the whole store

@@ -122,10 +122,10 @@ func SalvageCopy(ctx context.Context, fs disk.FS, from, to string, tables []row.
 	if err != nil {
 		return nil, err
 	}
-	found, err := e.Scrub(ctx, func(*Scrubbed, int, time.Duration) error { return nil })
+	found, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int, time.Duration) error { return nil })
 	damage := slices.DeleteFunc(found.Damage, func(d Damage) bool { return d.System && len(d.Spans) == 0 })
 	if err == nil && len(damage) > 0 {
-		err = e.CutOutDamage(ctx, damage)
+		err = e.Integrity.CutOutDamage(ctx, damage)
 	}
 	if err = cmp.Or(err, e.Close()); err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func SalvageCopy(ctx context.Context, fs disk.FS, from, to string, tables []row.
 	if e, err = Open(o); err != nil { // unlike a scrub, this reads the heads of series tables
 		return nil, err
 	}
-	lost, err = e.Lost()
+	lost, err = e.Integrity.Lost()
 	ownEntries := e.scanSpace(spaceEngine, "", "", func(string, []byte) bool { return true })
 	// Without a flush since Open, Pebble 2.1.7 gives a checkpoint an empty manifest.
 	return lost, cmp.Or(err, ownEntries, e.Flush(ctx), e.Checkpoint(to, tables), e.Close())
@@ -147,15 +147,15 @@ type Flushed struct {
 
 // FlushForCheckpoint is Flush, and notes which spans are being healed.
 func (e *Engine) FlushForCheckpoint(ctx context.Context) (Flushed, error) {
-	f := Flushed{e, e.Loss()}
+	f := Flushed{e, e.Integrity.Loss()}
 	return f, e.Flush(ctx)
 }
 
 // Lost returns the spans of some tables that a checkpoint may lack, if it was made between the flush and this call.
 // That includes spans that were regained meanwhile, because their rows may be only in a memtable.
 func (f Flushed) Lost(tables []row.StorageID) []Span {
-	f.engine.losses.mu.Lock() // a cut may record further spans at its end
-	defer f.engine.losses.mu.Unlock()
+	f.engine.Integrity.mu.Lock() // a cut may record further spans at its end
+	defer f.engine.Integrity.mu.Unlock()
 	lost := slices.Concat(f.loss.Spans, f.loss.cutSince())
 	return slices.DeleteFunc(lost, func(s Span) bool { return !slices.Contains(tables, s.Storage) })
 }

@@ -56,9 +56,9 @@ func TestCheckpointKnowsWhatItLacks(t *testing.T) {
 	e := layered(t, fs)
 	defer func() { check(t, e.Close()) }()
 	before, cut := must(e.FlushForCheckpoint(t.Context())), Span{testTable, 1, 2}
-	check(t, e.CutOutDamage(t.Context(), []Damage{{Spans: []Span{cut}}}))
+	check(t, e.Integrity.CutOutDamage(t.Context(), []Damage{{Spans: []Span{cut}}}))
 	during := must(e.FlushForCheckpoint(t.Context()))
-	check(t, e.Regained(e.Loss(), cut))
+	check(t, e.Integrity.Regained(e.Integrity.Loss(), cut))
 	got := slices.Concat(before.Lost(tables), during.Lost(tables), must(e.FlushForCheckpoint(t.Context())).Lost(tables))
 	if !slices.Equal(got, []Span{cut, cut}) {
 		t.Errorf("lost: %v", got)

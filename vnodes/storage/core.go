@@ -41,7 +41,6 @@ type engineCore struct {
 	log       atomic.Pointer[logState] // the newest log
 
 	suspects suspects
-	losses   losses
 
 	counts counters
 	order  sync.RWMutex // shared from before a write is visible until it is in syncer.syncing

@@ -26,11 +26,11 @@ var cutStep = fault.New("storage/cut-step")
 //  3. What is left of the damaged files is compacted, so that Pebble deletes them.
 //
 // After an interruption, the next scrub finds what remains to be done.
-func (e *Engine) CutOutDamage(ctx context.Context, damage []Damage) error {
-	if err := e.enter(); err != nil {
+func (in *Integrity) CutOutDamage(ctx context.Context, damage []Damage) error {
+	if err := in.enter(); err != nil {
 		return err
 	}
-	defer e.leave()
+	defer in.leave()
 	var spans []Span
 	for _, d := range damage {
 		if d.System {
@@ -39,35 +39,35 @@ func (e *Engine) CutOutDamage(ctx context.Context, damage []Damage) error {
 		spans = append(spans, d.Spans...)
 	}
 	if len(spans) > 0 {
-		if err := e.cutOut(ctx, damage, spans); err != nil {
+		if err := in.cutOut(ctx, damage, spans); err != nil {
 			return fmt.Errorf("storage: remove damaged data: %w", err)
 		}
 	}
-	ctx, stop := e.suspects.untilStarved(ctx)
+	ctx, stop := in.suspects.untilStarved(ctx)
 	defer stop()
-	files, err := e.files()
+	files, err := in.files()
 	for i := 0; err == nil && i < len(files); i++ {
 		if isAmong(uint64(files[i].BackingSSTNum), damage) {
-			err = e.renew(ctx, &files[i])
+			err = in.renew(ctx, &files[i])
 		}
 	}
 	if err == nil {
-		err = e.blobs.abandon(ctx, damage)
+		err = in.blobs.abandon(ctx, damage)
 	}
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	return e.verdict(err)
+	return in.verdict(err)
 }
 
 // Separable divides a result of Examine into what CutOutDamage can remove, and what has to stay. A cut can't split a
 // damaged file that stays, so more may stay than mustStay selects.
-func (e *Engine) Separable(damage []Damage, mustStay func(Damage) bool) (cut, stays []Damage, err error) {
+func (in *Integrity) Separable(damage []Damage, mustStay func(Damage) bool) (cut, stays []Damage, err error) {
 	cut = slices.Clone(damage)
 	for before := -1; before != len(stays); {
 		before = len(stays)
 		cut = slices.DeleteFunc(cut, func(d Damage) bool {
-			split, failed := e.splitBy(cutsOf([]Damage{d}))
+			split, failed := in.splitBy(cutsOf([]Damage{d}))
 			err = errors.Join(err, failed)
 			own, _ := fileNumber(d.File) // two virtual SSTables may share a file
 			if !mustStay(d) && !slices.ContainsFunc(append(numbersOf(split), own), func(n uint64) bool { return isAmong(n, stays) }) {
@@ -81,58 +81,58 @@ func (e *Engine) Separable(damage []Damage, mustStay func(Damage) bool) (cut, st
 }
 
 // cutOut is the first two steps of CutOutDamage.
-func (e *Engine) cutOut(ctx context.Context, damage []Damage, spans []Span) error {
-	e.losses.mu.Lock()
-	defer e.losses.mu.Unlock()
-	defer signal(e.losses.changed)
-	if err := e.recordLoss(spans); err != nil {
+func (in *Integrity) cutOut(ctx context.Context, damage []Damage, spans []Span) error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	defer signal(in.changed)
+	if err := in.recordLoss(spans); err != nil {
 		return err
 	}
-	for _, s := range e.series.sortedStores() {
+	for _, s := range in.series.sortedStores() {
 		if slices.ContainsFunc(spans, func(lost Span) bool { return lost.Storage == s.id }) {
 			s.turn <- struct{}{}
 			defer func() { <-s.turn }()
 		}
 	}
 	for _, s := range spans {
-		if t := e.tables.Load().kinds.get(s.Storage); t != nil {
-			defer e.seals.beginReplacing(t, s.Range())()
+		if t := in.tables.Load().kinds.get(s.Storage); t != nil {
+			defer in.seals.beginReplacing(t, s.Range())()
 		}
 	}
 	// This flush leaves little to the one that writers have to wait for.
-	if err := errors.Join(cutStep.Hit(), e.Flush(ctx)); err != nil {
+	if err := errors.Join(cutStep.Hit(), in.store.Flush(ctx)); err != nil {
 		return err
 	}
-	unseen, err := e.excise(ctx, damage, spans)
+	unseen, err := in.excise(ctx, damage, spans)
 	if len(unseen) > 0 {
-		err = errors.Join(err, e.recordLoss(unseen))
+		err = errors.Join(err, in.recordLoss(unseen))
 	}
 	return err
 }
 
 // excise is the second step of CutOutDamage. If Pebble 2.1.7 can't read the block at which it splits a file, it silently
 // drops that side of the file. unseen is the spans of such files, which were damaged after they were verified.
-func (e *Engine) excise(ctx context.Context, damage []Damage, spans []Span) (unseen []Span, err error) {
-	e.doubt.beginAll()
-	defer e.doubt.endAll()
-	defer e.blobs.flush.hurry()()
-	defer e.hot.lockAll()()
-	e.hot.large.rewrites++
-	if err := e.keepForSalvage(ctx, damage, spans); err != nil {
+func (in *Integrity) excise(ctx context.Context, damage []Damage, spans []Span) (unseen []Span, err error) {
+	in.doubt.beginAll()
+	defer in.doubt.endAll()
+	defer in.blobs.flush.hurry()()
+	defer in.hot.lockAll()()
+	in.hot.large.rewrites++
+	if err := in.keepForSalvage(ctx, damage, spans); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(cutStep.Hit(), e.series.cutOtherAreas(damage), e.Flush(ctx)); err != nil {
+	if err := errors.Join(cutStep.Hit(), in.series.cutOtherAreas(damage), in.store.Flush(ctx)); err != nil {
 		return nil, err
 	}
 	cuts := cutsOf(damage)
-	split, err := e.splitBy(cuts)
+	split, err := in.splitBy(cuts)
 	for i := 0; err == nil && i < len(cuts); i++ {
-		err = errors.Join(e.db.Excise(ctx, cuts[i]), cutStep.Hit())
+		err = errors.Join(in.db.Excise(ctx, cuts[i]), cutStep.Hit())
 	}
-	met := e.suspects.all()
+	met := in.suspects.all()
 	for _, f := range split {
 		if number := uint64(f.BackingSSTNum); met[number] && !isAmong(number, damage) {
-			unseen = append(unseen, e.spansOf(f.Smallest.UserKey, f.Largest.UserKey)...)
+			unseen = append(unseen, in.spansOf(f.Smallest.UserKey, f.Largest.UserKey)...)
 		}
 	}
 	return unseen, err

@@ -20,7 +20,7 @@ func wholeTable(id row.StorageID) Span { return Span{id, vnodes.MinToken, vnodes
 
 // spansOf gives the whole tokens from one key to another, without the system key space. Of a series table it gives all
 // tokens: its keys are ordered by window first, and its log not by token at all.
-func (e *Engine) spansOf(first, last []byte) (spans []Span) {
+func (in *Integrity) spansOf(first, last []byte) (spans []Span) {
 	token := func(key []byte) vnodes.Token {
 		var padded [fixedBytes]byte
 		copy(padded[:], key)
@@ -28,10 +28,10 @@ func (e *Engine) spansOf(first, last []byte) (spans []Span) {
 	}
 	for id := max(1, tableOf(first)); id <= tableOf(last); id++ {
 		s := wholeTable(id)
-		if id == tableOf(first) && !e.IsSeries(id) {
+		if id == tableOf(first) && !in.series.has(id) {
 			s.First = token(first)
 		}
-		if id == tableOf(last) && !e.IsSeries(id) {
+		if id == tableOf(last) && !in.series.has(id) {
 			s.Last = token(last)
 		}
 		spans = append(spans, s)

@@ -122,12 +122,13 @@ type Engine struct {
 	rows    *rowCache // nil: none
 
 	// The parts, each with its own state and goroutines (core.go).
-	indexes     secondaryIndexes
+	Indexes     Indexes
+	Integrity   Integrity
+	Tablespaces Tablespaces
 	vectors     vectorIndexes
 	seals       seals
 	series      seriesTables
 	blobs       blobs
-	mover       mover
 	compression compression
 	syncer      syncer
 	collapser   collapser
@@ -167,22 +168,22 @@ func Open(o Options) (*Engine, error) {
 	e.doubt.wake = make(chan struct{}, 1)
 	e.pace.look = make(chan struct{}, 1)
 	e.suspects = suspects{heal: o.Heal, added: make(chan struct{}, 1), files: map[uint64]bool{}}
-	e.losses.init(o.SalvageDir)
 	core := &e.engineCore
 	e.leasing.engineCore = core
 	e.syncer = syncer{part: part{engineCore: core}, rows: e.rows, syncing: make(chan pendingSync, maxInFlight)}
 	e.collapser = collapser{part: part{engineCore: core}, queue: make(chan hotKey, maxLarge)}
 	e.ramp = memTableRamp{part: part{engineCore: core}, rotated: make(chan struct{}, 1)}
 	e.dropper = dropper{
-		part: part{engineCore: core}, mu: &e.mu, seals: &e.seals, indexes: &e.indexes, series: &e.series,
+		part: part{engineCore: core}, mu: &e.mu, seals: &e.seals, indexes: &e.Indexes, series: &e.series,
 		drop: make(chan struct{}, 1),
 	}
-	e.indexes.init(core, e, &e.vectors)
-	e.vectors.init(core, e, e.indexes.sweepSoon)
+	e.Indexes.init(core, e, &e.vectors, e.Sync)
+	e.vectors.init(core, e, e.Indexes.sweepSoon)
 	e.seals.init(core)
 	e.series.init(core, &e.seals, e.dropper.freeSpan, o.HeadBytes)
 	e.blobs.init(core)
-	e.mover.init(core, e.touch)
+	e.Integrity.init(core, e, &e.series, &e.blobs, &e.seals, o.SalvageDir)
+	e.Tablespaces.init(core, e.touch, e.FileBytes)
 	e.compression.init(core, e.touch)
 	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes were stopped until a flush or compaction finished.")
 	if err := e.open(&o); err != nil {
@@ -195,7 +196,7 @@ func Open(o Options) (*Engine, error) {
 	e.showPebble(o.Metrics)
 	e.vectors.show(o.Metrics)
 	e.series.show(o.Metrics)
-	e.showTablespaces(o.Metrics)
+	e.Tablespaces.show(o.Metrics)
 	e.startJobs(&o)
 	return e, nil
 }
@@ -204,7 +205,7 @@ func Open(o Options) (*Engine, error) {
 func (e *Engine) startJobs(o *Options) {
 	jobs := e.jobs
 	if !o.Still && !o.scrubbing {
-		e.mover.start()
+		e.Tablespaces.start()
 	}
 	jobs.Go(e.syncer.waitForSyncs)
 	jobs.Go(e.syncer.settleDoubts)
@@ -212,7 +213,7 @@ func (e *Engine) startJobs(o *Options) {
 		jobs.Start(background.Job{Name: "table_drop", Wake: e.dropper.drop, Step: e.dropper.dropTables})
 	}
 	e.compression.start()
-	e.indexes.start()
+	e.Indexes.start()
 	e.vectors.start()
 	jobs.Go(e.collapser.run)
 	jobs.Go(e.ramp.run)
@@ -268,7 +269,7 @@ func (e *Engine) open(o *Options) (err error) {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}
 	err = errors.Join(e.blobs.checkExist(o), e.loadHeaderFlags(), e.loadRowSizes(), e.seals.load(o, kept), e.series.load(o),
-		e.loadLoss(o))
+		e.Integrity.loadLoss(o))
 	if err != nil {
 		return errors.Join(err, e.db.Close())
 	}

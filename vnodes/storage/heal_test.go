@@ -41,25 +41,25 @@ func largestFile(e *Engine) string {
 
 func cutOutSuspects(t *testing.T, e *Engine) {
 	t.Helper()
-	damage := must(e.Examine(t.Context()))
+	damage := must(e.Integrity.Examine(t.Context()))
 	if len(damage) == 0 {
 		t.Fatal("no damage was found")
 	}
-	check(t, e.CutOutDamage(t.Context(), damage))
+	check(t, e.Integrity.CutOutDamage(t.Context(), damage))
 }
 
 // regainFrom rebuilds the lost spans from a replica, which may be nil.
 func regainFrom(t *testing.T, e, replica *Engine) {
 	t.Helper()
-	loss := must(e.Salvage(t.Context(), intoStore{e}))
+	loss := must(e.Integrity.Salvage(t.Context(), intoStore{e}))
 	for _, s := range loss.Spans {
 		if replica != nil {
 			check(t, errors.Join(replica.passRows(t.Context(), &ReadSpec{Storage: s.Storage, Range: s.Range()}, intoStore{e})))
 		}
-		check(t, e.Regained(loss, s))
+		check(t, e.Integrity.Regained(loss, s))
 	}
-	must(e.Salvage(t.Context(), intoStore{e}))
-	if kept, damage := must(e.salvageCheckpoints()), scrubbed(t, e); len(kept)+len(damage)+len(must(e.Lost())) > 0 {
+	must(e.Integrity.Salvage(t.Context(), intoStore{e}))
+	if kept, damage := must(e.Integrity.salvageCheckpoints()), scrubbed(t, e); len(kept)+len(damage)+len(must(e.Integrity.Lost())) > 0 {
 		t.Fatalf("after the rebuild: checkpoints %v, damage %v", kept, damage)
 	}
 }
@@ -138,19 +138,19 @@ func TestACutLosesOnlyTheDamagedBlock(t *testing.T) {
 			}
 			return nil
 		}))
-		check(t, e.CutOutDamage(t.Context(), scrubbed(t, e)))
+		check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
 		disarm()
 		if crashAt > 0 {
 			check(t, e.Close())
 			e = openTest(t, crashed, healing, uncompacted)
-			check(t, e.CutOutDamage(t.Context(), scrubbed(t, e)))
+			check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
 		}
 		remains := all
 		remains.Remains = true
 		if _, err := e.Read(t.Context(), &remains, nil); !errors.Is(err, ErrLost) {
 			t.Errorf("crash at step %d: the remains before the salvage: %v", crashAt, err)
 		}
-		must(e.Salvage(t.Context(), intoStore{e}))
+		must(e.Integrity.Salvage(t.Context(), intoStore{e}))
 		got := readAll(t, e, remains)
 		missing := slices.DeleteFunc(before, func(r readRow) bool { return slices.Contains(got, r) })
 		if len(values(missing)) > blockBytes/500 || strings.Contains(fmt.Sprint(missing), "only here") {
@@ -181,7 +181,7 @@ func TestRowsBetweenTwoDamagedBlocksAreSalvaged(t *testing.T) {
 		t.Fatal("no row is in a blob file")
 	}
 	check(t, errors.Join(disk.FlipBit(fs, largestFile(e), 0.1), disk.FlipBit(fs, largestFile(e), 0.8)))
-	check(t, e.CutOutDamage(t.Context(), scrubbed(t, e)))
+	check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
 	regainFrom(t, e, nil)
 	if missing := rows - len(values(readAll(t, e, all))); missing == 0 || missing > 2*(blockBytes/keyBytes+1) {
 		t.Errorf("%d of %d rows are missing", missing, rows)
@@ -197,11 +197,11 @@ func TestDamageIsCutOutBesideDamageThatStays(t *testing.T) {
 		check(t, disk.FlipBit(fs, e.pathOf(&f), 0.5))
 	}
 	damage := scrubbed(t, e)
-	cut, stays, err := e.Separable(damage, func(d Damage) bool { return d.HasSystem })
+	cut, stays, err := e.Integrity.Separable(damage, func(d Damage) bool { return d.HasSystem })
 	if err != nil || len(cut) == 0 || slices.ContainsFunc(stays, func(d Damage) bool { return !d.HasSystem }) {
 		t.Errorf("beside system entries: %d are cut, %d stay: %v", len(cut), len(stays), err)
 	}
-	if cut, _, err = e.Separable(cut, func(d Damage) bool { return d.File == largest }); err != nil || len(cut) > 0 {
+	if cut, _, err = e.Integrity.Separable(cut, func(d Damage) bool { return d.File == largest }); err != nil || len(cut) > 0 {
 		t.Errorf("%d cuts would split a damaged file: %v", len(cut), err)
 	}
 	check(t, e.Close())
@@ -238,7 +238,7 @@ func TestACutDoesNotWaitForCompactionsThatFailOnFurtherDamage(t *testing.T) {
 		e = openTest(t, fs, healing)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := e.CutOutDamage(ctx, damage); !errors.Is(err, errStarved) {
+		if err := e.Integrity.CutOutDamage(ctx, damage); !errors.Is(err, errStarved) {
 			t.Errorf("the cut ends with %v", err)
 		}
 		check(t, e.Close())
@@ -269,10 +269,10 @@ func TestASeekDoesNotClearTheErrorOfADamagedBlock(t *testing.T) {
 func TestASpanThatIsCutAgainIsNotRegained(t *testing.T) {
 	e := openTest(t, disk.Crashable(), healing)
 	damage := []Damage{{Spans: []Span{wholeTable(testTable)}}}
-	check(t, e.CutOutDamage(t.Context(), damage))
-	loss := must(e.Salvage(t.Context(), intoStore{e}))
-	check(t, e.CutOutDamage(t.Context(), damage))
-	if err := e.Regained(loss, loss.Spans[0]); !errors.Is(err, errCutAgain) {
+	check(t, e.Integrity.CutOutDamage(t.Context(), damage))
+	loss := must(e.Integrity.Salvage(t.Context(), intoStore{e}))
+	check(t, e.Integrity.CutOutDamage(t.Context(), damage))
+	if err := e.Integrity.Regained(loss, loss.Spans[0]); !errors.Is(err, errCutAgain) {
 		t.Error(err)
 	}
 	check(t, e.Close())
@@ -288,15 +288,15 @@ func TestADamagedIndexIsBuiltAgain(t *testing.T) {
 		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, 10, x))
 		apply(t, e, insert(testTable, "a", "c", 1, "v"), insert(testTable, "b", "c", 1, "v"))
 		synctest.Wait()
-		check(t, e.CutOutDamage(t.Context(), []Damage{{Spans: []Span{wholeTable(x.ID)}}}))
+		check(t, e.Integrity.CutOutDamage(t.Context(), []Damage{{Spans: []Span{wholeTable(x.ID)}}}))
 		byIndex := ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: x.ID, Value: []byte("a")}}
 		if _, err := e.Read(t.Context(), &byIndex, nil); !errors.Is(err, ErrLost) {
 			t.Errorf("a read by the index without its entries: %v", err)
 		}
-		check(t, e.Regained(e.Loss(), wholeTable(x.ID)))
+		check(t, e.Integrity.Regained(e.Integrity.Loss(), wholeTable(x.ID)))
 		synctest.Wait()
-		if rows := readAll(t, e, byIndex); len(values(rows)) != 1 || !e.Built(x.ID) {
-			t.Errorf("%v; built: %t", rows, e.Built(x.ID))
+		if rows := readAll(t, e, byIndex); len(values(rows)) != 1 || !e.Indexes.Built(x.ID) {
+			t.Errorf("%v; built: %t", rows, e.Indexes.Built(x.ID))
 		}
 		check(t, e.Close())
 	})
@@ -308,14 +308,14 @@ func TestDamagedSeriesHealWhileTheEngineServes(t *testing.T) {
 	for _, at := range []float64{0.2, 1} { // one window, and the file's footer
 		fs := disk.Crashable()
 		e := twoWindows(t, fs)
-		e.losses.salvageDir = "snapshots"
+		e.Integrity.salvageDir = "snapshots"
 		for i := range 100 {
 			check(t, applySeries(e, points(50_000, 50_002, fmt.Sprint(i))))
 		}
 		check(t, e.series.pack(t.Context(), e.series.all()[seriesTable], false))
 		want := readAll(t, e, all)
 		check(t, disk.FlipBit(fs, largestFile(e), at))
-		check(t, e.CutOutDamage(t.Context(), scrubbed(t, e)))
+		check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
 		if _, err := e.OpenSeries(t.Context(), &SeriesSpec{Storage: seriesTable, Range: everything}); !errors.Is(err, ErrLost) {
 			t.Fatalf("a scan of the lost series: %v", err)
 		}
@@ -396,7 +396,7 @@ func TestAScrubVerifiesTheManifest(t *testing.T) {
 	number, _ := e.fs.witness.manifest()
 	check(t, disk.FlipBit(fs, fs.PathJoin(e.dir, manifestName(number)), 0.5))
 	scrubbed(t, e)
-	if damage := must(e.Examine(t.Context())); len(damage) != 1 || !damage[0].System {
+	if damage := must(e.Integrity.Examine(t.Context())); len(damage) != 1 || !damage[0].System {
 		t.Error(damage)
 	}
 	check(t, e.Close())

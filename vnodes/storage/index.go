@@ -46,12 +46,13 @@ type Index struct {
 // MaxTermBytes bounds a term: values that differ only behind it share their entries.
 const MaxTermBytes = 256
 
-// secondaryIndexes is the part of the engine that builds, probes and sweeps indexes and views. It has two goroutines:
+// Indexes is the part of the engine that builds, probes and sweeps indexes and views. It has two goroutines:
 // the builder (indexbuild.go) and the sweeper (indexsweep.go).
-type secondaryIndexes struct {
+type Indexes struct {
 	part
 	rows    pageReader
 	vectors *vectorIndexes
+	sync    func() error // Engine.Sync
 
 	turns   rowTurns
 	look    chan struct{} // asks the builder to look, capacity 1
@@ -60,13 +61,13 @@ type secondaryIndexes struct {
 	failing row.StorageID // the index whose build failed last time; only buildIndexes uses it
 }
 
-func (si *secondaryIndexes) init(core *engineCore, rows pageReader, vectors *vectorIndexes) {
-	si.engineCore, si.rows, si.vectors = core, rows, vectors
+func (si *Indexes) init(core *engineCore, rows pageReader, vectors *vectorIndexes, sync func() error) {
+	si.engineCore, si.rows, si.vectors, si.sync = core, rows, vectors, sync
 	si.look, si.stale = make(chan struct{}, 1), make(chan *matcher, maxStaleReads)
 	si.doubted = make(chan struct{}, 1)
 }
 
-func (si *secondaryIndexes) start() {
+func (si *Indexes) start() {
 	si.jobs.Start(background.Job{Name: "index_build", Wake: si.look, Step: si.buildIndexes})
 	si.jobs.Start(si.sweeper())
 }
@@ -173,7 +174,7 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 
 // setTables gives the tables their indexes. A write that was encoded before sees next when it looks again (admitAgain).
 // REQUIRES: Engine.mu; next is not shown yet.
-func (si *secondaryIndexes) setTables(old, next *tableSet, change *TableChange, former []*index) error {
+func (si *Indexes) setTables(old, next *tableSet, change *TableChange, former []*index) error {
 	next.indexes = cloneOrMake(old.indexes)
 	for _, x := range former {
 		delete(next.indexes, x.ID)

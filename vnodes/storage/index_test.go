@@ -31,7 +31,7 @@ func setIndexes(e *Engine, indexes ...Index) error {
 	}
 	err := e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, memoryTable: InMemory}, highest, indexes...)
 	for _, x := range e.tables.Load().indexes {
-		if err := (&build{owner: &e.indexes, x: x}).run(context.Background()); err != nil {
+		if err := (&build{owner: &e.Indexes, x: x}).run(context.Background()); err != nil {
 			panic(err)
 		}
 	}
@@ -199,7 +199,7 @@ func TestIndexOfWholeRows(t *testing.T) {
 		s.write(t)
 		failRapid(t, setIndexes(s.e, pairIndex))
 		t.Repeat(map[string]func(*rapid.T){"write": s.write, "": func(t *rapid.T) {
-			failRapid(t, s.e.Audit(context.Background(), pairIndex.ID, false, func(found Audited) {
+			failRapid(t, s.e.Indexes.Audit(context.Background(), pairIndex.ID, false, func(found Audited) {
 				if found.Missing != nil {
 					t.Fatalf("rows without their entry: %v", found.Missing)
 				}

@@ -24,23 +24,23 @@ type Audited struct {
 // written and stale ones removed. report hears of each step.
 //
 // Errors: ErrBuilding, ErrDropped, ErrDiskFull, and those of Read.
-func (e *Engine) Audit(ctx context.Context, id row.StorageID, fix bool, report func(Audited)) error {
-	a := audit{build: build{owner: &e.indexes}, id: id, fix: fix, row: rowReader{ctx: ctx, from: e.db}}
+func (si *Indexes) Audit(ctx context.Context, id row.StorageID, fix bool, report func(Audited)) error {
+	a := audit{build: build{owner: si}, id: id, fix: fix, row: rowReader{ctx: ctx, from: si.db}}
 	for _, part := range []func() (bool, error){a.someRows, a.someEntries} {
 		for done := false; !done; {
-			begun, requests := time.Now(), e.watchRequests()
+			begun, requests := time.Now(), si.watchRequests()
 			var err error
 			if done, err = a.step(part); err != nil {
 				return err
 			}
 			report(a.found)
-			if !e.rest(requests.Rest(begun, 1)) { // half a processor: somebody waits for this
+			if !si.rest(requests.Rest(begun, 1)) { // half a processor: somebody waits for this
 				return ErrClosed
 			}
 		}
 	}
 	if fix {
-		return e.Sync()
+		return si.sync()
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (a *audit) lost(one entry) (bool, error) {
 	return !has, err
 }
 
-func (si *secondaryIndexes) hasEntry(one entry) (bool, error) {
+func (si *Indexes) hasEntry(one entry) (bool, error) {
 	value, closer, err := si.db.Get(one.key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil

@@ -15,7 +15,7 @@ import (
 func wantAudit(t *testing.T, e *Engine, x Index, fix bool, want [3]int) {
 	t.Helper()
 	var got [3]int
-	check(t, e.Audit(t.Context(), x.ID, fix, func(a Audited) { got = [3]int{got[0] + a.Entries, got[1] + len(a.Missing), got[2] + a.Stale} }))
+	check(t, e.Indexes.Audit(t.Context(), x.ID, fix, func(a Audited) { got = [3]int{got[0] + a.Entries, got[1] + len(a.Missing), got[2] + a.Stale} }))
 	if got != want {
 		t.Errorf("index %d, fix %t: %v entries are wanted, missing, stale; want %v", x.ID, fix, got, want)
 	}
@@ -32,13 +32,13 @@ func TestAuditFindsAndMends(t *testing.T) {
 		}
 		apply(t, e, ms...)
 		wantAudit(t, e, x, false, [3]int{rows, 0, 1})
-		m, _, err := e.indexes.entriesFrom(e.tables.Load().indexes[x.ID], nil)
+		m, _, err := e.Indexes.entriesFrom(e.tables.Load().indexes[x.ID], nil)
 		check(t, errors.Join(err, e.db.Delete(m.stale[7].key, pebble.NoSync)))
 		wantAudit(t, e, x, false, [3]int{rows, 1, 1})
 		check(t, e.db.Set(m.stale[8].key, []byte("elsewhere"), pebble.NoSync))
 		wantAudit(t, e, x, true, [3]int{rows, 2, 1})
 		wantAudit(t, e, x, false, [3]int{rows, 0, 0})
-		if err := e.Audit(t.Context(), x.ID, true, func(Audited) { check(t, setIndexes(e)) }); !errors.Is(err, ErrDropped) {
+		if err := e.Indexes.Audit(t.Context(), x.ID, true, func(Audited) { check(t, setIndexes(e)) }); !errors.Is(err, ErrDropped) {
 			t.Errorf("dropped meanwhile: %v", err)
 		}
 		check(t, e.Close())
@@ -53,7 +53,7 @@ func TestAuditMissesNoEntryOfARowThatChanged(t *testing.T) {
 		if armed { // the audit has read its page
 			armed = false
 			apply(t, e, insert(testTable, "k", "c", 2, "b"))
-			_, err := e.indexes.walkOn(nil)
+			_, err := e.Indexes.walkOn(nil)
 			check(t, err)
 		}
 		return plainView.Place(key, clustering, v, now)

@@ -44,7 +44,7 @@ func BenchmarkFind(b *testing.B) {
 	l := openIndexed(b, 1)
 	check(b, l.fill())
 	x := l.e.tables.Load().indexes[limitTable+1]
-	if err := (&build{owner: &l.e.indexes, x: x}).run(context.Background()); err != nil {
+	if err := (&build{owner: &l.e.Indexes, x: x}).run(context.Background()); err != nil {
 		panic(err)
 	}
 	value := make([]byte, limitValue)

@@ -52,7 +52,7 @@ func indexName(id row.StorageID) string {
 }
 
 // buildIndexes builds one index after the other. It runs whenever ChangeTables asks, and after a failure.
-func (si *secondaryIndexes) buildIndexes(ctx context.Context, run *background.Run) error {
+func (si *Indexes) buildIndexes(ctx context.Context, run *background.Run) error {
 	var left []*build
 	for _, x := range si.tables.Load().indexes { // first those that an earlier process built: they needn't wait for others
 		if b := (&build{owner: si, x: x}); x.Vector == nil && !x.ready.Load() && !b.built() {
@@ -102,7 +102,7 @@ func (b *build) run(ctx context.Context) error {
 }
 
 // building is the number of indexes that aren't ready.
-func (si *secondaryIndexes) building() (n int) {
+func (si *Indexes) building() (n int) {
 	for _, x := range si.tables.Load().indexes {
 		if !x.ready.Load() {
 			n++
@@ -113,7 +113,7 @@ func (si *secondaryIndexes) building() (n int) {
 
 // build is one index being built.
 type build struct {
-	owner *secondaryIndexes
+	owner *Indexes
 	x     *index
 	begun bool          // after is known
 	after *row.Position // where the walk goes on; nil: at the beginning
@@ -178,8 +178,8 @@ func (b *build) reached(entry []byte) (done bool, err error) {
 }
 
 // BuiltShare says how far the build of an index or a view has come through the tokens: from 0 to 1, which only one has that is ready.
-func (e *Engine) BuiltShare(id row.StorageID) float64 {
-	switch x := e.tables.Load().indexes[id]; {
+func (si *Indexes) BuiltShare(id row.StorageID) float64 {
+	switch x := si.tables.Load().indexes[id]; {
 	case x == nil:
 		return 0
 	case x.ready.Load():
@@ -262,7 +262,7 @@ func parseIndexEntry(b []byte) (ready bool, after *row.Position, err error) {
 }
 
 // absent returns the indexes that the engine knows and the schema doesn't, those without entries, too.
-func (si *secondaryIndexes) absent() (ids []row.StorageID, err error) {
+func (si *Indexes) absent() (ids []row.StorageID, err error) {
 	tables := si.tables.Load()
 	all := appendSystemKey(nil, spaceEngine, indexPrefix)
 	// Not scanSpace, which may wait for a flush to be published: nobody publishes any more while the engine closes. What a flush hides is dropped another time.

@@ -220,12 +220,12 @@ func TestABuiltIndexWaitsForNoOther(t *testing.T) {
 		}
 		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, 40, set...))
 		synctest.Wait()
-		if e.indexes.building() != 8 || !e.tables.Load().indexes[plainIndex.ID].ready.Load() {
-			t.Errorf("%d of 9 indexes are being built, want all but the first", e.indexes.building())
+		if e.Indexes.building() != 8 || !e.tables.Load().indexes[plainIndex.ID].ready.Load() {
+			t.Errorf("%d of 9 indexes are being built, want all but the first", e.Indexes.building())
 		}
 		disable()
 		time.Sleep(time.Minute)
-		if n := e.indexes.building(); n != 0 {
+		if n := e.Indexes.building(); n != 0 {
 			t.Errorf("%d indexes are still being built", n)
 		}
 		check(t, e.Close())
@@ -242,7 +242,7 @@ func TestABuildSaysHowFarItIs(t *testing.T) {
 	}
 	shares := make(chan float64, 2)
 	disable, err := fault.Enable("storage/build-page", func() error {
-		shares <- e.BuiltShare(plainIndex.ID)
+		shares <- e.Indexes.BuiltShare(plainIndex.ID)
 		return nil
 	})
 	check(t, err)

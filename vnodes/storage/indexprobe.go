@@ -24,15 +24,15 @@ const (
 // Single terms should come first: no range is counted further than the best before it.
 //
 // Rejected: sizes on disk, which don't show memtables, nor less than a block.
-func (e *Engine) Narrowest(leads []Lead) (best int) {
-	if e.enter() != nil {
+func (si *Indexes) Narrowest(leads []Lead) (best int) {
+	if si.enter() != nil {
 		return 0
 	}
-	defer e.leave()
+	defer si.leave()
 	fewest := math.Inf(1)
 	for i := 0; i < len(leads) && fewest > 1; i++ {
-		if x := e.tables.Load().indexes[leads[i].Match.Index]; x != nil && x.ready.Load() {
-			if n := e.indexes.probe(x, leads[i], probeRangeEntries, fewest); n < fewest {
+		if x := si.tables.Load().indexes[leads[i].Match.Index]; x != nil && x.ready.Load() {
+			if n := si.probe(x, leads[i], probeRangeEntries, fewest); n < fewest {
 				best, fewest = i, n
 			}
 		}
@@ -42,25 +42,25 @@ func (e *Engine) Narrowest(leads []Lead) (best int) {
 
 // Entries estimates how many entries a lead has on this node. It is math.MaxFloat64 for a range that has more than most,
 // and for an index that is not ready.
-func (e *Engine) Entries(lead Lead, most float64) float64 {
-	if e.enter() != nil {
+func (si *Indexes) Entries(lead Lead, most float64) float64 {
+	if si.enter() != nil {
 		return math.MaxFloat64
 	}
-	defer e.leave()
-	if x := e.tables.Load().indexes[lead.Match.Index]; x != nil && x.ready.Load() {
-		return e.indexes.probe(x, lead, most, math.Inf(1))
+	defer si.leave()
+	if x := si.tables.Load().indexes[lead.Match.Index]; x != nil && x.ready.Load() {
+		return si.probe(x, lead, most, math.Inf(1))
 	}
 	return math.MaxFloat64
 }
 
 // Stride skips some of this node's entries in a range of terms, from its start or its end. It returns the term of the
 // first entry and of the one after those skipped. Each is nil if there is none. ok is false unless the index is ready.
-func (e *Engine) Stride(lead Lead, reverse bool, skip int) (first, next []byte, ok bool) {
-	if e.enter() != nil {
+func (si *Indexes) Stride(lead Lead, reverse bool, skip int) (first, next []byte, ok bool) {
+	if si.enter() != nil {
 		return nil, nil, false
 	}
-	defer e.leave()
-	m := matcher{index: e.tables.Load().indexes[lead.Match.Index]}
+	defer si.leave()
+	m := matcher{index: si.tables.Load().indexes[lead.Match.Index]}
 	if m.index == nil || !m.index.ready.Load() {
 		return nil, nil, false
 	}
@@ -68,7 +68,7 @@ func (e *Engine) Stride(lead Lead, reverse bool, skip int) (first, next []byte, 
 		return nil, nil, true
 	}
 	m.between(lead.Between)
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: m.term, UpperBound: m.end})
+	it, err := si.db.NewIter(&pebble.IterOptions{LowerBound: m.term, UpperBound: m.end})
 	if err != nil {
 		return nil, nil, false
 	}
@@ -89,7 +89,7 @@ func (e *Engine) Stride(lead Lead, reverse bool, skip int) (first, next []byte, 
 }
 
 // probe estimates a lead's entries, if they are fewer than enough. It counts at most so many of a range.
-func (si *secondaryIndexes) probe(x *index, lead Lead, most, enough float64) (n float64) {
+func (si *Indexes) probe(x *index, lead Lead, most, enough float64) (n float64) {
 	m := matcher{index: x}
 	if lead.Between != nil {
 		m.between(lead.Between)

@@ -42,7 +42,7 @@ func (s *tableSet) readingRows(id row.StorageID) (list []*index) {
 }
 
 // readRows adds the entries of indexes with ReadsRows to a write. The caller calls endTurns, also after an error.
-func (si *secondaryIndexes) readRows(w *write, ms []row.Mutation) (err error) {
+func (si *Indexes) readRows(w *write, ms []row.Mutation) (err error) {
 	if !w.indexed {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (si *secondaryIndexes) readRows(w *write, ms []row.Mutation) (err error) {
 	return err
 }
 
-func (si *secondaryIndexes) endTurns(w *write) {
+func (si *Indexes) endTurns(w *write) {
 	if w.turns != (stripeSet{}) {
 		si.turns.each(&w.turns, (*sync.Mutex).Unlock)
 		w.turns = stripeSet{}
@@ -86,7 +86,7 @@ func (si *secondaryIndexes) endTurns(w *write) {
 
 // rowIndexer adds the entries of one partition after the other.
 type rowIndexer struct {
-	owner   *secondaryIndexes
+	owner   *Indexes
 	w       *write
 	m       *row.Mutation
 	indexes []*index

@@ -42,7 +42,7 @@ func (m *matcher) doubt(key, value []byte) {
 }
 
 // sweepSoon leaves what a read has doubted to the sweeper.
-func (si *secondaryIndexes) sweepSoon(m *matcher) {
+func (si *Indexes) sweepSoon(m *matcher) {
 	if m != nil && len(m.stale) > 0 {
 		select {
 		case si.stale <- m:
@@ -56,7 +56,7 @@ func (si *secondaryIndexes) sweepSoon(m *matcher) {
 }
 
 // sweeper returns the sweeper's job.
-func (si *secondaryIndexes) sweeper() background.Job {
+func (si *Indexes) sweeper() background.Job {
 	var from []byte
 	due := time.Now().Add(walkEvery)
 	step := func(_ context.Context, run *background.Run) (err error) {
@@ -81,7 +81,7 @@ func (si *secondaryIndexes) sweeper() background.Job {
 }
 
 // walkOn sweeps some entries from a key on, and gives where to go on; nil: all were seen.
-func (si *secondaryIndexes) walkOn(from []byte) (next []byte, err error) {
+func (si *Indexes) walkOn(from []byte) (next []byte, err error) {
 	indexes := si.tables.Load().indexes
 	for _, id := range slices.Sorted(maps.Keys(indexes)) {
 		if _, upper := tableSpan(id); bytes.Compare(from, upper) >= 0 {
@@ -97,7 +97,7 @@ func (si *secondaryIndexes) walkOn(from []byte) (next []byte, err error) {
 }
 
 // entriesFrom doubts up to walkEntries of an index from a key on, and gives where to go on.
-func (si *secondaryIndexes) entriesFrom(x *index, from []byte) (m *matcher, next []byte, err error) {
+func (si *Indexes) entriesFrom(x *index, from []byte) (m *matcher, next []byte, err error) {
 	lower, upper := tableSpan(x.ID)
 	if bytes.Compare(from, lower) > 0 {
 		lower = from
@@ -117,7 +117,7 @@ func (si *secondaryIndexes) entriesFrom(x *index, from []byte) (m *matcher, next
 }
 
 // removeStale removes those of some entries that are stale.
-func (si *secondaryIndexes) removeStale(m *matcher) error {
+func (si *Indexes) removeStale(m *matcher) error {
 	if err := si.enter(); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (si *secondaryIndexes) removeStale(m *matcher) error {
 }
 
 // findStale counts those of some entries that are stale, and may remove them.
-func (si *secondaryIndexes) findStale(x *index, r *rowReader, entries []entry, remove bool) (n int, err error) {
+func (si *Indexes) findStale(x *index, r *rowReader, entries []entry, remove bool) (n int, err error) {
 	for _, one := range entries {
 		if x.Vector != nil && isModelKey(one.key) {
 			continue
@@ -166,7 +166,7 @@ func (x *index) origin(one entry) []byte {
 }
 
 // stripeOf is the lock that writers of what r has located share.
-func (si *secondaryIndexes) stripeOf(x *index, r *rowReader) *sync.RWMutex {
+func (si *Indexes) stripeOf(x *index, r *rowReader) *sync.RWMutex {
 	marker := byte(markerRow)
 	if x.Static {
 		marker = markerHeader
@@ -186,7 +186,7 @@ func (x *index) lacks(r *rowReader, key []byte) (bool, error) {
 }
 
 // removeEntry deletes an entry unless its row has it again. It stays, too, while a write to the partition may yet be lost: no read may show that write by the entry's absence.
-func (si *secondaryIndexes) removeEntry(x *index, r *rowReader, key []byte) error {
+func (si *Indexes) removeEntry(x *index, r *rowReader, key []byte) error {
 	stripe := si.stripeOf(x, r)
 	word := &si.doubt.slots[doubtSlot(x.Table, r.at.Token)].word
 	stripe.Lock()

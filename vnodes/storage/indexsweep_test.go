@@ -92,7 +92,7 @@ func TestAViewGivesNoPartOfItself(t *testing.T) {
 		disable, err := fault.Enable("storage/build-page", func() error { return ErrDiskFull })
 		check(t, err)
 		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, plainView.ID, plainView))
-		if _, err := e.Read(t.Context(), withValue(plainView, "a"), nil); !errors.Is(err, ErrBuilding) || e.Built(plainView.ID) {
+		if _, err := e.Read(t.Context(), withValue(plainView, "a"), nil); !errors.Is(err, ErrBuilding) || e.Indexes.Built(plainView.ID) {
 			t.Errorf("during the build: %v", err)
 		}
 		disable()

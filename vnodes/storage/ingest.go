@@ -107,7 +107,7 @@ func (in *Ingest) check(file []byte) (c checkedFile, err error) {
 			c.first = bytes.Clone(key)
 		}
 		c.last, c.bytes = append(c.last[:0], key...), c.bytes+len(key)+len(value)
-		if key[n] == markerRow && in.e.IsSeries(in.id) {
+		if key[n] == markerRow && in.e.series.has(in.id) {
 			return checkSortedPoints(value)
 		}
 		if key[n] == markerRow {

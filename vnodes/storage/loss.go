@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -41,24 +42,42 @@ type Loss struct {
 	next     atomic.Pointer[Loss]
 }
 
-// losses is the end of the list of Loss values.
-type losses struct {
+// Integrity finds damaged files (scrub.go, suspects.go), cuts their spans out (cutout.go), salvages the readable rows
+// (salvage.go), and records each span as lost until it is regained.
+type Integrity struct {
+	part
+	store  healedStore
+	series *seriesTables
+	blobs  *blobs
+	seals  *seals
+
 	// mu is held during a cut, and while a span is regained. It is taken before all other locks.
 	mu         sync.Mutex
-	now        atomic.Pointer[Loss]
-	changed    chan struct{} // signals a cut, capacity 1
-	salvageDir string        // Options.SalvageDir
+	now        atomic.Pointer[Loss] // the end of the list of Loss values
+	changed    chan struct{}        // signals a cut, capacity 1
+	salvageDir string               // Options.SalvageDir
 }
 
-func (ls *losses) init(salvageDir string) {
-	ls.salvageDir, ls.changed = salvageDir, make(chan struct{}, 1)
-	ls.now.Store(&Loss{})
+// healedStore is what Integrity requires of the engine.
+type healedStore interface {
+	GetSystem(key string) ([]byte, error)
+	PutSystem(pairs ...Pair) error
+	ScanSystem(prefix string, f func(key string, value []byte) bool) error
+	Flush(ctx context.Context) error
+	checkpoint(dir string, parts []Span) error
+	rebuildIndex(id row.StorageID) error
+}
+
+func (in *Integrity) init(core *engineCore, store healedStore, series *seriesTables, blobs *blobs, seals *seals, salvageDir string) {
+	in.engineCore, in.store, in.series, in.blobs, in.seals = core, store, series, blobs, seals
+	in.salvageDir, in.changed = salvageDir, make(chan struct{}, 1)
+	in.now.Store(&Loss{})
 }
 
 // publish requires mu.
-func (ls *losses) publish(next *Loss) {
-	ls.now.Load().next.Store(next)
-	ls.now.Store(next)
+func (in *Integrity) publish(next *Loss) {
+	in.now.Load().next.Store(next)
+	in.now.Store(next)
 }
 
 // cutSince returns the spans that were cut after this Loss began.
@@ -126,24 +145,24 @@ func covered(spec *ReadSpec, page []byte) *ReadSpec {
 }
 
 // loadLoss makes reads refuse the stored spans. A store that is only inspected shows whatever it has.
-func (e *Engine) loadLoss(o *Options) error {
+func (in *Integrity) loadLoss(o *Options) error {
 	if o.Still {
 		return nil
 	}
-	spans, err := e.Lost()
-	e.losses.now.Store(&Loss{Spans: spans})
+	spans, err := in.Lost()
+	in.now.Store(&Loss{Spans: spans})
 	return err
 }
 
 // Loss returns what the store lacks now.
-func (e *Engine) Loss() *Loss { return e.losses.now.Load() }
+func (in *Integrity) Loss() *Loss { return in.now.Load() }
 
 // LossChanged signals that spans were cut out. It has one receiver.
-func (e *Engine) LossChanged() <-chan struct{} { return e.losses.changed }
+func (in *Integrity) LossChanged() <-chan struct{} { return in.changed }
 
 // Lost reads the spans that CutOutDamage has recorded, and that are not regained.
-func (e *Engine) Lost() (spans []Span, err error) {
-	scan := e.ScanSystem(lostPrefix, func(name string, _ []byte) bool {
+func (in *Integrity) Lost() (spans []Span, err error) {
+	scan := in.store.ScanSystem(lostPrefix, func(name string, _ []byte) bool {
 		var s Span
 		_, err = fmt.Sscanf(name, lostName, &s.Storage, &s.First, &s.Last)
 		spans = append(spans, s)
@@ -152,10 +171,10 @@ func (e *Engine) Lost() (spans []Span, err error) {
 	return spans, errors.Join(scan, err)
 }
 
-// recordLoss makes reads refuse some spans, also after a restart. REQUIRES: losses.mu.
-func (e *Engine) recordLoss(spans []Span) error {
-	next := &Loss{Spans: slices.Clone(e.Loss().Spans), cut: spans}
-	b := e.db.NewBatch()
+// recordLoss makes reads refuse some spans, also after a restart. REQUIRES: Integrity.mu.
+func (in *Integrity) recordLoss(spans []Span) error {
+	next := &Loss{Spans: slices.Clone(in.Loss().Spans), cut: spans}
+	b := in.db.NewBatch()
 	for _, s := range spans {
 		if !slices.Contains(next.Spans, s) {
 			next.Spans = append(next.Spans, s)
@@ -163,49 +182,49 @@ func (e *Engine) recordLoss(spans []Span) error {
 		_ = b.Set(appendSystemKey(nil, spaceSystem, s.name()), []byte{lossUnaccepted}, nil) // fails only if indexed
 		_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(s.Storage)), nil)
 	}
-	e.losses.publish(next)
-	return e.rewrite(b)
+	in.publish(next)
+	return in.rewrite(b)
 }
 
 // AcceptLoss records that the spans which are lost now may be served again even if no replica can supply their rows.
-func (e *Engine) AcceptLoss() error {
+func (in *Integrity) AcceptLoss() error {
 	var pairs []Pair
-	for _, s := range e.Loss().Spans {
+	for _, s := range in.Loss().Spans {
 		pairs = append(pairs, Pair{Key: s.name(), Value: []byte{lossAccepted}})
 	}
 	if len(pairs) == 0 {
 		return nil
 	}
-	return e.PutSystem(pairs...)
+	return in.store.PutSystem(pairs...)
 }
 
 // LossAccepted reports whether AcceptLoss covers a span.
-func (e *Engine) LossAccepted(s Span) bool {
-	value, _ := e.GetSystem(s.name()) // after an error, nothing is given up
+func (in *Integrity) LossAccepted(s Span) bool {
+	value, _ := in.store.GetSystem(s.name()) // after an error, nothing is given up
 	return slices.Equal(value, []byte{lossAccepted})
 }
 
 // Regained syncs the rows of a span, which were all written after a Loss began, and serves them again. The span of an
 // index needs no rows: the index is built again.
-func (e *Engine) Regained(since *Loss, s Span) error {
-	if err := e.enter(); err != nil {
+func (in *Integrity) Regained(since *Loss, s Span) error {
+	if err := in.enter(); err != nil {
 		return err
 	}
-	defer e.leave()
-	e.losses.mu.Lock()
-	defer e.losses.mu.Unlock()
+	defer in.leave()
+	in.mu.Lock()
+	defer in.mu.Unlock()
 	if slices.Contains(since.cutSince(), s) {
 		return errCutAgain
 	}
-	if err := e.rebuildIndex(s.Storage); err != nil {
+	if err := in.store.rebuildIndex(s.Storage); err != nil {
 		return err
 	}
-	if err := e.PutSystem(Pair{Key: s.name()}); err != nil {
+	if err := in.store.PutSystem(Pair{Key: s.name()}); err != nil {
 		return err
 	}
-	now := e.Loss()
+	now := in.Loss()
 	rest := slices.DeleteFunc(slices.Clone(now.Spans), func(o Span) bool { return o == s })
-	e.losses.publish(&Loss{Spans: rest, salvaged: now.salvaged})
+	in.publish(&Loss{Spans: rest, salvaged: now.salvaged})
 	return nil
 }
 
@@ -229,11 +248,11 @@ func (e *Engine) rebuildIndex(id row.StorageID) error {
 	for _, each := range former {
 		change.Indexes = append(change.Indexes, each.Index)
 	}
-	if err := e.indexes.setTables(old, &next, change, former); err != nil {
+	if err := e.Indexes.setTables(old, &next, change, former); err != nil {
 		return err
 	}
 	e.tables.Store(&next)
-	signal(e.indexes.look)
+	signal(e.Indexes.look)
 	signal(e.vectors.look)
 	return nil
 }

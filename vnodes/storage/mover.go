@@ -33,10 +33,11 @@ type TablespaceUsage struct {
 	Error       string // why files can't move to it
 }
 
-// mover is the part of the engine that moves files to their tablespaces, and watches the free space there.
-type mover struct {
+// Tablespaces is the part of the engine that moves files to their tablespaces, and watches the free space there.
+type Tablespaces struct {
 	part
-	touch spanToucher
+	touch     spanToucher
+	fileBytes func() uint64 // Engine.FileBytes
 
 	failure   atomic.Pointer[moveFailure]
 	moved     atomic.Int64 // bytes
@@ -44,11 +45,11 @@ type mover struct {
 	blobSizes atomic.Value // map[uint64]uint64: the bytes of each blob file, as they were last listed
 }
 
-func (m *mover) init(core *engineCore, touch spanToucher) {
-	m.engineCore, m.touch = core, touch
+func (m *Tablespaces) init(core *engineCore, touch spanToucher, fileBytes func() uint64) {
+	m.engineCore, m.touch, m.fileBytes = core, touch, fileBytes
 }
 
-func (m *mover) start() {
+func (m *Tablespaces) start() {
 	if m.placement.fs != nil {
 		m.jobs.Start(background.Job{Name: "tablespace_move", Tick: movePeriod, Wake: m.placement.look, Step: m.moveFiles})
 		m.jobs.Go(m.watchTablespaces)
@@ -77,7 +78,7 @@ func (f *storedFile) attempt() mixedFile {
 }
 
 // storedFiles returns the store's SSTables. Until the first Place, and for a dropped table, they belong where they are.
-func (m *mover) storedFiles() ([]storedFile, error) {
+func (m *Tablespaces) storedFiles() ([]storedFile, error) {
 	p := &m.placement
 	l := p.layout.Load()
 	files, err := m.files()
@@ -115,7 +116,7 @@ func (m *mover) storedFiles() ([]storedFile, error) {
 }
 
 // storedBlobs returns the blob files that SSTables refer to. They belong where those do.
-func (m *mover) storedBlobs(files []pebble.SSTableInfo, located map[string]string) (list []storedFile) {
+func (m *Tablespaces) storedBlobs(files []pebble.SSTableInfo, located map[string]string) (list []storedFile) {
 	l, tables := m.placement.layout.Load(), m.tables.Load()
 	known, _ := m.blobSizes.Load().(map[uint64]uint64)
 	sizes := make(map[uint64]uint64, len(known))
@@ -146,7 +147,7 @@ func (m *mover) storedBlobs(files []pebble.SSTableInfo, located map[string]strin
 }
 
 // moveFiles moves SSTables to where they belong.
-func (m *mover) moveFiles(ctx context.Context, run *background.Run) error {
+func (m *Tablespaces) moveFiles(ctx context.Context, run *background.Run) error {
 	if run.Ticked {
 		m.ageLayout()
 	}
@@ -167,7 +168,7 @@ func (m *mover) moveFiles(ctx context.Context, run *background.Run) error {
 }
 
 // movePass splits the files that cross a bound, and moves the others. It ends early when there is a new placement.
-func (m *mover) movePass(ctx context.Context) (failure *moveFailure) {
+func (m *Tablespaces) movePass(ctx context.Context) (failure *moveFailure) {
 	p := &m.placement
 	files, err := m.storedFiles()
 	if err != nil {
@@ -196,7 +197,7 @@ func (m *mover) movePass(ctx context.Context) (failure *moveFailure) {
 
 // split has a file that crosses a bound compacted, and returns the files that the store has then. A file without live
 // keys in its placed part may stay as it is.
-func (m *mover) split(ctx context.Context, f *storedFile) ([]storedFile, error) {
+func (m *Tablespaces) split(ctx context.Context, f *storedFile) ([]storedFile, error) {
 	if err := m.touch(*f.mixed); err != nil {
 		return nil, err
 	}
@@ -215,7 +216,7 @@ func (m *mover) split(ctx context.Context, f *storedFile) ([]storedFile, error) 
 }
 
 // roomFor refuses a move to a full disk. A move never makes the data directory full, which would stop all writes.
-func (m *mover) roomFor(f *storedFile) error {
+func (m *Tablespaces) roomFor(f *storedFile) error {
 	if f.mixed != nil {
 		if err := m.space.admit(); err != nil {
 			return err
@@ -231,13 +232,13 @@ func (m *mover) roomFor(f *storedFile) error {
 	return nil
 }
 
-func (m *mover) paceMove(ctx context.Context, bytes int) error {
+func (m *Tablespaces) paceMove(ctx context.Context, bytes int) error {
 	m.moved.Add(int64(bytes))
 	return sleep(ctx, time.Duration(bytes)*time.Second/moveRate)
 }
 
 // watchTablespaces follows their free space. It is apart from the data directory's, which a hung disk must not hide.
-func (m *mover) watchTablespaces() {
+func (m *Tablespaces) watchTablespaces() {
 	ticker := time.NewTicker(spacePeriod)
 	defer ticker.Stop()
 	for {
@@ -260,9 +261,9 @@ func (s *spaceGuard) usage(name, dir string) TablespaceUsage {
 	return TablespaceUsage{Name: name, Dir: dir, Free: free, Total: s.total.Load(), Spare: max(free, s.floor) - s.floor, Full: s.full.Load()}
 }
 
-// TablespaceRoom returns the tablespaces other than the data directory, without Bytes and Waiting. It touches no disk.
-func (e *Engine) TablespaceRoom() (list []TablespaceUsage) {
-	if p := &e.placement; p.fs != nil {
+// Room returns the tablespaces other than the data directory, without Bytes and Waiting. It touches no disk.
+func (m *Tablespaces) Room() (list []TablespaceUsage) {
+	if p := &m.placement; p.fs != nil {
 		for _, t := range p.fs.Tablespaces() {
 			list = append(list, p.guards[t.Name].usage(t.Name, t.Dir))
 		}
@@ -270,15 +271,15 @@ func (e *Engine) TablespaceRoom() (list []TablespaceUsage) {
 	return list
 }
 
-// Tablespaces returns the node's tablespaces, the data directory first.
-func (e *Engine) Tablespaces() []TablespaceUsage {
-	list := append([]TablespaceUsage{e.space.usage(tablespace.Default, e.fs.PathDir(e.dir))}, e.TablespaceRoom()...)
-	if e.placement.fs == nil {
-		list[0].Bytes = e.FileBytes()
+// Usage returns the node's tablespaces, the data directory first.
+func (m *Tablespaces) Usage() []TablespaceUsage {
+	list := append([]TablespaceUsage{m.space.usage(tablespace.Default, m.fs.PathDir(m.dir))}, m.Room()...)
+	if m.placement.fs == nil {
+		list[0].Bytes = m.fileBytes()
 		return list
 	}
-	files, err := e.mover.storedFiles()
-	failure := e.mover.failure.Load()
+	files, err := m.storedFiles()
+	failure := m.failure.Load()
 	if err != nil {
 		failure = &moveFailure{tablespace.Default, err}
 	}
@@ -296,7 +297,7 @@ func (e *Engine) Tablespaces() []TablespaceUsage {
 			u.Error = failure.err.Error()
 		}
 		if u.Name != tablespace.Default {
-			if err := e.placement.fs.CheckPresent(u.Dir); err != nil {
+			if err := m.placement.fs.CheckPresent(u.Dir); err != nil {
 				u.Error = err.Error()
 			}
 		}
@@ -304,20 +305,20 @@ func (e *Engine) Tablespaces() []TablespaceUsage {
 	return list
 }
 
-func (e *Engine) showTablespaces(m *metrics.Registry) {
+func (m *Tablespaces) show(r *metrics.Registry) {
 	gauge := func(name, help string, list func() []TablespaceUsage, value func(TablespaceUsage) uint64) {
-		m.GaugeVecFunc(name, help, []string{"tablespace"}, func(emit metrics.Emit) {
+		r.GaugeVecFunc(name, help, []string{"tablespace"}, func(emit metrics.Emit) {
 			for _, u := range list() {
 				emit(float64(value(u)), u.Name)
 			}
 		})
 	}
 	gauge("nodedb_tablespace_bytes", "Size of the SSTables in a tablespace. The data directory is called default.",
-		e.Tablespaces, func(u TablespaceUsage) uint64 { return u.Bytes })
+		m.Usage, func(u TablespaceUsage) uint64 { return u.Bytes })
 	gauge("nodedb_tablespace_waiting_bytes", "Size of the SSTables that have yet to move to a tablespace.",
-		e.Tablespaces, func(u TablespaceUsage) uint64 { return u.Waiting })
+		m.Usage, func(u TablespaceUsage) uint64 { return u.Waiting })
 	gauge("nodedb_tablespace_spare_bytes", "Disk space left until the node refuses writes to the tables of a tablespace.",
-		e.TablespaceRoom, func(u TablespaceUsage) uint64 { return u.Spare })
-	m.CounterFunc("nodedb_tablespace_moved_bytes_total", "Bytes that the node has copied between tablespaces.",
-		func() float64 { return float64(e.mover.moved.Load()) })
+		m.Room, func(u TablespaceUsage) uint64 { return u.Spare })
+	r.CounterFunc("nodedb_tablespace_moved_bytes_total", "Bytes that the node has copied between tablespaces.",
+		func() float64 { return float64(m.moved.Load()) })
 }

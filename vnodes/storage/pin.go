@@ -21,7 +21,7 @@ type Pin struct {
 type pinnedTable struct {
 	purge   *row.Purge
 	ready   []row.StorageID // indexes
-	version uint64          // of the change log; 0: the table had none
+	version uint64          // of the written tokens; 0: the table had none
 }
 
 // pinSource is what a Pin reads a table from.
@@ -35,7 +35,7 @@ var ErrPinLost = errors.New("the snapshot does not have the table's rows")
 
 // NewPin pins some tables on disk, or all for nil. The caller must close it.
 func (e *Engine) NewPin(ids []row.StorageID) *Pin {
-	p, loss := &Pin{tables: map[row.StorageID]pinnedTable{}}, e.Loss()
+	p, loss := &Pin{tables: map[row.StorageID]pinnedTable{}}, e.Integrity.Loss()
 	set := e.tables.Load()
 	note := func(id row.StorageID, t *table) bool {
 		if t == nil || t.memory != nil || t.series != nil {
@@ -50,9 +50,9 @@ func (e *Engine) NewPin(ids []row.StorageID) *Pin {
 			}
 		}
 		if ids != nil { // a scan follows, which may use the columnar cache
-			e.noteWrites(t)
+			e.seals.noteWrites(t)
 		}
-		if c := t.changes.Load(); c != nil {
+		if c := t.written.Load(); c != nil {
 			c.Lock()
 			pinned.version = c.version()
 			c.Unlock()

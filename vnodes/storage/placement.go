@@ -71,14 +71,14 @@ func (p *placement) open(o *Options) error {
 
 // Place says where tables belong; all others belong in the data directory. So do those whose tablespace this node lacks.
 // Files move in the background. Call it after each ChangeTables.
-func (e *Engine) Place(tables map[row.StorageID]Placement) {
-	p := &e.placement
+func (m *Tablespaces) Place(tables map[row.StorageID]Placement) {
+	p := &m.placement
 	if p.fs == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.layout.Store(e.mover.layOut(tables))
+	p.layout.Store(m.layOut(tables))
 	select {
 	case p.look <- struct{}{}:
 	default: // the mover has yet to look
@@ -86,7 +86,7 @@ func (e *Engine) Place(tables map[row.StorageID]Placement) {
 }
 
 // ageLayout moves the bounds of series tables to the present.
-func (m *mover) ageLayout() {
+func (m *Tablespaces) ageLayout() {
 	p := &m.placement
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +95,7 @@ func (m *mover) ageLayout() {
 	}
 }
 
-func (m *mover) layOut(wanted map[row.StorageID]Placement) *layout {
+func (m *Tablespaces) layOut(wanted map[row.StorageID]Placement) *layout {
 	l := &layout{wanted: wanted, guards: map[row.StorageID]*spaceGuard{}}
 	whole := func(id row.StorageID, name string) {
 		lower, upper := tableSpan(id)

@@ -108,14 +108,14 @@ func TestTableMovesThereAndBack(t *testing.T) {
 		spec := ReadSpec{Storage: testTable, Range: everything}
 		rows := readAll(t, e, spec)
 
-		e.Place(toCold)
+		e.Tablespaces.Place(toCold)
 		settleMoves()
 		wantPlaced(t, e, testTable, "/cold")
 		wantPlaced(t, e, otherTable, "/data")
-		if u := e.Tablespaces()[1]; u.Bytes == 0 || u.Bytes != uint64(bytesIn(fs, "/cold/store")) || u.Waiting != 0 {
+		if u := e.Tablespaces.Usage()[1]; u.Bytes == 0 || u.Bytes != uint64(bytesIn(fs, "/cold/store")) || u.Waiting != 0 {
 			t.Errorf("the usage is %+v", u)
 		}
-		if moved := e.mover.moved.Load(); moved != 0 {
+		if moved := e.Tablespaces.moved.Load(); moved != 0 {
 			t.Errorf("%d bytes were copied, although a compaction wrote them", moved)
 		}
 
@@ -125,7 +125,7 @@ func TestTableMovesThereAndBack(t *testing.T) {
 			t.Error("the snapshot lacks files, or the rows have changed")
 		}
 
-		e.Place(nil)
+		e.Tablespaces.Place(nil)
 		settleMoves()
 		if bytesIn(fs, "/cold/store") != 0 || fs.cold.Load() != 0 || !slices.Equal(readAll(t, e, spec), rows) {
 			t.Errorf("%d bytes and %d open files are left, or the rows have changed", bytesIn(fs, "/cold/store"), fs.cold.Load())
@@ -156,7 +156,7 @@ func TestOldWindowsMove(t *testing.T) {
 			}
 			check(t, e.CompactTable(t.Context(), seriesTable))
 			var before atomic.Int64
-			e.Place(map[row.StorageID]Placement{seriesTable: {Tablespace: "cold", Before: before.Load}})
+			e.Tablespaces.Place(map[row.StorageID]Placement{seriesTable: {Tablespace: "cold", Before: before.Load}})
 			for _, old := range []int64{1, 3, 2} {
 				before.Store(old*d.Window + 1)
 				settleMoves()
@@ -211,13 +211,13 @@ func TestFullTablespace(t *testing.T) {
 		e := openPlaced(t, fs)
 		defer func() { check(t, e.Close()) }()
 		withTwoTables(t, e, 100)
-		e.Place(toCold)
+		e.Tablespaces.Place(toCold)
 		settleMoves()
 		if err := applyErr(e, insert(testTable, "k", "c", 1, "v")); !errors.Is(err, ErrDiskFull) || !strings.Contains(err.Error(), "/cold") {
 			t.Errorf("a write to the full tablespace: %v", err)
 		}
 		apply(t, e, insert(otherTable, "k", "c", 1, "v"))
-		if u := e.Tablespaces()[1]; !u.Full || u.Waiting == 0 || u.Bytes != 0 {
+		if u := e.Tablespaces.Usage()[1]; !u.Full || u.Waiting == 0 || u.Bytes != 0 {
 			t.Errorf("full: %+v", u)
 		}
 
@@ -228,22 +228,22 @@ func TestFullTablespace(t *testing.T) {
 		apply(t, e, insert(testTable, "k", "c", 1, "v"))
 		check(t, e.CompactTable(t.Context(), testTable))
 		settleMoves()
-		if u := e.Tablespaces()[1]; u.Error == "" || u.Waiting == 0 || bytesIn(fs, "/cold/store") != 0 {
+		if u := e.Tablespaces.Usage()[1]; u.Error == "" || u.Waiting == 0 || bytesIn(fs, "/cold/store") != 0 {
 			t.Errorf("over the quota: %+v", u)
 		}
 
 		quota.Store(false)
 		settleMoves()
 		wantPlaced(t, e, testTable, "/cold")
-		if u := e.Tablespaces()[1]; u.Error != "" || u.Waiting != 0 {
+		if u := e.Tablespaces.Usage()[1]; u.Error != "" || u.Waiting != 0 {
 			t.Errorf("with room: %+v", u)
 		}
 
 		// Files don't come back to a data directory that they would fill.
 		fs.data.Store(defaultDiskFloor * 3 / 2)
-		e.Place(nil)
+		e.Tablespaces.Place(nil)
 		settleMoves()
-		if u := e.Tablespaces()[0]; u.Error == "" || u.Waiting == 0 {
+		if u := e.Tablespaces.Usage()[0]; u.Error == "" || u.Waiting == 0 {
 			t.Errorf("the data directory: %+v", u)
 		}
 	})
@@ -271,7 +271,7 @@ func TestCrashAtEachStepOfAMove(t *testing.T) {
 		rows := readAll(t, e, spec)
 		watching.Store(true)
 		for _, placed := range []map[row.StorageID]Placement{toCold, nil, toCold} {
-			e.Place(placed)
+			e.Tablespaces.Place(placed)
 			settleMoves()
 		}
 		watching.Store(false)
@@ -281,9 +281,9 @@ func TestCrashAtEachStepOfAMove(t *testing.T) {
 		}
 		for i, fs := range crashes {
 			e := openPlaced(t, fs)
-			e.Place(toCold)
+			e.Tablespaces.Place(toCold)
 			settleMoves()
-			u := e.Tablespaces()
+			u := e.Tablespaces.Usage()
 			if !slices.Equal(readAll(t, e, spec), rows) || u[1].Bytes == 0 ||
 				u[0].Bytes != uint64(bytesIn(fs, "/data/store")) || u[1].Bytes != uint64(bytesIn(fs, "/cold/store")) {
 				t.Errorf("crash %d: rows have changed, or files are left over: %+v", i, u)
@@ -298,7 +298,7 @@ func TestTablespaceThatLacksFilesIsRefused(t *testing.T) {
 		fs := disk.Crashable()
 		e := openPlaced(t, fs)
 		withTwoTables(t, e, 20)
-		e.Place(toCold)
+		e.Tablespaces.Place(toCold)
 		settleMoves()
 		check(t, e.Close())
 		name := must(fs.List("/cold/store"))[0]
@@ -325,14 +325,14 @@ func TestTablespaceThatVanishesIsReported(t *testing.T) {
 		e := openPlaced(t, fs)
 		defer func() { check(t, e.Close()) }()
 		withTwoTables(t, e, 20)
-		e.Place(toCold)
+		e.Tablespaces.Place(toCold)
 		settleMoves()
 		check(t, fs.Rename("/cold", "/away"))
-		if u := e.Tablespaces()[1]; !strings.Contains(u.Error, "mount its disk") {
+		if u := e.Tablespaces.Usage()[1]; !strings.Contains(u.Error, "mount its disk") {
 			t.Errorf("without its disk: %+v", u)
 		}
 		check(t, fs.Rename("/away", "/cold"))
-		if u := e.Tablespaces()[1]; u.Error != "" {
+		if u := e.Tablespaces.Usage()[1]; u.Error != "" {
 			t.Errorf("with its disk: %+v", u)
 		}
 	})
@@ -349,7 +349,7 @@ func TestMovesBesideOtherWork(t *testing.T) {
 			apply(t, e, insert(testTable, fmt.Sprint(i), "c", 1, "v"))
 			check(t, e.Flush(t.Context()))
 			var work sync.WaitGroup
-			work.Go(func() { e.Place([]map[row.StorageID]Placement{toCold, nil}[i%2]) })
+			work.Go(func() { e.Tablespaces.Place([]map[row.StorageID]Placement{toCold, nil}[i%2]) })
 			time.Sleep(time.Duration(i%5) * 7 * time.Microsecond) // into the copy of a file, or between two
 			work.Go(func() { check(t, e.Checkpoint(fmt.Sprint("/data/snapshots/", i), []row.StorageID{testTable})) })
 			if i%3 == 0 {
@@ -361,7 +361,7 @@ func TestMovesBesideOtherWork(t *testing.T) {
 			work.Wait()
 		}
 		settleMoves()
-		if u := e.Tablespaces(); bytesIn(fs, "/cold/store") != 0 || u[0].Bytes != uint64(bytesIn(fs, "/data/store")) || u[0].Error != "" {
+		if u := e.Tablespaces.Usage(); bytesIn(fs, "/cold/store") != 0 || u[0].Bytes != uint64(bytesIn(fs, "/data/store")) || u[0].Error != "" {
 			t.Errorf("files are left over: %+v", u)
 		}
 		check(t, e.Close())

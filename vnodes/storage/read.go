@@ -96,7 +96,7 @@ type ReadSpec struct {
 //
 // Errors: ErrClosed, ErrFailStop, ErrDropped, ErrLost, ErrDamaged, any other ErrCorrupt (the engine has stopped), ctx.Err().
 func (e *Engine) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
-	since := e.Loss()
+	since := e.Integrity.Loss()
 	page, err := e.readStored(ctx, spec, buf)
 	return e.ifWhole(since, spec, page, err)
 }
@@ -104,7 +104,7 @@ func (e *Engine) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, 
 // readStored is Read without regard to lost spans.
 func (e *Engine) readStored(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
 	if spec.Among != nil {
-		return e.indexes.readView(ctx, spec, buf)
+		return e.Indexes.readView(ctx, spec, buf)
 	}
 	if spec.Nearest != nil {
 		return e.vectors.readNearest(ctx, spec, buf)
@@ -152,7 +152,7 @@ func (e *Engine) read(ctx context.Context, from source, spec *ReadSpec, buf []by
 		if found != nil || !e.doubt.spares(spec, page) {
 			err = e.durable(ctx, spec, t, found)
 		}
-		e.indexes.sweepSoon(found)
+		e.Indexes.sweepSoon(found)
 	}
 	if f := e.failed.Load(); f != nil {
 		return nil, *f // what was read may be from files that never were

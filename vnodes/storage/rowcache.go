@@ -163,7 +163,7 @@ func (e *Engine) locate(spec *ReadSpec, l *rowLook) bool {
 // shown them. So who reads in order to write must use Read.
 func (e *Engine) ReadCached(spec *ReadSpec, buf []byte) (page []byte, ok bool) {
 	var l rowLook
-	since := e.Loss()
+	since := e.Integrity.Loss()
 	if !e.locate(spec, &l) {
 		return nil, false
 	}

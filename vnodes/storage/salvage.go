@@ -34,46 +34,46 @@ const (
 	salvageCacheBytes = 1 << 20
 )
 
-// keepForSalvage takes the checkpoint of a cut. REQUIRES: losses.mu and all stripes.
-func (e *Engine) keepForSalvage(ctx context.Context, damage []Damage, spans []Span) error {
-	if e.losses.salvageDir == "" {
+// keepForSalvage takes the checkpoint of a cut. REQUIRES: Integrity.mu and all stripes.
+func (in *Integrity) keepForSalvage(ctx context.Context, damage []Damage, spans []Span) error {
+	if in.salvageDir == "" {
 		return nil
 	}
-	earlier, err := e.salvageCheckpoints()
+	earlier, err := in.salvageCheckpoints()
 	for _, d := range damage {
 		if d.File != "" {
-			err = errors.Join(err, standIn(e.fs.FS, e.fs.PathJoin(e.dir, e.fs.PathBase(d.File))))
+			err = errors.Join(err, standIn(in.fs.FS, in.fs.PathJoin(in.dir, in.fs.PathBase(d.File))))
 		}
 	}
-	if err := errors.Join(err, disk.MakeDir(e.fs.FS, e.losses.salvageDir), e.Flush(ctx)); err != nil {
+	if err := errors.Join(err, disk.MakeDir(in.fs.FS, in.salvageDir), in.store.Flush(ctx)); err != nil {
 		return err
 	}
 	var dir string
 	for n := 1; dir == "" || slices.Contains(earlier, dir); n++ {
-		dir = e.fs.PathJoin(e.losses.salvageDir, SalvagePrefix+strconv.Itoa(n))
+		dir = in.fs.PathJoin(in.salvageDir, SalvagePrefix+strconv.Itoa(n))
 	}
-	if err = e.checkpoint(dir, spans); err != nil { // it needs the manifest, and every file of the spans
-		manifest, _ := e.fs.witness.manifest()
-		e.suspects.add(manifestName(manifest), false)
+	if err = in.store.checkpoint(dir, spans); err != nil { // it needs the manifest, and every file of the spans
+		manifest, _ := in.fs.witness.manifest()
+		in.suspects.add(manifestName(manifest), false)
 	}
 	if link, ok := errors.AsType[*os.LinkError](err); ok {
-		e.suspects.add(link.Old, false)
+		in.suspects.add(link.Old, false)
 	}
 	return err
 }
 
-func (e *Engine) salvageCheckpoints() (dirs []string, err error) {
-	if e.losses.salvageDir == "" {
+func (in *Integrity) salvageCheckpoints() (dirs []string, err error) {
+	if in.salvageDir == "" {
 		return nil, nil
 	}
-	names, err := e.fs.List(e.losses.salvageDir)
+	names, err := in.fs.List(in.salvageDir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
 	slices.Sort(names)
 	for _, name := range names {
 		if strings.HasPrefix(name, SalvagePrefix) {
-			dirs = append(dirs, e.fs.PathJoin(e.losses.salvageDir, name))
+			dirs = append(dirs, in.fs.PathJoin(in.salvageDir, name))
 		}
 	}
 	return dirs, err
@@ -89,37 +89,37 @@ type Salvager interface {
 
 // Salvage restores the readable rows of all lost spans, unless that is done, and returns the Loss that this holds for.
 // If nothing is lost any more, it deletes the checkpoints. Calls must not overlap.
-func (e *Engine) Salvage(ctx context.Context, to Salvager) (*Loss, error) {
-	if err := e.enter(); err != nil {
+func (in *Integrity) Salvage(ctx context.Context, to Salvager) (*Loss, error) {
+	if err := in.enter(); err != nil {
 		return nil, err
 	}
-	defer e.leave()
-	e.losses.mu.Lock() // no cut is under way
-	loss := e.Loss()
-	dirs, err := e.salvageCheckpoints()
-	e.losses.mu.Unlock()
+	defer in.leave()
+	in.mu.Lock() // no cut is under way
+	loss := in.Loss()
+	dirs, err := in.salvageCheckpoints()
+	in.mu.Unlock()
 	for i := 0; err == nil && i < len(dirs); i++ {
 		if len(loss.Spans) == 0 {
-			err = e.fs.RemoveAll(dirs[i])
+			err = in.fs.RemoveAll(dirs[i])
 		} else if !loss.salvaged {
-			err = e.salvageFrom(ctx, dirs[i], loss.Spans, to)
+			err = in.salvageFrom(ctx, dirs[i], loss.Spans, to)
 		}
 	}
 	if err != nil || loss.salvaged || len(loss.Spans) == 0 {
 		return loss, err
 	}
-	e.losses.mu.Lock()
-	defer e.losses.mu.Unlock()
-	if e.Loss() != loss {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.Loss() != loss {
 		return nil, errCutAgain
 	}
-	e.losses.publish(&Loss{Spans: loss.Spans, salvaged: true})
-	return e.Loss(), nil
+	in.publish(&Loss{Spans: loss.Spans, salvaged: true})
+	return in.Loss(), nil
 }
 
 // salvageFrom restores the rows that one checkpoint has of some spans.
-func (e *Engine) salvageFrom(ctx context.Context, dir string, spans []Span, to Salvager) error {
-	if _, err := e.fs.Stat(e.fs.PathJoin(dir, formatFile)); errors.Is(err, os.ErrNotExist) {
+func (in *Integrity) salvageFrom(ctx context.Context, dir string, spans []Span, to Salvager) error {
+	if _, err := in.fs.Stat(in.fs.PathJoin(dir, formatFile)); errors.Is(err, os.ErrNotExist) {
 		return nil // the checkpoint is incomplete, so its cut never happened
 	}
 	// What is damaged beyond this is left to the other replicas.
@@ -127,10 +127,10 @@ func (e *Engine) salvageFrom(ctx context.Context, dir string, spans []Span, to S
 		if !errors.Is(err, ErrCorrupt) {
 			return err
 		}
-		e.logger.Warn("storage: some rows beside a damaged block cannot be salvaged", "dir", dir, "why", err)
+		in.logger.Warn("storage: some rows beside a damaged block cannot be salvaged", "dir", dir, "why", err)
 		return nil
 	}
-	from, err := openReadable(ctx, Options{FS: e.fs.FS, Dir: dir, CacheBytes: salvageCacheBytes, RowBytes: 1}, spans)
+	from, err := openReadable(ctx, Options{FS: in.fs.FS, Dir: dir, CacheBytes: salvageCacheBytes, RowBytes: 1}, spans)
 	if err != nil {
 		return skipDamage(err)
 	}
@@ -177,9 +177,9 @@ func openReadable(ctx context.Context, o Options, spans []Span) (*Engine, error)
 	if err != nil {
 		return nil, err
 	}
-	so, err := e.Scrub(ctx, func(*Scrubbed, int, time.Duration) error { return nil })
+	so, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int, time.Duration) error { return nil })
 	for i := 0; err == nil && i < len(so.Damage); i++ {
-		err = e.dropUnreadable(ctx, &so.Damage[i], spans)
+		err = e.Integrity.dropUnreadable(ctx, &so.Damage[i], spans)
 	}
 	if err := errors.Join(err, e.Close()); err != nil {
 		return nil, err
@@ -190,17 +190,17 @@ func openReadable(ctx context.Context, o Options, spans []Span) (*Engine, error)
 
 // dropUnreadable replaces a checkpoint's link to a damaged SSTable by a file with its readable entries. The rows of a
 // blob file's damaged blocks are deleted.
-func (e *Engine) dropUnreadable(ctx context.Context, d *Damage, spans []Span) (err error) {
+func (in *Integrity) dropUnreadable(ctx context.Context, d *Damage, spans []Span) (err error) {
 	if d.blob != nil {
 		for _, key := range d.blob.unreadable {
-			err = errors.Join(err, e.db.Delete(key, pebble.NoSync))
+			err = errors.Join(err, in.db.Delete(key, pebble.NoSync))
 		}
 		return err
 	}
 	if d.table == nil {
 		return fmt.Errorf("%w: %s: %w", ErrCorrupt, d.File, d.Why)
 	}
-	fs, path := e.fs.FS, e.pathOf(d.table)
+	fs, path := in.fs.FS, in.pathOf(d.table)
 	f, err := fs.Create(path+".tmp", vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
@@ -209,7 +209,7 @@ func (e *Engine) dropUnreadable(ctx context.Context, d *Damage, spans []Span) (e
 		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(),
 		DisableValueBlocks: true,
 	})
-	if err := errors.Join(e.copyReadable(ctx, d.table, spans, w), w.Close()); err != nil {
+	if err := errors.Join(in.copyReadable(ctx, d.table, spans, w), w.Close()); err != nil {
 		return fmt.Errorf("storage: copy the readable part of %s: %w", d.File, err)
 	}
 	return fs.Rename(path+".tmp", path)
@@ -217,21 +217,21 @@ func (e *Engine) dropUnreadable(ctx context.Context, d *Damage, spans []Span) (e
 
 // copyReadable copies the entries of an SSTable's sound blocks. The copy can't refer to blob files, so it gets their
 // values, for the keys of some spans.
-func (e *Engine) copyReadable(ctx context.Context, f *pebble.SSTableInfo, spans []Span, w sstable.RawWriter) (err error) {
+func (in *Integrity) copyReadable(ctx context.Context, f *pebble.SSTableInfo, spans []Span, w sstable.RawWriter) (err error) {
 	var blobs direct.BlobReader
 	valueOf := func(v pebble.LazyValue) ([]byte, error) {
 		if !inBlobFile(v) {
 			value, _, err := v.Value(nil)
 			return value, err
 		}
-		file, err := blobs.Open(e.fs.FS, e.blobPath(uint64(v.Fetcher.BlobFileID)))
+		file, err := blobs.Open(in.fs.FS, in.blobPath(uint64(v.Fetcher.BlobFileID)))
 		if err != nil {
 			return nil, err
 		}
 		defer func() { _ = file.Close() }() // it was only read
 		return blobs.Value(v)
 	}
-	e.eachReadable(ctx, f, func(key pebble.InternalKey, v pebble.LazyValue) {
+	in.eachReadable(ctx, f, func(key pebble.InternalKey, v pebble.LazyValue) {
 		has := func(s Span) bool { return new(s.keys()).Contains(bytes.Compare, key) }
 		if err != nil || inBlobFile(v) && !slices.ContainsFunc(spans, has) {
 			return

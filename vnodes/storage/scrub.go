@@ -106,40 +106,40 @@ func (e *Engine) withAllBlobs(o Options, files []pebble.SSTableInfo) (_ *Engine,
 type ScrubStep = func(so *Scrubbed, bytes int, took time.Duration) error
 
 // DataFiles returns the numbers of all SSTables and blob files, and of the manifest, oldest first.
-func (e *Engine) DataFiles() ([]uint64, error) {
-	files, err := e.files()
-	manifest, _ := e.fs.witness.manifest()
+func (in *Integrity) DataFiles() ([]uint64, error) {
+	files, err := in.files()
+	manifest, _ := in.fs.witness.manifest()
 	return slices.Sorted(slices.Values(slices.Concat(numbersOf(files), allBlobs(files), []uint64{manifest}))), err
 }
 
 // Scrub reads all files past the block cache and checks all their checksums. Damaged files become suspects, and don't stop the engine.
-func (e *Engine) Scrub(ctx context.Context, step ScrubStep) (Scrubbed, error) {
-	all, err := e.DataFiles()
+func (in *Integrity) Scrub(ctx context.Context, step ScrubStep) (Scrubbed, error) {
+	all, err := in.DataFiles()
 	if err != nil {
 		return Scrubbed{}, err
 	}
-	return e.ScrubFiles(ctx, all, step)
+	return in.ScrubFiles(ctx, all, step)
 }
 
 // ScrubFiles is Scrub for some files, whose numbers ascend. It skips those that are no longer in use.
-func (e *Engine) ScrubFiles(ctx context.Context, numbers []uint64, step ScrubStep) (so Scrubbed, err error) {
+func (in *Integrity) ScrubFiles(ctx context.Context, numbers []uint64, step ScrubStep) (so Scrubbed, err error) {
 	defer func() {
 		for _, d := range so.Damage {
-			e.Suspect(d.File)
+			in.Suspect(d.File)
 		}
 	}()
 	skipped := func(number uint64) bool {
 		_, found := slices.BinarySearch(numbers, number)
 		return !found
 	}
-	if manifest, synced := e.fs.witness.manifest(); !skipped(manifest) {
-		if d := e.scrubManifest(manifest, synced); d.inaccessible() {
+	if manifest, synced := in.fs.witness.manifest(); !skipped(manifest) {
+		if d := in.scrubManifest(manifest, synced); d.inaccessible() {
 			return so, d.accessError()
 		} else if d != nil {
 			so.Damage = append(so.Damage, *d)
 		}
 	}
-	files, err := e.files()
+	files, err := in.files()
 	blobs := slices.DeleteFunc(allBlobs(files), skipped)
 	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return skipped(uint64(f.BackingSSTNum)) })
 	slices.SortStableFunc(files, func(a, b pebble.SSTableInfo) int { // system entries first: their damage is final
@@ -148,7 +148,7 @@ func (e *Engine) ScrubFiles(ctx context.Context, numbers []uint64, step ScrubSte
 	so.Files = len(files) + len(blobs)
 	for i := 0; err == nil && i < len(files); i++ {
 		f, begun := &files[i], time.Now()
-		if d := e.scrubFile(ctx, f); d.inaccessible() {
+		if d := in.scrubFile(ctx, f); d.inaccessible() {
 			return so, d.accessError()
 		} else if d != nil {
 			so.Damage = append(so.Damage, *d)
@@ -160,7 +160,7 @@ func (e *Engine) ScrubFiles(ctx context.Context, numbers []uint64, step ScrubSte
 	var damaged []Damage
 	for i := 0; err == nil && i < len(blobs); i++ {
 		begun := time.Now()
-		d, size := e.blobs.scrub(&r, blobs[i])
+		d, size := in.blobs.scrub(&r, blobs[i])
 		if d.inaccessible() {
 			return so, d.accessError()
 		} else if d != nil {
@@ -169,7 +169,7 @@ func (e *Engine) ScrubFiles(ctx context.Context, numbers []uint64, step ScrubSte
 		so.Done, so.Bytes = so.Done+1, so.Bytes+uint64(size)
 		err = errors.Join(ctx.Err(), step(&so, size, time.Since(begun)))
 	}
-	damaged, failed := e.blobs.trace(ctx, damaged, e.spansOf)
+	damaged, failed := in.blobs.trace(ctx, damaged, in.spansOf)
 	so.Damage = append(so.Damage, damaged...)
 	return so, cmp.Or(err, failed)
 }
@@ -189,24 +189,24 @@ func (e *engineCore) pathOf(f *pebble.SSTableInfo) string {
 
 // scrubManifest returns nil if a manifest has all that was synced, or was replaced meanwhile. Only the next start would
 // read it otherwise.
-func (e *Engine) scrubManifest(number uint64, synced int64) *Damage {
-	path := e.fs.PathJoin(e.dir, manifestName(number))
-	b, err := readWhole(e.fs, path)
+func (in *Integrity) scrubManifest(number uint64, synced int64) *Damage {
+	path := in.fs.PathJoin(in.dir, manifestName(number))
+	b, err := readWhole(in.fs, path)
 	if end, _ := scanManifest(b); err == nil && end < synced {
 		err = fmt.Errorf("it has no valid record at byte %d, yet %d bytes were synced", end, synced)
 	}
-	if current, _ := e.fs.witness.manifest(); err == nil || current != number {
+	if current, _ := in.fs.witness.manifest(); err == nil || current != number {
 		return nil
 	}
 	return &Damage{File: path, Why: err, System: true, HasSystem: true}
 }
 
 // scrubFile gives nil for a file that is whole, or was compacted away meanwhile.
-func (e *Engine) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
-	d, first, last := &Damage{File: e.pathOf(f), table: f}, f.Smallest.UserKey, f.Largest.UserKey
-	r, err := e.openFile(ctx, d.File)
+func (in *Integrity) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
+	d, first, last := &Damage{File: in.pathOf(f), table: f}, f.Smallest.UserKey, f.Largest.UserKey
+	r, err := in.openFile(ctx, d.File)
 	if errors.Is(err, os.ErrNotExist) {
-		if now, _ := e.files(); !slices.ContainsFunc(now, func(o pebble.SSTableInfo) bool { return o.BackingSSTNum == f.BackingSSTNum }) {
+		if now, _ := in.files(); !slices.ContainsFunc(now, func(o pebble.SSTableInfo) bool { return o.BackingSSTNum == f.BackingSSTNum }) {
 			return nil
 		}
 	}
@@ -214,15 +214,15 @@ func (e *Engine) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
 		defer func() { _ = r.Close() }() // it was only read
 		if d.Why = r.ValidateBlockChecksums(); d.Why != nil {
 			first, last = unreadable(ctx, r, first, last)
-		} else if first, last, d.Why = e.series.unsoundChunks(ctx, r, f); d.Why == nil {
+		} else if first, last, d.Why = in.series.unsoundChunks(ctx, r, f); d.Why == nil {
 			return nil
 		}
 	}
-	d.File, d.HasSystem = e.placement.realPath(d.File), tableOf(f.Smallest.UserKey) == 0
+	d.File, d.HasSystem = in.placement.realPath(d.File), tableOf(f.Smallest.UserKey) == 0
 	// The damage of a virtual SSTable's file may lie outside of its bounds.
 	if first != nil && bytes.Compare(first, f.Largest.UserKey) <= 0 && bytes.Compare(f.Smallest.UserKey, last) <= 0 {
-		d.Spans, d.System = e.spansOf(first, last), tableOf(first) == 0
-		e.series.narrowToSeries(d, first, last)
+		d.Spans, d.System = in.spansOf(first, last), tableOf(first) == 0
+		in.series.narrowToSeries(d, first, last)
 	}
 	return d
 }

@@ -18,7 +18,7 @@ import (
 )
 
 func scrubbed(t *testing.T, e *Engine) []Damage {
-	return must(e.Scrub(t.Context(), func(*Scrubbed, int, time.Duration) error { return nil })).Damage
+	return must(e.Integrity.Scrub(t.Context(), func(*Scrubbed, int, time.Duration) error { return nil })).Damage
 }
 
 // layered has old rows in the last level, and newer ones and deletions in two files above.
@@ -74,11 +74,11 @@ func TestMendLosesWhatItNamesAndNothingElse(t *testing.T) {
 		}
 		e = must(OpenToScrub(Options{FS: fs, Dir: e.dir}))
 		damage := scrubbed(t, e)
-		if err := errors.Join(e.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != len(hit) || err != nil {
+		if err := errors.Join(e.Integrity.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != len(hit) || err != nil {
 			t.Fatalf("seed %d: of %d: %v: %v", seed, len(hit), damage, err)
 		}
 		e = openTest(t, fs, func(o *Options) { o.Still = true })
-		lost := must(e.Lost())
+		lost := must(e.Integrity.Lost())
 		want := slices.DeleteFunc(slices.Clone(before), func(r readRow) bool {
 			return slices.ContainsFunc(lost, func(s Span) bool { return s.Meets(new(partition(testTable, r.key))) })
 		})
@@ -95,7 +95,7 @@ func TestVotesAreNotCutOut(t *testing.T) {
 	defer func() { check(t, e.Close()) }()
 	files := slices.DeleteFunc(must(e.files()), func(f pebble.SSTableInfo) bool { return tableOf(f.Smallest.UserKey) != 0 })
 	spoil(t, fs, e.pathOf(&files[0]), func(b []byte) []byte { b[3] ^= 1; return b })
-	if damage := scrubbed(t, e); !errors.Is(e.CutOutDamage(t.Context(), damage), ErrCorrupt) || len(damage[0].Spans) > 0 {
+	if damage := scrubbed(t, e); !errors.Is(e.Integrity.CutOutDamage(t.Context(), damage), ErrCorrupt) || len(damage[0].Spans) > 0 {
 		t.Error(damage)
 	}
 }

@@ -224,7 +224,7 @@ func TestDroppedSeriesTableLeavesNothing(t *testing.T) {
 		t.Errorf("the heads take %d bytes", n)
 	}
 	check(t, e.Close())
-	if e = openTest(t, fs); e.IsSeries(seriesTable) {
+	if e = openTest(t, fs); e.series.has(seriesTable) {
 		t.Error("its definition is left")
 	}
 	check(t, e.Close())
@@ -364,7 +364,7 @@ func TestSeriesTableIsStreamed(t *testing.T) {
 		t.Error("the target has other rows")
 	}
 	want := []Span{{seriesTable, vnodes.MinToken, vnodes.MaxToken}}
-	if got := to.spansOf(appendArea(nil, seriesTable, 1), appendArea(nil, seriesTable, 2)); !slices.Equal(got, want) {
+	if got := to.Integrity.spansOf(appendArea(nil, seriesTable, 1), appendArea(nil, seriesTable, 2)); !slices.Equal(got, want) {
 		t.Errorf("damage to a window would be fetched again as %v", got)
 	}
 	check(t, errors.Join(from.Close(), to.Close()))

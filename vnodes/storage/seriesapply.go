@@ -22,7 +22,7 @@ func (e *Engine) ApplySeries(batches []series.Batch, done func(error)) {
 	var points []series.Batch
 	for i := range batches {
 		b := &batches[i]
-		if !e.IsSeries(b.Storage) {
+		if !e.series.has(b.Storage) {
 			ms = b.Mutations(ms)
 			continue
 		}
@@ -224,7 +224,7 @@ func (h *headWrites) noteChanges() {
 			}
 		}
 		each(t.version.raise)
-		if c := t.changes.Load(); c != nil && b.Sections != nil {
+		if c := t.written.Load(); c != nil && b.Sections != nil {
 			c.Lock()
 			each(c.add)
 			c.Unlock()

@@ -74,7 +74,7 @@ func (e *Engine) OpenSeries(ctx context.Context, spec *SeriesSpec) (*SeriesScan,
 		return nil, err
 	}
 	s := &SeriesScan{core: &e.engineCore, ctx: ctx, spec: *spec, SeriesPiece: SeriesPiece{Floor: row.NoDeletion}}
-	since := e.Loss()
+	since := e.Integrity.Loss()
 	if err := s.open(); err != nil {
 		e.leave()
 		return nil, err

@@ -31,15 +31,15 @@ func repairSeries(t *testing.T, fs disk.FS, dir string, before []readRow) (left 
 	t.Helper()
 	e := must(OpenToScrub(Options{FS: fs, Dir: dir}))
 	damage := scrubbed(t, e)
-	if err := errors.Join(e.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != 1 || err != nil {
+	if err := errors.Join(e.Integrity.CutOutDamage(t.Context(), damage), e.Close()); len(damage) != 1 || err != nil {
 		t.Fatalf("%v: %v", damage, err)
 	}
 	e = openSeriesTest(t, fs, gauges(), 0)
-	lost := must(e.Lost())
+	lost := must(e.Integrity.Lost())
 	want := slices.DeleteFunc(slices.Clone(before), func(r readRow) bool {
 		return slices.ContainsFunc(lost, func(s Span) bool { return s.Meets(new(partition(seriesTable, r.key))) })
 	})
-	must(e.Salvage(t.Context(), nil))
+	must(e.Integrity.Salvage(t.Context(), nil))
 	got := readAll(t, e, ReadSpec{Storage: seriesTable, Range: everything, Remains: true})
 	if again := scrubbed(t, e); !slices.Equal(values(got), values(want)) || len(want) == len(before) || len(again) > 0 {
 		t.Fatalf("%d of %d rows, want %d; lost %v; %v", len(got), len(before), len(want), lost, again)

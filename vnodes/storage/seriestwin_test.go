@@ -212,7 +212,7 @@ func (h *history) apply(ms ...row.Mutation) {
 	}
 	tokens, _, known := h.e.Changed(seriesTable, version, everything)
 	if !known || !slices.Contains(tokens, ms[0].Token) || must(h.e.Version(seriesTable, tokenRangeOf(string(ms[0].Key)))) == before {
-		h.t.Fatalf("the change log (%v, %v) or the version misses a write to %d", tokens, known, ms[0].Token)
+		h.t.Fatalf("the log of written tokens (%v, %v) or the version misses a write to %d", tokens, known, ms[0].Token)
 	}
 }
 

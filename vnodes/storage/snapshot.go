@@ -12,7 +12,7 @@ type Snapshot struct {
 // NewSnapshot pins the current state (tables on disk; memory tables are read live). Of a closed engine it gives one
 // whose reads fail.
 func (e *Engine) NewSnapshot() *Snapshot {
-	s := &Snapshot{e: e, loss: e.Loss()}
+	s := &Snapshot{e: e, loss: e.Integrity.Loss()}
 	if e.enter() != nil {
 		return s
 	}

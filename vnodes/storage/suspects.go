@@ -79,10 +79,10 @@ func (s *suspects) clear(number uint64) {
 }
 
 // Suspect has the next Examine verify the SSTable or blob file with the base name of a path. It does not block.
-func (e *Engine) Suspect(path string) { e.suspects.report(path, false) }
+func (in *Integrity) Suspect(path string) { in.suspects.report(path, false) }
 
 // Suspected signals that Examine has something new to verify. It has one receiver.
-func (e *Engine) Suspected() <-chan struct{} { return e.suspects.added }
+func (in *Integrity) Suspected() <-chan struct{} { return in.suspects.added }
 
 // metDamage reports that a data file can't be read. Unless the engine heals, it stops. The result does not wrap the
 // cause, because Pebble 2.1.7 panics when it meets corruption while it opens a blob file.
@@ -187,31 +187,31 @@ func (f *suspectedFile) ReadAt(p []byte, offset int64) (int, error) {
 
 // Examine verifies the suspected files, and returns their damage. It also verifies the files that CutOutDamage would
 // have to split, so that the result can be passed to it.
-func (e *Engine) Examine(ctx context.Context) (damage []Damage, err error) {
-	if err := e.enter(); err != nil {
+func (in *Integrity) Examine(ctx context.Context) (damage []Damage, err error) {
+	if err := in.enter(); err != nil {
 		return nil, err
 	}
-	defer e.leave()
-	suspected, seen := e.suspects.all(), map[uint64]bool{}
+	defer in.leave()
+	suspected, seen := in.suspects.all(), map[uint64]bool{}
 	for next := slices.Sorted(maps.Keys(suspected)); len(next) > 0; {
-		so, err := e.ScrubFiles(ctx, next, func(*Scrubbed, int, time.Duration) error { return nil })
+		so, err := in.ScrubFiles(ctx, next, func(*Scrubbed, int, time.Duration) error { return nil })
 		if err != nil {
 			return nil, err
 		}
 		damage = append(damage, so.Damage...)
 		for _, number := range next {
 			if seen[number] = true; !isAmong(number, so.Damage) {
-				e.suspects.clear(number)
+				in.suspects.clear(number)
 			}
 		}
-		split, err := e.splitBy(cutsOf(damage))
+		split, err := in.splitBy(cutsOf(damage))
 		if err != nil {
 			return nil, err
 		}
 		next = slices.DeleteFunc(numbersOf(split), func(number uint64) bool { return seen[number] })
 	}
 	if len(damage) > 0 {
-		if err := e.placement.checkPresent(); err != nil { // its files are not damaged, and will be back
+		if err := in.placement.checkPresent(); err != nil { // its files are not damaged, and will be back
 			return nil, err
 		}
 	}

@@ -45,11 +45,11 @@ type table struct {
 	memory *memTable    // nil: on disk
 	series *seriesStore // nil: an ordinary table
 
-	indexes atomic.Pointer[[]*index]  // nil: it has none
-	tags    atomic.Pointer[[]*index]  // the indexes of a series table. They have no entries: reads skip whole series by them
-	changes atomic.Pointer[changes]   // nil: nobody has asked for them
-	purge   atomic.Pointer[row.Purge] // what reads leave out; nil: nothing
-	run     atomic.Pointer[run]       // that a sweep looks at; nil: none
+	indexes atomic.Pointer[[]*index]      // nil: it has none
+	tags    atomic.Pointer[[]*index]      // the indexes of a series table. They have no entries: reads skip whole series by them
+	written atomic.Pointer[writtenTokens] // nil: nobody has asked for them
+	purge   atomic.Pointer[row.Purge]     // what reads leave out; nil: nothing
+	run     atomic.Pointer[run]           // that a sweep looks at; nil: none
 	counted atomic.Pointer[lastCensus]
 	rowSize rowSize
 
@@ -155,7 +155,7 @@ func (e *Engine) ChangeTables(change TableChange) error {
 		return err
 	}
 	former := old.indexesOf(&change)
-	if err := e.indexes.setTables(old, next, &change, former); err != nil {
+	if err := e.Indexes.setTables(old, next, &change, former); err != nil {
 		return err
 	}
 	next.setCodecs(old, &change, former)
@@ -168,7 +168,7 @@ func (e *Engine) ChangeTables(change TableChange) error {
 			e.blobs.leftGarbage(id)
 		}
 	}
-	looks := []chan struct{}{e.indexes.look, e.vectors.look, e.compression.look, e.series.look}
+	looks := []chan struct{}{e.Indexes.look, e.vectors.look, e.compression.look, e.series.look}
 	if old.kinds.pages == nil || len(change.Dropped) > 0 || next.unused() != old.unused() || e.dropper.unfinished.Load() {
 		looks = append(looks, e.dropper.drop)
 	}
@@ -211,7 +211,7 @@ func (e *Engine) newTable(id row.StorageID, kind TableKind) *table {
 	t.headers.Store(t.memory != nil || e.mu.headers[id])
 	t.headersLogged.Store(e.mu.headers[id])
 	t.rowSize.buckets.Store(e.mu.rowSizes[id])
-	t.changes.Store(e.seals.logOf(id))
+	t.written.Store(e.seals.logOf(id))
 	return t
 }
 
@@ -238,7 +238,7 @@ type dropper struct {
 	part
 	mu      *engineState
 	seals   *seals
-	indexes *secondaryIndexes
+	indexes *Indexes
 	series  *seriesTables
 	drop    chan struct{} // asks for a look, capacity 1
 

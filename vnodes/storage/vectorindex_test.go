@@ -197,7 +197,7 @@ func TestVectorIndexFollowsChanges(t *testing.T) {
 		v.createIndex()
 		v.write(0, 1000)
 		v.settle()
-		if v.search(ReadSpec{Range: everything}, v.random(), 1); v.e.vectors.exact.Load() != 1 || !v.e.Built(vectorIndexID) {
+		if v.search(ReadSpec{Range: everything}, v.random(), 1); v.e.vectors.exact.Load() != 1 || !v.e.Indexes.Built(vectorIndexID) {
 			v.t.Error("a small table is not searched exactly")
 		}
 		v.write(1000, rows)
@@ -296,7 +296,7 @@ func TestVectorIndexSurvivesCrashes(t *testing.T) {
 		v.write(0, rows)
 		v.createIndex()
 		v.settle()
-		if share := v.e.BuiltShare(vectorIndexID); share <= walkShare || share >= tuneShare {
+		if share := v.e.Indexes.BuiltShare(vectorIndexID); share <= walkShare || share >= tuneShare {
 			v.t.Errorf("halfway, the progress is %v", share)
 		}
 		v.write(0, 100)

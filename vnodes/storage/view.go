@@ -40,7 +40,7 @@ func (x *index) appendPlace(dst []byte, at *row.Position) []byte {
 }
 
 // readView is Read of a view. Of the limits it takes RowLimit, ByteLimit and WorkLimit; Reverse is for one partition.
-func (si *secondaryIndexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
+func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
 	if err := si.enter(); err != nil {
 		return nil, err
 	}
@@ -248,7 +248,7 @@ func (r *rowReader) read(statics bool) (v row.View, err error) {
 }
 
 // Built reports whether all rows have their entries in an index or a view.
-func (e *Engine) Built(id row.StorageID) bool {
-	x := e.tables.Load().indexes[id]
+func (si *Indexes) Built(id row.StorageID) bool {
+	x := si.tables.Load().indexes[id]
 	return x != nil && x.ready.Load()
 }

@@ -10,19 +10,19 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// The limits of a change log. Beyond them, its oldest versions become unknown.
+// The limits of writtenTokens. Beyond them, its oldest versions become unknown.
 const (
 	maxChanges = 1 << 15 // writes that are known at least; at most twice as many are
 	maxEras    = 256
 	maxCuts    = 1024
 )
 
-// changes is a table's change log: the tokens that were last written to, for code that keeps copies of rows. A write is
+// writtenTokens is a log of the tokens that a table was last written to, for code that keeps copies of rows. A write is
 // noted once it is visible, and before it is acknowledged. written_tokens_saved.go keeps the log across restarts.
 //
 // A position counts the entries before it. A version names a position, and no other state of any table, process or copy
 // of the data directory: each process that appends to the log begins an era, whose versions start at a random number.
-type changes struct {
+type writtenTokens struct {
 	sealed atomic.Bool // the store holds this log as it is now
 
 	sync.Mutex
@@ -46,14 +46,14 @@ func newEra(at uint64) era { return era{at, 1<<62 | rand.Uint64()>>2} }
 
 // The methods of changes require its lock.
 
-func (c *changes) end() uint64 { return c.first + uint64(len(c.tokens)) }
+func (c *writtenTokens) end() uint64 { return c.first + uint64(len(c.tokens)) }
 
-func (c *changes) version() uint64 {
+func (c *writtenTokens) version() uint64 {
 	last := c.eras[len(c.eras)-1]
 	return last.version + c.end() - last.at
 }
 
-func (c *changes) positionOf(version uint64) (position uint64, known bool) {
+func (c *writtenTokens) positionOf(version uint64) (position uint64, known bool) {
 	end := c.end()
 	for _, e := range slices.Backward(c.eras) {
 		if offset := version - e.version; offset <= end-e.at {
@@ -64,7 +64,7 @@ func (c *changes) positionOf(version uint64) (position uint64, known bool) {
 	return 0, false
 }
 
-func (c *changes) add(token vnodes.Token) {
+func (c *writtenTokens) add(token vnodes.Token) {
 	if c.borrowed { // a copy of the data directory may have gone on in that era, with other writes
 		c.borrowed, c.eras = false, append(c.eras[max(0, len(c.eras)+1-maxEras):], newEra(c.end()))
 	}
@@ -74,7 +74,7 @@ func (c *changes) add(token vnodes.Token) {
 	c.tokens = append(c.tokens, token)
 }
 
-func (c *changes) addCut(r vnodes.Range) {
+func (c *writtenTokens) addCut(r vnodes.Range) {
 	if len(c.cuts) == maxCuts {
 		c.forgetBefore(c.cuts[0].at + 1)
 	}
@@ -82,13 +82,13 @@ func (c *changes) addCut(r vnodes.Range) {
 	c.add(r.End)
 }
 
-func (c *changes) forgetBefore(position uint64) {
+func (c *writtenTokens) forgetBefore(position uint64) {
 	c.first, c.tokens = position, c.tokens[position-c.first:]
 	c.cuts = slices.DeleteFunc(c.cuts, func(k cut) bool { return k.at < position })
 }
 
 // since returns the entries after a version, of all ranges. known is false if they don't say what changed in a range.
-func (c *changes) since(version uint64, in vnodes.Range) (tokens []vnodes.Token, known bool) {
+func (c *writtenTokens) since(version uint64, in vnodes.Range) (tokens []vnodes.Token, known bool) {
 	position, known := c.positionOf(version)
 	if !known {
 		return nil, false
@@ -116,8 +116,8 @@ func (e *Engine) Changed(id row.StorageID, since uint64, in vnodes.Range) (token
 	if err != nil || e.failed.Load() != nil {
 		return nil, 0, false
 	}
-	e.noteWrites(t)
-	c := t.changes.Load()
+	e.seals.noteWrites(t)
+	c := t.written.Load()
 	c.Lock()
 	all, known := c.since(since, in)
 	now = c.version()
@@ -136,9 +136,9 @@ func (e *Engine) Changed(id row.StorageID, since uint64, in vnodes.Range) (token
 }
 
 // noteWrites gives a table a log of its written tokens, unless it has one.
-func (e *Engine) noteWrites(t *table) {
-	if t.changes.Load() == nil && t.changes.CompareAndSwap(nil, &changes{eras: []era{newEra(0)}}) {
-		e.seals.wake()
+func (s *seals) noteWrites(t *table) {
+	if t.written.Load() == nil && t.written.CompareAndSwap(nil, &writtenTokens{eras: []era{newEra(0)}}) {
+		s.wake()
 	}
 }
 
@@ -146,7 +146,7 @@ func (s *tableSet) noteChanges(ms []row.Mutation) {
 	for i := range ms {
 		t := s.kinds.get(ms[i].Storage)
 		t.version.raise(ms[i].Token)
-		if c := t.changes.Load(); c != nil {
+		if c := t.written.Load(); c != nil {
 			c.Lock()
 			c.add(ms[i].Token)
 			c.Unlock()
@@ -163,7 +163,7 @@ func (s *seals) beginReplacing(t *table, r vnodes.Range) (end func()) {
 	s.Unlock()
 	return func() {
 		t.version.raiseAll()
-		if c := t.changes.Load(); c != nil {
+		if c := t.written.Load(); c != nil {
 			c.Lock()
 			for _, part := range unwrap(r) {
 				c.addCut(part)

@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// A seal is a table's change log, saved in the store. It lets copies of rows outlive the process without any cost for
+// A seal is a table's writtenTokens, saved in the store. It lets copies of rows outlive the process without any cost for
 // each write. A table is sealed when it has had no write for a while, and when the engine closes.
 //
 // Invariants:
@@ -52,7 +52,7 @@ type seals struct {
 	look  chan struct{}
 
 	sync.Mutex
-	logs     map[row.StorageID]*changes
+	logs     map[row.StorageID]*writtenTokens
 	off      bool   // this process seals nothing
 	keeper   string // what sealKeeperFile has to say
 	recorded bool   // it does
@@ -70,13 +70,13 @@ func (s *seals) wake() {
 }
 
 // logOf returns a table's sealed log, or nil.
-func (s *seals) logOf(id row.StorageID) *changes {
+func (s *seals) logOf(id row.StorageID) *writtenTokens {
 	s.Lock()
 	defer s.Unlock()
 	return s.logs[id]
 }
 
-func (s *seals) add(id row.StorageID, c *changes) {
+func (s *seals) add(id row.StorageID, c *writtenTokens) {
 	s.logs[id] = c
 	s.count.Add(1)
 	c.sealed.Store(true)
@@ -92,7 +92,7 @@ func (s *seals) unseal(tables *tableSet, ms []row.Mutation) error {
 		return nil
 	}
 	for i := range ms {
-		if c := tables.kinds.get(ms[i].Storage).changes.Load(); c != nil && c.sealed.Load() {
+		if c := tables.kinds.get(ms[i].Storage).written.Load(); c != nil && c.sealed.Load() {
 			s.Lock()
 			s.breakSeal(ms[i].Storage)
 			s.Unlock()
@@ -129,20 +129,20 @@ func (s *seals) breakDropped() {
 	}
 }
 
-// unsealed returns the tables on disk that have a change log and no seal.
+// unsealed returns the tables on disk that have written tokens and no seal.
 func (s *seals) unsealed() (tables []*table) {
 	if s.off || s.failed.Load() != nil {
 		return nil
 	}
 	for _, t := range s.tables.Load().kinds.all {
-		if c := t.changes.Load(); c != nil && !c.sealed.Load() && t.memory == nil {
+		if c := t.written.Load(); c != nil && !c.sealed.Load() && t.memory == nil {
 			tables = append(tables, t)
 		}
 	}
 	return tables
 }
 
-// seal saves the change logs of unsealed tables. If it cannot, the copies of their rows are rebuilt after a restart.
+// seal saves the written tokens of unsealed tables. If it cannot, the copies of their rows are rebuilt after a restart.
 func (s *seals) seal(tables []*table) {
 	if len(tables) == 0 || s.space.full.Load() || !s.recordKeeper() {
 		return
@@ -151,7 +151,7 @@ func (s *seals) seal(tables []*table) {
 	s.order.Lock()
 	s.Lock()
 	for _, t := range tables {
-		if c := t.changes.Load(); len(t.beingReplaced()) == 0 {
+		if c := t.written.Load(); len(t.beingReplaced()) == 0 {
 			_ = b.Set(sealKey(t.id), c.encode(), nil) // batches that are not indexed take anything
 			s.add(t.id, c)
 		}
@@ -183,7 +183,7 @@ func (s *seals) sealer() background.Job {
 		before := seen
 		seen = map[*table]sighting{}
 		for _, t := range s.unsealed() {
-			c := t.changes.Load()
+			c := t.written.Load()
 			c.Lock()
 			now, wait := sighting{c.end(), time.Now()}, sealAfter+time.Duration(len(c.tokens))*sealAfterToken
 			c.Unlock()
@@ -241,7 +241,7 @@ func (s *seals) recordKeeper() bool {
 
 // load reads the seals when the store opens, or deletes them if they were not kept.
 func (s *seals) load(o *Options, kept bool) (err error) {
-	s.logs, s.off = map[row.StorageID]*changes{}, o.scrubbing || o.Still
+	s.logs, s.off = map[row.StorageID]*writtenTokens{}, o.scrubbing || o.Still
 	if s.off {
 		return nil
 	}
@@ -268,7 +268,7 @@ func (s *seals) load(o *Options, kept bool) (err error) {
 	return errors.Join(err, void.Close())
 }
 
-func (c *changes) encode() (b []byte) {
+func (c *writtenTokens) encode() (b []byte) {
 	c.Lock()
 	defer c.Unlock()
 	put := func(words ...uint64) {
@@ -290,7 +290,7 @@ func (c *changes) encode() (b []byte) {
 }
 
 // decodeSeal returns nil for another version. Pebble's checksums cover the bytes.
-func decodeSeal(b []byte) *changes {
+func decodeSeal(b []byte) *writtenTokens {
 	next := func() (w uint64) {
 		w, b = binary.BigEndian.Uint64(b), b[8:]
 		return w
@@ -298,7 +298,7 @@ func decodeSeal(b []byte) *changes {
 	if len(b) < 4*8 || len(b)%8 != 0 || next() != sealVersion {
 		return nil
 	}
-	c := &changes{first: next(), borrowed: true}
+	c := &writtenTokens{first: next(), borrowed: true}
 	eras, cuts := next(), next()
 	if eras == 0 || eras > maxEras || cuts > maxCuts || 2*eras+3*cuts > uint64(len(b)/8) {
 		return nil

@@ -150,7 +150,7 @@ func TestASealGoesWithItsTable(t *testing.T) {
 }
 
 func TestGoldenSeal(t *testing.T) {
-	c := &changes{first: 7, tokens: []vnodes.Token{-1, 20}, eras: []era{{0, 1 << 62}}, cuts: []cut{{8, vnodes.Range{Start: 10, End: 20}}}}
+	c := &writtenTokens{first: 7, tokens: []vnodes.Token{-1, 20}, eras: []era{{0, 1 << 62}}, cuts: []cut{{8, vnodes.Range{Start: 10, End: 20}}}}
 	golden(t, "seal.txt", fmt.Sprintf("%x\n%x\n", sealKey(testTable), c.encode()))
 	if again := decodeSeal(c.encode()); !slices.Equal(again.encode(), c.encode()) {
 		t.Errorf("decoded as %x", again.encode())

@@ -16,7 +16,7 @@ func (s story) cutOut(i int, first, last vnodes.Token) {
 	s.kill(i)
 	e, err := storage.OpenToScrub(storage.Options{FS: s.machines[i-1].disk.mu.mem, Dir: "data/store"})
 	if err == nil {
-		err = errors.Join(e.CutOutDamage(s.t.Context(), []storage.Damage{{Spans: []storage.Span{{Storage: 1, First: first, Last: last}}}}), e.Close())
+		err = errors.Join(e.Integrity.CutOutDamage(s.t.Context(), []storage.Damage{{Spans: []storage.Span{{Storage: 1, First: first, Last: last}}}}), e.Close())
 	}
 	if err != nil {
 		s.t.Fatal(err)

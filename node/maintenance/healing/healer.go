@@ -79,7 +79,7 @@ func New(o Options) *Healer {
 	o.Metrics.GaugeFunc("nodedb_damage_unhealed_files", "Damaged files that are still in use.",
 		func() float64 { return float64(len(h.unhealed.Load().files)) })
 	o.Metrics.GaugeFunc("nodedb_damage_rebuilding_ranges", "Damaged token ranges that this node has yet to fetch from other replicas.",
-		func() float64 { return float64(len(o.Store.Loss().Spans)) })
+		func() float64 { return float64(len(o.Store.Integrity.Loss().Spans)) })
 	o.Metrics.GaugeFunc("nodedb_damage_recent_incidents", "Times that this node has healed damage in the last seven days.",
 		func() float64 { return float64(len(o.Dir.record.get().recent(o.Dir.now()))) })
 	return h
@@ -88,7 +88,7 @@ func New(o Options) *Healer {
 // Start records the members, and starts the jobs. REQUIRES: the node is a member.
 func (h *Healer) Start(jobs *background.Runner) {
 	_ = h.recordMembers() // the job tries again, and reports a failure
-	jobs.Start(background.Job{Name: "healing", AtStart: true, Wake: h.Store.Suspected(), Step: h.step})
+	jobs.Start(background.Job{Name: "healing", AtStart: true, Wake: h.Store.Integrity.Suspected(), Step: h.step})
 	jobs.Start(background.Job{Name: "scheduled_scrub", AtStart: true, Step: h.scrubber.step})
 	jobs.Start(background.Job{Name: "scrub_for_replacement", AtStart: true, Wake: h.verification.wake, Step: h.verify})
 }
@@ -133,7 +133,7 @@ func (h *Healer) step(ctx context.Context, run *background.Run) error {
 
 // examine returns the damage of the suspected files, and reports what is new.
 func (h *Healer) examine(ctx context.Context) ([]storage.Damage, error) {
-	damage, err := h.Store.Examine(ctx)
+	damage, err := h.Store.Integrity.Examine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +180,7 @@ func (h *Healer) heal(ctx context.Context, damage []storage.Damage) error {
 // cutOut removes the damaged rows that other replicas have, and returns the remaining damage.
 func (h *Healer) cutOut(ctx context.Context, damage []storage.Damage) (stays []storage.Damage, err error) {
 	st := h.State()
-	cut, stays, err := h.Store.Separable(damage, func(d storage.Damage) bool {
+	cut, stays, err := h.Store.Integrity.Separable(damage, func(d storage.Damage) bool {
 		return d.HasSystem || mayCutOut(st, h.Self, d) != nil
 	})
 	if err != nil || len(cut) == 0 {
@@ -189,7 +189,7 @@ func (h *Healer) cutOut(ctx context.Context, damage []storage.Damage) (stays []s
 	if err := h.Store.Room(); err != nil { // a cut has to flush
 		return damage, err
 	}
-	if err := h.Store.CutOutDamage(ctx, cut); err != nil {
+	if err := h.Store.Integrity.CutOutDamage(ctx, cut); err != nil {
 		return damage, err
 	}
 	h.Dir.logger.Warn("the damage was cut out; other replicas serve its ranges until they are rebuilt")
@@ -245,7 +245,7 @@ func (h *Healer) Vitals() doctor.Damage {
 		Files: u.files, Unhealed: u.why, Incidents: len(h.Dir.record.get().recent(h.Dir.now())),
 		SetAside: h.Dir.aside(), ScrubOverdue: h.scrubber.overdue(),
 	}
-	for _, s := range h.Store.Loss().Spans {
+	for _, s := range h.Store.Integrity.Loss().Spans {
 		if t, ok := catalog.TableByStorage(s.Storage); ok {
 			v.Rebuilding = append(v.Rebuilding, t.Keyspace+"."+t.Name)
 		}

@@ -80,13 +80,13 @@ func (s *scrubber) pass(ctx context.Context, p scrubProgress) error {
 			return err
 		}
 	}
-	files, err := s.Store.DataFiles()
+	files, err := s.Store.Integrity.DataFiles()
 	if err != nil {
 		return err
 	}
 	done, _ := slices.BinarySearch(files, p.Next)
 	for batch := range slices.Chunk(files[done:], scrubBatch) {
-		_, err := s.Store.ScrubFiles(ctx, batch, func(so *storage.Scrubbed, bytes int, took time.Duration) error {
+		_, err := s.Store.Integrity.ScrubFiles(ctx, batch, func(so *storage.Scrubbed, bytes int, took time.Duration) error {
 			s.verified.Add(float64(bytes))
 			background.Progress(ctx, int64(done+so.Done), int64(len(files)), "files")
 			return s.Pace(ctx, bytes, took)

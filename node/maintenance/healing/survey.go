@@ -78,7 +78,7 @@ func (h *Healer) verify(ctx context.Context, run *background.Run) error {
 		return nil
 	}
 	begun := time.Now()
-	found, err := h.Store.Scrub(ctx, func(so *storage.Scrubbed, _ int, _ time.Duration) error {
+	found, err := h.Store.Integrity.Scrub(ctx, func(so *storage.Scrubbed, _ int, _ time.Duration) error {
 		background.Progress(ctx, int64(so.Done), int64(so.Files), "files")
 		return nil
 	})
@@ -97,7 +97,7 @@ func (h *Healer) Damage(maxAge time.Duration) string {
 	switch since := time.Now().Add(-maxAge); {
 	case h.unhealed.Load().unreadable:
 		return "has damaged files too"
-	case len(h.Store.Loss().Spans) > 0:
+	case len(h.Store.Integrity.Loss().Spans) > 0:
 		return "has damaged rows that are not rebuilt yet"
 	case !h.verification.passedSince(since):
 		h.verification.wanted.Store(&since)

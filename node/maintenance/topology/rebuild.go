@@ -39,7 +39,7 @@ type rangeFetcher interface {
 
 // HasLost reports whether a read covers damaged rows that were cut out and are not rebuilt yet.
 func (rb *Rebuilder) HasLost(spec *storage.ReadSpec) bool {
-	return slices.ContainsFunc(rb.Store.Loss().Spans, func(s storage.Span) bool { return s.Meets(spec) })
+	return slices.ContainsFunc(rb.Store.Integrity.Loss().Spans, func(s storage.Span) bool { return s.Meets(spec) })
 }
 
 // Incomplete reports whether this node lacks rows of a table. Such a table is neither compared nor streamed.
@@ -63,7 +63,7 @@ func (rb *Rebuilder) Rebuild(ctx context.Context) {
 	var loggedAt time.Time
 	pause := retryInterval
 	step := func(ctx context.Context, run *background.Run) error {
-		if len(rb.Store.Loss().Spans) == 0 {
+		if len(rb.Store.Integrity.Loss().Spans) == 0 {
 			run.Skip()
 		}
 		err := rb.rebuildAll(ctx)
@@ -81,7 +81,7 @@ func (rb *Rebuilder) Rebuild(ctx context.Context) {
 		pause = min(2*pause, maxRebuildPause)
 		return err
 	}
-	background.Loop(ctx, background.Job{Name: "rebuild", AtStart: true, Wake: rb.Store.LossChanged(), Step: step})
+	background.Loop(ctx, background.Job{Name: "rebuild", AtStart: true, Wake: rb.Store.Integrity.LossChanged(), Step: step})
 }
 
 // WaitsFor says why damaged rows are not rebuilt, or returns "".
@@ -94,7 +94,7 @@ func (rb *Rebuilder) WaitsFor() string {
 
 // rebuildAll is one attempt at all lost spans.
 func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
-	loss, failed := rb.Store.Salvage(ctx, salvager{rb})
+	loss, failed := rb.Store.Integrity.Salvage(ctx, salvager{rb})
 	if failed != nil || len(loss.Spans) == 0 {
 		return failed
 	}
@@ -102,7 +102,7 @@ func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
 		background.Progress(ctx, int64(i), int64(len(loss.Spans)), "ranges")
 		err := rb.Regain(ctx, s)
 		if err == nil {
-			err = rb.Store.Regained(loss, s)
+			err = rb.Store.Integrity.Regained(loss, s)
 		}
 		failed = cmp.Or(failed, err)
 	}
@@ -164,7 +164,7 @@ func (rb *Rebuilder) Regain(ctx context.Context, s storage.Span) error {
 		if err == nil {
 			err = rb.fetchFromAll(ctx, streamJob{table: t, span: part.Range, tries: 1}, rb.ranges.presentReplicas(part.Replicas))
 		}
-		if errors.Is(err, errNoSoundReplica) && rb.Store.LossAccepted(s) {
+		if errors.Is(err, errNoSoundReplica) && rb.Store.Integrity.LossAccepted(s) {
 			rb.Logger.Error("corrupt rows are LOST: no other replica could supply them",
 				"table", name, "after_token", part.Range.Start, "to_token", part.Range.End)
 		} else if err != nil {
