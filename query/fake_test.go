@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"sync"
@@ -25,6 +26,8 @@ import (
 // oneNode is an exec.Cluster of one replica: the real storage engine on memory files, schema applied directly, a clock
 // that stands still.
 type oneNode struct {
+	exec.Cluster // nil: the tests call no other methods than those below
+
 	t       testing.TB
 	store   *storage.Engine
 	catalog atomic.Pointer[schema.Catalog]
@@ -208,6 +211,18 @@ func (n *oneNode) Estimate(table row.StorageID, r vnodes.Range) (partitions, mea
 
 func (n *oneNode) Timestamp() int64 { return n.stamp.Add(1) }
 func (n *oneNode) Seconds() int64   { return n.seconds.Load() }
+
+func (*oneNode) ProtocolVersion() byte { return 0 }
+
+func (*oneNode) Narrowest([]storage.Lead) int { return 0 }
+
+func (*oneNode) SameOwners(*schema.Table, vnodes.Token) vnodes.Token { return vnodes.MaxToken }
+
+func (*oneNode) Fence(context.Context, row.StorageID) error { return nil }
+
+func (*oneNode) AdmitPast(*schema.Table, int64, bool) error { return nil }
+
+func (*oneNode) Transact(context.Context, *txn.Request) error { return errors.ErrUnsupported }
 
 func (n *oneNode) Topology() systables.Topology {
 	node, _ := n.ring.Node(vnodes.HostID{15: 1})

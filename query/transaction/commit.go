@@ -231,7 +231,7 @@ func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.
 		}
 		return o.stamped(tx.Stamp)
 	}
-	return b.x.Cluster().(cluster).Transact(ctx, r)
+	return b.x.Cluster().Transact(ctx, r)
 }
 
 // checkUnlocked fails if a SERIALIZABLE transaction has read a table that a large one is writing. No round orders the two.
@@ -308,7 +308,7 @@ func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation,
 		stamped, err := exec.Restamp(m, stamp)
 		return &stamped, err
 	}
-	return b.x.Cluster().(cluster).Conditional(ctx, r)
+	return b.x.Cluster().Conditional(ctx, r)
 }
 
 // Verify fails if a read no longer holds that a SERIALIZABLE transaction has made, or one whose writes may have missed a

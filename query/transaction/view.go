@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -39,11 +40,8 @@ type Statement struct {
 // cluster is what a node's exec.Cluster has beside that interface.
 type cluster interface {
 	exec.Cluster
-	Conditional(ctx context.Context, r *txn.ConditionalRequest) error
-	Transact(ctx context.Context, r *txn.Request) error
 	TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error)
 	AwaitOpenWrites(ctx context.Context, tables []row.StorageID) (context.Context, error)
-	ProtocolVersion() byte
 }
 
 // Overlay is the cluster as one statement sees it. Its queries see the writes of earlier statements. A write that reads
@@ -174,6 +172,21 @@ func (v *Overlay) Unindexed(t *schema.Table) bool { return v.b.hasLayers(t) }
 
 // Direct implements exec.Buffered.
 func (v *Overlay) Direct() bool { return v.direct.Load() }
+
+// AdmitPast implements exec.Cluster. A buffered write gets the timestamp of its COMMIT, so it is never too old.
+func (v *Overlay) AdmitPast(t *schema.Table, oldest int64, wait bool) error {
+	if !v.Direct() {
+		return nil
+	}
+	return v.cluster.AdmitPast(t, oldest, wait)
+}
+
+// Built implements exec.Cluster. A transaction does not wait for an index, which may only be built after COMMIT.
+func (v *Overlay) Built(index row.StorageID) bool { return !v.Direct() || v.cluster.Built(index) }
+
+// SameOwners implements exec.Cluster. It leaves scans undivided: Read blocks, so reading ahead would save no time, and
+// COMMIT would validate rows that the statement has not used.
+func (*Overlay) SameOwners(*schema.Table, vnodes.Token) vnodes.Token { return vnodes.MaxToken }
 
 // Read implements exec.Cluster. It returns after done.
 func (v *Overlay) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {

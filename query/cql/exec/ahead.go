@@ -30,8 +30,8 @@ type ahead struct {
 	next  vnodes.Token
 	end   vnodes.Token
 	queue []part
-	large bool   // a page had a large row: only one part is read ahead from then on
-	ring  placer // of waves: parts end where owners change
+	large bool    // a page had a large row: only one part is read ahead from then on
+	ring  Cluster // of waves: parts end where owners change
 }
 
 // part is a part whose first page is being read.
@@ -56,11 +56,12 @@ func (w *walk) readAhead(spec *storage.ReadSpec) {
 // readInWaves begins once a read by an index has left its first owners without filling the page. Each part that is taken lets one more be read at the same time, so
 // they double with each round trip, up to maxAhead.
 func (w *walk) readInWaves(spec *storage.ReadSpec) {
-	ring, ok := w.r.x.cluster.(placer)
-	if at := spec.After; ok && w.reads > 1 && spec.Key == nil && at != nil && endsAt(at, at.Token) && fault.ReadAhead.Allowed() {
-		a := &ahead{w: w, ring: ring, most: 2, first: true, end: spec.Range.End}
-		a.part = a.behind(at.Token)
-		a.next, w.ahead = a.part, a
+	at, ring := spec.After, w.r.x.cluster
+	if w.reads <= 1 || spec.Key != nil || at == nil || !endsAt(at, at.Token) || !fault.ReadAhead.Allowed() {
+		return
+	}
+	if part := ring.SameOwners(w.sel.Table, at.Token); part < spec.Range.End {
+		w.ahead = &ahead{w: w, ring: ring, most: 2, first: true, part: part, next: part, end: spec.Range.End}
 	}
 }
 

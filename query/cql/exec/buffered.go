@@ -92,14 +92,14 @@ func (x *Executor) buffers() bool {
 
 // buffersAll reports whether that stays so for any number of writes to transactional tables.
 func (x *Executor) buffersAll() bool {
-	return x.buffers() && (&request{x: x}).clusterHas(schema.DraftVersion)
+	return x.buffers() && x.clusterHas(schema.DraftVersion)
 }
 
 // transactionsVersion is the protocol version from which nodes know transactional tables and sequences.
 const transactionsVersion = 13
 
 // HasTransactions reports whether all nodes know transactional tables and sequences.
-func (x *Executor) HasTransactions() bool { return (&request{x: x}).clusterHas(transactionsVersion) }
+func (x *Executor) HasTransactions() bool { return x.clusterHas(transactionsVersion) }
 
 // WireError gives an error of the coordinator its code.
 func WireError(err error) *wire.Error {

@@ -52,4 +52,4 @@ func checkRow(w *plan.Write, r *plan.Row) error {
 const checkNamesVersion = 16
 
 // HasCheckNames reports whether all nodes know the names of CHECK constraints.
-func (x *Executor) HasCheckNames() bool { return (&request{x: x}).clusterHas(checkNamesVersion) }
+func (x *Executor) HasCheckNames() bool { return x.clusterHas(checkNamesVersion) }

@@ -6,13 +6,16 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// Cluster is what a plan runs on: the coordinator, the catalog and the metadata log, wired in node.
+// Cluster is what a plan runs on: the coordinator, the catalog and the metadata log, wired in node. A method that a check
+// depends on belongs here, and not in an optional interface, which a wrapper of the cluster would hide.
 type Cluster interface {
 	// Catalog is the newest schema applied here. Lock-free.
 	Catalog() *schema.Catalog
@@ -27,15 +30,24 @@ type Cluster interface {
 	Seconds() int64
 	// Topology describes the cluster for system.local and system.peers.
 	Topology() systables.Topology
-}
+	// ProtocolVersion returns the version that all members understand.
+	ProtocolVersion() byte
 
-// prober is a Cluster that can tell which of several indexes leads to the fewest rows.
-type prober interface {
+	// Conditional runs a lightweight transaction, and Transact a transaction over several partitions.
+	Conditional(ctx context.Context, r *txn.ConditionalRequest) error
+	Transact(ctx context.Context, r *txn.Request) error
+	// AdmitPast lets a round write an old timestamp: see coordinator.Coordinator.AdmitPast.
+	AdmitPast(t *schema.Table, oldest int64, wait bool) error
+	// Fence and AwaitOverlap are described at the Executor's methods of these names.
+	Fence(ctx context.Context, table row.StorageID) error
+	AwaitOverlap(ctx context.Context, table row.StorageID) error
+
+	// Built reports whether CREATE INDEX can stop waiting for this node's entries of an index.
+	Built(index row.StorageID) bool
+	// Narrowest returns the position of the lead whose index finds the fewest rows. Any choice gives the same rows.
 	Narrowest(leads []storage.Lead) int
-}
-
-// placer is a Cluster that knows the last token up to which what follows a token has the same owners.
-type placer interface {
+	// SameOwners returns the last token that has the same replicas as the tokens that follow after. Scans are divided
+	// there, and the parts are read concurrently.
 	SameOwners(t *schema.Table, after vnodes.Token) vnodes.Token
 }
 

@@ -28,11 +28,6 @@ import (
 //     has admitted the round by then, so the build of a new index waits for it or is seen by it.
 //  2. A write reads the rows that it names, so the round's timestamp is above theirs.
 
-// transactor is a Cluster that runs transactions.
-type transactor interface {
-	Transact(ctx context.Context, r *txn.Request) error
-}
-
 // TxnRead is a read of one partition in a transaction.
 type TxnRead = txn.Read
 
@@ -166,11 +161,10 @@ func (r *request) commitLevel() consistency.Level {
 
 // commitAlone writes one partition as a lightweight transaction does, in rounds that concurrent writes share.
 func (r *request) commitAlone(read TxnRead, decide decider) error {
-	cluster, ok := r.x.cluster.(conditioner)
-	if !ok || r.x.needsTransaction(read.Table) {
+	if r.x.needsTransaction(read.Table) {
 		return errNeedsTransaction
 	}
-	return cluster.Conditional(r.ctx, &txn.ConditionalRequest{
+	return r.x.cluster.Conditional(r.ctx, &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: r.commitLevel(), Table: read.Table, Spec: read.Spec, Trace: r.trace,
 		Decide: func(page []byte, stamp int64) (*row.Mutation, error) {
 			if r.x.needsTransaction(read.Table) || read.Spec.RowLimit == 0 && stopsEarly(page) {
@@ -219,15 +213,11 @@ func stopsEarly(page []byte) bool {
 }
 
 func (r *request) transact(t *Txn, reads []TxnRead, decide decider) error {
-	cluster, ok := r.x.cluster.(transactor)
-	if !ok {
-		return wire.Errorf(wire.CodeServer, "this node cannot run transactions")
-	}
 	span := t.span
 	if r.x.Catalog().HasForeignKeys() && !t.readOnly {
 		span += 2 * maxWaves
 	}
-	err := cluster.Transact(r.ctx, &txn.Request{
+	err := r.x.cluster.Transact(r.ctx, &txn.Request{
 		Level: r.commitLevel(), Reads: reads, ReadOnly: t.readOnly, Span: span, Shareable: t.shareable, Trace: r.trace,
 		Evaluate: func(tx *txn.Transaction) ([]coordinator.Write, error) {
 			t.deleted, t.updated = 0, 0

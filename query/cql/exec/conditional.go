@@ -3,25 +3,18 @@ package exec
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
-
-// conditioner is a Cluster that runs what depends on what a partition holds.
-type conditioner interface {
-	Conditional(ctx context.Context, r *txn.ConditionalRequest) error
-}
 
 // guardedWrite is one statement of a conditional request: its values, and the row that it is about.
 type guardedWrite struct {
@@ -185,11 +178,7 @@ func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation,
 	if c.r.x.current(c.table).Transactional() {
 		return c.playInRound(decide)
 	}
-	cluster, ok := c.r.x.cluster.(conditioner)
-	if !ok {
-		return wire.Errorf(wire.CodeServer, "this node cannot run lightweight transactions")
-	}
-	return cluster.Conditional(c.r.ctx, &txn.ConditionalRequest{
+	return c.r.x.cluster.Conditional(c.r.ctx, &txn.ConditionalRequest{
 		Serial: serial, Level: p.Level, Table: c.table, Spec: c.spec(), Trace: c.r.trace, Plain: true, Decide: decide,
 	})
 }

@@ -50,7 +50,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if c.Ignored {
 		return ignoredChange(c, ch)
 	}
-	if len(ch.Dropped) > 0 && ch.More.Drop == nil && r.clusterHas(keysVersion) {
+	if len(ch.Dropped) > 0 && ch.More.Drop == nil && r.x.clusterHas(keysVersion) {
 		ch.More.Drop = &schema.Drop{Timestamp: r.x.cluster.Timestamp()}
 	}
 	if err := r.x.Catalog().CheckExpansion(&ch); err != nil {
@@ -114,11 +114,11 @@ func ignoredChange(c *plan.Change, ch schema.Change) (*Result, error) {
 }
 
 // HasCompanions reports whether all nodes make a table's companions follow it.
-func (x *Executor) HasCompanions() bool { return (&request{x: x}).clusterHas(schema.CompanionsVersion) }
+func (x *Executor) HasCompanions() bool { return x.clusterHas(schema.CompanionsVersion) }
 
 // HasConstraints reports whether all nodes know what schema.ConstraintsVersion names.
 func (x *Executor) HasConstraints() bool {
-	return (&request{x: x}).clusterHas(schema.ConstraintsVersion)
+	return x.clusterHas(schema.ConstraintsVersion)
 }
 
 // placed points a judgement on a change at what it is about in the text.

@@ -11,7 +11,7 @@ const declaredVersion = 12
 
 // recordOrder makes a new table record the order of its columns, unless a member could not follow that.
 func (r *request) recordOrder(ch *schema.Change) {
-	if ch.Op == schema.CreateTable && r.clusterHas(declaredVersion) {
+	if ch.Op == schema.CreateTable && r.x.clusterHas(declaredVersion) {
 		ch.SQL()
 	}
 }

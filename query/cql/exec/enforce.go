@@ -277,7 +277,7 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 	}
 	var gone, copied row.Builder
 	gone.Delete(e.stamp())
-	if e.r.clusterHas(movedSince) {
+	if e.r.x.clusterHas(movedSince) {
 		gone.Add(row.Cell{Column: schema.MovedColumn, Kind: row.Tombstone, Timestamp: e.stamp() + 1})
 	}
 	cells := moved.Index()

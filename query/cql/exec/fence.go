@@ -3,23 +3,13 @@ package exec
 import (
 	"context"
 
-	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
-
-// fencer is a Cluster that can wait for the writes of older schemas: see transactional.Keeper.Fence.
-type fencer interface {
-	Fence(ctx context.Context, id row.StorageID) error
-}
 
 // Fence returns once every write to a table has either ended, or will be checked under the table's present schema. A
 // statement calls it between a schema change and its scan of the rows. Errors are *wire.Error.
 func (x *Executor) Fence(ctx context.Context, t *schema.Table) error {
-	cluster, ok := x.cluster.(fencer)
-	if !ok {
-		return nil
-	}
-	if err := cluster.Fence(ctx, t.Storage); err != nil {
+	if err := x.cluster.Fence(ctx, t.Storage); err != nil {
 		return wireError(err)
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -18,10 +17,6 @@ func (w *RowWriter) Holder(insert Bound, indexes []*schema.Index) (key [][]byte,
 	writes, err := w.build(nil, insert)
 	if w.builder.stamp = 0; err != nil || len(writes) == 0 || len(writes[0].Mutation.Rows) == 0 {
 		return nil, err
-	}
-	cluster, ok := w.x.cluster.(transactor)
-	if !ok {
-		return nil, wire.Errorf(wire.CodeServer, "this node cannot run transactions")
 	}
 	r := &request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
 	t, m, now := writes[0].Table, &writes[0].Mutation, w.x.cluster.Seconds()
@@ -54,7 +49,7 @@ func (w *RowWriter) Holder(insert Bound, indexes []*schema.Index) (key [][]byte,
 		}
 		return nil, err
 	}
-	err = cluster.Transact(r.ctx, &txn.Request{Level: r.commitLevel(), Reads: reads, ReadOnly: true, Evaluate: evaluate})
+	err = w.x.cluster.Transact(r.ctx, &txn.Request{Level: r.commitLevel(), Reads: reads, ReadOnly: true, Evaluate: evaluate})
 	if err != nil {
 		return nil, WireError(err)
 	}

@@ -35,13 +35,7 @@ func (x *Executor) ReadPage(ctx context.Context, r *coordinator.ReadRequest) ([]
 
 // AwaitOverlap precedes a read at QUORUM that has to see a table's commits at consistency.Overlap. Errors are *wire.Error.
 func (x *Executor) AwaitOverlap(ctx context.Context, table row.StorageID) error {
-	c, ok := x.cluster.(interface {
-		AwaitOverlap(context.Context, row.StorageID) error
-	})
-	if !ok {
-		return nil
-	}
-	if err := c.AwaitOverlap(ctx, table); err != nil {
+	if err := x.cluster.AwaitOverlap(ctx, table); err != nil {
 		return wireError(err)
 	}
 	return nil

@@ -13,18 +13,12 @@ import (
 // columns.
 const keysVersion = 11
 
-// versioned is a Cluster that knows the protocol version that all of its members understand.
-type versioned interface{ ProtocolVersion() byte }
-
-func (r *request) clusterHas(version byte) bool {
-	c, ok := r.x.cluster.(versioned)
-	return ok && c.ProtocolVersion() >= version
-}
+func (x *Executor) clusterHas(version byte) bool { return x.cluster.ProtocolVersion() >= version }
 
 // finishKeys checks the clustering keys of the rows that a statement writes, and adds their spellings.
 func (m *mutator) finishKeys(rows []row.Entry) error {
 	t := m.w.Table
-	if m.w.Where.ShortRows && !m.r.clusterHas(keysVersion) {
+	if m.w.Where.ShortRows && !m.r.x.clusterHas(keysVersion) {
 		return invalid("Writing a row with a prefix of the clustering key requires all nodes to run a release of protocol "+
 			"version %d or later: finish the upgrade, or give all clustering columns", keysVersion)
 	}
@@ -33,7 +27,7 @@ func (m *mutator) finishKeys(rows []row.Entry) error {
 			return err
 		}
 	}
-	if !t.HasSpellings() || m.w.Remove != plan.RemoveNothing || !m.r.clusterHas(keysVersion) {
+	if !t.HasSpellings() || m.w.Remove != plan.RemoveNothing || !m.r.x.clusterHas(keysVersion) {
 		return nil
 	}
 	written, err := m.w.Where.Written(&m.r.env)

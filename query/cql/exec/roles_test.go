@@ -22,6 +22,7 @@ type catalogOnly struct {
 }
 
 func (c *catalogOnly) Catalog() *schema.Catalog   { return c.catalog }
+func (*catalogOnly) ProtocolVersion() byte        { return 0 }
 func (*catalogOnly) Seconds() int64               { return 1 }
 func (*catalogOnly) Timestamp() int64             { return 1 }
 func (*catalogOnly) Topology() systables.Topology { return systables.Topology{} }

@@ -32,11 +32,6 @@ const (
 	maxLead = 5 * time.Second
 )
 
-// pastAdmitter is a Cluster that lets rounds write old timestamps: see coordinator.AdmitPast.
-type pastAdmitter interface {
-	AdmitPast(t *schema.Table, oldest int64, wait bool) error
-}
-
 // step is one statement's write to one partition. Its mutation is built inside the round.
 type step struct {
 	w         *plan.Write
@@ -211,8 +206,8 @@ func (r *request) awaitOwnStamp(s *step) error {
 }
 
 func (r *request) admitPast(s *step, wait bool) error {
-	if cluster, ok := r.x.cluster.(pastAdmitter); ok && s.own != NoTimestamp {
-		return cluster.AdmitPast(s.w.Table, s.own-1, wait) // a collection's tombstone lies one below
+	if s.own != NoTimestamp {
+		return r.x.cluster.AdmitPast(s.w.Table, s.own-1, wait) // a collection's tombstone lies one below
 	}
 	return nil
 }

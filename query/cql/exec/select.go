@@ -427,8 +427,8 @@ func (w *walk) lead(spec *storage.ReadSpec) error {
 }
 
 func (w *walk) narrowest(leads []storage.Lead) storage.Lead {
-	if p, ok := w.r.x.cluster.(prober); ok && len(leads) > 1 {
-		return leads[p.Narrowest(leads)]
+	if len(leads) > 1 {
+		return leads[w.r.x.cluster.Narrowest(leads)]
 	}
 	return leads[0]
 }

@@ -249,8 +249,7 @@ func (k SequenceKey) staged() SequenceKey {
 const stagedRowsSince = 17
 
 func (s *sequences) hasStagedRows() bool {
-	node, ok := s.x.cluster.(interface{ ProtocolVersion() byte })
-	return ok && node.ProtocolVersion() >= stagedRowsSince
+	return s.x.cluster.ProtocolVersion() >= stagedRowsSince
 }
 
 // run runs a statement, and returns the values of its first row. It has none if there is no row.

@@ -18,7 +18,7 @@ import (
 // askForSorted has a change make its indexes sorted where they can be.
 func (r *request) askForSorted(ch *schema.Change) {
 	k, ok := r.x.Catalog().Keyspace(ch.Keyspace)
-	if !ok || !k.SQL || !r.clusterHas(schema.ConstraintsVersion) {
+	if !ok || !k.SQL || !r.x.clusterHas(schema.ConstraintsVersion) {
 		return
 	}
 	switch t := k.Tables.Get(ch.Name); {
@@ -33,12 +33,13 @@ func (r *request) askForSorted(ch *schema.Change) {
 const buildPatience, buildPoll = 8 * time.Second, time.Millisecond
 
 func (r *request) awaitSorted(before *schema.Catalog, ch *schema.Change) {
-	node, knows := r.x.cluster.(interface{ Built(row.StorageID) bool })
 	t, exists := r.x.Catalog().Table(ch.Keyspace, ch.Name)
-	if !knows || !exists || ch.Op != schema.CreateIndex {
+	if !exists || ch.Op != schema.CreateIndex {
 		return
 	}
-	building := func(x *schema.Index) bool { return x.Sorted && x.Storage > before.Highest && !node.Built(x.Storage) }
+	building := func(x *schema.Index) bool {
+		return x.Sorted && x.Storage > before.Highest && !r.x.cluster.Built(x.Storage)
+	}
 	for begun := time.Now(); slices.ContainsFunc(t.Indexes, building) && time.Since(begun) < buildPatience; {
 		if clock.Sleep(r.ctx, buildPoll+time.Since(begun)/16) != nil {
 			return
@@ -121,8 +122,7 @@ func (e *enforcer) restated(c *change, after row.View, column *schema.Column) (r
 		return cell, false // the change writes it
 	}
 	// What lies below the table's purge horizon is left to the repair that comes before a purge.
-	cluster, purges := e.r.x.cluster.(pastAdmitter)
-	return cell, cell.Timestamp != row.NoDeletion && (!purges || cluster.AdmitPast(c.to.table, cell.Timestamp, false) == nil)
+	return cell, cell.Timestamp != row.NoDeletion && e.r.x.cluster.AdmitPast(c.to.table, cell.Timestamp, false) == nil
 }
 
 // cellIn returns a column's cell if it is live, and otherwise a tombstone.

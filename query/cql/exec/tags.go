@@ -40,7 +40,7 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 		return err
 	}
 	spec.Storage, spec.Now = t.Storage, x.cluster.Seconds()
-	if c, ok := x.cluster.(versioned); !ok || c.ProtocolVersion() < samplesVersion {
+	if !x.clusterHas(samplesVersion) {
 		spec.Samples = 0
 	}
 	type pending struct {
@@ -68,10 +68,7 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 	}
 	for {
 		for len(queue) < maxAhead && next < vnodes.MaxToken {
-			tokens := vnodes.Range{Start: next, End: vnodes.MaxToken, After: afterKey}
-			if ring, ok := x.cluster.(placer); ok {
-				tokens.End = ring.SameOwners(t, next)
-			}
+			tokens := vnodes.Range{Start: next, End: x.cluster.SameOwners(t, next), After: afterKey}
 			queue, next, afterKey = append(queue, begin(tokens, nil)), tokens.End, ""
 		}
 		if len(queue) == 0 {

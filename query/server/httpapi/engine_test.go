@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -28,6 +30,8 @@ import (
 
 // oneReplica is an exec.Cluster of one replica on memory files.
 type oneReplica struct {
+	exec.Cluster // nil: the tests call no other methods than those below
+
 	store   *storage.Engine
 	catalog atomic.Pointer[schema.Catalog]
 }
@@ -35,6 +39,12 @@ type oneReplica struct {
 func (n *oneReplica) Catalog() *schema.Catalog { return n.catalog.Load() }
 func (n *oneReplica) Timestamp() int64         { return time.Now().UnixMicro() }
 func (n *oneReplica) Seconds() int64           { return time.Now().Unix() }
+
+func (*oneReplica) ProtocolVersion() byte { return 0 }
+
+func (*oneReplica) Conditional(context.Context, *txn.ConditionalRequest) error {
+	return errors.ErrUnsupported
+}
 
 func (n *oneReplica) Topology() systables.Topology {
 	ring := vnodes.NewRing(1, []vnodes.Node{{ID: vnodes.HostID{1}, Address: "127.0.0.1", DC: "dc", Rack: "r", Tokens: []vnodes.Token{0}}})

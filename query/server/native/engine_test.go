@@ -30,10 +30,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/nodedb/nodedb/coordinator/txn"
 )
 
 // oneReplica is an exec.Cluster of one replica: the real storage engine on memory files. Schema changes are applied at once and told to the server.
 type oneReplica struct {
+	exec.Cluster // nil: the tests call no other methods than those below
+
 	changing sync.Mutex // a schema change reads the catalog and replaces it
 	store    *storage.Engine
 	catalog  atomic.Pointer[schema.Catalog]
@@ -69,6 +73,12 @@ func (n *oneReplica) Catalog() *schema.Catalog { return n.catalog.Load() }
 func (n *oneReplica) Traces() *trace.Recorder  { return n.traces }
 func (n *oneReplica) Timestamp() int64         { return time.Now().UnixMicro() }
 func (n *oneReplica) Seconds() int64           { return time.Now().Unix() }
+
+func (*oneReplica) ProtocolVersion() byte { return 0 }
+
+func (*oneReplica) Conditional(context.Context, *txn.ConditionalRequest) error {
+	return errors.ErrUnsupported
+}
 
 func (n *oneReplica) Topology() systables.Topology {
 	node, _ := n.ring.Node(vnodes.HostID{15: 1})

@@ -20,7 +20,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // A statement sees whole transactions of transactional tables. A snapshot involves all replicas of its tables, so the
@@ -35,10 +34,7 @@ var errNeedsSnapshot = errors.New("the statement requires a snapshot")
 // snapshotter is what a node's exec.Cluster has for snapshots.
 type snapshotter interface {
 	exec.Cluster
-	ProtocolVersion() byte
 	TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error)
-	SameOwners(t *schema.Table, after vnodes.Token) vnodes.Token
-	Narrowest(leads []storage.Lead) int
 }
 
 // snapshotTerms tell other nodes the snapshot of a query.

@@ -1,0 +1,26 @@
+package transaction
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+var errPurged = errors.New("the timestamp is below the purge horizon")
+
+// purged is a cluster that refuses all old timestamps.
+type purged struct{ cluster }
+
+func (purged) AdmitPast(*schema.Table, int64, bool) error { return errPurged }
+
+func TestPurgeHorizonAppliesOnlyToDirectWrites(t *testing.T) {
+	v := &Overlay{cluster: purged{}}
+	if err := v.AdmitPast(nil, 1, false); err != nil {
+		t.Errorf("a buffered write was refused: %v", err)
+	}
+	v.direct.Store(true)
+	if err := v.AdmitPast(nil, 1, false); !errors.Is(err, errPurged) {
+		t.Errorf("a direct write got %v, want %v", err, errPurged)
+	}
+}
