@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/planner"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/distributed"
@@ -26,7 +27,7 @@ func (e *Engine) plan(m *budget.Meter, in *settings.Session, text, keyspace stri
 			return p, err
 		}
 		m.ReleaseTo(mark)
-		return sql.Fallback(err, text, e.schemaIn(m, in), keyspace)
+		return planner.Fallback(err, text, e.schemaIn(m, in), keyspace)
 	})
 }
 

@@ -46,8 +46,8 @@ func (b *binder) pgCatalog() *pgcatalog.Catalog {
 	return &pgcatalog.Catalog{Schema: s.Catalog, Session: b.session(), Path: b.searchPath(), Binder: catalogBinder{s}}
 }
 
-// catalogTable finds a relation of the catalog. It returns nil if there is none, or the user has a table of that name.
-func catalogTable(s *plan.Schema, session, keyspace, name string) *pgcatalog.Table {
+// CatalogTable finds a relation of the catalog. It returns nil if there is none, or the user has a table of that name.
+func CatalogTable(s *plan.Schema, session, keyspace, name string) *pgcatalog.Table {
 	t := pgcatalog.Find(cmp.Or(keyspace, pgcatalog.PGCatalog), name)
 	if t == nil && keyspace == "" && s.Settings != nil && slices.Contains(s.Settings.Path, pgcatalog.InformationSchema) {
 		t = pgcatalog.Find(pgcatalog.InformationSchema, name)
@@ -60,7 +60,7 @@ func catalogTable(s *plan.Schema, session, keyspace, name string) *pgcatalog.Tab
 
 // catalog gives the rows of a relation of the catalog; false: f names none.
 func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
-	t := catalogTable(b.schema, b.plan.Session, b.nameOf(f).Keyspace, f.Name)
+	t := CatalogTable(b.schema, b.plan.Session, b.nameOf(f).Keyspace, f.Name)
 	if t == nil {
 		_, own := b.schema.Catalog.Table(f.Keyspace, f.Name)
 		if !own && (f.Keyspace == pgcatalog.PGCatalog || f.Keyspace == pgcatalog.InformationSchema) {

@@ -4,6 +4,7 @@ package sql
 
 import (
 	"cmp"
+	"errors"
 	"strconv"
 	"strings"
 	"sync"
@@ -279,4 +280,11 @@ func (b *binder) countPart() {
 		eval.FailAs(sqlstate.ProgramLimitExceeded,
 			"a statement may have at most %d tables, subqueries and windows", MaxParts)
 	}
+}
+
+func messageOf(err error) string {
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		return e.Message
+	}
+	return err.Error()
 }

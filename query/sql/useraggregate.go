@@ -11,9 +11,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// overridable are the built-in functions that give way to a user's function of their name, since users have defined
+// Overridable are the built-in functions that give way to a user's function of their name, since users have defined
 // functions with these names before there were built-in ones.
-var overridable = wordSet("first last rate increase locf interpolate " + gapfillName)
+var Overridable = wordSet("first last rate increase locf interpolate " + gapfillName)
 
 // userAggregates returns the user-defined aggregates that a call can mean.
 func (k *block) userAggregates(e *syntax.Expr) (*schema.Keyspace, []*schema.Function) {
@@ -26,7 +26,7 @@ func (k *block) userAggregates(e *syntax.Expr) (*schema.Keyspace, []*schema.Func
 
 // overridden binds a call of a user's function that has an overridable name, or returns nil.
 func (k *block) overridden(e *syntax.Expr) *eval.Expr {
-	if !overridable[e.Text] {
+	if !Overridable[e.Text] {
 		return nil
 	}
 	switch _, found := k.userFunctions(e); {
@@ -45,7 +45,7 @@ func (k *block) userFunctions(e *syntax.Expr) (*schema.Keyspace, []*schema.Funct
 	if len(keyspaces) == 0 {
 		_, isForm := forms[e.Text]
 		_, isWindow := eval.WindowArgs[e.Text]
-		if !overridable[e.Text] && (isForm || isWindow || synonyms[e.Text] != "" || eval.FoldOf(e.Text) != nil ||
+		if !Overridable[e.Text] && (isForm || isWindow || synonyms[e.Text] != "" || eval.FoldOf(e.Text) != nil ||
 			eval.Overloads(e.Text) != nil || plan.IsFunction(e.Text)) {
 			return nil, nil
 		}

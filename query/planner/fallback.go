@@ -1,4 +1,5 @@
-package sql
+// Package planner chooses whether CQL or SQL reads a statement.
+package planner
 
 import (
 	"cmp"
@@ -7,19 +8,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sql"
+
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
-
-func messageOf(err error) string {
-	if e, ok := errors.AsType[*wire.Error](err); ok {
-		return e.Message
-	}
-	return err.Error()
-}
 
 // Fallback plans a statement as SQL if CQL has refused it for lack of a feature of SQL. It returns any other refusal
 // unchanged, including that a SELECT requires ALLOW FILTERING.
@@ -38,7 +35,7 @@ func Fallback(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 			return nil, refusal
 		}
 		if bad == nil {
-			if p, err := Prepare(text, parsed, s, keyspace, nil); err == nil || parsed.Evident {
+			if p, err := sql.Prepare(text, parsed, s, keyspace, nil); err == nil || parsed.Evident {
 				return p, err
 			}
 		} else if bad.At > e.Offset && bad.Evident { // who has read further knows better
@@ -51,8 +48,8 @@ func Fallback(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 		return nil, refusal
 	}
 	if s.Catalog.SQLView(cmp.Or(sel.Table.Keyspace, keyspace), sel.Table.Name) != "" ||
-		catalogTable(s, keyspace, sel.Table.Keyspace, sel.Table.Name) != nil {
-		return Prepare(text, parsed, s, keyspace, nil)
+		sql.CatalogTable(s, keyspace, sel.Table.Keyspace, sel.Table.Name) != nil {
+		return sql.Prepare(text, parsed, s, keyspace, nil)
 	}
 	sel.AllowFiltering = true
 	if _, err = plan.Prepare(asCQL, s, keyspace); err == nil {
@@ -70,15 +67,16 @@ func Fallback(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 	if !beyond && !maybeSQL && !callsOverloaded(parsed.Query) && !resemblesOverloaded.MatchString(text) {
 		return nil, refusal
 	}
-	p, err := Prepare(text, parsed, s, keyspace, nil)
+	p, err := sql.Prepare(text, parsed, s, keyspace, nil)
 	switch lacks := dberr.Of(refusal); {
 	case err == nil:
 		return p, nil
-	case lacks.Reason == dberr.UndefinedFunction && overridable[lacks.Name]:
+	case lacks.Reason == dberr.UndefinedFunction && sql.Overridable[lacks.Name]:
 		// SQL has this function of time series, and knows what is wrong with the call.
 		return nil, err
 	case beyond && len(sel.GroupBy) > 0:
-		return nil, wire.Errorf(wire.CodeInvalid, "%s; as SQL: %s", messageOf(refusal), messageOf(err))
+		return nil, wire.Errorf(wire.CodeInvalid, "%s; as SQL: %s", exec.WireError(refusal).Message,
+			exec.WireError(err).Message)
 	}
 	return nil, refusal
 }
