@@ -2,9 +2,6 @@ package query
 
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // This file has what a PostgreSQL connection asks of the engine between its statements.
@@ -37,17 +34,4 @@ func (e *Engine) AllowPlan(s *Session, p *plan.Plan) error {
 		e.audit.Ran(s, err, p)
 	}
 	return err
-}
-
-// Parses reports whether SQL's grammar of queries or CQL's grammar accepts a statement. It looks up no name.
-func Parses(m *budget.Meter, text string) bool {
-	defer m.ReleaseTo(m.Used())
-	if m.Charge(syntax.ValuesBytes(text)) != nil {
-		return false
-	}
-	if _, bad := syntax.Parse(text); bad == nil {
-		return true
-	}
-	_, err := cql.ParseLimited(syntax.NameMarkers(text), cql.Limits{Memory: m})
-	return err == nil
 }

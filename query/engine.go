@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/planner"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
@@ -172,27 +173,6 @@ func keyspaceOf(s *Session, override string) string {
 	return s.Keyspace
 }
 
-// planCQL parses and plans a statement.
-func (e *Engine) planCQL(m *budget.Meter, in *settings.Session, text, keyspace string) (*plan.Plan, error) {
-	parsed, err := cql.ParseLimited(text, cql.Limits{Memory: m})
-	if err != nil {
-		var refused *cql.Error
-		if errors.As(err, &refused) && refused.Refused {
-			return nil, wire.Errorf(wire.CodeInvalid, "%v", err)
-		}
-		return nil, wire.Errorf(wire.CodeSyntax, "%v", err)
-	}
-	names := e.schemaIn(m, in)
-	names.Written = true
-	p, err := plan.Prepare(parsed, names, keyspace)
-	if err != nil {
-		return nil, err
-	}
-	p.Text = text
-	p.Hash = p.HashIn(keyspace)
-	return p, nil
-}
-
 // Again says what a second attempt at a statement would do.
 func (e *Engine) Again(ctx context.Context, language Language, text, keyspace string) (exec.Again, error) {
 	planned, err := e.planAlone(ctx, nil, language, text, keyspace)
@@ -274,8 +254,8 @@ func (e *Engine) runBody(ctx context.Context, s *Session, planned *plan.Plan, p 
 		return res, err
 	case *ddl.Statement:
 		return e.runDDL(ctx, s, body, p)
-	case setLanguage:
-		return body.run(s), nil
+	case planner.SetLanguage:
+		return setLanguage(s, body.Language), nil
 	}
 	var warnings []string
 	if change, ok := planned.Body.(*plan.Change); ok {

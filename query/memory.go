@@ -4,12 +4,11 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/planner"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
-
-// textCopies is how often a statement's text is charged: for itself, and for the values of its literals.
-const textCopies = 2
 
 // Memory returns the pool of the node's requests; nil: they have no limit.
 func (e *Engine) Memory() *budget.Pool { return e.exec.Memory() }
@@ -28,26 +27,15 @@ func (e *Engine) schemaIn(m *budget.Meter, in *settings.Session) *plan.Schema {
 	return s
 }
 
-// metered charges for a text, has build plan it, and notes in the plan what that cost.
-func metered(m *budget.Meter, text string, build func() (*plan.Plan, error)) (*plan.Plan, error) {
-	before := m.Used()
-	if err := m.Charge(textCopies * len(text)); err != nil {
-		return nil, plan.MemoryError(err)
-	}
-	p, err := build()
-	if m.Err() != nil {
-		return nil, plan.MemoryError(m.Err())
-	}
-	if err != nil {
-		return nil, err
-	}
-	p.Cost = m.Used() - before
-	return p, nil
+// statement returns a text for the planner, under the newest schema. Planning it is charged to m.
+func (e *Engine) statement(m *budget.Meter, in *settings.Session, from dialect.Client, text, keyspace string) planner.Statement {
+	names := plan.Schema{Catalog: e.exec.Catalog(), System: e.exec.System(), Memory: m, Settings: in}
+	return planner.Statement{Schema: names, Text: text, Keyspace: keyspace, Client: from, SQLDisabled: e.sql == nil}
 }
 
-// planAlone plans a statement whose plan is not charged afterwards.
+// planAlone plans a driver's statement whose plan is not charged afterwards.
 func (e *Engine) planAlone(ctx context.Context, in *settings.Session, language Language, text, keyspace string) (*plan.Plan, error) {
-	m := e.meter(ctx)
-	defer m.Reset()
-	return e.planIn(m, in, language, text, keyspace)
+	st := e.statement(e.meter(ctx), in, dialect.Client{Language: language}, text, keyspace)
+	defer st.Memory.Reset()
+	return st.Plan()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -95,5 +96,6 @@ func (e *Engine) planFor(m *budget.Meter, s *Session, text, keyspace string) (*p
 	if err := s.Login.Check(); err != nil {
 		return nil, err
 	}
-	return e.planIn(m, s.Settings, s.Language, text, keyspace)
+	st := e.statement(m, s.Settings, dialect.Client{Language: s.Language}, text, keyspace)
+	return st.Plan()
 }

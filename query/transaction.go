@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/planner"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
@@ -374,7 +375,7 @@ func (e *Engine) runInTransaction(ctx context.Context, s *Session, planned *plan
 	t := s.Transaction
 	t.lockTimeout = lockTimeout(s)
 	switch planned.Body.(type) {
-	case setLanguage, *plan.Nothing:
+	case planner.SetLanguage, *plan.Nothing:
 		return e.runBody(ctx, s, planned, p)
 	}
 	if t.draft != nil {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -392,7 +393,7 @@ func (k *keyspacePlanner) definition(from *schema.Table) *schema.Table {
 		*list = slices.Clone(*list)
 		for i, c := range *list {
 			c = k.inCluster(c)
-			if k.keyspace().SQL {
+			if dialect.SQLColumnTypes.In(k.keyspace()) {
 				c.Declaration = c.InSQLSchema()
 			}
 			if q, ok := plan.SequenceOf(c); ok && q.Name != "" {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/build"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -99,7 +100,7 @@ func definitions(bucket string, created time.Time, sqlKeyspace, uncompressed boo
 // Definitions returns the statements that create a bucket's tables.
 func (s *Store) Definitions(bucket string) (records, chunks cql.Statement) {
 	k, ok := s.exec.Catalog().Keyspace(Keyspace)
-	return definitions(bucket, s.now(), ok && k.SQL, s.opts.Executor.Guardrails().UncompressedTables)
+	return definitions(bucket, s.now(), ok && dialect.Transactional.In(k), s.opts.Executor.Guardrails().UncompressedTables)
 }
 
 // Created returns when a bucket was created, or the start of 1970 if its table's comment was changed.

@@ -1,4 +1,3 @@
-// Package planner chooses whether CQL or SQL reads a statement.
 package planner
 
 import (
@@ -18,9 +17,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
-// Fallback plans a statement as SQL if CQL has refused it for lack of a feature of SQL. It returns any other refusal
+// fallBack plans a statement as SQL if CQL has refused it for lack of a feature of SQL. It returns any other refusal
 // unchanged, including that a SELECT requires ALLOW FILTERING.
-func Fallback(refusal error, text string, s *plan.Schema, keyspace string) (*plan.Plan, error) {
+func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*plan.Plan, error) {
 	if syntax.ValuesBytes(text) > 0 { // too long for a query, and not worth the memory of its tree
 		return nil, refusal
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -113,7 +114,7 @@ func (b *binder) joined(c *eval.Call) {
 		c.Args = append(c.Args, constant(text, ","))
 	}
 	t := text
-	if b.areBlobs(c.Args) && (b.onPostgresPort() || !b.loose[c.Args[1]]) {
+	if b.areBlobs(c.Args) && (b.has(dialect.PostgresTypes) || !b.loose[c.Args[1]]) {
 		t = types.BlobType
 	}
 	c.Args[0] = b.convert(c.Args[0], t)
@@ -205,7 +206,7 @@ func (k *block) positional(name string, e *syntax.Expr) *eval.Call {
 	case "percent_rank", "cume_dist":
 		t = double
 	case "ntile":
-		if k.overload(name, [][]*types.Type{{bigint}}, args); k.onPostgresPort() {
+		if k.overload(name, [][]*types.Type{{bigint}}, args); k.has(dialect.PostgresTypes) {
 			t = types.IntType
 		}
 	case "lag", "lead":

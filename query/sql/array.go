@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -67,7 +68,7 @@ func (b *binder) storedArray(t *schema.Table, c *schema.Column) *types.Type {
 		return nil
 	}
 	_, _, declared := c.TypeName()
-	if all, _ := b.plan.Settings.Get(settings.ListsAsArrays); declared || t.SQL || all == "on" {
+	if all, _ := b.plan.Settings.Get(settings.ListsAsArrays); declared || dialect.SQLColumnTypes.On(t) || all == "on" {
 		return types.NewArray(ColumnType(c).Elems[0])
 	}
 	return nil
@@ -214,7 +215,7 @@ func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 			eval.TypeName(array.Type))
 	case k.loose[value] || k.loose[array] || strings.Trim(e.Operator, "<=>") == "":
 		t := k.commonElement([]*eval.Expr{value}, []*eval.Expr{array})
-		if t.Kind == types.Float && k.onPostgresPort() && !k.loose[value] && !k.loose[array] && !value.Type.Equal(elementType(array)) {
+		if t.Kind == types.Float && k.has(dialect.PostgresTypes) && !k.loose[value] && !k.loose[array] && !value.Type.Equal(elementType(array)) {
 			t = double // as in comparable
 		}
 		value, array = k.convert(value, t), k.convert(array, types.NewArray(t))
@@ -240,7 +241,7 @@ func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 
 // arrayAggregate completes a call of array_agg, and returns its type.
 func (b *binder) arrayAggregate(c *eval.Call) *types.Type {
-	if !b.onPostgresPort() {
+	if !b.has(dialect.PostgresTypes) {
 		c.Args[0] = eval.Cast(c.Args[0], reportedType(c.Args[0]))
 	}
 	if c.Distinct && c.Order == nil { // PostgreSQL sorts to find the distinct values

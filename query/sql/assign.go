@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -117,7 +118,7 @@ func (b *writeBinder) assign(k *block, keys []*eval.Expr) {
 		}
 		named = append(named, c)
 		switch value := k.assigned(a.Value, c); {
-		case c.Kind < schema.Static && b.t.SQL && b.t.CanMoveRows():
+		case c.Kind < schema.Static && dialect.MovableKeys.On(b.t) && b.t.CanMoveRows():
 			if b.w.NewKey == nil {
 				b.w.NewKey = slices.Clone(b.w.Current[:len(b.keys())])
 			}

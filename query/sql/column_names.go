@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
@@ -42,7 +43,7 @@ func (b *binder) namesOf(item syntax.Item) (name, postgres string) {
 // usesPostgresNames goes by the database inside views, whose columns have the same names in all sessions.
 func (b *binder) usesPostgresNames() bool {
 	if len(b.within) > 0 {
-		return b.inDatabase()
+		return b.has(dialect.PostgresColumnNames)
 	}
 	style, _ := b.plan.Settings.Get(settings.ColumnNames)
 	return style == "postgresql"

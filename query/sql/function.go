@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -49,7 +50,7 @@ func init() {
 	}, "BETWEEN")
 	define(2, 2, func(b *binder, _ string, a []*eval.Expr) *eval.Expr {
 		first := b.alike(a...)[0]
-		if b.onPostgresPort() && eval.Widens(first.Type, bigint) && !b.loose[a[0]] { // integers are compared as they are
+		if b.has(dialect.PostgresTypes) && eval.Widens(first.Type, bigint) && !b.loose[a[0]] { // integers are compared as they are
 			first = a[0]
 		}
 		return b.function("CASE", b.function("=", a...), eval.Constant(first.Type, nil), first)
@@ -81,7 +82,7 @@ func (b *binder) resolve(name string, args []*eval.Expr) *eval.Expr {
 	if x := b.timeCall(name, args); x != nil {
 		return x
 	}
-	if (name == "like" || name == "ilike") && len(args) > 0 && args[0].Width > 0 && b.inDatabase() { // the padding counts
+	if (name == "like" || name == "ilike") && len(args) > 0 && args[0].Width > 0 && b.has(dialect.PaddedCharacters) { // the padding counts
 		args[0] = b.function("rpad", args[0], b.convert(eval.Integer(int64(args[0].Width)), types.IntType))
 	}
 	if f, ok := forms[name]; ok {

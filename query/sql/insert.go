@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -42,7 +43,7 @@ func (b *writeBinder) insert() {
 
 // RefusesDuplicates reports whether SQL's INSERT fails for a key that a table has already.
 func RefusesDuplicates(t *schema.Table) bool {
-	return t.SQL && t.Transactional() && t.HiddenKey() == nil
+	return dialect.StrictWrites.On(t) && t.Transactional() && t.HiddenKey() == nil
 }
 
 // GeneratedAlways is the SQLSTATE of a value for a column that is GENERATED ALWAYS.
@@ -180,7 +181,7 @@ func (b *writeBinder) insertQuery(s *RowStatement) {
 // matchesByName reports whether an INSERT without a column list matches its query's columns by name. It does for CQL
 // tables, whose SELECT * is not in the declared order, unless the query names no column at all.
 func (b *writeBinder) matchesByName() bool {
-	if b.t.SQL || b.t.HiddenKey() != nil {
+	if dialect.DeclaredOrder.On(b.t) || b.t.HiddenKey() != nil {
 		return false
 	}
 	sel := b.st.Query.Select

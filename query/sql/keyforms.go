@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -25,7 +26,7 @@ func needsOneFloat(t *schema.Table, c *schema.Column) bool {
 		return false
 	}
 	covers := func(x *schema.Index) bool { return slices.Contains(x.Unique.Columns, c.Name) }
-	return t.SQL && c.Kind < schema.Static || slices.ContainsFunc(t.Indexes.Unique(), covers)
+	return dialect.EqualZeros.On(t) && c.Kind < schema.Static || slices.ContainsFunc(t.Indexes.Unique(), covers)
 }
 
 // oneFloat returns a float, or a list of floats, with 0 for -0 and with the NaN of the literal 'NaN'.

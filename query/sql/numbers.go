@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -39,7 +40,7 @@ func (b *binder) widthBucket(name string, args []*eval.Expr) *eval.Expr {
 func (b *binder) number(s string) *eval.Expr {
 	n, err := strconv.ParseInt(s, 10, 64)
 	switch {
-	case err == nil && b.onPostgresPort() && n == int64(int32(n)):
+	case err == nil && b.has(dialect.PostgresTypes) && n == int64(int32(n)):
 		return eval.Constant(types.IntType, types.AppendInt32(nil, int32(n)))
 	case err == nil:
 		e := eval.Integer(n)
@@ -115,7 +116,7 @@ func (b *binder) comparable(args ...*eval.Expr) []*eval.Expr {
 	wide := t
 	if t.Equal(eval.Bpchar) {
 		wide = text
-	} else if t.Kind == types.Float && b.onPostgresPort() && slices.ContainsFunc(args, isOther) {
+	} else if t.Kind == types.Float && b.has(dialect.PostgresTypes) && slices.ContainsFunc(args, isOther) {
 		wide = double
 	} else if t.Kind == types.UUID && slices.ContainsFunc(args, isTimeuuid) {
 		wide = eval.TimeOrderedUUID

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -131,7 +132,7 @@ func (b *binder) convertByName(e *eval.Expr, t *types.Type) *eval.Expr {
 
 // printed converts the columns of a result that clients expect as names.
 func (b *binder) printed(r relation) relation {
-	pads := func(f field) bool { return f.Width > 0 && b.inDatabase() }
+	pads := func(f field) bool { return f.Width > 0 && b.has(dialect.PaddedCharacters) }
 	if !slices.ContainsFunc(r.fields, func(f field) bool { return pgcatalog.PrintsOtherwise(f.Type) || pads(f) }) {
 		return r
 	}

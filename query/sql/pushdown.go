@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -208,7 +209,7 @@ func (b *binder) pushApply(n *operators.Apply, where []*eval.Expr) operators.Nod
 // lookupByValue returns column = (SELECT …) as a join, if a key or an index finds rows by that column. Otherwise it returns nil.
 func lookupByValue(n *operators.Apply, where []*eval.Expr) operators.Node {
 	s, ok := n.Input.(*Scan)
-	if !ok || !s.Table.SQL || n.Test != operators.Single || n.Domain != nil || n.When != nil {
+	if !ok || !dialect.SortedIndexes.On(s.Table) || n.Test != operators.Single || n.Domain != nil || n.When != nil {
 		return nil
 	}
 	for i, e := range where {

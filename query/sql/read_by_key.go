@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -164,7 +165,7 @@ func (s *Scan) byKey(x *eval.Run) (k *Keys, fixed int) {
 	}
 	for _, c := range s.Table.Clustering {
 		if !s.addRelation(x, k, c, "=", len(k.Values)) {
-			if s.addRange(x, k, c); s.Table.SQL {
+			if s.addRange(x, k, c); dialect.SortedIndexes.On(s.Table) {
 				s.addOrder(x, k, fixed)
 			}
 			break

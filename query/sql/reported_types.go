@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -18,8 +19,6 @@ import (
 //  2. A bigint is reported only for whole numbers, so that the conversion never rounds.
 //  3. The other ports do arithmetic in 64 bits, where the PostgreSQL port keeps int, smallint and real. Expr.Narrow
 //     notes that, so that the sum of such values is a bigint on all ports, and is divided as one.
-
-func (b *binder) onPostgresPort() bool { return b.plan.Settings != nil && b.plan.Settings.Postgres }
 
 func reportedType(e *eval.Expr) *types.Type { return cmp.Or(e.Reported, e.Type) }
 
@@ -43,7 +42,7 @@ var (
 
 // widened converts the narrow numbers among the arguments of arithmetic, in place.
 func (b *binder) widened(name string, args []*eval.Expr) {
-	if b.onPostgresPort() || !arithmetic[name] {
+	if b.has(dialect.PostgresTypes) || !arithmetic[name] {
 		return
 	}
 	for i, e := range args {
@@ -59,7 +58,7 @@ func (b *binder) widened(name string, args []*eval.Expr) {
 // reported binds a function, and notes what the other ports report for it.
 func (b *binder) reported(name string, args []*eval.Expr) *eval.Expr {
 	given := slices.Clone(args)
-	if !b.onPostgresPort() {
+	if !b.has(dialect.PostgresTypes) {
 		if rounding[name] && len(args) == 1 && eval.Widens(args[0].Type, bigint) {
 			return b.convert(args[0], bigint)
 		}
@@ -75,7 +74,7 @@ func (b *binder) reported(name string, args []*eval.Expr) *eval.Expr {
 	if choosing[name] || isCase(name) || keepsElements(name, e.Type) {
 		e = withEnum(e, commonDeclared(resultsAmong(name, args)).Enum)
 	}
-	if !b.onPostgresPort() && counting[name] && e.Type.Kind == types.Int {
+	if !b.has(dialect.PostgresTypes) && counting[name] && e.Type.Kind == types.Int {
 		e = b.convert(e, bigint)
 		e.Narrow = true
 		return e
@@ -93,7 +92,7 @@ func isNarrow(e *eval.Expr) bool { return e.Narrow || eval.Widens(e.Type, types.
 
 // areNarrow reports whether some values have a common type that is a bigint only because of the port.
 func (b *binder) areNarrow(list ...*eval.Expr) bool {
-	return !b.onPostgresPort() && !slices.ContainsFunc(list, func(e *eval.Expr) bool {
+	return !b.has(dialect.PostgresTypes) && !slices.ContainsFunc(list, func(e *eval.Expr) bool {
 		return !isNarrow(e) && !b.loose[e] && e.Op != eval.OpParam
 	})
 }
@@ -124,7 +123,7 @@ func (b *binder) resultOf(c *eval.Call) *eval.Expr {
 // the decimals of an inexact operation, that is a double.
 func (b *binder) typeParameters(operands []*eval.Expr, isInexact bool) {
 	isParameter := func(e *eval.Expr) bool { return e.Op == eval.OpParam && b.loose[e] }
-	if b.onPostgresPort() || !slices.ContainsFunc(operands, isParameter) {
+	if b.has(dialect.PostgresTypes) || !slices.ContainsFunc(operands, isParameter) {
 		return
 	}
 	typed := slices.DeleteFunc(slices.Clone(operands), func(e *eval.Expr) bool { return b.loose[e] })
@@ -222,7 +221,7 @@ func declared(e *eval.Expr) *eval.Expr {
 // report converts the columns of a statement's result to the types that the session's port reports.
 func (b *binder) report(r relation) relation {
 	differs := func(f field) bool { return !reportedType(f.Expr).Equal(f.Type) }
-	if b.onPostgresPort() || !slices.ContainsFunc(r.fields, differs) {
+	if b.has(dialect.PostgresTypes) || !slices.ContainsFunc(r.fields, differs) {
 		return r
 	}
 	r.fields = slices.Clone(r.fields)

@@ -1,11 +1,13 @@
 package sql
 
 import (
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/query/sql/eval"
-	"github.com/nodedb/nodedb/query/sql/syntax"
 	"slices"
 	"time"
+
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
 )
@@ -31,8 +33,8 @@ func (b *binder) session() *settings.Session {
 	return b.plan.Settings
 }
 
-// inDatabase reports whether the text that is being bound is of a database, where PostgreSQL's behaviour is the default.
-func (b *binder) inDatabase() bool { return b.schema.Settings.OwnDatabase() != "" }
+// has reports whether a rule holds for the text that is being bound. Inside a view, that is a rule of the view's database.
+func (b *binder) has(rule dialect.Rule) bool { return dialect.OfSession(b.schema.Settings).Has(rule) }
 
 // nameOf returns the name of a relation with the keyspace that it is written with, if any.
 func (b *binder) nameOf(f *syntax.From) cql.Name {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -39,7 +40,7 @@ func (b *binder) series(args []*eval.Expr) *eval.Generator {
 	}
 	signatures := [][]*types.Type{{bigint, bigint, bigint}, {decimal, decimal, decimal}}
 	isWide := func(e *eval.Expr) bool { return e.Type.Kind == types.Bigint || e.Type.Kind == types.Counter }
-	if b.onPostgresPort() && !slices.ContainsFunc(args, isWide) { // the other ports compute in 64 bits
+	if b.has(dialect.PostgresTypes) && !slices.ContainsFunc(args, isWide) { // the other ports compute in 64 bits
 		signatures = slices.Insert(signatures, 0, []*types.Type{types.IntType, types.IntType, types.IntType})
 	}
 	if b.overload("generate_series", signatures, args); args[0].Type.Kind == types.Decimal {

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -108,7 +109,7 @@ type binder struct {
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {
 	b := &binder{Statement: &Statement{}, schema: s, source: text, loose: map[*eval.Expr]bool{}, readers: map[*operators.Shared]int{}}
 	b.plan = &plan.Plan{Body: b.Statement, Kind: "SELECT", Catalog: s.Catalog, Session: keyspace, Qualified: true, Text: text}
-	b.plan.Settings = s.Settings
+	b.plan.Settings, b.plan.Rules = s.Settings, dialect.OfSession(s.Settings)
 	return b
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -78,9 +79,9 @@ func (s *Scan) TypeOf(result plan.ColumnSpec) *types.Type {
 
 func (b *binder) currentTime(name string, args []*eval.Expr) *eval.Expr {
 	now := eval.Form(eval.OpNow, timestamp)
-	if b.timed = true; b.inDatabase() && name == "statement_timestamp" {
+	if b.timed = true; b.has(dialect.TransactionTime) && name == "statement_timestamp" {
 		now = eval.Form(eval.OpNow, instant)
-	} else if b.inDatabase() {
+	} else if b.has(dialect.TransactionTime) {
 		now = eval.Form(eval.OpBegan, instant)
 	}
 	if now = eval.Cast(now, currentTimes[name]); len(args) == 0 {
@@ -158,7 +159,7 @@ func (b *binder) timeCast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	if e.Text == "time" || e.Text == "timetz" {
 		t = types.TimeType
 	}
-	if x := args[0]; e.Text == "timestamp" && !b.onPostgresPort() && (b.isLiteral(x) || !b.loose[x] && x.Type.IsText()) {
+	if x := args[0]; e.Text == "timestamp" && !b.has(dialect.PostgresTypes) && (b.isLiteral(x) || !b.loose[x] && x.Type.IsText()) {
 		args[0] = b.convert(x, sqlTypes["timestamptz"]) // CQL's timestamp is an instant, so an offset in the text counts
 	}
 	if t == nil || !eval.IsTime(t) || len(args) == 1 && len(e.Path) == 0 {

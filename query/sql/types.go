@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -112,7 +113,7 @@ func (b *binder) common(list ...*eval.Expr) (t *types.Type) {
 				"types %s and %s cannot be matched; cast one of them", eval.TypeName(t), eval.TypeName(e.Type))
 		}
 	}
-	if t != nil && t.Kind == types.Float && !b.onPostgresPort() &&
+	if t != nil && t.Kind == types.Float && !b.has(dialect.PostgresTypes) &&
 		slices.ContainsFunc(list, func(e *eval.Expr) bool { return !e.Fixed() && e.Type.Kind != types.Float }) {
 		return double // a float has too few digits for other columns
 	}

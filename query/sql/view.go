@@ -35,7 +35,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 		eval.Failf("bind parameters are not allowed in CREATE VIEW")
 	}
 	b.plan.Kind, b.plan.Needs = "CREATE VIEW", append(b.plan.Needs, plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)})
-	if b.inDatabase() && b.schema.Catalog.DatabaseOf(keyspace) == b.schema.Settings.Database {
+	if own := b.schema.Settings.OwnDatabase(); own != "" && b.schema.Catalog.DatabaseOf(keyspace) == own {
 		st = b.withSchemas(st, keyspace)
 	}
 	ch.Op, ch.More.Replace = schema.CreateSQLView, v.Replace

@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -19,7 +20,7 @@ import (
 // creates its row, which is why the tables of CREATE SCHEMA do not take this path for it.
 func (b *writeBinder) byKey() bool {
 	st := b.st
-	if st.From != nil || st.Returning != nil || st.Where == nil || st.Kind == "UPDATE" && b.t.SQL && !b.t.IsCounter() {
+	if st.From != nil || st.Returning != nil || st.Where == nil || st.Kind == "UPDATE" && dialect.StrictWrites.On(b.t) && !b.t.IsCounter() {
 		return false
 	}
 	var values []keyedValue
@@ -30,7 +31,7 @@ func (b *writeBinder) byKey() bool {
 		}
 	}
 	where := b.keyConditions(&values)
-	if where == nil || b.t.SQL && !b.t.IsCounter() && !b.isPlainRange(values) {
+	if where == nil || dialect.StrictWrites.On(b.t) && !b.t.IsCounter() && !b.isPlainRange(values) {
 		return false
 	}
 	var write cql.Statement = build.Delete(build.NameOf(b.t), where)
@@ -113,7 +114,7 @@ func (b *writeBinder) mayMissKey(x *eval.Expr, v keyedValue) bool {
 	if x.Op == eval.OpValue {
 		return x.Value.I[0]%1000 != 0
 	}
-	return b.t.SQL
+	return dialect.StrictWrites.On(b.t)
 }
 
 func isRange(op string) bool { return op != "=" && op != "IN" && op != "CONTAINS" }
@@ -130,7 +131,7 @@ func (b *writeBinder) namesSameRows(x *eval.Expr, v keyedValue) bool {
 		return t.Kind == types.Double || b.loose[x] || x.Type.Kind == types.Float || b.t.IsCounter()
 	case isRange(v.op):
 		return eval.HasStoredOrder(t) && !v.column.IsEnum()
-	case b.t.IsCounter(), !b.t.SQL && x.Op == eval.OpParam:
+	case b.t.IsCounter(), !dialect.StrictWrites.On(b.t) && x.Op == eval.OpParam:
 		return true
 	case isFloat:
 		n, err := strconv.ParseFloat(b.textOf(v.Expr), 64)
@@ -256,19 +257,19 @@ func (b *writeBinder) keyConditions(values *[]keyedValue) (where []cql.Relation)
 // MeansTheSame reports whether CQL's plan of a write does what SQL's would. It is the cheaper one.
 func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	w, ok := p.Body.(*plan.Write)
-	if !ok || st.Kind != "INSERT" && w.Table.SQL && !w.Counter {
+	if !ok || st.Kind != "INSERT" && dialect.StrictWrites.On(w.Table) && !w.Counter {
 		return false
 	}
 	if RefusesDuplicates(w.Table) || slices.ContainsFunc(w.Table.Columns, generatedAlways) || comparesOtherwise(st, w.Table) {
 		return false
 	}
-	if p.Settings.OwnDatabase() != "" || w.Table.Constraints.Generated != nil ||
+	if p.Rules.Has(dialect.NoUpserts) || w.Table.Constraints.Generated != nil ||
 		slices.ContainsFunc(w.Table.Columns, (*schema.Column).InMicroseconds) {
 		return false
 	}
 	plain := func(name string, e *syntax.Expr) bool {
 		c, ok := w.Table.Column(name)
-		return ok && isPlain(e, c) && (!w.Table.SQL || e.Kind != syntax.Number || !eval.IsTime(c.Type))
+		return ok && isPlain(e, c) && (!dialect.StrictWrites.On(w.Table) || e.Kind != syntax.Number || !eval.IsTime(c.Type))
 	}
 	for i, name := range st.Table.Columns {
 		if len(st.Values) != 1 || i >= len(st.Values[0]) || !plain(name, st.Values[0][i]) {
@@ -291,7 +292,7 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 		if e.Kind != syntax.Call || len(e.Args) < 2 {
 			return true
 		}
-		if key := e.Args[0]; key.Kind == syntax.Name && (w.Table.SQL || e.Text != "=") {
+		if key := e.Args[0]; key.Kind == syntax.Name && (dialect.StrictWrites.On(w.Table) || e.Text != "=") {
 			if c, ok := w.Table.Column(key.Path[0]); ok && c.Type.Kind == types.Timestamp {
 				return true // CQL would drop the microseconds: see keyValue and mayMissKey
 			}

@@ -13,7 +13,8 @@ var groups = map[string][]string{
 	"query": {
 		"query/upload", "query/server", "query/client", "query", "query/objectstore", "query/changes", "query/planner",
 		"query/sql",
-		"query/transaction", "query/cql", "query/auth", "query/activity", "query/wire", "query/postgres", "query/formats",
+		"query/transaction", "query/cql", "query/dialect",
+		"query/auth", "query/activity", "query/wire", "query/postgres", "query/formats",
 	},
 	"node": {
 		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/localcluster", "node/backup",

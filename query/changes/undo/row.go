@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -176,7 +177,7 @@ func (u *undoneRow) decide(access *Access, stamp, now int64) error {
 	case u.guarded != "":
 		u.skip(u.guarded)
 		return nil
-	case t.SQL && (len(before.live) == 0) != (len(after.live) == 0) && (u.reason != "" || !maps.EqualFunc(after.live, current.live, same)):
+	case dialect.StrictWrites.On(t) && (len(before.live) == 0) != (len(after.live) == 0) && (u.reason != "" || !maps.EqualFunc(after.live, current.live, same)):
 		u.skip(writtenSince) // in SQL, a row that was inserted again is another row
 		return nil
 	case len(result) == 0:

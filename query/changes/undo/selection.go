@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -82,7 +83,7 @@ func parsePeriod(fromText, toText string, now int64) (from, to int64, err error)
 }
 
 func parseSelection(t *schema.Table, r *UndoRequest, now int64) (_ *selection, err error) {
-	s := &selection{from: now, to: now, deletions: r.Deletions, clustered: len(t.Clustering) > 0, sql: t.SQL}
+	s := &selection{from: now, to: now, deletions: r.Deletions, clustered: len(t.Clustering) > 0, sql: dialect.StrictWrites.On(t)}
 	s.alone = map[row.ChangeID]bool{}
 	if (len(r.Changes) == 0) == (r.From == "") || r.From == "" && r.To != "" {
 		return nil, invalid("Name either the changes to undo, or the time from which all changes are undone")

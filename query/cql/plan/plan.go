@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -94,6 +95,8 @@ type Plan struct {
 	Session string
 	// Settings are those of the session that it was planned for; nil: the defaults.
 	Settings *settings.Session
+	// Rules are the dialect rules of statements that it runs by. A statement that the node has built has none.
+	Rules dialect.Rules
 	// Qualified says that every table has its keyspace before its name: the statement means the same after USE.
 	Qualified bool
 	// Text is the statement's. Page states are tied to its hash (HashIn).

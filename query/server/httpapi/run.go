@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
@@ -34,7 +35,7 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 	}
 	asker := session(r, q.Keyspace)
 	var err error
-	if asker.Language, err = query.ParseLanguage(cmp.Or(q.Language, "auto")); err != nil {
+	if asker.Language, err = dialect.ParseLanguage(cmp.Or(q.Language, "auto")); err != nil {
 		refuse(w, problemOf(err))
 		return
 	}

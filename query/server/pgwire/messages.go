@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/planner"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -165,7 +165,7 @@ func (c *conn) checkSyntax(ctx context.Context, text string) error {
 		if cmd != nil {
 			src = src.inner(cmd.Query)
 		}
-		if src.text == "" || query.Parses(&c.message, src.text) {
+		if src.text == "" || planner.Parses(&c.message, src.text) {
 			continue
 		}
 		// The engine knows the other grammars, and whose error to report. Names may be those that the script creates.

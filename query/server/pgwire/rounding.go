@@ -7,8 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -56,7 +56,7 @@ func (c *conn) planUnrounded(ctx context.Context, st *statement, i int) error {
 	refusal := errorf(sqlstate.DatatypeMismatch, "parameter $%d is compared with a column of type %s, which cannot hold "+
 		"its value exactly, and this statement runs as CQL; send a value of the column's type",
 		st.places[i]+1, st.plan.Markers[i].Type)
-	if st.language != query.LanguageSQL || !syntax.IsWrite(st.source.text) {
+	if !st.plan.Rules.Has(dialect.SQLFirst) || !syntax.IsWrite(st.source.text) {
 		return refusal
 	}
 	var hints []*types.Type

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -89,8 +90,8 @@ func (c *conn) follow() {
 		return
 	}
 	c.session.Settings = s
-	c.level, _ = consistency.ParseLevel(s.Value(settings.Consistency))      // SET has checked it
-	c.session.Language, _ = query.ParseLanguage(s.Value(settings.Language)) // likewise
+	c.level, _ = consistency.ParseLevel(s.Value(settings.Consistency))        // SET has checked it
+	c.session.Language, _ = dialect.ParseLanguage(s.Value(settings.Language)) // likewise
 }
 
 // report sends ParameterStatus for the settings that have changed since the last report.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -99,6 +100,7 @@ func Prepare(text string, d *syntax.DDL, s *plan.Schema, keyspace string) (*plan
 	}
 	st := &Statement{DDL: d, source: cmp.Or(d.Body, text), keyspace: keyspace}
 	p := &plan.Plan{Body: st, Kind: d.Kind, Catalog: s.Catalog, Session: keyspace, Settings: s.Settings, Text: text}
+	p.Rules = dialect.OfSession(s.Settings)
 	for _, name := range d.Names {
 		if _, err := s.KeyspaceOf(name.Database, name.Keyspace); err != nil {
 			return nil, wire.From(wire.CodeInvalid, err)
@@ -144,10 +146,10 @@ func InSQLSchema(d *syntax.DDL, s *plan.Schema, keyspace string) bool {
 	}
 	if len(d.Names) == 0 {
 		k, ok := s.Catalog.Keyspace(keyspace)
-		return ok && k.SQL
+		return ok && dialect.SQLDefinitionsFirst.In(k)
 	}
 	k, ok := s.Catalog.Keyspace(keyspaceOf(d, d.Names[0], s, keyspace))
-	return ok && k.SQL
+	return ok && dialect.SQLDefinitionsFirst.In(k)
 }
 
 // IsFurtherOnPath reports whether a statement names something that the search path finds in another keyspace than the

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/colcache"
@@ -166,7 +167,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
 	q.terms.ID, q.sqlValues = randomID(), params.SQLValues
-	if p.Settings.OwnDatabase() != "" {
+	if p.Rules.Has(dialect.TransactionTime) {
 		if q.terms.Micros = r.Now().UnixMicro(); !params.Began.IsZero() {
 			q.terms.Began = params.Began.UnixMicro()
 		}

@@ -1,0 +1,98 @@
+package dialect
+
+// Rule is one way in which a statement has PostgreSQL's meaning instead of Cassandra's. Table describes each.
+type Rule uint8
+
+// The rules of statements depend on the client, and on the database that its session has entered. A plan carries them.
+const (
+	SQLFirst Rule = iota
+	SQLDefinitions
+	SQLWrites
+	PostgresTypes
+	NoUpserts
+	TransactionTime
+	PaddedCharacters
+	PostgresColumnNames
+
+	// The rules of tables depend only on the table's keyspace: see Rule.In and Rule.On.
+
+	SQLDefinitionsFirst
+	Transactional
+	TransactionalDDL
+	StrictWrites
+	MovableKeys
+	Constraints
+	SortedIndexes
+	DeclaredOrder
+	SQLColumnTypes
+	EqualZeros
+	DependentViews
+	Microseconds
+	DeclaredNames
+)
+
+// Row says where a rule holds, and what it means to users.
+type Row struct {
+	Clients       []Client
+	From          Namespace // the first namespace in which it holds
+	With, Without string
+}
+
+var (
+	everyone     = append([]Client{{Driver, Auto}}, speaksSQL...)
+	speaksSQL    = append([]Client{{Shell, Auto}, {Postgres, Auto}}, choseSQL...)
+	choseSQL     = append([]Client{{Driver, SQL}}, sqlSessions...)
+	sqlSessions  = []Client{{Shell, SQL}, {Postgres, SQL}}
+	postgresPort = []Client{{Postgres, Auto}, {Postgres, SQL}}
+)
+
+// Table has all rules. It generates docs/reference/dialects.md, and TestEveryCell runs each rule for each client in each
+// namespace.
+//
+// An INSERT overwrites a row unless StrictWrites holds for its table, and either SQL has read it or NoUpserts holds.
+// Drivers lack SQLWrites because they put writes into batches, route them by key, and retry them.
+var Table = [...]Row{
+	SQLFirst: {choseSQL, Keyspace, "SQL answers a `SELECT`, and writes may have PostgreSQL's syntax",
+		"CQL answers what it can"},
+	SQLDefinitions: {speaksSQL, Keyspace, "DDL that CQL refuses is read as PostgreSQL's, in any keyspace",
+		"only in schemas and databases"},
+	SQLWrites: {sqlSessions, Keyspace, "a write that is valid in both languages runs as SQL, and reports its row count",
+		"it runs as CQL"},
+	PostgresTypes: {postgresPort, Keyspace, "computed values have PostgreSQL's types: `1 + 1` is an `integer`",
+		"numbers have 64 bits"},
+	NoUpserts: {sqlSessions, Database, "a write with CQL's syntax, such as `USING TTL`, is strict wherever SQL's is",
+		"CQL's `INSERT` overwrites, and its `UPDATE` creates the row"},
+	TransactionTime: {everyone, Database, "`now()` is the start of the transaction, in microseconds",
+		"the start of the statement, in milliseconds"},
+	PaddedCharacters: {everyone, Database, "`char(n)` is padded in results and for `LIKE`",
+		"it has no trailing spaces"},
+	PostgresColumnNames: {everyone, Database, "computed columns have PostgreSQL's names by default",
+		"they are named by their text"},
+
+	SQLDefinitionsFirst: {everyone, Schema, "DDL that is valid in both languages has PostgreSQL's meaning",
+		"it has CQL's"},
+	Transactional: {everyone, Schema, "new tables are transactional by default",
+		"they require `transactional_mode`"},
+	TransactionalDDL: {everyone, Schema, "`ROLLBACK` undoes `CREATE TABLE`",
+		"it takes effect at once"},
+	StrictWrites: {everyone, Schema, "SQL's writes are strict: `INSERT` refuses a key that a transactional table has, " +
+		"and `UPDATE` creates no row", "`INSERT` overwrites, and `UPDATE` of constants by key creates the row"},
+	MovableKeys: {everyone, Schema, "`UPDATE` can change a primary key",
+		"it is refused"},
+	Constraints: {everyone, Schema, "tables can have foreign keys, any `CHECK`, and indexes of expressions",
+		"only `UNIQUE` and simple rules of columns"},
+	SortedIndexes: {everyone, Schema, "indexes are sorted, and serve ranges and `ORDER BY`",
+		"they serve equalities"},
+	DeclaredOrder: {everyone, Schema, "`SELECT *` and `INSERT` go by the declared order of columns",
+		"by the key, then by name"},
+	SQLColumnTypes: {everyone, Schema, "`float` has 64 bits, `timestamp` has no time zone, and lists are arrays",
+		"they are CQL's types"},
+	EqualZeros: {everyone, Schema, "`-0` equals `0` in keys that SQL writes, and in `CHECK`",
+		"they differ"},
+	DependentViews: {everyone, Schema, "a view follows the renaming of its table",
+		"the renaming is refused"},
+	Microseconds: {everyone, Database, "new timestamp columns keep microseconds, and are `bigint` to CQL",
+		"they keep milliseconds"},
+	DeclaredNames: {everyone, Database, "keys, constraints, indexes and sequences keep their own names and definitions",
+		"some are derived from the table"},
+}

@@ -1,0 +1,171 @@
+// Package planner chooses whether CQL or SQL reads a statement, by the client's rules (package dialect). No other
+// package tries one language and then the other. Start reading at Statement.Plan.
+package planner
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// textCopies is how often a statement's text is charged: for itself, and for the values of its literals.
+const textCopies = 2
+
+// Statement is a text, with all that its meaning depends on.
+type Statement struct {
+	plan.Schema
+	Text, Keyspace string
+	Client         dialect.Client
+	Hints          []*types.Type // the types that the client has declared for bind parameters
+	SQLDisabled    bool
+}
+
+// Plan plans the statement, and gives the plan the client's rules. A SQL session's parameters $1, $2 are named p1, p2.
+func (st *Statement) Plan() (*plan.Plan, error) {
+	if st.Client.Interface == dialect.Driver {
+		return st.planForDriver()
+	}
+	if !st.has(dialect.SQLFirst) && (st.beginsWith("select") || syntax.IsWrite(st.Text)) {
+		named, mark := *st, st.Memory.Used()
+		named.Text = syntax.NameMarkers(st.Text)
+		p, err := named.planForDriver()
+		if err != nil {
+			return nil, err
+		}
+		if _, isSQL := p.Body.(*sql.Statement); !isSQL { // SQL is planned again below, with the hints
+			return p, nil
+		}
+		st.Memory.ReleaseTo(mark)
+	}
+	return st.metered(func() (*plan.Plan, error) { return st.planDDL(st.sqlThenCQL) })
+}
+
+// PlanAsSQL plans a query or a write as SQL, also where Plan chooses CQL.
+func (st *Statement) PlanAsSQL() (*plan.Plan, error) { return st.metered(st.asSQL) }
+
+func (st *Statement) planForDriver() (*plan.Plan, error) {
+	switch {
+	case !st.has(dialect.SQLFirst):
+	case st.SQLDisabled:
+		return nil, errSQLDisabled()
+	case st.beginsWith("select"):
+		return st.metered(st.planSelect)
+	case syntax.IsWrite(st.Text):
+		return st.metered(st.planWrite)
+	}
+	p, err := st.planDDL(func() (*plan.Plan, error) { return st.metered(st.cqlThenSQL) })
+	if err != nil {
+		if words := syntax.Words(st.Text, maxSetWords); len(words) > 1 && words[0] == "set" && words[1] == "language" {
+			return st.planSetLanguage(words[2:])
+		}
+		if !st.SQLDisabled && st.Memory.Err() == nil {
+			return nil, st.adviseSQL(err)
+		}
+	}
+	return p, err
+}
+
+// cqlThenSQL plans the statement as CQL, and as SQL only if CQL refuses it.
+func (st *Statement) cqlThenSQL() (*plan.Plan, error) {
+	mark := st.Memory.Used()
+	p, err := st.asCQL(st.Text)
+	if err == nil || st.SQLDisabled || st.Memory.Err() != nil {
+		return p, err
+	}
+	st.Memory.ReleaseTo(mark)
+	return fallBack(err, st.Text, st.names(), st.Keyspace)
+}
+
+// sqlThenCQL plans a query or a write as SQL, and any other statement as CQL.
+func (st *Statement) sqlThenCQL() (*plan.Plan, error) {
+	if st.beginsWith("select") {
+		return st.planSelect()
+	}
+	if syntax.IsWrite(st.Text) || st.beginsWith("copy") {
+		return st.planWrite()
+	}
+	switch parsed, bad := syntax.Parse(st.Text); {
+	case bad == nil:
+		return st.bind(parsed)
+	case bad.Evident:
+		return nil, wire.From(wire.CodeSyntax, bad)
+	}
+	return st.asCQL(syntax.NameMarkers(st.Text))
+}
+
+func (st *Statement) asCQL(text string) (*plan.Plan, error) {
+	parsed, err := cql.ParseLimited(text, cql.Limits{Memory: st.Memory})
+	if refusal, ok := errors.AsType[*cql.Error](err); ok && refusal.Refused {
+		return nil, wire.Errorf(wire.CodeInvalid, "%v", err)
+	} else if err != nil {
+		return nil, wire.Errorf(wire.CodeSyntax, "%v", err)
+	}
+	names := st.names()
+	names.Written = true
+	p, err := plan.Prepare(parsed, names, st.Keyspace)
+	if err != nil {
+		return nil, err
+	}
+	p.Text, p.Rules = text, st.Client.Rules(st.Settings)
+	p.Hash = p.HashIn(st.Keyspace)
+	return p, nil
+}
+
+func (st *Statement) asSQL() (*plan.Plan, error) {
+	parsed, bad := syntax.Parse(st.Text)
+	if bad != nil {
+		return nil, wire.From(wire.CodeSyntax, bad)
+	}
+	return st.bind(parsed)
+}
+
+func (st *Statement) bind(parsed *syntax.Statement) (*plan.Plan, error) {
+	return sql.Prepare(st.Text, parsed, st.names(), st.Keyspace, st.Hints)
+}
+
+// metered charges for the text, has build plan it, and notes in the plan what that cost.
+func (st *Statement) metered(build func() (*plan.Plan, error)) (*plan.Plan, error) {
+	m, before := st.Memory, st.Memory.Used()
+	if err := m.Charge(textCopies * len(st.Text)); err != nil {
+		return nil, plan.MemoryError(err)
+	}
+	p, err := build()
+	if m.Err() != nil {
+		return nil, plan.MemoryError(m.Err())
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.Cost = m.Used() - before
+	return p, nil
+}
+
+// names returns a copy of the schema, which a plan may keep.
+func (st *Statement) names() *plan.Schema { return new(st.Schema) }
+
+func (st *Statement) has(rule dialect.Rule) bool { return st.Client.Rules(st.Settings).Has(rule) }
+
+func (st *Statement) beginsWith(word string) bool {
+	return slices.Contains(syntax.Words(st.Text, 1), word)
+}
+
+// Parses reports whether SQL's grammar of queries or CQL's grammar accepts a statement. It looks up no name.
+func Parses(m *budget.Meter, text string) bool {
+	defer m.ReleaseTo(m.Used())
+	if m.Charge(syntax.ValuesBytes(text)) != nil {
+		return false
+	}
+	if _, bad := syntax.Parse(text); bad == nil {
+		return true
+	}
+	_, err := cql.ParseLimited(syntax.NameMarkers(text), cql.Limits{Memory: m})
+	return err == nil
+}
