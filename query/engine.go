@@ -9,7 +9,6 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -17,34 +16,18 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/planner"
-	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
-// Session is one client's state: a door keeps one a connection. Not safe for concurrent use unless Keyspace is left
-// alone.
-type Session struct {
-	Keyspace string // after USE
-	Identity string // the role that is asking; "" where nobody is asked for one
-	Login    *Login // how Identity was established; it is checked for each request. nil: there is nothing to check
-	Internal bool   // the node itself asks, and may do everything
-	Client   string // remote address
-
-	Language Language // which engine answers a SELECT
-
-	Settings    *settings.Session // of a PostgreSQL connection; nil: the defaults
-	Transaction *Transaction      // likewise; nil: each statement stands alone
-	Locks       *locks.Owner      // likewise; nil: each statement has its own
-
-	defining *Transaction // whose schema change this session runs the steps of, or nil
-	beside   *Transaction // that this session's statement belongs to and runs outside of, or nil
-}
+// Session is one client's state: see sqlsession.Session.
+type Session = sqlsession.Session
 
 // Params are a request's options: see exec.Params.
 type Params = exec.Params
@@ -101,7 +84,13 @@ type BatchStatement struct {
 
 // Engine answers CQL. Safe for concurrent use. Errors are *wire.Error.
 type Engine struct {
-	exec     *exec.Executor
+	*shared
+	exec  *exec.Executor
+	draft *draft.Draft // nil, except in an engine that In has returned
+}
+
+// shared is the part of an engine that does not depend on a transaction's catalog.
+type shared struct {
 	prepared *cache
 	missed   missed
 	secured  bool   // permissions count
@@ -113,8 +102,7 @@ type Engine struct {
 	sql      *distributed.Runner // nil: CQL alone
 
 	drafts *draft.Keeper
-	draft  *draft.Draft // nil, except in an engine that In has returned
-	base   *Engine      // the engine without a draft
+	base   *Engine // the engine without a draft
 }
 
 // Auditor hears what was run. err says how it ended; several plans are a batch, and none is a text that is no statement. Who isn't wanted needn't be told of.
@@ -151,7 +139,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 		o.MaxPreparedCost = DefaultMaxPreparedCost
 	}
 	o.Exec.ReadCDC = cdcReader(c)
-	e := &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}
+	e := &Engine{exec: exec.New(c, o.Exec), shared: &shared{prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}}
 	e.readOnly, e.drafts, e.base = o.ReadOnly, draft.NewKeeper(e.exec), e
 	if o.SQL != nil {
 		e.sql = distributed.New(e.exec, *o.SQL)
@@ -206,7 +194,7 @@ func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Par
 		return e.sample(s, planned.Text, p, func() (*Result, error) { return e.run(ctx, s, planned, p) })
 	}
 	res, err := e.runWatched(ctx, s, planned, p)
-	if err != nil && !isDefinition(planned) {
+	if err != nil && !sqlsession.IsDefinition(planned) {
 		e.ConstraintCounts().Count(err)
 	}
 	if e.audited(s) {
@@ -224,20 +212,10 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 		return nil, err
 	}
 	p.Identity = s.Identity
-	switch {
-	case p.Buffer != nil || len(p.PageState) > 0:
-	case s.defining != nil:
-		return e.runStep(ctx, s, planned, p)
-	case s.Transaction != nil:
-		return e.runInTransaction(ctx, s, planned, p)
-	case writtenBySQL(planned) != nil && writtenBySQL(planned).Transactional():
-		return e.runAlone(ctx, s, planned, p)
+	if _, ok := planned.Body.(planner.SetLanguage); ok { // it is no part of a transaction
+		return e.runBody(ctx, s, planned, p)
 	}
-	res, err := e.runBody(ctx, s, planned, p)
-	if errors.Is(err, ddl.ErrNeedsDraft) {
-		return e.defineAlone(ctx, s, planned, p)
-	}
-	return res, err
+	return s.Run(ctx, e.ForSessions(), planned, p)
 }
 
 // runBody hands a plan to the part of the engine that runs it.
@@ -253,7 +231,9 @@ func (e *Engine) runBody(ctx context.Context, s *Session, planned *plan.Plan, p 
 		}
 		return res, err
 	case *ddl.Statement:
-		return e.runDDL(ctx, s, body, p)
+		m := e.meter(ctx)
+		defer m.Reset()
+		return s.RunDDL(ctx, e.ForSessions(), m, body, p)
 	case planner.SetLanguage:
 		return setLanguage(s, body.Language), nil
 	}

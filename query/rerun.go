@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -49,7 +50,7 @@ func (e *Engine) planForRerun(ctx context.Context, old *plan.Plan) *plan.Plan {
 // schema changes. err may be nil.
 func (e *Engine) explainFailedRead(p *plan.Plan, err error) error {
 	failed, ok := errors.AsType[*wire.Error](err)
-	if !ok || failed.Code != wire.CodeReadFailure || writtenBy(p) != nil {
+	if !ok || failed.Code != wire.CodeReadFailure || sqlsession.WrittenBy(p) != nil {
 		return err
 	}
 	for _, t := range p.Tables {

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -30,7 +31,7 @@ func TestUncommittedSchemaChangesAreLeftOut(t *testing.T) {
 		"CREATE TABLE app.old (k int PRIMARY KEY) WITH (cdc = true)")
 	engine := c.node.Engine()
 	session := &query.Session{
-		Internal: true, Keyspace: "app", Language: query.LanguageSQL, Transaction: &query.Transaction{Block: true},
+		Internal: true, Keyspace: "app", Language: query.LanguageSQL, Transaction: &sqlsession.Transaction{Block: true},
 		Settings: &settings.Session{Database: settings.DefaultDatabase},
 	}
 	defer session.Transaction.RollBack()
@@ -76,7 +77,7 @@ func TestUncommittedSchemaChangesAreLeftOut(t *testing.T) {
 		return err
 	}))
 
-	must(t, engine.Commit(t.Context(), session, consistency.Quorum))
+	must(t, session.Transaction.Commit(t.Context(), engine.ForSessions(), session, consistency.Quorum))
 	c.await("the draft to end", func() bool { return len(c.catalog().Drafts()) == 0 })
 	c.archive(d)
 	c.mustCommand("restore", "--to", "latest", "--as", "committed", place, "app")

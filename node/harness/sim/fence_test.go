@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -40,7 +41,7 @@ func (s story) planEarly(machine int, text string, block bool) (finish func() er
 	ctx, e := s.t.Context(), s.machines[machine-1].alive().running().Engine()
 	session := &query.Session{Language: query.LanguageSQL, Settings: &settings.Session{}}
 	if block {
-		session.Transaction = &query.Transaction{Block: true}
+		session.Transaction = &sqlsession.Transaction{Block: true}
 	}
 	planned, err := e.PlanSQL(ctx, session, text, nil)
 	if err != nil {
@@ -56,7 +57,7 @@ func (s story) planEarly(machine int, text string, block bool) (finish func() er
 	if err := run(); err != nil {
 		s.t.Fatalf("%s: %v", text, err)
 	}
-	return func() error { return e.Commit(ctx, session, consistency.Quorum) }
+	return func() error { return session.Transaction.Commit(ctx, e.ForSessions(), session, consistency.Quorum) }
 }
 
 func TestWritesOfOlderPlansAreChecked(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sqlsession"
 )
 
 // ddlRace is two transactions. The first begins, the second runs until it waits or commits, and the first ends. Statements
@@ -48,7 +48,7 @@ func (r ddlRace) run(s story) {
 	defer first.close()
 	defer second.close()
 	if r.alone {
-		second.engine.Attach(second.session, &query.Transaction{Alone: true}, 0)
+		second.session.Attach(second.engine.ForSessions(), &sqlsession.Transaction{Alone: true}, 0)
 	}
 	if got := first.outcomeOf(in(r.begin)); got != "ok" {
 		s.t.Fatalf("%s: the first transaction begins with %s", r.name, got)

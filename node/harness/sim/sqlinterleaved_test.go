@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -215,7 +215,7 @@ func (c *interleavedClient) transact() {
 	c.note("%d begins: %s, alone: %t", c.machine, level, alone)
 	if c.drawn = nil; c.losesLocks && c.IntN(4) == 0 {
 		c.note("%d loses each lock at once", c.machine)
-		session.session.Transaction, session.session.Locks = &query.Transaction{Block: true}, nil
+		session.session.Transaction, session.session.Locks = &sqlsession.Transaction{Block: true}, nil
 	}
 	var err error
 	if alone {
@@ -239,7 +239,7 @@ func (c *interleavedClient) transact() {
 
 // runBlock runs the statements after BEGIN, and reports whether COMMIT is to follow.
 func (c *interleavedClient) runBlock(session *sqlSession, t *interleavedTransaction) bool {
-	var savepoint *query.Savepoint
+	var savepoint *sqlsession.Savepoint
 	var saved int // the length of t.kept then
 	for range 1 + c.IntN(5) {
 		if c.IntN(4) == 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -30,7 +31,7 @@ func (s story) begin(machine int, level string) *sqlSession {
 	c := &sqlSession{s, s.machines[machine].alive().running().Engine(), &query.Session{
 		Language: query.LanguageSQL, Settings: &settings.Session{Values: map[string]string{settings.Isolation: level}},
 	}}
-	c.engine.Attach(c.session, &query.Transaction{Block: true}, int32(machine+1))
+	c.session.Attach(c.engine.ForSessions(), &sqlsession.Transaction{Block: true}, int32(machine+1))
 	return c
 }
 
@@ -43,11 +44,11 @@ func (c *sqlSession) run(text string) (string, error) {
 
 func (c *sqlSession) runIn(ctx context.Context, text string) (string, error) {
 	if text == "COMMIT" {
-		return "", c.engine.Commit(ctx, c.session, consistency.LocalQuorum)
+		return "", c.session.Transaction.Commit(ctx, c.engine.ForSessions(), c.session, consistency.LocalQuorum)
 	}
 	planned, err := c.engine.PlanSQL(ctx, c.session, text, nil)
 	if err == nil {
-		err = c.engine.AwaitLocks(ctx, c.session, planned)
+		err = c.session.AwaitLocks(ctx, c.engine.ForSessions(), planned)
 	}
 	if err == nil {
 		planned, err = c.engine.In(c.session.Transaction).Renew(ctx, planned)
@@ -233,7 +234,7 @@ func TestLargeTransactionHasASavepointForEachBatch(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
 		s.play("CREATE SCHEMA pg\nCREATE TABLE pg.t (k int PRIMARY KEY, v text)")
-		c, savepoint := s.begin(0, "read committed"), query.Savepoint{}
+		c, savepoint := s.begin(0, "read committed"), sqlsession.Savepoint{}
 		defer c.close()
 		for i := range 25 {
 			savepoint.Release()

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -26,11 +27,11 @@ const beginSQL = history.BeginSQL
 // askInTransaction commits some statements, and returns the result of the last.
 func askInTransaction(ctx context.Context, e *query.Engine, script string, p *query.Params) (res *query.Result, err error) {
 	s := &query.Session{
-		Language: query.LanguageSQL, Transaction: &query.Transaction{Block: true},
+		Language: query.LanguageSQL, Transaction: &sqlsession.Transaction{Block: true},
 		Settings: &settings.Session{Values: map[string]string{settings.Isolation: settings.Serializable}},
 	}
 	defer s.Transaction.RollBack()
-	var savepoint query.Savepoint
+	var savepoint sqlsession.Savepoint
 	for text := range strings.SplitSeq(script, "; ") {
 		switch text {
 		case "SAVEPOINT":
@@ -49,7 +50,7 @@ func askInTransaction(ctx context.Context, e *query.Engine, script string, p *qu
 			}
 		}
 	}
-	return res, e.Commit(ctx, s, p.Level)
+	return res, s.Transaction.Commit(ctx, e.ForSessions(), s, p.Level)
 }
 
 // TestSerializableScansUnderKills has each transaction scan two tables, and insert their count into both. The

@@ -11,7 +11,8 @@ import (
 // It belongs to the group with the longest matching path; the folder's own name matches only the package itself.
 var groups = map[string][]string{
 	"query": {
-		"query/upload", "query/server", "query/client", "query", "query/objectstore", "query/changes", "query/planner",
+		"query/upload", "query/server", "query/client", "query", "query/sqlsession",
+		"query/objectstore", "query/changes", "query/planner",
 		"query/sql",
 		"query/transaction", "query/cql", "query/dialect",
 		"query/auth", "query/activity", "query/wire", "query/postgres", "query/formats",

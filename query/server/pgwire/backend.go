@@ -8,9 +8,9 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/coordinator/locks"
-	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	rows "github.com/nodedb/nodedb/query/transaction"
 )
 
 // maxBackendWarnings is how many different warnings the functions of a statement may raise for one page.
@@ -31,7 +31,7 @@ type backend struct {
 
 // attach gives a connection that has logged in its transaction, its locks and the name for its temporary tables.
 func (c *conn) attach() {
-	c.server.Engine.Attach(&c.session, &c.data, c.pid)
+	c.session.Attach(c.server.Engine.ForSessions(), &c.data, c.pid)
 	c.backend.locks = c.session.Locks
 	c.temporary, c.releaseTemporary = c.server.Engine.Drafts().NewTemporary()
 }
@@ -137,7 +137,7 @@ func (b *backend) Lock(ctx context.Context, l settings.AdvisoryLock) (bool, erro
 	if errors.Is(err, locks.ErrTaken) {
 		return false, nil
 	}
-	return err == nil, query.LockError(err, "advisory lock "+l.Key)
+	return err == nil, rows.LockError(err, "advisory lock "+l.Key)
 }
 
 func (b *backend) Unlock(l *settings.AdvisoryLock) bool {

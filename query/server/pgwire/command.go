@@ -70,7 +70,7 @@ func (c *conn) discardAll(ctx context.Context, running *portal) error {
 
 func (c *conn) dropTemporary(ctx context.Context) error {
 	c.data.Block, c.data.Alone = c.tx.explicit, false
-	return c.server.Engine.DropTemporary(ctx, &c.session, c.level)
+	return c.session.Transaction.DropTemporary(ctx, c.server.Engine.ForSessions(), &c.session, c.level)
 }
 
 func (c *conn) setConstraints(ctx context.Context, cmd *syntax.Command) error {
@@ -78,5 +78,5 @@ func (c *conn) setConstraints(ctx context.Context, cmd *syntax.Command) error {
 		c.warn(sqlstate.NoActiveTransaction, "SET CONSTRAINTS can only be used in transaction blocks")
 		return nil
 	}
-	return interrupted(ctx, c.server.Engine.SetConstraints(ctx, &c.session, cmd.Constraints, cmd.Mode == "deferred", c.level))
+	return interrupted(ctx, c.session.Transaction.SetConstraints(ctx, c.server.Engine.ForSessions(), &c.session, cmd.Constraints, cmd.Mode == "deferred", c.level))
 }

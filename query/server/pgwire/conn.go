@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
@@ -41,8 +42,8 @@ type conn struct {
 	session  query.Session     // follows settings
 	level    consistency.Level // likewise
 	tx       transaction
-	data     query.Transaction // of tx
-	last     bool              // the transaction ends after the message at hand, unless BEGIN has run
+	data     sqlsession.Transaction // of tx
+	last     bool                   // the transaction ends after the message at hand, unless BEGIN has run
 
 	statements map[string]*statement
 	portals    map[string]*portal
@@ -222,7 +223,7 @@ func (c *conn) lookAhead(m pgproto3.FrontendMessage) (same, next pgproto3.Fronte
 		return m, nil, nil
 	}
 	p := c.portals[execute.Portal]
-	if p == nil || p.plan == nil || p.started || isCopy(p.plan) || !query.DependsOnAlone(p.plan) {
+	if p == nil || p.plan == nil || p.started || isCopy(p.plan) || !sqlsession.DependsOnAlone(p.plan) {
 		return m, nil, nil
 	}
 	same = new(*execute) // Receive uses its messages again

@@ -43,7 +43,7 @@ func (c *conn) declare(ctx context.Context, p *portal) error {
 	}
 	cursor := &portal{statement: p.query, params: p.params, retained: p.retained, hold: cmd.Hold, declared: true}
 	c.data.Block, c.data.Alone, c.tx.queried = c.tx.explicit, false, true
-	if err := c.server.Engine.Snapshot(ctx, &c.session, cursor.plan, &cursor.params); err != nil {
+	if err := c.session.Transaction.Snapshot(ctx, c.server.Engine.ForSessions(), &c.session, cursor.plan, &cursor.params); err != nil {
 		return err
 	}
 	if cmd.Binary {

@@ -65,7 +65,7 @@ var errCannotRun = errorf(sqlstate.NotInPrerequisiteState, "the portal cannot be
 // start checks that a portal's plan may run now.
 func (c *conn) start(ctx context.Context, p *portal) error {
 	c.data.Block, c.data.Alone = c.tx.explicit, c.last && !c.tx.script
-	if err := c.server.Engine.AwaitLocks(ctx, &c.session, p.plan); err != nil {
+	if err := c.session.AwaitLocks(ctx, c.server.Engine.ForSessions(), p.plan); err != nil {
 		return interrupted(ctx, err)
 	}
 	if err := c.renew(ctx, p.statement); err != nil { // masks, and so the permissions that it needs, may have changed since Bind

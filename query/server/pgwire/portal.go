@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -21,7 +22,7 @@ type portal struct {
 
 	declared, hold bool // it is a cursor; WITH HOLD
 
-	sees query.Savepoint // keeps the transaction's later writes from a query that has more pages
+	sees sqlsession.Savepoint // keeps the transaction's later writes from a query that has more pages
 
 	ahead *query.Result // the first page of a cursor WITH HOLD, until it is fetched
 

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlsession"
 )
 
 // transaction is the state that COMMIT and ROLLBACK end. A connection always has one: without BEGIN, it lasts until the
@@ -35,7 +35,7 @@ type savepoint struct {
 	settings sessionSettings
 	portals  int64 // conn.opened: later portals are closed
 	retained int64 // of conn.kept
-	writes   query.Savepoint
+	writes   sqlsession.Savepoint
 }
 
 // inBlock reports whether the transaction lasts longer than one statement.
@@ -94,7 +94,7 @@ func (c *conn) commitImplicit(ctx context.Context) error {
 
 // commitData commits the transaction's writes and schema changes.
 func (c *conn) commitData(ctx context.Context) error {
-	err := c.server.Engine.Commit(ctx, &c.session, c.level)
+	err := c.session.Transaction.Commit(ctx, c.server.Engine.ForSessions(), &c.session, c.level)
 	for _, w := range c.data.Warnings {
 		c.warn(sqlstate.Warning, w)
 	}
@@ -276,7 +276,7 @@ func (c *conn) lock(ctx context.Context, cmd *syntax.Command) error {
 		if err != nil {
 			return unplaced(err)
 		}
-		locked, err := engine.LockTable(ctx, &session, p, cmd.Mode, cmd.NoWait)
+		locked, err := session.LockTable(ctx, engine.ForSessions(), p, cmd.Mode, cmd.NoWait)
 		if err != nil {
 			return interrupted(ctx, err)
 		}

@@ -1,4 +1,4 @@
-package query
+package sqlsession
 
 import (
 	"context"
@@ -24,33 +24,23 @@ import (
 // This file runs schema changes in a transaction. They wait for COMMIT in its draft: see
 // query/transaction/draft/DESIGN.md.
 
-// Drafts returns the keeper of the node's drafts, which the node must run.
-func (e *Engine) Drafts() *draft.Keeper { return e.drafts }
-
-// Catalog returns the newest schema, as clients see it.
-func (e *Engine) Catalog() *schema.Catalog { return e.exec.Catalog() }
-
-// In returns the engine that plans and runs statements under a transaction's own schema. For nil it returns e.
-func (e *Engine) In(t *Transaction) *Engine {
+// Engine returns the engine that plans and runs statements under the transaction's own catalog. For a nil transaction
+// it returns e.
+func (t *Transaction) Engine(e Engine) Engine {
 	switch {
 	case t == nil:
 		return e
 	case t.draft == nil:
-		return e.base
+		return e.Under(nil)
 	case t.engine == nil:
-		b := e.base
-		t.engine = &Engine{
-			exec: b.exec.Drafting(t.draft), prepared: b.prepared, secured: b.secured, readOnly: b.readOnly, audit: b.audit,
-			activity: b.activity, traces: b.traces, sql: b.sql, drafts: b.drafts, draft: t.draft, base: b,
-		}
-		t.engine.tracing.Store(b.tracing.Load())
+		t.engine = e.Under(t.draft)
 	}
 	return t.engine
 }
 
-// isDefinition reports whether a statement changes something without being a write: above all the schema or roles.
-func isDefinition(p *plan.Plan) bool {
-	return writtenBy(p) == nil && exec.AgainOf(p) != exec.AgainReads
+// IsDefinition reports whether a statement changes something without being a write: above all the schema or roles.
+func IsDefinition(p *plan.Plan) bool {
+	return WrittenBy(p) == nil && exec.AgainOf(p) != exec.AgainReads
 }
 
 // discards reports whether a statement drops, truncates, renames or replaces something, or may shorten a retention.
@@ -68,8 +58,8 @@ func discards(p *plan.Plan) bool {
 }
 
 // definesTransactional reports whether a schema change is about transactional tables only.
-func (e *Engine) definesTransactional(p *plan.Plan) bool {
-	catalog, names := e.exec.Catalog(), namesIn(p)
+func definesTransactional(e Engine, p *plan.Plan) bool {
+	catalog, names := e.Catalog(), namesIn(p)
 	if body, ok := p.Body.(*sql.Statement); ok && body.Steps != nil { // CREATE TABLE … AS, whose tables are those that it reads
 		k, exists := catalog.Keyspace(p.Session)
 		return exists && k.SQL
@@ -92,54 +82,53 @@ func isAboutPlain(p *plan.Plan, catalog *schema.Catalog) bool {
 	})
 }
 
-// define runs a statement for which isDefinition is true.
-func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	var res *Result
+// define runs a statement for which IsDefinition is true.
+func (t *Transaction) define(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
+	var res *exec.Result
 	var err error
-	if t := s.Transaction; !t.Block && t.Alone && t.buffer == nil {
-		if res, err = e.runOutside(ctx, s, planned, p); errors.Is(err, ddl.ErrNeedsDraft) && t.owner != nil {
-			for _, table := range namedBy(planned, e.exec.Catalog()) { // nothing has run, and it locks and plans anew
+	if !t.Block && t.Alone && t.buffer == nil {
+		if res, err = t.runOutside(ctx, e, s, planned, p); errors.Is(err, ddl.ErrNeedsDraft) && t.owner != nil {
+			for _, table := range namedBy(planned, e.Catalog()) { // nothing has run, and it locks and plans anew
 				t.owner.Release(locks.Table(table), locks.AccessShare)
 			}
 		}
 	} else {
-		res, err = e.defineInDraft(ctx, s, planned, p, e.definesTransactional(planned))
+		res, err = t.defineInDraft(ctx, e, s, planned, p, definesTransactional(e, planned))
 	}
 	if errors.Is(err, ddl.ErrNeedsDraft) {
-		return e.defineInDraft(ctx, s, planned, p, true)
+		return t.defineInDraft(ctx, e, s, planned, p, true)
 	}
 	return res, err
 }
 
 // defineInDraft is define for a statement that is not all of its transaction. inRounds has its steps see the transaction's rows.
-func (e *Engine) defineInDraft(ctx context.Context, s *Session, planned *plan.Plan, p *Params, inRounds bool) (*Result, error) {
-	t := s.Transaction
+func (t *Transaction) defineInDraft(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params, inRounds bool) (*exec.Result, error) {
 	outgrown := t.Outgrown()
-	if inRounds || discards(planned) || !isAboutPlain(planned, e.exec.Catalog()) {
-		e.beginDraft(t)
+	if inRounds || discards(planned) || !isAboutPlain(planned, e.Catalog()) {
+		t.beginDraft(e)
 	}
-	if e = e.In(t); !inRounds || t.draft == nil {
-		if err := e.exposeRows(ctx, s, planned, p.Level); err != nil {
+	if e = t.Engine(e); !inRounds || t.draft == nil {
+		if err := t.exposeRows(ctx, e, s, planned, p.Level); err != nil {
 			return nil, err
 		}
 	}
 	if query, _ := readsRows(planned); query && t.altered != nil {
 		var err error
-		if e, planned, err = e.lockAltered(ctx, t, planned, func(*schema.Table) bool { return true }); err != nil {
+		if e, planned, err = t.lockAltered(ctx, e, planned, func(*schema.Table) bool { return true }); err != nil {
 			return nil, err
 		}
 	}
-	buffer := e.In(t).bufferOf(t)
-	e = e.In(t)
-	before, run := e.exec.Catalog(), e.runOutside
+	buffer := t.bufferOf(t.Engine(e))
+	e = t.Engine(e)
+	before, run := e.Catalog(), t.runOutside
 	if inRounds && t.draft != nil {
-		run = e.runSteps
+		run = t.runSteps
 	}
-	var res *Result
+	var res *exec.Result
 	var altered []*schema.Table
 	err := buffer.FollowSchema(func() (_ []*schema.Table, err error) {
-		res, err = run(ctx, s, planned, p)
-		altered = alteredBy(planned, before, e.exec.Catalog())
+		res, err = run(ctx, e, s, planned, p)
+		altered = alteredBy(planned, before, e.Catalog())
 		return altered, err
 	})
 	if err == nil {
@@ -176,10 +165,10 @@ func (e *Engine) defineInDraft(ctx context.Context, s *Session, planned *plan.Pl
 	return res, nil
 }
 
-func (e *Engine) beginDraft(t *Transaction) {
+func (t *Transaction) beginDraft(e Engine) {
 	if t.draft == nil {
-		t.draft = e.drafts.New(t.awaitTable)
-		e.bufferOf(t).UseDraft(t.draft)
+		t.draft = e.Drafts().New(t.awaitTable)
+		t.bufferOf(e).UseDraft(t.draft)
 	}
 }
 
@@ -217,39 +206,39 @@ func (t *Transaction) noteDefined(p *plan.Plan, tables []*schema.Table) {
 func readBy(p *plan.Plan) func(*schema.Table) bool {
 	return func(t *schema.Table) bool {
 		same := func(other *schema.Table) bool { return other.Storage == t.Storage }
-		return slices.ContainsFunc(p.Tables, same) && (overwrites(p) || !slices.ContainsFunc(writtenBy(p), same))
+		return slices.ContainsFunc(p.Tables, same) && (overwrites(p) || !slices.ContainsFunc(WrittenBy(p), same))
 	}
 }
 
 // lockAltered locks the tables that the transaction has altered and a statement reads, since that may copy values which
 // are dropped later. It returns the engine and the plan that hold the locks.
-func (e *Engine) lockAltered(
-	ctx context.Context, t *Transaction, p *plan.Plan, reads func(*schema.Table) bool,
-) (*Engine, *plan.Plan, error) {
+func (t *Transaction) lockAltered(
+	ctx context.Context, e Engine, p *plan.Plan, reads func(*schema.Table) bool,
+) (Engine, *plan.Plan, error) {
 	var unread []row.StorageID
 	for _, id := range t.altered {
-		table, exists := e.exec.Catalog().TableByStorage(id)
+		table, exists := e.Catalog().TableByStorage(id)
 		if !exists || !reads(table) {
 			unread = append(unread, id)
 			continue
 		}
-		if e.beginDraft(t); t.draft == nil {
+		if t.beginDraft(e); t.draft == nil {
 			break
 		}
 		if err := t.draft.Lock(ctx, draft.ToAlter, table.Keyspace, table.Name); err != nil {
 			return nil, nil, exec.WireError(err)
 		}
 	}
-	t.altered, e = unread, e.In(t)
+	t.altered, e = unread, t.Engine(e)
 	p, err := e.Renew(ctx, p)
 	return e, p, err
 }
 
 // runOutside runs a statement whose reads and writes are no part of the session's transaction.
-func (e *Engine) runOutside(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+func (t *Transaction) runOutside(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
 	outside := *s
-	outside.Transaction, outside.beside = nil, s.Transaction
-	return e.In(s.Transaction).runBody(ctx, &outside, planned, p)
+	outside.Transaction, outside.beside = nil, t
+	return t.Engine(e).RunBody(ctx, &outside, planned, p)
 }
 
 // namesIn returns the keyspaces and names of what a schema change names or reads.
@@ -306,8 +295,7 @@ func readsRows(p *plan.Plan) (query, ownTable bool) {
 }
 
 // exposeRows writes the transaction's rows if a schema change has to see them, or refuses the change.
-func (e *Engine) exposeRows(ctx context.Context, s *Session, planned *plan.Plan, level consistency.Level) error {
-	t := s.Transaction
+func (t *Transaction) exposeRows(ctx context.Context, e Engine, s *Session, planned *plan.Plan, level consistency.Level) error {
 	if t.buffer == nil {
 		return nil
 	}
@@ -315,12 +303,12 @@ func (e *Engine) exposeRows(ctx context.Context, s *Session, planned *plan.Plan,
 		return err
 	}
 	query, ownTable := readsRows(planned)
-	ownTable = ownTable && slices.ContainsFunc(namedBy(planned, e.exec.Catalog()), t.buffer.PendingIn)
+	ownTable = ownTable && slices.ContainsFunc(namedBy(planned, e.Catalog()), t.buffer.PendingIn)
 	switch {
 	case !ownTable && (!query || !t.buffer.Pending()):
 		return nil
 	case !t.Block:
-		return e.flush(ctx, s, level)
+		return t.flush(ctx, e, s, level)
 	}
 	if spilled, err := t.buffer.Spill(ctx, level); spilled || err != nil {
 		return err
@@ -329,17 +317,16 @@ func (e *Engine) exposeRows(ctx context.Context, s *Session, planned *plan.Plan,
 }
 
 // flush commits the rows of a transaction that did not begin with BEGIN. The rest of it goes on.
-func (e *Engine) flush(ctx context.Context, s *Session, level consistency.Level) error {
-	t := s.Transaction
+func (t *Transaction) flush(ctx context.Context, e Engine, s *Session, level consistency.Level) error {
 	if t.buffer == nil {
 		return nil
 	}
 	if t.buffer.Large() { // its rows commit with its draft
-		_, err := e.commit(ctx, t, level)
+		_, err := t.commit(ctx, e, level)
 		t.buffer.Close()
 		t.draft.Close(t.unknown)
 		*t = Transaction{owner: t.owner, lockMark: t.lockMark, lockTimeout: t.lockTimeout, Alone: t.Alone, split: err == nil}
-		e.base.bufferOf(t)
+		t.bufferOf(e.Under(nil))
 		return err
 	}
 	next := Transaction{lockTimeout: t.lockTimeout, owner: t.owner, lockMark: t.lockMark, Alone: t.Alone, split: t.Outgrown() || t.buffer.Pending()}
@@ -349,14 +336,14 @@ func (e *Engine) flush(ctx context.Context, s *Session, level consistency.Level)
 			return err
 		}
 	}
-	if err := e.commitRows(ctx, t, level); err != nil {
+	if err := t.commitRows(ctx, e, level); err != nil {
 		return err
 	}
 	t.buffer.Close()
 	next.draft, next.engine, next.altered, next.shortLived = t.draft, t.engine, t.altered, t.shortLived
 	next.untied, next.undo = t.untied || t.tied, t.undo
 	*t = next
-	e.bufferOf(t)
+	t.bufferOf(e)
 	return nil
 }
 
@@ -384,7 +371,7 @@ func (t *Transaction) noteOverwritten(tables []*schema.Table) {
 // ties reports whether a statement's rows would do harm without the transaction's draft: because they replace values
 // that only the draft may still have, or break a constraint that it drops.
 func (t *Transaction) ties(p *plan.Plan) bool {
-	return slices.ContainsFunc(writtenBy(p), func(table *schema.Table) bool {
+	return slices.ContainsFunc(WrittenBy(p), func(table *schema.Table) bool {
 		upserts := table.HiddenKey() == nil && (writtenBySQL(p) == nil || !sql.RefusesDuplicates(table))
 		return !t.draft.Stages(table) && (t.draft.Loosens(table) || t.draft.HoldsValues() && (upserts || overwrites(p)))
 	})
@@ -392,44 +379,43 @@ func (t *Transaction) ties(p *plan.Plan) bool {
 
 // runBesideDraft runs a statement of a transaction that has a draft, but did not begin with BEGIN. Once a statement
 // ties, the rest runs as if it had, so that no row is written early. If that is not possible, the draft is kept.
-func (e *Engine) runBesideDraft(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	t := s.Transaction
-	for _, table := range writtenBy(planned) {
+func (t *Transaction) runBesideDraft(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
+	for _, table := range WrittenBy(planned) {
 		t.draft.Wrote(table)
 	}
 	ties := t.ties(planned)
 	if t.tied = t.tied || ties && !t.untied; t.tied {
-		if savepoint := e.bufferOf(t).Mark(); p.Rows == nil || writtenBySQL(planned).Transactional() { // COPY cannot run twice
+		if savepoint := t.bufferOf(e).Mark(); p.Rows == nil || writtenBySQL(planned).Transactional() { // COPY cannot run twice
 			defer t.buffer.Unmark(savepoint)
-			res, err := e.runOnRows(ctx, s, planned, p)
+			res, err := t.runOnRows(ctx, e, s, planned, p)
 			if err == nil || p.Rows != nil || !t.buffer.Refused() && checkInBlock(planned) == nil {
 				return res, err
 			}
 			t.buffer.RollBackTo(savepoint)
 		}
-		if err := e.flush(ctx, s, p.Level); err != nil {
+		if err := t.flush(ctx, e, s, p.Level); err != nil {
 			return nil, err
 		}
 		p.Buffer = nil
 	}
 	if ties {
-		if err := t.draft.Keep(ctx, writtenBy(planned)); err != nil {
+		if err := t.draft.Keep(ctx, WrittenBy(planned)); err != nil {
 			return nil, err
 		}
 		t.split = true
 	}
-	return e.runOnRows(ctx, s, planned, p)
+	return t.runOnRows(ctx, e, s, planned, p)
 }
 
 // commitDraft commits a transaction's rows and schema changes, all or none.
-func (e *Engine) commitDraft(ctx context.Context, t *Transaction, level consistency.Level) (warning string, err error) {
+func (t *Transaction) commitDraft(ctx context.Context, e Engine, level consistency.Level) (warning string, err error) {
 	if err := t.draft.Check(); err != nil {
 		return "", err
 	}
 	t.buffer.ForgetDropped()
 	visible := t.buffer.Written(func(table *schema.Table) bool { return !t.draft.Stages(table) })
 	if visible == nil || !t.draft.Pending() || t.buffer.Large() {
-		if err := e.commitRows(ctx, t, level); err != nil {
+		if err := t.commitRows(ctx, e, level); err != nil {
 			return "", rowsOnly(err, visible == nil || t.buffer.Large())
 		}
 		return t.draft.Commit(ctx)
@@ -438,13 +424,13 @@ func (e *Engine) commitDraft(ctx context.Context, t *Transaction, level consiste
 	if err != nil {
 		return "", err
 	}
-	err = e.persist(ctx, t, func() error {
+	err = t.persist(ctx, e, func() error {
 		v, err := t.buffer.Overlay(ctx, transaction.Statement{Writes: []*schema.Table{outcome}, Level: consistency.Quorum, Block: true})
 		if err == nil {
 			err = t.draft.WriteOutcome(ctx, outcome, v)
 		}
 		if err == nil {
-			err = e.commitBuffer(ctx, t, level)
+			err = t.commitBuffer(ctx, e, level)
 		}
 		return err
 	})

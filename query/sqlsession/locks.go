@@ -1,4 +1,4 @@
-package query
+package sqlsession
 
 import (
 	"cmp"
@@ -22,9 +22,9 @@ import (
 
 // This file takes the table locks of statements. Only transactional tables have locks.
 
-// NewOwner returns an owner of locks, or nil if the node has no locks. pid is that of a PostgreSQL connection, or 0.
-func (e *Engine) NewOwner(pid int32) *locks.Owner {
-	node, ok := e.exec.Cluster().(interface{ Locks() *locks.Service })
+// newOwner returns an owner of locks, or nil if the node has no locks. pid is that of a PostgreSQL connection, or 0.
+func newOwner(e Engine, pid int32) *locks.Owner {
+	node, ok := e.Executor().Cluster().(interface{ Locks() *locks.Service })
 	if !ok {
 		return nil
 	}
@@ -32,8 +32,8 @@ func (e *Engine) NewOwner(pid int32) *locks.Owner {
 }
 
 // Attach gives a session its transaction and its locks. The caller must call Detach.
-func (e *Engine) Attach(s *Session, t *Transaction, pid int32) {
-	s.Transaction, s.Locks = t, e.NewOwner(pid)
+func (s *Session) Attach(e Engine, t *Transaction, pid int32) {
+	s.Transaction, s.Locks = t, newOwner(e, pid)
 	t.owner = s.Locks
 }
 
@@ -52,35 +52,35 @@ func lockTimeout(s *Session) time.Duration {
 }
 
 // AwaitLocks takes the table locks of a statement. The plan may be outdated afterwards.
-func (e *Engine) AwaitLocks(ctx context.Context, s *Session, p *plan.Plan) error {
+func (s *Session) AwaitLocks(ctx context.Context, e Engine, p *plan.Plan) error {
 	if s.Locks != nil {
 		if err := s.Locks.Check(); err != nil {
 			return transaction.LockError(err, "")
 		}
 		var err error
-		if p, err = e.In(s.Transaction).lockCurrentTables(ctx, s, p); err != nil {
+		if p, err = s.lockCurrentTables(ctx, s.Transaction.Engine(e), p); err != nil {
 			return err
 		}
 	}
-	if !e.drafts.AnyLocks() {
+	if !e.Drafts().AnyLocks() {
 		return nil
 	}
 	awaited, _ := reachOf(p)
 	for _, t := range p.Tables {
-		if distributed.Rewritten(e.exec.Cluster().Catalog(), t) { // reading it would fail
+		if distributed.Rewritten(e.Executor().Cluster().Catalog(), t) { // reading it would fail
 			awaited = append(slices.Clip(awaited), t)
 		}
 	}
 	// The lock in the catalog outlives the other one for a moment, and for longer if its node has failed.
-	return e.drafts.AwaitLocks(ctx, e.In(s.Transaction).draft, awaited, cmp.Or(lockTimeout(s), draft.LockPatience))
+	return e.Drafts().AwaitLocks(ctx, s.Transaction.Engine(e).Draft(), awaited, cmp.Or(lockTimeout(s), draft.LockPatience))
 }
 
 // lockCurrentTables locks again if the catalog has changed during the wait, because a name may mean another table by then.
 // It returns the plan whose tables it has locked.
-func (e *Engine) lockCurrentTables(ctx context.Context, s *Session, p *plan.Plan) (*plan.Plan, error) {
+func (s *Session) lockCurrentTables(ctx context.Context, e Engine, p *plan.Plan) (*plan.Plan, error) {
 	for range maxRelocks {
-		catalog := e.exec.Catalog()
-		if err := e.lockTables(ctx, s, p); err != nil || e.exec.Catalog() == catalog {
+		catalog := e.Catalog()
+		if err := s.lockTables(ctx, e, p); err != nil || e.Catalog() == catalog {
 			return p, err
 		}
 		renewed, err := e.Renew(ctx, p)
@@ -95,22 +95,22 @@ func (e *Engine) lockCurrentTables(ctx context.Context, s *Session, p *plan.Plan
 // maxRelocks bounds the attempts of lockCurrentTables. COMMIT validates a statement that lacks a lock.
 const maxRelocks = 4
 
-func (e *Engine) lockTables(ctx context.Context, s *Session, p *plan.Plan) error {
-	for i := 0; i < len(p.Numbered) && e.allow(s, p) == nil; i++ { // a schema change may be moving their sequences
+func (s *Session) lockTables(ctx context.Context, e Engine, p *plan.Plan) error {
+	for i := 0; i < len(p.Numbered) && e.CheckPlan(s, p) == nil; i++ { // a schema change may be moving their sequences
 		if err := lockTable(ctx, s, p.Numbered[i], locks.AccessShare, locks.Wait); err != nil {
 			return err
 		}
 	}
 	if change, ok := p.Body.(*plan.Change); ok && change.Op == schema.CreateSQLView {
-		return e.lockView(ctx, s, p, plan.Object{Keyspace: change.Keyspace, Name: change.Name})
+		return s.lockView(ctx, e, p, plan.Object{Keyspace: change.Keyspace, Name: change.Name})
 	}
-	if isDefinition(p) {
-		return e.awaitWriters(ctx, s, p)
+	if IsDefinition(p) {
+		return s.awaitWriters(ctx, e, p)
 	}
-	if err := e.lockSequences(ctx, s, p); err != nil {
+	if err := s.lockSequences(ctx, e, p); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(p.Tables, (*schema.Table).Transactional) || e.allow(s, p) != nil {
+	if !slices.ContainsFunc(p.Tables, (*schema.Table).Transactional) || e.CheckPlan(s, p) != nil {
 		return nil
 	}
 	written, linked := reachOf(p)
@@ -134,13 +134,13 @@ func (e *Engine) lockTables(ctx context.Context, s *Session, p *plan.Plan) error
 }
 
 // lockSequences keeps the sequences that a statement draws from as they are, until its transaction ends.
-func (e *Engine) lockSequences(ctx context.Context, s *Session, p *plan.Plan) error {
+func (s *Session) lockSequences(ctx context.Context, e Engine, p *plan.Plan) error {
 	body, isSQL := p.Body.(*sql.Statement)
-	if draws := isSQL && body.Draws && e.allow(s, p) == nil; !draws {
+	if draws := isSQL && body.Draws && e.CheckPlan(s, p) == nil; !draws {
 		return nil
 	}
 	sequences := slices.DeleteFunc(slices.Clone(p.Objects), func(o plan.Object) bool {
-		t, exists := e.exec.Catalog().Table(o.Keyspace, o.Name)
+		t, exists := e.Catalog().Table(o.Keyspace, o.Name)
 		return o.IsType || !exists || !t.Options.IsSequence()
 	})
 	return lockObjects(ctx, s.Locks, sequences, locks.AccessShare, lockTimeout(s))
@@ -153,7 +153,7 @@ var exclusiveKinds = map[string]schema.Permissions{
 
 // awaitWriters waits for the transactions that a schema change would make fail. An ALTER TABLE or CREATE INDEX
 // that is all of its transaction then lets others write beside it, but not alter the table.
-func (e *Engine) awaitWriters(ctx context.Context, s *Session, p *plan.Plan) error {
+func (s *Session) awaitWriters(ctx context.Context, e Engine, p *plan.Plan) error {
 	may, exclusive := exclusiveKinds[p.Kind]
 	mode := locks.Sole
 	if _, unique := readsRows(p); unique && p.Kind == "CREATE INDEX" {
@@ -161,9 +161,9 @@ func (e *Engine) awaitWriters(ctx context.Context, s *Session, p *plan.Plan) err
 	} else if p.Kind == "CREATE INDEX" { // it takes turns with schema changes, but not with writers
 		may, exclusive, mode = schema.MayAlter, true, locks.RowShare
 	}
-	for _, t := range namedBy(p, e.exec.Catalog()) {
+	for _, t := range namedBy(p, e.Catalog()) {
 		needs := &plan.Plan{Kind: p.Kind, Needs: []plan.Need{{May: may, On: schema.TableResource(t.Keyspace, t.Name)}}}
-		if !exclusive || !t.Transactional() || e.allow(s, needs) != nil {
+		if !exclusive || !t.Transactional() || e.CheckPlan(s, needs) != nil {
 			continue
 		}
 		if body, ok := p.Body.(*ddl.Statement); ok && body.OnlyValidates(t) { // its draft takes a weaker lock
@@ -188,8 +188,8 @@ func (e *Engine) awaitWriters(ctx context.Context, s *Session, p *plan.Plan) err
 }
 
 // lockView locks a view that is being defined, and keeps all that it uses from being altered or dropped.
-func (e *Engine) lockView(ctx context.Context, s *Session, p *plan.Plan, view plan.Object) error {
-	if permitted := e.allow(s, p) == nil; !permitted { // the statement reports that
+func (s *Session) lockView(ctx context.Context, e Engine, p *plan.Plan, view plan.Object) error {
+	if permitted := e.CheckPlan(s, p) == nil; !permitted { // the statement reports that
 		return nil
 	}
 	for _, t := range p.Tables {
@@ -253,7 +253,7 @@ func lockTable(ctx context.Context, s *Session, t *schema.Table, mode locks.Mode
 
 // LockTable runs LOCK TABLE for the tables that a query reads, and reports whether all of them have locks. A mode that
 // holds up others requires the permission to modify.
-func (e *Engine) LockTable(ctx context.Context, s *Session, query *plan.Plan, modeName string, noWait bool) (locked bool, err error) {
+func (s *Session) LockTable(ctx context.Context, e Engine, query *plan.Plan, modeName string, noWait bool) (locked bool, err error) {
 	mode, policy, needs := locks.ParseMode(modeName), locks.Wait, &plan.Plan{Kind: "LOCK TABLE", Needs: slices.Clone(query.Needs)}
 	if noWait {
 		policy = locks.NoWait
@@ -276,6 +276,3 @@ func (e *Engine) LockTable(ctx context.Context, s *Session, query *plan.Plan, mo
 	}
 	return locked, err
 }
-
-// LockError is transaction.LockError.
-func LockError(err error, what string) error { return transaction.LockError(err, what) }

@@ -1,4 +1,4 @@
-package query
+package sqlsession
 
 import (
 	"cmp"
@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/planner"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
@@ -34,7 +33,7 @@ const (
 )
 
 // Transaction is the data side of a PostgreSQL connection's current transaction. The zero value is an empty one. It is
-// not safe for concurrent use. The connection must end it with Engine.Commit or RollBack.
+// not safe for concurrent use. The connection must end it with Commit or RollBack.
 type Transaction struct {
 	Block bool // BEGIN has run
 	Alone bool // no statement follows the next one before the transaction ends
@@ -51,7 +50,7 @@ type Transaction struct {
 	marked bool                // it has had a savepoint
 
 	draft   *draft.Draft // nil until it changes the schema, or is large
-	engine  *Engine      // the one that plans under draft
+	engine  Engine       // the one that plans under draft
 	unknown bool         // its rows may or may not have committed
 	// overwritten has, for each table, a savepoint after its last UPDATE or DELETE.
 	overwritten map[row.StorageID]int64
@@ -78,11 +77,11 @@ type step struct {
 	session Session
 	plan    *plan.Plan
 	about   transaction.Statement
-	params  Params
+	params  exec.Params
 	result  [sha256.Size]byte
 }
 
-func digestOf(res *Result) [sha256.Size]byte { return sha256.Sum256(res.Rows) }
+func digestOf(res *exec.Result) [sha256.Size]byte { return sha256.Sum256(res.Rows) }
 
 // RollBack discards the transaction's writes, releases its locks, and leaves an empty transaction.
 func (t *Transaction) RollBack() {
@@ -186,24 +185,24 @@ func (t *Transaction) RollBackTo(to Savepoint) error {
 }
 
 // Commit ends a session's transaction, also if it fails.
-func (e *Engine) Commit(ctx context.Context, s *Session, level consistency.Level) (err error) {
-	t, warning := s.Transaction, ""
+func (t *Transaction) Commit(ctx context.Context, e Engine, s *Session, level consistency.Level) (err error) {
+	warning := ""
 	defer func() {
 		if t.RollBack(); warning != "" {
 			t.Warnings = []string{warning}
 		}
 	}()
-	if err := e.dropShortLived(ctx, s, level); err != nil {
+	if err := t.dropShortLived(ctx, e, s, level); err != nil {
 		return err
 	}
-	if warning, err = e.commit(ctx, t, level); err == nil {
+	if warning, err = t.commit(ctx, e, level); err == nil {
 		t.undo = nil
 	}
-	e.ConstraintCounts().Count(err)
+	e.Executor().ConstraintCounts().Count(err)
 	return err
 }
 
-func (e *Engine) commit(ctx context.Context, t *Transaction, level consistency.Level) (warning string, err error) {
+func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Level) (warning string, err error) {
 	if t.buffer == nil {
 		return "", nil
 	}
@@ -213,22 +212,22 @@ func (e *Engine) commit(ctx context.Context, t *Transaction, level consistency.L
 		}
 	}
 	if t.draft == nil {
-		return "", e.base.commitRows(ctx, t, level)
+		return "", t.commitRows(ctx, e.Under(nil), level)
 	}
 	catalog := t.draft.Catalog()
-	if warning, err = e.In(t).commitDraft(ctx, t, level); err != nil {
+	if warning, err = t.commitDraft(ctx, t.Engine(e), level); err != nil {
 		return warning, err
 	}
-	return strings.TrimSpace(warning + " " + e.In(t).exec.CommitRewinds(ctx, catalog)), nil
+	return strings.TrimSpace(warning + " " + t.Engine(e).Executor().CommitRewinds(ctx, catalog)), nil
 }
 
-func (e *Engine) commitRows(ctx context.Context, t *Transaction, level consistency.Level) error {
-	return e.persist(ctx, t, func() error { return e.commitBuffer(ctx, t, level) })
+func (t *Transaction) commitRows(ctx context.Context, e Engine, level consistency.Level) error {
+	return t.persist(ctx, e, func() error { return t.commitBuffer(ctx, e, level) })
 }
 
 // commitBuffer checks the deferred foreign keys, and commits the rows.
-func (e *Engine) commitBuffer(ctx context.Context, t *Transaction, level consistency.Level) error {
-	if err := e.checkDeferred(ctx, t, level, true); err != nil {
+func (t *Transaction) commitBuffer(ctx context.Context, e Engine, level consistency.Level) error {
+	if err := t.checkDeferred(ctx, e, level, true); err != nil {
 		return err
 	}
 	if t.owner != nil && t.buffer.Pending() { // the writes may rely on an advisory lock
@@ -240,26 +239,26 @@ func (e *Engine) commitBuffer(ctx context.Context, t *Transaction, level consist
 }
 
 // Snapshot fixes which of its transaction's writes a query sees, for a cursor that starts later.
-func (e *Engine) Snapshot(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (err error) {
-	if st := statementOf(s, planned, p); e.needsBuffer(s.Transaction, planned, &st) {
-		p.Buffer, err = e.view(ctx, s.Transaction, st)
+func (t *Transaction) Snapshot(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (err error) {
+	if st := statementOf(s, planned, p); t.needsBuffer(planned, &st) {
+		p.Buffer, err = t.view(ctx, e, st)
 	}
 	return err
 }
 
-func (e *Engine) bufferOf(t *Transaction) *transaction.Buffer {
+func (t *Transaction) bufferOf(e Engine) *transaction.Buffer {
 	if t.buffer == nil {
-		t.buffer = transaction.New(e.base.exec, e.Memory(), transaction.Host{Locks: t.owner, Draft: func() *draft.Draft {
-			e.beginDraft(t)
+		t.buffer = transaction.New(e.Under(nil).Executor(), e.Executor().Memory(), transaction.Host{Locks: t.owner, Draft: func() *draft.Draft {
+			t.beginDraft(e)
 			return t.draft
 		}})
-		t.buffer.UseDraft(cmp.Or(t.draft, e.draft))
+		t.buffer.UseDraft(cmp.Or(t.draft, e.Draft()))
 	}
 	return t.buffer
 }
 
-func (e *Engine) view(ctx context.Context, t *Transaction, st transaction.Statement) (exec.Buffered, error) {
-	v, err := e.bufferOf(t).Overlay(ctx, st)
+func (t *Transaction) view(ctx context.Context, e Engine, st transaction.Statement) (exec.Buffered, error) {
+	v, err := t.bufferOf(e).Overlay(ctx, st)
 	if err == nil {
 		err = v.ObserveChildren(ctx)
 	}
@@ -282,8 +281,8 @@ func cqlWrites(p *plan.Plan) []*plan.Write {
 	return nil
 }
 
-// writtenBy returns the tables whose rows a statement writes.
-func writtenBy(p *plan.Plan) (tables []*schema.Table) {
+// WrittenBy returns the tables whose rows a statement writes.
+func WrittenBy(p *plan.Plan) (tables []*schema.Table) {
 	for _, w := range cqlWrites(p) {
 		tables = append(tables, w.Table)
 	}
@@ -306,10 +305,10 @@ func writtenBySQL(p *plan.Plan) *schema.Table {
 // DependsOnAlone reports whether Transaction.Alone matters to a statement.
 func DependsOnAlone(p *plan.Plan) bool {
 	body, isSQL := p.Body.(*sql.Statement)
-	return isSQL && body.Locks || isDefinition(p) || slices.ContainsFunc(writtenBy(p), (*schema.Table).Transactional)
+	return isSQL && body.Locks || IsDefinition(p) || slices.ContainsFunc(WrittenBy(p), (*schema.Table).Transactional)
 }
 
-func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statement {
+func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Statement {
 	st := transaction.Statement{Level: p.Level}
 	st.Writes, st.Linked = reachOf(planned)
 	for _, t := range planned.Tables {
@@ -356,7 +355,7 @@ func overwrittenBlindly(p *plan.Plan) (columns []row.ColumnID) {
 }
 
 // needsBuffer is false for the statements that run as they would without a transaction.
-func (e *Engine) needsBuffer(t *Transaction, planned *plan.Plan, st *transaction.Statement) bool {
+func (t *Transaction) needsBuffer(planned *plan.Plan, st *transaction.Statement) bool {
 	switch {
 	case st.Repeatable && st.Block: // the first statement takes the snapshot
 		return true
@@ -371,61 +370,59 @@ func (e *Engine) needsBuffer(t *Transaction, planned *plan.Plan, st *transaction
 }
 
 // runInTransaction runs the first page of a statement of a PostgreSQL connection.
-func (e *Engine) runInTransaction(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	t := s.Transaction
+func (t *Transaction) runInTransaction(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
 	t.lockTimeout = lockTimeout(s)
-	switch planned.Body.(type) {
-	case planner.SetLanguage, *plan.Nothing:
-		return e.runBody(ctx, s, planned, p)
+	if _, nothing := planned.Body.(*plan.Nothing); nothing {
+		return e.RunBody(ctx, s, planned, p)
 	}
 	if t.draft != nil {
 		if err := t.draft.Check(); err != nil {
 			return nil, err
 		}
 	}
-	if isDefinition(planned) {
-		return e.define(ctx, s, planned, p)
+	if IsDefinition(planned) {
+		return t.define(ctx, e, s, planned, p)
 	}
 	if t.altered != nil {
 		var err error
-		if e, planned, err = e.lockAltered(ctx, t, planned, readBy(planned)); err != nil {
+		if e, planned, err = t.lockAltered(ctx, e, planned, readBy(planned)); err != nil {
 			return nil, err
 		}
 	}
 	if t.draft != nil && !t.Block {
-		return e.runBesideDraft(ctx, s, planned, p)
+		return t.runBesideDraft(ctx, e, s, planned, p)
 	}
-	return e.runOnRows(ctx, s, planned, p)
+	return t.runOnRows(ctx, e, s, planned, p)
 }
 
 // runOnRows is runInTransaction for a query or a write.
-func (e *Engine) runOnRows(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	t, st := s.Transaction, statementOf(s, planned, p)
+func (t *Transaction) runOnRows(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
+	st := statementOf(s, planned, p)
 	if t.marked && overwrites(planned) {
 		defer t.noteOverwritten(st.Writes)
 	}
 	switch {
-	case !e.needsBuffer(t, planned, &st):
-		return e.runBody(ctx, s, planned, p)
+	case !t.needsBuffer(planned, &st):
+		return e.RunBody(ctx, s, planned, p)
 	case st.Block || st.Serializable && hasTimestamp(planned):
 		if err := checkInBlock(planned); err != nil {
 			return nil, err
 		}
 	case hasTimestamp(planned): // the buffer would replace it
-		if err := e.flush(ctx, s, p.Level); err != nil {
+		if err := t.flush(ctx, e, s, p.Level); err != nil {
 			return nil, err
 		}
-		return e.runOutside(ctx, s, planned, p)
+		return t.runOutside(ctx, e, s, planned, p)
 	case st.Writes != nil && (t.buffer == nil && t.Alone || t.buffer != nil && t.buffer.Spilled()):
 		if t.buffer != nil {
-			t.split = t.split || e.draft == nil || !e.draft.Stages(st.Writes[0])
+			t.split = t.split || e.Draft() == nil || !e.Draft().Stages(st.Writes[0])
 		}
-		return e.runAlone(ctx, s, planned, p)
+		return s.runAlone(ctx, e, planned, p)
 	}
-	var res *Result
+	var res *exec.Result
 	t.final = t.final || st.Block || p.Rows != nil
-	err := e.persist(ctx, t, func() (err error) {
-		res, err = e.runBuffered(ctx, t, step{session: *s, plan: planned, about: st}, p)
+	err := t.persist(ctx, e, func() (err error) {
+		res, err = t.runBuffered(ctx, e, step{session: *s, plan: planned, about: st}, p)
 		return err
 	})
 	if err != nil {
@@ -437,7 +434,7 @@ func (e *Engine) runOnRows(ctx context.Context, s *Session, planned *plan.Plan, 
 	return res, nil
 }
 
-func valueBytes(p *Params) (bytes int) {
+func valueBytes(p *exec.Params) (bytes int) {
 	for _, v := range p.Values {
 		bytes += len(v)
 	}
@@ -465,26 +462,26 @@ func checkInBlock(p *plan.Plan) error {
 }
 
 // runBuffered runs a statement on a transaction's buffer.
-func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Params) (*Result, error) {
-	view, err := e.view(ctx, t, s.about)
+func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec.Params) (*exec.Result, error) {
+	view, err := t.view(ctx, e, s.about)
 	if err != nil {
 		return nil, err
 	}
 	outgrown := t.buffer.Outgrown()
 	p.Buffer = view
-	res, err := e.runBody(ctx, &s.session, s.plan, p)
+	res, err := e.RunBody(ctx, &s.session, s.plan, p)
 	for range maxRestarts {
 		if !transaction.IsConflict(err) || !view.(*transaction.Overlay).MissedMovedRow() {
 			break
 		}
-		if view, err = e.view(ctx, t, s.about); err != nil {
+		if view, err = t.view(ctx, e, s.about); err != nil {
 			return nil, err
 		}
 		p.Buffer = view
-		res, err = e.runBody(ctx, &s.session, s.plan, p)
+		res, err = e.RunBody(ctx, &s.session, s.plan, p)
 	}
 	if t.role = s.session.Identity; err == nil && s.about.Linked {
-		if err = view.(*transaction.Overlay).Settle(ctx, e.exec, settling(t, p.Level)); err != nil {
+		if err = view.(*transaction.Overlay).Settle(ctx, e.Executor(), settling(t, p.Level)); err != nil {
 			e.Abandon(res.PageState)
 		}
 	}
@@ -514,16 +511,16 @@ func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Par
 }
 
 // runAlone runs a write as a transaction of its own.
-func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (res *Result, err error) {
+func (s *Session) runAlone(ctx context.Context, e Engine, planned *plan.Plan, p *exec.Params) (res *exec.Result, err error) {
 	st := statementOf(s, planned, p)
 	st.Alone, st.Repeatable = true, st.Serializable
 	t := &Transaction{final: p.Rows != nil, owner: s.Locks, lockTimeout: st.LockTimeout}
 	if t.owner == nil {
 		own := *s
-		t.owner = e.NewOwner(0)
+		t.owner = newOwner(e, 0)
 		own.Locks = t.owner
 		defer t.Detach()
-		if err := e.AwaitLocks(ctx, &own, planned); err != nil {
+		if err := own.AwaitLocks(ctx, e, planned); err != nil {
 			return nil, err
 		}
 	}
@@ -535,9 +532,9 @@ func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p
 	if writtenBySQL(planned) == nil && !st.Serializable { // CQL's statements are atomic by themselves
 		st.Direct = true
 	}
-	err = e.persist(ctx, t, func() (err error) {
-		if res, err = e.runBuffered(ctx, t, step{session: *s, plan: planned, about: st}, p); err == nil {
-			if err = e.commitAlone(ctx, t, p.Level, res); err != nil {
+	err = t.persist(ctx, e, func() (err error) {
+		if res, err = t.runBuffered(ctx, e, step{session: *s, plan: planned, about: st}, p); err == nil {
+			if err = t.commitAlone(ctx, e, p.Level, res); err != nil {
 				e.Abandon(res.PageState)
 			}
 		}
@@ -545,7 +542,7 @@ func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p
 			t.owner.ReleaseAfter(t.lockMark)
 			err = exec.WireError(err).WithState("40001")
 		}
-		t.final = t.final || err != nil && (!e.tablesUnchanged(planned) || e.drafts.Locked(e.draft, st.Writes))
+		t.final = t.final || err != nil && (!tablesUnchanged(e, planned) || e.Drafts().Locked(e.Draft(), st.Writes))
 		return err
 	})
 	if err != nil {
@@ -555,8 +552,8 @@ func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p
 }
 
 // commitAlone commits a single statement, which has a draft only if it is large.
-func (e *Engine) commitAlone(ctx context.Context, t *Transaction, level consistency.Level, res *Result) error {
-	if err := e.commitBuffer(ctx, t, level); err != nil || t.draft == nil {
+func (t *Transaction) commitAlone(ctx context.Context, e Engine, level consistency.Level, res *exec.Result) error {
+	if err := t.commitBuffer(ctx, e, level); err != nil || t.draft == nil {
 		return err
 	}
 	warning, err := t.draft.Commit(ctx)
@@ -566,12 +563,12 @@ func (e *Engine) commitAlone(ctx context.Context, t *Transaction, level consiste
 	return err
 }
 
-func (e *Engine) tablesUnchanged(p *plan.Plan) bool {
-	return (&plan.Plan{Tables: p.Tables}).Valid(e.exec.Schema())
+func tablesUnchanged(e Engine, p *plan.Plan) bool {
+	return (&plan.Plan{Tables: p.Tables}).Valid(e.Executor().Schema())
 }
 
 // persist calls try. After a conflict it runs the transaction's steps on a new buffer, and calls try again.
-func (e *Engine) persist(ctx context.Context, t *Transaction, try func() error) error {
+func (t *Transaction) persist(ctx context.Context, e Engine, try func() error) error {
 	err := try()
 	for attempt, begun := 0, time.Now(); transaction.IsConflict(err); attempt++ {
 		if t.final || t.Block || t.buffer.Unbuffered() || t.buffer.Large() || time.Since(begun) > MaxRetryTime {
@@ -583,9 +580,9 @@ func (e *Engine) persist(ctx context.Context, t *Transaction, try func() error) 
 			return err
 		}
 		failed := t.buffer
-		t.buffer = failed.Again(e.Memory(), len(t.steps) == 0)
+		t.buffer = failed.Again(e.Executor().Memory(), len(t.steps) == 0)
 		failed.Close()
-		if err = e.replay(ctx, t, err); err == nil {
+		if err = t.replay(ctx, e, err); err == nil {
 			err = try()
 		}
 	}
@@ -593,13 +590,13 @@ func (e *Engine) persist(ctx context.Context, t *Transaction, try func() error) 
 }
 
 // replay runs a transaction's steps again. It returns the conflict if the client was told something else before.
-func (e *Engine) replay(ctx context.Context, t *Transaction, conflict error) error {
+func (t *Transaction) replay(ctx context.Context, e Engine, conflict error) error {
 	for _, s := range t.steps {
-		if t.final = !e.tablesUnchanged(s.plan); t.final {
+		if t.final = !tablesUnchanged(e, s.plan); t.final {
 			return conflict
 		}
 		s.about.Repeated = true
-		res, err := e.runBuffered(ctx, t, s, &s.params)
+		res, err := t.runBuffered(ctx, e, s, &s.params)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package query
+package sqlsession
 
 import (
 	"context"
@@ -18,36 +18,36 @@ import (
 // of transactional tables go through the transaction's buffer, so a step sees the transaction's writes, and is rolled back.
 
 // runSteps runs a schema change under the transaction's draft.
-func (e *Engine) runSteps(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+func (t *Transaction) runSteps(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
 	inner := *s
-	inner.Transaction, inner.defining = nil, s.Transaction
+	inner.Transaction, inner.defining = nil, t
 	switch planned.Body.(type) {
 	case *ddl.Statement, *sql.Statement:
-		return e.runBody(ctx, &inner, planned, p)
+		return e.RunBody(ctx, &inner, planned, p)
 	}
-	return e.runStep(ctx, &inner, planned, p)
+	return t.runStep(ctx, e, &inner, planned, p)
 }
 
 // runStep runs one step of the schema change that s.defining is making.
-func (e *Engine) runStep(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	t, writes := s.defining, writtenBy(planned)
-	if isDefinition(planned) {
-		return e.changeCatalog(ctx, s, planned, p)
+func (t *Transaction) runStep(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
+	writes := WrittenBy(planned)
+	if IsDefinition(planned) {
+		return t.changeCatalog(ctx, e, s, planned, p)
 	}
 	if slices.ContainsFunc(writes, func(t *schema.Table) bool { return !t.Transactional() }) {
 		if slices.ContainsFunc(planned.Tables, t.buffer.PendingIn) {
 			return nil, errRowsUnseen(planned)
 		}
-		return e.runBody(ctx, s, planned, p)
+		return e.RunBody(ctx, s, planned, p)
 	}
 	if writes == nil && !slices.ContainsFunc(planned.Tables, t.buffer.PendingIn) {
-		return e.runBody(ctx, s, planned, p)
+		return e.RunBody(ctx, s, planned, p)
 	}
 	// Constraints have to hold for the newest rows, so the step has a snapshot of its own at every isolation level.
 	about := transaction.Statement{Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)}
 	about.Writes, about.Linked = reachOf(planned)
 	t.final = true
-	return e.runBuffered(ctx, t, step{session: *s, plan: planned, about: about}, p)
+	return t.runBuffered(ctx, e, step{session: *s, plan: planned, about: about}, p)
 }
 
 func errRowsUnseen(p *plan.Plan) error {
@@ -56,19 +56,19 @@ func errRowsUnseen(p *plan.Plan) error {
 }
 
 // changeCatalog runs a change of the schema or the roles, and has the buffer follow it.
-func (e *Engine) changeCatalog(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	t, before := s.defining, e.exec.Catalog()
-	var res *Result
+func (t *Transaction) changeCatalog(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
+	before := e.Catalog()
+	var res *exec.Result
 	var altered []*schema.Table
 	err := t.buffer.FollowSchema(func() (_ []*schema.Table, err error) {
-		res, err = e.runBody(ctx, s, planned, p)
-		altered = alteredBy(planned, before, e.exec.Catalog())
+		res, err = e.RunBody(ctx, s, planned, p)
+		altered = alteredBy(planned, before, e.Catalog())
 		return altered, err
 	})
 	for _, table := range altered {
 		for _, x := range table.Indexes.Unique() {
 			if _, existed := before.TableByStorage(x.Unique.Claims); err == nil && !existed && t.draft.LacksClaims(x) {
-				err = e.buildClaims(ctx, s, table, x, p)
+				err = t.buildClaims(ctx, e, s, table, x, p)
 			}
 		}
 	}
@@ -76,29 +76,28 @@ func (e *Engine) changeCatalog(ctx context.Context, s *Session, planned *plan.Pl
 }
 
 // buildClaims fills a new unique index from the rows that the transaction sees.
-func (e *Engine) buildClaims(ctx context.Context, s *Session, table *schema.Table, x *schema.Index, p *Params) error {
-	view, err := e.viewOfStep(ctx, s, table, p)
+func (t *Transaction) buildClaims(ctx context.Context, e Engine, s *Session, table *schema.Table, x *schema.Index, p *exec.Params) error {
+	view, err := t.viewOfStep(ctx, e, s, table, p)
 	if err != nil {
 		return err
 	}
-	return e.exec.Within(view).BuildClaims(ctx, p, table, x)
+	return e.Executor().Within(view).BuildClaims(ctx, p, table, x)
 }
 
 // viewOfStep begins a step that writes the hidden tables of a table's constraints.
-func (e *Engine) viewOfStep(ctx context.Context, s *Session, table *schema.Table, p *Params) (exec.Buffered, error) {
-	t := s.defining
+func (t *Transaction) viewOfStep(ctx context.Context, e Engine, s *Session, table *schema.Table, p *exec.Params) (exec.Buffered, error) {
 	t.final = true
-	return e.view(ctx, t, transaction.Statement{Writes: []*schema.Table{table}, Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)})
+	return t.view(ctx, e, transaction.Statement{Writes: []*schema.Table{table}, Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)})
 }
 
 // defineAlone runs a schema change of a session without transactions in one of its own.
-func (e *Engine) defineAlone(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+func (s *Session) defineAlone(ctx context.Context, e Engine, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
 	own, t := *s, &Transaction{}
-	e.Attach(&own, t, 0)
+	own.Attach(e, t, 0)
 	defer t.Detach()
-	res, err := e.defineInDraft(ctx, &own, planned, p, true)
+	res, err := t.defineInDraft(ctx, e, &own, planned, p, true)
 	if err == nil {
-		err = e.Commit(ctx, &own, consistency.Quorum)
+		err = t.Commit(ctx, e, &own, consistency.Quorum)
 	}
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package query
+package sqlsession
 
 import (
 	"cmp"
@@ -20,7 +20,7 @@ import (
 // reachOf returns the tables that a statement writes, and after them those that the actions of foreign keys may write. linked
 // says that one of them is the child or the parent of a foreign key.
 func reachOf(p *plan.Plan) (tables []*schema.Table, linked bool) {
-	tables = writtenBy(p)
+	tables = WrittenBy(p)
 	for _, t := range tables {
 		if p.Catalog == nil || !p.Catalog.IsLinked(t) {
 			continue
@@ -53,29 +53,29 @@ func keepsReferencedValues(p *plan.Plan) bool {
 }
 
 // settling returns the parameters of the reads and writes that foreign keys add.
-func settling(t *Transaction, level consistency.Level) *Params {
-	return &Params{Level: level, Identity: t.role, Timestamp: NoTimestamp}
+func settling(t *Transaction, level consistency.Level) *exec.Params {
+	return &exec.Params{Level: level, Identity: t.role, Timestamp: exec.NoTimestamp}
 }
 
-func (e *Engine) checkDeferred(ctx context.Context, t *Transaction, level consistency.Level, all bool) error {
-	x := e.exec
+func (t *Transaction) checkDeferred(ctx context.Context, e Engine, level consistency.Level, all bool) error {
+	x := e.Executor()
 	if t.draft != nil {
-		x = e.In(t).exec
+		x = t.Engine(e).Executor()
 	}
 	return t.buffer.CheckDeferred(ctx, x, settling(t, level), all)
 }
 
 // SetConstraints runs SET CONSTRAINTS for some names, or for nil all.
-func (e *Engine) SetConstraints(ctx context.Context, s *Session, names []*syntax.From, deferred bool, level consistency.Level) error {
+func (t *Transaction) SetConstraints(ctx context.Context, e Engine, s *Session, names []*syntax.From, deferred bool, level consistency.Level) error {
 	var keys []*schema.ForeignKey
-	e = e.In(s.Transaction)
+	e = t.Engine(e)
 	for _, name := range names {
 		path := s.Settings.Path
 		if name.Keyspace != "" {
 			path = []string{s.Settings.Keyspace(name.Keyspace)}
 		}
 		found := false
-		for _, t := range e.exec.Catalog().Having(schema.WithForeignKeys) {
+		for _, t := range e.Catalog().Having(schema.WithForeignKeys) {
 			key := t.Constraints.ForeignKey(name.Name)
 			if key == nil || !slices.Contains(path, t.Keyspace) {
 				continue
@@ -88,14 +88,11 @@ func (e *Engine) SetConstraints(ctx context.Context, s *Session, names []*syntax
 			return wire.Errorf(wire.CodeInvalid, "foreign key %.100q does not exist", name.Name).WithState(sqlstate.UndefinedObject)
 		}
 	}
-	s.Transaction.final = true // it is no step that could run again
-	if err := e.bufferOf(s.Transaction).SetConstraints(keys, deferred); err != nil || deferred {
+	t.final = true // it is no step that could run again
+	if err := t.bufferOf(e).SetConstraints(keys, deferred); err != nil || deferred {
 		return err
 	}
-	err := e.checkDeferred(ctx, s.Transaction, level, false)
-	e.ConstraintCounts().Count(err)
+	err := t.checkDeferred(ctx, e, level, false)
+	e.Executor().ConstraintCounts().Count(err)
 	return err
 }
-
-// ConstraintCounts returns what constraints have done since the node started.
-func (e *Engine) ConstraintCounts() *exec.ConstraintCounts { return e.exec.ConstraintCounts() }

@@ -1,0 +1,155 @@
+package sqlsession
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/ddl"
+	"github.com/nodedb/nodedb/query/transaction/draft"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// ddlEngine runs the steps of one statement. The audit log gets the statement, and of its steps only each GRANT and
+// REVOKE: the statement doesn't say which permissions and tables it stands for.
+type ddlEngine struct {
+	engine  Engine
+	session *Session
+	meter   *budget.Meter
+	owner   *locks.Owner // nil: the node has no locks
+}
+
+// RunDDL runs the steps of a statement of PostgreSQL's DDL, and charges their plans to m.
+func (s *Session) RunDDL(ctx context.Context, e Engine, m *budget.Meter, body *ddl.Statement, p *exec.Params) (*exec.Result, error) {
+	owner := s.Locks
+	if owner == nil {
+		if owner = newOwner(e, 0); owner != nil {
+			defer owner.Close()
+		}
+	}
+	return body.Run(ctx, ddlEngine{e, s, m, owner}, p)
+}
+
+func (d ddlEngine) TakeLocks(ctx context.Context, l ddl.Locks) error {
+	for _, t := range l.Renumbered {
+		if err := lockTable(ctx, d.session, t, locks.Sole, locks.Wait); err != nil {
+			return err
+		}
+	}
+	for i := 0; d.engine.Draft() != nil && i < len(l.Changes); i++ {
+		if err := d.engine.Draft().LockFor(ctx, l.Changes[i]); err != nil {
+			return exec.WireError(err)
+		}
+	}
+	if err := lockObjects(ctx, d.owner, l.Changed, locks.Sole, lockTimeout(d.session)); err != nil {
+		return err
+	}
+	return lockObjects(ctx, d.owner, l.Used, locks.AccessShare, lockTimeout(d.session))
+}
+
+func (d ddlEngine) LocksTaken() (count int64) {
+	if d.owner != nil {
+		count = d.owner.Mark()
+	}
+	if d.engine.Draft() != nil {
+		count += int64(d.engine.Draft().LocksTaken())
+	}
+	return count
+}
+
+func (d ddlEngine) Expect(step, next *schema.Change) error {
+	if d.engine.Draft() != nil {
+		return d.engine.Draft().Expect(step)
+	}
+	if next != nil && d.engine.Drafts().ClusterHas(schema.ExpectVersion) {
+		next.SQL().Expects = append(next.SQL().Expects, step.Append(nil))
+	}
+	return nil
+}
+
+func (d ddlEngine) Schema() *plan.Schema { return d.engine.Schema(d.meter, d.session.Settings) }
+
+func (d ddlEngine) NodesByDatacenter() map[string]int { return d.engine.Executor().NodesByDatacenter() }
+
+func (d ddlEngine) RequireAwaited(t *schema.Table) error {
+	return d.engine.Executor().RequireAwaited(t)
+}
+
+func (d ddlEngine) Allow(p *plan.Plan) error { return d.engine.CheckPlan(d.session, p) }
+
+func (d ddlEngine) Fence(ctx context.Context, t *schema.Table) error {
+	return d.engine.Executor().Fence(ctx, t)
+}
+
+func (d ddlEngine) Timestamp() int64 { return d.engine.Executor().Cluster().Timestamp() }
+
+func (d ddlEngine) HasTransactions() bool { return d.engine.Executor().HasTransactions() }
+
+func (d ddlEngine) HasCheckNames() bool { return d.engine.Executor().HasCheckNames() }
+
+func (d ddlEngine) HasCompanions() bool { return d.engine.Executor().HasCompanions() }
+
+func (d ddlEngine) HasConstraints() bool { return d.engine.Executor().HasConstraints() }
+
+func (d ddlEngine) Sequences() *exec.Executor { return d.engine.Executor() }
+
+func (d ddlEngine) CreateTemporary(ctx context.Context, create *plan.Plan) error {
+	if err := d.Allow(create); err != nil {
+		return err
+	}
+	_, err := d.engine.Under(nil).Executor().Run(ctx, create, &exec.Params{Identity: d.session.Identity, Timestamp: exec.NoTimestamp})
+	return err
+}
+
+func (d ddlEngine) OnRollback(undo func()) {
+	if t := cmp.Or(d.session.defining, d.session.beside); t != nil {
+		t.undo = append(t.undo, undo)
+	}
+}
+
+func (d ddlEngine) Draft() ddl.Draft {
+	if d.session.defining == nil {
+		return nil
+	}
+	return d
+}
+
+func (d ddlEngine) Lock(ctx context.Context, t *schema.Table) error {
+	if err := d.session.defining.draft.Lock(ctx, draft.ToAlter, t.Keyspace, t.Name); err != nil {
+		return exec.WireError(err)
+	}
+	return nil
+}
+
+func (d ddlEngine) BuildReferences(ctx context.Context, p *exec.Params, l *schema.Link, verify bool) error {
+	l = d.engine.Catalog().Link(l.References) // its tables may have been locked since
+	view, err := d.session.defining.viewOfStep(ctx, d.engine, d.session, l.Child, p)
+	if err != nil {
+		return err
+	}
+	p.Identity = d.session.Identity
+	return d.engine.Executor().Within(view).BuildReferences(ctx, p, l, verify)
+}
+
+func (d ddlEngine) CheckReferences(ctx context.Context, p *exec.Params, l *schema.Link) error {
+	view, err := d.session.defining.viewOfStep(ctx, d.engine, d.session, l.Child, p)
+	if err != nil {
+		return err
+	}
+	return d.engine.Executor().Within(view).CheckReferences(ctx, p, l)
+}
+
+func (d ddlEngine) DropAtCommit(t *schema.Table) {
+	d.session.defining.shortLived = append(d.session.defining.shortLived, t.ID)
+}
+
+func (d ddlEngine) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error) {
+	res, err := d.engine.RunStep(ctx, d.session, p, params)
+	if p.Kind == "GRANT" || p.Kind == "REVOKE" {
+		d.engine.AuditPlan(d.session, p, err)
+	}
+	return res, err
+}
