@@ -28,14 +28,14 @@ func (s *script) alterRelation(keyspace, name string) error {
 			s.notice(noOwners)
 			return nil
 		case sequence != nil && !isTable && (a.Verb == syntax.RenameTable || a.Verb == syntax.AlterSequence):
-			return s.alterSequence(sequence, column, a)
+			return sequenceChange{s, sequence, column}.alter(a)
 		case isTable || a.Verb != syntax.RenameTable:
 		case k.SQLViews[name] != "":
 			return s.renameView(k, name, a.To)
 		case index != nil && !on.IsKeyIndex(index):
 			return s.renameIndex(on, name, a.To)
 		case keyNamed(k, name) != nil:
-			return s.renameConstraint(keyNamed(k, name), name, a.To)
+			return namedConstraint{s, keyNamed(k, name), name}.rename(a.To)
 		}
 	}
 	if s.at = s.Names[0].At; s.Kind != "ALTER TABLE" {
@@ -55,7 +55,7 @@ func (s *script) alterRelation(keyspace, name string) error {
 		switch s.at = group[0].At; {
 		case err != nil:
 		case group[0].Verb == syntax.SetType:
-			err = s.setTypes(s.current(t), group)
+			err = newRebuild(s, s.current(t)).setTypes(group)
 		default:
 			err = s.act(s.current(t), &group[0])
 		}
@@ -70,13 +70,13 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 	case syntax.AddPrimaryKey, syntax.AddUnique, syntax.AddConstraint:
 		return s.addKeyAndConstraints(t, &a.Table)
 	case syntax.DropConstraint:
-		return s.dropConstraint(t, a)
+		return namedConstraint{s, t, a.To}.drop(a)
 	case syntax.RenameConstraint:
-		return s.renameConstraint(t, a.Column, a.To)
+		return namedConstraint{s, t, a.Column}.rename(a.To)
 	case syntax.ValidateConstraint:
-		return s.validateConstraint(t, a.To)
+		return namedConstraint{s, t, a.To}.validate()
 	case syntax.AlterConstraint:
-		return s.alterConstraint(t, a.To, &a.Table.Foreign[0])
+		return namedConstraint{s, t, a.To}.setTiming(&a.Table.Foreign[0])
 	case syntax.RenameTable:
 		return s.renameTable(t, a.To)
 	case syntax.ResetReadOnly:
@@ -93,17 +93,25 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 	if c == nil {
 		return err
 	}
-	return s.alterColumn(t, c, a)
+	return columnChange{s, t, c}.alter(a)
 }
 
-func (s *script) alterColumn(t *schema.Table, c *schema.Column, a *syntax.Action) error {
+// columnChange alters a column, and checks or fills its values in the existing rows.
+type columnChange struct {
+	script *script
+	table  *schema.Table
+	column *schema.Column
+}
+
+func (ch columnChange) alter(a *syntax.Action) error {
+	s, t, c := ch.script, ch.table, ch.column
 	switch a.Verb {
 	case syntax.DropColumn:
-		return s.dropColumn(t, c, a.Cascade)
+		return dropper{s, a.Cascade}.dropColumn(t, c)
 	case syntax.RenameColumn:
-		return s.renameColumn(t, c, a.To)
+		return ch.rename(a.To)
 	case syntax.SetNotNull:
-		return s.setNotNull(t, c)
+		return ch.setNotNull()
 	case syntax.SetExpression:
 		return s.setGenerated(t, c, a.Default, false)
 	case syntax.AlterSequence, syntax.DropIdentity:
@@ -111,7 +119,7 @@ func (s *script) alterColumn(t *schema.Table, c *schema.Column, a *syntax.Action
 			return s.missing(a.If, sqlstate.NotInPrerequisiteState, "the identity of column "+c.Name)
 		}
 		if a.Verb == syntax.AlterSequence {
-			return s.alterSequence(t, c, a)
+			return sequenceChange{s, t, c}.alter(a)
 		}
 	case syntax.DropNotNull:
 		if c.Kind < schema.Static {
@@ -122,7 +130,7 @@ func (s *script) alterColumn(t *schema.Table, c *schema.Column, a *syntax.Action
 	if t.Constraints.GenerationOf(c) != nil {
 		return s.errorf(sqlstate.SyntaxError, "column %s is generated, so it has no default", c.Name)
 	}
-	term, err := s.defaultTerm(t, c, a.Default, a.Identity)
+	term, err := columnDefault{script: s, table: t, column: c}.term(a.Default, a.Identity)
 	if err != nil {
 		return err
 	}
@@ -133,8 +141,8 @@ func (s *script) alterColumn(t *schema.Table, c *schema.Column, a *syntax.Action
 			}
 			return s.engine.Sequences().RaiseSequence(s.ctx, t, c, a.Identity.Start)
 		})
-	} else if a.Verb == syntax.SetDefault && term != c.Default && s.canDetach(t, c) { // its sequence stays
-		if _, err := s.detach(t, c); err != nil {
+	} else if a.Verb == syntax.SetDefault && term != c.Default && (sequenceChange{s, t, c}).canDetach() { // its sequence stays
+		if _, err := (sequenceChange{s, t, c}).detach(); err != nil {
 			return err
 		}
 	}
@@ -151,7 +159,7 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 	} else if ok {
 		return s.errorf(sqlstate.DuplicateColumn, "column %s of table %s already exists", a.Column, t.Name)
 	}
-	columns, err := s.columnsOf(s.keyspaceOf(t), t.Name, &a.Table)
+	columns, err := columnDefiner{s, s.keyspaceOf(t)}.columnsOf(t.Name, &a.Table)
 	if err != nil {
 		return err
 	}
@@ -163,7 +171,7 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 			"add the column without DEFAULT, and then use ALTER COLUMN %s SET DEFAULT for later rows", t.Name, c.Name)
 	}
 	rest := a.Table
-	definitions, rowChecks, err := s.definitions(s.keyspaceOf(t), &syntax.TableDefinition{Checks: a.Table.Checks}, columns)
+	definitions, rowChecks, err := columnDefiner{s, s.keyspaceOf(t)}.definitions(&syntax.TableDefinition{Checks: a.Table.Checks}, columns)
 	if err != nil {
 		return err
 	}
@@ -185,9 +193,9 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 		}
 		s.addFence(t)
 		if _, isSQL := (&schema.Declaration{Default: term}).SQLDefault(); isSQL || t.Transactional() || a.Table.Columns[0].Identity != nil {
-			err = s.addUpdate(t, c)
+			err = columnChange{s, t, c}.addUpdate()
 		} else {
-			err = s.addFill(t, c, term, before)
+			err = columnChange{s, t, c}.addFill(term, before)
 		}
 		if err != nil {
 			return err
@@ -198,12 +206,13 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 		return err
 	}
 	c, _ = s.current(t).Column(c.Name)
-	return s.setNotNull(s.current(t), c)
+	return columnChange{s, s.current(t), c}.setNotNull()
 }
 
 // setNotNull looks for nulls twice: first so that a statement which will fail disturbs no writer, and again for what
 // was written before the constraint took effect.
-func (s *script) setNotNull(t *schema.Table, c *schema.Column) error {
+func (ch columnChange) setNotNull() error {
+	s, t, c := ch.script, ch.table, ch.column
 	if c.NotNull() {
 		return nil
 	}
@@ -217,7 +226,7 @@ func (s *script) setNotNull(t *schema.Table, c *schema.Column) error {
 	var nulls int64
 	scan := func(level consistency.Level) (err error) {
 		query := fmt.Sprintf("SELECT count(*) FROM (SELECT 1 FROM %s WHERE %s IS NULL LIMIT 1) AS q", nameOf(t), quote(c.Name))
-		nulls, err = s.count(query, level)
+		nulls, err = s.rows.count(query, level)
 		return err
 	}
 	check := func(err error) error {
@@ -232,43 +241,12 @@ func (s *script) setNotNull(t *schema.Table, c *schema.Column) error {
 	}
 	s.undoneBy(editPlan(t, c, schema.ColumnEdit{NotNull: new(false)}))
 	s.addFence(t)
-	s.addWork(func() error { return check(s.scanFenced(t, scan)) })
+	s.addWork(func() error { return check(ch.scanFenced(scan)) })
 	return nil
 }
 
-func (s *script) dropColumn(t *schema.Table, c *schema.Column, cascade bool) error {
-	before := s.schema
-	if err := s.dropMaterializedViews(t, cascade); err != nil {
-		return err
-	}
-	if c.Kind < schema.Static && s.canRebuild(t) {
-		if err := s.dropPrimaryKey(t, cascade); err != nil {
-			return err
-		}
-		t = s.current(t)
-		c, _ = t.Column(c.Name)
-	}
-	if err := s.dropDependents(t, c, cascade); err != nil {
-		return err
-	}
-	if err := s.addCQL(&cql.AlterTable{Table: build.NameOf(t), Drop: []cql.Ident{{Name: c.Name}}}); err != nil {
-		return err
-	}
-	if err := s.dropOwnedSequences(t, c); err != nil {
-		return err
-	}
-	for _, k := range c.Checks { // a constraint with a name may have terms on other columns
-		if k.Name == "" {
-			continue
-		}
-		if _, err := s.removeCheck(s.current(t), k.Name); err != nil {
-			return err
-		}
-	}
-	return s.dropBrokenViews(before, cascade)
-}
-
-func (s *script) renameColumn(t *schema.Table, c *schema.Column, to string) error {
+func (ch columnChange) rename(to string) error {
+	s, t, c := ch.script, ch.table, ch.column
 	if _, ok := t.Column(to); ok {
 		return s.errorf(sqlstate.DuplicateColumn, "column %s of table %s already exists", to, t.Name)
 	}
@@ -281,7 +259,7 @@ func (s *script) renameColumn(t *schema.Table, c *schema.Column, to string) erro
 		return err
 	}
 	for _, q := range s.ownedSequences(t, []*schema.Column{c}) {
-		if err := s.setOwner(q, t.Name, to); err != nil {
+		if err := (sequenceChange{s, q, nil}).setOwner(t.Name, to); err != nil {
 			return err
 		}
 	}
@@ -291,7 +269,7 @@ func (s *script) renameColumn(t *schema.Table, c *schema.Column, to string) erro
 // renameTable needs what dropping the table and creating another would need.
 func (s *script) renameTable(t *schema.Table, to string) error {
 	if k := s.schema.Catalog.Keyspaces[t.Keyspace]; k.Tables.Get(to) != nil || k.SQLViews[to] != "" || k.View(to) != nil {
-		return s.errorf(sqlstate.DuplicateTable, "relation %s.%s already exists", t.Keyspace, to)
+		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, to)
 	}
 	if err := s.need(t, schema.MayDrop); err != nil {
 		return err
@@ -308,7 +286,7 @@ func (s *script) renameTable(t *schema.Table, to string) error {
 		return err
 	}
 	for _, q := range s.ownedSequences(t, t.Columns) {
-		if err := s.setOwner(q, to, q.Options.Sequence().Column); err != nil {
+		if err := (sequenceChange{s, q, nil}).setOwner(to, q.Options.Sequence().Column); err != nil {
 			return err
 		}
 	}
@@ -338,7 +316,7 @@ func (s *script) replaceViews(changes []schema.Change) error {
 
 func (s *script) renameView(k *schema.Keyspace, from, to string) error {
 	if isTaken(k, to) {
-		return s.errorf(sqlstate.DuplicateTable, "relation %s.%s already exists", k.Name, to)
+		return s.errorf(sqlstate.DuplicateTable, relationExists, k.Name, to)
 	}
 	before, create := s.schema, schema.Change{Op: schema.CreateSQLView, Keyspace: k.Name, Name: to}
 	create.Options = map[string]string{schema.DefinitionOption: k.SQLViews[from]}
@@ -359,4 +337,15 @@ func (s *script) keepsViews(before *plan.Schema) error {
 			strings.Join(broken[0][:], "."))
 	}
 	return err
+}
+
+func (s *script) comment(t *schema.Table) error {
+	if s.Column == "" {
+		return s.addCQL(build.SetOptions(build.NameOf(t), build.Option("comment", s.Comment)))
+	}
+	c, err := s.column(t, s.Column, false)
+	if err != nil {
+		return err
+	}
+	return s.add(editPlan(t, c, schema.ColumnEdit{Comment: &s.Comment}))
 }

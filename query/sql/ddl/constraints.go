@@ -39,7 +39,7 @@ func (s *script) mayConstrain(t *schema.Table, what string) error {
 
 func (s *script) addKeyAndConstraints(t *schema.Table, d *syntax.TableDefinition) error {
 	if d.Key != nil {
-		if err := s.addPrimaryKey(t, d); err != nil {
+		if err := newRebuild(s, t).addPrimaryKey(d); err != nil {
 			return err
 		}
 	}
@@ -61,7 +61,7 @@ func (s *script) addConstraints(t *schema.Table, d *syntax.TableDefinition, empt
 			err = s.flush()
 		}
 		if err == nil {
-			err = s.addUnique(s.current(t), d.Unique[i], true)
+			err = newIndex{script: s, table: s.current(t), def: &d.Unique[i], constraint: true}.create()
 		}
 	}
 	for i := 0; i < len(d.Foreign) && err == nil; i++ {
@@ -76,7 +76,7 @@ func (s *script) bindFormula(t *schema.Table, text string, as *schema.Column) (*
 	if err != nil {
 		return nil, s.placed(err)
 	}
-	s.locks.Used = append(s.locks.Used, f.Objects...)
+	s.locks.pending.Used = append(s.locks.pending.Used, f.Objects...)
 	return f, s.engine.Allow(&plan.Plan{Kind: s.Kind, Needs: f.Needs})
 }
 
@@ -125,7 +125,7 @@ func (s *script) setGenerated(t *schema.Table, c *schema.Column, e *syntax.Expr,
 		return err
 	}
 	err = s.addWorkWithout(t, unvalidated(t), func() error {
-		_, err := s.count(fmt.Sprintf("UPDATE %s SET %s = DEFAULT", nameOf(t), quote(c.Name)), consistency.Quorum)
+		_, err := s.rows.count(fmt.Sprintf("UPDATE %s SET %s = DEFAULT", nameOf(t), quote(c.Name)), consistency.Quorum)
 		return err
 	})
 	return cmp.Or(err, s.need(t, schema.MaySelect, schema.MayModify))
@@ -156,115 +156,6 @@ func generatedFrom(t *schema.Table, c *schema.Column) *schema.Column {
 		}
 	}
 	return nil
-}
-
-func (s *script) dropConstraint(t *schema.Table, a *syntax.Action) error {
-	switch {
-	case t.Constraints.RowCheck(a.To) != nil, t.Constraints.ForeignKey(a.To) != nil:
-		return s.addAll(constraintPlan(t, schema.ConstraintChange{Name: a.To}))
-	case slices.ContainsFunc(t.Indexes.Unique(), func(x *schema.Index) bool { return x.Name == a.To && !t.IsKeyIndex(x) }):
-		return s.dropIndex(t.Keyspace, a.To, a.Cascade)
-	case a.To == t.KeyName() && t.HiddenKey() == nil:
-		return s.dropPrimaryKey(t, a.Cascade)
-	}
-	return s.dropCheck(t, a)
-}
-
-func (s *script) missingConstraint(t *schema.Table, name string) error {
-	return s.missing(false, sqlstate.UndefinedObject, "constraint "+name+" of table "+t.Name)
-}
-
-func (s *script) renameConstraint(t *schema.Table, from, to string) error {
-	switch {
-	case !t.HasConstraint(from):
-		return s.missingConstraint(t, from)
-	case t.HasConstraint(to):
-		return s.errorf(sqlstate.DuplicateObject, "constraint %s of table %s already exists", to, t.Name)
-	case from == t.KeyName() && t.HiddenKey() == nil:
-		return s.add(constraintPlan(t, schema.ConstraintChange{KeyName: to}))
-	case t.Constraints.RowCheck(from) != nil, t.Constraints.ForeignKey(from) != nil:
-		return s.add(constraintPlan(t, schema.ConstraintChange{Name: from, To: to}))
-	}
-	if found, err := s.renameCheck(t, from, to); found || err != nil {
-		return err
-	}
-	return s.renameIndex(t, from, to)
-}
-
-func (s *script) validateConstraint(t *schema.Table, name string) error {
-	switch check, key := t.Constraints.RowCheck(name), t.Constraints.ForeignKey(name); {
-	case check != nil && check.NotValid:
-		return cmp.Or(s.addAll(flagsPlan(t, schema.ConstraintChange{Check: &schema.RowCheck{Name: name}})), (expressions{s, t}).verifyCheck(check))
-	case key != nil && key.NotValid:
-		valid := *key
-		valid.NotValid = false
-		if err := s.addAll(flagsPlan(t, schema.ConstraintChange{ForeignKey: &valid})); err != nil {
-			return err
-		}
-		return s.validateReferences(t, name)
-	case !t.HasConstraint(name):
-		return s.missingConstraint(t, name)
-	}
-	return nil
-}
-
-// dropDependents drops the constraints and indexes that a column is in.
-func (s *script) dropDependents(t *schema.Table, c *schema.Column, cascade bool) error {
-	for g := generatedFrom(t, c); g != nil; g = generatedFrom(t, c) {
-		if !cascade {
-			return s.errorf(dependentObjects, "generated column %s depends on column %s: drop it first, or use CASCADE", g.Name, c.Name)
-		}
-		s.remark("drop cascades to column %s of table %s", g.Name, t.Name)
-		if err := s.dropColumn(t, g, true); err != nil {
-			return err
-		}
-		t = s.current(t)
-	}
-	var drops []*plan.Plan
-	if t.Constraints.GenerationOf(c) != nil {
-		drops = append(drops, constraintPlan(t, schema.ConstraintChange{Generated: &schema.Generated{Column: c.Ref()}}))
-	}
-	for _, k := range t.Constraints.Checks {
-		if slices.Contains(k.Condition.Columns, c.Ref()) {
-			drops = append(drops, constraintPlan(t, schema.ConstraintChange{Name: k.Name}))
-		}
-	}
-	for _, f := range t.Constraints.ForeignKeys {
-		if slices.Contains(f.Columns, c.Ref()) {
-			drops = append(drops, constraintPlan(t, schema.ConstraintChange{Name: f.Name}))
-		}
-	}
-	err := s.addAll(drops...)
-	for i := 0; i < len(t.Indexes) && err == nil; i++ {
-		if t.Indexes[i].Covers(c) {
-			err = s.dropIndex(t.Keyspace, t.Indexes[i].Name, cascade)
-		}
-	}
-	return err
-}
-
-// restoreConstraints gives a table that was rebuilt the constraints that it had, and the foreign keys that unlink has dropped.
-func (s *script) restoreConstraints(old *schema.Table, links []*schema.Link) (err error) {
-	t := s.current(old)
-	for _, g := range old.Constraints.Generated {
-		c, _ := t.Column(old.ColumnAt(g.Column).Name)
-		err = cmp.Or(err, s.add(constraintPlan(t,
-			schema.ConstraintChange{Generated: &schema.Generated{Column: c.Ref(), Value: g.Value.In(old, t)}})))
-	}
-	for _, k := range old.Constraints.Checks {
-		check := &schema.RowCheck{Name: k.Name, Condition: k.Condition.In(old, t), NotValid: k.NotValid}
-		if err = cmp.Or(err, s.add(constraintPlan(t, schema.ConstraintChange{Check: check}))); err == nil && !check.NotValid {
-			err = (expressions{s, t}).verifyCheck(check)
-		}
-	}
-	err = cmp.Or(err, s.checkFormulas(s.current(t)))
-	for i := 0; i < len(links) && err == nil; i++ {
-		err = s.relink(links[i])
-	}
-	if err != nil {
-		return err
-	}
-	return s.flush()
 }
 
 // checkFormulas fails if one of a table's expressions cannot be bound any more.

@@ -1,7 +1,6 @@
 package ddl
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -81,79 +80,6 @@ func isEmpty(k *schema.Keyspace) bool {
 	return len(tables)+len(k.Types)+len(k.Enums)+len(k.Functions)+len(k.SQLViews) == 0
 }
 
-func (s *script) dropSchema(name, _ string) error {
-	k, ok := s.schema.Keyspace(name)
-	switch {
-	case !ok:
-		return s.missing(s.If, sqlstate.InvalidSchemaName, "schema "+s.shown(name))
-	case k.Place.Schema == dbname.Public && s.schema.Settings.OwnDatabase() != "":
-		return s.emptyPublic(k)
-	case s.Cascade:
-		for _, enum := range slices.Sorted(maps.Keys(k.Enums)) {
-			_, columns := s.enum(name, enum)
-			if err := s.dropEnumColumns(enum, slices.DeleteFunc(columns, func(u use) bool { return s.drops(u.table) })); err != nil {
-				return err
-			}
-		}
-		return s.dropKeyspace(k)
-	}
-	p, err := planCQL(&cql.DropKeyspace{Name: name}, s.schema)
-	if err != nil {
-		return s.placed(err)
-	}
-	if err := s.dropSequences(name); err != nil {
-		return err
-	}
-	change := p.Body.(*plan.Change)
-	change.IfExists, change.SQL().IfEmpty = s.If, true
-	if _, _, err := s.schema.Catalog.Apply(&change.Change, 0); err != nil {
-		return s.errorf(dependentObjects, "%v", err)
-	}
-	return s.add(p)
-}
-
-// dropKeyspace drops a keyspace with all in it, and the foreign keys and defaults that refer into it.
-func (s *script) dropKeyspace(k *schema.Keyspace) error {
-	for _, t := range k.Tables.Sorted() {
-		if err := s.dropLinksTo(t, true, func(l *schema.Link) bool { return l.Child.Keyspace != k.Name }); err != nil {
-			return err
-		}
-	}
-	users := s.columnsWith(func(t *schema.Table, c *schema.Column) bool {
-		keyspace, name := plan.NamedSequenceOf(t, c)
-		return name != "" && keyspace == k.Name && t.Keyspace != k.Name
-	})
-	if err := s.dropDefaults(users); err != nil {
-		return err
-	}
-	return s.addCQL(&cql.DropKeyspace{Name: k.Name, IfExists: s.If})
-}
-
-// emptyPublic is DROP SCHEMA public. The keyspace stays, because it stands for its database.
-func (s *script) emptyPublic(k *schema.Keyspace) (err error) {
-	if !s.Cascade && !isEmpty(k) {
-		return s.errorf(dependentObjects, "cannot drop schema public because other objects depend on it: use DROP SCHEMA … CASCADE")
-	}
-	err = s.requireDraft()
-	for _, name := range slices.Sorted(maps.Keys(k.SQLViews)) {
-		err = cmp.Or(err, s.dropView(k.Name, name))
-	}
-	for _, name := range k.Tables.Names() {
-		if err == nil && name != plan.SequencesTable && s.current(k.Tables.Get(name)) != nil { // a sequence goes with its owner
-			err = s.dropTable(k.Name, name)
-		}
-		if err == nil { // there may be more than MaxSteps
-			err = s.flush()
-		}
-	}
-	types := k.TypesInOrder()
-	slices.Reverse(types)
-	for _, name := range slices.AppendSeq(types, maps.Keys(k.Enums)) {
-		err = cmp.Or(err, s.dropType(k.Name, name))
-	}
-	return err
-}
-
 func (s *script) createDatabase(keyspace, _ string) error {
 	name := s.Names[0].Database
 	if _, taken := s.schema.Keyspace(keyspace); taken && !s.schema.Catalog.HasDatabase(name) {
@@ -216,29 +142,6 @@ func (s *script) setRecovery(keyspace, value string) error {
 		return s.errorf(sqlstate.InvalidParameterValue, "%s must be on or off", schema.RecoveryOption)
 	}
 	return s.addCQL(&cql.AlterKeyspace{Name: keyspace, Options: []cql.Property{build.Option(schema.RecoveryOption, enable)}})
-}
-
-func (s *script) dropDatabase() error {
-	name, before := s.Names[0].Database, s.schema
-	switch s.at = s.Names[0].At; {
-	case !before.Catalog.HasDatabase(name):
-		return s.missing(s.If, unknownDatabase, "database "+name)
-	case before.Settings.OwnDatabase() == name:
-		return s.errorf("55006", "cannot drop the currently open database")
-	}
-	for _, keyspace := range slices.Sorted(maps.Keys(before.Catalog.Keyspaces)) {
-		k := s.schema.Catalog.Keyspaces[keyspace]
-		if k.Place.Database != name || dbname.IsTemporary(keyspace) { // those end with their sessions
-			continue
-		}
-		if k.Place.Schema != dbname.Public && s.requireDraft() != nil {
-			return ErrNeedsDraft
-		}
-		if err := s.dropKeyspace(k); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // prepareTemporary creates the keyspace of a temporary table, if that is the session's first.

@@ -7,6 +7,10 @@
 // of the metadata log, so a crash, or a concurrent change, can stop a script halfway. A script that must not stop
 // halfway runs in a transaction's draft (ErrNeedsDraft). It may then run its steps while it is still being built.
 //
+// The type script holds the steps and the copy of the catalog, and resolves names. Smaller types hold what one kind of
+// change is about, and add its steps: newTable, newIndex, columnChange, namedConstraint, rebuild, sequenceChange, dropper
+// and grants.
+//
 // It may import query/sql and what that imports. Start reading at Statement.Run.
 package ddl
 
@@ -87,7 +91,6 @@ var ErrNeedsDraft = wire.Errorf(wire.CodeInvalid, "this statement requires all n
 type Statement struct {
 	*syntax.DDL
 	source, keyspace string
-	isStored         bool // source is a text of the catalog, and not of the client
 }
 
 // Prepare makes the plan of a parsed statement. Its Tables only name what the statement is about, for the audit log.
@@ -167,9 +170,10 @@ func (st *Statement) Definition() (roles []string, password bool) {
 
 // Run builds the statement's script and runs it. The result is that of its last schema change.
 func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params) (*exec.Result, error) {
-	s := &script{Statement: st, ctx: ctx, engine: engine, params: params, locksAtStart: engine.LocksTaken()}
+	s := &script{Statement: st, ctx: ctx, engine: engine, params: params, locks: scriptLocks{takenAtStart: engine.LocksTaken()}}
 	s.schema, s.result = engine.Schema(), &exec.Result{Kind: exec.ResultVoid}
-	s.catalogAtStart = s.schema.Catalog
+	s.locks.catalogAtStart = s.schema.Catalog
+	s.rows = querier{ctx, engine, params, st.keyspace, s.schema.Memory}
 	memory, names := s.schema.Memory.Used(), references{script: s, before: s.schema}
 	err := s.build()
 	if err == nil {
@@ -178,7 +182,7 @@ func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params
 	if err == nil {
 		err = s.run()
 	}
-	if s.outdated { // each further attempt has more locks
+	if s.locks.outdated { // each further attempt has more locks
 		s.schema.Memory.ReleaseTo(memory)
 		return st.Run(ctx, engine, params)
 	}
@@ -201,13 +205,13 @@ func (st *Statement) ignores(err error) bool {
 }
 
 func (s *script) build() error {
-	switch s.Kind {
+	switch drop := (dropper{s, s.Cascade}); s.Kind {
 	case "CREATE DATABASE":
 		return s.eachName(s.createDatabase)
 	case "ALTER DATABASE":
 		return s.eachName(s.alterDatabase)
 	case "DROP DATABASE":
-		return s.dropDatabase()
+		return drop.dropDatabase()
 	case "CREATE SCHEMA":
 		return s.eachName(s.createSchema)
 	case "ALTER SCHEMA":
@@ -227,11 +231,11 @@ func (s *script) build() error {
 	case "ALTER TYPE":
 		return s.eachName(s.alterEnum)
 	case "DROP SCHEMA", "DROP TABLE", "DROP VIEW", "DROP SEQUENCE", "DROP TYPE":
-		return s.dropAll()
+		return drop.dropAll()
 	case "DROP INDEX":
-		return s.eachName(func(keyspace, name string) error { return s.dropIndex(keyspace, name, s.Cascade) })
+		return s.eachName(drop.dropIndex)
 	case "CREATE INDEX":
-		return s.eachTable(s.createIndex)
+		return s.eachTable(func(t *schema.Table) error { return newIndex{script: s, table: t, def: s.Index}.create() })
 	case "TRUNCATE TABLE":
 		return s.truncate()
 	case "COMMENT":
@@ -249,5 +253,6 @@ func (s *script) build() error {
 	case "DROP ROLE":
 		return s.dropRoles()
 	}
-	return s.grant()
+	g := grants{script: s, on: s.Grant.On, privileges: s.Grant.Privileges, revoke: strings.HasPrefix(s.Kind, "REVOKE")}
+	return g.add()
 }

@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/datetime"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -48,58 +50,72 @@ func isRelativeText(e *syntax.Expr) bool {
 	})
 }
 
-// defaultTerm returns the default of a column of a table, which may not exist yet, as a CQL term, or "" for NULL.
-func (s *script) defaultTerm(t *schema.Table, c *schema.Column, e *syntax.Expr, id *syntax.Identity) (term string, err error) {
+// columnDefault translates the DEFAULT or the identity of a column.
+type columnDefault struct {
+	script *script
+	table  *schema.Table // may not exist yet
+	column *schema.Column
+	stored string // the source of an expression from the catalog; "": the expression is in the statement
+}
+
+// term returns the default as a CQL term, or "" for NULL.
+func (d columnDefault) term(e *syntax.Expr, id *syntax.Identity) (term string, err error) {
 	if id != nil {
-		return s.identityTerm(t, c, id)
+		return d.identityTerm(id)
 	}
 	if e == nil {
 		return "", nil
 	}
-	switch s.at = e.At; {
-	case isConstant(e) && c.InMicroseconds(): // as a number, no other program could read it
-		if term, err = s.evaluateText(e, castNameOf(c)); term != "null" {
-			term = schema.SQLTerm(term + "::" + castNameOf(c))
+	if d.stored == "" {
+		d.script.at = e.At
+	}
+	switch {
+	case isConstant(e) && d.column.InMicroseconds(): // as a number, no other program could read it
+		if term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)) + "::text"); term != "null" {
+			term = schema.SQLTerm(term + "::" + castNameOf(d.column))
 		}
 	case isConstant(e):
-		term, err = s.evaluate(e, castNameOf(c))
+		term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)))
 	case sql.SequenceIn(e) != "":
-		term, err = s.sequenceTerm(t, c, e)
+		term, err = d.sequenceTerm(e)
 	default:
-		term, err = s.volatileTerm(t, c, e)
+		term, err = d.volatileTerm(e)
 	}
 	if err == nil && term == "" {
-		term, err = s.expressionTerm(t, c, e)
+		term, err = d.expressionTerm(e)
 	}
 	if err != nil {
 		return "", err
 	}
-	if term, err = plan.CheckDefault(c, term); err != nil {
-		return "", s.placed(err)
+	if term, err = plan.CheckDefault(d.column, term); err != nil {
+		return "", d.script.placed(err)
 	}
 	return term, nil
 }
 
 // expressionTerm returns the term that evaluates a default as SQL.
-func (s *script) expressionTerm(t *schema.Table, c *schema.Column, e *syntax.Expr) (string, error) {
-	text := s.qualified(t, s.source[e.At:e.End])
-	_, err := s.bindFormula(&schema.Table{Keyspace: t.Keyspace, Name: t.Name}, text, c) // it must not read a column
+func (d columnDefault) expressionTerm(e *syntax.Expr) (string, error) {
+	s, t := d.script, d.table
+	text := d.text(e)
+	if d.stored == "" {
+		text = sql.QualifyReferences(s.schema, s.keyspace, t.Keyspace, text)
+	}
+	_, err := s.bindFormula(&schema.Table{Keyspace: t.Keyspace, Name: t.Name}, text, d.column) // it must not read a column
 	return schema.SQLTerm(text), err
 }
 
-// evaluateText returns a constant of a type as a string literal.
-func (s *script) evaluateText(e *syntax.Expr, typeName string) (string, error) {
-	return s.literalOf("CAST((" + s.source[e.At:e.End] + ") AS " + typeName + ")::text")
+func (d columnDefault) text(e *syntax.Expr) string {
+	return cmp.Or(d.stored, d.script.source)[e.At:e.End]
 }
 
-// evaluate returns a constant of a type as a CQL literal.
-func (s *script) evaluate(e *syntax.Expr, typeName string) (string, error) {
-	return s.literalOf("CAST((" + s.source[e.At:e.End] + ") AS " + typeName + ")")
+func (d columnDefault) cast(e *syntax.Expr, typeName string) string {
+	return "CAST((" + d.text(e) + ") AS " + typeName + ")"
 }
 
+// literalOf evaluates a constant expression, and returns its value as a CQL literal.
 func (s *script) literalOf(expression string) (string, error) {
 	term := "null"
-	err := s.eachRow("SELECT "+expression, s.params.Level, func(columns []plan.ColumnSpec, row [][]byte) error {
+	err := s.rows.eachRow("SELECT "+expression, s.params.Level, func(columns []plan.ColumnSpec, row [][]byte) error {
 		if row[0] != nil {
 			term = string(eval.Stored(columns[0].Type).AppendLiteral(nil, row[0]))
 		}
@@ -112,19 +128,19 @@ func (s *script) literalOf(expression string) (string, error) {
 }
 
 // volatileTerm returns "" for a default that CQL has no term for.
-func (s *script) volatileTerm(t *schema.Table, c *schema.Column, e *syntax.Expr) (string, error) {
-	kind := c.Type.Kind
-	if e.Kind == syntax.Cast && len(e.Args) == 1 && storedAs(e.Text) == c.Type.String() {
+func (d columnDefault) volatileTerm(e *syntax.Expr) (string, error) {
+	kind := d.column.Type.Kind
+	if e.Kind == syntax.Cast && len(e.Args) == 1 && storedAs(e.Text) == d.column.Type.String() {
 		e = e.Args[0]
 	}
 	switch name := functionOf(e); {
 	case name == "nextval" || name == "identity": // as the catalog of earlier releases has it
-		sequence, ok := plan.SequenceOf(&schema.Column{Declaration: schema.Declaration{Default: s.source[e.At:e.End]}})
+		sequence, ok := plan.SequenceOf(&schema.Column{Declaration: schema.Declaration{Default: d.text(e)}})
 		if !ok {
 			return "", nil
 		}
-		return s.identityTerm(t, c, &syntax.Identity{Start: sequence.Start, Always: sequence.Always, Serial: !sequence.Always})
-	case eval.IsTime(c.Type) && inDatabase(s.keyspaceOf(t)): // CQL's clock does not stand still in a transaction
+		return d.identityTerm(&syntax.Identity{Start: sequence.Start, Always: sequence.Always, Serial: !sequence.Always})
+	case eval.IsTime(d.column.Type) && inDatabase(d.script.keyspaceOf(d.table)): // CQL's clock does not stand still in a transaction
 	case isNow(e) && clocks[kind] != "":
 		return clocks[kind], nil
 	case (name == "current_date" || name == "currentdate") && kind == types.Date,
@@ -135,12 +151,12 @@ func (s *script) volatileTerm(t *schema.Table, c *schema.Column, e *syntax.Expr)
 	case name == "now" && kind == types.Timeuuid:
 		return "now()", nil
 	case name == "gen_random_uuid" || name == "uuid_generate_v4" || name == "uuid":
-		if c.Type.IsText() {
+		if d.column.Type.IsText() {
 			return "CAST(uuid() AS text)", nil
 		}
 		return "uuid()", nil
 	case (name == "+" || name == "-") && kind == types.Timestamp && len(e.Args) == 2 && isNow(e.Args[0]) && isConstant(e.Args[1]):
-		offset, err := s.evaluate(e.Args[1], "interval")
+		offset, err := d.script.literalOf(d.cast(e.Args[1], "interval"))
 		return clocks[kind] + " " + name + " " + offset, err
 	}
 	return "", nil
@@ -151,10 +167,7 @@ func storedAs(name string) string {
 	if name == "timestamp" {
 		return name
 	}
-	if long := longNames[name]; long != "" {
-		name = long
-	}
-	stored, _ := plan.StoredType(name) // it has no modifiers to be wrong
+	stored, _ := plan.StoredType(cmp.Or(longNames[name], name)) // it has no modifiers to be wrong
 	return stored
 }
 
@@ -244,4 +257,39 @@ func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*
 	}
 	terms[c.Name] = append(terms[c.Name], term)
 	return true
+}
+
+// identityTerm returns the default of a serial or identity column. In a database its sequence has a name of its own.
+func (d columnDefault) identityTerm(id *syntax.Identity) (string, error) {
+	if !d.script.engine.HasTransactions() {
+		return "", d.script.errorf(sqlstate.FeatureNotSupported, "serial and identity columns require all nodes to run this release: "+
+			"finish the upgrade, or use uuid DEFAULT gen_random_uuid()")
+	}
+	sequence := plan.Sequence{Start: id.Start, Always: id.Always, ByDefault: !id.Always && !id.Serial}
+	if k := d.script.keyspaceOf(d.table); inDatabase(k) {
+		sequence.Name = freeName(d.table.Name, []string{d.column.Name}, "seq", func(name string) bool { return isTaken(k, name) })
+	}
+	if id.Sequence != "" && d.script.engine.HasConstraints() {
+		sequence.Name = id.Sequence
+	}
+	term, err := plan.CheckDefault(d.column, sequence.Term())
+	if err != nil {
+		return "", d.script.errorf(sqlstate.InvalidParameterValue, "%v", err)
+	}
+	return term, nil
+}
+
+// sequenceTerm returns the default nextval('name'), or "" if it has to be stored as it is written.
+func (d columnDefault) sequenceTerm(e *syntax.Expr) (string, error) {
+	name, bad := syntax.ParseName(sql.SequenceIn(e))
+	if bad != nil || d.stored != "" {
+		return "", nil
+	}
+	switch q, of := sql.FindSequence(d.script.schema, d.script.keyspace, name); {
+	case q != nil && of == nil:
+		return plan.NextOf(d.table.Keyspace, q), d.script.need(q, schema.MayModify)
+	case of != nil && of == d.column: // the default that it has
+		return d.column.Default, nil
+	}
+	return "", nil
 }

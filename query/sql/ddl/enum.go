@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -109,45 +108,7 @@ func (s *script) redeclare(columns []use, e *schema.Enum) error {
 		if strings.HasSuffix(u.column.SQLType, "[]") {
 			declared += "[]"
 		}
-		p := editPlan(u.table, u.column, schema.ColumnEdit{SQLType: &declared})
-		p.Needs = nil
-		if err := s.addAll(p); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *script) dropType(keyspace, name string) error {
-	e, columns := s.enum(keyspace, name)
-	if k, ok := s.schema.Catalog.Keyspace(keyspace); ok && k.Types[name] != nil {
-		return s.addCQL(&cql.DropType{Type: cql.Name{Keyspace: keyspace, Name: name}})
-	} else if e == nil {
-		return s.missing(s.If, sqlstate.UndefinedObject, "type "+name)
-	}
-	if err := s.dropEnumColumns(name, columns); err != nil {
-		return err
-	}
-	err := s.addAll(enumPlan(schema.DropType, e, schema.MayDrop))
-	s.expectEnum(keyspace, name, nil)
-	return err
-}
-
-func (s *script) dropEnumColumns(name string, columns []use) error {
-	for _, u := range columns {
-		if !s.Cascade {
-			return s.errorf(dependentObjects, "column %s of table %s depends on type %s: drop it first, or use CASCADE", u.column.Name,
-				u.table.Name, name)
-		}
-		s.remark("drop cascades to column %s of table %s", u.column.Name, u.table.Name)
-		c, exists := s.current(u.table).Column(u.column.Name)
-		if !exists { // it was generated from another of the columns
-			continue
-		}
-		if err := s.requireDraft(); err != nil {
-			return err
-		}
-		if err := s.dropColumn(s.current(u.table), c, true); err != nil {
+		if err := s.addImplied(editPlan(u.table, u.column, schema.ColumnEdit{SQLType: &declared})); err != nil {
 			return err
 		}
 	}

@@ -73,15 +73,14 @@ func (r labelRename) inTable(t *schema.Table) error {
 	}
 	indexes, err := r.inIndexes(t), s.addImplied(r.inColumns(t)...)
 	for _, x := range indexes {
-		drop := schema.Change{Op: schema.DropIndex, Keyspace: t.Keyspace, Name: x.Name}
-		err = cmp.Or(err, s.addImplied(&plan.Plan{Body: &plan.Change{Change: drop}, Kind: "DROP INDEX"}))
+		err = cmp.Or(err, s.addImplied(dropIndexPlan(t, x)))
 	}
 	if err == nil && len(columns)+len(checks) > 0 {
 		err = s.addWorkWithout(t, checks, func() error { return r.inRows(t, columns) })
 	}
 	// Replicas compute the entries of a sorted index. Before COMMIT, they know the new label only in a copy of the table.
 	if err == nil && slices.ContainsFunc(indexes, func(x *schema.Index) bool { return x.Unique == nil && plan.CanSort(t, x.Shape) }) {
-		err = s.rebuild(s.current(t), layoutOf(s.current(t)))
+		err = newRebuild(s, s.current(t)).add()
 	}
 	for i := 0; i < len(indexes) && err == nil; i++ {
 		indexes[i].Shape = indexes[i].Shape.In(t, s.current(t))
@@ -152,7 +151,7 @@ func (r labelRename) inRows(t *schema.Table, columns []*schema.Column) (err erro
 	}
 	if set != nil {
 		update := fmt.Sprintf("UPDATE %s SET %s WHERE %s", nameOf(t), strings.Join(set, ", "), strings.Join(where, " OR "))
-		_, err = r.script.count(update, consistency.Quorum)
+		_, err = r.script.rows.count(update, consistency.Quorum)
 	}
 	return err
 }

@@ -27,7 +27,7 @@ type expressions struct {
 func (x expressions) store(e *syntax.Expr, as *schema.Column, immutable bool) (schema.Expression, error) {
 	s, t := x.script, x.table
 	stored := storedExpression(t, s.source, e)
-	if text := s.qualified(t, stored.SQL(t)); text != stored.SQL(t) {
+	if text := sql.QualifyReferences(s.schema, s.keyspace, t.Keyspace, stored.SQL(t)); text != stored.SQL(t) {
 		if qualified, bad := syntax.ParseExpr(text); bad == nil {
 			stored = storedExpression(t, text, qualified)
 		}
@@ -88,7 +88,7 @@ func (x expressions) verify(query string, found func() error) error {
 		if err != nil {
 			return err
 		}
-		return s.eachRowOf(s.ctx, p, consistency.Quorum, func([]plan.ColumnSpec, [][]byte) error { return found() })
+		return s.rows.eachRowOf(s.ctx, p, consistency.Quorum, func([]plan.ColumnSpec, [][]byte) error { return found() })
 	})
 	return s.need(t, schema.MaySelect)
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
@@ -53,7 +52,7 @@ func (s *script) addForeignKey(t *schema.Table, f *syntax.ForeignKey, empty bool
 	if err := s.link(key, t, f.Columns, parent, to); err != nil || empty {
 		return err
 	}
-	return s.buildReferences(t, key.Name)
+	return namedConstraint{s, t, key.Name}.buildReferences()
 }
 
 // link gives a child a foreign key over columns with some names.
@@ -99,99 +98,14 @@ func (s *script) checkPair(key *schema.ForeignKey, child *schema.Table, c, p *sc
 	return nil
 }
 
-// buildReferences enters a table's rows into one of its foreign keys, and checks them unless that is NOT VALID.
-func (s *script) buildReferences(t *schema.Table, name string) error {
-	if err := s.need(t, schema.MaySelect); err != nil {
-		return err
-	}
-	if err := s.flush(); err != nil {
-		return err
-	}
-	l, draft := s.schema.Catalog.Link(s.current(t).Constraints.ForeignKey(name).References), s.engine.Draft()
-	if err := draft.Lock(s.ctx, l.Parent); err != nil {
-		return err
-	}
-	return draft.BuildReferences(s.ctx, s.paramsAt(consistency.Quorum), l, !l.NotValid)
-}
-
-// validateReferences checks a foreign key beside other writers. It locks the tables only to make sure of a violation.
-func (s *script) validateReferences(t *schema.Table, name string) error {
-	if err := s.need(t, schema.MaySelect); err != nil {
-		return err
-	}
-	if err := s.flush(); err != nil {
-		return err
-	}
-	l, draft := s.schema.Catalog.Link(s.current(t).Constraints.ForeignKey(name).References), s.engine.Draft()
-	if err := draft.CheckReferences(s.ctx, s.paramsAt(consistency.Quorum), l); sqlstate.Of(err) != sqlstate.ForeignKeyViolation {
-		return err
-	}
-	if err := draft.Lock(s.ctx, t); err != nil {
-		return err
-	}
-	return s.buildReferences(t, name)
-}
-
-func (s *script) alterConstraint(t *schema.Table, name string, timing *syntax.ForeignKey) error {
-	if t.Constraints.ForeignKey(name) == nil {
-		return s.missing(false, sqlstate.UndefinedObject, "foreign key "+name+" of table "+t.Name)
-	}
-	key := *t.Constraints.ForeignKey(name)
-	key.Deferrable, key.Deferred = timing.Deferrable, timing.Deferred
-	return s.addAll(flagsPlan(t, schema.ConstraintChange{ForeignKey: &key}))
-}
-
-// dropLinksTo drops some of the foreign keys that refer to a table. Without cascade it fails instead, unless the statement
-// drops their tables too.
-func (s *script) dropLinksTo(t *schema.Table, cascade bool, which func(*schema.Link) bool) error {
-	for _, l := range s.schema.Catalog.LinksTo(t) {
-		switch {
-		case !which(l):
-			continue
-		case strings.HasPrefix(s.Kind, "DROP ") && s.Kind != "DROP INDEX" && s.drops(l.Child):
-		case !cascade:
-			return s.errorf(dependentObjects, "constraint %s on table %s depends on table %s: drop it first, or use CASCADE",
-				l.Name, l.Child.Name, t.Name)
-		default:
-			s.remark("drop cascades to constraint %s on table %s", l.Name, l.Child.Name)
-		}
-		if err := s.dropLink(l); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // dropLink requires no permission on the child: whoever may change the parent may take it away.
 func (s *script) dropLink(l *schema.Link) error {
-	p := constraintPlan(l.Child, schema.ConstraintChange{Name: l.Name})
-	p.Needs = nil
-	return s.addAll(p)
-}
-
-// unlink drops the foreign keys of a table and those that refer to it, and returns them for relink.
-func (s *script) unlink(t *schema.Table) (links []*schema.Link, err error) {
-	if err := s.flush(); err != nil {
-		return nil, err
-	}
-	t = s.current(t)
-	all := slices.Concat(s.schema.Catalog.LinksOf(t), s.schema.Catalog.LinksTo(t))
-	for _, l := range all { // a writer locks a parent before its children, and another order would deadlock
-		if err := s.engine.Draft().Lock(s.ctx, l.Parent); err != nil {
-			return nil, err
-		}
-	}
-	for _, l := range all {
-		if !slices.Contains(links, l) {
-			links, err = append(links, l), cmp.Or(err, s.dropLink(l))
-		}
-	}
-	return links, err
+	return s.addImplied(constraintPlan(l.Child, schema.ConstraintChange{Name: l.Name}))
 }
 
 func (s *script) relink(l *schema.Link) error {
 	if err := s.link(*l.ForeignKey, l.Child, build.Names(l.From), l.Parent, build.Names(l.To)); err != nil {
 		return err
 	}
-	return s.buildReferences(l.Child, l.Name)
+	return namedConstraint{s, l.Child, l.Name}.buildReferences()
 }

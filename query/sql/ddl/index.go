@@ -13,36 +13,45 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-func (s *script) createIndex(t *schema.Table) error {
-	for _, name := range s.Index.Columns {
+// newIndex translates a CREATE INDEX or a UNIQUE constraint.
+type newIndex struct {
+	script     *script
+	table      *schema.Table
+	def        *syntax.IndexDefinition
+	constraint bool
+}
+
+func (n newIndex) create() error {
+	s, t, x := n.script, n.table, n.def
+	for _, name := range x.Columns {
 		if _, err := s.column(t, name, false); err != nil {
 			return err
 		}
 	}
-	if _, same := s.keyspaceOf(t).Index(s.Index.Name); same != nil {
-		return s.exists(sqlstate.DuplicateTable, "index", t.Keyspace, s.Index.Name)
-	}
-	if s.needsShape(t, s.Index) {
-		return s.addShaped(t, s.Index, false)
-	}
-	if s.Index.Global {
-		return s.addGlobal(t)
-	}
-	if s.Index.Unique {
-		return s.addUnique(t, *s.Index, false)
+	switch _, same := s.keyspaceOf(t).Index(x.Name); {
+	case same != nil && n.constraint:
+		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, x.Name)
+	case same != nil:
+		return s.exists(sqlstate.DuplicateTable, "index", t.Keyspace, x.Name)
+	case x.NullsEqual, !n.constraint && n.needsShape():
+		return n.addShaped()
+	case x.Global:
+		return n.addGlobal()
+	case x.Unique:
+		return n.addUnique()
 	}
 	// An index only makes queries faster, so less than was asked for is no reason to fail.
-	c, _ := t.Column(s.Index.Columns[0])
+	c, _ := t.Column(x.Columns[0])
 	indexed := slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Column == c.Name && x.Class() == "" })
-	repeats := indexed && s.Index.Name == "" && (s.If || len(s.Index.Columns) == 1)
+	repeats := indexed && x.Name == "" && (s.If || len(x.Columns) == 1)
 	if repeats || c.Kind == schema.PartitionKey && len(t.PartitionKey) == 1 {
 		s.notice("no index was created: rows of %s are already found by column %s", t.Name, c.Name)
 		return s.need(t, schema.MayAlter)
 	}
-	if len(s.Index.Columns) > 1 {
+	if len(x.Columns) > 1 {
 		s.notice("an index has one column: only %s is indexed", c.Name)
 	}
-	create := build.CreateIndex(build.NameOf(t), s.Index.Name, c.Name)
+	create := build.CreateIndex(build.NameOf(t), x.Name, c.Name)
 	create.IfNotExists, create.Options = s.If, duplicateOption(t, c)
 	if c.Type.IsCollection() && !c.Type.IsMultiCell() {
 		create.Targets[0].Of = "full"
@@ -68,21 +77,34 @@ func duplicateOption(t *schema.Table, c *schema.Column) []cql.Property {
 	return build.IndexOptions(map[string]string{schema.OptionDuplicate: strconv.Itoa(n)})
 }
 
+// addUnique builds a unique index over the table's rows.
+func (n newIndex) addUnique() error {
+	var options map[string]string
+	if n.constraint {
+		options = map[string]string{schema.OptionConstraint: "true"}
+	}
+	create := build.CreateIndex(build.NameOf(n.table), n.def.Name, n.def.Columns...)
+	create.Unique, create.Options = true, build.IndexOptions(options)
+	return n.script.addCQL(create)
+}
+
 // addGlobal is CREATE INDEX … USING global.
-func (s *script) addGlobal(t *schema.Table) error {
+func (n newIndex) addGlobal() error {
+	s, x := n.script, n.def
 	switch {
-	case s.Index.Unique:
+	case x.Unique:
 		return s.errorf(sqlstate.FeatureNotSupported, "a unique index cannot be global: create a unique index and a global index")
-	case len(s.Index.Columns) > 1:
+	case len(x.Columns) > 1:
 		return s.errorf(sqlstate.FeatureNotSupported, "a global index has one column: index the most selective one")
 	}
-	create := build.CreateIndex(build.NameOf(t), s.Index.Name, s.Index.Columns[0])
+	create := build.CreateIndex(build.NameOf(n.table), x.Name, x.Columns[0])
 	create.IfNotExists, create.Using = s.If, "global"
 	return s.addCQL(create)
 }
 
 // needsShape reports whether an index has more than a plain one can have. A database records all that was declared.
-func (s *script) needsShape(t *schema.Table, x *syntax.IndexDefinition) bool {
+func (n newIndex) needsShape() bool {
+	s, t, x := n.script, n.table, n.def
 	if x.Columns == nil || x.Where != nil || x.Include != nil || x.NullsEqual || x.Method != "" {
 		return true
 	}
@@ -98,8 +120,9 @@ func (s *script) needsShape(t *schema.Table, x *syntax.IndexDefinition) bool {
 	return !x.Unique || slices.ContainsFunc(x.Terms, func(term syntax.IndexTerm) bool { return !plain(term) })
 }
 
-// shapeOf returns the shape of an index or of a UNIQUE constraint, and the words for its name.
-func (s *script) shapeOf(t *schema.Table, x *syntax.IndexDefinition) (shape *schema.Shape, words []string, err error) {
+// shape returns the shape of an index or of a UNIQUE constraint, and the words for its name.
+func (n newIndex) shape() (shape *schema.Shape, words []string, err error) {
+	s, t, x := n.script, n.table, n.def
 	shape, words = &schema.Shape{NullsEqual: x.NullsEqual && x.Unique, Method: x.Method}, x.Columns
 	for i := 0; x.Terms == nil && i < len(x.Columns); i++ {
 		c, _ := t.Column(x.Columns[i])
@@ -142,7 +165,8 @@ func wordFor(e *syntax.Expr) string {
 	return "expr"
 }
 
-func (s *script) addShaped(t *schema.Table, x *syntax.IndexDefinition, constraint bool) error {
+func (n newIndex) addShaped() error {
+	s, t, x := n.script, n.table, n.def
 	switch {
 	case !t.SQL || x.Global:
 		return s.errorf(sqlstate.FeatureNotSupported, "only a local index of a table in a schema or a database can have an expression, "+
@@ -150,7 +174,7 @@ func (s *script) addShaped(t *schema.Table, x *syntax.IndexDefinition, constrain
 	case x.Unique && x.Method != "":
 		return s.errorf(sqlstate.FeatureNotSupported, "an index USING %s cannot be unique", x.Method)
 	}
-	shape, words, err := s.shapeOf(t, x)
+	shape, words, err := n.shape()
 	if err != nil {
 		return err
 	}
@@ -164,7 +188,7 @@ func (s *script) addShaped(t *schema.Table, x *syntax.IndexDefinition, constrain
 	if x.Unique && shape.IsComputed() {
 		index.Unique.Columns = build.Names(t.ColumnsAt(shape.Columns()))
 	}
-	if constraint {
+	if n.constraint {
 		index.Options, suffix = map[string]string{schema.OptionConstraint: "true"}, "key"
 	}
 	if index.Name == "" {
@@ -198,16 +222,9 @@ func indexPlan(t *schema.Table, x *schema.Index) *plan.Plan {
 	return p
 }
 
-func (s *script) dropIndex(keyspace, name string, cascade bool) error {
-	if k, ok := s.schema.Catalog.Keyspace(keyspace); ok {
-		if t, x := k.Index(name); x != nil {
-			if err := s.dropLinksTo(t, cascade, func(l *schema.Link) bool { return needsIndex(l, x) }); err != nil {
-				return err
-			}
-			return s.addCQL(&cql.DropIndex{Index: cql.Name{Keyspace: keyspace, Name: name}, IfExists: true})
-		}
-	}
-	return s.missing(s.If, sqlstate.UndefinedObject, "index "+name)
+func dropIndexPlan(t *schema.Table, x *schema.Index) *plan.Plan {
+	drop := schema.Change{Op: schema.DropIndex, Keyspace: t.Keyspace, Name: x.Name}
+	return &plan.Plan{Body: &plan.Change{Change: drop}, Kind: "DROP INDEX"}
 }
 
 // needsIndex reports whether a foreign key finds its parents by an index, and has no other for that.
@@ -220,7 +237,7 @@ func needsIndex(l *schema.Link, x *schema.Index) bool {
 
 func (s *script) renameIndex(t *schema.Table, from, to string) error {
 	if isTaken(s.keyspaceOf(t), to) {
-		return s.errorf(sqlstate.DuplicateTable, "relation %s.%s already exists", t.Keyspace, to)
+		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, to)
 	}
 	if notInNames.MatchString(to) || len(to) > schema.MaxTableName {
 		return s.errorf("42602", "the name of an index may have only letters, digits and underscores")

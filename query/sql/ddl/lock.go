@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 
@@ -25,7 +26,7 @@ var errOutdated = errors.New("the schema has changed while the statement took it
 
 // addLocks adds the locks of a change that leads from the script's catalog to another.
 func (s *script) addLocks(ch *schema.Change, after *schema.Catalog) {
-	l, before := &s.locks, s.schema.Catalog
+	l, before := &s.locks.pending, s.schema.Catalog
 	l.Changes = append(l.Changes, ch)
 	was, existed := before.Table(ch.Keyspace, ch.Name)
 	now, _ := after.Table(ch.Keyspace, ch.Name)
@@ -78,16 +79,25 @@ func objectsOf(t *schema.Table) (objects []plan.Object) {
 	return objects
 }
 
-// lock takes the locks of the steps so far. Once a step has run, the script cannot be built again.
-func (s *script) lock() error {
-	if err := s.engine.TakeLocks(s.ctx, s.locks); err != nil {
+// scriptLocks takes the locks of a script, and notices when the script is outdated.
+type scriptLocks struct {
+	pending        Locks // of the steps that have yet to run
+	takenAtStart   int64 // Engine.LocksTaken before catalogAtStart was read
+	catalogAtStart *schema.Catalog
+	started        bool // a step may have run, so the script cannot be built again
+	outdated       bool // see errOutdated
+}
+
+// take takes the pending locks, before a number of steps run.
+func (l *scriptLocks) take(ctx context.Context, engine Engine, steps int) error {
+	if err := engine.TakeLocks(ctx, l.pending); err != nil {
 		return err
 	}
-	s.locks = Locks{}
-	if !s.started && s.engine.LocksTaken() != s.locksAtStart && s.engine.Schema().Catalog != s.catalogAtStart {
-		s.outdated = true
+	l.pending = Locks{}
+	if !l.started && engine.LocksTaken() != l.takenAtStart && engine.Schema().Catalog != l.catalogAtStart {
+		l.outdated = true
 		return errOutdated
 	}
-	s.started = s.started || len(s.steps) > 0
+	l.started = l.started || steps > 0
 	return nil
 }

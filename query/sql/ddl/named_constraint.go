@@ -1,34 +1,30 @@
 package ddl
 
 import (
+	"cmp"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// This file has the CHECK constraints that are rules of columns.
-
-// checkName returns the name that the terms of a CHECK keep.
-func (s *script) checkName(name string) string {
-	if name != "" && !s.engine.HasCheckNames() {
-		s.notice("the name of constraint %s is not kept, because a node of the cluster runs an older release", name)
-		return ""
-	}
-	return name
+// namedConstraint changes the constraint that a table has under a name: a key, a CHECK or a foreign key.
+type namedConstraint struct {
+	script *script
+	table  *schema.Table
+	name   string
 }
 
-// removeCheck removes a CHECK constraint, which may have terms on several columns.
-func (s *script) removeCheck(t *schema.Table, name string) (found bool, err error) {
-	return s.renameCheck(t, name, "")
-}
-
-// renameCheck is removeCheck, unless it has a new name for the constraint.
-func (s *script) renameCheck(t *schema.Table, name, to string) (found bool, err error) {
+// renameCheck renames a CHECK that is stored as rules of columns, or removes it if to is "".
+func (n namedConstraint) renameCheck(to string) (found bool, err error) {
+	s, t := n.script, n.table
 	for _, c := range t.Columns {
 		var rest []schema.Check
 		has := false
 		for _, k := range c.Checks {
-			if k.ConstraintName(t, c) == name {
+			if k.ConstraintName(t, c) == n.name {
 				if has, k.Name = true, to; to == "" {
 					continue
 				}
@@ -48,16 +44,113 @@ func (s *script) renameCheck(t *schema.Table, name, to string) (found bool, err 
 }
 
 // dropCheck is DROP CONSTRAINT for a name that is no index.
-func (s *script) dropCheck(t *schema.Table, a *syntax.Action) error {
-	if found, err := s.removeCheck(t, a.To); found || err != nil {
+func (n namedConstraint) dropCheck(ifExists bool) error {
+	if found, err := n.renameCheck(""); found || err != nil {
 		return err
 	}
-	for _, c := range t.Declared() { // earlier releases did not keep the name that a CHECK was given
+	for _, c := range n.table.Declared() { // earlier releases did not keep the name that a CHECK was given
 		for _, k := range c.Checks {
 			if k.Name == "" && k.Of != schema.Mandatory {
-				s.notice("the CHECK of column %s still applies: its name is %s", c.Name, k.ConstraintName(t, c))
+				n.script.notice("the CHECK of column %s still applies: its name is %s", c.Name, k.ConstraintName(n.table, c))
 			}
 		}
 	}
-	return s.missing(a.If, sqlstate.UndefinedObject, "constraint "+a.To+" of table "+t.Name)
+	return n.missing(ifExists)
+}
+
+func (n namedConstraint) drop(a *syntax.Action) error {
+	s, t, name := n.script, n.table, n.name
+	switch {
+	case t.Constraints.RowCheck(name) != nil, t.Constraints.ForeignKey(name) != nil:
+		return s.addAll(constraintPlan(t, schema.ConstraintChange{Name: name}))
+	case slices.ContainsFunc(t.Indexes.Unique(), func(x *schema.Index) bool { return x.Name == name && !t.IsKeyIndex(x) }):
+		return dropper{s, a.Cascade}.dropIndex(t.Keyspace, name)
+	case name == t.KeyName() && t.HiddenKey() == nil:
+		return dropper{s, a.Cascade}.dropPrimaryKey(t)
+	}
+	return n.dropCheck(a.If)
+}
+
+func (n namedConstraint) missing(ifExists bool) error {
+	return n.script.missing(ifExists, sqlstate.UndefinedObject, "constraint "+n.name+" of table "+n.table.Name)
+}
+
+func (n namedConstraint) rename(to string) error {
+	s, t, from := n.script, n.table, n.name
+	switch {
+	case !t.HasConstraint(from):
+		return n.missing(false)
+	case t.HasConstraint(to):
+		return s.errorf(sqlstate.DuplicateObject, "constraint %s of table %s already exists", to, t.Name)
+	case from == t.KeyName() && t.HiddenKey() == nil:
+		return s.add(constraintPlan(t, schema.ConstraintChange{KeyName: to}))
+	case t.Constraints.RowCheck(from) != nil, t.Constraints.ForeignKey(from) != nil:
+		return s.add(constraintPlan(t, schema.ConstraintChange{Name: from, To: to}))
+	}
+	if found, err := n.renameCheck(to); found || err != nil {
+		return err
+	}
+	return s.renameIndex(t, from, to)
+}
+
+func (n namedConstraint) validate() error {
+	s, t, name := n.script, n.table, n.name
+	switch check, key := t.Constraints.RowCheck(name), t.Constraints.ForeignKey(name); {
+	case check != nil && check.NotValid:
+		return cmp.Or(s.addAll(flagsPlan(t, schema.ConstraintChange{Check: &schema.RowCheck{Name: name}})), (expressions{s, t}).verifyCheck(check))
+	case key != nil && key.NotValid:
+		valid := *key
+		valid.NotValid = false
+		if err := s.addAll(flagsPlan(t, schema.ConstraintChange{ForeignKey: &valid})); err != nil {
+			return err
+		}
+		return n.validateReferences()
+	case !t.HasConstraint(name):
+		return n.missing(false)
+	}
+	return nil
+}
+
+// validateReferences checks a foreign key beside other writers. It locks the tables only to make sure of a violation.
+func (n namedConstraint) validateReferences() error {
+	s, t := n.script, n.table
+	if err := s.need(t, schema.MaySelect); err != nil {
+		return err
+	}
+	if err := s.flush(); err != nil {
+		return err
+	}
+	l, draft := s.schema.Catalog.Link(s.current(t).Constraints.ForeignKey(n.name).References), s.engine.Draft()
+	if err := draft.CheckReferences(s.ctx, s.rows.paramsAt(consistency.Quorum), l); sqlstate.Of(err) != sqlstate.ForeignKeyViolation {
+		return err
+	}
+	if err := draft.Lock(s.ctx, t); err != nil {
+		return err
+	}
+	return n.buildReferences()
+}
+
+// buildReferences enters a table's rows into one of its foreign keys, and checks them unless that is NOT VALID.
+func (n namedConstraint) buildReferences() error {
+	s, t := n.script, n.table
+	if err := s.need(t, schema.MaySelect); err != nil {
+		return err
+	}
+	if err := s.flush(); err != nil {
+		return err
+	}
+	l, draft := s.schema.Catalog.Link(s.current(t).Constraints.ForeignKey(n.name).References), s.engine.Draft()
+	if err := draft.Lock(s.ctx, l.Parent); err != nil {
+		return err
+	}
+	return draft.BuildReferences(s.ctx, s.rows.paramsAt(consistency.Quorum), l, !l.NotValid)
+}
+
+func (n namedConstraint) setTiming(timing *syntax.ForeignKey) error {
+	if n.table.Constraints.ForeignKey(n.name) == nil {
+		return n.script.missing(false, sqlstate.UndefinedObject, "foreign key "+n.name+" of table "+n.table.Name)
+	}
+	key := *n.table.Constraints.ForeignKey(n.name)
+	key.Deferrable, key.Deferred = timing.Deferrable, timing.Deferred
+	return n.script.addAll(flagsPlan(n.table, schema.ConstraintChange{ForeignKey: &key}))
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -76,18 +77,18 @@ func (s *script) setOptions(t *schema.Table, with cql.With) error {
 }
 
 // preview returns the table that a CREATE TABLE would make.
-func (s *script) preview(create *cql.CreateTable) (*schema.Table, error) {
-	p, err := planCQL(create, s.schema)
+func (n newTable) preview(create *cql.CreateTable) (*schema.Table, error) {
+	p, err := planCQL(create, n.script.schema)
 	if err != nil {
-		return nil, s.placed(err)
+		return nil, n.script.placed(err)
 	}
-	if err := s.engine.Allow(p); err != nil {
+	if err := n.script.engine.Allow(p); err != nil {
 		return nil, err
 	}
 	change := p.Body.(*plan.Change)
-	next, err := applied(s.schema.Catalog, change)
+	next, err := applied(n.script.schema.Catalog, change)
 	if err != nil {
-		return nil, s.placed(err)
+		return nil, n.script.placed(err)
 	}
 	t, _ := next.Table(change.Keyspace, change.Name)
 	return t, nil
@@ -97,14 +98,14 @@ const overwrites = "an INSERT of an existing key overwrites the row"
 
 // transactionalByDefault reports whether a new table becomes transactional because it is in a schema. t is the table
 // as its own options make it. If those rule it out, a notice says so.
-func (s *script) transactionalByDefault(k *schema.Keyspace, t *schema.Table, with cql.With) bool {
+func (n newTable) transactionalByDefault(t *schema.Table, with cql.With) bool {
 	switch refusal := t.Supports(schema.TraitTransactional); {
-	case !k.SQL || with.Has(schema.OptionTransactionalMode):
+	case !n.keyspace.SQL || with.Has(schema.OptionTransactionalMode):
 	case refusal != nil && (t.IsCounter() || t.HiddenKey() != nil): // no INSERT names a key
 	case refusal != nil:
-		s.notice("table %s is not transactional, so "+overwrites+". %v", t.Name, refusal)
-	case !s.engine.HasTransactions():
-		s.notice("the table is not transactional, because a node of the cluster runs an older release. After the upgrade, "+
+		n.script.notice("table %s is not transactional, so "+overwrites+". %v", t.Name, refusal)
+	case !n.script.engine.HasTransactions():
+		n.script.notice("the table is not transactional, because a node of the cluster runs an older release. After the upgrade, "+
 			"use ALTER TABLE … WITH %s = '%s'", schema.OptionTransactionalMode, schema.ModeMixedReads)
 	default:
 		return true
@@ -131,4 +132,47 @@ func NoteCQLMeaning(p *plan.Plan, catalog *schema.Catalog) {
 		p.Warnings = append(p.Warnings, "table "+t.Name+" is not transactional, because its statement has CQL's own syntax: "+
 			overwrites+". To change that, use ALTER TABLE … SET ("+schema.OptionTransactionalMode+" = '"+schema.ModeMixedReads+"')")
 	}
+}
+
+// isDataDirectory reports whether the name of a tablespace stands for a node's data directory.
+func isDataDirectory(name string) bool {
+	return name == "" || name == "pg_default" || name == schema.DefaultTablespace
+}
+
+// placement returns a new table's options with its TABLESPACE. The data directory requires no option, so a cluster
+// with older nodes accepts TABLESPACE pg_default, which some tools always write.
+func (n newTable) placement() (cql.With, error) {
+	with := n.def.With
+	switch name := n.def.Tablespace; {
+	case isDataDirectory(name):
+		return with, nil
+	case with.Has(schema.OptionTablespace):
+		return with, n.script.errorf(sqlstate.SyntaxError, "the tablespace is specified twice: remove TABLESPACE, or the option")
+	default:
+		return with.Plus(schema.OptionTablespace, name), nil
+	}
+}
+
+// defaultTablespace returns the session's tablespace for new tables, or "" for the data directory.
+func (n newTable) defaultTablespace() string {
+	if name, _ := n.script.schema.Settings.Get(settings.DefaultTablespace); !isDataDirectory(name) {
+		return name
+	}
+	return ""
+}
+
+// takesDefaultTablespace reports whether a new table goes to the session's tablespace. A memory table has no files.
+func (n newTable) takesDefaultTablespace(t *schema.Table, with cql.With) bool {
+	named := n.def.Tablespace != "" || with.Has(schema.OptionTablespace)
+	return n.defaultTablespace() != "" && !named && !t.Has(schema.TraitMemory)
+}
+
+func (s *script) setTablespace(t *schema.Table, name string) error {
+	if isDataDirectory(name) {
+		if current, _ := t.Options.Tablespace(); current == "" {
+			return nil
+		}
+		name = schema.DefaultTablespace
+	}
+	return s.setOptions(t, cql.With{}.Plus(schema.OptionTablespace, name))
 }

@@ -28,46 +28,37 @@ import (
 // A transactional table is rebuilt in a draft. Of a plain one, a failure undoes 1 and 2. After a crash, the old table is whole
 // and read-only, and the statement can be run again.
 
-// layout is what a table is rebuilt as.
-type layout struct {
+// rebuild replaces a table with a copy that has another key or other types.
+type rebuild struct {
+	script *script
+	table  *schema.Table
+	copied *schema.Table // nil until add has planned the copy
+
+	// The layout of the copy:
 	key     [][]string // nil: a hidden one
 	keyName string
 	columns []*schema.Column  // the declared ones
 	using   map[string]string // by column, the SQL of the values that are not copied as they are
 }
 
-// layoutOf returns the layout that a table has.
-func layoutOf(t *schema.Table) layout {
-	l := layout{keyName: t.Constraints.KeyName, columns: slices.Clone(t.Declared()), using: map[string]string{}}
+// newRebuild returns a rebuild that keeps the layout of a table. The caller changes the layout, and then calls add.
+func newRebuild(s *script, t *schema.Table) *rebuild {
+	r := &rebuild{script: s, table: t, keyName: t.Constraints.KeyName, columns: slices.Clone(t.Declared()), using: map[string]string{}}
 	if t.HiddenKey() == nil {
-		l.key = append([][]string{build.Names(t.PartitionKey)}, slices.Collect(slices.Chunk(build.Names(t.Clustering), 1))...)
+		r.key = append([][]string{build.Names(t.PartitionKey)}, slices.Collect(slices.Chunk(build.Names(t.Clustering), 1))...)
 	}
-	return l
+	return r
 }
 
 // addPrimaryKey gives a table with a hidden key a declared one, as pg_dump does after it has loaded the rows.
-func (s *script) addPrimaryKey(t *schema.Table, d *syntax.TableDefinition) error {
-	if t.HiddenKey() == nil {
-		return s.errorf(invalidDefinition, "multiple primary keys for table %s are not allowed", t.Name)
+func (r *rebuild) addPrimaryKey(d *syntax.TableDefinition) error {
+	if r.table.HiddenKey() == nil {
+		return r.script.errorf(invalidDefinition, "multiple primary keys for table %s are not allowed", r.table.Name)
 	}
-	to := layoutOf(t)
-	if to.key, to.keyName = d.Key, d.KeyName; d.KeyName == t.Name+schema.KeyIndexSuffix {
-		to.keyName = ""
+	if r.key, r.keyName = d.Key, d.KeyName; d.KeyName == r.table.Name+schema.KeyIndexSuffix {
+		r.keyName = ""
 	}
-	return s.rebuild(t, to)
-}
-
-func (s *script) dropPrimaryKey(t *schema.Table, cascade bool) error {
-	overKey := func(l *schema.Link) bool { return l.Index == nil || t.IsKeyIndex(l.Index) }
-	if !s.canRebuild(t) {
-		return s.errorf(sqlstate.FeatureNotSupported, "only a transactional table of a schema or a database can lose its primary key")
-	}
-	if err := s.dropLinksTo(t, cascade, overKey); err != nil {
-		return err
-	}
-	to := layoutOf(s.current(t))
-	to.key, to.keyName = nil, ""
-	return s.rebuild(s.current(t), to)
+	return r.add()
 }
 
 // keyNamed returns the table whose primary key has a name, or nil.
@@ -85,16 +76,17 @@ func (s *script) canRebuild(t *schema.Table) bool {
 	return t.SQL && t.CanMoveRows() && s.engine.HasConstraints()
 }
 
-func (s *script) rebuild(t *schema.Table, to layout) (err error) {
-	if err := s.checkRebuild(t); err != nil {
+func (r *rebuild) add() (err error) {
+	s, t := r.script, r.table
+	if err := r.check(); err != nil {
 		return err
 	}
 	inDraft, links := s.canRebuild(t), []*schema.Link(nil)
 	if inDraft {
 		if exec.SequencesOf(t) != nil {
-			s.locks.Renumbered = append(s.locks.Renumbered, t)
+			s.locks.pending.Renumbered = append(s.locks.pending.Renumbered, t)
 		}
-		if links, err = s.unlink(t); err != nil {
+		if links, err = r.unlink(); err != nil {
 			return err
 		}
 	}
@@ -105,23 +97,24 @@ func (s *script) rebuild(t *schema.Table, to layout) (err error) {
 	s.addFence(t)
 	// The name is new for each attempt, so that two attempts at once share no table.
 	name := fmt.Sprint(exec.CopyPrefix(t), s.engine.Timestamp())
-	create, err := s.copyPlan(t, name, to)
+	create, err := r.copyPlan(name)
 	if err != nil {
 		return err
 	}
 	if err := s.add(create); err != nil {
 		return err
 	}
-	copied, _ := s.schema.Catalog.Table(t.Keyspace, name)
-	s.undoneBy(dropPlan(copied))
-	s.addWork(func() error { return s.copyRows(t, copied, to) })
-	if err := s.swap(t, copied); err != nil || !inDraft {
+	r.copied, _ = s.schema.Catalog.Table(t.Keyspace, name)
+	s.undoneBy(dropPlan(r.copied))
+	s.addWork(r.copyRows)
+	if err := r.swap(); err != nil || !inDraft {
 		return err
 	}
-	return s.restoreConstraints(t, links)
+	return r.restoreConstraints(links)
 }
 
-func (s *script) checkRebuild(t *schema.Table) error {
+func (r *rebuild) check() error {
+	s, t := r.script, r.table
 	switch {
 	case t.IsLog():
 		return s.errorf(sqlstate.FeatureNotSupported, "log table %s cannot get a primary key or other types: "+
@@ -139,7 +132,8 @@ func (s *script) checkRebuild(t *schema.Table) error {
 }
 
 // swap adds the steps that replace a table with its copy.
-func (s *script) swap(t, copied *schema.Table) error {
+func (r *rebuild) swap() error {
+	s, t := r.script, r.table
 	for _, x := range t.Indexes {
 		if err := s.addCQL(&cql.DropIndex{Index: cql.Name{Keyspace: t.Keyspace, Name: x.Name}, IfExists: true}); err != nil {
 			return err
@@ -148,7 +142,7 @@ func (s *script) swap(t, copied *schema.Table) error {
 	}
 	indexes := slices.DeleteFunc(slices.Clone(t.Indexes), t.IsKeyIndex)
 	// Until the unique indexes are back, a write could add a duplicate.
-	swap := sqlPlan(copied, schema.SQLChange{RenameTo: t.Name, Replaces: &s.current(t).ID, ReadOnly: new(len(indexes) > 0)})
+	swap := sqlPlan(r.copied, schema.SQLChange{RenameTo: t.Name, Replaces: &s.current(t).ID, ReadOnly: new(len(indexes) > 0)})
 	swap.Needs = []plan.Need{{May: schema.MayAlter, On: schema.TableResource(t.Keyspace, t.Name)}}
 	if err := s.add(swap); err != nil || len(indexes) == 0 {
 		return err
@@ -190,22 +184,23 @@ func storedChecks(c *schema.Column) (checks []cql.Check, err error) {
 	return checks, nil
 }
 
-// copyPlan creates a table like t with another layout.
-func (s *script) copyPlan(t *schema.Table, name string, to layout) (*plan.Plan, error) {
+// copyPlan creates the copy of the table.
+func (r *rebuild) copyPlan(name string) (*plan.Plan, error) {
+	s, t := r.script, r.table
 	create := &cql.CreateTable{Table: cql.Name{Keyspace: t.Keyspace, Name: name}}
-	for _, c := range to.columns {
+	for _, c := range r.columns {
 		checks, err := storedChecks(c)
 		if err != nil {
 			return nil, s.placed(err)
 		}
-		if c.Kind < schema.Static && !slices.Contains(slices.Concat(to.key...), c.Name) {
+		if c.Kind < schema.Static && !slices.Contains(slices.Concat(r.key...), c.Name) {
 			checks = append(checks, cql.Check{Of: schema.Mandatory})
 		}
 		d, err := definition(c, checks)
 		if err != nil {
 			return nil, s.placed(err)
 		}
-		if create.Columns = append(create.Columns, d); c.Kind == schema.Clustering && to.key != nil {
+		if create.Columns = append(create.Columns, d); c.Kind == schema.Clustering && r.key != nil {
 			create.Order = append(create.Order, cql.Ordering{Column: d.Name, Desc: c.Desc})
 		}
 	}
@@ -213,24 +208,25 @@ func (s *script) copyPlan(t *schema.Table, name string, to layout) (*plan.Plan, 
 		names := build.Names(t.Clustering)
 		return slices.Index(names, a.Column.Name) - slices.Index(names, b.Column.Name)
 	})
-	if err := s.setKey(create, to.key); err != nil {
+	if err := s.setKey(create, r.key); err != nil {
 		return nil, err
 	}
 	if t.Transactional() {
-		addKeyIndex(create, s.keyspaceOf(t), t.Name, to.columns, to.key)
+		addKeyIndex(create, s.keyspaceOf(t), t.Name, r.columns, r.key)
 	}
 	p, err := planCQL(create, s.schema)
 	if err != nil {
 		return nil, s.placed(err)
 	}
 	change := p.Body.(*plan.Change)
-	if change.Options = maps.Clone(t.Options.Given()); to.key != nil && s.canRebuild(t) && (to.keyName != "" || inDatabase(s.keyspaceOf(t))) {
-		change.SQL().Constraint = &schema.ConstraintChange{KeyName: cmp.Or(to.keyName, t.Name+schema.KeyIndexSuffix)}
+	if change.Options = maps.Clone(t.Options.Given()); r.key != nil && s.canRebuild(t) && (r.keyName != "" || inDatabase(s.keyspaceOf(t))) {
+		change.SQL().Constraint = &schema.ConstraintChange{KeyName: cmp.Or(r.keyName, t.Name+schema.KeyIndexSuffix)}
 	}
 	return p, nil
 }
 
-func (s *script) copyRows(from, copied *schema.Table, to layout) error {
+func (r *rebuild) copyRows() error {
+	s, from, copied := r.script, r.table, r.copied
 	level := consistency.All
 	if !from.MayGetPlainWrites() { // the fence has brought its writes to a quorum
 		level = consistency.Quorum
@@ -239,25 +235,25 @@ func (s *script) copyRows(from, copied *schema.Table, to layout) error {
 	if err := s.eachLastingRow(s.ctx, from, level, func([][]byte) {}); err != nil {
 		return err
 	}
-	for _, column := range slices.Concat(to.key...) {
+	for _, column := range slices.Concat(r.key...) {
 		query := fmt.Sprintf("SELECT count(*) FROM %s WHERE %s IS NULL", nameOf(from), quote(column))
-		if nulls, err := s.count(query, level); err != nil {
+		if nulls, err := s.rows.count(query, level); err != nil {
 			return err
 		} else if nulls > 0 {
 			return s.errorf(sqlstate.NotNullViolation, "column %s of table %s contains null values", column, from.Name)
 		}
 	}
 	var values []string
-	for _, c := range to.columns {
-		values = append(values, cmp.Or(to.using[c.Name], quote(c.Name)))
+	for _, c := range r.columns {
+		values = append(values, cmp.Or(r.using[c.Name], quote(c.Name)))
 	}
 	insert := fmt.Sprintf("INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %s FROM %s", nameOf(copied),
-		quoteAll(build.Names(to.columns)), strings.Join(values, ", "), nameOf(from))
-	written, err := s.count(insert, level)
+		quoteAll(build.Names(r.columns)), strings.Join(values, ", "), nameOf(from))
+	written, err := s.rows.count(insert, level)
 	if err != nil {
 		return err
 	}
-	distinct, err := s.count("SELECT count(*) FROM "+nameOf(copied), level)
+	distinct, err := s.rows.count("SELECT count(*) FROM "+nameOf(copied), level)
 	if err != nil {
 		return err
 	}
@@ -269,5 +265,63 @@ func (s *script) copyRows(from, copied *schema.Table, to layout) error {
 	if now == nil || locked == nil || now.Epoch != locked.Epoch || now.NextColumn != from.NextColumn {
 		return s.errorf(sqlstate.NotInPrerequisiteState, "table %s was altered concurrently: try again", from.Name)
 	}
-	return s.copySequences(now, copied)
+	return r.copySequences(now)
+}
+
+// copySequences has the serial and identity columns of a table's copy go on where the table's are.
+func (r *rebuild) copySequences(from *schema.Table) error {
+	to, _ := r.script.engine.Schema().Catalog.Table(r.copied.Keyspace, r.copied.Name)
+	for _, c := range exec.SequencesOf(from) {
+		column, _ := to.Column(c.Name)
+		if err := (sequenceChange{r.script, from, c}).moveTo(use{to, column}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unlink drops the foreign keys of a table and those that refer to it, and returns them for relink.
+func (r *rebuild) unlink() (links []*schema.Link, err error) {
+	s, t := r.script, r.table
+	if err := s.flush(); err != nil {
+		return nil, err
+	}
+	t = s.current(t)
+	all := slices.Concat(s.schema.Catalog.LinksOf(t), s.schema.Catalog.LinksTo(t))
+	for _, l := range all { // a writer locks a parent before its children, and another order would deadlock
+		if err := s.engine.Draft().Lock(s.ctx, l.Parent); err != nil {
+			return nil, err
+		}
+	}
+	for _, l := range all {
+		if !slices.Contains(links, l) {
+			links, err = append(links, l), cmp.Or(err, s.dropLink(l))
+		}
+	}
+	return links, err
+}
+
+// restoreConstraints gives a table that was rebuilt the constraints that it had, and the foreign keys that unlink has dropped.
+func (r *rebuild) restoreConstraints(links []*schema.Link) (err error) {
+	s, old := r.script, r.table
+	t := s.current(old)
+	for _, g := range old.Constraints.Generated {
+		c, _ := t.Column(old.ColumnAt(g.Column).Name)
+		err = cmp.Or(err, s.add(constraintPlan(t,
+			schema.ConstraintChange{Generated: &schema.Generated{Column: c.Ref(), Value: g.Value.In(old, t)}})))
+	}
+	for _, k := range old.Constraints.Checks {
+		check := &schema.RowCheck{Name: k.Name, Condition: k.Condition.In(old, t), NotValid: k.NotValid}
+		if err = cmp.Or(err, s.add(constraintPlan(t, schema.ConstraintChange{Check: check}))); err == nil && !check.NotValid {
+			err = (expressions{s, t}).verifyCheck(check)
+		}
+	}
+	err = cmp.Or(err, s.checkFormulas(s.current(t)))
+	for i := 0; i < len(links) && err == nil; i++ {
+		err = s.relink(links[i])
+	}
+	if err != nil {
+		return err
+	}
+	return s.flush()
 }

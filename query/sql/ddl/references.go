@@ -169,7 +169,9 @@ func (r references) texts() (list []storedText) {
 			replace := func(with rewrite) error {
 				return s.replaceViews([]schema.Change{sql.ReplaceView(keyspace, name, with(views[name]))})
 			}
-			drop := func() error { return cmp.Or(s.dropView(keyspace, name), s.dropBrokenViews(r.before, true)) }
+			drop := func() error {
+				return cmp.Or(s.dropView(keyspace, name), dropper{script: s, cascade: true}.dropBrokenViews(r.before))
+			}
 			list = append(list, storedText{keyspace, views[name], "view " + name, replace, drop})
 		}
 	}
@@ -183,7 +185,7 @@ func (r references) ofColumns(t *schema.Table) (list []storedText) {
 			continue
 		}
 		owner := "column " + c.Name + " of table " + t.Name
-		named, _ := s.schema.Catalog.Table(plan.NamedSequenceOf(t, c)) // renameSequence has given the default its new name
+		named, _ := s.schema.Catalog.Table(plan.NamedSequenceOf(t, c)) // sequenceChange.rename has given the default its new name
 		if text, ok := c.SQLDefault(); ok && named == nil {
 			replace := func(with rewrite) error {
 				return s.addImplied(editPlan(t, c, schema.ColumnEdit{Default: new(schema.SQLTerm(with(text)))}))
@@ -196,7 +198,7 @@ func (r references) ofColumns(t *schema.Table) (list []storedText) {
 				generated := &schema.Generated{Column: c.Ref(), Value: with.expression(t, e)}
 				return s.addImplied(constraintPlan(t, schema.ConstraintChange{Generated: generated}))
 			}
-			list = append(list, storedText{t.Keyspace, e.SQL(t), owner, replace, func() error { return s.dropColumn(t, c, true) }})
+			list = append(list, storedText{t.Keyspace, e.SQL(t), owner, replace, func() error { return dropper{script: s, cascade: true}.dropColumn(t, c) }})
 		}
 	}
 	return list
@@ -217,7 +219,7 @@ func (r references) ofConstraints(t *schema.Table) (list []storedText) {
 	for _, x := range t.Indexes {
 		if x.IsComputed() {
 			replace := func(with rewrite) error { return r.recreate(t, x, with) }
-			drop := func() error { return s.dropIndex(t.Keyspace, x.Name, true) }
+			drop := func() error { return dropper{script: s, cascade: true}.dropIndex(t.Keyspace, x.Name) }
 			list = append(list, storedText{t.Keyspace, x.Create(t), "index " + x.Name, replace, drop})
 		}
 	}
@@ -232,14 +234,5 @@ func (r references) recreate(t *schema.Table, x *schema.Index, with rewrite) err
 	for i := range x.Shape.Terms {
 		renamed.Shape.Terms[i].Value = with.expression(t, &x.Shape.Terms[i].Value)
 	}
-	drop := schema.Change{Op: schema.DropIndex, Keyspace: t.Keyspace, Name: x.Name}
-	return r.script.addImplied(&plan.Plan{Body: &plan.Change{Change: drop}, Kind: "DROP INDEX"}, indexPlan(t, &renamed))
-}
-
-// qualified returns an expression of the statement with the names that a table is to store.
-func (s *script) qualified(t *schema.Table, text string) string {
-	if s.isStored {
-		return text
-	}
-	return sql.QualifyReferences(s.schema, s.keyspace, t.Keyspace, text)
+	return r.script.addImplied(dropIndexPlan(t, x), indexPlan(t, &renamed))
 }

@@ -33,8 +33,9 @@ func inPasses(actions []syntax.Action) (groups [][]syntax.Action) {
 }
 
 // setTypes is ALTER COLUMN TYPE of some columns. It rebuilds the table once, unless all values stay as they are stored.
-func (s *script) setTypes(t *schema.Table, actions []syntax.Action) error {
-	before, to, copies := s.schema, layoutOf(t), false
+func (r *rebuild) setTypes(actions []syntax.Action) error {
+	s, t := r.script, r.table
+	before, copies := s.schema, false
 	for i, a := range actions {
 		s.at = a.At
 		c, err := s.column(t, a.Column, false)
@@ -44,18 +45,18 @@ func (s *script) setTypes(t *schema.Table, actions []syntax.Action) error {
 		if slices.ContainsFunc(actions[:i], func(earlier syntax.Action) bool { return earlier.Column == c.Name }) {
 			return s.errorf(sqlstate.FeatureNotSupported, "cannot alter type of column %s twice", c.Name)
 		}
-		changed, converts, err := s.retyped(t, c, &a)
+		changed, converts, err := r.retyped(c, &a)
 		if err != nil {
 			return err
 		}
-		if to.columns[slices.Index(to.columns, c)], copies = changed, copies || converts; converts && a.Default != nil {
-			to.using[c.Name] = "(" + s.source[a.Default.At:a.Default.End] + ")"
+		if r.columns[slices.Index(r.columns, c)], copies = changed, copies || converts; converts && a.Default != nil {
+			r.using[c.Name] = "(" + s.source[a.Default.At:a.Default.End] + ")"
 		}
 	}
 	if !copies {
-		return s.redeclareAs(t, to.columns)
+		return r.redeclare()
 	}
-	if err := s.rebuild(t, to); err != nil {
+	if err := r.add(); err != nil {
 		return err
 	}
 	if broken, err := brokenViews(before, s.schema); broken == nil {
@@ -64,19 +65,20 @@ func (s *script) setTypes(t *schema.Table, actions []syntax.Action) error {
 	return s.errorf(sqlstate.FeatureNotSupported, "cannot alter the type of a column of %s, because a view would stop working", t.Name)
 }
 
-// redeclareAs gives a table's columns the declared types of their changed copies.
-func (s *script) redeclareAs(t *schema.Table, columns []*schema.Column) (err error) {
-	for i, c := range t.Declared() {
-		if columns[i] != c && err == nil {
-			err = s.add(editPlan(t, c, schema.ColumnEdit{SQLType: &columns[i].SQLType}))
+// redeclare gives a table's columns the declared types of their changed copies.
+func (r *rebuild) redeclare() (err error) {
+	for i, c := range r.table.Declared() {
+		if r.columns[i] != c && err == nil {
+			err = r.script.add(editPlan(r.table, c, schema.ColumnEdit{SQLType: &r.columns[i].SQLType}))
 		}
 	}
 	return err
 }
 
 // retyped returns a copy of a column with its new type, and whether its values have to be converted.
-func (s *script) retyped(t *schema.Table, c *schema.Column, a *syntax.Action) (to *schema.Column, converts bool, _ error) {
-	typed, err := s.typed(s.keyspaceOf(t), c.Name, a.Table.Columns[0].Type)
+func (r *rebuild) retyped(c *schema.Column, a *syntax.Action) (to *schema.Column, converts bool, _ error) {
+	s, t := r.script, r.table
+	typed, err := columnDefiner{s, s.keyspaceOf(t)}.typed(c.Name, a.Table.Columns[0].Type)
 	if err != nil {
 		return nil, false, err
 	}
@@ -94,7 +96,7 @@ func (s *script) retyped(t *schema.Table, c *schema.Column, a *syntax.Action) (t
 		err = s.errorf(sqlstate.DatatypeMismatch, "column %s cannot be cast automatically to type %s: add USING %s::%[2]s", c.Name,
 			castNameOf(to), schema.QuoteSQL(c.Name))
 	default:
-		to.Default, err = s.defaultAs(t, to, c)
+		to.Default, err = r.defaultAs(to, c)
 	}
 	return to, true, err
 }
@@ -129,16 +131,18 @@ func widens(from, to *schema.Column) bool {
 }
 
 // defaultAs returns the default of a column for its new type.
-func (s *script) defaultAs(t *schema.Table, to, from *schema.Column) (term string, err error) {
+func (r *rebuild) defaultAs(to, from *schema.Column) (term string, err error) {
+	s, t := r.script, r.table
 	_, isSerial := plan.SequenceOf(from)
 	if _, named := plan.NamedSequenceOf(t, from); from.Default == "" || isSerial || named != "" {
 		return from.Default, nil
 	}
-	err = s.withText(from.DefaultSQL(), func(e *syntax.Expr) (err error) {
-		term, err = s.defaultTerm(t, to, e, nil)
-		return err
-	})
-	if err != nil {
+	d := columnDefault{script: s, table: t, column: to, stored: from.DefaultSQL()}
+	e, bad := syntax.ParseExpr(d.stored)
+	if bad == nil {
+		term, err = d.term(e, nil)
+	}
+	if bad != nil || err != nil {
 		return "", s.errorf(sqlstate.DatatypeMismatch, "default for column %s cannot be cast automatically to type %s: drop it first",
 			from.Name, cmp.Or(to.SQLType, castNameOf(to)))
 	}

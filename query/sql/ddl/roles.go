@@ -47,26 +47,33 @@ func (s *script) dropRoles() error {
 	return nil
 }
 
-// grant runs GRANT and REVOKE.
-func (s *script) grant() error {
-	revoke := strings.HasPrefix(s.Kind, "REVOKE")
-	if s.Grant.On == "" {
-		for _, role := range build.Idents(s.Grant.Privileges) {
+// grants translates a GRANT or REVOKE to CQL's statements.
+type grants struct {
+	script     *script
+	on         string // the kind of object; "": the privileges are roles
+	privileges []string
+	revoke     bool
+	list       []cql.Grant // the permissions and the resource of each statement
+}
+
+func (g *grants) add() error {
+	s := g.script
+	if g.on == "" {
+		for _, role := range build.Idents(g.privileges) {
 			for _, member := range build.Idents(s.Roles) {
-				if err := s.addCQL(&cql.GrantRole{Role: role, Member: member, Revoke: revoke}); err != nil {
+				if err := s.addCQL(&cql.GrantRole{Role: role, Member: member, Revoke: g.revoke}); err != nil {
 					return err
 				}
 			}
 		}
 		return nil
 	}
-	grants, err := s.grants(!revoke)
-	if err != nil {
+	if err := g.collect(); err != nil {
 		return err
 	}
-	for _, g := range grants {
+	for _, grant := range g.list {
 		for _, role := range build.Idents(s.Roles) {
-			if err := s.addCQL(&cql.Grant{Permissions: g.Permissions, On: g.On, Role: role, Revoke: revoke}); err != nil {
+			if err := s.addCQL(&cql.Grant{Permissions: grant.Permissions, On: grant.On, Role: role, Revoke: g.revoke}); err != nil {
 				return err
 			}
 		}
@@ -74,74 +81,73 @@ func (s *script) grant() error {
 	return nil
 }
 
-// grants returns the permissions and the resource of each CQL statement.
-func (s *script) grants(giving bool) (list []cql.Grant, err error) {
-	if s.Grant.On == "schema" || s.Grant.On == "database" {
-		return s.schemaGrants(giving)
+// collect fills the list.
+func (g *grants) collect() error {
+	if g.on == "schema" || g.on == "database" {
+		return g.onSchemas()
 	}
-	if s.Grant.On == "sequence" || s.Grant.On == "all sequences" {
-		return s.sequenceGrants()
+	if g.on == "sequence" || g.on == "all sequences" {
+		return g.onSequences()
 	}
-	permissions, err := s.tablePermissions()
+	permissions, err := g.tablePermissions()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	on := func(t *schema.Table) {
-		list = append(list, cql.Grant{Permissions: permissions, On: cql.Resource{Kind: cql.OneTable, Name: build.NameOf(t)}})
-	}
-	if s.Grant.On == "table" {
-		err = s.eachTable(func(t *schema.Table) error {
-			on(t)
+	if g.on == "table" {
+		return g.script.eachTable(func(t *schema.Table) error {
+			g.onTable(t, permissions)
 			return nil
 		})
-		return list, err
 	}
-	err = s.eachName(func(keyspace, _ string) error { // as in PostgreSQL, only the tables that exist now
-		k, err := s.existingKeyspace(keyspace)
+	return g.script.eachName(func(keyspace, _ string) error { // as in PostgreSQL, only the tables that exist now
+		k, err := g.script.existingKeyspace(keyspace)
 		if err != nil {
 			return err
 		}
 		for _, t := range k.Tables.Sorted() {
-			on(t)
+			g.onTable(t, permissions)
 		}
 		return nil
 	})
-	return list, err
 }
 
-// sequenceGrants leaves out the sequences of columns, which have the permissions of their tables.
-func (s *script) sequenceGrants() (list []cql.Grant, err error) {
+func (g *grants) onTable(t *schema.Table, permissions []string) {
+	g.list = append(g.list, cql.Grant{Permissions: permissions, On: cql.Resource{Kind: cql.OneTable, Name: build.NameOf(t)}})
+}
+
+// onSequences leaves out the sequences of columns, which have the permissions of their tables.
+func (g *grants) onSequences() error {
 	var permissions []string
-	for _, privilege := range s.Grant.Privileges {
+	for _, privilege := range g.privileges {
 		given := map[string][]string{"all": {"SELECT", "MODIFY"}, "select": {"SELECT"}, "usage": {"MODIFY"}, "update": {"MODIFY"}}[privilege]
 		if permissions = append(permissions, given...); given == nil {
-			return nil, s.errorf(sqlstate.FeatureNotSupported, "there is no privilege %s on a sequence", strings.ToUpper(privilege))
+			return g.script.errorf(sqlstate.FeatureNotSupported, "there is no privilege %s on a sequence", strings.ToUpper(privilege))
 		}
 	}
-	err = s.eachName(func(keyspace, name string) error {
-		k, err := s.existingKeyspace(keyspace)
+	return g.script.eachName(func(keyspace, name string) error {
+		k, err := g.script.existingKeyspace(keyspace)
 		if err != nil {
 			return err
 		}
 		if t, c := plan.FindSequence(k, name); t == nil && name != "" {
-			return s.missing(false, sqlstate.UndefinedTable, "sequence "+name)
+			return g.script.missing(false, sqlstate.UndefinedTable, "sequence "+name)
 		} else if c != nil {
-			s.remark("sequence %s has the permissions of table %s", name, t.Name)
+			g.script.remark("sequence %s has the permissions of table %s", name, t.Name)
 		}
 		for _, t := range k.Tables.Sorted() {
 			if t.Options.IsSequence() && (name == "" || name == t.Name) {
-				list = append(list, cql.Grant{Permissions: permissions, On: cql.Resource{Kind: cql.OneTable, Name: build.NameOf(t)}})
+				g.onTable(t, permissions)
 			}
 		}
 		return nil
 	})
-	return list, err
 }
 
 // tablePermissions returns at least one permission. To CQL, none would mean all.
-func (s *script) tablePermissions() (permissions []string, _ error) {
+func (g *grants) tablePermissions() (permissions []string, _ error) {
+	s := g.script
 	given := map[string]bool{}
-	for _, privilege := range s.Grant.Privileges {
+	for _, privilege := range g.privileges {
 		if !slices.Contains([]string{"all", "select", "insert", "update", "delete", "truncate"}, privilege) {
 			return nil, s.errorf(sqlstate.FeatureNotSupported, "there is no privilege %s on a table", strings.ToUpper(privilege))
 		}
@@ -165,24 +171,24 @@ func grantCreate(keyspace string) cql.Grant {
 	return cql.Grant{Permissions: []string{"CREATE"}, On: cql.Resource{Kind: cql.AllTables, Name: cql.Name{Keyspace: keyspace}}}
 }
 
-func (s *script) schemaGrants(giving bool) (list []cql.Grant, err error) {
-	for _, privilege := range s.Grant.Privileges {
-		implicit := privilege == "usage" && s.Grant.On == "schema" || privilege == "connect" && s.Grant.On == "database"
+func (g *grants) onSchemas() error {
+	for _, privilege := range g.privileges {
+		implicit := privilege == "usage" && g.on == "schema" || privilege == "connect" && g.on == "database"
 		switch {
-		case implicit && giving:
-			s.notice("%s was not recorded: every role that may log in has it", strings.ToUpper(privilege))
-		case s.Grant.On == "schema" && (privilege == "create" || privilege == "all" && giving):
-			for _, name := range s.Names {
-				list = append(list, grantCreate(keyspaceOf(s.DDL, name, s.schema, s.keyspace)))
+		case implicit && !g.revoke:
+			g.script.notice("%s was not recorded: every role that may log in has it", strings.ToUpper(privilege))
+		case g.on == "schema" && (privilege == "create" || privilege == "all" && !g.revoke):
+			for _, name := range g.script.Names {
+				g.list = append(g.list, grantCreate(keyspaceOf(g.script.DDL, name, g.script.schema, g.script.keyspace)))
 			}
-		case s.Grant.On == "database" && (privilege == "create" || privilege == "all") && len(s.Grant.Databases) == 1 &&
-			s.schema.Catalog.HasDatabase(s.Grant.Databases[0]):
-			list = append(list, grantCreate(dbname.Keyspace(s.Grant.Databases[0], dbname.Public)))
+		case g.on == "database" && (privilege == "create" || privilege == "all") && len(g.script.Grant.Databases) == 1 &&
+			g.script.schema.Catalog.HasDatabase(g.script.Grant.Databases[0]):
+			g.list = append(g.list, grantCreate(dbname.Keyspace(g.script.Grant.Databases[0], dbname.Public)))
 		default:
-			return nil, s.errorf(sqlstate.FeatureNotSupported, "%s %s ON %s is not supported: name tables, "+
-				"or use CQL's permissions ON KEYSPACE and ON ALL KEYSPACES", s.Kind, strings.ToUpper(privilege),
-				strings.ToUpper(s.Grant.On))
+			return g.script.errorf(sqlstate.FeatureNotSupported, "%s %s ON %s is not supported: name tables, "+
+				"or use CQL's permissions ON KEYSPACE and ON ALL KEYSPACES", g.script.Kind, strings.ToUpper(privilege),
+				strings.ToUpper(g.on))
 		}
 	}
-	return list, nil
+	return nil
 }

@@ -3,6 +3,7 @@ package ddl
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -17,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -28,16 +30,25 @@ const (
 	parallelRows = 32 // writes in flight while a new column is filled
 )
 
-func (s *script) paramsAt(level consistency.Level) *exec.Params {
+// querier runs the queries of a script. They see the node's newest schema, without the steps that have yet to run.
+type querier struct {
+	ctx      context.Context
+	engine   Engine
+	params   *exec.Params // of the statement
+	keyspace string
+	memory   *budget.Meter
+}
+
+func (q *querier) paramsAt(level consistency.Level) *exec.Params {
 	return &exec.Params{
-		Level: level, PageSize: pageRows, Timestamp: exec.NoTimestamp, Effects: s.params.Effects, Operation: s.params.Operation,
-		Began: s.params.Began,
+		Level: level, PageSize: pageRows, Timestamp: exec.NoTimestamp, Effects: q.params.Effects, Operation: q.params.Operation,
+		Began: q.params.Began,
 	}
 }
 
 // planSQL plans a query under the node's newest schema.
-func (s *script) planSQL(text string) (*plan.Plan, error) {
-	return planIn(s.engine.Schema(), s.keyspace, text)
+func (q *querier) planSQL(text string) (*plan.Plan, error) {
+	return planIn(q.engine.Schema(), q.keyspace, text)
 }
 
 func planIn(names *plan.Schema, keyspace, text string) (*plan.Plan, error) {
@@ -51,19 +62,19 @@ func planIn(names *plan.Schema, keyspace, text string) (*plan.Plan, error) {
 type rowFunc func(columns []plan.ColumnSpec, row [][]byte) error
 
 // eachRow runs a SQL statement. The values are of stored types.
-func (s *script) eachRow(text string, level consistency.Level, visit rowFunc) error {
-	defer s.schema.Memory.ReleaseTo(s.schema.Memory.Used())
-	p, err := s.planSQL(text)
+func (q *querier) eachRow(text string, level consistency.Level, visit rowFunc) error {
+	defer q.memory.ReleaseTo(q.memory.Used())
+	p, err := q.planSQL(text)
 	if err != nil {
 		return err
 	}
-	return s.eachRowOf(s.ctx, p, level, visit)
+	return q.eachRowOf(q.ctx, p, level, visit)
 }
 
-func (s *script) eachRowOf(ctx context.Context, p *plan.Plan, level consistency.Level, visit rowFunc) error {
-	params := s.paramsAt(level)
+func (q *querier) eachRowOf(ctx context.Context, p *plan.Plan, level consistency.Level, visit rowFunc) error {
+	params := q.paramsAt(level)
 	for {
-		res, err := s.engine.Run(ctx, p, params)
+		res, err := q.engine.Run(ctx, p, params)
 		if err != nil {
 			return err
 		}
@@ -87,8 +98,8 @@ func (s *script) eachRowOf(ctx context.Context, p *plan.Plan, level consistency.
 }
 
 // count runs a SQL statement whose result is one number.
-func (s *script) count(text string, level consistency.Level) (n int64, err error) {
-	err = s.eachRow(text, level, func(_ []plan.ColumnSpec, row [][]byte) error {
+func (q *querier) count(text string, level consistency.Level) (n int64, err error) {
+	err = q.eachRow(text, level, func(_ []plan.ColumnSpec, row [][]byte) error {
 		n = types.Int64(row[0])
 		return nil
 	})
@@ -103,28 +114,29 @@ func (s *script) addFence(t *schema.Table) {
 
 // scanFenced runs a scan that must see every write before a fence. A plain write may have reached only one replica, so
 // the scan reads all of them if it can. The fence has brought a transactional table's writes to a quorum.
-func (s *script) scanFenced(t *schema.Table, scan func(consistency.Level) error) error {
-	if !t.MayGetPlainWrites() {
+func (ch columnChange) scanFenced(scan func(consistency.Level) error) error {
+	if !ch.table.MayGetPlainWrites() {
 		return scan(consistency.Quorum)
 	}
-	if standby, ok := errors.AsType[*vnodes.StandbyError](s.engine.RequireAwaited(t)); ok {
-		s.notice("datacenter %s is on standby: rows of table %s that were written only there are neither checked nor "+
-			"given a default when it returns", standby.Datacenter, t.Name)
+	if standby, ok := errors.AsType[*vnodes.StandbyError](ch.script.engine.RequireAwaited(ch.table)); ok {
+		ch.script.notice("datacenter %s is on standby: rows of table %s that were written only there are neither checked nor "+
+			"given a default when it returns", standby.Datacenter, ch.table.Name)
 	}
-	if err := scan(consistency.All); err == nil || s.ctx.Err() != nil {
+	if err := scan(consistency.All); err == nil || ch.script.ctx.Err() != nil {
 		return err
 	}
 	if err := scan(consistency.Quorum); err != nil {
 		return err
 	}
-	s.notice("table %s could not be read at consistency level ALL, so it was read at QUORUM: "+
-		"rows that were written at a lower level may have been missed", t.Name)
+	ch.script.notice("table %s could not be read at consistency level ALL, so it was read at QUORUM: "+
+		"rows that were written at a lower level may have been missed", ch.table.Name)
 	return nil
 }
 
 // addFill adds the step that writes a new column's default to the existing rows. The values get a timestamp from
 // before the column existed, so they replace no concurrent write and bring back no row that is deleted meanwhile.
-func (s *script) addFill(t *schema.Table, c *schema.Column, term string, timestamp int64) error {
+func (ch columnChange) addFill(term string, timestamp int64) error {
+	s, t, c := ch.script, ch.table, ch.column
 	key := slices.Concat(t.PartitionKey, t.Clustering)
 	if slices.ContainsFunc(key, func(c *schema.Column) bool { return c.Mask != nil }) {
 		if err := s.need(t, schema.MayUnmask); err != nil {
@@ -148,7 +160,7 @@ func (s *script) addFill(t *schema.Table, c *schema.Column, term string, timesta
 		group, ctx := errgroup.WithContext(s.ctx)
 		group.SetLimit(parallelRows)
 		err = s.eachLastingRow(ctx, t, level, func(key [][]byte) {
-			params := s.paramsAt(consistency.Quorum)
+			params := s.rows.paramsAt(consistency.Quorum)
 			params.Values, params.Timestamp = key, timestamp
 			group.Go(func() error {
 				_, err := s.engine.Run(ctx, write, params)
@@ -160,7 +172,7 @@ func (s *script) addFill(t *schema.Table, c *schema.Column, term string, timesta
 		}
 		return err
 	}
-	s.addWork(func() error { return s.scanFenced(t, fill) })
+	s.addWork(func() error { return ch.scanFenced(fill) })
 	return nil
 }
 
@@ -176,7 +188,7 @@ func (s *script) eachLastingRow(ctx context.Context, t *schema.Table, level cons
 	if err != nil {
 		return err
 	}
-	return s.eachRowOf(ctx, read, level, func(columns []plan.ColumnSpec, row [][]byte) error {
+	return s.rows.eachRowOf(ctx, read, level, func(columns []plan.ColumnSpec, row [][]byte) error {
 		expires := t.Options.DefaultTTL > 0
 		for i := len(key); i < len(row); i++ {
 			expires = expires || hasTTL(columns[i].Type, row[i])
@@ -203,4 +215,14 @@ func hasTTL(t *types.Type, value []byte) bool {
 		}
 	}
 	return false
+}
+
+// addUpdate is addFill for what a write with an old timestamp cannot fill: a transactional table, or an identity column.
+func (ch columnChange) addUpdate() error {
+	s, t := ch.script, ch.table
+	fill := func(level consistency.Level) error {
+		_, err := s.rows.count(fmt.Sprintf("UPDATE %s SET %s = DEFAULT WHERE %[2]s IS NULL", nameOf(t), quote(ch.column.Name)), level)
+		return err
+	}
+	return s.addWorkWithout(t, unvalidated(t), func() error { return ch.scanFenced(fill) })
 }

@@ -28,6 +28,8 @@ const (
 	MaxSteps = 1024
 	// undoTimeout bounds the undoing of a failed script, which goes on after the client has left.
 	undoTimeout = 30 * time.Second
+
+	relationExists = "relation %s.%s already exists"
 )
 
 // script is one run of a statement.
@@ -44,11 +46,8 @@ type script struct {
 	// undo is run backwards if a step fails. It removes what the steps so far have added.
 	undo []*plan.Plan
 
-	locks          Locks // that steps requires
-	locksAtStart   int64 // Engine.LocksTaken before catalogAtStart was read
-	catalogAtStart *schema.Catalog
-	started        bool // a step may have run
-	outdated       bool // see errOutdated
+	locks scriptLocks
+	rows  querier
 }
 
 // step is a plan to run or, if there is none, work on rows.
@@ -62,7 +61,7 @@ func (s *script) run() error {
 	// The limit on planning time would count the work on rows too. What the steps still plan was planned once already.
 	var unwatched context.Context
 	s.schema.Memory.Watch(unwatched)
-	if err := s.lock(); err != nil {
+	if err := s.locks.take(s.ctx, s.engine, len(s.steps)); err != nil {
 		return err
 	}
 	for _, step := range s.steps {
@@ -131,23 +130,8 @@ func (s *script) addImplied(plans ...*plan.Plan) error {
 	return s.addAll(plans...)
 }
 
-// withText calls use with an expression that is not a part of the statement.
-func (s *script) withText(text string, use func(e *syntax.Expr) error) error {
-	e, bad := syntax.ParseExpr(text)
-	if bad != nil {
-		return s.placed(bad)
-	}
-	st, at := s.Statement, s.at
-	s.Statement = &Statement{DDL: st.DDL, source: text, keyspace: st.keyspace, isStored: true}
-	err := use(e)
-	if s.Statement, s.at = st, at; err != nil {
-		return s.placed(err)
-	}
-	return nil
-}
-
 func (s *script) runPlan(ctx context.Context, p *plan.Plan) error {
-	params := s.paramsAt(s.params.Level)
+	params := s.rows.paramsAt(s.params.Level)
 	res, err := s.engine.Run(ctx, p, params)
 	if err != nil {
 		return err

@@ -11,12 +11,10 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
-
-// A sequence is named by its table and a nil column, or by a serial or identity column and its table.
 
 // numbers returns the option of a sequence after CREATE or ALTER SEQUENCE.
 func (s *script) numbers(keyspace string, q schema.Sequence, o *syntax.SequenceOptions) (option cql.Property, err error) {
@@ -72,16 +70,22 @@ func (s *script) checkOwner(keyspace string, o *syntax.SequenceOptions) error {
 	return cmp.Or(err, s.need(t, schema.MayAlter))
 }
 
+// sequenceChange alters a sequence that exists.
+type sequenceChange struct {
+	script *script
+	table  *schema.Table  // stores a sequence of CREATE SEQUENCE, or has the column
+	column *schema.Column // a serial or identity column; nil for CREATE SEQUENCE
+}
+
 // setOwner gives a sequence to another column, or for empty names to none. Whoever may change the column may do that.
-func (s *script) setOwner(sequence *schema.Table, table, column string) error {
-	q := sequence.Options.Sequence()
+func (seq sequenceChange) setOwner(table, column string) error {
+	q := seq.table.Options.Sequence()
 	q.Table, q.Column = table, column
-	p, err := planCQL(build.SetOptions(build.NameOf(sequence), sequenceOption(q)), s.schema)
+	p, err := planCQL(build.SetOptions(build.NameOf(seq.table), sequenceOption(q)), seq.script.schema)
 	if err != nil {
-		return s.placed(err)
+		return seq.script.placed(err)
 	}
-	p.Needs = nil
-	return s.addAll(p)
+	return seq.script.addImplied(p)
 }
 
 func (s *script) createSequence(keyspace, name string) error {
@@ -101,18 +105,19 @@ func (s *script) createSequence(keyspace, name string) error {
 	return s.addCQL(create)
 }
 
-func (s *script) alterSequence(t *schema.Table, c *schema.Column, a *syntax.Action) error {
+func (seq sequenceChange) alter(a *syntax.Action) error {
+	s, t := seq.script, seq.table
 	if err := s.need(t, schema.MayAlter); err != nil {
 		return err
 	}
 	o := &a.Sequence
 	switch {
 	case a.Verb == syntax.RenameTable && isTaken(s.keyspaceOf(t), a.To):
-		return s.errorf(sqlstate.DuplicateTable, "relation %s.%s already exists", t.Keyspace, a.To)
-	case c != nil:
-		return s.alterIdentity(t, c, a)
+		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, a.To)
+	case seq.column != nil:
+		return seq.alterIdentity(a)
 	case a.Verb == syntax.RenameTable:
-		return s.renameSequence(t, a.To)
+		return seq.rename(a.To)
 	}
 	option, err := s.numbers(t.Keyspace, *t.Options.Sequence(), o)
 	if err != nil {
@@ -124,19 +129,20 @@ func (s *script) alterSequence(t *schema.Table, c *schema.Column, a *syntax.Acti
 		return err
 	}
 	if now := s.current(t); o.Restart {
-		s.addMove(t, nil, *cmp.Or(o.RestartAt, &now.Options.Sequence().Start), false, true)
+		seq.addMove(*cmp.Or(o.RestartAt, &now.Options.Sequence().Start), false, true)
 	} else if called && o.Increment != nil || !called && o.Start != nil {
-		s.addMove(t, nil, last, called, now.Options.Sequence().Increment > 0 != (t.Options.Sequence().Increment > 0))
+		seq.addMove(last, called, now.Options.Sequence().Increment > 0 != (t.Options.Sequence().Increment > 0))
 	}
 	return nil
 }
 
-// addMove adds the step that sets the position of a sequence, which t has as it was before the statement. A rollback puts it
+// addMove adds the step that sets the position of the sequence, whose table is as it was before the statement. A rollback puts it
 // back, unless it has come further since. If it may rewind, other sessions see that only after COMMIT.
-func (s *script) addMove(t *schema.Table, c *schema.Column, to int64, called, rewinds bool) {
+func (seq sequenceChange) addMove(to int64, called, rewinds bool) {
+	s, t, c := seq.script, seq.table, seq.column
 	x, now := s.engine.Sequences(), s.current(t)
 	if c != nil && s.engine.Draft() != nil {
-		s.locks.Renumbered = append(s.locks.Renumbered, t)
+		s.locks.pending.Renumbered = append(s.locks.pending.Renumbered, t)
 	}
 	s.addWork(func() error {
 		was, begun, err := x.SequencePosition(s.ctx, t, c)
@@ -161,17 +167,18 @@ func (s *script) addMove(t *schema.Table, c *schema.Column, to int64, called, re
 	})
 }
 
-// alterIdentity is alterSequence for the sequence of a column, whose type it has.
-func (s *script) alterIdentity(t *schema.Table, c *schema.Column, a *syntax.Action) error {
+// alterIdentity is alter for the sequence of a column, whose type it has.
+func (seq sequenceChange) alterIdentity(a *syntax.Action) error {
+	s, t, c := seq.script, seq.table, seq.column
 	q, _ := plan.SequenceOf(c)
 	o, before := &a.Sequence, s.schema
 	if !o.CountsUp() || o.Owner != nil && (o.Column != c.Name || o.Owner.Name != t.Name) {
-		if s.canDetach(t, c) && s.Kind == "ALTER SEQUENCE" {
-			detached, err := s.detach(t, c)
+		if seq.canDetach() && s.Kind == "ALTER SEQUENCE" {
+			detached, err := seq.detach()
 			if err != nil {
 				return err
 			}
-			return s.alterSequence(detached, nil, a)
+			return sequenceChange{s, detached, nil}.alter(a)
 		}
 		return s.errorf(sqlstate.FeatureNotSupported, "the sequence of column %s belongs to it, and counts up by 1: use CREATE SEQUENCE "+
 			"and SET DEFAULT nextval(…)", c.Name)
@@ -187,10 +194,10 @@ func (s *script) alterIdentity(t *schema.Table, c *schema.Column, a *syntax.Acti
 		return s.placed(err)
 	}
 	if term != c.Default {
-		err = cmp.Or(s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})), s.keepsNames(before))
+		err = cmp.Or(s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})), seq.keepsNames(before))
 	}
 	if o.Restart {
-		s.addMove(t, c, *cmp.Or(o.RestartAt, &q.Start), false, true)
+		seq.addMove(*cmp.Or(o.RestartAt, &q.Start), false, true)
 	}
 	return err
 }
@@ -213,68 +220,32 @@ func (s *script) columnsWith(test func(*schema.Table, *schema.Column) bool) (lis
 	return list
 }
 
-// usersOf returns the columns whose default is the next number of a sequence of CREATE SEQUENCE.
-func (s *script) usersOf(sequence *schema.Table) []use {
-	return s.columnsWith(func(t *schema.Table, c *schema.Column) bool {
+// users returns the columns whose default is the next number of a sequence of CREATE SEQUENCE.
+func (seq sequenceChange) users() []use {
+	return seq.script.columnsWith(func(t *schema.Table, c *schema.Column) bool {
 		keyspace, name := plan.NamedSequenceOf(t, c)
-		return keyspace == sequence.Keyspace && name == sequence.Name
+		return keyspace == seq.table.Keyspace && name == seq.table.Name
 	})
 }
 
-func (s *script) renameSequence(t *schema.Table, to string) error {
-	before := s.schema
-	if err := s.add(sqlPlan(t, schema.SQLChange{RenameTo: to})); err != nil {
+func (seq sequenceChange) rename(to string) error {
+	before := seq.script.schema
+	if err := seq.script.add(sqlPlan(seq.table, schema.SQLChange{RenameTo: to})); err != nil {
 		return err
 	}
-	for _, u := range s.usersOf(t) {
-		term := plan.NextOf(u.table.Keyspace, &schema.Table{Keyspace: t.Keyspace, Name: to})
-		if err := s.addAll(editPlan(u.table, u.column, schema.ColumnEdit{Default: &term})); err != nil {
+	for _, u := range seq.users() {
+		term := plan.NextOf(u.table.Keyspace, &schema.Table{Keyspace: seq.table.Keyspace, Name: to})
+		if err := seq.script.addAll(editPlan(u.table, u.column, schema.ColumnEdit{Default: &term})); err != nil {
 			return err
 		}
 	}
-	return cmp.Or(s.followRename(before, t.Keyspace, t.Name, to), s.keepsNames(before))
+	return cmp.Or(seq.script.followRename(before, seq.table.Keyspace, seq.table.Name, to), seq.keepsNames(before))
 }
 
 // keepsNames ends the renaming of a sequence. A view may also read one as a table.
-func (s *script) keepsNames(before *plan.Schema) error {
+func (seq sequenceChange) keepsNames(before *plan.Schema) error {
+	s := seq.script
 	return cmp.Or(references{script: s, before: before}.keep(), s.keepsFormulas(before), s.keepsViews(before))
-}
-
-func (s *script) dropSequence(keyspace, name string) error {
-	var t *schema.Table
-	var c *schema.Column
-	if k, ok := s.schema.Catalog.Keyspace(keyspace); ok {
-		t, c = plan.FindSequence(k, name)
-	}
-	if t == nil {
-		return s.missing(s.If, sqlstate.UndefinedTable, "sequence "+name)
-	}
-	users := []use{{t, c}}
-	if c == nil {
-		users = s.usersOf(t)
-	}
-	if len(users) > 0 && !s.Cascade {
-		return s.errorf(dependentObjects, "the default of column %s of table %s depends on sequence %s: drop it first, or use CASCADE",
-			users[0].column.Name, users[0].table.Name, name)
-	}
-	if err := s.dropDefaults(users); err != nil {
-		return err
-	}
-	if c == nil {
-		return s.add(dropPlan(t))
-	}
-	return nil
-}
-
-// dropDefaults drops the defaults of the columns that use a sequence which is being dropped.
-func (s *script) dropDefaults(users []use) error {
-	for _, u := range users {
-		s.remark("drop cascades to the default of column %s of table %s", u.column.Name, u.table.Name)
-		if err := s.addAll(editPlan(u.table, u.column, schema.ColumnEdit{Default: new("")})); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // ownedSequences returns the sequences of CREATE SEQUENCE that belong to some columns.
@@ -288,31 +259,52 @@ func (s *script) ownedSequences(t *schema.Table, columns []*schema.Column) (owne
 	return owned
 }
 
-// dropOwnedSequences drops the sequences of columns that are gone, unless another column has one as its default.
-func (s *script) dropOwnedSequences(t *schema.Table, columns ...*schema.Column) (err error) {
-	for _, q := range s.ownedSequences(t, columns) {
-		switch {
-		case err != nil, s.drops(q):
-		case slices.ContainsFunc(s.usersOf(q), func(u use) bool { return s.Kind != "DROP TABLE" || !s.drops(u.table) }):
-			err = s.setOwner(q, "", "")
-		default:
-			err = s.addAll(dropPlan(q))
-		}
+// The sequence of a serial or identity column is a part of its table. The methods below move it: to the table's copy, or to a
+// sequence of its own. Other sessions must not draw from it meanwhile (Locks.Renumbered).
+
+// moveTo has a new sequence go on where this sequence is. After a rollback, this sequence goes on where the new one is.
+func (seq sequenceChange) moveTo(to use) error {
+	x := seq.script.engine.Sequences()
+	last, called, err := x.SequencePosition(seq.script.ctx, seq.table, seq.column)
+	if err == nil && called {
+		err = x.SetSequence(seq.script.ctx, to.table, to.column, last, true)
+		last++
 	}
+	seq.script.engine.OnRollback(func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(seq.script.ctx), undoTimeout)
+		defer cancel()
+		if next, _ := x.FirstUnreserved(ctx, to.table, to.column); next != nil && *next > last {
+			_ = x.RaiseSequence(ctx, seq.table, seq.column, *next) // a rollback cannot fail
+		}
+	})
 	return err
 }
 
-// sequenceTerm returns the default nextval('name'), or "" if it has to be stored as it is written.
-func (s *script) sequenceTerm(t *schema.Table, c *schema.Column, e *syntax.Expr) (string, error) {
-	name, bad := syntax.ParseName(sql.SequenceIn(e))
-	if bad != nil || s.isStored {
-		return "", nil
+// canDetach reports whether a column is a serial one of a database.
+func (seq sequenceChange) canDetach() bool {
+	s, t := seq.script, seq.table
+	q, ok := plan.SequenceOf(seq.column)
+	return ok && q.Name != "" && !q.Always && !q.ByDefault && inDatabase(s.keyspaceOf(t)) && !t.MayGetPlainWrites()
+}
+
+// detach makes the sequence of a serial column one of CREATE SEQUENCE, which the column owns and has as its default.
+func (seq sequenceChange) detach() (*schema.Table, error) {
+	s, t, c := seq.script, seq.table, seq.column
+	serial, _ := plan.SequenceOf(c)
+	q := schema.Sequence{Start: serial.Start, Increment: 1, Min: min(1, serial.Start), Table: t.Name, Column: c.Name}
+	q.Type = cmp.Or(map[types.Kind]string{types.Smallint: "smallint", types.Int: "integer"}[c.Type.Kind], "bigint")
+	q.Max = schema.SequenceLimits[q.Type]
+	create, err := planCQL(exec.CreateSequenceTable(cql.Name{Keyspace: t.Keyspace, Name: serial.Name}, sequenceOption(&q)), s.schema)
+	if err != nil {
+		return nil, s.placed(err)
 	}
-	switch q, of := sql.FindSequence(s.schema, s.keyspace, name); {
-	case q != nil && of == nil:
-		return plan.NextOf(t.Keyspace, q), s.need(q, schema.MayModify)
-	case of != nil && of == c: // the default that it has
-		return c.Default, nil
+	named := &schema.Table{Keyspace: t.Keyspace, Name: serial.Name}
+	s.locks.pending.Renumbered = append(s.locks.pending.Renumbered, t)
+	if err := s.addImplied(create, editPlan(t, c, schema.ColumnEdit{Default: new(plan.NextOf(t.Keyspace, named))})); err != nil {
+		return nil, err
 	}
-	return "", nil
+	if err := s.flush(); err != nil {
+		return nil, err
+	}
+	return s.current(named), sequenceChange{s, s.current(t), c}.moveTo(use{table: s.current(named)})
 }

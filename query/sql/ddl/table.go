@@ -23,14 +23,14 @@ func (s *script) createTable(keyspace, name string) error {
 		return err
 	}
 	k, err := s.existingKeyspace(keyspace)
-	switch {
+	switch n := (newTable{s, k, name, s.Table}); {
 	case err != nil:
 	case k.Tables.Get(name) != nil || k.SQLViews[name] != "" || k.View(name) != nil:
 		return s.exists(sqlstate.DuplicateTable, "relation", keyspace, name)
 	case s.Table.Query != "":
-		err = s.createTableAs(k, name)
+		err = n.createAs()
 	default:
-		err = s.createWithColumns(k, name)
+		err = n.createWithColumns()
 	}
 	if err == nil && s.Table.DropOnCommit {
 		if err = s.flush(); err == nil {
@@ -40,82 +40,51 @@ func (s *script) createTable(keyspace, name string) error {
 	return err
 }
 
-func (s *script) createWithColumns(k *schema.Keyspace, name string) error {
+// newTable translates a CREATE TABLE.
+type newTable struct {
+	script   *script
+	keyspace *schema.Keyspace
+	name     string
+	def      *syntax.TableDefinition
+}
+
+func (n newTable) createWithColumns() error {
+	s, k, name := n.script, n.keyspace, n.name
 	at := s.at
-	columns, err := s.columnsOf(k, name, s.Table)
+	columns, err := columnDefiner{s, k}.columnsOf(name, n.def)
 	if err != nil {
 		return err
 	}
-	definitions, rowChecks, err := s.definitions(k, s.Table, columns)
+	definitions, rowChecks, err := columnDefiner{s, k}.definitions(n.def, columns)
 	if err != nil {
 		return err
 	}
 	s.at = at
-	err = s.addCreate(k, columns, &cql.CreateTable{
-		Table: cql.Name{Keyspace: k.Name, Name: name}, Columns: definitions, Unique: uniqueDefinitions(s.Table),
+	err = n.addCreate(columns, &cql.CreateTable{
+		Table: cql.Name{Keyspace: k.Name, Name: name}, Columns: definitions, Unique: uniqueDefinitions(n.def),
 		IfNotExists: s.If, // for a client that races with another
 	})
 	if err != nil {
 		return err
 	}
-	rest := *s.Table
+	rest := *n.def
 	rest.Checks = rowChecks
 	rest.Unique = slices.DeleteFunc(slices.Clone(rest.Unique), func(u syntax.IndexDefinition) bool { return !u.NullsEqual })
 	return s.addConstraints(s.schema.Catalog.Keyspaces[k.Name].Tables.Get(name), &rest, true)
 }
 
-// columnsOf returns new columns with their types and defaults.
-func (s *script) columnsOf(k *schema.Keyspace, table string, t *syntax.TableDefinition) (columns []*schema.Column, err error) {
-	if len(t.Columns) > schema.MaxColumns {
-		return nil, s.errorf(sqlstate.ProgramLimitExceeded, "a table may have at most %d columns", schema.MaxColumns)
-	}
-	for _, d := range t.Columns {
-		s.at = d.At
-		c, err := s.typed(k, d.Name, d.Type)
-		if err != nil {
-			return nil, err
-		}
-		if c.Default, err = s.defaultTerm(&schema.Table{Keyspace: k.Name, Name: table}, c, d.Default, d.Identity); err != nil {
-			return nil, err
-		}
-		columns = append(columns, c)
-	}
-	return columns, nil
-}
-
-// definitions returns the columns as CQL's CREATE TABLE defines them, with their constraints. rowChecks are those that the
-// rules of columns cannot express. In a database that is all of them, since only those have names in their errors.
-func (s *script) definitions(
-	k *schema.Keyspace, t *syntax.TableDefinition, columns []*schema.Column,
-) (list []cql.ColumnDef, rowChecks []syntax.Check, err error) {
-	checks, key := map[string][]cql.Check{}, slices.Concat(t.Key...)
-	for _, d := range t.Columns {
-		if d.NotNull && !slices.Contains(key, d.Name) {
-			checks[d.Name] = []cql.Check{{Of: schema.Mandatory}}
-		}
-	}
-	for _, check := range t.Checks {
-		terms := map[string][]cql.Check{}
-		if inDatabase(k) || !asRules(check.Condition, columns, terms) {
-			rowChecks = append(rowChecks, check)
+// uniqueDefinitions returns a new table's UNIQUE constraints. As in PostgreSQL, one that repeats the primary key
+// or an earlier constraint is left out. So is one that needs a shape.
+func uniqueDefinitions(t *syntax.TableDefinition) (list []cql.UniqueConstraint) {
+	have := [][]string{slices.Concat(t.Key...)}
+	for _, u := range t.Unique {
+		if u.NullsEqual || slices.ContainsFunc(have, func(columns []string) bool { return slices.Equal(columns, u.Columns) }) {
 			continue
 		}
-		name := s.checkName(check.Name)
-		for column, list := range terms {
-			for _, term := range list {
-				term.Name = name
-				checks[column] = append(checks[column], term)
-			}
-		}
+		have = append(have, u.Columns)
+		list = append(list, cql.UniqueConstraint{Name: cql.Ident{Name: u.Name}, Columns: build.Idents(u.Columns)})
 	}
-	for _, c := range columns {
-		d, err := definition(c, checks[c.Name])
-		if err != nil {
-			return nil, nil, s.placed(err)
-		}
-		list = append(list, d)
-	}
-	return list, rowChecks, nil
+	return list
 }
 
 func definition(c *schema.Column, checks []cql.Check) (d cql.ColumnDef, err error) {
@@ -128,38 +97,38 @@ func definition(c *schema.Column, checks []cql.Check) (d cql.ColumnDef, err erro
 }
 
 // addCreate gives the CREATE TABLE of some columns the statement's key and options, and adds it.
-func (s *script) addCreate(k *schema.Keyspace, columns []*schema.Column, create *cql.CreateTable) error {
-	with, err := s.placement()
+func (n newTable) addCreate(columns []*schema.Column, create *cql.CreateTable) error {
+	with, err := n.placement()
 	if err != nil {
 		return err
 	}
-	if err := s.setKey(create, s.Table.Key); err != nil {
+	if err := n.script.setKey(create, n.def.Key); err != nil {
 		return err
 	}
 	create.Options, create.Order, create.CompactStorage = with.Options, with.Order, with.CompactStorage
-	t, err := s.preview(create)
+	t, err := n.preview(create)
 	if err != nil {
 		return err
 	}
-	if s.takesDefaultTablespace(t, with) {
-		with = with.Plus(schema.OptionTablespace, s.defaultTablespace())
+	if n.takesDefaultTablespace(t, with) {
+		with = with.Plus(schema.OptionTablespace, n.defaultTablespace())
 	}
-	byDefault := s.transactionalByDefault(k, t, with)
+	byDefault := n.transactionalByDefault(t, with)
 	if byDefault {
 		with = with.Plus(schema.OptionTransactionalMode, schema.ModeMixedReads)
 	}
 	if byDefault || t.Transactional() {
-		addKeyIndex(create, k, t.Name, columns, s.Table.Key)
+		addKeyIndex(create, n.keyspace, t.Name, columns, n.def.Key)
 	}
 	create.Options = with.Options
-	p, err := planCQL(create, s.schema)
+	p, err := planCQL(create, n.script.schema)
 	if err != nil {
-		return s.placed(err)
+		return n.script.placed(err)
 	}
-	if name := s.Table.KeyName; name != "" && name != t.KeyName() && k.SQL && s.engine.HasConstraints() {
+	if name := n.def.KeyName; name != "" && name != t.KeyName() && n.keyspace.SQL && n.script.engine.HasConstraints() {
 		p.Body.(*plan.Change).SQL().Constraint = &schema.ConstraintChange{KeyName: name}
 	}
-	return s.add(p)
+	return n.script.add(p)
 }
 
 // addKeyIndex gives a new transactional table a key index, if its key needs one.
@@ -203,29 +172,30 @@ func (s *script) setKey(create *cql.CreateTable, key [][]string) error {
 	return nil
 }
 
-func (s *script) createTableAs(k *schema.Keyspace, name string) error {
-	columns, err := s.columnsOfQuery(k)
+func (n newTable) createAs() error {
+	s, k, name := n.script, n.keyspace, n.name
+	columns, err := n.columnsOfQuery()
 	if err != nil {
 		return err
 	}
-	definitions, _, err := s.definitions(k, &syntax.TableDefinition{}, columns)
+	definitions, _, err := columnDefiner{s, k}.definitions(&syntax.TableDefinition{}, columns)
 	if err != nil {
 		return err
 	}
-	if s.Table.NoData {
+	if n.def.NoData {
 		s.result.Tag = "CREATE TABLE AS"
 	}
 	// IF NOT EXISTS is not passed on: the loser of a race must not fill, or drop, the winner's table.
 	create := &cql.CreateTable{Table: cql.Name{Keyspace: k.Name, Name: name}, Columns: definitions}
-	if err := s.addCreate(k, columns, create); err != nil || s.Table.NoData {
+	if err := n.addCreate(columns, create); err != nil || n.def.NoData {
 		return err
 	}
 	t, _ := s.schema.Catalog.Table(k.Name, name)
 	s.undoneBy(dropPlan(t))
 	s.addWork(func() error {
-		insert := fmt.Sprintf("INSERT INTO %s (%s) SELECT * FROM (%s) AS q", nameOf(t), quoteAll(build.Names(columns)), s.Table.Query)
-		rows, err := s.count(insert, s.params.Level)
-		if s.Table.Key == nil { // with a key, the statement is nodedb's own, and its tag is CREATE TABLE
+		insert := fmt.Sprintf("INSERT INTO %s (%s) SELECT * FROM (%s) AS q", nameOf(t), quoteAll(build.Names(columns)), n.def.Query)
+		rows, err := s.rows.count(insert, s.params.Level)
+		if n.def.Key == nil { // with a key, the statement is nodedb's own, and its tag is CREATE TABLE
 			s.result.Tag = fmt.Sprintf("SELECT %d", rows)
 		}
 		return err
@@ -233,28 +203,28 @@ func (s *script) createTableAs(k *schema.Keyspace, name string) error {
 	return s.requireDraftFor(t)
 }
 
-func (s *script) columnsOfQuery(k *schema.Keyspace) (columns []*schema.Column, err error) {
-	p, err := s.planSQL(s.Table.Query)
+func (n newTable) columnsOfQuery() (columns []*schema.Column, err error) {
+	p, err := n.script.rows.planSQL(n.def.Query)
 	if err == nil {
-		err = s.engine.Allow(p)
+		err = n.script.engine.Allow(p)
 	}
 	if err != nil {
-		return nil, s.placed(err)
+		return nil, n.script.placed(err)
 	}
-	if len(s.Table.Names) > len(p.Columns) {
-		return nil, s.errorf(sqlstate.SyntaxError, "too many column names were specified")
+	if len(n.def.Names) > len(p.Columns) {
+		return nil, n.script.errorf(sqlstate.SyntaxError, "too many column names were specified")
 	}
 	for i, spec := range p.Columns {
 		name := ""
-		if i < len(s.Table.Names) {
-			name = s.Table.Names[i]
+		if i < len(n.def.Names) {
+			name = n.def.Names[i]
 		}
-		c, err := s.columnFor(k, cmp.Or(name, spec.Name), p.Body.(*sql.Statement).Columns[i].Type)
+		c, err := columnDefiner{n.script, n.keyspace}.columnFor(cmp.Or(name, spec.Name), p.Body.(*sql.Statement).Columns[i].Type)
 		if err != nil {
 			return nil, err
 		}
-		if inDatabase(k) {
-			keepDeclaredType(k, c, p.Body.(*sql.Statement), i)
+		if inDatabase(n.keyspace) {
+			keepDeclaredType(n.keyspace, c, p.Body.(*sql.Statement), i)
 		}
 		columns = append(columns, c)
 	}

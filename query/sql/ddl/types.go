@@ -2,10 +2,12 @@ package ddl
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -36,11 +38,18 @@ var substitutes = map[string]string{
 	"bit": "bytea", "varbit": "bytea", "cidr": "text", "macaddr": "text", "hstore": "jsonb", "tsvector": "text",
 }
 
+// columnDefiner makes the new columns of a table. The table's keyspace decides what types and constraints mean.
+type columnDefiner struct {
+	script   *script
+	keyspace *schema.Keyspace
+}
+
 // typed returns a regular column of a type.
-func (s *script) typed(k *schema.Keyspace, column string, t syntax.TypeName) (*schema.Column, error) {
+func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column, error) {
+	s, k := cd.script, cd.keyspace
 	c := &schema.Column{Name: column, Kind: schema.Regular}
 	name, array := strings.CutSuffix(t.Name, "[]")
-	declared, err := s.declaredName(k, name, t)
+	declared, err := cd.declaredName(name, t)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +98,8 @@ func (s *script) typed(k *schema.Keyspace, column string, t syntax.TypeName) (*s
 }
 
 // declaredName returns a scalar type's name as format_type prints it.
-func (s *script) declaredName(k *schema.Keyspace, name string, t syntax.TypeName) (string, error) {
+func (cd columnDefiner) declaredName(name string, t syntax.TypeName) (string, error) {
+	s, k := cd.script, cd.keyspace
 	var modifiers []string
 	for _, m := range t.Modifiers {
 		n, err := strconv.Atoi(m.Text)
@@ -102,7 +112,7 @@ func (s *script) declaredName(k *schema.Keyspace, name string, t syntax.TypeName
 	case k.Types[name] != nil:
 		return quote(name), nil
 	case name == "float":
-		return s.floatName(k, modifiers)
+		return cd.floatName(modifiers)
 	case name == "interval" && len(modifiers)+len(t.Fields) > 0:
 		return "", s.errorf(sqlstate.FeatureNotSupported, "an interval column cannot have fields or a precision: use plain interval")
 	case name == "timestamp" && k.SQL:
@@ -124,10 +134,10 @@ func (s *script) declaredName(k *schema.Keyspace, name string, t syntax.TypeName
 	return name + enclosed, nil
 }
 
-func (s *script) floatName(k *schema.Keyspace, modifiers []string) (string, error) {
+func (cd columnDefiner) floatName(modifiers []string) (string, error) {
 	const realBits, doubleBits = 24, 53
-	if modifiers == nil && !k.SQL {
-		s.notice("float has 32 bits in keyspace %s, as in CQL: use double precision for 64", k.Name)
+	if modifiers == nil && !cd.keyspace.SQL {
+		cd.script.notice("float has 32 bits in keyspace %s, as in CQL: use double precision for 64", cd.keyspace.Name)
 		return "real", nil
 	}
 	bits := doubleBits
@@ -136,7 +146,7 @@ func (s *script) floatName(k *schema.Keyspace, modifiers []string) (string, erro
 	}
 	switch {
 	case bits < 1 || bits > doubleBits:
-		return "", s.errorf(sqlstate.InvalidParameterValue, "the precision of type float must be between 1 and 53 bits")
+		return "", cd.script.errorf(sqlstate.InvalidParameterValue, "the precision of type float must be between 1 and 53 bits")
 	case bits <= realBits:
 		return "real", nil
 	}
@@ -172,13 +182,13 @@ func castNameOf(c *schema.Column) string {
 }
 
 // columnFor returns a column that stores the values of a query's column.
-func (s *script) columnFor(k *schema.Keyspace, name string, t *types.Type) (*schema.Column, error) {
+func (cd columnDefiner) columnFor(name string, t *types.Type) (*schema.Column, error) {
 	if t.Kind == types.Counter {
 		t = types.BigintType
 	}
 	base, _ := strings.CutSuffix(castName(t), "[]")
-	if stored, _ := plan.StoredType(cmp.Or(longNames[base], base)); stored != "" && k.Types[base] == nil {
-		return s.typed(k, name, syntax.TypeName{Name: castName(t)})
+	if stored, _ := plan.StoredType(cmp.Or(longNames[base], base)); stored != "" && cd.keyspace.Types[base] == nil {
+		return cd.typed(name, syntax.TypeName{Name: castName(t)})
 	}
 	return &schema.Column{Name: name, Kind: schema.Regular, Type: eval.Stored(t)}, nil
 }
@@ -195,4 +205,68 @@ func keepDeclaredType(k *schema.Keyspace, c *schema.Column, query *sql.Statement
 			c.SQLType = from.SQLType
 		}
 	}
+}
+
+// columnsOf returns new columns with their types and defaults.
+func (cd columnDefiner) columnsOf(table string, t *syntax.TableDefinition) (columns []*schema.Column, err error) {
+	s := cd.script
+	if len(t.Columns) > schema.MaxColumns {
+		return nil, s.errorf(sqlstate.ProgramLimitExceeded, "a table may have at most %d columns", schema.MaxColumns)
+	}
+	for _, d := range t.Columns {
+		s.at = d.At
+		c, err := cd.typed(d.Name, d.Type)
+		if err != nil {
+			return nil, err
+		}
+		if c.Default, err = (columnDefault{script: s, table: &schema.Table{Keyspace: cd.keyspace.Name, Name: table}, column: c}).term(d.Default, d.Identity); err != nil {
+			return nil, err
+		}
+		columns = append(columns, c)
+	}
+	return columns, nil
+}
+
+// definitions returns the columns as CQL's CREATE TABLE defines them, with their constraints. rowChecks are those that the
+// rules of columns cannot express. In a database that is all of them, since only those have names in their errors.
+func (cd columnDefiner) definitions(
+	t *syntax.TableDefinition, columns []*schema.Column,
+) (list []cql.ColumnDef, rowChecks []syntax.Check, err error) {
+	checks, key := map[string][]cql.Check{}, slices.Concat(t.Key...)
+	for _, d := range t.Columns {
+		if d.NotNull && !slices.Contains(key, d.Name) {
+			checks[d.Name] = []cql.Check{{Of: schema.Mandatory}}
+		}
+	}
+	for _, check := range t.Checks {
+		terms := map[string][]cql.Check{}
+		if inDatabase(cd.keyspace) || !asRules(check.Condition, columns, terms) {
+			rowChecks = append(rowChecks, check)
+			continue
+		}
+		name := cd.checkName(check.Name)
+		for column, list := range terms {
+			for _, term := range list {
+				term.Name = name
+				checks[column] = append(checks[column], term)
+			}
+		}
+	}
+	for _, c := range columns {
+		d, err := definition(c, checks[c.Name])
+		if err != nil {
+			return nil, nil, cd.script.placed(err)
+		}
+		list = append(list, d)
+	}
+	return list, rowChecks, nil
+}
+
+// checkName returns the name that the terms of a CHECK keep.
+func (cd columnDefiner) checkName(name string) string {
+	if name != "" && !cd.script.engine.HasCheckNames() {
+		cd.script.notice("the name of constraint %s is not kept, because a node of the cluster runs an older release", name)
+		return ""
+	}
+	return name
 }
