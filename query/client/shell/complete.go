@@ -30,8 +30,16 @@ const (
 	catalogWait = 2 * time.Second
 )
 
+// suggester finds the words that Tab offers, and caches the names of the server's schema for that.
+type suggester struct {
+	rows       rowsFunc
+	keyspace   func() string   // returns the user's current keyspace
+	beginnings func() []string // returns the words that begin a statement or a command
+	names      *catalog        // nil: not read, or out of date
+}
+
 // catalogNow gives the schema, read again when it is old. What can't be read isn't completed.
-func (s *shell) catalogNow(ctx context.Context) *catalog {
+func (s *suggester) catalogNow(ctx context.Context) *catalog {
 	if s.names != nil && time.Since(s.names.read) < catalogAge {
 		return s.names
 	}
@@ -86,7 +94,7 @@ func (c *catalog) addColumns(rows [][][]byte) {
 }
 
 // namesByKeyspace runs queries for a keyspace and a name. A query that fails adds no names.
-func (s *shell) namesByKeyspace(ctx context.Context, queries ...string) map[string][]string {
+func (s *suggester) namesByKeyspace(ctx context.Context, queries ...string) map[string][]string {
 	names := make(map[string][]string)
 	for _, query := range queries {
 		_, rows, _ := s.rows(ctx, query)
@@ -98,7 +106,7 @@ func (s *shell) namesByKeyspace(ctx context.Context, queries ...string) map[stri
 }
 
 // roleNames lists the roles that the user may see.
-func (s *shell) roleNames() (names []string) {
+func (s *suggester) roleNames() (names []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), catalogWait)
 	defer cancel()
 	_, rows, _ := s.rows(ctx, "LIST ROLES") // a refusal means no names
@@ -110,7 +118,7 @@ func (s *shell) roleNames() (names []string) {
 
 // completion returns the candidates for the word that ends a text, and the part of the word that is typed already.
 // after is the input behind the cursor, which may name the tables.
-func (s *shell) completion(c *catalog, text, after string) (candidates []string, typed string) {
+func (s *suggester) completion(c *catalog, text, after string) (candidates []string, typed string) {
 	at := len(text)
 	for at > 0 && (isWordByte(text[at-1]) || text[at-1] == '.' || text[at-1] == '"' || text[at-1] == '\\') {
 		at--
@@ -157,7 +165,7 @@ func sameCase(word, typed string) string {
 }
 
 // possible are the words that may stand behind others.
-func (s *shell) possible(c *catalog, words []string, text, typed string) []string {
+func (s *suggester) possible(c *catalog, words []string, text, typed string) []string {
 	if len(words) == 0 {
 		return s.beginnings()
 	}
@@ -195,13 +203,13 @@ func (s *shell) possible(c *catalog, words []string, text, typed string) []strin
 		return list
 	}
 	if dot := strings.LastIndexByte(typed, '.'); dot >= 0 {
-		return append(c.qualifiedColumns(s.keyspace, text, typed[:dot]), s.functionCalls(c, typed)...)
+		return append(c.qualifiedColumns(s.keyspace(), text, typed[:dot]), s.functionCalls(c, typed)...)
 	}
-	return slices.Concat(c.columnsIn(s.keyspace, text), s.functionCalls(c, typed), functions, keywords)
+	return slices.Concat(c.columnsIn(s.keyspace(), text), s.functionCalls(c, typed), functions, keywords)
 }
 
 // possibleForRoles completes the statements about roles and permissions; ok is false for other statements.
-func (s *shell) possibleForRoles(c *catalog, words []string, typed string) (names []string, ok bool) {
+func (s *suggester) possibleForRoles(c *catalog, words []string, typed string) (names []string, ok bool) {
 	first, last := words[0], words[len(words)-1]
 	if len(words) == 2 && (last == "ROLE" || last == "USER") && (first == "ALTER" || first == "DROP") {
 		return append(slices.Clone(c.roles()), "IF"), true
@@ -228,7 +236,7 @@ func (s *shell) possibleForRoles(c *catalog, words []string, typed string) (name
 }
 
 // functionCalls are the user-defined functions of the keyspace that is typed or in use.
-func (s *shell) functionCalls(c *catalog, typed string) (calls []string) {
+func (s *suggester) functionCalls(c *catalog, typed string) (calls []string) {
 	for _, name := range s.namesIn(c.functions, typed) {
 		if !strings.HasSuffix(name, ".") {
 			calls = append(calls, name+"(")
@@ -309,14 +317,14 @@ func (c *catalog) keyspaces() []string {
 }
 
 // namesIn are the tables or indexes of the keyspace that is typed or in use, and the keyspaces.
-func (s *shell) namesIn(all map[string][]string, typed string) []string {
+func (s *suggester) namesIn(all map[string][]string, typed string) []string {
 	var names []string
 	for keyspace, list := range all {
 		names = append(names, quote(keyspace)+".")
 		for _, t := range list {
 			if strings.HasPrefix(strings.ToLower(typed), strings.ToLower(quote(keyspace))+".") {
 				names = append(names, quote(keyspace)+"."+quote(t))
-			} else if keyspace == s.keyspace {
+			} else if keyspace == s.keyspace() {
 				names = append(names, quote(t))
 			}
 		}

@@ -34,10 +34,11 @@ func (s *shell) describe(ctx context.Context, line string) error {
 		s.describes = s.probeDescribe(ctx)
 	}
 	d := parsed.Statement.(*cql.Describe)
+	printer := schemaPrinter{out: s.out, rows: s.rows, keyspace: s.keyspace}
 	if s.describes == describerServer {
-		err = s.describeByServer(ctx, d, line)
+		err = printer.describeByServer(ctx, d, line)
 	} else {
-		err = s.describeHere(ctx, d)
+		err = printer.describeHere(ctx, d)
 	}
 	if err == nil {
 		s.out.WriteByte('\n')
@@ -58,8 +59,18 @@ func (s *shell) probeDescribe(ctx context.Context) describer {
 	return describerUnknown
 }
 
+// rowsFunc runs one of the shell's own queries, and returns all its rows.
+type rowsFunc func(ctx context.Context, statement string) ([]wire.Column, [][][]byte, error)
+
+// schemaPrinter prints the answer to one DESCRIBE.
+type schemaPrinter struct {
+	out      *output
+	rows     rowsFunc
+	keyspace string // of names without a keyspace
+}
+
 // describeByServer shows the server's answer: rows of keyspace_name, type, name and perhaps create_statement.
-func (s *shell) describeByServer(ctx context.Context, d *cql.Describe, line string) error {
+func (s schemaPrinter) describeByServer(ctx context.Context, d *cql.Describe, line string) error {
 	columns, rows, err := s.rows(ctx, line)
 	if err != nil {
 		return err
@@ -92,7 +103,7 @@ func unquoted(name string) string {
 	return strings.ReplaceAll(name[1:len(name)-1], `""`, `"`)
 }
 
-func (s *shell) describeCluster(cluster, partitioner, snitch string) {
+func (s schemaPrinter) describeCluster(cluster, partitioner, snitch string) {
 	fmt.Fprintf(s.out, "\nCluster: %s\nPartitioner: %s\n", cluster, partitioner[strings.LastIndexByte(partitioner, '.')+1:])
 	if snitch != "" {
 		fmt.Fprintf(s.out, "Snitch: %s\n", snitch[strings.LastIndexByte(snitch, '.')+1:])
@@ -106,7 +117,7 @@ type item struct{ keyspace, name string }
 const listWidth = 80
 
 // list shows names in columns, by keyspace.
-func (s *shell) list(items []item, flat bool) {
+func (s schemaPrinter) list(items []item, flat bool) {
 	slices.SortFunc(items, func(a, b item) int {
 		return strings.Compare(a.keyspace+"\x00"+a.name, b.keyspace+"\x00"+b.name)
 	})
@@ -129,7 +140,7 @@ func (s *shell) list(items []item, flat bool) {
 }
 
 // columnsOf writes names side by side.
-func (s *shell) columnsOf(items []item) {
+func (s schemaPrinter) columnsOf(items []item) {
 	width := 0
 	for _, it := range items {
 		width = max(width, len(quote(it.name))+2)
@@ -149,7 +160,7 @@ func (s *shell) columnsOf(items []item) {
 }
 
 // describeHere computes the answer from system_schema.
-func (s *shell) describeHere(ctx context.Context, d *cql.Describe) error {
+func (s schemaPrinter) describeHere(ctx context.Context, d *cql.Describe) error {
 	keyspace := d.Name.Keyspace
 	if keyspace == "" {
 		keyspace = s.keyspace
@@ -189,7 +200,7 @@ func (s *shell) describeHere(ctx context.Context, d *cql.Describe) error {
 }
 
 // listOf lists the names that a statement gives, of one keyspace or ("") of all.
-func (s *shell) listOf(ctx context.Context, statement, keyspace string, flat bool) error {
+func (s schemaPrinter) listOf(ctx context.Context, statement, keyspace string, flat bool) error {
 	_, rows, err := s.rows(ctx, statement)
 	if err != nil {
 		return err
@@ -206,7 +217,7 @@ func (s *shell) listOf(ctx context.Context, statement, keyspace string, flat boo
 }
 
 // describeAny looks a name up among keyspaces, tables and types.
-func (s *shell) describeAny(ctx context.Context, d *cql.Describe, keyspace string) error {
+func (s schemaPrinter) describeAny(ctx context.Context, d *cql.Describe, keyspace string) error {
 	if d.Name.Keyspace == "" {
 		err := s.describeKeyspace(ctx, d.Name.Name, false)
 		if !errors.Is(err, errNotFound) {
@@ -226,7 +237,7 @@ func (s *shell) describeAny(ctx context.Context, d *cql.Describe, keyspace strin
 var errNotFound = errors.New("not found")
 
 // describeSchema shows all keyspaces, those of the system only when asked for in full.
-func (s *shell) describeSchema(ctx context.Context, full bool) error {
+func (s schemaPrinter) describeSchema(ctx context.Context, full bool) error {
 	_, rows, err := s.rows(ctx, "SELECT keyspace_name FROM system_schema.keyspaces")
 	if err != nil {
 		return err
@@ -247,7 +258,7 @@ func (s *shell) describeSchema(ctx context.Context, full bool) error {
 // literal writes a value as CQL.
 func literal(t *types.Type, value []byte) string { return string(t.AppendLiteral(nil, value)) }
 
-func (s *shell) describeKeyspace(ctx context.Context, keyspace string, only bool) error {
+func (s schemaPrinter) describeKeyspace(ctx context.Context, keyspace string, only bool) error {
 	columns, rows, err := s.rows(ctx, "SELECT * FROM system_schema.keyspaces WHERE keyspace_name = "+types.QuoteString(keyspace))
 	if err != nil {
 		return err

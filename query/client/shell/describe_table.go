@@ -12,7 +12,7 @@ import (
 )
 
 // describeType shows CREATE TYPE.
-func (s *shell) describeType(ctx context.Context, keyspace, name string) error {
+func (s schemaPrinter) describeType(ctx context.Context, keyspace, name string) error {
 	columns, rows, err := s.rows(ctx, fmt.Sprintf("SELECT field_names, field_types FROM system_schema.types WHERE keyspace_name = %s AND type_name = %s",
 		types.QuoteString(keyspace), types.QuoteString(name)))
 	if err != nil {
@@ -57,7 +57,7 @@ type tableColumn struct {
 }
 
 // describeTable shows CREATE TABLE.
-func (s *shell) describeTable(ctx context.Context, keyspace, name string) error {
+func (s schemaPrinter) describeTable(ctx context.Context, keyspace, name string) error {
 	where := fmt.Sprintf(" WHERE keyspace_name = %s AND table_name = %s", types.QuoteString(keyspace), types.QuoteString(name))
 	options, rows, err := s.rows(ctx, "SELECT * FROM system_schema.tables"+where)
 	if err != nil {

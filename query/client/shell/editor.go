@@ -67,7 +67,7 @@ func newEditor(s *shell) *editor {
 func (e *editor) completions(line []rune, cursor int) readline.Completions {
 	cursor = min(cursor, len(line))
 	text := string(line[:cursor])
-	candidates, typed := e.shell.completion(e.shell.catalogNow(context.Background()), text, string(line[cursor:]))
+	candidates, typed := e.shell.words.completion(e.shell.words.catalogNow(context.Background()), text, string(line[cursor:]))
 	// readline matches against all that stands behind the last blank: (na in SELECT max(na.
 	before := text[strings.LastIndexAny(text, " \t\n")+1:]
 	before = before[:max(0, len(before)-len(typed))]

@@ -19,7 +19,7 @@ func FuzzTyped(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		s := newShell(Options{})
 		s.keyspace = "ks"
-		candidates, typed := s.completion(c, text, text)
+		candidates, typed := s.words.completion(c, text, text)
 		if !strings.HasSuffix(text, typed) {
 			t.Fatalf("%q: typed is %q", text, typed)
 		}

@@ -240,7 +240,7 @@ func TestCompletion(t *testing.T) {
 	f := schemaFake(t)
 	s := newShell(Options{Commands: []Command{{Name: `\kill`}}})
 	s.conn = f
-	c := s.catalogNow(t.Context())
+	c := s.words.catalogNow(t.Context())
 	s.keyspace = "nyc"
 	for _, x := range []struct{ text, want, not string }{
 		{"", "SELECT HELP CREATE \\kill", "FROM"},
@@ -293,7 +293,7 @@ func TestCompletion(t *testing.T) {
 		{`\language s`, "sql", "select"},
 	} {
 		before, after, _ := strings.Cut(x.text, "|") // the cursor
-		got, _ := s.completion(c, before, after)
+		got, _ := s.words.completion(c, before, after)
 		for _, w := range strings.Split(x.want, " ") {
 			if w != "" && !slices.ContainsFunc(got, func(g string) bool { return g == w || strings.Contains(g, " ") && strings.Contains(g, w) }) {
 				t.Errorf("%q: no %s in %q", x.text, w, got)
@@ -306,7 +306,7 @@ func TestCompletion(t *testing.T) {
 		}
 	}
 	n := len(f.asked)
-	s.catalogNow(t.Context())
+	s.words.catalogNow(t.Context())
 	if len(f.asked) != n {
 		t.Error("the schema is read again at once")
 	}
@@ -318,7 +318,7 @@ func TestCompletionWithoutServer(t *testing.T) {
 	f.fails("SELECT keyspace_name FROM system_schema.keyspaces", errors.New("lost"))
 	s := newShell(Options{})
 	s.conn = f
-	if got, _ := s.completion(s.catalogNow(t.Context()), "SELECT * FROM t WH", ""); !slices.Equal(got, []string{"WHEN", "WHERE"}) {
+	if got, _ := s.words.completion(s.words.catalogNow(t.Context()), "SELECT * FROM t WH", ""); !slices.Equal(got, []string{"WHEN", "WHERE"}) {
 		t.Errorf("%q", got)
 	}
 }

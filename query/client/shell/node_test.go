@@ -59,7 +59,7 @@ func TestOnANode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = s.conn.Close() }()
-	if got, _ := s.completion(s.catalogNow(t.Context()), "SELECT x.", " FROM ks.v x"); !slices.Equal(got, []string{"x.renamed"}) {
+	if got, _ := s.words.completion(s.words.catalogNow(t.Context()), "SELECT x.", " FROM ks.v x"); !slices.Equal(got, []string{"x.renamed"}) {
 		t.Errorf("the columns of a view: %q", got)
 	}
 }

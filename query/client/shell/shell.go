@@ -109,7 +109,7 @@ type shell struct {
 	conn   session // of the language auto, and of the shell's own queries
 	sql    sqlSession
 	server server
-	names  *catalog // of the server's schema, for completion; nil: not read, or out of date
+	words  suggester
 
 	keyspace        string
 	keyspaceIsNew   bool // conn does not have it yet
@@ -149,6 +149,7 @@ func newShell(o Options) *shell {
 		s.pageSize, s.expand, s.timing = interactivePage, expandAuto, true
 	}
 	s.dial, s.size = s.dialWire, terminalSize
+	s.words = suggester{rows: s.rows, keyspace: func() string { return s.keyspace }, beginnings: s.beginnings}
 	return s
 }
 

@@ -50,7 +50,7 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	case wire.KindSetKeyspace:
 		s.keyspace, s.keyspaceIsNew = res.Keyspace, s.language == languageSQL
 	case wire.KindSchemaChange:
-		s.names = nil
+		s.words.names = nil
 	}
 	if err != nil {
 		return err

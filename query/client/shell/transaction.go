@@ -154,7 +154,7 @@ func (s *shell) takeReport(res *wire.Result) {
 	}
 	state := reportedTransactions[string(res.Payload[wire.PayloadTransaction])]
 	if state == noTransaction && s.sql.transaction != noTransaction {
-		s.names = nil // its schema changes have taken effect, or are gone
+		s.words.names = nil // its schema changes have taken effect, or are gone
 	}
 	s.sql.transaction = state
 	if s.sql.keyspace = string(res.Payload[wire.PayloadKeyspace]); s.sql.keyspace != s.keyspace {
