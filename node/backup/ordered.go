@@ -14,6 +14,8 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -22,6 +24,14 @@ import (
 const snapshotAttempts = 4
 
 var errRingChanged = errors.New("the ring or the set of tables changed while the nodes took their snapshots; try again")
+
+// isRingChange reports whether the backup or a node has noticed a change of the ring. Older nodes send only a text.
+func isRingChange(err error) bool {
+	if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Reason == httpapi.ReasonRingChanged {
+		return true
+	}
+	return errors.Is(err, errRingChanged) || strings.Contains(err.Error(), "the ring changed while")
+}
 
 // run takes the backup. It begins again if the ring changes while the nodes take their snapshots, or if
 // a datacenter on standby may have made it fail, or without a node that cannot take its snapshot.
@@ -36,7 +46,7 @@ func (t *taking) run(ctx context.Context) (m *manifest, err error) {
 		if err == nil || ctx.Err() != nil {
 			break
 		}
-		passing := errors.Is(err, errRingChanged) || errors.Is(err, errUncut) || strings.Contains(err.Error(), "the ring changed while")
+		passing := isRingChange(err) || errors.Is(err, errUncut)
 		if f, ok := errors.AsType[*nodeFailure](err); ok && !passing && t.leftOut[f.address] == "" && t.mayLeaveOut(f) {
 			t.leaveOut(f.address, f)
 			i-- // the number of nodes bounds these attempts

@@ -71,6 +71,7 @@ func (n Node) WithPort(port string) string {
 type Refusal struct {
 	Host, Detail string
 	Status       int
+	Reason       string // see httpapi.Problem
 }
 
 func (r *Refusal) Error() string { return r.Host + ": " + r.Detail }
@@ -97,11 +98,11 @@ func (n Node) Open(ctx context.Context, method, path string, body []byte) (io.Re
 	}
 	defer func() { _ = answer.Body.Close() }()
 	text, _ := io.ReadAll(io.LimitReader(answer.Body, maxProblem))
-	var problem struct{ Detail string }
+	var problem struct{ Detail, Reason string }
 	if json.Unmarshal(text, &problem) != nil && answer.StatusCode == http.StatusBadRequest { // a port that wants TLS
 		problem.Detail = strings.TrimSpace(string(text))
 	}
-	return nil, &Refusal{n.Host, cmp.Or(problem.Detail, answer.Status), answer.StatusCode}
+	return nil, &Refusal{n.Host, cmp.Or(problem.Detail, answer.Status), answer.StatusCode, problem.Reason}
 }
 
 // Call reads an answer in JSON; into may be nil.

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -79,7 +80,9 @@ func (k *Keeper) TakeRequested(ctx context.Context, r Request) (*Snapshot, error
 	st, release := k.Cluster.Pin()
 	defer release()
 	if st.RingEpoch != ring { // what this node took over may not be flushed
-		return nil, wire.Errorf(wire.CodeOverloaded, "the ring changed while the snapshot was taken; try again")
+		// The backup command of older releases matches this text.
+		err := wire.Errorf(wire.CodeOverloaded, "the ring changed while the snapshot was taken; try again")
+		return nil, dberr.With(dberr.RingChanged, err)
 	}
 	tables, err := st.Catalog.TablesNamed(r.Tables)
 	if err != nil {

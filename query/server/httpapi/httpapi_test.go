@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/upload"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -300,6 +301,7 @@ func TestErrorsOfTheEngine(t *testing.T) {
 		{unavailable, 503, wire.CodeUnavailable, `"consistency":"QUORUM","required":2,"alive":0`},
 		{timeout, 504, wire.CodeWriteTimeout, `"received":1,"block_for":2,"write_type":"SIMPLE"`},
 		{exists, 409, wire.CodeAlreadyExists, `"keyspace":"ks","table":"t"`},
+		{dberr.With(dberr.RingChanged, wire.Errorf(wire.CodeOverloaded, "again")), 503, wire.CodeOverloaded, `"reason":"ring-changed"`},
 		{wire.Errorf(wire.CodeOverloaded, "later"), 503, wire.CodeOverloaded, `"detail":"later"`},
 		{wire.Errorf(wire.CodeSyntax, "line 1:5"), 400, wire.CodeSyntax, "line 1:5"},
 		{wire.Errorf(wire.CodeReadFailure, "broken"), 500, wire.CodeReadFailure, `"failures":0`},

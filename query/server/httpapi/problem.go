@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 // Problem is an error as RFC 9457 has it, with the CQL code that the binary protocol gives the same error.
@@ -20,6 +21,7 @@ type Problem struct {
 	Status int    `json:"status" doc:"the HTTP status"`
 	Detail string `json:"detail" doc:"what happened, where, and what was expected"`
 	Code   int32  `json:"code" doc:"the error code of the CQL binary protocol, section 9"`
+	Reason string `json:"reason,omitempty" doc:"ring-changed, if the ring changed while a snapshot was taken"`
 
 	Line   int `json:"line,omitempty" doc:"line of the request body at which the JSON is invalid, from 1"`
 	Column int `json:"column,omitempty" doc:"byte position in that line, from 1"`
@@ -34,6 +36,9 @@ type Problem struct {
 	Keyspace    string `json:"keyspace,omitempty" doc:"set if the object already exists"`
 	Table       string `json:"table,omitempty" doc:"set if the object already exists"`
 }
+
+// ReasonRingChanged is the Problem.Reason of a snapshot that has to be taken again.
+const ReasonRingChanged = "ring-changed"
 
 const (
 	jsonType    = "application/json"
@@ -93,6 +98,9 @@ func problemOf(err error) *Problem {
 		status = http.StatusInternalServerError
 	}
 	p := newProblem(status, e.Code, e.Message)
+	if e.Reason == dberr.RingChanged {
+		p.Reason = ReasonRingChanged
+	}
 	level := consistency.Level(e.Consistency).String()
 	switch e.Code {
 	case wire.CodeUnavailable:

@@ -34,6 +34,7 @@ const (
 	DependentObjects       // a constraint or an index depends on what would be dropped
 	Referenced             // a foreign key refers to the table that would be truncated
 	ViolatedConstraint     // Detail.Name is the constraint
+	RingChanged            // the ring changed while a node took a snapshot; the HTTP API reports this reason
 )
 
 // Detail is what a program may want to know about an error. An error type embeds it.
