@@ -1,11 +1,11 @@
 package node
 
 import (
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
-func measureConstraints(r *metrics.Registry, c *exec.ConstraintCounts) {
+func measureConstraints(r *metrics.Registry, c *constraints.Counts) {
 	r.CounterVecFunc("nodedb_constraint_violations_total", "Statements, batches and commits of this node's clients that a constraint "+
 		"has refused. The kind is not_null, check, unique or foreign_key.", []string{"kind"}, func(emit metrics.Emit) {
 		emit(float64(c.NotNull.Load()), "not_null")

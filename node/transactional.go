@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/maintenance/transactional"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/vnodes"
@@ -182,7 +183,7 @@ func (c *cluster) awaitTransactional(ctx context.Context, ch *schema.Change, aft
 
 func indexOutcome(x *schema.Index, err error) error {
 	switch {
-	case err == nil, errors.As(err, new(*exec.DuplicateError)):
+	case err == nil, errors.As(err, new(*constraints.DuplicateError)):
 		return err
 	case errors.Is(err, transactional.ErrDropped):
 		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Could not create unique index %s: %v", x.Name, err)}

@@ -3,7 +3,7 @@ package query
 import (
 	"context"
 
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sqlsession"
@@ -19,7 +19,7 @@ func (e *Engine) Drafts() *draft.Keeper { return e.drafts }
 func (e *Engine) Catalog() *schema.Catalog { return e.exec.Catalog() }
 
 // ConstraintCounts returns what constraints have done since the node started.
-func (e *Engine) ConstraintCounts() *exec.ConstraintCounts { return e.exec.ConstraintCounts() }
+func (e *Engine) ConstraintCounts() *constraints.Counts { return e.exec.ConstraintCounts() }
 
 // In returns the engine that plans and runs statements under a transaction's own schema. For nil it returns e.
 func (e *Engine) In(t *sqlsession.Transaction) *Engine {

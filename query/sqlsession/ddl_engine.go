@@ -131,7 +131,7 @@ func (d ddlEngine) BuildReferences(ctx context.Context, p *exec.Params, l *schem
 		return err
 	}
 	p.Identity = d.session.Identity
-	return d.engine.Executor().Within(view).BuildReferences(ctx, p, l, verify)
+	return d.engine.Executor().Within(view).Constraints(ctx, p).BuildReferences(l, verify)
 }
 
 func (d ddlEngine) CheckReferences(ctx context.Context, p *exec.Params, l *schema.Link) error {
@@ -139,7 +139,7 @@ func (d ddlEngine) CheckReferences(ctx context.Context, p *exec.Params, l *schem
 	if err != nil {
 		return err
 	}
-	return d.engine.Executor().Within(view).CheckReferences(ctx, p, l)
+	return d.engine.Executor().Within(view).Constraints(ctx, p).CheckReferences(l)
 }
 
 func (d ddlEngine) DropAtCommit(t *schema.Table) {

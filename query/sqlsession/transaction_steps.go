@@ -81,7 +81,7 @@ func (t *Transaction) buildClaims(ctx context.Context, e Engine, s *Session, tab
 	if err != nil {
 		return err
 	}
-	return e.Executor().Within(view).BuildClaims(ctx, p, table, x)
+	return e.Executor().Within(view).Constraints(ctx, p).BuildClaims(table, x)
 }
 
 // viewOfStep begins a step that writes the hidden tables of a table's constraints.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -52,7 +53,7 @@ func (v *Overlay) watchChildren(t *schema.Table, page []byte) error {
 		parts, _, err := row.PageMutations(t.Storage, page)
 		for _, m := range parts {
 			for i := 0; i < len(m.Rows) && err == nil; i++ {
-				err = b.watch(l, exec.RowKey{Key: m.Key, Clustering: m.Rows[i].Clustering}, m.Rows[i].Fragment)
+				err = b.watch(l, constraints.RowKey{Key: m.Key, Clustering: m.Rows[i].Clustering}, m.Rows[i].Fragment)
 			}
 		}
 		if err != nil {
@@ -63,8 +64,8 @@ func (v *Overlay) watchChildren(t *schema.Table, page []byte) error {
 }
 
 // watch records one family. REQUIRES: mu is held.
-func (b *Buffer) watch(l *schema.Link, parent exec.RowKey, cells row.View) error {
-	key, err := exec.ChildrenKey(l, parent, cells)
+func (b *Buffer) watch(l *schema.Link, parent constraints.RowKey, cells row.View) error {
+	key, err := constraints.ChildrenKey(l, parent, cells)
 	all, f := &b.families, &family{familyKey{l.References, string(key)}, b.last + 1, b.x.Cluster().Timestamp()}
 	if err != nil || key == nil || all.watched[f.familyKey] != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/locks"
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -24,7 +24,7 @@ type parentLock struct {
 }
 
 // LockParents implements exec.Buffered.
-func (v *Overlay) LockParents(l *schema.Link, rows []exec.RowKey) error {
+func (v *Overlay) LockParents(l *schema.Link, rows []constraints.RowKey) error {
 	// FOR UPDATE in another datacenter must not miss a child that a deletion of the parent would change.
 	r := locks.Request{Locks: locksOf(l.Parent, rows), Mode: locks.Reference, Everywhere: l.OnDelete >= schema.Cascade}
 	b := v.b
@@ -54,7 +54,7 @@ func (b *Buffer) lockDeferred(ctx context.Context, all bool) error {
 }
 
 // LockKeys implements exec.Buffered.
-func (v *Overlay) LockKeys(t *schema.Table, rows []exec.RowKey) error {
+func (v *Overlay) LockKeys(t *schema.Table, rows []constraints.RowKey) error {
 	return v.lockInDecision(t, locks.Request{Locks: locksOf(t, rows), Mode: locks.KeyChange})
 }
 
@@ -86,7 +86,7 @@ func (v *Overlay) readKeyShared(ctx context.Context, r *coordinator.ReadRequest,
 	if err != nil {
 		return nil, err
 	}
-	read := &keyRead{window: windowOf(&r.Spec, r.Spec.Key, nil), bytes: len(page), only: append(exec.KeyColumns(t), row.Marker)}
+	read := &keyRead{window: windowOf(&r.Spec, r.Spec.Key, nil), bytes: len(page), only: append(constraints.KeyColumns(t), row.Marker)}
 	if read.columns, err = b.columnsOf(page, read.window); err != nil {
 		return nil, err
 	}

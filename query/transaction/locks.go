@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -66,7 +67,7 @@ func (v *Overlay) LocksRows(t *schema.Table) bool {
 	return v.b.Locks != nil && t.Transactional() && !v.b.isPrivate(t)
 }
 
-func locksOf(t *schema.Table, rows []exec.RowKey) (list []locks.Lock) {
+func locksOf(t *schema.Table, rows []constraints.RowKey) (list []locks.Lock) {
 	for _, at := range rows {
 		list = append(list, locks.Row(t, t.Token(at.Key), at.Key, at.Clustering))
 	}
@@ -174,7 +175,9 @@ func (v *Overlay) Locked(mode locks.Mode, sought bool, at *coordinator.SnapshotR
 
 // MissedMovedRow reports whether a query has failed because a row that it locked has got another primary key, and can
 // find that row by running again.
-func (v *Overlay) MissedMovedRow() bool { return v.moved.Load() && v.s.Writes == nil && !v.s.Repeatable }
+func (v *Overlay) MissedMovedRow() bool {
+	return v.moved.Load() && v.s.Writes == nil && !v.s.Repeatable
+}
 
 // lockedRows reads rows that a query has locked.
 type lockedRows struct {
@@ -188,7 +191,7 @@ type lockedRows struct {
 func (l lockedRows) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
 	page, err := l.read(ctx, r)
 	if err == nil && l.sought {
-		if err = exec.CheckUnmoved(r.Table, page, l.Seconds()); IsConflict(err) {
+		if err = constraints.CheckUnmoved(r.Table, page, l.Seconds()); IsConflict(err) {
 			l.moved.Store(true)
 		}
 	}

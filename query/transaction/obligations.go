@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -14,7 +15,7 @@ import (
 
 // obligations are guarded by Buffer.mu.
 type obligations struct {
-	owed []exec.Obligation // by the running statement
+	owed []constraints.Obligation // by the running statement
 	// deferred are checked at COMMIT, also if SET CONSTRAINTS has checked them: a savepoint may undo what has met them.
 	deferred []deferral
 	parents  []parentLock
@@ -22,7 +23,7 @@ type obligations struct {
 }
 
 type deferral struct {
-	exec.Obligation
+	constraints.Obligation
 	number int64 // of the last write when it was deferred
 }
 
@@ -34,14 +35,14 @@ type mode struct {
 }
 
 // Owe implements exec.Buffered.
-func (v *Overlay) Owe(list []exec.Obligation) error {
+func (v *Overlay) Owe(list []constraints.Obligation) error {
 	v.b.mu.Lock()
 	defer v.b.mu.Unlock()
 	v.b.owed = append(v.b.owed, list...)
 	return v.b.Charge(bytesOf(list))
 }
 
-func bytesOf(list []exec.Obligation) (n int) {
+func bytesOf(list []constraints.Obligation) (n int) {
 	for i := range list {
 		n += list[i].Bytes()
 	}
@@ -49,7 +50,7 @@ func bytesOf(list []exec.Obligation) (n int) {
 }
 
 // defers reports whether an obligation waits for COMMIT.
-func (b *Buffer) defers(o *exec.Obligation) bool {
+func (b *Buffer) defers(o *constraints.Obligation) bool {
 	b.mu.Lock()
 	l := o.Deferrable(b.catalog())
 	b.mu.Unlock()
@@ -83,7 +84,7 @@ func (v *Overlay) Settle(ctx context.Context, x *exec.Executor, params *exec.Par
 		return nil
 	}
 	defer b.memory.Release(int64(bytesOf(owed)))
-	deferred, err := x.Within(v).Settle(ctx, params, owed, b.defers)
+	deferred, err := x.Within(v).Constraints(ctx, params).Settle(ctx, owed, b.defers)
 	if err != nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *ex
 		return err
 	}
 	b.mu.Lock()
-	var owed []exec.Obligation
+	var owed []constraints.Obligation
 	for _, d := range b.deferred {
 		owed = append(owed, d.Obligation)
 	}
@@ -128,7 +129,7 @@ func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *ex
 	}
 	v, err := b.Overlay(ctx, Statement{Level: params.Level, Block: block})
 	if err == nil {
-		_, err = x.Within(v).Settle(ctx, params, owed, func(o *exec.Obligation) bool { return !all && b.defers(o) })
+		_, err = x.Within(v).Constraints(ctx, params).Settle(ctx, owed, func(o *constraints.Obligation) bool { return !all && b.defers(o) })
 	}
 	return err
 }

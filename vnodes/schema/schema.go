@@ -345,6 +345,14 @@ func (c *Catalog) TableByStorage(id row.StorageID) (*Table, bool) {
 	return t, t != nil
 }
 
+// Current returns the catalog's version of a table, or t itself if the table was dropped or truncated.
+func (c *Catalog) Current(t *Table) *Table {
+	if now, ok := c.TableByStorage(t.Storage); ok {
+		return now
+	}
+	return t
+}
+
 // Op says what a change does. Only append to this list: it is stored.
 type Op uint8
 

@@ -14,7 +14,8 @@ var groups = map[string][]string{
 		"query/upload", "query/server", "query/client", "query", "query/sqlsession",
 		"query/objectstore", "query/changes", "query/planner",
 		"query/sql",
-		"query/transaction", "query/cql", "query/dialect",
+		"query/transaction", "query/cql/exec", "query/constraints", "query/sequence", "query/cql",
+		"query/dialect",
 		"query/auth", "query/activity", "query/wire", "query/postgres", "query/formats",
 	},
 	"node": {

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
@@ -85,7 +86,7 @@ type Keeper struct {
 		sync.Mutex
 		changed  chan struct{} // closed and replaced by Wake
 		driving  map[row.StorageID]bool
-		failures map[row.StorageID]*exec.DuplicateError // by the claims of the index that failed
+		failures map[row.StorageID]*constraints.DuplicateError // by the claims of the index that failed
 		repairs  map[row.StorageID]*repair
 	}
 }
@@ -104,7 +105,7 @@ func New(o Options) *Keeper {
 	k := &Keeper{Options: o, asked: make(chan asked, maxAsked), stopped: make(chan struct{})}
 	k.mu.changed, k.mu.driving = make(chan struct{}), map[row.StorageID]bool{}
 	k.mu.repairs = map[row.StorageID]*repair{}
-	k.mu.failures = map[row.StorageID]*exec.DuplicateError{}
+	k.mu.failures = map[row.StorageID]*constraints.DuplicateError{}
 	swept := o.Metrics.Counter("nodedb_unique_claims_swept_total", "Claims of unique indexes that were removed because no row needs them.")
 	k.swept = swept.Add
 	o.Transport.Handle(rpc.VerbBarrier, k.handle)
@@ -301,8 +302,8 @@ func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan, repe
 	if progress.claims != x.Unique.Claims {
 		*progress = scan{claims: x.Unique.Claims}
 	}
-	next, err := k.Executor.ClaimRows(ctx, t, x, progress.after)
-	if duplicate, ok := errors.AsType[*exec.DuplicateError](err); ok {
+	next, err := k.Executor.Constraints(ctx, nil).ClaimRows(t, x, progress.after)
+	if duplicate, ok := errors.AsType[*constraints.DuplicateError](err); ok {
 		k.noteFailure(x, duplicate)
 		return advance(schema.UniqueFailed)
 	}
@@ -316,7 +317,7 @@ func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan, repe
 	return nil
 }
 
-func (k *Keeper) noteFailure(x *schema.Index, duplicate *exec.DuplicateError) {
+func (k *Keeper) noteFailure(x *schema.Index, duplicate *constraints.DuplicateError) {
 	t := duplicate.Table
 	k.Logger.Warn("dropping a unique index, because the table has duplicates", "keyspace", t.Keyspace, "table", t.Name, "index", x.Name)
 	k.mu.Lock()
@@ -371,7 +372,7 @@ func (k *Keeper) AwaitMigration(ctx context.Context, t *schema.Table) error {
 // ErrDropped says that a unique index was dropped before it was ready.
 var ErrDropped = errors.New("it was dropped while it was being built, by a statement or because another node found a duplicate")
 
-// AwaitIndex returns nil once a unique index is ready. If the build fails, it returns an *exec.DuplicateError or
+// AwaitIndex returns nil once a unique index is ready. If the build fails, it returns an *constraints.DuplicateError or
 // ErrDropped. REQUIRES: this node's view has x, or a later version.
 func (k *Keeper) AwaitIndex(ctx context.Context, t *schema.Table, x *schema.Index) error {
 	var now *schema.Index

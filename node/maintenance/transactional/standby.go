@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -132,8 +132,8 @@ func (k *Keeper) confirmUnique(ctx context.Context, t *schema.Table, x *schema.I
 	if c.claims != x.Unique.Claims {
 		c.scan = scan{claims: x.Unique.Claims}
 	}
-	next, err := k.Executor.ClaimRows(ctx, t, x, c.after)
-	if errors.As(err, new(*exec.DuplicateError)) { // its text has the value, which must not reach the log
+	next, err := k.Executor.Constraints(ctx, nil).ClaimRows(t, x, c.after)
+	if errors.As(err, new(*constraints.DuplicateError)) { // its text has the value, which must not reach the log
 		return fmt.Errorf("a write that was in progress during a failover has duplicated a value of unique index %s: "+
 			"find the rows with GROUP BY, and delete or change one", x.Name)
 	}

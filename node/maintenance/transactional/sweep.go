@@ -50,7 +50,7 @@ func (k *Keeper) sweepIndex(ctx context.Context, t *schema.Table, x *schema.Inde
 func (k *Keeper) sweepRange(ctx context.Context, t *schema.Table, x *schema.Index, span vnodes.Range) error {
 	pace := func() error { return clock.Sleep(ctx, sweepPause) }
 	for after := (*row.Position)(nil); ; {
-		next, removed, err := k.Executor.SweepClaims(ctx, t, x, span, after, pace)
+		next, removed, err := k.Executor.Constraints(ctx, nil).SweepClaims(t, x, span, after, pace)
 		k.swept(float64(removed))
 		if after = next; err != nil || next == nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -42,7 +43,7 @@ func (r *run) skipViolating(why error, rows ...*undoneRow) error {
 }
 
 func (r *run) retryContested(ctx context.Context) error {
-	waits, err := waitsOf(r.Executor, r.access.Table, r.contested, r.Executor.Cluster().Seconds())
+	waits, err := waitsOf(r.Executor.Constraints(ctx, nil), r.access.Table, r.contested, r.Executor.Cluster().Seconds())
 	if err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func (r *run) retryContested(ctx context.Context) error {
 
 // waitsOf returns for each row the positions of the rows that have to be undone first: those that have its unique values
 // now, the parents that it gets, and the children that refer to what it loses.
-func waitsOf(x *exec.Executor, t *schema.Table, rows []*undoneRow, now int64) ([][]int, error) {
+func waitsOf(checker constraints.Checker, t *schema.Table, rows []*undoneRow, now int64) ([][]int, error) {
 	waits, undone := make([][]int, len(rows)), make([]row.View, len(rows))
 	for i, u := range rows {
 		var err error
@@ -102,17 +103,17 @@ func waitsOf(x *exec.Executor, t *schema.Table, rows []*undoneRow, now int64) ([
 	}
 	for _, index := range t.Indexes.Unique() {
 		claim := func(u *undoneRow, v row.View) ([]byte, error) {
-			return x.ClaimKey(t, index, u.key, u.clustering, v, now)
+			return checker.ClaimKey(t, index, u.key, u.clustering, v, now)
 		}
 		wait(keys(true, claim), keys(false, claim))
 	}
-	for _, l := range x.Catalog().LinksOf(t) {
+	for _, l := range checker.Catalog().LinksOf(t) {
 		if l.Parent.ID != t.ID {
 			continue
 		}
 		of := func(columns []*schema.Column) func(*undoneRow, row.View) ([]byte, error) {
 			return func(u *undoneRow, v row.View) ([]byte, error) {
-				return exec.ReferenceKey(l, columns, u.key, u.clustering, v, now)
+				return constraints.ReferenceKey(l, columns, u.key, u.clustering, v, now)
 			}
 		}
 		wait(keys(true, of(l.From)), keys(true, of(l.To)))

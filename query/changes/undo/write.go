@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -47,7 +48,7 @@ func (r *run) add(ctx context.Context, u *undoneRow) error {
 // mostRows is how many rows are written at a time.
 func (r *run) mostRows() int {
 	if t := r.access.Table; t.Transactional() {
-		return max(1, (message.MaxParticipants-1)/(1+r.Executor.PartitionsPerRow(t)))
+		return max(1, (message.MaxParticipants-1)/(1+constraints.PartitionsPerRow(r.Executor.Catalog(), t)))
 	}
 	return batchRows
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/constraints"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -21,14 +21,13 @@ import (
 // Buffered is the cluster as a statement of a SQL transaction sees it. Its writes wait for COMMIT, and its reads see them.
 type Buffered interface {
 	Cluster
+	constraints.Transaction
 	// Private reports whether a table has to be read through this cluster, and not on other nodes or from a cache.
 	Private(t *schema.Table) bool
 	// Unindexed reports whether it has written so much to a table that each read by an index takes a scan.
 	Unindexed(t *schema.Table) bool
 	// Expect announces how many rows the statement will write at most.
 	Expect(rows int) error
-	// Direct reports whether the statement's writes take effect at once after all.
-	Direct() bool
 	// Repeatable reports whether the transaction has one snapshot for all its statements. Reads then see it.
 	Repeatable() bool
 	// Serializable reports whether its isolation level is SERIALIZABLE.
@@ -42,29 +41,18 @@ type Buffered interface {
 	// Locked returns a cluster for reads by key of rows that Lock has locked. It returns their newest versions.
 	// sought is as in RowChange. FOR KEY SHARE prefers the versions at the statement's snapshot, unless that is nil.
 	Locked(mode locks.Mode, sought bool, at *coordinator.SnapshotRead) Cluster
-	// LocksRows is false if a table has no locks, or if the transaction has all of it to itself.
-	LocksRows(t *schema.Table) bool
-	// LockParents locks the rows that new children refer to, while their write is decided or at a deferred check.
-	LockParents(l *schema.Link, rows []RowKey) error
-	// LockKeys waits for FOR KEY SHARE of some rows, while their write is decided.
-	LockKeys(t *schema.Table, rows []RowKey) error
-	// Owe keeps obligations until the statement ends.
-	Owe(list []Obligation) error
 }
 
 // LockRequest names rows of one table.
 type LockRequest struct {
 	Table   *schema.Table
-	Rows    []RowKey
+	Rows    []constraints.RowKey
 	Mode    locks.Mode // unless Writing
 	Writing bool       // the statement writes them, and has not selected them FOR UPDATE
 	Policy  locks.Policy
 	// KeysOnly says that the statement loads nothing but primary keys, so it has no values that a later UPDATE could save.
 	KeysOnly bool
 }
-
-// RowKey is a serialized primary key.
-type RowKey struct{ Key, Clustering []byte }
 
 // NoSnapshot is the warning of a query that has read the present instead of its snapshot.
 const NoSnapshot = "too few replicas answered for a snapshot, so the result may have parts of concurrent transactions"
@@ -107,16 +95,6 @@ func WireError(err error) *wire.Error {
 	return e
 }
 
-// DuplicateKey is the error of an INSERT of a key that exists.
-func DuplicateKey(t *schema.Table) error {
-	var names []string
-	for _, c := range slices.Concat(t.PartitionKey, t.Clustering) {
-		names = append(names, c.Name)
-	}
-	return violation(sqlstate.UniqueViolation, t.KeyName(), `duplicate key value violates unique constraint "%s": table %s.%s `+
-		"already has a row with this (%s)", t.KeyName(), t.Keyspace, t.Name, strings.Join(names, ", "))
-}
-
 // insertNew writes rows that must not exist, in a round for each partition. It counts them.
 func (w *RowWriter) insertNew(writes []coordinator.Write) error {
 	if w.x.buffersAll() {
@@ -133,7 +111,7 @@ func (w *RowWriter) insertNew(writes []coordinator.Write) error {
 		partitions[at] = append(partitions[at], write)
 	}
 	most := requestRows
-	if further := w.x.PartitionsPerRow(writes[0].Table); further > 0 {
+	if further := constraints.PartitionsPerRow(w.x.Catalog(), writes[0].Table); further > 0 {
 		most = max(1, (message.MaxParticipants-1)/further)
 	}
 	_, err := txn.InParallel(len(partitions), maxRounds, func(i int) error {
@@ -155,7 +133,7 @@ func (w *RowWriter) insertRows(writes []coordinator.Write) error {
 		return err
 	}
 	if countRows(writes) < rows {
-		return DuplicateKey(t)
+		return constraints.DuplicateKey(t)
 	}
 	r := request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
 	r.openMemory()
@@ -206,8 +184,22 @@ func checkNew(t *schema.Table, m *row.Mutation, page []byte, now int64) error {
 	}
 	for _, entry := range m.Rows {
 		if v := found.Rows[string(entry.Clustering)]; len(v) > 0 && v.LiveAt(now) {
-			return DuplicateKey(t)
+			return constraints.DuplicateKey(t)
 		}
 	}
 	return nil
+}
+
+// lockDeleted locks the rows that a DELETE of partitions or ranges covers.
+func (r *request) lockDeleted(w *plan.Write, writes []coordinator.Write) error {
+	isRange := func(w coordinator.Write) bool { return w.Mutation.Header != nil && len(w.Table.Clustering) > 0 }
+	b, ok := r.x.cluster.(Buffered)
+	if !ok || b.Direct() || !b.LocksRows(w.Table) || w.Remove == plan.RemoveNothing || !slices.ContainsFunc(writes, isRange) {
+		return nil
+	}
+	_, err := r.liveRows(w, writes, func(rows []constraints.RowKey) error {
+		_, err := b.Lock(r.ctx, &LockRequest{Table: w.Table, Rows: rows, Writing: true})
+		return err
+	})
+	return err
 }

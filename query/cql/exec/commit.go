@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -21,7 +22,7 @@ import (
 )
 
 // Every write to a transactional table passes through request.commit, which enforces the table's constraints
-// (enforce.go) and runs all as one transaction.
+// (package constraints) and runs all as one transaction.
 //
 // Invariants:
 //  1. The constraints that count are those of the catalog inside the round, not those of the plan. The coordinator
@@ -49,13 +50,7 @@ type Txn struct {
 	readOnly  bool
 	span      int64 // see txn.Request
 	shareable bool  // likewise
-	// adopt are rows that claim their values although they are not written.
-	adopt   []claim
-	refer   *adoption    // likewise for a foreign key
-	settles []Obligation // that it works on
-	owed    []Obligation // that those have left
-
-	deleted, updated int64 // rows, by the actions of foreign keys in its last evaluation
+	work      constraints.Work
 }
 
 // CheckTransactional returns nil if transactions may use a table, and otherwise says how to allow it.
@@ -71,14 +66,6 @@ func (x *Executor) Commit(ctx context.Context, params *Params, t *Txn) error {
 		return wireError(r.memoryFirst(err))
 	}
 	return nil
-}
-
-// current returns the newest version of a table, or t itself if it was dropped or truncated.
-func (x *Executor) current(t *schema.Table) *schema.Table {
-	if now, ok := x.Catalog().TableByStorage(t.Storage); ok {
-		return now
-	}
-	return t
 }
 
 // errNeedsTransaction says that a write cannot be a round of one partition after all.
@@ -123,7 +110,7 @@ func (r *request) commit(t *Txn) error {
 	if errors.Is(err, errNeedsTransaction) {
 		err = r.transact(t, reads, decide)
 	}
-	if errors.Is(err, txn.ErrTableGone) && t.adopt == nil && r.x.allExist(reads) { // a constraint was dropped
+	if errors.Is(err, txn.ErrTableGone) && !t.work.BuildsIndex() && r.x.allExist(reads) { // a constraint was dropped
 		err = r.transact(t, reads, decide)
 	}
 	if err == nil && !t.readOnly || txn.MayHaveWritten(err) {
@@ -148,9 +135,6 @@ func (r *request) awaitUnlocked(reads []TxnRead) {
 	}
 }
 
-// decider is Txn.Decide with the prebuilt writes. It returns one write for each partition.
-type decider func(pages [][]byte, stamp int64) ([]coordinator.Write, error)
-
 // commitLevel is the level of a round's commit. A transaction may be sent at SERIAL.
 func (r *request) commitLevel() consistency.Level {
 	if r.params.Level.IsSerial() {
@@ -160,14 +144,14 @@ func (r *request) commitLevel() consistency.Level {
 }
 
 // commitAlone writes one partition as a lightweight transaction does, in rounds that concurrent writes share.
-func (r *request) commitAlone(read TxnRead, decide decider) error {
-	if r.x.needsTransaction(read.Table) {
+func (r *request) commitAlone(read TxnRead, decide constraints.Decide) error {
+	if constraints.NeedsTransaction(r.x.Catalog(), read.Table) {
 		return errNeedsTransaction
 	}
 	return r.x.cluster.Conditional(r.ctx, &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: r.commitLevel(), Table: read.Table, Spec: read.Spec, Trace: r.trace,
 		Decide: func(page []byte, stamp int64) (*row.Mutation, error) {
-			if r.x.needsTransaction(read.Table) || read.Spec.RowLimit == 0 && stopsEarly(page) {
+			if constraints.NeedsTransaction(r.x.Catalog(), read.Table) || read.Spec.RowLimit == 0 && stopsEarly(page) {
 				return nil, errNeedsTransaction
 			}
 			writes, err := decide([][]byte{page}, stamp)
@@ -212,31 +196,10 @@ func stopsEarly(page []byte) bool {
 	}
 }
 
-func (r *request) transact(t *Txn, reads []TxnRead, decide decider) error {
-	span := t.span
-	if r.x.Catalog().HasForeignKeys() && !t.readOnly {
-		span += 2 * maxWaves
-	}
-	err := r.x.cluster.Transact(r.ctx, &txn.Request{
-		Level: r.commitLevel(), Reads: reads, ReadOnly: t.readOnly, Span: span, Shareable: t.shareable, Trace: r.trace,
-		Evaluate: func(tx *txn.Transaction) ([]coordinator.Write, error) {
-			t.deleted, t.updated = 0, 0
-			writes, err := decide(tx.Pages, tx.Stamp)
-			if err != nil {
-				return nil, err
-			}
-			writes, t.owed, err = r.enforce(tx, t, reads, writes, span > t.span)
-			return writes, err
-		},
-	})
-	if err == nil && t.deleted+t.updated > 0 {
-		r.x.counts.Deleted.Add(t.deleted)
-		r.x.counts.Updated.Add(t.updated)
-	}
-	if err == nil && t.owed != nil && t.settles == nil {
-		return r.x.cluster.(Buffered).Owe(t.owed)
-	}
-	return err
+func (r *request) transact(t *Txn, reads []TxnRead, decide constraints.Decide) error {
+	t.work.NoActions = t.NoActions
+	round := &txn.Request{Reads: reads, ReadOnly: t.readOnly, Span: t.span, Shareable: t.shareable}
+	return r.constraints().Transact(round, &t.work, decide)
 }
 
 // readOf reads the rows that a write names, or else its partition's header.

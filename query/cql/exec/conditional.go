@@ -175,7 +175,7 @@ func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation,
 	if err := c.r.guardWriteLevel(); err != nil {
 		return err
 	}
-	if c.r.x.current(c.table).Transactional() {
+	if c.r.x.Catalog().Current(c.table).Transactional() {
 		return c.playInRound(decide)
 	}
 	return c.r.x.cluster.Conditional(c.r.ctx, &txn.ConditionalRequest{

@@ -6,7 +6,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/cql/udf"
@@ -70,8 +73,8 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		return nil, err
 	}
 	target, warning, err := r.x.changeSchema(r.ctx, &ch)
-	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
-		return nil, r.duplicate(duplicate, duplicatedKey)
+	if duplicate, ok := errors.AsType[*constraints.DuplicateError](err); ok {
+		return nil, r.constraints().BuildFailed(duplicate)
 	}
 	if err != nil {
 		return nil, placed(c, err)
@@ -151,4 +154,57 @@ func expand(given map[string]string, nodes []systables.NodeInfo) map[string]stri
 		}
 	}
 	return out
+}
+
+// checkNamesVersion is the protocol version from which nodes know the names of CHECK constraints.
+const checkNamesVersion = 16
+
+// HasCheckNames reports whether all nodes know the names of CHECK constraints.
+func (x *Executor) HasCheckNames() bool { return x.clusterHas(checkNamesVersion) }
+
+// askForSorted has a change make its indexes sorted where they can be.
+func (r *request) askForSorted(ch *schema.Change) {
+	k, ok := r.x.Catalog().Keyspace(ch.Keyspace)
+	if !ok || !k.SQL || !r.x.clusterHas(schema.ConstraintsVersion) {
+		return
+	}
+	switch t := k.Tables.Get(ch.Name); {
+	case ch.Op == schema.CreateTable:
+		ch.More.Sorted, ch.More.KeyOrder = true, k.Place.Database != ""
+	case ch.Op == schema.CreateIndex && t != nil:
+		ch.More.Sorted = ch.More.SQL == nil || ch.More.SQL.Shape == nil || plan.CanSort(t, ch.More.SQL.Shape)
+	}
+}
+
+// CREATE INDEX waits up to buildPatience for this node's entries of a sorted index, so that the next query can use them.
+const buildPatience, buildPoll = 8 * time.Second, time.Millisecond
+
+func (r *request) awaitSorted(before *schema.Catalog, ch *schema.Change) {
+	t, exists := r.x.Catalog().Table(ch.Keyspace, ch.Name)
+	if !exists || ch.Op != schema.CreateIndex {
+		return
+	}
+	building := func(x *schema.Index) bool {
+		return x.Sorted && x.Storage > before.Highest && !r.x.cluster.Built(x.Storage)
+	}
+	for begun := time.Now(); slices.ContainsFunc(t.Indexes, building) && time.Since(begun) < buildPatience; {
+		if clock.Sleep(r.ctx, buildPoll+time.Since(begun)/16) != nil {
+			return
+		}
+	}
+}
+
+// unmaskedCopies returns the warning for a change that masks a column from which one without a mask is generated, or "".
+func unmaskedCopies(before, after *schema.Catalog, ch *schema.Change) string {
+	was, existed := before.Table(ch.Keyspace, ch.Name)
+	t, exists := after.Table(ch.Keyspace, ch.Name)
+	for i := 0; existed && exists && i < len(t.Constraints.Generated); i++ {
+		g := t.Constraints.Generated[i]
+		for _, ref := range g.Value.Columns {
+			if old := was.ColumnAt(ref); old != nil && old.Mask == nil && t.ColumnAt(ref).Mask != nil && t.ColumnAt(g.Column).Mask == nil {
+				return "column " + t.ColumnAt(g.Column).Name + " is generated from the real values of " + old.Name + ", and has no mask"
+			}
+		}
+	}
+	return ""
 }

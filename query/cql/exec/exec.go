@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/turnqueue"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
@@ -175,9 +176,8 @@ type Executor struct {
 	memory    *budget.Pool
 	guards    atomic.Pointer[guards]
 
-	sequences *sequences
-	formulas  *formulas
-	counts    *ConstraintCounts
+	sequences   *sequences
+	constraints *constraints.Node
 
 	authorizes bool
 	passwords  Passwords
@@ -216,13 +216,13 @@ func New(c Cluster, o Options) *Executor {
 		authorizes: o.Authorizes, passwords: o.Passwords, readCDC: o.ReadCDC,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},
 	}
-	x.bulk, x.bulkLines, x.formulas = make(chan struct{}, maxBulkRounds), new(turnqueue.Queues), new(formulas)
+	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(turnqueue.Queues)
 	x.SetGuardrails(o.Guardrails)
 	x.now, _ = c.(nowReader)
 	if t, ok := c.(systables.Tracer); ok {
 		x.traces = t.Traces()
 	}
-	x.sequences, x.counts = newSequences(x), new(ConstraintCounts)
+	x.sequences, x.constraints = newSequences(x), new(constraints.Node)
 	x.sources.Next = x.sequences.next
 	return x
 }
@@ -301,8 +301,8 @@ type request struct {
 
 	increments uint64 // of counters; each has a number
 	attempts   *attempts
-	move       *move       // that its last evaluation has decided on; nil: none
-	evaluation *evaluation // nil outside a round on a transactional table
+	move       *constraints.Move // that its last evaluation has decided on; nil: none
+	evaluation *evaluation       // nil outside a round on a transactional table
 
 	warnings []string // of guardrails
 

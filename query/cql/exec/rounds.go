@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -218,7 +219,7 @@ func (r *request) commitInBulk(t *Txn) error {
 	if r.x.buffers() { // it may wait for a lock
 		return r.commit(t)
 	}
-	if table, key := t.firstPartition(); table != nil && r.x.needsTransaction(table) {
+	if table, key := t.firstPartition(); table != nil && constraints.NeedsTransaction(r.x.Catalog(), table) {
 		leave, _, err := r.x.bulkLines.Enter(r.ctx, string(table.ID[:])+string(key), 0)
 		if err != nil {
 			return err
@@ -398,7 +399,7 @@ func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows in
 		return err
 	}
 	most := message.MaxParticipants - 1
-	if further := w.x.PartitionsPerRow(writes[0].Table); further > 0 {
+	if further := constraints.PartitionsPerRow(w.x.Catalog(), writes[0].Table); further > 0 {
 		most = max(1, 2*bulkClaims/further)
 	}
 	var written, unknown atomic.Int64

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -79,7 +80,7 @@ func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
 // transactions, which share no rounds and would preempt each other.
 func (w *RowWriter) takeTurn(key Bound) (leave func(), err error) {
 	t := key.Plan.Body.(*plan.Write).Table
-	if !w.x.needsTransaction(t) {
+	if !constraints.NeedsTransaction(w.x.Catalog(), t) {
 		return func() {}, nil
 	}
 	name := bytes.Join(key.Values[:len(t.PartitionKey)], nil)
@@ -146,7 +147,7 @@ func (c *rowChange) decideRow(page []byte, stamp int64) (_ *row.Mutation, failed
 		view, exists = nil, len(c.order) == 0 && len(c.before.Static) > 0 && c.before.Static.LiveAt(env.Now)
 	}
 	if !exists && c.Sought {
-		if err := CheckUnmoved(c.table, page, env.Now); err != nil {
+		if err := constraints.CheckUnmoved(c.table, page, env.Now); err != nil {
 			return nil, err
 		}
 	}
@@ -155,8 +156,8 @@ func (c *rowChange) decideRow(page []byte, stamp int64) (_ *row.Mutation, failed
 	}
 	b, err := c.Decide(&env.Row, exists)
 	if err == nil && b.NewKey != nil {
-		c.r.move, c.stamp = &move{from: rowRef{c.table, c.partition, key}}, stamp
-		c.r.move.to, err = rowWithKey(c.table, b.NewKey)
+		c.stamp = stamp
+		c.r.move, err = constraints.NewMove(c.table, c.partition, key, b.NewKey)
 	}
 	if err != nil || b.Plan == nil {
 		return nil, err

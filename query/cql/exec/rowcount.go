@@ -6,6 +6,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -64,7 +65,7 @@ func (a asker) mayLookUp(t *schema.Table) bool {
 }
 
 // liveRows counts the rows that a DELETE's mutations cover. Unless visit is nil, it gets those of each page.
-func (r *request) liveRows(w *plan.Write, writes []coordinator.Write, visit func([]RowKey) error) (rows int64, err error) {
+func (r *request) liveRows(w *plan.Write, writes []coordinator.Write, visit func([]constraints.RowKey) error) (rows int64, err error) {
 	slices, _, err := w.Where.Slices(&r.env)
 	if len(w.Table.Clustering) == 0 {
 		slices = txn.OnlyRow
@@ -78,7 +79,7 @@ func (r *request) liveRows(w *plan.Write, writes []coordinator.Write, visit func
 	return rows, err
 }
 
-func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec, visit func([]RowKey) error) (rows int64, err error) {
+func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec, visit func([]constraints.RowKey) error) (rows int64, err error) {
 	level := r.params.Level
 	if level == consistency.Any {
 		level = consistency.One
@@ -95,10 +96,10 @@ func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec, visit func([]
 		if spec.After, err = found.Add(w.Table, page); err != nil {
 			return 0, err
 		}
-		var keys []RowKey
+		var keys []constraints.RowKey
 		for clustering, v := range found.Rows {
 			if live(v) {
-				keys = append(keys, RowKey{spec.Key, []byte(clustering)})
+				keys = append(keys, constraints.RowKey{spec.Key, []byte(clustering)})
 			}
 		}
 		if rows += int64(len(keys)); visit != nil {

@@ -173,7 +173,7 @@ func (w *RowWriter) flushOn(start func(func())) error {
 		if err := w.checkPlanned(writes); err != nil {
 			return err
 		}
-		if w.x.current(writes[0].Table).Transactional() { // rounds give the timestamps, so the later row has to come later
+		if w.x.Catalog().Current(writes[0].Table).Transactional() { // rounds give the timestamps, so the later row has to come later
 			w.sending.Wait()
 			if err := w.err(); err != nil {
 				return err
@@ -193,7 +193,7 @@ func (w *RowWriter) flushOn(start func(func())) error {
 // checkPlanned stops a statement whose table was altered before it sends more rows. The coordinator would refuse them,
 // but a transaction's only at COMMIT.
 func (w *RowWriter) checkPlanned(writes []coordinator.Write) error {
-	now := w.x.current(writes[0].Table)
+	now := w.x.Catalog().Current(writes[0].Table)
 	for i := range writes {
 		if err := view.CheckPlanned(writes[i].Table, now, &writes[i].Mutation); err != nil {
 			return w.rowsError(err)
@@ -225,7 +225,7 @@ func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, stat
 		return err
 	}
 	r := request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
-	if len(writes) > 0 && w.x.current(writes[0].Table).Transactional() {
+	if len(writes) > 0 && w.x.Catalog().Current(writes[0].Table).Transactional() {
 		return w.sendInRounds(&r, writes, rows)
 	}
 	err = w.whileOverloaded(func() error {
@@ -235,7 +235,7 @@ func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, stat
 		}
 		return r.send(req)
 	})
-	if errors.As(err, new(*view.SchemaChanged)) && w.x.current(writes[0].Table).Transactional() {
+	if errors.As(err, new(*view.SchemaChanged)) && w.x.Catalog().Current(writes[0].Table).Transactional() {
 		return w.sendInRounds(&r, writes, rows)
 	}
 	w.count(rows, err)

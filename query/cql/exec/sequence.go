@@ -182,7 +182,7 @@ func (s *sequences) isMoving(t *schema.Table, c *schema.Column) bool {
 func (s *sequences) holds(b *block, t *schema.Table, c *schema.Column) bool {
 	home := s.homeOf(t, c)
 	// The copy that a transaction has truncated has an id of its own until COMMIT.
-	return home != nil && b.source == home.Epoch && (b.lasts || b.table == s.x.current(t).ID)
+	return home != nil && b.source == home.Epoch && (b.lasts || b.table == s.x.Catalog().Current(t).ID)
 }
 
 func (s *sequences) refill(b *block, t *schema.Table, c *schema.Column) error {
@@ -207,7 +207,7 @@ func (s *sequences) refill(b *block, t *schema.Table, c *schema.Column) error {
 		return end, err
 	})
 	if err == nil {
-		b.next, b.end, b.step, b.reserved, b.source, b.table = first, end, numbers.Increment, time.Now(), home.Epoch, s.x.current(t).ID
+		b.next, b.end, b.step, b.reserved, b.source, b.table = first, end, numbers.Increment, time.Now(), home.Epoch, s.x.Catalog().Current(t).ID
 		b.lasts = lasts
 	}
 	return err
@@ -296,7 +296,7 @@ type sequenceState struct {
 
 // read returns the row that a sequence goes on from.
 func (s *sequences) read(ctx context.Context, home, t *schema.Table, c *schema.Column) (sequenceState, error) {
-	key, stored := SequenceKeyOf(t, c), SequenceKeyOf(s.x.current(t), c)
+	key, stored := SequenceKeyOf(t, c), SequenceKeyOf(s.x.Catalog().Current(t), c)
 	if key == stored {
 		return s.readCommitted(ctx, home, key)
 	}
@@ -382,7 +382,7 @@ func (s *sequences) start(ctx context.Context, t *schema.Table, c *schema.Column
 
 // above returns the lowest number from least on that is above all values of a column.
 func (s *sequences) above(ctx context.Context, t *schema.Table, c *schema.Column, least int64) (int64, error) {
-	t = s.x.current(t) // a transaction may know the table and the column by other names
+	t = s.x.Catalog().Current(t) // a transaction may know the table and the column by other names
 	if i := slices.IndexFunc(t.Columns, func(o *schema.Column) bool { return columnKey(o) == columnKey(c) }); i >= 0 {
 		c = t.Columns[i]
 	}

@@ -80,7 +80,7 @@ func (s *sequences) recall(ctx context.Context, t *schema.Table, c *schema.Colum
 	b.turn <- struct{}{}
 	home, err := s.swap(ctx, t, c, func(next *int64) (_ int64, err error) {
 		if next == nil {
-			first, err = s.start(ctx, s.x.current(t), c)
+			first, err = s.start(ctx, s.x.Catalog().Current(t), c)
 		} else if first = *next; s.holds(b, t, c) && b.end == first { // the rest of this node's block leaves no gap
 			first = b.next
 		}
@@ -96,7 +96,7 @@ func (s *sequences) recall(ctx context.Context, t *schema.Table, c *schema.Colum
 
 // moveRewound sets the transaction's own position. Once that reaches the numbers which others may get, it shares the row again.
 func (x *Executor) moveRewound(ctx context.Context, t *schema.Table, c *schema.Column, r *rewind, next int64) error {
-	reversed := numbersOf(t, c).Increment > 0 != (numbersOf(x.sequences.x.current(t), c).Increment > 0)
+	reversed := numbersOf(t, c).Increment > 0 != (numbersOf(x.sequences.x.Catalog().Current(t), c).Increment > 0)
 	if !reversed && !IsBehind(t, c, next, r.shared) {
 		ctx, cancel := context.WithTimeout(ctx, reserveTimeout)
 		defer cancel()

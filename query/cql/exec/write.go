@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
@@ -285,7 +286,7 @@ func (m *mutator) partition(p plan.Partition) (row.Mutation, error) {
 		err = m.checkPoints(out.Rows)
 	}
 	if err == nil && m.w.Checks != nil {
-		err = check(m.w, &out, h.Static, m.r.env.Now)
+		err = constraints.CheckWrite(m.w, &out, h.Static, m.r.env.Now)
 	}
 	if err == nil && !h.IsEmpty() {
 		out.Header = h.Append(nil)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
@@ -25,7 +26,7 @@ const (
 
 // candidate is a row that may be locked.
 type candidate struct {
-	exec.RowKey
+	constraints.RowKey
 	values [][]byte // of its primary key; nil: it is no row of the table, as in an outer join
 }
 

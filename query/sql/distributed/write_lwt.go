@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -161,7 +162,7 @@ func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err er
 			return b, nil
 		}
 	case c.Unique && !c.held:
-		return b, exec.DuplicateKey(c.Table)
+		return b, constraints.DuplicateKey(c.Table)
 	case c.onlyStatics():
 		s = c.Statics
 	case s == nil:

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -221,7 +221,7 @@ func (s *statement) createIndex() error {
 			}
 		}
 	}
-	if duplicate, ok := errors.AsType[*exec.DuplicateError](err); ok {
+	if duplicate, ok := errors.AsType[*constraints.DuplicateError](err); ok {
 		shown := *duplicate
 		shown.Table, shown.Index = now, index
 		return &shown

@@ -1,4 +1,4 @@
-package exec
+package constraints
 
 import (
 	"bytes"
@@ -67,7 +67,7 @@ type DuplicateError struct {
 func (e *DuplicateError) Error() string { return "duplicate key in unique index " + e.Index.Name }
 
 // duplicate returns the error for the client, from a format for the index's name and the key.
-func (r *request) duplicate(e *DuplicateError, format string) error {
+func (c Checker) duplicate(e *DuplicateError, format string) error {
 	t, x := e.Table, e.Index
 	names, of := x.Unique.Columns, e.Types
 	if x.IsComputed() {
@@ -80,13 +80,13 @@ func (r *request) duplicate(e *DuplicateError, format string) error {
 			of = append(of, c.Type)
 		}
 	}
-	return violation(sqlstate.UniqueViolation, x.Name, format, x.Name, r.keyText(t, names, of, e.Values))
+	return violation(sqlstate.UniqueViolation, x.Name, format, x.Name, c.keyText(t, names, of, e.Values))
 }
 
 // keyText returns (a, b)=(1, 2) for an error. It has the values only if the client may read them.
-func (r *request) keyText(t *schema.Table, names []string, of []*types.Type, values [][]byte) string {
-	key, on := "("+strings.Join(names, ", ")+")", schema.TableResource(t.Keyspace, t.Name)
-	if me, err := r.asker(); err != nil || !me.may(schema.MaySelect, on) || t.Masked() && !me.may(schema.MayUnmask, on) {
+func (c Checker) keyText(t *schema.Table, names []string, of []*types.Type, values [][]byte) string {
+	key := "(" + strings.Join(names, ", ") + ")"
+	if !c.MayRead(t) {
 		return key
 	}
 	texts := slices.Repeat([]string{"null"}, len(values))
@@ -100,7 +100,7 @@ func (r *request) keyText(t *schema.Table, names []string, of []*types.Type, val
 
 // claimer reads the rows that one evaluation of a transaction needs for its constraints.
 type claimer struct {
-	r          *request
+	Checker
 	tx         *txn.Transaction
 	now        int64
 	wave       int64
@@ -109,8 +109,8 @@ type claimer struct {
 	written    map[txn.PartitionID][]*row.Mutation
 }
 
-func (r *request) newClaimer(tx *txn.Transaction) *claimer {
-	return &claimer{r: r, tx: tx, now: r.x.cluster.Seconds(),
+func (c Checker) newClaimer(tx *txn.Transaction) *claimer {
+	return &claimer{Checker: c, tx: tx, now: c.Cluster.Seconds(),
 		partitions: map[txn.PartitionID]*knownPartition{}, written: map[txn.PartitionID][]*row.Mutation{}}
 }
 
@@ -140,9 +140,9 @@ func (c *claimer) partition(id txn.PartitionID) *knownPartition {
 }
 
 // wantedClaims lists the rows that may get new values in a unique index. The values are not known yet.
-func (r *request) wantedClaims(writes []coordinator.Write) (wanted []claim) {
+func (c Checker) wantedClaims(writes []coordinator.Write) (wanted []claim) {
 	for i := range writes {
-		t, m := r.x.current(writes[i].Table), &writes[i].Mutation
+		t, m := c.Catalog().Current(writes[i].Table), &writes[i].Mutation
 		for _, x := range t.Indexes.Unique() {
 			for _, entry := range m.Rows {
 				if mayGiveValue(t, x, entry.Fragment) {
@@ -173,7 +173,7 @@ func mayGiveValue(t *schema.Table, x *schema.Index, fragment row.View) bool {
 }
 
 // learn keeps the pages of reads that name single rows.
-func (c *claimer) learn(reads []TxnRead, pages [][]byte) {
+func (c *claimer) learn(reads []txn.Read, pages [][]byte) {
 	isRange := func(s storage.Slice) bool {
 		return len(s.End) != len(s.Start)+1 || !bytes.HasPrefix(s.End, s.Start) || s.End[len(s.Start)] != 0
 	}
@@ -192,14 +192,12 @@ func (c *claimer) learn(reads []TxnRead, pages [][]byte) {
 
 // fetch reads the rows that the transaction has not read yet.
 func (c *claimer) fetch(refs []rowRef) error {
-	var reads []TxnRead
+	var reads []txn.Read
 	for _, ref := range refs {
 		if p := c.partition(ref.id()); !p.rows[string(ref.clustering)] {
 			p.rows[string(ref.clustering)] = true
-			read := c.r.readRows(ref.table, ref.partition, ref.clustering)
-			read.Spec.Now = 0 // it has no limit, and the same read in a later evaluation is then free
-			read.Use = c.use
-			reads = append(reads, read)
+			// The read has no limit and so needs no time. The same read in a later evaluation is then free.
+			reads = append(reads, ref.read(0, c.use))
 		}
 	}
 	if len(reads) == 0 {
@@ -231,12 +229,12 @@ func (c *claimer) claimOf(ref rowRef, x *schema.Index) (claim, error) {
 	if err != nil {
 		return claim{index: x}, err
 	}
-	return c.r.x.claimIn(x, ref, view, c.now)
+	return c.claimIn(x, ref, view, c.now)
 }
 
 // stored names the claim's own row.
-func (c *claimer) stored(k *claim) rowRef {
-	claims, ok := c.r.x.Catalog().TableByStorage(k.index.Unique.Claims)
+func (c Checker) stored(k *claim) rowRef {
+	claims, ok := c.Catalog().TableByStorage(k.index.Unique.Claims)
 	if !ok { // the index was dropped a moment ago, and the read will say so
 		claims = k.index.ClaimsTable(k.row.table)
 	}
@@ -342,4 +340,21 @@ func (ref rowRef) write(fragment []byte) coordinator.Write {
 		Storage: ref.table.Storage, Token: ref.partition.Token, Key: ref.partition.Key,
 		Rows: []row.Entry{{Clustering: ref.clustering, Fragment: fragment}},
 	}}
+}
+
+// DuplicateKey is the error of an INSERT of a key that exists.
+func DuplicateKey(t *schema.Table) error {
+	var names []string
+	for _, c := range slices.Concat(t.PartitionKey, t.Clustering) {
+		names = append(names, c.Name)
+	}
+	return violation(sqlstate.UniqueViolation, t.KeyName(), `duplicate key value violates unique constraint "%s": table %s.%s `+
+		"already has a row with this (%s)", t.KeyName(), t.Keyspace, t.Name, strings.Join(names, ", "))
+}
+
+// read returns the read of the row.
+func (ref rowRef) read(now int64, use txn.Use) txn.Read {
+	read := txn.Partition{Table: ref.table, Token: ref.partition.Token, Key: ref.partition.Key}.ReadRows(now, ref.clustering)
+	read.Use = use
+	return read
 }

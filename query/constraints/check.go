@@ -1,4 +1,4 @@
-package exec
+package constraints
 
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -6,8 +6,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// check holds what a statement writes to the CHECKs of its table. It sees no more than that: rows that are there aren't looked at.
-func check(w *plan.Write, m *row.Mutation, static row.View, now int64) (err error) {
+// CheckWrite holds what a statement writes to the CHECKs of its table. It sees no more than that: rows that are there aren't looked at.
+func CheckWrite(w *plan.Write, m *row.Mutation, static row.View, now int64) (err error) {
 	if w.Remove != plan.RemoveNothing {
 		return nil
 	}
@@ -47,9 +47,3 @@ func checkRow(w *plan.Write, r *plan.Row) error {
 	}
 	return nil
 }
-
-// checkNamesVersion is the protocol version from which nodes know the names of CHECK constraints.
-const checkNamesVersion = 16
-
-// HasCheckNames reports whether all nodes know the names of CHECK constraints.
-func (x *Executor) HasCheckNames() bool { return x.clusterHas(checkNamesVersion) }

@@ -1,4 +1,4 @@
-package exec
+package constraints
 
 import (
 	"bytes"
@@ -116,8 +116,7 @@ func (a *agenda) next() (batch []Obligation) {
 
 // Settle finishes obligations on a transaction's buffer, and those that arise from them. It returns those for which defers
 // is true. Errors are *wire.Error.
-func (x *Executor) Settle(ctx context.Context, params *Params, owed []Obligation, defers func(*Obligation) bool) (deferred []Obligation, _ error) {
-	r := &request{x: x, ctx: ctx, params: params}
+func (c Checker) Settle(ctx context.Context, owed []Obligation, defers func(*Obligation) bool) (deferred []Obligation, _ error) {
 	var open agenda
 	for {
 		open.add(slices.DeleteFunc(owed, func(o Obligation) bool {
@@ -127,15 +126,15 @@ func (x *Executor) Settle(ctx context.Context, params *Params, owed []Obligation
 			}
 			return later
 		}))
-		t := &Txn{settles: open.next()}
-		if t.settles == nil {
+		work := &Work{settles: open.next()}
+		if work.settles == nil {
 			return deferred, nil
 		}
 		nothing := func([][]byte, int64) ([]coordinator.Write, error) { return nil, nil }
-		if err := cmp.Or(context.Cause(ctx), r.transact(t, nil, nothing)); err != nil {
-			return nil, WireError(err)
+		if err := cmp.Or(context.Cause(ctx), c.Transact(&txn.Request{}, work, nothing)); err != nil {
+			return nil, c.ClientError(err)
 		}
-		owed = t.owed
+		owed = work.owed
 	}
 }
 
@@ -182,7 +181,7 @@ func (e *enforcer) discharge(batch []Obligation) error {
 // wave is the changes that actions make.
 type wave struct {
 	writes []coordinator.Write
-	moves  []move
+	moves  []Move
 }
 
 // childWith returns a fetched child if it has an obligation's value, and otherwise nil.
@@ -203,12 +202,12 @@ func (e *enforcer) act(w *wave, o *Obligation, child rowRef) error {
 	}
 	var b row.Builder
 	if o.action == schema.Cascade && o.cause == deleted {
-		e.txn.deleted++
+		e.work.deleted++
 		b.Delete(e.stamp())
 		w.writes = append(w.writes, child.write(b.Append(nil)))
 		return nil
 	}
-	e.txn.updated++
+	e.work.updated++
 	key, t := slices.Concat(r.KeyValues, r.Clustering), child.table
 	b.Add(e.cellOf(r, row.Marker, []byte{})) // the row stays, also if it has no other value
 	for i, c := range f.link.From {
@@ -229,7 +228,7 @@ func (e *enforcer) act(w *wave, o *Obligation, child rowRef) error {
 	if err == nil && !to.is(child) {
 		err = CheckMovable(t)
 	}
-	w.writes, w.moves = append(w.writes, child.write(b.Append(nil))), append(w.moves, move{child, to})
+	w.writes, w.moves = append(w.writes, child.write(b.Append(nil))), append(w.moves, Move{child, to})
 	return err
 }
 
@@ -237,11 +236,11 @@ func (e *enforcer) act(w *wave, o *Obligation, child rowRef) error {
 func (e *enforcer) replacement(o *Obligation, t *schema.Table, c *schema.Column, i int) ([]byte, error) {
 	switch {
 	case o.action == schema.SetDefault:
-		term, err := plan.DefaultIn(e.r.x.Schema(), t, c)
+		term, err := plan.DefaultIn(e.Schema(), t, c)
 		if term == nil || err != nil {
 			return nil, err
 		}
-		value, err := term.Eval(&plan.Env{Sources: &e.r.x.sources, Now: e.now})
+		value, err := term.Eval(&plan.Env{Sources: e.Sources, Now: e.now})
 		if err != nil {
 			return nil, err
 		}
@@ -300,13 +299,11 @@ func (e *enforcer) verify(batch []Obligation) error {
 
 // stillOrphaned leaves out the obligations of NO ACTION whose values have a parent now.
 func (e *enforcer) stillOrphaned(batch []Obligation) (open []Obligation, err error) {
-	var reads []TxnRead
+	var reads []txn.Read
 	var sought []search
 	for _, o := range batch {
 		if o.action == schema.NoAction {
-			marker := e.marker(o.in(e.catalog))
-			read := e.r.readRows(marker.table, marker.partition, markerKey)
-			read.Spec.Now, read.Use = 0, txn.ForShare
+			read := e.marker(o.in(e.catalog)).read(0, txn.ForShare)
 			reads, sought = append(reads, read), append(sought, search{reference: o.in(e.catalog)})
 		}
 	}
@@ -337,12 +334,12 @@ func (e *enforcer) violated(o Obligation) error {
 	}
 	if o.cause == inserted {
 		return violation(sqlstate.ForeignKeyViolation, l.Name, childViolates+`: Key %s is not present in table "%s"`, l.Child.Name,
-			l.Name, e.r.keyText(l.Child, build.Names(l.From), of, f.values), l.Parent.Name)
+			l.Name, e.keyText(l.Child, build.Names(l.From), of, f.values), l.Parent.Name)
 	}
 	advice := ""
 	if o.cause == expiring {
 		advice = ", so it cannot get a TTL"
 	}
 	return violation(sqlstate.ForeignKeyViolation, l.Name, parentViolates+`: Key %s is still referenced from table "%[3]s"%[5]s`,
-		l.Parent.Name, l.Name, l.Child.Name, e.r.keyText(l.Parent, build.Names(l.To), of, f.values), advice)
+		l.Parent.Name, l.Name, l.Child.Name, e.keyText(l.Parent, build.Names(l.To), of, f.values), advice)
 }

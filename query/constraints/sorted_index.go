@@ -1,51 +1,16 @@
-package exec
+package constraints
 
 import (
 	"bytes"
 	"slices"
-	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // A replica that has missed writes to a row makes the row's entry of a mix of old and new values. So a write that changes
 // one column of a sorted index writes all of them, NULLs too. Every quorum then has a replica with the right entry.
-
-// askForSorted has a change make its indexes sorted where they can be.
-func (r *request) askForSorted(ch *schema.Change) {
-	k, ok := r.x.Catalog().Keyspace(ch.Keyspace)
-	if !ok || !k.SQL || !r.x.clusterHas(schema.ConstraintsVersion) {
-		return
-	}
-	switch t := k.Tables.Get(ch.Name); {
-	case ch.Op == schema.CreateTable:
-		ch.More.Sorted, ch.More.KeyOrder = true, k.Place.Database != ""
-	case ch.Op == schema.CreateIndex && t != nil:
-		ch.More.Sorted = ch.More.SQL == nil || ch.More.SQL.Shape == nil || plan.CanSort(t, ch.More.SQL.Shape)
-	}
-}
-
-// CREATE INDEX waits up to buildPatience for this node's entries of a sorted index, so that the next query can use them.
-const buildPatience, buildPoll = 8 * time.Second, time.Millisecond
-
-func (r *request) awaitSorted(before *schema.Catalog, ch *schema.Change) {
-	t, exists := r.x.Catalog().Table(ch.Keyspace, ch.Name)
-	if !exists || ch.Op != schema.CreateIndex {
-		return
-	}
-	building := func(x *schema.Index) bool {
-		return x.Sorted && x.Storage > before.Highest && !r.x.cluster.Built(x.Storage)
-	}
-	for begun := time.Now(); slices.ContainsFunc(t.Indexes, building) && time.Since(begun) < buildPatience; {
-		if clock.Sleep(r.ctx, buildPoll+time.Since(begun)/16) != nil {
-			return
-		}
-	}
-}
 
 func hasSortedIndex(t *schema.Table) bool {
 	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Sorted }) && t.Transactional()
@@ -122,7 +87,7 @@ func (e *enforcer) restated(c *change, after row.View, column *schema.Column) (r
 		return cell, false // the change writes it
 	}
 	// What lies below the table's purge horizon is left to the repair that comes before a purge.
-	return cell, cell.Timestamp != row.NoDeletion && e.r.x.cluster.AdmitPast(c.to.table, cell.Timestamp, false) == nil
+	return cell, cell.Timestamp != row.NoDeletion && e.Cluster.AdmitPast(c.to.table, cell.Timestamp, false) == nil
 }
 
 // cellIn returns a column's cell if it is live, and otherwise a tombstone.
@@ -137,7 +102,7 @@ func (e *enforcer) cellIn(v row.View, c *schema.Column) row.Cell {
 // checkTerms fails if an expression of an index does for a row. The claims of a unique index see to that themselves.
 func (e *enforcer) checkTerms(x *schema.Index, ref rowRef, v row.View) (err error) {
 	if x.Unique == nil && x.IsComputed() {
-		_, err = e.r.x.claimIn(x, ref, v, e.now)
+		_, err = e.claimIn(x, ref, v, e.now)
 	}
 	return err
 }

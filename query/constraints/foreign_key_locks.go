@@ -1,10 +1,9 @@
-package exec
+package constraints
 
 import (
 	"bytes"
 	"slices"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
@@ -19,11 +18,10 @@ func (ref rowRef) key() RowKey { return RowKey{ref.partition.Key, ref.clustering
 // lockParents keeps FOR UPDATE and DELETE from the parents of some values. It comes before the read of their markers,
 // which the holder of a parent may still have to write.
 func (e *enforcer) lockParents(values []reference) error {
-	b, ok := e.r.x.cluster.(Buffered)
-	if !ok {
+	if e.Transaction == nil {
 		return nil
 	}
-	values = slices.DeleteFunc(values, func(f reference) bool { return !b.LocksRows(f.link.Child) })
+	values = slices.DeleteFunc(values, func(f reference) bool { return !e.Transaction.LocksRows(f.link.Child) })
 	parents, err := e.reading(txn.Unlocked).parentsOf(values)
 	var links []*schema.Link
 	rows := map[*schema.Link][]RowKey{}
@@ -36,7 +34,7 @@ func (e *enforcer) lockParents(values []reference) error {
 		}
 	}
 	for i := 0; i < len(links) && err == nil; i++ {
-		err = b.LockParents(links[i], rows[links[i]])
+		err = e.Transaction.LockParents(links[i], rows[links[i]])
 	}
 	return err
 }
@@ -55,19 +53,17 @@ func KeyColumns(t *schema.Table) (columns []row.ColumnID) {
 
 // mayChangeKeys reports whether lockLostKeys has to see the rows of a mutation.
 func (e *enforcer) mayChangeKeys(t *schema.Table, m *row.Mutation) bool {
-	b, ok := e.r.x.cluster.(Buffered)
-	return ok && slices.ContainsFunc(KeyColumns(t), func(column row.ColumnID) bool {
+	return e.Transaction != nil && slices.ContainsFunc(KeyColumns(t), func(column row.ColumnID) bool {
 		return slices.ContainsFunc(m.Rows, func(written row.Entry) bool {
 			_, has := row.View(written.Fragment).Find(column)
 			return has
 		})
-	}) && b.LocksRows(t)
+	}) && e.Transaction.LocksRows(t)
 }
 
 // lockLostKeys waits for FOR KEY SHARE of the rows that are deleted or get another key.
 func (e *enforcer) lockLostKeys(changes []change) error {
-	b, ok := e.r.x.cluster.(Buffered)
-	for ok && len(changes) > 0 {
+	for e.Transaction != nil && len(changes) > 0 {
 		t := changes[0].from.table
 		var rows []RowKey
 		for ; len(changes) > 0 && changes[0].from.table == t; changes = changes[1:] {
@@ -75,7 +71,7 @@ func (e *enforcer) lockLostKeys(changes []change) error {
 				rows = append(rows, changes[0].from.key())
 			}
 		}
-		if err := b.LockKeys(t, rows); err != nil {
+		if err := e.Transaction.LockKeys(t, rows); err != nil {
 			return err
 		}
 	}
@@ -90,20 +86,6 @@ func (e *enforcer) losesKey(c *change) bool {
 		return !bytes.Equal(was.Value, is.Value)
 	}
 	return live(c.before) && (!live(c.after) || !c.from.is(c.to) || slices.ContainsFunc(KeyColumns(c.from.table), differs))
-}
-
-// lockDeleted locks the rows that a DELETE of partitions or ranges covers.
-func (r *request) lockDeleted(w *plan.Write, writes []coordinator.Write) error {
-	isRange := func(w coordinator.Write) bool { return w.Mutation.Header != nil && len(w.Table.Clustering) > 0 }
-	b, ok := r.x.cluster.(Buffered)
-	if !ok || b.Direct() || !b.LocksRows(w.Table) || w.Remove == plan.RemoveNothing || !slices.ContainsFunc(writes, isRange) {
-		return nil
-	}
-	_, err := r.liveRows(w, writes, func(rows []RowKey) error {
-		_, err := b.Lock(r.ctx, &LockRequest{Table: w.Table, Rows: rows, Writing: true})
-		return err
-	})
-	return err
 }
 
 // movedSince is the cluster version from which moved rows leave a schema.MovedColumn.
@@ -130,3 +112,6 @@ func ChildrenKey(l *schema.Link, parent RowKey, v row.View) ([]byte, error) {
 	f, err := offeredBy(l, rowRef{l.Parent, plan.Partition{Key: parent.Key}, parent.Clustering}, v, row.Never)
 	return f.key(), err
 }
+
+// RowKey is a serialized primary key.
+type RowKey struct{ Key, Clustering []byte }

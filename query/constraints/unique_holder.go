@@ -1,8 +1,7 @@
-package exec
+package constraints
 
 import (
 	"bytes"
-	"context"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -12,46 +11,40 @@ import (
 )
 
 // Holder returns the primary key of a row that has the values of an INSERT in one of some unique indexes, or nil. In a
-// transaction, COMMIT validates the answer. It must not run beside Check or Write.
-func (w *RowWriter) Holder(insert Bound, indexes []*schema.Index) (key [][]byte, err error) {
-	writes, err := w.build(nil, insert)
-	if w.builder.stamp = 0; err != nil || len(writes) == 0 || len(writes[0].Mutation.Rows) == 0 {
-		return nil, err
-	}
-	r := &request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
-	t, m, now := writes[0].Table, &writes[0].Mutation, w.x.cluster.Seconds()
+// transaction, COMMIT validates the answer.
+func (c Checker) Holder(insert *coordinator.Write, indexes []*schema.Index) (key [][]byte, err error) {
+	t, m, now := insert.Table, &insert.Mutation, c.Cluster.Seconds()
 	ref := rowRef{t, plan.Partition{Token: m.Token, Key: m.Key}, m.Rows[0].Clustering}
-	cells, err := w.x.withGenerated(ref, m.Rows[0].Fragment, now)
+	cells, err := c.withGenerated(ref, m.Rows[0].Fragment, now)
 	if err != nil {
-		return nil, WireError(err)
+		return nil, c.ClientError(err)
 	}
 	var claims []claim
-	var reads []TxnRead
+	var reads []txn.Read
 	for _, x := range indexes {
-		k, err := w.x.claimIn(x, ref, cells, now)
+		k, err := c.claimIn(x, ref, cells, now)
 		if err != nil {
-			return nil, WireError(err)
+			return nil, c.ClientError(err)
 		}
 		if k.key != nil {
-			stored := (&claimer{r: r}).stored(&k)
-			claims, reads = append(claims, k), append(reads, r.readRows(stored.table, stored.partition, stored.clustering))
+			claims, reads = append(claims, k), append(reads, c.stored(&k).read(now, txn.ForWrite))
 		}
 	}
 	if claims == nil {
 		return nil, nil
 	}
 	evaluate := func(tx *txn.Transaction) (_ []coordinator.Write, err error) {
-		c := r.newClaimer(tx)
-		c.learn(reads, tx.Pages)
+		rows := c.newClaimer(tx)
+		rows.learn(reads, tx.Pages)
 		key = nil
 		for i := 0; i < len(claims) && key == nil && err == nil; i++ {
-			key, err = c.keyOfHolder(&claims[i])
+			key, err = rows.keyOfHolder(&claims[i])
 		}
 		return nil, err
 	}
-	err = w.x.cluster.Transact(r.ctx, &txn.Request{Level: r.commitLevel(), Reads: reads, ReadOnly: true, Evaluate: evaluate})
+	err = c.RunRound(&txn.Request{Reads: reads, ReadOnly: true, Evaluate: evaluate})
 	if err != nil {
-		return nil, WireError(err)
+		return nil, c.ClientError(err)
 	}
 	return key, nil
 }
@@ -79,7 +72,7 @@ func (c *claimer) keyOfHolder(k *claim) ([][]byte, error) {
 }
 
 // withGenerated returns the cells of a new row with those of its generated columns.
-func (x *Executor) withGenerated(ref rowRef, cells row.View, now int64) (row.View, error) {
+func (c Checker) withGenerated(ref rowRef, cells row.View, now int64) (row.View, error) {
 	generated := ref.table.Constraints.Generated
 	r, err := ref.decode(cells, now)
 	if r == nil || generated == nil || err != nil {
@@ -87,13 +80,13 @@ func (x *Executor) withGenerated(ref rowRef, cells row.View, now int64) (row.Vie
 	}
 	var b row.Builder
 	for _, g := range generated {
-		c := ref.table.ColumnAt(g.Column)
-		value, _, err := x.evaluate(r, &g.Value, c)
+		column := ref.table.ColumnAt(g.Column)
+		value, _, err := c.evaluate(r, &g.Value, column)
 		if err != nil {
 			return nil, err
 		}
 		if value != nil {
-			b.Add(row.Cell{Column: c.ID, Timestamp: row.Never - 1, Value: value})
+			b.Add(row.Cell{Column: column.ID, Timestamp: row.Never - 1, Value: value})
 		}
 	}
 	return row.Merge(nil, cells, b.Append(nil))

@@ -1,8 +1,7 @@
-package exec
+package constraints
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
@@ -207,15 +206,16 @@ func (e *enforcer) writeEntries(entries []entry) (orphans []reference, err error
 	if len(entries) == 0 {
 		return nil, nil
 	}
-	rows, reads := make([]rowRef, len(entries)), make([]TxnRead, len(entries))
+	rows, reads := make([]rowRef, len(entries)), make([]txn.Read, len(entries))
 	var added []reference
 	for i := range entries {
 		if !entries[i].removed {
 			added = append(added, entries[i].reference)
 		}
 		rows[i] = e.rowOf(&entries[i])
-		reads[i] = e.r.readRows(rows[i].table, rows[i].partition, markerKey, rows[i].clustering)
-		reads[i].Spec.Now, reads[i].Use = 0, txn.ForShare
+		p := txn.Partition{Table: rows[i].table, Token: rows[i].partition.Token, Key: rows[i].partition.Key}
+		reads[i] = p.ReadRows(0, markerKey, rows[i].clustering)
+		reads[i].Use = txn.ForShare
 	}
 	if err := e.lockParents(added); err != nil {
 		return nil, err
@@ -374,7 +374,7 @@ func (e *enforcer) lostBy(l *schema.Link, c *change) (*Obligation, error) {
 			}
 		}
 	}
-	if e.txn.NoActions && o.action >= schema.Cascade {
+	if e.work.NoActions && o.action >= schema.Cascade {
 		o.action = schema.NoAction
 	}
 	return &o, nil
@@ -409,10 +409,10 @@ func (e *enforcer) childrenOf(list []Obligation, rows int, use txn.Use) ([]child
 	if len(list) == 0 {
 		return nil, nil
 	}
-	reads := make([]TxnRead, len(list))
+	reads := make([]txn.Read, len(list))
 	for i := range list {
 		marker := e.marker(list[i].in(e.catalog))
-		reads[i] = TxnRead{Table: marker.table, Use: use, Spec: storage.ReadSpec{
+		reads[i] = txn.Read{Table: marker.table, Use: use, Spec: storage.ReadSpec{
 			Storage: marker.table.Storage, Token: marker.partition.Token, Key: marker.partition.Key, Now: e.now, RowLimit: rows,
 			Slices: []storage.Slice{{Start: list[i].from}},
 		}}
@@ -425,7 +425,7 @@ func (e *enforcer) childrenOf(list []Obligation, rows int, use txn.Use) ([]child
 	return lists, err
 }
 
-func (e *enforcer) listOf(read *TxnRead, page []byte, child *schema.Table) (list childList, err error) {
+func (e *enforcer) listOf(read *txn.Read, page []byte, child *schema.Table) (list childList, err error) {
 	_, stop, err := row.PageMutations(read.Spec.Storage, page)
 	if err != nil {
 		return list, err
@@ -467,7 +467,7 @@ func (e *enforcer) adoptReferences(a *adoption) error {
 		link := *a.link
 		link.ForeignKey = new(*link.ForeignKey)
 		link.Full = link.Full && a.verify
-		more, err := e.entriesOf(&link, &change{move: move{ref, ref}, after: v})
+		more, err := e.entriesOf(&link, &change{Move: Move{ref, ref}, after: v})
 		if entries = append(entries, more...); err != nil {
 			return err
 		}
@@ -494,37 +494,34 @@ func (e *enforcer) orphansAmong(entries []entry) ([]reference, error) {
 
 // BuildReferences writes the entries of a new foreign key for the rows of its table, in a SQL transaction that has locked
 // both tables. With verify, it fails at a row that has no parent. Errors are *wire.Error.
-func (x *Executor) BuildReferences(ctx context.Context, params *Params, l *schema.Link, verify bool) error {
-	return x.adoptAll(ctx, params, adoption{link: l, verify: verify})
+func (c Checker) BuildReferences(l *schema.Link, verify bool) error {
+	return c.adoptAll(adoption{link: l, verify: verify})
 }
 
 // CheckReferences looks for the parents of a table's rows beside other writers, who can add no orphan. It may also fail
 // at a row that is being deleted with its parent.
-func (x *Executor) CheckReferences(ctx context.Context, params *Params, l *schema.Link) error {
-	return x.adoptAll(ctx, params, adoption{link: l, verify: true, built: true})
+func (c Checker) CheckReferences(l *schema.Link) error {
+	return c.adoptAll(adoption{link: l, verify: true, built: true})
 }
 
-func (x *Executor) adoptAll(ctx context.Context, params *Params, a adoption) (err error) {
+func (c Checker) adoptAll(a adoption) (err error) {
 	l := a.link
-	r := &request{x: x, ctx: ctx, params: params}
 	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 	for after, more := (*row.Position)(nil), true; more && err == nil; more = after != nil {
-		t := &Txn{refer: new(a)}
-		after, err = r.scanPage(l.Child, everything, after, func(ref rowRef, _ row.View) {
-			read := r.readRows(l.Child, ref.partition, ref.clustering)
+		var reads []txn.Read
+		work := Work{refer: new(a)}
+		after, err = c.scanPage(l.Child, everything, after, func(ref rowRef, _ row.View) {
+			read := ref.read(c.Cluster.Seconds(), txn.ForWrite)
 			if a.built {
 				read.Use = txn.Unlocked
 			}
-			t.Reads, t.refer.rows = append(t.Reads, read), append(t.refer.rows, ref)
+			reads, work.refer.rows = append(reads, read), append(work.refer.rows, ref)
 		})
 		if err == nil {
-			err = r.commit(t)
+			err = c.Commit(reads, work, nil)
 		}
 	}
-	if err != nil {
-		return WireError(err)
-	}
-	return nil
+	return c.ClientError(err)
 }
 
 // ReferenceKey returns what a child and its parent in one table have in common, for the columns of either, or nil.

@@ -1,4 +1,4 @@
-package exec
+package constraints
 
 import (
 	"bytes"
@@ -26,18 +26,24 @@ const maxWaves = 128
 // enforcer adds what constraints require to one evaluation of a transaction.
 type enforcer struct {
 	*claimer
-	txn     *Txn
+	work    *Work
 	catalog *schema.Catalog
 	writes  []coordinator.Write // of all waves
 	owed    []Obligation        // that the last wave has left
 }
 
-// move gives a row another primary key.
-type move struct{ from, to rowRef }
+// Move gives a row another primary key.
+type Move struct{ from, to rowRef }
+
+// NewMove returns the move of a row to the primary key that has the values newKey.
+func NewMove(t *schema.Table, p plan.Partition, clustering []byte, newKey [][]byte) (*Move, error) {
+	to, err := rowWithKey(t, newKey)
+	return &Move{rowRef{t, p, clustering}, to}, err
+}
 
 // change is what a wave does to one row. A view is empty where the row does not exist.
 type change struct {
-	move          // with one row twice, unless it moves
+	Move          // with one row twice, unless it moves
 	before, after row.View
 }
 
@@ -46,42 +52,42 @@ func isConstrained(catalog *schema.Catalog, t *schema.Table) bool {
 	return t.Constraints.Enforced() || catalog.IsLinked(t)
 }
 
-// needsTransaction reports whether a write to one partition of a table may read or write others.
-func (x *Executor) needsTransaction(t *schema.Table) bool {
-	t = x.current(t)
-	return isConstrained(x.Catalog(), t) || hasSortedIndex(t) ||
+// NeedsTransaction reports whether a write to one partition of a table may read or write others.
+func NeedsTransaction(catalog *schema.Catalog, t *schema.Table) bool {
+	t = catalog.Current(t)
+	return isConstrained(catalog, t) || hasSortedIndex(t) ||
 		slices.ContainsFunc(t.Indexes, func(index *schema.Index) bool { return index.Unique != nil })
 }
 
 // PartitionsPerRow returns how many further partitions the write of one row may bring into a transaction, apart from
 // those of the actions of foreign keys.
-func (x *Executor) PartitionsPerRow(t *schema.Table) int {
-	t, catalog := x.current(t), x.Catalog()
+func PartitionsPerRow(catalog *schema.Catalog, t *schema.Table) int {
+	t = catalog.Current(t)
 	// A claim has its holder. A reference has an old and a new value, and the parent may be found by its claim.
 	return 2*len(t.Indexes.Unique()) + 4*len(catalog.LinksOf(t)) + 3*len(catalog.LinksTo(t))
 }
 
 // enforce returns a transaction's writes with those that constraints add. In a SQL transaction it also returns what has to
 // wait for the end of the statement. hasWaves says that the round has reserved timestamps for maxWaves.
-func (r *request) enforce(
-	tx *txn.Transaction, t *Txn, reads []TxnRead, writes []coordinator.Write, hasWaves bool,
+func (c Checker) enforce(
+	tx *txn.Transaction, t *Work, reads []txn.Read, writes []coordinator.Write, hasWaves bool,
 ) ([]coordinator.Write, []Obligation, error) {
-	needs := func(w coordinator.Write) bool { return r.x.needsTransaction(w.Table) }
-	if r.move == nil && t.adopt == nil && t.refer == nil && t.settles == nil && !slices.ContainsFunc(writes, needs) {
+	needs := func(w coordinator.Write) bool { return NeedsTransaction(c.Catalog(), w.Table) }
+	if c.Move() == nil && t.adopt == nil && t.refer == nil && t.settles == nil && !slices.ContainsFunc(writes, needs) {
 		return writes, nil, nil
 	}
-	e := &enforcer{claimer: r.newClaimer(tx), txn: t, catalog: r.x.Catalog()}
-	if e.catalog.HasForeignKeys() && !hasWaves && !r.x.buffers() {
+	e := &enforcer{claimer: c.newClaimer(tx), work: t, catalog: c.Catalog()}
+	if e.catalog.HasForeignKeys() && !hasWaves && !c.buffers() {
 		return nil, nil, txn.ErrTableGone // the first foreign key has come since the round began, and commit begins another
 	}
 	e.wave = t.span / 2 // the transaction's own writes use those timestamps
 	e.learn(reads, tx.Pages)
 	err := e.begin(writes)
-	if !r.x.buffers() && err == nil {
+	if !c.buffers() && err == nil {
 		err = e.finish()
 	}
 	if duplicate, ok := errors.AsType[*DuplicateError](err); ok && t.adopt == nil {
-		err = r.duplicate(duplicate, `duplicate key value violates unique constraint "%s": Key %s already exists`)
+		err = c.duplicate(duplicate, `duplicate key value violates unique constraint "%s": Key %s already exists`)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -92,7 +98,7 @@ func (r *request) enforce(
 
 // begin runs the first wave.
 func (e *enforcer) begin(writes []coordinator.Write) error {
-	switch t := e.txn; {
+	switch t := e.work; {
 	case t.adopt != nil:
 		claims, err := e.settle(t.adopt)
 		e.record(claims...)
@@ -101,8 +107,8 @@ func (e *enforcer) begin(writes []coordinator.Write) error {
 		return e.adoptReferences(t.refer)
 	case t.settles != nil:
 		return e.discharge(t.settles)
-	case e.r.move != nil:
-		return e.apply(writes, []move{*e.r.move}, false)
+	case e.Move() != nil:
+		return e.apply(writes, []Move{*e.Move()}, false)
 	}
 	return e.apply(writes, nil, false)
 }
@@ -116,7 +122,7 @@ func (e *enforcer) finish() error {
 		if e.owed = nil; next == nil {
 			return nil
 		}
-		if e.wave++; e.wave-e.txn.span/2 == maxWaves {
+		if e.wave++; e.wave-e.work.span/2 == maxWaves {
 			return wire.Errorf(wire.CodeInvalid, "the actions of foreign keys take more than %d steps: run the statement as SQL, "+
 				"which has no such limit", maxWaves).WithState(sqlstate.ProgramLimitExceeded)
 		}
@@ -136,14 +142,14 @@ func (e *enforcer) record(writes ...coordinator.Write) {
 }
 
 // apply runs a wave. derived says that no plan has checked its values against the rules of their columns.
-func (e *enforcer) apply(writes []coordinator.Write, moves []move, derived bool) error {
+func (e *enforcer) apply(writes []coordinator.Write, moves []Move, derived bool) error {
 	changes, err := e.changesOf(writes, moves)
 	if err != nil {
 		return err
 	}
 	first := len(e.writes)
 	for _, w := range writes {
-		e.record(withoutGenerated(e.r.x.current(w.Table), w))
+		e.record(withoutGenerated(e.Catalog().Current(w.Table), w))
 	}
 	for _, step := range []func(*change) ([]coordinator.Write, error){e.move, e.generate, e.restate} {
 		var added []coordinator.Write
@@ -166,7 +172,7 @@ func (e *enforcer) apply(writes []coordinator.Write, moves []move, derived bool)
 	if err != nil {
 		return err
 	}
-	claims, err := e.settle(e.r.wantedClaims(e.writes[first:]))
+	claims, err := e.settle(e.wantedClaims(e.writes[first:]))
 	if e.record(claims...); err != nil {
 		return err
 	}
@@ -174,21 +180,21 @@ func (e *enforcer) apply(writes []coordinator.Write, moves []move, derived bool)
 }
 
 // changesOf reads the rows that a wave changes in tables with constraints, and those that it moves.
-func (e *enforcer) changesOf(writes []coordinator.Write, moves []move) (changes []change, err error) {
+func (e *enforcer) changesOf(writes []coordinator.Write, moves []Move) (changes []change, err error) {
 	var refs []rowRef
 	seen := map[rowID]bool{}
-	add := func(m move) {
+	add := func(m Move) {
 		if !seen[m.from.rowID()] {
-			seen[m.from.rowID()], changes, refs = true, append(changes, change{move: m}), append(refs, m.from, m.to)
+			seen[m.from.rowID()], changes, refs = true, append(changes, change{Move: m}), append(refs, m.from, m.to)
 		}
 	}
 	for _, m := range moves {
-		m.from.table = e.r.x.current(m.from.table)
+		m.from.table = e.Catalog().Current(m.from.table)
 		m.to.table = m.from.table
 		add(m)
 	}
 	for i := range writes {
-		t, m := e.r.x.current(writes[i].Table), &writes[i].Mutation
+		t, m := e.Catalog().Current(writes[i].Table), &writes[i].Mutation
 		if !isConstrained(e.catalog, t) && !e.mayRestate(t, m) && !e.mayChangeKeys(t, m) {
 			continue
 		}
@@ -201,7 +207,7 @@ func (e *enforcer) changesOf(writes []coordinator.Write, moves []move) (changes 
 		}
 		for _, key := range keys {
 			ref := rowRef{t, plan.Partition{Token: m.Token, Key: m.Key}, key}
-			add(move{ref, ref})
+			add(Move{ref, ref})
 		}
 	}
 	err = e.fetch(refs)
@@ -224,7 +230,7 @@ func (e *enforcer) deletedBy(t *schema.Table, m *row.Mutation) (keys [][]byte, e
 	for i := 0; header.Deletion == row.NoDeletion && i < len(header.Ranges); i++ {
 		spec.Slices = append(spec.Slices, storage.Slice{Start: header.Ranges[i].Start, End: header.Ranges[i].End})
 	}
-	pages, err := e.tx.Read(TxnRead{Table: t, Spec: spec})
+	pages, err := e.tx.Read(txn.Read{Table: t, Spec: spec})
 	if err != nil {
 		return nil, err
 	}
@@ -277,7 +283,7 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 	}
 	var gone, copied row.Builder
 	gone.Delete(e.stamp())
-	if e.r.x.clusterHas(movedSince) {
+	if e.Cluster.ProtocolVersion() >= movedSince {
 		gone.Add(row.Cell{Column: schema.MovedColumn, Kind: row.Tombstone, Timestamp: e.stamp() + 1})
 	}
 	cells := moved.Index()
@@ -322,7 +328,7 @@ func (e *enforcer) generate(c *change) ([]coordinator.Write, error) {
 	var b row.Builder
 	for _, g := range t.Constraints.Generated {
 		column := t.ColumnAt(g.Column)
-		value, _, err := e.r.x.evaluate(r, &g.Value, column)
+		value, _, err := e.evaluate(r, &g.Value, column)
 		if err != nil {
 			return nil, err
 		}
@@ -353,7 +359,7 @@ func (e *enforcer) check(c *change, derived bool) error {
 		}
 	}
 	for _, k := range t.Constraints.Checks {
-		holds, _, err := e.r.x.evaluate(r, &k.Condition, plan.Truth)
+		holds, _, err := e.evaluate(r, &k.Condition, plan.Truth)
 		if err != nil {
 			return err
 		}

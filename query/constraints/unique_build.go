@@ -1,13 +1,11 @@
-package exec
+package constraints
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
@@ -28,9 +26,9 @@ const (
 )
 
 // scanPage reads one page of a range at QUORUM, and calls each for its rows. It returns where to go on; nil is the end.
-func (r *request) scanPage(t *schema.Table, span vnodes.Range, after *row.Position, each func(rowRef, row.View)) (*row.Position, error) {
-	spec := storage.ReadSpec{Storage: t.Storage, Range: span, After: after, Now: r.x.cluster.Seconds(), RowLimit: scanRows}
-	page, err := r.readAtQuorum(TxnRead{Table: t, Spec: spec})
+func (c Checker) scanPage(t *schema.Table, span vnodes.Range, after *row.Position, each func(rowRef, row.View)) (*row.Position, error) {
+	spec := storage.ReadSpec{Storage: t.Storage, Range: span, After: after, Now: c.Cluster.Seconds(), RowLimit: scanRows}
+	page, err := c.ReadAtQuorum(txn.Read{Table: t, Spec: spec})
 	if err != nil {
 		return nil, err
 	}
@@ -49,28 +47,18 @@ func (r *request) scanPage(t *schema.Table, span vnodes.Range, after *row.Positi
 	}
 }
 
-func (r *request) readAtQuorum(read TxnRead) ([]byte, error) {
-	wait := r.x.newWaiter()
-	r.x.cluster.Read(r.ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: read.Table, Spec: read.Spec}, wait.onRead)
-	return wait.wait()
-}
-
-func (x *Executor) background(ctx context.Context) *request {
-	return &request{x: x, ctx: ctx, params: &Params{Level: consistency.Quorum, Timestamp: NoTimestamp}}
-}
-
 // ClaimRows claims the values of one page of a table's rows for a unique index that is being built. It returns where
 // the next page begins, or nil after the last. Two rows with one value give a *DuplicateError.
-func (x *Executor) ClaimRows(ctx context.Context, t *schema.Table, index *schema.Index, after *row.Position) (*row.Position, error) {
-	r, now := x.background(ctx), x.cluster.Seconds()-sweepMargin
+func (c Checker) ClaimRows(t *schema.Table, index *schema.Index, after *row.Position) (*row.Position, error) {
+	now := c.Cluster.Seconds() - sweepMargin
 	atOnce := adoptedAtOnce
-	if x.buffers() {
+	if c.buffers() {
 		atOnce = scanRows
 	}
 	var jobs [][]rowRef // no partition is in two of them, so they don't conflict
 	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
-	next, err := r.scanPage(t, everything, after, func(ref rowRef, v row.View) {
-		if k, err := x.claimIn(index, ref, v, now); k.key == nil && err == nil { // the round reports an error
+	next, err := c.scanPage(t, everything, after, func(ref rowRef, v row.View) {
+		if k, err := c.claimIn(index, ref, v, now); k.key == nil && err == nil { // the round reports an error
 			return
 		}
 		if n := len(jobs); n == 0 || len(jobs[n-1]) >= atOnce && jobs[n-1][len(jobs[n-1])-1].id() != ref.id() {
@@ -83,12 +71,13 @@ func (x *Executor) ClaimRows(ctx context.Context, t *schema.Table, index *schema
 	}
 	_, err = txn.InParallel(len(jobs), buildRounds, func(i int) error {
 		for rows := range slices.Chunk(jobs[i], atOnce) {
-			round := &Txn{}
+			var reads []txn.Read
+			var work Work
 			for _, ref := range rows {
-				round.Reads = append(round.Reads, r.readRows(t, ref.partition, ref.clustering))
-				round.adopt = append(round.adopt, claim{row: ref, index: index})
+				reads = append(reads, ref.read(c.Cluster.Seconds(), txn.ForWrite))
+				work.adopt = append(work.adopt, claim{row: ref, index: index})
 			}
-			if err := r.commit(round); err != nil {
+			if err := c.Commit(reads, work, nil); err != nil {
 				return err
 			}
 		}
@@ -98,28 +87,27 @@ func (x *Executor) ClaimRows(ctx context.Context, t *schema.Table, index *schema
 }
 
 // BuildClaims is ClaimRows for all pages, in a SQL transaction. Errors are *wire.Error.
-func (x *Executor) BuildClaims(ctx context.Context, params *Params, t *schema.Table, index *schema.Index) (err error) {
+func (c Checker) BuildClaims(t *schema.Table, index *schema.Index) (err error) {
 	for after, more := (*row.Position)(nil), true; more && err == nil; more = after != nil {
-		after, err = x.ClaimRows(ctx, t, index, after)
+		after, err = c.ClaimRows(t, index, after)
 	}
 	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
-		return (&request{x: x, ctx: ctx, params: params}).duplicate(duplicate, duplicatedKey)
+		return c.BuildFailed(duplicate)
 	}
-	if err != nil {
-		return WireError(err)
-	}
-	return nil
+	return c.ClientError(err)
 }
 
-const duplicatedKey = `could not create unique index "%s": Key %s is duplicated`
+// BuildFailed returns the client's error for a unique index that cannot be built.
+func (c Checker) BuildFailed(e *DuplicateError) error {
+	return c.duplicate(e, `could not create unique index "%s": Key %s is duplicated`)
+}
 
 // SweepClaims removes the claims of one page whose rows no longer have their values. It calls pace before each claim
 // that it looks at, and returns where the next page begins, or nil, and the number of claims that it removed.
-func (x *Executor) SweepClaims(ctx context.Context, t *schema.Table, index *schema.Index, span vnodes.Range,
+func (c Checker) SweepClaims(t *schema.Table, index *schema.Index, span vnodes.Range,
 	after *row.Position, pace func() error) (next *row.Position, removed int, err error) {
-	r := x.background(ctx)
 	var found [][2]rowRef // a claim, and the row that it names
-	next, err = r.scanPage(index.ClaimsTable(t), span, after, func(stored rowRef, v row.View) {
+	next, err = c.scanPage(index.ClaimsTable(t), span, after, func(stored rowRef, v row.View) {
 		if holder, ok := holderIn(t, v); ok {
 			found = append(found, [2]rowRef{stored, holder})
 		}
@@ -127,7 +115,7 @@ func (x *Executor) SweepClaims(ctx context.Context, t *schema.Table, index *sche
 	for i := 0; i < len(found) && err == nil; i++ {
 		var swept bool
 		if err = pace(); err == nil {
-			swept, err = r.sweepClaim(index, found[i][0], found[i][1])
+			swept, err = c.sweepClaim(index, found[i][0], found[i][1])
 		}
 		if swept {
 			removed++
@@ -137,25 +125,25 @@ func (x *Executor) SweepClaims(ctx context.Context, t *schema.Table, index *sche
 }
 
 // sweepClaim looks at a claim's row by a plain read first: most claims are needed, and cost no round then.
-func (r *request) sweepClaim(index *schema.Index, stored, holder rowRef) (swept bool, err error) {
-	t, now := holder.table, r.x.cluster.Seconds()-sweepMargin
+func (c Checker) sweepClaim(index *schema.Index, stored, holder rowRef) (swept bool, err error) {
+	t, now := holder.table, c.Cluster.Seconds()-sweepMargin
 	needed := func(page []byte) (bool, error) {
 		state, err := txn.ContentsOf(t, [][]byte{page})
 		if err != nil {
 			return false, err
 		}
-		k, err := r.x.claimIn(index, holder, state.Rows[string(holder.clustering)], now)
+		k, err := c.claimIn(index, holder, state.Rows[string(holder.clustering)], now)
 		return bytes.Equal(k.key, stored.partition.Key), err
 	}
-	reads := []TxnRead{r.readRows(t, holder.partition, holder.clustering), r.readRows(stored.table, stored.partition)}
-	page, err := r.readAtQuorum(reads[0])
+	reads := []txn.Read{holder.read(now+sweepMargin, txn.ForWrite), stored.read(now+sweepMargin, txn.ForWrite)}
+	page, err := c.ReadAtQuorum(reads[0])
 	if err != nil {
 		return false, err
 	}
 	if keep, err := needed(page); keep || err != nil {
 		return false, err
 	}
-	err = r.commit(&Txn{Reads: reads, Decide: func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
+	err = c.Commit(reads, Work{}, func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
 		swept = false
 		state, err := txn.ContentsOf(stored.table, pages[1:])
 		if now, ok := holderIn(t, state.Rows[""]); err != nil || !ok || !now.is(holder) {
@@ -168,6 +156,6 @@ func (r *request) sweepClaim(index *schema.Index, stored, holder rowRef) (swept 
 		b.Delete(stamp)
 		swept = true
 		return []coordinator.Write{stored.write(b.Append(nil))}, nil
-	}})
+	})
 	return swept && err == nil, err
 }

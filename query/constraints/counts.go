@@ -1,4 +1,4 @@
-package exec
+package constraints
 
 import (
 	"sync/atomic"
@@ -6,17 +6,14 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
-// ConstraintCounts are what constraints have done since the node started, for its metrics.
-type ConstraintCounts struct {
+// Counts are what constraints have done since the node started, for its metrics.
+type Counts struct {
 	NotNull, Check, Unique, ForeignKey atomic.Int64 // writes that a constraint of this kind has refused
 	Deleted, Updated                   atomic.Int64 // rows, by the actions of foreign keys
 }
 
-// ConstraintCounts returns those of the node.
-func (x *Executor) ConstraintCounts() *ConstraintCounts { return x.counts }
-
 // Count counts the error that a client gets for a write, if a constraint is its reason. err may be nil.
-func (c *ConstraintCounts) Count(err error) {
+func (c *Counts) Count(err error) {
 	if err == nil {
 		return
 	}

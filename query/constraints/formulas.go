@@ -1,4 +1,4 @@
-package exec
+package constraints
 
 import (
 	"sync"
@@ -25,8 +25,8 @@ type formulaID struct {
 }
 
 // formula compiles an expression of a table as the value of a column, or for nil of its own type.
-func (x *Executor) formula(t *schema.Table, e *schema.Expression, as *schema.Column) (*plan.Formula, error) {
-	all, names := x.formulas, x.Schema()
+func (c Checker) formula(t *schema.Table, e *schema.Expression, as *schema.Column) (*plan.Formula, error) {
+	all, names := &c.Node.formulas, c.Schema()
 	id := formulaID{names.Catalog, t, e}
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -45,12 +45,12 @@ func (x *Executor) formula(t *schema.Table, e *schema.Expression, as *schema.Col
 }
 
 // evaluate returns the value of an expression for a row, and its type.
-func (x *Executor) evaluate(r *plan.Row, e *schema.Expression, as *schema.Column) ([]byte, *types.Type, error) {
-	f, err := x.formula(r.Table, e, as)
+func (c Checker) evaluate(r *plan.Row, e *schema.Expression, as *schema.Column) ([]byte, *types.Type, error) {
+	f, err := c.formula(r.Table, e, as)
 	if err != nil {
 		return nil, nil, err
 	}
-	value, err := f.Eval(r, &x.sources)
+	value, err := f.Eval(r, c.Sources)
 	return value, f.Type, err
 }
 
@@ -67,7 +67,7 @@ func (ref rowRef) decode(v row.View, now int64) (r *plan.Row, err error) {
 }
 
 // claimIn returns the claim that a row with some cells has in a unique index at a time. Its key is nil if it has none.
-func (x *Executor) claimIn(index *schema.Index, ref rowRef, v row.View, now int64) (claim, error) {
+func (c Checker) claimIn(index *schema.Index, ref rowRef, v row.View, now int64) (claim, error) {
 	t, k := ref.table, claim{row: ref, index: index}
 	if !index.IsComputed() {
 		k.values = index.UniqueValues(t, ref.partition.Key, ref.clustering, v, now)
@@ -80,13 +80,13 @@ func (x *Executor) claimIn(index *schema.Index, ref rowRef, v row.View, now int6
 	}
 	shape := index.Shape
 	if shape.Where != nil {
-		if holds, _, err := x.evaluate(r, shape.Where, plan.Truth); err != nil || len(holds) == 0 || holds[0] == 0 {
+		if holds, _, err := c.evaluate(r, shape.Where, plan.Truth); err != nil || len(holds) == 0 || holds[0] == 0 {
 			return k, err
 		}
 	}
 	k.values, k.types = make([][]byte, len(shape.Terms)), make([]*types.Type, len(shape.Terms))
 	for i := range shape.Terms {
-		if k.values[i], k.types[i], err = x.evaluate(r, &shape.Terms[i].Value, nil); err != nil || k.values[i] == nil && !shape.NullsEqual {
+		if k.values[i], k.types[i], err = c.evaluate(r, &shape.Terms[i].Value, nil); err != nil || k.values[i] == nil && !shape.NullsEqual {
 			return k, err
 		}
 	}
@@ -95,22 +95,7 @@ func (x *Executor) claimIn(index *schema.Index, ref rowRef, v row.View, now int6
 }
 
 // ClaimKey returns what two rows have in common if they are duplicates in a unique index, or nil if a row claims nothing.
-func (x *Executor) ClaimKey(t *schema.Table, index *schema.Index, key, clustering []byte, v row.View, now int64) ([]byte, error) {
-	k, err := x.claimIn(index, rowRef{t, plan.Partition{Key: key}, clustering}, v, now)
+func (c Checker) ClaimKey(t *schema.Table, index *schema.Index, key, clustering []byte, v row.View, now int64) ([]byte, error) {
+	k, err := c.claimIn(index, rowRef{t, plan.Partition{Key: key}, clustering}, v, now)
 	return k.key, err
-}
-
-// unmaskedCopies returns the warning for a change that masks a column from which one without a mask is generated, or "".
-func unmaskedCopies(before, after *schema.Catalog, ch *schema.Change) string {
-	was, existed := before.Table(ch.Keyspace, ch.Name)
-	t, exists := after.Table(ch.Keyspace, ch.Name)
-	for i := 0; existed && exists && i < len(t.Constraints.Generated); i++ {
-		g := t.Constraints.Generated[i]
-		for _, ref := range g.Value.Columns {
-			if old := was.ColumnAt(ref); old != nil && old.Mask == nil && t.ColumnAt(ref).Mask != nil && t.ColumnAt(g.Column).Mask == nil {
-				return "column " + t.ColumnAt(g.Column).Name + " is generated from the real values of " + old.Name + ", and has no mask"
-			}
-		}
-	}
-	return ""
 }
