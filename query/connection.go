@@ -53,21 +53,6 @@ func (e sessionEngine) RunBody(ctx context.Context, s *Session, planned *plan.Pl
 	return e.runBody(ctx, s, planned, p)
 }
 
-// CurrentKeyspace returns the first keyspace of a search path that exists. If none does, it returns the first name, so
-// that errors report that name.
-func (e *Engine) CurrentKeyspace(path []string) string {
-	if len(path) == 0 {
-		return ""
-	}
-	names := plan.Schema{Catalog: e.exec.Catalog(), System: e.exec.System()}
-	for _, name := range path {
-		if _, ok := names.Keyspace(name); ok {
-			return name
-		}
-	}
-	return path[0]
-}
-
 // IsSuperuser reports whether a role is a superuser. Without logins, the role is "" and may do everything.
 func (e *Engine) IsSuperuser(role string) bool {
 	access := e.exec.Catalog().Roles.Access(role)

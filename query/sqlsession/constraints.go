@@ -65,8 +65,8 @@ func (t *Transaction) checkDeferred(ctx context.Context, e Engine, level consist
 	return t.buffer.CheckDeferred(ctx, x, settling(t, level), all)
 }
 
-// SetConstraints runs SET CONSTRAINTS for some names, or for nil all.
-func (t *Transaction) SetConstraints(ctx context.Context, e Engine, s *Session, names []*syntax.From, deferred bool, level consistency.Level) error {
+// setConstraints runs SET CONSTRAINTS for some names, or for nil all.
+func (t *Transaction) setConstraints(ctx context.Context, e Engine, s *Session, names []*syntax.From, deferred bool, level consistency.Level) error {
 	var keys []*schema.ForeignKey
 	e = t.Engine(e)
 	for _, name := range names {

@@ -251,9 +251,9 @@ func lockTable(ctx context.Context, s *Session, t *schema.Table, mode locks.Mode
 	return nil
 }
 
-// LockTable runs LOCK TABLE for the tables that a query reads, and reports whether all of them have locks. A mode that
+// lockExplicitly runs LOCK TABLE for the tables that a query reads, and reports whether all of them have locks. A mode that
 // holds up others requires the permission to modify.
-func (s *Session) LockTable(ctx context.Context, e Engine, query *plan.Plan, modeName string, noWait bool) (locked bool, err error) {
+func (s *Session) lockExplicitly(ctx context.Context, e Engine, query *plan.Plan, modeName string, noWait bool) (locked bool, err error) {
 	mode, policy, needs := locks.ParseMode(modeName), locks.Wait, &plan.Plan{Kind: "LOCK TABLE", Needs: slices.Clone(query.Needs)}
 	if noWait {
 		policy = locks.NoWait

@@ -33,6 +33,7 @@ type Engine interface {
 	PlanSQL(ctx context.Context, s *Session, text string, hints []*types.Type) (*plan.Plan, error)
 	Renew(ctx context.Context, p *plan.Plan) (*plan.Plan, error)
 
+	IsSuperuser(role string) bool
 	CheckPlan(s *Session, p *plan.Plan) error
 	AllowPlan(s *Session, p *plan.Plan) error
 	AuditPlan(s *Session, p *plan.Plan, err error)

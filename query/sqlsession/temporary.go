@@ -13,9 +13,10 @@ import (
 
 // A session's temporary tables are ordinary ones in a keyspace of its own, which draft.Keeper drops when the session ends.
 
-// DropTemporary drops a session's temporary tables in its transaction.
-func (t *Transaction) DropTemporary(ctx context.Context, e Engine, s *Session, level consistency.Level) error {
-	return t.dropTemporary(ctx, e, s, level, func(*schema.Table) bool { return true })
+// discardTemporary drops the connection's temporary tables in its transaction.
+func (c *Connection) discardTemporary(ctx context.Context) error {
+	c.data.Block, c.data.Alone = c.block.explicit, false
+	return c.data.dropTemporary(ctx, c.engine, &c.session, c.level, func(*schema.Table) bool { return true })
 }
 
 // dropShortLived drops the tables with ON COMMIT DROP.

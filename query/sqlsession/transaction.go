@@ -38,7 +38,7 @@ type Transaction struct {
 	Block bool // BEGIN has run
 	Alone bool // no statement follows the next one before the transaction ends
 
-	Warnings []string // of the last Commit
+	warnings []string // the warnings of the last Commit
 
 	owner       *locks.Owner  // the session's, or nil
 	lockMark    int64         // the owner's locks up to it are not the transaction's
@@ -189,7 +189,7 @@ func (t *Transaction) Commit(ctx context.Context, e Engine, s *Session, level co
 	warning := ""
 	defer func() {
 		if t.RollBack(); warning != "" {
-			t.Warnings = []string{warning}
+			t.warnings = []string{warning}
 		}
 	}()
 	if err := t.dropShortLived(ctx, e, s, level); err != nil {
@@ -236,14 +236,6 @@ func (t *Transaction) commitBuffer(ctx context.Context, e Engine, level consiste
 		}
 	}
 	return t.buffer.Commit(ctx, level)
-}
-
-// Snapshot fixes which of its transaction's writes a query sees, for a cursor that starts later.
-func (t *Transaction) Snapshot(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (err error) {
-	if st := statementOf(s, planned, p); t.needsBuffer(planned, &st) {
-		p.Buffer, err = t.view(ctx, e, st)
-	}
-	return err
 }
 
 func (t *Transaction) bufferOf(e Engine) *transaction.Buffer {

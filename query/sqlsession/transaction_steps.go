@@ -102,6 +102,6 @@ func (s *Session) defineAlone(ctx context.Context, e Engine, planned *plan.Plan,
 	if err != nil {
 		return nil, err
 	}
-	res.Warnings = append(res.Warnings, t.Warnings...)
+	res.Warnings = append(res.Warnings, t.warnings...)
 	return res, nil
 }

@@ -10,8 +10,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -22,32 +20,23 @@ import (
 
 // conn is one client. Its messages are answered one after the other.
 type conn struct {
-	temporary        string // the keyspace of its temporary tables
-	releaseTemporary func() // nil before the login
-
 	*pgproto3.Backend
 	server  *Server
 	socket  *watchedSocket
-	pid     int32   // its key in Server.conns; 0 before the login
-	secret  [4]byte // a CancelRequest must have it
-	backend *backend
+	pid     int32                                   // its key in Server.conns; 0 before the login
+	secret  [4]byte                                 // a CancelRequest must have it
+	role    string                                  // of the login; other connections read it
 	cancel  atomic.Pointer[context.CancelCauseFunc] // of the message at hand
 	broken  error                                   // of a write
 	unsent  int                                     // about the bytes that wait for a flush
 	between bool                                    // it is receiving its next request
 	reply   *reply                                  // of a Session, which has no socket and no Backend; nil on the PostgreSQL port
 
-	settings sessionSettings
-	reported *settings.Session // as the client knows them
-	session  query.Session     // follows settings
-	level    consistency.Level // likewise
-	tx       transaction
-	data     sqlsession.Transaction // of tx
-	last     bool                   // the transaction ends after the message at hand, unless BEGIN has run
+	state    *sqlsession.Connection // nil before the login
+	reported *settings.Session      // the settings as the client knows them
 
 	statements map[string]*statement
-	portals    map[string]*portal
-	opened     int64 // portals so far
+	portals    portals
 
 	arrived   metrics.Instant   // when the current statement began
 	operation metrics.Operation // of the current statement
@@ -59,12 +48,10 @@ type conn struct {
 }
 
 // newConn returns a connection without a socket.
-func newConn(s *Server, client string) *conn {
-	c := &conn{
-		server: s, session: query.Session{Client: client},
-		statements: map[string]*statement{}, portals: map[string]*portal{},
-	}
+func newConn(s *Server) *conn {
+	c := &conn{server: s, statements: map[string]*statement{}}
 	c.account, c.kept = s.Engine.Memory().Open(), s.Engine.Memory().Open()
+	c.portals = portals{engine: s.Engine, memory: c.kept, byName: map[string]*portal{}}
 	c.client.Pool, c.client.Holds = s.Engine.Memory(), c.account.Held
 	c.message.Open(budget.With(s.ctx, c.account), nil)
 	c.arrived = metrics.Now()
@@ -133,23 +120,30 @@ func (c *conn) flush() error {
 	return c.broken
 }
 
-// ready ends a transaction that did not begin with BEGIN, and sends ReadyForQuery.
+// ready sends ReadyForQuery.
 func (c *conn) ready() error {
-	if !c.tx.explicit {
-		c.commit()
-	}
 	c.report()
-	c.Send(&pgproto3.ReadyForQuery{TxStatus: c.tx.status()})
+	c.Send(&pgproto3.ReadyForQuery{TxStatus: c.status()})
 	return c.flush()
 }
 
+// status returns the transaction's status as ReadyForQuery has it.
+func (c *conn) status() byte {
+	switch {
+	case c.state.Failed():
+		return 'E'
+	case c.state.InBlock():
+		return 'T'
+	}
+	return 'I'
+}
+
+// idleStates has the SQLSTATEs of the timeouts of an idle connection.
+var idleStates = map[string]string{settings.IdleSessionTimeout: "57P05", settings.IdleInTransaction: "25P03"}
+
 // receive reads the next message. If the connection is idle, the session's timeout for that applies.
 func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
-	setting, state := settings.IdleSessionTimeout, "57P05"
-	if c.tx.explicit {
-		setting, state = settings.IdleInTransaction, "25P03"
-	}
-	timeout := c.settings.current.Timeout(setting)
+	timeout, setting := c.state.IdleTimeout()
 	if idle = idle && timeout > 0; idle {
 		_ = c.socket.SetReadDeadline(time.Now().Add(timeout)) // Receive reports a closed socket
 		defer func() { _ = c.socket.SetReadDeadline(time.Time{}) }()
@@ -163,14 +157,13 @@ func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
 		return nil, plan.MemoryError(failed)
 	}
 	if idle && errors.Is(err, os.ErrDeadlineExceeded) {
-		return nil, errorf(state, "terminating the connection because it was idle for longer than %s", setting)
+		return nil, errorf(idleStates[setting], "terminating the connection because it was idle for longer than %s", setting)
 	}
 	return m, sqlstate.With(sqlstate.ProtocolViolation, err)
 }
 
 func (c *conn) serve() error {
-	defer c.closePortalsIf(func(*portal) bool { return true })
-	defer c.detach()
+	defer c.state.Close()
 	var ahead pgproto3.FrontendMessage
 	for failed, idle := false, true; ; { // after an error, messages are skipped up to a Sync
 		m, err := ahead, error(nil)
@@ -192,15 +185,14 @@ func (c *conn) serve() error {
 		default:
 			idle = false
 		}
-		if err := c.session.Login.Check(); err != nil {
+		if err := c.state.Session().Login.Check(); err != nil {
 			return sqlstate.With(sqlstate.InvalidAuthorization, err)
 		}
 		if failed && !synced {
 			continue
 		}
 		if err := c.handle(m); err != nil {
-			c.complain("ERROR", c.withOutgrown(err))
-			c.abort()
+			c.complain("ERROR", c.state.Fail(err))
 			failed = true
 		}
 		if _, asked := m.(*pgproto3.Flush); idle {
@@ -214,21 +206,21 @@ func (c *conn) serve() error {
 	}
 }
 
-// lookAhead sets c.last. For the Execute of a write, a schema change or FOR UPDATE outside a transaction block, it reads the next
+// lookAhead sets c.state.Last. For the Execute of a write, a schema change or FOR UPDATE outside a transaction block, it reads the next
 // message: if that is Sync, the statement is a transaction of its own, which the node can repeat before it answers.
 func (c *conn) lookAhead(m pgproto3.FrontendMessage) (same, next pgproto3.FrontendMessage, err error) {
-	_, c.last = m.(*pgproto3.Query)
+	_, c.state.Last = m.(*pgproto3.Query)
 	execute, ok := m.(*pgproto3.Execute)
-	if !ok || c.tx.explicit {
+	if !ok || c.state.InBlock() {
 		return m, nil, nil
 	}
-	p := c.portals[execute.Portal]
+	p := c.portals.byName[execute.Portal]
 	if p == nil || p.plan == nil || p.started || isCopy(p.plan) || !sqlsession.DependsOnAlone(p.plan) {
 		return m, nil, nil
 	}
 	same = new(*execute) // Receive uses its messages again
 	next, err = c.receive(false)
-	_, c.last = next.(*pgproto3.Sync)
+	_, c.state.Last = next.(*pgproto3.Sync)
 	return same, next, err
 }
 
@@ -253,7 +245,7 @@ func (c *conn) mayWait(m pgproto3.FrontendMessage) bool {
 	case *pgproto3.Bind, *pgproto3.Describe:
 		return false
 	case *pgproto3.Sync:
-		return !c.tx.explicit && c.data.HasBuffer()
+		return !c.state.InBlock() && c.state.Session().Transaction.HasBuffer()
 	}
 	return true
 }

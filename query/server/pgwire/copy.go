@@ -58,7 +58,7 @@ func (c *conn) copyOut(ctx context.Context, p *portal, o *copyformat.Options) (r
 	var pending []byte // the binary header goes with the first row, or with the trailer
 	for first := true; first || p.params.PageState != nil; first = false {
 		p.params.PageSize = eval.BatchRows
-		res, err := c.runPage(ctx, p.plan, &p.params)
+		res, err := c.state.Run(ctx, p.plan, &p.params)
 		if err != nil {
 			return 0, err
 		}
@@ -140,7 +140,7 @@ func (c *conn) copyIn(ctx context.Context, p *portal, statement *sql.Copy) (int6
 		in.oids = append(in.oids, oidOf(t))
 	}
 	p.params.Rows = in.next
-	res, err := c.runPage(ctx, p.plan, &p.params)
+	res, err := c.state.Run(ctx, p.plan, &p.params)
 	if err != nil {
 		return 0, in.place(err)
 	}
@@ -255,7 +255,7 @@ func (s *copySource) value(i int, field []byte, format int16) ([]byte, error) {
 	if err := s.memory.Charge(types.ParseBytes(t, field)); err != nil {
 		return nil, plan.MemoryError(err)
 	}
-	value, err := decodeIn(bytes.Clone(field), s.oids[i], format, t, s.c.session.Settings.Zone()) // the value may be the field itself, and is kept
+	value, err := decodeIn(bytes.Clone(field), s.oids[i], format, t, s.c.state.Settings().Zone()) // the value may be the field itself, and is kept
 	if err != nil {
 		return nil, sqlstate.Default(map[int16]string{pgproto3.TextFormat: "22P02", pgproto3.BinaryFormat: "22P03"}[format], err)
 	}

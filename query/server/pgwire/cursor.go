@@ -35,27 +35,26 @@ func (c *conn) planCursor(ctx context.Context, st *statement) error {
 // declare opens a cursor with the values that p was bound to.
 func (c *conn) declare(ctx context.Context, p *portal) error {
 	cmd := p.command
-	if !cmd.Hold && !c.tx.inBlock() {
+	if !cmd.Hold && !c.state.SpansStatements() {
 		return errorf(sqlstate.NoActiveTransaction, "DECLARE CURSOR can only be used in transaction blocks")
 	}
-	if err := c.server.Engine.AllowPlan(&c.session, p.query.plan); err != nil {
+	if err := c.server.Engine.AllowPlan(c.state.Session(), p.query.plan); err != nil {
 		return err
 	}
 	cursor := &portal{statement: p.query, params: p.params, retained: p.retained, hold: cmd.Hold, declared: true}
-	c.data.Block, c.data.Alone, c.tx.queried = c.tx.explicit, false, true
-	if err := c.session.Transaction.Snapshot(ctx, c.server.Engine.ForSessions(), &c.session, cursor.plan, &cursor.params); err != nil {
+	if err := c.state.Snapshot(ctx, cursor.plan, &cursor.params); err != nil {
 		return err
 	}
 	if cmd.Binary {
 		cursor.formats = []int16{pgproto3.BinaryFormat}
 	}
-	if err := c.open(cmd.Name, cursor); err != nil {
+	if err := c.portals.open(cmd.Name, cursor); err != nil {
 		return err
 	}
-	cursor.sees = c.data.Hold()
+	cursor.sees = c.state.Session().Transaction.Hold()
 	err := c.readAhead(ctx, cursor)
 	if err != nil {
-		c.closePortal(cmd.Name)
+		c.portals.close(cmd.Name)
 	}
 	return err
 }
@@ -69,7 +68,7 @@ func (c *conn) readAhead(ctx context.Context, cursor *portal) error {
 		return err
 	}
 	cursor.params.PageSize = 1
-	res, err := c.runPage(ctx, cursor.plan, &cursor.params)
+	res, err := c.state.Run(ctx, cursor.plan, &cursor.params)
 	if err != nil {
 		return err
 	}
@@ -87,14 +86,14 @@ func (c *conn) readAhead(ctx context.Context, cursor *portal) error {
 func (c *conn) nextPage(ctx context.Context, p *portal) (*query.Result, error) {
 	if res := p.ahead; res != nil {
 		p.ahead = nil
-		return res, c.server.Engine.AllowPlan(&c.session, p.plan)
+		return res, c.server.Engine.AllowPlan(c.state.Session(), p.plan)
 	}
-	return c.runPage(ctx, p.plan, &p.params)
+	return c.state.Run(ctx, p.plan, &p.params)
 }
 
 // cursorOf returns the cursor that FETCH or MOVE names.
 func (c *conn) cursorOf(cmd *syntax.Command) (*portal, error) {
-	cursor, err := c.findPortal("cursor", cmd.Name)
+	cursor, err := c.portals.find("cursor", cmd.Name)
 	if err == nil && (cursor.plan == nil || cursor.columns == nil) {
 		return nil, errorf(sqlstate.NotInPrerequisiteState, "portal %.100q is not a query", cmd.Name)
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
@@ -49,22 +48,9 @@ func (c *conn) complain(severity string, err error) {
 	c.Send(response)
 }
 
-// warn sends a warning, unless client_min_messages says otherwise.
-func (c *conn) warn(state, message string) {
-	if c.settings.current.Values[settings.ClientMinMessages] != "error" {
-		c.Send(&pgproto3.NoticeResponse{
-			Severity: "WARNING", SeverityUnlocalized: "WARNING", Code: state, Message: plain(message),
-		})
-	}
-}
-
-// notice sends a notice, unless client_min_messages says otherwise.
-func (c *conn) notice(message string) {
-	if level := c.settings.current.Values[settings.ClientMinMessages]; level != "error" && level != "warning" {
-		c.Send(&pgproto3.NoticeResponse{
-			Severity: "NOTICE", SeverityUnlocalized: "NOTICE", Code: "00000", Message: plain(message),
-		})
-	}
+// notify sends a warning or a notice.
+func (c *conn) notify(severity, state, message string) {
+	c.Send(&pgproto3.NoticeResponse{Severity: severity, SeverityUnlocalized: severity, Code: state, Message: plain(message)})
 }
 
 // plain makes a text fit for a field that a zero byte ends.

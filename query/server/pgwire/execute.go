@@ -11,11 +11,9 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
-	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 // execute runs a portal, and sends at most so many rows; 0: all.
@@ -32,7 +30,7 @@ func (c *conn) dispatch(ctx context.Context, p *portal, most int64) error {
 		c.Send(&pgproto3.EmptyQueryResponse{})
 		return nil
 	}
-	if err := c.tx.admit(p.command); err != nil {
+	if err := c.state.Admit(p.command); err != nil {
 		return err
 	}
 	switch {
@@ -64,40 +62,12 @@ var errCannotRun = errorf(sqlstate.NotInPrerequisiteState, "the portal cannot be
 
 // start checks that a portal's plan may run now.
 func (c *conn) start(ctx context.Context, p *portal) error {
-	c.data.Block, c.data.Alone = c.tx.explicit, c.last && !c.tx.script
-	if err := c.session.AwaitLocks(ctx, c.server.Engine.ForSessions(), p.plan); err != nil {
-		return interrupted(ctx, err)
+	renewed, err := c.state.Start(ctx, p.plan)
+	if err == nil {
+		err = p.adopt(renewed)
 	}
-	if err := c.renew(ctx, p.statement); err != nil { // masks, and so the permissions that it needs, may have changed since Bind
-		return err
-	}
-	p.started, c.tx.queried = true, true
-	return c.checkWrite(p.plan)
-}
-
-// runPage has the engine run a plan up to the end of the next page, and sends the warnings.
-func (c *conn) runPage(ctx context.Context, p *plan.Plan, params *query.Params) (*query.Result, error) {
-	c.backend.lend(c.settings)
-	params.Began = c.began()
-	c.data.Block, c.data.Alone = c.tx.explicit, c.last && !c.tx.script
-	res, err := c.server.Engine.Run(settings.WithBackend(ctx, c.backend), &c.session, p, params)
-	if dberr.Of(err).RowsWritten || sqlstate.Of(err) == "40003" { // also after a cancellation, the client has to know what was written
-		return nil, err
-	}
-	if err != nil {
-		return nil, interrupted(ctx, err)
-	}
-	var warnings []string
-	c.settings, warnings = c.backend.takeBack()
-	c.follow()
-	for _, w := range append(warnings, res.Warnings...) {
-		if slices.Contains(res.Remarks, w) {
-			c.notice(w)
-		} else {
-			c.warn(sqlstate.Warning, w)
-		}
-	}
-	return res, nil
+	p.started = err == nil
+	return err
 }
 
 // runWithoutRows runs a write or a schema change, and returns its command tag.
@@ -109,12 +79,9 @@ func (c *conn) runWithoutRows(ctx context.Context, p *portal) (string, error) {
 		return c.copy(ctx, p)
 	}
 	p.params.PageSize = eval.BatchRows
-	res, err := c.runPage(ctx, p.plan, &p.params)
+	res, err := c.state.Run(ctx, p.plan, &p.params)
 	if err != nil {
 		return "", err
-	}
-	if res.Kind == query.ResultSetKeyspace {
-		return p.plan.Kind, c.set(settings.SearchPath, new(settings.PathOf(res.Keyspace)), false)
 	}
 	return tagOf(p.plan, res)
 }
@@ -140,7 +107,7 @@ func (c *conn) advance(ctx context.Context, p *portal, most int64, to *portal) (
 		// Closing the portal now ends the query, also if the rows can't be sent.
 		p.params.PageState, p.drained = res.PageState, res.PageState == nil
 		if !p.drained && p.position == 0 && !p.declared {
-			p.sees = c.data.Hold()
+			p.sees = c.state.Session().Transaction.Hold()
 		}
 		n, p.position = n+int64(res.RowCount), p.position+int64(res.RowCount)
 		if to == nil {

@@ -21,12 +21,11 @@ func (c *conn) login(parameters map[string]string) error {
 			return err
 		}
 	}
-	c.session = *query.NewSession(c.session.Client, login)
-	c.backend = &backend{server: c.server, role: c.session.Identity}
+	client := query.NewSession(c.socket.RemoteAddr().String(), login)
+	c.role = client.Identity
 	c.server.register(c)
-	c.attach()
 	c.Send(&pgproto3.AuthenticationOk{})
-	c.configure(parameters)
+	c.openState(client, parameters)
 	c.report()
 	c.Send(&pgproto3.BackendKeyData{ProcessID: uint32(c.pid), SecretKey: c.secret[:]})
 	c.SetMaxBodyLen(maxMessage)
@@ -40,7 +39,7 @@ func (c *conn) login(parameters map[string]string) error {
 func (c *conn) authenticate(user string) (*query.Login, error) {
 	ctx, cancel := context.WithTimeout(c.server.ctx, loginTimeout)
 	defer cancel()
-	from, _, _ := net.SplitHostPort(c.session.Client) // guesses are slowed by the machine that they come from
+	from, _, _ := net.SplitHostPort(c.socket.RemoteAddr().String()) // guesses are slowed by the machine that they come from
 	if s := c.server.BeginSCRAM(user); s != nil {
 		return c.scram(ctx, s, from, user)
 	}

@@ -19,13 +19,13 @@ func (c *conn) answer(ctx context.Context, m pgproto3.FrontendMessage) error {
 		if err := c.script(ctx, m.String); err != nil {
 			return err
 		}
-		return c.commitImplicit(ctx)
+		return c.state.Finish(ctx)
 	}
 	ctx, cancel := c.timed(ctx)
 	defer cancel()
 	switch m := m.(type) {
 	case *pgproto3.Sync:
-		return c.commitImplicit(ctx)
+		return c.state.Finish(ctx)
 	case *pgproto3.Flush:
 	case *pgproto3.CopyData, *pgproto3.CopyDone, *pgproto3.CopyFail: // what is left of a COPY that has failed
 	case *pgproto3.Parse:
@@ -35,7 +35,7 @@ func (c *conn) answer(ctx context.Context, m pgproto3.FrontendMessage) error {
 	case *pgproto3.Describe:
 		return c.handleDescribe(m)
 	case *pgproto3.Execute:
-		p, err := c.findPortal("portal", m.Portal)
+		p, err := c.portals.find("portal", m.Portal)
 		if err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ func (c *conn) answer(ctx context.Context, m pgproto3.FrontendMessage) error {
 
 // timed returns a context that ends at the session's statement_timeout.
 func (c *conn) timed(ctx context.Context) (context.Context, context.CancelFunc) {
-	if timeout := c.settings.current.Timeout(settings.StatementTimeout); timeout > 0 {
+	if timeout := c.state.Settings().Timeout(settings.StatementTimeout); timeout > 0 {
 		return context.WithTimeoutCause(ctx, timeout, errTimeout)
 	}
 	return ctx, func() {}
@@ -103,7 +103,7 @@ func (c *conn) handleDescribe(m *pgproto3.Describe) error {
 		c.Send(&pgproto3.ParameterDescription{ParameterOIDs: st.oids})
 		c.describe(&portal{statement: st})
 	case 'P':
-		p, err := c.findPortal("portal", m.Name)
+		p, err := c.portals.find("portal", m.Name)
 		if err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func (c *conn) handleClose(m *pgproto3.Close) error {
 	case 'S':
 		c.forget(m.Name)
 	case 'P':
-		c.closePortal(m.Name)
+		c.portals.close(m.Name)
 	default:
 		return errorf(sqlstate.ProtocolViolation, "invalid Close message subtype %d", m.ObjectType)
 	}
@@ -130,7 +130,7 @@ func (c *conn) handleClose(m *pgproto3.Close) error {
 // script runs the statements of a simple query. If there are several, all are parsed before the first one runs.
 func (c *conn) script(ctx context.Context, text string) error {
 	c.forget("")
-	defer c.closePortal("")
+	defer c.portals.close("")
 	if !utf8.ValidString(text) {
 		return errEncoding
 	}
@@ -141,8 +141,8 @@ func (c *conn) script(ctx context.Context, text string) error {
 	if err := c.checkSyntax(ctx, text); err != nil {
 		return err
 	}
-	c.tx.script = true
-	defer func() { c.tx.script = false }()
+	c.state.Script = true
+	defer func() { c.state.Script = false }()
 	for ; piece.Text != ""; piece, next = syntax.NextPiece(text, next) {
 		if err := c.simple(ctx, sourceOf(text, piece)); err != nil {
 			return err
@@ -169,7 +169,7 @@ func (c *conn) checkSyntax(ctx context.Context, text string) error {
 			continue
 		}
 		// The engine knows the other grammars, and whose error to report. Names may be those that the script creates.
-		st := &statement{source: src, language: c.session.Language}
+		st := &statement{source: src, language: c.state.Session().Language}
 		if err := c.plan(ctx, st); err != nil && stateOf(err) == sqlstate.SyntaxError {
 			return src.locate(err)
 		}
@@ -189,8 +189,8 @@ func (c *conn) simple(ctx context.Context, src source) error {
 		return err
 	}
 	bind := &pgproto3.Bind{}
-	if cmd := st.command; cmd != nil && cmd.Verb == "FETCH" && c.portals[cmd.Name] != nil {
-		bind.ResultFormatCodes = c.portals[cmd.Name].formats // those of a BINARY cursor
+	if cmd := st.command; cmd != nil && cmd.Verb == "FETCH" && c.portals.byName[cmd.Name] != nil {
+		bind.ResultFormatCodes = c.portals.byName[cmd.Name].formats // those of a BINARY cursor
 	}
 	p, err := c.bind(ctx, st, bind)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
@@ -28,7 +29,6 @@ const (
 	MaxConnections = settings.MaxConnections
 	MaxStatements  = 1024
 	MaxPortals     = 16
-	MaxSavepoints  = 1024
 	maxSockets     = 2 * MaxConnections                 // with those that have not sent their startup packet yet
 	maxStartup     = 10_000                             // bytes of that packet
 	maxMessage     = limits.Statement + limits.Overhead // bytes
@@ -106,7 +106,7 @@ func (s *Server) answer(socket net.Conn) {
 			_ = budget.Panicked(s.Logger, p, "serving a PostgreSQL connection") // the connection just ends
 		}
 	}()
-	c := newConn(s, socket.RemoteAddr().String())
+	c := newConn(s)
 	c.useSocket(socket)
 	defer func() { _ = c.socket.Close() }() // with TLS, it sends the closing alert that libpq waits for after a CancelRequest
 	defer c.kept.Close()
@@ -159,4 +159,17 @@ func (s *Server) find(pid int32) *conn {
 	found, _ := s.conns.Load(pid)
 	c, _ := found.(*conn)
 	return c
+}
+
+// cancelOther implements sqlsession.Options.Cancel.
+func (c *conn) cancelOther(pid int32) (found bool, err error) {
+	other := c.server.find(pid)
+	if other == nil {
+		return false, nil
+	}
+	if other.role != c.role && !c.server.Engine.IsSuperuser(c.role) {
+		return false, errorf(sqlstate.InsufficientPrivilege, "only a superuser may cancel the statement of another role")
+	}
+	other.interrupt()
+	return true, nil
 }

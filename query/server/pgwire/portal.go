@@ -7,8 +7,10 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sqlsession"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -61,7 +63,7 @@ func (c *conn) bind(ctx context.Context, st *statement, m *pgproto3.Bind) (*port
 		return nil, errorf(sqlstate.ProtocolViolation,
 			"the statement has %d parameters, but %d values were supplied", len(st.oids), len(m.Parameters))
 	}
-	if err := c.tx.admit(st.command); err != nil && st.source.text != "" {
+	if err := c.state.Admit(st.command); err != nil && st.source.text != "" {
 		return nil, err
 	}
 	if err := checkFormats(m.ParameterFormatCodes, len(m.Parameters), "parameters"); err != nil {
@@ -94,11 +96,11 @@ func (c *conn) bind(ctx context.Context, st *statement, m *pgproto3.Bind) (*port
 	if err := c.avoidRounding(ctx, planned, m); err != nil {
 		return nil, err
 	}
-	p.params = query.Params{Level: c.level, Timestamp: query.NoTimestamp}
+	p.params = query.Params{Level: c.state.Level(), Timestamp: query.NoTimestamp}
 	if err := c.bindValues(p, planned, m); err != nil {
 		return nil, err
 	}
-	return p, c.open(m.DestinationPortal, p)
+	return p, c.portals.open(m.DestinationPortal, p)
 }
 
 func (c *conn) bindValues(p *portal, st *statement, m *pgproto3.Bind) error {
@@ -109,7 +111,7 @@ func (c *conn) bindValues(p *portal, st *statement, m *pgproto3.Bind) error {
 			return err
 		}
 		format := formatOf(m.ParameterFormatCodes, at)
-		value, err := decodeIn(m.Parameters[at], st.oids[at], format, st.plan.Markers[i].Type, c.session.Settings.Zone())
+		value, err := decodeIn(m.Parameters[at], st.oids[at], format, st.plan.Markers[i].Type, c.state.Settings().Zone())
 		if err != nil && format == pgproto3.BinaryFormat {
 			return sqlstate.Default(sqlstate.InvalidBinary, err)
 		} else if err != nil {
@@ -121,18 +123,32 @@ func (c *conn) bindValues(p *portal, st *statement, m *pgproto3.Bind) error {
 	return nil
 }
 
+// portals are the open portals of a connection. They implement sqlsession.Cursors.
+type portals struct {
+	engine *query.Engine
+	memory *budget.Account
+	byName map[string]*portal
+	opened int64
+}
+
+func (ps *portals) Opened() int64 { return ps.opened }
+
+func (ps *portals) CloseAfter(n int64) { ps.closeIf(func(p *portal) bool { return p.number > n }) }
+
+func (ps *portals) EndTransaction() { ps.closeIf(func(p *portal) bool { return !p.hold }) }
+
 // open keeps a portal under a name. At the limit, portals that have nothing more to send make room.
-func (c *conn) open(name string, p *portal) error {
+func (ps *portals) open(name string, p *portal) error {
 	if name == "" {
-		c.closePortal("")
-	} else if c.portals[name] != nil {
+		ps.close("")
+	} else if ps.byName[name] != nil {
 		return errorf("42P03", "cursor %.100q already exists", name)
 	}
-	if len(c.portals) >= MaxPortals {
-		c.closePortalsIf(func(p *portal) bool { return (p.finished || p.drained) && !p.declared })
+	if len(ps.byName) >= MaxPortals {
+		ps.closeIf(func(p *portal) bool { return (p.finished || p.drained) && !p.declared })
 	}
-	named := len(c.portals)
-	if c.portals[""] != nil {
+	named := len(ps.byName)
+	if ps.byName[""] != nil {
 		named--
 	}
 	if name != "" && named >= MaxPortals { // the unnamed portal stays available, so that CLOSE can run
@@ -140,35 +156,35 @@ func (c *conn) open(name string, p *portal) error {
 			"a connection may have at most %d open portals and cursors; close some", MaxPortals)
 	}
 	p.retained += int64(len(name))
-	if err := c.retain(p.retained); err != nil {
-		return err
+	if err := ps.memory.Charge(p.retained); err != nil {
+		return plan.MemoryError(err)
 	}
-	c.opened++
-	p.number, c.portals[name] = c.opened, p
+	ps.opened++
+	p.number, ps.byName[name] = ps.opened, p
 	return nil
 }
 
-// findPortal returns a portal. what is the word for it in the error.
-func (c *conn) findPortal(what, name string) (*portal, error) {
-	if c.portals[name] == nil {
+// find returns a portal. what is the word for it in the error.
+func (ps *portals) find(what, name string) (*portal, error) {
+	if ps.byName[name] == nil {
 		return nil, errorf(sqlstate.InvalidCursorName, "%s %.100q does not exist", what, name)
 	}
-	return c.portals[name], nil
+	return ps.byName[name], nil
 }
 
-func (c *conn) closePortal(name string) {
-	if p := c.portals[name]; p != nil {
-		c.server.Engine.Abandon(p.params.PageState)
-		c.kept.Release(p.retained)
+func (ps *portals) close(name string) {
+	if p := ps.byName[name]; p != nil {
+		ps.engine.Abandon(p.params.PageState)
+		ps.memory.Release(p.retained)
 		p.sees.Release()
 	}
-	delete(c.portals, name)
+	delete(ps.byName, name)
 }
 
-func (c *conn) closePortalsIf(closes func(*portal) bool) {
-	for name, p := range c.portals {
+func (ps *portals) closeIf(closes func(*portal) bool) {
+	for name, p := range ps.byName {
 		if closes(p) {
-			c.closePortal(name)
+			ps.close(name)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
@@ -39,8 +40,7 @@ func (c *conn) prepareNamed(ctx context.Context, st *statement) error {
 
 // planValues plans a list of n expressions.
 func (c *conn) planValues(ctx context.Context, list string, n int) (*plan.Plan, error) {
-	session := c.sqlSession()
-	p, err := c.server.Engine.PlanSQL(ctx, &session, "SELECT "+list, nil)
+	p, err := c.state.Plan(ctx, dialect.SQL, "SELECT "+list, nil)
 	if err != nil {
 		return nil, unplaced(interrupted(ctx, err))
 	}
@@ -87,7 +87,7 @@ func (c *conn) evaluate(ctx context.Context, list []string) ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	res, err := c.runPage(ctx, p, &query.Params{Level: c.level, Timestamp: query.NoTimestamp, PageSize: 1})
+	res, err := c.state.Run(ctx, p, &query.Params{Level: c.state.Level(), Timestamp: query.NoTimestamp, PageSize: 1})
 	if err != nil {
 		return nil, err
 	}

@@ -44,7 +44,7 @@ func (c *conn) avoidRounding(ctx context.Context, st *statement, m *pgproto3.Bin
 		if err := c.charge(3 * (types.ParseBytes(to, value) + arrayBytes(value, oid))); err != nil {
 			return err
 		}
-		if !isExact(value, oid, formatOf(m.ParameterFormatCodes, at), to, c.session.Settings.Zone()) {
+		if !isExact(value, oid, formatOf(m.ParameterFormatCodes, at), to, c.state.Settings().Zone()) {
 			return c.planUnrounded(ctx, st, i)
 		}
 	}
@@ -63,7 +63,7 @@ func (c *conn) planUnrounded(ctx context.Context, st *statement, i int) error {
 	for _, oid := range st.oids {
 		hints = append(hints, hintOf(oid))
 	}
-	p, err := c.server.Engine.In(&c.data).PlanOnlySQL(ctx, st.settings, st.source.text, st.keyspace, hints)
+	p, err := c.server.Engine.In(c.state.Session().Transaction).PlanOnlySQL(ctx, st.settings, st.source.text, st.keyspace, hints)
 	if err != nil {
 		return interrupted(ctx, refusal)
 	}

@@ -14,10 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -44,7 +42,7 @@ type Session struct {
 
 // NewSession returns a session that its caller must close. It calls hangUp when it has been idle for too long.
 func NewSession(engine *query.Engine, logger *slog.Logger, hangUp func()) *Session {
-	c := newConn(&Server{Options: Options{Engine: engine, Logger: logger}, ctx: context.Background()}, "")
+	c := newConn(&Server{Options: Options{Engine: engine, Logger: logger}, ctx: context.Background()})
 	c.reply = &reply{}
 	return &Session{hangUp: hangUp, c: c}
 }
@@ -54,8 +52,9 @@ func (s *Session) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopTimer()
-	s.c.detach()
-	s.c.closePortalsIf(func(*portal) bool { return true })
+	if s.c.state != nil {
+		s.c.state.Close()
+	}
 	s.c.account.Close()
 	s.c.kept.Close()
 }
@@ -67,37 +66,29 @@ func (s *Session) Query(
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c, before := s.c, s.state
-	if c.backend == nil { // the client has logged in by now
-		c.session, c.backend = *client, &backend{server: c.server, role: client.Identity}
-		c.attach()
-		c.configure(nil)
-		c.commit()
+	if c.state == nil { // the client has logged in by now
+		c.openState(client, nil)
 	}
 	s.stopTimer()
 	defer s.startTimer()
 	defer c.message.Reset()
 	c.reply, s.state = &reply{}, ""
 	if err = s.answer(ctx, text, params); err != nil {
-		err = c.withOutgrown(err)
-		c.abort()
-		c.closePortal("")
+		err = c.state.Fail(err)
+		c.portals.close("")
 		s.resume, s.state = nil, stateOf(err)
 		return nil, nil, asWireError(err, text)
 	}
 	return &c.reply.Result, map[string][]byte{
-		wire.PayloadTransaction: []byte(transactionNames[c.tx.status()]), wire.PayloadKeyspace: []byte(c.sqlSession().Keyspace),
-		wire.PayloadTag: []byte(c.reply.Tag), wire.PayloadSQLState: []byte(before), wire.PayloadConsistency: []byte(c.level.String()),
+		wire.PayloadTransaction: []byte(transactionNames[c.status()]), wire.PayloadKeyspace: []byte(c.state.Keyspace()),
+		wire.PayloadTag: []byte(c.reply.Tag), wire.PayloadSQLState: []byte(before), wire.PayloadConsistency: []byte(c.state.Level().String()),
 	}, nil
 }
 
 var transactionNames = map[byte]string{'T': wire.TransactionOpen, 'E': wire.TransactionFailed}
 
 func (s *Session) startTimer() {
-	setting := settings.IdleSessionTimeout
-	if s.c.tx.explicit {
-		setting = settings.IdleInTransaction
-	}
-	if timeout := s.c.settings.current.Timeout(setting); timeout > 0 {
+	if timeout, _ := s.c.state.IdleTimeout(); timeout > 0 {
 		s.idle = time.AfterFunc(timeout, s.hangUp)
 	}
 }
@@ -119,7 +110,7 @@ func (s *Session) answer(ctx context.Context, text string, params *query.Params)
 	}()
 	ctx, cancel := c.timed(budget.With(ctx, c.account))
 	defer cancel()
-	if err := c.session.Login.Check(); err != nil {
+	if err := c.state.Session().Login.Check(); err != nil {
 		return err
 	}
 	if len(params.PageState) == 0 {
@@ -129,7 +120,7 @@ func (s *Session) answer(ctx context.Context, text string, params *query.Params)
 	} else if !bytes.Equal(params.PageState, s.resume) {
 		return errorf(sqlstate.InvalidCursorName, "the paging state is not that of this session's last result: run the query again")
 	}
-	p := c.portals[""]
+	p := c.portals.byName[""]
 	p.params.Serial, p.params.Trace, p.params.TraceID = params.Serial, params.Trace, params.TraceID
 	more, err := s.runPortal(ctx, p, cmp.Or(max(0, params.PageSize), eval.BatchRows))
 	params.Operation, s.resume = p.params.Operation, nil
@@ -161,11 +152,11 @@ func (s *Session) open(ctx context.Context, text string, params *query.Params) e
 		return errorf(sqlstate.FeatureNotSupported, "a request of a SQL session must have one statement, and no bind parameters")
 	}
 	if piece.Text != "" { // an empty request only asks for the session's state
-		if err := s.useLevel(params.Level); err != nil {
+		if err := c.state.UseLevel(params.Level); err != nil {
 			return err
 		}
 	}
-	c.last = true
+	c.state.Last = true
 	st, err := c.prepare(ctx, sourceOf(text, piece), nil)
 	if err != nil {
 		return err
@@ -174,42 +165,11 @@ func (s *Session) open(ctx context.Context, text string, params *query.Params) e
 	return err
 }
 
-// useLevel makes a request's consistency level the session's, so that neither ROLLBACK nor RESET changes it. The level
-// that the session has already stays as it is, because it may be that of SET LOCAL.
-func (s *Session) useLevel(level consistency.Level) error {
-	c := s.c
-	if level == c.level {
-		return nil
-	}
-	all := []*sessionSettings{&c.settings, &c.tx.start.settings}
-	for i := range c.tx.savepoints {
-		all = append(all, &c.tx.savepoints[i].settings)
-	}
-	for _, set := range all {
-		for _, one := range []**settings.Session{&set.current, &set.lasting, &set.initial} {
-			changed, err := (*one).With(settings.Change{Name: settings.Consistency, Value: level.String()})
-			if err != nil {
-				return err
-			}
-			*one = changed
-		}
-	}
-	c.follow()
-	return nil
-}
-
 // finish ends a statement, and with it a transaction that did not begin with BEGIN.
 func (s *Session) finish(ctx context.Context) error {
-	c := s.c
 	s.resume = nil
-	c.closePortal("")
-	if err := c.commitImplicit(ctx); err != nil {
-		return err
-	}
-	if !c.tx.explicit {
-		c.commit()
-	}
-	return nil
+	s.c.portals.close("")
+	return s.c.state.Finish(ctx)
 }
 
 // runPortal runs a portal for at most so many rows, and reports whether it has more.
@@ -218,7 +178,7 @@ func (s *Session) runPortal(ctx context.Context, p *portal, most int) (more bool
 	r.Kind = query.ResultVoid
 	switch {
 	case p.plan == nil:
-		failed := c.tx.failed
+		failed := c.state.Failed()
 		if err := c.dispatch(ctx, p, int64(min(most, eval.BatchRows))); err != nil {
 			return false, unplaced(err)
 		}
@@ -248,7 +208,7 @@ func (s *Session) runPlan(ctx context.Context, p *portal, most int) (more bool, 
 		}
 	}
 	p.params.PageSize = most
-	res, err := c.runPage(ctx, p.plan, &p.params)
+	res, err := c.state.Run(ctx, p.plan, &p.params)
 	if err != nil {
 		return false, err
 	}
@@ -264,7 +224,7 @@ func (s *Session) runPlan(ctx context.Context, p *portal, most int) (more bool, 
 		return res.PageState != nil, nil
 	case res.Kind == query.ResultSetKeyspace:
 		r.Kind, r.Keyspace = res.Kind, res.Keyspace
-		return false, c.set(settings.SearchPath, new(settings.PathOf(res.Keyspace)), false)
+		return false, nil
 	case res.Kind == query.ResultSchemaChange:
 		r.Kind = res.Kind
 	}

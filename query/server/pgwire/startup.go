@@ -1,7 +1,6 @@
 package pgwire
 
 import (
-	"cmp"
 	"crypto/subtle"
 	"encoding/binary"
 	"fmt"
@@ -14,8 +13,9 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/gossip/certs"
-	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sqlsession"
 )
 
 // What a connection may begin with, in the place of a protocol version.
@@ -111,32 +111,12 @@ func (c *conn) negotiate(version uint32, body []byte) (map[string]string, error)
 	return parameters, nil
 }
 
-// configure makes the session's settings from the startup parameters. Those in "options" come first, so the others win.
-// One that cannot be obeyed gets a warning: drivers take them from their environment, and must still be able to connect.
-func (c *conn) configure(parameters map[string]string) {
-	s := &settings.Session{
-		User: cmp.Or(c.session.Identity, parameters["user"]), PID: c.pid, Postgres: c.reply == nil,
-		Database: cmp.Or(parameters["database"], settings.DefaultDatabase), Temporary: c.temporary,
-	}
-	s.InDatabase = c.server.Engine.Catalog().HasDatabase(s.Database)
-	s.Values = map[string]string{settings.SessionAuthorization: s.User}
-	if c.server.Engine.IsSuperuser(c.session.Identity) {
-		s.Values[settings.IsSuperuser] = "on"
-	}
-	c.settings = sessionSettings{s, s, s}
-	c.follow()
-	ignore := func(reason string) { c.warn(sqlstate.Warning, "a setting given at login is ignored: "+reason) }
+// openState opens c.state with the startup parameters. Those in "options" come first, so the others win.
+func (c *conn) openState(client *query.Session, parameters map[string]string) {
+	ignore := func(reason string) { c.notify("WARNING", sqlstate.Warning, sqlsession.IgnoredSetting+reason) }
 	given, invalid := parseOptions(parameters["options"])
 	for _, word := range invalid {
 		ignore(fmt.Sprintf("invalid option %.100q; use -c name=value", word))
-	}
-	if level := c.server.Consistency; level != 0 {
-		given = slices.Insert(given, 0, [2]string{settings.Consistency, level.String()})
-	}
-	if s.InDatabase {
-		given = slices.Insert(given, 0, [2]string{settings.SearchPath, `"$user", public`}, [2]string{settings.ColumnNames, "postgresql"})
-	} else if database := parameters["database"]; database != "" {
-		given = slices.Insert(given, 0, [2]string{settings.SearchPath, settings.PathOf(database)})
 	}
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		switch value := parameters[name]; name {
@@ -149,13 +129,10 @@ func (c *conn) configure(parameters map[string]string) {
 			given = append(given, [2]string{name, value})
 		}
 	}
-	for _, setting := range given {
-		if err := c.set(setting[0], &setting[1], false); err != nil {
-			ignore(err.Error())
-		}
-	}
-	c.settings.endTransaction()
-	c.settings.initial = c.settings.current
+	c.state = sqlsession.Open(c.server.Engine.ForSessions(), client, sqlsession.Options{
+		User: parameters["user"], Database: parameters["database"], Consistency: c.server.Consistency, Settings: given,
+		PID: c.pid, Memory: c.kept, Notify: c.notify, Cancel: c.cancelOther, Cursors: &c.portals,
+	})
 }
 
 // parseOptions reads "-c name=value" and "--name=value". A backslash makes the next character part of a word.

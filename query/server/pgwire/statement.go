@@ -43,7 +43,7 @@ var errResultType = errorf(sqlstate.FeatureNotSupported, "cached plan must not c
 
 // prepare parses and plans one statement.
 func (c *conn) prepare(ctx context.Context, src source, oids []uint32) (*statement, error) {
-	st := &statement{source: src, given: slices.Clone(oids), oids: slices.Clone(oids), language: c.session.Language}
+	st := &statement{source: src, given: slices.Clone(oids), oids: slices.Clone(oids), language: c.state.Session().Language}
 	if err := c.build(ctx, st); err != nil {
 		return nil, src.locate(err)
 	}
@@ -58,7 +58,7 @@ func (c *conn) build(ctx context.Context, st *statement) (err error) {
 	if st.command, err = parseCommand(st.source.text); err != nil {
 		return err
 	}
-	if err := c.tx.admit(st.command); err != nil {
+	if err := c.state.Admit(st.command); err != nil {
 		return err
 	}
 	if st.command == nil {
@@ -82,8 +82,8 @@ func (c *conn) build(ctx context.Context, st *statement) (err error) {
 func (c *conn) borrowColumns(st *statement) {
 	switch cmd := st.command; {
 	case cmd == nil:
-	case cmd.Verb == "FETCH" && c.portals[cmd.Name] != nil:
-		st.columns = c.portals[cmd.Name].columns
+	case cmd.Verb == "FETCH" && c.portals.byName[cmd.Name] != nil:
+		st.columns = c.portals.byName[cmd.Name].columns
 	case cmd.Verb == "EXECUTE" && c.statements[cmd.Name] != nil:
 		st.columns = c.statements[cmd.Name].columns
 	}
@@ -98,24 +98,15 @@ func parseCommand(text string) (*syntax.Command, error) {
 	return cmd, nil
 }
 
-// sqlSession returns a copy of the session, with the keyspace that its search path gives now, and the language SQL.
-func (c *conn) sqlSession() query.Session {
-	c.session.Keyspace = c.server.Engine.In(&c.data).CurrentKeyspace(c.session.Settings.Path)
-	session := c.session
-	session.Language = query.LanguageSQL
-	return session
-}
-
 // plan has the engine plan a statement for the session as it is now.
 func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 	var hints []*types.Type
 	for _, oid := range st.given {
 		hints = append(hints, hintOf(oid))
 	}
-	session, text := c.sqlSession(), st.source.text
-	session.Language = st.language
-	st.settings, st.keyspace = session.Settings, session.Keyspace
-	if st.plan, err = c.server.Engine.PlanSQL(ctx, &session, text, hints); err != nil {
+	text := st.source.text
+	st.settings, st.keyspace = c.state.Settings(), c.state.Keyspace()
+	if st.plan, err = c.state.Plan(ctx, st.language, text, hints); err != nil {
 		return interrupted(ctx, withHint(err, text))
 	}
 	switch st.plan.Body.(type) {
@@ -190,8 +181,12 @@ func (c *conn) forgetAll() {
 // refresh plans a statement again if the session or the schema has changed. The client keeps the parameter types and
 // the columns that it was told.
 func (c *conn) refresh(ctx context.Context, st *statement) error {
-	if now := c.sqlSession(); st.settings == now.Settings && st.keyspace == now.Keyspace {
-		return c.renew(ctx, st)
+	if st.keyspace == c.state.Keyspace() && st.settings == c.state.Settings() {
+		renewed, err := c.state.Renew(ctx, st.plan)
+		if err != nil {
+			return err
+		}
+		return st.adopt(renewed)
 	}
 	fresh := statement{source: st.source, given: st.given, oids: slices.Clone(st.oids), language: st.language}
 	if err := c.plan(ctx, &fresh); err != nil {
@@ -204,12 +199,8 @@ func (c *conn) refresh(ctx context.Context, st *statement) error {
 	return nil
 }
 
-// renew plans anew after the schema has changed.
-func (c *conn) renew(ctx context.Context, st *statement) error {
-	p, err := c.server.Engine.In(&c.data).Renew(ctx, st.plan)
-	if err != nil {
-		return interrupted(ctx, err)
-	}
+// adopt gives a statement its renewed plan, unless the client would get other columns or parameters.
+func (st *statement) adopt(p *plan.Plan) error {
 	// A write may be planned as CQL one time and as SQL the next, and the two order their bind parameters differently.
 	sameName := func(a, b query.ColumnSpec) bool { return a.Name == b.Name }
 	if p != st.plan && (!sameColumns(p.Columns, st.plan.Columns) || !slices.EqualFunc(p.Markers, st.plan.Markers, sameName)) {

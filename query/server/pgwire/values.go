@@ -38,7 +38,7 @@ type textStyle struct {
 }
 
 func (c *conn) textStyle() textStyle {
-	s := c.session.Settings
+	s := c.state.Settings()
 	return textStyle{s.Zone(), s.Values[settings.IntervalStyle] == settings.ISOIntervals, s.Values[settings.ByteaOutput] == "escape"}
 }
 

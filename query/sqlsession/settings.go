@@ -1,17 +1,13 @@
-package pgwire
+package sqlsession
 
 import (
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // sessionSettings are a connection's settings at one moment. A copy is a snapshot.
@@ -35,10 +31,10 @@ func (s *sessionSettings) set(name string, value *string, local, fresh bool) (se
 		return change, err
 	}
 	if change.Name == settings.ReadOnly && change.Value == "off" && s.readOnly() && !fresh {
-		return change, errorf(sqlstate.ActiveTransaction, "transaction read-write mode must be set before any query")
+		return change, sqlstate.Errorf(sqlstate.ActiveTransaction, "transaction read-write mode must be set before any query")
 	}
 	if change.Name == settings.Isolation && change.Value != s.current.Value(change.Name) && !fresh {
-		return change, errorf(sqlstate.ActiveTransaction, "SET TRANSACTION ISOLATION LEVEL must be called before any query")
+		return change, sqlstate.Errorf(sqlstate.ActiveTransaction, "SET TRANSACTION ISOLATION LEVEL must be called before any query")
 	}
 	current, err := s.current.With(change)
 	if err != nil {
@@ -84,7 +80,7 @@ func withModes(s, from *settings.Session, prefix string) *settings.Session {
 }
 
 // follow makes the engine's session follow the settings. Each change of c.settings ends with it.
-func (c *conn) follow() {
+func (c *Connection) follow() {
 	s := c.settings.current
 	if c.session.Settings == s {
 		return
@@ -94,24 +90,9 @@ func (c *conn) follow() {
 	c.session.Language, _ = dialect.ParseLanguage(s.Value(settings.Language)) // likewise
 }
 
-// report sends ParameterStatus for the settings that have changed since the last report.
-func (c *conn) report() {
-	now := c.settings.current
-	if now == c.reported {
-		return
-	}
-	for i := range settings.All {
-		d := &settings.All[i]
-		if d.Reported && (c.reported == nil || now.Value(d.Name) != c.reported.Value(d.Name)) {
-			c.Send(&pgproto3.ParameterStatus{Name: d.Name, Value: plain(now.Value(d.Name))})
-		}
-	}
-	c.reported = now
-}
-
 // set changes a setting, and sends its warning if it has one.
-func (c *conn) set(name string, value *string, local bool) error {
-	change, err := c.settings.set(name, value, local, !c.tx.queried && len(c.tx.savepoints) == 0)
+func (c *Connection) set(name string, value *string, local bool) error {
+	change, err := c.settings.set(name, value, local, !c.block.queried && len(c.block.savepoints) == 0)
 	if err != nil {
 		return err
 	}
@@ -122,7 +103,7 @@ func (c *conn) set(name string, value *string, local bool) error {
 }
 
 // assign runs the assignments of SET, RESET or BEGIN.
-func (c *conn) assign(cmd *syntax.Command) error {
+func (c *Connection) assign(cmd *syntax.Command) error {
 	for _, a := range cmd.Assignments {
 		var value *string
 		switch {
@@ -130,7 +111,7 @@ func (c *conn) assign(cmd *syntax.Command) error {
 		case strings.EqualFold(a.Name, settings.SearchPath):
 			value = new(settings.PathOf(a.Values...))
 		case len(a.Values) > 1 && !strings.EqualFold(a.Name, "datestyle"):
-			return errorf(sqlstate.InvalidParameterValue, "SET %.100s takes only one argument", a.Name)
+			return sqlstate.Errorf(sqlstate.InvalidParameterValue, "SET %.100s takes only one argument", a.Name)
 		default:
 			value = new(strings.Join(a.Values, ", "))
 		}
@@ -142,56 +123,37 @@ func (c *conn) assign(cmd *syntax.Command) error {
 }
 
 // setOrReset runs SET and RESET.
-func (c *conn) setOrReset(cmd *syntax.Command) error {
+func (c *Connection) setOrReset(cmd *syntax.Command) error {
 	if cmd.Assignments == nil {
 		c.settings.resetAll()
 		c.follow()
 		return nil
 	}
-	if cmd.Local && !c.tx.inBlock() {
+	if cmd.Local && !c.SpansStatements() {
 		c.warn(sqlstate.NoActiveTransaction, "SET LOCAL and SET TRANSACTION can only be used in transaction blocks")
 	}
 	return c.assign(cmd)
 }
 
-// showColumns returns the columns of SHOW name, or of SHOW ALL for "".
-func showColumns(name string) (columns []query.ColumnSpec, err error) {
-	names := []string{"name", "setting", "description"}
-	if name != "" {
-		d := settings.Find(name)
-		if d == nil {
-			return nil, settings.Unknown(name)
-		}
-		names = []string{d.Name}
+// UseLevel makes a request's consistency level the session's, so that neither ROLLBACK nor RESET changes it. The level
+// that the session has already stays as it is, because it may be that of SET LOCAL.
+func (c *Connection) UseLevel(level consistency.Level) error {
+	if level == c.level {
+		return nil
 	}
-	for _, name := range names {
-		columns = append(columns, query.ColumnSpec{Name: name, Type: types.VarcharType})
+	all := []*sessionSettings{&c.settings, &c.block.start.settings}
+	for i := range c.block.savepoints {
+		all = append(all, &c.block.savepoints[i].settings)
 	}
-	return columns, nil
-}
-
-// show sends at most so many rows of SHOW; 0: all.
-func (c *conn) show(p *portal, most int64) error {
-	var rows [][][]byte
-	if name := p.command.Name; name != "" {
-		value, ok := c.settings.current.Get(name)
-		if !ok {
-			return settings.Unknown(name)
-		}
-		rows = append(rows, [][]byte{[]byte(value)})
-	} else {
-		for _, d := range settings.All {
-			rows = append(rows, [][]byte{[]byte(d.Name), []byte(c.settings.current.Value(d.Name)), []byte(d.Description)})
+	for _, set := range all {
+		for _, one := range []**settings.Session{&set.current, &set.lasting, &set.initial} {
+			changed, err := (*one).With(settings.Change{Name: settings.Consistency, Value: level.String()})
+			if err != nil {
+				return err
+			}
+			*one = changed
 		}
 	}
-	rows = rows[p.position:]
-	if p.finished = most == 0 || most > int64(len(rows)); !p.finished {
-		rows = rows[:most]
-	}
-	for _, row := range rows {
-		c.Send(&pgproto3.DataRow{Values: row})
-	}
-	p.position += int64(len(rows))
-	c.completeOrSuspend(p, "SHOW")
+	c.follow()
 	return nil
 }

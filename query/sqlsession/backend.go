@@ -1,4 +1,4 @@
-package pgwire
+package sqlsession
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	rows "github.com/nodedb/nodedb/query/transaction"
+	"github.com/nodedb/nodedb/query/transaction"
 )
 
 // maxBackendWarnings is how many different warnings the functions of a statement may raise for one page.
@@ -19,28 +19,13 @@ const maxBackendWarnings = 16
 // backend implements settings.Backend. Queries run on goroutines of their own, and may outlive their message, so they
 // get a copy of the connection's settings, which the connection takes back after each page.
 type backend struct {
-	server *Server
-	role   string
-	locks  *locks.Owner // nil: the node has none
+	cancel func(pid int32) (found bool, err error) // see Options.Cancel
+	locks  *locks.Owner                            // nil: the node has none
 
 	mu       sync.Mutex
 	settings sessionSettings
 	warnings []string
 	drawn    map[string]int64 // see Drawn
-}
-
-// attach gives a connection that has logged in its transaction, its locks and the name for its temporary tables.
-func (c *conn) attach() {
-	c.session.Attach(c.server.Engine.ForSessions(), &c.data, c.pid)
-	c.backend.locks = c.session.Locks
-	c.temporary, c.releaseTemporary = c.server.Engine.Drafts().NewTemporary()
-}
-
-// detach ends all that attach has given, if it has run.
-func (c *conn) detach() {
-	if c.data.Detach(); c.releaseTemporary != nil {
-		c.releaseTemporary()
-	}
 }
 
 // lend gives the backend the settings for the next page.
@@ -79,18 +64,15 @@ func (b *backend) Set(name string, value *string, local bool) (string, error) {
 }
 
 func (b *backend) Cancel(pid int32) (bool, error) {
-	other := b.server.find(pid)
-	if other == nil {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.warn(fmt.Sprintf("PID %d is not a PostgreSQL connection of this node", pid))
-		return false, nil
+	if b.cancel != nil {
+		if found, err := b.cancel(pid); found || err != nil {
+			return found, err
+		}
 	}
-	if other.backend.role != b.role && !b.server.Engine.IsSuperuser(b.role) {
-		return false, errorf(sqlstate.InsufficientPrivilege, "only a superuser may cancel the statement of another role")
-	}
-	other.interrupt()
-	return true, nil
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.warn(fmt.Sprintf("PID %d is not a PostgreSQL connection of this node", pid))
+	return false, nil
 }
 
 func (b *backend) Drew(sequence string, n int64) {
@@ -126,7 +108,7 @@ func (b *backend) advisory(l *settings.AdvisoryLock) (locks.Lock, locks.Mode) {
 
 func (b *backend) Lock(ctx context.Context, l settings.AdvisoryLock) (bool, error) {
 	if b.locks == nil {
-		return false, errorf(sqlstate.FeatureNotSupported, "this node has no advisory locks")
+		return false, sqlstate.Errorf(sqlstate.FeatureNotSupported, "this node has no advisory locks")
 	}
 	lock, mode := b.advisory(&l)
 	r := locks.Request{Locks: []locks.Lock{lock}, Mode: mode, Lasting: !l.Transaction, Timeout: b.Settings().Timeout(settings.LockTimeout)}
@@ -137,7 +119,7 @@ func (b *backend) Lock(ctx context.Context, l settings.AdvisoryLock) (bool, erro
 	if errors.Is(err, locks.ErrTaken) {
 		return false, nil
 	}
-	return err == nil, rows.LockError(err, "advisory lock "+l.Key)
+	return err == nil, transaction.LockError(err, "advisory lock "+l.Key)
 }
 
 func (b *backend) Unlock(l *settings.AdvisoryLock) bool {

@@ -1,0 +1,283 @@
+package sqlsession
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Connection is the state of one SQL client: its database, settings, transaction, savepoints, locks and temporary
+// tables. It is not safe for concurrent use.
+//
+// A server calls Admit for each statement. It then calls Command if syntax.ParseCommand knows the statement, and
+// otherwise Plan, Start and Run. It ends each request with Finish, and passes every error to Fail.
+type Connection struct {
+	// Last says that Finish follows the next statement, and Script that the request has several statements. The node can
+	// repeat a statement that is all of its transaction, because the client has seen no result yet.
+	Last, Script bool
+
+	engine           Engine
+	opts             Options
+	releaseTemporary func()
+
+	settings sessionSettings
+	session  Session           // follows settings
+	level    consistency.Level // follows settings
+	block    block
+	data     Transaction // the reads and writes of block
+	backend  backend
+}
+
+// Options are what a server knows of a client at its login. Only Memory and Notify are required.
+type Options struct {
+	User        string            // the name of a client that has no role
+	Database    string            // a database, or a keyspace for the search path
+	Consistency consistency.Level // zero: the setting's default
+	Settings    [][2]string       // names and values, to which RESET returns
+	PID         int32             // identifies a client of the PostgreSQL port; 0 for other clients
+
+	Memory *budget.Account // is charged for savepoints
+	// Notify receives the warnings and notices that client_min_messages permits.
+	Notify func(severity, state, message string)
+	// Cancel cancels the running statement of another connection.
+	Cancel  func(pid int32) (found bool, err error)
+	Cursors Cursors
+}
+
+// Cursors are the open results that a server keeps for a connection. The end of a transaction closes them.
+type Cursors interface {
+	// Opened counts the cursors that were ever opened. CloseAfter closes those that came after such a count.
+	Opened() int64
+	CloseAfter(opened int64)
+	// EndTransaction closes all cursors except those WITH HOLD.
+	EndTransaction()
+}
+
+type noCursors struct{}
+
+func (noCursors) Opened() int64    { return 0 }
+func (noCursors) CloseAfter(int64) {}
+func (noCursors) EndTransaction()  {}
+
+// IgnoredSetting begins the warning about a setting of the login that cannot be obeyed. That is no error, because drivers
+// take settings from their environment and must still be able to connect.
+const IgnoredSetting = "a setting given at login is ignored: "
+
+// Open returns the connection of a client that has logged in. The caller must close it.
+func Open(e Engine, client *Session, o Options) *Connection {
+	o.Cursors = cmp.Or[Cursors](o.Cursors, noCursors{})
+	c := &Connection{engine: e, opts: o, session: *client}
+	c.session.Attach(e, &c.data, o.PID)
+	c.backend.cancel, c.backend.locks = o.Cancel, c.session.Locks
+
+	s := &settings.Session{User: cmp.Or(client.Identity, o.User), PID: o.PID, Postgres: o.PID != 0}
+	s.Database = cmp.Or(o.Database, settings.DefaultDatabase)
+	s.InDatabase = e.Catalog().HasDatabase(s.Database)
+	s.Temporary, c.releaseTemporary = e.Drafts().NewTemporary()
+	s.Values = map[string]string{settings.SessionAuthorization: s.User}
+	if e.IsSuperuser(client.Identity) {
+		s.Values[settings.IsSuperuser] = "on"
+	}
+	c.settings = sessionSettings{s, s, s}
+
+	var given [][2]string
+	if s.InDatabase {
+		given = [][2]string{{settings.SearchPath, `"$user", public`}, {settings.ColumnNames, "postgresql"}}
+	} else if o.Database != "" {
+		given = [][2]string{{settings.SearchPath, settings.PathOf(o.Database)}}
+	}
+	if o.Consistency != 0 {
+		given = append(given, [2]string{settings.Consistency, o.Consistency.String()})
+	}
+	for _, setting := range append(given, o.Settings...) {
+		if err := c.set(setting[0], &setting[1], false); err != nil {
+			c.warn(sqlstate.Warning, IgnoredSetting+err.Error())
+		}
+	}
+	c.settings.endTransaction()
+	c.settings.initial = c.settings.current
+	c.beginNext()
+	return c
+}
+
+// Close rolls the transaction back, releases all locks, closes the cursors, and has the temporary tables dropped.
+func (c *Connection) Close() {
+	c.data.Detach()
+	c.releaseTemporary()
+	c.opts.Cursors.CloseAfter(0)
+}
+
+// Session returns the connection as the engine sees it. The caller must not change the result.
+func (c *Connection) Session() *Session { return &c.session }
+
+// Settings returns a snapshot of the current settings.
+func (c *Connection) Settings() *settings.Session { return c.settings.current }
+
+// Level returns the current consistency level.
+func (c *Connection) Level() consistency.Level { return c.level }
+
+// Keyspace returns the first keyspace of the search path that exists now, and makes it the session's. If none exists,
+// it returns the first name, so that errors report that name.
+func (c *Connection) Keyspace() string {
+	x := c.data.Engine(c.engine).Executor()
+	names, path := plan.Schema{Catalog: x.Catalog(), System: x.System()}, c.Settings().Path
+	first := slices.IndexFunc(path, func(name string) bool {
+		_, exists := names.Keyspace(name)
+		return exists
+	})
+	if c.session.Keyspace = ""; len(path) > 0 {
+		c.session.Keyspace = path[max(first, 0)]
+	}
+	return c.session.Keyspace
+}
+
+// IdleTimeout returns how long the client may now be idle, or 0 for no limit, and the setting that says so.
+func (c *Connection) IdleTimeout() (timeout time.Duration, setting string) {
+	if setting = settings.IdleSessionTimeout; c.block.explicit {
+		setting = settings.IdleInTransaction
+	}
+	return c.Settings().Timeout(setting), setting
+}
+
+// Plan plans a statement under the current settings and the transaction's catalog.
+func (c *Connection) Plan(ctx context.Context, language dialect.Language, text string, hints []*types.Type) (*plan.Plan, error) {
+	session := c.session
+	session.Keyspace, session.Language = c.Keyspace(), language
+	return c.engine.PlanSQL(ctx, &session, text, hints)
+}
+
+// Renew returns a plan as it is under the transaction's newest catalog.
+func (c *Connection) Renew(ctx context.Context, p *plan.Plan) (*plan.Plan, error) {
+	p, err := c.data.Engine(c.engine).Renew(ctx, p)
+	if err != nil {
+		return nil, interrupted(ctx, err)
+	}
+	return p, nil
+}
+
+// Start takes a statement's table locks, and checks that the transaction allows the statement. It returns the plan to
+// run, because the schema may have changed since Plan, and with it masks and the required permissions.
+func (c *Connection) Start(ctx context.Context, p *plan.Plan) (*plan.Plan, error) {
+	c.data.Block, c.data.Alone = c.block.explicit, c.Last && !c.Script
+	if err := c.session.AwaitLocks(ctx, c.engine, p); err != nil {
+		return nil, interrupted(ctx, err)
+	}
+	p, err := c.Renew(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	c.block.queried = true
+	return p, c.checkWrite(p)
+}
+
+// Run runs a plan up to the end of its next page, and passes the result's warnings to Options.Notify.
+func (c *Connection) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error) {
+	c.backend.lend(c.settings)
+	params.Began = c.began()
+	c.data.Block, c.data.Alone = c.block.explicit, c.Last && !c.Script
+	res, err := c.engine.Run(settings.WithBackend(ctx, &c.backend), &c.session, p, params)
+	if dberr.Of(err).RowsWritten || sqlstate.Of(err) == "40003" {
+		return nil, err // also after a cancellation, the client has to know what was written
+	}
+	if err != nil {
+		return nil, interrupted(ctx, err)
+	}
+	var warnings []string
+	c.settings, warnings = c.backend.takeBack()
+	c.follow()
+	for _, w := range append(warnings, res.Warnings...) {
+		if !slices.Contains(res.Remarks, w) {
+			c.warn(sqlstate.Warning, w)
+		} else if least := c.Settings().Values[settings.ClientMinMessages]; least != "error" && least != "warning" {
+			c.opts.Notify("NOTICE", "00000", w)
+		}
+	}
+	if res.Kind == exec.ResultSetKeyspace {
+		err = c.set(settings.SearchPath, new(settings.PathOf(res.Keyspace)), false)
+	}
+	return res, err
+}
+
+// Snapshot fixes which of the transaction's writes a query sees, for a cursor that starts later.
+func (c *Connection) Snapshot(ctx context.Context, planned *plan.Plan, p *exec.Params) (err error) {
+	c.data.Block, c.data.Alone, c.block.queried = c.block.explicit, false, true
+	if st := statementOf(&c.session, planned, p); c.data.needsBuffer(planned, &st) {
+		p.Buffer, err = c.data.view(ctx, c.engine, st)
+	}
+	return err
+}
+
+// Command runs a statement about the connection's state, and returns its command tag. SHOW, prepared statements and
+// cursors are the server's.
+func (c *Connection) Command(ctx context.Context, cmd *syntax.Command) (tag string, err error) {
+	switch cmd.Verb {
+	case "SET", "RESET":
+		err = c.setOrReset(cmd)
+	case "BEGIN", "START TRANSACTION":
+		err = c.begin(cmd)
+	case "COMMIT", "ROLLBACK":
+		if cmd.Name == "" {
+			return c.end(ctx, cmd)
+		}
+		err = c.leaveSavepoint(cmd)
+	case "SAVEPOINT":
+		err = c.addSavepoint(cmd.Name)
+	case "RELEASE":
+		err = c.leaveSavepoint(cmd)
+	case "LOCK TABLE":
+		err = c.lock(ctx, cmd)
+	case "DISCARD ALL":
+		err = c.discardAll(ctx)
+	case "DISCARD TEMP":
+		err = c.discardTemporary(ctx)
+	case "DISCARD SEQUENCES":
+		c.backend.forgetDrawn()
+	case "SET CONSTRAINTS":
+		err = c.setConstraints(ctx, cmd)
+	case "UNLISTEN", "DISCARD PLANS": // a connection has nothing of what they drop
+	default:
+		err = sqlstate.Errorf(sqlstate.FeatureNotSupported, "%s is not supported over this protocol", cmd.Verb)
+	}
+	return cmd.Verb, err
+}
+
+// discardAll returns the connection to its state after the login. Poolers send DISCARD ALL between two clients.
+func (c *Connection) discardAll(ctx context.Context) error {
+	if c.block.explicit {
+		return sqlstate.Errorf(sqlstate.ActiveTransaction, "DISCARD ALL cannot run inside a transaction block")
+	}
+	c.backend.Unlock(nil)
+	c.backend.forgetDrawn()
+	return cmp.Or(c.discardTemporary(ctx), c.setOrReset(&syntax.Command{}))
+}
+
+func (c *Connection) setConstraints(ctx context.Context, cmd *syntax.Command) error {
+	if !c.SpansStatements() {
+		c.warn(sqlstate.NoActiveTransaction, "SET CONSTRAINTS can only be used in transaction blocks")
+		return nil
+	}
+	err := c.data.setConstraints(ctx, c.engine, &c.session, cmd.Constraints, cmd.Mode == "deferred", c.level)
+	return interrupted(ctx, err)
+}
+
+// warn sends a warning, unless client_min_messages says otherwise.
+func (c *Connection) warn(state, message string) {
+	if c.Settings().Values[settings.ClientMinMessages] != "error" {
+		c.opts.Notify("WARNING", state, message)
+	}
+}
+
+// interrupted returns why the context has ended, or else err.
+func interrupted(ctx context.Context, err error) error { return cmp.Or(context.Cause(ctx), err) }
