@@ -42,7 +42,7 @@ func (b *backend) takeBack() (s sessionSettings, warnings []string) {
 	return b.settings, slices.Clone(b.warnings)
 }
 
-// warn REQUIRES: mu is held.
+// warn records a warning for the current page. REQUIRES: mu is held.
 func (b *backend) warn(warning string) {
 	if warning != "" && len(b.warnings) < maxBackendWarnings && !slices.Contains(b.warnings, warning) {
 		b.warnings = append(b.warnings, warning)

@@ -264,7 +264,7 @@ func (c *Connection) lock(ctx context.Context, cmd *syntax.Command) error {
 		if err != nil {
 			return err
 		}
-		locked, err := c.session.lockExplicitly(ctx, c.engine, p, cmd.Mode, cmd.NoWait)
+		locked, err := locker{c.engine, &c.session, c.session.Locks}.lockExplicitly(ctx, p, cmd.Mode, cmd.NoWait)
 		if err != nil {
 			return interrupted(ctx, err)
 		}

@@ -65,8 +65,10 @@ func (t *Transaction) checkDeferred(ctx context.Context, e Engine, level consist
 	return t.buffer.CheckDeferred(ctx, x, settling(t, level), all)
 }
 
-// setConstraints runs SET CONSTRAINTS for some names, or for nil all.
-func (t *Transaction) setConstraints(ctx context.Context, e Engine, s *Session, names []*syntax.From, deferred bool, level consistency.Level) error {
+// setConstraints runs SET CONSTRAINTS for some names, or for all constraints if names is nil.
+func (t *Transaction) setConstraints(
+	ctx context.Context, e Engine, s *Session, names []*syntax.From, deferred bool, level consistency.Level,
+) error {
 	var keys []*schema.ForeignKey
 	e = t.Engine(e)
 	for _, name := range names {
@@ -88,8 +90,8 @@ func (t *Transaction) setConstraints(ctx context.Context, e Engine, s *Session, 
 			return wire.Errorf(wire.CodeInvalid, "foreign key %.100q does not exist", name.Name).WithState(sqlstate.UndefinedObject)
 		}
 	}
-	t.final = true // it is no step that could run again
-	if err := t.bufferOf(e).SetConstraints(keys, deferred); err != nil || deferred {
+	t.final = true // SET CONSTRAINTS is not a step that could run again
+	if err := t.openBuffer(e).SetConstraints(keys, deferred); err != nil || deferred {
 		return err
 	}
 	err := t.checkDeferred(ctx, e, level, false)

@@ -34,8 +34,9 @@ func (s *Session) RunDDL(ctx context.Context, e Engine, m *budget.Meter, body *d
 }
 
 func (d ddlEngine) TakeLocks(ctx context.Context, l ddl.Locks) error {
+	tables, objects := locker{d.engine, d.session, d.session.Locks}, locker{d.engine, d.session, d.owner}
 	for _, t := range l.Renumbered {
-		if err := lockTable(ctx, d.session, t, locks.Sole, locks.Wait); err != nil {
+		if err := tables.lockTable(ctx, t, locks.Sole, locks.Wait); err != nil {
 			return err
 		}
 	}
@@ -44,10 +45,10 @@ func (d ddlEngine) TakeLocks(ctx context.Context, l ddl.Locks) error {
 			return exec.WireError(err)
 		}
 	}
-	if err := lockObjects(ctx, d.owner, l.Changed, locks.Sole, lockTimeout(d.session)); err != nil {
+	if err := objects.lockObjects(ctx, l.Changed, locks.Sole); err != nil {
 		return err
 	}
-	return lockObjects(ctx, d.owner, l.Used, locks.AccessShare, lockTimeout(d.session))
+	return objects.lockObjects(ctx, l.Used, locks.AccessShare)
 }
 
 func (d ddlEngine) LocksTaken() (count int64) {

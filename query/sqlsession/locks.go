@@ -20,8 +20,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// This file takes the table locks of statements. Only transactional tables have locks.
-
 // newOwner returns an owner of locks, or nil if the node has no locks. pid is that of a PostgreSQL connection, or 0.
 func newOwner(e Engine, pid int32) *locks.Owner {
 	node, ok := e.Executor().Cluster().(interface{ Locks() *locks.Service })
@@ -53,37 +51,50 @@ func lockTimeout(s *Session) time.Duration {
 
 // AwaitLocks takes the table locks of a statement. The plan may be outdated afterwards.
 func (s *Session) AwaitLocks(ctx context.Context, e Engine, p *plan.Plan) error {
-	if s.Locks != nil {
-		if err := s.Locks.Check(); err != nil {
+	return locker{s.Transaction.Engine(e), s, s.Locks}.await(ctx, p)
+}
+
+// locker takes the locks of one statement on tables, views, enums and sequences. Only transactional tables have locks.
+type locker struct {
+	engine  Engine
+	session *Session
+	owner   *locks.Owner // the session's, or else the statement's own; nil: nothing is locked
+}
+
+// permits reports whether the session may run a plan. A statement that will be refused must not hold up others.
+func (l locker) permits(p *plan.Plan) bool { return l.engine.CheckPlan(l.session, p) == nil }
+
+func (l locker) await(ctx context.Context, p *plan.Plan) (err error) {
+	if l.owner != nil {
+		if err := l.owner.Check(); err != nil {
 			return transaction.LockError(err, "")
 		}
-		var err error
-		if p, err = s.lockCurrentTables(ctx, s.Transaction.Engine(e), p); err != nil {
+		if p, err = l.lockCurrentTables(ctx, p); err != nil {
 			return err
 		}
 	}
-	if !e.Drafts().AnyLocks() {
+	if !l.engine.Drafts().AnyLocks() {
 		return nil
 	}
 	awaited, _ := reachOf(p)
 	for _, t := range p.Tables {
-		if distributed.Rewritten(e.Executor().Cluster().Catalog(), t) { // reading it would fail
+		if distributed.Rewritten(l.engine.Executor().Cluster().Catalog(), t) { // reading it would fail
 			awaited = append(slices.Clip(awaited), t)
 		}
 	}
 	// The lock in the catalog outlives the other one for a moment, and for longer if its node has failed.
-	return e.Drafts().AwaitLocks(ctx, s.Transaction.Engine(e).Draft(), awaited, cmp.Or(lockTimeout(s), draft.LockPatience))
+	return l.engine.Drafts().AwaitLocks(ctx, l.engine.Draft(), awaited, cmp.Or(lockTimeout(l.session), draft.LockPatience))
 }
 
 // lockCurrentTables locks again if the catalog has changed during the wait, because a name may mean another table by then.
 // It returns the plan whose tables it has locked.
-func (s *Session) lockCurrentTables(ctx context.Context, e Engine, p *plan.Plan) (*plan.Plan, error) {
+func (l locker) lockCurrentTables(ctx context.Context, p *plan.Plan) (*plan.Plan, error) {
 	for range maxRelocks {
-		catalog := e.Catalog()
-		if err := s.lockTables(ctx, e, p); err != nil || e.Catalog() == catalog {
+		catalog := l.engine.Catalog()
+		if err := l.lockTables(ctx, p); err != nil || l.engine.Catalog() == catalog {
 			return p, err
 		}
-		renewed, err := e.Renew(ctx, p)
+		renewed, err := l.engine.Renew(ctx, p)
 		if err != nil {
 			break // the caller's own renewal reports it
 		}
@@ -95,22 +106,22 @@ func (s *Session) lockCurrentTables(ctx context.Context, e Engine, p *plan.Plan)
 // maxRelocks bounds the attempts of lockCurrentTables. COMMIT validates a statement that lacks a lock.
 const maxRelocks = 4
 
-func (s *Session) lockTables(ctx context.Context, e Engine, p *plan.Plan) error {
-	for i := 0; i < len(p.Numbered) && e.CheckPlan(s, p) == nil; i++ { // a schema change may be moving their sequences
-		if err := lockTable(ctx, s, p.Numbered[i], locks.AccessShare, locks.Wait); err != nil {
+func (l locker) lockTables(ctx context.Context, p *plan.Plan) error {
+	for i := 0; i < len(p.Numbered) && l.permits(p); i++ { // a schema change may be moving their sequences
+		if err := l.lockTable(ctx, p.Numbered[i], locks.AccessShare, locks.Wait); err != nil {
 			return err
 		}
 	}
 	if change, ok := p.Body.(*plan.Change); ok && change.Op == schema.CreateSQLView {
-		return s.lockView(ctx, e, p, plan.Object{Keyspace: change.Keyspace, Name: change.Name})
+		return l.lockView(ctx, p, plan.Object{Keyspace: change.Keyspace, Name: change.Name})
 	}
 	if IsDefinition(p) {
-		return s.awaitWriters(ctx, e, p)
+		return l.awaitWriters(ctx, p)
 	}
-	if err := s.lockSequences(ctx, e, p); err != nil {
+	if err := l.lockSequences(ctx, p); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(p.Tables, (*schema.Table).Transactional) || e.CheckPlan(s, p) != nil {
+	if !slices.ContainsFunc(p.Tables, (*schema.Table).Transactional) || !l.permits(p) {
 		return nil
 	}
 	written, linked := reachOf(p)
@@ -126,7 +137,7 @@ func (s *Session) lockTables(ctx context.Context, e Engine, p *plan.Plan) error 
 		if slices.ContainsFunc(written, func(w *schema.Table) bool { return w.ID == t.ID }) {
 			mode = locks.RowExclusive
 		}
-		if err := lockTable(ctx, s, t, mode, locks.Wait); err != nil {
+		if err := l.lockTable(ctx, t, mode, locks.Wait); err != nil {
 			return err
 		}
 	}
@@ -134,16 +145,16 @@ func (s *Session) lockTables(ctx context.Context, e Engine, p *plan.Plan) error 
 }
 
 // lockSequences keeps the sequences that a statement draws from as they are, until its transaction ends.
-func (s *Session) lockSequences(ctx context.Context, e Engine, p *plan.Plan) error {
+func (l locker) lockSequences(ctx context.Context, p *plan.Plan) error {
 	body, isSQL := p.Body.(*sql.Statement)
-	if draws := isSQL && body.Draws && e.CheckPlan(s, p) == nil; !draws {
+	if !isSQL || !body.Draws || !l.permits(p) {
 		return nil
 	}
 	sequences := slices.DeleteFunc(slices.Clone(p.Objects), func(o plan.Object) bool {
-		t, exists := e.Catalog().Table(o.Keyspace, o.Name)
+		t, exists := l.engine.Catalog().Table(o.Keyspace, o.Name)
 		return o.IsType || !exists || !t.Options.IsSequence()
 	})
-	return lockObjects(ctx, s.Locks, sequences, locks.AccessShare, lockTimeout(s))
+	return l.lockObjects(ctx, sequences, locks.AccessShare)
 }
 
 // exclusiveKinds has the schema changes that wait for the writers of their tables, with the permission that each requires.
@@ -153,7 +164,7 @@ var exclusiveKinds = map[string]schema.Permissions{
 
 // awaitWriters waits for the transactions that a schema change would make fail. An ALTER TABLE or CREATE INDEX
 // that is all of its transaction then lets others write beside it, but not alter the table.
-func (s *Session) awaitWriters(ctx context.Context, e Engine, p *plan.Plan) error {
+func (l locker) awaitWriters(ctx context.Context, p *plan.Plan) error {
 	may, exclusive := exclusiveKinds[p.Kind]
 	mode := locks.Sole
 	if _, unique := readsRows(p); unique && p.Kind == "CREATE INDEX" {
@@ -161,56 +172,56 @@ func (s *Session) awaitWriters(ctx context.Context, e Engine, p *plan.Plan) erro
 	} else if p.Kind == "CREATE INDEX" { // it takes turns with schema changes, but not with writers
 		may, exclusive, mode = schema.MayAlter, true, locks.RowShare
 	}
-	for _, t := range namedBy(p, e.Catalog()) {
+	for _, t := range namedBy(p, l.engine.Catalog()) {
 		needs := &plan.Plan{Kind: p.Kind, Needs: []plan.Need{{May: may, On: schema.TableResource(t.Keyspace, t.Name)}}}
-		if !exclusive || !t.Transactional() || e.CheckPlan(s, needs) != nil {
+		if !exclusive || !t.Transactional() || !l.permits(needs) {
 			continue
 		}
 		if body, ok := p.Body.(*ddl.Statement); ok && body.OnlyValidates(t) { // its draft takes a weaker lock
 			continue
 		}
-		tx := s.Transaction
+		tx := l.session.Transaction
 		online := may == schema.MayAlter && tx != nil && !tx.Block && tx.Alone && tx.buffer == nil
-		if online { // that of an earlier attempt of lockCurrentTables
-			s.Locks.Release(locks.Table(t), locks.AccessShare)
+		if online { // an earlier attempt of lockCurrentTables may have taken this lock
+			l.owner.Release(locks.Table(t), locks.AccessShare)
 		}
-		if err := lockTable(ctx, s, t, mode, locks.Wait); err != nil {
+		if err := l.lockTable(ctx, t, mode, locks.Wait); err != nil {
 			return err
 		}
 		if online {
-			if err := lockTable(ctx, s, t, locks.AccessShare, locks.Wait); err != nil {
+			if err := l.lockTable(ctx, t, locks.AccessShare, locks.Wait); err != nil {
 				return err
 			}
-			s.Locks.Release(locks.Table(t), mode)
+			l.owner.Release(locks.Table(t), mode)
 		}
 	}
 	return nil
 }
 
 // lockView locks a view that is being defined, and keeps all that it uses from being altered or dropped.
-func (s *Session) lockView(ctx context.Context, e Engine, p *plan.Plan, view plan.Object) error {
-	if permitted := e.CheckPlan(s, p) == nil; !permitted { // the statement reports that
+func (l locker) lockView(ctx context.Context, p *plan.Plan, view plan.Object) error {
+	if !l.permits(p) {
 		return nil
 	}
 	for _, t := range p.Tables {
-		if err := lockTable(ctx, s, t, locks.AccessShare, locks.Wait); err != nil {
+		if err := l.lockTable(ctx, t, locks.AccessShare, locks.Wait); err != nil {
 			return err
 		}
 	}
-	if err := lockObjects(ctx, s.Locks, p.Objects, locks.AccessShare, lockTimeout(s)); err != nil {
+	if err := l.lockObjects(ctx, p.Objects, locks.AccessShare); err != nil {
 		return err
 	}
-	return lockObjects(ctx, s.Locks, []plan.Object{view}, locks.Sole, lockTimeout(s))
+	return l.lockObjects(ctx, []plan.Object{view}, locks.Sole)
 }
 
-// lockObjects locks enums, sequences and views by their names. owner may be nil.
-func lockObjects(ctx context.Context, owner *locks.Owner, objects []plan.Object, mode locks.Mode, timeout time.Duration) error {
-	if owner == nil {
+// lockObjects locks enums, sequences and views by their names.
+func (l locker) lockObjects(ctx context.Context, objects []plan.Object, mode locks.Mode) error {
+	if l.owner == nil {
 		return nil
 	}
 	for _, o := range objects {
-		l := locks.Object(o.Keyspace, o.Name, o.IsType)
-		if _, err := owner.Acquire(ctx, locks.Request{Locks: []locks.Lock{l}, Mode: mode, Timeout: timeout}); err != nil {
+		wanted := []locks.Lock{locks.Object(o.Keyspace, o.Name, o.IsType)}
+		if _, err := l.owner.Acquire(ctx, locks.Request{Locks: wanted, Mode: mode, Timeout: lockTimeout(l.session)}); err != nil {
 			return transaction.LockError(err, `"`+o.Name+`"`)
 		}
 	}
@@ -240,12 +251,12 @@ func (t *Transaction) awaitTable(ctx context.Context, table *schema.Table, purpo
 	return transaction.LockError(err, `relation "`+table.Name+`"`)
 }
 
-func lockTable(ctx context.Context, s *Session, t *schema.Table, mode locks.Mode, policy locks.Policy) error {
-	if s.Locks == nil || !t.Transactional() {
+func (l locker) lockTable(ctx context.Context, t *schema.Table, mode locks.Mode, policy locks.Policy) error {
+	if l.owner == nil || !t.Transactional() {
 		return nil
 	}
-	_, err := s.Locks.Acquire(ctx, locks.Request{Locks: []locks.Lock{locks.Table(t)}, Mode: mode, Policy: policy, Timeout: lockTimeout(s)})
-	if err != nil {
+	r := locks.Request{Locks: []locks.Lock{locks.Table(t)}, Mode: mode, Policy: policy, Timeout: lockTimeout(l.session)}
+	if _, err := l.owner.Acquire(ctx, r); err != nil {
 		return transaction.LockError(err, `relation "`+t.Name+`"`)
 	}
 	return nil
@@ -253,7 +264,7 @@ func lockTable(ctx context.Context, s *Session, t *schema.Table, mode locks.Mode
 
 // lockExplicitly runs LOCK TABLE for the tables that a query reads, and reports whether all of them have locks. A mode that
 // holds up others requires the permission to modify.
-func (s *Session) lockExplicitly(ctx context.Context, e Engine, query *plan.Plan, modeName string, noWait bool) (locked bool, err error) {
+func (l locker) lockExplicitly(ctx context.Context, query *plan.Plan, modeName string, noWait bool) (locked bool, err error) {
 	mode, policy, needs := locks.ParseMode(modeName), locks.Wait, &plan.Plan{Kind: "LOCK TABLE", Needs: slices.Clone(query.Needs)}
 	if noWait {
 		policy = locks.NoWait
@@ -270,9 +281,9 @@ func (s *Session) lockExplicitly(ctx context.Context, e Engine, query *plan.Plan
 		}
 		needs.Needs = append(needs.Needs, plan.Need{May: schema.MayModify, On: schema.TableResource(t.Keyspace, t.Name)})
 	}
-	err = e.AllowPlan(s, needs)
+	err = l.engine.AllowPlan(l.session, needs)
 	for i := 0; i < len(query.Tables) && err == nil; i++ {
-		err = lockTable(ctx, s, query.Tables[i], mode, policy)
+		err = l.lockTable(ctx, query.Tables[i], mode, policy)
 	}
 	return locked, err
 }

@@ -1,4 +1,9 @@
-// Package sqlsession keeps what a SQL client has between its statements, whichever protocol it speaks.
+// Package sqlsession keeps what a SQL client has between its statements, whichever protocol it speaks: its database,
+// settings, transaction, savepoints, locks and temporary tables. It decides which statements get a buffer (package
+// transaction) or a draft of the schema (package draft), and repeats those that conflict outside a transaction block.
+//
+// Start reading at Connection, the type that servers use. Session.Run is where the engine hands a statement to its
+// Transaction. The engine is an argument there, because a transaction that changes the schema has its own catalog.
 package sqlsession
 
 import (
@@ -47,8 +52,8 @@ type Engine interface {
 	Abandon(pageState []byte)
 }
 
-// Session is one client's state: a door keeps one a connection. Not safe for concurrent use unless Keyspace is left
-// alone.
+// Session is what the engine knows of a statement's client. A Connection has one, and so has a client without SQL's
+// state, such as a CQL driver. It is not safe for concurrent use, unless Keyspace does not change.
 type Session struct {
 	Keyspace string      // after USE
 	Identity string      // the role that is asking; "" where nobody is asked for one
@@ -58,7 +63,7 @@ type Session struct {
 
 	Language dialect.Language // which engine answers a SELECT
 
-	Settings    *settings.Session // of a PostgreSQL connection; nil: the defaults
+	Settings    *settings.Session // of a Connection; nil: the defaults
 	Transaction *Transaction      // likewise; nil: each statement stands alone
 	Locks       *locks.Owner      // likewise; nil: each statement has its own
 
@@ -74,7 +79,7 @@ func (s *Session) Run(ctx context.Context, e Engine, planned *plan.Plan, p *exec
 	case s.defining != nil:
 		return s.defining.runStep(ctx, e, s, planned, p)
 	case s.Transaction != nil:
-		return s.Transaction.runInTransaction(ctx, e, s, planned, p)
+		return s.Transaction.run(ctx, e, s, planned, p)
 	case writtenBySQL(planned) != nil && writtenBySQL(planned).Transactional():
 		return s.runAlone(ctx, e, planned, p)
 	}

@@ -28,7 +28,9 @@ func (t *Transaction) dropShortLived(ctx context.Context, e Engine, s *Session, 
 	return t.dropTemporary(ctx, e, s, level, func(t *schema.Table) bool { return slices.Contains(ids, t.ID) })
 }
 
-func (t *Transaction) dropTemporary(ctx context.Context, e Engine, s *Session, level consistency.Level, which func(*schema.Table) bool) error {
+func (t *Transaction) dropTemporary(
+	ctx context.Context, e Engine, s *Session, level consistency.Level, which func(*schema.Table) bool,
+) error {
 	k, ok := t.Engine(e).Catalog().Keyspace(s.Settings.Temporary)
 	if !ok {
 		return nil

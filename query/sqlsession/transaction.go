@@ -32,44 +32,44 @@ const (
 	maxRestarts = 16
 )
 
-// Transaction is the data side of a PostgreSQL connection's current transaction. The zero value is an empty one. It is
-// not safe for concurrent use. The connection must end it with Commit or RollBack.
+// Transaction has the reads, writes, schema changes and locks of a session's current transaction. The zero value is an
+// empty transaction. It is not safe for concurrent use. The caller must end it with Commit or RollBack.
 type Transaction struct {
 	Block bool // BEGIN has run
 	Alone bool // no statement follows the next one before the transaction ends
 
 	warnings []string // the warnings of the last Commit
 
-	owner       *locks.Owner  // the session's, or nil
-	lockMark    int64         // the owner's locks up to it are not the transaction's
-	lockTimeout time.Duration // of the running statement
+	owner       *locks.Owner  // the session's locks, or nil
+	lockMark    int64         // the owner's locks up to this mark outlast the transaction
+	lockTimeout time.Duration // the lock_timeout of the running statement
 
-	buffer *transaction.Buffer // nil until a statement needs it
-	role   string              // of its statements
-	warned bool                // of schema changes
-	marked bool                // it has had a savepoint
+	buffer *transaction.Buffer // nil until a statement requires a buffer
+	role   string              // the role that runs the statements
+	warned bool                // the client knows that a schema change has taken effect at once
+	marked bool                // the transaction has had a savepoint
 
-	draft   *draft.Draft // nil until it changes the schema, or is large
-	engine  Engine       // the one that plans under draft
-	unknown bool         // its rows may or may not have committed
+	draft   *draft.Draft // nil until the transaction changes the schema, or is large
+	engine  Engine       // plans and runs statements under draft
+	unknown bool         // the rows may or may not have committed
 	// overwritten has, for each table, a savepoint after its last UPDATE or DELETE.
 	overwritten map[row.StorageID]int64
-	// altered has the tables that it has altered without a draft, until it locks them.
+	// altered has the tables that the transaction has altered without a draft, and has not locked yet.
 	altered []row.StorageID
-	// shortLived has the ids of its temporary tables with ON COMMIT DROP.
+	// shortLived has the ids of the temporary tables with ON COMMIT DROP.
 	shortLived [][16]byte
-	// undo has what a rollback runs, from the last, for effects that are neither rows nor schema changes.
+	// undo reverses the effects that are neither rows nor schema changes. A rollback runs the last function first.
 	undo []func()
-	// tied says that its rows and its draft must commit together, although BEGIN has not run: see runBesideDraft.
+	// tied says that the rows and the draft must commit together, although BEGIN has not run: see runBesideDraft.
 	tied bool
-	// untied says that they could not, so it has its draft keep what its rows rely on.
+	// untied says that tied rows had to commit early. The draft then keeps the changes that those rows rely on.
 	untied bool
-	// split says that it has outgrown its limits, and has committed its earlier statements.
+	// split says that the transaction has outgrown its limits, and has committed its earlier statements.
 	split bool
 
-	// Without BEGIN, a conflict has the statements run again. If all return what they have returned, nobody can tell.
+	// Without BEGIN, steps run again after a conflict. The client cannot notice that, if each returns the same result.
 	steps []step
-	final bool // they cannot run again
+	final bool // the steps cannot run again
 }
 
 // step is a statement that has run, with the digest of its result.
@@ -85,7 +85,7 @@ func digestOf(res *exec.Result) [sha256.Size]byte { return sha256.Sum256(res.Row
 
 // RollBack discards the transaction's writes, releases its locks, and leaves an empty transaction.
 func (t *Transaction) RollBack() {
-	t.undoAfter(0) // while it has its locks and staged tables
+	t.undoAfter(0) // the transaction still has its locks and staged tables
 	if t.buffer != nil {
 		t.buffer.Close()
 	}
@@ -206,10 +206,8 @@ func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Le
 	if t.buffer == nil {
 		return "", nil
 	}
-	if t.owner != nil && t.buffer.Pending() {
-		if err := t.owner.Check(); err != nil {
-			return "", transaction.LockError(err, "")
-		}
+	if err := t.checkLocks(); err != nil {
+		return "", err
 	}
 	if t.draft == nil {
 		return "", t.commitRows(ctx, e.Under(nil), level)
@@ -230,15 +228,21 @@ func (t *Transaction) commitBuffer(ctx context.Context, e Engine, level consiste
 	if err := t.checkDeferred(ctx, e, level, true); err != nil {
 		return err
 	}
-	if t.owner != nil && t.buffer.Pending() { // the writes may rely on an advisory lock
-		if err := t.owner.Check(); err != nil {
-			return transaction.LockError(err, "")
-		}
+	if err := t.checkLocks(); err != nil {
+		return err
 	}
 	return t.buffer.Commit(ctx, level)
 }
 
-func (t *Transaction) bufferOf(e Engine) *transaction.Buffer {
+// checkLocks fails if the transaction has writes and has lost its locks. The writes may rely on an advisory lock.
+func (t *Transaction) checkLocks() error {
+	if t.owner == nil || !t.buffer.Pending() {
+		return nil
+	}
+	return transaction.LockError(t.owner.Check(), "")
+}
+
+func (t *Transaction) openBuffer(e Engine) *transaction.Buffer {
 	if t.buffer == nil {
 		t.buffer = transaction.New(e.Under(nil).Executor(), e.Executor().Memory(), transaction.Host{Locks: t.owner, Draft: func() *draft.Draft {
 			t.beginDraft(e)
@@ -250,7 +254,7 @@ func (t *Transaction) bufferOf(e Engine) *transaction.Buffer {
 }
 
 func (t *Transaction) view(ctx context.Context, e Engine, st transaction.Statement) (exec.Buffered, error) {
-	v, err := t.bufferOf(e).Overlay(ctx, st)
+	v, err := t.openBuffer(e).Overlay(ctx, st)
 	if err == nil {
 		err = v.ObserveChildren(ctx)
 	}
@@ -318,7 +322,8 @@ func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Sta
 		level := s.Settings.Value(settings.Isolation)
 		st.Serializable = level == settings.Serializable
 		st.Repeatable = st.Serializable || level == settings.RepeatableRead && (st.Block || !t.Alone || t.buffer != nil)
-		st.ReadOnly = st.Serializable && (s.Settings.Value(settings.ReadOnly) == "on" || !st.Block && t.Alone && t.buffer == nil && st.Writes == nil)
+		st.ReadOnly = st.Serializable && (s.Settings.Value(settings.ReadOnly) == "on" ||
+			!st.Block && t.Alone && t.buffer == nil && st.Writes == nil)
 	}
 	if body, ok := planned.Body.(*sql.Statement); ok && body.Locks {
 		plain := slices.ContainsFunc(planned.Tables, func(t *schema.Table) bool { return !t.Transactional() })
@@ -361,8 +366,8 @@ func (t *Transaction) needsBuffer(planned *plan.Plan, st *transaction.Statement)
 	return slices.ContainsFunc(st.Writes, (*schema.Table).Transactional)
 }
 
-// runInTransaction runs the first page of a statement of a PostgreSQL connection.
-func (t *Transaction) runInTransaction(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
+// run runs the first page of a statement in the transaction.
+func (t *Transaction) run(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
 	t.lockTimeout = lockTimeout(s)
 	if _, nothing := planned.Body.(*plan.Nothing); nothing {
 		return e.RunBody(ctx, s, planned, p)
@@ -387,7 +392,7 @@ func (t *Transaction) runInTransaction(ctx context.Context, e Engine, s *Session
 	return t.runOnRows(ctx, e, s, planned, p)
 }
 
-// runOnRows is runInTransaction for a query or a write.
+// runOnRows runs a query or a write.
 func (t *Transaction) runOnRows(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
 	st := statementOf(s, planned, p)
 	if t.marked && overwrites(planned) {
@@ -400,7 +405,7 @@ func (t *Transaction) runOnRows(ctx context.Context, e Engine, s *Session, plann
 		if err := checkInBlock(planned); err != nil {
 			return nil, err
 		}
-	case hasTimestamp(planned): // the buffer would replace it
+	case hasTimestamp(planned): // the buffer would replace the timestamp
 		if err := t.flush(ctx, e, s, p.Level); err != nil {
 			return nil, err
 		}
@@ -435,7 +440,8 @@ func valueBytes(p *exec.Params) (bytes int) {
 
 func hasTimestamp(p *plan.Plan) bool {
 	batch, _ := p.Body.(*plan.Batch)
-	return batch != nil && batch.Timestamp != nil || slices.ContainsFunc(cqlWrites(p), func(w *plan.Write) bool { return w.Timestamp != nil })
+	return batch != nil && batch.Timestamp != nil ||
+		slices.ContainsFunc(cqlWrites(p), func(w *plan.Write) bool { return w.Timestamp != nil })
 }
 
 // checkInBlock refuses the clauses of CQL whose promise a buffered write cannot keep.
@@ -477,7 +483,7 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 			e.Abandon(res.PageState)
 		}
 	}
-	if err != nil && strings.HasPrefix(sqlstate.Of(err), "23") { // it may stem from rows of different moments
+	if err != nil && strings.HasPrefix(sqlstate.Of(err), "23") { // the violation may stem from rows of different moments
 		err = cmp.Or(t.buffer.Verify(ctx), err)
 	}
 	if err != nil {
@@ -508,11 +514,9 @@ func (s *Session) runAlone(ctx context.Context, e Engine, planned *plan.Plan, p 
 	st.Alone, st.Repeatable = true, st.Serializable
 	t := &Transaction{final: p.Rows != nil, owner: s.Locks, lockTimeout: st.LockTimeout}
 	if t.owner == nil {
-		own := *s
 		t.owner = newOwner(e, 0)
-		own.Locks = t.owner
 		defer t.Detach()
-		if err := own.AwaitLocks(ctx, e, planned); err != nil {
+		if err := (locker{s.Transaction.Engine(e), s, t.owner}).await(ctx, planned); err != nil {
 			return nil, err
 		}
 	}

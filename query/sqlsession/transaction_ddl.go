@@ -102,7 +102,9 @@ func (t *Transaction) define(ctx context.Context, e Engine, s *Session, planned 
 }
 
 // defineInDraft is define for a statement that is not all of its transaction. inRounds has its steps see the transaction's rows.
-func (t *Transaction) defineInDraft(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params, inRounds bool) (*exec.Result, error) {
+func (t *Transaction) defineInDraft(
+	ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params, inRounds bool,
+) (*exec.Result, error) {
 	outgrown := t.Outgrown()
 	if inRounds || discards(planned) || !isAboutPlain(planned, e.Catalog()) {
 		t.beginDraft(e)
@@ -118,7 +120,7 @@ func (t *Transaction) defineInDraft(ctx context.Context, e Engine, s *Session, p
 			return nil, err
 		}
 	}
-	buffer := t.bufferOf(t.Engine(e))
+	buffer := t.openBuffer(t.Engine(e))
 	e = t.Engine(e)
 	before, run := e.Catalog(), t.runOutside
 	if inRounds && t.draft != nil {
@@ -168,7 +170,7 @@ func (t *Transaction) defineInDraft(ctx context.Context, e Engine, s *Session, p
 func (t *Transaction) beginDraft(e Engine) {
 	if t.draft == nil {
 		t.draft = e.Drafts().New(t.awaitTable)
-		t.bufferOf(e).UseDraft(t.draft)
+		t.openBuffer(e).UseDraft(t.draft)
 	}
 }
 
@@ -326,7 +328,7 @@ func (t *Transaction) flush(ctx context.Context, e Engine, s *Session, level con
 		t.buffer.Close()
 		t.draft.Close(t.unknown)
 		*t = Transaction{owner: t.owner, lockMark: t.lockMark, lockTimeout: t.lockTimeout, Alone: t.Alone, split: err == nil}
-		t.bufferOf(e.Under(nil))
+		t.openBuffer(e.Under(nil))
 		return err
 	}
 	next := Transaction{lockTimeout: t.lockTimeout, owner: t.owner, lockMark: t.lockMark, Alone: t.Alone, split: t.Outgrown() || t.buffer.Pending()}
@@ -343,7 +345,7 @@ func (t *Transaction) flush(ctx context.Context, e Engine, s *Session, level con
 	next.draft, next.engine, next.altered, next.shortLived = t.draft, t.engine, t.altered, t.shortLived
 	next.untied, next.undo = t.untied || t.tied, t.undo
 	*t = next
-	t.bufferOf(e)
+	t.openBuffer(e)
 	return nil
 }
 
@@ -379,13 +381,15 @@ func (t *Transaction) ties(p *plan.Plan) bool {
 
 // runBesideDraft runs a statement of a transaction that has a draft, but did not begin with BEGIN. Once a statement
 // ties, the rest runs as if it had, so that no row is written early. If that is not possible, the draft is kept.
-func (t *Transaction) runBesideDraft(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
+func (t *Transaction) runBesideDraft(
+	ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params,
+) (*exec.Result, error) {
 	for _, table := range WrittenBy(planned) {
 		t.draft.Wrote(table)
 	}
 	ties := t.ties(planned)
 	if t.tied = t.tied || ties && !t.untied; t.tied {
-		if savepoint := t.bufferOf(e).Mark(); p.Rows == nil || writtenBySQL(planned).Transactional() { // COPY cannot run twice
+		if savepoint := t.openBuffer(e).Mark(); p.Rows == nil || writtenBySQL(planned).Transactional() { // COPY cannot run twice
 			defer t.buffer.Unmark(savepoint)
 			res, err := t.runOnRows(ctx, e, s, planned, p)
 			if err == nil || p.Rows != nil || !t.buffer.Refused() && checkInBlock(planned) == nil {

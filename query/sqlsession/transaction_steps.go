@@ -56,7 +56,9 @@ func errRowsUnseen(p *plan.Plan) error {
 }
 
 // changeCatalog runs a change of the schema or the roles, and has the buffer follow it.
-func (t *Transaction) changeCatalog(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
+func (t *Transaction) changeCatalog(
+	ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params,
+) (*exec.Result, error) {
 	before := e.Catalog()
 	var res *exec.Result
 	var altered []*schema.Table
@@ -76,7 +78,9 @@ func (t *Transaction) changeCatalog(ctx context.Context, e Engine, s *Session, p
 }
 
 // buildClaims fills a new unique index from the rows that the transaction sees.
-func (t *Transaction) buildClaims(ctx context.Context, e Engine, s *Session, table *schema.Table, x *schema.Index, p *exec.Params) error {
+func (t *Transaction) buildClaims(
+	ctx context.Context, e Engine, s *Session, table *schema.Table, x *schema.Index, p *exec.Params,
+) error {
 	view, err := t.viewOfStep(ctx, e, s, table, p)
 	if err != nil {
 		return err
@@ -85,7 +89,9 @@ func (t *Transaction) buildClaims(ctx context.Context, e Engine, s *Session, tab
 }
 
 // viewOfStep begins a step that writes the hidden tables of a table's constraints.
-func (t *Transaction) viewOfStep(ctx context.Context, e Engine, s *Session, table *schema.Table, p *exec.Params) (exec.Buffered, error) {
+func (t *Transaction) viewOfStep(
+	ctx context.Context, e Engine, s *Session, table *schema.Table, p *exec.Params,
+) (exec.Buffered, error) {
 	t.final = true
 	return t.view(ctx, e, transaction.Statement{Writes: []*schema.Table{table}, Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)})
 }
