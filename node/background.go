@@ -59,14 +59,14 @@ func (n *Node) forgetRounds(ctx context.Context) {
 
 func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 	for after, more := "", true; more && ctx.Err() == nil; more = after != "" {
-		past, next, err := n.replica.RestingRounds(t.Storage, after)
+		past, next, err := n.replica.Acceptor.RestingRounds(t.Storage, after)
 		if err != nil {
 			return err
 		}
 		n.txn.ForgetRounds(ctx, t, past)
 		after = next
 	}
-	return forgetMarkers(ctx, n.replica, n.txn, t.Storage)
+	return forgetMarkers(ctx, n.replica.Acceptor, n.txn, t.Storage)
 }
 
 // exportTraces sends traced requests to a collector, if one is set. REQUIRES: the client ports are not open yet.

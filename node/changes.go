@@ -19,7 +19,7 @@ import (
 func openChanges(n *Node) {
 	c := n.cluster
 	c.changes.Store(changes.New(changes.Options{
-		Coordinator: n.coordinator, Rounds: n.txn, Outbox: &n.replica.Outbox,
+		Coordinator: n.coordinator, Rounds: n.txn, Outbox: n.replica.Outbox,
 		Steady: n.purger.Load().SteadyTime, Report: c.reportLog,
 		Logger: n.logger, Metrics: n.metrics,
 	}))

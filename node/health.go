@@ -36,7 +36,7 @@ func watchHealth(n *Node) {
 // awaitSnapshots returns the node once its replica takes part in snapshots. The ports answer meanwhile.
 func awaitSnapshots(ctx context.Context, n *Node) (*Node, error) {
 	select {
-	case <-n.replica.PinsAllowed():
+	case <-n.replica.Acceptor.PinsAllowed():
 		return n, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("looking for unfinished transactions: %w", context.Cause(ctx))
@@ -46,7 +46,7 @@ func awaitSnapshots(ctx context.Context, n *Node) (*Node, error) {
 // snapshotsWork reports whether the node's replica takes part in snapshots.
 func snapshotsWork(n *Node) bool {
 	select {
-	case <-n.replica.PinsAllowed():
+	case <-n.replica.Acceptor.PinsAllowed():
 		return true
 	default:
 		return false

@@ -51,7 +51,7 @@ func (n *Node) measure() {
 	n.metrics.GaugeFunc("nodedb_coordinator_copied_bytes", "Memory of this node's copies of hot partitions.", func() float64 {
 		return float64(n.hot.CopiedBytes())
 	})
-	measureTransactions(n.metrics, rounds, n.replica)
+	measureTransactions(n.metrics, rounds, n.replica.Acceptor)
 	measureLocks(n.metrics, n.cluster.locks)
 	measureSQLShare(n.metrics, n.cluster)
 	n.measureHealth()

@@ -123,7 +123,7 @@ func (p purging) endRounds(ctx context.Context, t *schema.Table, h row.Horizon) 
 	if !ok {
 		return coordinator.ErrNoKeyspace
 	}
-	open, err := p.n.replica.OpenRounds(t.Storage, h, ownedBy(p.self, place))
+	open, err := p.n.replica.Acceptor.OpenRounds(t.Storage, h, ownedBy(p.self, place))
 	if err != nil || len(open) == 0 {
 		return err
 	}

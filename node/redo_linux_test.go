@@ -42,11 +42,11 @@ func TestACommitOutlivesTheLossOfItsRow(t *testing.T) {
 		}
 		for key, at := range map[string][]*Node{"committed": nodes[1:], "open": nodes[:2]} {
 			for _, m := range at {
-				m.replica.Accept(proposal(key, now), func(_ *message.AcceptReply, err error) { done <- err })
+				m.replica.Acceptor.Accept(proposal(key, now), func(_ *message.AcceptReply, err error) { done <- err })
 				must(<-done)
 			}
 		}
-		n.replica.Commit(proposal("committed", now-1), func(err error) { done <- err }) // the round as it was, with an older row
+		n.replica.Acceptor.Commit(proposal("committed", now-1), func(err error) { done <- err }) // the round as it was, with an older row
 		must(<-done)
 		if memory {
 			n.topology.Rebuilder.MarkPending(n.cluster.Catalog())

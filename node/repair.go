@@ -17,7 +17,7 @@ func (n *Node) openRepair(life uint64) (err error) {
 		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.topology.Rebuilder.Incomplete,
 		Pacer:         n.jobs.Pacer,
 		Hinted:        n.replica.Hinted,
-		HasPaxosState: n.replica.HasRounds,
+		HasPaxosState: n.replica.Acceptor.HasRounds,
 		Live:          n.livePart,
 		AuditEntries:  n.engine.Indexes.Audit,
 		Version:       n.engine.Version,

@@ -74,7 +74,7 @@ func (b barriers) FinishRounds(ctx context.Context, t *schema.Table) error {
 	}
 	place, _, ok := b.View().PlacementOf(t)
 	for more := ok; more; {
-		open, full, err := b.n.replica.OpenWrites(t.Storage, ownedBy(b.self, place))
+		open, full, err := b.n.replica.Acceptor.OpenWrites(t.Storage, ownedBy(b.self, place))
 		for i := 0; i < len(open) && err == nil; i++ {
 			done := make(chan error, 1)
 			b.Read(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: open[i]}, func(_ []byte, err error) { done <- err })

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -64,13 +64,13 @@ var findVotes = fault.New("node/find-votes")
 // watchVotes recovers the transactions whose votes stay open on this node, also those from before its start.
 func watchVotes(ctx context.Context, n *Node) {
 	var damaged []row.StorageID
-	n.jobs.Go(func() { n.replica.WatchVotes(ctx, n.txn.Recover) })
+	n.jobs.Go(func() { n.replica.Acceptor.WatchVotes(ctx, n.txn.Recover) })
 	_ = findVotes.Hit() // a test can only delay the search
 	for _, t := range n.cluster.Catalog().Stored() {
-		if !replica.RecoversWrites(t) {
+		if !acceptor.RecoversWrites(t) {
 			continue
 		}
-		if err := n.replica.FindVotes(ctx, t.Storage); err != nil && ctx.Err() == nil {
+		if err := n.replica.Acceptor.FindVotes(ctx, t.Storage); err != nil && ctx.Err() == nil {
 			if errors.Is(err, storage.ErrCorrupt) {
 				damaged = append(damaged, t.Storage)
 			}
@@ -78,14 +78,14 @@ func watchVotes(ctx context.Context, n *Node) {
 				"keyspace", t.Keyspace, "table", t.Name, "why", err)
 		}
 	}
-	n.replica.AllowPins(damaged...)
+	n.replica.Acceptor.AllowPins(damaged...)
 }
 
 // forgetMarkers sweeps a table's commit markers that their coordinators left behind. Those that have to wait, because a
 // participant is unavailable, are found again next time.
-func forgetMarkers(ctx context.Context, r *replica.Replica, c *txn.Coordinator, table row.StorageID) error {
+func forgetMarkers(ctx context.Context, a *acceptor.Acceptor, c *txn.Coordinator, table row.StorageID) error {
 	for after, more := "", true; more && ctx.Err() == nil; more = after != "" {
-		old, next, err := r.OldMarkers(table, after)
+		old, next, err := a.OldMarkers(table, after)
 		if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func forgetMarkers(ctx context.Context, r *replica.Replica, c *txn.Coordinator, 
 	return ctx.Err()
 }
 
-func measureTransactions(m *metrics.Registry, s *txn.Stats, r *replica.Replica) {
+func measureTransactions(m *metrics.Registry, s *txn.Stats, a *acceptor.Acceptor) {
 	for _, c := range []struct {
 		name, help string
 		value      *atomic.Int64
@@ -118,7 +118,7 @@ func measureTransactions(m *metrics.Registry, s *txn.Stats, r *replica.Replica) 
 		m.CounterFunc(c.name, c.help, func() float64 { return float64(c.value.Load()) })
 	}
 	m.GaugeFunc("nodedb_transactions_open_snapshots", "Snapshots for which this replica keeps old rows.",
-		func() float64 { return float64(r.Pins()) })
+		func() float64 { return float64(a.Pins()) })
 	m.GaugeFunc("nodedb_transactions_open_votes", "Partitions at which this replica waits for a transaction to end.",
-		func() float64 { return float64(r.OpenVotes()) })
+		func() float64 { return float64(a.OpenVotes()) })
 }

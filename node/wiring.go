@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/coordinator/hot"
 	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/locks"
@@ -181,9 +182,9 @@ func (n *Node) openCluster() (err error) {
 	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine, Pacer: n.jobs.Pacer,
-		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated})
+		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated}})
 	if n.Config.CommitlogSync == "periodic" {
-		n.replica.Sync = n.engine.Sync
+		n.replica.Acceptor.Sync = n.engine.Sync
 	}
 	if err := errors.Join(n.replica.OutwaitLeases(), n.openBatchLog()); err != nil {
 		return err
@@ -214,7 +215,7 @@ func (n *Node) openCluster() (err error) {
 func (n *Node) extendCoordinator() {
 	core := n.coordinator
 	n.index, n.hot = index.New(core), hot.New(core)
-	n.txn = txn.New(core, n.replica, n.index)
+	n.txn = txn.New(core, n.replica.Acceptor, n.index)
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
 	n.replica.Revoke = n.hot.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn
@@ -236,7 +237,7 @@ func (n *Node) serveTransport() error {
 		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
 		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
 		Transactions: n.txn, Entries: n.index, Jobs: n.jobs, Failover: n.failover.Manager,
-		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly, KeptCommits: n.replica.KeptCommits, LockWaits: c.LockWaits,
+		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly, KeptCommits: n.replica.Acceptor.KeptCommits, LockWaits: c.LockWaits,
 		Executor: func() *exec.Executor { return n.Engine().Executor() },
 		Objects:  func() *objectstore.Store { return n.doors.objects },
 	}

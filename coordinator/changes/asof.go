@@ -8,8 +8,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
-	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -176,16 +176,16 @@ func streamsOf(log *schema.ChangeLog, spec *storage.ReadSpec) (first, last int) 
 const indexedPause = 20 * time.Millisecond
 
 // knownIndexed reports whether this node has seen that a stream has the versions of all its changes up to a time.
-func (s *Service) knownIndexed(stream replica.Stream, at int64) (known bool) {
+func (s *Service) knownIndexed(stream outbox.Stream, at int64) (known bool) {
 	s.with(stream, func(st *streamState) { known = st.indexed >= at })
 	return known
 }
 
 // awaitIndexed returns once some streams have the versions of all their changes up to a time.
 func (s *Service) awaitIndexed(ctx context.Context, log *schema.ChangeLog, first, last int, at int64) error {
-	var behind []replica.Stream
+	var behind []outbox.Stream
 	for i := first; i <= last; i++ {
-		if stream := (replica.Stream{Log: log.Storage, Index: i}); !s.knownIndexed(stream, at) {
+		if stream := (outbox.Stream{Log: log.Storage, Index: i}); !s.knownIndexed(stream, at) {
 			behind = append(behind, stream)
 		}
 	}
@@ -210,7 +210,7 @@ func (s *Service) awaitIndexed(ctx context.Context, log *schema.ChangeLog, first
 	return nil
 }
 
-func (s *Service) stillBehind(ctx context.Context, streams []replica.Stream, at int64) (behind []replica.Stream, err error) {
+func (s *Service) stillBehind(ctx context.Context, streams []outbox.Stream, at int64) (behind []outbox.Stream, err error) {
 	for _, stream := range streams {
 		p, err := s.openPartition(stream)
 		if err != nil {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -31,7 +31,7 @@ func (r *startedRead) start() bool {
 		return false
 	}
 	log := r.table.Log
-	if !r.s.knownIndexed(replica.Stream{Log: log.Storage, Index: log.StreamOf(r.spec.Token)}, r.at) {
+	if !r.s.knownIndexed(outbox.Stream{Log: log.Storage, Index: log.StreamOf(r.spec.Token)}, r.at) {
 		return false
 	}
 	spec := r.versionSpec()

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -16,7 +16,7 @@ import (
 
 // abbreviate cuts a reply's entries off behind their ids.
 func (r *reply) abbreviate() {
-	for _, page := range []*replica.OutboxPage{&r.Old, &r.New} {
+	for _, page := range []*outbox.Page{&r.Old, &r.New} {
 		for i, m := range page.Mutations {
 			r.Sizes, page.Mutations[i] = append(r.Sizes, len(m)), m[:loggedMutationFixed]
 		}

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 )
 
 func TestAbbreviatedRepliesGiveTheSameEntries(t *testing.T) {
 	random, expanded := rand.New(rand.NewPCG(6, 6)), 0
 	randomReply := func(oneIn int) *reply {
-		r := &reply{New: replica.OutboxPage{Cut: random.IntN(3) == 0}}
+		r := &reply{New: outbox.Page{Cut: random.IntN(3) == 0}}
 		for time := range int64(3 + random.IntN(3)) {
 			page := &r.New
 			if time == 0 {

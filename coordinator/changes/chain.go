@@ -11,7 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -61,11 +61,11 @@ func (s *Service) Heads(ctx context.Context, log *schema.ChangeLog, at int64) ([
 	var reads errgroup.Group
 	reads.SetLimit(maxReads)
 	for i := range heads {
-		s.wake(replica.Stream{Log: log.Storage, Index: i}, at)
+		s.wake(outbox.Stream{Log: log.Storage, Index: i}, at)
 	}
 	for i := range heads {
 		reads.Go(func() error {
-			h, err := s.awaitHead(ctx, replica.Stream{Log: log.Storage, Index: i}, at)
+			h, err := s.awaitHead(ctx, outbox.Stream{Log: log.Storage, Index: i}, at)
 			heads[i] = Link{h.Last, h.Hash}
 			return err
 		})
@@ -75,7 +75,7 @@ func (s *Service) Heads(ctx context.Context, log *schema.ChangeLog, at int64) ([
 
 // awaitHead returns a stream's head once its watermark has reached a time. Unlike Settle it reads no batch, so it also
 // works on a log whose batches are damaged.
-func (s *Service) awaitHead(ctx context.Context, stream replica.Stream, at int64) (head, error) {
+func (s *Service) awaitHead(ctx context.Context, stream outbox.Stream, at int64) (head, error) {
 	for woken := time.Now(); ; {
 		p, err := s.openPartition(stream)
 		if err != nil {
@@ -107,7 +107,7 @@ type StoredPage struct {
 
 // Stored returns the first batches of a stream that end after a position. It leaves it to the caller to notice a damaged
 // or missing batch, but what looks missing has been read at SERIAL.
-func (s *Service) Stored(ctx context.Context, stream replica.Stream, after Position) (StoredPage, error) {
+func (s *Service) Stored(ctx context.Context, stream outbox.Stream, after Position) (StoredPage, error) {
 	p, err := s.openPartition(stream)
 	if err != nil {
 		return StoredPage{}, err

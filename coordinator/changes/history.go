@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -261,7 +261,7 @@ func (s *Service) keepHistories(ctx context.Context) {
 
 func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.History, u *upkeep) (err error) {
 	defer budget.Recover(&err, "keeping a table's history")
-	first, err := s.openPartition(replica.Stream{Log: t.Log.Storage})
+	first, err := s.openPartition(outbox.Stream{Log: t.Log.Storage})
 	if err != nil {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -27,7 +27,7 @@ const (
 )
 
 // addWatcher has a node told when this one raises a stream's watermark above an id, or reports that it has already.
-func (s *Service) addWatcher(stream replica.Stream, node vnodes.HostID, known row.ChangeID) (risen bool) {
+func (s *Service) addWatcher(stream outbox.Stream, node vnodes.HostID, known row.ChangeID) (risen bool) {
 	s.with(stream, func(st *streamState) {
 		if risen = st.appended.Compare(known) > 0; !risen && !slices.Contains(st.watchers, node) {
 			st.watchers = append(st.watchers, node)
@@ -55,7 +55,7 @@ func (s *Service) tellWatchers(p *partition, watermark Position) {
 }
 
 // wakeReaders passes a notice on to this node's readers.
-func (s *Service) wakeReaders(stream replica.Stream) {
+func (s *Service) wakeReaders(stream outbox.Stream) {
 	s.with(stream, func(st *streamState) {
 		for _, w := range st.readers {
 			w.end()

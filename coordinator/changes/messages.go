@@ -9,7 +9,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -35,7 +35,7 @@ const (
 // request is the body of rpc.VerbChanges, in MessagePack. The field names are on the wire.
 type request struct {
 	Step      step
-	Stream    replica.Stream
+	Stream    outbox.Stream
 	Epoch     uint64 // of the sender's view
 	Ring      uint64
 	Clock     int64
@@ -55,10 +55,10 @@ type reply struct {
 	Clock      int64
 	Oldest     int64 // of the open rounds
 	SeenRounds bool
-	Largest    int                // the size of the largest entry that stepRead may return
-	Old, New   replica.OutboxPage // up to the watermark, and after it
-	Sizes      []int              `msgpack:",omitempty"` // of the entries of Old and New, if those are abbreviated
-	Risen      bool               `msgpack:",omitempty"` // stepWatch came too late
+	Largest    int         // the size of the largest entry that stepRead may return
+	Old, New   outbox.Page // up to the watermark, and after it
+	Sizes      []int       `msgpack:",omitempty"` // of the entries of Old and New, if those are abbreviated
+	Risen      bool        `msgpack:",omitempty"` // stepWatch came too late
 }
 
 const (
@@ -118,7 +118,7 @@ func (s *Service) ask(ctx context.Context, to *vnodes.Node, r request, timeout t
 // check requires entries with ascending ids.
 func (r *reply) check() error {
 	var last row.ChangeID
-	for _, page := range []*replica.OutboxPage{&r.Old, &r.New} {
+	for _, page := range []*outbox.Page{&r.Old, &r.New} {
 		for _, m := range page.Mutations {
 			if len(m) < loggedMutationFixed || row.MutationID(m).Compare(last) <= 0 {
 				return fmt.Errorf("%w: an entry of an outbox", row.ErrCorrupt)
@@ -156,7 +156,7 @@ func (s *Service) askAll(ctx context.Context, nodes []*vnodes.Node, r request, t
 // Now returns a time after all acknowledged writes to a table with a log. This node's clock alone may be behind those
 // that dated them, so it is raised to the clocks of the nodes that answer.
 func (s *Service) Now(ctx context.Context, log *schema.ChangeLog) int64 {
-	if p, err := s.openPartition(replica.Stream{Log: log.Storage}); err == nil {
+	if p, err := s.openPartition(outbox.Stream{Log: log.Storage}); err == nil {
 		var live []*vnodes.Node
 		for _, n := range p.view.Ring.Nodes() {
 			if s.Cluster.Alive(n.ID) {
@@ -297,14 +297,14 @@ func (s *Service) CopyOutbox(ctx context.Context, from *vnodes.Node, table row.S
 		return nil
 	}
 	for i := log.StreamOf(span.Start + 1); i <= log.StreamOf(span.End); i++ {
-		if err := s.copyStream(ctx, from, replica.Stream{Log: log.Storage, Index: i}, span); err != nil {
+		if err := s.copyStream(ctx, from, outbox.Stream{Log: log.Storage, Index: i}, span); err != nil {
 			return fmt.Errorf("copying unpublished changes: %w", err)
 		}
 	}
 	return nil
 }
 
-func (s *Service) copyStream(ctx context.Context, from *vnodes.Node, stream replica.Stream, span vnodes.Range) error {
+func (s *Service) copyStream(ctx context.Context, from *vnodes.Node, stream outbox.Stream, span vnodes.Range) error {
 	p, err := s.openPartition(stream)
 	if err != nil {
 		return err

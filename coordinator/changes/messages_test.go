@@ -11,7 +11,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -26,13 +26,13 @@ func TestMessagesAreReadBack(t *testing.T) {
 	number := func() int64 { return int64(r.Uint64()) >> r.IntN(64) } // of any width and sign
 	for range 200 {
 		ask := request{
-			Step: step(number()), Stream: replica.Stream{Log: row.StorageID(number()), Index: int(number())},
+			Step: step(number()), Stream: outbox.Stream{Log: row.StorageID(number()), Index: int(number())},
 			Epoch: uint64(number()), Ring: uint64(number()), Clock: number(), Bound: number(), Bytes: number(),
 			Watermark: randomPosition(r).ID, IDs: randomPosition(r).ID.Append(nil),
 		}
 		answer := reply{
 			Epoch: uint64(number()), Floor: number(), Clock: number(), Oldest: number(), Largest: int(number()),
-			SeenRounds: number() < 0, Old: outbox(1, 2), New: replica.OutboxPage{Cut: number() < 0, Later: number() < 0},
+			SeenRounds: number() < 0, Old: outboxPage(1, 2), New: outbox.Page{Cut: number() < 0, Later: number() < 0},
 		}
 		if !roundTrip(ask) || !roundTrip(answer) {
 			t.Fatalf("%+v or %+v was changed", ask, answer)
@@ -45,8 +45,8 @@ func TestMessagesKeepTheirWireNames(t *testing.T) {
 	for want, message := range map[string]any{
 		"Bound Bytes Clock Epoch IDs Ring Step Stream Watermark": &request{},
 		"Clock Epoch Floor Largest New Old Oldest SeenRounds":    &reply{},
-		"Cut Later Mutations": &replica.OutboxPage{},
-		"Index Log":           &replica.Stream{},
+		"Cut Later Mutations": &outbox.Page{},
+		"Index Log":           &outbox.Stream{},
 		"Node Seq Time":       &row.ChangeID{},
 	} {
 		var fields map[string]any
@@ -64,8 +64,8 @@ func TestMessagesKeepTheirWireNames(t *testing.T) {
 	}
 }
 
-// outbox returns a page with an entry for each time.
-func outbox(times ...int64) (page replica.OutboxPage) {
+// outboxPage returns a page with an entry for each time.
+func outboxPage(times ...int64) (page outbox.Page) {
 	for _, time := range times {
 		page.Mutations = append(page.Mutations, changeAt(time, 1, 1).Mutation)
 	}
@@ -73,13 +73,13 @@ func outbox(times ...int64) (page replica.OutboxPage) {
 }
 
 func TestRepliesNeedAscendingEntries(t *testing.T) {
-	if err := (&reply{Old: outbox(1, 2), New: outbox(3)}).check(); err != nil {
+	if err := (&reply{Old: outboxPage(1, 2), New: outboxPage(3)}).check(); err != nil {
 		t.Error(err)
 	}
 	for name, r := range map[string]*reply{
-		"descending":    {New: outbox(2, 1)},
-		"in both pages": {Old: outbox(1, 2), New: outbox(2)},
-		"cut off":       {New: replica.OutboxPage{Mutations: [][]byte{outbox(1).Mutations[0][:loggedMutationFixed-1]}}},
+		"descending":    {New: outboxPage(2, 1)},
+		"in both pages": {Old: outboxPage(1, 2), New: outboxPage(2)},
+		"cut off":       {New: outbox.Page{Mutations: [][]byte{outboxPage(1).Mutations[0][:loggedMutationFixed-1]}}},
 	} {
 		if err := r.check(); !errors.Is(err, row.ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
@@ -51,13 +51,13 @@ type partition struct {
 	view   *view.View
 	table  *schema.Table // whose changes are logged
 	hidden *schema.Table
-	stream replica.Stream
+	stream outbox.Stream
 	token  vnodes.Token
 	key    []byte
 	extra  time.Duration // is added to the timeout of reads
 }
 
-func (o *Options) openPartition(s replica.Stream) (*partition, error) {
+func (o *Options) openPartition(s outbox.Stream) (*partition, error) {
 	p := &partition{c: o.Coordinator, rounds: o.Rounds, view: o.Cluster.View(), stream: s}
 	if p.table = p.view.TableOfLog(s.Log); p.table == nil || s.Index < 0 || s.Index >= p.table.Log.Streams {
 		return nil, ErrLogGone

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
@@ -51,7 +51,7 @@ var ErrGap = errors.New("the change log has a gap, because the replicas of a str
 
 // streamReader reads one stream in order.
 type streamReader struct {
-	stream  replica.Stream
+	stream  outbox.Stream
 	through Position      // all changes up to here were loaded
 	changes []Change      // those that were not taken yet
 	storage row.StorageID // the table's newest storage before the first change
@@ -156,7 +156,7 @@ func (s *Service) Read(log *schema.ChangeLog, streams []int, from Position, unti
 		r.until = EndOf(until)
 	}
 	for i := 0; streams == nil && i < log.Streams || i < len(streams); i++ {
-		stream := replica.Stream{Log: log.Storage, Index: i}
+		stream := outbox.Stream{Log: log.Storage, Index: i}
 		if streams != nil {
 			stream.Index = streams[i]
 		}
@@ -338,7 +338,7 @@ func (s *Service) Oldest(ctx context.Context, log *schema.ChangeLog, streams []i
 		if streams != nil && !slices.Contains(streams, i) {
 			continue
 		}
-		p, err := s.openPartition(replica.Stream{Log: log.Storage, Index: i})
+		p, err := s.openPartition(outbox.Stream{Log: log.Storage, Index: i})
 		if err != nil {
 			return oldest, err
 		}

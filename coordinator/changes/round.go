@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -344,7 +344,7 @@ func (r *round) release(ctx context.Context) {
 // publisher runs the rounds of one stream on one node, one after the other.
 type publisher struct {
 	s      *Service
-	stream replica.Stream
+	stream outbox.Stream
 
 	head      *head        // as this node last saw it; nil: unknown
 	indexed   int64        // likewise

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -61,7 +61,7 @@ func TestMergeGivesEachEntryOnceWithItsHolders(t *testing.T) {
 }
 
 func TestMergeEndsAtTheFirstPageThatWasCut(t *testing.T) {
-	cut := func(page replica.OutboxPage) replica.OutboxPage { page.Cut = true; return page }
+	cut := func(page outbox.Page) outbox.Page { page.Cut = true; return page }
 	for _, c := range []struct {
 		name          string
 		replies       []*reply
@@ -69,10 +69,10 @@ func TestMergeEndsAtTheFirstPageThatWasCut(t *testing.T) {
 		busy, backlog bool
 	}{
 		{"empty", []*reply{{}, {}}, EndOf(100), false, false},
-		{"only later entries", []*reply{{}, {New: replica.OutboxPage{Later: true}}}, EndOf(100), true, false},
-		{"whole pages", []*reply{{New: outbox(10)}, {New: outbox(20)}}, EndOf(100), true, false},
-		{"old entries cut", []*reply{{Old: cut(outbox(1)), New: outbox(20)}}, EndOf(100), true, true},
-		{"new entries cut", []*reply{{New: cut(outbox(10, 20))}, {New: cut(outbox(30))}}, onTime(idAt(20)), true, true},
+		{"only later entries", []*reply{{}, {New: outbox.Page{Later: true}}}, EndOf(100), true, false},
+		{"whole pages", []*reply{{New: outboxPage(10)}, {New: outboxPage(20)}}, EndOf(100), true, false},
+		{"old entries cut", []*reply{{Old: cut(outboxPage(1)), New: outboxPage(20)}}, EndOf(100), true, true},
+		{"new entries cut", []*reply{{New: cut(outboxPage(10, 20))}, {New: cut(outboxPage(30))}}, onTime(idAt(20)), true, true},
 	} {
 		if r := merged(c.replies...); r.through != c.through || r.busy != c.busy || r.backlog != c.backlog {
 			t.Errorf("%s: through %v, busy %v, backlog %v", c.name, r.through, r.busy, r.backlog)
@@ -81,7 +81,7 @@ func TestMergeEndsAtTheFirstPageThatWasCut(t *testing.T) {
 }
 
 func TestEntriesAfterTheWatermarkArePublishedOnTime(t *testing.T) {
-	r := merged(&reply{New: outbox(20)}, &reply{New: outbox(10, 20)})
+	r := merged(&reply{New: outboxPage(20)}, &reply{New: outboxPage(10, 20)})
 	r.head.Watermark = EndOf(9)
 	got, err := r.unpublished(t.Context())
 	if want := []Change{changeAt(10, 1, 1), changeAt(20, 1, 1)}; err != nil || !reflect.DeepEqual(got, want) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -45,7 +45,7 @@ const (
 type Options struct {
 	*coordinator.Coordinator
 	Rounds *txn.Coordinator
-	Outbox *replica.Outbox
+	Outbox *outbox.Outbox
 	// Steady is the time by which data may be removed, in microseconds. It follows no large jump of the clock at once.
 	Steady func() int64
 	// Report records the progress of a table's history in the catalog.
@@ -66,7 +66,7 @@ type Service struct {
 	mu      sync.Mutex
 	life    context.Context // nil unless Run is running
 	running sync.WaitGroup
-	streams map[replica.Stream]*streamState
+	streams map[outbox.Stream]*streamState
 
 	sample, oldSample int64 // of the clock, for lagging
 	sampledAt         time.Time
@@ -97,7 +97,7 @@ type streamState struct {
 
 // New sets the verb's handler. Run starts the work.
 func New(o Options) *Service {
-	s := &Service{Options: o, streams: map[replica.Stream]*streamState{}}
+	s := &Service{Options: o, streams: map[outbox.Stream]*streamState{}}
 	s.viewChanged, s.historiesChanged = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.reading = make(chan struct{}, maxPageReads)
 	counter := func(name, help string, n *atomic.Int64) {
@@ -151,7 +151,7 @@ func (s *Service) start(f func(life context.Context)) bool {
 }
 
 // with calls f with a stream's state, under mu.
-func (s *Service) with(stream replica.Stream, f func(*streamState)) {
+func (s *Service) with(stream outbox.Stream, f func(*streamState)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.streams[stream] == nil {
@@ -160,7 +160,7 @@ func (s *Service) with(stream replica.Stream, f func(*streamState)) {
 	f(s.streams[stream])
 }
 
-func (s *Service) noteVisit(stream replica.Stream, watermark int64) {
+func (s *Service) noteVisit(stream outbox.Stream, watermark int64) {
 	s.with(stream, func(st *streamState) {
 		if st.told = time.Now(); watermark > st.watermark && !st.progress.IsZero() {
 			st.progress = st.told
@@ -169,11 +169,11 @@ func (s *Service) noteVisit(stream replica.Stream, watermark int64) {
 	})
 }
 
-func (s *Service) noteIdle(stream replica.Stream) {
+func (s *Service) noteIdle(stream outbox.Stream) {
 	s.with(stream, func(st *streamState) { st.told = time.Time{} })
 }
 
-func (s *Service) noteProgress(stream replica.Stream) {
+func (s *Service) noteProgress(stream outbox.Stream) {
 	s.with(stream, func(st *streamState) { st.progress = time.Time{} })
 }
 
@@ -222,7 +222,7 @@ func (s *Service) publishing() background.Job {
 					"restore a quorum of every range, or set cdc = false", "keyspace", t.Keyspace, "table", t.Name)
 			}
 			for i := range t.Log.Streams {
-				waiting = s.watch(t, replica.Stream{Log: t.Log.Storage, Index: i}) || waiting
+				waiting = s.watch(t, outbox.Stream{Log: t.Log.Storage, Index: i}) || waiting
 			}
 		}
 		if waiting {
@@ -267,7 +267,7 @@ func (s *Service) visitIdleStreams(t *schema.Table, visits map[row.StorageID]vis
 	}
 	visits[t.Log.Storage] = visit{time.Now(), t.Storage}
 	for i := range t.Log.Streams {
-		p, err := s.openPartition(replica.Stream{Log: t.Log.Storage, Index: i})
+		p, err := s.openPartition(outbox.Stream{Log: t.Log.Storage, Index: i})
 		if err != nil {
 			break
 		}
@@ -279,7 +279,7 @@ func (s *Service) visitIdleStreams(t *schema.Table, visits map[row.StorageID]vis
 }
 
 // watch sees to it that what a stream has on this replica gets published. It reports whether there is anything.
-func (s *Service) watch(t *schema.Table, stream replica.Stream) bool {
+func (s *Service) watch(t *schema.Table, stream outbox.Stream) bool {
 	oldest, some, err := s.Outbox.Oldest(stream)
 	if err != nil {
 		return false // the store has stopped
@@ -318,7 +318,7 @@ func (s *Service) watch(t *schema.Table, stream replica.Stream) bool {
 }
 
 // endRounds ends Paxos rounds whose coordinators have given up, because they hold back the watermark.
-func (s *Service) endRounds(ctx context.Context, t *schema.Table, stream replica.Stream, stuck []replica.StuckRound) {
+func (s *Service) endRounds(ctx context.Context, t *schema.Table, stream outbox.Stream, stuck []outbox.StuckRound) {
 	defer s.with(stream, func(st *streamState) { st.ending = false })
 	var ending sync.WaitGroup
 	defer ending.Wait()
@@ -328,7 +328,7 @@ func (s *Service) endRounds(ctx context.Context, t *schema.Table, stream replica
 }
 
 // wake asks a stream's publisher to raise the watermark to a time. It does not wait.
-func (s *Service) wake(stream replica.Stream, wanted int64) {
+func (s *Service) wake(stream outbox.Stream, wanted int64) {
 	p, err := s.openPartition(stream)
 	if err != nil {
 		return
@@ -347,7 +347,7 @@ func (s *Service) wake(stream replica.Stream, wanted int64) {
 }
 
 // publish runs rounds on this node until the stream is idle and its watermark has reached a time. It does not wait.
-func (s *Service) publish(stream replica.Stream, wanted int64) {
+func (s *Service) publish(stream outbox.Stream, wanted int64) {
 	var idle *streamState
 	s.with(stream, func(st *streamState) {
 		if st.wanted, st.again = max(st.wanted, wanted), true; !st.active {

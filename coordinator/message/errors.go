@@ -1,9 +1,11 @@
 package message
 
 import (
+	"context"
 	"errors"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Moved reports whether a replica refused because the ring (or schema) went on, and the epoch to catch up with.
@@ -75,3 +77,41 @@ func DroppedAt(err error) uint64 {
 	}
 	return 0
 }
+
+// ErrLost refuses a read of damaged rows that are not rebuilt yet.
+var ErrLost = &rpc.RemoteError{Code: rpc.CodeDamaged, Message: "the replica is rebuilding damaged rows"}
+
+// AsRemote gives storage's failures their code.
+func AsRemote(err error) error {
+	if err == nil {
+		return nil
+	}
+	var re *rpc.RemoteError
+	switch {
+	case errors.As(err, &re):
+		return re
+	case errors.Is(err, storage.ErrLost):
+		return ErrLost
+	case errors.Is(err, storage.ErrDamaged):
+		return &rpc.RemoteError{Code: rpc.CodeDamaged, Message: err.Error()}
+	case errors.Is(err, storage.ErrDropped):
+		return &rpc.RemoteError{Code: rpc.CodeDropped, Message: err.Error()}
+	case errors.Is(err, storage.ErrDiskFull):
+		return &rpc.RemoteError{Code: rpc.CodeDiskFull, Message: err.Error()}
+	case errors.Is(err, storage.ErrLeased):
+		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: err.Error()}
+	case errors.Is(err, storage.ErrFull):
+		return &rpc.RemoteError{Code: rpc.CodeFull, Message: err.Error()}
+	case errors.Is(err, storage.ErrTooLarge):
+		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()}
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return &rpc.RemoteError{Code: rpc.CodeExpired, Message: err.Error()}
+	}
+	return err
+}
+
+// ErrClosing refuses what comes, or still waits, when the node stops.
+var ErrClosing = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica is shutting down"}
+
+// Malformed refuses a request that cannot be decoded.
+func Malformed(err error) error { return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()} }

@@ -16,7 +16,7 @@ func TestAdoptTakesMorePartitionsThanTheQueueHolds(t *testing.T) {
 		for i := range partitions {
 			c.send(c.proposal(ballotAgo(time.Second), nil, fmt.Sprint("p", i), 7), []int{0}, []int{0})
 		}
-		state, err := c.nodes[0].replica.roundsOf(&message.RoundsMessage{Storage: testStorage, Range: wholeRing})
+		state, err := c.nodes[0].replica.Acceptor.RoundsOf(&message.RoundsMessage{Storage: testStorage, Range: wholeRing})
 		c.must(err)
 		target := c.nodes[1]
 		target.replica.Queue = queue
@@ -27,7 +27,7 @@ func TestAdoptTakesMorePartitionsThanTheQueueHolds(t *testing.T) {
 			c.must(target.replica.push(readJob{turn: func() { <-release }}))
 		}
 		synctest.Wait()
-		go func() { adopted <- target.replica.Adopt(state.Entries) }()
+		go func() { adopted <- target.replica.Acceptor.Adopt(state.Entries) }()
 		synctest.Wait()
 		if err := target.replica.push(readJob{turn: func() {}}); err != nil {
 			t.Errorf("a read beside the adoption: %v", err)
@@ -35,9 +35,8 @@ func TestAdoptTakesMorePartitionsThanTheQueueHolds(t *testing.T) {
 		close(release)
 		c.must(<-adopted)
 
-		own, err := target.replica.roundsOf(&message.RoundsMessage{Storage: testStorage, Range: wholeRing})
-		if c.must(err); len(byPartition(own.Entries)) != partitions {
-			t.Errorf("the replica has the Paxos state of %d partitions, want %d", len(byPartition(own.Entries)), partitions)
+		if kept := target.kept(); kept != partitions {
+			t.Errorf("the replica has the Paxos state of %d partitions, want %d", kept, partitions)
 		}
 	})
 }

@@ -165,7 +165,7 @@ func (c *testCluster) addNode(i int, view *view.View) *testNode {
 		NewID: func() [16]byte { batches++; return [16]byte{byte(i), byte(batches >> 8), byte(batches)} }})
 	m.hot = hot.New(m.coordinator)
 	indexes := index.New(m.coordinator)
-	m.txn = txn.New(m.coordinator, m.replica, indexes)
+	m.txn = txn.New(m.coordinator, m.replica.Acceptor, indexes)
 	m.txn.Register(m)
 	m.coordinator.Serial, m.coordinator.Indexes, m.coordinator.Relief = m.txn, indexes, m.hot
 	c.nodes = append(c.nodes, m)

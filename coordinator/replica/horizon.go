@@ -1,16 +1,12 @@
 package replica
 
 import (
-	"encoding/binary"
-	"errors"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // above gives mutations without what is at or below a floor of their tables' horizons. That is on all replicas already, or was never acknowledged: so who sends it
@@ -76,39 +72,4 @@ func (r *Replica) checkReopened(view *view.View, m *message.WriteMessage, mutati
 			"table's last tombstone purge"}
 	}
 	return nil
-}
-
-// OpenRounds gives partitions of a table in which a proposal that the seal of a horizon awaits was accepted here, and may yet be committed: pastPage at most, of those that are owned.
-func (r *Replica) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes.Token, []byte) bool) (open []storage.ReadSpec, err error) {
-	prefix := storage.TableEntry(id, "")
-	var bad error
-	err = r.Store.ScanSystemFrom(prefix, "", func(name string, _ []byte) bool {
-		if name[len(name)-1:] != acceptedEntry || !owned(placeOf(name[len(prefix):])) {
-			return true
-		}
-		var s *round
-		if s, bad = r.loadRound(name[:len(name)-1]); bad != nil || !s.open() {
-			return bad == nil
-		}
-		var m row.Mutation
-		if _, m, bad = message.DecodeProposal(s.acceptor.Accepted.Value); bad == nil && h.Awaits(m.MinTimestamp(), m.Admitted) {
-			open = append(open, storage.ReadSpec{Storage: id, Token: m.Token, Key: m.Key, RowLimit: 1})
-		}
-		return bad == nil && len(open) < pastPage
-	})
-	return open, errors.Join(err, bad)
-}
-
-// placeOf reads the token and key in the name of an entry of a partition's rounds.
-func placeOf(name string) (vnodes.Token, []byte) {
-	suffix := len(acceptedEntry)
-	if isMarker(name) {
-		suffix = markerSuffix
-	}
-	return tokenOf(name), []byte(name[8:max(8, len(name)-suffix)])
-}
-
-// tokenOf reads the token with which the name of a partition's rounds begins.
-func tokenOf(name string) vnodes.Token {
-	return vnodes.Token(binary.BigEndian.Uint64([]byte(name)) ^ 1<<63)
 }

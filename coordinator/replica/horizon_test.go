@@ -35,7 +35,7 @@ func TestWhatComesAfterAPurge(t *testing.T) {
 			mut, done := mutation(name, 1, "v", 10), make(chan error, 1)
 			mut.Rows = append(mut.Rows, mutation(name, 2, "v", 20).Rows[0], mutation(name, 3, "v", 21).Rows[0])
 			if x.message == nil {
-				m.replica.Commit(proposalOf(m, mut), func(err error) { done <- err })
+				m.replica.Acceptor.Commit(proposalOf(m, mut), func(err error) { done <- err })
 			} else {
 				x.message.Ring, x.message.Decoded = view.Ring.Epoch(), []row.Mutation{mut}
 				m.replica.Write(x.message, func(err error) { done <- err })
@@ -54,15 +54,15 @@ func TestOpenRounds(t *testing.T) {
 		want := func(timestamp int64, n int) {
 			t.Helper()
 			c.settle()
-			if open, err := m.replica.OpenRounds(testStorage, row.Horizon{Closed: timestamp}, func(vnodes.Token, []byte) bool { return true }); err != nil || len(open) != n {
+			if open, err := m.replica.Acceptor.OpenRounds(testStorage, row.Horizon{Closed: timestamp}, func(vnodes.Token, []byte) bool { return true }); err != nil || len(open) != n {
 				t.Errorf("at %d: %v, %v; want %d", timestamp, open, err, n)
 			}
 		}
 		p := proposalOf(m, mutation("k", 1, "v", 10))
-		m.replica.Accept(p, func(*message.AcceptReply, error) {})
+		m.replica.Acceptor.Accept(p, func(*message.AcceptReply, error) {})
 		want(9, 0)
 		want(10, 1)
-		m.replica.Commit(p, func(error) {})
+		m.replica.Acceptor.Commit(p, func(error) {})
 		want(10, 0)
 	})
 }
@@ -93,7 +93,7 @@ func TestWhatComesAfterAReopening(t *testing.T) {
 			mut, done := mutation(name, 1, "v", 20), make(chan error, 1)
 			mut.Rows, mut.Admitted = append(mut.Rows, mutation(name, 2, "v", 21).Rows[0]), x.admitted
 			if x.message == nil {
-				m.replica.Commit(proposalOf(m, mut), func(err error) { done <- err })
+				m.replica.Acceptor.Commit(proposalOf(m, mut), func(err error) { done <- err })
 			} else {
 				x.message.Ring, x.message.Decoded = view.Ring.Epoch(), []row.Mutation{mut}
 				m.replica.Write(x.message, func(err error) { done <- err })

@@ -2,14 +2,17 @@ package replica
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -26,10 +29,11 @@ func TestAFullOutboxIsTheReasonThatTheClientGets(t *testing.T) {
 		node := c.nodes[0]
 		node.setView(view.New(3, vnodes.NewRing(3, members(3)), catalog))
 		c.kill(1, 2)
-		add := func(bytes int64) {
-			node.replica.Outbox.with(Stream{Log: c.table.Log.Storage}, func(part *outboxStream) { part.count(bytes) })
-		}
-		add(maxOutboxBytes)
+		logged := mutation("k", 0, "", 9)
+		logged.ID.Time = 9
+		entry := outbox.AppendEntries(nil, node.View(), []row.Mutation{logged})
+		entry[0].Value = make([]byte, 1<<20)
+		node.replica.Outbox.Wrote(slices.Repeat(entry, outbox.MaxBytes>>20))
 		if err := node.write(consistency.One, mutation("k", 1, "a", 10)); err != nil {
 			t.Fatal(err)
 		}
@@ -37,7 +41,8 @@ func TestAFullOutboxIsTheReasonThatTheClientGets(t *testing.T) {
 		if !errors.As(err, new(*coordinator.Failure)) || !strings.Contains(err.Error(), "waiting for the table's change log") {
 			t.Errorf("the write into a full outbox gets: %v", err)
 		}
-		add(-maxOutboxBytes)
+		stream := outbox.Stream{Log: c.table.Log.Storage, Index: c.table.Log.StreamOf(logged.Token)}
+		c.must(node.replica.Outbox.Delete(stream, nil, outbox.MaxBytes))
 		if err := node.write(consistency.One, mutation("k", 3, "c", 12)); err != nil {
 			t.Errorf("the outbox has room again: %v", err)
 		}

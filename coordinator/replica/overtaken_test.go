@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -40,7 +42,7 @@ func (m *testNode) ahead(verb rpc.Verb, times int, happen func()) {
 func (m *testNode) promises(at uint64) bool {
 	granted := make(chan bool, 1)
 	read := message.ReadMessage{Fence: message.Fence{Ring: m.View().Ring.Epoch()}, Spec: ledgerSpec}
-	m.replica.Prepare(&message.PrepareMessage{Ballot: paxos.Ballot{Time: at}, Read: read}, func(r *message.PrepareReply, err error) { granted <- err == nil && r.OK })
+	m.replica.Acceptor.Prepare(&message.PrepareMessage{Ballot: paxos.Ballot{Time: at}, Read: read}, func(r *message.PrepareReply, err error) { granted <- err == nil && r.OK })
 	return <-granted
 }
 
@@ -186,34 +188,18 @@ func TestDropRounds(t *testing.T) {
 	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
 		m, at, token := c.nodes[0], microsIn(0), ledgerSpec.Token
 		c.decided(at, 0, []int{0}, []int{0})
-		if err := m.store.PutSystem(storage.Pair{Key: roundName(testStorage, int64(token), []byte("a")) + acceptedEntry, Value: make([]byte, roundsPage)}); err != nil {
+		name := storage.TableEntry(testStorage, string(binary.BigEndian.AppendUint64(nil, uint64(token)^1<<63))+"a")
+		if err := m.store.PutSystem(storage.Pair{Key: name + acceptedEntry, Value: make([]byte, acceptor.PageBytes)}); err != nil {
 			t.Fatal(err)
 		}
 		for _, span := range []vnodes.Range{{Start: vnodes.MinToken, End: token - 1}, {Start: token, End: vnodes.MaxToken}, {Start: token - 1, End: token}} {
-			after, err := m.replica.DropRounds(testStorage, span, "")
+			after, err := m.replica.Acceptor.DropRounds(testStorage, span, "")
 			for after != "" && err == nil {
-				after, err = m.replica.DropRounds(testStorage, span, after)
+				after, err = m.replica.Acceptor.DropRounds(testStorage, span, after)
 			}
 			if gone := m.promises(at); err != nil || gone != (span.End == token) {
 				t.Errorf("after %v: gone: %t, %v", span, gone, err)
 			}
-		}
-	})
-}
-
-// Older releases take a turn's id from their clock, which repeats itself while it is not trusted.
-func TestTurnsWithOneIDAllEnd(t *testing.T) {
-	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
-		l := &c.nodes[0].replica.line
-		l.mu.in = map[turnID]func(){}
-		ctx, cancel := context.WithTimeout(context.Background(), 4*maxTurn)
-		defer cancel()
-		for _, partition := range []string{"a", "b", "a", "b"} {
-			leave, _, err := l.Enter(ctx, partition, 0)
-			if err != nil {
-				t.Fatalf("no turn at %s: %v", partition, err)
-			}
-			l.begin(turnID{id: 1}, leave, 0)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
@@ -20,7 +21,7 @@ import (
 // forget has a node look at all that it keeps of rounds, and gives how many were forgotten.
 func (m *testNode) forget() (forgotten int) {
 	for after := ""; ; {
-		past, next, err := m.replica.RestingRounds(testStorage, after)
+		past, next, err := m.replica.Acceptor.RestingRounds(testStorage, after)
 		if err != nil {
 			m.c.t.Errorf("%v", err)
 			return forgotten
@@ -32,6 +33,9 @@ func (m *testNode) forget() (forgotten int) {
 		after = next
 	}
 }
+
+// The last byte of the name of a stored entry says what it has: see ../acceptor/state.go and markers.go.
+const promisedEntry, acceptedEntry, markerEntry = "\x00", "\x01", "\x02"
 
 // kept gives how many partitions' rounds a node keeps.
 func (m *testNode) kept() (n int) {
@@ -56,7 +60,7 @@ func (c *testCluster) wantKept(want ...int) {
 
 func TestRoundsAreForgotten(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
-		const many = pastPage + 44
+		const many = acceptor.PagePartitions + 44
 		for i := range many {
 			if _, err := c.nodes[i%3].addOne(context.Background(), fmt.Sprint("k", i)); err != nil {
 				t.Fatal(err)
@@ -151,7 +155,7 @@ func TestAnOldProposalIsRefusedWhereRoundsWereForgotten(t *testing.T) {
 		value := (&message.Proposal{Origin: old, Stamp: int64(old.Time), Mutation: m.Append(nil)}).Append(nil)
 		for _, n := range c.nodes {
 			ch := make(chan bool, 1)
-			n.replica.Accept(&message.ProposalMessage{Fence: message.Fence{Ring: 3}, Ballot: old, Value: value}, func(r *message.AcceptReply, err error) {
+			n.replica.Acceptor.Accept(&message.ProposalMessage{Fence: message.Fence{Ring: 3}, Ballot: old, Value: value}, func(r *message.AcceptReply, err error) {
 				ch <- err == nil && !r.OK
 			})
 			if !<-ch {
@@ -170,7 +174,7 @@ func TestConditionalWritesWhileRoundsAreForgotten(t *testing.T) {
 				done := make(chan struct{})
 				ended := make(chan int)
 				for _, m := range c.nodes {
-					m.replica.RoundsKept = 100 * time.Millisecond
+					m.replica.Acceptor.RoundsKept = 100 * time.Millisecond
 				}
 				for _, m := range c.nodes {
 					go func() {

@@ -61,7 +61,7 @@ func (p *readers) push(j readJob) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.workers.Closed() {
-		return errClosing
+		return message.ErrClosing
 	}
 	if p.mu.queue.Len()+p.mu.large.Len() >= p.mostQueue {
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many reads are waiting on the replica"}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -55,13 +56,13 @@ func (c *testCluster) proposal(ballot paxos.Ballot, v *message.Vote, k string, v
 func (c *testCluster) send(m *message.ProposalMessage, accept, commit []int) {
 	done := make(chan bool, 1)
 	for _, i := range accept {
-		c.nodes[i].replica.Accept(m, func(r *message.AcceptReply, err error) { done <- err == nil && r.OK })
+		c.nodes[i].replica.Acceptor.Accept(m, func(r *message.AcceptReply, err error) { done <- err == nil && r.OK })
 		if !<-done {
 			c.t.Errorf("node %d doesn't accept", i)
 		}
 	}
 	for _, i := range commit {
-		c.nodes[i].replica.Commit(m, func(err error) { done <- err == nil })
+		c.nodes[i].replica.Acceptor.Commit(m, func(err error) { done <- err == nil })
 		if !<-done {
 			c.t.Errorf("node %d doesn't commit", i)
 		}
@@ -76,7 +77,7 @@ func (m *testNode) restart(store *memStore) {
 	o.Store, m.store = store, store
 	m.replica = New(o)
 	m.replica.Register(m)
-	m.coordinator.Local, m.txn.Local = m.replica, m.replica
+	m.coordinator.Local, m.txn.Local = m.replica, m.replica.Acceptor
 }
 
 // watchVotes lets all replicas recover their open votes, until stop.
@@ -84,7 +85,7 @@ func (c *testCluster) watchVotes() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	for _, m := range c.nodes {
-		running.Go(func() { m.replica.WatchVotes(ctx, m.txn.Recover) })
+		running.Go(func() { m.replica.Acceptor.WatchVotes(ctx, m.txn.Recover) })
 	}
 	return func() {
 		cancel()
@@ -147,7 +148,7 @@ func TestRecovery(t *testing.T) {
 		"the replicas after a restart": func(c *testCluster) {
 			for _, m := range c.nodes {
 				m.restart(m.store)
-				c.must(m.replica.FindVotes(context.Background(), testStorage))
+				c.must(m.replica.Acceptor.FindVotes(context.Background(), testStorage))
 			}
 			byReplicas(c)
 		},
@@ -226,7 +227,7 @@ func TestAnAbortedTransactionNeverCommits(t *testing.T) {
 				for _, k := range []string{"a", "b"} {
 					promised := make(chan error)
 					read := message.ReadMessage{Fence: message.Fence{Ring: 3}, Spec: specOfKey(k)}
-					m.replica.Prepare(&message.PrepareMessage{Ballot: ballotAgo(-time.Millisecond), Read: read},
+					m.replica.Acceptor.Prepare(&message.PrepareMessage{Ballot: ballotAgo(-time.Millisecond), Read: read},
 						func(_ *message.PrepareReply, err error) { promised <- err })
 					c.must(<-promised)
 				}
@@ -250,9 +251,13 @@ func (c *testCluster) intercept(verb rpc.Verb, f func(in *rpc.Inbound, first boo
 				if outer == rpc.VerbBundle {
 					inner, bodies, _ = message.DecodeBundle(in.Body)
 				}
-				var b bundled
-				if _, err := b.decode(inner, bodies[0]); err != nil || inner != verb ||
-					f(in, b.proposal.Vote != nil && b.proposal.Origin == b.message.Ballot, string(b.mutation.Key)) {
+				m, err := message.DecodeProposalMessage(bodies[0])
+				if err != nil || inner != verb {
+					handle(in)
+					return
+				}
+				p, mutation, err := message.DecodeProposal(m.Value)
+				if err != nil || f(in, p.Vote != nil && p.Origin == m.Ballot, string(mutation.Key)) {
 					handle(in)
 				}
 			}
@@ -290,7 +295,7 @@ func TestAFailedAcceptIsNoAbort(t *testing.T) {
 // sweep has all nodes forget their old markers.
 func (c *testCluster) sweep() {
 	for _, m := range c.nodes {
-		old, _, err := m.replica.OldMarkers(testStorage, "")
+		old, _, err := m.replica.Acceptor.OldMarkers(testStorage, "")
 		for _, o := range old {
 			err = errors.Join(err, m.txn.ForgetMarker(context.Background(), o.Marker, o.Vote))
 		}
@@ -303,7 +308,7 @@ func (c *testCluster) sweep() {
 func TestACoordinatorThatOutlivesTheMarkersReportsATimeout(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		for _, m := range c.nodes {
-			m.replica.RoundsKept = 500 * time.Millisecond
+			m.replica.Acceptor.RoundsKept = 500 * time.Millisecond
 		}
 		c.loseAcceptReplies(time.Second)
 		time.AfterFunc(100*time.Millisecond, func() { c.nodes[1].want(-1, 1) })
@@ -365,14 +370,14 @@ func TestMarkersMoveWithTheirRange(t *testing.T) {
 		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
 		c.send(c.proposal(v.ID, v, "b", 6), []int{0, 2}, []int{0, 2})
 		c.send(c.proposal(ballotAgo(time.Second), nil, "b", 7), everyNode, everyNode)
-		state, err := m.replica.roundsOf(&message.RoundsMessage{Storage: testStorage, Range: wholeRing})
+		state, err := m.replica.Acceptor.RoundsOf(&message.RoundsMessage{Storage: testStorage, Range: wholeRing})
 		c.must(err)
-		_, err = m.replica.DropRounds(testStorage, wholeRing, "")
+		_, err = m.replica.Acceptor.DropRounds(testStorage, wholeRing, "")
 		if c.must(err); len(m.store.system) != 0 {
 			t.Errorf("the former replica keeps %d entries", len(m.store.system))
 		}
 		m.restart(&memStore{partitions: m.store.partitions})
-		if c.must(m.replica.Adopt(state.Entries)); m.replica.OpenVotes() != 1 {
+		if c.must(m.replica.Acceptor.Adopt(state.Entries)); m.replica.Acceptor.OpenVotes() != 1 {
 			t.Error("the new replica doesn't watch the open vote")
 		}
 		c.kill(2)
@@ -383,7 +388,7 @@ func TestMarkersMoveWithTheirRange(t *testing.T) {
 func TestACommitOfAVoteIsSynced(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		var syncs atomic.Int64
-		c.nodes[0].replica.Sync = func() error { syncs.Add(1); return nil }
+		c.nodes[0].replica.Acceptor.Sync = func() error { syncs.Add(1); return nil }
 		v := orphan()
 		c.send(c.proposal(v.ID, v, "a", 5), nil, []int{0})
 		c.send(c.proposal(ballotAgo(time.Second), nil, "a", 7), nil, []int{0})
@@ -415,14 +420,14 @@ func TestTransactionsAreFinishedBeforeADrop(t *testing.T) {
 		orphanStates[0].leave(c, orphan())
 		begun := time.Now()
 		c.must(c.nodes[0].txn.FinishTransactions(context.Background(), []row.StorageID{testStorage}))
-		if took := time.Since(begun); took >= voteAge {
+		if took := time.Since(begun); took >= acceptor.VoteAge {
 			t.Errorf("it took %v", took)
 		}
 		c.nodes[0].wantAt(consistency.Quorum, 5, 6)
 		if err := c.nodes[1].transact(c.transfer("a", "b")); err == nil {
 			t.Error("a transaction on the closed table was committed")
 		}
-		time.Sleep(closedFor) // the table was not dropped after all
+		time.Sleep(acceptor.ClosedFor) // the table was not dropped after all
 		c.must(c.nodes[1].transact(c.transfer("a", "b")))
 		c.nodes[2].want(4, 7)
 	})

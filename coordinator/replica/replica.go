@@ -1,12 +1,12 @@
-// Package replica is the replica's side of every data verb: it checks that a request went to the right owner at the right epoch, and applies
+// Package replica is the replica's side of plain reads and writes: it checks that a request went to the right owner at the right epoch, and applies
 // or reads. It may import what package coordinator may, and coordinator itself. Start reading at Replica.
+// Package acceptor answers the Paxos verbs.
 package replica
 
 import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -14,7 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/coordinator/view"
@@ -35,14 +37,7 @@ type Store interface {
 	ApplySeries(batches []series.Batch, done func(error))
 	Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error)
 	ReadCached(spec *storage.ReadSpec, buf []byte) (page []byte, ok bool)
-	// What follows is for the rounds of lightweight transactions.
-	GetSystem(key string) ([]byte, error)
-	PutSystem(pairs ...storage.Pair) error
-	ScanSystemFrom(prefix, after string, f func(key string, value []byte) bool) error
-	ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(error))
-	// What follows is for the outbox.
-	ScanSystemRange(start, end string, f func(key string, value []byte) bool) error
-	Sync() error
+	acceptor.Store
 }
 
 // Options of New.
@@ -71,19 +66,13 @@ type Options struct {
 	LargeReadBytes int64
 	// Cork holds wake-ups back while a burst of requests or answers is under way; nil: nothing does.
 	Cork *wake.Cork
-	// Incarnation names this process's shards of counters; never 0, and never given again (count.go).
+	// Incarnation names this process's shards of counters; never 0, and never given again (counter_shards.go).
 	Incarnation uint64
-	// RoundsKept is how long a partition's rounds have to rest before they are forgotten; default 24 h (pastrounds.go).
-	RoundsKept time.Duration
-	// Sync makes all that Store has acknowledged durable; nil: it is already.
-	Sync func() error
+	// Paxos has the settings of the acceptor.
+	Paxos acceptor.Options
 	// Leasing lets the replica grant read leases; nil: it grants none. Revoke is hot.Coordinator.Revoke, and required with it.
 	Leasing LeaseStore
 	Revoke  func(holder rpc.Peer, p pressure.Partition, done func(error))
-	// NewPin is storage.Engine.NewPin; nil: the replica takes part in no snapshot.
-	NewPin func(tables []row.StorageID) *storage.Pin
-	// Incomplete reports whether the replica lacks rows of any table that it should have; nil: never.
-	Incomplete func() bool
 	// Pacer is told of requests, so that background work yields to them. It may be nil.
 	Pacer *background.Pacer
 }
@@ -91,24 +80,17 @@ type Options struct {
 // Replica applies and reads on this node's own storage, for itself (Write, Read) and for others (Register).
 type Replica struct {
 	Options
+	Acceptor *acceptor.Acceptor
+	Outbox   *outbox.Outbox
+
 	readers *readers
 	writer  *writer
-	turns   turns      // of partitions' rounds
-	known   known      // of these rounds
-	open    openVotes  // of transactions
-	line    turnQueues // of coordinators at partitions
-	Outbox  Outbox
 	leases  leases
 	seals   seals
-	pins    pins
 	hinted  atomic.Int64 // when hints last came, ns
 	atOnce  atomic.Uint64
 	counts  counts
 	shards  atomic.Uint64 // what this process's shards of counters are called
-
-	// adopting has a place for each partition that Adopt has handed to the readers. A range may have far more partitions
-	// than their queue holds, and requests need that queue too.
-	adopting chan struct{}
 }
 
 // New starts the writer; Close stops it, and the readers.
@@ -119,56 +101,43 @@ func New(o Options) *Replica {
 	if o.Queue == 0 {
 		o.Queue = 2048
 	}
-	if o.RoundsKept == 0 {
-		o.RoundsKept = 24 * time.Hour
-	}
 	o.Pacer = cmp.Or(o.Pacer, &background.Pacer{})
 	r := &Replica{Options: o, writer: newWriter(o.Store, o.Cork, o.Pacer)}
 	r.shards.Store(o.Incarnation)
-	r.open.init(o.Self, o.Cluster)
-	r.pins.byID, r.pins.promises = map[message.SnapshotID]*pin{}, map[string]promise{}
-	r.pins.allowed = make(chan struct{})
-	r.Outbox = Outbox{
-		store: o.Store, cluster: o.Cluster, clock: o.Clock, loadRound: r.loadRound, arrived: make(chan struct{}, 1),
-	}
-	r.writer.wrote = r.Outbox.wrote
+	r.Acceptor = acceptor.New(acceptor.Replica{
+		Self: o.Self, Store: o.Store, Cluster: o.Cluster, Clock: o.Clock, Admission: o.Admission,
+		Admit: r.admit, CheckOwner: r.owns, CheckWrite: r.takes, Read: r.read, LargestRow: o.LargestRow,
+		TrimCommit:     func(v *view.View, ms []row.Mutation) []row.Mutation { return above(v, ms, commitFloor) },
+		Enqueue:        func(reads *storage.ReadSpec, job func()) error { return r.push(readJob{spec: reads, turn: job}) },
+		EnqueueQuietly: func(job func()) error { return r.readers.push(readJob{turn: job}) },
+		MaxAdopting:    min(o.Readers, o.Queue),
+	}, o.Paxos)
+	r.Outbox = r.Acceptor.Outbox
+	r.writer.wrote = r.Outbox.Wrote
 	r.leases.r, r.writer.leasing = r, o.Leasing
 	if o.QueuedBytes > 0 {
 		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)
 	}
 	r.readers = newReaders(r.run, &o)
-	r.adopting = make(chan struct{}, min(o.Readers, o.Queue))
 	return r
 }
 
 // Close waits for what is queued. The transport must have stopped delivering.
 func (r *Replica) Close() {
-	r.line.close()
 	r.readers.close()
-	r.pins.close()
+	r.Acceptor.Close()
 	r.writer.close()
 }
 
 // Register sets the verbs' handlers.
 func (r *Replica) Register(t rpc.Transport) {
-	r.open.network = t
+	r.Acceptor.Register(t)
 	t.Handle(rpc.VerbWrite, r.handleWrite)
 	t.Handle(rpc.VerbPoints, r.handlePoints)
 	t.Handle(rpc.VerbRead, r.handleRead)
 	t.Handle(rpc.VerbReadRemains, r.handleRead)
 	t.Handle(rpc.VerbLease, r.handleRead)
-	t.Handle(rpc.VerbPaxosPrepare, r.handlePrepare)
-	t.Handle(rpc.VerbPaxosAccept, r.handleAccept)
-	t.Handle(rpc.VerbPaxosCommit, r.handleCommit)
-	t.Handle(rpc.VerbLine, r.line.handle)
-	t.Handle(rpc.VerbRounds, r.handleRounds)
 	t.Handle(rpc.VerbCount, r.handleCount)
-	t.Handle(rpc.VerbPastRounds, r.handlePastRounds)
-	t.Handle(rpc.VerbBundle, r.Bundle)
-	t.Handle(rpc.VerbMarkers, r.handleMarkers)
-	t.Handle(rpc.VerbFinishVotes, r.handleFinishVotes)
-	t.Handle(rpc.VerbOpenWrites, r.handleOpenWrites)
-	t.Handle(rpc.VerbSnapshot, r.handleSnapshot)
 }
 
 func (r *Replica) handleWrite(in *rpc.Inbound) {
@@ -351,14 +320,14 @@ func (r *Replica) apply(m *message.WriteMessage, ms []row.Mutation, done func(er
 	if r.Grow != nil && !m.Repair && !m.Background {
 		if err := r.Grow(ms); err != nil {
 			admitted.Leave()
-			done(asRemote(err))
+			done(message.AsRemote(err))
 			return
 		}
 	}
 	ms = above(view, ms, func(h row.Horizon, admitted uint64) int64 { return floorOf(m, h, admitted) })
 	q := queued{ms: ms, admitted: admitted, m: m, done: done}
-	q.outbox = appendOutbox(nil, view, ms)
-	if err := r.Outbox.admit(q.outbox); err != nil {
+	q.outbox = outbox.AppendEntries(nil, view, ms)
+	if err := r.Outbox.Admit(q.outbox); err != nil {
 		q.end(err)
 		return
 	}
@@ -391,14 +360,9 @@ func decode(dst []row.Mutation, m *message.WriteMessage) ([]row.Mutation, error)
 // present ones: even a replica that still is an owner refuses it, or former owners could make up a level.
 func (r *Replica) owns(view *view.View, f *message.Fence, id row.StorageID) error {
 	if view.Ring.Epoch() > f.Ring {
-		return r.notOwner(view)
+		return view.NotOwner()
 	}
 	return r.exists(view, id)
-}
-
-func (r *Replica) notOwner(view *view.View) error {
-	return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: view.Epoch,
-		Message: fmt.Sprintf("not a replica of this range in the ring of epoch %d", view.Ring.Epoch())}
 }
 
 func (r *Replica) exists(view *view.View, id row.StorageID) error {
@@ -447,14 +411,14 @@ func (r *Replica) push(j readJob) error {
 func (r *Replica) read(ctx context.Context, m *message.ReadMessage, buf []byte) (_ *message.ReadReply, failed error) {
 	defer budget.Recover(&failed, "reading from a replica")
 	if m.Snapshot != (message.SnapshotID{}) {
-		page, err := r.readPinned(ctx, m, buf)
+		page, err := r.Acceptor.ReadPinned(ctx, m, buf)
 		return readReply(m, page, err)
 	}
 	if err := r.answersReads(m.Ring, &m.Spec); err != nil {
 		return nil, err
 	}
 	if m.Serial {
-		if err := r.unfinished(&m.Spec); err != nil {
+		if err := r.Acceptor.CheckSettled(&m.Spec); err != nil {
 			return nil, err
 		}
 	}
@@ -469,7 +433,7 @@ func (r *Replica) read(ctx context.Context, m *message.ReadMessage, buf []byte) 
 
 func readReply(m *message.ReadMessage, page []byte, err error) (*message.ReadReply, error) {
 	if err != nil {
-		return nil, asRemote(err)
+		return nil, message.AsRemote(err)
 	}
 	traceRead(m, page)
 	if m.Digest {
@@ -478,9 +442,6 @@ func readReply(m *message.ReadMessage, page []byte, err error) (*message.ReadRep
 	return &message.ReadReply{Page: page}, nil
 }
 
-// ErrLost refuses a read: see Options.Lost.
-var ErrLost = &rpc.RemoteError{Code: rpc.CodeDamaged, Message: "the replica is rebuilding damaged rows"}
-
 // answersReads checks that a read was sent under a ring as new as this node's, and that what it asks for is here.
 func (r *Replica) answersReads(ring uint64, spec *storage.ReadSpec) error {
 	if r.Pending != nil && r.Pending(spec.Storage) {
@@ -488,36 +449,7 @@ func (r *Replica) answersReads(ring uint64, spec *storage.ReadSpec) error {
 			"memory table's rows"}
 	}
 	if view := r.Cluster.View(); view.Ring.Epoch() > ring {
-		return r.notOwner(view)
+		return view.NotOwner()
 	}
 	return nil
-}
-
-// asRemote gives storage's failures their code.
-func asRemote(err error) error {
-	if err == nil {
-		return nil
-	}
-	var re *rpc.RemoteError
-	switch {
-	case errors.As(err, &re):
-		return re
-	case errors.Is(err, storage.ErrLost):
-		return ErrLost
-	case errors.Is(err, storage.ErrDamaged):
-		return &rpc.RemoteError{Code: rpc.CodeDamaged, Message: err.Error()}
-	case errors.Is(err, storage.ErrDropped):
-		return &rpc.RemoteError{Code: rpc.CodeDropped, Message: err.Error()}
-	case errors.Is(err, storage.ErrDiskFull):
-		return &rpc.RemoteError{Code: rpc.CodeDiskFull, Message: err.Error()}
-	case errors.Is(err, storage.ErrLeased):
-		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: err.Error()}
-	case errors.Is(err, storage.ErrFull):
-		return &rpc.RemoteError{Code: rpc.CodeFull, Message: err.Error()}
-	case errors.Is(err, storage.ErrTooLarge):
-		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()}
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return &rpc.RemoteError{Code: rpc.CodeExpired, Message: err.Error()}
-	}
-	return err
 }

@@ -104,7 +104,7 @@ func (c *testCluster) markers() (n int) {
 	c.settle()
 	for _, m := range c.nodes {
 		c.must(m.store.ScanSystemFrom(storage.TableEntries, "", func(name string, _ []byte) bool {
-			if isMarker(name) {
+			if strings.HasSuffix(name, markerEntry) {
 				n++
 			}
 			return true
@@ -128,7 +128,7 @@ func TestTransactionTakesThreeRoundTrips(t *testing.T) {
 			t.Errorf("%d markers are left", n)
 		}
 		for _, m := range c.nodes {
-			if m.replica.OpenVotes() != 0 {
+			if m.replica.Acceptor.OpenVotes() != 0 {
 				t.Errorf("node %d still watches a vote", m.index)
 			}
 		}

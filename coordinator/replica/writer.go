@@ -84,7 +84,7 @@ type queued struct {
 func (q *queued) end(err error) {
 	q.admitted.Leave()
 	traceWrite(q.m, err)
-	q.done(asRemote(err))
+	q.done(message.AsRemote(err))
 }
 
 // applier is the part of a Store that writes.
@@ -158,7 +158,7 @@ func (w *writer) pushBackground(q *queued) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.mu.closed {
-		return errClosing
+		return message.ErrClosing
 	}
 	if len(w.background) == cap(w.background) || w.backgroundBytes.Load() >= maxBackgroundBytes {
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many hints are waiting for the replica's disk"}
@@ -169,14 +169,11 @@ func (w *writer) pushBackground(q *queued) error {
 	return nil
 }
 
-// errClosing refuses what comes, or still waits, when the node stops.
-var errClosing = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica is shutting down"}
-
 func (w *writer) push(q *queued) error {
 	w.mu.Lock()
 	if w.mu.closed {
 		w.mu.Unlock()
-		return errClosing
+		return message.ErrClosing
 	}
 	waiting := len(w.mu.queue) - w.mu.head
 	if waiting >= maxQueuedWrites || waiting > 0 && w.mu.bytes+q.size > w.mostBytes {
@@ -214,7 +211,7 @@ func (w *writer) run() {
 	for {
 		select {
 		case q := <-w.background:
-			q.end(errClosing)
+			q.end(message.ErrClosing)
 		default:
 			return
 		}

@@ -1,5 +1,5 @@
 // Package txn runs lightweight transactions (LWTs) and transactions as Paxos rounds on their partitions. Start reading
-// at proposer for one partition, and at transactor for several. Package replica has the acceptors.
+// at proposer for one partition, and at transactor for several. Package acceptor is the other side.
 package txn
 
 import (

@@ -5,6 +5,7 @@ package view
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -146,4 +147,10 @@ func NameOfReplicas(r *vnodes.Replicas) (name [2]string) {
 		name[i] = strings.Join(ids, "")
 	}
 	return name
+}
+
+// NotOwner returns the error that makes a coordinator catch up with this view, and send its request again.
+func (v *View) NotOwner() error {
+	return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: v.Epoch,
+		Message: fmt.Sprintf("not a replica of this range in the ring of epoch %d", v.Ring.Epoch())}
 }

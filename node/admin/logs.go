@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -125,7 +125,7 @@ func (a *API) logBatches(r *http.Request) (answer api.LogBatches, err error) {
 		return answer, wire.Errorf(wire.CodeInvalid, "expected a log, a stream and a head as GET /v1/logs lists them: %v", err)
 	}
 	var page changes.StoredPage
-	stream := replica.Stream{Log: row.StorageID(log), Index: index}
+	stream := outbox.Stream{Log: row.StorageID(log), Index: index}
 	if name := r.URL.Query().Get("snapshot"); name != "" {
 		page, err = a.deletedBatches(r.Context(), name, stream, after.Last)
 	} else if page, err = a.Changes().Stored(r.Context(), stream, after.Last); err != nil {

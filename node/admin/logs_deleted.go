@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
@@ -43,7 +43,7 @@ func (a *API) deletedHeads(ctx context.Context, name string) (answer api.LogHead
 	return answer, err
 }
 
-func (a *API) deletedBatches(ctx context.Context, name string, stream replica.Stream, after changes.Position) (changes.StoredPage, error) {
+func (a *API) deletedBatches(ctx context.Context, name string, stream outbox.Stream, after changes.Position) (changes.StoredPage, error) {
 	var page changes.StoredPage
 	err := a.Snapshots.Shelf.ReadLogs(name, func(s *snapshot.Snapshot, st *metalog.State, store *storage.Engine) (err error) {
 		for _, l := range deletedLogs(s, st, store) {

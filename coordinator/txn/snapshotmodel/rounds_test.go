@@ -2,7 +2,7 @@ package snapshotmodel
 
 import "slices"
 
-// This file is the commit protocol, after ../transactor.go, ../recovery.go and ../../replica/rounds.go.
+// This file is the commit protocol, after ../transactor.go, ../recovery.go and ../../acceptor/rounds.go.
 
 // set is a set of transactions. A partition's rows are the set of those that wrote to it, so no write hides another.
 type set uint64

@@ -2,7 +2,7 @@ package snapshotmodel
 
 import "slices"
 
-// This file is the snapshot protocol, after ../snapshot.go and ../../replica/pins.go.
+// This file is the snapshot protocol, after ../snapshot.go and ../../acceptor/pins.go.
 
 // page is the rows of all partitions.
 type page [partitions]set

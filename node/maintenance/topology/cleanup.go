@@ -121,7 +121,7 @@ func (tm *Manager) dropPaxosState(
 	for after := ""; ctx.Err() == nil; {
 		_, release := tm.Cluster.Pin() // no newer ring is published meanwhile
 		if ringChanged = tm.Cluster.View().Ring.Epoch() != st.RingEpoch; !ringChanged {
-			after, err = tm.Replica.DropRounds(t.Storage, r, after)
+			after, err = tm.Replica.Acceptor.DropRounds(t.Storage, r, after)
 		}
 		release()
 		if ringChanged || err != nil || after == "" {

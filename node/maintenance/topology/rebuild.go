@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
@@ -185,7 +185,7 @@ func (rb *Rebuilder) Regain(ctx context.Context, s storage.Span) error {
 func (rb *Rebuilder) redoCommits(t *schema.Table, span vnodes.Range, owners *vnodes.Replicas) error {
 	replicas := owners.Datacenters().Counted(owners.Old)
 	for _, part := range (storage.Span{First: vnodes.MinToken, Last: vnodes.MaxToken}).Within(span) {
-		has, err := rb.Replica.HasRounds(t.Storage, part)
+		has, err := rb.Replica.Acceptor.HasRounds(t.Storage, part)
 		if err != nil {
 			return err
 		}
@@ -200,7 +200,7 @@ func (rb *Rebuilder) redoCommits(t *schema.Table, span vnodes.Range, owners *vno
 				paxosState, err = rb.Coordinator.RoundsFrom(from, t, part)
 			}
 			if err == nil {
-				err = rb.Replica.Redo(paxosState)
+				err = rb.Replica.Acceptor.Redo(paxosState)
 			} else if tolerated--; tolerated >= 0 {
 				continue
 			}
@@ -228,7 +228,7 @@ func (rb *Rebuilder) fetchFromAll(ctx context.Context, j streamJob, replicas []*
 		err := rb.ranges.fetch(ctx, j)
 		if err == nil {
 			result = nil
-		} else if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Message == replica.ErrLost.Message {
+		} else if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Message == message.ErrLost.Message {
 			j.remains, damaged = true, append(damaged, j.from.Address)
 			err = rb.ranges.fetch(ctx, j)
 		}

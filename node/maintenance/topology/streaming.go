@@ -265,7 +265,7 @@ func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func
 	if err != nil || len(paxosState) == 0 {
 		return err
 	}
-	return tm.Replica.Adopt(paxosState)
+	return tm.Replica.Acceptor.Adopt(paxosState)
 }
 
 // fetchPaxosState returns the source's Paxos state of a range.

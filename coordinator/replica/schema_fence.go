@@ -46,7 +46,7 @@ func (r *Replica) takes(view *view.View, f *message.Fence, id row.StorageID, adm
 		admitted.Backdate(f.Needs)
 	}
 	if r.seals.of(id) > f.Needs {
-		return r.notOwner(view)
+		return view.NotOwner()
 	}
 	return nil
 }

@@ -1,4 +1,7 @@
-package replica
+// Package outbox keeps the logged mutations that a replica has applied, until package changes has published them in
+// their table's change log. A write therefore never waits for the log, and no crash separates it from its change.
+// Start reading at Outbox. rounds.go tracks the Paxos rounds that may still add changes.
+package outbox
 
 import (
 	"encoding/binary"
@@ -21,8 +24,8 @@ import (
 //	value  the mutation's bytes
 const outboxPrefix = "outbox/"
 
-// maxOutboxBytes bounds what waits for one log. Beyond it the replica refuses plain writes to the table.
-const maxOutboxBytes = 1 << 30
+// MaxBytes bounds what waits for one log. Beyond it the replica refuses plain writes to the table.
+const MaxBytes = 1 << 30
 
 // Stream names one stream of a change log.
 type Stream struct {
@@ -45,17 +48,30 @@ func parseOutboxKey(key string) (Stream, row.ChangeID) {
 // noEntry is above every id.
 var noEntry = row.ChangeID{Time: math.MaxInt64}
 
+// Store is the part of the node's storage that has the entries.
+type Store interface {
+	PutSystem(pairs ...storage.Pair) error
+	ScanSystemRange(start, end string, f func(key string, value []byte) bool) error
+	Sync() error
+}
+
 // Outbox holds the changes that wait for their change log, and the Paxos rounds that may still add some.
 type Outbox struct {
-	store     Store
-	cluster   view.Cluster
-	clock     *clock.HLC
-	loadRound func(name string) (*round, error)
-	arrived   chan struct{} // an entry or a Paxos round has come
+	store   Store
+	cluster view.Cluster
+	clock   *clock.HLC
+	paxos   PaxosState
+	arrived chan struct{} // an entry or a Paxos round has come
 
 	mu      sync.Mutex
 	streams map[Stream]*outboxStream
 	bytes   map[row.StorageID]*atomic.Int64 // by log
+}
+
+// New returns the outbox of a store.
+func New(store Store, cluster view.Cluster, clock *clock.HLC, paxos PaxosState) *Outbox {
+	return &Outbox{store: store, cluster: cluster, clock: clock, paxos: paxos, arrived: make(chan struct{}, 1),
+		streams: map[Stream]*outboxStream{}, bytes: map[row.StorageID]*atomic.Int64{}}
 }
 
 // outboxStream is one stream's part.
@@ -83,9 +99,6 @@ type outboxStream struct {
 func (o *Outbox) stream(s Stream) *outboxStream {
 	if part := o.streams[s]; part != nil {
 		return part
-	}
-	if o.streams == nil {
-		o.streams, o.bytes = map[Stream]*outboxStream{}, map[row.StorageID]*atomic.Int64{}
 	}
 	if o.bytes[s.Log] == nil {
 		o.bytes[s.Log] = new(atomic.Int64)
@@ -130,8 +143,8 @@ func (o *Outbox) Bytes() (size int64) {
 	return size
 }
 
-// appendOutbox appends the entries for those mutations that are logged.
-func appendOutbox(pairs []storage.Pair, view *view.View, ms []row.Mutation) []storage.Pair {
+// AppendEntries appends the entries for those mutations that are logged.
+func AppendEntries(pairs []storage.Pair, view *view.View, ms []row.Mutation) []storage.Pair {
 	for i := range ms {
 		m := &ms[i]
 		if m.ID.IsZero() || !message.WritesSomething(m) {
@@ -150,8 +163,8 @@ var errOutboxFull = &rpc.RemoteError{Code: rpc.CodeDiskFull,
 	Message: "1 GiB of writes are waiting for the table's change log, which requires a quorum for every range; " +
 		"start the nodes that are down, or set cdc = false"}
 
-// admit refuses entries for a log that is too far behind.
-func (o *Outbox) admit(entries []storage.Pair) (err error) {
+// Admit refuses entries for a log that is too far behind.
+func (o *Outbox) Admit(entries []storage.Pair) (err error) {
 	for i := 0; i < len(entries) && err == nil; i++ {
 		if s, _ := parseOutboxKey(entries[i].Key); o.full(s) {
 			err = errOutboxFull
@@ -160,9 +173,9 @@ func (o *Outbox) admit(entries []storage.Pair) (err error) {
 	return err
 }
 
-// wrote notes the outbox's entries among the system entries of a write. It must be called before the write is
+// Wrote notes the outbox's entries among the system entries of a write. It must be called before the write is
 // acknowledged, also after an error.
-func (o *Outbox) wrote(pairs []storage.Pair) {
+func (o *Outbox) Wrote(pairs []storage.Pair) {
 	locked := false
 	for _, p := range pairs {
 		if len(p.Key) < len(outboxPrefix) || p.Key[:len(outboxPrefix)] != outboxPrefix {
@@ -245,11 +258,11 @@ func (o *Outbox) Largest(s Stream) (size int) {
 func (o *Outbox) Full(log row.StorageID) bool { return o.full(Stream{Log: log}) }
 
 func (o *Outbox) full(s Stream) bool {
-	return o.with(s, func(*outboxStream) {}).logBytes.Load() > maxOutboxBytes
+	return o.with(s, func(*outboxStream) {}).logBytes.Load() > MaxBytes
 }
 
-// OutboxPage is a run of a stream's entries.
-type OutboxPage struct {
+// Page is a run of a stream's entries.
+type Page struct {
 	Mutations [][]byte
 	Cut       bool // it ends at its limit, and not at the last id that was asked for
 	Later     bool // there are entries above that id
@@ -257,10 +270,10 @@ type OutboxPage struct {
 
 // Read returns the entries whose ids are above after and at most through: about limit bytes, and at least one.
 // They may not be durable yet: see Sync.
-func (o *Outbox) Read(s Stream, after, through row.ChangeID, limit int) (page OutboxPage, err error) {
+func (o *Outbox) Read(s Stream, after, through row.ChangeID, limit int) (page Page, err error) {
 	from, some, err := o.Oldest(s)
 	if err != nil || !some || from.Compare(through) > 0 {
-		return OutboxPage{Later: some}, err
+		return Page{Later: some}, err
 	}
 	if from.Compare(after) < 0 {
 		from = after
@@ -313,7 +326,7 @@ func (o *Outbox) Adopt(s Stream, mutations [][]byte) error {
 	for i, m := range mutations {
 		pairs[i] = storage.Pair{Key: s.key(row.MutationID(m)), Value: m}
 	}
-	defer o.wrote(pairs)
+	defer o.Wrote(pairs)
 	return o.store.PutSystem(pairs...)
 }
 

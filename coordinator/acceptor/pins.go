@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"context"
@@ -214,23 +214,23 @@ func (ps *pins) close() {
 
 // AllowPins says that FindVotes has run for all tables. Until then a cut would miss the votes that are only on disk.
 // The same holds for good for the tables whose Paxos state is damaged.
-func (r *Replica) AllowPins(damaged ...row.StorageID) {
-	r.pins.mu.Lock()
-	defer r.pins.mu.Unlock()
-	if !r.pins.ready {
-		close(r.pins.allowed)
+func (a *Acceptor) AllowPins(damaged ...row.StorageID) {
+	a.pins.mu.Lock()
+	defer a.pins.mu.Unlock()
+	if !a.pins.ready {
+		close(a.pins.allowed)
 	}
-	r.pins.ready, r.pins.damaged = true, damaged
+	a.pins.ready, a.pins.damaged = true, damaged
 }
 
 // PinsAllowed returns a channel that AllowPins closes.
-func (r *Replica) PinsAllowed() <-chan struct{} { return r.pins.allowed }
+func (a *Acceptor) PinsAllowed() <-chan struct{} { return a.pins.allowed }
 
 // Pins is the number of snapshots that this replica has a part of.
-func (r *Replica) Pins() int {
-	r.pins.mu.Lock()
-	defer r.pins.mu.Unlock()
-	return len(r.pins.byID)
+func (a *Acceptor) Pins() int {
+	a.pins.mu.Lock()
+	defer a.pins.mu.Unlock()
+	return len(a.pins.byID)
 }
 
 var (
@@ -238,34 +238,34 @@ var (
 	errNoPins = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica cannot take part in a snapshot now"}
 )
 
-func (r *Replica) handleSnapshot(in *rpc.Inbound) {
+func (a *Acceptor) handleSnapshot(in *rpc.Inbound) {
 	m, err := message.DecodeSnapshot(in.Body)
 	if err != nil {
-		in.Reply(nil, malformed(err))
+		in.Reply(nil, message.Malformed(err))
 		return
 	}
-	r.admit(in.From, in.Deadline, &m.Fence, func(err error) {
+	a.Admit(in.From, in.Deadline, &m.Fence, func(err error) {
 		if err != nil {
 			in.Reply(nil, err)
 			return
 		}
-		r.Snapshot(m, in.Deadline, func(highest int64, err error) { in.Reply(binary.BigEndian.AppendUint64(nil, uint64(highest)), err) })
+		a.Snapshot(m, in.Deadline, func(highest int64, err error) { in.Reply(binary.BigEndian.AppendUint64(nil, uint64(highest)), err) })
 	})
 }
 
 // Snapshot runs a step of a snapshot. It doesn't block unless the message has Here. highest is the answer of StepAsk.
-func (r *Replica) Snapshot(m *message.SnapshotMessage, until time.Time, done func(highest int64, err error)) {
+func (a *Acceptor) Snapshot(m *message.SnapshotMessage, until time.Time, done func(highest int64, err error)) {
 	if m.Step == message.StepPin && m.Here {
-		done(0, r.pin(m))
+		done(0, a.pin(m))
 		return
 	}
 	if m.Step == message.StepPin {
-		if err := r.readers.push(readJob{turn: func() { done(0, r.pin(m)) }}); err != nil {
+		if err := a.EnqueueQuietly(func() { done(0, a.pin(m)) }); err != nil {
 			done(0, err)
 		}
 		return
 	}
-	ps := &r.pins
+	ps := &a.pins
 	ps.mu.Lock()
 	p, highest := ps.byID[m.ID], int64(0)
 	switch {
@@ -278,8 +278,8 @@ func (r *Replica) Snapshot(m *message.SnapshotMessage, until time.Time, done fun
 	case m.Step == message.StepCut && !p.cut:
 		p.cut, p.at = true, m.At
 		p.kept = slices.DeleteFunc(slices.Clone(p.kept), func(k keptCommit) bool { return k.stamp > m.At })
-		if sealed, _ := r.sealNow(p); !sealed {
-			ps.cutting.Go(func() { done(0, r.seal(m.ID, p, until)) })
+		if sealed, _ := a.sealNow(p); !sealed {
+			ps.cutting.Go(func() { done(0, a.seal(m.ID, p, until)) })
 			ps.mu.Unlock()
 			return
 		}
@@ -292,26 +292,26 @@ func (r *Replica) Snapshot(m *message.SnapshotMessage, until time.Time, done fun
 }
 
 // pin starts keeping commits before it pins the rows, so that each commit is in one of the two.
-func (r *Replica) pin(m *message.SnapshotMessage) error {
-	ps := &r.pins
+func (a *Acceptor) pin(m *message.SnapshotMessage) error {
+	ps := &a.pins
 	ps.mu.Lock()
 	damaged := slices.ContainsFunc(ps.damaged, (&pin{tables: m.Tables}).has)
-	if ps.closed || !ps.ready || damaged || r.NewPin == nil || len(ps.byID) >= maxPins || ps.byID[m.ID] != nil {
+	if ps.closed || !ps.ready || damaged || a.NewPin == nil || len(ps.byID) >= maxPins || ps.byID[m.ID] != nil {
 		ps.mu.Unlock()
 		return errNoPins
 	}
 	p := &pin{tables: m.Tables, ring: m.Ring, expiry: time.AfterFunc(PinLease, func() { ps.release(m.ID) })}
 	ps.byID[m.ID] = p
-	_, p.highest = r.open.stamps(p.has)
+	_, p.highest = a.open.stamps(p.has)
 	ps.mu.Unlock()
 	var err error
-	if r.Incomplete != nil && r.Incomplete() { // a pin would still lack the rows once they are back
+	if a.Incomplete != nil && a.Incomplete() { // a pin would still lack the rows once they are back
 		err = errNoPins
 	}
-	rows := r.NewPin(m.Tables)
+	rows := a.NewPin(m.Tables)
 	// A large transaction is not a Paxos round. All replicas have the same part of it if they have the same schema.
-	if v := r.Cluster.View(); v.Ring.Epoch() > m.Ring || v.SchemaEpoch() > m.Schema {
-		err = r.notOwner(v)
+	if v := a.Cluster.View(); v.Ring.Epoch() > m.Ring || v.SchemaEpoch() > m.Schema {
+		err = v.NotOwner()
 	}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -326,38 +326,38 @@ func (r *Replica) pin(m *message.SnapshotMessage) error {
 }
 
 // seal waits for the rounds that may write at or below a pin's cut.
-func (r *Replica) seal(id message.SnapshotID, p *pin, until time.Time) error {
+func (a *Acceptor) seal(id message.SnapshotID, p *pin, until time.Time) error {
 	ctx, cancel := context.WithDeadline(context.Background(), until)
 	defer cancel()
 	for pause := minCutPoll; ; pause = min(2*pause, maxCutPoll) {
-		r.pins.mu.Lock()
-		sealed, err := r.sealNow(p)
-		if r.pins.mu.Unlock(); sealed || err != nil {
+		a.pins.mu.Lock()
+		sealed, err := a.sealNow(p)
+		if a.pins.mu.Unlock(); sealed || err != nil {
 			return err
 		}
 		if err := clock.Sleep(ctx, pause); err != nil {
-			r.pins.release(id)
-			return asRemote(errors.Join(err, errors.New("a transaction has not ended")))
+			a.pins.release(id)
+			return message.AsRemote(errors.Join(err, errors.New("a transaction has not ended")))
 		}
 	}
 }
 
 // sealNow seals a pin unless it has to wait. REQUIRES: pins.mu is held.
-func (r *Replica) sealNow(p *pin) (sealed bool, err error) {
-	ps := &r.pins
+func (a *Acceptor) sealNow(p *pin) (sealed bool, err error) {
+	ps := &a.pins
 	if p.gone {
 		return false, errNoPin
 	}
-	if v := r.Cluster.View(); v.Ring.Epoch() != p.ring { // it may have kept a commit that other replicas have chosen
-		return false, r.notOwner(v)
+	if v := a.Cluster.View(); v.Ring.Epoch() != p.ring { // it may have kept a commit that other replicas have chosen
+		return false, v.NotOwner()
 	}
 	p.expiry.Reset(PinLease)
 	for _, given := range ps.promises {
-		if given.floor < p.at && p.has(given.table) && time.Since(given.given) < promisePatience+3*r.open.distance() {
+		if given.floor < p.at && p.has(given.table) && time.Since(given.given) < promisePatience+3*a.open.distance() {
 			return false, nil
 		}
 	}
-	lowest, _ := r.open.stamps(p.has)
+	lowest, _ := a.open.stamps(p.has)
 	p.sealed = lowest > p.at
 	return p.sealed, nil
 }

@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"strings"
@@ -56,12 +56,12 @@ func (s *stored) add(name string) {
 }
 
 // mayBeStored is false only of partitions whose rounds the store knows nothing of.
-func (r *Replica) mayBeStored(name string) bool {
-	s := &r.known.stored
+func (a *Acceptor) mayBeStored(name string) bool {
+	s := &a.known.stored
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.room <= 0 && !s.building {
-		s.building = r.push(readJob{turn: r.buildStored}) == nil
+		s.building = a.Enqueue(nil, a.buildStored) == nil
 	}
 	if s.filter == nil {
 		return true
@@ -71,9 +71,9 @@ func (r *Replica) mayBeStored(name string) bool {
 }
 
 // buildStored counts the names, and fills a filter with room for several times as many.
-func (r *Replica) buildStored() {
-	s, names := &r.known.stored, 0
-	err := r.Store.ScanSystemFrom(storage.TableEntries, "", func(name string, _ []byte) bool {
+func (a *Acceptor) buildStored() {
+	s, names := &a.known.stored, 0
+	err := a.Store.ScanSystemFrom(storage.TableEntries, "", func(name string, _ []byte) bool {
 		if strings.HasSuffix(name, promisedEntry) {
 			names++
 		}
@@ -84,7 +84,7 @@ func (r *Replica) buildStored() {
 		s.mu.Lock()
 		s.next = make(bloom, size/4)
 		s.mu.Unlock()
-		err = r.Store.ScanSystemFrom(storage.TableEntries, "", func(name string, _ []byte) bool {
+		err = a.Store.ScanSystemFrom(storage.TableEntries, "", func(name string, _ []byte) bool {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if !isMarker(name) {

@@ -186,7 +186,7 @@ func (l *countLane) round() {
 			err = c.count(one)
 		}
 		if err != nil {
-			one.done(nil, asRemote(err))
+			one.done(nil, message.AsRemote(err))
 			continue
 		}
 		ok = append(ok, one)

@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"errors"
@@ -8,7 +8,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 func TestDamagedVotesRefuseOnlySnapshotsOfTheirTable(t *testing.T) {
@@ -17,12 +16,12 @@ func TestDamagedVotesRefuseOnlySnapshotsOfTheirTable(t *testing.T) {
 		want   error
 	}{{nil, errNoPins}, {[]row.StorageID{testStorage}, errNoPins}, {[]row.StorageID{testStorage + 1}, nil}} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newTestCluster(t, 1, 1).nodes[0].replica
-			r.NewPin = func([]row.StorageID) *storage.Pin { return nil }
-			r.AllowPins(testStorage)
+			a := newAcceptor(nil)
+			defer a.Close()
+			a.AllowPins(testStorage)
 			m := &message.SnapshotMessage{Tables: c.tables}
 			m.Ring, m.Schema = math.MaxUint32, math.MaxUint32
-			if err := r.pin(m); !errors.Is(err, c.want) {
+			if err := a.pin(m); !errors.Is(err, c.want) {
 				t.Errorf("a snapshot of %v: %v, want %v", c.tables, err, c.want)
 			}
 		})

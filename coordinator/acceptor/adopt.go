@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"encoding/binary"
@@ -14,8 +14,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// roundsPage bounds the entries of one answer, in bytes.
-const roundsPage = 1 << 20
+// PageBytes bounds the entries of one answer, in bytes.
+const PageBytes = 1 << 20
 
 // tokenName is what the names of a token's partitions begin with.
 func tokenName(id row.StorageID, t vnodes.Token) string {
@@ -23,22 +23,22 @@ func tokenName(id row.StorageID, t vnodes.Token) string {
 }
 
 // handleRounds gives what this replica knows of a range's rounds.
-func (r *Replica) handleRounds(in *rpc.Inbound) {
+func (a *Acceptor) handleRounds(in *rpc.Inbound) {
 	m, err := message.DecodeRounds(in.Body)
 	if err != nil {
-		in.Reply(nil, malformed(err))
+		in.Reply(nil, message.Malformed(err))
 		return
 	}
-	r.admit(in.From, in.Deadline, &m.Fence, func(err error) {
+	a.Admit(in.From, in.Deadline, &m.Fence, func(err error) {
 		if err == nil {
-			err = r.push(readJob{turn: func() {
-				reply, err := r.rounds(m)
+			err = a.Enqueue(nil, func() {
+				reply, err := a.rounds(m)
 				if err != nil {
-					in.Reply(nil, asRemote(err))
+					in.Reply(nil, message.AsRemote(err))
 					return
 				}
 				message.EncodeRoundsReply(reply, func(body []byte) { in.Reply(body, nil) })
-			}})
+			})
 		}
 		if err != nil {
 			in.Reply(nil, err)
@@ -46,21 +46,21 @@ func (r *Replica) handleRounds(in *rpc.Inbound) {
 	})
 }
 
-func (r *Replica) rounds(m *message.RoundsMessage) (*message.RoundsReply, error) {
-	if err := r.owns(r.Cluster.View(), &m.Fence, m.Storage); err != nil {
+func (a *Acceptor) rounds(m *message.RoundsMessage) (*message.RoundsReply, error) {
+	if err := a.CheckOwner(a.Cluster.View(), &m.Fence, m.Storage); err != nil {
 		return nil, err
 	}
-	return r.roundsOf(m)
+	return a.RoundsOf(m)
 }
 
-func (r *Replica) roundsOf(m *message.RoundsMessage) (*message.RoundsReply, error) {
+func (a *Acceptor) RoundsOf(m *message.RoundsMessage) (*message.RoundsReply, error) {
 	reply, size := &message.RoundsReply{}, 0
 	after, last := m.After, tokenName(m.Storage, m.Range.End)
 	if after == "" {
 		after = tokenName(m.Storage, m.Range.Start+1) + m.Range.After
 	}
 	prefix := storage.TableEntry(m.Storage, "")
-	err := r.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
+	err := a.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
 		if name[:min(len(name), len(last))] > last {
 			return false
 		}
@@ -69,7 +69,7 @@ func (r *Replica) roundsOf(m *message.RoundsMessage) (*message.RoundsReply, erro
 				return !m.Range.Upper().Precedes(token, key)
 			}
 		}
-		if size += len(name) + len(value); size > roundsPage && len(reply.Entries) > 0 {
+		if size += len(name) + len(value); size > PageBytes && len(reply.Entries) > 0 {
 			reply.More = true
 			return false
 		}
@@ -98,17 +98,17 @@ func byPartition(entries []storage.Pair) map[string][2][]byte {
 }
 
 // HasRounds reports whether anything is known of a range's rounds.
-func (r *Replica) HasRounds(id row.StorageID, span vnodes.Range) (bool, error) {
-	page, err := r.roundsOf(&message.RoundsMessage{Storage: id, Range: span})
+func (a *Acceptor) HasRounds(id row.StorageID, span vnodes.Range) (bool, error) {
+	page, err := a.RoundsOf(&message.RoundsMessage{Storage: id, Range: span})
 	return len(page.Entries) > 0, err
 }
 
 // Redo writes again what was committed here and is only accepted in another replica's entries: no copy of that one's rows brings it back.
-func (r *Replica) Redo(entries []storage.Pair) error {
+func (a *Acceptor) Redo(entries []storage.Pair) error {
 	for name, both := range byPartition(entries) {
 		theirs, err := decodeRound(both[0], both[1])
 		if err == nil && theirs.open() {
-			err = r.redo(name, theirs.acceptor.Accepted.Value)
+			err = a.redo(name, theirs.acceptor.Accepted.Value)
 		}
 		if err != nil {
 			return err
@@ -117,37 +117,37 @@ func (r *Replica) Redo(entries []storage.Pair) error {
 	return nil
 }
 
-func (r *Replica) redo(name string, value []byte) error {
+func (a *Acceptor) redo(name string, value []byte) error {
 	p, mutation, err := message.DecodeProposal(value)
 	if err != nil || !message.WritesSomething(&mutation) {
 		return err
 	}
-	own, err := r.loadRound(name)
+	own, err := a.loadRound(name)
 	if err != nil || !slices.Contains(own.recent, p.Origin) {
 		return err
 	}
-	view, admitted := r.Admission.Enter(r.Cluster)
+	view, admitted := a.Admission.Enter(a.Cluster)
 	defer admitted.Leave()
 	written := make(chan error, 1)
-	r.Store.ApplyWith(above(view, []row.Mutation{mutation}, commitFloor), nil, func(err error) { written <- err })
+	a.Store.ApplyWith(a.TrimCommit(view, []row.Mutation{mutation}), nil, func(err error) { written <- err })
 	return <-written
 }
 
 // Adopt takes over what another replica knew of rounds, whose partitions were copied from it since: what it had committed is here. It returns when all are on disk.
-func (r *Replica) Adopt(entries []storage.Pair) error {
-	if err := r.adoptMarkers(entries); err != nil { // before the commits that they belong to
+func (a *Acceptor) Adopt(entries []storage.Pair) error {
+	if err := a.adoptMarkers(entries); err != nil { // before the commits that they belong to
 		return err
 	}
 	theirs := byPartition(entries)
 	failed := make(chan error, len(theirs))
 	finish := func(err error) {
-		<-r.adopting
+		<-a.adopting
 		failed <- err
 	}
 	for name, both := range theirs {
-		r.adopting <- struct{}{}
-		r.take(name, turn{refuse: finish, run: func(end func()) {
-			err := r.adopt(name, both)
+		a.adopting <- struct{}{}
+		a.take(name, turn{refuse: finish, run: func(end func()) {
+			err := a.adopt(name, both)
 			end()
 			finish(err)
 		}})
@@ -161,20 +161,20 @@ func (r *Replica) Adopt(entries []storage.Pair) error {
 	return first
 }
 
-func (r *Replica) adoptMarkers(entries []storage.Pair) error {
+func (a *Acceptor) adoptMarkers(entries []storage.Pair) error {
 	markers := slices.DeleteFunc(slices.Clone(entries), func(p storage.Pair) bool {
 		return !isMarker(p.Key)
 	})
-	for page := range slices.Chunk(markers, pastPage) {
-		if err := r.Store.PutSystem(page...); err != nil {
+	for page := range slices.Chunk(markers, PagePartitions) {
+		if err := a.Store.PutSystem(page...); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *Replica) adopt(name string, both [2][]byte) error {
-	own, err := r.loadRound(name)
+func (a *Acceptor) adopt(name string, both [2][]byte) error {
+	own, err := a.loadRound(name)
 	if err != nil {
 		return err
 	}
@@ -190,13 +190,13 @@ func (r *Replica) adopt(name string, both [2][]byte) error {
 	}
 	own.recent = mergeRecent(own.recent, theirs.recent)
 	pairs := []storage.Pair{own.promised(name)}
-	if a := theirs.acceptor.Accepted; a != nil && (own.acceptor.Accepted == nil || own.acceptor.Accepted.Ballot.Less(a.Ballot)) {
-		own.acceptor.Accepted = a
+	if accepted := theirs.acceptor.Accepted; accepted != nil && (own.acceptor.Accepted == nil || own.acceptor.Accepted.Ballot.Less(accepted.Ballot)) {
+		own.acceptor.Accepted = accepted
 		pairs = append(pairs, own.accepted(name))
 	}
-	r.open.watchIfVote(name, own)
-	r.Outbox.noteStored(name, own, 0)
-	return r.keep(name, own, pairs...)
+	a.open.watchIfVote(name, own)
+	a.Outbox.NoteStored(name, own.acceptor.Promised, own.committed, 0)
+	return a.keep(name, own, pairs...)
 }
 
 // mergeRecent joins this replica's list of recent commits with a stored one. A proposer takes a commit that no replica
@@ -217,8 +217,8 @@ func mergeRecent(own, stored []paxos.Ballot) []paxos.Ballot {
 
 // DropRounds deletes a page of what is known of a range's rounds, from behind a name on, and gives where the next begins; "" at the end.
 // REQUIRES: the range is no more this replica's, and nothing that was asked of it is under way.
-func (r *Replica) DropRounds(id row.StorageID, span vnodes.Range, after string) (next string, err error) {
-	page, err := r.roundsOf(&message.RoundsMessage{Storage: id, Range: span, After: after})
+func (a *Acceptor) DropRounds(id row.StorageID, span vnodes.Range, after string) (next string, err error) {
+	page, err := a.RoundsOf(&message.RoundsMessage{Storage: id, Range: span, After: after})
 	if err != nil || len(page.Entries) == 0 {
 		return "", err
 	}
@@ -230,11 +230,11 @@ func (r *Replica) DropRounds(id row.StorageID, span vnodes.Range, after string) 
 		}
 		name := p.Key[:len(p.Key)-1] // both entries at once, wherever the page ends
 		gone = append(gone, storage.Pair{Key: name + promisedEntry}, storage.Pair{Key: name + acceptedEntry})
-		r.known.forget(name)
-		r.open.forget(name)
+		a.known.forget(name)
+		a.open.forget(name)
 	}
 	if !page.More {
 		next = ""
 	}
-	return next, r.Store.PutSystem(gone...)
+	return next, a.Store.PutSystem(gone...)
 }

@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"context"
@@ -32,8 +32,8 @@ func (ps *pins) use(id message.SnapshotID) (rows *storage.Pin, kept []keptCommit
 }
 
 // KeptCommits returns the commits that a snapshot has beside the pinned rows, and whether this replica has the snapshot.
-func (r *Replica) KeptCommits(id message.SnapshotID) (commits []row.Mutation, kept bool) {
-	_, list, done, err := r.pins.use(id)
+func (a *Acceptor) KeptCommits(id message.SnapshotID) (commits []row.Mutation, kept bool) {
+	_, list, done, err := a.pins.use(id)
 	if err != nil {
 		return nil, false
 	}
@@ -45,8 +45,8 @@ func (r *Replica) KeptCommits(id message.SnapshotID) (commits []row.Mutation, ke
 }
 
 // PinnedVersion returns the version of a table's change log that is not newer than a snapshot's rows, or 0.
-func (r *Replica) PinnedVersion(id message.SnapshotID, table row.StorageID) uint64 {
-	rows, _, done, err := r.pins.use(id)
+func (a *Acceptor) PinnedVersion(id message.SnapshotID, table row.StorageID) uint64 {
+	rows, _, done, err := a.pins.use(id)
 	if err != nil {
 		return 0
 	}
@@ -54,9 +54,9 @@ func (r *Replica) PinnedVersion(id message.SnapshotID, table row.StorageID) uint
 	return rows.Version(table)
 }
 
-// readPinned returns a page of a pin's rows, merged with its commits.
-func (r *Replica) readPinned(ctx context.Context, m *message.ReadMessage, buf []byte) ([]byte, error) {
-	rows, kept, done, err := r.pins.use(m.Snapshot)
+// ReadPinned returns a page of a pin's rows, merged with its commits.
+func (a *Acceptor) ReadPinned(ctx context.Context, m *message.ReadMessage, buf []byte) ([]byte, error) {
+	rows, kept, done, err := a.pins.use(m.Snapshot)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"sync/atomic"
@@ -15,22 +15,22 @@ import (
 // refuse lower ballots. So a replica refuses all that are older than half of RoundsKept, whatever it remembers: a coordinator that was stopped in the middle of a round
 // doesn't go on with it then. Clocks may differ by as much, far more than they are trusted with.
 
-// pastPage bounds the partitions of one message.
-const pastPage = 256
+// PagePartitions bounds the partitions of one message.
+const PagePartitions = 256
 
 // since is a time ago, µs.
-func (r *Replica) since(ago time.Duration) int64 { return r.Clock.Time() - ago.Microseconds() }
+func (a *Acceptor) since(ago time.Duration) int64 { return a.Clock.Time() - ago.Microseconds() }
 
 // votes is what a replica votes by: its round, that age, and its table's horizon, below which no round opens any more.
-func (r *Replica) votes(name string, h row.Horizon) (*round, error) {
-	s, err := r.loadRound(name)
+func (a *Acceptor) votes(name string, h row.Horizon) (*round, error) {
+	s, err := a.loadRound(name)
 	if err == nil {
-		s.unsettled = !r.settled(name, s)
+		s.unsettled = !a.settled(name, s)
 		if s.acceptor.Promised.Less(s.committed) { // a quorum has promised that one, if not this replica
 			s.acceptor.Promised = s.committed
 		}
 	}
-	if oldest := (paxos.Ballot{Time: uint64(max(0, r.since(r.RoundsKept/2), h.Closed+2))}); err == nil && s.acceptor.Promised.Less(oldest) {
+	if oldest := (paxos.Ballot{Time: uint64(max(0, a.since(a.RoundsKept/2), h.Closed+2))}); err == nil && s.acceptor.Promised.Less(oldest) {
 		s.acceptor.Promised = oldest
 	}
 	return s, err
@@ -42,10 +42,10 @@ func (s *round) rests(since int64) bool {
 }
 
 // RestingRounds gives a page of the partitions of a table whose rounds rest, behind a name; next is where the following page begins, "" at the end.
-func (r *Replica) RestingRounds(id row.StorageID, after string) (past []message.PastRound, next string, err error) {
-	since, prefix := r.since(r.RoundsKept), storage.TableEntry(id, "")
+func (a *Acceptor) RestingRounds(id row.StorageID, after string) (past []message.PastRound, next string, err error) {
+	since, prefix := a.since(a.RoundsKept), storage.TableEntry(id, "")
 	var names []string
-	err = r.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
+	err = a.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
 		if name[len(name)-1:] != promisedEntry {
 			return true
 		}
@@ -53,19 +53,19 @@ func (r *Replica) RestingRounds(id row.StorageID, after string) (past []message.
 			names = append(names, name[:len(name)-1])
 			next = name
 		}
-		return len(names) < pastPage
+		return len(names) < PagePartitions
 	})
-	if len(names) < pastPage {
+	if len(names) < PagePartitions {
 		next = ""
 	}
 	for _, name := range names {
-		s, err := r.loadRound(name)
+		s, err := a.loadRound(name)
 		if err != nil {
 			return past, next, err
 		}
 		p := message.PastRound{Token: tokenOf(name[len(prefix):]), Key: []byte(name[len(prefix)+8:]), Committed: s.committed, Open: s.open()}
-		if a := s.acceptor.Accepted; a != nil && a.Ballot == s.committed {
-			p.Value = a.Value
+		if accepted := s.acceptor.Accepted; accepted != nil && accepted.Ballot == s.committed {
+			p.Value = accepted.Value
 		}
 		past = append(past, p)
 	}
@@ -73,14 +73,14 @@ func (r *Replica) RestingRounds(id row.StorageID, after string) (past []message.
 }
 
 // PastRounds says what became of rounds here, and forgets those that ended, if it is told to.
-func (r *Replica) PastRounds(m *message.PastMessage, done func([]message.RoundState, error)) {
-	view, admitted := r.Admission.Enter(r.Cluster)
-	if err := r.owns(view, &m.Fence, m.Storage); err != nil || len(m.Rounds) == 0 {
+func (a *Acceptor) PastRounds(m *message.PastMessage, done func([]message.RoundState, error)) {
+	view, admitted := a.Admission.Enter(a.Cluster)
+	if err := a.CheckOwner(view, &m.Fence, m.Storage); err != nil || len(m.Rounds) == 0 {
 		admitted.Leave()
 		done(nil, err)
 		return
 	}
-	states, since := make([]message.RoundState, len(m.Rounds)), r.since(r.RoundsKept)
+	states, since := make([]message.RoundState, len(m.Rounds)), a.since(a.RoundsKept)
 	var failed atomic.Pointer[error]
 	var left atomic.Int64
 	left.Store(int64(len(m.Rounds)))
@@ -93,16 +93,16 @@ func (r *Replica) PastRounds(m *message.PastMessage, done func([]message.RoundSt
 		}
 		admitted.Leave()
 		if err := failed.Load(); err != nil {
-			done(nil, asRemote(*err))
+			done(nil, message.AsRemote(*err))
 			return
 		}
 		done(states, nil)
 	}
 	for i := range m.Rounds {
 		name := roundName(m.Storage, int64(m.Rounds[i].Token), m.Rounds[i].Key)
-		r.take(name, turn{refuse: end, run: func(next func()) {
+		a.take(name, turn{refuse: end, run: func(next func()) {
 			answer := func(err error) { next(); end(err) }
-			s, err := r.loadRound(name)
+			s, err := a.loadRound(name)
 			if err == nil {
 				states[i] = s.against(m.Rounds[i].Committed, since)
 			}
@@ -110,8 +110,8 @@ func (r *Replica) PastRounds(m *message.PastMessage, done func([]message.RoundSt
 				answer(err)
 				return
 			}
-			r.Store.ApplyWith(nil, []storage.Pair{{Key: name + promisedEntry}, {Key: name + acceptedEntry}}, func(err error) {
-				r.known.forget(name)
+			a.Store.ApplyWith(nil, []storage.Pair{{Key: name + promisedEntry}, {Key: name + acceptedEntry}}, func(err error) {
+				a.known.forget(name)
 				answer(err)
 			})
 		}})
@@ -131,18 +131,18 @@ func (s *round) against(committed paxos.Ballot, since int64) message.RoundState 
 	return message.RoundEnded
 }
 
-func (r *Replica) handlePastRounds(in *rpc.Inbound) {
+func (a *Acceptor) handlePastRounds(in *rpc.Inbound) {
 	m, err := message.DecodePast(in.Body)
 	if err != nil {
-		in.Reply(nil, malformed(err))
+		in.Reply(nil, message.Malformed(err))
 		return
 	}
-	r.admit(in.From, in.Deadline, &m.Fence, func(err error) {
+	a.Admit(in.From, in.Deadline, &m.Fence, func(err error) {
 		if err != nil {
 			in.Reply(nil, err)
 			return
 		}
-		r.PastRounds(m, func(states []message.RoundState, err error) {
+		a.PastRounds(m, func(states []message.RoundState, err error) {
 			body := make([]byte, len(states))
 			for i, s := range states {
 				body[i] = byte(s)

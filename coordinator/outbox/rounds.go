@@ -1,10 +1,9 @@
-package replica
+package outbox
 
 import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
@@ -13,12 +12,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // The change of an LWT or a transaction has the time of its ballot, and must never arrive below a watermark. So a
 // publisher first raises a stream's floor on a quorum. A round with a lower ballot then either cannot begin, or has a
 // promise of one of these replicas, which reports it until it has ended.
+
+// PaxosState is the acceptor's stored state. A name identifies one partition in it.
+type PaxosState interface {
+	PartitionOf(name string) (id row.StorageID, token vnodes.Token, key string)
+	Committed(name string) (paxos.Ballot, error)
+	ScanPromises(id row.StorageID, tokens vnodes.Range, f func(name string, promised, committed paxos.Ballot)) error
+}
 
 // loggedRound stands for the promises on a partition of a logged table that are not known to have ended.
 type loggedRound struct {
@@ -28,8 +33,8 @@ type loggedRound struct {
 	since  time.Time    // when oldest last rose
 }
 
-// promised notes a promise that is about to be given. It returns the floor if the ballot is not above it, else 0.
-func (o *Outbox) promised(view *view.View, name string, m *message.PrepareMessage) (floor int64) {
+// Promised notes a promise that is about to be given. It returns the floor if the ballot is not above it, else 0.
+func (o *Outbox) Promised(view *view.View, name string, m *message.PrepareMessage) (floor int64) {
 	log := view.LogOf(m.Read.Spec.Storage)
 	if log == nil {
 		return 0
@@ -60,8 +65,8 @@ func (s *outboxStream) noteRound(name string, oldest int64, newest paxos.Ballot)
 	}
 }
 
-// ended notes a round that has ended without a proposal. Only memory knows that, and may forget it.
-func (o *Outbox) ended(name string, m *row.Mutation, ballot paxos.Ballot) {
+// Ended notes a round that has ended without a proposal. Only memory knows that, and may forget it.
+func (o *Outbox) Ended(name string, m *row.Mutation, ballot paxos.Ballot) {
 	if log := o.cluster.View().LogOf(m.Storage); log != nil {
 		o.with(Stream{log.Storage, log.StreamOf(m.Token)}, func(part *outboxStream) {
 			if round := part.rounds[name]; round != nil && round.ended.Less(ballot) {
@@ -73,13 +78,13 @@ func (o *Outbox) ended(name string, m *row.Mutation, ballot paxos.Ballot) {
 	}
 }
 
-// committed forgets the rounds that a commit has ended. Its change is in the outbox by now.
-func (o *Outbox) committed(name string, committed paxos.Ballot) {
+// Committed forgets the rounds that a commit has ended. Its change is in the outbox by now.
+func (o *Outbox) Committed(name string, committed paxos.Ballot) {
 	view := o.cluster.View()
 	if len(view.Logged()) == 0 {
 		return
 	}
-	id, token, _ := partitionOf(name)
+	id, token, _ := o.paxos.PartitionOf(name)
 	if log := view.LogOf(id); log != nil {
 		o.with(Stream{log.Storage, log.StreamOf(token)}, func(part *outboxStream) {
 			if round := part.rounds[name]; round != nil && !committed.Less(round.newest) {
@@ -89,22 +94,15 @@ func (o *Outbox) committed(name string, committed paxos.Ballot) {
 	}
 }
 
-// partitionOf is the inverse of roundName.
-func partitionOf(name string) (id row.StorageID, token vnodes.Token, key []byte) {
-	rest := name[len(storage.TableEntries):]
-	id = row.StorageID(rest[0])<<24 | row.StorageID(rest[1])<<16 | row.StorageID(rest[2])<<8 | row.StorageID(rest[3])
-	return id, tokenOf(rest[4:]), []byte(rest[12:])
-}
-
-// noteStored notes the promises in a state that came from the disk or from another node, if they are after a time.
-func (o *Outbox) noteStored(name string, s *round, after int64) {
-	id, token, _ := partitionOf(name)
-	log, promised := o.cluster.View().LogOf(id), s.acceptor.Promised
-	if log == nil || !s.committed.Less(promised) || int64(promised.Time) <= after {
+// NoteStored notes the promises in a state that came from the disk or from another node, if they are after a time.
+func (o *Outbox) NoteStored(name string, promised, committed paxos.Ballot, after int64) {
+	id, token, _ := o.paxos.PartitionOf(name)
+	log := o.cluster.View().LogOf(id)
+	if log == nil || !committed.Less(promised) || int64(promised.Time) <= after {
 		return
 	}
 	o.with(Stream{log.Storage, log.StreamOf(token)}, func(part *outboxStream) {
-		part.noteRound(name, int64(s.committed.Time), promised)
+		part.noteRound(name, int64(committed.Time), promised)
 	})
 	o.signal()
 }
@@ -117,18 +115,8 @@ func (o *Outbox) findRounds(t *schema.Table, s Stream, after int64) error {
 	if part.foundRounds {
 		return nil
 	}
-	tokens := t.Log.Tokens(s.Index)
-	end := storage.TableEntry(t.Storage+1, "")
-	if tokens.End != vnodes.MaxToken {
-		end = tokenName(t.Storage, tokens.End+1)
-	}
-	err := o.store.ScanSystemRange(tokenName(t.Storage, tokens.Start+1), end, func(name string, value []byte) bool {
-		if partition, ok := strings.CutSuffix(name, promisedEntry); ok {
-			if state, err := decodeRound(value, nil); err == nil {
-				o.noteStored(partition, state, after)
-			}
-		}
-		return true
+	err := o.paxos.ScanPromises(t.Storage, t.Log.Tokens(s.Index), func(name string, promised, committed paxos.Ballot) {
+		o.NoteStored(name, promised, committed, after)
 	})
 	part.foundRounds = err == nil
 	return err
@@ -155,13 +143,13 @@ func (o *Outbox) OldestRound(t *schema.Table, s Stream, watermark int64) (oldest
 	o.with(s, func(part *outboxStream) { names = slices.Collect(maps.Keys(part.rounds)) })
 	oldest = math.MaxInt64
 	for _, name := range names {
-		state, err := o.loadRound(name)
+		committed, err := o.paxos.Committed(name)
 		if err != nil {
 			return 0, false, err
 		}
-		id, _, _ := partitionOf(name)
+		id, _, _ := o.paxos.PartitionOf(name)
 		o.with(s, func(part *outboxStream) {
-			round, ended := part.rounds[name], state.committed
+			round, ended := part.rounds[name], committed
 			if round != nil && ended.Less(round.ended) {
 				ended = round.ended
 			}
@@ -180,13 +168,16 @@ func (o *Outbox) OldestRound(t *schema.Table, s Stream, watermark int64) (oldest
 	return oldest, len(names) > 0, nil
 }
 
+// maxStuck bounds the partitions that StreamRounds returns.
+const maxStuck = 256
+
 // StuckRound is a partition on which a Paxos round has been open for long.
 type StuckRound struct {
 	Token vnodes.Token
 	Key   []byte
 }
 
-// StreamRounds reports whether a stream has rounds that a publisher has not seen ended. It returns up to pastPage
+// StreamRounds reports whether a stream has rounds that a publisher has not seen ended. It returns up to maxStuck
 // partitions of the table whose rounds have not advanced for a while, and starts their wait again.
 func (o *Outbox) StreamRounds(t *schema.Table, s Stream, patience time.Duration) (stuck []StuckRound, some bool) {
 	o.with(s, func(part *outboxStream) {
@@ -198,10 +189,10 @@ func (o *Outbox) StreamRounds(t *schema.Table, s Stream, patience time.Duration)
 			}
 		}
 		slices.Sort(names)
-		for _, name := range names[:min(len(names), pastPage)] {
+		for _, name := range names[:min(len(names), maxStuck)] {
 			part.rounds[name].since = time.Now()
-			if id, token, key := partitionOf(name); id == t.Storage {
-				stuck = append(stuck, StuckRound{token, key})
+			if id, token, key := o.paxos.PartitionOf(name); id == t.Storage {
+				stuck = append(stuck, StuckRound{token, []byte(key)})
 			}
 		}
 	})

@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"context"
@@ -35,12 +35,12 @@ type turnID struct {
 }
 
 // Turns returns the queues of the partitions at which this replica assigns the turns.
-func (r *Replica) Turns() *turnqueue.Queues { return &r.line.Queues }
+func (a *Acceptor) Turns() *turnqueue.Queues { return &a.line.Queues }
 
 func (l *turnQueues) handle(in *rpc.Inbound) {
 	m, err := message.DecodeTurn(in.Body)
 	if err != nil {
-		in.Reply(nil, malformed(err))
+		in.Reply(nil, message.Malformed(err))
 		return
 	}
 	id := turnID{in.From.ID, m.ID}
@@ -57,7 +57,7 @@ func (l *turnQueues) handle(in *rpc.Inbound) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.closed {
-		in.Reply(nil, errClosing)
+		in.Reply(nil, message.ErrClosing)
 		return
 	}
 	if l.mu.ctx == nil {

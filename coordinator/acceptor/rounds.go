@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"bytes"
@@ -6,12 +6,15 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -52,20 +55,20 @@ const (
 )
 
 // loadRound gives what is known of a partition's rounds, for the caller to change.
-func (r *Replica) loadRound(name string) (*round, error) {
-	if s, ok := r.known.state(name); ok {
+func (a *Acceptor) loadRound(name string) (*round, error) {
+	if s, ok := a.known.state(name); ok {
 		return &s, nil
 	}
-	if !r.mayBeStored(name) {
+	if !a.mayBeStored(name) {
 		return &round{recent: []paxos.Ballot{{}}}, nil
 	}
-	promised, err := r.Store.GetSystem(name + promisedEntry)
+	promised, err := a.Store.GetSystem(name + promisedEntry)
 	if err != nil {
 		return nil, err
 	}
 	var accepted []byte
 	if promised != nil {
-		if accepted, err = r.Store.GetSystem(name + acceptedEntry); err != nil {
+		if accepted, err = a.Store.GetSystem(name + acceptedEntry); err != nil {
 			return nil, err
 		}
 	}
@@ -161,71 +164,71 @@ type turn struct {
 const maxTurns = 1024
 
 // take runs a turn once those before it have ended.
-func (r *Replica) take(name string, t turn) {
-	r.turns.mu.Lock()
-	list, busy := r.turns.waiting[name]
+func (a *Acceptor) take(name string, t turn) {
+	a.turns.mu.Lock()
+	list, busy := a.turns.waiting[name]
 	if len(list) >= maxTurns {
-		r.turns.mu.Unlock()
+		a.turns.mu.Unlock()
 		t.refuse(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many lightweight transactions are waiting " +
 			"for one partition"})
 		return
 	}
-	if r.turns.waiting == nil {
-		r.turns.waiting = map[string][]turn{}
+	if a.turns.waiting == nil {
+		a.turns.waiting = map[string][]turn{}
 	}
 	if busy {
-		r.turns.waiting[name] = append(list, t)
+		a.turns.waiting[name] = append(list, t)
 	} else {
-		r.turns.waiting[name] = nil
+		a.turns.waiting[name] = nil
 	}
-	r.turns.mu.Unlock()
+	a.turns.mu.Unlock()
 	if !busy {
-		r.begin(name, t)
+		a.begin(name, t)
 	}
 }
 
-func (r *Replica) begin(name string, t turn) {
-	end := func() { r.next(name) }
-	if err := r.push(readJob{spec: t.reads, turn: func() { t.run(end) }}); err != nil {
+func (a *Acceptor) begin(name string, t turn) {
+	end := func() { a.next(name) }
+	if err := a.Enqueue(t.reads, func() { t.run(end) }); err != nil {
 		t.refuse(err)
 		end()
 	}
 }
 
 // next begins the next turn, if one waits.
-func (r *Replica) next(name string) {
-	r.turns.mu.Lock()
-	list := r.turns.waiting[name]
+func (a *Acceptor) next(name string) {
+	a.turns.mu.Lock()
+	list := a.turns.waiting[name]
 	if len(list) == 0 {
-		delete(r.turns.waiting, name)
-		r.turns.mu.Unlock()
+		delete(a.turns.waiting, name)
+		a.turns.mu.Unlock()
 		return
 	}
-	r.turns.waiting[name] = list[1:]
-	r.turns.mu.Unlock()
-	r.begin(name, list[0])
+	a.turns.waiting[name] = list[1:]
+	a.turns.mu.Unlock()
+	a.begin(name, list[0])
 }
 
 // Prepare promises a ballot and gives what the partition holds from then on, or refuses.
-func (r *Replica) Prepare(m *message.PrepareMessage, done func(*message.PrepareReply, error)) {
+func (a *Acceptor) Prepare(m *message.PrepareMessage, done func(*message.PrepareReply, error)) {
 	spec := &m.Read.Spec
 	name := roundName(spec.Storage, int64(spec.Token), spec.Key)
-	r.take(name, turn{reads: spec, refuse: func(err error) { done(nil, err) }, run: func(end func()) {
-		reply, err := r.prepare(name, m)
+	a.take(name, turn{reads: spec, refuse: func(err error) { done(nil, err) }, run: func(end func()) {
+		reply, err := a.prepare(name, m)
 		end()
 		done(reply, err)
 	}})
 }
 
-func (r *Replica) prepare(name string, m *message.PrepareMessage) (*message.PrepareReply, error) {
-	view, admitted := r.Admission.Enter(r.Cluster)
+func (a *Acceptor) prepare(name string, m *message.PrepareMessage) (*message.PrepareReply, error) {
+	view, admitted := a.Admission.Enter(a.Cluster)
 	defer admitted.Leave()
-	reply, s, err := r.promise(view, name, m)
+	reply, s, err := a.promise(view, name, m)
 	if s != nil {
-		err = asRemote(r.keep(name, s, s.promised(name)))
+		err = message.AsRemote(a.keep(name, s, s.promised(name)))
 	}
 	if err == nil {
-		err = r.readPromised(view, name, m, reply)
+		err = a.readPromised(view, name, m, reply)
 	}
 	if err != nil {
 		return nil, err
@@ -234,30 +237,30 @@ func (r *Replica) prepare(name string, m *message.PrepareMessage) (*message.Prep
 }
 
 // promise decides on a prepare. The state that it returns, if any, must be stored before the reply leaves.
-func (r *Replica) promise(view *view.View, name string, m *message.PrepareMessage) (*message.PrepareReply, *round, error) {
-	if err := r.takes(view, &m.Read.Fence, m.Read.Spec.Storage, nil); err != nil {
+func (a *Acceptor) promise(view *view.View, name string, m *message.PrepareMessage) (*message.PrepareReply, *round, error) {
+	if err := a.CheckWrite(view, &m.Read.Fence, m.Read.Spec.Storage, nil); err != nil {
 		return nil, nil, err
 	}
-	s, err := r.votes(name, view.Horizons.Of(m.Read.Spec.Storage))
+	s, err := a.votes(name, view.Horizons.Of(m.Read.Spec.Storage))
 	if err != nil {
 		return nil, nil, err
 	}
 	if s.acceptor.Promised.Less(m.Ballot) {
-		if floor := r.Outbox.promised(view, name, m); floor != 0 {
+		if floor := a.Outbox.Promised(view, name, m); floor != 0 {
 			s.acceptor.Promised = paxos.Ballot{Time: uint64(floor + 1)}
 		}
 	}
 	promise, changed := s.acceptor.Prepare(m.Ballot)
 	reply := &message.PrepareReply{OK: promise.OK, Promised: promise.Promised, Committed: s.committed, Stamp: s.stamp, Recent: s.commits(m.Lost), Unsettled: s.unsettled}
-	if a := s.acceptor.Accepted; a != nil {
-		reply.Accepted = a.Ballot
+	if accepted := s.acceptor.Accepted; accepted != nil {
+		reply.Accepted = accepted.Ballot
 		if s.open() || m.Whole {
-			reply.Value = a.Value
+			reply.Value = accepted.Value
 		}
 	}
 	if id := m.Read.Spec.Storage; promise.OK && transactional(view, id) {
-		ended := !s.committed.Less(m.Ballot) || !r.known.ended(name).Less(m.Ballot)
-		reply.Stamp = max(reply.Stamp, r.pins.promised(name, id, m.Ballot, ended))
+		ended := !s.committed.Less(m.Ballot) || !a.known.ended(name).Less(m.Ballot)
+		reply.Stamp = max(reply.Stamp, a.pins.promised(name, id, m.Ballot, ended))
 	}
 	if !changed {
 		s = nil
@@ -266,11 +269,11 @@ func (r *Replica) promise(view *view.View, name string, m *message.PrepareMessag
 }
 
 // readPromised adds what the partition holds to a reply that promises.
-func (r *Replica) readPromised(view *view.View, name string, m *message.PrepareMessage, reply *message.PrepareReply) error {
+func (a *Acceptor) readPromised(view *view.View, name string, m *message.PrepareMessage, reply *message.PrepareReply) error {
 	if !reply.OK {
 		return nil
 	}
-	read, err := r.read(context.Background(), &m.Read, nil)
+	read, err := a.Read(context.Background(), &m.Read, nil)
 	if err != nil {
 		return err
 	}
@@ -278,21 +281,21 @@ func (r *Replica) readPromised(view *view.View, name string, m *message.PrepareM
 	if m.Asks != (paxos.Ballot{}) {
 		reply.Epoch = view.Epoch
 	}
-	if reply.Marker, err = r.marker(name, m.Asks); err != nil {
+	if reply.Marker, err = a.marker(name, m.Asks); err != nil {
 		return err
 	}
-	return r.readMore(m, reply)
+	return a.readMore(m, reply)
 }
 
 // readMore adds the pages of a transaction's further reads. Once they exceed its limit, the others are nil.
-func (r *Replica) readMore(m *message.PrepareMessage, reply *message.PrepareReply) error {
+func (a *Acceptor) readMore(m *message.PrepareMessage, reply *message.PrepareReply) error {
 	size := len(reply.Page)
 	for _, spec := range m.More {
 		if size > message.MaxTransactionBytes {
 			reply.More = append(reply.More, nil)
 			continue
 		}
-		read, err := r.read(context.Background(), &message.ReadMessage{Fence: m.Read.Fence, Spec: spec}, nil)
+		read, err := a.Read(context.Background(), &message.ReadMessage{Fence: m.Read.Fence, Spec: spec}, nil)
 		if err != nil {
 			return err
 		}
@@ -302,26 +305,26 @@ func (r *Replica) readMore(m *message.PrepareMessage, reply *message.PrepareRepl
 }
 
 // Accept takes a proposal unless a higher ballot was promised.
-func (r *Replica) Accept(m *message.ProposalMessage, done func(*message.AcceptReply, error)) {
+func (a *Acceptor) Accept(m *message.ProposalMessage, done func(*message.AcceptReply, error)) {
 	p, mutation, err := message.DecodeProposal(m.Value)
 	if err != nil {
-		done(nil, malformed(err))
+		done(nil, message.Malformed(err))
 		return
 	}
 	name := roundName(mutation.Storage, int64(mutation.Token), mutation.Key)
-	r.take(name, turn{refuse: func(err error) { done(nil, err) }, run: func(end func()) {
-		reply, err := r.accept(name, m, &p, &mutation)
+	a.take(name, turn{refuse: func(err error) { done(nil, err) }, run: func(end func()) {
+		reply, err := a.accept(name, m, &p, &mutation)
 		end()
 		done(reply, err)
 	}})
 }
 
-func (r *Replica) accept(name string, m *message.ProposalMessage, p *message.Proposal, mutation *row.Mutation) (*message.AcceptReply, error) {
-	view, admitted := r.Admission.Enter(r.Cluster)
+func (a *Acceptor) accept(name string, m *message.ProposalMessage, p *message.Proposal, mutation *row.Mutation) (*message.AcceptReply, error) {
+	view, admitted := a.Admission.Enter(a.Cluster)
 	defer func() { admitted.Leave() }()
-	reply, s, pairs, err := r.consider(view, &admitted, name, m, p, mutation)
+	reply, s, pairs, err := a.consider(view, &admitted, name, m, p, mutation)
 	if s != nil {
-		err = asRemote(r.keep(name, s, pairs...))
+		err = message.AsRemote(a.keep(name, s, pairs...))
 	}
 	if err != nil {
 		return nil, err
@@ -330,31 +333,31 @@ func (r *Replica) accept(name string, m *message.ProposalMessage, p *message.Pro
 }
 
 // consider decides on a proposal. The state that it returns, if any, must be stored as pairs before the reply leaves.
-func (r *Replica) consider(view *view.View, admitted *view.Admitted, name string, m *message.ProposalMessage,
+func (a *Acceptor) consider(view *view.View, admitted *view.Admitted, name string, m *message.ProposalMessage,
 	p *message.Proposal, mutation *row.Mutation) (reply *message.AcceptReply, s *round, pairs []storage.Pair, err error) {
 	id, v := mutation.Storage, p.Vote
-	if err := r.takes(view, &m.Fence, id, admitted); err != nil {
+	if err := a.CheckWrite(view, &m.Fence, id, admitted); err != nil {
 		return nil, nil, nil, err
 	}
-	if s, err = r.votes(name, view.Horizons.Of(id)); err != nil {
+	if s, err = a.votes(name, view.Horizons.Of(id)); err != nil {
 		return nil, nil, nil, err
 	}
 	before := s.acceptor.Promised
 	ok, promised, changed := s.acceptor.Accept(m.Ballot, bytes.Clone(m.Value))
 	reply = &message.AcceptReply{OK: ok, Promised: promised}
-	if reply.Marker, err = r.marker(name, m.Asks); err != nil || !changed {
+	if reply.Marker, err = a.marker(name, m.Asks); err != nil || !changed {
 		return reply, nil, nil, err
 	}
 	if transactional(view, id) {
-		r.pins.mu.Lock()
-		defer r.pins.mu.Unlock()
-		if !r.pins.accepts(name, m.Ballot, p, mutation) {
+		a.pins.mu.Lock()
+		defer a.pins.mu.Unlock()
+		if !a.pins.accepts(name, m.Ballot, p, mutation) {
 			return &message.AcceptReply{Promised: before}, nil, nil, nil
 		}
 	}
 	if v == nil {
-		r.open.watchIfLone(view, name, id, s)
-	} else if !r.open.watch(name, v, p.Stamp, len(m.Value), v.ID == m.Ballot) {
+		a.open.watchIfLone(view, name, id, s)
+	} else if !a.open.watch(name, v, p.Stamp, len(m.Value), v.ID == m.Ballot) {
 		return &message.AcceptReply{Promised: before}, nil, nil, nil
 	}
 	if pairs = []storage.Pair{s.accepted(name)}; promised != before {
@@ -364,38 +367,38 @@ func (r *Replica) consider(view *view.View, admitted *view.Admitted, name string
 }
 
 // Commit writes a decided proposal's mutation, unless as new a ballot is committed here.
-func (r *Replica) Commit(m *message.ProposalMessage, done func(error)) {
+func (a *Acceptor) Commit(m *message.ProposalMessage, done func(error)) {
 	p, mutation, err := message.DecodeProposal(m.Value)
 	if err != nil {
-		done(malformed(err))
+		done(message.Malformed(err))
 		return
 	}
 	name := roundName(mutation.Storage, int64(mutation.Token), mutation.Key)
 	if p.Origin == (paxos.Ballot{}) {
-		r.known.noteEnded(name, m.Ballot)
-		r.Outbox.ended(name, &mutation, m.Ballot)
-		r.pins.ended(name, m.Ballot)
+		a.known.noteEnded(name, m.Ballot)
+		a.Outbox.Ended(name, &mutation, m.Ballot)
+		a.pins.ended(name, m.Ballot)
 		done(nil)
 		return
 	}
-	r.take(name, turn{refuse: done, run: func(end func()) {
-		view, admitted := r.Admission.Enter(r.Cluster)
-		answer := r.durably(p.Vote, func(err error) {
+	a.take(name, turn{refuse: done, run: func(end func()) {
+		view, admitted := a.Admission.Enter(a.Cluster)
+		answer := a.durably(p.Vote, func(err error) {
 			admitted.Leave()
 			end()
-			done(asRemote(err))
+			done(message.AsRemote(err))
 		})
-		w, err := r.commitOf(view, name, m, &p, &mutation)
+		w, err := a.commitOf(view, name, m, &p, &mutation)
 		if err != nil || len(w.rows) == 0 && len(w.pairs) == 0 {
 			answer(err)
 			return
 		}
-		r.Store.ApplyWith(w.rows, w.pairs, func(err error) {
-			r.Outbox.wrote(w.pairs)
+		a.Store.ApplyWith(w.rows, w.pairs, func(err error) {
+			a.Outbox.Wrote(w.pairs)
 			if err == nil {
-				r.pins.committed(view, name, m.Ballot, &p, &mutation)
+				a.pins.committed(view, name, m.Ballot, &p, &mutation)
 			}
-			r.committed(name, w.changed, err)
+			a.committed(name, w.changed, err)
 			answer(err)
 		})
 	}})
@@ -408,19 +411,19 @@ type commitWrite struct {
 	changed *round // the partition's new state, if it has one
 }
 
-func (r *Replica) commitOf(view *view.View, name string, m *message.ProposalMessage, p *message.Proposal,
+func (a *Acceptor) commitOf(view *view.View, name string, m *message.ProposalMessage, p *message.Proposal,
 	mutation *row.Mutation) (w commitWrite, _ error) {
-	if err := r.owns(view, &m.Fence, mutation.Storage); err != nil {
+	if err := a.CheckOwner(view, &m.Fence, mutation.Storage); err != nil {
 		return w, err
 	}
-	s, err := r.loadRound(name)
+	s, err := a.loadRound(name)
 	if err != nil {
 		return w, err
 	}
 	if message.WritesSomething(mutation) {
-		w.rows = above(view, []row.Mutation{*mutation}, commitFloor)
+		w.rows = a.TrimCommit(view, []row.Mutation{*mutation})
 	}
-	w.pairs = appendOutbox(markerOf(name, s, m.Ballot, p.Vote), view, w.rows)
+	w.pairs = outbox.AppendEntries(markerOf(name, s, m.Ballot, p.Vote), view, w.rows)
 	if !s.committed.Less(m.Ballot) { // a later round ended here first; what this one wrote may be missing, for messages overtake each other
 		return w, nil
 	}
@@ -433,58 +436,56 @@ func (r *Replica) commitOf(view *view.View, name string, m *message.ProposalMess
 }
 
 // committed follows the write of a commit that changed a partition's state to s; nil: it didn't.
-func (r *Replica) committed(name string, s *round, err error) {
+func (a *Acceptor) committed(name string, s *round, err error) {
 	if s == nil {
 		return
 	}
-	if r.known.wrote(name, s, err); err != nil {
+	if a.known.wrote(name, s, err); err != nil {
 		return
 	}
-	if r.Outbox.committed(name, s.committed); !s.open() {
-		r.open.forget(name)
+	if a.Outbox.Committed(name, s.committed); !s.open() {
+		a.open.forget(name)
 	}
 }
 
 // keep writes a partition's state, synced. REQUIRES: its turn.
-func (r *Replica) keep(name string, s *round, pairs ...storage.Pair) error {
-	err := r.Store.PutSystem(pairs...)
-	r.known.wrote(name, s, err)
+func (a *Acceptor) keep(name string, s *round, pairs ...storage.Pair) error {
+	err := a.Store.PutSystem(pairs...)
+	a.known.wrote(name, s, err)
 	return err
 }
 
 // settled reports whether nothing can come of the rounds that this replica knows of but what is committed here.
-func (r *Replica) settled(name string, s *round) bool {
-	return !s.open() && (!s.committed.Less(s.acceptor.Promised) || !r.known.ended(name).Less(s.acceptor.Promised))
+func (a *Acceptor) settled(name string, s *round) bool {
+	return !s.open() && (!s.committed.Less(s.acceptor.Promised) || !a.known.ended(name).Less(s.acceptor.Promised))
 }
 
-// unfinished refuses a serial read of a partition where something may come of an earlier round.
-func (r *Replica) unfinished(spec *storage.ReadSpec) error {
+// CheckSettled refuses a serial read of a partition where something may come of an earlier round.
+func (a *Acceptor) CheckSettled(spec *storage.ReadSpec) error {
 	name := roundName(spec.Storage, int64(spec.Token), spec.Key)
-	s, err := r.loadRound(name)
+	s, err := a.loadRound(name)
 	if err != nil {
-		return asRemote(err)
+		return message.AsRemote(err)
 	}
-	if !r.settled(name, s) {
+	if !a.settled(name, s) {
 		return &rpc.RemoteError{Code: rpc.CodeUnfinished, Message: "a lightweight transaction on the partition is " +
 			"still in progress"}
 	}
 	return nil
 }
 
-func malformed(err error) error { return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()} }
-
-func (r *Replica) handlePrepare(in *rpc.Inbound) {
+func (a *Acceptor) handlePrepare(in *rpc.Inbound) {
 	m, err := message.DecodePrepare(in.Body)
 	if err != nil {
-		in.Reply(nil, malformed(err))
+		in.Reply(nil, message.Malformed(err))
 		return
 	}
-	r.admit(in.From, in.Deadline, &m.Read.Fence, func(err error) {
+	a.Admit(in.From, in.Deadline, &m.Read.Fence, func(err error) {
 		if err != nil {
 			in.Reply(nil, err)
 			return
 		}
-		r.Prepare(m, func(reply *message.PrepareReply, err error) {
+		a.Prepare(m, func(reply *message.PrepareReply, err error) {
 			if err != nil {
 				in.Reply(nil, err)
 				return
@@ -494,9 +495,9 @@ func (r *Replica) handlePrepare(in *rpc.Inbound) {
 	})
 }
 
-func (r *Replica) handleAccept(in *rpc.Inbound) {
-	r.handleProposal(in, func(m *message.ProposalMessage) {
-		r.Accept(m, func(reply *message.AcceptReply, err error) {
+func (a *Acceptor) handleAccept(in *rpc.Inbound) {
+	a.handleProposal(in, func(m *message.ProposalMessage) {
+		a.Accept(m, func(reply *message.AcceptReply, err error) {
 			if err != nil {
 				in.Reply(nil, err)
 				return
@@ -506,21 +507,73 @@ func (r *Replica) handleAccept(in *rpc.Inbound) {
 	})
 }
 
-func (r *Replica) handleCommit(in *rpc.Inbound) {
-	r.handleProposal(in, func(m *message.ProposalMessage) { r.Commit(m, func(err error) { in.Reply(nil, err) }) })
+func (a *Acceptor) handleCommit(in *rpc.Inbound) {
+	a.handleProposal(in, func(m *message.ProposalMessage) { a.Commit(m, func(err error) { in.Reply(nil, err) }) })
 }
 
-func (r *Replica) handleProposal(in *rpc.Inbound, run func(*message.ProposalMessage)) {
+func (a *Acceptor) handleProposal(in *rpc.Inbound, run func(*message.ProposalMessage)) {
 	m, err := message.DecodeProposalMessage(in.Body)
 	if err != nil {
-		in.Reply(nil, malformed(err))
+		in.Reply(nil, message.Malformed(err))
 		return
 	}
-	r.admit(in.From, in.Deadline, &m.Fence, func(err error) {
+	a.Admit(in.From, in.Deadline, &m.Fence, func(err error) {
 		if err != nil {
 			in.Reply(nil, err)
 			return
 		}
 		run(m)
+	})
+}
+
+// placeOf reads the token and key in the name of an entry of a partition's rounds.
+func placeOf(name string) (vnodes.Token, []byte) {
+	suffix := len(acceptedEntry)
+	if isMarker(name) {
+		suffix = markerSuffix
+	}
+	return tokenOf(name), []byte(name[8:max(8, len(name)-suffix)])
+}
+
+// tokenOf reads the token with which the name of a partition's rounds begins.
+func tokenOf(name string) vnodes.Token {
+	return vnodes.Token(binary.BigEndian.Uint64([]byte(name)) ^ 1<<63)
+}
+
+// partitionOf is the inverse of roundName.
+func partitionOf(name string) (id row.StorageID, token vnodes.Token, key string) {
+	rest := name[len(storage.TableEntries):]
+	id = row.StorageID(rest[0])<<24 | row.StorageID(rest[1])<<16 | row.StorageID(rest[2])<<8 | row.StorageID(rest[3])
+	return id, tokenOf(rest[4:]), rest[12:]
+}
+
+// PartitionOf implements outbox.PaxosState.
+func (*Acceptor) PartitionOf(name string) (row.StorageID, vnodes.Token, string) {
+	return partitionOf(name)
+}
+
+// Committed returns the highest ballot that is committed on a partition.
+func (a *Acceptor) Committed(name string) (paxos.Ballot, error) {
+	s, err := a.loadRound(name)
+	if err != nil {
+		return paxos.Ballot{}, err
+	}
+	return s.committed, nil
+}
+
+// ScanPromises calls f with the stored ballots of each partition in a token range.
+func (a *Acceptor) ScanPromises(id row.StorageID, tokens vnodes.Range,
+	f func(name string, promised, committed paxos.Ballot)) error {
+	end := storage.TableEntry(id+1, "")
+	if tokens.End != vnodes.MaxToken {
+		end = tokenName(id, tokens.End+1)
+	}
+	return a.Store.ScanSystemRange(tokenName(id, tokens.Start+1), end, func(name string, value []byte) bool {
+		if partition, ok := strings.CutSuffix(name, promisedEntry); ok {
+			if s, err := decodeRound(value, nil); err == nil {
+				f(partition, s.acceptor.Promised, s.committed)
+			}
+		}
+		return true
 	})
 }

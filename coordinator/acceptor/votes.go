@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"context"
@@ -27,8 +27,8 @@ import (
 )
 
 const (
-	// A replica recovers a vote that has been open for voteAge, plus up to voteSpread so that not all do it at once.
-	voteAge    = time.Second
+	// A replica recovers a vote that has been open for VoteAge, plus up to voteSpread so that not all do it at once.
+	VoteAge    = time.Second
 	voteSpread = 400 * time.Millisecond
 	// voteTrips adds so many round trips to the farthest datacenter, for the vote's commit or its coordinator's recovery.
 	voteTrips = 6
@@ -36,8 +36,8 @@ const (
 	votePoll = 50 * time.Millisecond
 	// maxRecoveries bounds those that one replica runs at a time.
 	maxRecoveries = 64
-	// closedFor is how long a replica refuses new transactions on a table that is about to be dropped or truncated.
-	closedFor = 5 * time.Second
+	// ClosedFor is how long a replica refuses new transactions on a table that is about to be dropped or truncated.
+	ClosedFor = 5 * time.Second
 )
 
 // openVotes are the votes that this replica has accepted and not seen committed or replaced. A write to one partition
@@ -71,10 +71,10 @@ func (o *openVotes) init(self vnodes.HostID, cluster view.Cluster) {
 }
 
 // OpenVotes is the number of partitions at which this replica waits for a transaction to end.
-func (r *Replica) OpenVotes() int64 { return r.open.count.Load() }
+func (a *Acceptor) OpenVotes() int64 { return a.open.count.Load() }
 
 func (o *openVotes) deadline(id paxos.Ballot, weight int) time.Time {
-	age := voteAge + time.Duration(weight)*message.GracePerWeight
+	age := VoteAge + time.Duration(weight)*message.GracePerWeight
 	return time.Now().Add(age + time.Duration(xxhash.Sum64(id.Append(o.self[:]))%uint64(voteSpread)))
 }
 
@@ -149,8 +149,8 @@ func (o *openVotes) watchIfLone(view *view.View, name string, id row.StorageID, 
 }
 
 // OpenVotesOf returns the ids of the open votes on the partitions of some tables.
-func (r *Replica) OpenVotesOf(tables []row.StorageID) (open []paxos.Ballot) {
-	o := &r.open
+func (a *Acceptor) OpenVotesOf(tables []row.StorageID) (open []paxos.Ballot) {
+	o := &a.open
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, id := range tables {
@@ -165,25 +165,25 @@ func (r *Replica) OpenVotesOf(tables []row.StorageID) (open []paxos.Ballot) {
 	return slices.Compact(open)
 }
 
-func (r *Replica) handleOpenWrites(in *rpc.Inbound) {
+func (a *Acceptor) handleOpenWrites(in *rpc.Inbound) {
 	tables, err := message.DecodeTables(in.Body)
 	if err != nil {
-		in.Reply(nil, malformed(err))
+		in.Reply(nil, message.Malformed(err))
 		return
 	}
 	var reply []byte
-	for _, id := range r.OpenVotesOf(tables) {
+	for _, id := range a.OpenVotesOf(tables) {
 		reply = id.Append(reply)
 	}
 	in.Reply(reply, nil)
 }
 
 // FindVotes watches the open votes that a table had on disk when the node started.
-func (r *Replica) FindVotes(ctx context.Context, id row.StorageID) error {
+func (a *Acceptor) FindVotes(ctx context.Context, id row.StorageID) error {
 	var names []string
 	var promised string
 	var committed paxos.Ballot
-	err := r.Store.ScanSystemFrom(storage.TableEntry(id, ""), "", func(name string, value []byte) bool {
+	err := a.Store.ScanSystemFrom(storage.TableEntry(id, ""), "", func(name string, value []byte) bool {
 		partition := name[:len(name)-1]
 		if strings.HasSuffix(name, promisedEntry) {
 			if s, err := decodeRound(value, nil); err == nil {
@@ -201,10 +201,10 @@ func (r *Replica) FindVotes(ctx context.Context, id row.StorageID) error {
 			break
 		}
 		loaded := make(chan error, 1)
-		r.take(name, turn{refuse: func(err error) { loaded <- err }, run: func(end func()) {
-			s, err := r.loadRound(name)
+		a.take(name, turn{refuse: func(err error) { loaded <- err }, run: func(end func()) {
+			s, err := a.loadRound(name)
 			if err == nil {
-				r.open.watchIfVote(name, s)
+				a.open.watchIfVote(name, s)
 			}
 			end()
 			loaded <- err
@@ -215,22 +215,22 @@ func (r *Replica) FindVotes(ctx context.Context, id row.StorageID) error {
 }
 
 // WatchVotes calls finish for each transaction whose vote stays open here, until ctx ends. It tries again after errors.
-func (r *Replica) WatchVotes(ctx context.Context, finish func(_ context.Context, _ *message.Vote, weight int) error) {
+func (a *Acceptor) WatchVotes(ctx context.Context, finish func(_ context.Context, _ *message.Vote, weight int) error) {
 	polling, asleep := false, false
 	step := func(ctx context.Context, run *background.Run) error {
 		run.Skip() // each recovery is a run
 		if polling {
-			for _, v := range r.open.due() {
+			for _, v := range a.open.due() {
 				run.Go(func() (err error) {
-					defer func() { r.recovered(v.vote.ID, err) }()
+					defer func() { a.recovered(v.vote.ID, err) }()
 					defer budget.Recover(&err, "recovering a transaction")
 					return finish(ctx, v.vote, v.weight)
 				})
 			}
 		}
-		if asleep = !asleep && r.open.count.Load() == 0; asleep { // a poll follows every wake, so short votes wake it seldom
+		if asleep = !asleep && a.open.count.Load() == 0; asleep { // a poll follows every wake, so short votes wake it seldom
 			run.Drained()
-			run.WakeOn(r.open.wake)
+			run.WakeOn(a.open.wake)
 		} else {
 			run.After(votePoll)
 		}
@@ -311,8 +311,8 @@ func (o *openVotes) distance() time.Duration {
 	return (&latency.Links{Self: o.self, DC: self.DC, Network: o.network}).Farthest(ring, ring.Nodes())
 }
 
-func (r *Replica) recovered(id paxos.Ballot, err error) {
-	o := &r.open
+func (a *Acceptor) recovered(id paxos.Ballot, err error) {
+	o := &a.open
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.recovering, id)
@@ -320,7 +320,7 @@ func (r *Replica) recovered(id paxos.Ballot, err error) {
 		if v.vote.ID == id && err == nil && (v.taken || v.vote.Of == 0) {
 			delete(o.byName, name)
 		} else if v.vote.ID == id {
-			v.due, v.taken = r.open.deadline(id, v.weight), false
+			v.due, v.taken = a.open.deadline(id, v.weight), false
 			o.byName[name] = v
 		}
 	}
@@ -329,13 +329,13 @@ func (r *Replica) recovered(id paxos.Ballot, err error) {
 
 // FinishVotes refuses new transactions on some tables for a while, and has those with open votes recovered now. It
 // reports whether there are any.
-func (r *Replica) FinishVotes(tables []row.StorageID) (open bool) {
-	o, now := &r.open, time.Now()
+func (a *Acceptor) FinishVotes(tables []row.StorageID) (open bool) {
+	o, now := &a.open, time.Now()
 	due := now.Add(-voteTrips * o.distance())
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, id := range tables {
-		o.closed[id] = now.Add(closedFor)
+		o.closed[id] = now.Add(ClosedFor)
 	}
 	doomed := func(p message.Participant) bool { return slices.Contains(tables, p.Storage) }
 	for name, v := range o.byName {
@@ -347,12 +347,12 @@ func (r *Replica) FinishVotes(tables []row.StorageID) (open bool) {
 	return open
 }
 
-func (r *Replica) handleFinishVotes(in *rpc.Inbound) {
+func (a *Acceptor) handleFinishVotes(in *rpc.Inbound) {
 	tables, err := message.DecodeTables(in.Body)
 	switch {
 	case err != nil:
-		in.Reply(nil, malformed(err))
-	case r.FinishVotes(tables):
+		in.Reply(nil, message.Malformed(err))
+	case a.FinishVotes(tables):
 		in.Reply([]byte{1}, nil)
 	default:
 		in.Reply(nil, nil)

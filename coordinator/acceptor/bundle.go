@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"bytes"
@@ -28,10 +28,10 @@ type bundled struct {
 
 // Bundle runs one step of a round on several partitions, with one sync. It takes their turns in the order of their
 // names, so two bundles never wait for each other. It doesn't block.
-func (r *Replica) Bundle(in *rpc.Inbound) {
+func (a *Acceptor) Bundle(in *rpc.Inbound) {
 	verb, steps, fence, err := decodeBundle(in.Body)
 	if err != nil {
-		in.Reply(nil, malformed(err))
+		in.Reply(nil, message.Malformed(err))
 		return
 	}
 	ordered := make([]*bundled, len(steps))
@@ -40,31 +40,31 @@ func (r *Replica) Bundle(in *rpc.Inbound) {
 	}
 	slices.SortFunc(ordered, func(a, b *bundled) int { return strings.Compare(a.name, b.name) })
 	if len(slices.CompactFunc(ordered, func(a, b *bundled) bool { return a.name == b.name })) < len(steps) {
-		in.Reply(nil, malformed(errors.New("a bundle names a partition twice")))
+		in.Reply(nil, message.Malformed(errors.New("a bundle names a partition twice")))
 		return
 	}
 	if in.From.ID.IsZero() { // this node's own: admitting a tentative timestamp would make it binding
 		fence.Clock = 0
 	}
 	answer := func(err error) { answerBundle(in, steps, err) }
-	r.admit(in.From, in.Deadline, &fence, func(err error) {
+	a.Admit(in.From, in.Deadline, &fence, func(err error) {
 		if err != nil {
 			answer(err)
 			return
 		}
-		r.takeAll(ordered, r.largestRead(steps), answer, func(done func(error)) {
-			view, admitted := r.Admission.Enter(r.Cluster)
+		a.takeAll(ordered, a.largestRead(steps), answer, func(done func(error)) {
+			view, admitted := a.Admission.Enter(a.Cluster)
 			end := func(err error) {
 				admitted.Leave()
-				done(asRemote(err))
+				done(message.AsRemote(err))
 			}
 			switch verb {
 			case rpc.VerbPaxosPrepare:
-				end(r.prepareAll(view, steps))
+				end(a.prepareAll(view, steps))
 			case rpc.VerbPaxosAccept:
-				end(r.acceptAll(view, &admitted, steps))
+				end(a.acceptAll(view, &admitted, steps))
 			default:
-				r.commitAll(view, steps, end)
+				a.commitAll(view, steps, end)
 			}
 		})
 	})
@@ -124,10 +124,10 @@ func answerBundle(in *rpc.Inbound, steps []bundled, err error) {
 }
 
 // largestRead is the read by which the readers reserve memory for a bundle, if it may meet large rows.
-func (r *Replica) largestRead(steps []bundled) (spec *storage.ReadSpec) {
+func (a *Acceptor) largestRead(steps []bundled) (spec *storage.ReadSpec) {
 	largest := 0
-	for i := 0; i < len(steps) && steps[i].prepare != nil && r.LargestRow != nil; i++ {
-		if size := r.LargestRow(&steps[i].prepare.Read.Spec); size > largest {
+	for i := 0; i < len(steps) && steps[i].prepare != nil && a.LargestRow != nil; i++ {
+		if size := a.LargestRow(&steps[i].prepare.Read.Spec); size > largest {
 			spec, largest = &steps[i].prepare.Read.Spec, size
 		}
 	}
@@ -135,15 +135,15 @@ func (r *Replica) largestRead(steps []bundled) (spec *storage.ReadSpec) {
 }
 
 // takeAll calls run on a reader once it has the turns of all steps. Its done ends them, and then calls answer.
-func (r *Replica) takeAll(steps []*bundled, reads *storage.ReadSpec, answer func(error), run func(done func(error))) {
-	for len(steps) > 1 && r.takeIfFree(steps[0].name) {
+func (a *Acceptor) takeAll(steps []*bundled, reads *storage.ReadSpec, answer func(error), run func(done func(error))) {
+	for len(steps) > 1 && a.takeIfFree(steps[0].name) {
 		name, outer := steps[0].name, answer
-		steps, answer = steps[1:], func(err error) { r.next(name); outer(err) }
+		steps, answer = steps[1:], func(err error) { a.next(name); outer(err) }
 	}
-	r.take(steps[0].name, turn{reads: reads, refuse: answer, run: func(end func()) {
+	a.take(steps[0].name, turn{reads: reads, refuse: answer, run: func(end func()) {
 		done := func(err error) { end(); answer(err) }
 		if len(steps) > 1 {
-			r.takeAll(steps[1:], reads, done, run)
+			a.takeAll(steps[1:], reads, done, run)
 		} else {
 			run(done)
 		}
@@ -151,47 +151,47 @@ func (r *Replica) takeAll(steps []*bundled, reads *storage.ReadSpec, answer func
 }
 
 // takeIfFree takes a partition's turn without a reader. next ends it.
-func (r *Replica) takeIfFree(name string) bool {
-	r.turns.mu.Lock()
-	defer r.turns.mu.Unlock()
-	if _, busy := r.turns.waiting[name]; busy || r.turns.waiting == nil {
+func (a *Acceptor) takeIfFree(name string) bool {
+	a.turns.mu.Lock()
+	defer a.turns.mu.Unlock()
+	if _, busy := a.turns.waiting[name]; busy || a.turns.waiting == nil {
 		return false
 	}
-	r.turns.waiting[name] = nil
+	a.turns.waiting[name] = nil
 	return true
 }
 
 // keepAll is keep for several partitions.
-func (r *Replica) keepAll(steps []bundled, pairs []storage.Pair) error {
+func (a *Acceptor) keepAll(steps []bundled, pairs []storage.Pair) error {
 	if len(pairs) == 0 {
 		return nil
 	}
-	err := r.Store.PutSystem(pairs...)
+	err := a.Store.PutSystem(pairs...)
 	for i := range steps {
 		if steps[i].changed != nil {
-			r.known.wrote(steps[i].name, steps[i].changed, err)
+			a.known.wrote(steps[i].name, steps[i].changed, err)
 		}
 	}
 	return err
 }
 
-func (r *Replica) prepareAll(view *view.View, steps []bundled) (err error) {
+func (a *Acceptor) prepareAll(view *view.View, steps []bundled) (err error) {
 	replies, pairs := make([]*message.PrepareReply, len(steps)), make([]storage.Pair, 0, len(steps))
 	for i := range steps {
 		b := &steps[i]
-		if replies[i], b.changed, err = r.promise(view, b.name, b.prepare); err != nil {
+		if replies[i], b.changed, err = a.promise(view, b.name, b.prepare); err != nil {
 			return err
 		}
 		if b.changed != nil {
 			pairs = append(pairs, b.changed.promised(b.name))
 		}
 	}
-	if err := r.keepAll(steps, pairs); err != nil {
+	if err := a.keepAll(steps, pairs); err != nil {
 		return err
 	}
 	for i := range steps {
 		b := &steps[i]
-		if err := r.readPromised(view, b.name, b.prepare, replies[i]); err != nil {
+		if err := a.readPromised(view, b.name, b.prepare, replies[i]); err != nil {
 			return err
 		}
 		message.EncodePrepareReply(replies[i], func(body []byte) { b.reply = bytes.Clone(body) })
@@ -199,27 +199,27 @@ func (r *Replica) prepareAll(view *view.View, steps []bundled) (err error) {
 	return nil
 }
 
-func (r *Replica) acceptAll(view *view.View, admitted *view.Admitted, steps []bundled) error {
+func (a *Acceptor) acceptAll(view *view.View, admitted *view.Admitted, steps []bundled) error {
 	var pairs []storage.Pair
 	for i := range steps {
 		b := &steps[i]
-		reply, s, more, err := r.consider(view, admitted, b.name, b.message, &b.proposal, &b.mutation)
+		reply, s, more, err := a.consider(view, admitted, b.name, b.message, &b.proposal, &b.mutation)
 		if err != nil {
 			return err
 		}
 		b.changed, pairs = s, append(pairs, more...)
 		message.EncodeAcceptReply(reply, func(body []byte) { b.reply = bytes.Clone(body) })
 	}
-	return r.keepAll(steps, pairs)
+	return a.keepAll(steps, pairs)
 }
 
-func (r *Replica) commitAll(view *view.View, steps []bundled, done func(error)) {
+func (a *Acceptor) commitAll(view *view.View, steps []bundled, done func(error)) {
 	var wrote []row.Mutation
 	var pairs []storage.Pair
 	var vote *message.Vote
 	for i := range steps {
 		b := &steps[i]
-		w, err := r.commitOf(view, b.name, b.message, &b.proposal, &b.mutation)
+		w, err := a.commitOf(view, b.name, b.message, &b.proposal, &b.mutation)
 		if err != nil {
 			done(err)
 			return
@@ -233,15 +233,15 @@ func (r *Replica) commitAll(view *view.View, steps []bundled, done func(error)) 
 		done(nil)
 		return
 	}
-	done = r.durably(vote, done)
-	r.Store.ApplyWith(wrote, pairs, func(err error) {
-		r.Outbox.wrote(pairs)
+	done = a.durably(vote, done)
+	a.Store.ApplyWith(wrote, pairs, func(err error) {
+		a.Outbox.Wrote(pairs)
 		for i := range steps {
 			b := &steps[i]
 			if err == nil {
-				r.pins.committed(view, b.name, b.message.Ballot, &b.proposal, &b.mutation)
+				a.pins.committed(view, b.name, b.message.Ballot, &b.proposal, &b.mutation)
 			}
-			r.committed(b.name, b.changed, err)
+			a.committed(b.name, b.changed, err)
 		}
 		done(err)
 	})

@@ -1,47 +1,63 @@
-package replica
+package acceptor
 
 import (
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// scannedStore has something happen at the end of each scan.
+// scannedStore keeps the names of its entries, and calls then at the end of each scan.
 type scannedStore struct {
-	*memStore
-	then func()
+	Store
+	names []string
+	then  func()
 }
 
-func (s scannedStore) ScanSystemFrom(prefix, after string, f func(string, []byte) bool) error {
+func (s *scannedStore) PutSystem(pairs ...storage.Pair) error {
+	for _, p := range pairs {
+		s.names = append(s.names, p.Key)
+	}
+	return nil
+}
+
+func (s *scannedStore) ScanSystemFrom(prefix, after string, f func(string, []byte) bool) error {
 	defer s.then()
-	return s.memStore.ScanSystemFrom(prefix, after, f)
+	for _, name := range s.names {
+		if strings.HasPrefix(name, prefix) && name > after && !f(name, nil) {
+			break
+		}
+	}
+	return nil
 }
 
 // Rounds from before a start, from while a filter is built and from after are found; and it stays of use as they grow.
 func TestNoStoredRoundIsFilteredOut(t *testing.T) {
-	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
-		r, written := c.nodes[0].replica, 1
+	synctest.Test(t, func(t *testing.T) {
+		store := &scannedStore{}
+		a, written := newAcceptor(store), 1
 		name := func(i int) string { return roundName(testStorage, int64(i), []byte("k")) }
 		entry := func(i int) storage.Pair { return new(round).promised(name(i)) }
 		write := func() {
-			if err := r.keep(name(written), &round{}, entry(written)); err != nil {
+			if err := a.keep(name(written), &round{}, entry(written)); err != nil {
 				t.Error(err)
 			}
 			written++
 		}
-		if err := r.Store.PutSystem(entry(0)); err != nil {
+		if err := a.Store.PutSystem(entry(0)); err != nil {
 			t.Fatal(err)
 		}
-		r.Store = scannedStore{c.nodes[0].store, write}
+		store.then = write
 		for _, more := range []int{0, 100, 4 * minStored} {
 			for range more {
 				write()
 			}
-			r.mayBeStored("")
-			c.settle()
+			a.mayBeStored("")
+			synctest.Wait()
 			inVain := 0
 			for i := range written + 1000 {
-				switch may := r.mayBeStored(name(i)); {
+				switch may := a.mayBeStored(name(i)); {
 				case i < written && !may:
 					t.Fatalf("round %d of %d is hidden", i, written)
 				case i >= written && may:

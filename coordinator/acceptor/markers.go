@@ -1,4 +1,4 @@
-package replica
+package acceptor
 
 import (
 	"bytes"
@@ -38,24 +38,24 @@ func markerOf(name string, s *round, ballot paxos.Ballot, v *message.Vote) []sto
 }
 
 // marker answers recovery's question about a transaction. A zero id asks nothing.
-func (r *Replica) marker(name string, id paxos.Ballot) (message.MarkerState, error) {
+func (a *Acceptor) marker(name string, id paxos.Ballot) (message.MarkerState, error) {
 	if id == (paxos.Ballot{}) {
 		return message.MarkerAbsent, nil
 	}
-	value, err := r.Store.GetSystem(markerName(name, id))
+	value, err := a.Store.GetSystem(markerName(name, id))
 	switch {
 	case value != nil:
 		return message.MarkerPresent, nil
-	case int64(id.Time) < r.since(r.RoundsKept/2):
-		return message.MarkerExpired, asRemote(err)
+	case int64(id.Time) < a.since(a.RoundsKept/2):
+		return message.MarkerExpired, message.AsRemote(err)
 	}
-	return message.MarkerAbsent, asRemote(err)
+	return message.MarkerAbsent, message.AsRemote(err)
 }
 
 // durably wraps the callback of a vote's commit. With commitlog_sync: periodic, a power loss could otherwise undo a
 // commit after the markers of the other participants are gone.
-func (r *Replica) durably(v *message.Vote, done func(error)) func(error) {
-	if v == nil || r.Sync == nil {
+func (a *Acceptor) durably(v *message.Vote, done func(error)) func(error) {
+	if v == nil || a.Sync == nil {
 		return done
 	}
 	return func(err error) {
@@ -63,28 +63,28 @@ func (r *Replica) durably(v *message.Vote, done func(error)) func(error) {
 			done(err)
 			return
 		}
-		go func() { done(r.Sync()) }() // the store's callbacks must not wait for it
+		go func() { done(a.Sync()) }() // the store's callbacks must not wait for it
 	}
 }
 
 // DropMarkers deletes commit markers. It doesn't block.
-func (r *Replica) DropMarkers(markers []message.Marker, done func(error)) {
+func (a *Acceptor) DropMarkers(markers []message.Marker, done func(error)) {
 	gone := make([]storage.Pair, len(markers))
 	for i, m := range markers {
 		gone[i].Key = markerName(roundName(m.Storage, int64(m.Token), m.Key), m.ID)
 	}
-	if err := r.readers.push(readJob{turn: func() { done(r.Store.PutSystem(gone...)) }}); err != nil {
+	if err := a.EnqueueQuietly(func() { done(a.Store.PutSystem(gone...)) }); err != nil {
 		done(err)
 	}
 }
 
-func (r *Replica) handleMarkers(in *rpc.Inbound) {
+func (a *Acceptor) handleMarkers(in *rpc.Inbound) {
 	markers, err := message.DecodeMarkers(in.Body)
 	if err != nil {
-		in.Reply(nil, malformed(err))
+		in.Reply(nil, message.Malformed(err))
 		return
 	}
-	r.DropMarkers(markers, func(err error) { in.Reply(nil, asRemote(err)) })
+	a.DropMarkers(markers, func(err error) { in.Reply(nil, message.AsRemote(err)) })
 }
 
 // OldMarker is a marker that has outlived RoundsKept.
@@ -94,9 +94,9 @@ type OldMarker struct {
 }
 
 // OldMarkers returns a page of a table's old markers, after a name. next starts the following page, and is "" at the end.
-func (r *Replica) OldMarkers(id row.StorageID, after string) (old []OldMarker, next string, err error) {
-	since, prefix := r.since(r.RoundsKept), storage.TableEntry(id, "")
-	err = r.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
+func (a *Acceptor) OldMarkers(id row.StorageID, after string) (old []OldMarker, next string, err error) {
+	since, prefix := a.since(a.RoundsKept), storage.TableEntry(id, "")
+	err = a.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
 		if !isMarker(name) {
 			return true
 		}
@@ -105,9 +105,9 @@ func (r *Replica) OldMarkers(id row.StorageID, after string) (old []OldMarker, n
 				Key: []byte(name[len(prefix)+8 : len(name)-markerSuffix])}
 			old, next = append(old, OldMarker{message.Marker{Participant: at, ID: v.ID}, v}), name
 		}
-		return len(old) < pastPage
+		return len(old) < PagePartitions
 	})
-	if len(old) < pastPage {
+	if len(old) < PagePartitions {
 		next = ""
 	}
 	return old, next, err

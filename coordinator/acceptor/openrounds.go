@@ -1,0 +1,37 @@
+package acceptor
+
+import (
+	"errors"
+
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// OpenWrites is OpenRounds for every proposal that writes something. more says that there may be further ones.
+func (a *Acceptor) OpenWrites(id row.StorageID, owned func(vnodes.Token, []byte) bool) (open []storage.ReadSpec, more bool, err error) {
+	open, err = a.OpenRounds(id, row.Horizon{Closed: row.Never - 1}, owned)
+	return open, len(open) >= PagePartitions, err
+}
+
+// OpenRounds gives partitions of a table in which a proposal that the seal of a horizon awaits was accepted here, and may yet be committed: PagePartitions at most, of those that are owned.
+func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes.Token, []byte) bool) (open []storage.ReadSpec, err error) {
+	prefix := storage.TableEntry(id, "")
+	var bad error
+	err = a.Store.ScanSystemFrom(prefix, "", func(name string, _ []byte) bool {
+		if name[len(name)-1:] != acceptedEntry || !owned(placeOf(name[len(prefix):])) {
+			return true
+		}
+		var s *round
+		if s, bad = a.loadRound(name[:len(name)-1]); bad != nil || !s.open() {
+			return bad == nil
+		}
+		var m row.Mutation
+		if _, m, bad = message.DecodeProposal(s.acceptor.Accepted.Value); bad == nil && h.Awaits(m.MinTimestamp(), m.Admitted) {
+			open = append(open, storage.ReadSpec{Storage: id, Token: m.Token, Key: m.Key, RowLimit: 1})
+		}
+		return bad == nil && len(open) < PagePartitions
+	})
+	return open, errors.Join(err, bad)
+}
