@@ -2,7 +2,9 @@ package transaction
 
 import (
 	"hash/maphash"
+	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/base/bloom"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -17,7 +19,7 @@ const (
 // rowFilter is a Bloom filter of the rows of a table. It takes at most 43 MiB, and beyond ten million rows is mistaken
 // more and more often. It is not safe for concurrent use.
 type rowFilter struct {
-	parts   [][]uint64
+	parts   []bloom.Filter
 	room    int  // for rows, in the last part
 	headers bool // a partition has static values or deletions
 }
@@ -31,19 +33,13 @@ func hashOfRow(key, clustering []byte) uint64 {
 	return maphash.Bytes(filterSeed, key) + 31*maphash.Bytes(filterSeed, clustering)
 }
 
-// place returns the word of a hash, and its bits there.
-func place(part []uint64, hash uint64) (word *uint64, bits uint64) {
-	return &part[hash>>30%uint64(len(part))], 1<<(hash&63) | 1<<(hash>>6&63) | 1<<(hash>>12&63) | 1<<(hash>>18&63) | 1<<(hash>>24&63)
-}
-
 // add returns by how many bytes the filter has grown.
 func (f *rowFilter) add(m *row.Mutation) (bytes int) {
 	if words := minFilterWords << (2 * len(f.parts)); f.room <= 0 && words <= maxFilterWords {
-		f.parts, f.room, bytes = append(f.parts, make([]uint64, words)), rowsPerWord*words, 8*words
+		f.parts, f.room, bytes = append(f.parts, make(bloom.Filter, words)), rowsPerWord*words, 8*words
 	}
 	set := func(hash uint64) {
-		word, bits := place(f.parts[len(f.parts)-1], hash)
-		*word |= bits
+		f.parts[len(f.parts)-1].Add(hash)
 		f.room--
 	}
 	if m.Header != nil {
@@ -57,12 +53,7 @@ func (f *rowFilter) add(m *row.Mutation) (bytes int) {
 }
 
 func (f *rowFilter) has(hash uint64) bool {
-	for _, part := range f.parts {
-		if word, bits := place(part, hash); *word&bits == bits {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.parts, func(part bloom.Filter) bool { return part.MayHave(hash) })
 }
 
 // mayMeet is false only if a read finds nothing of what was added.
