@@ -73,19 +73,20 @@ type Acceptor struct {
 	// Outbox follows this acceptor's rounds. The replica's plain writes add their changes to it too.
 	Outbox *outbox.Outbox
 
-	known    known
-	turns    turns
-	open     openVotes
-	line     turnQueues
-	pins     pins
-	adopting chan struct{} // a semaphore of MaxAdopting
+	states    stateStore
+	turns     turns
+	open      openVotes
+	proposers turnQueues
+	pins      pins
+	adopting  chan struct{} // a semaphore of MaxAdopting
 }
 
 // New returns the acceptor of a replica.
 func New(r Replica, o Options) *Acceptor {
 	o.RoundsKept = cmp.Or(o.RoundsKept, 24*time.Hour)
 	a := &Acceptor{Replica: r, Options: o, adopting: make(chan struct{}, r.MaxAdopting)}
-	a.Outbox = outbox.New(r.Store, r.Cluster, r.Clock, a)
+	a.states = stateStore{store: r.Store, filter: stateFilter{store: r.Store, enqueue: r.Enqueue}}
+	a.Outbox = outbox.New(r.Store, r.Cluster, r.Clock, &a.states)
 	a.open.init(r.Self, r.Cluster)
 	a.pins = pins{byID: map[message.SnapshotID]*pin{}, promises: map[string]promise{}, allowed: make(chan struct{})}
 	return a
@@ -93,22 +94,41 @@ func New(r Replica, o Options) *Acceptor {
 
 // Close ends the waits for turns, and releases the pins. REQUIRES: the enqueued jobs have run.
 func (a *Acceptor) Close() {
-	a.line.close()
+	a.proposers.close()
 	a.pins.close()
 }
 
 // Register sets the handlers of the acceptor's verbs.
 func (a *Acceptor) Register(t rpc.Transport) {
 	a.open.network = t
-	t.Handle(rpc.VerbPaxosPrepare, a.handlePrepare)
-	t.Handle(rpc.VerbPaxosAccept, a.handleAccept)
-	t.Handle(rpc.VerbPaxosCommit, a.handleCommit)
-	t.Handle(rpc.VerbLine, a.line.handle)
-	t.Handle(rpc.VerbRounds, a.handleRounds)
-	t.Handle(rpc.VerbPastRounds, a.handlePastRounds)
+	t.Handle(rpc.VerbPaxosPrepare, fenced(a, message.DecodePrepare, a.handlePrepare))
+	t.Handle(rpc.VerbPaxosAccept, fenced(a, message.DecodeProposalMessage, a.handleAccept))
+	t.Handle(rpc.VerbPaxosCommit, fenced(a, message.DecodeProposalMessage, a.handleCommit))
+	t.Handle(rpc.VerbLine, a.proposers.handle)
+	t.Handle(rpc.VerbRounds, fenced(a, message.DecodeRounds, a.handleRounds))
+	t.Handle(rpc.VerbPastRounds, fenced(a, message.DecodePast, a.handlePastRounds))
 	t.Handle(rpc.VerbBundle, a.Bundle)
 	t.Handle(rpc.VerbMarkers, a.handleMarkers)
 	t.Handle(rpc.VerbFinishVotes, a.handleFinishVotes)
 	t.Handle(rpc.VerbOpenWrites, a.handleOpenWrites)
-	t.Handle(rpc.VerbSnapshot, a.handleSnapshot)
+	t.Handle(rpc.VerbSnapshot, fenced(a, message.DecodeSnapshot, a.handleSnapshot))
+}
+
+// fenced returns a handler that decodes a request, and passes it to run once the replica has admitted it.
+func fenced[M interface{ Epochs() *message.Fence }](a *Acceptor, decode func([]byte) (M, error),
+	run func(*rpc.Inbound, M)) rpc.Handler {
+	return func(in *rpc.Inbound) {
+		m, err := decode(in.Body)
+		if err != nil {
+			in.Reply(nil, message.Malformed(err))
+			return
+		}
+		a.Admit(in.From, in.Deadline, m.Epochs(), func(err error) {
+			if err != nil {
+				in.Reply(nil, err)
+				return
+			}
+			run(in, m)
+		})
+	}
 }

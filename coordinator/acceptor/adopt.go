@@ -1,7 +1,6 @@
 package acceptor
 
 import (
-	"encoding/binary"
 	"slices"
 	"sort"
 	"strings"
@@ -14,36 +13,22 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// PageBytes bounds the entries of one answer, in bytes.
+// PageBytes bounds the entries in one page of RoundsOf.
 const PageBytes = 1 << 20
 
-// tokenName is what the names of a token's partitions begin with.
-func tokenName(id row.StorageID, t vnodes.Token) string {
-	return storage.TableEntry(id, string(binary.BigEndian.AppendUint64(nil, uint64(t)^(1<<63))))
-}
-
-// handleRounds gives what this replica knows of a range's rounds.
-func (a *Acceptor) handleRounds(in *rpc.Inbound) {
-	m, err := message.DecodeRounds(in.Body)
-	if err != nil {
-		in.Reply(nil, message.Malformed(err))
-		return
-	}
-	a.Admit(in.From, in.Deadline, &m.Fence, func(err error) {
-		if err == nil {
-			err = a.Enqueue(nil, func() {
-				reply, err := a.rounds(m)
-				if err != nil {
-					in.Reply(nil, message.AsRemote(err))
-					return
-				}
-				message.EncodeRoundsReply(reply, func(body []byte) { in.Reply(body, nil) })
-			})
-		}
+// handleRounds sends a page of a range's Paxos state to another replica.
+func (a *Acceptor) handleRounds(in *rpc.Inbound, m *message.RoundsMessage) {
+	err := a.Enqueue(nil, func() {
+		reply, err := a.rounds(m)
 		if err != nil {
-			in.Reply(nil, err)
+			in.Reply(nil, message.AsRemote(err))
+			return
 		}
+		message.EncodeRoundsReply(reply, func(body []byte) { in.Reply(body, nil) })
 	})
+	if err != nil {
+		in.Reply(nil, err)
+	}
 }
 
 func (a *Acceptor) rounds(m *message.RoundsMessage) (*message.RoundsReply, error) {
@@ -53,6 +38,7 @@ func (a *Acceptor) rounds(m *message.RoundsMessage) (*message.RoundsReply, error
 	return a.RoundsOf(m)
 }
 
+// RoundsOf returns a page of a range's Paxos state.
 func (a *Acceptor) RoundsOf(m *message.RoundsMessage) (*message.RoundsReply, error) {
 	reply, size := &message.RoundsReply{}, 0
 	after, last := m.After, tokenName(m.Storage, m.Range.End)
@@ -79,7 +65,7 @@ func (a *Acceptor) RoundsOf(m *message.RoundsMessage) (*message.RoundsReply, err
 	return reply, err
 }
 
-// byPartition gives the two entries of each name.
+// byPartition returns the promised and the accepted entry of each partition.
 func byPartition(entries []storage.Pair) map[string][2][]byte {
 	theirs := map[string][2][]byte{}
 	for _, p := range entries {
@@ -97,13 +83,14 @@ func byPartition(entries []storage.Pair) map[string][2][]byte {
 	return theirs
 }
 
-// HasRounds reports whether anything is known of a range's rounds.
+// HasRounds reports whether a range has any Paxos state.
 func (a *Acceptor) HasRounds(id row.StorageID, span vnodes.Range) (bool, error) {
 	page, err := a.RoundsOf(&message.RoundsMessage{Storage: id, Range: span})
 	return len(page.Entries) > 0, err
 }
 
-// Redo writes again what was committed here and is only accepted in another replica's entries: no copy of that one's rows brings it back.
+// Redo rewrites the proposals that are committed here, but only accepted in another replica's entries. A rebuild from
+// that replica's rows would not restore them.
 func (a *Acceptor) Redo(entries []storage.Pair) error {
 	for name, both := range byPartition(entries) {
 		theirs, err := decodeRound(both[0], both[1])
@@ -122,7 +109,7 @@ func (a *Acceptor) redo(name string, value []byte) error {
 	if err != nil || !message.WritesSomething(&mutation) {
 		return err
 	}
-	own, err := a.loadRound(name)
+	own, err := a.states.load(name)
 	if err != nil || !slices.Contains(own.recent, p.Origin) {
 		return err
 	}
@@ -133,7 +120,8 @@ func (a *Acceptor) redo(name string, value []byte) error {
 	return <-written
 }
 
-// Adopt takes over what another replica knew of rounds, whose partitions were copied from it since: what it had committed is here. It returns when all are on disk.
+// Adopt merges another replica's Paxos state into the stored one, and returns once that is synced. REQUIRES: the rows
+// were streamed from that replica after the entries were read, so they include its commits.
 func (a *Acceptor) Adopt(entries []storage.Pair) error {
 	if err := a.adoptMarkers(entries); err != nil { // before the commits that they belong to
 		return err
@@ -174,7 +162,7 @@ func (a *Acceptor) adoptMarkers(entries []storage.Pair) error {
 }
 
 func (a *Acceptor) adopt(name string, both [2][]byte) error {
-	own, err := a.loadRound(name)
+	own, err := a.states.load(name)
 	if err != nil {
 		return err
 	}
@@ -196,7 +184,7 @@ func (a *Acceptor) adopt(name string, both [2][]byte) error {
 	}
 	a.open.watchIfVote(name, own)
 	a.Outbox.NoteStored(name, own.acceptor.Promised, own.committed, 0)
-	return a.keep(name, own, pairs...)
+	return a.states.save(name, own, pairs...)
 }
 
 // mergeRecent joins this replica's list of recent commits with a stored one. A proposer takes a commit that no replica
@@ -215,8 +203,8 @@ func mergeRecent(own, stored []paxos.Ballot) []paxos.Ballot {
 	return both[:min(len(both), maxRecent)]
 }
 
-// DropRounds deletes a page of what is known of a range's rounds, from behind a name on, and gives where the next begins; "" at the end.
-// REQUIRES: the range is no more this replica's, and nothing that was asked of it is under way.
+// DropRounds deletes a page of a range's Paxos state, after a name. next starts the following page, and is "" at the
+// end. REQUIRES: this node is no longer a replica of the range, and no request for it is in flight.
 func (a *Acceptor) DropRounds(id row.StorageID, span vnodes.Range, after string) (next string, err error) {
 	page, err := a.RoundsOf(&message.RoundsMessage{Storage: id, Range: span, After: after})
 	if err != nil || len(page.Entries) == 0 {
@@ -230,7 +218,7 @@ func (a *Acceptor) DropRounds(id row.StorageID, span vnodes.Range, after string)
 		}
 		name := p.Key[:len(p.Key)-1] // both entries at once, wherever the page ends
 		gone = append(gone, storage.Pair{Key: name + promisedEntry}, storage.Pair{Key: name + acceptedEntry})
-		a.known.forget(name)
+		a.states.cache.forget(name)
 		a.open.forget(name)
 	}
 	if !page.More {

@@ -161,15 +161,15 @@ func (a *Acceptor) takeIfFree(name string) bool {
 	return true
 }
 
-// keepAll is keep for several partitions.
-func (a *Acceptor) keepAll(steps []bundled, pairs []storage.Pair) error {
+// saveAll is stateStore.save for several partitions.
+func (a *Acceptor) saveAll(steps []bundled, pairs []storage.Pair) error {
 	if len(pairs) == 0 {
 		return nil
 	}
 	err := a.Store.PutSystem(pairs...)
 	for i := range steps {
 		if steps[i].changed != nil {
-			a.known.wrote(steps[i].name, steps[i].changed, err)
+			a.states.wrote(steps[i].name, steps[i].changed, err)
 		}
 	}
 	return err
@@ -186,7 +186,7 @@ func (a *Acceptor) prepareAll(view *view.View, steps []bundled) (err error) {
 			pairs = append(pairs, b.changed.promised(b.name))
 		}
 	}
-	if err := a.keepAll(steps, pairs); err != nil {
+	if err := a.saveAll(steps, pairs); err != nil {
 		return err
 	}
 	for i := range steps {
@@ -210,7 +210,7 @@ func (a *Acceptor) acceptAll(view *view.View, admitted *view.Admitted, steps []b
 		b.changed, pairs = s, append(pairs, more...)
 		message.EncodeAcceptReply(reply, func(body []byte) { b.reply = bytes.Clone(body) })
 	}
-	return a.keepAll(steps, pairs)
+	return a.saveAll(steps, pairs)
 }
 
 func (a *Acceptor) commitAll(view *view.View, steps []bundled, done func(error)) {

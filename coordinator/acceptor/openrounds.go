@@ -15,7 +15,8 @@ func (a *Acceptor) OpenWrites(id row.StorageID, owned func(vnodes.Token, []byte)
 	return open, len(open) >= PagePartitions, err
 }
 
-// OpenRounds gives partitions of a table in which a proposal that the seal of a horizon awaits was accepted here, and may yet be committed: PagePartitions at most, of those that are owned.
+// OpenRounds returns up to PagePartitions owned partitions with an accepted proposal that may yet be committed, and
+// that a purge horizon has to wait for.
 func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes.Token, []byte) bool) (open []storage.ReadSpec, err error) {
 	prefix := storage.TableEntry(id, "")
 	var bad error
@@ -24,7 +25,7 @@ func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes
 			return true
 		}
 		var s *round
-		if s, bad = a.loadRound(name[:len(name)-1]); bad != nil || !s.open() {
+		if s, bad = a.states.load(name[:len(name)-1]); bad != nil || !s.open() {
 			return bad == nil
 		}
 		var m row.Mutation

@@ -11,19 +11,21 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// What a replica keeps of a partition's rounds is forgotten once they have rested for RoundsKept and all owners agree (package txn, ForgetRounds). With it goes the promise to
-// refuse lower ballots. So a replica refuses all that are older than half of RoundsKept, whatever it remembers: a coordinator that was stopped in the middle of a round
-// doesn't go on with it then. Clocks may differ by as much, far more than they are trusted with.
+// A partition's Paxos state is purged once it has been idle for RoundsKept and all replicas agree (ForgetRounds in
+// package txn). The purge also removes the promise to refuse lower ballots. So an acceptor refuses every ballot that is
+// older than half of RoundsKept, and a coordinator that was paused in the middle of a round cannot resume it. The other
+// half allows for clock skew.
 
-// PagePartitions bounds the partitions of one message.
+// PagePartitions bounds the partitions in one page of RestingRounds, OpenRounds or OldMarkers.
 const PagePartitions = 256
 
-// since is a time ago, µs.
+// since returns the time a duration ago, in microseconds.
 func (a *Acceptor) since(ago time.Duration) int64 { return a.Clock.Time() - ago.Microseconds() }
 
-// votes is what a replica votes by: its round, that age, and its table's horizon, below which no round opens any more.
-func (a *Acceptor) votes(name string, h row.Horizon) (*round, error) {
-	s, err := a.loadRound(name)
+// loadForVoting returns a partition's state, with its promise raised to the oldest ballot that may still be used: one
+// that is younger than half of RoundsKept, and above the table's purge horizon.
+func (a *Acceptor) loadForVoting(name string, h row.Horizon) (*round, error) {
+	s, err := a.states.load(name)
 	if err == nil {
 		s.unsettled = !a.settled(name, s)
 		if s.acceptor.Promised.Less(s.committed) { // a quorum has promised that one, if not this replica
@@ -36,12 +38,14 @@ func (a *Acceptor) votes(name string, h row.Horizon) (*round, error) {
 	return s, err
 }
 
-// rests reports whether nothing was done since a time, µs. A row may have been written with a timestamp of the future: then its deletion is remembered for as long.
+// rests reports whether the partition has been idle since a time, in microseconds. A commit with a future timestamp
+// keeps the state until that time has passed too.
 func (s *round) rests(since int64) bool {
 	return int64(s.acceptor.Promised.Time) < since && s.stamp < since
 }
 
-// RestingRounds gives a page of the partitions of a table whose rounds rest, behind a name; next is where the following page begins, "" at the end.
+// RestingRounds returns a page of a table's idle partitions, after a name. next starts the following page, and is "" at
+// the end.
 func (a *Acceptor) RestingRounds(id row.StorageID, after string) (past []message.PastRound, next string, err error) {
 	since, prefix := a.since(a.RoundsKept), storage.TableEntry(id, "")
 	var names []string
@@ -59,7 +63,7 @@ func (a *Acceptor) RestingRounds(id row.StorageID, after string) (past []message
 		next = ""
 	}
 	for _, name := range names {
-		s, err := a.loadRound(name)
+		s, err := a.states.load(name)
 		if err != nil {
 			return past, next, err
 		}
@@ -72,7 +76,7 @@ func (a *Acceptor) RestingRounds(id row.StorageID, after string) (past []message
 	return past, next, err
 }
 
-// PastRounds says what became of rounds here, and forgets those that ended, if it is told to.
+// PastRounds reports the state of some partitions' rounds. With m.Forget, it purges the rounds that have ended.
 func (a *Acceptor) PastRounds(m *message.PastMessage, done func([]message.RoundState, error)) {
 	view, admitted := a.Admission.Enter(a.Cluster)
 	if err := a.CheckOwner(view, &m.Fence, m.Storage); err != nil || len(m.Rounds) == 0 {
@@ -102,7 +106,7 @@ func (a *Acceptor) PastRounds(m *message.PastMessage, done func([]message.RoundS
 		name := roundName(m.Storage, int64(m.Rounds[i].Token), m.Rounds[i].Key)
 		a.take(name, turn{refuse: end, run: func(next func()) {
 			answer := func(err error) { next(); end(err) }
-			s, err := a.loadRound(name)
+			s, err := a.states.load(name)
 			if err == nil {
 				states[i] = s.against(m.Rounds[i].Committed, since)
 			}
@@ -111,14 +115,14 @@ func (a *Acceptor) PastRounds(m *message.PastMessage, done func([]message.RoundS
 				return
 			}
 			a.Store.ApplyWith(nil, []storage.Pair{{Key: name + promisedEntry}, {Key: name + acceptedEntry}}, func(err error) {
-				a.known.forget(name)
+				a.states.cache.forget(name)
 				answer(err)
 			})
 		}})
 	}
 }
 
-// against holds a round against what another replica has committed.
+// against compares the state with the ballot that another replica has committed.
 func (s *round) against(committed paxos.Ballot, since int64) message.RoundState {
 	switch {
 	case !s.rests(since) || committed.Less(s.committed):
@@ -131,23 +135,12 @@ func (s *round) against(committed paxos.Ballot, since int64) message.RoundState 
 	return message.RoundEnded
 }
 
-func (a *Acceptor) handlePastRounds(in *rpc.Inbound) {
-	m, err := message.DecodePast(in.Body)
-	if err != nil {
-		in.Reply(nil, message.Malformed(err))
-		return
-	}
-	a.Admit(in.From, in.Deadline, &m.Fence, func(err error) {
-		if err != nil {
-			in.Reply(nil, err)
-			return
+func (a *Acceptor) handlePastRounds(in *rpc.Inbound, m *message.PastMessage) {
+	a.PastRounds(m, func(states []message.RoundState, err error) {
+		body := make([]byte, len(states))
+		for i, s := range states {
+			body[i] = byte(s)
 		}
-		a.PastRounds(m, func(states []message.RoundState, err error) {
-			body := make([]byte, len(states))
-			for i, s := range states {
-				body[i] = byte(s)
-			}
-			in.Reply(body, err)
-		})
+		in.Reply(body, err)
 	})
 }

@@ -179,7 +179,7 @@ func (ps *pins) committed(v *view.View, name string, ballot paxos.Ballot, propos
 	}
 }
 
-// drop REQUIRES: mu is held.
+// drop gives a pin up. REQUIRES: mu is held.
 func (ps *pins) drop(id message.SnapshotID) {
 	if p := ps.byID[id]; p != nil {
 		delete(ps.byID, id)
@@ -189,7 +189,7 @@ func (ps *pins) drop(id message.SnapshotID) {
 	}
 }
 
-// closeIfUnused REQUIRES: pins.mu is held.
+// closeIfUnused releases the rows of a dropped pin after its last read. REQUIRES: pins.mu is held.
 func (p *pin) closeIfUnused() {
 	if p.gone && p.readers == 0 && p.rows != nil {
 		_ = p.rows.Close() // it fails only if the store has
@@ -238,19 +238,8 @@ var (
 	errNoPins = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica cannot take part in a snapshot now"}
 )
 
-func (a *Acceptor) handleSnapshot(in *rpc.Inbound) {
-	m, err := message.DecodeSnapshot(in.Body)
-	if err != nil {
-		in.Reply(nil, message.Malformed(err))
-		return
-	}
-	a.Admit(in.From, in.Deadline, &m.Fence, func(err error) {
-		if err != nil {
-			in.Reply(nil, err)
-			return
-		}
-		a.Snapshot(m, in.Deadline, func(highest int64, err error) { in.Reply(binary.BigEndian.AppendUint64(nil, uint64(highest)), err) })
-	})
+func (a *Acceptor) handleSnapshot(in *rpc.Inbound, m *message.SnapshotMessage) {
+	a.Snapshot(m, in.Deadline, func(highest int64, err error) { in.Reply(binary.BigEndian.AppendUint64(nil, uint64(highest)), err) })
 }
 
 // Snapshot runs a step of a snapshot. It doesn't block unless the message has Here. highest is the answer of StepAsk.

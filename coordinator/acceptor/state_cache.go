@@ -6,48 +6,47 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 )
 
-// known is what this replica has in memory of partitions' rounds, by name, so that the steps of a round don't look for each other on disk.
+// stateCache has the Paxos state of recently used partitions, so that the steps of a round need not read it from disk.
 //
-// Invariant: a state is what the store has, synced. Only who has the partition's turn writes it; nobody changes what it points to.
-type known struct {
+// Invariant: a cached state equals the synced one. Only the holder of the partition's turn replaces it, and the memory
+// that it points to is immutable.
+type stateCache struct {
 	mu  sync.RWMutex
-	all map[string]knownRound
-
-	stored stored
+	all map[string]cachedRound
 }
 
-type knownRound struct {
+type cachedRound struct {
 	state round
-	here  bool // state is; else it is on disk
-	// ended is the newest ballot that ended with nothing to write. It is in no store: where it is forgotten, who comes next decides that nothing comes of it (txn/outcome.go).
+	valid bool // otherwise the state is only on disk
+	// ended is the newest ballot that ended without a proposal. It is never stored: if it is lost, the next proposer
+	// decides that the round had no effect (../txn/outcome.go).
 	ended paxos.Ballot
 }
 
-// maxKnown bounds the partitions, maxKnownBytes the name and the proposal of one. What goes is found on disk.
+// maxCached bounds the cached partitions, and maxCachedBytes the name and the proposal of each.
 const (
-	maxKnown      = 1 << 13
-	maxKnownBytes = 4 << 10
+	maxCached      = 1 << 13
+	maxCachedBytes = 4 << 10
 )
 
-func (k *known) state(name string) (s round, ok bool) {
-	k.mu.RLock()
-	defer k.mu.RUnlock()
-	e := k.all[name]
-	return e.state, e.here
+func (c *stateCache) state(name string) (s round, ok bool) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	e := c.all[name]
+	return e.state, e.valid
 }
 
-func (k *known) ended(name string) paxos.Ballot {
-	k.mu.RLock()
-	defer k.mu.RUnlock()
-	return k.all[name].ended
+func (c *stateCache) ended(name string) paxos.Ballot {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.all[name].ended
 }
 
-// wrote takes a state that was written; after an error nobody knows what the store has.
-func (k *known) wrote(name string, s *round, err error) {
-	k.stored.add(name)
-	here := err == nil && (s.acceptor.Accepted == nil || len(s.acceptor.Accepted.Value) <= maxKnownBytes)
-	k.change(name, func(e *knownRound) {
-		if e.here = here; here {
+// wrote caches a state that was written. After an error the stored state is unknown, so the cached one is dropped.
+func (c *stateCache) wrote(name string, s *round, err error) {
+	valid := err == nil && (s.acceptor.Accepted == nil || len(s.acceptor.Accepted.Value) <= maxCachedBytes)
+	c.change(name, func(e *cachedRound) {
+		if e.valid = valid; valid {
 			e.state = *s
 		} else {
 			e.state = round{}
@@ -55,36 +54,36 @@ func (k *known) wrote(name string, s *round, err error) {
 	})
 }
 
-func (k *known) forget(name string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	delete(k.all, name)
+func (c *stateCache) forget(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.all, name)
 }
 
-func (k *known) noteEnded(name string, b paxos.Ballot) {
-	k.change(name, func(e *knownRound) {
+func (c *stateCache) noteEnded(name string, b paxos.Ballot) {
+	c.change(name, func(e *cachedRound) {
 		if e.ended.Less(b) {
 			e.ended = b
 		}
 	})
 }
 
-func (k *known) change(name string, change func(*knownRound)) {
-	if len(name) > maxKnownBytes {
+func (c *stateCache) change(name string, change func(*cachedRound)) {
+	if len(name) > maxCachedBytes {
 		return
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	e, ok := k.all[name]
-	if !ok && len(k.all) >= maxKnown {
-		for other := range k.all {
-			delete(k.all, other)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e, ok := c.all[name]
+	if !ok && len(c.all) >= maxCached {
+		for other := range c.all {
+			delete(c.all, other)
 			break
 		}
 	}
-	if k.all == nil {
-		k.all = map[string]knownRound{}
+	if c.all == nil {
+		c.all = map[string]cachedRound{}
 	}
 	change(&e)
-	k.all[name] = e
+	c.all[name] = e
 }

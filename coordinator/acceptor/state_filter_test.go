@@ -40,7 +40,7 @@ func TestNoStoredRoundIsFilteredOut(t *testing.T) {
 		name := func(i int) string { return roundName(testStorage, int64(i), []byte("k")) }
 		entry := func(i int) storage.Pair { return new(round).promised(name(i)) }
 		write := func() {
-			if err := a.keep(name(written), &round{}, entry(written)); err != nil {
+			if err := a.states.save(name(written), &round{}, entry(written)); err != nil {
 				t.Error(err)
 			}
 			written++
@@ -53,11 +53,11 @@ func TestNoStoredRoundIsFilteredOut(t *testing.T) {
 			for range more {
 				write()
 			}
-			a.mayBeStored("")
+			a.states.filter.mayHave("")
 			synctest.Wait()
 			inVain := 0
 			for i := range written + 1000 {
-				switch may := a.mayBeStored(name(i)); {
+				switch may := a.states.filter.mayHave(name(i)); {
 				case i < written && !may:
 					t.Fatalf("round %d of %d is hidden", i, written)
 				case i >= written && may:

@@ -35,7 +35,7 @@ type turnID struct {
 }
 
 // Turns returns the queues of the partitions at which this replica assigns the turns.
-func (a *Acceptor) Turns() *turnqueue.Queues { return &a.line.Queues }
+func (a *Acceptor) Turns() *turnqueue.Queues { return &a.proposers.Queues }
 
 func (l *turnQueues) handle(in *rpc.Inbound) {
 	m, err := message.DecodeTurn(in.Body)

@@ -202,7 +202,7 @@ func (a *Acceptor) FindVotes(ctx context.Context, id row.StorageID) error {
 		}
 		loaded := make(chan error, 1)
 		a.take(name, turn{refuse: func(err error) { loaded <- err }, run: func(end func()) {
-			s, err := a.loadRound(name)
+			s, err := a.states.load(name)
 			if err == nil {
 				a.open.watchIfVote(name, s)
 			}

@@ -80,6 +80,12 @@ type PrepareReply struct {
 	More      [][]byte // the pages of PrepareMessage.More
 }
 
+// Epochs returns the fence of the message.
+func (m *PrepareMessage) Epochs() *Fence { return &m.Read.Fence }
+
+// Epochs returns the fence of a message that embeds it.
+func (f *Fence) Epochs() *Fence { return f }
+
 // ProposalMessage is the body of VerbPaxosAccept and VerbPaxosCommit: [version, needs, ring, clock, ballot, proposal,
 // asks].
 type ProposalMessage struct {

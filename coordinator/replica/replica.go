@@ -86,7 +86,7 @@ type Replica struct {
 	readers *readers
 	writer  *writer
 	leases  leases
-	seals   seals
+	fences  schemaFences
 	hinted  atomic.Int64 // when hints last came, ns
 	atOnce  atomic.Uint64
 	counts  counts

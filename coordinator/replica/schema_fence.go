@@ -8,9 +8,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// seals keep out the writes of coordinators that a fence could not reach, and that may not know a table's new schema
+// schemaFences keep out the writes of coordinators that a fence could not reach, and that may not know a table's new schema
 // (node/maintenance/transactional/DESIGN.md). A refused coordinator catches up, checks its write again, and sends it anew.
-type seals struct {
+type schemaFences struct {
 	mu     sync.Mutex
 	epochs map[row.StorageID]uint64
 }
@@ -18,15 +18,15 @@ type seals struct {
 // Seal makes the replica refuse writes and Paxos rounds of a table whose coordinator has not applied an epoch. Those
 // that it has taken before count as in flight under an older schema. REQUIRES: the epoch is at most the table's own.
 func (r *Replica) Seal(id row.StorageID, epoch uint64) {
-	r.seals.mu.Lock()
-	defer r.seals.mu.Unlock()
-	if r.seals.epochs == nil {
-		r.seals.epochs = map[row.StorageID]uint64{}
+	r.fences.mu.Lock()
+	defer r.fences.mu.Unlock()
+	if r.fences.epochs == nil {
+		r.fences.epochs = map[row.StorageID]uint64{}
 	}
-	r.seals.epochs[id] = max(r.seals.epochs[id], epoch)
+	r.fences.epochs[id] = max(r.fences.epochs[id], epoch)
 }
 
-func (s *seals) of(id row.StorageID) uint64 {
+func (s *schemaFences) of(id row.StorageID) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.epochs[id]
@@ -34,7 +34,7 @@ func (s *seals) of(id row.StorageID) uint64 {
 
 // takes is owns for a coordinator's new write or round, which has to pass the table's seal too. If the coordinator
 // knows an older version of the table, admitted (unless nil) moves to that epoch before the seal is read: a fence
-// seals and then drains, so it either refuses the write or waits for it.
+// schemaFences and then drains, so it either refuses the write or waits for it.
 func (r *Replica) takes(view *view.View, f *message.Fence, id row.StorageID, admitted *view.Admitted) error {
 	if t, ok := view.Catalog.TableByStorage(id); ok && t.Epoch <= f.Needs && view.Ring.Epoch() <= f.Ring {
 		return nil
@@ -45,7 +45,7 @@ func (r *Replica) takes(view *view.View, f *message.Fence, id row.StorageID, adm
 	if admitted != nil {
 		admitted.Backdate(f.Needs)
 	}
-	if r.seals.of(id) > f.Needs {
+	if r.fences.of(id) > f.Needs {
 		return view.NotOwner()
 	}
 	return nil

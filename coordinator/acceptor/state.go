@@ -1,0 +1,222 @@
+package acceptor
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strings"
+
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// Each partition of a table has its own sequence of Paxos rounds. What the acceptor has promised, accepted and
+// committed is stored in two system entries of the table. A promise or an accept is synced before its reply leaves,
+// whatever commitlog_sync says.
+//
+//	name                                       value
+//	| token 8, sign flipped | key | 0 |        | version 1 | ballot promised 24 | ballot committed 24 | timestamp of its cells 8 | recent origins, 24 each |
+//	| token 8, sign flipped | key | 1 |        | version 1 | ballot accepted 24 | message.Proposal's bytes |
+//
+// Invariant: the mutation of the committed ballot is in the store: both are written in one batch.
+const roundVersion = 1
+
+// round is the Paxos state of one partition.
+type round struct {
+	acceptor  paxos.Acceptor
+	committed paxos.Ballot
+	stamp     int64
+	unsettled bool // see message.PrepareReply
+	// recent has the origins of the latest commits, newest first. It ends with a zero ballot if there was no earlier
+	// commit. The store has the first message.RecentCommits of them.
+	recent []paxos.Ballot
+}
+
+// open reports whether an accepted proposal may be decided, and is not committed here.
+func (s *round) open() bool {
+	return s.acceptor.Accepted != nil && s.committed.Less(s.acceptor.Accepted.Ballot)
+}
+
+// roundName returns the name of a partition's entries, without their last byte.
+func roundName(id row.StorageID, token int64, key []byte) string {
+	name := binary.BigEndian.AppendUint64(make([]byte, 0, 9+len(key)), uint64(token)^(1<<63))
+	return storage.TableEntry(id, string(append(name, key...)))
+}
+
+const (
+	promisedEntry = "\x00"
+	acceptedEntry = "\x01"
+)
+
+// decodeRound decodes a partition's two entries. Either is nil if it doesn't exist.
+func decodeRound(promised, accepted []byte) (s *round, err error) {
+	s = &round{}
+	if promised != nil {
+		if s.acceptor.Promised, promised, err = roundBallot(promised); err == nil {
+			s.committed, promised, err = paxos.DecodeBallot(promised)
+		}
+		if err != nil || len(promised) < 8 {
+			return nil, fmt.Errorf("the Paxos state of a partition: %w (%v)", row.ErrCorrupt, err)
+		}
+		s.stamp, promised = int64(binary.BigEndian.Uint64(promised)), promised[8:]
+	}
+	for len(promised) > 0 {
+		var b paxos.Ballot
+		if b, promised, err = paxos.DecodeBallot(promised); err != nil {
+			return nil, err
+		}
+		s.recent = append(s.recent, b)
+	}
+	if accepted != nil {
+		s.acceptor.Accepted = &paxos.Accepted{}
+		s.acceptor.Accepted.Ballot, s.acceptor.Accepted.Value, err = roundBallot(accepted)
+	}
+	return s, err
+}
+
+func roundBallot(raw []byte) (b paxos.Ballot, rest []byte, err error) {
+	if len(raw) == 0 || raw[0] != roundVersion {
+		return b, nil, fmt.Errorf("the Paxos state of a partition has an unknown version: %w", row.ErrCorrupt)
+	}
+	return paxos.DecodeBallot(raw[1:])
+}
+
+// promised returns the entry with the promise, which changes with every round.
+func (s *round) promised(name string) storage.Pair {
+	raw := s.committed.Append(s.acceptor.Promised.Append([]byte{roundVersion}))
+	raw = binary.BigEndian.AppendUint64(raw, uint64(s.stamp))
+	for _, b := range s.recent[:min(len(s.recent), message.RecentCommits)] {
+		if b != (paxos.Ballot{}) {
+			raw = b.Append(raw)
+		}
+	}
+	return storage.Pair{Key: name + promisedEntry, Value: raw}
+}
+
+// accepted returns the entry with the proposal that was accepted last.
+func (s *round) accepted(name string) storage.Pair {
+	raw := s.acceptor.Accepted.Ballot.Append([]byte{roundVersion})
+	return storage.Pair{Key: name + acceptedEntry, Value: append(raw, s.acceptor.Accepted.Value...)}
+}
+
+// maxRecent bounds the commits that a cached state lists. Fewer happen while a proposer waits for its turn.
+const maxRecent = 256
+
+// commits returns the recent commits to report to a proposer. lost is the proposal that it asks about, or zero.
+func (s *round) commits(lost paxos.Ballot) []paxos.Ballot {
+	if lost != (paxos.Ballot{}) {
+		for i, b := range s.recent {
+			if b == lost {
+				return s.recent[i : i+1]
+			}
+			if b.Less(lost) {
+				return nil
+			}
+		}
+	}
+	return s.recent[:min(len(s.recent), message.RecentCommits)]
+}
+
+// tokenName returns the prefix of the names of a token's partitions.
+func tokenName(id row.StorageID, t vnodes.Token) string {
+	return storage.TableEntry(id, string(binary.BigEndian.AppendUint64(nil, uint64(t)^(1<<63))))
+}
+
+// placeOf reads the token and key in the name of an entry of a partition's rounds.
+func placeOf(name string) (vnodes.Token, []byte) {
+	suffix := len(acceptedEntry)
+	if isMarker(name) {
+		suffix = markerSuffix
+	}
+	return tokenOf(name), []byte(name[8:max(8, len(name)-suffix)])
+}
+
+// tokenOf reads the token with which the name of a partition's rounds begins.
+func tokenOf(name string) vnodes.Token {
+	return vnodes.Token(binary.BigEndian.Uint64([]byte(name)) ^ 1<<63)
+}
+
+// partitionOf is the inverse of roundName.
+func partitionOf(name string) (id row.StorageID, token vnodes.Token, key string) {
+	rest := name[len(storage.TableEntries):]
+	id = row.StorageID(rest[0])<<24 | row.StorageID(rest[1])<<16 | row.StorageID(rest[2])<<8 | row.StorageID(rest[3])
+	return id, tokenOf(rest[4:]), rest[12:]
+}
+
+// stateStore reads and writes the Paxos state of partitions. Its cache and its filter spare most lookups on disk.
+type stateStore struct {
+	store  Store
+	cache  stateCache
+	filter stateFilter
+}
+
+// load returns a copy of a partition's state, which the caller may change.
+func (st *stateStore) load(name string) (*round, error) {
+	if s, ok := st.cache.state(name); ok {
+		return &s, nil
+	}
+	if !st.filter.mayHave(name) {
+		return &round{recent: []paxos.Ballot{{}}}, nil
+	}
+	promised, err := st.store.GetSystem(name + promisedEntry)
+	if err != nil {
+		return nil, err
+	}
+	var accepted []byte
+	if promised != nil {
+		if accepted, err = st.store.GetSystem(name + acceptedEntry); err != nil {
+			return nil, err
+		}
+	}
+	s, err := decodeRound(promised, accepted)
+	if err == nil && len(s.recent) < message.RecentCommits {
+		s.recent = append(s.recent, paxos.Ballot{})
+	}
+	return s, err
+}
+
+// save stores the entries of a partition's new state, and syncs them. REQUIRES: the caller has the partition's turn.
+func (st *stateStore) save(name string, s *round, pairs ...storage.Pair) error {
+	err := st.store.PutSystem(pairs...)
+	st.wrote(name, s, err)
+	return err
+}
+
+// wrote must follow every write of a partition's state, also a failed one.
+func (st *stateStore) wrote(name string, s *round, err error) {
+	st.filter.add(name)
+	st.cache.wrote(name, s, err)
+}
+
+// PartitionOf implements outbox.PaxosState.
+func (*stateStore) PartitionOf(name string) (row.StorageID, vnodes.Token, string) {
+	return partitionOf(name)
+}
+
+// Committed returns the highest ballot that is committed on a partition.
+func (st *stateStore) Committed(name string) (paxos.Ballot, error) {
+	s, err := st.load(name)
+	if err != nil {
+		return paxos.Ballot{}, err
+	}
+	return s.committed, nil
+}
+
+// ScanPromises calls f with the stored ballots of each partition in a token range.
+func (st *stateStore) ScanPromises(id row.StorageID, tokens vnodes.Range,
+	f func(name string, promised, committed paxos.Ballot)) error {
+	end := storage.TableEntry(id+1, "")
+	if tokens.End != vnodes.MaxToken {
+		end = tokenName(id, tokens.End+1)
+	}
+	return st.store.ScanSystemRange(tokenName(id, tokens.Start+1), end, func(name string, value []byte) bool {
+		if partition, ok := strings.CutSuffix(name, promisedEntry); ok {
+			if s, err := decodeRound(value, nil); err == nil {
+				f(partition, s.acceptor.Promised, s.committed)
+			}
+		}
+		return true
+	})
+}
