@@ -54,12 +54,13 @@ type Replica struct {
 	MaxAdopting int
 }
 
-// Options are the acceptor's own settings.
+// Options are the acceptor's own settings. NewPin and Incomplete are required.
 type Options struct {
 	// RoundsKept is how long a partition has to be idle before its Paxos state is purged; default 24 h.
 	RoundsKept time.Duration
-	// Sync makes all that Store has acknowledged durable; nil: it is already.
-	Sync func() error
+	// SyncedWrites says that Store syncs every write before it acknowledges it. Otherwise the acceptor syncs the
+	// commits of transactions.
+	SyncedWrites bool
 	// NewPin is storage.Engine.NewPin.
 	NewPin func(tables []row.StorageID) *storage.Pin
 	// Incomplete reports whether the replica lacks rows of any table that it should have.

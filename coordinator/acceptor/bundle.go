@@ -126,7 +126,7 @@ func answerBundle(in *rpc.Inbound, steps []bundled, err error) {
 // largestRead is the read by which the readers reserve memory for a bundle, if it may meet large rows.
 func (a *Acceptor) largestRead(steps []bundled) (spec *storage.ReadSpec) {
 	largest := 0
-	for i := 0; i < len(steps) && steps[i].prepare != nil && a.LargestRow != nil; i++ {
+	for i := 0; i < len(steps) && steps[i].prepare != nil; i++ {
 		if size := a.LargestRow(&steps[i].prepare.Read.Spec); size > largest {
 			spec, largest = &steps[i].prepare.Read.Spec, size
 		}

@@ -55,7 +55,7 @@ func (a *Acceptor) marker(name string, id paxos.Ballot) (message.MarkerState, er
 // durably wraps the callback of a vote's commit. With commitlog_sync: periodic, a power loss could otherwise undo a
 // commit after the markers of the other participants are gone.
 func (a *Acceptor) durably(v *message.Vote, done func(error)) func(error) {
-	if v == nil || a.Sync == nil {
+	if v == nil || a.SyncedWrites {
 		return done
 	}
 	return func(err error) {
@@ -63,7 +63,7 @@ func (a *Acceptor) durably(v *message.Vote, done func(error)) func(error) {
 			done(err)
 			return
 		}
-		go func() { done(a.Sync()) }() // the store's callbacks must not wait for it
+		go func() { done(a.Store.Sync()) }() // the store's callbacks must not wait for it
 	}
 }
 

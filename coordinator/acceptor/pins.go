@@ -285,7 +285,7 @@ func (a *Acceptor) pin(m *message.SnapshotMessage) error {
 	ps := &a.pins
 	ps.mu.Lock()
 	damaged := slices.ContainsFunc(ps.damaged, (&pin{tables: m.Tables}).has)
-	if ps.closed || !ps.ready || damaged || a.NewPin == nil || len(ps.byID) >= maxPins || ps.byID[m.ID] != nil {
+	if ps.closed || !ps.ready || damaged || len(ps.byID) >= maxPins || ps.byID[m.ID] != nil {
 		ps.mu.Unlock()
 		return errNoPins
 	}
@@ -294,7 +294,7 @@ func (a *Acceptor) pin(m *message.SnapshotMessage) error {
 	_, p.highest = a.open.stamps(p.has)
 	ps.mu.Unlock()
 	var err error
-	if a.Incomplete != nil && a.Incomplete() { // a pin would still lack the rows once they are back
+	if a.Incomplete() { // a pin would still lack the rows once they are back
 		err = errNoPins
 	}
 	rows := a.NewPin(m.Tables)

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -150,7 +151,7 @@ func (c *testCluster) addNode(i int, view *view.View) *testNode {
 	if m.clock, err = clock.New(clock.Options{}); err != nil {
 		c.t.Fatal(err)
 	}
-	m.replica = New(Options{Self: m.id, Store: m.store, Cluster: m, Clock: m.clock, Readers: 2, Admission: &m.admission, Incarnation: uint64(i + 1)})
+	m.replica = New(healthy(Options{Self: m.id, Store: m.store, Cluster: m, Clock: m.clock, Readers: 2, Admission: &m.admission, Incarnation: uint64(i + 1)}))
 	m.replica.Register(m)
 	m.traces = trace.New(netip.AddrPortFrom(netip.MustParseAddr(fmt.Sprintf("10.0.0.%d", i+1)), 7000), time.Now, nil)
 	m.batches, err = batchlog.Open(batchlog.Options{Store: &memSystem{held: map[string][]byte{}}, Clock: m.clock,
@@ -435,6 +436,8 @@ func rowsOf(t *testing.T, page []byte) (out []string, stop *row.Position, err er
 
 // memStore is a naive store: sorted partitions of merged rows.
 type memStore struct {
+	syncs atomic.Int64
+
 	mu         sync.Mutex
 	partitions []*memPartition
 	fail       error
@@ -507,7 +510,7 @@ func (s *memStore) ScanSystemRange(start, end string, f func(string, []byte) boo
 	return s.ScanSystemFrom("", "", func(key string, value []byte) bool { return key < start || key < end && f(key, value) })
 }
 
-func (s *memStore) Sync() error { return nil }
+func (s *memStore) Sync() error { s.syncs.Add(1); return nil }
 
 func (s *memStore) GetSystem(key string) ([]byte, error) {
 	s.mu.Lock()

@@ -185,7 +185,7 @@ func TestALostStoreTakesNothingBack(t *testing.T) {
 		c.settle()
 		m.replica.Close()
 		m.store = old // as from a backup, or after a power loss where commitlog_sync is periodic
-		m.replica = New(Options{Self: m.id, Store: old, Cluster: m, Clock: m.clock, Readers: 2, Admission: &m.admission, Incarnation: 99})
+		m.replica = New(healthy(Options{Self: m.id, Store: old, Cluster: m, Clock: m.clock, Readers: 2, Admission: &m.admission, Incarnation: 99}))
 		m.replica.Register(m)
 		m.coordinator.Local, m.txn.Local = m.replica, m.replica.Acceptor
 		count(1)

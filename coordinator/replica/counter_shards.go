@@ -179,7 +179,7 @@ func (l *countLane) round() {
 		if err == nil && now.After(one.m.Until) {
 			err = &rpc.RemoteError{Code: rpc.CodeExpired, Message: "the counter update timed out in the queue"}
 		}
-		if err == nil && r.Grow != nil { // before it counts: a cell that the other owners refuse would be counted here alone
+		if err == nil { // before it counts: a cell that the other owners refuse would be counted here alone
 			err = r.Grow([]row.Mutation{*one.in})
 		}
 		if err == nil {

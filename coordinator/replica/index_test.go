@@ -28,7 +28,7 @@ func (c *testCluster) keepOnDisk() (engines []*storage.Engine) {
 			c.t.Fatal(err)
 		}
 		m.replica.Close()
-		m.replica = New(Options{Self: m.id, Store: e, Cluster: m, Clock: m.clock, Readers: 2, Admission: &m.admission, Incarnation: uint64(i + 1)})
+		m.replica = New(healthy(Options{Self: m.id, Store: e, Cluster: m, Clock: m.clock, Readers: 2, Admission: &m.admission, Incarnation: uint64(i + 1)}))
 		m.replica.Register(m)
 		m.coordinator.Local, m.txn.Local = m.replica, m.replica.Acceptor
 		engines = append(engines, e)

@@ -73,7 +73,7 @@ func TestAFullRowIsRefused(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		full := func(nodes ...int) {
 			for i, n := range c.nodes {
-				n.replica.Grow = nil
+				n.replica.Grow = anyGrowth
 				if slices.Contains(nodes, i) {
 					n.replica.Grow = func([]row.Mutation) error { return fmt.Errorf("%w: the row takes 7 bytes", storage.ErrFull) }
 				}

@@ -140,7 +140,7 @@ func (s *leases) grant(m *message.ReadMessage) error {
 // mayMeetLargeRow reports whether a read's page may be far too large for a copy. A holder asks for rows that no client
 // reads, and has no memory budget for the answer.
 func (s *leases) mayMeetLargeRow(spec *storage.ReadSpec) bool {
-	return s.r.LargestRow != nil && s.r.LargestRow(spec) > 0
+	return s.r.LargestRow(spec) > 0
 }
 
 // add records a lease. It returns the admission, unless a new lease has taken it over.

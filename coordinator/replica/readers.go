@@ -35,8 +35,8 @@ type readJob struct {
 //  2. While large reads wait, one of them runs or a reader is awake. A reader looks at both queues after each job.
 type readers struct {
 	run        func(*readJob)
-	mostQueue  int                         // jobs in both queues
-	largestRow func(*storage.ReadSpec) int // nil: no read is large
+	mostQueue  int // jobs in both queues
+	largestRow func(*storage.ReadSpec) int
 	mostBytes  int64
 	workers    *workers.Set
 
@@ -87,7 +87,7 @@ func (p *readers) work(w *workers.Worker) {
 
 // memoryOf estimates the memory of a large read. It returns 0 for any other job.
 func (p *readers) memoryOf(j *readJob) int64 {
-	if j.spec == nil || p.largestRow == nil {
+	if j.spec == nil {
 		return 0
 	}
 	return rowCopies * int64(p.largestRow(j.spec))

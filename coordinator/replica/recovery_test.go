@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -387,8 +386,8 @@ func TestMarkersMoveWithTheirRange(t *testing.T) {
 
 func TestACommitOfAVoteIsSynced(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
-		var syncs atomic.Int64
-		c.nodes[0].replica.Acceptor.Sync = func() error { syncs.Add(1); return nil }
+		c.nodes[0].replica.Acceptor.SyncedWrites = false
+		syncs := &c.nodes[0].store.syncs
 		v := orphan()
 		c.send(c.proposal(v.ID, v, "a", 5), nil, []int{0})
 		c.send(c.proposal(ballotAgo(time.Second), nil, "a", 7), nil, []int{0})

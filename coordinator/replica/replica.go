@@ -40,7 +40,7 @@ type Store interface {
 	acceptor.Store
 }
 
-// Options of New.
+// Options of New. Pending, Lost, Grow and LargestRow are required.
 type Options struct {
 	Self    vnodes.HostID
 	Store   Store
@@ -48,19 +48,19 @@ type Options struct {
 	Clock   *clock.HLC
 	// Admission counts this replica's writes in flight; it is shared with the node's coordinator.
 	Admission *view.Admission
-	// Pending reports whether a memory table's rows are not back yet after a restart: its reads are refused. nil: never.
+	// Pending reports whether a memory table's rows are not back yet after a restart: its reads are refused.
 	Pending func(row.StorageID) bool
 	// Lost reports whether a read asks for damaged rows that are not rebuilt yet. Store refuses such reads by itself, and
-	// Readable does for caches. nil: never.
+	// Readable does for caches.
 	Lost func(*storage.ReadSpec) bool
 	// QueuedBytes bounds the mutations that wait for the store; default, and at most, 128 MiB.
 	QueuedBytes int
-	// Grow says why mutations may not add to their rows, which are as large as they may become. It is asked for what clients write. nil: they may.
+	// Grow says why mutations may not add to their rows, which are as large as they may become. It is asked for what clients write.
 	Grow func([]row.Mutation) error
 	// Readers is how many reads run at once; default 16 a core. Queue is how many may wait for one; default 2,048, well over what this node's own engine
 	// asks for at once: more are refused as overload.
 	Readers, Queue int
-	// LargestRow returns the size of the largest row that a read may meet, or 0 if all rows are small; nil: they are.
+	// LargestRow returns the size of the largest row that a read may meet, or 0 if all rows are small.
 	// Reads of large rows run in LargeReadBytes of memory together, and wait for it in the queue.
 	LargestRow     func(*storage.ReadSpec) int
 	LargeReadBytes int64
@@ -317,7 +317,7 @@ func (r *Replica) apply(m *message.WriteMessage, ms []row.Mutation, done func(er
 			return
 		}
 	}
-	if r.Grow != nil && !m.Repair && !m.Background {
+	if !m.Repair && !m.Background {
 		if err := r.Grow(ms); err != nil {
 			admitted.Leave()
 			done(message.AsRemote(err))
@@ -444,7 +444,7 @@ func readReply(m *message.ReadMessage, page []byte, err error) (*message.ReadRep
 
 // answersReads checks that a read was sent under a ring as new as this node's, and that what it asks for is here.
 func (r *Replica) answersReads(ring uint64, spec *storage.ReadSpec) error {
-	if r.Pending != nil && r.Pending(spec.Storage) {
+	if r.Pending(spec.Storage) {
 		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and is still reloading the " +
 			"memory table's rows"}
 	}

@@ -66,7 +66,7 @@ func TestLocalOverloadNoHint(t *testing.T) {
 // A write after Close panics.
 func TestWriteAfterClose(t *testing.T) {
 	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
-		r := New(Options{Self: nodeID(0), Store: &memStore{}, Cluster: c.nodes[0], Clock: c.nodes[0].clock, Admission: &view.Admission{}})
+		r := New(healthy(Options{Self: nodeID(0), Store: &memStore{}, Cluster: c.nodes[0], Clock: c.nodes[0].clock, Admission: &view.Admission{}}))
 		r.Close()
 		defer func() {
 			if p := recover(); p != nil {

@@ -1,0 +1,18 @@
+package replica
+
+import (
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+func anyGrowth([]row.Mutation) error { return nil }
+
+// healthy completes the options of a replica that has all its rows, and no large ones.
+func healthy(o Options) Options {
+	o.Pending = func(row.StorageID) bool { return false }
+	o.Lost = func(*storage.ReadSpec) bool { return false }
+	o.Grow = anyGrowth
+	o.LargestRow = func(*storage.ReadSpec) int { return 0 }
+	o.Paxos.SyncedWrites = true
+	return o
+}
