@@ -88,6 +88,7 @@ func New(r Replica, o Options) *Acceptor {
 	a := &Acceptor{Replica: r, Options: o, adopting: make(chan struct{}, r.MaxAdopting)}
 	a.states = stateStore{store: r.Store, filter: stateFilter{store: r.Store, enqueue: r.Enqueue}}
 	a.Outbox = outbox.New(r.Store, r.Cluster, r.Clock, &a.states)
+	a.turns.enqueue = r.Enqueue
 	a.open.init(r.Self, r.Cluster)
 	a.pins = pins{byID: map[message.SnapshotID]*pin{}, promises: map[string]promise{}, allowed: make(chan struct{})}
 	return a

@@ -134,9 +134,9 @@ func (a *Acceptor) Adopt(entries []storage.Pair) error {
 	}
 	for name, both := range theirs {
 		a.adopting <- struct{}{}
-		a.take(name, turn{refuse: finish, run: func(end func()) {
+		a.turns.take(name, turn{refuse: finish, run: func() {
 			err := a.adopt(name, both)
-			end()
+			a.turns.end(name)
 			finish(err)
 		}})
 	}

@@ -136,29 +136,18 @@ func (a *Acceptor) largestRead(steps []bundled) (spec *storage.ReadSpec) {
 
 // takeAll calls run on a reader once it has the turns of all steps. Its done ends them, and then calls answer.
 func (a *Acceptor) takeAll(steps []*bundled, reads *storage.ReadSpec, answer func(error), run func(done func(error))) {
-	for len(steps) > 1 && a.takeIfFree(steps[0].name) {
+	for len(steps) > 1 && a.turns.takeIfFree(steps[0].name) {
 		name, outer := steps[0].name, answer
-		steps, answer = steps[1:], func(err error) { a.next(name); outer(err) }
+		steps, answer = steps[1:], func(err error) { a.turns.end(name); outer(err) }
 	}
-	a.take(steps[0].name, turn{reads: reads, refuse: answer, run: func(end func()) {
-		done := func(err error) { end(); answer(err) }
+	a.turns.take(steps[0].name, turn{reads: reads, refuse: answer, run: func() {
+		done := func(err error) { a.turns.end(steps[0].name); answer(err) }
 		if len(steps) > 1 {
 			a.takeAll(steps[1:], reads, done, run)
 		} else {
 			run(done)
 		}
 	}})
-}
-
-// takeIfFree takes a partition's turn without a reader. next ends it.
-func (a *Acceptor) takeIfFree(name string) bool {
-	a.turns.mu.Lock()
-	defer a.turns.mu.Unlock()
-	if _, busy := a.turns.waiting[name]; busy || a.turns.waiting == nil {
-		return false
-	}
-	a.turns.waiting[name] = nil
-	return true
 }
 
 // saveAll is stateStore.save for several partitions.

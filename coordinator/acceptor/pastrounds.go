@@ -104,8 +104,8 @@ func (a *Acceptor) PastRounds(m *message.PastMessage, done func([]message.RoundS
 	}
 	for i := range m.Rounds {
 		name := roundName(m.Storage, int64(m.Rounds[i].Token), m.Rounds[i].Key)
-		a.take(name, turn{refuse: end, run: func(next func()) {
-			answer := func(err error) { next(); end(err) }
+		a.turns.take(name, turn{refuse: end, run: func() {
+			answer := func(err error) { a.turns.end(name); end(err) }
 			s, err := a.states.load(name)
 			if err == nil {
 				states[i] = s.against(m.Rounds[i].Committed, since)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/outbox"
@@ -17,74 +16,13 @@ import (
 
 // This file has the three steps of a Paxos round: Prepare, Accept and Commit.
 
-// turns let what is asked of one partition's rounds run one after the other, each on a reader.
-type turns struct {
-	mu      sync.Mutex
-	waiting map[string][]turn // by name; there while one runs
-}
-
-type turn struct {
-	run    func(end func()) // calls end when the next may run
-	refuse func(error)
-	reads  *storage.ReadSpec // nil: no rows
-}
-
-// maxTurns bounds what waits for one partition.
-const maxTurns = 1024
-
-// take runs a turn once those before it have ended.
-func (a *Acceptor) take(name string, t turn) {
-	a.turns.mu.Lock()
-	list, busy := a.turns.waiting[name]
-	if len(list) >= maxTurns {
-		a.turns.mu.Unlock()
-		t.refuse(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many lightweight transactions are waiting " +
-			"for one partition"})
-		return
-	}
-	if a.turns.waiting == nil {
-		a.turns.waiting = map[string][]turn{}
-	}
-	if busy {
-		a.turns.waiting[name] = append(list, t)
-	} else {
-		a.turns.waiting[name] = nil
-	}
-	a.turns.mu.Unlock()
-	if !busy {
-		a.begin(name, t)
-	}
-}
-
-func (a *Acceptor) begin(name string, t turn) {
-	end := func() { a.next(name) }
-	if err := a.Enqueue(t.reads, func() { t.run(end) }); err != nil {
-		t.refuse(err)
-		end()
-	}
-}
-
-// next begins the next turn, if one waits.
-func (a *Acceptor) next(name string) {
-	a.turns.mu.Lock()
-	list := a.turns.waiting[name]
-	if len(list) == 0 {
-		delete(a.turns.waiting, name)
-		a.turns.mu.Unlock()
-		return
-	}
-	a.turns.waiting[name] = list[1:]
-	a.turns.mu.Unlock()
-	a.begin(name, list[0])
-}
-
 // Prepare promises a ballot unless a higher one was promised, and then reads the partition.
 func (a *Acceptor) Prepare(m *message.PrepareMessage, done func(*message.PrepareReply, error)) {
 	spec := &m.Read.Spec
 	name := roundName(spec.Storage, int64(spec.Token), spec.Key)
-	a.take(name, turn{reads: spec, refuse: func(err error) { done(nil, err) }, run: func(end func()) {
+	a.turns.take(name, turn{reads: spec, refuse: func(err error) { done(nil, err) }, run: func() {
 		reply, err := a.prepare(name, m)
-		end()
+		a.turns.end(name)
 		done(reply, err)
 	}})
 }
@@ -181,9 +119,9 @@ func (a *Acceptor) Accept(m *message.ProposalMessage, done func(*message.AcceptR
 		return
 	}
 	name := roundName(mutation.Storage, int64(mutation.Token), mutation.Key)
-	a.take(name, turn{refuse: func(err error) { done(nil, err) }, run: func(end func()) {
+	a.turns.take(name, turn{refuse: func(err error) { done(nil, err) }, run: func() {
 		reply, err := a.accept(name, m, &p, &mutation)
-		end()
+		a.turns.end(name)
 		done(reply, err)
 	}})
 }
@@ -250,11 +188,11 @@ func (a *Acceptor) Commit(m *message.ProposalMessage, done func(error)) {
 		done(nil)
 		return
 	}
-	a.take(name, turn{refuse: done, run: func(end func()) {
+	a.turns.take(name, turn{refuse: done, run: func() {
 		view, admitted := a.Admission.Enter(a.Cluster)
 		answer := a.durably(p.Vote, func(err error) {
 			admitted.Leave()
-			end()
+			a.turns.end(name)
 			done(message.AsRemote(err))
 		})
 		w, err := a.commitOf(view, name, m, &p, &mutation)

@@ -201,12 +201,12 @@ func (a *Acceptor) FindVotes(ctx context.Context, id row.StorageID) error {
 			break
 		}
 		loaded := make(chan error, 1)
-		a.take(name, turn{refuse: func(err error) { loaded <- err }, run: func(end func()) {
+		a.turns.take(name, turn{refuse: func(err error) { loaded <- err }, run: func() {
 			s, err := a.states.load(name)
 			if err == nil {
 				a.open.watchIfVote(name, s)
 			}
-			end()
+			a.turns.end(name)
 			loaded <- err
 		}})
 		err = <-loaded

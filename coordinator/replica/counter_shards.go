@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/turnqueue"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -18,9 +19,10 @@ import (
 // Invariant: the shards of an incarnation are written by the process that drew it alone, in the order of their sums. A process that starts draws another, and begins at
 // zero: it can't tell whether its disk has all that the last one told others (periodic syncs, a disk that was restored from a copy).
 type counts struct {
+	lanes turnqueue.Lanes[*counted] // by storage and partition key
+
 	mu      sync.Mutex
-	lanes   map[string]*countLane // by storage and partition key; those under way
-	senders map[uint64]*window    // by incarnation
+	senders map[uint64]*window // by incarnation
 }
 
 const (
@@ -42,9 +44,9 @@ type counted struct {
 
 // countLane is one partition that is being counted.
 type countLane struct {
-	r       *Replica
-	key     string
-	waiting []*counted // under r.counts.mu
+	r     *Replica
+	key   string
+	first *counted // of the next round
 }
 
 // handleCount answers another node's coordinator. Each message counts once: a copy of it is refused, in words that the coordinator can't take for "nothing was done".
@@ -96,35 +98,19 @@ func (r *Replica) Count(m *message.CountMessage, done func(*row.Mutation, error)
 		return
 	}
 	c := &counted{m: m, in: m.Decoded, alone: h.Deletion != row.NoDeletion || len(h.Ranges) > 0, done: done}
-	lane, err := r.counts.enter(r, c)
-	if err != nil {
-		done(nil, err)
-		return
-	}
-	if lane != nil {
-		lane.start()
-	}
-}
-
-// enter puts a request into its partition's lane, and gives the lane where it has to be started.
-func (c *counts) enter(r *Replica, one *counted) (*countLane, error) {
-	key := string(binary.BigEndian.AppendUint32(nil, uint32(one.in.Storage))) + string(one.in.Key)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if lane := c.lanes[key]; lane != nil {
-		if len(lane.waiting) == maxCountWaiting {
-			return nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many counter updates are waiting " +
-				"for one partition"}
+	key, full := string(binary.BigEndian.AppendUint32(nil, uint32(c.in.Storage)))+string(c.in.Key), false
+	wait := func(list []*counted) []*counted {
+		if full = len(list) >= maxCountWaiting; full {
+			return list
 		}
-		lane.waiting = append(lane.waiting, one)
-		return nil, nil
+		return append(list, c)
 	}
-	if c.lanes == nil {
-		c.lanes = map[string]*countLane{}
+	if r.counts.lanes.Enter(key, wait) {
+		(&countLane{r: r, key: key, first: c}).start()
+	} else if full {
+		done(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many counter updates are waiting " +
+			"for one partition"})
 	}
-	lane := &countLane{r: r, key: key, waiting: []*counted{one}}
-	c.lanes[key] = lane
-	return lane, nil
 }
 
 // start has a reader run the next round. Those of a round that no reader takes are refused.
@@ -143,28 +129,22 @@ func (l *countLane) start() {
 	}
 }
 
-// more reports whether somebody waits; else the lane is gone.
-func (l *countLane) more() bool {
-	c := &l.r.counts
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(l.waiting) == 0 {
-		delete(c.lanes, l.key)
-	}
-	return len(l.waiting) > 0
+// more reports whether a request waits for another round. Otherwise it frees the lane.
+func (l *countLane) more() (ok bool) {
+	l.first, ok = l.r.counts.lanes.Pass(l.key)
+	return ok
 }
 
-// take takes the next round: in the order in which they came, and one that deletes a range by itself, since the others read rows without it.
+// take returns the requests of the next round, in the order of their arrival. A request that deletes a range gets a round
+// of its own, because the others would read their rows without that deletion.
 func (l *countLane) take() []*counted {
-	c := &l.r.counts
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	n := 0
-	for n < len(l.waiting) && n < maxCountRound && (n == 0 || !l.waiting[n].alone && !l.waiting[n-1].alone) {
-		n++
-	}
-	round := l.waiting[:n:n]
-	l.waiting = l.waiting[n:]
+	round, open := []*counted{l.first}, !l.first.alone
+	l.r.counts.lanes.Remove(l.key, func(c *counted) bool {
+		if open = open && !c.alone && len(round) < maxCountRound; open {
+			round = append(round, c)
+		}
+		return open
+	})
 	return round
 }
 
@@ -173,8 +153,9 @@ func (l *countLane) round() {
 	r, now := l.r, time.Now()
 	view, admitted := r.Admission.Enter(r.Cluster)
 	c := counter{r: r, shards: row.Counting{Host: r.Self, Incarnation: r.incarnation()}, rows: map[string]*held{}}
-	var ok []*counted
-	for _, one := range l.take() {
+	all := l.take()
+	ok := all[:0]
+	for _, one := range all {
 		err := r.owns(view, &one.m.Fence, one.in.Storage)
 		if err == nil && now.After(one.m.Until) {
 			err = &rpc.RemoteError{Code: rpc.CodeExpired, Message: "the counter update timed out in the queue"}

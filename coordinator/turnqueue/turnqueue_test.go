@@ -31,8 +31,8 @@ func TestOldestGoesFirstAndACancelledRequestIsSkipped(t *testing.T) {
 		synctest.Wait()
 		leave()
 		synctest.Wait()
-		if !slices.Equal(order, []time.Duration{3, 1}) || len(q.waiting) > 0 {
-			t.Errorf("the requests of ages %v had turns, and %d queues remain", order, len(q.waiting))
+		if !slices.Equal(order, []time.Duration{3, 1}) || len(q.lanes.waiting) > 0 {
+			t.Errorf("the requests of ages %v had turns, and %d queues remain", order, len(q.lanes.waiting))
 		}
 	})
 }

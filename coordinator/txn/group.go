@@ -5,11 +5,11 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/turnqueue"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -21,21 +21,35 @@ import (
 //
 // Whoever comes first leads: it plays the rounds on its own goroutine. When it has ended, the first that waits leads
 // those behind it.
-type groups struct {
-	mu      sync.Mutex
-	waiting map[string][]*member // by partition; there while somebody leads
-}
+type groups struct{ lanes turnqueue.Lanes[*member] }
 
-// member is a request in line.
+// member is an LWT that waits for a group, or is in one.
 type member struct {
 	r     *ConditionalRequest
 	until time.Time
-	lead  chan []*member // it is to lead these, itself the first
-	ended chan error     // somebody led it
-	err   error          // of its own Decide
+	start groupStart[*member]
+	err   error // of its own Decide, or else of the group that another member has led
 }
 
-// maxGroup bounds the requests of a round, and maxGroupBytes what they write together.
+// groupStart ends the wait of an LWT or a transaction. It carries the group that the request is to lead, with itself
+// first, or nil once another member has led its group.
+type groupStart[M any] chan []M
+
+// await returns the error of ctx only if withdraw has taken the request out of its queue. A request that is in a group
+// already has to wait for the outcome; the leader's deadline is near its own.
+func (s groupStart[M]) await(ctx context.Context, withdraw func() bool) ([]M, error) {
+	select {
+	case group := <-s:
+		return group, nil
+	case <-ctx.Done():
+	}
+	if withdraw() {
+		return nil, ctx.Err()
+	}
+	return <-s, nil
+}
+
+// maxGroup bounds the LWTs or transactions of a round, and maxGroupBytes what the LWTs write together.
 const (
 	maxGroup      = 128
 	maxGroupBytes = 1 << 20
@@ -45,88 +59,41 @@ const (
 // group's rounds have ended.
 func (g *groups) join(ctx context.Context, name string, r *ConditionalRequest) (group []*member, err error) {
 	until, _ := ctx.Deadline()
-	m := &member{r: r, until: until, lead: make(chan []*member, 1), ended: make(chan error, 1)}
-	g.mu.Lock()
-	list, busy := g.waiting[name]
-	if !busy {
-		if g.waiting == nil {
-			g.waiting = map[string][]*member{}
-		}
-		g.waiting[name] = nil
-		g.mu.Unlock()
+	m := &member{r: r, until: until, start: make(groupStart[*member], 1)}
+	if g.lanes.Enter(name, func(list []*member) []*member { return append(list, m) }) {
 		return []*member{m}, nil
 	}
-	g.waiting[name] = append(list, m)
-	g.mu.Unlock()
-	select {
-	case group = <-m.lead:
-		return group, nil
-	case err = <-m.ended:
-		return nil, err
-	case <-ctx.Done():
-	}
-	g.mu.Lock()
-	if i := slices.Index(g.waiting[name], m); i >= 0 {
-		g.waiting[name] = slices.Delete(g.waiting[name], i, i+1)
-		g.mu.Unlock()
-		return nil, ctx.Err()
-	}
-	g.mu.Unlock()
-	select { // it has just been taken: the leader's deadline is near its own
-	case group = <-m.lead:
-		return group, nil
-	case err = <-m.ended:
-		return nil, err
-	}
+	group, err = m.start.await(ctx, func() bool { return g.lanes.Remove(name, func(o *member) bool { return o == m }) })
+	return group, cmp.Or(err, m.err)
 }
 
-// leave ends a group: the others hear how it went, and who waits is led next.
+// leave tells the other members of a group its outcome, and starts the next group.
 func (g *groups) leave(name string, group []*member, err error) {
 	for _, m := range group[1:] {
-		if m.err != nil {
-			m.ended <- m.err
-		} else {
-			m.ended <- err
-		}
+		m.err = cmp.Or(m.err, err)
+		m.start <- nil
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	list := g.waiting[name]
-	if len(list) == 0 {
-		delete(g.waiting, name)
-		return
+	if next, ok := g.lanes.Pass(name); ok {
+		next.start <- g.grow(name, []*member{next})
 	}
-	var next []*member
-	next, g.waiting[name] = fill([]*member{list[0]}, list[1:])
-	next[0].lead <- next
 }
 
-// grow adds waiting requests to a group that has no proposal in doubt.
+// grow adds the waiting requests that can share its rounds to a group that has no proposal in doubt.
 func (g *groups) grow(name string, group []*member) []*member {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	group, g.waiting[name] = fill(group, g.waiting[name])
-	return group
-}
-
-// fill adds the waiting requests that can share a group's rounds to it, and returns the others.
-func fill(group, waiting []*member) (_, rest []*member) {
-	for _, m := range waiting {
-		if len(group) < maxGroup && group[0].r.shares(m.r) {
+	g.lanes.Remove(name, func(m *member) bool {
+		joins := len(group) < maxGroup && group[0].r.shares(m.r)
+		if joins {
 			group = append(group, m)
-		} else {
-			rest = append(rest, m)
 		}
-	}
-	return group, rest
+		return joins
+	})
+	return group
 }
 
 // running reports whether a group is under way on a partition.
 func (g *groups) running(name string) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	_, running := g.waiting[name]
-	return running
+	_, held := g.lanes.State(name)
+	return held
 }
 
 // check returns an error if a request may not write a mutation under a view.
@@ -179,18 +146,26 @@ func decide(view *view.View, group []*member, page []byte, stamp int64) (*row.Mu
 		if i == len(group)-1 {
 			break
 		}
-		wrote, err := mutation.Page()
-		if err != nil {
+		var err error
+		if page, err = pageAfter(page, mutation); err != nil {
 			return nil, err
 		}
-		merged, err := readrepair.Merge(mutation.Storage, [][]byte{page, wrote}, false)
-		if err != nil {
-			return nil, err
-		}
-		page = merged.Page
 	}
 	if len(all) == 0 {
 		return nil, nil
 	}
 	return row.MergeMutations(all)
+}
+
+// pageAfter returns a page as the next member of a group sees it, after an earlier member's mutation.
+func pageAfter(page []byte, m *row.Mutation) ([]byte, error) {
+	wrote, err := m.Page()
+	if err != nil {
+		return nil, err
+	}
+	merged, err := readrepair.Merge(m.Storage, [][]byte{page, wrote}, false)
+	if err != nil {
+		return nil, err
+	}
+	return merged.Page, nil
 }

@@ -9,17 +9,13 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/message"
-	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// maxTxnGroup bounds the transactions of a group, and maxTxnGroupParts its partitions.
-const (
-	maxTxnGroup      = 128
-	maxTxnGroupParts = 64
-)
+// maxTxnGroupParts bounds the partitions of a group.
+const maxTxnGroupParts = 64
 
 // txnGroups let this node's transactions on contended partitions share a round, as LWTs do on one partition. While a
 // group runs, transactions that overlap it wait. They then run as one transaction, which evaluates each of them on
@@ -33,8 +29,8 @@ type txnGroups struct {
 // txnMember is a transaction that waits for a group, or is in one.
 type txnMember struct {
 	t     *transactor
-	names []string          // its partitions when it began to wait
-	start chan []*txnMember // the group that it is to lead; nil when another member has led its group
+	names []string // its partitions when it began to wait
+	start groupStart[*txnMember]
 
 	// Of the last evaluation.
 	wrote bool
@@ -61,7 +57,7 @@ var errGrouped = errors.New("the transaction continues in a group")
 // runInGroup is run, in a group if there are others.
 func (t *transactor) runInGroup() error {
 	t.grouped = true
-	me := &txnMember{t: t, start: make(chan []*txnMember, 1)}
+	me := &txnMember{t: t, start: make(groupStart[*txnMember], 1)}
 	for _, p := range t.parts {
 		me.names = append(me.names, p.name)
 	}
@@ -73,20 +69,17 @@ func (t *transactor) runInGroup() error {
 			}
 		}
 	}
-	var members []*txnMember
-	select {
-	case members = <-me.start:
-	case <-t.ctx.Done():
+	members, err := me.start.await(t.ctx, func() bool {
 		at := -1
 		gs.change(func() {
 			if at = slices.Index(gs.waiting, me); at >= 0 {
 				gs.waiting = slices.Delete(gs.waiting, at, at+1)
 			}
 		})
-		if at >= 0 {
-			return t.nothingWritten(t.ctx.Err())
-		}
-		members = <-me.start
+		return at >= 0
+	})
+	if err != nil {
+		return t.nothingWritten(err)
 	}
 	if len(members) == 1 {
 		defer gs.end(members)
@@ -139,7 +132,7 @@ func gather(waiting []*txnMember, free func(*txnMember) bool) (members []*txnMem
 	for more := true; more; {
 		more = false
 		for i, r := range waiting {
-			if taken[i] || i > 0 && (len(members) == maxTxnGroup || len(names)+len(r.names) > maxTxnGroupParts ||
+			if taken[i] || i > 0 && (len(members) == maxGroup || len(names)+len(r.names) > maxTxnGroupParts ||
 				r.t.r.Level != waiting[0].t.r.Level || !free(r) || !slices.ContainsFunc(r.names, func(n string) bool { return names[n] })) {
 				continue
 			}
@@ -276,7 +269,7 @@ func (v *txnGroup) evaluateOne(tx *Transaction, r *txnMember, stamp int64) (writ
 }
 
 // overlay replaces pages by what they would be after the writes of the members so far.
-func (v *txnGroup) overlay(reads []Read, pages [][]byte) error {
+func (v *txnGroup) overlay(reads []Read, pages [][]byte) (err error) {
 	for i := range reads {
 		spec := &reads[i].Spec
 		m := v.written[message.PartitionName(reads[i].Table.Storage, spec.Key)]
@@ -289,15 +282,9 @@ func (v *txnGroup) overlay(reads []Read, pages [][]byte) error {
 				return bytes.Compare(s.Start, e.Clustering) <= 0 && (s.End == nil || bytes.Compare(e.Clustering, s.End) < 0)
 			})
 		})
-		wrote, err := within.Page()
-		if err != nil {
+		if pages[i], err = pageAfter(pages[i], &within); err != nil {
 			return err
 		}
-		merged, err := readrepair.Merge(m.Storage, [][]byte{pages[i], wrote}, false)
-		if err != nil {
-			return err
-		}
-		pages[i] = merged.Page
 	}
 	return nil
 }
