@@ -52,9 +52,7 @@ func (e *Engine) OpenChanges(ctx context.Context, s *Session, keyspace, table st
 		Needs: []plan.Need{{May: schema.MaySelect, On: schema.TableResource(keyspace, table)}},
 	}
 	err := e.allow(s, p)
-	if e.audited(s) {
-		e.audit.Ran(s, err, p)
-	}
+	e.AuditPlan(s, p, err)
 	if err != nil {
 		return nil, err
 	}

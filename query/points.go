@@ -77,8 +77,6 @@ func (e *Engine) WritePoints(ctx context.Context, s *Session, level consistency.
 	if err == nil {
 		err = e.exec.WritePoints(ctx, level, points)
 	}
-	if e.audited(s) {
-		e.audit.Ran(s, err, p)
-	}
+	e.AuditPlan(s, p, err)
 	return err
 }

@@ -73,6 +73,32 @@ func (e *Engine) Allow(ctx context.Context, s *Session, text string) error {
 	return e.allow(s, planned)
 }
 
+// IsSuperuser reports whether a role is a superuser. Without logins, the role is "" and may do everything.
+func (e *Engine) IsSuperuser(role string) bool {
+	access := e.exec.Catalog().Roles.Access(role)
+	return role == "" || access != nil && access.Superuser
+}
+
+// AllowPlan checks that a session may run a plan, without running it. It audits a refusal.
+func (e *Engine) AllowPlan(s *Session, p *plan.Plan) error {
+	err := e.In(s.Transaction).allow(s, p)
+	if err != nil && e.audited(s) {
+		e.audit.Ran(s, err, p)
+	}
+	return err
+}
+
+// CheckPlan checks that a session's login is valid, and that its role has what a plan needs. It audits nothing. A protocol
+// whose requests are no statements describes each by a plan that has only a Kind, an empty Body, Tables and Needs.
+func (e *Engine) CheckPlan(s *Session, p *plan.Plan) error { return e.allow(s, p) }
+
+// AuditPlan records how a request ended.
+func (e *Engine) AuditPlan(s *Session, p *plan.Plan, err error) {
+	if e.audited(s) {
+		e.audit.Ran(s, err, p)
+	}
+}
+
 // AllowLoad checks that a session may load a file into a table, or with create, may create that table. It needs no
 // byte of the file. Each statement of the load is checked again when it runs.
 func (e *Engine) AllowLoad(s *Session, keyspace, table string, create bool) error {
@@ -84,11 +110,7 @@ func (e *Engine) AllowLoad(s *Session, keyspace, table string, create bool) erro
 		Kind: "LOAD", Body: &plan.Write{}, Needs: []plan.Need{need},
 		Tables: []*schema.Table{{Keyspace: keyspace, Name: table}},
 	}
-	err := e.allow(s, p)
-	if err != nil && e.audited(s) {
-		e.audit.Ran(s, err, p)
-	}
-	return err
+	return e.AllowPlan(s, p)
 }
 
 // planFor plans a statement, unless the session's login has ended: plans and their errors reveal the schema.

@@ -100,3 +100,10 @@ func (e *Engine) Run(ctx context.Context, s *Session, planned *plan.Plan, p *Par
 	p.SQLValues, p.CountRows = true, planned.Rules.Has(dialect.SQLWrites)
 	return e.In(s.Transaction).run(ctx, s, planned, p)
 }
+
+// Abandon frees what this node keeps for the later pages of a result. Only SQL keeps anything.
+func (e *Engine) Abandon(pageState []byte) {
+	if e.sql != nil && len(pageState) > 0 {
+		e.sql.Abandon(pageState)
+	}
+}

@@ -48,9 +48,7 @@ func (e *Engine) ReadTable(s *Session, q TableQuery, run func(*TableReader) erro
 	if err == nil {
 		err = run(r)
 	}
-	if e.audited(s) {
-		e.audit.Ran(s, err, p)
-	}
+	e.AuditPlan(s, p, err)
 	return err
 }
 

@@ -52,18 +52,3 @@ func (e sessionEngine) RunStep(ctx context.Context, s *Session, planned *plan.Pl
 func (e sessionEngine) RunBody(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	return e.runBody(ctx, s, planned, p)
 }
-
-// IsSuperuser reports whether a role is a superuser. Without logins, the role is "" and may do everything.
-func (e *Engine) IsSuperuser(role string) bool {
-	access := e.exec.Catalog().Roles.Access(role)
-	return role == "" || access != nil && access.Superuser
-}
-
-// AllowPlan checks that a session may run a plan, without running it.
-func (e *Engine) AllowPlan(s *Session, p *plan.Plan) error {
-	err := e.In(s.Transaction).allow(s, p)
-	if err != nil && e.audited(s) {
-		e.audit.Ran(s, err, p)
-	}
-	return err
-}
