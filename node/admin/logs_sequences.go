@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -27,11 +27,11 @@ func (a *API) sequencePositions(ctx context.Context, catalog *schema.Catalog, ta
 		if !wanted[catalog.DatabaseOf(t.Keyspace)] {
 			continue
 		}
-		for _, c := range exec.SequencesOf(t) {
-			p := &api.SequencePosition{TableID: t.ID[:], ColumnID: exec.SequenceKeyOf(t, c).Column}
+		for _, c := range sequence.ColumnsOf(t) {
+			p := &api.SequencePosition{TableID: t.ID[:], ColumnID: sequence.KeyOf(t, c).Column}
 			list = append(list, p)
 			all.Go(func() (err error) {
-				if p.Next, err = a.Executor().FirstUnreserved(ctx, t, c); err != nil {
+				if p.Next, err = a.Executor().Sequences().FirstUnreserved(ctx, t, c); err != nil {
 					p.Error = fmt.Sprintf("the position of a sequence of %s.%s cannot be read: %v", t.Keyspace, t.Name, err)
 				}
 				return nil

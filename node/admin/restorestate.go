@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -39,20 +39,20 @@ func (a *API) restoreState(r *http.Request) (httpapi.Health, error) {
 		return wellDone, nil
 	}
 	for _, q := range state.Sequences {
-		original := exec.SequenceKey{Storage: row.StorageID(q.Storage), Column: q.ColumnID}
+		original := sequence.Key{Storage: row.StorageID(q.Storage), Column: q.ColumnID}
 		copy(original.Table[:], q.TableID)
 		if c, ok := t.Column(q.Column); ok {
-			if err := a.Executor().InheritSequence(r.Context(), t, c, original); err != nil {
+			if err := a.Executor().Sequences().InheritSequence(r.Context(), t, c, original); err != nil {
 				return wellDone, err
 			}
 		}
 	}
 	for _, floor := range state.Floors {
-		if c, _ := t.Column(floor.Column); slices.Contains(exec.SequencesOf(t), c) {
-			if err := a.Executor().RaiseSequence(r.Context(), t, c, floor.Next); err != nil {
+		if c, _ := t.Column(floor.Column); slices.Contains(sequence.ColumnsOf(t), c) {
+			if err := a.Executor().Sequences().RaiseSequence(r.Context(), t, c, floor.Next); err != nil {
 				return wellDone, err
 			}
 		}
 	}
-	return wellDone, a.Executor().AdvanceSequences(r.Context(), t)
+	return wellDone, a.Executor().Sequences().AdvanceSequences(r.Context(), t)
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -14,7 +14,7 @@ import (
 
 // position returns nil if the run lacks a sequence.
 func (r *run) position(t *schema.Table, c *schema.Column) *api.SequencePosition {
-	column := exec.SequenceKeyOf(t, c).Column
+	column := sequence.KeyOf(t, c).Column
 	for _, p := range r.Sequences {
 		if bytes.Equal(p.TableID, t.ID[:]) && p.ColumnID == column && p.Error == "" {
 			return p
@@ -45,7 +45,7 @@ func (p *pastState) floorsOf(t *schema.Table) (floors []api.SequenceFloor) {
 	if p == nil || p.exact[t.Keyspace] != nil {
 		return nil
 	}
-	for _, c := range exec.SequencesOf(t) {
+	for _, c := range sequence.ColumnsOf(t) {
 		before, after := p.positionsAround(t, c) // the sequence may have been restarted after the time
 		for _, position := range []*api.SequencePosition{before, after} {
 			if position == nil || position.Next == nil {
@@ -66,10 +66,10 @@ func (p *pastState) noteSequences(t *schema.Table) {
 	if p.exact[t.Keyspace] != nil {
 		return
 	}
-	for _, c := range exec.SequencesOf(t) {
+	for _, c := range sequence.ColumnsOf(t) {
 		before, after := p.positionsAround(t, c)
 		restarted := after != nil && before != nil && before.Next != nil &&
-			(after.Next == nil || exec.IsBehind(t, c, *after.Next, *before.Next))
+			(after.Next == nil || sequence.IsBehind(t, c, *after.Next, *before.Next))
 		if after == nil || restarted {
 			p.note("The archive does not tell how far a sequence of %s had come. It may repeat numbers that are in no column "+
 				"which has it as its default: check it, and use setval.", nameOf(t))

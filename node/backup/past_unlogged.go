@@ -4,14 +4,14 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/node/consumer"
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // isBookkeeping reports whether nodedb has made a table for its own progress. Older rows do no harm there: a restore
 // advances the sequences, a position is not valid in a new log, and an import repeats some work.
 func isBookkeeping(t *schema.Table) bool {
-	return exec.HoldsSequences(t) || consumer.HoldsPositions(t) || schema.IsInternalKeyspace(t.Keyspace)
+	return sequence.HoldsPositions(t) || consumer.HoldsPositions(t) || schema.IsInternalKeyspace(t.Keyspace)
 }
 
 // withUnlogged replaces the tables that had no change log at a time by their versions in a backup from before it, which

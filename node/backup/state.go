@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -76,7 +76,7 @@ func (p *restorePlan) withCutoffs(c *schema.Catalog) *schema.Catalog {
 func sequencesOf(t *schema.Table) (list []api.OriginalSequence) {
 	for _, c := range t.Columns {
 		if _, ok := plan.SequenceOf(c); ok {
-			key := exec.SequenceKeyOf(t, c)
+			key := sequence.KeyOf(t, c)
 			list = append(list, api.OriginalSequence{
 				Column: c.Name, TableID: key.Table[:], Storage: uint64(key.Storage), ColumnID: key.Column,
 			})

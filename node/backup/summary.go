@@ -9,7 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -107,7 +107,7 @@ func (r *restoring) report(command string) (s Summary, advice []string) {
 		if !counted {
 			continue
 		}
-		if exec.HoldsSequences(from) { // they are meant to be ahead of the backup's, which would repeat numbers
+		if sequence.HoldsPositions(from) { // they are meant to be ahead of the backup's, which would repeat numbers
 			counts.Hidden = 0
 		}
 		s.Counts[to.String()] = counts

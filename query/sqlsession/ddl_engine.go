@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -95,7 +96,7 @@ func (d ddlEngine) HasCompanions() bool { return d.engine.Executor().HasCompanio
 
 func (d ddlEngine) HasConstraints() bool { return d.engine.Executor().HasConstraints() }
 
-func (d ddlEngine) Sequences() *exec.Executor { return d.engine.Executor() }
+func (d ddlEngine) Sequences() *sequence.Sequences { return d.engine.Executor().Sequences() }
 
 func (d ddlEngine) CreateTemporary(ctx context.Context, create *plan.Plan) error {
 	if err := d.Allow(create); err != nil {

@@ -216,7 +216,7 @@ func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Le
 	if warning, err = t.commitDraft(ctx, t.Engine(e), level); err != nil {
 		return warning, err
 	}
-	return strings.TrimSpace(warning + " " + t.Engine(e).Executor().CommitRewinds(ctx, catalog)), nil
+	return strings.TrimSpace(warning + " " + t.Engine(e).Executor().Sequences().CommitRewinds(ctx, catalog)), nil
 }
 
 func (t *Transaction) commitRows(ctx context.Context, e Engine, level consistency.Level) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -142,7 +143,7 @@ func AgainOf(p *plan.Plan) Again {
 		return AgainMore
 	}
 	for _, w := range writes {
-		if w.If != nil || w.Counter || w.ListReads > 0 || w.JSON != nil && slices.ContainsFunc(w.Table.Columns, isSequence) || w.Table.Transactional() {
+		if w.If != nil || w.Counter || w.ListReads > 0 || w.JSON != nil && slices.ContainsFunc(w.Table.Columns, sequence.IsSerial) || w.Table.Transactional() {
 			return AgainMore
 		}
 	}

@@ -6,14 +6,13 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Draft is the schema changes of a SQL transaction, which others see only after its COMMIT.
 type Draft interface {
-	Rewinds() *Rewinds
-	// Catalog is the newest schema with the transaction's changes.
-	Catalog() *schema.Catalog
+	sequence.Draft
 	// ChangeSchema is like Cluster.ChangeSchema.
 	ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error)
 }
@@ -26,7 +25,8 @@ func (x *Executor) Drafting(d Draft) *Executor {
 	other := x.With(x.cluster, x.Guardrails())
 	other.draft, other.rooms, other.now = d, x.rooms, x.now
 	other.passwords, other.readCDC = x.passwords, x.readCDC
-	other.sources.Next = other.NextValue
+	other.sequences = x.sequences.In(d)
+	other.sources.Next = other.sequences.NextValue
 	return other
 }
 

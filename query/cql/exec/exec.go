@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
@@ -176,7 +177,7 @@ type Executor struct {
 	memory    *budget.Pool
 	guards    atomic.Pointer[guards]
 
-	sequences   *sequences
+	sequences   sequence.Sequences
 	constraints *constraints.Node
 
 	authorizes bool
@@ -222,8 +223,9 @@ func New(c Cluster, o Options) *Executor {
 	if t, ok := c.(systables.Tracer); ok {
 		x.traces = t.Traces()
 	}
-	x.sequences, x.constraints = newSequences(x), new(constraints.Node)
-	x.sources.Next = x.sequences.next
+	x.constraints = new(constraints.Node)
+	x.sequences = sequence.New(c, x.With(c, &guardrails.Settings{}).firstRow)
+	x.sources.Next = x.sequences.NextValue
 	return x
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
@@ -54,8 +55,8 @@ type Engine interface {
 	HasCompanions() bool
 	// HasConstraints reports whether all nodes know what schema.ConstraintsVersion names.
 	HasConstraints() bool
-	// Sequences returns the executor whose sequences a script reads and sets.
-	Sequences() *exec.Executor
+	// Sequences returns the sequences that a script reads and sets.
+	Sequences() *sequence.Sequences
 	// CreateTemporary runs the plan that creates the session's keyspace of temporary tables, outside its transaction.
 	CreateTemporary(ctx context.Context, create *plan.Plan) error
 	// OnRollback has a function called if the statement's transaction, or a savepoint before it, is rolled back.

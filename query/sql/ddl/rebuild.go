@@ -9,10 +9,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/build"
-	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -83,7 +83,7 @@ func (r *rebuild) add() (err error) {
 	}
 	inDraft, links := s.canRebuild(t), []*schema.Link(nil)
 	if inDraft {
-		if exec.SequencesOf(t) != nil {
+		if sequence.ColumnsOf(t) != nil {
 			s.locks.pending.Renumbered = append(s.locks.pending.Renumbered, t)
 		}
 		if links, err = r.unlink(); err != nil {
@@ -96,7 +96,7 @@ func (r *rebuild) add() (err error) {
 	s.undoneBy(sqlPlan(t, schema.SQLChange{ReadOnly: new(false)}))
 	s.addFence(t)
 	// The name is new for each attempt, so that two attempts at once share no table.
-	name := fmt.Sprint(exec.CopyPrefix(t), s.engine.Timestamp())
+	name := fmt.Sprint(sequence.CopyPrefix(t), s.engine.Timestamp())
 	create, err := r.copyPlan(name)
 	if err != nil {
 		return err
@@ -271,7 +271,7 @@ func (r *rebuild) copyRows() error {
 // copySequences has the serial and identity columns of a table's copy go on where the table's are.
 func (r *rebuild) copySequences(from *schema.Table) error {
 	to, _ := r.script.engine.Schema().Catalog.Table(r.copied.Keyspace, r.copied.Name)
-	for _, c := range exec.SequencesOf(from) {
+	for _, c := range sequence.ColumnsOf(from) {
 		column, _ := to.Column(c.Name)
 		if err := (sequenceChange{r.script, from, c}).moveTo(use{to, column}); err != nil {
 			return err

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -84,7 +84,7 @@ func relationNames(t *schema.Table) (names []string) {
 	if t == nil {
 		return nil
 	}
-	for _, c := range exec.SequencesOf(t) {
+	for _, c := range sequence.ColumnsOf(t) {
 		if c != nil {
 			names = append(names, plan.SequenceName(t, c))
 		}

@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/build"
-	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -100,7 +100,7 @@ func (s *script) createSequence(keyspace, name string) error {
 	if err != nil {
 		return err
 	}
-	create := exec.CreateSequenceTable(cql.Name{Keyspace: keyspace, Name: name}, option)
+	create := sequence.CreateTable(cql.Name{Keyspace: keyspace, Name: name}, option)
 	create.IfNotExists = s.If
 	return s.addCQL(create)
 }
@@ -153,7 +153,7 @@ func (seq sequenceChange) addMove(to int64, called, rewinds bool) {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), undoTimeout)
 			defer cancel()
 			is, used, err := x.SequencePosition(ctx, t, c)
-			if err == nil && (exec.IsBehind(t, c, is, was) || is == was && begun && !used) {
+			if err == nil && (sequence.IsBehind(t, c, is, was) || is == was && begun && !used) {
 				_ = x.SetSequence(ctx, t, c, was, begun) // a rollback cannot fail, and the manual says so
 			}
 		})
@@ -294,7 +294,7 @@ func (seq sequenceChange) detach() (*schema.Table, error) {
 	q := schema.Sequence{Start: serial.Start, Increment: 1, Min: min(1, serial.Start), Table: t.Name, Column: c.Name}
 	q.Type = cmp.Or(map[types.Kind]string{types.Smallint: "smallint", types.Int: "integer"}[c.Type.Kind], "bigint")
 	q.Max = schema.SequenceLimits[q.Type]
-	create, err := planCQL(exec.CreateSequenceTable(cql.Name{Keyspace: t.Keyspace, Name: serial.Name}, sequenceOption(&q)), s.schema)
+	create, err := planCQL(sequence.CreateTable(cql.Name{Keyspace: t.Keyspace, Name: serial.Name}, sequenceOption(&q)), s.schema)
 	if err != nil {
 		return nil, s.placed(err)
 	}

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -40,7 +40,7 @@ type Draft struct {
 	savepoints map[int64]pending
 	unclaimed  row.StorageID // see LacksClaims
 	fenced     map[row.StorageID]bool
-	rewinds    exec.Rewinds
+	rewinds    sequence.Rewinds
 
 	layerKeyspaces map[string]string // by the stored keyspace that each is replicated like
 	layers         []schema.Layer    // see CommitLayers
@@ -117,7 +117,7 @@ func (d *Draft) Check() error {
 func (d *Draft) Empty() bool { return !d.begun && !d.Pending() && d.rewinds.Empty() }
 
 // Rewinds implements exec.Draft.
-func (d *Draft) Rewinds() *exec.Rewinds { return &d.rewinds }
+func (d *Draft) Rewinds() *sequence.Rewinds { return &d.rewinds }
 
 // Pending reports whether changes wait for COMMIT.
 func (d *Draft) Pending() bool { return len(d.pending.first)+len(d.pending.then) > 0 }

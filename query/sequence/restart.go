@@ -1,4 +1,4 @@
-package exec
+package sequence
 
 import (
 	"cmp"
@@ -37,7 +37,7 @@ func (w *Rewinds) Empty() bool {
 }
 
 // ifRewound calls use if the transaction has its own position in a sequence, and reports whether it has.
-func (x *Executor) ifRewound(t *schema.Table, c *schema.Column, use func(*rewind)) bool {
+func (x *Sequences) ifRewound(t *schema.Table, c *schema.Column, use func(*rewind)) bool {
 	if x.draft == nil {
 		return false
 	}
@@ -58,12 +58,12 @@ func (x *Executor) ifRewound(t *schema.Table, c *schema.Column, use func(*rewind
 
 // Rewind has the transaction's SetSequence move a sequence back only at COMMIT. A rollback must call undo, also after an
 // error. Without a draft it does nothing.
-func (x *Executor) Rewind(ctx context.Context, t *schema.Table, c *schema.Column) (undo func(), err error) {
+func (x *Sequences) Rewind(ctx context.Context, t *schema.Table, c *schema.Column) (undo func(), err error) {
 	if x.draft == nil {
 		return func() {}, nil
 	}
 	w, r := x.draft.Rewinds(), &rewind{table: t.ID, column: columnKey(c)}
-	r.shared, err = x.sequences.recall(ctx, t, c)
+	r.shared, err = x.node.recall(ctx, t, c)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r.next, w.list = r.shared, append(w.list, r)
@@ -75,12 +75,12 @@ func (x *Executor) Rewind(ctx context.Context, t *schema.Table, c *schema.Column
 }
 
 // recall has all nodes give up their blocks, and returns the number that the sequence goes on with.
-func (s *sequences) recall(ctx context.Context, t *schema.Table, c *schema.Column) (first int64, err error) {
+func (s *allocator) recall(ctx context.Context, t *schema.Table, c *schema.Column) (first int64, err error) {
 	b := s.blockOf(sequenceID{t.Storage, columnKey(c)})
 	b.turn <- struct{}{}
 	home, err := s.swap(ctx, t, c, func(next *int64) (_ int64, err error) {
 		if next == nil {
-			first, err = s.start(ctx, s.x.Catalog().Current(t), c)
+			first, err = s.start(ctx, s.committed().Current(t), c)
 		} else if first = *next; s.holds(b, t, c) && b.end == first { // the rest of this node's block leaves no gap
 			first = b.next
 		}
@@ -95,8 +95,8 @@ func (s *sequences) recall(ctx context.Context, t *schema.Table, c *schema.Colum
 }
 
 // moveRewound sets the transaction's own position. Once that reaches the numbers which others may get, it shares the row again.
-func (x *Executor) moveRewound(ctx context.Context, t *schema.Table, c *schema.Column, r *rewind, next int64) error {
-	reversed := numbersOf(t, c).Increment > 0 != (numbersOf(x.sequences.x.Catalog().Current(t), c).Increment > 0)
+func (x *Sequences) moveRewound(ctx context.Context, t *schema.Table, c *schema.Column, r *rewind, next int64) error {
+	reversed := numbersOf(t, c).Increment > 0 != (numbersOf(x.node.committed().Current(t), c).Increment > 0)
 	if !reversed && !IsBehind(t, c, next, r.shared) {
 		ctx, cancel := context.WithTimeout(ctx, reserveTimeout)
 		defer cancel()
@@ -111,7 +111,7 @@ func (x *Executor) moveRewound(ctx context.Context, t *schema.Table, c *schema.C
 
 // CommitRewinds moves sequences back after their transaction has committed. It returns a warning for the client, or "".
 // catalog is the transaction's.
-func (x *Executor) CommitRewinds(ctx context.Context, catalog *schema.Catalog) (warning string) {
+func (x *Sequences) CommitRewinds(ctx context.Context, catalog *schema.Catalog) (warning string) {
 	if x.draft.Rewinds().Empty() {
 		return ""
 	}
@@ -119,9 +119,9 @@ func (x *Executor) CommitRewinds(ctx context.Context, catalog *schema.Catalog) (
 	defer cancel()
 	for _, k := range catalog.Keyspaces {
 		for _, t := range k.Tables.Sorted() {
-			for _, c := range SequencesOf(t) {
+			for _, c := range ColumnsOf(t) {
 				x.ifRewound(t, c, func(r *rewind) {
-					if err := x.sequences.set(ctx, t, c, r.next); err != nil {
+					if err := x.node.set(ctx, t, c, r.next); err != nil {
 						warning = fmt.Sprintf("the transaction has committed, but the sequence of %s may go on with its "+
 							"old numbers (%v): restart it again", t.Name, err)
 					}

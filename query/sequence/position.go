@@ -1,8 +1,7 @@
-package exec
+package sequence
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -10,14 +9,13 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // This file reads and moves the positions of sequences. A rollback does not move them back.
 
 // NextValue takes the next number of a sequence.
-func (x *Executor) NextValue(t *schema.Table, c *schema.Column) (n int64, err error) {
+func (x *Sequences) NextValue(t *schema.Table, c *schema.Column) (n int64, err error) {
 	if x.ifRewound(t, c, func(r *rewind) {
 		var end int64
 		if n, end, err = take(numbersOf(t, c), r.next, 1); err == nil {
@@ -26,12 +24,12 @@ func (x *Executor) NextValue(t *schema.Table, c *schema.Column) (n int64, err er
 	}) {
 		return n, err
 	}
-	return x.sequences.next(t, c)
+	return x.node.next(t, c)
 }
 
 // SequencePosition returns the arguments of a SetSequence after which no number is given twice.
-func (x *Executor) SequencePosition(ctx context.Context, t *schema.Table, c *schema.Column) (last int64, called bool, err error) {
-	s, r := x.sequences, sequenceState{}
+func (x *Sequences) SequencePosition(ctx context.Context, t *schema.Table, c *schema.Column) (last int64, called bool, err error) {
+	s, r := x.node, sequenceState{}
 	if home := s.homeOf(t, c); home != nil {
 		r, err = s.read(ctx, home, t, c)
 	}
@@ -56,7 +54,7 @@ func (x *Executor) SequencePosition(ctx context.Context, t *schema.Table, c *sch
 }
 
 // SetSequence has a sequence go on with a number, or if it is called, after it.
-func (x *Executor) SetSequence(ctx context.Context, t *schema.Table, c *schema.Column, n int64, called bool) error {
+func (x *Sequences) SetSequence(ctx context.Context, t *schema.Table, c *schema.Column, n int64, called bool) error {
 	numbers := numbersOf(t, c)
 	if n < numbers.Min || n > numbers.Max {
 		return wire.Errorf(wire.CodeInvalid, "value %d is out of the sequence's bounds (%d..%d)", n, numbers.Min,
@@ -69,9 +67,9 @@ func (x *Executor) SetSequence(ctx context.Context, t *schema.Table, c *schema.C
 	if x.ifRewound(t, c, func(r *rewind) { err = x.moveRewound(ctx, t, c, r, n) }) {
 		return err
 	}
-	if c == nil || !x.sequences.isMoving(t, c) {
-		err = x.sequences.set(ctx, t, c, n)
-		if c == nil || !x.sequences.isMoving(t, c) { // otherwise the other session may have missed the write
+	if c == nil || !x.node.isMoving(t, c) {
+		err = x.node.set(ctx, t, c, n)
+		if c == nil || !x.node.isMoving(t, c) { // otherwise the other session may have missed the write
 			return err
 		}
 	}
@@ -79,7 +77,7 @@ func (x *Executor) SetSequence(ctx context.Context, t *schema.Table, c *schema.C
 }
 
 // set has all nodes go on with a number.
-func (s *sequences) set(ctx context.Context, t *schema.Table, c *schema.Column, n int64) error {
+func (s *allocator) set(ctx context.Context, t *schema.Table, c *schema.Column, n int64) error {
 	begun := false
 	home, err := s.swap(ctx, t, c, func(next *int64) (int64, error) {
 		begun = next != nil
@@ -93,7 +91,7 @@ func (s *sequences) set(ctx context.Context, t *schema.Table, c *schema.Column, 
 
 // revoke has all nodes give up their blocks of the sequences in a table. They do when it gets a new epoch, which only a
 // real change gives it.
-func (s *sequences) revoke(ctx context.Context, home *schema.Table) error {
+func (s *allocator) revoke(ctx context.Context, home *schema.Table) error {
 	const mark = schema.AdvancingMark
 	comment := strings.TrimSuffix(home.Options.Comment, mark)
 	for _, text := range []string{comment + mark, comment} {
@@ -104,13 +102,13 @@ func (s *sequences) revoke(ctx context.Context, home *schema.Table) error {
 	return nil
 }
 
-// SequencesOf returns a table's serial and identity columns, or for a table of CREATE SEQUENCE one nil column.
-func SequencesOf(t *schema.Table) (columns []*schema.Column) {
+// ColumnsOf returns a table's serial and identity columns, or for a table of CREATE SEQUENCE one nil column.
+func ColumnsOf(t *schema.Table) (columns []*schema.Column) {
 	if t.Options.IsSequence() {
 		return []*schema.Column{nil}
 	}
 	for _, c := range t.Columns {
-		if isSequence(c) {
+		if IsSerial(c) {
 			columns = append(columns, c)
 		}
 	}
@@ -118,12 +116,12 @@ func SequencesOf(t *schema.Table) (columns []*schema.Column) {
 }
 
 // FirstUnreserved returns the first number that no node has reserved, or nil if the sequence has not begun.
-func (x *Executor) FirstUnreserved(ctx context.Context, t *schema.Table, c *schema.Column) (*int64, error) {
-	home := x.sequences.homeOf(t, c)
+func (x *Sequences) FirstUnreserved(ctx context.Context, t *schema.Table, c *schema.Column) (*int64, error) {
+	home := x.node.homeOf(t, c)
 	if home == nil {
 		return nil, nil
 	}
-	r, err := x.sequences.read(ctx, home, t, c)
+	r, err := x.node.read(ctx, home, t, c)
 	return r.next, err
 }
 
@@ -133,24 +131,24 @@ func IsBehind(t *schema.Table, c *schema.Column, n, other int64) bool {
 }
 
 // RaiseSequence has a sequence give no number that comes before least.
-func (x *Executor) RaiseSequence(ctx context.Context, t *schema.Table, c *schema.Column, least int64) error {
-	home, err := x.sequences.raise(ctx, t, c, least)
+func (x *Sequences) RaiseSequence(ctx context.Context, t *schema.Table, c *schema.Column, least int64) error {
+	home, err := x.node.raise(ctx, t, c, least)
 	if err != nil {
 		return err
 	}
-	return x.sequences.revoke(ctx, home)
+	return x.node.revoke(ctx, home)
 }
 
 // KeepSequences has a table's sequences go on after the table is truncated. It cancels a restart that was rolled back, and
 // adopts the position of a staged row.
-func (x *Executor) KeepSequences(ctx context.Context, t *schema.Table) error {
+func (x *Sequences) KeepSequences(ctx context.Context, t *schema.Table) error {
 	for _, c := range t.Columns {
 		x.ifRewound(t, c, func(r *rewind) { r.storage = 0 })
-		home := x.sequences.homeOf(t, c)
-		for done := home == nil || !isSequence(c); !done; {
-			r, err := x.sequences.read(ctx, home, t, c)
+		home := x.node.homeOf(t, c)
+		for done := home == nil || !IsSerial(c); !done; {
+			r, err := x.node.read(ctx, home, t, c)
 			if done = r.next == nil || r.stored[1] == nil && !r.inherited; err == nil && !done {
-				done, err = x.sequences.replace(ctx, home, r, *r.next, nil)
+				done, err = x.node.replace(ctx, home, r, *r.next, nil)
 			}
 			if err != nil {
 				return err
@@ -161,8 +159,8 @@ func (x *Executor) KeepSequences(ctx context.Context, t *schema.Table) error {
 }
 
 // RestartSequences has a table's sequences begin anew once the table is truncated. Until then they go on.
-func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error {
-	catalog, committed := x.sequences.x.Catalog(), t
+func (x *Sequences) RestartSequences(ctx context.Context, t *schema.Table) error {
+	catalog, committed := x.node.committed(), t
 	if _, ok := catalog.Table(t.Keyspace, plan.SequencesTable); !ok {
 		return nil
 	}
@@ -172,36 +170,27 @@ func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error 
 		}
 	}
 	for _, c := range t.Columns {
-		if !isSequence(c) {
+		if !IsSerial(c) {
 			continue
 		}
 		x.ifRewound(t, c, func(r *rewind) { r.storage = t.Storage })
 		restart := build.Update(sequencesTable, sequenceRow, "restart_after")
 		restart.IfExists = true
-		if _, err := x.sequences.run(ctx, t.Keyspace, restart, storageValue(committed), t.ID[:], []byte(columnKey(c))); err != nil {
+		if _, err := x.node.run(ctx, t.Keyspace, restart, storageValue(committed), t.ID[:], []byte(columnKey(c))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// HoldsSequences reports whether a table has the columns of CreateSequenceTable.
-func HoldsSequences(t *schema.Table) bool {
+// HoldsPositions reports whether a table has the columns of CreateTable.
+func HoldsPositions(t *schema.Table) bool {
 	return slices.EqualFunc(t.Columns, []string{"table_id", "column_id", "next", "restart_after"},
 		func(c *schema.Column, name string) bool { return c.Name == name })
 }
 
-// checkSequenceOption refuses to make a sequence of a table that has other rows.
-func checkSequenceOption(catalog *schema.Catalog, ch *schema.Change) error {
-	if t, ok := catalog.Table(ch.Keyspace, ch.Name); ok && ch.Op == schema.AlterTable && ch.Options[schema.OptionSequence] != "" &&
-		!HoldsSequences(t) {
-		return invalid("table %s cannot become a sequence: use CREATE SEQUENCE", t.Name)
-	}
-	return nil
-}
-
 // AdvanceSequences has a table's sequences go on above its rows, after rows were written with numbers of their own.
-func (x *Executor) AdvanceSequences(ctx context.Context, t *schema.Table) error {
+func (x *Sequences) AdvanceSequences(ctx context.Context, t *schema.Table) error {
 	homes := map[[16]byte]*schema.Table{}
 	for _, c := range t.Columns {
 		home, err := x.advance(ctx, t, c)
@@ -213,34 +202,24 @@ func (x *Executor) AdvanceSequences(ctx context.Context, t *schema.Table) error 
 		}
 	}
 	for _, home := range homes {
-		if err := x.sequences.revoke(ctx, home); err != nil {
+		if err := x.node.revoke(ctx, home); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// advanceSequences runs ALTER TABLE … ADVANCE SEQUENCES.
-func (r *request) advanceSequences(c *plan.Change) (*Result, error) {
-	t, ok := r.x.Catalog().Table(c.Keyspace, c.Name)
-	switch {
-	case ok:
-		return &Result{Kind: ResultVoid}, r.x.AdvanceSequences(r.ctx, t)
-	case c.IfExists:
-		return &Result{Kind: ResultVoid}, nil
-	}
-	return nil, dberr.With(dberr.UndefinedTable,
-		invalid("%s", c.At("", fmt.Sprintf("Table '%s.%s' doesn't exist", c.Keyspace, c.Name))))
-}
-
 // advance raises a column's ascending sequence above its largest value. It returns the table with the sequence's row, or nil
 // if no node can have a block of it.
-func (x *Executor) advance(ctx context.Context, t *schema.Table, c *schema.Column) (*schema.Table, error) {
-	s, catalog := x.sequences, x.Catalog()
+func (x *Sequences) advance(ctx context.Context, t *schema.Table, c *schema.Column) (*schema.Table, error) {
+	s, catalog := x.node, x.node.committed()
+	if x.draft != nil {
+		catalog = x.draft.Catalog()
+	}
 	of, column := t, c
 	if named, ok := catalog.Table(plan.NamedSequenceOf(t, c)); ok && named.Options.IsSequence() && named.Options.Sequence().Increment > 0 {
 		of, column = named, nil
-	} else if home := s.homeOf(t, c); !isSequence(c) || home == nil {
+	} else if home := s.homeOf(t, c); !IsSerial(c) || home == nil {
 		return nil, nil
 	} else if r, err := s.read(ctx, home, t, c); r.next == nil {
 		return nil, err
@@ -257,7 +236,7 @@ func (x *Executor) advance(ctx context.Context, t *schema.Table, c *schema.Colum
 }
 
 // raise moves a sequence up to a number, and never back. It returns the table with the sequence's row.
-func (s *sequences) raise(ctx context.Context, t *schema.Table, c *schema.Column, least int64) (*schema.Table, error) {
+func (s *allocator) raise(ctx context.Context, t *schema.Table, c *schema.Column, least int64) (*schema.Table, error) {
 	return s.swap(ctx, t, c, func(next *int64) (int64, error) {
 		if next != nil && IsBehind(t, c, least, *next) {
 			return *next, nil
@@ -268,28 +247,14 @@ func (s *sequences) raise(ctx context.Context, t *schema.Table, c *schema.Column
 
 // InheritSequence has a restored column's sequence go on where its original's was, if the keyspace has the original's
 // row. AdvanceSequences must follow.
-func (x *Executor) InheritSequence(ctx context.Context, t *schema.Table, c *schema.Column, original SequenceKey) error {
-	home := x.sequences.homeOf(t, c)
-	if home == nil || !isSequence(c) {
+func (x *Sequences) InheritSequence(ctx context.Context, t *schema.Table, c *schema.Column, original Key) error {
+	home := x.node.homeOf(t, c)
+	if home == nil || !IsSerial(c) {
 		return nil
 	}
-	r, err := x.sequences.readCommitted(ctx, home, original)
+	r, err := x.node.readCommitted(ctx, home, original)
 	if err == nil && r.next != nil {
-		_, err = x.sequences.raise(ctx, t, c, *r.next)
+		_, err = x.node.raise(ctx, t, c, *r.next)
 	}
 	return err
-}
-
-// Default evaluates a column's default outside a statement. It returns nil if there is none, or if it is a sequence.
-func (x *Executor) Default(t *schema.Table, c *schema.Column) ([]byte, error) {
-	term, err := plan.DefaultIn(x.Schema(), t, c)
-	if _, named := plan.NamedSequenceOf(t, c); term == nil || err != nil || isSequence(c) || named != "" {
-		return nil, err
-	}
-	sources := x.sources
-	value, err := term.Eval(&plan.Env{Sources: &sources, Now: x.cluster.Seconds()})
-	if err != nil {
-		return nil, err
-	}
-	return c.Fit(value)
 }

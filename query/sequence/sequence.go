@@ -1,8 +1,18 @@
-package exec
+// Package sequence hands out the numbers of sequences, and of serial and identity columns, without a round for each.
+// A node reserves a block of numbers by a lightweight transaction on the sequence's row, and hands them out from
+// memory. So numbers are unique, but they have gaps, and ascend only on each node.
+//
+// The sequence of a serial or identity column has its row in plan.SequencesTable. Without a row, it begins above the
+// column's largest value, which serves tables that were restored or loaded with their numbers. CREATE SEQUENCE makes a
+// table with the same columns and one row. Functions name such a sequence by its table and a nil column.
+//
+// Start reading at allocator.next.
+package sequence
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -12,9 +22,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/build"
-	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -24,13 +32,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// This file has sequences. A node reserves a block of numbers by a lightweight transaction on the sequence's row, and hands
-// them out from memory. So numbers are unique, but they have gaps, and ascend only on each node.
-//
-// The sequence of a serial or identity column has its row in plan.SequencesTable. Without one, it begins above the column's
-// largest value: that serves tables that were restored or loaded with their numbers. CREATE SEQUENCE makes a table with the
-// same columns and one row. Functions name that by its table and a nil column.
-
 const (
 	// A block that is used up within fastBlock doubles the next one.
 	minBlock, maxBlock = 32, 1 << 14
@@ -39,9 +40,41 @@ const (
 	reserveTimeout = time.Minute
 )
 
-// sequences are a node's blocks. Safe for concurrent use.
-type sequences struct {
-	x *Executor // outside any transaction, and without guardrails
+// Cluster is the part of exec.Cluster that sequences use.
+type Cluster interface {
+	Catalog() *schema.Catalog
+	ProtocolVersion() byte
+}
+
+// Run runs a statement at QUORUM, outside any transaction and without guardrails. It returns the values of the first
+// row, if there is one. Errors are *wire.Error.
+type Run func(ctx context.Context, keyspace string, st cql.Statement, values ...[]byte) ([][]byte, error)
+
+// Draft is the schema changes of a SQL transaction.
+type Draft interface {
+	// Catalog is the newest schema with the transaction's changes.
+	Catalog() *schema.Catalog
+	Rewinds() *Rewinds
+}
+
+// Sequences are all sequences as one session sees them. They are safe for concurrent use.
+type Sequences struct {
+	node  *allocator
+	draft Draft // nil unless the session's transaction has changed the schema
+}
+
+// New returns the sequences of a node that has reserved no numbers yet.
+func New(c Cluster, run Run) Sequences {
+	return Sequences{node: &allocator{cluster: c, run: run, blocks: map[sequenceID]*block{}}}
+}
+
+// In returns the same sequences as a transaction sees them, which may have restarted some.
+func (x *Sequences) In(d Draft) Sequences { return Sequences{x.node, d} }
+
+// allocator reserves a node's blocks and hands out their numbers. It is safe for concurrent use.
+type allocator struct {
+	cluster Cluster
+	run     Run
 
 	mu     sync.Mutex
 	blocks map[sequenceID]*block
@@ -64,11 +97,11 @@ type block struct {
 	lasts     bool     // the reservation holds after COMMIT has changed that id
 }
 
-func newSequences(x *Executor) *sequences {
-	return &sequences{x: x.With(x.cluster, &guardrails.Settings{}), blocks: map[sequenceID]*block{}}
-}
+// committed returns the schema without the changes of open transactions.
+func (s *allocator) committed() *schema.Catalog { return s.cluster.Catalog().Public() }
 
-func isSequence(c *schema.Column) bool {
+// IsSerial reports whether a column is a serial or identity column.
+func IsSerial(c *schema.Column) bool {
 	_, ok := plan.SequenceOf(c)
 	return ok
 }
@@ -86,11 +119,11 @@ func columnKey(c *schema.Column) string {
 	return fmt.Sprint("column ", c.ID)
 }
 
-func (s *sequences) blockOf(id sequenceID) *block {
+func (s *allocator) blockOf(id sequenceID) *block {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.blocks[id] == nil {
-		catalog := s.x.Catalog()
+		catalog := s.committed()
 		maps.DeleteFunc(s.blocks, func(id sequenceID, _ *block) bool {
 			_, exists := catalog.TableByStorage(id.storage)
 			return !exists
@@ -110,13 +143,16 @@ func numbersOf(t *schema.Table, c *schema.Column) *schema.Sequence {
 }
 
 // next implements plan.Sources.Next.
-func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
+func (s *allocator) next(t *schema.Table, c *schema.Column) (int64, error) {
 	b := s.blockOf(sequenceID{t.Storage, columnKey(c)})
 	b.turn <- struct{}{}
 	defer func() { <-b.turn }()
 	if !s.holds(b, t, c) || b.next == b.end {
 		if err := s.refill(b, t, c); err != nil {
-			e := *WireError(err)
+			e := wire.Error{Code: wire.CodeServer, Message: err.Error()}
+			if cause, ok := errors.AsType[*wire.Error](err); ok {
+				e = *cause
+			}
 			if e.Code == wire.CodeWriteTimeout { // of the reservation: the row was not written
 				e = wire.Error{Code: wire.CodeOverloaded, Message: e.Message}
 			}
@@ -159,8 +195,8 @@ func CopyPrefix(t *schema.Table) string {
 
 // isMoving reports whether another transaction may have copied the position of a column's sequence. That transaction stages
 // the table which gets the position before it reads it. A statement that has its locks has waited for it instead.
-func (s *sequences) isMoving(t *schema.Table, c *schema.Column) bool {
-	catalog := s.x.cluster.Catalog()
+func (s *allocator) isMoving(t *schema.Table, c *schema.Column) bool {
+	catalog := s.cluster.Catalog()
 	holder := catalog.LockOf(t.Storage)
 	if holder == "" || holder == t.Holder {
 		_, exists := catalog.TableByStorage(t.Storage)
@@ -179,13 +215,13 @@ func (s *sequences) isMoving(t *schema.Table, c *schema.Column) bool {
 
 // holds reports whether a block is still this node's. Once the table with the sequence's row is truncated or dropped, other
 // nodes may reserve its numbers again. Once it is altered, rows may have them (see revoke).
-func (s *sequences) holds(b *block, t *schema.Table, c *schema.Column) bool {
+func (s *allocator) holds(b *block, t *schema.Table, c *schema.Column) bool {
 	home := s.homeOf(t, c)
 	// The copy that a transaction has truncated has an id of its own until COMMIT.
-	return home != nil && b.source == home.Epoch && (b.lasts || b.table == s.x.Catalog().Current(t).ID)
+	return home != nil && b.source == home.Epoch && (b.lasts || b.table == s.committed().Current(t).ID)
 }
 
-func (s *sequences) refill(b *block, t *schema.Table, c *schema.Column) error {
+func (s *allocator) refill(b *block, t *schema.Table, c *schema.Column) error {
 	numbers := numbersOf(t, c)
 	if b.size = min(2*b.size, maxBlock); time.Since(b.reserved) > fastBlock || c != nil && c.Type.Kind == types.Smallint {
 		b.size = minBlock
@@ -207,15 +243,15 @@ func (s *sequences) refill(b *block, t *schema.Table, c *schema.Column) error {
 		return end, err
 	})
 	if err == nil {
-		b.next, b.end, b.step, b.reserved, b.source, b.table = first, end, numbers.Increment, time.Now(), home.Epoch, s.x.Catalog().Current(t).ID
+		b.next, b.end, b.step, b.reserved, b.source, b.table = first, end, numbers.Increment, time.Now(), home.Epoch, s.committed().Current(t).ID
 		b.lasts = lasts
 	}
 	return err
 }
 
 // homeOf returns the stored table that has a sequence's row, or nil.
-func (s *sequences) homeOf(t *schema.Table, c *schema.Column) (home *schema.Table) {
-	if catalog := s.x.cluster.Catalog(); c == nil {
+func (s *allocator) homeOf(t *schema.Table, c *schema.Column) (home *schema.Table) {
+	if catalog := s.cluster.Catalog(); c == nil {
 		home, _ = catalog.TableByStorage(t.Storage)
 	} else {
 		home, _ = catalog.Table(t.Keyspace, plan.SequencesTable)
@@ -223,53 +259,33 @@ func (s *sequences) homeOf(t *schema.Table, c *schema.Column) (home *schema.Tabl
 	return home
 }
 
-// SequenceKey locates the position of a sequence in the table that has its row.
-type SequenceKey struct {
+// Key locates the position of a sequence in the table that has its row.
+type Key struct {
 	Table   [16]byte
 	Storage row.StorageID
 	Column  string
 }
 
-// SequenceKeyOf returns the key of a sequence.
-func SequenceKeyOf(t *schema.Table, c *schema.Column) SequenceKey {
+// KeyOf returns the key of a sequence.
+func KeyOf(t *schema.Table, c *schema.Column) Key {
 	if c == nil {
-		return SequenceKey{Storage: t.Storage, Column: columnKey(c)}
+		return Key{Storage: t.Storage, Column: columnKey(c)}
 	}
-	return SequenceKey{Table: t.ID, Storage: t.Storage, Column: columnKey(c)}
+	return Key{Table: t.ID, Storage: t.Storage, Column: columnKey(c)}
 }
 
 // staged returns the key of the row in which a transaction begins the sequence of a table that it has truncated. The key
 // depends on the storage, which the table keeps after COMMIT.
-func (k SequenceKey) staged() SequenceKey {
+func (k Key) staged() Key {
 	k.Column += fmt.Sprint(" of storage ", uint64(k.Storage))
 	return k
 }
 
-// stagedRowsSince is the cluster version from which all nodes go on from the row of SequenceKey.staged.
+// stagedRowsSince is the cluster version from which all nodes go on from the row of Key.staged.
 const stagedRowsSince = 17
 
-func (s *sequences) hasStagedRows() bool {
-	return s.x.cluster.ProtocolVersion() >= stagedRowsSince
-}
-
-// run runs a statement, and returns the values of its first row. It has none if there is no row.
-func (s *sequences) run(ctx context.Context, keyspace string, st cql.Statement, values ...[]byte) (first [][]byte, err error) {
-	p, err := s.x.PlanStored(keyspace, st)
-	if err != nil {
-		return nil, err
-	}
-	res, err := s.x.Run(ctx, p, &Params{Values: values, Level: consistency.Quorum, Timestamp: NoTimestamp})
-	if err != nil || res.RowCount == 0 {
-		return nil, err
-	}
-	first = make([][]byte, len(res.Columns))
-	for i, rest := 0, res.Rows; i < len(first); i++ {
-		n := int(types.Int32(rest[:4]))
-		if rest = rest[4:]; n >= 0 {
-			first[i], rest = rest[:n:n], rest[n:]
-		}
-	}
-	return first, nil
+func (s *allocator) hasStagedRows() bool {
+	return s.cluster.ProtocolVersion() >= stagedRowsSince
 }
 
 var (
@@ -277,8 +293,8 @@ var (
 	sequenceRow    = build.Equal("table_id", "column_id")
 )
 
-// CreateSequenceTable returns the statement that creates a table for the rows of sequences.
-func CreateSequenceTable(name cql.Name, option cql.Property) *cql.CreateTable {
+// CreateTable returns the statement that creates a table for the rows of sequences.
+func CreateTable(name cql.Name, option cql.Property) *cql.CreateTable {
 	key := []cql.ColumnDef{build.Define("table_id", types.UUIDType), build.Define("column_id", types.VarcharType)}
 	others := []cql.ColumnDef{build.Define("next", types.BigintType), build.Define("restart_after", types.BigintType)}
 	st := build.CreateTable(name, key, nil, others, option)
@@ -295,8 +311,8 @@ type sequenceState struct {
 }
 
 // read returns the row that a sequence goes on from.
-func (s *sequences) read(ctx context.Context, home, t *schema.Table, c *schema.Column) (sequenceState, error) {
-	key, stored := SequenceKeyOf(t, c), SequenceKeyOf(s.x.Catalog().Current(t), c)
+func (s *allocator) read(ctx context.Context, home, t *schema.Table, c *schema.Column) (sequenceState, error) {
+	key, stored := KeyOf(t, c), KeyOf(s.committed().Current(t), c)
 	if key == stored {
 		return s.readCommitted(ctx, home, key)
 	}
@@ -311,7 +327,7 @@ func (s *sequences) read(ctx context.Context, home, t *schema.Table, c *schema.C
 }
 
 // readCommitted is read for a table that no open transaction has truncated.
-func (s *sequences) readCommitted(ctx context.Context, home *schema.Table, key SequenceKey) (sequenceState, error) {
+func (s *allocator) readCommitted(ctx context.Context, home *schema.Table, key Key) (sequenceState, error) {
 	r, err := s.readRow(ctx, home, key)
 	if err != nil || r.next != nil {
 		return r, err
@@ -321,7 +337,7 @@ func (s *sequences) readCommitted(ctx context.Context, home *schema.Table, key S
 	return r, err
 }
 
-func (s *sequences) readRow(ctx context.Context, home *schema.Table, key SequenceKey) (r sequenceState, err error) {
+func (s *allocator) readRow(ctx context.Context, home *schema.Table, key Key) (r sequenceState, err error) {
 	r.id, r.column = key.Table[:], []byte(key.Column)
 	r.stored, err = s.run(ctx, home.Keyspace, build.Select(build.NameOf(home), sequenceRow, "next", "restart_after"), r.id, r.column)
 	r.stored = append(r.stored, nil, nil)
@@ -332,7 +348,7 @@ func (s *sequences) readRow(ctx context.Context, home *schema.Table, key Sequenc
 }
 
 // replace writes a row unless it has changed since it was read.
-func (s *sequences) replace(ctx context.Context, home *schema.Table, r sequenceState, next int64, restart []byte) (bool, error) {
+func (s *allocator) replace(ctx context.Context, home *schema.Table, r sequenceState, next int64, restart []byte) (bool, error) {
 	swap := build.Update(build.NameOf(home), sequenceRow, "next", "restart_after")
 	swap.If = build.Equal("next", "restart_after")
 	answer, err := s.run(ctx, home.Keyspace, swap, types.AppendInt64(nil, next), restart, r.id, r.column, r.stored[0], r.stored[1])
@@ -340,16 +356,16 @@ func (s *sequences) replace(ctx context.Context, home *schema.Table, r sequenceS
 }
 
 // swap replaces a sequence's next number, which is nil if it has not begun. It returns the table with its row.
-func (s *sequences) swap(
+func (s *allocator) swap(
 	ctx context.Context, t *schema.Table, c *schema.Column, change func(next *int64) (int64, error),
 ) (home *schema.Table, err error) {
 	if home = s.homeOf(t, c); home == nil && c != nil {
 		comment := build.Option("comment", "The next numbers of serial and identity columns")
-		_, err = s.run(ctx, t.Keyspace, CreateSequenceTable(sequencesTable, comment))
+		_, err = s.run(ctx, t.Keyspace, CreateTable(sequencesTable, comment))
 		home = s.homeOf(t, c)
 	}
 	if home == nil {
-		return nil, cmp.Or(err, invalid("the sequence was dropped"))
+		return nil, cmp.Or[error](err, wire.Errorf(wire.CodeInvalid, "the sequence was dropped"))
 	}
 	for {
 		r, err := s.read(ctx, home, t, c)
@@ -373,7 +389,7 @@ func (s *sequences) swap(
 func storageValue(t *schema.Table) []byte { return types.AppendInt64(nil, int64(t.Storage)) }
 
 // start returns the first number of a sequence.
-func (s *sequences) start(ctx context.Context, t *schema.Table, c *schema.Column) (int64, error) {
+func (s *allocator) start(ctx context.Context, t *schema.Table, c *schema.Column) (int64, error) {
 	if c == nil {
 		return t.Options.Sequence().Start, nil
 	}
@@ -381,8 +397,8 @@ func (s *sequences) start(ctx context.Context, t *schema.Table, c *schema.Column
 }
 
 // above returns the lowest number from least on that is above all values of a column.
-func (s *sequences) above(ctx context.Context, t *schema.Table, c *schema.Column, least int64) (int64, error) {
-	t = s.x.Catalog().Current(t) // a transaction may know the table and the column by other names
+func (s *allocator) above(ctx context.Context, t *schema.Table, c *schema.Column, least int64) (int64, error) {
+	t = s.committed().Current(t) // a transaction may know the table and the column by other names
 	if i := slices.IndexFunc(t.Columns, func(o *schema.Column) bool { return columnKey(o) == columnKey(c) }); i >= 0 {
 		c = t.Columns[i]
 	}
