@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -32,7 +33,7 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 		list = append(list, kept)
 	}
 	for _, x := range t.SortedIndexes() {
-		if sorted := plan.NewSorted(t, x); sorted != nil {
+		if sorted := plan.NewSorted(t, x, sql.CompileFormula); sorted != nil {
 			list = append(list, sorted.Stored())
 		}
 	}

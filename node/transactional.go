@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -36,7 +37,7 @@ func openTransactional(n *Node) {
 	c, interval := n.cluster, cmp.Or(time.Duration(n.Config.PurgeInterval), time.Minute)
 	c.transactional.Store(transactional.New(transactional.Options{
 		Self: c.self, Node: barriers{purging{c, n}}, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
-		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}}),
+		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}, CompileFormula: sql.CompileFormula}),
 		SweepInterval: purgesPerSweep * interval, EntryMargin: interval, Entries: n.index,
 	}))
 	if c.protocolVersion() >= transactional.SealVersion { // seals are not stored, so a restart renews all that there can be

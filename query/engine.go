@@ -132,6 +132,7 @@ const DefaultMaxPreparedCost = 256 << 20
 
 // NewEngine wires an engine.
 func NewEngine(c exec.Cluster, o Options) *Engine {
+	o.Exec.CompileFormula = sql.CompileFormula
 	if o.MaxPrepared <= 0 {
 		o.MaxPrepared = DefaultMaxPrepared
 	}

@@ -29,7 +29,8 @@ func (e *Engine) schemaIn(m *budget.Meter, in *settings.Session) *plan.Schema {
 
 // statement returns a text for the planner, under the newest schema. Planning it is charged to m.
 func (e *Engine) statement(m *budget.Meter, in *settings.Session, from dialect.Client, text, keyspace string) planner.Statement {
-	names := plan.Schema{Catalog: e.exec.Catalog(), System: e.exec.System(), Memory: m, Settings: in}
+	names := *e.exec.SchemaOf(e.exec.Catalog())
+	names.Memory, names.Settings = m, in
 	return planner.Statement{Schema: names, Text: text, Keyspace: keyspace, Client: from, SQLDisabled: e.sql == nil}
 }
 

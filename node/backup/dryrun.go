@@ -46,7 +46,7 @@ func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) 
 
 // dryRunSQL is dryRun for what CQL has refused.
 func dryRunSQL(catalog *schema.Catalog, statement string, refusal error) (*schema.Catalog, error) {
-	names := &plan.Schema{Catalog: catalog, System: systables.Keyspaces()}
+	names := &plan.Schema{Catalog: catalog, System: systables.Keyspaces(), CompileFormula: sql.CompileFormula}
 	parsed, bad := syntax.ParseDDL(statement)
 	if bad != nil || parsed.Kind == "CREATE TABLE" || !ddl.InSQLSchema(parsed, names, "") && parsed.Kind != "CREATE TYPE" {
 		return nil, refusal
@@ -55,7 +55,7 @@ func dryRunSQL(catalog *schema.Catalog, statement string, refusal error) (*schem
 }
 
 func prepare(catalog *schema.Catalog, statement string) (*plan.Plan, error) {
-	names := &plan.Schema{Catalog: catalog, System: systables.Keyspaces()}
+	names := &plan.Schema{Catalog: catalog, System: systables.Keyspaces(), CompileFormula: sql.CompileFormula}
 	if strings.HasPrefix(statement, "CREATE VIEW ") {
 		parsed, bad := syntax.Parse(statement)
 		if bad != nil {

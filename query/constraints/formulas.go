@@ -33,7 +33,7 @@ func (c Checker) formula(t *schema.Table, e *schema.Expression, as *schema.Colum
 	if f := all.compiled[id]; f != nil {
 		return f, nil
 	}
-	f, err := plan.CompileFormula(names, t, e.SQL(t), as)
+	f, err := names.Formula(t, e.SQL(t), as)
 	if err != nil {
 		return nil, err
 	}

@@ -128,7 +128,7 @@ func (b *Bucket) plan(f form) (*plan.Plan, error) {
 		}
 	}
 	st := f.tree(table)
-	p, err := build.Plan(st, &plan.Schema{Catalog: b.catalog, System: b.store.exec.System()}, b.Table.Keyspace)
+	p, err := build.Plan(st, b.store.exec.SchemaOf(b.catalog), b.Table.Keyspace)
 	if err != nil {
 		return nil, err
 	}

@@ -19,14 +19,13 @@ import (
 
 // This file binds the expressions of a table's schema: defaults, CHECK constraints, generated columns and indexes.
 
-func init() {
-	plan.CompileFormula = func(s *plan.Schema, t *schema.Table, text string, as *schema.Column) (*plan.Formula, error) {
-		f, err := BindFormula(s, t, text, as)
-		if err != nil {
-			return nil, err
-		}
-		return &plan.Formula{Type: f.value.Type, Eval: f.eval}, nil
+// CompileFormula is the plan.FormulaCompiler.
+func CompileFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column) (*plan.Formula, error) {
+	f, err := BindFormula(s, t, text, as)
+	if err != nil {
+		return nil, err
 	}
+	return &plan.Formula{Type: f.value.Type, Eval: f.eval}, nil
 }
 
 // Formula is a bound expression of a table's schema. Immutable.
@@ -54,7 +53,7 @@ func ForFormulas(s *plan.Schema) *plan.Schema {
 	return &names
 }
 
-// BindFormula is plan.CompileFormula with more results. Errors are *wire.Error.
+// BindFormula is CompileFormula with more results. Errors are *wire.Error.
 func BindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column) (*Formula, error) {
 	return bindFormula(s, t, text, as, nil)
 }

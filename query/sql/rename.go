@@ -27,7 +27,7 @@ func FieldRenameWarnings(ch *schema.Change, s *plan.Schema) (warnings []string) 
 	if err != nil {
 		return nil // the metadata log reports what is wrong with the change
 	}
-	renamed := &plan.Schema{Catalog: catalog, System: s.System}
+	renamed := &plan.Schema{Catalog: catalog, System: s.System, CompileFormula: s.CompileFormula}
 	for _, keyspace := range slices.Sorted(maps.Keys(catalog.Keyspaces)) {
 		for _, view := range slices.Sorted(maps.Keys(catalog.Keyspaces[keyspace].SQLViews)) {
 			if !viewWorks(renamed, keyspace, view) && viewWorks(s, keyspace, view) {

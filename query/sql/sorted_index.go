@@ -27,7 +27,7 @@ func (b *binder) sortedIndexes(s *Scan, fields []field) (list []*sortedIndex) {
 	t := s.Table
 	for _, index := range t.SortedIndexes() {
 		masked := slices.ContainsFunc(index.SortedBy(t), func(c *schema.Column) bool { return c.Mask != nil })
-		if x := (&sortedIndex{Sorted: plan.NewSorted(t, index)}); x.Sorted != nil && !masked && b.bindParts(x, fields) == nil {
+		if x := (&sortedIndex{Sorted: plan.NewSorted(t, index, CompileFormula)}); x.Sorted != nil && !masked && b.bindParts(x, fields) == nil {
 			list = append(list, x)
 		}
 	}

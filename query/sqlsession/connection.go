@@ -132,7 +132,7 @@ func (c *Connection) Level() consistency.Level { return c.level }
 // it returns the first name, so that errors report that name.
 func (c *Connection) Keyspace() string {
 	x := c.data.Engine(c.engine).Executor()
-	names, path := plan.Schema{Catalog: x.Catalog(), System: x.System()}, c.Settings().Path
+	names, path := *x.SchemaOf(x.Catalog()), c.Settings().Path
 	first := slices.IndexFunc(path, func(name string) bool {
 		_, exists := names.Keyspace(name)
 		return exists

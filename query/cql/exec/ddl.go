@@ -172,7 +172,7 @@ func (r *request) askForSorted(ch *schema.Change) {
 	case ch.Op == schema.CreateTable:
 		ch.More.Sorted, ch.More.KeyOrder = true, k.Place.Database != ""
 	case ch.Op == schema.CreateIndex && t != nil:
-		ch.More.Sorted = ch.More.SQL == nil || ch.More.SQL.Shape == nil || plan.CanSort(t, ch.More.SQL.Shape)
+		ch.More.Sorted = ch.More.SQL == nil || ch.More.SQL.Shape == nil || plan.CanSort(t, ch.More.SQL.Shape, r.x.compileFormula)
 	}
 }
 

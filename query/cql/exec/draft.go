@@ -42,5 +42,5 @@ func (x *Executor) NewID() [16]byte { return x.sources.UUID() }
 
 // PlanStored plans a statement of the node's own. It names tables as they are stored, also those that a draft stages.
 func (x *Executor) PlanStored(keyspace string, st cql.Statement) (*plan.Plan, error) {
-	return build.Plan(st, &plan.Schema{Catalog: x.cluster.Catalog(), System: x.system}, keyspace)
+	return build.Plan(st, x.SchemaOf(x.cluster.Catalog()), keyspace)
 }

@@ -183,7 +183,8 @@ type Executor struct {
 	authorizes bool
 	passwords  Passwords
 
-	readCDC CDCReader
+	readCDC        CDCReader
+	compileFormula plan.FormulaCompiler
 }
 
 // Options of New.
@@ -196,6 +197,8 @@ type Options struct {
 	Passwords      Passwords    // nil: no role gets one
 	Memory         *budget.Pool // of all requests; nil: they have no limit
 	ReadCDC        CDCReader    // nil: CDC tables can't be read
+
+	CompileFormula plan.FormulaCompiler // nil: writes to tables with SQL expressions fail
 }
 
 // New makes an executor.
@@ -214,7 +217,7 @@ func New(c Cluster, o Options) *Executor {
 	x := &Executor{
 		node:    c,
 		cluster: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, rooms: new(rooms),
-		authorizes: o.Authorizes, passwords: o.Passwords, readCDC: o.ReadCDC,
+		authorizes: o.Authorizes, passwords: o.Passwords, readCDC: o.ReadCDC, compileFormula: o.CompileFormula,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},
 	}
 	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(turnqueue.Queues)
@@ -250,11 +253,13 @@ func randomUUID() (id [16]byte) {
 
 // Schema is what names mean now.
 func (x *Executor) Schema() *plan.Schema {
-	return &plan.Schema{Catalog: x.Catalog(), System: x.system}
+	return x.SchemaOf(x.Catalog())
 }
 
-// System gives the system keyspaces.
-func (x *Executor) System() map[string]*schema.Keyspace { return x.system }
+// SchemaOf is what names mean in a catalog.
+func (x *Executor) SchemaOf(c *schema.Catalog) *plan.Schema {
+	return &plan.Schema{Catalog: c, System: x.system, CompileFormula: x.compileFormula}
+}
 
 // Cluster is what plans run on.
 func (x *Executor) Cluster() Cluster { return x.cluster }

@@ -12,7 +12,7 @@ import (
 func (x *Executor) With(c Cluster, g *guardrails.Settings) *Executor {
 	other := &Executor{cluster: c, node: x.node, system: x.system, sources: x.sources, release: x.release, traces: x.traces, authorizes: x.authorizes, memory: x.memory}
 	other.rooms, other.bulk, other.bulkLines, other.draft = new(rooms), x.bulk, x.bulkLines, x.draft
-	other.sequences, other.constraints = x.sequences, x.constraints
+	other.sequences, other.constraints, other.compileFormula = x.sequences, x.constraints, x.compileFormula
 	other.SetGuardrails(g)
 	return other
 }

@@ -18,10 +18,16 @@ type Formula struct {
 // Truth is the column that a condition is compiled for.
 var Truth = &schema.Column{Name: "condition", Kind: schema.Regular, Type: types.BooleanType}
 
-// CompileFormula compiles an expression over a table's columns as a value of a column, or for nil of its own type. Writes
-// of every protocol need SQL here, which is built on this package. So package sql sets it when it is initialized.
-var CompileFormula = func(_ *Schema, _ *schema.Table, _ string, _ *schema.Column) (*Formula, error) {
-	return nil, errors.New("this program cannot evaluate SQL expressions")
+// FormulaCompiler compiles an expression over a table's columns as a value of a column, or for nil of its own type.
+// It is sql.CompileFormula, which this package cannot import.
+type FormulaCompiler func(s *Schema, t *schema.Table, text string, as *schema.Column) (*Formula, error)
+
+// Formula calls s.CompileFormula, and fails if there is none.
+func (s *Schema) Formula(t *schema.Table, text string, as *schema.Column) (*Formula, error) {
+	if s.CompileFormula == nil {
+		return nil, errors.New("this program cannot evaluate SQL expressions")
+	}
+	return s.CompileFormula(s, t, text, as)
 }
 
 // sqlDefault compiles a default that is a SQL expression. Without a table it is accepted, but cannot be evaluated: the
@@ -32,7 +38,7 @@ func sqlDefault(s *Schema, t *schema.Table, col *schema.Column, text string) (*E
 	}}
 	if t != nil {
 		var err error
-		if f, err = CompileFormula(s, t, text, col); err != nil {
+		if f, err = s.Formula(t, text, col); err != nil {
 			return nil, err
 		}
 	}

@@ -42,6 +42,8 @@ type Schema struct {
 	System  map[string]*schema.Keyspace
 	Memory  *budget.Meter // what planning is charged to; nil: it has no limit
 
+	CompileFormula FormulaCompiler // required for writes to tables that have SQL expressions
+
 	Settings *settings.Session // nil: the defaults
 	// Written says that the client has written the statement, so that its tables have the names of the session's database.
 	Written bool

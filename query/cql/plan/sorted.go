@@ -45,7 +45,7 @@ type Part struct {
 
 // NewSorted compiles an index. It returns nil if the index cannot have entries. Its expressions must compile without the
 // catalog, because a replica has to get the same terms whatever it knows of other objects.
-func NewSorted(t *schema.Table, x *schema.Index) *Sorted {
+func NewSorted(t *schema.Table, x *schema.Index, compile FormulaCompiler) *Sorted {
 	s, alone := &Sorted{Index: x, Table: t}, &Schema{Catalog: noCatalog}
 	var err error
 	for _, term := range x.KeyTerms(t) {
@@ -53,7 +53,7 @@ func NewSorted(t *schema.Table, x *schema.Index) *Sorted {
 		if term.Value.IsColumn() {
 			p.Column = t.ColumnAt(term.Value.Columns[0])
 			p.Type = p.Column.Type
-		} else if p.formula, err = CompileFormula(alone, t, term.Value.SQL(t), nil); err == nil {
+		} else if p.formula, err = compile(alone, t, term.Value.SQL(t), nil); err == nil {
 			p.Type = p.formula.Type
 		}
 		if err != nil || !schema.IsSortable(p.Type) {
@@ -62,7 +62,7 @@ func NewSorted(t *schema.Table, x *schema.Index) *Sorted {
 		s.Parts = append(s.Parts, p)
 	}
 	if x.Shape != nil && x.Shape.Where != nil {
-		if s.where, err = CompileFormula(alone, t, x.Shape.Where.SQL(t), Truth); err != nil {
+		if s.where, err = compile(alone, t, x.Shape.Where.SQL(t), Truth); err != nil {
 			return nil
 		}
 	}
@@ -76,9 +76,9 @@ func NewSorted(t *schema.Table, x *schema.Index) *Sorted {
 }
 
 // CanSort reports whether an index with a shape would have sorted entries.
-func CanSort(t *schema.Table, shape *schema.Shape) bool {
+func CanSort(t *schema.Table, shape *schema.Shape, compile FormulaCompiler) bool {
 	x := &schema.Index{Shape: shape}
-	return shape.Fits(t) && x.CanSort(t) && NewSorted(t, x) != nil
+	return shape.Fits(t) && x.CanSort(t) && NewSorted(t, x, compile) != nil
 }
 
 var (

@@ -79,7 +79,7 @@ func (r labelRename) inTable(t *schema.Table) error {
 		err = s.addWorkWithout(t, checks, func() error { return r.inRows(t, columns) })
 	}
 	// Replicas compute the entries of a sorted index. Before COMMIT, they know the new label only in a copy of the table.
-	if err == nil && slices.ContainsFunc(indexes, func(x *schema.Index) bool { return x.Unique == nil && plan.CanSort(t, x.Shape) }) {
+	if err == nil && slices.ContainsFunc(indexes, func(x *schema.Index) bool { return x.Unique == nil && plan.CanSort(t, x.Shape, sql.CompileFormula) }) {
 		err = newRebuild(s, s.current(t)).add()
 	}
 	for i := 0; i < len(indexes) && err == nil; i++ {

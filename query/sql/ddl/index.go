@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -194,7 +195,7 @@ func (n newIndex) addShaped() error {
 	if index.Name == "" {
 		index.Name = freeName(t.Name, words, suffix, func(name string) bool { return isTaken(s.keyspaceOf(t), name) })
 	}
-	if !x.Unique && (x.Method != "" || !shape.Terms[0].Value.IsColumn() && !plan.CanSort(t, shape)) {
+	if !x.Unique && (x.Method != "" || !shape.Terms[0].Value.IsColumn() && !plan.CanSort(t, shape, sql.CompileFormula)) {
 		s.remark("index %s is recorded, but queries do not use it: it has entries only as a btree of numbers, texts, times, "+
 			"uuids or booleans, whose expressions name no type or function of the schema", index.Name)
 	}

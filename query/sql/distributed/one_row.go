@@ -23,7 +23,7 @@ func (r *Runner) readRow(ctx context.Context, p *plan.Plan, params *exec.Params)
 	}
 	known, ok := st.Reads.Load(oneRowKey{})
 	if !ok {
-		names := &plan.Schema{Catalog: p.Catalog, System: r.exec.System()}
+		names := r.exec.SchemaOf(p.Catalog)
 		if err := r.guard(func() { known = one.Scan.Plan(one.Selectors, one.Where, names, p.Session) }); err != nil {
 			return nil, err
 		}

@@ -116,7 +116,7 @@ func (s *scan) planOf(selectors []string, where sql.Restriction) *plan.Plan {
 	if p, ok := s.Reads.Load(key); ok {
 		return p.(*plan.Plan)
 	}
-	p := s.node.Plan(selectors, where, &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
+	p := s.node.Plan(selectors, where, s.exec.SchemaOf(s.plan.Catalog), s.plan.Session)
 	if key.masked {
 		p.Body = p.Masked.Select
 	}
