@@ -64,6 +64,7 @@ func CheckPlanned(planned, now *schema.Table, m *row.Mutation) error {
 // columnRules are the rules of a column that an older plan does not know.
 type columnRules struct {
 	column     *schema.Column
+	sql        bool // see schema.Table.SQL
 	hasDefault bool
 	checks     []schema.Check
 }
@@ -77,7 +78,7 @@ func addedRules(planned *schema.Table, c *schema.Column) columnRules {
 	} else if known, ok := planned.ColumnByID(c.ID); ok {
 		old = known
 	}
-	added := columnRules{column: c, hasDefault: c.Kind >= schema.Static && c.Default != "" && old.Default == ""}
+	added := columnRules{column: c, sql: planned.SQL, hasDefault: c.Kind >= schema.Static && c.Default != "" && old.Default == ""}
 	for _, k := range c.Checks {
 		same := func(o schema.Check) bool { return o.Of == k.Of && o.Op == k.Op && o.Text == k.Text }
 		if !slices.ContainsFunc(old.Checks, same) {
@@ -116,7 +117,7 @@ func (r *columnRules) allowCells(cells row.View, required bool) bool {
 		value = append([]byte{}, cell.Value...) // an empty value is not null
 	}
 	return !slices.ContainsFunc(r.checks, func(k schema.Check) bool {
-		passes, err := k.Test(r.column.Type)
+		passes, err := k.Test(r.column.Type, r.sql)
 		return err != nil || !passes(value)
 	})
 }

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -79,9 +80,15 @@ func (k *Check) Definition(column string) string {
 }
 
 // Test gives the function that says whether a value of a type passes. Null passes all but NOT NULL, as in SQL.
-func (k Check) Test(t *types.Type) (func(v []byte) bool, error) {
+// With sql, which is Table.SQL, the float -0 equals 0.
+func (k Check) Test(t *types.Type, sql bool) (func(v []byte) bool, error) {
 	order := func(v []byte) int { return t.Compare(v, k.Value) }
 	switch k.Of {
+	case "":
+		if sql && (t.Kind == types.Float || t.Kind == types.Double) {
+			bound := unsignedZero(k.Value)
+			order = func(v []byte) int { return t.Compare(unsignedZero(v), bound) }
+		}
 	case Mandatory:
 		return func(v []byte) bool { return v != nil }, nil
 	case "JSON":
@@ -102,6 +109,14 @@ func (k Check) Test(t *types.Type) (func(v []byte) bool, error) {
 		}
 	}
 	return func(v []byte) bool { return v == nil || satisfies(k.Op, order(v)) }, nil
+}
+
+// unsignedZero returns 0 for the float -0, and any other float as it is.
+func unsignedZero(v []byte) []byte {
+	if len(v) > 0 && v[0] == 0x80 && len(bytes.TrimLeft(v[1:], "\x00")) == 0 {
+		return make([]byte, len(v))
+	}
+	return v
 }
 
 // Masked reports whether a column of the table has a mask.

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 	"strings"
@@ -45,27 +44,11 @@ func allChecks(t *schema.Table, at cql.Pos) (list []Check) {
 			list = append(list, limitCheck(col, at))
 		}
 		for _, k := range col.Checks {
-			passes, _ := k.Test(col.Type) // tried when it was declared
-			if t.SQL && k.Of == "" && (col.Type.Kind == types.Float || col.Type.Kind == types.Double) {
-				passes = withEqualZeros(k, col.Type)
-			}
+			passes, _ := k.Test(col.Type, t.SQL) // tried when it was declared
 			list = append(list, Check{col, k.CQL(col.Name), passes, at})
 		}
 	}
 	return list
-}
-
-// withEqualZeros returns the test of a comparison of floats in which -0 equals 0, as in SQL.
-func withEqualZeros(k schema.Check, t *types.Type) func(v []byte) bool {
-	unsigned := func(v []byte) []byte {
-		if len(v) > 0 && v[0] == 0x80 && len(bytes.TrimLeft(v[1:], "\x00")) == 0 {
-			return make([]byte, len(v))
-		}
-		return v
-	}
-	k.Value = unsigned(k.Value)
-	passes, _ := k.Test(t) // only a regular expression can be invalid
-	return func(v []byte) bool { return passes(unsigned(v)) }
 }
 
 // rules plans the mask and the checks of a column of a type.
@@ -105,7 +88,7 @@ func (c *compiler) check(k cql.Check, column string, t *types.Type) (out schema.
 			return out, cmp.Or(err, at(k.Value, "A CHECK constraint cannot compare with null: use NOT NULL"))
 		}
 	}
-	if _, err := out.Test(t); err != nil {
+	if _, err := out.Test(t, false); err != nil {
 		return out, at(k, "%v", err)
 	}
 	return out, nil
