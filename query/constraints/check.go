@@ -2,11 +2,15 @@ package constraints
 
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// CheckWrite holds what a statement writes to the CHECKs of its table. It sees no more than that: rows that are there aren't looked at.
+// A schema stores a CHECK in one of two forms. A rule of a column (schema.Check, which includes NOT NULL) depends only on
+// the written value, so it needs no transaction. Any other condition (schema.RowCheck) needs the whole row.
+
+// CheckWrite checks the values of a mutation against the rules of their columns. It reads no stored row.
 func CheckWrite(w *plan.Write, m *row.Mutation, static row.View, now int64) (err error) {
 	if w.Remove != plan.RemoveNothing {
 		return nil
@@ -16,33 +20,74 @@ func CheckWrite(w *plan.Write, m *row.Mutation, static row.View, now int64) (err
 		return err
 	}
 	if len(m.Rows) == 0 {
-		return checkRow(w, &r)
+		return checkWritten(w, &r)
 	}
 	for _, e := range m.Rows {
 		r.Cells.Reset(e.Fragment)
 		if r.Clustering, err = w.Table.SplitClustering(nil, e.Clustering); err != nil {
 			return err
 		}
-		if err := checkRow(w, &r); err != nil {
+		if err := checkWritten(w, &r); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkRow(w *plan.Write, r *plan.Row) error {
-	for _, k := range w.Checks {
-		v := r.Value(0, k.Column)
-		written := v != nil
-		switch k.Column.Kind {
+// checkWritten is CheckWrite for one row.
+func checkWritten(w *plan.Write, r *plan.Row) error {
+	return checkColumns(w.Checks, r, func(c *schema.Column) (written bool) {
+		switch c.Kind {
 		case schema.Regular:
-			_, written = r.Cells.Find(k.Column.ID)
-			written = written || w.Marker // what an INSERT leaves out counts as null
+			_, written = r.Cells.Find(c.ID)
+			return written || w.Marker // what an INSERT leaves out counts as null
 		case schema.Static:
-			_, written = r.Static.Find(k.Column.ID)
+			_, written = r.Static.Find(c.ID)
+			return written
 		}
-		if written && !k.Passes(v) {
-			return k.Violated(w.Table, v)
+		return r.Value(0, c) != nil
+	})
+}
+
+// FirstViolated returns the first rule that a row violates in one of the written columns, or nil.
+func FirstViolated(rules []plan.Check, r *plan.Row, written func(*schema.Column) bool) *plan.Check {
+	for i := range rules {
+		if k := &rules[i]; written(k.Column) && !k.Passes(r.Value(0, k.Column)) {
+			return k
+		}
+	}
+	return nil
+}
+
+func checkColumns(rules []plan.Check, r *plan.Row, written func(*schema.Column) bool) error {
+	if k := FirstViolated(rules, r, written); k != nil {
+		return k.Violated(r.Table, r.Value(0, k.Column))
+	}
+	return nil
+}
+
+// check evaluates the table's conditions for a changed row, and the rules of the columns that CheckWrite has not seen.
+func (e *enforcer) check(c *change, derived bool) error {
+	t := c.to.table
+	r, err := c.to.decode(c.after, e.now)
+	if r == nil || err != nil {
+		return err
+	}
+	if derived = derived || !c.from.is(c.to); derived || len(t.Constraints.Generated) > 0 {
+		unplanned := func(column *schema.Column) bool {
+			return derived && column.Kind != schema.Static || t.Constraints.GenerationOf(column) != nil
+		}
+		if err := checkColumns(plan.ChecksOf(t), r, unplanned); err != nil {
+			return err
+		}
+	}
+	for _, k := range t.Constraints.Checks {
+		holds, _, err := e.evaluate(r, &k.Condition, plan.Truth)
+		if err != nil {
+			return err
+		}
+		if len(holds) > 0 && holds[0] == 0 {
+			return violation(sqlstate.CheckViolation, k.Name, `new row for relation "%s" violates check constraint "%s"`, t.Name, k.Name)
 		}
 	}
 	return nil

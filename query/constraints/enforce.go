@@ -344,32 +344,6 @@ func (e *enforcer) generate(c *change) ([]coordinator.Write, error) {
 
 func sameValue(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }
 
-// check holds a changed row to its table's CHECK constraints, and to the rules of the columns that no plan has checked.
-func (e *enforcer) check(c *change, derived bool) error {
-	t := c.to.table
-	r, err := c.to.decode(c.after, e.now)
-	if r == nil || err != nil {
-		return err
-	}
-	if derived = derived || !c.from.is(c.to); derived || len(t.Constraints.Generated) > 0 {
-		for _, k := range plan.ChecksOf(t) {
-			if v := r.Value(0, k.Column); (derived && k.Column.Kind != schema.Static || t.Constraints.GenerationOf(k.Column) != nil) && !k.Passes(v) {
-				return k.Violated(t, v)
-			}
-		}
-	}
-	for _, k := range t.Constraints.Checks {
-		holds, _, err := e.evaluate(r, &k.Condition, plan.Truth)
-		if err != nil {
-			return err
-		}
-		if len(holds) > 0 && holds[0] == 0 {
-			return violation(sqlstate.CheckViolation, k.Name, `new row for relation "%s" violates check constraint "%s"`, t.Name, k.Name)
-		}
-	}
-	return nil
-}
-
 // violation is the error of a constraint that has a name.
 func violation(state, constraint, format string, args ...any) error {
 	e := wire.Errorf(wire.CodeInvalid, format, args...).WithState(state)

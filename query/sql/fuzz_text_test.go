@@ -76,7 +76,7 @@ func FuzzSQLBind(f *testing.F) {
 		m := budget.NewMeter(context.Background(), c.Engine().Memory())
 		defer m.Reset()
 		capped(t, func() {
-			_, err := sql.Prepare(text, parsed, &plan.Schema{Catalog: catalog, Memory: m}, "ks", nil)
+			_, err := sql.Prepare(text, parsed, &plan.Schema{Catalog: catalog, Memory: m, CompileFormula: sql.CompileFormula}, "ks", nil)
 			if _, coded := errors.AsType[*wire.Error](err); err != nil && !coded {
 				t.Errorf("an error without a code: %v", err)
 			}

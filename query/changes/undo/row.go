@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes"
@@ -235,13 +236,11 @@ func (u *undoneRow) check(access *Access, now int64) error {
 	if err != nil {
 		return err
 	}
-	for _, k := range access.Checks {
-		c := k.Column
-		written := c.Kind >= schema.Static && u.changed[c.ID] || c.Kind != schema.Static && u.changed[row.Marker]
-		if written && !k.Passes(r.Value(0, c)) {
-			u.skip(fmt.Sprintf("column %s would not satisfy CHECK %s", c.Name, k.Text))
-			break
-		}
+	written := func(c *schema.Column) bool {
+		return c.Kind >= schema.Static && u.changed[c.ID] || c.Kind != schema.Static && u.changed[row.Marker]
+	}
+	if k := constraints.FirstViolated(access.Checks, &r, written); k != nil {
+		u.skip(fmt.Sprintf("column %s would not satisfy CHECK %s", k.Column.Name, k.Text))
 	}
 	return nil
 }
