@@ -3,7 +3,7 @@
 // Statements run on an Overlay, which looks like the cluster with the transaction's writes applied. DESIGN.md has the rules.
 //
 // It may import query/transaction/draft, query/cql, query/wire, query/postgres/sqlstate and lower layers. Start reading at Buffer, then
-// view.go, write.go and commit.go.
+// overlay.go, write.go and commit.go.
 package transaction
 
 import (
