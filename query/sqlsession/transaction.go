@@ -248,7 +248,7 @@ func (t *Transaction) openBuffer(e Engine) *transaction.Buffer {
 			t.beginDraft(e)
 			return t.draft
 		}})
-		t.buffer.UseDraft(cmp.Or(t.draft, e.Draft()))
+		t.buffer.Schema.UseDraft(cmp.Or(t.draft, e.Draft()))
 	}
 	return t.buffer
 }

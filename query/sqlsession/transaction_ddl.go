@@ -139,7 +139,7 @@ func (t *Transaction) defineInDraft(
 	empties := strings.HasPrefix(planned.Kind, "CREATE TABLE") || strings.HasPrefix(planned.Kind, "TRUNCATE")
 	for _, table := range altered {
 		if _, existed := before.TableByStorage(table.Storage); err == nil && empties && !existed {
-			buffer.NoteFresh(table)
+			buffer.Schema.NoteFresh(table)
 		}
 	}
 	t.noteDefined(planned, altered)
@@ -170,7 +170,7 @@ func (t *Transaction) defineInDraft(
 func (t *Transaction) beginDraft(e Engine) {
 	if t.draft == nil {
 		t.draft = e.Drafts().New(t.awaitTable)
-		t.openBuffer(e).UseDraft(t.draft)
+		t.openBuffer(e).Schema.UseDraft(t.draft)
 	}
 }
 
@@ -178,7 +178,7 @@ func (t *Transaction) beginDraft(e Engine) {
 func (t *Transaction) endDraft() {
 	t.draft.Close(false)
 	t.draft, t.engine = nil, nil
-	t.buffer.UseDraft(nil)
+	t.buffer.Schema.UseDraft(nil)
 }
 
 // rollBackDraft discards the schema changes after a savepoint. If those are all, the draft ends, unless the transaction

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"hash/maphash"
 	"maps"
-	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -61,12 +60,16 @@ type Buffer struct {
 	Host
 	x       *exec.Executor
 	memory  *budget.Account
-	began   int64 // seconds
-	seed    maphash.Seed
 	retried bool // an earlier attempt has had a conflict
 
 	upgraded bool // all nodes have snapshots, large rounds and drafts
-	snapshot snapshot
+
+	// These parts need no lock of the Buffer, and take none.
+	Schema      Schema
+	snapshot    snapshot
+	validator   validator
+	obligations obligations
+	families    families
 
 	// gate is held shared by each write, and exclusively by those that look beyond their row, and to empty the buffer.
 	gate        gate
@@ -76,7 +79,6 @@ type Buffer struct {
 	refused atomic.Bool // see Refused
 
 	mu         sync.Mutex
-	draft      *draft.Draft // nil: the transaction's schema is the cluster's
 	closed     bool
 	tables     map[row.StorageID]*table
 	log        []write
@@ -91,8 +93,7 @@ type Buffer struct {
 	lockBytes  int   // of row locks
 	reads      int64 // the number of the last read by key
 	scans      []scan
-	scanned    int // rows of scans
-	fresh      map[row.StorageID]bool
+	scanned    int                     // rows of scans
 	forgotten  map[row.StorageID]int64 // the number of each table's first write that forgetSaved has discarded
 	spilled    bool
 	outgrown   bool // it has spilled into a table that is not staged, maybe before BEGIN
@@ -104,9 +105,6 @@ type Buffer struct {
 	forUpdate  bool // a row was selected FOR UPDATE
 	unbuffered bool // a statement has written past the buffer
 
-	obligations // to foreign keys
-	families    families
-
 	marks []int64         // of the savepoints and cursors that are in use, ascending
 	large []*schema.Table // those that it has locked, because it is large
 }
@@ -114,7 +112,7 @@ type Buffer struct {
 // Host is the session that runs a transaction.
 type Host struct {
 	Locks *locks.Owner // nil: the node has no locks
-	// Draft begins the transaction's draft unless it has one, and passes it to UseDraft.
+	// Draft begins the transaction's draft unless it has one, and passes it to Schema.UseDraft.
 	Draft func() *draft.Draft
 }
 
@@ -163,18 +161,21 @@ func stampOf(number int64) int64 { return 2 * number }
 // New returns an empty transaction, which the caller must close.
 func New(x *exec.Executor, memory *budget.Pool, host Host) *Buffer {
 	c, ok := x.Cluster().(cluster)
-	return &Buffer{
+	b := &Buffer{
 		Host: host, upgraded: ok && c.ProtocolVersion() >= rpc.VerbSnapshot.Since(), snapshot: snapshot{turn: newGate()},
-		x: x, memory: memory.Open(), began: x.Cluster().Seconds(), seed: maphash.MakeSeed(), gate: newGate(),
-		tables: map[row.StorageID]*table{}, fresh: map[row.StorageID]bool{}, forgotten: map[row.StorageID]int64{},
+		x: x, memory: memory.Open(), gate: newGate(), Schema: Schema{x: x, fresh: map[row.StorageID]bool{}},
+		tables: map[row.StorageID]*table{}, forgotten: map[row.StorageID]int64{},
 	}
+	b.validator = validator{cluster: x.Cluster(), seed: maphash.MakeSeed(), began: x.Cluster().Seconds(), snapshot: &b.snapshot}
+	return b
 }
 
 // Again returns an empty transaction for the next attempt. If a single statement has outgrown the limits, its next
 // attempt writes directly.
 func (b *Buffer) Again(memory *budget.Pool, single bool) *Buffer {
 	next := New(b.x, memory, b.Host)
-	next.draft, next.fresh = b.draft, b.fresh
+	next.Schema.UseDraft(b.Schema.draft.Load())
+	next.Schema.fresh = b.Schema.fresh
 	next.spilled = single && b.failedSpill != nil
 	next.outgrown, next.retried = next.spilled, true
 	return next
@@ -193,6 +194,13 @@ func (b *Buffer) isClosed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.closed
+}
+
+// lastWrite returns the number of the last write.
+func (b *Buffer) lastWrite() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.last
 }
 
 // reset REQUIRES: mu is held.
@@ -264,7 +272,8 @@ func (b *Buffer) RollBackTo(mark int64) {
 	defer b.mu.Unlock()
 	b.dropWrites(func(w *write) bool { return w.number > mark })
 	b.dropLayers(mark)
-	b.dropObligations(mark)
+	b.obligations.rollBackTo(mark)
+	b.families.rollBackTo(mark)
 	b.unlockAfter(mark)
 	if b.serial {
 		return
@@ -500,55 +509,23 @@ func (b *Buffer) CheckSchema() error {
 
 func (b *Buffer) checkSchema() error {
 	for id, t := range b.tables {
-		now, exists := b.current(id)
+		now, exists := b.Schema.current(id)
 		switch {
 		case !exists && (t.pending() || b.validates || b.keyShared || b.serial && len(b.log) > 0):
 			return conflict("table %s was dropped or truncated", t.title())
-		case exists && t.pending() && t.target && (!writtenAlike(t.Table, now) || b.hasNewChild(t)),
-			exists && len(t.layers) > 0 && !b.isCopying(now) && view.CheckPlanned(t.Table, now, nil) != nil:
+		case exists && t.pending() && t.target && (!writtenAlike(t.Table, now) || b.Schema.hasNewChild(t)),
+			exists && len(t.layers) > 0 && !b.Schema.isCopying(now) && view.CheckPlanned(t.Table, now, nil) != nil:
 			return conflict("table %s was altered", t.title())
 		}
 	}
 	for i := range b.log {
 		w := &b.log[i]
-		now, exists := b.current(w.mutation.Storage)
-		if exists && !b.isCopying(now) && view.CheckPlanned(w.planned, now, &w.mutation) != nil {
+		now, exists := b.Schema.current(w.mutation.Storage)
+		if exists && !b.Schema.isCopying(now) && view.CheckPlanned(w.planned, now, &w.mutation) != nil {
 			return conflict("table %s was altered", w.partition.table.title())
 		}
 	}
 	return nil
-}
-
-// isCopying reports whether the transaction itself has made a table read-only, to replace it. REQUIRES: mu is held.
-func (b *Buffer) isCopying(t *schema.Table) bool {
-	stored, exists := b.x.Cluster().Catalog().TableByStorage(t.Storage)
-	return t.ReadOnly && exists && !stored.ReadOnly
-}
-
-// writtenAlike reports whether two versions of a table commit their writes the same way, with the same constraints.
-func writtenAlike(planned, now *schema.Table) bool {
-	return planned.Epoch == now.Epoch || planned.Transactional() == now.Transactional() && sameConstraints(planned, now)
-}
-
-// sameConstraints compares what view.CheckPlanned does not: unique indexes, the table's constraints, and enums.
-func sameConstraints(planned, now *schema.Table) bool {
-	sameClaims := func(a, b *schema.Index) bool {
-		return a.Unique.Claims == b.Unique.Claims && a.Unique.Stage == b.Unique.Stage
-	}
-	return slices.EqualFunc(planned.Indexes.Unique(), now.Indexes.Unique(), sameClaims) &&
-		reflect.DeepEqual(enforced(planned), enforced(now)) && schema.KeepsLabels(planned, now)
-}
-
-// enforced returns a table's constraints as writers see them, who obey a foreign key whether or not it is validated.
-func enforced(t *schema.Table) schema.Constraints {
-	c := t.Constraints
-	c.ForeignKeys = nil
-	for _, f := range t.Constraints.ForeignKeys {
-		key := *f
-		key.NotValid = false
-		c.ForeignKeys = append(c.ForeignKeys, &key)
-	}
-	return c
 }
 
 func (t *table) title() string { return t.Keyspace + "." + t.Name }

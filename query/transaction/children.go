@@ -2,6 +2,8 @@ package transaction
 
 import (
 	"context"
+	"maps"
+	"sync"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -32,8 +34,9 @@ type family struct {
 	known  int64 // an entry with a later timestamp is a conflict
 }
 
-// families is guarded by Buffer.mu.
+// families has the family of each row that a transaction has selected FOR UPDATE.
 type families struct {
+	mu         sync.Mutex
 	watched    map[familyKey]*family
 	unobserved map[row.StorageID][]*family // by the table of the children, which stays a key
 }
@@ -41,12 +44,12 @@ type families struct {
 // watchChildren records the families of a page of locked rows. With a snapshot, any newer child is a conflict anyway.
 func (v *Overlay) watchChildren(t *schema.Table, page []byte) error {
 	b := v.b
-	if v.s.Repeatable || b.isPrivate(t) {
+	if v.s.Repeatable || b.Schema.isPrivate(t) {
 		return nil
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, l := range b.catalog().LinksTo(t) {
+	for _, l := range b.Schema.catalog().LinksTo(t) {
 		if l.OnDelete < schema.Cascade || b.closed {
 			continue
 		}
@@ -66,42 +69,58 @@ func (v *Overlay) watchChildren(t *schema.Table, page []byte) error {
 // watch records one family. REQUIRES: mu is held.
 func (b *Buffer) watch(l *schema.Link, parent constraints.RowKey, cells row.View) error {
 	key, err := constraints.ChildrenKey(l, parent, cells)
-	all, f := &b.families, &family{familyKey{l.References, string(key)}, b.last + 1, b.x.Cluster().Timestamp()}
-	if err != nil || key == nil || all.watched[f.familyKey] != nil {
+	f := &family{familyKey{l.References, string(key)}, b.last + 1, b.x.Cluster().Timestamp()}
+	if err != nil || key == nil || !b.families.add(l.Child.Storage, f) {
 		return err
 	}
-	if all.watched == nil {
-		*all = families{map[familyKey]*family{}, map[row.StorageID][]*family{}}
-	}
-	all.watched[f.familyKey] = f
-	all.unobserved[l.Child.Storage] = append(all.unobserved[l.Child.Storage], f)
 	return b.Charge(entryBytes)
 }
 
-func (b *Buffer) hasLockedParents(child *schema.Table) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	_, has := b.families.unobserved[child.Storage]
+// add records a family with children in a table, and reports whether it is new.
+func (fs *families) add(child row.StorageID, f *family) bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if fs.watched[f.familyKey] != nil {
+		return false
+	}
+	if fs.watched == nil {
+		fs.watched, fs.unobserved = map[familyKey]*family{}, map[row.StorageID][]*family{}
+	}
+	fs.watched[f.familyKey], fs.unobserved[child] = f, append(fs.unobserved[child], f)
+	return true
+}
+
+// rollBackTo forgets the families of the rows that were locked after a savepoint.
+func (fs *families) rollBackTo(mark int64) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	maps.DeleteFunc(fs.watched, func(_ familyKey, f *family) bool { return f.number > mark })
+}
+
+func (fs *families) hasLockedParents(child *schema.Table) bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	_, has := fs.unobserved[child.Storage]
 	return has
 }
 
 // ObserveChildren begins a statement that may be the first to look for the children of locked rows. It reads their
 // entries at SERIAL, which ends the commits in flight. So the statement sees each child that is no conflict later.
 func (v *Overlay) ObserveChildren(ctx context.Context) error {
-	b := v.b
+	fs := &v.b.families
 	for _, t := range v.s.Reads {
-		b.mu.Lock()
-		list := b.families.unobserved[t.Storage]
-		b.mu.Unlock()
+		fs.mu.Lock()
+		list := fs.unobserved[t.Storage]
+		fs.mu.Unlock()
 		if list == nil {
 			continue
 		}
 		if err := inParallel(list, func(f **family) error { return v.observe(ctx, *f) }); err != nil {
 			return exec.WireError(err)
 		}
-		b.mu.Lock()
-		b.families.unobserved[t.Storage] = nil
-		b.mu.Unlock()
+		fs.mu.Lock()
+		fs.unobserved[t.Storage] = nil
+		fs.mu.Unlock()
 	}
 	return nil
 }
@@ -115,13 +134,13 @@ func (v *Overlay) observe(ctx context.Context, f *family) error {
 	spec := storage.ReadSpec{
 		Storage: t.Storage, Token: vnodes.PartitionToken(key), Key: key, Now: v.Seconds(), RowLimit: maxObservedChildren,
 	}
-	page, err := v.b.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: spec})
+	page, err := v.b.validator.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: spec})
 	if err != nil {
 		return err
 	}
 	newest, complete, err := newestEntry(t.Storage, page)
-	v.b.mu.Lock()
-	defer v.b.mu.Unlock()
+	v.b.families.mu.Lock()
+	defer v.b.families.mu.Unlock()
 	if complete { // the partition's later rounds have later timestamps, whatever the clocks say
 		f.known = newest
 	}
@@ -129,10 +148,10 @@ func (v *Overlay) observe(ctx context.Context, f *family) error {
 }
 
 // checkChildren fails if a page has the entry of a child that FOR UPDATE of its parent has not kept out.
-func (b *Buffer) checkChildren(spec *storage.ReadSpec, page []byte) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	f := b.families.watched[familyKey{spec.Storage, string(spec.Key)}]
+func (fs *families) checkChildren(spec *storage.ReadSpec, page []byte) error {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	f := fs.watched[familyKey{spec.Storage, string(spec.Key)}]
 	if f == nil {
 		return nil
 	}

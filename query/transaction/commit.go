@@ -44,7 +44,7 @@ func (b *Buffer) outcome() (*outcome, error) {
 		return nil, err
 	}
 	for _, t := range b.tables {
-		t.Table = b.draft.Holding(t.Table)
+		t.Table = b.Schema.draft.Load().Holding(t.Table)
 	}
 	o := &outcome{scans: b.scans, now: b.x.Cluster().Seconds()}
 	all := slices.SortedFunc(b.partitions, func(p, q *partition) int {
@@ -61,7 +61,7 @@ func (b *Buffer) outcome() (*outcome, error) {
 	}
 	o.guards = b.guards(o.writes)
 	for _, p := range all {
-		if _, exists := b.current(p.table.Storage); !exists || p.pinnedBy == 0 {
+		if _, exists := b.Schema.current(p.table.Storage); !exists || p.pinnedBy == 0 {
 			continue
 		}
 		o.addChecks(p)
@@ -153,7 +153,7 @@ func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
 	}
 	ctx = context.WithoutCancel(ctx) // the cluster's timeouts bound it, and the client has to learn the outcome
 	if err == nil {
-		err = inParallel(o.early, func(k *check) error { return b.reread(ctx, k, consistency.Serial) })
+		err = b.validator.validate(ctx, consistency.Serial, o.early, nil)
 	}
 	switch {
 	case err != nil:
@@ -207,7 +207,7 @@ func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.
 	}
 	if len(o.checks) > 0 {
 		r.Stale = func(ctx context.Context) error {
-			err := inParallel(o.checks, func(k *check) error { return b.reread(ctx, k, consistency.LocalQuorum) })
+			err := b.validator.validate(ctx, consistency.LocalQuorum, o.checks, nil)
 			if IsConflict(err) {
 				return err
 			}
@@ -216,11 +216,11 @@ func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.
 	}
 	r.Evaluate = func(tx *txn.Transaction) ([]coordinator.Write, error) {
 		for i := range o.checks {
-			if err := b.holds(&o.checks[i], tx.Pages[i]); err != nil {
+			if err := b.validator.holds(&o.checks[i], tx.Pages[i]); err != nil {
 				return nil, err
 			}
 		}
-		if err := b.validateScans(ctx, o.scans); err != nil {
+		if err := b.validator.validateScans(ctx, o.scans); err != nil {
 			return nil, err
 		}
 		if err := b.checkUnlocked(o); err != nil {
@@ -252,24 +252,6 @@ func (b *Buffer) checkUnlocked(o *outcome) error {
 	return nil
 }
 
-// validateScans repeats scans, once the writes that they may have seen in part are whole.
-func (b *Buffer) validateScans(ctx context.Context, scans []scan) error {
-	var tables []row.StorageID
-	for i := range scans {
-		if id := scans[i].spec.Storage; !slices.Contains(tables, id) {
-			tables = append(tables, id)
-		}
-	}
-	if tables == nil {
-		return nil
-	}
-	ctx, err := b.x.Cluster().(cluster).AwaitOpenWrites(ctx, tables)
-	if err != nil {
-		return err
-	}
-	return inParallel(scans, func(s *scan) error { return b.rescan(ctx, s) })
-}
-
 // commitBatch writes tables that are not transactional. If rows were changed from their old values, one partition is
 // written by a lightweight transaction. Several can only be checked before they are written.
 func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.Level) error {
@@ -281,7 +263,7 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 		o.checks[0].Spec.Storage == m.Storage && string(o.checks[0].Spec.Key) == string(m.Key) {
 		return b.commitPartition(ctx, &o.checks[0], m, level)
 	}
-	if err := inParallel(o.checks, func(k *check) error { return b.reread(ctx, k, consistency.Quorum) }); err != nil {
+	if err := b.validator.validate(ctx, consistency.Quorum, o.checks, nil); err != nil {
 		return err
 	}
 	writes, err := o.stamped(b.x.Cluster().Timestamp())
@@ -294,13 +276,13 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation, level consistency.Level) error {
 	r := &txn.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.Spec, Plain: true}
 	r.Decide = func(page []byte, stamp int64) (*row.Mutation, error) {
-		c, err := b.contentsOf(page, nil, b.began, k.Table.NextColumn)
+		c, err := b.validator.contentsOf(page, nil, b.validator.began, k.Table.NextColumn)
 		switch {
 		case err != nil:
 		case c.stop != nil: // too large for the round's own read
-			err = b.reread(ctx, k, consistency.Quorum)
+			err = b.validator.reread(ctx, k, consistency.Quorum)
 		default:
-			err = b.holds(k, page)
+			err = b.validator.holds(k, page)
 		}
 		if err != nil {
 			return nil, err
@@ -325,10 +307,7 @@ func (b *Buffer) Verify(ctx context.Context) error {
 	o, err := b.outcome()
 	b.mu.Unlock()
 	if err == nil {
-		err = inParallel(o.checks, func(k *check) error { return b.reread(ctx, k, level) })
-	}
-	if err == nil {
-		err = inParallel(o.scans, func(s *scan) error { return b.rescan(ctx, s) })
+		err = b.validator.validate(ctx, level, o.checks, o.scans)
 	}
 	if err != nil {
 		return exec.WireError(err)

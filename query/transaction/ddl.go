@@ -6,37 +6,12 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/exec"
-	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // This file has the buffer follow the transaction's own schema changes.
-
-// UseDraft makes the buffer judge tables by a draft's schema, or for nil by the cluster's.
-func (b *Buffer) UseDraft(d *draft.Draft) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.draft = d
-}
-
-// catalog returns the transaction's schema. REQUIRES: mu is held.
-func (b *Buffer) catalog() *schema.Catalog {
-	if b.draft != nil {
-		return b.draft.Catalog()
-	}
-	return b.x.Catalog()
-}
-
-// current returns the newest version of a table, also of one that the draft drops. REQUIRES: mu is held.
-func (b *Buffer) current(id row.StorageID) (t *schema.Table, exists bool) {
-	if t, exists = b.catalog().TableByStorage(id); exists {
-		return t, true
-	}
-	return b.x.Catalog().TableByStorage(id)
-}
 
 // FollowSchema runs a schema change of the transaction's own, and accepts the versions of the tables that it returns,
 // also with an error. Such a version includes other sessions' changes, so the buffered writes are checked against those.
@@ -48,7 +23,7 @@ func (b *Buffer) FollowSchema(change func() (altered []*schema.Table, err error)
 	altered, err := change()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if overtaken := b.checkSharedSince(shared, written); overtaken != nil {
+	if overtaken := b.Schema.checkSharedSince(shared, written); overtaken != nil {
 		return overtaken
 	}
 	for _, now := range altered {
@@ -66,38 +41,6 @@ func (b *Buffer) FollowSchema(change func() (altered []*schema.Table, err error)
 	return err
 }
 
-// checkSharedSince fails if a written table is gone or has other constraints than in an earlier public catalog. A draft's
-// constraints are not public, so that is another session's doing. REQUIRES: mu is held.
-func (b *Buffer) checkSharedSince(before *schema.Catalog, written []*schema.Table) error {
-	shared := b.x.Catalog()
-	for _, t := range written {
-		was, now := publicTable(before, t.Storage), publicTable(shared, t.Storage)
-		switch {
-		case b.draft == nil || was == now || was == nil:
-		case now == nil:
-			return conflict("table %s.%s was dropped or truncated", t.Keyspace, t.Name)
-		case !sameConstraints(was, now) || view.CheckPlanned(was, now, nil) != nil:
-			return conflict("table %s.%s was altered", t.Keyspace, t.Name)
-		}
-	}
-	return nil
-}
-
-// publicTable returns a table without what drafts have staged in it, or nil.
-func publicTable(c *schema.Catalog, id row.StorageID) (t *schema.Table) {
-	if stored, exists := c.TableByStorage(id); exists {
-		t, _ = c.Table(stored.Keyspace, stored.Name)
-	}
-	return t
-}
-
-// NoteFresh records a table that the transaction has created or truncated.
-func (b *Buffer) NoteFresh(t *schema.Table) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.fresh[t.Storage] = true
-}
-
 // ValidateDropped validates the reads of the tables that the draft has dropped, truncated or rebuilt since an earlier
 // catalog. COMMIT forgets those reads, although what was decided from them may live on in a copy. The draft has locked the
 // tables, so the result lasts.
@@ -106,7 +49,7 @@ func (b *Buffer) ValidateDropped(ctx context.Context, before *schema.Catalog) er
 	dropped, o := map[row.StorageID]*schema.Table{}, &outcome{now: b.x.Cluster().Seconds()}
 	for id, t := range b.tables {
 		_, existed := before.TableByStorage(id)
-		if !existed || !b.isDropped(id) || !t.Transactional() || publicTable(b.x.Catalog(), id) == nil {
+		if !existed || !b.Schema.isDropped(id) || !t.Transactional() || publicTable(b.x.Catalog(), id) == nil {
 			continue
 		}
 		dropped[id] = t.Table
@@ -124,10 +67,7 @@ func (b *Buffer) ValidateDropped(ctx context.Context, before *schema.Catalog) er
 			return err
 		}
 	}
-	err := inParallel(slices.Concat(o.checks, o.early), func(k *check) error { return b.reread(ctx, k, consistency.Quorum) })
-	if err == nil {
-		err = inParallel(scans, func(s *scan) error { return b.rescan(ctx, s) })
-	}
+	err := b.validator.validate(ctx, consistency.Quorum, slices.Concat(o.checks, o.early), scans)
 	if err != nil {
 		return exec.WireError(err)
 	}
@@ -138,7 +78,7 @@ func (b *Buffer) ValidateDropped(ctx context.Context, before *schema.Catalog) er
 // it lacks is another session's doing, and stays a conflict.
 func (b *Buffer) ForgetDropped() {
 	b.forget(func(id row.StorageID) bool {
-		dropped := b.isDropped(id) // first, because another session may drop the table between the two reads
+		dropped := b.Schema.isDropped(id) // first, because another session may drop the table between the two reads
 		_, stored := b.x.Cluster().Catalog().TableByStorage(id)
 		return dropped && stored
 	})
@@ -148,7 +88,7 @@ func (b *Buffer) ForgetDropped() {
 func (b *Buffer) ForgetDroppedSince(before *schema.Catalog) {
 	b.forget(func(id row.StorageID) bool {
 		_, existed := before.TableByStorage(id)
-		_, exists := b.current(id)
+		_, exists := b.Schema.current(id)
 		return existed && !exists
 	})
 }
@@ -163,17 +103,11 @@ func (b *Buffer) forget(goes func(row.StorageID) bool) {
 	b.recount()
 }
 
-// isDropped reports whether the draft drops or truncates a table. REQUIRES: mu is held.
-func (b *Buffer) isDropped(id row.StorageID) bool {
-	_, visible := b.catalog().TableByStorage(id)
-	return b.draft != nil && !visible
-}
-
 // forgetSaved forgets the writes to dropped tables that only ROLLBACK TO could need, before a spill.
 func (b *Buffer) forgetSaved() {
 	b.mu.Lock()
 	for _, w := range slices.Backward(b.log) {
-		if id := w.mutation.Storage; b.isDropped(id) {
+		if id := w.mutation.Storage; b.Schema.isDropped(id) {
 			b.forgotten[id] = w.number
 		}
 	}
@@ -191,7 +125,7 @@ func (b *Buffer) Forgot(savepoint int64) *schema.Table {
 		}
 	}
 	for id, first := range b.forgotten {
-		if t, visible := b.catalog().TableByStorage(id); visible && first < savepoint {
+		if t, visible := b.Schema.catalog().TableByStorage(id); visible && first < savepoint {
 			return t
 		}
 	}
@@ -203,7 +137,7 @@ func (b *Buffer) Tables() (tables []*schema.Table) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, t := range b.tables {
-		if now, visible := b.catalog().TableByStorage(id); visible && t.target && t.pending() {
+		if now, visible := b.Schema.catalog().TableByStorage(id); visible && t.target && t.pending() {
 			tables = append(tables, now)
 		}
 	}
@@ -235,13 +169,13 @@ func (b *Buffer) Spill(ctx context.Context, level consistency.Level) (spilled bo
 func (b *Buffer) SpilledInto(id row.StorageID) (t *schema.Table, spilled bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	t, exists := b.catalog().TableByStorage(id)
-	return t, exists && b.spilled && b.fresh[id]
+	t, exists := b.Schema.catalog().TableByStorage(id)
+	return t, exists && b.spilled && b.Schema.isFresh(id)
 }
 
 // noteUnbuffered records a write past the buffer. A rollback still discards it with a staged table. REQUIRES: mu is held.
 func (b *Buffer) noteUnbuffered(tables ...*schema.Table) {
-	b.outgrown = b.outgrown || slices.ContainsFunc(tables, func(t *schema.Table) bool { return b.draft == nil || !b.draft.Stages(t) })
+	b.outgrown = b.outgrown || slices.ContainsFunc(tables, func(t *schema.Table) bool { return !b.Schema.isStaged(t) })
 }
 
 // Refused reports whether the last statement has failed because it does not fit or suit a transaction block.

@@ -58,8 +58,8 @@ type rowDigest struct {
 
 // contentsOf reads a page as it is at a second, without the columns from unknown on. It skips the header of a
 // partition that an earlier page has begun.
-func (b *Buffer) contentsOf(page []byte, begun *row.Position, now int64, unknown row.ColumnID) (c contents, err error) {
-	h := hasher{seed: b.seed, now: now, unknown: unknown, recent: (b.began - recentSeconds) * 1e6}
+func (val *validator) contentsOf(page []byte, begun *row.Position, now int64, unknown row.ColumnID) (c contents, err error) {
+	h := hasher{seed: val.seed, now: now, unknown: unknown, recent: (val.began - recentSeconds) * 1e6}
 	var r row.PageReader
 	for r.Reset(page); ; {
 		event, err := r.Next()
@@ -83,7 +83,7 @@ func (b *Buffer) contentsOf(page []byte, begun *row.Position, now int64, unknown
 			for _, deleted := range r.Header.Ranges {
 				latest = max(latest, deleted.Timestamp)
 			}
-			c.deletions += h.tombstone(maphash.Bytes(b.seed, r.Key), row.Marker, latest)
+			c.deletions += h.tombstone(maphash.Bytes(val.seed, r.Key), row.Marker, latest)
 		}
 	}
 }
@@ -183,14 +183,14 @@ type columnDigests map[row.ColumnID]uint64
 const columnBytes = 32
 
 // columnsOf returns the digests of a window in a page of one partition.
-func (b *Buffer) columnsOf(page []byte, w window) (columnDigests, error) {
-	sums, now := columnDigests{}, b.x.Cluster().Seconds()
-	hash := func(part []byte) uint64 { return maphash.Bytes(b.seed, part) }
+func (val *validator) columnsOf(page []byte, w window) (columnDigests, error) {
+	sums, now := columnDigests{}, val.cluster.Seconds()
+	hash := func(part []byte) uint64 { return maphash.Bytes(val.seed, part) }
 	add := func(name uint64, v row.View) {
 		cells := v.Index()
 		for i := range cells.Len() {
 			if c := cells.At(i); c.Column != row.Marker && c.LiveAt(now) {
-				sums[c.Column] += maphash.Comparable(b.seed, [3]uint64{name, hash(c.Path), hash(c.Value)})
+				sums[c.Column] += maphash.Comparable(val.seed, [3]uint64{name, hash(c.Path), hash(c.Value)})
 			}
 		}
 	}

@@ -27,23 +27,24 @@ type parentLock struct {
 func (v *Overlay) LockParents(l *schema.Link, rows []constraints.RowKey) error {
 	// FOR UPDATE in another datacenter must not miss a child that a deletion of the parent would change.
 	r := locks.Request{Locks: locksOf(l.Parent, rows), Mode: locks.Reference, Everywhere: l.OnDelete >= schema.Cascade}
-	b := v.b
-	if v.Direct() || !b.isDeferred(l) {
+	b, ob := v.b, &v.b.obligations
+	if v.Direct() || !ob.isDeferred(l) {
 		return v.lockInDecision(l.Parent, r)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.parents = append(b.parents, parentLock{v, l, r, b.last + 1})
+	next := b.lastWrite() + 1
+	ob.mu.Lock()
+	defer ob.mu.Unlock()
+	ob.parents = append(ob.parents, parentLock{v, l, r, next})
 	return b.Charge(entryBytes * len(rows))
 }
 
 // lockDeferred takes the deferred locks: all of them, or those that SetConstraints has made immediate.
-func (b *Buffer) lockDeferred(ctx context.Context, all bool) error {
-	b.mu.Lock()
-	parents := slices.Clone(b.parents)
-	b.mu.Unlock()
+func (ob *obligations) lockDeferred(ctx context.Context, all bool) error {
+	ob.mu.Lock()
+	parents := slices.Clone(ob.parents)
+	ob.mu.Unlock()
 	for _, p := range parents {
-		if !all && b.isDeferred(p.link) {
+		if !all && ob.isDeferred(p.link) {
 			continue
 		}
 		if _, err := p.overlay.acquire(ctx, p.link.Parent, p.request); err != nil {
@@ -82,12 +83,12 @@ func lockInRound(lock func(locks.Policy) error) error {
 // readKeyShared reads a row under FOR KEY SHARE. Its keys must stay as they are until COMMIT.
 func (v *Overlay) readKeyShared(ctx context.Context, r *coordinator.ReadRequest, at *coordinator.SnapshotRead) ([]byte, error) {
 	b, t := v.b, r.Table
-	page, err := b.fetch(ctx, r)
+	page, err := b.validator.fetch(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	read := &keyRead{window: windowOf(&r.Spec, r.Spec.Key, nil), bytes: len(page), only: append(constraints.KeyColumns(t), row.Marker)}
-	if read.columns, err = b.columnsOf(page, read.window); err != nil {
+	if read.columns, err = b.validator.columnsOf(page, read.window); err != nil {
 		return nil, err
 	}
 	old := *r
@@ -114,13 +115,13 @@ func (v *Overlay) readKeyShared(ctx context.Context, r *coordinator.ReadRequest,
 // olderVersion reads a row at a snapshot. It fails if the row has changed since under a lock that FOR KEY SHARE waits for.
 func (b *Buffer) olderVersion(ctx context.Context, r *coordinator.ReadRequest, read *keyRead, newest []byte) ([]byte, error) {
 	t := r.Table
-	page, err := b.fetch(ctx, r)
+	page, err := b.validator.fetch(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	var digests [2]digest
 	for i, version := range [][]byte{page, newest} {
-		c, err := b.partitionContents(&r.Spec, version, t.NextColumn)
+		c, err := b.validator.partitionContents(&r.Spec, version, t.NextColumn)
 		if err != nil {
 			return nil, err
 		}
@@ -129,7 +130,7 @@ func (b *Buffer) olderVersion(ctx context.Context, r *coordinator.ReadRequest, r
 	if then, now := digests[0], digests[1]; then[values] != now[values] && then[updateLocks] != now[updateLocks] {
 		return nil, conflict("another transaction has changed a row of table %s.%s", t.Keyspace, t.Name)
 	}
-	return page, b.checkColumns(t, read, page, read.only)
+	return page, b.validator.checkColumns(t, read, page, read.only)
 }
 
 // pinKeys has COMMIT validate a read under FOR KEY SHARE. It stays apart from other reads of the row, which may be newer.

@@ -63,20 +63,6 @@ func (b *Buffer) isTarget(t *schema.Table) bool {
 	return b.tables[t.Storage] != nil && b.tables[t.Storage].target
 }
 
-// isOwn reports whether the transaction has created or truncated a table.
-func (b *Buffer) isOwn(t *schema.Table) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.fresh[t.Storage] || b.draft != nil && b.draft.Stages(t)
-}
-
-// isPrivate reports whether no other transaction can write a table.
-func (b *Buffer) isPrivate(t *schema.Table) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.draft != nil && (b.draft.Stages(t) || b.draft.Holding(t).Holder != "")
-}
-
 func (b *Buffer) hasLayers(t *schema.Table) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -152,8 +138,8 @@ func (v *Overlay) lockTables(tables []*schema.Table) error {
 	if err != nil {
 		return err
 	}
-	checks := slices.DeleteFunc(slices.Concat(o.checks, o.early), func(k check) bool { return !b.isPrivate(k.Table) })
-	if err := inParallel(checks, func(k *check) error { return b.reread(v.waits, k, consistency.Quorum) }); err != nil {
+	checks := slices.DeleteFunc(slices.Concat(o.checks, o.early), func(k check) bool { return !b.Schema.isPrivate(k.Table) })
+	if err := b.validator.validate(v.waits, consistency.Quorum, checks, nil); err != nil {
 		return err
 	}
 	b.mu.Lock()
@@ -254,7 +240,7 @@ func (b *Buffer) makeRoom(ctx context.Context, t *table) error {
 	}
 	into.last, into.stamp = from.last, max(into.stamp, from.stamp)+2
 	b.mu.Unlock()
-	err := b.draft.MergeLayer(ctx, from.Table, into.Table, into.stamp)
+	err := b.Schema.draft.Load().MergeLayer(ctx, from.Table, into.Table, into.stamp)
 	b.mu.Lock()
 	t.layers = append(slices.Clone(t.layers[:n-2]), &into)
 	return err
@@ -275,7 +261,7 @@ func (b *Buffer) flushRun(ctx context.Context, r *run) error {
 		into = t.layers[len(t.layers)-1]
 	} else {
 		var err error
-		if into.Table, err = b.draft.NewLayer(ctx, t.Table); err != nil {
+		if into.Table, err = b.Schema.draft.Load().NewLayer(ctx, t.Table); err != nil {
 			return err
 		}
 	}
@@ -292,7 +278,7 @@ func (b *Buffer) flushRun(ctx context.Context, r *run) error {
 		m.Storage = into.Storage
 		writes[i] = coordinator.Write{Table: into.Table, Mutation: m}
 	}
-	if err := b.draft.WriteLayer(ctx, writes); err != nil {
+	if err := b.Schema.draft.Load().WriteLayer(ctx, writes); err != nil {
 		return err
 	}
 	b.mu.Lock()
@@ -324,14 +310,14 @@ func (b *Buffer) handOver(ctx context.Context) error {
 	var list []schema.Layer
 	for _, id := range slices.Sorted(maps.Keys(b.tables)) {
 		stored, exists := b.x.Cluster().Catalog().TableByStorage(id)
-		_, kept := b.catalog().TableByStorage(id)
+		_, kept := b.Schema.catalog().TableByStorage(id)
 		for i, l := range b.tables[id].layers {
 			if exists && kept {
 				list = append(list, schema.Layer{From: l.Storage, To: id, Epoch: stored.Epoch, Stamp: int64(2 * (i + 1))})
 			}
 		}
 	}
-	b.draft.CommitLayers(list)
+	b.Schema.draft.Load().CommitLayers(list)
 	return b.checkSchema() // last, so that the epochs are not newer than what it checks
 }
 
@@ -363,7 +349,7 @@ func (v *Overlay) withLayers(ctx context.Context, r *coordinator.ReadRequest, pa
 		read := &coordinator.ReadRequest{Level: consistency.Quorum, Table: layers[i].Table, Spec: r.Spec}
 		read.Spec.Storage, read.Spec.Among = layers[i].Storage, nil
 		var own []byte
-		if own, err = v.b.fetch(ctx, read); err != nil {
+		if own, err = v.b.validator.fetch(ctx, read); err != nil {
 			break
 		}
 		writes, stop, failed := row.PageMutations(r.Spec.Storage, own)
@@ -406,7 +392,7 @@ func (b *Buffer) survey(ctx context.Context, t *table) error {
 	r.Spec = storage.ReadSpec{Storage: t.Storage, Range: all, After: t.next, RowLimit: surveyRows, Now: b.x.Cluster().Seconds()}
 	t.surveying = true
 	b.mu.Unlock()
-	page, err := b.fetch(ctx, r)
+	page, err := b.validator.fetch(ctx, r)
 	b.mu.Lock()
 	if t.surveying = false; err != nil {
 		return err

@@ -64,7 +64,7 @@ func (v *Overlay) locksEverywhere(t *schema.Table) bool {
 
 // LocksRows implements exec.Buffered.
 func (v *Overlay) LocksRows(t *schema.Table) bool {
-	return v.b.Locks != nil && t.Transactional() && !v.b.isPrivate(t)
+	return v.b.Locks != nil && t.Transactional() && !v.b.Schema.isPrivate(t)
 }
 
 func locksOf(t *schema.Table, rows []constraints.RowKey) (list []locks.Lock) {
@@ -231,7 +231,7 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 // fences reports whether COMMIT is to validate a locked row.
 func (v *Overlay) fences(r *coordinator.ReadRequest) bool {
 	b, t := v.b, r.Table
-	if v.s.Alone && v.s.Writes == nil || t.ReadOnly || b.isPrivate(t) { // nobody can commit to such a table
+	if v.s.Alone && v.s.Writes == nil || t.ReadOnly || b.Schema.isPrivate(t) { // nobody can commit to such a table
 		return false
 	}
 	b.mu.Lock()
@@ -242,7 +242,7 @@ func (v *Overlay) fences(r *coordinator.ReadRequest) bool {
 
 // addLocks has COMMIT leave a tombstone in the live rows of a page.
 func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, mode locks.Mode) error {
-	c, err := b.partitionContents(&r.Spec, page, r.Table.NextColumn)
+	c, err := b.validator.partitionContents(&r.Spec, page, r.Table.NextColumn)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t, p := r.Table, b.find(r.Table.Storage, r.Spec.Key)
@@ -267,7 +267,6 @@ func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, mode locks.Mo
 
 // unlockAfter drops the locks that were taken after a savepoint. REQUIRES: mu is held.
 func (b *Buffer) unlockAfter(mark int64) {
-	maps.DeleteFunc(b.families.watched, func(_ familyKey, f *family) bool { return f.number > mark })
 	for p := range b.partitions {
 		maps.DeleteFunc(p.locks, func(l rowLock, number int64) bool {
 			if number > mark {

@@ -174,7 +174,7 @@ func TestDigestsTellTheKindsOfChangeApart(t *testing.T) {
 	b := newBuffer()
 	defer b.Close()
 	digestOf := func(rows ...[]byte) digest {
-		c, err := b.contentsOf(pageOf(rows...), nil, second, 5)
+		c, err := b.validator.contentsOf(pageOf(rows...), nil, second, 5)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -13,8 +14,9 @@ import (
 
 // This file keeps what a transaction's writes owe to foreign keys, until the statement ends or until COMMIT.
 
-// obligations are guarded by Buffer.mu.
+// obligations are the checks and locks that a transaction still owes to foreign keys.
 type obligations struct {
+	mu   sync.Mutex
 	owed []constraints.Obligation // by the running statement
 	// deferred are checked at COMMIT, also if SET CONSTRAINTS has checked them: a savepoint may undo what has met them.
 	deferred []deferral
@@ -36,9 +38,10 @@ type mode struct {
 
 // Owe implements exec.Buffered.
 func (v *Overlay) Owe(list []constraints.Obligation) error {
-	v.b.mu.Lock()
-	defer v.b.mu.Unlock()
-	v.b.owed = append(v.b.owed, list...)
+	ob := &v.b.obligations
+	ob.mu.Lock()
+	defer ob.mu.Unlock()
+	ob.owed = append(ob.owed, list...)
 	return v.b.Charge(bytesOf(list))
 }
 
@@ -51,20 +54,18 @@ func bytesOf(list []constraints.Obligation) (n int) {
 
 // defers reports whether an obligation waits for COMMIT.
 func (b *Buffer) defers(o *constraints.Obligation) bool {
-	b.mu.Lock()
-	l := o.Deferrable(b.catalog())
-	b.mu.Unlock()
-	return l != nil && b.isDeferred(l)
+	l := o.Deferrable(b.Schema.catalog())
+	return l != nil && b.obligations.isDeferred(l)
 }
 
 // isDeferred reports whether the checks of a foreign key wait for COMMIT.
-func (b *Buffer) isDeferred(l *schema.Link) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (ob *obligations) isDeferred(l *schema.Link) bool {
+	ob.mu.Lock()
+	defer ob.mu.Unlock()
 	if !l.Deferrable {
 		return false
 	}
-	for _, m := range slices.Backward(b.modes) {
+	for _, m := range slices.Backward(ob.modes) {
 		if m.keys == nil || m.keys[l.References] {
 			return m.deferred
 		}
@@ -75,11 +76,11 @@ func (b *Buffer) isDeferred(l *schema.Link) bool {
 // Settle ends a statement: it runs the actions of foreign keys, and checks those that are not deferred. x has the
 // transaction's schema.
 func (v *Overlay) Settle(ctx context.Context, x *exec.Executor, params *exec.Params) error {
-	b := v.b
-	b.mu.Lock()
-	owed := b.owed
-	b.owed = nil
-	b.mu.Unlock()
+	b, ob := v.b, &v.b.obligations
+	ob.mu.Lock()
+	owed := ob.owed
+	ob.owed = nil
+	ob.mu.Unlock()
 	if owed == nil {
 		return nil
 	}
@@ -88,45 +89,49 @@ func (v *Overlay) Settle(ctx context.Context, x *exec.Executor, params *exec.Par
 	if err != nil {
 		return err
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	last := b.lastWrite()
+	ob.mu.Lock()
+	defer ob.mu.Unlock()
 	for _, o := range deferred {
-		b.deferred = append(b.deferred, deferral{o, b.last})
+		ob.deferred = append(ob.deferred, deferral{o, last})
 	}
 	return b.Charge(bytesOf(deferred))
 }
 
 // SetConstraints says whether some foreign keys, or for nil all, are deferred from now on. CheckDeferred must follow.
 func (b *Buffer) SetConstraints(keys []*schema.ForeignKey, deferred bool) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	m := mode{deferred: deferred, number: b.last + 1}
+	ob, m := &b.obligations, mode{deferred: deferred, number: b.lastWrite() + 1}
+	ob.mu.Lock()
+	defer ob.mu.Unlock()
 	if keys != nil {
 		m.keys = map[row.StorageID]bool{}
 	}
 	for _, f := range keys {
 		m.keys[f.References] = true
 	}
-	b.modes = slices.DeleteFunc(b.modes, func(o mode) bool { return o.number == m.number && maps.Equal(o.keys, m.keys) })
-	b.modes = append(b.modes, m)
+	ob.modes = slices.DeleteFunc(ob.modes, func(o mode) bool { return o.number == m.number && maps.Equal(o.keys, m.keys) })
+	ob.modes = append(ob.modes, m)
 	return b.Charge(entryBytes)
 }
 
 // CheckDeferred checks the deferred obligations: all of them, or those that SetConstraints has made immediate.
 func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *exec.Params, all bool) error {
-	if err := b.lockDeferred(ctx, all); err != nil {
+	ob := &b.obligations
+	if err := ob.lockDeferred(ctx, all); err != nil {
 		return err
 	}
-	b.mu.Lock()
+	ob.mu.Lock()
 	var owed []constraints.Obligation
-	for _, d := range b.deferred {
+	for _, d := range ob.deferred {
 		owed = append(owed, d.Obligation)
 	}
-	block := b.block
-	b.mu.Unlock()
+	ob.mu.Unlock()
 	if owed == nil {
 		return nil
 	}
+	b.mu.Lock()
+	block := b.block
+	b.mu.Unlock()
 	v, err := b.Overlay(ctx, Statement{Level: params.Level, Block: block})
 	if err == nil {
 		_, err = x.Within(v).Constraints(ctx, params).Settle(ctx, owed, func(o *constraints.Obligation) bool { return !all && b.defers(o) })
@@ -134,19 +139,14 @@ func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *ex
 	return err
 }
 
-// dropObligations forgets what came after a savepoint. REQUIRES: mu is held.
-func (b *Buffer) dropObligations(mark int64) {
-	b.owed = nil
-	b.deferred = slices.DeleteFunc(b.deferred, func(d deferral) bool { return d.number > mark })
-	b.parents = slices.DeleteFunc(b.parents, func(p parentLock) bool { return p.number > mark })
-	b.modes = slices.DeleteFunc(b.modes, func(m mode) bool { return m.number > mark })
-}
-
-// hasNewChild reports whether another session has added a foreign key that refers to a written table. REQUIRES: mu is held.
-func (b *Buffer) hasNewChild(t *table) bool {
-	return slices.ContainsFunc(b.x.Catalog().LinksTo(t.Table), func(l *schema.Link) bool {
-		return !slices.ContainsFunc(t.referredBy, func(known *schema.Link) bool { return known.References == l.References })
-	})
+// rollBackTo forgets what came after a savepoint.
+func (ob *obligations) rollBackTo(mark int64) {
+	ob.mu.Lock()
+	defer ob.mu.Unlock()
+	ob.owed = nil
+	ob.deferred = slices.DeleteFunc(ob.deferred, func(d deferral) bool { return d.number > mark })
+	ob.parents = slices.DeleteFunc(ob.parents, func(p parentLock) bool { return p.number > mark })
+	ob.modes = slices.DeleteFunc(ob.modes, func(m mode) bool { return m.number > mark })
 }
 
 // hasPendingReferences reports whether writes to the hidden tables of a table's foreign keys wait for COMMIT. REQUIRES: mu

@@ -64,11 +64,11 @@ func (v *Overlay) findNearby(ctx context.Context, r *coordinator.ReadRequest) ([
 	if full || first || r.Spec.Key == nil || !isOneRow(r) || b.retried || v.Direct() || v.strict() {
 		return nil, nil
 	}
-	page, err := b.fetch(ctx, r)
+	page, err := b.validator.fetch(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if c, err := b.partitionContents(&r.Spec, page, r.Table.NextColumn); err != nil || c.live == 0 {
+	if c, err := b.validator.partitionContents(&r.Spec, page, r.Table.NextColumn); err != nil || c.live == 0 {
 		return nil, err
 	}
 	v.finder.reads.Add(1)
@@ -108,7 +108,7 @@ func (v *Overlay) mayGoDirect() bool {
 
 // levelOfRows returns the consistency level at which writes read the rows that they depend on.
 func (v *Overlay) levelOfRows(t *schema.Table) consistency.Level {
-	if v.b.isPrivate(t) {
+	if v.b.Schema.isPrivate(t) {
 		return consistency.Quorum
 	}
 	if v.locksEverywhere(t) && spansDatacenters(v.Catalog(), t) { // the lock's last holder may have committed elsewhere

@@ -76,7 +76,7 @@ func (b *Buffer) Overlay(ctx context.Context, s Statement) (*Overlay, error) {
 	defer b.mu.Unlock()
 	v := &Overlay{cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp(), waits: ctx}
 	v.s.Repeatable = s.Repeatable && b.upgraded
-	if mayMiss(b.catalog(), &s) {
+	if mayMiss(b.Schema.catalog(), &s) {
 		v.finder = &finder{}
 	}
 	if s.Skips && !s.Alone && !s.Serializable && !s.Locks && v.finder == nil && b.Locks != nil && s.Writes[0].Transactional() {
@@ -113,7 +113,7 @@ func (b *Buffer) Overlay(ctx context.Context, s Statement) (*Overlay, error) {
 // writesDirectly REQUIRES: mu is held.
 func (b *Buffer) writesDirectly(t *schema.Table, s *Statement) bool {
 	if s.Block {
-		return b.spilled && b.fresh[t.Storage]
+		return b.spilled && b.Schema.isFresh(t.Storage)
 	}
 	return b.spilled || !t.Transactional() && !s.Serializable
 }
@@ -196,7 +196,7 @@ func (v *Overlay) Read(ctx context.Context, r *coordinator.ReadRequest, done fun
 func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]byte, error) {
 	t := asked.Table
 	if t.AsOf != 0 { // the past does not change
-		return v.b.fetch(ctx, asked)
+		return v.b.validator.fetch(ctx, asked)
 	}
 	if err := v.checkRead(asked); err != nil {
 		return nil, err
@@ -205,9 +205,9 @@ func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]b
 	if err := v.atSnapshot(ctx, r); err != nil {
 		return nil, err
 	}
-	seeksChildren := r.Snapshot == nil && r.Spec.Key != nil && v.b.hasLockedParents(t)
+	seeksChildren := r.Snapshot == nil && r.Spec.Key != nil && v.b.families.hasLockedParents(t)
 	if how == forgotten && !v.Private(t) && !seeksChildren {
-		return v.b.fetch(ctx, r)
+		return v.b.validator.fetch(ctx, r)
 	}
 	v.widen(r)
 	if seeksChildren { // it must see every child whose entry ObserveChildren has seen
@@ -248,7 +248,7 @@ func (v *Overlay) widen(r *coordinator.ReadRequest) {
 func (v *Overlay) find(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
 	switch {
 	case !v.finds(r.Table) || r.Snapshot != nil || r.IfSettled: // a snapshot has all acknowledged writes
-	case v.b.isPrivate(r.Table):
+	case v.b.Schema.isPrivate(r.Table):
 		r.Level = consistency.Quorum
 	default:
 		if page, err := v.findNearby(ctx, r); page != nil || err != nil {
@@ -275,10 +275,10 @@ func (v *Overlay) checkRead(r *coordinator.ReadRequest) error {
 
 // stored reads a page from the cluster, and remembers it.
 func (v *Overlay) stored(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
-	page, err := v.b.fetch(ctx, r)
+	page, err := v.b.validator.fetch(ctx, r)
 	switch {
 	case err != nil, how == forgotten, how == strict && v.b.comparesWhole(r.Table):
-	case how == strict && v.b.isOwn(r.Table) && v.b.isPrivate(r.Table): // nobody else has ever seen the table
+	case how == strict && v.b.Schema.isOwn(r.Table) && v.b.Schema.isPrivate(r.Table): // nobody else has ever seen the table
 	case r.Spec.Key == nil:
 		err = v.b.noteScan(r.Table, &r.Spec, page)
 	case how == overwritten:

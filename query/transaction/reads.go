@@ -2,20 +2,16 @@ package transaction
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/readrepair"
-	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// This file remembers what a transaction has read, and tells whether it still holds.
+// This file remembers what a transaction has read. validator.go tells whether it still holds.
 
 // maxOptionalReads bounds the partitions, and the reads of each, that are remembered although no write depends on them.
 const maxOptionalReads = 1024
@@ -89,26 +85,9 @@ const (
 
 func (n need) pins() bool { return n >= sought }
 
-// secondOf returns the second at which a read's statement judges what has expired.
-func (b *Buffer) secondOf(spec *storage.ReadSpec) int64 {
-	if spec.Now == 0 {
-		return b.x.Cluster().Seconds()
-	}
-	return spec.Now
-}
-
-// partitionContents returns the contents of a page of one partition, in ascending order.
-func (b *Buffer) partitionContents(spec *storage.ReadSpec, page []byte, unknown row.ColumnID) (contents, error) {
-	c, err := b.contentsOf(page, nil, b.secondOf(spec), unknown)
-	if spec.Reverse {
-		slices.Reverse(c.rows)
-	}
-	return c, err
-}
-
 // noteRead remembers a page of one partition.
 func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, how need) error {
-	c, err := b.partitionContents(spec, page, t.NextColumn)
+	c, err := b.validator.partitionContents(spec, page, t.NextColumn)
 	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
 		return err
 	}
@@ -116,7 +95,7 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 	key, found := windowKey(w), c.ofWindow(w)
 	var columns columnDigests
 	if how == shown {
-		if columns, err = b.columnsOf(page, w); err != nil {
+		if columns, err = b.validator.columnsOf(page, w); err != nil {
 			return err
 		}
 	}
@@ -142,7 +121,7 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 	case r.need >= strict && how <= strict, r.need == shown && how == sought:
 		return b.pinRead(p, r, how)
 	case r.need >= strict:
-		then, err := b.partitionContents(spec, page, r.unknown)
+		then, err := b.validator.partitionContents(spec, page, r.unknown)
 		if err != nil {
 			return err
 		}
@@ -171,16 +150,7 @@ func (b *Buffer) checkShown(r *coordinator.ReadRequest, page []byte, columns []r
 		return nil
 	}
 	known := slices.DeleteFunc(slices.Clone(columns), func(c row.ColumnID) bool { return c >= read.unknown })
-	return b.checkColumns(r.Table, &read, page, append(known, row.Marker))
-}
-
-// checkColumns fails unless a page has what a read has found in some columns.
-func (b *Buffer) checkColumns(t *schema.Table, r *keyRead, page []byte, columns []row.ColumnID) error {
-	now, err := b.columnsOf(page, r.window)
-	if err == nil && slices.ContainsFunc(columns, func(c row.ColumnID) bool { return now[c] != r.columns[c] }) {
-		return conflict("a row of table %s.%s that was read has changed", t.Keyspace, t.Name)
-	}
-	return err
+	return b.validator.checkColumns(r.Table, &read, page, append(known, row.Marker))
 }
 
 // pinRead makes a read one that COMMIT must validate, if its need says so. REQUIRES: mu is held.
@@ -208,7 +178,7 @@ func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
 
 // noteScan remembers a page of a token range.
 func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) error {
-	c, err := b.contentsOf(page, spec.After, b.secondOf(spec), t.NextColumn)
+	c, err := b.validator.contentsOf(page, spec.After, b.validator.secondOf(spec), t.NextColumn)
 	if err != nil {
 		return err
 	}
@@ -250,131 +220,4 @@ func (s *scan) repeats(other scan) bool {
 
 func samePosition(a, b *row.Position) bool {
 	return a == b || a != nil && b != nil && bytes.Equal(a.Append(nil), b.Append(nil))
-}
-
-// fetch reads one page from the cluster.
-func (b *Buffer) fetch(ctx context.Context, r *coordinator.ReadRequest) (page []byte, err error) {
-	done := make(chan struct{})
-	b.x.Cluster().Read(ctx, r, func(p []byte, failed error) {
-		page, err = p, failed
-		close(done)
-	})
-	<-done
-	return page, err
-}
-
-// whole calls read for each page of one partition, and joins the pages.
-func whole(spec storage.ReadSpec, read func(*storage.ReadSpec) ([]byte, error)) ([]byte, error) {
-	var w row.PageWriter
-	w.Reset(nil)
-	for begun := false; ; {
-		page, err := read(&spec)
-		if err != nil {
-			return nil, err
-		}
-		parts, stop, err := row.PageMutations(spec.Storage, page)
-		if err != nil {
-			return nil, err
-		}
-		for _, m := range parts {
-			if !begun {
-				w.Partition(m.Token, m.Key, m.Header)
-			}
-			begun = true
-			for _, e := range m.Rows {
-				w.Row(e.Clustering, e.Fragment)
-			}
-		}
-		if stop == nil || stop.Done || spec.RowLimit > 0 {
-			return w.Finish(stop), nil
-		}
-		if spec.After = stop; w.Len() > MaxBytes {
-			return nil, overflow("validate at most %d bytes of rows", MaxBytes)
-		}
-	}
-}
-
-// rescan fails unless a scan would return what it has returned before.
-func (b *Buffer) rescan(ctx context.Context, s *scan) (err error) {
-	before := s.digest
-	if s.whole {
-		if before, err = b.digestOf(ctx, s, b.snapshot.read); err != nil {
-			return err
-		}
-	}
-	now, err := b.digestOf(ctx, s, nil)
-	if err == nil && now != before {
-		return conflict("rows of table %s.%s that were scanned have changed", s.table.Keyspace, s.table.Name)
-	}
-	return err
-}
-
-// digestOf repeats a scan at a snapshot, or for nil at the present.
-func (b *Buffer) digestOf(ctx context.Context, s *scan, at *coordinator.SnapshotRead) (uint64, error) {
-	var end row.PageWriter
-	end.Reset(nil)
-	cut := end.Finish(s.stop) // merging a page with it leaves out what is behind the stop
-	sum, spec := uint64(0), s.spec
-	for spec.Now = b.x.Cluster().Seconds(); ; {
-		page, err := b.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: s.table, Spec: spec, Snapshot: at})
-		if err != nil {
-			return 0, err
-		}
-		merged, err := readrepair.MergeInOrder(spec.Storage, [][]byte{cut, page}, spec.Reverse, spec.Descending())
-		if err != nil {
-			return 0, err
-		}
-		c, err := b.contentsOf(merged.Page, spec.After, spec.Now, s.table.NextColumn)
-		if err != nil {
-			return 0, err
-		}
-		if sum, spec.After = sum+c.ofScan(spec.Match != nil), c.stop; samePosition(c.stop, s.stop) {
-			return sum, nil
-		}
-	}
-}
-
-// check is reads of one partition, as COMMIT validates them.
-type check struct {
-	txn.Read
-	reads []keyRead
-}
-
-// holds fails unless a page of the check's spec has what was read. A cell that has expired since is a change.
-func (b *Buffer) holds(k *check, page []byte) error {
-	second, byColumns := b.x.Cluster().Seconds(), map[row.ColumnID]*contents{}
-	for _, r := range k.reads {
-		if r.only != nil {
-			if err := b.checkColumns(k.Table, &r, page, r.only); err != nil {
-				return err
-			}
-			continue
-		}
-		c := byColumns[r.unknown]
-		if c == nil {
-			read, err := b.contentsOf(page, nil, second, r.unknown)
-			if err != nil {
-				return err
-			}
-			c, byColumns[r.unknown] = &read, &read
-		}
-		switch now := c.ofWindow(r.window); {
-		case !now.agrees(r.digest, min(r.depends, versions)):
-			return conflict("a row of table %s.%s that was read has changed", k.Table.Keyspace, k.Table.Name)
-		case !now.agrees(r.digest, r.depends):
-			return conflict("another transaction has locked a row of table %s.%s", k.Table.Keyspace, k.Table.Name)
-		}
-	}
-	return nil
-}
-
-// reread is holds for a page that it reads by itself.
-func (b *Buffer) reread(ctx context.Context, k *check, level consistency.Level) error {
-	page, err := whole(k.Spec, func(spec *storage.ReadSpec) ([]byte, error) {
-		return b.fetch(ctx, &coordinator.ReadRequest{Level: level, Table: k.Table, Spec: *spec})
-	})
-	if err != nil {
-		return err
-	}
-	return b.holds(k, page)
 }

@@ -28,7 +28,7 @@ func (d *decision) storedRows(r *coordinator.ReadRequest, how need) ([]byte, err
 	if d.skipping == nil || how != changed {
 		return d.stored(d.ctx, r, how)
 	}
-	page, err := d.b.fetch(d.ctx, r)
+	page, err := d.b.validator.fetch(d.ctx, r)
 	d.skipping.mu.Lock()
 	defer d.skipping.mu.Unlock()
 	d.pending = append(d.pending, pendingRead{txn.Read{Table: r.Table, Spec: r.Spec}, page})

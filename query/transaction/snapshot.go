@@ -38,7 +38,7 @@ func (v *Overlay) Repeatable() bool { return v.s.Repeatable && !v.b.isClosed() }
 // Seconds implements exec.Cluster. For queries, values expire as of the transaction's beginning.
 func (v *Overlay) Seconds() int64 {
 	if v.s.Repeatable && v.s.Writes == nil {
-		return v.b.began
+		return v.b.validator.began
 	}
 	return v.cluster.Seconds()
 }
@@ -66,7 +66,7 @@ func (v *Overlay) takeSnapshot(ctx context.Context, first *coordinator.ReadReque
 		return s.taken, nil
 	case v.s.Serializable && first != nil && first.Spec.Key != nil:
 		// The round settles a write whose outcome was unknown, so the snapshot tells for good whether it took effect.
-		if _, err := v.b.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: first.Table, Spec: first.Spec}); err != nil {
+		if _, err := v.b.validator.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: first.Table, Spec: first.Spec}); err != nil {
 			return nil, err
 		}
 	}
@@ -86,7 +86,7 @@ func (v *Overlay) atSnapshot(ctx context.Context, r *coordinator.ReadRequest) er
 	}
 	taken, err := v.takeSnapshot(ctx, r)
 	switch {
-	case taken == nil, v.b.isOwn(r.Table):
+	case taken == nil, v.b.Schema.isOwn(r.Table):
 	case taken.Covers(r.Table):
 		r.Snapshot = v.b.snapshot.read
 	default:
@@ -137,7 +137,7 @@ func (v *Overlay) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest
 	if err := v.atSnapshot(ctx, old); err != nil || old.Snapshot == nil {
 		return err
 	}
-	now, err := v.b.partitionContents(&r.Spec, page, r.Table.NextColumn)
+	now, err := v.b.validator.partitionContents(&r.Spec, page, r.Table.NextColumn)
 	if err != nil {
 		return err
 	}
@@ -146,12 +146,12 @@ func (v *Overlay) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest
 	spec := storage.ReadSpec{Storage: r.Spec.Storage, Token: r.Spec.Token, Key: r.Spec.Key, Slices: union(rows), Now: r.Spec.Now}
 	page, err = whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
 		old.Spec = *spec
-		return v.b.fetch(ctx, old)
+		return v.b.validator.fetch(ctx, old)
 	})
 	if err != nil {
 		return err
 	}
-	then, err := v.b.partitionContents(&spec, page, r.Table.NextColumn)
+	then, err := v.b.validator.partitionContents(&spec, page, r.Table.NextColumn)
 	if err == nil && !then.ofWindow(rows).agrees(now.ofWindow(rows), versions) {
 		return conflict("another transaction has changed a row of table %s.%s", r.Table.Keyspace, r.Table.Name)
 	}

@@ -18,12 +18,12 @@ func (v *Overlay) maySpill() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, t := range b.tables {
-		if t.target && t.writes > 0 && !b.fresh[id] && !b.isDropped(id) {
+		if t.target && t.writes > 0 && !b.Schema.isFresh(id) && !b.Schema.isDropped(id) {
 			return false
 		}
 	}
 	for _, t := range v.s.Writes {
-		if !b.fresh[t.Storage] {
+		if !b.Schema.isFresh(t.Storage) {
 			return false
 		}
 	}

@@ -126,7 +126,7 @@ func (d *decision) read(reads ...txn.Read) (pages [][]byte, err error) {
 
 // isAbsent is the buffer's, for the tables that a large transaction has to itself.
 func (d *decision) isAbsent(r *txn.Read) (bool, error) {
-	if r.Use >= txn.Unlocked && !d.b.isPrivate(r.Table) {
+	if r.Use >= txn.Unlocked && !d.b.Schema.isPrivate(r.Table) {
 		return false, nil
 	}
 	return d.b.isAbsent(d.ctx, r)
@@ -149,14 +149,14 @@ func (d *decision) current(read txn.Read) ([]byte, error) {
 		spec.RowLimit = 0
 	}
 	level := d.levelOfRows(t)
-	if read.Use == txn.UnlockedSerial && !d.b.isPrivate(t) {
+	if read.Use == txn.UnlockedSerial && !d.b.Schema.isPrivate(t) {
 		level = consistency.Serial
 	}
 	return whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
 		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: *spec}
 		page, err := d.storedRows(r, how)
 		if err == nil && read.Use == txn.ForWrite {
-			err = d.b.checkChildren(spec, page)
+			err = d.b.families.checkChildren(spec, page)
 		}
 		if err == nil && isTarget && read.Use == txn.ForWrite {
 			if err = d.checkUnchanged(d.ctx, r, page); IsConflict(err) {

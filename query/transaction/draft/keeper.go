@@ -74,10 +74,7 @@ func (k *Keeper) New(await Await) *Draft {
 }
 
 // ClusterHas reports whether the cluster version has reached a protocol version.
-func (k *Keeper) ClusterHas(version byte) bool {
-	versioned, ok := k.cluster.(interface{ ProtocolVersion() byte })
-	return ok && versioned.ProtocolVersion() >= version
-}
+func (k *Keeper) ClusterHas(version byte) bool { return k.cluster.ProtocolVersion() >= version }
 
 func (k *Keeper) release(id string) {
 	k.mu.Lock()

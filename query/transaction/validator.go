@@ -1,0 +1,205 @@
+package transaction
+
+import (
+	"context"
+	"hash/maphash"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// validator reads pages from the cluster and digests them, to tell whether a transaction's reads still hold. It knows
+// nothing of the buffered writes, and is safe for concurrent use.
+type validator struct {
+	cluster  exec.Cluster
+	seed     maphash.Seed // of all digests of the transaction
+	began    int64        // seconds
+	snapshot *snapshot
+}
+
+// secondOf returns the second at which a read's statement judges what has expired.
+func (val *validator) secondOf(spec *storage.ReadSpec) int64 {
+	if spec.Now == 0 {
+		return val.cluster.Seconds()
+	}
+	return spec.Now
+}
+
+// partitionContents returns the contents of a page of one partition, in ascending order.
+func (val *validator) partitionContents(spec *storage.ReadSpec, page []byte, unknown row.ColumnID) (contents, error) {
+	c, err := val.contentsOf(page, nil, val.secondOf(spec), unknown)
+	if spec.Reverse {
+		slices.Reverse(c.rows)
+	}
+	return c, err
+}
+
+// checkColumns fails unless a page has what a read has found in some columns.
+func (val *validator) checkColumns(t *schema.Table, r *keyRead, page []byte, columns []row.ColumnID) error {
+	now, err := val.columnsOf(page, r.window)
+	if err == nil && slices.ContainsFunc(columns, func(c row.ColumnID) bool { return now[c] != r.columns[c] }) {
+		return conflict("a row of table %s.%s that was read has changed", t.Keyspace, t.Name)
+	}
+	return err
+}
+
+// fetch reads one page from the cluster.
+func (val *validator) fetch(ctx context.Context, r *coordinator.ReadRequest) (page []byte, err error) {
+	done := make(chan struct{})
+	val.cluster.Read(ctx, r, func(p []byte, failed error) {
+		page, err = p, failed
+		close(done)
+	})
+	<-done
+	return page, err
+}
+
+// whole calls read for each page of one partition, and joins the pages.
+func whole(spec storage.ReadSpec, read func(*storage.ReadSpec) ([]byte, error)) ([]byte, error) {
+	var w row.PageWriter
+	w.Reset(nil)
+	for begun := false; ; {
+		page, err := read(&spec)
+		if err != nil {
+			return nil, err
+		}
+		parts, stop, err := row.PageMutations(spec.Storage, page)
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range parts {
+			if !begun {
+				w.Partition(m.Token, m.Key, m.Header)
+			}
+			begun = true
+			for _, e := range m.Rows {
+				w.Row(e.Clustering, e.Fragment)
+			}
+		}
+		if stop == nil || stop.Done || spec.RowLimit > 0 {
+			return w.Finish(stop), nil
+		}
+		if spec.After = stop; w.Len() > MaxBytes {
+			return nil, overflow("validate at most %d bytes of rows", MaxBytes)
+		}
+	}
+}
+
+// validateScans repeats scans, once the writes that they may have seen in part are whole.
+func (val *validator) validateScans(ctx context.Context, scans []scan) error {
+	var tables []row.StorageID
+	for i := range scans {
+		if id := scans[i].spec.Storage; !slices.Contains(tables, id) {
+			tables = append(tables, id)
+		}
+	}
+	if tables == nil {
+		return nil
+	}
+	ctx, err := val.cluster.(cluster).AwaitOpenWrites(ctx, tables)
+	if err != nil {
+		return err
+	}
+	return inParallel(scans, func(s *scan) error { return val.rescan(ctx, s) })
+}
+
+// rescan fails unless a scan would return what it has returned before.
+func (val *validator) rescan(ctx context.Context, s *scan) (err error) {
+	before := s.digest
+	if s.whole {
+		if before, err = val.digestOf(ctx, s, val.snapshot.read); err != nil {
+			return err
+		}
+	}
+	now, err := val.digestOf(ctx, s, nil)
+	if err == nil && now != before {
+		return conflict("rows of table %s.%s that were scanned have changed", s.table.Keyspace, s.table.Name)
+	}
+	return err
+}
+
+// digestOf repeats a scan at a snapshot, or for nil at the present.
+func (val *validator) digestOf(ctx context.Context, s *scan, at *coordinator.SnapshotRead) (uint64, error) {
+	var end row.PageWriter
+	end.Reset(nil)
+	cut := end.Finish(s.stop) // merging a page with it leaves out what is behind the stop
+	sum, spec := uint64(0), s.spec
+	for spec.Now = val.cluster.Seconds(); ; {
+		page, err := val.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: s.table, Spec: spec, Snapshot: at})
+		if err != nil {
+			return 0, err
+		}
+		merged, err := readrepair.MergeInOrder(spec.Storage, [][]byte{cut, page}, spec.Reverse, spec.Descending())
+		if err != nil {
+			return 0, err
+		}
+		c, err := val.contentsOf(merged.Page, spec.After, spec.Now, s.table.NextColumn)
+		if err != nil {
+			return 0, err
+		}
+		if sum, spec.After = sum+c.ofScan(spec.Match != nil), c.stop; samePosition(c.stop, s.stop) {
+			return sum, nil
+		}
+	}
+}
+
+// check is reads of one partition, as COMMIT validates them.
+type check struct {
+	txn.Read
+	reads []keyRead
+}
+
+// holds fails unless a page of the check's spec has what was read. A cell that has expired since is a change.
+func (val *validator) holds(k *check, page []byte) error {
+	second, byColumns := val.cluster.Seconds(), map[row.ColumnID]*contents{}
+	for _, r := range k.reads {
+		if r.only != nil {
+			if err := val.checkColumns(k.Table, &r, page, r.only); err != nil {
+				return err
+			}
+			continue
+		}
+		c := byColumns[r.unknown]
+		if c == nil {
+			read, err := val.contentsOf(page, nil, second, r.unknown)
+			if err != nil {
+				return err
+			}
+			c, byColumns[r.unknown] = &read, &read
+		}
+		switch now := c.ofWindow(r.window); {
+		case !now.agrees(r.digest, min(r.depends, versions)):
+			return conflict("a row of table %s.%s that was read has changed", k.Table.Keyspace, k.Table.Name)
+		case !now.agrees(r.digest, r.depends):
+			return conflict("another transaction has locked a row of table %s.%s", k.Table.Keyspace, k.Table.Name)
+		}
+	}
+	return nil
+}
+
+// reread is holds for a page that it reads by itself.
+func (val *validator) reread(ctx context.Context, k *check, level consistency.Level) error {
+	page, err := whole(k.Spec, func(spec *storage.ReadSpec) ([]byte, error) {
+		return val.fetch(ctx, &coordinator.ReadRequest{Level: level, Table: k.Table, Spec: *spec})
+	})
+	if err != nil {
+		return err
+	}
+	return val.holds(k, page)
+}
+
+// validate repeats reads by key at a consistency level, and then scans. It fails if any of them has changed.
+func (val *validator) validate(ctx context.Context, level consistency.Level, checks []check, scans []scan) error {
+	err := inParallel(checks, func(k *check) error { return val.reread(ctx, k, level) })
+	if err != nil || len(scans) == 0 {
+		return err
+	}
+	return inParallel(scans, func(s *scan) error { return val.rescan(ctx, s) })
+}
