@@ -1,10 +1,10 @@
 package constraints
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file holds the writes of a transaction to the constraints of their tables. CONSTRAINTS.md has the
@@ -245,30 +246,6 @@ func (e *enforcer) deletedBy(t *schema.Table, m *row.Mutation) (keys [][]byte, e
 	return keys, err
 }
 
-// withoutGenerated returns a write without the values that it has for generated columns.
-func withoutGenerated(t *schema.Table, w coordinator.Write) coordinator.Write {
-	if len(t.Constraints.Generated) == 0 {
-		return w
-	}
-	rows := w.Mutation.Rows
-	w.Mutation.Rows = nil
-	for _, entry := range rows {
-		var b row.Builder
-		cells := row.View(entry.Fragment).Index()
-		b.Delete(cells.Deletion())
-		for i := range cells.Len() {
-			cell := cells.At(i)
-			if c, ok := t.ColumnByID(cell.Column); !ok || t.Constraints.GenerationOf(c) == nil {
-				b.Add(cell)
-			}
-		}
-		if entry.Fragment = b.Append(nil); len(entry.Fragment) > 0 {
-			w.Mutation.Rows = append(w.Mutation.Rows, entry)
-		}
-	}
-	return w
-}
-
 // move returns the writes that bring a row to its new key.
 func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 	if c.from.is(c.to) {
@@ -297,15 +274,6 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 	return []coordinator.Write{c.from.write(gone.Append(nil)), withoutGenerated(c.to.table, c.to.write(copied.Append(nil)))}, nil
 }
 
-// rowAfter returns a fetched row as the transaction leaves it so far, or nil.
-func (c *claimer) rowAfter(ref rowRef) (*plan.Row, error) {
-	v, err := c.after(ref)
-	if err != nil {
-		return nil, err
-	}
-	return ref.decode(v, c.now)
-}
-
 // cellOf returns a value of a row's column, which lives as long as the row does.
 func (e *enforcer) cellOf(r *plan.Row, column row.ColumnID, value []byte) row.Cell {
 	if value == nil {
@@ -315,38 +283,24 @@ func (e *enforcer) cellOf(r *plan.Row, column row.ColumnID, value []byte) row.Ce
 	return row.Cell{Column: column, Timestamp: e.stamp(), TTL: l.TTL, Expiry: l.Expiry, Value: value}
 }
 
-// generate returns the write of a row's generated columns, if their values change.
-func (e *enforcer) generate(c *change) ([]coordinator.Write, error) {
-	t := c.to.table
-	if len(t.Constraints.Generated) == 0 {
-		return nil, nil
-	}
-	r, err := e.rowAfter(c.to)
-	if r == nil || err != nil {
-		return nil, err
-	}
-	var b row.Builder
-	for _, g := range t.Constraints.Generated {
-		column := t.ColumnAt(g.Column)
-		value, _, err := e.evaluate(r, &g.Value, column)
-		if err != nil {
-			return nil, err
-		}
-		if !sameValue(value, r.Value(0, column)) {
-			b.Add(e.cellOf(r, column.ID, value))
-		}
-	}
-	if fragment := b.Append(nil); len(fragment) > 0 {
-		return []coordinator.Write{c.to.write(fragment)}, nil
-	}
-	return nil, nil
-}
-
-func sameValue(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }
-
 // violation is the error of a constraint that has a name.
 func violation(state, constraint, format string, args ...any) error {
 	e := wire.Errorf(wire.CodeInvalid, format, args...).WithState(state)
 	e.Detail = dberr.Detail{Reason: dberr.ViolatedConstraint, Name: constraint}
 	return e
+}
+
+// keyText returns (a, b)=(1, 2) for an error. It has the values only if the client may read them.
+func (c Checker) keyText(t *schema.Table, names []string, of []*types.Type, values [][]byte) string {
+	key := "(" + strings.Join(names, ", ") + ")"
+	if !c.MayRead(t) {
+		return key
+	}
+	texts := slices.Repeat([]string{"null"}, len(values))
+	for i, v := range values {
+		if v != nil {
+			texts[i] = plan.Shorten(of[i].AppendText(nil, v))
+		}
+	}
+	return key + "=(" + strings.Join(texts, ", ") + ")"
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -191,16 +190,6 @@ func (e *enforcer) entriesOf(l *schema.Link, c *change) (entries []entry, err er
 	return entries, err
 }
 
-// checkFull refuses a row that has some values of a foreign key with MATCH FULL. REQUIRES: it does not have all.
-func (e *enforcer) checkFull(l *schema.Link, ref rowRef, v row.View) error {
-	r, err := ref.decode(v, e.now)
-	if r != nil && slices.ContainsFunc(l.From, func(c *schema.Column) bool { return r.Value(0, c) != nil }) {
-		return violation(sqlstate.ForeignKeyViolation, l.Name, childViolates+": MATCH FULL does not allow mixing of null "+
-			"and nonnull key values", l.Child.Name, l.Name)
-	}
-	return err
-}
-
 // writeEntries returns the values of new entries that have no parent.
 func (e *enforcer) writeEntries(entries []entry) (orphans []reference, err error) {
 	if len(entries) == 0 {
@@ -238,110 +227,6 @@ func (e *enforcer) writeEntries(entries []entry) (orphans []reference, err error
 		}
 	}
 	return e.withoutParent(sought)
-}
-
-// search is a value whose parent is looked for, with a page that has its marker.
-type search struct {
-	reference
-	page []byte
-}
-
-// withoutParent returns the values that no parent has. Only those with a marker, or that seem to lack their parent, cost a
-// read at SERIAL.
-func (e *enforcer) withoutParent(sought []search) ([]reference, error) {
-	var plain, doubtful []reference
-	for _, s := range sought {
-		marker := e.marker(s.reference)
-		state, err := txn.ContentsOf(marker.table, [][]byte{s.page})
-		if err != nil {
-			return nil, err
-		}
-		if v := state.Rows[string(markerKey)]; len(v) > 0 && v.LiveAt(e.now) {
-			doubtful = append(doubtful, s.reference)
-		} else {
-			plain = append(plain, s.reference)
-		}
-	}
-	missing, err := e.reading(txn.Unlocked).withoutParent(plain)
-	if err != nil {
-		return nil, err
-	}
-	return e.reading(txn.UnlockedSerial).withoutParent(append(doubtful, missing...))
-}
-
-// parentsOf names for each value the only row that may have it. The row's table is nil if there is none.
-func (c *claimer) parentsOf(values []reference) ([]rowRef, error) {
-	rows := make([]rowRef, len(values))
-	var claims []rowRef
-	for i, f := range values {
-		if rows[i] = c.firstRowFor(f); f.link.Index != nil && rows[i].table != nil {
-			claims = append(claims, rows[i])
-		}
-	}
-	err := c.fetch(claims)
-	for i := 0; i < len(rows) && err == nil; i++ {
-		if l := values[i].link; l.Index != nil && rows[i].table != nil {
-			var stored row.View
-			stored, err = c.after(rows[i])
-			rows[i], _ = holderIn(l.Parent, stored)
-		}
-	}
-	return rows, err
-}
-
-// withoutParent returns the values that no lasting row of their parent table has.
-func (c *claimer) withoutParent(values []reference) (missing []reference, err error) {
-	rows, err := c.parentsOf(values)
-	if err == nil {
-		err = c.fetch(slices.DeleteFunc(slices.Clone(rows), func(ref rowRef) bool { return ref.table == nil }))
-	}
-	for i := 0; i < len(rows) && err == nil; i++ {
-		var v row.View
-		var has reference
-		if rows[i].table != nil {
-			if v, err = c.after(rows[i]); err == nil {
-				has, err = offeredBy(values[i].link, rows[i], v, row.Never)
-			}
-		}
-		if !bytes.Equal(has.key(), values[i].key()) {
-			missing = append(missing, values[i])
-		}
-	}
-	return missing, err
-}
-
-// firstRowFor names the parent that may have a value, or its claim. Its table is nil if no row can have the value.
-func (c *claimer) firstRowFor(f reference) (ref rowRef) {
-	l, t := f.link, f.link.Parent
-	columns := t.Key()
-	if l.Index != nil {
-		columns = l.Index.Columns(t)
-	}
-	values := make([][]byte, len(columns))
-	for i, column := range columns {
-		var ok bool
-		if values[i], ok = narrow(column, f.values[slices.Index(l.To, column)]); !ok {
-			return ref
-		}
-	}
-	if l.Index != nil {
-		return c.stored(&claim{row: rowRef{table: t}, index: l.Index, key: l.Index.ClaimKey(t, values)})
-	}
-	ref, _ = rowWithKey(t, values) // no row has what is no key
-	return ref
-}
-
-// rowWithKey names the row that has some values as its primary key.
-func rowWithKey(t *schema.Table, values [][]byte) (rowRef, error) {
-	key, err := t.PartitionKeyOf(values[:len(t.PartitionKey)])
-	if err != nil {
-		return rowRef{}, err
-	}
-	clustering, err := t.AppendClustering([]byte{}, values[len(t.PartitionKey):])
-	if err != nil {
-		return rowRef{}, err
-	}
-	return rowRef{t, plan.Partition{Token: t.Token(key), Key: key}, clustering}, nil
 }
 
 // offeredBy returns the value that a parent has at a time. Children may refer to one that it has for ever.
@@ -448,84 +333,14 @@ func (e *enforcer) listOf(read *txn.Read, page []byte, child *schema.Table) (lis
 	return list, err
 }
 
-// adoption is rows that are older than a foreign key.
-type adoption struct {
-	link   *schema.Link
-	rows   []rowRef
-	verify bool // they must have their parents
-	built  bool // they have their entries, so nothing is locked or written
-}
-
-// adoptReferences writes the entries of older rows.
-func (e *enforcer) adoptReferences(a *adoption) error {
-	var entries []entry
-	for _, ref := range a.rows {
-		v, err := e.after(ref)
-		if err != nil {
-			return err
-		}
-		link := *a.link
-		link.ForeignKey = new(*link.ForeignKey)
-		link.Full = link.Full && a.verify
-		more, err := e.entriesOf(&link, &change{Move: Move{ref, ref}, after: v})
-		if entries = append(entries, more...); err != nil {
-			return err
-		}
-	}
-	findOrphans := e.writeEntries
-	if a.built {
-		findOrphans = e.orphansAmong
-	}
-	orphans, err := findOrphans(entries)
-	if err == nil && a.verify && orphans != nil {
-		return e.violated(owe(orphans[0], inserted))
-	}
-	return err
-}
-
-// orphansAmong returns the values of entries that seem to have no parent.
-func (e *enforcer) orphansAmong(entries []entry) ([]reference, error) {
-	values := make([]reference, len(entries))
-	for i := range entries {
-		values[i] = entries[i].reference
-	}
-	return e.reading(txn.Unlocked).withoutParent(values)
-}
-
-// BuildReferences writes the entries of a new foreign key for the rows of its table, in a SQL transaction that has locked
-// both tables. With verify, it fails at a row that has no parent. Errors are *wire.Error.
-func (c Checker) BuildReferences(l *schema.Link, verify bool) error {
-	return c.adoptAll(adoption{link: l, verify: verify})
-}
-
-// CheckReferences looks for the parents of a table's rows beside other writers, who can add no orphan. It may also fail
-// at a row that is being deleted with its parent.
-func (c Checker) CheckReferences(l *schema.Link) error {
-	return c.adoptAll(adoption{link: l, verify: true, built: true})
-}
-
-func (c Checker) adoptAll(a adoption) (err error) {
-	l := a.link
-	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
-	for after, more := (*row.Position)(nil), true; more && err == nil; more = after != nil {
-		var reads []txn.Read
-		work := Work{refer: new(a)}
-		after, err = c.scanPage(l.Child, everything, after, func(ref rowRef, _ row.View) {
-			read := ref.read(c.Cluster.Seconds(), txn.ForWrite)
-			if a.built {
-				read.Use = txn.Unlocked
-			}
-			reads, work.refer.rows = append(reads, read), append(work.refer.rows, ref)
-		})
-		if err == nil {
-			err = c.Commit(reads, work, nil)
-		}
-	}
-	return c.ClientError(err)
-}
-
 // ReferenceKey returns what a child and its parent in one table have in common, for the columns of either, or nil.
 func ReferenceKey(l *schema.Link, columns []*schema.Column, key, clustering []byte, v row.View, now int64) ([]byte, error) {
 	r, err := rowRef{l.Child, plan.Partition{Key: key}, clustering}.decode(v, now)
 	return reference{l, valuesOf(r, columns)}.key(), err
+}
+
+// ChildrenKey returns the partition key of the entries of a parent's children, or nil if it can have none.
+func ChildrenKey(l *schema.Link, parent RowKey, v row.View) ([]byte, error) {
+	f, err := offeredBy(l, rowRef{l.Parent, plan.Partition{Key: parent.Key}, parent.Clustering}, v, row.Never)
+	return f.key(), err
 }

@@ -8,13 +8,11 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file finishes what writes owe to foreign keys: it runs their actions, and checks that no child is an orphan.
@@ -23,9 +21,6 @@ const (
 	// obligationsAtOnce and childrenAtOnce bound the values, and the children of all of them, that one wave works on.
 	obligationsAtOnce = 32
 	childrenAtOnce    = 512
-
-	childViolates  = `insert or update on table "%s" violates foreign key constraint "%s"`
-	parentViolates = `update or delete on table "%s" violates foreign key constraint "%s" on table "%s"`
 )
 
 // cause is the write that an Obligation stems from.
@@ -264,82 +259,4 @@ func CheckMovable(t *schema.Table) error {
 	}
 	return wire.Errorf(wire.CodeInvalid, "the primary key of a row of table %s.%s cannot be changed: insert a row with the "+
 		"new key, and delete the old row", t.Keyspace, t.Name).WithState(sqlstate.FeatureNotSupported)
-}
-
-// verify fails if one of some values has a child, unless NO ACTION finds a parent for it.
-func (e *enforcer) verify(batch []Obligation) error {
-	batch, err := e.stillOrphaned(batch)
-	if err != nil {
-		return err
-	}
-	for _, o := range batch {
-		use := txn.ForWrite
-		if o.cause == inserted { // only the transaction's own children count, so nobody has to wait
-			use = txn.Unlocked
-		}
-		lists, err := e.childrenOf([]Obligation{o}, obligationsAtOnce, use)
-		if err != nil {
-			return err
-		}
-		children := e.reading(txn.Unlocked)
-		if err := children.fetch(lists[0].children); err != nil {
-			return err
-		}
-		for _, child := range lists[0].children {
-			if r, err := children.childWith(o.in(e.catalog), child); r != nil || err != nil {
-				return cmp.Or(err, e.violated(o))
-			}
-		}
-		if o.from = lists[0].next; o.from != nil {
-			e.owed = append(e.owed, o)
-		}
-	}
-	return nil
-}
-
-// stillOrphaned leaves out the obligations of NO ACTION whose values have a parent now.
-func (e *enforcer) stillOrphaned(batch []Obligation) (open []Obligation, err error) {
-	var reads []txn.Read
-	var sought []search
-	for _, o := range batch {
-		if o.action == schema.NoAction {
-			read := e.marker(o.in(e.catalog)).read(0, txn.ForShare)
-			reads, sought = append(reads, read), append(sought, search{reference: o.in(e.catalog)})
-		}
-	}
-	if reads == nil {
-		return batch, nil
-	}
-	pages, err := e.tx.Read(reads...)
-	if err != nil {
-		return nil, err
-	}
-	for i := range sought {
-		sought[i].page = pages[i]
-	}
-	missing, err := e.withoutParent(sought)
-	return slices.DeleteFunc(batch, func(o Obligation) bool {
-		f := o.in(e.catalog)
-		same := func(other reference) bool { return other.link == f.link && bytes.Equal(other.key(), f.key()) }
-		return o.action == schema.NoAction && !slices.ContainsFunc(missing, same)
-	}), err
-}
-
-// violated returns the error of an obligation that cannot be met.
-func (e *enforcer) violated(o Obligation) error {
-	f := o.in(e.catalog)
-	l, of := f.link, make([]*types.Type, len(f.values))
-	for i := range of {
-		of[i] = f.typeOf(i)
-	}
-	if o.cause == inserted {
-		return violation(sqlstate.ForeignKeyViolation, l.Name, childViolates+`: Key %s is not present in table "%s"`, l.Child.Name,
-			l.Name, e.keyText(l.Child, build.Names(l.From), of, f.values), l.Parent.Name)
-	}
-	advice := ""
-	if o.cause == expiring {
-		advice = ", so it cannot get a TTL"
-	}
-	return violation(sqlstate.ForeignKeyViolation, l.Name, parentViolates+`: Key %s is still referenced from table "%[3]s"%[5]s`,
-		l.Parent.Name, l.Name, l.Child.Name, e.keyText(l.Parent, build.Names(l.To), of, f.values), advice)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -21,29 +20,6 @@ import (
 // Invariant: if a row has a value, the value's claim names that row. The converse does not hold, so deletions and TTLs
 // need no work. A write that gives a row a value reads the claim in its transaction. If the claim names another row,
 // that row is read too, and the write fails if the row still has the value after the transaction's own writes.
-
-// rowRef names a row.
-type rowRef struct {
-	table      *schema.Table
-	partition  plan.Partition
-	clustering []byte
-}
-
-func (ref rowRef) id() txn.PartitionID {
-	return txn.PartitionID{Storage: ref.table.Storage, Key: string(ref.partition.Key)}
-}
-
-// rowID is a rowRef as the key of a map.
-type rowID struct {
-	txn.PartitionID
-	clustering string
-}
-
-func (ref rowRef) rowID() rowID { return rowID{ref.id(), string(ref.clustering)} }
-
-func (ref rowRef) is(other rowRef) bool {
-	return bytes.Equal(ref.partition.Key, other.partition.Key) && bytes.Equal(ref.clustering, other.clustering)
-}
 
 // claim is a row's claim on its values in a unique index.
 type claim struct {
@@ -83,62 +59,6 @@ func (c Checker) duplicate(e *DuplicateError, format string) error {
 	return violation(sqlstate.UniqueViolation, x.Name, format, x.Name, c.keyText(t, names, of, e.Values))
 }
 
-// keyText returns (a, b)=(1, 2) for an error. It has the values only if the client may read them.
-func (c Checker) keyText(t *schema.Table, names []string, of []*types.Type, values [][]byte) string {
-	key := "(" + strings.Join(names, ", ") + ")"
-	if !c.MayRead(t) {
-		return key
-	}
-	texts := slices.Repeat([]string{"null"}, len(values))
-	for i, v := range values {
-		if v != nil {
-			texts[i] = plan.Shorten(of[i].AppendText(nil, v))
-		}
-	}
-	return key + "=(" + strings.Join(texts, ", ") + ")"
-}
-
-// claimer reads the rows that one evaluation of a transaction needs for its constraints.
-type claimer struct {
-	Checker
-	tx         *txn.Transaction
-	now        int64
-	wave       int64
-	use        txn.Use // of its reads
-	partitions map[txn.PartitionID]*knownPartition
-	written    map[txn.PartitionID][]*row.Mutation
-}
-
-func (c Checker) newClaimer(tx *txn.Transaction) *claimer {
-	return &claimer{Checker: c, tx: tx, now: c.Cluster.Seconds(),
-		partitions: map[txn.PartitionID]*knownPartition{}, written: map[txn.PartitionID][]*row.Mutation{}}
-}
-
-// reading returns a claimer that sees the same writes, and reads its rows anew for another use.
-func (c *claimer) reading(use txn.Use) *claimer {
-	other := *c
-	other.use, other.partitions = use, map[txn.PartitionID]*knownPartition{}
-	return &other
-}
-
-// stamp is the timestamp of the wave's writes. It may rise with each read.
-func (c *claimer) stamp() int64 { return c.tx.Stamp + 2*c.wave }
-
-// knownPartition is what a transaction has read of a partition.
-type knownPartition struct {
-	rows   map[string]bool // the clustering keys that pages cover
-	pages  [][]byte
-	after  *txn.Contents // nil: not worked out yet
-	writes int           // that after includes
-}
-
-func (c *claimer) partition(id txn.PartitionID) *knownPartition {
-	if c.partitions[id] == nil {
-		c.partitions[id] = &knownPartition{rows: map[string]bool{}}
-	}
-	return c.partitions[id]
-}
-
 // wantedClaims lists the rows that may get new values in a unique index. The values are not known yet.
 func (c Checker) wantedClaims(writes []coordinator.Write) (wanted []claim) {
 	for i := range writes {
@@ -170,57 +90,6 @@ func mayGiveValue(t *schema.Table, x *schema.Index, fragment row.View) bool {
 		}
 	}
 	return onlyKeys && fragment.LiveAt(row.Ever)
-}
-
-// learn keeps the pages of reads that name single rows.
-func (c *claimer) learn(reads []txn.Read, pages [][]byte) {
-	isRange := func(s storage.Slice) bool {
-		return len(s.End) != len(s.Start)+1 || !bytes.HasPrefix(s.End, s.Start) || s.End[len(s.Start)] != 0
-	}
-	for i := range reads {
-		spec := &reads[i].Spec
-		if spec.RowLimit > 0 || spec.NoRows || spec.Reverse || len(spec.Slices) == 0 || slices.ContainsFunc(spec.Slices, isRange) {
-			continue
-		}
-		p := c.partition(txn.PartitionID{Storage: spec.Storage, Key: string(spec.Key)})
-		p.pages, p.after = append(p.pages, pages[i]), nil
-		for _, s := range spec.Slices {
-			p.rows[string(s.Start)] = true
-		}
-	}
-}
-
-// fetch reads the rows that the transaction has not read yet.
-func (c *claimer) fetch(refs []rowRef) error {
-	var reads []txn.Read
-	for _, ref := range refs {
-		if p := c.partition(ref.id()); !p.rows[string(ref.clustering)] {
-			p.rows[string(ref.clustering)] = true
-			// The read has no limit and so needs no time. The same read in a later evaluation is then free.
-			reads = append(reads, ref.read(0, c.use))
-		}
-	}
-	if len(reads) == 0 {
-		return nil
-	}
-	pages, err := c.tx.Read(reads...)
-	if err == nil {
-		c.learn(reads, pages)
-	}
-	return err
-}
-
-// after returns a fetched row as the transaction leaves it.
-func (c *claimer) after(ref rowRef) (row.View, error) {
-	p := c.partition(ref.id())
-	if written := c.written[ref.id()]; p.after == nil || p.writes != len(written) {
-		state, err := txn.ContentsOf(ref.table, p.pages, written...)
-		if err != nil {
-			return nil, err
-		}
-		p.after, p.writes = &state, len(written)
-	}
-	return p.after.Rows[string(ref.clustering)], nil
 }
 
 // claimOf returns the claim that a fetched row needs after the transaction. Its key is nil if it needs none.
@@ -334,14 +203,6 @@ func (ref rowRef) pointTo(b *row.Builder, stamp int64, l row.Lifetime) {
 	b.Add(row.Cell{Column: schema.ClaimClustering, Timestamp: stamp, TTL: l.TTL, Expiry: l.Expiry, Value: ref.clustering})
 }
 
-// write returns the write of a fragment to the row.
-func (ref rowRef) write(fragment []byte) coordinator.Write {
-	return coordinator.Write{Table: ref.table, Mutation: row.Mutation{
-		Storage: ref.table.Storage, Token: ref.partition.Token, Key: ref.partition.Key,
-		Rows: []row.Entry{{Clustering: ref.clustering, Fragment: fragment}},
-	}}
-}
-
 // DuplicateKey is the error of an INSERT of a key that exists.
 func DuplicateKey(t *schema.Table) error {
 	var names []string
@@ -352,9 +213,97 @@ func DuplicateKey(t *schema.Table) error {
 		"already has a row with this (%s)", t.KeyName(), t.Keyspace, t.Name, strings.Join(names, ", "))
 }
 
-// read returns the read of the row.
-func (ref rowRef) read(now int64, use txn.Use) txn.Read {
-	read := txn.Partition{Table: ref.table, Token: ref.partition.Token, Key: ref.partition.Key}.ReadRows(now, ref.clustering)
-	read.Use = use
-	return read
+// claimIn returns the claim that a row with some cells has in a unique index at a time. Its key is nil if it has none.
+func (c Checker) claimIn(index *schema.Index, ref rowRef, v row.View, now int64) (claim, error) {
+	t, k := ref.table, claim{row: ref, index: index}
+	if !index.IsComputed() {
+		k.values = index.UniqueValues(t, ref.partition.Key, ref.clustering, v, now)
+		k.key = index.ClaimKey(t, k.values)
+		return k, nil
+	}
+	r, err := ref.decode(t.Unreadable().Visible(v), now)
+	if r == nil || err != nil {
+		return k, err
+	}
+	shape := index.Shape
+	if shape.Where != nil {
+		if holds, _, err := c.evaluate(r, shape.Where, plan.Truth); err != nil || len(holds) == 0 || holds[0] == 0 {
+			return k, err
+		}
+	}
+	k.values, k.types = make([][]byte, len(shape.Terms)), make([]*types.Type, len(shape.Terms))
+	for i := range shape.Terms {
+		if k.values[i], k.types[i], err = c.evaluate(r, &shape.Terms[i].Value, nil); err != nil || k.values[i] == nil && !shape.NullsEqual {
+			return k, err
+		}
+	}
+	k.key = schema.HashValues(k.values, func(i int) *types.Type { return k.types[i] })
+	return k, nil
+}
+
+// ClaimKey returns what two rows have in common if they are duplicates in a unique index, or nil if a row claims nothing.
+func (c Checker) ClaimKey(t *schema.Table, index *schema.Index, key, clustering []byte, v row.View, now int64) ([]byte, error) {
+	k, err := c.claimIn(index, rowRef{t, plan.Partition{Key: key}, clustering}, v, now)
+	return k.key, err
+}
+
+// Holder returns the primary key of a row that has the values of an INSERT in one of some unique indexes, or nil. In a
+// transaction, COMMIT validates the answer.
+func (c Checker) Holder(insert *coordinator.Write, indexes []*schema.Index) (key [][]byte, err error) {
+	t, m, now := insert.Table, &insert.Mutation, c.Cluster.Seconds()
+	ref := rowRef{t, plan.Partition{Token: m.Token, Key: m.Key}, m.Rows[0].Clustering}
+	cells, err := c.withGenerated(ref, m.Rows[0].Fragment, now)
+	if err != nil {
+		return nil, c.ClientError(err)
+	}
+	var claims []claim
+	var reads []txn.Read
+	for _, x := range indexes {
+		k, err := c.claimIn(x, ref, cells, now)
+		if err != nil {
+			return nil, c.ClientError(err)
+		}
+		if k.key != nil {
+			claims, reads = append(claims, k), append(reads, c.stored(&k).read(now, txn.ForWrite))
+		}
+	}
+	if claims == nil {
+		return nil, nil
+	}
+	evaluate := func(tx *txn.Transaction) (_ []coordinator.Write, err error) {
+		rows := c.newClaimer(tx)
+		rows.learn(reads, tx.Pages)
+		key = nil
+		for i := 0; i < len(claims) && key == nil && err == nil; i++ {
+			key, err = rows.keyOfHolder(&claims[i])
+		}
+		return nil, err
+	}
+	err = c.RunRound(&txn.Request{Reads: reads, ReadOnly: true, Evaluate: evaluate})
+	if err != nil {
+		return nil, c.ClientError(err)
+	}
+	return key, nil
+}
+
+// keyOfHolder returns the primary key of the row that has a claim's values, or nil. REQUIRES: the claim was read.
+func (c *claimer) keyOfHolder(k *claim) ([][]byte, error) {
+	t := k.row.table
+	stored, err := c.after(c.stored(k))
+	holder, held := holderIn(t, stored)
+	if err != nil || !held {
+		return nil, err
+	}
+	if err := c.fetch([]rowRef{holder}); err != nil {
+		return nil, err
+	}
+	if theirs, err := c.claimOf(holder, k.index); err != nil || !bytes.Equal(theirs.key, k.key) {
+		return nil, err
+	}
+	key, err := t.SplitPartitionKey(nil, holder.partition.Key)
+	if err != nil {
+		return nil, err
+	}
+	clustering, err := t.SplitClustering(nil, holder.clustering)
+	return append(key, clustering...), err
 }

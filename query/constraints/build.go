@@ -159,3 +159,79 @@ func (c Checker) sweepClaim(index *schema.Index, stored, holder rowRef) (swept b
 	})
 	return swept && err == nil, err
 }
+
+// adoption is rows that are older than a foreign key.
+type adoption struct {
+	link   *schema.Link
+	rows   []rowRef
+	verify bool // they must have their parents
+	built  bool // they have their entries, so nothing is locked or written
+}
+
+// adoptReferences writes the entries of older rows.
+func (e *enforcer) adoptReferences(a *adoption) error {
+	var entries []entry
+	for _, ref := range a.rows {
+		v, err := e.after(ref)
+		if err != nil {
+			return err
+		}
+		link := *a.link
+		link.ForeignKey = new(*link.ForeignKey)
+		link.Full = link.Full && a.verify
+		more, err := e.entriesOf(&link, &change{Move: Move{ref, ref}, after: v})
+		if entries = append(entries, more...); err != nil {
+			return err
+		}
+	}
+	findOrphans := e.writeEntries
+	if a.built {
+		findOrphans = e.orphansAmong
+	}
+	orphans, err := findOrphans(entries)
+	if err == nil && a.verify && orphans != nil {
+		return e.violated(owe(orphans[0], inserted))
+	}
+	return err
+}
+
+// orphansAmong returns the values of entries that seem to have no parent.
+func (e *enforcer) orphansAmong(entries []entry) ([]reference, error) {
+	values := make([]reference, len(entries))
+	for i := range entries {
+		values[i] = entries[i].reference
+	}
+	return e.reading(txn.Unlocked).withoutParent(values)
+}
+
+// BuildReferences writes the entries of a new foreign key for the rows of its table, in a SQL transaction that has locked
+// both tables. With verify, it fails at a row that has no parent. Errors are *wire.Error.
+func (c Checker) BuildReferences(l *schema.Link, verify bool) error {
+	return c.adoptAll(adoption{link: l, verify: verify})
+}
+
+// CheckReferences looks for the parents of a table's rows beside other writers, who can add no orphan. It may also fail
+// at a row that is being deleted with its parent.
+func (c Checker) CheckReferences(l *schema.Link) error {
+	return c.adoptAll(adoption{link: l, verify: true, built: true})
+}
+
+func (c Checker) adoptAll(a adoption) (err error) {
+	l := a.link
+	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+	for after, more := (*row.Position)(nil), true; more && err == nil; more = after != nil {
+		var reads []txn.Read
+		work := Work{refer: new(a)}
+		after, err = c.scanPage(l.Child, everything, after, func(ref rowRef, _ row.View) {
+			read := ref.read(c.Cluster.Seconds(), txn.ForWrite)
+			if a.built {
+				read.Use = txn.Unlocked
+			}
+			reads, work.refer.rows = append(reads, read), append(work.refer.rows, ref)
+		})
+		if err == nil {
+			err = c.Commit(reads, work, nil)
+		}
+	}
+	return c.ClientError(err)
+}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -105,12 +104,6 @@ func CheckUnmoved(t *schema.Table, page []byte, now int64) error {
 		}
 	}
 	return err
-}
-
-// ChildrenKey returns the partition key of the entries of a parent's children, or nil if it can have none.
-func ChildrenKey(l *schema.Link, parent RowKey, v row.View) ([]byte, error) {
-	f, err := offeredBy(l, rowRef{l.Parent, plan.Partition{Key: parent.Key}, parent.Clustering}, v, row.Never)
-	return f.key(), err
 }
 
 // RowKey is a serialized primary key.
