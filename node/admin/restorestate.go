@@ -42,17 +42,17 @@ func (a *API) restoreState(r *http.Request) (httpapi.Health, error) {
 		original := sequence.Key{Storage: row.StorageID(q.Storage), Column: q.ColumnID}
 		copy(original.Table[:], q.TableID)
 		if c, ok := t.Column(q.Column); ok {
-			if err := a.Executor().Sequences().InheritSequence(r.Context(), t, c, original); err != nil {
+			if err := a.Executor().Sequences().Inherit(r.Context(), t, c, original); err != nil {
 				return wellDone, err
 			}
 		}
 	}
 	for _, floor := range state.Floors {
 		if c, _ := t.Column(floor.Column); slices.Contains(sequence.ColumnsOf(t), c) {
-			if err := a.Executor().Sequences().RaiseSequence(r.Context(), t, c, floor.Next); err != nil {
+			if err := a.Executor().Sequences().Raise(r.Context(), t, c, floor.Next); err != nil {
 				return wellDone, err
 			}
 		}
 	}
-	return wellDone, a.Executor().Sequences().AdvanceSequences(r.Context(), t)
+	return wellDone, a.Executor().Sequences().Advance(r.Context(), t)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// This file has the work on claims that no statement asks for: those of rows that are older than their index, and
-// those that no row needs any more. Package node/maintenance/transactional decides when, and on which node.
+// This file scans tables. It builds unique indexes and foreign keys for existing rows, and sweeps the claims that no row
+// needs any more. Outside SQL transactions, node/maintenance/transactional decides when, and on which node.
 
 const (
 	scanRows      = 512 // of a page
@@ -25,7 +25,8 @@ const (
 	sweepMargin = 3600
 )
 
-// scanPage reads one page of a range at QUORUM, and calls each for its rows. It returns where to go on; nil is the end.
+// scanPage reads one page of a range at QUORUM, and calls each for its rows. It returns where the next page
+// begins, or nil after the last page.
 func (c Checker) scanPage(t *schema.Table, span vnodes.Range, after *row.Position, each func(rowRef, row.View)) (*row.Position, error) {
 	spec := storage.ReadSpec{Storage: t.Storage, Range: span, After: after, Now: c.Cluster.Seconds(), RowLimit: scanRows}
 	page, err := c.ReadAtQuorum(txn.Read{Table: t, Spec: spec})
@@ -160,12 +161,12 @@ func (c Checker) sweepClaim(index *schema.Index, stored, holder rowRef) (swept b
 	return swept && err == nil, err
 }
 
-// adoption is rows that are older than a foreign key.
+// adoption lists rows that are older than a foreign key.
 type adoption struct {
 	link   *schema.Link
 	rows   []rowRef
-	verify bool // they must have their parents
-	built  bool // they have their entries, so nothing is locked or written
+	verify bool // the rows must have their parents
+	built  bool // the rows have their entries, so nothing is locked or written
 }
 
 // adoptReferences writes the entries of older rows.
@@ -210,8 +211,8 @@ func (c Checker) BuildReferences(l *schema.Link, verify bool) error {
 	return c.adoptAll(adoption{link: l, verify: verify})
 }
 
-// CheckReferences looks for the parents of a table's rows beside other writers, who can add no orphan. It may also fail
-// at a row that is being deleted with its parent.
+// CheckReferences looks for the parents of a table's rows during concurrent writes, which cannot add an orphan. It may
+// also fail at a row that is being deleted with its parent.
 func (c Checker) CheckReferences(l *schema.Link) error {
 	return c.adoptAll(adoption{link: l, verify: true, built: true})
 }

@@ -18,15 +18,15 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// This file holds the writes of a transaction to the constraints of their tables. CONSTRAINTS.md has the
-// design. The writes come in waves: first the statement's own, and then those of the actions of foreign keys.
+// This file checks the writes of a transaction against the constraints of their tables. The writes come in waves: first
+// the statement's own, and then those of the actions of foreign keys.
 
-// maxWaves bounds the waves of one round. Each has two timestamps.
+// maxWaves bounds the waves of one round. Each wave has two timestamps.
 const maxWaves = 128
 
 // enforcer adds what constraints require to one evaluation of a transaction.
 type enforcer struct {
-	*claimer
+	*rowReader
 	work    *Work
 	catalog *schema.Catalog
 	writes  []coordinator.Write // of all waves
@@ -44,11 +44,11 @@ func NewMove(t *schema.Table, p plan.Partition, clustering []byte, newKey [][]by
 
 // change is what a wave does to one row. A view is empty where the row does not exist.
 type change struct {
-	Move          // with one row twice, unless it moves
+	Move          // from equals to unless the row moves
 	before, after row.View
 }
 
-// isConstrained reports whether writes to a table need a look at their rows.
+// isConstrained reports whether writes to a table must read their rows.
 func isConstrained(catalog *schema.Catalog, t *schema.Table) bool {
 	return t.Constraints.Enforced() || catalog.IsLinked(t)
 }
@@ -68,26 +68,26 @@ func PartitionsPerRow(catalog *schema.Catalog, t *schema.Table) int {
 	return 2*len(t.Indexes.Unique()) + 4*len(catalog.LinksOf(t)) + 3*len(catalog.LinksTo(t))
 }
 
-// enforce returns a transaction's writes with those that constraints add. In a SQL transaction it also returns what has to
-// wait for the end of the statement. hasWaves says that the round has reserved timestamps for maxWaves.
+// enforce returns a transaction's writes with those that constraints add. In a SQL transaction it also returns what has
+// to wait for the end of the statement. hasWaves says that the round has reserved timestamps for maxWaves.
 func (c Checker) enforce(
-	tx *txn.Transaction, t *Work, reads []txn.Read, writes []coordinator.Write, hasWaves bool,
+	tx *txn.Transaction, work *Work, reads []txn.Read, writes []coordinator.Write, hasWaves bool,
 ) ([]coordinator.Write, []Obligation, error) {
 	needs := func(w coordinator.Write) bool { return NeedsTransaction(c.Catalog(), w.Table) }
-	if c.Move() == nil && t.adopt == nil && t.refer == nil && t.settles == nil && !slices.ContainsFunc(writes, needs) {
+	if c.Move() == nil && work.adopt == nil && work.refer == nil && work.settles == nil && !slices.ContainsFunc(writes, needs) {
 		return writes, nil, nil
 	}
-	e := &enforcer{claimer: c.newClaimer(tx), work: t, catalog: c.Catalog()}
+	e := &enforcer{rowReader: c.newRowReader(tx), work: work, catalog: c.Catalog()}
 	if e.catalog.HasForeignKeys() && !hasWaves && !c.buffers() {
 		return nil, nil, txn.ErrTableGone // the first foreign key has come since the round began, and commit begins another
 	}
-	e.wave = t.span / 2 // the transaction's own writes use those timestamps
+	e.wave = work.span / 2 // the transaction's own writes use those timestamps
 	e.learn(reads, tx.Pages)
 	err := e.begin(writes)
 	if !c.buffers() && err == nil {
 		err = e.finish()
 	}
-	if duplicate, ok := errors.AsType[*DuplicateError](err); ok && t.adopt == nil {
+	if duplicate, ok := errors.AsType[*DuplicateError](err); ok && work.adopt == nil {
 		err = c.duplicate(duplicate, `duplicate key value violates unique constraint "%s": Key %s already exists`)
 	}
 	if err != nil {
@@ -99,15 +99,15 @@ func (c Checker) enforce(
 
 // begin runs the first wave.
 func (e *enforcer) begin(writes []coordinator.Write) error {
-	switch t := e.work; {
-	case t.adopt != nil:
-		claims, err := e.settle(t.adopt)
+	switch work := e.work; {
+	case work.adopt != nil:
+		claims, err := e.settle(work.adopt)
 		e.record(claims...)
 		return err
-	case t.refer != nil:
-		return e.adoptReferences(t.refer)
-	case t.settles != nil:
-		return e.discharge(t.settles)
+	case work.refer != nil:
+		return e.adoptReferences(work.refer)
+	case work.settles != nil:
+		return e.discharge(work.settles)
 	case e.Move() != nil:
 		return e.apply(writes, []Move{*e.Move()}, false)
 	}
@@ -218,7 +218,8 @@ func (e *enforcer) changesOf(writes []coordinator.Write, moves []Move) (changes 
 	return changes, err
 }
 
-// deletedBy returns the clustering keys of the rows that a mutation deletes without naming them, if foreign keys care.
+// deletedBy returns the clustering keys of the rows that a mutation deletes without naming them, if the table is a
+// parent or a child.
 func (e *enforcer) deletedBy(t *schema.Table, m *row.Mutation) (keys [][]byte, err error) {
 	header, err := row.DecodeHeader(m.Header)
 	switch {
@@ -283,7 +284,7 @@ func (e *enforcer) cellOf(r *plan.Row, column row.ColumnID, value []byte) row.Ce
 	return row.Cell{Column: column, Timestamp: e.stamp(), TTL: l.TTL, Expiry: l.Expiry, Value: value}
 }
 
-// violation is the error of a constraint that has a name.
+// violation returns the error of a constraint that has a name.
 func violation(state, constraint, format string, args ...any) error {
 	e := wire.Errorf(wire.CodeInvalid, format, args...).WithState(state)
 	e.Detail = dberr.Detail{Reason: dberr.ViolatedConstraint, Name: constraint}

@@ -16,8 +16,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// A foreign key has a hidden table with a partition for each value (schema.ForeignKey.ReferencesTable). Its first row is the
-// marker, and each further row is the entry of a child.
+// A foreign key has a hidden table with a partition for each value (schema.ForeignKey.ReferencesTable). Its first row
+// is the marker, and each further row is the entry of a child.
 //
 // Invariants:
 //  1. If a child has a value, the value's partition has the child's entry.
@@ -138,7 +138,7 @@ func (e *enforcer) entryOf(l *schema.Link, ref rowRef, v row.View) (entry, error
 	return n, err
 }
 
-// followReferences keeps the entries and markers of a wave's changes, and notes what they owe.
+// followReferences updates the entries and markers for a wave's changes, and records their obligations.
 func (e *enforcer) followReferences(changes []change) error {
 	var entries []entry
 	var gone []Obligation
@@ -190,7 +190,7 @@ func (e *enforcer) entriesOf(l *schema.Link, c *change) (entries []entry, err er
 	return entries, err
 }
 
-// writeEntries returns the values of new entries that have no parent.
+// writeEntries writes and removes entries, and returns the values of new entries that have no parent.
 func (e *enforcer) writeEntries(entries []entry) (orphans []reference, err error) {
 	if len(entries) == 0 {
 		return nil, nil

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// This file finishes what writes owe to foreign keys: it runs their actions, and checks that no child is an orphan.
+// This file orders the obligations that writes leave, and runs the actions CASCADE, SET NULL and SET DEFAULT.
 
 const (
 	// obligationsAtOnce and childrenAtOnce bound the values, and the children of all of them, that one wave works on.
@@ -46,12 +46,12 @@ type Obligation struct {
 func owe(f reference, why cause) Obligation {
 	o := Obligation{references: f.link.References, cause: why, from: markerKey}
 	for _, v := range f.values {
-		o.values = append(o.values, bytes.Clone(v)) // and not the page that it is in
+		o.values = append(o.values, bytes.Clone(v)) // so that its page is not retained
 	}
 	return o
 }
 
-// in returns the value. Its link is nil if the foreign key has been dropped.
+// in returns the obligation's value. Its link is nil if the foreign key has been dropped.
 func (o *Obligation) in(catalog *schema.Catalog) reference {
 	return reference{catalog.Link(o.references), o.values}
 }
@@ -64,7 +64,7 @@ func (o *Obligation) Deferrable(catalog *schema.Catalog) *schema.Link {
 	return nil
 }
 
-// Bytes estimates its memory.
+// Bytes estimates the obligation's memory.
 func (o *Obligation) Bytes() int {
 	n := 128
 	for _, v := range slices.Concat(o.values, o.replacement) {
@@ -96,7 +96,7 @@ func (a *agenda) next() (batch []Obligation) {
 	if len(*stack) == 0 {
 		stack = &a.checks
 	}
-	// Several can share a wave unless they give one child different values.
+	// Obligations can share a wave unless they give one child different values.
 	shares := func(o Obligation) bool {
 		return o.action <= schema.Restrict || o.action == schema.Cascade && o.cause == deleted
 	}
@@ -109,8 +109,8 @@ func (a *agenda) next() (batch []Obligation) {
 	return batch
 }
 
-// Settle finishes obligations on a transaction's buffer, and those that arise from them. It returns those for which defers
-// is true. Errors are *wire.Error.
+// Settle finishes obligations on a transaction's buffer, and those that arise from them. It returns those for which
+// defers is true. Errors are *wire.Error.
 func (c Checker) Settle(ctx context.Context, owed []Obligation, defers func(*Obligation) bool) (deferred []Obligation, _ error) {
 	var open agenda
 	for {
@@ -180,7 +180,7 @@ type wave struct {
 }
 
 // childWith returns a fetched child if it has an obligation's value, and otherwise nil.
-func (c *claimer) childWith(f reference, child rowRef) (*plan.Row, error) {
+func (c *rowReader) childWith(f reference, child rowRef) (*plan.Row, error) {
 	r, err := c.rowAfter(child)
 	if err != nil || !bytes.Equal(referenceIn(r, f.link).key(), f.key()) {
 		return nil, err
@@ -221,7 +221,7 @@ func (e *enforcer) act(w *wave, o *Obligation, child rowRef) error {
 	}
 	to, err := rowWithKey(t, key)
 	if err == nil && !to.is(child) {
-		err = CheckMovable(t)
+		err = checkMovable(t)
 	}
 	w.writes, w.moves = append(w.writes, child.write(b.Append(nil))), append(w.moves, Move{child, to})
 	return err
@@ -252,8 +252,8 @@ func (e *enforcer) replacement(o *Obligation, t *schema.Table, c *schema.Column,
 	return value, nil
 }
 
-// CheckMovable fails unless the rows of a table can get another primary key.
-func CheckMovable(t *schema.Table) error {
+// checkMovable fails unless the rows of a table can get another primary key.
+func checkMovable(t *schema.Table) error {
 	if t.CanMoveRows() {
 		return nil
 	}

@@ -87,8 +87,8 @@ type search struct {
 	page []byte
 }
 
-// withoutParent returns the values that no parent has. Only those with a marker, or that seem to lack their parent, cost a
-// read at SERIAL.
+// withoutParent returns the values that no parent has. A value that has a marker, or seems to lack its parent,
+// costs a read at SERIAL.
 func (e *enforcer) withoutParent(sought []search) ([]reference, error) {
 	var plain, doubtful []reference
 	for _, s := range sought {
@@ -110,8 +110,8 @@ func (e *enforcer) withoutParent(sought []search) ([]reference, error) {
 	return e.reading(txn.UnlockedSerial).withoutParent(append(doubtful, missing...))
 }
 
-// withoutParent returns the values that no lasting row of their parent table has.
-func (c *claimer) withoutParent(values []reference) (missing []reference, err error) {
+// withoutParent returns the values that their parent table lacks, or has only with a TTL.
+func (c *rowReader) withoutParent(values []reference) (missing []reference, err error) {
 	rows, err := c.parentsOf(values)
 	if err == nil {
 		err = c.fetch(slices.DeleteFunc(slices.Clone(rows), func(ref rowRef) bool { return ref.table == nil }))
@@ -132,7 +132,7 @@ func (c *claimer) withoutParent(values []reference) (missing []reference, err er
 }
 
 // parentsOf names for each value the only row that may have it. The row's table is nil if there is none.
-func (c *claimer) parentsOf(values []reference) ([]rowRef, error) {
+func (c *rowReader) parentsOf(values []reference) ([]rowRef, error) {
 	rows := make([]rowRef, len(values))
 	var claims []rowRef
 	for i, f := range values {
@@ -152,7 +152,7 @@ func (c *claimer) parentsOf(values []reference) ([]rowRef, error) {
 }
 
 // firstRowFor names the parent that may have a value, or its claim. Its table is nil if no row can have the value.
-func (c *claimer) firstRowFor(f reference) (ref rowRef) {
+func (c *rowReader) firstRowFor(f reference) (ref rowRef) {
 	l, t := f.link, f.link.Parent
 	columns := t.Key()
 	if l.Index != nil {
@@ -168,11 +168,11 @@ func (c *claimer) firstRowFor(f reference) (ref rowRef) {
 	if l.Index != nil {
 		return c.stored(&claim{row: rowRef{table: t}, index: l.Index, key: l.Index.ClaimKey(t, values)})
 	}
-	ref, _ = rowWithKey(t, values) // no row has what is no key
+	ref, _ = rowWithKey(t, values) // no row can have an invalid key
 	return ref
 }
 
-// checkFull refuses a row that has some values of a foreign key with MATCH FULL. REQUIRES: it does not have all.
+// checkFull refuses a row that has some values of a foreign key with MATCH FULL. REQUIRES: one is null.
 func (e *enforcer) checkFull(l *schema.Link, ref rowRef, v row.View) error {
 	r, err := ref.decode(v, e.now)
 	if r != nil && slices.ContainsFunc(l.From, func(c *schema.Column) bool { return r.Value(0, c) != nil }) {

@@ -14,7 +14,7 @@ import (
 
 func (ref rowRef) key() RowKey { return RowKey{ref.partition.Key, ref.clustering} }
 
-// lockParents keeps FOR UPDATE and DELETE from the parents of some values. It comes before the read of their markers,
+// lockParents blocks FOR UPDATE and DELETE on the parents of some values. It comes before the read of their markers,
 // which the holder of a parent may still have to write.
 func (e *enforcer) lockParents(values []reference) error {
 	if e.Transaction == nil {
@@ -38,7 +38,8 @@ func (e *enforcer) lockParents(values []reference) error {
 	return err
 }
 
-// KeyColumns returns the columns outside the primary key that a foreign key could refer to. FOR KEY SHARE keeps their values.
+// KeyColumns returns the columns outside the primary key that a foreign key could refer to. FOR KEY SHARE keeps their
+// values.
 func KeyColumns(t *schema.Table) (columns []row.ColumnID) {
 	for _, x := range t.Indexes.Unique() {
 		for _, c := range x.Columns(t) {

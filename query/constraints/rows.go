@@ -77,41 +77,41 @@ func rowWithKey(t *schema.Table, values [][]byte) (rowRef, error) {
 	return rowRef{t, plan.Partition{Token: t.Token(key), Key: key}, clustering}, nil
 }
 
-// claimer reads the rows that one evaluation of a transaction needs for its constraints.
-type claimer struct {
+// rowReader reads the rows that one evaluation of a transaction needs for its constraints.
+type rowReader struct {
 	Checker
 	tx         *txn.Transaction
 	now        int64
 	wave       int64
-	use        txn.Use // of its reads
+	use        txn.Use // how its reads are locked and validated
 	partitions map[txn.PartitionID]*knownPartition
 	written    map[txn.PartitionID][]*row.Mutation
 }
 
-func (c Checker) newClaimer(tx *txn.Transaction) *claimer {
-	return &claimer{Checker: c, tx: tx, now: c.Cluster.Seconds(),
+func (c Checker) newRowReader(tx *txn.Transaction) *rowReader {
+	return &rowReader{Checker: c, tx: tx, now: c.Cluster.Seconds(),
 		partitions: map[txn.PartitionID]*knownPartition{}, written: map[txn.PartitionID][]*row.Mutation{}}
 }
 
-// reading returns a claimer that sees the same writes, and reads its rows anew for another use.
-func (c *claimer) reading(use txn.Use) *claimer {
+// reading returns a rowReader that sees the same writes, and reads its rows anew for another use.
+func (c *rowReader) reading(use txn.Use) *rowReader {
 	other := *c
 	other.use, other.partitions = use, map[txn.PartitionID]*knownPartition{}
 	return &other
 }
 
-// stamp is the timestamp of the wave's writes. It may rise with each read.
-func (c *claimer) stamp() int64 { return c.tx.Stamp + 2*c.wave }
+// stamp returns the timestamp of the wave's writes. It may rise with each read.
+func (c *rowReader) stamp() int64 { return c.tx.Stamp + 2*c.wave }
 
 // knownPartition is what a transaction has read of a partition.
 type knownPartition struct {
 	rows   map[string]bool // the clustering keys that pages cover
 	pages  [][]byte
-	after  *txn.Contents // nil: not worked out yet
-	writes int           // that after includes
+	after  *txn.Contents // nil until it is computed
+	writes int           // the number of writes that after includes
 }
 
-func (c *claimer) partition(id txn.PartitionID) *knownPartition {
+func (c *rowReader) partition(id txn.PartitionID) *knownPartition {
 	if c.partitions[id] == nil {
 		c.partitions[id] = &knownPartition{rows: map[string]bool{}}
 	}
@@ -119,7 +119,7 @@ func (c *claimer) partition(id txn.PartitionID) *knownPartition {
 }
 
 // learn keeps the pages of reads that name single rows.
-func (c *claimer) learn(reads []txn.Read, pages [][]byte) {
+func (c *rowReader) learn(reads []txn.Read, pages [][]byte) {
 	isRange := func(s storage.Slice) bool {
 		return len(s.End) != len(s.Start)+1 || !bytes.HasPrefix(s.End, s.Start) || s.End[len(s.Start)] != 0
 	}
@@ -137,7 +137,7 @@ func (c *claimer) learn(reads []txn.Read, pages [][]byte) {
 }
 
 // fetch reads the rows that the transaction has not read yet.
-func (c *claimer) fetch(refs []rowRef) error {
+func (c *rowReader) fetch(refs []rowRef) error {
 	var reads []txn.Read
 	for _, ref := range refs {
 		if p := c.partition(ref.id()); !p.rows[string(ref.clustering)] {
@@ -157,7 +157,7 @@ func (c *claimer) fetch(refs []rowRef) error {
 }
 
 // after returns a fetched row as the transaction leaves it.
-func (c *claimer) after(ref rowRef) (row.View, error) {
+func (c *rowReader) after(ref rowRef) (row.View, error) {
 	p := c.partition(ref.id())
 	if written := c.written[ref.id()]; p.after == nil || p.writes != len(written) {
 		state, err := txn.ContentsOf(ref.table, p.pages, written...)
@@ -170,7 +170,7 @@ func (c *claimer) after(ref rowRef) (row.View, error) {
 }
 
 // rowAfter returns a fetched row as the transaction leaves it so far, or nil.
-func (c *claimer) rowAfter(ref rowRef) (*plan.Row, error) {
+func (c *rowReader) rowAfter(ref rowRef) (*plan.Row, error) {
 	v, err := c.after(ref)
 	if err != nil {
 		return nil, err

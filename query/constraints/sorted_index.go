@@ -16,7 +16,8 @@ func hasSortedIndex(t *schema.Table) bool {
 	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Sorted }) && t.Transactional()
 }
 
-// mayRestate is false if a mutation writes all columns of its table's sorted indexes, and they have no expression to check.
+// mayRestate is false if a mutation writes all columns of its table's sorted indexes, and they have no expression to
+// check.
 func (e *enforcer) mayRestate(t *schema.Table, m *row.Mutation) bool {
 	lacks := func(c *schema.Column) bool {
 		return c.Kind == schema.Regular && slices.ContainsFunc(m.Rows, func(written row.Entry) bool {
@@ -29,7 +30,8 @@ func (e *enforcer) mayRestate(t *schema.Table, m *row.Mutation) bool {
 	})
 }
 
-// restate returns the write of the columns that a change leaves as they are, and that share an index with those that it changes.
+// restate returns the write of the columns that a change leaves as they are, and that share an index with those that it
+// changes.
 func (e *enforcer) restate(c *change) ([]coordinator.Write, error) {
 	t := c.to.table
 	if !hasSortedIndex(t) {
@@ -70,7 +72,7 @@ func (e *enforcer) restate(c *change) ([]coordinator.Write, error) {
 	return []coordinator.Write{c.to.write(b.Append(nil))}, nil
 }
 
-// restated returns the cell that writes a column again; false: the change needs none.
+// restated returns the cell that writes a column again, and whether the change needs it.
 func (e *enforcer) restated(c *change, after row.View, column *schema.Column) (row.Cell, bool) {
 	if after.MaxTimestamp() >= e.tx.Stamp {
 		cell := e.cellIn(after, column)
@@ -99,7 +101,7 @@ func (e *enforcer) cellIn(v row.View, c *schema.Column) row.Cell {
 	return row.Cell{Column: c.ID, Kind: row.Tombstone}
 }
 
-// checkTerms fails if an expression of an index does for a row. The claims of a unique index see to that themselves.
+// checkTerms evaluates an index's expressions for a row, to report their errors. A unique index does so for its claim.
 func (e *enforcer) checkTerms(x *schema.Index, ref rowRef, v row.View) (err error) {
 	if x.Unique == nil && x.IsComputed() {
 		_, err = e.claimIn(x, ref, v, e.now)

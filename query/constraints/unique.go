@@ -75,7 +75,8 @@ func (c Checker) wantedClaims(writes []coordinator.Write) (wanted []claim) {
 	return wanted
 }
 
-// mayGiveValue reports whether a fragment writes a value of a unique index or, if the index has only key columns, any value.
+// mayGiveValue reports whether a fragment writes a value of a unique index or, if the index has only key columns, any
+// value.
 func mayGiveValue(t *schema.Table, x *schema.Index, fragment row.View) bool {
 	if x.IsComputed() { // a null may give a value too
 		return len(fragment) > 0
@@ -93,7 +94,7 @@ func mayGiveValue(t *schema.Table, x *schema.Index, fragment row.View) bool {
 }
 
 // claimOf returns the claim that a fetched row needs after the transaction. Its key is nil if it needs none.
-func (c *claimer) claimOf(ref rowRef, x *schema.Index) (claim, error) {
+func (c *rowReader) claimOf(ref rowRef, x *schema.Index) (claim, error) {
 	view, err := c.after(ref)
 	if err != nil {
 		return claim{index: x}, err
@@ -101,7 +102,7 @@ func (c *claimer) claimOf(ref rowRef, x *schema.Index) (claim, error) {
 	return c.claimIn(x, ref, view, c.now)
 }
 
-// stored names the claim's own row.
+// stored returns the claim's row in the index's hidden table.
 func (c Checker) stored(k *claim) rowRef {
 	claims, ok := c.Catalog().TableByStorage(k.index.Unique.Claims)
 	if !ok { // the index was dropped a moment ago, and the read will say so
@@ -122,7 +123,7 @@ func holderIn(t *schema.Table, stored row.View) (ref rowRef, ok bool) {
 }
 
 // withValues returns the wanted claims of rows that have values, after checking them against each other.
-func (c *claimer) withValues(wanted []claim) (claims []claim, err error) {
+func (c *rowReader) withValues(wanted []claim) (claims []claim, err error) {
 	refs := make([]rowRef, len(wanted))
 	for i := range wanted {
 		refs[i] = wanted[i].row
@@ -148,7 +149,7 @@ func (c *claimer) withValues(wanted []claim) (claims []claim, err error) {
 }
 
 // settle returns the writes that record the wanted claims, or a *DuplicateError.
-func (c *claimer) settle(wanted []claim) (writes []coordinator.Write, err error) {
+func (c *rowReader) settle(wanted []claim) (writes []coordinator.Write, err error) {
 	claims, err := c.withValues(wanted)
 	if err != nil {
 		return nil, err
@@ -203,7 +204,7 @@ func (ref rowRef) pointTo(b *row.Builder, stamp int64, l row.Lifetime) {
 	b.Add(row.Cell{Column: schema.ClaimClustering, Timestamp: stamp, TTL: l.TTL, Expiry: l.Expiry, Value: ref.clustering})
 }
 
-// DuplicateKey is the error of an INSERT of a key that exists.
+// DuplicateKey returns the error of an INSERT of a key that exists.
 func DuplicateKey(t *schema.Table) error {
 	var names []string
 	for _, c := range slices.Concat(t.PartitionKey, t.Clustering) {
@@ -271,7 +272,7 @@ func (c Checker) Holder(insert *coordinator.Write, indexes []*schema.Index) (key
 		return nil, nil
 	}
 	evaluate := func(tx *txn.Transaction) (_ []coordinator.Write, err error) {
-		rows := c.newClaimer(tx)
+		rows := c.newRowReader(tx)
 		rows.learn(reads, tx.Pages)
 		key = nil
 		for i := 0; i < len(claims) && key == nil && err == nil; i++ {
@@ -287,7 +288,7 @@ func (c Checker) Holder(insert *coordinator.Write, indexes []*schema.Index) (key
 }
 
 // keyOfHolder returns the primary key of the row that has a claim's values, or nil. REQUIRES: the claim was read.
-func (c *claimer) keyOfHolder(k *claim) ([][]byte, error) {
+func (c *rowReader) keyOfHolder(k *claim) ([][]byte, error) {
 	t := k.row.table
 	stored, err := c.after(c.stored(k))
 	holder, held := holderIn(t, stored)

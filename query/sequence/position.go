@@ -14,7 +14,7 @@ import (
 
 // This file reads and moves the positions of sequences. A rollback does not move them back.
 
-// NextValue takes the next number of a sequence.
+// NextValue takes the next number of a sequence. It implements plan.Sources.Next.
 func (x *Sequences) NextValue(t *schema.Table, c *schema.Column) (n int64, err error) {
 	if x.ifRewound(t, c, func(r *rewind) {
 		var end int64
@@ -27,8 +27,8 @@ func (x *Sequences) NextValue(t *schema.Table, c *schema.Column) (n int64, err e
 	return x.node.next(t, c)
 }
 
-// SequencePosition returns the arguments of a SetSequence after which no number is given twice.
-func (x *Sequences) SequencePosition(ctx context.Context, t *schema.Table, c *schema.Column) (last int64, called bool, err error) {
+// Position returns the arguments of a Set after which no number is given twice.
+func (x *Sequences) Position(ctx context.Context, t *schema.Table, c *schema.Column) (last int64, called bool, err error) {
 	s, r := x.node, sequenceState{}
 	if home := s.homeOf(t, c); home != nil {
 		r, err = s.read(ctx, home, t, c)
@@ -53,8 +53,8 @@ func (x *Sequences) SequencePosition(ctx context.Context, t *schema.Table, c *sc
 	return last, true, err
 }
 
-// SetSequence has a sequence go on with a number, or if it is called, after it.
-func (x *Sequences) SetSequence(ctx context.Context, t *schema.Table, c *schema.Column, n int64, called bool) error {
+// Set makes a sequence continue with a number, or after that number if called is true, like setval.
+func (x *Sequences) Set(ctx context.Context, t *schema.Table, c *schema.Column, n int64, called bool) error {
 	numbers := numbersOf(t, c)
 	if n < numbers.Min || n > numbers.Max {
 		return wire.Errorf(wire.CodeInvalid, "value %d is out of the sequence's bounds (%d..%d)", n, numbers.Min,
@@ -76,7 +76,7 @@ func (x *Sequences) SetSequence(ctx context.Context, t *schema.Table, c *schema.
 	return errMoving("set", t, c)
 }
 
-// set has all nodes go on with a number.
+// set makes all nodes continue with a number.
 func (s *allocator) set(ctx context.Context, t *schema.Table, c *schema.Column, n int64) error {
 	begun := false
 	home, err := s.swap(ctx, t, c, func(next *int64) (int64, error) {
@@ -89,7 +89,7 @@ func (s *allocator) set(ctx context.Context, t *schema.Table, c *schema.Column, 
 	return s.revoke(ctx, home)
 }
 
-// revoke has all nodes give up their blocks of the sequences in a table. They do when it gets a new epoch, which only a
+// revoke makes all nodes give up their blocks of the sequences in a table. They do when it gets a new epoch, which only a
 // real change gives it.
 func (s *allocator) revoke(ctx context.Context, home *schema.Table) error {
 	const mark = schema.AdvancingMark
@@ -130,8 +130,8 @@ func IsBehind(t *schema.Table, c *schema.Column, n, other int64) bool {
 	return n != other && n < other == (numbersOf(t, c).Increment > 0)
 }
 
-// RaiseSequence has a sequence give no number that comes before least.
-func (x *Sequences) RaiseSequence(ctx context.Context, t *schema.Table, c *schema.Column, least int64) error {
+// Raise makes a sequence give no number that comes before least.
+func (x *Sequences) Raise(ctx context.Context, t *schema.Table, c *schema.Column, least int64) error {
 	home, err := x.node.raise(ctx, t, c, least)
 	if err != nil {
 		return err
@@ -139,9 +139,9 @@ func (x *Sequences) RaiseSequence(ctx context.Context, t *schema.Table, c *schem
 	return x.node.revoke(ctx, home)
 }
 
-// KeepSequences has a table's sequences go on after the table is truncated. It cancels a restart that was rolled back, and
-// adopts the position of a staged row.
-func (x *Sequences) KeepSequences(ctx context.Context, t *schema.Table) error {
+// KeepAfterTruncate makes a table's sequences continue after the table is truncated. It cancels a restart that was
+// rolled back, and adopts the position of a staged row.
+func (x *Sequences) KeepAfterTruncate(ctx context.Context, t *schema.Table) error {
 	for _, c := range t.Columns {
 		x.ifRewound(t, c, func(r *rewind) { r.storage = 0 })
 		home := x.node.homeOf(t, c)
@@ -158,8 +158,8 @@ func (x *Sequences) KeepSequences(ctx context.Context, t *schema.Table) error {
 	return nil
 }
 
-// RestartSequences has a table's sequences begin anew once the table is truncated. Until then they go on.
-func (x *Sequences) RestartSequences(ctx context.Context, t *schema.Table) error {
+// RestartAfterTruncate makes a table's sequences begin anew once the table is truncated. Until then they continue.
+func (x *Sequences) RestartAfterTruncate(ctx context.Context, t *schema.Table) error {
 	catalog, committed := x.node.committed(), t
 	if _, ok := catalog.Table(t.Keyspace, plan.SequencesTable); !ok {
 		return nil
@@ -189,11 +189,11 @@ func HoldsPositions(t *schema.Table) bool {
 		func(c *schema.Column, name string) bool { return c.Name == name })
 }
 
-// AdvanceSequences has a table's sequences go on above its rows, after rows were written with numbers of their own.
-func (x *Sequences) AdvanceSequences(ctx context.Context, t *schema.Table) error {
+// Advance makes a table's sequences continue above its rows, after rows were written with numbers of their own.
+func (x *Sequences) Advance(ctx context.Context, t *schema.Table) error {
 	homes := map[[16]byte]*schema.Table{}
 	for _, c := range t.Columns {
-		home, err := x.advance(ctx, t, c)
+		home, err := x.advanceColumn(ctx, t, c)
 		if err != nil {
 			return err
 		}
@@ -209,9 +209,9 @@ func (x *Sequences) AdvanceSequences(ctx context.Context, t *schema.Table) error
 	return nil
 }
 
-// advance raises a column's ascending sequence above its largest value. It returns the table with the sequence's row, or nil
-// if no node can have a block of it.
-func (x *Sequences) advance(ctx context.Context, t *schema.Table, c *schema.Column) (*schema.Table, error) {
+// advanceColumn raises a column's ascending sequence above its largest value. It returns the table with the sequence's
+// row, or nil if no node can have a block of it.
+func (x *Sequences) advanceColumn(ctx context.Context, t *schema.Table, c *schema.Column) (*schema.Table, error) {
 	s, catalog := x.node, x.node.committed()
 	if x.draft != nil {
 		catalog = x.draft.Catalog()
@@ -245,9 +245,9 @@ func (s *allocator) raise(ctx context.Context, t *schema.Table, c *schema.Column
 	})
 }
 
-// InheritSequence has a restored column's sequence go on where its original's was, if the keyspace has the original's
-// row. AdvanceSequences must follow.
-func (x *Sequences) InheritSequence(ctx context.Context, t *schema.Table, c *schema.Column, original Key) error {
+// Inherit makes a restored column's sequence continue where its original's was, if the keyspace has the original's
+// row. Advance must follow.
+func (x *Sequences) Inherit(ctx context.Context, t *schema.Table, c *schema.Column, original Key) error {
 	home := x.node.homeOf(t, c)
 	if home == nil || !IsSerial(c) {
 		return nil

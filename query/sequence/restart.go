@@ -12,7 +12,7 @@ import (
 )
 
 // A transaction may be rolled back, so its RESTART moves a sequence's row back only after COMMIT. Until then it counts by
-// itself through the numbers that were given before, and other sessions go on from the row.
+// itself through the numbers that were given before, and other sessions continue from the row.
 
 // Rewinds are the positions of the sequences that one transaction has restarted. Safe for concurrent use.
 type Rewinds struct {
@@ -26,7 +26,7 @@ type rewind struct {
 	next    int64
 	shared  int64         // the first number that other sessions may get
 	storage row.StorageID // if it is set, the rewind ends when the table is truncated, like restart_after
-	ended   bool          // the transaction goes on from the row
+	ended   bool          // the transaction continues from the row
 }
 
 // Empty reports whether the transaction has restarted no sequence.
@@ -56,7 +56,7 @@ func (x *Sequences) ifRewound(t *schema.Table, c *schema.Column, use func(*rewin
 	return false
 }
 
-// Rewind has the transaction's SetSequence move a sequence back only at COMMIT. A rollback must call undo, also after an
+// Rewind makes the transaction's Set move a sequence back only at COMMIT. A rollback must call undo, also after an
 // error. Without a draft it does nothing.
 func (x *Sequences) Rewind(ctx context.Context, t *schema.Table, c *schema.Column) (undo func(), err error) {
 	if x.draft == nil {
@@ -74,7 +74,7 @@ func (x *Sequences) Rewind(ctx context.Context, t *schema.Table, c *schema.Colum
 	}, err
 }
 
-// recall has all nodes give up their blocks, and returns the number that the sequence goes on with.
+// recall makes all nodes give up their blocks, and returns the number that the sequence continues with.
 func (s *allocator) recall(ctx context.Context, t *schema.Table, c *schema.Column) (first int64, err error) {
 	b := s.blockOf(sequenceID{t.Storage, columnKey(c)})
 	b.turn <- struct{}{}
@@ -94,13 +94,14 @@ func (s *allocator) recall(ctx context.Context, t *schema.Table, c *schema.Colum
 	return first, s.revoke(ctx, home)
 }
 
-// moveRewound sets the transaction's own position. Once that reaches the numbers which others may get, it shares the row again.
+// moveRewound sets the transaction's own position. Once that reaches the numbers which others may get, it shares the
+// row again.
 func (x *Sequences) moveRewound(ctx context.Context, t *schema.Table, c *schema.Column, r *rewind, next int64) error {
 	reversed := numbersOf(t, c).Increment > 0 != (numbersOf(x.node.committed().Current(t), c).Increment > 0)
 	if !reversed && !IsBehind(t, c, next, r.shared) {
 		ctx, cancel := context.WithTimeout(ctx, reserveTimeout)
 		defer cancel()
-		if err := x.RaiseSequence(ctx, t, c, next); err != nil {
+		if err := x.Raise(ctx, t, c, next); err != nil {
 			return err
 		}
 		r.ended = true
@@ -122,7 +123,7 @@ func (x *Sequences) CommitRewinds(ctx context.Context, catalog *schema.Catalog) 
 			for _, c := range ColumnsOf(t) {
 				x.ifRewound(t, c, func(r *rewind) {
 					if err := x.node.set(ctx, t, c, r.next); err != nil {
-						warning = fmt.Sprintf("the transaction has committed, but the sequence of %s may go on with its "+
+						warning = fmt.Sprintf("the transaction has committed, but the sequence of %s may continue with its "+
 							"old numbers (%v): restart it again", t.Name, err)
 					}
 				})

@@ -142,7 +142,7 @@ func numbersOf(t *schema.Table, c *schema.Column) *schema.Sequence {
 	return &schema.Sequence{Start: declared.Start, Increment: 1, Min: math.MinInt64, Max: math.MaxInt64}
 }
 
-// next implements plan.Sources.Next.
+// next hands out a number from the node's block, and reserves another block if necessary.
 func (s *allocator) next(t *schema.Table, c *schema.Column) (int64, error) {
 	b := s.blockOf(sequenceID{t.Storage, columnKey(c)})
 	b.turn <- struct{}{}
@@ -177,7 +177,7 @@ func errMoving(verb string, t *schema.Table, c *schema.Column) error {
 		"changing table %s: run the statement again", verb, c.Name, t.Name).WithState("40001")
 }
 
-// take returns up to count numbers of a sequence that goes on with next.
+// take returns up to count numbers of a sequence that continues with next.
 func take(numbers *schema.Sequence, next, count int64) (first, end int64, err error) {
 	if first = next; numbers.Left(first) == 0 && numbers.Cycle {
 		first = numbers.First()
@@ -193,8 +193,9 @@ func CopyPrefix(t *schema.Table) string {
 	return fmt.Sprintf("nodedb_copy_%08x_", crc32.ChecksumIEEE(t.ID[:]))
 }
 
-// isMoving reports whether another transaction may have copied the position of a column's sequence. That transaction stages
-// the table which gets the position before it reads it. A statement that has its locks has waited for it instead.
+// isMoving reports whether another transaction may have copied the position of a column's sequence. That transaction
+// stages the table which gets the position before it reads it. A statement that has its locks has waited for it
+// instead.
 func (s *allocator) isMoving(t *schema.Table, c *schema.Column) bool {
 	catalog := s.cluster.Catalog()
 	holder := catalog.LockOf(t.Storage)
@@ -213,8 +214,8 @@ func (s *allocator) isMoving(t *schema.Table, c *schema.Column) bool {
 	return false
 }
 
-// holds reports whether a block is still this node's. Once the table with the sequence's row is truncated or dropped, other
-// nodes may reserve its numbers again. Once it is altered, rows may have them (see revoke).
+// holds reports whether a block is still this node's. Once the table with the sequence's row is truncated or dropped,
+// other nodes may reserve its numbers again. Once it is altered, rows may have them (see revoke).
 func (s *allocator) holds(b *block, t *schema.Table, c *schema.Column) bool {
 	home := s.homeOf(t, c)
 	// The copy that a transaction has truncated has an id of its own until COMMIT.
@@ -226,7 +227,7 @@ func (s *allocator) refill(b *block, t *schema.Table, c *schema.Column) error {
 	if b.size = min(2*b.size, maxBlock); time.Since(b.reserved) > fastBlock || c != nil && c.Type.Kind == types.Smallint {
 		b.size = minBlock
 	}
-	if b.size = max(b.size, minBlock); numbers.Cycle || numbers.Left(numbers.Start) < 4*maxBlock { // it has none to waste
+	if b.size = max(b.size, minBlock); numbers.Cycle || numbers.Left(numbers.Start) < 4*maxBlock { // no numbers to waste
 		b.size = 1
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), reserveTimeout)
@@ -281,7 +282,7 @@ func (k Key) staged() Key {
 	return k
 }
 
-// stagedRowsSince is the cluster version from which all nodes go on from the row of Key.staged.
+// stagedRowsSince is the cluster version from which all nodes continue from the row of Key.staged.
 const stagedRowsSince = 17
 
 func (s *allocator) hasStagedRows() bool {
@@ -306,11 +307,11 @@ func CreateTable(name cql.Name, option cql.Property) *cql.CreateTable {
 type sequenceState struct {
 	id, column []byte
 	stored     [][]byte // next and restart_after
-	next       *int64   // nil: it has not begun, or begins anew
+	next       *int64   // nil if the sequence has not begun, or begins anew
 	inherited  bool     // next is that of the staged row
 }
 
-// read returns the row that a sequence goes on from.
+// read returns the row that a sequence continues from.
 func (s *allocator) read(ctx context.Context, home, t *schema.Table, c *schema.Column) (sequenceState, error) {
 	key, stored := KeyOf(t, c), KeyOf(s.committed().Current(t), c)
 	if key == stored {

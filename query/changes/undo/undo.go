@@ -137,7 +137,7 @@ func (r *run) all(ctx context.Context) error {
 		err = r.retryContested(ctx)
 	}
 	if err == nil && r.refills && !r.summary.DryRun {
-		err = r.Executor.Sequences().AdvanceSequences(ctx, r.access.Table)
+		err = r.Executor.Sequences().Advance(ctx, r.access.Table)
 	}
 	if err == nil {
 		err = r.selected.checkFound(r.access.Table)

@@ -52,7 +52,7 @@ func (r *request) advanceSequences(c *plan.Change) (*Result, error) {
 	t, ok := r.x.Catalog().Table(c.Keyspace, c.Name)
 	switch {
 	case ok:
-		return &Result{Kind: ResultVoid}, r.x.sequences.AdvanceSequences(r.ctx, t)
+		return &Result{Kind: ResultVoid}, r.x.sequences.Advance(r.ctx, t)
 	case c.IfExists:
 		return &Result{Kind: ResultVoid}, nil
 	}

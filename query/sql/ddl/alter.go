@@ -139,7 +139,7 @@ func (ch columnChange) alter(a *syntax.Action) error {
 			if next, err := s.engine.Sequences().FirstUnreserved(s.ctx, t, c); next == nil {
 				return err
 			}
-			return s.engine.Sequences().RaiseSequence(s.ctx, t, c, a.Identity.Start)
+			return s.engine.Sequences().Raise(s.ctx, t, c, a.Identity.Start)
 		})
 	} else if a.Verb == syntax.SetDefault && term != c.Default && (sequenceChange{s, t, c}).canDetach() { // its sequence stays
 		if _, err := (sequenceChange{s, t, c}).detach(); err != nil {

@@ -124,7 +124,7 @@ func (seq sequenceChange) alter(a *syntax.Action) error {
 		return err
 	}
 	// Its row has the next number, which follows from the last one by the increment.
-	last, called, err := s.engine.Sequences().SequencePosition(s.ctx, t, nil)
+	last, called, err := s.engine.Sequences().Position(s.ctx, t, nil)
 	if err := cmp.Or(err, s.setOptions(t, cql.With{Options: []cql.Property{option}})); err != nil {
 		return err
 	}
@@ -145,16 +145,16 @@ func (seq sequenceChange) addMove(to int64, called, rewinds bool) {
 		s.locks.pending.Renumbered = append(s.locks.pending.Renumbered, t)
 	}
 	s.addWork(func() error {
-		was, begun, err := x.SequencePosition(s.ctx, t, c)
+		was, begun, err := x.Position(s.ctx, t, c)
 		if err != nil {
 			return err
 		}
 		s.engine.OnRollback(func() {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), undoTimeout)
 			defer cancel()
-			is, used, err := x.SequencePosition(ctx, t, c)
+			is, used, err := x.Position(ctx, t, c)
 			if err == nil && (sequence.IsBehind(t, c, is, was) || is == was && begun && !used) {
-				_ = x.SetSequence(ctx, t, c, was, begun) // a rollback cannot fail, and the manual says so
+				_ = x.Set(ctx, t, c, was, begun) // a rollback cannot fail, and the manual says so
 			}
 		})
 		if rewinds {
@@ -163,7 +163,7 @@ func (seq sequenceChange) addMove(to int64, called, rewinds bool) {
 				return err
 			}
 		}
-		return x.SetSequence(s.ctx, now, c, to, called)
+		return x.Set(s.ctx, now, c, to, called)
 	})
 }
 
@@ -265,16 +265,16 @@ func (s *script) ownedSequences(t *schema.Table, columns []*schema.Column) (owne
 // moveTo has a new sequence go on where this sequence is. After a rollback, this sequence goes on where the new one is.
 func (seq sequenceChange) moveTo(to use) error {
 	x := seq.script.engine.Sequences()
-	last, called, err := x.SequencePosition(seq.script.ctx, seq.table, seq.column)
+	last, called, err := x.Position(seq.script.ctx, seq.table, seq.column)
 	if err == nil && called {
-		err = x.SetSequence(seq.script.ctx, to.table, to.column, last, true)
+		err = x.Set(seq.script.ctx, to.table, to.column, last, true)
 		last++
 	}
 	seq.script.engine.OnRollback(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(seq.script.ctx), undoTimeout)
 		defer cancel()
 		if next, _ := x.FirstUnreserved(ctx, to.table, to.column); next != nil && *next > last {
-			_ = x.RaiseSequence(ctx, seq.table, seq.column, *next) // a rollback cannot fail
+			_ = x.Raise(ctx, seq.table, seq.column, *next) // a rollback cannot fail
 		}
 	})
 	return err

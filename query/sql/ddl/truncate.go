@@ -37,8 +37,8 @@ func (s *script) truncate() error {
 	}
 	s.addWork(func() (err error) {
 		for i := 0; i < len(tables) && err == nil; i++ {
-			if err = s.engine.Sequences().KeepSequences(s.ctx, tables[i]); err == nil && s.RestartIdentity {
-				err = s.engine.Sequences().RestartSequences(s.ctx, tables[i])
+			if err = s.engine.Sequences().KeepAfterTruncate(s.ctx, tables[i]); err == nil && s.RestartIdentity {
+				err = s.engine.Sequences().RestartAfterTruncate(s.ctx, tables[i])
 			}
 		}
 		return err

@@ -24,12 +24,12 @@ func (q *query) NextValue(t *schema.Table, c *schema.Column) (int64, error) {
 
 // SetSequence implements sql.Sequences.
 func (q *query) SetSequence(ctx context.Context, t *schema.Table, c *schema.Column, n int64, called bool) error {
-	return q.exec.Sequences().SetSequence(ctx, t, c, n, called)
+	return q.exec.Sequences().Set(ctx, t, c, n, called)
 }
 
 // SequencePosition implements sql.Sequences.
 func (q *query) SequencePosition(ctx context.Context, t *schema.Table, c *schema.Column) (last int64, called bool, err error) {
-	return q.exec.Sequences().SequencePosition(ctx, t, c)
+	return q.exec.Sequences().Position(ctx, t, c)
 }
 
 // Allow implements sql.Sequences.
