@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -147,7 +148,7 @@ func (b *Buffer) admit(t *schema.Table, s *Statement) error {
 }
 
 func checkTransactional(t *schema.Table) error {
-	if err := exec.CheckTransactional(t); err != nil {
+	if err := plan.CheckTransactional(t); err != nil {
 		return unsupported("%s", exec.WireError(err).Message)
 	}
 	return nil

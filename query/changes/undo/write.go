@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -150,13 +151,13 @@ func (r *run) commitOrDivide(ctx context.Context, rows []*undoneRow) error {
 // commit decides again on what the rows hold inside a transaction, and writes that.
 func (r *run) commit(ctx context.Context, rows []*undoneRow) error {
 	t, now := r.access.Table, r.Executor.Cluster().Seconds()
-	txn := &exec.Txn{NoActions: true} // the rows that an action would change are not the undo's
+	round := &exec.Txn{NoActions: true} // the rows that an action would change are not the undo's
 	known := make([]row.View, len(rows))
 	for i, u := range rows {
 		spec := storage.ReadSpec{Storage: t.Storage, Token: u.token, Key: u.key, Now: now, Slices: []storage.Slice{oneRow(u.clustering)}}
-		txn.Reads, known[i] = append(txn.Reads, exec.TxnRead{Table: t, Spec: spec}), u.current
+		round.Reads, known[i] = append(round.Reads, txn.Read{Table: t, Spec: spec}), u.current
 	}
-	txn.Decide = func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
+	round.Decide = func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
 		for i, u := range rows {
 			u.current = known[i]
 			if _, err := mergePage(pages[i], u); err != nil {
@@ -169,7 +170,7 @@ func (r *run) commit(ctx context.Context, rows []*undoneRow) error {
 		return r.writesOf(rows), nil
 	}
 	params := &exec.Params{Level: consistency.Quorum, Identity: r.Role, Timestamp: exec.NoTimestamp}
-	return persist(ctx, func() error { return r.Executor.Commit(ctx, params, txn) })
+	return persist(ctx, func() error { return r.Executor.Commit(ctx, params, round) })
 }
 
 // refresh decides again on what the table holds now. The history lacks the writes of the last moments, and those that

@@ -32,7 +32,7 @@ func (x *Executor) Batch(ctx context.Context, kind cql.BatchKind, items []BatchI
 	}
 	res, err := r.batch(kind, items)
 	if err != nil {
-		return nil, wireError(r.memoryFirst(err))
+		return nil, ClientError(r.memoryFirst(err))
 	}
 	res.TraceID = r.trace
 	res.Warnings = append(res.Warnings, r.warnings...)

@@ -91,7 +91,7 @@ func (x *Executor) HasTransactions() bool { return x.clusterHas(transactionsVers
 
 // WireError gives an error of the coordinator its code.
 func WireError(err error) *wire.Error {
-	e, _ := errors.AsType[*wire.Error](wireError(transactionError(err, splitAdvice)))
+	e, _ := errors.AsType[*wire.Error](ClientError(transactionError(err, splitAdvice)))
 	return e
 }
 
@@ -138,7 +138,7 @@ func (w *RowWriter) insertRows(writes []coordinator.Write) error {
 	r := request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
 	r.openMemory()
 	defer r.closeMemory()
-	reads := make([]TxnRead, len(writes))
+	reads := make([]txn.Read, len(writes))
 	for i := range writes {
 		reads[i] = r.readOf(&writes[i])
 	}

@@ -1,5 +1,5 @@
-// Package exec runs plans over the interface Cluster. It may import everything of lower ranks and query/cql/plan. Start
-// reading at Cluster.
+// Package exec runs the plans of package plan: it binds their values, reads and writes through the interface Cluster, and
+// builds their results. Packages constraints and sequence do their parts of a write. Start reading at Executor.Run.
 package exec
 
 import (

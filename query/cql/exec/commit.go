@@ -29,12 +29,9 @@ import (
 //     has admitted the round by then, so the build of a new index waits for it or is seen by it.
 //  2. A write reads the rows that it names, so the round's timestamp is above theirs.
 
-// TxnRead is a read of one partition in a transaction.
-type TxnRead = txn.Read
-
 // Txn is a set of reads and writes that is committed as a whole, or not at all.
 type Txn struct {
-	Reads []TxnRead
+	Reads []txn.Read
 	// Writes were built beforehand. Their timestamps only order them among themselves: see Restamp.
 	Writes []coordinator.Write
 	// Decide, if set, receives a page for each of Reads and returns further writes, which carry stamp. An error aborts
@@ -53,9 +50,6 @@ type Txn struct {
 	work      constraints.Work
 }
 
-// CheckTransactional returns nil if transactions may use a table, and otherwise says how to allow it.
-func CheckTransactional(t *schema.Table) error { return plan.CheckTransactional(t) }
-
 // Commit runs a transaction. params.Level is the consistency level of its commit. Errors are *wire.Error: a write
 // timeout means all or nothing, and any other error that nothing was written.
 func (x *Executor) Commit(ctx context.Context, params *Params, t *Txn) error {
@@ -63,7 +57,7 @@ func (x *Executor) Commit(ctx context.Context, params *Params, t *Txn) error {
 	r.openMemory()
 	defer r.closeMemory()
 	if err := r.commit(t); err != nil {
-		return wireError(r.memoryFirst(err))
+		return ClientError(r.memoryFirst(err))
 	}
 	return nil
 }
@@ -123,8 +117,8 @@ func (r *request) commit(t *Txn) error {
 const lockPatience, lockPoll = 5 * time.Second, 10 * time.Millisecond
 
 // awaitUnlocked gives up without an error. The coordinator then refuses the write.
-func (r *request) awaitUnlocked(reads []TxnRead) {
-	locked := func(read TxnRead) bool {
+func (r *request) awaitUnlocked(reads []txn.Read) {
+	locked := func(read txn.Read) bool {
 		holder := r.x.cluster.Catalog().LockOf(read.Table.Storage)
 		return holder != "" && holder != read.Table.Holder
 	}
@@ -144,7 +138,7 @@ func (r *request) commitLevel() consistency.Level {
 }
 
 // commitAlone writes one partition as a lightweight transaction does, in rounds that concurrent writes share.
-func (r *request) commitAlone(read TxnRead, decide constraints.Decide) error {
+func (r *request) commitAlone(read txn.Read, decide constraints.Decide) error {
 	if constraints.NeedsTransaction(r.x.Catalog(), read.Table) {
 		return errNeedsTransaction
 	}
@@ -179,8 +173,8 @@ func asInTransaction(err error) error {
 	return err
 }
 
-func (x *Executor) allExist(reads []TxnRead) bool {
-	return !slices.ContainsFunc(reads, func(read TxnRead) bool {
+func (x *Executor) allExist(reads []txn.Read) bool {
+	return !slices.ContainsFunc(reads, func(read txn.Read) bool {
 		_, ok := x.Catalog().TableByStorage(read.Table.Storage)
 		return !ok
 	})
@@ -196,14 +190,14 @@ func stopsEarly(page []byte) bool {
 	}
 }
 
-func (r *request) transact(t *Txn, reads []TxnRead, decide constraints.Decide) error {
+func (r *request) transact(t *Txn, reads []txn.Read, decide constraints.Decide) error {
 	t.work.NoActions = t.NoActions
 	round := &txn.Request{Reads: reads, ReadOnly: t.readOnly, Span: t.span, Shareable: t.shareable}
 	return r.constraints().Transact(round, &t.work, decide)
 }
 
 // readOf reads the rows that a write names, or else its partition's header.
-func (r *request) readOf(w *coordinator.Write) TxnRead {
+func (r *request) readOf(w *coordinator.Write) txn.Read {
 	keys := make([][]byte, len(w.Mutation.Rows))
 	for i, entry := range w.Mutation.Rows {
 		keys[i] = entry.Clustering
@@ -212,7 +206,7 @@ func (r *request) readOf(w *coordinator.Write) TxnRead {
 }
 
 // readRows reads a partition's header and the rows with some clustering keys.
-func (r *request) readRows(t *schema.Table, p plan.Partition, keys ...[]byte) TxnRead {
+func (r *request) readRows(t *schema.Table, p plan.Partition, keys ...[]byte) txn.Read {
 	return txn.Partition{Table: t, Token: p.Token, Key: p.Key}.ReadRows(r.x.cluster.Seconds(), keys...)
 }
 

@@ -21,7 +21,7 @@ func TestOnlyAWriteTimeoutLeavesTheOutcomeOpen(t *testing.T) {
 		{&coordinator.Timeout{Write: true, Kind: coordinator.WriteCAS}, "read at SERIAL"},
 	} {
 		err := asInTransaction(test.err)
-		got, _ := errors.AsType[*wire.Error](wireError(err))
+		got, _ := errors.AsType[*wire.Error](ClientError(err))
 		if !txn.MayHaveWritten(err) || got.Code != wire.CodeWriteTimeout || !strings.Contains(got.Message, test.want) {
 			t.Errorf("%v became %v", test.err, got)
 		}

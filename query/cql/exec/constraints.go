@@ -44,10 +44,8 @@ func (c checked) MayRead(t *schema.Table) bool {
 	return err == nil && me.may(schema.MaySelect, on) && (!t.Masked() || me.may(schema.MayUnmask, on))
 }
 
-func (c checked) ReadAtQuorum(read TxnRead) ([]byte, error) {
-	wait := c.r.x.newWaiter()
-	c.r.x.cluster.Read(c.r.ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: read.Table, Spec: read.Spec}, wait.onRead)
-	return wait.wait()
+func (c checked) ReadAtQuorum(read txn.Read) ([]byte, error) {
+	return c.r.x.beginRead(c.r.ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: read.Table, Spec: read.Spec}).wait()
 }
 
 func (c checked) RunRound(round *txn.Request) error {
@@ -55,16 +53,11 @@ func (c checked) RunRound(round *txn.Request) error {
 	return c.r.x.cluster.Transact(c.r.ctx, round)
 }
 
-func (c checked) Commit(reads []TxnRead, work constraints.Work, decide constraints.Decide) error {
+func (c checked) Commit(reads []txn.Read, work constraints.Work, decide constraints.Decide) error {
 	return c.r.commit(&Txn{Reads: reads, Decide: decide, work: work})
 }
 
-func (checked) ClientError(err error) error {
-	if err == nil {
-		return nil
-	}
-	return WireError(err)
-}
+func (checked) ClientError(err error) error { return ClientError(transactionError(err, splitAdvice)) }
 
 // Holder is constraints.Checker.Holder for the row of an INSERT. It must not run beside Check or Write.
 func (w *RowWriter) Holder(insert Bound, indexes []*schema.Index) (key [][]byte, err error) {

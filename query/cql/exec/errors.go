@@ -15,11 +15,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// ClientError returns the error that a client gets for one of a lower package.
-func ClientError(err error) error { return wireError(err) }
-
-// wireError gives an error its CQL code. This is the one place where codes are chosen for what lower packages answer.
-func wireError(err error) error {
+// ClientError gives an error its CQL code, and returns nil for nil. This is the one place where codes are chosen for
+// what lower packages answer.
+func ClientError(err error) error {
+	if err == nil {
+		return nil
+	}
 	var (
 		we          *wire.Error
 		unavailable *coordinator.Unavailable

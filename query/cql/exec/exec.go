@@ -253,7 +253,8 @@ func randomUUID() (id [16]byte) {
 
 // Schema is what names mean now.
 func (x *Executor) Schema() *plan.Schema {
-	return x.SchemaOf(x.Catalog())
+	// A call of SchemaOf would keep this from being inlined, and cost each request an allocation.
+	return &plan.Schema{Catalog: x.Catalog(), System: x.system, CompileFormula: x.compileFormula}
 }
 
 // SchemaOf is what names mean in a catalog.
@@ -285,7 +286,7 @@ func (x *Executor) Run(ctx context.Context, p *plan.Plan, params *Params) (*Resu
 	}
 	res, err := r.run()
 	if err != nil {
-		return nil, wireError(r.memoryFirst(err))
+		return nil, ClientError(r.memoryFirst(err))
 	}
 	if span != nil && res.Kind == ResultRows {
 		span.Addf("Made a page of %d row(s), %d bytes", res.RowCount, len(res.Rows))

@@ -9,10 +9,7 @@ import (
 // Fence returns once every write to a table has either ended, or will be checked under the table's present schema. A
 // statement calls it between a schema change and its scan of the rows. Errors are *wire.Error.
 func (x *Executor) Fence(ctx context.Context, t *schema.Table) error {
-	if err := x.cluster.Fence(ctx, t.Storage); err != nil {
-		return wireError(err)
-	}
-	return nil
+	return ClientError(x.cluster.Fence(ctx, t.Storage))
 }
 
 // RequireAwaited returns a *vnodes.StandbyError if a datacenter on standby has replicas of a table.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -13,7 +14,7 @@ import (
 
 // TxnOfRows returns a transaction whose Decide looks its rows up by their keys. If it has one read, it runs as a
 // lightweight transaction, and may share its round with others.
-func TxnOfRows(reads []TxnRead, readOnly bool, decide func(pages [][]byte, stamp int64) ([]coordinator.Write, error)) *Txn {
+func TxnOfRows(reads []txn.Read, readOnly bool, decide func(pages [][]byte, stamp int64) ([]coordinator.Write, error)) *Txn {
 	return &Txn{Reads: reads, Decide: decide, byKey: true, readOnly: readOnly}
 }
 
@@ -24,21 +25,16 @@ func (x *Executor) ReadPage(ctx context.Context, r *coordinator.ReadRequest) ([]
 			return page, nil
 		}
 	}
-	w := x.newWaiter()
-	x.cluster.Read(ctx, r, w.onRead)
-	page, err := w.wait()
+	page, err := x.beginRead(ctx, r).wait()
 	if err != nil {
-		return nil, wireError(err)
+		return nil, ClientError(err)
 	}
 	return page, nil
 }
 
 // AwaitOverlap precedes a read at QUORUM that has to see a table's commits at consistency.Overlap. Errors are *wire.Error.
 func (x *Executor) AwaitOverlap(ctx context.Context, table row.StorageID) error {
-	if err := x.cluster.AwaitOverlap(ctx, table); err != nil {
-		return wireError(err)
-	}
-	return nil
+	return ClientError(x.cluster.AwaitOverlap(ctx, table))
 }
 
 // SpansDatacenters reports whether a table has replicas in several datacenters.
@@ -51,8 +47,6 @@ func (x *Executor) SpansDatacenters(t *schema.Table) bool {
 func (x *Executor) WriteBlindly(ctx context.Context, r *coordinator.WriteRequest) error {
 	w := x.newWaiter()
 	x.cluster.Write(ctx, r, w.onWrite)
-	if _, err := w.wait(); err != nil {
-		return wireError(err)
-	}
-	return nil
+	_, err := w.wait()
+	return ClientError(err)
 }

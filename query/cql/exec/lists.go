@@ -41,9 +41,7 @@ func (m *mutator) read(p plan.Partition) error {
 		if err := m.r.ctx.Err(); err != nil {
 			return err
 		}
-		wait := m.r.x.newWaiter()
-		m.r.x.cluster.Read(m.r.ctx, &coordinator.ReadRequest{Level: m.r.params.Level, Table: t, Spec: spec, Trace: m.r.trace}, wait.onRead)
-		page, err := wait.wait()
+		page, err := m.r.x.beginRead(m.r.ctx, &coordinator.ReadRequest{Level: m.r.params.Level, Table: t, Spec: spec, Trace: m.r.trace}).wait()
 		if err != nil {
 			return err
 		}

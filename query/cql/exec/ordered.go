@@ -222,10 +222,8 @@ func (m *shardMerge) begin(s *shard, limits *storage.ReadSpec) *waiter {
 	s.spec.RowLimit, s.spec.PartitionRows = min(limits.RowLimit, share<<min(s.reads, 16)), limits.PartitionRows
 	s.reads++
 	r := m.w.r
-	wait := r.x.newWaiter()
 	request := coordinator.ReadRequest{Level: r.params.Level, Table: m.w.sel.Table, Spec: s.spec, Trace: r.trace, Statement: r.statement()}
-	r.x.cluster.Read(r.ctx, &request, wait.onRead)
-	return wait
+	return r.x.beginRead(r.ctx, &request)
 }
 
 // take begins a page. An empty one that only ends a span says nothing about the next key.

@@ -34,14 +34,10 @@ func (x *Executor) Bind(p *plan.Plan, params *Params) (values [][]byte, now int6
 
 // TokenOf gives the token that a SELECT's page state stands in; false: it is none.
 func TokenOf(state []byte) (vnodes.Token, bool) {
-	if len(state) == 0 {
-		return 0, false
+	if at, _ := PositionOf(state); at != nil {
+		return at.Token, true
 	}
-	s, err := decodePageState(state)
-	if err != nil {
-		return 0, false
-	}
-	return s.position.Token, true
+	return 0, false
 }
 
 // PositionOf gives the place that a SELECT's page state stands at, or nil, and whether its partition has had a live row.

@@ -29,7 +29,7 @@ func (x *Executor) WritePoints(ctx context.Context, level consistency.Level, poi
 	case errors.Is(err, schema.ErrInvalid): // the points are not at fault, so their sender should retry
 		return wire.Errorf(wire.CodeOverloaded, "This node's clock is behind: %v", err)
 	default:
-		return wireError(err)
+		return ClientError(err)
 	}
 }
 

@@ -103,7 +103,7 @@ func (r *request) rowsNamed(w *plan.Write) (keys [][]byte, err error) {
 }
 
 // readsOf returns one read for each partition of some steps, and each partition's place among them.
-func (r *request) readsOf(steps []step) (reads []TxnRead, place map[txn.PartitionID]int) {
+func (r *request) readsOf(steps []step) (reads []txn.Read, place map[txn.PartitionID]int) {
 	place = map[txn.PartitionID]int{}
 	var firsts []*step
 	var keys [][][]byte
@@ -380,7 +380,7 @@ func (b *batchInRounds) runUnlogged(plain []coordinator.Write) error {
 
 // partlyWritten changes an error that clients take to mean that nothing was written.
 func partlyWritten(err error, params *Params) error {
-	e := *wireError(err).(*wire.Error)
+	e := *ClientError(err).(*wire.Error)
 	e.Message += "; other partitions of the unlogged batch were written"
 	if e.Code == wire.CodeUnavailable || e.Code == wire.CodeOverloaded || e.Code == wire.CodeReadTimeout {
 		return &wire.Error{
@@ -430,7 +430,7 @@ func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows in
 func (c *conditional) playInRound(decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
 	r := c.r
 	return r.commit(&Txn{
-		Reads: []TxnRead{{Table: c.table, Spec: c.spec()}}, byKey: !c.moves,
+		Reads: []txn.Read{{Table: c.table, Spec: c.spec()}}, byKey: !c.moves,
 		Decide: func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
 			r.beginEvaluation(stamp)
 			for i := range c.items {

@@ -42,7 +42,7 @@ type RowChange struct {
 func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
 	leave, err := w.takeTurn(change.Key)
 	if err != nil {
-		return false, wireError(err)
+		return false, ClientError(err)
 	}
 	defer leave()
 	release := w.admit(1)

@@ -86,9 +86,7 @@ func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec, visit func([]
 	}
 	live := func(v row.View) bool { return len(v) > 0 && v.LiveAt(spec.Now) }
 	for static := false; ; {
-		wait := r.x.newWaiter()
-		r.x.cluster.Read(r.ctx, &coordinator.ReadRequest{Level: level, Table: w.Table, Spec: spec, Trace: r.trace}, wait.onRead)
-		page, err := wait.wait()
+		page, err := r.x.beginRead(r.ctx, &coordinator.ReadRequest{Level: level, Table: w.Table, Spec: spec, Trace: r.trace}).wait()
 		if err != nil {
 			return 0, err
 		}

@@ -112,7 +112,7 @@ func (w *RowWriter) build(dst []coordinator.Write, b Bound) ([]coordinator.Write
 		dst, err = r.mutations(dst, write, r.timestamp())
 	}
 	if err != nil {
-		return nil, wireError(r.memoryFirst(err))
+		return nil, ClientError(r.memoryFirst(err))
 	}
 	w.warn(r.warnings)
 	return dst, nil
@@ -202,13 +202,13 @@ func (w *RowWriter) checkPlanned(writes []coordinator.Write) error {
 	return nil
 }
 
-// rowsError is wireError for a statement that may have written other rows, and so must not be repeated blindly.
+// rowsError is ClientError for a statement that may have written other rows, and so must not be repeated blindly.
 func (w *RowWriter) rowsError(err error) error {
 	if changed, ok := errors.AsType[*view.SchemaChanged](err); ok {
 		w.locked.Store(changed.Locked)
 		return wire.Errorf(wire.CodeInvalid, "%v", err).WithState(sqlstate.NotInPrerequisiteState)
 	}
-	return wireError(err)
+	return ClientError(err)
 }
 
 func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, statement string) (err error) {

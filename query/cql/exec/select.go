@@ -494,8 +494,7 @@ func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
 			req.Room = r.in.bytes
 		}
 	}
-	r.wait = w.r.x.newWaiter()
-	w.r.x.cluster.Read(w.r.ctx, &req, r.wait.onRead)
+	r.wait = w.r.x.beginRead(w.r.ctx, &req)
 	return r
 }
 

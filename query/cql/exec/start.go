@@ -145,7 +145,7 @@ func (s *startedWrite) release() {
 func (s *startedWrite) end(err error) {
 	s.x.started.writes.Add(-1)
 	if err != nil {
-		s.done(nil, wireError(err))
+		s.done(nil, ClientError(err))
 		return
 	}
 	s.done(void, nil)
@@ -285,14 +285,14 @@ func (s *startedRead) result(page []byte, err error) (res *Result, failed error)
 		}
 	}()
 	if err != nil {
-		return nil, wireError(err)
+		return nil, ClientError(err)
 	}
 	ended, stopped, err := s.walk.take(page)
 	if err == nil && ended && !stopped {
 		err = s.walk.end(nil)
 	}
 	if err != nil {
-		return nil, wireError(err)
+		return nil, ClientError(err)
 	}
 	if !ended {
 		return nil, s.ended()
@@ -305,8 +305,5 @@ func (s *startedRead) result(page []byte, err error) (res *Result, failed error)
 
 // ended is the error of a statement that needs another page though its client is gone.
 func (s *startedRead) ended() error {
-	if err := s.ctx.Err(); err != nil {
-		return wireError(err)
-	}
-	return nil
+	return ClientError(s.ctx.Err())
 }

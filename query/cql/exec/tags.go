@@ -50,9 +50,7 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 	begin := func(tokens vnodes.Range, after *row.Position) pending {
 		request := coordinator.ReadRequest{Level: level, Table: t, Spec: spec}
 		request.Spec.Range, request.Spec.After = tokens, after
-		w := x.newWaiter()
-		x.cluster.Read(ctx, &request, w.onRead)
-		return pending{tokens, w}
+		return pending{tokens, x.beginRead(ctx, &request)}
 	}
 	var queue []pending
 	defer func() {
@@ -78,7 +76,7 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 		queue = queue[1:]
 		page, err := first.wait()
 		if err != nil {
-			return wireError(err)
+			return ClientError(err)
 		}
 		stop, err := visit(page)
 		if err != nil {

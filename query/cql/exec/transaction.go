@@ -19,7 +19,7 @@ type transaction struct {
 	env      plan.Env
 	selected *plan.Select // plan.Select, as the client may see it
 
-	reads  []TxnRead
+	reads  []txn.Read
 	bounds []int // the reads of LET i, and then of the SELECT, end at bounds[i]
 	steps  []step
 	place  map[txn.PartitionID]int // of each written partition, among the reads that follow
@@ -97,7 +97,7 @@ func (t *transaction) addReads(sel *plan.Select) error {
 	w.shape(&spec)
 	for i := 0; i < len(partitions) && !empty; i++ {
 		p := partitions[i]
-		t.reads = append(t.reads, TxnRead{Table: sel.Table, Spec: storage.ReadSpec{
+		t.reads = append(t.reads, txn.Read{Table: sel.Table, Spec: storage.ReadSpec{
 			Storage: spec.Storage, Token: p.Token, Key: p.Key, Slices: spec.Slices, Now: spec.Now, RowLimit: rowLimit(sel, &spec),
 		}})
 	}

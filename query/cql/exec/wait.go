@@ -1,6 +1,11 @@
 package exec
 
-import "sync"
+import (
+	"context"
+	"sync"
+
+	"github.com/nodedb/nodedb/coordinator"
+)
 
 // waiter turns a callback into an answer to wait for. The coordinator calls back exactly once, so a waiter can be used
 // again after wait.
@@ -39,4 +44,11 @@ func (w *waiter) wait() ([]byte, error) {
 	w.page, w.err = nil, nil
 	w.home.Put(w)
 	return page, err
+}
+
+// beginRead sends a read. The caller must wait for it.
+func (x *Executor) beginRead(ctx context.Context, r *coordinator.ReadRequest) *waiter {
+	w := x.newWaiter()
+	x.cluster.Read(ctx, r, w.onRead)
+	return w
 }

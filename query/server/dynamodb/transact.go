@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -157,9 +158,9 @@ type writeTransaction struct {
 	refused error // the outcome of the last decide
 }
 
-func (tx *writeTransaction) reads() (reads []exec.TxnRead) {
+func (tx *writeTransaction) reads() (reads []txn.Read) {
 	for _, w := range tx.writes {
-		reads = append(reads, exec.TxnRead{Table: w.t.Table, Spec: w.t.specOf(tx.now, &w.at)})
+		reads = append(reads, txn.Read{Table: w.t.Table, Spec: w.t.specOf(tx.now, &w.at)})
 	}
 	if tx.token != nil {
 		reads = append(reads, tx.token.read(tx.now))
@@ -254,8 +255,8 @@ func (c *call) tokensTable() (*schema.Table, error) {
 	return t, nil
 }
 
-func (t *token) read(now int64) exec.TxnRead {
-	return exec.TxnRead{Table: t.table, Spec: storage.ReadSpec{
+func (t *token) read(now int64) txn.Read {
+	return txn.Read{Table: t.table, Spec: storage.ReadSpec{
 		Storage: t.table.Storage, Token: vnodes.PartitionToken(t.key), Key: t.key, Slices: []storage.Slice{{Start: []byte{}, End: []byte{0}}}, Now: now,
 	}}
 }
@@ -288,7 +289,7 @@ func (c *call) transactGetItems(r *transactGetRequest) (any, error) {
 		return nil, err
 	}
 	gets, seen, now := make([]get, len(r.TransactItems)), distinct{}, c.exec.Cluster().Seconds()
-	var reads []exec.TxnRead
+	var reads []txn.Read
 	for i, action := range r.TransactItems {
 		if action.Get == nil {
 			return nil, missing("Get")
@@ -302,7 +303,7 @@ func (c *call) transactGetItems(r *transactGetRequest) (any, error) {
 		case !seen.add(g.t.rowID(&g.at)):
 			return nil, errSameItem
 		}
-		reads = append(reads, exec.TxnRead{Table: g.t.Table, Spec: g.t.specOf(now, &g.at)})
+		reads = append(reads, txn.Read{Table: g.t.Table, Spec: g.t.specOf(now, &g.at)})
 	}
 	err = c.transact(len(gets), exec.TxnOfRows(reads, true, func(pages [][]byte, _ int64) (_ []coordinator.Write, err error) {
 		for i := 0; i < len(gets) && err == nil; i++ {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/query/server/dynamodb/expression"
@@ -234,7 +235,7 @@ func (s *Service) writePartition(ctx context.Context, writes ...*write) error {
 		rows[i] = &w.at
 	}
 	slices.SortFunc(rows, func(a, b *row.Position) int { return bytes.Compare(a.Clustering, b.Clustering) })
-	reads := []exec.TxnRead{{Table: t.Table, Spec: t.specOf(now, rows...)}}
+	reads := []txn.Read{{Table: t.Table, Spec: t.specOf(now, rows...)}}
 	return s.commit(ctx, exec.TxnOfRows(reads, false, func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
 		for _, w := range writes {
 			if err := w.decide(pages[0], now); err != nil {
