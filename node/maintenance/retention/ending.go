@@ -26,7 +26,7 @@ func (s *Summariser) Ending(ctx context.Context, t *schema.Table, to int64) (rem
 	begun := s.Now().UnixMicro()
 	var keys [][][]byte
 	for p, more := (query.Params{Level: consistency.Quorum, PageSize: rowsAPage}), true; more; more = p.PageState != nil {
-		res, err := s.run(ctx, text, p)
+		res, err := s.run(ctx, t, text, p)
 		if err != nil {
 			return nil, err
 		}
@@ -40,7 +40,7 @@ func (s *Summariser) Ending(ctx context.Context, t *schema.Table, to int64) (rem
 	}
 	return func() error {
 		deletion := build.Delete(build.NameOf(t), build.Equal(names...), build.Names(t.Statics)...)
-		planned, err := build.Plan(deletion, s.Engine().Executor().Schema(), "")
+		planned, err := s.plan(t, deletion)
 		if err != nil {
 			return err
 		}

@@ -84,6 +84,16 @@ func New(o Options) *Keeper {
 
 // Observe notes a catalog that this node has applied, and starts a pass if it has series tables. It does not block.
 func (k *Keeper) Observe(c *schema.Catalog) {
+	if k.note(c); len(c.Public().Having(schema.WithSeries)) > 0 {
+		select {
+		case k.wake <- struct{}{}:
+		default: // the pass that is due will see this catalog
+		}
+	}
+}
+
+// note keeps the newest catalog. A pass may take one from the log before the node has applied it.
+func (k *Keeper) note(c *schema.Catalog) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before, earliest := k.observed, map[row.StorageID]int64{}
@@ -91,8 +101,7 @@ func (k *Keeper) Observe(c *schema.Catalog) {
 		return
 	}
 	now, untrusted := k.Now()
-	tables := seriesTables(c)
-	for _, t := range tables {
+	for _, t := range seriesTables(c) {
 		first, young := k.earliest[t.Storage]
 		if t.Storage > before.Highest {
 			first, young = math.MaxInt64, true
@@ -103,12 +112,6 @@ func (k *Keeper) Observe(c *schema.Catalog) {
 		}
 	}
 	k.observed, k.earliest = c, earliest
-	if len(tables) > 0 {
-		select {
-		case k.wake <- struct{}{}:
-		default: // the pass that is due will see this catalog
-		}
-	}
 }
 
 // Run expires windows until ctx ends.
@@ -121,7 +124,7 @@ func (k *Keeper) pass(ctx context.Context, _ *background.Run) (failed error) {
 	if st == nil || !k.leads(st) {
 		return nil
 	}
-	k.Observe(st.Catalog)
+	k.note(st.Catalog)
 	k.mu.Lock()
 	catalog, earliest := k.observed, k.earliest
 	k.mu.Unlock()

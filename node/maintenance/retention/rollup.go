@@ -121,9 +121,36 @@ func summarised(t *schema.Table) []*schema.Column {
 	return slices.Concat(t.Clustering[:1], t.RolledUp())
 }
 
-func (s *Summariser) run(ctx context.Context, text string, p query.Params) (*query.Result, error) {
+// schemaWith returns the engine's schema, unless t's name means another table there. Statements find tables by name, and
+// the engine's schema may be older or newer than t: they would then summarise the points of a truncated table.
+func (s *Summariser) schemaWith(t *schema.Table) (*plan.Schema, error) {
+	names := s.Engine().Executor().Schema()
+	if now, ok := names.Catalog.Table(t.Keyspace, t.Name); !ok || now.Storage != t.Storage {
+		return nil, errAltered
+	}
+	return names, nil
+}
+
+// run returns a page of a query of t.
+func (s *Summariser) run(ctx context.Context, t *schema.Table, text string, p query.Params) (*query.Result, error) {
+	if _, err := s.schemaWith(t); err != nil {
+		return nil, err
+	}
 	p.Timestamp = query.NoTimestamp
-	return s.Engine().Query(ctx, &query.Session{Internal: true}, text, &p)
+	res, err := s.Engine().Query(ctx, &query.Session{Internal: true}, text, &p)
+	if err == nil {
+		_, err = s.schemaWith(t)
+	}
+	return res, err
+}
+
+// plan plans a write to t or to its rollup table.
+func (s *Summariser) plan(t *schema.Table, write cql.Statement) (*plan.Plan, error) {
+	names, err := s.schemaWith(t)
+	if err != nil {
+		return nil, err
+	}
+	return build.Plan(write, names, "")
 }
 
 // BeforeDrop summarises the windows [from, to) of a table.
@@ -140,7 +167,7 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 	at := quote(t.Clustering[0].Name)
 	next := fmt.Sprintf("SELECT min(%s) FROM %s points WHERE %[1]s >= ? AND %[1]s < ?", at, nameOf(t))
 	for first < end {
-		res, _, err := s.read(ctx, next, first, end)
+		res, _, err := s.read(ctx, t, next, first, end)
 		if err != nil {
 			return err
 		}
@@ -176,10 +203,12 @@ func (s *Summariser) HasRows(ctx context.Context, rollups *schema.Table) (bool, 
 
 // read returns the first page of a query of some ticks. It reads all replicas if it can, since a point that was
 // written at ONE may not have been repaired yet, and else a quorum.
-func (s *Summariser) read(ctx context.Context, text string, first, end int64) (res *query.Result, p query.Params, err error) {
+func (s *Summariser) read(
+	ctx context.Context, t *schema.Table, text string, first, end int64,
+) (res *query.Result, p query.Params, err error) {
 	p = query.Params{Values: [][]byte{types.AppendInt64(nil, first), types.AppendInt64(nil, end)}, PageSize: rowsAPage}
 	for _, p.Level = range []consistency.Level{consistency.All, consistency.Quorum} {
-		if res, err = s.run(ctx, text, p); err == nil {
+		if res, err = s.run(ctx, t, text, p); err == nil {
 			break
 		}
 	}
@@ -218,7 +247,7 @@ func (s *Summariser) summarise(ctx context.Context, t *schema.Table, window int6
 	}
 	text := fmt.Sprintf("SELECT %s FROM %s points WHERE %s >= ? AND %[3]s < ? GROUP BY %s",
 		strings.Join(selected, ", "), nameOf(t), at, strings.Join(keys, ", "))
-	res, p, err := s.read(ctx, text, t.Series.WindowStart(window), t.Series.WindowStart(window+1))
+	res, p, err := s.read(ctx, t, text, t.Series.WindowStart(window), t.Series.WindowStart(window+1))
 	if err != nil {
 		return err
 	}
@@ -229,13 +258,13 @@ func (s *Summariser) summarise(ctx context.Context, t *schema.Table, window int6
 	if now, ok := s.Log.State().Catalog.TableByStorage(t.Storage); !ok || now.Series.Oldest > window {
 		return errExpired
 	}
-	insert, err := build.Plan(build.Insert(rollupsOf(t), names...), s.Engine().Executor().Schema(), "")
+	insert, err := s.plan(t, build.Insert(rollupsOf(t), names...))
 	for err == nil {
 		if err = s.write(ctx, insert, valuesOf(res), written); err != nil || res.PageState == nil {
 			break
 		}
 		p.PageState = res.PageState
-		res, err = s.run(ctx, text, p)
+		res, err = s.run(ctx, t, text, p)
 	}
 	return err
 }
