@@ -28,6 +28,7 @@ const (
 	EqualZeros
 	DependentViews
 	Microseconds
+	KeyOrder
 	DeclaredNames
 )
 
@@ -60,7 +61,8 @@ var Table = [...]Row{
 		"it runs as CQL"},
 	PostgresTypes: {postgresPort, Keyspace, "computed values have PostgreSQL's types: `1 + 1` is an `integer`",
 		"numbers have 64 bits"},
-	NoUpserts: {sqlSessions, Database, "a write with CQL's syntax, such as `USING TTL`, is strict wherever SQL's is",
+	NoUpserts: {sqlSessions, Database, "on a transactional table, a write with CQL's syntax, such as `USING TTL`, is " +
+		"strict too, unless it has `IF` or is in a CQL batch or transaction",
 		"CQL's `INSERT` overwrites, and its `UPDATE` creates the row"},
 	TransactionTime: {everyone, Database, "`now()` is the start of the transaction, in microseconds",
 		"the start of the statement, in milliseconds"},
@@ -93,6 +95,8 @@ var Table = [...]Row{
 		"the renaming is refused"},
 	Microseconds: {everyone, Database, "new timestamp columns keep microseconds, and are `bigint` to CQL",
 		"they keep milliseconds"},
+	KeyOrder: {everyone, Database, "the primary key serves ranges and `ORDER BY`",
+		"only its clustering columns do"},
 	DeclaredNames: {everyone, Database, "keys, constraints, indexes and sequences keep their own names and definitions",
 		"some are derived from the table"},
 }

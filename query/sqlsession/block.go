@@ -166,7 +166,7 @@ func (c *Connection) begin(cmd *syntax.Command) error {
 
 // began returns the time at which the transaction of a database began, which is now() there.
 func (c *Connection) began() time.Time {
-	if c.block.began.IsZero() && c.settings.current.InDatabase {
+	if c.block.began.IsZero() && dialect.OfSession(c.Settings()).Has(dialect.TransactionTime) {
 		c.block.began = time.Now()
 	}
 	return c.block.began

@@ -94,9 +94,12 @@ func Open(e Engine, client *Session, o Options) *Connection {
 
 	var given [][2]string
 	if s.InDatabase {
-		given = [][2]string{{settings.SearchPath, `"$user", public`}, {settings.ColumnNames, "postgresql"}}
+		given = [][2]string{{settings.SearchPath, `"$user", public`}}
 	} else if o.Database != "" {
 		given = [][2]string{{settings.SearchPath, settings.PathOf(o.Database)}}
+	}
+	if dialect.OfSession(s).Has(dialect.PostgresColumnNames) {
+		given = append(given, [2]string{settings.ColumnNames, "postgresql"})
 	}
 	if o.Consistency != 0 {
 		given = append(given, [2]string{settings.Consistency, o.Consistency.String()})

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
@@ -62,14 +63,14 @@ func definesTransactional(e Engine, p *plan.Plan) bool {
 	catalog, names := e.Catalog(), namesIn(p)
 	if body, ok := p.Body.(*sql.Statement); ok && body.Steps != nil { // CREATE TABLE … AS, whose tables are those that it reads
 		k, exists := catalog.Keyspace(p.Session)
-		return exists && k.SQL
+		return exists && dialect.TransactionalDDL.In(k)
 	}
 	return len(names) > 0 && !slices.ContainsFunc(names, func(name *schema.Table) bool {
 		if t, exists := catalog.Table(name.Keyspace, name.Name); exists {
 			return t.MayGetPlainWrites()
 		}
 		k, exists := catalog.Keyspace(name.Keyspace)
-		return !dbname.IsTemporary(name.Keyspace) && (!exists || !k.SQL)
+		return !dbname.IsTemporary(name.Keyspace) && (!exists || !dialect.TransactionalDDL.In(k))
 	})
 }
 
@@ -78,7 +79,7 @@ func definesTransactional(e Engine, p *plan.Plan) bool {
 func isAboutPlain(p *plan.Plan, catalog *schema.Catalog) bool {
 	return strings.HasSuffix(p.Kind, " KEYSPACE") || slices.ContainsFunc(namesIn(p), func(name *schema.Table) bool {
 		k, exists := catalog.Keyspace(name.Keyspace)
-		return exists && !k.SQL
+		return exists && !dialect.TransactionalDDL.In(k)
 	})
 }
 

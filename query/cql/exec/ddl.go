@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/cql/udf"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -165,12 +166,12 @@ func (x *Executor) HasCheckNames() bool { return x.clusterHas(checkNamesVersion)
 // askForSorted has a change make its indexes sorted where they can be.
 func (r *request) askForSorted(ch *schema.Change) {
 	k, ok := r.x.Catalog().Keyspace(ch.Keyspace)
-	if !ok || !k.SQL || !r.x.clusterHas(schema.ConstraintsVersion) {
+	if !ok || !dialect.SortedIndexes.In(k) || !r.x.clusterHas(schema.ConstraintsVersion) {
 		return
 	}
 	switch t := k.Tables.Get(ch.Name); {
 	case ch.Op == schema.CreateTable:
-		ch.More.Sorted, ch.More.KeyOrder = true, k.Place.Database != ""
+		ch.More.Sorted, ch.More.KeyOrder = true, dialect.KeyOrder.In(k)
 	case ch.Op == schema.CreateIndex && t != nil:
 		ch.More.Sorted = ch.More.SQL == nil || ch.More.SQL.Shape == nil || plan.CanSort(t, ch.More.SQL.Shape, r.x.compileFormula)
 	}

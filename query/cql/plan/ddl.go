@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -233,7 +234,7 @@ const defaultFactor = "1"
 
 func (c *compiler) columns(ch *Change, list []cql.ColumnDef) error {
 	for _, d := range list {
-		if c.inSQLSchema(ch) {
+		if c.follows(dialect.SQLColumnTypes, ch) {
 			d = withSQLMeaning(d)
 		}
 		if err := cmp.Or(c.newRules(ch, &d), c.declare(ch, &d)); err != nil {
@@ -300,7 +301,7 @@ func (c *compiler) copyTable(ch *Change, from cql.Name) error {
 		inOrder = t.Declared() // the copy gets its own hidden key
 	}
 	for _, col := range inOrder {
-		if c.inSQLSchema(ch) {
+		if c.follows(dialect.SQLColumnTypes, ch) {
 			ch.declare(col.Name, col.InSQLSchema())
 		} else {
 			ch.declare(col.Name, col.Declaration)

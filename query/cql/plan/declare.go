@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -79,10 +80,10 @@ func withSQLMeaning(d cql.ColumnDef) cql.ColumnDef {
 	return d
 }
 
-// inSQLSchema reports whether a change is of a table in a keyspace made by CREATE SCHEMA.
-func (c *compiler) inSQLSchema(ch *Change) bool {
+// follows reports whether a change creates or alters a table for which a dialect rule holds.
+func (c *compiler) follows(rule dialect.Rule, ch *Change) bool {
 	k, ok := c.schema.Catalog.Keyspace(ch.Keyspace)
-	return ok && k.SQL && (ch.Op == schema.CreateTable || ch.Op == schema.AlterTable)
+	return ok && rule.In(k) && (ch.Op == schema.CreateTable || ch.Op == schema.AlterTable)
 }
 
 // declare plans the declaration of a column that a change makes.

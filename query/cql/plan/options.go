@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -117,7 +118,7 @@ func (c *compiler) resetValue(ch *Change, p cql.Property) (string, error) {
 	case !exists: // the change reports it
 	case t.Has(schema.TraitSeries):
 		plain.GCGraceSeconds = schema.SeriesGCGrace
-	case p.Name == schema.OptionTransactionalMode && c.inSQLSchema(ch) && t.Supports(schema.TraitTransactional) == nil:
+	case p.Name == schema.OptionTransactionalMode && c.follows(dialect.Transactional, ch) && t.Supports(schema.TraitTransactional) == nil:
 		return schema.ModeMixedReads, nil
 	}
 	return plain.Option(p.Name), nil

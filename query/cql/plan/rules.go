@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -44,7 +45,7 @@ func allChecks(t *schema.Table, at cql.Pos) (list []Check) {
 			list = append(list, limitCheck(col, at))
 		}
 		for _, k := range col.Checks {
-			passes, _ := k.Test(col.Type, t.SQL) // tried when it was declared
+			passes, _ := k.Test(col.Type, dialect.EqualZeros.On(t)) // tried when it was declared
 			list = append(list, Check{col, k.CQL(col.Name), passes, at})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -278,7 +279,7 @@ func (s *script) renameTable(t *schema.Table, to string) error {
 		return err
 	}
 	change := schema.SQLChange{RenameTo: to}
-	if inDatabase(s.keyspaceOf(t)) && t.HiddenKey() == nil { // the key keeps its name
+	if dialect.DeclaredNames.In(s.keyspaceOf(t)) && t.HiddenKey() == nil { // the key keeps its name
 		change.Constraint = &schema.ConstraintChange{KeyName: t.KeyName()}
 	}
 	before := s.schema
@@ -298,7 +299,7 @@ func (s *script) renameTable(t *schema.Table, to string) error {
 
 // followRename has the views that read a table or a view of a schema read it by its new name.
 func (s *script) followRename(before *plan.Schema, keyspace, from, to string) error {
-	if !before.Catalog.Keyspaces[keyspace].SQL {
+	if !dialect.DependentViews.In(before.Catalog.Keyspaces[keyspace]) {
 		return nil
 	}
 	return s.replaceViews(sql.FollowRename(before, keyspace, from, to))

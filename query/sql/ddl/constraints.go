@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -30,7 +31,7 @@ func flagsPlan(t *schema.Table, change schema.ConstraintChange) *plan.Plan {
 
 // mayConstrain fails unless a table can enforce what is named, and the script has a draft.
 func (s *script) mayConstrain(t *schema.Table, what string) error {
-	if !t.SQL || t.MayGetPlainWrites() {
+	if !dialect.Constraints.On(t) || t.MayGetPlainWrites() {
 		return s.errorf(sqlstate.FeatureNotSupported, "%s requires a transactional table of a schema or a database, which %s.%s "+
 			"is not", what, t.Keyspace, t.Name)
 	}
@@ -82,7 +83,7 @@ func (s *script) bindFormula(t *schema.Table, text string, as *schema.Column) (*
 
 func (s *script) addRowCheck(t *schema.Table, k *syntax.Check, empty bool) (err error) {
 	s.at = k.Condition.At
-	if !t.SQL || t.MayGetPlainWrites() {
+	if !dialect.Constraints.On(t) || t.MayGetPlainWrites() {
 		return s.errorf(sqlstate.FeatureNotSupported, "this CHECK cannot be enforced in %s.%s, which is no transactional table of "+
 			"a schema or a database. There a CHECK may only compare a new column, or its length(), with a number or a string, and "+
 			"join such comparisons with AND", t.Keyspace, t.Name)

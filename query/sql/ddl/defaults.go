@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
@@ -140,7 +141,7 @@ func (d columnDefault) volatileTerm(e *syntax.Expr) (string, error) {
 			return "", nil
 		}
 		return d.identityTerm(&syntax.Identity{Start: sequence.Start, Always: sequence.Always, Serial: !sequence.Always})
-	case eval.IsTime(d.column.Type) && inDatabase(d.script.keyspaceOf(d.table)): // CQL's clock does not stand still in a transaction
+	case eval.IsTime(d.column.Type) && dialect.TransactionTime.In(d.script.keyspaceOf(d.table)): // CQL's clock does not stand still in a transaction
 	case isNow(e) && clocks[kind] != "":
 		return clocks[kind], nil
 	case (name == "current_date" || name == "currentdate") && kind == types.Date,
@@ -266,7 +267,7 @@ func (d columnDefault) identityTerm(id *syntax.Identity) (string, error) {
 			"finish the upgrade, or use uuid DEFAULT gen_random_uuid()")
 	}
 	sequence := plan.Sequence{Start: id.Start, Always: id.Always, ByDefault: !id.Always && !id.Serial}
-	if k := d.script.keyspaceOf(d.table); inDatabase(k) {
+	if k := d.script.keyspaceOf(d.table); dialect.DeclaredNames.In(k) {
 		sequence.Name = freeName(d.table.Name, []string{d.column.Name}, "seq", func(name string) bool { return isTaken(k, name) })
 	}
 	if id.Sequence != "" && d.script.engine.HasConstraints() {

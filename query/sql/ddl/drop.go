@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -126,7 +127,7 @@ func brokenViews(before, now *plan.Schema) (broken [][2]string, err error) {
 
 // CheckDrop refuses to drop a table that a view reads, as DROP TABLE does in a schema that CREATE SCHEMA made.
 func CheckDrop(before *plan.Schema, t *schema.Table) error {
-	if k, ok := before.Catalog.Keyspace(t.Keyspace); !ok || !k.SQL {
+	if k, ok := before.Catalog.Keyspace(t.Keyspace); !ok || !dialect.DependentViews.In(k) {
 		return nil
 	}
 	drop, after := dropPlan(t).Body.(*plan.Change), *before

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -112,7 +113,7 @@ func (n newIndex) needsShape() bool {
 	if x.Global || x.Terms == nil {
 		return false
 	}
-	if !inDatabase(s.keyspaceOf(t)) {
+	if !dialect.DeclaredNames.In(s.keyspaceOf(t)) {
 		c, _ := t.Column(x.Columns[0])
 		sorts := s.engine.HasConstraints() && (&schema.Index{Column: c.Name}).CanSort(t)
 		return sorts && !x.Unique && (len(x.Columns) > 1 || c.Kind == schema.PartitionKey)
@@ -169,7 +170,7 @@ func wordFor(e *syntax.Expr) string {
 func (n newIndex) addShaped() error {
 	s, t, x := n.script, n.table, n.def
 	switch {
-	case !t.SQL || x.Global:
+	case !dialect.Constraints.On(t) || x.Global:
 		return s.errorf(sqlstate.FeatureNotSupported, "only a local index of a table in a schema or a database can have an expression, "+
 			"WHERE, INCLUDE, NULLS NOT DISTINCT or another method than btree")
 	case x.Unique && x.Method != "":

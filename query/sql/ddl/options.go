@@ -6,6 +6,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -100,7 +101,7 @@ const overwrites = "an INSERT of an existing key overwrites the row"
 // as its own options make it. If those rule it out, a notice says so.
 func (n newTable) transactionalByDefault(t *schema.Table, with cql.With) bool {
 	switch refusal := t.Supports(schema.TraitTransactional); {
-	case !n.keyspace.SQL || with.Has(schema.OptionTransactionalMode):
+	case !dialect.Transactional.In(n.keyspace) || with.Has(schema.OptionTransactionalMode):
 	case refusal != nil && (t.IsCounter() || t.HiddenKey() != nil): // no INSERT names a key
 	case refusal != nil:
 		n.script.notice("table %s is not transactional, so "+overwrites+". %v", t.Name, refusal)

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -73,7 +74,7 @@ func keyNamed(k *schema.Keyspace, name string) *schema.Table {
 
 // canRebuild reports whether a table is rebuilt in a draft, which keeps all that it has.
 func (s *script) canRebuild(t *schema.Table) bool {
-	return t.SQL && t.CanMoveRows() && s.engine.HasConstraints()
+	return dialect.MovableKeys.On(t) && t.CanMoveRows() && s.engine.HasConstraints()
 }
 
 func (r *rebuild) add() (err error) {
@@ -219,7 +220,7 @@ func (r *rebuild) copyPlan(name string) (*plan.Plan, error) {
 		return nil, s.placed(err)
 	}
 	change := p.Body.(*plan.Change)
-	if change.Options = maps.Clone(t.Options.Given()); r.key != nil && s.canRebuild(t) && (r.keyName != "" || inDatabase(s.keyspaceOf(t))) {
+	if change.Options = maps.Clone(t.Options.Given()); r.key != nil && s.canRebuild(t) && (r.keyName != "" || dialect.DeclaredNames.In(s.keyspaceOf(t))) {
 		change.SQL().Constraint = &schema.ConstraintChange{KeyName: cmp.Or(r.keyName, t.Name+schema.KeyIndexSuffix)}
 	}
 	return p, nil

@@ -463,5 +463,3 @@ func isTaken(k *schema.Keyspace, name string) bool {
 func (s *script) keyspaceOf(t *schema.Table) *schema.Keyspace {
 	return s.schema.Catalog.Keyspaces[t.Keyspace]
 }
-
-func inDatabase(k *schema.Keyspace) bool { return k.Place.Database != "" }

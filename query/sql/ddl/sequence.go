@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -284,7 +285,7 @@ func (seq sequenceChange) moveTo(to use) error {
 func (seq sequenceChange) canDetach() bool {
 	s, t := seq.script, seq.table
 	q, ok := plan.SequenceOf(seq.column)
-	return ok && q.Name != "" && !q.Always && !q.ByDefault && inDatabase(s.keyspaceOf(t)) && !t.MayGetPlainWrites()
+	return ok && q.Name != "" && !q.Always && !q.ByDefault && dialect.DeclaredNames.In(s.keyspaceOf(t)) && !t.MayGetPlainWrites()
 }
 
 // detach makes the sequence of a serial column one of CREATE SEQUENCE, which the column owns and has as its default.

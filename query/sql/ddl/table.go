@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -125,7 +126,7 @@ func (n newTable) addCreate(columns []*schema.Column, create *cql.CreateTable) e
 	if err != nil {
 		return n.script.placed(err)
 	}
-	if name := n.def.KeyName; name != "" && name != t.KeyName() && n.keyspace.SQL && n.script.engine.HasConstraints() {
+	if name := n.def.KeyName; name != "" && name != t.KeyName() && dialect.Constraints.In(n.keyspace) && n.script.engine.HasConstraints() {
 		p.Body.(*plan.Change).SQL().Constraint = &schema.ConstraintChange{KeyName: name}
 	}
 	return n.script.add(p)
@@ -134,7 +135,7 @@ func (n newTable) addCreate(columns []*schema.Column, create *cql.CreateTable) e
 // addKeyIndex gives a new transactional table a key index, if its key needs one.
 func addKeyIndex(create *cql.CreateTable, k *schema.Keyspace, table string, columns []*schema.Column, key [][]string) {
 	notInPartitionKey := func(c *schema.Column) bool { return key == nil || !slices.Contains(key[0], c.Name) }
-	if !k.SQL || !schema.NeedsKeyIndex(slices.DeleteFunc(slices.Clone(columns), notInPartitionKey)) {
+	if !dialect.StrictWrites.In(k) || !schema.NeedsKeyIndex(slices.DeleteFunc(slices.Clone(columns), notInPartitionKey)) {
 		return
 	}
 	for n, suffix := 1, schema.KeyIndexSuffix; ; n++ { // a table that was renamed may have the name
@@ -223,7 +224,7 @@ func (n newTable) columnsOfQuery() (columns []*schema.Column, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if inDatabase(n.keyspace) {
+		if dialect.DeclaredNames.In(n.keyspace) {
 			keepDeclaredType(n.keyspace, c, p.Body.(*sql.Statement), i)
 		}
 		columns = append(columns, c)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -68,7 +69,7 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 	if stored != "" && (array || saysMore[declared] || strings.Contains(declared, "(")) {
 		c.SQLType = declared
 	}
-	if strings.HasPrefix(declared, "timestamp") && inDatabase(k) && !s.With().Has("series") { // see Column.InMicroseconds
+	if strings.HasPrefix(declared, "timestamp") && dialect.Microseconds.In(k) && !s.With().Has("series") { // see Column.InMicroseconds
 		c.SQLType, stored = declared, strings.Replace(stored, "timestamp", "bigint", 1)
 	}
 	if stored == "" { // one of CQL's, or a user type
@@ -91,7 +92,7 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 	if c.SQLType == "" && t.Modifiers != nil && name != "float" {
 		return nil, s.errorf(sqlstate.SyntaxError, "type %s has no modifiers", name)
 	}
-	if k.SQL {
+	if dialect.SQLColumnTypes.In(k) {
 		c.Declaration = c.InSQLSchema()
 	}
 	return c, nil
@@ -115,7 +116,7 @@ func (cd columnDefiner) declaredName(name string, t syntax.TypeName) (string, er
 		return cd.floatName(modifiers)
 	case name == "interval" && len(modifiers)+len(t.Fields) > 0:
 		return "", s.errorf(sqlstate.FeatureNotSupported, "an interval column cannot have fields or a precision: use plain interval")
-	case name == "timestamp" && k.SQL:
+	case name == "timestamp" && dialect.SQLColumnTypes.In(k):
 		name = withoutZone
 	case name == "timestamp":
 		name = withZone
@@ -136,7 +137,7 @@ func (cd columnDefiner) declaredName(name string, t syntax.TypeName) (string, er
 
 func (cd columnDefiner) floatName(modifiers []string) (string, error) {
 	const realBits, doubleBits = 24, 53
-	if modifiers == nil && !cd.keyspace.SQL {
+	if modifiers == nil && !dialect.SQLColumnTypes.In(cd.keyspace) {
 		cd.script.notice("float has 32 bits in keyspace %s, as in CQL: use double precision for 64", cd.keyspace.Name)
 		return "real", nil
 	}
@@ -240,7 +241,7 @@ func (cd columnDefiner) definitions(
 	}
 	for _, check := range t.Checks {
 		terms := map[string][]cql.Check{}
-		if inDatabase(cd.keyspace) || !asRules(check.Condition, columns, terms) {
+		if dialect.DeclaredNames.In(cd.keyspace) || !asRules(check.Condition, columns, terms) {
 			rowChecks = append(rowChecks, check)
 			continue
 		}
