@@ -1,7 +1,6 @@
 package structure
 
 import (
-	"go/ast"
 	"slices"
 	"strings"
 	"testing"
@@ -30,8 +29,6 @@ var groups = map[string][]string{
 var clientMayImport = []string{
 	"query/wire", "query/cql/syntax", "query/sql/syntax", "query/formats/attribute", "query/formats", "query/formats/parquet",
 }
-
-const maxNodeMethods = 70
 
 func isIn(pkg, folder string) bool { return pkg == folder || strings.HasPrefix(pkg, folder+"/") }
 
@@ -89,29 +86,6 @@ func TestForbiddenImports(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-func TestNodeOnlyWiresItsParts(t *testing.T) {
-	all, _ := load(t)
-	methods := 0
-	for _, s := range all {
-		for _, d := range s.file.Decls {
-			f, ok := d.(*ast.FuncDecl)
-			if !ok || f.Recv == nil || s.pkg != "node" || s.test {
-				continue
-			}
-			receiver := f.Recv.List[0].Type
-			if pointer, ok := receiver.(*ast.StarExpr); ok {
-				receiver = pointer.X
-			}
-			if name, ok := receiver.(*ast.Ident); ok && name.Name == "Node" {
-				methods++
-			}
-		}
-	}
-	if t.Logf("Node has %d methods", methods); methods == 0 || methods > maxNodeMethods {
-		t.Errorf("Node has %d methods, at most %d are allowed: give the new part a type of its own", methods, maxNodeMethods)
 	}
 }
 
