@@ -30,6 +30,8 @@ const (
 	Microseconds
 	KeyOrder
 	DeclaredNames
+
+	FirstOfTables = SQLDefinitionsFirst
 )
 
 // Row says where a rule holds, and what it means to users.
@@ -47,8 +49,8 @@ var (
 	postgresPort = []Client{{Postgres, Auto}, {Postgres, SQL}}
 )
 
-// Table has all rules. It generates docs/reference/dialects.md, and TestEveryCell runs each rule for each client in each
-// namespace.
+// Table has all rules. It generates docs/reference/dialects.md, and TestEveryDialectRule in package sqlsession runs each
+// rule for each client in each namespace.
 //
 // An INSERT overwrites a row unless StrictWrites holds for its table, and either SQL has read it or NoUpserts holds.
 // Drivers lack SQLWrites because they put writes into batches, route them by key, and retry them.

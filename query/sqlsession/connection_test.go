@@ -2,11 +2,13 @@ package sqlsession_test
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlsession"
@@ -16,13 +18,26 @@ import (
 type client struct {
 	*sqlsession.Connection
 	t       *testing.T
-	notices []string // their SQLSTATEs
+	notices []string      // their SQLSTATEs
+	driver  *query.Engine // if not nil, statements go to it as those of a CQL driver do
 }
 
 func connect(t *testing.T, e *query.Engine, database string) *client {
+	return connectAs(t, e, database, dialect.Client{Interface: dialect.Shell, Language: dialect.SQL})
+}
+
+func connectAs(t *testing.T, e *query.Engine, database string, as dialect.Client) *client {
 	c, memory := &client{t: t}, e.Memory().Open()
+	var pid int32
+	if as.Interface == dialect.Postgres {
+		pid = 1 + int32(as.Language)
+	}
+	if as.Interface == dialect.Driver {
+		c.driver = e
+	}
 	t.Cleanup(memory.Close)
 	c.Connection = sqlsession.Open(e.ForSessions(), query.NewSession("", nil), sqlsession.Options{
+		PID: pid, Settings: [][2]string{{"language", as.Language.String()}},
 		Database: database, Memory: memory, Notify: func(_, state, _ string) { c.notices = append(c.notices, state) },
 	})
 	t.Cleanup(c.Close)
@@ -30,9 +45,15 @@ func connect(t *testing.T, e *query.Engine, database string) *client {
 	return c
 }
 
-// run returns a query's only value, which must be a text, or else the statement's kind.
+// run returns a result that begins with a text, or else the statement's kind.
 func (c *client) run(text string) (string, error) {
 	ctx := c.t.Context()
+	params := &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp}
+	if c.driver != nil {
+		s := &query.Session{Keyspace: c.Keyspace(), Language: c.Session().Language, Settings: c.Settings()}
+		res, err := c.driver.Query(ctx, s, text, params)
+		return outcome(text, res), err
+	}
 	cmd, _ := syntax.ParseCommand(text)
 	if err := c.Admit(cmd); err != nil {
 		return "", err
@@ -47,11 +68,17 @@ func (c *client) run(text string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	res, err := c.Run(ctx, p, &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp})
-	if err != nil || p.Kind != "SELECT" {
-		return p.Kind, err
+	res, err := c.Run(ctx, p, params)
+	return outcome(text, res), err
+}
+
+var statementKind = regexp.MustCompile(`^\w+( TABLE| DATABASE)?`)
+
+func outcome(text string, res *query.Result) string {
+	if res == nil || res.RowCount == 0 || !res.Columns[0].Type.IsText() {
+		return statementKind.FindString(strings.Replace(text, " TEMP", "", 1))
 	}
-	return string(res.Rows[4:]), nil // the value follows its length
+	return string(res.Rows[4:]) // a value follows its length
 }
 
 // want runs a request, and compares the SQLSTATEs of its notices, followed by its result or its error.

@@ -30,6 +30,7 @@ func TestPagesAreCurrent(t *testing.T) {
 		"functions.md":     functionsIntro + functionTables("CQL", plan.FunctionDocs()) + functionTables("SQL", sql.FunctionDocs()),
 		"system-tables.md": systemTablesPage(),
 		"table-kinds.md":   kindsPage(),
+		"dialects.md":      dialectsPage(),
 		"metrics.md":       n.metricsPage(),
 		"http-routes.md":   n.routesPage(t),
 	} {

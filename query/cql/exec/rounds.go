@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -40,6 +41,9 @@ type step struct {
 	partition plan.Partition
 	rows      [][]byte // the clustering keys that it names
 	own       int64    // USING TIMESTAMP, or NoTimestamp
+
+	strict  bool // see dialect.NoUpserts
+	missing int  // how many of rows a strict UPDATE has left out
 }
 
 func (s *step) id() txn.PartitionID {
@@ -75,7 +79,7 @@ func (r *request) steps(dst []step, w *plan.Write, own int64) ([]step, error) {
 	}
 	rows, err := r.rowsNamed(w)
 	for i := 0; i < len(partitions) && err == nil; i++ {
-		dst = append(dst, step{w, r.env, partitions[i], rows, own})
+		dst = append(dst, step{w: w, env: r.env, partition: partitions[i], rows: rows, own: own})
 		err = r.env.Retain(stepBytes + len(rows)*memberBytes)
 	}
 	return dst, err
@@ -264,24 +268,57 @@ func (r *request) commitSteps(steps []step, bulk bool) error {
 		r.beginEvaluation(stamp)
 		for i := 0; i < len(steps) && err == nil; i++ {
 			s, state := &steps[i], txn.Contents{}
-			if s.w.ListReads > 0 {
+			if s.w.ListReads > 0 || s.strict {
 				if state, err = txn.ContentsOf(s.w.Table, pages[place[s.id()]:][:1]); err != nil {
 					return nil, err
 				}
 			}
-			writes, err = r.build(writes, s, stamp, &state)
+			earlier := len(writes)
+			if writes, err = r.build(writes, s, stamp, &state); err == nil && s.strict && len(writes) > earlier {
+				writes, err = s.withoutUpserts(writes, r.plan.Kind, &state)
+			}
 		}
 		return writes, err
 	}})
 }
 
 // writeInRound runs a statement without IF on a transactional table. It is atomic, also if it names several partitions.
-func (r *request) writeInRound(w *plan.Write) error {
+// missing counts the rows that it names and has not created.
+func (r *request) writeInRound(w *plan.Write) (missing int64, err error) {
 	steps, err := r.steps(nil, w, NoTimestamp)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return r.commitSteps(steps, false)
+	for i := range steps {
+		steps[i].strict = r.plan.Rules.Has(dialect.NoUpserts) && dialect.StrictWrites.On(w.Table) && r.plan.Kind != "DELETE"
+	}
+	if err := r.commitSteps(steps, false); err != nil {
+		return 0, err
+	}
+	for i := range steps {
+		missing += int64(steps[i].missing)
+	}
+	return missing, nil
+}
+
+// withoutUpserts fails if the step, whose mutation is the last of writes, inserts a row that exists. From an UPDATE it
+// removes the rows that don't exist.
+func (s *step) withoutUpserts(writes []coordinator.Write, kind string, state *txn.Contents) ([]coordinator.Write, error) {
+	m := &writes[len(writes)-1].Mutation
+	existing := slices.DeleteFunc(slices.Clone(m.Rows), func(e row.Entry) bool {
+		found := state.Rows[string(e.Clustering)]
+		return len(found) == 0 || !found.LiveAt(s.env.Now)
+	})
+	if kind == "INSERT" {
+		if len(existing) > 0 {
+			return nil, constraints.DuplicateKey(s.w.Table)
+		}
+		return writes, nil
+	}
+	if s.missing, m.Rows = len(m.Rows)-len(existing), existing; s.missing > 0 && len(existing) == 0 {
+		return writes[:len(writes)-1], nil
+	}
+	return writes, nil
 }
 
 // batchInRounds is a batch without conditions that writes to a transactional table.

@@ -15,7 +15,8 @@ import (
 )
 
 // sendCounted sends an UPDATE or DELETE, and returns the number of its rows (Params.CountRows). An UPDATE writes every
-// row that it names. A DELETE reads first, unless the role may not read: the count would tell which rows exist.
+// row that it names, except under dialect.NoUpserts. A DELETE reads first, unless the role may not read:
+// the count would tell which rows exist.
 func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Result, error) {
 	var rows int64
 	for i := range req.Writes {
@@ -40,7 +41,9 @@ func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Re
 		}
 	}
 	if w.Table.Transactional() {
-		err = r.writeInRound(w)
+		var missing int64
+		missing, err = r.writeInRound(w)
+		rows -= missing
 	} else {
 		err = r.send(req)
 	}

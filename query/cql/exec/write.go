@@ -30,7 +30,8 @@ func (r *request) write(w *plan.Write) (*Result, error) {
 	}
 	counted := r.params.CountRows && r.plan.Kind != "INSERT"
 	if w.Table.Transactional() && !counted {
-		return &Result{Kind: ResultVoid}, r.writeInRound(w)
+		_, err := r.writeInRound(w)
+		return &Result{Kind: ResultVoid}, err
 	}
 	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: kindOf(w), Trace: r.trace, Statement: r.statement()}
 	if w.Plain() && !counted && r.params.Buffer == nil {
