@@ -77,9 +77,7 @@ func (b barriers) FinishRounds(ctx context.Context, t *schema.Table) error {
 	for more := ok; more; {
 		open, full, err := b.n.replica.Acceptor.OpenWrites(t.Storage, ownedBy(b.self, place))
 		for i := 0; i < len(open) && err == nil; i++ {
-			done := make(chan error, 1)
-			b.Read(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: open[i]}, func(_ []byte, err error) { done <- err })
-			err = <-done
+			_, err = coordinator.ReadAndWait(ctx, b.Read, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: open[i]})
 		}
 		if more = full; err != nil {
 			return fmt.Errorf("cannot complete an unfinished Paxos round: %w", err)

@@ -140,9 +140,7 @@ func (s *Service) write(ctx context.Context, mutations []row.Mutation) error {
 				r.Extra = transferTime(size)
 			}
 		}
-		done := make(chan error, 1)
-		s.Write(ctx, r, func(err error) { done <- err })
-		if err := <-done; err != nil {
+		if err := coordinator.WriteAndWait(ctx, s.Write, r); err != nil {
 			return err
 		}
 	}

@@ -92,14 +92,8 @@ type logPage struct {
 	stop    *row.Position
 }
 
-func readPage(ctx context.Context, c *coordinator.Coordinator, r coordinator.ReadRequest) (page []byte, err error) {
-	done := make(chan struct{})
-	c.Read(ctx, &r, func(got []byte, failed error) {
-		page, err = got, failed
-		close(done)
-	})
-	<-done
-	return page, err
+func readPage(ctx context.Context, c *coordinator.Coordinator, r coordinator.ReadRequest) ([]byte, error) {
+	return coordinator.ReadAndWait(ctx, c.Read, &r)
 }
 
 // pageBytes is the size at which a page of batches ends.

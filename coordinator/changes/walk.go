@@ -158,9 +158,6 @@ func (s *Service) readHidden(ctx context.Context, r coordinator.ReadRequest) ([]
 	return readPage(ctx, s.Coordinator, r)
 }
 
-// Table returns the version of the table whose history is read.
-func (w *Walk) Table() *schema.Table { return w.table }
-
 // Rows calls visit with each row that a spec's key or range and its slices select, until visit returns false. A
 // partition's static row comes first. spec.After must not lie within a partition. The steps are complete up to the
 // walk's end, and may go on beyond it.

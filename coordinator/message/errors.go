@@ -30,41 +30,28 @@ func IsTimeout(err error) bool {
 // are compared then.
 func WantsHint(err error) bool { return !IsDropped(err) }
 
-// IsDropped reports whether a replica knows that the mutation's table was dropped or truncated.
-func IsDropped(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeDropped
+func hasCode(err error, code rpc.Code) bool {
+	re, ok := errors.AsType[*rpc.RemoteError](err)
+	return ok && re.Code == code
 }
+
+// IsDropped reports whether a replica knows that the mutation's table was dropped or truncated.
+func IsDropped(err error) bool { return hasCode(err, rpc.CodeDropped) }
 
 // IsClockRefusal reports whether a replica found the coordinator's clock too far ahead of its own.
-func IsClockRefusal(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeClock
-}
+func IsClockRefusal(err error) bool { return hasCode(err, rpc.CodeClock) }
 
 // IsFull reports whether a replica's row is as large as it may become. Another replica may not have found that out yet.
-func IsFull(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeFull
-}
+func IsFull(err error) bool { return hasCode(err, rpc.CodeFull) }
 
 // IsUnfinished reports whether a replica has accepted what a conditional statement wants to write, and not committed it.
-func IsUnfinished(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeUnfinished
-}
+func IsUnfinished(err error) bool { return hasCode(err, rpc.CodeUnfinished) }
 
 // IsOverload reports whether a replica shed a request unexecuted.
-func IsOverload(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeOverloaded
-}
+func IsOverload(err error) bool { return hasCode(err, rpc.CodeOverloaded) }
 
 // IsRefusal reports whether a replica refuses a write for what it is: it would do so again.
-func IsRefusal(err error) bool {
-	var re *rpc.RemoteError
-	return errors.As(err, &re) && re.Code == rpc.CodeInvalid
-}
+func IsRefusal(err error) bool { return hasCode(err, rpc.CodeInvalid) }
 
 // DroppedAt is the epoch of a replica that knows the table to be dropped or truncated, and 0 for other errors.
 func DroppedAt(err error) uint64 {

@@ -173,14 +173,9 @@ func seekRow(rows []placedRow, at rowPlace) (row.View, []placedRow) {
 // readPartitions reads one page, with its tombstones, from all replicas. A quorum could miss a tombstone that hides a
 // restored row after the next repair: one written at ONE, or one that only some replicas have purged.
 func (a *API) readPartitions(ctx context.Context, t *schema.Table, spec storage.ReadSpec) ([]row.Mutation, *row.Position, error) {
-	var page []byte
-	done := make(chan error, 1)
 	request := coordinator.ReadRequest{Level: consistency.All, Table: t, Spec: spec}
-	a.Coordinator.Read(ctx, &request, func(answer []byte, err error) {
-		page = answer
-		done <- err
-	})
-	if err := <-done; err != nil {
+	page, err := coordinator.ReadAndWait(ctx, a.Coordinator.Read, &request)
+	if err != nil {
 		return nil, nil, err
 	}
 	return row.PageMutations(t.Storage, page)

@@ -270,7 +270,8 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 	if err != nil {
 		return err
 	}
-	return b.send(ctx, &coordinator.WriteRequest{Level: level, Kind: coordinator.WriteBatch, Writes: writes})
+	r := &coordinator.WriteRequest{Level: level, Kind: coordinator.WriteBatch, Writes: writes}
+	return coordinator.WriteAndWait(ctx, b.x.Cluster().Write, r)
 }
 
 func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation, level consistency.Level) error {

@@ -51,14 +51,8 @@ func (val *validator) checkColumns(t *schema.Table, r *keyRead, page []byte, col
 }
 
 // fetch reads one page from the cluster.
-func (val *validator) fetch(ctx context.Context, r *coordinator.ReadRequest) (page []byte, err error) {
-	done := make(chan struct{})
-	val.cluster.Read(ctx, r, func(p []byte, failed error) {
-		page, err = p, failed
-		close(done)
-	})
-	<-done
-	return page, err
+func (val *validator) fetch(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
+	return coordinator.ReadAndWait(ctx, val.cluster.Read, r)
 }
 
 // whole calls read for each page of one partition, and joins the pages.

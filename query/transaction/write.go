@@ -66,14 +66,8 @@ func (v *Overlay) write(ctx context.Context, exclusive bool, buffered, direct fu
 
 // Write implements exec.Cluster. It returns after done.
 func (v *Overlay) Write(ctx context.Context, r *coordinator.WriteRequest, done func(error)) {
-	done(v.write(ctx, false, func() error { return v.b.add(r.Writes) }, func() error { return v.b.send(ctx, r) }))
-}
-
-// send writes to the cluster.
-func (b *Buffer) send(ctx context.Context, r *coordinator.WriteRequest) error {
-	done := make(chan error, 1)
-	b.x.Cluster().Write(ctx, r, func(err error) { done <- err })
-	return <-done
+	direct := func() error { return coordinator.WriteAndWait(ctx, v.cluster.Write, r) }
+	done(v.write(ctx, false, func() error { return v.b.add(r.Writes) }, direct))
 }
 
 // decision is the reads from which one request decides its writes.

@@ -123,9 +123,7 @@ func (r *run) write(ctx context.Context, rows []*undoneRow) error {
 		return nil
 	}
 	return persist(ctx, func() error {
-		done := make(chan error, 1)
-		r.Executor.Cluster().Write(ctx, request, func(err error) { done <- err })
-		return <-done
+		return coordinator.WriteAndWait(ctx, r.Executor.Cluster().Write, request)
 	})
 }
 
@@ -201,14 +199,8 @@ func (r *run) refreshPartition(ctx context.Context, rows []*undoneRow) error {
 	}
 	spec.Slices = changes.JoinSlices(spec.Slices)
 	for more := true; more; more = spec.After != nil {
-		var page []byte
-		done := make(chan error, 1)
 		request := &coordinator.ReadRequest{Level: consistency.Quorum, Table: t, Spec: spec}
-		r.Executor.Cluster().Read(ctx, request, func(got []byte, err error) {
-			page = got
-			done <- err
-		})
-		err := <-done
+		page, err := coordinator.ReadAndWait(ctx, r.Executor.Cluster().Read, request)
 		if err == nil {
 			spec.After, err = mergePage(page, rows...)
 		}

@@ -118,10 +118,8 @@ func (k *Keeper) write(ctx context.Context, writes []coordinator.Write) error {
 
 func (k *Keeper) send(ctx context.Context, writes []coordinator.Write) error {
 	for attempt := 1; ; attempt++ {
-		done := make(chan error, 1)
 		r := &coordinator.WriteRequest{Level: consistency.Quorum, Kind: coordinator.WriteUnloggedBatch, Writes: slices.Clone(writes)}
-		k.cluster.Write(ctx, r, func(err error) { done <- err })
-		err := <-done
+		err := coordinator.WriteAndWait(ctx, k.cluster.Write, r)
 		if busy := errors.As(err, new(*coordinator.Overloaded)) || errors.As(err, new(*coordinator.Timeout)); !busy || attempt == writeAttempts {
 			return err
 		}
