@@ -9,7 +9,7 @@ import (
 
 // This file is a model of one transaction, its recovery, a range move and power losses. explore_test.go visits all its
 // states. The acceptor, the quorums and the reading of promises are the real code; the order of the steps is written
-// again here, after transactor.go, recovery.go, package replica and node/maintenance/topology/streaming.go.
+// again here, after transactor.go, recovery.go, package acceptor and node/maintenance/topology/streaming.go.
 //
 // The transaction has two participants. The guard has one replica. The data partition has three, of which one may be
 // replaced by a joiner. A step delivers one message to one replica. A refusal changes nothing and is left out, and a

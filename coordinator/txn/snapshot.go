@@ -23,7 +23,7 @@ import (
 const (
 	// MaxSnapshotAge bounds how long a snapshot keeps replicas from reclaiming disk space.
 	MaxSnapshotAge = 24 * time.Hour
-	// renewPinsEvery is well below replica.PinLease.
+	// renewPinsEvery is well below acceptor.PinLease.
 	renewPinsEvery = 2 * time.Second
 	// stragglerPatience is how long a step waits for nodes that no quorum needs, and pinTimeout how long for the others.
 	// The distance to other datacenters adds to both.

@@ -97,7 +97,7 @@ type API struct {
 	Changes func() *changes.Service
 	// Executor returns the executor of statements.
 	Executor func() *exec.Executor
-	// KeptCommits is replica.Replica.KeptCommits.
+	// KeptCommits is acceptor.Acceptor.KeptCommits.
 	KeptCommits func(message.SnapshotID) (commits []row.Mutation, kept bool)
 	// LockWaits returns who waits for whom in the cluster.
 	LockWaits func() []systables.LockWait
