@@ -1,11 +1,13 @@
-package sql
+package sql_test
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -16,15 +18,15 @@ import (
 func TestNoCallPanicsWhilePlanning(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	values := []string{"NULL", "'a'", "1", "true", "'a'::bytea", "ARRAY[1]", "'{}'::jsonb", "now()", "interval '1 day'", "ROW(1, 2)"}
-	names := append(functionNames(), strings.Fields("-> ->> #> #>> #- @> <@ && ?| ?& [] unnest generate_series")...)
+	names := append(sql.RegisteredNames(), strings.Fields("-> ->> #> #>> #- @> <@ && ?| ?& [] unnest generate_series")...)
 	slices.Sort(names)
 	planned := 0
 	for _, name := range slices.Compact(names) {
-		texts := []string{"SELECT " + quote(name) + "()"}
+		texts := []string{"SELECT " + strconv.Quote(name) + "()"}
 		for _, v := range values {
 			texts = append(texts, "SELECT "+name+" "+v, "SELECT OPERATOR(pg_catalog."+name+") "+v)
 			for more := range 4 {
-				texts = append(texts, "SELECT "+quote(name)+"("+v+strings.Repeat(", "+v, more)+")")
+				texts = append(texts, "SELECT "+strconv.Quote(name)+"("+v+strings.Repeat(", "+v, more)+")")
 			}
 		}
 		for _, text := range texts {
@@ -50,6 +52,6 @@ func plansWithoutPanic(t *testing.T, text string) bool {
 	if bad != nil {
 		return false
 	}
-	_, err := Prepare(text, parsed, &plan.Schema{Catalog: schema.Empty()}, "", nil)
+	_, err := sql.Prepare(text, parsed, &plan.Schema{Catalog: schema.Empty()}, "", nil)
 	return err == nil
 }

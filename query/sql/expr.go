@@ -1,7 +1,6 @@
 package sql
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -118,7 +117,7 @@ func (k *block) call(e *syntax.Expr) *eval.Expr {
 	if x := k.construct(e); x != nil {
 		return x
 	}
-	name := cmp.Or(synonyms[e.Text], e.Text)
+	name := CanonicalName(e.Text)
 	_, isForm := forms[name]
 	_, isWindow := eval.WindowArgs[name]
 	switch {

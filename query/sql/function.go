@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -57,7 +58,11 @@ func init() {
 	}, "nullif")
 }
 
-func functionNames() []string {
+// CanonicalName returns the function that a synonym stands for, or the name itself.
+func CanonicalName(name string) string { return cmp.Or(synonyms[name], name) }
+
+// RegisteredNames lists the functions, operators and synonyms that the binder resolves, in no order.
+func RegisteredNames() []string {
 	names := slices.AppendSeq(slices.AppendSeq(eval.FunctionNames(), maps.Keys(forms)), maps.Keys(synonyms))
 	return append(slices.AppendSeq(names, maps.Keys(setFunctions)), "grouping", gapfillName, "locf", "interpolate")
 }

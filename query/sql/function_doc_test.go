@@ -1,4 +1,4 @@
-package sql
+package sql_test
 
 import (
 	"regexp"
@@ -6,13 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
 func TestEveryFunctionIsDocumented(t *testing.T) {
-	known := append(functionNames(), "unnest", "generate_series", "nextval", "currval", "setval", "lastval")
+	known := append(sql.RegisteredNames(), "unnest", "generate_series", "nextval", "currval", "setval", "lastval")
 	documented := []string{"like", "ilike"} // operators
-	for _, topic := range FunctionDocs() {
+	for _, topic := range sql.FunctionDocs() {
 		for _, f := range topic.Functions {
 			for signature := range strings.Lines(f.Signatures) {
 				name, rest, _ := strings.Cut(signature, "(")
@@ -26,7 +27,7 @@ func TestEveryFunctionIsDocumented(t *testing.T) {
 	}
 	isName := regexp.MustCompile(`^[a-z]\w*$`) // not an operator
 	for _, name := range known {
-		if isName.MatchString(name) && !slices.Contains(documented, name) && !slices.Contains(documented, synonyms[name]) {
+		if isName.MatchString(name) && !slices.Contains(documented, name) && !slices.Contains(documented, sql.CanonicalName(name)) {
 			t.Errorf("%s is missing in functionDocs", name)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 // FunctionNames lists the names of all built-in functions in order, without operators.
 func FunctionNames() []string {
-	names := functionNames()
+	names := RegisteredNames()
 	for _, topic := range FunctionDocs() { // table functions are listed only here
 		for _, f := range topic.Functions {
 			for signature := range strings.Lines(f.Signatures) {

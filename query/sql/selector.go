@@ -37,7 +37,7 @@ func (k *block) selector(e *syntax.Expr) *eval.Expr {
 	}
 	near := ""
 	if p == nil {
-		near = plan.Meant(e.Text, functionNames())
+		near = plan.Meant(e.Text, RegisteredNames())
 	}
 	switch {
 	case near != "" && (err == nil || dberr.Of(err).Reason == dberr.UndefinedFunction):
