@@ -53,10 +53,7 @@ func (t *table) aim(g goal) {
 
 // Wake has the tables looked at now.
 func (p *Purger) Wake() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	background.Signal(p.wake)
 }
 
 // work does what each table asks of this node, until ctx ends.

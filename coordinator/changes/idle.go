@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -74,10 +75,7 @@ type watch struct {
 
 func (w *watch) end() {
 	w.ended.Store(true)
-	select {
-	case w.news <- struct{}{}:
-	default:
-	}
+	background.Signal(w.news)
 }
 
 func (w *watch) isOver() bool { return w.ended.Load() || time.Since(w.begun) > watchTime }

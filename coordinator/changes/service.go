@@ -132,10 +132,7 @@ func (s *Service) outboxAge() (seconds float64) {
 // ViewChanged says that the node has published a new view.
 func (s *Service) ViewChanged() {
 	for _, changed := range []chan struct{}{s.viewChanged, s.historiesChanged} {
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		background.Signal(changed)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 // discoverEvery is how often the members of the cluster are listed, unless a node fails before.
@@ -49,10 +50,7 @@ func (n *Nodes) leave(node remote.Node) {
 	if n.current.Address() == node.Address() {
 		n.current = n.all[(indexOf(n.all, node)+1)%len(n.all)]
 	}
-	select {
-	case n.failed <- struct{}{}:
-	default:
-	}
+	background.Signal(n.failed)
 }
 
 // ask tries each node once, until one answers or refuses the request permanently.

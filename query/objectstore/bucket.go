@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -110,7 +111,7 @@ func IsTransient(err error) bool {
 func (b *Bucket) retry(ctx context.Context, step func() error) error {
 	for failures := 1; ; failures++ {
 		err := step()
-		if !IsTransient(err) || failures == maxFailures || sleep(ctx, firstPause<<(failures-1)) != nil {
+		if !IsTransient(err) || failures == maxFailures || clock.Sleep(ctx, firstPause<<(failures-1)) != nil {
 			return err
 		}
 	}
@@ -142,7 +143,7 @@ func (b *Bucket) change(ctx context.Context, once bool, prepare func(first bool)
 		case err != nil:
 			return cmp.Or(unsure, err)
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := clock.Sleep(ctx, pause); err != nil {
 			return cmp.Or(unsure, err)
 		}
 	}

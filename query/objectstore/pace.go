@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
@@ -58,7 +59,7 @@ func watchRequests(p *background.Pacer) *background.Watch {
 // which may be long ago, so a large part first waits for a fresh one.
 func (p *pacer) chunkBytes(ctx context.Context, size int64) int {
 	busy := p.requests.Busy(time.Now())
-	if size >= largePart && sleep(ctx, lookEvery) == nil {
+	if size >= largePart && clock.Sleep(ctx, lookEvery) == nil {
 		busy = p.requests.Busy(time.Now())
 	}
 	if busy {
@@ -104,7 +105,7 @@ func (p *Part) window() int {
 func (s *Store) transfer(ctx context.Context, way direction, bytes int, move func() error) error {
 	delay := s.pace.delay(time.Now(), way, bytes)
 	s.pace.waited.Add(delay.Seconds())
-	if err := sleep(ctx, delay); err != nil {
+	if err := clock.Sleep(ctx, delay); err != nil {
 		return err
 	}
 	select {

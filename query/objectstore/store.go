@@ -12,7 +12,6 @@
 package objectstore
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"log/slog"
@@ -190,18 +189,4 @@ func (s *Store) newID() (id [16]byte) {
 	id = s.opts.NewID()
 	binary.BigEndian.PutUint64(id[:], uint64(s.now().UnixMicro()))
 	return id
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
 }

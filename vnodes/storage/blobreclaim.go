@@ -39,10 +39,7 @@ func (bs *blobs) leftGarbage(id row.StorageID) {
 	tables := bs.tables.Load()
 	if t := tables.kinds.get(id); t != nil && tables.inBlobs[id] {
 		t.reclaimed.Store(false)
-		select {
-		case bs.look <- struct{}{}:
-		default: // reclaimBlobs has yet to look
-		}
+		background.Signal(bs.look)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
@@ -84,7 +85,7 @@ func (in *Integrity) Separable(damage []Damage, mustStay func(Damage) bool) (cut
 func (in *Integrity) cutOut(ctx context.Context, damage []Damage, spans []Span) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	defer signal(in.changed)
+	defer background.Signal(in.changed)
 	if err := in.recordLoss(spans); err != nil {
 		return err
 	}

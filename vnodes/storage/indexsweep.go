@@ -48,10 +48,7 @@ func (si *Indexes) sweepSoon(m *matcher) {
 		case si.stale <- m:
 		default:
 		}
-		select {
-		case si.doubted <- struct{}{}:
-		default:
-		}
+		background.Signal(si.doubted)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -252,15 +253,7 @@ func (e *Engine) rebuildIndex(id row.StorageID) error {
 		return err
 	}
 	e.tables.Store(&next)
-	signal(e.Indexes.look)
-	signal(e.vectors.look)
+	background.Signal(e.Indexes.look)
+	background.Signal(e.vectors.look)
 	return nil
-}
-
-// signal wakes the receiver of a channel of capacity 1, unless a signal is waiting already.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

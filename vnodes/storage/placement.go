@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -79,10 +80,7 @@ func (m *Tablespaces) Place(tables map[row.StorageID]Placement) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.layout.Store(m.layOut(tables))
-	select {
-	case p.look <- struct{}{}:
-	default: // the mover has yet to look
-	}
+	background.Signal(p.look)
 }
 
 // ageLayout moves the bounds of series tables to the present.

@@ -220,10 +220,8 @@ func (d *dropper) dropFiles(ctx context.Context, from, to []byte) error {
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(wait):
+		if err := sleep(ctx, wait); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -91,10 +92,7 @@ func (st *seriesTables) all() map[row.StorageID]*seriesStore { return *st.stores
 func (st *seriesTables) has(id row.StorageID) bool { return st.all()[id] != nil }
 
 func (st *seriesTables) wake() {
-	select {
-	case st.look <- struct{}{}:
-	default: // a look is due already
-	}
+	background.Signal(st.look)
 }
 
 func (st *seriesTables) init(core *engineCore, seals *seals, freeSpan spanFreer, headLimit int64) {

@@ -18,6 +18,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 // ErrDamaged is the ErrCorrupt of an operation that met a damaged SSTable or blob file, and changed nothing. The engine
@@ -62,7 +64,7 @@ func (s *suspects) add(path string, met bool) bool {
 // report is add that asks for an examination at once.
 func (s *suspects) report(path string, met bool) {
 	if s.add(path, met) {
-		signal(s.added)
+		background.Signal(s.added)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -59,10 +60,7 @@ func (vi *vectorIndexes) init(core *engineCore, rows vectorTables, sweepSoon fun
 func (vi *vectorIndexes) start() { vi.jobs.Start(vi.builder()) }
 
 func (vi *vectorIndexes) wake() {
-	select {
-	case vi.look <- struct{}{}:
-	default:
-	}
+	background.Signal(vi.look)
 }
 
 func (vi *vectorIndexes) show(r *metrics.Registry) {

@@ -63,10 +63,7 @@ func (s *seals) init(core *engineCore) { s.engineCore, s.look = core, make(chan 
 func (s *seals) start() { s.jobs.Start(s.sealer()) }
 
 func (s *seals) wake() {
-	select {
-	case s.look <- struct{}{}:
-	default: // a look is due already
-	}
+	background.Signal(s.look)
 }
 
 // logOf returns a table's sealed log, or nil.

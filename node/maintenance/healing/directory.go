@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -57,15 +58,7 @@ func OpenDirectory(fs disk.FS, c *config.Config, now func() time.Time, logger *s
 }
 
 // MembersChanged has the Healer record the members and their addresses again. It does not block.
-func (d *Directory) MembersChanged() { signal(d.wake) }
-
-// signal wakes the receiver of a channel of capacity 1, unless a signal is waiting already.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (d *Directory) MembersChanged() { background.Signal(d.wake) }
 
 // Heals reports whether the settings let the node heal damage.
 func (d *Directory) Heals() bool { return d.config.DiskFailurePolicy != "stop" }

@@ -101,7 +101,7 @@ func (h *Healer) Damage(maxAge time.Duration) string {
 		return "has damaged rows that are not rebuilt yet"
 	case !h.verification.passedSince(since):
 		h.verification.wanted.Store(&since)
-		signal(h.verification.wake)
+		background.Signal(h.verification.wake)
 		return "is verifying its files"
 	}
 	return ""

@@ -85,10 +85,7 @@ func New(o Options) *Keeper {
 // Observe notes a catalog that this node has applied, and starts a pass if it has series tables. It does not block.
 func (k *Keeper) Observe(c *schema.Catalog) {
 	if k.note(c); len(c.Public().Having(schema.WithSeries)) > 0 {
-		select {
-		case k.wake <- struct{}{}:
-		default: // the pass that is due will see this catalog
-		}
+		background.Signal(k.wake)
 	}
 }
 

@@ -203,10 +203,7 @@ func (tm *Manager) WaitsFor() string {
 
 func (tm *Manager) wake() {
 	for _, job := range []chan struct{}{tm.wakeup, tm.watchWakeup} {
-		select {
-		case job <- struct{}{}:
-		default:
-		}
+		background.Signal(job)
 	}
 }
 

@@ -118,3 +118,11 @@ func (r *Run) awaitNext(ticks <-chan time.Time, wake <-chan struct{}) (ticked bo
 	}
 	return false
 }
+
+// Signal wakes the receiver of a channel of capacity 1, such as Job.Wake, unless a signal is waiting already.
+func Signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
