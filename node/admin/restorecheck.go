@@ -40,7 +40,7 @@ func (a *API) hiddenRows(r *http.Request) (answer api.HiddenRows, err error) {
 		answer.Empty = t.Hidden() == nil && a.isEmpty(r.Context(), t) // a DROP … USING TIMESTAMP hides as a tombstone does
 		return answer, nil
 	}
-	answer.Hidden, err = a.countHidden(r.Context(), t, placeRows(ms))
+	answer.Hidden, err = a.countHidden(r.Context(), t, row.KeyedRows(ms))
 	if err != nil {
 		return answer, wire.Errorf(wire.CodeOverloaded, "reading the restored rows from all replicas: %v", err)
 	}
@@ -63,88 +63,40 @@ func (a *API) isEmpty(ctx context.Context, t *schema.Table) bool {
 	}
 }
 
-// rowPlace identifies a row of a table, or the static row of a partition.
-type rowPlace struct {
-	token           vnodes.Token
-	key, clustering []byte
-	static          bool
-}
-
-// compare orders rows as a scan does.
-func (p rowPlace) compare(other rowPlace) int {
-	order := cmp.Or(cmp.Compare(p.token, other.token), bytes.Compare(p.key, other.key))
-	switch {
-	case order != 0 || p.static && other.static:
-		return order
-	case p.static:
-		return -1
-	case other.static:
-		return 1
-	}
-	return bytes.Compare(p.clustering, other.clustering)
-}
-
-type placedRow struct {
-	rowPlace
-	cells row.View
-}
-
-// placeRows lists the rows of sound mutations, in their order.
-func placeRows(ms []row.Mutation) (list []placedRow) {
-	for _, m := range ms {
-		if header, _ := row.DecodeHeader(m.Header); len(header.Static) > 0 {
-			list = append(list, placedRow{rowPlace{m.Token, m.Key, nil, true}, header.Static})
-		}
-		for _, e := range m.Rows {
-			list = append(list, placedRow{rowPlace{m.Token, m.Key, e.Clustering, false}, e.Fragment})
-		}
-	}
-	return list
-}
-
-// start is the position from which a scan reads the row first.
-func (p rowPlace) start() *row.Position {
-	at := &row.Position{Token: p.token, Key: p.key}
-	if len(p.clustering) > 0 {
-		at.Clustering, at.Inclusive = p.clustering, true
-	}
-	return at
-}
-
 // passedBy reports whether a scan that stopped at a position (nil: at its end) has read the row, if there is one.
-func (p rowPlace) passedBy(stop *row.Position) bool {
-	if stop == nil || stop.Done && len(stop.Key) == 0 && p.token == stop.Token {
+func passedBy(p *row.PrimaryKey, stop *row.Position) bool {
+	if stop == nil || stop.Done && len(stop.Key) == 0 && p.Token == stop.Token {
 		return true
 	}
-	switch order := cmp.Or(cmp.Compare(p.token, stop.Token), bytes.Compare(p.key, stop.Key)); {
+	switch order := cmp.Or(cmp.Compare(p.Token, stop.Token), bytes.Compare(p.Key, stop.Key)); {
 	case order != 0:
 		return order < 0
 	case stop.Done || stop.Clustering == nil:
 		return stop.Done
 	}
-	order := bytes.Compare(p.clustering, stop.Clustering)
-	return p.static || order < 0 || order == 0 && !stop.Inclusive
+	order := bytes.Compare(p.Clustering, stop.Clustering)
+	return p.Static || order < 0 || order == 0 && !stop.Inclusive
 }
 
 // countHidden scans the table alongside outlines that are in its order. Each read starts at the next outline, and is about
 // twice as long as the last was useful, so the work grows with the outlines and not with the table.
-func (a *API) countHidden(ctx context.Context, t *schema.Table, outlines []placedRow) (hidden int64, err error) {
+func (a *API) countHidden(ctx context.Context, t *schema.Table, outlines []row.Keyed) (hidden int64, err error) {
 	const leastRows = 16
 	spec := storage.ReadSpec{Storage: t.Storage, Now: a.Clock.Seconds(), RowLimit: leastRows}
 	for len(outlines) > 0 {
 		if spec.After == nil {
-			spec.After = outlines[0].start()
-			spec.Range = vnodes.Range{Start: outlines[0].token - 1, End: outlines[len(outlines)-1].token}
+			spec.After = outlines[0].Start()
+			spec.Range = vnodes.Range{Start: outlines[0].Token - 1, End: outlines[len(outlines)-1].Token}
 		}
 		ms, stop, err := a.readPartitions(ctx, t, spec)
 		if err != nil {
 			return 0, err
 		}
-		actual, passed := placeRows(ms), 0
-		for ; passed < len(outlines) && outlines[passed].passedBy(stop); passed++ {
+		actual, passed := row.KeyedRows(ms), 0
+		for ; passed < len(outlines) && passedBy(&outlines[passed].PrimaryKey, stop); passed++ {
 			var cells row.View
-			cells, actual = seekRow(actual, outlines[passed].rowPlace)
-			if snapshot.Hides(t.Hidden().Visible(cells), outlines[passed].cells, spec.Now) {
+			cells, actual = seekRow(actual, outlines[passed].PrimaryKey)
+			if snapshot.Hides(t.Hidden().Visible(cells), outlines[passed].Cells, spec.Now) {
 				hidden++
 			}
 		}
@@ -158,11 +110,11 @@ func (a *API) countHidden(ctx context.Context, t *schema.Table, outlines []place
 }
 
 // seekRow returns the cells at a place in sorted rows, or nil, and the rows after that place.
-func seekRow(rows []placedRow, at rowPlace) (row.View, []placedRow) {
+func seekRow(rows []row.Keyed, at row.PrimaryKey) (row.View, []row.Keyed) {
 	for i := range rows {
-		switch order := rows[i].compare(at); {
+		switch order := rows[i].Compare(&at); {
 		case order == 0:
-			return rows[i].cells, rows[i+1:]
+			return rows[i].Cells, rows[i+1:]
 		case order > 0:
 			return nil, rows[i:]
 		}

@@ -32,9 +32,9 @@ func (a *API) reconcileRecords(ctx context.Context, t *schema.Table, m *row.Muta
 			if err != nil {
 				return err
 			}
-			for _, stored := range placeRows(partitions) {
-				if at, ok := slices.BinarySearchFunc(restored, stored.clustering, byClustering); ok {
-					if restored[at].Fragment, err = bucket.Merge(ctx, restored[at], stored.cells); err != nil {
+			for _, stored := range row.KeyedRows(partitions) {
+				if at, ok := slices.BinarySearchFunc(restored, stored.Clustering, byClustering); ok {
+					if restored[at].Fragment, err = bucket.Merge(ctx, restored[at], stored.Cells); err != nil {
 						return err
 					}
 				}

@@ -115,7 +115,7 @@ func (r *replicaAudit) run(ctx context.Context) error {
 		}
 		r.owned = append(r.owned, span)
 		// A recheck changes the expected rows, so both scans begin anew after it.
-		for passed, more := (*rowKey)(nil), true; more; more = passed != nil {
+		for passed, more := (*row.PrimaryKey)(nil), true; more; more = passed != nil {
 			if passed, err = r.scan(ctx, span, passed); err == nil && passed != nil {
 				err = r.recheck(ctx)
 			}
@@ -131,10 +131,10 @@ func (r *replicaAudit) run(ctx context.Context) error {
 }
 
 // around returns the part of the replica's ranges that has a row and its token.
-func (r *replicaAudit) around(k *rowKey) vnodes.Range {
-	part := vnodes.Range{Start: k.token - 1, End: k.token}
+func (r *replicaAudit) around(k *row.PrimaryKey) vnodes.Range {
+	part := vnodes.Range{Start: k.Token - 1, End: k.Token}
 	for _, span := range r.owned {
-		if span.Holds(k.token, k.key) {
+		if span.Holds(k.Token, k.Key) {
 			part, _ = part.Overlap(span)
 		}
 	}
@@ -143,7 +143,7 @@ func (r *replicaAudit) around(k *rowKey) vnodes.Range {
 
 // scan compares the rows of a range after one, or from its start. It returns the last row if it has stopped because
 // there are enough suspects, and nil at the end of the range.
-func (r *replicaAudit) scan(ctx context.Context, span vnodes.Range, passed *rowKey) (*rowKey, error) {
+func (r *replicaAudit) scan(ctx context.Context, span vnodes.Range, passed *row.PrimaryKey) (*row.PrimaryKey, error) {
 	wanted, stored := scanAfter(r.expected.pages(allWrites), span, passed), scanAfter(r.pages, span, passed)
 	for rules := r.rules(); ; {
 		next, errWanted := wanted.peek(ctx)
@@ -151,10 +151,10 @@ func (r *replicaAudit) scan(ctx context.Context, span vnodes.Range, passed *rowK
 		if err := errors.Join(errWanted, errStored); err != nil || next == nil && other == nil {
 			return nil, err
 		}
-		if next == nil || other != nil && other.compare(&next.rowKey) < 0 {
+		if next == nil || other != nil && other.Compare(&next.PrimaryKey) < 0 {
 			next = other
 		}
-		s := suspect{rowKey: next.rowKey, expected: wanted.take(&next.rowKey), observed: stored.take(&next.rowKey)}
+		s := suspect{PrimaryKey: next.PrimaryKey, expected: wanted.take(&next.PrimaryKey), observed: stored.take(&next.PrimaryKey)}
 		if s.observed != nil {
 			r.result.Rows++
 		}
@@ -162,9 +162,9 @@ func (r *replicaAudit) scan(ctx context.Context, span vnodes.Range, passed *rowK
 			continue
 		}
 		r.suspects = append(r.suspects, s.clone())
-		r.suspectBytes += len(s.key) + len(s.clustering) + len(s.expected) + len(s.observed)
+		r.suspectBytes += len(s.Key) + len(s.Clustering) + len(s.expected) + len(s.observed)
 		if len(r.suspects) >= maxSuspects || r.suspectBytes >= maxSuspectBytes {
-			return &r.suspects[len(r.suspects)-1].rowKey, nil
+			return &r.suspects[len(r.suspects)-1].PrimaryKey, nil
 		}
 	}
 }
@@ -176,7 +176,7 @@ func (a *auditing) rules() *cellRules {
 
 // clears judges a row, and reports whether nothing is wrong with it.
 func (r *replicaAudit) clears(s *suspect, rules *cellRules) bool {
-	s.judge(rules, r.streams[r.table.Log.StreamOf(s.token)].since)
+	s.judge(rules, r.streams[r.table.Log.StreamOf(s.Token)].since)
 	if len(s.differences) == 0 && s.older {
 		r.older++
 	}
@@ -206,7 +206,7 @@ func (r *replicaAudit) recheck(ctx context.Context) error {
 		}
 		err := clock.Sleep(ctx, recheckPauses[round])
 		for i := 0; i < len(open) && err == nil; i++ {
-			open[i].observed, err = readRow(ctx, r.pages, r.around(&open[i].rowKey), &open[i].rowKey)
+			open[i].observed, err = readRow(ctx, r.pages, r.around(&open[i].PrimaryKey), &open[i].PrimaryKey)
 		}
 		if err != nil {
 			return err
@@ -219,7 +219,7 @@ func (r *replicaAudit) recheck(ctx context.Context) error {
 func (r *replicaAudit) explain(ctx context.Context, open []*suspect) error {
 	byPartition, rules := map[string][]*suspect{}, r.rules()
 	for _, s := range open {
-		byPartition[string(s.key)] = append(byPartition[string(s.key)], s)
+		byPartition[string(s.Key)] = append(byPartition[string(s.Key)], s)
 	}
 	err := r.catchUp(ctx, func(m *row.Mutation) (err error) {
 		for _, s := range byPartition[string(m.Key)] {
@@ -229,7 +229,7 @@ func (r *replicaAudit) explain(ctx context.Context, open []*suspect) error {
 	})
 	for i := 0; i < len(open) && err == nil; i++ {
 		var backdated row.View
-		backdated, err = readRow(ctx, r.expected.pages(backdatedWrites), r.around(&open[i].rowKey), &open[i].rowKey)
+		backdated, err = readRow(ctx, r.expected.pages(backdatedWrites), r.around(&open[i].PrimaryKey), &open[i].PrimaryKey)
 		open[i].noteWritten(backdated)
 	}
 	return err
@@ -280,21 +280,21 @@ func (r *replicaAudit) finding(s *suspect, kind string) (f Finding, ok bool) {
 		}
 	}
 	if ok {
-		f.Key = keyText(r.table, &s.rowKey)
+		f.Key = keyText(r.table, &s.PrimaryKey)
 	}
 	return f, ok
 }
 
 // keyText writes a row's key as the condition of a WHERE clause.
-func keyText(t *schema.Table, k *rowKey) string {
-	values, err := t.SplitPartitionKey(nil, k.key)
-	if err == nil && !k.static {
+func keyText(t *schema.Table, k *row.PrimaryKey) string {
+	values, err := t.SplitPartitionKey(nil, k.Key)
+	if err == nil && !k.Static {
 		var clustering [][]byte
-		clustering, err = t.SplitClustering(nil, k.clustering)
+		clustering, err = t.SplitClustering(nil, k.Clustering)
 		values = append(values, clustering...)
 	}
 	if err != nil {
-		return fmt.Sprintf("(an invalid key, stored as %x %x)", k.key, k.clustering)
+		return fmt.Sprintf("(an invalid key, stored as %x %x)", k.Key, k.Clustering)
 	}
 	var conditions []string
 	for i, value := range values {

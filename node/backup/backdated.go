@@ -117,7 +117,7 @@ func (b *backdatedCheck) oldestHiding(ctx context.Context, m *row.Mutation) (old
 		return row.Never, false, err
 	}
 	oldest = row.Never
-	check := func(k *rowKey, written row.View) error {
+	check := func(k *row.PrimaryKey, written row.View) error {
 		if !written.LiveAt(math.MinInt64) {
 			return nil
 		}
@@ -134,9 +134,9 @@ func (b *backdatedCheck) oldestHiding(ctx context.Context, m *row.Mutation) (old
 		}
 		return errors.Join(errAll, errBackdated)
 	}
-	err = check(&rowKey{m.Token, m.Key, nil, true}, header.Static)
+	err = check(&row.PrimaryKey{Token: m.Token, Key: m.Key, Static: true}, header.Static)
 	for i := 0; i < len(m.Rows) && err == nil; i++ {
-		err = check(&rowKey{m.Token, m.Key, m.Rows[i].Clustering, false}, m.Rows[i].Fragment)
+		err = check(&row.PrimaryKey{Token: m.Token, Key: m.Key, Clustering: m.Rows[i].Clustering}, m.Rows[i].Fragment)
 	}
 	return oldest, byBackdated, err
 }
@@ -167,9 +167,9 @@ func deletionOver(cells row.View, written *row.Cell) int64 {
 }
 
 // rowWithDeletions reads a row. A deletion of its range or partition is a tombstone of the row.
-func (e *expectedRows) rowWithDeletions(ctx context.Context, table row.StorageID, k *rowKey) (row.View, error) {
-	only := storage.Slice{Start: k.clustering, End: append(slices.Clone(k.clustering), 0)}
-	page, err := e.engine.Read(ctx, &storage.ReadSpec{Storage: table, Token: k.token, Key: k.key, Slices: []storage.Slice{only}}, nil)
+func (e *expectedRows) rowWithDeletions(ctx context.Context, table row.StorageID, k *row.PrimaryKey) (row.View, error) {
+	only := storage.Slice{Start: k.Clustering, End: append(slices.Clone(k.Clustering), 0)}
+	page, err := e.engine.Read(ctx, &storage.ReadSpec{Storage: table, Token: k.Token, Key: k.Key, Slices: []storage.Slice{only}}, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -182,8 +182,8 @@ func (e *expectedRows) rowWithDeletions(ctx context.Context, table row.StorageID
 		return nil, err
 	}
 	cells, deleted := header.Static, header.Deletion
-	if !k.static {
-		if cells, deleted = nil, header.Covering(k.clustering); len(partitions[0].Rows) > 0 {
+	if !k.Static {
+		if cells, deleted = nil, header.Covering(k.Clustering); len(partitions[0].Rows) > 0 {
 			cells = partitions[0].Rows[0].Fragment
 		}
 	}

@@ -1,11 +1,10 @@
 package backup
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"os"
+	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -91,64 +90,29 @@ func (e *expectedRows) pages(table row.StorageID) pageSource {
 // pageSource reads a page of a token range. With oneRow, the page may end after its first row.
 type pageSource func(ctx context.Context, span vnodes.Range, after *row.Position, oneRow bool) ([]byte, error)
 
-// rowKey identifies a row of a table, or the static row of a partition.
-type rowKey struct {
-	token           vnodes.Token
-	key, clustering []byte
-	static          bool
-}
-
-// compare orders rows as a scan does.
-func (k *rowKey) compare(other *rowKey) int {
-	order := cmp.Or(cmp.Compare(k.token, other.token), bytes.Compare(k.key, other.key))
-	switch {
-	case order != 0 || k.static && other.static:
-		return order
-	case k.static:
-		return -1
-	case other.static:
-		return 1
-	}
-	return bytes.Compare(k.clustering, other.clustering)
-}
-
-// start is a position from which a scan reads the row.
-func (k *rowKey) start() *row.Position {
-	at := &row.Position{Token: k.token, Key: k.key}
-	if len(k.clustering) > 0 {
-		at.Clustering, at.Inclusive = k.clustering, true
-	}
-	return at
-}
-
-type keyedRow struct {
-	rowKey
-	cells row.View
-}
-
 // rowScan gives the rows of a token range one at a time.
 type rowScan struct {
 	source pageSource
 	span   vnodes.Range
 	oneRow bool
 	after  *row.Position
-	passed *rowKey // rows up to here are left out; a page repeats the static row of its first partition
+	passed *row.PrimaryKey // rows up to here are left out; a page repeats the static row of its first partition
 
-	rows  []keyedRow
+	rows  []row.Keyed
 	ended bool
 }
 
 // scanAfter returns a scan of the rows after one, or of all if that is nil.
-func scanAfter(source pageSource, span vnodes.Range, passed *rowKey) *rowScan {
+func scanAfter(source pageSource, span vnodes.Range, passed *row.PrimaryKey) *rowScan {
 	s := &rowScan{source: source, span: span, passed: passed}
 	if passed != nil {
-		s.after = passed.start()
+		s.after = passed.Start()
 	}
 	return s
 }
 
 // peek returns the next row, or nil at the end.
-func (s *rowScan) peek(ctx context.Context) (*keyedRow, error) {
+func (s *rowScan) peek(ctx context.Context) (*row.Keyed, error) {
 	for len(s.rows) == 0 && !s.ended {
 		page, err := s.source(ctx, s.span, s.after, s.oneRow)
 		if err != nil {
@@ -158,14 +122,9 @@ func (s *rowScan) peek(ctx context.Context) (*keyedRow, error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, m := range partitions {
-			if header, _ := row.DecodeHeader(m.Header); len(header.Static) > 0 { // the page's reader has checked it
-				s.add(keyedRow{rowKey{m.Token, m.Key, nil, true}, header.Static})
-			}
-			for _, e := range m.Rows {
-				s.add(keyedRow{rowKey{m.Token, m.Key, e.Clustering, false}, e.Fragment})
-			}
-		}
+		s.rows = slices.DeleteFunc(row.KeyedRows(partitions), func(r row.Keyed) bool {
+			return s.passed != nil && r.Compare(s.passed) <= 0
+		})
 		s.after, s.ended = stop, stop == nil
 	}
 	if len(s.rows) == 0 {
@@ -174,33 +133,27 @@ func (s *rowScan) peek(ctx context.Context) (*keyedRow, error) {
 	return &s.rows[0], nil
 }
 
-func (s *rowScan) add(r keyedRow) {
-	if s.passed == nil || r.compare(s.passed) > 0 {
-		s.rows = append(s.rows, r)
-	}
-}
-
 // take returns the cells of the next row if it has a key, and moves past it.
-func (s *rowScan) take(k *rowKey) row.View {
-	if len(s.rows) == 0 || s.rows[0].compare(k) != 0 {
+func (s *rowScan) take(k *row.PrimaryKey) row.View {
+	if len(s.rows) == 0 || s.rows[0].Compare(k) != 0 {
 		return nil
 	}
 	first := &s.rows[0]
-	s.rows, s.passed = s.rows[1:], &first.rowKey
-	return first.cells
+	s.rows, s.passed = s.rows[1:], &first.PrimaryKey
+	return first.Cells
 }
 
 // readRow returns the cells of one row, or nil. It reads no further than the range.
-func readRow(ctx context.Context, source pageSource, span vnodes.Range, k *rowKey) (row.View, error) {
-	s := &rowScan{source: source, span: span, oneRow: true, after: k.start()}
+func readRow(ctx context.Context, source pageSource, span vnodes.Range, k *row.PrimaryKey) (row.View, error) {
+	s := &rowScan{source: source, span: span, oneRow: true, after: k.Start()}
 	for {
 		next, err := s.peek(ctx)
 		if next == nil {
 			return nil, err
 		}
-		if next.compare(k) >= 0 {
+		if next.Compare(k) >= 0 {
 			return s.take(k), nil
 		}
-		s.take(&next.rowKey)
+		s.take(&next.PrimaryKey)
 	}
 }

@@ -20,7 +20,7 @@ import (
 // The expected cells stay those of the first comparison. So a row that is written all the time is still checked, and a
 // replica has only to reach that watermark.
 type suspect struct {
-	rowKey
+	row.PrimaryKey
 	expected, observed row.View
 	written            map[[sha256.Size]byte]bool // the values of later changes, by cellSum
 	deleted            map[cellPlace]bool         // the expected values that later changes have deleted
@@ -81,8 +81,8 @@ func (r *cellRules) live(v row.View) (cells []row.Cell) {
 // clone returns a suspect that keeps no page alive.
 func (s *suspect) clone() *suspect {
 	return &suspect{
-		rowKey:   rowKey{s.token, bytes.Clone(s.key), bytes.Clone(s.clustering), s.static},
-		expected: bytes.Clone(s.expected), observed: bytes.Clone(s.observed),
+		PrimaryKey: row.PrimaryKey{Token: s.Token, Key: bytes.Clone(s.Key), Clustering: bytes.Clone(s.Clustering), Static: s.Static},
+		expected:   bytes.Clone(s.expected), observed: bytes.Clone(s.observed),
 		written: map[[sha256.Size]byte]bool{}, deleted: map[cellPlace]bool{},
 	}
 }
@@ -104,10 +104,10 @@ func (s *suspect) noteChange(m *row.Mutation, rules *cellRules) error {
 		return err
 	}
 	fragments, covering := [][]byte{s.expected, header.Static}, header.Deletion
-	if !s.static {
-		fragments, covering = fragments[:1], header.Covering(s.clustering)
+	if !s.Static {
+		fragments, covering = fragments[:1], header.Covering(s.Clustering)
 		for _, e := range m.Rows {
-			if bytes.Equal(e.Clustering, s.clustering) {
+			if bytes.Equal(e.Clustering, s.Clustering) {
 				fragments = append(fragments, e.Fragment)
 			}
 		}
