@@ -310,11 +310,8 @@ func (c *cluster) Clients() []systables.Client {
 func (c *cluster) Estimate(table row.StorageID, r vnodes.Range) (partitions, mean int64, err error) {
 	c.estimating.Lock()
 	defer c.estimating.Unlock()
-	estimate := c.store.Estimate
-	if t, ok := c.Catalog().TableByStorage(table); ok && t.Ordered != nil {
-		estimate = c.store.EstimateOrdered
-	}
-	partitions, mean, err = estimate(table, r)
+	t, ok := c.Catalog().TableByStorage(table)
+	partitions, mean, err = c.store.Estimate(table, r, ok && t.Ordered != nil)
 	if errors.Is(err, storage.ErrDropped) {
 		return 0, 0, nil // between the schema and now
 	}

@@ -206,7 +206,7 @@ func (n *oneNode) ChangeSchema(_ context.Context, ch *schema.Change) (schema.Tar
 
 func (n *oneNode) Estimate(table row.StorageID, r vnodes.Range) (partitions, mean int64, err error) {
 	n.estimated = append(n.estimated, table)
-	return n.store.Estimate(table, r)
+	return n.store.Estimate(table, r, false)
 }
 
 func (n *oneNode) Timestamp() int64 { return n.stamp.Add(1) }

@@ -126,7 +126,7 @@ func applyCommits(e *storage.Engine, dir string, tables map[row.StorageID]storag
 		return nil
 	}
 	const atOnce = 256
-	for done := make(chan error, 1); len(rest) > 0 && err == nil; {
+	for len(rest) > 0 && err == nil {
 		var some []row.Mutation
 		for len(rest) > 0 && len(some) < atOnce && err == nil {
 			var m row.Mutation
@@ -135,9 +135,8 @@ func applyCommits(e *storage.Engine, dir string, tables map[row.StorageID]storag
 				some = append(some, m)
 			}
 		}
-		for ; len(some) > 0 && err == nil; some = some[row.Together(some):] {
-			e.Apply(some[:row.Together(some)], func(err error) { done <- err })
-			err = <-done
+		if err == nil {
+			err = e.ApplyParts(some)
 		}
 	}
 	return err

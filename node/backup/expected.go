@@ -64,13 +64,8 @@ func (e *expectedRows) add(m *row.Mutation) error {
 }
 
 func (e *expectedRows) flush() error {
-	for len(e.waiting) > 0 {
-		n, done := row.Together(e.waiting), make(chan error, 1)
-		e.engine.Apply(e.waiting[:n], func(err error) { done <- err })
-		if err := <-done; err != nil {
-			return err
-		}
-		e.waiting = e.waiting[n:]
+	if err := e.engine.ApplyParts(e.waiting); err != nil {
+		return err
 	}
 	e.waiting, e.size = nil, 0
 	return nil

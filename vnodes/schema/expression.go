@@ -19,15 +19,6 @@ func (c *Column) Ref() ColumnRef {
 	return ColumnRef(c.ID)
 }
 
-// Refs returns the ColumnRef of each column.
-func Refs(columns []*Column) []ColumnRef {
-	refs := make([]ColumnRef, len(columns))
-	for i, c := range columns {
-		refs[i] = c.Ref()
-	}
-	return refs
-}
-
 // ColumnAt returns the column that a ColumnRef names, or nil.
 func (t *Table) ColumnAt(ref ColumnRef) *Column {
 	if i := slices.IndexFunc(t.Columns, func(c *Column) bool { return c.Ref() == ref }); i >= 0 {

@@ -18,7 +18,10 @@ const (
 
 // Estimate tells about how many partitions a table has in a token range here, and their mean size in bytes. Tokens are hashes, so the first partitions say
 // how dense the others lie; a range that has no more is counted. It reads at most 2 MiB.
-func (e *Engine) Estimate(id row.StorageID, r vnodes.Range) (partitions, mean int64, err error) {
+//
+// The first tokens of an ordered table say nothing about the others. Its bytes on disk are divided by the size of its
+// first partitions, so compression makes the estimate too low.
+func (e *Engine) Estimate(id row.StorageID, r vnodes.Range, ordered bool) (partitions, mean int64, err error) {
 	if err := e.enter(); err != nil {
 		return 0, 0, err
 	}
@@ -28,7 +31,7 @@ func (e *Engine) Estimate(id row.StorageID, r vnodes.Range) (partitions, mean in
 		return 0, 0, fmt.Errorf("storage: estimate: %w", err)
 	}
 	for _, part := range unwrap(r) {
-		n, size, err := e.estimate(t, part, false)
+		n, size, err := e.estimate(t, part, ordered)
 		if err != nil {
 			return 0, 0, e.readError("estimate the partitions of a range", err)
 		}

@@ -39,7 +39,7 @@ func TestEstimate(t *testing.T) {
 	}
 	estimate := func(id row.StorageID, r vnodes.Range) (partitions, mean int64) {
 		t.Helper()
-		partitions, mean, err := e.Estimate(id, r)
+		partitions, mean, err := e.Estimate(id, r, false)
 		check(t, err)
 		return partitions, mean
 	}
@@ -77,7 +77,7 @@ func TestEstimate(t *testing.T) {
 		t.Errorf("the huge one alone: %d", n)
 	}
 	near("the huge one", mean, 16<<20, 0.1)
-	if _, _, err := e.Estimate(9, everything); err == nil {
+	if _, _, err := e.Estimate(9, everything, false); err == nil {
 		t.Error("no such table, and an estimate of it")
 	}
 }

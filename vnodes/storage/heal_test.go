@@ -32,7 +32,7 @@ func uncompacted(o *Options) { o.scrubbing = true }
 type intoStore struct{ *Engine }
 
 func (intoStore) Wanted(s Span) []vnodes.Range      { return []vnodes.Range{s.Range()} }
-func (s intoStore) Restore(ms []row.Mutation) error { return s.applyParts(ms) }
+func (s intoStore) Restore(ms []row.Mutation) error { return s.ApplyParts(ms) }
 
 func largestFile(e *Engine) string {
 	f := slices.MaxFunc(must(e.files()), func(a, b pebble.SSTableInfo) int { return int(a.Size) - int(b.Size) })

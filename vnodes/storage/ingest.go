@@ -67,7 +67,7 @@ func (in *Ingest) Add(file []byte) error {
 		return e.applyTable(c.table)
 	}
 	if c.header != nil && !t.headersLogged.Load() { // a write of one has readers look for headers, now and after a restart
-		if err := e.applyParts(c.header.Split(nil)); err != nil {
+		if err := e.ApplyParts(c.header.Split(nil)); err != nil {
 			return err
 		}
 	}
@@ -149,16 +149,16 @@ func (e *Engine) applyTable(table []byte) error {
 		}
 		full := parts
 		parts, size = parts[:0], 0
-		return e.applyParts(full)
+		return e.ApplyParts(full)
 	})
 	if err != nil {
 		return err
 	}
-	return e.applyParts(parts)
+	return e.ApplyParts(parts)
 }
 
-// applyParts writes and waits, as much at a time as Apply takes.
-func (e *Engine) applyParts(parts []row.Mutation) error {
+// ApplyParts writes the results of row.Mutation.Split, as many at a time as Apply accepts, and waits for them.
+func (e *Engine) ApplyParts(parts []row.Mutation) error {
 	done := make(chan error, 1)
 	for len(parts) > 0 {
 		n := row.Together(parts)

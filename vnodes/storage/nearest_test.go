@@ -20,7 +20,7 @@ func TestNearest(t *testing.T) {
 		var b row.Builder
 		b.Reset()
 		b.Add(row.Cell{Column: 1, Kind: row.Live, Timestamp: timestamp, Expiry: int64(100 + i), TTL: 1, Value: vector(x)})
-		check(t, e.applyParts([]row.Mutation{{Storage: testTable, Token: tokens[i], Key: []byte{byte('a' + i)}, Rows: []row.Entry{{Fragment: b.Append(nil)}}}}))
+		check(t, e.ApplyParts([]row.Mutation{{Storage: testTable, Token: tokens[i], Key: []byte{byte('a' + i)}, Rows: []row.Entry{{Fragment: b.Append(nil)}}}}))
 	}
 	want := func(why string, now int64, keys string) {
 		t.Helper()

@@ -307,7 +307,7 @@ func TestScanGivesWholeChunks(t *testing.T) {
 			t.Errorf("reverse %v: %s", reverse, got)
 		}
 	}
-	partitions, _, err := e.Estimate(seriesTable, everything)
+	partitions, _, err := e.Estimate(seriesTable, everything, false)
 	if size := must(e.Size(seriesTable, tokenRangeOf("a"))); partitions != 1 || size == 0 || err != nil {
 		t.Errorf("%d partitions of %d bytes, %v", partitions, size, err)
 	}

@@ -101,7 +101,7 @@ func (e *Engine) applySeriesTable(id row.StorageID, table []byte) error {
 		token, partition, n := parseKey(nil, key)
 		if key[n] == markerHeader {
 			header := operandMutation(key, value)
-			return e.applyParts(header.Split(nil))
+			return e.ApplyParts(header.Split(nil))
 		}
 		if !isSortedChunk(value) {
 			rows = append(rows[:0], row.Entry{Clustering: key[n+1:], Fragment: value})
@@ -111,7 +111,7 @@ func (e *Engine) applySeriesTable(id row.StorageID, table []byte) error {
 		for i := 0; i < len(rows) && err == nil; i++ {
 			if len(rows[i].Fragment) > limits.Part/4 { // it may have outgrown one write
 				large := row.Mutation{Storage: id, Token: token, Key: partition, Rows: rows[i : i+1]}
-				err = e.applyParts(large.Split(nil))
+				err = e.ApplyParts(large.Split(nil))
 				continue
 			}
 			w.Series(token, partition, nil) // for each row: it cuts long sections

@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -125,28 +124,6 @@ func (r *reader) readWholeBehind() error {
 	r.work++ // also if it has no row in the slices
 	r.ok = r.cur.seekLT(r.prefix)
 	return nil
-}
-
-// EstimateOrdered is Estimate for an ordered table, whose first tokens say nothing about the others. It divides the
-// bytes on disk by the size of the first partitions, so compression makes it too low.
-func (e *Engine) EstimateOrdered(id row.StorageID, r vnodes.Range) (partitions, mean int64, err error) {
-	if err := e.enter(); err != nil {
-		return 0, 0, err
-	}
-	defer e.leave()
-	t, err := e.tables.Load().find(id)
-	if err != nil {
-		return 0, 0, fmt.Errorf("storage: estimate: %w", err)
-	}
-	var size int64
-	for _, part := range unwrap(r) {
-		n, bytes, err := e.estimate(t, part, true)
-		if err != nil {
-			return 0, 0, e.readError("estimate the partitions of a range", err)
-		}
-		partitions, size = partitions+n, size+bytes
-	}
-	return partitions, size / max(1, partitions), nil
 }
 
 // Ends returns the tokens and keys of the first and the last partition that a table has in a range. If it has none,

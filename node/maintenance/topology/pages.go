@@ -81,14 +81,5 @@ func (tm *Manager) ApplyLocally(ms []row.Mutation) error {
 	for i := range ms {
 		parts = ms[i].Split(parts)
 	}
-	for len(parts) > 0 {
-		now := row.Together(parts)
-		ch := make(chan error, 1)
-		tm.Store.Apply(parts[:now], func(err error) { ch <- err })
-		if err := <-ch; err != nil {
-			return err
-		}
-		parts = parts[now:]
-	}
-	return nil
+	return tm.Store.ApplyParts(parts)
 }

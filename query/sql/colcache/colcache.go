@@ -27,6 +27,6 @@ func (k Key) isSums() bool { return strings.HasPrefix(k.After, SumsPrefix) }
 type State struct {
 	Rows        int
 	Next        []byte // the page state at which the next block begins
-	Version     uint64 // of the table's change log
+	Version     uint64 // of the table's written tokens
 	From, Until int64  // the seconds in which none of its cells expires
 }
