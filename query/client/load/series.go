@@ -23,22 +23,30 @@ const (
 
 // extensionsOf returns the names of the options that nodedb adds to a table. A server that is not nodedb has none.
 func extensionsOf(ctx context.Context, conn Conn, keyspace, table string) (names []string, err error) {
+	return schemaMapKeys(ctx, conn, "SELECT extensions FROM system_schema.tables", keyspace, table, "options")
+}
+
+// schemaMapKeys returns the keys of the maps that a SELECT finds in a table's rows of system_schema. It fails only if
+// another attempt may succeed; the error then names what was read.
+func schemaMapKeys(ctx context.Context, conn Conn, query, keyspace, table, what string) (keys []string, err error) {
 	var rows [][][]byte
-	res, err := conn.Query(ctx, "SELECT extensions FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
+	res, err := conn.Query(ctx, query+" WHERE keyspace_name = ? AND table_name = ?",
 		&wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
 	if err == nil {
 		rows, err = res.All()
 	}
 	if err != nil && session.Passing(err) {
-		return nil, fmt.Errorf("%w %s.%s: reading its options: %w", ErrTable, keyspace, table, err)
+		return nil, fmt.Errorf("%w %s.%s: reading its %s: %w", ErrTable, keyspace, table, what, err)
 	}
-	if len(rows) != 1 || len(rows[0]) != 1 || len(rows[0][0]) == 0 {
-		return nil, nil
+	for _, r := range rows {
+		if len(r) != 1 || len(r[0]) == 0 {
+			continue
+		}
+		for it := types.NewMap(types.VarcharType, types.BlobType, true).Elements(r[0]); it.Next(); it.Next() {
+			keys = append(keys, string(it.Value()))
+		}
 	}
-	for it := types.NewMap(types.VarcharType, types.BlobType, true).Elements(rows[0][0]); it.Next(); it.Next() {
-		names = append(names, string(it.Value()))
-	}
-	return names, nil
+	return keys, nil
 }
 
 // sharesStamp reports whether a row of a series table may have the timestamp of the row before it. Of rows with the
