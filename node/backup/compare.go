@@ -69,7 +69,8 @@ func (c *comparison) keyspace(from *schema.Keyspace) {
 			continue
 		}
 		// No statement can create a view that had stopped working before the backup. The plan has a note on it.
-		if _, worked := sql.ViewColumns(&plan.Schema{Catalog: c.asked.backup, System: systables.Keyspaces()}, from.Name, view); worked {
+		if _, worked := sql.ViewColumns(&plan.Schema{Catalog: c.asked.backup, System: systables.Keyspaces(), CompileFormula: sql.CompileFormula},
+			from.Name, view); worked {
 			c.lacks("view %s.%s", name, view)
 		}
 	}

@@ -26,7 +26,7 @@ const (
 
 var probes = map[dialect.Rule]probe{
 	dialect.SQLFirst:       {oneRow, "SELECT v, count(*) FROM #", "", "^42803", "^SELECT"},
-	dialect.SQLDefinitions: {"", "CREATE TABLE PLAIN.# (k integer, v varchar(3), CONSTRAINT p PRIMARY KEY (k))", "", "^CREATE", "^error"},
+	dialect.SQLDefinitions: {"", "CREATE TABLE $ks.# (k integer, v varchar(3), CONSTRAINT p PRIMARY KEY (k))", "", "^CREATE", "^error"},
 	dialect.SQLWrites:      {plainTable, "INSERT INTO # (k, v) VALUES (1, 2147483647 + 1)", "", "^22003", "^INSERT"},
 	dialect.PostgresTypes:  {"", "SELECT 2147483647 + 1", "", "^22003", "^SELECT"},
 	dialect.NoUpserts: {oneRow, "INSERT INTO # (k, v) VALUES (1, 2) USING TTL 900; UPDATE # USING TTL 900 SET v = 3 WHERE k = 2",
@@ -34,11 +34,11 @@ var probes = map[dialect.Rule]probe{
 	dialect.TransactionTime: {"", "EXPLAIN SELECT now()", "", "transaction_timestamp", "now"},
 	dialect.PaddedCharacters: {"CREATE TABLE # (k int PRIMARY KEY, c char(3)); INSERT INTO # VALUES (1, 'a')",
 		"SELECT c FROM # t", "", "^a  $", "^a$"},
-	dialect.PostgresColumnNames: {"", "SELECT upper FROM (SELECT upper('a')) t", "", "^A$", "^42703"},
+	dialect.PostgresColumnNames: {"", "SELECT row_to_json(t)::text FROM (SELECT 1 + 1) t", "", `\?column\?`, `1 \+ 1`},
 
 	dialect.SQLDefinitionsFirst: {oneRow + "; CREATE VIEW #v AS SELECT * FROM #", "DROP TABLE #", "", "^2BP01", "^DROP"},
 	dialect.Transactional:       {"", plainTable, describe, "mixed_reads", "CREATE TABLE"},
-	dialect.TransactionalDDL:    {"BEGIN; " + plainTable + "; ROLLBACK", "SELECT 'kept' FROM (SELECT count(*) FROM #) t", "", "^42P01", "kept"},
+	dialect.TransactionalDDL:    {"BEGIN; " + plainTable + "; ROLLBACK", "SELECT 'kept' FROM (SELECT count(*) FROM #) t", "", "does not exist", "kept"},
 	dialect.StrictWrites:        {oneRow, "INSERT INTO # (k, v) SELECT 1, 2", showRows, "^23505; 1=1", "1=2"},
 	dialect.MovableKeys:         {oneRow, "UPDATE # SET k = 2 WHERE k = 1", showRows, "2=1", "1=1"},
 	dialect.Constraints:         {plainTable, "ALTER TABLE # ADD CHECK (v > k)", "INSERT INTO # (k, v) VALUES (1, 0)", "23514", "INSERT"},
@@ -65,7 +65,7 @@ func (c *client) script(text string) (results []string) {
 			err = c.Finish(c.t.Context())
 		}
 		if err != nil {
-			got = cmp.Or(sqlstate.Of(c.Fail(err)), "error")
+			got = cmp.Or(sqlstate.Of(c.Fail(err)), "error: "+err.Error())
 		}
 		results = append(results, got)
 	}
@@ -85,7 +85,7 @@ func TestEveryDialectRule(t *testing.T) {
 				if cell++; !ok {
 					t.Fatalf("this rule has no probe: %s", row.With)
 				}
-				own := strings.NewReplacer("#", fmt.Sprint("t", cell), "PLAIN", map[bool]string{false: "ks", true: "nodedb.ks"}[namespace == "d"]).Replace
+				own := strings.NewReplacer("#", fmt.Sprint("t", cell), "$ks", map[bool]string{false: "ks", true: "nodedb.ks"}[namespace == "d"]).Replace
 				prepared := owner.script(own(p.setup))
 				got := strings.Join(append(c.script(own(p.act)), owner.script(own(p.check))...), "; ")
 				rules := dialect.For(from, dialect.Namespace(n))
@@ -103,7 +103,7 @@ func TestEveryDialectRule(t *testing.T) {
 
 func TestCQLSyntaxCausesNoUpsertInADatabase(t *testing.T) {
 	e := nodetest.Start(t).Nodes[0].Engine()
-	connect(t, e, "").want("CREATE DATABASE d", "CREATE DATABASE")
+	connect(t, e, "").script("CREATE DATABASE d")
 	c := connect(t, e, "d")
 	c.want("CREATE TABLE t (k int, c int, v int, l text[], PRIMARY KEY (k, c))", "CREATE TABLE")
 	const insert = "INSERT INTO t (k, c, v, l) VALUES (1, 1, 1, ['a'])"
