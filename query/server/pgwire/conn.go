@@ -163,7 +163,6 @@ func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
 }
 
 func (c *conn) serve() error {
-	defer c.state.Close()
 	var ahead pgproto3.FrontendMessage
 	for failed, idle := false, true; ; { // after an error, messages are skipped up to a Sync
 		m, err := ahead, error(nil)

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
-// login leads from the startup parameters to the first ReadyForQuery.
+// login authenticates the client and opens c.state, which the caller must close.
 func (c *conn) login(parameters map[string]string) error {
 	login := c.server.Certified(c.socket.Conn)
 	if login == nil && c.server.Authenticate != nil {
@@ -26,6 +26,11 @@ func (c *conn) login(parameters map[string]string) error {
 	c.server.register(c)
 	c.Send(&pgproto3.AuthenticationOk{})
 	c.openState(client, parameters)
+	return nil
+}
+
+// greet sends what follows a login, up to the first ReadyForQuery.
+func (c *conn) greet() error {
 	c.report()
 	c.Send(&pgproto3.BackendKeyData{ProcessID: uint32(c.pid), SecretKey: c.secret[:]})
 	c.SetMaxBodyLen(maxMessage)

@@ -142,6 +142,10 @@ func (s *Server) admit(c *conn) error {
 	if err := c.login(parameters); err != nil {
 		return err
 	}
+	defer c.state.Close()
+	if err := c.greet(); err != nil {
+		return err
+	}
 	return c.serve()
 }
 
