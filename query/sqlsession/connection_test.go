@@ -1,7 +1,6 @@
 package sqlsession_test
 
 import (
-	"cmp"
 	"regexp"
 	"strings"
 	"testing"
@@ -90,7 +89,7 @@ func (c *client) want(text, want string) {
 		err = c.Finish(c.t.Context())
 	}
 	if err != nil {
-		got = cmp.Or(sqlstate.Of(c.Fail(err)), "error")
+		got = sqlsession.StateOf(c.Fail(err))
 	}
 	if got = strings.Join(append(c.notices, got), " "); got != want {
 		c.t.Fatalf("%s: got %q, %v; want %q", text, got, err, want)
@@ -100,7 +99,7 @@ func (c *client) want(text, want string) {
 func TestConnectionWithoutAProtocol(t *testing.T) {
 	const items, name = "SELECT string_agg(k, ',' ORDER BY k) FROM items", "SELECT current_setting('application_name')"
 	e := nodetest.Start(t).Nodes[0].Engine()
-	connect(t, e, "").want("CREATE DATABASE shop", "CREATE DATABASE")
+	connect(t, e, "").want("CREATE DATABASE shop", "00000 CREATE DATABASE")
 	connect(t, e, "shop").want("CREATE TABLE items (k text PRIMARY KEY)", "CREATE TABLE")
 
 	t.Run("a savepoint restores rows and settings", func(t *testing.T) {

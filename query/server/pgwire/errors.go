@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
@@ -25,7 +26,7 @@ func interrupted(ctx context.Context, err error) error { return cmp.Or(context.C
 
 // complain sends an error.
 func (c *conn) complain(severity string, err error) {
-	state := stateOf(err)
+	state := sqlsession.StateOf(err)
 	if severity == "ERROR" || state != sqlstate.ProtocolViolation { // a connection that just ends is not a request
 		c.observeError(err, state)
 	}

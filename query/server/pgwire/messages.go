@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlsession"
 )
 
 // answer answers one message of the simple or the extended query protocol.
@@ -170,7 +171,7 @@ func (c *conn) checkSyntax(ctx context.Context, text string) error {
 		}
 		// The engine knows the other grammars, and whose error to report. Names may be those that the script creates.
 		st := &statement{source: src, language: c.state.Session().Language}
-		if err := c.plan(ctx, st); err != nil && stateOf(err) == sqlstate.SyntaxError {
+		if err := c.plan(ctx, st); err != nil && sqlsession.StateOf(err) == sqlstate.SyntaxError {
 			return src.locate(err)
 		}
 	}

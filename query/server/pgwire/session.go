@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -76,7 +77,7 @@ func (s *Session) Query(
 	if err = s.answer(ctx, text, params); err != nil {
 		err = c.state.Fail(err)
 		c.portals.close("")
-		s.resume, s.state = nil, stateOf(err)
+		s.resume, s.state = nil, sqlsession.StateOf(err)
 		return nil, nil, asWireError(err, text)
 	}
 	return &c.reply.Result, map[string][]byte{

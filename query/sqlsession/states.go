@@ -1,4 +1,4 @@
-package pgwire
+package sqlsession
 
 import (
 	"cmp"
@@ -41,8 +41,8 @@ var statesByReason = map[dberr.Reason]string{
 	dberr.DivisionByZero:    sqlstate.DivisionByZero,
 }
 
-// stateOf returns the SQLSTATE of an error.
-func stateOf(err error) string {
+// StateOf returns the SQLSTATE of an error.
+func StateOf(err error) string {
 	if state := sqlstate.Of(err); state != "" {
 		return state
 	}
