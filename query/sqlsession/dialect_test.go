@@ -131,3 +131,10 @@ func TestCQLSyntaxCausesNoUpsertInADatabase(t *testing.T) {
 		t.Errorf("planned again, the UPDATE gives %v, %v; want a count of 1", res, err)
 	}
 }
+
+func TestInsertJSONEvaluatesSQLDefaults(t *testing.T) {
+	c := connect(t, nodetest.Start(t).Nodes[0].Engine(), "s")
+	c.script("CREATE SCHEMA s; CREATE TABLE t (k int PRIMARY KEY, d text DEFAULT md5(random()::text))")
+	c.want(`INSERT INTO t JSON '{"k": 1}' DEFAULT UNSET`, "INSERT")
+	c.want("SELECT length(d)::text FROM t", "32")
+}

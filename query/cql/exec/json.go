@@ -44,7 +44,7 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 			}
 		}
 	}
-	out, err := plan.Values(w.Table, values, w.JSON)
+	out, err := plan.Values(w.Table, values, w.JSON, r.x.compileFormula)
 	if err != nil {
 		return nil, err
 	}

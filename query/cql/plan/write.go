@@ -614,9 +614,9 @@ func (p *Plan) oneTable() bool {
 
 // Values gives the plan of an INSERT of known values: what INSERT JSON comes to once its document is read, with errors at the document's
 // place. It has no USING.
-func Values(t *schema.Table, values map[*schema.Column][]byte, document *Expr) (*Write, error) {
+func Values(t *schema.Table, values map[*schema.Column][]byte, document *Expr, compile FormulaCompiler) (*Write, error) {
 	place := document.at
-	c := &compiler{schema: builtInsOnly, table: t, plan: &Plan{}}
+	c := &compiler{schema: &Schema{Catalog: noCatalog, CompileFormula: compile}, table: t, plan: &Plan{}}
 	w := &Write{Table: t, Marker: true}
 	var keys []*Relation
 	for _, col := range t.Columns {
