@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/testhost"
 	"github.com/nodedb/nodedb/query"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes"
@@ -84,6 +85,7 @@ func (c *Cluster) add(ctx context.Context, settings map[string]string) error {
 		return err
 	}
 	n, err := node.Start(ctx, node.Options{
+		Host:   testhost.New(c.t),
 		Config: cfg, FS: disk.Memory(), Release: "nodetest", Progress: func(string) {},
 		Logger: slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Fatal: func(err error) {

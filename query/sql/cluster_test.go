@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/testhost"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
@@ -54,7 +55,9 @@ func start(t testing.TB, nodes, replicas int, settings ...string) []*client {
 			}
 		}
 		all.Go(func() {
-			n, err := node.Start(t.Context(), node.Options{Config: c, FS: disk.Crashable(), Progress: func(string) {}, Fatal: func(err error) { t.Error(err) },
+			n, err := node.Start(t.Context(), node.Options{
+				Host:   testhost.New(t),
+				Config: c, FS: disk.Crashable(), Progress: func(string) {}, Fatal: func(err error) { t.Error(err) },
 				Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))})
 			if err != nil {
 				t.Error(err)

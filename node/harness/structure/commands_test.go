@@ -13,9 +13,10 @@ import (
 
 var (
 	goTestCommand = regexp.MustCompile("\\bgo test ([^`#\n]+?)(?: -->|[`#\n])")
-	testFunction  = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
-	testFlag      = regexp.MustCompile(`\bflag\.\w+\((?:&?[\w.]+, )?\s*"([\w-]+)"`)
-	script        = regexp.MustCompile("(?m)(?:^|`)((?:\\.ci|node/bench/peer|node/packaging)/[\\w./-]+)")
+	// These two begin with a literal, which makes the search of all sources much faster.
+	testFunction = regexp.MustCompile(`\nfunc ((?:Test|Fuzz|Benchmark)\w+)\(`)
+	testFlag     = regexp.MustCompile(`flag\.\w+\((?:&?[\w.]+, )?\s*"([\w-]+)"`)
+	script       = regexp.MustCompile("(?m)(?:^|`)((?:\\.ci|node/bench/peer|node/packaging)/[\\w./-]+)")
 )
 
 // goTestFlags are the flags of go test itself that the pages use.

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/testhost"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
@@ -94,6 +95,7 @@ func startCluster(t *testing.T, size int) []*node.Node {
 		c.NumTokens = 2 // a scan costs a request for each range
 		all.Go(func() {
 			n, err := node.Start(t.Context(), node.Options{
+				Host:   testhost.New(t),
 				Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},
 				Administrator: func(_, _ string) {}, Fatal: func(err error) { t.Errorf("the node stopped: %v", err) },
 			})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/testhost"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
@@ -82,6 +83,7 @@ func threeNodes(t *testing.T) (clients []*pgx.Conn) {
 		eval.Check(c.Set("read_request_timeout", "1m"))
 		all.Go(func() {
 			nodes[i] = eval.Must(node.Start(t.Context(), node.Options{
+				Host:   testhost.New(t),
 				Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},
 				Fatal: func(err error) { t.Error(err) },
 			}))

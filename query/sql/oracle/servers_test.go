@@ -19,6 +19,7 @@ import (
 
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/testhost"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -41,6 +42,7 @@ func startNode(t *testing.T) *node.Node {
 	c.Listen, c.Data, c.PostgresPort = nodeAddress, "data", 15432
 	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 0, 0
 	n, err := node.Start(t.Context(), node.Options{
+		Host:   testhost.New(t),
 		Config: c, FS: disk.Crashable(), Progress: func(string) {}, Fatal: func(err error) { t.Error(err) },
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
 	})
