@@ -16,15 +16,18 @@ func (k Key) Guardrail() bool {
 	return is
 }
 
-// field is the zero one of a name that no setting has.
-func (k Key) field() reflect.StructField {
+// fieldsByName has the settings under their names and aliases.
+var fieldsByName = func() map[string]reflect.StructField {
+	byName := map[string]reflect.StructField{}
 	for _, f := range fields {
-		if isNamed(f, k.Name) {
-			return f
-		}
+		byName[f.Tag.Get("key")], byName[f.Tag.Get("alias")] = f, f
 	}
-	return reflect.StructField{}
-}
+	delete(byName, "")
+	return byName
+}()
+
+// field is the zero one of a name that no setting has.
+func (k Key) field() reflect.StructField { return fieldsByName[k.Name] }
 
 // Known refuses a name that no setting has, and suggests the nearest.
 func Known(name string) error {
