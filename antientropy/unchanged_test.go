@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // pass lets virtual time go by, and gives the pages that all nodes read in it.
@@ -79,6 +80,7 @@ func TestWhatDidNotChangeIsNotRead(t *testing.T) {
 }
 
 func TestSilentLossIsFound(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for name, find := range map[string]func(*testing.T, *cluster){
 		"in time":         func(_ *testing.T, c *cluster) { c.pass((rereadTargets + 1) * target) },
 		"after a restart": func(_ *testing.T, c *cluster) { c.nodes[2].close(); c.nodes[2].start(); c.pass(target) },

@@ -239,6 +239,7 @@ var cuttings = []cutting{
 // TestCampaignPartitions is FAULTS.md rows 11 and 12: whatever the cut was, how long it lasted, and who was restarted
 // behind it at whatever address, all see all within 30 s after it is healed.
 func TestCampaignPartitions(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	const all, long = "seconds from healing to all seeing all", "seconds from healing to all seeing all, after minutes to hours"
 	c := runSeeds(t, 6, func(c *campaign, t *testing.T, rng *rand.Rand, seed uint64) {
 		n := 3 + rng.IntN(13)
@@ -326,6 +327,7 @@ func (s *swarm) byAddress(open func(a, b int) bool) func(a, b string) bool {
 
 // TestCampaignLoss counts deaths of nodes that live, at losses of up to 20% of packets.
 func TestCampaignLoss(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	const mild = "false deaths at up to 5% loss"
 	c := runSeeds(t, 2, func(c *campaign, t *testing.T, rng *rand.Rand, seed uint64) {
 		n := 3 + rng.IntN(13)
@@ -356,6 +358,7 @@ func TestCampaignLoss(t *testing.T) {
 // TestCampaignStarvation is FAULTS.md row 34: one node gets CPU only now and then. No healthy node is told that another
 // healthy one died; how often the starved one dies and comes back is counted.
 func TestCampaignStarvation(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	const healthyDeaths = "deaths of healthy nodes told to healthy ones"
 	c := runSeeds(t, 3, func(c *campaign, t *testing.T, rng *rand.Rand, seed uint64) {
 		n := 3 + rng.IntN(13)

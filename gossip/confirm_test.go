@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // deathOf is memberlist's packet that says that a node is dead, as its incarnation 1,000.
@@ -67,6 +68,7 @@ func TestAWordOfDeathIsChecked(t *testing.T) {
 
 // Round trips of 300 ms, with up to 400 ms in queues and 5% loss, exceed memberlist's timeouts.
 func TestNoFalseDeathsOnASaturatedLongLink(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		const n = 4
 		b := newBench(t, n, simnet.Options{})

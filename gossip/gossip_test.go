@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func hostID(i int) vnodes.HostID { return vnodes.HostID{0: byte(i), 1: byte(i >> 8), 15: 1} }
@@ -80,6 +81,7 @@ func TestGoodbyeIsSeenAtOnce(t *testing.T) {
 
 // FAULTS.md row 12: two halves, cut for longer than memberlist remembers the dead, find each other again.
 func TestLongPartitionHeals(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for _, cut := range []time.Duration{20 * time.Second, 2 * time.Minute, 5 * time.Minute} {
 		inBubble(t, 6, func(b *bench) {
 			b.net.Partition([]string{address(1), address(2), address(3)}, []string{address(4), address(5), address(6)})
@@ -137,6 +139,7 @@ func TestEpochAndLoadSpread(t *testing.T) {
 // Each word reaches everybody by packets alone, but for one in thousands: a missed objection is a false death. With
 // memberlist's own retransmitMult about ten of these words miss somebody.
 func TestNewsMissesNobody(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	inBubble(t, 8, func(b *bench) {
 		missed := 0
 		for epoch := uint64(1); epoch <= 200; epoch++ {

@@ -71,6 +71,7 @@ func epochCost(b *bench, bytes *atomic.Int64, epoch uint64) int64 {
 
 // A change of schema or ring costs a node no more among 60 than among 15.
 func TestAnEpochCostsLittle(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	cost := map[int]int64{}
 	for _, n := range []int{15, 60} {
 		synctest.Test(t, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -36,6 +37,7 @@ func postAs(t *testing.T, address, path, authorization string, into any) (status
 }
 
 func TestAccessKeyOutlivesARestart(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const address = "127.67.1.1"
 	fs, made := disk.Crashable(), make(chan string, 1)
 	var password string

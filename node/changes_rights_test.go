@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestChangesRequireSelectAndShowMasks reads a log in both of its forms, as a role that gains permissions.
 func TestChangesRequireSelectAndShowMasks(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const address = "127.46.1.1"
 	password := secured(t, address)
 	admin, err := wire.Dial(t.Context(), at(address, cqlPort), wire.ClientOptions{User: "admin", Password: password})

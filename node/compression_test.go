@@ -3,10 +3,12 @@ package node
 import (
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 func TestCompressionIsAsTheTableSays(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n := startThree(t)[0]
 	ask := asker(t, n)
 	ask("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE k.t (p int PRIMARY KEY)")

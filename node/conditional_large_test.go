@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestConditionOnARowLargerThanAPage(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	db := nodetest.Start(t, nodetest.Nodes(3))
 	db.Exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3};" +
 		"CREATE TABLE ks.t (k int, c int, n int, v text, PRIMARY KEY (k, c))")

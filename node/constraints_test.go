@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const pressTables = `CREATE TYPE press.stage AS ENUM ('draft'); CREATE SEQUENCE press.numbers;
@@ -60,6 +62,7 @@ func TestRightsOfConstraints(t *testing.T) {
 }
 
 func TestConstraintsAreCounted(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	r := newPress(t, "127.52.2.1")
 	r.run(r.recreate()...)
 	for _, statement := range []string{

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -66,6 +67,7 @@ func TestASecureNodeRefusesToStartOpen(t *testing.T) {
 }
 
 func TestAnOpenNodeCannotJoinAClusterWithLogins(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	first, err := startWith(t, "127.68.42.2", t.TempDir(), "authenticator=PasswordAuthenticator", "storage_port=0") // the log has no ports
 	if err != nil {
 		t.Fatal(err)

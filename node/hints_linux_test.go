@@ -125,6 +125,7 @@ func cpu(t *testing.T) time.Duration {
 
 // Hints for a node that is down: all there once it is back. At the full scale it measures what one costs, both sides together.
 func TestDrainHints(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	hintCount := testscale.Count(5000, 5000, 1_000_000)
 	p := newHintPair(t)
 	id := p.nodes[1].cluster.self
@@ -201,6 +202,7 @@ func TestARefusedHintInABatch(t *testing.T) {
 
 // Hints of a node that is no member any more go to the present owners: at ANY one may be all there is of a write.
 func TestHintsOfARemovedNode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	p := newHintPair(t)
 	removed := vnodes.HostID{15: 99}
 	kept := make(chan error, 1)
@@ -218,6 +220,7 @@ func TestHintsOfARemovedNode(t *testing.T) {
 
 // A hint whose replica doesn't own the partition any more goes to the nodes that do: sent where it was meant to go, no read would find it.
 func TestAHintForAFormerOwnerGoesToTheOwner(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	p := newHintPair(t)
 	table := p.create("single")
 	table.Keyspace = "one"

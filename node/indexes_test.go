@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -76,6 +77,7 @@ func TestTheNarrowestIndexLeads(t *testing.T) {
 }
 
 func TestIndexesAskTheRingInWaves(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n := startThree(t)[0]
 	ask, w := asker(t, n), &watched{cluster: n.cluster}
 	ask("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE k.t (p int PRIMARY KEY, v int)", "CREATE INDEX ON k.t (v)")

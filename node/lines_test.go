@@ -17,6 +17,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/server/ingest"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // sender talks to one node as InfluxDB's clients do.
@@ -192,6 +193,7 @@ func TestRejectionsAreAccountedFor(t *testing.T) {
 }
 
 func TestBadRequestsWriteNothing(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := sender{t: t, url: nodetest.Start(t).URL()}
 	zipped := s.with("Content-Encoding", "gzip")
 	s.expect(400, "/write", "m v=1", "database is required")
@@ -217,6 +219,7 @@ func TestKnownSeriesGoOnBeyondTheLimit(t *testing.T) {
 
 // The body becomes several messages, for four nodes that each hold a part of the series.
 func TestALargeBatchReachesAllReplicas(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const points = 40_000
 	c := nodetest.Start(t, nodetest.Nodes(4), nodetest.Setting("write_request_timeout", "1m"))
 	var body strings.Builder
@@ -276,6 +279,7 @@ CREATE TABLE d.cpu_1h (host text, at timestamp, at_count bigint, at_first timest
 }
 
 func TestRefusedTablesShareAnAuditEvent(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const address = "127.46.1.2"
 	audit := filepath.Join(t.TempDir(), "audit")
 	nobody := sender{t: t, url: "http://" + at(address, httpPort)}
@@ -402,6 +406,7 @@ func TestCommentsOfOtherNamesDivertNoPoints(t *testing.T) {
 }
 
 func TestSourcesRaceForAKeyspace(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := nodetest.Start(t, nodetest.Nodes(2), nodetest.Setting("write_request_timeout", "1m"))
 	var all sync.WaitGroup
 	for i, db := range []string{"r-1", "r.1", "r_1"} {
@@ -419,6 +424,7 @@ func TestSourcesRaceForAKeyspace(t *testing.T) {
 }
 
 func TestDeletedSeriesMakeRoomOnEveryNode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	cluster := nodetest.Start(t, nodetest.Nodes(2), nodetest.Setting("max_active_series", "2"))
 	s, other := sender{t: t, url: cluster.URL()}, sender{t: t, url: "http://" + cluster.Nodes[1].Endpoints().HTTP}
 	s.expect(204, "/write?db=d", "m,id=1 v=1\nm,id=2 v=1")

@@ -8,11 +8,13 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // The index of a list's element counts what all replicas that are read hold together: here each of two has an element that the others lack.
 func TestAListIsReadFromItsReplicas(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := startThree(t)
 	session := &query.Session{}
 	run := func(n *Node, text string, level consistency.Level) (*query.Result, error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -59,6 +60,7 @@ func startThree(t *testing.T) (nodes [3]*Node) {
 
 // Each acknowledged row of a memory table is on a quorum, but not every replica has every row: who refills it has to ask a quorum of the others.
 func TestAMemoryTableIsRefilledFromAQuorum(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := startThree(t)
 	for _, ch := range []*schema.Change{
 		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "3"}},

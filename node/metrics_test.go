@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // scrape returns the series of /metrics, read as ann.
@@ -59,6 +60,7 @@ func (r rights) wantCounted(protocol, operation, kind, what string, action func(
 }
 
 func TestRequestsAreCountedByProtocol(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	r := newRights(t, "127.72.20.1")
 	r.run("CREATE KEYSPACE wide WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
 		"CREATE TABLE wide.t (k int PRIMARY KEY)")

@@ -74,6 +74,7 @@ func TestNearestEqualsAScan(t *testing.T) {
 
 // Each replica's nearest row is one that another has deleted.
 func TestNearestOfReplicasThatDiffer(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := startThree(t)
 	s := &searched{cluster: nodes[0].cluster}
 	s.rows(t, "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")

@@ -10,12 +10,14 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Two replicas accepted a value, the third committed it and lost the row. It goes on saying that it has committed it: so it has to get it back.
 func TestACommitOutlivesTheLossOfItsRow(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := startThree(t)
 	n := nodes[0]
 	must := func(err error) {

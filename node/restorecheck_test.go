@@ -10,12 +10,14 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // A tombstone that only one replica has hides the restored row everywhere after the next repair.
 func TestOneReplicaIsEnoughToHideARestoredRow(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := startThree(t)
 	n, ask := nodes[0], asker(t, nodes[0])
 	ask("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")

@@ -167,6 +167,7 @@ func portalPager(r rights, statement string) func() string {
 }
 
 func TestRightsApplyToTheNextPage(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	r := newRights(t, "127.72.1.1")
 	const mask = "ALTER TABLE ks.t ALTER v MASKED WITH DEFAULT"
 	const sql = "SELECT v FROM ks.t x ORDER BY k" // all rows are read before the first page

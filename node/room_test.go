@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -55,6 +56,7 @@ func (h heardLines) await(t *testing.T, text string) {
 }
 
 func TestAJoinWaitsForRoom(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	first, c, fs, log := startAlone(t), config.Default(), &smallDisk{FS: disk.Crashable()}, make(heardLines, 1000)
 	if err := first.engine.Flush(t.Context()); err != nil {
 		t.Fatal(err)

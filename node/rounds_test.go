@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -35,6 +36,7 @@ func (j joined) Handle(_ context.Context, r slog.Record) error {
 
 // Who takes a range over knows of its conditional writes what the old owner knew: what was promised there is promised here.
 func TestAJoinerTakesRoundsOver(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n := startAlone(t)
 	columns := []schema.ColumnDef{{Name: "k", Type: "int", Kind: schema.PartitionKey}, {Name: "v", Type: "int", Kind: schema.Regular, Position: -1}}
 	if _, _, err := n.cluster.ChangeSchema(t.Context(), &schema.Change{Op: schema.CreateTable, Keyspace: "k", Name: "t", ID: [16]byte{1}, Columns: columns}); err != nil {

@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // s3Client sends plain requests to an S3 port.
@@ -419,6 +420,7 @@ func TestS3AndBrowsers(t *testing.T) {
 
 // The parts' records are written directly, because uploading 10,000 parts takes 50 GB.
 func TestS3CompletesTheLargestUpload(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, db := openS3(t)
 	id := xmlText(c.want("200", "POST /b-1/a?uploads", "").body, "UploadId") // the key a is in shard 0
 	const etag = "00112233445566778899aabbccddeeff"

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const (
@@ -94,6 +95,7 @@ func askDynamoDB(t *testing.T, address string, key httpapi.AccessKey, operation,
 // TestWhoMayUseDynamoDB sends each request unsigned, with a wrong secret, with all permissions but a required one, and
 // with only the required ones.
 func TestWhoMayUseDynamoDB(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const address = "127.66.1.1"
 	auditLog := filepath.Join(t.TempDir(), "audit")
 	password := secured(t, address, "dynamodb_port", fmt.Sprint(sqlPort), "audit_log", auditLog)

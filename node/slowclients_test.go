@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // awaitMetric polls a node's metrics until one fits a pattern.
@@ -48,6 +49,7 @@ func withLength(prefix string, length int, body string) []byte {
 }
 
 func TestSlowClientsOfAnyPortLeaveMemoryToOthers(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const large, options = "SELECT repeat('x', 900000) FROM generate_series(1, 6)", "\x00\x01\x00\x0bCQL_VERSION\x00\x053.0.0"
 	post := func(path string, length int, body string) []byte {
 		return fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", path, length, body)

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // A role that sees masks sees them in the past too, and never writes them back.
 func TestThePastKeepsPermissionsAndMasks(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const address = "127.46.1.1"
 	passwords := map[string]string{"admin": secured(t, address), "ann": "ann"}
 	post := func(user, path, body string, status int, want string) {

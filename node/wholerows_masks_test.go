@@ -4,9 +4,12 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestWholeRowsFollowMasks(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := startSecuredS3(t, "127.72.2.1")
 	s.run("CREATE TABLE s3.t (k text PRIMARY KEY, v text) WITH cdc = {'enabled': true, 'whole_rows': true}",
 		"INSERT INTO s3.t (k, v) VALUES ('key', 'secret')", "GRANT SELECT ON s3.t TO owner")

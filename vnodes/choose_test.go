@@ -90,6 +90,7 @@ const mostOverMean = 1.1
 // TestEvenAsItGrows: at every size from three nodes on, the one that owns most has at most a tenth more than the mean, with one replica and with three, and with racks wherever these
 // are of one size.
 func TestEvenAsItGrows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, racks := range []int{1, 2, 3, 5} {
 		t.Run(fmt.Sprint(racks, " racks"), func(t *testing.T) {
 			var c cluster
@@ -119,6 +120,7 @@ func TestEvenAsItGrows(t *testing.T) {
 // TestEvenAsItShrinks: nodes leave, some at once, others join meanwhile or after them, and still nobody owns much more than the mean; and hardly more moves than has to: what a node
 // that leaves had, and the fair share of one that joins.
 func TestEvenAsItShrinks(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, racks := range []int{1, 3} {
 		t.Run(fmt.Sprint(racks, " racks"), func(t *testing.T) {
 			var c cluster
@@ -177,6 +179,7 @@ func (c *cluster) pick(random *rand.Rand, rack string) int {
 
 // TestEvenOverTheYears: one node leaves and later another joins, until each was replaced ten times. The ring stays even, and inherited tokens don't pile up.
 func TestEvenOverTheYears(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, racks := range []int{1, 3} {
 		var c cluster
 		random, worst, tokens := rand.New(rand.NewPCG(2+*ringSeed, uint64(racks))), 0.0, 0

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func hostID(i int) (h HostID) {
@@ -374,6 +376,7 @@ func testCluster(n, tokens, dcs int) []Node {
 // A large ring with racks and DCs of uneven size, while a node joins. (BenchmarkNewRing and BenchmarkPlace have 256,000
 // tokens.)
 func TestLargeRing(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := testCluster(1000, 16, 2)
 	nodes[9].State = StateJoining
 	r := NewRing(1, nodes)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/bits"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // This file is a model of one range that moves. It tries every assignment of a few nodes to datacenters and to the
@@ -155,6 +157,7 @@ func (m *modelMove) check(isTarget func(*Node) bool, mayBeLost nodeSet, cases *i
 }
 
 func TestStreamingKeepsEveryWrite(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	moves, cases := 0, 0
 	eachModelMove(7, func(m *modelMove) {
 		moves++

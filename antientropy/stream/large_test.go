@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // A row, and a partition's header, have grown beyond what a mutation may have. They are moved in parts: the row is pushed, the header fetched, and once.
 func TestWhatOutgrewAMutationIsMoved(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const cells = 3
 	value := make([]byte, limits.Mutation/cells+1)
 	for i := range value {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -144,6 +145,7 @@ func TestPaceRestsBesideRequests(t *testing.T) {
 
 // Everything that is read is paced, on both sides: ranges of one page, and answers that end early so as to be there in time.
 func TestSessionsArePaced(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const perSecond = 20_000 // bytes
 	for _, rows := range []int{100, 10_000} {
 		bubble(t, 2, func(t *testing.T, k *kit) {
@@ -184,6 +186,7 @@ func (s slowStore) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte)
 
 // Beside requests, a table that has grown tenfold by dead rows is compared in less than twice the time: else its purge would never catch up.
 func TestDeadRowsEarnNoRests(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	var took [2]time.Duration
 	for i, rows := range []int{200, 2000} {
 		bubble(t, 2, func(t *testing.T, k *kit) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -123,6 +124,7 @@ func (s countingStore) ReadPieces(ctx context.Context, spec *storage.ReadSpec, v
 
 // A replica that has missed points all over a series is repaired page by page, and not by a search for each point.
 func TestScatteredPointsAreRepairedInPages(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const count, every = 40_000, 20
 	for lacking := range 2 {
 		bubble(t, 2, func(t *testing.T, k *kit) {
@@ -152,6 +154,7 @@ func TestScatteredPointsAreRepairedInPages(t *testing.T) {
 
 // The sums of chunks are those of their rows, in any interval and wherever a scan stops.
 func TestStoredSumsEqualTheSumsOfRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	bubble(t, 1, func(t *testing.T, k *kit) {
 		k.addPointTable()
 		random, r := rand.New(rand.NewPCG(1, 2)), k.nodes[0]

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -78,6 +79,7 @@ func TestEveryKindOfDifference(t *testing.T) {
 
 // Replicas with anything at all on them are equal after one session, to the merge of all.
 func TestSessionAgainstMerge(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	rapid.Check(t, func(rt *rapid.T) {
 		var ms [3][]row.Mutation
 		common := rapid.IntRange(0, 60).Draw(rt, "common rows")
@@ -139,6 +141,7 @@ func drawOwn(t *rapid.T) row.Mutation {
 
 // One row of a partition of 100,000 that differs moves a few KiB, and a deletion of all of them less than their hashes would take.
 func TestOneRowOfALargePartition(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	if testing.Short() {
 		t.Skip("writes 300,000 rows")
 	}
@@ -336,6 +339,7 @@ func TestAgreementUnderWrites(t *testing.T) {
 
 // However slow the pace, an answer comes before its request's deadline, and the next goes on from there.
 func TestSlowPaceGetsThere(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	bubble(t, 2, func(t *testing.T, k *kit) {
 		value := strings.Repeat("x", 2000)
 		for _, r := range k.nodes {

@@ -425,6 +425,7 @@ const (
 )
 
 func TestFailoverKeepsEveryQuorum(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	seen := map[string]int{}
 	for seed := range uint64(testscale.Count(500, 3000, 100_000)) {
 		if fault := newModel(seed, "", seen).run(modelSteps); fault != "" {
@@ -443,6 +444,7 @@ func TestFailoverKeepsEveryQuorum(t *testing.T) {
 }
 
 func TestFailoverModelCatchesMistakes(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for _, mistake := range []string{
 		"no merge from withdrawing to standby", "no merge from returning to active", "Paxos state is not merged",
 		"a withdrawal needs only a majority", "too few survivors are accepted",

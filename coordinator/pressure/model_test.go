@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/bits"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // This file models requests that travel in groups (../hot/DESIGN.md), and tries every order of events.
@@ -204,6 +206,7 @@ func TestModelKeepsEveryLevel(t *testing.T) {
 }
 
 func TestModelCatchesFlaws(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for _, f := range []flaw{readJoinsRunning, oneJoinsRunning, pageIsKept, levelsShare, writeJoinsRunning} {
 		_, violation := checkModel(f)
 		if t.Logf("%s: %s", f, violation); violation == "" {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // asker names request i's connection, keyspace and partition.
@@ -62,6 +63,7 @@ func flood(t *testing.T, offered func(ms int) int, who asker) (o outcome) {
 }
 
 func TestTenTimesTheLoadStarvesNobody(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for name, who := range map[string]asker{
 		"connection": func(i int) (int, string, vnodes.Token) { return 1, fmt.Sprint(i), vnodes.Token(i) },
 		"neighbour":  func(i int) (int, string, vnodes.Token) { return i % 16, "modest", vnodes.Token(i) },

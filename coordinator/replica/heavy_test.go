@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -27,6 +28,7 @@ func (c *testCluster) writing(value string, keys ...string) *txn.Request {
 
 // Each of the three steps takes 1.5 s, and the write timeout is 2 s.
 func TestLargeRoundsGetMoreTime(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	writers := map[string]func(ctx context.Context, c *testCluster, value string) error{
 		"a transaction": func(ctx context.Context, c *testCluster, value string) error {
 			return c.nodes[0].txn.Transact(ctx, c.writing(value, "a", "b"))
@@ -63,6 +65,7 @@ func TestLargeRoundsGetMoreTime(t *testing.T) {
 
 // A round takes 300 ms, which is longer than an ordinary turn. All of them take longer than the write timeout.
 func TestLargeTransactionsThatShareAPartitionAllCommit(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		defer c.watchVotes()()
 		c.mu.wait = func(int) time.Duration { return 100 * time.Millisecond }

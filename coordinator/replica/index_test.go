@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -38,6 +39,7 @@ func (c *testCluster) keepOnDisk() (engines []*storage.Engine) {
 
 // TestAnIndexOverReplicas: whatever each replica missed, a quorum gives the rows that have a value, each once, as a store does that got all.
 func TestAnIndexOverReplicas(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for seed := range uint64(20) {
 		bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 			engines := c.keepOnDisk()

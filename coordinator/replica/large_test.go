@@ -12,12 +12,14 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // A row grows beyond what one mutation may have, by writes that may each be made. A replica that missed one of them is repaired by a read, in parts.
 func TestARowLargerThanAMutationIsRepaired(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, 3)
 		part := func(column row.ColumnID) row.Mutation {

@@ -45,6 +45,7 @@ type entry struct {
 // Each write adds a row, so that none hides what went wrong before it, as those of one register do. Whatever is late, lost or taken for dead: all that anybody saw is a beginning of
 // the last state, no shorter than what was seen before; nothing is there twice, and nothing that was refused.
 func TestLedger(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for seed := range testscale.Count[uint64](100, 300, 30_000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, 3+int(seed%3), 3, func(t *testing.T, c *testCluster) { checkLedger(t, c, fillLedger(c, seed)) })

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -85,6 +86,7 @@ func TestAnOutcomeThatWasReadStays(t *testing.T) {
 
 // Coordinators that get in each other's way learn what became of what they proposed, however many come between: nothing is lost, so nobody hears of a timeout.
 func TestContentionLeavesNoOutcomeUnknown(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for seed := range uint64(6) {
 		bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 			r := rand.New(rand.NewPCG(seed, 2))

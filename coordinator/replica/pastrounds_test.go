@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -167,6 +168,7 @@ func TestAnOldProposalIsRefusedWhereRoundsWereForgotten(t *testing.T) {
 
 // Increments as in TestConditionalWritesInOneLine, of a partition that rests in between, while every node has what rests forgotten.
 func TestConditionalWritesWhileRoundsAreForgotten(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	forgotten := 0
 	for seed := range uint64(36) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

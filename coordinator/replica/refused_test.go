@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -52,6 +53,7 @@ func (c *testCluster) otherTable(truncated ...int) *schema.Table {
 
 // A replica takes a message whole or not at all. What it refuses for one mutation, or for their number, must not end the others.
 func TestARefusalIsNotTheEndOfAWrite(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for _, truncated := range []int{0, 2} { // the coordinator's own replica, and another
 		t.Run(fmt.Sprintf("a table truncated on node %d", truncated), func(t *testing.T) {
 			bubble(t, 3, 3, func(t *testing.T, c *testCluster) {

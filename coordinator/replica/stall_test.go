@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -43,6 +44,7 @@ func TestLocalReadStall(t *testing.T) {
 
 // A local stall that overflows the writer's queue: the local replica misses acknowledged writes and gets no hint.
 func TestLocalOverloadNoHint(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		gate := make(chan struct{})
 		c.nodes[0].replica.writer.store = &slowStore{c.nodes[0].store, gate}

@@ -231,6 +231,7 @@ func (e *explorer) String() string {
 }
 
 func TestModel(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for _, sc := range scenarios {
 		if sc.large && !testscale.AtLeast(testscale.Campaign) {
 			continue
@@ -245,6 +246,7 @@ func TestModel(t *testing.T) {
 }
 
 func TestModelCatchesMistakes(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for _, c := range []struct{ mistake, scenario string }{
 		{"a failed accept is an abort", "two recoveries"},
 		{"recovery does not fence", "a write, then a recovery"},

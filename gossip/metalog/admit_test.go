@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -102,6 +103,7 @@ func losesLastCopy(s *State) bool {
 }
 
 func TestNoOrderOfChangesLeavesARangeWithoutAReplica(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	type reached struct {
 		state *State
 		by    []string

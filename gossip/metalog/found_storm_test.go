@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // founding is a world whose machines found a cluster while everything fails.
@@ -147,6 +148,7 @@ func TestSimFounding(t *testing.T) {
 // TestSimFoundingWithListsThatDiffer: each half of the machines has a list without one of the other half, and they see
 // each other: at most one cluster.
 func TestSimFoundingWithListsThatDiffer(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for seed := *firstSeed; seed < *firstSeed+2*seeds(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { foundIn(t, seed, true) })
 	}

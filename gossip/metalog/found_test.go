@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // clusters gives the ids of the clusters there are.
@@ -92,6 +93,7 @@ func TestFoundInAnyOrder(t *testing.T) {
 
 // Machines crash inside the writes of their founding votes, again and again: still one cluster.
 func TestFoundThroughCrashes(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for seed := range 4 * seeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			n := 3 + int(seed%2)*2

@@ -245,6 +245,7 @@ func TestRecoveryGivesUpADatacenterOnStandby(t *testing.T) {
 // TestSimRecoveries has two datacenters of equal size propose while their link fails. Two operators fail over in east,
 // and in some seeds another in west, while machines crash and the link may return at any moment.
 func TestSimRecoveries(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	met := map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+testscale.Count[uint64](20, 60, 3000); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { met[recoveryStorm(t, seed)]++ })

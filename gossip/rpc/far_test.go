@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // eastAndWest returns a transport, and a serving one in another datacenter that it has reached.
@@ -94,6 +96,7 @@ func TestMalformedBlocksAreRefused(t *testing.T) {
 
 // A connection that is stuck behind unawaited writes refuses more of them, and delays no other call.
 func TestABacklogOfUnawaitedWritesDelaysNothingElse(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	flow := make(chan struct{})
 	east, west := eastAndWest(t, Options{}, func(west *TCP) {
 		west.Handle(VerbPoints, func(in *Inbound) { <-flow; in.Reply(nil, nil) }) // stops its connection
@@ -136,6 +139,7 @@ func shaped(write func(nc net.Conn, b []byte) (int, error)) func(context.Context
 }
 
 func TestARequestMayTakeLongerThanSilenceToArrive(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	slow := func(nc net.Conn, b []byte) (int, error) {
 		for piece := range slices.Chunk(b, 1000) {
 			if _, err := nc.Write(piece); err != nil {
@@ -155,6 +159,7 @@ func TestARequestMayTakeLongerThanSilenceToArrive(t *testing.T) {
 }
 
 func TestOtherLanesRestAndStayOpen(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	var rests atomic.Int64
 	rested := make(chan struct{})
 	count := func(nc net.Conn, b []byte) (int, error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
@@ -425,6 +426,7 @@ func TestSilenceFailsCalls(t *testing.T) {
 
 // Pings keep a connection that nobody uses, and one whose calls take longer than silence.
 func TestPingsKeepQuietConnections(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	o := Options{Identity: identity(1, 9), Ping: 10 * time.Millisecond, Silence: 500 * time.Millisecond}
 	a := newTCP(t, o)
 	o.Identity = identity(2, 9)

@@ -7,10 +7,12 @@ import (
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func TestRestoreToATimeNamesWritesBelowPurgedDeletions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := &cluster{t, nodetest.Start(t, nodetest.Setting("purge_interval", "100ms")).Nodes[0]}
 	d := Destination{destination.Folder(t.TempDir())}

@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -111,6 +112,7 @@ func (c *cluster) ageGarbage() {
 
 // All objects are overwritten between any two snapshots, while older versions are collected.
 func TestBackupOfABucketThatChanges(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	nodes := nodetest.Start(t, nodetest.Nodes(2)).Nodes
 	c := &cluster{t, nodes[0]}
@@ -164,6 +166,7 @@ func (p pause) Read([]byte) (int, error) {
 }
 
 func TestRestoreOfABucketToATime(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := startCluster(t)
 	s := c.createBucket()
@@ -207,6 +210,7 @@ func (c *cluster) undo(table, from string) string {
 }
 
 func TestUndoLeavesObjectsWhole(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := startCluster(t)
 	s := c.createBucket(" AND history = '1d'")
@@ -274,6 +278,7 @@ func (c *cluster) wantOnlyTheObjectsChunks(s *objectstore.Store, version int) {
 }
 
 func TestMergeLeavesNoChunkWithoutARecord(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, old, newer := startCluster(t), t.TempDir(), t.TempDir()
 	s := c.createBucket()

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sqlsession"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -24,6 +25,7 @@ func userKeyspaces(c *schema.Catalog) []string {
 
 // All commands run while a transaction has staged a table that it has truncated, and one that it has created.
 func TestUncommittedSchemaChangesAreLeftOut(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
 	d := Destination{destination.Folder(place)}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // insert writes the keys from one up to another into a table.
@@ -24,6 +25,7 @@ func (c *cluster) insert(table string, from, to int) {
 
 // Each node has only some streams. The dropped table's name is reused twice before the next archive run.
 func TestRestoreToTheMomentBeforeADrop(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, d := &cluster{t, nodetest.Start(t, nodetest.Nodes(2)).Nodes[0]}, Destination{destination.Folder(t.TempDir())}
 	const create = "CREATE TABLE ks.t (k int PRIMARY KEY) WITH cdc = {'enabled': true, 'streams': 8}"
@@ -96,6 +98,7 @@ func TestRestoreToTheMomentBeforeAllLogsAreDeleted(t *testing.T) {
 }
 
 func TestRestoreNamesThePossibleTimesOfALogThatWasNotKept(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 	c.exec(oneReplica, "CREATE TABLE ks.other (k int PRIMARY KEY)"+withLog, "CREATE TABLE ks.cleared (k int PRIMARY KEY)"+withLog,

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -62,6 +63,7 @@ func (c *cluster) cutOff(d Destination, o RestoreOptions, table string) error {
 
 // The sweeper runs between the backup's expired item and the change that renews it.
 func TestItemsDoNotExpireDuringAMerge(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 	const create = `CREATE TABLE dynamo.%s (pk text PRIMARY KEY, item json) WITH transactional_mode = 'mixed_reads' AND ` +

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestSplitSpoilsOnlyTheSnapshotsOfItsTable(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	nodes, place := nodetest.Start(t, nodetest.Nodes(2)).Nodes, t.TempDir()
 	c := &cluster{t, nodes[0]}

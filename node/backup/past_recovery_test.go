@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // One archive run covers the times between all migrations. A time at which one was committing is refused.
 func TestRestoreToEachMomentOfMigrations(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, place := startPostgres(t), t.TempDir()
 	system, d := c.connect("system"), Destination{destination.Folder(place)}

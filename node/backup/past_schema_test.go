@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // All changes of the schema are between two runs of the archive, so their order around the time is not known.
 func TestRestoreBetweenSchemaChanges(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 	c.exec("CREATE SCHEMA ks", "CREATE TABLE ks.users (k int PRIMARY KEY, email text)"+withLog+" AND transactional_mode = 'full'",

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -117,6 +118,7 @@ func TestRestoreToEachMoment(t *testing.T) {
 }
 
 func TestDamagedArchiveIsRefused(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
 	d := Destination{destination.Folder(place)}
@@ -155,6 +157,7 @@ func TestDamagedArchiveIsRefused(t *testing.T) {
 
 // The archive ends with batches that the cluster lacks, as after a node was started from an older disk.
 func TestBackupStartsAnArchiveAgainThatTheLogDoesNotContinue(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
 	d := Destination{destination.Folder(place)}
@@ -203,6 +206,7 @@ func TestIgnoredCDCOptionBeginsNoLog(t *testing.T) {
 }
 
 func TestArchiveReportsLostReplicas(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)"+withLog)

@@ -6,9 +6,11 @@ import (
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/consumer"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestRestoreToATimeWithTablesWithoutALog(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
 	d := Destination{destination.Folder(place)}
@@ -47,6 +49,7 @@ func TestRestoreToATimeWithTablesWithoutALog(t *testing.T) {
 }
 
 func TestRestoreToATimeRewindsNoSequence(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
 	c.exec("CREATE SCHEMA app", "CREATE SEQUENCE app.down INCREMENT -1", "SELECT nextval('app.down')",

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -94,6 +95,7 @@ func (s *slowStore) Remove(ctx context.Context, name string) error {
 // Backups with --keep 1 overlap in random ways, and some are killed. None of the others fails, every listed backup is whole
 // whenever a command ends, and what the killed ones left is gone once it has expired.
 func TestOverlappingBackupsStayWhole(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

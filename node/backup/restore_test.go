@@ -176,6 +176,7 @@ func renamed(values []string, table string, script []string) (list []string) {
 // Whatever the schema goes through before and after a backup, the backup verifies, and a restore into the same keyspace gives
 // each value back under its column's and field's names, or is refused without a change. Then a new keyspace takes it.
 func TestRestoreAfterAnySchemaHistory(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n := startCluster(t).node
 	for seed := range testscale.Count[uint64](30, 30, 3000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -230,6 +231,7 @@ func mayRefuse(script []string, into string, err error) bool {
 }
 
 func TestRestoreCountsHiddenRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, place := startCluster(t), t.TempDir()
 	long := strings.Repeat("v", 100)
 	c.exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
@@ -280,6 +282,7 @@ func TestTombstonesAloneHideRows(t *testing.T) {
 }
 
 func TestRestoreAroundADropWithATimestamp(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, before, dropped, added := startCluster(t), t.TempDir(), t.TempDir(), t.TempDir()
 	c.exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE ks.t (p int PRIMARY KEY, w int)",
@@ -340,6 +343,7 @@ func TestRestoreReportsWhatItLeavesOut(t *testing.T) {
 // A row counts once however many replicas have it, and not at all if one of them knows that it was deleted. Three tables
 // stand for replicas that each got some of the writes, and a fourth gets all of them.
 func TestRowsOfReplicasAreMergedBeforeTheyCount(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, place := startCluster(t), t.TempDir()
 	c.exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
 	for _, name := range []string{"merged", "r0", "r1", "r2"} {

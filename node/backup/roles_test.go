@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestGrantsFollowTheirTablesToTheRestoredTime(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
 	const renamed, dropped = "CREATE TABLE ks.renamed (k int PRIMARY KEY)" + withLog, "CREATE TABLE ks.dropped (k int PRIMARY KEY)" + withLog

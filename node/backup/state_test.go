@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -45,6 +46,7 @@ func (c *cluster) await(what string, done func() bool) {
 
 // The node that did not take part in the restore has a block of numbers too.
 func TestSequencesGoOnAboveMergedRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	nodes, place := nodetest.Start(t, nodetest.Nodes(2)).Nodes, t.TempDir()
 	c, other := &cluster{t, nodes[0]}, &cluster{t, nodes[1]}
@@ -94,6 +96,7 @@ func TestRestoreKeepsRollups(t *testing.T) {
 
 // A change that is yet to be replayed may renew an item.
 func TestItemsDoNotExpireDuringTheirRestore(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := startCluster(t)
 	const create = `CREATE TABLE dynamo.%s (pk text PRIMARY KEY, item json) WITH transactional_mode = 'mixed_reads' AND ` +
@@ -112,6 +115,7 @@ func TestItemsDoNotExpireDuringTheirRestore(t *testing.T) {
 }
 
 func TestRestoreOfAValueThatIsTooLargeForTheLog(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
 	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY, v text)", "INSERT INTO ks.t (k, v) VALUES (1, 'small')",

@@ -66,6 +66,7 @@ func ask(t *testing.T, addr, cql string) []string {
 
 // TestRun: every workload of numbered rows runs to the last operation on a real node with all answers right, in both protocols, and what was to be written is there.
 func TestRun(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	addr := startNode(t, 1)
 	numbered := slices.DeleteFunc(Names(), func(name string) bool { w, err := find(name); return err != nil || w.Table.fill != nil })
 	for v, names := range map[wire.Version][]string{wire.V4: numbered, wire.V5: {"a", "partition", "batch", "logged"}} {
@@ -102,6 +103,7 @@ func TestRun(t *testing.T) {
 
 // TestGocql: the same through gocql, which finds wrong reads too.
 func TestGocql(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	addr := startNode(t, 6)
 	o := Options{Hosts: []string{addr}, Driver: driverGocql, Workloads: []string{"insert", "read", "f", "e", "partition", "batch", "logged"}, Conns: 2, InFlight: []int{8},
 		Ops: 50, Rows: 200, Seconds: time.Minute}
@@ -257,6 +259,7 @@ func TestCurve(t *testing.T) {
 
 // TestServerErrors: a table that is not there, and a server that is not there, are errors that say so.
 func TestServerErrors(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	addr := startNode(t, 5)
 	_, err := Run(t.Context(), Options{Hosts: []string{addr}, Workloads: []string{"read"}, Keep: true})
 	if !errors.Is(err, ErrServer) || !strings.Contains(err.Error(), "nodedb_bench") {

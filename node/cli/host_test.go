@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // withoutNode are the commands that connect to no running node.
@@ -62,6 +64,7 @@ func hangingUp(t *testing.T) (port string, connections *atomic.Int64) {
 
 // TestHostIsWhereCommandsConnect runs the commands that also have a HOST argument.
 func TestHostIsWhereCommandsConnect(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	port, connections := hangingUp(t)
 	local, _ := hangingUp(t) // for a command that ignores --host
 	t.Setenv("NODEDB_HTTP_PORT", local)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var (
@@ -78,6 +79,7 @@ func nodedbCommands(page string) (commands [][]string) {
 // TestCommandsOfTheManualParse covers the commands that TestManual doesn't run: those in running text, benchmarks, the
 // demo, and commands in containers.
 func TestCommandsOfTheManualParse(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	checked := 0
 	for path, page := range manualPages(t) {
 		for _, words := range nodedbCommands(page) {

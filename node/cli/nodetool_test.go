@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var mockAnswers = map[string]string{
@@ -76,6 +78,7 @@ func mockNodetool(t *testing.T) func(args ...string) string {
 
 // Every option of Cassandra's nodetool runs, or is one of those that are refused with a reason.
 func TestNodetoolKnowsAllOptions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	run := mockNodetool(t)
 	list, err := os.ReadFile("../../testdata/nodetool/options.txt")
 	passwords := filepath.Join(t.TempDir(), "passwords")

@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // scene is a table with cdc, a webhook, and a consumer between them.
@@ -143,6 +144,7 @@ func (h savedHook) Save(ctx context.Context, position string) error {
 }
 
 func TestNowStaysTheSameAndAGapIsAnError(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := newScene(t)
 	file := FileStore{Path: filepath.Join(t.TempDir(), "position")}
 	s.db.Exec("INSERT INTO k.t (p) VALUES (1);")
@@ -191,6 +193,7 @@ func (s *scene) dyingNode(after int, cuts *atomic.Int32) remote.Node {
 }
 
 func TestStreamContinuesOnAnotherNode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := newScene(t)
 	var want []string
 	for p := range 60 {
@@ -290,6 +293,7 @@ func TestEachKafkaPartitionLearnsOfColumnsAndGetsTombstones(t *testing.T) {
 
 // Otherwise a crash would repeat the rows, and the sink would drop the later changes as repeats.
 func TestTheEndOfWholeRowsIsSavedBeforeLaterChangesAreSent(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := newScene(t)
 	s.db.Exec(`INSERT INTO k.t (p, v) VALUES (1, 'a'); ALTER TABLE k.t WITH cdc = {'enabled': true, 'whole_rows': true};`)
 	s.o.From, s.o.Until = "snapshot", ""
@@ -310,6 +314,7 @@ func TestTheEndOfWholeRowsIsSavedBeforeLaterChangesAreSent(t *testing.T) {
 }
 
 func TestAConsumerFollowsARenamedTable(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := newScene(t)
 	s.db.Exec("INSERT INTO k.t (p) VALUES (1);")
 	s.want("c1", nil)

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/client/unload"
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const declaredData = `
@@ -99,6 +100,7 @@ func TestImportKeepsDeclarations(t *testing.T) {
 }
 
 func TestLoadKeepsRowsOfNullsInATableWithoutKey(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	db := nodetest.Start(t)
 	db.Exec("CREATE SCHEMA s; CREATE TABLE s.two (a text, b int); CREATE TABLE s.one (b int); CREATE TABLE s.keyed (a text PRIMARY KEY, b int)")
 	for _, c := range []struct{ table, file, want string }{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const languageData = `
@@ -174,6 +175,7 @@ func TestLanguageNeedsSQLEnabled(t *testing.T) {
 }
 
 func TestWrappedSumsWarn(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	db := nodetest.Start(t, nodetest.Nodes(2))
 	db.Exec(languageData)
 	for _, host := range db.Hosts() { // the row with the large list is on another node for one of them

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/client/unload"
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const kindsSchema = `
@@ -98,6 +99,7 @@ const beginSequences = `INSERT INTO s.serial (v) VALUES ('first'); INSERT INTO s
 TRUNCATE s.serial; TRUNCATE s.plain;`
 
 func TestFilesKeepEveryKindOfTable(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, extension := range []string{"csv", "json", "parquet", "xlsx"} {
 		t.Run(extension, func(t *testing.T) {
 			from, to := startKinds(t)
@@ -140,6 +142,7 @@ func imported(t *testing.T, from, to *nodetest.Cluster, o migrate.Options) strin
 }
 
 func TestImportKeepsOrReportsOptionsAndCompanions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	from, to := startKinds(t)
 	notes := imported(t, from, to, migrate.Options{Only: []string{"k.bucket", "k.cpu"}})
 	expectSameRows(t, from, to, "k.bucket__chunks")

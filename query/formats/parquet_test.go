@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/formats/parquet"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -79,6 +80,7 @@ func drainParquet(ctx context.Context, file []byte) error {
 }
 
 func TestParquetWithAFlippedBit(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, name := range []string{"none", "zstd", "delta", "nested", "older_lz4"} {
 		file, ctx := testFile(t, "testdata/parquet/"+name+".parquet"), limited(t, 1<<20)
 		for bit := range 8 * len(file) {

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"pgregory.net/rapid"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -281,6 +282,7 @@ func TestCodePages(t *testing.T) {
 
 // The first letter beyond ASCII may come long after the sample, and decides then.
 func TestLateEncoding(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	var b strings.Builder
 	b.WriteString("id,name\n")
 	n := 0

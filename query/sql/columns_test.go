@@ -189,6 +189,7 @@ func TestColumnFilesOfARolledBackStoreAreNotUsed(t *testing.T) {
 }
 
 func TestColumnFilesStayWithinTheirLimitAndGoWithTheirRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := startWithColumns(t, 8000, "sql_columnar_cache_disk_size=512KiB")
 	c.compare("v")
 	if bytes := c.cacheMetric("disk_bytes"); bytes == 0 || bytes > 512<<10 {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // equalValues are columns, each with two values that are equal and differ in their bytes.
@@ -39,6 +40,7 @@ func (c *client) fillEqual() {
 }
 
 func TestEqualValuesGroupAndJoinAcrossNodes(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := start(t, 3, 1)[0]
 	c.params.Level = consistency.One
 	c.fillEqual()
@@ -89,6 +91,7 @@ func TestDurationsCompareExactly(t *testing.T) {
 }
 
 func TestEqualValuesGroupAndJoinInSpills(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := start(t, 1, 1, "sql_query_memory=4MiB")[0]
 	c.fillEqual()
 	const with = "WITH a AS (SELECT n, k, v0, v1, v5, v7 FROM e, generate_series(1, 15000) n WHERE k IN (0, 10)) "

@@ -68,6 +68,7 @@ func freed(t *testing.T, nodes []*client) {
 const byName = "SELECT name, count(*), sum(c) FROM t JOIN names USING (v) GROUP BY name"
 
 func TestJoinsRunAtTheOwners(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := shop(t, 2)
 	c := nodes[0]
 	for text, where := range map[string]string{
@@ -102,6 +103,7 @@ func TestJoinsRunAtTheOwners(t *testing.T) {
 
 // Pages of both tables end within partitions, and between them.
 func TestJoinsRangeByRangeOverManyPages(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := start(t, 1, 1)[0]
 	c.must("CREATE TABLE keys PRIMARY KEY (k) AS SELECT * FROM generate_series(1, 200) k")
 	// The first four by token are in one slice of the ring.
@@ -170,6 +172,7 @@ func TestJoinsWhileOwnersFail(t *testing.T) {
 }
 
 func TestOwnersLetGoOfACancelledJoin(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := shop(t, 1)
 	c := nodes[0]
 	c.Engine().SQL().Moves = distributed.MoveAll

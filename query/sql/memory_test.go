@@ -139,6 +139,7 @@ func TestSchemasThatExpandAreRefused(t *testing.T) {
 }
 
 func TestTheLongestStatementWorksWithTheLeastDefaultMemory(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := start(t, 1, 1, fmt.Sprintf("request_memory=%d", limits.AllRequests))[0]
 	c.must("CREATE TABLE t (k int PRIMARY KEY, v text)")
 	value := strings.Repeat("x", limits.Statement-1024)

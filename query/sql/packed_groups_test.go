@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // The table plain has no columnar cache, so its groups are made of vectors. One partition gives a block of several batches.
 func TestGroupsOfPackedRowsEqualThoseOfVectors(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := start(t, 1, 1)[0]
 	const columns = "(k int, c int, n int, v int, big bigint, d decimal, huge decimal, mixed decimal, s text, PRIMARY KEY (k, c))"
 	c.must("CREATE TABLE t %s", columns)

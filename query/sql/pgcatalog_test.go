@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func (c *client) lists(text string, rows ...string) {
@@ -65,6 +66,7 @@ func TestCatalogShowsARoleNoMoreThanSystemAuth(t *testing.T) {
 
 // PostgreSQL can't be the judge of these.
 func TestCatalogOfWhatOnlyCQLHas(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := start(t, 2, 1)
 	c := nodes[0]
 	c.must("CREATE TABLE t (k int, c int, s int STATIC, n int CHECK n > 0 AND n != 5, m map<text, int>, PRIMARY KEY (k, c))")

@@ -189,6 +189,7 @@ func TestQuorumRepairsWhatItReturns(t *testing.T) {
 }
 
 func TestQuorumCostsWhatHasChanged(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := startReplicas(t, 20000, 10000)
 	c := nodes[0]
 	c.params.Level = consistency.All

@@ -115,6 +115,7 @@ func TestHeavyKeyIsDivided(t *testing.T) {
 }
 
 func TestShuffleSpills(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := orders(t, 6000, 1, "sql_query_memory=4MiB", "sql_memory=64MiB")
 	text := "SELECT count(*), min(w || kind) FROM (SELECT x, repeat(s, 120) w FROM a) JOIN b ON x = y"
 	nodes[0].shuffles(1600, text, `(?m), [1-9]\d* KiB spilled$`)
@@ -226,6 +227,7 @@ func TestCancelledShuffleIsFreed(t *testing.T) {
 
 // TestMalformedShuffleRequests changes each byte of real requests. The node has to answer, and not by a panic.
 func TestMalformedShuffleRequests(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := start(t, 2, 1, "num_tokens=4")[0]
 	c.fill(200, 50)
 	r := c.Engine().SQL()

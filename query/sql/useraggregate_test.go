@@ -84,6 +84,7 @@ func TestUserAggregateWithBuiltInName(t *testing.T) {
 
 // A full page takes seconds. If its task timed out, the replica would count as failed.
 func TestUserAggregateHasTimeForItsPage(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := start(t, 2, 1, "num_tokens=4")[0]
 	c.fill(20, 10)
 	c.must("%s", plus)

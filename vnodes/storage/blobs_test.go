@@ -241,6 +241,7 @@ func TestBlobFilesMoveToTheirTablespace(t *testing.T) {
 
 // Every state that a power loss can leave has the acknowledged rows, from the new format to the end of a relocation.
 func TestPowerLossAtEachStepOfBlobFiles(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	type crash struct {
 		fs    *disk.MemFS
 		acked int

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -56,6 +57,7 @@ func TestCompressionByTable(t *testing.T) {
 }
 
 func TestAlteredCompressionRewritesTheFiles(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	synctest.Test(t, func(t *testing.T) {
 		fs := disk.Crashable()
 		e := openTest(t, fs)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -184,6 +185,7 @@ func TestDropWaitsForWriters(t *testing.T) {
 }
 
 func TestTooLarge(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
 	if err := applyErr(e, insert(testTable, strings.Repeat("k", row.MaxKeyBytes+1), "a", 1, "v")); !errors.Is(err, ErrTooLarge) {

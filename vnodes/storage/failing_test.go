@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -84,6 +85,7 @@ func TestEveryFailedChange(t *testing.T) {
 // TestANewLogWaits meets a full disk, and too many open files, where Pebble begins a log: it would panic. In real time: Pebble holds mutexes while it waits, and a bubble's
 // clock stands still while somebody wants one.
 func TestANewLogWaits(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, passing := range []error{syscall.ENOSPC, syscall.EMFILE} {
 		const tries = 3
 		var met, full atomic.Int64

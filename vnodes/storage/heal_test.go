@@ -119,6 +119,7 @@ func TestDamageHealsWhileTheEngineServes(t *testing.T) {
 
 // No replica is asked here, so whatever is there in the end was salvaged.
 func TestACutLosesOnlyTheDamagedBlock(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	all := ReadSpec{Storage: testTable, Range: everything}
 	for crashAt := range 4 {
 		fs := disk.Crashable()

@@ -192,6 +192,7 @@ var pairIndex = Index{ID: 22, Table: testTable, ReadsRows: true,
 
 // Whatever the order of its writes and deletions, a row has the entry of what they add up to.
 func TestIndexOfWholeRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	rapid.Check(t, func(t *rapid.T) {
 		fs := disk.Crashable()
 		s := &twinState{t: t, fs: fs, e: openRapid(t, fs), disk: twin{}, memory: twin{}}

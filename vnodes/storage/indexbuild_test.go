@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -45,6 +46,7 @@ func auditIndex(t *testing.T, where string, e *Engine) {
 
 // TestBuildUnderWriters builds an index while rows are written, and crashes inside changes of the disk: each crash goes on with the build, and in the end each cell has its entry.
 func TestBuildUnderWriters(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const writers, rows, crashes = 4, 4000, 8
 	rng := rand.New(rand.NewPCG(*seed, 5))
 	mem := disk.Crashable()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -53,6 +54,7 @@ func TestEveryByteOfTheLastCommitIsWitnessed(t *testing.T) {
 }
 
 func TestNoFalseAlarmAtAnyStepOfTheFirstStarts(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	var mu sync.Mutex
 	var crashes []crash
 	mem, rng := disk.Crashable(), rand.New(rand.NewPCG(*seed, 1))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -91,6 +92,7 @@ func TestLargeKeysAreCollapsedLessOften(t *testing.T) {
 
 // What has reached the limit takes no more, until something of it is deleted; other rows do. So it is with rows on disk and in memory, and with a partition's statics.
 func TestAFullRowTakesNoMore(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for name, mutation := range map[string]func(fragment []byte) row.Mutation{
 		"row":    func(f []byte) row.Mutation { return rowMutation(testTable, "k", "a", f) },
 		"memory": func(f []byte) row.Mutation { return rowMutation(memoryTable, "k", "a", f) },

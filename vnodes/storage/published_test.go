@@ -71,6 +71,7 @@ func TestAFlushIsPublishedUnasked(t *testing.T) {
 // TestNothingVanishesBesideFlushes: no reader sees less of a row than it saw before, while memtables are flushed again and again. Without published.go about one flush in
 // 400 hides something, where there are more threads than processors (GOMAXPROCS=8 on two, four processes of it at once, at the full scale).
 func TestNothingVanishesBesideFlushes(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e := openTest(t, disk.Crashable(), func(o *Options) { o.Sync = SyncPeriodic })
 	var stop atomic.Bool
 	var writers, others sync.WaitGroup

@@ -171,6 +171,7 @@ func TestRunBesideTheCollapseOfALargeRow(t *testing.T) {
 
 // Writers race with the sweep, a few writes for each of its steps, so that runs are both deleted and cut.
 func TestRunsBesideWriters(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const rows = 20_000
 	e := expiredTable(t, rows, 1000)
 	turns, written := make(chan struct{}, 4), [4][]int{}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -146,6 +147,7 @@ func TestHeadIsBoundedAndLosesNothing(t *testing.T) {
 
 // A pack of many series may take longer than a write's timeout.
 func TestWritersAdvanceWithThePacker(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const limit = 16 << 20
 	e := openSeriesTest(t, disk.Crashable(), gauges(), limit)
 	arrived, proceed := make(chan struct{}), make(chan struct{})
@@ -396,6 +398,7 @@ func TestSmallChunksAreMergedInTiers(t *testing.T) {
 
 // A restart must not reuse the numbers of small chunks, and a failed pack must lose nothing.
 func TestWideHeadsAreSettledInTurns(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	fs := disk.Crashable()
 	e := openSeriesTest(t, fs, gauges(), 0)
 	var keys []string

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -49,6 +50,7 @@ func repairSeries(t *testing.T, fs disk.FS, dir string, before []readRow) (left 
 }
 
 func TestADamagedBlockCostsOnlyItsSeries(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	narrow := 0
 	for seed := range uint64(6) {
 		fs, random := disk.Crashable(), rand.New(rand.NewPCG(seed, 0))

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -165,6 +166,7 @@ func TestADropFreesTheDiskAtOnce(t *testing.T) {
 }
 
 func TestADropFreesFilesThatOtherTablesShare(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	synctest.Test(t, func(t *testing.T) {
 		e := openTest(t, disk.Crashable())
 		defer func() { check(t, e.Close()) }()

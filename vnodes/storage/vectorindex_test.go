@@ -410,6 +410,7 @@ func TestVectorIndexTellsCloseVectorsApart(t *testing.T) {
 }
 
 func TestVectorIndexReadsOnWhereFewEntriesCount(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const rows, wanted = 20_000, 200
 	for _, why := range []string{"a slice", "expiry"} {
 		t.Run(why, func(t *testing.T) {

@@ -179,6 +179,7 @@ func (w *world) checkContent(s *snapshot) {
 }
 
 func TestModel(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	var n tally
 	for seed := range testscale.Count[uint64](5_000, 20_000, 1_000_000) {
 		if fault := run(seed, none, &n); fault != "" {

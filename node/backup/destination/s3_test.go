@@ -20,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/nodedb/nodedb/node/backup/destination/s3mock"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func must(t *testing.T, err error) {
@@ -66,6 +67,7 @@ func unfinishedUploads(t *testing.T, b *bucket) int {
 }
 
 func TestS3RidesOutFaults(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	large := make([]byte, partBytes+1000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(large)
 	hang := func(r *http.Request) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -64,6 +65,7 @@ func readStore(t *testing.T, e *storage.Engine, rows int) error {
 
 // TestEachFileOfAStore has what TestEachFileOfANode lacks: blob files, and several WALs with unflushed writes.
 func TestEachFileOfAStore(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	fs := disk.Crashable()
 	e := must(openStore(fs))
 	put(e, 0)

@@ -18,7 +18,7 @@ import (
 
 var onlyKinds = flag.String("kinds", "", "run only these fixtures, with commas between their names")
 
-// quickKinds are the fixtures of the default tier.
+// quickKinds are the fixtures at the quick scale, where only -run selects the matrix.
 const quickKinds = "plain,bucket"
 
 // Steps and their cells run concurrently, because they spend much of their time waiting.
@@ -90,6 +90,7 @@ type round struct {
 // TestMatrix runs every operation on every kind of table. Each cell keeps everything, or is refused before it changes
 // anything, as schema.Table.Supports says. With -v it prints the matrix.
 func TestMatrix(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	shared := &clusters{source: startDatabase(t, 1), target: startDatabase(t, 1)}
 	must(t, shared.source.admin.cql(createRole(guestRole)))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -64,6 +65,7 @@ func (s story) wantListed(addresses ...string) {
 }
 
 func TestAllAddressesChangeAtOnce(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.must(consistency.All, "INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)")
 		s.resolve = func(*machine, string) []int { return []int{11, 12, 13} }
@@ -99,6 +101,7 @@ func TestAllAddressesChangeAtOnce(t *testing.T) {
 
 // Nodes that have no way to find each other say so, also after another restart, and recover once one is told.
 func TestStrandedNodesKeepTheirData(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		moved := []string{ip(11), ip(12), ip(13)}
 		for range 2 {
@@ -156,6 +159,7 @@ func TestOneNameBootstrapsOneCluster(t *testing.T) {
 
 // Every node has the first one's name in join, which so resolves on that node to itself alone.
 func TestOneSeedsNameBootstrapsOneCluster(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		for _, m := range s.machines {
 			m.crash(disk.Cut{})

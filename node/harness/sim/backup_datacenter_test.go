@@ -5,10 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 func TestBackupWhileADatacenterIsDown(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	destination := t.TempDir()
 	tellTopology(t, "a a b", 0, "'a': 2, 'b': 1", func(s topologyStory) {
 		s.play(`

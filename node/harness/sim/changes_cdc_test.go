@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // cdcWindow is the clause with which ScyllaDB's libraries read the changes between two times.
@@ -64,6 +65,7 @@ func TestCDCRowsOfEachStatement(t *testing.T) {
 }
 
 func TestCDCTableHasEachChangeOnce(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		for _, streams := range []int{3, 40} {
 			table := fmt.Sprint("check.s", streams)
@@ -94,6 +96,7 @@ func TestCDCTableHasEachChangeOnce(t *testing.T) {
 }
 
 func TestCDCWindowIsCompleteOrAnError(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play("CREATE TABLE check.e (p int PRIMARY KEY) WITH cdc = {'enabled': true, 'ttl': 60, 'streams': 1}")
 		begun := time.Now().Add(-time.Second)
@@ -127,6 +130,7 @@ func TestCDCWindowIsCompleteOrAnError(t *testing.T) {
 }
 
 func TestCDCWindowOverATruncationOrADeletedLogIsAnError(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		const all = "SELECT p FROM check.e_scylla_cdc_log"
 		since := func(start time.Time) string {

@@ -79,6 +79,7 @@ func TestAFeedFollowsARenamedTable(t *testing.T) {
 
 // A reader passes over changes that are larger than a batch until it is their turn.
 func TestLargeChangesComeInOrder(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play("CREATE TABLE check.f (p int PRIMARY KEY, v text) WITH cdc = {'enabled': true, 'streams': 3}")
 		const writes = 15

@@ -21,6 +21,7 @@ func (s story) followBriefly() *consumer {
 }
 
 func TestRetentionCountsFromPublication(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, noHints, func(s story) {
 		c := s.followBriefly()
 		start := c.position
@@ -41,6 +42,7 @@ func TestRetentionCountsFromPublication(t *testing.T) {
 }
 
 func TestAPositionExpiresOnlyWithAChange(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, noHints, func(s story) {
 		c := s.followBriefly()
 		for written := 1; written <= 2; written++ {
@@ -54,6 +56,7 @@ func TestAPositionExpiresOnlyWithAChange(t *testing.T) {
 }
 
 func TestLostReplicasAreAGap(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for replicas := 1; replicas <= 2; replicas++ {
 		tellTopology(t, "dc1 dc1 dc1", 0, fmt.Sprint("'dc1': ", replicas), func(s topologyStory) {
 			s.play("ALTER TABLE check.t ADD w int\nALTER TABLE check.t WITH cdc = true AND history = '1h'")
@@ -86,6 +89,7 @@ func TestLostReplicasAreAGap(t *testing.T) {
 }
 
 func TestTheLastEventOfAnExpiredChangeIsNoGap(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, noHints, func(s story) {
 		c := s.followBriefly()
 		s.play("DELETE FROM check.t WHERE p = 1 AND c IN (0, 1)")
@@ -144,6 +148,7 @@ func TestALostQuorumIsAGapInItsStreamsOnly(t *testing.T) {
 }
 
 func TestANameThatAnotherTableHasTakenIsAnError(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, noHints, func(s story) {
 		s.play(`
 			CREATE TABLE check.a (p int PRIMARY KEY) WITH history = '1h'

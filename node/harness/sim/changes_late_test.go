@@ -42,6 +42,7 @@ func (c *consumer) wantEvents(all, late int) {
 
 // The watermark passes a write that only an isolated node has. Its hints reach the other replicas at different times.
 func TestALateWriteAppearsOnce(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		c := s.follow()
 		s.isolateFirst()
@@ -83,6 +84,7 @@ func TestAWriteThatWasOnlyAHintIsLogged(t *testing.T) {
 }
 
 func TestAPublishedWriteCanBeReadAtQuorum(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, noHints, func(s story) {
 		c := s.follow()
 		s.net.Deafen(ip(2), rpc.VerbWrite)
@@ -102,6 +104,7 @@ func TestAPublishedWriteCanBeReadAtQuorum(t *testing.T) {
 
 // Each node in turn is the only replica of some writes, and dies before they are published.
 func TestTheWatermarkWaitsForEveryRange(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 1, noHints, func(s story) {
 		c := s.follow()
 		for victim := 1; victim <= 3; victim++ {
@@ -165,6 +168,7 @@ func TestABacklogIsPublishedInBatches(t *testing.T) {
 // The log stands still, because two nodes do not answer its publisher. Meanwhile the only replica of some writes
 // is told to leave.
 func TestUnpublishedWritesLeaveWithTheirRange(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "dc1 dc1 dc1 dc1", 0, "'dc1': 1", func(s topologyStory) {
 		s.play("ALTER TABLE check.t ADD w int\nTRUNCATE check.t")
 		c := s.follow()
@@ -206,6 +210,7 @@ func TestAnLWTOfASlowClockIsNotLate(t *testing.T) {
 // Only one replica has accepted an LWT when all nodes lose power. It is finished or dropped before the watermark
 // passes it, and not by a later read.
 func TestAnLWTThatARestartInterruptsIsNotLate(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		c := s.follow()
 		s.net.Deafen(ip(2), rpc.VerbPaxosAccept)

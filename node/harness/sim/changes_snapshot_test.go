@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestASnapshotResumesAmongKeysOfOneToken resumes from each position of a snapshot, in and between three spans.
 func TestASnapshotResumesAmongKeysOfOneToken(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const rows, prefix = 60, "https://example.org/"
 	tellTopology(t, "dc1 dc1 dc1", 0, "'dc1': 1", func(s topologyStory) {
 		s.play(`

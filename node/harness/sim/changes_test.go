@@ -259,6 +259,7 @@ func (s story) wantFeedStatus(query string, want int, text string) {
 }
 
 func TestFeedBadInput(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.wantFeedStatus("check.t", 400, "has no change log")
 		s.wantFeedStatus("check.none", 400, "does not exist")

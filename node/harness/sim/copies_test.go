@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -169,6 +170,7 @@ func (s copyStory) wantAtHolder(cql, want string) {
 const readCopied = "SELECT v FROM check.t WHERE p = 0 AND c = 0"
 
 func TestEveryChangeRevokesCopies(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellCopies(t, func(s copyStory) {
 		s.play(`
 			CREATE TABLE check.n (p int PRIMARY KEY, n counter)
@@ -195,6 +197,7 @@ func TestEveryChangeRevokesCopies(t *testing.T) {
 }
 
 func TestCopiesKeepTTLsAndSerialReads(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellCopies(t, func(s copyStory) {
 		s.write("UPDATE check.t USING TTL 3 SET v = 1 WHERE p = 0 AND c = 1")
 		reads := []string{"SELECT v FROM check.t WHERE p = 0 AND c = 1", "SELECT c FROM check.t WHERE p = 0 ORDER BY c DESC LIMIT 1"}
@@ -254,6 +257,7 @@ func TestASilentHolderDelaysOneWriteByOneLease(t *testing.T) {
 
 // The statement itself waits for the holder, but other clients see the empty table, and write to it, before it returns.
 func TestAHolderThatMissesATruncateServesNoOldRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellCopies(t, func(s copyStory) {
 		s.warm(readCopied)
 		s.net.Deafen(ip(s.holder), rpc.VerbMetaLearn, rpc.VerbMetaPull, rpc.VerbApplied)
@@ -277,6 +281,7 @@ func TestAHolderThatMissesATruncateServesNoOldRows(t *testing.T) {
 }
 
 func TestARestartedReplicaOutwaitsItsLeases(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellCopies(t, func(s copyStory) {
 		s.warm(readCopied)
 		begun := time.Now()
@@ -300,6 +305,7 @@ func TestARestartedReplicaOutwaitsItsLeases(t *testing.T) {
 
 // The holder's requests arrive, and so do the answers, but no revocation does. Only the first writes pay for that.
 func TestADeafHolderGetsNoMoreLeases(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellCopies(t, func(s copyStory) {
 		s.warm(readCopied)
 		s.net.Deafen(ip(s.holder), rpc.VerbRevoke)
@@ -319,6 +325,7 @@ func TestADeafHolderGetsNoMoreLeases(t *testing.T) {
 }
 
 func TestAPartitionThatIsWrittenOftenIsNotLeased(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellCopies(t, func(s copyStory) {
 		s.warm(readCopied)
 		for v := range 200 {
@@ -336,6 +343,7 @@ func TestAPartitionThatIsWrittenOftenIsNotLeased(t *testing.T) {
 }
 
 func TestAKeyThatTurnsHotAndColdEverySecond(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellCopies(t, func(s copyStory) {
 		for v := 1; v <= 6; v++ {
 			s.warm(readCopied) // which begins with a second of silence
@@ -371,6 +379,7 @@ func TestRowsOfALargePartitionAreCopiedOneByOne(t *testing.T) {
 
 // A fetch of the whole partition would carry the large row to the holder again and again, outside its memory budget.
 func TestReadsOfASmallRowDoNotFetchALargeOne(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellCopies(t, func(s copyStory) {
 		s.play("ALTER TABLE check.t ADD b text")
 		s.write("UPDATE check.t SET b = '" + strings.Repeat("x", 2<<20) + "' WHERE p = 0 AND c = 1")
@@ -390,6 +399,7 @@ func TestReadsOfASmallRowDoNotFetchALargeOne(t *testing.T) {
 }
 
 func TestNoLeaseCrossesDatacenters(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "a a b", 0, "'a': 2, 'b': 1", func(s topologyStory) {
 		s.readHot(200, s.machines[2])
 		if copied := s.metric(3, copiedReads); copied > 0 {

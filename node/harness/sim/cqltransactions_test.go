@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const transactionalTables = `
@@ -64,6 +65,7 @@ func TestTransactionStatement(t *testing.T) {
 }
 
 func TestTransactionBadInput(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const a = "LET a = (SELECT * FROM check.a WHERE id = 1);"
 	var many []string
 	for id := range 257 {
@@ -149,6 +151,7 @@ func TestOldTimestampReopensTransactionalTable(t *testing.T) {
 
 // A write at ONE that only one replica has must be on all of them before a transaction may read the table.
 func TestSwitchingOnWaitsForEveryReplica(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const read = "BEGIN{ SELECT v FROM check.t WHERE p = 1; }COMMIT"
 	tell(t, 3, 1, func(s story) {
 		s.play("ALTER TABLE check.t WITH gc_grace_seconds = 1000")

@@ -108,6 +108,7 @@ func (s story) wantStop(i int, action func()) {
 }
 
 func TestTwoDamagedReplicasHealWithoutARestart(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {
 		s.fillCold()
 		s.reconfigure(withoutRepair)
@@ -183,6 +184,7 @@ func TestAMissingSSTableIsHealedAtTheStart(t *testing.T) {
 }
 
 func TestRowsThatAreDamagedOnAllReplicasStayRefused(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {
 		s.fillCold()
 		s.reconfigure(withoutRepair)
@@ -214,6 +216,7 @@ func TestTheScheduledScrubFindsDamage(t *testing.T) {
 }
 
 func TestDamageStopsANodeThatMustNotHeal(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for name, c := range map[string]struct {
 		replicas int
 		policy   string
@@ -325,6 +328,7 @@ func TestANodeKeepsItsStoreBesideDamageThatNobodyHasRead(t *testing.T) {
 }
 
 func TestTwoNodesWithDamagedPaxosStateKeepServing(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {
 		const entries = 400
 		for _, m := range s.machines[:2] {

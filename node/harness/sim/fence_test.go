@@ -185,6 +185,7 @@ func TestSetNotNullSeesWriteThatOneReplicaHas(t *testing.T) {
 
 // Node 3 can send writes, but hears nothing of SET NOT NULL. The others may have restarted since.
 func TestNodeWithOldSchemaCannotWritePastAFence(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, restart := range []bool{false, true} {
 		eachTableMode(t, func(s story, create func(string)) {
 			create("id int PRIMARY KEY, n int")
@@ -208,6 +209,7 @@ func TestNodeWithOldSchemaCannotWritePastAFence(t *testing.T) {
 }
 
 func TestAlterTableWithANodeDown(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	eachTableMode(t, func(s story, create func(string)) {
 		create("id int PRIMARY KEY, n int")
 		s.play("INSERT INTO pg.t (id, n) VALUES (1, 1)")

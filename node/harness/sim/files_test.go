@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // The only copy of some rows moves as files, slowly, to machines that lose power again and again, while rows are deleted. No life is long enough to copy all: it
 // ends only if each goes on where the last one stopped.
 func TestFilesOutlastPowerLosses(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 1, 1<<20, func(s story) {
 		const partitions = 400
 		s.fill(consistency.All, partitions)

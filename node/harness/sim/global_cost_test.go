@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // wantReads runs a query on node 0, and checks that it returns some distinct rows by at most some replica reads.
@@ -45,6 +46,7 @@ func numbersBelow(n int) string {
 
 // The coordinator is in a datacenter without replicas, so that each read is a message.
 func TestGlobalLookupRepeatsFewReads(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "west east", 0, "'east': 1", func(s topologyStory) {
 		s.play("ALTER TABLE check.t ADD b text\n" + createGlobal)
 		s.awaitBuilt()

@@ -170,6 +170,7 @@ func TestGlobalIndexSchema(t *testing.T) {
 
 // Pages of any size give the rows of a scan, in its order, among stale entries and large rows.
 func TestGlobalIndexPages(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {
 		s.play(createGlobal + `
 			ALTER TABLE check.t ADD big text
@@ -275,6 +276,7 @@ func (s story) entriesWritten() (sum int) {
 }
 
 func TestStaleEntriesAreSwept(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {
 		s.must(consistency.All, createGlobal)
 		s.fill(consistency.All, 10)
@@ -294,6 +296,7 @@ func TestStaleEntriesAreSwept(t *testing.T) {
 
 // An entry whose row is only in a hint looks stale.
 func TestSweepWaitsForHints(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 1, 1<<20, func(s story) {
 		s.must(consistency.All, createGlobal)
 		s.kill(3)

@@ -103,6 +103,7 @@ func (s story) wantFewMessages(format string) (results []history.Result) {
 }
 
 func TestHotRequestsTravelInGroups(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`
 			CREATE TABLE check.h (p int, c int, s int STATIC, v int, b text, PRIMARY KEY (p, c))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/objectstore"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -40,6 +41,7 @@ func (s story) wantObjects(table string, keys ...string) {
 }
 
 func TestExpiryMeetsARestoreAndAnUpload(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellObjects(t, func(s story) {
 		for _, key := range []string{"kept", "logs/a", "tmp/a"} {
 			s.mustS3("PUT /b-1/"+key, objectContent(1, 600))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -86,6 +87,7 @@ func TestAnOldCopyThatStartsFirstCountsForNoQuorum(t *testing.T) {
 
 // Any one member recognizes an old copy, however many there are.
 func TestAnyMemberRecognizesAnOldCopy(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for witness := 2; witness <= 5; witness++ {
 		tellTopology(t, "a a a a a", 0, "'a': 3", func(s topologyStory) {
 			old := s.copyDisk(1)

@@ -414,6 +414,7 @@ func TestSpansFollowTheSize(t *testing.T) {
 
 // Keys with one long prefix have one token. Spans among them are repaired, moved, indexed and searched like any others.
 func TestKeysWithOneToken(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const rows, batch, prefix = 600, 50, "https://example.org/"
 	tellTopology(t, "dc1 dc1 dc1 dc1 dc1", 0, "'dc1': 3", func(s topologyStory) {
 		s.start(1, func(c *config.Config) { c.MaxHintsSizePerHost = 1 })

@@ -268,6 +268,7 @@ func (s story) tamper(i int, log bool, change func(*row.Mutation)) {
 }
 
 func TestVerifyNamesWhatWasTamperedWith(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	var deleted row.Builder
 	deleted.Delete(1 << 60)
 	later := func(cells row.View) []byte {

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sqlsession"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // ddlRace is two transactions. The first begins, the second runs until it waits or commits, and the first ends. Statements
@@ -86,6 +87,7 @@ const (
 )
 
 func TestOwnSchemaChangeHidesNoOther(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const addColumn = "ALTER TABLE @t ADD z int"
 	races := []ddlRace{
 		{name: "uniq", other: "CREATE UNIQUE INDEX ON @t (v)", end: "ANALYZE @t"},
@@ -173,6 +175,7 @@ func TestSchemaChangesPlanUnderTheirLocks(t *testing.T) {
 }
 
 func TestSequenceGoesBackOnlyAtCommit(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const (
 		insert   = "INSERT INTO @t (v) VALUES (0)"
 		fill     = " PRIMARY KEY, v int); " + insert + ", (0), (0)"

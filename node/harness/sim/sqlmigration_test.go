@@ -7,6 +7,7 @@ import (
 	"time"
 
 	faultpoint "github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // besideAMigration calls meanwhile when a migration has committed its rows. Its schema changes follow after a delay.
@@ -52,6 +53,7 @@ func TestAQuerySeesAWholeMigration(t *testing.T) {
 
 // The longer delay outlasts the wait of the first attempt.
 func TestABackupHasAWholeMigration(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, delay := range []time.Duration{5 * time.Second, 40 * time.Second} {
 		destination := t.TempDir()
 		besideAMigration(t, delay, func(s story) {

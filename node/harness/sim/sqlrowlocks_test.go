@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestLostRowLocksLoseNoRows(t *testing.T) {
@@ -32,6 +34,7 @@ func TestLostRowLocksLoseNoRows(t *testing.T) {
 
 // The child has lost its lock, and its COMMIT is at another stage each time that the parent is locked.
 func TestChildThatIsCommittingIsSeenOrKept(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`CREATE SCHEMA pg
 			CREATE TABLE pg.p (k int PRIMARY KEY)

@@ -204,6 +204,7 @@ func TestQueryWithoutASnapshotWarns(t *testing.T) {
 }
 
 func TestSnapshotOutlivesOneReplicaAndAMove(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const sum = "SELECT sum(n) FROM check.accounts"
 	tellTopology(t, "a a a a", 1, "'a': 3", func(s topologyStory) {
 		s.play(createAccounts + "\nSQL: INSERT INTO check.accounts (id, n) SELECT i, 1 FROM generate_series(1, 50) AS i")

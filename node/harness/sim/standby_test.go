@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -89,6 +90,7 @@ func (s topologyStory) failOverTo(via int, from string, lost ...int) {
 }
 
 func TestTransactionsThroughFailoversAndReturns(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellStandby(t, "east east east west west west", 0, "'east': 3, 'west': 3", func(s topologyStory) {
 		s.play(createAccounts + `
 			CREATE TABLE check.memory (k int PRIMARY KEY) WITH memory = true
@@ -156,6 +158,7 @@ func (s topologyStory) transfer(i int, stop <-chan struct{}) (acknowledged, unkn
 }
 
 func TestADatacenterThatIsBeingAddedStopsNothing(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellStandby(t, "east east east west west", 0, "'east': 2", func(s topologyStory) {
 		add := func(p int) {
 			s.sever(true, 4, 5)

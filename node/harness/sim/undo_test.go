@@ -120,6 +120,7 @@ func TestUndoBringsBackTheRows(t *testing.T) {
 }
 
 func TestUndoSkipsWhatWasWrittenSince(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.wantUndoError("check.t", undo.UndoRequest{From: "-1s"}, "keeps no history")
 		s.play(`

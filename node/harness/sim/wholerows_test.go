@@ -127,6 +127,7 @@ func TestWholeRowsOfEachStatement(t *testing.T) {
 
 // The consumer is away while columns are dropped, added again and renamed, and until the rows are in the history's copy.
 func TestWholeRowsAreSentAgainAfterAColumnHasChanged(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`
 			CREATE TABLE check.e (p int, c int, v int, w int, PRIMARY KEY (p, c)) WITH ` + wholeRows + `
@@ -233,6 +234,7 @@ func TestWholeRowsKeepAnExactCopy(t *testing.T) {
 
 // Reading a queue's history for each deletion would take time by the square of their number.
 func TestWholeRowsOfAQueueTakeFewReads(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		const rows = 600
 		s.play("CREATE TABLE check.e (p int, c int, pad text, PRIMARY KEY (p, c)) WITH " + wholeRows)
@@ -280,6 +282,7 @@ func TestALateWriteChangesAWholeRowOnlyWhereItWins(t *testing.T) {
 }
 
 func TestAnIdleConsumerReadsLittleAndMissesNothing(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play("CREATE TABLE check.e (p int, c int, v int, w int, PRIMARY KEY (p, c)) WITH cdc = true")
 		var following sync.WaitGroup

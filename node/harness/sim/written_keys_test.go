@@ -5,10 +5,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // Spellings, short keys and the cells of a column that was dropped USING TIMESTAMP outlive repair, purging and restarts.
 func TestKeysAndDroppedColumnsLast(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {
 		run := func(statements ...string) {
 			for _, cql := range statements {

@@ -112,6 +112,7 @@ func TestFastReplicaOfATableWithALog(t *testing.T) {
 
 // A member boots first with a fast clock. Its clients' requests fail, also when one peer is back, and leave nothing behind.
 func TestMemberWithCorrectedClockWritesAgain(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, restart := range []bool{false, true} {
 		tell(t, 3, 1, func(s story) {
 			s.must(consistency.All, insertExpiring)
@@ -193,6 +194,7 @@ func TestWrongClocksOfOneDatacenter(t *testing.T) {
 
 // Restarts of either datacenter don't hand the cluster to the one that has yielded.
 func TestWrongDatacenterStaysRefusedAcrossRestarts(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, ahead := range []time.Duration{-10 * time.Minute, time.Hour} {
 		tellTopology(t, "east east west west", 0, "'east': 2, 'west': 2", func(s topologyStory) {
 			time.Sleep(5 * time.Second)

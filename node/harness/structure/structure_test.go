@@ -229,6 +229,7 @@ func TestSizes(t *testing.T) {
 }
 
 func TestFormatted(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	all, _ := load(t)
 	for i := range all {
 		s := &all[i]

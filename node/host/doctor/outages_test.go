@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -99,6 +100,7 @@ func answered(level consistency.Level, dc string, set *vnodes.Replicas, rep vnod
 
 // The forecast is compared with requests to every range, from every datacenter that is left.
 func TestExposuresAgainstRequests(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	rapid.Check(t, func(t *rapid.T) {
 		places := rapid.SliceOfN(rapid.SampledFrom(strings.Fields("east/a east/b east/c west/a west/b")), 2, 10).Draw(t, "places")
 		var statuses []vnodes.Datacenter

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -184,6 +185,7 @@ func TestCreateFromFiles(t *testing.T) {
 }
 
 func TestSecondTableBeyondTheSample(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const rows = 1100
 	var first strings.Builder
 	for i := range rows {
@@ -326,6 +328,7 @@ func TestCqlshNullFields(t *testing.T) {
 
 // Nothing of a row over the limit is written.
 func TestLongRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	long := strings.Repeat("H", formats.MaxRowBytes+1<<20)
 	for name, c := range map[string]struct {
 		row   string
@@ -366,6 +369,7 @@ func repeated(t *testing.T, compress func(io.Writer) io.WriteCloser, begin, text
 }
 
 func TestExpandingUploadsAreRefused(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	gz := func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }
 	zst := func(w io.Writer) io.WriteCloser {
 		z, _ := zstd.NewWriter(w) // fails only for wrong options

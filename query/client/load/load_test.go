@@ -20,6 +20,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -443,6 +444,7 @@ func TestCompressedFiles(t *testing.T) {
 
 // Load is spread over the nodes that the first one names, and goes on when one of them goes.
 func TestSeveralHosts(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	a, b := newServer(t, flights...), newServer(t, flights...)
 	a.mu.peers = []string{b.Addr().String()}
 	seen := make(chan struct{}, 1<<16)

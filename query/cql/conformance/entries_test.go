@@ -6,10 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // TestEntriesOfAllKinds asks the same of a table with indexes on keys and collections and of one without, and of a view and of a table that has its key.
 func TestEntriesOfAllKinds(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const columns = "(k int, j int, c int, d int, n decimal, w text, s set<int>, l list<int>, m map<int, int>, PRIMARY KEY "
 	const other = "(d, k, c, j)"
 	const order = " WITH CLUSTERING ORDER BY (k DESC, c ASC, j ASC)"

@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // server is a node in memory with its port for DynamoDB's API.
@@ -269,6 +270,7 @@ func TestATableWithAShortNameCanBeUsed(t *testing.T) {
 
 // A change log's reader returns an empty page before each large change.
 func TestAnEnabledStreamGetsPastLargeItems(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := start(t)
 	s.create("things", "N", "", `,"StreamSpecification":{"StreamEnabled":true,"StreamViewType":"KEYS_ONLY"}`)
 	const items = 6 // more than the shards, so that a shard has several changes of the transaction
@@ -298,6 +300,7 @@ func TestAnEnabledStreamGetsPastLargeItems(t *testing.T) {
 }
 
 func TestALargeTransactionGetsAdviceThatItsClientCanFollow(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := start(t)
 	s.create("things", "N", "", "")
 	var keys []string
@@ -327,6 +330,7 @@ func TestATableThatAViewReadsIsNotDeleted(t *testing.T) {
 
 // An archive or a consumer may follow the log that a stream began.
 func TestTheLogOutlastsTheLastStream(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := start(t)
 	s.create("things", "N", "N", `,"StreamSpecification":{"StreamEnabled":true,"StreamViewType":"KEYS_ONLY"}`)
 	s.statement(`ALTER TABLE dynamo.things WITH dynamodb = '{"version":1,"key":[{"name":"p","type":"N"},{"name":"c","type":"N"}],` +

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const usualRequest = "POST / HTTP/1.1\r\nHost: h\r\nx-amz-target: a: b\r\nConnection: Keep-Alive\r\nContent-Length: 2\r\n\r\n{}"
@@ -36,6 +38,7 @@ func compareParsers(t *testing.T, text string) {
 }
 
 func TestRequestsAreParsedAsByNetHTTP(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	pieces := []string{
 		"", " ", "\t", "\r", "\n", "\r\n", "\x00", "\x7f", "ſ", ":", "+", "-", "0", ", close", "99999999999999999999",
 		"Host: i\r\n", "Content-Length: 1\r\n", "Transfer-Encoding: chunked\r\n", "Accept: */*\r\n",

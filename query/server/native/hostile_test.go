@@ -225,6 +225,7 @@ func TestHostileSegments(t *testing.T) {
 
 // TestManyPreparedStatements: however many different statements clients prepare, memory stays flat; one that is in use stays.
 func TestManyPreparedStatements(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	_, c := hostileTable(t, "127.3.9.12")
 	used, err := c.Prepare(t.Context(), "SELECT c FROM h.t WHERE k = ?")
 	if err != nil {

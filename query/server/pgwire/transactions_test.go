@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -43,7 +44,12 @@ func schemaToCompare(t *testing.T) string {
 // TestTransactionsAsPostgreSQL compares transactions with those of a real PostgreSQL, message by message.
 func TestTransactionsAsPostgreSQL(t *testing.T) {
 	for _, name := range []string{"transactions", "waiting", "rowlocks", "large", "definitions"} {
-		t.Run(name, func(t *testing.T) { replay(t, "testdata/"+name+".txt", schemaToCompare(t)) })
+		t.Run(name, func(t *testing.T) {
+			if name == "large" {
+				testscale.Require(t, testscale.CI)
+			}
+			replay(t, "testdata/"+name+".txt", schemaToCompare(t))
+		})
 	}
 }
 
@@ -139,6 +145,7 @@ func transact(t *testing.T, c *pgx.Conn, level pgx.TxIsoLevel, body func(pgx.Tx)
 }
 
 func TestConcurrentClients(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	clients, ctx := threeNodes(t), t.Context()
 	expect := func(query string, want int) {
 		t.Helper()
@@ -213,6 +220,7 @@ func TestConcurrentClients(t *testing.T) {
 }
 
 func TestCopyInTransactions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := eval.Must(pgx.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
 	says(t, c, "CREATE TABLE a (k int PRIMARY KEY)", "CREATE TABLE")
 	load := func(from, to int, last, want string) {
@@ -241,6 +249,7 @@ func TestCopyInTransactions(t *testing.T) {
 
 // A transaction that has outgrown the limits of plain tables cannot be undone, and must not seem to be.
 func TestOutgrownTransactionSaysSo(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := eval.Must(pgconn.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
 	const load = "CREATE TABLE ks.a (k int PRIMARY KEY, v text); " +
 		"INSERT INTO ks.a (k, v) SELECT i, repeat('x', 100000) FROM generate_series(1, 200) AS i; "
@@ -262,6 +271,7 @@ func TestLoadOfLongKeys(t *testing.T) {
 
 // TestOwnWrites runs random statements in transactions on one table, and each by itself on a twin. All queries must agree.
 func TestOwnWrites(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	server := openSchema(t) + " user=postgres sslmode=disable"
 	inside, outside := eval.Must(pgconn.Connect(t.Context(), server)), eval.Must(pgconn.Connect(t.Context(), server))
 	for seed, mode := range []string{"off", "mixed_reads", "mixed_reads"} {

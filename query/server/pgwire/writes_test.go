@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -116,6 +117,7 @@ func TestWritesOfStaticColumns(t *testing.T) {
 }
 
 func TestLargeWrites(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	start(t, config.Default())
 	conn := eval.Must(connect(t, ""))
 	var rows []string
@@ -173,6 +175,7 @@ func TestWritesToTablesOfASchema(t *testing.T) {
 }
 
 func TestWritesSpill(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	settings := config.Default()
 	settings.SQLQueryMemory = 4 << 20
 	start(t, settings)
@@ -239,6 +242,7 @@ func TestWhoMayWriteBySQL(t *testing.T) {
 }
 
 func TestConcurrentWritesAllCount(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const clients, rounds = 8, 25
 	c := open(t)
 	play(t, c, "CREATE TABLE u (k int PRIMARY KEY, n int); INSERT INTO u VALUES (1, 0), (3, 60)", "")
@@ -277,6 +281,7 @@ func TestConcurrentWritesAllCount(t *testing.T) {
 }
 
 func TestIncrementsFromSeveralNodes(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const clients, rounds = 6, 20
 	cluster := nodetest.Start(t, nodetest.Nodes(3))
 	cluster.Exec(`CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3};

@@ -13,10 +13,12 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 
 	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // The samples take several times the request's memory, and each series several reads.
 func TestLongSeriesAreStreamed(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const samples, hosts = 20_000, 12
 	cluster, c := start(t, nodetest.Setting("request_memory_limit", "4MiB"))
 	cluster.Exec("CREATE KEYSPACE down WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
@@ -59,6 +61,7 @@ func TestLongSeriesAreStreamed(t *testing.T) {
 
 // The modifier @ anywhere in a query turns thinning off.
 func TestThinningChangesNoAnswer(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	_, c := start(t)
 	r := rand.New(rand.NewPCG(71, 1))
 	const samples = 30_000
@@ -103,6 +106,7 @@ func TestThinningChangesNoAnswer(t *testing.T) {
 }
 
 func TestManyShortSeriesAreStreamed(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	_, c := start(t, nodetest.Nodes(3), nodetest.Setting("request_memory_limit", "4MiB"))
 	for host := range 300 {
 		c.want(c.write(seriesOf(fmt.Sprint("n host=", host), slices.Repeat([]float64{2}, 1000)...)), "204")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -116,6 +117,7 @@ func foldedOneByOne(x *eval.Run, g *Group, rows *eval.Batch) (lines []string) {
 }
 
 func TestGroupsOnAnyCoresAndInAnyMemory(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	r, rows := rand.New(rand.NewPCG(3, 4)), &eval.Batch{N: 12_000}
 	var columns []*eval.Expr
 	for c, kind := range []*types.Type{types.BigintType, types.VarcharType, types.DecimalType, types.DoubleType} {

@@ -155,6 +155,7 @@ func (w *twins) write(next int) string {
 
 // Random queries of a table with random indexes return what they do of a table without any, also inside transactions.
 func TestSortedIndexesChangeNoAnswer(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	startNode(t)
 	nodedbSession(t, "").must("CREATE DATABASE twins")
 	s := connect(t, "port=15432 dbname=twins host="+nodeAddress)
@@ -200,6 +201,7 @@ func TestSortedIndexesChangeNoAnswer(t *testing.T) {
 var rowsRead = regexp.MustCompile(`Read at \w+: (\d+) rows`)
 
 func TestQueriesByIndexReadFewRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	startNode(t)
 	nodedbSession(t, "").must("CREATE DATABASE shop")
 	s := connect(t, "port=15432 dbname=shop host="+nodeAddress)

@@ -54,16 +54,26 @@ func Count[N ~int | ~int64 | ~uint64](quick, ci, full N) N {
 	}
 }
 
-// Require skips a test below the given scale. A test that requires only CI also runs if -run has selected it. t is a
-// testing.TB.
-func Require(t interface {
+// Test is the part of testing.TB that skips a test.
+type Test interface {
 	Helper()
-	Skipf(string, ...any)
-}, scale int) {
+	Skipf(format string, args ...any)
+}
+
+// Require skips a test below the given scale. A test that requires only CI also runs if -run has selected it.
+func Require(t Test, scale int) {
 	t.Helper()
 	run := flag.Lookup("test.run")
 	selected := scale == CI && run != nil && run.Value.String() != ""
 	if !selected && !AtLeast(scale) {
 		t.Skipf("runs with %s=%d or more", Variable, scale)
+	}
+}
+
+// RequireCIOrRace is Require(t, CI) for a test that also runs under the race detector, which CI uses at the quick scale.
+func RequireCIOrRace(t Test) {
+	t.Helper()
+	if !raceDetector {
+		Require(t, CI)
 	}
 }

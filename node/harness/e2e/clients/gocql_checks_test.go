@@ -14,6 +14,7 @@ import (
 	"github.com/apache/cassandra-gocql-driver/v2/snappy"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func (r *gocqlRun) nodesAreDiscovered(t *testing.T) {
@@ -192,6 +193,7 @@ func (r *gocqlRun) requestsAreTraced(t *testing.T) {
 
 // schemaChangesAreTold: a session's own picture of the schema follows what another changes, by events alone.
 func (r *gocqlRun) schemaChangesAreTold(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	watcher := r.connect(t, "")
 	sees := func(what string, holds func(k *gocql.KeyspaceMetadata) bool) {
 		t.Helper()

@@ -10,6 +10,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // hosts counts which node answered.
@@ -31,6 +32,7 @@ func (h *hosts) ObserveQuery(_ context.Context, q gocql.ObservedQuery) {
 // requestsReachAnOwner: the driver computes who owns a key by what system.local and system.peers tell it. With one replica it has to send every
 // statement to the node that keeps the row, so that each node holds as many rows as statements went to it.
 func (r *gocqlRun) requestsReachAnOwner(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	driverExec(t, r.session, "CREATE TABLE single.t (k text, part int, v int, PRIMARY KEY ((k, part)))")
 	seen := &hosts{count: map[string]int{}}
 	s := r.connect(t, "single", func(cfg *gocql.ClusterConfig) { cfg.QueryObserver = seen })
@@ -75,6 +77,7 @@ func (r *gocqlRun) requestsReachAnOwner(t *testing.T) {
 
 // aNodeMayDieUnderLoad: while nodes are killed and started again, idempotent statements with the driver's simple retries never fail.
 func (r *gocqlRun) aNodeMayDieUnderLoad(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	seen := &hosts{count: map[string]int{}}
 	s := r.connect(t, "d", func(cfg *gocql.ClusterConfig) {
 		cfg.RetryPolicy, cfg.DefaultIdempotence, cfg.QueryObserver = &gocql.SimpleRetryPolicy{NumRetries: 3}, true, seen
@@ -147,6 +150,7 @@ func writeAndRead(t *testing.T, s *gocql.Session, writer, i int) bool {
 }
 
 func (r *gocqlRun) aNewNodeIsTold(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	if _, err := r.do(t, []string{"add"}); err != nil {
 		t.Fatal(err)
 	}

@@ -10,11 +10,13 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // TestJSONColumn takes a json column through CQL, HTTP, a view, a mask, unload and load.
 func TestJSONColumn(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	n := e2e.StartCluster(t, 1).Nodes[0]
 	conn, ctx := e2e.Dial(t, n), e2e.Deadline(t, time.Minute)

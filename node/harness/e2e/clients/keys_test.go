@@ -103,6 +103,7 @@ func startSecure(t *testing.T, address, data, pattern string, flags ...string) (
 
 // TestSecureFromTheStart: one flag makes a node's keys; a second node has its authority; tokens and certificates stand for passwords.
 func TestSecureFromTheStart(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	loopback.Require(t)
 	t.Parallel()
 	prefix, data, more := e2e.NewPrefix(), t.TempDir(), t.TempDir()

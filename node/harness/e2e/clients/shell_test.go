@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // shellRun runs `nodedb shell` without a terminal.
@@ -61,6 +62,7 @@ var shellOutput = map[string]string{
 
 // TestShell runs scripts against a node: exact bytes in every format, and the exit codes that scripts rely on.
 func TestShell(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
@@ -96,6 +98,7 @@ func TestShell(t *testing.T) {
 
 // TestShellExitCodes: 1 for no connection, 2 for a statement that failed (named by its line; the others are run), 64 for wrong usage.
 func TestShellExitCodes(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]

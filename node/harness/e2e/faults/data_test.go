@@ -139,6 +139,7 @@ func TestDataOfANewerVersionIsRefused(t *testing.T) {
 // TestRow9AWipedNodeIsRefused: a machine that lost its data directory is another node. At the same address it may not take the old one's place
 // unasked: it would answer reads with nothing. It says so and waits, and the cluster goes on.
 func TestRow9AWipedNodeIsRefused(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began := begins()
 	c := e2e.StartCluster(t, 3)

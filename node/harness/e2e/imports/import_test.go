@@ -276,6 +276,7 @@ func importFollow(t *testing.T, change func(), args ...string) {
 
 // TestImportFolder brings the files of a snapshot into a cluster that has something older already, and compares it with what the statements behind that snapshot make of another.
 func TestImportFolder(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	from, to := e2e.StartCluster(t, 1).Nodes[0], e2e.StartCluster(t, 1).Nodes[0]
 	const folder = "../../../../query/client/sstable/testdata/"

@@ -53,6 +53,7 @@ func zstded(t *testing.T, text string) []byte {
 
 // TestLoad brings the same three rows in by every format, and by standard input; twice, which changes nothing.
 func TestLoad(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]

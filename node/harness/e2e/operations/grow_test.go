@@ -19,6 +19,7 @@ import (
 
 // TestGrowFromOne is the most usual way to grow: one node with a keyspace that asks for three replicas, then two more nodes.
 func TestGrowFromOne(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 1)
 	client := e2e.Dial(t, c.Nodes[0])
 	e2e.Exec(t, client, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",

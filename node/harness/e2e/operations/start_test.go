@@ -18,6 +18,7 @@ import (
 )
 
 func TestBadStartsSayWhatToDo(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 1)
 	running := c.Nodes[0]
 	spare := strings.TrimSuffix(running.Address, ".1") + ".9"
@@ -59,6 +60,7 @@ func TestBadStartsSayWhatToDo(t *testing.T) {
 }
 
 func TestDataOfAnotherClusterIsRefused(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := e2e.StartCluster(t, 1)
 	if err := c.Stop(); err != nil {
 		t.Fatal(err)
