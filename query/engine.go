@@ -232,9 +232,7 @@ func (e *Engine) runBody(ctx context.Context, s *Session, planned *plan.Plan, p 
 		}
 		return res, err
 	case *ddl.Statement:
-		m := e.meter(ctx)
-		defer m.Reset()
-		return s.RunDDL(ctx, e.ForSessions(), m, body, p)
+		return e.runDDL(ctx, s, body, p)
 	case planner.SetLanguage:
 		return setLanguage(s, body.Language), nil
 	}

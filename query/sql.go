@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -18,19 +19,17 @@ func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, bod
 	if body.Copy != nil && body.Copy.Insert != nil {
 		return e.copyIn(ctx, s, planned, p)
 	}
-	if body.Steps == nil {
-		res, err = e.runOrRerun(ctx, planned, p)
-		return res, e.explainFailedRead(planned, err)
+	if body.Into != nil {
+		return e.runDDL(ctx, s, ddl.TableAs(body.Into, planned.Session), p)
 	}
-	p.Keyspace = planned.Session
-	if res, err = e.Query(ctx, s, body.Steps[0], p); err != nil {
-		return nil, err
-	}
-	p.Effects.Note(nil)
-	if _, err = e.Query(ctx, s, body.Steps[1], p); err != nil {
-		return nil, err
-	}
-	return res, nil
+	res, err = e.runOrRerun(ctx, planned, p)
+	return res, e.explainFailedRead(planned, err)
+}
+
+func (e *Engine) runDDL(ctx context.Context, s *Session, body *ddl.Statement, p *Params) (*Result, error) {
+	m := e.meter(ctx)
+	defer m.Reset()
+	return s.RunDDL(ctx, e.ForSessions(), m, body, p)
 }
 
 // PlanSQL plans a statement for the PostgreSQL protocol, whose connections keep their own plans. The session's language

@@ -68,6 +68,25 @@ func TestTheKeyspaceDecidesWhatCreateTableMeans(t *testing.T) {
 	c.runAll("CREATE TABLE ks.d (k integer)", "ALTER TABLE ks.a ADD n int DEFAULT 1")
 }
 
+func TestTheKeyspaceDecidesWhatCreateTableAsMeans(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must("CREATE SCHEMA s")
+	const query = " PRIMARY KEY (k) AS SELECT 6 / n AS v, n AS k FROM generate_series(%d, 1) n"
+	for _, keyspace := range []string{"ks", "s"} {
+		c.must("CREATE TABLE %s.a"+query+" ALLOW FILTERING", keyspace, 1)
+		c.gives("SELECT k, v FROM "+keyspace+".a", "1 | 6")
+		c.refuses(fmt.Sprintf("CREATE TABLE %s.a"+query, keyspace, 1), nil, "already exist")
+		c.refuses(fmt.Sprintf("CREATE TABLE %s.b"+query, keyspace, 0), nil, "by zero")
+		transactional, undone := c.tableNamed(keyspace, "a").Transactional(), c.tableNamed(keyspace, "b") == nil
+		if want := keyspace == "s"; transactional != want || undone != want {
+			t.Errorf("%s: transactional is %v, and undone is %v", keyspace, transactional, undone)
+		}
+	}
+	c.params.Timestamp = 77
+	c.must("CREATE TABLE ks.c"+query, 1)
+	c.gives("SELECT writetime(v) FROM ks.c", "77")
+}
+
 func TestDeclarationsHoldForCQLWrites(t *testing.T) {
 	c := start(t, 1, 1)[0]
 	c.runAll("CREATE SCHEMA s", "CREATE TABLE s.t (k varchar(2) PRIMARY KEY, p numeric(3,1) DEFAULT 1, n int NOT NULL DEFAULT 5)",

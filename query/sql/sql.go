@@ -47,7 +47,7 @@ type Statement struct {
 	Write            *Write // of INSERT, UPDATE and DELETE; it is in Root
 	Copy             *Copy
 	OneRow           *OneRow  // nil unless that is all it reads
-	Steps            []string // of CREATE TABLE … AS: the statements to run in its place
+	Into             *Into    // of CREATE TABLE … AS, which package ddl runs
 	Views            []string // the definitions of those that it reads
 	Functions        []string // the definitions of the user-defined aggregates that it calls
 	Personal         bool     // it depends on more of its session than settings.Session.Shared
@@ -61,6 +61,12 @@ type Statement struct {
 		sync.Once
 		list []Origin
 	}
+}
+
+// Into is the table of a CREATE TABLE … PRIMARY KEY … AS outside a schema, where CQL defines the table.
+type Into struct {
+	Create       *plan.Plan
+	Table, Query string // as SQL text
 }
 
 // TypesOf gives those of some columns, or fails.
@@ -79,7 +85,7 @@ func (s *Statement) TypesOf(columns eval.Set) (list []*types.Type) {
 
 // Writes implements plan.SQL.
 func (s *Statement) Writes() bool {
-	return s.Write != nil || s.Steps != nil || s.Copy != nil && s.Copy.Insert != nil
+	return s.Write != nil || s.Into != nil || s.Copy != nil && s.Copy.Insert != nil
 }
 
 // binder is one Prepare under way.
@@ -252,10 +258,12 @@ func (b *binder) create(st *syntax.Statement, r relation) {
 		}
 		create += quote(f.name) + " " + t.String() + ", "
 	}
-	b.Steps = []string{create + st.Key + ")", "INSERT INTO " + name + " SELECT * FROM (" + b.source[st.Query.At:st.End] + ")"}
-	parsed, err := cql.ParseLimited(b.Steps[0], cql.Limits{Memory: b.schema.Memory}) // its key is the client's text
+	create += st.Key + ")" // the key is the client's text
+	parsed, err := cql.ParseLimited(create, cql.Limits{Memory: b.schema.Memory})
 	must(nil, err)
-	b.plan.Kind = b.requires(must(plan.Prepare(parsed, b.schema, b.plan.Session))).Kind
+	p := b.requires(must(plan.Prepare(parsed, b.schema, b.plan.Session)))
+	p.Text, b.plan.Kind = create, p.Kind
+	b.Into = &Into{Create: p, Table: name, Query: b.source[st.Query.At:st.End]}
 }
 
 // column makes a new one.

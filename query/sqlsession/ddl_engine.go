@@ -17,10 +17,11 @@ import (
 // ddlEngine runs the steps of one statement. The audit log gets the statement, and of its steps only each GRANT and
 // REVOKE: the statement doesn't say which permissions and tables it stands for.
 type ddlEngine struct {
-	engine  Engine
-	session *Session
-	meter   *budget.Meter
-	owner   *locks.Owner // nil: the node has no locks
+	engine    Engine
+	session   *Session
+	meter     *budget.Meter
+	owner     *locks.Owner // nil: the node has no locks
+	auditsAll bool         // see ddl.Statement.StepsAsClient
 }
 
 // RunDDL runs the steps of a statement of PostgreSQL's DDL, and charges their plans to m.
@@ -31,7 +32,7 @@ func (s *Session) RunDDL(ctx context.Context, e Engine, m *budget.Meter, body *d
 			defer owner.Close()
 		}
 	}
-	return body.Run(ctx, ddlEngine{e, s, m, owner}, p)
+	return body.Run(ctx, ddlEngine{e, s, m, owner, body.StepsAsClient()}, p)
 }
 
 func (d ddlEngine) TakeLocks(ctx context.Context, l ddl.Locks) error {
@@ -132,7 +133,7 @@ func (d ddlEngine) DropAtCommit(t *schema.Table) {
 
 func (d ddlEngine) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error) {
 	res, err := d.engine.RunStep(ctx, d.session, p, params)
-	if p.Kind == "GRANT" || p.Kind == "REVOKE" {
+	if d.auditsAll || p.Kind == "GRANT" || p.Kind == "REVOKE" {
 		d.engine.AuditPlan(d.session, p, err)
 	}
 	return res, err

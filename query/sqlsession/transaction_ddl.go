@@ -61,7 +61,7 @@ func discards(p *plan.Plan) bool {
 // definesTransactional reports whether a schema change is about transactional tables only.
 func definesTransactional(e Engine, p *plan.Plan) bool {
 	catalog, names := e.Catalog(), namesIn(p)
-	if body, ok := p.Body.(*sql.Statement); ok && body.Steps != nil { // CREATE TABLE … AS, whose tables are those that it reads
+	if body, ok := p.Body.(*sql.Statement); ok && body.Into != nil { // CREATE TABLE … AS, whose tables are those that it reads
 		k, exists := catalog.Keyspace(p.Session)
 		return exists && dialect.TransactionalDDL.In(k)
 	}
@@ -287,7 +287,7 @@ func readsRows(p *plan.Plan) (query, ownTable bool) {
 	case *ddl.Statement:
 		return body.RunsQuery(), body.ReadsRows()
 	case *sql.Statement:
-		return body.Steps != nil, false
+		return body.Into != nil, false
 	case *plan.Change:
 		if body.Op == schema.CreateIndex {
 			return false, body.More.Txn != nil

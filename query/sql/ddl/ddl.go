@@ -25,6 +25,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sequence"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
@@ -78,6 +79,7 @@ var ErrNeedsDraft = wire.Errorf(wire.CodeInvalid, "this statement requires all n
 type Statement struct {
 	*syntax.DDL
 	source, keyspace string
+	into             *sql.Into // see TableAs
 }
 
 // Prepare makes the plan of a parsed statement. Its Tables only name what the statement is about, for the audit log.
@@ -160,7 +162,7 @@ func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params
 	s := &script{Statement: st, ctx: ctx, engine: engine, params: params, locks: scriptLocks{takenAtStart: engine.LocksTaken()}}
 	s.schema, s.result = engine.Schema(), &exec.Result{Kind: exec.ResultVoid}
 	s.locks.catalogAtStart = s.schema.Catalog
-	s.rows = querier{ctx, engine, params, st.keyspace, s.schema.Memory}
+	s.rows = querier{ctx, engine, params, st.keyspace, s.schema.Memory, st.StepsAsClient()}
 	memory, names := s.schema.Memory.Used(), references{script: s, before: s.schema}
 	err := s.build()
 	if err == nil {
@@ -208,6 +210,11 @@ func (s *script) build() error {
 			return err
 		})
 	case "CREATE TABLE":
+		if s.into != nil {
+			s.steps = append(s.steps, step{plan: s.into.Create}) // not s.add, which would reword CQL's errors
+			s.addQueryRows(s.into.Table, s.into.Query, false)
+			return nil
+		}
 		return s.eachName(s.createTable)
 	case "ALTER TABLE", "ALTER VIEW", "ALTER INDEX", "ALTER SEQUENCE":
 		return s.eachName(s.alterRelation)

@@ -37,9 +37,13 @@ type querier struct {
 	params   *exec.Params // of the statement
 	keyspace string
 	memory   *budget.Meter
+	asClient bool // see Statement.StepsAsClient
 }
 
 func (q *querier) paramsAt(level consistency.Level) *exec.Params {
+	if q.asClient {
+		return new(*q.params)
+	}
 	return &exec.Params{
 		Level: level, PageSize: pageRows, Timestamp: exec.NoTimestamp, Effects: q.params.Effects, Operation: q.params.Operation,
 		Began: q.params.Began,

@@ -193,15 +193,29 @@ func (n newTable) createAs() error {
 	}
 	t, _ := s.schema.Catalog.Table(k.Name, name)
 	s.undoneBy(dropPlan(t))
+	// With a key, the statement is nodedb's own, and its tag is CREATE TABLE.
+	s.addQueryRows(nameOf(t)+" ("+quoteAll(build.Names(columns))+")", n.def.Query, n.def.Key == nil)
+	return s.requireDraftFor(t)
+}
+
+// TableAs returns the statement that runs a CREATE TABLE … AS whose table CQL has planned. Unlike a table of createAs,
+// that table stays if the query fails.
+func TableAs(into *sql.Into, keyspace string) *Statement {
+	return &Statement{DDL: &syntax.DDL{Kind: "CREATE TABLE"}, keyspace: keyspace, into: into}
+}
+
+// StepsAsClient reports whether each step is audited, and has the timestamp and other parameters of the client's request.
+func (st *Statement) StepsAsClient() bool { return st.into != nil }
+
+// addQueryRows adds the step that fills the table of a CREATE TABLE … AS.
+func (s *script) addQueryRows(target, query string, countInTag bool) {
 	s.addWork(func() error {
-		insert := fmt.Sprintf("INSERT INTO %s (%s) SELECT * FROM (%s) AS q", nameOf(t), quoteAll(build.Names(columns)), n.def.Query)
-		rows, err := s.rows.count(insert, s.params.Level)
-		if n.def.Key == nil { // with a key, the statement is nodedb's own, and its tag is CREATE TABLE
+		rows, err := s.rows.count("INSERT INTO "+target+" SELECT * FROM ("+query+")", s.params.Level)
+		if countInTag {
 			s.result.Tag = fmt.Sprintf("SELECT %d", rows)
 		}
 		return err
 	})
-	return s.requireDraftFor(t)
 }
 
 func (n newTable) columnsOfQuery() (columns []*schema.Column, err error) {

@@ -122,6 +122,9 @@ func (p *parser) createTable(d *DDL) {
 	p.stops = []string{"with"}
 	p.query()
 	t.Query = p.source[at:p.last]
+	if t.Key != nil && p.accept("allow", "filtering") { // as outside a schema
+		return
+	}
 	if t.NoData = p.accept("with", "no", "data"); !t.NoData {
 		p.accept("with", "data")
 	}
