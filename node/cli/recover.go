@@ -49,11 +49,7 @@ Examples:
 			if err := callNode(c, http.MethodPost, c.Args().First(), fmt.Sprintf("/v1/recovery/run?lost=%d", len(plan.Lost)), &plan); err != nil {
 				return err
 			}
-			if c.Bool("json") {
-				return printJSON(plan)
-			}
-			api.PrintRecovery(os.Stdout, &plan)
-			return nil
+			return printResult(c, plan, func() { api.PrintRecovery(os.Stdout, &plan) })
 		},
 	}, 0, "`HOST[:PORT]` of a running node")
 }

@@ -21,11 +21,7 @@ func RingCommand() *cli.Command {
 				if err := callNode(c, method, c.Args().First(), path, &p); err != nil {
 					return err
 				}
-				if c.Bool("json") {
-					return printJSON(p)
-				}
-				api.PrintPlan(os.Stdout, &p)
-				return nil
+				return printResult(c, p, func() { api.PrintPlan(os.Stdout, &p) })
 			},
 		}, 0, anyNode)
 	}

@@ -41,11 +41,7 @@ func show[T any](path string, write func(*cli.Context, *T)) cli.ActionFunc {
 		if err := callNode(c, http.MethodGet, c.Args().First(), path, &s); err != nil {
 			return err
 		}
-		if c.Bool("json") {
-			return printJSON(s)
-		}
-		write(c, &s)
-		return nil
+		return printResult(c, s, func() { write(c, &s) })
 	}
 }
 

@@ -73,7 +73,7 @@ func (b *writeBinder) checkConflictTarget() {
 		eval.FailAs("42704", "constraint %s for table %s does not exist; its primary key is %s", c.Constraint, b.t.Name, b.t.KeyName())
 	}
 	eval.FailAs("42P10", "there is no unique constraint matching the ON CONFLICT specification; the primary key is (%s)",
-		quoteColumns(b.keys()))
+		QuoteColumns(b.keys()))
 }
 
 func hasAll(list, wanted []*eval.Expr) bool {

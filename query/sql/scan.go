@@ -184,4 +184,4 @@ func (s *Scan) unselected(id string) cql.Expr {
 }
 
 // TokenID is the ID of the selector of a row's token.
-func (s *Scan) TokenID() string { return "token(" + quoteColumns(s.Table.PartitionKey) + ")" }
+func (s *Scan) TokenID() string { return "token(" + QuoteColumns(s.Table.PartitionKey) + ")" }

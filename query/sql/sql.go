@@ -237,7 +237,8 @@ func quote(path ...string) string {
 	return strings.Join(list, ".")
 }
 
-func quoteColumns(columns []*schema.Column) string {
+// QuoteColumns returns the quoted names of columns, with commas between them.
+func QuoteColumns(columns []*schema.Column) string {
 	var list []string
 	for _, c := range columns {
 		list = append(list, quote(c.Name))

@@ -34,8 +34,7 @@ func (n namedConstraint) renameCheck(to string) (found bool, err error) {
 		if found = found || has; !has {
 			continue
 		}
-		rules := schema.ColumnRules{Column: c.Name, Type: c.Type.String(),
-			Rules: schema.Rules{Checks: rest}}
+		rules := schema.ColumnRules{Column: c.Name, Type: c.Type.String(), Rules: schema.Rules{Checks: rest}}
 		if err := s.add(alterPlan(t, schema.Change{More: schema.More{SetChecks: true, Rules: []schema.ColumnRules{rules}}})); err != nil {
 			return false, err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sequence"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -249,7 +250,7 @@ func (r *rebuild) copyRows() error {
 		values = append(values, cmp.Or(r.using[c.Name], quote(c.Name)))
 	}
 	insert := fmt.Sprintf("INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %s FROM %s", nameOf(copied),
-		quoteAll(build.Names(r.columns)), strings.Join(values, ", "), nameOf(from))
+		sql.QuoteColumns(r.columns), strings.Join(values, ", "), nameOf(from))
 	written, err := s.rows.count(insert, level)
 	if err != nil {
 		return err

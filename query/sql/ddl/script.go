@@ -412,14 +412,6 @@ func quote(path ...string) string {
 	return strings.Join(quoted, ".")
 }
 
-func quoteAll(names []string) string {
-	quoted := make([]string, len(names))
-	for i, name := range names {
-		quoted[i] = quote(name)
-	}
-	return strings.Join(quoted, ", ")
-}
-
 // nameOf returns a name that means a table in every session.
 func nameOf(t *schema.Table) string { return quote(dbname.Default, t.Keyspace, t.Name) }
 

@@ -194,7 +194,7 @@ func (n newTable) createAs() error {
 	t, _ := s.schema.Catalog.Table(k.Name, name)
 	s.undoneBy(dropPlan(t))
 	// With a key, the statement is nodedb's own, and its tag is CREATE TABLE.
-	s.addQueryRows(nameOf(t)+" ("+quoteAll(build.Names(columns))+")", n.def.Query, n.def.Key == nil)
+	s.addQueryRows(nameOf(t)+" ("+sql.QuoteColumns(columns)+")", n.def.Query, n.def.Key == nil)
 	return s.requireDraftFor(t)
 }
 

@@ -56,15 +56,7 @@ func ParseCommand(source string) (c *Command, err *Error) {
 	if parse == nil || first.kind != word || beginsBatch(source, first) {
 		return nil, nil
 	}
-	defer func() {
-		switch r := recover().(type) {
-		case nil:
-		case *Error:
-			c, err = nil, r
-		default:
-			panic(r)
-		}
-	}()
+	defer catch(&c, &err)
 	p := &parser{source: source}
 	p.next()
 	c = &Command{Verb: strings.ToUpper(p.next())}

@@ -63,20 +63,23 @@ type parser struct {
 	stops    []string // words that are no aliases without AS in this statement
 }
 
+// catch is deferred. It turns the panic of a parser into an error without a tree.
+func catch[T any](tree **T, err **Error) {
+	switch r := recover().(type) {
+	case nil:
+	case *Error:
+		*tree, *err = nil, r
+	default:
+		panic(r)
+	}
+}
+
 // Parse reads one statement.
 func Parse(source string) (s *Statement, err *Error) {
 	if len(source) > limits.Statement {
 		return nil, &Error{Message: fmt.Sprintf("a statement may have at most %d bytes", limits.Statement)}
 	}
-	defer func() {
-		switch r := recover().(type) {
-		case nil:
-		case *Error:
-			s, err = nil, r
-		default:
-			panic(r)
-		}
-	}()
+	defer catch(&s, &err)
 	p, s := &parser{source: source}, &Statement{}
 	switch p.next(); {
 	case p.accept("explain"):

@@ -46,15 +46,7 @@ func ParseExpr(source string) (*Expr, *Error) { return parseWhole(source, (*pars
 func ParseName(source string) (*From, *Error) { return parseWhole(source, (*parser).tableName) }
 
 func parseWhole[T any](source string, read func(*parser) *T) (e *T, err *Error) {
-	defer func() {
-		switch r := recover().(type) {
-		case nil:
-		case *Error:
-			e, err = nil, r
-		default:
-			panic(r)
-		}
-	}()
+	defer catch(&e, &err)
 	p := &parser{source: source}
 	p.next()
 	if e = read(p); p.token.kind != end || p.markers != nil {
