@@ -75,9 +75,27 @@ func (d ddlEngine) Expect(step, next *schema.Change) error {
 
 func (d ddlEngine) Schema() *plan.Schema { return d.engine.Schema(d.meter, d.session.Settings) }
 
-func (d ddlEngine) Executor() *exec.Executor { return d.engine.Executor() }
+func (d ddlEngine) NodesByDatacenter() map[string]int { return d.engine.Executor().NodesByDatacenter() }
+
+func (d ddlEngine) RequireAwaited(t *schema.Table) error {
+	return d.engine.Executor().RequireAwaited(t)
+}
 
 func (d ddlEngine) Allow(p *plan.Plan) error { return d.engine.CheckPlan(d.session, p) }
+
+func (d ddlEngine) Fence(ctx context.Context, t *schema.Table) error {
+	return d.engine.Executor().Fence(ctx, t)
+}
+
+func (d ddlEngine) Timestamp() int64 { return d.engine.Executor().Cluster().Timestamp() }
+
+func (d ddlEngine) HasTransactions() bool { return d.engine.Executor().HasTransactions() }
+
+func (d ddlEngine) HasCheckNames() bool { return d.engine.Executor().HasCheckNames() }
+
+func (d ddlEngine) HasCompanions() bool { return d.engine.Executor().HasCompanions() }
+
+func (d ddlEngine) HasConstraints() bool { return d.engine.Executor().HasConstraints() }
 
 func (d ddlEngine) Sequences() *sequence.Sequences { return d.engine.Executor().Sequences() }
 

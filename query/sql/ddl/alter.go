@@ -176,7 +176,7 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 	if err != nil {
 		return err
 	}
-	before := s.engine.Executor().Cluster().Timestamp()
+	before := s.engine.Timestamp()
 	if err := s.addCQL(&cql.AlterTable{Table: build.NameOf(t), Add: definitions}); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ const (
 // keyspacePlan creates a keyspace with up to three replicas in each datacenter. A further schema of a database is replicated
 // like its first one, and whoever may create tables there may create it.
 func (s *script) keyspacePlan(name string, place schema.Place) (*plan.Plan, error) {
-	create := build.CreateKeyspace(name, s.engine.Executor().NodesByDatacenter())
+	create := build.CreateKeyspace(name, s.engine.NodesByDatacenter())
 	create.IfNotExists = s.If // for a client that races with another
 	create.Options = append(create.Options, build.Option(schema.SQLSchemaOption, true))
 	p, err := planCQL(create, s.schema)
@@ -46,7 +46,7 @@ func (s *script) keyspacePlan(name string, place schema.Place) (*plan.Plan, erro
 
 // replication describes that of keyspacePlan.
 func (s *script) replication() string {
-	nodes := s.engine.Executor().NodesByDatacenter()
+	nodes := s.engine.NodesByDatacenter()
 	replication, advice := "replication = {'class': 'NetworkTopologyStrategy'", ""
 	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
 		replication += fmt.Sprintf(", %s: %d", types.QuoteString(dc), min(nodes[dc], build.Replicas))

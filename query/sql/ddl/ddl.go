@@ -37,11 +37,25 @@ import (
 type Engine interface {
 	// Schema returns the newest schema, with the session's settings.
 	Schema() *plan.Schema
-	// Executor reports on the cluster, and fences tables. It checks no permissions, so steps go through Run.
-	Executor() *exec.Executor
+	// NodesByDatacenter counts the nodes that hold data.
+	NodesByDatacenter() map[string]int
 	// Allow checks the session's permissions.
 	Allow(p *plan.Plan) error
 	Run(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error)
+	// Fence waits for the writes to a table that were planned before its last change: see exec.Executor.Fence.
+	Fence(ctx context.Context, t *schema.Table) error
+	// RequireAwaited returns an error if a datacenter on standby has replicas of a table.
+	RequireAwaited(t *schema.Table) error
+	// Timestamp returns a write timestamp that is below those of later writes.
+	Timestamp() int64
+	// HasTransactions reports whether all nodes know transactional tables and sequences.
+	HasTransactions() bool
+	// HasCheckNames reports whether all nodes know the names of CHECK constraints.
+	HasCheckNames() bool
+	// HasCompanions reports whether all nodes make a table's companions follow it.
+	HasCompanions() bool
+	// HasConstraints reports whether all nodes know what schema.ConstraintsVersion names.
+	HasConstraints() bool
 	// Sequences returns the sequences that a script reads and sets.
 	Sequences() *sequence.Sequences
 	// CreateTemporary runs the plan that creates the session's keyspace of temporary tables, outside its transaction.

@@ -262,7 +262,7 @@ func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*
 
 // identityTerm returns the default of a serial or identity column. In a database its sequence has a name of its own.
 func (d columnDefault) identityTerm(id *syntax.Identity) (string, error) {
-	if !d.script.engine.Executor().HasTransactions() {
+	if !d.script.engine.HasTransactions() {
 		return "", d.script.errorf(sqlstate.FeatureNotSupported, "serial and identity columns require all nodes to run this release: "+
 			"finish the upgrade, or use uuid DEFAULT gen_random_uuid()")
 	}
@@ -270,7 +270,7 @@ func (d columnDefault) identityTerm(id *syntax.Identity) (string, error) {
 	if k := d.script.keyspaceOf(d.table); dialect.DeclaredNames.In(k) {
 		sequence.Name = freeName(d.table.Name, []string{d.column.Name}, "seq", func(name string) bool { return isTaken(k, name) })
 	}
-	if id.Sequence != "" && d.script.engine.Executor().HasConstraints() {
+	if id.Sequence != "" && d.script.engine.HasConstraints() {
 		sequence.Name = id.Sequence
 	}
 	term, err := plan.CheckDefault(d.column, sequence.Term())

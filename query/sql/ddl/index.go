@@ -115,7 +115,7 @@ func (n newIndex) needsShape() bool {
 	}
 	if !dialect.DeclaredNames.In(s.keyspaceOf(t)) {
 		c, _ := t.Column(x.Columns[0])
-		sorts := s.engine.Executor().HasConstraints() && (&schema.Index{Column: c.Name}).CanSort(t)
+		sorts := s.engine.HasConstraints() && (&schema.Index{Column: c.Name}).CanSort(t)
 		return sorts && !x.Unique && (len(x.Columns) > 1 || c.Kind == schema.PartitionKey)
 	}
 	plain := func(term syntax.IndexTerm) bool { return !term.Desc && !term.NullsFirst && term.Class == "" }

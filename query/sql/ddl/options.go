@@ -105,7 +105,7 @@ func (n newTable) transactionalByDefault(t *schema.Table, with cql.With) bool {
 	case refusal != nil && (t.IsCounter() || t.HiddenKey() != nil): // no INSERT names a key
 	case refusal != nil:
 		n.script.notice("table %s is not transactional, so "+overwrites+". %v", t.Name, refusal)
-	case !n.script.engine.Executor().HasTransactions():
+	case !n.script.engine.HasTransactions():
 		n.script.notice("the table is not transactional, because a node of the cluster runs an older release. After the upgrade, "+
 			"use ALTER TABLE … WITH %s = '%s'", schema.OptionTransactionalMode, schema.ModeMixedReads)
 	default:

@@ -75,7 +75,7 @@ func keyNamed(k *schema.Keyspace, name string) *schema.Table {
 
 // canRebuild reports whether a table is rebuilt in a draft, which keeps all that it has.
 func (s *script) canRebuild(t *schema.Table) bool {
-	return dialect.MovableKeys.On(t) && t.CanMoveRows() && s.engine.Executor().HasConstraints()
+	return dialect.MovableKeys.On(t) && t.CanMoveRows() && s.engine.HasConstraints()
 }
 
 func (r *rebuild) add() (err error) {
@@ -98,7 +98,7 @@ func (r *rebuild) add() (err error) {
 	s.undoneBy(sqlPlan(t, schema.SQLChange{ReadOnly: new(false)}))
 	s.addFence(t)
 	// The name is new for each attempt, so that two attempts at once share no table.
-	name := fmt.Sprint(sequence.CopyPrefix(t), s.engine.Executor().Cluster().Timestamp())
+	name := fmt.Sprint(sequence.CopyPrefix(t), s.engine.Timestamp())
 	create, err := r.copyPlan(name)
 	if err != nil {
 		return err

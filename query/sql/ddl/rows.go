@@ -113,7 +113,7 @@ func (q *querier) count(text string, level consistency.Level) (n int64, err erro
 // addFence adds the step that separates a schema change from the work on rows that depends on it. After it, each write
 // to the table is in the rows, or is checked under the new schema.
 func (s *script) addFence(t *schema.Table) {
-	s.addWork(func() error { return s.engine.Executor().Fence(s.ctx, t) })
+	s.addWork(func() error { return s.engine.Fence(s.ctx, t) })
 }
 
 // scanFenced runs a scan that must see every write before a fence. A plain write may have reached only one replica, so
@@ -122,7 +122,7 @@ func (ch columnChange) scanFenced(scan func(consistency.Level) error) error {
 	if !ch.table.MayGetPlainWrites() {
 		return scan(consistency.Quorum)
 	}
-	if standby, ok := errors.AsType[*vnodes.StandbyError](ch.script.engine.Executor().RequireAwaited(ch.table)); ok {
+	if standby, ok := errors.AsType[*vnodes.StandbyError](ch.script.engine.RequireAwaited(ch.table)); ok {
 		ch.script.notice("datacenter %s is on standby: rows of table %s that were written only there are neither checked nor "+
 			"given a default when it returns", standby.Datacenter, ch.table.Name)
 	}

@@ -174,7 +174,7 @@ func (s *script) add(p *plan.Plan) error {
 			return s.placed(err)
 		}
 		proposed := *planned
-		if s.engine.Executor().HasCompanions() {
+		if s.engine.HasCompanions() {
 			proposed.Change = *planned.WithCompanions()
 		}
 		next, err := applied(s.schema.Catalog, &proposed)

@@ -126,7 +126,7 @@ func (n newTable) addCreate(columns []*schema.Column, create *cql.CreateTable) e
 	if err != nil {
 		return n.script.placed(err)
 	}
-	if name := n.def.KeyName; name != "" && name != t.KeyName() && dialect.Constraints.In(n.keyspace) && n.script.engine.Executor().HasConstraints() {
+	if name := n.def.KeyName; name != "" && name != t.KeyName() && dialect.Constraints.In(n.keyspace) && n.script.engine.HasConstraints() {
 		p.Body.(*plan.Change).SQL().Constraint = &schema.ConstraintChange{KeyName: name}
 	}
 	return n.script.add(p)

@@ -265,7 +265,7 @@ func (cd columnDefiner) definitions(
 
 // checkName returns the name that the terms of a CHECK keep.
 func (cd columnDefiner) checkName(name string) string {
-	if name != "" && !cd.script.engine.Executor().HasCheckNames() {
+	if name != "" && !cd.script.engine.HasCheckNames() {
 		cd.script.notice("the name of constraint %s is not kept, because a node of the cluster runs an older release", name)
 		return ""
 	}
