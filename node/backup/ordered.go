@@ -15,8 +15,8 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
-	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -27,7 +27,7 @@ var errRingChanged = errors.New("the ring or the set of tables changed while the
 
 // isRingChange reports whether the backup or a node has noticed a change of the ring. Older nodes send only a text.
 func isRingChange(err error) bool {
-	if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Reason == httpapi.ReasonRingChanged {
+	if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Reason == dberr.RingChangedName {
 		return true
 	}
 	return errors.Is(err, errRingChanged) || strings.Contains(err.Error(), "the ring changed while")

@@ -37,9 +37,6 @@ type Problem struct {
 	Table       string `json:"table,omitempty" doc:"set if the object already exists"`
 }
 
-// ReasonRingChanged is the Problem.Reason of a snapshot that has to be taken again.
-const ReasonRingChanged = "ring-changed"
-
 const (
 	jsonType    = "application/json"
 	ndjsonType  = "application/x-ndjson"
@@ -99,7 +96,7 @@ func problemOf(err error) *Problem {
 	}
 	p := newProblem(status, e.Code, e.Message)
 	if e.Reason == dberr.RingChanged {
-		p.Reason = ReasonRingChanged
+		p.Reason = dberr.RingChangedName
 	}
 	level := consistency.Level(e.Consistency).String()
 	switch e.Code {

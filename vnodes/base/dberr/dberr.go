@@ -81,3 +81,6 @@ func Of(err error) Detail {
 	}
 	return Detail{}
 }
+
+// RingChangedName is what the HTTP API calls RingChanged.
+const RingChangedName = "ring-changed"
