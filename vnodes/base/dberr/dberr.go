@@ -5,7 +5,7 @@ package dberr
 import "errors"
 
 // Reason tells apart errors that share a CQL error code. The zero value is an error that no caller treats specially.
-// The PostgreSQL port derives the SQLSTATE from the reason (query/server/pgwire/states.go).
+// A SQL session derives the SQLSTATE from the reason (query/sqlsession/states.go).
 type Reason uint8
 
 // The reasons. Most have the name of PostgreSQL's condition.
