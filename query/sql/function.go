@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -195,4 +197,21 @@ func (b *binder) concat(name string, args []*eval.Expr) *eval.Expr {
 		args = slices.Insert(args, 0, constant(text, ""))
 	}
 	return eval.Concat(args...)
+}
+
+// FunctionNames lists the names of all built-in functions in order, without operators.
+func FunctionNames() []string {
+	names := RegisteredNames()
+	for _, topic := range FunctionDocs() { // table functions are listed only here
+		for _, f := range topic.Functions {
+			for signature := range strings.Lines(f.Signatures) {
+				name, _, _ := strings.Cut(signature, "(")
+				names = append(names, name)
+			}
+		}
+	}
+	isName := regexp.MustCompile(`^[a-z]\w*$`).MatchString
+	names = slices.DeleteFunc(names, func(name string) bool { return !isName(name) || name == "like" || name == "ilike" })
+	slices.Sort(names)
+	return slices.Compact(names)
 }

@@ -144,3 +144,17 @@ func (b *binder) ofFractions(name string, args []*eval.Expr) string {
 	args[1] = b.convert(args[1], types.NewArray(double))
 	return name + eval.OfFractions
 }
+
+// operands is comparable for an operator such as =. PostgreSQL reports its mismatched types as a missing operator.
+func (b *binder) operands(args ...*eval.Expr) []*eval.Expr {
+	err := func() (err error) {
+		defer eval.Catch(&err)
+		args = b.comparable(args...)
+		return nil
+	}()
+	if sqlstate.Of(err) == sqlstate.DatatypeMismatch {
+		err = sqlstate.With(sqlstate.UndefinedFunction, err)
+	}
+	eval.Check(err)
+	return args
+}

@@ -5,6 +5,7 @@ package wire
 import (
 	"fmt"
 
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
@@ -80,3 +81,19 @@ func (c ErrorCode) String() string {
 	}
 	return fmt.Sprintf("error 0x%04X", int32(c))
 }
+
+// WithState sets the SQLSTATE that the PostgreSQL port reports, and returns e.
+func (e *Error) WithState(state string) *Error {
+	e.State = state
+	return e
+}
+
+// From makes an error of a code with the message, SQLSTATE, hint and detail of err.
+func From(code ErrorCode, err error) *Error {
+	return &Error{
+		Code: code, Message: err.Error(), State: sqlstate.Of(err), Hint: sqlstate.HintOf(err), Detail: dberr.Of(err),
+	}
+}
+
+// SQLDetails is for package sqlstate.
+func (e *Error) SQLDetails() (state, hint string) { return e.State, e.Hint }

@@ -5,9 +5,11 @@ package credentials
 
 import (
 	"bufio"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -146,4 +148,22 @@ func read(path string) (map[string]string, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return values, nil
+}
+
+// Me is who a command's person is to the nodes.
+type Me struct {
+	Account
+	TLS *tls.Config // nil: without
+}
+
+// Do sends a request to a node's HTTP port.
+func (me *Me) Do(r *http.Request) (*http.Response, error) {
+	if me.User != "" {
+		r.SetBasicAuth(me.User, me.Password)
+	}
+	if me.TLS == nil {
+		return http.DefaultClient.Do(r)
+	}
+	r.URL.Scheme = "https"
+	return (&http.Client{Transport: &http.Transport{TLSClientConfig: me.TLS}}).Do(r)
 }

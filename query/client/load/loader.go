@@ -394,3 +394,41 @@ func explain(err error) error {
 	}
 	return fmt.Errorf("%w: %w", ErrInput, err)
 }
+
+// A batch for a table with unique indexes is a transaction, in which each indexed value is one more partition. Batches
+// of one partition run one after the other.
+const (
+	uniqueBatchValues = 16
+	uniqueInFlight    = 128
+)
+
+// fitUniqueIndexes lowers the bounds of requests if the table has unique indexes.
+func (l *loader) fitUniqueIndexes(ctx context.Context, conn Conn) error {
+	options, err := schemaMapKeys(ctx, conn, "SELECT options FROM system_schema.indexes", l.keyspace, l.table, "indexes")
+	if err != nil {
+		return err
+	}
+	uniques := len(slices.DeleteFunc(options, func(name string) bool { return name != "unique" }))
+	if uniques > 0 {
+		l.o.BatchRows = min(l.o.BatchRows, max(1, uniqueBatchValues/uniques))
+		l.o.InFlight = min(l.o.InFlight, uniqueInFlight)
+	}
+	return nil
+}
+
+// advanceSequences has the table's serial and identity columns go on above the numbers that the file gave them. It
+// also follows a load that failed, since that may have written rows.
+func (l *loader) advanceSequences(ctx context.Context) {
+	generated := func(c column) bool { return slices.Contains(l.generated, c.name) }
+	if l.sender == nil || l.number == 0 || !slices.ContainsFunc(l.stmt.columns, generated) {
+		return
+	}
+	conn, _, err := dialFirst(ctx, &l.o)
+	if err == nil {
+		_, err = conn.Query(ctx, cells.AdvanceSequences(l.keyspace, l.table), &wire.Params{Consistency: l.o.Consistency})
+		err = errors.Join(err, conn.Close())
+	}
+	if err != nil {
+		l.result.Notes = append(l.result.Notes, cells.SequencesBehind(l.keyspace, l.table, err))
+	}
+}

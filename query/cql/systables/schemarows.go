@@ -406,3 +406,48 @@ func functionFields(k *schema.Keyspace, f *schema.Function) fields {
 	}
 	return r
 }
+
+func transactionalRows(e *emitter) error {
+	return e.eachTable(func(t *schema.Table) error {
+		if !t.Transactional() {
+			return nil
+		}
+		var ready, building []string
+		for _, x := range t.Indexes.Unique() {
+			if x.Unique.Stage == schema.UniqueReady {
+				ready = append(ready, x.Name)
+			} else {
+				building = append(building, x.Name)
+			}
+		}
+		return e.row(fields{
+			"keyspace_name": text(t.Keyspace), "table_name": text(t.Name), "migrating": boolean(t.MigratingSince != 0),
+			"transactional_mode": text(t.Options.Option(schema.OptionTransactionalMode)),
+			"unique_indexes":     textSet(ready), "building": textSet(building),
+		})
+	})
+}
+
+func kindRows(e *emitter) error {
+	return e.eachTable(func(t *schema.Table) error {
+		return e.row(fields{
+			"keyspace_name": text(t.Keyspace), "table_name": text(t.Name),
+			"kind": text(t.KindName()), "options": text(strings.Join(t.Options.Chosen(), " AND ")),
+		})
+	})
+}
+
+func droppedColumnRows(e *emitter) error {
+	return e.eachTable(func(t *schema.Table) (err error) {
+		for _, d := range t.Dropped {
+			if d.Type == "json" { // see driverTypeName; a dropped column's type names no user type
+				d.Type = "text"
+			}
+			err = cmp.Or(err, e.row(fields{
+				"keyspace_name": text(t.Keyspace), "table_name": text(t.Name), "column_name": text(d.Name),
+				"dropped_time": bigint(d.Timestamp / 1000), "kind": text(d.Kind.String()), "type": text(d.Type),
+			}))
+		}
+		return err
+	})
+}
