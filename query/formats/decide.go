@@ -106,12 +106,12 @@ func (s *Study) date(f *File, c *evidence, r *Reading) (doubt string) {
 	if given == "" {
 		given = s.given.Dates[""]
 	}
-	if oneOf(orders, given) {
+	if slices.Contains(orders, Order(given)) {
 		r.Order = Order(given)
 	} else if doubt = s.order(c, r); doubt != "" {
 		return doubt
 	}
-	if oneOf(counts, given) {
+	if slices.Contains(counts, Count(given)) {
 		r.Count = Count(given)
 		return ""
 	}

@@ -3,6 +3,7 @@ package formats
 import (
 	"bytes"
 	"io"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -191,12 +192,7 @@ func isTotal(rec *Record) bool {
 	if len(first) > 24 || first == "" || first[0] < utf8.RuneSelf && strings.IndexByte("tsgiTSGI", first[0]) < 0 || !totals[strings.ToLower(first)] {
 		return false
 	}
-	for _, s := range rec.Fields {
-		if strings.TrimSpace(s) == "" {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(rec.Fields, func(s string) bool { return strings.TrimSpace(s) == "" })
 }
 
 // clip keeps a text short enough for a message.

@@ -31,22 +31,13 @@ func ParseDates(s string) (map[string]string, error) {
 			column, how = "", part
 		}
 		how = strings.ToLower(strings.TrimSpace(how))
-		if !oneOf(orders, how) && !oneOf(counts, how) {
+		if !slices.Contains(orders, Order(how)) && !slices.Contains(counts, Count(how)) {
 			return nil, fmt.Errorf("%w: unknown date format %q: expected one of %s, %s",
 				ErrOption, how, joined(orders), joined(counts))
 		}
 		dates[strings.TrimSpace(column)] = how
 	}
 	return dates, nil
-}
-
-func oneOf[T ~string](all []T, s string) bool {
-	for _, one := range all {
-		if string(one) == s {
-			return true
-		}
-	}
-	return false
 }
 
 // Example is a value of the file.

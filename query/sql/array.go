@@ -49,11 +49,6 @@ func nestedTypeNamed(name string) *types.Type {
 	return map[string]*types.Type{"json": eval.JSONText, "jsonb": eval.JSONB}[name]
 }
 
-// isSequence reports whether values of a type can be used as arrays.
-func isSequence(t *types.Type) bool {
-	return t.Kind == types.List || t.Kind == types.Set || t.Kind == types.Vector
-}
-
 // asArray converts a list, set or vector to an array. An untyped literal is an array of texts.
 func (b *binder) asArray(e *eval.Expr) *eval.Expr {
 	if b.loose[e] {
@@ -91,7 +86,7 @@ func (b *binder) withArrays(r relation, t *schema.Table) relation {
 }
 
 func elementType(array *eval.Expr) *types.Type {
-	if !isSequence(array.Type) {
+	if !eval.IsSequence(array.Type) {
 		eval.FailAs(sqlstate.UndefinedFunction, "%s is of type %s, but an array is required", array, eval.TypeName(array.Type))
 	}
 	return array.Type.Elems[0]
@@ -167,11 +162,11 @@ func (b *binder) arrayFunction(name string, args []*eval.Expr) *eval.Expr {
 func (b *binder) concatArrays(args []*eval.Expr) *eval.Expr {
 	left, right := args[0].Type, args[1].Type
 	switch {
-	case !left.IsArray() && !right.IsArray() && (!isSequence(left) || !isSequence(right)):
+	case !left.IsArray() && !right.IsArray() && (!eval.IsSequence(left) || !eval.IsSequence(right)):
 		return nil
-	case !isSequence(right) && !b.loose[args[1]]:
+	case !eval.IsSequence(right) && !b.loose[args[1]]:
 		return b.arrayFunction("array_append", args)
-	case !isSequence(left) && !b.loose[args[0]]:
+	case !eval.IsSequence(left) && !b.loose[args[0]]:
 		return b.arrayFunction("array_prepend", args)
 	}
 	return b.arrayFunction("array_cat", args)
@@ -210,7 +205,7 @@ func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 	switch {
 	case array.Type.Kind == types.Map && e.Operator == "=" && !all:
 		return k.function("CONTAINS", array, value)
-	case !isSequence(array.Type) && !k.loose[array]:
+	case !eval.IsSequence(array.Type) && !k.loose[array]:
 		eval.FailAs(sqlstate.WrongObjectType, "%s requires an array or a subquery, but %s is of type %s", e.Text, array,
 			eval.TypeName(array.Type))
 	case k.loose[value] || k.loose[array] || strings.Trim(e.Operator, "<=>") == "":

@@ -119,7 +119,7 @@ func defineJSONSet(name string, t *types.Type, kind jsontree.Kind, names []strin
 }
 
 func (b *binder) nestedToJSON(name string, args []*eval.Expr) *eval.Expr {
-	if t := args[0].Type; len(t.Elems) == 0 || isSequence(t) != (name == "array_to_json") {
+	if t := args[0].Type; len(t.Elems) == 0 || eval.IsSequence(t) != (name == "array_to_json") {
 		eval.FailAs(sqlstate.UndefinedFunction, "%s does not accept %s; use to_json", name, eval.TypeName(t))
 	}
 	args = append(args, constant(boolean, "false"))[:2]

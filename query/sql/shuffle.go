@@ -174,26 +174,21 @@ func replaced(n, old, fresh operators.Node) operators.Node {
 	}
 	switch of := n.(type) {
 	case *operators.Project:
-		n = copyOf(of)
+		n = new(*of)
 	case *operators.Filter:
-		n = copyOf(of)
+		n = new(*of)
 	case *operators.Sort:
-		n = copyOf(of)
+		n = new(*of)
 	case *operators.Group:
-		n = copyOf(of)
+		n = new(*of)
 	case *operators.Window:
-		n = copyOf(of)
+		n = new(*of)
 	default:
 		eval.Failf("a shuffle cannot run %T", n)
 	}
 	input := n.Shape().Inputs[0]
 	*input = replaced(*input, old, fresh)
 	return n
-}
-
-func copyOf[T any](of *T) *T {
-	c := *of
-	return &c
 }
 
 // inner returns nil unless the operator is an inner join.
@@ -236,7 +231,7 @@ func (s *Shuffle) Part(inputs []operators.Node, largest int, last bool) operator
 	}
 	of := j.Of
 	if inner := s.inner(); inner != nil {
-		inner = copyOf(inner)
+		inner = new(*inner)
 		inner.Inputs = inputs
 		inner.On, _ = within(inner.On, operators.Outputs(inner))
 		of = inner

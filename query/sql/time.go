@@ -103,7 +103,7 @@ func precisionOf(e *eval.Expr) int64 {
 
 // isInstant reports a timestamp with time zone, or an array or list of them.
 func isInstant(t *types.Type) bool {
-	if isSequence(t) {
+	if eval.IsSequence(t) {
 		return isInstant(t.Elems[0])
 	}
 	return eval.IsTime(t) && !eval.IsWallClock(t) && !slices.Contains([]types.Kind{types.Date, types.Time, types.Duration}, t.Kind)
@@ -130,7 +130,7 @@ func dependsOnZone(e *eval.Expr) bool {
 
 // holdsTimes reports a type of time, or an array or list of one.
 func holdsTimes(t *types.Type) bool {
-	return eval.IsTime(t) || isSequence(t) && eval.IsTime(t.Elems[0])
+	return eval.IsTime(t) || eval.IsSequence(t) && eval.IsTime(t.Elems[0])
 }
 
 // timeLiteral reads an untyped literal in the session's zone. A time such as 'today' is read each time the plan runs.

@@ -425,17 +425,10 @@ func (t *Transaction) runOnRows(ctx context.Context, e Engine, s *Session, plann
 	if err != nil {
 		return nil, err
 	}
-	if t.final = t.final || res.PageState != nil || t.buffer.Charge(planned.Cost+valueBytes(p)) != nil; !t.final {
+	if t.final = t.final || res.PageState != nil || t.buffer.Charge(planned.Cost+p.ValueBytes()) != nil; !t.final {
 		t.steps = append(t.steps, step{*s, planned, st, *p, digestOf(res)})
 	}
 	return res, nil
-}
-
-func valueBytes(p *exec.Params) (bytes int) {
-	for _, v := range p.Values {
-		bytes += len(v)
-	}
-	return bytes
 }
 
 func hasTimestamp(p *plan.Plan) bool {

@@ -39,12 +39,7 @@ const (
 
 // tellsTimes reports whether a file has columns that say when others were written.
 func tellsTimes(f *formats.File) bool {
-	for _, name := range f.FieldNames() {
-		if strings.HasPrefix(name, "writetime(") {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.FieldNames(), func(name string) bool { return strings.HasPrefix(name, "writetime(") })
 }
 
 // openIfApart gets ready for what one INSERT can't write, if there may be such rows. It gives the columns that the file may have.

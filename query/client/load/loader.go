@@ -51,7 +51,7 @@ type loader struct {
 
 	refersToItself bool // by a foreign key: see postpone.go
 
-	generated []string // the serial and identity columns: see sequences.go
+	generated []string // the serial and identity columns: see advanceSequences
 }
 
 func (l *loader) run(ctx context.Context) error {

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -279,14 +280,6 @@ func untouched(err error) bool {
 }
 
 func isCode(err error, codes ...wire.ErrorCode) bool {
-	var e *wire.Error
-	if !errors.As(err, &e) {
-		return false
-	}
-	for _, c := range codes {
-		if e.Code == c {
-			return true
-		}
-	}
-	return false
+	e, ok := errors.AsType[*wire.Error](err)
+	return ok && slices.Contains(codes, e.Code)
 }

@@ -99,7 +99,8 @@ type Params struct {
 	SQLValues        bool // parameters and results have SQL-only types, not their stored ones: see eval.SQLType
 }
 
-func (p *Params) valueBytes() (size int) {
+// ValueBytes returns the total size of the bound values.
+func (p *Params) ValueBytes() (size int) {
 	for _, v := range p.Values {
 		size += len(v)
 	}

@@ -67,7 +67,7 @@ func readsLittle(sel *plan.Select) bool {
 var void = &Result{Kind: ResultVoid}
 
 func (x *Executor) startWrite(ctx context.Context, p *plan.Plan, w *plan.Write, params *Params, done func(*Result, error)) bool {
-	if params.valueBytes() > maxStartedBytes || x.started.writes.Load() >= maxStartedWrites || checkWriteLevel(w, params.Level) != nil {
+	if params.ValueBytes() > maxStartedBytes || x.started.writes.Load() >= maxStartedWrites || checkWriteLevel(w, params.Level) != nil {
 		return false
 	}
 	s := newStartedWrite()

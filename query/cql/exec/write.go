@@ -55,7 +55,7 @@ const rowOverhead = 1 << 10
 
 // borrowBuffer has a write of large values build its row in reused memory.
 func (r *request) borrowBuffer(req *coordinator.WriteRequest) {
-	if size := r.params.valueBytes() + rowOverhead; buffers.Reuses(size) {
+	if size := r.params.ValueBytes() + rowOverhead; buffers.Reuses(size) {
 		buffer := buffers.Get(size)
 		r.env.Room, req.Spent = buffer, func() { buffers.Put(buffer) }
 	}

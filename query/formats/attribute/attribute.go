@@ -98,14 +98,6 @@ func Element(v Value, index int) Value {
 	return ""
 }
 
-// Members lists the members of a map or an item.
-func Members(v Value) (list []jsontree.Member) {
-	for key, child := range v.Children() {
-		list = append(list, jsontree.Member{Key: key, Value: child})
-	}
-	return list
-}
-
 // Elements lists the elements of a list or a set.
 func Elements(v Value) (list []Value) {
 	for _, child := range v.Children() {
@@ -127,7 +119,7 @@ func WithKey(item, key Value) Value {
 	if item == "" {
 		return key
 	}
-	return jsontree.NewObject(append(Members(item), Members(key)...))
+	return jsontree.NewObject(append(item.Members(), key.Members()...))
 }
 
 // Equal reports whether two values exist, and have the same type and content.
@@ -142,7 +134,7 @@ func Equal(a, b Value) bool {
 	case a.Kind() < jsontree.Array:
 		return false
 	}
-	left, right := Members(a), Members(b)
+	left, right := a.Members(), b.Members()
 	for i := 0; i < len(left) && len(left) == len(right); i++ {
 		if left[i].Key != right[i].Key || !Equal(left[i].Value, right[i].Value) {
 			return false

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 )
 
@@ -50,7 +51,7 @@ func (s *Session) Zone() *time.Location {
 	if s == nil || s.Values[TimeZone] == "" {
 		return time.UTC
 	}
-	zone, _ := LoadZone(s.Values[TimeZone]) // SET has checked the name, and a replica calls Check
+	zone, _ := datetime.LoadZone(s.Values[TimeZone]) // SET has checked the name, and a replica calls Check
 	return cmp.Or(zone, time.UTC)
 }
 
@@ -59,7 +60,7 @@ func (s *Session) Check() error {
 	if s == nil || s.Values[TimeZone] == "" {
 		return nil
 	}
-	_, err := LoadZone(s.Values[TimeZone])
+	_, err := datetime.LoadZone(s.Values[TimeZone])
 	return err
 }
 

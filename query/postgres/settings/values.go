@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
@@ -131,7 +132,7 @@ func consistencyLevel(_ *Session, value string) (string, error) {
 }
 
 func zoneName(_ *Session, value string) (string, error) {
-	zone, err := LoadZone(value)
+	zone, err := datetime.LoadZone(value)
 	if err != nil {
 		return "", err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"maps"
 	"math"
 	"slices"
 	"unicode/utf8"
@@ -332,9 +333,7 @@ func (t *Table) newShape(fields []Field) (*shape, error) {
 	if _, err := t.checkValues(s, fields); err != nil { // a rejected point must not decide a column's type
 		return nil, err
 	}
-	for name, column := range added {
-		t.added[name] = column
-	}
+	maps.Copy(t.added, added)
 	return s, nil
 }
 

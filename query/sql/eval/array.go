@@ -159,7 +159,8 @@ func appendArrayKey(dst []byte, elements *Vector) []byte {
 	return dst
 }
 
-func isSequence(t *types.Type) bool {
+// IsSequence reports whether values of a type can be used as arrays.
+func IsSequence(t *types.Type) bool {
 	return t.Kind == types.List || t.Kind == types.Set || t.Kind == types.Vector
 }
 
@@ -185,7 +186,7 @@ func castArray(e *Expr, to *types.Type) *Expr {
 		return Cast(call(OpCast, text, func(out *Vector, args []*Vector) {
 			strict(out, args, func(i int) { out.S[i] = JoinArray(out.outputs(out.open(args[0], i))) })
 		}, e), to)
-	case !isSequence(from) || !isSequence(to):
+	case !IsSequence(from) || !IsSequence(to):
 		return nil
 	case to.IsArray() && from.Kind != types.Vector && from.Elems[0].Freeze().Equal(to.Elems[0]):
 		return call(OpCast, to, nil, e)

@@ -125,7 +125,7 @@ func elementTexts(elements *Vector) *Vector {
 // IsArrayText reports whether a text for a value of type t is written as an array. A set's CQL literal has braces too,
 // and is told by its single quotes.
 func IsArrayText(t *types.Type, s string) bool {
-	braces := isSequence(t) && strings.HasPrefix(strings.TrimLeft(s, arraySpace), "{")
+	braces := IsSequence(t) && strings.HasPrefix(strings.TrimLeft(s, arraySpace), "{")
 	return t.IsArray() || braces && (t.Kind != types.Set || len(t.Elems[0].Elems) == 0 && !strings.Contains(s, "'"))
 }
 

@@ -114,7 +114,7 @@ func (v *Vector) nestedJSON(values *Vector, i int, comma string) string {
 	array.Comma, object.Comma = comma, comma
 	defer v.maker.scratch.ReleaseTo(v.maker.scratch.Used())
 	switch {
-	case isSequence(t):
+	case IsSequence(t):
 		return array.join(v, nil, v.jsonTexts(v.openSequence(values, i)))
 	case t.Kind == types.Map:
 		v.works(2 * elementsBytes(values, i))

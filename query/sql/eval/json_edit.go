@@ -64,15 +64,7 @@ func editing(f func(out *Vector, args []*Vector, i int) jsontree.Node) kernel {
 	}
 }
 
-// membersOf lists the children of an object or array.
-func membersOf(n jsontree.Node) (list []jsontree.Member) {
-	for key, child := range n.Children() {
-		list = append(list, jsontree.Member{Key: key, Value: child})
-	}
-	return list
-}
-
-// rebuild is the inverse of membersOf.
+// rebuild is the inverse of Node.Members.
 func rebuild(kind jsontree.Kind, members []jsontree.Member) jsontree.Node {
 	if kind == jsontree.Object {
 		return jsontree.NewObject(members)
@@ -155,7 +147,7 @@ func hasKeys(all bool) kernel {
 func concatJSON(_ *Vector, args []*Vector, i int) jsontree.Node {
 	a, b := treeAt(args[0], i), treeAt(args[1], i)
 	if a.Kind() == jsontree.Object && b.Kind() == jsontree.Object {
-		return jsontree.NewObject(append(membersOf(a), membersOf(b)...))
+		return jsontree.NewObject(append(a.Members(), b.Members()...))
 	}
 	var parts []jsontree.Node
 	for _, n := range []jsontree.Node{a, b} {
@@ -170,7 +162,7 @@ func concatJSON(_ *Vector, args []*Vector, i int) jsontree.Node {
 // deleteChildren is the operator - with a key, a subscript or an array of keys.
 func deleteChildren(out *Vector, args []*Vector, i int) jsontree.Node {
 	n, which := treeAt(args[0], i), args[1].Slice(i, i+1)
-	members := membersOf(n)
+	members := n.Members()
 	switch {
 	case n.Kind() < jsontree.Array:
 		FailAs(sqlstate.InvalidParameterValue, "cannot delete from scalar")
@@ -240,7 +232,7 @@ func (e *pathEdit) apply(n jsontree.Node, level int) jsontree.Node {
 	if n.Kind() < jsontree.Array {
 		return n
 	}
-	step, members := e.path.S[level], membersOf(n)
+	step, members := e.path.S[level], n.Members()
 	at := slices.IndexFunc(members, func(m jsontree.Member) bool { return m.Key == step })
 	if n.Kind() == jsontree.Array {
 		index, ok := pathIndex(step)

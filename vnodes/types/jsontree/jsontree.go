@@ -151,6 +151,14 @@ func (n Node) Children() iter.Seq2[string, Node] {
 	}
 }
 
+// Members returns the Children as a list.
+func (n Node) Members() (list []Member) {
+	for key, child := range n.Children() {
+		list = append(list, Member{Key: key, Value: child})
+	}
+	return list
+}
+
 // Len counts the children.
 func (n Node) Len() (count int) {
 	for range n.Children() {
