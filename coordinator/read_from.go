@@ -1,6 +1,8 @@
 package coordinator
 
 import (
+	"context"
+
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -68,4 +70,17 @@ func (c *Coordinator) RoundsFrom(n *vnodes.Node, t *schema.Table, r vnodes.Range
 		}
 		after = a.reply.Entries[len(a.reply.Entries)-1].Key
 	}
+}
+
+type excludedKey struct{}
+
+// WithoutReplicas returns a context whose reads treat some replicas as down. That includes the reads that an index makes
+// for them.
+func WithoutReplicas(ctx context.Context, ids []vnodes.HostID) context.Context {
+	return context.WithValue(ctx, excludedKey{}, ids)
+}
+
+func excludedReplicas(ctx context.Context) []vnodes.HostID {
+	ids, _ := ctx.Value(excludedKey{}).([]vnodes.HostID)
+	return ids
 }

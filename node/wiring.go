@@ -27,8 +27,11 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/resources"
+	"github.com/nodedb/nodedb/node/maintenance/failover"
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
 	"github.com/nodedb/nodedb/node/maintenance/healing"
+	"github.com/nodedb/nodedb/node/maintenance/retention"
+	"github.com/nodedb/nodedb/node/maintenance/spans"
 	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/node/monitor/timeline"
@@ -278,4 +281,53 @@ func (n *Node) tune(c *config.Config) {
 	if n.LogLevel != nil && level.UnmarshalText([]byte(c.LogLevel)) == nil {
 		n.LogLevel.Set(level)
 	}
+}
+
+// openFailover builds the part that begins failovers, and keeps data from crossing between diverged histories.
+// REQUIRES: the metadata log is open, and the transport does not serve yet.
+func openFailover(n *Node) *failover.Watcher {
+	n.witness.Require(n.log.Vouch)
+	n.metrics.GaugeFunc("nodedb_members_diverged", "Nodes whose metadata has diverged from this node's. Above 0 means split brain.",
+		func() float64 { return float64(len(n.log.Diverged())) })
+	return &failover.Watcher{
+		Manager: &failover.Manager{
+			Self: n.cluster.self, Log: n.log, Logger: n.logger, Cluster: n.cluster, RecordLoss: n.topology.RecordAcceptedLoss,
+		},
+		Transport: n.transport, Peers: n.peers,
+		Enabled: func() bool { return n.cluster.Config().AutoFailover },
+	}
+}
+
+// openRetention wires the expiry of series tables. It follows the purger's steady clock, which believes a large jump
+// ahead only after a day, and it waits while the other nodes' clocks disagree with this one.
+func openRetention(n *Node) {
+	purger := n.purger.Load()
+	rollups := &retention.Summariser{Engine: n.Engine, Log: n.log, Now: n.Host.Wall}
+	n.retention.Store(retention.New(retention.Options{
+		BeforeDrop: rollups.BeforeDrop, Ending: rollups.Ending, HasRows: rollups.HasRows,
+		Self: n.cluster.self, Log: n.log, Alive: n.cluster.healthy, Interval: purger.Interval, Logger: n.logger, Metrics: n.metrics,
+		Now: func() (time.Time, error) { return time.UnixMicro(purger.SteadyTime()), n.clock.Trusted() },
+	}))
+}
+
+// leastSpanSize is what a smaller span_size counts as. Sizes on disk are not known more exactly.
+const leastSpanSize = 64 << 10
+
+// openSpans wires the balancer of ordered tables.
+func openSpans(n *Node) {
+	n.balancer = spans.New(spans.Options{
+		Self: n.cluster.self, Cluster: n.cluster, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
+		Size: n.engine.Size, Ends: n.engine.Ends,
+		TakeLoad: n.coordinator.TakeLoad, CleanedUp: n.topology.CleanedUp, Go: n.jobs.Go,
+		Settings: func() (uint64, time.Duration) {
+			c := n.cluster.Config()
+			return uint64(max(c.SpanSize, leastSpanSize)), time.Duration(c.SpanBalanceInterval)
+		},
+		Spare: func() uint64 {
+			if spare, known := n.engine.Spare(); known {
+				return max(spare, 1)
+			}
+			return 0
+		},
+	})
 }

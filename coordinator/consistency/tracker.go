@@ -289,3 +289,51 @@ func (t *Tracker) Counts() (received, failed, required int) {
 	}
 	return s.received, s.failed, s.required
 }
+
+// SpansDatacenters reports whether a replication names several datacenters that have replicas.
+func SpansDatacenters(rep vnodes.Replication) bool {
+	count := 0
+	for _, factor := range rep.Datacenters {
+		count += min(factor, 1)
+	}
+	return count > 1
+}
+
+// startOverlap begins to track a write at Overlap. Unless a quorum is simply a majority of all replicas, which it is
+// not during a move or after a failover, the write waits for a quorum.
+func (t *Tracker) startOverlap(r *vnodes.Replicas, rep vnodes.Replication, localDC string) {
+	t.start(Quorum, r, rep, localDC)
+	if r.Moving() || r.Datacenters() != nil || !SpansDatacenters(rep) {
+		return
+	}
+	factor := All.required(r.Old, rep, "")
+	if n := &t.needs[0]; n.members == factor {
+		n.required = (factor + 1) / 2
+	}
+}
+
+// Shortage says why a consistency level could not be met even if all replicas were up. The zero value says that it could.
+type Shortage struct {
+	// TooFew is set if fewer replicas exist than the level requires. Replicas is then how many exist, in Datacenter if
+	// the level counts only that one.
+	TooFew     bool
+	Replicas   int
+	Datacenter string
+	// Streaming is set if enough replicas will exist when the move that is under way has ended.
+	Streaming bool
+}
+
+// Shortage explains a level that Available has found out of reach.
+func (t *Tracker) Shortage() Shortage {
+	var s Shortage
+	moving, lasting := false, false
+	for _, n := range t.needs {
+		moving = moving || n.which == 1
+		if n.members < n.required {
+			s = Shortage{TooFew: true, Replicas: n.members, Datacenter: n.dc}
+			lasting = lasting || n.which == 1
+		}
+	}
+	s.Streaming = s.TooFew && moving && !lasting
+	return s
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -665,4 +666,28 @@ func (t *transactor) count(err error) {
 			t.c.heat.Note(p.r.Spec.Storage, p.r.Spec.Key, pressure.Requests{Reads: 1})
 		}
 	}
+}
+
+// checkPlanned checks the writes of a transaction under the view of its round.
+func checkPlanned(v *view.View, writes []coordinator.Write) error {
+	for i := range writes {
+		w := &writes[i]
+		now, _ := v.TableNow(w.Table)
+		if err := v.CheckWrite(w.Table, now, &w.Mutation, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// missedFence reports whether a proposal for a table may be one that a fence has not seen. It is asked after a replica
+// has told this node of newer metadata. Another round may still finish such a proposal, but it is not acknowledged.
+func (c *Coordinator) missedFence(planned *schema.Table) bool {
+	view := c.Cluster.View()
+	now, _ := view.TableNow(planned)
+	return view.CheckWrite(planned, now, nil, false) != nil
+}
+
+func (t *transactor) missedFence() bool {
+	return slices.ContainsFunc(t.parts, func(p *participant) bool { return t.c.missedFence(p.r.Table) })
 }

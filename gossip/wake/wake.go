@@ -4,6 +4,7 @@
 package wake
 
 import (
+	"net"
 	"sync"
 	"sync/atomic"
 )
@@ -88,4 +89,18 @@ func (c *Cork) keep(s Sleeper) bool {
 	}
 	c.mu.waiting = append(c.mu.waiting, s)
 	return true
+}
+
+// Eager is a connection as it is written to by who ends a burst (Sleeper).
+type Eager interface {
+	// WriteSome writes as many bytes as the connection takes without waiting, and gives their number. The rest must be what is written next, by Write, which also meets any error.
+	WriteSome(b []byte) int
+}
+
+// EagerOf gives nil for a connection that can't be written to without waiting.
+func EagerOf(conn net.Conn) Eager {
+	if e, ok := conn.(Eager); ok {
+		return e
+	}
+	return descriptorOf(conn)
 }

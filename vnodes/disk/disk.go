@@ -2,10 +2,33 @@
 // synced. It may import Pebble's vfs and nothing of nodedb. Start reading at FS.
 package disk
 
-import "github.com/cockroachdb/pebble/v2/vfs"
+import (
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
 
 // FS is the file system interface. Nothing in nodedb touches data files but through it.
 type FS = vfs.FS
 
 // Real is the operating system's file system.
 func Real() FS { return vfs.Default }
+
+// ErrCorrupt is in every error about a damaged or incomplete data directory. Package storage exports it under the same
+// name. A wrong encryption key and a disk that is not mounted are not damage.
+var ErrCorrupt = errors.New("storage: corrupt data")
+
+// Memory returns an empty file system that lives in the process's memory.
+func Memory() FS { return vfs.NewMem() }
+
+// ErrSync is in the error of a failed sync. A write can return it too: an encrypted file syncs its header first.
+var ErrSync = errors.New("sync failed")
+
+// FailedSync wraps the error of a sync in ErrSync. It returns nil for nil.
+func FailedSync(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrSync, err)
+}

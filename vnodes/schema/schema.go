@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/trie"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -428,3 +429,17 @@ type IndexDef struct {
 // Target says what a change touched, for SCHEMA_CHANGE events. Kind: CREATED, UPDATED, DROPPED; Object: KEYSPACE,
 // TABLE, TYPE, FUNCTION, AGGREGATE. Args are the types that the last two take, one a line.
 type Target struct{ Kind, Object, Keyspace, Name, Args string }
+
+// The internal keyspaces are ordinary keyspaces that nodedb creates for itself, and whose replication it manages.
+const (
+	// AnswersKeyspace holds the answers to HTTP requests with an Idempotency-Key.
+	AnswersKeyspace = "nodedb_http"
+	// ImportKeyspace holds the progress of imports.
+	ImportKeyspace = "nodedb_import"
+)
+
+// IsInternalKeyspace reports whether nodedb manages a keyspace's replication.
+func IsInternalKeyspace(name string) bool { return name == AnswersKeyspace || name == ImportKeyspace }
+
+// IsTransient reports whether a keyspace has only short-lived rows, which snapshots and backups leave out.
+func IsTransient(name string) bool { return name == AnswersKeyspace || dbname.IsTemporary(name) }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/nodedb/nodedb/node/backup/snapshot"
@@ -151,4 +152,19 @@ type HotPartition struct {
 	SharedReads    int64 `json:"shared_reads" doc:"reads that shared another read's trip to the replicas"`
 	CombinedWrites int64 `json:"combined_writes" doc:"writes that were sent in another write's message"`
 	Grows          bool  `json:"grows" doc:"most writes add a row without a TTL at one end of the partition"`
+}
+
+// Upgrade is the state of an upgrade that was held or finished.
+type Upgrade struct {
+	Held           bool `json:"upgrade_held" doc:"the upgrade waits for nodedb upgrade finish"`
+	ClusterVersion int  `json:"cluster_version" doc:"the protocol version that the cluster uses"`
+}
+
+// String describes the state to an operator.
+func (u Upgrade) String() string {
+	if u.Held {
+		return fmt.Sprintf("The upgrade is held at protocol version %d, so nodes can go back to the previous release.\n"+
+			"To make the upgrade final, run: nodedb upgrade finish", u.ClusterVersion)
+	}
+	return fmt.Sprintf("The upgrade is finished: the cluster is at protocol version %d.", u.ClusterVersion)
 }
