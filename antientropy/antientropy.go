@@ -192,10 +192,3 @@ func (r *Repairer) count(o *stream.Outcome, compared, agreed bool) {
 	r.stats.received.Add(o.Received)
 	r.stats.scanned.Add(o.Scanned)
 }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

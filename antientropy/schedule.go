@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -207,12 +208,7 @@ func (r *Repairer) adopt(old map[taskKey]*task, t *task) *task {
 }
 
 func (t *task) owned(id vnodes.HostID) bool {
-	for _, n := range t.owners {
-		if n.ID == id {
-			return true
-		}
-	}
-	return false
+	return vnodes.Includes(t.owners, id)
 }
 
 func sameOwners(a, b []*vnodes.Node) bool {
@@ -249,7 +245,7 @@ func (r *Repairer) Suspect(id vnodes.HostID) {
 			r.place(t)
 		}
 	}
-	signal(r.wake)
+	background.Signal(r.wake)
 }
 
 // suspectTries is how often a node is told of a suspicion, which may get lost on the way.

@@ -235,15 +235,7 @@ func (s *Store) markDirty(p *peer) {
 	}
 	p.dirty = true
 	s.mu.dirty = append(s.mu.dirty, p)
-	signal(s.work)
-}
-
-// signal wakes who waits on a channel of capacity 1; one signal stands for many.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	background.Signal(s.work)
 }
 
 // Wake tells that a peer just came up: it is tried at once.
@@ -255,7 +247,7 @@ func (s *Store) Wake(id vnodes.HostID) {
 	}
 	s.mu.Unlock()
 	if p != nil {
-		signal(s.due)
+		background.Signal(s.due)
 	}
 }
 
@@ -346,7 +338,7 @@ func (s *Store) Forget(id vnodes.HostID) error {
 		s.stats.dropped.Add(p.pending)
 		s.markDirty(p)
 	}
-	signal(p.kick)
+	background.Signal(p.kick)
 	s.mu.Unlock()
 	<-p.forgotten
 	return p.forgetErr
@@ -361,7 +353,7 @@ func (s *Store) Close() error {
 	if closed {
 		return nil
 	}
-	signal(s.work)
+	background.Signal(s.work)
 	<-s.writerDone
 	s.mu.Lock()
 	peers := slices.Collect(maps.Values(s.mu.peers))
@@ -424,6 +416,6 @@ func (s *Store) ended(p *peer) (err error) {
 		err, p.failure = fmt.Errorf("hints for %s: %w", p.id, p.failure), nil
 	}
 	s.mu.Unlock()
-	signal(s.due)
+	background.Signal(s.due)
 	return err
 }

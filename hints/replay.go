@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/base/window"
 )
@@ -285,7 +286,7 @@ func (s *Store) answered(p *peer, b *batch, i int, err error) {
 		}
 		p.inFlight--
 		p.inBytes -= b.bytes
-		signal(p.kick)
+		background.Signal(p.kick)
 	}
 	switch {
 	case err == nil || errors.Is(err, ErrObsolete):

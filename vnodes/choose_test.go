@@ -51,7 +51,7 @@ func (c *cluster) resettle(i int, rack string, weight int) {
 func (c *cluster) moved(rep Replication) (sum float64) {
 	for _, rr := range c.ring().Place(rep).Ranges() {
 		for _, n := range rr.Replicas.New {
-			if !contains(rr.Replicas.Old, n.ID) {
+			if !Includes(rr.Replicas.Old, n.ID) {
 				sum += share(rr.Range.Start, rr.Range.End)
 			}
 		}
@@ -264,7 +264,7 @@ func TestSharesFollowTokens(t *testing.T) {
 
 func owned(c *cluster, id HostID, rep Replication) (sum float64) {
 	for _, rr := range c.ring().Place(rep).Ranges() {
-		if contains(rr.Replicas.Old, id) {
+		if Includes(rr.Replicas.Old, id) {
 			sum += share(rr.Range.Start, rr.Range.End)
 		}
 	}

@@ -19,7 +19,7 @@ type RangeMerge struct{ *Replicas }
 
 // IsTarget reports whether a node has to merge the range before the status may settle.
 func (m RangeMerge) IsTarget(n *Node) bool {
-	if n.State == StateRemoving || !contains(m.Old, n.ID) || inOneDatacenter(m.Old) {
+	if n.State == StateRemoving || !Includes(m.Old, n.ID) || inOneDatacenter(m.Old) {
 		return false
 	}
 	ds := m.Datacenters()
@@ -37,7 +37,7 @@ func (m RangeMerge) Sources(target *Node, ready, lost func(*Node) bool) ([]*Node
 		return slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool { return !ready(n) || lost(n) })
 	}
 	sources := usable(counted)
-	enough := 2*len(sources) > len(counted) && ds.Get(target.DC).Status == Returning && !contains(counted, target.ID)
+	enough := 2*len(sources) > len(counted) && ds.Get(target.DC).Status == Returning && !Includes(counted, target.ID)
 	if missing := unready(counted, ready, lost); !enough && len(missing) > 0 {
 		return nil, fmt.Errorf("too few replicas of a range are reachable to merge it; waiting for %s: start them or, "+
 			"if they are permanently lost, remove them", strings.Join(missing, ", "))

@@ -29,9 +29,10 @@ func (r *Replicas) All() []*Node {
 }
 
 // Contains reports whether id is among All().
-func (r *Replicas) Contains(id HostID) bool { return contains(r.Old, id) || contains(r.New, id) }
+func (r *Replicas) Contains(id HostID) bool { return Includes(r.Old, id) || Includes(r.New, id) }
 
-func contains(nodes []*Node, id HostID) bool {
+// Includes reports whether a list has the node with a host id.
+func Includes(nodes []*Node, id HostID) bool {
 	for _, n := range nodes {
 		if n.ID == id {
 			return true
@@ -49,7 +50,7 @@ func sameNodes(a, b []*Node) bool {
 		return true
 	}
 	for _, n := range b {
-		if !contains(a, n.ID) {
+		if !Includes(a, n.ID) {
 			return false
 		}
 	}
@@ -62,7 +63,7 @@ func union(a, b []*Node) []*Node {
 	}
 	all := slices.Clone(a)
 	for _, n := range b {
-		if !contains(a, n.ID) {
+		if !Includes(a, n.ID) {
 			all = append(all, n)
 		}
 	}

@@ -18,14 +18,14 @@ func (m RangeMove) IsTarget(n *Node) bool {
 	case m.datacenters == nil || !m.Moving() || len(m.Old) == 0:
 		return false
 	case m.restsOnStandby():
-		return contains(m.Datacenters().Counted(m.New), n.ID)
+		return Includes(m.Datacenters().Counted(m.New), n.ID)
 	}
 	return m.seenBy(n).gains(n)
 }
 
 // Requires reports whether the move can't settle without a target. REQUIRES: IsTarget(target).
 func (m RangeMove) Requires(target *Node) bool {
-	return contains(m.Datacenters().Counted(m.New), target.ID) || slices.ContainsFunc(m.Old, leavesCluster)
+	return Includes(m.Datacenters().Counted(m.New), target.ID) || slices.ContainsFunc(m.Old, leavesCluster)
 }
 
 // leavesCluster reports whether a node is no member after the move, so that it can't hand over anything later.
@@ -47,7 +47,7 @@ func (m RangeMove) Sources(target *Node, ready, lost func(*Node) bool) (sources 
 		}
 	}
 	for _, n := range m.Old {
-		if !contains(m.New, n.ID) && (ready(n) || leavesCluster(n)) {
+		if !Includes(m.New, n.ID) && (ready(n) || leavesCluster(n)) {
 			required = union(required, []*Node{n})
 		}
 	}
@@ -56,7 +56,7 @@ func (m RangeMove) Sources(target *Node, ready, lost func(*Node) bool) (sources 
 			"nodes again or, if they are permanently lost, remove them", strings.Join(missing, ", "))
 	}
 	for _, n := range required {
-		if !lost(n) && n.ID != target.ID && !contains(sources, n.ID) {
+		if !lost(n) && n.ID != target.ID && !Includes(sources, n.ID) {
 			sources = append(sources, n)
 		}
 	}

@@ -63,9 +63,9 @@ func (m RangeMove) growth(n *Node) int {
 // gains is IsTarget while all datacenters are active.
 func (m RangeMove) gains(n *Node) bool {
 	switch {
-	case !m.Moving() || len(m.Old) == 0 || !contains(m.New, n.ID):
+	case !m.Moving() || len(m.Old) == 0 || !Includes(m.New, n.ID):
 		return false
-	case !contains(m.Old, n.ID):
+	case !Includes(m.Old, n.ID):
 		return true
 	}
 	return slices.ContainsFunc(m.Old, func(old *Node) bool { return m.growth(old) < 0 })
@@ -80,7 +80,7 @@ func (m RangeMove) stayerStreamsInVersion9(n *Node) bool {
 // UnsafeInVersion9 reports whether a staying replica that runs protocol version 9 would fail to stream from a departing
 // replica that can still be asked.
 func (m RangeMove) UnsafeInVersion9() bool {
-	departs := func(n *Node) bool { return n.State != StateRemoving && !contains(m.New, n.ID) }
+	departs := func(n *Node) bool { return n.State != StateRemoving && !Includes(m.New, n.ID) }
 	skips := func(n *Node) bool { return m.IsTarget(n) && !m.stayerStreamsInVersion9(n) }
 	return m.Moving() && slices.ContainsFunc(m.Old, departs) && slices.ContainsFunc(m.Old, skips)
 }
@@ -91,7 +91,7 @@ func (m RangeMove) sourcesOf(target *Node, ready, lost func(*Node) bool) ([]*Nod
 	anyLost := false
 	for _, n := range m.Old {
 		switch {
-		case contains(m.New, n.ID):
+		case Includes(m.New, n.ID):
 		case lost(n):
 			anyLost = true
 		case !ready(n):
@@ -101,7 +101,7 @@ func (m RangeMove) sourcesOf(target *Node, ready, lost func(*Node) bool) ([]*Nod
 			departing = append(departing, n)
 		}
 	}
-	stays := contains(m.Old, target.ID)
+	stays := Includes(m.Old, target.ID)
 	if !anyLost && (stays || len(departing) > 0 && m.growth(target) <= 0) {
 		return departing, nil
 	}
@@ -118,7 +118,7 @@ func (m RangeMove) sourcesOf(target *Node, ready, lost func(*Node) bool) ([]*Nod
 func (m RangeMove) missingForMajorities(sources []*Node, lost func(*Node) bool) (missing []string) {
 	majority := func(scope string) bool { return 2*countIn(scope, sources) > countIn(scope, m.Old) }
 	for _, n := range m.Old {
-		if contains(sources, n.ID) || lost(n) {
+		if Includes(sources, n.ID) || lost(n) {
 			continue
 		}
 		if !majority(wholeRange) || !majority(m.scopeOf(n)) {

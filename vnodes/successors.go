@@ -200,7 +200,7 @@ func (e *handover) displaced(i int, sign float64, sum *[2]float64) {
 
 // bid finds a node's best token in the range of mark i, up to end. Its cost is 0 if too much would move.
 func (e *handover) bid(i int, end Token, node int32) bid {
-	had := func(o int32, t Token) bool { return contains(e.former.Replicas(t, nil).New, e.nodes[o].id) }
+	had := func(o int32, t Token) bool { return Includes(e.former.Replicas(t, nil).New, e.nodes[o].id) }
 	var fixed, rate [2]float64 // what moves and needn't: whatever the piece, and as a part of it
 	e.losses(i, node, func(o int32, j int) {
 		if had(o, e.marks[j].token) {

@@ -69,3 +69,6 @@ func ParseHostID(s string) (h HostID, err error) {
 	copy(h[:], raw)
 	return h, nil
 }
+
+// Share returns the range's share of the ring, from 0 to 1.
+func (r Range) Share() float64 { return float64(uint64(r.End)-uint64(r.Start)) / (1 << 63) / 2 }

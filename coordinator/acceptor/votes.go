@@ -95,10 +95,7 @@ func (o *openVotes) watch(name string, v *message.Vote, stamp int64, size int, f
 	weight := v.Weight(size)
 	o.byName[name] = openVote{vote: v, weight: weight, due: o.deadline(v.ID, weight), stamp: stamp}
 	if o.count.Swap(int64(len(o.byName))) == 0 {
-		select {
-		case o.wake <- struct{}{}:
-		default:
-		}
+		background.Signal(o.wake)
 	}
 	return true
 }

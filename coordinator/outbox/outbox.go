@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -123,13 +124,6 @@ func (s *outboxStream) count(delta int64) {
 	s.logBytes.Add(delta)
 }
 
-func (o *Outbox) signal() {
-	select {
-	case o.arrived <- struct{}{}:
-	default:
-	}
-}
-
 // Signal receives after something has come that has to be published.
 func (o *Outbox) Signal() <-chan struct{} { return o.arrived }
 
@@ -194,7 +188,7 @@ func (o *Outbox) Wrote(pairs []storage.Pair) {
 	}
 	if locked {
 		o.mu.Unlock()
-		o.signal()
+		background.Signal(o.arrived)
 	}
 }
 

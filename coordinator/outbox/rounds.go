@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -46,7 +47,7 @@ func (o *Outbox) Promised(view *view.View, name string, m *message.PrepareMessag
 			part.noteRound(name, int64(m.Ballot.Time), m.Ballot)
 		}
 	})
-	o.signal()
+	background.Signal(o.arrived)
 	return floor
 }
 
@@ -104,7 +105,7 @@ func (o *Outbox) NoteStored(name string, promised, committed paxos.Ballot, after
 	o.with(Stream{log.Storage, log.StreamOf(token)}, func(part *outboxStream) {
 		part.noteRound(name, int64(committed.Time), promised)
 	})
-	o.signal()
+	background.Signal(o.arrived)
 }
 
 // findRounds notes the promises that earlier processes gave after a time, unless that was done.

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -262,16 +263,7 @@ func (p *proposer) rest(lost int) bool {
 	return p.sleep(time.Duration(1 + p.c.Random(int(min(most, math.MaxInt32)))))
 }
 
-func (p *proposer) sleep(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-p.ctx.Done():
-		return false
-	}
-}
+func (p *proposer) sleep(d time.Duration) bool { return throttle.Wait(p.ctx, d, nil) }
 
 // round plays one round. done: the request has ended; neither that nor an error: another round is to follow at once.
 func (p *proposer) round() (done bool, err error) {

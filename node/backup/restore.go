@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
@@ -340,10 +341,8 @@ func callPatiently(ctx context.Context, n remote.Node, method, path string, body
 		if refusal, ok := errors.AsType[*remote.Refusal](err); !ok || refusal.Status != http.StatusServiceUnavailable || try == writeTries-1 {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, firstRetry<<try) != nil {
 			return err
-		case <-time.After(firstRetry << try):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 )
@@ -150,10 +151,8 @@ func rebuild(c *cli.Context, n remote.Node) error {
 		if !told {
 			fmt.Fprintln(os.Stderr, "Waiting for a change of replication to stream its data; nodedb status shows the progress.")
 		}
-		select {
-		case <-c.Done():
+		if clock.Sleep(c.Context, rebuildPoll) != nil {
 			return c.Err()
-		case <-time.After(rebuildPoll):
 		}
 	}
 }

@@ -93,7 +93,7 @@ func (v *View) check(base *Table) error {
 	if o.Extra[optionSeries] != "" {
 		return about("WITH series", invalid("A materialized view cannot be a series table"))
 	}
-	if hasBucketOption(o.Extra) {
+	if hasAnyOption(bucketOptions, o.Extra) {
 		return invalid("A materialized view cannot have the options of a bucket")
 	}
 	if o.Extra[OptionDynamoDB] != "" || v.OfItems() {

@@ -188,10 +188,3 @@ func readRules[R any](parse func(string) ([]R, error)) func(name, value string) 
 		return value, nil
 	}
 }
-
-func hasBucketOption(options map[string]string) bool {
-	return slices.ContainsFunc(bucketOptions, func(name string) bool {
-		_, given := options[name]
-		return given
-	})
-}

@@ -41,7 +41,7 @@ func (c *Change) Version() byte {
 		return 12
 	case c.txn().Provisional, c.txn().Confirmed != 0, c.More.SQL.hasVersion12(), c.Options[OptionSequence] != "":
 		return 12
-	case parseCDC(c.Options[OptionCDC]).wholeRows != "", hasBucketOption(c.Options), c.Role.changesKeys():
+	case parseCDC(c.Options[OptionCDC]).wholeRows != "", hasAnyOption(bucketOptions, c.Options), c.Role.changesKeys():
 		return 12
 	case c.More.Log != nil, c.Options[OptionHistory] != "", c.setsItemOption():
 		return 11
@@ -51,7 +51,7 @@ func (c *Change) Version() byte {
 		return 11
 	case class == ClassGlobal:
 		return 10
-	case c.More.Function.Combine != "", c.More.Expiry != nil, c.More.Txn != nil, hasOptionOfVersion13(c.Options):
+	case c.More.Function.Combine != "", c.More.Expiry != nil, c.More.Txn != nil, hasAnyOption(optionsOfVersion13, c.Options):
 		return 9
 	case c.More.SQL != nil, c.Role.HasVerifier():
 		return 8

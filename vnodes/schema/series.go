@@ -31,7 +31,7 @@ type Series struct {
 func (s *Series) Ticks(d time.Duration) int64 { return int64(d / s.Unit) }
 
 // WindowOf returns the window that has a tick. Windows before 1970 are negative.
-func (s *Series) WindowOf(tick int64) int64 { return floorDiv(tick, s.Ticks(s.Window)) }
+func (s *Series) WindowOf(tick int64) int64 { return types.FloorDiv(tick, s.Ticks(s.Window)) }
 
 // WindowStart returns the first tick of a window, or the nearest number that an int64 has.
 func (s *Series) WindowStart(window int64) int64 {
@@ -105,7 +105,7 @@ func (t *Table) PointTime(clustering []byte) (tick int64, ok bool) {
 		marker, bits = ^marker, ^bits
 	}
 	if column.Type.Kind == types.Timeuuid {
-		return floorDiv(int64(bits&uuidTimeBits)-ticksUntil1970, ticksPerMilli), marker == hasValue
+		return types.FloorDiv(int64(bits&uuidTimeBits)-ticksUntil1970, ticksPerMilli), marker == hasValue
 	}
 	return int64(bits ^ 1<<63), marker == hasValue
 }
@@ -121,14 +121,6 @@ func (t *Table) HasNanos() bool {
 
 // IsLog reports whether the table is a log table.
 func (t *Table) IsLog() bool { return t.Series != nil && t.Series.Log }
-
-// floorDiv rounds down. REQUIRES: by > 0.
-func floorDiv(n, by int64) int64 {
-	if n%by < 0 {
-		return n/by - 1
-	}
-	return n / by
-}
 
 // saturatedProduct multiplies without overflow. REQUIRES: by > 0.
 func saturatedProduct(n, by int64) int64 {

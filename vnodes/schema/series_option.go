@@ -20,13 +20,6 @@ const (
 // optionsOfVersion13 are the table options that older releases don't know.
 var optionsOfVersion13 = []string{OptionTransactionalMode, optionMigrationFrom, optionSeries}
 
-func hasOptionOfVersion13(given map[string]string) bool {
-	return slices.ContainsFunc(optionsOfVersion13, func(name string) bool {
-		_, ok := given[name]
-		return ok
-	})
-}
-
 const day = 24 * time.Hour
 
 // Limits and defaults of the series option.
@@ -177,4 +170,12 @@ func (o *TableOptions) defaultGCGrace() int32 {
 		return SeriesGCGrace
 	}
 	return DefaultGCGrace
+}
+
+// hasAnyOption reports whether any of the named options is given.
+func hasAnyOption(names []string, given map[string]string) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
+		_, ok := given[name]
+		return ok
+	})
 }

@@ -107,7 +107,7 @@ func (k *Keyspace) version() byte {
 func (t *Table) version() byte {
 	more, hasMore := t.more()
 	switch options := t.Options.Extra; {
-	case more.hasVersion13(), t.Options.IsSequence(), hasBucketOption(options):
+	case more.hasVersion13(), t.Options.IsSequence(), hasAnyOption(bucketOptions, options):
 		return 13
 	case t.PartOf != [16]byte{}, t.Provisional, t.Log.hasEvents(), slices.ContainsFunc(t.Columns, (*Column).hasCheckName):
 		return 13
@@ -115,7 +115,7 @@ func (t *Table) version() byte {
 		return 12
 	case slices.ContainsFunc(t.Indexes, (*Index).IsGlobal):
 		return 11
-	case hasOptionOfVersion13(options):
+	case hasAnyOption(optionsOfVersion13, options):
 		return 10
 	case t.hasDeclared():
 		return 9

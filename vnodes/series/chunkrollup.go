@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A chunk's rollups are part of its bytes, so they can't be stale. A step that lies in several chunks has a rollup in
@@ -42,9 +43,9 @@ func (s *Steps) divide(ticks []int64, step int64) {
 		return
 	}
 	if step > 0 {
-		current := floorDiv(ticks[0], step)
+		current := types.FloorDiv(ticks[0], step)
 		for i, tick := range ticks {
-			if number := floorDiv(tick, step); number != current {
+			if number := types.FloorDiv(tick, step); number != current {
 				s.Ends, current = append(s.Ends, int64(i)), number
 			}
 		}

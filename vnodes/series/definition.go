@@ -41,7 +41,7 @@ func (d *Definition) TimeAt(key []byte) int64 {
 }
 
 // WindowOf is the number of the window that a time is in.
-func (d *Definition) WindowOf(time int64) int64 { return floorDiv(time, d.Window) }
+func (d *Definition) WindowOf(time int64) int64 { return types.FloorDiv(time, d.Window) }
 
 // HasTime reports whether a row's clustering key begins with a valid time. A series table stores no other rows.
 func (d *Definition) HasTime(clustering []byte) bool {

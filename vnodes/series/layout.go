@@ -67,16 +67,9 @@ func (o order) appendWord(dst []byte, word int64) []byte {
 
 func (o order) tick(word int64) int64 {
 	if o.timeuuid {
-		return floorDiv(word&(timeuuidVersion-1)-timeuuidEpoch, timeuuidPerMilli)
+		return types.FloorDiv(word&(timeuuidVersion-1)-timeuuidEpoch, timeuuidPerMilli)
 	}
 	return word
-}
-
-func floorDiv(a, b int64) int64 {
-	if a%b < 0 {
-		return a/b - 1
-	}
-	return a / b
 }
 
 // TimeOf returns the time of an encoded clustering key, in ticks. A tick is the unit of a bigint, and else a

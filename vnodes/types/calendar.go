@@ -18,7 +18,8 @@ const (
 	dayNanos  = 86_400_000_000_000
 )
 
-func floorDiv(a, b int64) int64 {
+// FloorDiv divides a by b, and rounds down. REQUIRES: b > 0.
+func FloorDiv(a, b int64) int64 {
 	q := a / b
 	if a%b < 0 {
 		q--
@@ -26,7 +27,7 @@ func floorDiv(a, b int64) int64 {
 	return q
 }
 
-func floorMod(a, b int64) int64 { return a - floorDiv(a, b)*b }
+func floorMod(a, b int64) int64 { return a - FloorDiv(a, b)*b }
 
 // daysOf gives the days since 1970-01-01 of a date (Howard Hinnant, "chrono-compatible low-level date algorithms": years begin in March,
 // eras are of 400 years).
@@ -34,7 +35,7 @@ func daysOf(year int64, month, day int) int64 {
 	if month <= 2 {
 		year--
 	}
-	era := floorDiv(year, 400)
+	era := FloorDiv(year, 400)
 	yearOfEra := year - era*400
 	dayOfYear := int64((153*((month+9)%12)+2)/5 + day - 1)
 	return era*146097 + yearOfEra*365 + yearOfEra/4 - yearOfEra/100 + dayOfYear - 719468
@@ -43,7 +44,7 @@ func daysOf(year int64, month, day int) int64 {
 // dateOf is the inverse of daysOf.
 func dateOf(days int64) (year int64, month, day int) {
 	days += 719468
-	era := floorDiv(days, 146097)
+	era := FloorDiv(days, 146097)
 	dayOfEra := days - era*146097
 	yearOfEra := (dayOfEra - dayOfEra/1460 + dayOfEra/36524 - dayOfEra/146096) / 365
 	dayOfYear := dayOfEra - (365*yearOfEra + yearOfEra/4 - yearOfEra/100)
@@ -75,7 +76,7 @@ func EncodeDate(year int, month time.Month, day int) uint32 {
 }
 
 // DateOfTime gives a date's value for the UTC day of a time.
-func DateOfTime(t time.Time) uint32 { return uint32(floorDiv(t.Unix(), 86400) + DateCenter) }
+func DateOfTime(t time.Time) uint32 { return uint32(FloorDiv(t.Unix(), 86400) + DateCenter) }
 
 // DateTime is midnight UTC of a date's value.
 func DateTime(v uint32) time.Time { return time.Unix((int64(v)-DateCenter)*86400, 0).UTC() }
@@ -124,7 +125,7 @@ func appendClock(dst []byte, seconds int64) []byte {
 // appendTimestamp appends a timestamp with a number of fraction digits (3 or 6) and a zone. One outside the years 1 to 9999, which
 // clients cannot read as a date, is appended as its milliseconds, and written is false.
 func appendTimestamp(dst []byte, ms int64, digits int, zone string) (out []byte, written bool) {
-	days, clock := floorDiv(ms, dayMillis), floorMod(ms, dayMillis)
+	days, clock := FloorDiv(ms, dayMillis), floorMod(ms, dayMillis)
 	if days < -719162 || days > 2932896 {
 		return strconv.AppendInt(dst, ms, 10), false
 	}

@@ -34,7 +34,7 @@ func TimeuuidTime(b []byte) time.Time {
 		return time.Time{}
 	}
 	ticks := int64(timeuuidTicks(b)) - gregorian
-	return time.Unix(floorDiv(ticks, 1e7), floorMod(ticks, 1e7)*100).UTC()
+	return time.Unix(FloorDiv(ticks, 1e7), floorMod(ticks, 1e7)*100).UTC()
 }
 
 // TimeuuidMicros is the time in a timeuuid, µs since 1970, rounded down.
@@ -42,7 +42,7 @@ func TimeuuidMicros(b []byte) int64 {
 	if len(b) < 16 {
 		return 0
 	}
-	return floorDiv(int64(timeuuidTicks(b))-gregorian, 10)
+	return FloorDiv(int64(timeuuidTicks(b))-gregorian, 10)
 }
 
 // Milliseconds since 1970 that a timeuuid can hold.

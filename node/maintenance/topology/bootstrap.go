@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/admin/api"
@@ -126,9 +127,7 @@ func (tm *Manager) Apply(ctx context.Context) error {
 		if len(waiting) == 0 {
 			return nil
 		}
-		select {
-		case <-time.After(retryInterval):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, retryInterval) != nil {
 			return fmt.Errorf("still waiting for %s to start joining (see the log there for the reason): %w",
 				api.ListNames(waiting), ctx.Err())
 		}
