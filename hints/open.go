@@ -46,7 +46,7 @@ func (s *Store) makeDir() error {
 		if parent == dir {
 			return nil
 		}
-		if err := s.sync(parent); err != nil && !errors.Is(err, os.ErrPermission) { // not one that was made here then
+		if err := disk.SyncDir(s.o.FS, parent); err != nil && !errors.Is(err, os.ErrPermission) { // not one that was made here then
 			return err
 		}
 		dir = parent

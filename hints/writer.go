@@ -343,15 +343,7 @@ func (s *Store) replaceFile(name string, b []byte) error {
 	return s.syncDir()
 }
 
-func (s *Store) syncDir() error { return disk.FailedSync(s.sync(s.o.Dir)) }
-
-func (s *Store) sync(name string) error {
-	dir, err := s.o.FS.OpenDir(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
+func (s *Store) syncDir() error { return disk.FailedSync(disk.SyncDir(s.o.FS, s.o.Dir)) }
 
 // forgetFiles removes all files of a peer.
 func (s *Store) forgetFiles(p *peer) error {

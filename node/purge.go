@@ -59,13 +59,18 @@ type purging struct {
 }
 
 func (p purging) Drain(ctx context.Context, from rpc.Peer, epoch uint64) error {
+	return p.awaitDrained(ctx, from, epoch, func(done func()) { p.admission.WhenDrained(p.View().Horizons.Epoch, done) })
+}
+
+// awaitDrained waits until the node has reached an epoch, and then until whenDrained calls done.
+func (p purging) awaitDrained(ctx context.Context, from rpc.Peer, epoch uint64, whenDrained func(done func())) error {
 	drained := make(chan error, 1)
 	p.Await(ctx, from, epoch, func(err error) {
 		if err != nil {
 			drained <- err
 			return
 		}
-		p.admission.WhenDrained(p.View().Horizons.Epoch, func() { drained <- nil })
+		whenDrained(func() { drained <- nil })
 	})
 	select {
 	case err := <-drained:

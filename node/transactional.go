@@ -51,20 +51,7 @@ func openTransactional(n *Node) {
 type barriers struct{ purging }
 
 func (b barriers) DrainSchema(ctx context.Context, from rpc.Peer, epoch uint64) error {
-	drained := make(chan error, 1)
-	b.Await(ctx, from, epoch, func(err error) {
-		if err != nil {
-			drained <- err
-			return
-		}
-		b.coordinator.WhenSchemaDrained(func() { drained <- nil })
-	})
-	select {
-	case err := <-drained:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return b.awaitDrained(ctx, from, epoch, func(done func()) { b.coordinator.WhenSchemaDrained(done) })
 }
 
 func (b barriers) FinishRounds(ctx context.Context, t *schema.Table) error {

@@ -68,7 +68,7 @@ func (r *indexRead) read(t *schema.Table, level consistency.Level, spec storage.
 	if r.snapshot != nil && t == r.entries {
 		page, err = r.entriesSince(request, until)
 	} else {
-		page, err = r.send(request, until)
+		page, err = r.c.readPage(r.ctx, until, request)
 	}
 	if err := r.memory.Charge(int64(len(page))); err != nil {
 		return nil, &coordinator.Overloaded{What: "reading by a global index: " + err.Error()}

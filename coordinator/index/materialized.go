@@ -75,7 +75,7 @@ func (v *viewRead) page() (_ []byte, failed error) {
 	}
 	parts := make([]viewPart, len(requests))
 	read := func(i int) error {
-		page, err := v.read(requests[i])
+		page, err := v.c.readPage(v.ctx, v.until, requests[i])
 		return cmp.Or(err, parts[i].add(page))
 	}
 	err = inParallel(len(parts), read)
@@ -128,17 +128,6 @@ func byOwners(place *vnodes.Placement) (parts [][]vnodes.Range) {
 		parts[i], from = append(parts[i], vnodes.Range{Start: from, End: end}), end
 	}
 	return parts
-}
-
-// read waits for one page of one set of owners.
-func (v *viewRead) read(r coordinator.ReadRequest) (page []byte, err error) {
-	done := make(chan struct{})
-	v.c.core.SendRead(v.ctx, &r, v.until, func(p []byte, e error) {
-		page, err = p, e
-		close(done)
-	})
-	<-done
-	return page, err
 }
 
 // inParallel calls f for 0 to n-1, maxViewReads at a time, until one fails.
@@ -221,7 +210,7 @@ func (v *viewRead) reread(r *viewRow) error {
 		return err
 	}
 	t, now := v.r.Table, v.r.Spec.Now
-	page, err := v.read(coordinator.ReadRequest{Level: v.r.Level, Table: t.Base, Trace: v.r.Trace, Spec: storage.ReadSpec{
+	page, err := v.c.readPage(v.ctx, v.until, coordinator.ReadRequest{Level: v.r.Level, Table: t.Base, Trace: v.r.Trace, Spec: storage.ReadSpec{
 		Storage: t.Base.Storage, Token: origin.Token, Key: origin.Key, Slices: coordinator.RowSlices([][]byte{origin.Clustering}), Now: now}})
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -16,9 +17,10 @@ func hadIndex(s *coordinator.SnapshotRead, t *schema.Table, x *schema.Index) boo
 	return ok && slices.ContainsFunc(then.Indexes, func(old *schema.Index) bool { return old.Storage == x.Storage && !old.Building })
 }
 
-func (r *indexRead) send(request coordinator.ReadRequest, until time.Time) (page []byte, err error) {
+// readPage waits for one page of one set of replicas.
+func (c *Coordinator) readPage(ctx context.Context, until time.Time, request coordinator.ReadRequest) (page []byte, err error) {
 	done := make(chan struct{})
-	r.c.core.SendRead(r.ctx, &request, until, func(p []byte, e error) {
+	c.core.SendRead(ctx, &request, until, func(p []byte, e error) {
 		page, err = p, e
 		close(done)
 	})
@@ -29,12 +31,12 @@ func (r *indexRead) send(request coordinator.ReadRequest, until time.Time) (page
 // entriesSince returns the entries that are live at a snapshot or now. Entries are plain writes, so the snapshot lacks
 // those of the transactions that were under way, and the sweep may have removed others since.
 func (r *indexRead) entriesSince(request coordinator.ReadRequest, until time.Time) ([]byte, error) {
-	then, err := r.send(request, until)
+	then, err := r.c.readPage(r.ctx, until, request)
 	if err != nil {
 		return nil, err
 	}
 	request.Snapshot = nil
-	now, err := r.send(request, until)
+	now, err := r.c.readPage(r.ctx, until, request)
 	if err != nil {
 		return nil, err
 	}

@@ -146,11 +146,7 @@ func (e *Engine) encodeSystem(w *write, pairs []Pair) error {
 // ScanSystem calls f for the entries with a prefix, in key order, until it returns false. value is valid until f
 // returns.
 func (e *Engine) ScanSystem(prefix string, f func(key string, value []byte) bool) error {
-	if err := e.enter(); err != nil {
-		return err
-	}
-	defer e.leave()
-	return e.scanSpace(spaceSystem, prefix, "", f)
+	return e.ScanSystemFrom(prefix, "", f)
 }
 
 // scanSpace walks over one space of the system key space, from behind a name on.
