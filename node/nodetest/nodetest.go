@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/harness/testhost"
+	"github.com/nodedb/nodedb/node/nodetest/testhost"
 	"github.com/nodedb/nodedb/query"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes"

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/harness/testhost"
+	"github.com/nodedb/nodedb/node/nodetest/testhost"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"

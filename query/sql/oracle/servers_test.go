@@ -19,7 +19,7 @@ import (
 
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/harness/testhost"
+	"github.com/nodedb/nodedb/node/nodetest/testhost"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
