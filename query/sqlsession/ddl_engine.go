@@ -20,17 +20,16 @@ type ddlEngine struct {
 	engine    Engine
 	session   *Session
 	meter     *budget.Meter
-	owner     *locks.Owner // nil: the node has no locks
-	auditsAll bool         // see ddl.Statement.StepsAsClient
+	owner     *locks.Owner
+	auditsAll bool // see ddl.Statement.StepsAsClient
 }
 
 // RunDDL runs the steps of a statement of PostgreSQL's DDL, and charges their plans to m.
 func (s *Session) RunDDL(ctx context.Context, e Engine, m *budget.Meter, body *ddl.Statement, p *exec.Params) (*exec.Result, error) {
 	owner := s.Locks
 	if owner == nil {
-		if owner = newOwner(e, 0); owner != nil {
-			defer owner.Close()
-		}
+		owner = newOwner(e, 0)
+		defer owner.Close()
 	}
 	return body.Run(ctx, ddlEngine{e, s, m, owner, body.StepsAsClient()}, p)
 }
@@ -54,9 +53,7 @@ func (d ddlEngine) TakeLocks(ctx context.Context, l ddl.Locks) error {
 }
 
 func (d ddlEngine) LocksTaken() (count int64) {
-	if d.owner != nil {
-		count = d.owner.Mark()
-	}
+	count = d.owner.Mark()
 	if d.engine.Draft() != nil {
 		count += int64(d.engine.Draft().LocksTaken())
 	}

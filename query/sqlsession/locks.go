@@ -20,14 +20,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// newOwner returns an owner of locks, or nil if the node has no locks. pid is that of a PostgreSQL connection, or 0.
-func newOwner(e Engine, pid int32) *locks.Owner {
-	node, ok := e.Executor().Cluster().(interface{ Locks() *locks.Service })
-	if !ok {
-		return nil
-	}
-	return node.Locks().NewOwner(pid)
-}
+// newOwner returns an owner of locks. pid is that of a PostgreSQL connection, or 0.
+func newOwner(e Engine, pid int32) *locks.Owner { return e.Executor().Cluster().Locks().NewOwner(pid) }
 
 // Attach gives a session its transaction and its locks. The caller must call Detach.
 func (s *Session) Attach(e Engine, t *Transaction, pid int32) {

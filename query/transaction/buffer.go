@@ -111,7 +111,7 @@ type Buffer struct {
 
 // Host is the session that runs a transaction.
 type Host struct {
-	Locks *locks.Owner // nil: the node has no locks
+	Locks *locks.Owner // nil: the transaction takes no locks
 	// Draft begins the transaction's draft unless it has one, and passes it to Schema.UseDraft.
 	Draft func() *draft.Draft
 }
@@ -160,9 +160,8 @@ func stampOf(number int64) int64 { return 2 * number }
 
 // New returns an empty transaction, which the caller must close.
 func New(x *exec.Executor, memory *budget.Pool, host Host) *Buffer {
-	c, ok := x.Cluster().(cluster)
 	b := &Buffer{
-		Host: host, upgraded: ok && c.ProtocolVersion() >= rpc.VerbSnapshot.Since(), snapshot: snapshot{turn: newGate()},
+		Host: host, upgraded: x.Cluster().ProtocolVersion() >= rpc.VerbSnapshot.Since(), snapshot: snapshot{turn: newGate()},
 		x: x, memory: memory.Open(), gate: newGate(), Schema: Schema{x: x, fresh: map[row.StorageID]bool{}},
 		tables: map[row.StorageID]*table{}, forgotten: map[row.StorageID]int64{},
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
@@ -38,17 +37,10 @@ type Statement struct {
 	Overwrites []row.ColumnID
 }
 
-// cluster is what a node's exec.Cluster has beside that interface.
-type cluster interface {
-	exec.Cluster
-	TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error)
-	AwaitOpenWrites(ctx context.Context, tables []row.StorageID) (context.Context, error)
-}
-
 // Overlay is the cluster as one statement sees it. Its queries see the writes of earlier statements. A write that reads
 // its row first also sees those of its own statement.
 type Overlay struct {
-	cluster
+	exec.Cluster
 	b        *Buffer
 	s        Statement
 	snapshot int64        // the number of the last write before it
@@ -69,13 +61,10 @@ var _ exec.Buffered = (*Overlay)(nil)
 
 // Overlay begins a statement, or refuses it.
 func (b *Buffer) Overlay(ctx context.Context, s Statement) (*Overlay, error) {
-	c, ok := b.x.Cluster().(cluster)
-	if !ok {
-		return nil, unsupported("this node cannot run transactions")
-	}
+	c := b.x.Cluster()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	v := &Overlay{cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp(), waits: ctx}
+	v := &Overlay{Cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp(), waits: ctx}
 	v.s.Repeatable = s.Repeatable && b.upgraded
 	if mayMiss(b.Schema.catalog(), &s) {
 		v.finder = &finder{}
@@ -179,11 +168,11 @@ func (v *Overlay) AdmitPast(t *schema.Table, oldest int64, wait bool) error {
 	if !v.Direct() {
 		return nil
 	}
-	return v.cluster.AdmitPast(t, oldest, wait)
+	return v.Cluster.AdmitPast(t, oldest, wait)
 }
 
 // Built implements exec.Cluster. A transaction does not wait for an index, which may only be built after COMMIT.
-func (v *Overlay) Built(index row.StorageID) bool { return !v.Direct() || v.cluster.Built(index) }
+func (v *Overlay) Built(index row.StorageID) bool { return !v.Direct() || v.Cluster.Built(index) }
 
 // SameOwners implements exec.Cluster. It leaves scans undivided: Read blocks, so reading ahead would save no time, and
 // COMMIT would validate rows that the statement has not used.

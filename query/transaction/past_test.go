@@ -4,18 +4,19 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 var errPurged = errors.New("the timestamp is below the purge horizon")
 
 // purged is a cluster that refuses all old timestamps.
-type purged struct{ cluster }
+type purged struct{ exec.Cluster }
 
 func (purged) AdmitPast(*schema.Table, int64, bool) error { return errPurged }
 
 func TestPurgeHorizonAppliesOnlyToDirectWrites(t *testing.T) {
-	v := &Overlay{cluster: purged{}}
+	v := &Overlay{Cluster: purged{}}
 	if err := v.AdmitPast(nil, 1, false); err != nil {
 		t.Errorf("a buffered write was refused: %v", err)
 	}

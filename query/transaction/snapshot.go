@@ -40,7 +40,7 @@ func (v *Overlay) Seconds() int64 {
 	if v.s.Repeatable && v.s.Writes == nil {
 		return v.b.validator.began
 	}
-	return v.cluster.Seconds()
+	return v.Cluster.Seconds()
 }
 
 // Serializable implements exec.Buffered.

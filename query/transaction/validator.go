@@ -97,7 +97,7 @@ func (val *validator) validateScans(ctx context.Context, scans []scan) error {
 	if tables == nil {
 		return nil
 	}
-	ctx, err := val.cluster.(cluster).AwaitOpenWrites(ctx, tables)
+	ctx, err := val.cluster.AwaitOpenWrites(ctx, tables)
 	if err != nil {
 		return err
 	}

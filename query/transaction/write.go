@@ -66,7 +66,7 @@ func (v *Overlay) write(ctx context.Context, exclusive bool, buffered, direct fu
 
 // Write implements exec.Cluster. It returns after done.
 func (v *Overlay) Write(ctx context.Context, r *coordinator.WriteRequest, done func(error)) {
-	direct := func() error { return coordinator.WriteAndWait(ctx, v.cluster.Write, r) }
+	direct := func() error { return coordinator.WriteAndWait(ctx, v.Cluster.Write, r) }
 	done(v.write(ctx, false, func() error { return v.b.add(r.Writes) }, direct))
 }
 
@@ -210,14 +210,14 @@ func (v *Overlay) Conditional(ctx context.Context, r *txn.ConditionalRequest) er
 		if err := v.lockReads(reads, locks.Wait); err != nil {
 			return err
 		}
-		return v.cluster.Conditional(ctx, r)
+		return v.Cluster.Conditional(ctx, r)
 	})
 }
 
 // Transact is Conditional for several partitions, such as a row and the claims of its unique values.
 func (v *Overlay) Transact(ctx context.Context, r *txn.Request) error {
 	if v.s.Writes == nil && !v.s.Repeatable && !v.strict() && !v.b.Pending() { // CQL's read-only transaction
-		return v.cluster.Transact(ctx, r)
+		return v.Cluster.Transact(ctx, r)
 	}
 	if v.s.Writes == nil && v.s.Repeatable {
 		return v.transactAtSnapshot(ctx, r)
@@ -267,7 +267,7 @@ func (v *Overlay) transactDirectly(ctx context.Context, r *txn.Request) error {
 		if err := lock(locks.Wait); err != nil {
 			return err
 		}
-		err := v.cluster.Transact(ctx, &locking)
+		err := v.Cluster.Transact(ctx, &locking)
 		locked, again := errors.AsType[lockedRow](err)
 		if !again {
 			return err

@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes"
@@ -38,6 +39,11 @@ type Cluster interface {
 	Transact(ctx context.Context, r *txn.Request) error
 	// AdmitPast lets a round write an old timestamp: see coordinator.Coordinator.AdmitPast.
 	AdmitPast(t *schema.Table, oldest int64, wait bool) error
+	// TakeSnapshot and AwaitOpenWrites are txn.Coordinator's.
+	TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error)
+	AwaitOpenWrites(ctx context.Context, tables []row.StorageID) (context.Context, error)
+	// Locks returns the locks of SQL sessions.
+	Locks() *locks.Service
 	// Fence and AwaitOverlap are described at the Executor's methods of these names.
 	Fence(ctx context.Context, table row.StorageID) error
 	AwaitOverlap(ctx context.Context, table row.StorageID) error

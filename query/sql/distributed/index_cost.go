@@ -81,8 +81,8 @@ func isSorted(t *schema.Table, l storage.Lead) bool {
 
 // rangesOf counts the reads that it takes to go around the ring.
 func (q *query) rangesOf(t *schema.Table) (n int) {
-	node, ok := q.Runner.exec.Cluster().(snapshotter)
-	for at := vnodes.MinToken; ok && at < vnodes.MaxToken; n++ {
+	node := q.Runner.exec.Cluster()
+	for at := vnodes.MinToken; at < vnodes.MaxToken; n++ {
 		at = node.SameOwners(t, at)
 	}
 	return n

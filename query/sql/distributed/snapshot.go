@@ -31,12 +31,6 @@ const maxUnpinnedReads = 16
 
 var errNeedsSnapshot = errors.New("the statement requires a snapshot")
 
-// snapshotter is what a node's exec.Cluster has for snapshots.
-type snapshotter interface {
-	exec.Cluster
-	TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error)
-}
-
 // snapshotTerms tell other nodes the snapshot of a query.
 type snapshotTerms struct {
 	coordinator.Snapshot
@@ -45,7 +39,7 @@ type snapshotTerms struct {
 
 // wholeReads is the cluster on which a statement's scans see whole transactions.
 type wholeReads struct {
-	snapshotter
+	exec.Cluster
 	inner      exec.Cluster              // the node's, or the statement's transaction
 	snapshot   *coordinator.SnapshotRead // nil: the statement tries to do without
 	repeatable bool                      // inner applies its transaction's snapshot
@@ -148,14 +142,14 @@ func (q *query) snapshotTables() (tables []*schema.Table, others bool) {
 // readWhole has the query see whole transactions. With pinned it takes a snapshot at once.
 func (q *query) readWhole(ctx context.Context, pinned bool) error {
 	tables, others := q.snapshotTables()
-	node, ok := q.Runner.exec.Cluster().(snapshotter)
+	node := q.Runner.exec.Cluster()
 	repeatable := q.buffer != nil && q.buffer.Repeatable()
 	weak := q.terms.Level == consistency.One || q.terms.Level == consistency.LocalOne
-	if tables == nil || !ok || node.ProtocolVersion() < rpc.VerbSnapshot.Since() || q.Explain && !q.Analyze ||
+	if tables == nil || node.ProtocolVersion() < rpc.VerbSnapshot.Since() || q.Explain && !q.Analyze ||
 		weak && !repeatable && !q.Writes() {
 		return nil
 	}
-	q.whole = &wholeReads{snapshotter: node, inner: q.scans.Cluster(), repeatable: repeatable}
+	q.whole = &wholeReads{Cluster: node, inner: q.scans.Cluster(), repeatable: repeatable}
 	q.scans = q.scans.Around(q.whole)
 	publishing := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) }
 	// Starting again would repeat a function's effects, or the scan of another table.
@@ -211,11 +205,11 @@ func (q *query) joinSnapshot() {
 	if t == nil {
 		return
 	}
-	node, ok := q.Runner.exec.Cluster().(snapshotter)
-	if t.View = q.Cluster.View(); !ok || t.View.Ring.Epoch() != t.Ring {
+	node := q.Runner.exec.Cluster()
+	if t.View = q.Cluster.View(); t.View.Ring.Epoch() != t.Ring {
 		eval.Failf("this node has a different ring than the query's snapshot")
 	}
-	q.whole = &wholeReads{snapshotter: node, inner: node, snapshot: &coordinator.SnapshotRead{Snapshot: &t.Snapshot, Fallback: t.Fallback}}
+	q.whole = &wholeReads{Cluster: node, inner: node, snapshot: &coordinator.SnapshotRead{Snapshot: &t.Snapshot, Fallback: t.Fallback}}
 	q.scans = q.scans.Around(q.whole)
 }
 
