@@ -98,7 +98,8 @@ func (e *Engine) personalize(ctx context.Context, s *Session, p *plan.Plan) (*pl
 
 // Run runs a plan of PlanSQL.
 func (e *Engine) Run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	p.SQLValues, p.CountRows = true, planned.Rules.Has(dialect.SQLWrites)
+	now := dialect.Client{Interface: dialect.InterfaceOf(s.Settings), Language: s.Language} // not as at PREPARE
+	p.SQLValues, p.CountRows = true, now.Rules(s.Settings).Has(dialect.SQLWrites)
 	return e.In(s.Transaction).run(ctx, s, planned, p)
 }
 

@@ -106,6 +106,7 @@ func TestCQLSyntaxCausesNoUpsertInADatabase(t *testing.T) {
 	connect(t, e, "").script("CREATE DATABASE d")
 	c := connect(t, e, "d")
 	c.want("CREATE TABLE t (k int, c int, v int, l text[], PRIMARY KEY (k, c))", "CREATE TABLE")
+	c.script("CREATE TABLE s (k int, c int, v int STATIC, PRIMARY KEY (k, c)) WITH transactional_mode = 'full'")
 	const insert = "INSERT INTO t (k, c, v, l) VALUES (1, 1, 1, ['a'])"
 	for _, test := range [][2]string{
 		{"BEGIN; " + insert + "; " + insert + "; ROLLBACK", "[BEGIN INSERT 23505 ROLLBACK]"},
@@ -113,6 +114,9 @@ func TestCQLSyntaxCausesNoUpsertInADatabase(t *testing.T) {
 		{"BEGIN; DELETE FROM t; " + insert + "; COMMIT", "[BEGIN DELETE INSERT COMMIT]"},
 		{"UPDATE t SET v = 2, l = ['b'] WHERE k IN (1, 2) AND c IN (1, 2)", "[UPDATE]"},
 		{"SELECT string_agg(concat(k, c, v), ' ') FROM t", "[112]"},
+		{"INSERT INTO s (k, c) VALUES (1, 1), (1, 2); UPDATE s USING TTL 900 SET v = 3 WHERE k IN (1, 2)", "[INSERT UPDATE]"},
+		{"BEGIN; INSERT INTO s (k, c) VALUES (3, 1); UPDATE s USING TTL 900 SET v = 4 WHERE k IN (2, 3); COMMIT", "[BEGIN INSERT UPDATE COMMIT]"},
+		{"UPDATE s USING TTL 900 SET v = 5 WHERE k = 2; SELECT string_agg(concat(k, c, v), ' ' ORDER BY k, c) FROM s", "[UPDATE 113 123 314]"},
 	} {
 		if got := fmt.Sprint(c.script(test[0])); got != test[1] {
 			t.Errorf("%s: got %s, want %s", test[0], got, test[1])
@@ -129,6 +133,12 @@ func TestCQLSyntaxCausesNoUpsertInADatabase(t *testing.T) {
 	res, err := c.Run(t.Context(), p, &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp})
 	if err != nil || res.Rows[len(res.Rows)-1] != 1 {
 		t.Errorf("planned again, the UPDATE gives %v, %v; want a count of 1", res, err)
+	}
+	if p, err = c.Plan(t.Context(), dialect.Auto, "DELETE FROM t WHERE k = 9 AND c = 9", nil); err == nil {
+		res, err = c.Run(t.Context(), p, &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp})
+	}
+	if err != nil || res.RowCount != 1 || res.Rows[len(res.Rows)-1] != 0 {
+		t.Errorf("prepared in the language auto, the DELETE gives %v, %v; want a count of 0", res, err)
 	}
 }
 

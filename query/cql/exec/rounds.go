@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -122,6 +123,9 @@ func (r *request) readsOf(steps []step) (reads []txn.Read, place map[txn.Partiti
 	}
 	for i, s := range firsts {
 		reads = append(reads, r.readRows(s.w.Table, s.partition, keys[i]...))
+		if s.strict && !s.w.Marker && len(s.w.Cells) == 0 { // an UPDATE of static columns applies if any row exists
+			reads[i].Spec.Slices, reads[i].Spec.RowLimit = nil, 1
+		}
 	}
 	return reads, place
 }
@@ -305,17 +309,19 @@ func (r *request) writeInRound(w *plan.Write) (missing int64, err error) {
 // removes the rows that don't exist.
 func (s *step) withoutUpserts(writes []coordinator.Write, kind string, state *txn.Contents) ([]coordinator.Write, error) {
 	m := &writes[len(writes)-1].Mutation
-	existing := slices.DeleteFunc(slices.Clone(m.Rows), func(e row.Entry) bool {
-		found := state.Rows[string(e.Clustering)]
-		return len(found) == 0 || !found.LiveAt(s.env.Now)
-	})
+	live := func(v row.View) bool { return len(v) > 0 && v.LiveAt(s.env.Now) }
+	existing := slices.DeleteFunc(slices.Clone(m.Rows), func(e row.Entry) bool { return !live(state.Rows[string(e.Clustering)]) })
 	if kind == "INSERT" {
 		if len(existing) > 0 {
 			return nil, constraints.DuplicateKey(s.w.Table)
 		}
 		return writes, nil
 	}
-	if s.missing, m.Rows = len(m.Rows)-len(existing), existing; s.missing > 0 && len(existing) == 0 {
+	s.missing = len(m.Rows) - len(existing)
+	if len(m.Rows) == 0 && !live(state.Static) && !slices.ContainsFunc(slices.Collect(maps.Values(state.Rows)), live) {
+		s.missing = 1
+	}
+	if m.Rows = existing; s.missing > 0 && len(existing) == 0 {
 		return writes[:len(writes)-1], nil
 	}
 	return writes, nil
