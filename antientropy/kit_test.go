@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -286,4 +287,10 @@ func throttled(bytesPerSecond int64) *background.Pacer {
 	var p background.Pacer
 	p.Repair.Set(bytesPerSecond)
 	return &p
+}
+
+func (*testNode) IsSeries(row.StorageID) bool { return false }
+
+func (*testNode) ReadPieces(context.Context, *storage.ReadSpec, storage.PieceVisitor) (int, *row.Position, error) {
+	return 0, nil, errors.ErrUnsupported
 }

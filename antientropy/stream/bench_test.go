@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"testing"
 
@@ -66,4 +67,10 @@ func BenchmarkCompare(b *testing.B) {
 			}
 		})
 	}
+}
+
+func (*pages) IsSeries(row.StorageID) bool { return false }
+
+func (*pages) ReadPieces(context.Context, *storage.ReadSpec, storage.PieceVisitor) (int, *row.Position, error) {
+	return 0, nil, errors.ErrUnsupported
 }

@@ -16,6 +16,7 @@ import (
 
 // Store is what this node itself holds.
 type Store interface {
+	seriesStore
 	Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error)
 }
 

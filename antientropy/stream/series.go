@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// seriesStore is a Store that may have series tables. The rows of such a table have series.Hasher's hashes, whose sums
+// seriesStore is what a Store has for series tables. The rows of such a table have series.Hasher's hashes, whose sums
 // its chunks store. So a scan that only adds hashes up decodes few chunks, and replicas still agree however their
 // chunks are cut.
 type seriesStore interface {
@@ -26,8 +26,7 @@ type hasher struct {
 }
 
 func newHasher(store Store, table row.StorageID) hasher {
-	s, ok := store.(seriesStore)
-	return hasher{isSeries: ok && s.IsSeries(table)}
+	return hasher{isSeries: store.IsSeries(table)}
 }
 
 func (h *hasher) Partition(token vnodes.Token, key []byte) {
@@ -67,7 +66,7 @@ func (s *scanner) sum(ctx context.Context, iv *merkle.Interval, takes takesChunk
 	}
 	summer := &chunkSummer{hasher: h, takes: takes, visit: visit}
 	return s.pages(ctx, iv, func(spec *storage.ReadSpec) (int, *row.Position, error) {
-		return s.store.(seriesStore).ReadPieces(ctx, spec, summer)
+		return s.store.ReadPieces(ctx, spec, summer)
 	})
 }
 

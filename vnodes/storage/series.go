@@ -265,6 +265,9 @@ func (st *seriesTables) define(id row.StorageID, d series.Definition) error {
 
 var allTokens = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 
+// IsSeries reports whether a storage id is stored as a series table.
+func (e *Engine) IsSeries(id row.StorageID) bool { return e.series.has(id) }
+
 // absent returns the series tables that were dropped and are not forgotten yet.
 func (st *seriesTables) absent() (ids []row.StorageID) {
 	tables := st.tables.Load()
