@@ -25,6 +25,8 @@ const (
 // clock is a cluster that can only tell the time.
 type clock struct{ exec.Cluster }
 
+func (clock) ProtocolVersion() byte { return 0 }
+
 func (clock) Seconds() int64 { return second }
 
 func newBuffer() *Buffer {

@@ -100,7 +100,7 @@ func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec, visit func([]
 		var keys []constraints.RowKey
 		for clustering, v := range found.Rows {
 			if live(v) {
-				keys = append(keys, constraints.RowKey{spec.Key, []byte(clustering)})
+				keys = append(keys, constraints.RowKey{Key: spec.Key, Clustering: []byte(clustering)})
 			}
 		}
 		if rows += int64(len(keys)); visit != nil {
