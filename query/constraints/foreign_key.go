@@ -106,7 +106,7 @@ func (f reference) key() []byte {
 func (e *enforcer) marker(f reference) rowRef {
 	references, ok := e.catalog.TableByStorage(f.link.References)
 	if !ok {
-		references = f.link.ForeignKey.ReferencesTable(f.link.Child)
+		references = f.link.ReferencesTable(f.link.Child)
 	}
 	key := f.key()
 	return rowRef{references, plan.Partition{Token: vnodes.PartitionToken(key), Key: key}, markerKey}

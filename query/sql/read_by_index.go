@@ -75,7 +75,7 @@ func (a *access) keys() *Keys {
 
 // findsOne reports whether each span has at most one row.
 func (a *access) findsOne() bool {
-	return a.Unique != nil && a.fixed == len(a.Index.KeyTerms(a.Table)) && !a.hasNull
+	return a.Unique != nil && a.fixed == len(a.KeyTerms(a.Table)) && !a.hasNull
 }
 
 // comparesBy reports whether a local index has the values of a column as its entries, and compares them as SQL does.

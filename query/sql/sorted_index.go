@@ -38,7 +38,7 @@ func (b *binder) bindParts(x *sortedIndex, fields []field) (err error) {
 	defer eval.Catch(&err)
 	t := x.Table
 	if x.weak = t.MayGetPlainWrites() || len(t.Statics) > 0; x.weak {
-		if c := x.Parts[0].Column; c == nil || c.Kind != schema.Regular || !x.Index.BeginsWith(t, c) {
+		if c := x.Parts[0].Column; c == nil || c.Kind != schema.Regular || !x.BeginsWith(t, c) {
 			eval.Failf("index %s cannot be used", x.Name)
 		}
 	}

@@ -16,7 +16,7 @@ func TestKeeps(t *testing.T) {
 		{Index{Column: "v", Using: "sai", Options: map[string]string{"case_sensitive": "false"}}, true},
 		{Index{Column: "gone"}, false},
 	} {
-		if got := x.Index.IsKept(tab); got != x.want {
+		if got := x.IsKept(tab); got != x.want {
 			t.Errorf("%+v: %v, want %v", x.Index, got, x.want)
 		}
 	}
