@@ -96,8 +96,20 @@ func (p purging) OnDisk(table row.StorageID) (taken, free uint64) {
 }
 
 func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge, limit int64) (storage.Census, error) {
-	return p.store.Sweep(ctx, table, what, p.clock.Time(), limit, p.repairer.Pace)
+	return p.store.Sweep(ctx, table, what, p.clock.Time(), limit, p.sweepPace(table))
 }
+
+// sweepPace is repair's throttle, except while the table's sweep is hurried.
+func (p purging) sweepPace(table row.StorageID) func(context.Context, int, time.Duration) error {
+	return func(ctx context.Context, bytes int, took time.Duration) error {
+		if p.n.purger.Load().Hurried(table) {
+			return ctx.Err()
+		}
+		return p.repairer.Pace(ctx, bytes, took)
+	}
+}
+
+func (p purging) Full() bool { return p.store.Room() != nil }
 
 func (p purging) Delivered(ctx context.Context, t *schema.Table, h row.Horizon) error {
 	if err := p.undelivered(t, h); err != nil {

@@ -37,6 +37,8 @@ type Node interface {
 	Tidy(ring uint64) bool
 	// Agree is antientropy's.
 	Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error)
+	// Full reports whether the disk refuses writes. It doesn't block.
+	Full() bool
 	// OnDisk is what a table's files take, and what is free beside them.
 	OnDisk(row.StorageID) (taken, free uint64)
 	// Sweep is storage's, throttled.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,6 +40,7 @@ type member struct {
 	swept                int64
 	census               storage.Census
 	counted              int
+	full                 atomic.Bool
 }
 
 func locked[T any](c *cluster, f func() T) T {

@@ -40,6 +40,9 @@ type table struct {
 	compared map[vnodes.Range][]uint64 // for the goal's raise and ring: the owners' lives in which a range agreed. The worker's
 	problem  string
 	busy     bool
+
+	hurried   int  // calls of SweepNow that wait or run
+	sweptFull bool // the disk was full when the job last began a sweep
 }
 
 func (t *table) aim(g goal) {
@@ -91,7 +94,7 @@ func (p *Purger) work(ctx context.Context) {
 func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(context.Context) error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if t = p.mu.tables[s.Storage]; t == nil || t.busy {
+	if t = p.mu.tables[s.Storage]; t == nil || t.busy || t.hurried > 0 {
 		return nil, nil
 	}
 	h, g, compared := st.Horizons.Of(s.Storage), t.goal, t.compared
@@ -104,7 +107,8 @@ func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(c
 			t.done = err == nil && t.goal == g
 			return err
 		}
-	case !p.Off && (t.swept < h.Epoch || p.countDue(t)):
+	case !p.Off && (t.swept < h.Epoch || p.countDue(t) || p.dueForSpace(t)):
+		t.sweptFull = p.Node.Full()
 		job = func(ctx context.Context) error { return p.sweep(ctx, st, s, t) }
 	}
 	t.busy = job != nil

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -146,8 +147,14 @@ func (a *API) flush(r *http.Request) (httpapi.Health, error) {
 
 func (a *API) compact(r *http.Request) (httpapi.Health, error) {
 	tables, err := a.Cluster.Catalog().TablesNamed(r.URL.Query()["table"])
-	for i := 0; i < len(tables) && err == nil; i++ {
-		err = a.Store.CompactTable(r.Context(), tables[i].Storage)
+	if err != nil {
+		return wellDone, err
+	}
+	for _, t := range tables { // a table that lacks room must not keep the others from freeing some
+		swept := a.Purger.SweepNow(r.Context(), t.Storage)
+		if err = cmp.Or(err, swept, a.Store.CompactTable(r.Context(), t.Storage)); r.Context().Err() != nil {
+			return wellDone, r.Context().Err()
+		}
 	}
 	return wellDone, err
 }

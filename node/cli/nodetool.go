@@ -61,7 +61,10 @@ func verbs(p Program) []*cli.Command {
 			refusedValue("interval i", "there are no scheduled jobs; run the command from cron"),
 			switchOption("list l", "list the scheduled jobs: none"), switchOption("stop t", "stop the scheduled jobs: none")),
 		verb("flush", keyspaceAndTables, "flush the memtable, which all tables share, to SSTables", post("/v1/flush")),
-		verb("compact", keyspaceAndTables, "compact the SSTables of tables", post("/v1/compact"), compactOptions()...),
+		verb("compact", keyspaceAndTables, "free the space of deleted data, and compact SSTables", post("/v1/compact"), compactOptions()...),
+		verb("garbagecollect", keyspaceAndTables, "the same as compact", post("/v1/compact"),
+			valueOption("granularity g", noEffect("deleted cells are always removed")),
+			valueOption("jobs j", noEffect("tables are compacted one by one"))),
 		verb("drain", "", "finish running requests and stop the node", post("/v1/drain")),
 		verb("repair", keyspaceAndTables, "repair all replicas of tables now", nodetoolRepair, repairOptions()...),
 		verb("snapshot", "[KEYSPACE[.TABLE]...]", "take a snapshot of the node's data, as hard links", takeSnapshot, tag,
@@ -106,7 +109,6 @@ func needlessVerb(name, why string) *cli.Command {
 // needless verbs succeed, so that scripts go on.
 var needless = [][2]string{
 	{"cleanup", "nodes automatically delete data that they no longer own"},
-	{"garbagecollect", "deleted data is purged automatically; see nodedb tombstones"},
 	{"upgradesstables", "files of earlier releases need no conversion"},
 	{"disableautocompaction", "compactions always run"},
 	{"enableautocompaction", "compactions always run"},

@@ -142,7 +142,7 @@ func (w *write) drop() {
 // so a panic in it only refuses the write.
 func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (failed error) {
 	defer budget.Recover(&failed, "encoding a write")
-	if err := e.space.admit(); err != nil {
+	if err := e.space.admitWrite(ms, len(points) > 0); err != nil {
 		return err
 	}
 	w.tables = e.tables.Load()

@@ -38,7 +38,7 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 		return err
 	}
 	defer e.leave()
-	if err := e.space.admit(); err != nil {
+	if err := e.space.admitFreeing(eighthsToCompact); err != nil {
 		return err
 	}
 	if s := e.series.all()[id]; s != nil {
@@ -47,10 +47,13 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 		}
 	}
 	if tables := e.tables.Load(); tables.inBlobs[id] && tables.kinds.get(id) != nil {
+		if err := e.space.admit(); err != nil && !e.blobs.compactsInReserve(id) {
+			return err
+		}
 		return e.blobs.reclaim(ctx, tables.kinds.get(id), 0)
 	}
-	lower, upper := tableSpan(id)
-	return e.db.Compact(ctx, lower, upper, false)
+	e.compactor.resumesAt.Store(0) // another process may have taken the space that a piece seemed to lose
+	return e.compactor.compact(ctx, id)
 }
 
 // Checkpoint makes a new directory, outside the store's, a store that Open opens: hard links to the SSTables of some tables. It has all writes up to one moment, no

@@ -133,6 +133,7 @@ type Engine struct {
 	syncer      syncer
 	collapser   collapser
 	ramp        memTableRamp
+	compactor   compactor
 	dropper     dropper
 
 	cacheRoom cacheRoom
@@ -182,6 +183,7 @@ func Open(o Options) (*Engine, error) {
 	e.seals.init(core)
 	e.series.init(core, &e.seals, e.dropper.freeSpan, o.HeadBytes)
 	e.blobs.init(core)
+	e.compactor.init(core, e.Flush)
 	e.Integrity.init(core, e, &e.series, &e.blobs, &e.seals, o.SalvageDir)
 	e.Tablespaces.init(core, e.touch, e.FileBytes)
 	e.compression.init(core, e.touch)

@@ -143,6 +143,9 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if strings.HasSuffix(name, blobSuffix) && c == "pebble-memtable-flush" {
 		f = &flushedBlob{File: f, owner: &g.e.blobs}
 	}
+	if !strings.HasSuffix(name, blobSuffix) && c == "pebble-compaction" {
+		f = compactionOutput{File: f, owner: &g.e.compactor}
+	}
 	return &tableFile{File: g.e.blobs.failures.watch(name, f)}, nil
 }
 

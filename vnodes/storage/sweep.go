@@ -113,7 +113,7 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	version := t.version.total()
 	limit = min(limit, now)
 	if last := t.counted.Load(); last != nil && last.version == version && samePurge(&last.purge, &p) && now < last.until && last.holdsFor(limit) {
-		return last.Census, nil
+		return last.Census, e.compactor.afterSweep(ctx, id, false)
 	}
 	lower, upper := tableSpan(id)
 	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden}, census: EmptyCensus, ends: row.Never, from: lower}
@@ -127,6 +127,9 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	}
 	e.sweeps.Add(1)
 	defer e.sweeps.Add(-1)
+	if e.space.full.Load() {
+		defer e.compactor.guard()() // the sweep's deletions make Pebble compact
+	}
 	for barren := true; s.from != nil; { // nothing stayed of the last step
 		if s.t, err = e.tables.Load().find(id); err != nil {
 			return s.census, err
@@ -137,7 +140,9 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 			}
 		}
 		rows := s.census.Rows
-		if err := s.step(ctx, end, pace); err != nil {
+		if err := s.step(ctx, end, pace); errors.Is(err, ErrDiskFull) { // make room for the next sweep
+			return s.census, errors.Join(err, e.compactor.afterSweep(ctx, id, true))
+		} else if err != nil {
 			return s.census, err
 		}
 		barren = s.census.Rows == rows
@@ -152,10 +157,8 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	} else {
 		e.blobs.leftGarbage(id)
 	}
-	if s.t.memory == nil && s.census.Freed >= max(worthCompacting, s.census.Bytes/restWorth) {
-		return s.census, e.db.Compact(ctx, lower, upper, false)
-	}
-	return s.census, nil
+	freedMuch := s.t.memory == nil && s.census.Freed >= max(worthCompacting, s.census.Bytes/restWorth)
+	return s.census, e.compactor.afterSweep(ctx, id, freedMuch)
 }
 
 // step looks at some keys, and rewrites them one by one.
@@ -344,7 +347,7 @@ func (s *sweep) rewrite() error {
 	if s.t.memory != nil {
 		return s.rewriteMemory(s.t.memory)
 	}
-	if err := s.e.space.admit(); err != nil {
+	if err := s.e.space.admitFreeing(eighthsToSweep); err != nil {
 		return err
 	}
 	slots := make([]uint16, len(s.doomed))

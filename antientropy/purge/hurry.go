@@ -1,0 +1,80 @@
+package purge
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+const (
+	// busyPause is how often SweepNow checks whether other work on its table has ended.
+	busyPause = 20 * time.Millisecond
+	// fullSpeedup is how many times as often tables are swept while the disk is full.
+	fullSpeedup = 10
+)
+
+// SweepNow sweeps a table, unless purging is off. It first waits for other work on the table: if this node did its part
+// of a round during a sweep, that sweep could miss a reopening.
+func (p *Purger) SweepNow(ctx context.Context, id row.StorageID) error {
+	if p.Off {
+		return nil
+	}
+	t, err := p.claim(ctx, id)
+	if t == nil {
+		return err
+	}
+	defer func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		t.busy = false
+		t.hurried--
+	}()
+	st := p.Log.State()
+	if s, ok := st.Catalog.TableByStorage(id); ok {
+		err = p.sweep(ctx, st, s, t)
+	}
+	if errors.Is(err, storage.ErrDropped) {
+		return nil
+	}
+	return err
+}
+
+// claim makes a table hurried, waits until it is idle, and makes it busy. It returns nil if there is no such table.
+func (p *Purger) claim(ctx context.Context, id row.StorageID) (*table, error) {
+	p.watch(p.Log.State()) // the table may be new
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	t := p.mu.tables[id]
+	if t == nil {
+		return nil, ctx.Err()
+	}
+	t.hurried++
+	for t.busy {
+		if err := ctx.Err(); err != nil {
+			t.hurried--
+			return nil, err
+		}
+		p.mu.Unlock()
+		time.Sleep(busyPause)
+		p.mu.Lock()
+	}
+	t.busy = true
+	return t, nil
+}
+
+// Hurried reports whether a table's sweep runs unthrottled now: SweepNow waits for it, or the disk is full.
+func (p *Purger) Hurried(id row.StorageID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	t := p.mu.tables[id]
+	return t != nil && t.hurried > 0 || p.Node.Full()
+}
+
+// dueForSpace reports whether a table is swept early because the disk is full. REQUIRES: mu.
+func (p *Purger) dueForSpace(t *table) bool {
+	pause := max(p.Interval.Microseconds()/2, recountAfter(&t.census)/fullSpeedup)
+	return p.Node.Full() && (!t.sweptFull || p.Now() >= t.counted+pause)
+}

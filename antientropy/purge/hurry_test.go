@@ -1,0 +1,55 @@
+package purge
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+func (m *member) Full() bool { return m.full.Load() }
+
+func (m *member) wantSweeps(t *testing.T, after time.Duration, want int) {
+	t.Helper()
+	<-time.After(after)
+	synctest.Wait()
+	if got := locked(m.cluster, func() int { return m.counted }); got != want {
+		t.Fatalf("%d sweeps, want %d", got, want)
+	}
+}
+
+func TestFullDiskIsSweptEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := start(t).members[0]
+		locked(m.cluster, func() bool { m.census = storage.Census{Rows: 1e9, Due: row.Never}; return true }) // rests 83 hours
+		m.wantSweeps(t, 3*time.Hour, 1)
+		m.full.Store(true)
+		m.wantSweeps(t, 2*time.Hour, 2)
+		m.wantSweeps(t, 10*time.Hour, 3)
+	})
+}
+
+func TestSweepNowWaitsForOtherWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := start(t).members[0]
+		setBusy := func(busy bool) {
+			synctest.Wait()
+			m.purger.mu.Lock()
+			defer m.purger.mu.Unlock()
+			m.purger.mu.tables[1].busy = busy
+		}
+		setBusy(true)
+		done := make(chan error, 1)
+		go func() { done <- m.purger.SweepNow(t.Context(), 1) }()
+		if m.wantSweeps(t, time.Second, 0); !m.purger.Hurried(1) {
+			t.Error("the running sweep stays throttled")
+		}
+		setBusy(false)
+		if err := <-done; err != nil || m.purger.Hurried(1) {
+			t.Errorf("got %v, or the table stays hurried", err)
+		}
+		m.wantSweeps(t, 0, 1)
+	})
+}

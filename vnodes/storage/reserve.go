@@ -1,0 +1,231 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// Work that frees space continues on a full disk while so many eighths of the reserve are free. Each stage may use more
+// of the reserve than the stage before it, whose work it finishes.
+const (
+	eighthsToDelete  = 5
+	eighthsToSweep   = 4
+	eighthsToCompact = 3 // to begin, which flushes a memtable
+	eighthsForLogs   = 2 // a compaction is abandoned here
+)
+
+const (
+	// maxAbandoned is the number of pieces that may prove too large before a compaction gives up.
+	maxAbandoned = 8
+	// abandonPause precedes the failure of a compaction, because Pebble retries its own compactions at once.
+	abandonPause = 100 * time.Millisecond
+)
+
+// admitFreeing is admit for work that frees space.
+func (s *spaceGuard) admitFreeing(eighths uint64) error {
+	if !s.full.Load() || s.hasEighths(eighths) {
+		return nil
+	}
+	return s.admit()
+}
+
+func (s *spaceGuard) hasEighths(n uint64) bool { return s.freeNow() >= s.floor/8*n }
+
+// freeNow asks the file system for the free space.
+func (s *spaceGuard) freeNow() uint64 {
+	if usage, err := s.fs.GetDiskUsage(s.dir); err == nil {
+		return usage.AvailBytes
+	}
+	return s.free.Load()
+}
+
+// admitWrite is admit, but lets a write that only deletes use the reserve.
+func (s *spaceGuard) admitWrite(ms []row.Mutation, hasPoints bool) error {
+	if s.full.Load() && !hasPoints && len(ms) > 0 && !slices.ContainsFunc(ms, writesValues) {
+		return s.admitFreeing(eighthsToDelete)
+	}
+	return s.admit()
+}
+
+// writesValues reports whether a mutation has anything but tombstones.
+func writesValues(m row.Mutation) bool {
+	h, err := row.DecodeHeader(m.Header)
+	return err != nil || hasValues(h.Static) ||
+		slices.ContainsFunc(m.Rows, func(e row.Entry) bool { return hasValues(e.Fragment) })
+}
+
+func hasValues(v row.View) bool {
+	x := v.Index()
+	for i := range x.Len() {
+		if kind := x.At(i).Kind; kind != row.Tombstone && kind != row.ComplexTombstone {
+			return true
+		}
+	}
+	return false
+}
+
+// compactor compacts tables within the free disk space. FAILURES.md has the design.
+type compactor struct {
+	part
+	flush func(context.Context) error
+
+	turn      chan struct{} // capacity 1; is held while a table is compacted in pieces
+	guarding  atomic.Int32  // see guard
+	resumesAt atomic.Uint64 // the free bytes that compactions wait for since a piece lost space; 0: they don't wait
+}
+
+func (c *compactor) init(core *engineCore, flush func(context.Context) error) {
+	c.engineCore, c.flush, c.turn = core, flush, make(chan struct{}, 1)
+}
+
+// guard keeps all compactions, Pebble's own too, out of the last part of the reserve until the result is called.
+func (c *compactor) guard() (done func()) {
+	c.guarding.Add(1)
+	return func() { c.guarding.Add(-1) }
+}
+
+// compactionOutput is an SSTable that a compaction writes.
+type compactionOutput struct {
+	vfs.File
+	owner *compactor
+}
+
+// Write implements vfs.File. After an error, Pebble deletes the compaction's output and keeps its input.
+func (f compactionOutput) Write(p []byte) (int, error) {
+	if c := f.owner; c.guarding.Load() > 0 && !c.space.hasEighths(eighthsForLogs) {
+		time.Sleep(abandonPause)
+		return 0, syscall.ENOSPC
+	}
+	return f.File.Write(p)
+}
+
+// afterSweep compacts a table if a sweep has freed much of it. On a full disk it also compacts what earlier sweeps and
+// deletions of rows have left. A lack of space doesn't fail the sweep, because purging on all nodes would wait for that.
+func (c *compactor) afterSweep(ctx context.Context, id row.StorageID, freedMuch bool) error {
+	if c.space.full.Load() {
+		size, err := c.db.EstimateDiskUsage(tableSpan(id))
+		if err != nil || size < worthCompacting || c.tables.Load().inBlobs[id] { // blob files have their own reclaimer
+			return err
+		}
+	} else if !freedMuch {
+		return nil
+	}
+	err := c.compact(ctx, id)
+	if errors.Is(err, ErrDiskFull) {
+		c.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", id, "err", err)
+		return nil
+	}
+	return err
+}
+
+// compact compacts a table: at once if a copy of it fits beside the reserve, and otherwise in pieces.
+func (c *compactor) compact(ctx context.Context, id row.StorageID) error {
+	lower, upper := tableSpan(id)
+	size, err := c.db.EstimateDiskUsage(lower, upper)
+	if err != nil {
+		return err
+	}
+	if !c.space.watched || c.space.freeNow() >= c.space.floor+size {
+		return c.db.Compact(ctx, lower, upper, false)
+	}
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer c.guard()()
+	if err := c.admit(); err != nil {
+		return err
+	}
+	if err := c.flush(ctx); err != nil { // or the first piece would seem to lose space
+		return err
+	}
+	bounds, err := c.pieces(lower, upper)
+	abandoned := 0
+	for i := 1; i < len(bounds) && err == nil && abandoned < maxAbandoned; i++ {
+		if err = c.compactPiece(ctx, bounds[i-1], bounds[i]); isNoSpace(err) {
+			abandoned, err = abandoned+1, nil
+		}
+	}
+	if err == nil && abandoned > 0 {
+		return fmt.Errorf("%w: no room under %s to compact all of the table; free some space", ErrDiskFull, c.dir)
+	}
+	return err
+}
+
+// admit refuses to begin a piece. REQUIRES: turn.
+func (c *compactor) admit() error {
+	if c.space.freeNow() < c.resumesAt.Load() {
+		return fmt.Errorf("%w: compaction frees no space under %s, probably because snapshots keep the old files; "+
+			"delete snapshots or free some space", ErrDiskFull, c.dir)
+	}
+	c.resumesAt.Store(0)
+	return c.space.admitFreeing(eighthsToCompact)
+}
+
+// pieces returns ascending keys from lower to upper, with SSTables of about an eighth of the reserve between them.
+func (c *compactor) pieces(lower, upper []byte) ([][]byte, error) {
+	levels, err := c.db.SSTables(pebble.WithKeyRangeFilter(lower, upper))
+	files := slices.Concat(levels...)
+	slices.SortFunc(files, func(a, b pebble.SSTableInfo) int { return bytes.Compare(a.Largest.UserKey, b.Largest.UserKey) })
+	bounds, size := [][]byte{lower}, uint64(0)
+	for i := range files {
+		size += files[i].Size
+		end := files[i].Largest.UserKey
+		if size >= c.space.floor/8 && bytes.Compare(end, bounds[len(bounds)-1]) > 0 && bytes.Compare(end, upper) < 0 {
+			bounds, size = append(bounds, end), 0
+		}
+	}
+	return append(bounds, upper), err
+}
+
+// runGuarded runs a compaction. Pebble goes on with it after ctx has ended, so the guard has to outlast the caller.
+func (c *compactor) runGuarded(ctx context.Context, from, to []byte) error {
+	result := make(chan error, 1)
+	c.jobs.Go(func() {
+		defer c.guard()()
+		result <- c.db.Compact(c.jobs.Context(), from, to, false)
+	})
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// compactPiece compacts the SSTables between two keys, and waits until Pebble has deleted the old ones. If a full disk
+// has lost space instead, no further piece begins until some of that space is back.
+func (c *compactor) compactPiece(ctx context.Context, from, to []byte) error {
+	if err := errors.Join(ctx.Err(), c.admit()); err != nil {
+		return err
+	}
+	defer c.space.kick()
+	before, tolerated := c.space.freeNow(), c.space.floor/32
+	err := c.runGuarded(ctx, from, to)
+	for wait := time.Millisecond; ; wait *= 2 {
+		free := c.space.freeNow()
+		if free+tolerated >= min(before, c.space.floor) {
+			return err
+		}
+		if wait > dropWait {
+			c.resumesAt.Store(free + tolerated)
+			return c.admit()
+		}
+		if err := sleep(ctx, wait); err != nil {
+			return err
+		}
+	}
+}
