@@ -207,8 +207,9 @@ func (r *Repairer) Survey(ring, needs uint64) *stream.Survey {
 // Exchange makes this node and another equal in a range that moves, under the ring of an epoch. Where it gives no error, all that the other held when it began is durable here. It goes
 // as fast as both can.
 func (r *Repairer) Exchange(ctx context.Context, t *schema.Table, span vnodes.Range, ring uint64, with *vnodes.Node) error {
+	// The session has no Now, so that a wrong clock strips no value from the rows that move.
 	s := stream.Session{
-		Table: t.Storage, Range: span, Needs: max(ring, t.Epoch), Ring: ring, Now: r.Now().Unix(), Store: r.Store, Transport: r.Transport, Apply: r.Apply,
+		Table: t.Storage, Range: span, Needs: max(ring, t.Epoch), Ring: ring, Store: r.Store, Transport: r.Transport, Apply: r.Apply,
 		Urgent: true, Ordered: t.Ordered != nil,
 	}
 	out, err := s.Run(ctx, []stream.Peer{{ID: with.ID, Addr: r.Peer(with)}})

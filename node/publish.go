@@ -111,7 +111,7 @@ func (n *Node) followHorizons(last, st *metalog.State) {
 		}
 	}
 	unchanged := last.Catalog
-	if st.Horizons.Epoch != last.Horizons.Epoch {
+	if st.Horizons.Epoch != last.Horizons.Epoch || st.Version != last.Version {
 		unchanged = nil
 	}
 	for _, t := range st.Catalog.ChangesSince(unchanged) {
@@ -120,6 +120,11 @@ func (n *Node) followHorizons(last, st *metalog.State) {
 		}
 		if _, purged := st.Horizons.Tables[t.Storage]; purged {
 			n.engine.Hide(t.Storage, purge.Of(st, t))
+		}
+		if purge.FreesExpired(st, t) {
+			n.engine.HideExpired(t.Storage, n.clock.Seconds)
+		} else {
+			n.engine.HideExpired(t.Storage, nil)
 		}
 	}
 }

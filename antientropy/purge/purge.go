@@ -54,6 +54,8 @@ type Options struct {
 	System    storage.System
 	Transport rpc.Transport
 	Now       func() int64 // µs
+	// ClockConfirmed reports whether a majority of the members agrees with Now. If it is nil, no expired value is freed early.
+	ClockConfirmed func() bool
 	// Interval is how often tables are looked at, and the least grace of any.
 	Interval time.Duration
 	// Off keeps all horizons of the cluster where they are.

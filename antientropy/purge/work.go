@@ -166,6 +166,7 @@ func (p *Purger) sweep(ctx context.Context, st *metalog.State, s *schema.Table, 
 		limit = a.limit(steady, p.grace(s))
 	}
 	p.mu.Unlock()
+	purge.FreeUpTo = p.freeUpTo(st, s, steady)
 	census, err := p.Node.Sweep(ctx, s.Storage, purge, limit)
 	p.freed(float64(census.Freed))
 	if errors.Is(err, storage.ErrReopened) {

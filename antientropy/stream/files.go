@@ -185,7 +185,6 @@ type FileSource struct {
 	Export func(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error)
 	Await  func(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
 	Ring   func() uint64     // the epoch of the ring that is applied here
-	Now    func() int64      // unix seconds
 	Pacer  *background.Pacer // its throttle of streaming holds for all targets together
 	Gave   func(bytes int)
 
@@ -237,7 +236,8 @@ func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 		r.Bytes = int(min(int64(r.Bytes), rate)) // no burst of more than a second
 	}
 	begun := time.Now()
-	file, stop, err := g.Export(ctx, &storage.ReadSpec{Storage: r.Table, Range: r.Range, After: r.After, Now: g.Now(), ByteLimit: r.Bytes, WorkLimit: r.Bytes}, buf)
+	// The read has no Now, so that a wrong clock strips no value from the rows that move.
+	file, stop, err := g.Export(ctx, &storage.ReadSpec{Storage: r.Table, Range: r.Range, After: r.After, ByteLimit: r.Bytes, WorkLimit: r.Bytes}, buf)
 	if err != nil {
 		return nil, err
 	}

@@ -181,8 +181,8 @@ func (p Purged) remove(v row.View) row.View {
 func isDead(c *row.Cell, horizon int64) bool { return c.Timestamp <= horizon && !c.LiveAt(horizon/1e6) }
 
 func asTombstone(c row.Cell) row.Cell {
-	if c.Kind == row.Live {
-		c.Kind = row.Tombstone
+	if c.Kind == row.Live || c.Freed {
+		c.Kind, c.Freed = row.Tombstone, false
 	}
 	return c
 }

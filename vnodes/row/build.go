@@ -31,13 +31,17 @@ func (b *Builder) Delete(timestamp int64) {
 // tombstone, a TTL without expiry …); a Counter's timestamp is its newest clock. A cell at NoDeletion is nothing. It panics on a
 // Counter whose value is not whole shards.
 func (b *Builder) Add(c Cell) {
+	c.Freed = c.Freed && c.Kind == Tombstone && c.Expiry != NoExpiry
 	switch c.Kind {
 	case Live:
 		if c.Expiry == NoExpiry {
 			c.TTL = 0
 		}
 	case Tombstone:
-		c.Expiry, c.TTL, c.Value = NoExpiry, 0, nil
+		c.Value = nil
+		if !c.Freed {
+			c.Expiry, c.TTL = NoExpiry, 0
+		}
 	case ComplexTombstone:
 		c = Cell{Column: c.Column, Kind: ComplexTombstone, Timestamp: c.Timestamp}
 	case Counter:
@@ -208,6 +212,9 @@ func (e *encoding) attr(c *Cell) byte {
 	}
 	if len(c.Path) > 0 {
 		attr |= attrPath
+	}
+	if c.Freed {
+		attr |= attrFreed
 	}
 	return attr
 }

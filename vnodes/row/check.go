@@ -139,13 +139,16 @@ func (x *Index) checkCell(i int, attr byte, c *Cell, expiring bool) bool {
 	if (c.Kind == Tombstone || c.Kind == ComplexTombstone) && len(c.Value) > 0 {
 		return false
 	}
+	if c.Freed && (c.Kind != Tombstone || c.Expiry == NoExpiry) {
+		return false
+	}
 	switch attr & (attrExpiry | attrOwnExpiry) {
 	case 0:
 		return true
 	case attrExpiry:
-		return c.Kind == Live && c.Expiry != NoExpiry
+		return c.writtenKind() == Live && c.Expiry != NoExpiry
 	case attrOwnExpiry:
-		return c.Kind == Live && c.Expiry != NoExpiry && expiring && (c.Expiry != x.expiry || c.TTL != x.ttl)
+		return c.writtenKind() == Live && c.Expiry != NoExpiry && expiring && (c.Expiry != x.expiry || c.TTL != x.ttl)
 	}
 	return false
 }

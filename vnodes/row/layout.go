@@ -20,6 +20,7 @@ import "sort"
 //	           bit 3  expires with the row's expiry and ttl
 //	           bit 4  expires with its own
 //	           bit 5  has a path
+//	           bit 6  freed: a Tombstone that has an expiry (from cluster version 17)
 //	body       | [timestamp - base, zigzag uvarint] | [expiry - row's, zigzag uvarint; ttl uvarint] |
 //	           | [path length uvarint, path] | value: the rest |
 //
@@ -42,7 +43,8 @@ const (
 	attrExpiry    = 1 << 3
 	attrOwnExpiry = 1 << 4
 	attrPath      = 1 << 5
-	attrsKnown    = attrKind | attrTime | attrExpiry | attrOwnExpiry | attrPath
+	attrFreed     = 1 << 6
+	attrsKnown    = attrKind | attrTime | attrExpiry | attrOwnExpiry | attrPath | attrFreed
 )
 
 // View is the bytes of a row fragment, read in place. The zero View is an empty row. Views alias their bytes: copy to keep.
@@ -176,6 +178,7 @@ func (x *Index) decode(i int, c *Cell) {
 	body := x.bodies[x.end(i-1):end:end]
 	// Field by field: a composite literal is built aside and copied, twice the time.
 	c.Column, c.Kind, c.Timestamp, c.Expiry, c.TTL, c.Path, c.Value = x.Column(i), Live, x.base, NoExpiry, 0, nil, body
+	c.Freed = false
 	if attr := x.attr(i); attr != 0 {
 		x.decodeAttr(attr, body, c)
 	}
@@ -184,6 +187,7 @@ func (x *Index) decode(i int, c *Cell) {
 // decodeAttr decodes a cell that has more than a value. It reports whether the body is sound; it never reads beyond it.
 func (x *Index) decodeAttr(attr byte, body []byte, c *Cell) bool {
 	c.Kind = Kind(attr & attrKind)
+	c.Freed = attr&attrFreed != 0
 	ok := true
 	number := func() uint64 {
 		n, size := uvarint(body)

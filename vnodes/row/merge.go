@@ -9,7 +9,8 @@ import (
 // Merge appends the merge of row fragments to dst. It is total, commutative, associative and idempotent, and its result is
 // canonical. Higher timestamp wins; then tombstone over expiring over live; then the later expiry; then the larger value (then the
 // larger TTL, so that nothing is left to chance). A row tombstone removes cells at or below its timestamp; a complex tombstone removes
-// elements likewise. Counters merge shard by shard: the higher clock, then the larger sum.
+// elements likewise. Counters merge shard by shard: the higher clock, then the larger sum. A freed cell ranks as an expiring
+// one with a value below all others.
 //
 // Why it is lawful: think of a row as the set of all facts ever written. Deletions remove facts at or below a timestamp, and of two facts
 // of one place the order above keeps one whose timestamp is not lower, so whatever deletes the kept one deletes the dropped one too.
@@ -216,6 +217,9 @@ func wins(a, b *Cell) bool {
 	if a.Expiry != b.Expiry {
 		return a.Expiry > b.Expiry
 	}
+	if a.Freed != b.Freed {
+		return b.Freed
+	}
 	if order := bytes.Compare(a.Value, b.Value); order != 0 {
 		return order > 0
 	}
@@ -225,7 +229,7 @@ func wins(a, b *Cell) bool {
 // strength says which kind wins between equal timestamps.
 func strength(c *Cell) int {
 	switch {
-	case c.Kind != Live:
+	case c.writtenKind() != Live:
 		return 2
 	case c.Expiry != NoExpiry:
 		return 1

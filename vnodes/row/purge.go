@@ -12,6 +12,9 @@ type Purge struct {
 	Hidden  Hidden     // of the columns that lose only their older cells
 	// Loose orders the paths of the columns that may have outdated elements (Index.Outdated).
 	Loose map[ColumnID]func(a, b []byte) int
+	// FreeUpTo is the time, in unix seconds, up to which a sweep also frees expired values (Free); 0: it frees none. Each
+	// replica chooses its own, and the methods of Purge ignore it.
+	FreeUpTo int64
 }
 
 const microsPerSecond = 1_000_000
@@ -20,7 +23,7 @@ const microsPerSecond = 1_000_000
 func (p *Purge) due(c *Cell) int64 {
 	_, dropped := slices.BinarySearch(p.Dropped, c.Column)
 	switch {
-	case dropped, c.Kind == Tombstone, c.Kind == ComplexTombstone, p.Hidden.hides(c):
+	case dropped, c.writtenKind() == Tombstone, c.Kind == ComplexTombstone, p.Hidden.hides(c):
 		return c.Timestamp
 	case c.Expiry == NoExpiry || c.Expiry > Never/microsPerSecond:
 		return Never

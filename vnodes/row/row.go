@@ -65,8 +65,9 @@ const (
 type Cell struct {
 	Column    ColumnID
 	Kind      Kind
+	Freed     bool   // the cell is a Tombstone that stands for an expired value (freed.go)
 	Timestamp int64  // microseconds since 1970, above NoDeletion. Of a Counter: its newest shard's clock
-	Expiry    int64  // unix seconds; NoExpiry = never. Only for Live
+	Expiry    int64  // unix seconds; NoExpiry = never. Only for Live and Freed
 	TTL       int32  // seconds the writer asked for; 0 without Expiry. Informative: does not take part in merge order beyond breaking ties
 	Path      []byte // the collection element's key; nil for simple columns
 	Value     []byte // the CQL-encoded value

@@ -192,6 +192,8 @@ var readers = sync.Pool{New: func() any { return new(reader) }}
 
 // reader reads one page.
 type reader struct {
+	expiry expiryFilter
+
 	ctx    context.Context
 	spec   *ReadSpec
 	cur    cursor
@@ -261,6 +263,7 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 	if pin, ok := from.(*pinSource); ok {
 		r.purge = pin.purge
 	}
+	r.expiry.clock = t.expiryClock.Load()
 	r.size = &t.rowSize
 	r.raising = t.series != nil && r.purge != nil && r.purge.Horizon != row.NoDeletion
 	r.w.Reset(buf)
@@ -712,6 +715,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 		r.purged = r.purge.Row(r.purged[:0], value)
 		value = r.purged
 	}
+	value = r.expiry.apply(value, r.spec.Now)
 	if r.raising && len(value) > 0 { // whether a sweep has dropped the write times or not: replicas answer alike
 		r.raised = series.Raise(r.raised[:0], value, r.purge.Horizon)
 		value = r.raised

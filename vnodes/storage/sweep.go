@@ -49,6 +49,8 @@ type lastCensus struct {
 	purge   row.Purge
 	until   int64 // a timestamp
 	limit   int64
+
+	nextExpiry int64 // as in sweep
 }
 
 // holdsFor reports whether NewestDue is the same under another limit: nothing is due under either, or everything is.
@@ -84,6 +86,8 @@ type sweep struct {
 	census Census
 	ends   int64 // when the first of what is alive does, a timestamp
 
+	nextExpiry int64 // the earliest expiry of a value after purge.FreeUpTo, in unix seconds
+
 	from      []byte      // the next step begins here; nil: there is none
 	headerKey []byte      // of the partition under the cursor; nil: it has no header
 	header    *row.Header // under headerKey
@@ -110,6 +114,9 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	if err != nil {
 		return Census{}, err
 	}
+	if last := t.counted.Load(); last != nil && p.FreeUpTo >= last.nextExpiry {
+		t.counted.Store(nil) // there may be more to free
+	}
 	version := t.version.total()
 	limit = min(limit, now)
 	if last := t.counted.Load(); last != nil && last.version == version && samePurge(&last.purge, &p) && now < last.until && last.holdsFor(limit) {
@@ -118,6 +125,7 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	lower, upper := tableSpan(id)
 	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden}, census: EmptyCensus, ends: row.Never, from: lower}
 	s.due = row.Purge{Horizon: limit, Dropped: p.Dropped, Hidden: p.Hidden}
+	s.nextExpiry = row.Never
 	end := upper
 	if t.series != nil {
 		s.t = t
@@ -153,7 +161,7 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 		}
 	}
 	if s.census.Freed == 0 {
-		t.counted.Store(&lastCensus{s.census, version, p, s.ends, limit})
+		t.counted.Store(&lastCensus{s.census, version, p, s.ends, limit, s.nextExpiry})
 	} else {
 		e.blobs.leftGarbage(id)
 	}
@@ -317,7 +325,7 @@ func (s *sweep) keptRow(v row.View, covered int64) row.View {
 	if s.purge.Touches(v) {
 		v = s.purge.Row(nil, v)
 	}
-	return v
+	return s.freeExpired(v)
 }
 
 // kept gives what stays of a doomed key's value, and counts the rest as freed.

@@ -66,6 +66,8 @@ type table struct {
 	headersLogged atomic.Bool
 
 	version version // last: it is large, and the garbage collector reads a struct only up to its last pointer
+
+	expiryClock atomic.Pointer[func() int64] // see HideExpired
 }
 
 // tableSet is all tables at one time. Immutable.

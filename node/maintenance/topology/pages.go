@@ -29,8 +29,9 @@ type streamJob struct {
 
 // fetch reads one range page by page and applies it here.
 func (tm *Manager) fetch(ctx context.Context, j streamJob) error {
+	// The read has no Now, so that a wrong clock strips no value from the rows that move.
 	request := coordinator.ReadRequest{Level: j.level, Table: j.table, Spec: storage.ReadSpec{
-		Storage: j.table.Storage, Range: j.span, Now: tm.Clock.Seconds(), ByteLimit: streamPage, Remains: j.remains,
+		Storage: j.table.Storage, Range: j.span, ByteLimit: streamPage, Remains: j.remains,
 	}}
 	for failed := 0; ctx.Err() == nil; {
 		page, err := tm.readPage(ctx, j.from, &request)

@@ -47,7 +47,7 @@ func (s *sstableStreamer) open() error {
 	s.received = s.Metrics.Counter("nodedb_stream_received_bytes_total",
 		"Bytes of SSTables streamed from other nodes.")
 	s.source = &stream.FileSource{
-		Export: s.export, Await: s.Cluster.Await, Now: s.Clock.Seconds, Pacer: s.Pacer,
+		Export: s.export, Await: s.Cluster.Await, Pacer: s.Pacer,
 		Ring: func() uint64 { return s.Cluster.View().Ring.Epoch() },
 		Gave: func(bytes int) { sent.Add(float64(bytes)) },
 	}

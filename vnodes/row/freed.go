@@ -1,0 +1,65 @@
+package row
+
+// A freed cell is an expired cell without its value. It keeps its place, timestamp, expiry and TTL.
+//
+//  1. No reader takes it for a value, whatever the reader's clock shows: its Kind is Tombstone.
+//  2. It covers the older cells that its full form covers, and is purged at the same horizon.
+//  3. It loses the tie against its full form, so any other copy restores a value that was freed too early.
+//  4. All expired cells of a row are freed together, the marker too. A reader whose clock is behind sees the row as it
+//     is at a later time, and never half of an INSERT.
+
+// writtenKind is the Kind that the cell had before it was freed.
+func (c *Cell) writtenKind() Kind {
+	if c.Freed {
+		return Live
+	}
+	return c.Kind
+}
+
+// expiring reports whether the cell has a value and an expiry.
+func (c *Cell) expiring() bool { return c.Kind == Live && c.Expiry != NoExpiry }
+
+// HasExpiry reports whether any cell of the row has an expiry. It decodes no cell.
+func (v View) HasExpiry() bool { return len(v) > 1 && v[1]&flagExpiry != 0 }
+
+// Expired describes what Free does to a row at some time.
+type Expired struct {
+	Cells int   // how many cells it frees
+	Bytes int   // the size of their values
+	Next  int64 // the earliest expiry of the values that stay, in unix seconds; Never if none of them expires
+}
+
+// ExpiredAt reports what Free does to the row at now (unix seconds).
+func (v View) ExpiredAt(now int64) Expired {
+	e := Expired{Next: Never}
+	if !v.HasExpiry() {
+		return e
+	}
+	x := v.Index()
+	var c Cell
+	for i := range x.n {
+		switch x.decode(i, &c); {
+		case !c.expiring():
+		case c.LiveAt(now):
+			e.Next = min(e.Next, c.Expiry)
+		default:
+			e.Cells++
+			e.Bytes += len(c.Value)
+		}
+	}
+	return e
+}
+
+// Free appends a canonical row, with all cells freed that have expired at now (unix seconds).
+func Free(dst []byte, v View, now int64) []byte {
+	x := v.Index()
+	m := mergers.Get().(*merger)
+	defer m.release()
+	m.add(&x, NoDeletion)
+	for i := range m.from {
+		if c := &m.from[i]; c.expiring() && !c.LiveAt(now) {
+			c.Kind, c.Freed, c.Value = Tombstone, true, nil
+		}
+	}
+	return appendRow(dst, x.deletion, m.from)
+}

@@ -1,0 +1,46 @@
+package storage
+
+import "github.com/nodedb/nodedb/vnodes/row"
+
+// worthFreeing is the least size of a row's expired values for which a sweep rewrites the row.
+const worthFreeing = 64
+
+// HideExpired makes reads of a table return the cells that have expired at ReadSpec.Now as freed cells (row.Free). So
+// replicas return the same pages, however much their sweeps have freed. clock returns the node's time in unix seconds,
+// and must not block. A nil clock makes reads return cells as they are stored.
+func (e *Engine) HideExpired(id row.StorageID, clock func() int64) {
+	switch t := e.tables.Load().kinds.get(id); {
+	case t == nil:
+	case clock == nil:
+		t.expiryClock.Store(nil)
+	default:
+		t.expiryClock.Store(&clock)
+	}
+}
+
+// expiryFilter is the part of a reader that hides expired values.
+type expiryFilter struct {
+	clock *func() int64 // nil: nothing is hidden
+	row   []byte        // scratch
+}
+
+// apply returns a row as a read at now shows it. The result is valid until the next call.
+func (f *expiryFilter) apply(v row.View, now int64) row.View {
+	if f.clock == nil || !v.HasExpiry() || v.ExpiredAt(now).Cells == 0 {
+		return v
+	}
+	// A client may read at a time in the future, and read repair stores what the read returns.
+	now = min(now, (*f.clock)())
+	f.row = row.Free(f.row[:0], v, now)
+	return f.row
+}
+
+// freeExpired returns a row without the expired values that the sweep may free.
+func (s *sweep) freeExpired(v row.View) row.View {
+	expired := v.ExpiredAt(s.purge.FreeUpTo)
+	s.nextExpiry = min(s.nextExpiry, expired.Next)
+	if s.purge.FreeUpTo == 0 || expired.Bytes < worthFreeing {
+		return v
+	}
+	return row.Free(nil, v, s.purge.FreeUpTo)
+}
