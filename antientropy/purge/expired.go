@@ -7,12 +7,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// freedCellsSince is the cluster version from which rows may have freed cells (row.Free).
-const freedCellsSince = 17
+// FreedCellsSince is the cluster version from which rows may have freed cells (row.Free).
+const FreedCellsSince = 17
 
 // FreesExpired reports whether replicas free a table's expired values without an agreement.
 func FreesExpired(st *metalog.State, t *schema.Table) bool {
-	return st.Version >= freedCellsSince && st.Catalog.MayFreeExpired(t)
+	return st.Version >= FreedCellsSince && st.Catalog.MayFreeExpired(t)
 }
 
 // freeUpTo returns the row.Purge.FreeUpTo of a sweep that begins at a steady time.

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
@@ -41,6 +42,10 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 	ms, err := restoredRows(t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room)
 	if err != nil {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
+	}
+	if a.Log.ClusterVersion() < purge.FreedCellsSince && slices.ContainsFunc(ms, func(m row.Mutation) bool { return m.HasFreed() }) {
+		return wellDone, wire.Errorf(wire.CodeInvalid, "the backup of %s.%s has a format that earlier releases cannot read: "+
+			"upgrade all nodes and run nodedb upgrade finish, then restore again", t.Keyspace, t.Name)
 	}
 	for i := 0; i < len(ms) && t.Has(schema.TraitBucket) && (t.Options.Merging() || !t.Options.Restoring()); i++ {
 		if err := a.reconcileRecords(r.Context(), t, &ms[i]); err != nil {

@@ -1,5 +1,10 @@
 package row
 
+import (
+	"math"
+	"slices"
+)
+
 // A freed cell is an expired cell without its value. It keeps its place, timestamp, expiry and TTL.
 //
 //  1. No reader takes it for a value, whatever the reader's clock shows: its Kind is Tombstone.
@@ -62,4 +67,23 @@ func Free(dst []byte, v View, now int64) []byte {
 		}
 	}
 	return appendRow(dst, x.deletion, m.from)
+}
+
+// HasExpired reports whether a cell of the row is freed, or has expired at now (unix seconds).
+func (v View) HasExpired(now int64) bool {
+	if !v.HasExpiry() {
+		return false
+	}
+	x := v.Index()
+	for i := range x.n {
+		if c := x.At(i); c.Expiry != NoExpiry && !c.LiveAt(now) {
+			return true
+		}
+	}
+	return false
+}
+
+// HasFreed reports whether a row of the mutation has a freed cell.
+func (m *Mutation) HasFreed() bool {
+	return slices.ContainsFunc(m.Rows, func(e Entry) bool { return View(e.Fragment).HasExpired(math.MinInt64) })
 }

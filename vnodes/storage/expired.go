@@ -44,3 +44,17 @@ func (s *sweep) freeExpired(v row.View) row.View {
 	}
 	return row.Free(nil, v, s.purge.FreeUpTo)
 }
+
+// showsExpired reports whether a page of one row has an expired cell. Such a page depends on the time of its read, so
+// the row cache neither keeps nor returns it.
+func showsExpired(page []byte, now int64) bool {
+	var r row.PageReader
+	for r.Reset(page); ; {
+		switch event, err := r.Next(); {
+		case err != nil, event == row.PageEnd:
+			return false
+		case event == row.PageRow:
+			return r.Row.HasExpired(now)
+		}
+	}
+}

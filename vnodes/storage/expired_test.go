@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"slices"
 	"testing"
 
@@ -54,4 +55,22 @@ func TestFreeingChangesNoRead(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestTheRowCacheKeepsNoReadersTime(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	e.HideExpired(testTable, func() int64 { return testNow })
+	var b row.Builder
+	b.Add(row.Cell{Column: 1, Timestamp: 1, Expiry: testNow, TTL: 1, Value: []byte("the value")})
+	key := []byte("k")
+	if err := applyErr(e, row.Mutation{Storage: testTable, Token: tokenOf(key), Key: key, Rows: []row.Entry{{Fragment: b.Append(nil)}}}); err != nil {
+		t.Fatal(err)
+	}
+	spec := ReadSpec{Storage: testTable, Token: tokenOf(key), Key: key, Slices: []Slice{{Start: []byte{}, End: []byte{0}}}}
+	for _, spec.Now = range []int64{testNow, testNow, testNow - 1, testNow - 1, testNow} {
+		page, err := e.Read(t.Context(), &spec, nil)
+		if shown := bytes.Contains(page, []byte("the value")); err != nil || shown != (spec.Now < testNow) {
+			t.Errorf("%d s before the expiry, the value is shown: %v; %v", testNow-spec.Now, shown, err)
+		}
+	}
 }

@@ -120,7 +120,7 @@ func (e *Engine) readStored(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 		return page, nil
 	}
 	page, err := e.read(ctx, e.db, spec, buf)
-	if err == nil {
+	if err == nil && !showsExpired(page, spec.Now) {
 		e.rows.keep(&look, page)
 	}
 	return page, err

@@ -177,7 +177,7 @@ func (e *Engine) cached(l *rowLook, buf []byte) (page []byte, ok bool) {
 		return nil, false
 	}
 	page, ok = e.rows.get(l, buf)
-	return page, ok && fault.RowCache.Take()
+	return page, ok && !showsExpired(page, l.spec.Now) && fault.RowCache.Take()
 }
 
 // keep puts what a look missed, unless its partition has been written since.

@@ -65,9 +65,9 @@ type table struct {
 	// headersLogged says that the log has the entry that brings headers back after a restart.
 	headersLogged atomic.Bool
 
-	version version // last: it is large, and the garbage collector reads a struct only up to its last pointer
-
 	expiryClock atomic.Pointer[func() int64] // see HideExpired
+
+	version version // last: it is large, and the garbage collector reads a struct only up to its last pointer
 }
 
 // tableSet is all tables at one time. Immutable.
