@@ -258,7 +258,8 @@ func (t *cart) empty(c *appClient) {
 // began after it had returned.
 func (r *productRun) checkCarts(via int) {
 	for _, t := range r.app.carts {
-		got := r.readApp(via, "SELECT item FROM items WHERE cart = %d", t.id)
+		// Some carts are written at LOCAL_QUORUM. Two of five replicas need not meet the three that QUORUM reads.
+		got := r.readApp(via, "SET consistency = serial; SELECT item FROM items WHERE cart = %d", t.id)
 		for i := range t.items {
 			insert, present := &t.items[i], slices.Contains(got, fmt.Sprint(i))
 			mayBeDeleted, isDeleted := false, false
