@@ -111,6 +111,8 @@ func (r *productRun) twoBackups(s productStep) stepOutcome {
 	slow.Go(func() { ids[0], errs[0] = r.takeBackup(via, "--throttle", "4KiB") })
 	defer slow.Wait()                                                              // also after a failure
 	time.Sleep(time.Duration(100+hash(r.w.seed, r.next())%300) * time.Millisecond) // it has its snapshots by then
+	// It first waits for open transactions, which take several round trips between datacenters.
+	time.Sleep(20 * time.Duration(r.setup.number("distance")) * time.Millisecond)
 	for _, t := range r.db.Tables() {
 		if loggedTable(t) { // it waits for the log's watermark first
 			time.Sleep(clockLead)
