@@ -30,7 +30,6 @@ func (v View) HasExpiry() bool { return len(v) > 1 && v[1]&flagExpiry != 0 }
 // Expired describes what Free does to a row at some time.
 type Expired struct {
 	Cells int   // how many cells it frees
-	Bytes int   // the size of their values
 	Next  int64 // the earliest expiry of the values that stay, in unix seconds; Never if none of them expires
 }
 
@@ -49,7 +48,6 @@ func (v View) ExpiredAt(now int64) Expired {
 			e.Next = min(e.Next, c.Expiry)
 		default:
 			e.Cells++
-			e.Bytes += len(c.Value)
 		}
 	}
 	return e

@@ -52,7 +52,9 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 		}
 		return e.blobs.reclaim(ctx, tables.kinds.get(id), 0)
 	}
-	e.compactor.resumesAt.Store(0) // another process may have taken the space that a piece seemed to lose
+	if e.space.hasEighths(eighthsToRetry) {
+		e.compactor.resumesAt.Store(0) // another process may have taken the space that a piece seemed to lose
+	}
 	return e.compactor.compact(ctx, id)
 }
 

@@ -2,9 +2,6 @@ package storage
 
 import "github.com/nodedb/nodedb/vnodes/row"
 
-// worthFreeing is the least size of a row's expired values for which a sweep rewrites the row.
-const worthFreeing = 64
-
 // HideExpired makes reads of a table return the cells that have expired at ReadSpec.Now as freed cells (row.Free). So
 // replicas return the same pages, however much their sweeps have freed. clock returns the node's time in unix seconds,
 // and must not block. A nil clock makes reads return cells as they are stored.
@@ -35,11 +32,12 @@ func (f *expiryFilter) apply(v row.View, now int64) row.View {
 	return f.row
 }
 
-// freeExpired returns a row without the expired values that the sweep may free.
+// freeExpired returns a row without the expired values that the sweep may free. It frees small ones too: repair stores
+// freed cells, and reads without a time would otherwise see replicas differ until the purge.
 func (s *sweep) freeExpired(v row.View) row.View {
 	expired := v.ExpiredAt(s.purge.FreeUpTo)
 	s.nextExpiry = min(s.nextExpiry, expired.Next)
-	if s.purge.FreeUpTo == 0 || expired.Bytes < worthFreeing {
+	if s.purge.FreeUpTo == 0 || expired.Cells == 0 {
 		return v
 	}
 	return row.Free(nil, v, s.purge.FreeUpTo)

@@ -21,7 +21,7 @@ func TestFreeingChangesNoRead(t *testing.T) {
 			m.Storage = id
 			failRapid(rt, applyErr(e, m))
 		}
-		const size = 1000
+		size := rapid.SampledFrom([]int64{1, 1000}).Draw(rt, "size")
 		for key, expiry := range map[string]int64{"expired": testNow, "live": testNow + 1} {
 			var b row.Builder
 			b.Add(row.Cell{Column: row.Marker, Timestamp: 1, Expiry: expiry, TTL: 1})

@@ -19,6 +19,7 @@ import (
 // Work that frees space continues on a full disk while so many eighths of the reserve are free. Each stage may use more
 // of the reserve than the stage before it, whose work it finishes.
 const (
+	eighthsToRetry   = 7 // on command, after a compaction has lost space
 	eighthsToDelete  = 5
 	eighthsToSweep   = 4
 	eighthsToCompact = 3 // to begin, which flushes a memtable

@@ -104,6 +104,9 @@ func TestCompactionStopsWhileItFreesNothing(t *testing.T) {
 		fs.set(tightFloor-1, true)
 		for range 4 {
 			sweepOnly(t, e)
+			if err := e.CompactTable(t.Context(), testTable); !errors.Is(err, ErrDiskFull) {
+				t.Errorf("got %v, want ErrDiskFull", err)
+			}
 		}
 		if free, _ := fs.add(0); free < tightFloor*5/8 {
 			t.Errorf("only %d bytes are free", free)
